@@ -39,7 +39,7 @@ func generateSendmail(r *rand.Rand) generated {
 		mc += "FEATURE(`access_db')dnl\n" + c.lines(2, "FEATURE(`blocklist_recipients')dnl", "FEATURE(`delay_checks'"+c.one("", ", `friend', `n'", ", `hater', `n'")+")dnl")
 	}
 	if c.IntN(2) > 0 {
-		mc += c.lines(1, "MASQUERADE_AS(`public.example')dnl", "MASQUERADE_AS(`corp.example')dnl") + "FEATURE(`masquerade_envelope')dnl\n" +
+		mc += c.lines(1, "MASQUERADE_AS(`public.example')dnl", "MASQUERADE_AS(`corp.example')dnl") + c.lines(2, "FEATURE(`masquerade_envelope')dnl", "FEATURE(`allmasquerade')dnl") +
 			c.lines(3, "EXPOSED_USER(`root')dnl", "MASQUERADE_DOMAIN(`old.example')dnl", "FEATURE(`masquerade_entire_domain')dnl", "FEATURE(`limited_masquerade')dnl",
 				"FEATURE(`genericstable')GENERICS_DOMAIN(`relay.corp.example')dnl", "MASQUERADE_EXCEPTION(`sub.old.example')dnl")
 	}

@@ -366,6 +366,8 @@ func (b *stepBuilder) applyModifier(o settings.Option) (bool, error) {
 				b.note(o, migrate.Changed, err.Error()+"; the header is not added")
 			} else if fieldName.MatchString(e.Template()) {
 				b.appendEffect("headers_add", e.Text)
+				name, _, _ := strings.Cut(e.Template(), ":")
+				b.addedHeaders = append(b.addedHeaders, name)
 			} else if e.Template() != "" {
 				b.note(o, migrate.Changed, "a line that does not start with a header name is not added")
 			}

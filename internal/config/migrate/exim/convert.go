@@ -40,6 +40,8 @@ type conversion struct {
 	submission migrate.Mapping
 	// removesSender is set if submissions lose their Sender header.
 	removesSender bool
+	// addedHeaders holds the names of the headers that ACLs add.
+	addedHeaders []string
 	// senders is the expression for the users who may send from an address.
 	senders  migrate.Expression
 	reported map[settings.Line]bool
@@ -338,7 +340,7 @@ func (c *conversion) convertLimits() (limits migrate.Mapping) {
 		}
 		if n, err := strconv.Atoi(value); err == nil && l[1] == "recipients" && n < 100 {
 			value = "100"
-			c.caveat(migrate.Partial, "limits.recipients is set to its minimum of 100")
+			c.caveat(migrate.MorePermissive, "limits.recipients is set to its minimum of 100")
 		}
 		limits = limits.With(l[1], convertSize(value))
 		c.noteConverted(o, "limits."+l[1])

@@ -56,7 +56,7 @@ func (c *conversion) convertDKIM(d settings.Driver) {
 		_, signed := settings.Get(other.Options, "dkim_domain")
 		return kind.Value == "smtp" && !signed && !c.unused[other.Name]
 	}) {
-		c.caveat(migrate.Changed, "mail is also signed if it leaves through another transport")
+		c.caveat(migrate.Changed, "mail is also signed if it leaves through another transport, including mail from untrusted clients; limit dkim[].if to your own clients")
 	}
 	c.result.Sections = c.result.Sections.With("dkim", []migrate.Mapping{row})
 	for _, o := range []settings.Option{key, selector, domain} {

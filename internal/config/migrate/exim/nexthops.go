@@ -156,6 +156,13 @@ func (c *conversion) verifiesAnyHost(o settings.Option) bool {
 	return !known || len(names) > 0
 }
 
+// authenticates reports whether transport d logs in to any host.
+func authenticates(d settings.Driver) bool {
+	return slices.ContainsFunc(d.Options, func(o settings.Option) bool {
+		return (o.Name == "hosts_require_auth" || o.Name == "hosts_try_auth") && o.Value != ""
+	})
+}
+
 // clientCredentials returns the credentials from the first convertible client_send option. secured is set if
 // they are sent only over TLS.
 func (c *conversion) clientCredentials() (login migrate.Mapping, user migrate.Expression, secured bool, err error) {
@@ -289,6 +296,9 @@ func (c *conversion) hostNames(value string, depth int) (names []string, known b
 		}
 		names = append(names, strings.ToLower(strings.ReplaceAll(text, " ", "")))
 	}
+	if len(names) > 0 && names[0] == "!*" { // it matches no host
+		return nil, true
+	}
 	return names, true
 }
 
@@ -336,6 +346,9 @@ func (c *conversion) withTLSMode(row migrate.Mapping, d settings.Driver) migrate
 	}
 	required, verified, avoided := c.optionMatchesHosts(d, "hosts_require_tls", hosts), c.optionMatchesHosts(d, "tls_verify_hosts", hosts), c.optionMatchesHosts(d, "hosts_avoid_tls", hosts)
 	needsLogin, _ := settings.Get(d.Options, "hosts_require_auth")
+	if o, _ := settings.Get(d.Options, "tls_verify_hosts"); !verified && authenticates(d) && c.verifiesAnyHost(o) {
+		c.note(o, migrate.Stricter, "hosts outside this list may also need a valid certificate to receive the credentials; if one has none, give it a transport with auth.over: tls")
+	}
 	switch {
 	case verified && (required || needsLogin.Value != ""):
 		return row.With("tls", "verify")

@@ -16,6 +16,7 @@ const (
 	inTransport = base + "begin routers\nr:\n transport = t\n driver = manualroute\n route_list = * a.example\nbegin transports\nt:\n driver = smtp\n "
 	inPipe      = base + "begin routers\nr:\n transport = t\n driver = accept\nbegin transports\nt:\n driver = pipe\n command = /bin/cat\n user = mail\n "
 	inSigner    = inTransport + "dkim_domain = a.example\n dkim_selector = s\n dkim_private_key = /key\n "
+	withLogin   = "\n hosts_try_auth = *\nbegin authenticators\na:\n driver = plaintext\n client_condition = ${if def:tls_out_cipher}\n client_send = : ann : secret"
 	inLogin     = base + "begin authenticators\na:\n driver = dovecot\n server_socket = /run/auth\n"
 )
 
@@ -39,6 +40,10 @@ func TestOptionsThatAffectMailAreDecisions(t *testing.T) {
 		inPipe + "environment = A=1":                                            "environment",
 		inLogin:                                                                 "a:",
 		inLogin + " server_advertise_condition = ${if eq{$received_port}{587}}": "server_advertise_condition",
+		"recipients_max = 5":                                                    "recipients_max",
+		inTransport + "tls_verify_hosts = b.example" + withLogin:                "tls_verify_hosts",
+
+		inStatement + "add_header = X-Client: $sender_host_address\n" + strings.TrimPrefix(inTransport, base) + "headers_remove = x-client": "headers_remove",
 	} {
 		r := convertFiles(t, "", map[string]string{"exim.conf": text})
 		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool { return strings.HasPrefix(l.Option, option) && l.Outcome.IsDecision() }) {
@@ -67,6 +72,10 @@ func TestFrequentOptionsNeedNoDecision(t *testing.T) {
 		inTransport + `headers_add = X-A: 1\nX-B: 2`:                                   `['"X-A: 1"', '"X-B: 2"']`,
 		inTransport + "tls_certificate = /c.pem":                                       "{cert: /c.pem, key: /c.pem}",
 		inTransport + "tls_sni = a.example\n max_parallel = 2":                         "",
+		inTransport + "tls_verify_hosts = !*" + withLogin:                              "over: tls",
+		inTransport + "tls_verify_hosts = :" + withLogin:                               "over: tls",
+		inTransport + "tls_verify_hosts = a.example" + withLogin:                       "optional: true",
+		base + "begin routers\nr:\n driver = redirect\n data = $local_part@a.example":  "rcpt.local.lowerAscii()",
 		inPipe + "temp_errors = 64 : 75":                                               "temporary: [64, 75]",
 		inSigner + "dkim_canon = simple":                                               "canon: simple/simple",
 		inSigner + "dkim_sign_headers = ${env{IMPORT_HEADERS}}":                        "headers: [From, Date]",

@@ -3,6 +3,7 @@ package exim
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"quorumta/internal/config/migrate"
@@ -27,7 +28,7 @@ func (c *conversion) convertRedirect(d settings.Driver) (migrate.Mapping, error)
 	if path, ok := aliasFile(t); ok && migrate.FileMayExist(path) {
 		r = r.With("files", []string{path}).With("key", "rcpt.local")
 	} else {
-		e, err := c.defaultScope().compile(t)
+		e, err := c.redirectScope(d, t).compile(t)
 		if err != nil {
 			return nil, err
 		}
@@ -112,4 +113,14 @@ func aliasFile(t expansion.Text) (string, bool) {
 	}
 	path, ok := constant(t[0].Arguments[1])
 	return path, ok && isVariable(t[0].Arguments[0], "local_part")
+}
+
+// redirectScope returns the scope for the data of a redirect router. Exim routes with the local part in lowercase,
+// which shows if data copies it into the new address.
+func (c *conversion) redirectScope(d settings.Driver, data expansion.Text) scope {
+	caseful, _ := settings.Get(d.Options, "caseful_local_part")
+	if isTrue(caseful.Value) || !slices.ContainsFunc(data, func(n expansion.Node) bool { return n.Kind == expansion.Variable && n.Name == "local_part" }) {
+		return c.defaultScope()
+	}
+	return scope{conversion: c, names: map[string]migrate.Expression{"local_part": migrate.Member("rcpt.local.lowerAscii()")}}
 }

@@ -9,6 +9,7 @@ import (
 
 	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/migrate/exim/settings"
+	"quorumta/mail/header"
 )
 
 // convertTransports converts the transports.
@@ -255,6 +256,11 @@ func (c *conversion) headerSettings(drivers ...settings.Driver) migrate.Mapping 
 	for _, d := range drivers {
 		if o, names := c.constantOption(d, "headers_remove"); names != "" {
 			removed = append(removed, split(names, ':')...)
+			for _, name := range c.addedHeaders {
+				if header.Make(name, "").Among(split(names, ':')) {
+					c.note(o, migrate.Changed, name+" is not removed if a policy rule has added it; remove it from that rule, or limit the rule to the recipients that may see it")
+				}
+			}
 			c.noteConverted(o, "routers[].headers_remove")
 		}
 		o, ok := settings.Get(d.Options, "headers_add")

@@ -140,7 +140,7 @@ func (c *conversion) reportDefaults() {
 	note := func(option, reason string) { c.result.NoteGeneral(c.Path, option+" (default)", reason) }
 	c.result.NoteCommonDifferences(c.Path)
 	note("bounces", "they have no X-Failed-Recipients header; programs find the addresses in their delivery-status part")
-	note("postmaster", "mail for the postmaster is always accepted, whatever the rules say")
+	note("postmaster", "mail for the postmaster is always accepted, whatever the rules say; postmaster@HOSTNAME goes to the address in the postmaster key")
 	if slices.ContainsFunc(c.result.Routers, func(r migrate.Mapping) bool { return r.Get("redirect") != nil }) {
 		note("alias loops", "a recipient whose alias leads back to itself counts as verified, so its mail is accepted and may bounce")
 	}

@@ -75,6 +75,7 @@ func convert(s Source) (*conversion, error) {
 	unknown := migrate.And(c.contains(c.local, "rcpt.domain"), migrate.Not(migrate.Member("rcpt.known"))) // the command exits with 67
 	c.result.AcceptPrograms(migrate.Step{Name: "unknown users", If: unknown, Action: "reject", Reply: "550 5.1.1 User unknown"})
 	c.result.RemoveHeaders("Return-Path")
+	c.reportSubmissionProgram()
 	c.reportUnconverted()
 	return c, nil
 }
@@ -203,7 +204,7 @@ func (c *conversion) convertGeneral() {
 			c.note(call, migrate.Converted, "limits."+l.key)
 		} else if err == nil && n > 0 {
 			limits = limits.With(l.key, strconv.Itoa(l.minimum))
-			c.note(call, migrate.Partial, "limits."+l.key+" is set to its minimum of "+strconv.Itoa(l.minimum))
+			c.note(call, migrate.MorePermissive, "limits."+l.key+" is set to its minimum of "+strconv.Itoa(l.minimum))
 		}
 	}
 	if size, call := c.define("confMAX_MESSAGE_SIZE"); size == "" || size == "0" {

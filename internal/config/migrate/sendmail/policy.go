@@ -201,9 +201,10 @@ func (c *conversion) checkRecipient(untrusted migrate.Expression) {
 	if _, domain, ok := strings.Cut(c.host, "."); ok && c.feature("relay_entire_domain", "the host's domain is a relay domain") {
 		relay.words = append(relay.words, domain)
 	}
-	allowed := c.contains(c.local, "rcpt.domain")
+	allowed := migrate.Or(migrate.Or(c.contains(c.local, "rcpt.domain"), c.covers(relay, "rcpt.domain")), is(c.findAccess("destinations", "To:", byDomain, "rcpt.domain"), "RELAY"))
+	// A next hop that trusts this server might relay ann%far.example@ours.example.
+	allowed = migrate.And(allowed, migrate.Not(migrate.Member("rcpt.local").Call("matches", migrate.Text("[@%!]"))))
 	for _, e := range []migrate.Expression{
-		c.covers(relay, "rcpt.domain"), is(c.findAccess("destinations", "To:", byDomain, "rcpt.domain"), "RELAY"),
 		c.covers(relay, "client.ip"), is(c.findAccess("clients", "Connect:", byDomain, "client.ip"), "RELAY"), c.isLocalClient(),
 		c.covers(relay, "client.name"), is(c.findAccess("clients", "Connect:", byDomain, "client.name"), "RELAY"),
 	} {
@@ -219,6 +220,8 @@ var (
 	accessValue = regexp.MustCompile(`(?i)^(OK|RELAY|DISCARD|REJECT|(ERROR:\s*(\d\.\d+\.\d+:)?\s*)?"?[45]\d\d .*)$`)
 	// quotedReply matches a reply in double quotes.
 	quotedReply = regexp.MustCompile(`^"[45]`)
+	// tlsKey matches the keys that set the TLS policy of outbound mail.
+	tlsKey = regexp.MustCompile(`(?i)^(TLS_(Srv|Rcpt)|Try_TLS):`)
 	// throttleKey matches the keys for greet_pause, ratecontrol and conncontrol, which are reported themselves.
 	throttleKey = regexp.MustCompile(`(?i)^(GreetPause|ClientRate|ClientConn):`)
 )
@@ -231,6 +234,8 @@ func (c *conversion) checkAccessEntries(usesSpam bool) {
 		case strings.HasPrefix(strings.ToLower(e.key), "authinfo:"): // see convertAuthInfo
 		case throttleKey.MatchString(e.key):
 			c.noteEntry(e, migrate.Omitted, "not converted; see rates and the delay of policy.connect rules")
+		case tlsKey.MatchString(e.key):
+			c.noteEntry(e, migrate.Changed, "not converted, so this mail may be sent in plaintext or to an unverified host; add a router with a tls setting for it")
 		case m == nil:
 			c.noteEntry(e, migrate.MorePermissive, "this tag or form of key is not converted, so the entry has no effect")
 		case strings.EqualFold(m[1], "Spam") && (!usesSpam || strings.EqualFold(e.value, "FRIEND") || strings.EqualFold(e.value, "HATER")):

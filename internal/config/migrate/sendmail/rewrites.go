@@ -19,8 +19,7 @@ func (c *conversion) convertRewrites() {
 	if c.feature("allmasquerade", "recipient headers are rewritten like sender headers") {
 		places = []string{"headers", "errors_to", "disposition_notification_to", "apparently_to"}
 	}
-	envelope := c.feature("masquerade_envelope", "the envelope sender is rewritten like sender headers")
-	if envelope {
+	if c.feature("masquerade_envelope", "the envelope sender is rewritten like sender headers") {
 		places = append(places, "envelope_from")
 	}
 	// Sendmail rewrites at delivery, so a bounce still goes to the original sender.
@@ -54,9 +53,7 @@ func (c *conversion) convertRewrites() {
 		}
 		return
 	}
-	if envelope { // Sendmail derives the author of a bounce from the rewritten envelope sender
-		c.result.SendBouncesFrom(strings.ToLower(as))
-	}
+	c.result.SendBouncesFrom(strings.ToLower(as))
 	if matches = c.contains; entire {
 		matches = c.covers
 	}

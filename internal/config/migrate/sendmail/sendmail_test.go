@@ -39,6 +39,9 @@ func TestUnsupportedSettingsAreDecisions(t *testing.T) {
 		{"define(`confDELIVERY_MODE', `queue')", ""},
 		{"define(`confFORWARD_PATH', `/var/forward/$u:$z/.forward')", ""},
 		{"define(`LOCAL_MAILER_MAX', `100000')", ""},
+		{"define(`confMAX_RCPTS_PER_MESSAGE', `5')", ""},
+		{"define(`confREJECT_NUL', `true')", ""},
+		{"FEATURE(`ratecontrol', `nodelay')", ""},
 		{"include(`@/missing.m4')", ""},
 		{"DAEMON_OPTIONS(`Port=smtp, M=f')", ""},
 		{"FEATURE(`access_db', `LDAP')", ""},
@@ -57,7 +60,7 @@ func TestUnsupportedSettingsAreDecisions(t *testing.T) {
 		}
 		file := map[bool]string{true: "sendmail.mc", false: "table"}[c.table == ""]
 		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool {
-			return filepath.Base(l.File) == file && l.Line == 2 && slices.Contains([]migrate.Outcome{migrate.Rerouted, migrate.MorePermissive, migrate.Stricter}, l.Outcome)
+			return filepath.Base(l.File) == file && l.Line == 2 && l.Outcome.IsDecision()
 		}) {
 			t.Errorf("%s %s: the report has no decision for %s:2: %v", c.setting, c.table, file, r.Report)
 		}
@@ -75,6 +78,7 @@ func TestFrequentSettingsNeedNoDecision(t *testing.T) {
 		"define(`confMAX_HEADERS_LENGTH', `32768')":                                                        ".size() > 32768",
 		"define(`confNO_RCPT_ACTION', `add-to-undisclosed')":                                               "To: undisclosed-recipients:;",
 		"LOCAL_DOMAIN(`corp.example')":                                                                     "unqualified_for: [corp.example, localhost, relay.corp.example]",
+		"RELAY_DOMAIN(`corp.example')":                                                                     `rcpt.local.matches("[@%!]")`,
 		"define(`confTO_QUEUEWARN', `0')":                                                                  "warn_after: []",
 		"define(`confTO_QUEUERETURN', `2w')":                                                               "F 14d 30m",
 		"define(`confDOUBLE_BOUNCE_ADDRESS', `')":                                                          "double_bounce: discard",
@@ -108,6 +112,29 @@ func TestRequiredLoginIsDecisionOnPublicPort(t *testing.T) {
 		}
 		if got := slices.ContainsFunc(r.Report, func(l migrate.Line) bool { return strings.HasPrefix(l.Option, "AUTH on") && l.Outcome.IsDecision() }); got != want {
 			t.Errorf("on %s, the login is a decision: %t, want %t", address, got, want)
+		}
+	}
+}
+
+// The submission program's own files need a decision if they change mail or send it to another host.
+func TestSubmissionProgramIsReported(t *testing.T) {
+	for _, c := range []struct {
+		file, text string
+		want       bool
+	}{
+		{"submit.mc", "FEATURE(`msp')", false},
+		{"submit.mc", "FEATURE(`msp', `[127.0.0.1]', `25')", false},
+		{"submit.mc", "FEATURE(`msp', `[hub.example]', `25')", true},
+		{"submit.mc", "MASQUERADE_AS(`a.example')FEATURE(`msp')", true},
+		{"submit.cf", "D{MTAHost}[127.0.0.1]\n", false},
+		{"submit.cf", "D{MTAHost}[hub.example]\n", true},
+	} {
+		r, err := convertFiles(t, map[string]string{"sendmail.mc": "MAILER(smtp)", c.file: c.text})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := slices.ContainsFunc(r.Report, func(l migrate.Line) bool { return filepath.Base(l.File) == c.file && l.Outcome.IsDecision() }); got != c.want {
+			t.Errorf("%s needs a decision: %t, want %t", c.text, got, c.want)
 		}
 	}
 }

@@ -53,6 +53,17 @@ var unclaimedKinds = []settingKind{
 	kind(`conf(MAX_MESSAGE_SIZE|MAX_RCPTS_PER_MESSAGE)`, migrate.Stricter, "the value is not converted; the default in limits applies"),
 }
 
+// clientChecks maps the checks that protect against other machines to their replacements. They need a decision if
+// other machines can connect.
+var clientChecks = map[string]string{
+	"FEATURE ratecontrol": "see rates",
+	"FEATURE conncontrol": "see limits.per_client",
+	"confREJECT_NUL":      "see listeners[].bare_lf",
+}
+
+// isOff matches a Boolean value that is false.
+var isOff = regexp.MustCompile(`(?i)^(f|false|n|no)$`)
+
 // harmlessValue matches the variables, with their values, that ask for what quorumta does anyway.
 var harmlessValue = regexp.MustCompile(`^conf(?i:ME_TOO=([ty].*)?|(TRY_NULL_MX_LIST|MATCH_GECOS|USE_ERRORS_TO|SOFT_BOUNCE|SEVEN_BIT_INPUT)=[fn].*|NO_RCPT_ACTION=none|DELIVERY_MODE=[bi].*|` +
 	`DOUBLE_BOUNCE_ADDRESS=postmaster|MAX_(RCPTS_PER_MESSAGE|HEADERS_LENGTH)=0)$|^confTLS_SRV_OPTIONS=V$`)
@@ -82,7 +93,7 @@ func (c *conversion) reportUnconverted() {
 	}
 	c.result.NoteCommonDifferences(c.Path)
 	c.noteGeneral("postmaster", "mail for the postmaster is always accepted, whatever the rules say")
-	c.noteGeneral("header addresses", "those without a domain are qualified on arrival, unless the client is another machine and all recipients are in listeners[].submission.unqualified_for; Sendmail decides for each delivery. No X-Authentication-Warning header is added")
+	c.noteGeneral("header addresses", "those without a domain are qualified on arrival, unless the client is another machine and all recipients are in listeners[].submission.unqualified_for; Sendmail decides for each delivery. No X-Authentication-Warning header is added, and a missing From is also added to mail from the null sender")
 	if len(c.all("MAILER", "smtp")) == 0 && !isCF {
 		c.noteDefault("MAILER(`smtp')", migrate.Rerouted, "Sendmail has no SMTP mailer, but the routers deliver to remote hosts")
 	}
@@ -129,6 +140,9 @@ func (c *conversion) classify(call *mc.Call, isCF bool) (migrate.Outcome, string
 	}
 	if filtersLocalMail(call) {
 		return migrate.Rerouted, "this delivery agent and its filters are not run; local mail is appended to /var/mail/NAME, unless you change the transport accounts"
+	}
+	if advice := clientChecks[name]; advice != "" && slices.ContainsFunc(c.listeners, listener.isPublic) && !isOff.MatchString(call.Arg(1)) {
+		return migrate.MorePermissive, "not converted, so clients or mail that it rejected are accepted; " + advice
 	}
 	if i := slices.IndexFunc(unclaimedKinds, func(k settingKind) bool { return k.pattern.MatchString(name) }); i >= 0 {
 		return unclaimedKinds[i].outcome, unclaimedKinds[i].reason
