@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/delivery/route/nexthop"
 	"quorumta/internal/config"
 	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/migrate/exim"
@@ -53,6 +54,10 @@ func (c *postfixCmd) Run(s console.Streams, checker Checker) error {
 		return err
 	}
 	source := postfix.Source{Main: absolutePath(c.Main), Hostname: host, Postconf: postfix.FindPostconf(), OmitUnsupported: c.LeaveOut, Programs: c.sendmailSocket()}
+	source.CheckNextHop = func(text string) error {
+		_, err := nexthop.Parse(text)
+		return err
+	}
 	if c.Master != "" {
 		source.Master = absolutePath(c.Master)
 	}

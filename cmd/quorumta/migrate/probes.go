@@ -226,7 +226,7 @@ func summarizeProbes(all []probeResult, path string) *probeComparison {
 			out.NotCompared[cmp.Or(p.before.Unknown, p.after.Unknown, "the old mail server did not report a route")]++
 			continue
 		case probe.OtherSender:
-			before, now = "sent from "+p.before.Sender, "sent from "+p.after.Sender
+			before, now = "sent from "+cmp.Or(p.before.Sender, "<>"), "sent from "+cmp.Or(p.after.Sender, "<>")
 		case probe.OtherForm:
 			before, now = p.before.Form.Difference(p.after.Form)
 			p.by = "rewrites and header_edits"

@@ -89,7 +89,7 @@ func (r *Result) NoteCommonDifferences(path string) {
 	r.NoteGeneral(path, "outbound TLS", "DANE and MTA-STS are enforced for domains that publish them; see routers[].dane and routers[].mta_sts")
 	r.NoteGeneral(path, "letter case", "the domains of envelope addresses are converted to lowercase")
 	r.NoteGeneral(path, "client names", "they are looked up only in DNS, not in /etc/hosts")
-	r.NoteGeneral(path, "generated text", "bounces, SMTP replies and the headers that record a delivery, such as Received, are worded differently, and mail loops end at limits.received")
+	r.NoteGeneral(path, "generated text", "bounces, SMTP replies, message IDs and the headers that record a delivery, such as Received, are worded differently, and mail loops end at limits.received")
 }
 
 // The longest option and explanation in a report entry, in bytes.

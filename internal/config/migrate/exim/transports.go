@@ -3,13 +3,13 @@ package exim
 import (
 	"cmp"
 	"errors"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/migrate/exim/settings"
-	"quorumta/mail/header"
 )
 
 // convertTransports converts the transports.
@@ -257,7 +257,10 @@ func (c *conversion) headerSettings(drivers ...settings.Driver) migrate.Mapping 
 		if o, names := c.constantOption(d, "headers_remove"); names != "" {
 			removed = append(removed, split(names, ':')...)
 			for _, name := range c.addedHeaders {
-				if header.Make(name, "").Among(split(names, ':')) {
+				if slices.ContainsFunc(split(names, ':'), func(pattern string) bool {
+					matches, _ := path.Match(strings.ToLower(pattern), strings.ToLower(name))
+					return matches
+				}) {
 					c.note(o, migrate.Changed, name+" is not removed if a policy rule has added it; remove it from that rule, or limit the rule to the recipients that may see it")
 				}
 			}

@@ -22,6 +22,7 @@ func (c *conversion) convertContentChecks() {
 	if rows := c.loadHeaderChecks(c.main, "smtp_header_checks"); len(rows) > 0 {
 		rows = exceptMIME(rows)
 		c.addHeaderEdits(rows, migrate.Mapping{}.With("transports", c.transportsSharing("smtp_header_checks")))
+		c.reportRewrittenPrepends(rows)
 		for _, row := range slices.DeleteFunc(rows, headerCheck.edits) {
 			c.noteCheck(row, migrate.Converted, migrate.NotNeeded+"in this table, the action does not change the mail")
 		}
@@ -66,6 +67,7 @@ func (c *conversion) convertHeaderChecks() {
 				}
 				c.addHeaderEdits(rows, migrate.Mapping{}.Condition(migrate.And(migrate.Not(migrate.Member("message.report")), scopeCond)))
 				c.reportLateEdits(rows)
+				c.reportCompletedHeaders(rows)
 				c.reportNestedChecks(g.p, rows)
 			}
 			fields := migrate.Member("fields")

@@ -22,6 +22,8 @@ type Source struct {
 	OmitUnsupported bool
 	// Programs is the socket for the sendmail command, or empty if the node has none.
 	Programs string
+	// CheckNextHop, unless nil, returns an error if routers cannot parse a next hop.
+	CheckNextHop func(text string) error
 }
 
 // conversion holds the state of one call to Convert.

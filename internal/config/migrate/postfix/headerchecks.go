@@ -65,8 +65,23 @@ func (h headerCheck) testsFileNames() bool {
 func (h headerCheck) patterns() []pattern { return append([]pattern{h.pattern}, h.enclosing...) }
 
 // matchesField reports whether the entry applies to a header.
-func (h headerCheck) matchesField(field string) bool {
-	return !slices.ContainsFunc(h.patterns(), func(p pattern) bool { return regexp.MustCompile("(?s)"+p.expr).MatchString(field) == p.not })
+func (h headerCheck) matchesField(field string) bool { return h.matcher()(field) }
+
+// matcher returns matchesField with its patterns compiled once.
+func (h headerCheck) matcher() func(field string) bool {
+	patterns := h.patterns()
+	compiled := make([]*regexp.Regexp, len(patterns))
+	for i, p := range patterns {
+		compiled[i] = regexp.MustCompile("(?s)" + p.expr)
+	}
+	return func(field string) bool {
+		for i, p := range patterns {
+			if compiled[i].MatchString(field) == p.not {
+				return false
+			}
+		}
+		return true
+	}
 }
 
 // mimeHeaders lists the headers that Postfix looks up in mime_header_checks or smtp_mime_header_checks, even if they
@@ -230,30 +245,6 @@ func (c *conversion) addHeaderEdits(rows []headerCheck, keys migrate.Mapping) {
 		}
 		if c.result.Edits = append(c.result.Edits, row); h.edits() && c.expectsPostfixHeader(h) {
 			c.noteCheck(h, migrate.Changed, "the pattern expects the Received header of Postfix; adapt the entry "+strconv.Quote(name)+" of header_edits")
-		}
-	}
-}
-
-// unsignedHeader matches the start of the names of headers that DKIM signers usually omit.
-var unsignedHeader = regexp.MustCompile(`^(received|x-|user-agent|authentication-results)`)
-
-// milterHeaders lists the starts of the names of headers that common milters add.
-var milterHeaders = []string{"authentication-results:", "x-spam", "x-virus-", "x-rspamd-"}
-
-// reportLateEdits reports the entries of header_checks whose result differs because a node edits headers later
-// than Postfix does.
-func (c *conversion) reportLateEdits(rows []headerCheck) {
-	for _, h := range rows {
-		switch {
-		case !h.edits():
-		case editActions[h.action] == "remove" && slices.Contains([]string{"from", "date", "message-id"}, strings.TrimSuffix(h.header, ":")):
-			c.noteCheck(h, migrate.Changed, "the header is removed, but no new one is added, as Postfix does for local clients")
-		case strings.Contains(strings.ToLower(h.expr), "content-") && !h.skipsMIME():
-			c.noteCheck(h, migrate.Changed, "only the main header is changed, not the headers of MIME parts")
-		case len(c.result.Filters) > 0 && h.action != "PREPEND" && h.header != "" && slices.ContainsFunc(milterHeaders, h.mayMatch):
-			c.noteCheck(h, migrate.Changed, "the entry also applies to the headers that milters add, which Postfix exempts")
-		case len(c.result.Filters) > 0 && h.action != "PREPEND" && !unsignedHeader.MatchString(h.header):
-			c.noteCheck(h, migrate.Changed, "the header is changed"+afterMilters)
 		}
 	}
 }

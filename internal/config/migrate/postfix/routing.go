@@ -67,7 +67,6 @@ func (c *conversion) addCopyRouter() {
 		all[0] = joinFound(all)
 	}
 	if len(all) > 0 {
-		c.result.NoteGeneral(c.Main, "BCC copies", "mail that is addressed to the recipient of the copy arrives there once, not twice")
 		c.addRouter("bcc", migrate.Not(migrate.Member("message.report")), migrate.Mapping{}.With("copy", all[0].Text))
 	}
 }

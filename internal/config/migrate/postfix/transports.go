@@ -259,7 +259,7 @@ func (c *conversion) scanTransportTables(name string) {
 			case name == "transport_maps" && (transport == "local" || transport == "virtual"):
 			case builtIn[transport] == "" && !c.hasTransport(transport) || kind == "local" || kind == "virtual":
 				line.Outcome, line.Reason = migrate.Stricter, "the transport "+transport+" is not available; mail that matches such an entry is deferred until you define it in transports or change the entry"
-			case kind == "smtp" && strings.ContainsAny(next, "%@/<>*"):
+			case kind == "smtp" && !c.isValidNextHop(next):
 				line.Outcome, line.Reason = migrate.Stricter, next+" is not a valid next hop; mail that matches this entry is deferred until you correct it"
 			}
 			if line.Reason != "" {
@@ -267,6 +267,12 @@ func (c *conversion) scanTransportTables(name string) {
 			}
 		}
 	}
+}
+
+// isValidNextHop reports whether a router can use the hosts in a table's result. A result that refers to the groups
+// of a pattern is not known yet.
+func (c *conversion) isValidNextHop(hosts string) bool {
+	return !strings.ContainsAny(hosts, "%@/<>*") && (c.CheckNextHop == nil || strings.Contains(hosts, "$") || c.CheckNextHop("smtp:"+hosts) == nil)
 }
 
 // resultLine returns a report line for the first entry with the given result in a table of the named parameter.
