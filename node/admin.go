@@ -2,19 +2,19 @@ package node
 
 import (
 	"context"
-
-	"golang.org/x/sync/errgroup"
 )
 
-// serveAdmin serves the admin API until ctx ends, and the public queue listing socket if one is configured.
-func (n *node) serveAdmin(ctx context.Context) error {
-	path := n.file.Admin.Queue
-	n.adminOptions.Guard = n.connectionGuard()
-	if path == "" {
-		return n.admin.Serve(ctx, n.adminOptions)
+// serveAdmin serves the admin API until ctx ends. It calls listening once its socket and port are open.
+func (n *node) serveAdmin(ctx context.Context, listening func()) error {
+	n.adminOptions.Guard, n.adminOptions.Listening = n.connectionGuard(), listening
+	return n.admin.Serve(ctx, n.adminOptions)
+}
+
+// serveMailq serves the public queue listing socket, if one is configured, until ctx ends. It calls listening once
+// the socket is open.
+func (n *node) serveMailq(ctx context.Context, listening func()) error {
+	if n.file.Admin.Queue == "" {
+		return nil
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return n.admin.Serve(ctx, n.adminOptions) })
-	g.Go(func() error { return n.admin.ServePublic(ctx, path, n.connectionGuard()) })
-	return g.Wait()
+	return n.admin.ServePublic(ctx, n.file.Admin.Queue, n.connectionGuard(), listening)
 }

@@ -106,6 +106,17 @@ func startComponent(ctx context.Context, broken chan<- error, name string, f fun
 	return r
 }
 
+// startServer is like startComponent, but waits until serve has called listening or has returned.
+func startServer(ctx context.Context, broken chan<- error, name string, serve func(ctx context.Context, listening func()) error) *component {
+	open := make(chan struct{})
+	c := startComponent(ctx, broken, name, func(ctx context.Context) error { return serve(ctx, func() { close(open) }) })
+	select {
+	case <-open:
+	case <-c.ended:
+	}
+	return c
+}
+
 // stop cancels the component and waits for it to return.
 func (c *component) stop() {
 	c.cancel()
@@ -141,9 +152,10 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	compare := startComponent(ctx, broken, "drift", n.drift.Run)
 	domains := startComponent(ctx, broken, "domain check", n.domains.Run)
 	renew := startComponent(ctx, broken, "certificates", n.authority.Keep)
-	adminServer := startComponent(ctx, broken, "admin", n.serveAdmin)
+	adminServer := startServer(ctx, broken, "admin", n.serveAdmin)
+	mailq := startServer(ctx, broken, "mailq", n.serveMailq)
 	sweep := startComponent(ctx, broken, "set aside", n.sweepSetAside)
-	webServer := startComponent(ctx, broken, "view", n.webUI.Run)
+	webServer := startServer(ctx, broken, "view", n.webUI.Serve)
 	receive := startComponent(ctx, broken, "smtp", n.runInbound) // after admin and view, so that both are up once SMTP greets
 	serve := startComponent(ctx, broken, "api", n.afterConfiguration(n.applications.Run))
 	metricsLoop := startComponent(ctx, broken, "metrics", func(ctx context.Context) error {
@@ -153,11 +165,9 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 		}
 		return n.telemetry.Serve(ctx, metrics, n.readiness.Err)
 	})
-	n.log.Info("node started", "version", n.version, "cluster", n.cluster.ClusterID(), "listeners", fmt.Sprint(n.smtp.Addresses()), "fips140", fips.Mode())
-	for _, w := range append(n.file.Warnings(), hostWarnings(n.file)...) {
-		n.log.Warn(w)
+	if len(broken) == 0 {
+		n.announceStart()
 	}
-	n.notifySystemd("READY=1")
 	alive := startComponent(ctx, broken, "watchdog", n.runWatchdog)
 	err = n.waitForShutdown(ctx, broken, reload)
 	if err == nil {
@@ -166,7 +176,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	serve.stop()
 	receive.stop()
 	deliver.stop()
-	for _, c := range []*component{secure, tables, renew, domains, compare, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, ready, queue, count, cluster, keys, webServer, adminServer} {
+	for _, c := range []*component{secure, tables, renew, domains, compare, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
 		c.stop()
 	}
 	n.resolver.Close()
@@ -175,6 +185,15 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	alive.stop()
 	n.log.Info("node stopped")
 	return err
+}
+
+// announceStart logs the start with the warnings about the configuration, and notifies systemd.
+func (n *node) announceStart() {
+	n.log.Info("node started", "version", n.version, "cluster", n.cluster.ClusterID(), "listeners", fmt.Sprint(n.smtp.Addresses()), "fips140", fips.Mode())
+	for _, w := range append(n.file.Warnings(), hostWarnings(n.file)...) {
+		n.log.Warn(w)
+	}
+	n.notifySystemd("READY=1")
 }
 
 // awaitLeaders waits up to leaderWaitTimeout for the queue to become ready. A new node knows no leader yet,

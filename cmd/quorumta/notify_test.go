@@ -1,14 +1,18 @@
 package main_test
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/test/testenv"
 )
 
 // A node notifies systemd that it is ready, that it is alive, and that it is stopping.
@@ -52,4 +56,24 @@ func TestNodeNotifiesSystemd(t *testing.T) {
 		t.Fatal(err)
 	}
 	hear("STOPPING=1", "WATCHDOG=1")
+}
+
+// A node does not announce its start before its ports are open, and so never if one of them is in use.
+func TestStartIsAnnouncedOnlyWithOpenPorts(t *testing.T) {
+	t.Parallel()
+	web := testenv.Address(t).String()
+	n := startCluster(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:1", Edit: func(_ string, config []byte) []byte {
+		config = regexp.MustCompile(`(?m)^web:.*\n(  .*\n)*`).ReplaceAll(config, nil)
+		return fmt.Appendf(config, "\nweb: {listen: %q, tls: \"off\"}\n", web)
+	}}).Nodes[0]
+	n.Kill()
+	l, err := net.Listen("tcp", web)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	out, errs, status := command(t, "serve", "--config", n.Config)
+	if status == 0 || !strings.Contains(errs, "cannot listen on the web UI address") || strings.Contains(out+errs, "node started") {
+		t.Errorf("serve: status %d; want a failure to listen, without the announcement:\n%s%s", status, out, errs)
+	}
 }

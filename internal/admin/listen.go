@@ -31,6 +31,8 @@ type Options struct {
 	Log   *slog.Logger
 	// Authority issues certificates to administrators.
 	Authority Authority
+	// Listening, unless nil, is called once the socket and the port are open.
+	Listening func()
 }
 
 // maxConnections is the connection limit of the socket and, separately, of the port.
@@ -76,6 +78,9 @@ func (s *Server) Serve(ctx context.Context, o Options) error {
 	ended := make(chan error, len(listeners))
 	for _, l := range listeners {
 		go func() { ended <- h.Serve(l) }()
+	}
+	if o.Listening != nil {
+		o.Listening()
 	}
 	<-ctx.Done()
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)

@@ -61,8 +61,9 @@ const (
 	maxConnectionsPerUser = 20
 )
 
-// ServePublic serves the mailq API on a socket that every local user can open, until ctx is done.
-func (s *Server) ServePublic(ctx context.Context, path string, guard clientlimit.Guard) error {
+// ServePublic serves the mailq API on a socket that every local user can open, until ctx is done. It calls listening
+// once the socket is open.
+func (s *Server) ServePublic(ctx context.Context, path string, guard clientlimit.Guard, listening func()) error {
 	log := guard.Log
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return fmt.Errorf("cannot create the directory for the mailq socket: %w", err)
@@ -85,6 +86,7 @@ func (s *Server) ServePublic(ctx context.Context, path string, guard clientlimit
 		_ = l.Close()
 		return fmt.Errorf("cannot make the mailq socket accessible to all users: %w", err)
 	}
+	listening()
 	if err := h.Serve(clientlimit.Listen(l, clientlimit.Options{Name: "queue", MaxTotal: maxPublicConnections, MaxPerClient: maxConnectionsPerUser, Guard: guard})); ctx.Err() == nil {
 		return fmt.Errorf("cannot serve the mailq socket: %w", err)
 	}

@@ -21,7 +21,7 @@ func TestPublicSocketOnlyListsTheQueue(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
-		ended <- h.server.ServePublic(ctx, path, clientlimit.Guard{Log: slog.New(slog.DiscardHandler)})
+		ended <- h.server.ServePublic(ctx, path, clientlimit.Guard{Log: slog.New(slog.DiscardHandler)}, func() {})
 	}()
 	wait(t, func() bool { info, err := os.Stat(path); return err == nil && info.Mode().Perm() == 0o666 })
 	client := api.DialSocket(path)

@@ -76,11 +76,16 @@ func (r *Rooms) SetPasswordFile(path string) {
 }
 
 // Run runs both until ctx ends.
-func (r *Rooms) Run(ctx context.Context) error {
+func (r *Rooms) Run(ctx context.Context) error { return r.Serve(ctx, func() {}) }
+
+// Serve is like Run, and calls listening once the web UI's port is open, or at once if there is none.
+func (r *Rooms) Serve(ctx context.Context, listening func()) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.alerts.Run(ctx) })
 	if r.webUI != nil {
-		g.Go(func() error { return r.webUI.Run(ctx) })
+		g.Go(func() error { return r.webUI.Run(ctx, listening) })
+	} else {
+		listening()
 	}
 	return g.Wait()
 }

@@ -108,12 +108,13 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// Run listens on the configured address and serves until ctx is done.
-func (s *Server) Run(ctx context.Context) error {
+// Run listens on the configured address, calls listening, and serves until ctx is done.
+func (s *Server) Run(ctx context.Context, listening func()) error {
 	l, err := net.Listen("tcp", s.o.Listen)
 	if err != nil {
 		return fmt.Errorf("cannot listen on the web UI address: %w", err)
 	}
+	listening()
 	return s.Serve(ctx, l)
 }
 
