@@ -3,11 +3,10 @@ package table
 import (
 	"bytes"
 	"iter"
-	"slices"
 )
 
 // FallbackKeys yields the fallback keys of key for the named forms, in order. An IP address yields itself and its
-// shorter prefixes, regardless of forms, and then * if that is among them. For ann+x@a.corp.example, the forms are:
+// shorter prefixes, regardless of forms. For ann+x@a.corp.example, the forms are:
 //
 //	address   ann+x@a.corp.example
 //	plain     ann@a.corp.example
@@ -24,8 +23,8 @@ func FallbackKeys(key string, forms []string) iter.Seq[string] {
 		folded := normalizeKey(nil, []byte(key))
 		at := bytes.LastIndexByte(folded, '@')
 		if at < 0 && isIPAddress(folded) {
-			if yield(string(folded)) && yieldIPPrefixes(folded, yield) && slices.Contains(forms, "*") {
-				yield("*")
+			if yield(string(folded)) {
+				yieldIPPrefixes(folded, yield)
 			}
 			return
 		}
@@ -40,15 +39,14 @@ func FallbackKeys(key string, forms []string) iter.Seq[string] {
 }
 
 // yieldIPPrefixes yields the prefixes of an IP address, removing one trailing component at a time.
-// It returns false if yield has.
-func yieldIPPrefixes(key []byte, yield func(string) bool) bool {
+func yieldIPPrefixes(key []byte, yield func(string) bool) {
 	for {
 		sep := bytes.LastIndexAny(key, ".:")
-		if key = bytes.TrimRight(key[:max(sep, 0)], ":"); len(key) == 0 {
-			return true
+		if sep < 0 {
+			return
 		}
-		if !yield(string(key)) {
-			return false
+		if key = bytes.TrimRight(key[:sep], ":"); len(key) == 0 || !yield(string(key)) {
+			return
 		}
 	}
 }

@@ -63,12 +63,3 @@ func TestFindUsesOnlyConfiguredForms(t *testing.T) {
 		}
 	}
 }
-
-// An IP address falls back to "*" if, and only if, that form is listed.
-func TestIPAddressFallsBackToStar(t *testing.T) {
-	for form, want := range map[string]string{"*": "192.0.2.7 192.0.2 192.0 192 *", "parents": "192.0.2.7 192.0.2 192.0 192"} {
-		if got := strings.Join(slices.Collect(FallbackKeys("192.0.2.7", []string{"domain", form})), " "); got != want {
-			t.Errorf("with %s, the keys are %s, want %s", form, got, want)
-		}
-	}
-}

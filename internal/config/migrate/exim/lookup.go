@@ -38,7 +38,7 @@ func (c *conversion) addFileLookup(lookupType, path string, key migrate.Expressi
 	if wildcard || partial {
 		forms = append(forms, ".parents")
 	}
-	if wildcard || strings.Contains(lookupType, "*") || strings.HasPrefix(lookupType, "partial0") {
+	if hasDefaultEntry(lookupType) {
 		forms = append(forms, "*")
 	}
 	switch method = "find"; {
@@ -91,10 +91,27 @@ func (s scope) compileLookup(n expansion.Node) (migrate.Expression, error) {
 		key = migrate.Member(nextHopHosts)
 	}
 	if method == "find" {
-		key = typedValue(key)
+		key = withDefaultKey(n.LookupType, typedValue(key))
 		return s.compileLookupBranches(n, 2, table.Call(method, key), migrate.Relation(key, "in", table))
 	}
 	return s.compileLookupBranches(n, 2, table.Call(method, key), hasExactKey(table, key))
+}
+
+// hasDefaultEntry reports whether a lookup type falls back to the entry "*".
+func hasDefaultEntry(lookupType string) bool {
+	return strings.Contains(lookupType, "wildlsearch") || strings.Contains(lookupType, "*") || strings.HasPrefix(lookupType, "partial0")
+}
+
+// withDefaultKey appends "*" to a key that may be an IP address, for which lookups[].find does not try that entry.
+func withDefaultKey(lookupType string, key migrate.Expression) migrate.Expression {
+	switch {
+	case !hasDefaultEntry(lookupType):
+	case key.Text == nextHopHosts:
+		return migrate.Member("(" + nextHopHosts + ` + ["*"])`)
+	case key.Text == "client.ip":
+		return migrate.List(migrate.Member("string(client.ip)"), migrate.Text("*"))
+	}
+	return key
 }
 
 // inDirectory returns a condition that the directory at path has a file with the given name.

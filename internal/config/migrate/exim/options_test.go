@@ -98,3 +98,17 @@ func TestFrequentOptionsNeedNoDecision(t *testing.T) {
 		}
 	}
 }
+
+// The entry "*" applies to IP addresses if, and only if, the lookup type has a default entry.
+func TestDefaultEntryAppliesToIPAddresses(t *testing.T) {
+	const login = inTransport + "hosts_try_auth = *\nbegin authenticators\na:\n driver = plaintext\n client_send = : ann : "
+	for text, want := range map[string]string{
+		login + "${lookup{$host}nwildlsearch{/table}}":                              `find((site.hosts + ["*"]))`,
+		login + "${lookup{$host}partial-lsearch{/table}}":                           "find(site.hosts)",
+		inStatement + "condition = ${lookup{$sender_host_address}lsearch*{/table}}": `[string(client.ip), "*"]`,
+	} {
+		if got := convertFiles(t, "", map[string]string{"exim.conf": text}).Print("", ""); !strings.Contains(got, want) {
+			t.Errorf("%q gives\n%s\nwant %s", text, got, want)
+		}
+	}
+}
