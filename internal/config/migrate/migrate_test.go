@@ -127,7 +127,7 @@ func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 	}
 }
 
-// Once the placeholder for an unsupported rule is dropped, the report no longer says that its mail is deferred.
+// An unsupported rule whose placeholder is dropped is reported as more open.
 func TestDroppedPlaceholderIsReportedAsMoreOpen(t *testing.T) {
 	from := Line{File: "main.cf", Line: 3, Option: "odd"}
 	var r Result

@@ -22,7 +22,7 @@ type Command struct {
 	RemoveArguments bool
 	// Trusted lists the accounts to which the remaining settings do not apply.
 	Trusted []string
-	// FullName puts the account's full name in a generated From field, whoever the sender is.
+	// FullName puts the account's full name in a generated From field, regardless of the envelope sender.
 	FullName bool
 	// OwnSender replaces any sender but the null sender with the account's address.
 	OwnSender bool

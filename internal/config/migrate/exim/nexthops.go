@@ -347,7 +347,7 @@ func (c *conversion) withTLSMode(row migrate.Mapping, d settings.Driver) migrate
 	required, verified, avoided := c.optionMatchesHosts(d, "hosts_require_tls", hosts), c.optionMatchesHosts(d, "tls_verify_hosts", hosts), c.optionMatchesHosts(d, "hosts_avoid_tls", hosts)
 	needsLogin, _ := settings.Get(d.Options, "hosts_require_auth")
 	if o, _ := settings.Get(d.Options, "tls_verify_hosts"); !verified && authenticates(d) && c.verifiesAnyHost(o) {
-		c.note(o, migrate.Stricter, "hosts outside this list may also need a valid certificate to receive the credentials; if one has none, give it a transport with auth.over: tls")
+		c.note(o, migrate.Stricter, "hosts outside this list may also need a valid certificate to receive the credentials; if one has a private CA or a self-signed certificate, add that to transports[].smtp.tls.ca")
 	}
 	switch {
 	case verified && (required || needsLogin.Value != ""):
