@@ -41,15 +41,14 @@ const (
 	// Item names of the account key and, as a prefix, of the certificates.
 	accountItem     = "acme/account"
 	certificateItem = "acme/certificate/"
-	// methodChallenge is the RPC that gives a member a challenge to serve.
-	methodChallenge = "acme.answer"
 	// checkInterval is how often certificates are checked. Failed orders back off exponentially from
 	// minBackoff to maxBackoff, because CAs enforce rate limits.
 	checkInterval = time.Minute
 	minBackoff    = 2 * time.Minute
 	maxBackoff    = 12 * time.Hour
-	// publishTimeout limits sending a challenge to the members.
-	publishTimeout = 5 * time.Second
+	// minFetchRetry is the first pause after a failure to fetch a certificate from the cluster. It doubles up to
+	// checkInterval.
+	minFetchRetry = time.Second
 )
 
 // Options configures a Keeper. All fields are required, except that only acme.dns.command needs Start.
@@ -107,6 +106,14 @@ type certState struct {
 	renewed, advised time.Time
 }
 
+// cancelBackoff allows the next order at once, unless the CA at directory has requested a delay.
+func (h *certState) cancelBackoff(directory string) {
+	h.next = time.Time{}
+	if h.blockedBy == directory {
+		h.next = h.blockedUntil
+	}
+}
+
 // New returns a Keeper for the certificates in wanted, which may be nil.
 func New(o Options, wanted *config.ACME) (*Keeper, error) {
 	k := &Keeper{o: o, wake: make(chan struct{}, 1), held: map[string]*certState{}}
@@ -124,10 +131,8 @@ func (k *Keeper) Want(wanted *config.ACME) error {
 	if wanted != nil {
 		for _, x := range wanted.Certificates {
 			if h := k.held[x.Name]; h != nil {
-				h.next, h.advice.next = time.Time{}, time.Time{}
-				if h.blockedBy == wanted.Directory {
-					h.next = h.blockedUntil
-				}
+				h.advice.next = time.Time{}
+				h.cancelBackoff(wanted.Directory)
 				continue
 			}
 			h, err := k.initialState(x)
@@ -243,22 +248,28 @@ func (k *Keeper) Run(ctx context.Context) error {
 	var responders sync.WaitGroup
 	responders.Go(func() { k.responder.serve(ctx, k.o.Listen, k.o.Log) })
 	defer responders.Wait()
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
+	retry := minFetchRetry
 	for {
 		changed := k.o.Node.MapChanged()
 		k.mu.Lock()
 		wanted := k.wanted
 		k.mu.Unlock()
+		fetchFailed := false
 		if k.o.Node.Restricted() {
 			k.deleteLocalCopies()
 		} else if wanted != nil {
-			k.reconcile(ctx, wanted)
+			fetchFailed = k.reconcile(ctx, wanted)
+		}
+		pause := checkInterval
+		if fetchFailed {
+			pause, retry = retry, min(2*retry, checkInterval)
+		} else {
+			retry = minFetchRetry
 		}
 		select {
 		case <-changed:
 		case <-k.wake:
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return nil
 		}
@@ -276,22 +287,25 @@ func (k *Keeper) deleteLocalCopies() {
 }
 
 // reconcile fetches the certificates that other nodes ordered, and orders those that are due. It does nothing
-// while the cluster cannot store them; the map changes once it can.
-func (k *Keeper) reconcile(ctx context.Context, wanted *config.ACME) {
+// while the cluster cannot store them; the map changes once it can. It reports whether a fetch has failed, as
+// happens on a new node that has not reached the other members yet.
+func (k *Keeper) reconcile(ctx context.Context, wanted *config.ACME) (fetchFailed bool) {
 	if !k.mayOrder(k.o.Node.Map()) {
-		return
+		return false
 	}
 	for _, x := range wanted.Certificates {
 		if err := k.fetchFromCluster(ctx, x.Name); err != nil {
 			if !errors.Is(err, cluster.ErrOvertaken) { // the next map lists a newer certificate
 				k.o.Log.Warn("failed to fetch an ACME certificate that another node ordered", "name", x.Name, "error", err)
 			}
+			fetchFailed = true
 			continue
 		}
 		if k.isOrderer() {
 			k.maintain(ctx, wanted, x)
 		}
 	}
+	return fetchFailed
 }
 
 // mayOrder reports whether the cluster can store certificates yet. If not, that must not count as a failed
@@ -334,7 +348,6 @@ func (k *Keeper) fetchFromCluster(ctx context.Context, name string) error {
 // order runs one order, and schedules a retry if it fails.
 func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued) {
 	before, limit := k.state(x.Name), orderTimeout
-	tries := before.tries
 	if wanted.DNS != nil {
 		limit += acmedns.Timeout + time.Duration(wanted.DNS.Wait)
 	}
@@ -358,15 +371,23 @@ func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued)
 		}
 		return // fetchFromCluster installs it
 	}
-	now := time.Now()
+	k.scheduleRetry(wanted, x.Name, err, time.Now())
+}
+
+// scheduleRetry records that an order for the named certificate, placed with the settings in wanted, has failed.
+func (k *Keeper) scheduleRetry(wanted *config.ACME, name string, err error, now time.Time) {
 	k.mu.Lock()
-	h := k.held[x.Name]
-	pause := retryPause(tries, h.pair.Leaf.NotAfter.Sub(now), requestedDelay(err, now))
+	h := k.held[name]
+	pause := retryPause(h.tries, h.pair.Leaf.NotAfter.Sub(now), requestedDelay(err, now))
 	err = withRetryTime(err, now)
-	h.failed, h.tries, h.next = err, tries+1, now.Add(pause)
+	h.failed, h.tries, h.next = err, h.tries+1, now.Add(pause)
 	h.blockedUntil, h.blockedBy = now.Add(requestedDelay(err, now)), wanted.Directory
+	if k.wanted != wanted && k.wanted != nil { // reloaded during the order
+		h.cancelBackoff(k.wanted.Directory)
+		pause = max(h.next.Sub(now), 0)
+	}
 	k.mu.Unlock()
-	k.o.Log.Error("ACME certificate order failed; keeping the current certificate and retrying later", "name", x.Name, "after", pause.String(), "error", err)
+	k.o.Log.Error("ACME certificate order failed; keeping the current certificate and retrying later", "name", name, "after", pause.String(), "error", err)
 }
 
 // retryPause returns the backoff after tries failures. It is shortened for a certificate that expires in left,
@@ -402,7 +423,7 @@ func (k *Keeper) tryOrder(ctx context.Context, wanted *config.ACME, x value.Issu
 	case k.o.Listen.TLS != "":
 		kinds = append(kinds, alpn01)
 	}
-	o := order{client: client, kind: kinds[h.tries%len(kinds)], publish: k.publishChallenge}
+	o := order{client: client, kind: kinds[h.tries%len(kinds)], publish: k.publishChallenges}
 	o.dns = acmedns.Publisher{Settings: wanted.DNS, Log: k.o.Log}
 	if k.o.Commands != nil {
 		o.dns.Start = k.o.Commands.Start
@@ -417,25 +438,6 @@ func (k *Keeper) tryOrder(ctx context.Context, wanted *config.ACME, x value.Issu
 	name := certificateItem + x.Name
 	item := cluster.Item{Name: name, Label: namesLabel(x), By: k.o.Node.Name()}
 	return k.o.Node.Keep(ctx, item, withDirectory(text, wanted.Directory), k.o.Node.Map().Newest(name).Number, 1)
-}
-
-// publishChallenge makes all live members serve a challenge.
-func (k *Keeper) publishChallenge(ctx context.Context, c challenge) error {
-	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
-	defer cancel()
-	k.responder.add(c, time.Now())
-	var notifications sync.WaitGroup
-	for _, x := range k.o.Node.Nodes() {
-		if x.Alive && x.Name != k.o.Node.Name() {
-			notifications.Go(func() {
-				if err := jsoncall.Call(k.o.Node.Call).Do(ctx, x.Name, methodChallenge, c, &struct{}{}); err != nil {
-					k.o.Log.Warn("failed to send an ACME challenge to a cluster member", "member", x.Name, "error", err)
-				}
-			})
-		}
-	}
-	notifications.Wait()
-	return ctx.Err()
 }
 
 // accountKey returns the cluster's ACME account key, generating and storing it on first use.

@@ -1,13 +1,22 @@
 package acme
 
 import (
+	"context"
+	"errors"
+	"log/slog"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
+	"quorumta/queue"
 )
 
 // TestOrderWaitsForFormatVersion checks that no certificate is ordered until the cluster can store it, that
@@ -46,4 +55,81 @@ func TestWrongClockDoesNotRepeatOrders(t *testing.T) {
 			t.Errorf("orderDue() = %t after a renewal at %v, want %t", !want, renewed, want)
 		}
 	}
+}
+
+// A reload cancels the backoff whether it comes during the failing order or after it, but never a delay that the same
+// CA has requested.
+func TestReloadCancelsBackoff(t *testing.T) {
+	x := value.Issued{Name: "public", Names: []string{"mx.corp.example"}}
+	pair, err := selfSigned(x.Names, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		failure   error
+		directory string
+		due       bool
+	}{
+		{errors.New("challenge failed"), "first", true},
+		{retryLaterError{time.Hour}, "first", false},
+		{retryLaterError{time.Hour}, "second", true},
+	} {
+		for _, during := range []bool{false, true} {
+			old := &config.ACME{Directory: "first", Certificates: []value.Issued{x}}
+			k := &Keeper{o: Options{Log: slog.New(slog.DiscardHandler)}, wanted: old, held: map[string]*certState{x.Name: {pair: pair}}}
+			if !during {
+				k.scheduleRetry(old, x.Name, c.failure, time.Now())
+				if k.orderDue(x, old.Directory, time.Now()) {
+					t.Errorf("%v: orderDue() = true before the reload, want a backoff", c.failure)
+				}
+			}
+			if err := k.Want(&config.ACME{Directory: c.directory, Certificates: old.Certificates}); err != nil {
+				t.Fatal(err)
+			}
+			if during {
+				k.scheduleRetry(old, x.Name, c.failure, time.Now())
+			}
+			if got := k.orderDue(x, c.directory, time.Now()); got != c.due {
+				t.Errorf("%v, %s CA, reload during the order %t: orderDue() = %t, want %t", c.failure, c.directory, during, got, c.due)
+			}
+		}
+	}
+}
+
+// A failed fetch is retried within seconds, at growing intervals, even if the cluster map does not change.
+func TestFailedFetchIsRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		discard := slog.New(slog.DiscardHandler)
+		node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, Level: control.CertifiedLevel, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: discard})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = node.Close() })
+		q := queue.New(node, queue.Options{Log: discard, SpoolDir: t.TempDir()})
+		var log strings.Builder
+		k, err := New(Options{Node: node, Data: t.TempDir(), Log: slog.New(slog.NewTextHandler(&log, nil))},
+			&config.ACME{Directory: "https://127.0.0.1:1", Certificates: []value.Issued{{Name: "public", Names: []string{"mx.corp.example"}}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-k.wake
+		var running sync.WaitGroup
+		t.Cleanup(running.Wait)
+		running.Go(func() { _ = node.Run(t.Context()) })
+		running.Go(func() { _ = q.Run(t.Context()) })
+		time.Sleep(10 * time.Second) // virtual time, in which the cluster bootstraps
+		if err := node.Keep(t.Context(), cluster.Item{Name: certificateItem + "public"}, []byte("not PEM"), 0, 1); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if err := k.Run(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Count(log.String(), "failed to fetch"); got != 4 {
+			t.Errorf("%d fetches in 10 s, want 4 (after 0, 1, 3 and 7 s):\n%s", got, log.String())
+		}
+	})
 }

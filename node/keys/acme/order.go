@@ -45,8 +45,8 @@ type order struct {
 	client *acme.Client
 	// kind is the challenge type to use.
 	kind string
-	// publish makes all nodes serve a challenge.
-	publish func(context.Context, challenge) error
+	// publish makes all nodes serve the challenges.
+	publish func(context.Context, []challenge) error
 	// dns publishes the challenges instead if kind is dns01.
 	dns acmedns.Publisher
 	// replaces is the certificateID of the certificate that is being renewed, or "".
@@ -192,22 +192,27 @@ func (o *order) authorize(ctx context.Context, urls []string) error {
 // publishAll makes the responses to the challenges available to the CA. cleanup is never nil.
 func (o *order) publishAll(ctx context.Context, all []pending) (cleanup func(), err error) {
 	var records []acmedns.Challenge
+	var served []challenge
 	for _, p := range all {
 		var c challenge
 		if o.kind == dns01 {
 			c.Response, err = o.client.DNS01ChallengeRecord(p.challenge.Token)
 			records = append(records, acmedns.Challenge{Host: p.name, Text: c.Response})
-		} else if c, err = o.challengeFor(p.name, p.challenge.Token); err == nil {
-			err = o.publish(ctx, c)
+		} else {
+			c, err = o.challengeFor(p.name, p.challenge.Token)
+			served = append(served, c)
 		}
 		if err != nil {
-			break
+			return func() {}, err
 		}
 	}
-	if err != nil || len(records) == 0 {
-		return func() {}, err
+	switch {
+	case len(records) > 0:
+		return o.dns.Publish(ctx, records)
+	case len(served) > 0:
+		err = o.publish(ctx, served)
 	}
-	return o.dns.Publish(ctx, records)
+	return func() {}, err
 }
 
 // challengeFor returns the challenge response for a name and token.

@@ -43,7 +43,12 @@ func TestCertificateIsIssuedForBothChallengeTypes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	show := func(_ context.Context, c challenge) error { a.add(c, time.Now()); return nil }
+	show := func(_ context.Context, all []challenge) error {
+		for _, c := range all {
+			a.add(c, time.Now())
+		}
+		return nil
+	}
 	for _, kind := range []string{http01, alpn01} {
 		o := order{client: client, kind: kind, publish: show}
 		names := []string{kind + "-1.corp.example", kind + "-2.corp.example"}
