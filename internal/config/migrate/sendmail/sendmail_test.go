@@ -59,8 +59,12 @@ func TestUnsupportedSettingsAreDecisions(t *testing.T) {
 			t.Fatal(err)
 		}
 		file := map[bool]string{true: "sendmail.mc", false: "table"}[c.table == ""]
+		want := []migrate.Outcome{migrate.Rerouted, migrate.MorePermissive, migrate.Stricter}
+		if strings.Contains(c.table, "TLS_Srv:") {
+			want = []migrate.Outcome{migrate.Changed}
+		}
 		if !slices.ContainsFunc(r.Report, func(l migrate.Line) bool {
-			return filepath.Base(l.File) == file && l.Line == 2 && l.Outcome.IsDecision()
+			return filepath.Base(l.File) == file && l.Line == 2 && slices.Contains(want, l.Outcome)
 		}) {
 			t.Errorf("%s %s: the report has no decision for %s:2: %v", c.setting, c.table, file, r.Report)
 		}
