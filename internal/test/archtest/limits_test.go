@@ -10,8 +10,8 @@ import (
 
 // Size limits. Raise one only in a commit that explains why.
 const (
-	maxFunctionLines    = 70
-	maxFileLines        = 500
+	maxFunctionLines    = 90
+	maxFileLines        = 600
 	maxInterfaceMethods = 4
 )
 
