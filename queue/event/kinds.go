@@ -60,7 +60,8 @@ func (k Kind) String() string {
 //   - 10 adds no events. A failed leader is replaced before its lease has ended (PROTOCOL 26).
 //   - 11 adds assigned applications, budgets for shared entries and idempotency keys, the DKIM signatures of a
 //     delivery, encrypted content, and the numbered audit log.
-const Newest = 11
+//   - 12 adds dead letters.
+const Newest = 12
 
 // ApplicationsVersion is the first format version that stores Accepted.Assigned, Application.Budgeted,
 // Noted.Budget and Delivered.DKIM. Before it, AtLevel removes them.
