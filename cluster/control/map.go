@@ -87,6 +87,9 @@ type Member struct {
 	// Witness is set if it votes and stores recent log entries, but holds no queue (PROTOCOL 48). (Format
 	// version 7.)
 	Witness bool `json:"witness,omitempty"`
+	// Cordoned is set if an operator has excluded it from leading and delivering. It still votes, and leads a
+	// shard that has no other candidate. (Format version 12.)
+	Cordoned bool `json:"cordoned,omitempty"`
 }
 
 // RaftID returns the member's ID in Raft configurations, name/incarnation.
@@ -189,6 +192,12 @@ func (m Map) Member(name string) (Member, bool) {
 		return Member{}, false
 	}
 	return m.Members[i], true
+}
+
+// Cordoned reports whether the named member is cordoned.
+func (m Map) Cordoned(name string) bool {
+	x, _ := m.Member(name)
+	return x.Cordoned
 }
 
 // Current reports whether the Raft ID belongs to a member's current incarnation.
