@@ -42,6 +42,17 @@ func (n *Node) Nodes() (nodes []NodeStatus) {
 	return nodes
 }
 
+// LivePeers returns the sorted names of the other members that have responded recently, including witnesses.
+func (n *Node) LivePeers() []string {
+	var names []string
+	for _, member := range n.Nodes() {
+		if member.Alive && member.Name != n.o.Name {
+			names = append(names, member.Name)
+		}
+	}
+	return names
+}
+
 // Reachable counts the members that have responded within the last second, including this node, and all
 // members. It notices a partition sooner than NodeStatus.Alive.
 func (n *Node) Reachable() (reachable, members int) {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"quorumta/cluster/control"
+	"quorumta/internal/system/rpc"
 )
 
 const (
@@ -36,14 +37,14 @@ var (
 	ErrUnreachable = errors.New("node not reachable")
 	// ErrNoMethod means that the node lacks the method, perhaps because it runs an older version. The error
 	// also matches ErrUnreachable.
-	ErrNoMethod = errors.New("the node does not support this RPC; it may be running an older version")
+	ErrNoMethod = rpc.ErrNoMethod
 	// ErrForeign means that the node does not recognize the caller as a member of its cluster. The error also
 	// matches ErrUnreachable.
 	ErrForeign = errors.New("this node is not recognized as a cluster member")
 )
 
 // Handler serves an RPC. from is the name in the caller's certificate.
-type Handler func(ctx context.Context, from string, request []byte) ([]byte, error)
+type Handler = rpc.Handler
 
 // CallError is an error returned by an RPC handler. If that error matched one of Options.Errors, so does the
 // CallError.

@@ -1,12 +1,11 @@
-// Package call implements JSON RPC between the queues of a cluster. Content and proposals use their own
-// encodings. The package has no state.
+// Package call describes the other members and the shard leaders to the subpackages of queue. Do and HandlerOf
+// remain for programs that import them; this module declares each of its calls as an rpc.Method.
 package call
 
 import (
 	"context"
-	"errors"
 
-	"quorumta/cluster/jsoncall"
+	"quorumta/internal/system/rpc"
 )
 
 // Func calls a method on another node, as cluster.Node.Call does.
@@ -16,17 +15,15 @@ type Func func(ctx context.Context, node, method string, request []byte) ([]byte
 type Handler = func(ctx context.Context, from string, request []byte) ([]byte, error)
 
 // ErrNoMethod means that the remote node's version does not have the method.
-var ErrNoMethod = errors.New("the node does not support this RPC; it may be running an older version")
+var ErrNoMethod = rpc.ErrNoMethod
 
 // Do calls a method on another node, with a JSON request and response.
 func Do[Q, A any](ctx context.Context, f Func, node, method string, request Q) (A, error) {
-	var a A
-	err := jsoncall.Call(f).Do(ctx, node, method, request, &a)
-	return a, err
+	return rpc.Method[Q, A](method).Call(ctx, f, node, request)
 }
 
 // HandlerOf adapts a typed function to a Handler that decodes and encodes JSON, and compresses very large
 // responses.
 func HandlerOf[Q, A any](f func(context.Context, Q) (A, error)) Handler {
-	return jsoncall.Handler(f)
+	return rpc.NewHandler(f)
 }
