@@ -60,6 +60,8 @@ type Map struct {
 	// data may use, oldest first (PROTOCOL 67). (Format version 11.)
 	ActiveKey encryption.KeyID `json:"active_key,omitempty"`
 	Keys      []Key            `json:"keys,omitempty"`
+	// RetiredKeys lists the keys that have left Keys, oldest first. (Format version 12.)
+	RetiredKeys []encryption.KeyID `json:"retired_keys,omitempty"`
 	// AwaitsKey is set if the cluster was bootstrapped for encryption and has no active key yet. (Format version 11.)
 	AwaitsKey bool `json:"awaits_key,omitempty"`
 }
