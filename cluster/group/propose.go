@@ -39,7 +39,7 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 	}
 	defer r.transfers.Proposed()
 	start := time.Now()
-	resp, err := r.propose(ctx, raft.Log{Data: data, Extensions: encodeSpan(ctx)}, release)
+	resp, err := r.propose(ctx, raft.Log{Data: data, Extensions: encodeSpans(ctx)}, release)
 	if err != nil {
 		return nil, err
 	}

@@ -2,51 +2,59 @@ package group
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
+
+	"quorumta/internal/system/tracing"
 )
 
 const (
-	// If the proposer's span is sampled, the entry's Extensions carry its context, so that followers can
-	// record child spans. The length distinguishes it from the other uses of Extensions, checkpoints and
-	// checksums.
+	// An entry's Extensions carry the contexts of the sampled spans that proposed it, one after another, so that
+	// followers can record child spans. The length distinguishes them from the other uses of Extensions,
+	// checkpoints and checksums.
 	//
 	//	| trace id | span id | flags |
 	//	| 16       | 8       | 1     |
 	traceLength = 16 + 8 + 1
+	// maxSpans keeps the Extensions short enough for the log store to put a large entry in a bulk file.
+	maxSpans = 20
 
 	// maxTraceAge is the age after which an entry gets no span, because no client waits for a replica that is
 	// catching up.
 	maxTraceAge = 10 * time.Second
 )
 
-// encodeSpan encodes the span context in ctx for an entry's Extensions. It returns nil if the span is not
-// sampled.
-func encodeSpan(ctx context.Context) []byte {
-	c := trace.SpanContextFromContext(ctx)
-	if !c.IsSampled() {
+// encodeSpans encodes the sampled spans in ctx for an entry's Extensions. It returns nil if there are none.
+func encodeSpans(ctx context.Context) (encoded []byte) {
+	spans := tracing.Batch(ctx)
+	for _, c := range spans[:min(len(spans), maxSpans)] {
+		id, span := c.TraceID(), c.SpanID()
+		encoded = append(encoded, id[:]...)
+		encoded = append(encoded, span[:]...)
+		encoded = append(encoded, byte(c.TraceFlags()))
+	}
+	return encoded
+}
+
+// decodeSpans returns the span contexts in an entry's Extensions.
+func decodeSpans(l *raft.Log) (spans []trace.SpanContext) {
+	if l.Type != raft.LogCommand || len(l.Extensions)%traceLength != 0 {
 		return nil
 	}
-	id, span := c.TraceID(), c.SpanID()
-	return append(append(append(make([]byte, 0, traceLength), id[:]...), span[:]...), byte(c.TraceFlags()))
-}
-
-// decodeSpan returns the span context in an entry's Extensions, if there is one.
-func decodeSpan(l *raft.Log) (trace.SpanContext, bool) {
-	if l.Type != raft.LogCommand || len(l.Extensions) != traceLength {
-		return trace.SpanContext{}, false
+	for b := range slices.Chunk(l.Extensions, traceLength) {
+		spans = append(spans, trace.NewSpanContext(trace.SpanContextConfig{
+			TraceID: trace.TraceID(b[:16]), SpanID: trace.SpanID(b[16:24]), TraceFlags: trace.TraceFlags(b[24]), Remote: true,
+		}))
 	}
-	return trace.NewSpanContext(trace.SpanContextConfig{
-		TraceID: trace.TraceID(l.Extensions[:16]), SpanID: trace.SpanID(l.Extensions[16:24]),
-		TraceFlags: trace.TraceFlags(l.Extensions[24]), Remote: true,
-	}), true
+	return spans
 }
 
-// startAppendSpans starts a span for each traced entry that a follower has received. The returned function,
+// startAppendSpans starts a span in each trace of the entries that a follower has received. The returned function,
 // which is nil if there are no spans, ends them when the follower responds, after storing and syncing the
 // entries.
 func (g *Group) startAppendSpans(entries []*raft.Log) (onResponse func(raft.RPCResponse)) {
@@ -55,13 +63,15 @@ func (g *Group) startAppendSpans(entries []*raft.Log) (onResponse func(raft.RPCR
 	}
 	var spans []trace.Span
 	for _, l := range entries {
-		above, ok := decodeSpan(l)
-		if !ok || time.Since(l.AppendedAt).Abs() > maxTraceAge {
+		parents := decodeSpans(l)
+		if parents == nil || time.Since(l.AppendedAt).Abs() > maxTraceAge {
 			continue
 		}
-		_, span := g.o.Tracer.Start(trace.ContextWithRemoteSpanContext(context.Background(), above), "raft.append", trace.WithAttributes(
-			attribute.Int("quorumta.shard", int(g.o.Shard)), attribute.Int("quorumta.entry.size", len(l.Data))))
-		spans = append(spans, span)
+		for _, parent := range parents {
+			_, span := g.o.Tracer.Start(trace.ContextWithRemoteSpanContext(context.Background(), parent), "raft.append", trace.WithAttributes(
+				attribute.Int("quorumta.shard", int(g.o.Shard)), attribute.Int("quorumta.entry.size", len(l.Data))))
+			spans = append(spans, span)
+		}
 	}
 	if spans == nil {
 		return nil

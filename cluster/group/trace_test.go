@@ -10,6 +10,8 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
+
+	"quorumta/internal/system/tracing"
 )
 
 // Appends get spans only for recent entries whose proposer is sampled.
@@ -17,9 +19,9 @@ func TestOnlyRecentSampledAppendsAreTraced(t *testing.T) {
 	spans := tracetest.NewSpanRecorder()
 	g := &Group{o: Options{Tracer: sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("")}}
 	above := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})
-	named := encodeSpan(trace.ContextWithSpanContext(t.Context(), above))
-	if encodeSpan(t.Context()) != nil || encodeSpan(trace.ContextWithSpanContext(t.Context(), above.WithTraceFlags(0))) != nil {
-		t.Error("encodeSpan() of an unsampled span is not nil")
+	named := encodeSpans(trace.ContextWithSpanContext(t.Context(), above))
+	if encodeSpans(t.Context()) != nil || encodeSpans(trace.ContextWithSpanContext(t.Context(), above.WithTraceFlags(0))) != nil {
+		t.Error("encodeSpans() of an unsampled span is not nil")
 	}
 	now := time.Now()
 	if g.startAppendSpans([]*raft.Log{
@@ -45,5 +47,26 @@ func TestOnlyRecentSampledAppendsAreTraced(t *testing.T) {
 	}
 	if n := len(spans.Ended()); n != 3 {
 		t.Errorf("%d spans ended, want 3", n)
+	}
+}
+
+// An entry that several messages share appears in the trace of each.
+func TestSharedEntryIsTracedForEachProposer(t *testing.T) {
+	spans := tracetest.NewSpanRecorder()
+	g := &Group{o: Options{Tracer: sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("")}}
+	var proposers []trace.SpanContext
+	for i := range byte(maxSpans + 1) {
+		config := trace.SpanContextConfig{TraceID: trace.TraceID{1, i}, SpanID: trace.SpanID{2, i}, TraceFlags: trace.FlagsSampled, Remote: true}
+		proposers = append(proposers, trace.NewSpanContext(config))
+	}
+	entry := &raft.Log{AppendedAt: time.Now(), Extensions: encodeSpans(tracing.WithBatch(t.Context(), proposers))}
+	g.startAppendSpans([]*raft.Log{entry})(raft.RPCResponse{})
+	if n := len(spans.Ended()); n != maxSpans {
+		t.Fatalf("%d spans ended, want %d", n, maxSpans)
+	}
+	for i, span := range spans.Ended() {
+		if !span.Parent().Equal(proposers[i]) {
+			t.Errorf("span %d has parent %v, want %v", i, span.Parent(), proposers[i])
+		}
 	}
 }
