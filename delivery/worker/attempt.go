@@ -134,7 +134,7 @@ func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer tr
 	l := outgoing.Letter{
 		ID: accepted.ID, Content: content, Open: a.Content, Size: accepted.Size,
 		Facts: a.Facts(0), From: a.Envelope().From, Forwarded: sorting.Forwarded(a.Message, a.recipients[0]), Delivers: a.Delivers, Top: a.traceFields(),
-		Add: a.Handling.Add, Remove: a.Handling.Remove, UTF8: accepted.Envelope.UTF8, Now: a.pool.o.Now(), Transport: a.Transport,
+		Add: a.Handling.Add, Remove: a.Handling.Remove, UTF8: accepted.Envelope.UTF8, Now: a.pool.o.Queue.Time(), Transport: a.Transport,
 	}
 	l.SetDoubleBounce(accepted.IsDoubleBounce())
 	l.SetLongLines(slices.Contains(accepted.Rules, event.LongLines))
