@@ -37,6 +37,8 @@ type preparation struct {
 	// suspended counts the recipients blocked by a suspension, and by is the suspended destination, if any.
 	suspended int
 	by        *site.Site
+	// suspicion says whether the message may have crashed other processes.
+	suspicion queue.Suspicion
 	// span is the span of the routing.
 	span trace.SpanContext
 }
@@ -71,6 +73,7 @@ func (p *preparation) run(ctx context.Context) (again bool) {
 	if len(p.due) == 0 || !p.gatherDSNs(ctx, p.key, p.leader, p.m) {
 		return false
 	}
+	p.suspicion = p.leader.Suspicion(p.m)
 	dueCount := len(p.due)
 	p.due = p.suspensions.Free(p.m, p.due)
 	p.suspended = dueCount - len(p.due)
@@ -168,6 +171,7 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 	job := window.Job{
 		Key: p.key, Application: p.m.Accepted.Owner(), Sender: p.m.Accepted.Envelope.From.String(), Priority: p.m.Accepted.Envelope.Priority,
 		Accepted: p.m.At, Deadline: p.deadline, WaysOut: upstreams, Routed: window.Routed{Span: p.span, At: time.Now()},
+		Suspicion: p.suspicion,
 	}
 	if len(p.m.Recipients) <= p.o.Limits.Recipients { // waiting jobs must not keep large messages in memory
 		job.Plan = &window.Plan{Message: p.m, Target: g.Target, Router: g.Router, At: p.read}

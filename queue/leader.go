@@ -18,14 +18,26 @@ type Claim = office.Claim
 // Claiming is a claim that has been proposed and may not be committed yet.
 type Claiming = office.Claiming
 
+// Suspicion is how strongly a message is suspected of crashing the processes that deliver it.
+type Suspicion = office.Suspicion
+
+// The degrees of suspicion; see package office.
+const (
+	NotSuspect = office.NotSuspect
+	Suspect    = office.Suspect
+	LastChance = office.LastChance
+)
+
 // newLeaderOptions returns the options that all of this node's active leaders share.
 func (q *Queue) newLeaderOptions() *office.Options {
+	guard := &poisonGuard{q: q}
 	o := &office.Options{
 		Self:          q.self,
 		Shards:        &q.shards,
 		Members:       q.members,
 		Leaders:       q.members,
 		Exclusive:     q.node.AwaitExclusive,
+		Admits:        guard.admits,
 		View:          q.shards.cachedView,
 		Spawn:         q.shards.spawn,
 		Unsettled:     q.unconfirmed,

@@ -16,7 +16,7 @@ import (
 
 // meters holds the queue's metric instruments.
 type meters struct {
-	resolved metric.Int64Counter
+	resolved, poisonDeferred metric.Int64Counter
 	// outcomes holds the attribute set for each kind of event.
 	outcomes    map[event.Kind]metric.MeasurementOption
 	leaderships office.Counters
@@ -37,8 +37,9 @@ func newMeters(q *Queue) meters {
 		return c
 	}
 	x := meters{
-		resolved: counter("resolved", "Delivery outcomes recorded, such as delivered, deferred, failed or returned; by event"),
-		outcomes: outcomeOptions(),
+		resolved:       counter("resolved", "Delivery outcomes recorded, such as delivered, deferred, failed or returned; by event"),
+		poisonDeferred: counter("poison_deferred", "Submissions that were deferred because applying them would stop a shard"),
+		outcomes:       outcomeOptions(),
 		leaderships: office.Counters{
 			Claims:  counter("claims", "Delivery attempts started"),
 			Doubted: counter("in_doubt", "Recipients who may receive a duplicate because the outcome of an attempt is unknown"),
@@ -74,7 +75,9 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 		metric.WithDescription("How far a shard's timestamps are ahead of the clock, for up to a day after the error was detected"))
 	shared, err6 := m.Float64ObservableGauge("quorumta_queue_budget_used",
 		metric.WithDescription("Fraction of a budget for shared state that is in use on the fullest shard; by budget, which is a class or CLASS/APPLICATION"))
-	if err := errors.Join(err1, err2, err3, err4, err5, err6); err != nil {
+	quarantined, err7 := m.Int64ObservableGauge("quorumta_queue_quarantined",
+		metric.WithDescription("1 for a message that is held because it has crashed several processes, for up to 20 in each shard; by id"))
+	if err := errors.Join(err1, err2, err3, err4, err5, err6, err7); err != nil {
 		return nil, err
 	}
 	return m.RegisterCallback(func(_ context.Context, to metric.Observer) error {
@@ -83,6 +86,9 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 		var due, waited, age = uint64(0), time.Duration(0), time.Duration(0)
 		leaders, _ := q.shards.activeLeaders()
 		for _, o := range leaders {
+			for _, id := range o.Quarantined() {
+				to.ObserveInt64(quarantined, 1, metric.WithAttributes(attribute.String("id", string(id))))
+			}
 			_ = q.shards.View(o.Shard(), func(r state.Reader) {
 				c := state.Count(r)
 				n.Messages += c.Messages
@@ -115,7 +121,7 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 		to.ObserveFloat64(corrected, q.recentSkew(leaders, now).Seconds())
 		q.observeBudgets(to, shared)
 		return nil
-	}, messages, content, oldest, open, corrected, shared)
+	}, messages, content, oldest, open, corrected, shared, quarantined)
 }
 
 // observeBudgets reports the usage of each budget for shared entries. All nodes report the same values.

@@ -8,6 +8,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/mail"
+	"quorumta/queue"
 	"quorumta/queue/state"
 )
 
@@ -47,6 +48,8 @@ type Job struct {
 	WaysOut *WaysOut
 	// Routed connects the job to the trace of its routing.
 	Routed Routed
+	// Suspicion says whether the message may have crashed other processes.
+	Suspicion queue.Suspicion
 	// Lane is set by Add.
 	Lane *Lane
 	// since is when the job started waiting, and arrived is when it entered this lane.

@@ -87,6 +87,7 @@ type Pool struct {
 	prefetches prefetchQueues
 	waiters    waiters
 	stalls     stalls
+	suspects   isolation
 	// workCtx is canceled by abort to abort the attempts in flight.
 	workCtx context.Context
 	abort   context.CancelFunc

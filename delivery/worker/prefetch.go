@@ -165,7 +165,10 @@ func (w *worker) nextTask(wait time.Duration) (t task, ok bool) {
 // prefetchClaims prepares an attempt for j and adds it to the prefetch queue. It claims only single-recipient
 // jobs, because the server may accept fewer recipients per transaction than the job has.
 func (p *Pool) prefetchClaims(x *prefetchQueue, j *window.Job) {
-	t := p.prepareTask(j)
+	t := task{job: j}
+	if j.Suspicion == queue.NotSuspect { // a suspect must not be claimed before its turn
+		t = p.prepareTask(j)
+	}
 	if t.attempt != nil && len(t.attempt.recipients) == 1 {
 		t.attempt.beginClaim()
 	}

@@ -68,7 +68,7 @@ func (w *worker) run() {
 			break
 		}
 		w.sent = false
-		connected := w.runTask(t)
+		connected := w.runIsolated(t)
 		if !w.sent {
 			w.lane.Site.Return(len(t.job.Recipients))
 		}

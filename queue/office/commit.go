@@ -11,6 +11,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
@@ -76,6 +77,10 @@ func (l *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdic
 	w := batch.Waiting{
 		Group: event.AtLevel(level, l.adaptToImport(g)), Settled: func(v batch.Verdict) { settled <- v }, Span: trace.SpanContextFromContext(ctx),
 	}
+	if l.opt.Admits != nil && !l.opt.Admits(w.Group) {
+		settled <- batch.Verdict{Result: state.Malformed}
+		return settled
+	}
 	if l.opt.Zones != nil {
 		if first := l.findOriginal(w.Group); first != "" {
 			l.enqueueResubmission(w, first)
@@ -123,7 +128,7 @@ func (l *Leader) commit(groups []batch.Waiting) {
 		entry.Groups[i] = timeline.Group(w.Group, stamp, l.releaseTime(w.Group, at, timeline))
 		l.retried.recordProposal(w.Group, l.opt.Clock.Now())
 	}
-	ctx, cancel := context.WithTimeout(withFirstSpan(l.ctx, groups), l.opt.SubmitWait)
+	ctx, cancel := context.WithTimeout(tracing.WithBatch(l.ctx, sampledSpans(groups)), l.opt.SubmitWait)
 	results, err := l.opt.Shards.Commit(ctx, l.shard, l.term, event.Encode(entry))
 	cancel()
 	if err == nil && len(results) != len(groups) {
@@ -164,16 +169,23 @@ func (l *Leader) resultFor(g event.Group, r state.Result) state.Result {
 	return r
 }
 
-// withFirstSpan adds the first sampled span among the groups to ctx. It is marked as remote, because the
-// shared proposal has no span of its own. Parts of large messages are not traced, since there can be hundreds.
-func withFirstSpan(ctx context.Context, groups []batch.Waiting) context.Context {
+// sampledSpans returns the distinct sampled spans of the groups. Those of new messages come first, because
+// clients wait for them. Parts of large messages are not traced, since there can be hundreds.
+func sampledSpans(groups []batch.Waiting) []trace.SpanContext {
+	var messages, others []trace.SpanContext
 	for _, w := range groups {
-		if !w.Span.IsSampled() || len(w.Group.Events) == 0 || w.Group.Events[0].Kind() == event.KindBodyPart {
+		if !w.Span.IsSampled() || len(w.Group.Events) == 0 {
 			continue
 		}
-		return trace.ContextWithRemoteSpanContext(ctx, w.Span)
+		switch w.Group.Events[0].Kind() {
+		case event.KindBodyPart:
+		case event.KindAccepted:
+			messages = append(messages, w.Span)
+		default:
+			others = append(others, w.Span)
+		}
 	}
-	return ctx
+	return slices.CompactFunc(append(messages, others...), trace.SpanContext.Equal)
 }
 
 // announceArrivals adds the group's new messages, accepted at the given time, to Arrivals. It reports whether
@@ -218,6 +230,7 @@ func (l *Leader) logApplied(g event.Group, r state.Result) {
 			log().Warn("in doubt", "recipients", recipients, "attempt", ev.Number, "claimed_by", ev.By.Node, "term", ev.Term, "held", ev.Hold)
 		case *event.Held:
 			log().Info("held", "by", ev.By, "why", ev.Why)
+			l.quarantine.add(g.ID, ev.By)
 		case *event.Released:
 			log().Info("released", "by", ev.By)
 		case *event.Resumed:

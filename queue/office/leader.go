@@ -20,8 +20,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// Options holds the dependencies of a Leader. All fields except Exclusive, Zones and Tracer are required, and
-// the functions must be safe for concurrent use.
+// Options holds the dependencies of a Leader. All fields except Exclusive, Admits, Zones and Tracer are required,
+// and the functions must be safe for concurrent use.
 type Options struct {
 	// Self identifies this process in claims.
 	Self event.Process
@@ -31,6 +31,8 @@ type Options struct {
 	Leaders call.Leaders
 	// Exclusive waits until no leader before term can deliver the shard's mail.
 	Exclusive func(ctx context.Context, shard uint16, term uint64) error
+	// Admits reports whether a group may enter the log. If not, its result is state.Malformed.
+	Admits func(event.Group) bool
 	// View opens a view of the local replica, which is empty if there is none.
 	View func(shard uint16) View
 	// Spawn starts a goroutine, or returns false during shutdown.
@@ -102,6 +104,8 @@ type Leader struct {
 	overlay   overlay
 	settling  settleState
 	intact    intactCopies
+
+	quarantine quarantineSet
 }
 
 // New returns the active leader for a shard that this node has started to lead.

@@ -108,6 +108,9 @@ func (l *Leader) settleProcess(ctx context.Context, p event.Process, claims []st
 		groups = append(groups, event.Group{ID: c.ID, Events: []event.Event{l.resolutionEvent(c, k)}})
 		ended = append(ended, c)
 	}
+	if known == nil {
+		l.penalizeCrash(groups, p)
+	}
 	for chunk := range slices.Chunk(groups, batch.MostGroups) {
 		for _, v := range l.proposeResolutions(ctx, chunk, ended) {
 			if !v.Definite() {
@@ -165,6 +168,7 @@ func (l *Leader) Run(ctx context.Context) {
 	tasks.Go(func() { l.settleLoop(ctx) })
 	tasks.Go(func() { l.sweepLoop(ctx) })
 	tasks.Go(func() { l.saveTimeline(ctx) })
+	tasks.Go(func() { l.findQuarantined(ctx) })
 	tasks.Wait()
 	l.opt.Log.Info("no longer the active leader of the shard", "shard", l.shard, "term", l.term)
 }

@@ -64,6 +64,20 @@ var Rules = []Rule{
 		DocAnchor: "why-a-message-is-deferred",
 	},
 	{
+		Name: "QuorumtaMessageQuarantined", Critical: true,
+		When:      Condition{Metric: "quorumta_queue_quarantined", Comparison: Above},
+		Summary:   "Message {id} is quarantined: several nodes crashed while delivering it",
+		Action:    "Run quorumta queue show with its ID, and check why those nodes exited. Release the message once the cause is fixed.",
+		DocAnchor: "a-message-is-quarantined",
+	},
+	{
+		Name:      "QuorumtaPoisonSubmission",
+		When:      Condition{Metric: "quorumta_queue_poison_deferred_total", Comparison: Increased},
+		Summary:   "A submission was deferred because it would stop a shard",
+		Action:    "The log names the client and the sender. Report the error as a bug; other mail is not affected.",
+		DocAnchor: "internal-errors",
+	},
+	{
 		Name: "QuorumtaDiskFull", Critical: true,
 		When:      Condition{Metric: "quorumta_raft_disk_full_total", Comparison: Increased},
 		Summary:   "The disk is full",
