@@ -26,6 +26,12 @@ type caller struct {
 	api.Permissions
 }
 
+// callerOf returns the caller of a request. One that has not been authenticated has no permissions.
+func callerOf(ctx context.Context) caller {
+	c, _ := ctx.Value(callerKey{}).(caller)
+	return c
+}
+
 // PermissionsOf returns the permissions that a grant gives.
 func PermissionsOf(a cluster.Access) api.Permissions {
 	if role, limited := a.Role.Unlimited(); limited {
@@ -60,7 +66,7 @@ func (s *Server) authenticate(r *http.Request) caller {
 }
 
 // authorize wraps next to reject callers that lack the required role. A caller who has the role only for some
-// applications never reaches next, and is served by limitedHandler instead. authorize puts the caller's name in
+// applications never reaches next, and is served by limitedHandler instead. authorize puts the caller in
 // the context, and tracks TLS connections so that they can be closed when access is revoked.
 func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
 	guard := func(h http.Handler) http.Handler {
@@ -71,6 +77,7 @@ func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		principal, required := s.authenticate(r), requiredRole(r.URL.Path)
 		h, ctx := unlimited, context.WithValue(r.Context(), peerKey{}, principal.name)
+		ctx = context.WithValue(ctx, callerKey{}, principal)
 		if !principal.HasRole(string(required)) {
 			applications := principal.Applications(string(required))
 			if _, pattern := limitedMux.Handler(r); len(applications) == 0 || pattern == "" {

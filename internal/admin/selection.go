@@ -6,7 +6,9 @@ import (
 	"errors"
 	"time"
 
+	"quorumta/cluster"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/policy"
 	"quorumta/queue"
 	"quorumta/queue/search/words"
 )
@@ -25,7 +27,24 @@ func (s *Server) selection(ctx context.Context, q api.Selection) (queue.Selectio
 		return selected, invalid("%s", errorText(err))
 	}
 	selected.Scope = s.scope(ctx)
-	return selected, nil
+	return selected, checkExpression(ctx, q.If)
+}
+
+// checkExpression returns an error if a caller who is not an admin has sent an expression that can read more than
+// the message. The shards' leaders evaluate it with the configuration's secrets in scope, and may run an older
+// version, so it must not leave this node unchecked.
+func checkExpression(ctx context.Context, expr string) error {
+	if expr == "" || callerOf(ctx).HasRole(string(cluster.Administer)) {
+		return nil
+	}
+	err := policy.CheckMessageOnly(expr)
+	if _, beyond := errors.AsType[*policy.BeyondMessageError](err); beyond {
+		return forbidden(`%v, which requires the "admin" role; use only the variables of the message`, err)
+	}
+	if err != nil {
+		return invalid("invalid filter expression %q: %v", expr, err)
+	}
+	return nil
 }
 
 // ParseSelection validates a selection and converts it to the queue's. Times in its query are relative to now.
