@@ -29,20 +29,19 @@ const (
 )
 
 // auditRequest logs a request and its outcome and adds it to the audit log, as far as its procedure requires.
-func (s *Server) auditRequest(ctx context.Context, method string, request, response any, err error) {
-	p := procedures[method]
+func (s *Server) auditRequest(ctx context.Context, p *procedure, request, response any, err error) {
 	if !p.logged && p.class == "" || s.log == nil || p.class == audit.Read && api.IsUnaudited(ctx) {
 		return
 	}
-	changes := changesState(method, request)
+	changes := p.changesState(request)
 	unknown := changes && mayTakeEffect(err)
 	if secret, ok := request.(interface{ Redacted() any }); ok {
 		request = secret.Redacted()
 	}
 	text, _ := json.Marshal(request) // on failure the request is left out of the record
-	a := describeRequest(method, text)
+	a := describeRequest(p, text)
 	a.By = actorName(ctx, a.By)
-	attributes := []any{"method", "/v1/" + method, "by", a.By, "request", string(text[:min(len(text), maxLoggedRequest)])}
+	attributes := []any{"method", p.path(), "by", a.By, "request", string(text[:min(len(text), maxLoggedRequest)])}
 	if err != nil {
 		attributes = append(attributes, "error", err.Error())
 		a.Error, a.Unknown = errorText(err), unknown
@@ -107,23 +106,20 @@ const maxDeniedRequest = 16 << 10
 // auditDenied adds a request for which the caller lacks the role to the audit log. It includes the details
 // only for operator actions, because an admin's requests may contain secrets.
 func (s *Server) auditDenied(r *http.Request, client caller, required cluster.Role) {
-	method := strings.TrimPrefix(r.URL.Path, "/v1/")
-	if _, known := procedures[method]; !known {
-		method = "an admin request" // the caller chooses the path
-	}
+	p := procedureAt(r.URL.Path)
 	var request []byte
 	body := io.LimitReader(r.Body, maxDeniedRequest)
 	if required == cluster.Operate {
 		request, _ = io.ReadAll(body) // a partial request yields no details
 	}
-	a := describeRequest(method, request)
-	if isRollback(method, body) {
+	a := describeRequest(p, request)
+	if isRollback(p, body) {
 		a.Action = "cluster config back"
 	}
-	if method == "QueueAct" && !slices.Contains([]string{"queue hold", "queue release", "queue retry", "queue remove"}, a.Action) {
+	if p.name == string(api.ProcQueueAct) && !slices.Contains([]string{"queue hold", "queue release", "queue retry", "queue remove"}, a.Action) {
 		a.Action = "queue"
 	}
-	if method == "AccessGrant" { // only the request tells a token from a certificate
+	if p.name == string(api.ProcAccessGrant) { // only the request tells a token from a certificate
 		a.Action = "grant access"
 	}
 	role := api.RoleName(string(required))
@@ -134,12 +130,12 @@ func (s *Server) auditDenied(r *http.Request, client caller, required cluster.Ro
 }
 
 // isRollback reports whether a request rolls back a configuration. It reads body only for the procedures that can.
-func isRollback(method string, body io.Reader) bool {
-	switch method {
-	case "ConfigurationPush":
+func isRollback(p *procedure, body io.Reader) bool {
+	switch p.name {
+	case string(api.ProcConfigurationPush):
 		var q api.PushRequest
 		return json.NewDecoder(body).Decode(&q) == nil && q.Number != 0
-	case "ConfigurationConfirm":
+	case string(api.ProcConfigurationConfirm):
 		var q api.ConfirmRequest
 		return json.NewDecoder(body).Decode(&q) == nil && q.Rollback
 	}
@@ -172,9 +168,9 @@ func (s *Server) Audit(ctx context.Context, a audit.Record) {
 // every refresh form one group in the audit log.
 var pagingKeys = []string{"cursor", "limit", "zone", "wait_seconds", "waits", "routes"}
 
-// describeRequest converts a procedure name and its JSON request into an audit record, worded like the
+// describeRequest converts a procedure and its JSON request into an audit record, worded like the
 // corresponding command.
-func describeRequest(method string, request []byte) audit.Record {
+func describeRequest(p *procedure, request []byte) audit.Record {
 	var fields map[string]any
 	_ = json.Unmarshal(request, &fields) // the caller has just encoded it
 	take := func(key string) string {
@@ -182,29 +178,28 @@ func describeRequest(method string, request []byte) audit.Record {
 		delete(fields, key)
 		return text
 	}
-	p := procedures[method]
-	a, about := audit.Record{Class: p.class, Action: cmp.Or(p.command, method)}, []string{"id", "node", "name"}
+	a, about := audit.Record{Class: p.class, Action: cmp.Or(p.command, p.name)}, []string{"id", "node", "name"}
 	if p.class == audit.Read { // "by" names a grouping here, not a user
 		maps.DeleteFunc(fields, func(key string, value any) bool { return value == "" || slices.Contains(pagingKeys, key) })
 	} else {
 		a.By, a.Reason = take("by"), take("why")
 	}
-	switch method {
-	case "QueueAct":
+	switch p.name {
+	case string(api.ProcQueueAct):
 		a.Action = "queue " + take("act")
-	case "SiteOrder":
+	case string(api.ProcSiteOrder):
 		if fields["end"] == true {
 			a.Action = "site resume"
 		}
 		delete(fields, "end")
-	case "QueueImport":
+	case string(api.ProcQueueImport):
 		delete(fields, "original") // or the messages of one import could not share a record
-	case "SiteReroute":
+	case string(api.ProcSiteReroute):
 		about = []string{"domain"}
-	case "RateReset":
+	case string(api.ProcRateReset):
 		about = []string{"key"}
-	case "AccessGrant", "AuthorityExchange":
-		if take("key") == "" && method == "AccessGrant" {
+	case string(api.ProcAccessGrant), string(api.ProcAuthorityExchange):
+		if take("key") == "" && p.name == string(api.ProcAccessGrant) {
 			a.Action = "cluster token"
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -33,8 +32,8 @@ func auditRecords(t *testing.T, s *Server, classes ...string) []api.AuditRecord 
 	return found.Records
 }
 
-// A procedure can be registered only through the functions that audit it, and only if it has been classified.
-func TestEveryProcedureIsClassified(t *testing.T) {
+// A procedure can be registered only through the functions that audit it.
+func TestEveryProcedureIsAudited(t *testing.T) {
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -44,17 +43,10 @@ func TestEveryProcedureIsClassified(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if found := regexp.MustCompile(`connect\.New\w+Handler\w*\(|mux\.Handle\w*\(`).Find(text); found != nil && file != "procedures.go" && !strings.HasSuffix(file, "_test.go") {
+		if found := regexp.MustCompile(`connect\.New\w+Handler\w*\(|mux\.Handle\w*\(`).Find(text); found != nil && file != "dispatch.go" && !strings.HasSuffix(file, "_test.go") {
 			t.Errorf("%s calls %s), which bypasses the audit log; use unary or stream", file, found)
 		}
 	}
-	defer func() {
-		if recover() == nil {
-			t.Error("a procedure was registered without a classification")
-		}
-	}()
-	s := &Server{}
-	unary(s, http.NewServeMux(), "Unclassified", s.status)
 }
 
 func TestReadsAreAudited(t *testing.T) {

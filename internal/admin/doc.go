@@ -2,8 +2,8 @@
 //
 // It is a Connect API under /v1/ with plain JSON messages, served on a Unix socket and on a TCP port with TLS.
 // Clients of the port authenticate with a certificate from the cluster's CA or with a token, and each
-// procedure requires a role. A caller who is limited to some applications reaches only the procedures in
-// limitedHandler. The command line's --json output is the API's response.
+// procedure requires a role. A caller who is limited to some applications reaches only the procedures that
+// declare a limited handler. The command line's --json output is the API's response.
 //
 // Configure a Server completely before calling Serve. Requests are then handled concurrently.
 package admin

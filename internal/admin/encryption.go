@@ -3,25 +3,10 @@ package admin
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
-	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/encryption"
 )
-
-// witnessProcedures are the only procedures that a witness serves while encryption is on. They concern its own
-// operation, and the others need RPCs that it may not make.
-var witnessProcedures = []string{"ClusterStatus", "ClusterUpgradeStatus", "ClusterDrain", "CertificateRenew", "NodeReload", "NodeProfile"}
-
-// checkServedHere returns an error if this node is a witness that does not serve the request path.
-func (s *Server) checkServedHere(path string) error {
-	if s.node.Restricted() && !slices.Contains(witnessProcedures, strings.TrimPrefix(path, "/v1/")) {
-		return refused("%s: %w", s.node.Name(), cluster.ErrRestricted)
-	}
-	return nil
-}
 
 // encryptionStatus returns the status of the encryption keys, or nil if no node has any and encryption is off.
 func (s *Server) encryptionStatus() *api.Encryption {

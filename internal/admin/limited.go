@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 
 	"connectrpc.com/connect"
@@ -16,31 +15,6 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/search/words"
 )
-
-// limitedHandler returns the procedures for callers who are limited to some applications. Every other procedure
-// is denied to them. The context of each request has the caller's scope.
-//
-// A response must not depend on other applications' mail. Rerouting is absent because it overrides the relay's
-// own routing, and suspending because a team could then lift a suspension of its application.
-func (s *Server) limitedHandler() *http.ServeMux {
-	mux := http.NewServeMux()
-	unary(s, mux, "MessageSearch", s.searchOwn)
-	unary(s, mux, "RefusalSearch", s.searchRejections)
-	unary(s, mux, "QueueList", s.listOwn)
-	unary(s, mux, "QueueCount", s.countOwn)
-	unary(s, mux, "QueueShow", ownID(s, s.showOwn, func(q *api.ShowRequest) mail.MessageID { return q.ID }))
-	unary(s, mux, "QueueAct", ownID(s, s.applyAction, func(q *api.ActionRequest) mail.MessageID { return q.ID }))
-	unary(s, mux, "QueueBounce", ownID(s, s.bounceMessages, func(q *api.BounceRequest) mail.MessageID { return q.ID }))
-	unary(s, mux, "QueueEdit", ownID(s, s.editRecipients, func(q *api.EditRequest) mail.MessageID { return q.ID }))
-	unary(s, mux, "QueueResend", ownID(s, s.resend, func(q *api.ResendRequest) mail.MessageID { return q.ID }))
-	unary(s, mux, "ChartShow", s.chartOwn)
-	unary(s, mux, "TopList", s.topOwn)
-	unary(s, mux, "ClientList", s.listClients)
-	unary(s, mux, "AuditList", s.auditOwn)
-	unary(s, mux, "EventPage", s.eventPageOwn)
-	stream(s, mux, "Events", s.streamOwnEvents)
-	return mux
-}
 
 // scopeKey is the context key of a limited caller's *words.Scope.
 type scopeKey struct{}
@@ -95,12 +69,12 @@ func (s *Server) checkOwn(ctx context.Context, typed mail.MessageID) error {
 
 // ownID wraps a procedure so that a request can name only one of the caller's messages. Without an ID, the
 // procedure must pass the scope to the queue.
-func ownID[Q, A any](s *Server, f func(context.Context, *Q) (*A, error), id func(*Q) mail.MessageID) func(context.Context, *Q) (*A, error) {
-	return func(ctx context.Context, q *Q) (*A, error) {
+func ownID[Q, A any](f unaryFunc[Q, A], id func(*Q) mail.MessageID) unaryFunc[Q, A] {
+	return func(s *Server, ctx context.Context, q *Q) (*A, error) {
 		if err := s.checkOwn(ctx, id(q)); err != nil {
 			return nil, err
 		}
-		return f(ctx, q)
+		return f(s, ctx, q)
 	}
 }
 

@@ -186,22 +186,22 @@ func TestLimitedUsersAreIsolated(t *testing.T) {
 	if left, err := h.client.Count(t.Context(), api.CountRequest{}); err != nil || left.Total != 3 {
 		t.Errorf("Count() = %+v, %v, want only the 3 queued messages of the other application", left, err)
 	}
-	checkExercised(t, h.server, methods, before)
+	checkExercised(t, methods, before)
 }
 
 // checkExercised fails unless each procedure that is open to limited users has got past its request's validation
 // and has had something to report. The requests must therefore be extended when a procedure is opened.
-func checkExercised(t *testing.T, s *Server, methods []string, responses map[string]string) {
+func checkExercised(t *testing.T, methods []string, responses map[string]string) {
 	t.Helper()
 	evidence := regexp.MustCompile(`(?s)^200 .*(shop|"id":"|"(total|messages|changed)":[1-9])`)
 	for _, method := range methods {
-		_, pattern := s.limitedHandler().Handler(httptest.NewRequest(http.MethodPost, "/v1/"+method, nil))
+		isOpen := procedures[method].limited != nil
 		exercised := false
 		for request, text := range responses {
 			exercised = exercised || strings.HasPrefix(request, method+" ") && evidence.MatchString(text)
 		}
-		if exercised != (pattern != "") {
-			t.Errorf("%s is open to limited users: %t, but has answered a request about their mail: %t", method, pattern != "", exercised)
+		if exercised != isOpen {
+			t.Errorf("%s is open to limited users: %t, but has answered a request about their mail: %t", method, isOpen, exercised)
 		}
 	}
 }

@@ -14,9 +14,9 @@ import (
 )
 
 // changesState reports whether a request can change the cluster.
-func changesState(method string, request any) bool {
+func (p *procedure) changesState(request any) bool {
 	push, ok := request.(*api.PushRequest)
-	return procedures[method].changes && !(ok && push.Check) && !isDryRun(request)
+	return p.changes && !(ok && push.Check) && !isDryRun(request)
 }
 
 // isDryRun reports whether a request only asks what a queue command would change.

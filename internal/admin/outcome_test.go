@@ -22,11 +22,11 @@ func TestUnknownOutcomeReachesClientAndLog(t *testing.T) {
 		var log strings.Builder
 		s, mux := &Server{log: slog.New(slog.NewTextHandler(&log, nil))}, http.NewServeMux()
 		failure := fmt.Errorf("cannot do it: %w", cause)
-		unary(s, mux, "ClusterRemove", func(context.Context, *api.RemoveRequest) (*api.Done, error) { return nil, failure })
-		unary(s, mux, "QueueAct", func(context.Context, *api.ActionRequest) (*api.Done, error) {
+		serveWith(s, mux, api.ProcClusterRemove, func(*Server, context.Context, *api.RemoveRequest) (*api.Done, error) { return nil, failure })
+		serveWith(s, mux, api.ProcQueueAct, func(*Server, context.Context, *api.ActionRequest) (*api.Done, error) {
 			return partialResult(api.Changed(1), failure)
 		})
-		unary(s, mux, "ClusterStatus", func(context.Context, *struct{}) (*api.Status, error) { return nil, failure })
+		serveWith(s, mux, api.ProcClusterStatus, func(*Server, context.Context, *struct{}) (*api.Status, error) { return nil, failure })
 		client := api.NewInProcessClient(mux)
 
 		_, err := client.Remove(t.Context(), api.RemoveRequest{Node: "n1"})

@@ -72,15 +72,16 @@ func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
 	guard := func(h http.Handler) http.Handler {
 		return panics.Handler(func() *slog.Logger { return s.log }, api.LimitBody(h))
 	}
-	limitedMux := s.limitedHandler()
-	unlimited, limited := guard(next), guard(limitedMux)
+	unlimited, limited := guard(next), guard(s.limitedHandler())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		principal, required := s.authenticate(r), requiredRole(r.URL.Path)
+		p := procedureAt(r.URL.Path)
+		principal := s.authenticate(r)
+		required := p.role
 		h, ctx := unlimited, context.WithValue(r.Context(), peerKey{}, principal.name)
 		ctx = context.WithValue(ctx, callerKey{}, principal)
 		if !principal.HasRole(string(required)) {
 			applications := principal.Applications(string(required))
-			if _, pattern := limitedMux.Handler(r); len(applications) == 0 || pattern == "" {
+			if len(applications) == 0 || p.limited == nil {
 				s.deny(w, r, principal, required)
 				return
 			}
@@ -90,8 +91,8 @@ func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
 			}
 			h, ctx = limited, withScope(ctx, applications)
 		}
-		if err := s.checkServedHere(r.URL.Path); err != nil {
-			s.writeError(w, r, err)
+		if s.node.Restricted() && !p.witness {
+			s.writeError(w, r, refused("%s: %w", s.node.Name(), cluster.ErrRestricted))
 			return
 		}
 		if r.TLS != nil {

@@ -73,8 +73,8 @@ func serveTLS(t *testing.T, h *testNode, log *lines) (address string, ca *author
 func TestEveryProcedureNeedsARole(t *testing.T) {
 	mux := (&Server{}).Handler().(*http.ServeMux)
 	for _, method := range []string{"ClusterStatus", "ClusterDigest", "ClusterUpgradeStatus", "QueueList", "QueueCount", "QueueShow", "SiteList", "Events"} {
-		if requiredRole("/v1/"+method) != cluster.Look {
-			t.Errorf("requiredRole(%s) = %q, want the viewer role", method, requiredRole("/v1/"+method))
+		if procedureAt("/v1/"+method).role != cluster.Look {
+			t.Errorf("the role of %s = %q, want the viewer role", method, procedureAt("/v1/"+method).role)
 		}
 	}
 	for method := range procedures {
@@ -84,8 +84,8 @@ func TestEveryProcedureNeedsARole(t *testing.T) {
 		}
 	}
 	for _, all := range []string{"ClusterToken", "ClusterRemove", "ClusterBackup", "AccessGrant", "AuthorityExchange", "SomethingNew"} {
-		if requiredRole("/v1/"+all) != cluster.Administer {
-			t.Errorf("requiredRole(%s) = %q, want the admin role", all, requiredRole("/v1/"+all))
+		if procedureAt("/v1/"+all).role != cluster.Administer {
+			t.Errorf("the role of %s = %q, want the admin role", all, procedureAt("/v1/"+all).role)
 		}
 	}
 }

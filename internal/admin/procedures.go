@@ -1,178 +1,86 @@
 package admin
 
 import (
-	"context"
-	"net/http"
-	"strings"
-
-	"connectrpc.com/connect"
-
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/admin/audit"
+	"quorumta/mail"
 )
 
-// procedure says who may call a procedure, and how a call is audited.
-type procedure struct {
-	role cluster.Role
-	// changes is set if a call can change the cluster.
-	changes bool
-	// logged is set if a call is written to the node's log.
-	logged bool
-	// class is the class of the audit record, or "" if there is none. command names the action in it.
-	class   audit.Class
-	command string
-}
+// procedures declares every procedure: its name and types, its role and audit class, its handler, and its handler for
+// callers who are limited to some applications. If that is nil, they are denied.
+//
+// The response of a limited handler must not depend on other applications' mail. Rerouting has none because it
+// overrides the relay's own routing, and suspending because a team could then lift a suspension of its application.
+var procedures = byName(
+	unary(api.ProcClusterStatus, status(cluster.Look).onWitnesses(), (*Server).status, nil),
+	unary(api.ProcClusterDigest, status(cluster.Look), (*Server).digest, nil),
+	unary(api.ProcClusterUpgradeStatus, status(cluster.Look).onWitnesses(), (*Server).upgradeStatus, nil),
+	unary(api.ProcClusterUsage, status(cluster.Look), (*Server).usage, nil),
+	unary(api.ProcConfigurationShow, status(cluster.Look), (*Server).showConfiguration, nil),
+	unary(api.ProcQueueBacklog, status(cluster.Look), (*Server).backlog, nil),
+	unary(api.ProcQueueImportCheck, status(cluster.Look), (*Server).checkImport, nil),
+	unary(api.ProcOutcomeList, status(cluster.Look), (*Server).outcomes, nil),
+	unary(api.ProcChartShow, status(cluster.Look), (*Server).chart, (*Server).chartOwn),
+	unary(api.ProcDomainCheck, status(cluster.Look), (*Server).checkDomain, nil),
+	unary(api.ProcSiteList, status(cluster.Look), (*Server).siteList, nil),
+	unary(api.ProcRateList, status(cluster.Look), (*Server).rateList, nil),
+	unary(api.ProcAuditList, status(cluster.Look), (*Server).auditList, (*Server).auditOwn),
+	unary(api.ProcAuditFollow, status(cluster.Look), (*Server).followAudit, nil),
+	unary(api.ProcAccessFind, status(cluster.Administer), (*Server).findAccess, nil),
+	unary(api.ProcAccessList, status(cluster.Administer), (*Server).accessList, nil),
 
-// status classifies a procedure that changes nothing and shows no single message. It is not audited.
-func status(role cluster.Role) procedure { return procedure{role: role, logged: role != cluster.Look} }
+	unary(api.ProcConfigurationDiff, preparation("cluster config diff"), (*Server).diffConfiguration, nil),
+	unary(api.ProcConfigurationStage, preparation("cluster config push"), (*Server).stageFiles, nil),
+	unary(api.ProcConfigurationUpload, preparation("cluster config push"), (*Server).uploadFile, nil),
+	unary(api.ProcQueueImportPart, preparation("queue import"), (*Server).importPart, nil),
 
-// preparation classifies a step of an admin's command that has no effect until an audited procedure follows.
-func preparation(command string) procedure {
-	return procedure{role: cluster.Administer, command: command}
-}
+	unary(api.ProcMessageSearch, read("search"), (*Server).searchMessages, (*Server).searchOwn),
+	unary(api.ProcRefusalSearch, read("search rejections"), (*Server).searchRejections, (*Server).searchRejections),
+	unary(api.ProcQueueList, read("queue list"), (*Server).listMessages, (*Server).listOwn),
+	unary(api.ProcQueueCount, read(countCommand), (*Server).countMessages, (*Server).countOwn),
+	unary(api.ProcQueueShow, read("queue show"), (*Server).showMessage,
+		ownID((*Server).showOwn, func(q *api.ShowRequest) mail.MessageID { return q.ID })),
+	unary(api.ProcTopList, read("top"), (*Server).top, (*Server).topOwn),
+	unary(api.ProcClientList, read("clients"), (*Server).listClients, (*Server).listClients),
+	stream(api.ProcEvents, read("events"), (*Server).streamEvents, (*Server).streamOwnEvents),
+	unary(api.ProcEventPage, read("export events"), (*Server).eventPage, (*Server).eventPageOwn),
 
-// read classifies a procedure that shows a viewer messages, addresses or history.
-func read(command string) procedure {
-	return procedure{role: cluster.Look, class: audit.Read, command: command}
-}
+	unary(api.ProcQueueContent, disclose("read content"), (*Server).messageContent, nil),
+	stream(api.ProcClusterBackup, disclose("cluster backup"), (*Server).streamBackup, nil),
+	stream(api.ProcConfigurationForecast, disclose("cluster config diff --since"), (*Server).streamPreview, nil),
+	unary(api.ProcNodeProfile, disclose("cluster profile").onWitnesses(), (*Server).profile, nil),
+	unary(api.ProcViewLink, disclose("view"), (*Server).viewLink, nil),
 
-// disclose classifies a procedure that changes nothing, but gives an admin content or secrets. Reads cannot evict
-// its records.
-func disclose(command string) procedure {
-	return procedure{role: cluster.Administer, logged: true, class: audit.Admin, command: command}
-}
+	unary(api.ProcQueueAct, changeMail("queue"), (*Server).applyAction,
+		ownID((*Server).applyAction, func(q *api.ActionRequest) mail.MessageID { return q.ID })),
+	unary(api.ProcQueueBounce, changeMail("queue bounce"), (*Server).bounceMessages,
+		ownID((*Server).bounceMessages, func(q *api.BounceRequest) mail.MessageID { return q.ID })),
+	unary(api.ProcQueueReroute, changeMail("queue reroute"), (*Server).rerouteMessages, nil),
+	unary(api.ProcQueueEdit, changeMail("queue edit"), (*Server).editRecipients,
+		ownID((*Server).editRecipients, func(q *api.EditRequest) mail.MessageID { return q.ID })),
+	unary(api.ProcQueueResend, changeMail("queue resend"), (*Server).resend,
+		ownID((*Server).resend, func(q *api.ResendRequest) mail.MessageID { return q.ID })),
+	unary(api.ProcQueueResume, changeMail("queue release --restored"), (*Server).resumeRestored, nil),
+	unary(api.ProcQueueImport, changeMail("queue import").forAdmins(), (*Server).importMessage, nil),
 
-// change classifies a procedure that changes anything but messages.
-func change(role cluster.Role, command string) procedure {
-	return procedure{role: role, changes: true, logged: true, class: audit.Admin, command: command}
-}
+	unary(api.ProcSiteOrder, change(cluster.Operate, "site suspend"), (*Server).suspendOrResume, nil),
+	unary(api.ProcSiteReroute, change(cluster.Operate, "site reroute"), (*Server).rerouteDomain, nil),
+	unary(api.ProcRateReset, change(cluster.Operate, "rate reset"), (*Server).rateReset, nil),
+	unary(api.ProcClusterDrain, change(cluster.Operate, "cluster drain").onWitnesses(), (*Server).drainNode, nil),
+	unary(api.ProcClusterTransfer, change(cluster.Operate, "cluster transfer"), (*Server).transferLeadership, nil),
 
-// changeMail classifies a procedure with which an operator changes messages.
-func changeMail(command string) procedure {
-	return procedure{role: cluster.Operate, changes: true, logged: true, class: audit.Mail, command: command}
-}
-
-// procedures classifies every procedure. One that is missing cannot be registered.
-var procedures = map[string]procedure{
-	"ClusterStatus":        status(cluster.Look),
-	"ClusterDigest":        status(cluster.Look),
-	"ClusterUpgradeStatus": status(cluster.Look),
-	"ClusterUsage":         status(cluster.Look),
-	"ConfigurationShow":    status(cluster.Look),
-	"QueueBacklog":         status(cluster.Look),
-	"QueueImportCheck":     status(cluster.Look),
-	"OutcomeList":          status(cluster.Look),
-	"ChartShow":            status(cluster.Look),
-	"DomainCheck":          status(cluster.Look),
-	"SiteList":             status(cluster.Look),
-	"RateList":             status(cluster.Look),
-	"AuditList":            status(cluster.Look),
-	"AuditFollow":          status(cluster.Look),
-	"AccessFind":           status(cluster.Administer),
-	"AccessList":           status(cluster.Administer),
-
-	"ConfigurationDiff":   preparation("cluster config diff"),
-	"ConfigurationStage":  preparation("cluster config push"),
-	"ConfigurationUpload": preparation("cluster config push"),
-	"QueueImportPart":     preparation("queue import"),
-
-	"MessageSearch": read("search"),
-	"RefusalSearch": read("search rejections"),
-	"QueueList":     read("queue list"),
-	"QueueCount":    read(countCommand),
-	"QueueShow":     read("queue show"),
-	"TopList":       read("top"),
-	"ClientList":    read("clients"),
-	"Events":        read("events"),
-	"EventPage":     read("export events"),
-
-	"QueueContent":          disclose("read content"),
-	"ClusterBackup":         disclose("cluster backup"),
-	"ConfigurationForecast": disclose("cluster config diff --since"),
-	"NodeProfile":           disclose("cluster profile"),
-	"ViewLink":              disclose("view"),
-
-	"QueueAct":     changeMail("queue"),
-	"QueueBounce":  changeMail("queue bounce"),
-	"QueueReroute": changeMail("queue reroute"),
-	"QueueEdit":    changeMail("queue edit"),
-	"QueueResend":  changeMail("queue resend"),
-	"QueueResume":  changeMail("queue release --restored"),
-	"QueueImport":  {role: cluster.Administer, changes: true, logged: true, class: audit.Mail, command: "queue import"},
-
-	"SiteOrder":       change(cluster.Operate, "site suspend"),
-	"SiteReroute":     change(cluster.Operate, "site reroute"),
-	"RateReset":       change(cluster.Operate, "rate reset"),
-	"ClusterDrain":    change(cluster.Operate, "cluster drain"),
-	"ClusterTransfer": change(cluster.Operate, "cluster transfer"),
-
-	"ClusterToken":         change(cluster.Administer, "cluster token"),
-	"ClusterRemove":        change(cluster.Administer, "cluster remove"),
-	"ClusterShards":        change(cluster.Administer, "cluster shards"),
-	"ClusterUpgradeFinish": change(cluster.Administer, "cluster upgrade finish"),
-	"ClusterSkip":          change(cluster.Administer, "cluster skip"),
-	"EncryptionKeyAbandon": change(cluster.Administer, "encryption abandon-key"),
-	"NodeReload":           change(cluster.Administer, "reload"),
-	"AccessGrant":          change(cluster.Administer, "cluster certificate issue"),
-	"AccessRevoke":         change(cluster.Administer, "cluster access revoke"),
-	"AccessAllow":          change(cluster.Administer, "cluster access allow"),
-	"AuthorityExchange":    change(cluster.Administer, "cluster certificate exchange"),
-	"CertificateRenew":     change(cluster.Administer, "cluster certificate renew"),
-	"ConfigurationPush":    change(cluster.Administer, "cluster config push"),
-	"ConfigurationConfirm": change(cluster.Administer, "cluster config confirm"),
-}
-
-// requiredRole returns the role required for a request path or procedure name. An unknown one requires the admin
-// role.
-func requiredRole(path string) cluster.Role {
-	if p, ok := procedures[strings.TrimPrefix(path, "/v1/")]; ok {
-		return p.role
-	}
-	return cluster.Administer
-}
-
-// routeOf returns the path of a procedure. It panics if the procedure has not been classified.
-func routeOf(method string) string {
-	if _, ok := procedures[method]; !ok {
-		panic("internal error: the admin procedure " + method + " has no row in the table that gives its role and audit class")
-	}
-	return "/v1/" + method
-}
-
-// unary registers f as a unary procedure. Calls are audited before the response is sent, and errors get a Connect
-// code.
-func unary[Q, A any](s *Server, mux *http.ServeMux, method string, f func(context.Context, *Q) (*A, error)) {
-	route := routeOf(method)
-	mux.Handle(route, connect.NewUnaryHandler(route,
-		func(ctx context.Context, q *connect.Request[Q]) (*connect.Response[A], error) {
-			a, err := f(ctx, q.Msg)
-			if done, ok := any(a).(*api.Done); ok && err == nil {
-				s.warnOfUnknownNames(ctx, q.Msg, done)
-			}
-			s.auditRequest(ctx, method, q.Msg, a, err)
-			if err != nil {
-				return nil, errorResponse(err, changesState(method, q.Msg), a)
-			}
-			return connect.NewResponse(a), nil
-		}, api.ServerOptions()...))
-}
-
-// stream registers f as a procedure that streams its response. Calls are audited before anything is sent. Except for
-// reads, they are audited again if they fail.
-func stream[Q, A any](s *Server, mux *http.ServeMux, method string, f func(context.Context, *connect.Request[Q], *connect.ServerStream[A]) error) {
-	route, isRead := routeOf(method), procedures[method].class == audit.Read
-	var h http.Handler = connect.NewServerStreamHandler(route,
-		func(ctx context.Context, q *connect.Request[Q], out *connect.ServerStream[A]) error {
-			s.auditRequest(ctx, method, q.Msg, nil, nil)
-			err := f(ctx, q, out)
-			if err != nil && !isRead {
-				s.auditRequest(ctx, method, q.Msg, nil, err)
-			}
-			return err
-		}, api.ServerOptions()...)
-	if isRead { // a history has many small messages
-		h = batchFlushes(h)
-	}
-	mux.Handle(route, h)
-}
+	unary(api.ProcClusterToken, change(cluster.Administer, "cluster token"), (*Server).createJoinToken, nil),
+	unary(api.ProcClusterRemove, change(cluster.Administer, "cluster remove"), (*Server).removeMember, nil),
+	unary(api.ProcClusterShards, change(cluster.Administer, "cluster shards"), (*Server).setShards, nil),
+	unary(api.ProcClusterUpgradeFinish, change(cluster.Administer, "cluster upgrade finish"), (*Server).finishUpgrade, nil),
+	unary(api.ProcClusterSkip, change(cluster.Administer, "cluster skip"), (*Server).skipEntry, nil),
+	unary(api.ProcEncryptionKeyAbandon, change(cluster.Administer, "encryption abandon-key"), (*Server).abandonKey, nil),
+	unary(api.ProcNodeReload, change(cluster.Administer, "reload").onWitnesses(), (*Server).reload, nil),
+	unary(api.ProcAccessGrant, change(cluster.Administer, "cluster certificate issue"), (*Server).grant, nil),
+	unary(api.ProcAccessRevoke, change(cluster.Administer, "cluster access revoke"), (*Server).revoke, nil),
+	unary(api.ProcAccessAllow, change(cluster.Administer, "cluster access allow"), (*Server).allow, nil),
+	unary(api.ProcAuthorityExchange, change(cluster.Administer, "cluster certificate exchange"), (*Server).rotateCA, nil),
+	unary(api.ProcCertificateRenew, change(cluster.Administer, "cluster certificate renew").onWitnesses(), (*Server).renewCertificates, nil),
+	unary(api.ProcConfigurationPush, change(cluster.Administer, "cluster config push"), (*Server).pushConfiguration, nil),
+	unary(api.ProcConfigurationConfirm, change(cluster.Administer, "cluster config confirm"), (*Server).confirmConfiguration, nil),
+)

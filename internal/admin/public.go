@@ -22,8 +22,8 @@ import (
 // mail.
 func (s *Server) publicHandler() http.Handler {
 	mux := http.NewServeMux()
-	unary(s, mux, "QueueList", s.listPublic)
-	unary(s, mux, "QueueCount", s.countPublic)
+	serveWith(s, mux, api.ProcQueueList, (*Server).listPublic)
+	serveWith(s, mux, api.ProcQueueCount, (*Server).countPublic)
 	return mux
 }
 

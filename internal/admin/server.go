@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -92,72 +91,6 @@ func (s *Server) Explain(by Explainer) { s.explain = by }
 // queue.ErrRefused. Call Bounce before Serve.
 func (s *Server) Bounce(f func(ctx context.Context, id mail.MessageID, by, reason string) error) {
 	s.bounce = f
-}
-
-// Handler returns a handler for all procedures under /v1/. It does not check permissions.
-func (s *Server) Handler() http.Handler {
-	mux := http.NewServeMux()
-	unary(s, mux, "ClusterStatus", s.status)
-	unary(s, mux, "ClusterDigest", s.digest)
-	unary(s, mux, "ClusterDrain", s.drainNode)
-	unary(s, mux, "ClusterTransfer", s.transferLeadership)
-	unary(s, mux, "ClusterToken", s.createJoinToken)
-	unary(s, mux, "ClusterRemove", s.removeMember)
-	unary(s, mux, "ClusterShards", s.setShards)
-	unary(s, mux, "ClusterUpgradeStatus", s.upgradeStatus)
-	unary(s, mux, "ClusterUsage", s.usage)
-	unary(s, mux, "ClusterUpgradeFinish", s.finishUpgrade)
-	unary(s, mux, "ClusterSkip", s.skipEntry)
-	unary(s, mux, "EncryptionKeyAbandon", s.abandonKey)
-	unary(s, mux, "NodeReload", s.reload)
-	stream(s, mux, "ClusterBackup", s.streamBackup)
-	unary(s, mux, "QueueList", s.listMessages)
-	unary(s, mux, "QueueCount", s.countMessages)
-	unary(s, mux, "QueueShow", s.showMessage)
-	unary(s, mux, "QueueContent", s.messageContent)
-	unary(s, mux, "MessageSearch", s.searchMessages)
-	unary(s, mux, "RefusalSearch", s.searchRejections)
-	unary(s, mux, "ChartShow", s.chart)
-	unary(s, mux, "TopList", s.top)
-	unary(s, mux, "ClientList", s.listClients)
-	unary(s, mux, "AuditList", s.auditList)
-	unary(s, mux, "AuditFollow", s.followAudit)
-	unary(s, mux, "QueueBacklog", s.backlog)
-	unary(s, mux, "OutcomeList", s.outcomes)
-	unary(s, mux, "QueueAct", s.applyAction)
-	unary(s, mux, "QueueBounce", s.bounceMessages)
-	unary(s, mux, "QueueReroute", s.rerouteMessages)
-	unary(s, mux, "QueueEdit", s.editRecipients)
-	unary(s, mux, "QueueResend", s.resend)
-	unary(s, mux, "QueueResume", s.resumeRestored)
-	unary(s, mux, "QueueImportCheck", s.checkImport)
-	unary(s, mux, "QueueImportPart", s.importPart)
-	unary(s, mux, "QueueImport", s.importMessage)
-	unary(s, mux, "SiteList", s.siteList)
-	unary(s, mux, "SiteOrder", s.suspendOrResume)
-	unary(s, mux, "SiteReroute", s.rerouteDomain)
-	unary(s, mux, "RateList", s.rateList)
-	unary(s, mux, "RateReset", s.rateReset)
-	unary(s, mux, "DomainCheck", s.checkDomain)
-	unary(s, mux, "AccessGrant", s.grant)
-	unary(s, mux, "AccessFind", s.findAccess)
-	unary(s, mux, "AccessList", s.accessList)
-	unary(s, mux, "AccessRevoke", s.revoke)
-	unary(s, mux, "AccessAllow", s.allow)
-	unary(s, mux, "AuthorityExchange", s.rotateCA)
-	unary(s, mux, "CertificateRenew", s.renewCertificates)
-	unary(s, mux, "ConfigurationPush", s.pushConfiguration)
-	unary(s, mux, "ConfigurationShow", s.showConfiguration)
-	unary(s, mux, "ConfigurationConfirm", s.confirmConfiguration)
-	unary(s, mux, "ConfigurationDiff", s.diffConfiguration)
-	unary(s, mux, "ConfigurationStage", s.stageFiles)
-	unary(s, mux, "ConfigurationUpload", s.uploadFile)
-	stream(s, mux, "ConfigurationForecast", s.streamPreview)
-	unary(s, mux, "EventPage", s.eventPage)
-	unary(s, mux, "NodeProfile", s.profile)
-	unary(s, mux, "ViewLink", s.viewLink)
-	stream(s, mux, "Events", s.streamEvents)
-	return mux
 }
 
 // withCode wraps err with the matching Connect code, unless it already has one. The code of a failed RPC to

@@ -134,17 +134,17 @@ type Exchanged struct {
 
 // Grant issues a certificate or token for the admin port.
 func (c *Client) Grant(ctx context.Context, q AccessRequest) (*Access, error) {
-	return call[Access](ctx, c, "AccessGrant", &q)
+	return call(ctx, c, ProcAccessGrant, &q)
 }
 
 // AccessList lists the grants of access to the admin port.
 func (c *Client) AccessList(ctx context.Context) (*AccessList, error) {
-	return call[AccessList](ctx, c, "AccessList", &struct{}{})
+	return call(ctx, c, ProcAccessList, &struct{}{})
 }
 
 // FindAccess returns the unexpired grant for a certificate or token, or nil if there is none.
 func (c *Client) FindAccess(ctx context.Context, hash []byte, token bool) (*Access, error) {
-	found, err := call[FoundAccess](ctx, c, "AccessFind", &FindAccessRequest{hash, token})
+	found, err := call(ctx, c, ProcAccessFind, &FindAccessRequest{hash, token})
 	if err != nil {
 		return nil, err
 	}
@@ -153,17 +153,17 @@ func (c *Client) FindAccess(ctx context.Context, hash []byte, token bool) (*Acce
 
 // Revoke revokes all access granted to a name.
 func (c *Client) Revoke(ctx context.Context, q RevokeRequest) (Done, error) {
-	return c.changeOne(ctx, "AccessRevoke", &q)
+	return changeOne(ctx, c, ProcAccessRevoke, &q)
 }
 
 // Allow lets a revoked name log in to the web UI again.
 func (c *Client) Allow(ctx context.Context, q AllowRequest) (Done, error) {
-	return c.change(ctx, "AccessAllow", &q)
+	return change(ctx, c, ProcAccessAllow, &q)
 }
 
 // RotateCA rotates the cluster's CA.
 func (c *Client) RotateCA(ctx context.Context, q RotateRequest) (*Exchanged, error) {
-	return call[Exchanged](ctx, c, "AuthorityExchange", &q)
+	return call(ctx, c, ProcAuthorityExchange, &q)
 }
 
 // Bearer makes the client send token with every request.

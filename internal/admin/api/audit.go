@@ -99,7 +99,7 @@ func (a *AuditRecord) Notes() []string {
 
 // Audit returns the matching records of the audit log.
 func (c *Client) Audit(ctx context.Context, q AuditRequest) (*Audit, error) {
-	return call[Audit](ctx, c, "AuditList", &q)
+	return call(ctx, c, ProcAuditList, &q)
 }
 
 // AuditFollowRequest requests the next records of the audit log.
@@ -123,8 +123,7 @@ var ErrTransient = errors.New("the node is temporarily unavailable")
 
 // FollowAudit returns the records of the audit log that follow a cursor.
 func (c *Client) FollowAudit(ctx context.Context, q AuditFollowRequest) (*AuditFeed, error) {
-	var request any = &q
-	a, err := procedureClient(c, "AuditFollow").CallUnary(ctx, connect.NewRequest(&request))
+	a, err := send(ctx, c, ProcAuditFollow, &q)
 	if err == nil {
 		return decodeResponse[AuditFeed](*a.Msg)
 	}

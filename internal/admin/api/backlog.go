@@ -80,10 +80,10 @@ type DomainOutcomes struct {
 
 // Backlog returns the queued mail by recipient domain.
 func (c *Client) Backlog(ctx context.Context, q BacklogRequest) (*Backlog, error) {
-	return call[Backlog](ctx, c, "QueueBacklog", &q)
+	return call(ctx, c, ProcQueueBacklog, &q)
 }
 
 // Outcomes returns counts of delivery outcomes per hour and domain.
 func (c *Client) Outcomes(ctx context.Context, q OutcomesRequest) (*OutcomeList, error) {
-	return call[OutcomeList](ctx, c, "OutcomeList", &q)
+	return call(ctx, c, ProcOutcomeList, &q)
 }

@@ -100,10 +100,10 @@ type TopRow struct {
 
 // Chart returns mail counts over time.
 func (c *Client) Chart(ctx context.Context, q ChartRequest) (*Chart, error) {
-	return call[Chart](ctx, c, "ChartShow", &q)
+	return call(ctx, c, ProcChartShow, &q)
 }
 
 // Top returns a ranking of senders or destinations.
 func (c *Client) Top(ctx context.Context, q TopRequest) (*Top, error) {
-	return call[Top](ctx, c, "TopList", &q)
+	return call(ctx, c, ProcTopList, &q)
 }

@@ -60,12 +60,12 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Status returns the state of the cluster's nodes and shards.
 func (c *Client) Status(ctx context.Context) (*Status, error) {
-	return call[Status](ctx, c, "ClusterStatus", &struct{}{})
+	return call(ctx, c, ProcClusterStatus, &struct{}{})
 }
 
 // Digest returns the digests of all replicas. With deep, they also cover the whole state.
 func (c *Client) Digest(ctx context.Context, deep bool) (*Digest, error) {
-	return call[Digest](ctx, c, "ClusterDigest", &DigestRequest{Deep: deep})
+	return call(ctx, c, ProcClusterDigest, &DigestRequest{Deep: deep})
 }
 
 // Drain tells a node to start draining.
@@ -76,22 +76,22 @@ func (c *Client) Drain(ctx context.Context, node string, force bool) error {
 
 // StartDrain is like Drain, and also returns the result.
 func (c *Client) StartDrain(ctx context.Context, node string, force bool) (Done, error) {
-	return c.changeOne(ctx, "ClusterDrain", &DrainRequest{Node: node, Force: force})
+	return changeOne(ctx, c, ProcClusterDrain, &DrainRequest{Node: node, Force: force})
 }
 
 // Transfer moves the leadership of a shard to a node.
 func (c *Client) Transfer(ctx context.Context, shard uint16, node string) (Done, error) {
-	return c.changeOne(ctx, "ClusterTransfer", &TransferRequest{Shard: shard, Node: node})
+	return changeOne(ctx, c, ProcClusterTransfer, &TransferRequest{Shard: shard, Node: node})
 }
 
 // Token generates a token that lets one node join the cluster.
 func (c *Client) Token(ctx context.Context, lifetime time.Duration) (*Token, error) {
-	return call[Token](ctx, c, "ClusterToken", &TokenRequest{LifetimeSeconds: int64(lifetime / time.Second)})
+	return call(ctx, c, ProcClusterToken, &TokenRequest{LifetimeSeconds: int64(lifetime / time.Second)})
 }
 
 // Remove starts the removal of a member, which continues after the call returns.
 func (c *Client) Remove(ctx context.Context, q RemoveRequest) (Done, error) {
-	done, err := c.changeOne(ctx, "ClusterRemove", &q)
+	done, err := changeOne(ctx, c, ProcClusterRemove, &q)
 	if err == nil && done.Matched == 0 { // an older version sends no counts
 		done = *Changed(1)
 	}
@@ -100,17 +100,17 @@ func (c *Client) Remove(ctx context.Context, q RemoveRequest) (Done, error) {
 
 // SetShards sets how many shards accept new mail; 0 means one per member.
 func (c *Client) SetShards(ctx context.Context, count int) (Done, error) {
-	return c.change(ctx, "ClusterShards", &ShardsRequest{Count: count})
+	return change(ctx, c, ProcClusterShards, &ShardsRequest{Count: count})
 }
 
 // Upgrade returns the status of the cluster's upgrade.
 func (c *Client) Upgrade(ctx context.Context) (*Upgrade, error) {
-	return call[Upgrade](ctx, c, "ClusterUpgradeStatus", &struct{}{})
+	return call(ctx, c, ProcClusterUpgradeStatus, &struct{}{})
 }
 
 // FinishUpgrade enables the newest format version that all members support.
 func (c *Client) FinishUpgrade(ctx context.Context) (*UpgradeFinished, error) {
-	text, err := c.call(ctx, "ClusterUpgradeFinish", &struct{}{})
+	text, err := c.call(ctx, string(ProcClusterUpgradeFinish), &struct{}{})
 	if err != nil {
 		return nil, err
 	}
@@ -124,13 +124,13 @@ func (c *Client) FinishUpgrade(ctx context.Context) (*UpgradeFinished, error) {
 // Skip makes all replicas of a shard skip a log entry. Unless force is set, a replica must have stopped at
 // that entry.
 func (c *Client) Skip(ctx context.Context, shard uint16, index uint64, force bool) (Done, error) {
-	return c.changeOne(ctx, "ClusterSkip", &SkipRequest{Shard: shard, Index: index, Force: force})
+	return changeOne(ctx, c, ProcClusterSkip, &SkipRequest{Shard: shard, Index: index, Force: force})
 }
 
 // Backup writes a backup to w at no more than rate bytes per second (0 for no limit), and reports its
 // progress. The backup is complete only if the error is nil.
 func (c *Client) Backup(ctx context.Context, w io.Writer, rate int64, progress func(Progress)) error {
-	return stream(ctx, c, "ClusterBackup", &BackupRequest{Rate: rate}, func(p *BackupPart) error {
+	return stream(ctx, c, ProcClusterBackup, &BackupRequest{Rate: rate}, func(p *BackupPart) error {
 		if p.Progress != nil {
 			progress(*p.Progress)
 		}
@@ -141,43 +141,43 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, rate int64, progress f
 
 // List returns a page of queued messages.
 func (c *Client) List(ctx context.Context, q ListRequest) (*List, error) {
-	return call[List](ctx, c, "QueueList", &q)
+	return call(ctx, c, ProcQueueList, &q)
 }
 
 // Show returns one message and its history.
 func (c *Client) Show(ctx context.Context, q ShowRequest) (*Show, error) {
-	return call[Show](ctx, c, "QueueShow", &q)
+	return call(ctx, c, ProcQueueShow, &q)
 }
 
 // ApplyAction applies an action to messages. As with all methods that return a Done, the result is valid even
 // with an error.
 func (c *Client) ApplyAction(ctx context.Context, q ActionRequest) (Done, error) {
-	return c.change(ctx, "QueueAct", &q)
+	return change(ctx, c, ProcQueueAct, &q)
 }
 
 // Bounce returns messages to their senders.
 func (c *Client) Bounce(ctx context.Context, q BounceRequest) (Done, error) {
-	return c.change(ctx, "QueueBounce", &q)
+	return change(ctx, c, ProcQueueBounce, &q)
 }
 
 // Reroute overrides the next hops of messages.
 func (c *Client) Reroute(ctx context.Context, q RerouteRequest) (Done, error) {
-	return c.change(ctx, "QueueReroute", &q)
+	return change(ctx, c, ProcQueueReroute, &q)
 }
 
 // Edit changes the recipients of a message.
 func (c *Client) Edit(ctx context.Context, q EditRequest) (Done, error) {
-	return c.change(ctx, "QueueEdit", &q)
+	return change(ctx, c, ProcQueueEdit, &q)
 }
 
 // Resume releases all messages that are suspended because they were restored from a backup.
 func (c *Client) Resume(ctx context.Context, q ResumeRequest) (Done, error) {
-	return c.change(ctx, "QueueResume", &q)
+	return change(ctx, c, ProcQueueResume, &q)
 }
 
 // Events calls f for each event until the stream ends, ctx is done or f returns an error.
 func (c *Client) Events(ctx context.Context, q EventsRequest, f func(*Event) error) error {
-	return stream(ctx, c, "Events", &q, f)
+	return stream(ctx, c, ProcEvents, &q, f)
 }
 
 // rawResponse is undecoded JSON. It is the only response type passed to Connect, whose generic code would
@@ -193,8 +193,8 @@ func procedureClient(c *Client, name string) *connect.Client[any, rawResponse] {
 }
 
 // stream calls a streaming procedure and passes each decoded response to f.
-func stream[A any](ctx context.Context, c *Client, method string, q any, f func(*A) error) error {
-	return c.stream(ctx, method, q, func(text rawResponse) error {
+func stream[Q, A any](ctx context.Context, c *Client, p Stream[Q, A], q *Q, f func(*A) error) error {
+	return c.stream(ctx, string(p), q, func(text rawResponse) error {
 		a, err := decodeResponse[A](text)
 		if err != nil {
 			return err
@@ -223,8 +223,8 @@ func (c *Client) stream(ctx context.Context, method string, q any, f func(rawRes
 }
 
 // call calls a unary procedure and decodes its response.
-func call[A any](ctx context.Context, c *Client, method string, q any) (*A, error) {
-	text, err := c.call(ctx, method, q)
+func call[Q, A any](ctx context.Context, c *Client, p Procedure[Q, A], q *Q) (*A, error) {
+	text, err := c.call(ctx, string(p), q)
 	if err != nil {
 		return nil, err
 	}
@@ -241,6 +241,12 @@ func (c *Client) call(ctx context.Context, method string, q any) (rawResponse, e
 		return nil, withResult(explainError(err), err)
 	}
 	return *a.Msg, nil
+}
+
+// send calls a unary procedure for a caller that needs the Connect code of the error.
+func send[Q, A any](ctx context.Context, c *Client, p Procedure[Q, A], q *Q) (*connect.Response[rawResponse], error) {
+	var request any = q
+	return procedureClient(c, string(p)).CallUnary(ctx, connect.NewRequest(&request))
 }
 
 // decodeResponse parses a JSON response into a new A.

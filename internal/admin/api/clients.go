@@ -139,5 +139,5 @@ func countOf(n uint64, noun string) string {
 
 // Clients reads the history and returns the clients that have sent mail.
 func (c *Client) Clients(ctx context.Context, q ClientsRequest) (*ClientList, error) {
-	return call[ClientList](ctx, c, "ClientList", &q)
+	return call(ctx, c, ProcClientList, &q)
 }

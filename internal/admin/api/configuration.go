@@ -82,7 +82,7 @@ type ConfirmRequest struct {
 
 // Confirm confirms or rolls back the pending push.
 func (c *Client) Confirm(ctx context.Context, q ConfirmRequest) (*Unconfirmed, error) {
-	return call[Unconfirmed](ctx, c, "ConfigurationConfirm", &q)
+	return call(ctx, c, ProcConfigurationConfirm, &q)
 }
 
 // Redacted returns the request without the configuration text, which contains secrets, for logging.
@@ -162,8 +162,7 @@ var ErrDiffUnavailable = errors.New("cannot compare secrets and node-specific se
 
 // DiffConfiguration compares a configuration with a pushed one, or returns ErrDiffUnavailable.
 func (c *Client) DiffConfiguration(ctx context.Context, q DiffRequest) (*ConfigurationDiff, error) {
-	var request any = &q
-	a, err := procedureClient(c, "ConfigurationDiff").CallUnary(ctx, connect.NewRequest(&request))
+	a, err := send(ctx, c, ProcConfigurationDiff, &q)
 	switch code := connect.CodeOf(err); {
 	case code == connect.CodePermissionDenied, code == connect.CodeUnimplemented:
 		return nil, ErrDiffUnavailable
@@ -175,10 +174,10 @@ func (c *Client) DiffConfiguration(ctx context.Context, q DiffRequest) (*Configu
 
 // Push makes all members run a configuration.
 func (c *Client) Push(ctx context.Context, q PushRequest) (*PushAnswer, error) {
-	return call[PushAnswer](ctx, c, "ConfigurationPush", &q)
+	return call(ctx, c, ProcConfigurationPush, &q)
 }
 
 // ShowConfiguration returns a pushed configuration without its secrets.
 func (c *Client) ShowConfiguration(ctx context.Context, number uint64) (*ShownConfiguration, error) {
-	return call[ShownConfiguration](ctx, c, "ConfigurationShow", &ShowConfigurationRequest{number})
+	return call(ctx, c, ProcConfigurationShow, &ShowConfigurationRequest{number})
 }

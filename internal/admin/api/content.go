@@ -23,5 +23,5 @@ type Content struct {
 
 // Content returns the content of a queued message.
 func (c *Client) Content(ctx context.Context, q ContentRequest) (*Content, error) {
-	return call[Content](ctx, c, "QueueContent", &q)
+	return call(ctx, c, ProcQueueContent, &q)
 }

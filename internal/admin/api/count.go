@@ -58,5 +58,5 @@ type Suspension struct {
 
 // Count returns the number of queued messages by state.
 func (c *Client) Count(ctx context.Context, q CountRequest) (*Totals, error) {
-	return call[Totals](ctx, c, "QueueCount", &q)
+	return call(ctx, c, ProcQueueCount, &q)
 }

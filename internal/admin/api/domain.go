@@ -64,5 +64,5 @@ type DNSRecord struct {
 
 // CheckDomain checks a domain's DNS records. It may take a minute.
 func (c *Client) CheckDomain(ctx context.Context, q DomainRequest) (*DomainReport, error) {
-	return call[DomainReport](ctx, c, "DomainCheck", &q)
+	return call(ctx, c, ProcDomainCheck, &q)
 }

@@ -40,5 +40,5 @@ type AbandonKeyRequest struct {
 
 // AbandonKey lets the cluster accept mail without a key that no node has.
 func (c *Client) AbandonKey(ctx context.Context, q AbandonKeyRequest) (Done, error) {
-	return c.changeOne(ctx, "EncryptionKeyAbandon", &q)
+	return changeOne(ctx, c, ProcEncryptionKeyAbandon, &q)
 }

@@ -34,5 +34,5 @@ type Numbered struct {
 
 // EventPage returns the next page of events.
 func (c *Client) EventPage(ctx context.Context, q EventPageRequest) (*EventPage, error) {
-	return call[EventPage](ctx, c, "EventPage", &q)
+	return call(ctx, c, ProcEventPage, &q)
 }

@@ -165,5 +165,5 @@ type RecipientRoute struct {
 
 // Preview replays past mail through a configuration, and calls f for each part of the response.
 func (c *Client) Preview(ctx context.Context, q ForecastRequest, f func(*ForecastPart) error) error {
-	return stream(ctx, c, "ConfigurationForecast", &q, f)
+	return stream(ctx, c, ProcConfigurationForecast, &q, f)
 }

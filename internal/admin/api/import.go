@@ -47,7 +47,7 @@ func (q ImportRequest) Redacted() any {
 
 // ImportCheck returns the messages that the cluster lacks.
 func (c *Client) ImportCheck(ctx context.Context, ids []mail.MessageID) (*ImportCheck, error) {
-	return call[ImportCheck](ctx, c, "QueueImportCheck", &ImportCheckRequest{IDs: ids})
+	return call(ctx, c, ProcQueueImportCheck, &ImportCheckRequest{IDs: ids})
 }
 
 // ErrPartRejected means that the node cannot decrypt a part, so the message cannot be imported.
@@ -55,7 +55,7 @@ var ErrPartRejected = errors.New("the part was rejected")
 
 // ImportPart stores a part of the content of a message that Import then adds.
 func (c *Client) ImportPart(ctx context.Context, q ImportRequest) error {
-	done, err := call[Done](ctx, c, "QueueImportPart", &q)
+	done, err := call(ctx, c, ProcQueueImportPart, &q)
 	if err == nil && len(done.Left) > 0 {
 		return fmt.Errorf("%s%.0w", done.Left[0], ErrPartRejected)
 	}
@@ -64,5 +64,5 @@ func (c *Client) ImportPart(ctx context.Context, q ImportRequest) error {
 
 // Import adds a message in the state "restored". Done.Left has the reason if the queue rejected its events.
 func (c *Client) Import(ctx context.Context, q ImportRequest) (*Done, error) {
-	return call[Done](ctx, c, "QueueImport", &q)
+	return call(ctx, c, ProcQueueImport, &q)
 }

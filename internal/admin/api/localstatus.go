@@ -85,5 +85,5 @@ type Renewed struct {
 
 // Renew renews the certificates of members.
 func (c *Client) Renew(ctx context.Context, q RenewRequest) (*Renewed, error) {
-	return call[Renewed](ctx, c, "CertificateRenew", &q)
+	return call(ctx, c, ProcCertificateRenew, &q)
 }

@@ -14,5 +14,5 @@ type Profile struct {
 
 // Profile records a CPU profile, and returns after the requested duration.
 func (c *Client) Profile(ctx context.Context, q ProfileRequest) (*Profile, error) {
-	return call[Profile](ctx, c, "NodeProfile", &q)
+	return call(ctx, c, ProcNodeProfile, &q)
 }

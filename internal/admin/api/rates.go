@@ -43,10 +43,10 @@ type RateResetRequest struct {
 
 // Rates returns rate limit counters, those closest to their limit first.
 func (c *Client) Rates(ctx context.Context, q RatesRequest) (*Rates, error) {
-	return call[Rates](ctx, c, "RateList", &q)
+	return call(ctx, c, ProcRateList, &q)
 }
 
 // ResetRate clears rate limit counters.
 func (c *Client) ResetRate(ctx context.Context, q RateResetRequest) (Done, error) {
-	return c.change(ctx, "RateReset", &q)
+	return change(ctx, c, ProcRateReset, &q)
 }

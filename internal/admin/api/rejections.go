@@ -46,5 +46,5 @@ type RefusedClient struct {
 
 // Rejections searches for rejections, with the same query language as Search.
 func (c *Client) Rejections(ctx context.Context, q SearchRequest) (*Rejections, error) {
-	return call[Rejections](ctx, c, "RefusalSearch", &q)
+	return call(ctx, c, ProcRefusalSearch, &q)
 }

@@ -15,5 +15,5 @@ type Reloaded struct {
 
 // Reload makes the node that the client is connected to reload its configuration.
 func (c *Client) Reload(ctx context.Context) (*Reloaded, error) {
-	return call[Reloaded](ctx, c, "NodeReload", &struct{}{})
+	return call(ctx, c, ProcNodeReload, &struct{}{})
 }

@@ -26,5 +26,5 @@ type Resent struct {
 
 // Resend queues a completed message again as a new message.
 func (c *Client) Resend(ctx context.Context, q ResendRequest) (*Resent, error) {
-	return call[Resent](ctx, c, "QueueResend", &q)
+	return call(ctx, c, ProcQueueResend, &q)
 }

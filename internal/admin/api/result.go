@@ -157,8 +157,8 @@ func withResult(explained, remote error) error {
 }
 
 // change calls a procedure that changes something. The result is valid even with an error.
-func (c *Client) change(ctx context.Context, method string, q any) (Done, error) {
-	response, err := call[Done](ctx, c, method, q)
+func change[Q any](ctx context.Context, c *Client, p Procedure[Q, Done], q *Q) (Done, error) {
+	response, err := call(ctx, c, p, q)
 	if err != nil {
 		var d Done
 		if partial, ok := errors.AsType[*partialError](err); ok {
@@ -170,7 +170,7 @@ func (c *Client) change(ctx context.Context, method string, q any) (Done, error)
 	d := *response
 	if d.Matched == 0 && d.Count > 0 { // an older version sends only Count, Left and Unknown
 		d.Matched, d.Changed = d.Count, d.Count
-		if method != "QueueBounce" {
+		if string(p) != string(ProcQueueBounce) {
 			d.Error = strings.Join(d.Left, "; ")
 		}
 	}
@@ -179,8 +179,8 @@ func (c *Client) change(ctx context.Context, method string, q any) (Done, error)
 
 // changeOne is like change for a procedure that always matches something. An older version sends no counts for
 // those, which must not be read as "nothing changed".
-func (c *Client) changeOne(ctx context.Context, method string, q any) (Done, error) {
-	d, err := c.change(ctx, method, q)
+func changeOne[Q any](ctx context.Context, c *Client, p Procedure[Q, Done], q *Q) (Done, error) {
+	d, err := change(ctx, c, p, q)
 	if err == nil && d.Matched == 0 {
 		d.AddChanged(1)
 	}

@@ -69,7 +69,7 @@ type Found struct {
 
 // Search returns a page of the messages that match a query.
 func (c *Client) Search(ctx context.Context, q SearchRequest) (*Search, error) {
-	return call[Search](ctx, c, "MessageSearch", &q)
+	return call(ctx, c, ProcMessageSearch, &q)
 }
 
 // maxBounceCandidates is how many DSNs to a sender FindBounce examines.

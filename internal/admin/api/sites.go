@@ -114,16 +114,16 @@ type SuspendRequest struct {
 
 // Sites returns the state of the destinations that match name, or of all if name is "".
 func (c *Client) Sites(ctx context.Context, name string) (*Sites, error) {
-	return call[Sites](ctx, c, "SiteList", &SitesRequest{Name: name})
+	return call(ctx, c, ProcSiteList, &SitesRequest{Name: name})
 }
 
 // Suspend suspends or resumes mail. Resuming counts the shared entries that it removes, and the node's
 // destinations whose backoff ends.
 func (c *Client) Suspend(ctx context.Context, q SuspendRequest) (Done, error) {
-	return c.change(ctx, "SiteOrder", &q)
+	return change(ctx, c, ProcSiteOrder, &q)
 }
 
 // RerouteDomain sets or removes a domain's routing override.
 func (c *Client) RerouteDomain(ctx context.Context, q Reroute) (Done, error) {
-	return c.change(ctx, "SiteReroute", &q)
+	return change(ctx, c, ProcSiteReroute, &q)
 }

@@ -34,8 +34,7 @@ type UploadRequest struct {
 
 // StageFiles begins an upload of files.
 func (c *Client) StageFiles(ctx context.Context, q StageRequest) (*Staged, error) {
-	var request any = &q
-	a, err := procedureClient(c, "ConfigurationStage").CallUnary(ctx, connect.NewRequest(&request))
+	a, err := send(ctx, c, ProcConfigurationStage, &q)
 	switch {
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
 		return nil, errors.New("this node runs an older version that does not accept a directory; upgrade all nodes and run quorumta cluster upgrade finish, or name a single file")
@@ -47,6 +46,6 @@ func (c *Client) StageFiles(ctx context.Context, q StageRequest) (*Staged, error
 
 // UploadFile sends a part of a staged file.
 func (c *Client) UploadFile(ctx context.Context, q UploadRequest) error {
-	_, err := c.call(ctx, "ConfigurationUpload", &q)
+	_, err := call(ctx, c, ProcConfigurationUpload, &q)
 	return err
 }

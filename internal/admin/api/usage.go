@@ -28,5 +28,5 @@ type Budget struct {
 
 // Usage returns the usage of the budgets for shared state.
 func (c *Client) Usage(ctx context.Context) (*Usage, error) {
-	return call[Usage](ctx, c, "ClusterUsage", &struct{}{})
+	return call(ctx, c, ProcClusterUsage, &struct{}{})
 }

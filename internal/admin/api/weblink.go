@@ -9,5 +9,5 @@ type WebLink struct {
 
 // WebLink returns a login link for the web UI.
 func (c *Client) WebLink(ctx context.Context) (*WebLink, error) {
-	return call[WebLink](ctx, c, "ViewLink", &struct{}{})
+	return call(ctx, c, ProcViewLink, &struct{}{})
 }

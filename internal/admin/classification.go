@@ -1,0 +1,64 @@
+package admin
+
+import (
+	"quorumta/cluster"
+	"quorumta/internal/admin/audit"
+)
+
+// classification says who may call a procedure, and how a call is audited.
+type classification struct {
+	role cluster.Role
+	// changes is set if a call can change the cluster.
+	changes bool
+	// logged is set if a call is written to the node's log.
+	logged bool
+	// class is the class of the audit record, or "" if there is none. command names the action in it.
+	class   audit.Class
+	command string
+	// witness is set if a witness serves the procedure while encryption is on.
+	witness bool
+}
+
+// status classifies a procedure that changes nothing and shows no single message. It is not audited.
+func status(role cluster.Role) classification {
+	return classification{role: role, logged: role != cluster.Look}
+}
+
+// preparation classifies a step of an admin's command that has no effect until an audited procedure follows.
+func preparation(command string) classification {
+	return classification{role: cluster.Administer, command: command}
+}
+
+// read classifies a procedure that shows a viewer messages, addresses or history.
+func read(command string) classification {
+	return classification{role: cluster.Look, class: audit.Read, command: command}
+}
+
+// disclose classifies a procedure that changes nothing, but gives an admin content or secrets. Reads cannot evict
+// its records.
+func disclose(command string) classification {
+	return classification{role: cluster.Administer, logged: true, class: audit.Admin, command: command}
+}
+
+// change classifies a procedure that changes anything but messages.
+func change(role cluster.Role, command string) classification {
+	return classification{role: role, changes: true, logged: true, class: audit.Admin, command: command}
+}
+
+// changeMail classifies a procedure with which an operator changes messages.
+func changeMail(command string) classification {
+	return classification{role: cluster.Operate, changes: true, logged: true, class: audit.Mail, command: command}
+}
+
+// forAdmins returns c with the admin role.
+func (c classification) forAdmins() classification {
+	c.role = cluster.Administer
+	return c
+}
+
+// onWitnesses returns c for a procedure that concerns a witness's own operation, and needs no RPC that a witness
+// may not make.
+func (c classification) onWitnesses() classification {
+	c.witness = true
+	return c
+}
