@@ -10,6 +10,7 @@ import (
 	"quorumta/internal/policy/filter"
 	"quorumta/mail"
 	fields "quorumta/mail/header"
+	"quorumta/smtp/watch"
 	"quorumta/smtp/wire"
 )
 
@@ -59,6 +60,8 @@ type recording struct {
 	// subject and head are the subject and the header as they arrived, if Policy.Subjects needs them.
 	subject string
 	head    []byte
+	// scanner scans the header, if Policy.Subjects needs it.
+	scanner *watch.Header
 	// whole is set once all content, of size bytes, has been received.
 	whole bool
 	size  int64

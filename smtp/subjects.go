@@ -32,6 +32,7 @@ func (t *transaction) captureHeader(head []byte, h *watch.Header) {
 		return
 	}
 	t.recorded.subject = strings.TrimSpace(h.Subject())
+	t.recorded.scanner = h
 	if h.Over && strings.Contains(t.policy.Subjects.String(), "header") {
 		t.recorded.head = bytes.Clone(head)
 	}
@@ -40,8 +41,11 @@ func (t *transaction) captureHeader(head []byte, h *watch.Header) {
 // recordsSubject reports whether the subject may be recorded. The condition must hold for every recipient, with
 // the addresses both as the client gave them and as rewritten. If it fails, the subject is not recorded.
 func (s *session) recordsSubject(t *transaction) bool {
-	if t.policy.Subjects == nil {
+	if t.policy.Subjects == nil || strings.TrimSpace(t.policy.Subjects.String()) == "true" {
 		return true
+	}
+	if t.isAutomaticResponse() {
+		return false
 	}
 	header := sync.OnceValues(func() (map[string]string, error) {
 		if t.recorded.head == nil {
@@ -55,9 +59,6 @@ func (s *session) recordsSubject(t *transaction) bool {
 	}
 	for _, rcpt := range recipients {
 		senders := []mail.Address{t.originalSender, t.envelope.From}
-		if t.originalSender.IsNull() { // a bounce may repeat the subject of a message that its recipient sent
-			senders = append(senders, rcpt)
-		}
 		for _, sender := range slices.Compact(senders) {
 			f := s.facts(rcpt)
 			f.Sender, f.Size, f.Header = sender, max(f.Size, t.size), header
@@ -72,6 +73,16 @@ func (s *session) recordsSubject(t *transaction) bool {
 		}
 	}
 	return true
+}
+
+// isAutomaticResponse reports whether the message is a bounce, a receipt or an automatic reply. It may repeat the
+// subject of a message whose client, application, header and original addresses are unknown here, so the condition
+// cannot tell whether that subject is private.
+func (t *transaction) isAutomaticResponse() bool {
+	if t.originalSender.IsNull() || strings.EqualFold(t.originalSender.Local, "mailer-daemon") {
+		return true
+	}
+	return t.recorded.scanner != nil && t.recorded.scanner.AutomaticResponse()
 }
 
 // redactSubject removes a subject that must not be recorded from text, such as a reply that quotes it.

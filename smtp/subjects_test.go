@@ -59,15 +59,30 @@ func TestSubjectIsRecordedByCondition(t *testing.T) {
 	}
 }
 
-func TestBounceOfUnrecordedSubject(t *testing.T) {
-	h := openWithSubjects(t, `sender.local != "login"`, nil)
-	c := h.dialAndGreet()
-	for rcpt, want := range map[string]bool{"login": false, "bob": true} {
-		c.command("MAIL FROM:<>", "250")
-		c.command("RCPT TO:<"+rcpt+"@example.org>", "250")
-		c.command("DATA", "354")
-		if got := h.recorded(idOf(t, c.command(codeMessage+".", "250"))); strings.Contains(got, secretCode) != want {
-			t.Errorf("a bounce to %s is recorded as %s", rcpt, got)
+func TestResponseToUnrecordedSubject(t *testing.T) {
+	for _, condition := range []string{`sender.local != "login"`, `client.helo != "login.example"`, `true`} {
+		h := openWithSubjects(t, condition, nil)
+		c := h.dialAndGreet()
+		for _, m := range []struct {
+			from, field string
+			response    bool
+		}{
+			{"", "X-Any: 1", true},
+			{"MAILER-DAEMON@example.net", "X-Any: 1", true},
+			{"a@example.net", "Content-Type: multipart/report; report-type=disposition-notification; boundary=b", true},
+			{"a@example.net", "Auto-Submitted:\r\n Auto-Replied (vacation)", true},
+			{"a@example.net", "Auto-Submitted: auto-generated\r\nIn-Reply-To: <1@example.org>", true},
+			{"a@example.net", "X-Autoreply: yes", true},
+			{"a@example.net", "Auto-Submitted: auto-generated", false},
+			{"a@example.net", "Auto-Submitted: no\r\nIn-Reply-To: <1@example.org>", false},
+		} {
+			c.command("MAIL FROM:<"+m.from+">", "250")
+			c.command("RCPT TO:<bob@example.org>", "250")
+			c.command("DATA", "354")
+			got := h.recorded(idOf(t, c.command(m.field+"\r\n"+codeMessage+".", "250")))
+			if want := !m.response || condition == "true"; strings.Contains(got, secretCode) != want {
+				t.Errorf("with %s, %+v is recorded as %s", condition, m, got)
+			}
 		}
 	}
 }

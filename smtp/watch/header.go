@@ -28,8 +28,12 @@ type Header struct {
 	subject     string
 	tlsRequired string
 	contentType string
-	line        []byte // current line without its terminator, truncated to maxLineBytes
-	field       *string
+	// autoSubmitted is the value of Auto-Submitted. inReply is set by a reference to another message, and
+	// responder by a field that only bounces and automatic replies have.
+	autoSubmitted      string
+	inReply, responder bool
+	line               []byte // current line without its terminator, truncated to maxLineBytes
+	field              *string
 }
 
 // Pass scans the next bytes of the content.
@@ -85,6 +89,14 @@ func (h *Header) beginField(line []byte) {
 		h.field = &h.contentType
 	case "tls-required":
 		h.field = &h.tlsRequired
+	case "auto-submitted":
+		h.field = &h.autoSubmitted
+	case "in-reply-to", "references":
+		h.inReply = true
+		return
+	case "x-autoreply", "x-autorespond", "x-failed-recipients":
+		h.responder = true
+		return
 	default:
 		return
 	}
@@ -136,4 +148,11 @@ func (h *Header) TLSOptional() bool {
 func (h *Header) Report() bool {
 	kind, _, _ := strings.Cut(h.contentType, ";")
 	return strings.EqualFold(strings.TrimSpace(kind), "multipart/report")
+}
+
+// AutomaticResponse reports whether the header marks the message as a report or an automatic reply (RFC 3834,
+// section 5). Some responders write "auto-generated", which counts if they refer to another message.
+func (h *Header) AutomaticResponse() bool {
+	kind := strings.ToLower(h.autoSubmitted)
+	return h.Report() || h.responder || strings.Contains(kind, "auto-replied") || (h.inReply && strings.Contains(kind, "auto-"))
 }
