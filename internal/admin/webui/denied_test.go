@@ -50,7 +50,7 @@ func TestFailedLoginFromUnknownAddress(t *testing.T) {
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.RemoteAddr = "127.0.0.1:4000"
 	v.Handler().ServeHTTP(httptest.NewRecorder(), r)
-	if want := (recorded{"unknown|ann"}); !slices.Equal(got, want) {
+	if want := (recorded{"unknown|(unknown user)"}); !slices.Equal(got, want) {
 		t.Errorf("records = %q, want %q", got, want)
 	}
 }

@@ -73,7 +73,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	name, to := r.PostFormValue("name"), localPath(r.PostFormValue("to"))
 	if err := s.o.Auth.Login(w, r, name, r.PostFormValue("password")); err != nil {
 		if s.o.Records != nil {
-			s.o.Records.RecordFailedLogin(access.ClientAddress(r), name, err.Error())
+			s.o.Records.RecordFailedLogin(access.ClientAddress(r), s.o.Auth.RecordedName(name), err.Error())
 		}
 		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: to, Name: name, Error: sentence(err.Error())})
 		return

@@ -80,7 +80,9 @@ func (t ticket) matches(entry string) bool {
 	user, named := strings.CutPrefix(entry, userPrefix)
 	group, _ := strings.CutPrefix(entry, groupPrefix)
 	switch {
-	case entry == "*" || slices.Contains(t.Groups, entry) || !named && slices.Contains(t.Groups, group):
+	case entry == "*":
+		return !t.GroupsOnly
+	case slices.Contains(t.Groups, entry) || !named && slices.Contains(t.Groups, group):
 		return true
 	case t.Unverified, !named && (group != entry || t.SelfAsserted):
 		return false
@@ -88,12 +90,18 @@ func (t ticket) matches(entry string) bool {
 	return t.Name != "" && login.Fold(user) == login.Fold(t.Name)
 }
 
-// relevantGroups returns the groups that appear in any role or team.
-func (r Roles) relevantGroups(groups []string) []string {
+// entries returns the entries of all roles and teams.
+func (r Roles) entries() []string {
 	all := slices.Concat(r.Viewer, r.Operator, r.Admin)
 	for _, team := range r.Teams {
 		all = slices.Concat(all, team.Viewer, team.Operator)
 	}
+	return all
+}
+
+// relevantGroups returns the groups that appear in any role or team.
+func (r Roles) relevantGroups(groups []string) []string {
+	all := r.entries()
 	return slices.DeleteFunc(slices.Clone(groups), func(g string) bool {
 		return !slices.Contains(all, g) && !slices.Contains(all, groupPrefix+g)
 	})
@@ -161,6 +169,8 @@ type ticket struct {
 	SelfAsserted bool `json:"c,omitempty"`
 	// Unverified means that the name is an email address that the provider has not verified.
 	Unverified bool `json:"x,omitempty"`
+	// GroupsOnly means that the provider has explicitly called that address unverified, so "*" does not match either.
+	GroupsOnly bool `json:"o,omitempty"`
 	// Since is when the user logged in, or when the login link was created. Older versions omit it.
 	Since time.Time `json:"s,omitzero"`
 	// Unproven means that the credentials cannot be checked again, which shortens the session.

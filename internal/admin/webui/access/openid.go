@@ -158,6 +158,9 @@ func (a *Authenticator) admit(t ticket, claimsErr error) error {
 		return ErrRevoked
 	case !a.o.Roles.permissions(t).IsZero():
 		return nil
+	case t.GroupsOnly:
+		err := fmt.Errorf("OpenID provider %s has not verified the email address %s, and has named no group of yours that has a role in the web UI", a.o.OpenID.Name(), t.Name)
+		return errors.Join(err, claimsErr)
 	case claimsErr != nil:
 		return claimsErr
 	case t.Unverified:
@@ -211,10 +214,9 @@ func (o *OpenID) identify(ctx context.Context, code string, e *authState) (t tic
 		return t, nil, claimsErr
 	case t.Name == "":
 		return t, nil, fmt.Errorf("OpenID provider %s did not return the claim %q; set web.openid.name to a claim that it returns", o.Name(), name)
-	case t.Name == address && received.verification() != nil && !received.verified():
-		return t, nil, fmt.Errorf("OpenID provider %s has not verified the email address %s", o.Name(), t.Name)
 	}
-	t.Unverified = name == emailClaim && !received.verified()
+	t.GroupsOnly = t.Name == address && received.verification() != nil && !received.verified()
+	t.Unverified = t.GroupsOnly || (name == emailClaim && !received.verified())
 	t.SelfAsserted = name != "sub" && (t.Name != address || !received.verified())
 	return t, claimsErr, nil
 }

@@ -128,6 +128,8 @@ func TestOpenID(t *testing.T) {
 		{value: claim{"email": "tom@corp.example"}, err: "fetch missing user or group claims"},
 
 		// An address that the provider does not call verified gets no role of its own.
+		{value: claim{"email": "lena@corp.example", "email_verified": false, "groups": []string{"staff"}}, role: Viewer},
+		{name: "upn", value: claim{"upn": "max", "email": "max", "email_verified": false, "groups": []string{"staff"}}, role: Viewer},
 		{value: claim{"email": "lena@corp.example"}, info: claim{"sub": "1"}, err: "does not say that it has verified"},
 		{value: claim{"email": "max"}, info: claim{"sub": "1"}, err: "does not say that it has verified"},
 		{value: claim{"email": "lena@corp.example", "groups": []string{"staff"}}, role: Viewer},
@@ -222,5 +224,12 @@ func TestGroupScope(t *testing.T) {
 		if got := strings.Join(requested, ", "); got != want {
 			t.Errorf("with the scopes %q, the requests were for %q, want %q", listed, got, want)
 		}
+	}
+}
+
+func TestWildcardExcludesAddressThatIsCalledUnverified(t *testing.T) {
+	everyone := Roles{Admin: []string{"*"}, Viewer: []string{"staff"}}
+	if got := everyone.highestRole(ticket{Name: "eve@corp.example", Groups: []string{"staff"}, Unverified: true, GroupsOnly: true}); got != Viewer {
+		t.Errorf("role = %q, want only that of the group", got)
 	}
 }

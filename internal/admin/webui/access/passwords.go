@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -161,10 +162,10 @@ func (a *Authenticator) Login(w http.ResponseWriter, r *http.Request, name, pass
 	case errors.Is(err, ErrLockedOut):
 		return ErrLockedOut
 	case err != nil:
-		a.o.Log.WarnContext(r.Context(), "cannot verify web UI login", "by", name, "error", err)
+		a.o.Log.WarnContext(r.Context(), "cannot verify web UI login", "by", a.RecordedName(name), "error", err)
 		return ErrBackendUnavailable
 	case t.Name == "":
-		a.o.Log.WarnContext(r.Context(), "web UI login refused", "by", name, "peer", r.RemoteAddr)
+		a.o.Log.WarnContext(r.Context(), "web UI login refused", "by", a.RecordedName(name), "peer", r.RemoteAddr)
 		err = ErrBadCredentials
 	case a.isBlocked(t.Name) || a.isBlocked(name):
 		err = ErrRevoked
@@ -174,8 +175,30 @@ func (a *Authenticator) Login(w http.ResponseWriter, r *http.Request, name, pass
 		a.startSession(w, r, t, "password")
 		return nil
 	}
-	a.record(r, api.WebLogin{User: cmp.Or(t.Name, name), Method: "password"}, err)
+	a.record(r, api.WebLogin{User: cmp.Or(t.Name, a.RecordedName(name)), Method: "password"}, err)
 	return err
+}
+
+// unknownUser is recorded in place of a name that is not known to exist.
+const unknownUser = "(unknown user)"
+
+// RecordedName returns the name to log and record for a failed login. People type their password into the name
+// field, so that is unknownUser unless the name has a role, is in the password file, has been revoked or has logged
+// in through a backend that fingerprints its users.
+func (a *Authenticator) RecordedName(typed string) string {
+	namesUser := func(entry string) bool { return entry != "*" && ticket{Name: typed}.matches(entry) }
+	if slices.ContainsFunc(a.o.Roles.entries(), namesUser) || a.isBlocked(typed) {
+		return typed
+	}
+	if a.o.Passwords != nil {
+		if listed, _ := a.o.Passwords.Has(typed); listed { // Login reports an unreadable file
+			return typed
+		}
+	}
+	if a.o.Fingerprint != nil && a.o.Fingerprint(typed) != "" {
+		return typed
+	}
+	return unknownUser
 }
 
 // checkPassword verifies a password against the file, and then against the other backends. The ticket has no
