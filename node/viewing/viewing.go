@@ -124,14 +124,11 @@ func newWebServer(o Options, passwords *access.File) (*webui.Server, error) {
 	f := &o.File.Web
 	keys := access.NewKeys(func(ctx context.Context, local []access.Key) []access.Key {
 		local = withOwner(local, o.Cluster.Name())
-		all := local // keep the keys of unresponsive members
-		for node, remote := range callOthers[[]access.Key, []access.Key](ctx, o.Cluster, callKeys, local) {
-			all = append(all, withOwner(remote, node)...)
-		}
-		return dropRemovedMembers(all, o.Cluster.Nodes())
+		responses := callOthers[[]access.Key, []access.Key](ctx, o.Cluster, callKeys, local)
+		return mergeSessionKeys(local, responses, sessionSigners(o.Cluster.Nodes(), o.Cluster.Map()))
 	})
 	o.Cluster.Handle(callKeys, call.HandlerOf(func(_ context.Context, remote []access.Key) ([]access.Key, error) {
-		return keys.Merge(dropRemovedMembers(remote, o.Cluster.Nodes())), nil
+		return keys.Merge(keysOf(sessionSigners(o.Cluster.Nodes(), o.Cluster.Map()), remote)), nil
 	}))
 	o.Cluster.Handle(callURL, call.HandlerOf(func(context.Context, struct{}) (string, error) { return URL(o.File), nil }))
 	authenticator, err := newAuthenticator(o, keys, passwords)
@@ -164,22 +161,6 @@ func newWebServer(o Options, passwords *access.File) (*webui.Server, error) {
 		o.Cluster.Handle(callProgress, call.HandlerOf(func(_ context.Context, id string) (*webui.BulkProgress, error) { return server.BulkProgress(id), nil }))
 	}
 	return server, err
-}
-
-// withOwner returns a copy of keys in which those without a node belong to node.
-func withOwner(keys []access.Key, node string) []access.Key {
-	keys = slices.Clone(keys)
-	for i := range keys {
-		keys[i].Node = cmp.Or(keys[i].Node, node)
-	}
-	return keys
-}
-
-// dropRemovedMembers removes the keys of nodes that have left the cluster.
-func dropRemovedMembers(keys []access.Key, nodes []cluster.NodeStatus) []access.Key {
-	return slices.DeleteFunc(keys, func(k access.Key) bool {
-		return !slices.ContainsFunc(nodes, func(n cluster.NodeStatus) bool { return n.Name == k.Node })
-	})
 }
 
 // clusterApplications merges the applications of all nodes, since not every node has the API port and key
