@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/admin/audit"
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/admin/stats"
+	"quorumta/internal/policy"
 	"quorumta/node/keys/enroll"
 	"quorumta/queue/call"
 	"quorumta/smtp"
@@ -92,7 +93,10 @@ func (n *node) recordRejection(r smtp.Refusal) {
 		Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Assigned: r.Assigned, Listener: c.Listener,
 	}
 	n.pushes.Rejected(record)
-	record.Login = cmp.Or(c.Login, r.User) // only for searches, since it may be unverified
+	record.Login = cmp.Or(c.Login, r.User)                // only for searches, since it may be unverified
+	if r.Stage == "data" && n.cluster.Map().Encrypted() { // the rejection log is not, and these come from the body
+		record.Inputs = string(r.Inputs.Without(policy.PartsInput, policy.AttachedFieldsInput))
+	}
 	n.records.Rejections.Add(record)
 	names := []stats.Name{stats.NameOf(stats.Client, c.IP), stats.NameOf(stats.Login, c.Login), stats.NameOf(stats.Sender, r.From), stats.NameOf(stats.App, r.App)}
 	names = append(names, stats.NameOf(stats.Owner, record.Owner().String()))

@@ -41,6 +41,9 @@ const FieldsInput = "?" + queryFields
 // AttachedFieldsInput is the name under which message.attached_fields is recorded.
 const AttachedFieldsInput = "?" + queryAttachedFields
 
+// PartsInput is the name under which the variable "parts", with the names of attachments, is recorded.
+const PartsInput = "?" + queryParts
+
 // NotRecordedError reports that a replayed rule needs a value that was not recorded.
 type NotRecordedError struct {
 	// Name is the value's name in expressions.
