@@ -28,12 +28,15 @@ postmaster: postmaster@localhost.localdomain
 # A kubernetes.io/tls Secret with the certificate to present to clients, for example from
 # cert-manager. The default is mx.pem and mx.key from the Secret of each node.
 tlsSecret: ""
+# A Secret whose entry encryption.keys is the key file for encryption at rest, as written by
+# "quorumta encryption new-key". Encryption cannot be turned off again.
+encryptionSecret: ""
 # The value of cluster.managed_by. With "files", the nodes refuse pushes, because Helm owns their configuration.
 managedBy: files
 # The configuration, which overrides the settings that the chart generates. docs/reference.md lists all keys.
 config:
   nets:
-    # Only loopback may relay until you name the networks of your applications. Exclude load balancers
+    # Only the pod itself may relay until you name the networks of your applications. Exclude load balancers
     # and machines that forward connections from elsewhere.
     # trusted: [10.244.0.0/16]
     loopback: [127.0.0.0/8, "::1"]
@@ -96,5 +99,6 @@ podSecurityContext:
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
+# The pods opt out of the sidecars of Istio and Linkerd, unless these values opt in.
 podAnnotations: {}
 podLabels: {}

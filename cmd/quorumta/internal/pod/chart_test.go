@@ -25,8 +25,9 @@ func render(t *testing.T, values string, flags ...string) (string, error) {
 func TestChartRendersValidConfigurations(t *testing.T) {
 	t.Setenv("QUORUMTA_NODE", "mail-0")
 	for values, want := range map[string]string{
-		"{}":       "trusted: 127.0.0.0/8 ::1 $",
-		"nodes: 5": "replicas: 5",
+		"{}":                     "trusted: 127.0.0.1 ::1 $",
+		"encryptionSecret: keys": "key_file: /encryption/encryption.keys",
+		"nodes: 5":               "replicas: 5",
 		"config: {nets: {trusted: [192.0.2.0/24]}}":                                                   "- 192.0.2.0/24",
 		"config: {hostname: relay.corp.example, cluster: {zone: fra, listen: ':7901'}}":               "mail-1.mail-nodes.default.svc:7901",
 		"config: {admin: {metrics: ':9200'}, tls: {clients: ca.pem}}":                                 "metrics: :9200",
@@ -83,6 +84,22 @@ func TestChartRendersTheSameForUpgrades(t *testing.T) {
 	for text, want := range map[string]bool{"kind: ServiceMonitor": true, `up{job="relay"}`: true, "runAsUser": false, "kind: Secret": false} {
 		if strings.Contains(install, text) != want {
 			t.Errorf("the output contains %q: %v, want %v", text, !want, want)
+		}
+	}
+}
+
+func TestChartRendersPodSettings(t *testing.T) {
+	for _, c := range []struct{ values, want string }{
+		{"{}", `sidecar.istio.io/inject: "false"`},
+		{"podAnnotations: null", "linkerd.io/inject: disabled"},
+		{`podLabels: {sidecar.istio.io/inject: "true"}`, `sidecar.istio.io/inject: "true"`},
+		{"podAnnotations: {linkerd.io/inject: enabled}", "linkerd.io/inject: enabled"},
+		{"encryptionSecret: keys", `{name: encryption, secret: {secretName: "keys", defaultMode: 0440, optional: false}}`},
+		{"encryptionSecret: keys", "{name: encryption, mountPath: /encryption, readOnly: true}"},
+	} {
+		out, err := render(t, c.values, "--show-only", "templates/nodes.yaml")
+		if err != nil || !strings.Contains(out, c.want) {
+			t.Errorf("%s: the pods lack %s (%v):\n%s", c.values, c.want, err, out)
 		}
 	}
 }

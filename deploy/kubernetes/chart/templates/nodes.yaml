@@ -2,6 +2,9 @@
 {{- fail "nodes must be an odd number: an even number adds no fault tolerance" }}
 {{- end }}
 {{- $stopWait := include "quorumta.number" (dict "values" .Values "key" "stopWait" "default" 240) }}
+{{- /* A mesh's proxy connects from loopback, which hides the clients, and is not running yet during "prepare". */}}
+{{- $annotations := merge (dict) (.Values.podAnnotations | default dict) (dict "linkerd.io/inject" "disabled") }}
+{{- $mesh := dict "sidecar.istio.io/inject" (get $annotations "sidecar.istio.io/inject" | default "false") }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -17,14 +20,12 @@ spec:
   template:
     metadata:
       labels:
-        {{- merge (include "quorumta.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+        {{- merge (include "quorumta.labels" . | fromYaml) (.Values.podLabels | default dict) $mesh | toYaml | nindent 8 }}
       annotations:
         # Unlike a ConfigMap, an annotation never changes during the life of a pod.
         quorumta/config: {{ include "quorumta.config" . | toJson }}
         kubectl.kubernetes.io/default-container: quorumta
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- toYaml $annotations | nindent 8 }}
     spec:
       serviceAccountName: {{ .Release.Name }}-node
       terminationGracePeriodSeconds: {{ add $stopWait 95 }} # draining takes at most 85 s
