@@ -48,7 +48,8 @@ func newPlaybook(t *testing.T, relay string) *playbook {
 		p.write("host_vars/"+name+".yaml", fmt.Sprintf(`{ansible_host: 127.0.71.%d, ansible_connection: local, ansible_become: false,
   ansible_python_interpreter: "{{ ansible_playbook_python }}", quorumta_user: "%d", quorumta_binary: %[3]q, quorumta_local_binary: %[3]q,
   quorumta_service: %s, quorumta_dir: %[5]s/etc, quorumta_data: %[5]s/data, quorumta_run: %[5]s,
-  quorumta_cluster_port: %d, quorumta_smtp: %q, quorumta_metrics: %q, quorumta_trusted: [127.0.0.0/8], quorumta_files: [keys/password]}`,
+  quorumta_cluster_port: %d, quorumta_smtp: %q, quorumta_metrics: %q, quorumta_trusted: [127.0.0.0/8], quorumta_files: [keys/password],
+  quorumta_encryption_keys: encryption.keys}`,
 			i+1, os.Getuid(), binary, name, filepath.Join(p.root, name), clusterPort, p.smtp[i], testenv.Address(t)))
 		t.Cleanup(func() {
 			stop := exec.Command(filepath.Join(systemd, "systemctl"), "stop", name)
@@ -125,7 +126,12 @@ func TestAnsiblePlaybook(t *testing.T) {
 	}
 	relay := startSink(t)
 	p := newPlaybook(t, relay.Address())
-	p.run(true)
+	oldKey := generateKey(t)
+	newKey := generateKey(t)
+	p.write("files/encryption.keys", oldKey.Key+"\n")
+	if strings.Contains(p.run(true), oldKey.Key) {
+		t.Error("the playbook printed the encryption key")
+	}
 	if out := p.run(true); len(regexp.MustCompile(`(?m)^mx\d +: ok=\d+ +changed=0 `).FindAllString(out, -1)) != len(p.hosts) {
 		t.Errorf("the second run changed something:\n%s", out)
 	}
@@ -139,6 +145,7 @@ func TestAnsiblePlaybook(t *testing.T) {
 	result := make(chan load.Report, 1)
 	go func() { result <- clients.Run(loading) }()
 
+	p.write("files/encryption.keys", oldKey.Key+"\n"+newKey.Key+"\n")
 	port := testenv.Port(t)
 	p.edit("listeners:\n", fmt.Sprintf("listeners:\n  - {name: more, address: \"{{ quorumta_address }}:%d\"}\n", port))
 	p.edit("history: 7d", "history: 8d") // needs a restart
@@ -146,6 +153,11 @@ func TestAnsiblePlaybook(t *testing.T) {
 	if got, want := p.read("restarts"), "stop mx1\nstart mx1\nstop mx2\nstart mx2\nstop mx3\nstart mx3\n"; got != want || !answersSMTP(fmt.Sprint("127.0.71.3:", port)) {
 		t.Errorf("the rollout did not take effect one node at a time; restarts:\n%s", got)
 	}
+
+	waitFor(t, "the new encryption key", func(context.Context) bool {
+		e := status(t, filepath.Join(p.root, "mx1/etc/quorumta.yaml")).Encryption
+		return e != nil && e.Active == newKey.ID
+	})
 
 	good := p.installed()
 	p.write("files/keys/password", playbookPassword+"2\n")

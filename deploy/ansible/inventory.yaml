@@ -13,3 +13,6 @@ quorumta:
     # Tables, DKIM keys and password files in files/ that the configuration refers to, such as
     # [aliases, dkim/corp.example.key]. They may be encrypted with ansible-vault.
     quorumta_files: []
+    # The key file in files/ for encryption at rest, as written by "quorumta encryption new-key".
+    # Encrypt it with ansible-vault. To rotate the key, append a new one and run the playbook.
+    # quorumta_encryption_keys: encryption.keys

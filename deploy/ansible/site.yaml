@@ -43,7 +43,7 @@
         dest: "{{ [quorumta_dir, 'staged', item] | path_join | dirname }}/"
         owner: "{{ quorumta_user }}"
         mode: "0600"
-      loop: "{{ quorumta_files }}"
+      loop: "{{ quorumta_copied_files }}"
       no_log: true
 
     - name: Create the staging directory

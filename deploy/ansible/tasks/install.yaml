@@ -7,6 +7,6 @@
     backup: true
     owner: "{{ quorumta_user }}"
     mode: "0600"
-  loop: "{{ quorumta_files + ['quorumta.yaml'] }}"
+  loop: "{{ quorumta_copied_files + ['quorumta.yaml'] }}"
   register: replaced
   no_log: true
