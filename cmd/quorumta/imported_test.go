@@ -20,6 +20,7 @@ import (
 //
 //   - "mail IP SENDER RECIPIENT [LOGIN]": the reply to the client
 //   - "way RECIPIENT [SENDER]": the next hop and login
+//   - "tls RECIPIENT": the router's TLS mode
 //   - "address SENDER": the outbound envelope sender
 //   - "config" and "report": text that the file must contain
 func TestImportedConfigurationsBehaveLikeOriginals(t *testing.T) {
@@ -124,7 +125,7 @@ func fillDatabase(t *testing.T, path, statements string) {
 // query runs one query from a test case and returns its result.
 func (m *importedCase) query(t *testing.T, words []string) string {
 	t.Helper()
-	if words[0] == "way" {
+	if words[0] == "way" || words[0] == "tls" {
 		args := []string{"test", "address", words[1], "--config", m.config, "--json"}
 		if len(words) > 2 {
 			args = append(args, "--sender", words[2])
@@ -133,6 +134,9 @@ func (m *importedCase) query(t *testing.T, words []string) string {
 		var w routeResult
 		if err := json.Unmarshal([]byte(out), &w); err != nil {
 			t.Fatalf("query %v: cannot parse test address output: %v: %s%s", words, err, out, errs)
+		}
+		if words[0] == "tls" {
+			return w.TLS
 		}
 		all := w.upstreams()
 		slices.Sort(all)
@@ -176,10 +180,10 @@ func (m *importedCase) query(t *testing.T, words []string) string {
 
 // routeResult is the output of "test address --json".
 type routeResult struct {
-	Address, Result string
-	Into            []routeResult
-	Leaves          []string
-	Hosts           []struct {
+	Address, Result, TLS string
+	Into                 []routeResult
+	Leaves               []string
+	Hosts                []struct {
 		Name string
 		Port int
 	}

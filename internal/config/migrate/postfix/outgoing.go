@@ -56,20 +56,21 @@ func (c *conversion) serviceParameters(transport string) *parameters {
 func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settings migrate.Mapping, transport string, hop migrate.Expression) {
 	row := c.withTransportSettings(settings, transport, hop)
 	const maps = "smtp_tls_policy_maps"
-	if p := c.serviceParameters(transport); settings.Get("mx") != nil && securityLevel(p) == "secure" {
+	p := c.serviceParameters(transport)
+	if settings.Get("mx") != nil && securityLevel(p) == "secure" {
 		c.note(p, "smtp_tls_security_level", migrate.Changed, byMXName)
 	}
-	if value := c.main.value(maps); value != "" {
+	if value := p.value(maps); value != "" {
 		t, err := c.convertTables(value)
 		if err != nil {
-			c.note(c.main, maps, migrate.MorePermissive, err.Error()+"; only smtp_tls_security_level applies")
+			c.note(p, maps, migrate.MorePermissive, err.Error()+"; only smtp_tls_security_level applies")
 		} else {
 			result := t(key{whole: hop, text: hop, forms: []string{"domain", ".parents"}}, emptyString())
 			for _, level := range c.policyLevels(value) {
 				if settings.Get("mx") != nil && level == "secure" {
-					c.note(c.main, maps, migrate.Changed, byMXName)
+					c.note(p, maps, migrate.Changed, byMXName)
 				}
-				if tlsModes[level] == tlsModes[securityLevel(c.serviceParameters(transport))] {
+				if sameRouterSettings(level, securityLevel(p)) {
 					continue
 				}
 				is := migrate.TestString(result, func(text string) bool { return strings.HasPrefix(strings.ToLower(text)+" ", level+" ") }, func(e migrate.Expression) migrate.Expression {
@@ -79,10 +80,38 @@ func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settin
 					c.addRouter(name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(cond, is), withSecurityLevel(row, level))
 				}
 			}
-			c.noteConverted(maps, "routers[].tls")
+			c.note(p, maps, migrate.Converted, "routers[].tls")
 		}
 	}
 	c.addRouter(name, cond, row)
+}
+
+// sameRouterSettings reports whether two security levels become the same settings of a router.
+func sameRouterSettings(a, b string) bool {
+	return tlsModes[a] == tlsModes[b] && (a == "dane-only") == (b == "dane-only")
+}
+
+// servicesWithOwnTLS returns the names of the SMTP clients in master.cf whose security level or policy tables differ
+// from those of the service smtp.
+func (c *conversion) servicesWithOwnTLS() (names []string) {
+	const maps = "smtp_tls_policy_maps"
+	standard := c.serviceParameters("smtp")
+	for _, s := range c.services {
+		if s.kind != "unix" || s.text != "smtp" {
+			continue
+		}
+		if securityLevel(s.options) != securityLevel(standard) || s.options.value(maps) != standard.value(maps) {
+			names = append(names, s.name)
+		}
+	}
+	return names
+}
+
+// nextHop returns the next hop in a result of the form transport:nexthop, by which Postfix finds the TLS policy and
+// the password. If the result has none, it is the recipient's domain (transport(5)).
+func nextHop(result migrate.Expression) migrate.Expression {
+	written := result.Call("replaceMatches", migrate.Text("^[^:]*:"), emptyString())
+	return migrate.Choice(migrate.Relation(written, "==", emptyString()), migrate.Member("rcpt.domain"), written)
 }
 
 // byMXName explains how the level secure differs for mail that is routed by MX records.
@@ -183,8 +212,8 @@ func (c *conversion) convertHosts(hops []string) []string {
 	return hosts
 }
 
-// addTableRouters adds a router whose next hop is the table result to. Each custom SMTP transport with a
-// different TLS level gets its own router.
+// addTableRouters adds a router whose next hop is the table result to. Each SMTP transport with its own
+// TLS settings gets its own router.
 func (c *conversion) addTableRouters(name, parameter string, cond, to migrate.Expression) {
 	if parameter != "transport_maps" && slices.ContainsFunc(words(c.main.value(parameter)), func(spec string) bool { return slices.Contains(c.allResults(spec), "DUNNO") }) {
 		to = to.Call("replaceMatches", migrate.Text("^DUNNO$"), emptyString())
@@ -197,14 +226,14 @@ func (c *conversion) addTableRouters(name, parameter string, cond, to migrate.Ex
 		}) { // a bare name is a transport, not a host
 			to = to.Call("replaceMatches", migrate.Text("^[^:]+$"), migrate.Text("$0:"))
 		}
-		hop = to.Call("replaceMatches", migrate.Text("^[^:]*:"), emptyString())
+		hop = nextHop(to)
 	}
-	for _, s := range c.services {
-		if s.kind != "unix" || s.text != "smtp" || builtIn[s.name] != "" || securityLevel(s.options) == securityLevel(c.main) || !c.parameterUsesTransport(c.main, parameter, s.name) {
+	for _, service := range c.servicesWithOwnTLS() {
+		if !c.parameterUsesTransport(c.main, parameter, service) {
 			continue
 		}
-		by := migrate.And(cond, to.Call("startsWith", migrate.Text(s.name+":")))
-		c.addSMTPRouters(name+"_"+s.name, by, migrate.Mapping{}.With("hosts", []string{to.Template()}), s.name, hop)
+		by := migrate.And(cond, to.Call("startsWith", migrate.Text(service+":")))
+		c.addSMTPRouters(name+"_"+service, by, migrate.Mapping{}.With("hosts", []string{to.Template()}), service, hop)
 	}
 	c.addSMTPRouters(name, cond, migrate.Mapping{}.With("hosts", []string{to.Template()}), "smtp", hop)
 }
@@ -470,11 +499,11 @@ func (c *conversion) addFilterRouters() {
 		c.result.Note(migrate.Line{File: c.Main, Option: "content filter", Outcome: outcome, Reason: "virtual aliases and BCC copies are applied once, when the filter hands the mail back, and never before it"})
 	}
 	to := migrate.Member("vars." + name)
-	hop, hosts := to.Call("replaceMatches", migrate.Text("^[^:]*:"), emptyString()), []string{to.Template()}
-	for _, s := range c.services {
-		if s.kind == "unix" && s.text == "smtp" && builtIn[s.name] == "" && securityLevel(s.options) != securityLevel(c.serviceParameters("smtp")) && c.usesTransport(s.name) {
-			c.addRouter(name+"_"+s.name, to.Call("startsWith", migrate.Text(s.name+":")), c.withTransportSettings(migrate.Mapping{}.With("hosts", hosts), s.name, hop))
+	hosts := []string{to.Template()}
+	for _, service := range c.servicesWithOwnTLS() {
+		if c.usesTransport(service) {
+			c.addSMTPRouters(name+"_"+service, to.Call("startsWith", migrate.Text(service+":")), migrate.Mapping{}.With("hosts", hosts), service, nextHop(to))
 		}
 	}
-	c.addRouter(name, isFound(to), c.withTransportSettings(migrate.Mapping{}.With("hosts", hosts), "smtp", hop))
+	c.addSMTPRouters(name, isFound(to), migrate.Mapping{}.With("hosts", hosts), "smtp", nextHop(to))
 }
