@@ -37,6 +37,7 @@ func (n *Node) registerHandlers() {
 	}))
 	n.Handle(methodContent, n.serveContent)
 	n.Handle(methodStoredContent, jsoncall.Handler(func(_ context.Context, number uint64) (storedItem, error) { return n.readItem(number) }))
+	n.Handle(methodItemMetadata, jsoncall.Handler(n.serveItemMetadata))
 	n.Handle(methodReleased, jsoncall.Handler(n.serveReleased))
 	n.Handle(methodStanding, jsoncall.Handler(n.serveStanding))
 	n.Handle(methodPromises, jsoncall.Handler(n.servePromises))
@@ -64,6 +65,7 @@ func (n *Node) report() peers.Report {
 		Serves:      n.serves.Load(),
 		Witness:     n.o.Witness,
 		Keys:        n.ring().IDs(),
+		MemoryKeys:  n.memoryOnlyKeys(),
 		Keyless:     n.lacksKeysToLead(),
 		KeyUse:      n.recentKeyUse(),
 		Alike:       n.sharedSettings(),

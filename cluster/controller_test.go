@@ -43,7 +43,8 @@ func TestMapIsPublishedOnlyAfterItIsStored(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	node := &Node{clusterMap: newMapCache(control.Map{})}
+	node := &Node{}
+	node.clusterMap = newMapCache(control.Map{}, node.ring)
 	requireVersion := func(phase string, want uint64) {
 		view := state.View()
 		defer view.Close()

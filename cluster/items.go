@@ -41,6 +41,9 @@ func (n *Node) Keep(ctx context.Context, x Item, content []byte, before uint64, 
 // wraps ErrNoContent. It also wraps ErrOvertaken if a newer version has replaced the item, which can happen at any
 // time after the caller has read the map. MapChanged then announces the newer version.
 func (n *Node) Content(ctx context.Context, x Item) (content []byte, err error) {
+	if x.Unreadable() { // MapChanged announces the item again once it is readable
+		return nil, fmt.Errorf("cannot fetch %s version %d: %w%.0w", x.Name, x.Number, &encryption.MissingKeyError{ID: x.Key}, ErrNoContent)
+	}
 	err = n.fetchItem(x, func(from string) (err error) {
 		content, err = n.Call(ctx, from, methodContent, []byte(strconv.FormatUint(x.Number, 10)))
 		if hash := sha256.Sum256(content); err == nil && !bytes.Equal(hash[:], x.Hash) {

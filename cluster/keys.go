@@ -20,6 +20,12 @@ type KeySource interface {
 	Err() error
 }
 
+// retainingKeySource is a KeySource that keeps keys which its file or command no longer supplies.
+type retainingKeySource interface {
+	// MemoryOnly returns the loaded keys that a restart would lose.
+	MemoryOnly() []encryption.KeyID
+}
+
 // errAwaitingKey keeps a new cluster from storing its first mail unencrypted.
 var errAwaitingKey = fmt.Errorf("waiting until every full node has the same encryption key; quorumta cluster status shows the keys%.0w", encryption.ErrNoKey)
 
@@ -55,6 +61,14 @@ func (n *Node) ring() *encryption.Ring {
 		return nil
 	}
 	return n.o.Keys.Ring()
+}
+
+// memoryOnlyKeys returns the loaded keys that this node would lose in a restart.
+func (n *Node) memoryOnlyKeys() []encryption.KeyID {
+	if source, ok := n.o.Keys.(retainingKeySource); ok {
+		return source.MemoryOnly()
+	}
+	return nil
 }
 
 // wantsKeys reports whether this node is configured for encryption.
@@ -114,4 +128,9 @@ func (n *Node) Encryption() survey.Encryption {
 // dropped, and the messages stay queued. It fails if any full node has the key or is down.
 func (n *Node) AbandonKey(ctx context.Context, id encryption.KeyID) error {
 	return n.controller.Order(ctx, controller.Order{Act: controller.AbandonKey, Key: id})
+}
+
+// ReactivateKey makes a former key the active one. It fails unless that is the last key on every full node.
+func (n *Node) ReactivateKey(ctx context.Context, id encryption.KeyID) error {
+	return n.controller.Order(ctx, controller.Order{Act: controller.ReactivateKey, Key: id})
 }

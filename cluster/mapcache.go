@@ -26,7 +26,8 @@ type mapSnapshot struct {
 // mapCache holds the newest cluster map that this node has seen. It is safe for concurrent use.
 type mapCache struct {
 	current atomic.Pointer[mapSnapshot]
-	updated chan struct{} // holds a value after the map has changed
+	ring    func() *encryption.Ring // decrypts the hashes and labels of items
+	updated chan struct{}           // holds a value after the map has changed
 	// membershipChanged is set once the cache has held a map whose members are not the initial ones.
 	membershipChanged atomic.Bool
 
@@ -35,8 +36,8 @@ type mapCache struct {
 }
 
 // newMapCache returns a cache that holds m.
-func newMapCache(m control.Map) *mapCache {
-	a := &mapCache{updated: make(chan struct{}, 1), changed: make(chan struct{})}
+func newMapCache(m control.Map, ring func() *encryption.Ring) *mapCache {
+	a := &mapCache{ring: ring, updated: make(chan struct{}, 1), changed: make(chan struct{})}
 	a.set(m)
 	return a
 }
@@ -76,8 +77,21 @@ func (mc *mapCache) Offer(m control.Map) {
 	}
 }
 
+// Reveal completes the unreadable items of the cached map from the given ones.
+func (mc *mapCache) Reveal(items []Item) {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	m := mc.Now().Map
+	m.Items = withMetadata(m.Items, items)
+	mc.set(m)
+}
+
 // set installs m and notifies all listeners.
 func (mc *mapCache) set(m control.Map) {
+	if before := mc.Now(); before != nil {
+		m.Items = withMetadata(m.Items, before.Items)
+	}
+	m = m.Reveal(mc.ring())
 	c := &mapSnapshot{Map: m, Lead: m.Leads(), neededKeys: m.NeededKeys(), received: time.Now()}
 	for _, s := range m.Shards {
 		c.IDs = append(c.IDs, s.ID)

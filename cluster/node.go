@@ -117,7 +117,7 @@ func Open(o Options) (*Node, error) {
 	if err := n.checkFormatVersion(m); err != nil {
 		return nil, err
 	}
-	n.clusterMap = newMapCache(m)
+	n.clusterMap = newMapCache(m, n.ring)
 	n.addresses = n.newAddressBook()
 	n.prepareFirstStart()
 	if n.health.clones, err = newCloneCounter(o.Meter); err != nil {
@@ -223,7 +223,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, localOf(n).store.Hurry)()
 	localOf(n).replicas.Start(ctx)
 	var running sync.WaitGroup
-	for _, loop := range []func(context.Context){n.followMapLoop, n.becomeMember, n.peers.Run, n.controller.Run, n.reconcile, n.leaderMover.Run, n.digests.Run, n.watchZones, n.watchKeyUse} {
+	for _, loop := range []func(context.Context){n.followMapLoop, n.becomeMember, n.peers.Run, n.controller.Run, n.reconcile, n.leaderMover.Run, n.digests.Run, n.watchZones, n.watchKeyUse, n.revealItems} {
 		running.Go(func() { loop(ctx) })
 	}
 	running.Go(func() { n.reclaim(ctx) })

@@ -244,6 +244,9 @@ func joinPattern(f, running *config.File) (*enroll.Pattern, error) {
 	if p.Services, err = joinServices(f.Path(), f.Node); err != nil {
 		return nil, err
 	}
+	if p.Encryption, err = encryptionSection(f.Path()); err != nil {
+		return nil, err
+	}
 	if f.Cluster.Heartbeat != 0 {
 		p.Heartbeat = time.Duration(f.Cluster.Heartbeat).String()
 	}

@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 
 	"go.opentelemetry.io/otel/metric"
+	"go.yaml.in/yaml/v3"
 
 	"quorumta/internal/config/scope"
 	"quorumta/node/keys/enroll"
@@ -20,10 +22,15 @@ func (n *node) registerEncryptionMetrics() error {
 			func() bool { return n.cluster.MissingKey() != nil },
 		},
 		{
+			"quorumta_encryption_key_memory_only", "1 while this node has a needed encryption key that its key file or command no longer supplies",
+			n.hasKeyOnlyInMemory,
+		},
+		{
 			"quorumta_encryption_key_pending", "1 while the newest encryption key of this node is not the active one, or its keys fail to load",
 			func() bool {
-				newest := n.keySource.Ring().Newest()
-				return n.keySource.Err() != nil || newest != nil && newest.ID() != n.cluster.Map().ActiveKey
+				m := n.cluster.Map()
+				preferred := m.PreferredKey(n.keySource.Ring().IDs())
+				return n.keySource.Err() != nil || (preferred != 0 && preferred != m.ActiveKey)
 			},
 		},
 		{
@@ -47,8 +54,36 @@ func (n *node) registerEncryptionMetrics() error {
 	return nil
 }
 
-// restrictPattern removes from the template for a joining witness what it must not get while encryption is on.
+// encryptionSection returns the value of enroll.Pattern.Encryption for the configuration at path. Relative paths and
+// environment variables stay as they are written.
+func encryptionSection(path string) (string, error) {
+	own, _, err := scope.Read(path)
+	if err != nil {
+		return "", err
+	}
+	var file struct {
+		Encryption map[string]yaml.Node `yaml:"encryption"`
+	}
+	if err := yaml.Unmarshal(own.Text, &file); err != nil || len(file.Encryption) == 0 {
+		return "", err
+	}
+	section := map[string]any{}
+	for key, value := range file.Encryption {
+		var list []string
+		if value.Decode(&list) == nil {
+			section[key] = list
+		} else {
+			section[key] = value.Value
+		}
+	}
+	text, err := json.Marshal(section)
+	return string(text), err
+}
+
+// restrictPattern removes from the template for a joining witness the source of the keys, and what else it must not
+// get while encryption is on.
 func (n *node) restrictPattern(p *enroll.Pattern) error {
+	p.Encryption = ""
 	if !n.cluster.Map().Encrypted() {
 		return nil
 	}

@@ -30,22 +30,3 @@ func TestKeyChangesAreAudited(t *testing.T) {
 		}
 	}
 }
-
-func TestReloadKeepsNeededKeys(t *testing.T) {
-	right, _ := encryption.ParseRing([]byte(encryption.Generate()))
-	wrong, _ := encryption.ParseRing([]byte(encryption.Generate()))
-	needed, abandoned := control.Map{}.WithKeys(right.IDs()), control.Map{}.WithKeys(right.IDs())
-	abandoned.Keys[0].State = control.KeyAbandoned
-	for name, c := range map[string]struct {
-		m             control.Map
-		current, next *encryption.Ring
-		fails         bool
-	}{
-		"wrong file": {needed, right, wrong, true}, "no file": {needed, right, nil, true}, "unchanged": {needed, right, right, false},
-		"already lacking": {needed, wrong, wrong, false}, "abandoned": {abandoned, right, wrong, false},
-	} {
-		if err := checkKeepsNeededKeys(c.m, c.current, c.next); (err != nil) != c.fails {
-			t.Errorf("%s: error = %v, want failure %v", name, err, c.fails)
-		}
-	}
-}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"quorumta/cluster/control"
+	"quorumta/cluster/identity"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/system/encryption"
@@ -16,23 +17,19 @@ import (
 // administration and for its quorums.
 func (n *node) wireKeySource() {
 	n.keySource = keysource.NewLoader(n.log)
-	n.keySource.Check = func(current, next *encryption.Ring) error {
-		if current == nil { // as at startup, when there is no cluster map yet
-			return nil
-		}
-		return checkKeepsNeededKeys(n.cluster.Map(), current, next)
-	}
+	n.keySource.Needed = func() []encryption.KeyID { return indispensableKeys(n.cluster.Map()) }
 	_ = n.keySource.Reload(context.Background(), n.file.Encryption.Source()) // logged and retried
 }
 
-// checkKeepsNeededKeys returns an error if next lacks a key that current has and the cluster needs.
-func checkKeepsNeededKeys(m control.Map, current, next *encryption.Ring) error {
-	for _, id := range m.NeededKeys() {
-		if slices.Contains(current.IDs(), id) && !slices.Contains(next.IDs(), id) && !m.Abandoned(id) {
-			return fmt.Errorf("the cluster still needs key %s; put it back into encryption.key_file or the output of encryption.key_command before this node restarts", id)
-		}
-	}
-	return nil
+// indispensableKeys returns the needed keys that have not been declared lost.
+func indispensableKeys(m control.Map) []encryption.KeyID {
+	return slices.DeleteFunc(m.NeededKeys(), m.Abandoned)
+}
+
+// hasKeyOnlyInMemory reports whether a restart would leave this node without a key that the cluster needs.
+func (n *node) hasKeyOnlyInMemory() bool {
+	needed := indispensableKeys(n.cluster.Map())
+	return slices.ContainsFunc(n.keySource.MemoryOnly(), func(id encryption.KeyID) bool { return slices.Contains(needed, id) })
 }
 
 // reloadKeys loads the encryption keys again, and adds the outcome to the result of a reload. A failure does not
@@ -55,12 +52,27 @@ func (n *node) reloadKeys(f *config.File, result *api.Reloaded) {
 // checkEncryptionKeys loads the keys as a node would. A failing command is only a warning, because it may depend on
 // the node's user and environment.
 func checkEncryptionKeys(ctx context.Context, f *config.File) (faults config.Faults, warnings []string) {
-	_, err := f.Encryption.Source().Load(ctx)
+	ring, err := f.Encryption.Source().Load(ctx)
 	switch {
 	case err == nil:
-		return nil, nil
+		return nil, missingKeyWarnings(f, ring)
 	case f.Encryption.KeyFile != "":
 		return locateError(f, f.ErrorAt("encryption.key_file", err.Error())), nil
 	}
 	return nil, []string{f.ErrorAt("encryption.key_command", err.Error()).Error()}
+}
+
+// missingKeyWarnings names the keys that ring lacks although the cluster map in the data directory needs them.
+func missingKeyWarnings(f *config.File, ring *encryption.Ring) (warnings []string) {
+	text, _ := identity.ReadMap(f.Data) // a new node has none, and other users cannot read it
+	m, err := control.DecodeMap(text)
+	if err != nil || f.Cluster.Witness {
+		return nil
+	}
+	for _, id := range indispensableKeys(m) {
+		if !slices.Contains(ring.IDs(), id) {
+			warnings = append(warnings, fmt.Sprintf("%s: %v", f.Path(), keysource.StillNeeded(id)))
+		}
+	}
+	return warnings
 }

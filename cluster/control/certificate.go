@@ -105,6 +105,7 @@ func (m Map) Inherit(before Map) Map {
 	m = m.clone()
 	m.Access, m.Initial, m.Authorities = slices.Clone(before.Access), before.Initial, before.Authorities
 	m.ActiveKey, m.Keys = before.ActiveKey, before.Keys
+	m.RetiredKeys = before.RetiredKeys
 	for i, x := range m.Members {
 		if old, has := before.Member(x.Name); has {
 			m.Members[i].Certified, m.Members[i].Issued = old.Certified, old.Issued

@@ -40,8 +40,8 @@ const (
 	Kept      Kind = "kept"       // Item, Content (format version 7)
 	Dropped   Kind = "dropped"    // Item: its number (format version 7)
 
-	Keyed       Kind = "keyed"       // ActiveKey, Keys: their new values (format version 11)
-	Reencrypted Kind = "reencrypted" // Item: its number and new key; Content (format version 11)
+	Keyed       Kind = "keyed"       // ActiveKey, Keys: their new values (format version 11); RetiredKeys: additions (format version 12)
+	Reencrypted Kind = "reencrypted" // Item: its number, new key and Private; Content (format version 11)
 )
 
 // Event is one change to the cluster map.
@@ -62,8 +62,9 @@ type Event struct {
 	Item    *Item  `json:"item,omitempty"`
 	Content []byte `json:"content,omitempty"`
 
-	ActiveKey encryption.KeyID `json:"active_key,omitempty"`
-	Keys      []Key            `json:"keys,omitempty"`
+	ActiveKey   encryption.KeyID   `json:"active_key,omitempty"`
+	Keys        []Key              `json:"keys,omitempty"`
+	RetiredKeys []encryption.KeyID `json:"retired_keys,omitempty"`
 }
 
 // Change is a log entry of the control group. Its events are applied or rejected together.
@@ -144,7 +145,7 @@ func (m *Map) applyEvent(e Event, index uint64) error {
 	case Kept, Dropped, Reencrypted:
 		return m.applyItem(e, index)
 	case Keyed:
-		m.ActiveKey, m.Keys, m.AwaitsKey = e.ActiveKey, e.Keys, false
+		m.applyKeyed(e)
 	default:
 		return fmt.Errorf("%w (type of change: %q)", ErrUnknown, e.Kind)
 	}

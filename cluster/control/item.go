@@ -27,8 +27,10 @@ type Item struct {
 	Hash []byte `json:"hash,omitempty"`
 	// Key is the key with which its stored content is encrypted, or 0. (Format version 11.)
 	Key encryption.KeyID `json:"key,omitempty"`
-	// Label is metadata from the item's owner that every member can read.
+	// Label is metadata from the item's owner that can be read without fetching the content.
 	Label string `json:"label,omitempty"`
+	// Private, if set, is stored in place of Hash and Label, and holds them encrypted. (Format version 12.)
+	Private []byte `json:"private,omitempty"`
 	// By names the item's author, and At is its creation time in Unix seconds. Keep replaces a zero At with
 	// the current time.
 	By string `json:"by,omitempty"`
@@ -85,7 +87,7 @@ func (m Map) Keep(x Item, content []byte, before uint64, retain int, now time.Ti
 		return nil, errors.New("internal error: cannot store a configuration, certificate or token: its name or retention count is missing")
 	case size > MostItem:
 		return nil, fmt.Errorf("%s is %d bytes long, but the cluster can store at most %d", x.Name, len(content), MostItem)
-	case newest.Number != before && bytes.Equal(newest.Hash, hash) && newest.By == x.By:
+	case newest.Number != before && !newest.Unreadable() && bytes.Equal(newest.Hash, hash) && newest.By == x.By:
 		return nil, nil // a retry after a lost response
 	case newest.Number != before:
 		return nil, fmt.Errorf("%s: %w", x.Name, ErrOvertaken)
@@ -122,17 +124,26 @@ func (m *Map) applyItem(e Event, index uint64) error {
 		m.Items = slices.Delete(m.Items, i, i+1)
 	case e.Kind == Reencrypted && i >= 0:
 		m.Items[i].Key = x.Key
+		if x.Private != nil {
+			m.Items[i].Private = x.Private
+			m.Items[i].Hash = nil
+			m.Items[i].Label = ""
+		}
 	default:
 		return errInconsistent
 	}
 	return nil
 }
 
-// Redacted returns the change as JSON without the content of items, which may be secret.
+// Redacted returns the change as JSON without the content of items, which may be secret, and without their hashes
+// and labels, which confirm guesses at it.
 func (c Change) Redacted() string {
 	c.Events = slices.Clone(c.Events)
 	for i := range c.Events {
 		c.Events[i].Content = nil
+		if x := c.Events[i].Item; x != nil {
+			c.Events[i].Item = &Item{Name: x.Name, Number: x.Number, Key: x.Key, By: x.By, At: x.At}
+		}
 	}
 	text, err := c.Encode()
 	if err != nil {

@@ -84,6 +84,12 @@ func (m Map) NextKey(held map[string][]encryption.KeyID) (encryption.KeyID, erro
 	if m.Level < EncryptionLevel {
 		return next, fmt.Errorf("encryption needs format version %d; check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", EncryptionLevel)
 	}
+	return next, m.checkActivation(next, held, m.PreferredKey)
+}
+
+// checkActivation returns an error unless every full member has the needed keys and prefers next. prefer chooses
+// among a member's keys, of which there is at least one.
+func (m Map) checkActivation(next encryption.KeyID, held map[string][]encryption.KeyID, prefer func([]encryption.KeyID) encryption.KeyID) error {
 	var obstacles []string
 	for _, x := range fullMembers(m.Members) {
 		ids, alive := held[x.Name]
@@ -95,23 +101,23 @@ func (m Map) NextKey(held map[string][]encryption.KeyID) (encryption.KeyID, erro
 			obstacles = append(obstacles, x.Name+" is down")
 		case !slices.Contains(ids, next):
 			obstacles = append(obstacles, x.Name+" lacks it")
-		case ids[len(ids)-1] != next:
+		case prefer(ids) != next:
 			obstacles = append(obstacles, x.Name+" lists another key last")
 		case lacks >= 0:
 			obstacles = append(obstacles, fmt.Sprintf("%s lacks the earlier key %s", x.Name, m.Keys[lacks].ID))
 		}
 	}
 	if len(obstacles) > 0 {
-		return next, fmt.Errorf("it must be the last key on every full node, but %s", strings.Join(obstacles, ", "))
+		return fmt.Errorf("it must be the last key on every full node, but %s", strings.Join(obstacles, ", "))
 	}
-	return next, nil
+	return nil
 }
 
-// candidateKey returns the first key that a member lists last and that is not the active one, or 0.
+// candidateKey returns the first key that a member prefers and that is not the active one, or 0.
 func (m Map) candidateKey(held map[string][]encryption.KeyID) encryption.KeyID {
 	for _, x := range m.Members {
-		if ids := held[x.Name]; len(ids) > 0 && ids[len(ids)-1] != m.ActiveKey {
-			return ids[len(ids)-1]
+		if id := m.PreferredKey(held[x.Name]); id != 0 && id != m.ActiveKey {
+			return id
 		}
 	}
 	return 0
@@ -132,15 +138,19 @@ func (m Map) NextKeys(f KeyFacts) []Event {
 		stored = append(stored, x.Key)
 	}
 	var keys []Key
+	var retired []encryption.KeyID
 	for _, k := range m.Keys {
 		inUse := k.ID == m.ActiveKey || slices.Contains(stored, k.ID)
 		switch {
-		case k.ID == active && active != m.ActiveKey, inUse && k.State == KeyLogged, inUse && m.allHave(k.ID, f.Held):
+		case inUse && k.State == KeyLogged, inUse && m.allHave(k.ID, f.Held):
 			k.State = KeyNeeded
 		case inUse || !f.ShardsKnown || slices.Contains(f.Writing, k.ID):
 		case k.State == KeyNeeded:
 			k.State = KeyLogged
 		case f.MembersKnown && !slices.Contains(f.Logged, k.ID):
+			if m.Level >= retiredKeysLevel {
+				retired = append(retired, k.ID)
+			}
 			continue
 		}
 		keys = append(keys, k)
@@ -153,7 +163,7 @@ func (m Map) NextKeys(f KeyFacts) []Event {
 	if active == m.ActiveKey && slices.Equal(keys, m.Keys) {
 		return nil
 	}
-	return []Event{{Kind: Keyed, ActiveKey: active, Keys: keys}}
+	return []Event{{Kind: Keyed, ActiveKey: active, Keys: keys, RetiredKeys: retired}}
 }
 
 // allHave reports whether every full member is known to have the key, as when an abandoned one has been found.
@@ -193,4 +203,17 @@ func (m Map) AbandonKey(id encryption.KeyID, held map[string][]encryption.KeyID)
 		}
 	}
 	return events, nil
+}
+
+// CheckKeysRemain returns an error if the named member has a needed key that no other live, staying member has.
+func (m Map) CheckKeysRemain(name string, held map[string][]encryption.KeyID) error {
+	for _, id := range m.NeededKeys() {
+		remains := slices.ContainsFunc(m.Members, func(x Member) bool {
+			return x.Name != name && !x.Leaving && slices.Contains(held[x.Name], id)
+		})
+		if !remains && slices.Contains(held[name], id) {
+			return fmt.Errorf("cannot remove %s: no other running node has encryption key %s; give them the key first, or use --force", name, id)
+		}
+	}
+	return nil
 }

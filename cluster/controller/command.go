@@ -26,7 +26,8 @@ const (
 	Trust    = "trust"
 	Keep     = "keep"
 
-	AbandonKey = "abandon_key"
+	AbandonKey    = "abandon_key"
+	ReactivateKey = "reactivate_key"
 )
 
 // Order is a command for the leader of the control group.
@@ -80,7 +81,11 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 			events, err := m.Join(o.Member, c.o.Sight.Alive)
 			return events, cmp.Or(err, checkReplacement(m, o.Member, c.o.Sight.LiveReports(m)))
 		case Remove:
-			return m.Remove(o.Name, o.Force, c.o.Sight.Alive)
+			events, err := m.Remove(o.Name, o.Force, c.o.Sight.Alive)
+			if len(events) > 0 && !o.Force {
+				err = m.CheckKeysRemain(o.Name, c.o.Sight.keyFacts(m).Held)
+			}
+			return events, err
 		case Token:
 			return m.MakeToken(o.Secret, c.o.Now(), o.Expires)
 		case Redeem:
@@ -108,6 +113,8 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 				break
 			}
 			return c.keep(m, o)
+		case ReactivateKey:
+			return m.ReactivateKey(o.Key, c.o.Sight.keyFacts(m).Held)
 		case AbandonKey:
 			return m.AbandonKey(o.Key, c.o.Sight.keyFacts(m).Held)
 		}

@@ -36,11 +36,12 @@ func (c *Controller) reencryptOne(m control.Map) []control.Event {
 		return nil
 	}
 	for _, x := range m.Items {
-		if x.Key == m.ActiveKey || x.Empty() {
+		if !m.NeedsEncryption(x) {
 			continue
 		}
-		if content, err := c.o.Content(x); err == nil {
-			x, content = x.Encrypt(key, content)
+		x = x.Reveal(c.o.Ring())
+		if content, err := c.o.Content(x); err == nil && !x.Unreadable() {
+			x, content = m.EncryptItem(x, key, content)
 			return []control.Event{{Kind: control.Reencrypted, Item: &x, Content: content}}
 		}
 	}
@@ -50,17 +51,25 @@ func (c *Controller) reencryptOne(m control.Map) []control.Event {
 // keep returns the events for a Keep command. The leader encrypts the content, so that no item is stored
 // unencrypted once a key is active, however old the map of the command's sender is.
 func (c *Controller) keep(m control.Map, o Order) ([]control.Event, error) {
-	x, content := *o.Item, o.Content
+	ring := c.o.Ring()
+	x := o.Item.Reveal(ring)
+	content := o.Content
+	if x.Key != 0 && x.Key == m.ActiveKey && !x.Unreadable() { // from a backup, which may predate Item.Private
+		if plain, err := x.Decrypt(ring, content); err == nil {
+			x.Key = 0
+			content = plain
+		}
+	}
 	switch {
 	case x.Key != 0 || len(content) == 0:
-	case m.AwaitsKey && c.o.Ring() != nil:
+	case m.AwaitsKey && ring != nil:
 		return nil, fmt.Errorf("no encryption key is active yet: %w", control.ErrFounding)
 	case m.Encrypted():
-		key, err := c.o.Ring().Key(m.ActiveKey)
+		key, err := ring.Key(m.ActiveKey)
 		if err != nil {
 			return nil, err
 		}
-		x, content = x.Encrypt(key, content)
+		x, content = m.EncryptItem(x, key, content)
 	}
-	return m.Keep(x, content, o.Index, o.Count, c.o.Now())
+	return m.Reveal(ring).Keep(x, content, o.Index, o.Count, c.o.Now())
 }

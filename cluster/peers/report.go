@@ -31,6 +31,8 @@ type Report struct {
 	Keys    []encryption.KeyID `json:"keys,omitempty"`
 	Keyless bool               `json:"keyless,omitempty"`
 	KeyUse  *KeyUse            `json:"key_use,omitempty"`
+	// MemoryKeys lists those of Keys that the node would lose in a restart.
+	MemoryKeys []encryption.KeyID `json:"memory_keys,omitempty"`
 	// Alike holds the settings that must be the same on all members, by configuration key. Older versions omit
 	// it.
 	Alike map[string]string `json:"alike,omitempty"`

@@ -19,7 +19,9 @@ type Encryption struct {
 	// Keys lists the keys that the cluster's data may use, and Unused those that only nodes still have.
 	Keys   []Key
 	Unused []encryption.KeyID
-	// Unencrypted counts the queued messages and the secrets from before encryption was turned on.
+	// ReadOnly lists the former keys that some node lists last, as if they were to become active.
+	ReadOnly []encryption.KeyID
+	// Unencrypted counts the stored messages and the secrets from before encryption was turned on.
 	Unencrypted Key
 	// Partial is set if some shard has no leader that reports its counts.
 	Partial bool
@@ -32,6 +34,8 @@ type Key struct {
 	// Logs names the members whose logs may still use the key, including those that do not respond. Missing names
 	// the live full members that lack it.
 	Logs, Missing []string
+	// MemoryOnly names the members that would lose it in a restart.
+	MemoryOnly []string
 }
 
 // KeyFacts summarizes what the live members report about encryption keys. reports is keyed by name.
@@ -87,14 +91,22 @@ func OfEncryption(m control.Map, reports map[string]peers.Report) Encryption {
 		_, known := leaderCounts(s.ID, reports)
 		return !known
 	})
+	former := m.FormerKeys()
 	for _, ids := range held {
 		for i, id := range ids {
-			// A key that comes after the active one is meant for the future.
-			if i < slices.Index(ids, m.ActiveKey) && id != e.Next && !slices.ContainsFunc(m.Keys, func(k control.Key) bool { return k.ID == id }) {
+			isFormer := slices.Contains(former, id)
+			if isFormer && i == len(ids)-1 {
+				e.ReadOnly = append(e.ReadOnly, id)
+			}
+			// An unknown key that comes after the active one is meant for the future.
+			isOld := isFormer || i < slices.Index(ids, m.ActiveKey)
+			if isOld && id != e.Next && !slices.ContainsFunc(m.Keys, func(k control.Key) bool { return k.ID == id }) {
 				e.Unused = append(e.Unused, id)
 			}
 		}
 	}
+	slices.Sort(e.ReadOnly)
+	e.ReadOnly = slices.Compact(e.ReadOnly)
 	slices.Sort(e.Unused)
 	e.Unused = slices.Compact(e.Unused)
 	return e
@@ -111,6 +123,9 @@ func ofKey(k control.Key, m control.Map, reports map[string]peers.Report) Key {
 		}
 		if alive && !x.Witness && !slices.Contains(r.Keys, k.ID) {
 			out.Missing = append(out.Missing, x.Name)
+		}
+		if slices.Contains(r.MemoryKeys, k.ID) {
+			out.MemoryOnly = append(out.MemoryOnly, x.Name)
 		}
 	}
 	return out

@@ -78,7 +78,7 @@ func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, progress f
 	}
 	out := backup.NewWriter(ctx, w, backup.Options{
 		Cluster: a.node.ClusterID(), Made: time.Now().UTC(), Rate: rate, Kept: items, Attachment: attachment,
-		Keys: backup.ListKeys(keys), Ring: a.node.Keys().Ring(),
+		Keys: backup.ListKeys(keys), Ring: a.node.Keys().Ring(), FormerKeys: backup.ListKeys(a.node.Map().FormerKeys()),
 	})
 	shards := a.node.Shards()
 	for i, shard := range shards {

@@ -89,8 +89,8 @@ func (noQuorumError) Error() string {
 // Unwrap returns cluster.ErrNotLeader.
 func (noQuorumError) Unwrap() error { return cluster.ErrNotLeader }
 
-// syncMap waits until this node's cluster map includes every change that was committed before the call.
-func (r *Rollout) syncMap(ctx context.Context) error {
+// SyncMap waits until this node's cluster map includes every change that was committed before the call.
+func (r *Rollout) SyncMap(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	for version := uint64(0); ; {
@@ -109,9 +109,6 @@ func (r *Rollout) syncMap(ctx context.Context) error {
 		}
 	}
 }
-
-// SyncMap is syncMap for other packages.
-func (r *Rollout) SyncMap(ctx context.Context) error { return r.syncMap(ctx) }
 
 // leaderVersion returns the map version of the control group's leader, or 0 if it is unavailable.
 func (r *Rollout) leaderVersion(ctx context.Context) uint64 {

@@ -277,6 +277,9 @@ func (r *Rollout) reconcile(ctx context.Context, h *history, synced, open, force
 	if r.restricted() {
 		return errors.Join(r.followFiles(h), r.dropSecrets(ctx))
 	}
+	if err := r.checkReadable(h); err != nil {
+		return err
+	}
 	if r.mode() == ByFiles {
 		return r.followFiles(h)
 	}

@@ -6,7 +6,7 @@
 //	header   magic 4 · version 2 · creation time, Unix ns 8 · length of cluster 2 ·
 //	         cluster · CRC32C 4
 //	kept     length 4 · CRC32C 4 · opaque cluster metadata · CRC32C 4; from version 2
-//	keys     length 4 · CRC32C 4 · KeyList · CRC32C 4; from version 4
+//	keys     length 4 · CRC32C 4 · KeyList, and " retired:ID" for each former key · CRC32C 4; from version 4
 //	attached length 8 · CRC32C 4 · opaque data; from version 3
 //	section  'S' 1 · length of stream 8 · CRC32C 4 · stream
 //	trailer  'E' 1 · number of sections 4 · SHA-256 of all preceding bytes 32

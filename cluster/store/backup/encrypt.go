@@ -30,6 +30,21 @@ func (l KeyList) IDs() (ids []encryption.KeyID) {
 	return ids
 }
 
+// retiredMark separates the needed keys from the former ones in the header, and precedes each of the latter. Older
+// versions skip words that are not key IDs.
+const retiredMark = " retired:"
+
+// encodeKeys returns the header's form of the needed and the former keys.
+func encodeKeys(needed, former KeyList) string {
+	return strings.Join(append([]string{string(needed)}, strings.Fields(string(former))...), retiredMark)
+}
+
+// decodeKeys parses the output of encodeKeys.
+func decodeKeys(text string) (needed, former KeyList) {
+	parts := strings.Split(text, retiredMark)
+	return KeyList(parts[0]), KeyList(strings.Join(parts[1:], " "))
+}
+
 // attachmentCipher returns the cipher for an attachment whose encrypted form has the given size. It is bound to
 // the backup and to that size, and each chunk to its position.
 func attachmentCipher(ring *encryption.Ring, h Header, size int64) (encryption.Cipher, error) {

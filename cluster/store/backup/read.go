@@ -25,6 +25,8 @@ type Header struct {
 	Kept string
 	// Keys names the encryption keys that the backup needs.
 	Keys KeyList
+	// FormerKeys is the list from Options.FormerKeys.
+	FormerKeys KeyList
 }
 
 // Reader reads a backup one section at a time. It is not safe for concurrent use. Errors for damaged data wrap
@@ -72,7 +74,8 @@ func NewReader(r io.Reader) (*Reader, error) {
 	}
 	if v >= encryptedVersion {
 		keys, err := in.readMetadata()
-		if in.header.Keys = KeyList(keys); err != nil || len(in.header.Keys.IDs()) == 0 {
+		in.header.Keys, in.header.FormerKeys = decodeKeys(keys)
+		if err != nil || len(in.header.Keys.IDs()) == 0 {
 			return nil, badf("cannot read the list of encryption keys: %w", cmp.Or(err, errors.New("it is empty")))
 		}
 		in.start += 4 + sumSize + int64(len(keys)) + sumSize

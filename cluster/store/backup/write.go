@@ -62,6 +62,8 @@ type Options struct {
 	// Keys names the keys that the backup needs. If there are any, Ring must have the first to encrypt Attachment.
 	Keys KeyList
 	Ring *encryption.Ring
+	// FormerKeys names the keys that must not become active again. It is stored only with Keys.
+	FormerKeys KeyList
 }
 
 // Section describes one shard in a backup.
@@ -116,7 +118,7 @@ func NewWriter(ctx context.Context, w io.Writer, o Options) *Writer {
 		out.writeMetadata(o.Kept)
 	}
 	if version >= encryptedVersion {
-		out.writeMetadata(string(o.Keys))
+		out.writeMetadata(encodeKeys(o.Keys, o.FormerKeys))
 	}
 	if o.Attachment != nil && out.err == nil {
 		out.err = out.attach(o.Attachment)

@@ -18,7 +18,7 @@ type MissingKeyError struct{ ID KeyID }
 
 // Error implements error.
 func (e *MissingKeyError) Error() string {
-	return "encryption key " + e.ID.String() + " is not loaded; add it to encryption.key_file or to the output of encryption.key_command"
+	return "encryption key " + e.ID.String() + " is not loaded; add it to encryption.key_file or to the output of encryption.key_command, above the other keys"
 }
 
 // Unwrap returns ErrNoKey.
@@ -77,6 +77,17 @@ func (r *Ring) Newest() *Key {
 		return nil
 	}
 	return r.keys[len(r.keys)-1]
+}
+
+// WithOlder returns a ring that has the given keys, followed by those of r.
+func (r *Ring) WithOlder(keys []*Key) *Ring {
+	switch {
+	case len(keys) == 0:
+		return r
+	case r == nil:
+		return &Ring{keys}
+	}
+	return &Ring{slices.Concat(keys, r.keys)}
 }
 
 // Key returns the key with an ID, or a *MissingKeyError.

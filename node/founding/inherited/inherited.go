@@ -84,13 +84,15 @@ func Decrypt(text string, ring *encryption.Ring) (string, error) {
 	all := []savedItem{}
 	for i, x := range items {
 		content, err := x.Decrypt(ring, contents[i])
-		if errors.Is(err, encryption.ErrNoKey) {
+		x = x.Reveal(ring)
+		if errors.Is(err, encryption.ErrNoKey) || (err == nil && x.Unreadable()) {
 			continue
 		}
 		if err != nil {
 			return "", fmt.Errorf("cannot decrypt the previous cluster's %s: %w", x.Name, err)
 		}
 		x.Key = 0
+		x.Private = nil
 		all = append(all, savedItem{x, content})
 	}
 	plain, err := json.Marshal(all)
@@ -171,7 +173,11 @@ func (t *Taker) Run(ctx context.Context) error {
 			break
 		}
 		if t.node.Leader(0) == t.node.Name() {
-			x, content, before, retain := nextItem(m, all)
+			ring := t.node.Keys().Ring()
+			for i := range all {
+				all[i].Item = all[i].Item.Reveal(ring)
+			}
+			x, content, before, retain := nextItem(m.Reveal(ring), all)
 			err := t.node.Keep(ctx, x, content, before, retain)
 			if err == nil && x.Name != marker {
 				t.log.Info("restored the previous cluster's configurations and certificates", "what", x.Name)
@@ -212,7 +218,7 @@ func nextItem(m control.Map, all []savedItem) (x cluster.Item, content []byte, b
 		switch stored := has[name]; {
 		case other[name]:
 		case i < len(stored):
-			other[name] = string(stored[i].Hash) != string(p.Item.Hash)
+			other[name] = !p.Item.Unreadable() && string(stored[i].Hash) != string(p.Item.Hash)
 		case x.Name == "":
 			x, content, before = p.Item, p.Content, m.Newest(name).Number
 		}

@@ -107,6 +107,7 @@ func RestoreWith(f *config.File, file string, o RestoreOptions) (*Restored, erro
 		first.Incarnations[f.Node] = setup.NewIncarnation()
 	}
 	m := initialClusterMap(initialMembers(f, first, o.Version), f.Cluster.Replicas, out.Shards).WithKeys(head.Keys.IDs())
+	m = m.WithFormerKeys(head.FormerKeys.IDs())
 	r, err := newDataBuilder(f, out.Cluster, first.Incarnations[f.Node])
 	if err != nil {
 		return nil, err

@@ -245,7 +245,7 @@ func (j joined) writeConfig(n Node, hostname, path string) error {
 			s.Listen = n.listenerAddress(s.Listen, len(listeners)+i)
 		}
 	}
-	return render(path, "joined.yaml.tmpl", map[string]any{"Head": page, "Listeners": listeners, "Services": services, "Shared": p.Shared})
+	return render(path, "joined.yaml.tmpl", map[string]any{"Head": page, "Listeners": listeners, "Services": services, "Encryption": p.Encryption, "Shared": p.Shared})
 }
 
 // listenerAddress adapts the address of another member's listener i for this node.

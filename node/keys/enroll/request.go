@@ -86,6 +86,9 @@ type Pattern struct {
 	Listeners   []Listener `json:"listeners"`
 	// Services are the member's web UI and HTTP API.
 	Services []Service `json:"services,omitempty"`
+	// Encryption is the member's encryption section in JSON, or "". It names the source of the keys, and never
+	// contains one.
+	Encryption string `json:"encryption,omitempty"`
 	// Shared is the cluster-wide configuration in YAML, or "" if it is too large to send.
 	Shared string `json:"shared"`
 	// Mode holds the permissions for the new file, from the member's. Older versions send 0, which means owner

@@ -75,3 +75,41 @@ func TestFailedLoadKeepsKeysAndIsRetried(t *testing.T) {
 		}
 	})
 }
+
+func TestNeededKeyStaysInMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := Source{File: filepath.Join(t.TempDir(), "keys")}
+		l := NewLoader(slog.New(slog.DiscardHandler))
+		old := encryption.Generate()
+		writeFile(t, source.File, old, 0o600)
+		if err := l.Reload(t.Context(), source); err != nil {
+			t.Fatal(err)
+		}
+		needed := l.Ring().IDs()
+		l.Needed = func() []encryption.KeyID { return needed }
+		go func() { _ = l.Run(t.Context()) }()
+		expect := func(when string, loaded, memoryOnly int) {
+			t.Helper()
+			time.Sleep(retryInterval + verifyInterval) // virtual time
+			if ids := l.Ring().IDs(); len(ids) != loaded || ids[0] != needed[0] || len(l.MemoryOnly()) != memoryOnly {
+				t.Errorf("%s: %v are loaded and %v only in memory, want %d and %d", when, ids, l.MemoryOnly(), loaded, memoryOnly)
+			}
+		}
+		expect("at first", 1, 0)
+		fresh := encryption.Generate()
+		writeFile(t, source.File, fresh, 0o600)
+		expect("replaced without a reload", 1, 1)
+		if l.Reload(t.Context(), source) == nil {
+			t.Error("Reload() succeeds without the needed key")
+		}
+		expect("replaced and reloaded", 2, 1)
+		writeFile(t, source.File, old+"\n"+fresh, 0o600)
+		expect("put back", 2, 0)
+		writeFile(t, source.File, "", 0o600)
+		expect("emptied", 2, 2)
+		if l.Reload(t.Context(), Source{}) == nil {
+			t.Error("Reload() succeeds without a source")
+		}
+		expect("no longer configured", 1, 1)
+	})
+}

@@ -11,15 +11,19 @@ import (
 	"quorumta/internal/system/encryption"
 )
 
-// retryInterval is the pause before a failed load is repeated.
-const retryInterval = 10 * time.Second
+const (
+	// retryInterval is the pause before a failed load is repeated.
+	retryInterval = 10 * time.Second
+	// verifyInterval is how often a key file is checked for the loaded keys.
+	verifyInterval = time.Second
+)
 
 // Loader holds a node's keys. A failed load keeps the previous keys, so that an outage of the key manager does
 // not stop mail. It is safe for concurrent use, and only Reload and Run block.
 type Loader struct {
-	// Check, if not nil, returns an error if next must not replace the current keys. That counts as a failed load.
-	// Set it before the first Reload.
-	Check func(current, next *encryption.Ring) error
+	// Needed, if not nil, returns the keys that must stay loaded even if the source no longer has them. It is called
+	// only while keys are loaded. Set it before the first Reload.
+	Needed func() []encryption.KeyID
 
 	log     *slog.Logger
 	current atomic.Pointer[loadResult]
@@ -29,7 +33,9 @@ type Loader struct {
 type loadResult struct {
 	source Source
 	ring   *encryption.Ring
-	err    error
+	// supplied lists the keys that the source had when it was last read.
+	supplied []encryption.KeyID
+	err      error
 }
 
 // NewLoader returns a Loader without keys.
@@ -48,46 +54,97 @@ func (l *Loader) Err() error { return l.current.Load().err }
 // Configured reports whether the node should have keys, even if they could not be loaded.
 func (l *Loader) Configured() bool { return l.current.Load().source.Enabled() }
 
-// Reload replaces the keys with those of a source. It logs and returns a failure, which Run then retries.
-func (l *Loader) Reload(ctx context.Context, s Source) error {
-	ring, err := l.load(ctx, s)
-	for !l.install(l.current.Load(), loadResult{s, ring, err}) { // a retry finished first
-	}
-	return err
+// MemoryOnly returns the loaded keys that the source did not supply when it was last read. A restart would lose them.
+func (l *Loader) MemoryOnly() []encryption.KeyID {
+	now := l.current.Load()
+	return slices.DeleteFunc(now.ring.IDs(), func(id encryption.KeyID) bool { return slices.Contains(now.supplied, id) })
 }
 
-// Run repeats a failed load until ctx ends.
+// Reload replaces the keys with those of a source. It logs and returns a failure, which Run then retries. If the
+// source lacks a needed key, Reload keeps that key, adds those of the source, and fails.
+func (l *Loader) Reload(ctx context.Context, s Source) error {
+	ring, err := s.Load(ctx)
+	for {
+		last := l.current.Load()
+		next := l.merge(last, s, ring, err)
+		if l.install(last, next) { // unless Run has changed the state
+			return next.err
+		}
+	}
+}
+
+// Run repeats a failed load, and keeps the result of MemoryOnly current, until ctx ends.
 func (l *Loader) Run(ctx context.Context) error {
-	tick := time.NewTicker(retryInterval)
-	defer tick.Stop()
+	retry := time.NewTicker(retryInterval)
+	defer retry.Stop()
+	verify := time.NewTicker(verifyInterval)
+	defer verify.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
-		}
-		if last := l.current.Load(); last.err != nil {
-			if ring, err := l.load(ctx, last.source); err == nil {
-				l.install(last, loadResult{last.source, ring, nil})
-			}
+		case <-retry.C:
+			l.retry(ctx)
+		case <-verify.C:
+			l.verifyFile(ctx)
 		}
 	}
 }
 
-// load returns the keys of a source, if they pass Check.
-func (l *Loader) load(ctx context.Context, s Source) (*encryption.Ring, error) {
-	ring, err := s.Load(ctx)
-	if err == nil && l.Check != nil {
-		err = l.Check(l.Ring(), ring)
+// retry loads the keys again if the last load failed.
+func (l *Loader) retry(ctx context.Context) {
+	last := l.current.Load()
+	if last.err == nil {
+		return
 	}
-	return ring, err
+	ring, err := last.source.Load(ctx)
+	next := l.merge(last, last.source, ring, err)
+	if next.err == nil || !slices.Equal(next.supplied, last.supplied) || !slices.Equal(next.ring.IDs(), last.ring.IDs()) {
+		l.install(last, next)
+	}
+}
+
+// verifyFile records which keys the key file has now, without loading them. A command is not run again, because key
+// managers audit and bill each request.
+func (l *Loader) verifyFile(ctx context.Context) {
+	last := l.current.Load()
+	if last.source.File == "" {
+		return
+	}
+	ring, _ := last.source.Load(ctx) // an unusable file supplies no keys
+	next := *last
+	next.supplied = ring.IDs()
+	l.current.CompareAndSwap(last, &next) // a concurrent Reload has read the file too
+}
+
+// merge returns the state that follows last when loading s has returned ring and err.
+func (l *Loader) merge(last *loadResult, s Source, ring *encryption.Ring, err error) loadResult {
+	if err != nil {
+		return loadResult{source: s, ring: last.ring, err: err}
+	}
+	next := loadResult{source: s, ring: ring, supplied: ring.IDs()}
+	if last.ring == nil || l.Needed == nil {
+		return next
+	}
+	var kept []*encryption.Key
+	for _, id := range l.Needed() {
+		key, err := last.ring.Key(id)
+		if err == nil && !slices.Contains(next.supplied, id) {
+			kept = append(kept, key)
+			next.err = StillNeeded(id)
+		}
+	}
+	next.ring = ring.WithOlder(kept)
+	return next
+}
+
+// StillNeeded returns the error for a source that lacks a key which the cluster needs.
+func StillNeeded(id encryption.KeyID) error {
+	return fmt.Errorf("the cluster still needs key %s; put it back into encryption.key_file or the output of encryption.key_command, above the other keys, before this node restarts", id)
 }
 
 // install makes next the current state and logs the change. It returns false if last is not the current state.
 func (l *Loader) install(last *loadResult, next loadResult) bool {
-	if next.err != nil {
-		next.ring = last.ring
-	}
 	if !l.current.CompareAndSwap(last, &next) {
 		return false
 	}

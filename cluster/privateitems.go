@@ -1,0 +1,91 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+const (
+	// methodItemMetadata decrypts an item's hash and label for a full node that lacks the key.
+	methodItemMetadata = "cluster.item_metadata"
+	// revealInterval separates the attempts to decrypt them, and revealTimeout limits each RPC.
+	revealInterval = 500 * time.Millisecond
+	revealTimeout  = 2 * time.Second
+)
+
+// itemMetadata is the plaintext of an item's Private field.
+type itemMetadata struct {
+	Hash  []byte `json:"hash"`
+	Label string `json:"label"`
+}
+
+// serveItemMetadata implements methodItemMetadata.
+func (n *Node) serveItemMetadata(_ context.Context, x Item) (itemMetadata, error) {
+	x = x.Reveal(n.ring())
+	if x.Unreadable() {
+		return itemMetadata{}, ErrNoContent
+	}
+	return itemMetadata{Hash: x.Hash, Label: x.Label}, nil
+}
+
+// reveal returns the item with its hash and label, which this node or another one has decrypted. It returns the errors
+// that Content documents.
+func (n *Node) reveal(ctx context.Context, x Item) (Item, error) {
+	var metadata itemMetadata
+	err := n.fetchItem(x, func(from string) error {
+		ctx, cancel := context.WithTimeout(ctx, revealTimeout)
+		defer cancel()
+		return n.callJSON(ctx, from, methodItemMetadata, x, &metadata)
+	})
+	x.Hash = metadata.Hash
+	x.Label = metadata.Label
+	return x, err
+}
+
+// revealItems completes the items that were unreadable when their map arrived, until ctx ends. A full node that
+// lacks a key thus keeps following the cluster's configuration.
+func (n *Node) revealItems(ctx context.Context) {
+	for !n.o.Witness {
+		changed := n.MapChanged()
+		var revealed []Item
+		for _, x := range n.Map().Items {
+			if !x.Unreadable() {
+				continue
+			}
+			if x, err := n.reveal(ctx, x); err == nil {
+				revealed = append(revealed, x)
+			}
+		}
+		if len(revealed) > 0 {
+			n.clusterMap.Reveal(revealed)
+		}
+		var retry <-chan time.Time
+		if slices.ContainsFunc(n.Map().Items, Item.Unreadable) {
+			retry = time.After(revealInterval)
+		}
+		select {
+		case <-changed:
+		case <-retry:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// withMetadata returns a copy of items in which the unreadable ones have the hash and label of their counterparts
+// in known. Neither field changes during the life of an item.
+func withMetadata(items, known []Item) []Item {
+	items = slices.Clone(items)
+	for i, x := range items {
+		if !x.Unreadable() {
+			continue
+		}
+		j := slices.IndexFunc(known, func(y Item) bool { return y.Number == x.Number && y.Private != nil })
+		if j >= 0 {
+			items[i].Hash = known[j].Hash
+			items[i].Label = known[j].Label
+		}
+	}
+	return items
+}

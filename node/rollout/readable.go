@@ -1,0 +1,41 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+
+	"quorumta/cluster"
+	"quorumta/internal/system/encryption"
+)
+
+// checkReadable returns an error if the digests in h are still encrypted. A full node that lacks their key gets them
+// from another node, shortly after the map.
+func (r *Rollout) checkReadable(h *history) error {
+	for _, x := range []cluster.Item{h.newest, h.trial.item, r.o.Node.Map().Newest(outdatedItem)} {
+		if x.Unreadable() && !r.restricted() {
+			return fmt.Errorf("cannot read the stored configurations: %w%.0w", &encryption.MissingKeyError{ID: x.Key}, cluster.ErrNoContent)
+		}
+	}
+	return nil
+}
+
+// syncMap is SyncMap, and also waits until the history is readable.
+func (r *Rollout) syncMap(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	if err := r.SyncMap(ctx); err != nil {
+		return err
+	}
+	for {
+		changed := r.o.Node.MapChanged()
+		err := r.checkReadable(r.history())
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
