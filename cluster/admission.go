@@ -77,7 +77,7 @@ const LimitedLevel = control.LimitedLevel
 // admin role, except for restricted witnesses.
 func (n *Node) RoleOf(cert *x509.Certificate) Role { return n.AccessOf(cert).Role }
 
-// AccessOf returns the role of a certificate and the applications to which it is limited.
+// AccessOf returns the role of a certificate, the applications to which it is limited, and its privileges for them.
 func (n *Node) AccessOf(cert *x509.Certificate) Access {
 	m, c := n.clusterMap.Now().Map, control.ReadCertificate(cert)
 	if m.Version == 0 || len(m.Members) == 0 {
@@ -88,7 +88,8 @@ func (n *Node) AccessOf(cert *x509.Certificate) Access {
 		}
 	}
 	hash, now := sha256.Sum256(cert.RawSubjectPublicKeyInfo), time.Now()
-	return Access{Role: m.RoleOf(c, hash[:], now), Applications: m.RoleByHash(hash[:], false, now).Applications}
+	grant := m.RoleByHash(hash[:], false, now)
+	return Access{Role: m.RoleOf(c, hash[:], now), Applications: grant.Applications, Allow: grant.Allow}
 }
 
 // RoleOfToken returns the role that a token has on the admin port, and the name of its owner.

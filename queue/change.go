@@ -26,6 +26,8 @@ type Change struct {
 	By, Reason string
 	// DryRun reports the effects without changing anything.
 	DryRun bool
+	// KeepQuarantine, if set, selects the messages in which ActRelease leaves the holds of policy rules in place.
+	KeepQuarantine func(*state.Message) bool
 }
 
 // Effect is what a Change did to one message. The message was changed unless Skipped or Unknown is set.
@@ -44,6 +46,22 @@ const (
 	SkippedGone   = "no longer in the queue"
 	SkippedFailed = "not attempted because of an error"
 )
+
+// SkippedQuarantined is the reason for skipping a message that has only the holds that Change.KeepQuarantine keeps.
+const SkippedQuarantined = "held by a policy rule, which you may not override"
+
+// keepsQuarantine reports whether c releases m without the recipients that policy rules hold.
+func (c Change) keepsQuarantine(m *state.Message) bool {
+	return c.Act == ActRelease && c.KeepQuarantine != nil && c.KeepQuarantine(m)
+}
+
+// eventsFor adapts the result of events to one message.
+func (c Change) eventsFor(m *state.Message, events []event.Event) []event.Event {
+	if c.keepsQuarantine(m) {
+		return []event.Event{&event.Released{By: c.By, Own: true}}
+	}
+	return events
+}
 
 // events returns the events that record the change.
 func (c Change) events() ([]event.Event, error) {
@@ -80,6 +98,9 @@ func (c Change) skipReason(m *state.Message, now time.Time) string {
 	case ActHold: // an operator's hold adds to the holds of policy rules, which have no holder
 		changes = !m.Held || m.HeldBy == "" && !has(state.Pending) && !has(state.InFlight)
 	case ActRelease:
+		if m.HeldBy == "" && has(state.Held) && c.keepsQuarantine(m) {
+			return SkippedQuarantined
+		}
 		if changes = m.Held || has(state.Held); !changes && m.Suspended {
 			return "restored from a backup; use quorumta queue release --restored"
 		}
@@ -136,7 +157,7 @@ func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID) (Eff
 	}
 	changed := false
 	if err == nil {
-		changed, err = q.commitChange(ctx, event.Group{ID: id, Events: events}, false)
+		changed, err = q.commitChange(ctx, event.Group{ID: id, Events: c.eventsFor(e.Message, events)}, false)
 	}
 	return c.effectOf(e, changed, err), err
 }
@@ -255,7 +276,8 @@ func (q *Queue) changePage(ctx context.Context, c Change, events []event.Event, 
 			effects = append(effects, e)
 			continue
 		}
-		groups, proposed = append(groups, event.Group{ID: e.ID, Events: events}), append(proposed, e)
+		groups = append(groups, event.Group{ID: e.ID, Events: c.eventsFor(m, events)})
+		proposed = append(proposed, e)
 	}
 	if len(groups) == 0 {
 		return effects, nil

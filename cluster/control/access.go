@@ -33,6 +33,9 @@ const limitedSuffix = "-limited"
 // LimitedLevel is the first format version that allows Access.Applications.
 const LimitedLevel = 11
 
+// allowLevel is the first format version that allows Access.Allow.
+const allowLevel = 12
+
 // Limited returns the role to store in an Access that has Applications.
 func (r Role) Limited() Role { return r + limitedSuffix }
 
@@ -56,6 +59,8 @@ type Access struct {
 	// Applications names the applications to whose mail the access is limited. If there are any, Role is the
 	// result of Role.Limited.
 	Applications []string `json:"applications,omitempty"`
+	// Allow names the additional privileges of an operator who is limited to applications.
+	Allow []string `json:"allow,omitempty"`
 	// Hash is the SHA-256 of the certificate's public key, or of a token.
 	Hash []byte `json:"hash,omitempty"`
 	// Token is set if Hash is that of a token.
@@ -103,7 +108,7 @@ func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 		return nil, fmt.Errorf("%s is the name of a node: choose another name for the administrator", a.Name)
 	case a.Expires <= a.Given:
 		return nil, errors.New("the expiry time is in the past")
-	case same >= 0 && (m.Access[same].Role != a.Role || !slices.Equal(m.Access[same].Applications, a.Applications)):
+	case same >= 0 && !m.Access[same].permitsSame(a):
 		return nil, fmt.Errorf("this key already gives %s other permissions: use a new key", m.Access[same].Name)
 	case same >= 0:
 		return nil, nil // a retry after a lost response
@@ -113,7 +118,12 @@ func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 	return append(events, Event{Kind: Granted, Access: &a}), nil
 }
 
-// checkRole returns an error unless the role and applications of a can be granted.
+// permitsSame reports whether a and b give the same permissions.
+func (a Access) permitsSame(b Access) bool {
+	return a.Role == b.Role && slices.Equal(a.Applications, b.Applications) && slices.Equal(a.Allow, b.Allow)
+}
+
+// checkRole returns an error unless the role, applications and privileges of a can be granted.
 func (m Map) checkRole(a Access) error {
 	switch role, limited := a.Role.Unlimited(); {
 	case !slices.Contains(roles, role), limited != (len(a.Applications) > 0):
@@ -122,6 +132,10 @@ func (m Map) checkRole(a Access) error {
 		return errors.New("an admin cannot be limited to applications: use the viewer or operator role")
 	case limited && m.Level < LimitedLevel:
 		return fmt.Errorf("the cluster's upgrade is not finished: limiting access to applications needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", LimitedLevel)
+	case len(a.Allow) > 0 && a.Role != Operate.Limited():
+		return errors.New("--allow applies only to an operator who is limited to applications: use it with --role operator and --app")
+	case len(a.Allow) > 0 && m.Level < allowLevel:
+		return fmt.Errorf("the cluster's upgrade is not finished: --allow needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", allowLevel)
 	}
 	return nil
 }

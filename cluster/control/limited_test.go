@@ -37,3 +37,23 @@ func TestLimitedAccessFailsClosed(t *testing.T) {
 		}
 	}
 }
+
+func TestGrantOfPrivileges(t *testing.T) {
+	shop := []string{"shop"}
+	existing := Access{Name: "ann", Role: Operate.Limited(), Applications: shop, Hash: []byte("old"), Expires: 2000}
+	for _, c := range []struct {
+		level   int
+		role    Role
+		hash    string
+		granted bool
+	}{
+		{allowLevel, Operate, "new", true}, {allowLevel - 1, Operate, "new", false},
+		{allowLevel, Look, "new", false}, {allowLevel, Operate, "old", false},
+	} {
+		m := Map{Level: c.level, Access: []Access{existing}}
+		a := Access{Name: "ann", Role: c.role.Limited(), Applications: shop, Allow: []string{"new-recipients"}, Hash: []byte(c.hash), Expires: 2000}
+		if _, err := m.Grant(a, time.Unix(1000, 0)); (err == nil) != c.granted {
+			t.Errorf("%+v: Grant() = %v", c, err)
+		}
+	}
+}

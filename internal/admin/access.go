@@ -54,12 +54,16 @@ func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, 
 	if err != nil {
 		return nil, err
 	}
+	allow, err := parsePrivileges(q.Allow)
+	if err != nil {
+		return nil, err
+	}
 	now := s.node.Now()
 	out := &api.Access{
-		Name: q.Name, Role: api.StoredRole(q.Role), Applications: applications, Kind: kind, By: actorName(ctx, q.By),
+		Name: q.Name, Role: api.StoredRole(q.Role), Applications: applications, Allow: allow, Kind: kind, By: actorName(ctx, q.By),
 		Issued: api.Time{Time: now}, Expires: api.Time{Time: now.Add(lifetime)},
 	}
-	a := cluster.Access{Name: q.Name, Role: cluster.Role(out.Role), Expires: out.Expires.Unix(), By: out.By}
+	a := cluster.Access{Name: q.Name, Role: cluster.Role(out.Role), Allow: allow, Expires: out.Expires.Unix(), By: out.By}
 	if len(applications) > 0 {
 		a.Role, a.Applications = a.Role.Limited(), applications
 	}
@@ -149,7 +153,7 @@ func describeAccess(a cluster.Access, since time.Time) api.Access {
 	}
 	role, _ := a.Role.Unlimited()
 	return api.Access{
-		Name: a.Name, Role: string(role), Applications: a.Applications, Kind: kind, By: a.By,
+		Name: a.Name, Role: string(role), Applications: a.Applications, Allow: a.Allow, Kind: kind, By: a.By,
 		Issued: api.Time{Time: time.Unix(a.Given, 0)}, Expires: api.Time{Time: time.Unix(a.Expires, 0)},
 		Invalidated: !a.Token && time.Unix(a.Given, 0).Before(since),
 	}

@@ -79,16 +79,24 @@ func (s *Server) explained(ctx context.Context, t *tally) *api.Done {
 
 // change applies a change to the target.
 func (s *Server) change(ctx context.Context, c queue.Change, to target) (*api.Done, error) {
+	c.KeepQuarantine = func(m *state.Message) bool { return s.requirePrivilege(ctx, api.ReleaseQuarantine, &m.Accepted) != nil }
 	t := newTally(c.DryRun)
+	count := func(e queue.Effect) {
+		t.add(e)
+		warnOfKeptQuarantine(t.Done, c, e)
+	}
 	if to.id == "" {
-		err := s.queue.ChangeAll(ctx, c, to.selection, t.add)
+		err := s.queue.ChangeAll(ctx, c, to.selection, count)
 		return partialResult(s.explained(ctx, t), err)
 	}
 	e, err := s.queue.ChangeOne(ctx, c, to.id)
 	if err != nil {
 		return nil, err
 	}
-	t.add(e)
+	if e.Skipped == queue.SkippedQuarantined {
+		return nil, missingPrivilege(api.ReleaseQuarantine)
+	}
+	count(e)
 	return s.explained(ctx, t), nil
 }
 

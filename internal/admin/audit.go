@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/audit"
@@ -60,6 +62,11 @@ func (s *Server) auditRequest(ctx context.Context, p *procedure, request, respon
 		return
 	case err == nil || done != nil:
 		addResult(&a, response)
+	}
+	if connect.CodeOf(err) == connect.CodePermissionDenied {
+		a.Class = audit.Denied
+	} else if a.Error != "" && mayReadSecrets(request) {
+		a.Error = "the request failed; the error is omitted because the filter expression may have put a secret into it"
 	}
 	a.Applications = s.confinedTo(ctx, request)
 	s.Audit(ctx, a)

@@ -89,19 +89,27 @@ func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.Resent,
 	case len(q.To) > maxResendRecipients:
 		return nil, invalid("too many recipients; the maximum is %d", maxResendRecipients)
 	}
-	var to []mail.Address
-	for _, text := range q.To {
-		a, err := mail.ParseAddress(text)
-		if err != nil || a.Domain == "" {
-			return nil, invalid("%q is not a valid email address; use the form user@domain", text)
-		}
-		to = append(to, a)
+	to, err := parseResendRecipients(q.To)
+	if err != nil {
+		return nil, err
 	}
 	if q.DryRun {
 		return s.previewResend(ctx, id, to)
 	}
 	resent, err := s.queue.Resend(ctx, id, to, by, q.Reason)
 	return &api.Resent{ID: resent, Done: *api.Changed(1)}, err
+}
+
+// parseResendRecipients parses the addresses in a resend request.
+func parseResendRecipients(texts []string) (to []mail.Address, err error) {
+	for _, text := range texts {
+		a, err := mail.ParseAddress(text)
+		if err != nil || a.Domain == "" {
+			return nil, invalid("%q is not a valid email address; use the form user@domain", text)
+		}
+		to = append(to, a)
+	}
+	return to, nil
 }
 
 // previewResend returns the result of a dry run of resend.

@@ -123,6 +123,7 @@ func TestLimitedUsersAreIsolated(t *testing.T) {
 	}
 	handler, methods := h.server.authorize(h.server.Handler(), nil), slices.Sorted(maps.Keys(procedures))
 	viewer, operator := api.Permissions{View: []string{"shop"}}, api.Permissions{Operate: []string{"shop"}}
+	operator.Allow(api.Privileges, operator.Operate)
 	own := h.addMail(t, "shop")
 	each := func(p api.Permissions, requests []string, id mail.MessageID) map[string]string {
 		responses := map[string]string{}

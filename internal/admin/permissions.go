@@ -35,7 +35,9 @@ func callerOf(ctx context.Context) caller {
 // PermissionsOf returns the permissions that a grant gives.
 func PermissionsOf(a cluster.Access) api.Permissions {
 	if role, limited := a.Role.Unlimited(); limited {
-		return api.LimitedTo(string(role), a.Applications)
+		p := api.LimitedTo(string(role), a.Applications)
+		p.Allow(a.Allow, p.Operate)
+		return p
 	}
 	return api.Permissions{Role: string(a.Role)}
 }

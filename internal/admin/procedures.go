@@ -52,14 +52,14 @@ var procedures = byName(
 	unary(api.ProcViewLink, disclose("view"), (*Server).viewLink, nil),
 
 	unary(api.ProcQueueAct, changeMail("queue"), (*Server).applyAction,
-		ownID((*Server).applyAction, func(q *api.ActionRequest) mail.MessageID { return q.ID })),
+		ownID((*Server).applyOwnAction, func(q *api.ActionRequest) mail.MessageID { return q.ID })),
 	unary(api.ProcQueueBounce, changeMail("queue bounce"), (*Server).bounceMessages,
 		ownID((*Server).bounceMessages, func(q *api.BounceRequest) mail.MessageID { return q.ID })),
 	unary(api.ProcQueueReroute, changeMail("queue reroute"), (*Server).rerouteMessages, nil),
 	unary(api.ProcQueueEdit, changeMail("queue edit"), (*Server).editRecipients,
-		ownID((*Server).editRecipients, func(q *api.EditRequest) mail.MessageID { return q.ID })),
+		ownID((*Server).editOwn, func(q *api.EditRequest) mail.MessageID { return q.ID })),
 	unary(api.ProcQueueResend, changeMail("queue resend"), (*Server).resend,
-		ownID((*Server).resend, func(q *api.ResendRequest) mail.MessageID { return q.ID })),
+		ownID((*Server).resendOwn, func(q *api.ResendRequest) mail.MessageID { return q.ID })),
 	unary(api.ProcQueueResume, changeMail("queue release --restored"), (*Server).resumeRestored, nil),
 	unary(api.ProcQueueImport, changeMail("queue import").forAdmins(), (*Server).importMessage, nil),
 

@@ -47,6 +47,16 @@ func checkExpression(ctx context.Context, expr string) error {
 	return nil
 }
 
+// mayReadSecrets reports whether a request has an expression that only an admin may use. Its errors quote values.
+func mayReadSecrets(request any) bool {
+	q, ok := request.(interface{ Expression() string })
+	if !ok || q.Expression() == "" {
+		return false
+	}
+	_, beyond := errors.AsType[*policy.BeyondMessageError](policy.CheckMessageOnly(q.Expression()))
+	return beyond
+}
+
 // ParseSelection validates a selection and converts it to the queue's. Times in its query are relative to now.
 func ParseSelection(q api.Selection, now time.Time) (queue.Selection, error) {
 	s := queue.Selection{State: q.State, Domain: q.Domain, Sender: q.Sender, OlderThan: q.OlderThan, Restored: q.Restored, If: q.If, Login: q.Login}

@@ -276,7 +276,7 @@ func newAuthenticator(o Options, keys *access.Keys, passwords *access.File) (*ac
 func webRoles(f *config.Web) access.Roles {
 	roles := access.Roles{Viewer: f.Roles.Viewer, Operator: f.Roles.Operator, Admin: f.Roles.Admin}
 	for _, t := range f.Teams {
-		roles.Teams = append(roles.Teams, access.Team{Applications: t.Owners(), Viewer: t.Viewer, Operator: t.Operator})
+		roles.Teams = append(roles.Teams, access.Team{Applications: t.Owners(), Viewer: t.Viewer, Operator: t.Operator, Allow: t.Allow})
 	}
 	return roles
 }

@@ -59,7 +59,11 @@ func limitText(a *api.Access) string {
 	if len(a.Applications) == 0 {
 		return ""
 	}
-	return " for " + strings.Join(a.Applications, ", ")
+	text := " for " + strings.Join(a.Applications, ", ")
+	if len(a.Allow) > 0 {
+		text += " with " + strings.Join(a.Allow, " and ")
+	}
+	return text
 }
 
 type revokeCmd struct {
@@ -96,10 +100,11 @@ type certificateCmd struct {
 	Install  installCmd `cmd:"" help:"After a CA rotation, replace the node's certificate files with the new certificates." example:"quorumta cluster certificate install --config /etc/quorumta/quorumta.yaml"`
 }
 
-// applicationLimit holds the flag that limits a grant. Commands embed a pointer to it, because a slice would make
+// applicationLimit holds the flags that limit a grant. Commands embed a pointer to it, because a slice would make
 // the exported structs that contain them incomparable.
 type applicationLimit struct {
-	App []string `help:"Limit a viewer or operator to the mail of this application, such as billing or login:NAME. Repeat for several. Default: all mail and the cluster." sep:"none" aliases:"application" placeholder:"APPLICATION"`
+	App   []string `help:"Limit a viewer or operator to the mail of this application, such as billing or login:NAME. Repeat for several. Default: all mail and the cluster." sep:"none" aliases:"application" placeholder:"APPLICATION"`
+	Allow []string `help:"With --role operator and --app: also permit new-recipients (send messages to any address, which discloses their content) or release-quarantine (deliver mail that a policy rule holds). Repeat for both." placeholder:"PRIVILEGE"`
 }
 
 type issueCmd struct {
@@ -119,7 +124,7 @@ func (c *issueCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	q := api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), Applications: c.Limit.App, LifetimeSeconds: api.LifetimeSeconds(lifetime), By: console.Whoami()}
+	q := api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), Applications: c.Limit.App, Allow: c.Limit.Allow, LifetimeSeconds: api.LifetimeSeconds(lifetime), By: console.Whoami()}
 	if c.Ensure && exists(c.Dir) {
 		return verifyGrant(ctx, &c.Target, s, c.Dir, kindCertificate, q)
 	}

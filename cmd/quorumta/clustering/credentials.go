@@ -111,7 +111,8 @@ func (c credentials) compare(a *api.Access, kind string, q api.AccessRequest) er
 		applications = append(applications, application.String())
 	}
 	slices.Sort(applications)
-	if c.kind != kind || a.Name != q.Name || a.Role != q.Role || !slices.Equal(a.Applications, slices.Compact(applications)) {
+	allow := slices.Compact(slices.Sorted(slices.Values(q.Allow)))
+	if c.kind != kind || a.Name != q.Name || a.Role != q.Role || !slices.Equal(a.Allow, allow) || !slices.Equal(a.Applications, slices.Compact(applications)) {
 		return fmt.Errorf("it has a %s that gives %s the %s role%s", c.kind, a.Name, api.RoleName(a.Role), limitText(a))
 	}
 	block, _ := pem.Decode([]byte(a.CA))

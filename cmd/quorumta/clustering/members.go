@@ -33,7 +33,7 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Ensure && c.Dir == "" {
 		return console.UsageError{Text: "--ensure requires --role, --name and --dir, because the cluster cannot show a token again"}
 	}
-	if c.Role != "" || c.Name != "" || c.Dir != "" || c.Limit.App != nil {
+	if c.Role != "" || c.Name != "" || c.Dir != "" || c.Limit.App != nil || c.Limit.Allow != nil {
 		return c.createAccessToken(ctx, s, lifetime)
 	}
 	type created struct {
@@ -54,9 +54,9 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 // createAccessToken creates a token for the admin port, and prints it or writes it to --dir.
 func (c *tokenCmd) createAccessToken(ctx context.Context, s console.Streams, lifetime time.Duration) error {
 	if c.Role == "" || c.Name == "" {
-		return console.UsageError{Text: "an access token needs both --role and --name; omit --role, --name, --app and --dir to create a join token"}
+		return console.UsageError{Text: "an access token needs both --role and --name; omit --role, --name, --app, --allow and --dir to create a join token"}
 	}
-	q := api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), Applications: c.Limit.App, LifetimeSeconds: api.LifetimeSeconds(lifetime), By: console.Whoami()}
+	q := api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), Applications: c.Limit.App, Allow: c.Limit.Allow, LifetimeSeconds: api.LifetimeSeconds(lifetime), By: console.Whoami()}
 	if c.Ensure && exists(c.Dir) {
 		return verifyGrant(ctx, &c.Target, s, c.Dir, kindToken, q)
 	}

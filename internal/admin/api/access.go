@@ -39,6 +39,8 @@ type AccessRequest struct {
 	Role string `json:"role"`
 	// Applications, if there are any, limits a viewer or operator to their mail.
 	Applications []string `json:"applications,omitzero"`
+	// Allow lists the Privileges of an operator who is limited to applications.
+	Allow []string `json:"allow,omitempty"`
 	// LifetimeSeconds is the validity period. 0 means a year for a certificate and a day for a token.
 	LifetimeSeconds int64 `json:"life_seconds,omitempty"`
 	// Key is the public key (PKIX, DER) to certify. If it is empty, a token is generated.
@@ -56,6 +58,8 @@ type Access struct {
 	Expires Time   `json:"expires"`
 	// Applications names the applications to whose mail the access is limited, if it is.
 	Applications []string `json:"applications,omitempty"`
+	// Allow lists the Privileges for that mail.
+	Allow []string `json:"allow,omitempty"`
 	// Invalidated means that the certificate's CA is no longer trusted, so it grants no access.
 	Invalidated bool `json:"void,omitempty"`
 

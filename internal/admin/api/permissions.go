@@ -8,6 +8,8 @@ type Permissions struct {
 	Role string
 	// View and Operate name the applications for whose mail the user is a viewer or an operator, in addition.
 	View, Operate []string
+	// Allowed maps a privilege to those applications in Operate for which the user has it.
+	Allowed map[string][]string
 }
 
 // LimitedTo returns the permissions of a viewer or operator who is limited to some applications. Any other

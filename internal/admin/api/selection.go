@@ -32,6 +32,9 @@ type Selection struct {
 // Empty reports whether the selection has no filter.
 func (s Selection) Empty() bool { return s == Selection{Zone: s.Zone} }
 
+// Expression returns s.If. Every request that embeds a Selection has this method.
+func (s Selection) Expression() string { return s.If }
+
 // selector is a request that embeds a Selection.
 type selector interface{ checkFilters(request []byte) error }
 

@@ -46,6 +46,7 @@ type WebTeam struct {
 	Applications []string `yaml:"applications" type:"list of applications" unset:"required" show:"shown" doc:"Applications whose mail the team sees, such as ~billing~, ~login:NAME~ or ~client:ADDRESS~"`
 	Viewer       []string `yaml:"viewer" type:"list of names" show:"shown" doc:"Users and groups, written as in ~web.roles~, that can search, chart and export this mail"`
 	Operator     []string `yaml:"operator" type:"list of names" show:"shown" doc:"Users and groups that can also hold, release, retry, edit, bounce, remove and resend this mail"`
+	Allow        []string `yaml:"allow" type:"list of names" show:"shown" doc:"Additional privileges of the team's operators: ~new-recipients~ (send messages to any address, which discloses their content) and ~release-quarantine~ (deliver mail that a policy rule holds)"`
 }
 
 // Owners returns the canonical names of the team's valid applications.
@@ -68,6 +69,11 @@ func (v *Web) checkTeams(addError func(key, message, hint string)) {
 		for j, text := range t.Applications {
 			if _, err := mail.ParseApplication(text); err != nil {
 				addError(key+".applications["+strconv.Itoa(j)+"]", err.Error(), "")
+			}
+		}
+		for j, name := range t.Allow {
+			if name != "new-recipients" && name != "release-quarantine" {
+				addError(key+".allow["+strconv.Itoa(j)+"]", "unknown privilege "+strconv.Quote(name), "use new-recipients or release-quarantine")
 			}
 		}
 		if len(t.Viewer)+len(t.Operator) == 0 {

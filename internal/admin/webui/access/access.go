@@ -42,7 +42,11 @@ type Roles struct {
 }
 
 // Team lists the users and OpenID groups, as in Roles, that have a role only for the mail of some applications.
-type Team struct{ Applications, Viewer, Operator []string }
+type Team struct {
+	Applications, Viewer, Operator []string
+	// Allow lists the api.Privileges of the operators.
+	Allow []string
+}
 
 // permissions returns everything that the roles and teams permit the holder of t.
 func (r Roles) permissions(t ticket) api.Permissions {
@@ -51,6 +55,7 @@ func (r Roles) permissions(t ticket) api.Permissions {
 		switch {
 		case slices.ContainsFunc(team.Operator, t.matches):
 			p.Operate = append(p.Operate, team.Applications...)
+			p.Allow(team.Allow, team.Applications)
 		case slices.ContainsFunc(team.Viewer, t.matches):
 			p.View = append(p.View, team.Applications...)
 		}

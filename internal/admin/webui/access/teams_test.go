@@ -64,3 +64,14 @@ func TestOpenIDGroupsOfTeams(t *testing.T) {
 		t.Errorf("on a node without teams the session has %+v, want no permissions", got)
 	}
 }
+
+func TestPrivilegesStayWithinTheirTeam(t *testing.T) {
+	p := Roles{Teams: []Team{
+		{Applications: []string{"shop"}, Operator: []string{"ann"}, Allow: []string{api.NewRecipients}},
+		{Applications: []string{"payroll"}, Operator: []string{"ann"}},
+		{Applications: []string{"payroll"}, Viewer: []string{"ann"}, Allow: api.Privileges},
+	}}.permissions(ticket{Name: "ann"})
+	if want := map[string][]string{api.NewRecipients: {"shop"}}; !reflect.DeepEqual(p.Allowed, want) {
+		t.Errorf("Allowed = %v, want %v", p.Allowed, want)
+	}
+}
