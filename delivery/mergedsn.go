@@ -126,7 +126,9 @@ func (d *Deliverer) mergeDSNs(ctx context.Context, q *queue.Leader, reports []*s
 	}
 	end := func(r *state.Message, joint *event.Accepted) queue.Outcome {
 		cause := "merged into a single DSN for " + string(first.Cause)
-		return queue.Outcome{ID: r.Accepted.ID, Events: []event.Event{&event.Removed{By: thaw.Holder, Why: cause}}, Report: joint}
+		// For the first DSN, the queue replaces MergedInto with the ID of joint.
+		removed := &event.Removed{By: thaw.Holder, Why: cause, MergedInto: first.ID}
+		return queue.Outcome{ID: r.Accepted.ID, Events: []event.Event{removed}, Report: joint}
 	}
 	replaced, err := d.o.Queue.Replace(d.records, end(reports[0], joint))
 	if err != nil || !replaced { // the first DSN has completed in the meantime; the others stay queued

@@ -74,6 +74,12 @@ type Options struct {
 	History time.Duration
 	// KeepContent is the retention of their content, for resending; 0 means none.
 	KeepContent time.Duration
+	// KeepUndelivered is the retention of a failed message whose bounce has failed too. Unless it is 0, every
+	// failed message is retained until its bounce has ended.
+	KeepUndelivered time.Duration
+	// TrustedClient reports whether the relay knows the address of a client that has not authenticated. The failed
+	// mail of other clients is evicted first. nil trusts all clients.
+	TrustedClient func(ip string) bool
 	// UploadTimeout is the time after which an unfinished upload is deleted; 0 means one hour.
 	UploadTimeout time.Duration
 	// HoldDoubts holds messages with recipients in doubt instead of retrying them.
@@ -291,7 +297,7 @@ func (q *Queue) Run(ctx context.Context) error {
 	if q.shards.index != nil {
 		watchers.Go(func() { q.shards.index.Run(ctx) })
 	}
-	err := q.shards.runForEachLeader(ctx, func(ctx context.Context, o *Leader) { o.Run(ctx) })
+	err := q.shards.runForEachLeader(ctx, q.newLeaderTask())
 	watchers.Wait()
 	q.shards.close()
 	return err

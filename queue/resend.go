@@ -4,18 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"quorumta/cluster"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/internal/resend"
 	"quorumta/queue/state"
 )
 
 // ErrNotResent means that the message exists but Resend cannot use it.
 var ErrNotResent = errors.New("the message cannot be resent")
+
+// errAlreadyResent means that a concurrent command has resent the message.
+var errAlreadyResent = errors.New("the message has already been resent")
 
 // contentRetention returns how long a shard retains the content of completed messages. It is 0 while the disk
 // is full, because new mail has priority.
@@ -50,61 +53,117 @@ func (q *Queue) KeptUntil(history []state.Record) time.Time {
 
 // Resend queues a copy of a completed message whose content is retained, and returns the new ID. If to is
 // empty, the copy goes to the original recipients. Resend returns ErrNotFound, ErrNotResent if the message is
-// still queued or its content is gone, or an error of Upload.Commit.
+// still queued or its content is gone, ErrDiskFull, or an error of Operate.
 func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address, by, reason string) (mail.MessageID, error) {
-	history, err := q.resendableHistory(ctx, id)
+	original, err := q.loadResendable(ctx, id)
 	if err != nil {
 		return "", err
 	}
-	a := history[0].Event.(*event.Accepted) // KeptUntil has checked this
-	upload, err := q.Begin(ctx, func(mail.MessageID) []byte { return nil })
-	if err != nil {
-		return "", err
-	}
-	if err := q.copyContent(ctx, upload, a); err != nil {
-		upload.Abort()
-		return "", err
-	}
-	derived := a.Derive(event.AsResend, event.Accepted{Envelope: a.Envelope, Resent: event.Resent{By: by, Why: reason}})
-	s := Submission{
-		Envelope: derived.Envelope, Client: a.Client, HeaderID: a.HeaderID, Subject: a.Subject, Rules: a.Rules, Header: a.Header,
-		Resent: derived.Resent, Assigned: derived.Assigned,
-	}
-	if derived.Due.After(q.clock.Now()) {
-		s.Release = derived.Due
-	}
-	s.Envelope.DeliverBy = mail.DeliverBy{} // the original deadline no longer applies
-	s.Envelope.Recipients, s.Treatments = resendRecipients(history, to)
-	return upload.Commit(s)
+	return q.queueCopy(ctx, original.Accepted, original.PlanAddresses(to), event.Requeued{By: by, Why: reason})
 }
 
 // CheckResend returns the recipients that Resend would send to, or the error that it would return before it
 // queues anything.
 func (q *Queue) CheckResend(ctx context.Context, id mail.MessageID, to []mail.Address) ([]mail.Recipient, error) {
-	history, err := q.resendableHistory(ctx, id)
+	original, err := q.loadResendable(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	recipients, _ := resendRecipients(history, to)
-	return recipients, q.copyContent(ctx, io.Discard, history[0].Event.(*event.Accepted))
+	return original.PlanAddresses(to).Envelope, q.checkContent(ctx, original.Accepted)
 }
 
-// resendableHistory returns the history of a completed message whose content is retained.
-func (q *Queue) resendableHistory(ctx context.Context, id mail.MessageID) ([]state.Record, error) {
+// loadResendable returns a completed message whose content is retained.
+func (q *Queue) loadResendable(ctx context.Context, id mail.MessageID) (*resend.Original, error) {
 	open, history, err := q.Show(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if open != nil {
+		return nil, fmt.Errorf("%w: %s is still in the queue; retry it, edit its recipients, or resend only the failed ones", ErrNotResent, id)
+	}
+	if q.KeptUntil(history).IsZero() {
+		undelivered, err := q.Undelivered(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if undelivered == nil {
+			return nil, fmt.Errorf("%w: the content of %s was not retained; set keep.content to retain the content of future messages", ErrNotResent, id)
+		}
+	}
+	return resend.Parse(history), nil
+}
+
+// queueCopy queues a copy of a message and returns its ID. The copy stays in the original's shard, so that one
+// group both creates it and adds record to the original's history. queueCopy completes record.
+func (q *Queue) queueCopy(ctx context.Context, original *event.Accepted, plan resend.Plan, record event.Requeued) (mail.MessageID, error) {
+	a := q.deriveCopy(original, plan, event.Resent{By: record.By, Why: record.Why})
+	err := q.eachPart(ctx, original, func(n uint32, part []byte) error {
+		if a.Parts == 0 {
+			a.Content = part
+			return nil
+		}
+		return q.ImportPart(ctx, a.ID, &event.BodyPart{Submitter: a.Submitter, N: n, Content: part})
+	})
+	if errors.Is(err, ErrNotResent) && record.Once && q.wasResent(ctx, original.ID, plan.Covered) {
+		return "", errAlreadyResent // which has ended the retention of its content
+	}
+	if err != nil {
+		return "", err // the parts are swept like those of any unfinished upload
+	}
+	g := event.Group{ID: a.ID}
+	if q.o.Level() >= event.DeadLettersVersion {
+		record.Of = original.ID
+		record.As = a.ID
+		record.Recipients = plan.Covered
+		g.Events = append(g.Events, &record)
+	}
+	g.Events = append(g.Events, a)
+	g.Events = append(g.Events, plan.Expansions...)
+	result, err := q.proposeImport(ctx, g)
 	switch {
 	case err != nil:
-		return nil, err
-	case open != nil:
-		return nil, fmt.Errorf("%w: %s is still in the queue; retry it, or edit its recipients", ErrNotResent, id)
-	case q.KeptUntil(history).IsZero():
-		return nil, fmt.Errorf("%w: the content of %s was not retained; set keep.content to retain the content of future messages", ErrNotResent, id)
+		return "", err
+	case result == state.Stale && q.wasResent(ctx, original.ID, plan.Covered):
+		return "", errAlreadyResent
+	case !result.OK():
+		return "", fmt.Errorf("%w: the queue did not accept the copy of %s (result %q); try again", ErrNotResent, original.ID, result)
 	}
-	return history, nil
+	return a.ID, nil
 }
 
-// copyContent copies the content of a message to a writer and verifies its digest.
-func (q *Queue) copyContent(ctx context.Context, to io.Writer, a *event.Accepted) error {
+// wasResent reports whether a message's history shows that all of the given recipients have been resent.
+func (q *Queue) wasResent(ctx context.Context, id mail.MessageID, recipients []uint32) bool {
+	history, err := q.committedHistory(ctx, id)
+	if err != nil || len(history) == 0 {
+		return false
+	}
+	original := resend.Parse(history)
+	return !slices.ContainsFunc(recipients, func(n uint32) bool { return !original.Recipients[n].Resent })
+}
+
+// deriveCopy returns the Accepted event of a copy, without content.
+func (q *Queue) deriveCopy(original *event.Accepted, plan resend.Plan, resent event.Resent) *event.Accepted {
+	a := original.Derive(event.AsResend, event.Accepted{
+		ID: q.newMessageID(original.ID.Shard()), Submitter: q.nextSubmitter(), Resent: resent, Keep: q.o.KeepContent > 0,
+		Envelope: original.Envelope, Client: original.Client, HeaderID: original.HeaderID, Subject: original.Subject,
+		Size: original.Size, Digest: original.Digest, Parts: original.Parts,
+		Rules: original.Rules, Header: original.Header, Treatments: plan.Treatments,
+	})
+	a.Envelope.Recipients = plan.Envelope
+	a.Envelope.DeliverBy = mail.DeliverBy{} // the original deadline no longer applies
+	if !a.Due.After(q.clock.Now()) {
+		a.Due = time.Time{}
+	}
+	return a
+}
+
+// checkContent returns an error unless a message's content is available and intact.
+func (q *Queue) checkContent(ctx context.Context, a *event.Accepted) error {
+	return q.eachPart(ctx, a, func(uint32, []byte) error { return nil })
+}
+
+// eachPart calls f with each part of a message's content, and then verifies its digest.
+func (q *Queue) eachPart(ctx context.Context, a *event.Accepted, f func(n uint32, part []byte) error) error {
 	if _, err := q.contentKey(a); err != nil {
 		return fmt.Errorf("%w: %v", ErrNotResent, err)
 	}
@@ -115,7 +174,7 @@ func (q *Queue) copyContent(ctx context.Context, to io.Writer, a *event.Accepted
 			return fmt.Errorf("%w: no reachable node has the content of %s; retained content is deleted early when disks are full (%v)", ErrNotResent, a.ID, err)
 		}
 		hash.Write(part)
-		if _, err := to.Write(part); err != nil {
+		if err := f(n, part); err != nil {
 			return err
 		}
 	}
@@ -123,60 +182,4 @@ func (q *Queue) copyContent(ctx context.Context, to io.Writer, a *event.Accepted
 		return fmt.Errorf("cannot resend %s: %w; try again on another node", a.ID, ErrDamaged)
 	}
 	return nil
-}
-
-// resendRecipients returns the recipients of a resent message and their policy actions. A recipient that came
-// from an alias or an edit inherits the actions of the one that it replaced. Holds are dropped.
-func resendRecipients(history []state.Record, to []mail.Address) (list []mail.Recipient, actions []event.Treatment) {
-	a := history[0].Event.(*event.Accepted)
-	known := slices.Clone(a.Envelope.Recipients)
-	origins := make([]uint32, len(known))
-	for i := range origins {
-		origins[i] = uint32(i)
-	}
-	follow := func(r mail.Recipient, of uint32) {
-		if int(of) < len(origins) {
-			of = origins[of]
-		}
-		known, origins = append(known, r), append(origins, of)
-	}
-	for _, r := range history {
-		switch e := r.Event.(type) {
-		case *event.Expanded:
-			for i := range e.Into {
-				follow(e.Into[i].Recipient, e.Recipient)
-			}
-		case *event.Edited:
-			for i := range e.Add {
-				follow(e.Add[i].Recipient, e.Add[i].Instead-1)
-			}
-		}
-	}
-	list, from := a.Envelope.Recipients, origins[:len(a.Envelope.Recipients)]
-	if len(to) > 0 {
-		list, from = nil, nil
-		places := map[mail.Address]int{}
-		for i := range slices.Backward(known) {
-			places[known[i].Address] = i
-		}
-		for _, address := range to {
-			r, origin := mail.Recipient{Address: address}, uint32(len(known)) // a new address has no actions of its own
-			if i, ok := places[address]; ok {
-				r, origin = known[i], origins[i]
-			}
-			list, from = append(list, r), append(from, origin)
-		}
-	}
-	for i := range a.Treatments {
-		t := event.Treatment{Handling: a.Treatments[i].Handling, Rule: a.Treatments[i].Rule}
-		for n, origin := range from {
-			if a.Treatments[i].Of(origin) {
-				t.Recipients = append(t.Recipients, uint32(n))
-			}
-		}
-		if len(t.Recipients) > 0 {
-			actions = append(actions, t)
-		}
-	}
-	return list, actions
 }

@@ -68,7 +68,7 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 		return fmt.Errorf("cannot record the outcome of the delivery attempt for %s: %w", g.ID, err)
 	}
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
-		v := q.shards.Propose(ctx, g.ID.Shard(), g)
+		v := q.shards.Propose(ctx, g.ID.Shard(), q.linkReports(g))
 		switch {
 		case v.Definite() && v.Result == state.Conflict && outcome.Report != nil:
 			g.Events[len(g.Events)-1] = q.completeDSN(outcome) // with a new ID

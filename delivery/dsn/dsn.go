@@ -161,6 +161,9 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 		}
 	}()
 	if to.IsNull() {
+		if kind == Failure && m.Accepted.Envelope.From.IsNull() && len(rcpts) > 0 {
+			b.warnUnreported(m, rcpts[0].N)
+		}
 		return nil, nil
 	}
 	r := report{Builder: b, kind: kind, m: m, to: to, now: time.Now(), templates: b.Templates}
@@ -189,6 +192,16 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 	return r.compose()
 }
 
+// warnUnreported logs that recipient n of a message with the null sender has failed, and that no DSN reports it.
+func (b *Builder) warnUnreported(m *state.Message, n int) {
+	log := b.log().With("id", m.Accepted.ID, "to", m.Recipients[n].Address.String())
+	if m.Accepted.IsDoubleBounce() {
+		log.Warn("double bounce is undeliverable and was discarded; check the postmaster address and its aliases")
+		return
+	}
+	log.Warn("a bounce or other message with the null sender is undeliverable, and nobody was notified")
+}
+
 // compose builds the DSN message for r.rcpts. It returns nil if the original message is a double bounce.
 func (r *report) compose() (*event.Accepted, error) {
 	if r.templates == nil {
@@ -201,8 +214,7 @@ func (r *report) compose() (*event.Accepted, error) {
 		Envelope: mail.Envelope{Recipients: r.recipients()}, HeaderID: r.newMessageID(),
 	})
 	if derived == nil {
-		r.log().Warn("double bounce is undeliverable and was discarded; check the postmaster address and its aliases",
-			"id", r.m.Accepted.ID, "to", r.m.Recipients[r.rcpts[0].N].Address.String())
+		r.warnUnreported(r.m, r.rcpts[0].N)
 		return nil, nil
 	}
 	r.messageID, r.lang, r.utf8 = derived.HeaderID, r.language(), r.needsUTF8()

@@ -287,11 +287,22 @@ func (c *checker) checkHostPort(path, value string, needed bool) {
 // IsNodeName reports whether name is a valid node name.
 func IsNodeName(name string) bool { return nodeName.MatchString(name) }
 
-// checkRetention validates the keep section.
+// defaultUndelivered is the default of keep.undelivered, unless other retention settings ask for less.
+const defaultUndelivered = Duration(7 * 24 * time.Hour)
+
+// checkRetention validates the keep section, and fills in the default that depends on its other keys.
 func (c *checker) checkRetention() {
 	keep := &c.file.Keep
 	if keep.Content > keep.History {
 		c.errorAt("keep.content", "keep.content cannot be longer than keep.history", "increase keep.history or reduce keep.content")
+	}
+	_, hasContent := c.Positions["keep.content"]
+	_, hasUndelivered := c.Positions["keep.undelivered"]
+	if !hasUndelivered && (!hasContent || keep.Content > 0) {
+		keep.Undelivered = min(defaultUndelivered, keep.History)
+	}
+	if keep.Undelivered > keep.History {
+		c.errorAt("keep.undelivered", "keep.undelivered cannot be longer than keep.history", "increase keep.history or reduce keep.undelivered")
 	}
 	if time.Duration(keep.Audit) < time.Hour {
 		c.errorAt("keep.audit", "keep.audit must be at least 1h, because the audit log cannot be turned off", "for example: audit: 400d")

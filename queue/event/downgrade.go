@@ -35,6 +35,10 @@ func (k ErrorKind) legacyKind() ErrorKind {
 // while older members remain. It removes newer fields, taint markers and error kinds. It does not modify the
 // events of g.
 func AtLevel(level int, g Group) Group {
+	if level >= DeadLettersVersion {
+		return g
+	}
+	g = withLinks(g, Notice{}, "")
 	if level >= ApplicationsVersion {
 		return g
 	}

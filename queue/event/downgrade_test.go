@@ -170,3 +170,21 @@ func TestVersion11FieldsAreRemoved(t *testing.T) {
 		}
 	}
 }
+
+// Until the upgrade to format version 12 is finished, failures and removals are written as version 11 wrote them.
+func TestVersion12FieldsAreRemoved(t *testing.T) {
+	for _, k := range []Kind{KindFailed, KindExpired, KindBounced, KindRemoved} {
+		text, err := os.ReadFile("testdata/older/" + k.String() + "_11.hex")
+		if err != nil {
+			t.Fatal(err)
+		}
+		e := full(k)
+		old := Encode(Entry{Term: e.Term, Groups: []Group{AtLevel(DeadLettersVersion-1, e.Groups[0])}})
+		if got, want := hex.EncodeToString(old), strings.TrimSpace(string(text)); got != want {
+			t.Errorf("%s at format version 11:\n got %s\nwant %s", k, got, want)
+		}
+		if !reflect.DeepEqual(e, full(k)) {
+			t.Errorf("AtLevel() modified %s", k)
+		}
+	}
+}

@@ -34,6 +34,9 @@ func fill(v reflect.Value, n *uint64) {
 	case *mail.MessageID:
 		*x = mail.NewMessageID(time.UnixMilli(1_700_000_000_000), 7, [5]byte{4: byte(*n)})
 		return
+	case *IDList:
+		*x = IDList(mail.NewMessageID(time.UnixMilli(1_700_000_000_000), 7, [5]byte{4: byte(*n)}))
+		return
 	case *[]byte:
 		*x = fmt.Appendf(nil, "content %d", *n)
 		return
@@ -158,6 +161,8 @@ func TestOlderEncodings(t *testing.T) {
 			limit = 8
 		} else if strings.HasSuffix(file, "_10.hex") {
 			limit = 10
+		} else if strings.HasSuffix(file, "_11.hex") {
+			limit = 11
 		}
 		if limit == 10 && !reflect.DeepEqual(AtLevel(limit, e.Groups[0]), e.Groups[0]) {
 			t.Errorf("%s: AtLevel(10) changes an entry of that version", file)
@@ -384,6 +389,8 @@ func TestKindsRequireTheirFormatVersion(t *testing.T) {
 			want = 9
 		case KindAudited:
 			want = 11
+		case KindRequeued, KindBounceEnded, KindDismissed:
+			want = 12
 		}
 		if k.Level() != want || want > Newest {
 			t.Errorf("%s.Level() = %d, want %d", k, k.Level(), want)

@@ -45,6 +45,9 @@ const (
 	KindComplaintReceived Kind = 28
 	KindDiscarded         Kind = 29
 	KindAudited           Kind = 30
+	KindRequeued          Kind = 31
+	KindBounceEnded       Kind = 32
+	KindDismissed         Kind = 33
 )
 
 // Event is a pointer to one of this package's event structs, such as *Accepted or *Claimed.
@@ -325,6 +328,8 @@ type Failed struct {
 	Recipients []uint32
 	Attempt    Attempt
 	Error      ErrorKind
+	// Notice names the bounces. (Level 12.)
+	Notice Notice
 }
 
 // Expired fails recipients whose retry period is over.
@@ -332,6 +337,8 @@ type Expired struct {
 	Recipients []uint32
 	Attempt    Attempt
 	Error      ErrorKind
+	// Notice names the bounces. (Level 12.)
+	Notice Notice
 }
 
 // Warned records a delay warning. The Accepted of its DSN is in the same group.
@@ -395,12 +402,16 @@ type Removed struct {
 	// Recalled means that the client received a temporary failure. The event is rejected if a resubmission has
 	// been acknowledged since. (Level 7.)
 	Recalled bool
+	// MergedInto is the DSN that takes the place of this one. It may have been merged in turn. (Level 12.)
+	MergedInto mail.MessageID
 }
 
 // Bounced fails the queued recipients at an operator's request. The Accepted of the DSN is in the same group.
 type Bounced struct {
 	By  string
 	Why string
+	// Notice names the bounces. (Level 12.)
+	Notice Notice
 }
 
 // Rerouted overrides the routers with a list of hosts; an empty list ends the override. Why requires level 3.

@@ -112,6 +112,7 @@ func (e *Failed) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.Enum(f, 3, &e.Error, NewestError)
+	codec.Message(f, 4, &e.Notice, describeNotice)
 }
 
 // fields encodes or decodes the event.
@@ -119,6 +120,7 @@ func (e *Expired) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.Enum(f, 3, &e.Error, NewestError)
+	codec.Message(f, 4, &e.Notice, describeNotice)
 }
 
 // fields encodes or decodes the event.
@@ -162,12 +164,14 @@ func (e *Removed) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.String(f, 2, &e.Why)
 	f.Bool(3, &e.Recalled)
+	describeMessageID(f, 4, &e.MergedInto)
 }
 
 // fields encodes or decodes the event.
 func (e *Bounced) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.String(f, 2, &e.Why)
+	codec.Message(f, 3, &e.Notice, describeNotice)
 }
 
 // fields encodes or decodes the event.

@@ -38,6 +38,9 @@ var kinds = [...]struct {
 	KindComplaintReceived: {"complaint_received", func() Event { return new(ComplaintReceived) }},
 	KindDiscarded:         {"discarded", func() Event { return new(Discarded) }},
 	KindAudited:           {"audited", func() Event { return new(Audited) }},
+	KindRequeued:          {"resent", func() Event { return new(Requeued) }},
+	KindBounceEnded:       {"bounce_ended", func() Event { return new(BounceEnded) }},
+	KindDismissed:         {"dismissed", func() Event { return new(Dismissed) }},
 }
 
 // String returns the kind's name as operators see it, such as "accepted" or "in_doubt".
@@ -60,7 +63,7 @@ func (k Kind) String() string {
 //   - 10 adds no events. A failed leader is replaced before its lease has ended (PROTOCOL 26).
 //   - 11 adds assigned applications, budgets for shared entries and idempotency keys, the DKIM signatures of a
 //     delivery, encrypted content, and the numbered audit log.
-//   - 12 adds dead letters.
+//   - 12 adds dead letters, and records bounces and resends in the history of the original message.
 const Newest = 12
 
 // ApplicationsVersion is the first format version that stores Accepted.Assigned, Application.Budgeted,
@@ -83,6 +86,8 @@ const policyActionsVersion = 7
 // Level returns the format version that introduced the kind.
 func (k Kind) Level() int {
 	switch {
+	case k >= KindRequeued:
+		return DeadLettersVersion
 	case k >= KindAudited:
 		return AuditVersion
 	case k >= KindDiscarded:

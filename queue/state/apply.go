@@ -111,6 +111,8 @@ func bindsTerm(e event.Event) bool {
 		return true
 	case *event.Unnoted:
 		return !e.Until.IsZero()
+	case *event.Dismissed:
+		return e.By == ""
 	}
 	return false
 }
@@ -163,6 +165,16 @@ func (ap *applier) dispatch(g event.Group, at time.Time) Result {
 		if single && g.ID != "" {
 			return ap.abandon(g.ID, e, at)
 		}
+	case *event.Requeued:
+		return ap.applyRequeued(g, e, at)
+	case *event.BounceEnded:
+		if single {
+			return ap.endBounce(g.ID, e, at)
+		}
+	case *event.Dismissed:
+		if single {
+			return ap.dismiss(g.ID)
+		}
 	case *event.BounceReceived, *event.ComplaintReceived:
 		return ap.applyFeedback(g, at)
 	case *event.Doubted:
@@ -198,6 +210,7 @@ func (ap *applier) applyMessageGroup(g event.Group, at time.Time) Result {
 			reports = append(reports, report)
 			continue
 		}
+		d.noteFailure(e)
 		result := d.apply(e)
 		switch {
 		case result == Applied:
@@ -220,6 +233,7 @@ func (ap *applier) applyMessageGroup(g event.Group, at time.Time) Result {
 	for _, report := range drafts {
 		ap.commit(report)
 	}
+	ap.retainForBounces(d, drafts)
 	ap.commit(d)
 	ap.withdrawJournalReport(d.withdrawn, at)
 	return Applied

@@ -16,5 +16,6 @@
 //   - An attempt has a row in the claims index exactly while one of its recipients is in flight.
 //   - The counters equal the result of a full scan.
 //   - Content belongs to an open message or an upload, or is retained.
+//   - An undelivered message has content, a history and at least one owed bounce.
 //   - A rejected group changes nothing, except that a resubmission marks the first message as acknowledged.
 package state

@@ -33,6 +33,10 @@ type draft struct {
 	staleDedupKey []byte
 	// withdrawn is a journal report to remove with the message.
 	withdrawn mail.MessageID
+	// failed lists the recipients that the group fails, and for which the message is to be retained.
+	failed []uint32
+	// removed is set if the group removes the message, whose content is then never retained.
+	removed bool
 }
 
 // loadDraft returns a draft of a queued message, or false if the message is not queued.
@@ -243,9 +247,15 @@ func (ap *applier) closeMessage(d *draft) {
 	ap.completed = append(ap.completed, d.id)
 	ap.storeClosedHistory(d.id, d.at)
 	ap.shard.countKey(d.st.key, keyUseChange{queued: -1})
-	if d.st.keep {
+	if d.removed && d.st.bounced {
+		ap.dismiss(d.id)
+	}
+	switch {
+	case d.st.keep:
 		ap.retainContent(d)
-	} else {
+	case d.st.bounced && ap.handOverContent(d.id):
+		ap.shard.countKey(d.st.key, keyUseChange{retained: 1})
+	default:
 		ap.deleteContent(d.id, d.st.parts)
 	}
 	d.st.roster.Erase(ap.w, &ap.key)

@@ -47,6 +47,10 @@ func Dump(r Reader) string {
 		fmt.Fprintf(&b, "kept %s since %s, parts %d\n", k.ID, formatTime(k.Ended), k.Parts)
 		return true
 	})
+	EachUndelivered(r, "", func(u Undelivered) bool {
+		fmt.Fprintf(&b, "undelivered %s since %s, sole holder %t, bounces %v\n", u.ID, formatTime(u.Since), u.SoleHolder, OwedBounces(r, u.ID))
+		return true
+	})
 	EachNote(r, "", func(n Note) bool {
 		fmt.Fprintf(&b, "note %s=%s at %s until %s by %q: %q\n", n.Key, n.Value, formatTime(n.At), formatTime(n.Until), n.By, n.Why)
 		return true

@@ -100,39 +100,65 @@ func (ap *applier) applyFeedback(g event.Group, at time.Time) Result {
 	if g.ID == "" || slices.ContainsFunc(g.Events, malformedFeedback) {
 		return Malformed
 	}
-	d, open := ap.loadDraft(g.ID, at)
-	var day uint32
-	var rows [][]byte
-	if open {
-		rows = ap.openRecordRows(d)
-	} else if ended, closed, ok := ap.findClosedHistory(g.ID); ok {
-		day, rows = ended, closed.rows
-	}
-	history := make([]Record, len(rows))
-	for i, row := range rows {
-		history[i] = decodeRow([]byte(g.ID), row, describeRecord)
-	}
-	if len(history) == 0 || history[0].Event.Kind() != event.KindAccepted {
+	h, ok := ap.loadHistory(g.ID, at)
+	if !ok {
 		return Unknown
 	}
-	b := FeedbackOf(history)
-	if !open {
-		d = ap.newDraft(g.ID, at)
-		d.st.records = uint32(len(rows))
-		d.st.setApplications(history[0].Event.(*event.Accepted))
-	}
+	b := FeedbackOf(h.records)
 	for _, e := range g.Events {
 		if !b.Take(e) {
 			return Stale
 		}
-		d.records = append(d.records, ap.encodeRecord(at, e))
 	}
-	if open {
+	ap.appendHistory(h, g.Events)
+	return Applied
+}
+
+// storedHistory is the history of a queued or completed message, loaded so that records can be added to it.
+type storedHistory struct {
+	draft *draft
+	open  bool
+	// day is the day under which the history of a completed message is stored.
+	day     uint32
+	rows    [][]byte
+	records []Record
+}
+
+// loadHistory returns the history of a message, or false if there is no such message.
+func (ap *applier) loadHistory(id mail.MessageID, at time.Time) (storedHistory, bool) {
+	var h storedHistory
+	h.draft, h.open = ap.loadDraft(id, at)
+	if h.open {
+		h.rows = ap.openRecordRows(h.draft)
+	} else if day, closed, ok := ap.findClosedHistory(id); ok {
+		h.day = day
+		h.rows = closed.rows
+	}
+	for _, row := range h.rows {
+		h.records = append(h.records, decodeRow([]byte(id), row, describeRecord))
+	}
+	if len(h.records) == 0 || h.records[0].Event.Kind() != event.KindAccepted {
+		return storedHistory{}, false
+	}
+	if !h.open {
+		h.draft = ap.newDraft(id, at)
+		h.draft.st.records = uint32(len(h.rows))
+		h.draft.st.setApplications(h.records[0].Event.(*event.Accepted))
+	}
+	return h, true
+}
+
+// appendHistory adds events that change no recipient to a history.
+func (ap *applier) appendHistory(h storedHistory, events []event.Event) {
+	d := h.draft
+	for _, e := range events {
+		d.records = append(d.records, ap.encodeRecord(d.at, e))
+	}
+	if h.open {
 		ap.commit(d)
 	} else {
-		ap.appendClosedHistory(d, day, rows)
+		ap.appendClosedHistory(d, h.day, h.rows)
 	}
-	return Applied
 }
 
 // openRecordRows returns the encoded history records of a queued message.

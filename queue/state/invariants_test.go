@@ -79,7 +79,7 @@ func checkInvariants(t failer, s mapStore) {
 	if held != heldBack || suspended != waiting {
 		t.Fatalf("%d held and suspended, %d of them suspended; a scan counts %d and %d", held, suspended, heldBack, waiting)
 	}
-	if Empty(s) != (c.Messages == 0 && c.Uploads == 0 && len(Days(s)) == 0 && countNotes(s) == 0) {
+	if Empty(s) != (c.Messages == 0 && c.Uploads == 0 && len(Days(s)) == 0 && countNotes(s) == 0 && !HasKept(s, time.Time{})) {
 		t.Fatalf("Empty() = %v, which contradicts the counts %+v", Empty(s), c)
 	}
 	if n := CountDue(s, time.UnixMilli(1<<48-1)); n != uint64(len(due)) {
@@ -145,7 +145,7 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 // checkContent looks for orphaned rows.
 func checkContent(t failer, s mapStore, owners map[mail.MessageID]uint32) {
 	t.Helper()
-	EachKept(s, time.Time{}, func(k Kept) bool {
+	EachStored(s, func(k Kept) bool {
 		_, open := owners[k.ID]
 		if _, whole := Content(s, k.ID, k.Parts-1); open || !whole {
 			t.Fatalf("the content of %s is listed as kept; open: %t, whole: %t", k.ID, open, whole)

@@ -267,7 +267,8 @@ func (d *draft) retry(e *event.Retried) Result {
 
 // closeAll completes all queued recipients as Removed or Bounced.
 func (d *draft) closeAll(phase Phase) Result {
-	d.st.keep = d.st.keep && phase != Removed // the content of a removed message is never retained
+	d.st.keep = d.st.keep && phase != Removed
+	d.removed = phase == Removed
 	result := Stale
 	d.st.roster.All(func(_ uint32, r *Recipient) {
 		if r.Phase.Open() {

@@ -38,6 +38,9 @@ func (ap *applier) discardRetained(e *event.Discarded) Result {
 		return Stale
 	}
 	for _, k := range list {
+		if ap.handOverContent(k.ID) {
+			continue
+		}
 		ap.deleteContent(k.ID, k.Parts)
 		ap.shard.countKey(k.Key, keyUseChange{retained: -1})
 	}
@@ -63,7 +66,17 @@ func EachKept(r Reader, before time.Time, f func(Kept) bool) {
 	if !before.IsZero() {
 		hi = new(keys.Buffer).Kept(before, "")
 	}
-	r.Scan([]byte{keys.Kept}, hi, func(k, row []byte) bool {
+	scanKept(r, []byte{keys.Kept}, hi, f)
+}
+
+// EachKeptAfter continues an unlimited EachKept after the given element. The zero value starts at the beginning.
+func EachKeptAfter(r Reader, after Kept, f func(Kept) bool) {
+	scanKept(r, keys.After(new(keys.Buffer).Kept(after.Ended, after.ID)), []byte{keys.Kept + 1}, f)
+}
+
+// scanKept calls f for the rows of retained content with keys in [lo, hi).
+func scanKept(r Reader, lo, hi []byte, f func(Kept) bool) {
+	r.Scan(lo, hi, func(k, row []byte) bool {
 		ended, id := keys.ParseDue(k)
 		kept := Kept{ID: id, Ended: ended, Parts: binary.BigEndian.Uint32(row)}
 		if len(row) > 4 {

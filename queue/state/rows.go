@@ -31,6 +31,8 @@ type shard struct {
 	budgetedKeys generations
 	// keyUses lists the encryption keys that stored content needs, in ascending order.
 	keyUses []KeyUse
+	// undelivered counts the messages that are retained until their senders are told.
+	undelivered UndeliveredCounts
 }
 
 // suspends reports whether the current suspension applies to a message that is free in the given era.
@@ -55,6 +57,7 @@ func describeShard(f *codec.Fields, s *shard) {
 	codec.Message(f, 14, &s.appEvents, describeAppEventRange)
 	codec.Message(f, 15, &s.budgetedKeys, describeGenerations) // format version 11
 	codec.List(f, 16, &s.keyUses, describeKeyUse)
+	codec.Message(f, 17, &s.undelivered, describeUndeliveredCounts) // format version 12
 }
 
 // describeSuspension encodes or decodes a Suspension.
@@ -87,6 +90,8 @@ type status struct {
 	keep bool
 	// key encrypts the content, unless it is 0.
 	key encryption.KeyID
+	// bounced is set once the message has had an Undelivered row. It spares other messages the lookup.
+	bounced bool
 }
 
 // describeStatus encodes or decodes a status row. Field 11 must not be reused, because old states contain it.
@@ -106,6 +111,7 @@ func describeStatus(f *codec.Fields, s *status) {
 	f.Bool(15, &s.keep)          // format version 9
 	f.Uint64(16, &s.assigned)    // format version 11
 	event.DescribeKeyID(f, 17, &s.key)
+	f.Bool(18, &s.bounced) // format version 12
 }
 
 // describeRecord encodes or decodes a history record, without its ID.

@@ -17,6 +17,7 @@ import (
 //	c id part(4)             content of an upload or a queued message, or retained content
 //	d due-ms(8) id           due index, no value
 //	e era(4) due-ms(8) id    due index of the messages that are free in the era
+//	f id                     undelivered message: one that is retained until its sender is told
 //	h id record(4)           history of a queued message, from record 1
 //	i generation(1) application(8)  number of idempotency keys within the application's budget
 //	j                        summary of the audit log
@@ -31,6 +32,7 @@ import (
 //	r id chunk(4)            16 recipients of a queued message, from chunk 0
 //	s id                     status of a queued message, with its recipients if at most 16
 //	u id                     upload
+//	v id bounce-id           bounce that has not reached the sender of an undelivered message
 //	w day(4) application(8) index(8) n(4)  application event index
 //	x day(4) id              closed history: all records of a message
 //	y ended-ms(8) id         completed message with retained content: its number of parts, and its key if any
@@ -57,6 +59,9 @@ const (
 	Told    = 'w'
 	Closed  = 'x'
 	Kept    = 'y'
+
+	Undelivered = 'f'
+	Owed        = 'v'
 )
 
 // IDLength is the length of a message's id in a key, in bytes.
@@ -155,6 +160,9 @@ func AuditTimeKey(class byte, at time.Time, id uint64) []byte {
 
 // IDKey is Buffer.ID with a newly allocated result.
 func IDKey(prefix byte, id mail.MessageID) []byte { return new(Buffer).ID(prefix, id) }
+
+// OwedKey returns the key of a bounce for which a message is retained.
+func OwedKey(id, bounce mail.MessageID) []byte { return append(IDKey(Owed, id), bounce...) }
 
 // NumberedKey is Buffer.Numbered with a newly allocated result.
 func NumberedKey(prefix byte, id mail.MessageID, n uint32) []byte {

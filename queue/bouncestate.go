@@ -1,0 +1,89 @@
+package queue
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/internal/deadletter"
+	"quorumta/queue/search/words"
+	"quorumta/queue/state"
+)
+
+// Bounces follows up to maxBounces bounces of a message, and searches for those of up to maxBounceSearches
+// failures that name none. Each search examines up to maxBounceCandidates DSNs.
+const maxBounces, maxBounceSearches, maxBounceCandidates = 100, 5, 5
+
+// BounceStatus is the state of a bounce.
+type BounceStatus struct {
+	ID mail.MessageID
+	To mail.Address
+	// State is "queued", "delivered", "failed", "removed" or "unknown".
+	State string
+	// Reply is the last reply for the addressee.
+	Reply mail.Reply
+}
+
+// Bounces returns the bounces that report the failures in a message's history. complete is false if there may be
+// others.
+func (q *Queue) Bounces(ctx context.Context, history []state.Record) (list []BounceStatus, complete bool) {
+	var ids []mail.MessageID
+	var unlinked []time.Time
+	for _, r := range history {
+		notice, failure := event.NoticeOf(r.Event)
+		ids = append(ids, notice.Bounces.IDs()...)
+		if failure && notice.Bounces == "" {
+			unlinked = append(unlinked, r.At)
+		}
+	}
+	unlinked = slices.CompactFunc(unlinked, time.Time.Equal)
+	complete = len(unlinked) <= maxBounceSearches
+	for _, at := range unlinked[:min(len(unlinked), maxBounceSearches)] {
+		id, certain := q.searchBounce(ctx, history[0].Event.(*event.Accepted), at)
+		complete = complete && certain
+		if id != "" {
+			ids = append(ids, id)
+		}
+	}
+	ids = slices.Compact(ids)
+	histories := map[mail.MessageID][]state.Record{}
+	for _, id := range ids[:min(len(ids), maxBounces)] {
+		b := deadletter.Follow(id, func(id mail.MessageID) []state.Record {
+			if histories[id] == nil {
+				histories[id], _, _ = q.queries.History(ctx, id) // an error makes the state unknown
+			}
+			return histories[id]
+		})
+		if !slices.ContainsFunc(list, func(other BounceStatus) bool { return other.ID == b.ID }) {
+			list = append(list, BounceStatus{ID: b.ID, To: b.To, State: string(b.State), Reply: b.Reply})
+		}
+	}
+	return list, complete && len(ids) <= maxBounces
+}
+
+// searchBounce returns the DSN that was committed with a failure, or "". Failures before format version 12 do not
+// name their bounces. certain is false if there may be one nevertheless.
+func (q *Queue) searchBounce(ctx context.Context, a *event.Accepted, at time.Time) (id mail.MessageID, certain bool) {
+	if a.Envelope.From.IsNull() {
+		return "", true
+	}
+	found, err := q.queries.Search(ctx, words.Query{Terms: []words.Term{
+		{Kind: words.To, Text: mail.Fold(a.Envelope.From.String())},
+		{Kind: words.Accepted, From: at, Until: at.Add(time.Millisecond)},
+	}}, "", maxBounceCandidates)
+	if err != nil {
+		return "", false
+	}
+	for i := range found.Messages {
+		records, _, err := q.queries.History(ctx, found.Messages[i].ID)
+		if err != nil || len(records) == 0 {
+			return "", false
+		}
+		if dsn, ok := records[0].Event.(*event.Accepted); ok && dsn.Cause == a.ID && !dsn.Journal {
+			return dsn.ID, true
+		}
+	}
+	return "", found.Cursor == "" && len(found.Missing) == 0
+}

@@ -1,0 +1,138 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/batch"
+	"quorumta/queue/event"
+	"quorumta/queue/internal/deadletter"
+	"quorumta/queue/query"
+	"quorumta/queue/state"
+)
+
+// Types for selecting retained messages; see package query.
+type (
+	Retained        = query.Retained
+	RetainedQuery   = query.RetainedQuery
+	RecipientFilter = query.RecipientFilter
+)
+
+// The values of RecipientFilter.
+const (
+	AllRecipients        = query.AllRecipients
+	FailedRecipients     = query.FailedRecipients
+	DeadLetterRecipients = query.DeadLetterRecipients
+)
+
+// deadLetterRetention returns how long a dead letter is retained. Unlike contentRetention, it does not depend on
+// free disk space.
+func (q *Queue) deadLetterRetention() time.Duration { return q.o.KeepUndelivered }
+
+// linkReports records the IDs of a group's DSNs in its events, and retains a failed message for its bounces.
+func (q *Queue) linkReports(g event.Group) event.Group {
+	return event.LinkReports(g, q.deadLetterRetention() > 0)
+}
+
+// newLeaderTask returns the background work of a shard's active leader.
+func (q *Queue) newLeaderTask() func(context.Context, *Leader) {
+	sweeper := deadletter.NewSweeper(deadletter.Options{
+		Replicas:  &q.shards,
+		Clock:     q.clock,
+		Retention: q.deadLetterRetention,
+		Trusted:   func(ip string) bool { return q.o.TrustedClient == nil || q.o.TrustedClient(ip) },
+		Log:       q.o.Log,
+		Meter:     q.o.Meter,
+	})
+	return func(ctx context.Context, l *Leader) {
+		var sweeping sync.WaitGroup
+		sweeping.Go(func() { sweeper.Run(ctx, l) })
+		l.Run(ctx)
+		sweeping.Wait()
+	}
+}
+
+// DeadLetterExpiry returns when a dead letter is deleted, or the zero time while one of its bounces is queued.
+func (q *Queue) DeadLetterExpiry(u *state.Undelivered) time.Time {
+	if u.Waiting > 0 {
+		return time.Time{}
+	}
+	return u.Since.Add(q.deadLetterRetention())
+}
+
+// Undelivered returns the record of a message that is retained because its sender has not been told about a
+// failure, or nil if it has none.
+func (q *Queue) Undelivered(ctx context.Context, id mail.MessageID) (*state.Undelivered, error) {
+	if q.o.Level() < event.DeadLettersVersion {
+		return nil, nil
+	}
+	page, _, err := q.queries.Retained(ctx, id.Shard(), RetainedQuery{ID: id, Only: FailedRecipients}, query.RetainedCursor{})
+	if err != nil || len(page.Messages) == 0 {
+		return nil, err
+	}
+	return page.Messages[0].Undelivered, nil
+}
+
+// EachRetained calls f with the selected messages, a page of one shard at a time. A shard is abandoned if f fails
+// or the shard has no leader; the other shards continue. It returns ErrTooNew until the upgrade is finished.
+func (q *Queue) EachRetained(ctx context.Context, s RetainedQuery, f func(page []Retained) error) error {
+	shards := q.members.Shards()
+	switch {
+	case len(shards) == 0:
+		return ErrNoMap
+	case q.o.Level() < event.DeadLettersVersion:
+		return ErrTooNew
+	}
+	var errs []error
+	for _, shard := range shards {
+		if s.ID == "" || s.ID.Shard() == shard {
+			errs = append(errs, q.eachRetainedIn(ctx, shard, s, f))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// eachRetainedIn is EachRetained for one shard.
+func (q *Queue) eachRetainedIn(ctx context.Context, shard uint16, s RetainedQuery, f func([]Retained) error) error {
+	for after := new(query.RetainedCursor); after != nil; {
+		var page query.RetainedPage
+		err := q.untilCurrent(ctx, func() ([]uint16, error) {
+			read, stale, err := q.queries.Retained(ctx, shard, s, *after)
+			if stale {
+				return []uint16{shard}, err
+			}
+			page = read
+			return nil, err
+		})
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return err
+		}
+		if err := f(page.Messages); err != nil {
+			return err
+		}
+		after = page.Next
+	}
+	return nil
+}
+
+// Dismiss ends the retention of a dead letter at an operator's request. It returns ErrNotFound if the message is
+// not retained as one; the other errors are those of Operate.
+func (q *Queue) Dismiss(ctx context.Context, id mail.MessageID, by string) error {
+	g := event.Group{ID: id, Events: []event.Event{&event.Dismissed{By: by}}}
+	if err := errors.Join(q.checkShardExists(id), q.checkFormatVersion(g)); err != nil {
+		return err
+	}
+	result, unknown, err := q.proposeUntilDefinite(ctx, id.Shard(), func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, id.Shard(), g) })
+	if err != nil {
+		return markUnknown(err, unknown)
+	}
+	if !result.OK() && !unknown {
+		return fmt.Errorf("%w among the dead letters: %s", ErrNotFound, id)
+	}
+	q.o.Log.Info("dismissed a dead letter", "id", id, "by", by)
+	return nil
+}

@@ -1,0 +1,300 @@
+package queue
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/internal/system/encryption"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// failingQueue is a queue in which a test decides the outcomes.
+type failingQueue struct {
+	*testQueue
+	leader *Leader
+}
+
+// withFailures runs f in virtual time.
+func withFailures(t *testing.T, o Options, f func(t *testing.T, h failingQueue)) {
+	synctest.Test(t, func(t *testing.T) {
+		h := open(t, 1, o)
+		defer h.close()
+		leader := h.awaitLeader()
+		eventually(t, "the queue to be ready", func() bool { return h.Ready() == nil })
+		f(t, failingQueue{h, leader})
+	})
+}
+
+func (h failingQueue) must(err error) {
+	h.t.Helper()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// accept queues a message of the given size.
+func (h failingQueue) accept(size int, to ...string) mail.MessageID {
+	h.t.Helper()
+	u, err := h.Begin(h.t.Context(), received)
+	h.must(err)
+	_, err = u.Write(bytes.Repeat([]byte("x"), size))
+	h.must(err)
+	id, err := u.Commit(submission(to...))
+	h.must(err)
+	return id
+}
+
+// newBounce returns a DSN to a sender, with a copy to the postmaster.
+func newBounce() *event.Accepted {
+	to := submission("sender@a.example", "postmaster@a.example").Envelope.Recipients
+	return &event.Accepted{Envelope: mail.Envelope{Recipients: to}, Content: []byte("bounce")}
+}
+
+// reject fails recipients without a bounce.
+func (h failingQueue) reject(id mail.MessageID, recipients ...uint32) {
+	h.t.Helper()
+	h.must(h.Resolve(h.t.Context(), Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}}}))
+}
+
+// bounce fails recipients and returns their bounce, or "" if the history does not name it.
+func (h failingQueue) bounce(id mail.MessageID, recipients ...uint32) mail.MessageID {
+	h.t.Helper()
+	h.must(h.Resolve(h.t.Context(), Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}}, Report: newBounce()}))
+	history := h.Past(id)
+	notice, _ := event.NoticeOf(history[len(history)-1].Event)
+	return mail.MessageID(notice.Bounces)
+}
+
+// succeed delivers recipients.
+func (h failingQueue) succeed(id mail.MessageID, recipients ...uint32) {
+	h.t.Helper()
+	m, _ := h.leader.Message(id)
+	v := h.leader.ProposeOne(h.t.Context(), event.Group{ID: id, Events: []event.Event{
+		&event.Claimed{Number: m.Attempts + 1, Recipients: recipients},
+		&event.Delivered{Recipients: recipients, Attempt: event.Attempt{Number: m.Attempts + 1}},
+	}})
+	if v.Result != state.Applied {
+		h.t.Fatalf("delivering %s: %+v", id, v)
+	}
+}
+
+// expect waits for a sweep, and checks a message's content, its dead recipients and the states of its bounces.
+func (h failingQueue) expect(id mail.MessageID, want string) {
+	h.t.Helper()
+	time.Sleep(2 * time.Second)
+	var dead []uint32
+	h.must(h.EachRetained(h.t.Context(), RetainedQuery{ID: id, Only: DeadLetterRecipients}, func(page []Retained) error {
+		for _, m := range page {
+			dead = m.Recipients
+		}
+		return nil
+	}))
+	got := fmt.Sprintf("content %t, dead %v, bounces", h.hasContent(id), dead)
+	bounces, _ := h.Bounces(h.t.Context(), h.Past(id))
+	for _, b := range bounces {
+		got += " " + b.State
+	}
+	if got != want {
+		h.t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// resendAll resends in bulk and returns the copies.
+func (h failingQueue) resendAll(only RecipientFilter) (copies []mail.MessageID) {
+	err := h.ResendAll(h.t.Context(), BulkResend{Query: RetainedQuery{Only: only}, By: "op"}, func(e ResendEffect) {
+		if e.Copy != "" {
+			copies = append(copies, e.Copy)
+		}
+	})
+	if err != nil {
+		h.t.Error(err)
+	}
+	return copies
+}
+
+// pending returns the local parts of the queued recipients of messages.
+func (h failingQueue) pending(ids []mail.MessageID) string {
+	var names []string
+	for _, id := range ids {
+		m, _ := h.leader.Message(id)
+		for _, n := range m.DueAt(time.Now().Add(time.Hour)) {
+			names = append(names, m.Recipients[n].Address.Local)
+		}
+	}
+	slices.Sort(names)
+	return fmt.Sprint(names)
+}
+
+func TestFailedMailIsRetainedUntilItsSenderIsTold(t *testing.T) {
+	withFailures(t, Options{KeepUndelivered: time.Minute}, func(t *testing.T, h failingQueue) {
+		told := h.accept(10, "a@b.example")
+		bounce := h.bounce(told, 0)
+		time.Sleep(2 * time.Minute)
+		h.expect(told, "content true, dead [], bounces queued")
+		h.succeed(bounce, 0)
+		h.expect(told, "content false, dead [], bounces delivered")
+
+		untold := h.accept(10, "a@b.example", "b@b.example")
+		h.succeed(h.bounce(untold, 0), 0)
+		bounce = h.bounce(untold, 1)
+		h.succeed(bounce, 1) // only the postmaster's copy
+		h.bounce(bounce, 0)
+		h.expect(untold, "content true, dead [1], bounces delivered failed")
+		h.expect(bounce, "content false, dead [], bounces queued")
+		time.Sleep(time.Minute)
+		h.expect(untold, "content false, dead [], bounces delivered failed")
+
+		dismissed := h.accept(10, "a@b.example")
+		h.reject(h.bounce(dismissed, 0), 0)
+		h.must(h.Dismiss(t.Context(), dismissed, "op"))
+		h.expect(dismissed, "content false, dead [], bounces failed")
+
+		removed := h.accept(10, "a@b.example", "b@b.example")
+		h.reject(h.bounce(removed, 0), 0)
+		h.expect(removed, "content true, dead [0], bounces failed")
+		h.must(h.Resolve(t.Context(), Outcome{ID: removed, Events: []event.Event{&event.Removed{By: "op"}}}))
+		h.expect(removed, "content false, dead [], bounces failed")
+	})
+}
+
+func TestMergedBounceDecidesForAllThatItReplaces(t *testing.T) {
+	withFailures(t, Options{KeepUndelivered: time.Hour}, func(t *testing.T, h failingQueue) {
+		id := h.accept(10, "a@b.example", "b@b.example")
+		first, second := h.bounce(id, 0), h.bounce(id, 1)
+		merged := []event.Event{&event.Removed{MergedInto: first}}
+		h.must(h.Resolve(t.Context(), Outcome{ID: first, Events: merged, Report: newBounce()}))
+		h.must(h.Resolve(t.Context(), Outcome{ID: second, Events: merged}))
+		h.expect(id, "content true, dead [], bounces queued")
+		bounces, _ := h.Bounces(t.Context(), h.Past(id))
+		h.reject(bounces[0].ID, 0)
+		h.expect(id, "content true, dead [0 1], bounces failed")
+	})
+}
+
+func TestNoDeadLettersWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
+	for _, o := range []Options{{}, {KeepUndelivered: time.Hour, Level: func() int { return event.DeadLettersVersion - 1 }}} {
+		withFailures(t, o, func(t *testing.T, h failingQueue) {
+			id := h.accept(10, "a@b.example")
+			report := newBounce()
+			report.Envelope.Recipients[0].Address = submission("a@b.example").Envelope.From
+			h.must(h.Bounce(t.Context(), id, []*event.Accepted{report}, "op", ""))
+			bounces, complete := h.Bounces(t.Context(), h.Past(id))
+			if h.hasContent(id) || !complete || len(bounces) != 1 || bounces[0].State != "queued" {
+				t.Errorf("content %t, Bounces() = %v, %t; want no content and one queued bounce", h.hasContent(id), bounces, complete)
+			}
+		})
+	}
+}
+
+// A dead letter outlives keep.content, needs its key for as long, and is resent intact.
+func TestEncryptedDeadLetter(t *testing.T) {
+	keys := new(changingKeys)
+	key := keys.use(encryption.Generate())
+	withFailures(t, Options{KeepUndelivered: time.Hour, KeepContent: 10 * time.Second, Keys: keys}, func(t *testing.T, h failingQueue) {
+		id := h.accept(2*event.MaxPart, "a@b.example")
+		want, _, err := h.Text(t.Context(), id, 3*event.MaxPart)
+		h.must(err)
+		h.reject(h.bounce(id, 0), 0, 1)
+		time.Sleep(time.Minute)
+		expectKeys := func(want state.KeyUse) {
+			t.Helper()
+			h.must(h.View(id.Shard(), func(r state.Reader) {
+				if got := state.KeysInUse(r); !slices.Equal(got, []state.KeyUse{want}) {
+					t.Errorf("KeysInUse() = %v, want %v", got, want)
+				}
+			}))
+		}
+		expectKeys(state.KeyUse{Key: key, Retained: 1})
+		resent, err := h.Resend(t.Context(), id, nil, "op", "")
+		h.must(err)
+		if got, _, err := h.Text(t.Context(), resent, 3*event.MaxPart); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("the copy has %d bytes, error %v; want the original's %d", len(got), err, len(want))
+		}
+		expectKeys(state.KeyUse{Key: key, Queued: 1})
+		if _, err := h.Resend(t.Context(), id, nil, "op", ""); !errors.Is(err, ErrNotResent) {
+			t.Errorf("Resend() of a resent dead letter = %v, want ErrNotResent", err)
+		}
+	})
+}
+
+func TestConcurrentBulkResendsSendNothingTwice(t *testing.T) {
+	const messages = 130 // more than a page
+	for _, keep := range []time.Duration{0, time.Hour} {
+		withFailures(t, Options{KeepUndelivered: time.Hour, KeepContent: keep}, func(t *testing.T, h failingQueue) {
+			for range messages {
+				id := h.accept(10, "good@b.example", "bad@b.example")
+				h.succeed(id, 0)
+				h.reject(h.bounce(id, 1), 0, 1)
+			}
+			var copies [3][]mail.MessageID
+			var commands sync.WaitGroup
+			for i := range copies {
+				commands.Go(func() { copies[i] = h.resendAll(FailedRecipients) })
+			}
+			commands.Wait()
+			all := slices.Concat(copies[:]...)
+			if got := h.pending(all); got != fmt.Sprint(slices.Repeat([]string{"bad"}, messages)) {
+				t.Fatalf("%d copies go to %s, want %d to the failed recipient", len(all), got, messages)
+			}
+			for _, id := range all[1:] {
+				h.succeed(id, 0)
+			}
+			h.reject(h.bounce(all[0], 0), 0, 1)
+			time.Sleep(2 * time.Second)
+			if got := h.pending(h.resendAll(FailedRecipients)); got != "[bad]" {
+				t.Errorf("the repetition goes to %s, want only the recipient that failed again", got)
+			}
+		})
+	}
+}
+
+func TestBulkResendDoesNotResendItsCopies(t *testing.T) {
+	withFailures(t, Options{KeepContent: time.Hour}, func(t *testing.T, h failingQueue) {
+		h.succeed(h.accept(10, "a@b.example"), 0)
+		h.must(h.Bounce(t.Context(), h.accept(10, "stopped@b.example"), nil, "op", ""))
+		copies := h.resendAll(AllRecipients)
+		if got := h.pending(copies); got != "[a]" {
+			t.Fatalf("the copies go to %s, want [a]", got)
+		}
+		h.succeed(copies[0], 0)
+		time.Sleep(time.Second)
+		if again := h.resendAll(AllRecipients); len(again) > 0 {
+			t.Errorf("the repetition queued %v", again)
+		}
+	})
+}
+
+// Only the failed members of an alias get a copy, even while the original is queued. An alias that failed as a whole
+// is routed again.
+func TestResendOfFailedAliasMembers(t *testing.T) {
+	withFailures(t, Options{KeepUndelivered: time.Hour}, func(t *testing.T, h failingQueue) {
+		id := h.accept(10, "team@b.example", "broken@b.example")
+		for n, members := range [][]string{{"good@c.example", "bad@c.example", "slow@c.example"}, {"typo@c.example"}} {
+			e := &event.Expanded{Recipient: uint32(n), Router: "aliases", Handling: mail.Handling{Data: "list"}}
+			for _, r := range submission(members...).Envelope.Recipients {
+				e.Into = append(e.Into, event.Child{Recipient: r})
+			}
+			h.must(h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{e}}))
+		}
+		h.succeed(id, 2)
+		h.reject(h.bounce(id, 3, 5), 0)
+		h.expect(id, "content true, dead [3 5], bounces failed")
+		copies := h.resendAll(DeadLetterRecipients)
+		if got := h.pending(copies); got != "[bad broken]" {
+			t.Fatalf("the copy goes to %s, want [bad broken]", got)
+		}
+		if m, _ := h.leader.Message(copies[0]); m.Handling(2).Data != "list" {
+			t.Errorf("the member's handling is %+v, want that of its alias", m.Handling(2))
+		}
+		h.succeed(id, 4)
+		h.expect(id, "content false, dead [], bounces failed")
+	})
+}

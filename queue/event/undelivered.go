@@ -1,0 +1,160 @@
+package event
+
+import (
+	"fmt"
+	"slices"
+
+	"quorumta/mail"
+	"quorumta/queue/event/codec"
+)
+
+// DeadLettersVersion is the first format version that allows Requeued, BounceEnded and Dismissed, and that stores
+// a Notice and Removed.MergedInto. Before it, AtLevel removes those two.
+const DeadLettersVersion = 12
+
+// Notice links a failure to the bounces that report it, whose Accepted events are in the same group. It is zero
+// if there are none.
+type Notice struct {
+	Bounces IDList
+	// Retain keeps the message's content until the bounces have reached the sender.
+	Retain bool
+}
+
+// IDList is a comparable list of message IDs: their concatenation.
+type IDList string
+
+// idLength is the length of a message ID, in bytes.
+const idLength = 20
+
+// IDs returns the elements of the list.
+func (l IDList) IDs() []mail.MessageID {
+	var ids []mail.MessageID
+	for id := range slices.Chunk([]byte(l), idLength) {
+		ids = append(ids, mail.MessageID(id))
+	}
+	return ids
+}
+
+// Requeued records that an operator has resent a message. It is the first event in the group that creates the
+// copy, and is added to the history of the original, so that neither can happen without the other. (Level 12.)
+type Requeued struct {
+	// Of is the original, and As the copy, which is in the same shard.
+	Of, As mail.MessageID
+	// Recipients are the recipients of the original to which the copy goes.
+	Recipients []uint32
+	// Once rejects the group if an earlier Requeued has one of the recipients.
+	Once    bool
+	By, Why string
+}
+
+// BounceEnded records the result of a bounce for which the group's message is retained. Unless the bounce was
+// delivered, the message becomes a dead letter. (Level 12.)
+type BounceEnded struct {
+	Bounce    mail.MessageID
+	Delivered bool
+}
+
+// Dismissed ends the retention that Notice.Retain began for the group's message. (Level 12.)
+type Dismissed struct {
+	// By is the operator, or "" if the message has expired or is evicted.
+	By string
+}
+
+// NoticeOf returns the Notice of a Failed, Expired or Bounced event. It returns false for other events.
+func NoticeOf(ev Event) (Notice, bool) {
+	switch e := ev.(type) {
+	case *Failed:
+		return e.Notice, true
+	case *Expired:
+		return e.Notice, true
+	case *Bounced:
+		return e.Notice, true
+	}
+	return Notice{}, false
+}
+
+// LinkReports returns an outcome's group with the IDs of its DSNs recorded in the events that cause them: in the
+// Notice of each failure, or in the Removed of a DSN that a merged one replaces. It does not modify the events of g.
+func LinkReports(g Group, retain bool) Group {
+	notice := Notice{Retain: retain}
+	for _, ev := range g.Events {
+		switch e := ev.(type) {
+		case *Accepted:
+			notice.Bounces += IDList(e.ID)
+		case *Warned: // the DSN is a delay warning, and any failure in the group has none
+			return g
+		}
+	}
+	if notice.Bounces == "" {
+		return g
+	}
+	return withLinks(g, notice, notice.Bounces.IDs()[0])
+}
+
+// withLinks returns the group with every Notice and Removed.MergedInto replaced.
+func withLinks(g Group, notice Notice, mergedInto mail.MessageID) Group {
+	g.Events = slices.Clone(g.Events)
+	for i, ev := range g.Events {
+		switch e := ev.(type) {
+		case *Failed:
+			linked := *e
+			linked.Notice = notice
+			g.Events[i] = &linked
+		case *Expired:
+			linked := *e
+			linked.Notice = notice
+			g.Events[i] = &linked
+		case *Bounced:
+			linked := *e
+			linked.Notice = notice
+			g.Events[i] = &linked
+		case *Removed:
+			linked := *e
+			linked.MergedInto = mergedInto
+			g.Events[i] = &linked
+		}
+	}
+	return g
+}
+
+// describeNotice encodes or decodes a Notice.
+func describeNotice(f *codec.Fields, n *Notice) {
+	codec.String(f, 1, &n.Bounces)
+	f.Bool(2, &n.Retain)
+	if !f.Reading() {
+		return
+	}
+	for _, id := range n.Bounces.IDs() {
+		if canonical, err := mail.ParseMessageID(string(id)); err != nil || canonical != id {
+			f.Refuse(fmt.Errorf("%w: a bounce is %w", codec.ErrMalformed, mail.ErrBadID))
+		}
+	}
+}
+
+// Kind implements Event.
+func (*Requeued) Kind() Kind { return KindRequeued }
+
+// fields encodes or decodes the event.
+func (e *Requeued) fields(f *codec.Fields) {
+	describeMessageID(f, 1, &e.Of)
+	describeMessageID(f, 2, &e.As)
+	f.Uint32s(3, &e.Recipients)
+	f.Bool(4, &e.Once)
+	codec.String(f, 5, &e.By)
+	codec.String(f, 6, &e.Why)
+}
+
+// Kind implements Event.
+func (*BounceEnded) Kind() Kind { return KindBounceEnded }
+
+// fields encodes or decodes the event.
+func (e *BounceEnded) fields(f *codec.Fields) {
+	describeMessageID(f, 1, &e.Bounce)
+	f.Bool(2, &e.Delivered)
+}
+
+// Kind implements Event.
+func (*Dismissed) Kind() Kind { return KindDismissed }
+
+// fields encodes or decodes the event.
+func (e *Dismissed) fields(f *codec.Fields) { codec.String(f, 1, &e.By) }

@@ -1,0 +1,207 @@
+package deadletter
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"quorumta/mail"
+	"quorumta/queue/batch"
+	"quorumta/queue/clock"
+	"quorumta/queue/event"
+	"quorumta/queue/office"
+	"quorumta/queue/state"
+)
+
+const (
+	// A sweep reads every undelivered message, so the pause after it grows with their number.
+	minPause        = time.Second
+	pausePerMessage = time.Millisecond
+	// maxProposed is the number of events that a sweep commits at a time, so that mail can flow in between.
+	maxProposed = 250
+)
+
+// The reasons for which a sweep deletes a message.
+const (
+	reasonExpired = "expired"
+	reasonEvicted = "evicted"
+)
+
+// Replicas reads this node's replicas; see query.Replicas.
+type Replicas interface {
+	View(shard uint16, f func(state.Reader)) error
+	Glance(shard uint16, f func(state.Reader)) error
+}
+
+// Options holds the dependencies of a Sweeper. All are required, and must be safe for concurrent use.
+type Options struct {
+	Replicas Replicas
+	Clock    *clock.Watch
+	// Retention returns how long a dead letter is retained.
+	Retention func() time.Duration
+	// Trusted reports whether the relay knows the address of a client that has not authenticated.
+	Trusted func(ip string) bool
+	Log     *slog.Logger
+	Meter   metric.Meter
+}
+
+// Sweeper maintains the undelivered messages of the shards that this node leads.
+type Sweeper struct {
+	o           Options
+	deadLetters metric.Int64UpDownCounter
+	deleted     metric.Int64Counter
+}
+
+// NewSweeper returns a Sweeper and registers its metrics.
+func NewSweeper(o Options) *Sweeper {
+	deadLetters, err1 := o.Meter.Int64UpDownCounter("quorumta_queue_dead_letters",
+		metric.WithDescription("Failed messages that are retained because their bounces failed too"))
+	deleted, err2 := o.Meter.Int64Counter("quorumta_queue_undelivered_deleted",
+		metric.WithDescription("Failed messages that were deleted although their senders had not been told; by reason (expired or evicted)"))
+	if err := errors.Join(err1, err2); err != nil {
+		o.Log.Warn("failed to register the metrics of dead letters", "error", err)
+	}
+	s := &Sweeper{o: o, deadLetters: deadLetters, deleted: deleted}
+	// Export 0, so that the first event shows as an increase.
+	s.deadLetters.Add(context.Background(), 0)
+	s.countDeleted(reasonExpired, 0)
+	s.countDeleted(reasonEvicted, 0)
+	return s
+}
+
+// countDeleted adds n to the counter of deleted messages.
+func (s *Sweeper) countDeleted(reason string, n int64) {
+	s.deleted.Add(context.Background(), n, metric.WithAttributes(attribute.String("reason", reason)))
+}
+
+// Run sweeps the leader's shard until ctx ends.
+func (s *Sweeper) Run(ctx context.Context, l *office.Leader) {
+	var reported int64
+	report := func(n int64) {
+		s.deadLetters.Add(context.Background(), n-reported)
+		reported = n
+	}
+	defer report(0)
+	for {
+		// Without the results of the bounces, mail would be evicted to make space for mail that can go.
+		if s.count(l).Messages > 0 && s.commit(ctx, l, s.findEndedBounces(l)) {
+			s.commit(ctx, l, s.findExcess(l))
+		}
+		left := s.count(l)
+		report(int64(left.DeadLetters))
+		if !clock.Pause(ctx, max(minPause, time.Duration(min(left.Messages, maxMessages))*pausePerMessage)) {
+			return
+		}
+	}
+}
+
+// count returns the shard's counters, which are zero once the replica is gone.
+func (s *Sweeper) count(l *office.Leader) (counts state.UndeliveredCounts) {
+	_ = s.o.Replicas.Glance(l.Shard(), func(r state.Reader) { counts = state.CountUndelivered(r) })
+	return counts
+}
+
+// decision is an event about an undelivered message. report, unless nil, is called if it may have been applied.
+type decision struct {
+	id     mail.MessageID
+	event  event.Event
+	report func()
+}
+
+// commit proposes the decisions, and reports whether all of them got a result.
+func (s *Sweeper) commit(ctx context.Context, l *office.Leader, all []decision) bool {
+	for decisions := range slices.Chunk(all, maxProposed) {
+		groups := make([]event.Group, len(decisions))
+		for i, d := range decisions {
+			groups[i] = event.Group{ID: d.id, Events: []event.Event{d.event}}
+		}
+		verdicts := l.Propose(ctx, groups)
+		for i, v := range verdicts {
+			// After an unknown outcome, a second report is better than none.
+			unknown := v.Err != nil && !v.NotProposed()
+			if decisions[i].report != nil && (unknown || v.Result == state.Applied) {
+				decisions[i].report()
+			}
+		}
+		if slices.ContainsFunc(verdicts, func(v batch.Verdict) bool { return !v.Definite() }) {
+			return false
+		}
+	}
+	return true
+}
+
+// findEndedBounces returns a BounceEnded for each bounce whose result is known but not recorded.
+func (s *Sweeper) findEndedBounces(l *office.Leader) (decisions []decision) {
+	_ = s.o.Replicas.View(l.Shard(), func(r state.Reader) {
+		history := func(id mail.MessageID) []state.Record {
+			records, _ := state.History(r, id)
+			return records
+		}
+		state.EachUndelivered(r, "", func(u state.Undelivered) bool {
+			if u.Waiting == 0 {
+				return true
+			}
+			for _, owed := range state.OwedBounces(r, u.ID) {
+				if phase, queued := state.PhaseOf(r, owed.ID, 0); owed.Failed || (queued && phase.Open()) {
+					continue
+				}
+				if bounce := Follow(owed.ID, history); bounce.State != Queued {
+					decisions = append(decisions, s.endBounce(u, owed.ID, bounce))
+				}
+			}
+			return true
+		})
+	})
+	return decisions
+}
+
+// endBounce returns the decision that records the result of an owed bounce.
+func (s *Sweeper) endBounce(u state.Undelivered, owed mail.MessageID, result Bounce) decision {
+	d := decision{id: u.ID, event: &event.BounceEnded{Bounce: owed, Delivered: result.State == Delivered}}
+	if result.State != Delivered {
+		d.report = func() {
+			s.o.Log.Warn("the bounce did not reach the sender, so the message is retained as a dead letter",
+				"id", u.ID, "application", u.Owner, "bounce", result.ID, "to", result.To.String(), "state", string(result.State), "reply", result.Reply.Text)
+		}
+	}
+	return d
+}
+
+// findExcess returns a Dismissed for each message that has expired or must be evicted.
+func (s *Sweeper) findExcess(l *office.Leader) (decisions []decision) {
+	// Read the time first, so that Trusted detects any jump that affected it.
+	now := l.Now()
+	trustedClock := s.o.Clock.Trusted()
+	retention := s.o.Retention()
+	var current []state.Undelivered
+	_ = s.o.Replicas.View(l.Shard(), func(r state.Reader) {
+		_, restored := state.Suspended(r) // the operator has not yet reviewed the backup's mail
+		state.EachUndelivered(r, "", func(u state.Undelivered) bool {
+			expired := retention == 0 || (u.Waiting == 0 && now.Sub(u.Since) >= retention)
+			if expired && trustedClock && !restored {
+				decisions = append(decisions, s.dismiss(u, reasonExpired))
+			} else {
+				current = append(current, u)
+			}
+			return true
+		})
+	})
+	for _, u := range chooseEvictions(current, s.o.Trusted) {
+		decisions = append(decisions, s.dismiss(u, reasonEvicted))
+	}
+	return decisions
+}
+
+// dismiss returns the decision that ends the retention of a message whose sender has not been told.
+func (s *Sweeper) dismiss(u state.Undelivered, reason string) decision {
+	return decision{id: u.ID, event: &event.Dismissed{}, report: func() {
+		s.countDeleted(reason, 1)
+		s.o.Log.Warn("a failed message is no longer retained, although its sender has not been told",
+			"id", u.ID, "reason", reason, "application", u.Owner, "size", u.Size, "dead_letter", u.IsDeadLetter())
+	}}
+}

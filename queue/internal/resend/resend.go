@@ -1,0 +1,196 @@
+// Package resend computes the recipients of a resent message from the history of the original. It is pure.
+package resend
+
+import (
+	"slices"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/search"
+	"quorumta/queue/search/words"
+	"quorumta/queue/state"
+)
+
+// Original is a message that may be resent.
+type Original struct {
+	Accepted *event.Accepted
+	// Recipients lists all recipients by index, including those from aliases and edits.
+	Recipients []Recipient
+}
+
+// Recipient is a recipient of an Original.
+type Recipient struct {
+	event.Child
+	// Outcome has no state while the recipient is queued.
+	Outcome search.Recipient
+	// Resent is set if an earlier copy went to this recipient.
+	Resent bool
+
+	// origin is the envelope recipient whose policy actions apply, or noOrigin.
+	origin uint32
+	// fromAlias is set for the members of an expansion. expansion and members are those of the recipient itself.
+	fromAlias bool
+	expansion *event.Expanded
+	members   []uint32
+}
+
+// noOrigin is the origin of a new address, which only the policy actions for all recipients apply to.
+const noOrigin = 1<<32 - 1
+
+// Failed reports whether the recipient failed, expired or was bounced.
+func (r *Recipient) Failed() bool { return words.IsIn(r.Outcome.State, words.Failed) }
+
+// ReturnedByOperator reports whether an operator has bounced the recipient.
+func (r *Recipient) ReturnedByOperator() bool {
+	return r.Outcome.State == words.Bounced && !r.Outcome.AfterDelivery
+}
+
+// Parse reads a history, which must start with an Accepted event.
+func Parse(history []state.Record) *Original {
+	o := &Original{Accepted: history[0].Event.(*event.Accepted)}
+	for n, r := range o.Accepted.Envelope.Recipients {
+		o.Recipients = append(o.Recipients, Recipient{Child: event.Child{Recipient: r}, origin: uint32(n)})
+	}
+	var resent []uint32
+	for _, record := range history {
+		switch e := record.Event.(type) {
+		case *event.Expanded:
+			for _, child := range e.Into {
+				alias := &o.Recipients[e.Recipient]
+				alias.expansion = e
+				alias.members = append(alias.members, uint32(len(o.Recipients)))
+				o.Recipients = append(o.Recipients, Recipient{Child: child, origin: alias.origin, fromAlias: true})
+			}
+		case *event.Edited:
+			for _, added := range e.Add {
+				r := Recipient{Child: event.Child{Recipient: added.Recipient}, origin: noOrigin}
+				if added.Instead > 0 {
+					r.origin = o.Recipients[added.Instead-1].origin
+				}
+				o.Recipients = append(o.Recipients, r)
+			}
+		case *event.Requeued:
+			resent = append(resent, e.Recipients...)
+		}
+	}
+	slices.Sort(resent)
+	for n, outcome := range search.Recipients(history, nil, time.Time{}) {
+		o.Recipients[n].Outcome = outcome
+		_, o.Recipients[n].Resent = slices.BinarySearch(resent, uint32(n))
+	}
+	return o
+}
+
+// Plan describes a copy.
+type Plan struct {
+	Envelope []mail.Recipient
+	// Treatments are the policy actions of the original, without its holds.
+	Treatments []event.Treatment
+	// Expansions restrict aliases to some of their members. They follow the copy's Accepted event.
+	Expansions []event.Event
+	// Covered lists the recipients of the original that the copy goes to.
+	Covered []uint32
+}
+
+// PlanAddresses returns a copy for the given addresses or, if there are none, for the original envelope.
+func (o *Original) PlanAddresses(to []mail.Address) Plan {
+	if len(to) == 0 {
+		for _, r := range o.Accepted.Envelope.Recipients {
+			to = append(to, r.Address)
+		}
+	}
+	known := map[mail.Address][]uint32{}
+	for n := range o.Recipients {
+		address := o.Recipients[n].Address
+		known[address] = append(known[address], uint32(n))
+	}
+	var p Plan
+	var origins []uint32
+	seen := map[mail.Address]bool{}
+	for _, address := range to {
+		if seen[address] {
+			continue
+		}
+		seen[address] = true
+		r := Recipient{origin: noOrigin}
+		r.Address = address
+		if same := known[address]; len(same) > 0 {
+			r = o.Recipients[same[0]]
+			p.Covered = append(p.Covered, same...)
+		}
+		p.Envelope = append(p.Envelope, r.Recipient)
+		origins = append(origins, r.origin)
+	}
+	for i := 0; i < len(p.Covered); i++ {
+		p.Covered = append(p.Covered, o.Recipients[p.Covered[i]].members...)
+	}
+	slices.Sort(p.Covered)
+	p.Covered = slices.Compact(p.Covered)
+	p.Treatments = o.treatments(origins)
+	return p
+}
+
+// PlanRecipients returns a copy for some of the original's final recipients. An alias whose members are all
+// selected is routed again. Any other alias is expanded as before, but only to its selected members, so that the
+// others get no duplicate.
+func (o *Original) PlanRecipients(selected []uint32) Plan {
+	needed := make([]bool, len(o.Recipients))
+	whole := make([]bool, len(o.Recipients))
+	for _, n := range selected {
+		needed[n], whole[n] = true, true
+	}
+	for n := len(o.Recipients) - 1; n >= 0; n-- { // members follow their alias
+		if r := &o.Recipients[n]; len(r.members) > 0 && !needed[n] {
+			needed[n] = slices.ContainsFunc(r.members, func(m uint32) bool { return needed[m] })
+			whole[n] = r.Outcome.State == search.Expanded && !slices.ContainsFunc(r.members, func(m uint32) bool { return !whole[m] })
+		}
+	}
+	p := Plan{Covered: selected}
+	var origins, copied []uint32 // copied maps the copy's recipients to the original's
+	for n := range o.Recipients {
+		if r := &o.Recipients[n]; needed[n] && !r.fromAlias {
+			p.Envelope = append(p.Envelope, r.Recipient)
+			origins = append(origins, r.origin)
+			copied = append(copied, uint32(n))
+		}
+	}
+	for i := 0; i < len(copied); i++ {
+		if whole[copied[i]] {
+			continue
+		}
+		alias := &o.Recipients[copied[i]]
+		e := &event.Expanded{Recipient: uint32(i), Router: alias.expansion.Router, Handling: alias.expansion.Handling}
+		for _, m := range alias.members {
+			if needed[m] {
+				e.Into = append(e.Into, o.Recipients[m].Child)
+				copied = append(copied, m)
+			}
+		}
+		p.Expansions = append(p.Expansions, e)
+	}
+	p.Treatments = o.treatments(origins)
+	return p
+}
+
+// treatments returns the policy actions for an envelope whose recipients have the given origins.
+func (o *Original) treatments(origins []uint32) []event.Treatment {
+	var list []event.Treatment
+	for i := range o.Accepted.Treatments {
+		original := &o.Accepted.Treatments[i]
+		t := event.Treatment{Handling: original.Handling, Rule: original.Rule}
+		for n, origin := range origins {
+			if original.Of(origin) {
+				t.Recipients = append(t.Recipients, uint32(n))
+			}
+		}
+		if len(t.Recipients) == 0 || t.Handling.IsZero() {
+			continue
+		}
+		if len(t.Recipients) == len(origins) {
+			t.Recipients = nil
+		}
+		list = append(list, t)
+	}
+	return list
+}

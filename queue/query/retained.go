@@ -1,0 +1,209 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/internal/resend"
+	"quorumta/queue/search"
+	"quorumta/queue/search/words"
+	"quorumta/queue/state"
+)
+
+const (
+	callRetained = "queue.retained"
+	// A page of retained messages ends after maxRetainedPage messages or maxRetainedRecipients recipients.
+	maxRetainedPage       = 100
+	maxRetainedRecipients = 10_000
+)
+
+// RecipientFilter selects recipients of a retained message by their outcome.
+type RecipientFilter string
+
+// The filters. Each includes the recipients of the next.
+const (
+	// AllRecipients selects the recipients that were delivered or have failed.
+	AllRecipients RecipientFilter = ""
+	// FailedRecipients selects the recipients that failed, expired or were bounced.
+	FailedRecipients RecipientFilter = "failed"
+	// DeadLetterRecipients selects the recipients whose bounce has failed, and that have not been resent.
+	DeadLetterRecipients RecipientFilter = "dead_letters"
+)
+
+// RetainedQuery selects messages whose content is retained for resending.
+type RetainedQuery struct {
+	// ID, if set, restricts the query to one message.
+	ID mail.MessageID `json:"id,omitempty"`
+	// Selection applies to the recipients that pass Only. It must not have a state.
+	Selection Selection       `json:"selection"`
+	Only      RecipientFilter `json:"only,omitempty"`
+}
+
+// Validate returns an error if the query is invalid, or can match only queued recipients.
+func (q RetainedQuery) Validate() error {
+	if _, pending := cutPending(q.Selection.If); pending || q.Selection.State != "" || q.Selection.Restored {
+		return errors.New("a state selects only queued recipients, which can be retried but not resent")
+	}
+	if !slices.Contains([]RecipientFilter{AllRecipients, FailedRecipients, DeadLetterRecipients}, q.Only) {
+		return errors.New("unknown kind of recipients; use failed or dead_letters")
+	}
+	return q.Selection.Validate()
+}
+
+// Retained is a message that a RetainedQuery selects.
+type Retained struct {
+	History History `json:"history"`
+	// Recipients are the selected recipients, in ascending order.
+	Recipients []uint32 `json:"recipients"`
+	// Held is set if the message is still queued, and is held or suspended.
+	Held bool `json:"held,omitempty"`
+	// Undelivered is nil unless the sender has yet to be told about a failure.
+	Undelivered *state.Undelivered `json:"undelivered,omitempty"`
+}
+
+// RetainedCursor is a position in a shard's retained messages. They are read from the index of retained content,
+// and then from the undelivered messages. The zero value is the start.
+type RetainedCursor struct {
+	Ended       time.Time      `json:"ended,omitzero"`
+	ID          mail.MessageID `json:"id,omitempty"`
+	Undelivered bool           `json:"undelivered,omitempty"`
+}
+
+// RetainedPage is a page of one shard's retained messages. Next is nil after the last page.
+type RetainedPage struct {
+	Messages []Retained      `json:"messages"`
+	Next     *RetainedCursor `json:"next,omitempty"`
+}
+
+// retainedRequest asks a shard for a page.
+type retainedRequest struct {
+	Shard uint16         `json:"shard"`
+	Query RetainedQuery  `json:"query"`
+	After RetainedCursor `json:"after"`
+}
+
+func (r retainedRequest) shardID() uint16 { return r.Shard }
+
+// Retained returns a page of a shard's retained messages. stale is set if the leader did not respond.
+func (a *Asker) Retained(ctx context.Context, shard uint16, q RetainedQuery, after RetainedCursor) (page RetainedPage, stale bool, err error) {
+	return queryLeader(ctx, a, shard, callRetained, a.serveRetained, retainedRequest{shard, q, after})
+}
+
+// retainedScan builds a RetainedPage.
+type retainedScan struct {
+	query RetainedQuery
+	// matches tests the selection, except for its search query.
+	matches       predicate
+	now, deadline time.Time
+	page          RetainedPage
+	recipients    int
+	err           error
+}
+
+// serveRetained reads a page from this node's replica.
+func (a *Asker) serveRetained(_ context.Context, req retainedRequest) (RetainedPage, error) {
+	if err := req.Query.Validate(); err != nil {
+		return RetainedPage{}, err
+	}
+	s := retainedScan{query: req.Query, now: a.o.Now(), deadline: time.Now().Add(maxScanTime)}
+	flags := req.Query.Selection
+	flags.Query = nil
+	var err error
+	s.matches, err = a.compile(flags, s.now)
+	if err != nil {
+		return RetainedPage{}, err
+	}
+	err = a.o.Replicas.View(req.Shard, func(r state.Reader) { s.run(r, req.After) })
+	return s.page, errors.Join(err, s.err)
+}
+
+// run examines the messages after a position until the page is full.
+func (s *retainedScan) run(r state.Reader, after RetainedCursor) {
+	if id := s.query.ID; id != "" {
+		if _, stored := state.Content(r, id, 0); stored {
+			s.examine(r, id)
+		}
+		return
+	}
+	visit := func(at RetainedCursor) bool {
+		s.examine(r, at.ID)
+		if s.err != nil || len(s.page.Messages) >= maxRetainedPage || s.recipients >= maxRetainedRecipients || time.Now().After(s.deadline) {
+			s.page.Next = &at
+		}
+		return s.page.Next == nil
+	}
+	withKept := s.query.Only != DeadLetterRecipients
+	if withKept && !after.Undelivered {
+		state.EachKeptAfter(r, state.Kept{ID: after.ID, Ended: after.Ended}, func(k state.Kept) bool {
+			return visit(RetainedCursor{Ended: k.Ended, ID: k.ID})
+		})
+		if s.page.Next != nil {
+			return
+		}
+		after.ID = ""
+	}
+	state.EachUndelivered(r, after.ID, func(u state.Undelivered) bool {
+		if _, queued := state.PhaseOf(r, u.ID, 0); withKept && !u.SoleHolder && !queued {
+			return true // it is in the index of retained content
+		}
+		return visit(RetainedCursor{ID: u.ID, Undelivered: true})
+	})
+}
+
+// examine adds a message to the page if it has a selected recipient.
+func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
+	records, _ := state.History(r, id)
+	if !isMessage(records) {
+		return
+	}
+	queued, open := state.Load(r, id)
+	found := Retained{History: History{records, open}, Held: open && (queued.Held || queued.Suspended)}
+	searched := func(uint32) bool { return true }
+	if q := s.query.Selection.Query; q != nil {
+		searched = search.MatchRecipients(*q, records, queued, s.now)
+	}
+	original := resend.Parse(records)
+	domain := mail.Fold(s.query.Selection.Domain)
+	// The other filters see the message as if the selected recipients were queued again.
+	requeued := state.Message{Accepted: *original.Accepted, At: records[0].At}
+	for _, n := range s.candidates(r, original) {
+		to := &original.Recipients[n]
+		if searched(n) && (domain == "" || mail.Fold(to.Address.Domain) == domain) {
+			found.Recipients = append(found.Recipients, n)
+			requeued.Recipients = append(requeued.Recipients, state.Recipient{Recipient: to.Recipient, Tries: uint32(to.Outcome.Tries)})
+		}
+	}
+	selected, err := s.matches(&requeued, nil)
+	if err != nil || !selected {
+		s.err = err
+		return
+	}
+	found.Undelivered = state.LoadUndelivered(r, id)
+	s.page.Messages = append(s.page.Messages, found)
+	s.recipients += len(original.Recipients)
+}
+
+// candidates returns the recipients that pass the query's filter, in ascending order.
+func (s *retainedScan) candidates(r state.Reader, original *resend.Original) []uint32 {
+	var list []uint32
+	if s.query.Only == DeadLetterRecipients {
+		for _, b := range state.OwedBounces(r, original.Accepted.ID) {
+			if b.Failed {
+				list = append(list, b.Recipients...)
+			}
+		}
+		slices.Sort(list)
+		return slices.Compact(list)
+	}
+	// The delivered recipients of a copy are left out, or every repetition would resend the previous copies.
+	withDelivered := s.query.Only == AllRecipients && original.Accepted.Resent.Of == ""
+	for n := range original.Recipients {
+		if to := &original.Recipients[n]; to.Failed() || (withDelivered && to.Outcome.State == words.Delivered) {
+			list = append(list, uint32(n))
+		}
+	}
+	return list
+}

@@ -1,0 +1,119 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"quorumta/cluster"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/internal/resend"
+)
+
+// maxConcurrentResends is the number of messages that ResendAll copies at a time.
+const maxConcurrentResends = 16
+
+// Reasons for which ResendAll skips a message.
+const (
+	skippedResent   = "already resent"
+	skippedHeld     = "on hold"
+	skippedReturned = "bounced by an operator; resend it by its ID"
+)
+
+// BulkResend is an operator's request to resend the selected recipients of retained messages.
+type BulkResend struct {
+	Query      RetainedQuery
+	By, Reason string
+	DryRun     bool
+}
+
+// ResendEffect is the result of a BulkResend for one message. Effect.Message is nil.
+type ResendEffect struct {
+	Effect
+	// Original has only the recipients that are resent.
+	Original Retained
+	// Copy is the new message, if there is one.
+	Copy mail.MessageID
+}
+
+// ResendAll resends the selected messages, and calls report for each, one call at a time. It skips recipients that
+// have been resent before, so it can be repeated, even concurrently. A message or shard that fails does not stop
+// the others; the error is one of Resend's.
+func (q *Queue) ResendAll(ctx context.Context, r BulkResend, report func(ResendEffect)) error {
+	start := FirstID(q.clock.Now())
+	var unreadable error
+	err := q.EachRetained(ctx, r.Query, func(page []Retained) error {
+		page = slices.DeleteFunc(page, func(m Retained) bool {
+			a := m.History.Accepted()
+			// A copy that fails at once must not be copied again by the same command.
+			return r.Query.ID == "" && (a.Cause != "" || (a.Resent.Of != "" && a.ID >= start))
+		})
+		for messages := range slices.Chunk(page, maxConcurrentResends) {
+			effects := make([]ResendEffect, len(messages))
+			errs := make([]error, len(messages))
+			var copying panics.Group
+			for i := range messages {
+				copying.Go(func() { effects[i], errs[i] = q.resendSelected(ctx, r, messages[i]) })
+			}
+			copying.Wait()
+			var failed error
+			for i, err := range errs {
+				report(effects[i])
+				switch {
+				case errors.Is(err, ErrNotResent), errors.Is(err, ErrDamaged):
+					unreadable = err
+				case err != nil && !errors.Is(failed, cluster.ErrUnknownOutcome):
+					failed = err
+				}
+			}
+			if failed != nil {
+				return failed
+			}
+		}
+		return nil
+	})
+	return errors.Join(err, unreadable)
+}
+
+// resendSelected resends one message of a BulkResend.
+func (q *Queue) resendSelected(ctx context.Context, r BulkResend, m Retained) (ResendEffect, error) {
+	q.reveal(nil, m.History.Records)
+	original := resend.Parse(m.History.Records)
+	e := ResendEffect{Effect: Effect{ID: original.Accepted.ID}, Original: m}
+	e.Original.Recipients = nil
+	reason := skippedResent
+	for _, n := range m.Recipients {
+		switch to := &original.Recipients[n]; {
+		case to.Resent:
+		case m.Held:
+			reason = skippedHeld
+		case to.ReturnedByOperator() && r.Query.ID == "":
+			reason = skippedReturned
+		default:
+			e.Original.Recipients = append(e.Original.Recipients, n)
+		}
+	}
+	if len(e.Original.Recipients) == 0 {
+		e.Skipped = reason
+		return e, nil
+	}
+	var err error
+	if r.DryRun {
+		err = q.checkContent(ctx, original.Accepted)
+	} else {
+		plan := original.PlanRecipients(e.Original.Recipients)
+		e.Copy, err = q.queueCopy(ctx, original.Accepted, plan, event.Requeued{Once: true, By: r.By, Why: r.Reason})
+	}
+	switch {
+	case errors.Is(err, errAlreadyResent):
+		e.Skipped = skippedResent
+		return e, nil
+	case errors.Is(err, cluster.ErrUnknownOutcome):
+		e.Unknown = true
+	case err != nil:
+		e.Skipped = SkippedFailed
+	}
+	return e, err
+}

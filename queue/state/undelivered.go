@@ -1,0 +1,303 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"quorumta/internal/system/encryption"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/event/codec"
+	"quorumta/queue/state/keys"
+)
+
+// Undelivered is a queued or completed message with failed recipients about whom its sender has not been told.
+// Its content and history are retained. It is a dead letter if one of its bounces has failed.
+type Undelivered struct {
+	ID mail.MessageID
+	// Owner is the message's application. Client is the address of its client, unless that has authenticated.
+	Owner, Client string
+	Size          int64
+	// Waiting counts the bounces whose result is not recorded yet, and Failed those that did not arrive.
+	Waiting, Failed uint32
+	// Since is when a bounce last failed or, before that, when the first recipient did.
+	Since time.Time
+	// SoleHolder is set once neither the queue nor the index of retained content needs the content.
+	SoleHolder bool
+
+	parts uint32
+	key   encryption.KeyID
+}
+
+// IsDeadLetter reports whether a bounce of the message has failed.
+func (u *Undelivered) IsDeadLetter() bool { return u.Failed > 0 }
+
+// describeUndelivered encodes or decodes the row of an undelivered message.
+func describeUndelivered(f *codec.Fields, u *Undelivered) {
+	codec.String(f, 1, &u.Owner)
+	codec.String(f, 2, &u.Client)
+	f.Int64(3, &u.Size)
+	f.Uint32(4, &u.Waiting)
+	f.Uint32(5, &u.Failed)
+	f.Time(6, &u.Since)
+	f.Bool(7, &u.SoleHolder)
+	f.Uint32(8, &u.parts)
+	event.DescribeKeyID(f, 9, &u.key)
+}
+
+// OwedBounce is a bounce of an undelivered message that has not reached the sender.
+type OwedBounce struct {
+	ID mail.MessageID
+	// Recipients are the failed recipients that it reports, except those that have been resent.
+	Recipients []uint32
+	Failed     bool
+}
+
+// describeOwedBounce encodes or decodes the row of an owed bounce.
+func describeOwedBounce(f *codec.Fields, b *OwedBounce) {
+	f.Uint32s(1, &b.Recipients)
+	f.Bool(2, &b.Failed)
+}
+
+// UndeliveredCounts counts a shard's undelivered messages, and the dead letters among them.
+type UndeliveredCounts struct{ Messages, DeadLetters uint64 }
+
+// describeUndeliveredCounts encodes or decodes the counters in the shard's row.
+func describeUndeliveredCounts(f *codec.Fields, c *UndeliveredCounts) {
+	f.Uint64(1, &c.Messages)
+	f.Uint64(2, &c.DeadLetters)
+}
+
+// CountUndelivered returns the shard's counters of undelivered messages. It reads a single row.
+func CountUndelivered(r Reader) UndeliveredCounts {
+	return decodeRow(keys.ShardKey(), readRows(r, keys.ShardKey())[0], describeShard).undelivered
+}
+
+// LoadUndelivered returns an undelivered message, or nil if the message is not one.
+func LoadUndelivered(r Reader, id mail.MessageID) *Undelivered {
+	u := readUndelivered(r, id)
+	if u != nil {
+		u.Since = TimelineOf(r).Wall(u.Since)
+	}
+	return u
+}
+
+// readUndelivered is LoadUndelivered without the conversion of timestamps.
+func readUndelivered(r Reader, id mail.MessageID) *Undelivered {
+	u, ok := readRow(r, keys.IDKey(keys.Undelivered, id), describeUndelivered)
+	if ok {
+		u.ID = id
+	}
+	return u
+}
+
+// EachUndelivered calls f for each undelivered message with an ID greater than above, in ascending order.
+func EachUndelivered(r Reader, above mail.MessageID, f func(Undelivered) bool) {
+	timeline := TimelineOf(r)
+	r.Scan(keys.After(keys.IDKey(keys.Undelivered, above)), []byte{keys.Undelivered + 1}, func(k, row []byte) bool {
+		u := decodeRow(k, row, describeUndelivered)
+		u.ID = mail.MessageID(k[1:])
+		u.Since = timeline.Wall(u.Since)
+		return f(u)
+	})
+}
+
+// OwedBounces returns the bounces for which a message is retained.
+func OwedBounces(r Reader, id mail.MessageID) []OwedBounce {
+	var list []OwedBounce
+	r.Scan(keys.OwedKey(id, ""), keys.OwedKey(id, "~"), func(k, row []byte) bool {
+		b := decodeRow(k, row, describeOwedBounce)
+		b.ID = mail.MessageID(k[1+keys.IDLength:])
+		list = append(list, b)
+		return true
+	})
+	return list
+}
+
+// EachStored calls f once for each completed message that still has content, for whichever reason.
+func EachStored(r Reader, f func(Kept) bool) {
+	more := true
+	EachKept(r, time.Time{}, func(k Kept) bool {
+		more = f(k)
+		return more
+	})
+	if !more {
+		return
+	}
+	EachUndelivered(r, "", func(u Undelivered) bool {
+		return !u.SoleHolder || f(Kept{ID: u.ID, Ended: u.Since, Parts: u.parts, Key: u.key})
+	})
+}
+
+// noteFailure remembers the recipients that a failure event is about to complete, if it retains the message.
+func (d *draft) noteFailure(e event.Event) {
+	if notice, _ := event.NoticeOf(e); !notice.Retain {
+		return
+	}
+	add := func(list []uint32, attempt uint32) {
+		for _, n := range list {
+			if r, ok := d.st.roster.At(n); ok && inAttempt(attempt)(r) {
+				d.failed = append(d.failed, n)
+			}
+		}
+	}
+	switch e := e.(type) {
+	case *event.Failed:
+		add(e.Recipients, e.Attempt.Number)
+	case *event.Expired:
+		add(e.Recipients, e.Attempt.Number)
+	case *event.Bounced:
+		d.st.roster.All(func(n uint32, r *Recipient) {
+			if r.Phase.Open() {
+				d.failed = append(d.failed, n)
+			}
+		})
+	}
+}
+
+// retainForBounces records that the draft's message is retained until the new bounces have reached its sender.
+// Mail with the null sender has nobody to tell, and is not retained.
+func (ap *applier) retainForBounces(d *draft, bounces []*draft) {
+	if len(d.failed) == 0 || len(bounces) == 0 {
+		return
+	}
+	u := readUndelivered(ap.r, d.id)
+	if u == nil {
+		a := d.accepted
+		if a == nil {
+			a = decodeRow([]byte(d.id), ap.recordRow(d.id, 0), describeRecord).Event.(*event.Accepted)
+		}
+		if a.Envelope.From.IsNull() {
+			return
+		}
+		u = &Undelivered{ID: d.id, Owner: a.Owner().String(), Size: d.st.size, Since: d.at, parts: d.st.parts, key: d.st.key}
+		if a.Client.Login == "" {
+			u.Client = a.Client.IP
+		}
+		ap.shard.undelivered.Messages++
+	}
+	for _, bounce := range bounces {
+		ap.putOwedBounce(u, OwedBounce{ID: bounce.id, Recipients: d.failed})
+		u.Waiting++
+	}
+	ap.putUndelivered(u)
+	d.st.bounced = true
+}
+
+// putOwedBounce writes the row of one of u's bounces.
+func (ap *applier) putOwedBounce(u *Undelivered, b OwedBounce) {
+	ap.w.Set(keys.OwedKey(u.ID, b.ID), codec.Put(&ap.out, &b, describeOwedBounce))
+}
+
+// deleteOwedBounce deletes the row of one of u's bounces. The caller must then call putUndelivered.
+func (ap *applier) deleteOwedBounce(u *Undelivered, b OwedBounce) {
+	ap.w.Delete(keys.OwedKey(u.ID, b.ID))
+	if !b.Failed {
+		u.Waiting--
+		return
+	}
+	u.Failed--
+	if !u.IsDeadLetter() {
+		ap.shard.undelivered.DeadLetters--
+	}
+}
+
+// putUndelivered writes the row of u or, if no bounce is owed any longer, ends its retention.
+func (ap *applier) putUndelivered(u *Undelivered) {
+	if u.Waiting+u.Failed > 0 {
+		ap.w.Set(ap.key.ID(keys.Undelivered, u.ID), codec.Put(&ap.out, u, describeUndelivered))
+		return
+	}
+	ap.w.Delete(ap.key.ID(keys.Undelivered, u.ID))
+	ap.shard.undelivered.Messages--
+	if u.SoleHolder {
+		ap.deleteContent(u.ID, u.parts)
+		ap.shard.countKey(u.key, keyUseChange{retained: -1})
+	}
+}
+
+// handOverContent makes the row of an undelivered message the sole holder of its content. It returns false if
+// the message has no such row.
+func (ap *applier) handOverContent(id mail.MessageID) bool {
+	if ap.shard.undelivered.Messages == 0 {
+		return false
+	}
+	u := readUndelivered(ap.r, id)
+	if u == nil {
+		return false
+	}
+	u.SoleHolder = true
+	ap.putUndelivered(u)
+	return true
+}
+
+// endBounce applies a BounceEnded event.
+func (ap *applier) endBounce(id mail.MessageID, e *event.BounceEnded, at time.Time) Result {
+	u := readUndelivered(ap.r, id)
+	if u == nil {
+		return Stale
+	}
+	b, ok := readRow(ap.r, keys.OwedKey(id, e.Bounce), describeOwedBounce)
+	if !ok || b.Failed {
+		return Stale
+	}
+	b.ID = e.Bounce
+	if e.Delivered {
+		ap.deleteOwedBounce(u, *b)
+		ap.putUndelivered(u)
+		return Applied
+	}
+	if !u.IsDeadLetter() {
+		ap.shard.undelivered.DeadLetters++
+	}
+	b.Failed = true
+	u.Waiting--
+	u.Failed++
+	u.Since = at
+	ap.putOwedBounce(u, *b)
+	ap.putUndelivered(u)
+	return Applied
+}
+
+// dismiss ends the retention of an undelivered message.
+func (ap *applier) dismiss(id mail.MessageID) Result {
+	return ap.releaseRecipients(id, func(uint32) bool { return true })
+}
+
+// releaseRecipients stops retaining a message for the recipients that match. It returns Stale if the message is
+// not undelivered.
+func (ap *applier) releaseRecipients(id mail.MessageID, match func(n uint32) bool) Result {
+	u := readUndelivered(ap.r, id)
+	if u == nil {
+		return Stale
+	}
+	for _, b := range OwedBounces(ap.r, id) {
+		b.Recipients = slices.DeleteFunc(b.Recipients, match)
+		if len(b.Recipients) == 0 {
+			ap.deleteOwedBounce(u, b)
+		} else {
+			ap.putOwedBounce(u, b)
+		}
+	}
+	ap.putUndelivered(u)
+	return Applied
+}
+
+// carryOverUndelivered copies the histories of undelivered messages from a day that is about to be pruned to the
+// next one, because their content is useless without their envelopes.
+func (ap *applier) carryOverUndelivered(day uint32) {
+	if ap.shard.undelivered.Messages == 0 {
+		return
+	}
+	var ids []mail.MessageID
+	ap.r.Scan([]byte{keys.Undelivered}, []byte{keys.Undelivered + 1}, func(k, _ []byte) bool {
+		ids = append(ids, mail.MessageID(k[1:]))
+		return true
+	})
+	for _, id := range ids {
+		if closed, ok := readRow(ap.r, ap.key.Closed(day, id), describeRecords); ok {
+			ap.closed.rows = closed.rows
+			ap.storeClosedHistory(id, keys.DayEnd(day))
+		}
+	}
+}
