@@ -113,6 +113,8 @@ type node struct {
 	domains *domaincheck.Monitor
 	// pushes handles cluster-wide configuration pushes.
 	pushes pushes
+	// configured is closed once the node may handle mail with its configuration. See watchCatchUp.
+	configured chan struct{}
 	// env holds the networks and lists for expressions. grace is how long /readyz fails before the listeners
 	// close, in nanoseconds.
 	env   atomic.Pointer[policy.Env]

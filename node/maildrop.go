@@ -33,6 +33,10 @@ func (n *node) runInbound(ctx context.Context) error {
 	defer cancel()
 	following.Go(func() {
 		defer n.forwardDropped(ctx, &drops, nil)
+		select {
+		case <-n.configured:
+		case <-ctx.Done():
+		}
 		for ctx.Err() == nil {
 			n.forwardDropped(ctx, &drops, n.listeners.Load().all())
 			select {

@@ -41,7 +41,7 @@ const leaderWaitTimeout = 3 * time.Second
 // runNode runs a node until ctx ends or a drain is requested, then drains it and returns nil. Each value from
 // reload reloads the configuration. It fails if the node cannot start or a component fails.
 func runNode(ctx context.Context, f *config.File, version string, reload <-chan os.Signal) error {
-	n := &node{file: f, version: version}
+	n := &node{file: f, version: version, configured: make(chan struct{})}
 	n.listeners.Store(listenersOf(f))
 	n.listenersChanged, n.drain = make(chan struct{}, 1), make(chan struct{}, 1)
 	n.minLogLevel.Set(logLevel(f.Log.Level))
@@ -141,6 +141,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	rejectLog := startComponent(ctx, broken, "refusals", n.records.Rejections.Run)
 	auditLog := startComponent(ctx, broken, "audit", n.runAudit)
 	count := startComponent(ctx, broken, "counters", n.counters.Run)
+	catchUp := startComponent(ctx, broken, "catch-up", n.watchCatchUp)
 	deliver := startComponent(ctx, broken, "delivery", n.afterConfiguration(n.delivery.Run))
 	secure := startComponent(ctx, broken, "tls policies", n.security.Run)
 	tables := startComponent(ctx, broken, "tables", func(ctx context.Context) error { return n.directories.Watch(ctx, n.log) })
@@ -157,7 +158,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	sweep := startComponent(ctx, broken, "set aside", n.sweepSetAside)
 	webServer := startServer(ctx, broken, "view", n.webUI.Serve)
 	receive := startComponent(ctx, broken, "smtp", n.runInbound) // after admin and view, so that both are up once SMTP greets
-	serve := startComponent(ctx, broken, "api", n.afterConfiguration(n.applications.Run))
+	serve := startComponent(ctx, broken, "api", n.runApplications)
 	metricsLoop := startComponent(ctx, broken, "metrics", func(ctx context.Context) error {
 		if metrics == nil {
 			<-ctx.Done()
@@ -176,7 +177,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	serve.stop()
 	receive.stop()
 	deliver.stop()
-	for _, c := range []*component{secure, tables, renew, domains, compare, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
+	for _, c := range []*component{catchUp, secure, tables, renew, domains, compare, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
 		c.stop()
 	}
 	n.resolver.Close()
@@ -232,6 +233,7 @@ func (n *node) waitForShutdown(ctx context.Context, broken <-chan error, reload 
 			n.logOutput.Reopen()
 			_ = n.reloadAndRecord(false) // already logged
 		case q := <-n.pushes.reloadRequests:
+			n.logOutput.Reopen()
 			q.done <- n.reloadAndRecord(q.pushed)
 		}
 	}

@@ -107,31 +107,6 @@ func loadAtStart(path, name string) (*config.File, error) {
 	return f, nil
 }
 
-// catchUpTimeout is how long a starting node waits for the pushes that it has missed before it handles mail.
-const catchUpTimeout = 3 * time.Second
-
-// awaitConfiguration waits until the node has caught up with the cluster's configuration, or is stopping. It
-// gives up at the deadline, unless the node would then handle mail with an unconfirmed configuration.
-func (n *node) awaitConfiguration(ctx context.Context, deadline time.Time) {
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !n.pushes.CaughtUp() && !n.draining.Load() && (time.Now().Before(deadline) || n.pushes.RunsUnconfirmed()) {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// afterConfiguration wraps a component that handles mail so that it starts after awaitConfiguration.
-func (n *node) afterConfiguration(run func(context.Context) error) func(context.Context) error {
-	return func(ctx context.Context) error {
-		n.awaitConfiguration(ctx, time.Now().Add(catchUpTimeout))
-		return run(ctx)
-	}
-}
-
 // countBlocked implements rollout.Options.Blocked.
 func (n *node) countBlocked(hosts []string, since time.Time) int {
 	return n.countWaiting(hosts, since, rejectsSession)

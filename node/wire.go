@@ -242,7 +242,7 @@ func (n *node) wireSMTP() error {
 		Reverse:    n.resolver.LookupAddr,
 		Pressed:    n.memory.Low,
 		Crowded:    n.files.Overloaded,
-		Unready:    n.readiness.RejectsConnections,
+		Unready:    n.rejectsConnections,
 		Refused:    n.recordRejection,
 		Suppressed: applications.Suppressed(n.queue),
 		Now:        n.queue.Time,

@@ -31,7 +31,7 @@ overrides:
   deb:
     depends: ["quorumta-client (= ${VERSION})", "${LIBC}"]
     recommends: [ca-certificates]
-    scripts: {postinstall: deb/node.postinst, preremove: deb/node.prerm, postremove: deb/node.postrm}
+    scripts: {preinstall: deb/node.preinst, postinstall: deb/node.postinst, preremove: deb/node.prerm, postremove: deb/node.postrm}
   rpm:
     depends: ["quorumta-client = ${VERSION}", "${LIBC}"]
     recommends: [ca-certificates]

@@ -94,11 +94,11 @@ func (c *drainCmd) isStoppedLocalNode(ctx context.Context) bool {
 	if c.Admin != "" {
 		return false
 	}
-	f, err := config.LoadAny(cmp.Or(c.Config, console.DefaultConfig), "")
+	f, err := config.Locate(cmp.Or(c.Config, console.DefaultConfig))
 	if err != nil || f.Node != c.Node {
 		return false
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", f.Admin.Socket)
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", f.Socket)
 	if err == nil {
 		_ = conn.Close()
 	}

@@ -32,9 +32,12 @@ func (c *waitCmd) Run(ctx context.Context, s console.Streams) error {
 		if c.Node != "" || c.Admin != "" {
 			return console.UsageError{Text: "--local cannot be combined with a node name or --admin"}
 		}
-		f, err := config.Load(cmp.Or(c.Config, console.DefaultConfig), "")
+		f, err := config.Locate(cmp.Or(c.Config, console.DefaultConfig))
 		if err != nil {
 			return err
+		}
+		if f.Node == "" {
+			return console.UsageError{Text: "the configuration does not name its node; replace --local with the node's name"}
 		}
 		c.Node = f.Node
 	}

@@ -48,17 +48,14 @@ func (t *Target) Dial() (*api.Client, error) {
 			return nil, UsageError{"no node specified; use --config FILE or --admin HOST:PORT, or create " + DefaultConfig}
 		}
 	}
-	f, err := config.LoadAny(path, "")
-	if err != nil { // the file may name a new table that only a push can provide
-		text, _ := textfile.Read(path)
-		if f, _ = config.Inspect(text, path, ""); f == nil || f.PushedFiles == "" {
-			return nil, err
-		}
+	node, err := config.Locate(path)
+	if err != nil {
+		return nil, err
 	}
-	if f.Admin.Socket == "" {
+	if node.Socket == "" {
 		return nil, fmt.Errorf("%s does not set admin.socket; use --admin HOST:PORT to connect to the admin port", path)
 	}
-	return api.DialSocket(f.Admin.Socket), nil
+	return api.DialSocket(node.Socket), nil
 }
 
 // dialTLS returns a client for the admin port that authenticates with the token or client certificate in the
