@@ -8,44 +8,39 @@ import (
 	"quorumta/cluster/digest"
 	"quorumta/cluster/identity"
 	"quorumta/cluster/internal/bootstrap"
-	"quorumta/cluster/jsoncall"
 	"quorumta/cluster/lead"
 	"quorumta/cluster/peers"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/rpc"
 )
 
 // methodPing is the RPC that fetches a member's status report. As with all RPCs between nodes, its name and
 // JSON may change only with the cluster's format version.
-const methodPing = "cluster.ping"
-
-// callJSON calls an RPC method on a node, with a JSON request and response.
-func (n *Node) callJSON(ctx context.Context, node, method string, request, resp any) error {
-	return jsoncall.Call(n.Call).Do(ctx, node, method, request, resp)
-}
+const methodPing rpc.Method[pingRequest, pingResponse] = "cluster.ping"
 
 // registerHandlers registers the RPC handlers of this package.
 func (n *Node) registerHandlers() {
-	n.Handle(methodPing, jsoncall.Handler(n.servePing))
-	n.Handle(bootstrap.Method, jsoncall.Handler(n.first.agreement.Status))
+	methodPing.Handle(n, n.servePing)
+	bootstrap.Method.Handle(n, n.first.agreement.Status)
 	n.port.HandleIntroductions(n.receiveMap)
-	n.Handle(methodMap, jsoncall.Handler(func(context.Context, struct{}) (control.Map, error) { return n.Map(), nil }))
-	n.Handle(methodCommand, jsoncall.Handler(func(ctx context.Context, o controller.Order) (struct{}, error) {
+	methodMap.Handle(n, func(context.Context, struct{}) (control.Map, error) { return n.Map(), nil })
+	methodCommand.Handle(n, func(ctx context.Context, o controller.Order) (struct{}, error) {
 		if err := n.checkOrder(control.NameOf(wire.CallerID(ctx)), o); err != nil {
 			return struct{}{}, err
 		}
 		return struct{}{}, n.controller.Here(ctx, o)
-	}))
-	n.Handle(methodContent, n.serveContent)
-	n.Handle(methodStoredContent, jsoncall.Handler(func(_ context.Context, number uint64) (storedItem, error) { return n.readItem(number) }))
-	n.Handle(methodItemMetadata, jsoncall.Handler(n.serveItemMetadata))
-	n.Handle(methodReleased, jsoncall.Handler(n.serveReleased))
-	n.Handle(methodStanding, jsoncall.Handler(n.serveStanding))
-	n.Handle(methodPromises, jsoncall.Handler(n.servePromises))
-	n.Handle(lead.MethodTransfer, jsoncall.Handler(n.leaderMover.Here))
-	n.Handle(lead.MethodNotice, jsoncall.Handler(n.leaderMover.Notice))
-	n.Handle(digest.MethodCompare, jsoncall.Handler(n.digests.Compare))
-	n.Handle(digest.MethodAt, jsoncall.Handler(n.digests.At))
-	n.Handle(digest.MethodVerdict, jsoncall.Handler(n.digests.Hear))
+	})
+	methodContent.Handle(n, n.serveContent)
+	methodStoredContent.Handle(n, func(_ context.Context, number uint64) (storedItem, error) { return n.readItem(number) })
+	methodItemMetadata.Handle(n, n.serveItemMetadata)
+	methodReleased.Handle(n, n.serveReleased)
+	methodStanding.Handle(n, n.serveStanding)
+	methodPromises.Handle(n, n.servePromises)
+	lead.TransferRPC.Handle(n, n.leaderMover.Here)
+	lead.NoticeRPC.Handle(n, n.leaderMover.Notice)
+	digest.CompareRPC.Handle(n, n.digests.Compare)
+	digest.AtRPC.Handle(n, n.digests.At)
+	digest.VerdictRPC.Handle(n, n.digests.Hear)
 }
 
 // report returns this node's status, which it sends in response to a ping.

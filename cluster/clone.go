@@ -41,8 +41,7 @@ type pingResponse struct {
 
 // ping requests another member's report. It stops this node if that member considers it a clone.
 func (n *Node) ping(ctx context.Context, name string) (peers.Report, error) {
-	var r pingResponse
-	err := n.callJSON(ctx, name, methodPing, pingRequest{Boot: n.boot, New: n.isNew(), Address: n.o.Members[n.o.Name]}, &r)
+	r, err := methodPing.Call(ctx, n.Call, name, pingRequest{Boot: n.boot, New: n.isNew(), Address: n.o.Members[n.o.Name]})
 	switch {
 	case errors.Is(err, wire.ErrForeign):
 		n.pushMap(ctx, name)
@@ -89,8 +88,8 @@ func (n *Node) isClone(ctx context.Context, caller string, r pingRequest) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cloneCheckTimeout)
 	defer cancel()
-	var original peers.Report
-	if err := n.callJSON(ctx, name, methodPing, pingRequest{}, &original); err != nil || original.Boot == r.Boot {
+	original, err := methodPing.Call(ctx, n.Call, name, pingRequest{})
+	if err != nil || original.Boot == r.Boot {
 		return false
 	}
 	id := name + "/" + original.Incarnation

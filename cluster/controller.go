@@ -7,9 +7,10 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
+	"quorumta/internal/system/rpc"
 )
 
-const methodCommand = "cluster.order"
+const methodCommand rpc.Method[controller.Order, struct{}] = "cluster.order"
 
 // Results of applying an entry in the control group.
 const (
@@ -94,7 +95,8 @@ func (n *Node) newController() *controller.Controller {
 			if n.Map().Restricted(leader) { // a command can contain secrets
 				return fmt.Errorf("the witness %s is still handing over the control group%.0w", leader, ErrNotLeader)
 			}
-			return n.callJSON(ctx, leader, methodCommand, o, &struct{}{})
+			_, err := methodCommand.Call(ctx, n.Call, leader, o)
+			return err
 		},
 		Again: func(err error) bool {
 			return errors.Is(err, ErrNotLeader) || errors.Is(err, ErrUnknownOutcome) || errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoSuchShard)

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/digest"
+	"quorumta/internal/system/rpc"
 )
 
 // ShardDigest is the result of comparing the replicas of a shard.
@@ -39,8 +40,7 @@ func (n *Node) compareShard(ctx context.Context, r digest.Request) ShardDigest {
 	for end := time.Now().Add(election); ; time.Sleep(pause) {
 		failed := ReplicaDigest{Node: n.o.Name, Error: "the shard has no leader"}
 		if leader := n.Leader(r.Shard); leader != "" {
-			var d ShardDigest
-			err := n.callJSON(ctx, leader, digest.MethodCompare, r, &d)
+			d, err := digest.CompareRPC.Call(ctx, n.Call, leader, r)
 			if err == nil {
 				return d
 			}
@@ -103,7 +103,7 @@ func (n *Node) newComparer() (*digest.Comparer, error) {
 		Led:      n.activeLeaderships,
 		Voters:   n.comparableVoters,
 		Replicas: comparedReplicas{n},
-		Ask:      n.callJSON,
+		Ask:      rpc.Untyped(n.Call),
 		Scrub:    n.o.Scrub,
 		Log:      n.o.Log,
 		Meter:    n.o.Meter,

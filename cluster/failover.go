@@ -10,11 +10,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group"
+	"quorumta/internal/system/rpc"
 )
 
 const (
-	methodStanding = "cluster.standing"
-	methodPromises = "cluster.promises"
+	methodStanding rpc.Method[standingRequest, group.Standing] = "cluster.standing"
+	methodPromises rpc.Method[promisesRequest, group.Promises] = "cluster.promises"
 )
 
 // groupPeers implements group.Peers, the queries that a group sends to other nodes outside Raft.
@@ -35,9 +36,8 @@ type standingRequest struct {
 }
 
 // Standing implements group.Peers.
-func (p groupPeers) Standing(ctx context.Context, id raft.ServerID, shard uint16, dead raft.ServerID) (at group.Standing, err error) {
-	err = p.node.callJSON(ctx, nameOf(id), methodStanding, standingRequest{shard, dead}, &at)
-	return at, err
+func (p groupPeers) Standing(ctx context.Context, id raft.ServerID, shard uint16, dead raft.ServerID) (group.Standing, error) {
+	return methodStanding.Call(ctx, p.node.Call, nameOf(id), standingRequest{shard, dead})
 }
 
 // serveStanding returns the local replica's assessment of a leader that the caller suspects to be dead.
@@ -58,9 +58,8 @@ type promisesRequest struct {
 
 // promises returns a shard's group.Options.Promises.
 func (p groupPeers) promises(shard ShardID) func(context.Context, raft.ServerID, uint64) (group.Promises, error) {
-	return func(ctx context.Context, voter raft.ServerID, term uint64) (report group.Promises, err error) {
-		err = p.node.callJSON(ctx, nameOf(voter), methodPromises, promisesRequest{shard, voter, term}, &report)
-		return report, err
+	return func(ctx context.Context, voter raft.ServerID, term uint64) (group.Promises, error) {
+		return methodPromises.Call(ctx, p.node.Call, nameOf(voter), promisesRequest{shard, voter, term})
 	}
 }
 

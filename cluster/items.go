@@ -7,17 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/rpc"
 )
 
 // RPC methods that return an item's content, decrypted and as it is stored.
 const (
-	methodContent       = "cluster.content"
-	methodStoredContent = "cluster.stored_content"
+	methodContent       rpc.Method[uint64, rpc.Raw]    = "cluster.content"
+	methodStoredContent rpc.Method[uint64, storedItem] = "cluster.stored_content"
 )
 
 // Item describes a versioned cluster object, such as a configuration or a certificate.
@@ -45,7 +45,7 @@ func (n *Node) Content(ctx context.Context, x Item) (content []byte, err error) 
 		return nil, fmt.Errorf("cannot fetch %s version %d: %w%.0w", x.Name, x.Number, &encryption.MissingKeyError{ID: x.Key}, ErrNoContent)
 	}
 	err = n.fetchItem(x, func(from string) (err error) {
-		content, err = n.Call(ctx, from, methodContent, []byte(strconv.FormatUint(x.Number, 10)))
+		content, err = methodContent.Call(ctx, n.Call, from, x.Number)
 		if hash := sha256.Sum256(content); err == nil && !bytes.Equal(hash[:], x.Hash) {
 			return ErrNoContent
 		}
@@ -62,9 +62,9 @@ func (n *Node) Content(ctx context.Context, x Item) (content []byte, err error) 
 func (n *Node) StoredContent(ctx context.Context, x Item) ([]byte, error) {
 	if x.Key != 0 {
 		var s storedItem
-		err := n.fetchItem(x, func(from string) error {
-			s = storedItem{}
-			if err := n.callJSON(ctx, from, methodStoredContent, x.Number, &s); err != nil || s.Item.Key != 0 {
+		err := n.fetchItem(x, func(from string) (err error) {
+			s, err = methodStoredContent.Call(ctx, n.Call, from, x.Number)
+			if err != nil || s.Item.Key != 0 {
 				return err
 			}
 			return ErrNoContent // that replica is behind
@@ -111,11 +111,7 @@ func (n *Node) fetchItem(x Item, fetch func(from string) error) error {
 }
 
 // serveContent implements methodContent.
-func (n *Node) serveContent(_ context.Context, _ string, request []byte) ([]byte, error) {
-	number, err := strconv.ParseUint(string(request), 10, 64)
-	if err != nil {
-		return nil, fmt.Errorf("another node requested a configuration, certificate or token with an invalid version number: %w", err)
-	}
+func (n *Node) serveContent(_ context.Context, number uint64) (rpc.Raw, error) {
 	return n.localContent(number)
 }
 

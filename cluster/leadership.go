@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/lead"
+	"quorumta/internal/system/rpc"
 )
 
 // ledGroups adapts this node's replicas to lead.Groups.
@@ -50,7 +51,7 @@ func (n *Node) newMover() *lead.Mover {
 			return !ok || x.Leaving
 		},
 		Unfit: n.ineligibleToLead,
-		Ask:   n.callJSON,
+		Ask:   rpc.Untyped(n.Call),
 		Log:   n.o.Log,
 	})
 }
@@ -71,7 +72,8 @@ func (n *Node) Transfer(ctx context.Context, shard ShardID, to string) error {
 	if leader == to {
 		return nil
 	}
-	return n.callJSON(ctx, leader, lead.MethodTransfer, lead.Request{Shard: shard, To: to}, &struct{}{})
+	_, err := lead.TransferRPC.Call(ctx, n.Call, leader, lead.Request{Shard: shard, To: to})
+	return err
 }
 
 // Drain transfers all of this node's leaderships and declines new ones until the process exits. It returns

@@ -10,6 +10,7 @@ import (
 	"quorumta/cluster/identity"
 	"quorumta/cluster/peers"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/rpc"
 )
 
 // Nodes normally fetch a newer map from a member that reports one. A node that was down while the
@@ -17,7 +18,7 @@ import (
 // to nodes that reject them or stay behind (PROTOCOL 62).
 
 const (
-	methodMap = "cluster.map"
+	methodMap rpc.Method[struct{}, control.Map] = "cluster.map"
 	// mapTimeout limits fetching or pushing a map.
 	mapTimeout = time.Second
 	// pushDelay is how long other members get to fetch a new map before it is pushed to them.
@@ -46,8 +47,8 @@ func (n *Node) syncMap(ctx context.Context, name string, r peers.Report) {
 func (n *Node) fetchMap(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
 	defer cancel()
-	var m control.Map
-	if err := n.callJSON(ctx, name, methodMap, struct{}{}, &m); err != nil {
+	m, err := methodMap.Call(ctx, n.Call, name, struct{}{})
+	if err != nil {
 		return err
 	}
 	if m.Version > 0 && n.checkMap(ctx, name, m) && n.trustsMapOf(name) {
@@ -64,7 +65,7 @@ func (n *Node) pushMap(ctx context.Context, name string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
 	defer cancel()
-	if _, err := n.Call(ctx, name, wire.IntroduceMethod, m.Encode()); err != nil {
+	if _, err := wire.IntroduceRPC.Call(ctx, n.Call, name, m.Encode()); err != nil {
 		n.o.Log.Debug("cannot push the cluster map", "to", name, "err", err)
 	}
 }

@@ -8,11 +8,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/replicas"
+	"quorumta/internal/system/rpc"
 )
 
 const (
-	methodReleased = "cluster.released"
-	releaseTimeout = time.Second
+	methodReleased rpc.Method[replicas.Request, bool] = "cluster.released"
+	releaseTimeout                                    = time.Second
 )
 
 // isReleased queries the shard's leader and reports whether this node's replica has been removed from the
@@ -24,8 +25,7 @@ func (n *Node) isReleased(ctx context.Context, r replicas.Request) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	var yes bool
-	err := n.callJSON(ctx, leader, methodReleased, r, &yes)
+	yes, err := methodReleased.Call(ctx, n.Call, leader, r)
 	return err == nil && yes
 }
 

@@ -10,7 +10,6 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/jsoncall"
 	"quorumta/cluster/wire"
 )
 
@@ -170,8 +169,7 @@ func (n *Node) queryUnknownSeeds(ctx context.Context) {
 	calls.Go(func() { _ = port.Run(query) }) // only closes the connections
 	for name := range seeds {
 		calls.Go(func() {
-			var theirs control.Map
-			if jsoncall.Call(port.Call).Do(query, name, methodMap, struct{}{}, &theirs) == nil && theirs.Version > 0 {
+			if theirs, err := methodMap.Call(query, port.Call, name, struct{}{}); err == nil && theirs.Version > 0 {
 				n.awaitControlLeadership(ctx)
 				n.checkMap(ctx, name, theirs)
 			}

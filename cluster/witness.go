@@ -30,7 +30,8 @@ var ErrRestricted = errors.New("with encryption on, a witness has no access to m
 // secrets, and checkOrder limits methodCommand.
 var witnessMethods = []string{
 	// Membership and Raft.
-	methodPing, bootstrap.Method, wire.IntroduceMethod, methodMap, methodCommand, methodReleased, methodStanding, methodPromises, "cluster.replica",
+	string(methodPing), string(bootstrap.Method), wire.IntroduceMethod, string(methodMap), string(methodCommand),
+	string(methodReleased), string(methodStanding), string(methodPromises), "cluster.replica",
 	// Comparing clocks.
 	"queue.clock",
 	// Renewing its own certificate, and naming a member that can admit a node.

@@ -6,13 +6,13 @@ import (
 	"fmt"
 
 	"quorumta/delivery"
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue"
-	"quorumta/queue/call"
 )
 
 // callBounce is the RPC that makes a shard's leader bounce a message.
-const callBounce = "delivery.bounce"
+const callBounce rpc.Method[bounceRequest, bounceResponse] = "delivery.bounce"
 
 // bounceRequest and bounceResponse are the messages of callBounce. Refused is the reason for a refusal, and
 // NotFound means that the message is not queued.
@@ -30,7 +30,7 @@ type (
 
 // wireBounce registers the bounce RPC and admin action, so that any node can serve the command.
 func (n *node) wireBounce() {
-	n.cluster.Handle(callBounce, call.HandlerOf(func(ctx context.Context, b bounceRequest) (bounceResponse, error) {
+	callBounce.Handle(n.cluster, func(ctx context.Context, b bounceRequest) (bounceResponse, error) {
 		err := n.delivery.Bounce(ctx, b.ID, b.By, b.Why)
 		switch {
 		case errors.Is(err, queue.ErrNotFound):
@@ -39,7 +39,7 @@ func (n *node) wireBounce() {
 			return bounceResponse{Refused: err.Error()}, nil
 		}
 		return bounceResponse{}, err
-	}))
+	})
 	n.admin.Bounce(n.bounce)
 }
 
@@ -53,7 +53,7 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, by, reason string)
 	if leader == "" || leader == n.file.Node {
 		return fmt.Errorf("%w: shard %d currently has no leader that can deliver", queue.ErrUnavailable, id.Shard())
 	}
-	a, err := call.Do[bounceRequest, bounceResponse](ctx, n.cluster.Call, leader, callBounce, bounceRequest{id, by, reason})
+	a, err := callBounce.Call(ctx, n.cluster.Call, leader, bounceRequest{id, by, reason})
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: cannot forward the request to %s: %w", queue.ErrUnavailable, leader, err)

@@ -8,26 +8,26 @@ import (
 	"quorumta/delivery/explain"
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
-	"quorumta/queue/call"
 )
 
 // RPCs that ask a shard's leader why a message is waiting and how it is routed.
 const (
-	callExplain = "delivery.explain"
-	callTrace   = "delivery.trace"
+	callExplain rpc.Method[mail.MessageID, []explain.Waiting] = "delivery.explain"
+	callTrace   rpc.Method[mail.MessageID, []explain.Traced]  = "delivery.trace"
 )
 
 // wireExplain registers the RPCs and the admin handler that explain why a message is waiting.
 func (n *node) wireExplain() {
-	n.cluster.Handle(callExplain, call.HandlerOf(func(_ context.Context, id mail.MessageID) ([]explain.Waiting, error) {
+	callExplain.Handle(n.cluster, func(_ context.Context, id mail.MessageID) ([]explain.Waiting, error) {
 		all, _ := n.delivery.Explain(id)
 		return all, nil
-	}))
-	n.cluster.Handle(callTrace, call.HandlerOf(func(ctx context.Context, id mail.MessageID) ([]explain.Traced, error) {
+	})
+	callTrace.Handle(n.cluster, func(ctx context.Context, id mail.MessageID) ([]explain.Traced, error) {
 		all, _ := n.delivery.Trace(ctx, id)
 		return all, nil
-	}))
+	})
 	n.admin.Explain(func(ctx context.Context, id mail.MessageID, routes bool) map[uint32]admin.Explanation {
 		out := map[uint32]admin.Explanation{}
 		explained := func(context.Context, mail.MessageID) ([]explain.Waiting, bool) { return n.delivery.Explain(id) }
@@ -46,15 +46,15 @@ func (n *node) wireExplain() {
 	})
 }
 
-// queryShardLeader calls local, and falls back to the RPC name on the shard's leader if that is another node.
+// queryShardLeader calls local, and falls back to method on the shard's leader if that is another node.
 // It returns nil if no leader responds in time.
-func queryShardLeader[T any](ctx context.Context, n *node, id mail.MessageID, timeout time.Duration, name string, local func(context.Context, mail.MessageID) ([]T, bool)) []T {
+func queryShardLeader[T any](ctx context.Context, n *node, id mail.MessageID, timeout time.Duration, method rpc.Method[mail.MessageID, []T], local func(context.Context, mail.MessageID) ([]T, bool)) []T {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	all, ok := local(ctx, id)
 	if leader := n.cluster.Leader(id.Shard()); !ok && leader != "" && leader != n.file.Node {
 		var err error
-		if all, err = call.Do[mail.MessageID, []T](ctx, n.cluster.Call, leader, name, id); err != nil {
+		if all, err = method.Call(ctx, n.cluster.Call, leader, id); err != nil {
 			n.log.DebugContext(ctx, "failed to ask the shard leader why a message is waiting", "id", id, "leader", leader, "error", err)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/admin/stats"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/rpc"
 	"quorumta/node/keys/enroll"
-	"quorumta/queue/call"
 	"quorumta/smtp"
 )
 
@@ -35,11 +35,7 @@ func (n *node) wireRecords() {
 			Witnesses: n.liveWitnesses, Call: n.cluster.Call, Log: n.log,
 		}),
 	}
-	for _, methods := range []map[string]call.Handler{n.records.Stats.Handlers(), n.records.Rejections.Handlers(), n.records.Audit.Handlers()} {
-		for method, h := range methods {
-			n.cluster.Handle(method, h)
-		}
-	}
+	rpc.Register(n.cluster, n.records.Stats.Handlers(), n.records.Rejections.Handlers(), n.records.Audit.Handlers())
 	n.admin.SetRecords(n.records)
 }
 

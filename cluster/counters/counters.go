@@ -13,14 +13,14 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/cluster/jsoncall"
+	"quorumta/internal/system/rpc"
 )
 
 // RPC methods.
 const (
-	methodCount = "counters.count"
-	methodSync  = "counters.hand"
-	methodList  = "counters.list"
+	methodCount rpc.Method[[]op, []opResult]          = "counters.count"
+	methodSync  rpc.Method[syncRequest, syncResponse] = "counters.hand"
+	methodList  rpc.Method[query, []Item]             = "counters.list"
 )
 
 // Count is the result of counting under a key.
@@ -58,7 +58,7 @@ type Options struct {
 // done.
 type Counters struct {
 	o       Options
-	call    jsoncall.Call
+	call    rpc.Transport
 	buckets [buckets]*bucket
 	credits credits
 	view    atomic.Pointer[view]
@@ -102,11 +102,11 @@ func New(o Options) (*Counters, error) {
 
 // Handlers returns the RPC handlers that must be registered for other nodes, by method name.
 func (c *Counters) Handlers() map[string]func(ctx context.Context, from string, request []byte) ([]byte, error) {
-	return map[string]func(context.Context, string, []byte) ([]byte, error){
-		methodCount: jsoncall.Handler(func(ctx context.Context, ops []op) ([]opResult, error) { return c.executeLocally(ctx, ops), nil }),
-		methodSync:  jsoncall.Handler(c.serveSync),
-		methodList:  jsoncall.Handler(c.listLocal),
-	}
+	handlers := rpc.Handlers{}
+	methodCount.Handle(handlers, func(ctx context.Context, ops []op) ([]opResult, error) { return c.executeLocally(ctx, ops), nil })
+	methodSync.Handle(handlers, c.serveSync)
+	methodList.Handle(handlers, c.listLocal)
+	return handlers
 }
 
 // maintenanceInterval is the interval of the background tasks.
@@ -241,7 +241,7 @@ func (c *Counters) opBatcher(node string) *batcher[op, opResult] {
 	return batcherFor(c, c.opBatchers, node, func(ctx context.Context, ops []op) (responses []opResult, err error) {
 		ctx, cancel := context.WithTimeout(ctx, opTimeout)
 		defer cancel()
-		err = c.call.Do(ctx, node, methodCount, ops, &responses)
+		responses, err = methodCount.Call(ctx, c.call, node, ops)
 		if err == nil && len(responses) != len(ops) {
 			err = errShort
 		}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -43,25 +42,23 @@ func (q query) matches(k Key) bool {
 // used the most of their limit. If some members do not respond, it returns the others' keys together with an
 // error that names them.
 func (c *Counters) List(ctx context.Context, set, name string, limit int) ([]Item, error) {
-	all, q := c.view.Load().all, query{Set: set, Name: name, Most: limit}
-	lists, errs := make([][]Item, len(all)), make([]error, len(all))
-	var queries sync.WaitGroup
-	for i, m := range all {
-		queries.Go(func() {
-			if m.Name == c.o.Node {
-				lists[i], errs[i] = c.listLocal(ctx, q)
-				return
-			}
-			ctx, cancel := context.WithTimeout(ctx, syncTimeout)
-			defer cancel()
-			if err := c.call.Do(ctx, m.Name, methodList, q, &lists[i]); err != nil {
-				errs[i] = fmt.Errorf("cannot read the rate limit counters from member %s: %w", m.Name, err)
-			}
-		})
+	q := query{Set: set, Name: name, Most: limit}
+	var nodes []string
+	for _, n := range c.view.Load().all {
+		if n.Name != c.o.Node {
+			nodes = append(nodes, n.Name)
+		}
 	}
-	queries.Wait()
+	items, err := c.listLocal(ctx, q)
+	errs := []error{err}
+	for _, r := range methodList.CallAll(ctx, c.call, nodes, syncTimeout, q) {
+		if r.Err != nil {
+			errs = append(errs, fmt.Errorf("cannot read the rate limit counters from member %s: %w", r.Node, r.Err))
+		}
+		items = append(items, r.Response...)
+	}
 	byKey := map[Key]Item{}
-	for _, x := range slices.Concat(lists...) {
+	for _, x := range items {
 		if before, ok := byKey[x.Key]; !ok || before.Used < x.Used {
 			byKey[x.Key] = x
 		}

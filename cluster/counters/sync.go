@@ -80,8 +80,8 @@ func (c *Counters) sendBuckets(ctx context.Context, m Member, batch syncRequest)
 // sendSync sends a syncRequest to a member, and merges the records in its response.
 func (c *Counters) sendSync(ctx context.Context, node string, x syncRequest) error {
 	x.From, x.Boot = c.o.Node, c.o.Boot
-	var k syncResponse
-	if err := c.call.Do(ctx, node, methodSync, x, &k); err != nil {
+	k, err := methodSync.Call(ctx, c.call, node, x)
+	if err != nil {
 		return err
 	}
 	for i := range k.Records {

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"quorumta/internal/system/rpc"
 )
 
 const (
@@ -35,6 +37,10 @@ const (
 	MethodCompare = "cluster.digest"
 	MethodAt      = "cluster.digest_at"
 	MethodVerdict = "cluster.digest_verdict"
+
+	CompareRPC rpc.Method[Request, Shard]             = MethodCompare
+	AtRPC      rpc.Method[CheckpointRequest, Replica] = MethodAt
+	VerdictRPC rpc.Method[Verdict, struct{}]          = MethodVerdict
 )
 
 // Shard is the result of comparing the replicas of a shard.
@@ -181,7 +187,8 @@ func (c *Comparer) queryVoter(ctx context.Context, v Voter, at CheckpointRequest
 		ctx, cancel = context.WithTimeout(ctx, replicaTimeout+responseSlack)
 		defer cancel()
 	}
-	if err := c.o.Ask(ctx, v.Node, MethodAt, at, &found); err != nil {
+	found, err := AtRPC.CallUntyped(ctx, c.o.Ask, v.Node, at)
+	if err != nil {
 		found = Replica{Error: err.Error()}
 	}
 	found.Node = v.Node

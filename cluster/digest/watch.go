@@ -164,7 +164,7 @@ func (c *Comparer) compareAndNotify(ctx context.Context, r Request) error {
 			for _, name := range diverged {
 				v.Wrong = v.Wrong || name == replica.Node
 			}
-			if err := c.o.Ask(ctx, replica.Node, MethodVerdict, v, &struct{}{}); err != nil {
+			if _, err := VerdictRPC.CallUntyped(ctx, c.o.Ask, replica.Node, v); err != nil {
 				c.o.Log.Info("failed to send the result of a replica comparison to a node", "shard", r.Shard, "member", replica.Node, "err", err)
 			}
 		})

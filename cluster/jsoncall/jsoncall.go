@@ -4,8 +4,6 @@ package jsoncall
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 
 	"quorumta/internal/system/rpc"
 )
@@ -15,14 +13,7 @@ type Call func(ctx context.Context, node, method string, request []byte) ([]byte
 
 // Do calls a method with a JSON request, and decodes the response into resp.
 func (c Call) Do(ctx context.Context, node, method string, request, resp any) error {
-	body, err := rpc.Method[any, json.RawMessage](method).Call(ctx, c, node, request)
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(body, resp); err != nil {
-		return fmt.Errorf("cannot decode the response of node %s to the %q request: %w", node, method, err)
-	}
-	return nil
+	return rpc.Untyped(c)(ctx, node, method, request, resp)
 }
 
 // Handler adapts a typed function to an RPC handler. An empty request decodes as the zero value, and a very

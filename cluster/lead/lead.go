@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"quorumta/cluster/peers"
+	"quorumta/internal/system/rpc"
 )
 
 const (
@@ -39,6 +40,9 @@ const (
 const (
 	MethodTransfer = "cluster.transfer"
 	MethodNotice   = "cluster.notice"
+
+	TransferRPC rpc.Method[Request, struct{}] = MethodTransfer
+	NoticeRPC   rpc.Method[uint16, struct{}]  = MethodNotice
 )
 
 // Groups gives access to this node's replicas. It must be safe for concurrent use.
@@ -224,7 +228,7 @@ func (m *Mover) transfer(ctx context.Context, shard uint16, to string, first fun
 func (m *Mover) notifyTarget(ctx context.Context, shard uint16, to string) {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
-	if err := m.o.Ask(ctx, to, MethodNotice, shard, &struct{}{}); err != nil {
+	if _, err := NoticeRPC.CallUntyped(ctx, m.o.Ask, to, shard); err != nil {
 		m.o.Log.Info("failed to announce a leadership transfer to its target", "shard", shard, "to", to, "err", err)
 	}
 }

@@ -7,18 +7,22 @@ import (
 	"strings"
 
 	"quorumta/cluster/control"
+	"quorumta/internal/system/rpc"
 )
 
 // IntroduceMethod is the only RPC that a node may call without being a known member. It still needs
 // the cluster's ID and a node certificate of the cluster's CA.
 const IntroduceMethod = "cluster.introduce"
 
+// IntroduceRPC is IntroduceMethod with its request and response types.
+const IntroduceRPC rpc.Method[rpc.Raw, rpc.Raw] = IntroduceMethod
+
 // Introduction handles IntroduceMethod. member reports whether the caller is a known member.
 type Introduction func(from control.Certificate, member bool, request []byte) error
 
 // HandleIntroductions sets the handler of IntroduceMethod. It is called before Run.
 func (p *Port) HandleIntroductions(h Introduction) {
-	p.Handle(IntroduceMethod, func(ctx context.Context, _ string, request []byte) ([]byte, error) {
+	IntroduceRPC.Handle(p, func(ctx context.Context, request rpc.Raw) (rpc.Raw, error) {
 		c, _ := ctx.Value(callerKey{}).(caller)
 		return nil, h(c.certificate, !c.nonMember, request)
 	})

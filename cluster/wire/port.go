@@ -112,7 +112,7 @@ func New(o Options) (*Port, error) {
 	p.handshakes.addMembers(o.Members)
 	p.traffic.setMembers(nameOf(o.Self), o.Members)
 	p.calls = newRPCEndpoint(p)
-	p.Handle(replicaMethod, p.serveReplica)
+	replicaMethod.Handle(p, p.serveReplica)
 	var err error
 	p.rejected, err = o.Meter.Int64Counter("quorumta_raft_refused_connections",
 		metric.WithDescription("Connections rejected by the cluster port; by reason"))

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"quorumta/internal/system/rpc"
 )
 
 // replicaMethod is the RPC that carries requests between the replicas of a shard, outside Raft. A request
@@ -13,7 +15,7 @@ import (
 //	shard   2 bytes, big endian
 //	length  2 bytes
 //	to      the recipient's Raft ID
-const replicaMethod = "cluster.replica"
+const replicaMethod rpc.Method[rpc.Raw, rpc.Raw] = "cluster.replica"
 
 // minChunkBytes is the size from which a response is counted as a snapshot chunk. Other responses are short.
 const minChunkBytes = 1 << 10
@@ -31,11 +33,11 @@ func (l *Layer) Serve(h Handler) {
 func (l *Layer) Call(ctx context.Context, peer string, request []byte) ([]byte, error) {
 	b := binary.BigEndian.AppendUint16(nil, l.shard)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(peer)))
-	return l.port.Call(ctx, nameOf(peer), replicaMethod, append(append(b, peer...), request...))
+	return replicaMethod.Call(ctx, l.port.Call, nameOf(peer), append(append(b, peer...), request...))
 }
 
 // serveReplica passes a request to the handler of the replica that it addresses.
-func (p *Port) serveReplica(ctx context.Context, _ string, b []byte) ([]byte, error) {
+func (p *Port) serveReplica(ctx context.Context, b rpc.Raw) (rpc.Raw, error) {
 	if len(b) < 4 || len(b)-4 < int(binary.BigEndian.Uint16(b[2:])) {
 		return nil, errors.New("the request from another node is truncated")
 	}

@@ -8,12 +8,12 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/panics"
-	"quorumta/queue/call"
+	"quorumta/internal/system/rpc"
 )
 
 const (
 	// callLocalStatus is the RPC that fetches a member's local status.
-	callLocalStatus = "admin.own"
+	callLocalStatus rpc.Method[struct{}, api.LocalStatus] = "admin.own"
 	// memberTimeout is how long a status request waits for other members.
 	memberTimeout = 2 * time.Second
 )
@@ -22,7 +22,7 @@ const (
 // members fetch it. Call it before the node runs.
 func (s *Server) SetLocalStatus(own func() api.LocalStatus) {
 	s.localStatus = own
-	s.node.Handle(callLocalStatus, call.HandlerOf(func(context.Context, struct{}) (api.LocalStatus, error) { return own(), nil }))
+	callLocalStatus.Handle(s.node, func(context.Context, struct{}) (api.LocalStatus, error) { return own(), nil })
 }
 
 // SetDrift sets the function that compares the members' local files. Call it before Serve.
@@ -40,17 +40,11 @@ func (s *Server) fillLocalStatus(ctx context.Context, status *api.Status) {
 	if s.drift != nil {
 		group.Go(func() { status.Drift = s.drift(ctx) })
 	}
-	for i := range status.Nodes {
-		x := &status.Nodes[i]
-		switch {
-		case x.Name == s.node.Name():
-			x.LocalStatus = s.localStatus()
-		case x.Alive:
-			group.Go(func() {
-				if own, err := call.Do[struct{}, api.LocalStatus](ctx, s.node.Call, x.Name, callLocalStatus, struct{}{}); err == nil {
-					x.LocalStatus = own
-				}
-			})
+	responses := rpc.Responses(callLocalStatus.CallAll(ctx, s.node.Call, s.node.LivePeers(), memberTimeout, struct{}{}))
+	responses[s.node.Name()] = s.localStatus()
+	for i, x := range status.Nodes {
+		if own, ok := responses[x.Name]; ok {
+			status.Nodes[i].LocalStatus = own
 		}
 	}
 	group.Wait()

@@ -16,6 +16,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/clients"
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -24,7 +25,7 @@ import (
 
 // callDrain is the RPC that tells a node to start draining. The response is empty unless it has been told
 // before.
-const callDrain = "admin.drain"
+const callDrain rpc.Method[rpc.Raw, rpc.Raw] = "admin.drain"
 
 // maxLimit is the largest page size of a list.
 const maxLimit = 1000
@@ -64,7 +65,7 @@ type Server struct {
 // drain must start draining this node and return immediately.
 func NewServer(node *cluster.Node, q *queue.Queue, drain func()) *Server {
 	s := &Server{node: node, queue: q, drain: drain}
-	node.Handle(callDrain, func(context.Context, string, []byte) ([]byte, error) {
+	callDrain.Handle(node, func(context.Context, rpc.Raw) (rpc.Raw, error) {
 		if s.drainRequested.Swap(true) {
 			return []byte{1}, nil
 		}
@@ -153,7 +154,7 @@ func (s *Server) drainNode(ctx context.Context, q *api.DrainRequest) (*api.Done,
 			return nil, err
 		}
 	}
-	repeated, err := s.node.Call(ctx, q.Node, callDrain, nil)
+	repeated, err := callDrain.Call(ctx, s.node.Call, q.Node, nil)
 	if err != nil {
 		return nil, fmt.Errorf("cannot drain %s: %w", q.Node, err)
 	}

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/queue/call"
+	"quorumta/internal/system/rpc"
 )
 
 const (
 	// callPort is the RPC that reports whether a member has an API port.
-	callPort = "api.port"
+	callPort rpc.Method[struct{}, bool] = "api.port"
 	// portQueryTimeout limits that RPC, and electionTTL is how long its result is cached.
 	portQueryTimeout = time.Second
 	electionTTL      = 5 * time.Second
@@ -68,6 +68,6 @@ func substitutesForLeader(self, leader string, alive []string, hasPort func(stri
 func (e *election) hasPort(member string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), portQueryTimeout)
 	defer cancel()
-	has, err := call.Do[struct{}, bool](ctx, e.node.Call, member, callPort, struct{}{})
+	has, err := callPort.Call(ctx, e.node.Call, member, struct{}{})
 	return has || err != nil && !errors.Is(err, cluster.ErrNoMethod)
 }

@@ -35,7 +35,6 @@ import (
 	"quorumta/node/rules"
 	"quorumta/node/sockets"
 	"quorumta/queue"
-	"quorumta/queue/call"
 	"quorumta/smtp"
 	"quorumta/smtp/caller"
 )
@@ -96,7 +95,7 @@ func Listener(f *config.File) []smtp.Listener {
 // Open opens the API port, or returns nil if none is configured. The cluster must not be running yet.
 func Open(o Options) (*Port, error) {
 	a := &o.File.API
-	o.Node.Handle(callPort, call.HandlerOf(func(context.Context, struct{}) (bool, error) { return a.Listen != "", nil }))
+	callPort.Handle(o.Node, func(context.Context, struct{}) (bool, error) { return a.Listen != "", nil })
 	if a.Listen == "" {
 		return nil, nil
 	}

@@ -15,6 +15,7 @@ import (
 	"quorumta/cluster/counters"
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/rpc"
 	"quorumta/smtp/rates"
 )
 
@@ -45,9 +46,7 @@ func Of(node *cluster.Node, dir string, now func() time.Time, log *slog.Logger, 
 	if err != nil {
 		return Shared{}, err
 	}
-	for method, h := range c.Handlers() {
-		node.Handle(method, h)
-	}
+	rpc.Register(node, c.Handlers())
 	return Shared{c, now, new(rates.Open), dir, func() bool { return len(node.Nodes()) == 1 }, log}, nil
 }
 

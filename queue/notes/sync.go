@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/call"
 	"quorumta/queue/clock"
 	"quorumta/queue/event"
@@ -15,7 +16,7 @@ import (
 )
 
 const (
-	callNotes = "queue.notes"
+	callNotes rpc.Method[listRequest, listResponse] = "queue.notes"
 	// pollInterval is how often this node checks other shards and retries its own writes. cleanupInterval is how
 	// often a leader looks for expired or misplaced entries.
 	pollInterval        = 500 * time.Millisecond
@@ -59,7 +60,9 @@ type wireEntry struct {
 
 // Handlers returns the RPC handlers, by method name.
 func (b *Board) Handlers() map[string]call.Handler {
-	return map[string]call.Handler{callNotes: call.HandlerOf(b.serveList)}
+	handlers := rpc.Handlers{}
+	callNotes.Handle(handlers, b.serveList)
+	return handlers
 }
 
 // serveList returns a shard's entries to another node, unless its copy is current.
@@ -185,7 +188,7 @@ func (b *Board) fetch(ctx context.Context, shard uint16) {
 		if node != leader && b.o.Replicas.Here(shard) {
 			continue // it may be further behind than this node
 		}
-		a, err := call.Do[listRequest, listResponse](first, b.o.Members.Call, node, callNotes, listRequest{Shard: shard, Sum: known, Paged: true})
+		a, err := callNotes.Call(first, b.o.Members.Call, node, listRequest{Shard: shard, Sum: known, Paged: true})
 		for err == nil && a.More {
 			err = b.fetchNextPage(ctx, node, shard, &a)
 		}
@@ -209,7 +212,7 @@ func (b *Board) fetchNextPage(ctx context.Context, node string, shard uint16, a 
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	q := listRequest{Shard: shard, Paged: true, After: a.Notes[len(a.Notes)-1].Key}
-	next, err := call.Do[listRequest, listResponse](ctx, b.o.Members.Call, node, callNotes, q)
+	next, err := callNotes.Call(ctx, b.o.Members.Call, node, q)
 	a.Notes, a.More = append(a.Notes, next.Notes...), next.More
 	return err
 }

@@ -8,12 +8,13 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/call"
 )
 
 const (
-	callGrant = "queue.permits"
-	callHeld  = "queue.permits.held"
+	callGrant rpc.Method[grantRequest, grantResponse] = "queue.permits"
+	callHeld  rpc.Method[holdingsRequest, holdings]   = "queue.permits.held"
 	// refreshInterval is how often the leaders are polled. A change in demand triggers an earlier poll, but
 	// polls are at least minRefreshGap apart, or minHurriedGap while a connection is changing hands.
 	refreshInterval = 250 * time.Millisecond
@@ -151,9 +152,11 @@ type holdings struct {
 
 // Handlers returns the RPC handlers that other nodes call, by method name.
 func (nd *Node) Handlers() map[string]call.Handler {
-	return map[string]call.Handler{
-		callGrant: call.HandlerOf(nd.serve), callHeld: call.HandlerOf(nd.serveHeld), callChanged: call.HandlerOf(nd.serveChanged),
-	}
+	handlers := rpc.Handlers{}
+	callGrant.Handle(handlers, nd.serve)
+	callHeld.Handle(handlers, nd.serveHeld)
+	callChanged.Handle(handlers, nd.serveChanged)
+	return handlers
 }
 
 // Run keeps renewing this node's permits until ctx is canceled.
@@ -235,7 +238,7 @@ func (nd *Node) requestGrants(ctx context.Context, q grantRequest) (grantRespons
 	if _, isLeader := nd.o.Leaders.Term(q.Shard); isLeader || leader == "" || leader == nd.o.Node {
 		return nd.serve(ctx, q)
 	}
-	return call.Do[grantRequest, grantResponse](ctx, nd.o.Members.Call, leader, callGrant, q)
+	return callGrant.Call(ctx, nd.o.Members.Call, leader, q)
 }
 
 // serve computes a grant for each report. The response is empty unless this node leads the shard.
@@ -278,28 +281,18 @@ func (nd *Node) ensureLedger(ctx context.Context, shard uint16, term uint64) {
 	nd.ledgers.byShard[shard] = b
 	nd.ledgers.mu.Unlock()
 
-	members := append(nd.o.Members.Others(), nd.o.Node)
-	responses := make([]holdings, len(members))
-	errs := make([]error, len(members))
-	var wg sync.WaitGroup
-	for i, node := range members {
-		wg.Go(func() {
-			if node == nd.o.Node {
-				responses[i], errs[i] = nd.serveHeld(ctx, holdingsRequest{shard, term})
-				return
-			}
-			responses[i], errs[i] = call.Do[holdingsRequest, holdings](ctx, nd.o.Members.Call, node, callHeld, holdingsRequest{shard, term})
-		})
-	}
-	wg.Wait()
+	request := holdingsRequest{shard, term}
+	own, err := nd.serveHeld(ctx, request)
+	results := callHeld.CallAll(ctx, nd.o.Members.Call, nd.o.Members.Others(), leaseDuration, request)
+	results = append(results, rpc.Result[holdings]{Node: nd.o.Node, Response: own, Err: err})
 	nd.ledgers.mu.Lock()
 	defer nd.ledgers.mu.Unlock()
 	settled, now := true, nd.o.Now()
-	for i, node := range members {
-		settled = settled && errs[i] == nil
-		for _, r := range responses[i].Reports {
-			if b.keys[r.Key][node] == nil { // otherwise a newer report has arrived
-				b.recordReport(node, r, now)
+	for _, held := range results {
+		settled = settled && held.Err == nil
+		for _, r := range held.Response.Reports {
+			if b.keys[r.Key][held.Node] == nil { // otherwise a newer report has arrived
+				b.recordReport(held.Node, r, now)
 			}
 		}
 	}

@@ -5,13 +5,13 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/queue/call"
+	"quorumta/internal/system/rpc"
 )
 
 // callChanged tells a node that its grants are about to change, so that it reports at once. A connection then
 // passes between nodes in a few round trips. The call is only a hint: older versions do not have it, and find out
 // with their next report.
-const callChanged = "queue.permits.changed"
+const callChanged rpc.Method[struct{}, struct{}] = "queue.permits.changed"
 
 // maxRecalls limits the nodes that are waiting for callChanged. Others find out with their next report.
 const maxRecalls = 64
@@ -40,7 +40,7 @@ func (nd *Node) sendRecalls(ctx context.Context) {
 			calls.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
-				_, _ = call.Do[struct{}, struct{}](ctx, nd.o.Members.Call, node, callChanged, struct{}{})
+				_, _ = callChanged.Call(ctx, nd.o.Members.Call, node, struct{}{})
 			})
 		}
 	}

@@ -24,13 +24,13 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/jsoncall"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/rpc"
 )
 
 const (
 	// Method is the name of the RPC that Status serves.
-	Method = "cluster.bootstrap"
+	Method rpc.Method[struct{}, Status] = "cluster.bootstrap"
 	// timeout limits one round of RPCs.
 	timeout = 2 * time.Second
 	// placeholder is the incarnation of an absent member, which replaces it when it joins.
@@ -53,7 +53,7 @@ type Options struct {
 	Restore func() (id, list string)
 	// Map returns the newest map that this node has.
 	Map  func() control.Map
-	Call jsoncall.Call
+	Call rpc.Transport
 }
 
 // Status is one member's response to a poll.
@@ -146,29 +146,15 @@ func (a *Agreement) Round(ctx context.Context) (Result, error) {
 // poll calls all other initial members concurrently. Absent ones are included, because they may
 // belong to an existing cluster.
 func (a *Agreement) poll(ctx context.Context, self string) (map[string]Status, map[string]error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	statuses, failures := map[string]Status{}, map[string]error{}
-	var mu sync.Mutex // guards both maps
-	var calls sync.WaitGroup
-	for _, name := range a.o.Initial {
-		if name == self {
-			continue
+	others := slices.DeleteFunc(slices.Clone(a.o.Initial), func(name string) bool { return name == self })
+	results := Method.CallAll(ctx, a.o.Call, others, timeout, struct{}{})
+	failures := map[string]error{}
+	for _, r := range results {
+		if r.Err != nil {
+			failures[r.Node] = r.Err
 		}
-		calls.Go(func() {
-			var s Status
-			err := a.o.Call.Do(ctx, name, Method, struct{}{}, &s)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				failures[name] = err
-			} else {
-				statuses[name] = s
-			}
-		})
 	}
-	calls.Wait()
-	return statuses, failures
+	return rpc.Responses(results), failures
 }
 
 // members returns the initial members in order of name, with placeholders for the absent ones.

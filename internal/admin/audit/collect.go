@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/call"
 	"quorumta/queue/event"
 )
@@ -11,11 +12,13 @@ import (
 // With encryption on, a witness must not write to the cluster. The log's leader therefore collects its records.
 
 // callCollect is the RPC that acknowledges records by their IDs, and returns the next waiting ones.
-const callCollect = "audit.collect"
+const callCollect rpc.Method[[]uint64, []Record] = "audit.collect"
 
 // Handlers returns the RPCs that other nodes call.
 func (t *Trail) Handlers() map[string]call.Handler {
-	return map[string]call.Handler{callCollect: call.HandlerOf(t.serveCollect)}
+	handlers := rpc.Handlers{}
+	callCollect.Handle(handlers, t.serveCollect)
+	return handlers
 }
 
 // serveCollect removes the records with the given IDs, which have been replicated, and returns the next ones.
@@ -33,7 +36,7 @@ func (t *Trail) serveCollect(_ context.Context, replicated []uint64) (list []Rec
 func (t *Trail) collect(ctx context.Context, witness string) {
 	var replicated []uint64
 	for {
-		list, err := call.Do[[]uint64, []Record](ctx, t.o.Call, witness, callCollect, replicated)
+		list, err := callCollect.Call(ctx, t.o.Call, witness, replicated)
 		if err != nil || len(list) == 0 {
 			return
 		}

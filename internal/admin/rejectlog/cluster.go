@@ -10,12 +10,13 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/call"
 	"quorumta/queue/search/words"
 )
 
 const (
-	callFind = "refusals.find"
+	callFind rpc.Method[request, response] = "refusals.find"
 	// findTimeout limits the search on one node, and page is how many rejections a Reader fetches at a time.
 	findTimeout = 5 * time.Second
 	page        = 1000
@@ -23,7 +24,9 @@ const (
 
 // Handlers returns the RPC handlers, by method name, that serve searches from other nodes.
 func (l *Log) Handlers() map[string]call.Handler {
-	return map[string]call.Handler{callFind: call.HandlerOf(l.searchLocal)}
+	handlers := rpc.Handlers{}
+	callFind.Handle(handlers, l.searchLocal)
+	return handlers
 }
 
 // searchNode runs a search on one node, locally or by RPC. An older version without the RPC counts as keeping
@@ -37,10 +40,10 @@ func (l *Log) searchNode(ctx context.Context, node string, alive bool, q request
 	case !alive:
 		return a, fmt.Errorf("cannot list the rejections recorded by %s: the node is down", node)
 	default:
-		a, err = call.Do[request, response](ctx, l.o.Call, node, callFind, q)
+		a, err = callFind.Call(ctx, l.o.Call, node, q)
 	}
 	switch {
-	case errors.Is(err, call.ErrNoMethod):
+	case errors.Is(err, rpc.ErrNoMethod):
 		return response{Off: true}, nil
 	case err != nil:
 		return a, fmt.Errorf("cannot list the rejections recorded by %s: %w", node, err)

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/queue/call"
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -17,7 +17,7 @@ const (
 	LiveSpan    = 15 * time.Minute
 	liveSeconds = int64(LiveSpan / time.Second)
 	// callSeconds is the RPC that returns a node's own counts from a given second on.
-	callSeconds = "stats.seconds"
+	callSeconds rpc.Method[int64, tallies] = "stats.seconds"
 	// liveTimeout is how long a query waits for other nodes. It is short because one of them may have just
 	// failed.
 	liveTimeout = 250 * time.Millisecond
@@ -153,11 +153,11 @@ func (l *live) ownFrom(from int64) tallies {
 }
 
 // copyFrom fetches the counts that a node has made since the last copy.
-func (l *live) copyFrom(ctx context.Context, rpc call.Func, node string, now int64) {
+func (l *live) copyFrom(ctx context.Context, send rpc.Transport, node string, now int64) {
 	l.mu.Lock()
 	from := min(l.copiedAt[node], now) - recopySeconds
 	l.mu.Unlock()
-	remote, err := call.Do[int64, tallies](ctx, rpc, node, callSeconds, from)
+	remote, err := callSeconds.Call(ctx, send, node, from)
 	if err != nil {
 		return // the node is down, or runs an older version
 	}

@@ -6,13 +6,14 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/call"
 )
 
 // The RPCs that list a node's buckets with their weights, and that fetch buckets.
 const (
-	callWeights = "stats.weights"
-	callBuckets = "stats.sheets"
+	callWeights rpc.Method[int64, map[bucketID]uint64]      = "stats.weights"
+	callBuckets rpc.Method[[]bucketID, map[bucketID][]byte] = "stats.sheets"
 )
 
 const (
@@ -28,29 +29,29 @@ const (
 
 // Handlers returns the RPC handlers, by method name, that serve buckets to other nodes.
 func (c *Collector) Handlers() map[string]call.Handler {
-	return map[string]call.Handler{
-		callWeights: call.HandlerOf(func(ctx context.Context, from int64) (map[bucketID]uint64, error) {
-			if err := c.waitLoaded(ctx); err != nil {
-				return nil, err
-			}
-			c.countPending(true)
-			return c.store.weights(from), nil
-		}),
-		callSeconds: call.HandlerOf(func(ctx context.Context, from int64) (tallies, error) {
-			if err := c.waitLoaded(ctx); err != nil {
-				return nil, err
-			}
-			c.countPending(false)
-			return c.live.ownFrom(from), nil
-		}),
-		callBuckets: call.HandlerOf(func(_ context.Context, ids []bucketID) (map[bucketID][]byte, error) {
-			buckets := map[bucketID][]byte{}
-			for _, id := range ids[:min(len(ids), copyAtOnce)] {
-				buckets[id] = c.store.data(id)
-			}
-			return buckets, nil
-		}),
-	}
+	handlers := rpc.Handlers{}
+	callWeights.Handle(handlers, func(ctx context.Context, from int64) (map[bucketID]uint64, error) {
+		if err := c.waitLoaded(ctx); err != nil {
+			return nil, err
+		}
+		c.countPending(true)
+		return c.store.weights(from), nil
+	})
+	callSeconds.Handle(handlers, func(ctx context.Context, from int64) (tallies, error) {
+		if err := c.waitLoaded(ctx); err != nil {
+			return nil, err
+		}
+		c.countPending(false)
+		return c.live.ownFrom(from), nil
+	})
+	callBuckets.Handle(handlers, func(_ context.Context, ids []bucketID) (map[bucketID][]byte, error) {
+		buckets := map[bucketID][]byte{}
+		for _, id := range ids[:min(len(ids), copyAtOnce)] {
+			buckets[id] = c.store.data(id)
+		}
+		return buckets, nil
+	})
+	return handlers
 }
 
 // waitLoaded waits until the bucket files have been loaded or ctx is done.
@@ -111,7 +112,7 @@ func (c *Collector) refresh(ctx context.Context) error {
 // copyFrom copies the buckets, starting at minute from, that have a greater weight on the other node than
 // here.
 func (c *Collector) copyFrom(ctx context.Context, node string, from int64) error {
-	remote, err := call.Do[int64, map[bucketID]uint64](ctx, c.o.Call, node, callWeights, from)
+	remote, err := callWeights.Call(ctx, c.o.Call, node, from)
 	if err != nil {
 		return err
 	}
@@ -123,7 +124,7 @@ func (c *Collector) copyFrom(ctx context.Context, node string, from int64) error
 		}
 	}
 	for ids := range slices.Chunk(newer, copyAtOnce) {
-		buckets, err := call.Do[[]bucketID, map[bucketID][]byte](ctx, c.o.Call, node, callBuckets, ids)
+		buckets, err := callBuckets.Call(ctx, c.o.Call, node, ids)
 		if err != nil {
 			return err
 		}

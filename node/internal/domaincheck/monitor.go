@@ -25,17 +25,17 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/cluster"
-	"quorumta/cluster/jsoncall"
 	"quorumta/delivery/outgoing"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/node/rules"
 )
 
 const (
 	// methodProfile is the RPC that returns a node's profile.
-	methodProfile = "domain.profile"
+	methodProfile rpc.Method[profileRequest, profile] = "domain.profile"
 	// profileTimeout limits that RPC, and checkTimeout a whole check.
 	profileTimeout = 15 * time.Second
 	checkTimeout   = time.Minute
@@ -103,7 +103,7 @@ type status struct {
 // New returns a Monitor, and registers its RPC and its metrics. Set must be called before the node runs.
 func New(o Options) (*Monitor, error) {
 	m := &Monitor{o: o, host: thisHost(), reloaded: make(chan struct{}, 1), running: make(chan struct{}, maxChecks), latest: map[string]status{}}
-	o.Node.Handle(methodProfile, jsoncall.Handler(m.profile))
+	methodProfile.Handle(o.Node, m.profile)
 	_, err := o.Meter.Int64ObservableGauge("quorumta_domain_check_errors",
 		metric.WithDescription("Errors in the DNS records of each entry of domain_check.domains. An error remains until a complete check does not find it; by domain, check"),
 		metric.WithInt64Callback(m.observeErrors))
@@ -193,24 +193,21 @@ func (m *Monitor) Check(ctx context.Context, domain string) (*api.DomainReport, 
 
 // collectProfiles adds the profile of each full node to c, or else a finding.
 func (m *Monitor) collectProfiles(ctx context.Context, c *checker, q profileRequest) {
-	ctx, cancel := context.WithTimeout(ctx, profileTimeout)
-	defer cancel()
-	nodes := slices.DeleteFunc(m.o.Node.Nodes(), func(n cluster.NodeStatus) bool { return n.Witness })
-	slices.SortFunc(nodes, func(a, b cluster.NodeStatus) int { return cmp.Compare(a.Name, b.Name) })
-	profiles, errs := make([]profile, len(nodes)), make([]error, len(nodes))
-	var calls sync.WaitGroup
-	for i, n := range nodes {
-		calls.Go(func() { errs[i] = jsoncall.Call(m.o.Node.Call).Do(ctx, n.Name, methodProfile, q, &profiles[i]) })
+	var nodes []string
+	for _, n := range m.o.Node.Nodes() {
+		if !n.Witness {
+			nodes = append(nodes, n.Name)
+		}
 	}
-	calls.Wait()
-	for i, n := range nodes {
-		if errs[i] != nil {
+	slices.Sort(nodes)
+	for _, r := range methodProfile.CallAll(ctx, m.o.Node.Call, nodes, profileTimeout, q) {
+		if r.Err != nil {
 			c.missesNodes = true
-			c.add(temporary(checkSetup, "The node's addresses, keys and certificates were not checked: %v.", errs[i]).on(n.Name))
+			c.add(temporary(checkSetup, "The node's addresses, keys and certificates were not checked: %v.", r.Err).on(r.Node))
 			continue
 		}
-		profiles[i].Node = n.Name
-		c.profiles = append(c.profiles, profiles[i])
+		r.Response.Node = r.Node
+		c.profiles = append(c.profiles, r.Response)
 	}
 	if len(nodes) == 0 {
 		c.missesNodes = true

@@ -199,7 +199,7 @@ func TestChecksumsAreKeyedAndNeverReachAWitness(t *testing.T) {
 	}
 	full.write(t, "password", "other")
 	witness.findings(t)
-	if _, err := witness.Call(t.Context(), "n1", methodInventory, []byte(`"key"`)); err == nil || strings.Contains(strings.Join(witness.received, ""), `"sum"`) {
+	if _, err := methodInventory.Call(t.Context(), witness.Call, "n1", "key"); err == nil || strings.Contains(strings.Join(witness.received, ""), `"sum"`) {
 		t.Errorf("the witness received %q, %v; want no checksums", witness.received, err)
 	}
 }

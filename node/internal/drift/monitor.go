@@ -13,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -22,18 +21,18 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/cluster"
-	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/system/filestamp"
+	"quorumta/internal/system/rpc"
 )
 
 const (
 	// methodInventory returns a full node's inventory to another full node. methodCompare runs a comparison for
 	// a witness.
-	methodInventory = "files.inventory"
-	methodCompare   = "files.compare"
+	methodInventory rpc.Method[string, Inventory]    = "files.inventory"
+	methodCompare   rpc.Method[struct{}, *api.Drift] = "files.compare"
 	// interval separates the comparisons that update the metric, and timeout limits one comparison.
 	interval = 30 * time.Second
 	timeout  = 2 * time.Second
@@ -93,14 +92,13 @@ func New(o Options) (*Monitor, error) {
 	m := &Monitor{o: o, scanning: make(chan struct{}, 1)}
 	m.latest.Store(&api.Drift{})
 	m.cache.Store(&scan{})
-	inventory := jsoncall.Handler(m.inventory)
-	o.Node.Handle(methodInventory, func(ctx context.Context, from string, body []byte) ([]byte, error) {
-		if !slices.ContainsFunc(m.fullNodes(), func(n cluster.NodeStatus) bool { return n.Name == from }) {
-			return nil, errors.New("only full nodes may compare checksums")
+	methodInventory.Handle(o.Node, func(ctx context.Context, key string) (Inventory, error) {
+		if !slices.ContainsFunc(m.fullNodes(), func(n cluster.NodeStatus) bool { return n.Name == rpc.Caller(ctx) }) {
+			return Inventory{}, errors.New("only full nodes may compare checksums")
 		}
-		return inventory(ctx, from, body)
+		return m.inventory(ctx, key)
 	})
-	o.Node.Handle(methodCompare, jsoncall.Handler(func(ctx context.Context, _ struct{}) (*api.Drift, error) { return m.compare(ctx), nil }))
+	methodCompare.Handle(o.Node, func(ctx context.Context, _ struct{}) (*api.Drift, error) { return m.compare(ctx), nil })
 	_, err := o.Meter.Int64ObservableGauge("quorumta_config_file_drift",
 		metric.WithDescription("1 for each file that is missing or unreadable on this node, or different from the other nodes' copy; by file and problem"),
 		metric.WithInt64Callback(m.observe))
@@ -148,30 +146,31 @@ func (m *Monitor) Compare(ctx context.Context) *api.Drift {
 	defer cancel()
 	unknown := &api.Drift{}
 	for _, n := range m.fullNodes() {
-		if d := new(api.Drift); n.Alive && jsoncall.Call(m.o.Node.Call).Do(ctx, n.Name, methodCompare, struct{}{}, d) == nil {
-			return d
-		} else if n.Alive {
-			unknown.Unknown = append(unknown.Unknown, n.Name)
+		if !n.Alive {
+			continue
 		}
+		if d, err := methodCompare.Call(ctx, m.o.Node.Call, n.Name, struct{}{}); err == nil {
+			return d
+		}
+		unknown.Unknown = append(unknown.Unknown, n.Name)
 	}
 	return unknown
 }
 
 // compare implements Compare on a full node.
 func (m *Monitor) compare(ctx context.Context) *api.Drift {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	key, nodes := rand.Text(), slices.DeleteFunc(m.fullNodes(), func(n cluster.NodeStatus) bool { return !n.Alive })
-	inventories, errs := make([]Inventory, len(nodes)), make([]error, len(nodes))
-	var queries sync.WaitGroup
-	for i, n := range nodes {
-		queries.Go(func() { errs[i] = jsoncall.Call(m.o.Node.Call).Do(ctx, n.Name, methodInventory, key, &inventories[i]) })
+	var nodes []string
+	for _, n := range m.fullNodes() {
+		if n.Alive {
+			nodes = append(nodes, n.Name)
+		}
 	}
-	queries.Wait()
-	d, byNode := &api.Drift{}, map[string]Inventory{}
-	for i, n := range nodes {
-		if byNode[n.Name] = inventories[i]; errs[i] != nil {
-			d.Unknown = append(d.Unknown, n.Name)
+	d := &api.Drift{}
+	byNode := map[string]Inventory{}
+	for _, r := range methodInventory.CallAll(ctx, m.o.Node.Call, nodes, timeout, rand.Text()) {
+		byNode[r.Node] = r.Response
+		if r.Err != nil {
+			d.Unknown = append(d.Unknown, r.Node)
 		}
 	}
 	for _, f := range Compare(byNode) {

@@ -27,7 +27,6 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
@@ -117,10 +116,10 @@ func (h *certState) cancelBackoff(directory string) {
 // New returns a Keeper for the certificates in wanted, which may be nil.
 func New(o Options, wanted *config.ACME) (*Keeper, error) {
 	k := &Keeper{o: o, wake: make(chan struct{}, 1), held: map[string]*certState{}}
-	o.Node.Handle(methodChallenge, jsoncall.Handler(func(_ context.Context, c challenge) (struct{}, error) {
+	methodChallenge.Handle(o.Node, func(_ context.Context, c challenge) (struct{}, error) {
 		k.responder.add(c, time.Now())
 		return struct{}{}, nil
-	}))
+	})
 	return k, k.Want(wanted)
 }
 

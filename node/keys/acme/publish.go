@@ -3,16 +3,15 @@ package acme
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/cluster/jsoncall"
+	"quorumta/internal/system/rpc"
 )
 
 const (
 	// methodChallenge is the RPC that gives a member a challenge to serve.
-	methodChallenge = "acme.answer"
+	methodChallenge rpc.Method[challenge, struct{}] = "acme.answer"
 	// publishTimeout limits one such RPC.
 	publishTimeout = 5 * time.Second
 )
@@ -25,21 +24,21 @@ func (k *Keeper) publishChallenges(ctx context.Context, challenges []challenge) 
 // sendChallenges sends the challenges to all members, even those that are not known to be alive: a node that has
 // just started serves its ports before the next poll finds it. An unreachable member is only logged, because the CA
 // may never contact it. The result is an error only if ctx ends.
-func sendChallenges(ctx context.Context, call jsoncall.Call, members []cluster.NodeStatus, challenges []challenge, log *slog.Logger) error {
-	var sending sync.WaitGroup
+func sendChallenges(ctx context.Context, send rpc.Transport, members []cluster.NodeStatus, challenges []challenge, log *slog.Logger) error {
+	var nodes []string
 	for _, x := range members {
-		sending.Go(func() {
-			for _, c := range challenges {
-				bounded, cancel := context.WithTimeout(ctx, publishTimeout)
-				err := call.Do(bounded, x.Name, methodChallenge, c, &struct{}{})
-				cancel()
-				if err != nil {
-					log.Warn("failed to send an ACME challenge to a cluster member", "member", x.Name, "error", err)
-					return
-				}
-			}
-		})
+		nodes = append(nodes, x.Name)
 	}
-	sending.Wait()
+	for _, c := range challenges {
+		var responsive []string
+		for _, r := range methodChallenge.CallAll(ctx, send, nodes, publishTimeout, c) {
+			if r.Err != nil {
+				log.Warn("failed to send an ACME challenge to a cluster member", "member", r.Node, "error", r.Err)
+				continue
+			}
+			responsive = append(responsive, r.Node)
+		}
+		nodes = responsive
+	}
 	return ctx.Err()
 }

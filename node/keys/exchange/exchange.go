@@ -22,18 +22,18 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/rpc"
 	"quorumta/node/keys/authority"
 	"quorumta/node/keys/keyring"
 )
 
 // RPC methods. Their names and JSON may change only with the cluster's format version.
 const (
-	methodBegin  = "authority.begin"
-	methodAdopt  = "authority.adopt"
-	methodSign   = "authority.sign"
-	methodHasKey = "authority.has_key"
+	methodBegin  rpc.Method[beginRequest, beginResponse] = "authority.begin"
+	methodAdopt  rpc.Method[adoptRequest, struct{}]      = "authority.adopt"
+	methodSign   rpc.Method[signRequest, signResponse]   = "authority.sign"
+	methodHasKey rpc.Method[struct{}, bool]              = "authority.has_key"
 )
 
 // mapTimeout is how long a cluster map change may take to reach a member.
@@ -82,20 +82,20 @@ type (
 
 // Handle registers the RPC handlers. It must be called before the node runs.
 func (e *Exchange) Handle() {
-	e.Node.Handle(methodBegin, jsoncall.Handler(e.handleBegin))
-	e.Node.Handle(methodAdopt, jsoncall.Handler(func(_ context.Context, a adoptRequest) (struct{}, error) {
+	methodBegin.Handle(e.Node, e.handleBegin)
+	methodAdopt.Handle(e.Node, func(_ context.Context, a adoptRequest) (struct{}, error) {
 		// Adopted credentials are tied to the configured certificate, which a renewal may just have changed.
 		// Make the ring see the current one.
 		e.Shown()
 		return struct{}{}, e.Ring.Adopt(a.Certificate, a.CA, a.CAKey)
-	}))
-	e.Node.Handle(methodRenew, jsoncall.Handler(func(ctx context.Context, _ struct{}) (Lasting, error) { return e.renewLocally(ctx) }))
-	e.Node.Handle(methodCertify, e.handleCertify)
-	e.Node.Handle(methodHasKey, jsoncall.Handler(func(context.Context, struct{}) (bool, error) {
+	})
+	methodRenew.Handle(e.Node, func(ctx context.Context, _ struct{}) (Lasting, error) { return e.renewLocally(ctx) })
+	methodCertify.Handle(e.Node, e.handleCertify)
+	methodHasKey.Handle(e.Node, func(context.Context, struct{}) (bool, error) {
 		_, err := e.signer()
 		return err == nil, nil
-	}))
-	e.Node.Handle(methodSign, jsoncall.Handler(func(_ context.Context, s signRequest) (signResponse, error) { return e.signLocally(s) }))
+	})
+	methodSign.Handle(e.Node, func(_ context.Context, s signRequest) (signResponse, error) { return e.signLocally(s) })
 }
 
 // handleBegin generates this node's key for a rotation, once it trusts the new CA and finds it valid.
@@ -228,7 +228,7 @@ func (e *Exchange) reissueAll(ctx context.Context, ca *authority.Authority, memb
 		if slices.Contains(out.Signers, x.Name) {
 			a.CAKey = string(key)
 		}
-		if err := e.call(ctx, x.Name, methodAdopt, a, &struct{}{}); err != nil {
+		if _, err := methodAdopt.Call(ctx, e.Node.Call, x.Name, a); err != nil {
 			return nil, fmt.Errorf("%s failed to install its new certificate: %w", x.Name, err)
 		}
 		out.Members = append(out.Members, x.Name)
@@ -252,7 +252,8 @@ func (e *Exchange) beginOnMember(ctx context.Context, name string, ca []byte) (b
 	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
 	defer cancel()
 	for {
-		if err = e.call(ctx, name, methodBegin, beginRequest{ca}, &b); err == nil {
+		b, err = methodBegin.Call(ctx, e.Node.Call, name, beginRequest{ca})
+		if err == nil {
 			return b, nil
 		}
 		select {
@@ -261,11 +262,6 @@ func (e *Exchange) beginOnMember(ctx context.Context, name string, ca []byte) (b
 			return b, err
 		}
 	}
-}
-
-// call makes a JSON RPC to a member.
-func (e *Exchange) call(ctx context.Context, node, method string, request, resp any) error {
-	return jsoncall.Call(e.Node.Call).Do(ctx, node, method, request, resp)
 }
 
 // CA returns the newest trusted CA certificate in PEM.
@@ -286,7 +282,7 @@ func (e *Exchange) Sign(ctx context.Context, name string, key []byte, expires ti
 			return out.Certificate, out.CA, nil
 		}
 		if x.Alive && x.Name != e.Node.Name() {
-			err = e.call(ctx, x.Name, methodSign, s, &out)
+			out, err = methodSign.Call(ctx, e.Node.Call, x.Name, s)
 		}
 	}
 	if err == nil && out.Certificate == "" {
@@ -302,8 +298,7 @@ func (e *Exchange) Signers(ctx context.Context) (names []string) {
 		if !x.Alive {
 			continue
 		}
-		var hasKey bool
-		if err := e.call(ctx, x.Name, methodHasKey, struct{}{}, &hasKey); hasKey || errors.Is(err, cluster.ErrNoMethod) {
+		if hasKey, err := methodHasKey.Call(ctx, e.Node.Call, x.Name, struct{}{}); hasKey || errors.Is(err, cluster.ErrNoMethod) {
 			names = append(names, x.Name)
 		}
 	}

@@ -3,7 +3,6 @@ package exchange
 import (
 	"context"
 	"crypto/x509"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -18,14 +17,15 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/rpc"
 	"quorumta/node/keys/authority"
 	"quorumta/node/keys/keyring"
 )
 
 // RPC methods for renewals.
 const (
-	methodRenew   = "authority.renew"
-	methodCertify = "authority.certify"
+	methodRenew   rpc.Method[struct{}, Lasting]            = "authority.renew"
+	methodCertify rpc.Method[certifyRequest, signResponse] = "authority.certify"
 )
 
 const (
@@ -179,8 +179,7 @@ func (e *Exchange) requestCertificate(ctx context.Context, c certifyRequest) (si
 	}
 	var errs []error
 	for _, name := range names {
-		var s signResponse
-		err := e.call(ctx, name, methodCertify, c, &s)
+		s, err := methodCertify.Call(ctx, e.Node.Call, name, c)
 		if block, _ := pem.Decode([]byte(s.Certificate)); err == nil && block != nil {
 			if err = e.checkDates(block.Bytes); err == nil {
 				return s, nil
@@ -195,33 +194,30 @@ func (e *Exchange) requestCertificate(ctx context.Context, c certifyRequest) (si
 
 // handleCertify issues a certificate for the calling member only. The response is empty if this node lacks the
 // CA key.
-func (e *Exchange) handleCertify(_ context.Context, from string, body []byte) ([]byte, error) {
-	var c certifyRequest
-	if err := json.Unmarshal(body, &c); err != nil {
-		return nil, fmt.Errorf("cannot decode the certificate request from another node: %w", err)
-	}
+func (e *Exchange) handleCertify(ctx context.Context, c certifyRequest) (signResponse, error) {
+	from := rpc.Caller(ctx)
 	public, err := x509.ParsePKIXPublicKey(c.Key)
 	if err != nil {
-		return nil, fmt.Errorf("cannot parse the node's public key: %w", err)
+		return signResponse{}, fmt.Errorf("cannot parse the node's public key: %w", err)
 	}
 	m := e.Node.Map()
 	member, has := m.Member(from)
 	if !has {
-		return nil, fmt.Errorf("cannot issue a certificate to %s, which is not a member of the cluster", from)
+		return signResponse{}, fmt.Errorf("cannot issue a certificate to %s, which is not a member of the cluster", from)
 	}
 	ca, err := e.signer()
 	if errors.Is(err, keyring.ErrNoKey) {
-		return json.Marshal(signResponse{})
+		return signResponse{}, nil
 	}
 	if err != nil {
-		return nil, err
+		return signResponse{}, err
 	}
 	own := slices.DeleteFunc(c.Hosts, func(host string) bool { return impersonatesOther(m, from, host) })
 	cert, err := ca.Sign(public, m.Renewal(member), own, e.Node.Now())
 	if err != nil {
-		return nil, err
+		return signResponse{}, err
 	}
-	return json.Marshal(signResponse{string(cert), string(ca.PEM())})
+	return signResponse{string(cert), string(ca.PEM())}, nil
 }
 
 // impersonatesOther reports whether host is the name of a member other than own, or of the administrator.
@@ -244,7 +240,7 @@ func (e *Exchange) Renew(ctx context.Context, node string) (*api.Renewed, error)
 		var l Lasting
 		err := error(nil)
 		if x.Alive {
-			err = e.call(ctx, x.Name, methodRenew, struct{}{}, &l)
+			l, err = methodRenew.Call(ctx, e.Node.Call, x.Name, struct{}{})
 		} else {
 			err = errors.New("the node is not responding; it will renew its certificate automatically when it is back")
 		}
