@@ -4,11 +4,13 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"quorumta/internal/system/rpc"
 )
 
 const (
 	// methodItemMetadata decrypts an item's hash and label for a full node that lacks the key.
-	methodItemMetadata = "cluster.item_metadata"
+	methodItemMetadata rpc.Method[Item, itemMetadata] = "cluster.item_metadata"
 	// revealInterval separates the attempts to decrypt them, and revealTimeout limits each RPC.
 	revealInterval = 500 * time.Millisecond
 	revealTimeout  = 2 * time.Second
@@ -33,10 +35,11 @@ func (n *Node) serveItemMetadata(_ context.Context, x Item) (itemMetadata, error
 // that Content documents.
 func (n *Node) reveal(ctx context.Context, x Item) (Item, error) {
 	var metadata itemMetadata
-	err := n.fetchItem(x, func(from string) error {
+	err := n.fetchItem(x, func(from string) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, revealTimeout)
 		defer cancel()
-		return n.callJSON(ctx, from, methodItemMetadata, x, &metadata)
+		metadata, err = methodItemMetadata.Call(ctx, n.Call, from, x)
+		return err
 	})
 	x.Hash = metadata.Hash
 	x.Label = metadata.Label

@@ -6,7 +6,7 @@ import (
 	"hash/fnv"
 	"time"
 
-	"quorumta/queue/call"
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -14,7 +14,7 @@ import (
 // The shard with the lowest ID stores the audit log, because shards are retired from the highest ID down.
 
 const (
-	callAudit = "queue.audit"
+	callAudit rpc.Method[state.AuditQuery, state.AuditPage] = "queue.audit"
 	// auditReadTimeout is how long one node may take to return a page.
 	auditReadTimeout = 2 * time.Second
 )
@@ -77,7 +77,7 @@ func (q *Queue) ReadAudit(ctx context.Context, query state.AuditQuery) (state.Au
 	ask := func(node string) (state.AuditPage, error) {
 		ctx, cancel := context.WithTimeout(ctx, auditReadTimeout)
 		defer cancel()
-		return call.Do[state.AuditQuery, state.AuditPage](ctx, q.members.Call, node, callAudit, query)
+		return callAudit.Call(ctx, q.members.Call, node, query)
 	}
 	leader := q.members.Leader(shard)
 	if leader != q.self.Node && q.members.Alive(leader) {

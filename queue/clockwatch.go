@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"quorumta/queue/call"
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/clock"
 )
 
-const callClock = "queue.clock"
+const callClock rpc.Method[struct{}, clockReading] = "queue.clock"
 
 // clockReading is a node's wall-clock time, in milliseconds since 1970.
 type clockReading struct {
@@ -27,7 +27,7 @@ func (q *Queue) newClockWatch() *clock.Watch {
 		Now:    q.o.Now,
 		Others: q.members.Others,
 		Ask: func(ctx context.Context, node string) (time.Time, error) {
-			remote, err := call.Do[struct{}, clockReading](ctx, q.members.Call, node, callClock, struct{}{})
+			remote, err := callClock.Call(ctx, q.members.Call, node, struct{}{})
 			return time.UnixMilli(remote.Milliseconds), err
 		},
 		Observe: func(offset time.Duration) { q.meters.clock.Record(context.Background(), offset.Seconds()) },

@@ -9,16 +9,16 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/batch"
-	"quorumta/queue/call"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
 	"quorumta/queue/state"
 )
 
 const (
-	callFindOriginal = "queue.first"
+	callFindOriginal rpc.Method[dedupRequest, mail.MessageID] = "queue.first"
 	// maxOwnerWait is how long messages wait for their owner shard to get a leader, or a second zone if they
 	// need one. After that another shard accepts them: a duplicate does less harm than mail that cannot be
 	// submitted.
@@ -156,7 +156,7 @@ func (own *ownerShards) First(ctx context.Context, shard uint16, key event.Key) 
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
 	defer own.q.shards.watchLeader(shard, leader, cancel)()
-	return call.Do[dedupRequest, mail.MessageID](ctx, own.q.members.Call, leader, callFindOriginal, req)
+	return callFindOriginal.Call(ctx, own.q.members.Call, leader, req)
 }
 
 // serveFirst looks up a deduplication key. It fails unless this node is the active leader, because a follower

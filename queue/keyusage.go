@@ -5,11 +5,11 @@ import (
 	"maps"
 	"slices"
 
-	"quorumta/queue/call"
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/state"
 )
 
-const callChargedKeys = "queue.chargedKeys"
+const callChargedKeys rpc.Method[uint16, map[string]uint64] = "queue.chargedKeys"
 
 // KeyUsage is how much of its budget for idempotency keys an application uses.
 type KeyUsage struct {
@@ -30,7 +30,7 @@ func (q *Queue) KeyUsage(ctx context.Context) (list []KeyUsage, complete bool) {
 	for _, shard := range q.members.Shards() {
 		counts, err := q.serveChargedKeys(ctx, shard)
 		if leader := q.members.Leader(shard); err != nil && leader != "" && leader != q.self.Node {
-			counts, err = call.Do[uint16, map[string]uint64](ctx, q.members.Call, leader, callChargedKeys, shard)
+			counts, err = callChargedKeys.Call(ctx, q.members.Call, leader, shard)
 		}
 		complete = complete && err == nil
 		for name, n := range counts {

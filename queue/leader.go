@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/attempt"
 	"quorumta/queue/office"
@@ -71,7 +72,7 @@ func (q *Queue) offerForDelivery(shard uint16, ids []mail.MessageID) {
 }
 
 // serveContent returns one part of a message's content to another node.
-func (q *Queue) serveContent(_ context.Context, _ string, request []byte) ([]byte, error) {
+func (q *Queue) serveContent(_ context.Context, request rpc.Raw) (rpc.Raw, error) {
 	return office.ServeContent(q.shards.View, request)
 }
 

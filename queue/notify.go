@@ -8,13 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
-	"quorumta/queue/call"
 	"quorumta/queue/state"
 )
 
 const (
-	callLedTerm = "queue.led"
+	callLedTerm rpc.Method[shardTerm, bool] = "queue.led"
 	// maxOrphanAge is the greatest age of an entry that a new leader reports for its predecessor; entries
 	// replayed after a restart were reported long ago. formerLeaderTimeout limits the RPC to the former
 	// leader.
@@ -101,8 +101,8 @@ type shardTerm struct {
 func (s *shard) notifiedBy(ctx context.Context, node string, term uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, formerLeaderTimeout)
 	defer cancel()
-	wasLeader, err := call.Do[shardTerm, bool](ctx, s.q.members.Call, node, callLedTerm, shardTerm{s.id, term})
-	return wasLeader || errors.Is(err, call.ErrNoMethod)
+	wasLeader, err := callLedTerm.Call(ctx, s.q.members.Call, node, shardTerm{s.id, term})
+	return wasLeader || errors.Is(err, rpc.ErrNoMethod)
 }
 
 // serveLedTerm reports whether the given term is the latest in which this process led the shard. notifiedBy

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/office"
@@ -16,7 +17,7 @@ import (
 )
 
 const (
-	callPropose = "queue.propose"
+	callPropose rpc.Method[rpc.Raw, rpc.Raw] = "queue.propose"
 	// rpcTimeout is how long a request to a leader may take before the leader is looked up again.
 	rpcTimeout = 3 * time.Second
 )
@@ -62,7 +63,7 @@ func (ss *shards) proposeAll(ctx context.Context, shard uint16, groups []event.G
 			downgraded[i] = event.AtLevel(level, g)
 		}
 	}
-	reply, err := ss.node.Call(ctx, leader, callPropose, event.Encode(event.Entry{Groups: downgraded}))
+	reply, err := callPropose.Call(ctx, ss.node.Call, leader, event.Encode(event.Entry{Groups: downgraded}))
 	if err != nil {
 		return repeatVerdict(batch.Verdict{Err: fmt.Errorf("cannot forward the write to node %s: %w", leader, err)}, len(groups))
 	}
@@ -127,7 +128,8 @@ const (
 )
 
 // servePropose proposes the event groups that another node forwarded and returns one result byte per group.
-func (ss *shards) servePropose(ctx context.Context, from string, request []byte) ([]byte, error) {
+func (ss *shards) servePropose(ctx context.Context, request rpc.Raw) (rpc.Raw, error) {
+	from := rpc.Caller(ctx)
 	entry, err := event.Decode(request)
 	if err != nil {
 		return nil, fmt.Errorf("cannot decode the write forwarded by node %s: %w", from, err)

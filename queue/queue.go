@@ -16,9 +16,9 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/attempt"
-	"quorumta/queue/call"
 	"quorumta/queue/clock"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
@@ -261,22 +261,18 @@ func (o Options) withDefaults() Options {
 // registerHandlers registers the queue's RPC handlers with the node. Other nodes may run older or newer
 // versions, so a method's name and encoding may change only with the cluster's format version.
 func (q *Queue) registerHandlers() {
-	q.node.Handle(callPropose, q.shards.servePropose)
-	q.node.Handle(office.CallContent, q.serveContent)
-	q.node.Handle(attempt.Method, call.HandlerOf(q.serveAttempts))
-	q.node.Handle(unsettled.Method, call.HandlerOf(q.unconfirmed.Serve))
-	q.node.Handle(unsettled.MethodAwaited, call.HandlerOf(q.unconfirmed.ServeAwaited))
-	q.node.Handle(callResume, call.HandlerOf(q.serveResume))
-	q.node.Handle(callClock, call.HandlerOf(q.serveClock))
-	q.node.Handle(callFindOriginal, call.HandlerOf(q.owners.serveFirst))
-	q.node.Handle(callChargedKeys, call.HandlerOf(q.serveChargedKeys))
-	q.node.Handle(callAudit, call.HandlerOf(q.serveAudit))
-	q.node.Handle(callLedTerm, call.HandlerOf(q.serveLedTerm))
-	for _, methods := range []map[string]call.Handler{q.queries.Handlers(), q.notes.Handlers(), q.permits.Handlers()} {
-		for method, h := range methods {
-			q.node.Handle(method, h)
-		}
-	}
+	callPropose.Handle(q.node, q.shards.servePropose)
+	office.ContentRPC.Handle(q.node, q.serveContent)
+	attempt.RPC.Handle(q.node, q.serveAttempts)
+	unsettled.RPC.Handle(q.node, q.unconfirmed.Serve)
+	unsettled.AwaitedRPC.Handle(q.node, q.unconfirmed.ServeAwaited)
+	callResume.Handle(q.node, q.serveResume)
+	callClock.Handle(q.node, q.serveClock)
+	callFindOriginal.Handle(q.node, q.owners.serveFirst)
+	callChargedKeys.Handle(q.node, q.serveChargedKeys)
+	callAudit.Handle(q.node, q.serveAudit)
+	callLedTerm.Handle(q.node, q.serveLedTerm)
+	rpc.Register(q.node, q.queries.Handlers(), q.notes.Handlers(), q.permits.Handlers())
 }
 
 // Run performs the queue's background work until ctx ends: it resolves the claims of dead nodes, deletes

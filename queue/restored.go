@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/batch"
-	"quorumta/queue/call"
 	"quorumta/queue/event"
 	"quorumta/queue/office"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
-const callResume = "queue.resume"
+const callResume rpc.Method[resumeRequest, resumeResponse] = "queue.resume"
 
 // Suspension describes why the messages of a restored shard are suspended.
 type Suspension = query.Suspension
@@ -81,7 +81,7 @@ func (q *Queue) resumeShard(ctx context.Context, r resumeRequest) batch.Verdict 
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	a, err := call.Do[resumeRequest, resumeResponse](ctx, q.members.Call, leader, callResume, r)
+	a, err := callResume.Call(ctx, q.members.Call, leader, r)
 	if err == nil && a.Result == 0 {
 		err = batch.ErrNoOffice
 	}

@@ -84,17 +84,17 @@ func TestContentIsServedToOtherNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := append(received(id), "x\r\n"...)
-	if b, err := h.serveContent(t.Context(), "n2", request); err != nil || !slices.Equal(b, want) {
+	if b, err := h.serveContent(t.Context(), request); err != nil || !slices.Equal(b, want) {
 		t.Errorf("serveContent() = %q, %v, want %q", b, err, want)
 	}
 	request, err = json.Marshal(map[string]any{"id": id, "n": 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.serveContent(t.Context(), "n2", request); !errors.Is(err, ErrNotFound) {
+	if _, err := h.serveContent(t.Context(), request); !errors.Is(err, ErrNotFound) {
 		t.Errorf("serveContent() for a missing part = %v, want ErrNotFound", err)
 	}
-	if _, err := h.serveContent(t.Context(), "n2", []byte("{")); err == nil {
+	if _, err := h.serveContent(t.Context(), []byte("{")); err == nil {
 		t.Error("serveContent() with a malformed request succeeded, want an error")
 	}
 }
@@ -102,16 +102,16 @@ func TestContentIsServedToOtherNodes(t *testing.T) {
 func TestProposalsFromOtherNodesAreServed(t *testing.T) {
 	h := open(t, 1, Options{})
 	h.awaitLeader()
-	if _, err := h.shards.servePropose(t.Context(), "n2", []byte{0xff}); err == nil {
+	if _, err := h.shards.servePropose(t.Context(), []byte{0xff}); err == nil {
 		t.Error("servePropose() with a malformed entry succeeded, want an error")
 	}
-	if reply, err := h.shards.servePropose(t.Context(), "n2", event.Encode(event.Entry{})); err != nil || len(reply) != 0 {
+	if reply, err := h.shards.servePropose(t.Context(), event.Encode(event.Entry{})); err != nil || len(reply) != 0 {
 		t.Errorf("servePropose() with an empty entry = %v, %v, want an empty reply", reply, err)
 	}
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	held := event.Encode(event.Entry{Groups: []event.Group{{ID: id, Events: []event.Event{&event.Held{By: "op"}}}}})
 	h.shards.stopLeading(1)
-	reply, err := h.shards.servePropose(t.Context(), "n2", held)
+	reply, err := h.shards.servePropose(t.Context(), held)
 	if v := decodeVerdicts(reply, 1)[0]; err != nil || !v.NotProposed() {
 		t.Errorf("servePropose() on a non-leader = %+v, %v, want not proposed", v, err)
 	}

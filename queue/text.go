@@ -55,7 +55,7 @@ func (q *Queue) readPart(ctx context.Context, a *event.Accepted, n uint32) (part
 		return part, nil
 	}
 	for _, node := range q.members.Holders(a.ID.Shard()) {
-		if b, err := q.members.Call(ctx, node, office.CallContent, req); err == nil && valid(b) {
+		if b, err := office.ContentRPC.Call(ctx, q.members.Call, node, req); err == nil && valid(b) {
 			return part, nil
 		}
 	}

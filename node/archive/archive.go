@@ -42,8 +42,8 @@ var ErrClosed = errors.New("the node is shutting down; send the request to anoth
 // New returns an Archive and registers its RPCs. The node must not be running yet.
 func New(node *cluster.Node) *Archive {
 	a := &Archive{node: node, exports: exports{open: map[string]*export{}}}
-	node.Handle(methodOpen, a.handleOpen)
-	node.Handle(methodRead, a.handleRead)
+	methodOpen.Handle(node, a.handleOpen)
+	methodRead.Handle(node, a.handleRead)
 	return a
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"quorumta/cluster/store/backup"
+	"quorumta/internal/system/rpc"
 )
 
 // A node that makes a backup reads the shards of other leaders by RPC:
@@ -23,8 +23,8 @@ import (
 //
 // Reads must be sequential, but the last one can be repeated.
 const (
-	methodOpen = "archive.lend"
-	methodRead = "archive.read"
+	methodOpen rpc.Method[openRequest, openResponse] = "archive.lend"
+	methodRead rpc.Method[rpc.Raw, rpc.Raw]          = "archive.read"
 
 	idSize = 26 // length of rand.Text
 
@@ -64,24 +64,21 @@ type openResponse struct {
 }
 
 // handleOpen pins a shard that this node leads for another node, and returns its ID and size.
-func (a *Archive) handleOpen(ctx context.Context, _ string, body []byte) ([]byte, error) {
-	var r openRequest
-	if err := json.Unmarshal(body, &r); err != nil {
-		return nil, err
-	}
+func (a *Archive) handleOpen(ctx context.Context, r openRequest) (openResponse, error) {
 	view, done, err := a.pin(ctx, r.Shard)
 	if err != nil {
-		return nil, err
+		return openResponse{}, err
 	}
 	size, err := view.Size()
-	if err == nil {
-		var l openResponse
-		if l, err = a.exports.add(view, size, done); err == nil {
-			return json.Marshal(l)
-		}
+	if err != nil {
+		done()
+		return openResponse{}, err
 	}
-	done()
-	return nil, err
+	handle, err := a.exports.add(view, size, done)
+	if err != nil {
+		done()
+	}
+	return handle, err
 }
 
 // add registers a snapshot and starts streaming it. done is called when the stream ends.
@@ -129,7 +126,7 @@ func (e *exports) releaseAll() {
 }
 
 // handleRead returns the next chunk of a snapshot, and releases it at the end or on error.
-func (a *Archive) handleRead(_ context.Context, _ string, body []byte) ([]byte, error) {
+func (a *Archive) handleRead(_ context.Context, body rpc.Raw) (rpc.Raw, error) {
 	if len(body) != idSize+8 {
 		return nil, errors.New("internal error: another node sent a backup request of the wrong length")
 	}
@@ -181,20 +178,13 @@ type remoteSnapshot struct {
 
 // openRemoteSource pins a shard's snapshot on a remote leader.
 func (a *Archive) openRemoteSource(ctx context.Context, shard uint16, leader string) (*source, error) {
-	body, err := json.Marshal(openRequest{shard})
-	if err != nil {
-		return nil, err
-	}
 	callCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	resp, err := a.node.Call(callCtx, leader, methodOpen, body)
+	handle, err := methodOpen.Call(callCtx, a.node.Call, leader, openRequest{shard})
 	if err != nil {
 		return nil, err
 	}
-	b := remoteSnapshot{a: a, ctx: ctx, node: leader}
-	if err := json.Unmarshal(resp, &b.handle); err != nil {
-		return nil, err
-	}
+	b := remoteSnapshot{a: a, ctx: ctx, node: leader, handle: handle}
 	if len(b.handle.ID) != idSize {
 		return nil, fmt.Errorf("%s returned an invalid snapshot ID for the backup", leader)
 	}
@@ -233,7 +223,7 @@ func (s remoteSnapshot) readChunk(offset int64) (part []byte, err error) {
 	request := binary.BigEndian.AppendUint64([]byte(s.handle.ID), uint64(offset))
 	for range readTries {
 		ctx, cancel := context.WithTimeout(s.ctx, callTimeout)
-		part, err = s.a.node.Call(ctx, s.node, methodRead, request)
+		part, err = methodRead.Call(ctx, s.a.node.Call, s.node, request)
 		cancel()
 		if err == nil || s.ctx.Err() != nil {
 			break

@@ -26,7 +26,7 @@ func TestSnapshotIsReadInOrderAndLastReadRepeats(t *testing.T) {
 		t.Fatal(err)
 	}
 	read := func(offset int) ([]byte, error) {
-		return a.handleRead(t.Context(), "n2", binary.BigEndian.AppendUint64([]byte(l.ID), uint64(offset)))
+		return a.handleRead(t.Context(), binary.BigEndian.AppendUint64([]byte(l.ID), uint64(offset)))
 	}
 	var got []byte
 	for len(got) < len(whole) {
@@ -59,7 +59,7 @@ func TestOutOfOrderSnapshotReadFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.handleRead(t.Context(), "n2", binary.BigEndian.AppendUint64([]byte(l.ID), 5)); err == nil {
+	if _, err := a.handleRead(t.Context(), binary.BigEndian.AppendUint64([]byte(l.ID), 5)); err == nil {
 		t.Error("a read that skips bytes succeeded, want an error")
 	}
 	<-returned // an out-of-order read releases the snapshot

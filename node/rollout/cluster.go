@@ -7,8 +7,8 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/cluster/jsoncall"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/system/rpc"
 )
 
 // Cluster is the part of *cluster.Node that a Rollout uses.
@@ -42,12 +42,12 @@ type (
 
 // RPC methods. Their names and JSON must stay compatible with older versions, which lack the last two.
 const (
-	methodCheck   = "configuration.check"
-	methodState   = "configuration.state"
-	methodCounts  = "configuration.counts"
-	methodMap     = "cluster.map" // served by package cluster
-	methodVersion = "configuration.version"
-	methodReapply = "configuration.reapply"
+	methodCheck   rpc.Method[checkRequest, checkResponse] = "configuration.check"
+	methodState   rpc.Method[struct{}, stateResponse]     = "configuration.state"
+	methodCounts  rpc.Method[uint64, outcomes]            = "configuration.counts"
+	methodMap     rpc.Method[struct{}, mapVersion]        = "cluster.map" // served by package cluster
+	methodVersion rpc.Method[struct{}, mapVersion]        = "configuration.version"
+	methodReapply rpc.Method[struct{}, struct{}]          = "configuration.reapply"
 )
 
 const (
@@ -62,11 +62,6 @@ const (
 // mapVersion is the response to methodVersion, and the part of the response to methodMap that matters here.
 type mapVersion struct {
 	Version uint64 `json:"version"`
-}
-
-// call sends an RPC to a member.
-func (r *Rollout) call(ctx context.Context, node, method string, request, response any) error {
-	return jsoncall.Call(r.o.Node.Call).Do(ctx, node, method, request, response)
 }
 
 // serveVersion returns the version of the cluster map if this node is the control group's active leader, whose
@@ -118,10 +113,9 @@ func (r *Rollout) leaderVersion(ctx context.Context) uint64 {
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncAttemptTimeout)
 	defer cancel()
-	var v mapVersion
-	err := r.call(ctx, leader, methodVersion, struct{}{}, &v)
+	v, err := methodVersion.Call(ctx, r.o.Node.Call, leader, struct{}{})
 	if errors.Is(err, cluster.ErrNoMethod) {
-		err = r.call(ctx, leader, methodMap, struct{}{}, &v)
+		v, err = methodMap.Call(ctx, r.o.Node.Call, leader, struct{}{})
 	}
 	if err != nil {
 		return 0

@@ -306,20 +306,16 @@ func (r *Rollout) Folded(records []state.Record) {
 // clusterOutcomes sums the recent outcomes of all nodes that respond in time. It ignores older versions, which
 // decide on a rollback by their own counts.
 func (r *Rollout) clusterOutcomes(ctx context.Context, number uint64) (sum outcomes) {
-	ctx, cancel := context.WithTimeout(ctx, watchInterval)
-	defer cancel()
-	var mu sync.Mutex
-	var queries sync.WaitGroup
+	var nodes []string
 	for _, n := range r.o.Node.Nodes() {
-		queries.Go(func() {
-			var remote outcomes
-			if n.Alive && r.call(ctx, n.Name, methodCounts, number, &remote) == nil && remote.Attributed {
-				mu.Lock()
-				defer mu.Unlock()
-				sum.add(remote)
-			}
-		})
+		if n.Alive {
+			nodes = append(nodes, n.Name)
+		}
 	}
-	queries.Wait()
+	for _, remote := range methodCounts.CallAll(ctx, r.o.Node.Call, nodes, watchInterval, number) {
+		if remote.Response.Attributed {
+			sum.add(remote.Response)
+		}
+	}
 	return sum
 }

@@ -14,6 +14,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/system/rpc"
 )
 
 // The files of a directory are uploaded to one full node, and the configuration's text names them by their ID.
@@ -38,8 +39,8 @@ func (r *Rollout) isFullNode(name string) bool {
 }
 
 // serveFiles implements fileset.Method.
-func (r *Rollout) serveFiles(_ context.Context, from string, request []byte) ([]byte, error) {
-	if !r.isFullNode(from) {
+func (r *Rollout) serveFiles(ctx context.Context, request fileset.Request) (rpc.Raw, error) {
+	if from := rpc.Caller(ctx); !r.isFullNode(from) {
 		return nil, fmt.Errorf("%s is not a full member of the cluster, so it cannot fetch pushed files", from)
 	}
 	return r.files.Serve(request)

@@ -102,7 +102,7 @@ func TestFilesNeedAMajorityOfFullNodes(t *testing.T) {
 		second.start()
 		first.mustPush(first.prepare(1), 0)
 		expectRuns(t, 1, c.nodes...)
-		if text, err := witness.Call(t.Context(), first.name, fileset.Method, []byte(`{"id":"`+first.runningFiles()+`"}`)); err == nil {
+		if text, err := fileset.Method.Call(t.Context(), witness.Call, first.name, fileset.Request{ID: first.runningFiles()}); err == nil {
 			t.Errorf("a witness fetched %s", text)
 		}
 		if _, err := witness.Stage(api.StageRequest{}); err == nil {

@@ -19,10 +19,10 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/system/rpc"
 )
 
 // fakeCluster runs Rollouts with real files on a real cluster map, without Raft. It needs a synctest bubble.
@@ -202,7 +202,7 @@ func (n *fakeNode) start() {
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
-	n.Handle(methodMap, jsoncall.Handler(func(context.Context, struct{}) (control.Map, error) { return n.Map(), nil }))
+	n.Handle(string(methodMap), rpc.NewHandler(func(context.Context, struct{}) (control.Map, error) { return n.Map(), nil }))
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = n.Run(ctx) })
@@ -294,7 +294,7 @@ func (n *fakeNode) Call(ctx context.Context, name, method string, request []byte
 	if !n.isUp() || !other.isUp() {
 		return nil, cluster.ErrUnreachable
 	}
-	if method == fileset.Method {
+	if method == string(fileset.Method) {
 		n.step()
 	}
 	if h := other.handlers[method]; h != nil {

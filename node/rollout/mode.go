@@ -7,7 +7,6 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"sync"
 	"time"
 
 	"quorumta/cluster"
@@ -188,16 +187,18 @@ func (r *Rollout) serveState(context.Context, struct{}) (stateResponse, error) {
 
 // survey returns the states of the full nodes that respond, and the number of full nodes.
 func (r *Rollout) survey(ctx context.Context) (states []stateResponse, full int) {
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
-	defer cancel()
-	members := slices.DeleteFunc(r.o.Node.Nodes(), func(n cluster.NodeStatus) bool { return n.Witness })
-	states = make([]stateResponse, len(members))
-	var queries sync.WaitGroup
-	for i, n := range members {
-		queries.Go(func() { _ = r.call(ctx, n.Name, methodState, struct{}{}, &states[i]) }) // a failure leaves no digest
+	var nodes []string
+	for _, n := range r.o.Node.Nodes() {
+		if !n.Witness {
+			nodes = append(nodes, n.Name)
+		}
 	}
-	queries.Wait()
-	return slices.DeleteFunc(states, func(s stateResponse) bool { return s.Digest == "" }), len(members)
+	for _, state := range methodState.CallAll(ctx, r.o.Node.Call, nodes, surveyTimeout, struct{}{}) {
+		if state.Response.Digest != "" {
+			states = append(states, state.Response)
+		}
+	}
+	return states, len(nodes)
 }
 
 // isMajority reports whether more than half of the full nodes match.

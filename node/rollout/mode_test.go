@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -8,9 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"context"
-	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/rpc"
 )
 
 // edit replaces the node's file with one for the configuration c, and reloads it.
@@ -91,7 +91,7 @@ func TestJoiningNodeKeepsTheFileOfAnOlderMember(t *testing.T) {
 		c := newFakeCluster(t, 3)
 		old := c.nodes[0]
 		old.mustPush(sharedText(1), 0)
-		old.handlers[methodState] = jsoncall.Handler(func(context.Context, struct{}) (stateResponse, error) { return old.state(), nil })
+		old.handlers[string(methodState)] = rpc.NewHandler(func(context.Context, struct{}) (stateResponse, error) { return old.state(), nil })
 		old.edit(2)
 		c.nodes[2].rebuild(2, true)
 		expectRuns(t, 2, c.nodes[2])

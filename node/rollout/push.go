@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"quorumta/cluster"
@@ -196,11 +195,13 @@ func (r *Rollout) reapplyOnMembers(ctx context.Context, digest string, nodes []a
 	defer cancel()
 	sufficient = true
 	for _, n := range nodes {
-		if n.Down || !errors.Is(r.call(ctx, n.Name, methodReapply, struct{}{}, &struct{}{}), cluster.ErrNoMethod) {
+		if n.Down {
+			continue
+		}
+		if _, err := methodReapply.Call(ctx, r.o.Node.Call, n.Name, struct{}{}); !errors.Is(err, cluster.ErrNoMethod) {
 			continue // awaitApplied reports other failures
 		}
-		var s stateResponse
-		if r.call(ctx, n.Name, methodState, struct{}{}, &s) == nil && s.Digest != digest {
+		if s, err := methodState.Call(ctx, r.o.Node.Call, n.Name, struct{}{}); err == nil && s.Digest != digest {
 			sufficient = false
 		}
 	}
@@ -209,36 +210,31 @@ func (r *Rollout) reapplyOnMembers(ctx context.Context, digest string, nodes []a
 
 // checkOnMembers validates text on all live members concurrently. force accepts missing files.
 func (r *Rollout) checkOnMembers(ctx context.Context, text []byte, force bool) []api.PushedNode {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
+	var live []string
 	nodes := []api.PushedNode{}
 	members := r.recipients()
 	for _, x := range members {
 		nodes = append(nodes, api.PushedNode{Name: x.Name, Down: !x.Alive})
+		if x.Alive {
+			live = append(live, x.Name)
+		}
 	}
 	inventories := make([]drift.Inventory, len(nodes))
-	var queries sync.WaitGroup
-	for i := range nodes {
+	for _, result := range methodCheck.CallAll(ctx, r.o.Node.Call, live, checkTimeout, checkRequest{text}) {
+		i := slices.IndexFunc(nodes, func(n api.PushedNode) bool { return n.Name == result.Node })
 		n := &nodes[i]
-		if n.Down {
-			continue
+		c := result.Response
+		switch err := result.Err; {
+		case errors.Is(err, cluster.ErrNoMethod):
+			n.Invalid, n.Error = true, "this node runs an older version that does not support configuration pushes; upgrade it first"
+		case errors.Is(err, cluster.ErrUnreachable):
+			n.Down = true
+		case err != nil:
+			n.Invalid, n.Error = true, err.Error()
+		default:
+			n.Output, n.Invalid, n.StopsMail, inventories[i] = c.Said, c.Wrong, c.Stops, c.Files
 		}
-		queries.Go(func() {
-			var c checkResponse
-			err := r.call(ctx, n.Name, methodCheck, checkRequest{text}, &c)
-			switch {
-			case errors.Is(err, cluster.ErrNoMethod):
-				n.Invalid, n.Error = true, "this node runs an older version that does not support configuration pushes; upgrade it first"
-			case errors.Is(err, cluster.ErrUnreachable):
-				n.Down = true
-			case err != nil:
-				n.Invalid, n.Error = true, err.Error()
-			default:
-				n.Output, n.Invalid, n.StopsMail, inventories[i] = c.Said, c.Wrong, c.Stops, c.Files
-			}
-		})
 	}
-	queries.Wait()
 	reportMissingFiles(nodes, members, inventories, force)
 	return nodes
 }
@@ -257,8 +253,7 @@ func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer) {
 			if n.Down || n.Active {
 				continue
 			}
-			var s stateResponse
-			err := r.call(ctx, n.Name, methodState, struct{}{}, &s)
+			s, err := methodState.Call(ctx, r.o.Node.Call, n.Name, struct{}{})
 			if n.Active, n.Error = err == nil && s.Digest == out.Pushed.Digest, s.Error; n.Active {
 				n.Error = ""
 			}

@@ -77,8 +77,8 @@ func TestRepeatedPushOverwritesEdits(t *testing.T) {
 			c := newFakeCluster(t, 3)
 			leader, other := c.nodes[0], c.nodes[1]
 			if old {
-				delete(leader.handlers, methodVersion)
-				delete(leader.handlers, methodReapply)
+				delete(leader.handlers, string(methodVersion))
+				delete(leader.handlers, string(methodReapply))
 			}
 			other.mustPush(sharedText(1), 0)
 			leader.writeFile(nodeText("n1") + sharedText(2))
@@ -102,8 +102,8 @@ func TestPushReportsItsReplacement(t *testing.T) {
 		}
 		var later *api.PushAnswer
 		last := c.nodes[2]
-		state := last.handlers[methodState]
-		last.handlers[methodState] = func(ctx context.Context, from string, request []byte) ([]byte, error) {
+		state := last.handlers[string(methodState)]
+		last.handlers[string(methodState)] = func(ctx context.Context, from string, request []byte) ([]byte, error) {
 			if from == "n1" && later == nil {
 				later = c.nodes[1].mustPush(sharedText(3), 0)
 			}

@@ -25,7 +25,6 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
@@ -154,12 +153,12 @@ func (r *Rollout) readStarted(digest string) error {
 // register opens the store of pushed files and serves the RPCs of the other nodes' rollouts.
 func (r *Rollout) register() {
 	r.files = fileset.NewStore(config.PushedFilesDir(r.o.File))
-	r.o.Node.Handle(fileset.Method, r.serveFiles)
-	r.o.Node.Handle(methodCheck, jsoncall.Handler(r.checkLocally))
-	r.o.Node.Handle(methodState, jsoncall.Handler(r.serveState))
-	r.o.Node.Handle(methodCounts, jsoncall.Handler(r.counts.recent))
-	r.o.Node.Handle(methodVersion, jsoncall.Handler(r.serveVersion))
-	r.o.Node.Handle(methodReapply, jsoncall.Handler(r.serveReapply))
+	fileset.Method.Handle(r.o.Node, r.serveFiles)
+	methodCheck.Handle(r.o.Node, r.checkLocally)
+	methodState.Handle(r.o.Node, r.serveState)
+	methodCounts.Handle(r.o.Node, r.counts.recent)
+	methodVersion.Handle(r.o.Node, r.serveVersion)
+	methodReapply.Handle(r.o.Node, r.serveReapply)
 }
 
 // Runs records the digest of the configuration that has just been loaded from the file, and the changed keys

@@ -10,11 +10,11 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
-	"quorumta/queue/call"
+	"quorumta/internal/system/rpc"
 )
 
 // callAlerts is the RPC that returns a member's own alerts.
-const callAlerts = "alarms"
+const callAlerts rpc.Method[struct{}, []api.Alert] = "alarms"
 
 // newAlertWatcher returns the node's alert watcher, and makes the alerts of all nodes available in the admin
 // API.
@@ -24,13 +24,13 @@ func newAlertWatcher(o Options) *alert.Watcher {
 		Node: c.Name(), Gather: o.Gather, Log: o.Log,
 		Extra: func() []api.Alert { return down.alerts(c.Nodes(), c.Status(), time.Now()) },
 		Remote: func(ctx context.Context) (all []api.Alert) {
-			for _, remote := range callOthers[struct{}, []api.Alert](ctx, c, callAlerts, struct{}{}) {
+			for _, remote := range callOthers(ctx, c, callAlerts, struct{}{}) {
 				all = append(all, remote...)
 			}
 			return all
 		},
 	})
-	c.Handle(callAlerts, call.HandlerOf(func(context.Context, struct{}) ([]api.Alert, error) { return w.Local(), nil }))
+	callAlerts.Handle(c, func(context.Context, struct{}) ([]api.Alert, error) { return w.Local(), nil })
 	o.Admin.Alerts(w.All)
 	return w
 }

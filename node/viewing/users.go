@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"quorumta/internal/admin"
-	"quorumta/queue/call"
+	"quorumta/internal/system/rpc"
 )
 
 const (
 	// callUser is the RPC that reports whether a name can log in to a node's web UI.
-	callUser = "view.user"
+	callUser rpc.Method[string, admin.WebUser] = "view.user"
 	// userLookupTimeout is how long the other nodes may take to respond.
 	userLookupTimeout = 3 * time.Second
 )
@@ -33,11 +33,11 @@ func (r *Rooms) registerUserLookup(o Options) {
 		}
 		return user
 	}
-	o.Cluster.Handle(callUser, call.HandlerOf(func(_ context.Context, name string) (admin.WebUser, error) { return local(name), nil }))
+	callUser.Handle(o.Cluster, func(_ context.Context, name string) (admin.WebUser, error) { return local(name), nil })
 	o.Admin.SetWebUsers(func(ctx context.Context, name string) admin.WebUser {
 		ctx, cancel := context.WithTimeout(ctx, userLookupTimeout)
 		defer cancel()
-		user, responses := local(name), callOthers[string, admin.WebUser](ctx, o.Cluster, callUser, name)
+		user, responses := local(name), callOthers(ctx, o.Cluster, callUser, name)
 		if len(responses) < len(o.Cluster.Nodes())-1 {
 			user = max(user, admin.PossibleWebUser)
 		}

@@ -33,8 +33,8 @@ import (
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/security/login"
 	"quorumta/internal/security/login/lockout"
+	"quorumta/internal/system/rpc"
 	"quorumta/internal/system/textfile"
-	"quorumta/queue/call"
 )
 
 // Options holds the dependencies of the web UI. All fields are required.
@@ -92,9 +92,9 @@ func (r *Rooms) Serve(ctx context.Context, listening func()) error {
 
 // New creates the components and registers their RPCs. The cluster must not be running yet.
 func New(o Options) (*Rooms, error) {
-	o.Cluster.Handle(callSites, call.HandlerOf(func(_ context.Context, name string) (*api.Sites, error) { return o.Admin.LocalSites(name), nil }))
+	callSites.Handle(o.Cluster, func(_ context.Context, name string) (*api.Sites, error) { return o.Admin.LocalSites(name), nil })
 	o.Admin.SetSiteCollector(siteCollector(o))
-	o.Cluster.Handle(callApps, call.HandlerOf(func(context.Context, struct{}) ([]api.Application, error) { return o.Applications(), nil }))
+	callApps.Handle(o.Cluster, func(context.Context, struct{}) ([]api.Application, error) { return o.Applications(), nil })
 	r := &Rooms{alerts: newAlertWatcher(o)}
 	r.registerUserLookup(o)
 	if o.File.Web.Listen == "" {
@@ -112,11 +112,11 @@ func New(o Options) (*Rooms, error) {
 
 // RPCs for a node's web UI URL, session keys, destinations, operation progress and applications.
 const (
-	callURL      = "view.where"
-	callKeys     = "view.keys"
-	callSites    = "view.sites"
-	callProgress = "view.work"
-	callApps     = "view.applications"
+	callURL      rpc.Method[struct{}, string]            = "view.where"
+	callKeys     rpc.Method[[]access.Key, []access.Key]  = "view.keys"
+	callSites    rpc.Method[string, *api.Sites]          = "view.sites"
+	callProgress rpc.Method[string, *webui.BulkProgress] = "view.work"
+	callApps     rpc.Method[struct{}, []api.Application] = "view.applications"
 )
 
 // newWebServer creates the web UI server and registers the RPCs that only it needs.
@@ -124,13 +124,13 @@ func newWebServer(o Options, passwords *access.File) (*webui.Server, error) {
 	f := &o.File.Web
 	keys := access.NewKeys(func(ctx context.Context, local []access.Key) []access.Key {
 		local = withOwner(local, o.Cluster.Name())
-		responses := callOthers[[]access.Key, []access.Key](ctx, o.Cluster, callKeys, local)
+		responses := callOthers(ctx, o.Cluster, callKeys, local)
 		return mergeSessionKeys(local, responses, sessionSigners(o.Cluster.Nodes(), o.Cluster.Map()))
 	})
-	o.Cluster.Handle(callKeys, call.HandlerOf(func(_ context.Context, remote []access.Key) ([]access.Key, error) {
+	callKeys.Handle(o.Cluster, func(_ context.Context, remote []access.Key) ([]access.Key, error) {
 		return keys.Merge(keysOf(sessionSigners(o.Cluster.Nodes(), o.Cluster.Map()), remote)), nil
-	}))
-	o.Cluster.Handle(callURL, call.HandlerOf(func(context.Context, struct{}) (string, error) { return URL(o.File), nil }))
+	})
+	callURL.Handle(o.Cluster, func(context.Context, struct{}) (string, error) { return URL(o.File), nil })
 	authenticator, err := newAuthenticator(o, keys, passwords)
 	if err != nil {
 		return nil, err
@@ -153,12 +153,12 @@ func newWebServer(o Options, passwords *access.File) (*webui.Server, error) {
 			return err
 		},
 		BulkProgress: func(ctx context.Context, node, id string) (*webui.BulkProgress, error) {
-			return call.Do[string, *webui.BulkProgress](ctx, o.Cluster.Call, node, callProgress, id)
+			return callProgress.Call(ctx, o.Cluster.Call, node, id)
 		},
 		ClientFor: o.Admin.ClientWith,
 	})
 	if err == nil {
-		o.Cluster.Handle(callProgress, call.HandlerOf(func(_ context.Context, id string) (*webui.BulkProgress, error) { return server.BulkProgress(id), nil }))
+		callProgress.Handle(o.Cluster, func(_ context.Context, id string) (*webui.BulkProgress, error) { return server.BulkProgress(id), nil })
 	}
 	return server, err
 }
@@ -166,7 +166,7 @@ func newWebServer(o Options, passwords *access.File) (*webui.Server, error) {
 // clusterApplications merges the applications of all nodes, since not every node has the API port and key
 // file. It returns nil if none has.
 func clusterApplications(ctx context.Context, o Options) (all []api.Application) {
-	remote := callOthers[struct{}, []api.Application](ctx, o.Cluster, callApps, struct{}{})
+	remote := callOthers(ctx, o.Cluster, callApps, struct{}{})
 	remote[o.Cluster.Name()] = o.Applications()
 	for _, node := range slices.Sorted(maps.Keys(remote)) {
 		if remote[node] != nil && all == nil {
@@ -186,7 +186,7 @@ func clusterApplications(ctx context.Context, o Options) (all []api.Application)
 // is nil for a node that does not respond.
 func siteCollector(o Options) func(context.Context, string) map[string]*api.Sites {
 	return func(ctx context.Context, name string) map[string]*api.Sites {
-		all := callOthers[string, *api.Sites](ctx, o.Cluster, callSites, name)
+		all := callOthers(ctx, o.Cluster, callSites, name)
 		for _, n := range o.Cluster.Nodes() {
 			if _, responded := all[n.Name]; !responded {
 				all[n.Name] = nil
@@ -322,7 +322,7 @@ func (p *peerURLs) current() map[string]string {
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 			defer cancel()
-			found := callOthers[struct{}, string](ctx, p.cluster, callURL, struct{}{})
+			found := callOthers(ctx, p.cluster, callURL, struct{}{})
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			next := map[string]string{}
@@ -338,27 +338,12 @@ func (p *peerURLs) current() map[string]string {
 	return p.known
 }
 
+// peerTimeout limits a call to the other members whose context has no earlier deadline.
+const peerTimeout = 30 * time.Second
+
 // callOthers calls all other live members concurrently and returns the successful responses by name.
-func callOthers[Q, A any](ctx context.Context, c *cluster.Node, name string, q Q) map[string]A {
-	var mu sync.Mutex
-	var all sync.WaitGroup
-	responses := map[string]A{}
-	for _, n := range c.Nodes() {
-		if n.Name == c.Name() || !n.Alive {
-			continue
-		}
-		all.Go(func() {
-			a, err := call.Do[Q, A](ctx, c.Call, n.Name, name, q)
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			responses[n.Name] = a
-		})
-	}
-	all.Wait()
-	return responses
+func callOthers[Q, A any](ctx context.Context, c *cluster.Node, method rpc.Method[Q, A], q Q) map[string]A {
+	return rpc.Responses(method.CallAll(ctx, c.Call, c.LivePeers(), peerTimeout, q))
 }
 
 // hasAccessSince reports whether the administrator by, as the admin port names callers, has had access

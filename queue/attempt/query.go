@@ -3,6 +3,7 @@ package attempt
 import (
 	"context"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/call"
 	"quorumta/queue/event"
@@ -10,6 +11,9 @@ import (
 
 // Method is the RPC with which a new leader queries a process.
 const Method = "queue.attempts"
+
+// RPC is Method with its request and response types.
+const RPC rpc.Method[Question, Answer] = Method
 
 // Question asks a node for the status of the attempts of the process with a boot ID.
 type Question struct {
@@ -46,7 +50,7 @@ func (t *Table) Reply(boot uint64, q Question) Answer {
 // AskProcess asks a process on another node for the status of its attempts. known is nil if the process has
 // exited; responded is false if the RPC failed.
 func AskProcess(ctx context.Context, f call.Func, p event.Process, q Question) (known []Knowledge, responded bool) {
-	a, err := call.Do[Question, Answer](ctx, f, p.Node, Method, q)
+	a, err := RPC.Call(ctx, f, p.Node, q)
 	if err != nil {
 		return nil, false
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/call"
@@ -32,6 +33,8 @@ var (
 const (
 	// CallContent is the RPC method that ServeContent serves.
 	CallContent = "queue.content"
+	// ContentRPC is CallContent with its request and response types.
+	ContentRPC rpc.Method[rpc.Raw, rpc.Raw] = CallContent
 	// fetchTimeout limits a request to one replica for one part.
 	fetchTimeout = 2 * time.Second
 )
@@ -173,7 +176,7 @@ func AskContent(id mail.MessageID, n uint32) []byte {
 func (l *Leader) fetchPart(node string, p partRef) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, fetchTimeout)
 	defer cancel()
-	return l.opt.Members.Call(ctx, node, CallContent, AskContent(p.ID, p.N))
+	return ContentRPC.Call(ctx, l.opt.Members.Call, node, AskContent(p.ID, p.N))
 }
 
 // ServeContent returns the part of a message's content that the request names.

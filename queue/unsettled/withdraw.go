@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
-	"quorumta/queue/call"
 	"quorumta/queue/clock"
 )
 
@@ -17,6 +17,9 @@ const (
 	// MethodAwaited is the RPC that lists a shard's messages whose clients await a reply. Older versions count
 	// as having none.
 	MethodAwaited = "queue.awaited"
+	// RPC and AwaitedRPC are Method and MethodAwaited with their request and response types.
+	RPC        rpc.Method[uint16, []mail.MessageID] = Method
+	AwaitedRPC rpc.Method[uint16, []mail.MessageID] = MethodAwaited
 	// pollInterval is the polling interval for them, and pollTimeout the timeout of one poll.
 	pollInterval = 100 * time.Millisecond
 	pollTimeout  = time.Second
@@ -96,11 +99,11 @@ func (l *List) queryNode(ctx context.Context, node string, shard uint16) (deferr
 		return l.idsInShard(l.ids, shard), awaited, nil
 	}
 	// The order matters, because a message moves from awaited to unconfirmed.
-	awaited, err = call.Do[uint16, []mail.MessageID](ctx, l.o.Members.Call, node, MethodAwaited, shard)
-	if err != nil && !errors.Is(err, call.ErrNoMethod) {
+	awaited, err = AwaitedRPC.Call(ctx, l.o.Members.Call, node, shard)
+	if err != nil && !errors.Is(err, rpc.ErrNoMethod) {
 		return nil, nil, err
 	}
-	deferred, err = call.Do[uint16, []mail.MessageID](ctx, l.o.Members.Call, node, Method, shard)
+	deferred, err = RPC.Call(ctx, l.o.Members.Call, node, shard)
 	return deferred, awaited, err
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"quorumta/internal/system/encryption/keysource"
+	"quorumta/internal/system/rpc"
 )
 
 // writeTree creates files in a new directory. Content that starts with "-> " makes a symbolic link.
@@ -141,7 +142,7 @@ func TestFetchVerifiesAndTriesTheNextPeer(t *testing.T) {
 	source, dir := NewStore(t.TempDir()), t.TempDir()
 	id, s := upload(t, source, largeTable("")).ID(), NewStore(dir)
 	peers := Peers{Names: []string{"damaged"}, Call: func(_ context.Context, node, _ string, request []byte) ([]byte, error) {
-		part, err := source.Serve(request)
+		part, err := rpc.NewHandler(func(_ context.Context, q Request) (rpc.Raw, error) { return source.Serve(q) })(t.Context(), node, request)
 		if node == "damaged" && len(part) == PartBytes {
 			part[0]++
 		}

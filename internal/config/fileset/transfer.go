@@ -2,32 +2,29 @@ package fileset
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"time"
+
+	"quorumta/internal/system/rpc"
 )
 
 // Method is the RPC between full nodes that Store.Serve implements.
-const Method = "configuration.files"
+const Method rpc.Method[Request, rpc.Raw] = "configuration.files"
 
 // requestTimeout limits one RPC, so that a hung peer does not block the others.
 const requestTimeout = 30 * time.Second
 
-// request asks for a part of the file with a path or, if that is "", for the manifest. The response is the bytes.
-type request struct {
+// Request asks for a part of the file with a path or, if that is "", for the manifest. The response is the bytes.
+type Request struct {
 	ID     string `json:"id"`
 	Path   string `json:"path,omitempty"`
 	Offset int64  `json:"offset,omitempty"`
 }
 
 // Serve responds to a request for Method. The caller must have checked that a full node sent it.
-func (s *Store) Serve(body []byte) ([]byte, error) {
-	var q request
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("cannot decode the request for pushed files: %w", err)
-	}
+func (s *Store) Serve(q Request) (rpc.Raw, error) {
 	m, err := s.Manifest(q.ID)
 	if err != nil {
 		return nil, err
@@ -50,15 +47,14 @@ func (s *Store) Serve(body []byte) ([]byte, error) {
 // Peers are the nodes from which a store can fetch a set.
 type Peers struct {
 	Names []string
-	Call  func(ctx context.Context, node, method string, request []byte) ([]byte, error)
+	Call  rpc.Transport
 }
 
 // get sends a request to one peer.
-func (p Peers) get(ctx context.Context, node string, q request) ([]byte, error) {
+func (p Peers) get(ctx context.Context, node string, q Request) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	body, _ := json.Marshal(q) // its types cannot fail to encode
-	return p.Call(ctx, node, Method, body)
+	return Method.Call(ctx, p.Call, node, q)
 }
 
 // Fetch completes or repairs a set, trying the peers in turn. When it returns nil, the set is verified and durable.
@@ -88,7 +84,7 @@ func (s *Store) Fetch(ctx context.Context, id string, peers Peers) error {
 
 // fetchFrom transfers what the store lacks of a set from one peer.
 func (s *Store) fetchFrom(ctx context.Context, id string, peers Peers, node string) error {
-	text, err := peers.get(ctx, node, request{ID: id})
+	text, err := peers.get(ctx, node, Request{ID: id})
 	if err != nil {
 		return err
 	}
@@ -105,7 +101,7 @@ func (s *Store) fetchFrom(ctx context.Context, id string, peers Peers, node stri
 	}
 	for _, i := range missing {
 		for offset := int64(0); offset == 0 || offset < m.Files[i].Size; offset += PartBytes {
-			part, err := peers.get(ctx, node, request{id, m.Files[i].Path, offset})
+			part, err := peers.get(ctx, node, Request{id, m.Files[i].Path, offset})
 			if err == nil {
 				err = s.Write(id, i, offset, part)
 			}
