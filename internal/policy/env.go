@@ -35,6 +35,8 @@ type Env struct {
 	lookups map[string]*binding[Table]
 	// hostname is the value of the constant hostname.
 	hostname string
+	// hostnames is the list of all nodes' host names.
+	hostnames binding[NameSet]
 	// lookupType is the CEL type of lookups.NAME.
 	lookupType *cel.Type
 	// The scopes of Condition, MessageCondition, ReportCondition and SiteCondition, and of AddressCondition
@@ -171,7 +173,9 @@ func (e *Env) declareNames(n Names, netType, listType *cel.Type) (options []cel.
 			options = append(options, cel.Constant("env."+name, cel.StringType, types.String(n.Environment[name])))
 		}
 	}
+	e.BindHostnames(nil)
 	options = append(options,
+		cel.Constant("hostnames", listType, &listValue{opaque{"hostnames", listType}, &e.hostnames}),
 		cel.Constant("hostname", cel.StringType, types.String(n.Hostname)), cel.Constant("zone", cel.StringType, types.String(n.Zone)))
 	return options, names, errors.Join(errs...)
 }
@@ -184,7 +188,7 @@ func (e *Env) newScope(base *cel.Env, names []string, variables []variable) (sco
 		options = append(options, cel.Variable(v.name, v.typ))
 		s.names = append(s.names, v.name)
 	}
-	s.names = append(s.names, "hostname", "zone")
+	s.names = append(s.names, "hostname", "hostnames", "zone")
 	var err error
 	if s.env, err = base.Extend(options...); err != nil {
 		return scope{}, fmt.Errorf("internal error: cannot initialize the expression language: %w", err)

@@ -205,7 +205,14 @@ func (e *Env) quickIn(member, of ast.Expr) quickBool {
 	if text == nil {
 		return nil
 	}
-	if list := e.lists[name]; group == "lists" && list != nil {
+	var list *binding[NameSet]
+	switch group {
+	case "lists":
+		list = e.lists[name]
+	case "hostnames":
+		list = &e.hostnames
+	}
+	if list != nil {
 		return func(f *Facts) (bool, bool) {
 			set := list.to.Load()
 			key, ok := text(f)

@@ -22,7 +22,7 @@ type Partial struct {
 }
 
 // configuredNames are the first parts of the names whose values do not depend on the mail.
-var configuredNames = []string{"nets", "lists", "lookups", "env", "hostname", "zone"}
+var configuredNames = []string{"nets", "lists", "lookups", "env", "hostname", "hostnames", "zone"}
 
 // Condition reports whether a condition can be true, and whether it can be false.
 func (p Partial) Condition(expr string) (canMatch, canFail bool) {

@@ -210,7 +210,7 @@ func (w *nameWalk) diagnostic(at ast.Expr, message string) Diagnostic {
 }
 
 // globalGroups lists the groups that the configuration and rules define, which are available in every context.
-var globalGroups = []string{"nets", "lists", "lookups", "env", "hostname", "zone", "vars", "rates"}
+var globalGroups = []string{"nets", "lists", "lookups", "env", "hostname", "hostnames", "zone", "vars", "rates"}
 
 // isUnavailable reports whether name is outside the groups that the expression may use.
 func (w *nameWalk) isUnavailable(name string) bool {
