@@ -66,7 +66,9 @@ func (c *checker) checkPortConflicts() {
 	f := c.file
 	ports := []port{{"cluster.listen", f.Cluster.Listen}, {"admin.listen", f.Admin.Listen}, {"admin.metrics", f.Admin.Metrics}, {"tls.acme.http", f.TLS.ACME.HTTP}, {"tls.acme.tls", f.TLS.ACME.TLS}}
 	for i, l := range f.Listeners {
-		ports = append(ports, port{"listeners[" + strconv.Itoa(i) + "].address", l.Address})
+		if !f.skipsListener(l) {
+			ports = append(ports, port{"listeners[" + strconv.Itoa(i) + "].address", l.Address})
+		}
 	}
 	for i, p := range ports {
 		if j := slices.IndexFunc(ports[:i], func(q port) bool { return addressesConflict(p.address, q.address) }); j >= 0 {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 
 	"go.yaml.in/yaml/v3"
 
@@ -39,6 +40,8 @@ type Options struct {
 	Base func(n Need) string
 	// StandIns, if set, replace what cannot be checked on a machine without the secrets.
 	StandIns *StandIns
+	// Stored reads the versioned files from the store, for a version other than the one in the directory.
+	Stored bool
 }
 
 // LoadWith is like LoadText, with options.
@@ -76,6 +79,8 @@ func load(text []byte, path string, o Options, validate bool) (*File, error) {
 		if validate {
 			c := checker{Decoder: errs, file: f}
 			c.checkAll()
+			c.checkSharedSections()
+			f.Listeners = slices.DeleteFunc(f.Listeners, f.skipsListener)
 		}
 	}
 	if len(errs.Errors) > 0 {

@@ -35,7 +35,7 @@ type Need struct {
 	Local bool
 	// Optional is true if the configuration allows the file to be missing, or if its name is computed.
 	Optional bool
-	// Pushed is true if Path is among the pushed files, which every full node fetches by itself.
+	// Pushed is true if the file is part of a stored version, which every full node fetches by itself.
 	Pushed bool
 	// Via is the file that names this one, or "" if the configuration does.
 	Via string
@@ -91,32 +91,47 @@ func (n Need) Files() ([]string, error) {
 // BaseDir returns the directory at which the relative paths start that the expression at a key path returns.
 func (f *File) BaseDir(key string) string { return cmp.Or(f.bases[key], filepath.Dir(f.path)) }
 
-// baseOf returns the directory at which the relative path of n starts.
-func (f *File) baseOf(n Need, o Options) string {
-	if o.Base != nil {
-		if dir := o.Base(n); dir != "" {
+// baseOf returns the directory at which the relative paths among the needs of one value start, or "" if there are none.
+func (f *File) baseOf(needs []Need, o Options) (base string) {
+	for _, n := range needs {
+		if filepath.IsAbs(n.Written) {
+			continue
+		}
+		if o.Base != nil {
+			if dir := o.Base(n); dir != "" {
+				return dir
+			}
+		}
+		if dir := f.storedBase(n); dir != "" {
 			return dir
 		}
+		base = filepath.Dir(f.path)
 	}
-	return cmp.Or(f.pushedBase(n), filepath.Dir(f.path))
+	return base
 }
 
 // resolvePaths makes the file's paths absolute and records them as needs.
 func (f *File) resolvePaths(o Options) {
 	f.bases = map[string]string{}
+	f.stored = f.selectStoredFiles(o)
 	secretTables := f.secretTables()
 	schema.Rewrite(f.declarations(), f, func(v schema.Value) string {
 		if !v.IsPath() {
 			return v.Text
 		}
-		base := ""
+		var needs []Need
 		for _, shape := range f.pathShapes(v) {
 			n := newNeed(v, shape)
 			n.Secret = n.Secret || slices.Contains(secretTables, v.Path[:max(strings.LastIndexByte(v.Path, '.'), 0)])
+			n.Local = n.Local && !f.sharesKey(v.Path)
+			needs = append(needs, n)
+		}
+		base := f.baseOf(needs, o)
+		for _, n := range needs {
 			n.Path = filepath.Clean(n.Written)
 			if !filepath.IsAbs(n.Written) {
-				base = cmp.Or(base, f.baseOf(n, o))
-				n.Path, n.Pushed = filepath.Join(base, n.Written), base == f.pushedBase(n)
+				n.Path = filepath.Join(base, n.Written)
+				n.Pushed = f.isInSet(n, f.PushedFiles) && (f.stored.all || f.Cluster.ManagedBy != "files")
 			}
 			f.needs = append(f.needs, n)
 		}

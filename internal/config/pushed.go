@@ -9,8 +9,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"quorumta/internal/config/portable"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/config/source"
+	"quorumta/internal/config/yamledit"
 )
 
 // A configuration that was pushed as a directory names its files by one ID, in the key PushedFilesKey. Replacing
@@ -35,40 +37,24 @@ func (n Need) Pushable() bool {
 		(!n.Local || slices.Contains(overridableKeys, n.Key))
 }
 
-// pushedBase returns the directory of the pushed files if n comes from there, and otherwise "". A cluster-wide
-// setting never falls back to a local file.
-func (f *File) pushedBase(n Need) string {
-	if !pushedFilesID.MatchString(f.PushedFiles) || f.Cluster.Witness || !n.Pushable() {
-		return ""
-	}
-	dir := filepath.Join(PushedFilesDir(f.path), f.PushedFiles)
-	if !n.Local {
-		return dir
-	}
-	if _, err := os.Stat(filepath.Join(dir, n.Written)); err != nil || !filepath.IsLocal(n.Written) {
-		return ""
-	}
-	return dir
-}
-
 // checkPushedFiles validates the ID of the pushed files, and that no path leads out of them.
 func (c *checker) checkPushedFiles() {
 	f := c.file
 	if f.PushedFiles != "" && !pushedFilesID.MatchString(f.PushedFiles) {
-		c.errorAt(PushedFilesKey, "this is not the ID of pushed files", "remove the key; quorumta cluster config push DIRECTORY sets it")
+		c.errorAt(PushedFilesKey, "this is not the ID of pushed files", "remove the key; quorumta apply sets it")
 	}
 	for _, n := range f.needs {
-		if n.Pushed && !filepath.IsLocal(n.Written) {
+		if n.Pushed && f.stored.all && !filepath.IsLocal(n.Written) {
 			c.errorAt(n.Key, n.Written+" is outside the pushed directory", "use an absolute path for a file that is installed on each node")
 		} else if f.awaitsPush(n) {
-			c.errorAt(n.Key, n.Written+" has not been pushed, and this node reads only pushed files", "apply the change with quorumta cluster config push "+filepath.Dir(f.path))
+			c.errorAt(n.Key, n.Written+" has not been pushed, and this node reads only pushed files", "run quorumta apply")
 		}
 	}
 }
 
 // awaitsPush reports whether a required file is next to the configuration, but not among the stored pushed files.
 func (f *File) awaitsPush(n Need) bool {
-	if !n.Pushed || n.Optional || n.Kind != schema.File {
+	if !n.Pushed || !f.stored.all || n.Optional || n.Kind != schema.File {
 		return false
 	}
 	_, set := os.Stat(filepath.Join(PushedFilesDir(f.path), f.PushedFiles))
@@ -83,26 +69,26 @@ var witnessKeys = []string{PushedFilesKey, "user", "postmaster", "acme", "limits
 // IgnoresMailSettings reports whether f is that of a witness with pushed files, and so has no routers, policy or tables.
 func (f *File) IgnoresMailSettings() bool { return f.Cluster.Witness && f.PushedFiles != "" }
 
-// effectiveKeys returns root or, for a witness with pushed files, root without the settings for handling mail. These
-// need files that a witness never receives.
+// effectiveKeys returns root without the settings that a witness ignores: the shared sections and, with pushed files,
+// all settings for handling mail. These need files that a witness never receives.
 func effectiveKeys(keys *schema.Schema, root *yaml.Node) *yaml.Node {
-	if root.Kind != yaml.MappingNode || !slices.ContainsFunc(root.Content, func(n *yaml.Node) bool { return n.Value == PushedFilesKey }) {
+	if yamledit.Value(root, PushedFilesKey) == nil && yamledit.Value(root, portable.SharedKey) == nil {
 		return root
 	}
-	kept := *root
-	kept.Content = nil
-	for i := 0; i+1 < len(root.Content); i += 2 {
-		name := keys.Standard("", root.Content[i].Value)
-		if k := keys.Find(name); k == nil || k.Local || slices.Contains(witnessKeys, name) {
-			kept.Content = append(kept.Content, root.Content[i], root.Content[i+1])
-		}
-	}
+	isLocal := portable.LocalKeys(keys, root)
+	minimal := portable.Filter(root, func(name string) bool {
+		standard := keys.Standard("", name)
+		return keys.Find(standard) == nil || isLocal(name) || slices.Contains(witnessKeys, standard)
+	})
 	var f File
-	newDecoder(keys, "").Decode(&kept, reflect.ValueOf(&f).Elem(), "") // the caller's decoder reports the errors
-	if !f.IgnoresMailSettings() {
-		return root
+	newDecoder(keys, "").Decode(minimal, reflect.ValueOf(&f).Elem(), "") // the caller's decoder reports the errors
+	switch {
+	case f.IgnoresMailSettings():
+		return minimal
+	case f.Cluster.Witness:
+		return portable.Filter(root, func(name string) bool { return isLocal(name) || !keys.IsLocal(name) })
 	}
-	return &kept
+	return root
 }
 
 // Inspect decodes as much of a configuration as it can, for listing its needs and secrets before its files are in

@@ -23,6 +23,7 @@ type sources struct {
 	// needs holds the paths in the values, and bases the results of BaseDir.
 	needs     []Need
 	bases     map[string]string
+	stored    storedFiles
 	unchecked []Unchecked
 }
 

@@ -38,6 +38,7 @@ func (s *Store) Diff(beforeID, afterID string) (string, error) {
 		old, existed := before.Find(name)
 		fresh, exists := after.Find(name)
 		switch {
+		case old.Included || fresh.Included: // the diff of the settings shows these changes
 		case !existed:
 			fmt.Fprintf(&out, "file %s: added, %d bytes\n", name, fresh.Size)
 		case !exists:

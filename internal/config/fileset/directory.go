@@ -35,21 +35,28 @@ type Directory struct {
 	secrecy  secrecy
 	files    map[string]File
 	dirs     []string
+	layout   string
 	// edited holds the files that exist only in memory, and pushed the paths below root of those that come from the
 	// node's pushed set.
 	edited map[string][]byte
 	pushed map[string]string
+	// stale is set if the directory is not a working copy, so that it may be older than the pushed set.
+	stale bool
 }
 
 // OpenDirectory finds the files to push from dir. It fails if the configuration has inline secrets, or refers by
 // a relative path to a file that is missing, outside dir or a node's own key. The caller must close the result.
 func OpenDirectory(dir string) (*Directory, error) {
-	main := filepath.Join(dir, MainFile)
+	return OpenAround(filepath.Join(dir, MainFile))
+}
+
+// OpenAround is like OpenDirectory for the directory of the configuration file main, which may have any name.
+func OpenAround(main string) (*Directory, error) {
 	text, err := textfile.Read(main)
 	if err != nil {
 		return nil, fmt.Errorf("the directory must contain the configuration as %s: %w", MainFile, err)
 	}
-	d := &Directory{files: map[string]File{}}
+	d := &Directory{files: map[string]File{}, pushed: map[string]string{}, stale: config.ReadDirectoryState(main) == nil}
 	if d.config, err = config.Inspect(text, main, ""); err != nil {
 		return nil, err
 	}
@@ -123,7 +130,10 @@ func (d *Directory) CopyTo(dir string) error {
 			return err
 		}
 	}
-	for name := range d.files {
+	for name, f := range d.files {
+		if f.Included {
+			continue
+		}
 		content, _, err := d.ReadFile(name)
 		if err == nil {
 			err = errors.Join(root.MkdirAll(path.Dir(name), 0o700), root.WriteFile(name, content, 0o600))
@@ -212,7 +222,7 @@ func (d *Directory) matchingFiles(n config.Need, dir string) (names []string, er
 		parts := strings.Split(name, "/")
 		matches, _ := path.Match(flat.Replace(pattern), flat.Replace(strings.TrimPrefix(file, n.Path+"/")))
 		switch {
-		case pattern != "" && !matches, name == MainFile, slices.Contains(parts, ".git"), parts[0] == config.PushedFilesDir(MainFile):
+		case pattern != "" && !matches, IsReserved(d.config.Path(), name), slices.Contains(parts, ".git"):
 		case n.Secret && pattern == "*" && dir == "." && !d.isKey(name): // the setting does not narrow the choice
 		default:
 			names = append(names, name)
@@ -263,13 +273,13 @@ func (d *Directory) addFile(n config.Need, name string) error {
 		return nil
 	}
 	f := d.files[name]
-	d.files[name] = File{Path: name, Size: size, Secret: f.Secret || d.edited[name] != nil || d.secrecy.covers(n, name, text), Overrides: f.Overrides || n.Local}
+	d.files[name] = File{Path: name, Size: size, Secret: f.Secret || d.secrecy.covers(n, name, text), Overrides: f.Overrides || n.Local}
 	return nil
 }
 
 // Manifest reads the files and returns their manifest, with checksums under the given key.
 func (d *Directory) Manifest(key []byte) (*Manifest, error) {
-	m := &Manifest{Key: key, Dirs: slices.Compact(slices.Sorted(slices.Values(d.dirs)))}
+	m := &Manifest{Key: key, Layout: d.layout, Dirs: slices.Compact(slices.Sorted(slices.Values(d.dirs)))}
 	for _, name := range slices.Sorted(maps.Keys(d.files)) {
 		in, err := d.open(name)
 		if err != nil {

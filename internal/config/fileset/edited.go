@@ -12,11 +12,7 @@ import (
 	"quorumta/internal/config/schema"
 )
 
-// Once a directory has been pushed, a node reads its files from the pushed set and ignores those next to its
-// configuration. The functions in this file let a later push start from that set.
-
-// SourceDir returns the directory from which the node with the configuration f reads the files of cluster-wide
-// settings.
+// SourceDir returns the directory that has the files of the version f, without local edits.
 func SourceDir(f *config.File) string {
 	if f.PushedFiles == "" {
 		return filepath.Dir(f.Path())
@@ -25,7 +21,7 @@ func SourceDir(f *config.File) string {
 }
 
 // OpenEdited is like OpenDirectory for a changed version of the configuration of a node. text replaces the file at
-// path, and secrets holds new or changed files by their relative paths. All others are those that the node uses.
+// path, and secrets holds new or changed files by their relative paths. All others are those of its version.
 func OpenEdited(path string, text []byte, secrets map[string][]byte) (*Directory, error) {
 	f, err := config.Inspect(text, path, "")
 	if err != nil {
@@ -39,9 +35,9 @@ func OpenEdited(path string, text []byte, secrets map[string][]byte) (*Directory
 	if err != nil {
 		return nil, err
 	}
-	d := &Directory{path: SourceDir(f), config: f, files: map[string]File{}, edited: secrets}
+	d := &Directory{path: SourceDir(f), config: f, files: map[string]File{}, edited: secrets, layout: current.Layout}
 	for _, file := range current.Files {
-		if file.Overrides {
+		if file.Overrides || file.Included {
 			d.files[file.Path] = file
 		}
 	}
@@ -52,9 +48,10 @@ func OpenEdited(path string, text []byte, secrets map[string][]byte) (*Directory
 }
 
 // preferPushed makes a node's own directory supply the pushed version of a file, if the directory lacks the file or
-// has an older one. Pushing that would undo every change that was made by a command or on another node.
+// has an older one. Pushing that would undo every change that was made by a command or on another node. This is
+// needed only before format version 12, from which on nodes keep their directories current.
 func (d *Directory) preferPushed(n config.Need, name string) {
-	if !n.Pushed || n.Kind != schema.File {
+	if !d.stale || !n.Pushed || n.Kind != schema.File {
 		return
 	}
 	stored := filepath.Join(config.PushedFilesDir(MainFile), d.config.PushedFiles, name)
@@ -70,9 +67,6 @@ func (d *Directory) preferPushed(n config.Need, name string) {
 		}
 	default:
 		return
-	}
-	if d.pushed == nil {
-		d.pushed = map[string]string{}
 	}
 	d.pushed[name] = stored
 }

@@ -41,6 +41,8 @@ type Manifest struct {
 	Files []File `json:"files"`
 	// Dirs lists the directories that must exist even if they are empty.
 	Dirs []string `json:"dirs,omitempty"`
+	// Layout is the result of scope.Layout. (Format version 12.)
+	Layout string `json:"layout,omitempty"`
 }
 
 // File describes one file of a set.
@@ -53,6 +55,8 @@ type File struct {
 	Secret bool `json:"secret,omitempty"`
 	// Overrides means that the file takes the place of one that a node-specific setting names.
 	Overrides bool `json:"overrides,omitempty"`
+	// Included marks a file whose settings are also in the configuration's text. (Format version 12.)
+	Included bool `json:"included,omitempty"`
 }
 
 var validID = regexp.MustCompile(`^[0-9a-f]{32}$`)

@@ -47,11 +47,7 @@ func Split(keys *schema.Schema, path string, text []byte) (d *strict.Decoder, no
 	if root == nil || root.Kind != yaml.MappingNode {
 		return nil, nil, nil, errors.New("cannot use the configuration: the file contains no settings")
 	}
-	for i := 0; i < len(root.Content); i += 2 {
-		lines := strings.SplitAfter(root.Content[i].HeadComment, "\n")
-		lines = slices.DeleteFunc(lines, func(l string) bool { return strings.HasPrefix(l, MergeCommentPrefix) })
-		root.Content[i].HeadComment = strings.TrimSpace(strings.Join(lines, ""))
-	}
+	dropMergeComments(root)
 	shared = selectKeys(keys, root, false)
 	if renamed := RenamedKeys(text); renamed != nil {
 		shared = keys.ToStandard(shared, renamed)
@@ -59,15 +55,52 @@ func Split(keys *schema.Schema, path string, text []byte) (d *strict.Decoder, no
 	return d, selectKeys(keys, root, true), shared, nil
 }
 
-// selectKeys returns a mapping with either the node-specific keys of root or all the others.
-func selectKeys(keys *schema.Schema, root *yaml.Node, nodeLocal bool) *yaml.Node {
-	subset := &yaml.Node{Kind: yaml.MappingNode}
-	for i := 0; i+1 < len(root.Content); i += 2 {
-		if keys.IsLocal(root.Content[i].Value) == nodeLocal {
-			subset.Content = append(subset.Content, root.Content[i], root.Content[i+1])
+// dropMergeComments removes the comments that start with MergeCommentPrefix. Edits around one can attach it to any node.
+func dropMergeComments(n *yaml.Node) {
+	for _, comment := range []*string{&n.HeadComment, &n.FootComment} {
+		if strings.Contains(*comment, MergeCommentPrefix) {
+			lines := slices.DeleteFunc(strings.SplitAfter(*comment, "\n"), func(l string) bool { return strings.HasPrefix(l, MergeCommentPrefix) })
+			*comment = strings.TrimSpace(strings.Join(lines, ""))
 		}
 	}
-	return subset
+	for _, child := range n.Content {
+		dropMergeComments(child)
+	}
+}
+
+// selectKeys returns a mapping with either the node-specific keys of root or all the others.
+func selectKeys(keys *schema.Schema, root *yaml.Node, nodeLocal bool) *yaml.Node {
+	isLocal := LocalKeys(keys, root)
+	subset := Filter(root, func(name string) bool { return isLocal(name) == nodeLocal })
+	return &yaml.Node{Kind: yaml.MappingNode, Content: subset.Content}
+}
+
+// SharedKey is the cluster-wide key that lists those of the Shareable sections that are cluster-wide too.
+const SharedKey = "shared"
+
+// Shareable returns the sections that are node-specific unless SharedKey lists them.
+func Shareable() []string { return []string{"listeners", "web", "api", "certificates"} }
+
+// LocalKeys returns a function that reports whether a top-level key is node-specific in the configuration root.
+func LocalKeys(keys *schema.Schema, root *yaml.Node) func(name string) bool {
+	shared := map[string]bool{}
+	for _, list := range Filter(root, func(name string) bool { return name == SharedKey }).Content {
+		for _, n := range append([]*yaml.Node{list}, list.Content...) { // a single value can stand for a list
+			shared[n.Value] = slices.Contains(Shareable(), n.Value)
+		}
+	}
+	return func(name string) bool { return keys.IsLocal(name) && !shared[keys.Standard("", name)] }
+}
+
+// Filter returns a mapping with those keys of another that match.
+func Filter(from *yaml.Node, matches func(name string) bool) *yaml.Node {
+	kept := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: from.Line, Column: from.Column}
+	for i := 0; i+1 < len(from.Content); i += 2 {
+		if matches(from.Content[i].Value) {
+			kept.Content = append(kept.Content, from.Content[i], from.Content[i+1])
+		}
+	}
+	return kept
 }
 
 // Marshal encodes a YAML node with two-space indentation.

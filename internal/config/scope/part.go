@@ -4,7 +4,9 @@ package scope
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -12,6 +14,7 @@ import (
 	"quorumta/internal/config/portable"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/config/strict"
+	"quorumta/internal/config/yamledit"
 	"quorumta/internal/system/textfile"
 )
 
@@ -24,10 +27,16 @@ type Part struct {
 	written []byte
 	// Digest is a hash that does not depend on formatting or key order.
 	Digest string
+	// Settings is like Digest, but does not depend on Files either.
+	Settings string
 	// Files is the ID of the pushed files that the part names, or "".
 	Files string
 	// origins maps a line and column in written to the position in the source file.
 	origins map[[2]int]string
+	// tree holds the part's keys, whose positions are in source. shareable holds those sections of a node-specific
+	// part's file that are currently cluster-wide.
+	tree, shareable *yaml.Node
+	source          *strict.Decoder
 }
 
 // Read reads a configuration file and returns its node-specific and shared parts. It does not validate the
@@ -37,7 +46,7 @@ func Read(path string) (node, shared Part, err error) {
 	if err != nil {
 		return node, shared, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	return splitParts(path, text)
+	return SplitFile(path, text)
 }
 
 // Parse parses a shared part received from another node. Node-specific keys are dropped.
@@ -48,11 +57,11 @@ func Parse(text []byte) (Part, error) {
 
 // Split is like Read for a configuration that was received as text.
 func Split(text []byte) (node, shared Part, err error) {
-	return splitParts("the shared configuration", text)
+	return SplitFile("the shared configuration", text)
 }
 
-// splitParts parses text, the content of the file at path, into its node-specific and shared parts.
-func splitParts(path string, text []byte) (node, shared Part, err error) {
+// SplitFile parses text, the content of the file at path, into its node-specific and shared parts.
+func SplitFile(path string, text []byte) (node, shared Part, err error) {
 	keys := config.Schema()
 	d, nodeKeys, sharedKeys, err := portable.Split(keys, path, text)
 	if err != nil {
@@ -61,13 +70,15 @@ func splitParts(path string, text []byte) (node, shared Part, err error) {
 	if node, err = encode(keys, d, nodeKeys); err != nil {
 		return node, shared, err
 	}
+	node.shareable = portable.Filter(sharedKeys, keys.IsLocal)
 	shared, err = encode(keys, d, sharedKeys)
 	return node, shared, err
 }
 
 // encode converts a mapping to a Part.
 func encode(keys *schema.Schema, d *strict.Decoder, n *yaml.Node) (p Part, err error) {
-	p = Part{Digest: portable.Hash(keys, n), origins: map[[2]int]string{}}
+	p = Part{Digest: portable.Hash(keys, n), origins: map[[2]int]string{}, tree: n, source: d}
+	p.Settings = portable.Hash(keys, portable.Filter(n, func(name string) bool { return name != config.PushedFilesKey }))
 	if len(n.Content) == 0 {
 		return p, nil
 	}
@@ -117,10 +128,54 @@ func (p Part) Origin(line, column int) (location string, ok bool) {
 	return location, ok
 }
 
+// ComesFrom reports whether an included file has supplied any of the part's settings.
+func (p Part) ComesFrom(file string) bool {
+	for _, location := range p.origins {
+		if strings.HasPrefix(location, file+":") {
+			return true
+		}
+	}
+	return false
+}
+
+// Beside returns the node-specific part p as it goes with another shared part: without the sections that this one
+// shares, and with those that it no longer shares, which the node keeps.
+func (p Part) Beside(shared Part) Part {
+	if p.shareable == nil || shared.tree == nil {
+		return p
+	}
+	keys := config.Schema()
+	all := &yaml.Node{Content: slices.Clone(p.tree.Content)}
+	if witness := yamledit.Value(yamledit.Value(p.tree, "cluster"), "witness"); witness == nil || witness.Value != "true" {
+		all.Content = append(all.Content, p.shareable.Content...)
+	}
+	own, err := encode(keys, p.source, portable.Filter(all, portable.LocalKeys(keys, shared.tree)))
+	if err != nil {
+		return p // the same nodes have been encoded before
+	}
+	return own
+}
+
+// sourceLine matches the comment that Merge writes.
+var sourceLine = regexp.MustCompile(`(?m)^` + portable.MergeCommentPrefix + `([^\r\n]*)`)
+
+// Source returns the source that was passed to Merge for a file's text, or "".
+func Source(text []byte) string {
+	if m := sourceLine.FindSubmatch(text); m != nil {
+		return string(m[1])
+	}
+	return ""
+}
+
+// WithSource returns text with another source, if it has one.
+func WithSource(text []byte, source string) []byte {
+	return sourceLine.ReplaceAllLiteral(text, []byte(portable.MergeCommentPrefix+source))
+}
+
 // Merge joins a node's own part and the shared part into one file, and returns the line at which the shared
 // part starts. who is written in a comment that names its source.
 func Merge(node, shared Part, source string) (text []byte, line int) {
-	text = slices.Concat(node.written, []byte(portable.MergeCommentPrefix+source+"\n"))
+	text = slices.Concat(node.Beside(shared).written, []byte(portable.MergeCommentPrefix+source+"\n"))
 	return append(text, shared.written...), bytes.Count(text, []byte("\n")) + 1
 }
 

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"quorumta/internal/config"
 	"quorumta/internal/config/portable"
 )
@@ -37,25 +35,14 @@ func (p Part) ForWitness() (Part, error) {
 	if err != nil {
 		return Part{}, err
 	}
-	kept := filterKeys(all, func(name string) bool {
+	kept := portable.Filter(all, func(name string) bool {
 		hasSecret := slices.ContainsFunc(secrets, func(s config.InlineSecret) bool { return strings.HasPrefix(s.Key, name) })
 		return name == "keep" || slices.Contains(witnessSections, name) && !hasSecret
 	})
 	for i := 0; i+1 < len(kept.Content); i += 2 {
 		if kept.Content[i].Value == "keep" { // its other keys can refer to nets and lists
-			kept.Content[i+1] = filterKeys(kept.Content[i+1], func(name string) bool { return name == "free_disk" })
+			kept.Content[i+1] = portable.Filter(kept.Content[i+1], func(name string) bool { return name == "free_disk" })
 		}
 	}
 	return encode(keys, d, kept)
-}
-
-// filterKeys returns a mapping with those keys of another that match.
-func filterKeys(from *yaml.Node, matches func(name string) bool) *yaml.Node {
-	kept := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
-	for i := 0; i+1 < len(from.Content); i += 2 {
-		if matches(from.Content[i].Value) {
-			kept.Content = append(kept.Content, from.Content[i], from.Content[i+1])
-		}
-	}
-	return kept
 }

@@ -99,11 +99,27 @@ func (r *reader) parseDocument(f *file, text []byte) *yaml.Node {
 	if err := decoder.Decode(&second); err == nil {
 		r.recordSourceFile(&second, top)
 		r.AddError(r.At(&second), "the file contains more than one YAML document", "remove the --- separator")
+	} else if !errors.Is(err, io.EOF) {
+		r.AddError(strict.Position{File: top, Line: endOfDocument(text, root), Column: 1}, "the file continues after the end of the YAML document",
+			`remove the "..." or "---" line, and start all top-level keys in the same column`)
 	}
 	r.recordSourceFile(root, top)
 	r.expandListIncludes(root, f)
 	r.expandSectionIncludes(root, f)
 	return root
+}
+
+// endOfDocument returns the line of the marker that ends the document root, or else the line of its last value.
+func endOfDocument(text []byte, root *yaml.Node) int {
+	for len(root.Content) > 0 {
+		root = root.Content[len(root.Content)-1]
+	}
+	for i, line := range strings.Split(string(text), "\n") {
+		if i >= root.Line && (strings.HasPrefix(line, "...") || strings.HasPrefix(line, "---")) {
+			return i + 1
+		}
+	}
+	return root.Line
 }
 
 // recordSourceFile records path as the source of n and all its descendants.

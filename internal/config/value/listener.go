@@ -11,6 +11,7 @@ import (
 type Listener struct {
 	Name          string            `yaml:"name" type:"name" unset:"required" show:"shown" doc:"Name of the listener, shown in events and traces"`
 	Address       string            `yaml:"address" type:"host:port, path or ~systemd:NAME~" unset:"required" path:"output" doc:"TCP address, Unix socket or systemd-activated socket to listen on"`
+	Nodes         []string          `yaml:"nodes" type:"list of names" unset:"all nodes" show:"shown" doc:"Nodes that open this listener"`
 	Mode          string            `yaml:"mode" type:"octal" unset:"~0666~" show:"shown" doc:"File permissions of the socket, if ~address~ is a Unix socket"`
 	Banner        string            `yaml:"banner" unset:"~${hostname} ESMTP quorumta~" show:"shown" doc:"Text of the 220 greeting. The host name and ~ESMTP~ are added if they are missing"`
 	TLS           *ListenerTLS      `yaml:"tls" type:"keyword or section" unset:"~off~" show:"shown" doc:"TLS mode: ~off~, ~offer~ (optional STARTTLS), ~require~ (mandatory STARTTLS) or ~implicit~ (TLS from the first byte, as on port 465)"`

@@ -100,7 +100,11 @@ func locate(lines [][]byte, key string) (begin, end int, err error) {
 	if root.Style == yaml.FlowStyle || root.Column != 1 {
 		return 0, 0, errors.New("cannot edit the configuration, because its top-level keys do not start in the first column")
 	}
-	begin, end = len(lines), len(lines)
+	end = len(lines)
+	if i := slices.IndexFunc(lines, func(line []byte) bool { return bytes.HasPrefix(line, []byte("...")) }); i >= 0 {
+		end = i // the marker ends the document
+	}
+	begin = end
 	for i := 0; i < len(root.Content); i += 2 {
 		if root.Content[i].Value != key {
 			continue

@@ -1,0 +1,99 @@
+package scope
+
+import (
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/portable"
+	"quorumta/internal/config/yamledit"
+	"quorumta/internal/system/textfile"
+)
+
+// A Part has its includes expanded. The functions in this file put them back, so that the included files stay in use.
+
+// Layout returns the top-level entries of the file at path that include other files, as they are written. It leaves
+// out node-specific sections.
+func Layout(path string) (string, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return "", err
+	}
+	root := parseRoot(text)
+	isLocal := portable.LocalKeys(config.Schema(), root)
+	kept := portable.Filter(root, func(name string) bool { return !isLocal(name) && includesFiles(root, name) })
+	if len(kept.Content) == 0 {
+		return "", nil
+	}
+	layout, err := portable.Marshal(kept)
+	return string(layout), err
+}
+
+// Refold returns text, a configuration for the file at path, with those top-level entries of layout that include
+// files and expand to exactly the settings that they replace.
+func Refold(path string, text, layout []byte) []byte {
+	entries := parseRoot(layout)
+	for i := 0; i+1 < len(entries.Content); i += 2 {
+		if !includesFiles(entries, entries.Content[i].Value) {
+			continue
+		}
+		folded, err := foldEntry(path, text, entries.Content[i], entries.Content[i+1])
+		if err != nil {
+			continue // the included files are not here
+		}
+		node, shared, err := SplitFile(path, text)
+		foldedNode, foldedShared, also := SplitFile(path, folded)
+		if err == nil && also == nil && node.Digest == foldedNode.Digest && shared.Digest == foldedShared.Digest {
+			text = folded
+		}
+	}
+	return text
+}
+
+// foldEntry returns text with one top-level entry in the place of the sections that it expands to.
+func foldEntry(path string, text []byte, key, content *yaml.Node) ([]byte, error) {
+	entry, err := portable.Marshal(&yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{key, content}})
+	if err != nil {
+		return nil, err
+	}
+	_, node, shared, err := portable.Split(config.Schema(), path, entry)
+	if err != nil {
+		return nil, err
+	}
+	root := parseRoot(text)
+	if old := yamledit.Value(root, key.Value); old != nil {
+		*old = *content
+		return portable.Marshal(root)
+	}
+	root = portable.Filter(root, func(name string) bool {
+		return yamledit.Value(node, name) == nil && yamledit.Value(shared, name) == nil
+	})
+	root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key.Value}, content)
+	folded, err := portable.Marshal(root)
+	if Source(folded) == "" { // the comment was above a removed section
+		folded = append(folded, portable.MergeCommentPrefix+Source(text)+"\n"...)
+	}
+	return folded, err
+}
+
+// parseRoot returns the top-level mapping of text without expanding includes. It is empty if text is invalid.
+func parseRoot(text []byte) *yaml.Node {
+	var doc yaml.Node
+	if yaml.Unmarshal(textfile.NormalizeUnquotedSpaces(text), &doc) != nil || len(doc.Content) == 0 {
+		return &yaml.Node{Kind: yaml.MappingNode}
+	}
+	return doc.Content[0]
+}
+
+// includesFiles reports whether the named top-level entry includes other files.
+func includesFiles(root *yaml.Node, name string) bool {
+	return name == "include" || hasListInclude(yamledit.Value(root, name))
+}
+
+// hasListInclude reports whether a list at or below n, which may be nil, includes other files.
+func hasListInclude(n *yaml.Node) bool {
+	return n != nil && slices.ContainsFunc(n.Content, func(child *yaml.Node) bool {
+		return (n.Kind == yaml.SequenceNode && yamledit.Value(child, "include") != nil) || hasListInclude(child)
+	})
+}

@@ -1,0 +1,30 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/portable"
+)
+
+// Shares reports whether the key "shared" makes an otherwise node-specific top-level section cluster-wide.
+func (f *File) Shares(section string) bool { return slices.Contains(f.SharedSections, section) }
+
+// sharesKey is like Shares for the section that contains a key path.
+func (f *File) sharesKey(path string) bool {
+	section, _, _ := strings.Cut(listIndex.ReplaceAllString(path, ""), ".")
+	return f.Shares(section)
+}
+
+// checkSharedSections validates the key "shared".
+func (c *checker) checkSharedSections() {
+	for i, name := range c.file.SharedSections {
+		c.checkChoice(fmt.Sprintf("%s[%d]", portable.SharedKey, i), name, portable.Shareable()...)
+	}
+}
+
+// skipsListener reports whether a listener is only for other nodes.
+func (f *File) skipsListener(l Listener) bool {
+	return len(l.Nodes) > 0 && !slices.Contains(l.Nodes, f.Node)
+}

@@ -1,0 +1,98 @@
+package workingcopy
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/fileset"
+	"quorumta/internal/system/textfile"
+)
+
+// maxReported limits the saved edits in a Report.
+const maxReported = 20
+
+// Report says how a directory differs from its version. Paths are relative to the directory.
+type Report struct {
+	// Edited lists the files that were changed, added or removed, apart from the configuration file.
+	Edited []string
+	// Settings names the configuration file if its cluster-wide settings were changed, and is otherwise "".
+	Settings string
+	// Saved lists the first of the saved edits.
+	Saved []string
+	// Ignored explains which files have no effect, one sentence each.
+	Ignored []string
+}
+
+// Unapplied returns the names of all edited files.
+func (r Report) Unapplied() []string {
+	if r.Settings == "" {
+		return r.Edited
+	}
+	return append([]string{r.Settings}, r.Edited...)
+}
+
+// Report compares the directory with its version. A file that cannot be read counts as edited.
+func (c *Copy) Report() (r Report) {
+	if _, err := os.Stat(config.PushedFilesDir(c.path)); err != nil {
+		return r // the node has never had a version
+	}
+	state := c.State()
+	text, _ := textfile.Read(c.path)
+	f, _ := config.Inspect(text, c.path, "") // nil if the file is invalid
+	err := c.withTree(func(t tree) error {
+		r.Saved = t.list(fileset.SavedEditsDir, maxReported)
+		switch {
+		case state == nil && f != nil:
+			r.Ignored = c.ignoredCopies(t, f)
+		case state == nil, f != nil && f.Cluster.ManagedBy == "files":
+		case f != nil && state.Incoming[f.PushedFiles] != "": // the switch reports its own failure
+		default:
+			r.Edited = c.differences(t, f, state.Files)
+			if f == nil || f.Digest() != state.Digest {
+				r.Settings = filepath.Base(c.path)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		r.Ignored = append(r.Ignored, "cannot look for edits: "+err.Error())
+	}
+	if state != nil && f != nil {
+		for _, name := range unread(f, state.Merged) {
+			r.Ignored = append(r.Ignored, fmt.Sprintf("%s is no longer included, because %s now has those settings; delete it", name, filepath.Base(c.path)))
+		}
+	}
+	return r
+}
+
+// differences returns the sorted paths of the files that differ from a set. f, which may be nil, reveals new ones.
+func (c *Copy) differences(t tree, f *config.File, id string) (names []string) {
+	m, err := c.store.Manifest(id)
+	if id == "" || err != nil {
+		return nil // the node reports a missing set when it tries to fetch it
+	}
+	names = fileset.Changed(&fileset.Manifest{}, m)
+	if f != nil {
+		names = append(names, fileset.Referenced(f)...)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return c.hasContent(t, name, m, name) })
+}
+
+// ignoredCopies describes a directory into which the set that f names has not been unpacked.
+func (c *Copy) ignoredCopies(t tree, f *config.File) (lines []string) {
+	stored := filepath.Join(config.PushedFilesDir(c.path), f.PushedFiles)
+	advice := "after quorumta cluster upgrade finish, the node updates and uses its directory"
+	if f.Cluster.ManagedBy == "files" && f.PushedFiles != "" {
+		advice = "deploy the current files and remove the key " + config.PushedFilesKey
+		lines = append(lines, fmt.Sprintf("despite cluster.managed_by: files, the node reads its keys and tables from %s; %s", stored, advice))
+	}
+	names := slices.DeleteFunc(c.differences(t, f, f.PushedFiles), func(name string) bool { return !t.exists(name) })
+	for _, name := range names[:min(len(names), maxReported)] {
+		lines = append(lines, fmt.Sprintf("%s is ignored, because the node reads %s instead; %s", name, stored, advice))
+	}
+	return lines
+}

@@ -1,0 +1,150 @@
+package workingcopy
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/fileset"
+	"quorumta/internal/config/scope"
+	"quorumta/internal/system/atomicfile"
+	"quorumta/internal/system/textfile"
+)
+
+// planSettings reads the configuration file and composes its replacement.
+func (in *installation) planSettings() (err error) {
+	if in.before, err = os.ReadFile(in.path); err != nil {
+		return fmt.Errorf("cannot read the configuration file: %w", err)
+	}
+	text := textfile.Decode(in.before)
+	own, current, err := scope.SplitFile(in.path, text)
+	if err != nil {
+		if !in.Discard || len(in.Own.Text) == 0 {
+			return err
+		}
+		own = in.Own
+	}
+	in.current = current
+	in.old, _ = config.Inspect(text, in.path, "") // nil if the file is invalid
+	in.after, _ = scope.Merge(own, in.Shared, in.Source)
+	switch {
+	case current.Settings != in.Shared.Settings:
+	case current.Digest == in.Shared.Digest && (in.SettingsOnly || current.Files == ""):
+		in.after = scope.WithSource(in.before, in.Source)
+	case scope.Source(text) != "" && in.old != nil && len(in.old.Files()) == 1: // keep the formatting
+		patched := scope.WithSource([]byte(fileset.WithID(string(text), in.Shared.Files)), in.Source)
+		if shared, err := scope.Parse(patched); err == nil && shared.Digest == in.Shared.Digest {
+			in.after = patched
+		}
+	}
+	in.next, err = config.Inspect(textfile.Decode(in.after), in.path, "")
+	return err
+}
+
+// saveSettings saves the configuration file if the version replaces an edit in it. It returns the path of the copy
+// among the saved edits, or "".
+func (in *installation) saveSettings() (saved string, err error) {
+	known := in.current.Digest != "" && slices.Contains([]string{in.Shared.Digest, in.Applied, in.incoming.Digest}, in.current.Digest)
+	if !known {
+		if err := WriteLike(in.path, in.path+PreviousSuffix, in.before); err != nil {
+			return "", fmt.Errorf("cannot save a copy of the previous configuration file: %w", err)
+		}
+	}
+	// The file that a node runs before its first version is no edit of anything.
+	initial := in.previous == nil && in.Applied == "" && (in.Reload == nil || in.current.Digest == in.Running)
+	lost := !known && !initial && in.current.Settings != in.Shared.Settings
+	if in.SettingsOnly || (!lost && !in.dropsComments()) {
+		return "", nil
+	}
+	defer in.step()
+	err = in.withTree(func(t tree) error {
+		if err := t.write(stagedName, bytes.NewReader(in.before), privateMode); err != nil {
+			return err
+		}
+		saved, err = t.save(stagedName, filepath.Base(in.path), in.now)
+		return err
+	})
+	return saved, err
+}
+
+// comment matches a comment in YAML.
+var comment = regexp.MustCompile(`(?m)(?:^|[ \t])#.*$`)
+
+// dropsComments reports whether the new file lacks a comment that was added to the shared part on this node.
+func (in *installation) dropsComments() bool {
+	kept := in.incoming.Text + string(in.Shared.Text) + string(in.after)
+	return in.incoming.Text != "" && slices.ContainsFunc(comment.FindAllString(string(in.current.Text), -1), func(text string) bool {
+		return !strings.Contains(kept, strings.TrimSpace(text))
+	})
+}
+
+// replaceSettings replaces the configuration file, unless someone has changed its content from old.
+func (c *Copy) replaceSettings(old, text []byte) error {
+	if bytes.Equal(old, text) {
+		return nil
+	}
+	staged, err := stageLike(c.path, c.path, text)
+	if err != nil {
+		return fmt.Errorf("cannot write the configuration file: %w", err)
+	}
+	defer staged.Discard()
+	if now, err := os.ReadFile(c.path); err != nil || !bytes.Equal(now, old) {
+		return errors.Join(fmt.Errorf("%s was edited while it was being updated", c.path), err)
+	}
+	defer c.step()
+	return staged.Commit()
+}
+
+// restoreIncludes makes the configuration file include other files again, as the version's author or this node had
+// it. It returns the formerly included files that exist but are no longer read.
+func (in *installation) restoreIncludes() (merged []string, err error) {
+	text := scope.Refold(in.path, in.after, []byte(in.manifest.Layout))
+	text = scope.Refold(in.path, text, textfile.Decode(in.before))
+	f, err := config.Inspect(textfile.Decode(text), in.path, "")
+	if err != nil {
+		return nil, err
+	}
+	merged = slices.Clone(in.incoming.Merged)
+	if in.old != nil {
+		merged = append(merged, in.old.Files()...)
+	}
+	slices.Sort(merged)
+	return unread(f, slices.Compact(merged)), in.replaceSettings(in.after, text)
+}
+
+// unread returns those of the paths that exist, but that f does not include.
+func unread(f *config.File, paths []string) []string {
+	return slices.DeleteFunc(paths, func(name string) bool {
+		_, err := os.Stat(name)
+		return err != nil || slices.Contains(f.Files(), name)
+	})
+}
+
+// WriteLike atomically writes path, following symbolic links. The file gets the mode of reference and, when run as
+// root, its owner.
+func WriteLike(reference, path string, text []byte) error {
+	staged, err := stageLike(reference, path, text)
+	if err != nil {
+		return err
+	}
+	return staged.Commit()
+}
+
+// stageLike prepares WriteLike.
+func stageLike(reference, path string, text []byte) (atomicfile.Staged, error) {
+	info, err := os.Stat(reference)
+	if err != nil {
+		return atomicfile.Staged{}, err
+	}
+	owner := info
+	if os.Geteuid() != 0 {
+		owner = nil
+	}
+	return atomicfile.Stage(atomicfile.Resolve(path), text, info.Mode().Perm(), owner)
+}
