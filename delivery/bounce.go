@@ -41,8 +41,8 @@ func (e *bounceError) Unwrap() error { return queue.ErrRefused }
 // starts, then completes it and queues the required DSNs.
 //
 // It returns ErrElsewhere, queue.ErrNotFound if the message is not queued, or an error of queue.Bounce. It
-// returns queue.ErrRefused if the message has no sender, needs too many DSNs or stays in flight for too long;
-// in the last two cases the message remains held.
+// returns queue.ErrRefused if an encryption key is missing, or the message has no sender, needs too many DSNs or
+// stays in flight for too long; in the last two cases the message remains held.
 func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, cause string) error {
 	q, m := d.findMessage(id)
 	switch {
@@ -52,6 +52,11 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, cause str
 		return fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 	case m.Accepted.Envelope.From.IsNull():
 		return &bounceError{id, "it has no sender to bounce to; use quorumta queue remove instead"}
+	case q.LacksKey(&m.Accepted):
+		return &bounceError{id, fmt.Sprintf("its encryption key %s is missing; restore the key, or use quorumta queue remove and notify the sender yourself", m.Accepted.Encryption.Key)}
+	}
+	if err := q.CheckActiveKey(); err != nil {
+		return &bounceError{id, "the DSN cannot be encrypted: " + err.Error()}
 	}
 	if err := d.o.Queue.Operate(ctx, queue.ActHold, id, by, "about to be bounced"); err != nil {
 		return err

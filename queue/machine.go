@@ -27,6 +27,8 @@ type shard struct {
 	// timeline caches the timeline that the state holds. It is nil until it has been read.
 	timeline atomic.Pointer[state.Timeline]
 	imports  importHints
+	// unencrypted serves CountKeys.
+	unencrypted unencryptedCount
 }
 
 // Apply applies a committed log entry to the state and notifies subscribers. It implements cluster.Machine.

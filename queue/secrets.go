@@ -2,6 +2,7 @@ package queue
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"quorumta/cluster"
@@ -26,9 +27,14 @@ func (q *Queue) NoteSecret(ctx context.Context, key, value string) error {
 		return err
 	}
 	if active != nil {
-		value = string(active.Seal("note "+key, []byte(value)))
+		value = sealNote(active, key, value)
 	}
 	return q.Note(ctx, key, value, time.Time{})
+}
+
+// sealNote returns the encrypted value of the entry with the given key.
+func sealNote(with *encryption.Key, key, value string) string {
+	return string(with.Seal("note "+key, []byte(value)))
 }
 
 // RevealNote returns the value that NoteSecret has stored in an entry. It fails with encryption.ErrNoKey or
@@ -54,46 +60,42 @@ func (q *Queue) reencryptSecrets(ctx context.Context) {
 		if active == nil {
 			continue
 		}
-		for _, n := range q.Notes(SecretNotePrefix) {
-			if keyOfNote(n) == active.ID() || !q.leadsShardWith(n) {
-				continue
-			}
-			if value, err := q.RevealNote(n); err == nil {
-				_ = q.NoteSecret(ctx, n.Key, value) // the next round tries again
+		for _, shard := range q.Hosted() {
+			if _, leads := q.members.Term(shard); leads {
+				q.reencryptShard(ctx, shard, active)
 			}
 		}
 	}
 }
 
-// leadsShardWith reports whether a shard that this node leads holds the entry now. Rewriting a copy that is out of
-// date would undo a change.
-func (q *Queue) leadsShardWith(n Note) (holds bool) {
-	for _, shard := range q.Hosted() {
-		if _, leads := q.members.Term(shard); !leads {
-			continue
-		}
-		_ = q.shards.View(shard, func(r state.Reader) { // it fails only without a replica
-			state.EachNote(r, n.Key, func(stored Note) bool {
-				holds = holds || stored.Key == n.Key && stored.Value == n.Value
-				return false
-			})
+// reencryptShard tries once to move each secret entry of a shard to the active key.
+func (q *Queue) reencryptShard(ctx context.Context, shard uint16, active *encryption.Key) {
+	var outdated []Note
+	_ = q.shards.View(shard, func(r state.Reader) { // it fails only without a replica
+		state.EachNote(r, SecretNotePrefix, func(n Note) bool {
+			if keyOfNote(n) != active.ID() {
+				outdated = append(outdated, n)
+			}
+			return true
 		})
+	})
+	for _, n := range outdated {
+		if value, err := q.RevealNote(n); err == nil {
+			q.notes.Rewrite(ctx, shard, n, sealNote(active, n.Key, value))
+		}
 	}
-	return holds
 }
 
 var _ cluster.KeyUser = (*shard)(nil)
 
-// CountKeys counts the shard's messages with content and its secret entries by key. Key 0 counts only queued
-// messages. It implements cluster.KeyUser.
+// CountKeys counts the shard's messages with content and its secret entries by key.
+// It implements cluster.KeyUser.
 func (s *shard) CountKeys(view cluster.View) cluster.KeyCounts {
 	counts := cluster.KeyCounts{Messages: map[encryption.KeyID]uint64{}, Secrets: map[encryption.KeyID]uint64{}}
-	unencrypted := state.Count(view).Messages
 	for _, use := range state.KeysInUse(view) {
 		counts.Messages[use.Key] = use.Queued + use.Retained + use.Uploads
-		unencrypted -= use.Queued
 	}
-	if unencrypted > 0 {
+	if unencrypted := s.unencrypted.get(view); unencrypted > 0 {
 		counts.Messages[0] = unencrypted
 	}
 	state.EachNote(view, SecretNotePrefix, func(n Note) bool {
@@ -105,3 +107,29 @@ func (s *shard) CountKeys(view cluster.View) cluster.KeyCounts {
 
 // SecretPrefix implements cluster.KeyUser.
 func (s *shard) SecretPrefix() []byte { return append([]byte{keys.Note}, SecretNotePrefix...) }
+
+// rowsPerCount is how many rows a call of CountKeys may scan on average.
+const rowsPerCount = 10_000
+
+// unencryptedCount caches the number of a shard's unencrypted messages, which takes a scan. With encryption on, that
+// number only falls, so an old result errs on the safe side. It is safe for concurrent use.
+type unencryptedCount struct {
+	mu       sync.Mutex
+	messages uint64
+	// reuses is how many more calls get the cached result.
+	reuses uint64
+}
+
+// get returns the number of unencrypted messages in r, or in a recent state of the same shard.
+func (c *unencryptedCount) get(r state.Reader) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.reuses > 0 {
+		c.reuses--
+		return c.messages
+	}
+	var rows uint64
+	c.messages, rows = state.CountUnencrypted(r)
+	c.reuses = rows / rowsPerCount
+	return c.messages
+}

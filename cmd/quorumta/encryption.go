@@ -19,8 +19,21 @@ import (
 
 // encryptionCommands holds the subcommands of "quorumta encryption".
 type encryptionCommands struct {
-	NewKey     newKeyCmd     `cmd:"" help:"Generate a key for encryption at rest, and add it to a key file." example:"quorumta encryption new-key /etc/quorumta/encryption.keys"`
-	AbandonKey abandonKeyCmd `cmd:"" help:"Declare a key lost, so that the cluster accepts mail without it. Configurations, ACME certificates and OAuth tokens that it encrypts are deleted. Its messages and webhooks stay until you remove them or the key is found." example:"quorumta encryption abandon-key 5f0c2a9e41b7d386"`
+	NewKey        newKeyCmd        `cmd:"" help:"Generate a key for encryption at rest, and add it to a key file." example:"quorumta encryption new-key /etc/quorumta/encryption.keys"`
+	AbandonKey    abandonKeyCmd    `cmd:"" help:"Declare a key lost, so that the cluster accepts mail without it. Configurations, ACME certificates and OAuth tokens that it encrypts are deleted. Its messages and webhooks stay until you remove them or the key is found." example:"quorumta encryption abandon-key 5f0c2a9e41b7d386"`
+	ReactivateKey reactivateKeyCmd `cmd:"" help:"Make a retired key encrypt new mail and stored secrets again. This is not necessary for reading old mail." example:"quorumta encryption reactivate-key 5f0c2a9e41b7d386"`
+}
+
+type reactivateKeyCmd struct {
+	console.Target
+	Key string `arg:"" help:"ID of the key. It must be the last key on every full node."`
+}
+
+// Run asks the cluster to make a retired key the active one.
+func (c *reactivateKeyCmd) Run(ctx context.Context, s console.Streams) error {
+	return console.Change(ctx, &c.Target, s, "key "+c.Key+" is active again", func(client *api.Client, ctx context.Context) (api.Done, error) {
+		return client.ReactivateKey(ctx, api.ReactivateKeyRequest{Key: c.Key, By: console.Whoami()})
+	})
 }
 
 type abandonKeyCmd struct {

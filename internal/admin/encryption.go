@@ -20,8 +20,11 @@ func (s *Server) encryptionStatus() *api.Encryption {
 	}
 	for _, k := range e.Keys {
 		out.Keys = append(out.Keys, api.EncryptionKey{
-			ID: k.ID.String(), State: string(k.State), Messages: k.Messages, Secrets: k.Secrets, Logs: k.Logs, Missing: k.Missing,
+			ID: k.ID.String(), State: string(k.State), Messages: k.Messages, Secrets: k.Secrets, Logs: k.Logs, Missing: k.Missing, MemoryOnly: k.MemoryOnly,
 		})
+	}
+	for _, id := range e.ReadOnly {
+		out.ReadOnly = append(out.ReadOnly, id.String())
 	}
 	for _, id := range e.Unused {
 		out.Unneeded = append(out.Unneeded, id.String())
@@ -49,6 +52,22 @@ func (s *Server) abandonKey(ctx context.Context, q *api.AbandonKeyRequest) (*api
 	}
 	if repeated {
 		return api.Unchanged("already abandoned"), nil
+	}
+	return api.Changed(1), nil
+}
+
+// reactivateKey makes a retired encryption key the active one.
+func (s *Server) reactivateKey(ctx context.Context, q *api.ReactivateKeyRequest) (*api.Done, error) {
+	id, err := encryption.ParseKeyID(q.Key)
+	if err != nil {
+		return nil, invalid("%w", err)
+	}
+	repeated := s.hasCurrentMap(ctx) && s.node.Map().ActiveKey == id
+	if err := s.node.ReactivateKey(ctx, id); err != nil {
+		return nil, fmt.Errorf("cannot reactivate the key: %w", err)
+	}
+	if repeated {
+		return api.Unchanged("already active"), nil
 	}
 	return api.Changed(1), nil
 }

@@ -22,7 +22,9 @@ const (
 // members fetch it. Call it before the node runs.
 func (s *Server) SetLocalStatus(own func() api.LocalStatus) {
 	s.localStatus = own
-	callLocalStatus.Handle(s.node, func(context.Context, struct{}) (api.LocalStatus, error) { return own(), nil })
+	callLocalStatus.Handle(s.node, func(ctx context.Context, _ struct{}) (api.LocalStatus, error) {
+		return s.localStatusFor(rpc.Caller(ctx)), nil
+	})
 }
 
 // SetDrift sets the function that compares the members' local files. Call it before Serve.

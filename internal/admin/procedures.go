@@ -12,11 +12,11 @@ import (
 // The response of a limited handler must not depend on other applications' mail. Rerouting has none because it
 // overrides the relay's own routing, and suspending because a team could then lift a suspension of its application.
 var procedures = byName(
-	unary(api.ProcClusterStatus, status(cluster.Look).onWitnesses(), (*Server).status, nil),
-	unary(api.ProcClusterDigest, status(cluster.Look), (*Server).digest, nil),
+	unary(api.ProcClusterStatus, status(cluster.Look).onWitnesses(), (*Server).keyedStatus, nil),
+	unary(api.ProcClusterDigest, status(cluster.Look), (*Server).keyedReplicaDigests, nil),
 	unary(api.ProcClusterUpgradeStatus, status(cluster.Look).onWitnesses(), (*Server).upgradeStatus, nil),
 	unary(api.ProcClusterUsage, status(cluster.Look), (*Server).usage, nil),
-	unary(api.ProcConfigurationShow, status(cluster.Look), (*Server).showConfiguration, nil),
+	unary(api.ProcConfigurationShow, status(cluster.Look), (*Server).keyedConfiguration, nil),
 	unary(api.ProcQueueBacklog, status(cluster.Look), (*Server).backlog, nil),
 	unary(api.ProcQueueImportCheck, status(cluster.Look), (*Server).checkImport, nil),
 	unary(api.ProcOutcomeList, status(cluster.Look), (*Server).outcomes, nil),
@@ -75,6 +75,7 @@ var procedures = byName(
 	unary(api.ProcClusterUpgradeFinish, change(cluster.Administer, "cluster upgrade finish"), (*Server).finishUpgrade, nil),
 	unary(api.ProcClusterSkip, change(cluster.Administer, "cluster skip"), (*Server).skipEntry, nil),
 	unary(api.ProcEncryptionKeyAbandon, change(cluster.Administer, "encryption abandon-key"), (*Server).abandonKey, nil),
+	unary(api.ProcEncryptionKeyReactivate, change(cluster.Administer, "encryption reactivate-key"), (*Server).reactivateKey, nil),
 	unary(api.ProcNodeReload, change(cluster.Administer, "reload").onWitnesses(), (*Server).reload, nil),
 	unary(api.ProcAccessGrant, change(cluster.Administer, "cluster certificate issue"), (*Server).grant, nil),
 	unary(api.ProcAccessRevoke, change(cluster.Administer, "cluster access revoke"), (*Server).revoke, nil),

@@ -59,7 +59,7 @@ func mayReadSecrets(request any) bool {
 
 // ParseSelection validates a selection and converts it to the queue's. Times in its query are relative to now.
 func ParseSelection(q api.Selection, now time.Time) (queue.Selection, error) {
-	s := queue.Selection{State: q.State, Domain: q.Domain, Sender: q.Sender, OlderThan: q.OlderThan, Restored: q.Restored, If: q.If, Login: q.Login}
+	s := queue.Selection{State: q.State, Domain: q.Domain, Sender: q.Sender, OlderThan: q.OlderThan, Restored: q.Restored, If: q.If, Login: q.Login, EncryptionKey: q.EncryptionKey}
 	if q.Query != "" {
 		location, err := parseZone(q.Zone)
 		if err != nil {

@@ -165,11 +165,17 @@ func (s *Server) drainNode(ctx context.Context, q *api.DrainRequest) (*api.Done,
 }
 
 // checkSafeToStop returns an error if stopping the named node would delay mail. The only node of a cluster may
-// always stop.
+// stop unless that would lose an encryption key.
 func (s *Server) checkSafeToStop(ctx context.Context, name string) error {
 	status, err := s.status(ctx, nil)
-	if err != nil || len(status.Nodes) == 1 {
+	if err != nil {
 		return err
+	}
+	if reason := status.KeyLoss(name); reason != "" {
+		return refused("cannot stop %s, because %s; %s", name, reason, api.KeyAdvice)
+	}
+	if len(status.Nodes) == 1 {
+		return nil
 	}
 	reason := status.StopImpact(name)
 	if reason == "" {
@@ -181,7 +187,7 @@ func (s *Server) checkSafeToStop(ctx context.Context, name string) error {
 			down = append(down, n.Name)
 		}
 	}
-	first := "wait until the other nodes have caught up (see quorumta cluster status)"
+	first := "wait until the other nodes are ready and have caught up (see quorumta cluster status)"
 	if len(down) > 0 {
 		first = "start " + strings.Join(down, " and ") + " first"
 	}

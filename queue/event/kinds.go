@@ -125,6 +125,9 @@ func LevelOf(e Event) int {
 	if p, ok := e.(*BodyPart); ok && p.KeyID != 0 {
 		return EncryptionVersion
 	}
+	if n, ok := e.(*Noted); ok && n.Replaces != "" {
+		return rewriteVersion
+	}
 	if r, ok := e.(*Rerouted); ok && r.Why != "" {
 		return 3
 	}

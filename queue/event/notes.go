@@ -16,6 +16,21 @@ type Noted struct {
 	Why string
 	// Budget says which limits apply to the entry. (Level 11.)
 	Budget Budget
+	// Replaces, if not empty, makes the event rewrite an entry without changing its meaning. The event is stale
+	// unless the entry has this value and was written at Written, and the entry keeps that time. (Level 12.)
+	Replaces string
+	Written  time.Time
+}
+
+// rewriteVersion is the first format version that allows Noted.Replaces.
+const rewriteVersion = 12
+
+// WrittenAt returns the time of the entry that the event stores if it is applied at the given time.
+func (e *Noted) WrittenAt(applied time.Time) time.Time {
+	if e.Replaces != "" {
+		return e.Written
+	}
+	return applied
 }
 
 // Budget selects the limits that apply to a Noted.

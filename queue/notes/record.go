@@ -49,6 +49,22 @@ func (b *Board) Remove(ctx context.Context, key, by, reason string) error {
 	return b.write(ctx, &localWrite{Note: Note{Key: key, By: by, Why: reason}, deletes: true})
 }
 
+// Rewrite tries once to store another encoding of an entry that the caller has read from a shard's state. It has no
+// effect if the entry has changed since, or before format version 12. The entry keeps its time, so it does not
+// supersede a write that is waiting on another node.
+func (b *Board) Rewrite(ctx context.Context, shard uint16, stored Note, value string) {
+	e := &event.Noted{
+		Key: stored.Key, Value: value, Until: stored.Until, By: stored.By, Why: stored.Why,
+		Budget: event.BudgetExempt, Replaces: stored.Value, Written: stored.At,
+	}
+	g := event.Group{ID: b.o.Draw(shard), Events: []event.Event{e}}
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	if stored.Value != "" && b.o.Known(g) == nil {
+		b.o.Shards.Propose(ctx, shard, g)
+	}
+}
+
 // write makes a change effective on this node immediately, and then commits it.
 func (b *Board) write(ctx context.Context, o *localWrite) error {
 	o.At, o.proposing = b.o.Clock.Now(), true

@@ -180,7 +180,7 @@ func (b *Board) Fold(shard uint16, at time.Time, e event.Event) {
 	ends := false
 	switch e := e.(type) {
 	case *event.Noted:
-		n = Note{Key: e.Key, Value: e.Value, At: at, Until: e.Until, By: e.By, Why: e.Why}
+		n = Note{Key: e.Key, Value: e.Value, At: e.WrittenAt(at), Until: e.Until, By: e.By, Why: e.Why}
 	case *event.Unnoted:
 		n, ends = Note{Key: e.Key}, true
 	default:

@@ -44,6 +44,12 @@ func (o *Options) keys() encryption.Keys {
 	return o.Keys
 }
 
+// CheckActiveKey returns an error if this node cannot store new content because it lacks a key.
+func (l *Leader) CheckActiveKey() error {
+	_, err := l.opt.keys().Active()
+	return err
+}
+
 // LacksKey reports whether the message is encrypted with a key that this node does not have. Such a message must
 // be left alone: it is neither damaged nor undeliverable.
 func (l *Leader) LacksKey(a *event.Accepted) bool {

@@ -78,7 +78,7 @@ func (a *Asker) Handlers() map[string]call.Handler {
 		callRead:        call.HandlerOf(a.serveRead),
 		callNext:        call.HandlerOf(a.serveNext),
 	}
-	for _, variant := range []string{"", withTerms} {
+	for _, variant := range []string{"", withTerms, withKey} {
 		addLeaderQuery(handlers, callList+variant, leaderOnly(a, a.serveList), a.serveList)
 		addLeaderQuery(handlers, callAges+variant, leaderOnly(a, a.serveAges), a.serveAges)
 		addLeaderQuery(handlers, callSearch+variant, a.serveSearch, a.serveSearch)

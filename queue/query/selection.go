@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/system/encryption"
 	"quorumta/mail"
 	"quorumta/queue/search"
 	"quorumta/queue/search/words"
@@ -30,6 +31,8 @@ type Selection struct {
 
 	// Login is the full name of an authenticated user.
 	Login string `json:"login,omitempty"`
+	// EncryptionKey is the ID of the key that encrypts the content, or "none" for unencrypted mail.
+	EncryptionKey string `json:"encryption_key,omitempty"`
 	// Query matches the queued messages that a search for it finds.
 	Query *words.Query `json:"query,omitempty"`
 	// Scope restricts the selection to the mail of some applications, whatever the other fields say.
@@ -64,8 +67,14 @@ func cutPending(text string) (condition string, pending bool) {
 // ignore an unknown method. A later filter needs a new suffix.
 const withTerms = ".terms"
 
+// withKey is the suffix of the RPC methods whose requests may also have an encryption key.
+const withKey = ".key" + withTerms
+
 // method returns the variant of an RPC method that only nodes serve that know all filters of s.
 func (s Selection) method(base string) string {
+	if s.EncryptionKey != "" {
+		return base + withKey
+	}
 	if s == (Selection{State: s.State, Domain: s.Domain, Sender: s.Sender, OlderThan: s.OlderThan, Restored: s.Restored, If: s.If}) {
 		return base
 	}
@@ -91,7 +100,16 @@ func (s Selection) Validate() error {
 	case s.Query != nil && len(s.Query.Terms) == 0:
 		return errors.New("the search query is empty")
 	}
-	return nil
+	_, err := s.keyID()
+	return err
+}
+
+// keyID parses s.EncryptionKey. It returns 0 if that names no key.
+func (s Selection) keyID() (encryption.KeyID, error) {
+	if s.EncryptionKey == "" || s.EncryptionKey == "none" {
+		return 0, nil
+	}
+	return encryption.ParseKeyID(s.EncryptionKey)
 }
 
 // predicate reports whether a queued message is selected. It calls history only if it needs the records.
@@ -121,7 +139,11 @@ func (a *Asker) compile(s Selection, now time.Time) (predicate, error) {
 			return nil, fmt.Errorf("invalid filter expression %q: %w", s.If, err)
 		}
 	}
+	key, _ := s.keyID() // validated above
 	return func(m *state.Message, history func() []state.Record) (bool, error) {
+		if s.EncryptionKey != "" && m.Accepted.Encryption.Key != key {
+			return false, nil
+		}
 		if !search.InScope(s.Scope, &m.Accepted) || s.Restored && !m.Suspended || max(now.Sub(m.At), 0) < s.OlderThan ||
 			!s.matchesAuthor(m) || !s.matchesRecipient(m, pending, now) || s.Query != nil && !search.MatchesQueued(*s.Query, m, history, now) {
 			return false, nil

@@ -13,7 +13,7 @@ import (
 // A leader that would ignore a filter is never asked to apply it.
 func TestOlderLeaderGetsNoNewFilter(t *testing.T) {
 	query := &words.Query{Terms: []words.Term{{Kind: words.Subject, Text: "other"}}}
-	for _, s := range []Selection{{Login: "other"}, {Query: query}, {Scope: &words.Scope{}}} {
+	for _, s := range []Selection{{Login: "other"}, {EncryptionKey: "0123456789abcdef"}, {Query: query}, {Scope: &words.Scope{}}} {
 		inBubble(t, func(t *testing.T, n *nodes) {
 			n.accept(1)
 			n.old = true

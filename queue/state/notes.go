@@ -79,7 +79,12 @@ func (ap *applier) applyNote(id mail.MessageID, e event.Event, at time.Time) Res
 func applyNoteEvent(r Reader, w Writer, e event.Event, at time.Time) (result Result, byOperator bool) {
 	switch e := e.(type) {
 	case *event.Noted:
-		return putNote(r, w, Note{Key: e.Key, Value: e.Value, At: at, Until: e.Until, By: e.By, Why: e.Why}, e.Budget), e.By != ""
+		if e.Replaces != "" {
+			if old, _ := NoteOf(r, e.Key); old.Value != e.Replaces || !old.At.Equal(e.Written) {
+				return Stale, false
+			}
+		}
+		return putNote(r, w, Note{Key: e.Key, Value: e.Value, At: e.WrittenAt(at), Until: e.Until, By: e.By, Why: e.Why}, e.Budget), e.By != ""
 	case *event.Unnoted:
 		return removeNote(r, w, e, at), e.By != ""
 	}

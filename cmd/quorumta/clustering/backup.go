@@ -71,6 +71,7 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer client.Close()
+	warnOfUnencryptedData(ctx, s.Err, client)
 	partial := c.File + ".partial"
 	f, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {

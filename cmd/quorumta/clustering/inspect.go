@@ -40,6 +40,9 @@ func (c *inspectCmd) Run(ctx context.Context, s console.Streams) error {
 	if b.Head.Keys != "" {
 		fmt.Fprintf(s.Out, "needs the encryption keys %s\n", b.Head.Keys)
 	}
+	if all.Unencrypted > 0 {
+		fmt.Fprintf(s.Out, "%d messages are unencrypted, because they were accepted before encryption was turned on\n", all.Unencrypted)
+	}
 	fmt.Fprintf(s.Out, "%d queued messages (%d due, %d deferred, %d held, %d in flight), %d completed\n\n",
 		all.Open.Total, all.Open.Due, all.Open.Deferred, all.Open.Held, all.Open.InFlight, all.Ended)
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)

@@ -16,7 +16,7 @@ type waitCmd struct {
 	console.Target
 	Node  string        `arg:"" optional:"" help:"Name of the node. Default: all nodes."`
 	Local bool          `help:"Wait only for the node that the configuration file belongs to."`
-	Spare bool          `help:"Also wait until the node can be stopped without delaying mail. The only node of a cluster can always be stopped."`
+	Spare bool          `help:"Also wait until the node can be stopped without delaying mail. The only node of a cluster can be stopped unless it has an encryption key only in memory."`
 	Wait  time.Duration `help:"Maximum time to wait. Afterward, the command exits with status 75." default:"5m"`
 }
 
@@ -112,6 +112,9 @@ func (c *waitCmd) obstacle(status *api.Status, goal api.CatchUpGoal) string {
 			if reason := goal.Obstacle(shard, n.Name); reason != "" {
 				return reason
 			}
+		}
+		if loss := status.KeyLoss(n.Name); c.Spare && loss != "" {
+			return n.Name + " cannot be stopped, because " + loss + "; " + api.KeyAdvice
 		}
 		if impact := status.StopImpact(n.Name); c.Spare && impact != "" && len(status.Nodes) > 1 {
 			return n.Name + " cannot be stopped, because " + impact

@@ -22,6 +22,7 @@ type selection struct {
 	Domain string `help:"Select messages that have a queued recipient in this domain."`
 	Sender string `help:"Select messages from this sender address or domain."`
 	Age    string `help:"Select messages that are at least this old, such as 90s, 15m, 4h or 7d." placeholder:"AGE"`
+	Key    string `help:"Select messages that are encrypted with this key, as shown by \"cluster status\". Use none for unencrypted messages." name:"encryption-key" placeholder:"ID"`
 	If     string `help:"Select messages that match this CEL expression. Variables: sender, recipients, domains, size, age, state, tries, subject." placeholder:"EXPR"`
 }
 
@@ -30,19 +31,19 @@ type selection struct {
 func (*selection) Validate(k *kong.Context) error {
 	seen := map[string]bool{}
 	for _, p := range k.Path {
-		if p.Flag != nil && slices.Contains([]string{"search", "app", "login"}, p.Flag.Name) {
+		if p.Flag != nil && slices.Contains([]string{"search", "app", "login", "encryption-key"}, p.Flag.Name) {
 			if seen[p.Flag.Name] {
 				return fmt.Errorf("--%s can be given only once", p.Flag.Name)
 			}
 			seen[p.Flag.Name] = true
 		}
 	}
-	return console.RejectEmpty(k, "search", "app", "login", "state", "domain", "sender", "age", "if", "recipient")
+	return console.RejectEmpty(k, "search", "app", "login", "state", "domain", "sender", "age", "encryption-key", "if", "recipient")
 }
 
 // parseSelection converts the selection flags into an api.Selection.
 func (c *selection) parseSelection() (api.Selection, error) {
-	s := api.Selection{Query: c.Search, App: c.App, Login: c.Login, State: c.State, Domain: strings.ToLower(c.Domain), Sender: c.Sender, If: c.If}
+	s := api.Selection{Query: c.Search, App: c.App, Login: c.Login, State: c.State, Domain: strings.ToLower(c.Domain), Sender: c.Sender, EncryptionKey: c.Key, If: c.If}
 	if s.Query != "" {
 		s.Zone = console.Zone()
 	}

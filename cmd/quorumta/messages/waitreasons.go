@@ -23,6 +23,7 @@ var waitDescriptions = map[string]string{
 	"host":       "waits because its next hop has been failing",
 	"time":       "waits for its next attempt",
 	"date":       "waits for the release time that the sender requested",
+	"key":        "waits for a missing encryption key",
 	"sweep":      "is due",
 }
 

@@ -28,6 +28,13 @@ var Rules = []Rule{
 		DocAnchor: "an-encryption-key-is-missing",
 	},
 	{
+		Name: "QuorumtaEncryptionKeyOnlyInMemory", Critical: true,
+		When:      Condition{Metric: "quorumta_encryption_key_memory_only", Comparison: Above},
+		Summary:   "The node has a needed encryption key only in memory",
+		Action:    "Do not restart the node. Run quorumta cluster status to see which key, put it back into the key file or key manager, and reload.",
+		DocAnchor: "an-encryption-key-is-only-in-memory",
+	},
+	{
 		Name: "QuorumtaEncryptionKeyNotActive", For: 10 * time.Minute,
 		When:      Condition{Metric: "quorumta_encryption_key_pending", Comparison: Above},
 		Summary:   "The node's newest encryption key is not in use",

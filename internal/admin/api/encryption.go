@@ -13,6 +13,8 @@ type Encryption struct {
 	Keys []EncryptionKey `json:"keys"`
 	// Unneeded lists older keys that nodes have and that only earlier backups may need.
 	Unneeded []string `json:"unneeded"`
+	// ReadOnly lists the retired keys that some node lists last. They only decrypt.
+	ReadOnly []string `json:"read_only,omitempty"`
 	// UnencryptedMessages and UnencryptedSecrets count what is left from before encryption was turned on.
 	UnencryptedMessages uint64 `json:"unencrypted_messages"`
 	UnencryptedSecrets  uint64 `json:"unencrypted_secrets"`
@@ -30,7 +32,12 @@ type EncryptionKey struct {
 	// Logs names the nodes whose logs may use it, and Missing the responding full nodes that lack it.
 	Logs    []string `json:"logs,omitempty"`
 	Missing []string `json:"missing,omitempty"`
+	// MemoryOnly names the nodes that would lose it in a restart.
+	MemoryOnly []string `json:"memory_only,omitempty"`
 }
+
+// Needed reports whether every full node must have the key.
+func (k EncryptionKey) Needed() bool { return k.State == "needed" }
 
 // AbandonKeyRequest declares an encryption key lost.
 type AbandonKeyRequest struct {
@@ -41,4 +48,18 @@ type AbandonKeyRequest struct {
 // AbandonKey lets the cluster accept mail without a key that no node has.
 func (c *Client) AbandonKey(ctx context.Context, q AbandonKeyRequest) (Done, error) {
 	return changeOne(ctx, c, ProcEncryptionKeyAbandon, &q)
+}
+
+// ProcEncryptionKeyReactivate is the procedure behind Client.ReactivateKey.
+const ProcEncryptionKeyReactivate Procedure[ReactivateKeyRequest, Done] = "EncryptionKeyReactivate"
+
+// ReactivateKeyRequest names a retired encryption key.
+type ReactivateKeyRequest struct {
+	Key string `json:"key"`
+	By  string `json:"by,omitempty"`
+}
+
+// ReactivateKey makes a retired key encrypt new data again.
+func (c *Client) ReactivateKey(ctx context.Context, q ReactivateKeyRequest) (Done, error) {
+	return changeOne(ctx, c, ProcEncryptionKeyReactivate, &q)
 }

@@ -25,6 +25,8 @@ type Selection struct {
 	OlderThan time.Duration `json:"older_than,omitempty"`
 	// Restored selects messages from a backup that await release.
 	Restored bool `json:"restored,omitempty"`
+	// EncryptionKey is the ID of the key that encrypts the content, or "none" for unencrypted mail.
+	EncryptionKey string `json:"encryption_key,omitempty"`
 	// If is a CEL expression.
 	If string `json:"if,omitempty"`
 }
@@ -41,12 +43,15 @@ type selector interface{ checkFilters(request []byte) error }
 // checkFilters returns an error if the JSON of the request has a filter without a value. After decoding, that
 // would look like no filter at all, and select more mail.
 func (Selection) checkFilters(request []byte) error {
-	var raw struct{ Query, App, Login, State, Domain, Sender, If json.RawMessage }
+	var raw struct {
+		Query, App, Login, State, Domain, Sender, If json.RawMessage
+		EncryptionKey                                json.RawMessage `json:"encryption_key"`
+	}
 	_ = json.Unmarshal(request, &raw) // the caller has decoded it already
 	for _, f := range []struct {
 		key   string
 		value json.RawMessage
-	}{{"query", raw.Query}, {"app", raw.App}, {"login", raw.Login}, {"state", raw.State}, {"domain", raw.Domain}, {"sender", raw.Sender}, {"if", raw.If}} {
+	}{{"query", raw.Query}, {"app", raw.App}, {"login", raw.Login}, {"state", raw.State}, {"domain", raw.Domain}, {"sender", raw.Sender}, {"if", raw.If}, {"encryption_key", raw.EncryptionKey}} {
 		if text := string(f.value); text == `""` || text == "null" {
 			return fmt.Errorf("%q must not be empty; give a value or omit the key", f.key)
 		}

@@ -12,11 +12,14 @@ const maxLag = 1000
 func (r Replica) Follows(sh *Shard) bool { return r.Applied+maxLag >= sh.Applied }
 
 // StopImpact returns why stopping node would delay mail, or "" if it would not. Each shard must keep a quorum of
-// live, up-to-date replicas, and a second zone if new mail must be stored in two.
+// live, up-to-date replicas, one with the encryption keys, and a second zone if new mail must be stored in two.
 func (s *Status) StopImpact(node string) string {
 	alive := map[string]bool{}
 	for _, other := range s.Nodes {
 		alive[other.Name] = other.Alive && !other.Draining && other.Name != node
+	}
+	if reason := s.keyImpact(node, alive); reason != "" {
+		return reason
 	}
 	for _, shard := range append([]Shard{s.Control}, s.Shards...) {
 		voters, left, hasReplica := 0, 0, false

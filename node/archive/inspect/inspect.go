@@ -232,6 +232,8 @@ type Summary struct {
 	Kept map[string]int `json:"kept,omitempty"`
 	// Keys lists the encryption keys that a restore needs.
 	Keys []encryption.KeyID `json:"encryption_keys,omitempty"`
+	// Unencrypted counts the messages whose content is readable although Keys is not empty.
+	Unencrypted uint64 `json:"unencrypted_messages,omitempty"`
 }
 
 // Shard describes one shard in a backup.
@@ -266,6 +268,10 @@ func (b *Backup) Summary(ctx context.Context) (*Summary, error) {
 		shard := Shard{ID: s.Shard, Applied: s.Applied, Bytes: s.Size, SHA256: fmt.Sprintf("%x", s.Digest)}
 		err := replicas{b}.View(s.Shard, func(r state.Reader) {
 			shard.Messages = state.Count(r).Messages
+			if len(out.Keys) > 0 {
+				unencrypted, _ := state.CountUnencrypted(r)
+				out.Unencrypted += unencrypted
+			}
 			state.Closed(r, func(mail.MessageID) bool { shard.Ended++; return ctx.Err() == nil })
 		})
 		if err = errors.Join(err, ctx.Err()); err != nil {

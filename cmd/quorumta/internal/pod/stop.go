@@ -49,7 +49,7 @@ func (c *stopCmd) Run(ctx context.Context, s console.Streams) error {
 func stopImpact(status *api.Status, node string) string {
 	isServing := slices.ContainsFunc(status.Nodes, func(n api.Node) bool { return n.Name == node && n.NotReady == nil })
 	if !isServing || len(status.Nodes) == 1 {
-		return ""
+		return status.KeyLoss(node)
 	}
 	return status.StopImpact(node)
 }

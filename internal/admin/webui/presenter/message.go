@@ -307,6 +307,8 @@ func waitHeadline(c Clock, r *api.Recipient, recipients Line) Line {
 		return Of("Held by a rule for ", recipients)
 	case r.State == "in_flight":
 		return Of("Being sent to ", recipients)
+	case description == "key":
+		return Of("Queued for ", recipients, ": the message’s encryption key is missing")
 	case description == "order":
 		return Of("Queued for ", recipients, ": delivery is suspended")
 	case description == "date" && r.WaitReason.Until != nil:

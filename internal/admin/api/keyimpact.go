@@ -1,0 +1,66 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+)
+
+// KeyAdvice says how to make a node safe to stop that KeyLoss objects to.
+const KeyAdvice = "put the key back into the key file or key manager and reload first"
+
+// KeyLoss returns why stopping node could destroy the last copy of a needed encryption key, or "" if it could not.
+// This applies even to a cluster's only node, and to one that is not ready.
+func (s *Status) KeyLoss(node string) string {
+	for _, k := range s.neededKeys() {
+		keeps := func(n Node) bool {
+			return n.Name != node && n.Alive && !n.Draining && !n.Leaving && !n.Witness && !slices.Contains(k.Missing, n.Name)
+		}
+		if slices.Contains(k.MemoryOnly, node) && !slices.ContainsFunc(s.Nodes, keeps) {
+			return fmt.Sprintf("encryption key %s exists only in its memory, and the mail that the key encrypts would be lost", k.ID)
+		}
+	}
+	return ""
+}
+
+// keyImpact is the part of StopImpact that concerns encryption keys. remaining holds the nodes that keep running.
+func (s *Status) keyImpact(node string, remaining map[string]bool) string {
+	if reason := s.KeyLoss(node); reason != "" || !s.hasNeededKeys(node) {
+		return reason
+	}
+	for _, shard := range s.Shards {
+		var hasReplica, hasKeyless, hasSuccessor bool
+		for _, r := range shard.Replicas {
+			switch {
+			case r.Node == node:
+				hasReplica = true
+			case !r.Voter || !remaining[r.Node]:
+			case s.lacksNeededKey(r.Node):
+				hasKeyless = true
+			case s.hasNeededKeys(r.Node) && r.Follows(&shard):
+				hasSuccessor = true
+			}
+		}
+		if hasReplica && hasKeyless && !hasSuccessor {
+			return fmt.Sprintf("the remaining replicas of shard %d lack an encryption key", shard.ID)
+		}
+	}
+	return ""
+}
+
+// neededKeys returns the keys that every full node must have.
+func (s *Status) neededKeys() []EncryptionKey {
+	if s.Encryption == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(s.Encryption.Keys), func(k EncryptionKey) bool { return !k.Needed() })
+}
+
+// lacksNeededKey reports whether node is a live full node without some needed key.
+func (s *Status) lacksNeededKey(node string) bool {
+	return slices.ContainsFunc(s.neededKeys(), func(k EncryptionKey) bool { return slices.Contains(k.Missing, node) })
+}
+
+// hasNeededKeys reports whether node is a live full node with all needed keys.
+func (s *Status) hasNeededKeys(node string) bool {
+	return !s.lacksNeededKey(node) && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == node && n.Alive && !n.Witness })
+}

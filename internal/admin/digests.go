@@ -1,0 +1,127 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"sync"
+
+	"quorumta/cluster"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/system/encryption"
+)
+
+// A configuration's digest covers its inline passwords, and a viewer can read the rest of its text. Only admins
+// therefore get the digest itself. Other callers get a keyed hash of it, which can be compared but confirms no guess.
+
+// keyedDigestsLevel is the first format version in which a restricted witness expects keyed digests.
+const keyedDigestsLevel = 12
+
+// processKey keys the digests on a node that has no active encryption key.
+var processKey = sync.OnceValue(func() *encryption.Key {
+	ring, _ := encryption.ParseRing([]byte(encryption.Generate())) // a generated key is valid
+	return ring.Newest()
+})
+
+// digestKey is the key for the digests in one response. The zero value leaves them unchanged.
+type digestKey struct{ key *encryption.Key }
+
+// newDigestKey returns the active encryption key, with which all nodes give the same results, or else processKey.
+func (s *Server) newDigestKey() digestKey {
+	if active, _ := s.node.Keys().Active(); active != nil {
+		return digestKey{active}
+	}
+	return digestKey{processKey()}
+}
+
+// digestKeyFor returns the digestKey for the caller of a request.
+func (s *Server) digestKeyFor(ctx context.Context) digestKey {
+	if callerOf(ctx).HasRole(string(cluster.Administer)) {
+		return digestKey{}
+	}
+	return s.newDigestKey()
+}
+
+// apply replaces a digest, unless it is empty.
+func (k digestKey) apply(digest *string) {
+	if k.key != nil && *digest != "" {
+		*digest = hex.EncodeToString(k.key.Blind([]byte("admin digest " + *digest)))
+	}
+}
+
+// applyToLocal replaces the digest in a node's status.
+func (k digestKey) applyToLocal(own *api.LocalStatus) {
+	if own.Configuration != nil {
+		own.Configuration = new(*own.Configuration)
+		k.apply(&own.Configuration.Digest)
+	}
+}
+
+// localStatusFor returns this node's status as the named member may see it.
+func (s *Server) localStatusFor(member string) api.LocalStatus {
+	own := s.localStatus()
+	if m := s.node.Map(); m.Restricted(member) && m.Level >= keyedDigestsLevel {
+		s.newDigestKey().applyToLocal(&own)
+	}
+	return own
+}
+
+// keyedStatus is status with the digests that the caller may see.
+func (s *Server) keyedStatus(ctx context.Context, q *struct{}) (*api.Status, error) {
+	status, err := s.status(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	fillUnreadableDigests(status)
+	key := s.digestKeyFor(ctx)
+	for i := range status.Nodes {
+		key.applyToLocal(&status.Nodes[i].LocalStatus)
+	}
+	for i := range status.Configurations {
+		key.apply(&status.Configurations[i].Digest)
+	}
+	return status, nil
+}
+
+// fillUnreadableDigests gives each stored configuration whose digest this node cannot decrypt, as on a witness, the
+// same digest as the nodes that run it.
+func fillUnreadableDigests(status *api.Status) {
+	for i := range status.Configurations {
+		stored := &status.Configurations[i]
+		if stored.Digest != "" {
+			continue
+		}
+		for _, n := range status.Nodes {
+			if c := n.Configuration; c != nil && c.Number == stored.Number {
+				stored.Digest = cmp.Or(stored.Digest, c.Digest)
+				c.Digest = stored.Digest // a node without the active key has used another one
+			}
+		}
+	}
+}
+
+// keyedConfiguration is showConfiguration with the digest that the caller may see.
+func (s *Server) keyedConfiguration(ctx context.Context, q *api.ShowConfigurationRequest) (*api.ShownConfiguration, error) {
+	shown, err := s.showConfiguration(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	s.digestKeyFor(ctx).apply(&shown.Pushed.Digest)
+	return shown, nil
+}
+
+// keyedReplicaDigests is digest with the digests that the caller may see. They cover stored configurations and content.
+func (s *Server) keyedReplicaDigests(ctx context.Context, q *api.DigestRequest) (*api.Digest, error) {
+	all, err := s.digest(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	key := s.digestKeyFor(ctx)
+	for _, shard := range all.Shards {
+		for i := range shard.Replicas {
+			key.apply(&shard.Replicas[i].Chain)
+			key.apply(&shard.Replicas[i].SHA256)
+		}
+	}
+	return all, nil
+}

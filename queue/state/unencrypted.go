@@ -1,0 +1,18 @@
+package state
+
+// CountUnencrypted returns the number of queued and completed messages whose content the shard stores unencrypted,
+// and how many rows it has scanned. Older versions kept no counter of them.
+func CountUnencrypted(r Reader) (messages, rows uint64) {
+	messages = Count(r).Messages
+	for _, use := range KeysInUse(r) {
+		messages -= use.Queued
+	}
+	EachStored(r, func(k Kept) bool {
+		rows++
+		if k.Key == 0 {
+			messages++
+		}
+		return true
+	})
+	return messages, rows
+}
