@@ -37,6 +37,7 @@ import (
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -63,6 +64,9 @@ type Options struct {
 	Limits Limits
 	// Reserve is passed to warmup.Options. It is nil on a standalone node.
 	Reserve func(ctx context.Context, key string, maximum int) bool
+	// Unsuppress removes an application's suppression of an address if a bounce of at most the given age caused
+	// it. It may be nil.
+	Unsuppress func(ctx context.Context, owner mail.Application, a mail.Address, age time.Duration) error
 	// May reports whether this node may deliver a shard's mail in a term: its store is healthy and its lease
 	// is valid. It is called often and concurrently. If nil, delivery is always allowed.
 	May func(shard uint16, term uint64) bool
@@ -232,7 +236,7 @@ func New(o Options) (*Deliverer, error) {
 	d.failures.OnBack(d.onHostsRecovered)
 	d.failures.OnRetry(d.retryLocally)
 	d.records, d.cancelRecords = context.WithCancel(context.Background())
-	if err = errors.Join(err, meters.Observe(o.Meter, d.currentLoad), meters.ObserveFailing(o.Meter, d.failingSites)); err != nil {
+	if err = errors.Join(err, meters.Observe(o.Meter, d.currentLoad), meters.ObserveFailing(o.Meter, d.failingSites), meters.ObserveRefusing(o.Meter, d.refusingSites)); err != nil {
 		return nil, err
 	}
 	d.suspensions = suspension.NewWatcher(suspension.Options{
@@ -307,6 +311,7 @@ func (d *Deliverer) Run(ctx context.Context) error {
 	}
 	background.Go(func() { d.failures.Run(backgroundCtx) })
 	background.Go(func() { d.flushRecovered(backgroundCtx) })
+	background.Go(func() { d.runBreakers(backgroundCtx) })
 	background.Go(func() { d.probeCauses(backgroundCtx) })
 	background.Go(func() { d.suspensions.Run(backgroundCtx) })
 	background.Go(func() { d.o.Sites.WarmUp.Run(backgroundCtx) })

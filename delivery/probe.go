@@ -68,6 +68,9 @@ func (d *Deliverer) surveyLoop(ctx context.Context, q *queue.Leader) {
 	for first := true; ctx.Err() == nil; first = false {
 		start := d.o.Now()
 		d.findCauses(ctx, q, first)
+		if first {
+			d.adoptRefused(ctx, q)
+		}
 		pause(ctx, max(minSurveyPause, surveyPauseFactor*d.o.Now().Sub(start)), nil)
 		select {
 		case <-ctx.Done():

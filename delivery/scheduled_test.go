@@ -3,6 +3,7 @@ package delivery
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -100,7 +101,7 @@ func TestRetrySendsQueueOnlyMail(t *testing.T) {
 // message that the suspended one could take is delivered when the suspension ends.
 func TestUpstreamsAreNotTriedInALoop(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	states := []string{"suspended", "down", "421 4.3.2 busy", "451 4.3.0 later", "550 5.7.1 no"}
+	states := []string{"suspended", "down", "421 4.3.2 busy", "451 4.3.0 later", "550 5.7.1 spam", relayDenied}
 	for _, a := range states {
 		for _, b := range states {
 			t.Run(a+", "+b, func(t *testing.T) {
@@ -138,6 +139,9 @@ func checkUpstreams(t *testing.T, states ...string) {
 	limit := int64(2) // one offer each
 	if all := strings.Join(states, ""); strings.Contains(all, "421") || strings.Contains(all, "down") {
 		limit *= 4 // a probe that any upstream answers causes a retry, once in flushPause
+	}
+	if slices.Contains(states, relayDenied) {
+		limit += 6 // one trial by the circuit breaker, and two probes after each attempt
 	}
 	if story := h.history(id); offers.Load() > limit || deliverable > 0 && strings.Contains(story, "failed") {
 		t.Errorf("%d offers, want at most %d and no failure while an upstream is suspended; history: %s", offers.Load(), limit, story)

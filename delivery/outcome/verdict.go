@@ -57,6 +57,9 @@ type Verdict struct {
 	// Soon is set if a deferred recipient need not wait for the next retry step, because it can be sent as soon
 	// as a limit allows, or from another source address.
 	Soon bool
+	// HopRefused is set if the recipient is deferred because a configured next hop refuses this node or rejects
+	// every recipient.
+	HopRefused bool
 	// warnings is the number of delay warnings due by now.
 	warnings uint32
 }

@@ -47,6 +47,8 @@ func (s *Site) resume(hosts map[string]bool) {
 	if !s.matchesLocked(hosts) {
 		return
 	}
+	s.resumed = s.resumed || s.failures > 0
+	s.Breaker().TrySoon()
 	s.failures, s.throttleReplies, s.history.superseded = 0, 0, true
 	s.until, s.pausedUntil = time.Time{}, time.Time{}
 	c := connector{Site: s, target: s.target}

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/delivery/egress"
+	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/route"
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
@@ -121,6 +122,8 @@ type Set struct {
 	startedAt time.Time
 	// backoffs maps the AddressKey of an address being warmed up to the *Site at which it last backed off.
 	backoffs sync.Map
+	// breakerOpened is the channel that BreakerOpened returns.
+	breakerOpened chan struct{}
 }
 
 // New returns an empty Set.
@@ -128,7 +131,7 @@ func New(o Options) *Set {
 	o = o.withDefaults()
 	s := &Set{
 		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(maxTLSSessions),
-		sites: map[string]*Site{}, limiters: map[string]*limiter{}, startedAt: o.Now(),
+		sites: map[string]*Site{}, limiters: map[string]*limiter{}, startedAt: o.Now(), breakerOpened: make(chan struct{}, 1),
 	}
 	s.SetTransports(nil)
 	s.rules.Store(&rules{known: providers.Default()})
@@ -240,6 +243,13 @@ type Site struct {
 	reached bool
 	// history is used only to report the destination's state.
 	history history
+	// resumed is set if an operator has cleared the failures and no connection has succeeded since. The outage
+	// that began at the time since then continues.
+	resumed bool
+	// sessionRefusal is the first refusal of this node since the last successful connection, or zero.
+	sessionRefusal breaker.Refusal
+	// breaker is set once, when a router names the hosts.
+	breaker atomic.Pointer[breaker.Breaker]
 
 	// These fields record how a destination has throttled us.
 	//
@@ -287,6 +297,9 @@ func (s *Site) update(t route.Target, origin Origin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.target = t
+	if t.Named && s.Breaker() == nil {
+		s.breaker.Store(breaker.New(s.set.o.Now, s.set.signalBreakerOpened))
+	}
 	s.resolveLimitsLocked(origin)
 }
 
@@ -298,6 +311,9 @@ const busyGrowth = 3
 func (s *Site) isEvictable(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.Breaker().Active() {
+		return false
+	}
 	before := now.Add(-s.set.o.SuspendMost)
 	return s.active == 0 && s.backoffEndLocked().Before(before) && (s.limit < s.set.o.Initial+busyGrowth || s.lastGrant.Before(before))
 }
@@ -382,6 +398,8 @@ func (s *Site) markConnected() {
 		s.recoveredAt, s.unreachable = s.set.o.Now(), false
 	}
 	s.failures, s.until, s.reached = 0, time.Time{}, true
+	s.resumed = false
+	s.sessionRefusal = breaker.Refusal{}
 }
 
 // Reached reports whether the last connection succeeded. If not, or if there was none, the next one may hang
@@ -425,7 +443,8 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 	if now.Before(s.until) { // one of several connections that started together
 		return true
 	}
-	if s.failures+s.throttleReplies == 0 {
+	s.recordSessionRefusalLocked(f)
+	if s.failures+s.throttleReplies == 0 && !s.resumed {
 		s.since = now
 	}
 	s.until = now.Add(backoff(s.failures, s.set.o.Suspend, s.set.o.SuspendMost))
@@ -466,9 +485,12 @@ func (s *Site) Failing() (cause Failure, ok bool) {
 
 // FailingSince returns when the destination started failing, or false if it is not failing.
 func (s *Site) FailingSince() (time.Time, bool) {
+	if r, open := s.Breaker().Refusal(); open {
+		return r.Since, true
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.since, s.failures+s.throttleReplies > 0
+	return s.since, s.failures+s.throttleReplies > 0 || s.resumed
 }
 
 // backoff returns first doubled n times and capped at upper, with 10% jitter so that nodes do not retry in

@@ -67,6 +67,9 @@ func (s *Site) Status() Status {
 	}
 	if !x.Suspended.IsZero() || s.failures > 0 {
 		x.Why, x.Since = s.last, s.since
+	} else if r, open := s.Breaker().Refusal(); open {
+		x.Why = Failure{Kind: r.Kind, Host: r.Host, Reply: r.Reply}
+		x.Since = r.Since
 	}
 	if l := s.limiters.Load(); l != nil {
 		for _, a := range *l {

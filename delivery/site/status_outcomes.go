@@ -146,6 +146,7 @@ func (s *Set) Supersede() {
 		one.mu.Lock()
 		one.history.superseded = true
 		one.mu.Unlock()
+		one.Breaker().RetryAll()
 	}
 }
 
@@ -153,9 +154,12 @@ func (s *Set) Supersede() {
 // waiting for it. A failure that leaves no mail behind, such as a rejection, matters for failureTTL unless it
 // is superseded. find returns a queued message, or nil; it is called without locks.
 func (s *Site) Stale(find func(mail.MessageID) *state.Message) bool {
+	if _, open := s.Breaker().Refusal(); open {
+		return false // the breaker closes when no mail is left
+	}
 	s.mu.Lock()
 	h := &s.history
-	significant := s.failures+s.throttleReplies+h.Undelivered == 0
+	significant := s.failures+s.throttleReplies+h.Undelivered == 0 && !s.resumed
 	if h.Undelivered > 0 && !h.superseded {
 		last := &h.Replies[0]
 		significant = (last.Permanent || last.PassedOn) && s.set.o.Now().Sub(last.At) < failureTTL

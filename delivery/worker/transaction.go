@@ -30,6 +30,7 @@ type transaction struct {
 func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x transaction) {
 	s := w.lane.Site
 	mostOpen := s.CountOpen()
+	began := w.o.Now()
 	x.result, x.err = w.send(ctx, a)
 	if x.err != nil {
 		x.failure = site.SessionFailure(w.conn.Peer(), x.err)
@@ -43,6 +44,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	if a.unsent {
 		w.disown(a, x.verdicts)
 	}
+	w.applyBreaker(ctx, a, &x, began)
 	var all bool
 	x.widest, all = widestDeferral(x.verdicts)
 	x.try = site.TryOn(w.conn)

@@ -25,7 +25,7 @@ func (f *File) ProviderProfiles() *providers.Table {
 
 // checkKnownSites validates the overrides of provider profiles.
 func (c *checker) checkKnownSites() {
-	if s := c.file.KnownSites; s.Use != "" || len(s.Providers)+len(s.Replies) > 0 {
+	if s := c.file.KnownSites; s.Use != "" || s.CircuitBreaker != "" || len(s.Providers)+len(s.Replies) > 0 {
 		_, errs := providers.New(s)
 		for _, f := range errs {
 			c.errorAt("known_sites."+f.Path, f.Message, f.Hint)

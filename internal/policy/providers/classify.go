@@ -65,6 +65,8 @@ type Class struct {
 	Action  Action
 	// Temporary is set for a 4xx reply, and for a 5xx reply that reports a limit that will pass.
 	Temporary bool
+	// Custom is set if the administrator has added or changed Rule.
+	Custom bool
 }
 
 // Limit reports whether the reply is about a limit on all of our mail to the destination. The message itself is
@@ -104,7 +106,9 @@ func (t *Table) Classify(from Source, r mail.Reply) Class {
 		return Class{}
 	}
 	c := Class{Scope: ScopeRecipient, Temporary: r.Transient()}
-	if c.Rule = t.findRow(from, r); c.Rule != nil {
+	if row := t.findRow(from, r); row != nil {
+		c.Rule = &row.Row
+		c.Custom = row.custom
 		c.Meaning, c.Scope, c.Action = c.Rule.Meaning, c.Rule.Scope, c.Rule.Action
 		c.Temporary = c.Temporary || c.Rule.Temporary && c.Action != GiveUp && c.Action != Suppress
 	} else if c.Meaning = t.meaningOfCode(from.Stage, r); c.Meaning != "" {
@@ -119,8 +123,8 @@ func (t *Table) Classify(from Source, r mail.Reply) Class {
 }
 
 // findRow returns the first rule that matches r, or nil.
-func (t *Table) findRow(from Source, r mail.Reply) *Row {
-	line := normalizeReply(r)
+func (t *Table) findRow(from Source, r mail.Reply) *compiledRow {
+	line := Normalize(r)
 	var missed *regexp.Regexp // consecutive rules can share a costly pattern
 	for i := range t.rows {
 		c := &t.rows[i]
@@ -130,7 +134,7 @@ func (t *Table) findRow(from Source, r mail.Reply) *Row {
 		case !c.match.MatchString(line):
 			missed = c.match
 		case (c.also == nil || c.also.MatchString(line)) && (c.unless == nil || !c.unless.MatchString(line)):
-			return &c.Row
+			return c
 		}
 	}
 	return nil
@@ -147,7 +151,7 @@ func (t *Table) meaningOfCode(stage Stage, r mail.Reply) Meaning {
 		return TooManyRecipients
 	case r.Enhanced == "5.1.1" && !slices.ContainsFunc(t.rows, func(c compiledRow) bool { return c.Meaning == NoSuchAddress }):
 		// If there are such rules, they have found that the text contradicts the code.
-		if !contradictsMissingMailbox.MatchString(normalizeReply(r)) {
+		if !contradictsMissingMailbox.MatchString(Normalize(r)) {
 			return NoSuchAddress
 		}
 	}
@@ -177,7 +181,7 @@ func (c Class) attributeLimit(from Source, r mail.Reply) Class {
 	switch name := c.Rule.Name; {
 	case !loggedIn:
 		// In reply to RCPT, the limit may be that of one mailbox.
-		if name == "rate" && c.Action == Slow && from.Stage == AtRcpt && bareRate.MatchString(normalizeReply(r)) {
+		if name == "rate" && c.Action == Slow && from.Stage == AtRcpt && bareRate.MatchString(Normalize(r)) {
 			c.Scope, c.Action = ScopeMessage, Wait
 		}
 	case name == "mailbox-full" && c.Action == Retry && from.Stage == AtMail: // the host has seen no recipient yet
@@ -185,7 +189,7 @@ func (c Class) attributeLimit(from Source, r mail.Reply) Class {
 		return account
 	case c.Action == Wait && (name == "sender-quota" || name == "sender-rate" || name == "address-rate"):
 		mayBeRecipient := name == "address-rate" && from.Stage == AtRcpt
-		line := normalizeReply(r)
+		line := Normalize(r)
 		oneSender := namesSender.MatchString(line) || strings.Contains(from.Login, "@") && namesUser.MatchString(line)
 		if !mayBeRecipient && (namesAddress(r, from.Login) || !oneSender) {
 			return account

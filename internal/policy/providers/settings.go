@@ -24,6 +24,8 @@ type Settings struct {
 	Use       string     `yaml:"use" json:"use,omitempty" type:"keyword" unset:"~all~" show:"shown" doc:"Which built-in [provider profiles and reply rules](#provider-profiles) apply: ~all~, ~general~ (only the reply rules that are not specific to a provider) or ~none~"`
 	Providers []Provider `yaml:"providers" json:"providers" doc:"Adds a provider profile, or overrides individual settings of the built-in profile with the same name"`
 	Replies   []Row      `yaml:"replies" json:"replies" doc:"Adds a reply rule ahead of the [built-in rules](#reply-rules), or overrides individual settings of the built-in rule with the same name"`
+
+	CircuitBreaker string `yaml:"circuit_breaker" json:"circuit_breaker,omitempty" type:"keyword" unset:"~on~" show:"shown" doc:"With ~on~, mail waits if a next hop that a router names [refuses this node](delivery.md#circuit-breaker) or rejects every recipient. With ~off~, such 5xx replies bounce the mail"`
 }
 
 // SettingsError is an error in Settings.
@@ -48,6 +50,8 @@ func New(s Settings) (*Table, []SettingsError) {
 	if !slices.Contains([]string{"", "all", "general", "none"}, s.Use) {
 		b.addError("use", fmt.Sprintf("invalid value %q", s.Use), "use all, general or none")
 	}
+	b.checkChoice("circuit_breaker", s.CircuitBreaker, []string{"on", "off"})
+	b.table.breakerOff = s.CircuitBreaker == "off"
 	for i := range base.Providers {
 		base.Providers[i].Off = s.Use == "general" || s.Use == "none"
 	}
@@ -155,13 +159,13 @@ func (b *builder) addRows(base, changes []Row) {
 		case r.Match == "" || r.Meaning == "":
 			b.addError(path, "unknown reply rule "+r.Name+"; a new rule requires \"match\" and \"means\"", "run \"quorumta site known\" to list the built-in names")
 		default:
-			b.addRow(path, r)
+			b.addRow(path, r, true)
 		}
 	}
 	for _, r := range base {
 		off := func(p Provider) bool { return p.Name == r.Provider && p.Off }
 		if path := paths[r.Name]; path != "" || !slices.ContainsFunc(b.table.providers, off) {
-			b.addRow(cmp.Or(path, r.Name), r)
+			b.addRow(cmp.Or(path, r.Name), r, path != "")
 		}
 	}
 }
@@ -180,7 +184,7 @@ func (r Row) withOverrides(by Row) Row {
 }
 
 // addRow validates and compiles a reply rule and adds it to the table, unless it is disabled.
-func (b *builder) addRow(path string, r Row) {
+func (b *builder) addRow(path string, r Row, custom bool) {
 	if r.Off {
 		return
 	}
@@ -201,7 +205,7 @@ func (b *builder) addRow(path string, r Row) {
 	r.Scope = cmp.Or(r.Scope, defaultScope(r.Meaning))
 	r.Action = cmp.Or(r.Action, defaultAction(r.Meaning, r.Scope))
 	b.table.rows = append(b.table.rows, compiledRow{
-		r, b.compilePattern(path+".match", r.Match), b.compilePattern(path+".also", r.Also), b.compilePattern(path+".unless", r.Unless),
+		r, b.compilePattern(path+".match", r.Match), b.compilePattern(path+".also", r.Also), b.compilePattern(path+".unless", r.Unless), custom,
 	})
 }
 

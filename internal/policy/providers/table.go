@@ -39,15 +39,21 @@ type Row struct {
 
 // Table holds the providers and the compiled reply rules.
 type Table struct {
-	providers []Provider
-	rows      []compiledRow
+	providers  []Provider
+	rows       []compiledRow
+	breakerOff bool
 }
 
 // compiledRow is a Row with its patterns. also and unless may be nil.
 type compiledRow struct {
 	Row
 	match, also, unless *regexp.Regexp
+	// custom is set if the administrator has added or changed the rule.
+	custom bool
 }
+
+// CircuitBreaker reports whether mail waits when a configured next hop refuses this node.
+func (t *Table) CircuitBreaker() bool { return !t.breakerOff }
 
 // Providers returns all providers, including disabled ones.
 func (t *Table) Providers() []Provider { return slices.Clone(t.providers) }
@@ -103,8 +109,8 @@ func ParseReply(line string) (mail.Reply, bool) {
 	return mail.Reply{Code: code, Enhanced: m[2], Text: line[len(m[0]):]}, true
 }
 
-// normalizeReply formats a reply for matching: on one line, truncated, and with addresses replaced by "@".
-func normalizeReply(r mail.Reply) string {
+// Normalize formats a reply for matching: on one line, truncated, and with addresses replaced by "@".
+func Normalize(r mail.Reply) string {
 	line := r.String()
 	if strings.TrimSpace(r.Text) == "" {
 		return line // keep the space that patterns expect after the code

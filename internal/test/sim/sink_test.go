@@ -169,7 +169,7 @@ func (s *sink) rcpt(to string) string {
 	case strings.HasPrefix(to, "nobody"):
 		return "550 5.1.1 no such user"
 	case strings.HasPrefix(to, "blocked"):
-		return "550 5.7.1 relaying denied"
+		return "550 5.7.1 rejected as spam"
 	case luck < mood.deferRcpt:
 		return "451 4.2.1 not now"
 	}

@@ -1,0 +1,132 @@
+package breaker
+
+import (
+	"regexp"
+	"strings"
+
+	"quorumta/internal/policy/providers"
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+// Category says what a configured hop's reply objects to.
+type Category uint8
+
+const (
+	// NoReply is a positive reply, or a failure without a reply.
+	NoReply Category = iota
+	// Access is a 4xx or 5xx refusal of this node's address, account or certificate.
+	Access
+	// Rejection is recognized as being about the recipient, the sender or the content, or an administrator's
+	// reply rule says how to handle it.
+	Rejection
+	// Throttling is a limit, greylisting or another request to come back later.
+	Throttling
+	// Unrecognized is any other 4xx or 5xx reply.
+	Unrecognized
+)
+
+var (
+	// aboutClient matches refusals of the client that the reply rules treat as general policy.
+	aboutClient = regexp.MustCompile(`(?i)^... .\.7\.(57|64) |(client|tls|peer) certificate|certificate (is |has )?(required|expired|not trusted)` +
+		`|\b(ip|ip address|client|your (host|server))\b.{0,50}\bnot (\w+ ){0,2}(allowed|authori[sz]ed|permitted|(allow|white).?list)` +
+		`|(unauthori[sz]ed|untrusted) (ip|client)\b|(client host|helo command) rejected|not authori[sz]ed to relay` +
+		`|(smtp|sending|relay) account (\w+ ){0,2}(suspended|disabled|locked|blocked)|sending (is )?(paused|suspended|disabled) for this account`)
+	// aboutContent matches the verdicts of content filters and sender authentication, and requirements of the
+	// message that the hop cannot meet.
+	aboutContent = regexp.MustCompile(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)` +
+		`|\b(spam|virus|malware|infected|phishing|content|attachments?|headers?|urls?|size|spf|dkim|dmarc)\b`)
+	// namesClient matches a reply that mentions the connecting host.
+	namesClient = regexp.MustCompile(`(?i)\b(ip|client|host)\b`)
+	// secondHand matches a reply in which the hop quotes the recipient's own server.
+	secondHand = regexp.MustCompile(`(?i)(undeliverable|unverified) address| said: `)
+)
+
+// Classify returns the category of a configured hop's reply r, which caused an error of the given kind and has the
+// given class.
+func Classify(kind event.ErrorKind, class providers.Class, r mail.Reply) Category {
+	wide := class.Scope == providers.ScopeAccount || class.Scope == providers.ScopeIP
+	switch {
+	case !r.Transient() && !r.Permanent():
+		return NoReply
+	case isThrottling(class):
+		return Throttling
+	case class.Custom && wide && class.Rule.Action != providers.GiveUp && class.Rule.Action != providers.Suppress:
+		return Access
+	case class.Custom:
+		return Rejection
+	case kind == event.ErrorAuth, kind == event.ErrorGreeting && r.Permanent():
+		return Access
+	case class.RejectsRecipient(), class.Scope == providers.ScopeSender, class.Meaning == providers.TooManyRecipients:
+		return Rejection
+	}
+	line := providers.Normalize(r)
+	listed := class.Meaning == providers.Listed || class.Meaning == providers.Reputation
+	switch {
+	case secondHand.MatchString(line):
+		return Rejection
+	case listed && (!wide || (kind == event.ErrorContent && !namesClient.MatchString(line))):
+		return Rejection // the listing is that of a domain or link in the message
+	case wide:
+		return Access
+	case aboutContent.MatchString(line):
+		return Rejection
+	case aboutClient.MatchString(line):
+		return Access
+	}
+	return Unrecognized
+}
+
+// isThrottling reports whether a reply of class c asks us to send less, or later.
+func isThrottling(c providers.Class) bool {
+	switch c.Meaning {
+	case providers.TooFast, providers.Quota, providers.TooManyConnections, providers.TooManyMessages, providers.Later, "busy", "greylisted":
+		return true
+	}
+	return c.Temporary && c.Action.Slows()
+}
+
+const (
+	// annotation follows a reply that was deferred only because the hop rejects other mail too. It is stored with
+	// the recipient and read by later leaders, so it must not change.
+	annotation = " (the next hop is rejecting other recipients too)"
+	// maxAnnotatedBytes leaves space for the annotation in a stored reply.
+	maxAnnotatedBytes = 400
+)
+
+// annotate returns r with the annotation.
+func annotate(r mail.Reply) mail.Reply {
+	r.Text = strings.ToValidUTF8(r.Text[:min(len(r.Text), maxAnnotatedBytes)], "") + annotation
+	return r
+}
+
+// isAnnotated reports whether r is a result of annotate.
+func isAnnotated(r mail.Reply) bool { return strings.HasSuffix(r.Text, annotation) }
+
+// inTransaction reports whether errors of this kind are replies to MAIL, RCPT, DATA or the final dot. All others
+// are host failures, which never bounce mail.
+func inTransaction(kind event.ErrorKind) bool {
+	return kind == event.ErrorSender || kind == event.ErrorRecipient || kind == event.ErrorContent
+}
+
+// WasRefused reports whether the stored reply of a deferred recipient is one for which a breaker makes mail wait.
+func WasRefused(kind event.ErrorKind, class providers.Class, r mail.Reply) bool {
+	return inTransaction(kind) && (isAnnotated(r) || Classify(kind, class, r) == Access)
+}
+
+// maxQuotedBytes limits the result of Quote.
+const maxQuotedBytes = 200
+
+// Quote formats a reply for a metric label: on one line, in printable ASCII and without mail addresses.
+func Quote(r mail.Reply) string {
+	line := r.Text
+	if r.Code != 0 {
+		line = strings.ReplaceAll(providers.Normalize(r), "<@>: ", "")
+	}
+	return strings.Map(func(c rune) rune {
+		if c < ' ' || c > '~' {
+			return '?'
+		}
+		return c
+	}, line[:min(len(line), maxQuotedBytes)])
+}

@@ -1,0 +1,100 @@
+package site
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/transport"
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+// envelopeProbeTimeout limits all probes after one transaction, whose outcome is not recorded until they end.
+const envelopeProbeTimeout = 20 * time.Second
+
+// Breaker returns the destination's circuit breaker, or nil unless a router has named its hosts.
+func (s *Site) Breaker() *breaker.Breaker { return s.breaker.Load() }
+
+// UsesBreaker reports whether transactions with the destination must be passed to Judge.
+func (s *Site) UsesBreaker() bool {
+	m := s.matcher.Load()
+	return m.relay && m.table.CircuitBreaker()
+}
+
+// BreakerOpened returns a channel that signals when a circuit breaker has opened. It must have only one reader.
+func (s *Set) BreakerOpened() <-chan struct{} { return s.breakerOpened }
+
+// signalBreakerOpened signals the BreakerOpened channel without blocking.
+func (s *Set) signalBreakerOpened() {
+	select {
+	case s.breakerOpened <- struct{}{}:
+	default:
+	}
+}
+
+// Judge passes a transaction over conn to the circuit breaker. Its probes use the same session if that is still
+// open, and may close it.
+func (s *Site) Judge(ctx context.Context, conn transport.Conn, t *breaker.Transaction) {
+	var deadline time.Time
+	s.Breaker().Judge(t, func(e breaker.Envelope) mail.Reply {
+		if deadline.IsZero() {
+			deadline = time.Now().Add(envelopeProbeTimeout)
+		}
+		ctx, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		if reply := offerEnvelope(ctx, conn, e); reply.Code != 0 || ctx.Err() != nil {
+			return reply
+		}
+		// Some hosts disconnect after every rejection.
+		fresh, failure := s.Connect(ctx, nil)
+		if failure != nil {
+			return mail.Reply{}
+		}
+		defer fresh.Leave(ctx)
+		return offerEnvelope(ctx, fresh, e)
+	})
+}
+
+// offerEnvelope implements breaker.Probe over conn. If there is no reply, conn is closed.
+func offerEnvelope(ctx context.Context, conn transport.Conn, e breaker.Envelope) mail.Reply {
+	s, ok := conn.(*session)
+	if !ok {
+		return mail.Reply{}
+	}
+	if s.Closed() {
+		s.Quit(ctx)
+		return mail.Reply{}
+	}
+	s.messages++
+	res, err := s.TakesFrom(ctx, e.From, e.To)
+	switch {
+	case err != nil:
+		return mail.Reply{}
+	case res.Mail.Code != 0 && !res.Mail.Positive():
+		return res.Mail
+	}
+	return res.Rcpts[0]
+}
+
+// Refusal returns the reply with which a configured next hop began to refuse this node, in a transaction or while
+// the session was set up. It returns false if the hop is not doing so.
+func (s *Site) Refusal() (breaker.Refusal, bool) {
+	if r, open := s.Breaker().Refusal(); open {
+		return r, true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.sessionRefusal, !s.sessionRefusal.Since.IsZero()
+}
+
+// recordSessionRefusalLocked remembers f if it is the first of a configured hop's refusals to set up a session.
+func (s *Site) recordSessionRefusalLocked(f Failure) {
+	tlsAlert := f.Reply.Code == 0 && f.Kind != event.ErrorRouting &&
+		strings.Contains(f.Reply.Text, "remote error: tls:") && strings.Contains(f.Reply.Text, "certificate") // crypto/tls has no type for these
+	refused := tlsAlert || breaker.Classify(f.Kind, s.Classify(f.Kind, f.Reply), f.Reply) == breaker.Access
+	if refused && s.target.Named && s.sessionRefusal.Since.IsZero() {
+		s.sessionRefusal = breaker.Refusal{Since: s.set.o.Now(), Host: f.Host, Kind: f.Kind, Reply: f.Reply}
+	}
+}
