@@ -50,9 +50,10 @@ func (n *Node) newMover() *lead.Mover {
 			x, ok := n.clusterMap.Now().Member(name)
 			return !ok || x.Leaving
 		},
-		Unfit: n.ineligibleToLead,
-		Ask:   rpc.Untyped(n.Call),
-		Log:   n.o.Log,
+		Cordoned: func(name string) bool { return n.clusterMap.Now().Cordoned(name) },
+		Unfit:    n.ineligibleToLead,
+		Ask:      rpc.Untyped(n.Call),
+		Log:      n.o.Log,
 	})
 }
 

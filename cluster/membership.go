@@ -59,6 +59,12 @@ func (n *Node) SetShards(ctx context.Context, count int) error {
 	return n.controller.Order(ctx, controller.Order{Act: controller.Shards, Count: count})
 }
 
+// RaiseReplicas raises the number of replicas per shard. They are added in the background, as far as there are
+// members to hold them.
+func (n *Node) RaiseReplicas(ctx context.Context, count int) error {
+	return n.controller.Order(ctx, controller.Order{Act: controller.Replicas, Count: count})
+}
+
 // FinishUpgrade raises the cluster's format version to the newest one that all members support. A downgrade is
 // impossible afterward.
 func (n *Node) FinishUpgrade(ctx context.Context) error {

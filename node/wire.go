@@ -24,6 +24,7 @@ import (
 	"quorumta/internal/policy/filter"
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/system/pressure"
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/node/applications"
 	"quorumta/node/archive"
@@ -33,7 +34,6 @@ import (
 	"quorumta/node/security"
 	"quorumta/node/viewing"
 	"quorumta/queue"
-	"quorumta/queue/call"
 	"quorumta/queue/state"
 	"quorumta/queue/unsettled"
 	"quorumta/smtp"
@@ -124,11 +124,11 @@ func (n *node) wireDelivery() error {
 		Listeners: func() []net.Addr { return n.smtp.Addresses() },
 		Members:   n.memberAddresses,
 		Ask: func(ctx context.Context, member string) ([]netip.AddrPort, error) {
-			return call.Do[struct{}, []netip.AddrPort](ctx, n.cluster.Call, member, callListeners, struct{}{})
+			return callListeners.Call(ctx, n.cluster.Call, member, struct{}{})
 		},
 	})
 	failures := n.wireFailureTable()
-	n.cluster.Handle(callListeners, call.HandlerOf(func(context.Context, struct{}) ([]netip.AddrPort, error) { return n.loopGuard.Here() }))
+	callListeners.Handle(n.cluster, func(context.Context, struct{}) ([]netip.AddrPort, error) { return n.loopGuard.Here() })
 	var err error
 	if n.security, err = security.New(n.queue, n.log, n.telemetry.Meter("delivery")); err != nil {
 		return err
@@ -184,15 +184,15 @@ func (n *node) wireFailureTable() *failures.Table {
 			return slices.Collect(maps.Keys(others))
 		},
 		Tell: func(ctx context.Context, member string, b failures.Batch) (failures.Batch, error) {
-			return call.Do[failures.Batch, failures.Batch](ctx, n.cluster.Call, member, callFailures, b)
+			return callFailures.Call(ctx, n.cluster.Call, member, b)
 		},
 	})
-	n.cluster.Handle(callFailures, call.HandlerOf(failureTable.Hear))
+	callFailures.Handle(n.cluster, failureTable.Hear)
 	return failureTable
 }
 
 // callFailures is the RPC that exchanges host failures and recoveries.
-const callFailures = "delivery.failures"
+const callFailures rpc.Method[failures.Batch, failures.Batch] = "delivery.failures"
 
 // permit returns this node's leased share of a cluster-wide connection limit.
 func (n *node) permit(key string, connections int) site.Permit {
@@ -200,7 +200,7 @@ func (n *node) permit(key string, connections int) site.Permit {
 }
 
 // callListeners is the RPC that returns a member's SMTP addresses.
-const callListeners = "relay.listeners"
+const callListeners rpc.Method[struct{}, []netip.AddrPort] = "relay.listeners"
 
 // memberAddresses maps each member's name to its cluster address.
 func (n *node) memberAddresses() map[string]string {
@@ -212,10 +212,10 @@ func (n *node) memberAddresses() map[string]string {
 }
 
 // mayDeliver reports whether the disk is healthy and this node still leads shard in term, with a valid lease
-// and an intact state.
+// and an intact state. A cordoned node leaves the mail to its successor.
 func (n *node) mayDeliver(shard uint16, term uint64) bool {
 	held, ok := n.cluster.Term(shard)
-	return ok && held == term && n.cluster.Healthy()
+	return ok && held == term && n.cluster.Healthy() && !n.cluster.Yields(shard)
 }
 
 // wireSMTP creates the SMTP server, its certificates and the application API port.

@@ -40,6 +40,7 @@ func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 		}
 	}
 	old, has := m.Member(x.Name)
+	x.Cordoned = old.Cordoned // only an operator changes it
 	switch {
 	case has && old == x:
 		return nil, nil
@@ -129,6 +130,36 @@ func (m Map) Count(shards int) ([]Event, error) {
 		return nil, nil
 	}
 	return []Event{{Kind: Counted, Count: shards}}, nil
+}
+
+// replicasLevel is the format version that introduced the ReplicasRaised event.
+const replicasLevel = 12
+
+// RaiseReplicas returns the event that raises the number of replicas per shard. Next then adds them one by one.
+func (m Map) RaiseReplicas(count int) ([]Event, error) {
+	switch {
+	case count == m.Replication:
+		return nil, nil
+	case count < m.Replication:
+		return nil, fmt.Errorf("the number of replicas is %d, and can only be raised", m.Replication)
+	case count != 3 && count != 5:
+		return nil, fmt.Errorf("invalid number of replicas %d: use 3 or 5", count)
+	}
+	if err := m.checkLevel(replicasLevel, "raising the number of replicas"); err != nil {
+		return nil, err
+	}
+	return []Event{{Kind: ReplicasRaised, Count: count}}, nil
+}
+
+// checkLevel returns an error if the cluster has not reached the format version that an operation requires.
+func (m Map) checkLevel(level int, operation string) error {
+	switch {
+	case m.Level == 0:
+		return fmt.Errorf("%s is not possible until all initial members have started: %w", operation, ErrFounding)
+	case m.Level < level:
+		return fmt.Errorf("%s requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", operation, level)
+	}
+	return nil
 }
 
 // Upgrade returns the event that raises the format version to the newest one that all members support. Older

@@ -42,6 +42,10 @@ const (
 
 	Keyed       Kind = "keyed"       // ActiveKey, Keys: their new values (format version 11); RetiredKeys: additions (format version 12)
 	Reencrypted Kind = "reencrypted" // Item: its number, new key and Private; Content (format version 11)
+
+	Cordoned       Kind = "cordoned"        // Name (format version 12)
+	Uncordoned     Kind = "uncordoned"      // Name (format version 12)
+	ReplicasRaised Kind = "replicas_raised" // Count: the number of replicas per shard (format version 12)
 )
 
 // Event is one change to the cluster map.
@@ -126,7 +130,7 @@ func (m *Map) applyEvent(e Event, index uint64) error {
 		}
 		*m = e.Map.clone()
 		return nil
-	case Joined, Announced, Leaving, Left:
+	case Joined, Announced, Leaving, Left, Cordoned, Uncordoned:
 		return m.applyMember(e)
 	case Opened:
 		return m.applyOpened(e)
@@ -134,6 +138,8 @@ func (m *Map) applyEvent(e Event, index uint64) error {
 		return m.applyShard(e, index)
 	case Counted:
 		m.WantShards = e.Count
+	case ReplicasRaised:
+		m.Replication = e.Count
 	case Upgraded:
 		m.Level = max(m.Level, e.Count)
 	case TokenMade, TokenGone:
@@ -152,7 +158,7 @@ func (m *Map) applyEvent(e Event, index uint64) error {
 	return nil
 }
 
-// applyMember applies a Joined, Announced, Leaving or Left event.
+// applyMember applies an event about one member.
 func (m *Map) applyMember(e Event) error {
 	name := e.Name
 	if e.Member != nil {
@@ -174,6 +180,8 @@ func (m *Map) applyMember(e Event) error {
 		}
 	case e.Kind == Leaving:
 		m.Members[i].Leaving = true
+	case e.Kind == Cordoned, e.Kind == Uncordoned:
+		m.Members[i].Cordoned = e.Kind == Cordoned
 	case e.Kind == Left:
 		m.Members = slices.Delete(m.Members, i, i+1)
 	default:

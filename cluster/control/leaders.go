@@ -33,7 +33,6 @@ func (m Map) Leads() map[ShardID]string {
 // eligibleLeaders returns the names of the members that may lead each shard.
 func (m Map) eligibleLeaders() map[ShardID][]string {
 	names := map[ShardID][]string{}
-	defer m.excludeQuiet(names)
 	for _, s := range m.Shards {
 		for _, id := range s.Replicas {
 			if x, ok := m.Member(NameOf(id)); ok && x.RaftID() == id && !x.Leaving && !x.Witness {
@@ -41,6 +40,8 @@ func (m Map) eligibleLeaders() map[ShardID][]string {
 			}
 		}
 	}
+	m.excludeCordoned(names)
+	m.excludeQuiet(names)
 	return names
 }
 

@@ -25,6 +25,9 @@ const (
 	Revoke   = "revoke"
 	Trust    = "trust"
 	Keep     = "keep"
+	Cordon   = "cordon"
+	Uncordon = "uncordon"
+	Replicas = "replicas"
 
 	AbandonKey    = "abandon_key"
 	ReactivateKey = "reactivate_key"
@@ -93,6 +96,10 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 			return events, cmp.Or(err, checkReplacement(m, o.Member, c.o.Sight.LiveReports(m)))
 		case Shards:
 			return m.Count(o.Count)
+		case Replicas:
+			return m.RaiseReplicas(o.Count)
+		case Cordon, Uncordon:
+			return m.Cordon(o.Name, o.Act == Cordon)
 		case Upgrade:
 			return m.Upgrade()
 		case Skip:

@@ -45,7 +45,7 @@ type Standing struct {
 	// Term and Index are the end of its log.
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
-	// Witness is set for a witness, which should win only if no other replica has an equally long log.
+	// Witness is set for a witness or a cordoned replica, which should win only if no other has an equally long log.
 	Witness bool `json:"witness,omitempty"`
 	// Wait is how long the leader's lease may still be valid, by this replica's clock.
 	Wait time.Duration `json:"wait"`
@@ -88,7 +88,7 @@ func (r *replica) runFailover(ctx context.Context, leader raft.ServerID) bool {
 			continue
 		}
 		r.g.o.Log.Info("the leader is down; starting an election", "shard", r.g.o.Shard, "leader", leader, "best", o.best)
-		if o.best && r.g.neverLeads() {
+		if o.best && r.g.isLastChoice() {
 			r.trans.Stand()
 		}
 		r.g.metrics.countFailover()
@@ -190,7 +190,7 @@ func (r *replica) assessLeader(ctx context.Context, leader raft.ServerID) Standi
 		end = r.grace
 	}
 	at := r.lastPosition()
-	return Standing{Agrees: true, Term: at.Term, Index: at.Index, Witness: r.g.neverLeads(), Wait: max(time.Until(end), 0)}
+	return Standing{Agrees: true, Term: at.Term, Index: at.Index, Witness: r.g.isLastChoice(), Wait: max(time.Until(end), 0)}
 }
 
 // refusesConnections reports whether the leader's port refuses connections, which shows that its process is

@@ -94,6 +94,8 @@ type Options struct {
 	// Restricted reports whether the replica, although it has a Machine, must hand over leadership like a witness
 	// (PROTOCOL 68). Nil means never.
 	Restricted func() bool
+	// Cordoned, if set, reports whether this replica should win a failover only if no other has an equally long log.
+	Cordoned func() bool
 	// Rests reports whether the replica should reject entries because its disk is nearly full and the others
 	// form a quorum without it. Nil means never.
 	Rests func() bool

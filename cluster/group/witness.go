@@ -31,6 +31,9 @@ func (g *Group) isWitness() bool { return g.o.Machine == nil }
 // neverLeads reports whether this replica, if it is elected, hands over leadership without becoming active.
 func (g *Group) neverLeads() bool { return g.isWitness() || g.o.Restricted != nil && g.o.Restricted() }
 
+// isLastChoice reports whether this replica should win a failover only if no other has an equally long log.
+func (g *Group) isLastChoice() bool { return g.neverLeads() || (g.o.Cordoned != nil && g.o.Cordoned()) }
+
 // avoidsLeadership reports whether this replica should lead only when no other can.
 func (g *Group) avoidsLeadership() bool { return g.neverLeads() || g.o.Passive() }
 

@@ -1,5 +1,5 @@
-// Package lead transfers shard leadership: to the node that the cluster map prefers, away from a draining or
-// unfit node, or on request.
+// Package lead transfers shard leadership: to the node that the cluster map prefers, away from a draining,
+// cordoned or unfit node, or on request.
 //
 // It chooses only healthy, up-to-date voters. After a planned transfer, leadership is not rebalanced for a
 // minute. A shard has at most one transfer in progress, and a Mover is safe for concurrent use.
@@ -33,7 +33,9 @@ const (
 	noticeTimeout = time.Second
 	// leavingPenalty is added to the leadership count of a leaving member, which makes it the last choice.
 	leavingPenalty = 1 << 16
-	drainInterval  = 50 * time.Millisecond
+	// cordonedPenalty ranks a cordoned member even after a leaving one.
+	cordonedPenalty = 2 * leavingPenalty
+	drainInterval   = 50 * time.Millisecond
 )
 
 // RPC methods. Their names and JSON may change only with the cluster's format version.
@@ -55,7 +57,7 @@ type Groups interface {
 	Transfer(ctx context.Context, shard uint16, id string) error
 }
 
-// Options configures a Mover. Every field is required.
+// Options configures a Mover. Every field except Cordoned is required.
 type Options struct {
 	Self   string // the node's name
 	Peers  *peers.Peers
@@ -66,6 +68,8 @@ type Options struct {
 	Leaving   func(name string) bool
 	// Unfit reports whether this node must not lead: its disk is too full or too slow, or it lacks an encryption key.
 	Unfit func() bool
+	// Cordoned reports whether a member should lead only if no other can.
+	Cordoned func(name string) bool
 	// Ask calls an RPC method on another node.
 	Ask func(ctx context.Context, node, method string, request, resp any) error
 	Log *slog.Logger
@@ -90,11 +94,14 @@ type Request struct {
 type Mover struct {
 	o         Options
 	transfers *transfers
+	yields    yields
 	draining  atomic.Bool
 }
 
 // New returns a Mover.
-func New(o Options) *Mover { return &Mover{o: o, transfers: newMoves()} }
+func New(o Options) *Mover {
+	return &Mover{o: o, transfers: newMoves(), yields: yields{byShard: map[uint16]yield{}}}
+}
 
 // Run rebalances the leadership of the shards that this node leads, until ctx is done.
 func (m *Mover) Run(ctx context.Context) {
@@ -114,8 +121,11 @@ func (m *Mover) Run(ctx context.Context) {
 	}
 }
 
-// mustEvacuate reports whether this node must give up all leadership, because it is draining or unfit.
-func (m *Mover) mustEvacuate() bool { return m.Draining() || m.o.Unfit() }
+// mustEvacuate reports whether this node must give up all leadership that another member can take.
+func (m *Mover) mustEvacuate() bool { return m.cannotLead() || m.isCordoned(m.o.Self) }
+
+// cannotLead reports whether this node is draining or unfit, so that even a cordoned member is a better leader.
+func (m *Mover) cannotLead() bool { return m.Draining() || m.o.Unfit() }
 
 // rebalance transfers a shard that this node leads to its preferred leader or, if this node must evacuate, to
 // the best available one.
@@ -125,6 +135,9 @@ func (m *Mover) rebalance(ctx context.Context, g Group) {
 		to = m.evacuationTarget(g)
 	}
 	if to == "" || to == m.o.Self || !m.isEligible(to, g) {
+		return
+	}
+	if m.isCordoned(to) && !m.cannotLead() {
 		return
 	}
 	// A leader that has just failed still counts as alive, but has not reported the new term. A transfer to it
@@ -161,7 +174,7 @@ func (m *Mover) voterID(g Group, name string) string {
 }
 
 // evacuationTarget chooses the eligible member to take over a shard, or returns "". It picks the preferred
-// leader, or else the member that leads the fewest shards. A leaving member is the last choice, because
+// leader, or else the member that leads the fewest shards. Leaving and cordoned members come last, because
 // leadership would soon move again.
 func (m *Mover) evacuationTarget(g Group) string {
 	best, fewest := "", 0
@@ -172,6 +185,8 @@ func (m *Mover) evacuationTarget(g Group) string {
 		o, _ := m.o.Peers.Get(name)
 		leaderships := m.transfers.countLeaderships(name, o.Report.Leads())
 		switch {
+		case m.isCordoned(name):
+			leaderships += cordonedPenalty
 		case m.o.Leaving(name):
 			leaderships += leavingPenalty
 		case name == m.o.Preferred(g.Shard):
@@ -244,6 +259,9 @@ func (m *Mover) Here(ctx context.Context, r Request) (struct{}, error) {
 	g, err := m.o.Groups.Get(r.Shard)
 	if err != nil || r.To == m.o.Self {
 		return struct{}{}, err
+	}
+	if m.isCordoned(r.To) {
+		return struct{}{}, fmt.Errorf("%s is cordoned; run quorumta cluster uncordon %[1]s first", r.To)
 	}
 	if !m.isEligible(r.To, g) {
 		return struct{}{}, fmt.Errorf("%s is not eligible to lead shard %d: the node must have been up for %s, be caught up, not be draining, have a healthy disk with free space, and have all needed encryption keys", r.To, r.Shard, minUptime)

@@ -14,7 +14,7 @@ import (
 // prescribes. It makes no calls to other nodes, and omits everything else in a status.
 func (s *Server) Replication() *api.Status {
 	m := s.node.Map()
-	out := &api.Status{Map: m.Version, Nodes: []api.Node{}, Shards: []api.Shard{}, Alerts: []api.Alert{}}
+	out := &api.Status{Map: m.Version, ReplicaCount: m.Replication, Nodes: []api.Node{}, Shards: []api.Shard{}, Alerts: []api.Alert{}}
 	for _, n := range s.node.Nodes() {
 		leaderOf := n.Leads
 		if leaderOf == nil {
@@ -24,7 +24,7 @@ func (s *Server) Replication() *api.Status {
 		out.Nodes = append(out.Nodes, api.Node{
 			Name: n.Name, Address: n.Address, Alive: n.Alive, LeaderOf: leaderOf,
 			Version: n.Version, Free: n.Free, Low: n.Low, SlowDisk: n.SlowDisk, Draining: n.Draining,
-			Incarnation: x.Incarnation, Level: x.Level, Leaving: x.Leaving, Zone: x.Zone,
+			Incarnation: x.Incarnation, Level: x.Level, Leaving: x.Leaving, Cordoned: x.Cordoned, Zone: x.Zone,
 			Witness: n.Witness, LaggingMembers: n.Lacking, StoppedShards: n.Stopped,
 		})
 	}

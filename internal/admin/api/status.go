@@ -8,6 +8,8 @@ type Status struct {
 	Shards []Shard `json:"shards"`
 	// Control is the Raft group, with ID 0, that stores the cluster map. Mail does not depend on it.
 	Control Shard `json:"control"`
+	// ReplicaCount is the number of replicas per shard, given enough members. Older versions omit it.
+	ReplicaCount int `json:"replica_count,omitempty"`
 	// Alerts lists the alerts of all nodes, critical ones first.
 	Alerts []Alert `json:"alarms"`
 	// Configurations lists the retained pushed configurations, newest last.
@@ -55,6 +57,8 @@ type Node struct {
 	Level       int    `json:"level,omitempty"`
 	// Leaving means that it has been removed and its replicas are being moved.
 	Leaving bool `json:"leaving,omitempty"`
+	// Cordoned means that it leads and delivers only for shards that have no other candidate.
+	Cordoned bool `json:"cordoned,omitempty"`
 	// Zone is its zone, or "" if it has none.
 	Zone string `json:"zone,omitempty"`
 	// Witness means that it votes and stores recent log entries but holds no queue. LaggingMembers lists the members

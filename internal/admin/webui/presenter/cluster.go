@@ -77,6 +77,8 @@ func NodesOf(c Clock, s *api.Status) []Node {
 			row.State = State("Slow disk/deferred")
 		case n.NotReady != nil:
 			row.State = State("Not ready/failed")
+		case n.Cordoned:
+			row.State = State("Cordoned/deferred")
 		}
 		row.Stop = stopVerdict(s, n)
 		rows = append(rows, row)

@@ -1,0 +1,91 @@
+package clustering
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/admin/api"
+)
+
+// handoverTimeout is how long "cluster cordon" waits for other nodes to take over the node's shards.
+const handoverTimeout = 10 * time.Second
+
+type cordonCmd struct {
+	console.Target
+	Node string `arg:"" help:"Name of the node."`
+}
+
+// Run cordons the node, and warns if it keeps any shards.
+func (c *cordonCmd) Run(ctx context.Context, s console.Streams) error {
+	return console.Change(ctx, &c.Target, s, c.Node+" is cordoned", func(client *api.Client, ctx context.Context) (api.Done, error) {
+		done, err := client.Cordon(ctx, c.Node)
+		if err != nil {
+			return done, err
+		}
+		switch kept, err := c.awaitHandover(ctx, client); {
+		case err != nil:
+			fmt.Fprintf(s.Err, "warning: cannot check whether %s has handed over its shards: %v\n", c.Node, err)
+		case len(kept) > 0:
+			fmt.Fprintf(s.Err, "warning: %s still leads shards %s, and delivers their mail until another node can take over\n", c.Node, strings.Trim(fmt.Sprint(kept), "[]"))
+		}
+		return done, nil
+	})
+}
+
+// awaitHandover waits up to handoverTimeout until the node leads no shard, and returns those that it still leads.
+func (c *cordonCmd) awaitHandover(ctx context.Context, client *api.Client) ([]uint16, error) {
+	deadline := time.Now().Add(handoverTimeout)
+	for {
+		status, err := client.Status(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var kept []uint16
+		for _, n := range status.Nodes {
+			if n.Name == c.Node {
+				kept = n.LeaderOf
+			}
+		}
+		hasSuccessor := slices.ContainsFunc(status.Nodes, func(n api.Node) bool { return n.Alive && !n.Cordoned && !n.Witness })
+		if len(kept) == 0 || !hasSuccessor || time.Now().After(deadline) {
+			return kept, nil
+		}
+		select {
+		case <-time.After(waitInterval):
+		case <-ctx.Done():
+			return kept, nil
+		}
+	}
+}
+
+type uncordonCmd struct {
+	console.Target
+	Node string `arg:"" help:"Name of the node."`
+}
+
+// Run uncordons the node.
+func (c *uncordonCmd) Run(ctx context.Context, s console.Streams) error {
+	return console.Change(ctx, &c.Target, s, c.Node+" may lead and deliver again",
+		func(client *api.Client, ctx context.Context) (api.Done, error) { return client.Uncordon(ctx, c.Node) })
+}
+
+type replicasCmd struct {
+	console.Target
+	Count int `arg:"" help:"Number of replicas of each shard: 3 to tolerate one failed node, or 5 to tolerate two. It cannot be lowered again."`
+}
+
+// Run raises the number of replicas.
+func (c *replicasCmd) Run(ctx context.Context, s console.Streams) error {
+	if !slices.Contains([]int{1, 3, 5}, c.Count) {
+		return console.UsageError{Text: fmt.Sprintf("cannot use %d replicas; the number must be 1, 3 or 5", c.Count)}
+	}
+	text := fmt.Sprintf("replica count set; each shard will grow to %d replicas, provided that the cluster has as many nodes (see quorumta cluster status)", c.Count)
+	return console.Change(ctx, &c.Target, s, text,
+		func(client *api.Client, ctx context.Context) (api.Done, error) {
+			return client.RaiseReplicas(ctx, c.Count)
+		})
+}
