@@ -29,6 +29,7 @@ import (
 	"quorumta/node/counting"
 	"quorumta/node/internal/domaincheck"
 	"quorumta/node/internal/drift"
+	"quorumta/node/internal/withdrawal"
 	"quorumta/node/keys/acme"
 	"quorumta/node/keys/certificate"
 	"quorumta/node/keys/exchange"
@@ -50,7 +51,8 @@ type node struct {
 	// These fields hold the components that accept mail.
 	smtp *smtp.Server
 	// readiness decides whether the node should be given new mail.
-	readiness *readiness.Monitor
+	readiness  *readiness.Monitor
+	withdrawal *withdrawal.Monitor
 	// listeners holds the current listeners. A reload replaces them and signals listenersChanged.
 	listeners        atomic.Pointer[listenerSet]
 	listenersChanged chan struct{}

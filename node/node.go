@@ -137,6 +137,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	queue := startComponent(ctx, broken, "queue", n.queue.Run)
 	n.awaitMembership(ctx)
 	ready := startComponent(ctx, broken, "readiness", n.readiness.Run)
+	probes := startComponent(ctx, broken, "dependencies", n.withdrawal.Run)
 	stats := startComponent(ctx, broken, "stats", n.records.Stats.Run)
 	rejectLog := startComponent(ctx, broken, "refusals", n.records.Rejections.Run)
 	auditLog := startComponent(ctx, broken, "audit", n.runAudit)
@@ -177,7 +178,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	serve.stop()
 	receive.stop()
 	deliver.stop()
-	for _, c := range []*component{catchUp, secure, tables, renew, domains, compare, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
+	for _, c := range []*component{catchUp, secure, tables, renew, domains, compare, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
 		c.stop()
 	}
 	n.resolver.Close()
@@ -306,6 +307,7 @@ func (n *node) beginDrain() {
 // observeReadiness returns the current state on which the node's readiness depends.
 func (n *node) observeReadiness() readiness.Observation {
 	o := readiness.Observation{Draining: n.draining.Load(), SlowDisk: !n.cluster.Healthy(), Waiting: n.cluster.Waiting(), Queue: n.queue.Ready(), Keys: n.cluster.MissingKey()}
+	o.Dependency = n.withdrawal.Err()
 	if o.Queue != nil {
 		o.Reachable, o.Members = n.cluster.Reachable()
 	}

@@ -92,6 +92,7 @@ func (n *node) wire() error {
 	n.wireSites()
 	n.wireExplain()
 	n.wireBounce()
+	n.wireWithdrawal()
 	var err error
 	if n.readiness, err = readiness.New(n.observeReadiness, n.telemetry.Meter("node")); err != nil {
 		return err
@@ -233,23 +234,24 @@ func (n *node) wireSMTP() error {
 	rules.Logins = n.installLoginGuard(rules.Rates)
 	n.admin.SetNameResolver(n.resolver.LookupAddr)
 	o := smtp.Options{
-		Queue:      n.queue,
-		Hostname:   f.Hostname,
-		Limits:     smtpLimits(f),
-		Policy:     rules,
-		Postmaster: mail.Address(f.Postmaster),
-		Listen:     n.listenerOpener(listeners),
-		Reverse:    n.resolver.LookupAddr,
-		Pressed:    n.memory.Low,
-		Crowded:    n.files.Overloaded,
-		Unready:    n.rejectsConnections,
-		Refused:    n.recordRejection,
-		Suppressed: applications.Suppressed(n.queue),
-		Now:        n.queue.Time,
-		Log:        n.log,
-		Tracer:     n.telemetry.Tracer("smtp"),
-		Propagator: n.telemetry.Propagator(),
-		Meter:      n.telemetry.Meter("smtp"),
+		Queue:        n.queue,
+		Hostname:     f.Hostname,
+		Limits:       smtpLimits(f),
+		Policy:       rules,
+		Postmaster:   mail.Address(f.Postmaster),
+		Listen:       n.listenerOpener(listeners),
+		Reverse:      n.resolver.LookupAddr,
+		Pressed:      n.memory.Low,
+		Crowded:      n.files.Overloaded,
+		Unready:      n.rejectsConnections,
+		Refused:      n.recordRejection,
+		PolicyFailed: n.withdrawal.Report,
+		Suppressed:   applications.Suppressed(n.queue),
+		Now:          n.queue.Time,
+		Log:          n.log,
+		Tracer:       n.telemetry.Tracer("smtp"),
+		Propagator:   n.telemetry.Propagator(),
+		Meter:        n.telemetry.Meter("smtp"),
 	}
 	if err := n.wireACME(); err != nil {
 		return err

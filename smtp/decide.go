@@ -187,6 +187,14 @@ func (s *session) stageFailure(name string, err error) *rejection {
 	level, advice := logLevelFor(err, slog.LevelError)
 	s.server.o.Log.Log(s.conn.Context(), level, "policy failed"+advice, "stage", name, "client", s.client.IP,
 		"from", s.tx.envelope.From.String(), "error", s.redactError(err))
+	return s.deferForError(err)
+}
+
+// deferForError passes a policy error to Options.PolicyFailed, and returns the temporary rejection for it.
+func (s *session) deferForError(err error) *rejection {
+	if report := s.server.o.PolicyFailed; report != nil && !s.state.replayed {
+		report(err)
+	}
 	return &rejection{policyFailed.reply(), "policy_error"}
 }
 

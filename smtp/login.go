@@ -164,7 +164,7 @@ func (s *session) authorizeAddresses(cause rejectCode, addresses ...mail.Address
 		if err != nil {
 			level, _ := logLevelFor(err, slog.LevelError)
 			s.server.o.Log.Log(ctx, level, "failed to check whether the login may use the sender address", "login", s.client.Login, "address", a.String(), "error", err)
-			return &rejection{policyFailed.reply(), "policy_error"}
+			return s.deferForError(err)
 		}
 		if !allowed {
 			s.server.o.Log.Info("refused", "stage", "login", "client", s.client.IP, "login", s.client.Login,

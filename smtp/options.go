@@ -63,6 +63,9 @@ type Options struct {
 	Unready func() bool
 	// Refused, if not nil, is called for each rejection. It is called concurrently and must not block.
 	Refused func(Refusal)
+	// PolicyFailed, if not nil, receives the error of each rule or filter that defers a client. It is called
+	// concurrently and must not block.
+	PolicyFailed func(error)
 	// Suppressed, if not nil, reports whether an application that a rule has named has suppressed a recipient.
 	// It is called concurrently and must not block.
 	Suppressed func(application string, to mail.Address) bool

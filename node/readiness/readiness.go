@@ -38,6 +38,7 @@ const (
 	DiskFull   Reason = "disk_full"
 	SlowDisk   Reason = "slow_disk"
 	Draining   Reason = "draining"
+	Dependency Reason = "dependency" // a filter, lookup or login server fails here, but works on another node
 )
 
 // Problem describes why a node is not ready.
@@ -56,6 +57,8 @@ type Observation struct {
 	Waiting error
 	// Keys is nil unless the node lacks an encryption key.
 	Keys error
+	// Dependency is nil unless a service that mail needs fails on this node and works on a ready peer.
+	Dependency error
 	// Queue is nil if some shard accepts mail.
 	Queue error
 	// Reachable counts the members that respond, including this node. It and Members are needed only if Queue
@@ -82,7 +85,7 @@ func New(observe func() Observation, meter metric.Meter) (*Monitor, error) {
 	m := &Monitor{observe: observe}
 	m.unavailable.Store(true)
 	_, err := meter.Int64ObservableGauge("quorumta_not_ready",
-		metric.WithDescription("1 while the node is not ready for mail: starting, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining; by reason"),
+		metric.WithDescription("1 while the node is not ready for mail: starting, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining, dependency; by reason"),
 		metric.WithInt64Callback(m.export))
 	return m, err
 }
@@ -116,6 +119,8 @@ func (m *Monitor) Check() *Problem {
 		return &Problem{DiskFull, o.Queue.Error()}
 	case slow:
 		return &Problem{SlowDisk, "the disk is slow or has failed"}
+	case o.Dependency != nil:
+		return &Problem{Dependency, o.Dependency.Error()}
 	}
 	return nil
 }
@@ -133,7 +138,7 @@ func (m *Monitor) Err() error {
 //
 // A node that is draining or has a slow disk is not ready but still accepts mail, which spares the clients
 // that a load balancer sends before it has noticed. Full disks affect all nodes alike and get the more
-// specific reply 452.
+// specific reply 452. A failing dependency defers only the mail that needs it.
 func (m *Monitor) RejectsConnections() bool {
 	if !m.unavailable.Load() {
 		return false
@@ -177,7 +182,7 @@ func (m *Monitor) export(_ context.Context, o metric.Int64Observer) error {
 		return nil
 	}
 	p := m.Check()
-	for _, reason := range []Reason{Starting, NoQuorum, NoShard, MissingKey, DiskFull, SlowDisk, Draining} {
+	for _, reason := range []Reason{Starting, NoQuorum, NoShard, MissingKey, DiskFull, SlowDisk, Draining, Dependency} {
 		var value int64
 		if p != nil && p.Reason == reason {
 			value = 1

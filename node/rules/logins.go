@@ -33,6 +33,8 @@ type Logins struct {
 	open   map[string]backend
 	// Failed, if set, receives the credentials that Check does not accept. Set it before the first Check.
 	Failed func(names []string, a login.Attempt)
+	// Unavailable, if set, receives the errors of Check. Set it before the first Check.
+	Unavailable func(error)
 }
 
 // backend is an open authentication backend with the settings that it was built from.
@@ -54,6 +56,9 @@ func (l *Logins) Check(ctx context.Context, names []string, name, password strin
 	account, err := l.Logins.Check(ctx, names, client, name, password)
 	if account == "" && l.Failed != nil {
 		l.Failed(names, login.Attempt{Login: name, Password: password, Client: client})
+	}
+	if err != nil && l.Unavailable != nil {
+		l.Unavailable(err)
 	}
 	return account, err
 }

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -21,11 +22,12 @@ import (
 	"quorumta/internal/policy/lookup/ldapdir"
 	"quorumta/internal/policy/lookup/sqldb"
 	"quorumta/internal/policy/table"
+	"quorumta/internal/system/dependency"
 	"quorumta/internal/system/textfile"
 )
 
 // Directories holds the open lookup tables and file-based sets. Unchanged ones survive a reload with their
-// connections and caches. Watch and Changing may run concurrently with the one goroutine that opens tables.
+// connections and caches. Watch, Changing and Probe may run concurrently with the one goroutine that opens tables.
 type Directories struct {
 	queries metric.Int64Counter
 	// stale and opens are per-table gauges of a rejected file and of skipped reject entries.
@@ -33,6 +35,8 @@ type Directories struct {
 	open         map[string]directory
 	watched      atomic.Pointer[[]namedTable]
 	changes      tableChanges
+	// active holds the lookups of the running configuration, by name.
+	active atomic.Pointer[map[string]*Table]
 }
 
 type directory struct {
@@ -60,6 +64,26 @@ func NewDirectories(meter metric.Meter) (*Directories, error) {
 	opens, third := meter.Int64Gauge("quorumta_table_refusals_skipped",
 		metric.WithDescription("1 if a table has invalid lines that appear to be reject or exclusion entries; by table"))
 	return &Directories{queries: queries, stale: stale, opens: opens, open: map[string]directory{}}, errors.Join(err, more, third)
+}
+
+// Probe checks the server of the named SQL or LDAP lookup. A local table always passes.
+func (d *Directories) Probe(ctx context.Context, name string) error {
+	tables := d.active.Load()
+	if tables == nil || (*tables)[name] == nil {
+		return dependency.ErrNotConfigured
+	}
+	t := (*tables)[name]
+	remote, ok := t.Table.(remoteTable)
+	if !ok {
+		return nil
+	}
+	if err := remote.Probe(ctx); err != nil {
+		return err
+	}
+	if items, ok := t.Items.(*lookup.Table); ok && items != remote.Table {
+		return items.Probe(ctx) // it has its own backoff
+	}
+	return nil
 }
 
 // closeDelay is how long a replaced table or backend stays open. It exceeds the duration of any query.
@@ -154,6 +178,7 @@ func (o *Opened) Keep() {
 		}
 	}
 	o.d.open = o.next
+	o.d.active.Store(&o.Tables)
 	var list []namedTable
 	for name, x := range o.next {
 		if x.table.Here != nil {

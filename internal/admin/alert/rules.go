@@ -14,11 +14,18 @@ var Rules = []Rule{
 	},
 	{
 		Name: "QuorumtaNodeNotReady", Critical: true, For: 30 * time.Second,
-		// A drain is intended, and disks and keys have their own alerts.
-		When:      Condition{Metric: "quorumta_not_ready", Where: []Match{{Label: "reason", Values: []string{"draining", "disk_full", "slow_disk", "missing_key"}, Not: true}}, Comparison: Above},
+		// A drain is intended, and disks, keys and dependencies have their own alerts.
+		When:      Condition{Metric: "quorumta_not_ready", Where: []Match{{Label: "reason", Values: []string{"draining", "disk_full", "slow_disk", "missing_key", "dependency"}, Not: true}}, Comparison: Above},
 		Summary:   "The node is running but cannot accept mail: {reason}",
 		Action:    "Its clients are told to try another node. Check that it can reach the other nodes on the cluster port; its /readyz gives the details.",
 		DocAnchor: "no-quorum",
+	},
+	{
+		Name: "QuorumtaNodeDependencyFailing", For: 30 * time.Second,
+		When:      Condition{Metric: "quorumta_not_ready", Where: []Match{{Label: "reason", Values: []string{"dependency"}}}, Comparison: Above},
+		Summary:   "A filter, lookup or login server fails on this node but works on another",
+		Action:    "The node reports that it is not ready, and returns by itself after the repair. quorumta cluster status names the service, and the node's log has the error.",
+		DocAnchor: "a-service-fails-on-one-node",
 	},
 	{
 		Name: "QuorumtaEncryptionKeyMissing", Critical: true,

@@ -20,7 +20,7 @@ type LocalStatus struct {
 
 // NotReady describes why a member's /readyz fails.
 type NotReady struct {
-	// Reason is starting, no_quorum, no_shard, missing_key, disk_full, slow_disk or draining.
+	// Reason is starting, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining or dependency.
 	Reason string `json:"reason"`
 	Detail string `json:"detail"`
 }

@@ -57,6 +57,9 @@ func (ms *Meters) Watch(c Chain) {
 	ms.current.Store(&c)
 }
 
+// Chain returns the chain that was last passed to Watch, which must have been called.
+func (ms *Meters) Chain() Chain { return *ms.current.Load() }
+
 // observeAvailability reports to the gauge whether each server of the current chain is down.
 func (ms *Meters) observeAvailability(_ context.Context, to metric.Int64Observer) error {
 	c := ms.current.Load()

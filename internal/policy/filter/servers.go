@@ -72,6 +72,8 @@ type server struct {
 	// gets one message at a time, and probing reports that it has one.
 	relapses int
 	probing  bool
+	// scanErr is set if failed scans, rather than a failed connection, last marked the server dead.
+	scanErr error
 	// lastNeeded is when mail last needed the server.
 	lastNeeded time.Time
 }
@@ -182,6 +184,7 @@ func (s *server) recordSuccess() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failed, s.relapses, s.probing = 0, 0, false
+	s.scanErr = nil
 }
 
 // recordFailure counts a failure. If the server is unreachable (away) or has failed too often, it is marked
@@ -195,6 +198,10 @@ func (s *server) recordFailure(reason error, down bool) {
 	}
 	s.dead = true
 	s.relapses++
+	s.scanErr = nil
+	if !down {
+		s.scanErr = reason
+	}
 	s.owner.o.Log.Warn("filter server is unavailable", "filter", s.owner.o.Name, "server", s.address, "error", reason)
 	go s.probeUntilRecovered(s.relapses)
 }
@@ -209,7 +216,7 @@ func (s *server) probeUntilRecovered(relapses int) {
 	for {
 		time.Sleep(backoff)
 		backoff = min(max(2*backoff, minBackoff), maxBackoff)
-		err := s.ping()
+		err := s.ping(context.Background())
 		s.mu.Lock()
 		unwanted := time.Since(s.lastNeeded) > demandWindow
 		if err == nil || unwanted {
@@ -226,8 +233,8 @@ func (s *server) probeUntilRecovered(relapses int) {
 }
 
 // ping checks the server's health on a new connection.
-func (s *server) ping() error {
-	ctx, cancel := context.WithTimeout(context.Background(), min(2*connectTimeout, s.owner.o.Timeout))
+func (s *server) ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, min(2*connectTimeout, s.owner.o.Timeout))
 	defer cancel()
 	c, err := s.dial(ctx)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/sync/singleflight"
 
+	"quorumta/internal/system/dependency"
 	"quorumta/internal/system/tracing"
 )
 
@@ -113,6 +114,7 @@ func (t *Table) Find(ctx context.Context, keys ...string) (values []string, key 
 		if values, err = t.lookupKey(ctx, key); err != nil || len(values) > 0 {
 			if err != nil {
 				err = fmt.Errorf("lookup %s: %w", t.o.Name, err)
+				err = dependency.Blame(ctx, dependency.ID{Kind: dependency.Lookup, Name: t.o.Name}, err)
 			}
 			return values, key, err
 		}

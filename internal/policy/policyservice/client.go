@@ -14,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"quorumta/internal/system/dependency"
 )
 
 const (
@@ -87,7 +89,7 @@ func (c *Client) Query(ctx context.Context, servers string, attributes []Attribu
 		}
 		failures = append(failures, fmt.Errorf("policy service %s: %w", server, err))
 	}
-	return "", errors.Join(failures...)
+	return "", dependency.Blame(ctx, dependency.ID{Kind: dependency.PolicyService, Name: servers}, errors.Join(failures...))
 }
 
 // orderServers moves recently failed servers to the end, in place.

@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/internal/system/dependency"
 	"quorumta/mail"
 )
 
@@ -151,7 +152,7 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 				return l.recordSuccess(ctx, x, a.Login), nil
 			}
 			if x.err != nil {
-				errs = append(errs, x.err)
+				errs = append(errs, dependency.Blame(ctx, dependency.ID{Kind: dependency.Login, Name: x.Name}, x.err))
 			}
 		case <-hedge:
 			slow := sources[next-1]

@@ -47,7 +47,10 @@ func (c *stopCmd) Run(ctx context.Context, s console.Streams) error {
 
 // stopImpact returns why the node should keep running, or "" if waiting gains nothing.
 func stopImpact(status *api.Status, node string) string {
-	isServing := slices.ContainsFunc(status.Nodes, func(n api.Node) bool { return n.Name == node && n.NotReady == nil })
+	isServing := slices.ContainsFunc(status.Nodes, func(n api.Node) bool {
+		// A node whose filter is down still votes and delivers.
+		return n.Name == node && (n.NotReady == nil || n.NotReady.Reason == "dependency")
+	})
 	if !isServing || len(status.Nodes) == 1 {
 		return status.KeyLoss(node)
 	}

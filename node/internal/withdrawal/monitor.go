@@ -1,0 +1,237 @@
+// Package withdrawal takes a node out of the load balancer while a service that it needs to accept mail fails on
+// this node but works on another.
+//
+// Decisions rest on probes, because a withdrawn node gets no mail that could show its recovery, and an idle peer has
+// had none that shows its health. Required filters are always probed. Any other service is probed once it has caused
+// a client to be deferred, which leaves out those that only delivery uses or whose errors a rule skips.
+//
+// A node withdraws only while a substitute exists: a ready peer that has just probed the same services, and has no
+// failure of its own. A node records its failures before it asks, so two nodes never rely on each other.
+package withdrawal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"quorumta/internal/system/dependency"
+	"quorumta/internal/system/rpc"
+)
+
+// methodSubstitute asks a peer whether it is ready, and whether these services and its own work there.
+const methodSubstitute rpc.Method[[]dependency.ID, bool] = "readiness.substitute"
+
+const (
+	// interval separates the rounds of probes. A new failure counts if it is still there after confirmDelay.
+	interval     = 5 * time.Second
+	confirmDelay = time.Second
+	probeTimeout = 10 * time.Second
+	callTimeout  = probeTimeout + 2*time.Second
+	// suspectTTL is how long a service that fails on every node is probed after it last deferred a client.
+	suspectTTL = 5 * time.Minute
+	// maxSuspects limits the reported services, since an expression can compute the address of a policy service.
+	maxSuspects = 64
+)
+
+// Options configures a Monitor. Every field is required, and the functions are called concurrently.
+type Options struct {
+	Registry rpc.Registry
+	Call     rpc.Transport
+	// Peers returns the other full nodes that respond and are not draining. It must not block.
+	Peers func() []string
+	// Serves reports whether this node has listeners and is ready.
+	Serves func() bool
+	// Required returns the services that are probed even if no client has been deferred.
+	Required func() []dependency.ID
+	// Probe checks a service, and returns when ctx ends. The error may be dependency.ErrNotConfigured.
+	Probe func(context.Context, dependency.ID) error
+	Log   *slog.Logger
+}
+
+// Monitor decides whether this node withdraws. It is safe for concurrent use.
+type Monitor struct {
+	o Options
+
+	mu sync.Mutex // guards the rest
+	// suspects holds the time at which each service last deferred a client or kept the node withdrawn.
+	suspects map[dependency.ID]time.Time
+	// failures holds the errors of the latest round of probes.
+	failures map[dependency.ID]error
+	// substitutes lists the peers on which everything worked. It is empty unless there are failures.
+	substitutes []string
+}
+
+// New returns a Monitor and registers its RPC handler.
+func New(o Options) *Monitor {
+	m := &Monitor{o: o, suspects: map[dependency.ID]time.Time{}}
+	methodSubstitute.Handle(o.Registry, m.serveSubstitute)
+	return m
+}
+
+// Report notes the error with which a client was deferred. It ignores errors that no service caused.
+func (m *Monitor) Report(err error) {
+	id, ok := dependency.Cause(err)
+	if !ok {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, known := m.suspects[id]; known || len(m.suspects) < maxSuspects {
+		m.suspects[id] = time.Now()
+	}
+}
+
+// Reset discards the reported services, which a new configuration may no longer need.
+func (m *Monitor) Reset() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	clear(m.suspects)
+}
+
+// Err returns why the node has withdrawn, or nil. It omits the services' errors, because /readyz is public.
+func (m *Monitor) Err() error {
+	m.mu.Lock()
+	failures := m.failures
+	substitutes := slices.Clone(m.substitutes)
+	m.mu.Unlock()
+	substitutes = slices.DeleteFunc(substitutes, func(name string) bool { return !slices.Contains(m.o.Peers(), name) })
+	if len(substitutes) == 0 {
+		return nil
+	}
+	var names []string
+	for id := range failures {
+		names = append(names, id.String())
+	}
+	slices.Sort(names)
+	return fmt.Errorf("%s: failing on this node, but working on %s", strings.Join(names, ", "), strings.Join(substitutes, ", "))
+}
+
+// Run probes the services until ctx ends.
+func (m *Monitor) Run(ctx context.Context) error {
+	for delay := interval; ; {
+		select {
+		case <-time.After(delay):
+			delay = m.runRound(ctx)
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// runRound probes the services, looks for substitutes if any keeps failing, and returns the time until the next round.
+func (m *Monitor) runRound(ctx context.Context) time.Duration {
+	if len(m.o.Peers()) == 0 {
+		m.setSubstitutes(nil)
+		return interval
+	}
+	watched := m.watched()
+	failures := m.probeAll(ctx, watched)
+	maps.DeleteFunc(failures, func(_ dependency.ID, err error) bool { return errors.Is(err, dependency.ErrNotConfigured) })
+	if len(failures) == 0 {
+		m.setSubstitutes(nil)
+	}
+	failedBefore := m.setFailures(watched, failures)
+	switch {
+	case len(failures) == 0:
+		return interval
+	case !failedBefore:
+		return confirmDelay
+	}
+	var substitutes []string
+	for _, r := range methodSubstitute.CallAll(ctx, m.o.Call, m.o.Peers(), callTimeout, slices.Collect(maps.Keys(failures))) {
+		if r.Response {
+			substitutes = append(substitutes, r.Node)
+		}
+	}
+	if ctx.Err() == nil {
+		m.setSubstitutes(substitutes)
+	}
+	return interval
+}
+
+// watched returns the required and the suspected services.
+func (m *Monitor) watched() []dependency.ID {
+	required := m.o.Required()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return append(slices.Collect(maps.Keys(m.suspects)), required...)
+}
+
+// probeAll probes each of the services once, concurrently, and returns the failures.
+func (m *Monitor) probeAll(ctx context.Context, ids []dependency.ID) map[dependency.ID]error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	errs := make([]error, len(ids))
+	var probes sync.WaitGroup
+	for i, id := range ids {
+		if !slices.Contains(ids[:i], id) {
+			probes.Go(func() { errs[i] = m.o.Probe(ctx, id) })
+		}
+	}
+	probes.Wait()
+	failures := map[dependency.ID]error{}
+	for i, err := range errs {
+		if err != nil {
+			failures[ids[i]] = err
+		}
+	}
+	return failures
+}
+
+// setFailures stores the result of a round and updates the suspects. It reports whether the previous round failed.
+func (m *Monitor) setFailures(probed []dependency.ID, failures map[dependency.ID]error) (failedBefore bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, id := range probed {
+		switch last, suspected := m.suspects[id]; {
+		case !suspected:
+		case failures[id] == nil, time.Since(last) > suspectTTL:
+			delete(m.suspects, id)
+		case len(m.substitutes) > 0:
+			m.suspects[id] = time.Now()
+		}
+	}
+	failedBefore = len(m.failures) > 0
+	m.failures = failures
+	return failedBefore
+}
+
+// setSubstitutes stores the substitutes, and logs when the node withdraws or returns.
+func (m *Monitor) setSubstitutes(names []string) {
+	m.mu.Lock()
+	wasWithdrawn := len(m.substitutes) > 0
+	m.substitutes = names
+	failures := m.failures
+	m.mu.Unlock()
+	switch {
+	case len(names) > 0 && !wasWithdrawn:
+		for id, err := range failures {
+			m.o.Log.Warn("node is not ready because a service fails here but works on other nodes", "service", id.String(), "nodes", names, "error", err)
+		}
+	case len(names) == 0 && wasWithdrawn:
+		m.o.Log.Info("failing services no longer affect readiness: they have recovered, or work on no other ready node")
+	}
+}
+
+// serveSubstitute implements methodSubstitute.
+func (m *Monitor) serveSubstitute(ctx context.Context, ids []dependency.ID) (bool, error) {
+	if !slices.Contains(m.o.Peers(), rpc.Caller(ctx)) || !m.isHealthy() {
+		return false, nil
+	}
+	failures := m.probeAll(ctx, append(ids, m.watched()...))
+	return len(failures) == 0 && m.isHealthy(), nil
+}
+
+// isHealthy reports whether this node serves clients and its latest probes succeeded.
+func (m *Monitor) isHealthy() bool {
+	serves := m.o.Serves()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return serves && len(m.failures) == 0
+}
