@@ -16,6 +16,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/internal/config"
 	"quorumta/internal/system/textfile"
+	"quorumta/internal/system/validity"
 	"quorumta/node/keys/authority"
 	"quorumta/node/rules"
 	"quorumta/smtp"
@@ -98,8 +99,8 @@ func (fd *findings) checkKeyPair(f *config.File, path, cert, key string) (pair t
 		fd.fatal = append(fd.fatal, locateError(f, f.ErrorAt(path+".cert", err.Error()))...)
 		return pair, false
 	}
-	if end := pair.Leaf.NotAfter; time.Now().After(end) {
-		fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt(path+".cert", cert+": the certificate expired on "+end.Format(time.DateOnly)))...)
+	if err := validity.Check(pair.Leaf, time.Now()); err != nil {
+		fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt(path+".cert", cert+": "+err.Error()))...)
 	}
 	return pair, true
 }

@@ -8,8 +8,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/internal/admin/api"
 	"quorumta/node/keys/acme"
-	"quorumta/node/keys/certificate"
 )
 
 // reloadMetrics holds the metrics of configuration reloads.
@@ -58,7 +58,7 @@ func (r *reloadMetrics) recordReload(succeeded bool) {
 
 // registerMetrics registers the metrics for certificate expiry and configuration reloads.
 func (n *node) registerMetrics() error {
-	if err := registerListenerExpiryMetric(n.telemetry.Meter("smtp"), n.listenerCerts); err != nil {
+	if err := registerExpiryMetrics(n.telemetry.Meter("smtp"), n.mailCertificates); err != nil {
 		return err
 	}
 	if err := registerCAExpiryMetric(n.telemetry.Meter("raft"), n.cluster.Authorities, n.file.Cluster.TLS.CA); err != nil {
@@ -79,13 +79,13 @@ func (n *node) reloadAndRecord(pushed bool) error {
 	return err
 }
 
-// registerListenerExpiryMetric exports the time until each listener certificate expires, and the threshold of its
+// registerExpiryMetrics exports the time until each listed certificate expires, and the threshold of its
 // alert.
-func registerListenerExpiryMetric(m metric.Meter, c certificate.Listeners) error {
+func registerExpiryMetrics(m metric.Meter, list func() []api.Certificate) error {
 	_, err := m.Int64ObservableGauge("quorumta_smtp_certificate_expiry", metric.WithUnit("s"),
-		metric.WithDescription("Time until a listener certificate expires. The label is its file or name; by certificate"),
+		metric.WithDescription("Time until a listener or transport certificate expires. The label is its file or name; by certificate"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			for _, one := range c.List() {
+			for _, one := range list() {
 				o.Observe(int64(time.Until(one.Expires.Time).Seconds()), metric.WithAttributes(attribute.String("certificate", one.Name)))
 			}
 			return nil
@@ -94,9 +94,9 @@ func registerListenerExpiryMetric(m metric.Meter, c certificate.Listeners) error
 		return err
 	}
 	_, err = m.Int64ObservableGauge("quorumta_smtp_certificate_warning", metric.WithUnit("s"),
-		metric.WithDescription("How long before its expiry a listener certificate raises an alert: a sixth of its lifetime, at most 14 days; by certificate"),
+		metric.WithDescription("How long before its expiry a listener or transport certificate raises an alert: a sixth of its lifetime, at most 14 days; by certificate"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			for _, one := range c.List() {
+			for _, one := range list() {
 				o.Observe(int64(acme.ExpiryWarning(one.Issued.Time, one.Expires.Time).Seconds()), metric.WithAttributes(attribute.String("certificate", one.Name)))
 			}
 			return nil

@@ -17,7 +17,7 @@ import (
 func (n *node) localStatus() api.LocalStatus {
 	inside := api.Certificate{Name: api.ClusterCertificate, Expires: api.Time{Time: n.clusterCert.Expires()}, Error: n.authority.Failed()}
 	out := api.LocalStatus{Certificates: []api.Certificate{inside}, Tokens: n.tokens.List(), Configuration: n.pushes.Own()}
-	out.Certificates = append(out.Certificates, n.listenerCerts.List()...)
+	out.Certificates = append(out.Certificates, n.mailCertificates()...)
 	if p := n.readiness.Check(); p != nil {
 		out.NotReady = &api.NotReady{Reason: string(p.Reason), Detail: p.Detail}
 	}

@@ -3,8 +3,10 @@ package egress
 import (
 	"crypto/tls"
 	"fmt"
+	"time"
 
 	"quorumta/internal/system/textfile"
+	"quorumta/internal/system/validity"
 )
 
 // TLS holds a transport's client-side TLS settings. The files are read for every session, so renewing them
@@ -50,7 +52,8 @@ func (t *TLS) Apply(cfg *tls.Config) error {
 	return nil
 }
 
-// clientCertificate returns the client certificate, or nil if there is none.
+// clientCertificate returns the client certificate, or nil if there is none. An invalid one is an error,
+// because a server might reject mail permanently after seeing it.
 func (t *TLS) clientCertificate() (*tls.Certificate, error) {
 	if t.Managed != nil {
 		return t.Managed()
@@ -61,6 +64,9 @@ func (t *TLS) clientCertificate() (*tls.Certificate, error) {
 	cert, err := textfile.KeyPair(t.Cert, t.Key)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the client certificate: %w", err)
+	}
+	if err := validity.Check(cert.Leaf, time.Now()); err != nil {
+		return nil, fmt.Errorf("%s: %w; mail that uses it waits until the file is replaced", t.Cert, err)
 	}
 	return &cert, nil
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"quorumta/internal/system/textfile"
+	"quorumta/internal/system/validity"
 )
 
 // An assertion's validity starts before it is created, to allow for clock skew. Microsoft accepts a total of
@@ -106,6 +107,14 @@ func parseKey(text []byte) (crypto.PrivateKey, jose.SignatureAlgorithm, error) {
 		}
 	}
 	return nil, "", errors.New("contains no usable private key; expected an unencrypted RSA or P-256 key in PEM format")
+}
+
+// CheckCertificate returns an error if the client has a certificate that is not valid at the given time.
+func (c *Credentials) CheckCertificate(now time.Time) error {
+	if c.key == nil || c.key.certificate == nil {
+		return nil
+	}
+	return validity.Check(c.key.certificate, now)
 }
 
 // CertificateEnd returns the expiry of the client's certificate, or the zero time if it has none.

@@ -74,14 +74,14 @@ func EndingClients(f *config.File, now time.Time) (lines []string) {
 	return lines
 }
 
-// checkOAuthClient checks that a client's files load and that its certificate has not expired.
+// checkOAuthClient checks that a client's files load and that its certificate is valid.
 func checkOAuthClient(c oauth.Client, now time.Time) error {
 	x, err := c.Load()
 	if err != nil {
 		return err
 	}
-	if end := x.CertificateEnd(); !end.IsZero() && now.After(end) {
-		return fmt.Errorf("%s: the certificate expired on %s; upload a new one to the OAuth provider", c.CertFile, end.Format(time.DateOnly))
+	if err := x.CheckCertificate(now); err != nil {
+		return fmt.Errorf("%s: %w; upload a new one to the OAuth provider", c.CertFile, err)
 	}
 	return nil
 }

@@ -31,6 +31,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/validity"
 	"quorumta/node/internal/acmedns"
 	"quorumta/node/internal/secretfile"
 	"quorumta/node/keys/authority"
@@ -194,14 +195,14 @@ func (k *Keeper) Get(name string) *tls.Certificate {
 func (k *Keeper) ClientCertificate(name string) (*tls.Certificate, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	switch h := k.held[name]; {
-	case h == nil || h.substitute:
+	h := k.held[name]
+	if h == nil || h.substitute {
 		return nil, fmt.Errorf("the ACME certificate %s has not been issued yet; run quorumta cluster status to see why", name)
-	case time.Now().After(h.pair.Leaf.NotAfter):
-		return nil, fmt.Errorf("the ACME certificate %s has expired; run quorumta cluster status to see why", name)
-	default:
-		return h.pair, nil
 	}
+	if err := validity.Check(h.pair.Leaf, time.Now()); err != nil {
+		return nil, fmt.Errorf("ACME certificate %s: %w; run quorumta cluster status to see why", name, err)
+	}
+	return h.pair, nil
 }
 
 // For returns the first certificate that is valid for host, or nil.

@@ -133,7 +133,11 @@ func (ls Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tl
 func (ls Listeners) List() (all []api.Certificate) {
 	for _, one := range ls.all {
 		leaf := one.Get().Leaf
-		all = append(all, api.Certificate{Name: filepath.Base(one.certFile), Issued: api.Time{Time: leaf.NotBefore}, Expires: api.Time{Time: leaf.NotAfter}})
+		name := filepath.Base(one.certFile)
+		if slices.ContainsFunc(all, func(c api.Certificate) bool { return c.Name == name }) {
+			name = one.certFile // certificates with the same name would share one alert
+		}
+		all = append(all, api.Certificate{Name: name, Issued: api.Time{Time: leaf.NotBefore}, Expires: api.Time{Time: leaf.NotAfter}})
 	}
 	if ls.issued != nil {
 		all = append(all, ls.issued.List()...)

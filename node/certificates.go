@@ -1,0 +1,46 @@
+package node
+
+import (
+	"path/filepath"
+	"slices"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
+	"quorumta/internal/system/textfile"
+)
+
+// mailCertificates returns all certificates that the node presents outside the cluster.
+func (n *node) mailCertificates() []api.Certificate {
+	return append(n.listenerCerts.List(), transportCertificates(n.running.Load())...)
+}
+
+// transportCertificates returns the client certificates that transports read from files, for TLS and OAuth. It
+// leaves out files that cannot be loaded, which defer mail with their own error.
+func transportCertificates(f *config.File) (all []api.Certificate) {
+	add := func(transport, certFile, keyFile string) {
+		if certFile == "" {
+			return
+		}
+		pair, err := textfile.KeyPair(certFile, keyFile)
+		if err != nil {
+			return
+		}
+		name := filepath.Base(certFile) + " of transport " + transport
+		if slices.ContainsFunc(all, func(c api.Certificate) bool { return c.Name == name }) {
+			name = certFile + " of transport " + transport
+		}
+		all = append(all, api.Certificate{Name: name, Issued: api.Time{Time: pair.Leaf.NotBefore}, Expires: api.Time{Time: pair.Leaf.NotAfter}})
+	}
+	for _, t := range f.Transports {
+		if t.SMTP == nil || f.Cluster.Witness {
+			continue
+		}
+		add(t.Name, t.SMTP.TLS.Cert, t.SMTP.TLS.Key)
+		for _, login := range t.SMTP.Auth {
+			if login.OAuth != nil {
+				add(t.Name, login.OAuth.CertFile, login.OAuth.KeyFile)
+			}
+		}
+	}
+	return all
+}
