@@ -58,6 +58,8 @@ type destination struct {
 	domain     string
 	servers    []mailServer
 	recipients []string
+	// configured is set if our router names the hosts, so that the circuit breaker applies.
+	configured bool
 }
 
 // String describes the destination in a test failure.
@@ -88,6 +90,13 @@ func generateDestination(seed int) *destination {
 				s.faults = append(s.faults, generateFault(r))
 			}
 			d.servers = append(d.servers, s)
+		}
+	}
+	d.configured = seed%4 == 0
+	if d.configured && r.IntN(2) == 0 {
+		refusal := fault{step: []string{"MAIL", "RCPT", "DATA", atDot}[r.IntN(4)], reply: relayDenied, lasts: 1 + r.IntN(rounds)}
+		for i := range d.servers {
+			d.servers[i].faults = append(d.servers[i].faults, refusal)
 		}
 	}
 	return d
@@ -160,6 +169,12 @@ func (z generatedZones) LookupHost(_ context.Context, name string) (list []netip
 		}
 	}
 	return list, dns.Origin{Name: name}, nil
+}
+
+// LookupNamed implements route.Resolver.
+func (z generatedZones) LookupNamed(ctx context.Context, name string) (dns.Named, error) {
+	addrs, _, err := z.LookupHost(ctx, name)
+	return dns.Named{Name: name, Addrs: addrs}, err
 }
 
 // serverFarm runs the servers of all destinations on one port, for one client.

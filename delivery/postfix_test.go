@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"net/textproto"
@@ -22,6 +23,7 @@ import (
 	wire "github.com/miekg/dns"
 
 	"quorumta/delivery/route"
+	"quorumta/internal/policy"
 	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -145,6 +147,15 @@ var deliberate = map[string]func(c comparison) bool{
 	},
 }
 
+// refusedAccess is the row of the manual's table in which we keep mail that Postfix bounces.
+const refusedAccess = "A configured next hop that refuses our address, account or certificate"
+
+// onlyRefusesAccess reports whether the hosts have refused to relay, and given no other 5xx reply.
+func onlyRefusesAccess(seen []sighting) bool {
+	return sawAny(seen, func(s sighting) bool { return s.reply == relayDenied }) &&
+		!sawAny(seen, func(s sighting) bool { return s.reply != relayDenied && strings.HasPrefix(s.reply, "5") })
+}
+
 // Compared with Postfix, we never bounce what it delivers or defers, never use plaintext where it uses TLS, and
 // never leave mail queued that it delivers, except as the manual says.
 func TestDeliveryIsNoWorseThanPostfix(t *testing.T) {
@@ -172,6 +183,12 @@ func TestDeliveryIsNoWorseThanPostfix(t *testing.T) {
 		for _, to := range d.recipients {
 			counts["Postfix: "+string(theirs.results[rounds-1][to])]++
 			counts["we: "+string(ours.results[rounds-1][to])]++
+			if theirs.results[rounds-1][to] == bounced && onlyRefusesAccess(ours.sightings(d)) {
+				counts["deliberate: "+refusedAccess]++
+				if ours.results[rounds-1][to] == bounced {
+					t.Errorf("%s has bounced, although the hop only refused to relay\n%v", to, d)
+				}
+			}
 			what, round := shortfall(ours, theirs, to)
 			if what == "" {
 				continue
@@ -191,6 +208,9 @@ func TestDeliveryIsNoWorseThanPostfix(t *testing.T) {
 		}
 	}
 	t.Logf("recipients: %v", counts)
+	if *destinations >= 100 && counts["deliberate: "+refusedAccess] == 0 {
+		t.Error("no configured hop has refused to relay")
+	}
 	if *destinations >= 100 && counts["Postfix: "+string(sentInTLS)] == 0 {
 		t.Error("Postfix has delivered nothing with TLS, so the comparison is void")
 	}
@@ -201,7 +221,7 @@ func TestManualListsDifferencesFromPostfix(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name := range deliberate {
+	for _, name := range append(slices.Collect(maps.Keys(deliberate)), refusedAccess) {
 		if !strings.Contains(string(manual), "\n| "+name+" |") {
 			t.Errorf("docs/reference.md has no table row for %q", name)
 		}
@@ -399,10 +419,33 @@ type relayMTA struct {
 	ids []mail.MessageID
 }
 
+// routersFor returns a router for each configured destination, and one that uses MX records for the others.
+func routersFor(t *testing.T, all []*destination) (routers []route.Router) {
+	env, err := policy.NewEnv(nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range all {
+		if !d.configured {
+			continue
+		}
+		condition, err := env.Condition(fmt.Sprintf("rcpt.domain == %q", d.domain))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var hosts [][]string
+		for _, s := range d.servers {
+			hosts = append(hosts, []string{s.host})
+		}
+		routers = append(routers, route.Router{Name: d.domain, If: condition, Hosts: slices.CompactFunc(hosts, slices.Equal)})
+	}
+	return append(routers, route.Router{Name: "internet", MX: true})
+}
+
 // startRelay starts a node that delivers to port 25.
 func startRelay(t *testing.T, all []*destination) *relayMTA {
 	resolver := generatedZones{testNet: &testNet{}, all: all}
-	router, err := route.New(route.Options{Hostname: "us.example", Resolver: resolver, Routers: []route.Router{{Name: "internet", MX: true}}})
+	router, err := route.New(route.Options{Hostname: "us.example", Resolver: resolver, Routers: routersFor(t, all)})
 	if err != nil {
 		t.Fatal(err)
 	}

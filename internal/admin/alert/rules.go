@@ -206,7 +206,7 @@ var Rules = []Rule{
 	{
 		Name:      "QuorumtaListenerCertificateExpires",
 		When:      Condition{Metric: "quorumta_smtp_certificate_expiry_seconds", Divisor: "quorumta_smtp_certificate_warning_seconds", Comparison: Below, Limit: 1},
-		Summary:   "The SMTP server certificate {certificate} expires soon",
+		Summary:   "The certificate {certificate} expires soon or has expired",
 		Action:    "Renew it; the node reloads the file automatically. For an ACME certificate, run quorumta cluster status to see why renewal is failing.",
 		DocAnchor: "a-certificate-is-expiring",
 	},
@@ -297,6 +297,13 @@ var SecondaryRules = []Rule{
 		DocAnchor: "the-queue-is-growing",
 
 		Counted: Counted{Metric: "quorumta_queue_messages", Where: []Match{{Label: "state", Values: []string{"due", "deferred"}}}},
+	},
+	{
+		Name: "QuorumtaNextHopRefuses", Critical: true,
+		When:      Condition{Metric: "quorumta_delivery_site_refusing_seconds", Comparison: Above, Limit: 20},
+		Summary:   "Next hop {site} is refusing this node's mail: {reply}",
+		Action:    "Fix the cause that the reply names, such as the hop's allow list or our account or certificate. The mail stays queued or takes another route, and delivery resumes automatically.",
+		DocAnchor: "a-next-hop-refuses-mail",
 	},
 	{
 		Name:      "QuorumtaSiteFails",

@@ -294,7 +294,7 @@ quorumta_smtp_certificate_expiry_seconds{certificate="long"} 400000
 quorumta_smtp_certificate_warning_seconds{certificate="short"} 86400
 quorumta_smtp_certificate_warning_seconds{certificate="long"} 1209600
 `
-	if got, want := watch(t).after(0, page), "The SMTP server certificate long expires soon"; got != want {
+	if got, want := watch(t).after(0, page), "The certificate long expires soon or has expired"; got != want {
 		t.Errorf("alerts = %q, want %q", got, want)
 	}
 }

@@ -56,6 +56,8 @@ type Cluster struct {
 
 	// checkUsage makes conclude check disk usage, which sends more mail and may stop a node.
 	checkUsage bool
+	// smarthost is that of the layout.
+	smarthost bool
 }
 
 // machine holds a node's persistent state and its current process.
@@ -129,6 +131,7 @@ func NewCluster(t *testing.T, l layout, random *rand.Rand, log *runLog) *Cluster
 	c := &Cluster{t: t, random: random, clocks: l.clocks, net: sim.NewNetwork(), log: log, machines: map[string]*machine{}}
 	c.operator = &operator{cluster: c, random: rand.New(rand.NewPCG(random.Uint64(), 0)), named: l.nodes}
 	c.graph = l.graph
+	c.smarthost = l.smarthost
 	c.invariants.probes = map[cluster.ShardID]probe{}
 	seeds := map[string]string{}
 	for i := range l.nodes {
@@ -443,12 +446,19 @@ func (c *Cluster) open(m *machine) (*process, error) {
 	if p.node, err = cluster.Open(o); err != nil {
 		return nil, err
 	}
+	var keepUndelivered time.Duration
+	if c.smarthost {
+		keepUndelivered = 24 * time.Hour
+	}
 	p.queue = queue.New(p.node, queue.Options{
 		History: 24 * time.Hour, UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log, Now: c.clocks.forNode(m.name),
-		Level: func() int { return max(1, p.node.Map().Level) }, Keys: p.node.Keys(),
+		Level: func() int { return max(1, p.node.Map().Level) }, Keys: p.node.Keys(), KeepUndelivered: keepUndelivered,
 	})
 	if p.delivery, err = newDelivery(p, host, log, c.graph); err != nil {
 		return nil, err
+	}
+	if c.smarthost {
+		p.delivery.SetRules(smarthostRules(log))
 	}
 	p.smtp, err = newReception(p.queue, m.name, host, log)
 	return p, err

@@ -27,6 +27,8 @@ type layout struct {
 	// encryption says when the nodes get keys, which keys then manages. That may be nil.
 	encryption encryptionStart
 	keys       *keyAdmin
+	// smarthost sends all mail to one configured next hop, and keeps dead letters.
+	smarthost bool
 	// incident follows the random faults.
 	incident incident
 }

@@ -150,7 +150,7 @@ func siteAdvice(x *api.Site) Line {
 
 // isAboutProblem reports whether an alert only repeats the problem of one of the destinations.
 func isAboutProblem(a *api.Alert, sites []api.Site) bool {
-	return (a.Name == "QuorumtaNextHostAway" || a.Name == "QuorumtaSiteFails") &&
+	return (a.Name == "QuorumtaNextHostAway" || a.Name == "QuorumtaNextHopRefuses" || a.Name == "QuorumtaSiteFails") &&
 		slices.ContainsFunc(sites, func(x api.Site) bool { return x.IsProblem() && a.Subject == x.Key })
 }
 
