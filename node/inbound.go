@@ -53,7 +53,7 @@ func (n *node) buildInboundPolicy(f *config.File, listeners *listenerSet) (smtp.
 		return p, err
 	}
 	p.Rcpt = listeners.acceptLocalPrograms(p.Rcpt)
-	if p.Looks, err = buildInspection(f, n.resolver, n.log); err != nil {
+	if p.Looks, err = buildInspection(f, n.resolver, n.queue.Time, n.log); err != nil {
 		return p, err
 	}
 	p.Looks.Routers = func() smtp.Routers { return n.routers.Load() }
@@ -64,7 +64,7 @@ func (n *node) buildInboundPolicy(f *config.File, listeners *listenerSet) (smtp.
 
 // buildInspection builds the filters, recorded headers and sender authentication of f. Sender authentication
 // is enabled only if the configuration uses it.
-func buildInspection(f *config.File, resolver *dns.Resolver, log *slog.Logger) (l smtp.Looks, err error) {
+func buildInspection(f *config.File, resolver *dns.Resolver, now func() time.Time, log *slog.Logger) (l smtp.Looks, err error) {
 	if l.Filters, err = rules.Filters(f, log); err != nil {
 		return l, err
 	}
@@ -77,7 +77,7 @@ func buildInspection(f *config.File, resolver *dns.Resolver, log *slog.Logger) (
 		return l, fmt.Errorf("policy.authentication_results: %w", err)
 	}
 	if f.Policy.Results != "" || rules.AskWhoVouches(f) {
-		l.Vouch = authresults.New(authresults.Options{Resolver: resolver, Hostname: f.Hostname})
+		l.Vouch = authresults.New(authresults.Options{Resolver: resolver, Hostname: f.Hostname, Now: now})
 	}
 	return l, nil
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"strings"
+	"time"
 
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
@@ -54,7 +55,7 @@ func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) err
 	if err := counting.Bound(&p, f, counters); err != nil {
 		return err
 	}
-	if p.Looks, err = buildInspection(f, m.resolver, env.log); err != nil {
+	if p.Looks, err = buildInspection(f, m.resolver, time.Now, env.log); err != nil {
 		return err
 	}
 	p.Looks.Routers = func() smtp.Routers { return built.Router }
