@@ -14,6 +14,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/sendmail/maildrop"
 	"quorumta/internal/sendmail/submit"
+	"quorumta/node/internal/hostnames"
 	"quorumta/smtp/caller"
 )
 
@@ -23,6 +24,8 @@ func (n *node) runInbound(ctx context.Context) error {
 	deadline := time.Now().Add(catchUpTimeout)
 	n.awaitLeaders(ctx)
 	n.awaitConfiguration(ctx, deadline)
+	name := hostnames.Publisher{Queue: n.queue, Hostname: n.file.Hostname, Log: n.log}
+	name.Publish(ctx) // before any mail for this name is accepted
 	var drops dropDirectories
 	if err := registerDropWaitMetric(n.telemetry.Meter("smtp"), &drops); err != nil {
 		return err
@@ -31,6 +34,7 @@ func (n *node) runInbound(ctx context.Context) error {
 	var following sync.WaitGroup
 	defer following.Wait()
 	defer cancel()
+	following.Go(func() { name.Renew(ctx) })
 	following.Go(func() {
 		defer n.forwardDropped(ctx, &drops, nil)
 		select {

@@ -20,6 +20,7 @@ import (
 	"quorumta/node/applications"
 	"quorumta/node/counting"
 	"quorumta/node/forecast"
+	"quorumta/node/internal/hostnames"
 	"quorumta/node/rollout"
 	"quorumta/node/rules"
 	"quorumta/smtp"
@@ -158,6 +159,7 @@ func (n *node) previewCaveats(current *config.File, changes forecast.Changes, si
 
 // newPreviewConfig compiles f for a replay, with its own lookup tables. The caller must close the result.
 func (n *node) newPreviewConfig(f *config.File) (*forecast.Configuration, error) {
+	f.Env().BindHostnames(hostnames.New(n.queue))
 	m := &ruleBuilder{}
 	env := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
 	built, err := m.build(f, env)

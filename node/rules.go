@@ -20,6 +20,7 @@ import (
 	"quorumta/mail"
 	"quorumta/node/counting"
 	"quorumta/node/internal/domaincheck"
+	"quorumta/node/internal/hostnames"
 	"quorumta/node/rules"
 	"quorumta/smtp"
 )
@@ -126,6 +127,7 @@ func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (
 // installDeliveryRules compiles the delivery rules of f, switches the node's resolver, tables and routers to
 // them, and returns them.
 func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
+	f.Env().BindHostnames(hostnames.New(n.queue))
 	x, err := n.ruleBuilder.build(f, buildEnv{n.loopGuard.Whose, n.log, n.telemetry.Meter})
 	if err != nil {
 		return delivery.Rules{}, err
@@ -137,6 +139,7 @@ func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 	n.preloadAliases(f)
 	n.attachClientCertificates(f, x.Transports)
 	x.DSN.Hostname, x.DSN.Postmaster = n.file.Hostname, mail.Address(n.file.Postmaster) // changing these needs a restart
+	x.DSN.Now = n.queue.Time
 	x.TLS = n.security.Checker(n.resolver)
 	n.security.Set(f, n.resolver)
 	n.tokens.Want(rules.OAuthClients(f))

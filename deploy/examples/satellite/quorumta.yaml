@@ -17,9 +17,9 @@ lookups: [{name: senders, file: senders}]
 policy: {rcpt: [{name: host, if: client.ip in nets.host, do: accept}]}
 rewrites:
   - {name: senders, to: lookups.senders.find(address), in: [envelope_from, from, reply_to, sender]}
-  - {name: errors, if: address.domain == hostname, to: '"admins@mill.example"', in: [envelope_from]}
+  - {name: errors, if: address.domain in hostnames, to: '"admins@mill.example"', in: [envelope_from]}
 transports: [{name: login, smtp: {auth: {user: loom4, password_file: smarthost.secret, hosts: [out1.mill.example, out2.mill.example]}}}]
 routers:
-  - {name: aliases, if: 'rcpt.domain in [hostname, "localhost"]', redirect: {files: [aliases]}}
-  - {name: accounts, if: 'rcpt.domain in [hostname, "localhost"]', redirect: {data: '"admins@mill.example"'}}
+  - {name: aliases, if: 'rcpt.domain in hostnames', redirect: {files: [aliases]}}
+  - {name: accounts, if: 'rcpt.domain in hostnames', redirect: {data: '"admins@mill.example"'}}
   - {name: smarthosts, hosts: ["out1.mill.example:587", "out2.mill.example:587"], transport: login, tls: verify}

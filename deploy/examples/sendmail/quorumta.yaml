@@ -36,6 +36,6 @@ rewrites:       # try the full address, then the local part
   - {name: genericstable, if: 'address.domain.endsWith("quay.example")', to: 'lookups.genericstable.find([address, address.local])', in: [envelope_from, from, reply_to, sender]}
 routers:
   - {name: virtual, if: rcpt.domain in lists.local, redirect: {lookups: [virtusertable], qualify_domain: hub.quay.example}}
-  - {name: aliases, if: rcpt.domain == hostname, redirect: {files: [aliases]}}
+  - {name: aliases, if: rcpt.domain in hostnames, redirect: {files: [aliases]}}
   - {name: table, hosts: ["${lookups.mailertable.find(rcpt)}"]}
   - {name: internet, if: '!(rcpt.domain in lists.local)', mx: {}, ignore_target_hosts: [inside]}
