@@ -24,7 +24,7 @@ func (d *Deliverer) splitByHostFailure(q *queue.Leader, m *state.Message, g sort
 	if q.WasRetried(m.Accepted.ID) {
 		return nil, g.Recipients
 	}
-	f, ok := d.failures.Together(failures.Hosts(g.Target.Hosts))
+	f, ok := d.failures.TogetherFrom(g.Target.Way.Origin(), failures.Hosts(g.Target.Hosts))
 	now := q.Now()
 	f = f.By(d.failures.Behind(now))
 	rules := d.rules.Load().Retry

@@ -86,3 +86,21 @@ func withContext(ctx context.Context, nc net.Conn, do func() error) error {
 	}
 	return err
 }
+
+// Origin identifies the configured source addresses and proxy, which other nodes may share. It is "" if the system
+// chooses the address, or w is nil.
+func (w *Way) Origin() (origin string) {
+	if w == nil {
+		return ""
+	}
+	addresses := []netip.Addr{w.From4, w.From6}
+	if w.Settings != nil {
+		addresses = append(addresses, w.Proxy.Server.Addr())
+	}
+	for _, a := range addresses {
+		if a.IsValid() && !a.IsUnspecified() {
+			origin += a.String() + " "
+		}
+	}
+	return origin
+}

@@ -36,7 +36,7 @@ func (t *Table) nowLocked() time.Time {
 	for key, e := range t.entries {
 		moved := e.By(leap)
 		if leap > 0 && !moved.Last.After(now) || leap < 0 && e.Last.After(now) {
-			e.Failure = moved
+			e.shift(leap)
 			t.entries[key] = e
 		}
 	}

@@ -141,13 +141,17 @@ func (t *Table) merge(entries []Entry) {
 	for _, e := range entries {
 		known, ok := t.entries[e.Key]
 		if ok && !e.Last.After(known.Last) && !(e.Last.Equal(known.Last) && e.Next.After(known.Next)) {
+			if !known.Gone && !e.Gone && known.Last.Sub(e.Last) <= observationTTL && e.Node != known.Node {
+				known.combine(&e) // an earlier failure on another node still confirms it
+				t.setLocked(known, false)
+			}
 			continue
 		}
 		if _, failing := t.getLocked(e.Key, now); failing {
 			if e.Gone {
 				valid = append(valid, e)
-			} else if known.First.Before(e.First) {
-				e.First = known.First
+			} else {
+				e.combine(&known)
 			}
 		}
 		if name, ok := e.Key.HostName(); ok && e.Retry {

@@ -65,6 +65,10 @@ type Entry struct {
 	With []Key `json:"with,omitempty"`
 	// Retry is set if an operator requested an immediate retry.
 	Retry bool `json:"retry,omitempty"`
+	// Observers holds when each node last saw the failure. It is never modified in place.
+	Observers map[string]time.Time `json:"observers,omitempty"`
+	// Source is the configured source address or proxy of the last attempt, or "".
+	Source string `json:"source,omitempty"`
 }
 
 const (
@@ -142,17 +146,23 @@ func (t *Table) Retry(hosts map[string]bool) {
 
 // Failed records a failure of key and queues it for broadcast.
 func (t *Table) Failed(key Key, kind event.ErrorKind, reply mail.Reply) {
+	t.FailedFrom("", key, kind, reply)
+}
+
+// FailedFrom is like Failed for an attempt from a configured source address, which other nodes may share.
+func (t *Table) FailedFrom(source string, key Key, kind event.ErrorKind, reply mail.Reply) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
-	e, known := t.getLocked(key, now)
-	if !known {
-		e = Entry{Key: key, Failure: Failure{First: now}}
-	}
 	if len(reply.Text) > maxText {
 		reply.Text = strings.ToValidUTF8(reply.Text[:maxText], "")
 	}
-	e.Last, e.Kind, e.Reply, e.Node, e.Retry = now, kind, reply, t.o.Name, false
+	e := Entry{Key: key, Source: source, Failure: Failure{First: now, Last: now, Kind: kind, Reply: reply, Node: t.o.Name}}
+	if old, known := t.getLocked(key, now); known {
+		e.Next = old.Next
+		e.Past = old.Past
+		e.combine(&old)
+	}
 	t.setLocked(e, true)
 }
 
@@ -206,14 +216,19 @@ func (t *Table) Get(key Key) (Failure, bool) {
 }
 
 // Together combines the failures of interchangeable keys, such as the hosts of a destination. ok is true only
-// if all are failing. The result has the latest First and the earliest Next.
-func (t *Table) Together(keys []Key) (f Failure, ok bool) {
+// if all are failing, and each failure was seen by this node or by two others. The result has the latest First and
+// the earliest Next.
+func (t *Table) Together(keys []Key) (f Failure, ok bool) { return t.TogetherFrom("", keys) }
+
+// TogetherFrom is like Together, but also counts the failures that any node saw from the same configured source
+// address.
+func (t *Table) TogetherFrom(source string, keys []Key) (f Failure, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
 	for i, key := range keys {
 		e, known := t.getLocked(key, now)
-		if !known {
+		if !known || !e.appliesTo(t.o.Name, source) {
 			return Failure{}, false
 		}
 		if i == 0 {

@@ -116,6 +116,13 @@ func (s *Site) Address() string {
 	return ""
 }
 
+// Source returns the egress.Way.Origin of the destination.
+func (s *Site) Source() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.target.Way.Origin()
+}
+
 // poolAddress returns the destination's source address if it comes from a pool, or nil.
 func (s *Site) poolAddress() *egress.Address {
 	s.mu.Lock()

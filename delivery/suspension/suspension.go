@@ -92,6 +92,8 @@ type Lesson struct {
 	// Scale multiplies the provider's limits. Avoid is a pool address not to send from.
 	Scale float64 `json:"scale,omitempty"`
 	Avoid string  `json:"avoid,omitempty"`
+	// Node is the node whose own address the reply was about, or "" if the lesson applies to all nodes.
+	Node string `json:"node,omitempty"`
 	// Until is when the action expires.
 	Until time.Time `json:"-"`
 }
@@ -104,6 +106,9 @@ func (l *Lesson) Key() string {
 	}
 	if l.Avoid != "" { // several addresses can be avoided at once
 		site = l.Avoid + "/" + site
+	}
+	if l.Node != "" {
+		site = l.Node + "/" + site
 	}
 	return Lessons + l.Sort() + "/" + site
 }
@@ -153,6 +158,8 @@ type table struct {
 // atomic load. It is safe for concurrent use.
 type List struct {
 	current atomic.Pointer[table]
+	// node is this node's name. It is set before first use.
+	node string
 	// domains are the relay's own domains, in which user@domain and user are the same login. It is set before
 	// first use.
 	domains []string
@@ -192,6 +199,9 @@ func (ls *List) Set(entries []Note) (ends time.Time) {
 		if !n.Until.IsZero() && (ends.IsZero() || n.Until.Before(ends)) {
 			ends = n.Until
 		}
+	}
+	for key, lessons := range o.throttles {
+		o.throttles[key] = applicable(lessons, ls.node)
 	}
 	if len(o.expiries)+len(o.throttles)+len(o.reroutes) == 0 {
 		o = nil

@@ -65,7 +65,7 @@ func (w *Watcher) applyProviderProfile(s *site.Site, r mail.Reply, c providers.C
 	if c.Rule == nil || !w.canThrottle(s) {
 		return
 	}
-	base := Lesson{Site: s.Key(), Rule: "known:" + c.Rule.Name, Pattern: c.Rule.Match, Reply: r.String()}
+	base := Lesson{Site: s.Key(), Rule: "known:" + c.Rule.Name, Pattern: c.Rule.Match, Reply: r.String(), Node: w.observerFor(s, c)}
 	if c.Action == providers.Pause {
 		l := base
 		l.Suspend = true
@@ -95,7 +95,11 @@ func (w *Watcher) Delivered(s *site.Site) {
 		ceiling = 1
 	}
 	if scale := w.scale(s); periodEnded && scale < ceiling && w.canThrottle(s) {
-		w.publishThrottle(Lesson{Site: s.Key(), Rule: "known:" + s.Provider(), Scale: min(scale*raiseBy, ceiling)}, scaleFor, raiseEvery)
+		raised := Lesson{Site: s.Key(), Rule: "known:" + s.Provider(), Scale: min(scale*raiseBy, ceiling)}
+		if isNodeScale(lowestScale(w.known.Lessons(s.Key(), w.o.Now()))) {
+			raised.Node = w.o.Node
+		}
+		w.publishThrottle(raised, scaleFor, raiseEvery)
 	}
 }
 

@@ -25,10 +25,12 @@ type Notes interface {
 	Note(ctx context.Context, key, value string, until time.Time) error
 }
 
-// Options configure a Watcher. All fields except Domains and Accounts are required. The functions are called
+// Options configure a Watcher. All fields except Node, Domains and Accounts are required. The functions are called
 // concurrently.
 type Options struct {
 	Notes Notes
+	// Node is this node's name. If it is "", all adaptive throttling applies to all nodes.
+	Node string
 	// Domains are the relay's own domains, in which user@domain and user are the same login.
 	Domains []string
 	// Accounts returns all known names of a login's account.
@@ -60,7 +62,7 @@ type Site interface {
 
 // NewWatcher returns a Watcher, which is empty until Run is called.
 func NewWatcher(o Options) *Watcher {
-	return &Watcher{o: o, known: List{domains: o.Domains, accounts: o.Accounts}, loaded: make(chan struct{})}
+	return &Watcher{o: o, known: List{node: o.Node, domains: o.Domains, accounts: o.Accounts}, loaded: make(chan struct{})}
 }
 
 // Wait blocks until the existing suspensions are loaded, initialLoadTimeout has passed or ctx is canceled.
@@ -132,10 +134,11 @@ func (w *Watcher) Learnt(key string) (l limit.Learnt) {
 		return l
 	}
 	l.Suspended = w.known.addressSuspended(key, w.o.Now())
-	for _, one := range w.known.Lessons(key, w.o.Now()) {
+	lessons := w.known.Lessons(key, w.o.Now())
+	l.Scale = lowestScale(lessons).Scale
+	for _, one := range lessons {
 		l.Connections = max(l.Connections, one.Connections)
 		l.Factor = max(l.Factor, one.Factor)
-		l.Scale = max(l.Scale, one.Scale)
 		if one.Avoid != "" {
 			l.Avoid = append(l.Avoid, one.Avoid)
 		}

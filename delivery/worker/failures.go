@@ -50,7 +50,7 @@ func (a *Attempt) recordFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 		switch retry.ClassOf(v.Kind) {
 		case retry.Host:
 			for _, key := range a.failed {
-				known.Failed(key, v.Kind, v.Reply)
+				known.FailedFrom(a.egressSettings.Origin(), key, v.Kind, v.Reply)
 				if name, ok := key.HostName(); ok {
 					known.Failed(failures.Name(name), v.Kind, v.Reply)
 				}
@@ -72,7 +72,7 @@ func (a *Attempt) firstFailure(r *retry.Rules) func(retry.Class, uint32) time.Ti
 		switch class {
 		case retry.Host:
 			if !a.ownRetryTime {
-				f, _ = a.pool.o.Failures.Together(failures.Hosts(a.hosts))
+				f, _ = a.pool.o.Failures.TogetherFrom(a.egressSettings.Origin(), failures.Hosts(a.hosts))
 			}
 		case retry.Address:
 			f, _ = a.pool.o.Failures.Get(failures.Recipient(r, a.Message, n))
