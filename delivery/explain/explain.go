@@ -73,6 +73,8 @@ type Case struct {
 type Job struct {
 	Recipients []uint32
 	Site       *site.Site
+	// Delegated, unless empty, is the failure for which other nodes are asked to deliver the job.
+	Delegated string
 }
 
 // Order describes a suspension: its stored value, author, reason and expiry.
@@ -108,6 +110,9 @@ func (c *Case) explainRecipient(n uint32) Waiting {
 	case r.Phase == state.InFlight:
 		w.For = ForAnswer
 	case c.explainSuspension(&w, job):
+	case job >= 0 && c.Jobs[job].Delegated != "":
+		w.For = ForTurn
+		w.Why = "another node is trying it, after this failure on the shard's leader: " + c.Jobs[job].Delegated
 	case job >= 0:
 		c.explainDestination(&w, c.Jobs[job].Site)
 	case r.FirstFailed.IsZero() && r.Due.After(now) && r.Due.Equal(c.Message.Accepted.Due):

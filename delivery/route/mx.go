@@ -61,6 +61,12 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	return f.domainNotFound(domain, failed(r.Name, 550, "5.4.4", "the MX hosts of "+domain+" have no address"))
 }
 
+// UsesMX reports whether the named router finds its hosts in the DNS records of the recipient's domain.
+func (t *Table) UsesMX(router string) bool {
+	i, ok := t.index[router]
+	return ok && t.routers[i].MX
+}
+
 // domainNotFound applies FailDefer and NotFound to the default decision for a domain without usable records.
 func (f *Find) domainNotFound(domain string, of Decision) Decision {
 	if matchesDomain(f.FailDefer, domain) {

@@ -49,6 +49,15 @@ type Decision struct {
 	Bogus string
 	// Steps lists each router's verdict if Request.Explain was set.
 	Steps []Step
+
+	// explicit is set if the administrator has asked for the Fail or Defer.
+	explicit bool
+}
+
+// DependsOnNode reports whether another node's resolver, lookups or files might avoid a Fail or Defer. Invalid DNSSEC
+// does not count, because a resolver that overlooks it must not be preferred.
+func (d *Decision) DependsOnNode() bool {
+	return (d.Kind == Fail || d.Kind == Defer) && !d.explicit && d.Bogus == ""
 }
 
 // Child is a recipient that results from an expansion.

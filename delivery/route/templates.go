@@ -176,10 +176,10 @@ func (he *hostEval) evalHost(host string) ([]endpoint, error) {
 	}
 	switch {
 	case hop.Reply.Code >= 500:
-		he.decision = &Decision{Kind: Fail, Router: he.Name, Reply: hop.Reply}
+		he.decision = &Decision{Kind: Fail, explicit: true, Router: he.Name, Reply: hop.Reply}
 		return nil, nil
 	case hop.Reply.Code != 0:
-		he.decision = &Decision{Kind: Defer, Router: he.Name, Reply: hop.Reply}
+		he.decision = &Decision{Kind: Defer, explicit: true, Router: he.Name, Reply: hop.Reply}
 		return nil, nil
 	case hop.Transport == "discard" && !he.hasTransport("discard"):
 		he.decision = &Decision{Kind: Expand, Router: he.Name} // an empty expansion discards the mail

@@ -76,6 +76,10 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 		base.Due = optionalTime(e.Due)
 	case *event.Claimed:
 		base.Node, base.Attempt = e.By.Node, e.Number
+		if d := e.Delegation; d.Helper != "" {
+			base.Helper = d.Helper
+			base.Reason = e.By.Node + " cannot deliver (" + d.Reason + ")"
+		}
 		return perRecipient(base, e.Recipients, to)
 	case *event.Returned:
 		base.Attempt, base.Reason, base.Due = e.Number, e.Why, optionalTime(e.Due)

@@ -39,6 +39,7 @@ func AtLevel(level int, g Group) Group {
 		return g
 	}
 	g = withLinks(g, Notice{}, "")
+	g = withoutDelegations(g)
 	if level >= ApplicationsVersion {
 		return g
 	}

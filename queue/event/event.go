@@ -234,6 +234,8 @@ type Claimed struct {
 	Number     uint32
 	Recipients []uint32
 	By         Process
+	// Delegation is set if another node makes the attempt for that process. It needs format version 12.
+	Delegation Delegation
 }
 
 // Returned ends an attempt that sent no final dot. The recipients are pending again, and the retry schedule

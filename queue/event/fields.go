@@ -71,6 +71,8 @@ func (e *Claimed) fields(f *codec.Fields) {
 	f.Uint32(1, &e.Number)
 	f.Uint32s(2, &e.Recipients)
 	codec.Message(f, 3, &e.By, DescribeProcess)
+	codec.String(f, 4, &e.Delegation.Helper)
+	codec.String(f, 5, &e.Delegation.Reason)
 }
 
 // fields encodes or decodes the event.

@@ -48,13 +48,18 @@ func (l *Leader) Claim(ctx context.Context, id mail.MessageID, recipients []uint
 // before the final dot. Begin returns ErrStale if a recipient is no longer pending or the message is held, and
 // ErrLeadershipLost if this node no longer leads the shard.
 func (l *Leader) Begin(id mail.MessageID, recipients []uint32) (*Claiming, error) {
+	return l.BeginDelegated(id, recipients, event.Delegation{})
+}
+
+// BeginDelegated is like Begin for an attempt that another node makes. The claim is still this process's own.
+func (l *Leader) BeginDelegated(id mail.MessageID, recipients []uint32, d event.Delegation) (*Claiming, error) {
 	if !l.hasLease() {
 		return nil, ErrLeadershipLost
 	}
 	if l.withheld(id) {
 		return nil, ErrStale
 	}
-	return l.startClaim(id, recipients)
+	return l.startClaim(id, recipients, d)
 }
 
 // Claiming is a proposed claim. Its exported methods are not safe for concurrent use.
@@ -136,7 +141,7 @@ func claimError(v batch.Verdict) error {
 }
 
 // startClaim numbers a claim and passes it to the log writer, which calls finishClaim with the verdict.
-func (l *Leader) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, error) {
+func (l *Leader) startClaim(id mail.MessageID, recipients []uint32, d event.Delegation) (*Claiming, error) {
 	c := &Claiming{settled: make(chan batch.Verdict, 1)}
 	c.claim = Claim{ID: id, Recipients: slices.Clone(recipients)}
 	free := func() (f state.Free, ok bool) {
@@ -145,9 +150,9 @@ func (l *Leader) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, 
 	}
 	entered, err := l.overlay.enter(id, recipients, free, func(f state.Free, number uint32) error {
 		c.claim.Number, c.more = number, f.More
-		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: l.opt.Self}
+		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: l.opt.Self, Delegation: d}
 		return l.log.Enqueue(batch.Waiting{
-			Group:   event.Group{ID: id, Events: []event.Event{claimed}},
+			Group:   event.AtLevel(l.opt.Level(), event.Group{ID: id, Events: []event.Event{claimed}}),
 			Settled: func(v batch.Verdict) { l.finishClaim(c, v) },
 		})
 	})

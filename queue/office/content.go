@@ -202,6 +202,9 @@ func (l *Leader) holdDamaged(a *event.Accepted) error {
 	if _, open := l.Message(a.ID); !open {
 		return fmt.Errorf("%w: %s has already left the queue", ErrNotFound, a.ID)
 	}
+	if l.IsFollower() { // only the leader's replica is known to be complete
+		return fmt.Errorf("message %s: %w", a.ID, ErrElsewhere)
+	}
 	l.opt.Counters.Damaged.Add(l.ctx, 1)
 	l.opt.Log.Error("message content is corrupt on every reachable replica; the message has been put on hold", "id", a.ID)
 	held := &event.Held{By: "quorumta", Why: "the stored content is damaged"}

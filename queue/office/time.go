@@ -49,6 +49,9 @@ type shardClock struct {
 // it agrees with the times that are read from the state even if this node's clock is wrong. It
 // goes back when a clock that was ahead is corrected.
 func (l *Leader) Now() time.Time {
+	if l.IsFollower() {
+		return l.opt.Clock.Right()
+	}
 	l.clock.mu.Lock()
 	defer l.clock.mu.Unlock()
 	return l.nowLocked()

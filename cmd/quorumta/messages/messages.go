@@ -278,6 +278,7 @@ func formatEventDetails(e api.Event) string {
 	if e.Due != nil {
 		add("due ", e.Due.Format(time.RFC3339))
 	}
+	add("delegated to ", e.Helper)
 	add("by ", e.By)
 	add("because ", e.Reason)
 	return strings.Join(parts, "; ")

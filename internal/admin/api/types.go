@@ -304,6 +304,8 @@ type Event struct {
 	Term      uint64         `json:"term,omitempty"`
 	Node      string         `json:"node,omitempty"`
 	Attempt   uint32         `json:"attempt,omitempty"`
+	// Helper is the node that made a claimed attempt in place of Node.
+	Helper string `json:"helper,omitempty"`
 	// The details of a delivery attempt.
 	*AttemptDetails
 	Due *Time `json:"due,omitempty"`

@@ -198,6 +198,9 @@ func (t *timelineBuilder) addClaim(e *api.Event) {
 	if t.lastNode != "" && e.Node != t.lastNode {
 		t.appendRow(e, moved, Of(Untrusted(e.Node), " took over delivery from ", Untrusted(t.lastNode)))
 	}
+	if e.Helper != "" {
+		t.appendRow(e, moved, Of(Untrusted(e.Helper), " made the attempt, because ", Untrusted(e.Reason)))
+	}
 	t.lastNode = e.Node
 }
 

@@ -1,0 +1,38 @@
+package queue
+
+import (
+	"slices"
+
+	"quorumta/queue/office"
+)
+
+// Helpers returns the other full replicas of a shard that may deliver its mail for this node, in a stable order.
+// missing is true if one more exists but is down or draining. Cordoned nodes and witnesses do not count.
+func (q *Queue) Helpers(shard uint16) (ready []string, missing bool) {
+	holders := q.node.Holders(shard)
+	if len(holders) == 0 {
+		return nil, false
+	}
+	for _, n := range q.node.Nodes() {
+		switch {
+		case n.Witness || q.node.Map().Cordoned(n.Name) || !slices.Contains(holders, n.Name):
+		case !n.Alive || n.Draining || slices.Contains(n.Stopped, shard):
+			missing = true
+		default:
+			ready = append(ready, n.Name)
+		}
+	}
+	// Each node starts with its successor, so that the load of several faulty nodes is spread.
+	slices.Sort(ready)
+	first, _ := slices.BinarySearch(ready, q.self.Node)
+	return slices.Concat(ready[first:], ready[:first]), missing
+}
+
+// Follower returns a Leader that only reads this node's replica of a shard that another node leads in term. It
+// returns nil if there is no healthy replica.
+func (q *Queue) Follower(shard uint16, term uint64) *Leader {
+	if !q.shards.Here(shard) || !q.node.Healthy() {
+		return nil
+	}
+	return office.NewFollower(q.shards.ctx, q.leaderOptions, shard, term)
+}
