@@ -23,12 +23,10 @@ PGO := cmd/quorumta/release.pgo
 KUBERNETES_BIN ?=
 
 # scratch creates the temporary directory $dir. Some tests run the binary in it as another user.
-# On exit it prints the simulations that had to be retried, which go test shows only with -v.
 define scratch
 dir=$$(mktemp -d)
 chmod 755 "$$dir"
-export SIM_RETRY_LOG=$$dir/retries
-trap '[ ! -e "$$SIM_RETRY_LOG" ] || cat "$$SIM_RETRY_LOG"; rm -rf "$$dir"' EXIT
+trap 'rm -rf "$$dir"' EXIT
 endef
 
 # binary builds one binary for all test packages, with additional build flags in $(1).

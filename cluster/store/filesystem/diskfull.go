@@ -61,14 +61,36 @@ func retryWhileFull(b *Ballast, do func() error) error {
 	b.waiting.Add(1)
 	defer b.waiting.Add(-1)
 	for errors.Is(err, syscall.ENOSPC) {
+		b.awaitSpace(spaceRetryInterval, b.done)
 		select {
-		case <-time.After(spaceRetryInterval):
 		case <-b.done:
 			return do() // there may be space by now, and Pebble panics if it rotates a WAL whose write has failed
+		default:
 		}
 		err = do()
 	}
 	return err
+}
+
+// spaceAwaiter is a file system that knows when a write is worth retrying, as a simulated one does.
+type spaceAwaiter interface {
+	// AwaitSpace returns when there may be space, or at the latest when delay has passed or done is closed.
+	AwaitSpace(delay time.Duration, done <-chan struct{})
+}
+
+// awaitSpace pauses before a write is retried, for at most delay or until done is closed. done may be nil.
+func (b *Ballast) awaitSpace(delay time.Duration, done <-chan struct{}) {
+	if delay <= 0 {
+		return
+	}
+	if fs, ok := vfs.Root(b.o.FS).(spaceAwaiter); ok {
+		fs.AwaitSpace(delay, done)
+		return
+	}
+	select {
+	case <-time.After(delay):
+	case <-done:
+	}
 }
 
 // Unwrap implements vfs.FS.
@@ -77,7 +99,7 @@ func (w waitingFS) Unwrap() vfs.FS { return w.FS }
 // Create implements vfs.FS.
 func (w waitingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasSuffix(name, ".sst") {
-		time.Sleep(time.Until(time.Unix(0, w.ballast.fullAt.Load()).Add(tablePause)))
+		w.ballast.awaitSpace(time.Until(time.Unix(0, w.ballast.fullAt.Load()).Add(tablePause)), nil)
 	}
 	return w.open(name, func() (vfs.File, error) { return w.FS.Create(name, c) })
 }

@@ -26,6 +26,10 @@ type Disk struct {
 	waits chan struct{} // closed by Resume; nil unless the disk hangs
 	slow  time.Duration // how long each sync takes
 	free  int64         // free bytes; negative means unlimited
+	// unblockedAt is the instant of virtual time during which the faults are suspended; see unblockDisks.
+	unblockedAt time.Time
+	// exitingAt is when a store last stopped waiting for space because its node was exiting.
+	exitingAt time.Time
 
 	logs openLogs
 }
@@ -72,12 +76,33 @@ func (d *Disk) consumeSpace(bytes int64) error {
 	defer d.mu.Unlock()
 	switch {
 	case d.free < 0:
+	case d.free < bytes && d.unblockedAt.Equal(time.Now()):
 	case d.free < bytes:
 		return fmt.Errorf("write %d bytes: %w", bytes, syscall.ENOSPC)
 	default:
 		d.free -= bytes
 	}
 	return nil
+}
+
+// AwaitSpace pauses the store between its attempts to write to a full disk, until delay has passed or exiting is
+// closed. Unlike the store's own timer, the pause can end while virtual time is stalled.
+func (d *Disk) AwaitSpace(delay time.Duration, exiting <-chan struct{}) {
+	d.block(time.After(delay), exiting)
+	select {
+	case <-exiting:
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.exitingAt = time.Now()
+	default:
+	}
+}
+
+// isExiting reports whether the store is making its last attempt to write.
+func (d *Disk) isExiting() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.exitingAt.Equal(time.Now())
 }
 
 // GetDiskUsage implements vfs.FS.
@@ -141,16 +166,18 @@ func (d *Disk) waitSync() {
 	d.mu.Lock()
 	delay := d.slow
 	d.mu.Unlock()
-	time.Sleep(delay)
+	if delay > 0 {
+		d.block(time.After(delay), nil)
+	}
 }
 
-// wait blocks while the disk hangs. diskWait matches its name in goroutine dumps.
+// wait blocks while the disk hangs.
 func (d *Disk) wait() {
 	d.mu.Lock()
 	waits := d.waits
 	d.mu.Unlock()
 	if waits != nil {
-		<-waits
+		d.block(nil, waits)
 	}
 }
 
@@ -197,6 +224,9 @@ type diskFile struct {
 func (f *diskFile) Write(p []byte) (int, error) {
 	f.disk.wait()
 	err := f.disk.consumeSpace(int64(len(p)))
+	if _, isWAL := f.File.(*logFile); isWAL && err != nil && f.disk.isExiting() {
+		err = nil // otherwise haltRotation could block the rest of the node on Pebble's commit lock
+	}
 	if f.failed.Store(err != nil); err != nil {
 		return 0, err
 	}
@@ -217,11 +247,8 @@ func isFlushRotatingWAL() bool {
 	return bytes.Contains(stack, []byte("(*DB).rotateWAL")) && !bytes.Contains(stack, []byte("(*DB).commitWrite"))
 }
 
-// haltRotation blocks forever. A WAL write fails if a node exits by itself on a full disk. A flush that then
-// rotates the WAL makes Pebble end the process, which here would end all nodes. diskWait matches this
-// function's name in goroutine dumps, because the flush keeps Pebble's commit lock.
-//
-//go:noinline
+// haltRotation blocks forever. A WAL write fails if a node starts on a full disk. A flush that then rotates the
+// WAL makes Pebble end the process, which here would end all nodes.
 func haltRotation() { select {} }
 
 // WriteAt implements vfs.File.

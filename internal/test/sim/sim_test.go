@@ -40,23 +40,7 @@ func TestSchedules(t *testing.T) {
 	for _, seed := range selectedSeeds() {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			t.Parallel()
-			// Some schedules stall whenever their disks hang or fill up. The second subtest runs their
-			// other faults. It also runs if -run excludes the first, as it does in its child process.
-			finished := false
-			t.Run("all faults", func(t *testing.T) {
-				if _, finished = sim.TryInSubprocess(t, 2, func() { playInVirtualTime(t, seed) }); !finished {
-					t.Skip("virtual time stalls when this schedule's disks hang or fill up")
-				}
-			})
-			if finished {
-				return
-			}
-			t.Run("without blocked disks", func(t *testing.T) {
-				sim.InSubprocess(t, func() {
-					*sleepless = true
-					playInVirtualTime(t, seed)
-				})
-			})
+			sim.InSubprocess(t, func() { playInVirtualTime(t, seed) })
 		})
 	}
 }

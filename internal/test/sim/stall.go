@@ -12,7 +12,7 @@ import (
 const (
 	// A process has stalled if it is idle in stallSamples consecutive samples, taken sampleInterval apart.
 	sampleInterval = 100 * time.Millisecond
-	stallSamples   = 20
+	stallSamples   = 5
 )
 
 // stallWatch detects that a process in virtual time has stalled. Such a process never waits for a real timer,

@@ -2,12 +2,13 @@ package sim
 
 import (
 	"bytes"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"regexp"
+	"runtime/pprof"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,75 +18,64 @@ import (
 )
 
 const (
-	// attempts is how often a test is run if virtual time keeps stalling.
-	attempts = 6
-	// attemptVariable is the environment variable that holds the attempt number in the child process.
-	attemptVariable = "SIM_ATTEMPT"
+	// childVariable is the environment variable that marks the child process.
+	childVariable = "SIM_CHILD"
 	// startMarker is printed by the child process when it reaches the test.
-	startMarker = "--- the attempt begins"
+	startMarker = "--- the child process has reached the test"
+	// stallSignal tells the child process that it has stalled.
+	stallSignal = syscall.SIGUSR1
+	// deadlockSignals is the number of consecutive stalls without a blocked disk that fail the test.
+	deadlockSignals = 4
 )
 
-// InSubprocess calls run in a child process that runs only this test. It is for tests in virtual time
-// whose disks are slow, hung or full. Virtual time stalls if one goroutine waits for the disk while
-// it holds a mutex that another one needs. If that mutex may be held during a write, InSubprocess reports
-// the stall and retries. Any other stall fails the test, and so does running out of attempts.
+// InSubprocess calls run in a child process that runs only this test. It is for tests in virtual time whose disks
+// are slow, hung or full. Virtual time stalls if one goroutine waits for the disk while it holds a mutex that
+// another one needs. If that mutex may be held during a write, the disks are unblocked for an instant and the test
+// continues. Any other stall fails the test, and so does one that persists.
 func InSubprocess(t *testing.T, run func()) {
 	t.Helper()
-	if dump, finished := TryInSubprocess(t, attempts, run); !finished {
-		t.Errorf("virtual time stalled in all %d attempts:\n%s", attempts, dump)
-	}
-}
-
-// TryInSubprocess is like InSubprocess, but leaves it to the caller to handle a test that stalls in all of
-// maxAttempts attempts. In that case it returns false and the last goroutine dump.
-func TryInSubprocess(t *testing.T, maxAttempts int, run func()) (dump string, finished bool) {
-	t.Helper()
-	if os.Getenv(attemptVariable) != "" {
+	if os.Getenv(childVariable) != "" {
+		stalls := make(chan os.Signal, 1)
+		signal.Notify(stalls, stallSignal)
+		go resolveStalls(stalls) // until the process exits, because cleanups can stall too
 		fmt.Println(startMarker)
 		run()
-		return "", true
-	}
-	testenv.SkipIfShort(t, "simulates a cluster in a child process")
-	for n := 1; n <= maxAttempts; n++ {
-		out, stalled, err := runAttempt(t, n)
-		others := unexpectedLockWaiters(out)
-		hangs := diskWait.MatchString(out)
-		switch {
-		case stalled && others == "" && hangs:
-			reportStall(t, n, maxAttempts)
-			dump = out
-			continue
-		case stalled:
-			t.Errorf("virtual time stalled in attempt %d (waiting for a disk: %v)\n%s\nGoroutines waiting for locks that must not be held during a write:\n%s", n, hangs, out, others)
-		case err != nil:
-			t.Errorf("attempt %d: %v\n%s", n, err, out)
-		case !strings.Contains(out, startMarker):
-			t.Errorf("the child process did not run the test:\n%s", out)
-		case testing.Verbose():
-			t.Log(strings.ReplaceAll(out, "\n", "\n| "))
-		}
-		return "", true
-	}
-	return dump, false
-}
-
-// reportStall logs an abandoned attempt. Since go test hides the log of a passing test, it also
-// appends it to the file that SIM_RETRY_LOG names, which the Makefile prints.
-func reportStall(t *testing.T, n, maxAttempts int) {
-	t.Helper()
-	line := fmt.Sprintf("STALLED %s: attempt %d of %d abandoned, because the store held a mutex while its disk was hung or full", t.Name(), n, maxAttempts)
-	t.Log(line)
-	path := os.Getenv("SIM_RETRY_LOG")
-	if path == "" {
 		return
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666)
-	if err == nil {
-		_, err = fmt.Fprintln(f, line)
-		err = errors.Join(err, f.Close())
+	testenv.SkipIfShort(t, "simulates a cluster in a child process")
+	switch out, err := runChild(t); {
+	case err != nil:
+		t.Errorf("the child process failed: %v\n%s", err, out)
+	case !strings.Contains(out, startMarker):
+		t.Errorf("the child process did not run the test:\n%s", out)
+	case testing.Verbose():
+		t.Log(strings.ReplaceAll(out, "\n", "\n| "))
 	}
-	if err != nil {
-		t.Error(err)
+}
+
+// resolveStalls unblocks the disks after each signal. If they are not the cause, it prints all goroutines and ends
+// the process.
+func resolveStalls(stalls <-chan os.Signal) {
+	unexplained := 0
+	for range stalls {
+		var dump strings.Builder
+		_ = pprof.Lookup("goroutine").WriteTo(&dump, 2) // a strings.Builder does not fail
+		others := unexpectedLockWaiters(dump.String())
+		if others == "" && unblockDisks() {
+			fmt.Println("virtual time stalled; the disks were unblocked for an instant")
+			unexplained = 0
+			continue
+		}
+		unexplained++
+		if unexplained < deadlockSignals {
+			continue
+		}
+		cause := "no disk is blocked, so this is a deadlock"
+		if others != "" {
+			cause = "these goroutines wait for locks that must not be held during a write:\n" + others
+		}
+		fmt.Printf("%s\nvirtual time stalled: %s\n", &dump, cause)
+		os.Exit(1)
 	}
 }
 
@@ -101,13 +91,12 @@ func childArgs(t *testing.T) []string {
 	return args
 }
 
-// runAttempt runs the test once in a child process. stalled is set if the process stalled; out
-// then contains its goroutine dump.
-func runAttempt(t *testing.T, n int) (out string, stalled bool, err error) {
+// runChild runs the test in a child process, signals each stall to it, and returns its output.
+func runChild(t *testing.T) (string, error) {
 	t.Helper()
 	var text bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), os.Args[0], childArgs(t)...)
-	cmd.Env = append(os.Environ(), fmt.Sprint(attemptVariable, "=", n))
+	cmd.Env = append(os.Environ(), childVariable+"=1")
 	cmd.Stdout, cmd.Stderr = &text, &text
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -120,18 +109,15 @@ func runAttempt(t *testing.T, n int) (out string, stalled bool, err error) {
 	for {
 		select {
 		case err := <-ended:
-			return text.String(), stalled, err
+			return text.String(), err
 		case <-ticker.C:
-			if !stalled && watch.sample() {
-				stalled = true
-				_ = cmd.Process.Signal(syscall.SIGQUIT) // dump the goroutines and exit
+			if watch.sample() {
+				watch.idle = 0
+				_ = cmd.Process.Signal(stallSignal) // fails only if the process has exited
 			}
 		}
 	}
 }
-
-// diskWait matches a goroutine that is waiting for a slow, hung or full disk.
-var diskWait = regexp.MustCompile(`sim\.(\(\*Disk\)\.wait|haltRotation)|filesystem\.(retryWhileFull|waitingFS\.Create)`)
 
 // diskLock matches a goroutine that is waiting for a mutex that may be held during a disk write: Pebble's,
 // including after a Cond.Wait, or one of ours that orders writes.
