@@ -125,13 +125,13 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	var respBody string
 	if err == nil {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
-		respBody = local.Clean(string(text))
+		respBody = local.Clean(redactTarget(string(text), request.URL))
 		_ = resp.Body.Close()
 	}
 	body.stopReads()
 	if err != nil {
 		res.Dot = body.checked && body.err == nil
-		return res, c.requestError(ctx, body, err)
+		return res, c.requestError(ctx, body, withoutURL(err))
 	}
 	res.Finals[0] = c.responseReply(resp, respBody)
 	if res.Finals[0].Positive() && !body.checked {
@@ -152,7 +152,7 @@ func (c *conn) newRequest(ctx context.Context, m *transport.Message, body *body)
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to, body)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("the transport's URL is invalid: %w", withoutURL(err))
 	}
 	r.ContentLength = m.Size
 	for name, x := range c.o.Headers {

@@ -336,3 +336,25 @@ func TestConfigurationErrorDefers(t *testing.T) {
 		}
 	}
 }
+
+func TestFailuresOmitTokensInTheURL(t *testing.T) {
+	for name, respond := range map[string]http.HandlerFunc{
+		"no response": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
+		"not found": func(w http.ResponseWriter, r *http.Request) {
+			http.Error(w, "Cannot POST "+r.RequestURI, http.StatusNotFound)
+		},
+		"redirect": func(w http.ResponseWriter, r *http.Request) {
+			http.Redirect(w, r, "https://them.example"+r.RequestURI, http.StatusMovedPermanently)
+		},
+	} {
+		s := serve(t, false, respond)
+		result, err := send(t, New(Options{URL: template(t, s.URL+"/in/sesame?a=1&key=sesame")}), message("x\r\n", "bob"))
+		text := result.Finals[0].Text
+		if err != nil {
+			text = err.Error()
+		}
+		if text == "" || strings.Contains(text, "sesame") {
+			t.Errorf("%s is reported as %q", name, text)
+		}
+	}
+}

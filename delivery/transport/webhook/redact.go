@@ -1,0 +1,32 @@
+package webhook
+
+import (
+	"errors"
+	"net/url"
+	"strings"
+)
+
+// The path and query of a URL often contain a token. Errors and replies must omit them, because viewers read those in
+// the history, and senders in bounces.
+
+// withoutURL returns the cause of an error that quotes a URL, and any other error unchanged.
+func withoutURL(err error) error {
+	if quoting, ok := errors.AsType[*url.Error](err); ok {
+		return quoting.Err
+	}
+	return err
+}
+
+// minRedactedLen is the length of the shortest part of a URL that is redacted. A shorter one would match by chance.
+const minRedactedLen = 8
+
+// redactTarget removes the path and the query parameters of u from a server's text, such as "Cannot POST /TOKEN".
+func redactTarget(text string, u *url.URL) string {
+	parts := append([]string{strings.TrimRight(u.EscapedPath(), "/"), u.Path}, strings.Split(u.RawQuery, "&")...)
+	for _, part := range parts {
+		if len(part) >= minRedactedLen {
+			text = strings.ReplaceAll(text, part, "[redacted]")
+		}
+	}
+	return text
+}
