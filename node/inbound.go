@@ -111,5 +111,7 @@ func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers fu
 		},
 	}
 	clients.addSources(&s, accepted)
+	s.Rejection = blameRouterLookups(s.Rejection)
+	s.Verified = blameRouterLookups(s.Verified)
 	return s
 }

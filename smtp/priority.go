@@ -24,7 +24,7 @@ func (s *session) prioritize(t *transaction, facts *policy.Facts) error {
 		if err != nil {
 			s.server.o.Log.Error("failed to evaluate a priority rule", "rule", r.Name, "client", s.client.IP, "error", err)
 			s.server.metrics.Refused(s.conn.Context(), "policy_error")
-			return policyFailed.reply()
+			return s.deferForError(err).SMTPError
 		}
 		if matches {
 			t.envelope.Priority = r.Priority

@@ -58,7 +58,7 @@ func (s *session) rewriteAddress(a mail.Address, in rewrite.Place) (mail.Address
 	if err != nil {
 		s.server.o.Log.Error("failed to rewrite an address", "client", s.client.IP, "from", t.originalSender.String(), "error", err)
 		s.server.metrics.Refused(s.conn.Context(), "policy_error")
-		return a, policyFailed.reply()
+		return a, s.deferForError(err).SMTPError
 	}
 	for _, step := range steps {
 		if step.Address != a {

@@ -14,7 +14,7 @@ type Cluster struct {
 	Members       map[string]string `yaml:"members" apply:"bootstrap" type:"host:port" unset:"required" show:"shown" doc:"Name and cluster address of each node, including this one. See [Cluster](configuration.md#cluster)"`
 	TLS           ClusterTLS        `yaml:"tls"`
 	Shards        int               `yaml:"shards" apply:"bootstrap" unset:"one per member" doc:"Number of shards (queue partitions, each a Raft group) in a new cluster, from 1 to 4095. For an existing cluster, use ~quorumta cluster shards N~"`
-	Replicas      int               `yaml:"replicas" apply:"bootstrap" default:"3" doc:"Number of replicas of each shard in a new cluster: 1, 3 or 5"`
+	Replicas      int               `yaml:"replicas" apply:"bootstrap" default:"3" doc:"Number of replicas of each shard in a new cluster: 1, 3 or 5. For an existing cluster, use ~quorumta cluster replicas~"`
 	LogKeep       Size              `yaml:"log_keep" default:"1GB" doc:"Maximum amount of Raft log that each shard retains so that a replica can catch up after downtime without a full snapshot. The minimum is ~16MB~"`
 	Heartbeat     Duration          `yaml:"heartbeat" unset:"adapts to network latency, from ~1s~ to ~5s~" doc:"Raft heartbeat timeout. Replicas elect a new leader after two thirds of it without a response. Use the same value on all nodes"`
 	ManagedBy     string            `yaml:"managed_by" choices:"push files" apply:"reload" unset:"each push is applied once, and later edits are kept" doc:"The [source of the settings](configuration.md#choosing-pushes-or-files). ~files~ refuses pushes and ignores stored configurations; ~push~ refuses local edits. Use the same value on all nodes"`
