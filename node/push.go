@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -18,6 +19,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/founding/setup"
+	"quorumta/node/internal/hazard"
 	"quorumta/node/rollout"
 	"quorumta/node/rules"
 	"quorumta/queue/event"
@@ -30,13 +32,16 @@ type pushes struct {
 	reloadRequests chan reloadRequest
 	// previewing is held during an operator's impact preview.
 	previewing sync.Mutex
+	// signingKeys is set by recordSigningKeys.
+	signingKeys atomic.Pointer[hazard.SigningKeys]
 }
 
 // wirePushes sets up sending and receiving configuration pushes.
 func (n *node) wirePushes() (err error) {
 	n.pushes.reloadRequests = make(chan reloadRequest)
+	n.recordSigningKeys(n.file)
 	n.pushes.Rollout, err = rollout.Open(rollout.Options{
-		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.checkPushedFile, Log: n.log,
+		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.checkPushedFile, Hazards: n.findHazards, Log: n.log,
 		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, true) },
 		Now:    n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
 		Blocked: n.countBlocked, Unreachable: n.countUnreachable, Inventory: n.listPushedFiles, Witness: n.file.Cluster.Witness,
@@ -52,10 +57,10 @@ func (n *node) wirePushes() (err error) {
 	})
 	n.archive.Attachment = n.pushes.BackUpFiles
 	_, err = n.telemetry.Meter("config").Int64ObservableGauge("quorumta_config_differs",
-		metric.WithDescription("1 if the node's configuration differs from the most recently pushed one, unless that is outdated or the node is managed by its files"),
+		metric.WithDescription("1 if the node's configuration or files differ from the cluster's latest configuration, unless that is outdated or the node is managed by its files"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			differs := int64(0)
-			if n.pushes.Differs() {
+			if n.pushes.Differs() || n.pushes.FilesDiffer() {
 				differs = 1
 			}
 			o.Observe(differs)
@@ -97,7 +102,7 @@ func loadAtStart(path, name string) (*config.File, error) {
 	if f, err := Load(path, name); err == nil && rollout.Mode(f.Cluster.ManagedBy) == rollout.ByFiles {
 		return f, nil
 	}
-	f, err := config.LoadText(text, path, name)
+	f, err := config.LoadWith(text, path, config.Options{Node: name, Stored: true})
 	if err == nil {
 		err = rules.Check(f)
 	}
@@ -146,11 +151,14 @@ func (n *node) auditRollback(ctx context.Context, number uint64, failure string)
 func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Findings {
 	var out bytes.Buffer
 	err := Check(ctx, path, n.file.Node, true, &out)
+	if err == nil {
+		err = n.checkSharedAddresses(path)
+	}
 	if err != nil && !errors.Is(err, ErrPrinted) {
 		fmt.Fprintln(&out, err)
 	}
 	found := rollout.Findings{Said: out.String(), Wrong: err != nil}
-	if err == nil && noMailReason(n.file.Path(), n.file.Node) == "" {
+	if err == nil && rules.Shut(n.running.Load()) == "" { // the file may already have the change
 		found.Stops = noMailReason(path, n.file.Node)
 	}
 	return found

@@ -9,7 +9,6 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
-	"quorumta/node/rollout"
 	"quorumta/node/rules"
 )
 
@@ -28,7 +27,7 @@ func (n *node) reload(pushed bool) error {
 	var reloadable, fixed []string
 	f, err := config.Load(n.file.Path(), n.file.Node)
 	if err == nil && !pushed {
-		err = n.pushes.CheckReload(rollout.Mode(f.Cluster.ManagedBy), f.Digest())
+		err = n.checkManualReload(f)
 	}
 	if err == nil {
 		err = n.pushes.VerifyFiles(f)
@@ -60,6 +59,7 @@ func (n *node) reload(pushed bool) error {
 	n.log.Info("configuration reloaded", "changed", strings.Join(result.Keys, " "))
 	n.lastReload.Store(result)
 	n.running.Store(f)
+	n.recordSigningKeys(f)
 	n.pushes.Runs(f.Digest(), fixed)
 	return nil
 }
@@ -69,7 +69,9 @@ func (n *node) reloadAndReport(ctx context.Context) (*api.Reloaded, error) {
 	if err := n.reloadNow(ctx, false); err != nil {
 		return nil, err
 	}
-	return n.lastReload.Load(), nil
+	result := *n.lastReload.Load()
+	result.Edits = n.pushes.Own().Edits
+	return &result, nil
 }
 
 // applyConfig applies the reloadable settings of f, or returns an error.
@@ -89,6 +91,9 @@ func (n *node) applyConfig(f *config.File) error {
 	accept, err := n.buildInboundPolicy(f, listeners)
 	if err != nil {
 		return err
+	}
+	if f.StoredFiles() != n.loaded.StoredFiles() {
+		n.ruleBuilder.keys = nil // for up to a second, the cache would return the keys of the previous version
 	}
 	deliver, err := n.installDeliveryRules(f)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/api/keys"
+	"quorumta/internal/config"
 	"quorumta/internal/system/textfile"
 )
 
@@ -51,6 +52,9 @@ func (c *apiKeyCmd) Run(s console.Streams) error {
 		fmt.Fprintln(s.Err, console.Unchanged, c.Add, "already has a key for", c.Name)
 	default:
 		result.Effect, err = console.EffectIf(true), c.appendLine(line)
+		if err == nil && config.ReadDirectoryState(c.Add) != nil {
+			fmt.Fprintln(s.Err, "to make the key valid on all nodes, run quorumta apply", c.Add)
+		}
 	}
 	switch {
 	case err == nil && c.JSON:

@@ -55,13 +55,14 @@ type cli struct {
 
 // setupCommands are the commands that create, validate and run a node.
 type setupCommands struct {
-	Init   founding.Command      `cmd:"" help:"Generate configuration and certificates for a new cluster or node." example:"quorumta init --postmaster ops@corp.example\nquorumta init --host 10.0.0.1 --smarthost smtp.isp.example:587 --smarthost-user relay --submission --dkim corp.example\nquorumta init --join 10.0.0.1:7900\nquorumta init --dir q --nodes 3 --smarthost 127.0.0.1:2525"`
-	Import migrate.Commands      `cmd:"" help:"Convert a Postfix, Exim or Sendmail configuration."`
-	User   settings.UserCommands `cmd:"" help:"Manage the users who can log in to submit mail."`
-	DKIM   settings.DKIMCommands `cmd:"" name:"dkim" help:"Create, list or remove DKIM keys."`
-	Check  checkCmd              `cmd:"" help:"Validate a configuration file and report the location of errors." example:"quorumta check --config quorumta.yaml --no-secrets"`
-	Serve  serveCmd              `cmd:"" help:"Run a node in the foreground." example:"quorumta serve --config /etc/quorumta/quorumta.yaml"`
-	Reload reloadCmd             `cmd:"" help:"Make one node reload its configuration, like SIGHUP, and report the result."`
+	Init   founding.Command        `cmd:"" help:"Generate configuration and certificates for a new cluster or node." example:"quorumta init --postmaster ops@corp.example\nquorumta init --host 10.0.0.1 --smarthost smtp.isp.example:587 --smarthost-user relay --submission --dkim corp.example\nquorumta init --join 10.0.0.1:7900\nquorumta init --dir q --nodes 3 --smarthost 127.0.0.1:2525"`
+	Import migrate.Commands        `cmd:"" help:"Convert a Postfix, Exim or Sendmail configuration."`
+	User   settings.UserCommands   `cmd:"" help:"Manage the users who can log in to submit mail."`
+	DKIM   settings.DKIMCommands   `cmd:"" name:"dkim" help:"Create, list or remove DKIM keys."`
+	Check  checkCmd                `cmd:"" help:"Validate a configuration file and report the location of errors." example:"quorumta check --config quorumta.yaml --no-secrets"`
+	Serve  serveCmd                `cmd:"" help:"Run a node in the foreground." example:"quorumta serve --config /etc/quorumta/quorumta.yaml"`
+	Apply  clustering.ApplyCommand `cmd:"" help:"Check the edits in this node's directory and apply them to all nodes." example:"quorumta apply\nquorumta apply --confirm 10m\nquorumta apply /etc/quorumta/aliases"`
+	Reload settings.ReloadCommand  `cmd:"" help:"Make only this node reload its files, and report the result."`
 }
 
 // infoCommands holds the commands that describe the program itself.

@@ -40,17 +40,17 @@ func TestThreeNodesFromTheManual(t *testing.T) {
 		w.expectNoWarnings(name)
 	}
 
-	// Changes on any node reach all, and pushing the first node's outdated files does not undo them.
+	// Changes on any node reach all, and an apply on the first node does not undo them.
 	generated := strings.TrimSpace(w.runOn("mx2", "quorumta user password ann@corp.example --generate"))
 	w.runOn("mx3", "quorumta dkim create corp.example --selector second --algorithm ed25519; quorumta test domain corp.example")
 	w.runOn("mx1", "cd /etc/quorumta; echo 192.0.2.0/24 >partners; sed -i 's/^nets:/&\\n  partners: {file: partners}/' quorumta.yaml")
-	w.awaitOutput("quorumta check 2>&1", "partners has not been pushed")
-	w.runOn("mx1", "quorumta cluster config push /etc/quorumta")
+	w.awaitOutput("quorumta check 2>&1", "not applied to the cluster: quorumta.yaml, partners")
+	w.runOn("mx1", "quorumta apply")
+	w.runOn("mx2", `cd /etc/quorumta; grep -q 192.0.2 partners && sed -i 's/^listeners:/&\n  - {name: extra, address: ":2525", banner: extra}/' quorumta.yaml && quorumta apply`)
+	w.awaitOutput("swaks --server mx3.corp.example:2525 --quit-after banner", "220 mx3.*extra")
 	w.expectSigned(typing(generated, send), "second", 2)
 
-	// An outdated password file does not remove users unnoticed, and an export has the current users and keys.
-	w.runOn("mx1", "touch /etc/quorumta/passwords")
-	w.awaitOutput("quorumta cluster config push /etc/quorumta 2>&1", "(?s)removes these users from passwords: ann@corp.example.*nothing was changed")
+	// An export has the current users and keys.
 	mail := filepath.Join(t.TempDir(), "mail")
 	w.runOn("mx1", "mkdir -p "+filepath.Dir(mail)+"; quorumta cluster config export "+mail)
 	w.awaitOutput("quorumta cluster config push "+mail+" 2>&1", "^the cluster-wide settings are the same")

@@ -64,6 +64,9 @@ func CandidatePath(path string) string {
 	return filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+candidateSuffix)
 }
 
+// IsCandidate reports whether f was loaded under a CandidatePath.
+func (f *File) IsCandidate() bool { return strings.HasSuffix(f.path, candidateSuffix) }
+
 // storedFiles says which files a configuration reads from the store instead of its directory.
 type storedFiles struct {
 	// id is the set, or "".
@@ -80,7 +83,7 @@ func (f *File) selectStoredFiles(o Options) storedFiles {
 	}
 	state := ReadDirectoryState(f.path)
 	switch {
-	case o.Stored, strings.HasSuffix(f.path, candidateSuffix):
+	case o.Stored, f.IsCandidate():
 		return storedFiles{id: state.SetOf(f.digest, f.PushedFiles), all: true}
 	case state == nil, f.Cluster.ManagedBy == "push" && f.PushedFiles != "":
 		return storedFiles{id: f.PushedFiles, all: true}

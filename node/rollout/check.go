@@ -12,6 +12,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/config/workingcopy"
 )
 
 // checkLocally stores the files of a shared configuration, and validates it merged with this node's own settings.
@@ -28,13 +29,13 @@ func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	}
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	node, _, err := scope.Read(r.o.File)
+	node, current, err := scope.Read(r.o.File)
 	if err != nil {
 		return out, fmt.Errorf("cannot read this node's configuration file: %w", err)
 	}
 	text, first := scope.Merge(node, shared, "the configuration that is being validated")
 	path := r.pushedPath()
-	err = replaceFile(r.o.File, path, text)
+	err = workingcopy.WriteLike(r.o.File, path, text)
 	if err == nil {
 		err = checkReplaceable(r.o.File)
 	}
@@ -42,24 +43,27 @@ func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	if err != nil {
 		return out, fmt.Errorf("the node cannot write its configuration file; make the file and its directory writable by the node's user: %w", err)
 	}
+	own := node.Beside(shared)
 	found := r.o.Check(ctx, path)
 	for line := range strings.Lines(found.Said) {
 		if shared.Files != "" { // name the files as the pushed directory does
 			line = strings.ReplaceAll(line, filepath.Join(config.PushedFilesDir(path), shared.Files)+"/", "")
 		}
-		out.Said = append(out.Said, remapPositions(strings.TrimSpace(line), path, r.o.File, first, node))
+		out.Said = append(out.Said, remapPositions(strings.TrimSpace(line), path, r.o.File, first, own))
 	}
 	out.Wrong, out.Stops = found.Wrong, found.Stops
-	if !found.Wrong && r.o.Inventory != nil {
+	if found.Wrong {
+		return out, nil
+	}
+	if r.o.Inventory != nil {
 		out.Files = r.o.Inventory(path)
 	}
-	return out, nil
+	err = r.findHazards(&out, node, current, shared, c.Strict)
+	return out, err
 }
 
 // pushedPath returns the path of the temporary merged file that is being validated.
-func (r *Rollout) pushedPath() string {
-	return filepath.Join(filepath.Dir(r.o.File), "."+filepath.Base(r.o.File)+".pushed")
-}
+func (r *Rollout) pushedPath() string { return config.CandidatePath(r.o.File) }
 
 // checkReplaceable returns an error if no file can be created next to path, after following symlinks.
 func checkReplaceable(path string) error {

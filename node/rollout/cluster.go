@@ -129,7 +129,7 @@ func (r *Rollout) storeConfig(ctx context.Context, x cluster.Item, text []byte, 
 	if err != nil {
 		return err
 	}
-	return r.o.Node.Keep(ctx, x, content, before, retainedConfigs)
+	return r.o.Node.Keep(ctx, x, content, before, r.retention(content))
 }
 
 // loadItem returns the configuration that is the content of x.

@@ -10,6 +10,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
 	"quorumta/node/rules"
 )
@@ -27,16 +28,24 @@ func splitPushed(text []byte) (node, shared scope.Part, err error) {
 }
 
 // omissions returns notes that name the changes that pushing a file with these parts would not put into effect.
-func (r *Rollout) omissions(node, shared scope.Part) (caveats []string, err error) {
+// reloads means that the file is this node's own, and will also be reloaded.
+func (r *Rollout) omissions(node, shared scope.Part, reloads bool) (caveats []string, err error) {
 	local, err := r.ignoredSettings(node)
 	if err != nil {
 		return nil, err
 	}
-	if len(local) > 0 {
+	next, _ := r.inspect(shared) // validation reports the error
+	local = slices.DeleteFunc(local, func(s rules.Setting) bool { return next != nil && next.Shares(s.Section()) })
+	switch {
+	case len(local) == 0, reloads && len(r.fullNodes()) == 1:
+	case reloads:
+		caveats = append(caveats, fmt.Sprintf("These settings are node-specific, so they change only on %s: %s. The key \"shared\" can make listeners, web, api and certificates cluster-wide.",
+			r.o.Node.Name(), strings.Join(rules.Places(local), ", ")))
+	default:
 		caveats = append(caveats, fmt.Sprintf("A push leaves out these node-specific settings, which differ from those that %s runs: %s. To change them, edit each node's own file and reload or restart it.",
 			r.o.Node.Name(), strings.Join(rules.Places(local), ", ")))
 	}
-	caveats = append(caveats, r.droppedFiles(shared)...)
+	caveats = slices.Concat(caveats, r.droppedFiles(shared), r.unknownNodes(next))
 	running, err := r.RunningText()
 	if err != nil {
 		return append(caveats, "Some changes may need a restart; see quorumta cluster status."), nil
@@ -93,15 +102,18 @@ func (r *Rollout) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 		return nil, err
 	}
 	out := &api.ConfigurationDiff{ShownConfiguration: *result}
-	if out.Diff, err = rules.Diff(result.Pushed.DiffName(), cmp.Or(q.Name, newName), text, shared.Text); err != nil {
-		return nil, err
-	}
 	files, err := r.diffFiles(ctx, text, shared)
 	if err != nil {
 		return nil, err
 	}
+	if files != "" && shared.Files != "" { // the ID says nothing more
+		text = []byte(fileset.WithID(string(text), shared.Files))
+	}
+	if out.Diff, err = rules.Diff(result.Pushed.DiffName(), cmp.Or(q.Name, newName), text, shared.Text); err != nil {
+		return nil, err
+	}
 	out.Diff += files
-	if out.Notes, err = r.omissions(node, shared); err != nil {
+	if out.Notes, err = r.omissions(node, shared, false); err != nil {
 		return nil, err
 	}
 	if err := rules.RejectRedacted(shared.Text); err != nil {
@@ -160,7 +172,7 @@ func (r *Rollout) Describe(text []byte) (diff string, caveats []string, err erro
 	if err != nil {
 		return "", nil, err
 	}
-	caveats, err = r.omissions(node, shared)
+	caveats, err = r.omissions(node, shared, false)
 	return diff + files, caveats, err
 }
 

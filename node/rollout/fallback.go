@@ -10,6 +10,7 @@ import (
 	"regexp"
 
 	"quorumta/internal/config/scope"
+	"quorumta/internal/config/workingcopy"
 	"quorumta/internal/system/atomicfile"
 )
 
@@ -70,17 +71,14 @@ func LastGood(path string) ([]byte, error) {
 
 // saveFallback writes the fallback file for a trial.
 func (r *Rollout) saveFallback(ctx context.Context, t *trial) error {
-	lastGood, err := r.loadItem(ctx, t.item)
-	if err == nil {
-		err = r.fetchFiles(ctx, lastGood.Files)
-	}
+	lastGood, err := r.loadComplete(ctx, t.item)
 	if err != nil {
 		return err
 	}
 	if own, err := os.ReadFile(r.o.File + FallbackSuffix); err == nil && !fallbackDigest.Match(own) {
 		return fmt.Errorf("cannot save the last known good configuration because %s exists; rename that file", r.o.File+FallbackSuffix)
 	}
-	if err := replaceFile(r.o.File, r.o.File+FallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), lastGood.Text...)); err != nil {
+	if err := workingcopy.WriteLike(r.o.File, r.o.File+FallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), lastGood.Text...)); err != nil {
 		return fmt.Errorf("cannot save the last known good configuration: %w", err)
 	}
 	r.trialNumber, r.trialLastGood = t.pushed.Number, lastGood.Text
@@ -105,24 +103,18 @@ func (r *Rollout) leaveTrial(ctx context.Context) error {
 	}
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	node, shared, err := scope.Read(r.o.File)
+	_, shared, err := scope.Read(r.o.File)
 	if err != nil {
 		return err
 	}
 	if shared.Digest != f.trialDigest && shared.Digest != f.lastGood.Digest {
 		return r.removeFallback()
 	}
-	if shared.Digest != f.lastGood.Digest {
-		text, _ := scope.Merge(node, f.lastGood, fallbackProvenance)
-		if err := replaceFile(r.o.File, r.o.File, text); err != nil {
-			return fmt.Errorf("cannot restore the last known good configuration: %w", err)
-		}
-		r.o.Log.Info("restored the last known good configuration in place of an unconfirmed one")
+	if err := r.installLocked(ctx, workingcopy.Version{Shared: f.lastGood, Source: fallbackProvenance, Applied: f.trialDigest}); err != nil {
+		return fmt.Errorf("cannot restore the last known good configuration: %w", err)
 	}
-	if r.runningDigest() != f.lastGood.Digest {
-		if err := r.o.Reload(ctx); err != nil {
-			return err
-		}
+	if shared.Digest != f.lastGood.Digest {
+		r.o.Log.Info("restored the last known good configuration in place of an unconfirmed one")
 	}
 	if err := r.recordApplied(appliedRecord{Digest: f.lastGood.Digest}); err != nil {
 		return err

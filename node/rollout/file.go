@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"quorumta/internal/config/scope"
-	"quorumta/internal/system/atomicfile"
 	"quorumta/internal/system/filestamp"
 )
 
@@ -34,24 +32,6 @@ func decompress(content []byte) ([]byte, error) {
 	}
 	text, err := io.ReadAll(io.LimitReader(r, maxTextBytes))
 	return text, errors.Join(err, r.Close())
-}
-
-// replaceFile atomically writes path, following symlinks. The file gets the mode of reference and, when run as
-// root, its owner.
-func replaceFile(reference, path string, text []byte) error {
-	info, err := os.Stat(reference)
-	if err != nil {
-		return err
-	}
-	owner := info
-	if os.Geteuid() != 0 {
-		owner = nil
-	}
-	staged, err := atomicfile.Stage(atomicfile.Resolve(path), text, info.Mode().Perm(), owner)
-	if err != nil {
-		return err
-	}
-	return staged.Commit()
 }
 
 // sanitizeWord replaces spaces and control characters, so that name is safe in a YAML comment.

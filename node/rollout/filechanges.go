@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,7 +46,7 @@ func (r *Rollout) diffFiles(ctx context.Context, before []byte, after scope.Part
 	return r.files.Diff(old.Files, after.Files)
 }
 
-// droppedFiles returns notes about the pushed files that local ones would replace if shared were pushed.
+// droppedFiles returns notes about the pushed files that a push of shared would remove, or replace by local ones.
 func (r *Rollout) droppedFiles(shared scope.Part) (caveats []string) {
 	running := r.runningFiles()
 	if running != "" && shared.Files == "" {
@@ -60,7 +59,9 @@ func (r *Rollout) droppedFiles(shared scope.Part) (caveats []string) {
 	}
 	for _, f := range before.Files {
 		if _, kept := after.Find(f.Path); f.Overrides && !kept {
-			caveats = append(caveats, fmt.Sprintf("This configuration does not include %s, so each node returns to its own copy, which may be outdated.", f.Path))
+			caveats = append(caveats, fmt.Sprintf("This configuration does not include %s, so each node uses its own copy, which may be outdated.", f.Path))
+		} else if f.Secret && !kept {
+			caveats = append(caveats, "This configuration removes "+f.Path+".")
 		}
 	}
 	return caveats
@@ -80,8 +81,7 @@ func (r *Rollout) markChangedFiles(text []byte, running, other *config.File) ([]
 	}
 	changed, keys := fileset.Changed(before, after), map[string]bool{}
 	for _, n := range other.Needs() {
-		name := filepath.Clean(n.Written)
-		if n.Pushable() && slices.ContainsFunc(changed, func(file string) bool { return file == name || name == "." || strings.HasPrefix(file, name+"/") }) {
+		if n.Pushable() && slices.ContainsFunc(changed, n.Covers) {
 			keys[n.Key] = true
 		}
 	}

@@ -64,12 +64,12 @@ func (r *Rollout) fetchFiles(ctx context.Context, id string) error {
 	return err
 }
 
-// VerifyFiles returns an error unless the node has exactly the pushed files that f names.
+// VerifyFiles returns an error unless the node has exactly the stored files that f reads.
 func (r *Rollout) VerifyFiles(f *config.File) error {
 	if r.o.Witness {
 		return nil
 	}
-	return r.files.Verify(f.PushedFiles)
+	return r.files.Verify(f.StoredFiles())
 }
 
 // requireFilesLevel returns an error while some members may not understand pushed files.
@@ -118,12 +118,15 @@ func (r *Rollout) runningFiles() string {
 	return r.running.Files
 }
 
-// admitFiles returns an error if shared has files and must not be sent to the members.
+// admitFiles returns an error if shared must not be sent to the members.
 func (r *Rollout) admitFiles(shared scope.Part) error {
+	f, err := config.Inspect(shared.Text, r.pushedPath(), "")
+	if err == nil && len(f.SharedSections) > 0 && r.o.Node.Map().Level < workingCopyLevel {
+		return fmt.Errorf("the key \"shared\" requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish", workingCopyLevel)
+	}
 	if shared.Files == "" {
 		return nil
 	}
-	f, err := config.Inspect(shared.Text, r.pushedPath(), "")
 	if err != nil {
 		return err
 	}
@@ -246,6 +249,11 @@ func (r *Rollout) upkeep(ctx context.Context) error {
 	for _, id := range ids {
 		errs = append(errs, r.fetchFiles(ctx, id))
 	}
+	h := r.history()
+	for _, x := range h.configs {
+		r.summarize(ctx, h, x)
+	}
+	ids = append(ids, r.directory.Sets()...)
 	for _, suffix := range []string{"", editedSuffix, FallbackSuffix} {
 		_, shared, err := scope.Read(r.o.File + suffix)
 		if err != nil && suffix == "" {

@@ -47,7 +47,8 @@ func (n *fakeNode) prepare(c int) string {
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
-	return sharedText(c) + config.PushedFilesKey + ": " + m.ID() + "\n"
+	tables := fmt.Sprintf("lookups: [{name: a, file: aliases}, {name: k, file: dkim/mail.key}, {name: x, file: extra%d}]\n", c%2)
+	return sharedText(c) + tables + config.PushedFilesKey + ": " + m.ID() + "\n"
 }
 
 // readTree returns the content of the files below dir.
@@ -72,9 +73,21 @@ func copyTree(t *testing.T, from, to string) {
 	}
 }
 
-// expectFiles fails unless the files with this ID are exactly those of the configuration c.
-func (n *fakeNode) expectFiles(id string, c int) {
-	if got := readTree(filepath.Join(config.PushedFilesDir(n.file), id)); id != "" && !n.witness && !maps.Equal(got, filesOf(c)) {
+// expectFiles fails unless the files that the node reads for text are those of the configuration c, apart from
+// appended edits.
+func (n *fakeNode) expectFiles(text []byte, stored bool, c int) {
+	f, err := config.Decode(text, n.file, config.Options{Stored: stored})
+	if err != nil {
+		n.c.t.Error(err)
+		return
+	}
+	got := map[string]string{}
+	for _, need := range f.Needs() {
+		if content, err := os.ReadFile(need.Path); err == nil && need.Pushable() {
+			got[need.Written], _, _ = strings.Cut(string(content), editMark)
+		}
+	}
+	if f.PushedFiles != "" && !n.witness && !maps.Equal(got, filesOf(c)) {
 		n.c.t.Errorf("%s loads configuration %d with the files %q, want %q", n.name, c, got, filesOf(c))
 	}
 }

@@ -70,7 +70,7 @@ func nodeText(name string) string {
 }
 
 func newFakeCluster(t *testing.T, size int) *fakeCluster {
-	c := &fakeCluster{t: t, m: control.Map{Version: 1, Level: filesLevel}, contents: map[uint64][]byte{}}
+	c := &fakeCluster{t: t, m: control.Map{Version: 1, Level: workingCopyLevel}, contents: map[uint64][]byte{}}
 	for i := range size {
 		n := &fakeNode{c: c, name: fmt.Sprint("n", i+1), file: filepath.Join(t.TempDir(), "quorumta.yaml"), m: c.m, changed: make(chan struct{})}
 		n.writeFile(nodeText(n.name) + sharedText(0))
@@ -147,7 +147,8 @@ var configNumber = regexp.MustCompile(`received: (\d+)`)
 
 // load records that the node runs text, or the file if text is nil, and returns its digest.
 func (n *fakeNode) load(text []byte) (string, error) {
-	if text == nil {
+	stored := text != nil
+	if !stored {
 		text, _ = os.ReadFile(n.file) // Parse reports the error
 	}
 	shared, err := scope.Parse(text)
@@ -155,7 +156,7 @@ func (n *fakeNode) load(text []byte) (string, error) {
 		return "", err
 	}
 	number, err := strconv.Atoi(string(configNumber.FindSubmatch(text)[1]))
-	n.expectFiles(shared.Files, number)
+	n.expectFiles(text, stored, number)
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	n.loaded = append(n.loaded, number)
@@ -203,6 +204,7 @@ func (n *fakeNode) start() {
 		n.c.t.Fatal(err)
 	}
 	n.Handle(string(methodMap), rpc.NewHandler(func(context.Context, struct{}) (control.Map, error) { return n.Map(), nil }))
+	n.directory.AfterStep = n.step
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = n.Run(ctx) })

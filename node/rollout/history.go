@@ -21,7 +21,7 @@ import (
 // configuration except the one on trial and those that precede a rollback is therefore known to be good.
 const (
 	configItem      = "configuration"
-	retainedConfigs = 10
+	retainedConfigs = 50
 	trialItem       = "configuration to confirm"
 )
 
@@ -164,7 +164,11 @@ func (r *Rollout) Unconfirmed() *api.Unconfirmed {
 func (r *Rollout) List() []api.Pushed {
 	all := []api.Pushed{}
 	for _, x := range r.history().configs {
-		all = append(all, toAPIPushed(x))
+		p := toAPIPushed(x)
+		if text, ok := r.summaries.Load(x.Number); ok {
+			p.Changes = text.(string)
+		}
+		all = append(all, p)
 	}
 	return all
 }

@@ -57,7 +57,7 @@ func (r *Rollout) refuseInFileMode() error {
 	if r.mode() != ByFiles {
 		return nil
 	}
-	return fmt.Errorf("%s is managed by its files (cluster.managed_by: files), so it refuses pushes and rollbacks; change the files and reload, or set cluster.managed_by: push on every node", r.o.Node.Name())
+	return fmt.Errorf("%s is managed by its files (cluster.managed_by: files), so it refuses pushes and rollbacks; change the files and reload, or remove that key on every node", r.o.Node.Name())
 }
 
 // current returns the stored configuration that the node should run, or the zero value if its file decides.
@@ -80,7 +80,7 @@ func (r *Rollout) CheckReload(mode Mode, digest string) error {
 	if mode != ByPush || r.restricted() || h.newest.Number == 0 || h.outdated || digest == h.newest.Label || digest == r.runningDigest() {
 		return nil
 	}
-	return fmt.Errorf("the cluster-wide settings differ from configuration %d, and this node is managed by pushes (cluster.managed_by: push); apply them with quorumta cluster config push, or set cluster.managed_by: files on every node", h.newest.Number)
+	return fmt.Errorf("the cluster-wide settings differ from configuration %d, and this node is managed by pushes (cluster.managed_by: push); run quorumta apply, or set cluster.managed_by: files on every node", h.newest.Number)
 }
 
 // followFiles is reconcile for a node that is managed by its files. It never writes the configuration file.
@@ -178,6 +178,11 @@ func (s stateResponse) replaced(x cluster.Item) bool {
 func (r *Rollout) serveState(context.Context, struct{}) (stateResponse, error) {
 	last, h := r.lastApplied(), r.history() // before the digest, which a push changes first
 	s := r.state()
+	s.Switching = r.switching.Load()
+	if !s.Switching && r.isUnfinished() {
+		s.Stuck = s.Error != ""
+		s.Switching = !s.Stuck
+	}
 	s.Replaced = new(uint64(0))
 	if last.is(h.newest) && s.Digest != h.newest.Label && (r.mode() != ByPush || h.outdated) {
 		s.Replaced = &last.Number

@@ -96,10 +96,10 @@ func (m *model) rollback() bool {
 	return true
 }
 
-// Random pushes of files and directories, confirmations, rollbacks, timeouts, crashes, restarts, joins and changes
+// Random local edits, pushes by two administrators, confirmations, rollbacks, timeouts, crashes, restarts, joins and changes
 // of the mode leave every node on the configuration that the model predicts. Whenever a node loads a configuration,
 // it has exactly the files that were pushed with it (see expectFiles). A restarting node never runs a configuration that was on trial unless the trial is
-// still open or was confirmed.
+// still open or was confirmed. No edit is lost or goes unreported (see checkEdits).
 func TestHistoryMatchesModel(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(16) {
@@ -112,6 +112,7 @@ func TestHistoryMatchesModel(t *testing.T) {
 				s.mode = []Mode{Unchosen, ByPush}[seed%2]
 				s.setMode(s.mode)
 				for range 40 {
+					s.administer()
 					s.step()
 					s.check()
 				}
@@ -134,6 +135,9 @@ type scenario struct {
 	// pushes counts the distinct configurations, and steps describes what has happened.
 	pushes int
 	steps  []string
+	// edits lists the local edits. export is the digest of the configuration that a second administrator is editing.
+	edits  []edit
+	export string
 }
 
 // trialSeconds is the confirmation timeout. It exceeds any run, so that only the timeout step reaches it.
@@ -240,10 +244,10 @@ func (s *scenario) pushNew(n *fakeNode, confirm bool) {
 }
 
 // crashDuringSwitch leaves n down, with its disk as it was at a random step of a push: while it fetched the files,
-// had validated them, or had rewritten its configuration file but not recorded that.
+// had validated them, or after any change to its directory.
 func (s *scenario) crashDuringSwitch(n *fakeNode) {
 	var steps atomic.Int32
-	dir, saved, at := filepath.Dir(n.file), s.t.TempDir(), 1+s.random.Int32N(5)
+	dir, saved, at := filepath.Dir(n.file), s.t.TempDir(), 1+s.random.Int32N(20)
 	n.atStep.Store(new(func() {
 		if steps.Add(1) == at {
 			copyTree(s.t, dir, saved)
@@ -263,6 +267,7 @@ func (s *scenario) crashDuringSwitch(n *fakeNode) {
 // replace puts a new machine in the place of n. Like init --join, it copies a member's file and fetches its files.
 func (s *scenario) replace(n *fakeNode) {
 	s.steps = append(s.steps, "replace "+n.name)
+	s.edits = slices.DeleteFunc(s.edits, func(e edit) bool { return e.node == n })
 	member, dir := s.other(n), filepath.Dir(n.file)
 	n.crash()
 	_, shared, err := scope.Read(member.file)
@@ -326,6 +331,7 @@ func (s *scenario) check() {
 		if !s.hasQuorum() {
 			continue
 		}
+		s.checkEdits(n)
 		file, _ := os.ReadFile(n.file)
 		_, err := os.Stat(n.file + FallbackSuffix)
 		if !strings.Contains(string(file), sharedText(want)) || (err == nil) != (s.model.trial != none) || !n.CaughtUp() {

@@ -27,6 +27,8 @@ var errConcurrentPush = errors.New("another configuration was pushed at the same
 type (
 	checkRequest struct {
 		Text []byte `json:"text"`
+		// Strict adds the checks that deployments have never had to pass.
+		Strict bool `json:"strict,omitempty"`
 	}
 	checkResponse struct {
 		Said  []string `json:"said"`
@@ -34,6 +36,8 @@ type (
 		Stops string   `json:"stops,omitempty"`
 		// Files is omitted by older versions.
 		Files drift.Inventory `json:"files,omitempty"`
+		// Hazards lists the reasons why the configuration needs force.
+		Hazards []string `json:"hazards,omitempty"`
 	}
 	stateResponse struct {
 		Digest string `json:"digest"`
@@ -41,6 +45,9 @@ type (
 		// Replaced is the number of the newest configuration if the node's file has replaced it, and otherwise 0.
 		// Older versions omit it.
 		Replaced *uint64 `json:"replaced,omitempty"`
+		// Switching means that the node is still updating its directory, and Stuck that Error prevents this.
+		Switching bool `json:"switching,omitempty"`
+		Stuck     bool `json:"stuck,omitempty"`
 	}
 )
 
@@ -59,6 +66,8 @@ func (r *Rollout) state() stateResponse {
 func (r *Rollout) Own() *api.Configuration {
 	s, unread := r.state(), r.fileDiffersFromRunning()
 	c := &api.Configuration{Digest: s.Digest, ReloadPending: unread, Error: s.Error, ManagedBy: string(r.configuredMode()), NoPushes: r.restricted()}
+	edits := r.Edits()
+	c.Edits = api.NewEdits(edits.Unapplied(), edits.Saved, edits.Ignored)
 	for _, x := range r.history().configs {
 		if x.Label == s.Digest {
 			c.Number = x.Number
@@ -76,6 +85,9 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 	if err := r.refuseInFileMode(); err != nil {
 		return nil, err
 	}
+	if q.Discard && !q.Check {
+		return r.discardEdits(ctx)
+	}
 	if !q.Check {
 		if err := r.syncMap(ctx); err != nil {
 			return nil, err
@@ -86,16 +98,21 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 		return nil, errConcurrentPush
 	}
 	node, shared, err := r.requestedConfig(ctx, h, &q)
+	if err == nil && q.KeepUsers {
+		shared, err = r.keepUsers(ctx, h, shared)
+	}
 	if err == nil {
 		err = r.admitFiles(shared)
 	}
 	if err != nil {
 		return nil, err
 	}
-	out := &api.PushAnswer{Nodes: r.checkOnMembers(ctx, shared.Text, q.Force)}
-	if out.Notes, err = r.omissions(node, shared); err != nil {
+	isApply := q.Own && q.Interactive
+	out := &api.PushAnswer{Nodes: r.checkOnMembers(ctx, checkRequest{shared.Text, isApply}, q.Force)}
+	if out.Notes, err = r.omissions(node, shared, isApply); err != nil {
 		return nil, err
 	}
+	r.guard(ctx, h, &q, shared, out)
 	if slices.ContainsFunc(out.Nodes, func(n api.PushedNode) bool { return n.Invalid || q.Check || n.StopsMail != "" && !q.Force }) {
 		return out, nil
 	}
@@ -162,6 +179,11 @@ func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest,
 		out.Pushed, out.Unchanged = toAPIPushed(h.newest), h.newest.Number == before
 		return nil
 	}
+	if q.Interactive && !r.o.Witness {
+		if err := r.recordRevocations(ctx, h, q.By, shared); err != nil && !q.Force {
+			return fmt.Errorf("nothing was changed, because the revoked credentials cannot be recorded: %w", err)
+		}
+	}
 	if q.ConfirmSeconds > 0 {
 		err = r.pushOnTrial(ctx, h, q, x, shared)
 	} else {
@@ -208,8 +230,8 @@ func (r *Rollout) reapplyOnMembers(ctx context.Context, digest string, nodes []a
 	return sufficient
 }
 
-// checkOnMembers validates text on all live members concurrently. force accepts missing files.
-func (r *Rollout) checkOnMembers(ctx context.Context, text []byte, force bool) []api.PushedNode {
+// checkOnMembers validates a configuration on all live members concurrently. force accepts missing files and hazards.
+func (r *Rollout) checkOnMembers(ctx context.Context, q checkRequest, force bool) []api.PushedNode {
 	var live []string
 	nodes := []api.PushedNode{}
 	members := r.recipients()
@@ -220,7 +242,7 @@ func (r *Rollout) checkOnMembers(ctx context.Context, text []byte, force bool) [
 		}
 	}
 	inventories := make([]drift.Inventory, len(nodes))
-	for _, result := range methodCheck.CallAll(ctx, r.o.Node.Call, live, checkTimeout, checkRequest{text}) {
+	for _, result := range methodCheck.CallAll(ctx, r.o.Node.Call, live, checkTimeout, q) {
 		i := slices.IndexFunc(nodes, func(n api.PushedNode) bool { return n.Name == result.Node })
 		n := &nodes[i]
 		c := result.Response
@@ -233,6 +255,7 @@ func (r *Rollout) checkOnMembers(ctx context.Context, text []byte, force bool) [
 			n.Invalid, n.Error = true, err.Error()
 		default:
 			n.Output, n.Invalid, n.StopsMail, inventories[i] = c.Said, c.Wrong, c.Stops, c.Files
+			refuse(n, c.Hazards, force)
 		}
 	}
 	reportMissingFiles(nodes, members, inventories, force)
@@ -254,7 +277,9 @@ func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer) {
 				continue
 			}
 			s, err := methodState.Call(ctx, r.o.Node.Call, n.Name, struct{}{})
-			if n.Active, n.Error = err == nil && s.Digest == out.Pushed.Digest, s.Error; n.Active {
+			n.Active = err == nil && s.Digest == out.Pushed.Digest && !s.Switching
+			n.Error = s.Error
+			if n.Active && !s.Stuck {
 				n.Error = ""
 			}
 			waits = waits || !n.Active

@@ -1,7 +1,7 @@
 // Package rollout distributes one shared configuration to all nodes of a cluster.
 //
 // A push is validated on each node together with that node's own settings, and then stored as an item of the
-// cluster map. Every node that sees the item replaces the shared part of its file and reloads, so the file
+// cluster map. Every node that sees the item updates its directory and reloads, so the directory
 // always shows what the node runs. The node's Mode decides whether a manual edit is kept until the next push,
 // is overwritten, or is the only way to change the configuration.
 //
@@ -29,6 +29,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/config/workingcopy"
 	"quorumta/internal/system/atomicfile"
 	"quorumta/node/internal/drift"
 )
@@ -37,7 +38,7 @@ const (
 	// appliedFile, in the data directory, records the last configuration applied.
 	appliedFile = "configuration.json"
 	// editedSuffix is appended to the name of a manually edited file that a push replaces.
-	editedSuffix = ".before"
+	editedSuffix = workingcopy.PreviousSuffix
 	// Retries back off exponentially from minBackoff to maxBackoff.
 	minBackoff = 5 * time.Second
 	maxBackoff = 5 * time.Minute
@@ -48,7 +49,7 @@ const (
 	startupPeriod = 30 * time.Second
 )
 
-// Options configures a Rollout. All fields are required, except Inventory, Mode, Blocked, Unreachable and the last two.
+// Options configures a Rollout. All fields are required, except Inventory, Hazards, Mode, Blocked, Unreachable and the last two.
 type Options struct {
 	Node Cluster
 	// File is the configuration file, and Data the data directory.
@@ -59,6 +60,9 @@ type Options struct {
 	Check func(ctx context.Context, path string) Findings
 	// Inventory lists the local files of the valid configuration at path.
 	Inventory func(path string) drift.Inventory
+	// Hazards returns the reasons why switching to the valid configuration at path needs force. previous is the
+	// current version with its stored files, or nil if it has none.
+	Hazards func(previous *config.File, path string) []string
 	// Reload reloads the file. After an error the node keeps the old configuration.
 	Reload func(ctx context.Context) error
 	// Mode returns the mode in the configuration that the node has loaded last.
@@ -103,6 +107,11 @@ type Rollout struct {
 	// files holds the pushed files. filesOfItems caches their ID, a string, by the number of the stored configuration.
 	files        *fileset.Store
 	filesOfItems sync.Map
+	// summaries caches the results of summarize in the same way.
+	summaries sync.Map
+	// directory is changed only with writing held. switching is set meanwhile.
+	directory *workingcopy.Copy
+	switching atomic.Bool
 	// reapply asks Run to apply the newest configuration even if it has done so before.
 	reapply  chan struct{}
 	caughtUp atomic.Bool
@@ -153,6 +162,7 @@ func (r *Rollout) readStarted(digest string) error {
 // register opens the store of pushed files and serves the RPCs of the other nodes' rollouts.
 func (r *Rollout) register() {
 	r.files = fileset.NewStore(config.PushedFilesDir(r.o.File))
+	r.directory = workingcopy.Open(r.o.File, r.files)
 	fileset.Method.Handle(r.o.Node, r.serveFiles)
 	methodCheck.Handle(r.o.Node, r.checkLocally)
 	methodState.Handle(r.o.Node, r.serveState)
@@ -215,6 +225,9 @@ func (r *Rollout) Run(ctx context.Context) error {
 		changed, h := r.o.Node.MapChanged(), r.history()
 		open := h.awaitsConfirmation(r.o.Now())
 		err := r.reconcile(ctx, h, unsynced == nil, open, force)
+		if err == nil {
+			err = r.resumeSwitch(ctx)
+		}
 		if ctx.Err() != nil {
 			break
 		}
@@ -326,13 +339,14 @@ type appliedRecord struct {
 
 // apply writes and loads the configuration x.
 func (r *Rollout) apply(ctx context.Context, x cluster.Item, last appliedRecord) error {
-	shared, err := r.loadItem(ctx, x)
-	if err == nil {
-		err = r.fetchFiles(ctx, shared.Files)
+	shared, err := r.loadComplete(ctx, x)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = r.writeAndReload(ctx, shared, last, provenance(x))
-	}
+	r.summarize(ctx, r.history(), x)
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	err = r.installLocked(ctx, workingcopy.Version{Shared: shared, Source: provenance(x), Applied: last.Digest})
 	if err == nil {
 		err = r.recordApplied(appliedRecord{x.Number, x.Hash, shared.Digest})
 	}
@@ -356,7 +370,7 @@ func (r *Rollout) recordApplied(a appliedRecord) error {
 
 // provenance returns the comment that says where a file's shared part came from.
 func provenance(x cluster.Item) string {
-	return fmt.Sprintf("as the cluster has it: configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), sanitizeWord(x.By))
+	return scope.StoredSource + fmt.Sprintf("configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), sanitizeWord(x.By))
 }
 
 // lastApplied reads appliedFile. If it is missing or unreadable it returns the zero value, so the newest push
@@ -374,39 +388,6 @@ func (r *Rollout) lastApplied() (t appliedRecord) {
 		return appliedRecord{}
 	}
 	return t
-}
-
-// writeAndReload replaces the shared part of the node's file and reloads, restoring the file if that fails. A
-// manually edited file is first saved with editedSuffix.
-func (r *Rollout) writeAndReload(ctx context.Context, shared scope.Part, last appliedRecord, from string) error {
-	r.writing.Lock()
-	defer r.writing.Unlock()
-	before, err := os.ReadFile(r.o.File)
-	if err != nil {
-		return fmt.Errorf("cannot read the configuration file: %w", err)
-	}
-	node, now, err := scope.Read(r.o.File)
-	if err != nil {
-		return err
-	}
-	if now.Digest != shared.Digest {
-		if now.Digest != last.Digest {
-			if err := replaceFile(r.o.File, r.o.File+editedSuffix, before); err != nil {
-				return fmt.Errorf("cannot save a copy of the previous configuration file: %w", err)
-			}
-		}
-		text, _ := scope.Merge(node, shared, from)
-		if err := replaceFile(r.o.File, r.o.File, text); err != nil {
-			return fmt.Errorf("cannot write the configuration file: %w", err)
-		}
-	}
-	if r.runningDigest() == shared.Digest {
-		return nil
-	}
-	if err := r.o.Reload(ctx); err != nil {
-		return errors.Join(err, replaceFile(r.o.File, r.o.File, before))
-	}
-	return nil
 }
 
 // Differs reports whether the running configuration differs from the latest push, which the node should run.

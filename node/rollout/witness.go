@@ -11,6 +11,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/config"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/config/workingcopy"
 )
 
 // With encryption on, a witness cannot read the stored configurations and takes no part in pushes (PROTOCOL 68). It
@@ -59,7 +60,7 @@ func (r *Rollout) dropSecrets(ctx context.Context) error {
 	}
 	text, _ := scope.Merge(node, shared, "as a witness needs it")
 	if _, err = config.LoadText(text, r.o.File, r.o.Node.Name()); err == nil {
-		err = replaceFile(r.o.File, r.o.File, text)
+		err = workingcopy.WriteLike(r.o.File, r.o.File, text)
 	}
 	if err != nil {
 		return err

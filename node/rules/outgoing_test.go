@@ -101,7 +101,7 @@ func TestConstantKeyFilesAreValidatedOnLoad(t *testing.T) {
 		`"` + filepath.Join(dir, "good.pem") + `"`: ``,
 		`"none.pem"`:    `quorumta.yaml:6:41: cannot read the key`,
 		`"open.pem"`:    `chmod 600`,
-		`"short.pem"`:   `the RSA key has 1024 bits`,
+		`"short.pem"`:   ``, // check only warns
 		`"../good.pem"`: `must not contain a ".." component`,
 	} {
 		f := load(t, dir, `dkim: [{name: x, selector: '"s"', key: '`+key+"'}]\n")

@@ -2,9 +2,10 @@ package clustering
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,15 +16,15 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/settings"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/config/value"
-	"quorumta/internal/system/textfile"
 	"quorumta/node/rules"
 )
 
 type configCmd struct {
-	Push     pushCmd                `cmd:"" help:"Validate a configuration file or directory on all nodes, then apply it to all of them." example:"quorumta cluster config push mail --confirm 10m"`
-	List     listCmd                `cmd:"" help:"List the configurations that have been pushed to the cluster, and show which nodes use each one."`
+	Push     pushCmd                `cmd:"" help:"Replace the configuration of all nodes with a file or directory, such as a checkout. For edits on a node, use quorumta apply." example:"quorumta cluster config push mail --confirm 10m"`
+	List     listCmd                `cmd:"" help:"List the stored configurations, what each changed and which nodes use it."`
 	Show     showCmd                `cmd:"" help:"Print a configuration that was pushed to the cluster. Secrets are hidden." example:"quorumta cluster config show 12"`
 	Export   settings.ExportCommand `cmd:"" help:"Copy this node's configuration, with its current users, keys and tables, to a new directory that you can edit and push." example:"quorumta cluster config export mail"`
 	Diff     diffCmd                `cmd:"" help:"Compare a file or directory with the current configuration. Add --since to preview how the changes would affect mail." example:"quorumta cluster config diff mail --since 24h"`
@@ -34,40 +35,68 @@ type configCmd struct {
 
 type pushCmd struct {
 	console.Target
-	File    string `arg:"" help:"Configuration file to push, or a directory with quorumta.yaml and the keys and tables that it refers to by relative paths (at most 200 MB in 5,000 files). Node-specific settings are ignored." type:"path"`
-	Check   bool   `help:"Validate the configuration on all nodes without applying it."`
-	Force   bool   `help:"Apply the configuration even if it would reject all mail, a node lacks a signing key or an included alias file, or a node's own directory lacks users that the cluster has."`
-	Confirm string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The rollback happens sooner if the cluster rejects or defers much more mail than the last hour's traffic predicts." placeholder:"DURATION"`
+	File      string `arg:"" help:"Configuration file to push, or a directory with quorumta.yaml and the keys and tables that it refers to by relative paths (at most 200 MB in 5,000 files). Node-specific settings are ignored." type:"path"`
+	Check     bool   `help:"Validate the configuration on all nodes without applying it."`
+	Force     bool   `help:"Proceed even if a safety check objects, for example because the configuration rejects all mail, undoes a newer one, restores a removed user or lacks a signing key."`
+	KeepUsers bool   `help:"Keep the cluster's current password files and API keys."`
+	Confirm   string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The rollback happens sooner if the cluster rejects or defers much more mail than the last hour's traffic predicts." placeholder:"DURATION"`
 }
 
 // Run pushes the cluster-wide part of a configuration file to all nodes.
 func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
-	text, shared, err := prepareConfig(ctx, &c.Target, s, c.File, c.Force)
+	seconds, err := parseConfirm(c.Confirm)
+	if err != nil {
+		return err
+	}
+	base, err := c.readBase()
+	if err != nil {
+		return err
+	}
+	text, shared, err := prepareConfig(ctx, &c.Target, s, c.File)
 	if err == nil {
 		err = rules.RejectRedacted(shared.Text) // older nodes do not check this
 	}
 	if err != nil {
 		return err
 	}
-	q := api.PushRequest{Text: text, Check: c.Check, Force: c.Force, By: console.Whoami()}
-	if c.Confirm != "" {
-		timeout, err := value.ParseDuration(c.Confirm)
-		if err != nil || timeout < time.Second {
-			return console.UsageError{Text: "--confirm " + c.Confirm + ": expected a duration of at least 1s, such as 10m"}
-		}
-		q.ConfirmSeconds = int64(timeout / time.Second)
+	q := api.PushRequest{
+		Text: text, Check: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: console.Whoami(), ConfirmSeconds: seconds, Bases: base.Digests, Own: base.Own,
 	}
-	if err = push(ctx, &c.Target, s, q, shared); errors.Is(err, console.ErrSaid) && isImported(c.File) {
-		fmt.Fprintln(s.Err, "an imported configuration needs its own listeners, which a push leaves out; unless you have done so, run quorumta import install on every node, and push the installed file")
+	done, err := push(ctx, &c.Target, s, q, shared)
+	if done != nil && done.Pushed.Number != 0 && !c.KeepUsers { // otherwise the directory lacks the kept users
+		if err := base.Record(done.Pushed.Digest); err != nil {
+			fmt.Fprintln(s.Err, "the next push of this directory will need --force:", err)
+		}
 	}
 	return err
 }
 
-// isImported reports whether the file at path has the first line that "quorumta import" writes.
-func isImported(path string) bool {
-	text, _ := textfile.Read(path) // a directory is not an import
-	first, _, _ := strings.Cut(string(text), "\n")
-	return strings.HasPrefix(first, "# Generated from ") && strings.Contains(first, " by quorumta import.")
+// readBase returns the base of the pushed directory. A single file has one only if it is a directory's main file.
+func (c *pushCmd) readBase() (settings.Base, error) {
+	main := c.File
+	if info, err := os.Stat(main); err == nil && info.IsDir() {
+		main = filepath.Join(main, fileset.MainFile)
+	}
+	if filepath.Base(main) != fileset.MainFile {
+		return settings.Base{}, nil
+	}
+	base, err := settings.ReadBase(main)
+	if err == nil && !c.Force {
+		err = base.Check()
+	}
+	return base, err
+}
+
+// parseConfirm returns the value of --confirm in seconds, or 0 if it is "".
+func parseConfirm(text string) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	timeout, err := value.ParseDuration(text)
+	if err != nil || timeout < time.Second {
+		return 0, console.UsageError{Text: "--confirm " + text + ": expected a duration of at least 1s, such as 10m"}
+	}
+	return int64(timeout / time.Second), nil
 }
 
 // readConfig reads a configuration file. text is the form to send to a node: the shared part, so that positions
@@ -79,8 +108,9 @@ func readConfig(path string) (text string, shared scope.Part, err error) {
 
 type rollbackCmd struct {
 	console.Target
-	Number uint64 `arg:"" optional:"" help:"Number of the configuration to roll back to, as shown by \"cluster config list\". Default: undo the latest push, unless it has already been rolled back."`
-	Force  bool   `help:"Override two safety checks: roll back even to a configuration that would reject all mail, or to one that was pushed with --confirm but never confirmed."`
+	Number    uint64 `arg:"" optional:"" help:"Number of the configuration to roll back to, as shown by \"cluster config list\". Default: undo the latest push, unless it has already been rolled back."`
+	Force     bool   `help:"Proceed even if a safety check objects, for example because the configuration rejects all mail, restores a removed user or was never confirmed."`
+	KeepUsers bool   `help:"Keep the current password files and API keys. This does not apply to the rollback of a trial."`
 }
 
 // Run rolls back to an earlier configuration. Without a number, it undoes the latest push.
@@ -103,7 +133,8 @@ func (c *rollbackCmd) Run(ctx context.Context, s console.Streams) error {
 			return confirm(ctx, &c.Target, s, api.ConfirmRequest{Number: c.Number, Rollback: true, By: console.Whoami()})
 		}
 	}
-	return push(ctx, &c.Target, s, api.PushRequest{Number: c.Number, Force: c.Force, By: console.Whoami()}, scope.Part{})
+	_, err := push(ctx, &c.Target, s, api.PushRequest{Number: c.Number, Force: c.Force, KeepUsers: c.KeepUsers, By: console.Whoami()}, scope.Part{})
+	return err
 }
 
 // pushedPosition matches a line and column in the pushed text, as nodes report them in errors.
@@ -125,8 +156,9 @@ func mapPositions(line string, shared scope.Part) string {
 
 // push sends q and prints the nodes' responses. shared is the source of q.Text, used to map error positions.
 // It returns console.ErrSaid if the push was rejected or rolled back, or if a reachable node has not applied
-// it.
-func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushRequest, shared scope.Part) error {
+// it. The response is nil if there was none.
+func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushRequest, shared scope.Part) (*api.PushAnswer, error) {
+	var response *api.PushAnswer
 	whole := true
 	request := func(client *api.Client, ctx context.Context) (*pushResult, error) {
 		before, _ := client.Status(ctx) // only for the count; the push reports errors
@@ -134,21 +166,39 @@ func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushR
 		if err != nil {
 			return nil, err
 		}
+		response = done
+		addEdits(ctx, client, done)
 		for i, n := range done.Nodes {
 			for j, line := range n.Output {
 				done.Nodes[i].Output[j] = mapPositions(line, shared)
 			}
-			whole = whole && !n.Invalid && (n.Active || n.Down || q.Check)
+			whole = whole && !n.Invalid && (n.Active || n.Down || q.Check) && !(q.Interactive && n.Error != "")
 		}
 		whole = whole && (done.Unconfirmed == nil || done.Unconfirmed.RollbackReason == "")
 		return &pushResult{done, pushEffect(before, done, q)}, nil
 	}
 	err := console.Apply(ctx, t, s, request, func(done *pushResult) error { return printPushResult(s, done.PushAnswer, q) })
 	if err == nil && !whole {
-		return console.ErrSaid
+		return response, console.ErrSaid
 	}
-	return err
+	return response, err
 }
+
+// addEdits adds to a response the edits that the nodes have kept or saved.
+func addEdits(ctx context.Context, client *api.Client, done *api.PushAnswer) {
+	status, err := client.Status(ctx)
+	if err != nil {
+		return // cluster status lists them too
+	}
+	for _, n := range status.Nodes {
+		if i := slices.IndexFunc(done.Nodes, func(x api.PushedNode) bool { return x.Name == n.Name && x.Active }); i >= 0 && n.Configuration != nil {
+			done.Nodes[i].Output = append(done.Nodes[i].Output, n.Configuration.Warnings()...)
+		}
+	}
+}
+
+// stopsMailText explains the refusal of a configuration that accepts no mail.
+const stopsMailText = "nothing was changed because this configuration would stop all mail; use --force to apply it anyway"
 
 // pushResult is the output of "cluster config push --json".
 type pushResult struct {
@@ -206,11 +256,14 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 		fmt.Fprintln(s.Err, console.OneLine(note))
 	}
 	switch {
+	case invalid && q.Interactive:
+		fmt.Fprintln(s.Err, "nothing was applied because of the errors above; this node may already be using edited keys and tables, so correct them or run quorumta apply --discard")
+		return nil
 	case invalid:
 		fmt.Fprintln(s.Err, "the push was rejected because of the errors above; all nodes keep their current configuration")
 		return nil
 	case stopsMail && !q.Force && !q.Check:
-		fmt.Fprintln(s.Err, "nothing was changed because this configuration would stop all mail; use --force to apply it anyway")
+		fmt.Fprintln(s.Err, stopsMailText)
 		return nil
 	case q.Check:
 		_, err := fmt.Fprintln(s.Out, "the configuration is valid on all nodes that responded; nothing was changed")
@@ -225,7 +278,7 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 	case done.Unconfirmed != nil:
 		defer fmt.Fprintln(s.Out, describeUnconfirmed(done.Unconfirmed))
 	}
-	if done.Unchanged {
+	if done.Unchanged && !q.Discard {
 		fmt.Fprintf(s.Out, "the cluster-wide settings are the same as in configuration %d, so nothing new was stored\n", done.Pushed.Number)
 	}
 	for _, n := range done.Nodes {
@@ -258,7 +311,7 @@ func printConfigurations(s console.Streams, status *api.Status) error {
 		fmt.Fprintln(s.Err, "this node has no contact with a quorum, so the list may lack later pushes, confirmations and rollbacks")
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "NUMBER\tPUSHED\tBY\tACTIVE ON")
+	fmt.Fprintln(w, "NUMBER\tPUSHED\tBY\tACTIVE ON\tCHANGES")
 	for _, p := range slices.Backward(status.Configurations) {
 		var nodes []string
 		for _, n := range status.Nodes {
@@ -266,7 +319,7 @@ func printConfigurations(s console.Streams, status *api.Status) error {
 				nodes = append(nodes, n.Name)
 			}
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", p.Number, p.At.Format(time.DateTime), console.OneLine(p.By), strings.Join(nodes, " "))
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", p.Number, p.At.Format(time.DateTime), console.OneLine(p.By), strings.Join(nodes, " "), console.OneLine(p.Changes))
 	}
 	if status.Unconfirmed != nil {
 		fmt.Fprintln(w, "\n"+describeUnconfirmed(status.Unconfirmed))
@@ -369,6 +422,9 @@ func configWarnings(own api.LocalStatus, status *api.Status) (warnings []string)
 	}
 	if len(c.Restart) > 0 {
 		warnings = append(warnings, "restart the node to apply changes to "+strings.Join(c.Restart, " "))
+	}
+	for _, line := range c.Warnings() {
+		warnings = append(warnings, console.OneLine(line))
 	}
 	return warnings
 }

@@ -25,13 +25,13 @@ type diffCmd struct {
 	Since    string `help:"Preview the new configuration's impact: replay the mail received since this time and report what would be handled differently. Give an age (2h, 3d), a time of day (9:30), a weekday (wed), a date (2026-12-16) or a date and time (2026-12-16T9:30)." placeholder:"TIME"`
 	Until    string `help:"With --since: stop the replay at this time. Default: now." placeholder:"TIME"`
 	Details  bool   `help:"With --since: print one line of JSON for each policy or routing decision that would change or cannot be predicted."`
-	ExitCode bool   `help:"Exit with status 3 if the cluster-wide settings differ, and 0 if they are equal. Errors have other statuses. Node-specific settings, such as listeners, do not count."`
+	ExitCode bool   `help:"Exit with status 3 if the cluster-wide settings differ, and 0 if they are equal. Errors have other statuses. Node-specific settings do not count."`
 }
 
 // Run prints a diff between a cluster configuration and the file, or an impact preview if --since is set.
 // Secrets are hidden, but changes to them are marked.
 func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
-	text, shared, err := prepareConfig(ctx, &c.Target, s, c.File, true)
+	text, shared, err := prepareConfig(ctx, &c.Target, s, c.File)
 	if err != nil {
 		return err
 	}

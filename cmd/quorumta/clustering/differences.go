@@ -41,7 +41,7 @@ func printDifferences(w io.Writer, status *api.Status) {
 	for _, d := range digests {
 		all = append(all, d+" ("+strings.Join(by[d], ", ")+")")
 	}
-	advice := "distribute one with quorumta cluster config push"
+	advice := "run quorumta apply on the node with the right one"
 	if status.ManagedByFiles() {
 		advice = "install one on all nodes and reload them"
 	}
@@ -54,7 +54,7 @@ func printSource(w io.Writer, status *api.Status) {
 		fmt.Fprintf(w, "\ncluster.managed_by MUST BE THE SAME on all nodes: %s\n    set the same value in every node's configuration and reload the nodes that you changed\n", modes)
 	}
 	if all := status.Configurations; status.Outdated && len(all) > 0 && !status.ManagedByFiles() {
-		fmt.Fprintf(w, "\nthe latest pushed configuration (%d) is outdated: the nodes' files have replaced it, so no node will apply it\n    push the current file, or set cluster.managed_by: files on every node\n", all[len(all)-1].Number)
+		fmt.Fprintf(w, "\nthe latest pushed configuration (%d) is outdated: the nodes' files have replaced it, so no node will apply it\n    run quorumta apply, or set cluster.managed_by: files on every node\n", all[len(all)-1].Number)
 	}
 }
 
@@ -74,7 +74,7 @@ func printDrift(w io.Writer, d *api.Drift) {
 		if len(d.Files) > maxDriftLines {
 			fmt.Fprintf(w, "and %d more files; use --json to list them all\n", len(d.Files)-maxDriftLines)
 		}
-		fmt.Fprintln(w, "    install the same files on all nodes, or list intended differences in cluster.distinct_files")
+		fmt.Fprintln(w, "    run quorumta apply on the node with the right version, install the same files on all nodes, or list intended differences in cluster.distinct_files")
 	}
 	if len(d.Unknown) > 0 {
 		fmt.Fprintf(w, "\nthe files of %s were not compared: no response, or an older version\n", strings.Join(d.Unknown, ", "))

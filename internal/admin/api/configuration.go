@@ -24,6 +24,7 @@ type Configuration struct {
 	ManagedBy string `json:"managed_by,omitempty"`
 	// NoPushes means that the node is a witness that gets no pushes, because encryption is on.
 	NoPushes bool `json:"no_pushes,omitempty"`
+	Edits
 }
 
 // Pushed describes a configuration stored in the cluster.
@@ -32,6 +33,8 @@ type Pushed struct {
 	Digest string `json:"digest"`
 	By     string `json:"by"`
 	At     Time   `json:"at"`
+	// Changes names the settings and files that differ from the previous configuration, if that is known.
+	Changes string `json:"changes,omitempty"`
 }
 
 // DiffName returns the label of p in a diff. The zero value stands for the configuration that a node runs.
@@ -48,7 +51,7 @@ type PushRequest struct {
 	Number uint64 `json:"number,omitempty"`
 	// Check only validates the configuration.
 	Check bool `json:"check,omitempty"`
-	// Force pushes it even if it would reject all mail, or if Number was never confirmed.
+	// Force pushes it even if a safety check objects, or if Number was never confirmed.
 	Force bool   `json:"force,omitempty"`
 	By    string `json:"by,omitempty"`
 	// ConfirmSeconds, if not 0, rolls the push back unless it is confirmed within that time. It is rolled back
@@ -56,6 +59,17 @@ type PushRequest struct {
 	ConfirmSeconds int64 `json:"confirm_seconds,omitempty"`
 	// After, if set, rejects the push unless the newest configuration has this number, which is 0 if there is none.
 	After *uint64 `json:"after,omitempty"`
+	// Bases lists the digests of the configurations that Text was edited from, separated by white space. If there
+	// are any, the push needs Force unless the newest configuration is among them.
+	Bases string `json:"bases,omitempty"`
+	// Own means that Text comes from the directory of the node that receives the request.
+	Own bool `json:"own,omitempty"`
+	// Interactive marks a single change, as opposed to a deployment. The credentials that it removes are revoked.
+	Interactive bool `json:"interactive,omitempty"`
+	// KeepUsers keeps the current content of the files with passwords and API keys.
+	KeepUsers bool `json:"keep_users,omitempty"`
+	// Discard pushes nothing, and sets the edits in the receiving node's directory aside.
+	Discard bool `json:"discard,omitempty"`
 }
 
 // Unconfirmed is a push that awaits confirmation or has been rolled back.
@@ -88,6 +102,7 @@ func (c *Client) Confirm(ctx context.Context, q ConfirmRequest) (*Unconfirmed, e
 // Redacted returns the request without the configuration text, which contains secrets, for logging.
 func (q PushRequest) Redacted() any {
 	q.Text = ""
+	q.Bases = ""
 	return q
 }
 

@@ -11,6 +11,7 @@ type Reloaded struct {
 	Restart []string `json:"restart"`
 	// EncryptionError says why the encryption keys could not be loaded. The node then keeps its previous keys.
 	EncryptionError string `json:"encryption_error,omitempty"`
+	Edits
 }
 
 // Reload makes the node that the client is connected to reload its configuration.

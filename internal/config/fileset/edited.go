@@ -14,10 +14,18 @@ import (
 
 // SourceDir returns the directory that has the files of the version f, without local edits.
 func SourceDir(f *config.File) string {
-	if f.PushedFiles == "" {
+	if versionOf(f) == "" {
 		return filepath.Dir(f.Path())
 	}
 	return filepath.Join(config.PushedFilesDir(f.Path()), f.PushedFiles)
+}
+
+// versionOf returns the ID of the set that f names, or "" if another tool has taken over the node's files.
+func versionOf(f *config.File) string {
+	if f.Cluster.ManagedBy == "files" {
+		return f.StoredFiles()
+	}
+	return f.PushedFiles
 }
 
 // OpenEdited is like OpenDirectory for a changed version of the configuration of a node. text replaces the file at
@@ -28,10 +36,10 @@ func OpenEdited(path string, text []byte, secrets map[string][]byte) (*Directory
 		return nil, err
 	}
 	store := NewStore(config.PushedFilesDir(f.Path()))
-	if err := store.Verify(f.PushedFiles); err != nil {
+	if err := store.Verify(versionOf(f)); err != nil {
 		return nil, err
 	}
-	current, err := store.Manifest(f.PushedFiles)
+	current, err := store.Manifest(versionOf(f))
 	if err != nil {
 		return nil, err
 	}

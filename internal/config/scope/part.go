@@ -156,6 +156,9 @@ func (p Part) Beside(shared Part) Part {
 	return own
 }
 
+// StoredSource starts the source of a part that is a stored version.
+const StoredSource = "as the cluster has it: "
+
 // sourceLine matches the comment that Merge writes.
 var sourceLine = regexp.MustCompile(`(?m)^` + portable.MergeCommentPrefix + `([^\r\n]*)`)
 

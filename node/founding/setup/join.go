@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/token"
+	"quorumta/internal/config"
 	"quorumta/node/keys/authority"
 	"quorumta/node/keys/enroll"
 )
@@ -238,14 +239,18 @@ func (j joined) writeConfig(n Node, hostname, path string) error {
 		l.Address = n.listenerAddress(l.Address, i)
 		listeners = append(listeners, l)
 	}
-	services := slices.Clone(p.Services)
+	shared, err := config.Inspect([]byte(p.Shared), path, n.Name)
+	if err != nil {
+		return err
+	}
+	services := slices.DeleteFunc(slices.Clone(p.Services), func(s enroll.Service) bool { return shared.Shares(s.Key) })
 	for i := range services {
 		s := &services[i]
-		if host, _, _ := net.SplitHostPort(s.Listen); s.Listen != "" && (isLoopback(n.Host) || !isLoopback(host)) { // a loopback port may lack TLS
+		if s.Listen != "" {
 			s.Listen = n.listenerAddress(s.Listen, len(listeners)+i)
 		}
 	}
-	return render(path, "joined.yaml.tmpl", map[string]any{"Head": page, "Listeners": listeners, "Services": services, "Encryption": p.Encryption, "Shared": p.Shared})
+	return render(path, "joined.yaml.tmpl", map[string]any{"Head": page, "Listeners": listeners, "SharesListeners": shared.Shares("listeners"), "Services": services, "Encryption": p.Encryption, "Shared": p.Shared})
 }
 
 // listenerAddress adapts the address of another member's listener i for this node.
@@ -258,7 +263,7 @@ func (n Node) listenerAddress(address string, i int) string {
 		return address
 	case isLoopback(n.Host):
 		return net.JoinHostPort(n.Host, strconv.Itoa(n.SMTP+i*1000))
-	case err != nil || host == "" || host == "systemd" || host == "0.0.0.0" || host == "::":
+	case err != nil || host == "" || isLoopback(host) || host == "systemd" || host == "0.0.0.0" || host == "::":
 		return address
 	}
 	return net.JoinHostPort(n.Host, port)

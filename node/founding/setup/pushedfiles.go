@@ -34,7 +34,7 @@ const (
 
 // LacksPushedFiles reports whether a node needs pushed files that are missing or have been modified.
 func LacksPushedFiles(f *config.File) bool {
-	return !f.Cluster.Witness && errors.Is(fileset.NewStore(config.PushedFilesDir(f.Path())).Verify(f.PushedFiles), fileset.ErrIncomplete)
+	return !f.Cluster.Witness && errors.Is(fileset.NewStore(config.PushedFilesDir(f.Path())).Verify(f.StoredFiles()), fileset.ErrIncomplete)
 }
 
 // LoadWithoutPushedFiles is like config.Load, for a command that prepares a node. If the node lacks its pushed

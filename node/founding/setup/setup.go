@@ -217,6 +217,7 @@ func (p Plan) nodeSettings(n Node) nodeSettings {
 		page.Members = append(page.Members, member{m.Name, m.Address()})
 	}
 	page.ACME = p.Signed
+	page.SharesSections = n.OwnHost && !isLoopback(n.Host)
 	if p.Web {
 		page.Web = n.webSection()
 	}
@@ -262,6 +263,7 @@ type nodeSettings struct {
 	Admin          string // host:port
 	Metrics        int    // port on loopback
 	Web            string // the web section, or ""
+	SharesSections bool   // all nodes can listen on the same addresses
 	Replicas       int    // 0 for the default
 	ACME           bool   // the node serves ACME challenges
 

@@ -50,6 +50,8 @@ type File struct {
 
 	path            string
 	secret, perNode bool
+	// versioned is set if every full node gets the file with the configuration.
+	versioned bool
 }
 
 // Inventory lists a node's files that the other nodes should also have.
@@ -96,7 +98,7 @@ var perNodeSuffixes = []string{".tls.cert", ".tls.key", "token_file", ".sql.dsn"
 // filesOf returns the files for a need, or one entry that says why there are none. A directory's files omit the
 // paths in own.
 func filesOf(f *config.File, n config.Need, own []string) (all []File) {
-	x := File{Name: filepath.Join(n.Written, n.Pattern), Required: isRequired(f, n), Local: n.Local, path: n.Path, secret: n.Secret}
+	x := File{Name: filepath.Join(n.Written, n.Pattern), Required: isRequired(f, n), Local: n.Local, path: n.Path, secret: n.Secret, versioned: n.Pushed}
 	x.perNode = slices.ContainsFunc(perNodeSuffixes, func(s string) bool { return strings.HasSuffix(n.Key, s) })
 	if x.Source = x.Name; n.Local {
 		x.Source = n.Key
@@ -157,7 +159,7 @@ func stateOf(path string) State {
 func Absent(f *config.File, needs []config.Need) (paths []string) {
 	for _, x := range List(f, needs) {
 		switch {
-		case !x.Required || x.State != Missing:
+		case x.versioned || !x.Required || x.State != Missing:
 		case x.NoMatch:
 			paths = append(paths, missing.Resolve(filepath.Dir(f.Path()), x.Name))
 		default:
@@ -176,7 +178,7 @@ func Absent(f *config.File, needs []config.Need) (paths []string) {
 // includes those of node-specific keys. A witness needs no secrets.
 func (all Inventory) Names(local, witness bool) (names []string) {
 	for _, x := range all {
-		if x.State == Present && (local || !x.Local) && (!witness || x.Required && !x.secret && !x.Local) {
+		if x.State == Present && !x.versioned && (local || !x.Local) && (!witness || x.Required && !x.secret && !x.Local) {
 			names = append(names, x.Name)
 		}
 	}

@@ -35,7 +35,7 @@ type Source struct {
 }
 
 // whereHelp explains where the commands make their changes.
-const whereHelp = "Run the command as root on any node except a witness. It pushes that node's configuration, with its keys and tables, to the whole cluster. " +
+const whereHelp = "Run the command as root on any node except a witness. It applies its own change, and no other edits, to all nodes. " +
 	"On a node that others cannot join, it changes the local files instead."
 
 // draft is a configuration that is being read or changed.
@@ -66,15 +66,12 @@ func (c Source) read() (d *draft, err error) {
 	if d.file, err = config.Inspect(d.text, path, ""); err != nil {
 		return nil, err
 	}
-	dir := fileset.SourceDir(d.file)
-	_, notStored := os.Stat(dir)
-	switch {
-	case d.file.Cluster.Witness:
+	if d.file.Cluster.Witness {
 		return nil, errors.New("a witness has no keys or tables; run the command on a full node")
-	case c.Dir != "" && d.file.PushedFiles != "" && notStored == nil:
-		return nil, console.UsageError{Text: fmt.Sprintf("%s belongs to a node that uses pushed files; use --config %s instead of --dir", c.Dir, path)}
-	case c.Dir != "":
-		dir = c.Dir
+	}
+	dir := filepath.Dir(d.file.Path())
+	if c.Dir == "" && d.file.StoredFiles() != "" {
+		dir = fileset.SourceDir(d.file)
 	}
 	if d.root, err = os.OpenRoot(dir); err != nil {
 		return nil, fmt.Errorf("cannot read the configuration's files; run the command as root: %w", err)

@@ -1,14 +1,18 @@
 package settings
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/config/workingcopy"
 )
 
 // ExportCommand is the command line of "quorumta cluster config export".
@@ -22,6 +26,7 @@ func (*ExportCommand) Help() string { return "Run the command as root on any nod
 
 // Run copies the node's configuration and the files that it uses to a new directory.
 func (c *ExportCommand) Run(s console.Streams) error {
+	state := config.ReadDirectoryState(cmp.Or(c.Config, console.DefaultConfig)) // first, so that it is never too new
 	d, err := Source{Config: c.Config}.read()
 	if err != nil {
 		return err
@@ -40,7 +45,15 @@ func (c *ExportCommand) Run(s console.Streams) error {
 	if err := os.Mkdir(c.Directory, 0o700); err != nil {
 		return fmt.Errorf("cannot create the directory, which must be new: %w", err)
 	}
-	if err := errors.Join(dir.CopyTo(c.Directory), os.WriteFile(filepath.Join(c.Directory, fileset.MainFile), text, 0o600)); err != nil {
+	base := shared.Digest
+	if state != nil {
+		base = state.Digest
+	}
+	store := fileset.NewStore(config.PushedFilesDir(d.file.Path()))
+	if edited := workingcopy.Open(d.file.Path(), store).Report().Edited; len(edited) > 0 {
+		fmt.Fprintln(s.Err, "the export leaves out the unapplied edits of", console.OneLine(strings.Join(edited, ", ")))
+	}
+	if err := errors.Join(dir.CopyTo(c.Directory), writeBase(c.Directory, base), os.WriteFile(filepath.Join(c.Directory, fileset.MainFile), text, 0o600)); err != nil {
 		return errors.Join(fmt.Errorf("cannot export the node's configuration: %w", err), os.RemoveAll(c.Directory))
 	}
 	_, err = fmt.Fprintf(s.Out, "exported the configuration; edit it, then run quorumta cluster config push %s\n", c.Directory)

@@ -20,6 +20,7 @@ import (
 const (
 	// settleTimeout is how long a command waits for a cluster that is starting or applying a push.
 	settleTimeout = 15 * time.Second
+	settlePause   = 200 * time.Millisecond
 	// filesLevel is the first format version with pushed files.
 	filesLevel = 11
 )
@@ -44,7 +45,7 @@ func awaitSettled(ctx context.Context, client *api.Client, f *config.File) (*api
 			return nil, fmt.Errorf("nothing was changed, because %w", err)
 		}
 		select {
-		case <-time.After(200 * time.Millisecond):
+		case <-time.After(settlePause):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -64,7 +65,7 @@ func findObstacle(f *config.File, status *api.Status) error {
 		if len(d.Differing) > 0 && slices.ContainsFunc(f.Needs(), func(n config.Need) bool {
 			return n.Pushable() && !n.Pushed && !n.Local && strings.HasPrefix(d.File, n.Written)
 		}) {
-			return fmt.Errorf("%s; on the node with the right version, run quorumta cluster config push %s", d.Text(), filepath.Dir(f.Path()))
+			return fmt.Errorf("%s; on the node with the right version, run quorumta apply", d.Text())
 		}
 	}
 	return nil
@@ -79,7 +80,7 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 	if status.Control.Leader == "" {
 		return api.ErrNoQuorum
 	}
-	advice := "on the node with the right version, run quorumta cluster config push " + filepath.Dir(f.Path())
+	const advice = "on the node with the right version, run quorumta apply"
 	digest := ""
 	if status.FollowsPush(api.LocalStatus{}) {
 		digest = status.Configurations[len(status.Configurations)-1].Digest
@@ -104,6 +105,13 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 
 // push applies the draft to all nodes. The cluster rejects it if there has been another push since d.status.
 func (d *draft) push(ctx context.Context, w io.Writer) error {
+	for _, n := range d.status.Nodes {
+		for name := range d.secrets {
+			if n.Configuration != nil && slices.Contains(n.Configuration.Unapplied, name) {
+				return fmt.Errorf("nothing was changed, because %s has been edited on %s; first run quorumta apply or quorumta apply --discard there", name, n.Name)
+			}
+		}
+	}
 	_, shared, err := scope.Split(d.text)
 	if err != nil {
 		return err
@@ -117,7 +125,7 @@ func (d *draft) push(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	q := api.PushRequest{Text: fileset.WithID(string(shared.Text), id), By: console.Whoami(), After: new(uint64(0))}
+	q := api.PushRequest{Text: fileset.WithID(string(shared.Text), id), By: console.Whoami(), After: new(uint64(0)), Interactive: true}
 	if all := d.status.Configurations; len(all) > 0 {
 		q.After = &all[len(all)-1].Number
 	}
@@ -135,6 +143,9 @@ func reportPush(w io.Writer, done *api.PushAnswer) error {
 		switch {
 		case n.Active:
 			active = append(active, n.Name)
+			if n.Error != "" {
+				fmt.Fprintln(w, n.Name+":", console.OneLine(n.Error))
+			}
 		case n.Down && done.Pushed.Number != 0:
 			fmt.Fprintln(w, n.Name, "is not responding; it will apply the change when it returns")
 		case n.Invalid, n.StopsMail != "", done.Pushed.Number != 0:

@@ -264,7 +264,7 @@ type userRemoveCmd struct {
 
 // Help implements kong.HelpProvider.
 func (*userRemoveCmd) Help() string {
-	return whereHelp + " Rolling back to an earlier configuration restores the user."
+	return whereHelp + " A rollback or push that would restore the user needs --force."
 }
 
 // Run removes a user from the password table.
@@ -316,4 +316,14 @@ func (c *userListCmd) Run(s console.Streams) error {
 		}
 	}
 	return nil
+}
+
+// userNames returns the sorted keys of a password table.
+func userNames(text []byte) []string {
+	names := []string{}
+	for e := range table.Entries(text) {
+		names = append(names, e.Key)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

@@ -2,5 +2,5 @@
 // It does no I/O: the caller supplies the header, the body hash, the time and any DNS records.
 //
 // One pass over the body (package canon) serves any number of signatures. RSA signing keys must have at least
-// 2048 bits.
+// 1024 bits.
 package dkim

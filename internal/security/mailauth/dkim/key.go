@@ -1,17 +1,23 @@
 package dkim
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/ed25519"
+	"crypto/fips140"
 	"crypto/rsa"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
 )
 
-// minSigningRSABits is the minimum size of a signing key (RFC 8301, section 3.2).
-const minSigningRSABits = 2048
+// The required and the recommended size of an RSA signing key (RFC 8301, section 3.2).
+const (
+	minSigningRSABits  = 1024
+	recommendedRSABits = 2048
+)
 
 // Key is a private key and its algorithm. It is safe for concurrent use.
 type Key struct {
@@ -19,8 +25,17 @@ type Key struct {
 	algorithm string
 }
 
-// ParseKey parses the first private key in PEM data: PKCS #1 (RSA) or PKCS #8 (RSA, Ed25519).
+// ParseKey parses the first private key in PEM data: PKCS #1 (RSA) or PKCS #8 (RSA, Ed25519). It also accepts an
+// Ed25519 seed in base64, alone as dkimpy stores it or followed by the public key as rspamd does.
 func ParseKey(text []byte) (*Key, error) {
+	raw, err := base64.StdEncoding.DecodeString(string(bytes.TrimSpace(text)))
+	if err == nil && (len(raw) == ed25519.SeedSize || len(raw) == ed25519.PrivateKeySize) {
+		key := ed25519.NewKeyFromSeed(raw[:ed25519.SeedSize])
+		if !bytes.HasPrefix(key, raw) {
+			return nil, errors.New("the Ed25519 key's public half does not match its private half")
+		}
+		return newKey(key)
+	}
 	for {
 		var block *pem.Block
 		if block, text = pem.Decode(text); block == nil {
@@ -50,6 +65,9 @@ func newKey(private any) (*Key, error) {
 		if bits := key.N.BitLen(); bits < minSigningRSABits {
 			return nil, fmt.Errorf("the RSA key has %d bits; at least %d are required (RFC 8301, section 3.2)", bits, minSigningRSABits)
 		}
+		if bits := key.N.BitLen(); bits < recommendedRSABits && fips140.Enabled() {
+			return nil, fmt.Errorf("the RSA key has %d bits; FIPS 140-3 mode requires at least %d", bits, recommendedRSABits)
+		}
 		key.Precompute()
 		return &Key{key, "rsa-sha256"}, nil
 	case ed25519.PrivateKey:
@@ -60,6 +78,12 @@ func newKey(private any) (*Key, error) {
 
 // Algorithm returns the value of the a= tag: "rsa-sha256" or "ed25519-sha256".
 func (k *Key) Algorithm() string { return k.algorithm }
+
+// IsWeak reports whether k is an RSA key that is shorter than recommended.
+func (k *Key) IsWeak() bool {
+	key, ok := k.private.(*rsa.PrivateKey)
+	return ok && key.N.BitLen() < recommendedRSABits
+}
 
 // Public returns the public key.
 func (k *Key) Public() crypto.PublicKey { return k.private.Public() }

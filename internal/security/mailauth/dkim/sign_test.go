@@ -247,19 +247,31 @@ func TestVerifiedByDkimpy(t *testing.T) {
 }
 
 func TestRefusedKeys(t *testing.T) {
-	short, err := rsa.GenerateKey(rand.Reader, 1024)
+	t.Setenv("GODEBUG", "rsa1024min=0")
+	short, err := rsa.GenerateKey(rand.Reader, 768)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, text := range map[string][]byte{
 		"short":   pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(short)}),
 		"empty":   nil,
+		"halves":  []byte(base64.StdEncoding.EncodeToString(make([]byte, 64))),
 		"no PEM":  []byte("hello"),
 		"public":  pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: []byte{1}}),
 		"garbage": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte{1}}),
 	} {
 		if _, err := ParseKey(text); err == nil {
 			t.Errorf("ParseKey(%s) succeeded, want an error", name)
+		}
+	}
+}
+
+func TestParseRawEd25519Keys(t *testing.T) {
+	private := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{7}, ed25519.SeedSize))
+	for program, raw := range map[string][]byte{"dkimpy": private.Seed(), "rspamd": private} {
+		key, err := ParseKey([]byte(base64.StdEncoding.EncodeToString(raw) + "\r\n"))
+		if err != nil || !private.Equal(key.private) {
+			t.Errorf("ParseKey(the format of %s) = %v, %v, want the same key", program, key, err)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"context"
@@ -9,13 +9,13 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// reloadCmd implements "quorumta reload", which unlike SIGHUP reports the result.
-type reloadCmd struct {
+// ReloadCommand implements "quorumta reload", which unlike SIGHUP reports the result.
+type ReloadCommand struct {
 	console.Target
 }
 
 // Run makes one node reload its configuration, and prints the keys that have changed.
-func (c *reloadCmd) Run(ctx context.Context, s streams) error {
+func (c *ReloadCommand) Run(ctx context.Context, s console.Streams) error {
 	type result struct {
 		*api.Reloaded
 		console.Effect
@@ -38,8 +38,15 @@ func (c *reloadCmd) Run(ctx context.Context, s streams) error {
 		if len(r.Restart) > 0 {
 			defer fmt.Fprintln(s.Err, "restart the node to apply changes to", strings.Join(r.Restart, " "))
 		}
+		for _, line := range r.Edits.Warnings() {
+			fmt.Fprintln(s.Err, console.OneLine(line))
+		}
+		if r.Changed == 0 && len(r.Unapplied) > 0 {
+			_, err := fmt.Fprintln(s.Out, "this node uses its own version of", console.OneLine(strings.Join(r.Unapplied, ", ")))
+			return err
+		}
 		if r.Changed == 0 {
-			_, err := fmt.Fprintln(s.Out, console.Unchanged, "no reloadable key differs from the running configuration")
+			_, err := fmt.Fprintln(s.Out, console.Unchanged, "no reloadable key differs from the running configuration; keys and tables were read again")
 			return err
 		}
 		_, err := fmt.Fprintln(s.Out, "applied changes to", strings.Join(r.Keys, " "))

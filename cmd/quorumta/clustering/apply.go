@@ -1,0 +1,179 @@
+package clustering
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/internal/settings"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
+	"quorumta/internal/config/fileset"
+	"quorumta/internal/config/scope"
+)
+
+// ApplyCommand is the command line of "quorumta apply".
+type ApplyCommand struct {
+	Files     []string `arg:"" optional:"" name:"file" help:"Apply only these files of the node's directory. Default: all edits."`
+	Config    string   `help:"Configuration file of the local node. Default: /etc/quorumta/quorumta.yaml." type:"existingfile"`
+	Check     bool     `help:"Show the changes and validate them on all nodes, but apply nothing." xor:"action"`
+	Since     string   `help:"Apply nothing, but replay the mail received since this time, such as 24h, and report what would be handled differently." placeholder:"TIME" xor:"action"`
+	Confirm   string   `help:"Roll back automatically if mail starts to fail, or unless you run \"cluster config confirm\" within this time, such as 10m." placeholder:"DURATION" xor:"action"`
+	Discard   bool     `help:"Move this node's edits to the directory saved-edits, and return to the cluster's configuration." xor:"action"`
+	KeepUsers bool     `help:"Keep the cluster's current password files and API keys."`
+	Force     bool     `help:"Proceed even if a safety check objects, for example because the change undoes a newer one, restores a removed user or removes a signing key."`
+	JSON      bool     `help:"Print the output as JSON." name:"json"`
+}
+
+// Help implements kong.HelpProvider.
+func (*ApplyCommand) Help() string {
+	return "Edit the files in /etc/quorumta on any node except a witness, then run the command there as root. A node that others cannot join only validates and reloads its files."
+}
+
+// Run applies the edits in the local node's directory to all nodes.
+func (c *ApplyCommand) Run(ctx context.Context, s console.Streams) error {
+	t := &console.Target{Config: c.Config, JSON: c.JSON}
+	q := api.PushRequest{Check: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: console.Whoami(), Own: true, Interactive: true}
+	var err error
+	if q.ConfirmSeconds, err = parseConfirm(c.Confirm); err != nil {
+		return err
+	}
+	if c.Discard {
+		return c.discard(ctx, t, s)
+	}
+	client, err := t.Dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	main, err := filepath.Abs(cmp.Or(c.Config, console.DefaultConfig))
+	if err != nil {
+		return err
+	}
+	standalone, err := settings.AwaitApply(ctx, client, main)
+	if err != nil {
+		return err
+	}
+	standalone = standalone && c.Confirm == "" // a trial needs a stored version
+	var shared scope.Part
+	if standalone {
+		q.Text, shared, err = readConfig(main)
+	} else {
+		shared, err = c.upload(ctx, client, s, main, &q)
+	}
+	if err != nil {
+		return err
+	}
+	if c.Since != "" {
+		return (&diffCmd{Target: *t, Since: c.Since}).previewImpact(ctx, s, q.Text, shared)
+	}
+	if !c.JSON {
+		d, err := client.DiffConfiguration(ctx, api.DiffRequest{Text: q.Text, Name: main})
+		if err != nil {
+			return err
+		}
+		fmt.Fprint(s.Out, d.Diff)
+	}
+	if standalone && !c.Check {
+		return validateAndReload(ctx, t, s, q, shared)
+	}
+	if _, err := push(ctx, t, s, q, shared); err != nil || c.Check || len(c.Files) > 0 {
+		return err
+	}
+	reloaded, err := client.Reload(ctx) // for the node-specific settings
+	if err == nil && reloaded.EncryptionError != "" {
+		err = errors.New(reloaded.EncryptionError)
+	}
+	if err != nil {
+		return fmt.Errorf("the cluster-wide settings were applied, but not those of this node: %w", err)
+	}
+	if len(reloaded.Restart) > 0 {
+		fmt.Fprintln(s.Err, "restart the node to apply changes to", strings.Join(reloaded.Restart, " "))
+	}
+	return nil
+}
+
+// upload sends the files of the directory around main to the node, and completes q.
+func (c *ApplyCommand) upload(ctx context.Context, client *api.Client, s console.Streams, main string, q *api.PushRequest) (shared scope.Part, err error) {
+	base, err := settings.ReadBase(main)
+	if err == nil && !c.Force {
+		err = base.Check()
+	}
+	if err != nil {
+		return shared, err
+	}
+	q.Bases = base.Digests
+	q.Text, shared, err = uploadDirectory(ctx, client, s, main, func(dir *fileset.Directory) error {
+		if err := settings.PrepareOwn(ctx, client, dir, !c.Check && c.Since == ""); err != nil || len(c.Files) == 0 {
+			return err
+		}
+		return c.restrict(dir, base.State)
+	})
+	return shared, err
+}
+
+// restrict limits the changes in dir, which has this state, to c.Files.
+func (c *ApplyCommand) restrict(dir *fileset.Directory, state *config.DirectoryState) error {
+	main := dir.Config().Path()
+	if state == nil || state.Files == "" {
+		return errors.New("the cluster has not stored this directory yet; first run quorumta apply without naming files")
+	}
+	var names []string
+	withSettings := false
+	for _, file := range c.Files {
+		full, err := filepath.Abs(file)
+		if err != nil {
+			return err
+		}
+		name, inside := strings.CutPrefix(full, filepath.Dir(main)+"/")
+		if _, err := os.Stat(full); !inside && (err == nil || !filepath.IsLocal(file)) {
+			return console.UsageError{Text: fmt.Sprintf("%s is not a file in %s; copy it there first", full, filepath.Dir(main))}
+		}
+		if !inside {
+			name = filepath.Clean(file)
+		}
+		withSettings = withSettings || slices.Contains(dir.Config().Files(), filepath.Join(filepath.Dir(main), name))
+		if name != filepath.Base(main) {
+			names = append(names, name)
+		}
+	}
+	if !withSettings && dir.Config().Digest() != state.Digest {
+		return fmt.Errorf("nothing was changed, because %s has edits too, which would be replaced; apply or undo them first", main)
+	}
+	stored, err := fileset.NewStore(config.PushedFilesDir(main)).Manifest(state.Files)
+	if err != nil {
+		return err
+	}
+	return dir.Restrict(stored, names)
+}
+
+// discard implements --discard.
+func (c *ApplyCommand) discard(ctx context.Context, t *console.Target, s console.Streams) error {
+	if len(c.Files) > 0 {
+		return console.UsageError{Text: "--discard sets all edits aside, and takes no file names"}
+	}
+	_, err := push(ctx, t, s, api.PushRequest{Discard: true, By: console.Whoami()}, scope.Part{})
+	return err
+}
+
+// validateAndReload applies the files of a node that keeps no versions, after the checks of the push q.
+func validateAndReload(ctx context.Context, t *console.Target, s console.Streams, q api.PushRequest, shared scope.Part) error {
+	var verdict bytes.Buffer
+	q.Check = true
+	done, err := push(ctx, t, console.Streams{Out: &verdict, Err: s.Err}, q, shared)
+	if err != nil {
+		_, _ = verdict.WriteTo(s.Out) // err matters more
+		return err
+	}
+	if !q.Force && slices.ContainsFunc(done.Nodes, func(n api.PushedNode) bool { return n.StopsMail != "" }) {
+		return errors.New(stopsMailText)
+	}
+	return (&settings.ReloadCommand{Target: *t}).Run(ctx, s)
+}

@@ -1,0 +1,61 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
+	"quorumta/internal/config/fileset"
+	"quorumta/internal/system/textfile"
+)
+
+// workingCopyLevel is the first format version in which a configuration can carry its included files.
+const workingCopyLevel = 12
+
+// AwaitApply waits briefly until the node with the configuration file main can take part in a change, and reports
+// whether it keeps plain files instead of versions.
+func AwaitApply(ctx context.Context, client *api.Client, main string) (standalone bool, err error) {
+	text, err := textfile.Read(main)
+	if err != nil {
+		return false, fmt.Errorf("cannot read the configuration: %w", err)
+	}
+	f, err := config.Inspect(text, main, "")
+	if err != nil {
+		return false, err
+	}
+	if f.Cluster.ManagedBy == "files" {
+		return false, errors.New("this node is managed by its files (cluster.managed_by: files); deploy them to every node and run quorumta reload there")
+	}
+	for deadline := time.Now().Add(settleTimeout); ; {
+		status, err := client.Status(ctx)
+		switch {
+		case err != nil:
+			return false, err
+		case status.Control.Leader != "" && len(status.Nodes) > 0:
+			return isStandalone(f, status), nil
+		case time.Now().After(deadline):
+			return false, fmt.Errorf("nothing was changed, because %w; quorumta reload changes only this node", api.ErrNoQuorum)
+		}
+		select {
+		case <-time.After(settlePause):
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
+}
+
+// PrepareOwn completes dir, the directory of the node behind client, for an upload. chown allows changing the
+// owner of its files.
+func PrepareOwn(ctx context.Context, client *api.Client, dir *fileset.Directory, chown bool) error {
+	u, err := client.Upgrade(ctx)
+	if err != nil || u.Level < workingCopyLevel {
+		return err
+	}
+	if err := dir.AddIncludes(); err != nil || !chown {
+		return err
+	}
+	return dir.GiveToNode()
+}

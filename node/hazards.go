@@ -1,0 +1,69 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
+	"quorumta/internal/config/fileset"
+	"quorumta/internal/config/workingcopy"
+	"quorumta/node/internal/hazard"
+	"quorumta/node/rollout"
+)
+
+// findHazards implements rollout.Options.Hazards.
+func (n *node) findHazards(previous *config.File, path string) []string {
+	next, err := config.Load(path, n.file.Node)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	keys := n.pushes.signingKeys.Load()
+	if previous != nil {
+		keys = hazard.ReadSigningKeys(previous)
+	}
+	return append(hazard.Listeners(n.running.Load(), next), hazard.ReadSigningKeys(next).LostSince(keys)...)
+}
+
+// recordSigningKeys remembers which keys are usable when f is loaded. Without a stored version, nothing else shows
+// later that an edit has broken one.
+func (n *node) recordSigningKeys(f *config.File) {
+	keys := &hazard.SigningKeys{}
+	if f.PushedFiles == "" && rollout.Mode(f.Cluster.ManagedBy) != rollout.ByFiles {
+		keys = hazard.ReadSigningKeys(f)
+	}
+	n.pushes.signingKeys.Store(keys)
+}
+
+// checkSharedAddresses returns an error if the node could not open the shared ports of the configuration at path.
+func (n *node) checkSharedAddresses(path string) error {
+	next, err := config.Load(path, n.file.Node)
+	if err != nil {
+		return err
+	}
+	open := &config.File{Listeners: n.listeners.Load().all(), Web: n.file.Web, API: n.file.API}
+	return errors.Join(hazard.Unavailable(next, open)...)
+}
+
+// directoryWarnings returns the warnings of the check command about signing keys and local edits.
+func directoryWarnings(f *config.File) []string {
+	lines := hazard.ReadSigningKeys(f).Warnings()
+	if f.IsCandidate() {
+		return lines
+	}
+	r := workingcopy.Open(f.Path(), fileset.NewStore(config.PushedFilesDir(f.Path()))).Report()
+	return append(lines, api.NewEdits(r.Unapplied(), r.Saved, r.Ignored).Warnings()...)
+}
+
+// checkManualReload returns an error if the node is managed by pushes, and would ignore an edit in f or its files.
+func (n *node) checkManualReload(f *config.File) error {
+	mode := rollout.Mode(f.Cluster.ManagedBy)
+	if err := n.pushes.CheckReload(mode, f.Digest()); err != nil || mode != rollout.ByPush || f.PushedFiles == "" {
+		return err
+	}
+	if edited := n.pushes.Edits().Edited; len(edited) > 0 {
+		return fmt.Errorf("this node is managed by pushes (cluster.managed_by: push), so it ignores the edits of %s; run quorumta apply or quorumta apply --discard", strings.Join(edited, ", "))
+	}
+	return nil
+}

@@ -1,0 +1,88 @@
+// Package hazard finds the changes that a valid configuration makes to a node and that can stop mail or open the
+// relay. Each finding is one sentence. The package has no state.
+package hazard
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"syscall"
+
+	"quorumta/internal/config"
+)
+
+// Listeners returns the dangerous differences between the listeners of two configurations.
+func Listeners(running, next *config.File) (found []string) {
+	for _, old := range running.Listeners {
+		for _, l := range next.Listeners {
+			if old.Proxy != "" && l.Proxy == "" && replaces(l, old, running.Listeners) {
+				found = append(found, fmt.Sprintf("listener %s loses its proxy setting, so all clients behind the load balancer would have its address, which can open the relay", l.Name))
+			}
+		}
+	}
+	if len(running.Listeners) > 0 && len(next.Listeners) == 0 && next.Shares("listeners") {
+		found = append(found, "the node would have no listeners")
+	}
+	return found
+}
+
+// replaces reports whether l would get the clients of old, one of the running listeners.
+func replaces(l, old config.Listener, running []config.Listener) bool {
+	isNew := !slices.ContainsFunc(running, func(x config.Listener) bool { return x.Address == l.Address })
+	return l.Address == old.Address || (isNew && (l.Name == old.Name || hasSamePort(l.Address, old.Address)))
+}
+
+// hasSamePort reports whether two TCP addresses have the same port.
+func hasSamePort(a, b string) bool {
+	_, first, err := net.SplitHostPort(a)
+	_, second, _ := net.SplitHostPort(b) // "" on error
+	return err == nil && first == second
+}
+
+// Unavailable returns an error for each new address in the shared sections of next that this process cannot listen on.
+// open has the addresses that it already listens on.
+func Unavailable(next, open *config.File) (errs []error) {
+	own := slices.Concat(addresses(open, "listeners"), addresses(open, "web"), addresses(open, "api"))
+	for _, section := range next.SharedSections {
+		for _, address := range addresses(next, section) {
+			host, _, err := net.SplitHostPort(address)
+			if err != nil || strings.HasPrefix(address, config.BySystemd) || strings.HasPrefix(address, "/") || slices.Contains(own, address) {
+				continue
+			}
+			probe := address
+			if slices.ContainsFunc(own, func(used string) bool { return hasSamePort(used, address) }) {
+				probe = net.JoinHostPort(host, "0")
+			}
+			l, err := net.Listen("tcp", probe)
+			advice := `omit the host from a shared address, choose a free port, or restrict a listener with "nodes"`
+			switch {
+			case err == nil:
+				_ = l.Close() // nothing was accepted
+				continue
+			case errors.Is(err, syscall.EACCES) && section != "listeners": // the port is opened at the next start
+				continue
+			case errors.Is(err, syscall.EACCES):
+				advice = "a node can open ports below 1024 only if it starts with one, so add the listener to its file and restart it first"
+			}
+			errs = append(errs, fmt.Errorf("%s: cannot listen on %s: %w; %s", section, address, errors.Unwrap(err), advice))
+		}
+	}
+	return errs
+}
+
+// addresses returns the listen addresses in a top-level section.
+func addresses(f *config.File, section string) (all []string) {
+	switch section {
+	case "listeners":
+		for _, l := range f.Listeners {
+			all = append(all, l.Address)
+		}
+	case "web":
+		all = append(all, f.Web.Listen)
+	case "api":
+		all = append(all, f.API.Listen)
+	}
+	return all
+}

@@ -1,0 +1,129 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
+	"quorumta/internal/config/scope"
+	"quorumta/node/internal/hazard"
+	"quorumta/node/rules"
+)
+
+// refuse adds the reasons for which a configuration needs force to a node's result.
+func refuse(n *api.PushedNode, reasons []string, force bool) {
+	for _, reason := range reasons[:min(len(reasons), maxMissingLines)] {
+		if !force {
+			n.Invalid = true
+			reason += "; to proceed anyway, use --force"
+		}
+		n.Output = append(n.Output, reason)
+	}
+}
+
+// guard adds the notes and objections of the checks that concern the whole cluster to out, the result of validation.
+func (r *Rollout) guard(ctx context.Context, h *history, q *api.PushRequest, shared scope.Part, out *api.PushAnswer) {
+	reasons := r.staleBase(ctx, h, q, shared)
+	if _, err := r.inspect(shared); err == nil { // validation reports the error
+		notes, more := r.guardUsers(ctx, h, q, shared)
+		out.Notes = append(out.Notes, notes...)
+		reasons = append(reasons, more...)
+	}
+	if q.Own && q.ConfirmSeconds > 0 && r.runningFiles() == "" {
+		out.Notes = append(out.Notes, "No earlier version of the files is stored, so a rollback cannot undo the edits of keys and tables on "+r.o.Node.Name()+".")
+	}
+	if len(out.Nodes) > 0 {
+		self := slices.IndexFunc(out.Nodes, func(n api.PushedNode) bool { return n.Name == r.o.Node.Name() })
+		refuse(&out.Nodes[max(self, 0)], reasons, q.Force)
+	}
+}
+
+// staleBase returns a reason to refuse a push from a directory that lacks the cluster's latest changes, or nil.
+func (r *Rollout) staleBase(ctx context.Context, h *history, q *api.PushRequest, shared scope.Part) []string {
+	bases := strings.Fields(q.Bases)
+	caughtUp := r.lastApplied().is(h.newest)
+	switch {
+	case h.newest.Number == 0, shared.Digest == h.newest.Label, slices.Contains(bases, h.newest.Label):
+		return nil
+	case len(bases) == 0 && (!q.Own || caughtUp), caughtUp && slices.Contains(bases, r.runningDigest()):
+		return nil
+	}
+	var missed []string
+	for _, x := range slices.Backward(h.configs) {
+		if slices.Contains(bases, x.Label) || (len(bases) == 0 && len(missed) > 0) {
+			break
+		}
+		missed = append(missed, fmt.Sprintf("%d by %s (%s)", x.Number, sanitizeWord(x.By), cmp.Or(r.summarize(ctx, h, x), "changes unknown")))
+	}
+	advice := "export the configuration again and repeat your edit"
+	if q.Own {
+		advice = "see why in quorumta cluster status, or run quorumta apply --discard and repeat your edit"
+	}
+	return []string{fmt.Sprintf("the directory is out of date, and would undo configuration %s; %s", abbreviate(missed), advice)}
+}
+
+// replacedSections returns a reason to refuse a version that begins to share sections in which this node's own
+// settings differ, or nil.
+func replacedSections(own, shared scope.Part, next, current *config.File) []string {
+	changed, _, err := rules.Changes(own.Text, shared.Text)
+	if err != nil {
+		return []string{"cannot compare the shared sections with this node's own: " + err.Error()}
+	}
+	changed = slices.DeleteFunc(changed, func(s rules.Setting) bool { return !next.Shares(s.Section()) || current.Shares(s.Section()) })
+	if len(changed) == 0 {
+		return nil
+	}
+	return []string{"sharing these settings changes them on this node: " + abbreviate(rules.Places(changed))}
+}
+
+// unknownNodes returns a note for each name in listeners[].nodes that is not a member's. f may be nil.
+func (r *Rollout) unknownNodes(f *config.File) (notes []string) {
+	if f == nil || !f.Shares("listeners") {
+		return nil
+	}
+	for _, l := range f.Listeners {
+		for _, name := range slices.DeleteFunc(l.Nodes, r.isFullNode) {
+			notes = append(notes, fmt.Sprintf("Listener %s names the node %s, which is not a full member of the cluster.", l.Name, name))
+		}
+	}
+	return notes
+}
+
+// findHazards adds to out what makes a valid version dangerous for this node. The version has been merged with own
+// into the file at r.pushedPath. current is the shared part of the node's file.
+func (r *Rollout) findHazards(out *checkResponse, own, current, shared scope.Part, strict bool) error {
+	next, err := r.inspect(shared)
+	if err != nil || r.o.Witness {
+		return err
+	}
+	if r.unpacks() {
+		if err := r.directory.CheckUnpack(next); err != nil {
+			out.Said = append(out.Said, err.Error())
+			out.Wrong = strict // otherwise the node reads the stored files and raises an alert
+		}
+	}
+	if f, err := r.inspect(current); err == nil {
+		out.Hazards = replacedSections(own, shared, next, f)
+	}
+	text, _ := r.RunningText() // without it, previous stays nil
+	if state := r.directory.State(); state != nil && state.Text != "" {
+		text = []byte(state.Text) // a reload may already have activated the change
+	}
+	var previous *config.File
+	if version, err := scope.Parse(text); err == nil && version.Files != "" {
+		if previous, err = r.inspect(version); err != nil {
+			return err
+		}
+	}
+	if previous != nil && strict {
+		out.Hazards = append(out.Hazards, hazard.TruncatedTables(previous, next)...)
+	}
+	if r.o.Hazards != nil {
+		out.Hazards = append(out.Hazards, r.o.Hazards(previous, r.pushedPath())...)
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorumta/cluster"
+	"quorumta/internal/config"
+	"quorumta/internal/config/fileset"
+	"quorumta/node/rules"
+)
+
+// summarize names the settings and files in which the configuration x differs from its predecessor, and caches that
+// for List. It returns "" if they cannot be compared.
+func (r *Rollout) summarize(ctx context.Context, h *history, x cluster.Item) string {
+	if text, ok := r.summaries.Load(x.Number); ok {
+		return text.(string)
+	}
+	i := slices.IndexFunc(h.configs, func(y cluster.Item) bool { return y.Number == x.Number })
+	if i < 1 {
+		return ""
+	}
+	names, err := r.changesBetween(ctx, h.configs[i-1], x)
+	if err != nil {
+		return ""
+	}
+	text := cmp.Or(abbreviate(names), "nothing")
+	r.summaries.Store(x.Number, text)
+	r.summaries.Delete(h.configs[0].Number) // the next to be dropped
+	return text
+}
+
+// changesBetween returns the names of the settings and files that differ between two stored configurations.
+func (r *Rollout) changesBetween(ctx context.Context, x, y cluster.Item) ([]string, error) {
+	before, err := r.loadItem(ctx, x)
+	if err != nil {
+		return nil, err
+	}
+	after, err := r.loadItem(ctx, y)
+	if err != nil {
+		return nil, err
+	}
+	changed, _, err := rules.Changes(before.Text, after.Text)
+	if err != nil || r.o.Witness {
+		return rules.Places(changed), err
+	}
+	names := slices.DeleteFunc(rules.Places(changed), func(name string) bool { return name == config.PushedFilesKey })
+	old, err := r.files.Manifest(before.Files)
+	if err != nil {
+		return nil, err
+	}
+	fresh, err := r.files.Manifest(after.Files)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range fileset.Changed(old, fresh) {
+		names = append(names, "file "+name)
+	}
+	return names, nil
+}
+
+// abbreviate joins the first names, and counts the rest.
+func abbreviate(names []string) string {
+	const maxNames = 6
+	if len(names) > maxNames {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNames], ", "), len(names)-maxNames)
+	}
+	return strings.Join(names, ", ")
+}
+
+// A history is limited to retainedLargeConfigs if its files exceed maxHistoryBytes, or if the compressed text of a
+// configuration exceeds maxSmallTextBytes. Snapshots and backups contain all texts.
+const (
+	retainedLargeConfigs = 10
+	maxHistoryBytes      = 1_000_000_000
+	maxSmallTextBytes    = 100_000
+)
+
+// retention returns how many configurations to retain when one with this content is added.
+func (r *Rollout) retention(content []byte) int {
+	var total int64
+	seen := map[string]bool{}
+	for _, x := range r.history().configs {
+		cached, _ := r.filesOfItems.Load(x.Number)
+		id, _ := cached.(string)
+		m, err := r.files.Manifest(id)
+		if err != nil {
+			continue // the set takes no space here
+		}
+		for _, f := range m.Files {
+			if !seen[f.Sum] {
+				seen[f.Sum] = true
+				total += f.Size
+			}
+		}
+	}
+	if total > maxHistoryBytes || len(content) > maxSmallTextBytes {
+		return retainedLargeConfigs
+	}
+	return retainedConfigs
+}

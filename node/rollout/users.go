@@ -1,0 +1,175 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"quorumta/cluster"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config/fileset"
+	"quorumta/internal/config/scope"
+	"quorumta/node/internal/credential"
+)
+
+const (
+	// revokedItem holds the fingerprints of the credentials that commands have revoked, one per line, oldest first.
+	// Their key is that of the stored files, which witnesses lack. The item outlasts the history and a restore.
+	revokedItem = "revoked credentials"
+	// maxRevoked limits the fingerprints, of which the oldest are dropped.
+	maxRevoked = 15_000
+)
+
+// userChange compares the credentials of a new version with the current ones.
+type userChange struct {
+	before, after credential.Files
+	// key is the key for fingerprints.
+	key []byte
+	// revoked is the content of item, the revokedItem.
+	item    cluster.Item
+	revoked []string
+}
+
+// credentialsOf returns the credentials in the files of a version.
+func (r *Rollout) credentialsOf(ctx context.Context, shared scope.Part) (credential.Files, error) {
+	if err := r.fetchFiles(ctx, shared.Files); err != nil {
+		return nil, err
+	}
+	f, err := r.inspect(shared)
+	if err != nil {
+		return nil, err
+	}
+	return credential.Read(f)
+}
+
+// currentVersion returns the newest stored version or, if the node's file decides, the one that it runs.
+func (r *Rollout) currentVersion(ctx context.Context, h *history) (scope.Part, error) {
+	text, err := r.textOf(ctx, r.current(h))
+	if err != nil {
+		return scope.Part{}, err
+	}
+	return scope.Parse(text)
+}
+
+// compareUsers returns how a version changes the credentials. It needs a full node.
+func (r *Rollout) compareUsers(ctx context.Context, h *history, shared scope.Part) (c userChange, err error) {
+	current, err := r.currentVersion(ctx, h)
+	if err != nil {
+		return c, err
+	}
+	if c.before, err = r.credentialsOf(ctx, current); err != nil {
+		return c, err
+	}
+	if c.after, err = r.credentialsOf(ctx, shared); err != nil {
+		return c, err
+	}
+	c.key = r.files.Key(cmp.Or(current.Files, shared.Files))
+	c.item = r.o.Node.Map().Newest(revokedItem)
+	if c.item.Number == 0 {
+		return c, nil
+	}
+	content, err := r.o.Node.Content(ctx, c.item)
+	c.revoked = strings.Fields(string(content))
+	return c, err
+}
+
+// guardUsers names the users that a valid version changes, and returns the reasons to refuse it.
+func (r *Rollout) guardUsers(ctx context.Context, h *history, q *api.PushRequest, shared scope.Part) (notes, reasons []string) {
+	if r.o.Witness {
+		if shared.Files != r.runningFiles() && r.o.Node.Map().Newest(revokedItem).Number != 0 {
+			reasons = append(reasons, "a witness cannot tell whether this configuration restores removed users; run the command on a full node")
+		}
+		return nil, reasons
+	}
+	c, err := r.compareUsers(ctx, h, shared)
+	if err != nil {
+		return nil, []string{"cannot tell whether this configuration restores removed users: " + err.Error()}
+	}
+	slices.Sort(c.revoked)
+	revived := slices.DeleteFunc(c.after.Without(c.before), func(x credential.Credential) bool {
+		_, found := slices.BinarySearch(c.revoked, x.Fingerprint(c.key))
+		return !found
+	})
+	if len(revived) > 0 {
+		reasons = append(reasons, "this configuration restores the revoked credentials of "+credential.Names(revived)+"; --keep-users keeps the current ones")
+	}
+	if q.Own && !r.unpacks() && r.runningFiles() != "" && len(c.before.Accounts().Without(c.after.Accounts())) > 0 {
+		reasons = append(reasons, "the node's directory lacks users that the cluster has, and may be out of date; --keep-users keeps them")
+	}
+	return credential.Describe(c.before, c.after), reasons
+}
+
+// recordRevocations stores the credentials that a version removes from its files, together with all earlier ones of
+// the same users. This precedes the commit: a record has no effect while its credential is still in use.
+func (r *Rollout) recordRevocations(ctx context.Context, h *history, by string, shared scope.Part) error {
+	c, err := r.compareUsers(ctx, h, shared)
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(c.before, func(name string, _ []credential.Credential) bool {
+		_, kept := c.after[name]
+		return !kept // disabling a whole backend revokes nobody
+	})
+	accounts := map[credential.Credential]bool{}
+	fresh := map[string]bool{}
+	for _, x := range c.before.Without(c.after) {
+		accounts[x.Account()] = true
+		fresh[x.Fingerprint(c.key)] = true
+	}
+	if len(fresh) == 0 {
+		return nil
+	}
+	for _, item := range h.configs {
+		version, err := r.loadItem(ctx, item)
+		if err != nil {
+			return err
+		}
+		earlier, _ := r.credentialsOf(ctx, version) // a version without its files cannot return
+		for _, x := range earlier.Without(c.after) {
+			if accounts[x.Account()] {
+				fresh[x.Fingerprint(c.key)] = true
+			}
+		}
+	}
+	all := slices.DeleteFunc(c.revoked, func(fingerprint string) bool { return fresh[fingerprint] })
+	all = append(all, slices.Sorted(maps.Keys(fresh))...)
+	content := strings.Join(all[max(0, len(all)-maxRevoked):], "\n")
+	return r.o.Node.Keep(ctx, cluster.Item{Name: revokedItem, By: by}, []byte(content), c.item.Number, 1)
+}
+
+// keepUsers returns a version like shared, but with the current content of its files of credentials.
+func (r *Rollout) keepUsers(ctx context.Context, h *history, shared scope.Part) (scope.Part, error) {
+	current, err := r.currentVersion(ctx, h)
+	if err != nil {
+		return shared, err
+	}
+	id := r.directory.State().SetOf(shared.Digest, shared.Files)
+	if r.o.Witness || id == "" || current.Files == "" {
+		return shared, errors.New("--keep-users needs a full node, and configurations that were stored with their files")
+	}
+	c, err := r.compareUsers(ctx, h, shared)
+	if err != nil {
+		return shared, err
+	}
+	stored, err := r.files.Manifest(id)
+	if err != nil {
+		return shared, err
+	}
+	m := *stored
+	m.Files = slices.Clone(m.Files)
+	merged, err := r.files.Add(&m, func(name string) (io.ReadCloser, error) {
+		if _, hasUsers := c.before[name]; hasUsers {
+			return r.files.Open(current.Files, name)
+		}
+		return r.files.Open(id, name)
+	})
+	if err != nil {
+		return shared, fmt.Errorf("cannot keep the current users: %w", err)
+	}
+	return scope.Parse([]byte(fileset.WithID(string(shared.Text), merged)))
+}
