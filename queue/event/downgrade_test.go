@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"quorumta/mail"
 )
@@ -160,6 +161,13 @@ func TestVersion11FieldsAreRemoved(t *testing.T) {
 		downgraded := AtLevel(ApplicationsVersion-1, e.Groups[0])
 		if a, ok := downgraded.Events[0].(*Accepted); ok {
 			a.Encryption = Encryption{} // it cannot be removed, so LevelOf keeps such an event out of the log
+		}
+		if n, ok := downgraded.Events[0].(*Noted); ok {
+			if LevelOf(n) != 12 { // its condition cannot be removed either
+				t.Errorf("LevelOf() of a rewrite = %d, want 12", LevelOf(n))
+			}
+			n.Replaces = ""
+			n.Written = time.Time{}
 		}
 		old := Encode(Entry{Term: e.Term, Groups: []Group{downgraded}})
 		if got, want := hex.EncodeToString(old), strings.TrimSpace(string(text)); got != want {

@@ -214,6 +214,8 @@ func (e *Noted) fields(f *codec.Fields) {
 	codec.String(f, 4, &e.By)
 	codec.String(f, 5, &e.Why)
 	codec.Enum(f, 6, &e.Budget, BudgetExempt)
+	codec.String(f, 7, &e.Replaces)
+	f.Time(8, &e.Written)
 }
 
 // fields encodes or decodes the event.

@@ -1,0 +1,45 @@
+package queue
+
+import (
+	"testing"
+	"time"
+
+	"quorumta/internal/system/encryption"
+	"quorumta/queue/state"
+)
+
+// An application changes or deletes its webhook after the leader has read it for a key rotation.
+func TestRotationDoesNotUndoAChangeToASecret(t *testing.T) {
+	const name = SecretNotePrefix + "shop/events"
+	for _, want := range []string{"original", "changed", ""} {
+		withKeys(t, func(t *testing.T, h *testQueue, _ *Leader, keys *changingKeys) {
+			if err := h.NoteSecret(t.Context(), name, "original"); err != nil {
+				t.Fatal(err)
+			}
+			var read Note
+			_ = h.shards.View(1, func(r state.Reader) { read, _ = state.NoteOf(r, name) })
+			var err error
+			switch want {
+			case "changed":
+				err = h.NoteSecret(t.Context(), name, want)
+			case "":
+				err = h.Unnote(t.Context(), name, "", "")
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second) // virtual time
+			before, _ := h.Noted(name)
+			active := keys.use(encryption.Generate())
+			h.notes.Rewrite(t.Context(), 1, read, sealNote(keys.Ring().Newest(), name, read.Value))
+			time.Sleep(3 * reencryptInterval)
+			after, exists := h.Noted(name)
+			if got, err := h.RevealNote(after); err != nil || got != want || (exists && keyOfNote(after) != active) {
+				t.Errorf("the secret is %q under key %s (%v), want %q under %s", got, keyOfNote(after), err, want, active)
+			}
+			if !after.At.Equal(before.At) {
+				t.Errorf("the rotation moved the entry's time from %v to %v, which would supersede a waiting write", before.At, after.At)
+			}
+		})
+	}
+}
