@@ -115,6 +115,7 @@ func TestEncryptionKeysInARunningCluster(t *testing.T) {
 	waitFor(t, "the witness to drop the password", func(context.Context) bool { return !strings.Contains(fileText(t, witness.Config), "sesame") })
 	checkHasNoWarnings(t, witness.Config)
 	must(t, "cluster", "wait", "--config", witness.Config)
+	checkDigestIsPrivate(t, first, witness)
 	checkEncryptionIsReported(t, first, witness, key.ID)
 	if text := must(t, "cluster", "status", "--config", first.Config); !strings.Contains(text, key.ID+"  active") || strings.Contains(text, "DIFFERS") {
 		t.Errorf("the status must show the active key, and no warning about the witness's configuration:\n%s", text)
@@ -125,8 +126,8 @@ func TestEncryptionKeysInARunningCluster(t *testing.T) {
 	})
 	installKeys(t, second.Config, generateKey(t).Key)
 	expectFailure(t, "still needs key "+key.ID, "reload", "--config", second.Config)
-	if e := status(t, second.Config).Encryption; len(e.Keys[0].Missing) > 0 || e.Pending != "" {
-		t.Errorf("after the failed reload, the keys are %+v, want no change", e)
+	if e := status(t, second.Config).Encryption; len(e.Keys[0].Missing) > 0 || !slices.Equal(e.Keys[0].MemoryOnly, []string{"n2"}) {
+		t.Errorf("after the failed reload, the keys are %+v, want n2 to keep its key in memory", e)
 	}
 	if err := errors.Join(second.Stop(t.Context()), second.Start()); err != nil {
 		t.Fatal(err)
@@ -147,6 +148,8 @@ func TestEncryptionKeysInARunningCluster(t *testing.T) {
 		return len(s.Nodes[0].LeaderOf) == len(s.Shards) && s.Encryption != nil && slices.Equal(s.Encryption.Keys[0].Missing, []string{"n2"}) &&
 			slices.ContainsFunc(s.Alerts, func(a api.Alert) bool { return a.Name == "QuorumtaEncryptionKeyMissing" })
 	})
+	expectFailure(t, "lack an encryption key", "cluster", "drain", "n1", "--config", second.Config)
+	expectFailure(t, "no other running node has encryption key", "cluster", "remove", "n1", "--config", second.Config)
 	expectFailure(t, "n1 has it", "encryption", "abandon-key", key.ID, "--config", second.Config)
 	writeSecret(t, pushed, strings.Replace(fmt.Sprintf(inlineSecretConfig, o.Smarthost), "sesame", "sesame-2", 1))
 	must(t, "cluster", "config", "push", pushed, "--config", second.Config)
@@ -162,6 +165,13 @@ func TestEncryptionKeysInARunningCluster(t *testing.T) {
 	if !strings.Contains(fileText(t, second.Config), "sesame-2") || strings.Contains(fileText(t, witness.Config)+fileText(t, late.Config), "sesame") {
 		t.Error("the second push must reach the node without the key, and no witness")
 	}
+	full, err := c.Join(t.Context(), "n5", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text := fileText(t, full.Config); !strings.Contains(text, `"key_file":"encryption.keys"`) || strings.Contains(text, key.Key) {
+		t.Errorf("a joining node must get the name of the key file, and no key:\n%s", text)
+	}
 }
 
 // checkEncryptionIsReported checks the audit log and the witness's status after encryption has been turned on and the
@@ -174,7 +184,7 @@ func checkEncryptionIsReported(t *testing.T, full, witness *proc.Node, keyID str
 			return full.Query(ctx, &found, "audit", words) == nil && len(found.Records) > 0
 		})
 	}
-	if text := must(t, "cluster", "status", "--config", witness.Config); strings.Contains(text, "not compared") {
+	if text := must(t, "cluster", "status", "--config", witness.Config); strings.Contains(text, "not compared") || strings.Contains(text, "DIFFERS") {
 		t.Errorf("the witness blames healthy nodes:\n%s", text)
 	}
 }
@@ -200,6 +210,10 @@ func TestRestoreChecksEncryptionKeys(t *testing.T) {
 	}
 	if text := fileText(t, backup); strings.Contains(text, files.password) || strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, `"content":"H4sI`) {
 		t.Error("the backup contains a password, a private key or a configuration")
+	}
+
+	if strings.Contains(fileText(t, backup), status(t, first.Config).Configurations[0].Digest) {
+		t.Error("the backup contains the configuration's digest")
 	}
 
 	restored := startPreparedCluster(t, o, func(t *testing.T, dir string) {
