@@ -45,6 +45,7 @@ const (
 	ForHost    = "host"       // the host is known to be failing
 	ForTime    = "time"       // the next attempt under the retry rule
 	ForDate    = "date"       // the sender requested future release (RFC 4865)
+	ForKey     = "key"        // the node lacks the message's encryption key
 	ForSweep   = "sweep"      // the next scan for due messages
 )
 
@@ -57,6 +58,8 @@ type Case struct {
 	// routed.
 	Jobs    []Job
 	Routing bool
+	// LacksKey is set if the node cannot decrypt the message.
+	LacksKey bool
 	// Parked is the suspended destination that the message is waiting for, or nil.
 	Parked      *site.Site
 	Suspensions *suspension.Watcher
@@ -101,6 +104,9 @@ func (c *Case) explainRecipient(n uint32) Waiting {
 	c.addDeliverBy(&w)
 	job := slices.IndexFunc(c.Jobs, func(j Job) bool { return slices.Contains(j.Recipients, n) })
 	switch now := c.Now; {
+	case c.LacksKey:
+		w.For = ForKey
+		w.Why = c.Message.Accepted.Encryption.Key.String()
 	case r.Phase == state.Held:
 		w.For, w.Why = ForRelease, c.Message.WhyHeld(n)
 	case c.Message.Held:
