@@ -91,6 +91,7 @@ func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (r CheckResult,
 		for _, text := range hostWarnings(f) {
 			write(&r.Warnings, o.Path+": "+text)
 		}
+		write(&r.Warnings, directoryWarnings(f)...)
 		write(&r.Warnings, rules.EndingClients(f, time.Now())...)
 		write(&r.FailingTokens, failingTokens(ctx, f)...)
 		faults, warnings := checkEncryptionKeys(ctx, f)

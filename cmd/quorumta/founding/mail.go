@@ -162,7 +162,7 @@ func (c *Command) certifyJoinedNode(ctx context.Context, w io.Writer, path strin
 		}
 		return true, nil
 	default:
-		fmt.Fprintf(w, "the cluster's ACME certificate is not valid for %s; if clients connect by that name, add it to acme.certificates and push the configuration\n", f.Hostname)
+		fmt.Fprintf(w, "the cluster's ACME certificate is not valid for %s; if clients connect by that name, add it to acme.certificates and run quorumta apply\n", f.Hostname)
 	}
 	return false, nil
 }

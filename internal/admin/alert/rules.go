@@ -330,14 +330,14 @@ var SecondaryRules = []Rule{
 		Name: "QuorumtaConfigurationDiffers", For: 10 * time.Minute,
 		When:      Condition{Metric: "quorumta_config_differs", Comparison: Above},
 		Summary:   "The node is not running the most recently pushed configuration",
-		Action:    "Run quorumta cluster status to see why. Push the configuration again, or make the same change on the other nodes.",
+		Action:    "Run quorumta cluster status to see why. If the node has edits, run quorumta apply or quorumta apply --discard there.",
 		DocAnchor: "settings-differ-between-nodes",
 	},
 	{
 		Name: "QuorumtaFileDrift", For: 5 * time.Minute,
 		When:      Condition{Metric: "quorumta_config_file_drift", Comparison: Above},
 		Summary:   "The file {file} is {problem} on this node",
-		Action:    "Run quorumta cluster status to compare the nodes. Install the same file on all of them, or push the directory that contains it.",
+		Action:    "Run quorumta cluster status to compare the nodes. Run quorumta apply on the node with the right file or, if its path is absolute, install it on all of them.",
 		DocAnchor: "settings-differ-between-nodes",
 	},
 	{

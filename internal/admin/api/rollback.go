@@ -35,7 +35,7 @@ func PlanRollback(all []Pushed, u *Unconfirmed) (number uint64, reject bool, err
 	case u != nil:
 		return 0, false, fmt.Errorf("configuration %d has already been rolled back (%s), %s", u.Number, u.RollbackReason, advice)
 	case len(all) < 2:
-		return 0, false, errors.New("there is no earlier pushed configuration to roll back to; to undo the first push, push the copy that a node saved next to its configuration file FILE: quorumta cluster config push FILE.before")
+		return 0, false, errors.New("there is no earlier pushed configuration to roll back to; to undo the first push, push the copy that an unedited node saved next to its configuration file FILE: quorumta cluster config push FILE.before")
 	}
 	if m := rollbackSuffix.FindStringSubmatch(all[len(all)-1].By); m != nil {
 		return 0, false, fmt.Errorf("configuration %s has already been rolled back, %s", m[1], advice)

@@ -161,7 +161,7 @@ func (t *Taker) Run(ctx context.Context) error {
 		close(t.done)
 		return nil
 	case err != nil:
-		t.log.Error("cannot read the previous cluster's configurations and certificates: push the configuration again", "file", t.path, "error", err)
+		t.log.Error("cannot read the previous cluster's configurations and certificates: run quorumta apply", "file", t.path, "error", err)
 		close(t.done)
 		return nil
 	}

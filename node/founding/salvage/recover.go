@@ -140,7 +140,7 @@ func RecoverWith(f *config.File, o Options) (*Recovered, error) {
 	}
 	items, err := exportItems(from, old, &before)
 	if err != nil {
-		o.Progress(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; push the configuration again (%v)", err))
+		o.Progress(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; run quorumta apply (%v)", err))
 	}
 	if err := errors.Join(from.remove(), r.copyUnsettled(), r.leaveAuditRecords(out.auditRecords(o)...)); err != nil {
 		return nil, err

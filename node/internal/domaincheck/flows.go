@@ -162,7 +162,7 @@ func (p *profiler) addKeys(f *flow, s sample, author mail.Address) {
 			f.Keys = append(f.Keys, key)
 		case err != nil && !varies:
 			p.note(failed(checkDKIM, "Rule %s cannot sign mail from %s, which is therefore deferred: %v.", rule.Name, f.Author, err).
-				advise("Install the key on this node, or push it with the configuration."))
+				advise("Install the key on this node and run quorumta apply."))
 		}
 	}
 }

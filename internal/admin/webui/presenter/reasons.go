@@ -78,7 +78,7 @@ func isRemoteKind(kind string) bool {
 func advice(kind, reply string) string {
 	switch {
 	case kind == "auth_failed":
-		return "Correct the user name and password for this host in the configuration and reload it, then retry the queued mail."
+		return "Correct the user name and password for this host in the configuration and run quorumta apply, then retry the queued mail."
 	case kind == "tls" || kind == "tls_required":
 		return "Check the host’s STARTTLS support and certificate against the router’s tls setting, then retry the queued mail."
 	case kind == "internal":
