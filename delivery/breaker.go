@@ -62,11 +62,14 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 	work := s.Breaker().Poll(func(k breaker.Key) breaker.State {
 		if m == nil || m.Accepted.ID != k.ID {
 			q, m = d.findMessage(k.ID)
+			if q == nil {
+				m = d.findDelegated(k.ID)
+			}
 		}
 		switch {
 		case m == nil || m.Held || int(k.N) >= len(m.Recipients) || !m.Recipients[k.N].Phase.Open():
 			return breaker.Gone
-		case m.Recipients[k.N].Phase == state.Pending && m.Recipients[k.N].Due.After(q.Now()):
+		case q != nil && m.Recipients[k.N].Phase == state.Pending && m.Recipients[k.N].Due.After(q.Now()):
 			return breaker.Deferred
 		}
 		return breaker.Busy

@@ -20,6 +20,7 @@ import (
 	"quorumta/delivery/crew"
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/failures"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/loopguard"
 	"quorumta/delivery/meters"
@@ -59,6 +60,8 @@ type Options struct {
 	// Failures is the cluster-wide table of failing hosts. Run exchanges it with other nodes. If nil, a
 	// node-local table is used.
 	Failures *failures.Table
+	// Peers lets other replicas deliver the mail that fails on this node, and the reverse. It may be nil.
+	Peers Peers
 	// Sites holds the EHLO name, TLS roots, timeouts and limits for destinations. Its clock defaults to Now.
 	Sites  site.Options
 	Limits Limits
@@ -201,6 +204,13 @@ type Deliverer struct {
 	leaders     leaderSet
 	suspensions *suspension.Watcher
 	routingLimits
+	// causes holds the failures for which this node asks helpers. retryRefused is set when a helper has overcome a
+	// refusal for which other mail may be waiting.
+	causes       *delegation.Table
+	retryRefused atomic.Bool
+	// helping runs the tasks of other leaders, and helpedShards holds the time.Time of each shard's last one.
+	helping      *delegation.Server
+	helpedShards sync.Map
 	// refilling is set while a refill is running.
 	refilling atomic.Bool
 
@@ -229,6 +239,10 @@ func New(o Options) (*Deliverer, error) {
 		}, o.Now),
 		routingLimits: routingLimits{routing: semaphore.NewWeighted(int64(o.Limits.Routing)), gate: newGate(max(1, o.Limits.Routing/16), max(1, o.Limits.Routing*3/4))},
 	}
+	delegating := d.setUpDelegation()
+	if err := meters.ObserveNodeFaults(o.Meter, o.Process.Node, d.nodeFaults); err != nil {
+		return nil, err
+	}
 	var err error
 	d.meters, err = meters.New(o.Meter, outcome.Words())
 	d.failures.Table = o.Failures
@@ -240,7 +254,7 @@ func New(o Options) (*Deliverer, error) {
 		return nil, err
 	}
 	d.suspensions = suspension.NewWatcher(suspension.Options{
-		Notes: o.Queue, Domains: o.Domains, Accounts: o.Accounts,
+		Node: o.Process.Node, Notes: o.Queue, Domains: o.Domains, Accounts: o.Accounts,
 		Changes: func() {
 			d.sites.SetLessons(d.suspensions.Learnt)
 			d.window.Unpark()
@@ -254,7 +268,7 @@ func New(o Options) (*Deliverer, error) {
 		Suspensions: d.suspensions, Failures: o.Failures, Meters: d.meters,
 		Recorders: &d.recorders, Records: d.records,
 		Idle: o.Limits.Idle, Messages: o.Limits.Messages,
-		Now: o.Now, Log: o.Log, Tracer: o.Tracer, Propagator: o.Propagator,
+		Now: o.Now, Log: o.Log, Tracer: o.Tracer, Propagator: o.Propagator, Delegation: delegating,
 	})
 	d.SetRules(o.Rules)
 	d.o.Rules = Rules{} // do not keep the initial rules alive after a reload; they may be large
@@ -290,7 +304,9 @@ func (d *Deliverer) SetRules(r Rules) {
 	}
 	if old := d.rules.Swap(&r); old != nil && !r.Router.SameNextHops(old.Router) {
 		d.sites.Supersede()
+		d.causes.Clear()
 	}
+	d.causes.Resume(nil)
 	d.workers.SetRules(worker.Rules{Router: r.Router, Outgoing: r.Outgoing, Known: r.Known, Rules: r.outcomes()})
 	d.meters.Expect(slices.Collect(maps.Keys(r.Transports))...)
 	d.failures.Expire(r.Retry.Options().Remember)
@@ -315,6 +331,8 @@ func (d *Deliverer) Run(ctx context.Context) error {
 	background.Go(func() { d.probeCauses(backgroundCtx) })
 	background.Go(func() { d.suspensions.Run(backgroundCtx) })
 	background.Go(func() { d.o.Sites.WarmUp.Run(backgroundCtx) })
+	background.Go(func() { d.checkDelegated(backgroundCtx) })
+	d.helping.Open()
 	err := d.o.Queue.RunLeaders(ctx, d.serveShard)
 
 	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.o.Limits.Drain)
@@ -323,6 +341,7 @@ func (d *Deliverer) Run(ctx context.Context) error {
 	stop()
 	background.Wait()
 	late := time.AfterFunc(recordTimeout, d.cancelRecords)
+	d.helping.Wait()
 	d.recorders.Wait()
 	d.workers.Close() // the last routing task may have started a worker, which exits at once
 	late.Stop()
@@ -334,6 +353,7 @@ func (d *Deliverer) Run(ctx context.Context) error {
 // closed: attempts that have not sent the final dot are returned to the queue, and those awaiting the reply to
 // it are marked in doubt. Delivery cannot be restarted.
 func (d *Deliverer) Drain(ctx context.Context) {
+	d.helping.Drain()
 	d.window.Close()
 	d.workers.Drain(ctx)
 }

@@ -31,11 +31,15 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 	c := explain.Case{
 		Message: m, Now: q.Now(), Parked: d.window.Parked(key), Suspensions: d.suspensions, Failures: d.failures.Table,
 		Plan: func(n uint32) retry.Plan { return d.retryPlan(q, m, n) }, Warnings: d.rules.Load().Warnings,
-		Order: d.lookupSuspension,
+		Order: d.lookupSuspension, LacksKey: q.LacksKey(&m.Accepted),
 	}
 	jobs, routing := d.window.Where(key)
 	for _, j := range jobs {
-		c.Jobs = append(c.Jobs, explain.Job{Recipients: j.Recipients, Site: j.Lane.Site})
+		job := explain.Job{Recipients: j.Recipients, Site: j.Lane.Site}
+		if j.Ticket != nil {
+			job.Delegated = j.Ticket.Subject + ": " + j.Ticket.Reason
+		}
+		c.Jobs = append(c.Jobs, job)
 	}
 	c.Routing = routing
 	return c.Waiting(), true

@@ -174,6 +174,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 		case <-d.o.Queue.Granted():
 		case <-tick.C:
 			d.divertJobs()
+			d.workers.DelegateBacklog()
 			d.startRefill(ctx)
 			for _, j := range d.window.TakeStuck(200, d.maxWait()) {
 				d.recorders.Go(func() { d.workers.Postpone(j) })

@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
@@ -39,6 +40,8 @@ type preparation struct {
 	by        *site.Site
 	// suspicion says whether the message may have crashed other processes.
 	suspicion queue.Suspicion
+	// session is set if this node prepares the message as a helper. leader is then only a follower.
+	session *delegation.Session
 	// span is the span of the routing.
 	span trace.SpanContext
 }
@@ -78,6 +81,8 @@ func (p *preparation) run(ctx context.Context) (again bool) {
 	p.due = p.suspensions.Free(p.m, p.due)
 	p.suspended = dueCount - len(p.due)
 
+	p.deadline = p.Deliverer.deadline(p.leader, p.m)
+	p.due = p.delegateSlowRoutes(p.due)
 	places := p.routeTraced(ctx)
 	if ctx.Err() != nil {
 		return false
@@ -86,7 +91,6 @@ func (p *preparation) run(ctx context.Context) (again bool) {
 		p.recordUnrouted(places.Ended)
 		again = p.expand(ctx, places.Expanded)
 	}
-	p.deadline = p.Deliverer.deadline(p.leader, p.m)
 	for i := range places.Groups {
 		p.makeJobs(&places.Groups[i])
 	}
@@ -114,14 +118,17 @@ func (d *Deliverer) routeAll(ctx context.Context, leader recipient.Opener, m *st
 	return rules.Sort(ctx, leader, m, recipients)
 }
 
-// recordUnrouted commits the outcome of recipients that routing has failed or deferred.
+// recordUnrouted commits the outcome of recipients that routing has failed or deferred, unless other nodes must be
+// asked first.
 func (p *preparation) recordUnrouted(ended []sorting.Ended) {
 	for _, e := range ended {
 		// Split the recipients so that each DSN stays small enough to send.
 		for part := range slices.Chunk(e.List, p.o.Limits.Recipients) {
 			a := p.newAttempt()
 			a.Handling = e.Handling
-			a.Record(unroutedVerdicts(part))
+			if rest := p.delegateUnrouted(a, part); len(rest) > 0 {
+				a.Record(unroutedVerdicts(rest))
+			}
 		}
 	}
 }
@@ -165,13 +172,17 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 		p.suspended += len(g.Recipients)
 		return
 	}
-	if p.leader != nil && upstreams == nil {
-		g.Recipients = p.deferIfHostsFailing(*g)
-	}
-	job := window.Job{
-		Key: p.key, Application: p.m.Accepted.Owner(), Sender: p.m.Accepted.Envelope.From.String(), Priority: p.m.Accepted.Envelope.Priority,
-		Accepted: p.m.At, Deadline: p.deadline, WaysOut: upstreams, Routed: window.Routed{Span: p.span, At: time.Now()},
-		Suspicion: p.suspicion,
+	job := p.newJob()
+	job.WaysOut = upstreams
+	if p.leader != nil && p.session == nil {
+		first := &p.m.Recipients[g.Recipients[0]]
+		if ticket := p.workers.KnownFailure(&job, s, p.m.Accepted.Envelope.From, first.Address, first.Tries > 0); ticket != nil {
+			p.delegateAll(g.Recipients, ticket)
+			return
+		}
+		if upstreams == nil {
+			g.Recipients = p.deferIfHostsFailing(*g)
+		}
 	}
 	if len(p.m.Recipients) <= p.o.Limits.Recipients { // waiting jobs must not keep large messages in memory
 		job.Plan = &window.Plan{Message: p.m, Target: g.Target, Router: g.Router, At: p.read}
@@ -193,6 +204,15 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 		if p.window.Add(&j, s) {
 			p.workers.Start(j.Lane)
 		}
+	}
+}
+
+// newJob returns a job for the message, without recipients.
+func (p *preparation) newJob() window.Job {
+	a := &p.m.Accepted
+	return window.Job{
+		Key: p.key, Application: a.Owner(), Sender: a.Envelope.From.String(), Priority: a.Envelope.Priority, Accepted: p.m.At,
+		Deadline: p.deadline, Routed: window.Routed{Span: p.span, At: time.Now()}, Suspicion: p.suspicion, Session: p.session,
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/delivery/failures"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/sorting"
@@ -143,6 +144,9 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 	switch {
 	case len(all.Ended) > 0 && all.Ended[0].List[0].Decision.Kind != route.Fail:
 		d.scheduleProbe(due.Cause, noRoute)
+		if x := &all.Ended[0].List[0].Decision; x.DependsOnNode() && !d.rules.Load().Router.UsesMX(x.Router) {
+			d.retryWithHelpers(ctx, q, due, routingCause(m, due.Recipient))
+		}
 		return
 	case len(all.Groups) == 0: // the recipient now fails permanently or is expanded
 		d.markRecovered(due.Cause)
@@ -159,6 +163,9 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 		return
 	}
 	d.probeSites(ctx, due, g, m)
+	if _, failing := d.siteOf(g, m).Failing(); failing {
+		d.retryWithHelpers(ctx, q, due, delegation.Cause{Key: g.Target.Key})
+	}
 }
 
 // probeSites connects to the destinations of g until one accepts a session, and updates the cause accordingly.

@@ -58,5 +58,6 @@ func (d *Deliverer) Retry(hosts map[string]bool) {
 // retryLocally clears this node's backoff for the hosts and probes them now.
 func (d *Deliverer) retryLocally(hosts map[string]bool) {
 	d.sites.Resume(hosts)
+	d.causes.Resume(d.matchSites(hosts))
 	d.failures.waiting.CheckNow(hosts, d.o.Now())
 }

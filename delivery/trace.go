@@ -40,7 +40,7 @@ func (p *preparation) routeTraced(ctx context.Context) sorting.Places {
 // traceQueueTime records how long the first due recipient has been in the queue since it was last worked on,
 // and why. If this leader has taken the message over in that time, the span has a takeover event.
 func (p *preparation) traceQueueTime(ctx context.Context) {
-	if len(p.due) == 0 {
+	if len(p.due) == 0 || p.session != nil {
 		return
 	}
 	r, since, reason := &p.m.Recipients[p.due[0]], p.m.At, "new"

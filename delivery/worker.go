@@ -19,8 +19,10 @@ var _ worker.Dispatcher = (*Deliverer)(nil)
 func (d *Deliverer) Office(o window.Office) *queue.Leader { return d.leaders.get(o) }
 
 // MayDeliver implements worker.Dispatcher. It reports whether the store is healthy and the leader's lease is
-// valid.
-func (d *Deliverer) MayDeliver(q *queue.Leader) bool { return d.o.May(q.Shard(), q.Term()) }
+// valid. For a helper, the leader checks that itself.
+func (d *Deliverer) MayDeliver(q *queue.Leader) bool {
+	return q.IsFollower() || d.o.May(q.Shard(), q.Term())
+}
 
 // Reroute implements worker.Dispatcher. It routes the recipients again, since addresses may have changed while
 // the job waited, and reports whether all of them still go to s.

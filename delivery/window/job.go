@@ -5,6 +5,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/mail"
@@ -50,6 +51,9 @@ type Job struct {
 	Routed Routed
 	// Suspicion says whether the message may have crashed other processes.
 	Suspicion queue.Suspicion
+	// Ticket is set if other nodes are to carry out the job. Session is set if this node does so for another one.
+	Ticket  *delegation.Ticket
+	Session *delegation.Session
 	// Lane is set by Add.
 	Lane *Lane
 	// since is when the job started waiting, and arrived is when it entered this lane.
@@ -91,6 +95,9 @@ type Lane struct {
 	gaps map[gapKey]Gap
 	// divertible is set once the lane has had a job with other upstreams.
 	divertible bool
+	// delegates is set if the jobs have tickets. Site then only limits the workers. public is set if the tickets
+	// concern a third party.
+	delegates, public bool
 }
 
 // handToIdle gives j to the most recently idle worker. It returns false if none is idle.

@@ -1,7 +1,7 @@
 package window
 
 // Where returns a message's jobs and reports whether it is being routed. Callers may read only the jobs'
-// Recipients and Lane.
+// Recipients, Lane, WaysOut, Ticket and Session.
 func (w *Window) Where(k Key) (jobs []*Job, routing bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -51,7 +51,9 @@ type Window struct {
 
 	// waiting counts the jobs in lanes, and workers the granted worker slots.
 	waiting, workers int
-	closed           bool
+	// delegators counts the workers of lanes that delegate.
+	delegators int
+	closed     bool
 	// workerExited is signaled when a worker exits.
 	workerExited chan struct{}
 	// sweeps counts the requested sweeps. sweep is closed and replaced on each request.
@@ -139,6 +141,11 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e := w.entries[j.Key]
+	if e == nil && j.Session != nil { // the shard's leader tracks the message
+		e = &entry{}
+		w.entries[j.Key] = e
+		defer w.removeIfIdleLocked(j.Key, e)
+	}
 	if w.closed || e == nil {
 		return false
 	}
@@ -156,6 +163,7 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 	if w.waiting >= maxPlans {
 		j.Plan = nil
 	}
+	w.entries[j.Key] = e // making space may have dropped its last job
 	e.jobs = append(e.jobs, j)
 	l.queue.push(j)
 	w.waiting++
@@ -168,7 +176,7 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 func (w *Window) assignLocked(j *Job, s *site.Site) *Lane {
 	l := w.lanes[s.Key()]
 	if l == nil {
-		l = &Lane{Site: s}
+		l = &Lane{Site: s, delegates: j.Ticket != nil, public: j.Ticket != nil && j.Ticket.Public}
 		w.lanes[s.Key()] = l
 	}
 	j.Lane, j.arrived = l, w.now()
@@ -184,6 +192,9 @@ func (w *Window) assignLocked(j *Job, s *site.Site) *Lane {
 //   - 3/16 are withheld from destinations not yet reached, and 4/16 from failing ones. Thousands may be
 //     unresponsive, or recover, at the same time.
 func (w *Window) acquireWorkerLocked(l *Lane) bool {
+	if l.delegates {
+		return w.acquireDelegatorLocked(l)
+	}
 	kept := 0
 	if l.workers > 0 {
 		kept = 2
@@ -279,7 +290,11 @@ func (w *Window) NextUnless(l *Lane, wait time.Duration, ready func() bool) *Job
 // Ended releases the slot of a worker that has exited.
 func (w *Window) Ended(l *Lane) {
 	w.mu.Lock()
-	w.workers--
+	if l.delegates {
+		w.delegators--
+	} else {
+		w.workers--
+	}
 	l.workers--
 	w.mu.Unlock()
 	select {
@@ -295,7 +310,7 @@ func (w *Window) Stirred() <-chan struct{} { return w.workerExited }
 func (w *Window) Requeue(j *Job) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed || !w.held[j.Office] {
+	if w.closed || (!w.held[j.Office] && j.Session == nil) {
 		w.doneLocked(j)
 		return
 	}

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/delivery/egress"
 	"quorumta/delivery/failures"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/recipient"
@@ -56,6 +57,17 @@ type Attempt struct {
 	// singleUse is set if the connection is only for this message. A lower-preference host receives only mail
 	// that other hosts have deferred, and every message gets its own chance of TLS.
 	singleUse bool
+	// site is the destination, or nil if routing found none, and stage is how far the attempt has got there.
+	site  *site.Site
+	stage delegation.Stage
+	// parts has a channel for each earlier host, which is closed once the outcomes there are recorded.
+	parts []chan struct{}
+
+	// session is set if this node makes the attempt as a helper, under the number sessionAttempt. delegated is set on
+	// the leader's counterpart of such an attempt.
+	session        *delegation.Session
+	sessionAttempt int
+	delegated      event.Delegation
 
 	pool       *Pool
 	leader     *queue.Leader
@@ -160,8 +172,12 @@ func (a *Attempt) Facts(i int) *policy.Facts {
 // beginClaim proposes the claim without waiting for it, so that the commit overlaps with the SMTP dialogue.
 func (a *Attempt) beginClaim() {
 	a.proposed = true
+	if a.session != nil {
+		a.claimErr = a.askForClaim()
+		return
+	}
 	_, a.claimSpan = a.ChildSpan(a.pool.o.Records, "queue.claim")
-	a.claiming, a.claimErr = a.leader.Begin(a.Message.Accepted.ID, a.recipients)
+	a.claiming, a.claimErr = a.leader.BeginDelegated(a.Message.Accepted.ID, a.recipients, a.delegated)
 	if a.claimErr != nil {
 		tracing.End(a.claimSpan, a.claimErr)
 	}
@@ -198,6 +214,9 @@ func (unhealthyStoreError) Unwrap() error { return queue.ErrLeadershipLost }
 func (a *Attempt) fencingCheck() error {
 	if err := a.awaitClaim(); err != nil {
 		return err
+	}
+	if a.session != nil {
+		return a.askForPermit()
 	}
 	if !a.pool.o.Dispatcher.MayDeliver(a.leader) {
 		return unhealthyStoreError{}

@@ -97,5 +97,15 @@ func (w *worker) recordPart(a *Attempt, verdicts []outcome.Verdict) {
 	}
 	a.settled += len(verdicts)
 	w.learnFrom(verdicts)
-	w.o.Recorders.Go(func() { own.Record(verdicts) })
+	ticket := w.planDelegation(&own, verdicts)
+	job := *w.job
+	done := make(chan struct{})
+	a.parts = append(a.parts, done)
+	w.o.Recorders.Go(func() {
+		defer close(done)
+		own.Record(verdicts)
+		if ticket != nil {
+			w.Delegate(job, ticket)
+		}
+	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"quorumta/delivery/crew"
 	"quorumta/delivery/failures"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/meters"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
@@ -22,6 +23,7 @@ import (
 	"quorumta/delivery/suspension"
 	"quorumta/delivery/window"
 	"quorumta/internal/policy/providers"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -42,7 +44,7 @@ type Dispatcher interface {
 	PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool)
 }
 
-// Options configures a Pool. All fields except Propagator are required.
+// Options configures a Pool. All fields except Propagator and Delegation are required.
 type Options struct {
 	Dispatcher Dispatcher
 	// Process identifies this run of the node in claims.
@@ -66,6 +68,7 @@ type Options struct {
 	Tracer   trace.Tracer
 	// Propagator writes the trace context for the next hop; nil means W3C Trace Context.
 	Propagator propagation.TextMapPropagator
+	Delegation DelegationOptions
 }
 
 // Rules is the reloadable configuration for attempts.
@@ -88,6 +91,8 @@ type Pool struct {
 	waiters    waiters
 	stalls     stalls
 	suspects   isolation
+	// delegationLanes supplies the stand-in destinations of the lanes that delegate.
+	delegationLanes *site.Set
 	// workCtx is canceled by abort to abort the attempts in flight.
 	workCtx context.Context
 	abort   context.CancelFunc
@@ -96,7 +101,11 @@ type Pool struct {
 
 // New returns a pool without workers. Call SetRules before starting any.
 func New(o Options) *Pool {
+	if o.Delegation.Causes == nil {
+		o.Delegation.Causes = delegation.NewTable(o.Now, o.Log)
+	}
 	p := &Pool{o: o}
+	p.delegationLanes = site.New(site.Options{Initial: delegatorsPerCause, Concurrency: delegatorsPerCause, Now: o.Now})
 	p.workCtx, p.abort = context.WithCancel(context.Background())
 	return p
 }
@@ -106,6 +115,11 @@ func (p *Pool) SetRules(r Rules) { p.rules.Store(&r) }
 
 // Share caches m for later attempts if it has very many recipients.
 func (p *Pool) Share(m *state.Message) { p.mailings.store(m) }
+
+// Read returns a message for work on some of its recipients, using that cache. It must not be modified.
+func (p *Pool) Read(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+	return p.mailings.read(q, id, recipients)
+}
 
 // Start starts a worker for the lane, using a slot that the window has already granted.
 func (p *Pool) Start(l *window.Lane) {

@@ -3,6 +3,7 @@ package worker
 import (
 	"time"
 
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/window"
 )
@@ -19,6 +20,8 @@ func (p *Pool) Postpone(j *window.Job) {
 		a.Handling = *j.Handling
 	}
 	a.setHost(cause)
+	a.site = j.Lane.Site
+	a.stage = delegation.Connecting
 	j.Lane.Site.RecordWaiting(a.Message, a.recipients[0])
 	a.continueJobTrace(j)
 	a.hosts, a.ownRetryTime = j.Lane.Site.Hosts(), j.WaysOut != nil

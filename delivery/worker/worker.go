@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/codes"
@@ -13,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"quorumta/delivery/failures"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
@@ -43,7 +43,8 @@ type worker struct {
 	conn     transport.Conn
 	// sentOnConn counts the messages sent over conn.
 	sentOnConn int
-	// history is that of the current attempt.
+	// job and history are those of the current attempt.
+	job     *window.Job
 	history failover.History
 	// message is the message being sent. sent is set if it counts against the host's rate limit; one that we
 	// abandoned before the dot does not.
@@ -98,11 +99,14 @@ func (w *worker) runTask(t task) (connected bool) {
 		w.releaseClaimAfterPanic(t.attempt)
 	})
 	switch {
+	case t.job.Ticket != nil:
+		w.runDelegated(t.job)
+		return true
 	case t.attempt == nil:
 		if t = w.prepareTask(t.job); t.attempt == nil {
 			return true
 		}
-	case w.o.Dispatcher.Office(t.job.Office) == nil || !w.awaitMayDeliver(t.attempt.leader) || t.attempt.overdue() || !w.stillDeliverable(t):
+	case !w.isCurrent(t.job) || !w.awaitMayDeliver(t.attempt.leader) || t.attempt.overdue() || !w.stillDeliverable(t):
 		w.requeue(t)
 		return true
 	default:
@@ -177,6 +181,9 @@ const freshFor = time.Second
 // readJob returns an attempt for the job's recipients that are still due, or nil if there are none. If plan is
 // not nil it must be fresh, and its message is used without rereading.
 func (p *Pool) readJob(j *window.Job, plan *window.Plan) *Attempt {
+	if j.Session != nil {
+		return p.newHelperAttempt(j)
+	}
 	q := p.o.Dispatcher.Office(j.Office)
 	if q == nil {
 		return nil
@@ -216,12 +223,18 @@ func (p *Pool) reroute(ctx context.Context, a *Attempt, s *site.Site) bool {
 // deliver sends the message over the current or a new connection, follows the steps that failover.Next
 // returns, and records the outcome. It returns false if the worker must exit.
 func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
+	w.job = j
+	a.site = w.lane.Site
 	w.beginHistory(a, j.WaysOut != nil)
 	for reused := w.conn != nil; ; reused = false {
 		if w.conn == nil && !w.connect(ctx, a, j) {
 			return false
 		}
 		x := w.transact(ctx, a, reused)
+		a.stage = delegation.Transaction
+		if a.unsent {
+			a.stage = delegation.Signing
+		}
 		step := w.decide(x.try)
 		if step.Do == failover.Reconnect {
 			w.sent = false
@@ -313,6 +326,7 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 		}
 	}
 	a.setHost(*failure)
+	a.stage = delegation.Connecting
 	a.failed = a.failedHostKeys(failure)
 	trace.SpanFromContext(ctx).SetStatus(codes.Error, failure.Reply.Text)
 	if kind == outcome.Returned && !a.proposed {
@@ -476,12 +490,18 @@ func (w *worker) recordAsync(a *Attempt, j *window.Job, verdicts []outcome.Verdi
 	if last == failover.OtherUpstream {
 		rerouted = w.planHandover(a, j, verdicts)
 	}
+	ticket := w.planDelegation(a, verdicts)
 	w.o.Recorders.Go(func() {
 		defer close(done)
 		again := a.Record(verdicts)
 		w.handOver(j, rerouted)
-		if !again.IsZero() && !slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.Soon }) { // an early retry waits for the backoff
-			w.lane.Site.Wanted(w.toLocalTime(a.leader, again))
+		if ticket != nil {
+			w.Delegate(*j, ticket)
+		} else {
+			a.shortenBackoff(verdicts, again)
+		}
+		for _, recorded := range a.parts {
+			<-recorded
 		}
 		w.unrecorded.Release(a.weight)
 		if a.more || len(a.recipients)+a.settled < len(j.Recipients) {

@@ -288,6 +288,13 @@ var SecondaryRules = []Rule{
 		DocAnchor: "why-a-message-is-deferred",
 	},
 	{
+		Name:      "QuorumtaNodeCannotDeliver",
+		When:      Condition{Metric: "quorumta_delivery_delegated_seconds", Comparison: Above},
+		Summary:   "Node {leader} cannot deliver, and {helper} delivers in its place: {cause}: {reason}",
+		Action:    "Compare the two nodes' firewall rules, resolvers, CA certificates, keys and sockets, and check the next hop's allow list. The node resumes by itself once it is repaired.",
+		DocAnchor: "one-node-cannot-deliver",
+	},
+	{
 		Name: "QuorumtaNextHostAway", Critical: true,
 		When: Condition{
 			Metric: "quorumta_delivery_site_failing_seconds", Where: []Match{{Label: "named", Values: []string{"true"}}}, Comparison: Above, Limit: 180,

@@ -40,6 +40,9 @@ var models = []model{{
 		"BUG_SKIP_LEASE_CHECK":     "duplicates_in_doubt",
 		"BUG_ASK_BEFORE_EXCLUSIVE": "duplicates_in_doubt",
 		"BUG_SILENCE_MEANS_UNSENT": "duplicates_in_doubt",
+
+		"BUG_HELPER_SKIPS_PERMIT":      "duplicates_in_doubt",
+		"BUG_LOST_HELPER_MEANS_UNSENT": "duplicates_in_doubt",
 	},
 }}
 

@@ -1,5 +1,5 @@
 /*
- * Leases, claims and failover, for one recipient in a shard of three replicas.
+ * Leases, claims, delegation and failover, for one recipient in a shard of three replicas.
  * "Rule N" refers to docs/internals/protocol.md.
  *
  * Properties: every duplicate is recorded as in doubt, and at most one leader may deliver.
@@ -8,13 +8,14 @@
  * Its proposer learns of that later. Time is left out, so a process can pause between any two
  * steps, and a lease can end at any moment, but not after the promise on which it rests.
  *
- * Bounds: TERMS, ATTEMPTS and CRASHES. Planted bugs: the macros that start with BUG_.
+ * Bounds: TERMS, ATTEMPTS (at most 2) and CRASHES. Planted bugs: the macros that start with BUG_.
  */
 
 #define NOBODY 3
 
 mtype = { Pending, InFlight, Delivered,                     /* the recipient */
           Idle, Proposed, Committed, Begun, Marked, Fenced, /* an attempt before the final dot */
+          Delegated, Permitted,                             /* the leader and its helper */
           Accepted, Rejected, Broken, Lost }                /* and after it */
 
 /* The replicated state. */
@@ -31,6 +32,9 @@ typedef Node {
 	bool revoked
 }
 Node node[3];
+
+/* The step of each attempt's helper. A helper outlives the leader's process and term. */
+mtype helper[ATTEMPTS + 1] = Idle;
 byte term, leader = NOBODY; /* the newest term and its leader */
 byte fenced;                /* the newest term whose leader has become exclusive */
 byte copies, crashes;       /* copies counts what the next hop has accepted */
@@ -94,6 +98,18 @@ inline deliver() {
 	:: ME.step == Begun && !ME.revoked -> ME.step = Marked
 	:: ME.step == Marked && FENCE_OPEN -> ME.step = Fenced
 	:: ME.step == Proposed || ME.step == Committed || ME.step == Begun || ME.step == Marked -> end_attempt()
+	/* Rule 33: the leader passes the result of its fencing check to a helper, and gets a report or times out. */
+	:: ME.step == Fenced -> ME.step = Delegated; helper[ME.attempt] = Permitted
+#ifdef BUG_HELPER_SKIPS_PERMIT
+	:: ME.step == Begun && helper[ME.attempt] == Idle -> helper[ME.attempt] = Permitted; end_attempt()
+#endif
+	:: ME.step == Delegated && helper[ME.attempt] != Permitted && helper[ME.attempt] != Idle ->
+		ME.step = helper[ME.attempt]; helper[ME.attempt] = Idle
+#ifdef BUG_LOST_HELPER_MEANS_UNSENT
+	:: ME.step == Delegated -> ME.step = Rejected
+#else
+	:: ME.step == Delegated -> ME.step = Broken
+#endif
 	/* The final dot. If the connection breaks, the next hop may or may not have the message. */
 	:: ME.step == Fenced -> ME.step = Accepted; copies++
 	:: ME.step == Fenced -> ME.step = Broken; copies++
@@ -105,6 +121,18 @@ inline deliver() {
 	:: ME.step == Broken && OWNS_CLAIM -> doubt(); end_attempt()
 	:: (ME.step == Rejected || ME.step == Broken || ME.step == Lost) && !OWNS_CLAIM -> end_attempt()
 	:: ME.step == Accepted || ME.step == Rejected || ME.step == Broken -> ME.step = Lost /* it cannot be committed */
+	fi
+}
+
+/* help takes the helper of attempt n one step further. A permission never expires here, because a process can pause after checking it. */
+inline help(n) {
+	if
+	:: helper[n] == Permitted -> helper[n] = Accepted; copies++
+	:: helper[n] == Permitted -> helper[n] = Rejected
+	/* The helper dies or loses its connection. */
+	:: helper[n] != Idle -> helper[n] = Idle
+	/* Without an answer from the leader, it records a delivery itself, and nothing else. */
+	:: helper[n] == Accepted -> end_claim(Delivered)
 	fi
 }
 
@@ -136,6 +164,7 @@ active [3] proctype process() {
 		if
 		:: lead()
 		:: deliver()
+		:: _pid <= ATTEMPTS && helper[_pid] != Idle -> help(_pid) /* which process takes the step does not matter */
 		:: LEADS && phase == InFlight && (claim_term < term || ME.attempt != number || ME.step == Lost) -> resolve()
 		:: crashes < CRASHES ->
 			crashes++; ME.restarted = phase == InFlight && claimant == _pid; step_down(_pid); end_attempt()

@@ -475,7 +475,7 @@ func newDelivery(p *process, host *sim.Host, log *slog.Logger, graph *mailGraph)
 	}
 	minute := time.Minute
 	return delivery.New(delivery.Options{
-		Process: p.queue.Process(), Queue: p.queue,
+		Process: p.queue.Process(), Queue: p.queue, Peers: p.node,
 		May: func(shard uint16, term uint64) bool {
 			held, ok := p.node.Term(shard)
 			return ok && held == term && p.node.Healthy()

@@ -1,0 +1,228 @@
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/meters"
+	"quorumta/delivery/recipient"
+	"quorumta/delivery/route"
+	"quorumta/delivery/sorting"
+	"quorumta/delivery/waiting"
+	"quorumta/delivery/worker"
+	"quorumta/internal/system/panics"
+	"quorumta/internal/system/rpc"
+	"quorumta/queue"
+	"quorumta/queue/state"
+)
+
+// Peers carries the calls between nodes, as cluster.Node does.
+type Peers interface {
+	rpc.Registry
+	// Call sends a request to another node and returns its response.
+	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
+}
+
+const (
+	// checkInterval is how often this node looks for delegated causes that may have been repaired.
+	checkInterval = 5 * time.Second
+	// slowRouting is the duration of a failed routing from which later mail skips routing on this node.
+	slowRouting = time.Second
+	// maxConcurrentChecks limits the causes that are checked at once.
+	maxConcurrentChecks = 100
+	// maxFaults limits the faults in the metrics.
+	maxFaults = 10
+)
+
+// setUpDelegation prepares the Deliverer for both sides of a delegation, and returns the options for its workers.
+func (d *Deliverer) setUpDelegation() worker.DelegationOptions {
+	d.causes = delegation.NewTable(d.o.Now, d.o.Log)
+	d.helping = delegation.NewServer(d.help)
+	o := worker.DelegationOptions{
+		Causes: d.causes, Expand: d.expandAll, Started: d.retryDeferredFor,
+		Route: func(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32) sorting.Places {
+			return d.routeAll(ctx, q, m, recipients)
+		},
+	}
+	if d.o.Peers != nil {
+		o.Send = d.o.Peers.Call
+		d.helping.Register(d.o.Peers)
+	}
+	return o
+}
+
+// routingCause returns the cause for routing failures of recipient n.
+func routingCause(m *state.Message, n uint32) delegation.Cause {
+	return delegation.Cause{Key: delegation.RoutingKey, Domain: strings.Clone(m.Recipients[n].Address.Domain)}
+}
+
+// delegateUnrouted asks the helpers about recipients for which routing has failed in a way that may depend on this
+// node, such as in a DNS query or lookup. It returns the recipients whose failure should be recorded now.
+func (p *preparation) delegateUnrouted(a *worker.Attempt, list []sorting.One) (rest []sorting.One) {
+	var doubtful []sorting.One
+	for _, x := range list {
+		if x.Decision.DependsOnNode() {
+			doubtful = append(doubtful, x)
+		} else {
+			rest = append(rest, x)
+		}
+	}
+	if len(doubtful) == 0 {
+		return list
+	}
+	ticket := a.NewTicket(p.describeUnrouted(doubtful), unroutedVerdicts(doubtful))
+	if ticket == nil {
+		return list
+	}
+	job := p.newJob()
+	job.Due = p.m.Recipients[doubtful[0].N].Due
+	p.workers.Delegate(job, ticket)
+	return rest
+}
+
+// describeUnrouted returns the failure behind the first of the listed routing decisions.
+func (p *preparation) describeUnrouted(list []sorting.One) delegation.Failure {
+	decision := &list[0].Decision
+	kind := decision.Kind
+	request := recipient.Request(p.m, list[0].N, func() (map[string]string, error) { return nil, nil })
+	id := p.key.ID
+	d := p.Deliverer
+	f := delegation.Failure{
+		Cause: routingCause(p.m, list[0].N), Stage: delegation.Routing,
+		Subject: "router " + cmp.Or(decision.Router, "selection"), Reason: decision.Reply.Text, Summary: breaker.Quote(decision.Reply),
+		Public: d.rules.Load().Router.UsesMX(decision.Router),
+		Sticky: kind == route.Defer && p.o.Now().Sub(p.read) >= slowRouting,
+		Check: func(ctx context.Context) bool {
+			again := d.rules.Load().Router.Route(ctx, request)
+			if again.Kind == route.Deliver {
+				_, err := d.sites.Leaving(again.Target, request.Facts, id)
+				return err == nil
+			}
+			return again.Kind != kind || !again.DependsOnNode()
+		},
+	}
+	for _, x := range list {
+		if !strings.Contains(f.Variant, x.Decision.Reply.Text) {
+			f.Variant += x.Decision.Reply.Text
+		}
+	}
+	return f
+}
+
+// delegateSlowRoutes gives the helpers the new recipients whose routing is known to time out on this node. It returns
+// the others.
+func (p *preparation) delegateSlowRoutes(recipients []uint32) (rest []uint32) {
+	if p.causes.Empty() {
+		return recipients
+	}
+	slow := map[delegation.Cause][]uint32{}
+	for _, n := range recipients {
+		cause := routingCause(p.m, n)
+		if _, held, _ := p.causes.Active(cause); held && p.m.Recipients[n].Tries == 0 {
+			slow[cause] = append(slow[cause], n)
+		} else {
+			rest = append(rest, n)
+		}
+	}
+	for cause, list := range slow {
+		f, _, active := p.causes.Active(cause)
+		if !active || !p.workers.HasHelper(p.key.Office.Shard) {
+			rest = append(rest, list...)
+			continue
+		}
+		p.delegateAll(list, &delegation.Ticket{Failure: f})
+	}
+	return rest
+}
+
+// delegateAll creates the jobs for recipients that go to the helpers without a local attempt.
+func (p *preparation) delegateAll(recipients []uint32, ticket *delegation.Ticket) {
+	job := p.newJob()
+	job.Mailing = len(recipients) > mailingThreshold*p.o.Limits.Recipients
+	for part := range slices.Chunk(recipients, p.o.Limits.Recipients) {
+		job.Recipients = part
+		job.Due = p.m.Recipients[part[0]].Due
+		p.workers.Delegate(job, ticket)
+	}
+}
+
+// retryDeferredFor schedules a retry of the mail that was deferred for a failure which a helper has just overcome.
+func (d *Deliverer) retryDeferredFor(f delegation.Failure, targets []route.Target) {
+	switch {
+	case f.Stage == delegation.Routing:
+		d.markRecovered(waiting.Cause{Domain: f.Cause.Domain})
+	case f.Stage == delegation.Transaction && f.Cause.Domain != "":
+		d.retryRefused.Store(true)
+	case f.Stage != delegation.Signing:
+		for _, t := range targets {
+			for _, h := range t.Hosts {
+				d.markRecovered(waiting.Cause{Host: strings.ToLower(h.Name)})
+			}
+		}
+	}
+}
+
+// retryWithHelpers makes a deferred recipient due if it is time to ask the helpers about its cause again. This node's
+// probes cannot notice that only another node has recovered.
+func (d *Deliverer) retryWithHelpers(ctx context.Context, q *queue.Leader, due waiting.Due, cause delegation.Cause) {
+	if d.o.Peers == nil || !d.workers.HasHelper(q.Shard()) || !d.causes.TakeRetry(cause) {
+		return
+	}
+	if err := d.makeDue(ctx, q, due.ID, []uint32{due.Recipient}); err != nil {
+		d.o.Log.DebugContext(ctx, "failed to reschedule a recipient; it follows its retry schedule", "id", due.ID, "error", err)
+	}
+}
+
+// matchSites returns the keys of the destinations that have one of the lowercase host names or keys, if any cause is
+// known.
+func (d *Deliverer) matchSites(hosts map[string]bool) map[string]bool {
+	if d.causes.Empty() {
+		return nil
+	}
+	keys := map[string]bool{}
+	for _, s := range d.sites.All() {
+		key, names := s.Names()
+		keys[key] = hosts[strings.ToLower(key)] || slices.ContainsFunc(names, func(name string) bool { return hosts[strings.ToLower(name)] })
+	}
+	return keys
+}
+
+// checkDelegated ends the delegation of causes that work again on this node, until ctx is canceled.
+func (d *Deliverer) checkDelegated(ctx context.Context) {
+	var retried time.Time
+	for ; ctx.Err() == nil; pause(ctx, checkInterval, nil) {
+		if d.o.Now().Sub(retried) >= flushPause && d.retryRefused.Swap(false) {
+			retried = d.o.Now()
+			for _, q := range d.leaders.all() {
+				d.adoptRefused(ctx, q)
+			}
+		}
+		var checks sync.WaitGroup
+		for _, f := range d.causes.DueChecks(maxConcurrentChecks) {
+			checks.Go(func() {
+				defer func() { _ = panics.Report(d.o.Log, "checking "+f.Subject, recover()) }()
+				if f.Check(ctx) {
+					d.causes.Worked(f.Cause)
+				} else {
+					d.causes.Failed(f)
+				}
+			})
+		}
+		checks.Wait()
+	}
+}
+
+// nodeFaults returns the oldest failures for which other nodes deliver this node's mail, for the metrics.
+func (d *Deliverer) nodeFaults() (list []meters.NodeFault) {
+	faults := d.causes.Faults()
+	for _, f := range faults[:min(len(faults), maxFaults)] {
+		list = append(list, meters.NodeFault{Cause: f.Subject, Reason: f.Reason, Helper: f.Helper, Since: d.o.Now().Sub(f.Since)})
+	}
+	return list
+}

@@ -1,0 +1,41 @@
+package failures
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+func TestHostFailureAppliesToOthersOnlyOnceConfirmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		keys := []Key{Host("mx.example", "192.0.2.1:25")}
+		tables := []*Table{New(Options{Name: "n1"}), New(Options{Name: "n2"}), New(Options{Name: "n3"})}
+		failOn := func(node int, source string, want [3]bool) {
+			t.Helper()
+			tables[node].FailedFrom(source, keys[0], event.ErrorRefused, mail.Reply{})
+			batch := tables[node].nextBatch()
+			for i, table := range tables {
+				table.merge(batch.Entries)
+				if _, applies := table.TogetherFrom(source, keys); applies != want[i] {
+					t.Errorf("the failure applies to n%d: %t", i+1, applies)
+				}
+			}
+		}
+		failOn(0, "", [3]bool{true, false, false})
+		time.Sleep(96 * time.Hour)
+		failOn(0, "", [3]bool{true, false, false})
+		tables[0].Wait(keys, time.Now().Add(time.Hour), true)
+		time.Sleep(time.Second)
+		failOn(1, "", [3]bool{true, true, true})
+		if f, _ := tables[2].Together(keys); time.Since(f.First) > 0 || f.Past {
+			t.Errorf("the time for which only n1 has failed counts against the host: %+v", f)
+		}
+		time.Sleep(2 * observationTTL)
+		failOn(0, "", [3]bool{true, false, false})
+		time.Sleep(time.Second)
+		failOn(0, "192.0.2.9", [3]bool{true, true, true})
+	})
+}

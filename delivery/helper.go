@@ -1,0 +1,144 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/sorting"
+	"quorumta/delivery/window"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
+	"quorumta/queue/state"
+)
+
+const (
+	// catchUpTimeout is how long a helper waits for its replica to have the message, checking every catchUpInterval.
+	catchUpTimeout  = 5 * time.Second
+	catchUpInterval = 10 * time.Millisecond
+	// helpedTTL is how long a helper's destinations count the mail of a shard that it has helped as waiting for them.
+	helpedTTL = time.Hour
+)
+
+// help routes and sends the recipients that another node's leader has delegated. It returns the session's last step.
+func (d *Deliverer) help(s *delegation.Session) (last delegation.Action) {
+	task := s.Task
+	defer func() {
+		if panics.Report(d.o.Log, "delegated routing of "+string(task.ID), recover()) != nil {
+			last = delegation.Unavailable
+		}
+	}()
+	ctx := trace.ContextWithRemoteSpanContext(s.Context(), trace.NewSpanContext(trace.SpanContextConfig{
+		TraceID: task.Trace.TraceID, SpanID: task.Trace.SpanID, TraceFlags: trace.TraceFlags(task.Trace.Flags),
+	}))
+	d.suspensions.Wait(ctx)
+	if !d.loadDelegated(s) {
+		return delegation.Unavailable
+	}
+	d.helpedShards.Store(task.ID.Shard(), d.o.Now())
+	key := window.Key{Office: window.Office{Shard: task.ID.Shard(), Term: task.Term}, ID: task.ID}
+	p := preparation{Deliverer: d, key: key, leader: s.Replica, m: s.Message, read: d.o.Now(), due: task.Recipients, session: s}
+	places := p.routeTraced(ctx)
+	if !matchesLeader(ctx, task, &places) {
+		return delegation.Unsuitable
+	}
+	p.reportUnrouted(places.Ended)
+	p.reportExpansions(places.Expanded)
+	for i := range places.Groups {
+		p.makeJobs(&places.Groups[i])
+	}
+	d.workers.AwaitSession(key, s)
+	if p.suspended > 0 {
+		return delegation.Suspended
+	}
+	return delegation.Finished
+}
+
+// loadDelegated waits until this node's replica has the task's message, and stores both in the session. The state of
+// the recipients may lag, since only the leader's claim decides whether they are sent.
+func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
+	task := s.Task
+	s.Replica = d.o.Queue.Follower(task.ID.Shard(), task.Term)
+	if s.Replica == nil || len(task.Recipients) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(s.Context(), catchUpTimeout)
+	defer cancel()
+	for ; ctx.Err() == nil; pause(ctx, catchUpInterval, nil) {
+		if _, known := s.Replica.Phase(task.ID, slices.Max(task.Recipients)); !known {
+			continue
+		}
+		m, ok := d.workers.Read(s.Replica, task.ID, task.Recipients)
+		if ok && slices.Equal(m.Hosts, task.Hosts) {
+			s.Message = m
+			return !s.Replica.LacksKey(&m.Accepted)
+		}
+	}
+	return false
+}
+
+// matchesLeader reports whether this node's routes are acceptable to a leader that has a route of its own. A
+// difference in configuration or DNS must not redirect or bounce the mail, or send it with less protection.
+func matchesLeader(ctx context.Context, task *delegation.Task, places *sorting.Places) bool {
+	if task.Router == "" {
+		return true
+	}
+	for _, e := range places.Ended {
+		if slices.ContainsFunc(e.List, func(x sorting.One) bool { return !x.Decision.DependsOnNode() }) {
+			return false
+		}
+	}
+	for _, g := range places.Groups {
+		if g.Router != task.Router {
+			return false
+		}
+		for _, t := range g.Targets() {
+			for _, h := range t.Hosts {
+				if !task.TLS.Allows(ctx, h.Policy(t.Policy), h.Name, h.Port) {
+					return false
+				}
+			}
+		}
+	}
+	return len(places.Expanded) == 0
+}
+
+// reportUnrouted passes the recipients that routing has failed or deferred to the leader.
+func (p *preparation) reportUnrouted(ended []sorting.Ended) {
+	for _, e := range ended {
+		report := delegation.Report{By: p.o.Process, Stage: delegation.Routing, Handling: e.Handling}
+		for i, v := range unroutedVerdicts(e.List) {
+			report.Verdicts = append(report.Verdicts, delegation.NewVerdict(&v, e.List[i].Decision.DependsOnNode()))
+		}
+		p.session.Ask(delegation.Step{Action: delegation.Record, Report: report})
+	}
+}
+
+// reportExpansions passes alias expansions to the leader.
+func (p *preparation) reportExpansions(list []sorting.One) {
+	step := delegation.Step{Action: delegation.Expand}
+	for _, x := range list {
+		d := &x.Decision
+		step.Expansions = append(step.Expansions, delegation.Expansion{Recipient: x.N, Router: d.Router, Reply: d.Reply, Into: d.Into, Handling: d.Handling})
+	}
+	if len(list) > 0 {
+		p.session.Ask(step)
+	}
+}
+
+// findDelegated returns a queued message of a shard whose leader this node has recently helped, or nil.
+func (d *Deliverer) findDelegated(id mail.MessageID) *state.Message {
+	at, helped := d.helpedShards.Load(id.Shard())
+	if !helped || d.o.Now().Sub(at.(time.Time)) > helpedTTL {
+		return nil
+	}
+	replica := d.o.Queue.Follower(id.Shard(), 0)
+	if replica == nil {
+		return nil
+	}
+	m, _ := replica.Message(id)
+	return m
+}

@@ -1,0 +1,312 @@
+package worker
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/trace"
+
+	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/outcome"
+	"quorumta/delivery/route"
+	"quorumta/delivery/sorting"
+	"quorumta/internal/system/rpc"
+	"quorumta/mail"
+	"quorumta/queue"
+	"quorumta/queue/event"
+)
+
+// maxReason limits the reason that a delegated claim stores, in bytes.
+const maxReason = 300
+
+// ending is how a conversation with a helper has ended.
+type ending uint8
+
+const (
+	helperFinished ending = iota
+	helperSuspended
+	helperUnavailable
+	helperUnsuitable
+	helperUnreachable
+	// jobInterrupted means that the message or the leadership has changed, or that a claim was lost.
+	jobInterrupted
+)
+
+// conversation is the leader's side of one session with a helper.
+type conversation struct {
+	*delegatedJob
+	helper event.Process
+	span   trace.Span
+	// claims holds the helper's attempts that have recipients without an outcome, by Step.Attempt.
+	claims map[int]*delegatedClaim
+}
+
+// delegatedClaim is a claim that the leader holds for a helper.
+type delegatedClaim struct {
+	*Attempt
+	// permitted is set once the helper may have sent a final dot.
+	permitted bool
+}
+
+// converse gives recipients to a helper and serves its requests. When it returns, all of their claims have ended.
+func (d *delegatedJob) converse(helper string, recipients []uint32) ending {
+	if !d.isWanted() {
+		return jobInterrupted
+	}
+	c := conversation{delegatedJob: d, helper: event.Process{Node: helper}, claims: map[int]*delegatedClaim{}}
+	a := d.NewAttempt(d.leader, d.m, nil)
+	a.continueJobTrace(d.job)
+	_, c.span = a.startMessageSpan(d.workCtx, "delivery.delegate")
+	defer c.span.End()
+	c.span.SetAttributes(
+		attribute.String("quorumta.leader", d.o.Process.Node), attribute.String("quorumta.helper", helper),
+		attribute.String("quorumta.delegation.reason", c.reason()), attribute.Int("quorumta.recipients", len(recipients)))
+	task := d.task
+	task.Recipients = recipients
+	parent := c.span.SpanContext()
+	task.Trace = event.Trace{TraceID: parent.TraceID(), SpanID: parent.SpanID(), Flags: byte(parent.TraceFlags())}
+
+	end := jobInterrupted
+	defer func() { c.abandonClaims(end == helperUnreachable) }() // also after a panic
+	end = c.exchange(delegation.NewClient(d.o.Delegation.Send, helper, &task))
+	if len(c.claims) > 0 {
+		return jobInterrupted
+	}
+	return end
+}
+
+// reason says why this node does not deliver the job itself.
+func (c *conversation) reason() string {
+	text := c.job.Ticket.Subject + ": " + c.job.Ticket.Reason
+	return strings.ToValidUTF8(text[:min(len(text), maxReason)], "")
+}
+
+// exchange answers the helper's steps until the session ends.
+func (c *conversation) exchange(client *delegation.Client) ending {
+	deadline := c.o.Now().Add(delegation.MaxWait)
+	var answer delegation.Answer
+	for {
+		step, err := client.Next(c.workCtx, answer)
+		switch {
+		case errors.Is(err, rpc.ErrNoMethod):
+			return helperUnsuitable
+		case err != nil && c.workCtx.Err() != nil:
+			return jobInterrupted
+		case err != nil:
+			c.span.SetStatus(codes.Error, err.Error())
+			return helperUnreachable
+		}
+		answer = c.answer(&step)
+		if end, ended := c.endingAfter(step.Action, deadline); ended {
+			client.End(c.workCtx, answer)
+			return end
+		}
+	}
+}
+
+// endingAfter reports whether the session ends after a step, and how. An attempt in progress is never cut short.
+func (c *conversation) endingAfter(action delegation.Action, deadline time.Time) (ending, bool) {
+	switch {
+	case action == delegation.Finished:
+		return helperFinished, true
+	case action == delegation.Suspended:
+		return helperSuspended, true
+	case action == delegation.Unavailable:
+		return helperUnavailable, true
+	case action == delegation.Unsuitable:
+		return helperUnsuitable, true
+	case len(c.claims) > 0:
+		return 0, false
+	case len(c.untriedBy(c.helper.Node)) == 0:
+		return helperFinished, true
+	case !c.isWanted():
+		return jobInterrupted, true
+	}
+	return helperUnavailable, c.o.Now().After(deadline)
+}
+
+// answer carries out one step of the helper.
+func (c *conversation) answer(step *delegation.Step) delegation.Answer {
+	switch step.Action {
+	case delegation.Claim:
+		return delegation.Answer{OK: c.claim(step)}
+	case delegation.Permit:
+		return c.permit(step)
+	case delegation.Record:
+		return delegation.Answer{OK: c.record(step)}
+	case delegation.Expand:
+		return delegation.Answer{OK: c.expand(step.Expansions)}
+	}
+	return delegation.Answer{}
+}
+
+// isSubset reports whether part is not empty and has only elements of all.
+func isSubset(part, all []uint32) bool {
+	return len(part) > 0 && !slices.ContainsFunc(part, func(n uint32) bool { return !slices.Contains(all, n) })
+}
+
+// newAttempt returns an attempt whose spans belong to the conversation.
+func (c *conversation) newAttempt(recipients []uint32) *Attempt {
+	a := c.NewAttempt(c.leader, c.m, recipients)
+	a.spanContext = c.span.SpanContext()
+	return a
+}
+
+// claim proposes the claim for an attempt of the helper, and reports whether that was possible.
+func (c *conversation) claim(step *delegation.Step) bool {
+	if c.claims[step.Attempt] != nil || !isSubset(step.Recipients, c.open) {
+		return false
+	}
+	c.helper.Boot = step.Report.By.Boot
+	a := c.newAttempt(step.Recipients)
+	a.delegated = event.Delegation{Helper: c.helper.Node, Reason: c.reason()}
+	a.beginClaim()
+	if a.claimErr != nil {
+		return false
+	}
+	c.claims[step.Attempt] = &delegatedClaim{Attempt: a}
+	return true
+}
+
+// permit runs the fencing check for the helper's final dot.
+func (c *conversation) permit(step *delegation.Step) delegation.Answer {
+	held := c.claims[step.Attempt]
+	if held == nil || held.awaitClaim() != nil || !isSubset(step.Recipients, held.recipients) {
+		return delegation.Answer{}
+	}
+	if len(c.o.Suspensions.Free(c.m, step.Recipients)) < len(step.Recipients) {
+		return delegation.Answer{}
+	}
+	held.claim.Recipients = step.Recipients
+	if held.fencingCheck() != nil {
+		return delegation.Answer{}
+	}
+	held.permitted = true
+	return delegation.Answer{OK: true, Claim: held.claim.Number}
+}
+
+// record commits the helper's verdicts, except that it keeps back the failures for which other nodes must be asked.
+// It returns false if the report does not fit the session.
+func (c *conversation) record(step *delegation.Step) bool {
+	report := &step.Report
+	verdicts := make([]outcome.Verdict, len(report.Verdicts))
+	for i := range verdicts {
+		verdicts[i] = report.Verdicts[i].Outcome()
+	}
+	a := c.takeAttempt(step.Attempt, recipientsOf(verdicts))
+	if a == nil {
+		return false
+	}
+	a.adoptReport(report)
+	late := a.newLateRecorder()
+	for i := range verdicts {
+		v := &verdicts[i]
+		switch {
+		case v.What == outcome.Returned:
+			v.Kind = event.ErrorNone // the helper's internal error must not delay the next helper
+		case report.Verdicts[i].DependsOnNode || c.isDisputed(v):
+			result := delegation.Result{Stage: report.Stage, Verdict: *v}
+			if report.Stage < c.job.Ticket.Stage { // this node has got past that stage
+				result.Verdict.What = outcome.Deferred
+			}
+			c.failures[v.Recipient] = append(c.failures[v.Recipient], nodeFailure{Result: result, node: c.helper.Node, record: &late})
+			*v = returnedAfter(c.helper.Node, v)
+		default:
+			c.markHelped(c.helper.Node, v.Recipient)
+		}
+	}
+	c.dueAt(a.Record(verdicts))
+	return true
+}
+
+// takeAttempt returns the attempt that records the outcome of recipients, and removes them from the helper's claim.
+// It returns nil if the helper may not report on them.
+func (c *conversation) takeAttempt(number int, recipients []uint32) *Attempt {
+	if number == 0 && isSubset(recipients, c.open) {
+		return c.newAttempt(recipients)
+	}
+	held := c.claims[number]
+	if held == nil || !isSubset(recipients, held.recipients) {
+		return nil
+	}
+	_ = held.awaitClaim() // Record handles the error
+	part := *held.Attempt
+	part.recipients = recipients
+	held.recipients = slices.DeleteFunc(slices.Clone(held.recipients), func(n uint32) bool { return slices.Contains(recipients, n) })
+	if len(held.recipients) == 0 {
+		delete(c.claims, number)
+	}
+	return &part
+}
+
+// adoptReport makes the attempt describe that of a helper.
+func (a *Attempt) adoptReport(r *delegation.Report) {
+	a.By = r.By
+	a.Router = r.Router
+	a.Transport = r.Transport
+	a.Handling = r.Handling
+	a.Peer = r.Peer
+	a.MX = r.MX
+	a.DKIM = r.DKIM
+	a.startedAt = a.pool.o.Now().Add(-r.Took)
+}
+
+// isDisputed reports whether a helper's rejection is the reply that another node has found the next hop to give to
+// everybody. The helper's own circuit breaker may not have seen enough mail to know that.
+func (c *conversation) isDisputed(v *outcome.Verdict) bool {
+	return v.What == outcome.Failed && slices.ContainsFunc(c.failures[v.Recipient], func(f nodeFailure) bool {
+		return f.RejectsEverybody() && f.Verdict.Reply.Code == v.Reply.Code && f.Verdict.Reply.Enhanced == v.Reply.Enhanced
+	})
+}
+
+// expand commits the helper's alias expansions. It returns false if they do not fit the session.
+func (c *conversation) expand(expansions []delegation.Expansion) bool {
+	var list []sorting.One
+	for _, e := range expansions {
+		if !slices.Contains(c.open, e.Recipient) {
+			return false
+		}
+		decision := route.Decision{Kind: route.Expand, Router: e.Router, Reply: e.Reply, Into: e.Into, Handling: e.Handling}
+		list = append(list, sorting.One{N: e.Recipient, Decision: decision})
+	}
+	if m, queued := c.leader.Message(c.job.ID); queued { // other jobs may have added recipients
+		c.o.Delegation.Expand(c.leader, m, list)
+	}
+	for _, e := range expansions {
+		c.markHelped(c.helper.Node, e.Recipient)
+	}
+	c.dueAt(c.leader.Now())
+	return true
+}
+
+// abandonClaims ends the claims for which the helper has reported no outcome. If the helper has vanished, that counts
+// against the message, which may have crashed it.
+func (c *conversation) abandonClaims(vanished bool) {
+	for _, held := range c.claims {
+		if held.awaitClaim() != nil {
+			continue
+		}
+		number := held.claim.Number
+		events := []event.Event{&event.Returned{Number: number, Recipients: held.recipients, Why: "node " + c.helper.Node + " did not finish the attempt"}}
+		if held.permitted {
+			events[0] = &event.Doubted{Number: number, Recipients: held.recipients, By: c.helper, Term: c.leader.Term()}
+			c.o.Meters.Doubts.Add(c.o.Records, int64(len(held.recipients)))
+			c.span.SetAttributes(attribute.Bool("quorumta.in_doubt", true))
+		}
+		c.commit(c.job.ID, events)
+		if vanished {
+			c.commit(c.job.ID, c.leader.CrashEvents(c.job.ID, held.recipients, c.helper))
+		}
+	}
+}
+
+// commit commits events that cause no DSN, and logs any error.
+func (p *Pool) commit(id mail.MessageID, events []event.Event) {
+	if err := p.o.Queue.Resolve(p.o.Records, queue.Outcome{ID: id, Events: events}); err != nil {
+		p.o.Log.ErrorContext(p.o.Records, "failed to record the end of a delegated attempt; the shard leader will resolve it", "id", id, "error", err)
+	}
+}

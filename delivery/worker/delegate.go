@@ -1,0 +1,255 @@
+package worker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/outcome"
+	"quorumta/delivery/route"
+	"quorumta/delivery/sorting"
+	"quorumta/delivery/window"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/internal/system/rpc"
+	"quorumta/queue"
+	"quorumta/queue/state"
+)
+
+// delegatorsPerCause is the number of jobs that helpers work on at once for one cause. The helper's own limits decide
+// how many connections they use.
+const delegatorsPerCause = 64
+
+// DelegationOptions connects a Pool to the other nodes. If Send is nil, nothing is delegated.
+type DelegationOptions struct {
+	Send   rpc.Transport
+	Causes *delegation.Table
+	// Route routes recipients on this node.
+	Route func(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32) sorting.Places
+	// Expand commits the alias expansions of a helper.
+	Expand func(q *queue.Leader, m *state.Message, list []sorting.One) (again bool)
+	// Started is called when a helper begins to deliver for a cause, with the local destinations of the first
+	// message. Other mail may have been deferred for that cause.
+	Started func(f delegation.Failure, targets []route.Target)
+}
+
+// Delegate queues a copy of j for the helpers. If the ticket has verdicts, the copy has only their recipients. The
+// jobs of a cause share a lane, so they are limited and take turns like those of a destination.
+func (p *Pool) Delegate(j window.Job, t *delegation.Ticket) {
+	if t.Verdicts != nil {
+		j.Recipients = recipientsOf(t.Verdicts)
+	}
+	j.Ticket = t
+	j.Plan = nil
+	j.WaysOut = nil
+	lane := p.delegationLanes.Site(route.Target{Key: "delegated " + t.Cause.Key + " " + t.Cause.Domain})
+	if p.o.Window.Add(&j, lane) {
+		p.Start(j.Lane)
+	}
+}
+
+// recipientsOf returns the recipient of each verdict.
+func recipientsOf(verdicts []outcome.Verdict) []uint32 {
+	recipients := make([]uint32, len(verdicts))
+	for i := range verdicts {
+		recipients[i] = verdicts[i].Recipient
+	}
+	return recipients
+}
+
+// delegatedJob is the leader's state while it asks the helpers, one after the other, to deliver a job.
+type delegatedJob struct {
+	*Pool
+	job    *window.Job
+	leader *queue.Leader
+	m      *state.Message
+	// task is what each helper is given, apart from the recipients. targets holds this node's own route, if any.
+	task    delegation.Task
+	targets []route.Target
+
+	// open lists the recipients that have no recorded outcome, and failures holds their results on each node.
+	open     []uint32
+	failures map[uint32][]nodeFailure
+	// again is when a recipient is next due, on the shard's clock, or zero.
+	again time.Time
+	// helped is set if a helper has decided the outcome of a recipient.
+	helped bool
+	// unreachable is set if a helper is down, and undecided if one responded without a result.
+	unreachable, undecided bool
+}
+
+// nodeFailure is a recipient's failure on one node, and the function that would record it.
+type nodeFailure struct {
+	delegation.Result
+	node   string
+	record *delegation.Recorder
+}
+
+// runDelegated carries out a job that has a ticket.
+func (p *Pool) runDelegated(j *window.Job) {
+	a := p.readJob(j, nil)
+	if a == nil || !p.awaitMayDeliver(a.leader) {
+		p.o.Window.Done(j, time.Time{})
+		return
+	}
+	d := delegatedJob{
+		Pool: p, job: j, leader: a.leader, m: a.Message, open: a.recipients, failures: map[uint32][]nodeFailure{},
+		task: delegation.Task{ID: j.ID, Term: j.Office.Term, Hosts: a.Message.Hosts},
+	}
+	for _, v := range j.Ticket.Verdicts {
+		result := delegation.Result{Stage: j.Ticket.Stage, Verdict: v}
+		d.failures[v.Recipient] = []nodeFailure{{Result: result, node: p.o.Process.Node, record: &j.Ticket.Record}}
+	}
+	d.run()
+	p.o.Window.Done(j, p.toLocalTime(d.leader, d.again))
+}
+
+// run asks the helpers until all recipients have an outcome, and otherwise records the best of their failures.
+func (d *delegatedJob) run() {
+	if !d.describeRoute() {
+		d.dueAt(d.leader.Now().Add(time.Second))
+		return
+	}
+	helpers, missing := d.o.Queue.Helpers(d.leader.Shard())
+	d.unreachable = missing
+	if i := slices.Index(helpers, d.o.Delegation.Causes.Helper(d.job.Ticket.Cause)); i > 0 {
+		helpers = slices.Concat(helpers[i:], helpers[:i])
+	}
+	for _, helper := range helpers {
+		if !d.ask(helper) || len(d.open) == 0 {
+			return
+		}
+	}
+	d.recordFailures()
+}
+
+// describeRoute adds this node's router and TLS requirements to the task. It returns false if the job's recipients
+// must be routed again.
+func (d *delegatedJob) describeRoute() bool {
+	if d.job.Ticket.Stage == delegation.Routing {
+		return true
+	}
+	places := d.o.Delegation.Route(d.workCtx, d.leader, d.m, d.open)
+	if len(places.Groups) != 1 || len(places.Ended)+len(places.Expanded) > 0 {
+		return false
+	}
+	g := &places.Groups[0]
+	d.targets = g.Targets()
+	d.task.Router = g.Router
+	d.task.TLS = tlspolicy.Floor{}
+	for _, t := range d.targets {
+		for _, h := range t.Hosts {
+			d.task.TLS.Add(d.workCtx, h.Policy(t.Policy), h.Name, h.Port)
+		}
+	}
+	return true
+}
+
+// ask lets one helper try the open recipients. It returns false if the job must end without asking the others.
+func (d *delegatedJob) ask(helper string) bool {
+	const maxFruitless = 3 // a helper may need several transactions, or return a recipient untried
+	for fruitless := 0; fruitless < maxFruitless; {
+		untried := d.untriedBy(helper)
+		if len(untried) == 0 {
+			return true
+		}
+		switch d.converse(helper, untried) {
+		case helperFinished:
+		case helperUnsuitable:
+			return true
+		case helperUnreachable:
+			d.unreachable = true
+			return true
+		case helperUnavailable:
+			d.undecided = true
+			return true
+		case helperSuspended:
+			d.o.Window.Park(d.job.Key, nil, d.job.Deadline)
+			return false
+		case jobInterrupted:
+			d.dueAt(d.leader.Now().Add(time.Second))
+			return false
+		}
+		if len(d.untriedBy(helper)) == len(untried) {
+			fruitless++
+		}
+	}
+	d.undecided = true
+	return true
+}
+
+// untriedBy returns the open recipients for which a node has no result.
+func (d *delegatedJob) untriedBy(node string) []uint32 {
+	return slices.DeleteFunc(slices.Clone(d.open), func(n uint32) bool {
+		return slices.ContainsFunc(d.failures[n], func(f nodeFailure) bool { return f.node == node })
+	})
+}
+
+// isWanted reports whether the open recipients should still be delivered now, under this leadership.
+func (d *delegatedJob) isWanted() bool {
+	if d.o.Dispatcher.Office(d.job.Office) == nil || !d.leader.Goes(d.m) || d.NewAttempt(d.leader, d.m, nil).overdue() {
+		return false
+	}
+	return len(d.o.Suspensions.Free(d.m, d.open)) == len(d.open)
+}
+
+// dueAt records that a recipient is due at t, unless that is zero.
+func (d *delegatedJob) dueAt(t time.Time) {
+	if !t.IsZero() && (d.again.IsZero() || t.Before(d.again)) {
+		d.again = t
+	}
+}
+
+// markHelped records that a helper has decided the outcome of a recipient.
+func (d *delegatedJob) markHelped(helper string, recipient uint32) {
+	d.open = slices.DeleteFunc(d.open, func(n uint32) bool { return n == recipient })
+	if d.helped {
+		return
+	}
+	d.helped = true
+	if f := d.job.Ticket.Failure; d.o.Delegation.Causes.Helped(f, helper) {
+		d.o.Delegation.Started(f, d.targets)
+	}
+}
+
+// recordFailures records an outcome for each recipient that no node has delivered.
+func (d *delegatedJob) recordFailures() {
+	now := d.leader.Now()
+	chosen := map[*delegation.Recorder][]outcome.Verdict{}
+	for _, n := range d.open {
+		failures := d.failures[n]
+		if len(failures) == 0 { // FailedEverywhere makes the next attempt a local one
+			d.dueAt(now)
+			continue
+		}
+		results := make([]delegation.Result, len(failures))
+		for i := range failures {
+			results[i] = failures[i].Result
+		}
+		alone := len(failures) == 1 && d.unreachable
+		complete := d.job.Ticket.Verdicts != nil && !d.undecided && !alone
+		i, v := delegation.Decide(results, complete, &d.m.Recipients[n], now)
+		if v.What == outcome.Deferred && (d.undecided || failures[i].node != d.o.Process.Node) {
+			v.Soon = true // nothing on this node would notice the recovery
+		}
+		chosen[failures[i].record] = append(chosen[failures[i].record], v)
+	}
+	if d.failedAlike() {
+		d.o.Delegation.Causes.FailedEverywhere(d.job.Ticket.Failure)
+	}
+	for record, verdicts := range chosen {
+		d.dueAt((*record)(verdicts))
+	}
+}
+
+// failedAlike reports whether all failures are temporary, and no helper got further than this node.
+func (d *delegatedJob) failedAlike() bool {
+	for _, n := range d.open {
+		for _, f := range d.failures[n] {
+			if f.Stage > d.job.Ticket.Stage || f.Verdict.What == outcome.Failed {
+				return false
+			}
+		}
+	}
+	return !d.helped
+}

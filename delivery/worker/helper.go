@@ -1,0 +1,133 @@
+package worker
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/outcome"
+	"quorumta/delivery/window"
+	"quorumta/queue"
+)
+
+// This file holds the steps in which a helper's attempt differs from a leader's own: it asks the leader to claim, to
+// run the fencing check and to record the outcome.
+
+const (
+	// maxPermitRequests is how often a helper asks for a permission that arrives too late to be used.
+	maxPermitRequests = 3
+	// deliveredWait is how long a helper waits for the leader to record a delivery before it does so itself.
+	deliveredWait = time.Second
+	// sessionPollInterval is how often a helper checks the jobs of a session.
+	sessionPollInterval = 100 * time.Millisecond
+)
+
+// newHelperAttempt returns an attempt for a job of another node's shard, or nil if its session has ended.
+func (p *Pool) newHelperAttempt(j *window.Job) *Attempt {
+	s := j.Session
+	if s.Context().Err() != nil {
+		return nil
+	}
+	a := p.NewAttempt(s.Replica, s.Message, j.Recipients)
+	a.session = s
+	return a
+}
+
+// isCurrent reports whether the leadership or the session that created a job still lasts.
+func (p *Pool) isCurrent(j *window.Job) bool {
+	if j.Session != nil {
+		return j.Session.Context().Err() == nil
+	}
+	return p.o.Dispatcher.Office(j.Office) != nil
+}
+
+// askForClaim asks the leader to claim the attempt's recipients.
+func (a *Attempt) askForClaim() error {
+	a.sessionAttempt = a.session.NextAttempt()
+	step := delegation.Step{Action: delegation.Claim, Attempt: a.sessionAttempt, Recipients: a.recipients, Report: delegation.Report{By: a.By}}
+	if !a.session.Ask(step).OK {
+		return queue.ErrStale
+	}
+	return nil
+}
+
+// askForPermit returns nil if the leader has just permitted the final dot.
+func (a *Attempt) askForPermit() error {
+	for range maxPermitRequests {
+		asked := time.Now()
+		answer := a.session.Ask(delegation.Step{Action: delegation.Permit, Attempt: a.sessionAttempt, Recipients: a.recipients})
+		if !answer.OK {
+			break
+		}
+		a.claim.Number = answer.Claim
+		if time.Since(asked) < delegation.PermitTTL {
+			return nil
+		}
+	}
+	return queue.ErrStale
+}
+
+// reportToLeader passes the verdicts to the leader, and waits until it has recorded them or the session has ended.
+func (a *Attempt) reportToLeader(verdicts []outcome.Verdict) {
+	p := a.pool
+	a.Took = p.o.Now().Sub(a.startedAt)
+	a.returnIfInconclusive(verdicts)
+	a.recordFailures(verdicts, p.rules.Load().Retry)
+	report := delegation.Report{
+		By: a.By, Stage: a.stage, Router: a.Router, Transport: a.Transport, Handling: a.Handling,
+		Peer: a.Peer, MX: a.MX, DKIM: a.DKIM, Took: a.Took,
+	}
+	for i := range verdicts {
+		v := &verdicts[i]
+		report.Verdicts = append(report.Verdicts, delegation.NewVerdict(v, a.site != nil && p.dependsOnNode(a.site, a.stage, v)))
+	}
+	recordHere := sync.OnceFunc(func() { a.recordDelivered(verdicts) })
+	late := time.AfterFunc(deliveredWait, recordHere)
+	answer := a.session.Ask(delegation.Step{Action: delegation.Record, Attempt: a.sessionAttempt, Report: report})
+	if !late.Stop() || !answer.OK {
+		recordHere()
+	}
+}
+
+// recordDelivered commits the deliveries among the verdicts through the shard's current leader, which may spare the
+// recipients a duplicate. Other outcomes could overtake a later attempt, and are dropped (PROTOCOL 16).
+func (a *Attempt) recordDelivered(verdicts []outcome.Verdict) {
+	delivered := slices.DeleteFunc(slices.Clone(verdicts), func(v outcome.Verdict) bool { return v.What != outcome.Delivered })
+	if len(delivered) == 0 {
+		return
+	}
+	all, _ := a.pool.rules.Load().Settle(&a.Attempt, a.claim.Number, delivered, a.leader.Now()) // only a bounce can fail
+	for _, events := range all {
+		if err := a.Resolve(events); err != nil {
+			a.pool.o.Log.ErrorContext(a.pool.o.Records, "failed to record a delegated delivery; the shard leader will resolve the attempt", "id", a.Message.Accepted.ID, "error", err)
+		}
+	}
+}
+
+// AwaitSession waits until the jobs of a session are done. They do not wait for a destination that is down on this
+// node too, because the leader can ask another one.
+func (p *Pool) AwaitSession(key window.Key, s *delegation.Session) {
+	for {
+		jobs, _ := p.o.Window.Where(key)
+		jobs = slices.DeleteFunc(jobs, func(j *window.Job) bool { return j.Session != s })
+		ended := s.Context().Err() != nil
+		for _, j := range jobs {
+			if ended || p.isHopeless(j) {
+				for _, waiting := range p.o.Window.TakeWaiting(j.Lane, func(other *window.Job) bool { return other == j }) {
+					p.Postpone(waiting)
+				}
+			}
+		}
+		if ended || len(jobs) == 0 {
+			return
+		}
+		time.Sleep(sessionPollInterval)
+	}
+}
+
+// isHopeless reports whether a job would have to wait for the backoff of a destination that this node cannot use.
+func (p *Pool) isHopeless(j *window.Job) bool {
+	_, _, backingOff := j.Lane.Site.Suspended()
+	return backingOff && p.isUnusable(j.Lane.Site) && (j.WaysOut == nil || p.FirstUsable(j.WaysOut.Sites) < 0)
+}

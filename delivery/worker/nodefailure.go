@@ -1,0 +1,279 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/outcome"
+	"quorumta/delivery/retry"
+	"quorumta/delivery/site"
+	"quorumta/delivery/window"
+	"quorumta/mail"
+)
+
+// hopOf returns the kind of next hop that a destination is.
+func hopOf(s *site.Site) delegation.Hop {
+	switch {
+	case len(s.Hosts()) == 0:
+		return delegation.Mailbox
+	case s.Named():
+		return delegation.Configured
+	}
+	return delegation.Public
+}
+
+// operatorOf returns the name under which blocks by a public destination are recorded.
+func operatorOf(s *site.Site) string { return cmp.Or(s.Provider(), s.Place()) }
+
+// isBlockedAt reports whether s is a public destination that has recently blocked or throttled this node.
+func (p *Pool) isBlockedAt(s *site.Site) bool {
+	return hopOf(s) == delegation.Public && p.o.Delegation.Causes.Blocked(operatorOf(s))
+}
+
+// dependsOnNode reports whether another node might do better than a verdict at the destination s.
+func (p *Pool) dependsOnNode(s *site.Site, stage delegation.Stage, v *outcome.Verdict) bool {
+	if v.What == outcome.Delivered {
+		return false
+	}
+	if pattern, _ := s.Heard(v.Reply); pattern != nil && v.Reply.Code != 0 {
+		return false // the administrator has declared the reply to be throttling
+	}
+	return delegation.DependsOnNode(v, stage, hopOf(s)) && !p.isBlockedAt(s)
+}
+
+// isUnusable reports whether a destination is down for a reason that may depend on this node.
+func (p *Pool) isUnusable(s *site.Site) bool {
+	if s.Readiness() != site.Down {
+		return false
+	}
+	cause, _ := s.Failing()
+	return p.dependsOnNode(s, delegation.Connecting, &siteVerdicts(s, []uint32{0}, outcome.Deferred, cause)[0])
+}
+
+// recordBlocks remembers if any host of a public destination has objected to this node during the attempt.
+func (w *worker) recordBlocks(verdicts []outcome.Verdict) {
+	refusesSession := func(t failover.Try) bool { return t.Fault == failover.NoSession && t.Class.Scope != "" }
+	blocks := func(v outcome.Verdict) bool { return delegation.IsBlock(v.Kind, v.Class) }
+	if !slices.ContainsFunc(verdicts, blocks) && !slices.ContainsFunc(w.history.Tries, refusesSession) {
+		return
+	}
+	if s := w.lane.Site; hopOf(s) == delegation.Public {
+		w.o.Delegation.Causes.RecordBlock(operatorOf(s))
+	}
+}
+
+// causesAt returns the causes that can affect mail from a sender to a recipient at a destination.
+func causesAt(s *site.Site, sender, recipient mail.Address) [3]delegation.Cause {
+	return [...]delegation.Cause{
+		{Key: s.Key()},
+		{Key: s.Key(), Domain: recipient.Domain},
+		{Key: delegation.SigningKey, Domain: sender.Domain},
+	}
+}
+
+// planDelegation selects the recipients that another node may deliver, and changes their verdicts to Returned. It
+// returns nil if there are none. It also records what has worked on this node.
+func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *delegation.Ticket {
+	w.recordBlocks(verdicts)
+	if a.session != nil {
+		return nil
+	}
+	var failed []*outcome.Verdict
+	for i := range verdicts {
+		v := &verdicts[i]
+		if w.dependsOnNode(a.site, a.stage, v) {
+			failed = append(failed, v)
+		} else if v.What == outcome.Delivered && !w.o.Delegation.Causes.Empty() {
+			causes := causesAt(a.site, a.Message.Accepted.Envelope.From, a.Message.Recipients[v.Recipient].Address)
+			w.o.Delegation.Causes.Worked(causes[:]...)
+		}
+	}
+	if len(failed) == 0 {
+		return nil
+	}
+	var local []outcome.Verdict
+	for _, v := range failed {
+		local = append(local, *v)
+	}
+	ticket := a.NewTicket(a.describeFailure(failed[0]), local)
+	if ticket == nil {
+		return nil
+	}
+	for _, v := range failed {
+		*v = returnedAfter(a.By.Node, v)
+	}
+	return ticket
+}
+
+// returnedAfter returns the verdict that ends a claim after a failure for which other nodes are asked.
+func returnedAfter(node string, v *outcome.Verdict) outcome.Verdict {
+	text := "asking the other nodes after this failure on " + node + ": " + replyText(v.Reply)
+	return outcome.Verdict{Recipient: v.Recipient, What: outcome.Returned, Reply: mail.Reply{Text: text}}
+}
+
+// replyText returns a host's reply with its codes, or the text of a local error.
+func replyText(r mail.Reply) string {
+	if r.Code == 0 {
+		return r.Text
+	}
+	return r.String()
+}
+
+// describeFailure returns the failure behind a verdict of a delivery attempt. It shares no memory with the message.
+func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
+	s := a.site
+	sender := a.Message.Accepted.Envelope.From
+	f := delegation.Failure{
+		Cause: delegation.Cause{Key: s.Key()}, Stage: a.stage, Subject: "transport " + a.Transport, Reason: replyText(v.Reply),
+		Summary: breaker.Quote(v.Reply), Variant: sender.String(), Public: hopOf(s) == delegation.Public, Sticky: v.What == outcome.Deferred,
+	}
+	if len(a.hosts) > 0 {
+		f.Subject = "next hop " + a.hosts[0].Name
+	}
+	switch {
+	case a.stage == delegation.Signing:
+		f.Cause = delegation.Cause{Key: delegation.SigningKey, Domain: strings.Clone(sender.Domain)}
+		f.Subject = "signing"
+		f.Public = false
+	case a.stage == delegation.Connecting:
+		f.Variant = ""
+		if !f.Public {
+			f.Check = a.pool.newConnectionCheck(s)
+		}
+	case retry.ClassOf(v.Kind) != retry.Host: // a hop that refuses to relay still accepts its own domains
+		f.Cause.Domain = strings.Clone(a.Message.Recipients[v.Recipient].Address.Domain)
+	}
+	return f
+}
+
+// newConnectionCheck returns a function that reports whether this node can open a session with s.
+func (p *Pool) newConnectionCheck(s *site.Site) func(context.Context) bool {
+	return func(ctx context.Context) bool {
+		if p.o.Suspensions.Waits(s) {
+			return false
+		}
+		reachable, _ := s.Probe(ctx)
+		return reachable
+	}
+}
+
+// NewTicket returns the ticket with which other nodes are asked about failures of the attempt. It returns nil if the
+// verdicts should be recorded as they are.
+func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *delegation.Ticket {
+	p := a.pool
+	if p.o.Delegation.Send == nil {
+		return nil
+	}
+	p.o.Delegation.Causes.Failed(f)
+	permanent := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.What == outcome.Failed })
+	if !permanent && p.o.Delegation.Causes.Paused(f) && !a.leader.WasRetried(a.Message.Accepted.ID) {
+		return nil
+	}
+	ready, missing := p.o.Queue.Helpers(a.leader.Shard())
+	if len(ready) == 0 && (!permanent || !missing) {
+		return nil
+	}
+	return &delegation.Ticket{Failure: f, Verdicts: verdicts, Record: a.newLateRecorder()}
+}
+
+// newLateRecorder returns a function that records verdicts of the attempt after its claim has ended.
+func (a *Attempt) newLateRecorder() delegation.Recorder {
+	late := a.pool.NewAttempt(a.leader, a.Message, nil)
+	late.Attempt = a.Attempt
+	late.hosts = a.hosts
+	late.failed = a.failed
+	late.egressSettings = a.egressSettings
+	late.ownRetryTime = a.ownRetryTime
+	late.spanContext = a.spanContext
+	late.routeSpan = a.routeSpan
+	late.site = a.site
+	took := a.pool.o.Now().Sub(a.startedAt)
+	return func(verdicts []outcome.Verdict) time.Time {
+		late.startedAt = late.pool.o.Now().Add(-took)
+		again := late.Record(verdicts)
+		late.shortenBackoff(verdicts, again)
+		return again
+	}
+}
+
+// shortenBackoff lets the attempt's destination be tried when the retry rules say so. An early retry waits for the
+// backoff instead.
+func (a *Attempt) shortenBackoff(verdicts []outcome.Verdict, again time.Time) {
+	early := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.Soon })
+	if a.site != nil && !again.IsZero() && !early {
+		a.site.Wanted(a.pool.toLocalTime(a.leader, again))
+	}
+}
+
+// KnownFailure returns a ticket if mail for s should go to a helper without a local attempt, and otherwise nil.
+// Mail that has been deferred before gets its own attempt, unless the destination is down.
+func (p *Pool) KnownFailure(j *window.Job, s *site.Site, sender, recipient mail.Address, deferred bool) *delegation.Ticket {
+	causes := p.o.Delegation.Causes
+	if causes.Empty() {
+		return nil
+	}
+	ticket := p.ticketIfDown(j, s)
+	if ticket == nil && !deferred && j.WaysOut == nil && !p.isBlockedAt(s) {
+		for _, c := range causesAt(s, sender, recipient) {
+			if f, held, _ := causes.Active(c); held {
+				ticket = &delegation.Ticket{Failure: f}
+			}
+		}
+	}
+	if ticket == nil || !p.HasHelper(j.Office.Shard) {
+		return nil
+	}
+	return ticket
+}
+
+// HasHelper reports whether another replica of the shard is ready to deliver for this node.
+func (p *Pool) HasHelper(shard uint16) bool {
+	ready, _ := p.o.Queue.Helpers(shard)
+	return len(ready) > 0
+}
+
+// ticketIfDown returns a ticket if all of a job's destinations are down, and a helper is known to deliver instead.
+func (p *Pool) ticketIfDown(j *window.Job, s *site.Site) *delegation.Ticket {
+	sites := []*site.Site{s}
+	if j.WaysOut != nil {
+		sites = j.WaysOut.Sites
+	}
+	for _, one := range sites {
+		f, _, active := p.o.Delegation.Causes.Active(delegation.Cause{Key: one.Key()})
+		if active && p.FirstUsable(sites) < 0 && p.isUnusable(one) {
+			return &delegation.Ticket{Failure: f}
+		}
+	}
+	return nil
+}
+
+// DelegateBacklog passes the jobs that wait for a destination that is down to the helper that delivers there.
+func (p *Pool) DelegateBacklog() {
+	if p.o.Delegation.Causes.Empty() {
+		return
+	}
+	helped := map[uint16]bool{}
+	for _, shard := range p.o.Queue.Hosted() {
+		helped[shard] = p.HasHelper(shard)
+	}
+	for _, l := range p.o.Window.Backlogged() {
+		f, _, active := p.o.Delegation.Causes.Active(delegation.Cause{Key: l.Site.Key()})
+		if !active || !p.isUnusable(l.Site) {
+			continue
+		}
+		stuck := func(j *window.Job) bool {
+			return j.Session == nil && helped[j.Office.Shard] && (j.WaysOut == nil || p.FirstUsable(j.WaysOut.Sites) < 0)
+		}
+		ticket := &delegation.Ticket{Failure: f}
+		for _, j := range p.o.Window.TakeWaiting(l, stuck) {
+			p.Delegate(*j, ticket)
+			p.o.Window.Done(j, time.Time{})
+		}
+	}
+}
