@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -296,5 +299,38 @@ func TestResendOfFailedAliasMembers(t *testing.T) {
 		}
 		h.succeed(id, 4)
 		h.expect(id, "content false, dead [], bounces failed")
+	})
+}
+
+// evictionLog counts the log lines that report an eviction.
+type evictionLog struct{ atomic.Int64 }
+
+func (l *evictionLog) Write(line []byte) (int, error) {
+	l.Add(int64(bytes.Count(line, []byte("reason=evicted application=flood"))))
+	return len(line), nil
+}
+
+func TestFloodOfFailuresIsEvictedAndReported(t *testing.T) {
+	testenv.SkipIfShort(t, "fails 10,000 messages")
+	evictions := new(evictionLog)
+	withFailures(t, Options{KeepUndelivered: time.Hour, Log: slog.New(slog.NewTextHandler(evictions, nil))}, func(t *testing.T, h failingQueue) {
+		other := h.accept(10, "a@b.example")
+		h.reject(h.bounce(other, 0), 0)
+		var flood []event.Group
+		for range 10_002 {
+			a := &event.Accepted{ID: h.newMessageID(1), Envelope: submission("a@b.example").Envelope, Assigned: mail.NamedApplication("flood")}
+			bounce := h.completeDSN(Outcome{ID: a.ID, Report: newBounce()})
+			flood = append(flood, h.linkReports(event.Group{ID: a.ID, Events: []event.Event{a, &event.Failed{Recipients: []uint32{0}}, bounce}}))
+		}
+		for groups := range slices.Chunk(flood, 500) {
+			h.leader.Propose(t.Context(), groups)
+		}
+		time.Sleep(10 * time.Second)
+		h.expect(other, "content true, dead [0], bounces failed")
+		h.must(h.View(1, func(r state.Reader) {
+			if left := state.CountUndelivered(r).Messages; left != 10_000 || evictions.Load() != 3 {
+				t.Errorf("%d messages are left and %d evictions were logged, want 10000 and 3", left, evictions.Load())
+			}
+		}))
 	})
 }

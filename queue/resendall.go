@@ -19,7 +19,7 @@ const maxConcurrentResends = 16
 const (
 	skippedResent   = "already resent"
 	skippedHeld     = "on hold"
-	skippedReturned = "bounced by an operator; resend it by its ID"
+	skippedReturned = "bounced by an operator; resend it on its own, by its ID and without --failed or --dead-letters"
 )
 
 // BulkResend is an operator's request to resend the selected recipients of retained messages.
@@ -89,7 +89,7 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, m Retained) (R
 		case to.Resent:
 		case m.Held:
 			reason = skippedHeld
-		case to.ReturnedByOperator() && r.Query.ID == "":
+		case to.ReturnedByOperator(): // it may have been in quarantine, or stopped on purpose
 			reason = skippedReturned
 		default:
 			e.Original.Recipients = append(e.Original.Recipients, n)

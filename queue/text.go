@@ -12,17 +12,23 @@ import (
 	"quorumta/queue/office"
 )
 
-// Text returns up to maxBytes bytes from the start of a queued message, with its header edits applied. whole
-// is true if that is the entire message.
+// Text returns up to maxBytes bytes from the start of a queued message or dead letter, with its header edits
+// applied. whole is true if that is the entire message.
 func (q *Queue) Text(ctx context.Context, id mail.MessageID, maxBytes int) (text []byte, whole bool, err error) {
-	m, _, err := q.Show(ctx, id)
+	m, history, err := q.Show(ctx, id)
 	if err != nil {
 		return nil, false, err
 	}
 	if m == nil {
-		return nil, false, fmt.Errorf("%w: %s has left the queue, and content can be shown only for queued messages", ErrNotFound, id)
+		undelivered, err := q.Undelivered(ctx, id)
+		if err != nil {
+			return nil, false, err
+		}
+		if undelivered == nil {
+			return nil, false, fmt.Errorf("%w: %s has left the queue, and content can be shown only for queued messages and dead letters", ErrNotFound, id)
+		}
 	}
-	a := &m.Accepted
+	a := history[0].Event.(*event.Accepted)
 	parts := max(a.Parts, 1)
 	n := uint32(0)
 	for ; n < parts && len(text) <= maxBytes; n++ {

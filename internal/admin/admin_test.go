@@ -94,7 +94,7 @@ func openNode(t *testing.T, withRecords bool) *testNode {
 			h.server.records.Stats.OnApplied(shard, index, records)
 		}
 	}
-	h.queue = queue.New(node, queue.Options{Log: log, History: time.Hour, IndexDir: t.TempDir(), KeepContent: keepContent, Folded: folded})
+	h.queue = queue.New(node, queue.Options{Log: log, History: time.Hour, IndexDir: t.TempDir(), KeepContent: keepContent, KeepUndelivered: time.Hour, Folded: folded})
 	s := NewServer(node, h.queue, func() { h.drained <- struct{}{} })
 	h.server = s
 	s.Bounce(func(_ context.Context, id mail.MessageID, _, _ string) error { return h.bounce(id) })

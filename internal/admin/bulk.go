@@ -17,6 +17,10 @@ func bulkSelection(request any) (api.Selection, bool) {
 		return q.Selection, q.ID == ""
 	case *api.BounceRequest:
 		return q.Selection, q.ID == ""
+	case *api.ResendAllRequest:
+		return q.Selection, q.ID == ""
+	case *api.DismissRequest:
+		return q.Selection, q.ID == ""
 	case *api.RerouteRequest:
 		return q.Selection, q.ID == ""
 	}

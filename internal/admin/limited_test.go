@@ -65,8 +65,8 @@ func respond(t *testing.T, h http.Handler, p api.Permissions, method, request st
 	return fmt.Sprint(w.Code, " ", volatile.ReplaceAllString(w.Body.String(), "…"))
 }
 
-// addMail gives an application a queued, a held, a partly delivered and a removed message, and a rejection. All
-// their addresses and subjects contain its name. It returns when the statistics include them.
+// addMail gives an application a queued, a held, a partly delivered and a removed message, a dead letter and a
+// rejection. They all contain its name. It returns when the statistics include them.
 func (h *testNode) addMail(t *testing.T, application string) (ids []mail.MessageID) {
 	t.Helper()
 	domain := application + ".example"
@@ -90,6 +90,7 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 		}
 		ids = append(ids, id)
 	}
+	ids = append(ids, h.addDeadLetter(t, application))
 	h.deliver(t, ids[2])
 	for i, action := range map[int]api.Action{1: api.ActionHold, 3: api.ActionRemove} {
 		if _, err := h.client.ApplyAction(t.Context(), api.ActionRequest{Action: action, ID: ids[i], Reason: application}); err != nil {
@@ -100,7 +101,7 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 	wait(t, func() bool {
 		chart, err := h.client.Chart(t.Context(), api.ChartRequest{Of: "application", Name: application})
 		records, auditErr := h.client.Audit(t.Context(), api.AuditRequest{Query: application, Classes: []string{"mail"}})
-		return err == nil && chart.Total.Messages == 4 && chart.Total.Delivered == 1 && auditErr == nil && len(records.Records) == 2 && len(records.Missing) == 0
+		return err == nil && chart.Total.Messages == 5 && chart.Total.Failed == 2 && chart.Total.Delivered == 1 && auditErr == nil && len(records.Records) == 2 && len(records.Missing) == 0
 	})
 	// A shard's newest events come on a page of their own, until the shard commits something later.
 	for _, shard := range h.node.Shards() {
@@ -173,6 +174,7 @@ func TestLimitedUsersAreIsolated(t *testing.T) {
 		// Dropping its last recipient completes the message, which can then be resent.
 		each(operator, []string{`{"id":"@ID","drop":["r2@shop.example"]}`, `{"id":"@ID","to":["more@shop.example"]}`}, own[2]),
 		each(operator, bulkRequests, own[0]),
+		each(operator, []string{`{"all":true,"act":"remove","why":"resent copies"}`}, own[0]),
 	} {
 		for request, text := range responses {
 			if strings.Contains(text, "rival") && !strings.Contains(request, "rival") || slices.ContainsFunc(other, func(id mail.MessageID) bool { return strings.Contains(text, string(id)) }) {

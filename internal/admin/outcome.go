@@ -30,6 +30,12 @@ func isDryRun(request any) bool {
 		return q.DryRun
 	case *api.ResendRequest:
 		return q.DryRun
+	case *api.ResendAllRequest:
+		return q.DryRun
+	case *api.DismissRequest:
+		return q.DryRun
+	case *api.SuppressionRemoveRequest:
+		return q.DryRun
 	case *api.RerouteRequest:
 		return q.DryRun
 	}

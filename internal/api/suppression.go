@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
@@ -14,9 +15,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// Suppressions are shared key-value entries, so that all nodes see them. The key is "suppressed/", the
-// application and the normalized address.
-const suppressions = "suppressed/"
+// suppressions starts the keys of all suppressions.
+const suppressions = admin.SuppressionKeys
 
 const (
 	// maxSuppressed limits the number of one application's suppressions; the queue limits their size. Before
@@ -37,10 +37,7 @@ func suppressionKey(application string, a mail.Address) string {
 }
 
 // suppressionValue is the stored value of a suppression.
-type suppressionValue struct {
-	Address string `json:"address"`
-	EventID string `json:"event_id,omitempty"`
-}
+type suppressionValue = admin.SuppressionValue
 
 // suppressionOf converts a stored entry to its API form.
 func suppressionOf(n queue.Note) Suppression {

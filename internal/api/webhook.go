@@ -73,7 +73,7 @@ func eventKinds() []string {
 			all = append(all, k.String())
 		}
 	}
-	return all
+	return append(all, event.KindRequeued.String())
 }
 
 // check validates the webhook's name, URL and event types.

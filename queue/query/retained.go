@@ -58,6 +58,8 @@ type Retained struct {
 	History History `json:"history"`
 	// Recipients are the selected recipients, in ascending order.
 	Recipients []uint32 `json:"recipients"`
+	// Partial is set if the selection has left out a recipient that passes the filter.
+	Partial bool `json:"partial,omitempty"`
 	// Held is set if the message is still queued, and is held or suspended.
 	Held bool `json:"held,omitempty"`
 	// Undelivered is nil unless the sender has yet to be told about a failure.
@@ -174,6 +176,8 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 		if searched(n) && (domain == "" || mail.Fold(to.Address.Domain) == domain) {
 			found.Recipients = append(found.Recipients, n)
 			requeued.Recipients = append(requeued.Recipients, state.Recipient{Recipient: to.Recipient, Tries: uint32(to.Outcome.Tries)})
+		} else {
+			found.Partial = true
 		}
 	}
 	selected, err := s.matches(&requeued, nil)

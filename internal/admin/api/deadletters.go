@@ -1,0 +1,82 @@
+package api
+
+import (
+	"context"
+
+	"quorumta/mail"
+)
+
+// The procedures for failed mail.
+const (
+	ProcDeadLetterList    Procedure[DeadLetterRequest, DeadLetters] = "DeadLetterList"
+	ProcDeadLetterDismiss Procedure[DismissRequest, Done]           = "DeadLetterDismiss"
+	ProcQueueResendAll    Procedure[ResendAllRequest, Done]         = "QueueResendAll"
+)
+
+// MaxDeadLetters is the largest number of dead letters in a list.
+const MaxDeadLetters = 10_000
+
+// DeadLetterRequest lists the selected dead letters. A Limit of 0 means MaxDeadLetters.
+type DeadLetterRequest struct {
+	Selection
+	Limit int `json:"limit,omitempty"`
+}
+
+// DeadLetters lists the newest of Total dead letters.
+type DeadLetters struct {
+	Total    int          `json:"total"`
+	Messages []DeadLetter `json:"messages"`
+}
+
+// DeadLetter is a failed message whose bounce has failed too. It lists the first few of the FailedRecipients
+// about whom the sender has not been told.
+type DeadLetter struct {
+	Message
+	FailedRecipients int `json:"failed_recipients"`
+	// RetainedUntil is absent while another of its bounces is queued.
+	RetainedUntil *Time `json:"kept_until,omitempty"`
+}
+
+// DeadLetters returns the selected dead letters.
+func (c *Client) DeadLetters(ctx context.Context, q DeadLetterRequest) (*DeadLetters, error) {
+	return call(ctx, c, ProcDeadLetterList, &q)
+}
+
+// DismissRequest deletes one dead letter or, without ID, the selected ones.
+type DismissRequest struct {
+	ID mail.MessageID `json:"id,omitempty"`
+	Selection
+	All    bool   `json:"all,omitempty"`
+	DryRun bool   `json:"dry_run,omitempty"`
+	By     string `json:"by"`
+	Reason string `json:"why,omitempty"`
+}
+
+// Dismiss deletes dead letters.
+func (c *Client) Dismiss(ctx context.Context, q DismissRequest) (Done, error) {
+	return change(ctx, c, ProcDeadLetterDismiss, &q)
+}
+
+// The values of ResendAllRequest.Only.
+const (
+	OnlyFailed      = "failed"
+	OnlyDeadLetters = "dead_letters"
+)
+
+// ResendAllRequest resends one retained message or, without ID, the selected ones. It skips the recipients that
+// have been resent before.
+type ResendAllRequest struct {
+	ID mail.MessageID `json:"id,omitempty"`
+	Selection
+	All bool `json:"all,omitempty"`
+	// Only restricts the recipients. If it is empty, they include those that were delivered.
+	Only   string `json:"only,omitempty"`
+	DryRun bool   `json:"dry_run,omitempty"`
+	By     string `json:"by"`
+	Reason string `json:"why,omitempty"`
+}
+
+// ResendAll queues copies of retained messages.
+func (c *Client) ResendAll(ctx context.Context, q ResendAllRequest) (Done, error) {
+	return change(ctx, c, ProcQueueResendAll, &q)
+}

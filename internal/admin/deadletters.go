@@ -1,0 +1,158 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/mail"
+	"quorumta/mail/encoded"
+	"quorumta/queue"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// maxDeadLetterRecipients is the number of recipients that a list shows for each dead letter.
+const maxDeadLetterRecipients = 5
+
+// toAPIRetained converts a retained message, with up to limit of its selected recipients.
+func toAPIRetained(m *queue.Retained, limit int) api.Message {
+	a := m.History.Accepted()
+	out := api.Message{
+		ID: a.ID, At: api.Time{Time: m.History.Records[0].At}, From: a.Envelope.From.String(), Size: a.Size,
+		HeaderID: a.HeaderID, Subject: encoded.Words(a.Subject), Client: a.Client.IP, Owner: a.Owner().String(),
+	}
+	states := RecipientStates(m.History.Records, nil, time.Time{})
+	for _, n := range m.Recipients[:min(len(m.Recipients), limit)] {
+		r := &states[n]
+		deferrals := r.Tries
+		if r.State == "delivered" || r.State == "failed" {
+			deferrals--
+		}
+		out.State = cmp.Or(out.State, r.State)
+		out.Recipients = append(out.Recipients, api.Recipient{
+			Address: r.Address, State: r.State, Tries: uint32(deferrals), Error: r.Error, Host: r.Host, Reply: r.Reply,
+		})
+	}
+	return out
+}
+
+// addRetained counts a retained message that is changed, and lists it in a dry run.
+func (t *tally) addRetained(m *queue.Retained) {
+	t.AddChanged(1)
+	if t.DryRun && len(t.Messages) < maxPreviewed && t.recipients < maxPreviewedRecipients {
+		t.Messages = append(t.Messages, toAPIRetained(m, maxPreviewedRecipients))
+		t.recipients += len(m.Recipients)
+	}
+}
+
+// retainedQuery returns the query for some recipients of the target's retained messages.
+func (t target) retainedQuery(only queue.RecipientFilter) (queue.RetainedQuery, error) {
+	q := queue.RetainedQuery{ID: t.id, Selection: t.selection, Only: only}
+	if err := q.Validate(); err != nil {
+		return q, invalid("%v", err)
+	}
+	return q, nil
+}
+
+// listDeadLetters returns the newest of the selected dead letters.
+func (s *Server) listDeadLetters(ctx context.Context, q *api.DeadLetterRequest) (*api.DeadLetters, error) {
+	if q.Limit < 0 || q.Limit > api.MaxDeadLetters {
+		return nil, invalid("the limit must be between 1 and %d", api.MaxDeadLetters)
+	}
+	selection, err := s.selection(ctx, q.Selection)
+	if err != nil {
+		return nil, err
+	}
+	query, err := target{selection: selection}.retainedQuery(queue.DeadLetterRecipients)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.DeadLetters{Messages: []api.DeadLetter{}}
+	err = s.queue.EachRetained(ctx, query, func(page []queue.Retained) error {
+		out.Total += len(page)
+		for _, m := range page {
+			out.Messages = append(out.Messages, api.DeadLetter{
+				Message: toAPIRetained(&m, maxDeadLetterRecipients), FailedRecipients: len(m.Recipients),
+				RetainedUntil: optionalTime(s.queue.DeadLetterExpiry(m.Undelivered)),
+			})
+		}
+		slices.SortFunc(out.Messages, func(a, b api.DeadLetter) int { return cmp.Compare(b.ID, a.ID) })
+		out.Messages = out.Messages[:min(len(out.Messages), cmp.Or(q.Limit, api.MaxDeadLetters))]
+		return nil
+	})
+	return out, err
+}
+
+// dismissDeadLetters deletes one dead letter or the selected ones.
+func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) (*api.Done, error) {
+	by := actorName(ctx, q.By)
+	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All)
+	if err != nil {
+		return nil, err
+	}
+	query, err := to.retainedQuery(queue.DeadLetterRecipients)
+	if err != nil {
+		return nil, err
+	}
+	t := newTally(q.DryRun)
+	err = s.queue.EachRetained(ctx, query, func(page []queue.Retained) error {
+		var ids []mail.MessageID
+		for _, m := range page {
+			switch id := m.Undelivered.ID; {
+			case to.id == "" && (m.Partial || m.Undelivered.Waiting > 0):
+				t.AddSkipped("also retained for other recipients; dismiss it by its ID", id)
+			case q.DryRun:
+				t.addRetained(&m)
+			default:
+				ids = append(ids, id)
+			}
+		}
+		return changeEach(t.Done, ids, func(id mail.MessageID) error { return s.queue.Dismiss(ctx, id, by) })
+	})
+	if err == nil && to.id != "" && t.Matched == 0 {
+		return nil, fmt.Errorf("%w among the dead letters: %s", queue.ErrNotFound, to.id)
+	}
+	return partialResult(t.Done, err)
+}
+
+// resendAll resends one retained message or the selected ones. A limited caller needs no privilege for it, because
+// it sends only to recipients that have already had a delivery attempt.
+func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.Done, error) {
+	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
+	to, err := s.parseTarget(ctx, r.By, q.ID, q.Selection, q.All)
+	if err != nil {
+		return nil, err
+	}
+	r.Query, err = to.retainedQuery(queue.RecipientFilter(q.Only))
+	if err != nil {
+		return nil, err
+	}
+	t := newTally(q.DryRun)
+	err = s.queue.ResendAll(ctx, r, func(e queue.ResendEffect) {
+		if e.Unknown || e.Skipped != "" {
+			t.add(e.Effect)
+		} else {
+			t.addRetained(&e.Original)
+		}
+	})
+	switch {
+	case err != nil || t.Matched > 0:
+		return partialResult(t.Done, err)
+	case to.id == "":
+		t.Warn("no retained message matches; only keep.content retains mail that was delivered, or whose sender was notified")
+		return t.Done, nil
+	}
+	_, history, err := s.queue.Show(ctx, to.id)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(history, func(r state.Record) bool { return r.Event.Kind() == event.KindRequeued }) {
+		return nil, fmt.Errorf("%w: %s has no such recipient, or its content was not retained", queue.ErrNotResent, to.id)
+	}
+	t.AddSkipped("already resent, and nothing else is retained", to.id)
+	return t.Done, nil
+}

@@ -1,0 +1,100 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorumta/internal/admin/api"
+	"quorumta/mail"
+	"quorumta/queue"
+)
+
+// SuppressionKeys starts the keys of suppressions, which are shared entries so that all nodes see them. The
+// application, a slash and the normalized address follow.
+const SuppressionKeys = "suppressed/"
+
+// SuppressionValue is the stored value of a suppression, as JSON.
+type SuppressionValue struct {
+	Address string `json:"address"`
+	EventID string `json:"event_id,omitempty"`
+}
+
+// splitSuppressionKey returns the application and the normalized address in a key.
+func splitSuppressionKey(key string) (application, address string) {
+	application, address, _ = strings.Cut(strings.TrimPrefix(key, SuppressionKeys), "/")
+	return application, address
+}
+
+// findSuppressions returns the entries of the selected suppressions, sorted by key.
+func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]queue.Note, error) {
+	addresses, err := parseResendRecipients(f.Addresses)
+	if err != nil {
+		return nil, err
+	}
+	if !s.queue.NotesKnown() {
+		return nil, fmt.Errorf("%w: this node has not loaded the suppressions of all shards yet", queue.ErrUnavailable)
+	}
+	named := map[string]bool{}
+	for _, a := range addresses {
+		named[a.Key()] = true
+	}
+	domain := mail.Fold(f.Domain)
+	return slices.DeleteFunc(slices.Clone(s.queue.Notes(SuppressionKeys)), func(n queue.Note) bool {
+		application, address := splitSuppressionKey(n.Key)
+		return (f.App != "" && !strings.EqualFold(application, f.App)) ||
+			(len(named) > 0 && !named[address]) ||
+			(f.Domain != "" && mail.Fold(address[strings.LastIndexByte(address, '@')+1:]) != domain) ||
+			(f.Since != nil && n.At.Before(f.Since.Time)) ||
+			(f.Until != nil && !n.At.Before(f.Until.Time))
+	}), nil
+}
+
+// listSuppressions returns a page of the selected suppressions.
+func (s *Server) listSuppressions(_ context.Context, q *api.SuppressionListRequest) (*api.Suppressions, error) {
+	notes, err := s.findSuppressions(&q.SuppressionFilter)
+	if err != nil {
+		return nil, err
+	}
+	notes = slices.DeleteFunc(notes, func(n queue.Note) bool { return n.Key <= q.Cursor })
+	out := &api.Suppressions{Suppressions: []api.AppSuppression{}}
+	if len(notes) > maxLimit {
+		notes = notes[:maxLimit]
+		out.Cursor = notes[maxLimit-1].Key
+	}
+	for _, n := range notes {
+		application, address := splitSuppressionKey(n.Key)
+		value := SuppressionValue{Address: address}
+		_ = json.Unmarshal([]byte(n.Value), &value) // it only restores the original spelling
+		out.Suppressions = append(out.Suppressions, api.AppSuppression{App: application, Suppression: api.Suppression{
+			Address: value.Address, Reason: n.Why, Since: api.Time{Time: n.At}, Until: optionalTime(n.Until),
+		}})
+	}
+	return out, nil
+}
+
+// removeSuppressions removes the selected suppressions.
+func (s *Server) removeSuppressions(ctx context.Context, q *api.SuppressionRemoveRequest) (*api.Done, error) {
+	by := actorName(ctx, q.By)
+	switch {
+	case by == "":
+		return nil, invalid("the request must name a user in its \"by\" field, for the audit log")
+	case q.Empty() && !q.All:
+		return nil, invalid("no suppressions selected; give addresses or a filter, or set \"all\" to select every suppression")
+	}
+	notes, err := s.findSuppressions(&q.SuppressionFilter)
+	if err != nil {
+		return nil, err
+	}
+	done := &api.Done{DryRun: q.DryRun}
+	if len(notes) == 0 {
+		done.Warn("no suppression matches")
+	}
+	if q.DryRun {
+		done.AddChanged(len(notes))
+		return done, nil
+	}
+	return partialResult(done, changeEach(done, notes, func(n queue.Note) error { return s.queue.Unnote(ctx, n.Key, by, q.Reason) }))
+}
