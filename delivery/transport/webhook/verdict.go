@@ -21,7 +21,7 @@ func (c *conn) responseReply(resp *http.Response, respBody string) mail.Reply {
 		return mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "HTTP " + resp.Status}
 	case status/100 == 3:
 		later.Enhanced = "4.3.5"
-		later.Text = "HTTP " + resp.Status + " to " + resp.Header.Get("Location") + ": redirects are not followed; fix the transport's \"url\" setting"
+		later.Text = "HTTP " + resp.Status + " to " + redactTarget(resp.Header.Get("Location"), resp.Request.URL) + ": redirects are not followed; fix the transport's \"url\" setting"
 	case status == http.StatusUnauthorized, status == http.StatusProxyAuthRequired:
 		later.Enhanced = "4.7.8"
 	case status == http.StatusRequestTimeout, status == http.StatusTooEarly:
