@@ -48,6 +48,7 @@ var releases = []release{
 	{"level 7", "compat/testdata/stored-7.zip", "compat/testdata/stored-7.txt", true},
 	{"level 8", "compat/testdata/stored-8.zip", "compat/testdata/stored-8.txt", true},
 	{"level 9", "compat/testdata/stored-9.zip", "compat/testdata/stored-9.txt", true},
+	{"level 11", "compat/testdata/stored-11.zip", "compat/testdata/stored-11.txt", true},
 }
 
 // eachRelease runs a test on the stored data of each release.

@@ -16,23 +16,19 @@ import (
 	"quorumta/queue/event"
 )
 
-// previousRelease is the commit from which TestRollingUpgradeUnderLoad upgrades. It has an older format
-// version, so that the test also covers finishing an upgrade.
-const previousRelease = "20a3c18ed7a2494ef9ea8edc143601a1d8361162"
+// previousReleases are the commits from which TestRollingUpgradeUnderLoad upgrades, newest first. They have older
+// format versions, so that the test also covers finishing an upgrade.
+var previousReleases = []string{"70ec1b09", "20a3c18e"}
 
-// previousBinary returns the binary that COMPAT_PROGRAM names, or else builds previousRelease.
-func previousBinary(t *testing.T) string {
+// buildRelease builds the binary of a commit.
+func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
-	testenv.SkipIfShort(t, "starts nodes")
-	if path := os.Getenv("COMPAT_PROGRAM"); path != "" {
-		return path
-	}
-	dir := testenv.Checkout(t, previousRelease)
+	dir := testenv.Checkout(t, commit)
 	old := filepath.Join(dir, "quorumta")
 	build := exec.CommandContext(t.Context(), "go", "build", testenv.TagsFlag(), "-buildvcs=false", "-pgo=off", "-o", old, "./cmd/quorumta")
 	build.Dir = dir
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build commit %.8s: %v\n%s", previousRelease, err, out)
+		t.Fatalf("build commit %s: %v\n%s", commit, err, out)
 	}
 	return old
 }
@@ -73,11 +69,25 @@ func restartWith(t *testing.T, n *proc.Node, program string) {
 	}
 }
 
-// A cluster of the previous release is upgraded, downgraded and upgraded again, one node at a time, without
+// A cluster of a previous release is upgraded, downgraded and upgraded again, one node at a time, without
 // rejecting or losing mail.
 func TestRollingUpgradeUnderLoad(t *testing.T) {
-	old := previousBinary(t) // before t.Parallel, so that the compiler does not starve other tests
+	testenv.SkipIfShort(t, "starts nodes")
+	programs := map[string]string{}
+	if path := os.Getenv("COMPAT_PROGRAM"); path != "" {
+		programs["COMPAT_PROGRAM"] = path
+	} else {
+		for _, commit := range previousReleases {
+			programs[commit] = buildRelease(t, commit) // before t.Parallel, so that the compiler does not starve other tests
+		}
+	}
 	t.Parallel()
+	for name, old := range programs {
+		t.Run(name, func(t *testing.T) { upgradeUnderLoad(t, old) })
+	}
+}
+
+func upgradeUnderLoad(t *testing.T, old string) {
 	tr := startTrialWith(t, old, trial.Options{Nodes: 3, Edit: shortDrain})
 	first := tr.Cluster.Nodes[0]
 	state := func() (u upgrade) {
