@@ -36,21 +36,22 @@ import (
 
 // cli is the command line. The help lists the groups in the order of their first command.
 type cli struct {
-	Setup      setupCommands       `embed:"" group:"Setup commands:"`
-	Queue      messages.Commands   `cmd:"" group:"Mail commands:" help:"List, inspect, hold, retry or remove queued messages."`
-	Site       sites.Commands      `cmd:"" group:"Mail commands:" help:"Inspect, suspend or reroute delivery to destinations."`
-	Rate       rateCommands        `cmd:"" group:"Mail commands:" help:"Inspect or reset inbound rate limit counters."`
-	API        apiCommands         `cmd:"" group:"Mail commands:" name:"api" help:"Manage access to the HTTP API for sending mail."`
-	Record     messages.Record     `embed:"" group:"Diagnostic commands:"`
-	Clients    lockdown.Command    `cmd:"" group:"Diagnostic commands:" help:"List the clients that send mail, or write rules that allow only them." example:"quorumta clients --since 3d\nquorumta clients --rules --network 10.0.0.0/8"`
-	Test       testCmd             `cmd:"" group:"Diagnostic commands:" help:"Test routing, policy and lookups without sending mail."`
-	Web        webCmd              `cmd:"" group:"Diagnostic commands:" help:"Print a login link for the web UI."`
-	View       webCmd              `cmd:"" group:"Diagnostic commands:" hidden:"" help:"Alias of quorumta web."`
-	Cluster    clustering.Commands `cmd:"" group:"Cluster commands:" help:"Manage nodes, configuration, certificates and backups."`
-	Encryption encryptionCommands  `cmd:"" group:"Cluster commands:" help:"Manage the keys for encryption at rest."`
-	Recover    recoverCmd          `cmd:"" group:"Cluster commands:" help:"Rebuild a cluster from one node after permanent loss of quorum." example:"quorumta recover --config /etc/quorumta/quorumta.yaml"`
-	Kubernetes pod.Commands        `cmd:"" group:"Cluster commands:" hidden:"" help:"Run a step of the Helm chart in a pod."`
-	About      infoCommands        `embed:""`
+	Setup       setupCommands       `embed:"" group:"Setup commands:"`
+	Queue       messages.Commands   `cmd:"" group:"Mail commands:" help:"List, inspect, hold, retry or remove queued messages."`
+	Site        sites.Commands      `cmd:"" group:"Mail commands:" help:"Inspect, suspend or reroute delivery to destinations."`
+	Rate        rateCommands        `cmd:"" group:"Mail commands:" help:"Inspect or reset inbound rate limit counters."`
+	API         apiCommands         `cmd:"" group:"Mail commands:" name:"api" help:"Manage access to the HTTP API for sending mail."`
+	Suppression suppressionCommands `cmd:"" group:"Mail commands:" help:"List or remove the suppressed recipients of applications."`
+	Record      messages.Record     `embed:"" group:"Diagnostic commands:"`
+	Clients     lockdown.Command    `cmd:"" group:"Diagnostic commands:" help:"List the clients that send mail, or write rules that allow only them." example:"quorumta clients --since 3d\nquorumta clients --rules --network 10.0.0.0/8"`
+	Test        testCmd             `cmd:"" group:"Diagnostic commands:" help:"Test routing, policy and lookups without sending mail."`
+	Web         webCmd              `cmd:"" group:"Diagnostic commands:" help:"Print a login link for the web UI."`
+	View        webCmd              `cmd:"" group:"Diagnostic commands:" hidden:"" help:"Alias of quorumta web."`
+	Cluster     clustering.Commands `cmd:"" group:"Cluster commands:" help:"Manage nodes, configuration, certificates and backups."`
+	Encryption  encryptionCommands  `cmd:"" group:"Cluster commands:" help:"Manage the keys for encryption at rest."`
+	Recover     recoverCmd          `cmd:"" group:"Cluster commands:" help:"Rebuild a cluster from one node after permanent loss of quorum." example:"quorumta recover --config /etc/quorumta/quorumta.yaml"`
+	Kubernetes  pod.Commands        `cmd:"" group:"Cluster commands:" hidden:"" help:"Run a step of the Helm chart in a pod."`
+	About       infoCommands        `embed:""`
 }
 
 // setupCommands are the commands that create, validate and run a node.

@@ -141,6 +141,8 @@ func operatorEvent(base api.Event, e event.Event, to []string) api.Event {
 		base.By, base.Reason = e.By, e.Why
 	case *event.Bounced:
 		base.By, base.Reason = e.By, e.Why
+	case *event.Requeued:
+		base.By, base.Reason, base.ResentAs = e.By, e.Why, e.As
 	case *event.Rerouted:
 		base.By, base.Reason, base.Hosts = e.By, e.Why, e.Hosts
 	case *event.Expanded:

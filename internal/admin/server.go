@@ -282,7 +282,7 @@ func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show
 	for _, r := range records {
 		out.History = append(out.History, toAPIEvents(r, to)...)
 	}
-	return out, nil
+	return out, s.addNotification(ctx, out, records)
 }
 
 // historyRecipients returns a message's recipients by index, including those added by alias expansion and

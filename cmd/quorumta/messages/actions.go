@@ -112,7 +112,11 @@ func formatResult(name string, done *api.Done) string {
 		_ = printMessages(&text, done.Messages, time.Now()) // a Builder never fails
 	}
 	if more := done.Changed - len(done.Messages); more > 0 {
-		fmt.Fprintf(&text, "and %d more; quorumta queue list takes the same selection flags\n", more)
+		hint := "; quorumta queue list takes the same selection flags"
+		if name == "resend" || name == "dismiss" { // their messages are not in the queue
+			hint = ""
+		}
+		fmt.Fprintf(&text, "and %d more%s\n", more, hint)
 	}
 	fmt.Fprintf(&text, "%s would change %d messages of %d that match (dry run)", name, done.Changed, done.Matched)
 	return text.String()

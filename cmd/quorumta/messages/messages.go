@@ -29,8 +29,11 @@ type Commands struct {
 	Bounce  bounceCmd  `cmd:"" help:"Stop trying to deliver messages and return them to their senders." example:"quorumta queue bounce --domain gone.example --age 2d"`
 	Reroute rerouteCmd `cmd:"" help:"Send queued messages to a different next hop, overriding the routers." example:"quorumta queue reroute --domain slow.example --host mail.corp.example:25"`
 	Edit    editCmd    `cmd:"" help:"Add, remove or replace recipients of a queued message." example:"quorumta queue edit 06h9c3f11c012wxxev5f --replace bob@esle.example=bob@else.example"`
-	Resend  resendCmd  `cmd:"" help:"Resend a message that has left the queue. Its content must still be stored (see the \"keep.content\" setting)." example:"quorumta queue resend 06h9c3f11c012wxxev5f --to bob@else.example"`
+	Resend  resendCmd  `cmd:"" help:"Resend failed or delivered messages whose content is still retained." example:"quorumta queue resend --failed --search since:2h --dry-run\nquorumta queue resend 06h9c3f11c012wxxev5f --to bob@else.example"`
 	Import  importCmd  `cmd:"" help:"Add the mail in an old or damaged data directory to the running cluster." example:"quorumta queue import /mnt/old/data --dry-run"`
+
+	DeadLetters deadLettersCmd `cmd:"" help:"List dead letters: failed messages whose bounces did not reach their senders." example:"quorumta queue dead-letters --app billing"`
+	Dismiss     dismissCmd     `cmd:"" help:"Delete dead letters that need not be resent." example:"quorumta queue dismiss --sender noreply@shop.example --dry-run"`
 }
 
 // Record holds the top-level commands that read the message history and the audit log.
@@ -199,9 +202,6 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	if client, running := from.(*api.Client); running {
-		findBounces(ctx, s, client, id, show)
-	}
 	if c.JSON {
 		return console.PrintJSON(s.Out, show)
 	}
@@ -223,9 +223,7 @@ func printMessageHistory(s console.Streams, id mail.MessageID, show *api.Show, n
 	if len(show.History) > 0 && show.History[0].Acceptance != nil && show.History[0].Subject != "" {
 		fmt.Fprintln(s.Out, "subject:", console.OneLine(show.History[0].Subject))
 	}
-	for _, dsn := range show.Bounces {
-		fmt.Fprintln(s.Out, "bounce:", dsn, "notifies the sender")
-	}
+	printNotification(s, show)
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	for _, e := range show.History {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.At.Format(time.RFC3339), e.Event, e.Recipient, e.Node, console.OneLine(formatEventDetails(e)))
@@ -279,6 +277,7 @@ func formatEventDetails(e api.Event) string {
 		add("due ", e.Due.Format(time.RFC3339))
 	}
 	add("delegated to ", e.Helper)
+	add("as ", string(e.ResentAs))
 	add("by ", e.By)
 	add("because ", e.Reason)
 	return strings.Join(parts, "; ")

@@ -1,16 +1,14 @@
 package messages
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
-	"quorumta/mail"
 )
 
 // printOutcomes prints a table with the final state of each recipient of a completed message.
@@ -26,29 +24,40 @@ func printOutcomes(out io.Writer, recipients []api.RecipientState) error {
 	return w.Flush()
 }
 
-// maxBounceSearches limits the failures of one message whose DSNs are looked up. Each takes a search.
-const maxBounceSearches = 5
-
-// findBounces fills in show.Bounces. A failed lookup is only a warning, because the rest of the output is valid.
-func findBounces(ctx context.Context, s console.Streams, client *api.Client, id mail.MessageID, show *api.Show) {
-	if len(show.History) == 0 || show.History[0].Acceptance == nil || show.History[0].From == "" {
+// printNotification prints the state of a message's bounces, and whether the message is a dead letter.
+func printNotification(s console.Streams, show *api.Show) {
+	n := show.Notification
+	if n == nil {
 		return
 	}
-	var times []time.Time
-	for _, e := range show.History {
-		if e.Event == "failed" || e.Event == "expired" || e.Event == "bounced" {
-			times = append(times, e.At.Truncate(time.Second))
-		}
+	for _, b := range n.Bounces {
+		fmt.Fprintln(s.Out, "bounce:", b.ID, console.OneLine(describeBounce(b)))
 	}
-	times = slices.CompactFunc(times, time.Time.Equal)
-	complete := len(times) <= maxBounceSearches
-	for _, at := range times[:min(len(times), maxBounceSearches)] {
-		dsn, certain, _ := client.FindBounce(ctx, id, show.History[0].From, at) // an error makes it uncertain
-		if complete = complete && certain; dsn != "" && !slices.Contains(show.Bounces, dsn) {
-			show.Bounces = append(show.Bounces, dsn)
-		}
-	}
-	if !complete {
+	switch {
+	case n.Incomplete:
 		fmt.Fprintln(s.Err, "the list of bounces may be incomplete; quorumta search 'from:<>' lists all of them")
+	case len(n.Bounces) == 0:
+		fmt.Fprintln(s.Out, "no bounce was sent, so the sender was not notified")
 	}
+	switch {
+	case n.DeadLetter && show.RetainedUntil != nil:
+		fmt.Fprintln(s.Out, "dead letter: it can be resent until", show.RetainedUntil.Format(time.RFC3339))
+	case n.DeadLetter:
+		fmt.Fprintln(s.Out, "dead letter: it can be resent")
+	}
+}
+
+// describeBounce returns the state of a bounce, to follow its ID.
+func describeBounce(b api.Bounce) string {
+	switch b.State {
+	case api.BounceDelivered:
+		return "was delivered to " + b.To
+	case api.BounceQueued:
+		return "is still queued for " + b.To
+	case api.BounceFailed:
+		return strings.TrimSuffix("failed, so "+b.To+" was not notified: "+b.Reply, ": ")
+	case api.BounceRemoved:
+		return "was removed, so " + b.To + " was not notified"
+	}
+	return "has an unknown outcome"
 }

@@ -92,6 +92,20 @@ var Rules = []Rule{
 		DocAnchor: "internal-errors",
 	},
 	{
+		Name:      "QuorumtaDeadLetters",
+		When:      Condition{Metric: "quorumta_queue_dead_letters", Comparison: Above},
+		Summary:   "Mail has failed and its bounces did not reach the senders; it is retained as dead letters",
+		Action:    "Run quorumta queue dead-letters to see why. Fix the cause, then run quorumta queue resend --dead-letters before keep.undelivered has passed.",
+		DocAnchor: "there-are-dead-letters",
+	},
+	{
+		Name: "QuorumtaDeadLettersEvicted", Critical: true,
+		When:      Condition{Metric: "quorumta_queue_undelivered_deleted_total", Where: []Match{{Label: "reason", Values: []string{"evicted"}}}, Comparison: Increased},
+		Summary:   "The store of dead letters is full, and failed mail was evicted before its sender was told",
+		Action:    "The log names each evicted message and its application. Stop the source of the failing mail, and run quorumta queue dead-letters to review the rest.",
+		DocAnchor: "there-are-dead-letters",
+	},
+	{
 		Name: "QuorumtaDiskFull", Critical: true,
 		When:      Condition{Metric: "quorumta_raft_disk_full_total", Comparison: Increased},
 		Summary:   "The disk is full",

@@ -2,9 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
-	"strings"
-	"time"
 
 	"quorumta/mail"
 )
@@ -70,28 +67,4 @@ type Found struct {
 // Search returns a page of the messages that match a query.
 func (c *Client) Search(ctx context.Context, q SearchRequest) (*Search, error) {
 	return call(ctx, c, ProcMessageSearch, &q)
-}
-
-// maxBounceCandidates is how many DSNs to a sender FindBounce examines.
-const maxBounceCandidates = 5
-
-// FindBounce returns the DSN that told the sender of a message about a failure at the given time, or "" if it finds
-// none. certain is false if there may be one nevertheless.
-func (c *Client) FindBounce(ctx context.Context, id mail.MessageID, sender string, at time.Time) (dsn mail.MessageID, certain bool, err error) {
-	at = at.UTC().Truncate(time.Second)
-	found, err := c.Search(ctx, SearchRequest{Limit: maxBounceCandidates, Query: fmt.Sprintf(`from:"<>" to:"%s" since:%s until:%s`,
-		strings.ReplaceAll(sender, `"`, ""), at.Add(-time.Second).Format(time.RFC3339), at.Add(time.Second).Format(time.RFC3339))})
-	if err != nil {
-		return "", false, err
-	}
-	for i := range found.Messages {
-		show, err := c.Show(ctx, ShowRequest{ID: found.Messages[i].ID})
-		if err != nil {
-			return "", false, err
-		}
-		if len(show.History) > 0 && show.History[0].Acceptance != nil && show.History[0].Cause == id {
-			return found.Messages[i].ID, true, nil
-		}
-	}
-	return "", found.Cursor == "" && len(found.Missing) == 0, nil
 }

@@ -212,7 +212,9 @@ type Show struct {
 	History []Event  `json:"history"`
 	// Recipients holds the state of each recipient, also of a completed message. Older versions omit it.
 	Recipients []RecipientState `json:"recipients,omitempty"`
-	// Bounces lists the DSNs that returned the message to its sender. Only "queue show" fills it in.
+	// Notification is set if a recipient has failed. Older versions, backups and past states omit it.
+	Notification *Notification `json:"notification,omitempty"`
+	// Bounces lists the IDs of its bounces, whether or not they were delivered.
 	Bounces []mail.MessageID `json:"bounces,omitempty"`
 	// RetainedUntil is the time until which a completed message can be resent.
 	RetainedUntil *Time `json:"kept_until,omitempty"`
@@ -318,6 +320,9 @@ type Event struct {
 	// Into lists the recipients from an expansion or edit, and Hosts the next hops from a reroute.
 	Into  []string `json:"into,omitempty"`
 	Hosts []string `json:"hosts,omitempty"`
+
+	// ResentAs is the copy that a "resent" event has queued.
+	ResentAs mail.MessageID `json:"resent_as,omitempty"`
 
 	// Entry is the shared entry that was set or removed.
 	Entry *SharedEntry `json:"note,omitempty"`

@@ -34,6 +34,8 @@ type BulkProgress struct {
 	// One is the message ID if only one message is selected.
 	One  string
 	Over bool
+	// Error is why the action ended before it had processed all messages.
+	Error string
 }
 
 const (
@@ -124,6 +126,19 @@ func (w *bulkJobs) finish(work *BulkProgress) {
 	work.Over = true
 }
 
+// finishWith marks work as complete, with the result of a single request for all of its messages.
+func (w *bulkJobs) finishWith(work *BulkProgress, done api.Done) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, skip := range done.Skipped {
+		work.Left[skip.Reason] = skip.Count
+	}
+	work.Tried = done.Matched - done.UnknownCount
+	work.Unknown = done.UnknownCount
+	work.Error = done.Error
+	work.Over = true
+}
+
 // BulkProgress returns a snapshot of the progress of an action on this node, or nil if the ID is unknown.
 func (s *Server) BulkProgress(id string) *BulkProgress {
 	s.bulkJobs.mu.Lock()
@@ -156,24 +171,29 @@ func (s *Server) submitAction(v *visit) (page, error) {
 	if len(ids) == 1 {
 		work.One = ids[0]
 	}
+	return s.startBulkJob(work, func() { s.runAction(v, d, work, ids) }), nil
+}
+
+// startBulkJob calls run in the background, waits briefly for it, and returns a redirect to its progress or result.
+func (s *Server) startBulkJob(work *BulkProgress, run func()) page {
 	done := make(chan struct{})
 	id := s.bulkJobs.start(work, func() {
 		defer close(done)
-		s.runAction(v, d, work, ids)
+		run()
 	})
 	if id == "" {
-		return problem(http.StatusServiceUnavailable, "This node is shutting down", "Nothing was changed. Open this page on another node."), nil
+		return problem(http.StatusServiceUnavailable, "This node is shutting down", "Nothing was changed. Open this page on another node.")
 	}
 	timer := time.NewTimer(bulkWait)
 	defer timer.Stop()
 	select {
 	case <-done:
 		if work.One != "" && len(s.BulkProgress(id).Left) == 0 {
-			return page{to: presenter.MessageURL(work.One)}, nil
+			return page{to: presenter.MessageURL(work.One)}
 		}
 	case <-timer.C:
 	}
-	return page{to: "/done/" + url.PathEscape(s.o.Node) + "/" + id}, nil
+	return page{to: "/done/" + url.PathEscape(s.o.Node) + "/" + id}
 }
 
 // runAction applies an action to the messages concurrently, skipping those that have changed since the form
@@ -219,6 +239,7 @@ func (s *Server) progressPage(v *visit) (page, error) {
 		return problem(http.StatusNotFound, "The result of this action is no longer available", "The history of each message shows whether the action was applied."), nil
 	}
 	d := messageActions[work.Act]
+	d.done = cmp.Or(d.done, retainedActions[work.Act].done)
 	main := notice{Actions: []presenter.Button{{Name: "Back", To: cmp.Or(work.Back, "/"), Main: work.Over}, {Name: "Overview", To: "/"}}}
 	if strings.HasPrefix(work.Back, "/messages") {
 		main.Actions[0].Name = "View messages"
@@ -237,6 +258,9 @@ func (s *Server) progressPage(v *visit) (page, error) {
 	main.Headline = presenter.Of(d.done, ": ", presenter.Messages(uint64(done)))
 	if work.Unknown > 0 {
 		main.Headline = presenter.Of(main.Headline, "; outcome unknown for ", presenter.Messages(uint64(work.Unknown)))
+	}
+	if work.Error != "" {
+		main.Notes = []presenter.Line{presenter.Of("The action did not finish, and can be repeated: ", presenter.Untrusted(work.Error))}
 	}
 	if !work.Over {
 		main.Headline = presenter.Of(d.done, " so far: ", presenter.Count(uint64(done)), " of ", presenter.Messages(uint64(work.All)))

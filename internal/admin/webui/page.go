@@ -102,7 +102,7 @@ func commandName(r *http.Request) string {
 	if operation := r.PathValue("order"); operation == "suspend" || operation == "resume" {
 		return "site " + operation
 	}
-	return cmp.Or(routeCommands[r.Pattern], r.Pattern)
+	return cmp.Or(routeCommands[r.Pattern], retainedActions[r.PathValue("action")].command, r.Pattern)
 }
 
 // partKey is the context key of the buffer that receives a page's main content during a live update.

@@ -40,6 +40,7 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 		p.status, main = http.StatusBadRequest, presenter.InvalidSearchPage(sentence(err.Error()))
 	case query == "":
 		main = presenter.LatestMailPage(v.clock, found)
+		main.Actions = append(main.Actions, presenter.Button{Name: "Dead letters", To: presenter.DeadLettersURL("")})
 	case found.OnlyRefused:
 		refused, err := v.api.Rejections(v.Context(), req)
 		if err != nil {
@@ -110,14 +111,14 @@ func (s *Server) messagePage(v *visit) (page, error) {
 	if m.Open && v.canOperateOn(m.Owner) {
 		main.Actions = actionButtons(m)
 	}
-	if show.RetainedUntil != nil && v.canOperateOn(m.Owner) {
+	if show.CanResend() && v.canOperateOn(m.Owner) {
 		main.Actions = []presenter.Button{{Name: "Resend…", To: presenter.MessageURL(string(id)) + "/resend"}}
 	}
 	if !m.Open {
 		main.Facts = append(main.Facts, resendFacts(v)...)
 	}
-	if m.Failure.Sender != "" {
-		s.findBounce(v, &main.Message)
+	if n := show.Notification; m.Open && n != nil && n.Retained && v.canOperateOn(m.Owner) {
+		main.Actions = append(main.Actions, presenter.ResendFailedButton(string(id)))
 	}
 	if m.Failure.Unknown != "" {
 		s.suggestRecipients(v, &main.Message)

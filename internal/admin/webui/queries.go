@@ -12,7 +12,6 @@ import (
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/admin/webui/presenter"
 	"quorumta/internal/system/panics"
-	"quorumta/mail"
 )
 
 // overviewData concurrently collects everything that the overview shows.
@@ -208,18 +207,3 @@ func (s *Server) addRouteFacts(v *visit, m *presenter.Message) {
 
 // tlsPolicyLabels describes each TLS policy.
 var tlsPolicyLabels = map[string]string{"off": "Disabled", "try": "Opportunistic (used if the host offers it)", "require": "Required", "verify": "Required, with certificate verification", "dane": "Required, verified with DANE"}
-
-// findBounce looks for the DSN of a failed message among those created at the same moment, and adds the result
-// to m.
-func (s *Server) findBounce(v *visit, m *presenter.Message) {
-	report := cached(s, v, "report "+string(m.ID), slowQuery, func(ctx context.Context) (*mail.MessageID, error) {
-		dsn, certain, err := v.api.FindBounce(ctx, m.ID, m.Failure.Sender, m.Failure.At)
-		if !certain {
-			return nil, err
-		}
-		return &dsn, nil
-	})
-	if report != nil {
-		m.AddDSNLink(*report)
-	}
-}

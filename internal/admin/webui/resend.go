@@ -17,7 +17,7 @@ func (s *Server) previewResend(v *visit) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	if show.RetainedUntil == nil {
+	if !show.CanResend() {
 		return problem(http.StatusConflict, "This message cannot be resent", "It is still in the queue, or its content was not retained."), nil
 	}
 	acceptance := show.History[0].Acceptance // present whenever the content is retained
@@ -55,7 +55,7 @@ func lastResend(v *visit, since *api.Time) *api.AuditRecord {
 	id := v.PathValue("id")
 	all, err := v.api.Audit(v.Context(), api.AuditRequest{Since: since, Query: "resend " + id, Classes: []string{"mail"}})
 	for i := 0; err == nil && i < len(all.Records); i++ {
-		if a := &all.Records[i]; a.Error == "" && len(a.Affected) > 0 && a.Affected[0] == id {
+		if a := &all.Records[i]; a.Error == "" && len(a.Affected) > 1 && a.Affected[0] == id {
 			return a
 		}
 	}

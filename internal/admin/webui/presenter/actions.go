@@ -20,7 +20,9 @@ func (t *timelineBuilder) addActionRow(e *api.Event, subject Line) {
 	case "removed":
 		t.appendRow(e, removed, Of(describeActor(e), ". The sender was not notified"))
 	case "bounced":
-		t.appendRow(e, bounced, Of(describeActor(e), ". The sender was notified"))
+		t.appendRow(e, bounced, describeActor(e))
+	case "resent":
+		t.appendRow(e, resent, Of("As ", TextLink(MessageURL(string(e.ResentAs)), "a new message"), ", ", lowerFirst(describeActor(e))))
 	case "retried":
 		t.appendRow(e, retried, Of("Requested ", lowerFirst(describeActor(e))))
 	case "rerouted":
@@ -34,18 +36,10 @@ func (t *timelineBuilder) addActionRow(e *api.Event, subject Line) {
 	}
 }
 
-// addAccepted adds the row for the message's acceptance. If e is the acceptance of a DSN about it, it extends
-// the previous row instead.
+// addAccepted adds the row for the message's acceptance.
 func (t *timelineBuilder) addAccepted(e *api.Event) {
 	b := e.Acceptance
 	if b == nil {
-		return
-	}
-	if e.ID != t.id && e.Cause != "" {
-		if n := len(t.rows); n > 0 {
-			last := &t.rows[n-1]
-			last.Text = Of(last.Text, ". ", NameLink(MessageURL(string(e.ID)), strings.Join(b.To, ", ")), " was notified")
-		}
 		return
 	}
 	text := Of("For ", Plural(uint64(len(b.To)), "recipient", "recipients"))

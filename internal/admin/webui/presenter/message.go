@@ -32,9 +32,6 @@ type Message struct {
 
 // FailureDetails holds the details of a failed message that the page can investigate further.
 type FailureDetails struct {
-	// Sender is set while no DSN to the sender is known. At is the time of the failure.
-	Sender string
-	At     time.Time
 	// Unknown is a recipient that was rejected because its mailbox does not exist.
 	Unknown string
 	// Addresses lists all failed recipients.
@@ -60,7 +57,7 @@ const maxListed = 50
 
 // MessageOf builds a message's page. expandRepeats lists every attempt instead of collapsing repeated ones.
 func MessageOf(c Clock, id mail.MessageID, show *api.Show, expandRepeats bool) Message {
-	f := recipientStatesOf(id, show)
+	f := recipientStatesOf(show)
 	m := Message{ID: id, Open: show.Message != nil, Held: show.Message != nil && (show.Message.Held || show.Message.Restored)}
 	m.Rows = Timeline(c, id, show.History, expandRepeats)
 	if show.Message != nil {
@@ -70,12 +67,19 @@ func MessageOf(c Clock, id mail.MessageID, show *api.Show, expandRepeats bool) M
 	} else {
 		m.Headline, m.Detail = completedHeadline(c, f, show.History)
 		m.fillLost(f, acceptedEvent(id, show))
-		switch {
-		case show.RetainedUntil != nil:
-			m.Detail = Of(endSentence(m.Detail), "It can be resent until ", c.At(show.RetainedUntil.Time), ".")
-		case len(m.Failure.Addresses) > 0:
-			m.Detail = Of(endSentence(m.Detail), "Only the sender, ", Untrusted(acceptedEvent(id, show).From), ", can resend it, because its content was not retained.")
-		}
+	}
+	if show.Notification != nil {
+		m.Detail = Of(endSentence(m.Detail), describeNotification(show.Notification))
+	}
+	switch {
+	case show.RetainedUntil != nil:
+		m.Detail = Of(endSentence(m.Detail), "It can be resent until ", c.At(show.RetainedUntil.Time), ".")
+	case show.CanResend():
+		m.Detail = Of(endSentence(m.Detail), "It can be resent until the sender has been notified.")
+	case slices.ContainsFunc(show.History, func(e api.Event) bool { return e.Event == "resent" }):
+		m.Detail = Of(endSentence(m.Detail), "It has been resent.")
+	case len(m.Failure.Addresses) > 0:
+		m.Detail = Of(endSentence(m.Detail), "Only the sender, ", Untrusted(acceptedEvent(id, show).From), ", can resend it, because its content was not retained.")
 	}
 	security := securityByRecipient(show.History)
 	for _, one := range f.worstFirst() {
@@ -129,10 +133,6 @@ func (m *Message) fillLost(f *recipientStates, b *api.Event) {
 	if i := slices.IndexFunc(failed, func(one *recipientState) bool { return one.failureReason() == statusReasons["1.1"] }); i >= 0 {
 		m.Failure.Unknown = failed[i].address
 	}
-	last := failed[len(failed)-1]
-	if last.report == "" && last.last != nil {
-		m.Failure.Sender, m.Failure.At = b.From, last.last.At.Time
-	}
 	for _, one := range failed {
 		m.Failure.Addresses = append(m.Failure.Addresses, one.address)
 	}
@@ -147,15 +147,6 @@ func (m *Message) AddSuggestions(addresses []string) {
 	if len(all) > 0 {
 		m.Detail = Of("Mail has been delivered to a similar address: ", joinList(len(all), all), ". ", m.Detail)
 	}
-}
-
-// AddDSNLink adds a link to the DSN that notified the sender or, if report is "", a note that there was none.
-func (m *Message) AddDSNLink(report mail.MessageID) {
-	if report == "" {
-		m.Detail = Of("The sender was not notified. ", m.Detail)
-		return
-	}
-	m.Detail = Of(Untrusted(m.Failure.Sender), " was notified with a ", TextLink(MessageURL(string(report)), "bounce message"), ". ", m.Detail)
 }
 
 // acceptedEvent returns the event that accepted the message, or nil if the history lacks it.
@@ -396,7 +387,7 @@ func completedHeadline(c Clock, f *recipientStates, history []api.Event) (head, 
 		if len(failed) == 1 {
 			head = Of("Failed for ", Untrusted(failed[0].address), ": ", failed[0].failureReason())
 		}
-		return head, Of(deliveredNote(len(have)), failed[0].senderStatus())
+		return head, Of(deliveredNote(len(have)))
 	case len(f.inState("bounce_received")) > 0:
 		return bouncedHeadline(f.inState("bounce_received"), len(have))
 	case len(actions) > 0:
@@ -417,7 +408,7 @@ func operatorHeadline(history []api.Event) (head, more Line) {
 		case "removed":
 			return Of("Removed by ", Untrusted(e.By)), Of(reasonSentence(e.Reason), " The sender was not notified.")
 		case "bounced":
-			return Of("Bounced by ", Untrusted(e.By)), Of(reasonSentence(e.Reason), " The sender was notified.")
+			return Of("Bounced by ", Untrusted(e.By)), Of(reasonSentence(e.Reason))
 		}
 	}
 	return Of("No longer in the queue"), nil
@@ -429,12 +420,4 @@ func (f *recipientState) failureReason() string {
 		return "delivery failed"
 	}
 	return failureReasonAt(f.last.Host, f.last.Error, f.last.Reply)
-}
-
-// senderStatus links to the DSN that notified the sender, or returns nil if there is none.
-func (f *recipientState) senderStatus() Line {
-	if f.report == "" {
-		return nil
-	}
-	return Of("The sender was notified with a ", TextLink(MessageURL(string(f.report)), "bounce message"), ". ")
 }

@@ -134,10 +134,9 @@ func TestBackoffReason(t *testing.T) {
 
 func TestCompletedMessageHeadlines(t *testing.T) {
 	acceptance := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Acceptance: &api.Acceptance{From: "tom@shop.example", To: []string{"a@x.example"}, Subject: "Photos"}}
-	effects := api.Event{Event: "accepted", At: at("09:31:12"), ID: report, Acceptance: &api.Acceptance{To: []string{"tom@shop.example"}, Cause: id}}
 	for want, history := range map[string][]api.Event{
-		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 Ok": {acceptance, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1")},
-		"Failed for a@x.example: the message is too big | The sender was notified with a bounce message. Only the sender, tom@shop.example, can resend it, because its content was not retained.": {acceptance, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1"), effects},
+		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 Ok":                                                                      {acceptance, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1")},
+		"Failed for a@x.example: the message is too big | Only the sender, tom@shop.example, can resend it, because its content was not retained.": {acceptance, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1")},
 		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 2.0.0 Ok": {
 			acceptance, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 2.0.0 Ok", "n1"), {Event: "in_doubt", At: at("09:40:00"), ID: id, Recipient: "a@x.example"},
 		},
@@ -185,6 +184,24 @@ func TestCompletedMessageSentencesAreSeparated(t *testing.T) {
 		m := MessageOf(noon(), id, show, false)
 		if got := m.Detail.String(); !strings.Contains(got, want) {
 			t.Errorf("More = %q, want it to contain %q", got, want)
+		}
+	}
+}
+
+func TestOnlyADeliveredBounceNotifies(t *testing.T) {
+	acceptance := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Acceptance: &api.Acceptance{From: "tom@shop.example", To: []string{"a@x.example"}}}
+	for _, failure := range []api.Event{tried("failed", "09:31:12", "a@x.example", "mx.x.example", "550 No", "n1"), {Event: "bounced", At: at("09:31:12"), ID: id}} {
+		for state, want := range map[api.BounceState]string{
+			api.BounceDelivered: "tom@shop.example was notified", api.BounceQueued: "is still queued",
+			api.BounceFailed: "failed too", api.BounceRemoved: "was removed", "unknown": "not known",
+		} {
+			show := completed(acceptance, failure)
+			show.Notification = &api.Notification{Bounces: []api.Bounce{{ID: report, To: "tom@shop.example", State: state}}}
+			m := MessageOf(noon(), id, show, false)
+			text := m.Detail.String() + m.Rows[len(m.Rows)-1].Text.String()
+			if !strings.Contains(text, want) || strings.Contains(text, "was notified") != (state == api.BounceDelivered) {
+				t.Errorf("%s with a %s bounce: %q, want %q", failure.Event, state, text, want)
+			}
 		}
 	}
 }

@@ -245,6 +245,9 @@ func issues(c Clock, k *OverviewInput, sites *api.Sites, backlog []Issue) (all [
 			}
 			t := alertTodo(c, k.Status, &a)
 			t.Link = Of(TextLink("/cluster", "View cluster"))
+			if a.Name == "QuorumtaDeadLetters" || a.Name == "QuorumtaDeadLettersEvicted" {
+				t.Link = Of(TextLink(DeadLettersURL(""), "View dead letters"))
+			}
 			all = append(all, t)
 		}
 	}

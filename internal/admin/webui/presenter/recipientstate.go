@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"quorumta/internal/admin/api"
-	"quorumta/mail"
 )
 
 // recipientState is one recipient's delivery state.
@@ -16,8 +15,6 @@ type recipientState struct {
 	replaces string
 	// last is the latest event with the details of an attempt.
 	last *api.Event
-	// report is the DSN that notified the sender.
-	report mail.MessageID
 }
 
 // open reports whether the recipient is still queued.
@@ -39,15 +36,10 @@ type recipientStates struct {
 var stateNames = map[string]string{"due": "pending", "in doubt": "in_doubt"}
 
 // recipientStatesOf combines the state of each recipient with the events that explain it.
-func recipientStatesOf(id mail.MessageID, show *api.Show) *recipientStates {
+func recipientStatesOf(show *api.Show) *recipientStates {
 	last := map[string]*api.Event{}
-	var report mail.MessageID
 	for i := range show.History {
 		switch e := &show.History[i]; e.Event {
-		case "accepted":
-			if e.Acceptance != nil && e.Cause == id {
-				report = e.ID
-			}
 		case "delivered", "deferred", "failed", "expired", "bounce_received":
 			// A bounce can be recorded before the delivery that it reports.
 			if before := last[e.Recipient]; e.AttemptDetails != nil && (before == nil || before.Event != "bounce_received" || e.Event != "delivered") {
@@ -57,7 +49,7 @@ func recipientStatesOf(id mail.MessageID, show *api.Show) *recipientStates {
 	}
 	f := &recipientStates{byAddress: map[string]*recipientState{}}
 	for _, r := range show.Recipients {
-		one := &recipientState{address: r.Address, state: cmp.Or(stateNames[r.State], r.State), replaces: r.Replaces, last: last[r.Address], report: report}
+		one := &recipientState{address: r.Address, state: cmp.Or(stateNames[r.State], r.State), replaces: r.Replaces, last: last[r.Address]}
 		if r.AfterDelivery {
 			one.state = "bounce_received"
 		}

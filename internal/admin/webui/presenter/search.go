@@ -105,6 +105,9 @@ func SearchPageOf(c Clock, query string, s *api.Search, canOperate bool) SearchP
 	if n > 0 {
 		if canOperate {
 			out.Actions = append(out.Actions, Button{Name: "Bulk actions…", To: "/act?q=" + escape(query)})
+			if counts["failed"]+counts["expired"]+counts["bounced"] > 0 {
+				out.Actions = append(out.Actions, ResendFailedButton(query))
+			}
 			out.Actions = append(out.Actions, suspendButtons(query)...)
 		}
 		out.Actions = append(out.Actions, Button{Name: "Export CSV", To: "/messages.csv?q=" + escape(query)})

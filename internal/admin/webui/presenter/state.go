@@ -35,6 +35,7 @@ const (
 	rerouted     State = "Rerouted/plain"
 	edited       State = "Edited/plain"
 	retried      State = "Retried/plain"
+	resent       State = "Resent/plain"
 	warned       State = "Warned/plain"
 	next         State = "Attempt/next"
 )

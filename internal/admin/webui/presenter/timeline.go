@@ -117,7 +117,7 @@ func (t *timelineBuilder) addRow(group []api.Event) {
 	case "bounce_received", "complaint_received":
 		t.addFeedback(e, subject)
 	case "warned":
-		t.appendRow(e, warned, Of("The sender was notified that delivery to ", subject, " is delayed"))
+		t.appendRow(e, warned, Of("A warning that delivery to ", subject, " is delayed was queued for the sender"))
 	default:
 		t.addActionRow(e, subject)
 	}

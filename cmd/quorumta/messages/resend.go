@@ -1,0 +1,94 @@
+package messages
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/admin/api"
+	"quorumta/mail"
+)
+
+type resendCmd struct {
+	console.Target
+	selection
+	ID          string   `arg:"" optional:"" help:"Message ID. You can instead select messages with --search, or with flags such as --sender or --domain."`
+	More        []string `arg:"" optional:"" help:"More message IDs."`
+	All         bool     `help:"Resend every retained message. Without --failed or --dead-letters, this includes recipients that already have it."`
+	DryRun      bool     `help:"Show which messages would be resent, and to whom, without sending anything."`
+	Why         string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Failed      bool     `help:"Send only to the recipients that failed. Without another selection, this selects all retained messages that have one." xor:"recipients"`
+	DeadLetters bool     `help:"Like --failed, but only if the bounce did not reach the sender either." xor:"recipients"`
+	To          []string `help:"Send to this address. Requires exactly one message ID. Can be repeated. Default: all of the original recipients." placeholder:"ADDRESS" sep:"none" xor:"recipients"`
+}
+
+// Help implements kong.HelpProvider.
+func (c *resendCmd) Help() string {
+	return "The selection flags select retained messages instead of queued ones. --domain and --search also restrict the recipients. " +
+		"Recipients that have been resent before are skipped, so it is safe to repeat the command. " +
+		"The exception is a single message ID without --failed or --dead-letters, which is always sent."
+}
+
+// Validate rejects an empty ID, as an unset shell variable produces, because --failed would then select all
+// messages. kong calls it after parsing.
+func (c *resendCmd) Validate(k *kong.Context) error {
+	if c.ID == "" && slices.ContainsFunc(k.Path, func(p *kong.Path) bool { return p.Positional != nil }) {
+		return errors.New("the message ID is empty")
+	}
+	return c.selection.Validate(k)
+}
+
+// Run queues copies of the selected messages.
+func (c *resendCmd) Run(ctx context.Context, s console.Streams) error {
+	args := &actionArgs{Target: c.Target, selection: c.selection, All: c.All, DryRun: c.DryRun}
+	if c.ID != "" {
+		args.IDs = append([]string{c.ID}, c.More...)
+	}
+	only := ""
+	switch {
+	case c.Failed:
+		only = api.OnlyFailed
+	case c.DeadLetters:
+		only = api.OnlyDeadLetters
+	case len(args.IDs) == 1:
+		return c.resendOne(ctx, s, args)
+	case len(c.To) > 0:
+		return console.UsageError{Text: "--to requires exactly one message ID"}
+	}
+	if only != "" && len(args.IDs) == 0 && c.selection == (selection{}) {
+		args.All = true
+	}
+	return args.run(s, "resend", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Done, error) {
+		return client.ResendAll(ctx, api.ResendAllRequest{
+			ID: id, Selection: sel, All: args.All, Only: only, DryRun: c.DryRun, By: console.Whoami(), Reason: c.Why,
+		})
+	})
+}
+
+// resendOne queues a copy of a completed message and prints the new message ID.
+func (c *resendCmd) resendOne(ctx context.Context, s console.Streams, args *actionArgs) error {
+	ids, _, err := args.parseTarget()
+	if err != nil {
+		return err
+	}
+	for _, text := range c.To {
+		if !isAddress(text) {
+			return console.UsageError{Text: text + " is not a valid email address; use the form user@domain"}
+		}
+	}
+	q := api.ResendRequest{ID: ids[0], To: c.To, DryRun: c.DryRun, By: console.Whoami(), Reason: c.Why}
+	resend := func(client *api.Client, ctx context.Context) (*api.Resent, error) { return client.Resend(ctx, q) }
+	return console.Query(ctx, &c.Target, s, resend, func(resent *api.Resent) error {
+		if c.DryRun {
+			_, err := fmt.Fprintf(s.Out, "resend would queue %s again for %s (dry run)\n", q.ID, console.OneLine(strings.Join(resent.To, ", ")))
+			return err
+		}
+		_, err := fmt.Fprintf(s.Out, "resend: %s was queued again as %s\n", q.ID, resent.ID)
+		return err
+	})
+}

@@ -1,0 +1,127 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"text/tabwriter"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/admin/api"
+	"quorumta/queue/search/words"
+)
+
+// suppressionCommands holds the subcommands of "quorumta suppression".
+type suppressionCommands struct {
+	List   suppressionListCmd   `cmd:"" help:"List the addresses to which applications cannot send." example:"quorumta suppression list --app billing --since 2h"`
+	Remove suppressionRemoveCmd `cmd:"" help:"Let applications send to suppressed addresses again." example:"quorumta suppression remove bob@else.example --app billing"`
+}
+
+// suppressionFlags selects suppressions. A suppression must match all of them.
+type suppressionFlags struct {
+	console.Target
+	Addresses []string `arg:"" optional:"" name:"address" help:"Select the suppressions of these addresses."`
+	App       string   `help:"Select the suppressions of this application." aliases:"application" placeholder:"NAME"`
+	Domain    string   `help:"Select the addresses in this domain."`
+	Since     string   `help:"Select the addresses that were suppressed since this time, such as 2h (two hours ago), 14:03 or 2026-12-03T14:03." placeholder:"TIME"`
+	Until     string   `help:"Select the addresses that were suppressed before this time." placeholder:"TIME"`
+}
+
+// Validate rejects empty flags, which would select more than intended. kong calls it after parsing.
+func (*suppressionFlags) Validate(k *kong.Context) error {
+	return console.RejectEmpty(k, "app", "domain", "since", "until")
+}
+
+// parseFilter converts the flags into a filter.
+func (c *suppressionFlags) parseFilter() (api.SuppressionFilter, error) {
+	since, err := parseMomentFlag("since", c.Since)
+	if err != nil {
+		return api.SuppressionFilter{}, err
+	}
+	until, err := parseMomentFlag("until", c.Until)
+	return api.SuppressionFilter{App: c.App, Addresses: c.Addresses, Domain: c.Domain, Since: since, Until: until}, err
+}
+
+type suppressionListCmd struct{ suppressionFlags }
+
+// Run lists the selected suppressions.
+func (c *suppressionListCmd) Run(ctx context.Context, s console.Streams) error {
+	filter, err := c.parseFilter()
+	if err != nil {
+		return err
+	}
+	list := func(client *api.Client, ctx context.Context) (*api.Suppressions, error) {
+		all := &api.Suppressions{Suppressions: []api.AppSuppression{}}
+		for {
+			page, err := client.Suppressions(ctx, api.SuppressionListRequest{SuppressionFilter: filter, Cursor: all.Cursor})
+			if err != nil {
+				return nil, err
+			}
+			all.Suppressions = append(all.Suppressions, page.Suppressions...)
+			all.Cursor = page.Cursor
+			if all.Cursor == "" {
+				return all, nil
+			}
+		}
+	}
+	return console.Query(ctx, &c.Target, s, list, func(all *api.Suppressions) error {
+		w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
+		fmt.Fprintln(w, "APPLICATION\tADDRESS\tSINCE\tEXPIRES\tREASON")
+		for _, x := range all.Suppressions {
+			expires := "never"
+			if x.Until != nil {
+				expires = x.Until.Format(time.RFC3339)
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", x.App, console.OneLine(x.Address), x.Since.Format(time.RFC3339), expires, console.OneLine(x.Reason))
+		}
+		return w.Flush()
+	})
+}
+
+type suppressionRemoveCmd struct {
+	suppressionFlags
+	All    bool   `help:"Remove every suppression, including those that result from complaints. Required unless you select some."`
+	DryRun bool   `help:"Count the suppressions that would be removed, without changing anything."`
+	Why    string `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+}
+
+// Run removes the selected suppressions.
+func (c *suppressionRemoveCmd) Run(ctx context.Context, s console.Streams) error {
+	filter, err := c.parseFilter()
+	if err != nil {
+		return err
+	}
+	if filter.Empty() && !c.All {
+		return console.UsageError{Text: "no suppressions selected; give addresses, selection flags such as --app or --since, or --all"}
+	}
+	client, err := c.Dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	done, err := client.RemoveSuppressions(ctx, api.SuppressionRemoveRequest{
+		SuppressionFilter: filter, All: c.All, DryRun: c.DryRun, By: console.Whoami(), Reason: c.Why,
+	})
+	text := fmt.Sprintf("removed %d suppressions", done.Changed)
+	switch {
+	case err != nil && done.Changed == 0:
+		text = ""
+	case c.DryRun:
+		text = fmt.Sprintf("would remove %d suppressions (dry run); quorumta suppression list takes the same selection flags", done.Changed)
+	}
+	return console.PrintResult(s, c.JSON, done, text, err)
+}
+
+// parseMomentFlag parses a flag that names a past time. It returns nil if the flag is empty.
+func parseMomentFlag(name, text string) (*api.Time, error) {
+	if text == "" {
+		return nil, nil
+	}
+	t, _, err := words.Moment(text, time.Now())
+	if err != nil {
+		return nil, console.UsageError{Text: "--" + name + ": " + err.Error()}
+	}
+	return &api.Time{Time: t}, nil
+}

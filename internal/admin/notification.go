@@ -1,0 +1,34 @@
+package admin
+
+import (
+	"context"
+	"slices"
+
+	"quorumta/internal/admin/api"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// addNotification adds the state of a message's bounces to out, if the history has a failure.
+func (s *Server) addNotification(ctx context.Context, out *api.Show, history []state.Record) error {
+	if !slices.ContainsFunc(history, func(r state.Record) bool { _, failure := event.NoticeOf(r.Event); return failure }) {
+		return nil
+	}
+	bounces, complete := s.queue.Bounces(ctx, history)
+	n := &api.Notification{Bounces: []api.Bounce{}, Incomplete: !complete}
+	out.Notification = n
+	for _, b := range bounces {
+		out.Bounces = append(out.Bounces, b.ID)
+		n.Bounces = append(n.Bounces, api.Bounce{ID: b.ID, To: b.To.String(), State: api.BounceState(b.State), Reply: formatReply(b.Reply)})
+	}
+	u, err := s.queue.Undelivered(ctx, history[0].ID)
+	if u == nil {
+		return err
+	}
+	n.Retained = true
+	n.DeadLetter = u.IsDeadLetter()
+	if until := s.queue.DeadLetterExpiry(u); out.Message == nil && (out.RetainedUntil == nil || until.After(out.RetainedUntil.Time)) {
+		out.RetainedUntil = optionalTime(until)
+	}
+	return nil
+}
