@@ -2,7 +2,6 @@ package queue
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -67,12 +66,7 @@ func importCandidates(original mail.MessageID, shards []uint16, round int) (ids 
 		}
 		return ids
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", original, round))
-	for i := range shards {
-		shard := shards[(int(sum[5])+i)%len(shards)] // spreads the messages over the shards
-		ids = append(ids, mail.NewMessageID(original.Time(), shard, [5]byte(sum[:5])))
-	}
-	return ids
+	return state.ImportIDs(original, shards, round)
 }
 
 // committedHistory returns the history of an ID as the shard's leader has it.
@@ -126,6 +120,16 @@ func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.E
 		return fmt.Errorf("%w: the import of %s was withdrawn, for example because no second zone stored it", ErrUnavailable, a.ID)
 	}
 	return fmt.Errorf("%w: the queue did not accept %s (result %q)", ErrRefused, a.ID, result)
+}
+
+// ImportChanges applies Expanded and Edited events to a restored message, to match a newer copy of it. It returns
+// ErrRefused if the recipients have changed meanwhile; the other errors are those of Operate.
+func (q *Queue) ImportChanges(ctx context.Context, id mail.MessageID, changes []event.Event) error {
+	result, err := q.proposeImport(ctx, event.Group{ID: id, Events: changes})
+	if err == nil && !result.OK() {
+		err = fmt.Errorf("%w: message %s was changed concurrently (result %q)", ErrRefused, id, result)
+	}
+	return err
 }
 
 // proposeImport proposes a group that adds content to a shard, until its result is known.

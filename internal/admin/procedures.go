@@ -19,6 +19,7 @@ var procedures = byName(
 	unary(api.ProcConfigurationShow, status(cluster.Look), (*Server).keyedConfiguration, nil),
 	unary(api.ProcQueueBacklog, status(cluster.Look), (*Server).backlog, nil),
 	unary(api.ProcQueueImportCheck, status(cluster.Look), (*Server).checkImport, nil),
+	unary(api.ProcQueueImportOutcomesCheck, status(cluster.Look), (*Server).checkOutcomes, nil),
 	unary(api.ProcOutcomeList, status(cluster.Look), (*Server).outcomes, nil),
 	unary(api.ProcChartShow, status(cluster.Look), (*Server).chart, (*Server).chartOwn),
 	unary(api.ProcDomainCheck, status(cluster.Look), (*Server).checkDomain, nil),
@@ -68,6 +69,7 @@ var procedures = byName(
 		ownID((*Server).dismissDeadLetters, func(q *api.DismissRequest) mail.MessageID { return q.ID })),
 	unary(api.ProcQueueResume, changeMail("queue release --restored"), (*Server).resumeRestored, nil),
 	unary(api.ProcQueueImport, changeMail("queue import").forAdmins(), (*Server).importMessage, nil),
+	unary(api.ProcQueueImportOutcomes, changeMail("queue import").forAdmins(), (*Server).importOutcomes, nil),
 
 	unary(api.ProcSiteOrder, change(cluster.Operate, "site suspend"), (*Server).suspendOrResume, nil),
 	unary(api.ProcSiteReroute, change(cluster.Operate, "site reroute"), (*Server).rerouteDomain, nil),

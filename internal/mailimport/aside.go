@@ -120,13 +120,14 @@ func (s *Sweeper) sweep(ctx context.Context) {
 // deleteIfRedundant deletes a replica if all of it is readable and the cluster has accepted each of its messages.
 func (s *Sweeper) deleteIfRedundant(ctx context.Context, dir string) bool {
 	start := time.Now()
-	r, err := Run(ctx, dir, Options{Cluster: s.cluster, DryRun: true})
+	results, err := Run(ctx, []string{dir}, Options{Cluster: s.cluster, DryRun: true, onlyMissing: true})
 	if err != nil {
 		s.next[dir] = time.Now().Add(time.Since(start))
 		s.log.Debug("cannot compare a replica that was set aside with the cluster yet", "dir", dir, "error", err)
 		return false
 	}
 	s.next[dir] = time.Now().Add(recheckFactor * time.Since(start))
+	r := results[0]
 	if len(r.Imported) > 0 || !r.Complete() {
 		if !s.warned[dir] {
 			s.log.Error("a replica that was set aside may hold the only copy of some mail; run quorumta queue import on its directory",

@@ -1,8 +1,11 @@
-// Package mailimport adds the queued mail in a data directory to a running cluster.
+// Package mailimport adds the queued mail in data directories to a running cluster.
 //
-// The directory may be damaged, diverged or obsolete, and may belong to a witness or to another cluster. It is
+// A directory may be damaged, diverged or obsolete, and may belong to a witness or to another cluster. It is
 // only read. A message is added, in the state "restored", if the cluster has not committed its acceptance and
 // its content matches its checksum. The cluster recognizes an earlier import, so one can be repeated.
+//
+// A recipient that has completed in any of the directories is dropped, also from messages that the cluster
+// already has in the state "restored".
 package mailimport
 
 import (
@@ -17,6 +20,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mailimport/datadir"
+	"quorumta/internal/mailimport/outcomes"
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
@@ -38,6 +42,8 @@ type Options struct {
 	By string
 	// DryRun reads, compares and verifies, but adds nothing.
 	DryRun bool
+	// onlyMissing ignores the restored messages that the cluster already has.
+	onlyMissing bool
 }
 
 // Result describes the import of one directory.
@@ -47,6 +53,12 @@ type Result struct {
 	Imported []Imported `json:"imported"`
 	// Skipped counts the messages that the cluster had already accepted.
 	Skipped int `json:"skipped"`
+	// Completed lists the messages that were not added because other directories show that they have left the queue.
+	Completed []mail.MessageID `json:"completed,omitempty"`
+	// Updated lists the cluster's restored messages that were, or would be, updated with this directory's outcomes.
+	Updated []mail.MessageID `json:"updated,omitempty"`
+	// Unfinished lists the uploads that were never accepted.
+	Unfinished []mail.MessageID `json:"unfinished,omitempty"`
 	// Incomplete lists the messages that the cluster lacks and that cannot be added from this directory.
 	Incomplete []Incomplete `json:"incomplete"`
 	// Problems describes unreadable data, which may contain further messages.
@@ -73,55 +85,136 @@ type Incomplete struct {
 // Complete reports whether every message in the directory was found and could be read.
 func (r *Result) Complete() bool { return len(r.Incomplete)+len(r.Problems) == 0 }
 
-// importer holds the state of one import.
-type importer struct {
-	o      Options
-	source string // absolute path of the directory
+// importRun holds the state that the directories of one import share.
+type importRun struct {
+	o         Options
+	importers []*importer
 
-	mu         sync.Mutex // guards the rest
-	result     *Result
-	settled    map[mail.MessageID]bool // imported or skipped
-	incomplete map[mail.MessageID]string
+	mu    sync.Mutex // guards added, and the results and maps of the importers
+	added map[mail.MessageID]bool
 }
 
-// Run imports the mail in one data directory. After an error the result describes what was done until then.
-func Run(ctx context.Context, path string, o Options) (*Result, error) {
-	result := &Result{Directory: path, Imported: []Imported{}, Incomplete: []Incomplete{}, Problems: []string{}}
-	source, err := filepath.Abs(path)
-	if err != nil {
-		return result, err
-	}
-	dir, err := datadir.Open(path)
-	if err != nil {
-		result.Problems, result.InUse = append(result.Problems, err.Error()), errors.Is(err, datadir.ErrInUse)
-		return result, nil
-	}
-	defer dir.Close()
-	im := &importer{o: o, source: source, result: result, settled: map[mail.MessageID]bool{}, incomplete: map[mail.MessageID]string{}}
-	for _, shard := range dir.Shards() {
-		if err = im.importShard(ctx, dir, shard); err != nil {
-			break
+// importer imports one directory.
+type importer struct {
+	*importRun
+	source   string // absolute path of the directory
+	dir      *datadir.Dir
+	replicas []*replica
+
+	result     *Result
+	settled    map[mail.MessageID]bool // imported, skipped or completed
+	incomplete map[mail.MessageID]error
+}
+
+// Run imports the mail in data directories, and returns a result for each. After an error the results describe what
+// was done until then.
+func Run(ctx context.Context, paths []string, o Options) ([]*Result, error) {
+	run := &importRun{o: o, added: map[mail.MessageID]bool{}}
+	var results []*Result
+	for _, path := range paths {
+		result := &Result{Directory: path, Imported: []Imported{}, Incomplete: []Incomplete{}, Problems: []string{}}
+		results = append(results, result)
+		if err := run.open(result); err != nil {
+			result.Problems = append(result.Problems, err.Error())
+			result.InUse = errors.Is(err, datadir.ErrInUse)
 		}
 	}
-	slices.SortFunc(result.Imported, func(a, b Imported) int { return cmp.Compare(a.ID, b.ID) })
-	for _, id := range slices.Sorted(maps.Keys(im.incomplete)) {
-		result.Incomplete = append(result.Incomplete, Incomplete{id, im.incomplete[id]})
+	err := run.importMissing(ctx)
+	if err == nil && !o.onlyMissing && len(run.importers) > 0 {
+		err = run.updateRestored(ctx)
 	}
-	result.Problems = append(result.Problems, dir.Problems()...)
-	return result, err
+	for _, im := range run.importers {
+		im.finish()
+	}
+	return results, err
 }
 
-// importShard imports the messages of one replica. If there is damage, it also replays the whole log by itself,
-// which has a second copy of recent messages.
-func (im *importer) importShard(ctx context.Context, dir *datadir.Dir, shard *datadir.Shard) error {
-	full := replay(shard, false)
-	if err := im.importAll(ctx, full, full.messageIDs()); err != nil || len(im.incomplete)+len(dir.Problems()) == 0 {
+// open opens the directory of a result and replays its logs.
+func (b *importRun) open(result *Result) error {
+	source, err := filepath.Abs(result.Directory)
+	if err != nil {
 		return err
 	}
-	log := replay(shard, true)
+	dir, err := datadir.Open(result.Directory)
+	if err != nil {
+		return err
+	}
+	im := &importer{importRun: b, source: source, dir: dir, result: result, settled: map[mail.MessageID]bool{}, incomplete: map[mail.MessageID]error{}}
+	for _, shard := range dir.Shards() {
+		im.replicas = append(im.replicas, replay(shard, false))
+	}
+	b.importers = append(b.importers, im)
+	return nil
+}
+
+// importMissing adds the messages that the cluster lacks. It tries the copy with the longest history first, which
+// has the latest hold and route.
+func (b *importRun) importMissing(ctx context.Context) error {
+	for _, step := range []func(*importer, context.Context, *replica) error{(*importer).importNewest, (*importer).importRest} {
+		for _, im := range b.importers {
+			for _, r := range im.replicas {
+				if err := step(im, ctx, r); err != nil {
+					return fmt.Errorf("%s: %w", im.result.Directory, err)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// importNewest imports the messages for which no other directory has a longer history than r.
+func (im *importer) importNewest(ctx context.Context, r *replica) error {
+	if len(im.importers) == 1 {
+		return nil // there is no choice, so importRest suffices
+	}
+	return im.importAll(ctx, r, slices.DeleteFunc(r.messageIDs(), func(id mail.MessageID) bool {
+		copies := im.copies(id)
+		return len(copies) == 0 || copies[0].replica != r
+	}))
+}
+
+// importRest imports the remaining messages of one replica. If there is damage, it also replays the whole log by
+// itself, which has a second copy of recent messages.
+func (im *importer) importRest(ctx context.Context, full *replica) error {
+	ids := slices.DeleteFunc(full.messageIDs(), func(id mail.MessageID) bool { return im.settled[id] })
+	if err := im.importAll(ctx, full, ids); err != nil || !im.isDamaged() {
+		return err
+	}
+	log := replay(full.shard, true)
 	return im.importAll(ctx, log, slices.DeleteFunc(log.messageIDs(), func(id mail.MessageID) bool {
 		return im.settled[id] || full.hasCompleted(id)
 	}))
+}
+
+// isDamaged reports whether anything but an unfinished upload could not be read so far.
+func (im *importer) isDamaged() bool {
+	for _, err := range im.incomplete {
+		if !errors.Is(err, errUnfinished) {
+			return true
+		}
+	}
+	return len(im.dir.Problems()) > 0
+}
+
+// finish completes the result and closes the directory.
+func (im *importer) finish() {
+	defer im.dir.Close()
+	r := im.result
+	r.Problems = append(r.Problems, im.dir.Problems()...)
+	slices.SortFunc(r.Imported, func(a, b Imported) int { return cmp.Compare(a.ID, b.ID) })
+	slices.Sort(r.Completed)
+	slices.Sort(r.Updated)
+	for _, id := range slices.Sorted(maps.Keys(im.incomplete)) {
+		switch err := im.incomplete[id]; {
+		case im.settled[id]:
+		case im.added[id]: // from another directory
+			r.Skipped++
+		case errors.Is(err, errUnfinished) && len(r.Problems) == 0:
+			r.Unfinished = append(r.Unfinished, id)
+		default:
+			r.Incomplete = append(r.Incomplete, Incomplete{id, err.Error()})
+		}
+	}
 }
 
 // importAll imports those of a replica's messages that the cluster lacks.
@@ -132,7 +225,8 @@ func (im *importer) importAll(ctx context.Context, r *replica, ids []mail.Messag
 			return fmt.Errorf("cannot determine which messages the cluster has: %w", err)
 		}
 		for _, id := range page {
-			if check.Missing[id] == "" {
+			if check.Missing[id] == "" || im.added[id] { // in a dry run, the cluster still lacks it
+				delete(check.Missing, id)
 				im.settled[id] = true
 				im.result.Skipped++
 			}
@@ -163,6 +257,16 @@ func (im *importer) importOne(ctx context.Context, r *replica, id, as mail.Messa
 		done.Original = id
 	}
 	m, err := r.readMessage(id)
+	if m != nil {
+		m.merge(im.copies(id))
+		if !outcomes.Queued(m.status) {
+			im.mu.Lock()
+			defer im.mu.Unlock()
+			im.settled[id] = true
+			im.result.Completed = append(im.result.Completed, id)
+			return nil
+		}
+	}
 	if err == nil && m.accepted.Encrypted() && !slices.Contains(keys, m.accepted.Encryption.Key) {
 		err = &encryption.MissingKeyError{ID: m.accepted.Encryption.Key}
 	}
@@ -174,11 +278,13 @@ func (im *importer) importOne(ctx context.Context, r *replica, id, as mail.Messa
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	if err != nil {
-		im.incomplete[id] = cmp.Or(im.incomplete[id], err.Error())
+		im.incomplete[id] = cmp.Or(im.incomplete[id], err)
 		return nil
 	}
 	delete(im.incomplete, id)
-	im.settled[id], im.result.Imported = true, append(im.result.Imported, done)
+	im.settled[id] = true
+	im.added[id] = true
+	im.result.Imported = append(im.result.Imported, done)
 	return nil
 }
 

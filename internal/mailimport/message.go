@@ -6,14 +6,15 @@ import (
 	"fmt"
 	"slices"
 
+	"quorumta/internal/mailimport/outcomes"
 	"quorumta/mail"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
-// actor is recorded on the events that an import adds to a message.
-const actor = "queue import"
+// errUnfinished means that a message has parts but no envelope. Unless data is damaged, no client got 250 for it.
+var errUnfinished = errors.New("its envelope is missing; the client may not have finished sending it")
 
 // message is a queued message whose content matches its digest.
 type message struct {
@@ -23,9 +24,19 @@ type message struct {
 	changes []event.Event
 	// hold is empty unless the message is on hold.
 	hold []event.Event
+	// status has the recipients that result from changes.
+	status *state.Message
 }
 
-// readMessage reads and verifies a queued message. The error says why it is incomplete.
+// merge drops the recipients that have completed in other copies of the message.
+func (m *message) merge(copies []messageCopy) {
+	for _, c := range copies {
+		m.changes = append(m.changes, outcomes.Merge(m.status, c.outcomes)...)
+	}
+}
+
+// readMessage reads and verifies a queued message. The error says why it is incomplete. If only its content is
+// unreadable, the message is returned too.
 func (r *replica) readMessage(id mail.MessageID) (*message, error) {
 	history, err := r.history(id)
 	switch {
@@ -33,28 +44,33 @@ func (r *replica) readMessage(id mail.MessageID) (*message, error) {
 		return nil, err
 	case len(history) == 0 && r.partial[id]:
 		return nil, errors.New("part of its content is missing")
+	case len(history) == 0 && r.isUnfinished(id):
+		return nil, errUnfinished
 	case len(history) == 0 || history[0].Event.Kind() != event.KindAccepted:
-		return nil, errors.New("its envelope is missing; the client may not have finished sending it")
+		return nil, errors.New("its envelope is missing")
 	}
 	m := &message{accepted: *history[0].Event.(*event.Accepted)}
-	if err := r.verifyContent(&m.accepted); err != nil {
-		return nil, err
-	}
+	contentErr := r.verifyContent(&m.accepted)
 	status, err := r.status(id)
-	if err != nil { // without it, all of the original recipients get the message
+	if err != nil { // start from the original recipients
 		r.shard.Report(fmt.Errorf("message %s: %w", id, err))
-		return m, nil
+		m.status = &state.Message{Accepted: m.accepted}
+		for _, recipient := range m.accepted.Envelope.Recipients {
+			m.status.Recipients = append(m.status.Recipients, state.Recipient{Recipient: recipient})
+		}
+		return m, contentErr
 	}
+	m.status = status
 	m.changes = recipientChanges(history, status)
 	if len(status.Hosts) > 0 {
-		m.changes = append(m.changes, &event.Rerouted{By: actor, Hosts: status.Hosts})
+		m.changes = append(m.changes, &event.Rerouted{By: outcomes.Actor, Hosts: status.Hosts})
 	}
 	// A policy hold that an added recipient inherited cannot be recreated for that recipient alone.
 	added := status.Recipients[len(m.accepted.Envelope.Recipients):]
 	if status.Held && !allHeldByRules(status) || slices.ContainsFunc(added, isHeld) {
-		m.hold = []event.Event{&event.Held{By: cmp.Or(status.HeldBy, actor), Why: status.HeldWhy}}
+		m.hold = []event.Event{&event.Held{By: cmp.Or(status.HeldBy, outcomes.Actor), Why: status.HeldWhy}}
 	}
-	return m, nil
+	return m, contentErr
 }
 
 // isHeld reports whether a policy rule holds the recipient.
@@ -97,14 +113,14 @@ func recipientChanges(history []state.Record, m *state.Message) (changes []event
 		}
 	}
 	if len(released) > 0 {
-		changes = append(changes, &event.Released{By: actor, Recipients: released})
+		changes = append(changes, &event.Released{By: outcomes.Actor, Recipients: released})
 	}
 	for _, r := range history {
 		if kind := r.Event.Kind(); kind == event.KindExpanded || kind == event.KindEdited {
 			changes = append(changes, r.Event)
 		}
 	}
-	completed := &event.Edited{By: actor, Why: "delivered or failed before the import", Count: uint32(len(m.Recipients))}
+	completed := &event.Edited{By: outcomes.Actor, Why: "delivered or failed before the import", Count: uint32(len(m.Recipients))}
 	for n := range m.Recipients {
 		if phase := m.Recipients[n].Phase; phase == state.Delivered || phase == state.Failed || phase == state.Expired {
 			completed.Drop = append(completed.Drop, uint32(n))

@@ -31,6 +31,9 @@ type replica struct {
 	index uint64
 	// partial lists messages that were accepted in the log although some of their parts are missing.
 	partial map[mail.MessageID]bool
+	// orphans holds the deliveries and removals in the log that concern messages from before its beginning, as on a
+	// witness.
+	orphans map[mail.MessageID][]state.Record
 }
 
 // replay applies a shard's log to its stored state or, with logOnly, to an empty one. It includes entries that
@@ -39,6 +42,7 @@ func replay(shard *datadir.Shard, logOnly bool) *replica {
 	r := &replica{
 		shard: shard, logOnly: logOnly,
 		hidden: map[string]bool{}, contentAt: map[string]uint64{}, partial: map[mail.MessageID]bool{},
+		orphans: map[mail.MessageID][]state.Record{},
 	}
 	var applied uint64
 	if !logOnly {
@@ -71,8 +75,19 @@ func (r *replica) apply(term uint64, e event.Entry) (err error) {
 	if g.ID == "" || len(g.Events) == 0 || slices.Contains([]event.Kind{event.KindNoted, event.KindUnnoted, event.KindAudited}, g.Events[0].Kind()) {
 		return nil
 	}
-	if state.Apply(r, r, r.index, term, e)[0] == state.Missing {
-		r.partial[g.ID] = true
+	switch state.Apply(r, r, r.index, term, e)[0] {
+	case state.Missing:
+		if g.Events[0].Kind() == event.KindAccepted {
+			r.partial[g.ID] = true
+		}
+	case state.Unknown:
+		for _, ev := range g.Events {
+			// A failure does not count, because its DSN was rejected along with it. Nor does a removal that
+			// replaces the message with another.
+			if ev.Kind() == event.KindDelivered || (ev.Kind() == event.KindRemoved && len(g.Events) == 1) {
+				r.orphans[g.ID] = append(r.orphans[g.ID], state.Record{Event: ev})
+			}
+		}
 	}
 	return nil
 }
@@ -156,6 +171,13 @@ func (r *replica) messageIDs() []mail.MessageID {
 		}
 	}
 	return slices.Sorted(maps.Keys(found))
+}
+
+// isUnfinished reports whether the replica has parts of a message, but no sign that it was accepted.
+func (r *replica) isUnfinished(id mail.MessageID) bool {
+	_, uploading := r.Get(keys.IDKey(keys.Upload, id))
+	_, queued := r.Get(keys.IDKey(keys.Status, id))
+	return uploading && !queued && !r.partial[id]
 }
 
 // hasCompleted reports whether the replica shows that a message has left the queue.

@@ -21,7 +21,8 @@ type importCmd struct {
 // Help implements kong.HelpProvider.
 func (c *importCmd) Help() string {
 	return "Messages that the cluster has not accepted are added in the state restored, and the others are skipped. " +
-		"The directory is only read, and the command can be repeated. It exits with status 1 if a message is incomplete or some data is unreadable."
+		"Recipients that any of the directories shows as delivered, failed or removed are dropped, also from mail that is already in that state. " +
+		"The directories are only read, and the command can be repeated. It exits with status 1 if a message is incomplete or some data is unreadable."
 }
 
 // importOutput is the JSON output of the command.
@@ -43,18 +44,15 @@ func (c *importCmd) Run(ctx context.Context, s console.Streams) error {
 	defer client.Close()
 	awaitCluster(ctx, client)
 	out := importOutput{DryRun: c.DryRun}
-	for _, dir := range dirs {
-		var r *mailimport.Result
-		r, err = mailimport.Run(ctx, dir, mailimport.Options{Cluster: client, By: console.Whoami(), DryRun: c.DryRun})
-		if out.Directories = append(out.Directories, r); !c.JSON {
+	out.Directories, err = mailimport.Run(ctx, dirs, mailimport.Options{Cluster: client, By: console.Whoami(), DryRun: c.DryRun})
+	if !c.JSON {
+		for _, r := range out.Directories {
 			c.printResult(s, r)
 		}
-		if err != nil {
-			err = fmt.Errorf("the import of %s did not finish: %w; you can safely repeat it. If the cluster has permanently lost quorum, run quorumta recover first", dir, err)
-			break
-		}
 	}
-	if err == nil {
+	if err != nil {
+		err = fmt.Errorf("the import did not finish: %w; you can safely repeat it. If the cluster has permanently lost quorum, run quorumta recover first", err)
+	} else {
 		err = incompleteError(out.Directories)
 	}
 	if c.JSON {
@@ -124,6 +122,15 @@ func (c *importCmd) printResult(s console.Streams, r *mailimport.Result) {
 		verb = "to import"
 	}
 	fmt.Fprintf(s.Out, "%s: %d messages %s, %d already accepted by the cluster, %d incomplete\n", r.Directory, len(r.Imported), verb, r.Skipped, len(r.Incomplete))
+	if n := len(r.Completed); n > 0 {
+		fmt.Fprintf(s.Out, "  left out because another directory shows them as delivered, failed or removed: %d\n", n)
+	}
+	if n := len(r.Updated); n > 0 {
+		fmt.Fprintf(s.Out, "  restored messages with newer outcomes %s: %d\n", verb, n)
+	}
+	for _, id := range r.Unfinished {
+		fmt.Fprintf(s.Out, "  %s is an unfinished upload, which this directory does not show as accepted\n", id)
+	}
 	for _, m := range r.Imported {
 		if m.Original != "" {
 			fmt.Fprintf(s.Out, "  %s has the new ID %s\n", m.Original, m.ID)

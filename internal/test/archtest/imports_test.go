@@ -43,7 +43,7 @@ var allowedImports = map[string][]string{
 	"internal/admin/stats":          {"queue/call", "queue/event", "queue/state", "mail"},
 	"internal/admin/rejectlog":      {"queue/call", "queue/search/words", "mail"},
 	"internal/admin/audit":          {"queue/call", "queue/clock", "queue/event", "queue/state"},
-	"internal/admin":                {"internal/admin/audit", "internal/admin/rejectlog", "internal/admin/stats", "internal/security/clientlimit", "queue", "queue/event", "queue/state", "queue/search", "queue/search/words", "queue/feed", "queue/call", "cluster", "mail", "mail/encoded", "internal/policy"},
+	"internal/admin":                {"internal/mailimport/outcomes", "internal/admin/audit", "internal/admin/rejectlog", "internal/admin/stats", "internal/security/clientlimit", "queue", "queue/event", "queue/state", "queue/search", "queue/search/words", "queue/feed", "queue/call", "cluster", "mail", "mail/encoded", "internal/policy"},
 	"internal/admin/alert":          {"internal/admin/api"},
 	"internal/admin/webui":          {"internal/admin/api", "internal/security/clientlimit", "internal/security/login", "internal/security/login/lockout", "mail", "internal/test/testenv"},
 	"internal/api":                  {"internal/policy/providers", "queue", "queue/event", "queue/state", "queue/spool", "internal/security/clientlimit", "mail", "mail/header", "internal/admin", "internal/admin/api", "internal/security/login/lockout", "internal/test/testenv"},

@@ -1,0 +1,145 @@
+// Package outcomes applies what one copy of a message has achieved to another copy.
+//
+// The copies share an envelope, but may have expanded aliases in different orders. Recipients are therefore
+// matched by their ancestors and address, and one without a match stays queued. Outcomes are not repeated, because
+// they would be logged and reported to applications again; the recipients are dropped instead. The package is pure.
+package outcomes
+
+import (
+	"slices"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// Actor is recorded on the events that an import adds to a message.
+const Actor = "queue import"
+
+// Of returns the events of a history that complete or change recipients, without their details.
+func Of(history []state.Record) (events []event.Event) {
+	for _, record := range history {
+		switch e := record.Event.(type) {
+		case *event.Delivered:
+			events = append(events, &event.Edited{Drop: e.Recipients})
+		case *event.Failed:
+			events = append(events, &event.Edited{Drop: e.Recipients})
+		case *event.Expired:
+			events = append(events, &event.Edited{Drop: e.Recipients})
+		case *event.Expanded, *event.Edited:
+			events = append(events, e)
+		case *event.Bounced:
+			events = append(events, &event.Removed{})
+		case *event.Removed:
+			// If a withdrawal was never committed, another leader may have acknowledged the message.
+			if !e.Recalled {
+				events = append(events, &event.Removed{})
+			}
+		}
+	}
+	return events
+}
+
+// Merge updates the recipients of m with the events that Of returned for another copy. It returns the events
+// that make the same change in a queue, or nil if m has nothing to learn.
+func Merge(m *state.Message, events []event.Event) []event.Event {
+	other := newTree(len(m.Accepted.Envelope.Recipients), events)
+	x := merger{m: m, other: other, hasChildren: map[int]bool{}}
+	for n, r := range m.Recipients {
+		x.hasChildren[int(r.Parent)-1] = true
+		x.match(n)
+	}
+	if !other.removed {
+		x.add(0, other.root.unmatched())
+	}
+	var drop []uint32
+	for n := 0; n < len(m.Recipients); n++ { // expansions append recipients
+		switch counterpart := x.matches[n]; {
+		case !m.Recipients[n].Phase.Open():
+		case other.removed, counterpart != nil && counterpart.complete():
+			m.Recipients[n].Close(state.Removed)
+			drop = append(drop, uint32(n))
+		case counterpart != nil && !x.hasChildren[n]:
+			x.expand(n, counterpart)
+		}
+	}
+	if len(drop) > 0 {
+		x.changes = append(x.changes, &event.Edited{
+			By: Actor, Why: "delivered, failed or removed according to an imported directory", Drop: drop, Count: uint32(len(m.Recipients)),
+		})
+	}
+	return x.changes
+}
+
+// Queued reports whether m has a recipient that has not completed.
+func Queued(m *state.Message) bool {
+	return slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase.Open() })
+}
+
+// merger holds the state of Merge.
+type merger struct {
+	m     *state.Message
+	other *tree
+	// matches holds the counterpart of each recipient of m, or nil.
+	matches     []*node
+	hasChildren map[int]bool
+	changes     []event.Event
+}
+
+// match finds the counterpart of recipient n. Those of all earlier recipients must be known.
+func (x *merger) match(n int) {
+	r := &x.m.Recipients[n]
+	var counterpart *node
+	switch {
+	case n < len(x.m.Accepted.Envelope.Recipients):
+		counterpart = x.other.nodes[n]
+	case r.Parent == 0:
+		counterpart = x.other.root.take(r.Address, r.Item)
+	case x.matches[r.Parent-1] != nil:
+		counterpart = x.matches[r.Parent-1].take(r.Address, r.Item)
+	}
+	x.matches = append(x.matches, counterpart)
+}
+
+// appendRecipient adds a pending recipient to m. parent is 1 + the index of the one that it replaces, or 0.
+func (x *merger) appendRecipient(r mail.Recipient, item string, parent uint32) {
+	x.m.Recipients = append(x.m.Recipients, state.Recipient{Recipient: r, Origin: state.Origin{Parent: parent, Item: item}})
+	x.match(len(x.m.Recipients) - 1)
+}
+
+// add repeats an operator's addition of recipients or, if parent is not 0, a replacement.
+func (x *merger) add(parent uint32, added []*node) {
+	if len(added) == 0 {
+		return
+	}
+	edit := &event.Edited{By: Actor, Why: "edited according to an imported directory", Count: uint32(len(x.m.Recipients))}
+	for _, a := range added {
+		edit.Add = append(edit.Add, event.Addition{Recipient: a.recipient, Instead: parent})
+		x.appendRecipient(a.recipient, "", parent)
+	}
+	x.changes = append(x.changes, edit)
+}
+
+// expand repeats the expansion or replacement of a recipient, if it had one, so that those of the resulting
+// recipients that have completed can be dropped.
+func (x *merger) expand(n int, counterpart *node) {
+	if x.m.Recipients[n].Phase != state.Pending {
+		return
+	}
+	for _, e := range counterpart.expansions {
+		repeated := *e
+		repeated.Recipient = uint32(n)
+		repeated.Count = uint32(len(x.m.Recipients))
+		x.changes = append(x.changes, &repeated)
+		for _, child := range e.Into {
+			x.appendRecipient(child.Recipient, child.Item, uint32(n)+1)
+		}
+		if !e.More {
+			x.m.Recipients[n].Close(state.Expanded)
+		}
+	}
+	if replacements := counterpart.unmatched(); len(replacements) > 0 {
+		x.add(uint32(n)+1, replacements)
+		x.m.Recipients[n].Close(state.Expanded)
+	}
+}
