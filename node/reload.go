@@ -104,6 +104,7 @@ func (n *node) applyConfig(f *config.File) error {
 	}
 	accept.Logins = n.installLoginGuard(accept.Rates)
 	n.filters.Watch(accept.Looks.Filters)
+	n.withdrawal.Reset()
 	sockets.Commit(accept)
 	n.adoptListeners(listeners)
 	n.smtp.SetLimits(smtpLimits(f))

@@ -9,12 +9,13 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
 
 const (
-	callAges = "queue.ages"
+	callAges rpc.Method[agesRequest, agesResponse] = "queue.ages"
 	// maxCounted is the number of messages that a shard scans for one response.
 	maxCounted = 10000
 )
@@ -193,7 +194,7 @@ func (a *Asker) CountChosen(ctx context.Context, s Selection, by string) (Chosen
 	for _, id := range shards {
 		wg.Go(func() {
 			for req := (agesRequest{Shard: id, Selection: s, By: by}); ; {
-				c, stale, err := queryLeader(ctx, a, id, s.method(callAges), a.serveAges, req)
+				c, stale, err := queryLeader(ctx, a, id, selectionMethod(s, callAges), a.serveAges, req)
 				mu.Lock()
 				all.add(c.Totals)
 				for name, ages := range c.Groups {

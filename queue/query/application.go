@@ -9,13 +9,14 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
 )
 
-const callAppEvents = "queue.told"
+const callAppEvents rpc.Method[appEventsRequest, appEventsResponse] = "queue.told"
 
 // ErrForgotten means that the events after a cursor have expired from the history.
 var ErrForgotten = errors.New("the events after this cursor have expired from the history")

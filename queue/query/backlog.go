@@ -7,13 +7,14 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
 const (
-	callBacklog = "queue.backlog"
+	callBacklog rpc.Method[countRequest, backlogResponse] = "queue.backlog"
 	// A slow scan's result is cached for backlogTTL, or for backlogTTLFactor times the duration of the scan if
 	// that is longer, so that a large queue is not scanned continuously.
 	backlogTTL       = 2 * time.Second

@@ -8,6 +8,7 @@ import (
 	"sort"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -18,7 +19,7 @@ import (
 // timestamp. A cursor is therefore a timestamp plus a list of the records already sent for that millisecond.
 
 const (
-	callSinceCursor = "queue.news"
+	callSinceCursor rpc.Method[cursorRequest, cursorResponse] = "queue.news"
 	// maxSent is the maximum number of messages whose records are sent for a shard's newest timestamp.
 	maxSent = 1000
 	// quietPeriod is how old a shard's newest timestamp must be before its records are sent. While mail is

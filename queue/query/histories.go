@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/call"
 	"quorumta/queue/event"
@@ -17,7 +18,7 @@ import (
 )
 
 const (
-	callHistories = "queue.past"
+	callHistories rpc.Method[historiesRequest, historiesResponse] = "queue.past"
 	// historyPageSize is how many messages a scan reads from each day, and from the queue, for one response.
 	historyPageSize = 1000
 	// lastID sorts after all message IDs.
@@ -164,7 +165,7 @@ func (h *History) UnmarshalJSON(text []byte) error {
 
 // queryReplica queries this node's replica of a shard or, if it has none, the other nodes, starting with the
 // leader.
-func queryReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), req Q) (r R, err error) {
+func queryReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, err error) {
 	if r, err = local(ctx, req); err == nil || a.hasReplica(shard) {
 		return r, err
 	}

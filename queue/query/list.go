@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/search"
 	"quorumta/queue/search/words"
@@ -14,8 +15,8 @@ import (
 )
 
 const (
-	callList  = "queue.list"
-	callCount = "queue.count"
+	callList  rpc.Method[listRequest, listResponse]   = "queue.list"
+	callCount rpc.Method[countRequest, countResponse] = "queue.count"
 	// maxListed, maxRecipients and maxScanned limit one response from a shard.
 	maxListed     = 1000
 	maxRecipients = 20000
@@ -154,7 +155,7 @@ func (a *Asker) List(ctx context.Context, s Selection, cursor string, limit int)
 // listRound queries all shards once and appends their messages to page, up to the highest ID that all shards
 // have covered. It returns that ID, or "" if nothing is left.
 func (a *Asker) listRound(ctx context.Context, s Selection, after mail.MessageID, limit int, page *Page) (mail.MessageID, error) {
-	responses, stale, err := queryAllShards(ctx, a, s.method(callList), a.serveList, func(shard uint16) listRequest {
+	responses, stale, err := queryAllShards(ctx, a, selectionMethod(s, callList), a.serveList, func(shard uint16) listRequest {
 		return listRequest{Shard: shard, Selection: s, After: after, Limit: limit}
 	})
 	if err != nil {

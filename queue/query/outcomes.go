@@ -4,10 +4,11 @@ import (
 	"context"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/search/index"
 )
 
-const callOutcomes = "queue.outcomes"
+const callOutcomes rpc.Method[outcomesRequest, Counted] = "queue.outcomes"
 
 // Outcomes is a query for delivery attempt statistics.
 type Outcomes struct {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/queue/call"
 	"quorumta/queue/feed"
 	"quorumta/queue/search/index"
@@ -72,17 +73,17 @@ const anyReplica = ".any"
 
 // Handlers returns the RPC handlers that other nodes call, by method name.
 func (a *Asker) Handlers() map[string]call.Handler {
-	handlers := map[string]call.Handler{
-		callHistories:   call.HandlerOf(a.serveHistories),
-		callSinceCursor: call.HandlerOf(a.serveSinceCursor),
-		callRead:        call.HandlerOf(a.serveRead),
-		callNext:        call.HandlerOf(a.serveNext),
-	}
-	for _, variant := range []string{"", withTerms, withKey} {
-		addLeaderQuery(handlers, callList+variant, leaderOnly(a, a.serveList), a.serveList)
-		addLeaderQuery(handlers, callAges+variant, leaderOnly(a, a.serveAges), a.serveAges)
-		addLeaderQuery(handlers, callSearch+variant, a.serveSearch, a.serveSearch)
-	}
+	handlers := rpc.Handlers{}
+	callHistories.Handle(handlers, a.serveHistories)
+	callSinceCursor.Handle(handlers, a.serveSinceCursor)
+	callRead.Handle(handlers, a.serveRead)
+	callNext.Handle(handlers, a.serveNext)
+	addLeaderQuery(handlers, callList, leaderOnly(a, a.serveList), a.serveList)
+	addLeaderQuery(handlers, callList+withTerms, leaderOnly(a, a.serveList), a.serveList)
+	addLeaderQuery(handlers, callAges, leaderOnly(a, a.serveAges), a.serveAges)
+	addLeaderQuery(handlers, callAges+withTerms, leaderOnly(a, a.serveAges), a.serveAges)
+	addLeaderQuery(handlers, callSearch, a.serveSearch, a.serveSearch)
+	addLeaderQuery(handlers, callSearch+withTerms, a.serveSearch, a.serveSearch)
 	addLeaderQuery(handlers, callCount, leaderOnly(a, a.serveCount), a.serveCount)
 	addLeaderQuery(handlers, callShow, leaderOnly(a, a.serveShow), a.serveShow)
 	addLeaderQuery(handlers, callAppEvents, leaderOnly(a, a.serveAppEvents), a.serveAppEvents)
@@ -93,8 +94,9 @@ func (a *Asker) Handlers() map[string]call.Handler {
 }
 
 // addLeaderQuery registers both methods that queryLeader calls: the leader's, and the fallback on any replica.
-func addLeaderQuery[Q, R any](handlers map[string]call.Handler, method string, leader, replica func(context.Context, Q) (R, error)) {
-	handlers[method], handlers[method+anyReplica] = call.HandlerOf(leader), call.HandlerOf(replica)
+func addLeaderQuery[Q, R any](handlers rpc.Handlers, method rpc.Method[Q, R], leader, replica func(context.Context, Q) (R, error)) {
+	method.Handle(handlers, leader)
+	(method + anyReplica).Handle(handlers, replica)
 }
 
 // request is a query addressed to one shard.
@@ -133,7 +135,7 @@ func (a *Asker) shards() ([]uint16, error) {
 
 // queryAllShards queries all shard leaders concurrently. It also returns the shards for which another replica
 // responded, whose results may be stale.
-func queryAllShards[Q, R any](ctx context.Context, a *Asker, method string, local func(context.Context, Q) (R, error), req func(uint16) Q) ([]R, []uint16, error) {
+func queryAllShards[Q, R any](ctx context.Context, a *Asker, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) ([]R, []uint16, error) {
 	shards, err := a.shards()
 	if err != nil {
 		return nil, nil, err
@@ -156,20 +158,20 @@ func queryAllShards[Q, R any](ctx context.Context, a *Asker, method string, loca
 // queryLeader sends a query to the shard's leader. If that fails, it falls back to this node's replica or, if
 // there is none, to any other node's, and marks the result as stale. If the leader is too old for the
 // method, this node's replica answers once it has caught up.
-func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method string, local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
+func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
 	current, leader, tooOld := a.o.Leaders.Led(shard), a.o.Leaders.Leader(shard), false
 	if !current && leader != "" && leader != a.o.Node {
-		if r, err = queryNode[Q, R](ctx, a, leader, method, req); err == nil {
+		if r, err = queryNode(ctx, a, leader, method, req); err == nil {
 			return r, false, nil
 		}
-		tooOld = strings.HasSuffix(method, withTerms) && errors.Is(err, call.ErrNoMethod)
+		tooOld = strings.HasSuffix(string(method), withTerms) && errors.Is(err, rpc.ErrNoMethod)
 		current = tooOld && a.hasReplica(shard) && a.catchUp(ctx, shard)
 	}
 	if r, err = local(ctx, req); err == nil || a.hasReplica(shard) {
 		return r, !current, err
 	}
 	for _, node := range call.Holders(a.o.Members, shard) {
-		if r, replicaErr := queryNode[Q, R](ctx, a, node, method+anyReplica, req); replicaErr == nil {
+		if r, replicaErr := queryNode(ctx, a, node, method+anyReplica, req); replicaErr == nil {
 			return r, true, nil
 		}
 	}
@@ -180,10 +182,10 @@ func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method s
 }
 
 // queryNode makes one RPC to node, limited to queryTimeout.
-func queryNode[Q, R any](ctx context.Context, a *Asker, node, method string, req Q) (R, error) {
+func queryNode[Q, R any](ctx context.Context, a *Asker, node string, method rpc.Method[Q, R], req Q) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	return call.Do[Q, R](ctx, a.o.Members.Call, node, method, req)
+	return method.Call(ctx, a.o.Members.Call, node, req)
 }
 
 // hasReplica reports whether this node has a replica of the shard.

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/call"
 	"quorumta/queue/event"
@@ -103,11 +104,11 @@ func (n *nodes) spawn(f func(context.Context)) bool {
 func (n *nodes) call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	if n.old && node == n.leader {
 		if strings.Contains(method, withTerms) {
-			return nil, call.ErrNoMethod
+			return nil, rpc.ErrNoMethod
 		}
 		return n.a.Handlers()[method+anyReplica](ctx, "n2", request)
 	}
-	if node == "n3" && n.ahead && method == callCount {
+	if node == "n3" && n.ahead && method == string(callCount) {
 		return json.Marshal(countResponse{Last: time.Now().Add(time.Hour)})
 	}
 	if node != "n1" || n.down {

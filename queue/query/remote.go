@@ -8,14 +8,15 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/call"
 	"quorumta/queue/state"
 )
 
 const (
-	callRead = "queue.read"
-	callNext = "queue.next"
+	callRead rpc.Method[readRequest, readerHandle] = "queue.read"
+	callNext rpc.Method[readerHandle, chunk]       = "queue.next"
 	// maxReaders is the number of concurrent history readers that this node runs for other nodes.
 	maxReaders = 64
 	// readerIdleTimeout is how long a reader stays open without a request. It must be short, because the
@@ -219,7 +220,7 @@ func (a *Asker) openRemote(ctx context.Context, r readRequest) (source, error) {
 	err := errors.New("no other node is available to answer the query")
 	for _, node := range call.Holders(a.o.Members, r.Shard) {
 		var t readerHandle
-		if t, err = queryNode[readRequest, readerHandle](ctx, a, node, callRead, r); err == nil {
+		if t, err = queryNode(ctx, a, node, callRead, r); err == nil {
 			return &remote{querier: a, node: node, handle: t}, nil
 		}
 	}
@@ -246,7 +247,7 @@ func (r *remote) history(ctx context.Context, f func(state.Record) bool) (bool, 
 func (r *remote) next(ctx context.Context) ([]state.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, readerIdleTimeout)
 	defer cancel()
-	l, err := call.Do[readerHandle, chunk](ctx, r.querier.o.Members.Call, r.node, callNext, r.handle)
+	l, err := callNext.Call(ctx, r.querier.o.Members.Call, r.node, r.handle)
 	if err != nil {
 		return nil, fmt.Errorf("node %s stopped serving the history; try again: %w", r.node, err)
 	}

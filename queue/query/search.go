@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/search"
 	"quorumta/queue/search/index"
@@ -17,7 +18,7 @@ import (
 )
 
 const (
-	callSearch = "queue.search"
+	callSearch rpc.Method[searchRequest, search.Page] = "queue.search"
 	// maxSearches limits concurrent searches on this node, so that they do not starve mail processing.
 	maxSearches = 2
 	// A search returns partial results after searchTimeout. A shard does so after shardSearchTimeout, so that
@@ -93,7 +94,7 @@ func (a *Asker) Search(ctx context.Context, q words.Query, cursor string, limit 
 
 // searchMethod returns the RPC method for q. An older version ignores a scope, and finds fewer messages for some
 // terms, and therefore more for their negation.
-func searchMethod(q words.Query) string {
+func searchMethod(q words.Query) rpc.Method[searchRequest, search.Page] {
 	differs := func(t words.Term) bool {
 		return t.Not || t.Word != "" || t.Kind == words.Is || t.Kind == words.Login || t.Kind == words.App || t.Kind == words.Application
 	}
@@ -136,7 +137,7 @@ func (a *Asker) searchRound(ctx context.Context, shards []uint16, req search.Req
 
 // queryBestEffort queries the leaders of the shards concurrently and tolerates failures. missing describes
 // each shard that failed or responded without a leader.
-func queryBestEffort[Q, R any](ctx context.Context, a *Asker, shards []uint16, method string, local func(context.Context, Q) (R, error), req func(uint16) Q) (responses []R, missing []string) {
+func queryBestEffort[Q, R any](ctx context.Context, a *Asker, shards []uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) (responses []R, missing []string) {
 	responses = make([]R, len(shards))
 	warnings := make([]string, len(shards))
 	var wg sync.WaitGroup

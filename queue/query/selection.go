@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/search"
 	"quorumta/queue/search/words"
@@ -70,8 +71,8 @@ const withTerms = ".terms"
 // withKey is the suffix of the RPC methods whose requests may also have an encryption key.
 const withKey = ".key" + withTerms
 
-// method returns the variant of an RPC method that only nodes serve that know all filters of s.
-func (s Selection) method(base string) string {
+// selectionMethod returns the variant of an RPC method that only nodes serve that know all filters of s.
+func selectionMethod[Q, R any](s Selection, base rpc.Method[Q, R]) rpc.Method[Q, R] {
 	if s.EncryptionKey != "" {
 		return base + withKey
 	}

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
-const callShow = "queue.show"
+const callShow rpc.Method[showRequest, showResponse] = "queue.show"
 
 // showRequest asks for one message.
 type showRequest struct {

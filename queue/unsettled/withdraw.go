@@ -17,8 +17,9 @@ const (
 	// MethodAwaited is the RPC that lists a shard's messages whose clients await a reply. Older versions count
 	// as having none.
 	MethodAwaited = "queue.awaited"
-	// RPC and AwaitedRPC are Method and MethodAwaited with their request and response types.
-	RPC        rpc.Method[uint16, []mail.MessageID] = Method
+	// RPC is Method with its request and response types.
+	RPC rpc.Method[uint16, []mail.MessageID] = Method
+	// AwaitedRPC is the same for MethodAwaited.
 	AwaitedRPC rpc.Method[uint16, []mail.MessageID] = MethodAwaited
 	// pollInterval is the polling interval for them, and pollTimeout the timeout of one poll.
 	pollInterval = 100 * time.Millisecond
