@@ -80,6 +80,9 @@ var procedures = byName(
 
 	unary(api.ProcClusterToken, change(cluster.Administer, "cluster token"), (*Server).createJoinToken, nil),
 	unary(api.ProcClusterRemove, change(cluster.Administer, "cluster remove"), (*Server).removeMember, nil),
+	unary(api.ProcClusterCordon, change(cluster.Operate, "cluster cordon"), (*Server).cordon, nil),
+	unary(api.ProcClusterUncordon, change(cluster.Operate, "cluster uncordon"), (*Server).uncordon, nil),
+	unary(api.ProcClusterReplicas, change(cluster.Administer, "cluster replicas"), (*Server).raiseReplicas, nil),
 	unary(api.ProcClusterShards, change(cluster.Administer, "cluster shards"), (*Server).setShards, nil),
 	unary(api.ProcClusterUpgradeFinish, change(cluster.Administer, "cluster upgrade finish"), (*Server).finishUpgrade, nil),
 	unary(api.ProcClusterSkip, change(cluster.Administer, "cluster skip"), (*Server).skipEntry, nil),

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue/internal/resend"
 	"quorumta/queue/search"
@@ -14,7 +15,7 @@ import (
 )
 
 const (
-	callRetained = "queue.retained"
+	callRetained rpc.Method[retainedRequest, RetainedPage] = "queue.retained"
 	// A page of retained messages ends after maxRetainedPage messages or maxRetainedRecipients recipients.
 	maxRetainedPage       = 100
 	maxRetainedRecipients = 10_000

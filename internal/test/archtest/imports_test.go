@@ -15,7 +15,7 @@ var allowedImports = map[string][]string{
 	"node":                          {"*"},
 	"smtp":                          {"queue", "queue/event", "queue/state", "mail", "mail/", "internal/policy", "internal/policy/rewrite", "internal/dns", "internal/security/mailauth", "internal/security/mailauth/", "internal/policy/submission", "internal/policy/filter", "internal/test/testenv"},
 	"delivery":                      {"delivery/", "internal/policy/providers", "queue", "queue/event", "queue/permits", "queue/state", "mail", "internal/policy", "internal/policy/rewrite", "internal/dns", "internal/security/tlspolicy", "internal/security/mailauth", "internal/security/mailauth/", "mail/header", "mail/encoded"},
-	"queue":                         {"queue/", "cluster", "cluster/jsoncall", "cluster/pack", "mail", "mail/header", "mail/feedback", "mail/encoded"},
+	"queue":                         {"queue/", "cluster", "cluster/pack", "mail", "mail/header", "mail/feedback", "mail/encoded"},
 	"queue/state":                   {"queue/event", "queue/event/codec", "mail"},
 	"queue/event":                   {"mail"},
 	"cluster":                       {"cluster/"},
