@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	callList  rpc.Method[listRequest, listResponse]   = "queue.list"
-	callCount rpc.Method[countRequest, countResponse] = "queue.count"
+	callList  rpc.Method[listRequest, listResponse]    = "queue.list"
+	callCount rpc.Method[countRequest, *countResponse] = "queue.count"
 	// maxListed, maxRecipients and maxScanned limit one response from a shard.
 	maxListed     = 1000
 	maxRecipients = 20000
@@ -202,7 +202,7 @@ type countResponse struct {
 }
 
 // serveCount counts the queued messages in this node's replica by state.
-func (a *Asker) serveCount(_ context.Context, req countRequest) (countResponse, error) {
+func (a *Asker) serveCount(_ context.Context, req countRequest) (*countResponse, error) {
 	var c countResponse
 	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
 		n := state.Count(r)
@@ -219,7 +219,10 @@ func (a *Asker) serveCount(_ context.Context, req countRequest) (countResponse, 
 		c.Deferred = c.Total - min(c.Total, c.Held+c.InFlight+c.Due)
 		c.Last = state.LastTime(r)
 	})
-	return c, err
+	if err != nil {
+		return nil, err
+	}
+	return &c, nil
 }
 
 // countImported returns the number of imported messages to add to a shard's suspended ones.
@@ -234,14 +237,7 @@ func (a *Asker) countImported(shard uint16, r state.Reader) uint64 {
 // Count returns the number of queued messages in all shards, by state.
 func (a *Asker) Count(ctx context.Context) (Totals, error) {
 	var t Totals
-	local := func(ctx context.Context, req countRequest) (*countResponse, error) {
-		c, err := a.serveCount(ctx, req)
-		if err != nil {
-			return nil, err
-		}
-		return &c, nil
-	}
-	responses, stale, err := queryAllShards(ctx, a, callCount, local, func(shard uint16) countRequest { return countRequest{shard} })
+	responses, stale, err := queryAllShards(ctx, a, callCount, a.serveCount, func(shard uint16) countRequest { return countRequest{shard} })
 	t.Stale, t.Shards = stale, map[uint16]uint64{}
 	shards := a.o.Leaders.Shards()
 	for i, c := range responses {
