@@ -46,6 +46,8 @@ type Cluster struct {
 	lineage  lineage
 
 	invariants invariants
+	// nodeFaults holds what fails on single nodes, or nil.
+	nodeFaults atomic.Pointer[nodeFaults]
 
 	mu       sync.Mutex // guards the fields below; only the owner writes, and it reads without the lock
 	names    []string   // current, joining and leaving members
@@ -454,7 +456,7 @@ func (c *Cluster) open(m *machine) (*process, error) {
 		History: 24 * time.Hour, UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log, Now: c.clocks.forNode(m.name),
 		Level: func() int { return max(1, p.node.Map().Level) }, Keys: p.node.Keys(), KeepUndelivered: keepUndelivered,
 	})
-	if p.delivery, err = newDelivery(p, host, log, c.graph); err != nil {
+	if p.delivery, err = newDelivery(p, nodeView{cluster: c, name: m.name, host: host}, log, c.graph); err != nil {
 		return nil, err
 	}
 	if c.smarthost {
@@ -464,11 +466,8 @@ func (c *Cluster) open(m *machine) (*process, error) {
 	return p, err
 }
 
-func newDelivery(p *process, host *sim.Host, log *slog.Logger, graph *mailGraph) (*delivery.Deliverer, error) {
-	table, err := route.New(route.Options{Hostname: "us.example", Resolver: zone{}, Routers: []route.Router{{Name: "internet", MX: true}}})
-	if err != nil {
-		return nil, err
-	}
+func newDelivery(p *process, view nodeView, log *slog.Logger, graph *mailGraph) (*delivery.Deliverer, error) {
+	table := view.newRouter(zone{}, []route.Router{{Name: "internet", MX: true}})
 	rules, err := retry.New([]retry.Rule{{Name: "often", Steps: []retry.Step{{Letter: 'F', Cutoff: 96 * time.Hour, Interval: 5 * time.Second, Factor: 1}}}}, retry.Options{})
 	if err != nil {
 		return nil, err
@@ -480,7 +479,7 @@ func newDelivery(p *process, host *sim.Host, log *slog.Logger, graph *mailGraph)
 			held, ok := p.node.Term(shard)
 			return ok && held == term && p.node.Healthy()
 		},
-		Rules: graph.configure(delivery.Rules{
+		Rules: graph.configure(view, delivery.Rules{
 			Router: table, Retry: rules,
 			DSN: &dsn.Builder{Hostname: "us.example", Postmaster: mail.Address{Local: "postmaster", Domain: "us.example"}, Log: log},
 		}),
@@ -489,7 +488,7 @@ func newDelivery(p *process, host *sim.Host, log *slog.Logger, graph *mailGraph)
 				Greeting: minute, Hello: minute, Mail: minute, Rcpt: minute, Data: minute, Block: minute, Dot: minute,
 			}},
 			Suspend: time.Second, SuspendMost: 10 * time.Second,
-			Dial: func(ctx context.Context, a netip.AddrPort) (net.Conn, error) { return host.Dial(ctx, a.String()) },
+			Dial: view.dial,
 		},
 		Log: log,
 	})

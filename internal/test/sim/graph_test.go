@@ -101,9 +101,9 @@ func (g *mailGraph) addresses(limit int) (list []string) {
 }
 
 // configure adds the graph to the delivery rules of a node.
-func (g *mailGraph) configure(r delivery.Rules) delivery.Rules {
+func (g *mailGraph) configure(view nodeView, r delivery.Rules) delivery.Rules {
 	if g != nil {
-		r.Router = mustSucceed(route.New(route.Options{Hostname: "us.example", Resolver: graphZone{graph: g}, Routers: g.routers}))
+		r.Router = view.newRouter(graphZone{graph: g}, g.routers)
 		r.DSN.DoubleBounces, r.DSN.Copy = true, g.copyTo
 		r.Tried = func(_ context.Context, f *policy.Facts, failed bool) {
 			if f.Report && failed {

@@ -92,6 +92,8 @@ type load struct {
 	upgraded bool
 	sending  sync.WaitGroup
 	messages []*testMessage // read after sending
+	// others holds the messages that run has not generated.
+	others []*testMessage
 }
 
 // run submits messages until ctx ends, then waits for the replies.

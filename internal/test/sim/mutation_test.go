@@ -49,6 +49,13 @@ var asynchronous = []edit{{
 // planted where its safety check has moved.
 var mutations = []mutation{
 	{
+		name:      "no other replica is asked",
+		violation: "NOT TAKEN OVER",
+		plant:     []edit{{"delivery/worker/nodefailure.go", "	if p.o.Delegation.Send == nil {", "	if p.o.Delegation.Send != nil {"}},
+		run:       "^TestSchedules$",
+		args:      []string{"-seed", "5", "-seeds", "1", "-lasting", "1s", "-sleepless", "-nokeys"},
+	},
+	{
 		// Two defenses: a stale leader has no lease, so its proposal never reaches Raft. The second defense
 		// matters only if the process pauses between that check and Raft, which cannot happen in virtual time.
 		name:      "asynchronous heartbeats",

@@ -139,6 +139,7 @@ func play(t *testing.T, seed uint64, log *runLog) {
 		s.play(c, k)
 		if !*noIncident {
 			l.incident.play(c, k, in)
+			in.others = c.playNodeFaults(k, in, rand.New(rand.NewPCG(seed, 5)))
 		}
 		c.checkUsage = true
 	})
@@ -190,7 +191,7 @@ func runLoad(t *testing.T, l layout, seed uint64, log *runLog, f func(*Cluster, 
 	c.graph.checkEarly(c)
 	defer c.graph.check(c)
 	c.clocks.check(c, in, k)
-	return conclude(t, c, k, in.messages)
+	return conclude(t, c, k, append(in.messages, in.others...))
 }
 
 // verdict summarizes a run without violations.

@@ -170,6 +170,10 @@ func (s *sink) rcpt(to string) string {
 		return "550 5.1.1 no such user"
 	case strings.HasPrefix(to, "blocked"):
 		return "550 5.7.1 rejected as spam"
+	case strings.HasPrefix(to, "denied"):
+		return "554 5.7.1 Relay access denied"
+	case strings.HasPrefix(to, "greylisted"):
+		return "450 4.7.1 Greylisted"
 	case luck < mood.deferRcpt:
 		return "451 4.2.1 not now"
 	}
