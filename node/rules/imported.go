@@ -6,13 +6,14 @@ import (
 	"regexp"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/copied"
 )
 
 // placeholderRouter matches what the importer writes for a router that it cannot convert.
 var placeholderRouter = regexp.MustCompile(`:defer: 451 4\.3\.5 .* (has not been migrated|is not taken over|are there) yet`)
 
 // Imported returns warnings about unfinished parts of an imported configuration: placeholder rules and
-// routers, and missing tables.
+// routers, missing tables, and copied tables whose sources have changed.
 func Imported(f *config.File) (out []string) {
 	warn := func(path, format string, args ...any) {
 		out = append(out, f.ErrorAt(path, fmt.Sprintf(format, args...)).Error())
@@ -34,5 +35,5 @@ func Imported(f *config.File) (out []string) {
 			}
 		}
 	}
-	return out
+	return append(out, copied.Warnings(f)...)
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,8 +24,9 @@ import (
 // installCmd implements "quorumta import install". It moves a reviewed configuration from the trial node to the real
 // one, so that the old server's files are converted only once, while that server is still installed.
 type installCmd struct {
-	File   string `arg:"" help:"Converted configuration, with your edits." type:"existingfile"`
-	Config string `help:"Configuration file to replace. Its node, cluster and admin settings are kept." placeholder:"FILE" default:"/etc/quorumta/quorumta.yaml"`
+	File      string `arg:"" help:"Converted configuration, with your edits." type:"existingfile"`
+	Config    string `help:"Configuration file to replace. Its node, cluster and admin settings are kept." placeholder:"FILE" default:"/etc/quorumta/quorumta.yaml"`
+	KeepPaths bool   `help:"Read tables, aliases and keys where they are. By default they are copied to the node's directory, from which all nodes receive them."`
 }
 
 // Run checks the merged configuration next to the node's own, and replaces that only if the check passes.
@@ -45,7 +47,10 @@ func (c *installCmd) Run(s console.Streams, checker Checker) error {
 	}
 	defer w.undo()
 	m := newMerge(imported, node)
-	if err := m.copyPasswords(w); err != nil {
+	if err := m.makeClusterWide(); err != nil {
+		return err
+	}
+	if err := m.copyFiles(w, c.KeepPaths); err != nil {
 		return err
 	}
 	if err := c.check(m, w, checker, s.Err); err != nil {
@@ -72,12 +77,27 @@ func (c *installCmd) Run(s console.Streams, checker Checker) error {
 	if err := staged.Commit(); err != nil {
 		return err
 	}
-	next := "To use it, run: systemctl restart quorumta"
-	if node.Cluster.ManagedBy == "push" { // a restart would combine the new listeners with the previous push
-		next = "It is not in use until it is pushed. Install it on every node, and before you restart any, run: quorumta cluster config push " + c.Config
+	if err := m.recordCopies(w); err != nil {
+		return err
 	}
-	_, err = fmt.Fprintf(s.Out, "%s. %s\n%s", done, next, m.remarks())
+	installed, err := config.Decode(text, c.Config, config.Options{})
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(s.Out, "%s.\n%s%s\n", done, m.remarks(installed), nextStep(node.File))
 	return err
+}
+
+// nextStep says how to bring an installed configuration into use. The restart loads the host name, the certificate
+// and any new groups of the node's user.
+func nextStep(node *config.File) string {
+	switch node.Cluster.ManagedBy {
+	case "files":
+		return "To use it, deploy these files to every node, and run on each: systemctl restart quorumta"
+	case "push": // a restart would bring back the stored version
+		return "To use it on all nodes, run: quorumta apply && systemctl restart quorumta"
+	}
+	return "To use it on all nodes, run: systemctl restart quorumta && quorumta apply"
 }
 
 // check tests a temporary copy of the merged configuration, and writes its errors and warnings to out.
@@ -152,6 +172,9 @@ func (w *nodeWriter) stage(path string, text []byte) (atomicfile.Staged, error) 
 // add returns the path of a file that contains text. That is preferred, or a numbered variant if preferred has other
 // content, so that no file is overwritten.
 func (w *nodeWriter) add(preferred string, text []byte) (string, error) {
+	if err := w.addDirectory(filepath.Dir(preferred)); err != nil {
+		return "", err
+	}
 	for path, n := preferred, 2; ; path, n = preferred+"."+strconv.Itoa(n), n+1 {
 		switch old, err := os.ReadFile(path); {
 		case errors.Is(err, fs.ErrNotExist):
@@ -168,9 +191,24 @@ func (w *nodeWriter) add(preferred string, text []byte) (string, error) {
 	}
 }
 
+// addDirectory creates a directory and its parents, unless they exist.
+func (w *nodeWriter) addDirectory(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := w.addDirectory(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o750); err != nil {
+		return err
+	}
+	w.added = append(w.added, dir)
+	return os.Lchown(dir, w.uid, w.gid)
+}
+
 // undo removes the files that add has created.
 func (w *nodeWriter) undo() {
-	for _, path := range w.added {
+	for _, path := range slices.Backward(w.added) {
 		_ = os.Remove(path) // the caller reports the error that made this necessary
 	}
 }

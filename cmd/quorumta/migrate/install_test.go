@@ -12,6 +12,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
+	"quorumta/internal/config/copied"
 )
 
 // An import for a trial node is installed with the real node's identity and sendmail socket, but only if it passes
@@ -131,7 +132,7 @@ func TestFailedInstallChangesNothing(t *testing.T) {
 		"users, which is missing or differs":     {newConfig, "lists: {users: {file: users}}\n"},
 		"more.yaml, which is missing or differs": {newConfig, "include: mor*.yaml\n"},
 	} {
-		x := newInstallation(t, c.node, newConfig+ldapLookup+c.more, map[string]string{"quorumta.yaml.people.password": "in use\n", "users": "bob\n"}, work)
+		x := newInstallation(t, c.node, newConfig+ldapLookup+c.more, map[string]string{"people.password": "in use\n", "users": "bob\n"}, work)
 		before := x.nodeFiles()
 		if out, err := x.run(); err == nil || !strings.Contains(out+err.Error(), want) || !maps.Equal(before, x.nodeFiles()) {
 			t.Errorf("Run() = %v: %s; want %q and no change, have %v", err, out, want, slices.Sorted(maps.Keys(x.nodeFiles())))
@@ -153,7 +154,7 @@ func TestRepeatedInstallLosesNothing(t *testing.T) {
 		return x.nodeFiles()
 	}
 	first := install()
-	if !maps.Equal(first, install()) || first["quorumta.yaml.people.password"] != "secret\n" || !strings.Contains(first["target.yaml"], x.Config+".people.password") {
+	if !maps.Equal(first, install()) || first["people.password"] != "secret\n" || !strings.Contains(first["target.yaml"], "password_file: people.password") {
 		t.Errorf("want the password in the node's directory, and no change by the second run: %v", x.nodeFiles())
 	}
 	edit(t, x.Config, "10.0.0.5", "10.0.0.77")
@@ -162,11 +163,48 @@ func TestRepeatedInstallLosesNothing(t *testing.T) {
 	}
 }
 
-// A push leaves out listeners, so a node that is managed by pushes needs the installation first.
+// A restart would undo the installation on a node that is managed by pushes.
 func TestInstallPreparesAPush(t *testing.T) {
 	x := newInstallation(t, strings.Replace(newConfig, "cluster: {", "cluster: {managed_by: push, ", 1), newConfig, nil, nil)
-	if out, err := x.run(); err != nil || !strings.Contains(out, "cluster config push "+x.Config) || strings.Contains(out, "systemctl") || !strings.Contains(x.nodeFiles()["quorumta.yaml"], "old.test") {
+	if out, err := x.run(); err != nil || !strings.Contains(out, "run: quorumta apply") || !strings.Contains(x.nodeFiles()["quorumta.yaml"], "old.test") {
 		t.Errorf("Run() = %v: %s; want the file installed, and a push as the next step", err, out)
+	}
+}
+
+// What is installed works on any node: it has its tables and keys, and does not depend on the node's host name.
+func TestInstallPreparesACluster(t *testing.T) {
+	converted := strings.Replace(newConfig, "listeners: [", "listeners: [{name: lan, address: '192.0.2.1:26', submission: {}}, ", 1) + `
+lookups: [{name: a, file: WORK/users}, {name: b, file: /etc/passwd}]
+dkim: [{name: k, if: 'sender.domain == hostname && sender.local != "hostname"', domain: sender.domain, selector: '"s"', key: '"WORK/" + sender.domain + ".pem"'}]
+`
+	work := map[string]string{"users": "ann yes\n", "old.test.pem": "key"}
+	x := newInstallation(t, newConfig+"shared: [listeners]\n", converted, map[string]string{"users": "other\n"}, work)
+	x.KeepPaths = true
+	for _, table := range []string{filepath.Dir(x.File) + "/users", "2-users"} {
+		if out, err := x.run(); err != nil || !strings.Contains(x.nodeFiles()["quorumta.yaml"], "file: "+table) {
+			t.Fatalf("Run() = %v: %s; want the table %s in %v", err, out, table, x.nodeFiles())
+		}
+		x.KeepPaths = false
+	}
+	installed, err := readConfiguration(x.Config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := x.nodeFiles()
+	for _, want := range []string{"domain: old.test", "nodes: [n1]", "shared: [listeners]", "/etc/passwd", `== "old.test" && sender.local != "hostname"`} {
+		if !strings.Contains(files["quorumta.yaml"], want) {
+			t.Errorf("%s is not in\n%s", want, files["quorumta.yaml"])
+		}
+	}
+	keys, _ := filepath.Glob(filepath.Dir(x.Config) + "/*/old.test.pem")
+	if files["users"] != "other\n" || files["2-users"] != "ann yes\n" || len(keys) != 1 || unsharedFiles(installed.File) != nil {
+		t.Errorf("want copies of the table and the key, have %v and %v", files, keys)
+	}
+	for changes := range 2 {
+		if warnings := copied.Warnings(installed.File); len(warnings) != changes {
+			t.Errorf("after %d changes to the source, the warnings are %q", changes, warnings)
+		}
+		edit(t, filepath.Dir(x.File)+"/users", "ann", "anna")
 	}
 }
 

@@ -11,16 +11,19 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/copied"
+	"quorumta/internal/config/schema"
 	"quorumta/internal/config/value"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/founding/readable"
+	"quorumta/node/rules"
 )
 
 var (
 	// identityKeys lists the top-level keys that always stay as the real node has them.
 	identityKeys = []string{"node", "user", "data", "cluster", "admin", "encryption"}
 	// operatingKeys lists those that stay unless they were edited in the converted configuration.
-	operatingKeys = []string{"web", "api", "keep", "log"}
+	operatingKeys = []string{"web", "api", "keep", "log", "shared"}
 )
 
 // configuration is a configuration file, both decoded and as text. It need not be valid.
@@ -60,24 +63,31 @@ type merge struct {
 	trial string
 	// kept lists the keys that come from the node.
 	kept []string
+	// copies lists the files that were copied to the node's directory, and pinned the listeners that only it opens.
+	copies []copied.File
+	pinned []string
 }
 
 // newMerge merges two configurations. The node's certificate and sendmail socket replace those of the trial node.
 func newMerge(imported, node configuration) *merge {
 	m := &merge{imported: imported, node: node, kept: slices.Clone(identityKeys)}
+	if len(node.Cluster.Members) > 1 {
+		m.kept = append(m.kept, "hostname")
+	}
+	identity := slices.Clone(m.kept)
 	home := filepath.Dir(node.Path())
 	for _, n := range imported.Needs() {
 		if n.Key == "cluster.tls.ca" && filepath.IsAbs(n.Written) && n.Path != node.Cluster.TLS.CA && !readable.Below(home, filepath.Dir(n.Path)) {
 			m.trial = filepath.Dir(n.Path)
 		}
 	}
-	var copied sections
+	var generated sections
 	if m.trial != "" {
-		copied, _ = readSections(filepath.Join(m.trial, "quorumta.yaml")) // without it, every section counts as edited
+		generated, _ = readSections(filepath.Join(m.trial, "quorumta.yaml")) // without it, every section counts as edited
 	}
 	theirs, ours := imported.allSections(), node.allSections()
 	for _, key := range operatingKeys {
-		if text := strings.TrimSpace(theirs.only(key).String()); len(ours.only(key)) > 0 && (text == "" || text == strings.TrimSpace(copied.only(key).String())) {
+		if text := strings.TrimSpace(theirs.only(key).String()); len(ours.only(key)) > 0 && (text == "" || text == strings.TrimSpace(generated.only(key).String())) {
 			m.kept = append(m.kept, key)
 		}
 	}
@@ -94,32 +104,11 @@ func newMerge(imported, node configuration) *merge {
 		rest.replacePath(filepath.Join(m.trial, "mx.pem"), cmp.Or(node.TLS.Cert, filepath.Join(home, "mx.pem")))
 		rest.replacePath(filepath.Join(m.trial, "mx.key"), cmp.Or(node.TLS.Key, filepath.Join(home, "mx.key")))
 	}
-	m.sections = slices.Concat(rest.only(""), ours.only(identityKeys...), rest.without("").without(operatingKeys...)) // "import compare" reads the first line
-	for _, key := range operatingKeys {                                                                               // in the same place whatever their origin, so that a second run changes nothing
+	m.sections = slices.Concat(rest.only(""), ours.only(identity...), rest.without("").without(operatingKeys...)) // "import compare" reads the first line
+	for _, key := range operatingKeys {                                                                           // in the same place whatever their origin, so that a second run changes nothing
 		m.sections = append(m.sections, slices.Concat(ours.only(m.kept...), rest).only(key)...)
 	}
 	return m
-}
-
-// copyPasswords copies the files that Result.ExtractLDAPPasswords has named to the node's directory, and refers to
-// the copies.
-func (m *merge) copyPasswords(w *nodeWriter) error {
-	for _, n := range m.imported.Needs() {
-		stem, found := strings.CutSuffix(n.Written, ".password")
-		if !found || !n.Secret || !filepath.IsAbs(stem) || filepath.Dir(stem) != filepath.Dir(m.imported.Path()) {
-			continue
-		}
-		password, err := os.ReadFile(n.Path)
-		if err != nil {
-			return err
-		}
-		path, err := w.add(m.node.Path()+filepath.Ext(stem)+".password", password)
-		if err != nil {
-			return err
-		}
-		m.replacePath(n.Written, path)
-	}
-	return nil
 }
 
 // problems returns a message for each way in which f, the decoded merge, is not what was tested or would depend on
@@ -170,12 +159,13 @@ func missingCopies(key string, files []string, from, to string) (lines []string)
 	return lines
 }
 
-// remarks returns the lines that tell what the node has lost, and what remains to be done.
-func (m *merge) remarks() (text string) {
+// remarks returns the lines that tell what the node has lost, and what remains to be done. f is the
+// installed configuration.
+func (m *merge) remarks(f *config.File) (text string) {
 	var dropped []string
 	now := append(m.imported.allSections(), m.sections...)
 	for _, s := range m.node.allSections() {
-		if len(now.only(s.key)) == 0 {
+		if len(now.only(s.key)) == 0 && s.key != config.PushedFilesKey {
 			dropped = append(dropped, s.key)
 		}
 	}
@@ -185,18 +175,39 @@ func (m *merge) remarks() (text string) {
 	if localListener(m.node.File) != nil && localListener(m.imported.File) == nil {
 		text += "The sendmail command will not work until you restore the original's listener for it.\n"
 	}
-	if files := oldServerFiles(m.imported.File); files != nil {
+	for _, c := range m.copies {
+		text += fmt.Sprintf("Copied %s to %s; from now on, edit the copy.\n", c.Source, filepath.Join(filepath.Dir(f.Path()), c.Name))
+	}
+	if m.pinned != nil {
+		text += "Only this node opens these listeners, because they name its address: " + strings.Join(m.pinned, ", ") + "\n"
+	}
+	if files := unsharedFiles(f); files != nil {
+		text += "These files are not sent to other nodes, so install them on each: " + strings.Join(files, ", ") + "\n"
+	}
+	if files := oldServerFiles(f); files != nil {
 		text += "Do not purge the old server's packages, which may delete files that the node reads: " + strings.Join(files, ", ") + "\n"
 	}
-	if len(m.node.Cluster.Members) > 1 {
-		text += "Only this node has changed. Any node can deliver its mail, so install the configuration on the others too.\n"
+	if len(m.node.Cluster.Members) > 1 && !f.Shares("listeners") {
+		text += "The other nodes keep their own listeners.\n"
 	}
 	return text
 }
 
+// unsharedFiles returns the files that the cluster-wide settings of f name by absolute paths.
+func unsharedFiles(f *config.File) (paths []string) {
+	for _, n := range rules.Needs(f) {
+		isInput := n.Kind == schema.File || n.Kind == schema.Directory
+		if isInput && !n.Local && n.Key != "include" && filepath.IsAbs(n.Written) && !slices.Contains(systemFiles, n.Path) {
+			paths = append(paths, n.Path)
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
 // oldServerFiles returns the files of f that are in the configuration directories of Postfix, Exim and Sendmail.
 func oldServerFiles(f *config.File) (paths []string) {
-	for _, n := range slices.Concat(f.Needs(), f.IndirectNeeds()) {
+	for _, n := range slices.Concat(rules.Needs(f), f.IndirectNeeds()) {
 		if readable.Below(n.Path, "/etc/postfix", "/etc/exim", "/etc/exim4", "/etc/email-addresses", "/etc/mail") {
 			paths = append(paths, n.Path)
 		}
