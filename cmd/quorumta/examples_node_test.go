@@ -146,6 +146,8 @@ func (p *smarthostSession) Auth(mechanism string) (sasl.Server, error) {
 		return &xoauth2{session: p}, nil
 	}
 	return sasl.NewPlainServer(func(_, name, password string) error {
+		p.mu.Lock()
+		defer p.mu.Unlock()
 		if want, ok := p.logins[name]; !ok || want != password {
 			return gosmtp.ErrAuthFailed
 		}

@@ -41,7 +41,7 @@ func codeBlocks(t *testing.T, page, heading string) (blocks []string) {
 // runOn runs a script on a machine and returns its output. Every command must succeed.
 func (w *world) runOn(machine, script string) string {
 	w.t.Helper()
-	out, err := w.run("ssh " + machine + " 'set -e; " + strings.ReplaceAll(script, "'", `'\''`) + "'")
+	out, err := w.execute("on", machine, "bash", "-ec", script)
 	w.t.Logf("%s$ %s\n%s", machine, script, out)
 	if err != nil {
 		w.t.Fatal(err)

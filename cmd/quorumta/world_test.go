@@ -36,6 +36,8 @@ type world struct {
 	t   *testing.T
 	dir string
 	pid int
+	// timeout limits each command.
+	timeout time.Duration
 	// mail listens on port 25, and provider on port 587.
 	mail, provider *smarthost
 	// tokenServers holds the providers' OAuth servers by host name.
@@ -48,10 +50,16 @@ type world struct {
 // newWorld starts a world that runs until the test ends.
 func newWorld(t *testing.T) *world {
 	t.Helper()
+	return startWorld(t, "testdata/recipes", binary)
+}
+
+// startWorld starts the world that the scripts in a directory implement. args follow the world's own directory.
+func startWorld(t *testing.T, scripts string, args ...string) *world {
+	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
-	w := &world{t: t, dir: filepath.Join(t.TempDir(), "world"), mail: &smarthost{got: map[string][]arrival{}}, published: map[string]string{}}
+	w := &world{t: t, timeout: time.Minute, dir: filepath.Join(t.TempDir(), "world"), mail: &smarthost{got: map[string][]arrival{}}, published: map[string]string{}}
 	w.tokenServers = map[string]*oauthtest.Server{"login.microsoftonline.com": {}, "oauth2.googleapis.com": {}}
-	scripts, err := filepath.Abs("testdata/recipes")
+	scripts, err := filepath.Abs(scripts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +67,7 @@ func newWorld(t *testing.T) *world {
 		t.Fatal(err)
 	}
 	certificate := w.authority()
-	cmd := exec.Command(filepath.Join(scripts, "world"), w.dir, binary)
+	cmd := exec.Command(filepath.Join(scripts, "world"), append([]string{w.dir}, args...)...)
 	cmd.Env = append(os.Environ(), "PATH=/run/world/bin:"+scripts+":"+os.Getenv("PATH"), "LC_ALL=C.UTF-8", "TZ=UTC")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWPID}
 	var errs strings.Builder
@@ -299,9 +307,14 @@ func (w *world) serveDNS(out dns.ResponseWriter, q *dns.Msg) {
 
 // run runs a shell command on the first machine and returns its output.
 func (w *world) run(command string) (printed string, err error) {
-	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+	return w.execute("on", "mx1", "bash", "-c", command)
+}
+
+// execute runs a program in the world, outside its machines, and returns its output.
+func (w *world) execute(program ...string) (printed string, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "nsenter", "--target", fmt.Sprint(w.pid), "--mount", "--net", "--pid", "on", "mx1", "bash", "-c", command)
+	cmd := exec.CommandContext(ctx, "nsenter", append([]string{"--target", fmt.Sprint(w.pid), "--mount", "--net", "--pid"}, program...)...)
 	env, readErr := os.ReadFile(fmt.Sprintf("/proc/%d/environ", w.pid))
 	if readErr != nil {
 		return "", readErr
