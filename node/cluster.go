@@ -224,13 +224,34 @@ func joinServices(path, name string) ([]enroll.Service, error) {
 	return enroll.Services(f, text)
 }
 
-// joinPattern returns the configuration template for a node that joins through this one. f is the
-// configuration with which this node started; the settings that a reload changes come from running.
-func joinPattern(f, running *config.File) (*enroll.Pattern, error) {
-	shared, err := f.Shared()
+// prepareJoin implements enroll.Registrar.Prepare. Without a stored version, a failure is harmless: the new node gets
+// the running settings, and the join names the files that it lacks.
+func (n *node) prepareJoin(ctx context.Context) error {
+	err := n.pushes.StoreForJoin(ctx)
+	switch {
+	case err == nil:
+	case n.running.Load().PushedFiles != "":
+		return fmt.Errorf("%s cannot pass on its configuration: %w; run quorumta apply there", n.file.Node, err)
+	default:
+		n.log.Warn("cannot store this node's files for a joining node", "error", err)
+	}
+	return nil
+}
+
+// patternForJoin implements enroll.Registrar.Pattern.
+func (n *node) patternForJoin() (*enroll.Pattern, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), bootstrapWait)
+	defer cancel()
+	shared, err := n.pushes.TextForJoin(ctx)
 	if err != nil {
 		return nil, err
 	}
+	return joinPattern(n.file, n.running.Load(), shared)
+}
+
+// joinPattern returns the configuration template for a node that joins through this one. f is the
+// configuration with which this node started; the settings that a reload changes come from running.
+func joinPattern(f, running *config.File, shared []byte) (_ *enroll.Pattern, err error) {
 	mode := fs.ModePerm
 	for _, name := range f.Files() { // their contents are merged into one file
 		info, err := os.Stat(name)

@@ -29,6 +29,7 @@ import (
 	"quorumta/node/counting"
 	"quorumta/node/internal/domaincheck"
 	"quorumta/node/internal/drift"
+	"quorumta/node/internal/retention"
 	"quorumta/node/internal/withdrawal"
 	"quorumta/node/keys/acme"
 	"quorumta/node/keys/certificate"
@@ -88,6 +89,8 @@ type node struct {
 	adminOptions admin.Options
 	webUI        *viewing.Rooms
 	records      admin.Records
+	// retention holds the cluster's limits on how long data is retained.
+	retention *retention.Keeper
 	// archive serves backups.
 	archive *archive.Archive
 

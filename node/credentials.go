@@ -71,7 +71,7 @@ func (n *node) newRegistrar(c clusterTLS) *enroll.Registrar {
 			}
 			return c.mutual.ClientCAs
 		},
-		Pattern: func() (*enroll.Pattern, error) { return joinPattern(n.file, n.running.Load()) }, Log: n.log, Now: n.agreedTime,
+		Pattern: n.patternForJoin, Prepare: n.prepareJoin, Log: n.log, Now: n.agreedTime,
 		HasToken: n.hasToken, Files: n.neededFiles, Restrict: n.restrictPattern, Joined: n.auditJoin,
 	}
 }

@@ -151,6 +151,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	issue := startComponent(ctx, broken, "acme", inherit.Then(n.acmeCerts.Run))
 	tokens := startComponent(ctx, broken, "oauth", inherit.Then(n.tokens.Run))
 	push := startComponent(ctx, broken, "configuration", inherit.Then(n.pushes.Run))
+	retain := startComponent(ctx, broken, "retention", inherit.Then(n.retention.Run))
 	compare := startComponent(ctx, broken, "drift", n.drift.Run)
 	domains := startComponent(ctx, broken, "domain check", n.domains.Run)
 	renew := startComponent(ctx, broken, "certificates", n.authority.Keep)
@@ -178,7 +179,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	serve.stop()
 	receive.stop()
 	deliver.stop()
-	for _, c := range []*component{catchUp, secure, tables, renew, domains, compare, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
+	for _, c := range []*component{catchUp, secure, tables, renew, domains, compare, retain, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
 		c.stop()
 	}
 	n.resolver.Close()

@@ -148,7 +148,7 @@ func (n *node) previewCaveats(current *config.File, changes forecast.Changes, si
 	if begins := n.queue.HistoryBegins(); since.Before(begins) {
 		caveats = append(caveats, "The message history is complete only from "+begins.UTC().Format(time.RFC3339)+" onward.")
 	}
-	if retention := time.Duration(n.file.Keep.Refused); n.queue.Time().Sub(since) > retention {
+	if retention, _ := n.rejectionRetention(); n.queue.Time().Sub(since) > retention {
 		caveats = append(caveats, "Records of rejected mail do not cover the whole period (see keep.refused).")
 	}
 	if n.pushes.Own().ReloadPending {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -147,6 +149,12 @@ func (n *node) auditRollback(ctx context.Context, number uint64, failure string)
 	n.admin.Audit(ctx, audit.Record{By: audit.System, Action: "cluster config back", Reason: failure, Affected: []string{fmt.Sprint("configuration ", number)}, Count: 1})
 }
 
+// deniedLine matches a finding about a file that the running node may not read, and deniedAdvice replaces it. A process
+// keeps the groups with which it has started.
+var deniedLine = regexp.MustCompile(`(?m)^.*` + fs.ErrPermission.Error() + `.*$`)
+
+const deniedAdvice = "$0; if you have added the node's user to a group, restart the node first"
+
 // checkPushedFile validates a file as the check command does, and reports whether it would stop all mail.
 func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Findings {
 	var out bytes.Buffer
@@ -157,7 +165,7 @@ func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Finding
 	if err != nil && !errors.Is(err, ErrPrinted) {
 		fmt.Fprintln(&out, err)
 	}
-	found := rollout.Findings{Said: out.String(), Wrong: err != nil}
+	found := rollout.Findings{Said: deniedLine.ReplaceAllString(out.String(), deniedAdvice), Wrong: err != nil}
 	if err == nil && rules.Shut(n.running.Load()) == "" { // the file may already have the change
 		found.Stops = noMailReason(path, n.file.Node)
 	}

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/audit"
@@ -27,7 +26,7 @@ func (n *node) wireRecords() {
 			Peers: n.livePeers, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
 		}),
 		Rejections: rejectlog.New(rejectlog.Options{
-			Dir: filepath.Join(f.Data, "refused"), Node: f.Node, Retention: time.Duration(f.Keep.Refused),
+			Dir: filepath.Join(f.Data, "refused"), Node: f.Node, Retention: n.rejectionRetention,
 			Written: func() { n.records.Stats.SaveRefused() }, Peers: n.peerLiveness, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
 		}),
 		Audit: audit.New(audit.Options{
@@ -37,12 +36,6 @@ func (n *node) wireRecords() {
 	}
 	rpc.Register(n.cluster, n.records.Stats.Handlers(), n.records.Rejections.Handlers(), n.records.Audit.Handlers())
 	n.admin.SetRecords(n.records)
-}
-
-// auditRetention returns the limits of the audit log in the current configuration.
-func (n *node) auditRetention() audit.Retention {
-	keep := &n.running.Load().Keep
-	return audit.Retention{Period: time.Duration(keep.Audit), ClassBytes: uint64(keep.AuditSize)}
 }
 
 // auditJoin records that this node has admitted another. credential is what the other has presented.

@@ -9,6 +9,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
+	"quorumta/node/internal/retention"
 	"quorumta/node/rules"
 )
 
@@ -112,6 +113,7 @@ func (n *node) applyConfig(f *config.File) error {
 	n.applications.SetKeyFile(f.API.Keys)
 	n.webUI.SetPasswordFile(f.Web.Passwords)
 	n.delivery.SetRules(deliver)
+	n.retention.Want(retention.Configured(f))
 	n.env.Store(f.Env())
 	n.grace.Store(int64(f.DrainGrace))
 	return nil

@@ -56,18 +56,19 @@ func (n *node) wire() error {
 	if err := os.MkdirAll(spool, 0o700); err != nil {
 		return fmt.Errorf("cannot create the spool directory: %w", err)
 	}
+	n.wireRetention()
 	n.queue = queue.New(n.cluster, queue.Options{
-		SubmitWait:  time.Duration(n.file.SubmitWait),
-		History:     time.Duration(n.file.Keep.History),
-		KeepContent: time.Duration(n.file.Keep.Content),
-		SpoolDir:    spool,
-		Unsettled:   filepath.Join(n.file.Data, unsettled.File),
-		IndexDir:    indexDir(n.file),
-		Filter:      rules.Filter(n.env.Load, time.Now),
-		HoldDoubts:  n.file.InDoubt == "hold",
-		Level:       n.formatVersion,
-		Keys:        n.cluster.Keys(),
-		Tell:        n.logOutput.Recorder(),
+		SubmitWait:    time.Duration(n.file.SubmitWait),
+		Retention:     n.queueRetention,
+		TrustedClient: func(ip string) bool { return n.env.Load().InAnyNet(ip) },
+		SpoolDir:      spool,
+		Unsettled:     filepath.Join(n.file.Data, unsettled.File),
+		IndexDir:      indexDir(n.file),
+		Filter:        rules.Filter(n.env.Load, time.Now),
+		HoldDoubts:    n.file.InDoubt == "hold",
+		Level:         n.formatVersion,
+		Keys:          n.cluster.Keys(),
+		Tell:          n.logOutput.Recorder(),
 		Folded: func(shard uint16, index uint64, records []state.Record) {
 			n.records.Stats.OnApplied(shard, index, records)
 			n.pushes.Folded(records)
@@ -78,7 +79,7 @@ func (n *node) wire() error {
 	})
 	n.admin = admin.NewServer(n.cluster, n.queue, n.beginDrain)
 	n.archive = archive.New(n.cluster)
-	n.admin.SetCAAndBackup(n.ca, n.archive.Write)
+	n.admin.SetCAAndBackup(n.ca, n.writeBackup)
 	n.admin.SetLogger(n.log)
 	n.admin.SetLocalStatus(n.localStatus)
 	n.wireRecords()

@@ -31,7 +31,7 @@ const (
 
 // deadLetterRetention returns how long a dead letter is retained. Unlike contentRetention, it does not depend on
 // free disk space.
-func (q *Queue) deadLetterRetention() time.Duration { return q.o.KeepUndelivered }
+func (q *Queue) deadLetterRetention() time.Duration { return q.retention().Undelivered }
 
 // linkReports records the IDs of a group's DSNs in its events, and retains a failed message for its bounces.
 func (q *Queue) linkReports(g event.Group) event.Group {
@@ -43,7 +43,7 @@ func (q *Queue) newLeaderTask() func(context.Context, *Leader) {
 	sweeper := deadletter.NewSweeper(deadletter.Options{
 		Replicas:  &q.shards,
 		Clock:     q.clock,
-		Retention: q.deadLetterRetention,
+		Retention: func() time.Duration { return q.expiry().Undelivered },
 		Trusted:   func(ip string) bool { return q.o.TrustedClient == nil || q.o.TrustedClient(ip) },
 		Log:       q.o.Log,
 		Meter:     q.o.Meter,

@@ -31,7 +31,7 @@ func FirstID(t time.Time) mail.MessageID { return query.FirstID(t) }
 
 // HistoryBegins returns the start of the retention period. The history of messages that completed earlier may
 // have been deleted.
-func (q *Queue) HistoryBegins() time.Time { return q.clock.Now().Add(-q.o.History) }
+func (q *Queue) HistoryBegins() time.Time { return q.clock.Now().Add(-q.HistoryPeriod()) }
 
 // Histories calls f with the history of each message in the span, in ID order. stale lists the shards whose
 // newest records may be missing.

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"context"
+	"time"
 
 	"quorumta/internal/system/rpc"
 	"quorumta/mail"
@@ -50,7 +51,7 @@ func (q *Queue) newLeaderOptions() *office.Options {
 		SpansZones:    q.spansZones,
 		Clock:         q.clock,
 		SubmitWait:    q.o.SubmitWait,
-		History:       q.o.History,
+		KeepHistory:   func() time.Duration { return q.expiry().History },
 		KeepContent:   q.contentRetention,
 		UploadTimeout: q.o.UploadTimeout,
 		HoldDoubts:    q.o.HoldDoubts,

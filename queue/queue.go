@@ -77,6 +77,8 @@ type Options struct {
 	// KeepUndelivered is the retention of a failed message whose bounce has failed too. Unless it is 0, every
 	// failed message is retained until its bounce has ended.
 	KeepUndelivered time.Duration
+	// Retention, unless it is nil, replaces these three periods by ones that can change.
+	Retention func() Retention
 	// TrustedClient reports whether the relay knows the address of a client that has not authenticated. The failed
 	// mail of other clients is evicted first. nil trusts all clients.
 	TrustedClient func(ip string) bool
@@ -189,7 +191,7 @@ func (q *Queue) newIntake() *intake.Intake {
 		SubmitWait:    q.o.SubmitWait,
 		UploadTimeout: q.o.UploadTimeout,
 		SpoolDir:      q.o.SpoolDir,
-		KeepContent:   q.o.KeepContent > 0,
+		KeepsContent:  q.retainsContent,
 		Log:           q.o.Log,
 		Tracer:        q.o.Tracer,
 		Meter:         q.o.Meter,

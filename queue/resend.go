@@ -26,7 +26,7 @@ func (q *Queue) contentRetention(shard uint16) time.Duration {
 	if errors.Is(q.members.Accepting(shard), cluster.ErrDiskFull) {
 		return 0
 	}
-	return q.o.KeepContent
+	return q.expiry().Content
 }
 
 // KeptUntil returns when the retained content of a completed message expires, given its history. It returns
@@ -45,7 +45,7 @@ func (q *Queue) KeptUntil(history []state.Record) time.Time {
 			ended = r.At
 		}
 	}
-	if until := ended.Add(q.o.KeepContent); !ended.IsZero() && until.After(q.clock.Now()) {
+	if until := ended.Add(q.retention().Content); !ended.IsZero() && until.After(q.clock.Now()) {
 		return until
 	}
 	return time.Time{}
@@ -144,7 +144,7 @@ func (q *Queue) wasResent(ctx context.Context, id mail.MessageID, recipients []u
 // deriveCopy returns the Accepted event of a copy, without content.
 func (q *Queue) deriveCopy(original *event.Accepted, plan resend.Plan, resent event.Resent) *event.Accepted {
 	a := original.Derive(event.AsResend, event.Accepted{
-		ID: q.newMessageID(original.ID.Shard()), Submitter: q.nextSubmitter(), Resent: resent, Keep: q.o.KeepContent > 0,
+		ID: q.newMessageID(original.ID.Shard()), Submitter: q.nextSubmitter(), Resent: resent, Keep: q.retainsContent(),
 		Envelope: original.Envelope, Client: original.Client, HeaderID: original.HeaderID, Subject: original.Subject,
 		Size: original.Size, Digest: original.Digest, Parts: original.Parts,
 		Rules: original.Rules, Header: original.Header, Treatments: plan.Treatments,

@@ -60,7 +60,7 @@ func (h *testNode) startRecords(ctx context.Context, t *testing.T, log *slog.Log
 	t.Helper()
 	r := Records{
 		Stats:      stats.New(stats.Options{Dir: t.TempDir(), Shards: h.queue.Hosted, View: h.queue.View, Peers: func() []string { return nil }, Now: time.Now, Log: log}),
-		Rejections: rejectlog.New(rejectlog.Options{Dir: t.TempDir(), Node: "n1", Retention: time.Hour, Peers: func() map[string]bool { return nil }, Written: func() {}, Now: time.Now, Log: log}),
+		Rejections: rejectlog.New(rejectlog.Options{Dir: t.TempDir(), Node: "n1", Retention: func() (time.Duration, bool) { return time.Hour, true }, Peers: func() map[string]bool { return nil }, Written: func() {}, Now: time.Now, Log: log}),
 		Audit:      audit.New(audit.Options{Node: "n1", Queue: h.queue, Log: log}),
 	}
 	h.server.SetRecords(r)

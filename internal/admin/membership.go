@@ -154,9 +154,9 @@ func (s *Server) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Done, 
 	return api.Changed(1), nil
 }
 
-// Backup writes a backup of the cluster's queue to w, at no more than rate bytes per second (0 for no limit).
+// Backup writes a backup of the cluster's queue to w, and returns what it leaves out.
 // It reports progress when it starts and finishes a shard, and stops if a write fails.
-type Backup func(ctx context.Context, w io.Writer, rate int64, progress func(api.Progress)) error
+type Backup func(ctx context.Context, w io.Writer, q api.BackupRequest, progress func(api.Progress)) (omitted []string, err error)
 
 // SetCAAndBackup sets the SHA-256 hash of the cluster's CA certificate and the backup function. Call it before Serve.
 func (s *Server) SetCAAndBackup(ca [32]byte, backup Backup) { s.ca, s.backup = ca, backup }
@@ -170,11 +170,11 @@ func (s *Server) streamBackup(ctx context.Context, q *connect.Request[api.Backup
 		return invalid("the backup rate must not be negative")
 	}
 	w := backupWriter{out}
-	err := s.backup(ctx, w, q.Msg.Rate, func(p api.Progress) { _ = out.Send(&api.BackupPart{Progress: &p}) })
+	omitted, err := s.backup(ctx, w, *q.Msg, func(p api.Progress) { _ = out.Send(&api.BackupPart{Progress: &p}) })
 	if err != nil {
 		return withCode(fmt.Errorf("cannot back up the queue: %w", err))
 	}
-	return nil
+	return out.Send(&api.BackupPart{Omitted: new(append([]string{}, omitted...))})
 }
 
 // backupWriter adapts a stream of backup parts to io.Writer.

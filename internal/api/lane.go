@@ -111,7 +111,7 @@ func (f *follower) processLane(ctx context.Context, l *lane, full bool) (respons
 			l.events = l.events[1:]
 			continue
 		}
-		if t.History != nil && f.s.now().Sub(t.Event().At) > f.s.o.History {
+		if t.History != nil && f.s.now().Sub(t.Event().At) > f.s.o.History() {
 			f.s.o.Log.WarnContext(ctx, "dropping webhook event because it could not be delivered within the history retention period", attrs...)
 			l.events = l.events[1:]
 			continue

@@ -59,7 +59,7 @@ func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
 		var mu sync.Mutex
 		accepted, rejecting := map[mail.MessageID]bool{}, true
 		f := &follower{
-			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: 24 * time.Hour}}, application: "shop", name: "orders",
+			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: func() time.Duration { return 24 * time.Hour }}}, application: "shop", name: "orders",
 			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,
 			handle: func(_ context.Context, e *queue.Told) (string, error) {
 				time.Sleep(10 * time.Millisecond)
@@ -106,7 +106,7 @@ func TestReadingPausesWhileEndpointIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s fakeHistory
 		f := &follower{
-			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: 24 * time.Hour}}, application: "shop",
+			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: func() time.Duration { return 24 * time.Hour }}}, application: "shop",
 			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,
 			handle: func(context.Context, *queue.Told) (string, error) { return "", errors.New("connection refused") },
 		}

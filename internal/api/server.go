@@ -55,7 +55,7 @@ type Options struct {
 	// history retention.
 	Hostname   string
 	MaxMessage int64
-	History    time.Duration
+	History    func() time.Duration
 	// Suppress is how long a recipient is suppressed after a hard bounce or complaint. 0 disables automatic
 	// suppression.
 	Suppress time.Duration

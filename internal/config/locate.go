@@ -34,7 +34,7 @@ func Locate(path string) (Location, error) {
 	if f == nil {
 		return Location{}, err
 	}
-	if strings.Contains(f.Admin.Socket, "/unset") || (f.Admin.Socket == Defaults().Admin.Socket && !namesDefaultSocket(text, path)) {
+	if HasUnsetVariable(f.Admin.Socket) || (f.Admin.Socket == Defaults().Admin.Socket && !namesDefaultSocket(text, path)) {
 		if _, err := LoadAny(path, ""); err != nil {
 			return Location{}, err
 		}
@@ -44,6 +44,9 @@ func Locate(path string) (Location, error) {
 	}
 	return Location{Node: f.Node, Socket: f.Admin.Socket}, nil
 }
+
+// HasUnsetVariable reports whether a path in the result of Inspect depends on an environment variable that is not set.
+func HasUnsetVariable(path string) bool { return strings.Contains(path, "/unset") }
 
 // namesDefaultSocket reports whether a configuration that yields the default socket means it, and has not merely
 // lost its own to an error.

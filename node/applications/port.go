@@ -111,7 +111,7 @@ func Open(o Options) (*Port, error) {
 	}
 	s := api.Options{
 		Queue: o.Queue, Now: o.Queue.Time, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.scopedSearch(), DeliversWebhooks: (&election{node: o.Node}).shouldPost,
-		Hostname: o.File.Hostname, MaxMessage: int64(o.File.Limits.Message), History: time.Duration(o.File.Keep.History), Suppress: time.Duration(a.Suppress),
+		Hostname: o.File.Hostname, MaxMessage: int64(o.File.Limits.Message), History: o.Queue.HistoryPeriod, Suppress: time.Duration(a.Suppress),
 		ProviderProfiles: o.Known, FailedLogins: o.Guesses, Log: o.Log, Meter: o.Meter, Spool: filepath.Join(o.File.Data, "spool"),
 	}
 	s.Acquire, s.Tracer, s.Propagator = p.requests.Acquire, o.Tracer, o.Propagator

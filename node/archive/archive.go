@@ -71,10 +71,18 @@ func (a *Archive) addPin() error {
 // Write writes a backup to w at up to rate bytes per second (0 means unlimited). It fails with
 // cluster.ErrNotLeader if a shard has no leader.
 func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, progress func(api.Progress)) error {
+	return a.WriteWithSettings(ctx, w, nil, rate, progress)
+}
+
+// WriteWithSettings is like Write, and puts a node's encoded settings at the start of the backup's attachment.
+func (a *Archive) WriteWithSettings(ctx context.Context, w io.Writer, settings []byte, rate int64, progress func(api.Progress)) error {
 	keys := a.node.Map().NeededKeys()
 	items, attachment, err := a.readStored(ctx)
 	if err != nil {
 		return err
+	}
+	if settings != nil {
+		attachment = withSettings{settings, attachment}
 	}
 	out := backup.NewWriter(ctx, w, backup.Options{
 		Cluster: a.node.ClusterID(), Made: time.Now().UTC(), Rate: rate, Kept: items, Attachment: attachment,

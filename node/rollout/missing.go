@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -9,7 +8,9 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/config/workingcopy"
 	"quorumta/node/internal/drift"
 	"quorumta/node/internal/missing"
 	"quorumta/node/rules"
@@ -50,22 +51,23 @@ func reportMissingFiles(nodes []api.PushedNode, members []cluster.NodeStatus, in
 type restorePlan struct {
 	// Outdated is set if the files of the backed-up cluster had replaced its latest push.
 	Outdated bool
-	// Config is the configuration that will replace the node's own, or nil.
-	Config *config.File
+	// Shared is the stored version that the node will run, or nil if it runs its own file.
+	Shared *scope.Part
 }
 
 // planRestore returns what the node with the configuration f will do after the items of a backup, whose contents
-// have the same indexes, have been restored. It fails if the node could not load the configuration that it is to run.
+// have the same indexes, have been restored.
 func planRestore(f *config.File, items []cluster.Item, contents [][]byte) (restorePlan, error) {
 	h, mode := historyOf(control.Map{Items: items}), Mode(f.Cluster.ManagedBy)
 	x := h.newest
 	if h.onTrial() {
 		x = h.trial.item // the last known good configuration
 	}
-	if x.Number == 0 || mode == ByFiles || f.Digest() == x.Label {
+	if x.Number == 0 || mode == ByFiles {
 		return restorePlan{}, nil
 	}
-	if h.outdated || mode == Unchosen && !h.onTrial() && editedAfterPush(f.Path(), f.Digest(), h) {
+	edited := mode == Unchosen && !h.onTrial() && editedAfterPush(f.Path(), f.Digest(), h)
+	if f.Digest() != x.Label && (h.outdated || edited) {
 		return restorePlan{Outdated: true}, nil
 	}
 	text, err := decompress(contents[slices.IndexFunc(items, func(y cluster.Item) bool { return y.Number == x.Number })])
@@ -73,16 +75,35 @@ func planRestore(f *config.File, items []cluster.Item, contents [][]byte) (resto
 		return restorePlan{}, err
 	}
 	shared, err := scope.Parse(text)
-	node, _, also := scope.Read(f.Path())
-	if err = errors.Join(err, also); err != nil {
-		return restorePlan{}, err
-	}
-	merged, first := scope.Merge(node, shared, "the configuration in the backup")
-	restored, err := config.LoadText(merged, f.Path(), f.Node)
+	return restorePlan{Shared: &shared}, err
+}
+
+// restoredSource is the provenance of the cluster-wide settings in a restored file.
+const restoredSource = "the configuration in the backup"
+
+// loadRestored validates a stored version together with the node-specific settings of f.
+func loadRestored(f *config.File, shared scope.Part) (*config.File, error) {
+	node, _, err := scope.Read(f.Path())
 	if err != nil {
-		return restorePlan{}, fmt.Errorf("the pushed configuration in the backup cannot be loaded on this machine: %s", remapPositions(err.Error(), f.Path(), f.Path(), first, node))
+		return nil, err
 	}
-	return restorePlan{Config: restored}, nil
+	merged, first := scope.Merge(node, shared, restoredSource)
+	restored, err := config.LoadWith(merged, f.Path(), config.Options{Node: f.Node, Stored: true})
+	if err != nil {
+		return nil, fmt.Errorf("the pushed configuration in the backup cannot be loaded on this machine: %s", remapPositions(err.Error(), f.Path(), f.Path(), first, node.Beside(shared)))
+	}
+	return restored, nil
+}
+
+// InstallRestored writes the stored version that the node of f is to run into its directory, so that the node never
+// runs other settings. It reports whether there is such a version. The backup's files must be in the node's store.
+func InstallRestored(f *config.File, items []cluster.Item, contents [][]byte) (bool, error) {
+	plan, err := planRestore(f, items, contents)
+	if err != nil || plan.Shared == nil {
+		return false, err
+	}
+	directory := workingcopy.Open(f.Path(), fileset.NewStore(config.PushedFilesDir(f.Path())))
+	return true, directory.Install(workingcopy.Version{Shared: *plan.Shared, Source: restoredSource})
 }
 
 // CheckRestore returns an error if this machine lacks files that the restored node needs: those of its own
@@ -90,14 +111,18 @@ func planRestore(f *config.File, items []cluster.Item, contents [][]byte) (resto
 // which of the two the node will run.
 func CheckRestore(f *config.File, items []cluster.Item, contents [][]byte, progress func(string)) error {
 	plan, err := planRestore(f, items, contents)
+	var restored *config.File
+	if err == nil && plan.Shared != nil && plan.Shared.Digest != f.Digest() {
+		restored, err = loadRestored(f, *plan.Shared)
+	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("nothing was changed, because %w; correct that, set cluster.managed_by: files to keep the node's own settings, or use --ignore-missing-files", err)
-	case plan.Config != nil:
-		if err := missing.Error("the pushed configuration in the backup", append(AbsentFiles(plan.Config), AbsentFiles(f)...)); err != nil {
+	case restored != nil:
+		if err := missing.Error("the pushed configuration in the backup", append(AbsentFiles(restored), AbsentFiles(f)...)); err != nil {
 			return err
 		}
-		progress("the pushed configuration in the backup will replace the cluster-wide settings in " + f.Path() + "; to keep those, set cluster.managed_by: files before you start the node")
+		progress("the pushed configuration in the backup will replace the cluster-wide settings in " + f.Path() + "; the previous file is saved as " + f.Path() + workingcopy.PreviousSuffix)
 		return nil
 	case plan.Outdated:
 		progress("the pushed configuration in the backup is outdated, because the nodes' files had replaced it; the node will run " + f.Path() + " as it is")

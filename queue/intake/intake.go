@@ -65,9 +65,11 @@ type Options struct {
 	SpoolDir string
 	// KeepContent retains the content of completed messages, if the format version allows it.
 	KeepContent bool
-	Log         *slog.Logger
-	Tracer      trace.Tracer
-	Meter       metric.Meter
+	// KeepsContent, unless it is nil, is asked for each message instead.
+	KeepsContent func() bool
+	Log          *slog.Logger
+	Tracer       trace.Tracer
+	Meter        metric.Meter
 }
 
 // Clients tracks the replies to this node's clients, so that a message is not sent while its client may

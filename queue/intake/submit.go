@@ -71,6 +71,9 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 	a.Treatments, a.Application, a.Resent, a.Assigned = s.Treatments, s.Application, s.Resent, s.Assigned
 	if u.intake.o.Level() >= event.KeptContent {
 		a.Keep, a.Inputs = u.intake.o.KeepContent, s.Inputs
+		if keeps := u.intake.o.KeepsContent; keeps != nil {
+			a.Keep = keeps()
+		}
 		a.SetTraceState(trace.SpanContextFromContext(u.ctx).TraceState().String())
 	}
 	if u.fingerprint != nil && u.intake.canDeduplicate() {

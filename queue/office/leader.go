@@ -55,6 +55,8 @@ type Options struct {
 	// SubmitWait, History, UploadTimeout and HoldDoubts are described in queue.Options.
 	SubmitWait, History, UploadTimeout time.Duration
 	HoldDoubts                         bool
+	// KeepHistory, unless it is nil, returns the current value of History.
+	KeepHistory func() time.Duration
 	// KeepContent returns a shard's current retention for the content of completed messages.
 	KeepContent func(shard uint16) time.Duration
 	Counters    Counters

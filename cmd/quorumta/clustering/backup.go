@@ -27,8 +27,9 @@ import (
 
 type backupCmd struct {
 	console.Target
-	File string `arg:"" help:"Output file. It must not already exist. Use - to write to standard output."`
-	Rate string `help:"Maximum amount of data to transfer per second, such as 512KB or 20MB. Default: unlimited." placeholder:"SIZE"`
+	File        string `arg:"" help:"Output file. It must not already exist. Use - to write to standard output."`
+	Rate        string `help:"Maximum amount of data to transfer per second, such as 512KB or 20MB. Default: unlimited." placeholder:"SIZE"`
+	WithSecrets bool   `help:"Also include the passwords and private keys of this node that no stored configuration has. The keys of the cluster and for encryption at rest are never included."`
 }
 
 // backupSummary is the output of "cluster backup --json".
@@ -38,6 +39,8 @@ type backupSummary struct {
 	Made    api.Time  `json:"made"`
 	Bytes   int64     `json:"bytes"`
 	Shards  []section `json:"shards"`
+	// Omitted names the files and settings that the backup leaves out, each with the reason.
+	Omitted []string `json:"omitted,omitempty"`
 	// Keys lists the encryption keys that a restore needs.
 	Keys []encryption.KeyID `json:"encryption_keys,omitempty"`
 }
@@ -81,7 +84,7 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 		return fmt.Errorf("cannot create the backup file: %w", err)
 	}
 	defer func() { _ = os.Remove(partial) }()
-	err = client.Backup(ctx, f, int64(rate), progressPrinter(s.Err))
+	omitted, err := client.Backup(ctx, f, api.BackupRequest{Rate: int64(rate), Secrets: c.WithSecrets}, progressPrinter(s.Err))
 	if err = errors.Join(err, f.Sync()); err != nil {
 		return errors.Join(fmt.Errorf("backup failed: %w", err), f.Close())
 	}
@@ -92,6 +95,7 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 	if err := commitFile(partial, c.File); err != nil {
 		return fmt.Errorf("cannot rename the finished backup to its final name: %w", err)
 	}
+	done.noteOmitted(s.Err, omitted)
 	return c.printSummary(s.Out, done)
 }
 
@@ -114,13 +118,22 @@ func (c *backupCmd) stream(ctx context.Context, s console.Streams, rate int64) e
 		done, verifyErr = verifyBackup(r, c.File)
 		_ = r.CloseWithError(verifyErr)
 	})
-	err = client.Backup(ctx, io.MultiWriter(s.Binary, w), rate, progressPrinter(s.Err))
+	omitted, err := client.Backup(ctx, io.MultiWriter(s.Binary, w), api.BackupRequest{Rate: rate, Secrets: c.WithSecrets}, progressPrinter(s.Err))
 	_ = w.Close()
 	verifying.Wait()
 	if err = cmp.Or(err, verifyErr); err != nil {
 		return fmt.Errorf("backup failed; discard the output: %w", err)
 	}
+	done.noteOmitted(s.Err, omitted)
 	return c.printSummary(s.Err, done)
+}
+
+// noteOmitted records and prints what the backup leaves out.
+func (b *backupSummary) noteOmitted(w io.Writer, omitted []string) {
+	b.Omitted = omitted
+	for _, text := range omitted {
+		fmt.Fprintln(w, "left out:", text)
+	}
 }
 
 // progressPrinter returns a function that prints the progress of a backup to w.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/config"
 	"quorumta/node/founding/inherited"
 	"quorumta/node/founding/salvage"
 	"quorumta/node/founding/setup"
@@ -32,20 +33,14 @@ func (c *restoreCmd) Run(s console.Streams) error {
 	}
 	defer release()
 	progress := func(warning string) { fmt.Fprintln(s.Err, warning) }
-	checkFiles := func(kept string) error {
-		items, contents, err := inherited.Decode(kept)
-		if err != nil || c.IgnoreMissingFiles {
-			return err
-		}
-		return rollout.CheckRestore(f, items, contents, progress)
-	}
+	install := func(kept string) error { return c.installSettings(f, kept, progress) }
 	var r *salvage.Restored
 	if c.Ensure {
 		r, err = salvage.EarlierRestore(f, path)
 	}
 	repeated := r != nil
 	if err == nil && !repeated {
-		r, err = salvage.RestoreWith(f, path, salvage.RestoreOptions{Version: console.Version(), Progress: progress, Check: checkFiles, IgnoreMissingKeys: c.IgnoreMissingKeys})
+		r, err = salvage.RestoreWith(f, path, salvage.RestoreOptions{Version: console.Version(), Progress: progress, Check: install, IgnoreMissingKeys: c.IgnoreMissingKeys})
 	}
 	if err != nil {
 		return withInputName(err, c.File, path)
@@ -66,6 +61,25 @@ func (c *restoreCmd) Run(s console.Streams) error {
 		next = "next, restore the same file on every other node, then start all nodes"
 	}
 	fmt.Fprintln(s.Err, next+"; restored mail is not delivered until you run quorumta queue release --restored")
-	fmt.Fprintln(s.Err, "listeners and other node-specific settings are not restored: once a node is running, add them to its own file, then reload or restart it")
+	fmt.Fprintln(s.Err, "node-specific settings are not restored: review them in", c.Config)
 	return nil
+}
+
+// installSettings installs the stored configuration among the items of a backup, if the node is to run it.
+func (c *restoreCmd) installSettings(f *config.File, kept string, progress func(string)) error {
+	items, contents, err := inherited.Decode(kept)
+	if err == nil && !c.IgnoreMissingFiles {
+		err = rollout.CheckRestore(f, items, contents, progress)
+	}
+	if err != nil {
+		return err
+	}
+	stored, err := rollout.InstallRestored(f, items, contents)
+	if err != nil {
+		return err
+	}
+	if !stored && rollout.Mode(f.Cluster.ManagedBy) != rollout.ByFiles {
+		progress("warning: the node will route mail as " + c.Config + " says, because the cluster had no current stored configuration; to get the settings of the node that made the backup, use quorumta init --restore instead")
+	}
+	return setup.ChownPushedFiles(f)
 }

@@ -41,6 +41,7 @@ type Command struct {
 	TLSKey                string   `help:"With --tls-cert: private key of the certificate. It is copied to mx.key." name:"tls-key" placeholder:"FILE"`
 	Force                 bool     `help:"Allow an even number of nodes. An odd number is recommended: for example, a cluster of four nodes survives only one node failure, the same as a cluster of three."`
 	Joining
+	Restoring
 	console.Repeatable
 	JSON bool `help:"Print the output as JSON." name:"json"`
 }
@@ -49,9 +50,9 @@ type Command struct {
 type Joining struct {
 	Join               string `help:"Set up a new node and add it to a running cluster. Give the address and cluster port of any existing member, such as 10.0.0.1:7900." placeholder:"HOST:PORT"`
 	Token              string `help:"With --join: the join token printed by \"quorumta cluster token\". Default: prompt for it, or read a line from standard input, which hides it from other users." placeholder:"TOKEN"`
-	Name               string `help:"With --join: name of the new node. Default: a name chosen by the cluster."`
+	Name               string `help:"With --join or --restore: name of the new node. Default: a name chosen by the cluster."`
 	Witness            bool   `help:"With --join: join as a witness, which counts toward quorum but holds no queue and never delivers mail. Its disk still stores recent log entries, including message content."`
-	IgnoreMissingFiles bool   `help:"With --join: join even if this machine lacks keys, tables or other files that the configuration needs."`
+	IgnoreMissingFiles bool   `help:"With --join or --restore: continue even if this machine lacks keys, tables or other files that the configuration needs."`
 }
 
 // Run generates the files for a new cluster or node, and prints the next steps.
@@ -61,6 +62,8 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 		return err
 	case c.Dir == "":
 		return c.setUpLocalNode(ctx, s)
+	case c.Restore != "":
+		return c.restore(ctx, s)
 	case c.Join != "" || c.Token != "":
 		return c.join(ctx, s)
 	}
@@ -105,6 +108,10 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 func (c *Command) checkCombinations() error {
 	text := ""
 	switch {
+	case c.Restore == "" && c.EncryptionKeyFile != "":
+		text = "--encryption-key-file requires --restore"
+	case c.Restore != "" && (c.Join+c.Token+c.Smarthost+c.Postmaster != "" || len(c.Node)+len(c.DKIM)+len(c.Trust) > 0 || c.Submission || c.Web):
+		text = "--restore sets up one node with the settings in the backup, so it cannot be combined with --join, --node or flags that configure mail"
 	case c.Witness && c.Join == "" && c.Token == "":
 		text = "--witness is for a node that joins a running cluster; add --join HOST:PORT"
 	case c.Postmaster != "" && !isPlainAddress(c.Postmaster):

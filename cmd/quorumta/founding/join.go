@@ -54,6 +54,7 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return explainJoinError(err)
 	}
+	warnOfGeneratedCertificate(s.Err, a.Config)
 	warnOfMissingKeys(ctx, s.Err, a.Config)
 	if c.Dir != "" {
 		if _, err := c.certifyJoinedNode(ctx, s.Err, a.Config); err != nil {

@@ -14,6 +14,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/config"
+	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/value"
 	"quorumta/mail"
 	"quorumta/node/founding/setup"
@@ -53,6 +54,9 @@ func (c *Command) setUpLocalNode(ctx context.Context, s console.Streams) error {
 	}
 	if os.Geteuid() != 0 {
 		return console.UsageError{Text: "only root can set up a node in /etc/quorumta; use sudo, or use --dir to write the files elsewhere"}
+	}
+	if c.Restore != "" {
+		return c.restore(ctx, s)
 	}
 	if c.Join != "" || c.Token != "" {
 		return c.join(ctx, s)
@@ -139,7 +143,7 @@ func joinLocalNode(ctx context.Context, n setup.Newcomer) (*setup.Admission, err
 		return nil, err
 	}
 	n.Dir, n.FilesDir, n.Home = dir, settingsDir, setup.Home{State: stateDir, Run: runtimeDir}
-	if name, err := os.Hostname(); err == nil && value.IsHostName(name) && !strings.HasPrefix(name, "localhost") && (n.Name == "" || strings.Contains(name, ".")) {
+	if name, err := migrate.FullHostname(); err == nil && value.IsHostName(name) && !strings.HasPrefix(name, "localhost") && (n.Name == "" || strings.Contains(name, ".")) {
 		n.Hostname = name
 	}
 	a, err := n.Join(ctx)
@@ -188,15 +192,32 @@ func chownNodeFiles(m setup.Machine) error {
 	return user.TakeIn(m.Dir, files...)
 }
 
+// localHostname returns this machine's fully qualified name. A short name gets --domain if that is given, and otherwise
+// the domain in /etc/hosts or DNS.
+func (c *Command) localHostname() (string, error) {
+	name, err := os.Hostname()
+	if err != nil || strings.Contains(name, ".") {
+		return name, err
+	}
+	name += "." + c.Domain
+	if c.Domain != "localdomain" {
+		return name, nil
+	}
+	if f, err := config.Load(filepath.Join(settingsDir, configFile), ""); err == nil && f.Hostname == name {
+		return name, nil // --ensure accepts the name that earlier versions chose
+	}
+	if full, err := migrate.FullHostname(); err == nil && strings.Contains(full, ".") {
+		return full, nil
+	}
+	return name, nil
+}
+
 // planLocalNode returns the setup plan for this machine, built from the flags, the host name and the system's
 // alias file.
 func (c *Command) planLocalNode(ctx context.Context, s console.Streams) (m setup.Machine, err error) {
 	m = setup.Machine{User: account, Home: setup.Home{State: stateDir, Run: runtimeDir}}
-	if m.Hostname, err = os.Hostname(); err != nil {
+	if m.Hostname, err = c.localHostname(); err != nil {
 		return m, err
-	}
-	if !strings.Contains(m.Hostname, ".") {
-		m.Hostname += "." + c.Domain
 	}
 	nodes := setup.MachineNode(cmp.Or(c.Host, "127.0.0.1"), c.Port)
 	if nodes[0].Zone, err = singleNodeZone(c.Zone); err != nil {

@@ -127,16 +127,21 @@ func (c *Client) Skip(ctx context.Context, shard uint16, index uint64, force boo
 	return changeOne(ctx, c, ProcClusterSkip, &SkipRequest{Shard: shard, Index: index, Force: force})
 }
 
-// Backup writes a backup to w at no more than rate bytes per second (0 for no limit), and reports its
-// progress. The backup is complete only if the error is nil.
-func (c *Client) Backup(ctx context.Context, w io.Writer, rate int64, progress func(Progress)) error {
-	return stream(ctx, c, ProcClusterBackup, &BackupRequest{Rate: rate}, func(p *BackupPart) error {
+// Backup writes a backup to w, reports its progress, and returns what it leaves out. The backup is complete only if
+// the error is nil.
+func (c *Client) Backup(ctx context.Context, w io.Writer, q BackupRequest, progress func(Progress)) (omitted []string, err error) {
+	omitted = []string{"the node's settings and files (it runs an older version)"}
+	err = stream(ctx, c, ProcClusterBackup, &q, func(p *BackupPart) error {
 		if p.Progress != nil {
 			progress(*p.Progress)
+		}
+		if p.Omitted != nil {
+			omitted = *p.Omitted
 		}
 		_, err := w.Write(p.Data)
 		return err
 	})
+	return omitted, err
 }
 
 // List returns a page of queued messages.

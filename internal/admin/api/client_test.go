@@ -77,7 +77,7 @@ func TestInterruptedRequestIsExplained(t *testing.T) {
 	c := DialSocket(socket)
 	defer c.Close()
 	_, unary := c.Push(t.Context(), PushRequest{})
-	streaming := c.Backup(t.Context(), io.Discard, 0, func(Progress) {})
+	_, streaming := c.Backup(t.Context(), io.Discard, BackupRequest{}, func(Progress) {})
 	reset := explainError(connect.NewError(connect.CodeUnavailable, &net.OpError{Op: "read", Net: "unix", Err: syscall.ECONNRESET}))
 	for _, err := range []error{unary, streaming, reset} {
 		if err == nil || !strings.Contains(err.Error(), "may or may not have been applied") || strings.Contains(err.Error(), "certificate") {

@@ -29,12 +29,16 @@ type SkipRequest struct {
 // BackupRequest requests a backup at no more than Rate bytes per second; 0 means no limit.
 type BackupRequest struct {
 	Rate int64 `json:"rate,omitempty"`
+	// Secrets includes the secrets of the node that no stored configuration has.
+	Secrets bool `json:"secrets,omitempty"`
 }
 
 // BackupPart is a chunk of the backup file or a progress report.
 type BackupPart struct {
 	Data     []byte    `json:"data,omitempty"`
 	Progress *Progress `json:"progress,omitempty"`
+	// Omitted, in the last part, names what the backup leaves out.
+	Omitted *[]string `json:"omitted,omitempty"`
 }
 
 // Progress reports the shard being copied, its position (Nth of Of) and its size in bytes.

@@ -49,7 +49,8 @@ func (l *Log) searchLocal(ctx context.Context, q request) (response, error) {
 	waiting, newest := l.waiting, l.newest
 	l.mu.Unlock()
 	list := l.files.all() // the files hold everything that is not in waiting
-	a := response{Since: l.o.Now().Add(-l.o.Retention), Off: l.o.Retention <= 0}
+	period, _ := l.o.Retention()
+	a := response{Since: l.o.Now().Add(-period), Off: period <= 0}
 	if total := sizeOf(list); total > l.files.maxSize-2*fileBytes && list[0].first > a.Since.UnixMicro() {
 		a.Since = time.UnixMicro(list[0].first) // older files were deleted to save space
 	}

@@ -14,8 +14,8 @@ import (
 type Options struct {
 	// Dir is a directory for the Log's exclusive use, and Node the name of this node.
 	Dir, Node string
-	// Retention is the retention period. 0 disables the log.
-	Retention time.Duration
+	// Retention returns the retention period; 0 disables the log. Nothing expires until the period is known.
+	Retention func() (period time.Duration, known bool)
 	// Peers returns the other members and whether each is alive. Call sends an RPC to one.
 	Peers func() map[string]bool
 	Call  call.Func
@@ -72,7 +72,7 @@ func New(o Options) *Log {
 
 // Add records a rejection, filling in its time and count. It never waits for the disk.
 func (l *Log) Add(r Refusal) {
-	if l.o.Retention <= 0 {
+	if period, _ := l.o.Retention(); period <= 0 {
 		return
 	}
 	k := groupKey{client: r.Client, login: r.Login, assigned: r.Assigned, from: r.From, rule: r.Rule, stage: r.Stage}
@@ -175,7 +175,11 @@ func (l *Log) flush() (err error) {
 		l.waiting = append([]byte(nil), l.waiting[len(lines):]...) // copy, since a search may be reading the old buffer
 		l.mu.Unlock()
 	}
-	if e := l.files.prune(l.o.Now().Add(-l.o.Retention).UnixMicro()); err == nil {
+	var expired int64
+	if period, known := l.o.Retention(); known {
+		expired = l.o.Now().Add(-period).UnixMicro()
+	}
+	if e := l.files.prune(expired); err == nil {
 		err = e
 	}
 	return err

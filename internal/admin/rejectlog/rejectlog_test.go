@@ -34,7 +34,7 @@ func newWorld(t *testing.T, names ...string) *world {
 
 func (w *world) start(name string) *Log {
 	l := New(Options{
-		Dir: filepath.Join(w.dir, name), Node: name, Retention: 24 * time.Hour, Written: func() {}, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
+		Dir: filepath.Join(w.dir, name), Node: name, Retention: func() (time.Duration, bool) { return 24 * time.Hour, true }, Written: func() {}, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
 		Peers: func() map[string]bool {
 			others := map[string]bool{}
 			for other, l := range w.logs {

@@ -84,17 +84,10 @@ func (a *Archive) WriteTo(w io.Writer) (written int64, _ error) {
 // the owner of the files afterward.
 func (s *Store) Unpack(r io.Reader) error {
 	for seen := (sums{}); ; {
-		var length uint32
-		if err := binary.Read(r, binary.BigEndian, &length); errors.Is(err, io.EOF) {
+		m, err := readManifest(r)
+		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil {
-			return err
 		}
-		text, err := io.ReadAll(io.LimitReader(r, int64(min(length, maxManifestBytes))))
-		if err != nil {
-			return err
-		}
-		m, err := Parse(text)
 		if err == nil {
 			err = s.unpackSet(r, m, seen.addNew(m))
 		}

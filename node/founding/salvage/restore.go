@@ -18,6 +18,7 @@ import (
 	"quorumta/cluster/store/backup"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
+	"quorumta/internal/config/snapshot"
 	"quorumta/internal/system/encryption"
 	"quorumta/node/founding/inherited"
 	"quorumta/node/founding/setup"
@@ -165,6 +166,10 @@ func restoreFiles(f *config.File, file io.ReadSeeker, ring *encryption.Ring) err
 		return err
 	}
 	files, err := in.DecryptedAttachment(ring)
+	if err != nil {
+		return err
+	}
+	_, files, err = snapshot.Read(files)
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (n Newcomer) checkFiles(name string, files []string) error {
 	files = slices.DeleteFunc(files, func(file string) bool { return slices.Contains(joinedFiles(name), file) })
 	if err := missing.Error(clusterConfig, missing.Among(cmp.Or(n.FilesDir, joinDir(n.Dir, name)), files)); err != nil {
 		return fmt.Errorf("%w; the token is still valid. "+
-			"Files with relative paths are sent to a joining node once you have run quorumta cluster config push /etc/quorumta on a member", err)
+			"Files with relative paths are sent to a joining node once you have run quorumta apply on a member", err)
 	}
 	return nil
 }

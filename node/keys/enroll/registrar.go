@@ -54,6 +54,8 @@ type Registrar struct {
 	// that a node needs; a new one also copies node-specific settings. Both may be nil.
 	HasToken func(ctx context.Context, secret []byte) bool
 	Files    func(isNew, witness bool) []string
+	// Prepare, if set, is called for a new node with a valid token, before Files and Pattern.
+	Prepare func(context.Context) error
 	// Joined, if set, is told of each node that is admitted, and of the credential that it has presented.
 	Joined func(m Member, credential string)
 	Log    *slog.Logger
@@ -105,6 +107,11 @@ func (reg *Registrar) processRequest(ctx context.Context, body []byte) (*Answer,
 	}
 	if err := reg.validateApplicant(&r, key); err != nil {
 		return nil, err
+	}
+	if len(r.Certificate) == 0 && reg.Prepare != nil && reg.HasToken(ctx, r.Secret) {
+		if err := reg.Prepare(ctx); err != nil {
+			return nil, refuse("%v; the token is still valid", err)
+		}
 	}
 	if isNew := len(r.Certificate) == 0; r.Preflight && reg.Files != nil && (!isNew || reg.HasToken(ctx, r.Secret)) {
 		return preflightAnswer(r.Member.Name, reg.Files(isNew, r.Member.Witness)), nil

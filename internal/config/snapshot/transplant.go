@@ -1,0 +1,100 @@
+package snapshot
+
+import (
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"quorumta/internal/config/portable"
+	"quorumta/internal/config/yamledit"
+)
+
+// machineKeys are the keys that tie a configuration to its machine and cluster.
+var machineKeys = []string{
+	"node", "data", "cluster.listen", "cluster.zone", "cluster.members", "cluster.tls", "admin.socket", "admin.queue", "admin.listen",
+}
+
+// bindingKey matches the other keys whose values are local addresses.
+var bindingKey = regexp.MustCompile(`^(listeners\[\d+\]\.address|(web|api)\.listen|admin\.metrics|tls\.acme\.\w+)$`)
+
+// Machine is the new home of a node.
+type Machine struct {
+	// Generated is the configuration that init has written for it.
+	Generated []byte
+	// Hostname is its SMTP host name, and Host its address.
+	Hostname, Host string
+	// KeyFile is the path of its encryption keys, or "" to keep the snapshot's setting.
+	KeyFile string
+}
+
+// Transplant returns the snapshot's configuration with the identity and addresses of another machine.
+func (s *Snapshot) Transplant(m Machine) ([]byte, error) {
+	root, err := parse([]byte(s.Text))
+	if err != nil {
+		return nil, err
+	}
+	generated, err := parse(m.Generated)
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range machineKeys {
+		path := strings.Split(key, ".")
+		if key != "admin.listen" || get(root, path) != nil { // a closed admin port stays closed
+			set(root, path, get(generated, path))
+		}
+	}
+	set(root, []string{"hostname"}, scalar(m.Hostname))
+	if s.Replicas > 0 {
+		set(root, []string{"cluster", "replicas"}, scalar(strconv.Itoa(s.Replicas)))
+	}
+	if m.KeyFile != "" {
+		set(root, []string{"encryption", "key_command"}, nil)
+		set(root, []string{"encryption", "key_file"}, scalar(m.KeyFile))
+	}
+	visit(root, "", func(path string, value *yaml.Node) {
+		host, port, err := net.SplitHostPort(value.Value)
+		loopback := host == "localhost" || net.ParseIP(host).IsLoopback()
+		if err == nil && host != "" && host == s.Host && !loopback && bindingKey.MatchString(path) {
+			value.SetString(net.JoinHostPort(m.Host, port))
+		}
+	})
+	root.Content[0].HeadComment = generated.Content[0].HeadComment // it names the node
+	return portable.Marshal(root)
+}
+
+// scalar returns a YAML scalar.
+func scalar(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Value: text} }
+
+// get returns the value at a key path, or nil.
+func get(n *yaml.Node, path []string) *yaml.Node {
+	for _, key := range path {
+		n = yamledit.Value(n, key)
+	}
+	return n
+}
+
+// set replaces the value at a key path, or removes the key if value is nil.
+func set(mapping *yaml.Node, path []string, value *yaml.Node) {
+	old := yamledit.Value(mapping, path[0])
+	i := slices.Index(mapping.Content, old)
+	switch {
+	case old == nil && value == nil:
+	case old == nil:
+		at := min(2, len(mapping.Content)) // early, among the node-specific keys
+		mapping.Content = slices.Insert(mapping.Content, at, scalar(path[0]), &yaml.Node{})
+		set(mapping, path, value)
+	case len(path) > 1:
+		if old.Kind != yaml.MappingNode {
+			*old = yaml.Node{Kind: yaml.MappingNode}
+		}
+		set(old, path[1:], value)
+	case value == nil:
+		mapping.Content = slices.Delete(mapping.Content, i-1, i+1)
+	default:
+		mapping.Content[i] = value
+	}
+}

@@ -1,0 +1,62 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"quorumta/internal/admin/audit"
+	"quorumta/node/internal/retention"
+	"quorumta/queue"
+)
+
+// wireRetention sets up the node's part in the cluster's retention limits.
+func (n *node) wireRetention() {
+	n.retention = retention.New(retention.Options{
+		Node:     n.cluster,
+		Standing: n.configurationStanding,
+		SyncMap:  func(ctx context.Context) error { return n.pushes.SyncMap(ctx) },
+		Audit:    n.auditRetentionChange,
+		Now:      func() (time.Time, bool) { return n.queue.Time(), n.queue.ClockTrusted() },
+		Log:      n.log,
+	}, retention.Configured(n.file))
+}
+
+// configurationStanding implements retention.Options.Standing.
+func (n *node) configurationStanding() retention.Standing {
+	switch {
+	case !n.pushes.CaughtUp(), n.pushes.RunsUnconfirmed(), n.pushes.Differs():
+		return retention.Unsettled
+	case n.pushes.Prescribed():
+		return retention.Prescribed
+	}
+	return retention.OwnFile
+}
+
+// auditRetentionChange implements retention.Options.Audit.
+func (n *node) auditRetentionChange(c retention.Change) {
+	n.records.Audit.Submit(audit.Record{By: audit.System, Action: c.Action, Arguments: c.Details, Affected: []string{string(c.Key)}, Count: 1})
+}
+
+// queueRetention implements queue.Options.Retention.
+func (n *node) queueRetention() queue.Retention {
+	return queue.Retention{
+		Provisional: !n.retention.Known(),
+		History:     n.retention.Period(retention.History),
+		Content:     n.retention.Period(retention.Content),
+		Undelivered: n.retention.Period(retention.Undelivered),
+	}
+}
+
+// auditRetention returns the limits of the audit log.
+func (n *node) auditRetention() audit.Retention {
+	if !n.retention.Known() {
+		return audit.Unlimited
+	}
+	return audit.Retention{Period: n.retention.Period(retention.Audit), ClassBytes: uint64(n.retention.Limit(retention.AuditSize))}
+}
+
+// rejectionRetention implements rejectlog.Options.Retention.
+func (n *node) rejectionRetention() (period time.Duration, known bool) {
+	known = n.retention.Known()
+	return n.retention.Period(retention.Refused), known
+}

@@ -1,0 +1,73 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config/fileset"
+	"quorumta/internal/config/scope"
+)
+
+// LoadedText returns the whole configuration that the node has loaded, if its shared part has this digest.
+func (r *Rollout) LoadedText(digest string) ([]byte, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.running.Text == nil || r.running.Digest != digest {
+		return nil, errors.New("the configuration file changed while it was being loaded; reload the node")
+	}
+	text, _ := scope.Merge(r.loadedOwn, r.running, restoredSource)
+	return text, nil
+}
+
+// TextForJoin returns the cluster-wide settings with which a joining node starts: the last known good version or,
+// if the files decide, what this node runs. It never has edits that have not been loaded.
+func (r *Rollout) TextForJoin(ctx context.Context) ([]byte, error) {
+	h := r.history()
+	x := r.current(h)
+	if x.Number != 0 && h.onTrial() {
+		x = h.trial.item
+	}
+	return r.textOf(ctx, x)
+}
+
+// StoreForJoin stores the settings and files of a standalone node as a version, so that a joining node receives them.
+// It does nothing in a larger cluster, whose other members it would change.
+func (r *Rollout) StoreForJoin(ctx context.Context) error {
+	m := r.o.Node.Map()
+	h := r.history()
+	if len(m.Members) != 1 || m.Level < workingCopyLevel || r.mode() == ByFiles || h.onTrial() || (r.mode() == ByPush && r.Prescribed()) {
+		return nil
+	}
+	if r.fileDiffersFromRunning() {
+		return errors.New("the configuration file has edits that have not been applied")
+	}
+	text, err := r.RunningText()
+	if err != nil {
+		return err
+	}
+	dir, err := fileset.OpenAround(r.o.File)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }()
+	if len(fileset.Referenced(dir.Config())) == 0 && !r.Prescribed() {
+		return nil
+	}
+	id, err := r.files.AddDirectory(dir)
+	if err != nil {
+		return err
+	}
+	done, err := r.Push(ctx, api.PushRequest{Text: fileset.WithID(string(text), id), By: r.o.Node.Name(), After: &h.newest.Number})
+	if err != nil {
+		return err
+	}
+	for _, n := range done.Nodes {
+		if !n.Active {
+			return fmt.Errorf("the configuration was not applied: %s", strings.Join(append(n.Output, n.Error), "; "))
+		}
+	}
+	return nil
+}
