@@ -154,6 +154,7 @@ func (n *node) wireDelivery() error {
 		Domains:    mail.RelayDomains(f.Hostname),
 		Accounts:   func(login string) []string { return n.logins.Accounts(login, mail.RelayDomains(f.Hostname)) },
 		Rules:      first,
+		Peers:      n.cluster,
 		LoopGuard:  n.loopGuard,
 		Failures:   failures,
 		Sites:      site.Options{SMTP: rules.Sessions(f), Permit: n.permit, Tokens: n.tokens},
