@@ -5,7 +5,7 @@ SHELL := bash
 .ONESHELL:
 .SILENT:
 .NOTPARALLEL:
-.PHONY: build test test-short lint race race-build race-node mutations models ansible active-directory real-mail migration kubernetes fuzz long package smoke reproducible fips container cross release-check
+.PHONY: build test test-short lint race race-build race-node mutations models ansible active-directory real-mail systemd lab kubernetes fuzz long package smoke reproducible fips container cross release-check
 
 # The tag drops Pebble's C zstd library, which no store uses and which is slow to compile.
 # Release builds set it too.
@@ -21,6 +21,8 @@ SEEDS := 100
 SEED := $(shell date +%s)
 PGO := cmd/quorumta/release.pgo
 KUBERNETES_BIN ?=
+# The commit whose packages "make systemd" upgrades.
+OLDER := 70ec1b09
 
 # scratch creates the temporary directory $dir. Some tests run the binary in it as another user.
 define scratch
@@ -138,10 +140,18 @@ real-mail:
 	wait $$! || status=1
 	exit $$status
 
-migration:
-	$(scratch)
+systemd:
+	$(call binary)
+	PGO=off go run ./deploy/package --to "$$dir/new"
+	git clone -q --shared --no-checkout . "$$dir/source"
+	git -C "$$dir/source" checkout -q $(OLDER)
+	PGO=off go -C "$$dir/source" run ./deploy/package --to "$$dir/old"
+	CI=true $(TEST) -run '^TestSystemd' ./cmd/quorumta -packages "$$dir/new" -older-packages "$$dir/old" $(TESTFLAGS)
+
+lab:
+	$(call binary)
 	PGO=off go run ./deploy/package --to "$$dir"
-	deploy/package/migrate "$$dir"
+	$(TEST) -v -timeout 0 -run '^TestSystemdByHand$$' ./cmd/quorumta -packages "$$dir" -by-hand
 
 package:
 	go run ./deploy/package --to dist
@@ -172,7 +182,7 @@ release-check:
 	$(scratch)
 	status=0
 	nice -n 19 make --keep-going reproducible cross >"$$dir/builds" 2>&1 &
-	make --keep-going real-mail migration ansible active-directory kubernetes || status=1
+	make --keep-going real-mail systemd ansible active-directory kubernetes || status=1
 	wait $$! || status=1
 	cat "$$dir/builds"
 	make --keep-going race-node mutations models smoke fips container || status=1

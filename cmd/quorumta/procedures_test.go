@@ -165,7 +165,7 @@ func TestManualProcedures(t *testing.T) {
 		w.runOn("mx1", "swaks --server 10.0.0.4 --from me@corp.example --to bob@else.example")
 	}
 	token, join, _ := strings.Cut(codeBlocks(t, "high-availability.md", "Replace a dead node")[0], "\n")
-	w.runOn("mx3", strings.ReplaceAll(join, "TOKEN", strings.TrimSpace(w.runOn("mx1", token))))
+	w.runOn("mx3", strings.NewReplacer("TOKEN", strings.TrimSpace(w.runOn("mx1", token)), "NAME", "mx3").Replace(join))
 	w.awaitNodes()
 
 	w.runOn("mx1", strings.ReplaceAll(codeBlocks(t, "backup.md", "Create a backup")[0], "/backup/", "/run/world/"))
@@ -175,7 +175,7 @@ func TestManualProcedures(t *testing.T) {
 	w.runOn("mx1", "rm -r q; "+install[0])
 	for _, name := range nodes {
 		w.runOn("mx1", strings.NewReplacer("mx1", name, " && systemctl enable --now quorumta", "").Replace(install[1]))
-		w.runOn(name, strings.ReplaceAll(codeBlocks(t, "backup.md", "Restore a backup")[0], "/backup/", "/run/world/"))
+		w.runOn(name, strings.ReplaceAll(codeBlocks(t, "backup.md", "Restore onto existing configurations")[0], "/backup/", "/run/world/"))
 	}
 	w.awaitOutput("quorumta queue list", id+`.*restored`)
 	w.runOn("mx1", "quorumta queue reroute "+id+" --host mail.corp.example; quorumta queue release --restored; quorumta queue retry "+id)
