@@ -179,6 +179,7 @@ func TestInvalidValuesAreReported(t *testing.T) {
 		{"no replicas", "replicas: 5", "replicas: 0", `9:13: cluster.replicas cannot be 0`},
 		{"no log", "log_keep: 2GB", "log_keep: 15MB", `10:13: cluster.log_keep must be at least 16MB`},
 		{"not a number", "recipients: 1000", "recipients: many", `"many" is not a valid number`},
+		{"text after the end marker", "log:", "...\nlog:", `the file continues after the end of the YAML document`},
 		{"second document", "log:", "---\nlog:", `the file contains more than one YAML document`},
 		{"broken", "lists: {", "lists: {{", `invalid YAML`},
 	} {

@@ -16,8 +16,10 @@ type DirectoryState struct {
 	Files  string `json:"files,omitempty"`
 	// Text is the version's shared part, if it names a set. Such a text has no secrets.
 	Text string `json:"text,omitempty"`
-	// Sources holds the provenance comments of the latest versions that all have the settings in Text.
-	Sources []string `json:"sources,omitempty"`
+	// Sources holds the provenance comments of the latest versions that differ only in their files, and Settings
+	// the digest of their other settings.
+	Settings string   `json:"settings,omitempty"`
+	Sources  []string `json:"sources,omitempty"`
 
 	// Incoming holds the sets of unfinished switches, by the value of pushed_files that selects each. Until such a
 	// set has been unpacked, the files in Changed are read from the store.

@@ -247,7 +247,9 @@ func (r *Rollout) upkeep(ctx context.Context) error {
 	}
 	var errs []error
 	for _, id := range ids {
-		errs = append(errs, r.fetchFiles(ctx, id))
+		if r.files.Verify(id) != nil {
+			errs = append(errs, r.fetchFiles(ctx, id))
+		}
 	}
 	h := r.history()
 	for _, x := range h.configs {

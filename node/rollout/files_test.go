@@ -15,9 +15,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
+	"quorumta/internal/config/scope"
 )
 
 // filesOf returns the files of the configuration with the number c. Two of three configurations have files, and
@@ -137,15 +139,17 @@ func TestUnchangedFilesAreNotSentAgain(t *testing.T) {
 		c := newFakeCluster(t, 3)
 		n := c.nodes[0]
 		n.mustPush(n.prepare(5), 0)
+		c.settle()
+		c.nodes[1].directory.AfterStep = nil
 		var steps atomic.Int32
 		c.nodes[1].atStep.Store(new(func() { steps.Add(1) }))
 		text := n.prepare(7)
 		d, err := n.Diff(t.Context(), api.DiffRequest{Text: text})
-		if err != nil || !strings.Contains(d.Diff, "-table 5\n+table 7\n") || strings.Contains(d.Diff, "mail.key") {
+		if err != nil || !strings.Contains(d.Diff, "-table 5\n+table 7\n") || strings.Contains(d.Diff, "file dkim/mail.key") {
 			t.Errorf("Diff() = %+v, %v; want the change to the table", d, err)
 		}
-		if n.mustPush(text, 0); steps.Load() != 4 {
-			t.Errorf("the switch took %d steps, want 4: the manifest, the table, the validation and the reload", steps.Load())
+		if n.mustPush(text, 0); steps.Load() != 5 {
+			t.Errorf("the switch took %d steps, want 5: the manifest, the table, the validation and two reloads", steps.Load())
 		}
 		d, err = n.Diff(t.Context(), api.DiffRequest{Text: n.prepare(8)})
 		if err != nil || !strings.Contains(d.Diff, "dkim/mail.key: changed") || strings.Contains(d.Diff, "secret 2") {
@@ -154,14 +158,27 @@ func TestUnchangedFilesAreNotSentAgain(t *testing.T) {
 	})
 }
 
+// storedVersions returns the content of the node's store, without what belongs only to its working copy.
+func (n *fakeNode) storedVersions() map[string]string {
+	files := readTree(config.PushedFilesDir(n.file))
+	delete(files, filepath.Base(config.DirectoryStatePath(n.file)))
+	delete(files, n.directory.State().OriginalFiles+".json")
+	return files
+}
+
 // Every full node ends up with the files of all retained configurations and no others, and a backup has them all.
 func TestUpkeepRepairsAndPrunes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3)
 		n, late := c.nodes[0], c.nodes[2]
 		late.crash()
+		c.nodes[1].mode.Store(ByFiles) // it only provides the quorum
 		for i := range retainedConfigs + 3 {
-			n.mustPush(n.prepare(3*i+1), 0)
+			shared, err := scope.Parse([]byte(n.prepare(3*i + 1)))
+			x := cluster.Item{Name: configItem, Label: shared.Digest, By: "ann"}
+			if err := errors.Join(err, n.storeConfig(t.Context(), x, shared.Text, n.history().newest.Number)); err != nil {
+				t.Fatal(err)
+			}
 		}
 		late.start()
 		c.settle()
@@ -173,8 +190,8 @@ func TestUpkeepRepairsAndPrunes(t *testing.T) {
 		}
 		time.Sleep(fileset.Grace + 2*upkeepInterval)
 		synctest.Wait()
-		want := readTree(config.PushedFilesDir(late.file))
-		if got := readTree(config.PushedFilesDir(n.file)); len(want) != 4*retainedConfigs || !maps.Equal(got, want) {
+		want := late.storedVersions()
+		if got := n.storedVersions(); len(want) != 4*retainedConfigs || !maps.Equal(got, want) {
 			t.Errorf("the nodes have %d and %d files, want the same %d", len(got), len(want), 4*retainedConfigs)
 		}
 		var stream bytes.Buffer
@@ -220,7 +237,7 @@ func TestChangedFilesMarkTheirSettings(t *testing.T) {
 			return f, text
 		}
 		running, _ := load(5)
-		for c, want := range map[int]int{5: 0, 7: 1, 8: 2} {
+		for c, want := range map[int]int{5: 0, 7: 2, 8: 5} {
 			other, text := load(c)
 			if marked, err := n.markChangedFiles(text, running, other); err != nil || bytes.Count(marked, []byte("(changed)")) != want {
 				t.Errorf("configuration %d: %v, want %d changed settings in\n%s", c, err, want, marked)

@@ -68,12 +68,19 @@ func (r *Rollout) staleBase(ctx context.Context, h *history, q *api.PushRequest,
 
 // replacedSections returns a reason to refuse a version that begins to share sections in which this node's own
 // settings differ, or nil.
-func replacedSections(own, shared scope.Part, next, current *config.File) []string {
+func (r *Rollout) replacedSections(own, current, shared scope.Part, next *config.File) []string {
+	if len(next.SharedSections) == 0 {
+		return nil
+	}
+	f, err := r.inspect(current)
+	if err != nil {
+		return nil // the file has an unfinished edit, which will be saved
+	}
 	changed, _, err := rules.Changes(own.Text, shared.Text)
 	if err != nil {
 		return []string{"cannot compare the shared sections with this node's own: " + err.Error()}
 	}
-	changed = slices.DeleteFunc(changed, func(s rules.Setting) bool { return !next.Shares(s.Section()) || current.Shares(s.Section()) })
+	changed = slices.DeleteFunc(changed, func(s rules.Setting) bool { return !next.Shares(s.Section()) || f.Shares(s.Section()) })
 	if len(changed) == 0 {
 		return nil
 	}
@@ -106,9 +113,7 @@ func (r *Rollout) findHazards(out *checkResponse, own, current, shared scope.Par
 			out.Wrong = strict // otherwise the node reads the stored files and raises an alert
 		}
 	}
-	if f, err := r.inspect(current); err == nil {
-		out.Hazards = replacedSections(own, shared, next, f)
-	}
+	out.Hazards = r.replacedSections(own, current, shared, next)
 	text, _ := r.RunningText() // without it, previous stays nil
 	if state := r.directory.State(); state != nil && state.Text != "" {
 		text = []byte(state.Text) // a reload may already have activated the change

@@ -47,7 +47,14 @@ func (r *Rollout) changesBetween(ctx context.Context, x, y cluster.Item) ([]stri
 	if err != nil || r.o.Witness {
 		return rules.Places(changed), err
 	}
-	names := slices.DeleteFunc(rules.Places(changed), func(name string) bool { return name == config.PushedFilesKey })
+	var names []string
+	for _, place := range rules.Places(changed) {
+		entry := strings.SplitAfter(place, "]")[0] // a list entry stands for all its keys
+		if entry != config.PushedFilesKey {
+			names = append(names, entry)
+		}
+	}
+	names = slices.Compact(names)
 	old, err := r.files.Manifest(before.Files)
 	if err != nil {
 		return nil, err

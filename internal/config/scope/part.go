@@ -144,6 +144,9 @@ func (p Part) Beside(shared Part) Part {
 	if p.shareable == nil || shared.tree == nil {
 		return p
 	}
+	if len(p.shareable.Content) == 0 && yamledit.Value(shared.tree, portable.SharedKey) == nil {
+		return p
+	}
 	keys := config.Schema()
 	all := &yaml.Node{Content: slices.Clone(p.tree.Content)}
 	if witness := yamledit.Value(yamledit.Value(p.tree, "cluster"), "witness"); witness == nil || witness.Value != "true" {

@@ -142,7 +142,7 @@ func (in *installation) finish() error {
 		return err
 	}
 	done := config.DirectoryState{
-		Digest: in.Shared.Digest, Files: in.Shared.Files, Merged: merged,
+		Digest: in.Shared.Digest, Files: in.Shared.Files, Settings: in.Shared.Settings, Merged: merged,
 		OriginalDigest: in.incoming.OriginalDigest, OriginalFiles: in.incoming.OriginalFiles,
 	}
 	if in.Shared.Files != "" {
@@ -151,7 +151,7 @@ func (in *installation) finish() error {
 		done.OriginalDigest = ""
 		done.OriginalFiles = ""
 	}
-	if base, err := scope.Parse([]byte(in.incoming.Text)); err == nil && base.Settings == in.Shared.Settings {
+	if in.incoming.Settings == in.Shared.Settings {
 		done.Sources = in.incoming.Sources[max(0, len(in.incoming.Sources)-maxSources):]
 	}
 	done.Sources = append(slices.Clone(done.Sources), in.Source)

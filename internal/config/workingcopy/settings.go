@@ -106,9 +106,11 @@ func (c *Copy) replaceSettings(old, text []byte) error {
 func (in *installation) restoreIncludes() (merged []string, err error) {
 	text := scope.Refold(in.path, in.after, []byte(in.manifest.Layout))
 	text = scope.Refold(in.path, text, textfile.Decode(in.before))
-	f, err := config.Inspect(textfile.Decode(text), in.path, "")
-	if err != nil {
-		return nil, err
+	f := in.next
+	if !bytes.Equal(text, in.after) {
+		if f, err = config.Inspect(text, in.path, ""); err != nil {
+			return nil, err
+		}
 	}
 	merged = slices.Clone(in.incoming.Merged)
 	if in.old != nil {

@@ -61,6 +61,11 @@ func driftOf(s *api.Status) (lines []Line) {
 		if c := n.Configuration; c != nil && s.FollowsPush(n.LocalStatus) && c.Digest != s.Configurations[len(s.Configurations)-1].Digest {
 			lines = append(lines, Of(n.Name, " is not running the latest pushed configuration."))
 		}
+		if n.Configuration != nil {
+			for _, text := range n.Configuration.Warnings() {
+				lines = append(lines, Of(n.Name, ": ", Untrusted(text), "."))
+			}
+		}
 	}
 	if s.Drift == nil {
 		return lines
