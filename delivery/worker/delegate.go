@@ -85,8 +85,23 @@ type nodeFailure struct {
 	record *delegation.Recorder
 }
 
+// awaitDelegated runs a job that has a ticket, and waits for it unless the pool aborts its work. The job commits
+// outcomes, which without a quorum lasts until Options.Records is canceled, and that happens after Drain.
+func (p *Pool) awaitDelegated(j *window.Job) {
+	done := make(chan struct{})
+	p.o.Recorders.Go(func() {
+		defer close(done)
+		p.runDelegated(j)
+	})
+	select {
+	case <-done:
+	case <-p.workCtx.Done():
+	}
+}
+
 // runDelegated carries out a job that has a ticket.
 func (p *Pool) runDelegated(j *window.Job) {
+	defer p.recoverJob(j, func() {})
 	a := p.readJob(j, nil)
 	if a == nil || !p.awaitMayDeliver(a.leader) {
 		p.o.Window.Done(j, time.Time{})
@@ -215,10 +230,12 @@ func (d *delegatedJob) markHelped(helper string, recipient uint32) {
 // recordFailures records an outcome for each recipient that no node has delivered.
 func (d *delegatedJob) recordFailures() {
 	now := d.leader.Now()
+	usual := d.o.Delegation.Causes.Helper(d.job.Ticket.Cause)
+	lost := usual != "" && d.unreachable && len(d.untriedBy(usual)) > 0
 	chosen := map[*delegation.Recorder][]outcome.Verdict{}
 	for _, n := range d.open {
 		failures := d.failures[n]
-		if len(failures) == 0 { // FailedEverywhere makes the next attempt a local one
+		if len(failures) == 0 { // the delegation ends below, so the next attempt is a local one
 			d.dueAt(now)
 			continue
 		}
@@ -229,12 +246,14 @@ func (d *delegatedJob) recordFailures() {
 		alone := len(failures) == 1 && d.unreachable
 		complete := d.job.Ticket.Verdicts != nil && !d.undecided && !alone
 		i, v := delegation.Decide(results, complete, &d.m.Recipients[n], now)
-		if v.What == outcome.Deferred && (d.undecided || failures[i].node != d.o.Process.Node) {
+		if v.What == outcome.Deferred && (lost || d.undecided || failures[i].node != d.o.Process.Node) {
 			v.Soon = true // nothing on this node would notice the recovery
 		}
 		chosen[failures[i].record] = append(chosen[failures[i].record], v)
 	}
-	if d.failedAlike() {
+	if lost {
+		d.o.Delegation.Causes.HelperLost(d.job.Ticket.Cause)
+	} else if d.failedAlike() {
 		d.o.Delegation.Causes.FailedEverywhere(d.job.Ticket.Failure)
 	}
 	for record, verdicts := range chosen {

@@ -2,12 +2,12 @@ package worker
 
 import (
 	"slices"
-	"sync"
 	"time"
 
 	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/window"
+	"quorumta/internal/system/panics"
 	"quorumta/queue"
 )
 
@@ -82,17 +82,26 @@ func (a *Attempt) reportToLeader(verdicts []outcome.Verdict) {
 		v := &verdicts[i]
 		report.Verdicts = append(report.Verdicts, delegation.NewVerdict(v, a.site != nil && p.dependsOnNode(a.site, a.stage, v)))
 	}
-	recordHere := sync.OnceFunc(func() { a.recordDelivered(verdicts) })
-	late := time.AfterFunc(deliveredWait, recordHere)
+	recorded := make(chan struct{})
+	late := time.AfterFunc(deliveredWait, func() {
+		defer close(recorded)
+		a.recordDelivered(verdicts)
+	})
 	answer := a.session.Ask(delegation.Step{Action: delegation.Record, Attempt: a.sessionAttempt, Report: report})
-	if !late.Stop() || !answer.OK {
-		recordHere()
+	switch {
+	case !late.Stop():
+		<-recorded
+	case !answer.OK:
+		a.recordDelivered(verdicts)
 	}
 }
 
 // recordDelivered commits the deliveries among the verdicts through the shard's current leader, which may spare the
 // recipients a duplicate. Other outcomes could overtake a later attempt, and are dropped (PROTOCOL 16).
 func (a *Attempt) recordDelivered(verdicts []outcome.Verdict) {
+	defer func() {
+		_ = panics.Report(a.pool.o.Log, "recording the delivery of "+string(a.Message.Accepted.ID), recover())
+	}()
 	delivered := slices.DeleteFunc(slices.Clone(verdicts), func(v outcome.Verdict) bool { return v.What != outcome.Delivered })
 	if len(delivered) == 0 {
 		return

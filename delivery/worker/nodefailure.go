@@ -177,6 +177,7 @@ func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *d
 	}
 	ready, missing := p.o.Queue.Helpers(a.leader.Shard())
 	if len(ready) == 0 && (!permanent || !missing) {
+		p.o.Delegation.Causes.HelperLost(f.Cause)
 		return nil
 	}
 	return &delegation.Ticket{Failure: f, Verdicts: verdicts, Record: a.newLateRecorder()}

@@ -100,7 +100,7 @@ func (w *worker) runTask(t task) (connected bool) {
 	})
 	switch {
 	case t.job.Ticket != nil:
-		w.runDelegated(t.job)
+		w.awaitDelegated(t.job)
 		return true
 	case t.attempt == nil:
 		if t = w.prepareTask(t.job); t.attempt == nil {

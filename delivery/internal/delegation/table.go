@@ -141,6 +141,16 @@ func (t *Table) FailedEverywhere(f Failure) {
 	}
 }
 
+// HelperLost ends the delegation of a cause whose helper is down. It starts no pause, since that node may only be
+// restarting.
+func (t *Table) HelperLost(c Cause) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.entries[c]; e != nil {
+		t.deactivateLocked(e)
+	}
+}
+
 // entryLocked returns the entry for a failure, and marks it as used. In a full table, a new entry replaces a random
 // one.
 func (t *Table) entryLocked(f Failure) *entry {
