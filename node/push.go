@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
-	"regexp"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -19,6 +21,7 @@ import (
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/audit"
 	"quorumta/internal/config"
+	"quorumta/internal/config/schema"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/founding/setup"
 	"quorumta/node/internal/hazard"
@@ -149,11 +152,26 @@ func (n *node) auditRollback(ctx context.Context, number uint64, failure string)
 	n.admin.Audit(ctx, audit.Record{By: audit.System, Action: "cluster config back", Reason: failure, Affected: []string{fmt.Sprint("configuration ", number)}, Count: 1})
 }
 
-// deniedLine matches a finding about a file that the running node may not read, and deniedAdvice replaces it. A process
-// keeps the groups with which it has started.
-var deniedLine = regexp.MustCompile(`(?m)^.*` + fs.ErrPermission.Error() + `.*$`)
-
-const deniedAdvice = "$0; if you have added the node's user to a group, restart the node first"
+// explainDenied writes a line for each file of the configuration at path that this process may not read. It keeps the
+// groups with which it has started, so its user may already have the permission.
+func explainDenied(w io.Writer, path string) {
+	text, _ := textfile.Read(path) // the check has reported any error
+	f, _ := config.Inspect(text, path, "")
+	if f == nil {
+		return
+	}
+	for _, need := range f.Needs() {
+		if need.Kind != schema.File && need.Kind != schema.Directory {
+			continue
+		}
+		file, err := os.OpenFile(need.Path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+		if err == nil {
+			_ = file.Close()
+		} else if errors.Is(err, fs.ErrPermission) {
+			fmt.Fprintf(w, "the running node has no permission to read %s; if you have added its user to a group, restart it first\n", need.Path)
+		}
+	}
+}
 
 // checkPushedFile validates a file as the check command does, and reports whether it would stop all mail.
 func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Findings {
@@ -165,7 +183,10 @@ func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Finding
 	if err != nil && !errors.Is(err, ErrPrinted) {
 		fmt.Fprintln(&out, err)
 	}
-	found := rollout.Findings{Said: deniedLine.ReplaceAllString(out.String(), deniedAdvice), Wrong: err != nil}
+	if err != nil {
+		explainDenied(&out, path)
+	}
+	found := rollout.Findings{Said: out.String(), Wrong: err != nil}
 	if err == nil && rules.Shut(n.running.Load()) == "" { // the file may already have the change
 		found.Stops = noMailReason(path, n.file.Node)
 	}

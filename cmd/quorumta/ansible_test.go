@@ -148,7 +148,7 @@ func TestAnsiblePlaybook(t *testing.T) {
 	p.write("files/encryption.keys", oldKey.Key+"\n"+newKey.Key+"\n")
 	port := testenv.Port(t)
 	p.edit("listeners:\n", fmt.Sprintf("listeners:\n  - {name: more, address: \"{{ quorumta_address }}:%d\"}\n", port))
-	p.edit("history: 7d", "history: 8d") // needs a restart
+	p.edit("history: 7d, free_disk: 50MB", "history: 8d, free_disk: 40MB") // needs a restart
 	p.run(true)
 	if got, want := p.read("restarts"), "stop mx1\nstart mx1\nstop mx2\nstart mx2\nstop mx3\nstart mx3\n"; got != want || !answersSMTP(fmt.Sprint("127.0.71.3:", port)) {
 		t.Errorf("the rollout did not take effect one node at a time; restarts:\n%s", got)

@@ -80,10 +80,10 @@ func TestReloadAppliesChangesAndRejectsInvalidFiles(t *testing.T) {
 	output := reload(t, node, func(text string) string {
 		text = hosts.ReplaceAllString(text, `${1}["`+other.Address()+`"]`)
 		text = replaceOnce(t, text, "message: 50MB", "message: 1KB")
-		text = replaceOnce(t, text, "history: 7d", "history: 8d")
+		text = replaceOnce(t, text, "free_disk: 500MB", "free_disk: 400MB")
 		return text + "drain_grace: 1s\n"
 	})
-	for _, word := range []string{`"changed":"limits routers drain_grace"`, `"keys":"keep.history"`} {
+	for _, word := range []string{`"changed":"limits routers drain_grace"`, `"keys":"keep.free_disk"`} {
 		if !strings.Contains(output, word) {
 			t.Errorf("the log lacks %s:\n%s", word, output)
 		}

@@ -60,6 +60,9 @@ func (r *Rollout) StoreForJoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if id == r.runningFiles() && r.Prescribed() && !r.Differs() {
+		return nil
+	}
 	done, err := r.Push(ctx, api.PushRequest{Text: fileset.WithID(string(text), id), By: r.o.Node.Name(), After: &h.newest.Number})
 	if err != nil {
 		return err

@@ -181,7 +181,7 @@ func (c *capture) addSettings() error {
 	keys := config.Schema()
 	for _, s := range c.File.InlineSecrets() {
 		section := strings.FieldsFunc(s.Key, func(r rune) bool { return r == '.' || r == '[' })[0]
-		pending[s.Key] = true
+		pending[withoutFirstIndexes(s.Key)] = true
 		if !c.Secrets && (!c.Stored || (keys.IsLocal(section) && !c.File.Shares(section))) {
 			c.excluded[s.Key] = secretReason
 		}
@@ -194,6 +194,7 @@ func (c *capture) addSettings() error {
 		return err
 	}
 	visit(root, "", func(path string, value *yaml.Node) {
+		path = withoutFirstIndexes(path)
 		if pending[path] {
 			value.SetString(Redacted)
 			delete(pending, path)
@@ -206,6 +207,9 @@ func (c *capture) addSettings() error {
 	c.out.Text = string(text)
 	return err
 }
+
+// withoutFirstIndexes makes key paths comparable, since a list of one item may be written as that item.
+func withoutFirstIndexes(path string) string { return strings.ReplaceAll(path, "[0]", "") }
 
 // parse returns the top-level mapping of a configuration.
 func parse(text []byte) (*yaml.Node, error) {
