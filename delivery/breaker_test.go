@@ -240,16 +240,16 @@ func TestRefusedSenderBouncesWhenOthersGetThrough(t *testing.T) {
 func TestBreakerOpensAfterAStreak(t *testing.T) {
 	withSmarthost(t, "RCPT", func(t *testing.T, h *smarthost) {
 		h.set(rejecting("RCPT", "", userUnknown))
-		for _, user := range []string{"ann", "bob", "eve"} {
-			h.send(5, user, user+"#@else.example")
-		}
+		h.send(12, "ann", "ann#@else.example")
+		h.expect(0, 0, false)
+		h.send(5, "eve", "eve#@else.example")
 		time.Sleep(2 * time.Second)
 		h.expect(0, 0, true)
 		h.set(nil)
 		time.Sleep(10 * time.Second)
 		h.expect(5, 0, false)
 		h.stop()
-		if !h.unsuppressed["ann0@else.example"] || !h.unsuppressed["bob4@else.example"] || !slices.Contains(h.delivered, "eve0@else.example") {
+		if !h.unsuppressed["ann0@else.example"] || !h.unsuppressed["ann11@else.example"] || !slices.Contains(h.delivered, "eve0@else.example") {
 			t.Errorf("unsuppressed %v, delivered %v", h.unsuppressed, h.delivered)
 		}
 	})

@@ -96,6 +96,9 @@ func TestExpiredClientCertificateDefersMail(t *testing.T) {
 	t.Parallel()
 	hop := smtptest.Postfix(t, "")
 	certFile, keyFile := smtptest.Pair(t, "relay.example")
+	if err := os.Chmod(keyFile, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
 		t.Fatal(err)

@@ -252,7 +252,7 @@ func (b *Breaker) extendStreakLocked(t *Transaction, r *rejection) bool {
 		Application: t.Application, Address: cloneAddress(r.Queued), At: b.now(),
 		sender: cloneAddress(r.From), signature: r.signature(),
 	})
-	var recipients, senders []mail.Address
+	var recipients, senders, notified []mail.Address
 	for _, x := range b.streak {
 		if x.signature != r.signature() {
 			continue
@@ -264,8 +264,12 @@ func (b *Breaker) extendStreakLocked(t *Transaction, r *rejection) bool {
 		if len(senders) < streakSenders && !known && !x.sender.IsNull() {
 			senders = append(senders, x.sender)
 		}
+		// A stale list does not explain why the bounces to its sender and the postmaster are rejected too.
+		if len(notified) < streakSenders && x.sender.IsNull() && r.Kind == event.ErrorRecipient && !slices.Contains(notified, x.Address) {
+			notified = append(notified, x.Address)
+		}
 	}
-	return len(recipients) == streakRecipients && len(senders) == streakSenders
+	return len(recipients) == streakRecipients && len(senders)+len(notified) >= streakSenders
 }
 
 // recordDelivery remembers a delivery as a control, and closes the breaker if the hop had refused its domain.
