@@ -18,10 +18,16 @@ import (
 const keyedDigestsLevel = 12
 
 // processKey keys the digests on a node that has no active encryption key.
-var processKey = sync.OnceValue(func() *encryption.Key {
-	ring, _ := encryption.ParseRing([]byte(encryption.Generate())) // a generated key is valid
-	return ring.Newest()
-})
+type processKey struct {
+	once sync.Once
+	ring *encryption.Ring
+}
+
+// get returns the key, which the first call generates.
+func (k *processKey) get() *encryption.Key {
+	k.once.Do(func() { k.ring, _ = encryption.ParseRing([]byte(encryption.Generate())) }) // a generated key is valid
+	return k.ring.Newest()
+}
 
 // digestKey is the key for the digests in one response. The zero value leaves them unchanged.
 type digestKey struct{ key *encryption.Key }
@@ -31,7 +37,7 @@ func (s *Server) newDigestKey() digestKey {
 	if active, _ := s.node.Keys().Active(); active != nil {
 		return digestKey{active}
 	}
-	return digestKey{processKey()}
+	return digestKey{s.processKey.get()}
 }
 
 // digestKeyFor returns the digestKey for the caller of a request.

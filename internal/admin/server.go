@@ -59,6 +59,8 @@ type Server struct {
 	configurations Configurations
 	records        Records
 	cursors        cursorCipher
+
+	processKey processKey
 }
 
 // NewServer returns the admin server of a node. It registers an RPC handler, so call it before the node runs.

@@ -25,9 +25,8 @@ func render(t *testing.T, values string, flags ...string) (string, error) {
 func TestChartRendersValidConfigurations(t *testing.T) {
 	t.Setenv("QUORUMTA_NODE", "mail-0")
 	for values, want := range map[string]string{
-		"{}":                     "trusted: 127.0.0.1 ::1 $",
-		"encryptionSecret: keys": "key_file: /encryption/encryption.keys",
-		"nodes: 5":               "replicas: 5",
+		"{}":       "trusted: 127.0.0.1 ::1 $",
+		"nodes: 5": "replicas: 5",
 		"config: {nets: {trusted: [192.0.2.0/24]}}":                                                   "- 192.0.2.0/24",
 		"config: {hostname: relay.corp.example, cluster: {zone: fra, listen: ':7901'}}":               "mail-1.mail-nodes.default.svc:7901",
 		"config: {admin: {metrics: ':9200'}, tls: {clients: ca.pem}}":                                 "metrics: :9200",
@@ -94,6 +93,7 @@ func TestChartRendersPodSettings(t *testing.T) {
 		{"podAnnotations: null", "linkerd.io/inject: disabled"},
 		{`podLabels: {sidecar.istio.io/inject: "true"}`, `sidecar.istio.io/inject: "true"`},
 		{"podAnnotations: {linkerd.io/inject: enabled}", "linkerd.io/inject: enabled"},
+		{"encryptionSecret: keys", "key_file: /encryption/encryption.keys"},
 		{"encryptionSecret: keys", `{name: encryption, secret: {secretName: "keys", defaultMode: 0440, optional: false}}`},
 		{"encryptionSecret: keys", "{name: encryption, mountPath: /encryption, readOnly: true}"},
 	} {
