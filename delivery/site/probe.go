@@ -11,7 +11,7 @@ const probeConnectTimeout = 3 * time.Second
 // Probe reports whether the destination accepts a session. It connects as a delivery would, even during
 // backoff, but sends no mail. It returns false and a nil failure if no connection slot is available.
 func (s *Site) Probe(ctx context.Context) (bool, *Failure) {
-	if s.Open() > 0 {
+	if s.Open() > 0 && s.Reached() {
 		return true, nil
 	}
 	if !s.begin(true) {

@@ -421,14 +421,16 @@ func (s *Site) Back() time.Time {
 	return s.recoveredAt
 }
 
-// Refused records a failed or unusable connection. If other connections are open, it only caps the concurrency
+// Refused records a failed or unusable connection. If other connections work, it only caps the concurrency
 // for a minute and returns false. Otherwise it normally starts a backoff and returns true.
 func (s *Site) Refused(f Failure) (suspended bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
 	s.last = f
-	if s.open > 0 {
+	// When a firewall starts to drop packets, the open connections hang until their SMTP timeouts.
+	silenced := f.Kind == event.ErrorConnectTimeout && now.Sub(s.accepted) >= s.set.o.ConnectTimeout/2
+	if s.open > 0 && !silenced {
 		s.reduceLimitLocked(s.open + 1)
 		return false
 	}

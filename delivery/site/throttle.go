@@ -92,6 +92,10 @@ func (s *Site) Worked() {
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
 	s.throttleReplies, s.accepted = 0, now
+	if s.open > 0 { // the connection was only slow
+		s.failures = 0
+		s.reached = true
+	}
 	switch {
 	case s.limit >= s.maxConcurrencyLocked() || now.Before(s.growAfter):
 	case s.rejectedAtConns == 0 || s.limit+1 < s.rejectedAtConns:
