@@ -46,6 +46,15 @@ func (tb *testbed) newHost(ctx context.Context, m *member) (err error) {
 // joinAs adds a member with the given name, which may be that of a destroyed member, and waits until it is
 // ready.
 func (tb *testbed) joinAs(ctx context.Context, name string) (*member, error) {
+	m, err := tb.startNewMember(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return m, m.WaitReady(ctx)
+}
+
+// startNewMember admits and starts a member. flags are passed to init.
+func (tb *testbed) startNewMember(ctx context.Context, name string, flags ...string) (*member, error) {
 	m := &member{name: name}
 	tb.members = append(tb.members, m)
 	host := ""
@@ -57,15 +66,12 @@ func (tb *testbed) joinAs(ctx context.Context, name string) (*member, error) {
 	}
 	err := tb.createDisk(ctx, m)
 	if err == nil {
-		m.Node, err = tb.trial.Cluster.Join(ctx, m.name, host)
+		m.Node, err = tb.trial.Cluster.Join(ctx, m.name, host, flags...)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := m.Start(); err != nil {
-		return nil, err
-	}
-	return m, m.WaitReady(ctx)
+	return m, m.Start()
 }
 
 // leave removes a member from the cluster and then stops it.

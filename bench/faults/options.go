@@ -45,6 +45,8 @@ type Options struct {
 
 	// deduplicate enables deduplication of resubmitted messages.
 	deduplicate bool
+	// smarthost makes the next hop a configured one. forwardFile adds a router that looks up a file on each node.
+	smarthost, forwardFile bool
 	// initialBinary is the binary that the nodes start with. The default is Binary.
 	initialBinary string
 }

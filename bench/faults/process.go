@@ -117,15 +117,20 @@ func (r *round) randomDuration(minimum, maximum time.Duration) time.Duration {
 func rollingRestart(ctx context.Context, r *round) error {
 	for _, m := range r.members {
 		r.victim = append(r.victim, m.Name)
-		if err := m.Stop(ctx); err != nil {
-			return err
-		}
-		if err := m.Start(); err != nil {
-			return err
-		}
-		if err := m.WaitReady(ctx); err != nil {
+		if err := m.restart(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// restart stops the member with SIGTERM, starts it and waits until it is ready.
+func (m *member) restart(ctx context.Context) error {
+	if err := m.Stop(ctx); err != nil {
+		return err
+	}
+	if err := m.Start(); err != nil {
+		return err
+	}
+	return m.WaitReady(ctx)
 }

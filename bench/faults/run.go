@@ -80,6 +80,9 @@ func (s *series) runRound(ctx context.Context, f fault, random *rand.Rand) (Resu
 		s.testbeds++
 		o := s.o
 		o.deduplicate = f.resubmits
+		if f.prepare != nil {
+			f.prepare(&o)
+		}
 		if f.oldBinary {
 			o.initialBinary = s.o.Old
 		}

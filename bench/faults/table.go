@@ -25,13 +25,15 @@ type fault struct {
 	oldBinary bool
 	// replacesCluster marks a fault that bootstraps a new cluster. It needs its own testbed.
 	replacesCluster bool
+	// prepare, unless nil, changes the options of the fault's own testbed.
+	prepare func(*Options)
 	// expect holds the expectations of the month scenario.
 	expect expectation
 }
 
 // needsOwnTestbed reports whether the fault cannot share a testbed with others.
 func (f fault) needsOwnTestbed() bool {
-	return f.large || f.resubmits || f.oldBinary || f.replacesCluster
+	return f.large || f.resubmits || f.oldBinary || f.replacesCluster || f.prepare != nil
 }
 
 // requirement is a capability that a fault needs from the machine.
@@ -66,7 +68,7 @@ func (r requirement) missing(plain bool) error {
 
 // allFaults returns the definitions of all faults.
 func allFaults() []fault {
-	return []fault{
+	return append([]fault{
 		{name: "kill-leader", description: "SIGKILL to a node that leads a shard", inject: killLeader},
 		{name: "kill-follower", description: "SIGKILL to a node that leads no shard", inject: killFollower},
 		{name: "kill-majority", description: "SIGKILL to a majority of the nodes", inject: killMajority},
@@ -112,7 +114,7 @@ func allFaults() []fault {
 		{name: "member-replaced", description: "a leader's machine is lost, and a replacement takes over its name", needs: namespaces, inject: memberReplaced},
 		{name: "restored", description: "all machines are lost, and a new cluster restores the queue from a backup", inject: restore, replacesCluster: true},
 		{name: "recovered", description: "all nodes but one are lost; the survivor recovers the queue, and new nodes join", needs: namespaces, inject: recoverFromOne, replacesCluster: true},
-	}
+	}, oneNodeFaults()...)
 }
 
 // Names returns the names of all faults.

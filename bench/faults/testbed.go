@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -89,14 +90,14 @@ func (tb *testbed) start(ctx context.Context) error {
 		tb.members = append(tb.members, &member{name: "n" + strconv.Itoa(i)})
 	}
 	to := trial.Options{Binary: cmp.Or(tb.o.initialBinary, tb.o.Binary), Dir: filepath.Join(tb.dir, "cluster"), Nodes: tb.o.Nodes,
-		Sink: sink.Mode{Delay: sink.Duration(hopDelay)}, Edit: tb.configure, Smarthost: tb.o.Month}
+		Sink: sink.Mode{Delay: sink.Duration(hopDelay)}, Edit: tb.configure, Smarthost: tb.o.Month || tb.o.smarthost}
 	if requirement(namespaces).missing(tb.o.Plain) == nil {
 		if err := tb.createNetwork(ctx, &to); err != nil {
 			return err
 		}
 	}
 	for _, m := range tb.members {
-		if err := tb.createDisk(ctx, m); err != nil {
+		if err := errors.Join(tb.createDisk(ctx, m), tb.writeForwardFile(m.name)); err != nil {
 			return err
 		}
 	}
@@ -174,6 +175,10 @@ func (tb *testbed) configure(node string, config []byte) []byte {
 	}
 	if tb.accounts != nil {
 		config = tb.accounts.Configure(config)
+	}
+	if tb.o.forwardFile {
+		router := fmt.Appendf(nil, "\nrouters:\n  - {name: forward, redirect: {data: '%q'}}\n", ":include:"+tb.forwardFileOf(node))
+		config = regexp.MustCompile(`\nrouters:.*\n`).ReplaceAllLiteral(config, router)
 	}
 	if tb.o.deduplicate {
 		config = enableDeduplication(config)

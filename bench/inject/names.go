@@ -13,6 +13,7 @@ import (
 type Names struct {
 	host   netip.Addr
 	down   atomic.Bool
+	denied atomic.Pointer[netip.Addr]
 	server *dns.Server
 	served chan error
 }
@@ -38,6 +39,12 @@ func (n *Names) Lose() { n.down.Store(true) }
 // Find makes the server respond again after Lose.
 func (n *Names) Find() { n.down.Store(false) }
 
+// Deny makes the server answer one client with NXDOMAIN, until the returned function is called.
+func (n *Names) Deny(client netip.Addr) (allow func()) {
+	n.denied.Store(&client)
+	return func() { n.denied.Store(nil) }
+}
+
 // Close stops the server.
 func (n *Names) Close() error {
 	err := n.server.Shutdown()
@@ -54,10 +61,13 @@ func (n *Names) serveDNS(w dns.ResponseWriter, q *dns.Msg) {
 	m.RecursionAvailable = true
 	name := q.Question[0].Name
 	h := dns.RR_Header{Name: name, Rrtype: q.Question[0].Qtype, Class: dns.ClassINET, Ttl: 1}
-	switch h.Rrtype {
-	case dns.TypeMX:
+	denied := n.denied.Load()
+	switch {
+	case denied != nil && *denied == w.RemoteAddr().(*net.UDPAddr).AddrPort().Addr().Unmap():
+		m.Rcode = dns.RcodeNameError
+	case h.Rrtype == dns.TypeMX:
 		m.Answer = append(m.Answer, &dns.MX{Hdr: h, Preference: 10, Mx: "mx." + name})
-	case dns.TypeA:
+	case h.Rrtype == dns.TypeA:
 		m.Answer = append(m.Answer, &dns.A{Hdr: h, A: n.host.AsSlice()})
 	}
 	_ = w.WriteMsg(m) // the client retries a lost response

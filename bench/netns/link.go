@@ -67,11 +67,16 @@ func (l *Lab) Cut(ctx context.Context, links ...Way) error {
 	return nil
 }
 
-// Heal undoes all cuts on all hosts.
+// FilterOutbound applies an iptables rule, such as "-p tcp --dport 25 -j DROP", to the packets that the host sends.
+func (h *Host) FilterOutbound(ctx context.Context, rule string) error {
+	return h.applyRules(ctx, "filter", "-A OUTPUT "+rule+"\n")
+}
+
+// Heal undoes all cuts and outbound filters on all hosts.
 func (l *Lab) Heal(ctx context.Context) error {
 	var errs []error
 	for _, h := range l.Hosts {
-		errs = append(errs, h.applyRules(ctx, "filter", "-F INPUT\n"))
+		errs = append(errs, h.applyRules(ctx, "filter", "-F INPUT\n-F OUTPUT\n"))
 	}
 	return errors.Join(errs...)
 }

@@ -42,6 +42,8 @@ type Mode struct {
 	Stage string `json:"stage,omitempty"`
 	// Count makes Close count the message, like a server whose 250 was lost.
 	Count bool `json:"count,omitempty"`
+	// Deny is the first label of the HELO name of a client for which the sink refuses to relay, or "".
+	Deny string `json:"deny,omitempty"`
 	// Delay precedes the reply to the final dot.
 	Delay Duration `json:"delay,omitempty"`
 	// DropEvery, if not 0, acknowledges every nth message without counting it. This deliberate loss tests the

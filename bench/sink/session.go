@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -200,6 +201,8 @@ func (s *session) rcpt(rest []byte) {
 		s.reply("503 5.5.1 MAIL first")
 	case !ok || end <= 0:
 		s.reply("501 5.1.3 Bad address")
+	case m.Deny != "" && strings.HasPrefix(s.helo, m.Deny+"."):
+		s.reply("554 5.7.1 Relay access denied")
 	case len(s.to) >= maxRecipients:
 		s.reply("452 4.5.3 Too many recipients")
 	case m.appliesAt(AtRcpt) && m.triggers(Defer):

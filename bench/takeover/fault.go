@@ -46,7 +46,7 @@ func Of(ctx context.Context, t *trial.Trial, victims ...*proc.Node) (Fault, erro
 func (f Fault) Takeover(s *sink.Sink, acked map[string]load.Record) float64 {
 	return firstSince(s, f.At, func(s sink.Seen) bool {
 		r, ok := acked[s.ID]
-		return ok && f.Shards[shard(r.QueueID)] && !r.At.After(f.At) && !f.isVictim(s.Helo)
+		return ok && f.Affects(r.QueueID) && !r.At.After(f.At) && !f.isVictim(s.Helo)
 	})
 }
 
@@ -75,6 +75,9 @@ func firstSince(s *sink.Sink, since time.Time, matches func(sink.Seen) bool) flo
 	})
 	return first
 }
+
+// Affects reports whether a victim led the shard of the message with the given queue ID.
+func (f Fault) Affects(queueID string) bool { return f.Shards[shard(queueID)] }
 
 // isVictim reports whether a HELO name belongs to a victim.
 func (f Fault) isVictim(helo string) bool {
