@@ -23,7 +23,7 @@ type Options struct {
 	Nodes  int
 	// For is how long to send mail.
 	For time.Duration
-	// Chaos kills and restarts nodes while mail is being sent.
+	// Chaos makes the next hop refuse a node, and then kills and restarts nodes, while mail is being sent.
 	Chaos bool
 	// Keep preserves the cluster's directory after the demo.
 	Keep bool
@@ -109,7 +109,10 @@ func relay(ctx context.Context, o Options, line *timeline) (load.Report, error) 
 			reported <- nil
 			return
 		}
-		err := line.killNodes(ctx, sending, o.For)
+		err := line.refuseNode(ctx, sending)
+		if err == nil {
+			err = line.killNodes(ctx, sending, o.For)
+		}
 		stop()
 		reported <- err
 	}()

@@ -16,7 +16,7 @@ import (
 func TestChaosTimeline(t *testing.T) {
 	binary := testenv.Binary(t)
 	var out strings.Builder
-	if err := Run(t.Context(), Options{Binary: binary, Nodes: 3, For: 9 * time.Second, Chaos: true, Rate: 20, Sessions: 3}, &out); err != nil {
+	if err := Run(t.Context(), Options{Binary: binary, Nodes: 3, For: 15 * time.Second, Chaos: true, Rate: 20, Sessions: 3}, &out); err != nil {
 		t.Fatalf("Run() = %v, want success:\n%s", err, &out)
 	}
 	want := regexp.MustCompile(`^Starting 3 nodes .*
@@ -24,6 +24,9 @@ Relaying 20 messages per second .*
 
  +TIME .*
 .* Cluster ready: 3 queue shards, 3 replicas of each.
+.* The next hop refuses to relay for n\d.
+.* Takeover: n\d delivers the mail of n\d.
+.* The next hop relays for n\d again.
 .* Killed n\d with SIGKILL.
 .* Failover: n\d took over shard \d.*
 .* Restarted n\d; it has rejoined and caught up.
