@@ -65,14 +65,14 @@ func (d *Deliverer) routingWeight(m *state.Message) int64 {
 }
 
 // readDue returns a message and its due recipients, excluding the busy ones. It returns none if the message is
-// held, its encryption key is missing, or leadership has ended. A later sweep finds the message again.
+// held or restored, its encryption key is missing, or leadership has ended. A later sweep finds it again.
 func (d *Deliverer) readDue(key window.Key, busy []uint32) (*state.Message, []uint32) {
 	q := d.leaders.get(key.Office)
 	if q == nil {
 		return nil, nil
 	}
 	m, ok := q.Message(key.ID)
-	if !ok || m.Held || q.WaitsForCause(m) || q.LacksKey(&m.Accepted) {
+	if !ok || m.Held || m.Suspended || q.WaitsForCause(m) || q.LacksKey(&m.Accepted) {
 		return nil, nil
 	}
 	d.workers.Share(m)

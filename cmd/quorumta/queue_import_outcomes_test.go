@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/bench/proc"
+	"quorumta/bench/trial"
 )
 
 // Mail that a newer directory shows as removed does not come back from an older one, whether they are imported
@@ -27,11 +27,11 @@ func TestImportMergesOutcomesOfAllDirectories(t *testing.T) {
 	}
 	tr.Cluster.Kill()
 
-	together := startCluster(t, proc.Options{Nodes: 1}).Nodes[0].Config
+	together := startTrial(t, trial.Options{Nodes: 1}).Cluster.Nodes[0].Config
 	must(t, "queue", "import", dataOf(older), dataOf(newer), "--config", together)
 	awaitRestored(t, together, kept)
 
-	separately := startCluster(t, proc.Options{Nodes: 1}).Nodes[0].Config
+	separately := startTrial(t, trial.Options{Nodes: 1}).Cluster.Nodes[0].Config
 	must(t, "queue", "import", dataOf(older), "--config", separately)
 	if out := must(t, "queue", "import", "--dry-run", dataOf(newer), "--config", separately); !strings.Contains(out, "newer outcomes to import: 10") {
 		t.Errorf("the dry run printed %s, want 10 messages with newer outcomes", out)
