@@ -14,13 +14,16 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
+// stalls unblocks the simulated disks when virtual time stalls.
+var stalls sim.Stalls
+
 // memDisk is a simulated disk, whose syncs are cheaper than those of vfs.MemFS.
 type memDisk struct {
 	*sim.Disk
 	usage atomic.Pointer[vfs.DiskUsage] // nil means that usage is unsupported
 }
 
-func newMemDisk() *memDisk { return &memDisk{Disk: sim.NewDisk()} }
+func newMemDisk() *memDisk { return &memDisk{Disk: stalls.NewDisk()} }
 
 // CrashClone returns the disk as it would be after a power loss.
 func (d *memDisk) CrashClone(c vfs.CrashCloneCfg) *memDisk {
@@ -36,7 +39,7 @@ func (d *memDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 
 // inHangingWorld runs f with three nodes whose disks it can slow down or stall.
 func inHangingWorld(t *testing.T, f func(w *world, disks map[string]*memDisk)) {
-	sim.InSubprocess(t, func() {
+	stalls.InSubprocess(t, func() {
 		inWorld(t, 3, 1, func(w *world) {
 			disks := map[string]*memDisk{}
 			for name, m := range w.nodes {

@@ -11,13 +11,13 @@ import (
 
 // A partitioned node whose disk is completely full, including its reserve, waits for space and then rejoins.
 func TestNodeWithCompletelyFullDiskWaitsForSpace(t *testing.T) {
-	sim.InSubprocess(t, func() { testCompletelyFullDisk(t) })
+	stalls.InSubprocess(t, func() { testCompletelyFullDisk(t) })
 }
 
 func testCompletelyFullDisk(t *testing.T) {
 	disks := map[string]*sim.Disk{}
 	tune := func(name string, o *cluster.Options) {
-		disks[name] = sim.NewDisk()
+		disks[name] = stalls.NewDisk()
 		o.FS, o.FreeDisk = disks[name], 1<<20
 	}
 	inTunedWorld(t, 3, 1, tune, func(w *world) {

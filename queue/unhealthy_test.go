@@ -13,6 +13,9 @@ import (
 	"quorumta/queue/state"
 )
 
+// stalls unblocks the simulated disks when virtual time stalls.
+var stalls sim.Stalls
+
 // submitDuring submits a message through m every 50 ms while unwell runs, and returns the IDs.
 func (w *world) submitDuring(m *member, unwell func()) (acceptedIDs []mail.MessageID) {
 	var mu sync.Mutex // guards taken
@@ -66,7 +69,7 @@ func (w *world) checkAcceptedOnce(m *member, acceptedIDs []mail.MessageID) {
 
 // A node with a hung disk still accepts mail, because the other nodes store it.
 func TestNodeWithHungDiskAcceptsMail(t *testing.T) {
-	sim.InSubprocess(t, func() {
+	stalls.InSubprocess(t, func() {
 		inWorld(t, func(t *testing.T, w *world) {
 			time.Sleep(5 * time.Second) // virtual time: let each node lead a shard
 			m := w.nodes["n1"]

@@ -96,7 +96,7 @@ func (w *world) end() {
 }
 
 func (w *world) start(name string) {
-	disk := sim.NewDisk()
+	disk := stalls.NewDisk()
 	o := cluster.Options{
 		Name: name, Listen: name + ":7900", Members: map[string]string{}, Incarnations: map[string]string{},
 		ClusterID: "c1", Shards: w.shards, Dir: "data", FS: disk, Network: w.net.Host(name),

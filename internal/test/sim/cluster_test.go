@@ -140,7 +140,7 @@ func NewCluster(t *testing.T, l layout, random *rand.Rand, log *runLog) *Cluster
 		name := fmt.Sprintf("n%d", i+1)
 		seeds[name] = name + ":7900"
 		c.names = append(c.names, name)
-		c.machines[name] = &machine{name: name, seeds: seeds, disk: sim.NewDisk(), level: cmp.Or(l.level, event.Newest)}
+		c.machines[name] = &machine{name: name, seeds: seeds, disk: stalls.NewDisk(), level: cmp.Or(l.level, event.Newest)}
 		if l.zones != nil {
 			c.machines[name].zone = l.zones[i]
 		}

@@ -20,7 +20,8 @@ import (
 // reads.
 type Disk struct {
 	vfs.FS
-	mem *vfs.MemFS
+	mem    *vfs.MemFS
+	stalls *Stalls
 
 	mu    sync.Mutex    // guards the fields below
 	waits chan struct{} // closed by Resume; nil unless the disk hangs
@@ -37,16 +38,18 @@ type Disk struct {
 // nominalCapacity is the size in bytes that a disk reports.
 const nominalCapacity = 1 << 40
 
-// NewDisk returns an empty disk.
-func NewDisk() *Disk { return newDisk(vfs.NewCrashableMem()) }
+// NewDisk returns an empty disk. For one that will hang or fill up, use Stalls.NewDisk.
+func NewDisk() *Disk { return new(Stalls).NewDisk() }
 
-func newDisk(mem *vfs.MemFS) *Disk { return &Disk{FS: mem, mem: mem, free: -1} }
+func (s *Stalls) newDisk(mem *vfs.MemFS) *Disk { return &Disk{FS: mem, mem: mem, stalls: s, free: -1} }
 
 // PowerLoss returns the disk as found after a power failure. Synced data survives, and each unsynced block and
 // directory entry survives with probability keepPercent, in percent. A value of 100 simulates a killed process.
 func (d *Disk) PowerLoss(keepPercent int, r *rand.Rand) *Disk {
 	var found *Disk
-	d.logs.withFlushed(func() { found = newDisk(d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keepPercent, RNG: r})) })
+	d.logs.withFlushed(func() {
+		found = d.stalls.newDisk(d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keepPercent, RNG: r}))
+	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	found.free = d.free

@@ -10,7 +10,7 @@ import (
 // CopyFiles returns a new disk with a copy of the directory, made as a file-level backup of a running node is:
 // it lists each directory once and calls pause before each file. It skips files that have disappeared by then.
 func (d *Disk) CopyFiles(dir string, pause func()) (*Disk, error) {
-	to := NewDisk()
+	to := d.stalls.NewDisk()
 	err := d.copyTree(to.mem, dir, pause)
 	return to, errors.Join(err, syncDir(to.mem, ""))
 }

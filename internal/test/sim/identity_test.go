@@ -10,7 +10,6 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/internal/test/sim"
 )
 
 // lineage records which disk has used which Raft ID, and which cluster the nodes belong to.
@@ -88,7 +87,7 @@ func (o *operator) startEmpty(name string) []step {
 	c := o.cluster
 	return []step{do(func() {
 		m := c.machines[name]
-		m.disk, m.diskID, m.idle, m.first.Absent = sim.NewDisk(), c.lineage.newDisk(), false, nil
+		m.disk, m.diskID, m.idle, m.first.Absent = stalls.NewDisk(), c.lineage.newDisk(), false, nil
 		if len(m.first.Initial) == 1 { // the manual requires this once a single node has been joined by others
 			m.seeds = maps.Clone(m.seeds)
 			for _, other := range c.names {

@@ -12,7 +12,6 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/control"
-	"quorumta/internal/test/sim"
 	"quorumta/queue/event"
 )
 
@@ -287,7 +286,7 @@ func drawChange(r *rand.Rand, at time.Duration) fault {
 
 // enroll creates the machine for a joining node. It stays idle until the join has been accepted.
 func (c *Cluster) enroll(name string, others map[string]string, witness bool) *machine {
-	m := &machine{name: name, diskID: c.lineage.newDisk(), idle: true, witness: witness, zone: c.zoneFor(name), level: event.Newest, disk: sim.NewDisk()}
+	m := &machine{name: name, diskID: c.lineage.newDisk(), idle: true, witness: witness, zone: c.zoneFor(name), level: event.Newest, disk: stalls.NewDisk()}
 	m.seeds = maps.Clone(others)
 	m.seeds[name] = name + ":7900"
 	c.log.logf("%s is to join", name)

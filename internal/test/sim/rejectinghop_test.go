@@ -21,7 +21,6 @@ import (
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
-	"quorumta/internal/test/sim"
 	"quorumta/queue"
 )
 
@@ -175,7 +174,7 @@ func TestRejectingHop(t *testing.T) {
 		seed := *first + uint64(i)
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			t.Parallel()
-			sim.InSubprocess(t, func() {
+			stalls.InSubprocess(t, func() {
 				log := newRunLog(t)
 				inVirtualTime(t, log, func(t *testing.T) { playRejectingHop(t, seed, log) })
 			})

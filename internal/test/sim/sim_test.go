@@ -15,6 +15,9 @@ import (
 	"quorumta/internal/test/sim"
 )
 
+// stalls unblocks the simulated disks when virtual time stalls.
+var stalls sim.Stalls
+
 var (
 	seeds      = flag.Int("seeds", 4, "number of consecutive seeds to run instead of the fixed ones")
 	first      = flag.Uint64("seed", 1, "first seed to run instead of the fixed ones")
@@ -40,7 +43,7 @@ func TestSchedules(t *testing.T) {
 	for _, seed := range selectedSeeds() {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			t.Parallel()
-			sim.InSubprocess(t, func() { playInVirtualTime(t, seed) })
+			stalls.InSubprocess(t, func() { playInVirtualTime(t, seed) })
 		})
 	}
 }

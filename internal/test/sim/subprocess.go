@@ -32,12 +32,12 @@ const (
 // are slow, hung or full. Virtual time stalls if one goroutine waits for the disk while it holds a mutex that
 // another one needs. If that mutex may be held during a write, the disks are unblocked for an instant and the test
 // continues. Any other stall fails the test, and so does one that persists.
-func InSubprocess(t *testing.T, run func()) {
+func (s *Stalls) InSubprocess(t *testing.T, run func()) {
 	t.Helper()
 	if os.Getenv(childVariable) != "" {
 		stalls := make(chan os.Signal, 1)
 		signal.Notify(stalls, stallSignal)
-		go resolveStalls(stalls) // until the process exits, because cleanups can stall too
+		go s.resolve(stalls) // until the process exits, because cleanups can stall too
 		fmt.Println(startMarker)
 		run()
 		return
@@ -53,15 +53,15 @@ func InSubprocess(t *testing.T, run func()) {
 	}
 }
 
-// resolveStalls unblocks the disks after each signal. If they are not the cause, it prints all goroutines and ends
+// resolve unblocks the disks after each signal. If they are not the cause, it prints all goroutines and ends
 // the process.
-func resolveStalls(stalls <-chan os.Signal) {
+func (s *Stalls) resolve(stalls <-chan os.Signal) {
 	unexplained := 0
 	for range stalls {
 		var dump strings.Builder
 		_ = pprof.Lookup("goroutine").WriteTo(&dump, 2) // a strings.Builder does not fail
 		others := unexpectedLockWaiters(dump.String())
-		if others == "" && unblockDisks() {
+		if others == "" && s.unblockDisks() {
 			fmt.Println("virtual time stalled; the disks were unblocked for an instant")
 			unexplained = 0
 			continue

@@ -14,9 +14,12 @@ import (
 	"quorumta/cluster/store/filesystem"
 )
 
+// stalls unblocks the simulated disks when virtual time stalls.
+var stalls Stalls
+
 // writeUnderLock stalls virtual time: it waits for a lock that is held during a write to a faulty disk.
 func writeUnderLock(t *testing.T, fault func(*Disk), writer, waiter sync.Locker) {
-	disk := NewDisk()
+	disk := stalls.NewDisk()
 	ballast, err := filesystem.OpenBallast(filesystem.BallastOptions{FS: disk, Path: "ballast", Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +62,7 @@ func TestStallsAreResolvedOrFail(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if os.Getenv(childVariable) != "" {
-				InSubprocess(t, func() { synctest.Test(t, c.run) })
+				stalls.InSubprocess(t, func() { synctest.Test(t, c.run) })
 				return
 			}
 			if out, err := runChild(t); !strings.Contains(out, c.want) || (err == nil) != (c.want == "PASS") {

@@ -4,13 +4,20 @@ import (
 	"reflect"
 	"sync"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// diskWaiters holds a channel for each goroutine that is waiting for a disk. Closing it unblocks that disk.
-var diskWaiters = struct {
-	mu  sync.Mutex
-	all map[chan struct{}]bool
-}{all: map[chan struct{}]bool{}}
+// Stalls resolves the stalls of virtual time that its disks cause. The zero value is ready, and it is safe for
+// concurrent use.
+type Stalls struct {
+	mu sync.Mutex
+	// waiters holds a channel for each goroutine that is waiting for a disk. Closing it unblocks that disk.
+	waiters map[chan struct{}]bool
+}
+
+// NewDisk returns an empty disk that InSubprocess can unblock.
+func (s *Stalls) NewDisk() *Disk { return s.newDisk(vfs.NewCrashableMem()) }
 
 // block waits until timeout or done is ready, or the disk is unblocked. Either channel may be nil.
 func (d *Disk) block(timeout <-chan time.Time, done <-chan struct{}) {
@@ -21,9 +28,12 @@ func (d *Disk) block(timeout <-chan time.Time, done <-chan struct{}) {
 		return
 	}
 	unblocked := make(chan struct{})
-	diskWaiters.mu.Lock()
-	diskWaiters.all[unblocked] = true
-	diskWaiters.mu.Unlock()
+	d.stalls.mu.Lock()
+	if d.stalls.waiters == nil {
+		d.stalls.waiters = map[chan struct{}]bool{}
+	}
+	d.stalls.waiters[unblocked] = true
+	d.stalls.mu.Unlock()
 	select {
 	case <-timeout:
 	case <-done:
@@ -32,21 +42,21 @@ func (d *Disk) block(timeout <-chan time.Time, done <-chan struct{}) {
 		d.unblockedAt = time.Now()
 		d.mu.Unlock()
 	}
-	diskWaiters.mu.Lock()
-	defer diskWaiters.mu.Unlock()
-	delete(diskWaiters.all, unblocked)
+	d.stalls.mu.Lock()
+	defer d.stalls.mu.Unlock()
+	delete(d.stalls.waiters, unblocked)
 }
 
 // unblockDisks suspends the faults of every disk that a goroutine is waiting for, until virtual time advances. It
 // reports whether there was such a disk, and is called from outside the bubble.
-func unblockDisks() bool {
-	diskWaiters.mu.Lock()
-	defer diskWaiters.mu.Unlock()
-	found := len(diskWaiters.all) > 0
-	for c := range diskWaiters.all {
+func (s *Stalls) unblockDisks() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	found := len(s.waiters) > 0
+	for c := range s.waiters {
 		closeFromOutside(c)
 	}
-	clear(diskWaiters.all)
+	clear(s.waiters)
 	return found
 }
 
