@@ -37,7 +37,7 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 	for _, j := range jobs {
 		job := explain.Job{Recipients: j.Recipients, Site: j.Lane.Site}
 		if j.Ticket != nil {
-			job.Delegated = j.Ticket.Subject + ": " + j.Ticket.Reason
+			job.Delegated = j.Ticket.String()
 		}
 		c.Jobs = append(c.Jobs, job)
 	}

@@ -113,7 +113,7 @@ func (p *preparation) reportUnrouted(ended []sorting.Ended) {
 		for i, v := range unroutedVerdicts(e.List) {
 			report.Verdicts = append(report.Verdicts, delegation.NewVerdict(&v, e.List[i].Decision.DependsOnNode()))
 		}
-		p.session.Ask(delegation.Step{Action: delegation.Record, Report: report})
+		p.session.Request(delegation.Step{Action: delegation.Record, Report: report})
 	}
 }
 
@@ -125,7 +125,7 @@ func (p *preparation) reportExpansions(list []sorting.One) {
 		step.Expansions = append(step.Expansions, delegation.Expansion{Recipient: x.N, Router: d.Router, Reply: d.Reply, Into: d.Into, Handling: d.Handling})
 	}
 	if len(list) > 0 {
-		p.session.Ask(step)
+		p.session.Request(step)
 	}
 }
 

@@ -210,10 +210,14 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 // newJob returns a job for the message, without recipients.
 func (p *preparation) newJob() window.Job {
 	a := &p.m.Accepted
-	return window.Job{
+	job := window.Job{
 		Key: p.key, Application: a.Owner(), Sender: a.Envelope.From.String(), Priority: a.Envelope.Priority, Accepted: p.m.At,
-		Deadline: p.deadline, Routed: window.Routed{Span: p.span, At: time.Now()}, Suspicion: p.suspicion, Session: p.session,
+		Deadline: p.deadline, Routed: window.Routed{Span: p.span, At: time.Now()}, Suspicion: p.suspicion,
 	}
+	if p.session != nil {
+		job.Session = p.session
+	}
+	return job
 }
 
 // siteOf returns the destination of a group of recipients.

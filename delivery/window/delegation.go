@@ -1,6 +1,23 @@
 package window
 
-import "slices"
+import (
+	"context"
+	"slices"
+)
+
+// Ticket is the failure for which other nodes carry out a job. Workers expect a *delegation.Ticket.
+type Ticket interface {
+	// String describes the failure.
+	String() string
+	// IsPublic reports whether a third party may be at fault.
+	IsPublic() bool
+}
+
+// Session is another node's request to carry out a job. Workers expect a *delegation.Session.
+type Session interface {
+	// Context returns a context that is canceled when the request ends.
+	Context() context.Context
+}
 
 // acquireDelegatorLocked takes a slot for a worker that passes jobs to other nodes. These slots are counted apart
 // from connections: two nodes that wait for each other must still be able to connect. Third parties, thousands of

@@ -5,7 +5,6 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/mail"
@@ -52,8 +51,8 @@ type Job struct {
 	// Suspicion says whether the message may have crashed other processes.
 	Suspicion queue.Suspicion
 	// Ticket is set if other nodes are to carry out the job. Session is set if this node does so for another one.
-	Ticket  *delegation.Ticket
-	Session *delegation.Session
+	Ticket  Ticket
+	Session Session
 	// Lane is set by Add.
 	Lane *Lane
 	// since is when the job started waiting, and arrived is when it entered this lane.

@@ -176,7 +176,7 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 func (w *Window) assignLocked(j *Job, s *site.Site) *Lane {
 	l := w.lanes[s.Key()]
 	if l == nil {
-		l = &Lane{Site: s, delegates: j.Ticket != nil, public: j.Ticket != nil && j.Ticket.Public}
+		l = &Lane{Site: s, delegates: j.Ticket != nil, public: j.Ticket != nil && j.Ticket.IsPublic()}
 		w.lanes[s.Key()] = l
 	}
 	j.Lane, j.arrived = l, w.now()

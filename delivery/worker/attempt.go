@@ -173,7 +173,7 @@ func (a *Attempt) Facts(i int) *policy.Facts {
 func (a *Attempt) beginClaim() {
 	a.proposed = true
 	if a.session != nil {
-		a.claimErr = a.askForClaim()
+		a.claimErr = a.requestClaim()
 		return
 	}
 	_, a.claimSpan = a.ChildSpan(a.pool.o.Records, "queue.claim")
@@ -216,7 +216,7 @@ func (a *Attempt) fencingCheck() error {
 		return err
 	}
 	if a.session != nil {
-		return a.askForPermit()
+		return a.requestPermit()
 	}
 	if !a.pool.o.Dispatcher.MayDeliver(a.leader) {
 		return unhealthyStoreError{}

@@ -81,7 +81,7 @@ func (d *delegatedJob) converse(helper string, recipients []uint32) ending {
 
 // reason says why this node does not deliver the job itself.
 func (c *conversation) reason() string {
-	text := c.job.Ticket.Subject + ": " + c.job.Ticket.Reason
+	text := c.ticket.String()
 	return strings.ToValidUTF8(text[:min(len(text), maxReason)], "")
 }
 
@@ -100,7 +100,7 @@ func (c *conversation) exchange(client *delegation.Client) ending {
 			c.span.SetStatus(codes.Error, err.Error())
 			return helperUnreachable
 		}
-		answer = c.answer(&step)
+		answer = c.serveStep(&step)
 		if end, ended := c.endingAfter(step.Action, deadline); ended {
 			client.End(c.workCtx, answer)
 			return end
@@ -129,8 +129,8 @@ func (c *conversation) endingAfter(action delegation.Action, deadline time.Time)
 	return helperUnavailable, c.o.Now().After(deadline)
 }
 
-// answer carries out one step of the helper.
-func (c *conversation) answer(step *delegation.Step) delegation.Answer {
+// serveStep carries out one step of the helper.
+func (c *conversation) serveStep(step *delegation.Step) delegation.Answer {
 	switch step.Action {
 	case delegation.Claim:
 		return delegation.Answer{OK: c.claim(step)}
@@ -210,7 +210,7 @@ func (c *conversation) record(step *delegation.Step) bool {
 			v.Kind = event.ErrorNone // the helper's internal error must not delay the next helper
 		case report.Verdicts[i].DependsOnNode || c.isDisputed(v):
 			result := delegation.Result{Stage: report.Stage, Verdict: *v}
-			if report.Stage < c.job.Ticket.Stage { // this node has got past that stage
+			if report.Stage < c.ticket.Stage { // this node has got past that stage
 				result.Verdict.What = outcome.Deferred
 			}
 			c.failures[v.Recipient] = append(c.failures[v.Recipient], nodeFailure{Result: result, node: c.helper.Node, record: &late})

@@ -61,6 +61,7 @@ func recipientsOf(verdicts []outcome.Verdict) []uint32 {
 type delegatedJob struct {
 	*Pool
 	job    *window.Job
+	ticket *delegation.Ticket
 	leader *queue.Leader
 	m      *state.Message
 	// task is what each helper is given, apart from the recipients. targets holds this node's own route, if any.
@@ -108,12 +109,12 @@ func (p *Pool) runDelegated(j *window.Job) {
 		return
 	}
 	d := delegatedJob{
-		Pool: p, job: j, leader: a.leader, m: a.Message, open: a.recipients, failures: map[uint32][]nodeFailure{},
+		Pool: p, job: j, ticket: j.Ticket.(*delegation.Ticket), leader: a.leader, m: a.Message, open: a.recipients, failures: map[uint32][]nodeFailure{},
 		task: delegation.Task{ID: j.ID, Term: j.Office.Term, Hosts: a.Message.Hosts},
 	}
-	for _, v := range j.Ticket.Verdicts {
-		result := delegation.Result{Stage: j.Ticket.Stage, Verdict: v}
-		d.failures[v.Recipient] = []nodeFailure{{Result: result, node: p.o.Process.Node, record: &j.Ticket.Record}}
+	for _, v := range d.ticket.Verdicts {
+		result := delegation.Result{Stage: d.ticket.Stage, Verdict: v}
+		d.failures[v.Recipient] = []nodeFailure{{Result: result, node: p.o.Process.Node, record: &d.ticket.Record}}
 	}
 	d.run()
 	p.o.Window.Done(j, p.toLocalTime(d.leader, d.again))
@@ -127,11 +128,11 @@ func (d *delegatedJob) run() {
 	}
 	helpers, missing := d.o.Queue.Helpers(d.leader.Shard())
 	d.unreachable = missing
-	if i := slices.Index(helpers, d.o.Delegation.Causes.Helper(d.job.Ticket.Cause)); i > 0 {
+	if i := slices.Index(helpers, d.o.Delegation.Causes.Helper(d.ticket.Cause)); i > 0 {
 		helpers = slices.Concat(helpers[i:], helpers[:i])
 	}
 	for _, helper := range helpers {
-		if !d.ask(helper) || len(d.open) == 0 {
+		if !d.tryHelper(helper) || len(d.open) == 0 {
 			return
 		}
 	}
@@ -141,7 +142,7 @@ func (d *delegatedJob) run() {
 // describeRoute adds this node's router and TLS requirements to the task. It returns false if the job's recipients
 // must be routed again.
 func (d *delegatedJob) describeRoute() bool {
-	if d.job.Ticket.Stage == delegation.Routing {
+	if d.ticket.Stage == delegation.Routing {
 		return true
 	}
 	places := d.o.Delegation.Route(d.workCtx, d.leader, d.m, d.open)
@@ -160,8 +161,8 @@ func (d *delegatedJob) describeRoute() bool {
 	return true
 }
 
-// ask lets one helper try the open recipients. It returns false if the job must end without asking the others.
-func (d *delegatedJob) ask(helper string) bool {
+// tryHelper lets one helper try the open recipients. It returns false if the job must end without asking the others.
+func (d *delegatedJob) tryHelper(helper string) bool {
 	const maxFruitless = 3 // a helper may need several transactions, or return a recipient untried
 	for fruitless := 0; fruitless < maxFruitless; {
 		untried := d.untriedBy(helper)
@@ -222,7 +223,7 @@ func (d *delegatedJob) markHelped(helper string, recipient uint32) {
 		return
 	}
 	d.helped = true
-	if f := d.job.Ticket.Failure; d.o.Delegation.Causes.Helped(f, helper) {
+	if f := d.ticket.Failure; d.o.Delegation.Causes.Helped(f, helper) {
 		d.o.Delegation.Started(f, d.targets)
 	}
 }
@@ -230,7 +231,7 @@ func (d *delegatedJob) markHelped(helper string, recipient uint32) {
 // recordFailures records an outcome for each recipient that no node has delivered.
 func (d *delegatedJob) recordFailures() {
 	now := d.leader.Now()
-	usual := d.o.Delegation.Causes.Helper(d.job.Ticket.Cause)
+	usual := d.o.Delegation.Causes.Helper(d.ticket.Cause)
 	lost := usual != "" && d.unreachable && len(d.untriedBy(usual)) > 0
 	chosen := map[*delegation.Recorder][]outcome.Verdict{}
 	for _, n := range d.open {
@@ -244,7 +245,7 @@ func (d *delegatedJob) recordFailures() {
 			results[i] = failures[i].Result
 		}
 		alone := len(failures) == 1 && d.unreachable
-		complete := d.job.Ticket.Verdicts != nil && !d.undecided && !alone
+		complete := d.ticket.Verdicts != nil && !d.undecided && !alone
 		i, v := delegation.Decide(results, complete, &d.m.Recipients[n], now)
 		if v.What == outcome.Deferred && (lost || d.undecided || failures[i].node != d.o.Process.Node) {
 			v.Soon = true // nothing on this node would notice the recovery
@@ -252,9 +253,9 @@ func (d *delegatedJob) recordFailures() {
 		chosen[failures[i].record] = append(chosen[failures[i].record], v)
 	}
 	if lost {
-		d.o.Delegation.Causes.HelperLost(d.job.Ticket.Cause)
+		d.o.Delegation.Causes.HelperLost(d.ticket.Cause)
 	} else if d.failedAlike() {
-		d.o.Delegation.Causes.FailedEverywhere(d.job.Ticket.Failure)
+		d.o.Delegation.Causes.FailedEverywhere(d.ticket.Failure)
 	}
 	for record, verdicts := range chosen {
 		d.dueAt((*record)(verdicts))
@@ -265,7 +266,7 @@ func (d *delegatedJob) recordFailures() {
 func (d *delegatedJob) failedAlike() bool {
 	for _, n := range d.open {
 		for _, f := range d.failures[n] {
-			if f.Stage > d.job.Ticket.Stage || f.Verdict.What == outcome.Failed {
+			if f.Stage > d.ticket.Stage || f.Verdict.What == outcome.Failed {
 				return false
 			}
 		}

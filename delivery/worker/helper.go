@@ -25,7 +25,7 @@ const (
 
 // newHelperAttempt returns an attempt for a job of another node's shard, or nil if its session has ended.
 func (p *Pool) newHelperAttempt(j *window.Job) *Attempt {
-	s := j.Session
+	s := j.Session.(*delegation.Session)
 	if s.Context().Err() != nil {
 		return nil
 	}
@@ -42,21 +42,21 @@ func (p *Pool) isCurrent(j *window.Job) bool {
 	return p.o.Dispatcher.Office(j.Office) != nil
 }
 
-// askForClaim asks the leader to claim the attempt's recipients.
-func (a *Attempt) askForClaim() error {
+// requestClaim asks the leader to claim the attempt's recipients.
+func (a *Attempt) requestClaim() error {
 	a.sessionAttempt = a.session.NextAttempt()
 	step := delegation.Step{Action: delegation.Claim, Attempt: a.sessionAttempt, Recipients: a.recipients, Report: delegation.Report{By: a.By}}
-	if !a.session.Ask(step).OK {
+	if !a.session.Request(step).OK {
 		return queue.ErrStale
 	}
 	return nil
 }
 
-// askForPermit returns nil if the leader has just permitted the final dot.
-func (a *Attempt) askForPermit() error {
+// requestPermit returns nil if the leader has just permitted the final dot.
+func (a *Attempt) requestPermit() error {
 	for range maxPermitRequests {
 		asked := time.Now()
-		answer := a.session.Ask(delegation.Step{Action: delegation.Permit, Attempt: a.sessionAttempt, Recipients: a.recipients})
+		answer := a.session.Request(delegation.Step{Action: delegation.Permit, Attempt: a.sessionAttempt, Recipients: a.recipients})
 		if !answer.OK {
 			break
 		}
@@ -87,7 +87,7 @@ func (a *Attempt) reportToLeader(verdicts []outcome.Verdict) {
 		defer close(recorded)
 		a.recordDelivered(verdicts)
 	})
-	answer := a.session.Ask(delegation.Step{Action: delegation.Record, Attempt: a.sessionAttempt, Report: report})
+	answer := a.session.Request(delegation.Step{Action: delegation.Record, Attempt: a.sessionAttempt, Report: report})
 	switch {
 	case !late.Stop():
 		<-recorded

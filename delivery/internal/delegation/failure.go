@@ -103,6 +103,12 @@ type Failure struct {
 	Check func(context.Context) bool
 }
 
+// String returns the subject and the reason.
+func (f *Failure) String() string { return f.Subject + ": " + f.Reason }
+
+// IsPublic returns f.Public.
+func (f *Failure) IsPublic() bool { return f.Public }
+
 // Ticket marks a job of the leader that helpers are to carry out.
 type Ticket struct {
 	Failure

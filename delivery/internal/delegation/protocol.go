@@ -62,11 +62,13 @@ type Action string
 const (
 	// None means that the helper is still working.
 	None Action = ""
-	// Claim starts an attempt, and Permit asks for permission to send its final dot.
-	Claim  Action = "claim"
+	// Claim starts an attempt.
+	Claim Action = "claim"
+	// Permit asks for permission to send the final dot.
 	Permit Action = "permit"
-	// Record and Expand report outcomes and alias expansions.
+	// Record reports outcomes.
 	Record Action = "record"
+	// Expand reports alias expansions.
 	Expand Action = "expand"
 
 	// Finished, like the following actions, is the last step. Recipients without an outcome were not tried.

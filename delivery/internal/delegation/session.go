@@ -49,8 +49,8 @@ func (s *Session) Context() context.Context { return s.ctx }
 // NextAttempt returns a new value for Step.Attempt.
 func (s *Session) NextAttempt() int { return int(s.attempts.Add(1)) }
 
-// Ask passes a step to the leader and returns its answer, which is not OK if the delegation ends first.
-func (s *Session) Ask(step Step) Answer {
+// Request passes a step to the leader and returns its answer, which is not OK if the delegation ends first.
+func (s *Session) Request(step Step) Answer {
 	pending := pendingStep{Step: step, answer: make(chan Answer, 1)}
 	select {
 	case s.steps <- pending:
@@ -147,7 +147,7 @@ func (v *Server) start(r request) bool {
 	s.expiry = time.AfterFunc(sessionTTL, s.cancel)
 	v.sessions[r.Session] = s
 	v.running.Go(func() {
-		s.Ask(Step{Action: v.work(s)})
+		s.Request(Step{Action: v.work(s)})
 		s.cancel()
 		v.mu.Lock()
 		defer v.mu.Unlock()
