@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"cel.dev/cel-go/common/ast"
 
@@ -12,10 +11,7 @@ import (
 )
 
 // configuredRoots lists the identifiers under which declareNames makes the configuration available.
-var configuredRoots = []string{"env", "lookups", "lists", "nets", "hostname", "zone"}
-
-// emptyEnv returns an environment without any configured names.
-var emptyEnv = sync.OnceValues(func() (*Env, error) { return New(Names{}) })
+var configuredRoots = []string{"env", "lookups", "lists", "nets", "hostname", "hostnames", "zone"}
 
 // BeyondMessageError reports that an expression uses something other than the message.
 type BeyondMessageError struct{ What string }
@@ -27,7 +23,7 @@ func (e *BeyondMessageError) Error() string { return "the expression uses " + e.
 // whichever Env it is compiled. The error is a *BeyondMessageError or a CompileErrors. It does not depend on the
 // configuration, so it cannot reveal which names exist.
 func CheckMessageOnly(expr string) error {
-	env, err := emptyEnv()
+	env, err := New(Names{})
 	if err != nil {
 		return err
 	}
