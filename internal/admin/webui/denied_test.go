@@ -36,7 +36,7 @@ func TestDeniedActionsAndFailedLoginsAreRecorded(t *testing.T) {
 		}
 		v.Handler().ServeHTTP(httptest.NewRecorder(), r)
 	}
-	want := recorded{"lena|queue remove||operator", "lena|site suspend|x.example|operator", "lena|cluster config confirm||admin", "192.0.2.1|ann"}
+	want := recorded{"lena|queue remove||operator", "lena|site suspend|x.example|operator", "lena|cluster config confirm||admin", "192.0.2.1|(unknown user)"}
 	if !slices.Equal(got, want) {
 		t.Errorf("records = %q, want %q", got, want)
 	}

@@ -148,9 +148,11 @@ type Options struct {
 type Authenticator struct {
 	o Options
 
-	mu sync.Mutex // guards proofs
+	mu sync.Mutex // guards the fields below
 	// proofs records when each credential fingerprint was last confirmed.
 	proofs map[string]time.Time
+	// loggedIn holds the folded names with which users have logged in by password on this node.
+	loggedIn map[string]bool
 }
 
 // New returns a Authenticator with the given login methods.

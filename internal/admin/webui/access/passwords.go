@@ -172,6 +172,7 @@ func (a *Authenticator) Login(w http.ResponseWriter, r *http.Request, name, pass
 	case a.o.Roles.permissions(t).IsZero():
 		err = ErrNoRole
 	default:
+		a.addLoggedIn(name)
 		a.startSession(w, r, t, "password")
 		return nil
 	}
@@ -184,7 +185,7 @@ const unknownUser = "(unknown user)"
 
 // RecordedName returns the name to log and record for a failed login. People type their password into the name
 // field, so that is unknownUser unless the name has a role, is in the password file, has been revoked or has logged
-// in through a backend that fingerprints its users.
+// in before.
 func (a *Authenticator) RecordedName(typed string) string {
 	namesUser := func(entry string) bool { return entry != "*" && ticket{Name: typed}.matches(entry) }
 	if slices.ContainsFunc(a.o.Roles.entries(), namesUser) || a.isBlocked(typed) {
@@ -198,7 +199,25 @@ func (a *Authenticator) RecordedName(typed string) string {
 	if a.o.Fingerprint != nil && a.o.Fingerprint(typed) != "" {
 		return typed
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.loggedIn[login.Fold(typed)] {
+		return typed
+	}
 	return unknownUser
+}
+
+// maxLoggedIn is the size at which Authenticator.loggedIn is cleared.
+const maxLoggedIn = 10_000
+
+// addLoggedIn records that a name exists.
+func (a *Authenticator) addLoggedIn(name string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.loggedIn == nil || len(a.loggedIn) >= maxLoggedIn {
+		a.loggedIn = map[string]bool{}
+	}
+	a.loggedIn[login.Fold(name)] = true
 }
 
 // checkPassword verifies a password against the file, and then against the other backends. The ticket has no
