@@ -17,11 +17,11 @@ func TestRollbacksAreFoundInAuditLog(t *testing.T) {
 	h := open(t)
 	s := h.withAudit()
 	pushed := &api.PushAnswer{Pushed: api.Pushed{Number: 5}}
-	s.auditRequest(t.Context(), procedures["ConfigurationPush"], api.PushRequest{Text: "a", ConfirmSeconds: 60}, pushed, nil)
-	s.auditRequest(t.Context(), procedures["ConfigurationConfirm"], api.ConfirmRequest{Number: 5}, &api.Unconfirmed{Number: 5}, nil)
-	s.auditRequest(t.Context(), procedures["ConfigurationPush"], api.PushRequest{Number: 3, Force: true}, pushed, nil)
-	s.auditRequest(t.Context(), procedures["ConfigurationConfirm"], api.ConfirmRequest{Rollback: true}, &api.Unconfirmed{Number: 5, RollbackReason: "requested"}, nil)
-	s.auditRequest(t.Context(), procedures["ConfigurationConfirm"], api.ConfirmRequest{Rollback: true}, nil, errNoConfigurations)
+	s.auditRequest(t.Context(), procedureAt("ConfigurationPush"), api.PushRequest{Text: "a", ConfirmSeconds: 60}, pushed, nil)
+	s.auditRequest(t.Context(), procedureAt("ConfigurationConfirm"), api.ConfirmRequest{Number: 5}, &api.Unconfirmed{Number: 5}, nil)
+	s.auditRequest(t.Context(), procedureAt("ConfigurationPush"), api.PushRequest{Number: 3, Force: true}, pushed, nil)
+	s.auditRequest(t.Context(), procedureAt("ConfigurationConfirm"), api.ConfirmRequest{Rollback: true}, &api.Unconfirmed{Number: 5, RollbackReason: "requested"}, nil)
+	s.auditRequest(t.Context(), procedureAt("ConfigurationConfirm"), api.ConfirmRequest{Rollback: true}, nil, errNoConfigurations)
 	for _, words := range []string{"rollback", "rolled back", "cluster config back"} {
 		found, err := s.auditList(t.Context(), &api.AuditRequest{Query: words})
 		if err != nil {
@@ -78,7 +78,7 @@ func TestDeniedConfigurationCommandsAreNamed(t *testing.T) {
 }
 
 func TestAuditUsesDocumentedRoleNames(t *testing.T) {
-	if a := describeRequest(procedures["AccessGrant"], []byte(`{"name":"ann","role":"look"}`)); a.Arguments != "role viewer" {
+	if a := describeRequest(procedureAt("AccessGrant"), []byte(`{"name":"ann","role":"look"}`)); a.Arguments != "role viewer" {
 		t.Errorf("details = %q, want role viewer", a.Arguments)
 	}
 }

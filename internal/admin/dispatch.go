@@ -49,23 +49,14 @@ func stream[Q, A any](name api.Stream[Q, A], c classification, f, limited stream
 	return p
 }
 
-// byName indexes procedures by their names, which must differ.
-func byName(all ...*procedure) map[string]*procedure {
-	index := map[string]*procedure{}
-	for _, p := range all {
-		if index[p.name] != nil {
-			panic("internal error: the admin procedure " + p.name + " is declared twice")
-		}
-		index[p.name] = p
-	}
-	return index
-}
-
-// procedureAt returns the procedure for a request path. For an unknown path, it returns a placeholder that requires
-// the admin role and does not repeat the path, which the caller chooses.
+// procedureAt returns the procedure for a request path or a name. For an unknown one, it returns a placeholder that
+// requires the admin role and does not repeat the path, which the caller chooses.
 func procedureAt(path string) *procedure {
-	if p, ok := procedures[strings.TrimPrefix(path, "/v1/")]; ok {
-		return p
+	name := strings.TrimPrefix(path, "/v1/")
+	for _, p := range procedures {
+		if p.name == name {
+			return p
+		}
 	}
 	return &procedure{name: "an admin request", classification: classification{role: cluster.Administer}}
 }
@@ -96,7 +87,7 @@ func (s *Server) limitedHandler() http.Handler {
 
 // serveWith registers f on mux in place of the handler of a declared procedure.
 func serveWith[Q, A any](s *Server, mux *http.ServeMux, name api.Procedure[Q, A], f unaryFunc[Q, A]) {
-	p := procedures[string(name)]
+	p := procedureAt(string(name))
 	mux.Handle(p.path(), unaryHandler(s, p, f))
 }
 

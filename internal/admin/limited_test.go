@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -122,7 +121,12 @@ func TestLimitedUsersAreIsolated(t *testing.T) {
 	h.bounce = func(id mail.MessageID) error {
 		return h.queue.Operate(t.Context(), queue.ActRemove, id, "ann", "bounced")
 	}
-	handler, methods := h.server.authorize(h.server.Handler(), nil), slices.Sorted(maps.Keys(procedures))
+	handler := h.server.authorize(h.server.Handler(), nil)
+	var methods []string
+	for _, p := range procedures {
+		methods = append(methods, p.name)
+	}
+	slices.Sort(methods)
 	viewer, operator := api.Permissions{View: []string{"shop"}}, api.Permissions{Operate: []string{"shop"}}
 	operator.Allow(api.Privileges, operator.Operate)
 	own := h.addMail(t, "shop")
@@ -198,7 +202,7 @@ func checkExercised(t *testing.T, methods []string, responses map[string]string)
 	t.Helper()
 	evidence := regexp.MustCompile(`(?s)^200 .*(shop|"id":"|"(total|messages|changed)":[1-9])`)
 	for _, method := range methods {
-		isOpen := procedures[method].limited != nil
+		isOpen := procedureAt(method).limited != nil
 		exercised := false
 		for request, text := range responses {
 			exercised = exercised || strings.HasPrefix(request, method+" ") && evidence.MatchString(text)

@@ -77,7 +77,8 @@ func TestEveryProcedureNeedsARole(t *testing.T) {
 			t.Errorf("the role of %s = %q, want the viewer role", method, procedureAt("/v1/"+method).role)
 		}
 	}
-	for method := range procedures {
+	for _, p := range procedures {
+		method := p.name
 		r, _ := http.NewRequest(http.MethodPost, "/v1/"+method, nil)
 		if _, pattern := mux.Handler(r); pattern == "" {
 			t.Errorf("%s is classified, but has no handler", method)

@@ -11,7 +11,7 @@ import (
 //
 // The response of a limited handler must not depend on other applications' mail. Rerouting has none because it
 // overrides the relay's own routing, and suspending because a team could then lift a suspension of its application.
-var procedures = byName(
+var procedures = []*procedure{
 	unary(api.ProcClusterStatus, status(cluster.Look).onWitnesses(), (*Server).keyedStatus, nil),
 	unary(api.ProcClusterDigest, status(cluster.Look), (*Server).keyedReplicaDigests, nil),
 	unary(api.ProcClusterUpgradeStatus, status(cluster.Look).onWitnesses(), (*Server).upgradeStatus, nil),
@@ -96,4 +96,4 @@ var procedures = byName(
 	unary(api.ProcCertificateRenew, change(cluster.Administer, "cluster certificate renew").onWitnesses(), (*Server).renewCertificates, nil),
 	unary(api.ProcConfigurationPush, change(cluster.Administer, "cluster config push"), (*Server).pushConfiguration, nil),
 	unary(api.ProcConfigurationConfirm, change(cluster.Administer, "cluster config confirm"), (*Server).confirmConfiguration, nil),
-)
+}

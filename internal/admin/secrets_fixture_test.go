@@ -244,7 +244,7 @@ func (n *plantedNode) user(t *testing.T, role string, applications ...string) re
 		return response.StatusCode, string(text), err
 	}
 	wait(t, func() bool {
-		status, _, _ := post(procedures[string(api.ProcQueueCount)], "application/json", []byte("{}"))
+		status, _, _ := post(procedureAt(string(api.ProcQueueCount)), "application/json", []byte("{}"))
 		return status == http.StatusOK
 	})
 	return func(p *procedure, request map[string]any) (int, string) {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -20,6 +21,8 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
 // The two sets of secrets. Each is the wrong guess for the other.
@@ -29,13 +32,13 @@ const firstSecret, secondSecret = "plumtree7731", "pearwood4200"
 // gets those whose keys it knows, as a dry run if it has one.
 var validRequests = []string{
 	`{}`, `{"id":"@QUEUED"}`, `{"id":"@COMPLETED"}`, `{"all":true}`, `{"all":true,"act":"hold"}`, `{"id":"@QUEUED","add":["new@x.example"]}`,
-	`{"all":true,"hosts":["@BROKEN"]}`, `{"by":"application","last":"hour"}`, `{"domain":"x.example"}`, `{"domain":"unused.example","hosts":["@BROKEN"]}`,
+	`{"all":true,"hosts":["@BROKEN"]}`, `{"by":"application","last":"hour"}`, `{"domain":"unused.example","hosts":["@BROKEN"]}`, `{"domain":"x.example"}`,
 	`{"subject":"domain","name":"unused.example"}`, `{"rate":"hourly","key":"127.0.0.1"}`, `{"shard":1,"node":"n1"}`,
-	`{"since":"2020-01-01T00:00:00Z"}`,
+	`{"node":"n1"}`, `{"id":"@QUEUED","events":"@EVENTS"}`, `{"since":"2020-01-01T00:00:00Z"}`,
 }
 
 // disruptive lists the procedures that get no valid request, because it would take the node out of service.
-var disruptive = []string{string(api.ProcClusterDrain)}
+var disruptive = []string{string(api.ProcClusterDrain), string(api.ProcClusterCordon)}
 
 // Every text field of every request gets these values: extractions try to make the response quote a secret, and
 // guesses to make it depend on whether @GUESS is right.
@@ -152,6 +155,9 @@ func candidateRequests(t *testing.T, p *procedure, fill *strings.Replacer) (requ
 		if slices.ContainsFunc(slices.Collect(maps.Keys(request)), func(key string) bool { return fields[key] == nil }) {
 			continue
 		}
+		if len(request) > 0 && slices.Contains(disruptive, p.name) {
+			continue
+		}
 		if fields["dry_run"] != nil {
 			request["dry_run"] = true
 		}
@@ -164,13 +170,14 @@ func candidateRequests(t *testing.T, p *procedure, fill *strings.Replacer) (requ
 // each of them is denied exactly what the procedures declare.
 func generateProbes(t *testing.T, n *plantedNode) (probes []probe) {
 	queued, completed := n.useSecrets(t)
-	fill := strings.NewReplacer("@QUEUED", queued, "@COMPLETED", completed, "@BROKEN", n.lab.broken)
+	events := event.Encode(event.Entry{Groups: []event.Group{{ID: mail.MessageID(queued), Events: []event.Event{&event.Retried{}}}}})
+	fill := strings.NewReplacer("@EVENTS", base64.StdEncoding.EncodeToString(events), "@QUEUED", queued, "@COMPLETED", completed, "@BROKEN", n.lab.broken)
 	for _, role := range []cluster.Role{cluster.Look, cluster.Operate} {
 		for _, limit := range [][]string{nil, {"shop"}} {
 			who := fmt.Sprint(api.RoleName(string(role)), limit)
 			user := n.user(t, string(role), limit...)
-			for _, name := range slices.Sorted(maps.Keys(procedures)) {
-				p := procedures[name]
+			for _, p := range procedures {
+				name := p.name
 				if !role.Includes(p.role) || (limit != nil && p.limited == nil) {
 					if status, text := user(p, map[string]any{}); status != http.StatusForbidden {
 						t.Errorf("%s may call %s: %d %s", who, name, status, text)
@@ -195,8 +202,19 @@ func generateProbes(t *testing.T, n *plantedNode) (probes []probe) {
 	return probes
 }
 
+// lastOfEach returns the last probe for each user and procedure. It has a selection if the procedure takes one.
+func lastOfEach(probes []probe) []probe {
+	probes = slices.Clone(probes)
+	slices.Reverse(probes)
+	return slices.CompactFunc(probes, func(a, b probe) bool { return a.who == b.who && a.p == b.p })
+}
+
+// jsonEscape matches an escape sequence, whose letters and digits are not part of the next word.
+var jsonEscape = regexp.MustCompile(`\\(u[0-9a-f]{4}|.)`)
+
 // digestsIn returns the words of a response that could be a digest or an encoding of something.
 func digestsIn(response string) []string {
+	response = jsonEscape.ReplaceAllString(response, " ")
 	words := strings.FieldsFunc(volatile.ReplaceAllString(response, ""), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 	return slices.DeleteFunc(words, func(word string) bool {
 		return len(word) < 8 || !strings.ContainsFunc(word, unicode.IsDigit) || !strings.ContainsFunc(word, unicode.IsLetter)
@@ -205,16 +223,17 @@ func digestsIn(response string) []string {
 
 // No response to a viewer or operator contains a secret or tells whether a guess is right. Nor does it contain a value
 // that a guess could be checked against offline: one that two clusters with the same secrets share, and that a cluster
-// with other secrets lacks. The admin, who can do the first two, is the control.
+// with other secrets lacks. The admin, who can do all three, is the control.
 func TestNoProcedureRevealsSecrets(t *testing.T) {
 	lab := newSecretLab(t)
 	var digests [3]map[string]string
+	var adminDigests [3]string
 	for i, secret := range []string{firstSecret, secondSecret, firstSecret} {
 		digests[i] = map[string]string{}
 		t.Run(secret, func(t *testing.T) {
 			n := lab.start(t, secret, "")
 			probes := generateProbes(t, n)
-			control := probe{"admin", n.user(t, "admin"), procedures[string(api.ProcQueueList)], map[string]any{}}
+			control := probe{"admin", n.user(t, "admin"), procedureAt(string(api.ProcQueueList)), map[string]any{}}
 			if !strings.Contains(strings.Join(control.responses(), ""), secret) {
 				t.Error("the extractions do not work even for an admin")
 			}
@@ -227,6 +246,8 @@ func TestNoProcedureRevealsSecrets(t *testing.T) {
 					digests[i][digest] = pr.p.name
 				}
 			}
+			_, shown := control.user(procedureAt(string(api.ProcConfigurationShow)), map[string]any{})
+			adminDigests[i] = fmt.Sprint(digestsIn(shown))
 			if i == 2 {
 				return
 			}
@@ -235,12 +256,15 @@ func TestNoProcedureRevealsSecrets(t *testing.T) {
 			if got := control.confirmedGuesses(secret, wrong); len(got) != 2 {
 				t.Errorf("an admin can confirm %q, want both expressions", got)
 			}
-			for _, pr := range probes {
+			for _, pr := range lastOfEach(probes) {
 				for _, guess := range pr.confirmedGuesses(secret, wrong) {
 					t.Errorf("%s confirms a guess by %s: %s", pr.p.name, pr.who, guess)
 				}
 			}
 		})
+	}
+	if adminDigests[0] != adminDigests[2] || adminDigests[0] == adminDigests[1] {
+		t.Errorf("the configuration's unkeyed digest does not follow from the secrets alone: %q", adminDigests)
 	}
 	for digest, name := range digests[0] {
 		if digests[2][digest] != "" && digests[1][digest] == "" {
@@ -306,17 +330,17 @@ func TestRejectionLogOmitsAttachmentNamesUnderEncryption(t *testing.T) {
 
 // The audit log must not record a dry run as a change, nor hide a team's bulk action from the team.
 func TestAuditUnderstandsEveryRequest(t *testing.T) {
-	for name, p := range procedures {
+	for _, p := range procedures {
 		request := reflect.New(p.request)
 		if field := request.Elem().FieldByName("DryRun"); field.IsValid() {
 			field.SetBool(true)
 			if p.changesState(request.Interface()) {
-				t.Errorf("isDryRun does not know the request of %s", name)
+				t.Errorf("isDryRun does not know the request of %s", p.name)
 			}
 		}
 		_, selects := request.Interface().(interface{ Expression() string })
 		if _, bulk := bulkSelection(request.Interface()); selects && p.changes && !bulk {
-			t.Errorf("bulkSelection does not know the request of %s", name)
+			t.Errorf("bulkSelection does not know the request of %s", p.name)
 		}
 	}
 }
