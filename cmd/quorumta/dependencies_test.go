@@ -21,7 +21,7 @@ import (
 	"quorumta/bench/proc"
 )
 
-// nodeServices are the filter, policy service, login server and database of one node.
+// nodeServices are the filter, login server and database of one node.
 type nodeServices struct {
 	*proc.Node
 	dir  string
@@ -39,7 +39,6 @@ func startServices(t *testing.T, n *proc.Node) *nodeServices {
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	s := &nodeServices{Node: n, dir: dir}
 	s.serve(t, "clamd", "PONG\x00")
-	s.serve(t, "policy", "action=DUNNO\n\n")
 	s.serve(t, "mux", "\x00\x02NO")
 	s.db, err = sql.Open("sqlite", dir+"/db?_pragma=busy_timeout(10000)")
 	if err != nil {
@@ -53,8 +52,7 @@ func startServices(t *testing.T, n *proc.Node) *nodeServices {
 	}
 	config := strings.NewReplacer(
 		"{name: mx,", "{name: mx, logins: [sasl],",
-		"    - {name: loopback,", `    - {name: service, if: 'rcpt.local == "service"', verdict: 'policy_service("DIR/policy")'}
-    - {name: rule, if: 'rcpt.local == "rule" && rcpt in lookups.rule', do: reject}
+		"    - {name: loopback,", `    - {name: rule, if: 'rcpt.local == "rule" && rcpt in lookups.rule', do: reject}
     - {name: skipped, if: 'rcpt in lookups.skipped', do: reject, on_error: skip}
     - {name: known, if: '!rcpt.known', do: reject}
     - {name: loopback,`,
@@ -106,7 +104,7 @@ func (s *nodeServices) setDown(t *testing.T, down bool) {
 
 // expectDeferrals uses each service once, and expects a temporary failure.
 func (s *nodeServices) expectDeferrals(t *testing.T) {
-	for _, local := range []string{"service", "rule", "alias", "route"} {
+	for _, local := range []string{"rule", "alias", "route"} {
 		if err := submit(s.SMTP, "a@client.example", local+"@else.example", "\r\nhello\r\n"); err == nil || !strings.Contains(err.Error(), "451") {
 			t.Fatalf("mail to %s: %v, want 451", local, err)
 		}
@@ -156,7 +154,7 @@ func TestNodeWithFailingServicesIsNotReady(t *testing.T) {
 	first := nodes[0]
 	first.setDown(t, true)
 	first.expectDeferrals(t)
-	first.awaitReadyz(t, "authentication backend sasl, filter virus, lookup alias, lookup route, lookup rule, policy service ")
+	first.awaitReadyz(t, "authentication backend sasl, filter virus, lookup alias, lookup route, lookup rule: ")
 	first.setDown(t, false)
 	first.awaitReadyz(t, "ready")
 
