@@ -24,6 +24,7 @@ import (
 	"quorumta/cluster/replicas"
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/rpc"
 )
 
 // Node is one member of the cluster. Its methods are safe for concurrent use unless documented otherwise.
@@ -203,6 +204,9 @@ func (n *Node) Host(machine func(ShardID) Machine) {
 
 // Handle registers the handler of an RPC method. It must be called before Run.
 func (n *Node) Handle(method string, h Handler) { n.port.Handle(method, h) }
+
+// HandleRPC is Handle with the parameter type of rpc.Registry.
+func (n *Node) HandleRPC(method string, h rpc.Handler) { n.Handle(method, h) }
 
 // Run runs the node until ctx is done, and returns when all its goroutines have stopped. It returns ErrObsolete
 // early if the node ceases to be a member.

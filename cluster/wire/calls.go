@@ -44,7 +44,7 @@ var (
 )
 
 // Handler serves an RPC. from is the name in the caller's certificate.
-type Handler = rpc.Handler
+type Handler func(ctx context.Context, from string, request []byte) ([]byte, error)
 
 // CallError is an error returned by an RPC handler. If that error matched one of Options.Errors, so does the
 // CallError.

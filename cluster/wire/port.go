@@ -22,6 +22,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/pack"
+	"quorumta/internal/system/rpc"
 )
 
 const (
@@ -112,7 +113,7 @@ func New(o Options) (*Port, error) {
 	p.handshakes.addMembers(o.Members)
 	p.traffic.setMembers(nameOf(o.Self), o.Members)
 	p.calls = newRPCEndpoint(p)
-	replicaMethod.Handle(p, p.serveReplica)
+	replicaMethod.Handle(rpc.On(p), p.serveReplica)
 	var err error
 	p.rejected, err = o.Meter.Int64Counter("quorumta_raft_refused_connections",
 		metric.WithDescription("Connections rejected by the cluster port; by reason"))

@@ -31,6 +31,7 @@ import (
 	"quorumta/internal/config/scope"
 	"quorumta/internal/config/workingcopy"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/internal/system/rpc"
 	"quorumta/node/internal/drift"
 )
 
@@ -163,12 +164,12 @@ func (r *Rollout) readStarted(digest string) error {
 func (r *Rollout) register() {
 	r.files = fileset.NewStore(config.PushedFilesDir(r.o.File))
 	r.directory = workingcopy.Open(r.o.File, r.files)
-	fileset.Method.Handle(r.o.Node, r.serveFiles)
-	methodCheck.Handle(r.o.Node, r.checkLocally)
-	methodState.Handle(r.o.Node, r.serveState)
-	methodCounts.Handle(r.o.Node, r.counts.recent)
-	methodVersion.Handle(r.o.Node, r.serveVersion)
-	methodReapply.Handle(r.o.Node, r.serveReapply)
+	fileset.Method.Handle(rpc.On(r.o.Node), r.serveFiles)
+	methodCheck.Handle(rpc.On(r.o.Node), r.checkLocally)
+	methodState.Handle(rpc.On(r.o.Node), r.serveState)
+	methodCounts.Handle(rpc.On(r.o.Node), r.counts.recent)
+	methodVersion.Handle(rpc.On(r.o.Node), r.serveVersion)
+	methodReapply.Handle(rpc.On(r.o.Node), r.serveReapply)
 }
 
 // Runs records the digest of the configuration that has just been loaded from the file, and the changed keys

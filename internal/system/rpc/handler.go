@@ -6,31 +6,41 @@ import (
 )
 
 // Handler serves an encoded request. from is the authenticated name of the calling node.
-type Handler func(ctx context.Context, from string, request []byte) ([]byte, error)
+type Handler = func(ctx context.Context, from string, request []byte) ([]byte, error)
 
 // Registry dispatches incoming calls to their handlers, as cluster.Node does.
 type Registry interface {
-	Handle(method string, h Handler)
+	HandleRPC(method string, h Handler)
 }
 
-// Handlers is a Registry that collects the handlers of a component that has no access to the node.
-type Handlers map[string]func(ctx context.Context, from string, request []byte) ([]byte, error)
+// On returns a Registry for a node of which only the Handle method is known, whose parameter is a cluster.Handler.
+func On[H ~Handler](node interface{ Handle(string, H) }) Registry {
+	return registryFunc(func(method string, h Handler) { node.Handle(method, h) })
+}
 
-// Handle implements Registry.
-func (hs Handlers) Handle(method string, h Handler) { hs[method] = h }
+type registryFunc func(method string, h Handler)
+
+// HandleRPC implements Registry.
+func (f registryFunc) HandleRPC(method string, h Handler) { f(method, h) }
+
+// Handlers is a Registry that collects the handlers of a component that has no access to the node.
+type Handlers map[string]Handler
+
+// HandleRPC implements Registry.
+func (hs Handlers) HandleRPC(method string, h Handler) { hs[method] = h }
 
 // Register adds collected handlers to r.
 func Register(r Registry, collected ...Handlers) {
 	for _, handlers := range collected {
 		for method, h := range handlers {
-			r.Handle(method, h)
+			r.HandleRPC(method, h)
 		}
 	}
 }
 
 // Handle registers serve as the method's handler.
 func (m Method[Request, Response]) Handle(r Registry, serve func(context.Context, Request) (Response, error)) {
-	r.Handle(string(m), NewHandler(serve))
+	r.HandleRPC(string(m), NewHandler(serve))
 }
 
 // NewHandler returns a Handler that decodes the request, calls serve and encodes its response.

@@ -46,7 +46,7 @@ func isUntypedRPC(n ast.Node) bool {
 		}
 		receiver := strings.ToLower(path.Ext("." + types.ExprString(method.X)))
 		isNode := slices.Contains([]string{".n", ".o", ".node", ".cluster", ".members", ".port", ".registry"}, receiver)
-		return isNode && ((method.Sel.Name == "Call" && len(n.Args) == 4) || (method.Sel.Name == "Handle" && len(n.Args) == 2))
+		return isNode && ((method.Sel.Name == "Call" && len(n.Args) == 4) || (strings.HasPrefix(method.Sel.Name, "Handle") && len(n.Args) == 2))
 	}
 	return false
 }

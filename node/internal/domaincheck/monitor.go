@@ -103,7 +103,7 @@ type status struct {
 // New returns a Monitor, and registers its RPC and its metrics. Set must be called before the node runs.
 func New(o Options) (*Monitor, error) {
 	m := &Monitor{o: o, host: thisHost(), reloaded: make(chan struct{}, 1), running: make(chan struct{}, maxChecks), latest: map[string]status{}}
-	methodProfile.Handle(o.Node, m.profile)
+	methodProfile.Handle(rpc.On(o.Node), m.profile)
 	_, err := o.Meter.Int64ObservableGauge("quorumta_domain_check_errors",
 		metric.WithDescription("Errors in the DNS records of each entry of domain_check.domains. An error remains until a complete check does not find it; by domain, check"),
 		metric.WithInt64Callback(m.observeErrors))

@@ -92,13 +92,13 @@ func New(o Options) (*Monitor, error) {
 	m := &Monitor{o: o, scanning: make(chan struct{}, 1)}
 	m.latest.Store(&api.Drift{})
 	m.cache.Store(&scan{})
-	methodInventory.Handle(o.Node, func(ctx context.Context, key string) (Inventory, error) {
+	methodInventory.Handle(rpc.On(o.Node), func(ctx context.Context, key string) (Inventory, error) {
 		if !slices.ContainsFunc(m.fullNodes(), func(n cluster.NodeStatus) bool { return n.Name == rpc.Caller(ctx) }) {
 			return Inventory{}, errors.New("only full nodes may compare checksums")
 		}
 		return m.inventory(ctx, key)
 	})
-	methodCompare.Handle(o.Node, func(ctx context.Context, _ struct{}) (*api.Drift, error) { return m.compare(ctx), nil })
+	methodCompare.Handle(rpc.On(o.Node), func(ctx context.Context, _ struct{}) (*api.Drift, error) { return m.compare(ctx), nil })
 	_, err := o.Meter.Int64ObservableGauge("quorumta_config_file_drift",
 		metric.WithDescription("1 for each file that is missing or unreadable on this node, or different from the other nodes' copy; by file and problem"),
 		metric.WithInt64Callback(m.observe))
