@@ -72,7 +72,7 @@ func (d *Deliverer) serveShard(ctx context.Context, q *queue.Leader) {
 			return
 		}
 		d.leaders.paused.Add(1)
-		d.o.Log.Warn("shard delivery paused: the store is unhealthy or the leader lease has expired", "shard", q.Shard(), "term", q.Term())
+		d.o.Log.Warn("shard delivery paused: the store is unhealthy, the leader lease has expired or the node is cordoned", "shard", q.Shard(), "term", q.Term())
 		d.awaitMayDeliver(ctx, q, true, 0)
 		d.leaders.paused.Add(-1)
 		if ctx.Err() == nil {
