@@ -224,20 +224,6 @@ func joinServices(path, name string) ([]enroll.Service, error) {
 	return enroll.Services(f, text)
 }
 
-// prepareJoin implements enroll.Registrar.Prepare. Without a stored version, a failure is harmless: the new node gets
-// the running settings, and the join names the files that it lacks.
-func (n *node) prepareJoin(ctx context.Context) error {
-	err := n.pushes.StoreForJoin(ctx)
-	switch {
-	case err == nil:
-	case n.running.Load().PushedFiles != "":
-		return fmt.Errorf("%s cannot pass on its configuration: %w; run quorumta apply there", n.file.Node, err)
-	default:
-		n.log.Warn("cannot store this node's files for a joining node", "error", err)
-	}
-	return nil
-}
-
 // patternForJoin implements enroll.Registrar.Pattern.
 func (n *node) patternForJoin() (*enroll.Pattern, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), bootstrapWait)

@@ -151,6 +151,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	issue := startComponent(ctx, broken, "acme", inherit.Then(n.acmeCerts.Run))
 	tokens := startComponent(ctx, broken, "oauth", inherit.Then(n.tokens.Run))
 	push := startComponent(ctx, broken, "configuration", inherit.Then(n.pushes.Run))
+	joins := startComponent(ctx, broken, "joins", inherit.Then(n.runJoinPreparation))
 	retain := startComponent(ctx, broken, "retention", inherit.Then(n.retention.Run))
 	compare := startComponent(ctx, broken, "drift", n.drift.Run)
 	domains := startComponent(ctx, broken, "domain check", n.domains.Run)
@@ -179,7 +180,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	serve.stop()
 	receive.stop()
 	deliver.stop()
-	for _, c := range []*component{catchUp, secure, tables, renew, domains, compare, retain, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
+	for _, c := range []*component{catchUp, secure, tables, renew, domains, compare, retain, joins, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
 		c.stop()
 	}
 	n.resolver.Close()

@@ -37,6 +37,7 @@ type pushes struct {
 	reloadRequests chan reloadRequest
 	// previewing is held during an operator's impact preview.
 	previewing sync.Mutex
+	joins      joinPreparation
 	// signingKeys is set by recordSigningKeys.
 	signingKeys atomic.Pointer[hazard.SigningKeys]
 }
@@ -44,6 +45,7 @@ type pushes struct {
 // wirePushes sets up sending and receiving configuration pushes.
 func (n *node) wirePushes() (err error) {
 	n.pushes.reloadRequests = make(chan reloadRequest)
+	n.pushes.joins = joinPreparation{requests: make(chan struct{}), results: make(chan error)}
 	n.recordSigningKeys(n.file)
 	n.pushes.Rollout, err = rollout.Open(rollout.Options{
 		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.checkPushedFile, Hazards: n.findHazards, Log: n.log,

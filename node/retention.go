@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"quorumta/internal/admin/audit"
@@ -13,6 +14,8 @@ import (
 func (n *node) wireRetention() {
 	n.retention = retention.New(retention.Options{
 		Node:     n.cluster,
+		Name:     n.file.Node,
+		Call:     n.cluster.Call,
 		Standing: n.configurationStanding,
 		SyncMap:  func(ctx context.Context) error { return n.pushes.SyncMap(ctx) },
 		Audit:    n.auditRetentionChange,
@@ -50,7 +53,7 @@ func (n *node) queueRetention() queue.Retention {
 // auditRetention returns the limits of the audit log.
 func (n *node) auditRetention() audit.Retention {
 	if !n.retention.Known() {
-		return audit.Unlimited
+		return audit.Retention{Period: math.MaxInt64, ClassBytes: math.MaxUint64}
 	}
 	return audit.Retention{Period: n.retention.Period(retention.Audit), ClassBytes: uint64(n.retention.Limit(retention.AuditSize))}
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // joinTimeout limits how long the cluster may take to admit a node.
-const joinTimeout = 30 * time.Second
+const joinTimeout = 2 * time.Minute
 
 // join asks a running cluster to admit a new node and writes the node's files. Without --dir, it installs them
 // as the local node and starts the service.

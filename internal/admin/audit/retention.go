@@ -3,7 +3,6 @@ package audit
 import (
 	"context"
 	"fmt"
-	"math"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -18,9 +17,6 @@ type Retention struct {
 	// ClassBytes limits each class. Deleting records to stay within it is a loss.
 	ClassBytes uint64
 }
-
-// Unlimited deletes nothing.
-var Unlimited = Retention{Period: math.MaxInt64, ClassBytes: math.MaxUint64}
 
 const (
 	// maxDropped and maxDroppedBytes limit what one event deletes.

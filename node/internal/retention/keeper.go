@@ -29,11 +29,9 @@ const (
 // Cluster is the part of *cluster.Node that a Keeper uses.
 type Cluster interface {
 	rpc.Registry
-	Name() string
 	ClusterID() string
 	Map() control.Map
 	Keep(ctx context.Context, x cluster.Item, content []byte, before uint64, retain int) error
-	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
 }
 
 // Standing says how a node's configuration relates to the cluster's.
@@ -51,6 +49,8 @@ const (
 // Options configures a Keeper. All fields are required.
 type Options struct {
 	Node Cluster
+	Name string
+	Call rpc.Transport
 	// Standing is called only by Run.
 	Standing func() Standing
 	// SyncMap waits until the node's cluster map is current.
@@ -148,7 +148,7 @@ func (k *Keeper) update(ctx context.Context) error {
 		k.settled.Store(true)
 	}
 	m := k.o.Node.Map()
-	self, _ := m.Member(k.o.Node.Name())
+	self, _ := m.Member(k.o.Name)
 	before, number := k.read()
 	if m.Level < itemVersion || self.Witness || (number == 0 && standing == Unsettled) {
 		return nil
@@ -179,7 +179,7 @@ func (k *Keeper) survey(ctx context.Context, m control.Map, wanted Limits) (high
 			names = append(names, member.Name)
 		}
 	}
-	responses := rpc.Responses(methodWanted.CallAll(ctx, k.o.Node.Call, names, callTimeout, struct{}{}))
+	responses := rpc.Responses(methodWanted.CallAll(ctx, k.o.Call, names, callTimeout, struct{}{}))
 	for _, limits := range responses {
 		wanted = wanted.raisedTo(limits)
 	}
@@ -205,5 +205,5 @@ func (k *Keeper) store(ctx context.Context, next record, number uint64, changes 
 		k.o.Log.Warn(change.Action, "key", change.Key, "details", change.Details)
 		k.o.Audit(change)
 	}
-	return k.o.Node.Keep(ctx, cluster.Item{Name: itemName, Label: string(label), By: k.o.Node.Name()}, nil, number, 1)
+	return k.o.Node.Keep(ctx, cluster.Item{Name: itemName, Label: string(label), By: k.o.Name}, nil, number, 1)
 }

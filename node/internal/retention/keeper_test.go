@@ -35,7 +35,6 @@ type member struct {
 	keeper *Keeper
 }
 
-func (m *member) Name() string       { return m.name }
 func (f *fixture) ClusterID() string { return f.id }
 func (f *fixture) Map() control.Map  { return f.m }
 
@@ -60,6 +59,8 @@ func newFixture(t *testing.T) *fixture {
 		m := &member{Handlers: rpc.Handlers{}, fixture: f, name: name}
 		m.keeper = New(Options{
 			Node:     m,
+			Name:     name,
+			Call:     f.Call,
 			Standing: func() Standing { return f.standing },
 			SyncMap:  func(context.Context) error { return nil },
 			Audit:    func(c Change) { f.audited = append(f.audited, c.Action) },

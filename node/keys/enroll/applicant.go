@@ -59,9 +59,19 @@ func (a *Applicant) Apply(ctx context.Context, address string) (*Answer, error) 
 	return a.send(ctx, address, false)
 }
 
-// send sends one request to the member at address.
+// send repeats a request for as long as the answer is pending. The member delays each such answer.
 func (a *Applicant) send(ctx context.Context, address string, preflight bool) (*Answer, error) {
-	request := Request{Version: requestVersion, Member: a.Member, Secret: a.Secret, Certificate: a.Certificate, Renew: a.Renew, Preflight: preflight}
+	for {
+		resp, err := a.sendOnce(ctx, address, preflight)
+		if err != nil || !resp.Pending {
+			return resp, err
+		}
+	}
+}
+
+// sendOnce sends one request to the member at address.
+func (a *Applicant) sendOnce(ctx context.Context, address string, preflight bool) (*Answer, error) {
+	request := Request{Version: requestVersion, Member: a.Member, Secret: a.Secret, Certificate: a.Certificate, Renew: a.Renew, Preflight: preflight, Polls: true}
 	var err error
 	if request.Proof, err = signProof(a.Key, a.Member.Incarnation); err != nil {
 		return nil, err

@@ -54,7 +54,8 @@ type Registrar struct {
 	// that a node needs; a new one also copies node-specific settings. Both may be nil.
 	HasToken func(ctx context.Context, secret []byte) bool
 	Files    func(isNew, witness bool) []string
-	// Prepare, if set, is called for a new node with a valid token, before Files and Pattern.
+	// Prepare, if set, is called for a new node with a valid token, before Files and Pattern. Its work must continue
+	// after the context has ended.
 	Prepare func(context.Context) error
 	// Joined, if set, is told of each node that is admitted, and of the credential that it has presented.
 	Joined func(m Member, credential string)
@@ -80,6 +81,9 @@ const NoKey = "this member has no cluster.tls.ca_key to sign with"
 // sharedLimit is the size limit of the shared configuration in an Answer, in bytes. The cluster port carries
 // at most 64 KiB.
 const sharedLimit = 40 << 10
+
+// prepareWait is how much of the five seconds of a join request Registrar.Prepare may take.
+const prepareWait = time.Second
 
 // Handle handles one join request. An error is safe to send to the joining node.
 func (reg *Registrar) Handle(ctx context.Context, body []byte) ([]byte, error) {
@@ -109,7 +113,15 @@ func (reg *Registrar) processRequest(ctx context.Context, body []byte) (*Answer,
 		return nil, err
 	}
 	if len(r.Certificate) == 0 && reg.Prepare != nil && reg.HasToken(ctx, r.Secret) {
-		if err := reg.Prepare(ctx); err != nil {
+		waiting, cancel := context.WithTimeout(ctx, prepareWait)
+		defer cancel()
+		switch err := reg.Prepare(waiting); {
+		case err == nil:
+		case waiting.Err() != nil && r.Polls:
+			return &Answer{Pending: true}, nil
+		case waiting.Err() != nil:
+			return nil, refuse("this member is still storing its configuration; try again; the token is still valid")
+		default:
 			return nil, refuse("%v; the token is still valid", err)
 		}
 	}

@@ -45,6 +45,8 @@ type Request struct {
 	Renew bool `json:"renew,omitempty"`
 	// Preflight asks only for Answer.Files. A member that cannot provide them admits the node instead.
 	Preflight bool `json:"preflight,omitempty"`
+	// Polls means that the node understands Answer.Pending.
+	Polls bool `json:"polls,omitempty"`
 	// Proof is a certificate request in DER, signed with the node's key, with the incarnation as its subject's
 	// serial number.
 	Proof []byte `json:"proof"`
@@ -67,6 +69,8 @@ type Answer struct {
 	Pattern *Pattern `json:"pattern,omitempty"`
 	// Preflight means that the node has not been admitted. Only Name and Files are set then.
 	Preflight bool `json:"preflight,omitempty"`
+	// Pending means that the member is still preparing for the node, which must repeat its request.
+	Pending bool `json:"pending,omitempty"`
 	// Files names the local files that the member's configuration uses, as that has them.
 	Files []string `json:"files,omitempty"`
 }
