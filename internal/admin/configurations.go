@@ -39,7 +39,7 @@ func (s *Server) pushConfiguration(ctx context.Context, q *api.PushRequest) (*ap
 	if s.configurations.Push == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
 	}
-	if (q.Text == "") == (q.Number == 0) {
+	if !q.Discard && (q.Text == "") == (q.Number == 0) {
 		return nil, invalid("specify either the text of a configuration or the number of an earlier one, but not both")
 	}
 	if q.ConfirmSeconds < 0 || q.ConfirmSeconds > maxConfirmSeconds {

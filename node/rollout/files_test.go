@@ -172,7 +172,6 @@ func TestUpkeepRepairsAndPrunes(t *testing.T) {
 		c := newFakeCluster(t, 3)
 		n, late := c.nodes[0], c.nodes[2]
 		late.crash()
-		c.nodes[1].mode.Store(ByFiles) // it only provides the quorum
 		for i := range retainedConfigs + 3 {
 			shared, err := scope.Parse([]byte(n.prepare(3*i + 1)))
 			x := cluster.Item{Name: configItem, Label: shared.Digest, By: "ann"}

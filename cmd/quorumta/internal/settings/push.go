@@ -112,28 +112,53 @@ func (d *draft) push(ctx context.Context, w io.Writer) error {
 			}
 		}
 	}
-	_, shared, err := scope.Split(d.text)
-	if err != nil {
-		return err
-	}
-	dir, err := fileset.OpenEdited(d.file.Path(), d.text, d.secrets)
-	if err != nil {
-		return fmt.Errorf("nothing was changed, because the node's configuration cannot be pushed: %w", err)
-	}
-	defer func() { _ = dir.Close() }()
-	id, err := Upload(ctx, d.client, dir)
-	if err != nil {
-		return err
-	}
-	q := api.PushRequest{Text: fileset.WithID(string(shared.Text), id), By: console.Whoami(), After: new(uint64(0)), Interactive: true}
+	var after uint64
 	if all := d.status.Configurations; len(all) > 0 {
-		q.After = &all[len(all)-1].Number
+		after = all[len(all)-1].Number
 	}
-	done, err := d.client.Push(ctx, q)
+	if d.replacesUnversionedFile() { // the nodes would take the old content for an edit
+		base, err := d.send(ctx, nil, after)
+		if err == nil {
+			err = reportPush(io.Discard, base)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot store the current files, which must precede the change: %w", err)
+		}
+		after = base.Pushed.Number
+	}
+	done, err := d.send(ctx, d.secrets, after)
 	if err != nil {
 		return err
 	}
 	return reportPush(w, done)
+}
+
+// replacesUnversionedFile reports whether the draft changes an existing file that no version contains yet.
+func (d *draft) replacesUnversionedFile() bool {
+	for name := range d.secrets {
+		if _, err := d.root.Stat(name); err == nil && d.file.PushedFiles == "" {
+			return true
+		}
+	}
+	return false
+}
+
+// send pushes the draft's text with these changed files, as the successor of the configuration with the number after.
+func (d *draft) send(ctx context.Context, changed map[string][]byte, after uint64) (*api.PushAnswer, error) {
+	_, shared, err := scope.Split(d.text)
+	if err != nil {
+		return nil, err
+	}
+	dir, err := fileset.OpenEdited(d.file.Path(), d.text, changed)
+	if err != nil {
+		return nil, fmt.Errorf("nothing was changed, because the node's configuration cannot be pushed: %w", err)
+	}
+	defer func() { _ = dir.Close() }()
+	id, err := Upload(ctx, d.client, dir)
+	if err != nil {
+		return nil, err
+	}
+	return d.client.Push(ctx, api.PushRequest{Text: fileset.WithID(string(shared.Text), id), By: console.Whoami(), After: &after, Interactive: true})
 }
 
 // reportPush names the nodes that run a pushed configuration, and returns an error unless all responding ones do.
