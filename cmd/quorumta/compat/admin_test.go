@@ -9,7 +9,7 @@ import (
 // The admin API's routes still accept and return the same fields. The routes and their types are read from the
 // server's source.
 func TestOfferedAdmin(t *testing.T) {
-	a := api{types: map[string]ast.Expr{}, methods: map[string]*ast.FuncType{}}
+	a := api{types: map[string]ast.Expr{}, procedures: map[string]*ast.ValueSpec{}}
 	files, err := parseSources("internal/admin")
 	if err != nil {
 		t.Fatal(err)
@@ -20,7 +20,7 @@ func TestOfferedAdmin(t *testing.T) {
 	for _, f := range files {
 		ast.Inspect(f, func(n ast.Node) bool {
 			if _, name, args := splitCall(n); (name == "unary" || name == "stream") && len(args) > 2 {
-				a.route("/v1/", args[len(args)-2], args[len(args)-1])
+				a.route(args[0], name == "stream")
 			}
 			return true
 		})
@@ -30,44 +30,47 @@ func TestOfferedAdmin(t *testing.T) {
 
 // api collects the admin API's definitions from the source.
 type api struct {
-	types   map[string]ast.Expr
-	methods map[string]*ast.FuncType // of the server
-	items   []string
+	types      map[string]ast.Expr
+	procedures map[string]*ast.ValueSpec
+	items      []string
 }
 
 func (a *api) declare(f *ast.File) {
 	for _, d := range f.Decls {
-		switch d := d.(type) {
-		case *ast.FuncDecl:
-			if d.Recv != nil && f.Name.Name == "admin" { // not its subpackages
-				a.methods[d.Name.Name] = d.Type
-			}
-		case *ast.GenDecl:
-			for _, s := range d.Specs {
-				if s, ok := s.(*ast.TypeSpec); ok && f.Name.Name == "api" {
-					a.types[s.Name.Name] = s.Type
+		d, ok := d.(*ast.GenDecl)
+		if !ok || f.Name.Name != "api" {
+			continue
+		}
+		for _, s := range d.Specs {
+			switch s := s.(type) {
+			case *ast.TypeSpec:
+				a.types[s.Name.Name] = s.Type
+			case *ast.ValueSpec:
+				if _, generic := s.Type.(*ast.IndexListExpr); generic {
+					a.procedures[s.Names[0].Name] = s
 				}
 			}
 		}
 	}
 }
 
-// route lists a route with the keys of its request and response, taken from the signature of its handler
-// method.
-func (a *api) route(prefix string, path, method ast.Expr) {
-	name, ok := stringLiteral(path)
-	served, isMethod := method.(*ast.SelectorExpr)
-	if !ok || !isMethod || a.methods[served.Sel.Name] == nil {
+// route lists a procedure that the server serves, with the keys of its request and response, taken from the
+// declaration of its constant.
+func (a *api) route(constant ast.Expr, streams bool) {
+	served, ok := constant.(*ast.SelectorExpr)
+	if !ok || a.procedures[served.Sel.Name] == nil {
 		return
 	}
-	name = prefix + name
+	declared := a.procedures[served.Sel.Name]
+	name, _ := stringLiteral(declared.Values[0])
+	name = "/v1/" + name
+	types := declared.Type.(*ast.IndexListExpr).Indices
 	a.items = append(a.items, "POST "+name)
-	of := a.methods[served.Sel.Name]
-	a.value(name+" takes ", of.Params.List[1].Type, false)
-	if len(of.Params.List) > 2 {
-		a.value(name+" streams ", of.Params.List[2].Type, false)
+	a.value(name+" takes ", types[0], false)
+	if streams {
+		a.value(name+" streams ", types[1], false)
 	} else {
-		a.value(name+" answers ", of.Results.List[0].Type, false)
+		a.value(name+" answers ", types[1], false)
 	}
 }
 
@@ -77,9 +80,6 @@ func (a *api) value(path string, e ast.Expr, absent bool) {
 	switch x := e.(type) {
 	case *ast.StarExpr:
 		a.value(path, x.X, absent)
-		return
-	case *ast.IndexExpr: // connect.Request[api.EventsRequest]
-		a.value(path, x.Index, absent)
 		return
 	case *ast.ArrayType:
 		if form != "base64" {
