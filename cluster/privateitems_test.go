@@ -3,6 +3,8 @@ package cluster_test
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -59,4 +61,71 @@ func TestEncodedMapConfirmsNoGuessAtAnItem(t *testing.T) {
 		expectPrivate("n3", "before", active)
 		expectPrivate("n3", "after", active)
 	})
+}
+
+// A digest from format version 11 stays the same through a rolling upgrade, and when a backup from before or after
+// the upgrade is restored.
+func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
+	testenv.SkipIfShort(t, "takes several seconds")
+	const label = "digest-of-a-password"
+	keys := newKeyFiles()
+	line := encryption.Generate()
+	var active encryption.KeyID
+	for name := range keys {
+		active = keys[name].use(line)
+	}
+	level := 11
+	tune := func(name string, o *cluster.Options) {
+		o.Keys = keys[name]
+		o.Level = level
+	}
+	store := func(w *world, x cluster.Item, content []byte) {
+		w.awaitActive(active)
+		w.within(time.Minute, "the item is stored", func() bool { return w.node("n1").Keep(w.t.Context(), x, content, 0, 1) == nil })
+	}
+	expectDigest := func(w *world, private bool) {
+		w.t.Helper()
+		for _, name := range w.names {
+			w.within(time.Minute, name+" has the digest", func() bool {
+				x := w.node(name).Map().Newest("item")
+				content, _ := w.node(name).Content(w.t.Context(), x)
+				return x.Label == label && (x.Private != nil) == private && string(content) == "secret"
+			})
+		}
+	}
+	backups := map[string][]byte{} // the stored content by encoded item
+	backUp := func(w *world) {
+		x := w.node("n1").Map().Newest("item")
+		content, readErr := w.node("n1").StoredContent(w.t.Context(), x)
+		text, err := json.Marshal(x)
+		if err := errors.Join(readErr, err); err != nil {
+			w.t.Fatal(err)
+		}
+		backups[string(text)] = content
+	}
+	inTunedWorld(t, 3, 0, tune, func(w *world) {
+		store(w, cluster.Item{Name: "item", Label: label}, []byte("secret"))
+		level = 12
+		for _, name := range w.names {
+			w.stop(name)
+			w.start(name)
+			expectDigest(w, false)
+		}
+		backUp(w)
+		w.within(time.Minute, "the upgrade is finished", func() bool {
+			return w.node("n1").FinishUpgrade(w.t.Context()) == nil && w.node("n1").Map().Level == level
+		})
+		expectDigest(w, true)
+		backUp(w)
+	})
+	for text, content := range backups {
+		var x cluster.Item
+		if err := json.Unmarshal([]byte(text), &x); err != nil {
+			t.Fatal(err)
+		}
+		inTunedWorld(t, 1, 0, tune, func(w *world) {
+			store(w, x, content)
+			expectDigest(w, true)
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -40,6 +41,28 @@ func TestRotationDoesNotUndoAChangeToASecret(t *testing.T) {
 			if !after.At.Equal(before.At) {
 				t.Errorf("the rotation moved the entry's time from %v to %v, which would supersede a waiting write", before.At, after.At)
 			}
+		})
+	}
+}
+
+// A dead letter counts once, whether or not keep.content retains it too.
+func TestDeadLettersAreCountedByKey(t *testing.T) {
+	for _, keep := range []time.Duration{0, 10 * time.Second, time.Hour} {
+		keys := new(changingKeys)
+		keys.use()
+		withFailures(t, Options{KeepUndelivered: time.Hour, KeepContent: keep, Keys: keys}, func(t *testing.T, h failingQueue) {
+			addDeadLetter := func() { h.must(h.Operate(t.Context(), ActRemove, h.bounce(h.accept(10, "a@b.example"), 0), "op", "")) }
+			addDeadLetter()
+			key := keys.use(encryption.Generate())
+			addDeadLetter()
+			time.Sleep(time.Minute) // virtual time
+			h.must(h.View(1, func(r state.Reader) {
+				unencrypted, _ := state.CountUnencrypted(r)
+				encrypted := state.KeysInUse(r)
+				if unencrypted != 1 || !slices.Equal(encrypted, []state.KeyUse{{Key: key, Retained: 1}}) {
+					t.Errorf("with keep.content %v, %d messages are unencrypted and %+v encrypted; want one of each", keep, unencrypted, encrypted)
+				}
+			}))
 		})
 	}
 }
