@@ -9,6 +9,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/encryption"
+	"quorumta/queue/state"
 )
 
 // A configuration's digest covers its inline passwords, and a viewer can read the rest of its text. Only admins
@@ -130,4 +131,16 @@ func (s *Server) keyedReplicaDigests(ctx context.Context, q *api.DigestRequest) 
 		}
 	}
 	return all, nil
+}
+
+// visibleEvents is toAPIEvents for the caller of a request. Only admins get the digest of the content, because it
+// confirms a guess, such as the login code in a message whose other text is known.
+func visibleEvents(ctx context.Context, r state.Record, to []string) []api.Event {
+	events := toAPIEvents(r, to)
+	for i := range events {
+		if a := events[i].Acceptance; a != nil && !callerOf(ctx).HasRole(string(cluster.Administer)) {
+			a.Digest = ""
+		}
+	}
+	return events
 }

@@ -83,7 +83,7 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 			c.CompleteFrom = max(c.CompleteFrom, queryTime.Add(-assumedLag).UnixMilli())
 		}
 		if len(page.List) > 0 || !time.Now().Before(deadline) {
-			return &api.EventPage{Events: numberedEvents(page.List), Cursor: c.String(), More: page.More, Missing: page.Silent}, nil
+			return &api.EventPage{Events: numberedEvents(ctx, page.List), Cursor: c.String(), More: page.More, Missing: page.Silent}, nil
 		}
 		if page.More && q.Until == nil {
 			continue
@@ -97,13 +97,13 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 }
 
 // numberedEvents converts new records to API events, each with a unique number.
-func numberedEvents(list []queue.News) []api.Numbered {
+func numberedEvents(ctx context.Context, list []queue.News) []api.Numbered {
 	events := []api.Numbered{}
 	for _, n := range list {
 		records := n.History.Records
 		to := historyRecipients(records)
 		for i := n.First; i < n.End; i++ {
-			for j, e := range toAPIEvents(records[i], to) {
+			for j, e := range visibleEvents(ctx, records[i], to) {
 				events = append(events, api.Numbered{Number: fmt.Sprintf("%s.%d.%d", records[0].ID, i, j), Event: e})
 			}
 		}

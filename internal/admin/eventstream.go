@@ -214,7 +214,7 @@ func (s *eventStream) sendBefore(ctx context.Context, end time.Time) error {
 		if s.request.Follow && r.At.After(s.started.Add(-skew)) {
 			s.sent[recordKey(r.Record)] = true
 		}
-		if err := s.sendEvents(r.Record, r.to); err != nil {
+		if err := s.sendEvents(ctx, r.Record, r.to); err != nil {
 			return err
 		}
 	}
@@ -231,12 +231,12 @@ func (s *eventStream) sendRecord(ctx context.Context, r state.Record) error {
 	if s.request.Sender != "" && !s.matchesSender(ctx, r) {
 		return nil
 	}
-	return s.sendEvents(r, s.recipients.lookup(ctx, r))
+	return s.sendEvents(ctx, r, s.recipients.lookup(ctx, r))
 }
 
 // sendEvents sends the events of r that match the recipient filter. to lists the recipients of the message.
-func (s *eventStream) sendEvents(r state.Record, to []string) error {
-	for _, e := range toAPIEvents(r, to) {
+func (s *eventStream) sendEvents(ctx context.Context, r state.Record, to []string) error {
+	for _, e := range visibleEvents(ctx, r, to) {
 		if s.request.Recipient != "" && !concernsRecipient(&e, to, mail.Fold(s.request.Recipient)) {
 			continue
 		}

@@ -54,7 +54,7 @@ func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.List, err
 }
 
 // showAt returns a message's state at a past time and its history up to then.
-func (s *Server) showAt(id mail.MessageID, records []state.Record, at time.Time) (*api.Show, error) {
+func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.Record, at time.Time) (*api.Show, error) {
 	if len(records) == 0 {
 		return nil, refused("no history found for %s: the ID does not belong to this cluster, or the message is older than keep.history", id)
 	}
@@ -73,7 +73,7 @@ func (s *Server) showAt(id mail.MessageID, records []state.Record, at time.Time)
 	to := historyRecipients(records)
 	for _, r := range records {
 		if !r.At.After(at) {
-			out.History = append(out.History, toAPIEvents(r, to)...)
+			out.History = append(out.History, visibleEvents(ctx, r, to)...)
 		}
 	}
 	return out, nil

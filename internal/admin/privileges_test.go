@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -124,6 +125,29 @@ func TestReleaseKeepsQuarantine(t *testing.T) {
 			if m, err := h.queue.Queued(t.Context(), id); err != nil || m.Held || m.Recipients[1].Phase != want {
 				t.Errorf("after %+v the message is %+v, %v; want the phase %v", q, m, err, want)
 			}
+		}
+	}
+}
+
+// A bulk resend needs no privilege, so it must not reach a quarantined recipient that has been bounced or dropped.
+func TestBulkResendKeepsQuarantine(t *testing.T) {
+	h := openWithRecords(t)
+	handler := h.server.authorize(h.server.Handler(), nil)
+	for name, complete := range map[string]func(mail.MessageID) error{
+		"bounced": func(id mail.MessageID) error { return h.queue.Bounce(t.Context(), id, nil, "ann", "") },
+		"dropped": func(id mail.MessageID) error {
+			return errOf(h.client.Edit(t.Context(), api.EditRequest{ID: id, Drop: []string{"b@x.example"}, By: "ann"}))
+		},
+	} {
+		id := h.submitToTwo(t, "shop", true)
+		failed := queue.Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: []uint32{0}}}}
+		if err := errors.Join(h.queue.Resolve(t.Context(), failed), complete(id)); err != nil {
+			t.Fatal(err)
+		}
+		request := fmt.Sprintf(`{"id":%q,"dry_run":true}`, id)
+		got := respond(t, handler, api.Permissions{Operate: []string{"shop"}}, string(api.ProcQueueResendAll), request)
+		if !strings.Contains(got, `"a@x.example"`) || strings.Contains(got, "b@x.example") {
+			t.Errorf("after b was %s, the preview is %s; want only a", name, got)
 		}
 	}
 }

@@ -2,7 +2,9 @@ package admin
 
 import (
 	"context"
+	"net/netip"
 
+	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 )
 
@@ -24,7 +26,29 @@ func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates,
 	if q.Limit == 0 {
 		q.Limit = 100
 	}
-	return s.rates.List(ctx, *q)
+	list, err := s.rates.List(ctx, *q)
+	if err != nil {
+		return nil, err
+	}
+	if q.Key == "" && !callerOf(ctx).HasRole(string(cluster.Administer)) {
+		hideTypedNames(list.Counts)
+	}
+	return list, nil
+}
+
+// hiddenName replaces a key that only admins may list.
+const hiddenName = "(name hidden)"
+
+// hideTypedNames hides the keys of failed logins, except for IP addresses and networks. Any other key may contain
+// a password that was typed as a name.
+func hideTypedNames(counts []api.RateCount) {
+	for i, c := range counts {
+		_, addressErr := netip.ParseAddr(c.Key)
+		_, networkErr := netip.ParsePrefix(c.Key)
+		if c.Unit == "failed_logins" && c.Key != "" && addressErr != nil && networkErr != nil {
+			counts[i].Key = hiddenName
+		}
+	}
 }
 
 // rateReset clears the rate limit counters of one key.

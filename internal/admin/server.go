@@ -264,7 +264,7 @@ func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show
 		return nil, err
 	}
 	if q.At != nil {
-		return s.showAt(id, records, q.At.Time)
+		return s.showAt(ctx, id, records, q.At.Time)
 	}
 	out := &api.Show{History: []api.Event{}, Recipients: RecipientStates(records, m, time.Now())}
 	if m != nil {
@@ -282,7 +282,7 @@ func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show
 	}
 	to := historyRecipients(records)
 	for _, r := range records {
-		out.History = append(out.History, toAPIEvents(r, to)...)
+		out.History = append(out.History, visibleEvents(ctx, r, to)...)
 	}
 	return out, s.addNotification(ctx, out, records)
 }
@@ -331,7 +331,7 @@ func (s *Server) sendEvents(ctx context.Context, q *api.EventsRequest, send func
 	cache := recipientCache{queue: s.queue, entries: map[mail.MessageID][]string{}}
 	var broken error
 	err := s.queue.Events(ctx, id, q.Follow, func(r state.Record) bool {
-		for _, e := range toAPIEvents(r, cache.lookup(ctx, r)) {
+		for _, e := range visibleEvents(ctx, r, cache.lookup(ctx, r)) {
 			if broken = send(&e); broken != nil {
 				return false
 			}

@@ -369,7 +369,7 @@ type Acceptance struct {
 	From     string   `json:"from"`
 	To       []string `json:"to"`
 	Size     int64    `json:"size"`
-	Digest   string   `json:"digest"` // in hexadecimal: SHA-256, or BLAKE3 with the prefix "blake3:"; "" if the content is encrypted
+	Digest   string   `json:"digest"` // in hexadecimal: SHA-256, or BLAKE3 with the prefix "blake3:"; "" if the content is encrypted or the caller is not an admin
 	HeaderID string   `json:"header_id,omitempty"`
 	Subject  string   `json:"subject,omitempty"`
 
