@@ -29,13 +29,21 @@ groups:
           description: "Restore quorum: start the nodes that are down, or repair the network between them. No mail is lost."
           see: "docs/troubleshooting.md#no-quorum"
       - alert: QuorumtaNodeNotReady
-        expr: quorumta_not_ready{reason!~"draining|disk_full|slow_disk|missing_key"} > 0
+        expr: quorumta_not_ready{reason!~"draining|disk_full|slow_disk|missing_key|dependency"} > 0
         for: 30s
         labels: {severity: page}
         annotations:
           summary: "The node is running but cannot accept mail: {{ $labels.reason }}"
           description: "Its clients are told to try another node. Check that it can reach the other nodes on the cluster port; its /readyz gives the details."
           see: "docs/troubleshooting.md#no-quorum"
+      - alert: QuorumtaNodeDependencyFailing
+        expr: quorumta_not_ready{reason="dependency"} > 0
+        for: 30s
+        labels: {severity: ticket}
+        annotations:
+          summary: "A filter, lookup or login server fails on this node but works on another"
+          description: "The node reports that it is not ready, and returns by itself after the repair. quorumta cluster status names the service, and the node's log has the error."
+          see: "docs/troubleshooting.md#a-service-fails-on-one-node"
       - alert: QuorumtaEncryptionKeyMissing
         expr: quorumta_encryption_key_missing > 0
         labels: {severity: page}
@@ -43,6 +51,13 @@ groups:
           summary: "The node lacks an encryption key and accepts no mail"
           description: "Run quorumta cluster status to see which key. Add it to the node's keys and reload. No mail is lost; nodes that have the key take over."
           see: "docs/troubleshooting.md#an-encryption-key-is-missing"
+      - alert: QuorumtaEncryptionKeyOnlyInMemory
+        expr: quorumta_encryption_key_memory_only > 0
+        labels: {severity: page}
+        annotations:
+          summary: "The node has a needed encryption key only in memory"
+          description: "Do not restart the node. Run quorumta cluster status to see which key, put it back into the key file or key manager, and reload."
+          see: "docs/troubleshooting.md#an-encryption-key-is-only-in-memory"
       - alert: QuorumtaEncryptionKeyNotActive
         expr: quorumta_encryption_key_pending > 0
         for: 600s
@@ -81,6 +96,34 @@ groups:
           summary: "A message has been queued for more than a day"
           description: "Run quorumta queue list --age 1d to see why. The message may need to be released, rerouted or bounced."
           see: "docs/troubleshooting.md#why-a-message-is-deferred"
+      - alert: QuorumtaMessageQuarantined
+        expr: quorumta_queue_quarantined > 0
+        labels: {severity: page}
+        annotations:
+          summary: "Message {{ $labels.id }} is quarantined: several nodes crashed while delivering it"
+          description: "Run quorumta queue show with its ID, and check why those nodes exited. Release the message once the cause is fixed."
+          see: "docs/troubleshooting.md#a-message-is-quarantined"
+      - alert: QuorumtaPoisonSubmission
+        expr: increase(quorumta_queue_poison_deferred_total[10m]) > 0 or (quorumta_queue_poison_deferred_total > 0 unless quorumta_queue_poison_deferred_total offset 10m)
+        labels: {severity: ticket}
+        annotations:
+          summary: "A submission was deferred because it would stop a shard"
+          description: "The log names the client and the sender. Report the error as a bug; other mail is not affected."
+          see: "docs/troubleshooting.md#internal-errors"
+      - alert: QuorumtaDeadLetters
+        expr: quorumta_queue_dead_letters > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Mail has failed and its bounces did not reach the senders; it is retained as dead letters"
+          description: "Run quorumta queue dead-letters to see why. Fix the cause, then run quorumta queue resend --dead-letters before keep.undelivered has passed."
+          see: "docs/troubleshooting.md#there-are-dead-letters"
+      - alert: QuorumtaDeadLettersEvicted
+        expr: increase(quorumta_queue_undelivered_deleted_total{reason="evicted"}[10m]) > 0 or (quorumta_queue_undelivered_deleted_total{reason="evicted"} > 0 unless quorumta_queue_undelivered_deleted_total{reason="evicted"} offset 10m)
+        labels: {severity: page}
+        annotations:
+          summary: "The store of dead letters is full, and failed mail was evicted before its sender was told"
+          description: "The log names each evicted message and its application. Stop the source of the failing mail, and run quorumta queue dead-letters to review the rest."
+          see: "docs/troubleshooting.md#there-are-dead-letters"
       - alert: QuorumtaDiskFull
         expr: increase(quorumta_raft_disk_full_total[10m]) > 0 or (quorumta_raft_disk_full_total > 0 unless quorumta_raft_disk_full_total offset 10m)
         labels: {severity: page}
@@ -202,7 +245,7 @@ groups:
         expr: quorumta_smtp_certificate_expiry_seconds / quorumta_smtp_certificate_warning_seconds < 1
         labels: {severity: ticket}
         annotations:
-          summary: "The SMTP server certificate {{ $labels.certificate }} expires soon"
+          summary: "The certificate {{ $labels.certificate }} expires soon or has expired"
           description: "Renew it; the node reloads the file automatically. For an ACME certificate, run quorumta cluster status to see why renewal is failing."
           see: "docs/troubleshooting.md#a-certificate-is-expiring"
       - alert: QuorumtaAuthorityExpires
@@ -280,6 +323,13 @@ groups:
           summary: "The archive is rejecting journal reports"
           description: "The reports stay in the queue, and the log has the reply. Fix the archive or its route, then run quorumta queue retry."
           see: "docs/troubleshooting.md#why-a-message-is-deferred"
+      - alert: QuorumtaNodeCannotDeliver
+        expr: quorumta_delivery_delegated_seconds > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Node {{ $labels.leader }} cannot deliver, and {{ $labels.helper }} delivers in its place: {{ $labels.cause }}: {{ $labels.reason }}"
+          description: "Compare the two nodes' firewall rules, resolvers, CA certificates, keys and sockets, and check the next hop's allow list. The node resumes by itself once it is repaired."
+          see: "docs/troubleshooting.md#one-node-cannot-deliver"
       - alert: QuorumtaNextHostAway
         expr: quorumta_delivery_site_failing_seconds{named="true"} > 180
         labels: {severity: page}
@@ -287,6 +337,13 @@ groups:
           summary: "Next hop {{ $labels.site }} has been failing for more than three minutes"
           description: "{{ with printf `sum(quorumta_queue_messages{instance=\"%s\", state=~\"due|deferred\"})` $labels.instance | query }}{{ . | first | value | printf `%.0f` }}{{ end }} messages are waiting on this node, for this host or others. Run quorumta site list to see the error. Delivery resumes automatically when the host recovers; quorumta queue retry --all retries now."
           see: "docs/troubleshooting.md#the-queue-is-growing"
+      - alert: QuorumtaNextHopRefuses
+        expr: quorumta_delivery_site_refusing_seconds > 20
+        labels: {severity: page}
+        annotations:
+          summary: "Next hop {{ $labels.site }} is refusing this node's mail: {{ $labels.reply }}"
+          description: "Fix the cause that the reply names, such as the hop's allow list or our account or certificate. The mail stays queued or takes another route, and delivery resumes automatically."
+          see: "docs/troubleshooting.md#a-next-hop-refuses-mail"
       - alert: QuorumtaSiteFails
         expr: quorumta_delivery_site_failing_seconds > 3600
         labels: {severity: ticket}
@@ -314,7 +371,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The node is not running the most recently pushed configuration"
-          description: "Run quorumta cluster status to see why. Push the configuration again, or make the same change on the other nodes."
+          description: "Run quorumta cluster status to see why. If the node has edits, run quorumta apply or quorumta apply --discard there."
           see: "docs/troubleshooting.md#settings-differ-between-nodes"
       - alert: QuorumtaFileDrift
         expr: quorumta_config_file_drift > 0
@@ -322,7 +379,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The file {{ $labels.file }} is {{ $labels.problem }} on this node"
-          description: "Run quorumta cluster status to compare the nodes. Install the same file on all of them, or push the directory that contains it."
+          description: "Run quorumta cluster status to compare the nodes. Run quorumta apply on the node with the right file or, if its path is absolute, install it on all of them."
           see: "docs/troubleshooting.md#settings-differ-between-nodes"
       - alert: QuorumtaSettingsDiffer
         expr: max by (job, setting, values) (quorumta_raft_settings_differ) > 0
