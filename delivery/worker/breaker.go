@@ -26,6 +26,9 @@ func (w *worker) applyBreaker(ctx context.Context, a *Attempt, x *transaction, b
 			Envelope: breaker.Envelope{From: w.message.From, To: w.message.Recipients[i].Address},
 			Queued:   queued.Address, Previous: queued.Reply, PreviousAt: w.toLocalTime(a.leader, queued.LastFailed),
 		}
+		if a.session != nil {
+			t.Results[i].Elsewhere = a.session.Task.Rejected[v.Recipient]
+		}
 		if v.What == outcome.Delivered || v.Class.Scope != "" {
 			t.Results[i].Reply = v.Reply
 			t.Results[i].Kind = v.Kind

@@ -67,6 +67,7 @@ func (d *delegatedJob) converse(helper string, recipients []uint32) ending {
 		attribute.String("quorumta.delegation.reason", c.reason()), attribute.Int("quorumta.recipients", len(recipients)))
 	task := d.task
 	task.Recipients = recipients
+	task.Rejected = c.rejections(recipients)
 	parent := c.span.SpanContext()
 	task.Trace = event.Trace{TraceID: parent.TraceID(), SpanID: parent.SpanID(), Flags: byte(parent.TraceFlags())}
 
@@ -77,6 +78,19 @@ func (d *delegatedJob) converse(helper string, recipients []uint32) ending {
 		return jobInterrupted
 	}
 	return end
+}
+
+// rejections returns the value of Task.Rejected.
+func (c *conversation) rejections(recipients []uint32) map[uint32]mail.Reply {
+	rejected := map[uint32]mail.Reply{}
+	for _, n := range recipients {
+		for _, f := range c.failures[n] {
+			if v := &f.Verdict; f.Stage == delegation.Transaction && v.What == outcome.Failed && !c.isDisputed(v) {
+				rejected[n] = mail.Reply{Code: v.Reply.Code, Enhanced: v.Reply.Enhanced}
+			}
+		}
+	}
+	return rejected
 }
 
 // reason says why this node does not deliver the job itself.
@@ -215,6 +229,11 @@ func (c *conversation) record(step *delegation.Step) bool {
 			}
 			c.failures[v.Recipient] = append(c.failures[v.Recipient], nodeFailure{Result: result, node: c.helper.Node, record: &late})
 			*v = returnedAfter(c.helper.Node, v)
+		case c.isInconclusive(v, report.Stage):
+			c.markDecided(v.Recipient)
+		case v.What == outcome.Delivered:
+			c.o.Delegation.Causes.RecordDelivery(c.ticket.Cause.Key)
+			c.markHelped(c.helper.Node, v.Recipient)
 		default:
 			c.markHelped(c.helper.Node, v.Recipient)
 		}
@@ -259,8 +278,18 @@ func (a *Attempt) adoptReport(r *delegation.Report) {
 // everybody. The helper's own circuit breaker may not have seen enough mail to know that.
 func (c *conversation) isDisputed(v *outcome.Verdict) bool {
 	return v.What == outcome.Failed && slices.ContainsFunc(c.failures[v.Recipient], func(f nodeFailure) bool {
-		return f.RejectsEverybody() && f.Verdict.Reply.Code == v.Reply.Code && f.Verdict.Reply.Enhanced == v.Reply.Enhanced
+		return f.Disputes(v.Reply)
 	})
+}
+
+// isInconclusive reports whether a helper's verdict is a deferral that does not show this node to be at fault: the
+// helper has got no reply either, or has been throttled by a next hop that rejects everybody.
+func (c *conversation) isInconclusive(v *outcome.Verdict, stage delegation.Stage) bool {
+	if v.What != outcome.Deferred || stage > c.ticket.Stage {
+		return false
+	}
+	rejectsEverybody := func(f nodeFailure) bool { return f.Disputes(f.Verdict.Reply) }
+	return v.Reply.Code == 0 || slices.ContainsFunc(c.failures[v.Recipient], rejectsEverybody)
 }
 
 // expand commits the helper's alias expansions. It returns false if they do not fit the session.

@@ -112,8 +112,9 @@ func (p *Pool) runDelegated(j *window.Job) {
 		Pool: p, job: j, ticket: j.Ticket.(*delegation.Ticket), leader: a.leader, m: a.Message, open: a.recipients, failures: map[uint32][]nodeFailure{},
 		task: delegation.Task{ID: j.ID, Term: j.Office.Term, Hosts: a.Message.Hosts},
 	}
+	nodeRefused := p.o.Delegation.Causes.DeliveredLately(d.ticket.Cause.Key)
 	for _, v := range d.ticket.Verdicts {
-		result := delegation.Result{Stage: d.ticket.Stage, Verdict: v}
+		result := delegation.Result{Stage: d.ticket.Stage, Verdict: v, NodeRefused: nodeRefused}
 		d.failures[v.Recipient] = []nodeFailure{{Result: result, node: p.o.Process.Node, record: &d.ticket.Record}}
 	}
 	d.run()
@@ -216,9 +217,14 @@ func (d *delegatedJob) dueAt(t time.Time) {
 	}
 }
 
-// markHelped records that a helper has decided the outcome of a recipient.
-func (d *delegatedJob) markHelped(helper string, recipient uint32) {
+// markDecided records that a recipient has an outcome.
+func (d *delegatedJob) markDecided(recipient uint32) {
 	d.open = slices.DeleteFunc(d.open, func(n uint32) bool { return n == recipient })
+}
+
+// markHelped records that a helper has got further than this node, and decided the outcome of a recipient.
+func (d *delegatedJob) markHelped(helper string, recipient uint32) {
+	d.markDecided(recipient)
 	if d.helped {
 		return
 	}

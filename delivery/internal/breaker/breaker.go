@@ -56,6 +56,8 @@ type Result struct {
 	// Previous is the reply that last deferred the recipient, at the local time PreviousAt.
 	Previous   mail.Reply
 	PreviousAt time.Time
+	// Elsewhere is the reply with which the recipient has just failed permanently on another node, if any.
+	Elsewhere mail.Reply
 	// Wait is set by Judge if the recipient must be deferred. Judge may then change Reply and Class too.
 	Wait bool
 }
@@ -76,6 +78,10 @@ type signature struct {
 
 // signature returns the stage and codes of the reply.
 func (r *Result) signature() signature { return signature{r.Kind, r.Reply.Code, r.Reply.Enhanced} }
+
+// isConfirmation reports whether the reply repeats another node's permanent failure. A helper is asked about such
+// mail but not about the deliveries in between, so only its probes can show that the hop is at fault.
+func (r *Result) isConfirmation() bool { return sameCodes(r.Elsewhere, r.Reply) }
 
 // Bounce is a recipient that failed without evidence that the hop was working.
 type Bounce struct {
@@ -156,7 +162,7 @@ func (b *Breaker) investigate(t *Transaction, r *rejection, p *prober) finding {
 	neighborDelivered := slices.ContainsFunc(t.Results, func(x Result) bool {
 		return x.Reply.Positive() && domainOf(x.To) == r.domain && !(r.access && isExempt(x.Envelope))
 	})
-	if neighborDelivered {
+	if neighborDelivered || (r.access && r.isConfirmation()) { // the other node has seen the hop relay
 		return mailAtFault
 	}
 	b.mu.Lock()
@@ -209,7 +215,10 @@ func (b *Breaker) findWithoutProbeLocked(r *rejection) (finding, bool) {
 
 // suspectsLocked reports whether this node or an earlier leader has blamed the hop for rejections like r.
 func (b *Breaker) suspectsLocked(r *rejection) bool {
-	if isAnnotated(r.Previous) && sameCodes(r.Previous, r.Reply) {
+	if r.isConfirmation() {
+		return false
+	}
+	if IsAnnotated(r.Previous) && sameCodes(r.Previous, r.Reply) {
 		return true
 	}
 	return b.outage != nil && b.outage.signatures[r.signature()]
@@ -230,6 +239,7 @@ func (b *Breaker) decide(t *Transaction, r *rejection, f finding) {
 			delete(b.outage.waiters, r.Key)
 			b.closeLocked() // the others may be waiting for no reason, too
 		}
+	case f == inconclusive && r.isConfirmation():
 	case f == hopAtFault || r.access || b.suspectsLocked(r) || b.extendStreakLocked(t, r):
 		b.openLocked(t, r)
 		b.outage.add(t, r, b.now())

@@ -100,8 +100,8 @@ func annotate(r mail.Reply) mail.Reply {
 	return r
 }
 
-// isAnnotated reports whether r is a result of annotate.
-func isAnnotated(r mail.Reply) bool { return strings.HasSuffix(r.Text, annotation) }
+// IsAnnotated reports whether a breaker has deferred r only because the hop rejects other mail too.
+func IsAnnotated(r mail.Reply) bool { return strings.HasSuffix(r.Text, annotation) }
 
 // inTransaction reports whether errors of this kind are replies to MAIL, RCPT, DATA or the final dot. All others
 // are host failures, which never bounce mail.
@@ -111,7 +111,7 @@ func inTransaction(kind event.ErrorKind) bool {
 
 // WasRefused reports whether the stored reply of a deferred recipient is one for which a breaker makes mail wait.
 func WasRefused(kind event.ErrorKind, class providers.Class, r mail.Reply) bool {
-	return inTransaction(kind) && (isAnnotated(r) || Classify(kind, class, r) == Access)
+	return inTransaction(kind) && (IsAnnotated(r) || Classify(kind, class, r) == Access)
 }
 
 // maxQuotedBytes limits the result of Quote.

@@ -6,6 +6,7 @@ import (
 
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/outcome"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 
@@ -21,13 +22,20 @@ const (
 type Result struct {
 	Stage   Stage
 	Verdict outcome.Verdict
+	// NodeRefused is set if the next hop is known to accept from a helper what it refuses from this node.
+	NodeRefused bool
 }
 
-// RejectsEverybody reports whether the node has found that the next hop rejects all recipients, so that its
-// rejections say nothing about this one.
-func (r *Result) RejectsEverybody() bool {
-	v := &r.Verdict
-	return v.HopRefused && breaker.Classify(v.Kind, v.Class, v.Reply) != breaker.Access
+// Disputes reports whether the node has found that the next hop gives a reply to all recipients, so that it says
+// nothing about this one.
+func (r *Result) Disputes(reply mail.Reply) bool {
+	return !r.NodeRefused && r.wasRefusedWith(reply) && breaker.IsAnnotated(r.Verdict.Reply)
+}
+
+// wasRefusedWith reports whether the node's circuit breaker has deferred a reply with the same codes.
+func (r *Result) wasRefusedWith(reply mail.Reply) bool {
+	own := r.Verdict.Reply
+	return r.Verdict.HopRefused && own.Code == reply.Code && own.Enhanced == reply.Enhanced
 }
 
 // confirms reports whether r agrees with a permanent failure on another node.
@@ -36,9 +44,7 @@ func (r *Result) confirms(failed *Result) bool {
 		return true
 	}
 	// A node defers a refusal until it has evidence that other mail is accepted, which the other node has.
-	own := r.Verdict.Reply
-	other := failed.Verdict.Reply
-	return r.Verdict.HopRefused && own.Code == other.Code && own.Enhanced == other.Enhanced
+	return r.wasRefusedWith(failed.Verdict.Reply)
 }
 
 // Decide chooses among the results of all nodes for a recipient that none of them has delivered. It returns the
@@ -58,7 +64,7 @@ func Decide(results []Result, complete bool, r *state.Recipient, now time.Time) 
 		return 0, results[0].Verdict
 	}
 	failed := &results[chosen]
-	contradicts := func(other Result) bool { return other.Stage > failed.Stage || other.RejectsEverybody() }
+	contradicts := func(other Result) bool { return other.Stage > failed.Stage || other.Disputes(failed.Verdict.Reply) }
 	if i := slices.IndexFunc(results, contradicts); i >= 0 {
 		return i, results[i].Verdict
 	}

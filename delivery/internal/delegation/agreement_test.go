@@ -21,6 +21,7 @@ func TestWhenAFailureBecomesPermanent(t *testing.T) {
 	rejected := result(Transaction, outcome.Failed, 550)
 	breakerOpen := result(Transaction, outcome.Deferred, 550)
 	breakerOpen.Verdict.HopRefused = true
+	breakerOpen.Verdict.Reply.Text += " (the next hop is rejecting other recipients too)"
 	const never = 24 * time.Hour
 	for _, x := range []struct {
 		name     string
@@ -34,6 +35,7 @@ func TestWhenAFailureBecomesPermanent(t *testing.T) {
 		{"one node cannot connect", []Result{rejected, noConnection, rejected}, true, MaxWait},
 		{"one node finds the domain", []Result{noDomain, noDomain, noConnection}, true, never},
 		{"the hop rejects everybody", []Result{breakerOpen, rejected, rejected}, true, never},
+		{"one node gets another reply for everybody", []Result{result(Transaction, outcome.Failed, 554), breakerOpen}, true, MaxWait},
 		{"all are temporary", []Result{noAnswer, noConnection}, true, never},
 	} {
 		start := time.Unix(1e9, 0)

@@ -2,6 +2,7 @@ package delegation
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"quorumta/delivery/internal/breaker"
@@ -33,6 +34,9 @@ const (
 	Mailbox
 )
 
+// misconfigured is the status code for "system incorrectly configured" (RFC 3463).
+const misconfigured = "4.3.5"
+
 // DependsOnNode reports whether the verdict of a delivery attempt is a failure that another node might not have.
 // It never does so for a reply that rates our address or our volume, since another node would only evade it.
 func DependsOnNode(v *outcome.Verdict, stage Stage, hop Hop) bool {
@@ -55,7 +59,8 @@ func DependsOnNode(v *outcome.Verdict, stage Stage, hop Hop) bool {
 	case stage == Connecting || v.HopRefused:
 		return true
 	case hop == Mailbox:
-		return false
+		// An HTTP server's allow list may lack this node, or a command may not be installed on it.
+		return !v.Class.Custom && (strings.HasPrefix(v.Reply.Text, "HTTP 403") || v.Reply.Enhanced == misconfigured)
 	case category == breaker.Unrecognized:
 		return v.Reply.Permanent()
 	}

@@ -52,6 +52,8 @@ type Task struct {
 	// require at least the same of each host.
 	Router string          `json:"router,omitempty"`
 	TLS    tlspolicy.Floor `json:"tls,omitempty"`
+	// Rejected holds the reply codes of the recipients whose permanent failure the helper is to confirm.
+	Rejected map[uint32]mail.Reply `json:"rejected,omitempty"`
 	// Trace is the leader's span for the delegation.
 	Trace event.Trace `json:"trace,omitzero"`
 }

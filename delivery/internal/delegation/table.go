@@ -23,7 +23,7 @@ const (
 	checkedTTL = 24 * time.Hour
 	// blockTTL is how long connection failures at a public destination are attributed to its block.
 	blockTTL = time.Hour
-	// maxEntries limits the causes and the blocks.
+	// maxEntries limits the causes, the blocks and the deliveries.
 	maxEntries = 10_000
 	// minPublicCauses is the number of third parties that must fail only on this node before it is blamed without
 	// a repeated failure.
@@ -61,13 +61,18 @@ type Table struct {
 	mu      sync.Mutex
 	entries map[Cause]*entry
 	blocks  map[string]time.Time
+	// deliveries holds the time of the last delivery by a helper, by Cause.Key.
+	deliveries map[string]time.Time
 	// active counts the active entries by Cause.Key.
 	active map[string]int
 }
 
 // NewTable returns an empty Table.
 func NewTable(now func() time.Time, log *slog.Logger) *Table {
-	return &Table{now: now, log: log, entries: map[Cause]*entry{}, blocks: map[string]time.Time{}, active: map[string]int{}}
+	return &Table{
+		now: now, log: log, entries: map[Cause]*entry{}, blocks: map[string]time.Time{},
+		deliveries: map[string]time.Time{}, active: map[string]int{},
+	}
 }
 
 // Empty reports whether no cause is known.
@@ -335,6 +340,21 @@ func (t *Table) Blocked(name string) bool {
 	defer t.mu.Unlock()
 	at, ok := t.blocks[name]
 	return ok && t.now().Sub(at) < blockTTL
+}
+
+// RecordDelivery records that a helper has delivered mail for a cause with the given key.
+func (t *Table) RecordDelivery(key string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	evictIfFull(t.deliveries)
+	t.deliveries[key] = t.now()
+}
+
+// DeliveredLately reports whether the key is still delegated, and RecordDelivery was called for it within maxHold.
+func (t *Table) DeliveredLately(key string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.active[key] > 0 && t.now().Sub(t.deliveries[key]) < maxHold
 }
 
 // Delegated reports whether a helper is delivering mail for the destination with the given key.
