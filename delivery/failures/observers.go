@@ -8,6 +8,9 @@ import (
 // observationTTL is how much older than a host's latest failure another node's may be and still confirm it.
 const observationTTL = time.Hour
 
+// promptConfirmation is the time within which a second node confirms the start of a failure too.
+const promptConfirmation = time.Minute
+
 // observers returns when each node last saw the failure. Older versions report only the latest node.
 func (e *Entry) observers() map[string]time.Time {
 	if len(e.Observers) == 0 {
@@ -49,8 +52,9 @@ func (e *Entry) combine(other *Entry) {
 	e.Observers = all
 	_, isHost := e.Key.HostName()
 	sameOrigin := len(all) == 1 || (e.Source != "" && e.Source == other.Source)
+	prompt := e.First.Sub(other.First).Abs() <= promptConfirmation
 	switch {
-	case !isHost || sameOrigin || (len(own) > 1 && len(theirs) > 1):
+	case !isHost || sameOrigin || prompt || (len(own) > 1 && len(theirs) > 1):
 		if other.First.Before(e.First) {
 			e.First = other.First
 		}
