@@ -10,7 +10,6 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/scope"
-	"quorumta/node/internal/hazard"
 	"quorumta/node/rules"
 )
 
@@ -125,7 +124,7 @@ func (r *Rollout) findHazards(out *checkResponse, own, current, shared scope.Par
 		}
 	}
 	if previous != nil && strict {
-		out.Hazards = append(out.Hazards, hazard.TruncatedTables(previous, next)...)
+		out.Hazards = append(out.Hazards, truncatedTables(previous, next)...)
 	}
 	if r.o.Hazards != nil {
 		out.Hazards = append(out.Hazards, r.o.Hazards(previous, r.pushedPath())...)

@@ -1,4 +1,4 @@
-package hazard
+package rollout
 
 import (
 	"bytes"
@@ -16,12 +16,12 @@ import (
 // tableKey matches the key paths that name a table with one entry per line.
 var tableKey = regexp.MustCompile(`^(lookups\[\d+\]\.file|nets\.|lists\.|routers\[\d+\]\.redirect\.files)`)
 
-// TruncatedTables names the tables that look only partly written in next, compared with their previous version.
-func TruncatedTables(previous, next *config.File) (found []string) {
-	before, after := tables(previous), tables(next)
+// truncatedTables names the tables that look only partly written in next, compared with their previous version.
+func truncatedTables(previous, next *config.File) (found []string) {
+	before, after := tablePaths(previous), tablePaths(next)
 	for _, name := range slices.Sorted(maps.Keys(after)) {
-		oldSize, wasTerminated := measure(before[name])
-		switch size, terminated := measure(after[name]); {
+		oldSize, wasTerminated := measureTable(before[name])
+		switch size, terminated := measureTable(after[name]); {
 		case size == 0 && oldSize > 0:
 			found = append(found, name+" is now empty; if that is intended, leave a comment in it")
 		case size > 0 && wasTerminated && !terminated && size < oldSize-int64(len("\r\n")):
@@ -31,8 +31,8 @@ func TruncatedTables(previous, next *config.File) (found []string) {
 	return found
 }
 
-// tables maps the names of the tables in f to their paths.
-func tables(f *config.File) map[string]string {
+// tablePaths maps the names of the tables in f to their paths.
+func tablePaths(f *config.File) map[string]string {
 	paths := map[string]string{}
 	for _, n := range f.Needs() {
 		if n.Kind == schema.File && n.Pushable() && tableKey.MatchString(n.Key) {
@@ -42,8 +42,8 @@ func tables(f *config.File) map[string]string {
 	return paths
 }
 
-// measure returns the size of a file, or -1 if it cannot be read, and whether it ends with a newline.
-func measure(name string) (size int64, terminated bool) {
+// measureTable returns the size of a file, or -1 if it cannot be read, and whether it ends with a newline.
+func measureTable(name string) (size int64, terminated bool) {
 	f, err := os.Open(name)
 	if err != nil {
 		return -1, false
