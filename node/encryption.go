@@ -22,7 +22,7 @@ func (n *node) registerEncryptionMetrics() error {
 			func() bool { return n.cluster.MissingKey() != nil },
 		},
 		{
-			"quorumta_encryption_key_memory_only", "1 while this node has a needed encryption key that its key file or command no longer supplies",
+			"quorumta_encryption_key_memory_only", "1 while this node has a needed encryption key that its key file or command does not supply",
 			n.hasKeyOnlyInMemory,
 		},
 		{

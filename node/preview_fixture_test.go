@@ -150,7 +150,8 @@ func (f *previewFixture) preview(t *testing.T, before, after string, edit func(*
 		Queue: &f.history, Today: f.compile(t, before), Tomorrow: f.compile(t, after), Since: time.Now().Add(-time.Hour), Until: time.Now(),
 		Tell: func(*api.ForecastPart) error { return nil },
 		Refusals: rejectlog.New(rejectlog.Options{
-			Dir: f.dir, Node: "n1", Peers: func() map[string]bool { return nil }, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+			Retention: func() (time.Duration, bool) { return 0, true },
+			Dir:       f.dir, Node: "n1", Peers: func() map[string]bool { return nil }, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		}),
 	}
 	defer o.Today.Close()

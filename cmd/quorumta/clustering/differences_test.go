@@ -19,7 +19,7 @@ func TestStatusReportsDifferingSettings(t *testing.T) {
 		want   []string
 	}{
 		{api.Status{Nodes: []api.Node{node("n1", "aa"), node("n2", "aa"), witness, {Name: "dead"}}}, nil},
-		{api.Status{Nodes: []api.Node{node("n1", "bb"), node("n2", "aa"), node("n3", "aa")}}, []string{"different configurations: aa (n2, n3), bb (n1)", "config push"}},
+		{api.Status{Nodes: []api.Node{node("n1", "bb"), node("n2", "aa"), node("n3", "aa")}}, []string{"different configurations: aa (n2, n3), bb (n1)", "quorumta apply"}},
 		{
 			api.Status{Differences: []api.Difference{{Setting: "cluster.acknowledge", Text: "zones (n1, n2), majority (n3)"}}},
 			[]string{"cluster.acknowledge", "zones (n1, n2), majority (n3)", "restart"},

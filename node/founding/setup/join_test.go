@@ -62,7 +62,7 @@ func admitted(t *testing.T, p Plan, address string) joined {
 func TestJoinedNodeInheritsClusterSettings(t *testing.T) {
 	for address, want := range map[string][2]string{
 		"127.0.0.1:7904": {"127.0.0.1:8004", "127.0.0.1:8104"},
-		"10.0.0.4:7900":  {"10.0.0.4:8001", "10.0.0.4:7980"},
+		"10.0.0.4:7900":  {"127.0.0.1:8001", "10.0.0.4:7980"}, // a loopback listener stays on loopback
 	} {
 		p := plan(t)
 		if err := Write(p); err != nil {
