@@ -87,6 +87,9 @@ func (a *Applicant) sendOnce(ctx context.Context, address string, preflight bool
 	if err := json.Unmarshal(body, &resp); err != nil {
 		return nil, fmt.Errorf("cannot parse the cluster's response: %w", err)
 	}
+	if err := resp.Pattern.decompress(); err != nil {
+		return nil, fmt.Errorf("cannot decompress the cluster's settings: %w", err)
+	}
 	return &resp, nil
 }
 

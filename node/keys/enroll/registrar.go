@@ -258,9 +258,7 @@ func (reg *Registrar) signAndAdmit(ctx context.Context, r Request, key crypto.Pu
 			return err
 		}
 	}
-	if len(resp.Pattern.Shared) > sharedLimit {
-		resp.Pattern.Shared = ""
-	}
+	resp.Pattern.compress()
 	resp.Certificate, resp.CA = string(cert), string(ca.PEM())
 	if len(r.Certificate) > 0 {
 		return asJoinError(reg.Roster.Join(ctx, r.Member))

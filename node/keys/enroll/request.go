@@ -95,6 +95,8 @@ type Pattern struct {
 	Encryption string `json:"encryption,omitempty"`
 	// Shared is the cluster-wide configuration in YAML, or "" if it is too large to send.
 	Shared string `json:"shared"`
+	// SharedGzip replaces a large Shared in transit. Older versions ignore it.
+	SharedGzip []byte `json:"shared_gzip,omitempty"`
 	// Mode holds the permissions for the new file, from the member's. Older versions send 0, which means owner
 	// only.
 	Mode uint32 `json:"mode,omitempty"`
