@@ -66,13 +66,15 @@ func (n *node) runApplications(ctx context.Context) error {
 // rejectsConnections reports whether an SMTP client gets 421. A client that arrives between the quorum and the
 // cluster's configuration waits for the latter.
 func (n *node) rejectsConnections() bool {
-	if n.readiness.RejectsConnections() {
-		return true
-	}
+	return n.readiness.RejectsConnections() || !n.awaitPolicy()
+}
+
+// awaitPolicy waits up to catchUpTimeout for n.configured, and reports whether it is closed.
+func (n *node) awaitPolicy() bool {
 	select {
 	case <-n.configured:
-		return false
-	case <-time.After(catchUpTimeout):
 		return true
+	case <-time.After(catchUpTimeout):
+		return false
 	}
 }

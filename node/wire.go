@@ -247,6 +247,7 @@ func (n *node) wireSMTP() error {
 		Pressed:      n.memory.Low,
 		Crowded:      n.files.Overloaded,
 		Unready:      n.rejectsConnections,
+		AwaitPolicy:  n.awaitPolicy,
 		Refused:      n.recordRejection,
 		PolicyFailed: n.withdrawal.Report,
 		Suppressed:   applications.Suppressed(n.queue),

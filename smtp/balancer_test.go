@@ -33,6 +33,23 @@ func TestUnreadyServerGreetsWith421(t *testing.T) {
 	h.dial().expectReply("220")
 }
 
+// Local programs and the API are greeted even by a node that has not caught up with the cluster's configuration.
+func TestLocalMailWaitsForThePolicy(t *testing.T) {
+	var current atomic.Bool
+	h := open(t, func(o *smtp.Options) { o.AwaitPolicy = current.Load })
+	conn, err := h.server.Connect("mx", caller.Known{Account: "root"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	c := &client{t: t, conn: conn}
+	c.expectReply("220")
+	c.command("HELO client.example", "250")
+	c.command("MAIL FROM:<root@corp.example>", "451")
+	current.Store(true)
+	c.command("MAIL FROM:<root@corp.example>", "250")
+}
+
 func TestHealthChecksAreNotLogged(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)

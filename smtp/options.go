@@ -61,6 +61,9 @@ type Options struct {
 	// Unready, if not nil, reports whether network clients should get 421 4.3.2 instead of a greeting, because
 	// this node cannot accept mail. It is called concurrently.
 	Unready func() bool
+	// AwaitPolicy, if not nil, is called before each transaction once the store is ready, and may wait for a pending
+	// SetPolicy. If it returns false, MAIL fails temporarily. It is called concurrently.
+	AwaitPolicy func() bool
 	// Refused, if not nil, is called for each rejection. It is called concurrently and must not block.
 	Refused func(Refusal)
 	// PolicyFailed, if not nil, receives the error of each rule or filter that defers a client. It is called

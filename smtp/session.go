@@ -150,6 +150,10 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 		s.server.metrics.Refused(s.conn.Context(), "unavailable")
 		return queueReply(err)
 	}
+	if await := s.server.o.AwaitPolicy; await != nil && !await() {
+		s.server.metrics.Refused(s.conn.Context(), "unavailable")
+		return unavailable.reply()
+	}
 	sender, err := mail.ParseAddress(s.qualifySender(from))
 	if err != nil || !sender.IsNull() && sender.Domain == "" {
 		s.server.metrics.Refused(s.conn.Context(), "syntax")
