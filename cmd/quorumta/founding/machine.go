@@ -184,7 +184,7 @@ func chownNodeFiles(m setup.Machine) error {
 		return err
 	}
 	n := m.Nodes[0].Name
-	files := []string{"quorumta.yaml", setup.FirstStartFile, "ca.pem", "ca.key", n + ".pem", n + ".key", "mx.pem", "mx.key"}
+	files := []string{"quorumta.yaml", setup.FirstStartFile, setup.SharedAliasesFile, "ca.pem", "ca.key", n + ".pem", n + ".key", "mx.pem", "mx.key"}
 	for name := range m.SecretFiles() {
 		top, _, _ := strings.Cut(name, "/")
 		files = append(files, top)

@@ -56,6 +56,21 @@ func MachineNode(host string, port int) []Node {
 // Hostnames returns the machine's host name.
 func (m Machine) Hostnames() []string { return []string{m.Hostname} }
 
+// SharedAliasesFile holds the aliases of local accounts that all nodes share. The system's alias file stays in use
+// after it, because packages and scripts expect their entries to take effect without a further command.
+const SharedAliasesFile = "shared-aliases"
+
+// writeSharedAliases creates SharedAliasesFile unless it exists.
+func (m Machine) writeSharedAliases() error {
+	const header = "# Aliases of local accounts on all nodes, such as \"root: ops@corp.example\". They override /etc/aliases.\n" +
+		"# After an edit, run quorumta apply.\n"
+	path := filepath.Join(m.Dir, SharedAliasesFile)
+	if Vacant(path) != nil {
+		return nil
+	}
+	return os.WriteFile(path, []byte(header), 0o644)
+}
+
 // Write writes the node's configuration, the files that it refers to and an administrator certificate. The
 // configuration is written last, so its presence implies the rest.
 func (m Machine) Write() (config string, err error) {
@@ -84,6 +99,12 @@ func (m Machine) Write() (config string, err error) {
 	)
 	if err != nil {
 		return "", err
+	}
+	if !isLoopback(n.Host) { // other machines can join
+		if err := m.writeSharedAliases(); err != nil {
+			return "", err
+		}
+		m.Aliases = strings.TrimSuffix(SharedAliasesFile+", "+m.Aliases, ", ")
 	}
 	page := m.nodeSettings(n)
 	page.Hostname, page.User = m.Hostname, m.User

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,6 +45,12 @@ func TestMachineConfigurationLoads(t *testing.T) {
 			}
 			if want := name == "trusted" || name == "address"; strings.HasPrefix(f.Listeners[1].Address, ":") != want {
 				t.Errorf("listen address = %s, want all interfaces: %t", f.Listeners[1].Address, want)
+			}
+			if name == "address" {
+				shared := filepath.Join(m.Dir, SharedAliasesFile)
+				if got := f.Routers[0].Redirect.Files; !slices.Equal(got, []string{shared, aliases}) || Vacant(shared) == nil {
+					t.Errorf("alias files = %v, want an existing %s, then %s", got, shared, aliases)
+				}
 			}
 			if f.Hostname != m.Hostname || f.User != m.User || f.Data != filepath.Join(m.State, "data") {
 				t.Errorf("hostname, user, data = %s, %s, %s; want those of the Machine", f.Hostname, f.User, f.Data)
