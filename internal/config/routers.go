@@ -154,7 +154,7 @@ func (c *checker) checkRedirect(path string, r *Router) {
 		}
 	}
 	if kinds != 1 {
-		c.errorAt(path, "\"redirect\" requires exactly one of \"files\", \"lookups\" and \"data\"", "for example: files: [/etc/aliases]")
+		c.errorAt(path, "\"redirect\" requires exactly one of \"files\", \"lookups\" and \"data\"", "for example: files: [aliases]")
 	}
 	c.checkReferences(path+".lookups", "lookup", x.Lookups, c.file.hasLookup)
 	for j, file := range x.Files {

@@ -38,7 +38,7 @@ func reportMissingFiles(nodes []api.PushedNode, members []cluster.NodeStatus, in
 			}
 			advice := ""
 			if f.Required && !force {
-				n.Invalid, advice = true, "; install it, push the directory that contains it, or use --force"
+				n.Invalid, advice = true, "; install it, run quorumta apply on a node whose directory has it, or use --force"
 			}
 			if lines++; lines <= maxMissingLines {
 				n.Output = append(n.Output, f.Text()+advice)

@@ -22,7 +22,7 @@ const (
 )
 
 // errConcurrentPush rejects a push that would discard another one.
-var errConcurrentPush = errors.New("another configuration was pushed at the same time; review it with quorumta cluster config show, then push again")
+var errConcurrentPush = errors.New("another configuration was pushed at the same time; review it with quorumta cluster config show, then repeat the command")
 
 type (
 	checkRequest struct {

@@ -268,5 +268,5 @@ func RejectRedacted(text []byte) error {
 	if len(places) == 0 {
 		return err
 	}
-	return fmt.Errorf(`these settings contain the placeholder "(hidden)": %s. The output of "quorumta cluster config show" hides secrets and cannot be pushed; edit and push a copy of a node's configuration file instead`, strings.Join(places, ", "))
+	return fmt.Errorf(`these settings contain the placeholder "(hidden)": %s. The output of "quorumta cluster config show" hides secrets and cannot be pushed; edit a node's configuration file and run quorumta apply instead`, strings.Join(places, ", "))
 }

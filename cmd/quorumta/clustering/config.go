@@ -284,7 +284,7 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 	for _, n := range done.Nodes {
 		switch {
 		case n.Down && done.Unchanged:
-			fmt.Fprintf(s.Err, "%s is not responding; if its file was edited locally, push again when it returns\n", n.Name)
+			fmt.Fprintf(s.Err, "%s is not responding; if its file was edited locally, repeat this command when it returns\n", n.Name)
 		case n.Active:
 			fmt.Fprintf(s.Out, "%s runs configuration %d\n", n.Name, done.Pushed.Number)
 		case n.Down:
