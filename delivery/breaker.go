@@ -149,3 +149,19 @@ func (d *Deliverer) refusingSites() (list []meters.Refusing) {
 	}
 	return list
 }
+
+// refusedRecipients returns the recipients of m that wait for an open circuit breaker.
+func (d *Deliverer) refusedRecipients(m *state.Message) map[uint32]bool {
+	refused := map[uint32]bool{}
+	for _, s := range d.sites.All() {
+		if !s.Breaker().Active() {
+			continue
+		}
+		for n := range uint32(len(m.Recipients)) {
+			if s.Breaker().HasWaiter(breaker.Key{ID: m.Accepted.ID, N: n}) {
+				refused[n] = true
+			}
+		}
+	}
+	return refused
+}

@@ -304,3 +304,17 @@ func TestRefusedSessionIsReported(t *testing.T) {
 		h.expect(1, 0, false)
 	})
 }
+
+func TestWaitReasonNamesTheOpenBreaker(t *testing.T) {
+	withSmarthost(t, "relay denied", func(t *testing.T, h *smarthost) {
+		h.send(1, "app", "old@else.example")
+		h.set(rejecting("RCPT", "", relayDenied))
+		h.send(15, "app", "new#@else.example")
+		id := h.submit(func(s *queue.Submission) { s.Envelope.From = address("app@corp.example") }, "last@else.example")
+		time.Sleep(1500 * time.Millisecond)
+		all, _ := h.delivery.Explain(id)
+		if len(all) != 1 || !strings.Contains(all[0].Why, "circuit breaker open") || !all[0].Until.IsZero() {
+			t.Errorf("Explain() = %+v, want the breaker and no retry time", all)
+		}
+	})
+}

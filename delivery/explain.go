@@ -42,6 +42,7 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 		c.Jobs = append(c.Jobs, job)
 	}
 	c.Routing = routing
+	c.Refused = d.refusedRecipients(m)
 	return c.Waiting(), true
 }
 

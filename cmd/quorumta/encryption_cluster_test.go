@@ -125,7 +125,10 @@ func TestEncryptionKeysInARunningCluster(t *testing.T) {
 		return submit(second.SMTP, "a@us.example", "later@x.example", "Subject: x\r\n\r\nhi\r\n") == nil
 	})
 	installKeys(t, second.Config, generateKey(t).Key)
-	expectFailure(t, "still needs key "+key.ID, "reload", "--config", second.Config)
+	expectFailure(t, "loaded too and may become active, but the cluster still needs key "+key.ID, "reload", "--config", second.Config)
+	if s := status(t, second.Config); len(s.RestartWarnings("n2")) != 1 || len(s.RestartWarnings("n1")) != 0 {
+		t.Errorf("with the keys %+v, want a restart warning only for n2", s.Encryption)
+	}
 	if e := status(t, second.Config).Encryption; len(e.Keys[0].Missing) > 0 || !slices.Equal(e.Keys[0].MemoryOnly, []string{"n2"}) {
 		t.Errorf("after the failed reload, the keys are %+v, want n2 to keep its key in memory", e)
 	}

@@ -16,6 +16,9 @@ func TestCordonAndReplicasCommands(t *testing.T) {
 	must(t, "cluster", "wait", local)
 	twice(t, "cluster", "cordon", "n1", local)
 	twice(t, "cluster", "replicas", "5", local)
+	if text := must(t, "cluster", "status", local); !strings.Contains(text, "target of 5 replicas") {
+		t.Errorf("the status does not show the target:\n%s", text)
+	}
 	mustFail(t, 1, "can only be raised", "cluster", "replicas", "3", local)
 	must(t, "cluster", "cordon", "n2", local)
 	waitFor(t, "n3 to lead every shard", func(context.Context) bool {

@@ -60,6 +60,8 @@ type Case struct {
 	Routing bool
 	// LacksKey is set if the node cannot decrypt the message.
 	LacksKey bool
+	// Refused holds the recipients that wait for an open circuit breaker.
+	Refused map[uint32]bool
 	// Parked is the suspended destination that the message is waiting for, or nil.
 	Parked      *site.Site
 	Suspensions *suspension.Watcher
@@ -123,6 +125,9 @@ func (c *Case) explainRecipient(n uint32) Waiting {
 		c.explainDestination(&w, c.Jobs[job].Site)
 	case r.FirstFailed.IsZero() && r.Due.After(now) && r.Due.Equal(c.Message.Accepted.Due):
 		w.For, w.Until = ForDate, r.Due
+	case r.Due.After(now) && c.Refused[n]:
+		w.For = ForHost
+		w.Why = "circuit breaker open: the next hop refuses our mail, and delivery resumes when it recovers"
 	case r.Due.After(now):
 		w.For, w.Until = ForTime, r.Due
 		c.explainFailingHost(&w, r)
@@ -156,7 +161,7 @@ func (c *Case) explainSuspension(w *Waiting, job int) bool {
 // Words describes the suspension stored under key: what is suspended, by whom and why.
 func (o Order) Words(key string) string {
 	if subject, name, ok := suspension.Parse(key); ok {
-		return fmt.Sprintf("%s %s is suspended by %s: %s", subject, name, o.By, o.Why)
+		return strings.TrimSuffix(fmt.Sprintf("%s %s is suspended by %s: %s", subject, name, o.By, o.Why), ": ")
 	}
 	var l suspension.Lesson
 	if strings.HasPrefix(key, suspension.Lessons) && json.Unmarshal([]byte(o.Value), &l) == nil {

@@ -142,6 +142,9 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.D
 	switch {
 	case err != nil || t.Matched > 0:
 		return partialResult(t.Done, err)
+	case to.id == "" && queue.RecipientFilter(q.Only) == queue.DeadLetterRecipients:
+		t.Warn("no dead letters match; any that were already resent or dismissed have left the list")
+		return t.Done, nil
 	case to.id == "":
 		t.Warn("no retained message matches; only keep.content retains mail that was delivered, or whose sender was notified")
 		return t.Done, nil

@@ -156,6 +156,7 @@ func (s *Server) drainNode(ctx context.Context, q *api.DrainRequest) (*api.Done,
 			return nil, err
 		}
 	}
+	before := api.Status{Encryption: s.encryptionStatus()}
 	repeated, err := callDrain.Call(ctx, s.node.Call, q.Node, nil)
 	if err != nil {
 		return nil, fmt.Errorf("cannot drain %s: %w", q.Node, err)
@@ -163,7 +164,9 @@ func (s *Server) drainNode(ctx context.Context, q *api.DrainRequest) (*api.Done,
 	if len(repeated) > 0 {
 		return api.Unchanged("already draining"), nil
 	}
-	return api.Changed(1), nil
+	done := api.Changed(1)
+	done.Warnings = before.RestartWarnings(q.Node)
+	return done, nil
 }
 
 // checkSafeToStop returns an error if stopping the named node would delay mail. The only node of a cluster may

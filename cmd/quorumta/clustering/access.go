@@ -93,7 +93,7 @@ func (c *allowCmd) Run(ctx context.Context, s console.Streams) error {
 }
 
 type certificateCmd struct {
-	Renew    renewCmd   `cmd:"" help:"Renew node certificates without downtime. Nodes also renew them automatically a month before they expire." example:"quorumta cluster certificate renew mx2"`
+	Renew    renewCmd   `cmd:"" help:"Renew node certificates without downtime. Nodes also renew them automatically a month before they expire." example:"quorumta cluster certificate renew n2"`
 	Issue    issueCmd   `cmd:"" help:"Issue a client certificate for an administrator and write it to a directory." example:"quorumta cluster certificate issue ann --role operator --dir ann --for 90d"`
 	Rotate   rotateCmd  `cmd:"" help:"Replace the cluster CA without downtime and stop trusting the old one." example:"quorumta cluster certificate rotate --dir new-admin"`
 	Exchange rotateCmd  `cmd:"" hidden:"" help:"Alias of quorumta cluster certificate rotate."`

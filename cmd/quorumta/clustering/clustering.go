@@ -22,18 +22,18 @@ import (
 // Commands holds the subcommands of "quorumta cluster".
 type Commands struct {
 	Status    statusCmd    `cmd:"" help:"Show the state of nodes and shards, and any active alerts."`
-	Wait      waitCmd      `cmd:"" help:"Wait until nodes accept mail and their replicas have caught up, such as after a restart." example:"quorumta cluster wait mx2 --wait 2m"`
+	Wait      waitCmd      `cmd:"" help:"Wait until nodes accept mail and their replicas have caught up, such as after a restart." example:"quorumta cluster wait n2 --wait 2m"`
 	Digest    digestCmd    `cmd:"" help:"Compare checksums to verify that the replicas of each shard are identical." example:"quorumta cluster digest --deep"`
-	Drain     drainCmd     `cmd:"" help:"Shut down a node gracefully, after it has handed its work to other nodes and finished the deliveries in progress." example:"quorumta cluster drain mx2"`
-	Cordon    cordonCmd    `cmd:"" help:"Keep a node from leading shards and delivering mail. It still votes and accepts mail." example:"quorumta cluster cordon mx2"`
-	Uncordon  uncordonCmd  `cmd:"" help:"Let a cordoned node lead shards and deliver mail again." example:"quorumta cluster uncordon mx2"`
-	Transfer  transferCmd  `cmd:"" help:"Make another node the leader of a shard (a partition of the queue)." example:"quorumta cluster transfer 2 mx3"`
+	Drain     drainCmd     `cmd:"" help:"Shut down a node gracefully, after it has handed its work to other nodes and finished the deliveries in progress." example:"quorumta cluster drain n2"`
+	Cordon    cordonCmd    `cmd:"" help:"Keep a node from leading shards and delivering mail. It still votes and accepts mail." example:"quorumta cluster cordon n2"`
+	Uncordon  uncordonCmd  `cmd:"" help:"Let a cordoned node lead shards and deliver mail again." example:"quorumta cluster uncordon n2"`
+	Transfer  transferCmd  `cmd:"" help:"Make another node the leader of a shard (a partition of the queue)." example:"quorumta cluster transfer 2 n3"`
 	Token     tokenCmd     `cmd:"" help:"Create a single-use token that lets a new node join the cluster. Add --role to create an access token for the admin port instead." example:"quorumta cluster token --for 4h\nquorumta cluster token --role viewer --name monitoring --for 90d"`
 	Join      joinCmd      `cmd:"" help:"Add a node back to the cluster after it has lost its data directory. The node must still have its certificate." example:"quorumta cluster join --config /etc/quorumta/quorumta.yaml"`
 	Bootstrap bootstrapCmd `cmd:"" help:"Start a new cluster even though some of its nodes are missing. This command also lets a standalone node start again after losing its data." example:"quorumta cluster bootstrap --without mx3"`
-	Remove    removeCmd    `cmd:"" help:"Remove a node from the cluster after moving its replicas to other nodes." example:"quorumta cluster remove mx4"`
+	Remove    removeCmd    `cmd:"" help:"Remove a node from the cluster after moving its replicas to other nodes." example:"quorumta cluster remove n4"`
 	Shards    shardsCmd    `cmd:"" help:"Set the number of shards (partitions of the queue) that accept new mail." example:"quorumta cluster shards 5"`
-	Replicas  replicasCmd  `cmd:"" help:"Raise the number of replicas of each shard, so that more nodes may fail." example:"quorumta cluster replicas 5"`
+	Replicas  replicasCmd  `cmd:"" help:"Raise the number of replicas of each shard, so that more nodes may fail. This cannot be undone." example:"quorumta cluster replicas 5"`
 	Usage     usageCmd     `cmd:"" help:"Show how much of its budget each class of shared state uses, such as suspensions and each application's suppressions."`
 	Upgrade   upgradeCmd   `cmd:"" help:"Check or finalize a rolling upgrade."`
 	Skip      skipCmd      `cmd:"" help:"Skip a Raft log entry that cannot be applied, and put the affected messages on hold." example:"quorumta cluster skip 2 48113"`
@@ -85,6 +85,7 @@ func printStatus(s console.Streams, status *api.Status) error {
 			fmt.Fprintf(w, "\nshard %d STOPPED ON THIS NODE: %s\n", sh.ID, sh.Stopped)
 		}
 	}
+	printReplicaTarget(w, status)
 	printEncryption(w, status.Encryption)
 	printZones(w, status)
 	printDifferences(w, status)

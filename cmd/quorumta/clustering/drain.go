@@ -53,6 +53,11 @@ func (c *drainCmd) Run(ctx context.Context, s console.Streams) error {
 	default:
 		fmt.Fprintln(progress, c.Node, "is draining")
 	}
+	if !c.JSON { // PrintResult prints them
+		for _, warning := range done.Warnings {
+			fmt.Fprintln(s.Err, "warning:", console.OneLine(warning))
+		}
+	}
 	if err == nil && c.Wait != 0 && state != nodeDown {
 		err = c.awaitExit(ctx, client, progress)
 	}

@@ -36,7 +36,7 @@ func printEncryption(w io.Writer, e *api.Encryption) {
 	}
 	for _, k := range e.Keys {
 		if k.Needed() && len(k.MemoryOnly) > 0 {
-			fmt.Fprintf(w, "\nencryption key %s is IN MEMORY ONLY on %s; put it back into the key file or key manager, and reload, before any of them restarts\n", k.ID, strings.Join(k.MemoryOnly, " "))
+			fmt.Fprintf(w, "\nencryption key %s is IN MEMORY ONLY on %s; add it to the current keys in the key file or key manager, and reload, before any of them restarts\n", k.ID, strings.Join(k.MemoryOnly, " "))
 		}
 	}
 	for _, id := range e.ReadOnly {

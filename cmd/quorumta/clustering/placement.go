@@ -3,6 +3,7 @@ package clustering
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -83,9 +84,33 @@ func (c *replicasCmd) Run(ctx context.Context, s console.Streams) error {
 	if !slices.Contains([]int{1, 3, 5}, c.Count) {
 		return console.UsageError{Text: fmt.Sprintf("cannot use %d replicas; the number must be 1, 3 or 5", c.Count)}
 	}
-	text := fmt.Sprintf("replica count set; each shard will grow to %d replicas, provided that the cluster has as many nodes (see quorumta cluster status)", c.Count)
+	text := fmt.Sprintf("replica count set; each shard will grow to %d replicas, provided that the cluster has as many nodes (see quorumta cluster status). The count cannot be lowered again", c.Count)
 	return console.Change(ctx, &c.Target, s, text,
 		func(client *api.Client, ctx context.Context) (api.Done, error) {
 			return client.RaiseReplicas(ctx, c.Count)
 		})
+}
+
+// defaultReplicas is the replica count that even a standalone node has by default.
+const defaultReplicas = 3
+
+// printReplicaTarget prints the replica count if the shards have not reached it. A cluster that is too small for the
+// default count is normal.
+func printReplicaTarget(w io.Writer, status *api.Status) {
+	target := status.ReplicaCount
+	belowTarget := func(sh api.Shard) bool {
+		voters := 0
+		for _, r := range sh.Replicas {
+			if r.Voter {
+				voters++
+			}
+		}
+		return len(sh.Replicas) > 0 && voters < target
+	}
+	switch nodes := len(status.Nodes); {
+	case nodes < target && target > defaultReplicas:
+		fmt.Fprintf(w, "\nthe target of %d replicas per shard needs %d nodes, and the cluster has %d\n", target, target, nodes)
+	case nodes >= target && slices.ContainsFunc(status.Shards, belowTarget):
+		fmt.Fprintf(w, "\nthe target of %d replicas per shard has not been reached yet\n", target)
+	}
 }

@@ -136,6 +136,16 @@ func (b *Breaker) Refusal() (Refusal, bool) {
 	return b.outage.Refusal, true
 }
 
+// HasWaiter reports whether the recipient is retried as soon as the hop recovers. b may be nil.
+func (b *Breaker) HasWaiter(k Key) bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.outage.has(k)
+}
+
 // Active reports whether Poll must still be called. b may be nil.
 func (b *Breaker) Active() bool {
 	if b == nil {

@@ -38,7 +38,7 @@ var Rules = []Rule{
 		Name: "QuorumtaEncryptionKeyOnlyInMemory", Critical: true,
 		When:      Condition{Metric: "quorumta_encryption_key_memory_only", Comparison: Above},
 		Summary:   "The node has a needed encryption key only in memory",
-		Action:    "Do not restart the node. Run quorumta cluster status to see which key, put it back into the key file or key manager, and reload.",
+		Action:    "Do not restart the node. Run quorumta cluster status to see which key, add it to the key file or key manager, and reload. Keep any new keys, which a failed reload loads too.",
 		DocAnchor: "an-encryption-key-is-only-in-memory",
 	},
 	{

@@ -315,7 +315,7 @@ func explainConnectError(err *connect.Error) error {
 	case errors.As(err, &verifyErr):
 		return fmt.Errorf("cannot verify the node's certificate: %s", err.Message())
 	case errors.As(err, &opErr) && opErr.Op == "remote error":
-		return fmt.Errorf("the node rejected your certificate, which may have expired or been revoked; ask a cluster administrator to issue a new one. With a token, check that this is the admin port, which is 7980 by default (%s)", err.Message())
+		return fmt.Errorf("the node rejected your certificate or token, which may have expired or been revoked; ask a cluster administrator to issue a new one. If the token has not been revoked, check that this is the admin port, which is 7980 by default (%s)", err.Message())
 	case errors.As(err, &opErr) && opErr.Net == "tcp":
 		return fmt.Errorf("%w; check that it is running, and %s: %s", ErrUnreachable, adminPortAdvice, err.Message())
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // KeyAdvice says how to make a node safe to stop that KeyLoss objects to.
-const KeyAdvice = "put the key back into the key file or key manager and reload first"
+const KeyAdvice = "add the key to the current keys in the key file or key manager and reload first"
 
 // KeyLoss returns why stopping node could destroy the last copy of a needed encryption key, or "" if it could not.
 // This applies even to a cluster's only node, and to one that is not ready.
@@ -20,6 +20,16 @@ func (s *Status) KeyLoss(node string) string {
 		}
 	}
 	return ""
+}
+
+// RestartWarnings returns a warning for each needed encryption key that node would lose in a restart.
+func (s *Status) RestartWarnings(node string) (warnings []string) {
+	for _, k := range s.neededKeys() {
+		if slices.Contains(k.MemoryOnly, node) {
+			warnings = append(warnings, fmt.Sprintf("%s has encryption key %s only in memory; add it to the node's key file or key manager, or the node may not accept mail after it restarts", node, k.ID))
+		}
+	}
+	return warnings
 }
 
 // keyImpact is the part of StopImpact that concerns encryption keys. remaining holds the nodes that keep running.

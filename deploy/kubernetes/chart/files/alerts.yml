@@ -56,7 +56,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The node has a needed encryption key only in memory"
-          description: "Do not restart the node. Run quorumta cluster status to see which key, put it back into the key file or key manager, and reload."
+          description: "Do not restart the node. Run quorumta cluster status to see which key, add it to the key file or key manager, and reload. Keep any new keys, which a failed reload loads too."
           see: "docs/troubleshooting.md#an-encryption-key-is-only-in-memory"
       - alert: QuorumtaEncryptionKeyNotActive
         expr: quorumta_encryption_key_pending > 0

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -127,20 +128,32 @@ func (l *Loader) merge(last *loadResult, s Source, ring *encryption.Ring, err er
 		return next
 	}
 	var kept []*encryption.Key
+	var missing []encryption.KeyID
 	for _, id := range l.Needed() {
 		key, err := last.ring.Key(id)
 		if err == nil && !slices.Contains(next.supplied, id) {
 			kept = append(kept, key)
-			next.err = StillNeeded(id)
+			missing = append(missing, id)
+		}
+	}
+	if len(missing) > 0 {
+		next.err = StillNeeded(missing...)
+		if slices.ContainsFunc(next.supplied, func(id encryption.KeyID) bool { return !slices.Contains(last.ring.IDs(), id) }) {
+			next.err = fmt.Errorf("the new keys were loaded too and may become active, but %w", next.err)
 		}
 	}
 	next.ring = ring.WithOlder(kept)
 	return next
 }
 
-// StillNeeded returns the error for a source that lacks a key which the cluster needs.
-func StillNeeded(id encryption.KeyID) error {
-	return fmt.Errorf("the cluster still needs key %s; put it back into encryption.key_file or the output of encryption.key_command, above the other keys, before this node restarts", id)
+// StillNeeded returns the error for a source that lacks keys which the cluster needs.
+func StillNeeded(ids ...encryption.KeyID) error {
+	var names []string
+	for _, id := range ids {
+		names = append(names, "key "+id.String())
+	}
+	return fmt.Errorf("the cluster still needs %s; before this node restarts, add each missing key to encryption.key_file or the output of encryption.key_command, "+
+		"above the other keys. Keep any new keys, because mail may already use them", strings.Join(names, " and "))
 }
 
 // install makes next the current state and logs the change. It returns false if last is not the current state.
