@@ -51,12 +51,13 @@ func TestApplyFromAnyNode(t *testing.T) {
 	replaceIn(t, file(2, "tables/aliases"), "team1", "unfinished")
 	prints(on(1, "apply"), "/tables/aliases; review and delete them (n3)")
 	two.expect(t, out, "applied", nodes[2].SMTP)
+	prints(on(2, "apply"), "NOT IN EFFECT")
 	prints(on(2, "cluster config list"), "file tables/aliases")
 
 	mustFail(t, 1, "out of date", on(0, "cluster config push "+export)...)
 	mustFail(t, 1, "revoked credentials of ann", on(0, "cluster config push "+dir)...)
 	mustFail(t, 1, "revoked credentials of ann", on(0, "cluster config rollback")...)
-	must(t, on(0, "cluster config rollback --keep-users")...)
+	prints(on(0, "cluster config rollback --keep-users"), "undid configuration")
 	one.password = two.password
 	one.expect(t, out, "rolled back", nodes[1].SMTP)
 

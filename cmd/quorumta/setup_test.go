@@ -56,7 +56,18 @@ func TestThreeNodesFromTheManual(t *testing.T) {
 	w.awaitOutput("quorumta cluster config push "+mail+" 2>&1", "^the cluster-wide settings are the same")
 	w.runOn("mx1", "quorumta user remove ann@corp.example --dir "+mail+"; quorumta dkim remove corp.example second --dir "+mail)
 	w.awaitOutput("quorumta cluster config push --check "+mail+" 2>&1", `(?s)removes dkim/corp.example.second.pem.*users from passwords: ann@corp.example.*is valid`)
-	w.runOn("mx1", "quorumta user remove ann@corp.example")
+
+	// Another node's edit does not block a revocation, and an old password file does not spread.
+	w.runOn("mx2", "cd /etc/quorumta; cp passwords passwords.old; sed -i 's/banner: extra/banner: unfinished/' quorumta.yaml")
+	w.awaitOutput("quorumta cluster status 2>&1", "has not been reloaded")
+	if out := w.runOn("mx1", "quorumta user remove ann@corp.example 2>&1"); !strings.Contains(out, "had unapplied edits") {
+		t.Errorf("user remove does not report the replaced edit:\n%s", out)
+	}
+	w.runOn("mx2", "grep -rq unfinished /etc/quorumta/saved-edits")
+	if out := w.runOn("mx2", "cd /etc/quorumta; cp passwords.old passwords; ! quorumta apply 2>&1"); !strings.Contains(out, "CAN LOG IN") {
+		t.Errorf("apply does not warn of the revived user:\n%s", out)
+	}
+	w.runOn("mx2", "quorumta apply --discard")
 	w.awaitOutput(typing(generated, send)+" 2>&1", `535 5\.7\.8`)
 
 	for port, want := range map[string]string{"25": "an SMTP port", "7900": "traffic between nodes", "7981": "7980 by default"} {

@@ -27,9 +27,16 @@ func splitPushed(text []byte) (node, shared scope.Part, err error) {
 	return node, shared, rules.RejectRedacted(shared.Text)
 }
 
+// pushKind describes how a file is pushed.
+type pushKind struct {
+	// reloads means that the file is this node's own, and will also be reloaded.
+	reloads bool
+	// trial means that the push needs confirmation.
+	trial bool
+}
+
 // omissions returns notes that name the changes that pushing a file with these parts would not put into effect.
-// reloads means that the file is this node's own, and will also be reloaded.
-func (r *Rollout) omissions(node, shared scope.Part, reloads bool) (caveats []string, err error) {
+func (r *Rollout) omissions(node, shared scope.Part, kind pushKind) (caveats []string, err error) {
 	local, err := r.ignoredSettings(node)
 	if err != nil {
 		return nil, err
@@ -37,8 +44,8 @@ func (r *Rollout) omissions(node, shared scope.Part, reloads bool) (caveats []st
 	next, _ := r.inspect(shared) // validation reports the error
 	local = slices.DeleteFunc(local, func(s rules.Setting) bool { return next != nil && next.Shares(s.Section()) })
 	switch {
-	case len(local) == 0, reloads && len(r.fullNodes()) == 1:
-	case reloads:
+	case len(local) == 0, kind.reloads && len(r.fullNodes()) == 1:
+	case kind.reloads:
 		caveats = append(caveats, fmt.Sprintf("These settings are node-specific, so they change only on %s: %s. The key \"shared\" can make listeners, web, api and certificates cluster-wide.",
 			r.o.Node.Name(), strings.Join(rules.Places(local), ", ")))
 	default:
@@ -52,7 +59,11 @@ func (r *Rollout) omissions(node, shared scope.Part, reloads bool) (caveats []st
 	}
 	changed, _, err := rules.Changes(running, shared.Text)
 	if changed = slices.DeleteFunc(changed, func(s rules.Setting) bool { return r.o.Reloadable(s.Key) }); len(changed) > 0 {
-		caveats = append(caveats, "Changes to these settings take effect only when each node is restarted, and not while the push is unconfirmed: "+strings.Join(rules.Places(changed), ", ")+".")
+		note := "Changes to these settings take effect only when each node is restarted"
+		if kind.trial {
+			note += ", and not while the push is unconfirmed"
+		}
+		caveats = append(caveats, note+": "+strings.Join(rules.Places(changed), ", ")+".")
 	}
 	return caveats, err
 }
@@ -113,7 +124,7 @@ func (r *Rollout) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 		return nil, err
 	}
 	out.Diff += files
-	if out.Notes, err = r.omissions(node, shared, false); err != nil {
+	if out.Notes, err = r.omissions(node, shared, pushKind{}); err != nil {
 		return nil, err
 	}
 	if err := rules.RejectRedacted(shared.Text); err != nil {
@@ -172,7 +183,7 @@ func (r *Rollout) Describe(text []byte) (diff string, caveats []string, err erro
 	if err != nil {
 		return "", nil, err
 	}
-	caveats, err = r.omissions(node, shared, false)
+	caveats, err = r.omissions(node, shared, pushKind{})
 	return diff + files, caveats, err
 }
 

@@ -56,7 +56,7 @@ func (r *Rollout) staleBase(ctx context.Context, h *history, q *api.PushRequest,
 		if slices.Contains(bases, x.Label) || (len(bases) == 0 && len(missed) > 0) {
 			break
 		}
-		missed = append(missed, fmt.Sprintf("%d by %s (%s)", x.Number, sanitizeWord(x.By), cmp.Or(r.summarize(ctx, h, x), "changes unknown")))
+		missed = append(missed, fmt.Sprintf("%d by %s (%s)", x.Number, authorName(x), cmp.Or(r.summarize(ctx, h, x), "changes unknown")))
 	}
 	advice := "export the configuration again and repeat your edit"
 	if q.Own {

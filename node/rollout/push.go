@@ -109,7 +109,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 	}
 	isApply := q.Own && q.Interactive
 	out := &api.PushAnswer{Nodes: r.checkOnMembers(ctx, checkRequest{shared.Text, isApply}, q.Force)}
-	if out.Notes, err = r.omissions(node, shared, isApply); err != nil {
+	if out.Notes, err = r.omissions(node, shared, pushKind{reloads: isApply, trial: q.ConfirmSeconds > 0}); err != nil {
 		return nil, err
 	}
 	r.guard(ctx, h, &q, shared, out)

@@ -11,6 +11,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -371,7 +372,12 @@ func (r *Rollout) recordApplied(a appliedRecord) error {
 
 // provenance returns the comment that says where a file's shared part came from.
 func provenance(x cluster.Item) string {
-	return scope.StoredSource + fmt.Sprintf("configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), sanitizeWord(x.By))
+	return scope.StoredSource + fmt.Sprintf("configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), authorName(x))
+}
+
+// authorName returns who stored the configuration x, as one word and without the note that marks a rollback.
+func authorName(x cluster.Item) string {
+	return sanitizeWord(cmp.Or(api.RolledBackBy(x.By), x.By))
 }
 
 // lastApplied reads appliedFile. If it is missing or unreadable it returns the zero value, so the newest push

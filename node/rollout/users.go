@@ -97,11 +97,14 @@ func (r *Rollout) guardUsers(ctx context.Context, h *history, q *api.PushRequest
 	})
 	if len(revived) > 0 {
 		reasons = append(reasons, "this configuration restores the revoked credentials of "+credential.Names(revived)+"; --keep-users keeps the current ones")
+		if q.Own && !q.Force && r.unpacks() && r.mode() != ByPush {
+			notes = append(notes, fmt.Sprintf("%s already uses the edited file, so %s CAN LOG IN on this node until you run quorumta apply --discard.", r.o.Node.Name(), credential.Names(revived)))
+		}
 	}
 	if q.Own && !r.unpacks() && r.runningFiles() != "" && len(c.before.Accounts().Without(c.after.Accounts())) > 0 {
 		reasons = append(reasons, "the node's directory lacks users that the cluster has, and may be out of date; --keep-users keeps them")
 	}
-	return credential.Describe(c.before, c.after), reasons
+	return append(credential.Describe(c.before, c.after), notes...), reasons
 }
 
 // recordRevocations stores the credentials that a version removes from its files, together with all earlier ones of

@@ -95,9 +95,28 @@ func (c *ApplyCommand) Run(ctx context.Context, s console.Streams) error {
 		return fmt.Errorf("the cluster-wide settings were applied, but not those of this node: %w", err)
 	}
 	if len(reloaded.Restart) > 0 {
-		fmt.Fprintln(s.Err, "restart the node to apply changes to", strings.Join(reloaded.Restart, " "))
+		fmt.Fprintln(s.Err, restartAdvice(ctx, client, reloaded.Restart))
 	}
 	return nil
+}
+
+// restartAdvice says which nodes to restart, given the changed keys for which this node needs a restart.
+func restartAdvice(ctx context.Context, client *api.Client, keys []string) string {
+	purpose := " to apply changes to " + strings.Join(keys, " ")
+	status, err := client.Status(ctx)
+	if err != nil {
+		return "restart the nodes that quorumta cluster status names" + purpose
+	}
+	var names []string
+	for _, n := range status.Nodes {
+		if c := n.Configuration; c != nil && slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(c.Restart, key) }) {
+			names = append(names, n.Name)
+		}
+	}
+	if len(names) < 2 {
+		return "restart the node" + purpose
+	}
+	return "restart " + strings.Join(names, ", ") + " one at a time" + purpose
 }
 
 // upload sends the files of the directory around main to the node, and completes q.

@@ -1,6 +1,7 @@
 package clustering
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -115,12 +116,12 @@ type rollbackCmd struct {
 
 // Run rolls back to an earlier configuration. Without a number, it undoes the latest push.
 func (c *rollbackCmd) Run(ctx context.Context, s console.Streams) error {
+	client, err := c.Dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
 	if c.Number == 0 {
-		client, err := c.Dial()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
 		status, err := client.Status(ctx)
 		if err != nil {
 			return err
@@ -133,8 +134,29 @@ func (c *rollbackCmd) Run(ctx context.Context, s console.Streams) error {
 			return confirm(ctx, &c.Target, s, api.ConfirmRequest{Number: c.Number, Rollback: true, By: console.Whoami()})
 		}
 	}
-	_, err := push(ctx, &c.Target, s, api.PushRequest{Number: c.Number, Force: c.Force, KeepUsers: c.KeepUsers, By: console.Whoami()}, scope.Part{})
+	done, err := push(ctx, &c.Target, s, api.PushRequest{Number: c.Number, Force: c.Force, KeepUsers: c.KeepUsers, By: console.Whoami()}, scope.Part{})
+	if err == nil && !c.JSON && !done.Unchanged {
+		c.printUndone(ctx, client, s.Out, done.Pushed.Number)
+	}
 	return err
+}
+
+// printUndone describes the configurations between c.Number and the rollback, which has the number stored.
+func (c *rollbackCmd) printUndone(ctx context.Context, client *api.Client, w io.Writer, stored uint64) {
+	status, err := client.Status(ctx)
+	if err != nil {
+		return // cluster config list shows them too
+	}
+	for _, p := range slices.Backward(status.Configurations) {
+		if p.Number <= c.Number || p.Number >= stored {
+			continue
+		}
+		line := fmt.Sprintf("undid configuration %d by %s (%s)", p.Number, p.By, cmp.Or(p.Changes, "changes unknown"))
+		if c.KeepUsers {
+			line += ", except for any changes to users"
+		}
+		fmt.Fprintln(w, console.OneLine(line))
+	}
 }
 
 // pushedPosition matches a line and column in the pushed text, as nodes report them in errors.
@@ -193,9 +215,15 @@ func addEdits(ctx context.Context, client *api.Client, done *api.PushAnswer) {
 	for _, n := range status.Nodes {
 		if i := slices.IndexFunc(done.Nodes, func(x api.PushedNode) bool { return x.Name == n.Name && x.Active }); i >= 0 && n.Configuration != nil {
 			done.Nodes[i].Output = append(done.Nodes[i].Output, n.Configuration.Warnings()...)
+			if len(n.Configuration.SavedEdits) > 0 {
+				done.Nodes[i].Output = append(done.Nodes[i].Output, replacedEditsText)
+			}
 		}
 	}
 }
+
+// replacedEditsText follows the list of a node's saved edits.
+const replacedEditsText = "an edit that was replaced is NOT IN EFFECT until you repeat it in the current file and run quorumta apply"
 
 // stopsMailText explains the refusal of a configuration that accepts no mail.
 const stopsMailText = "nothing was changed because this configuration would stop all mail; use --force to apply it anyway"

@@ -63,6 +63,8 @@ const SharedAliasesFile = "shared-aliases"
 // writeSharedAliases creates SharedAliasesFile unless it exists.
 func (m Machine) writeSharedAliases() error {
 	const header = "# Aliases of local accounts on all nodes, such as \"root: ops@corp.example\". They override /etc/aliases.\n" +
+		"# The router \"aliases\" reads this file only for addresses at a node's host name, such as root@mx1.corp.example.\n" +
+		"# An entry for any other domain, such as sales@corp.example, has no effect; that needs its own redirect router.\n" +
 		"# After an edit, run quorumta apply.\n"
 	path := filepath.Join(m.Dir, SharedAliasesFile)
 	if Vacant(path) != nil {

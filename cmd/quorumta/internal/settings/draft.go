@@ -80,7 +80,10 @@ func (c Source) read() (d *draft, err error) {
 }
 
 // edit is like read, for a draft that will be committed.
-func (c Source) edit(ctx context.Context) (*draft, error) {
+func (c Source) edit(ctx context.Context) (*draft, error) { return c.editWith(ctx, refuseEdits) }
+
+// editWith is like edit, with a policy for the edited settings of other nodes.
+func (c Source) editWith(ctx context.Context, policy editPolicy) (*draft, error) {
 	d, err := c.read()
 	if err != nil || c.Dir != "" {
 		return d, err
@@ -90,7 +93,7 @@ func (c Source) edit(ctx context.Context) (*draft, error) {
 		return nil, fmt.Errorf("%s does not set admin.socket; to change only the files, use --dir", d.file.Path())
 	}
 	client := api.DialSocket(d.file.Admin.Socket)
-	status, err := awaitSettled(ctx, client, d.file)
+	status, err := awaitSettled(ctx, client, d.file, policy)
 	if err == nil {
 		d, err = c.read()
 	}

@@ -25,8 +25,17 @@ const (
 	filesLevel = 11
 )
 
+// editPolicy says what a command does if another node has edited settings.
+type editPolicy int
+
+const (
+	refuseEdits editPolicy = iota
+	// replaceEdits proceeds if that node will save them, because a revocation must not wait.
+	replaceEdits
+)
+
 // awaitSettled returns the cluster's status once the configuration of the local node f is a safe basis for a change.
-func awaitSettled(ctx context.Context, client *api.Client, f *config.File) (*api.Status, error) {
+func awaitSettled(ctx context.Context, client *api.Client, f *config.File, policy editPolicy) (*api.Status, error) {
 	for deadline := time.Now().Add(settleTimeout); ; {
 		status, err := client.Status(ctx)
 		if err != nil && f.PushedFiles == "" {
@@ -38,7 +47,7 @@ func awaitSettled(ctx context.Context, client *api.Client, f *config.File) (*api
 		if err := findObstacle(f, status); err != nil {
 			return nil, fmt.Errorf("nothing was changed, because %w", err)
 		}
-		if err = checkSettled(ctx, client, f, status); err == nil {
+		if err = checkSettled(ctx, client, f, status, policy); err == nil {
 			return status, nil
 		}
 		if time.Now().After(deadline) {
@@ -72,8 +81,9 @@ func findObstacle(f *config.File, status *api.Status) error {
 }
 
 // checkSettled returns an error unless all responding nodes run the same configuration, and that is both the newest
-// and the one in their files. A push would otherwise discard a change, or apply an unfinished one.
-func checkSettled(ctx context.Context, client *api.Client, f *config.File, status *api.Status) error {
+// and the one in their files. A push would otherwise discard a change, or apply an unfinished one. policy can exempt
+// other nodes.
+func checkSettled(ctx context.Context, client *api.Client, f *config.File, status *api.Status, policy editPolicy) error {
 	if isStandalone(f, status) && status.Nodes[0].Configuration != nil {
 		return nil
 	}
@@ -85,9 +95,15 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 	if status.FollowsPush(api.LocalStatus{}) {
 		digest = status.Configurations[len(status.Configurations)-1].Digest
 	}
+	u, err := client.Upgrade(ctx)
+	if err != nil {
+		return err
+	}
+	replaces := policy == replaceEdits && digest != "" && u.Level >= workingCopyLevel
 	for _, n := range status.Nodes {
 		switch c := n.Configuration; {
 		case c == nil || !n.Alive || n.Witness:
+		case replaces && isEditedPeer(f, n, digest):
 		case c.ReloadPending:
 			return fmt.Errorf("the configuration file of %s has changes that are not applied yet; undo them or, %s", n.Name, advice)
 		case digest != "" && c.Digest != digest:
@@ -96,11 +112,20 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 			digest = c.Digest
 		}
 	}
-	u, err := client.Upgrade(ctx)
-	if err == nil && u.Level < filesLevel {
-		err = fmt.Errorf("the cluster needs format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or use --dir", filesLevel)
+	if u.Level < filesLevel {
+		return fmt.Errorf("the cluster needs format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or use --dir", filesLevel)
 	}
-	return err
+	return nil
+}
+
+// isEditedPeer reports whether n is a full node other than that of f, and has edited its settings, with or without a
+// reload. digest is that of the cluster's configuration.
+func isEditedPeer(f *config.File, n api.Node, digest string) bool {
+	c := n.Configuration
+	if c == nil || !n.Alive || n.Witness || f.Node == "" || n.Name == f.Node {
+		return false
+	}
+	return c.ReloadPending || (c.Digest != digest && len(c.Unapplied) > 0)
 }
 
 // push applies the draft to all nodes. The cluster rejects it if there has been another push since d.status.
@@ -112,10 +137,11 @@ func (d *draft) push(ctx context.Context, w io.Writer) error {
 			}
 		}
 	}
-	var after uint64
+	var newest api.Pushed
 	if all := d.status.Configurations; len(all) > 0 {
-		after = all[len(all)-1].Number
+		newest = all[len(all)-1]
 	}
+	after := newest.Number
 	if d.replacesUnversionedFile() { // the nodes would take the old content for an edit
 		base, err := d.send(ctx, nil, after)
 		if err == nil {
@@ -130,7 +156,15 @@ func (d *draft) push(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return reportPush(w, done)
+	if err := reportPush(w, done); err != nil {
+		return err
+	}
+	for _, n := range d.status.Nodes {
+		if d.status.FollowsPush(api.LocalStatus{}) && isEditedPeer(d.file, n, newest.Digest) {
+			fmt.Fprintf(w, "%s had unapplied edits; those of cluster-wide settings were replaced, and saved in its directory %s\n", n.Name, fileset.SavedEditsDir)
+		}
+	}
+	return nil
 }
 
 // replacesUnversionedFile reports whether the draft changes an existing file that no version contains yet.

@@ -148,7 +148,7 @@ type userChange struct {
 
 // editUser opens a draft for changing the named user. The caller must close it.
 func (c passwordTable) editUser(ctx context.Context, user string) (u userChange, err error) {
-	if u.draft, err = c.edit(ctx); err != nil {
+	if u.draft, err = c.editWith(ctx, replaceEdits); err != nil {
 		return u, err
 	}
 	if u.file, u.table, err = c.load(u.draft); err != nil {
