@@ -69,6 +69,8 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 		switch {
 		case m == nil || m.Held || int(k.N) >= len(m.Recipients) || !m.Recipients[k.N].Phase.Open():
 			return breaker.Gone
+		case q != nil && q.Now().Sub(m.Recipients[k.N].LastFailed).Abs() < 2*breakerPollInterval:
+			return breaker.Busy // the breaker of another upstream may have just retried it
 		case q != nil && m.Recipients[k.N].Phase == state.Pending && m.Recipients[k.N].Due.After(q.Now()):
 			return breaker.Deferred
 		}
