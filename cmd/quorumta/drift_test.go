@@ -2,6 +2,9 @@ package main_test
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/pem"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,11 +31,12 @@ func TestLocalFilesAreCheckedAndCompared(t *testing.T) {
 	}
 	const signing = `dkim: [{name: ours, if: 'from.domain == "corp.example"', selector: '"s1"', key: '"dkim/" + from.domain + ".pem"'}]` + "\n"
 	const key = "dkim/corp.example.pem"
+	right := newSigningKeyPEM(t)
 	pushed := changedConfig(t, first, "\ndsn:", "\n"+signing+"dsn:")
-	install(filepath.Dir(first), key, "right")
+	install(filepath.Dir(first), key, right)
 	mustFail(t, 1, key+" is missing on n2, n3", "cluster", "config", "push", pushed, "--config", first)
-	install(filepath.Dir(nodes[1].Config), key, "wrong")
-	install(filepath.Dir(nodes[2].Config), key, "right")
+	install(filepath.Dir(nodes[1].Config), key, newSigningKeyPEM(t))
+	install(filepath.Dir(nodes[2].Config), key, right)
 	must(t, "cluster", "config", "push", pushed, "--config", first)
 	waitFor(t, "the status to name the file", func(context.Context) bool {
 		return strings.Contains(must(t, "cluster", "status", "--config", first), "file "+key+" differs on n2 ")
@@ -79,9 +83,23 @@ func TestLocalFilesAreCheckedAndCompared(t *testing.T) {
 	must(t, "cluster", "backup", backups+"/outdated", "--config", first)
 	must(t, restore(backups+"/outdated")...)
 
-	install(filepath.Join(dir, "n4"), key, "right")
+	install(filepath.Join(dir, "n4"), key, right)
 	must(t, join...)
 	if text, err := os.ReadFile(filepath.Join(dir, "n4", "quorumta.yaml")); err != nil || !strings.Contains(string(text), "managed_by: files") || !strings.Contains(string(text), "name: newer") {
 		t.Errorf("the new node's file lacks the mode or the members' settings (%v):\n%s", err, text)
 	}
+}
+
+// newSigningKeyPEM returns a new DKIM key.
+func newSigningKeyPEM(t *testing.T) string {
+	t.Helper()
+	_, key, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 }
