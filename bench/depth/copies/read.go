@@ -10,6 +10,8 @@ import (
 // A backup has this layout, with sizes in bytes:
 //
 //	header   magic 4 · version 2 · creation time 8 · length of cluster 2 · cluster · CRC32C 4
+//	kept     length 4 · CRC32C 4 · metadata · CRC32C 4; from version 2
+//	attached length 8 · CRC32C 4 · data; in version 3
 //	section  'S' 1 · length of stream 8 · CRC32C 4 · stream
 //	trailer  'E' 1 · number of sections 4 · SHA-256 of all preceding bytes 32
 //
@@ -54,14 +56,14 @@ type section struct {
 	rows []row
 }
 
-// readBackup parses a whole backup file. The returned header includes its checksum.
+// readBackup parses a whole backup file. The returned header is everything before the first section.
 func readBackup(path string) (header []byte, sections []section, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, nil, err
 	}
 	c := &cursor{rest: text}
-	header = c.takeHeader(backupMagic, backupFixed)
+	header = c.takeBackupHeader()
 	for c.ok() && c.rest[0] == sectionTag {
 		n := binary.BigEndian.Uint64(c.take(sectionHead)[1:])
 		stream := &cursor{rest: c.take(int(min(n, uint64(len(text)))))}
@@ -103,6 +105,26 @@ func (c *cursor) takeHeader(magic string, fixed int) []byte {
 	begin := c.take(fixed)
 	c.take(int(binary.BigEndian.Uint16(c.take(2))) + sumSize)
 	c.bad = c.bad || string(begin[:len(magic)]) != magic
+	return all[:len(all)-len(c.rest)]
+}
+
+// takeBackupHeader consumes and returns everything before the first section of a backup that is not encrypted.
+func (c *cursor) takeBackupHeader() []byte {
+	const versionAt = len(backupMagic) - 1
+	all := c.rest
+	c.takeHeader(backupMagic[:versionAt], backupFixed)
+	if c.bad || all[versionAt] < 1 || all[versionAt] > 3 {
+		c.bad = true
+		return nil
+	}
+	if all[versionAt] >= 2 {
+		length := binary.BigEndian.Uint32(c.take(4 + sumSize))
+		c.take(min(int(length), len(all)) + sumSize)
+	}
+	if all[versionAt] == 3 {
+		length := binary.BigEndian.Uint64(c.take(8 + sumSize))
+		c.take(int(min(length, uint64(len(all)))))
+	}
 	return all[:len(all)-len(c.rest)]
 }
 
