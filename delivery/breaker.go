@@ -59,6 +59,7 @@ func (d *Deliverer) logBreaker(s *site.Site, wasOpen map[*site.Site]bool) {
 func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 	var q *queue.Leader
 	var m *state.Message
+	_, open := s.Breaker().Refusal()
 	work := s.Breaker().Poll(func(k breaker.Key) breaker.State {
 		if m == nil || m.Accepted.ID != k.ID {
 			q, m = d.findMessage(k.ID)
@@ -69,7 +70,7 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 		switch {
 		case m == nil || m.Held || int(k.N) >= len(m.Recipients) || !m.Recipients[k.N].Phase.Open():
 			return breaker.Gone
-		case q != nil && q.Now().Sub(m.Recipients[k.N].LastFailed).Abs() < 2*breakerPollInterval:
+		case open && q != nil && q.Now().Sub(m.Recipients[k.N].LastFailed).Abs() < 2*breakerPollInterval:
 			return breaker.Busy // the breaker of another upstream may have just retried it
 		case q != nil && m.Recipients[k.N].Phase == state.Pending && m.Recipients[k.N].Due.After(q.Now()):
 			return breaker.Deferred
