@@ -136,13 +136,13 @@ func (p *preparation) delegateSlowRoutes(recipients []uint32) (rest []uint32) {
 			rest = append(rest, list...)
 			continue
 		}
-		p.delegateAll(list, &delegation.Ticket{Failure: f})
+		p.delegateAll(list, &worker.Ticket{Failure: f})
 	}
 	return rest
 }
 
 // delegateAll creates the jobs for recipients that go to the helpers without a local attempt.
-func (p *preparation) delegateAll(recipients []uint32, ticket *delegation.Ticket) {
+func (p *preparation) delegateAll(recipients []uint32, ticket *worker.Ticket) {
 	job := p.newJob()
 	job.Mailing = len(recipients) > mailingThreshold*p.o.Limits.Recipients
 	for part := range slices.Chunk(recipients, p.o.Limits.Recipients) {

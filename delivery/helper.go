@@ -10,6 +10,7 @@ import (
 	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/window"
+	"quorumta/delivery/worker"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/queue/state"
@@ -111,7 +112,7 @@ func (p *preparation) reportUnrouted(ended []sorting.Ended) {
 	for _, e := range ended {
 		report := delegation.Report{By: p.o.Process, Stage: delegation.Routing, Handling: e.Handling}
 		for i, v := range unroutedVerdicts(e.List) {
-			report.Verdicts = append(report.Verdicts, delegation.NewVerdict(&v, e.List[i].Decision.DependsOnNode()))
+			report.Verdicts = append(report.Verdicts, worker.EncodeVerdict(&v, e.List[i].Decision.DependsOnNode()))
 		}
 		p.session.Request(delegation.Step{Action: delegation.Record, Report: report})
 	}

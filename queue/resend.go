@@ -11,6 +11,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/internal/resend"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -90,7 +91,7 @@ func (q *Queue) loadResendable(ctx context.Context, id mail.MessageID) (*resend.
 			return nil, fmt.Errorf("%w: the content of %s was not retained; set keep.content to retain the content of future messages", ErrNotResent, id)
 		}
 	}
-	return resend.Parse(history), nil
+	return query.ParseOriginal(history), nil
 }
 
 // queueCopy queues a copy of a message and returns its ID. The copy stays in the original's shard, so that one
@@ -137,7 +138,7 @@ func (q *Queue) wasResent(ctx context.Context, id mail.MessageID, recipients []u
 	if err != nil || len(history) == 0 {
 		return false
 	}
-	original := resend.Parse(history)
+	original := query.ParseOriginal(history)
 	return !slices.ContainsFunc(recipients, func(n uint32) bool { return !original.Recipients[n].Resent })
 }
 

@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/internal/resend"
+	"quorumta/queue/query"
 )
 
 // maxConcurrentResends is the number of messages that ResendAll copies at a time.
@@ -80,7 +80,7 @@ func (q *Queue) ResendAll(ctx context.Context, r BulkResend, report func(ResendE
 // resendSelected resends one message of a BulkResend.
 func (q *Queue) resendSelected(ctx context.Context, r BulkResend, m Retained) (ResendEffect, error) {
 	q.reveal(nil, m.History.Records)
-	original := resend.Parse(m.History.Records)
+	original := query.ParseOriginal(m.History.Records)
 	e := ResendEffect{Effect: Effect{ID: original.Accepted.ID}, Original: m}
 	e.Original.Recipients = nil
 	reason := skippedResent

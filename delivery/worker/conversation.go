@@ -101,7 +101,7 @@ func (c *conversation) reason() string {
 
 // exchange answers the helper's steps until the session ends.
 func (c *conversation) exchange(client *delegation.Client) ending {
-	deadline := c.o.Now().Add(delegation.MaxWait)
+	deadline := c.o.Now().Add(maxConfirmWait)
 	var answer delegation.Answer
 	for {
 		step, err := client.Next(c.workCtx, answer)
@@ -209,7 +209,7 @@ func (c *conversation) record(step *delegation.Step) bool {
 	report := &step.Report
 	verdicts := make([]outcome.Verdict, len(report.Verdicts))
 	for i := range verdicts {
-		verdicts[i] = report.Verdicts[i].Outcome()
+		verdicts[i] = decodeVerdict(&report.Verdicts[i])
 	}
 	a := c.takeAttempt(step.Attempt, recipientsOf(verdicts))
 	if a == nil {
@@ -223,11 +223,11 @@ func (c *conversation) record(step *delegation.Step) bool {
 		case v.What == outcome.Returned:
 			v.Kind = event.ErrorNone // the helper's internal error must not delay the next helper
 		case report.Verdicts[i].DependsOnNode || c.isDisputed(v):
-			result := delegation.Result{Stage: report.Stage, Verdict: *v}
+			result := nodeResult{Stage: report.Stage, Verdict: *v}
 			if report.Stage < c.ticket.Stage { // this node has got past that stage
 				result.Verdict.What = outcome.Deferred
 			}
-			c.failures[v.Recipient] = append(c.failures[v.Recipient], nodeFailure{Result: result, node: c.helper.Node, record: &late})
+			c.failures[v.Recipient] = append(c.failures[v.Recipient], nodeFailure{nodeResult: result, node: c.helper.Node, record: &late})
 			*v = returnedAfter(c.helper.Node, v)
 		case c.isInconclusive(v, report.Stage):
 			c.markDecided(v.Recipient)

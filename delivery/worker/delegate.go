@@ -35,7 +35,7 @@ type DelegationOptions struct {
 
 // Delegate queues a copy of j for the helpers. If the ticket has verdicts, the copy has only their recipients. The
 // jobs of a cause share a lane, so they are limited and take turns like those of a destination.
-func (p *Pool) Delegate(j window.Job, t *delegation.Ticket) {
+func (p *Pool) Delegate(j window.Job, t *Ticket) {
 	if t.Verdicts != nil {
 		j.Recipients = recipientsOf(t.Verdicts)
 	}
@@ -61,7 +61,7 @@ func recipientsOf(verdicts []outcome.Verdict) []uint32 {
 type delegatedJob struct {
 	*Pool
 	job    *window.Job
-	ticket *delegation.Ticket
+	ticket *Ticket
 	leader *queue.Leader
 	m      *state.Message
 	// task is what each helper is given, apart from the recipients. targets holds this node's own route, if any.
@@ -81,9 +81,9 @@ type delegatedJob struct {
 
 // nodeFailure is a recipient's failure on one node, and the function that would record it.
 type nodeFailure struct {
-	delegation.Result
+	nodeResult
 	node   string
-	record *delegation.Recorder
+	record *Recorder
 }
 
 // awaitDelegated runs a job that has a ticket, and waits for it unless the pool aborts its work. The job commits
@@ -109,13 +109,13 @@ func (p *Pool) runDelegated(j *window.Job) {
 		return
 	}
 	d := delegatedJob{
-		Pool: p, job: j, ticket: j.Ticket.(*delegation.Ticket), leader: a.leader, m: a.Message, open: a.recipients, failures: map[uint32][]nodeFailure{},
+		Pool: p, job: j, ticket: j.Ticket.(*Ticket), leader: a.leader, m: a.Message, open: a.recipients, failures: map[uint32][]nodeFailure{},
 		task: delegation.Task{ID: j.ID, Term: j.Office.Term, Hosts: a.Message.Hosts},
 	}
 	nodeRefused := p.o.Delegation.Causes.DeliveredLately(d.ticket.Cause.Key)
 	for _, v := range d.ticket.Verdicts {
-		result := delegation.Result{Stage: d.ticket.Stage, Verdict: v, NodeRefused: nodeRefused}
-		d.failures[v.Recipient] = []nodeFailure{{Result: result, node: p.o.Process.Node, record: &d.ticket.Record}}
+		result := nodeResult{Stage: d.ticket.Stage, Verdict: v, NodeRefused: nodeRefused}
+		d.failures[v.Recipient] = []nodeFailure{{nodeResult: result, node: p.o.Process.Node, record: &d.ticket.Record}}
 	}
 	d.run()
 	p.o.Window.Done(j, p.toLocalTime(d.leader, d.again))
@@ -239,20 +239,20 @@ func (d *delegatedJob) recordFailures() {
 	now := d.leader.Now()
 	usual := d.o.Delegation.Causes.Helper(d.ticket.Cause)
 	lost := usual != "" && d.unreachable && len(d.untriedBy(usual)) > 0
-	chosen := map[*delegation.Recorder][]outcome.Verdict{}
+	chosen := map[*Recorder][]outcome.Verdict{}
 	for _, n := range d.open {
 		failures := d.failures[n]
 		if len(failures) == 0 { // the delegation ends below, so the next attempt is a local one
 			d.dueAt(now)
 			continue
 		}
-		results := make([]delegation.Result, len(failures))
+		results := make([]nodeResult, len(failures))
 		for i := range failures {
-			results[i] = failures[i].Result
+			results[i] = failures[i].nodeResult
 		}
 		alone := len(failures) == 1 && d.unreachable
 		complete := d.ticket.Verdicts != nil && !d.undecided && !alone
-		i, v := delegation.Decide(results, complete, &d.m.Recipients[n], now)
+		i, v := chooseResult(results, complete, &d.m.Recipients[n], now)
 		if v.What == outcome.Deferred && (lost || d.undecided || failures[i].node != d.o.Process.Node) {
 			v.Soon = true // nothing on this node would notice the recovery
 		}

@@ -44,7 +44,7 @@ func (p *Pool) dependsOnNode(s *site.Site, stage delegation.Stage, v *outcome.Ve
 	if pattern, _ := s.Heard(v.Reply); pattern != nil && v.Reply.Code != 0 {
 		return false // the administrator has declared the reply to be throttling
 	}
-	return delegation.DependsOnNode(v, stage, hopOf(s)) && !p.isBlockedAt(s)
+	return isNodeFailure(v, stage, hopOf(s)) && !p.isBlockedAt(s)
 }
 
 // isUnusable reports whether a destination is down for a reason that may depend on this node.
@@ -79,7 +79,7 @@ func causesAt(s *site.Site, sender, recipient mail.Address) [3]delegation.Cause 
 
 // planDelegation selects the recipients that another node may deliver, and changes their verdicts to Returned. It
 // returns nil if there are none. It also records what has worked on this node.
-func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *delegation.Ticket {
+func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket {
 	w.recordBlocks(verdicts)
 	if a.session != nil {
 		return nil
@@ -165,7 +165,7 @@ func (p *Pool) newConnectionCheck(s *site.Site) func(context.Context) bool {
 
 // NewTicket returns the ticket with which other nodes are asked about failures of the attempt. It returns nil if the
 // verdicts should be recorded as they are.
-func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *delegation.Ticket {
+func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *Ticket {
 	p := a.pool
 	if p.o.Delegation.Send == nil {
 		return nil
@@ -180,11 +180,11 @@ func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *d
 		p.o.Delegation.Causes.HelperLost(f.Cause)
 		return nil
 	}
-	return &delegation.Ticket{Failure: f, Verdicts: verdicts, Record: a.newLateRecorder()}
+	return &Ticket{Failure: f, Verdicts: verdicts, Record: a.newLateRecorder()}
 }
 
 // newLateRecorder returns a function that records verdicts of the attempt after its claim has ended.
-func (a *Attempt) newLateRecorder() delegation.Recorder {
+func (a *Attempt) newLateRecorder() Recorder {
 	late := a.pool.NewAttempt(a.leader, a.Message, nil)
 	late.Attempt = a.Attempt
 	late.hosts = a.hosts
@@ -214,7 +214,7 @@ func (a *Attempt) shortenBackoff(verdicts []outcome.Verdict, again time.Time) {
 
 // KnownFailure returns a ticket if mail for s should go to a helper without a local attempt, and otherwise nil.
 // Mail that has been deferred before gets its own attempt, unless the destination is down.
-func (p *Pool) KnownFailure(j *window.Job, s *site.Site, sender, recipient mail.Address, deferred bool) *delegation.Ticket {
+func (p *Pool) KnownFailure(j *window.Job, s *site.Site, sender, recipient mail.Address, deferred bool) *Ticket {
 	causes := p.o.Delegation.Causes
 	if causes.Empty() {
 		return nil
@@ -223,7 +223,7 @@ func (p *Pool) KnownFailure(j *window.Job, s *site.Site, sender, recipient mail.
 	if ticket == nil && !deferred && j.WaysOut == nil && !p.isBlockedAt(s) {
 		for _, c := range causesAt(s, sender, recipient) {
 			if f, held, _ := causes.Active(c); held {
-				ticket = &delegation.Ticket{Failure: f}
+				ticket = &Ticket{Failure: f}
 			}
 		}
 	}
@@ -240,7 +240,7 @@ func (p *Pool) HasHelper(shard uint16) bool {
 }
 
 // ticketIfDown returns a ticket if all of a job's destinations are down, and a helper is known to deliver instead.
-func (p *Pool) ticketIfDown(j *window.Job, s *site.Site) *delegation.Ticket {
+func (p *Pool) ticketIfDown(j *window.Job, s *site.Site) *Ticket {
 	sites := []*site.Site{s}
 	if j.WaysOut != nil {
 		sites = j.WaysOut.Sites
@@ -248,7 +248,7 @@ func (p *Pool) ticketIfDown(j *window.Job, s *site.Site) *delegation.Ticket {
 	for _, one := range sites {
 		f, _, active := p.o.Delegation.Causes.Active(delegation.Cause{Key: one.Key()})
 		if active && p.FirstUsable(sites) < 0 && p.isUnusable(one) {
-			return &delegation.Ticket{Failure: f}
+			return &Ticket{Failure: f}
 		}
 	}
 	return nil
@@ -271,7 +271,7 @@ func (p *Pool) DelegateBacklog() {
 		stuck := func(j *window.Job) bool {
 			return j.Session == nil && helped[j.Office.Shard] && (j.WaysOut == nil || p.FirstUsable(j.WaysOut.Sites) < 0)
 		}
-		ticket := &delegation.Ticket{Failure: f}
+		ticket := &Ticket{Failure: f}
 		for _, j := range p.o.Window.TakeWaiting(l, stuck) {
 			p.Delegate(*j, ticket)
 			p.o.Window.Done(j, time.Time{})

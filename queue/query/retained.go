@@ -168,7 +168,7 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 	if q := s.query.Selection.Query; q != nil {
 		searched = search.MatchRecipients(*q, records, queued, s.now)
 	}
-	original := resend.Parse(records)
+	original := ParseOriginal(records)
 	domain := mail.Fold(s.query.Selection.Domain)
 	// The other filters see the message as if the selected recipients were queued again.
 	requeued := state.Message{Accepted: *original.Accepted, At: records[0].At}
@@ -211,4 +211,13 @@ func (s *retainedScan) candidates(r state.Reader, original *resend.Original) []u
 		}
 	}
 	return list
+}
+
+// ParseOriginal reads the history of a message that may be resent.
+func ParseOriginal(history []state.Record) *resend.Original {
+	var outcomes []resend.Outcome
+	for _, r := range search.Recipients(history, nil, time.Time{}) {
+		outcomes = append(outcomes, resend.Outcome{State: r.State, Tries: r.Tries, AfterDelivery: r.AfterDelivery, Expanded: r.State == search.Expanded})
+	}
+	return resend.Parse(history, outcomes)
 }

@@ -2,10 +2,10 @@ package clustering
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/internal/admission"
 	"quorumta/node/founding/setup"
 	"quorumta/node/rollout"
 	"quorumta/queue/event"
@@ -53,17 +53,5 @@ func PrintAdmission(s console.Streams, a *setup.Admission, json bool) error {
 
 // PrintMembership is like PrintAdmission if joined is set, and otherwise reports that the node had joined before.
 func PrintMembership(s console.Streams, a *setup.Admission, joined, json bool) error {
-	if json {
-		return console.PrintJSON(s.Out, struct {
-			*setup.Admission
-			console.Effect
-		}{a, console.EffectIf(joined)})
-	}
-	if joined {
-		fmt.Fprintf(s.Err, "%s is a member of cluster %s now; it has %d members\n", a.Node, a.Cluster, len(a.Members))
-	} else {
-		fmt.Fprintf(s.Err, "%s the files of %s show that it has already joined cluster %s\n", console.Unchanged, a.Node, a.Cluster)
-	}
-	_, err := fmt.Fprintf(s.Out, "quorumta serve --config %s\n", a.Config)
-	return err
+	return admission.Print(s, a, joined, json)
 }

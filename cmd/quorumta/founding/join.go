@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/cmd/quorumta/clustering"
 	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/internal/admission"
 	"quorumta/internal/admin/token"
 	"quorumta/node/founding/setup"
 	"quorumta/queue/event"
@@ -60,7 +60,7 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 		if _, err := c.certifyJoinedNode(ctx, s.Err, a.Config); err != nil {
 			return err
 		}
-		return clustering.PrintMembership(s, a, joined, c.JSON)
+		return admission.Print(s, a, joined, c.JSON)
 	}
 	if joined && !c.JSON {
 		fmt.Fprintf(s.Out, "%s is a member of cluster %s now; it has %d members\n", a.Node, a.Cluster, len(a.Members))
@@ -73,7 +73,7 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 	if err != nil || !c.JSON {
 		return err
 	}
-	return clustering.PrintMembership(s, a, changed || certified, true)
+	return admission.Print(s, a, changed || certified, true)
 }
 
 // joinToken returns the token from --token or standard input.

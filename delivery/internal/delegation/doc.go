@@ -1,7 +1,7 @@
 // Package delegation lets another replica of a shard, the helper, route, sign and send a message that the shard's
-// leader cannot deliver. It decides which failures may depend on the node (failure.go), remembers them per cause
-// (table.go), combines the results of several nodes (agreement.go), and implements the RPC between the two nodes
-// (protocol.go, session.go). Package worker runs both sides.
+// leader cannot deliver. It describes the failures that depend on the node (failure.go), remembers them per cause
+// (table.go), and implements the RPC between the two nodes (protocol.go, session.go). Package worker runs both
+// sides and combines the results of several nodes.
 //
 // Invariants (PROTOCOL 14 to 16, 33):
 //

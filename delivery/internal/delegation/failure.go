@@ -2,11 +2,7 @@ package delegation
 
 import (
 	"context"
-	"strings"
-	"time"
 
-	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/outcome"
 	"quorumta/internal/policy/providers"
 	"quorumta/queue/event"
 )
@@ -33,39 +29,6 @@ const (
 	// Mailbox is a transport without hosts, such as an LMTP socket or a command.
 	Mailbox
 )
-
-// misconfigured is the status code for "system incorrectly configured" (RFC 3463).
-const misconfigured = "4.3.5"
-
-// DependsOnNode reports whether the verdict of a delivery attempt is a failure that another node might not have.
-// It never does so for a reply that rates our address or our volume, since another node would only evade it.
-func DependsOnNode(v *outcome.Verdict, stage Stage, hop Hop) bool {
-	switch {
-	case v.What != outcome.Deferred && v.What != outcome.Failed:
-		return false
-	case stage == Signing:
-		return v.What == outcome.Deferred // a permanent failure is a property of the message
-	case v.Reply.Code == 0:
-		return true
-	case hop == Public:
-		return false
-	case v.Class.Meaning == providers.Reputation || v.Class.Meaning == providers.Listed:
-		return false
-	}
-	category := breaker.Classify(v.Kind, v.Class, v.Reply)
-	switch {
-	case category == breaker.Throttling:
-		return false
-	case stage == Connecting || v.HopRefused:
-		return true
-	case hop == Mailbox:
-		// An HTTP server's allow list may lack this node, or a command may not be installed on it.
-		return !v.Class.Custom && (strings.HasPrefix(v.Reply.Text, "HTTP 403") || v.Reply.Enhanced == misconfigured)
-	case category == breaker.Unrecognized:
-		return v.Reply.Permanent()
-	}
-	return category == breaker.Access
-}
 
 // IsBlock reports whether a public host's reply suggests that it has blocked or throttled our address.
 func IsBlock(kind event.ErrorKind, class providers.Class) bool {
@@ -113,15 +76,3 @@ func (f *Failure) String() string { return f.Subject + ": " + f.Reason }
 
 // IsPublic returns f.Public.
 func (f *Failure) IsPublic() bool { return f.Public }
-
-// Ticket marks a job of the leader that helpers are to carry out.
-type Ticket struct {
-	Failure
-	// Verdicts holds the results of the leader's own attempt, and Record commits them if no helper does better.
-	// Both are nil if the leader made no attempt, because the failure was already known.
-	Verdicts []outcome.Verdict
-	Record   Recorder
-}
-
-// Recorder commits verdicts, and returns when a recipient is next due or the zero time.
-type Recorder func([]outcome.Verdict) time.Time

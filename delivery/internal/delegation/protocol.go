@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"time"
 
-	"quorumta/delivery/outcome"
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
 	"quorumta/internal/policy/providers"
@@ -117,7 +116,7 @@ type Report struct {
 // Verdict is an outcome.Verdict before the retry rules are applied.
 type Verdict struct {
 	Recipient  uint32          `json:"recipient"`
-	What       outcome.What    `json:"what"`
+	What       uint8           `json:"what"` // an outcome.What
 	Kind       event.ErrorKind `json:"kind,omitempty"`
 	Reply      mail.Reply      `json:"reply"`
 	Router     string          `json:"router,omitempty"`
@@ -127,22 +126,6 @@ type Verdict struct {
 	HopRefused bool            `json:"hop_refused,omitempty"`
 	// DependsOnNode is set if the leader should ask the next helper.
 	DependsOnNode bool `json:"depends_on_node,omitempty"`
-}
-
-// NewVerdict returns the wire form of v.
-func NewVerdict(v *outcome.Verdict, dependsOnNode bool) Verdict {
-	return Verdict{
-		Recipient: v.Recipient, What: v.What, Kind: v.Kind, Reply: v.Reply, Router: v.Router, Unread: v.Unread,
-		Class: v.Class, Soon: v.Soon, HopRefused: v.HopRefused, DependsOnNode: dependsOnNode,
-	}
-}
-
-// Outcome is the inverse of NewVerdict.
-func (v *Verdict) Outcome() outcome.Verdict {
-	return outcome.Verdict{
-		Recipient: v.Recipient, What: v.What, Kind: v.Kind, Reply: v.Reply, Router: v.Router, Unread: v.Unread,
-		Class: v.Class, Soon: v.Soon, HopRefused: v.HopRefused,
-	}
 }
 
 // Expansion is a recipient that the helper's routers have replaced with others. See route.Decision.

@@ -14,7 +14,6 @@ import (
 	"quorumta/queue/batch"
 	"quorumta/queue/clock"
 	"quorumta/queue/event"
-	"quorumta/queue/office"
 	"quorumta/queue/state"
 )
 
@@ -79,8 +78,15 @@ func (s *Sweeper) countDeleted(reason string, n int64) {
 	s.deleted.Add(context.Background(), n, metric.WithAttributes(attribute.String("reason", reason)))
 }
 
+// Leader is the leader of the shard that is swept.
+type Leader interface {
+	Shard() uint16
+	Now() time.Time
+	Propose(ctx context.Context, groups []event.Group) []batch.Verdict
+}
+
 // Run sweeps the leader's shard until ctx ends.
-func (s *Sweeper) Run(ctx context.Context, l *office.Leader) {
+func (s *Sweeper) Run(ctx context.Context, l Leader) {
 	var reported int64
 	report := func(n int64) {
 		s.deadLetters.Add(context.Background(), n-reported)
@@ -101,7 +107,7 @@ func (s *Sweeper) Run(ctx context.Context, l *office.Leader) {
 }
 
 // count returns the shard's counters, which are zero once the replica is gone.
-func (s *Sweeper) count(l *office.Leader) (counts state.UndeliveredCounts) {
+func (s *Sweeper) count(l Leader) (counts state.UndeliveredCounts) {
 	_ = s.o.Replicas.Glance(l.Shard(), func(r state.Reader) { counts = state.CountUndelivered(r) })
 	return counts
 }
@@ -114,7 +120,7 @@ type decision struct {
 }
 
 // commit proposes the decisions, and reports whether all of them got a result.
-func (s *Sweeper) commit(ctx context.Context, l *office.Leader, all []decision) bool {
+func (s *Sweeper) commit(ctx context.Context, l Leader, all []decision) bool {
 	for decisions := range slices.Chunk(all, maxProposed) {
 		groups := make([]event.Group, len(decisions))
 		for i, d := range decisions {
@@ -136,7 +142,7 @@ func (s *Sweeper) commit(ctx context.Context, l *office.Leader, all []decision) 
 }
 
 // findEndedBounces returns a BounceEnded for each bounce whose result is known but not recorded.
-func (s *Sweeper) findEndedBounces(l *office.Leader) (decisions []decision) {
+func (s *Sweeper) findEndedBounces(l Leader) (decisions []decision) {
 	_ = s.o.Replicas.View(l.Shard(), func(r state.Reader) {
 		history := func(id mail.MessageID) []state.Record {
 			records, _ := state.History(r, id)
@@ -173,7 +179,7 @@ func (s *Sweeper) endBounce(u state.Undelivered, owed mail.MessageID, result Bou
 }
 
 // findExcess returns a Dismissed for each message that has expired or must be evicted.
-func (s *Sweeper) findExcess(l *office.Leader) (decisions []decision) {
+func (s *Sweeper) findExcess(l Leader) (decisions []decision) {
 	// Read the time first, so that Trusted detects any jump that affected it.
 	now := l.Now()
 	trustedClock := s.o.Clock.Trusted()

@@ -3,11 +3,9 @@ package resend
 
 import (
 	"slices"
-	"time"
 
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/search"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
 )
@@ -19,11 +17,18 @@ type Original struct {
 	Recipients []Recipient
 }
 
+// Outcome is what has become of a recipient. See search.Recipient.
+type Outcome struct {
+	State                   string
+	Tries                   int
+	AfterDelivery, Expanded bool
+}
+
 // Recipient is a recipient of an Original.
 type Recipient struct {
 	event.Child
 	// Outcome has no state while the recipient is queued.
-	Outcome search.Recipient
+	Outcome Outcome
 	// Resent is set if an earlier copy went to this recipient.
 	Resent bool
 
@@ -47,7 +52,7 @@ func (r *Recipient) ReturnedByOperator() bool {
 }
 
 // Parse reads a history, which must start with an Accepted event.
-func Parse(history []state.Record) *Original {
+func Parse(history []state.Record, outcomes []Outcome) *Original {
 	o := &Original{Accepted: history[0].Event.(*event.Accepted)}
 	for n, r := range o.Accepted.Envelope.Recipients {
 		o.Recipients = append(o.Recipients, Recipient{Child: event.Child{Recipient: r}, origin: uint32(n)})
@@ -75,7 +80,7 @@ func Parse(history []state.Record) *Original {
 		}
 	}
 	slices.Sort(resent)
-	for n, outcome := range search.Recipients(history, nil, time.Time{}) {
+	for n, outcome := range outcomes {
 		o.Recipients[n].Outcome = outcome
 		_, o.Recipients[n].Resent = slices.BinarySearch(resent, uint32(n))
 	}
@@ -143,7 +148,7 @@ func (o *Original) PlanRecipients(selected []uint32) Plan {
 	for n := len(o.Recipients) - 1; n >= 0; n-- { // members follow their alias
 		if r := &o.Recipients[n]; len(r.members) > 0 && !needed[n] {
 			needed[n] = slices.ContainsFunc(r.members, func(m uint32) bool { return needed[m] })
-			whole[n] = r.Outcome.State == search.Expanded && !slices.ContainsFunc(r.members, func(m uint32) bool { return !whole[m] })
+			whole[n] = r.Outcome.Expanded && !slices.ContainsFunc(r.members, func(m uint32) bool { return !whole[m] })
 		}
 	}
 	p := Plan{Covered: selected}

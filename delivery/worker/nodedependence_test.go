@@ -1,8 +1,9 @@
-package delegation
+package worker
 
 import (
 	"testing"
 
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -19,7 +20,7 @@ func TestRepliesOfTransportsWithoutHosts(t *testing.T) {
 		if reply.Permanent() {
 			v.What = outcome.Failed
 		}
-		if got := DependsOnNode(&v, Transaction, Mailbox); got != want {
+		if got := isNodeFailure(&v, delegation.Transaction, delegation.Mailbox); got != want {
 			t.Errorf("%s depends on the node: %t, want %t", reply, got, want)
 		}
 	}

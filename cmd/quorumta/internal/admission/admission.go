@@ -1,0 +1,26 @@
+// Package admission prints the result of the commands that join a node to a cluster.
+package admission
+
+import (
+	"fmt"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/node/founding/setup"
+)
+
+// Print reports that a node has joined the cluster, or had joined before, and prints the command that starts it.
+func Print(s console.Streams, a *setup.Admission, joined, json bool) error {
+	if json {
+		return console.PrintJSON(s.Out, struct {
+			*setup.Admission
+			console.Effect
+		}{a, console.EffectIf(joined)})
+	}
+	if joined {
+		fmt.Fprintf(s.Err, "%s is a member of cluster %s now; it has %d members\n", a.Node, a.Cluster, len(a.Members))
+	} else {
+		fmt.Fprintf(s.Err, "%s the files of %s show that it has already joined cluster %s\n", console.Unchanged, a.Node, a.Cluster)
+	}
+	_, err := fmt.Fprintf(s.Out, "quorumta serve --config %s\n", a.Config)
+	return err
+}
