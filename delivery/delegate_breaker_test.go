@@ -87,7 +87,7 @@ func TestGreylistedHelperDoesNotBypassTheLeadersBreaker(t *testing.T) {
 		unknown := func(r *remote) { r.reply = always("RCPT", "550 5.1.1 No such user") }
 		c.leader.remote("hop.example").change(unknown)
 		c.second.remote("hop.example").change(unknown)
-		c.first.remote("hop.example").reply = always("RCPT", "450 4.7.1 Greylisted, try again later")
+		c.first.remote("hop.example").change(func(r *remote) { r.reply = always("RCPT", "450 4.7.1 Greylisted, try again later") })
 		c.leader.submit(nil, "b@x.example")
 		time.Sleep(2 * time.Second)
 		c.first.remote("hop.example").change(unknown)

@@ -395,10 +395,8 @@ func (r *remote) serve(c net.Conn) {
 	var helo string
 	reply := func(line, yes string) bool {
 		refused = false
-		if r.reply != nil {
-			if other := r.reply(line); other != "" {
-				yes, refused = other, true
-			}
+		if other := r.scriptedReply(line); other != "" {
+			yes, refused = other, true
 		}
 		switch yes {
 		case "close":
@@ -443,8 +441,8 @@ func (r *remote) serve(c net.Conn) {
 			}
 		case "RCPT":
 			yes := "250 2.1.5 ok"
-			if r.reply != nil && r.reply(line) != "" {
-				yes = r.reply(line)
+			if r.scriptedReply(line) != "" {
+				yes = r.scriptedReply(line)
 			} else {
 				l.to = append(l.to, strings.TrimSuffix(strings.TrimPrefix(line, "RCPT TO:<"), ">"))
 			}
@@ -515,6 +513,17 @@ func (r *remote) got() []receivedMessage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.received)
+}
+
+// scriptedReply returns the test's reply to a line, or "" for the default.
+func (r *remote) scriptedReply(line string) string {
+	r.mu.Lock()
+	reply := r.reply
+	r.mu.Unlock()
+	if reply == nil {
+		return ""
+	}
+	return reply(line)
 }
 
 // change calls f with the server locked.

@@ -142,6 +142,8 @@ func (c *Cluster) resize(least, most, witnesses int) bool {
 			c.operator.shrink(others[0])
 		case len(full) > most:
 			c.operator.shrink(full[1+c.random.IntN(len(full)-1)])
+		case len(others) < witnesses && c.newestMap().Level < control.CertifiedLevel:
+			c.operator.upgrade() // the scheduled upgrade is skipped if the operator is busy
 		case len(others) < witnesses:
 			c.operator.addWitness()
 		default:
