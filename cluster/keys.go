@@ -20,7 +20,7 @@ type KeySource interface {
 	Err() error
 }
 
-// retainingKeySource is a KeySource that keeps keys which its file or command no longer supplies.
+// retainingKeySource is a KeySource that keeps loaded keys which are missing from its file or command.
 type retainingKeySource interface {
 	// MemoryOnly returns the loaded keys that a restart would lose.
 	MemoryOnly() []encryption.KeyID

@@ -151,7 +151,7 @@ func (q *Queue) deriveCopy(original *event.Accepted, plan resend.Plan, resent ev
 		Rules: original.Rules, Header: original.Header, Treatments: plan.Treatments,
 	})
 	a.Envelope.Recipients = plan.Envelope
-	a.Envelope.DeliverBy = mail.DeliverBy{} // the original deadline no longer applies
+	a.Envelope.DeliverBy = mail.DeliverBy{} // the original deadline does not apply to a copy
 	if !a.Due.After(q.clock.Now()) {
 		a.Due = time.Time{}
 	}

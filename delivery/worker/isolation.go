@@ -15,7 +15,7 @@ const (
 	maxIsolation = time.Minute
 	// maxWaitingSuspects limits the suspects that are remembered. A sweep of the due index finds the others.
 	maxWaitingSuspects = 1024
-	// suspectsWoken is how many suspects are routed again after an attempt. Some may no longer be deliverable.
+	// suspectsWoken is how many suspects are routed again after an attempt. Some may not be deliverable.
 	suspectsWoken = 4
 )
 

@@ -14,7 +14,7 @@ import (
 const maxConcurrentChanges = 32
 
 // changeEach calls change for each item, several at a time, and counts the results in done. It stops after an
-// error, except for an item that no longer exists.
+// error, except for an item that does not exist.
 func changeEach[T any](done *api.Done, items []T, change func(T) error) (failed error) {
 	for batch := range slices.Chunk(items, maxConcurrentChanges) {
 		errs := make([]error, len(batch))

@@ -30,7 +30,7 @@ type DirectoryState struct {
 	// OriginalDigest, which names no set. Returning to that configuration restores them.
 	OriginalDigest string `json:"original_digest,omitempty"`
 	OriginalFiles  string `json:"original_files,omitempty"`
-	// Merged lists the formerly included files whose settings a switch has moved into the main file.
+	// Merged lists the include files whose settings a switch has moved into the main file.
 	Merged []string `json:"merged,omitempty"`
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // applyRequeued applies a group that starts with Requeued: it queues the copy that the other events describe, and
-// records that in the original, which is no longer retained for the resent recipients.
+// records that in the original, which ends its retention for the resent recipients.
 func (ap *applier) applyRequeued(g event.Group, e *event.Requeued, at time.Time) Result {
 	g.Events = g.Events[1:]
 	if len(g.Events) == 0 || e.Of == "" || e.Of == g.ID || e.As != g.ID {

@@ -242,7 +242,7 @@ func (b *Breaker) Poll(stateOf func(Key) State) (w Work) {
 }
 
 // trialCandidates returns the waiting recipients if a trial is due, best first. Domains take turns, so that one
-// for which the hop never relays cannot hide a repair. It closes a breaker that no longer matters to any mail.
+// for which the hop never relays cannot hide a repair. It closes a breaker that affects no mail.
 func (b *Breaker) trialCandidates() []Key {
 	b.mu.Lock()
 	o := b.outage

@@ -139,7 +139,7 @@ func (p Part) ComesFrom(file string) bool {
 }
 
 // Beside returns the node-specific part p as it goes with another shared part: without the sections that this one
-// shares, and with those that it no longer shares, which the node keeps.
+// shares, and with those that it stops sharing, which the node keeps.
 func (p Part) Beside(shared Part) Part {
 	if p.shareable == nil || shared.tree == nil {
 		return p

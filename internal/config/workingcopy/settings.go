@@ -102,7 +102,7 @@ func (c *Copy) replaceSettings(old, text []byte) error {
 }
 
 // restoreIncludes makes the configuration file include other files again, as the version's author or this node had
-// it. It returns the formerly included files that exist but are no longer read.
+// it. It returns the merged include files, which exist but are not read.
 func (in *installation) restoreIncludes() (merged []string, err error) {
 	text := scope.Refold(in.path, in.after, []byte(in.manifest.Layout))
 	text = scope.Refold(in.path, text, textfile.Decode(in.before))

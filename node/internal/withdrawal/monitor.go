@@ -87,7 +87,7 @@ func (m *Monitor) Report(err error) {
 	}
 }
 
-// Reset discards the reported services, which a new configuration may no longer need.
+// Reset discards the reported services, which a new configuration may not need.
 func (m *Monitor) Reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -22,7 +22,7 @@ const (
 // Loader holds a node's keys. A failed load keeps the previous keys, so that an outage of the key manager does
 // not stop mail. It is safe for concurrent use, and only Reload and Run block.
 type Loader struct {
-	// Needed, if not nil, returns the keys that must stay loaded even if the source no longer has them. It is called
+	// Needed, if not nil, returns the keys that must stay loaded even if the source lacks them. It is called
 	// only while keys are loaded. Set it before the first Reload.
 	Needed func() []encryption.KeyID
 
