@@ -101,11 +101,12 @@ func playInVirtualTime(t *testing.T, seed uint64) {
 	t.Logf("in %.1f s", time.Since(start).Seconds())
 }
 
-// inVirtualTime runs f in a synctest bubble. Only an abandoned store may leave goroutines behind.
+// inVirtualTime runs f in a synctest bubble. Only an abandoned store, or a database that failed to open, may
+// leave goroutines behind.
 func inVirtualTime(t *testing.T, log *runLog, f func(*testing.T)) {
 	judged := false
 	defer func() {
-		if judged && log.leftBehind.Load() {
+		if judged && (log.leftBehind.Load() || onlySchedulersRemain()) {
 			_ = recover() // synctest panics if goroutines remain
 		}
 	}()
