@@ -38,6 +38,8 @@ func oneNodeFaults() []fault {
 		{name: "node-resolver-down", description: "one leader cannot reach its DNS resolver", needs: namespaces, prepare: byMX, inject: onLeader(firewall("-p udp --dport 53 -j REJECT"))},
 		{name: "node-nxdomain", description: "the resolver tells one leader that no domain exists", needs: namespaces, prepare: byMX, inject: onLeader(denyDomains)},
 		{name: "node-lookup-fails", description: "one leader cannot read a file that a router looks up", prepare: func(o *Options) { o.forwardFile = true }, inject: onLeader(removeForwardFile)},
+		{name: "node-ca-bundle", description: "one leader's CA bundle lacks the issuer of the next hop's certificate", needs: namespaces, prepare: func(o *Options) { o.hop = verifiedHop }, inject: onLeader(replaceBundle)},
+		{name: "node-lmtp-down", description: "the LMTP server on one leader's machine stops", prepare: func(o *Options) { o.hop = lmtpHop }, inject: onLeader(stopLMTPServer)},
 		{name: "node-refused", description: "the smarthost refuses to relay for one leader", prepare: smarthost, inject: onLeader(refuseToRelay)},
 		{name: "node-refused-witness", description: "the smarthost refuses one leader in a cluster with two full nodes and a witness", inject: refusedWithWitness, prepare: func(o *Options) {
 			o.smarthost = true

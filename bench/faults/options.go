@@ -47,6 +47,8 @@ type Options struct {
 	deduplicate bool
 	// smarthost makes the next hop a configured one. forwardFile adds a router that looks up a file on each node.
 	smarthost, forwardFile bool
+	// hop says how the nodes reach the next hop.
+	hop hopKind
 	// initialBinary is the binary that the nodes start with. The default is Binary.
 	initialBinary string
 }

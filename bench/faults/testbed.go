@@ -50,6 +50,8 @@ type member struct {
 	name       string
 	host       *netns.Host
 	disk       *inject.Disk
+	// closeSocket stops the node's LMTP server. It is nil if there is none.
+	closeSocket func()
 }
 
 const (
@@ -101,6 +103,11 @@ func (tb *testbed) start(ctx context.Context) error {
 			return err
 		}
 	}
+	hopTLS, err := tb.createHopTLS()
+	if err != nil {
+		return err
+	}
+	to.SinkTLS = hopTLS
 	t, err := trial.Start(ctx, to)
 	if err != nil {
 		return err
@@ -108,6 +115,9 @@ func (tb *testbed) start(ctx context.Context) error {
 	tb.trial = t
 	for i, n := range t.Cluster.Nodes {
 		tb.members[i].Node = n
+		if err := tb.openSocket(tb.members[i]); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -180,6 +190,7 @@ func (tb *testbed) configure(node string, config []byte) []byte {
 		router := fmt.Appendf(nil, "\nrouters:\n  - {name: forward, redirect: {data: '%q'}}\n", ":include:"+tb.forwardFileOf(node))
 		config = regexp.MustCompile(`\nrouters:.*\n`).ReplaceAllLiteral(config, router)
 	}
+	config = tb.routeToHop(node, config)
 	if tb.o.deduplicate {
 		config = enableDeduplication(config)
 	}
@@ -212,6 +223,9 @@ func (tb *testbed) close() error {
 		tb.trial.Close()
 	}
 	for _, m := range all {
+		if m.closeSocket != nil {
+			m.closeSocket()
+		}
 		if m.disk != nil {
 			errs = append(errs, m.disk.Close())
 		}

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -37,6 +38,8 @@ type Options struct {
 	Smarthost bool
 	// Sink is the sink's initial mode.
 	Sink sink.Mode
+	// SinkTLS, if not nil, makes the sink offer STARTTLS.
+	SinkTLS *tls.Config
 	// Edit, if not nil, changes a node's generated configuration.
 	Edit func(node string, config []byte) []byte
 	// Env is added to the nodes' environment.
@@ -62,7 +65,7 @@ type Trial struct {
 // Start starts the sink and the cluster, and waits until every node is ready and shard leadership is balanced.
 func Start(ctx context.Context, o Options) (*Trial, error) {
 	listen := cmp.Or(o.SinkListen, "127.0.0.1:0")
-	s, err := sink.Listen(sink.Options{Listen: listen, Mode: o.Sink})
+	s, err := sink.Listen(sink.Options{Listen: listen, Mode: o.Sink, TLS: o.SinkTLS})
 	if err != nil {
 		return nil, err
 	}
