@@ -1,19 +1,53 @@
 package api
 
-// Alert is a firing alert.
+// Alert is a problem that a node has found. It contains no secret, and neither the subject nor the content of a
+// message.
 type Alert struct {
+	// ID identifies the problem for as long as it lasts, and on every node that reports it. Older versions omit it.
+	ID string `json:"id,omitempty"`
 	// Name is the Prometheus alert name, and Node the node that raised it.
 	Name string `json:"name"`
 	Node string `json:"node"`
-	// Critical marks a critical alert.
+	// Critical marks a critical alert. Notice marks a problem that is listed but alerts nobody.
 	Critical bool `json:"urgent"`
+	Notice   bool `json:"notice,omitempty"`
 	Since    Time `json:"since"`
 	// Summary is the summary, Action the suggested action, and DocAnchor an anchor in docs/troubleshooting.md.
 	Summary   string `json:"what"`
 	Action    string `json:"do"`
 	DocAnchor string `json:"see,omitempty"`
-	// Subject names the node or destination that the alert is about, if any.
+	// Subject names the node, shard, destination, application or other object that has the problem.
 	Subject string `json:"subject,omitempty"`
+	// Reply is the last reply or error, if there is one. It is untrusted text.
+	Reply string `json:"reply,omitempty"`
 	// Count is the number mentioned in Action, if any: the messages queued on the node.
 	Count uint64 `json:"count,omitempty"`
+	// Unconfirmed means that no node currently observes the problem, but nothing has shown that it is over.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
+}
+
+// Key returns the ID, or a substitute for an alert from an older version.
+func (a Alert) Key() string {
+	if a.ID != "" {
+		return a.ID
+	}
+	return a.Name + "/" + a.Summary
+}
+
+// SiteProblemID returns the ID of the problem of the destination with the given key.
+func SiteProblemID(key string) string { return "site/" + key }
+
+// AdviceFor returns the next step after a delivery error that a setting can cause, and "" for other kinds.
+func AdviceFor(kind string) string {
+	switch kind {
+	case "auth_failed":
+		return "Correct the user name and password for this host in the configuration and run quorumta apply, then retry the queued mail."
+	case "tls", "tls_required":
+		return "Check the host’s STARTTLS support and certificate against the router’s tls setting, then retry the queued mail."
+	case "internal":
+		return "Fix the file or setting that the node’s log names, then retry the queued mail."
+	case "routing":
+		return "Run quorumta test address with one of the recipients, and fix the router, table or DNS record that it names."
+	}
+	return ""
 }

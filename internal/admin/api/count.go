@@ -5,7 +5,8 @@ import "context"
 // CountRequest counts all queued messages, or the selected ones.
 type CountRequest struct {
 	Selection
-	// By also counts recipients by age, grouped by "domain", "host" (the last one tried) or "sender".
+	// By also counts recipients by age, grouped by "domain", "host" (the last one tried), "sender" or
+	// "application".
 	By string `json:"by,omitempty"`
 	// Limit is the number of groups returned, largest first; 0 means 100.
 	Limit int `json:"limit,omitempty"`
@@ -41,7 +42,7 @@ type Ages struct {
 	LeftOut int        `json:"left_out,omitempty"`
 }
 
-// AgeGroup is the age distribution of one domain, host or sender.
+// AgeGroup is the age distribution of one domain, host, sender or application.
 type AgeGroup struct {
 	Name       string   `json:"name"`
 	Recipients []uint64 `json:"recipients"`

@@ -28,6 +28,8 @@ type SiteOutcomes struct {
 	Stale bool `json:"stale,omitempty"`
 	// Configured means that a router names the hosts, as opposed to an MX record.
 	Configured bool `json:"configured,omitempty"`
+	// Refusing means that a configured host refuses the node's address, account or certificate.
+	Refusing bool `json:"refusing,omitempty"`
 }
 
 // SiteReply is the last of Count similar failures at a destination.
@@ -39,6 +41,10 @@ type SiteReply struct {
 	Permanent bool   `json:"permanent,omitempty"`
 	At        Time   `json:"at"`
 	Count     int    `json:"count"`
+	// Summary is Reply without addresses and words from the message's subject. Ordinary means that working hosts
+	// cause such failures too. Older versions omit both.
+	Summary  string `json:"summary,omitempty"`
+	Ordinary bool   `json:"ordinary,omitempty"`
 }
 
 // SiteState summarizes a destination. The command line and the web UI both show it.
@@ -136,6 +142,7 @@ func mergeSite(views []Site) Site {
 		all.Suspended, all.Failing, all.Reason = earlier(all.Suspended, x.Suspended), earlier(all.Failing, x.Failing), cmp.Or(all.Reason, x.Reason)
 		if x.Recent != nil {
 			all.Recent.Error = cmp.Or(all.Recent.Error, x.Recent.Error)
+			all.Recent.Refusing = all.Recent.Refusing || x.Recent.Refusing
 		}
 	}
 	return all

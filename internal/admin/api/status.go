@@ -12,6 +12,8 @@ type Status struct {
 	ReplicaCount int `json:"replica_count,omitempty"`
 	// Alerts lists the alerts of all nodes, critical ones first.
 	Alerts []Alert `json:"alarms"`
+	// Problems has one entry for each problem behind those alerts, followed by the notices. Older versions omit it.
+	Problems []Alert `json:"problems,omitempty"`
 	// Configurations lists the retained pushed configurations, newest last.
 	Configurations []Pushed `json:"configurations,omitempty"`
 	// Unconfirmed is the push that awaits confirmation, or the last push if it was rolled back.
