@@ -47,7 +47,7 @@ type AgeGroup = query.Group
 func AgeBounds() []time.Duration { return query.AgeBounds[:] }
 
 // CountChosen counts the selected messages of all shards. Unless by is "", it also counts their queued
-// recipients by age and by "domain", "host" (the last one tried) or "sender".
+// recipients by age and by "domain", "host" (the last one tried), "sender" or "application".
 func (q *Queue) CountChosen(ctx context.Context, s Selection, by string) (Chosen, error) {
 	return q.queries.CountChosen(ctx, s, by)
 }

@@ -49,9 +49,11 @@ const (
 	ByDomain = "domain"
 	ByHost   = "host"
 	BySender = "sender"
+
+	byApplication = "application"
 )
 
-// Group is the age histogram of one domain, host or sender.
+// Group is the age histogram of one domain, host, sender or application.
 type Group struct {
 	Name string
 	Ages Ages
@@ -80,11 +82,13 @@ type agesResponse struct {
 	Groups map[string]Ages `json:"groups"`
 	Until  mail.MessageID  `json:"until"`
 	More   bool            `json:"more"`
+	// By repeats the request's. Older versions omit it, and group by domain if they do not know the key.
+	By string `json:"by,omitempty"`
 }
 
 // serveAges counts one page of selected messages in this node's replica.
 func (a *Asker) serveAges(ctx context.Context, req agesRequest) (agesResponse, error) {
-	c := agesResponse{Groups: map[string]Ages{}}
+	c := agesResponse{Groups: map[string]Ages{}, By: req.By}
 	now := a.o.Now()
 	matches, err := a.compile(req.Selection, now)
 	if err != nil {
@@ -164,6 +168,8 @@ func (resp *agesResponse) group(m *state.Message, req agesRequest, now time.Time
 			name = r.Host
 		case BySender:
 			name = m.Accepted.Envelope.From.String()
+		case byApplication:
+			name = m.Accepted.Owner().String()
 		}
 		ages := resp.Groups[name]
 		ages[column]++
@@ -172,11 +178,11 @@ func (resp *agesResponse) group(m *state.Message, req agesRequest, now time.Time
 }
 
 // CountChosen counts the selected messages of all shards. Unless by is empty, it also groups their queued
-// recipients by domain, host or sender.
+// recipients by domain, host, sender or application.
 func (a *Asker) CountChosen(ctx context.Context, s Selection, by string) (Chosen, error) {
 	var all Chosen
-	if !slices.Contains([]string{"", ByDomain, ByHost, BySender}, by) {
-		return all, fmt.Errorf("recipients can be grouped by %s, %s or %s, but not by %q", ByDomain, ByHost, BySender, by)
+	if !slices.Contains([]string{"", ByDomain, ByHost, BySender, byApplication}, by) {
+		return all, fmt.Errorf("recipients can be grouped by %s, %s, %s or %s, but not by %q", ByDomain, ByHost, BySender, byApplication, by)
 	}
 	if _, err := a.compile(s, a.o.Now()); err != nil {
 		return all, err
@@ -195,6 +201,10 @@ func (a *Asker) CountChosen(ctx context.Context, s Selection, by string) (Chosen
 		wg.Go(func() {
 			for req := (agesRequest{Shard: id, Selection: s, By: by}); ; {
 				c, stale, err := queryLeader(ctx, a, id, selectionMethod(s, callAges), a.serveAges, req)
+				if err == nil && by == byApplication && c.By != by {
+					c = agesResponse{}
+					err = fmt.Errorf("the leader of shard %d runs an older version, which cannot group by application; upgrade all nodes first", id)
+				}
 				mu.Lock()
 				all.add(c.Totals)
 				for name, ages := range c.Groups {

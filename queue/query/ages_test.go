@@ -18,7 +18,7 @@ func TestMessagesAreCountedByAge(t *testing.T) {
 			for _, d := range domains {
 				e.Recipients = append(e.Recipients, mail.Recipient{Address: mail.Address{Local: "b", Domain: d}})
 			}
-			n.apply(id, &event.Accepted{ID: id, Envelope: e, Size: 1, Content: []byte("x")})
+			n.apply(id, &event.Accepted{ID: id, Envelope: e, Client: event.Client{Login: from}, Size: 1, Content: []byte("x")})
 		}
 		accept(1, "shop.example", "old.example", "new.example")
 		time.Sleep(22 * time.Hour) // virtual time
@@ -33,6 +33,10 @@ func TestMessagesAreCountedByAge(t *testing.T) {
 			if g := all.Groups[0]; g.Name != "new.example" || g.Ages != (Ages{1, 1, 9: 1}) {
 				t.Errorf("%s: first group = %+v, want new.example with one recipient each in buckets 0, 1 and 9", name, g)
 			}
+		}
+		owners, err := n.b.CountChosen(t.Context(), Selection{}, byApplication)
+		if err != nil || len(owners.Groups) != 2 || owners.Groups[0].Name != "login:shop.example" || owners.Groups[0].Ages.Sum() != 3 {
+			t.Errorf("CountChosen() by application = %+v, %v, want 3 recipients of login:shop.example first", owners, err)
 		}
 		subset, err := n.a.CountChosen(t.Context(), Selection{Domain: "new.example", Sender: "shop.example", OlderThan: time.Hour}, BySender)
 		if err != nil || subset.Total != 1 || len(subset.Groups) != 1 || subset.Groups[0].Name != "a@shop.example" || subset.Groups[0].Ages != (Ages{9: 1}) {

@@ -16,7 +16,7 @@ import (
 type countCmd struct {
 	source
 	selection
-	By    string `help:"Print a table of queued recipients by message age, like Postfix's qshape. Group the rows by the recipient's domain, by the host that was tried last, or by sender." enum:",domain,host,sender" default:""`
+	By    string `help:"Print a table of queued recipients by message age, like Postfix's qshape. Group the rows by the recipient's domain, by the host that was tried last, by sender, or by application." enum:",domain,host,sender,application" default:""`
 	Limit int    `help:"With --by: maximum number of rows." default:"50"`
 }
 
