@@ -57,6 +57,22 @@ func (s *Site) Judge(ctx context.Context, conn transport.Conn, t *breaker.Transa
 	})
 }
 
+// Accepts reports whether the destination accepts an envelope from this node. It sends no message.
+func (s *Site) Accepts(ctx context.Context, e breaker.Envelope) bool {
+	if !s.begin(true) && !s.Begin() {
+		return false
+	}
+	defer s.End()
+	ctx, cancel := context.WithTimeout(ctx, envelopeProbeTimeout)
+	defer cancel()
+	conn, failure := s.Connect(ctx, nil)
+	if failure != nil {
+		return false
+	}
+	defer conn.Leave(ctx)
+	return offerEnvelope(ctx, conn, e).Positive()
+}
+
 // offerEnvelope implements breaker.Probe over conn. If there is no reply, conn is closed.
 func offerEnvelope(ctx context.Context, conn transport.Conn, e breaker.Envelope) mail.Reply {
 	s, ok := conn.(*session)

@@ -256,6 +256,8 @@ type Site struct {
 	// throttleReplies counts throttling replies since the last accepted message. Nothing is sent before pausedUntil.
 	throttleReplies int
 	pausedUntil     time.Time
+	// throttled is set from a throttling reply until a message is accepted, even if an operator ends the pause.
+	throttled bool
 	// rejectedAtConns is the connection count at which the destination refused one, or 0. That count may be tried
 	// again at the time retryLimitAt.
 	rejectedAtConns int
@@ -446,7 +448,7 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 		return true
 	}
 	s.recordSessionRefusalLocked(f)
-	if s.failures+s.throttleReplies == 0 && !s.resumed {
+	if !s.inOutageLocked() {
 		s.since = now
 	}
 	s.until = now.Add(backoff(s.failures, s.set.o.Suspend, s.set.o.SuspendMost))
@@ -492,8 +494,11 @@ func (s *Site) FailingSince() (time.Time, bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.since, s.failures+s.throttleReplies > 0 || s.resumed
+	return s.since, s.inOutageLocked()
 }
+
+// inOutageLocked reports whether the outage that began at s.since continues. Only a success ends it.
+func (s *Site) inOutageLocked() bool { return s.failures > 0 || s.throttled || s.resumed }
 
 // backoff returns first doubled n times and capped at upper, with 10% jitter so that nodes do not retry in
 // step.

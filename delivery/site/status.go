@@ -65,7 +65,7 @@ func (s *Site) Status() Status {
 	if until := s.backoffEndLocked(); s.set.o.Now().Before(until) {
 		x.Suspended = until
 	}
-	if !x.Suspended.IsZero() || s.failures > 0 {
+	if !x.Suspended.IsZero() || s.failures+s.throttleReplies > 0 {
 		x.Why, x.Since = s.last, s.since
 	} else if r, open := s.Breaker().Refusal(); open {
 		x.Why = Failure{Kind: r.Kind, Host: r.Host, Reply: r.Reply}

@@ -35,6 +35,12 @@ type Undelivered struct {
 	Permanent, PassedOn bool
 	// Mailbox is set if the failure concerns only the recipient.
 	Mailbox bool
+	// Greylisted is set for greylisting, and First for the recipient's first attempt on any node.
+	Greylisted, First bool
+	// Ordinary is set by RecordFailure if working destinations cause such failures too.
+	Ordinary bool
+	// Summary is the reply in a form that alerts may quote.
+	Summary string
 }
 
 const (
@@ -43,6 +49,8 @@ const (
 	maxTimes   = 8
 	maxReplies = 4
 	maxWaiters = 32
+	// suspiciousRun is the number of new recipients in a row whose failure is not ordinary, unless they are unknown.
+	suspiciousRun = 10
 	// failureTTL is how long a failure that left no mail waiting is still reported.
 	failureTTL = time.Hour
 )
@@ -52,6 +60,8 @@ type history struct {
 	Outcomes
 	// address is the last undelivered recipient.
 	address mail.Address
+	// run counts the recipients since the last delivery toward suspiciousRun.
+	run int
 	// superseded is set if an operator has changed the routing or resumed the destination since the last
 	// failure.
 	superseded bool
@@ -84,6 +94,7 @@ func (s *Site) RecordDelivery() {
 	defer s.mu.Unlock()
 	h := &s.history
 	h.Delivered, h.Undelivered, h.Since, h.Domains, h.Times = s.set.o.Now(), 0, time.Time{}, nil, nil
+	h.run = 0
 }
 
 // RecordFailure records that the destination has deferred or rejected recipient n of m. It fills in the time
@@ -93,6 +104,12 @@ func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 	defer s.mu.Unlock()
 	h, address := &s.history, m.Recipients[n].Address
 	u.At, u.Count = s.set.o.Now(), 1
+	unknownUser := u.Permanent && u.Mailbox
+	if u.First && !unknownUser {
+		h.run++
+	}
+	common := u.Permanent || u.Mailbox || u.Greylisted
+	u.Ordinary = unknownUser || (common && h.run < suspiciousRun)
 	if h.Undelivered == 0 {
 		h.Since = u.At
 	}
@@ -159,7 +176,7 @@ func (s *Site) Stale(find func(mail.MessageID) *state.Message) bool {
 	}
 	s.mu.Lock()
 	h := &s.history
-	significant := s.failures+s.throttleReplies+h.Undelivered == 0 && !s.resumed
+	significant := s.failures+s.throttleReplies+h.Undelivered == 0 && !s.resumed && !s.throttled
 	if h.Undelivered > 0 && !h.superseded {
 		last := &h.Replies[0]
 		significant = (last.Permanent || last.PassedOn) && s.set.o.Now().Sub(last.At) < failureTTL

@@ -28,9 +28,10 @@ func (s *Site) Slow(f Failure) {
 	if now.Before(s.pausedUntil) { // a reply to one of several concurrent transactions
 		return
 	}
-	if s.failures+s.throttleReplies == 0 {
+	if !s.inOutageLocked() {
 		s.since = now
 	}
+	s.throttled = true
 	wait := backoff(s.throttleReplies, s.set.o.Suspend, s.set.o.SuspendMost)
 	if c.Limit() && c.Meaning != providers.Quota && s.throttleReplies == 0 && now.Sub(s.accepted) < s.set.o.Suspend {
 		wait = min(wait, ratePause)
@@ -92,6 +93,7 @@ func (s *Site) Worked() {
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
 	s.throttleReplies, s.accepted = 0, now
+	s.throttled = false
 	if s.open > 0 { // the connection was only slow
 		s.failures = 0
 		s.reached = true

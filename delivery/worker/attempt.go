@@ -11,6 +11,7 @@ import (
 
 	"quorumta/delivery/egress"
 	"quorumta/delivery/failures"
+	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
@@ -60,6 +61,10 @@ type Attempt struct {
 	// site is the destination, or nil if routing found none, and stage is how far the attempt has got there.
 	site  *site.Site
 	stage delegation.Stage
+	// judged holds the envelopes of the last transaction, if the destination has a circuit breaker.
+	judged []breaker.Result
+	// repliesAfterContent is set if the host has replied for each recipient after the content, as in LMTP.
+	repliesAfterContent bool
 	// parts has a channel for each earlier host, which is closed once the outcomes there are recorded.
 	parts []chan struct{}
 

@@ -36,6 +36,7 @@ func (w *worker) applyBreaker(ctx context.Context, a *Attempt, x *transaction, b
 		}
 	}
 	w.lane.Site.Judge(ctx, w.conn, &t)
+	a.judged = t.Results
 	for i := range t.Results {
 		if r := &t.Results[i]; r.Wait {
 			v := &x.verdicts[i]

@@ -15,6 +15,7 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
 	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
 // hopOf returns the kind of next hop that a destination is.
@@ -131,7 +132,7 @@ func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 	sender := a.Message.Accepted.Envelope.From
 	f := delegation.Failure{
 		Cause: delegation.Cause{Key: s.Key()}, Stage: a.stage, Subject: "transport " + a.Transport, Reason: replyText(v.Reply),
-		Summary: breaker.Quote(v.Reply), Variant: sender.String(), Public: hopOf(s) == delegation.Public, Sticky: v.What == outcome.Deferred,
+		Summary: a.quoteReply(v), Variant: sender.String(), Public: hopOf(s) == delegation.Public, Sticky: v.What == outcome.Deferred,
 	}
 	if len(a.hosts) > 0 {
 		f.Subject = "next hop " + a.hosts[0].Name
@@ -145,11 +146,32 @@ func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 		f.Variant = ""
 		if !f.Public {
 			f.Check = a.pool.newConnectionCheck(s)
+			f.CheckOften = v.Kind != event.ErrorAuth // failed logins can lock the account
 		}
 	case retry.ClassOf(v.Kind) != retry.Host: // a hop that refuses to relay still accepts its own domains
 		f.Cause.Domain = strings.Clone(a.Message.Recipients[v.Recipient].Address.Domain)
 	}
+	if check := a.newEnvelopeCheck(v); check != nil {
+		f.Check = check
+		f.CheckOften = true
+	}
 	return f
+}
+
+// newEnvelopeCheck returns a function that reports whether a configured hop has begun to accept the envelope that it
+// refused with v. It returns nil if v is any other verdict.
+func (a *Attempt) newEnvelopeCheck(v *outcome.Verdict) func(context.Context) bool {
+	i := slices.IndexFunc(a.judged, func(r breaker.Result) bool { return r.N == v.Recipient })
+	if i < 0 || !a.isEnvelopeReply(v) {
+		return nil
+	}
+	clone := func(x mail.Address) mail.Address {
+		return mail.Address{Local: strings.Clone(x.Local), Domain: strings.Clone(x.Domain)}
+	}
+	e := breaker.Envelope{From: clone(a.judged[i].From), To: clone(a.judged[i].To)}
+	s := a.site
+	suspensions := a.pool.o.Suspensions
+	return func(ctx context.Context) bool { return !suspensions.Waits(s) && s.Accepts(ctx, e) }
 }
 
 // newConnectionCheck returns a function that reports whether this node can open a session with s.

@@ -18,7 +18,8 @@ func (w *worker) updateSiteStatus(a *Attempt, j *window.Job, verdicts []outcome.
 		case outcome.Deferred, outcome.Doubted, outcome.Failed:
 			w.lane.Site.RecordFailure(a.Message, v.Recipient, site.Undelivered{
 				Why: site.Failure{Kind: v.Kind, Host: a.Host, Reply: v.Reply}, Permanent: v.What == outcome.Failed, PassedOn: j.WaysOut != nil,
-				Mailbox: v.Class.Scope == providers.ScopeRecipient || v.Kind == event.ErrorQuota,
+				Mailbox: v.Class.Scope == providers.ScopeRecipient || v.Kind == event.ErrorQuota, Greylisted: v.Class.Meaning == "greylisted",
+				First: a.session == nil && a.Message.Recipients[v.Recipient].LastFailed.IsZero(), Summary: a.quoteReply(v),
 			})
 		}
 	}

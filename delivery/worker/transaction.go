@@ -44,6 +44,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	if a.unsent {
 		w.disown(a, x.verdicts)
 	}
+	a.repliesAfterContent = x.result.Finals != nil
 	w.applyBreaker(ctx, a, &x, began)
 	var all bool
 	x.widest, all = widestDeferral(x.verdicts)

@@ -11,7 +11,7 @@ import (
 
 const (
 	// After a local failure, mail stays with its helper for minHold. That time doubles, up to maxHold, whenever
-	// the next local attempt fails too.
+	// the next local attempt fails too, except with Failure.CheckOften.
 	minHold = time.Minute
 	maxHold = 10 * time.Minute
 	// After all nodes have failed, the helpers are not asked for minPause, which doubles up to maxPause.
@@ -43,6 +43,8 @@ type entry struct {
 	// hold is the length of the period that ends at holdUntil.
 	hold      time.Duration
 	holdUntil time.Time
+	// checked is when DueChecks last returned the entry.
+	checked time.Time
 	// repeated is set if this node has failed again after a hold.
 	repeated bool
 	// Failures of pausedVariant are not delegated before pausedUntil.
@@ -96,7 +98,9 @@ func (e *entry) extendHold(now time.Time) {
 		return
 	}
 	e.repeated = true
-	e.hold = min(2*e.hold, maxHold)
+	if !e.CheckOften {
+		e.hold = min(2*e.hold, maxHold)
+	}
 	e.holdUntil = now.Add(e.hold)
 }
 
@@ -222,7 +226,7 @@ func (t *Table) end(c Cause) *entry {
 	}
 	t.deactivateLocked(e)
 	t.deleteLocked(func(other *entry) bool {
-		return other.Cause.Key == c.Key && other.Subject == e.Subject && other.Check == nil
+		return other.Cause.Key == c.Key && other.Subject == e.Subject && (other.Check == nil || other.Stage == Transaction)
 	})
 	return e
 }
@@ -318,10 +322,25 @@ func (t *Table) DueChecks(n int) (due []Failure) {
 		}
 		return now.Sub(e.used) > idleTTL
 	})
+	// A hop that refuses this node has an entry for each domain, and one envelope stands for them all.
+	offered := map[string]bool{}
 	for _, e := range t.entries {
-		if e.active && e.Check != nil && !now.Before(e.holdUntil) && len(due) < n {
-			due = append(due, e.Failure)
+		if e.Stage == Transaction && now.Sub(e.checked) < minPause {
+			offered[e.Cause.Key] = true
 		}
+	}
+	for _, e := range t.entries {
+		if !e.active || e.Check == nil || now.Before(e.holdUntil) || len(due) == n {
+			continue
+		}
+		if e.Stage == Transaction {
+			if offered[e.Cause.Key] {
+				continue
+			}
+			offered[e.Cause.Key] = true
+		}
+		e.checked = now
+		due = append(due, e.Failure)
 	}
 	return due
 }
