@@ -16,6 +16,7 @@ import (
 	"quorumta/delivery/loopguard"
 	"quorumta/delivery/route"
 	"quorumta/internal/admin"
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
@@ -89,6 +90,8 @@ type node struct {
 	adminOptions admin.Options
 	webUI        *viewing.Rooms
 	records      admin.Records
+	// activity records what applications do, for the alerts about them.
+	activity *alert.Activity
 	// retention holds the cluster's limits on how long data is retained.
 	retention *retention.Keeper
 	// archive serves backups.

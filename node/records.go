@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"quorumta/internal/admin"
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/audit"
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/admin/stats"
@@ -36,6 +37,7 @@ func (n *node) wireRecords() {
 	}
 	rpc.Register(n.cluster, n.records.Stats.Handlers(), n.records.Rejections.Handlers(), n.records.Audit.Handlers())
 	n.admin.SetRecords(n.records)
+	n.activity = alert.NewActivity()
 }
 
 // auditJoin records that this node has admitted another. credential is what the other has presented.
@@ -76,6 +78,7 @@ func (n *node) liveWitnesses() []string {
 
 // recordRejection adds a rejection to the rejection log and the statistics.
 func (n *node) recordRejection(r smtp.Refusal) {
+	n.recordFailedLogin(&r)
 	c := &r.Client
 	record := rejectlog.Refusal{
 		Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply, Inputs: string(r.Inputs),

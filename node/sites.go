@@ -63,6 +63,7 @@ func (n *node) listSites() []api.Site {
 		}
 		x.Recent = apiOutcomes(&s)
 		x.Recent.Stale, x.Recent.Configured = n.delivery.Stale(one), one.Named()
+		_, x.Recent.Refusing = one.Refusal()
 		list = append(list, x)
 	}
 	slices.SortFunc(list, func(a, b api.Site) int { return strings.Compare(a.Key, b.Key) })
@@ -84,6 +85,8 @@ func apiOutcomes(s *site.Status) *api.SiteOutcomes {
 	}
 	for _, u := range o.Replies {
 		r := api.SiteReply{Host: u.Why.Host, Reply: u.Why.Reply.Text, Error: u.Why.Kind.String(), Permanent: u.Permanent, At: api.Time{Time: u.At}, Count: u.Count}
+		r.Summary = u.Summary
+		r.Ordinary = u.Ordinary
 		if u.Why.Reply.Code != 0 {
 			r.Reply = u.Why.Reply.String()
 		}

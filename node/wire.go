@@ -104,6 +104,7 @@ func (n *node) wire() error {
 	}
 	n.webUI, err = viewing.New(viewing.Options{
 		File: n.file, Cluster: n.cluster, Admin: n.admin, Shown: n.listenerCerts.Server(n.file.Web.Certificate), Logins: n.logins.Logins,
+		Activity: n.activity, Expected: n.expectedApplications, Meter: n.telemetry.Meter("node"),
 		Ports: n.connectionGuard(), Guesses: &n.lockouts, Bars: func() access.Bars { return n.loginGuard.Load() },
 		Gather: n.telemetry.Gather, Applications: n.applications.About, Unsuppress: applications.Unsuppress(n.queue), Log: n.log,
 	})
@@ -250,6 +251,7 @@ func (n *node) wireSMTP() error {
 		AwaitPolicy:  n.awaitPolicy,
 		Refused:      n.recordRejection,
 		PolicyFailed: n.withdrawal.Report,
+		Activity:     activityRecorder{n},
 		Suppressed:   applications.Suppressed(n.queue),
 		Now:          n.queue.Time,
 		Log:          n.log,
@@ -270,7 +272,7 @@ func (n *node) wireSMTP() error {
 	n.applications, err = applications.Open(applications.Options{
 		File: f, Node: n.cluster, Queue: n.queue, Admin: n.admin, Logins: n.logins, Connect: n.smtp.Connect, Env: n.env.Load,
 		Known: n.delivery.Known, TLS: n.listenerCerts.Listener, Guard: n.connectionGuard(), Guesses: &n.lockouts, Log: n.log, Meter: n.telemetry.Meter("api"),
-		Tracer: n.telemetry.Tracer("api"), Propagator: n.telemetry.Propagator(),
+		Tracer: n.telemetry.Tracer("api"), Propagator: n.telemetry.Propagator(), KeyChecked: n.recordKeyCheck,
 	})
 	return err
 }

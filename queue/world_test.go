@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/cluster"
@@ -31,6 +32,8 @@ type world struct {
 	wait   time.Duration // queue.Options.SubmitWait
 	// tracer, if set, returns a node's tracer.
 	tracer func(name string) trace.Tracer
+	// meter, if set, returns the meter of a node's queue.
+	meter func(name string) metric.Meter
 	// onRecords, if set, receives the records that a node reports.
 	onRecords func(name string, records []state.Record)
 	nodes     map[string]*member
@@ -117,6 +120,9 @@ func (w *world) start(name string) {
 	options := queue.Options{Log: log, SpoolDir: w.t.TempDir(), SubmitWait: w.wait, Tracer: o.Tracer}
 	if w.onRecords != nil {
 		options.Tell = func(records []state.Record, _ []mail.MessageID) { w.onRecords(name, records) }
+	}
+	if w.meter != nil {
+		options.Meter = w.meter(name)
 	}
 	m.queue = queue.New(node, options)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -69,6 +69,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *reject
 	}
 	s.server.metrics.Decided(ctx, name, d.Do)
 	s.countLimitedLogin(ctx, &d.Decision)
+	s.reportLimited(&d.Decision, d.assignedName())
 	s.logNotes(ctx, name, d.Notes)
 	s.delay(ctx, d.Delay)
 	switch d.Do {

@@ -51,6 +51,9 @@ func (p *port) checkPassword(ctx context.Context, name, password string) (string
 		return "", errNoLogins
 	}
 	login, err := known.Check(ctx, p.Logins, name, password)
+	if login != "" && err == nil && p.server.o.Activity != nil {
+		p.server.o.Activity.LoggedIn(name)
+	}
 	return strings.ToLower(login), err
 }
 

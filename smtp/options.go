@@ -72,6 +72,8 @@ type Options struct {
 	// Suppressed, if not nil, reports whether an application that a rule has named has suppressed a recipient.
 	// It is called concurrently and must not block.
 	Suppressed func(application string, to mail.Address) bool
+	// Activity, if not nil, is told what applications do.
+	Activity Activity
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
 	// Log defaults to slog.Default.

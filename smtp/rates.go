@@ -44,6 +44,7 @@ func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, note
 	t := s.tx
 	s.logNotes(ctx, "rates", notes)
 	s.countLimitedLogin(ctx, &d)
+	s.reportLimited(&d, "")
 	switch {
 	case err != nil:
 		return s.stageFailure("rates", err)

@@ -75,6 +75,8 @@ type transaction struct {
 	// exceeded limit.
 	counted   rates.Receipt
 	overLimit policy.Decision
+	// limited is set if the message or one of its recipients has exceeded a rate limit.
+	limited bool
 	// senderAuth holds the sender authentication state, or nil if that is disabled.
 	senderAuth *senderAuth
 	// filters and mail cache the results of filterChain and filterMail. found lists the filters' findings for
@@ -366,6 +368,7 @@ func (s *session) Reset() {
 	t := s.tx
 	s.tx = nil
 	s.correctCountedSize(t)
+	s.reportAccepted(t)
 	if t.trace == nil {
 		s.startTrace(t, nil, time.Time{})
 	}

@@ -242,8 +242,8 @@ func writeColumns(b *strings.Builder) {
 }
 
 func writeAlarms(b *strings.Builder) {
-	b.WriteString("\n## Alerts\n\nEach node evaluates these alerts against its own metrics. " +
-		"`deploy/prometheus/alerts.yml` contains the same rules for Prometheus, plus two that detect unreachable nodes. " +
+	b.WriteString("\n## Alerts\n\nThe nodes evaluate these [alerts](monitoring.md#alerts) themselves. " +
+		"`deploy/prometheus/alerts.yml` contains the same rules for Prometheus, plus three that detect unreachable nodes. " +
 		"In Prometheus, critical alerts have the severity `page` and warnings have `ticket`.\n\n| Alert | Summary | Severity | Condition |\n| --- | --- | --- | --- |\n")
 	for _, r := range slices.Concat(alert.Rules, alert.SecondaryRules) {
 		severity := "warning"

@@ -22,8 +22,13 @@ func (s *Server) SetLogger(log *slog.Logger) { s.log = log }
 // SetLinkMaker sets the function that creates a web UI login link for a user and role. Call it before Serve.
 func (s *Server) SetLinkMaker(link func(name, role string) string) { s.ui.link = link }
 
-// Alerts sets the function that supplies the alerts in the cluster status. Call it before Serve.
-func (s *Server) Alerts(all func() []api.Alert) { s.ui.alerts = all }
+// SetProblems sets the function that adds the problems to the cluster status. Call it before Serve.
+func (s *Server) SetProblems(fill func(*api.Status)) { s.ui.alerts = fill }
+
+// Backlog returns the recipient domains that have the most queued mail.
+func (s *Server) Backlog(ctx context.Context) (*api.Backlog, error) {
+	return s.backlog(ctx, &api.BacklogRequest{Limit: maxLimit})
+}
 
 // SetSiteCollector sets the function that returns every node's LocalSites, by node name. Call it before Serve.
 func (s *Server) SetSiteCollector(collect func(ctx context.Context, name string) map[string]*api.Sites) {
@@ -33,7 +38,7 @@ func (s *Server) SetSiteCollector(collect func(ctx context.Context, name string)
 // uiHooks connects the server to the web UI and the alert watcher. Its functions may be nil.
 type uiHooks struct {
 	link   func(name, role string) string
-	alerts func() []api.Alert
+	alerts func(*api.Status)
 	sites  func(ctx context.Context, name string) map[string]*api.Sites
 	users  func(ctx context.Context, name string) WebUser
 	// handler serves the clients returned by ClientFor. It is built once, because the web UI calls ClientFor for every page.

@@ -44,7 +44,7 @@ func (s *Server) Replication() *api.Status {
 func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 	out := s.Replication()
 	if s.ui.alerts != nil {
-		out.Alerts = append(out.Alerts, s.ui.alerts()...)
+		s.ui.alerts(out)
 	}
 	s.fillLocalStatus(ctx, out)
 	out.Encryption = s.encryptionStatus()

@@ -45,6 +45,8 @@ type Options struct {
 	FailedLogins *lockout.Table
 	// Spool is the directory for incoming requests. If it is empty, the system's temporary directory is used.
 	Spool string
+	// KeyChecked, if not nil, is told whether the key that a client address has presented is valid.
+	KeyChecked func(client string, valid bool)
 	// Connect opens an SMTP session with the relay's internal listener for applications.
 	Connect func(Client) (net.Conn, error)
 	// Search searches one application's messages.
@@ -291,6 +293,9 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 		if s.lockedOut(clientlimit.RequestAddr(r), key, origin.application) {
 			s.refuse(w, r, apiErrorf(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
 			return
+		}
+		if key != "" && s.o.KeyChecked != nil {
+			s.o.KeyChecked(origin.addr.String(), origin.application != "")
 		}
 		for _, client := range clientsOf(r, origin.application) {
 			if s.o.Acquire == nil {

@@ -79,6 +79,7 @@ func (c *checker) checkAll() {
 		c.errorAt("log.to", "invalid log destination "+strconv.Quote(f.Log.To), problem)
 	}
 	c.checkDNS()
+	c.checkExpectMail()
 	c.checkDomainCheck()
 }
 

@@ -37,6 +37,7 @@ type File struct {
 	Filters        []Filter                  `yaml:"filters" apply:"reload" preview:"evaluated" doc:"Content filters, such as spam and virus scanners. Each has exactly one of ~rspamd~, ~spamd~, ~clamd~ and ~milter~. See [Filtering](filtering.md)"`
 	Policy         Policy                    `yaml:"policy" apply:"reload"`
 	Rates          []value.Rate              `yaml:"rates" apply:"reload" preview:"evaluated" doc:"Rate limits for inbound mail, enforced across the cluster. See [Rate limits](policy.md#rate-limits)"`
+	ExpectMail     []ExpectedMail            `yaml:"expect_mail" apply:"reload" preview:"irrelevant" doc:"Applications that raise an alert if they stop sending mail. See [Silent applications](monitoring.md#silent-applications)"`
 	Priorities     []value.Priority          `yaml:"priorities" apply:"reload" preview:"evaluated" doc:"Rules that set a message's delivery priority, overriding the client's request. The first matching rule applies. See [Priorities](delivery.md#priorities)"`
 	Lookups        []lookups.Lookup          `yaml:"lookups" apply:"reload" preview:"evaluated" doc:"Lookup tables. Each has exactly one of ~file~, ~folder~, ~pairs~, ~sql~ and ~ldap~. See [Tables](tables.md)"`
 	Pools          []egress.Pool             `yaml:"pools" apply:"reload" doc:"Pools of source IP addresses for outbound mail. See [Source address pools](delivery.md#source-address-pools)"`

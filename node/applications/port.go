@@ -60,6 +60,8 @@ type Options struct {
 	Meter      metric.Meter
 	Tracer     trace.Tracer
 	Propagator propagation.TextMapPropagator
+	// KeyChecked, if not nil, is told whether the key that a client address has presented is valid.
+	KeyChecked func(client string, valid bool)
 }
 
 // Port is the HTTP API listener. A nil Port is valid and means that the node has none.
@@ -113,6 +115,7 @@ func Open(o Options) (*Port, error) {
 		Queue: o.Queue, Now: o.Queue.Time, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.scopedSearch(), DeliversWebhooks: (&election{node: o.Node}).shouldPost,
 		Hostname: o.File.Hostname, MaxMessage: int64(o.File.Limits.Message), History: o.Queue.HistoryPeriod, Suppress: time.Duration(a.Suppress),
 		ProviderProfiles: o.Known, FailedLogins: o.Guesses, Log: o.Log, Meter: o.Meter, Spool: filepath.Join(o.File.Data, "spool"),
+		KeyChecked: o.KeyChecked,
 	}
 	s.Acquire, s.Tracer, s.Propagator = p.requests.Acquire, o.Tracer, o.Propagator
 	if net := a.Webhooks.Allow; net != "" {

@@ -1,8 +1,11 @@
 package viewing
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -13,26 +16,80 @@ import (
 	"quorumta/internal/system/rpc"
 )
 
-// callAlerts is the RPC that returns a member's own alerts.
-const callAlerts rpc.Method[struct{}, []api.Alert] = "alarms"
+// callProblems returns a member's report. Older versions have only callAlerts, which returns its own alerts.
+const (
+	callProblems rpc.Method[alert.Request, alert.Report] = "problems.report"
+	callAlerts   rpc.Method[struct{}, []api.Alert]       = "alarms"
+)
 
-// newAlertWatcher returns the node's alert watcher, and makes the alerts of all nodes available in the admin
-// API.
+// newAlertWatcher returns the node's alert watcher, and makes its list available in the admin API and the metrics.
 func newAlertWatcher(o Options) *alert.Watcher {
-	c, down := o.Cluster, downSince{}
+	c := o.Cluster
+	down := downSince{}
 	w := alert.New(alert.Options{
-		Node: c.Name(), Gather: o.Gather, Log: o.Log,
-		Extra: func() []api.Alert { return down.alerts(c.Nodes(), c.Status(), time.Now()) },
-		Remote: func(ctx context.Context) (all []api.Alert) {
-			for _, remote := range callOthers(ctx, c, callAlerts, struct{}{}) {
-				all = append(all, remote...)
-			}
-			return all
+		Node: c.Name(), Gather: o.Gather, Log: o.Log, File: filepath.Join(o.File.Data, "problems.json"),
+		Activity: o.Activity, Expected: o.Expected, Backlog: o.Admin.Backlog,
+		Cluster: func() alert.Cluster { return observeCluster(c, down) },
+		Sites:   func() []api.Site { return o.Admin.LocalSites("").Sites },
+		Fetch: func(ctx context.Context, node string, q alert.Request) (alert.Report, error) {
+			return fetchReport(ctx, c, node, q)
 		},
 	})
+	callProblems.Handle(c, func(_ context.Context, q alert.Request) (alert.Report, error) { return w.Report(q), nil })
 	callAlerts.Handle(c, func(context.Context, struct{}) ([]api.Alert, error) { return w.Local(), nil })
-	o.Admin.Alerts(w.All)
+	o.Admin.SetProblems(w.FillStatus)
+	if o.Meter != nil {
+		if err := registerProblemMetrics(o.Meter, c, w); err != nil {
+			o.Log.Warn("failed to register the metrics of problems", "error", err)
+		}
+	}
 	return w
+}
+
+// observeCluster returns this node's view of the members and leaders.
+func observeCluster(c *cluster.Node, down downSince) alert.Cluster {
+	nodes := c.Nodes()
+	shards := c.Status()
+	view := alert.Cluster{Peers: map[string]bool{}, Leaders: map[uint16]string{}, Down: down.alerts(nodes, shards, time.Now())}
+	for _, n := range nodes {
+		if n.Name != c.Name() {
+			view.Peers[n.Name] = n.Alive
+		}
+	}
+	for _, s := range shards {
+		view.Leaders[s.ID] = ""
+		if s.Leader == c.Name() || view.Peers[s.Leader] {
+			view.Leaders[s.ID] = s.Leader
+		}
+	}
+	return view
+}
+
+// errRestricted means that this node is a witness that may learn nothing about mail.
+var errRestricted = errors.New("a restricted witness may not ask for problems")
+
+// fetchReport returns another node's report. A witness is told nothing, and contributes only what it observes.
+func fetchReport(ctx context.Context, c *cluster.Node, node string, q alert.Request) (alert.Report, error) {
+	if c.Restricted() {
+		return alert.Report{}, errRestricted
+	}
+	member, _ := c.Map().Member(node)
+	if member.Witness {
+		q.Sites = nil
+	}
+	report, err := callProblems.Call(ctx, c.Call, node, q)
+	if member.Witness {
+		report = alert.Report{Observed: report.Observed, Cursor: report.Cursor}
+	}
+	if !errors.Is(err, rpc.ErrNoMethod) {
+		return report, err
+	}
+	alerts, err := callAlerts.Call(ctx, c.Call, node, struct{}{})
+	if err != nil {
+		return alert.Report{}, err
+	}
+	sites, err := callSites.Call(ctx, c.Call, node, "")
+	return alert.OlderReport(alerts, cmp.Or(sites, &api.Sites{}).Sites, q), err
 }
 
 // restartGrace is how long a node that drained, or has not yet been seen, may be down without an alert. It is
@@ -42,7 +99,8 @@ const restartGrace = 5 * time.Minute
 // downSince records when each member went down. Only the alert watcher uses it.
 type downSince map[string]time.Time
 
-// alerts returns an alert for each unresponsive member, with the consequences for quorum.
+// alerts returns an alert for each unresponsive member, with the consequences for quorum. A planned absence
+// is a notice.
 func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStatus, now time.Time) (all []api.Alert) {
 	var dead, alive []string
 	expected, leaving := map[string]bool{}, map[string]bool{}
@@ -68,8 +126,6 @@ func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 			a.Critical, a.Action = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one, and restart the node."
 		case spare < 0:
 			a.Critical, a.Action = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx). Restart the node."
-		case expected[name]:
-			continue
 		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return !slices.Contains(alive, s.Leader) }):
 			a.Action = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which, and restart their nodes."
 		case leaving[name]:
@@ -81,6 +137,7 @@ func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 		default:
 			a.Action = fmt.Sprintf("Its work has moved to %s. Restart the node.", joinNames(alive))
 		}
+		a.Notice = expected[name] && !a.Critical
 		all = append(all, a)
 	}
 	return all

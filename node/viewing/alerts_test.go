@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/admin/api"
 )
 
 // TestPlannedAbsenceRaisesNoAlert checks that rolling restarts and joins raise no alert unless quorum is lost
@@ -32,7 +33,8 @@ func TestPlannedAbsenceRaisesNoAlert(t *testing.T) {
 	} {
 		m := downSince{}
 		m.alerts(c.nodes, nil, now)
-		if all := m.alerts(c.nodes, nil, now.Add(c.after)); len(all) != c.want {
+		all := slices.DeleteFunc(m.alerts(c.nodes, nil, now.Add(c.after)), func(a api.Alert) bool { return a.Notice })
+		if len(all) != c.want {
 			t.Errorf("%s: %d alarms, want %d", c.name, len(all), c.want)
 		}
 		if m.alerts(healthy, nil, now); m["n2"] != (time.Time{}) {

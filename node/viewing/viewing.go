@@ -19,6 +19,7 @@ import (
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
+	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/sync/errgroup"
 
 	"quorumta/cluster"
@@ -37,7 +38,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Options holds the dependencies of the web UI. All fields are required.
+// Options holds the dependencies of the web UI. Fields are required unless noted.
 type Options struct {
 	File    *config.File
 	Cluster *cluster.Node
@@ -53,6 +54,10 @@ type Options struct {
 	Ports clientlimit.Guard
 	// Gather reads the node's metrics.
 	Gather func() ([]*dto.MetricFamily, error)
+	// Activity, Expected and Meter are optional. The first two are those of alert.Options.
+	Activity *alert.Activity
+	Expected func() map[string]time.Duration
+	Meter    metric.Meter
 	// Applications returns the API applications, or nil if the node has no API port.
 	Applications func() []api.Application
 	// Unsuppress removes an address from an application's suppression list.

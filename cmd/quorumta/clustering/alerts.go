@@ -3,6 +3,7 @@ package clustering
 import (
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
@@ -10,23 +11,51 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// printAlerts prints each active alert with its advice, under a heading for its severity. Scripts match the
-// prefixes "ALARM:" and "look:".
-func printAlerts(w io.Writer, alerts []api.Alert) {
-	previous := ""
-	for _, a := range alert.Merge(alerts) {
-		heading, prefix := "Warnings:", "look"
-		if a.Critical {
-			heading, prefix = "Critical alerts:", "ALARM"
-		}
-		if heading != previous {
-			fmt.Fprintf(w, "\n%s\n", heading)
-			previous = heading
-		}
-		by := ""
-		if a.Node != "" {
-			by = " (" + a.Node + ")"
-		}
-		fmt.Fprintf(w, "%s: %s%s, since %s\n    %s\n", prefix, console.OneLine(a.Summary), by, a.Since.Format(time.RFC3339), a.Action)
+// maxPrintedNotices limits the notices in the text output, since there can be one per destination.
+const maxPrintedNotices = 10
+
+// severityLabels holds the heading and line prefix of each severity. Scripts match "ALARM:" and "look:".
+var severityLabels = map[string]struct{ heading, prefix string }{
+	alert.Critical: {"Critical alerts:", "ALARM"},
+	alert.Warning:  {"Warnings:", "look"},
+	alert.Notice:   {"Notices:", "note"},
+}
+
+// problemsOf returns the problems to print, worst first. An older node reports only alerts.
+func problemsOf(status *api.Status) []api.Alert {
+	if len(status.Problems) == 0 {
+		return alert.Group(status.Alerts)
 	}
+	return alert.Group(status.Problems)
+}
+
+// printProblems prints each problem with its last reply and its advice, under a heading for its severity.
+func printProblems(w io.Writer, problems []api.Alert) {
+	printed := map[string]int{}
+	for i, a := range problems {
+		severity := alert.Severity(a)
+		if printed[alert.Notice] == maxPrintedNotices {
+			fmt.Fprintf(w, "and %d more; --json lists them all\n", len(problems)-i)
+			return
+		}
+		if printed[severity] == 0 {
+			fmt.Fprintf(w, "\n%s\n", severityLabels[severity].heading)
+		}
+		printed[severity]++
+		fmt.Fprintf(w, "%s: %s, since %s\n    %s\n", severityLabels[severity].prefix, problemTitle(a), a.Since.Format(time.RFC3339), console.OneLine(a.Action))
+		if !strings.Contains(a.Summary, a.Reply) {
+			fmt.Fprintf(w, "    Last reply: %s\n", console.OneLine(a.Reply))
+		}
+		if a.Unconfirmed {
+			fmt.Fprintln(w, "    No node is observing this at the moment, but nothing has shown that it is over.")
+		}
+	}
+}
+
+// problemTitle returns a problem's summary and the nodes that report it.
+func problemTitle(a api.Alert) string {
+	if a.Node == "" {
+		return console.OneLine(a.Summary)
+	}
+	return console.OneLine(a.Summary + " (" + a.Node + ")")
 }

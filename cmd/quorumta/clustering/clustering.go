@@ -60,10 +60,14 @@ type Given struct {
 
 type statusCmd struct {
 	console.Target
+	Nagios bool `help:"Act as a Nagios plugin: print a summary, and exit with 0 (no alerts), 1 (warning), 2 (critical) or 3 (unknown)."`
 }
 
 // Run prints the status of the cluster's nodes and shards.
 func (c *statusCmd) Run(ctx context.Context, s console.Streams) error {
+	if c.Nagios {
+		return c.runCheck(ctx, s.Out)
+	}
 	return console.Query(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error { return printStatus(s, status) })
 }
 
@@ -102,7 +106,7 @@ func printStatus(s console.Streams, status *api.Status) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	printAlerts(s.Out, status.Alerts)
+	printProblems(s.Out, problemsOf(status))
 	if len(idle) == 0 && !waiting {
 		return nil
 	}

@@ -1,4 +1,12 @@
-// Package alert defines the built-in alerts and evaluates them against a node's own metrics.
-// Each alert has a condition, a summary and a suggested action. The web UI, "cluster status",
-// the log and the Prometheus rules in deploy/prometheus all use this one table.
+// Package alert maintains the list of problems that the overview, "cluster status", the log, the metrics and
+// notifications all use. A problem is an alert, or a notice if nobody needs to be told.
+//
+// Each node evaluates the rules (rules.go) against its own metrics (metrics.go), and exchanges a Report with the
+// other nodes. From all reports, it derives the problems of destinations (sites.go), queued mail (backlog.go) and
+// applications (applications.go). No quorum is needed.
+//
+// An alert ends on evidence, and not because the node that observed it has restarted, is down or has lost a
+// leadership (retain.go).
+//
+// The Prometheus rules in deploy/prometheus are generated from the same rules.
 package alert

@@ -32,6 +32,14 @@ const fromOutside = `groups:
           summary: "{{ $labels.instance }} is down"
           description: "The other nodes have taken over its work. Restart the node."
           see: "docs/troubleshooting.md#a-node-is-down"
+      - alert: QuorumtaMemberMissing
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaNodeDown"}) unless on (job) up{job="quorumta"} == 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The other nodes cannot reach the member {{ $labels.subject }}"
+          description: "Start the node or its pod, or repair the network between the nodes."
+          see: "docs/troubleshooting.md#a-node-is-down"
       - alert: QuorumtaMajorityDown
         expr: count by (job) (up{job="quorumta"} == 1) <= count by (job) (up{job="quorumta"}) / 2 or absent(up{job="quorumta"} == 1)
         for: 15s
@@ -52,15 +60,11 @@ func rulesFile() string {
 			severity = "page"
 		}
 		summary := fillPlaceholders(r.Summary, func(name string) string { return "{{ $labels." + name + " }}" })
-		do := fillPlaceholders(r.Action, func(string) string {
-			of := append([]Match{{Label: "instance", Values: []string{"%s"}}}, r.Counted.Where...)
-			return "{{ with printf `sum(" + r.Counted.Metric + selector(of) + ")` $labels.instance | query }}{{ . | first | value | printf `%.0f` }}{{ end }}"
-		})
-		fmt.Fprintf(&b, "      - alert: %s\n        expr: %s\n", r.Name, r.When.Query())
+		fmt.Fprintf(&b, "      - alert: %s\n        expr: %s\n", r.Name, r.Query())
 		if r.For > 0 {
 			fmt.Fprintf(&b, "        for: %ds\n", r.For/time.Second)
 		}
-		fmt.Fprintf(&b, "        labels: {severity: %s}\n        annotations:\n          summary: %q\n          description: %q\n          see: %q\n", severity, summary, do, "docs/troubleshooting.md#"+r.DocAnchor)
+		fmt.Fprintf(&b, "        labels: {severity: %s}\n        annotations:\n          summary: %q\n          description: %q\n          see: %q\n", severity, summary, r.Action, "docs/troubleshooting.md#"+r.DocAnchor)
 	}
 	return b.String()
 }

@@ -15,27 +15,59 @@ type Rule struct {
 	Critical bool
 	// ClusterWide marks an alert about the whole cluster, which is shown once instead of per node.
 	ClusterWide bool
-	When        Condition
+	// Shared marks an alert that is one problem, whichever nodes report it.
+	Shared bool
+	// Derived marks an alert that is derived from the reports of all nodes. Only Prometheus evaluates its When.
+	Derived bool
+	When    Condition
 	// For is how long the condition must hold before the alert fires.
 	For time.Duration
 	// Summary is the summary and Action the suggested action. Placeholders such as {shard} in Summary
 	// are replaced with the metric's labels.
 	Summary, Action string
-	// Counted selects the series whose sum replaces {count} in Action.
-	Counted Counted
 	// DocAnchor is the anchor of the relevant section in docs/troubleshooting.md.
 	DocAnchor string
+	// Repair, if not nil, recognizes the end of an event that When goes on reporting.
+	Repair *Repair
 }
 
-// advice returns Action with its placeholder replaced by count.
-func (r Rule) advice(count uint64) string {
-	return fillPlaceholders(r.Action, func(string) string { return strconv.FormatUint(count, 10) })
+// Repair is the evidence that turns an alert into a notice.
+type Repair struct {
+	When Condition
+	// On optionally names a label that must have the same value as in the alert's series.
+	On string
+	// Summary replaces the rule's.
+	Summary string
 }
 
-// Counted selects the series of a node's metric that are summed.
-type Counted struct {
-	Metric string
-	Where  []Match
+// problemMetric is the metric that exports the list of problems.
+const problemMetric = "quorumta_problem_seconds"
+
+// listed returns the condition that the list of problems contains the named alert.
+func listed(name, maxBy string) Condition {
+	where := []Match{{Label: "alert", Values: []string{name}}, {Label: "severity", Values: []string{"notice"}, Not: true}}
+	return Condition{Metric: problemMetric, Where: where, Comparison: Above, MaxBy: maxBy}
+}
+
+// Query returns the rule's PromQL expression.
+func (r Rule) Query() string {
+	if r.Repair == nil {
+		return r.When.Query()
+	}
+	return fmt.Sprintf("(%s) unless on (job, instance) (%s{alert=%q} unless on (job, instance) %s)",
+		r.When.Query(), problemMetric, r.Name, listed(r.Name, "").Query())
+}
+
+// ruleNamed returns the rule with the given name, or the zero Rule.
+func ruleNamed(name string) Rule {
+	for _, rules := range [][]Rule{Rules, SecondaryRules} {
+		for i := range rules {
+			if rules[i].Name == name {
+				return rules[i]
+			}
+		}
+	}
+	return Rule{}
 }
 
 // Condition is a test on one metric.

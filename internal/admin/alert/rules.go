@@ -2,10 +2,26 @@ package alert
 
 import "time"
 
+// The names of the alerts that code refers to.
+const (
+	nodeDown               = "QuorumtaNodeDown"
+	shardWithoutLeader     = "QuorumtaShardWithoutLeader"
+	nodeCannotDeliver      = "QuorumtaNodeCannotDeliver"
+	nextHostAway           = "QuorumtaNextHostAway"
+	nextHopRefuses         = "QuorumtaNextHopRefuses"
+	nextHopDefers          = "QuorumtaNextHopDefers"
+	siteFails              = "QuorumtaSiteFails"
+	mailBlocked            = "QuorumtaMailBlocked"
+	loginLimited           = "QuorumtaLoginLimited"
+	applicationOverQuota   = "QuorumtaApplicationOverQuota"
+	applicationCannotLogIn = "QuorumtaApplicationCannotLogIn"
+	applicationSilent      = "QuorumtaApplicationSilent"
+)
+
 // Rules are the alerts about the node itself and its replicas.
 var Rules = []Rule{
 	{
-		Name: "QuorumtaShardWithoutLeader", Critical: true, For: 10 * time.Second,
+		Name: shardWithoutLeader, Shared: true, Critical: true, For: 10 * time.Second,
 		// Shard 0 is the control group, which has no mail.
 		When:      Condition{Metric: "quorumta_raft_has_leader", Where: []Match{{Label: "shard", Values: []string{"0"}, Not: true}}, Comparison: Below, Limit: 1, MaxBy: "shard"},
 		Summary:   "Shard {shard} has no leader: its mail is delayed",
@@ -56,14 +72,14 @@ var Rules = []Rule{
 		DocAnchor: "a-certificate-is-expiring",
 	},
 	{
-		Name: "QuorumtaOneZone", Critical: true, For: 10 * time.Second,
+		Name: "QuorumtaOneZone", Shared: true, Critical: true, For: 10 * time.Second,
 		When:      Condition{Metric: "quorumta_raft_one_zone", Comparison: Above},
 		Summary:   "New mail is being deferred: no replica in another zone is up to date",
 		Action:    "Start the nodes in the other zone, or repair the network link to it. Queued mail is still being delivered.",
 		DocAnchor: "no-second-zone-is-available",
 	},
 	{
-		Name: "QuorumtaMailDoesNotMove", Critical: true, For: time.Minute,
+		Name: "QuorumtaMailDoesNotMove", Shared: true, Critical: true, For: time.Minute,
 		// Mail for a failing destination stays due for up to 15 minutes, and for 15 more after a failover.
 		When:      Condition{Metric: "quorumta_queue_oldest_due_age_seconds", Comparison: Above, Limit: 2100},
 		Summary:   "Mail has been due for delivery for more than 35 minutes",
@@ -71,14 +87,14 @@ var Rules = []Rule{
 		DocAnchor: "the-queue-is-growing",
 	},
 	{
-		Name:      "QuorumtaMailIsOld",
+		Name: "QuorumtaMailIsOld", Shared: true,
 		When:      Condition{Metric: "quorumta_queue_oldest_message_age_seconds", Comparison: Above, Limit: 86400},
 		Summary:   "A message has been queued for more than a day",
 		Action:    "Run quorumta queue list --age 1d to see why. The message may need to be released, rerouted or bounced.",
 		DocAnchor: "why-a-message-is-deferred",
 	},
 	{
-		Name: "QuorumtaMessageQuarantined", Critical: true,
+		Name: "QuorumtaMessageQuarantined", Shared: true, Critical: true,
 		When:      Condition{Metric: "quorumta_queue_quarantined", Comparison: Above},
 		Summary:   "Message {id} is quarantined: several nodes crashed while delivering it",
 		Action:    "Run quorumta queue show with its ID, and check why those nodes exited. Release the message once the cause is fixed.",
@@ -92,7 +108,7 @@ var Rules = []Rule{
 		DocAnchor: "internal-errors",
 	},
 	{
-		Name:      "QuorumtaDeadLetters",
+		Name: "QuorumtaDeadLetters", Shared: true,
 		When:      Condition{Metric: "quorumta_queue_dead_letters", Comparison: Above},
 		Summary:   "Mail has failed and its bounces did not reach the senders; it is retained as dead letters",
 		Action:    "Run quorumta queue dead-letters to see why. Fix the cause, then run quorumta queue resend --dead-letters before keep.undelivered has passed.",
@@ -111,6 +127,10 @@ var Rules = []Rule{
 		Summary:   "The disk is full",
 		Action:    "Free up space on the data disk or enlarge it. Clients may get temporary failures until then.",
 		DocAnchor: "a-disk-is-full",
+		Repair: &Repair{
+			When:    Condition{Metric: "quorumta_raft_disk_free_bytes", Divisor: "quorumta_raft_disk_reserve_bytes", Comparison: Above, Limit: 1},
+			Summary: "The disk was full, and has free space again",
+		},
 	},
 	{
 		Name: "QuorumtaDiskNearlyFull", Critical: true,
@@ -127,7 +147,7 @@ var Rules = []Rule{
 		DocAnchor: "a-disk-is-full",
 	},
 	{
-		Name: "QuorumtaBudgetNearlyUsed", For: time.Minute,
+		Name: "QuorumtaBudgetNearlyUsed", Shared: true, For: time.Minute,
 		When:      Condition{Metric: "quorumta_queue_budget_used", Comparison: Above, Limit: 0.9, MaxBy: "budget"},
 		Summary:   "The budget for shared state {budget} is more than 90% used",
 		Action:    "Run quorumta cluster usage. Remove entries or add shards; once the budget is used up, new entries of that kind are refused.",
@@ -176,7 +196,7 @@ var Rules = []Rule{
 		DocAnchor: "a-node-was-cloned",
 	},
 	{
-		Name: "QuorumtaReplicasDiffer", Critical: true,
+		Name: "QuorumtaReplicasDiffer", Shared: true, Critical: true,
 		When:      Condition{Metric: "quorumta_raft_digest_differs", Comparison: Above},
 		Summary:   "The replicas of shard {shard} differ",
 		Action:    "Run quorumta cluster digest, and rejoin the node whose replica differs. Keep its data directory, and run quorumta queue import on it.",
@@ -195,6 +215,10 @@ var Rules = []Rule{
 		Summary:   "The node's disk was rolled back: its replica of shard {shard} had lost acknowledged entries",
 		Action:    "Start all other nodes. The replica does not vote until it has been rebuilt from them, which happens automatically if they have a quorum.",
 		DocAnchor: "a-machine-was-restored-from-a-disk-snapshot",
+		Repair: &Repair{
+			When: Condition{Metric: "quorumta_raft_voting", Comparison: Above}, On: "shard",
+			Summary: "The node's disk was rolled back, and its replica of shard {shard} has been rebuilt",
+		},
 	},
 	{
 		Name: "QuorumtaWitnessCannotHandOver", Critical: true, For: 10 * time.Second,
@@ -239,7 +263,7 @@ var Rules = []Rule{
 		DocAnchor: "a-clock-is-wrong",
 	},
 	{
-		Name:      "QuorumtaShardClockAhead",
+		Name: "QuorumtaShardClockAhead", Shared: true,
 		When:      Condition{Metric: "quorumta_queue_clock_correction_seconds", Comparison: Above, Limit: 60},
 		Summary:   "A shard has timestamps in the future: a clock was ahead, or is now behind",
 		Action:    "Check NTP on every node. If the clocks are right, the shard recovers on its own, and this alert ends within a day.",
@@ -288,7 +312,7 @@ var Rules = []Rule{
 // SecondaryRules are the alerts about the node's configuration and the services it depends on.
 var SecondaryRules = []Rule{
 	{
-		Name:      "QuorumtaLoginLimited",
+		Name: loginLimited, Derived: true,
 		When:      Condition{Metric: "quorumta_smtp_logins_limited_total", Comparison: Increased},
 		Summary:   "An authenticated user has exceeded the rate limit {rate}",
 		Action:    "Run quorumta rate list to identify the account. If this volume is unusual for it, change its password, which may have been stolen.",
@@ -302,36 +326,67 @@ var SecondaryRules = []Rule{
 		DocAnchor: "why-a-message-is-deferred",
 	},
 	{
-		Name:      "QuorumtaNodeCannotDeliver",
+		Name:      nodeCannotDeliver,
 		When:      Condition{Metric: "quorumta_delivery_delegated_seconds", Comparison: Above},
 		Summary:   "Node {leader} cannot deliver, and {helper} delivers in its place: {cause}: {reason}",
 		Action:    "Compare the two nodes' firewall rules, resolvers, CA certificates, keys and sockets, and check the next hop's allow list. The node resumes by itself once it is repaired.",
 		DocAnchor: "one-node-cannot-deliver",
 	},
 	{
-		Name: "QuorumtaNextHostAway", Critical: true,
-		When: Condition{
-			Metric: "quorumta_delivery_site_failing_seconds", Where: []Match{{Label: "named", Values: []string{"true"}}}, Comparison: Above, Limit: 180,
-		},
-		Summary:   "Next hop {site} has been failing for more than three minutes",
-		Action:    "{count} messages are waiting on this node, for this host or others. Run quorumta site list to see the error. Delivery resumes automatically when the host recovers; quorumta queue retry --all retries now.",
+		Name: nextHostAway, Critical: true, Shared: true, Derived: true,
+		When:      listed(nextHostAway, "site"),
+		Summary:   "Next hop {site} has been failing for more than a minute",
+		Action:    "Check that the host is running and reachable; quorumta site list shows the error. Delivery resumes automatically when the host recovers; quorumta queue retry --all retries now.",
 		DocAnchor: "the-queue-is-growing",
-
-		Counted: Counted{Metric: "quorumta_queue_messages", Where: []Match{{Label: "state", Values: []string{"due", "deferred"}}}},
 	},
 	{
-		Name: "QuorumtaNextHopRefuses", Critical: true,
-		When:      Condition{Metric: "quorumta_delivery_site_refusing_seconds", Comparison: Above, Limit: 20},
-		Summary:   "Next hop {site} is refusing this node's mail: {reply}",
-		Action:    "Fix the cause that the reply names, such as the hop's allow list or our account or certificate. The mail stays queued or takes another route, and delivery resumes automatically.",
+		Name: nextHopRefuses, Critical: true, Shared: true, Derived: true,
+		When:      listed(nextHopRefuses, "site, reply"),
+		Summary:   "Next hop {site} is refusing our mail: {reply}",
+		Action:    "Fix the cause that the reply names, such as the hop's allow list or our account or certificate. Queued mail is then delivered automatically.",
 		DocAnchor: "a-next-hop-refuses-mail",
 	},
 	{
-		Name:      "QuorumtaSiteFails",
-		When:      Condition{Metric: "quorumta_delivery_site_failing_seconds", Comparison: Above, Limit: 3600},
+		Name: nextHopDefers, Critical: true, Shared: true, Derived: true,
+		When:      listed(nextHopDefers, "site, reply"),
+		Summary:   "Next hop {site} is deferring all mail: {reply}",
+		Action:    "Fix the cause that the reply names, or contact the host's administrator. The mail stays queued; after the repair, quorumta queue retry --all sends it at once.",
+		DocAnchor: "a-next-hop-defers-all-mail",
+	},
+	{
+		Name: siteFails, Shared: true, Derived: true,
+		When:      listed(siteFails, "site"),
 		Summary:   "Destination {site} has been failing for more than an hour",
 		Action:    "Run quorumta site list to see the error. Its mail stays queued and is delivered when the destination recovers.",
 		DocAnchor: "the-queue-is-growing",
+	},
+	{
+		Name: mailBlocked, Shared: true, Derived: true,
+		When:      listed(mailBlocked, "subject"),
+		Summary:   "Mail is deferred because {subject} fails on this relay",
+		Action:    "Run quorumta queue list --state deferred to see the error. Fix the file or setting that the node's log names, then retry the queued mail.",
+		DocAnchor: "why-a-message-is-deferred",
+	},
+	{
+		Name: applicationOverQuota, Shared: true, Derived: true,
+		When:      listed(applicationOverQuota, "subject"),
+		Summary:   "Application {subject} is over its quota",
+		Action:    "Run quorumta rate list to see its usage. If the volume is legitimate, raise the limit under rates and run quorumta apply. Otherwise stop the application and change its password or key.",
+		DocAnchor: "an-application-is-over-its-quota",
+	},
+	{
+		Name: applicationCannotLogIn, Shared: true, Derived: true,
+		When:      listed(applicationCannotLogIn, "subject"),
+		Summary:   "Application {subject} can no longer log in",
+		Action:    "Give the application its current password or API key, or restore its account. quorumta search is:refused lists the attempts.",
+		DocAnchor: "an-application-cannot-log-in",
+	},
+	{
+		Name: applicationSilent, Shared: true, Derived: true,
+		When:      listed(applicationSilent, "subject"),
+		Summary:   "Application {subject} has fallen silent",
+		Action:    "Check that it is running and can reach the relay; quorumta search is:refused shows whether it was rejected. If it has been retired, remove it from expect_mail.",
+		DocAnchor: "an-application-is-silent",
 	},
 	{
 		Name:      "QuorumtaProgramsWait",
@@ -413,6 +468,10 @@ var SecondaryRules = []Rule{
 		Summary:   "The database or directory for lookup {lookup} is not responding",
 		Action:    "Check that the server is running and reachable. Mail that needs this lookup is deferred.",
 		DocAnchor: "clients-are-rejected",
+		Repair: &Repair{
+			When: Condition{Metric: "quorumta_lookup_questions_total", Where: []Match{{Label: "result", Values: []string{"found", "none"}}}, Comparison: Increased}, On: "lookup",
+			Summary: "The database or directory for lookup {lookup} is responding again",
+		},
 	},
 	{
 		Name:      "QuorumtaLoginServerFails",
@@ -420,6 +479,10 @@ var SecondaryRules = []Rule{
 		Summary:   "The authentication backend {login} is not responding",
 		Action:    "Check that the server is running and reachable. Clients cannot authenticate until it is.",
 		DocAnchor: "clients-are-rejected",
+		Repair: &Repair{
+			When: Condition{Metric: "quorumta_login_attempts_total", Where: []Match{{Label: "result", Values: []string{"accepted", "refused"}}}, Comparison: Increased}, On: "login",
+			Summary: "The authentication backend {login} is responding again",
+		},
 	},
 	{
 		Name:      "QuorumtaTableStale",

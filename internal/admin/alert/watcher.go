@@ -5,10 +5,9 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"math"
 	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
@@ -16,159 +15,164 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// Options configures a Watcher. All fields are required.
+// Options configures a Watcher. Node, Gather and Log are required.
 type Options struct {
 	Node string
 	// Gather reads the node's metrics.
 	Gather func() ([]*dto.MetricFamily, error)
-	// Extra returns alerts that no local metric covers, such as another node being down.
-	Extra func() []api.Alert
-	// Remote fetches the alerts of the other nodes. It must return when ctx is done.
-	Remote func(ctx context.Context) []api.Alert
-	Log    *slog.Logger
+	// Cluster returns this node's view of the cluster.
+	Cluster func() Cluster
+	// Fetch returns another node's report. It is called concurrently, and must return when ctx is done.
+	Fetch func(ctx context.Context, node string, q Request) (Report, error)
+	// Sites returns this node's destinations. It is called concurrently.
+	Sites func() []api.Site
+	// Backlog returns the cluster's queued mail. It must return when ctx is done.
+	Backlog func(ctx context.Context) (*api.Backlog, error)
+	// Activity is what applications have done, and Expected maps some of them to their longest normal silence.
+	Activity *Activity
+	Expected func() map[string]time.Duration
+	// File keeps the alerts and the activity across restarts.
+	File string
+	Log  *slog.Logger
 }
 
-// evalInterval is how often a Watcher evaluates the rules, and fetchTimeout how long it waits for other nodes.
+// Cluster is a node's view of the cluster.
+type Cluster struct {
+	// Peers maps the other members to whether they are alive.
+	Peers map[string]bool
+	// Leaders maps the shards to their live leader, or to "".
+	Leaders map[uint16]string
+	// Down has an alert for each member that is down, or a notice if its absence is planned.
+	Down []api.Alert
+}
+
 const (
-	evalInterval    = 15 * time.Second
-	debounceSeconds = 3 // how long a node must be down, or back up, to trigger an early evaluation
-	fetchTimeout    = 3 * time.Second
+	// evalInterval is how often the metrics are read, and fetchInterval how often the other nodes' reports are.
+	evalInterval  = 15 * time.Second
+	fetchInterval = 5 * time.Second
+	fetchTimeout  = 3 * time.Second
+	// downDelay is how long a member must be down before it is reported.
+	downDelay = 3 * time.Second
 )
 
-// Watcher evaluates the rules and tracks which alerts are firing. Own and All are safe for concurrent use.
+// Watcher maintains the list of problems. Except for Run and Evaluate, its methods are safe for concurrent use.
 type Watcher struct {
 	o Options
-	// trueSince records when each condition became true, and readings the recent values of counters. The
-	// goroutine in Run owns both.
-	trueSince map[string]time.Time
-	readings  map[string][]reading
+	// watched is set if somebody has asked for the list since the last fetch.
+	watched atomic.Bool
 
-	mu     sync.Mutex // guards all below
-	local  []api.Alert
-	remote []api.Alert
+	// The goroutine in Run owns these fields.
+	started   time.Time
+	evaluator evaluator
+	// measured holds the problems that this node's metrics show, and queued the size of its shards' queues.
+	measured []api.Alert
+	queued   Queued
+	evidence evidence
+	// cursors holds the last Report.Cursor of each peer.
+	cursors map[string]int64
+	// pending records since when the conditions have held that must last before they are alerts.
+	pending  map[string]time.Time
+	retainer retainer
+	// restored holds the other nodes' and the cluster's alerts from File until the watcher is ready.
+	restored []api.Alert
+	// logged holds the alerts whose start has been logged, but not their end.
+	logged []api.Alert
+
+	mu     sync.Mutex // guards all below, which only the goroutine in Run changes
+	list   []api.Alert
+	report Report
+	// partial is set if a live peer has not been responding.
+	partial bool
 }
 
-// reading is a counter's value at one time.
-type reading struct {
-	at    time.Time
-	value float64
-}
-
-// New returns a Watcher with no alerts.
+// New returns a Watcher with the alerts that its file holds.
 func New(o Options) *Watcher {
-	return &Watcher{o: o, trueSince: map[string]time.Time{}, readings: map[string][]reading{}}
+	if o.Cluster == nil {
+		o.Cluster = func() Cluster { return Cluster{} }
+	}
+	if o.Sites == nil {
+		o.Sites = func() []api.Site { return nil }
+	}
+	if o.Expected == nil {
+		o.Expected = func() map[string]time.Duration { return nil }
+	}
+	if o.Activity == nil {
+		o.Activity = NewActivity()
+	}
+	w := &Watcher{
+		o: o, cursors: map[string]int64{},
+		evaluator: evaluator{node: o.Node, readings: map[string][]reading{}, increasedAt: map[string]time.Time{}},
+		retainer:  retainer{node: o.Node},
+	}
+	w.restore()
+	return w
 }
 
-// Run periodically evaluates the rules and fetches the other nodes' alerts, until ctx is done.
+// Run keeps the list current until ctx is done.
 func (w *Watcher) Run(ctx context.Context) error {
-	tick := time.NewTicker(evalInterval)
+	var saver sync.WaitGroup
+	defer saver.Wait()
+	saver.Go(func() { w.keepSaved(ctx) }) // a hung disk must not stop the alerts
+	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	down := 0
-	for started := false; ; started = true {
-		before := down
-		down = len(w.o.Extra())
-		w.Evaluate(time.Now())
-		bounded, cancel := context.WithTimeout(ctx, fetchTimeout)
-		remote := w.o.Remote(bounded)
-		cancel()
-		w.mu.Lock()
-		w.remote = remote
-		w.mu.Unlock()
-		next := tick.C
-		if started && down != before { // the other nodes may not have noticed the change yet
-			next = time.After(debounceSeconds * time.Second)
+	var fetched, evaluated time.Time
+	for {
+		now := time.Now().Round(time.Second)
+		if w.watched.Swap(false) || !w.Ready() || now.Sub(fetched).Abs() >= fetchInterval {
+			fetched = now
+			w.fetch(ctx)
 		}
-		if !w.waitForNext(ctx, next, started, down) {
+		if ctx.Err() != nil {
+			return nil
+		}
+		if now.Sub(evaluated).Abs() >= evalInterval {
+			evaluated = now
+			w.Evaluate(time.Now())
+		} else {
+			w.update(time.Now())
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// waitForNext waits until the next evaluation is due, and returns false if ctx is done first. down is the
-// number of alerts from Options.Extra at the last evaluation. A change in that number that lasts for
-// debounceSeconds triggers an early evaluation, since operators will be checking then. A regular evaluation
-// waits out that period too, so that a brief outage raises no alert. Changes are ignored until met is set,
-// which gives the nodes time to connect.
-func (w *Watcher) waitForNext(ctx context.Context, next <-chan time.Time, started bool, down int) bool {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for due, seconds := false, 0; seconds < debounceSeconds; {
-		select {
-		case <-next:
-			due = true
-		case <-ticker.C:
-			seconds++
-		case <-ctx.Done():
-			return false
-		}
-		if started && len(w.o.Extra()) != down {
-			continue
-		}
-		if seconds = 0; due {
-			break
-		}
-	}
-	return true
-}
-
-// Local returns this node's alerts, critical ones first.
-func (w *Watcher) Local() []api.Alert {
+// Ready reports whether the watcher knows the alerts that were open before it started.
+func (w *Watcher) Ready() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Clone(w.local)
+	return w.report.Ready
 }
 
-// All returns the alerts of all responding nodes, critical ones first. A cluster-wide alert appears only once.
-func (w *Watcher) All() []api.Alert {
+// List returns the alerts of all nodes, critical ones first, followed by the notices. A problem has an entry for each
+// alert name and reporting node; see Merge.
+func (w *Watcher) List() []api.Alert {
 	w.mu.Lock()
-	all := slices.Concat(w.local, w.remote)
-	w.mu.Unlock()
-	logged := map[string]bool{}
-	all = slices.DeleteFunc(all, func(a api.Alert) bool {
-		key := a.Name + a.Node + a.Summary
-		wasLogged := logged[key]
-		logged[key] = true
-		return wasLogged
-	})
-	sortAlerts(all)
-	return all
+	defer w.mu.Unlock()
+	return slices.Clone(w.list)
 }
 
-// Merge combines identical alerts from several nodes for display. A merged alert has the position and time of
-// the first, the names of all the nodes, and the sum of their counts.
-func Merge(all []api.Alert) (merged []api.Alert) {
-	rules := slices.Concat(Rules, SecondaryRules)
-	for _, a := range all {
-		i := slices.IndexFunc(merged, func(m api.Alert) bool { return m.Name == a.Name && m.Summary == a.Summary })
-		if i < 0 {
-			merged = append(merged, a)
-			continue
-		}
-		m := &merged[i]
-		nodes := strings.Fields(m.Node + " " + a.Node)
-		slices.Sort(nodes)
-		m.Node, m.Count = strings.Join(nodes, " "), m.Count+a.Count
-		if r := slices.IndexFunc(rules, func(r Rule) bool { return r.Name == m.Name }); r >= 0 && m.Count > 0 {
-			m.Action = strings.Replace(rules[r].advice(m.Count), "this node", "these nodes", 1)
-		}
-	}
-	return merged
+// All is List without the notices.
+func (w *Watcher) All() []api.Alert { return filter(w.List(), isAlert) }
+
+// Local is All without the alerts that belong to other nodes.
+func (w *Watcher) Local() []api.Alert {
+	return filter(w.All(), func(a api.Alert) bool { return a.Node == "" || a.Node == w.o.Node })
 }
 
-// sortAlerts sorts critical alerts first, then by start time and name.
-func sortAlerts(all []api.Alert) {
-	slices.SortStableFunc(all, func(a, b api.Alert) int {
-		if a.Critical != b.Critical {
-			if a.Critical {
-				return -1
-			}
-			return 1
-		}
-		return cmp.Or(a.Since.Compare(b.Since.Time), strings.Compare(a.Name, b.Name))
-	})
+// FillStatus adds the list to a status. Since somebody is watching, the next fetch follows within a second.
+func (w *Watcher) FillStatus(s *api.Status) {
+	w.watched.Store(true)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s.Alerts = append(s.Alerts, filter(w.list, isAlert)...)
+	s.Problems = Merge(w.list)
+	s.ProblemsUnknown = !w.report.Ready || w.partial
 }
 
-// Evaluate checks the node's metrics against the rules at the time now, and logs the alerts that start or end.
+// Evaluate checks the node's metrics against the rules at the time now, and updates the list.
 func (w *Watcher) Evaluate(now time.Time) {
 	families, err := w.o.Gather()
 	if err != nil {
@@ -178,184 +182,144 @@ func (w *Watcher) Evaluate(now time.Time) {
 	for _, f := range families {
 		byName[f.GetName()] = f
 	}
-	firing := map[string]api.Alert{}
-	for _, r := range slices.Concat(Rules, SecondaryRules) {
-		for _, s := range w.matchingSeries(&r.When, byName, now) {
-			key := r.Name + s.key()
-			if w.markTrue(key, now); now.Sub(w.trueSince[key]) >= r.For {
-				node := w.o.Node
-				if r.ClusterWide {
-					node = ""
-				}
-				count := uint64(sum(findSeries(byName, r.Counted.Metric, r.Counted.Where)))
-				firing[key] = api.Alert{
-					Name: r.Name, Critical: r.Critical, Node: node, Since: api.Time{Time: w.trueSince[key]},
-					Summary: fillPlaceholders(r.Summary, s.label), Action: r.advice(count), DocAnchor: r.DocAnchor, Count: count, Subject: s.label("site"),
-				}
-			} else {
-				firing[key] = api.Alert{} // pending: the condition has not held for long enough
-			}
-		}
+	found := w.evaluator.evaluate(byName, startsOf(w.list), now)
+	if err != nil { // a metric that could not be read ends nothing
+		found = append(found, filter(w.measured, func(a api.Alert) bool {
+			return len(findSeries(byName, ruleNamed(a.Name).When.Metric, nil)) == 0
+		})...)
 	}
-	for _, a := range w.o.Extra() {
-		key := a.Name + a.Summary
-		w.markTrue(key, now)
-		a.Since = api.Time{Time: w.trueSince[key]}
-		if !w.hasEvaluated(now) { // a node that has just started has not reached the others yet
-			a = api.Alert{}
-		}
-		firing[key] = a
+	w.measured = found
+	count := func(state string) uint64 {
+		return uint64(sum(findSeries(byName, "quorumta_queue_messages", []Match{{Label: "state", Values: []string{state}}})))
 	}
-	maps.DeleteFunc(w.trueSince, func(key string, _ time.Time) bool { _, active := firing[key]; return !active })
-	maps.DeleteFunc(firing, func(_ string, a api.Alert) bool { return a.Name == "" })
-	w.replaceAlerts(slices.Collect(maps.Values(firing)))
+	w.queued = Queued{Due: count("due"), Deferred: count("deferred")}
+	w.update(now)
 }
 
-// markTrue records now as the time at which a condition became true, unless it already has one.
-func (w *Watcher) markTrue(key string, now time.Time) {
-	if w.trueSince[key].IsZero() {
-		w.trueSince[key] = now
-	}
+// round is the input of one update of the list.
+type round struct {
+	*evidence
+	now     time.Time
+	uptime  time.Duration
+	cluster Cluster
+	// open holds the alerts of the last round.
+	open openSince
+	// pending replaces wasPending as Watcher.pending.
+	wasPending, pending map[string]time.Time
 }
 
-// replaceAlerts replaces this node's alerts, and logs those that started or ended.
-func (w *Watcher) replaceAlerts(now []api.Alert) {
-	sortAlerts(now)
-	w.mu.Lock()
-	before := w.local
-	w.local = now
-	w.mu.Unlock()
-	same := func(a api.Alert) func(api.Alert) bool {
-		return func(b api.Alert) bool { return a.Name == b.Name && a.Summary == b.Summary }
-	}
-	for _, a := range now {
-		if !slices.ContainsFunc(before, same(a)) {
-			level := slog.LevelWarn
-			if a.Critical {
-				level = slog.LevelError
-			}
-			w.o.Log.Log(context.Background(), level, "alarm: "+a.Summary, "alarm", a.Name, "do", a.Action)
+// heldFor records that a condition holds, and returns for how long it has held in every round.
+func (r *round) heldFor(key string) time.Duration {
+	r.pending[key] = cmp.Or(r.wasPending[key], r.now)
+	return r.now.Sub(r.pending[key])
+}
+
+// lacksReports reports whether a live peer has missed several fetches.
+func (r *round) lacksReports() (lacks bool) {
+	for node, alive := range r.cluster.Peers {
+		if _, reported := r.reports[node]; alive && !reported && r.heldFor("unreported/"+node) >= 2*fetchInterval {
+			lacks = true
 		}
 	}
-	for _, a := range before {
-		if !slices.ContainsFunc(now, same(a)) {
-			w.o.Log.Info("alarm is over: "+a.Summary, "alarm", a.Name)
-		}
-	}
+	return lacks
 }
 
-// series is one time series of a metric: its labels and current value.
-type series struct {
-	labels []*dto.LabelPair
-	value  float64
-}
-
-// label returns the value of the named label, or "".
-func (s series) label(name string) string {
-	for _, l := range s.labels {
-		if l.GetName() == name {
-			return l.GetValue()
-		}
-	}
-	return ""
-}
-
-// key returns a string that identifies the series by its labels.
-func (s series) key() string {
-	var b strings.Builder
-	for _, l := range s.labels {
-		b.WriteString("\x00" + l.GetName() + "=" + l.GetValue())
-	}
-	return b.String()
-}
-
-// matchingSeries returns the series that satisfy c.
-func (w *Watcher) matchingSeries(c *Condition, families map[string]*dto.MetricFamily, now time.Time) []series {
-	all := findSeries(families, c.Metric, c.Where)
-	if c.Comparison == Ratio {
-		part, whole := w.recordIncrease(c.Metric+selector(c.Where), sum(all), now, ratioWindow), w.recordIncrease(c.Divisor, sum(findSeries(families, c.Divisor, nil)), now, ratioWindow)
-		if whole > 0 && part/whole > c.Limit {
-			return []series{{value: part / whole}}
-		}
-		return nil
-	}
-	divisors := map[string]float64{}
-	for _, s := range findSeries(families, c.Divisor, nil) {
-		divisors[s.key()] = s.value
-	}
-	return slices.DeleteFunc(all, func(s series) bool {
-		of := 1.0
-		if c.Divisor != "" {
-			if of = divisors[s.key()]; of == 0 {
-				return true
-			}
-		}
-		switch v := s.value / of; c.Comparison {
-		case Below:
-			return v >= c.Limit
-		case AbsAbove:
-			return math.Abs(v) <= c.Limit
-		case Increased:
-			return w.recordIncrease(c.Metric+s.key(), v, now, window) == 0
-		default:
-			return v <= c.Limit
-		}
-	})
-}
-
-// recordIncrease records a counter's value and returns its increase within the given period. A new counter
-// starts from 0, except during the watcher's first evaluation.
-func (w *Watcher) recordIncrease(key string, value float64, now time.Time, period time.Duration) float64 {
-	history, known := w.readings[key]
-	if !known && len(w.readings) > 0 && w.hasEvaluated(now) {
-		history = []reading{{now.Add(-evalInterval), 0}}
-	}
-	for len(history) > 1 && now.Sub(history[1].at) >= period {
-		history = history[1:]
-	}
-	history = append(history, reading{now, value})
-	w.readings[key] = history
-	return max(0, value-history[0].value)
-}
-
-// hasEvaluated reports whether the watcher has read a counter before now.
-func (w *Watcher) hasEvaluated(now time.Time) bool {
-	for _, history := range w.readings {
-		if history[0].at.Before(now) {
-			return true
-		}
-	}
-	return false
-}
-
-// sum returns the total value of the series.
-func sum(all []series) (total float64) {
-	for _, s := range all {
-		total += s.value
-	}
-	return total
-}
-
-// findSeries returns the series of the named metric that match where. For a histogram, the value is its sample
-// count.
-func findSeries(families map[string]*dto.MetricFamily, name string, matchers []Match) (found []series) {
-	f := families[name]
-	if f == nil {
-		f = families[strings.TrimSuffix(name, "_count")]
-	}
-	for _, m := range f.GetMetric() {
-		s := series{labels: m.GetLabel()}
-		switch {
-		case m.Counter != nil:
-			s.value = m.Counter.GetValue()
-		case m.Gauge != nil:
-			s.value = m.Gauge.GetValue()
-		case m.Histogram != nil:
-			s.value = float64(m.Histogram.GetSampleCount())
-		}
-		if !slices.ContainsFunc(matchers, func(w Match) bool { return slices.Contains(w.Values, s.label(w.Label)) == w.Not }) {
-			found = append(found, s)
+// memberProblems returns the alerts for the members that are down.
+func (r *round) memberProblems() (found []api.Alert) {
+	for _, a := range r.cluster.Down {
+		a.ID = nodeDown + "/" + a.Subject
+		a.Since.Time = r.now.Add(-r.heldFor(a.ID))
+		lasting := !a.Notice && r.heldFor("unplanned/"+a.ID) >= downDelay
+		connected := r.uptime >= evalInterval // a node that has just started has not reached the others yet
+		if r.open.has(a.ID) || (lasting && connected) {
+			a.Notice = false
+			found = append(found, a)
 		}
 	}
 	return found
+}
+
+// update rebuilds the list from the latest observations.
+func (w *Watcher) update(now time.Time) {
+	w.started = cmp.Or(w.started, now)
+	r := &round{
+		evidence: &w.evidence, now: now, uptime: now.Sub(w.started), cluster: w.o.Cluster(),
+		wasPending: w.pending, pending: map[string]time.Time{},
+	}
+	inherited, ready := w.inherit(r)
+	before := slices.Concat(w.list, inherited)
+	r.open = startsOf(before)
+
+	observed := slices.Concat(w.measured, r.memberProblems())
+	if ready { // the saved activity may be out of date
+		observed = append(observed, w.o.Activity.problems(r, w.o.Expected())...)
+	}
+	list := slices.Concat(observed, r.siteProblems(), r.backlogProblems())
+	for _, node := range slices.Sorted(maps.Keys(r.reports)) {
+		list = append(list, r.reports[node].Observed...)
+	}
+	list = append(list, w.retainer.retain(r, before, list)...)
+	starts := startsOf(slices.Concat(before, list))
+	for i := range list {
+		list[i].Since.Time = starts.start(list[i].Key(), list[i].Since.Time)
+	}
+	sortAlerts(list)
+	list = mergeBy(list, func(a api.Alert) string { return a.Key() + "/" + a.Name + "/" + a.Node })
+	partial := r.lacksReports()
+	w.pending = r.pending
+
+	report := Report{Ready: ready, Queued: w.queued, Open: filter(list, isAlert)}
+	report.Observed = slices.Concat(filter(observed, isShared), filter(list, w.isOwn))
+	w.mu.Lock()
+	w.list = list
+	w.report = report
+	w.partial = partial
+	w.mu.Unlock()
+	w.logChanges()
+}
+
+// isOwn reports whether a is a problem of this node.
+func (w *Watcher) isOwn(a api.Alert) bool { return a.Node == w.o.Node && !isShared(a) }
+
+// inherit returns the cluster's open alerts in the round in which the watcher becomes ready. It prefers those of a
+// running node, since the saved ones may have ended.
+func (w *Watcher) inherit(r *round) (open []api.Alert, ready bool) {
+	if w.report.Ready {
+		return nil, true
+	}
+	for _, report := range r.reports {
+		if report.Ready {
+			return filter(report.Open, func(a api.Alert) bool { return !w.isOwn(a) }), true
+		}
+	}
+	if len(r.reports) == len(r.cluster.Peers) || r.uptime >= evalInterval {
+		return w.restored, true
+	}
+	return nil, false
+}
+
+// logChanges logs this node's alerts that have started, and those whose problem has ended.
+func (w *Watcher) logChanges() {
+	for _, a := range w.Local() {
+		if slices.ContainsFunc(w.logged, func(b api.Alert) bool { return a.Name == b.Name && a.Key() == b.Key() }) {
+			continue
+		}
+		level := slog.LevelWarn
+		if a.Critical {
+			level = slog.LevelError
+		}
+		attrs := []slog.Attr{slog.String("alarm", a.Name), slog.String("do", a.Action)}
+		if a.Reply != "" {
+			attrs = append(attrs, slog.String("reply", a.Reply))
+		}
+		w.o.Log.LogAttrs(context.Background(), level, "alarm: "+a.Summary, attrs...)
+		w.logged = append(w.logged, a)
+	}
+	open := startsOf(w.list)
+	for _, a := range w.logged {
+		if !open.has(a.Key()) {
+			w.o.Log.Info("alarm is over: "+a.Summary, "alarm", a.Name)
+		}
+	}
+	w.logged = filter(w.logged, func(a api.Alert) bool { return open.has(a.Key()) })
 }

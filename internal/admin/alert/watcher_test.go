@@ -20,27 +20,33 @@ import (
 // watched is a Watcher whose metrics and clock the test controls.
 type watched struct {
 	*Watcher
-	t    *testing.T
-	page string
-	log  strings.Builder
-	now  time.Time
+	t     *testing.T
+	page  string
+	log   strings.Builder
+	now   time.Time
+	peers map[string]bool
+	down  func() []api.Alert
 }
 
 func watch(t *testing.T) *watched {
 	w := &watched{t: t, now: time.Unix(1_800_000_000, 0)}
 	w.Watcher = New(Options{
 		Node: "n1", Log: slog.New(slog.NewTextHandler(&w.log, nil)),
-		Gather: func() (all []*dto.MetricFamily, err error) {
-			p := expfmt.NewTextParser(model.UTF8Validation)
-			families, err := p.TextToMetricFamilies(strings.NewReader(w.page))
-			for _, f := range families {
-				all = append(all, f)
-			}
-			return all, err
-		},
-		Extra: func() []api.Alert { return nil },
+		Gather:  func() ([]*dto.MetricFamily, error) { return parseMetrics(w.page) },
+		Cluster: func() Cluster { return Cluster{Peers: w.peers, Down: w.down()} },
 	})
+	w.down = func() []api.Alert { return nil }
 	return w
+}
+
+// parseMetrics parses a page in the Prometheus text format.
+func parseMetrics(page string) (all []*dto.MetricFamily, err error) {
+	p := expfmt.NewTextParser(model.UTF8Validation)
+	families, err := p.TextToMetricFamilies(strings.NewReader(page))
+	for _, f := range families {
+		all = append(all, f)
+	}
+	return all, err
 }
 
 // after advances the clock, evaluates the metrics in page, and returns the summaries of the firing alerts.
@@ -116,7 +122,7 @@ func TestRatioAlertFiresAndResolves(t *testing.T) {
 // A node that has just started has not reached the others yet.
 func TestNoNodeDownAlertAtFirstEvaluation(t *testing.T) {
 	w := watch(t)
-	w.o.Extra = func() []api.Alert { return []api.Alert{{Name: "QuorumtaNodeDown", Summary: "Node n2 is gone"}} }
+	w.down = func() []api.Alert { return []api.Alert{{Name: "QuorumtaNodeDown", Summary: "Node n2 is gone"}} }
 	if got := w.after(0, ""); got != "" {
 		t.Errorf("alerts at the start = %s, want none", got)
 	}
@@ -130,8 +136,7 @@ func TestNodeDownIsReportedPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var gone atomic.Bool
 		w := watch(t)
-		w.o.Remote = func(context.Context) []api.Alert { return nil }
-		w.o.Extra = func() []api.Alert {
+		w.down = func() []api.Alert {
 			if gone.Load() {
 				return []api.Alert{{Name: "QuorumtaNodeDown", Summary: "Node n2 is gone"}}
 			}
@@ -143,12 +148,14 @@ func TestNodeDownIsReportedPromptly(t *testing.T) {
 		go func() { _ = w.Run(ctx) }()
 		time.Sleep(2*evalInterval + time.Second)
 		gone.Store(true)
-		time.Sleep((debounceSeconds + 1) * time.Second)
+		time.Sleep(downDelay + time.Second)
+		synctest.Wait()
 		if len(w.Local()) != 1 {
-			t.Errorf("alerts %d s after the node went down = %v, want 1", debounceSeconds+1, w.Local())
+			t.Errorf("alerts %v after the node went down = %v, want 1", downDelay+time.Second, w.Local())
 		}
 		gone.Store(false)
-		time.Sleep((debounceSeconds + 1) * time.Second)
+		time.Sleep(downDelay + time.Second)
+		synctest.Wait()
 		if len(w.Local()) != 0 {
 			t.Errorf("alerts after the node returned = %v, want none", w.Local())
 		}
@@ -167,8 +174,11 @@ func TestOtherNodesAlertsAreRefetchedAfterNodeReturns(t *testing.T) {
 			}
 			return nil
 		}
-		w.o.Extra = func() []api.Alert { return downUntil(returns) }
-		w.o.Remote = func(context.Context) []api.Alert { return downUntil(returns + (debounceSeconds+1)*time.Second) }
+		w.down = func() []api.Alert { return downUntil(returns) }
+		w.peers = map[string]bool{"n3": true}
+		w.o.Fetch = func(context.Context, string, Request) (Report, error) {
+			return Report{Observed: downUntil(returns + downDelay + time.Second)}, nil
+		}
 		ctx, end := context.WithCancel(t.Context())
 		defer synctest.Wait()
 		defer end()
@@ -185,8 +195,7 @@ func TestOtherNodesAlertsAreRefetchedAfterNodeReturns(t *testing.T) {
 func TestBriefOutageRaisesNoAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, start := watch(t), time.Now()
-		w.o.Remote = func(context.Context) []api.Alert { return nil }
-		w.o.Extra = func() []api.Alert {
+		w.down = func() []api.Alert {
 			if (time.Since(start) - 3*evalInterval).Abs() < time.Second {
 				return []api.Alert{{Name: "QuorumtaNodeDown", Summary: "Node n2 is gone"}}
 			}
@@ -209,8 +218,7 @@ func TestBriefOutageRaisesNoAlert(t *testing.T) {
 func TestClusterStartupRaisesNoAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, start := watch(t), time.Now()
-		w.o.Remote = func(context.Context) []api.Alert { return nil }
-		w.o.Extra = func() (gone []api.Alert) {
+		w.down = func() (gone []api.Alert) {
 			for name, after := range map[string]time.Duration{"n2": time.Second, "n3": 10 * time.Second} {
 				if time.Since(start) < after {
 					gone = append(gone, api.Alert{Name: "QuorumtaNodeDown", Summary: "Node " + name + " is gone"})
@@ -229,40 +237,6 @@ func TestClusterStartupRaisesNoAlert(t *testing.T) {
 			}
 		}
 	})
-}
-
-// The alert for a failing next hop states the number of queued messages, and remains the same alert as that
-// number grows.
-func TestNextHopAlertCountsQueuedMessages(t *testing.T) {
-	w := watch(t)
-	const page = "# TYPE quorumta_delivery_site_failing_seconds gauge\nquorumta_delivery_site_failing_seconds{site=\"smart\",named=\"true\"} 200\n" +
-		"# TYPE quorumta_queue_messages gauge\nquorumta_queue_messages{state=\"held\"} 7\nquorumta_queue_messages{state=\"due\"} 30\nquorumta_queue_messages{state=\"deferred\"} "
-	for _, x := range [][2]string{{"12", "42 messages are waiting"}, {"1200000", "1200030 messages are waiting"}} {
-		w.after(15*time.Second, page+x[0]+"\n")
-		if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].Action, x[1]) {
-			t.Errorf("alerts = %+v, want one whose advice starts with %s", all, x[1])
-		}
-	}
-	if n := strings.Count(w.log.String(), "QuorumtaNextHostAway"); n != 1 {
-		t.Errorf("the alert was logged %d times, want once", n)
-	}
-}
-
-// A next hop that fails on several nodes yields one alert with their combined count.
-func TestMergeCombinesIdenticalAlerts(t *testing.T) {
-	var all []api.Alert
-	for _, x := range [][3]string{{"n3", "smart", "30"}, {"n1", "smart", "12"}, {"n2", "other", "5"}} {
-		w := watch(t)
-		w.o.Node = x[0]
-		w.after(15*time.Second, "# TYPE quorumta_delivery_site_failing_seconds gauge\n"+
-			"quorumta_delivery_site_failing_seconds{site=\""+x[1]+"\",named=\"true\"} 200\n"+
-			"# TYPE quorumta_queue_messages gauge\nquorumta_queue_messages{state=\"due\"} "+x[2]+"\n")
-		all = append(all, w.Local()...)
-	}
-	got := Merge(all)
-	if len(got) != 2 || got[0].Node != "n1 n3" || !strings.HasPrefix(got[0].Action, "42 messages are waiting on these nodes") || got[1] != all[2] {
-		t.Errorf("Merge() = %+v, want one alert for n1 and n3 with 42 messages, and n2's unchanged", got)
-	}
 }
 
 // Mail does not depend on the control group's leader, so its absence pages nobody.

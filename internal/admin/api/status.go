@@ -14,6 +14,8 @@ type Status struct {
 	Alerts []Alert `json:"alarms"`
 	// Problems has one entry for each problem behind those alerts, followed by the notices. Older versions omit it.
 	Problems []Alert `json:"problems,omitempty"`
+	// ProblemsUnknown means that the responding node lacks the problems of a running node.
+	ProblemsUnknown bool `json:"problems_unknown,omitempty"`
 	// Configurations lists the retained pushed configurations, newest last.
 	Configurations []Pushed `json:"configurations,omitempty"`
 	// Unconfirmed is the push that awaits confirmation, or the last push if it was rolled back.

@@ -12,6 +12,14 @@ groups:
           summary: "{{ $labels.instance }} is down"
           description: "The other nodes have taken over its work. Restart the node."
           see: "docs/troubleshooting.md#a-node-is-down"
+      - alert: QuorumtaMemberMissing
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaNodeDown"}) unless on (job) up{job="quorumta"} == 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The other nodes cannot reach the member {{ $labels.subject }}"
+          description: "Start the node or its pod, or repair the network between the nodes."
+          see: "docs/troubleshooting.md#a-node-is-down"
       - alert: QuorumtaMajorityDown
         expr: count by (job) (up{job="quorumta"} == 1) <= count by (job) (up{job="quorumta"}) / 2 or absent(up{job="quorumta"} == 1)
         for: 15s
@@ -125,7 +133,7 @@ groups:
           description: "The log names each evicted message and its application. Stop the source of the failing mail, and run quorumta queue dead-letters to review the rest."
           see: "docs/troubleshooting.md#there-are-dead-letters"
       - alert: QuorumtaDiskFull
-        expr: increase(quorumta_raft_disk_full_total[10m]) > 0 or (quorumta_raft_disk_full_total > 0 unless quorumta_raft_disk_full_total offset 10m)
+        expr: (increase(quorumta_raft_disk_full_total[10m]) > 0 or (quorumta_raft_disk_full_total > 0 unless quorumta_raft_disk_full_total offset 10m)) unless on (job, instance) (quorumta_problem_seconds{alert="QuorumtaDiskFull"} unless on (job, instance) quorumta_problem_seconds{alert="QuorumtaDiskFull", severity!="notice"} > 0)
         labels: {severity: page}
         annotations:
           summary: "The disk is full"
@@ -212,7 +220,7 @@ groups:
           description: "Keep its data, which may be the only copy of some messages. If several nodes were rolled back, follow \"VM snapshots and file-level backups\" in docs/backup.md. Otherwise stop the node, move its data directory aside and rejoin, then run quorumta queue import on the old directory."
           see: "docs/troubleshooting.md#replicas-differ"
       - alert: QuorumtaNodeRolledBack
-        expr: quorumta_raft_rolled_back > 0
+        expr: (quorumta_raft_rolled_back > 0) unless on (job, instance) (quorumta_problem_seconds{alert="QuorumtaNodeRolledBack"} unless on (job, instance) quorumta_problem_seconds{alert="QuorumtaNodeRolledBack", severity!="notice"} > 0)
         labels: {severity: page}
         annotations:
           summary: "The node's disk was rolled back: its replica of shard {{ $labels.shard }} had lost acknowledged entries"
@@ -331,26 +339,61 @@ groups:
           description: "Compare the two nodes' firewall rules, resolvers, CA certificates, keys and sockets, and check the next hop's allow list. The node resumes by itself once it is repaired."
           see: "docs/troubleshooting.md#one-node-cannot-deliver"
       - alert: QuorumtaNextHostAway
-        expr: quorumta_delivery_site_failing_seconds{named="true"} > 180
+        expr: max by (job, site) (quorumta_problem_seconds{alert="QuorumtaNextHostAway", severity!="notice"}) > 0
         labels: {severity: page}
         annotations:
-          summary: "Next hop {{ $labels.site }} has been failing for more than three minutes"
-          description: "{{ with printf `sum(quorumta_queue_messages{instance=\"%s\", state=~\"due|deferred\"})` $labels.instance | query }}{{ . | first | value | printf `%.0f` }}{{ end }} messages are waiting on this node, for this host or others. Run quorumta site list to see the error. Delivery resumes automatically when the host recovers; quorumta queue retry --all retries now."
+          summary: "Next hop {{ $labels.site }} has been failing for more than a minute"
+          description: "Check that the host is running and reachable; quorumta site list shows the error. Delivery resumes automatically when the host recovers; quorumta queue retry --all retries now."
           see: "docs/troubleshooting.md#the-queue-is-growing"
       - alert: QuorumtaNextHopRefuses
-        expr: quorumta_delivery_site_refusing_seconds > 20
+        expr: max by (job, site, reply) (quorumta_problem_seconds{alert="QuorumtaNextHopRefuses", severity!="notice"}) > 0
         labels: {severity: page}
         annotations:
-          summary: "Next hop {{ $labels.site }} is refusing this node's mail: {{ $labels.reply }}"
-          description: "Fix the cause that the reply names, such as the hop's allow list or our account or certificate. The mail stays queued or takes another route, and delivery resumes automatically."
+          summary: "Next hop {{ $labels.site }} is refusing our mail: {{ $labels.reply }}"
+          description: "Fix the cause that the reply names, such as the hop's allow list or our account or certificate. Queued mail is then delivered automatically."
           see: "docs/troubleshooting.md#a-next-hop-refuses-mail"
+      - alert: QuorumtaNextHopDefers
+        expr: max by (job, site, reply) (quorumta_problem_seconds{alert="QuorumtaNextHopDefers", severity!="notice"}) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "Next hop {{ $labels.site }} is deferring all mail: {{ $labels.reply }}"
+          description: "Fix the cause that the reply names, or contact the host's administrator. The mail stays queued; after the repair, quorumta queue retry --all sends it at once."
+          see: "docs/troubleshooting.md#a-next-hop-defers-all-mail"
       - alert: QuorumtaSiteFails
-        expr: quorumta_delivery_site_failing_seconds > 3600
+        expr: max by (job, site) (quorumta_problem_seconds{alert="QuorumtaSiteFails", severity!="notice"}) > 0
         labels: {severity: ticket}
         annotations:
           summary: "Destination {{ $labels.site }} has been failing for more than an hour"
           description: "Run quorumta site list to see the error. Its mail stays queued and is delivered when the destination recovers."
           see: "docs/troubleshooting.md#the-queue-is-growing"
+      - alert: QuorumtaMailBlocked
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaMailBlocked", severity!="notice"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Mail is deferred because {{ $labels.subject }} fails on this relay"
+          description: "Run quorumta queue list --state deferred to see the error. Fix the file or setting that the node's log names, then retry the queued mail."
+          see: "docs/troubleshooting.md#why-a-message-is-deferred"
+      - alert: QuorumtaApplicationOverQuota
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaApplicationOverQuota", severity!="notice"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Application {{ $labels.subject }} is over its quota"
+          description: "Run quorumta rate list to see its usage. If the volume is legitimate, raise the limit under rates and run quorumta apply. Otherwise stop the application and change its password or key."
+          see: "docs/troubleshooting.md#an-application-is-over-its-quota"
+      - alert: QuorumtaApplicationCannotLogIn
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaApplicationCannotLogIn", severity!="notice"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Application {{ $labels.subject }} can no longer log in"
+          description: "Give the application its current password or API key, or restore its account. quorumta search is:refused lists the attempts."
+          see: "docs/troubleshooting.md#an-application-cannot-log-in"
+      - alert: QuorumtaApplicationSilent
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaApplicationSilent", severity!="notice"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Application {{ $labels.subject }} has fallen silent"
+          description: "Check that it is running and can reach the relay; quorumta search is:refused shows whether it was rejected. If it has been retired, remove it from expect_mail."
+          see: "docs/troubleshooting.md#an-application-is-silent"
       - alert: QuorumtaProgramsWait
         expr: quorumta_smtp_folder_waiting_seconds > 300
         labels: {severity: ticket}
@@ -428,14 +471,14 @@ groups:
           description: "Run quorumta test domain with this domain to see which node or lookup fails."
           see: "docs/troubleshooting.md#a-domain-check-fails"
       - alert: QuorumtaLookupFails
-        expr: increase(quorumta_lookup_questions_total{result=~"error|resting"}[10m]) > 0 or (quorumta_lookup_questions_total{result=~"error|resting"} > 0 unless quorumta_lookup_questions_total{result=~"error|resting"} offset 10m)
+        expr: (increase(quorumta_lookup_questions_total{result=~"error|resting"}[10m]) > 0 or (quorumta_lookup_questions_total{result=~"error|resting"} > 0 unless quorumta_lookup_questions_total{result=~"error|resting"} offset 10m)) unless on (job, instance) (quorumta_problem_seconds{alert="QuorumtaLookupFails"} unless on (job, instance) quorumta_problem_seconds{alert="QuorumtaLookupFails", severity!="notice"} > 0)
         labels: {severity: ticket}
         annotations:
           summary: "The database or directory for lookup {{ $labels.lookup }} is not responding"
           description: "Check that the server is running and reachable. Mail that needs this lookup is deferred."
           see: "docs/troubleshooting.md#clients-are-rejected"
       - alert: QuorumtaLoginServerFails
-        expr: increase(quorumta_login_attempts_total{result="error"}[10m]) > 0 or (quorumta_login_attempts_total{result="error"} > 0 unless quorumta_login_attempts_total{result="error"} offset 10m)
+        expr: (increase(quorumta_login_attempts_total{result="error"}[10m]) > 0 or (quorumta_login_attempts_total{result="error"} > 0 unless quorumta_login_attempts_total{result="error"} offset 10m)) unless on (job, instance) (quorumta_problem_seconds{alert="QuorumtaLoginServerFails"} unless on (job, instance) quorumta_problem_seconds{alert="QuorumtaLoginServerFails", severity!="notice"} > 0)
         labels: {severity: ticket}
         annotations:
           summary: "The authentication backend {{ $labels.login }} is not responding"

@@ -57,3 +57,20 @@ tests:
               summary: n3 is down
               description: The other nodes have taken over its work. Restart the node.
               see: docs/troubleshooting.md#a-node-is-down
+  # A member's scrape target has disappeared, and a full disk has been repaired.
+  - interval: 30s
+    input_series:
+      - {series: 'up{job="quorumta", instance="n1"}', values: '1x20'}
+      - {series: 'quorumta_problem_seconds{job="quorumta", instance="n1", alert="QuorumtaNodeDown", severity="warning", subject="n3"}', values: '5+30x20'}
+      - {series: 'quorumta_raft_disk_full_total{job="quorumta", instance="n1"}', values: '0 1x20'}
+      - {series: 'quorumta_problem_seconds{job="quorumta", instance="n1", alert="QuorumtaDiskFull", severity="notice"}', values: '5+30x20'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: QuorumtaDiskFull, exp_alerts: []}
+      - eval_time: 5m
+        alertname: QuorumtaMemberMissing
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: quorumta, subject: n3}
+            exp_annotations:
+              summary: The other nodes cannot reach the member n3
+              description: Start the node or its pod, or repair the network between the nodes.
+              see: docs/troubleshooting.md#a-node-is-down

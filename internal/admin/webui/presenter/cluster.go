@@ -147,8 +147,10 @@ func ClusterOf(c Clock, s *api.Status, canOperate bool) Cluster {
 	default:
 		out.Headline = Of("No node is responding")
 	}
-	for _, a := range s.Alerts {
-		out.Alerts = append(out.Alerts, alertTodo(c, s, &a))
+	for _, a := range s.Problems {
+		if !a.Notice || a.Node != "" { // the overview has the notices about mail
+			out.Alerts = append(out.Alerts, alertTodo(c, s, &a))
+		}
 	}
 	for _, z := range s.Zones {
 		out.Zones = append(out.Zones, Of("If zone ", z.Name, " fails: "+z.LossImpact(len(s.Shards))+"."))
@@ -169,7 +171,13 @@ func alertTodo(c Clock, s *api.Status, a *api.Alert) Issue {
 	if a.Node != "" && a.Name != NodeDownAlert && len(s.Nodes) > 1 {
 		t.Text = Of(t.Text, ", reported by ", a.Node)
 	}
+	if a.Unconfirmed {
+		t.Text = Of(t.Text, ", currently unconfirmed")
+	}
 	t.Text = Of(t.Text, ").")
+	if !strings.Contains(a.Summary, a.Reply) {
+		t.Text = Of(t.Text, " Last reply: ", Quoted(a.Reply))
+	}
 	return t
 }
 

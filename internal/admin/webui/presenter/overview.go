@@ -195,7 +195,7 @@ func outageHeadline(k *OverviewInput) Line {
 // from being delivered, and deferrals whether remote hosts have deferred some.
 func flowHeadline(stopped bool, issues int, deferrals bool) Line {
 	switch {
-	case stopped:
+	case stopped && issues > 0:
 		return Of("Mail is being accepted, but not delivered. ", needAttention(issues), ".")
 	case issues > 0:
 		return Of("Mail is flowing. ", needAttention(issues), ".")
@@ -235,23 +235,10 @@ func downNodesSuffix(down []Piece) Line {
 	return Of(": ", joinList(9, down), " are down")
 }
 
-// issues lists what needs attention: alerts, destinations with problems, the given issues of the backlog,
+// issues lists what needs attention: the cluster's problems, the given issues of the backlog,
 // suspensions, and in-doubt or held messages.
 func issues(c Clock, k *OverviewInput, sites *api.Sites, backlog []Issue) (all []Issue) {
-	if k.Status != nil {
-		for _, a := range k.Status.Alerts {
-			if isAboutProblem(&a, sites.Sites) {
-				continue // its destination is reported below
-			}
-			t := alertTodo(c, k.Status, &a)
-			t.Link = Of(TextLink("/cluster", "View cluster"))
-			if a.Name == "QuorumtaDeadLetters" || a.Name == "QuorumtaDeadLettersEvicted" {
-				t.Link = Of(TextLink(DeadLettersURL(""), "View dead letters"))
-			}
-			all = append(all, t)
-		}
-	}
-	all = slices.Concat(all, siteIssues(c, sites.Sites, k.Backlog, k.Status), backlog, suspensionIssues(c, sites, k.CanOperate))
+	all = slices.Concat(problemIssues(c, k, sites.Sites), backlog, suspensionIssues(c, sites, k.CanOperate))
 	if d := k.InDoubt; d != nil && len(d.Messages) > 0 {
 		all = append(all, Issue{
 			Class: "doubt", Title: Of(resultCount(d), " in doubt"), Text: Of(": a node stopped during delivery, so the outcome is unknown. Another attempt may create duplicates."),

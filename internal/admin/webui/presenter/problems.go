@@ -9,23 +9,63 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// siteIssues lists the destinations that have a problem, largest backlog first. b and s may be nil.
-func siteIssues(c Clock, known []api.Site, b *api.Backlog, s *api.Status) (all []Issue) {
-	sites := problemSites(known)
-	slices.SortStableFunc(sites, func(a, b api.Site) int { return cmp.Compare(b.Waiting, a.Waiting) })
-	for i := range sites {
-		if i == maxShownSites {
-			return append(all, Issue{Class: "deferred", Title: Of(Count(uint64(len(sites)-i)), " more destinations have problems"), Text: Of("."), Link: Of(TextLink("/sites", "View destinations"))})
-		}
-		t := siteIssue(c, &sites[i], known, b)
-		if last := sites[i].LastFailure(); last != nil && !last.Permanent {
-			if number := rolledBackConfig(s, last.Error, &last.At); number != 0 {
-				t.Advice = retryAdvice(number)
+// problemIssues presents the cluster's list of problems. It leaves out those that have been repaired.
+func problemIssues(c Clock, k *OverviewInput, known []api.Site) (all []Issue) {
+	if k.Status == nil {
+		return nil
+	}
+	sites := 0
+	for _, a := range k.Status.Problems {
+		t := alertTodo(c, k.Status, &a)
+		t.Link = Of(problemLink(&a))
+		switch {
+		case a.ID == api.SiteProblemID(a.Subject):
+			sites++
+			if sites > maxShownSites && !a.Critical {
+				continue
 			}
+			if i := slices.IndexFunc(known, func(x api.Site) bool { return x.Key == a.Subject && x.IsProblem() }); i >= 0 {
+				t = listedSiteIssue(c, &a, &known[i], known, k)
+			}
+		case a.Notice, a.Name == "QuorumtaMailBlocked" && k.Backlog != nil: // backlogIssues has the details
+			continue
 		}
 		all = append(all, t)
 	}
+	if sites > maxShownSites {
+		all = append(all, Issue{Class: "deferred", Title: Of(Count(uint64(sites)), " destinations have problems in all"), Text: Of("."), Link: Of(TextLink("/sites", "View destinations"))})
+	}
 	return all
+}
+
+// problemLink returns a link to the page that shows more about a problem.
+func problemLink(a *api.Alert) Piece {
+	switch {
+	case a.ID == api.SiteProblemID(a.Subject):
+		return TextLink("/sites", "View destinations")
+	case a.Name == "QuorumtaDeadLetters", a.Name == "QuorumtaDeadLettersEvicted":
+		return TextLink(DeadLettersURL(""), "View dead letters")
+	case strings.HasPrefix(a.Name, "QuorumtaApplication"):
+		return TextLink(SearchURL("is:refused"), "View rejected mail")
+	}
+	return TextLink("/cluster", "View cluster")
+}
+
+// listedSiteIssue presents the problem a with the details of its destination x.
+func listedSiteIssue(c Clock, a *api.Alert, x *api.Site, known []api.Site, k *OverviewInput) Issue {
+	t := siteIssue(c, x, a.Since.Time, known, k.Backlog)
+	if !a.Notice {
+		t.Advice = Of(a.Action)
+	}
+	if a.Critical {
+		t.Class = "failed"
+	}
+	if last := x.LastFailure(); last != nil && !last.Permanent {
+		if number := rolledBackConfig(k.Status, last.Error, &last.At); number != 0 {
+			t.Advice = retryAdvice(number)
+		}
+	}
+	return t
 }
 
 // problemSites returns the destinations that have a problem.
@@ -34,7 +74,7 @@ func problemSites(all []api.Site) []api.Site {
 }
 
 // siteIssue describes the problem of a destination, its effect and the next step.
-func siteIssue(c Clock, x *api.Site, known []api.Site, b *api.Backlog) Issue {
+func siteIssue(c Clock, x *api.Site, since time.Time, known []api.Site, b *api.Backlog) Issue {
 	name, page := Of(Untrusted(siteName(x, known))), sitePage(x, known)
 	if domain := soleDomain(x, known, b); domain != "" && x.Recent != nil && x.Recent.Configured {
 		name = Of(name, " (next hop for ", Untrusted(domain), ")")
@@ -43,7 +83,7 @@ func siteIssue(c Clock, x *api.Site, known []api.Site, b *api.Backlog) Issue {
 	}
 	t := Issue{Class: "deferred", Title: Of(name, " ", describeProblem(x)), Advice: siteAdvice(x), Link: Of(TextLink(page, "View destination"))}
 	if t.Text = Of(". "); x.Failing != nil || x.Suspended == nil {
-		t.Text = Of(" (", c.Since(problemStart(x)), "). ")
+		t.Text = Of(" (", c.Since(since), "). ")
 	}
 	if x.State() == api.SiteRejecting {
 		t.Class, t.Text = "failed", Of(t.Text, "It has accepted none of its last ", Count(uint64(x.Recent.Undelivered)), " recipients. ")
@@ -146,12 +186,6 @@ func siteAdvice(x *api.Site) Line {
 		return Of("These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it.")
 	}
 	return Of(advice(lastFailure(x)))
-}
-
-// isAboutProblem reports whether an alert only repeats the problem of one of the destinations.
-func isAboutProblem(a *api.Alert, sites []api.Site) bool {
-	return (a.Name == "QuorumtaNextHostAway" || a.Name == "QuorumtaNextHopRefuses" || a.Name == "QuorumtaSiteFails") &&
-		slices.ContainsFunc(sites, func(x api.Site) bool { return x.IsProblem() && a.Subject == x.Key })
 }
 
 // backlogIssues describes the deferred mail that no destination's problem explains, grouped by reason. Mail in

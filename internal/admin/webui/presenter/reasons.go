@@ -3,6 +3,8 @@ package presenter
 import (
 	"regexp"
 	"strings"
+
+	"quorumta/internal/admin/api"
 )
 
 // statusReasons maps the subject and detail of an enhanced status code (RFC 3463) to a reason. It follows a
@@ -77,14 +79,8 @@ func isRemoteKind(kind string) bool {
 // advice returns the next step for mail that is deferred with the given error kind and reply.
 func advice(kind, reply string) string {
 	switch {
-	case kind == "auth_failed":
-		return "Correct the user name and password for this host in the configuration and run quorumta apply, then retry the queued mail."
-	case kind == "tls" || kind == "tls_required":
-		return "Check the host’s STARTTLS support and certificate against the router’s tls setting, then retry the queued mail."
-	case kind == "internal":
-		return "Fix the file or setting that the node’s log names, then retry the queued mail."
-	case kind == "routing":
-		return "Run quorumta test address with one of the recipients, and fix the router, table or DNS record that it names."
+	case api.AdviceFor(kind) != "":
+		return api.AdviceFor(kind)
 	case isGreylisting("", reply):
 		return "No action is needed. A greylisting server accepts the mail on a later attempt."
 	case FailureReason(kind, reply) == errorReasons["quota"]:

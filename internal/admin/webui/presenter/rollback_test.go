@@ -28,6 +28,7 @@ func TestOverviewAfterRollback(t *testing.T) {
 		unsigned := OverviewOf(noon(), &OverviewInput{CanOperate: true, Status: s, Backlog: &api.Backlog{Domains: []api.DomainBacklog{
 			{Domain: "x.example", Recipients: 1, Deferred: 1, Oldest: failed, Replied: &failed, Error: "internal", Reply: "451 4.3.0 the signing key is missing"},
 		}}})
+		s.Problems = []api.Alert{{ID: api.SiteProblemID("mx:25"), Subject: "mx:25", Since: failed}}
 		denied := OverviewOf(noon(), &OverviewInput{Status: s, Sites: SitesByNode{"n1": {Sites: []api.Site{{
 			Key: "mx:25", Hosts: []string{"mx"}, Failing: &failed, Reason: "mx: 535 5.7.8 no",
 			Recent: &api.SiteOutcomes{Undelivered: 1, Error: "auth_failed", Replies: []api.SiteReply{{Error: "auth_failed", Reply: "535 5.7.8 no", At: failed}}},

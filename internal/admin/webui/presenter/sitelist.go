@@ -27,7 +27,7 @@ type SiteRow struct {
 // can perform actions.
 func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 	s := all.merged()
-	out := Sites{Issues: slices.Concat(siteIssues(c, s.Sites, b, nil), suspensionIssues(c, s, canOperate))}
+	out := Sites{Issues: slices.Concat(siteIssues(c, s.Sites, b), suspensionIssues(c, s, canOperate))}
 	out.Headline = Of("No destination needs attention")
 	if len(out.Issues) > 0 {
 		out.Headline = Of(needAttention(len(out.Issues)))
@@ -59,6 +59,19 @@ func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 	}
 	out.Note = Of(all.unresponsiveNote(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Its state shows what happened to its latest recipients.", backlogAgeNote(c, b))
 	return out
+}
+
+// siteIssues describes the destinations that have a problem, largest backlog first. b may be nil.
+func siteIssues(c Clock, known []api.Site, b *api.Backlog) (all []Issue) {
+	sites := problemSites(known)
+	slices.SortStableFunc(sites, func(a, b api.Site) int { return cmp.Compare(b.Waiting, a.Waiting) })
+	for i := range sites {
+		if i == maxShownSites {
+			return append(all, Issue{Class: "deferred", Title: Of(Count(uint64(len(sites)-i)), " more destinations have problems"), Text: Of(".")})
+		}
+		all = append(all, siteIssue(c, &sites[i], problemStart(&sites[i]), known, b))
+	}
+	return all
 }
 
 // siteStates maps the states of a destination to their labels.

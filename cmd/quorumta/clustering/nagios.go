@@ -1,0 +1,94 @@
+package clustering
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/admin/alert"
+	"quorumta/internal/admin/api"
+)
+
+// The exit statuses of a Nagios plugin, other than 0.
+const (
+	checkWarning  console.Exit = 1
+	checkCritical console.Exit = 2
+	checkUnknown  console.Exit = 3
+)
+
+// checkTimeout is below the ten seconds after which NRPE gives up on a plugin.
+const checkTimeout = 9 * time.Second
+
+// runCheck prints the cluster's state as a Nagios plugin does, and returns the exit status.
+func (c *statusCmd) runCheck(ctx context.Context, w io.Writer) error {
+	if c.JSON {
+		return printUnknown(w, "--nagios cannot be combined with --json")
+	}
+	client, err := c.Dial()
+	if err != nil {
+		return printUnknown(w, err.Error())
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	status, err := client.Status(ctx)
+	if err != nil {
+		return printUnknown(w, err.Error())
+	}
+	return printCheck(w, status)
+}
+
+// printUnknown prints why the state could not be checked, and returns checkUnknown.
+func printUnknown(w io.Writer, reason string) error {
+	fmt.Fprintln(w, "QUORUMTA UNKNOWN -", escapePipes(console.OneLine(reason)))
+	return checkUnknown
+}
+
+// printCheck prints a line with the state, the worst problem and performance data, and then all alerts. It returns the
+// exit status.
+func printCheck(w io.Writer, status *api.Status) (exit error) {
+	alerts := slices.DeleteFunc(problemsOf(status), func(a api.Alert) bool { return a.Notice })
+	count := map[string]int{}
+	for _, a := range alerts {
+		count[alert.Severity(a)]++
+	}
+	up := len(slices.DeleteFunc(slices.Clone(status.Nodes), func(n api.Node) bool { return !n.Alive }))
+	line := fmt.Sprintf("OK - no alerts, %d of %d nodes up", up, len(status.Nodes))
+	switch {
+	case len(leaderlessShards(status.Shards)) == len(status.Shards):
+		line = "CRITICAL - no quorum: no mail is being accepted or delivered"
+		exit = checkCritical
+	case count[alert.Critical] > 0:
+		line = "CRITICAL - " + problemTitle(alerts[0])
+		exit = checkCritical
+	case len(alerts) > 0:
+		line = "WARNING - " + problemTitle(alerts[0])
+		exit = checkWarning
+	case status.ProblemsUnknown:
+		return printUnknown(w, "this node lacks the problems of other nodes; it has just started, cannot query them, or is a restricted witness")
+	}
+	var details strings.Builder
+	printProblems(&details, alerts)
+	fmt.Fprintf(w, "QUORUMTA %s | critical=%d warnings=%d nodes_up=%d;;;0;%d queued=%s\n%s", escapePipes(line),
+		count[alert.Critical], count[alert.Warning], up, len(status.Nodes), queuedValue(status.Shards), escapePipes(details.String()))
+	return exit
+}
+
+// queuedValue returns the number of queued messages as performance data, in which U means unknown.
+func queuedValue(shards []api.Shard) string {
+	var total uint64
+	for _, s := range shards {
+		if s.QueuedUnknown {
+			return "U"
+		}
+		total += s.Queued
+	}
+	return fmt.Sprint(total)
+}
+
+// escapePipes replaces the character that starts a plugin's performance data.
+func escapePipes(text string) string { return strings.ReplaceAll(text, "|", "/") }

@@ -1,0 +1,87 @@
+package alert
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+)
+
+// The backlog is a scan of the queue. It is read every backlogInterval while it is needed, and every
+// slowBacklogInterval if the scan times out.
+const (
+	backlogInterval     = 15 * time.Second
+	slowBacklogInterval = 5 * time.Minute
+)
+
+// fetchBacklog updates the backlog if mail is deferred, or an alert depends on it.
+func (w *Watcher) fetchBacklog(ctx context.Context) {
+	e := &w.evidence
+	needed := e.queued.Deferred > 0 || slices.ContainsFunc(w.list, func(a api.Alert) bool {
+		return a.Name == mailBlocked || (a.Unconfirmed && isSiteAlert(a))
+	})
+	if !needed || w.o.Backlog == nil {
+		e.backlog = nil
+		return
+	}
+	if time.Now().Before(e.nextBacklog) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	backlog, err := w.o.Backlog(ctx)
+	e.backlog = nil
+	e.nextBacklog = time.Now().Add(backlogInterval)
+	switch {
+	case err == nil && len(backlog.Missing) == 0:
+		e.backlog = backlog
+	case errors.Is(ctx.Err(), context.DeadlineExceeded) && w.retainer.isSettled(time.Now()):
+		e.nextBacklog = time.Now().Add(slowBacklogInterval)
+	}
+}
+
+// backlogProblems returns the entries for mail that is deferred before it reaches any destination.
+func (r *round) backlogProblems() (found []api.Alert) {
+	if r.backlog == nil {
+		return nil
+	}
+	for _, d := range r.backlog.Domains {
+		step := "routing"
+		reply := "" // the error of a router's expression can quote the message
+		switch {
+		case d.Deferred == 0:
+			continue
+		case d.Error == "internal" && replyCodes.MatchString(d.Reply):
+			step = "message preparation"
+			reply = d.Reply
+		case d.Error != "routing":
+			continue
+		}
+		id := mailBlocked + "/" + step
+		if slices.ContainsFunc(found, func(a api.Alert) bool { return a.ID == id }) {
+			continue
+		}
+		held := r.heldFor(id)
+		a := newDerived(mailBlocked, id, step, reply, r.now.Add(-held))
+		a.Notice = held < outageDelay && !r.open.has(id)
+		if d.Error == "routing" { // any third party's DNS can cause that
+			a.Notice = true
+			a.Summary = "Mail to " + d.Domain + " is deferred because it cannot be routed"
+			a.Action = api.AdviceFor(d.Error)
+		}
+		found = append(found, a)
+	}
+	return found
+}
+
+// mayHaveMailFor reports whether mail may still be deferred because of a destination's problem.
+func (r *round) mayHaveMailFor(a api.Alert) bool {
+	return r.backlog == nil || slices.ContainsFunc(r.backlog.Domains, func(d api.DomainBacklog) bool {
+		sameHost := strings.Contains(strings.ToLower(a.Subject), strings.ToLower(d.Host))
+		atSite := d.Error != "routing" && d.Error != "internal"
+		return d.Deferred > 0 && atSite && sameHost && replyCodes.FindString(d.Reply) == replyCodes.FindString(a.Reply)
+	})
+}

@@ -1,0 +1,210 @@
+package alert
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+)
+
+const (
+	// A configured next hop raises an alert once it has refused us for refusalDelay, or has otherwise accepted
+	// nothing for outageDelay. Any destination does after failing for longOutage.
+	refusalDelay = 20 * time.Second
+	outageDelay  = time.Minute
+	longOutage   = time.Hour
+	// maxReportedSites limits both the configured and the other destinations that a node reports unasked.
+	maxReportedSites = 100
+	// maxThirdPartyAlerts limits the new alerts about other destinations, since there can be one per domain.
+	maxThirdPartyAlerts = 10
+)
+
+// isSiteAlert reports whether a is about a destination.
+func isSiteAlert(a api.Alert) bool {
+	return slices.Contains([]string{nextHopRefuses, nextHopDefers, nextHostAway, siteFails}, a.Name)
+}
+
+// isConfigured reports whether x is a configured next hop or a local transport, as opposed to a third party.
+func isConfigured(x *api.Site) bool {
+	return len(x.Hosts) == 0 || (x.Recent != nil && x.Recent.Configured)
+}
+
+// isTroubled reports whether a node's last attempt at x has failed, and that still matters.
+func isTroubled(x *api.Site) bool {
+	return (x.Failing != nil || x.LastFailure() != nil) && (x.Recent == nil || !x.Recent.Stale)
+}
+
+// isTransactionError reports whether errors of a kind are a reply to a sender, recipient or message.
+func isTransactionError(kind string) bool {
+	return slices.Contains([]string{"sender", "recipient", "content", "quota"}, kind)
+}
+
+// selectSites returns the destinations for a report, worst first. It reorders all.
+func selectSites(all []api.Site, asked []string) (selected []api.Site) {
+	weight := func(x *api.Site) int {
+		switch {
+		case x.IsProblem():
+			return 2 + x.Waiting
+		case isTroubled(x):
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(all, func(a, b api.Site) int { return cmp.Compare(weight(&b), weight(&a)) })
+	count := map[bool]int{}
+	for _, x := range all {
+		configured := isConfigured(&x)
+		unasked := (configured || isTroubled(&x)) && count[configured] < maxReportedSites
+		if unasked || slices.Contains(asked, x.Key) {
+			count[configured]++
+			selected = append(selected, x)
+		}
+	}
+	return selected
+}
+
+// troubledKeys returns the keys of each node's worst destinations, and of those that have an alert in the list.
+func troubledKeys(byNode map[string]*api.Sites, list []api.Alert) (keys []string) {
+	for _, s := range byNode {
+		for _, x := range s.Sites[:min(len(s.Sites), maxReportedSites)] {
+			if isTroubled(&x) {
+				keys = append(keys, x.Key)
+			}
+		}
+	}
+	for _, a := range list {
+		if isAlert(a) && isSiteAlert(a) {
+			keys = append(keys, a.Subject)
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// siteProblems returns the entries for the destinations that accept no mail.
+func (r *round) siteProblems() (found []api.Alert) {
+	thirdParties := 0
+	for _, x := range r.sites {
+		suspended := x.MailSuspended
+		x.MailSuspended = false // a suspension repairs nothing
+		if !x.IsProblem() {
+			continue
+		}
+		o := r.newOutage(&x)
+		names := r.alertNames(o)
+		if len(names) > 0 && !isConfigured(&x) {
+			thirdParties++
+			if thirdParties > maxThirdPartyAlerts && !r.open.has(o.id) {
+				names = nil
+			}
+		}
+		for _, name := range names {
+			found = append(found, o.alert(name, r.queued))
+		}
+		if len(names) == 0 && !suspended {
+			found = append(found, o.notice())
+		}
+	}
+	return found
+}
+
+// outage describes a destination that has a problem.
+type outage struct {
+	site  *api.Site
+	id    string
+	since time.Time
+	// last is the failure that explains the problem.
+	last api.SiteReply
+}
+
+// newOutage describes x, which has a problem.
+func (r *round) newOutage(x *api.Site) *outage {
+	o := &outage{site: x, id: api.SiteProblemID(x.Key), since: r.now}
+	recent := cmp.Or(x.Recent, &api.SiteOutcomes{})
+	if start := cmp.Or(x.Failing, recent.Since); start != nil && !start.IsZero() {
+		o.since = start.Time
+	}
+	o.since = r.open.start(o.id, o.since)
+	if x.State() != api.SiteFailing {
+		o.last = *x.LastFailure()
+		return o
+	}
+	_, reply, _ := strings.Cut(x.Reason, ": ")
+	i := slices.IndexFunc(recent.Replies, func(s api.SiteReply) bool {
+		later := isTransactionError(recent.Error) && !s.Ordinary && s.At.After(o.since)
+		return later || s.Reply == reply
+	})
+	o.last = api.SiteReply{Error: recent.Error, Reply: reply}
+	if i >= 0 {
+		o.last = recent.Replies[i]
+	}
+	return o
+}
+
+// alertNames returns the alerts that an outage raises, the most specific one first.
+func (r *round) alertNames(o *outage) (names []string) {
+	x := o.site
+	age := r.now.Sub(o.since)
+	failing := x.State() == api.SiteFailing
+	switch {
+	case !isConfigured(x):
+	case failing:
+		if x.Recent != nil && x.Recent.Refusing && age >= refusalDelay {
+			names = append(names, nextHopRefuses)
+		}
+		if age >= outageDelay {
+			names = append(names, nextHostAway)
+		}
+	case o.last.Summary == "": // an older version does not say whether the failure is ordinary
+	case !r.open.has(o.id) && (o.last.Ordinary || r.heldFor(o.id) < outageDelay):
+	case o.last.Permanent:
+		names = append(names, nextHopRefuses)
+	case isTransactionError(o.last.Error):
+		names = append(names, nextHopDefers)
+	default:
+		names = append(names, nextHostAway)
+	}
+	if failing && age >= longOutage {
+		names = append(names, siteFails)
+	}
+	return names
+}
+
+// reply returns as much of the last reply as cannot quote a message.
+func (o *outage) reply() string {
+	switch {
+	case o.last.Summary != "":
+		return o.last.Summary
+	case o.last.Error == "content", o.last.Error == "":
+		return replyCodes.FindString(o.last.Reply)
+	}
+	return o.last.Reply
+}
+
+// alert returns the named alert for the outage.
+func (o *outage) alert(name string, queued Queued) api.Alert {
+	a := newDerived(name, o.id, o.site.Key, o.reply(), o.since)
+	a.Action = cmp.Or(api.AdviceFor(o.last.Error), a.Action)
+	if o.site.State() == api.SiteRejecting {
+		a.Action = "These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it."
+	}
+	if name == nextHostAway {
+		a.Count = queued.Due + queued.Deferred
+	}
+	if a.Count > 1 {
+		a.Action = fmt.Sprintf("%d messages are waiting, for this host or others. %s", a.Count, a.Action)
+	}
+	return a
+}
+
+// notice returns the entry for an outage that raises no alert.
+func (o *outage) notice() api.Alert {
+	a := o.alert(siteFails, Queued{})
+	a.Name = "QuorumtaSiteTrouble"
+	a.Notice = true
+	a.Summary = "Destination " + o.site.Key + " is " + string(o.site.State())
+	return a
+}

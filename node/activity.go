@@ -1,0 +1,77 @@
+package node
+
+import (
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/alert"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/smtp"
+)
+
+// activityRecorder implements smtp.Activity for the alerts about applications.
+type activityRecorder struct{ n *node }
+
+// LoggedIn implements smtp.Activity.
+func (r activityRecorder) LoggedIn(user string) {
+	r.n.activity.LoggedIn(alert.Login(mail.FoldLogin(user)))
+}
+
+// Accepted implements smtp.Activity.
+func (r activityRecorder) Accepted(application mail.Application, client event.Client, viaAPI bool) {
+	if !r.isOurs(application) {
+		return
+	}
+	var credential alert.Credential
+	switch {
+	case viaAPI:
+		credential = alert.APIClient(client.IP)
+	case client.Login != "":
+		credential = alert.Login(mail.FoldLogin(client.Login))
+	}
+	r.n.activity.Accepted(application.String(), credential, client.IP)
+	// A rate limit that applies before a rule has named the application knows it by its login or address.
+	if unnamed := client.Owner(); unnamed != application && !viaAPI && r.isOurs(unnamed) {
+		r.n.activity.Accepted(unnamed.String(), "", client.IP)
+	}
+}
+
+// Limited implements smtp.Activity.
+func (r activityRecorder) Limited(application mail.Application, client event.Client, rate string, reply mail.Reply) {
+	if !r.isOurs(application) {
+		return
+	}
+	f := alert.Failure{Client: client.IP, Rate: rate, LoggedIn: client.Login != ""}
+	if reply.Code != 0 {
+		f.Reply = reply.String()
+	}
+	r.n.activity.Limited(application.String(), f)
+}
+
+// isOurs reports whether an application is more than an unknown client, which must not be able to raise alerts.
+func (r activityRecorder) isOurs(a mail.Application) bool {
+	return a.Kind != mail.KindClient || r.n.env.Load().InAnyNet(a.Name) || r.n.expectedApplications()[a.String()] > 0
+}
+
+// expectedApplications returns the current expect_mail settings.
+func (n *node) expectedApplications() map[string]time.Duration {
+	return n.running.Load().ExpectedApplications()
+}
+
+// recordFailedLogin passes a rejection on to the alerts if it is that of a wrong password.
+func (n *node) recordFailedLogin(r *smtp.Refusal) {
+	if r.User != "" && strings.HasPrefix(r.Reply, "5") {
+		f := alert.Failure{Client: r.Client.IP, Reply: r.Reply}
+		n.activity.LoginFailed(alert.Login(mail.FoldLogin(r.User)), f, n.env.Load().InAnyNet(f.Client))
+	}
+}
+
+// recordKeyCheck passes the result of checking a client's API key on to the alerts.
+func (n *node) recordKeyCheck(client string, valid bool) {
+	if valid {
+		n.activity.LoggedIn(alert.APIClient(client))
+		return
+	}
+	n.activity.LoginFailed(alert.APIClient(client), alert.Failure{Client: client, Reply: "401 The API key is unknown or has been revoked"}, false)
+}

@@ -1,0 +1,45 @@
+package smtp
+
+import (
+	"cmp"
+
+	"quorumta/internal/policy"
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+// Activity is told what applications do. Its methods are called concurrently and must not block.
+type Activity interface {
+	// LoggedIn reports that a client has given the right password for a user name.
+	LoggedIn(user string)
+	// Accepted reports a message that has exceeded no rate limit. viaAPI means that it came with an API key.
+	Accepted(application mail.Application, client event.Client, viaAPI bool)
+	// Limited reports that a message or recipient has exceeded the named rate limit. reply is zero unless it
+	// was refused.
+	Limited(application mail.Application, client event.Client, rate string, reply mail.Reply)
+}
+
+// reportLimited reports a decision if it is that of a rate limit. assigned is the application that the same stage has
+// named, if any.
+func (s *session) reportLimited(d *policy.Decision, assigned string) {
+	if !d.Limited || s.tx == nil || s.server.o.Activity == nil {
+		return
+	}
+	s.tx.limited = true
+	application := s.owner(s.tx)
+	if name := cmp.Or(s.tx.application, assigned); name != "" {
+		application = mail.NamedApplication(name)
+	}
+	var reply mail.Reply
+	if d.Do != policy.Hold && d.Do != policy.Discard {
+		reply = d.Reply
+	}
+	s.server.o.Activity.Limited(application, s.client, d.Rule, reply)
+}
+
+// reportAccepted reports a finished transaction if its message was accepted within the rate limits.
+func (s *session) reportAccepted(t *transaction) {
+	if t.accepted && !t.limited && s.server.o.Activity != nil {
+		s.server.o.Activity.Accepted(s.owner(t), s.client, s.state.app != nil)
+	}
+}
