@@ -22,6 +22,7 @@ import (
 func listenerOptions(f *config.File, l *config.Listener) smtp.ListenerOptions {
 	return smtp.ListenerOptions{
 		Greeting: l.Greeting(f.Hostname), BareLF: l.BareLF, Once: l.Deduplicate,
+		Strict: l.Strict, PlaintextLogins: l.PlaintextAuth, NoReverseDNS: l.ReverseDNS != nil && !*l.ReverseDNS,
 		Message: int64(l.Limits.Message), Recipients: l.Limits.Recipients, PerClient: l.Limits.PerClient,
 	}
 }

@@ -2,27 +2,57 @@ package smtp
 
 import (
 	"context"
+	"slices"
 	"time"
+
+	"quorumta/internal/policy/filter"
 )
 
-// reverseTimeout limits the reverse DNS lookup of a client. Only that client waits for it.
-const reverseTimeout = 10 * time.Second
+const (
+	// reverseTimeout limits the reverse DNS lookup of a client. Only that client waits for it.
+	reverseTimeout = 10 * time.Second
+	// optionalReverseTimeout applies instead if the mail proceeds without the name. The resolver finishes the
+	// query in the background, so that a later connection can find the answer in its cache.
+	optionalReverseTimeout = 2 * time.Second
+)
 
 // clientName returns the client's verified reverse DNS name. A result is cached for the session, and a failure
 // for the transaction.
 func (s *session) clientName() (string, error) {
-	if s.nameResolved || s.nameErr != nil {
-		return s.client.Name, s.nameErr
+	if s.nameErr == nil {
+		s.nameErr = s.resolveClientName(reverseTimeout)
 	}
-	ctx, cancel := context.WithTimeout(s.tracedContext(), reverseTimeout)
+	return s.client.Name, s.nameErr
+}
+
+// resolveClientName sets s.client.Name, unless the session has already resolved it.
+func (s *session) resolveClientName(timeout time.Duration) error {
+	if s.nameResolved || s.port.Own.NoReverseDNS {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(s.tracedContext(), timeout)
 	defer cancel()
 	name, err := s.server.o.Reverse(ctx, s.state.addr)
 	if err != nil {
-		s.nameErr = err
-		return "", err
+		return err
 	}
-	s.client.Name, s.nameResolved = name, true
-	return name, nil
+	s.client.Name = name
+	s.nameResolved = true
+	return nil
+}
+
+// clientNameForFilters returns the client's name if one of the filters uses it, and whether its lookup has failed.
+// As in Postfix and Exim, the filters then run without a name. A connection waits in vain at most once, and a rule
+// that needs the name still gets the full timeout.
+func (s *session) clientNameForFilters(chain filter.Chain) (name string, failed bool) {
+	if s.nameResolved || !slices.ContainsFunc(chain, func(f filter.Named) bool { return !f.IgnoresClient }) {
+		return s.client.Name, false
+	}
+	if s.nameErr != nil || s.state.optionalNameFailed {
+		return "", true
+	}
+	s.state.optionalNameFailed = s.resolveClientName(optionalReverseTimeout) != nil
+	return s.client.Name, s.state.optionalNameFailed
 }
 
 // requireClientName looks up the client's name if later rules need it to be stored with the message. A failed

@@ -34,6 +34,8 @@ type connState struct {
 	rejectedBy, rejectedAs string
 	// certificateIgnored is set once an invalid client certificate has been logged.
 	certificateIgnored bool
+	// optionalNameFailed is set once a reverse DNS lookup for filters has failed.
+	optionalNameFailed bool
 	// failure is the most recent error of a stage.
 	failure error
 	// inputs holds the inputs of the connect stage.

@@ -41,13 +41,13 @@ func (s *session) filterChain(t *transaction) (filter.Chain, error) {
 // filterMail returns the description of the transaction that is passed to filters.
 func (s *session) filterMail(t *transaction) *filter.Mail {
 	if t.mail == nil {
-		// As in Postfix and Exim, a client whose lookup fails is passed without a name.
-		name, _ := s.clientName()
+		name, failed := s.clientNameForFilters(t.filters)
 		c := s.connectionInfo()
 		t.mail = &filter.Mail{
 			Client: filter.Client{
 				IP: s.state.addr, Port: s.state.port, Server: s.state.server, Name: name, Helo: s.client.Helo, Login: s.client.Login, Listener: s.client.Listener,
 				TLS: c.TLS, Cipher: c.Cipher, Mechanism: c.Mechanism, Certificate: s.certificate, Issuer: c.Issuer, Hostname: s.server.o.Hostname,
+				NameFailed: failed,
 			},
 			ID: strings.ToLower(rand.Text()[:16]), Author: c.Author, Session: &s.state.filters,
 		}

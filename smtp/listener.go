@@ -177,7 +177,10 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 	if state := caller.BalancerTLS(conn); state != nil {
 		c.AssumeTLS(state)
 	}
-	bareLF := p.Own.BareLF != "" && p.policy().Env.In(addr, p.Own.BareLF)
+	if p.isInNetwork(addr, p.Own.PlaintextLogins) {
+		c.AllowPlaintextAuth()
+	}
+	bareLF := p.isInNetwork(addr, p.Own.BareLF) && !p.isInNetwork(addr, p.Own.Strict)
 	if bareLF {
 		c.Mend()
 	}
@@ -198,6 +201,11 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 		p.server.unregisterClient(c, client)
 		v.close()
 	}
+}
+
+// isInNetwork reports whether a client is in the named network. No client is in the network "".
+func (p *port) isInNetwork(client netip.Addr, name string) bool {
+	return name != "" && p.policy().Env.In(client, name)
 }
 
 // readProxyHeader reads the PROXY header if conn comes from a trusted load balancer. It returns a usable

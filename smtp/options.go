@@ -49,8 +49,8 @@ type Options struct {
 	// Listen opens the listeners; nil means TCP.
 	Listen func(address string) (net.Listener, error)
 	// Reverse returns a client's verified reverse DNS name, or "" if it has none. It is called only when the
-	// name is needed, with a timeout of ten seconds. An error is a temporary failure (451). If Reverse is nil,
-	// no client has a name.
+	// name is needed, with a timeout of at most ten seconds. An error is a temporary failure (451). If Reverse
+	// is nil, no client has a name.
 	Reverse func(context.Context, netip.Addr) (string, error)
 	// Pressed, if not nil, reports memory pressure, under which new connections get 421 4.3.2 and content is
 	// read more slowly. It is called often and concurrently.
@@ -192,6 +192,12 @@ type ListenerOptions struct {
 	// BareLF names the network whose clients may end lines with a bare LF. Their input is normalized before it
 	// is parsed. Like clients of Listener.Submission, they may also send malformed commands.
 	BareLF string
+	// Strict names the network to which neither BareLF nor Listener.Submission applies.
+	Strict string
+	// PlaintextLogins names the network whose clients may authenticate without TLS.
+	PlaintextLogins string
+	// NoReverseDNS treats all clients as having no name.
+	NoReverseDNS bool
 	// Once names the network whose resubmitted messages are deduplicated. Mail from authenticated clients is
 	// deduplicated too, unless Once is "off".
 	Once string

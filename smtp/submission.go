@@ -31,7 +31,7 @@ type Submission struct {
 // submissionRules returns the rules that complete a client's mail, or nil if its mail is relayed.
 func (p *port) submissionRules(client netip.Addr) *submission.Rules {
 	s := p.Submission
-	if s == nil {
+	if s == nil || p.isInNetwork(client, p.Own.Strict) {
 		return nil
 	}
 	envelope := s.From == "" || p.policy().Env.In(client, s.From)

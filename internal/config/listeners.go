@@ -37,6 +37,10 @@ func (c *checker) checkListener(path string, l *Listener) {
 	if l.BareLF != "" {
 		c.checkNetName(path+".bare_lf", l.BareLF, "set bare_lf to the name of a network defined under \"nets\"")
 	}
+	if l.Strict != "" {
+		c.checkNetName(path+".strict", l.Strict, "set strict to the name of a network defined under \"nets\"")
+	}
+	c.checkPlaintextLogins(path+".plaintext_logins", l)
 	if l.Deduplicate != "" && l.Deduplicate != "off" {
 		c.checkNetName(path+".deduplicate", l.Deduplicate, "use \"off\" or the name of a network defined under \"nets\"")
 	}
@@ -84,9 +88,35 @@ func (c *checker) checkListenerTLS(path string, l *Listener) {
 	if l.TLS != nil {
 		ListenerTLSMinimum(l).CheckServer(sectionChecker{c, path})
 	}
-	if len(l.Logins) > 0 && mode == "off" && l.Proxy == "" { // a load balancer may terminate TLS
-		c.errorAt(path+".logins", "\"logins\" requires TLS, because passwords are never accepted over an unencrypted connection", "set \"tls: require\" on this listener")
+	if len(l.Logins) > 0 && mode == "off" && l.Proxy == "" && l.PlaintextAuth == "" { // a load balancer may terminate TLS
+		c.errorAt(path+".logins", "\"logins\" requires TLS, which protects the passwords", "set \"tls: require\" on this listener; for devices that have no TLS, see plaintext_logins")
 	}
+}
+
+// checkPlaintextLogins validates the network whose clients may log in without TLS.
+func (c *checker) checkPlaintextLogins(path string, l *Listener) {
+	switch mode := l.TLSMode(); {
+	case l.PlaintextAuth == "":
+	case len(l.Logins) == 0:
+		c.errorAt(path, `"plaintext_logins" has no effect without "logins"`, "name the listener's authentication backends in logins")
+	case mode == "require" || mode == "implicit":
+		c.errorAt(path, `"plaintext_logins" contradicts the TLS mode `+strconv.Quote(mode), `give the devices a listener with "tls: offer"`)
+	default:
+		c.checkNetName(path, l.PlaintextAuth, `set plaintext_logins to the name of a network defined under "nets"`)
+	}
+}
+
+// plaintextLoginWarnings warns about listeners that accept passwords without TLS.
+func (f *File) plaintextLoginWarnings() (out []string) {
+	for i, l := range f.Listeners {
+		if l.PlaintextAuth == "" {
+			continue
+		}
+		message := fmt.Sprintf("listener %s accepts passwords without TLS from nets.%s, so anyone on the network path can read them; "+
+			"list only devices that have no TLS, and give them passwords that work nowhere else", l.Name, l.PlaintextAuth)
+		out = append(out, f.ErrorAt(fmt.Sprintf("listeners[%d].plaintext_logins", i), message).Error())
+	}
+	return out
 }
 
 // ListenerTLSMinimum returns the minimum TLS version and the cipher suites that a listener accepts.

@@ -48,6 +48,7 @@ func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
 			n.Filter, n.MaxSize = spamd.New(o), cmp.Or(n.MaxSize, defaultSpamdSize)
 		case row.Clamd != nil:
 			n.Filter = clamd.New(o)
+			n.IgnoresClient = true
 		default:
 			n.Filter, n.Modifies = milter.New(o, filepath.Join(f.Data, "spool")), true
 		}

@@ -36,8 +36,24 @@ func (c *Conn) LoggedIn() time.Time { return c.since }
 // Identify sets the login of a client that is known without a password. It must be called before Serve.
 func (c *Conn) Identify(login string) { c.login, c.mechanism = login, external }
 
-// authAvailable reports whether AUTH is offered. It requires TLS.
-func (c *Conn) authAvailable() bool { return c.o.Login != nil && c.tls != nil }
+// AllowPlaintextAuth lets the client authenticate without TLS, unless Options.RequireTLS is set. It must be called
+// before Serve.
+func (c *Conn) AllowPlaintextAuth() {
+	c.clearAuth = !c.o.RequireTLS
+	c.in.logins = c.authAvailable()
+}
+
+// authAvailable reports whether AUTH is offered.
+func (c *Conn) authAvailable() bool { return c.o.Login != nil && (c.tls != nil || c.clearAuth) }
+
+// discardPasswordLogin undoes a successful AUTH. What a client said before STARTTLS must not carry over into the
+// TLS session (RFC 3207, section 4.2).
+func (c *Conn) discardPasswordLogin() {
+	if !c.since.IsZero() {
+		c.login = ""
+		c.since = time.Time{}
+	}
+}
 
 // auth handles AUTH (RFC 4954). The client's password never appears in logs or replies.
 func (c *Conn) auth(arg string) {
@@ -47,7 +63,7 @@ func (c *Conn) auth(arg string) {
 		c.replyStatus(502, 5, 5, 1, "Command not implemented")
 	case c.tls == nil && c.o.RequireTLS:
 		c.replyStatus(530, 5, 7, 0, "Send STARTTLS first")
-	case c.tls == nil:
+	case !c.authAvailable():
 		c.replyStatus(538, 5, 7, 11, "Authentication requires TLS")
 	case !c.hello.extended && !c.tolerant:
 		c.replyStatus(503, 5, 5, 1, "Send EHLO first")

@@ -45,6 +45,7 @@ type Conn struct {
 	claimed     string    // the user name given to the current AUTH command
 	since       time.Time // time of a password login, or zero
 	failures    int       // failed logins
+	clearAuth   bool      // AUTH does not require TLS
 	allowBareLF bool      // lines may end with a bare LF
 	tolerant    bool      // malformed commands are repaired
 	repairs     bool      // bare CR and NUL in content are repaired

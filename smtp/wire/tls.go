@@ -32,6 +32,7 @@ func (c *Conn) startTLS(cmd command) {
 	}
 	c.reset()
 	c.logout()
+	c.discardPasswordLogin()
 	c.hello = hello{}
 	c.replyStatus(220, 2, 0, 0, "Ready to start TLS")
 	if c.out.flush() != nil {

@@ -15,8 +15,11 @@ type Listener struct {
 	Mode          string            `yaml:"mode" type:"octal" unset:"~0666~" show:"shown" doc:"File permissions of the socket, if ~address~ is a Unix socket"`
 	Banner        string            `yaml:"banner" unset:"~${hostname} ESMTP quorumta~" show:"shown" doc:"Text of the 220 greeting. The host name and ~ESMTP~ are added if they are missing"`
 	TLS           *ListenerTLS      `yaml:"tls" type:"keyword or section" unset:"~off~" show:"shown" doc:"TLS mode: ~off~, ~offer~ (optional STARTTLS), ~require~ (mandatory STARTTLS) or ~implicit~ (TLS from the first byte, as on port 465)"`
-	Logins        []string          `yaml:"logins" type:"list of names" show:"shown" doc:"Enables SMTP AUTH with these authentication backends from ~logins~. AUTH is offered only over TLS"`
+	Logins        []string          `yaml:"logins" type:"list of names" show:"shown" doc:"Enables SMTP AUTH with these authentication backends from ~logins~. AUTH is offered only over TLS, except to the clients in ~plaintext_logins~"`
+	PlaintextAuth string            `yaml:"plaintext_logins" type:"network name" show:"shown" doc:"Clients that may [log in without TLS](devices.md#logins-without-tls). Anyone who can read their traffic learns their passwords"`
 	BareLF        string            `yaml:"bare_lf" type:"network name" show:"shown" doc:"Clients that may end lines with a bare LF instead of CRLF, and send [malformed commands](configuration.md#what-listeners-tolerate)"`
+	Strict        string            `yaml:"strict" type:"network name" show:"shown" doc:"Clients to which ~bare_lf~ and ~submission~ never apply, such as [servers that forward internet mail](devices.md#servers-that-forward-internet-mail)"`
+	ReverseDNS    *bool             `yaml:"reverse_dns" unset:"~true~" doc:"Looks up a client's name if a rule or filter [needs it](devices.md#slow-reverse-dns). With ~false~, ~client.name~ is always empty"`
 	Deduplicate   string            `yaml:"deduplicate" legacy:"once" type:"network name or ~off~" unset:"authenticated clients only" show:"shown" doc:"Additional clients whose messages are queued only once if they [resubmit](configuration.md#listeners) them after a lost reply. ~off~ disables deduplication for all clients"`
 	Limits        ListenerLimits    `yaml:"limits"`
 	Proxy         string            `yaml:"proxy" type:"network name" show:"shown" doc:"Trusted load balancers. Their connections must start with a PROXY protocol header, which supplies the real client address. TLS that a version 2 header reports counts as TLS"`

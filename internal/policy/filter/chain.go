@@ -22,6 +22,8 @@ type Named struct {
 	FailOpen bool
 	// Modifies reports that the filter may modify messages. It sees the modifications of earlier filters.
 	Modifies bool
+	// IgnoresClient reports that the filter reads only the content, so the client's name need not be looked up.
+	IgnoresClient bool
 	// MaxSize is the size of the largest message to scan, in octets. 0 means no limit.
 	MaxSize int64
 	Filter

@@ -18,7 +18,9 @@ type Client struct {
 	Server netip.AddrPort
 	// Name is the verified reverse DNS name, or "".
 	Name string
-	Helo string
+	// NameFailed is set if Name is "" because of a temporary DNS failure.
+	NameFailed bool
+	Helo       string
 	// Login and Mechanism are "" if the client has not authenticated.
 	Login     string
 	Mechanism string

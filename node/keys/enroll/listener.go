@@ -20,6 +20,9 @@ func Ways(l *config.Listener) map[string]string {
 	set("banner", l.Banner, l.Banner != "")
 	set("bare_lf", l.BareLF, l.BareLF != "")
 	set("logins", l.Logins, len(l.Logins) > 0)
+	set("plaintext_logins", l.PlaintextAuth, l.PlaintextAuth != "")
+	set("strict", l.Strict, l.Strict != "")
+	set("reverse_dns", l.ReverseDNS, l.ReverseDNS != nil)
 	set("once", l.Deduplicate, l.Deduplicate != "") // the legacy name of deduplicate: the joining node may run an older version
 	set("mode", l.Mode, l.Mode != "")
 	if t := l.TLS; t != nil && (t.Min != "" || len(t.Ciphers) > 0) {

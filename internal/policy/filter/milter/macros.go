@@ -155,6 +155,9 @@ func hostOf(c *filter.Client) string {
 
 // resolveStatus returns the value of the client_resolve macro.
 func resolveStatus(c *filter.Client) string {
+	if c.NameFailed {
+		return "TEMP"
+	}
 	if nameOf(c) == "unknown" {
 		return "FAIL"
 	}
