@@ -12,8 +12,12 @@ import (
 // maxPeek is how much of a line is examined to decide whether it starts a header field.
 const maxPeek = 1000
 
-// mboxLine matches the line that precedes a message in an mbox file.
-var mboxLine = regexp.MustCompile(`^>*From \S+ +(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) `)
+var (
+	// mboxLine matches the usual form of the line that precedes a message in an mbox file.
+	mboxLine = regexp.MustCompile(`^>*From \S+ +(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) `)
+	// mboxPrefix matches all its forms, but also ordinary text.
+	mboxPrefix = regexp.MustCompile(`^>*From `)
+)
 
 // SeparateBody returns a reader of content whose header is well formed. As in Postfix, the first line that is not
 // part of a header field starts the body and gets an empty line before it, and a leading mbox line becomes
@@ -33,7 +37,8 @@ type separator struct {
 	insert string
 	err    error
 
-	first   bool // no line has been examined
+	first   bool // only mbox lines have been examined
+	started bool // a line has been examined
 	midLine bool // the current header line has been examined
 	inBody  bool
 }
@@ -55,7 +60,7 @@ func (s *separator) Read(p []byte) (int, error) {
 	case s.inBody:
 		return s.in.Read(p)
 	}
-	line := s.peekLine()
+	line := s.peekLine(0)
 	if len(line) == 0 {
 		return 0, s.err
 	}
@@ -66,32 +71,51 @@ func (s *separator) Read(p []byte) (int, error) {
 
 // examineLine decides whether the next line belongs to the header, and what to insert before it.
 func (s *separator) examineLine() {
-	line := s.peekLine()
-	name, _, colon := bytes.Cut(line, []byte(":"))
+	line := s.peekLine(0)
+	first := s.first
+	s.first = false
+	s.midLine = true
 	switch {
 	case len(line) == 0, string(line) == "\r\n":
 		s.inBody = true
-	case !s.first && (line[0] == ' ' || line[0] == '\t'):
-	case colon && header.IsName(string(bytes.TrimRight(name, " \t"))):
-	case s.first && mboxLine.Match(line):
+	case s.started && (line[0] == ' ' || line[0] == '\t'):
+	case startsField(line):
+	case first && s.isMboxLine(line):
+		s.first = true
 		s.insert = "X-Mailbox-Line: "
 	default:
 		s.insert, s.inBody = "\r\n", true
 	}
-	s.first, s.midLine = false, true
+	s.started = true
 }
 
-// peekLine returns up to maxPeek bytes of the current line without consuming them. It returns less than that only
-// at the end of the line, or after it has set s.err.
-func (s *separator) peekLine() []byte {
+// startsField reports whether line is the first line of a header field.
+func startsField(line []byte) bool {
+	name, _, colon := bytes.Cut(line, []byte(":"))
+	return colon && header.IsName(string(bytes.TrimRight(name, " \t")))
+}
+
+// isMboxLine reports whether the current line is an mbox line. One in an unusual form must be followed by a header
+// field, so that text which starts with "From " stays in the body. The call invalidates line.
+func (s *separator) isMboxLine(line []byte) bool {
+	if mboxLine.Match(line) {
+		return true
+	}
+	return mboxPrefix.Match(line) && bytes.HasSuffix(line, []byte("\n")) && startsField(s.peekLine(len(line)))
+}
+
+// peekLine returns up to maxPeek bytes of the line that follows offset buffered bytes, without consuming them. It
+// returns less than that only at the end of the line, or after it has set s.err.
+func (s *separator) peekLine(offset int) []byte {
 	for {
-		b, _ := s.in.Peek(min(s.in.Buffered(), maxPeek)) // these bytes are buffered
+		b, _ := s.in.Peek(min(s.in.Buffered(), offset+maxPeek)) // these bytes are buffered
+		b = b[offset:]
 		if i := bytes.IndexByte(b, '\n'); i >= 0 {
 			return b[:i+1]
 		}
 		if len(b) == maxPeek || s.err != nil {
 			return b
 		}
-		_, s.err = s.in.Peek(len(b) + 1)
+		_, s.err = s.in.Peek(offset + len(b) + 1)
 	}
 }
