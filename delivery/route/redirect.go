@@ -136,7 +136,7 @@ func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, sou
 	for _, item := range items {
 		switch item.Kind {
 		case aliases.Address:
-			a, rules, err := r.Redirect.resolveAddress(item, w.Facts)
+			a, rules, err := w.resolveAddress(r.Redirect, item)
 			if err != nil {
 				return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": "+err.Error())
 			}
@@ -176,12 +176,12 @@ func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, sou
 }
 
 // resolveAddress qualifies and rewrites an address item, and returns the names of the rewrite rules applied.
-func (r *Redirect) resolveAddress(item aliases.Item, f *policy.Facts) (mail.Address, []string, error) {
-	a := r.qualify(item, f.Rcpt)
-	if r.Rewrite == nil {
+func (w *walk) resolveAddress(r *Redirect, item aliases.Item) (mail.Address, []string, error) {
+	a := r.qualify(item, w.Facts.Rcpt)
+	if r.Rewrite == nil || w.isRewritten(a) {
 		return a, nil, nil
 	}
-	return r.Rewrite(f, a)
+	return r.Rewrite(w.Facts, a)
 }
 
 // qualify fills in a missing local-part or domain of item from Qualify or the original recipient.

@@ -13,6 +13,7 @@ import (
 	"quorumta/internal/dns"
 	"quorumta/internal/policy"
 	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
 )
 
 // Resolver is the subset of dns.Resolver that routing needs. It is called concurrently, and its errors are
@@ -40,6 +41,8 @@ type Options struct {
 	Routers []Router
 	// Filter, if set, is the only router for mail that a policy rule has sent to a filter (policy.FilterVar).
 	Filter *Router
+	// Rewrite, if set, is like Redirect.Rewrite for the recipients of DSNs and journal reports.
+	Rewrite func(*policy.Facts, mail.Address) (mail.Address, []string, error)
 	// Random returns a number below n, for shuffling hosts. It defaults to math/rand/v2.
 	Random func(n int) int
 	// Changing reports whether a lookup table has changed since the given time or is about to, so that a
@@ -109,6 +112,7 @@ type Table struct {
 	files       *aliases.Files
 	routers     []router
 	filter      *router
+	rewrite     func(*policy.Facts, mail.Address) (mail.Address, []string, error)
 	index       map[string]int
 	assume      func(Assumption) error
 	// described caches the result of router.describe if Options.Assume is set.
@@ -131,7 +135,7 @@ type router struct {
 func New(o Options) (*Table, error) {
 	t := &Table{
 		hostname: canonicalHost(o.Hostname), resolver: o.Resolver, ownListener: o.Own, random: o.Random, files: o.Files,
-		index: map[string]int{}, assume: o.Assume, described: map[*router]string{},
+		index: map[string]int{}, assume: o.Assume, rewrite: o.Rewrite, described: map[*router]string{},
 	}
 	if t.files == nil {
 		t.files = &aliases.Files{Now: time.Now}

@@ -44,6 +44,10 @@ func (w *walk) route(ctx context.Context) Decision {
 			facts.Ancestors = append(facts.Ancestors, policy.Ancestor(a))
 		}
 	}
+	if d := w.rewriteGenerated(); d.Kind != decline {
+		w.addStep(d.Router, d.Kind, d.Reply.Text)
+		return d
+	}
 	switch {
 	case len(w.Hosts) > 0:
 		d := w.routeOverride(ctx, w.Hosts)

@@ -56,7 +56,7 @@ func HeaderEdits(f *config.File) (all rewrite.Edits, err error) {
 	return all, nil
 }
 
-// recipientRewriter returns a function that rewrites the addresses from alias expansion, or nil if no rule
+// recipientRewriter returns a function that rewrites recipients during routing, or nil if no rule
 // applies to recipients. Its results may need SMTPUTF8, which the transport handles.
 func recipientRewriter(all rewrite.Rules) func(*policy.Facts, mail.Address) (mail.Address, []string, error) {
 	if !all.In(rewrite.EnvelopeTo) {

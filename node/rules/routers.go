@@ -35,10 +35,11 @@ func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slo
 	if err != nil {
 		return nil, err
 	}
+	o.Rewrite = recipientRewriter(rewrites)
 	for i := range f.Routers {
 		r, err := compileRouter(f, &f.Routers[i], tables)
 		if x := f.Routers[i].Redirect; err == nil && r.Redirect != nil && (x == nil || x.Rewrite == nil || *x.Rewrite) {
-			r.Redirect.Rewrite = recipientRewriter(rewrites)
+			r.Redirect.Rewrite = o.Rewrite
 		}
 		if err != nil {
 			return nil, &route.RouterError{Router: f.Routers[i].Name, Err: err}

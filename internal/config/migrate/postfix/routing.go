@@ -18,9 +18,6 @@ func (c *conversion) convertRouting() {
 	c.convertTransports()
 	c.addFilterRouters()
 	filters := len(c.result.Routers)
-	if c.rewritesRecipients { // a redirect applies the rewrites, which a bounce has not been through
-		c.addRouter("bounces", migrate.Member("message.report"), redirect(migrate.Member("rcpt.address")))
-	}
 	c.addCopyRouter()
 	start := len(c.result.Routers)
 	c.addVirtualAliases()

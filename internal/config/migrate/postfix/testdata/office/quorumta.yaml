@@ -64,7 +64,6 @@ transports:
 # If you change a router's hosts, also update transports[].smtp.auth and the router's address_data, if any.
 # They select the password, so the new host may otherwise receive none, or the password of the old one.
 routers:
-  - {name: bounces, if: message.report, redirect: {data: rcpt.address}, redirect_router: aliases}
   - name: aliases
     if: rcpt.domain in lists.mydestination
     redirect: {files: [/etc/postfix/nobody-has-this-file], qualify_domain: mail.office.example, rewrite: false}
@@ -74,7 +73,6 @@ routers:
     if: "!(rcpt.domain in lists.mydestination)"
     redirect: {data: rcpt.address}
     headers_add: ['"Delivered-To: " + rcpt.history.filter(a, !(a.router in ["aliases", "nested_aliases"]))[0].address.lowerAscii()']
-    redirect_router: aliases
   - name: nested_aliases
     if: rcpt.domain in lists.mydestination
     redirect: {files: [/etc/postfix/nobody-has-this-file], qualify_domain: mail.office.example, rewrite: false}
