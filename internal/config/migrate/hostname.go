@@ -17,7 +17,7 @@ func FullHostname() (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	if full, err := (&net.Resolver{PreferGo: true}).LookupCNAME(ctx, name); err == nil && strings.HasPrefix(full, name+".") {
+	if full, err := (&net.Resolver{PreferGo: true}).LookupCNAME(ctx, name); err == nil && strings.HasPrefix(strings.ToLower(full), strings.ToLower(name)+".") {
 		return strings.TrimSuffix(full, "."), nil
 	}
 	return name, nil

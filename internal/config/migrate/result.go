@@ -90,6 +90,14 @@ func (r *Result) List(preferred string, value any) Expression {
 	return r.addNamed(&r.Lists, "lists.", preferred, value)
 }
 
+// WithPlaintextLogins lets the clients in a network log in to a listener without TLS, as the old program does, and
+// reports the risk. path is the program's configuration file.
+func (r *Result) WithPlaintextLogins(listener Mapping, network Expression, path string) Mapping {
+	r.NoteGeneral(path, "logins without TLS", "as on the old server, the clients in "+network.Text+" may send their passwords unencrypted; "+
+		"narrow listeners[].plaintext_logins to the devices that have no TLS, or remove it")
+	return listener.With("plaintext_logins", strings.TrimPrefix(network.Text, "nets."))
+}
+
 // WithBareLF makes a listener accept bare line feeds from all clients, as the old program does, and reports what
 // else that tolerates. path is the program's configuration file.
 func (r *Result) WithBareLF(listener Mapping, program, path string) Mapping {

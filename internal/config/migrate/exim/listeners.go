@@ -132,7 +132,7 @@ func (c *conversion) convertListeners() {
 			c.noteConverted(o, "listeners[].extensions")
 		}
 		row = c.result.WithBareLF(row, "Exim", c.Path)
-		c.result.Listeners = append(c.result.Listeners, row.With("logins", c.listenerLogins(row.Get("tls") != nil)).With("submission", c.submission))
+		c.result.Listeners = append(c.result.Listeners, c.withLogins(row).With("submission", c.submission))
 	}
 }
 

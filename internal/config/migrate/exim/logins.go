@@ -1,6 +1,7 @@
 package exim
 
 import (
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,7 +19,7 @@ func (c *conversion) convertAuthenticators() {
 		c.noteConverted(settings.Option{Line: d.Line}, "converted to logins (inbound) or transports[].smtp.auth (outbound)")
 		for _, name := range []string{"driver", "public_name", "server_prompts", "server_set_id", "server_advertise_condition", "server_mail_auth_condition", "client_name", "client_secret"} {
 			if o, ok := settings.Get(d.Options, name); ok {
-				c.noteConverted(o, "PLAIN and LOGIN are offered to clients, only over TLS; outbound authentication uses the credentials from client_send")
+				c.noteConverted(o, "PLAIN and LOGIN are offered to clients; outbound authentication uses the credentials from client_send")
 			}
 		}
 		if kind.Value == "dovecot" {
@@ -57,28 +58,76 @@ var (
 	otherVariable = regexp.MustCompile(`\$\w|def:|lookup`)
 )
 
-// reportAdvertising reports a server authenticator that Exim does not offer to exactly the clients that use TLS.
+// reportAdvertising reports a server authenticator that the listeners offer to other clients than Exim does.
 func (c *conversion) reportAdvertising(d settings.Driver) {
 	hosts, restricted := c.option("auth_advertise_hosts")
-	if restricted && hosts == "" || !slices.ContainsFunc(d.Options, func(o settings.Option) bool { return o.Name == "server_condition" || o.Name == "server_socket" }) {
+	if (restricted && hosts == "") || !isServerAuthenticator(d) {
 		return
 	}
 	condition, _ := settings.Get(d.Options, "server_advertise_condition")
 	if otherVariable.MatchString(requiresTLS.ReplaceAllString(condition.Value, "")) {
 		c.note(condition, migrate.MorePermissive, "the condition is not converted; SMTP AUTH is offered to all clients that use TLS, and to no others")
-	} else if !requiresTLS.MatchString(hosts + condition.Value) {
-		c.note(settings.Option{Line: d.Line}, migrate.Stricter, "Exim also offers this authenticator without TLS; clients must now use TLS to log in")
+	} else if !requiresTLS.MatchString(hosts+condition.Value) && c.plaintextLoginNetworks() == nil {
+		c.note(settings.Option{Line: d.Line}, migrate.Stricter, "Exim also offers this authenticator without TLS; clients need TLS to log in, unless listeners[].plaintext_logins names their network")
 	}
 }
 
-// listenerLogins returns the names of the authentication backends for a listener. A listener without TLS gets
-// none.
-func (c *conversion) listenerLogins(hasTLS bool) (names []string) {
+// plaintextLoginNetworks returns the networks from which Exim accepts PLAIN or LOGIN without TLS, or "*" for all
+// clients. It returns nil if there are none, or if that depends on more than the client's address.
+func (c *conversion) plaintextLoginNetworks() []string {
+	offered := false
+	for _, d := range c.file.Drivers["authenticators"] {
+		if _, conditional := settings.Get(d.Options, "server_advertise_condition"); conditional {
+			return nil
+		}
+		mechanism, _ := settings.Get(d.Options, "public_name")
+		if isServerAuthenticator(d) && slices.Contains([]string{"PLAIN", "LOGIN"}, strings.ToUpper(mechanism.Value)) {
+			offered = true
+		}
+	}
+	acl, _ := c.option("acl_smtp_auth")
+	hosts, _ := c.option("auth_advertise_hosts")
+	if !offered || acl != "" || strings.Contains(hosts, "$") {
+		return nil
+	}
+	networks := c.optionItems("auth_advertise_hosts", "*")
+	for _, item := range networks {
+		_, notAddress := netip.ParseAddr(item)
+		_, notPrefix := netip.ParsePrefix(item)
+		if item != "*" && notAddress != nil && notPrefix != nil {
+			return nil
+		}
+	}
+	return networks
+}
+
+// isServerAuthenticator reports whether an authenticator checks the passwords of clients.
+func isServerAuthenticator(d settings.Driver) bool {
+	return slices.ContainsFunc(d.Options, func(o settings.Option) bool { return o.Name == "server_condition" || o.Name == "server_socket" })
+}
+
+// withLogins adds the authentication settings to a listener that has its TLS mode.
+func (c *conversion) withLogins(row migrate.Mapping) migrate.Mapping {
+	networks := c.plaintextLoginNetworks()
+	backends := c.listenerLogins(row.Get("tls") != nil || networks != nil)
+	row = row.With("logins", backends)
+	switch {
+	case backends == nil || networks == nil || row.Get("tls") == "implicit":
+		return row
+	case slices.Contains(networks, "*"):
+		return c.result.WithPlaintextLogins(row, c.result.Everyone(), c.Path)
+	}
+	return c.result.WithPlaintextLogins(row, c.result.Net("auth_hosts", networks), c.Path)
+}
+
+// listenerLogins returns the names of the authentication backends for a listener. It gets none unless it can accept
+// passwords, with or without TLS.
+func (c *conversion) listenerLogins(acceptsPasswords bool) (names []string) {
 	o, set := settings.Get(c.file.Main, "auth_advertise_hosts")
 	switch {
 	case len(c.result.Logins) == 0 || set && o.Value == "":
 		return nil
-	case !hasTLS:
+	case !acceptsPasswords:
 		c.note(o, migrate.Stricter, "SMTP AUTH requires TLS, so users cannot authenticate on a listener that has no certificate")
 		return nil
 	case set && !strings.Contains(o.Value, "*") || strings.Contains(o.Value, "!*") || strings.HasPrefix(o.Value, "!"):

@@ -148,8 +148,9 @@ func (c *conversion) configureListener(row migrate.Mapping, p *parameters) migra
 	case isEnabled(p, "smtpd_use_tls"):
 		tls = "offer"
 	}
+	requiresTLS := tls == "require" || tls == "implicit"
 	if tls != "" && c.result.Sections.Get("tls") == nil {
-		c.note(p, "smtpd_tls_security_level", migrate.Stricter, "no certificate is configured (smtpd_tls_cert_file), so this listener offers neither TLS nor SMTP AUTH")
+		c.note(p, "smtpd_tls_security_level", migrate.Stricter, "no certificate is configured (smtpd_tls_cert_file), so this listener does not offer TLS")
 		tls = ""
 	}
 	for _, name := range []string{"smtpd_tls_security_level", "smtpd_tls_wrappermode", "smtpd_use_tls", "smtpd_enforce_tls"} {
@@ -157,15 +158,7 @@ func (c *conversion) configureListener(row migrate.Mapping, p *parameters) migra
 	}
 	row = row.With("tls", tls)
 	if isEnabled(p, "smtpd_sasl_auth_enable") {
-		switch login := c.addLoginBackend(p); {
-		case tls == "":
-			c.note(p, "smtpd_sasl_auth_enable", migrate.Stricter, "SMTP AUTH requires TLS; users cannot authenticate on this listener until you configure a certificate and set listeners[].tls")
-		case login != "":
-			row = row.With("logins", []string{login})
-			if tls == "offer" && !isEnabled(p, "smtpd_tls_auth_only") {
-				c.note(p, "smtpd_sasl_auth_enable", migrate.Stricter, "converted to listeners[].logins, which requires TLS; clients cannot authenticate over plaintext connections")
-			}
-		}
+		row = c.withLogins(row, p, requiresTLS)
 	}
 	c.note(p, "smtpd_sasl_auth_enable", migrate.Converted, "listeners[].logins")
 	row = c.withExtensions(row, p)
@@ -178,6 +171,31 @@ func (c *conversion) configureListener(row migrate.Mapping, p *parameters) migra
 		}
 	}
 	return c.withSubmission(c.withClientSettings(row, p), p)
+}
+
+// withLogins adds a service's authentication backend to row, and allows logins without TLS if the service accepts
+// PLAIN from all clients that way.
+func (c *conversion) withLogins(row migrate.Mapping, p *parameters, requiresTLS bool) migrate.Mapping {
+	const enable = "smtpd_sasl_auth_enable"
+	login := c.addLoginBackend(p)
+	if login == "" {
+		return row
+	}
+	withoutTLS := !requiresTLS && strings.EqualFold(p.value("smtpd_tls_auth_only"), "no")
+	restricted := p.value("smtpd_sasl_exceptions_networks") != "" || p.value("smtpd_discard_ehlo_keyword_address_maps") != "" ||
+		slices.Contains(words(strings.ToUpper(p.value("smtpd_discard_ehlo_keywords"))), "AUTH") ||
+		slices.ContainsFunc(words(p.value("smtpd_sasl_security_options")), func(option string) bool { return option != "noanonymous" })
+	switch {
+	case withoutTLS && !restricted:
+		c.note(p, "smtpd_tls_auth_only", migrate.Converted, "listeners[].plaintext_logins")
+		return c.result.WithPlaintextLogins(row.With("logins", []string{login}), c.result.Everyone(), c.Main)
+	case row.Get("tls") == nil:
+		c.note(p, enable, migrate.Stricter, "SMTP AUTH requires TLS; users cannot authenticate on this listener until you configure a certificate and set listeners[].tls")
+		return row
+	case withoutTLS:
+		c.note(p, enable, migrate.Stricter, "Postfix allows some logins without TLS, but its restrictions are not converted; clients need TLS unless listeners[].plaintext_logins names their network")
+	}
+	return row.With("logins", []string{login})
 }
 
 // withExtensions adds the ESMTP extensions that a service withholds to row.
@@ -201,7 +219,7 @@ func (c *conversion) withExtensions(row migrate.Mapping, p *parameters) migrate.
 	return row.With("extensions", extensions)
 }
 
-// withClientSettings adds the settings for load balancers and for clients that end lines with a bare LF.
+// withClientSettings adds the settings for load balancers, reverse DNS and clients that end lines with a bare LF.
 func (c *conversion) withClientSettings(row migrate.Mapping, p *parameters) migrate.Mapping {
 	for _, name := range []string{"smtpd_upstream_proxy_protocol", "postscreen_upstream_proxy_protocol"} {
 		if screened := p.value("#screen") != ""; p.value(name) == "haproxy" && screened == strings.HasPrefix(name, "postscreen") {
@@ -209,6 +227,10 @@ func (c *conversion) withClientSettings(row migrate.Mapping, p *parameters) migr
 			c.note(p, name, migrate.MorePermissive, "listeners[].proxy needs the addresses of the load balancers, which Postfix does not; nets.balancers has all private networks, so replace them with those addresses")
 		}
 	}
+	if p.value("smtpd_peername_lookup") == "no" {
+		row = append(row, migrate.Key{Name: "reverse_dns", Value: false})
+	}
+	c.note(p, "smtpd_peername_lookup", migrate.Converted, "listeners[].reverse_dns")
 	const forbid = "smtpd_forbid_bare_newline"
 	if _, set := p.find(forbid + "_exclusions"); set && p.value(forbid+"_exclusions") != p.value("mynetworks") {
 		c.note(p, forbid+"_exclusions", migrate.Stricter, "listeners[].bare_lf allows bare line feeds from the clients in mynetworks instead")

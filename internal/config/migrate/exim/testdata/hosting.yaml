@@ -24,9 +24,21 @@ lookups:
 logins:
   - {name: staff, password: lookups.passwd.get(login)}
 listeners:
-  - {name: port25, address: ":25", tls: offer, bare_lf: everyone, logins: [staff], submission: {from: relay_from, headers_remove: [Sender]}}
+  - name: port25
+    address: ":25"
+    tls: offer
+    bare_lf: everyone
+    logins: [staff]
+    plaintext_logins: everyone
+    submission: {from: relay_from, headers_remove: [Sender]}
   - {name: port465, address: ":465", tls: implicit, bare_lf: everyone, logins: [staff], submission: {from: relay_from, headers_remove: [Sender]}}
-  - {name: port587, address: ":587", tls: offer, bare_lf: everyone, logins: [staff], submission: {from: relay_from, headers_remove: [Sender]}}
+  - name: port587
+    address: ":587"
+    tls: offer
+    bare_lf: everyone
+    logins: [staff]
+    plaintext_logins: everyone
+    submission: {from: relay_from, headers_remove: [Sender]}
 policy:
   connect:
     - {name: drop 28, if: client.ip in nets.hosts, do: reject, reply: 550 5.7.1 Too many of you}
