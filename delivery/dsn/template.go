@@ -63,7 +63,7 @@ func (t *Templates) loadDir(dir fs.FS) error {
 	}
 	var errs []error
 	for _, language := range languages {
-		if !language.IsDir() {
+		if info, err := fs.Stat(dir, language.Name()); err != nil || !info.IsDir() { // Stat follows a link
 			continue
 		}
 		name := strings.ToLower(language.Name())

@@ -54,7 +54,7 @@ func (f *File) Needs() []Need {
 }
 
 // Files returns the regular files that exist for n: the file itself, or those in the directory that match the
-// pattern. Symbolic links to files are followed.
+// pattern. Symbolic links to files and to the languages of dsn.templates are followed.
 func (n Need) Files() ([]string, error) {
 	var names []string
 	var err error
@@ -67,8 +67,11 @@ func (n Need) Files() ([]string, error) {
 			names, err = fs.Glob(dir, n.Pattern)
 		}
 	default:
-		err = fs.WalkDir(dir, ".", func(name string, _ fs.DirEntry, err error) error {
+		err = fs.WalkDir(dir, ".", func(name string, entry fs.DirEntry, err error) error {
 			names = append(names, name)
+			if err == nil && n.Key == "dsn.templates" && entry.Type() == fs.ModeSymlink {
+				names = append(names, linkedTemplates(dir, name)...)
+			}
 			return err
 		})
 	}
@@ -86,6 +89,16 @@ func (n Need) Files() ([]string, error) {
 		}
 	}
 	return files, nil
+}
+
+// linkedTemplates returns the DSN templates behind a link to a language's directory. It returns no other files,
+// because a link can lead to the node's keys or form a cycle.
+func linkedTemplates(dir fs.FS, link string) []string {
+	if strings.Contains(link, "/") {
+		return nil
+	}
+	names, _ := fs.Glob(dir, globEscaper.Replace(link)+"/*.txt") // the pattern is valid
+	return names
 }
 
 // BaseDir returns the directory at which the relative paths start that the expression at a key path returns.
