@@ -69,7 +69,7 @@ func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (r CheckResult,
 		*count += len(lines)
 	}
 	found := dryRun(f)
-	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, rules.Encodings(f), rules.Exposed(f), rules.Aliases(f), rules.Included(f), rules.Dead(f), rules.Unfit(f), rules.Unread(f), rules.Imported(f), rules.FIPSWarnings(f))...)
+	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, rules.Encodings(f), passwordWarnings(f), rules.Exposed(f), rules.Aliases(f), rules.Included(f), rules.Dead(f), rules.Unfit(f), rules.Unread(f), rules.Imported(f), rules.FIPSWarnings(f))...)
 	switch {
 	case o.NoSecrets:
 	case os.Geteuid() == 0:

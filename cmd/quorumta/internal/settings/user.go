@@ -16,6 +16,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config/lookups"
+	"quorumta/internal/config/value"
 	"quorumta/internal/policy/table"
 	"quorumta/internal/security/login/hash"
 	"quorumta/mail"
@@ -99,6 +100,9 @@ func (c newPassword) obtain(ctx context.Context, s console.Streams, user string)
 		return "", console.UsageError{Text: "the password is empty; enter one, or use --password-file or --generate"}
 	case !utf8.ValidString(password) || strings.ContainsFunc(password, unicode.IsControl):
 		return "", console.UsageError{Text: "the password must be UTF-8 text without control characters"}
+	}
+	if warning := value.PasswordWarning(password); warning != "" {
+		fmt.Fprintln(s.Err, "warning:", warning)
 	}
 	return password, nil
 }
