@@ -33,12 +33,13 @@ type Command struct {
 	Submission            bool     `help:"Accept mail from authenticated users on port 587, over TLS. Add the users with \"quorumta user add\"."`
 	DKIM                  []string `help:"Create a DKIM key for this domain, sign its mail, and print the DNS record to publish. Can be repeated." name:"dkim" placeholder:"DOMAIN"`
 	Web                   bool     `help:"Enable the web UI on port 8443. Log in with the link that \"quorumta web\" prints."`
-	Trust                 []string `help:"Allow clients in this network to relay, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
+	Trust                 []string `help:"Allow clients in this network to relay, and repair their mail, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
 	Domain                string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
 	Postmaster            string   `help:"Forward mail for local accounts, such as cron output for root, to this address. Default: a standalone node installed from the package delivers this mail to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
 	Signed                bool     `help:"Obtain the SMTP server's TLS certificate from Let's Encrypt, and accept their terms of service. Port 80 must be reachable at each node's host name. With --join: add this node's host name to that certificate." name:"letsencrypt"`
-	TLSCert               string   `help:"Copy this certificate chain to mx.pem, for the SMTP server. To renew it, replace the copy. Default: a generated certificate that clients do not trust." name:"tls-cert" placeholder:"FILE"`
+	TLSCert               string   `help:"Copy this certificate chain to mx.pem, for the SMTP server. To renew it, replace the copy. Default: a self-signed certificate." name:"tls-cert" placeholder:"FILE"`
 	TLSKey                string   `help:"With --tls-cert: private key of the certificate. It is copied to mx.key." name:"tls-key" placeholder:"FILE"`
+	TLSName               []string `help:"Add this host name or IP address, such as that of a load balancer, to the self-signed certificate. Can be repeated." name:"tls-name" placeholder:"NAME"`
 	Force                 bool     `help:"Allow an even number of nodes. An odd number is recommended: for example, a cluster of four nodes survives only one node failure, the same as a cluster of three."`
 	Joining
 	Restoring
@@ -124,6 +125,8 @@ func (c *Command) checkCombinations() error {
 		text = "--submission, --dkim and --web cannot be combined with --join, because a joining node copies the cluster's listeners and keys"
 	case (c.TLSCert == "") != (c.TLSKey == ""):
 		text = "--tls-cert and --tls-key must be used together"
+	case len(c.TLSName) > 0 && (c.TLSCert != "" || c.Signed):
+		text = "--tls-name applies to the self-signed certificate, so it cannot be combined with --tls-cert or --letsencrypt"
 	case c.TLSCert != "" && c.Signed:
 		text = "--tls-cert and --letsencrypt both supply the SMTP server's certificate; use one of them"
 	default:

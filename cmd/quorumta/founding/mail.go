@@ -32,7 +32,13 @@ func (c *Command) plan(ctx context.Context, s console.Streams) (p setup.Plan, er
 		return p, err
 	}
 	p.Login, err = c.smarthostLogin(ctx, s)
-	return p, err
+	if err != nil || p.Login == nil {
+		return p, err
+	}
+	if warning := value.PasswordWarning(console.FirstLine(p.Login.Password)); warning != "" {
+		fmt.Fprintln(s.Err, "warning:", warning)
+	}
+	return p, nil
 }
 
 // bracketedHost matches Postfix's notation for a host whose MX records are not looked up.
@@ -96,11 +102,11 @@ func (c *Command) signingKeys(now time.Time) (keys []setup.SigningKey, err error
 	return keys, nil
 }
 
-// mailCertificate reads the files of --tls-cert and --tls-key. It returns nil if they are not given, and warns about
-// each of the host names that the certificate does not cover.
+// mailCertificate reads the files of --tls-cert and --tls-key, and warns about each of the host names that the
+// certificate does not cover. Without them, it returns the result of selfSignedCertificate.
 func (c *Command) mailCertificate(w io.Writer, hostnames ...string) (*setup.MailCertificate, error) {
 	if c.TLSCert == "" {
-		return nil, nil
+		return c.selfSignedCertificate()
 	}
 	pair, err := textfile.KeyPair(c.TLSCert, c.TLSKey)
 	if err != nil {

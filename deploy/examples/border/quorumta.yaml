@@ -11,8 +11,9 @@ cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem,
 hostname: gate.orchard.example
 postmaster: cellar@orchard.example
 tls: {cert: n1/mx.pem, key: n1/mx.key}
-listeners: [{name: mx, address: ":25", tls: offer}]
-nets: {inside: [10.0.0.0/8, 127.0.0.0/8, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16, "::1", "fc00::/7", "fe80::/10"]}
+# Mail from devices is repaired. List the servers that forward internet mail in nets.forwarders.
+listeners: [{name: mx, address: ":25", tls: offer, bare_lf: inside, submission: {from: inside}, strict: forwarders}]
+nets: {forwarders: [10.0.0.25], inside: [10.0.0.0/8, 127.0.0.0/8, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16, "::1", "fc00::/7", "fe80::/10"]}
 lookups:
   - {name: domains, file: domains}
   - {name: people, file: people}

@@ -23,8 +23,8 @@ lists: {senders: "${env.RELAY_SENDERS}"}
 lookups: [{name: apps, pairs: "${env.RELAY_LOGINS:-}"}]
 logins: [{name: apps, password: lookups.apps.get(login), plain: true}]
 listeners:
-  - {name: inside, address: ":25", submission: {hide_client: true, headers_remove: [Received, Bcc, Resent-Bcc, X-Originating-IP]}}
-  - {name: logins, address: ":587", tls: require, logins: [apps], submission: {hide_client: true, headers_remove: [Received, Bcc, Resent-Bcc, X-Originating-IP]}}
+  - {name: inside, address: ":25", bare_lf: apps, submission: {from: apps, hide_client: true, headers_remove: [Received, Bcc, Resent-Bcc, X-Originating-IP]}}
+  - {name: logins, address: ":587", tls: require, logins: [apps], bare_lf: apps, submission: {hide_client: true, headers_remove: [Received, Bcc, Resent-Bcc, X-Originating-IP]}}
 limits: {message: "${env.RELAY_SIZE:-20MB}"}
 policy:
   rcpt:

@@ -18,12 +18,13 @@ keep: {history: 35d}                 # long enough for "quorumta clients" to see
 
 # The bindings of the receive connectors.
 listeners:
-  - {name: anonymous, address: ":25", tls: offer}
-  - {name: client, address: ":587", tls: require, logins: [ad], submission: {}}
+  - {name: anonymous, address: ":25", tls: offer, bare_lf: internal, submission: {from: internal}, strict: forwarders}
+  - {name: client, address: ":587", tls: require, logins: [ad], bare_lf: internal, submission: {}, strict: forwarders}
 # Their remote IP ranges.
 nets:
   internal: [10.0.0.0/8]             # may send to the accepted domains
   relay: [10.20.0.0/24]              # may send anywhere
+  forwarders: [10.0.0.25]            # servers that forward internet mail, which must not be repaired
 lists: {accepted_domains: [corp.example]}
 # Their permissions.
 policy:

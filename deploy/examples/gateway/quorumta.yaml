@@ -10,13 +10,14 @@ user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}
 hostname: lock.canal.example
 postmaster: harbour@canal.example
-nets: {servers: {file: servers}}
+nets: {servers: {file: servers}, forwarders: [10.8.0.25]}
 lists: {ours: {file: ours}}
 lookups:
   - {name: clients, file: clients, form: nets}
   - {name: senders, file: senders, form: patterns}
   - {name: routes, file: routes}
-listeners: [{name: mx, address: ":25", bare_lf: servers, extensions: {DSN: servers}}]
+# Mail from devices is repaired. List the servers that forward internet mail in nets.forwarders.
+listeners: [{name: mx, address: ":25", bare_lf: servers, submission: {from: servers}, strict: forwarders, extensions: {DSN: servers}}]
 rates:
   - {name: strangers, if: '!(client.ip in nets.servers)', per: client.ip, connections: 30/1m, messages: 60/1m}
 filters:

@@ -11,7 +11,7 @@ cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem,
 hostname: loom4.mill.example
 postmaster: admins@mill.example
 nets: {host: [127.0.0.0/8, "::1"]}
-listeners: [{name: host, address: "127.0.0.1:25", submission: {headers_remove: [Bcc, Resent-Bcc, X-PHP-*]}}]
+listeners: [{name: host, address: "127.0.0.1:25", bare_lf: host, submission: {from: host, headers_remove: [Bcc, Resent-Bcc, X-PHP-*]}}]
 limits: {message: 20MB}                 # the smarthosts' size limit
 lookups: [{name: senders, file: senders}]
 policy: {rcpt: [{name: host, if: client.ip in nets.host, do: accept}]}

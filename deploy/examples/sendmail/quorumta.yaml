@@ -9,8 +9,10 @@ user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}
 hostname: hub.quay.example
 postmaster: noc@quay.example
-listeners: [{name: mx, address: ":25"}]
-nets: {inside: [10.0.0.0/8, 127.0.0.0/8, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16, "::1", "fc00::/7", "fe80::/10"]}
+# Mail from nets.devices is repaired. List the networks that "access" lets relay there, except
+# servers that forward internet mail.
+listeners: [{name: mx, address: ":25", bare_lf: devices, submission: {from: devices}}]
+nets: {devices: [10.30.0.0/16], inside: [10.0.0.0/8, 127.0.0.0/8, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16, "::1", "fc00::/7", "fe80::/10"]}
 lists: {local: {file: local-host-names}}
 lookups:
   - {name: relayed, file: relay-domains, subdomains: true}
@@ -27,7 +29,8 @@ policy:
   rcpt:
     - {name: sender, verdict: lookups.senders.find(sender)}
     - {name: recipient, if: 'lookups.recipients.find(rcpt) != "RELAY"', verdict: lookups.recipients.find(rcpt)}
-    - {name: client, verdict: 'lookups.clients.find([client.ip, client.name])'}     # RELAY accepts and skips later rules
+    # RELAY accepts and skips later rules. A client whose address is listed does not wait for reverse DNS.
+    - {name: client, verdict: 'client.ip in lookups.clients ? lookups.clients.find(client.ip) : lookups.clients.find(client.name)'}
     - {name: relaying, if: '!(rcpt.domain in lists.local || rcpt.domain in lookups.relayed || lookups.recipients.find(rcpt) == "RELAY")', do: reject}
     - {name: sender_domain, if: 'lookups.senders.find(sender) != "OK" && !dns.takes_mail(sender.domain)', do: reject, reply: "553 5.1.8 Sender domain ${sender.domain} does not accept mail"}
     - {name: unknown, verdict: rcpt.refusal}

@@ -102,7 +102,10 @@ func (p Plan) verifyNode(path string, n Node, hostname string) (ca []byte, err e
 			trusted = append(trusted, netip.Prefix(prefix))
 		}
 	}
-	d.compare("nets.trusted", formatNetworks(trusted), formatNetworks(p.Trust))
+	loopbackRelays := slices.ContainsFunc(f.Policy.RCPT, func(r config.Rule) bool { return r.Name == "loopback" })
+	if !loopbackRelays || formatNetworks(trusted) != formatNetworks(withLoopback(p.Trust)) {
+		d.compare("nets.trusted", formatNetworks(trusted), formatNetworks(p.Trust))
+	}
 	p.compareSmarthost(&d, f)
 	p.compareFeatures(&d, f)
 	return ca, d.err(path)
@@ -127,7 +130,15 @@ func (p Plan) compareFeatures(d *differences, f *config.File) {
 
 // compareCertificate records a difference if a certificate was requested and f has another.
 func (d *differences) compareCertificate(f *config.File, requested *MailCertificate) {
-	if chain, _ := os.ReadFile(f.TLS.Cert); requested != nil && !bytes.Equal(chain, requested.Chain) {
+	if requested == nil {
+		return
+	}
+	for _, name := range requested.Names {
+		if pair, err := textfile.KeyPair(f.TLS.Cert, f.TLS.Key); err != nil || pair.Leaf.VerifyHostname(name) != nil {
+			*d = append(*d, fmt.Errorf("  tls.cert is not valid for %s", name))
+		}
+	}
+	if chain, _ := os.ReadFile(f.TLS.Cert); requested.Chain != nil && !bytes.Equal(chain, requested.Chain) {
 		*d = append(*d, errors.New("  tls.cert is not the requested certificate"))
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"quorumta/cluster/control"
 	"quorumta/internal/system/atomicfile"
 	"quorumta/node/keys/authority"
 )
@@ -22,7 +21,11 @@ const (
 )
 
 // MailCertificate is a certificate chain for the SMTP listeners and its key, in PEM.
-type MailCertificate struct{ Chain, Key []byte }
+type MailCertificate struct {
+	Chain, Key []byte
+	// Names lists further host names and addresses for the certificate that is generated if Chain is nil.
+	Names []string
+}
 
 // NewMailCertificate encodes a key pair. The chain never contains the key, even if both came from one file.
 func NewMailCertificate(pair tls.Certificate) (*MailCertificate, error) {
@@ -37,17 +40,19 @@ func NewMailCertificate(pair tls.Certificate) (*MailCertificate, error) {
 	return c, nil
 }
 
-// write writes mx.pem and mx.key. If c is nil, it generates them with their own single-use issuer, so that the
-// public-facing key grants no access to the cluster.
-func (c *MailCertificate) write(dir, hostname, host string, now time.Time) error {
+// write writes mx.pem and mx.key. If c is nil or has no chain, it generates a self-signed certificate.
+func (c *MailCertificate) write(dir, hostname, host string, now time.Time) (err error) {
+	var own MailCertificate
 	if c != nil {
-		return errors.Join(os.WriteFile(filepath.Join(dir, "mx.pem"), c.Chain, 0o644), atomicfile.Replace(filepath.Join(dir, "mx.key"), c.Key))
+		own = *c
 	}
-	outside, err := authority.New(now)
-	if err != nil {
-		return err
+	if own.Chain == nil {
+		own.Chain, own.Key, err = authority.NewMailCertificate(append([]string{hostname, host}, own.Names...), now)
+		if err != nil {
+			return err
+		}
 	}
-	return outside.Issue(dir, control.Certificate{Name: "mx"}, []string{hostname, host}, now)
+	return errors.Join(os.WriteFile(filepath.Join(dir, "mx.pem"), own.Chain, 0o644), atomicfile.Replace(filepath.Join(dir, "mx.key"), own.Key))
 }
 
 // SecretFiles returns the content of the files that the cluster-wide settings refer to, by their relative paths.

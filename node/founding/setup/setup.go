@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"text/template"
 	"time"
@@ -184,13 +185,30 @@ func (p Plan) writeConfig(n Node, path string) error {
 	if loopback {
 		relaying = append(relaying, "loopback")
 	}
-	if !loopback || len(p.Trust) > 0 {
+	usesTrusted := !loopback || len(p.Trust) > 0
+	if usesTrusted {
 		relaying = append(relaying, "trusted")
+	}
+	trusted := p.Trust
+	if loopback && usesTrusted {
+		trusted = withLoopback(trusted)
 	}
 	return render(path, "quorumta.yaml.tmpl", map[string]any{
 		"Head": page, "Plan": p, "Loopback": loopback, "SMTP": n.listenAddress(n.SMTP), "Submission": n.listenAddress(submission),
-		"Relaying": relaying, "Lookups": p.lookups(p.Mailboxes),
+		"Relaying": relaying, "Lookups": p.lookups(p.Mailboxes), "Trusted": trusted, "Repairs": usesTrusted,
 	})
+}
+
+// withLoopback returns networks with the loopback networks added. A listener repairs the mail of one named network,
+// so nets.trusted must contain all clients that may relay.
+func withLoopback(networks []netip.Prefix) []netip.Prefix {
+	all := slices.Clone(networks)
+	for _, text := range []string{"127.0.0.0/8", "::1/128"} {
+		if prefix := netip.MustParsePrefix(text); !slices.Contains(all, prefix) {
+			all = append(all, prefix)
+		}
+	}
+	return all
 }
 
 // submissionPort is the port for authenticated clients (RFC 6409).

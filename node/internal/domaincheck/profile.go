@@ -113,7 +113,7 @@ func mxListeners(all []Listener) []Listener {
 		case s.Local() || s.TLSMode() == "implicit":
 		case strings.HasSuffix(s.Address, ":25"):
 			standard = append(standard, l)
-		case len(s.Logins) == 0 && s.Submission == nil && !strings.HasSuffix(s.Address, ":587"):
+		case len(s.Logins) == 0 && (s.Submission == nil || s.Submission.From != "") && !strings.HasSuffix(s.Address, ":587"):
 			forwarded = append(forwarded, l)
 		}
 	}

@@ -132,6 +132,12 @@ func (a *Authority) Sign(key crypto.PublicKey, subject control.Certificate, host
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
+	addHosts(t, hosts)
+	return a.sign(t, key)
+}
+
+// addHosts makes the template t valid for hosts, which are names or addresses.
+func addHosts(t *x509.Certificate, hosts []string) {
 	for _, h := range hosts {
 		if ip, err := netip.ParseAddr(h); err == nil {
 			t.IPAddresses = append(t.IPAddresses, ip.AsSlice())
@@ -139,7 +145,6 @@ func (a *Authority) Sign(key crypto.PublicKey, subject control.Certificate, host
 			t.DNSNames = append(t.DNSNames, h)
 		}
 	}
-	return a.sign(t, key)
 }
 
 // SignPerson issues a client-only certificate for an administrator, in PEM.

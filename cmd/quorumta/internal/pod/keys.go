@@ -75,17 +75,16 @@ func generateKeys(ca *authority.Authority, cluster, node string, f *config.File)
 		hostname = node + "." + domain
 	}
 	first := setup.FirstStart{Cluster: cluster, Node: node, Incarnations: map[string]string{node: setup.NewIncarnation()}}
-	mailCA, err := authority.New(time.Now()) // the key that clients see must grant no access to the cluster
+	mailCert, mailKey, err := authority.NewMailCertificate([]string{hostname, host}, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	k := keys{caFile: ca.PEM()}
+	k := keys{caFile: ca.PEM(), mailCertFile: mailCert, mailKeyFile: mailKey}
 	var keyErr, firstErr error
 	k[caKeyFile], keyErr = ca.KeyPEM()
 	k[setup.FirstStartFile], firstErr = json.Marshal(first)
 	return k, errors.Join(keyErr, firstErr,
-		k.issue(ca, control.Certificate{Name: node, Incarnation: first.Incarnations[node]}, node, host, hostname),
-		k.issue(mailCA, control.Certificate{Name: "mx"}, hostname, host))
+		k.issue(ca, control.Certificate{Name: node, Incarnation: first.Incarnations[node]}, node, host, hostname))
 }
 
 // issue adds a new key and its certificate to k.

@@ -1,0 +1,45 @@
+package authority
+
+import (
+	"crypto/rand"
+	"crypto/x509"
+	"fmt"
+	"time"
+
+	"quorumta/cluster/control"
+)
+
+// maxCommonName is the maximum length of a common name (RFC 5280, appendix A.1).
+const maxCommonName = 64
+
+// NewMailCertificate returns a self-signed certificate for a node's listeners and its key, in PEM. hosts holds the
+// node's host name, followed by other names or addresses.
+//
+// The key grants no access to the cluster. The certificate is not a CA, so a client that trusts it trusts no other
+// name. It has no key usage extension, because older versions of OpenSSL do not consider a certificate self-signed
+// if that extension forbids signing certificates.
+func NewMailCertificate(hosts []string, now time.Time) (cert, key []byte, err error) {
+	private, err := NewKey()
+	if err != nil {
+		return nil, nil, err
+	}
+	t := &x509.Certificate{
+		SerialNumber:          randomSerial(),
+		Subject:               control.Certificate{Name: "mx"}.Subject(),
+		NotBefore:             now.Add(-control.Backdating),
+		NotAfter:              now.Add(certificateLifetime),
+		BasicConstraintsValid: true,
+		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	}
+	if len(hosts[0]) <= maxCommonName {
+		t.Subject.CommonName = hosts[0]
+	}
+	t.Subject.SerialNumber = t.SerialNumber.Text(16) // clients find a trusted certificate by its subject, and nodes may share a name
+	addHosts(t, hosts)
+	der, err := x509.CreateCertificate(rand.Reader, t, t, &private.PublicKey, private)
+	if err != nil {
+		return nil, nil, fmt.Errorf("cannot create the certificate of %s: %w", hosts[0], err)
+	}
+	key, err = KeyPEM(private)
+	return encodePEM("CERTIFICATE", der), key, err
+}
