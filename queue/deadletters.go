@@ -51,6 +51,7 @@ func (q *Queue) newLeaderTask() func(context.Context, *Leader) {
 	return func(ctx context.Context, l *Leader) {
 		var sweeping sync.WaitGroup
 		sweeping.Go(func() { sweeper.Run(ctx, l) })
+		sweeping.Go(func() { q.archiveTotalsLoop(ctx, l.Shard()) })
 		l.Run(ctx)
 		sweeping.Wait()
 	}

@@ -314,6 +314,10 @@ func estimateSize(g event.Group) int {
 			}
 		case *event.Noted:
 			n += len(ev.Value)
+		case *event.TotalsCopied:
+			for i := range ev.Rows {
+				n += 64 + len(ev.Rows[i].Application)
+			}
 		case *event.Audited:
 			for i := range ev.Records {
 				n += 64 + len(ev.Records[i].Data)

@@ -31,6 +31,7 @@ func Decode(b []byte) (Entry, error) {
 func describeEntry(f *codec.Fields, e *Entry) {
 	f.Uint64(1, &e.Term)
 	codec.List(f, 2, &e.Groups, describeGroup)
+	f.Time(3, &e.Wall)
 }
 
 // describeGroup encodes or decodes the fields of a Group.

@@ -389,7 +389,7 @@ func TestKindsRequireTheirFormatVersion(t *testing.T) {
 			want = 9
 		case KindAudited:
 			want = 11
-		case KindRequeued, KindBounceEnded, KindDismissed:
+		case KindRequeued, KindBounceEnded, KindDismissed, KindTotalsCopied, KindTotalsArchived:
 			want = 12
 		}
 		if k.Level() != want || want > Newest {

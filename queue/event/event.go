@@ -48,6 +48,8 @@ const (
 	KindRequeued          Kind = 31
 	KindBounceEnded       Kind = 32
 	KindDismissed         Kind = 33
+	KindTotalsCopied      Kind = 34
+	KindTotalsArchived    Kind = 35
 )
 
 // Event is a pointer to one of this package's event structs, such as *Accepted or *Claimed.
@@ -64,6 +66,9 @@ type Entry struct {
 	Term uint64
 	// Groups are applied or rejected independently.
 	Groups []Group
+	// Wall is the leader's wall-clock time, for the daily totals. Unlike the timestamps of groups, it goes back when
+	// a clock is corrected. (Level 12.)
+	Wall time.Time
 }
 
 // Group is a list of events about one message, plus the DSNs that they cause. It is applied or rejected

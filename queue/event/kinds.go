@@ -41,6 +41,8 @@ var kinds = [...]struct {
 	KindRequeued:          {"resent", func() Event { return new(Requeued) }},
 	KindBounceEnded:       {"bounce_ended", func() Event { return new(BounceEnded) }},
 	KindDismissed:         {"dismissed", func() Event { return new(Dismissed) }},
+	KindTotalsCopied:      {"totals_copied", func() Event { return new(TotalsCopied) }},
+	KindTotalsArchived:    {"totals_archived", func() Event { return new(TotalsArchived) }},
 }
 
 // String returns the kind's name as operators see it, such as "accepted" or "in_doubt".
@@ -63,7 +65,7 @@ func (k Kind) String() string {
 //   - 10 adds no events. A failed leader is replaced before its lease has ended (PROTOCOL 26).
 //   - 11 adds assigned applications, budgets for shared entries and idempotency keys, the DKIM signatures of a
 //     delivery, encrypted content, and the numbered audit log.
-//   - 12 adds dead letters, and records bounces and resends in the history of the original message.
+//   - 12 adds dead letters and daily totals, and records bounces and resends in the history of the original message.
 const Newest = 12
 
 // ApplicationsVersion is the first format version that stores Accepted.Assigned, Application.Budgeted,

@@ -21,6 +21,15 @@ func (a *Accepted) Owner() mail.Application {
 	return a.Client.Owner()
 }
 
+// Originator returns the application under which statistics count the message. A DSN belongs to the application that
+// it informs, but it is the relay that sends it.
+func (a *Accepted) Originator() mail.Application {
+	if a.Cause != "" {
+		return mail.RelayApplication()
+	}
+	return a.Owner()
+}
+
 // Owner returns the application of an SMTP client whose mail no rule has named.
 func (c *Client) Owner() mail.Application {
 	switch {

@@ -124,6 +124,9 @@ func (l *Leader) commit(groups []batch.Waiting) {
 	entry := event.Entry{Term: l.term, Groups: make([]event.Group, len(groups))}
 	stamp, timeline := l.stamp()
 	at := timeline.Wall(stamp)
+	if l.opt.Level() >= event.TotalsVersion {
+		entry.Wall = at
+	}
 	for i, w := range groups {
 		entry.Groups[i] = timeline.Group(w.Group, stamp, l.releaseTime(w.Group, at, timeline))
 		l.retried.recordProposal(w.Group, l.opt.Clock.Now())

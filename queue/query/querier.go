@@ -88,6 +88,7 @@ func (a *Asker) Handlers() map[string]call.Handler {
 	addLeaderQuery(handlers, callShow, leaderOnly(a, a.serveShow), a.serveShow)
 	addLeaderQuery(handlers, callAppEvents, leaderOnly(a, a.serveAppEvents), a.serveAppEvents)
 	addLeaderQuery(handlers, callRetained, leaderOnly(a, a.serveRetained), a.serveRetained)
+	addLeaderQuery(handlers, callTotals, leaderOnly(a, a.serveTotals), a.serveTotals)
 	addLeaderQuery(handlers, callBacklog, a.serveBacklog, a.serveBacklog)
 	addLeaderQuery(handlers, callOutcomes, a.serveOutcomes, a.serveOutcomes)
 	return handlers

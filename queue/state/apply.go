@@ -49,12 +49,16 @@ func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) [
 	if row, ok := r.Get(f.key.Shard()); ok {
 		mustRead(f.key.Shard(), codec.Get(&f.in, row, &f.shard, describeShard))
 	}
+	f.wall = e.Wall
+	f.totals = openTotals{}
+	previous := f.shard.last
 	results := make([]Result, len(e.Groups))
 	for i := range e.Groups {
 		f.out.Clear()
 		results[i] = f.applyGroup(&e.Groups[i])
 	}
 	if slices.Contains(results, Applied) {
+		f.finishTotals(previous)
 		w.Set(f.key.Shard(), codec.Put(&f.out, &f.shard, describeShard))
 	}
 	// Do not retain large values until the next entry.
@@ -71,6 +75,9 @@ type applier struct {
 	appEventPosition
 	// shard is written back once, after the last group.
 	shard shard
+	// wall is the entry's wall-clock time, or zero before format version 12.
+	wall   time.Time
+	totals openTotals
 	// The remaining fields are reusable scratch space for keys, encoding and decoding.
 	key     keys.Buffer
 	in, out codec.Fields
@@ -156,6 +163,14 @@ func (ap *applier) dispatch(g event.Group, at time.Time) Result {
 	case *event.Audited:
 		if single {
 			return ap.applyAudited(e, at)
+		}
+	case *event.TotalsCopied:
+		if single {
+			return ap.storeCopiedTotals(e)
+		}
+	case *event.TotalsArchived:
+		if single {
+			return ap.markTotalsArchived(e)
 		}
 	case *event.Renewed:
 		if single && g.ID != "" {

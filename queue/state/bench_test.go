@@ -70,7 +70,7 @@ func life(recipients, attempt int) []event.Entry {
 	var entries []event.Entry
 	for i, e := range events {
 		g := event.Group{ID: id, At: epoch.Add(time.Duration(i) * time.Second), Events: []event.Event{e}}
-		entries = append(entries, event.Entry{Term: 1, Groups: []event.Group{g}})
+		entries = append(entries, event.Entry{Term: 1, Wall: g.At, Groups: []event.Group{g}})
 	}
 	return entries
 }

@@ -153,7 +153,9 @@ func (d *draft) withdraw() Result {
 	if d.st.attempts == 0 { // otherwise it may have been delivered, and the archive needs the report
 		d.withdrawn = a.JournalReport
 	}
-	return d.closeAll(Removed)
+	result := d.closeAll(Removed)
+	d.uncountWithdrawn()
+	return result
 }
 
 // First returns the message that was submitted with a deduplication key, or "".

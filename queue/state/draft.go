@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/internal/system/totals"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/event/codec"
@@ -37,6 +38,8 @@ type draft struct {
 	failed []uint32
 	// removed is set if the group removes the message, whose content is then never retained.
 	removed bool
+	// totals is the change to the daily totals.
+	totals totals.Counts
 }
 
 // loadDraft returns a draft of a queued message, or false if the message is not queued.
@@ -92,7 +95,7 @@ func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 	}
 	d.st.roster.Expect(len(a.Envelope.Recipients))
 	for range a.Envelope.Recipients {
-		d.st.roster.Add(Recipient{Due: timeOrDefault(a.Due, at)})
+		d.addRecipient(Recipient{Due: timeOrDefault(a.Due, at)})
 	}
 	d.applyPolicyHolds(a.Treatments)
 	ap.bare = *a
@@ -145,6 +148,7 @@ func (ap *applier) commit(d *draft) {
 	ap.releaseClaims(d, sum)
 	ap.insertClaims(d)
 	ap.indexRecords(d)
+	ap.updateTotals(d)
 	if sum.Open == 0 {
 		ap.closeMessage(d)
 		return

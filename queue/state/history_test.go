@@ -20,6 +20,7 @@ import (
 type step struct {
 	decided, term uint64
 	group         event.Group
+	wall          time.Time
 }
 
 // historian generates random, mostly plausible histories.
@@ -78,7 +79,7 @@ func replay(t *rapid.T, steps []step, rows *recent.Rows) (mapStore, []Result) {
 	var results []Result
 	index := uint64(0)
 	for i := 0; i < len(steps); {
-		entry := event.Entry{Term: steps[i].decided}
+		entry := event.Entry{Term: steps[i].decided, Wall: steps[i].wall}
 		term, limit := steps[i].term, rapid.IntRange(1, 8).Draw(t, "batch")
 		for ; i < len(steps) && len(entry.Groups) < limit; i++ {
 			if steps[i].decided != entry.Term || steps[i].term != term {

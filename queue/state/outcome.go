@@ -141,7 +141,7 @@ func (d *draft) deliver(e *event.Delivered) Result {
 	}
 	claimed := func(r *Recipient) bool { return r.Phase.Open() && number <= r.Attempt }
 	return d.updateRecipients(e.Recipients, claimed, func(r *Recipient) {
-		r.Close(Delivered)
+		d.complete(r, Delivered)
 		r.Note(e.Attempt, event.ErrorNone)
 	})
 }
@@ -162,7 +162,7 @@ func (d *draft) postpone(e *event.Deferred) Result {
 // failRecipients completes an attempt's recipients as Failed or Expired.
 func (d *draft) failRecipients(list []uint32, phase Phase, a event.Attempt, kind event.ErrorKind) Result {
 	return d.updateRecipients(list, inAttempt(a.Number), func(r *Recipient) {
-		r.Close(phase)
+		d.complete(r, phase)
 		r.Note(a, kind)
 	})
 }
@@ -184,10 +184,14 @@ func (d *draft) expand(e *event.Expanded) Result {
 	}
 	r.Expansion = &roster.Expansion{Router: e.Router, Handling: e.Handling}
 	if !e.More {
-		r.Close(Expanded)
+		d.complete(r, Expanded)
+	}
+	if e.Nobody { // nothing replaces the recipient, so it counts as removed
+		d.totals.Accepted++
+		d.totals.Removed++
 	}
 	for _, into := range e.Into {
-		d.st.roster.Add(Recipient{
+		d.addRecipient(Recipient{
 			Recipient: into.Recipient, Due: d.at,
 			Origin: roster.Origin{Parent: e.Recipient + 1, Item: into.Item, Apart: into.Apart},
 		})
@@ -211,7 +215,7 @@ func (d *draft) edit(e *event.Edited) Result {
 		case !r.Phase.Open():
 			return Stale
 		}
-		r.Close(Removed)
+		d.complete(r, Removed)
 	}
 	phase := Pending // replacements inherit Held from the recipient that they replace
 	for i := range e.Add {
@@ -228,9 +232,9 @@ func (d *draft) edit(e *event.Edited) Result {
 				return Stale
 			}
 			phase = r.Phase
-			r.Close(Expanded)
+			d.complete(r, Expanded)
 		}
-		d.st.roster.Add(Recipient{Recipient: a.Recipient, Phase: phase, Due: d.at, Origin: roster.Origin{Parent: a.Instead}})
+		d.addRecipient(Recipient{Recipient: a.Recipient, Phase: phase, Due: d.at, Origin: roster.Origin{Parent: a.Instead}})
 	}
 	return Applied
 }
@@ -272,7 +276,7 @@ func (d *draft) closeAll(phase Phase) Result {
 	result := Stale
 	d.st.roster.All(func(_ uint32, r *Recipient) {
 		if r.Phase.Open() {
-			r.Close(phase)
+			d.complete(r, phase)
 			result = Applied
 		}
 	})

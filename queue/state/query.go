@@ -322,9 +322,12 @@ func Count(r Reader) Counts {
 }
 
 // Empty reports whether the shard has no queued messages, uploads, history, shared entries or retained
-// content.
+// content, and no daily totals that exist only here.
 func Empty(r Reader) bool {
 	s := readShard(r)
+	if s.totals.Archived != s.totals.Version {
+		return false
+	}
 	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !hasSharedNotes(r) && !HasKept(r, time.Time{}) && ReadAuditLog(r).Last == 0
 }
 

@@ -33,6 +33,7 @@ type shard struct {
 	keyUses []KeyUse
 	// undelivered counts the messages that are retained until their senders are told.
 	undelivered UndeliveredCounts
+	totals      totalsHeader
 }
 
 // suspends reports whether the current suspension applies to a message that is free in the given era.
@@ -58,6 +59,7 @@ func describeShard(f *codec.Fields, s *shard) {
 	codec.Message(f, 15, &s.budgetedKeys, describeGenerations) // format version 11
 	codec.List(f, 16, &s.keyUses, describeKeyUse)
 	codec.Message(f, 17, &s.undelivered, describeUndeliveredCounts) // format version 12
+	codec.Message(f, 18, &s.totals, describeTotalsHeader)
 }
 
 // describeSuspension encodes or decodes a Suspension.
@@ -92,6 +94,7 @@ type status struct {
 	key encryption.KeyID
 	// bounced is set once the message has had an Undelivered row. It spares other messages the lookup.
 	bounced bool
+	totals  totalsLink
 }
 
 // describeStatus encodes or decodes a status row. Field 11 must not be reused, because old states contain it.
@@ -112,6 +115,7 @@ func describeStatus(f *codec.Fields, s *status) {
 	f.Uint64(16, &s.assigned)    // format version 11
 	event.DescribeKeyID(f, 17, &s.key)
 	f.Bool(18, &s.bounced) // format version 12
+	codec.Message(f, 19, &s.totals, describeTotalsLink)
 }
 
 // describeRecord encodes or decodes a history record, without its ID.

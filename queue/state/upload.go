@@ -124,6 +124,7 @@ func (ap *applier) pruneHistory(e *event.Pruned, at time.Time) Result {
 	ap.w.DeleteRange(keys.ClosedKey(e.Day, ""), keys.ClosedKey(e.Day+1, ""))
 	ap.shard.days = slices.Delete(ap.shard.days, i, i+1)
 	ap.pruneAppEvents(e.Day)
+	ap.pruneTotals()
 	return Applied
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/control"
+	"quorumta/internal/system/totals"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -26,6 +27,8 @@ type shardSeed struct {
 	hold      bool
 	createdAt time.Time
 	by        string
+	// recoveredAt is zero in a restore, whose replicas are built at different times and must be identical.
+	recoveredAt time.Time
 }
 
 // bootstrapShard creates a shard from a state stream, and suspends its mail if b.hold is set.
@@ -35,6 +38,11 @@ func (db *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Rea
 		return err
 	}
 	db.shards = append(db.shards, b.shard.ID)
+	if !b.createdAt.IsZero() {
+		if err := db.addTotalsGap(b.shard.ID, totals.Gap{Cause: totals.Restored, From: b.createdAt, Until: b.recoveredAt}); err != nil {
+			return err
+		}
+	}
 	if !b.hold {
 		return nil
 	}

@@ -142,7 +142,7 @@ func RecoverWith(f *config.File, o Options) (*Recovered, error) {
 	if err != nil {
 		o.Progress(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; run quorumta apply (%v)", err))
 	}
-	if err := errors.Join(from.remove(), r.copyUnsettled(), r.leaveAuditRecords(out.auditRecords(o)...)); err != nil {
+	if err := errors.Join(from.remove(), r.copyUnsettled(), r.recordLostTotals(out), r.leaveAuditRecords(out.auditRecords(o)...)); err != nil {
 		return nil, err
 	}
 	if err := r.finish(m, items, report{Recovered: out}); err != nil {
@@ -299,7 +299,7 @@ func (db *dataBuilder) recoverShard(from *store.Store, cluster string, m control
 	view := o.state.View()
 	defer view.Close()
 	shard, _ := m.Shard(id)
-	b := shardSeed{shard: shard, lineage: newLineage(), hold: hold, createdAt: out.Last, by: ByRecover}
+	b := shardSeed{shard: shard, lineage: newLineage(), hold: hold, createdAt: out.Last, by: ByRecover, recoveredAt: time.Now()}
 	if b.createdAt.IsZero() {
 		b.hold = false // the shard has always been empty
 	}

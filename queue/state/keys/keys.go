@@ -31,6 +31,9 @@ import (
 //	q id section(4)          summaries of 16 chunks of recipients, from section 0
 //	r id chunk(4)            16 recipients of a queued message, from chunk 0
 //	s id                     status of a queued message, with its recipients if at most 16
+//	t                        gaps in the daily totals
+//	t day(4) application(8)  daily totals
+//	t day(4) application(8) origin(8)  copy of the daily totals of a retired shard
 //	u id                     upload
 //	v id bounce-id           bounce that has not reached the sender of an undelivered message
 //	w day(4) application(8) index(8) n(4)  application event index
@@ -62,6 +65,7 @@ const (
 
 	Undelivered = 'f'
 	Owed        = 'v'
+	Totals      = 't'
 )
 
 // IDLength is the length of a message's id in a key, in bytes.
@@ -133,6 +137,11 @@ func (k *Buffer) ApplicationEvent(day uint32, application, index uint64, n uint3
 	b := binary.BigEndian.AppendUint32(append(k.b[:0], Told), day)
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, application), index)
 	return binary.BigEndian.AppendUint32(b, n)
+}
+
+// Totals returns the key of an application's totals of a day.
+func (k *Buffer) Totals(day uint32, application uint64) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(append(k.b[:0], Totals), day), application)
 }
 
 // ShardKey returns a newly allocated key for the shard's own row.

@@ -1,0 +1,236 @@
+package state
+
+import (
+	"time"
+
+	"quorumta/internal/system/totals"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/event/codec"
+	"quorumta/queue/state/keys"
+)
+
+// A shard keeps daily totals from the first entry that has Entry.Wall. They count the changes of a recipient's phase
+// rather than events, so a repeated or late outcome counts once.
+
+// totalsHeader is the part of the shard's row that describes its daily totals.
+type totalsHeader struct {
+	totals.Progress
+	started bool
+	// gapOpen is set while a gap has no end.
+	gapOpen bool
+}
+
+// describeTotalsHeader encodes or decodes a totalsHeader.
+func describeTotalsHeader(f *codec.Fields, h *totalsHeader) {
+	f.Bool(1, &h.started)
+	f.Bool(2, &h.gapOpen)
+	f.Time(3, &h.First)
+	f.Uint64(4, &h.Version)
+	f.Uint64(5, &h.Archived)
+}
+
+// totalsRow is a stored row of daily totals.
+type totalsRow struct {
+	totals.Row
+	// names, in an overflow row, counts the applications of its class that have a row of their own on that day.
+	names uint32
+	// origin and version are set in the copy of another shard's row.
+	origin, version uint64
+}
+
+// describeTotalsRow encodes or decodes a totalsRow.
+func describeTotalsRow(f *codec.Fields, r *totalsRow) {
+	codec.Message(f, 1, &r.Row, event.DescribeTotalsRow)
+	f.Uint32(2, &r.names)
+	f.Uint64(3, &r.origin)
+	f.Uint64(4, &r.version)
+}
+
+// totalsID identifies one of the shard's own rows. The zero value is none.
+type totalsID struct {
+	day         uint32
+	application uint64
+}
+
+// totalsLink ties a queued message to its row. It is zero if the message is not counted.
+type totalsLink struct {
+	totalsID
+	// released is the wall-clock time from which latency is measured.
+	released time.Time
+}
+
+// describeTotalsLink encodes or decodes a totalsLink.
+func describeTotalsLink(f *codec.Fields, l *totalsLink) {
+	f.Uint32(1, &l.day)
+	f.Fixed64(2, &l.application)
+	f.Time(3, &l.released)
+}
+
+// openTotals is the row that an entry is changing. Consecutive groups usually share it, and then it is read and
+// written once.
+type openTotals struct {
+	id  totalsID
+	row totalsRow
+}
+
+// addRecipient adds a recipient to the message and counts it.
+func (d *draft) addRecipient(r Recipient) {
+	d.st.roster.Add(r)
+	d.totals.Accepted++
+}
+
+// complete gives a queued recipient its final phase and counts it.
+func (d *draft) complete(r *Recipient, phase Phase) {
+	r.Close(phase)
+	switch phase {
+	case Delivered:
+		d.totals.Delivered++
+	case Removed:
+		d.totals.Removed++
+	case Expanded: // its replacements are counted instead
+		d.totals.Accepted--
+	default:
+		d.totals.Failed++
+	}
+}
+
+// uncountWithdrawn takes the removed recipients of a withdrawn message out of the totals, because its client got a
+// temporary failure. The message itself still counts if any recipient had completed before.
+func (d *draft) uncountWithdrawn() {
+	var recipients int64
+	d.st.roster.All(func(_ uint32, r *Recipient) {
+		if r.Phase != Expanded {
+			recipients++
+		}
+	})
+	if d.totals.Removed == recipients {
+		d.totals.Messages--
+	}
+	d.totals.Accepted -= d.totals.Removed
+	d.totals.Removed = 0
+}
+
+// updateTotals adds a draft's changes to the daily totals. It must be called before the status is written.
+func (ap *applier) updateTotals(d *draft) {
+	now := timeOrDefault(ap.wall, d.at)
+	header := &ap.shard.totals
+	link := &d.st.totals
+	if d.isNew() && (header.started || !ap.wall.IsZero()) {
+		d.totals.Messages++
+		link.totalsID = ap.assignTotals(keys.DayOf(now), d.accepted.Originator())
+		link.released = now
+		if notBefore := d.accepted.NotBefore(); notBefore.After(now) {
+			link.released = notBefore
+		}
+	}
+	if link.application == 0 || d.totals == (totals.Counts{}) || !ap.loadTotals(link.totalsID) {
+		return
+	}
+	row := &ap.totals.row
+	row.Counts = row.Plus(d.totals.WithLatency(now.Sub(link.released)))
+	header.First = timeOrDefault(header.First, now)
+	header.Version++
+}
+
+// assignTotals returns the row that counts an application's mail of a day, and creates it if necessary.
+func (ap *applier) assignTotals(day uint32, application mail.Application) totalsID {
+	name := application.String()
+	own := totalsID{day, applicationNumber(name)}
+	if ap.loadTotals(own) {
+		return own
+	}
+	if application != mail.RelayApplication() {
+		overflow := totalsID{day, applicationNumber(totals.OverflowName(name))}
+		if !ap.loadTotals(overflow) {
+			ap.createTotals(overflow, totals.OverflowName(name))
+		}
+		if ap.totals.row.names >= totals.MaxNames || len(name) > totals.MaxNameBytes {
+			return overflow
+		}
+		ap.totals.row.names++
+	}
+	ap.createTotals(own, name)
+	return own
+}
+
+// loadTotals makes a row the open one. It returns false if the row does not exist or has expired.
+func (ap *applier) loadTotals(id totalsID) bool {
+	if ap.totals.id == id {
+		return true
+	}
+	ap.flushTotals()
+	key := ap.key.Totals(id.day, id.application)
+	stored, ok := ap.r.Get(key)
+	if ok {
+		ap.totals.id = id
+		mustRead(key, codec.Get(&ap.in, stored, &ap.totals.row, describeTotalsRow))
+	}
+	return ok
+}
+
+// createTotals makes a new row the open one.
+func (ap *applier) createTotals(id totalsID, name string) {
+	ap.flushTotals()
+	ap.totals.id = id
+	ap.totals.row.Row = totals.Row{Day: id.day, Application: name}
+}
+
+// flushTotals writes and closes the open row, if there is one.
+func (ap *applier) flushTotals() {
+	if id := ap.totals.id; id != (totalsID{}) {
+		ap.w.Set(ap.key.Totals(id.day, id.application), codec.Put(&ap.out, &ap.totals.row, describeTotalsRow))
+		ap.totals = openTotals{}
+	}
+}
+
+// finishTotals ends an entry that has taken effect. previous is the shard's newest timestamp before that entry.
+func (ap *applier) finishTotals(previous time.Time) {
+	ap.flushTotals()
+	if ap.wall.IsZero() {
+		return
+	}
+	if previous.After(ap.wall) {
+		previous = ap.wall
+	}
+	ap.shard.totals.start(ap.r, ap.w, previous)
+	ap.shard.totals.closeGaps(ap.r, ap.w, ap.wall)
+}
+
+// pruneTotals deletes the expired totals. It is part of pruning the history, which a leader does only while its clock
+// is trusted.
+func (ap *applier) pruneTotals() {
+	if ap.wall.IsZero() {
+		return
+	}
+	ap.flushTotals()
+	oldest := totals.OldestMonth(ap.wall)
+	if end := keys.DayOf(oldest); end > 0 {
+		ap.w.DeleteRange(totalsDayKey(0), totalsDayKey(end))
+	}
+	pruneGaps(ap.r, ap.w, oldest)
+}
+
+// totalsDayKey returns the lowest key of a day's totals.
+func totalsDayKey(day uint32) []byte { return new(keys.Buffer).Totals(day, 0) }
+
+// SumTotals returns the shard's answer to a query.
+func SumTotals(r Reader, shard uint16, q totals.Query) totals.ShardSummary {
+	byOrigin := map[uint64][]totals.Row{}
+	r.Scan(totalsDayKey(keys.DayOf(q.Month)), totalsDayKey(keys.DayOf(q.Month.AddDate(0, 1, 0))), func(key, value []byte) bool {
+		if row := decodeRow(key, value, describeTotalsRow); row.Counts != (totals.Counts{}) {
+			byOrigin[row.origin] = append(byOrigin[row.origin], row.Row)
+		}
+		return true
+	})
+	s := readShard(r)
+	summary := totals.ShardSummary{Origin: s.totals.Origin(shard), Own: q.Sum(byOrigin[0]), Copies: map[uint64]totals.Sums{}, Gaps: readGaps(r)}
+	delete(byOrigin, 0)
+	for origin, rows := range byOrigin {
+		summary.Copies[origin] = q.Sum(rows)
+	}
+	if !s.totals.started && !s.last.IsZero() {
+		summary.Gaps = append(summary.Gaps, totals.Gap{Cause: totals.NotCounted, Until: TimelineOf(r).Wall(s.last)})
+	}
+	return summary
+}

@@ -1,0 +1,67 @@
+package state
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"quorumta/internal/system/totals"
+	"quorumta/queue/event"
+	"quorumta/queue/event/codec"
+	"quorumta/queue/state/keys"
+)
+
+// maxCopiedRows keeps a TotalsCopied event smaller than event.MaxPart.
+const maxCopiedRows = 500
+
+// CopyTotals returns the event that copies the shard's own totals from a cursor, which is nil at first, and the cursor
+// of the next event, which is nil after the last. It returns no event if the totals have been archived, or if queued
+// mail can still change them.
+func CopyTotals(r Reader, shard uint16, cursor []byte) (e *event.TotalsCopied, next []byte) {
+	s := readShard(r)
+	if s.counts.Messages > 0 || s.totals.Archived == s.totals.Version {
+		return nil, nil
+	}
+	e = &event.TotalsCopied{Origin: s.totals.Origin(shard), Version: s.totals.Version}
+	if cursor == nil {
+		cursor = totalsDayKey(0)
+		// A gap without an end is from a restore, which has recorded it in every shard.
+		e.Gaps = slices.DeleteFunc(readGaps(r), func(g totals.Gap) bool { return g.Until.IsZero() })
+	}
+	r.Scan(cursor, []byte{keys.Totals + 1}, func(key, value []byte) bool {
+		if len(e.Rows) == maxCopiedRows {
+			next = slices.Clone(key)
+			return false
+		}
+		if row := decodeRow(key, value, describeTotalsRow); row.origin == 0 {
+			e.Rows = append(e.Rows, row.Row)
+		}
+		return true
+	})
+	return e, next
+}
+
+// storeCopiedTotals applies a TotalsCopied event.
+func (ap *applier) storeCopiedTotals(e *event.TotalsCopied) Result {
+	if e.Origin == 0 {
+		return Malformed
+	}
+	for _, row := range e.Rows {
+		key := binary.BigEndian.AppendUint64(ap.key.Totals(row.Day, applicationNumber(row.Application)), e.Origin)
+		if stored, ok := readRow(ap.r, key, describeTotalsRow); !ok || stored.version <= e.Version {
+			ap.w.Set(key, codec.Put(&ap.out, &totalsRow{Row: row, origin: e.Origin, version: e.Version}, describeTotalsRow))
+		}
+	}
+	for _, gap := range e.Gaps {
+		addGap(ap.r, ap.w, gap)
+	}
+	return Applied
+}
+
+// markTotalsArchived applies a TotalsArchived event.
+func (ap *applier) markTotalsArchived(e *event.TotalsArchived) Result {
+	if e.Version != ap.shard.totals.Version {
+		return Stale
+	}
+	ap.shard.totals.Archived = e.Version
+	return Applied
+}
