@@ -44,15 +44,34 @@ func (c *Top) Run(ctx context.Context, s console.Streams) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, strings.ToUpper(c.By)+"\tMESSAGES\tRECIPIENTS\tBYTES\tREFUSED\tDELIVERED\tDEFERRED\tFAILED\tBOUNCES\tCOMPLAINTS\tMEDIAN TIME")
 	for _, r := range top.Rows {
-		elapsed := "-"
-		if r.MedianMS > 0 {
-			elapsed = (time.Duration(r.MedianMS) * time.Millisecond).String()
-		}
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n",
-			console.OneLine(r.Name), r.Messages, r.Recipients, r.Bytes, r.Refused, r.Delivered, r.Deferred, r.Failed, r.Bounces, r.Complaints, elapsed)
+			console.OneLine(r.Name), r.Messages, r.Recipients, r.Bytes, r.Refused, r.Delivered, r.Deferred, r.Failed, r.Bounces, r.Complaints, formatLatencyClass(r.MedianMS))
 	}
 	if top.Partial {
 		defer fmt.Fprintln(s.Err, "there were too many distinct names to track them all, so small counts may be too low")
 	}
 	return w.Flush()
+}
+
+// formatLatencyClass formats the range of latencies whose upper bound is ms, rounded outward.
+func formatLatencyClass(ms int64) string {
+	between := func(unitMS int64, unit string) string {
+		return fmt.Sprintf("%d-%d%s", ms/2/unitMS, (ms+unitMS-1)/unitMS, unit)
+	}
+	const second, minute, hour = 1000, 60_000, 3_600_000
+	switch {
+	case ms <= 0:
+		return "-"
+	case ms <= 10:
+		return "0-10ms"
+	case ms < 2*second:
+		return between(1, "ms")
+	case ms < 2*minute:
+		return between(second, "s")
+	case ms < 2*hour:
+		return between(minute, "m")
+	case ms < api.SlowestClassMS:
+		return between(hour, "h")
+	}
+	return fmt.Sprintf(">%dh", ms/2/hour)
 }

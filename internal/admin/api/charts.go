@@ -60,6 +60,9 @@ type Counts struct {
 	P95MS    int64 `json:"most_within_ms,omitempty"`
 }
 
+// SlowestClassMS is the highest value of MedianMS and P95MS. It stands for any latency above half of it.
+const SlowestClassMS = 10 << 25
+
 // AddFlow adds the recipients and rejections of o to c.
 func (c *Counts) AddFlow(o *Counts) {
 	c.Recipients, c.Delivered, c.Deferred = c.Recipients+o.Recipients, c.Delivered+o.Delivered, c.Deferred+o.Deferred

@@ -22,7 +22,7 @@ const (
 	Login
 	Sender
 	App   // the name of the API key
-	Owner // the application that the mail belongs to
+	Owner // the application that sent the mail; for a DSN, the relay
 	kinds
 )
 

@@ -314,7 +314,7 @@ func (c *counter) addRecipients(r *state.Record) {
 func (c *counter) originNames(a *event.Accepted) [5]Name {
 	return [5]Name{
 		c.internName(Client, a.Client.IP), c.internName(Login, a.Client.Login), c.internName(Sender, a.Envelope.From.String()),
-		c.internName(App, a.Application.Name), c.internOwner(a.Owner()),
+		c.internName(App, a.Application.Name), c.internOwner(a.Originator()),
 	}
 }
 
