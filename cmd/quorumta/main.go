@@ -26,6 +26,7 @@ import (
 	"quorumta/cmd/quorumta/founding"
 	"quorumta/cmd/quorumta/internal/lockdown"
 	"quorumta/cmd/quorumta/internal/pod"
+	"quorumta/cmd/quorumta/internal/report"
 	"quorumta/cmd/quorumta/internal/settings"
 	"quorumta/cmd/quorumta/manual"
 	"quorumta/cmd/quorumta/messages"
@@ -42,6 +43,7 @@ type cli struct {
 	Rate        rateCommands        `cmd:"" group:"Mail commands:" help:"Inspect or reset inbound rate limit counters."`
 	API         apiCommands         `cmd:"" group:"Mail commands:" name:"api" help:"Manage access to the HTTP API for sending mail."`
 	Suppression suppressionCommands `cmd:"" group:"Mail commands:" help:"List or remove the suppressed recipients of applications."`
+	Report      report.Command      `cmd:"" group:"Mail commands:" help:"Report a month's mail and delivery times by application." example:"quorumta report --month last --csv\nquorumta report --application shop --daily"`
 	Record      messages.Record     `embed:"" group:"Diagnostic commands:"`
 	Clients     lockdown.Command    `cmd:"" group:"Diagnostic commands:" help:"List the clients that send mail, or write rules that allow only them." example:"quorumta clients --since 3d\nquorumta clients --rules --network 10.0.0.0/8"`
 	Test        testCmd             `cmd:"" group:"Diagnostic commands:" help:"Test routing, policy and lookups without sending mail."`
@@ -62,7 +64,7 @@ type setupCommands struct {
 	DKIM   settings.DKIMCommands   `cmd:"" name:"dkim" help:"Create, list or remove DKIM keys."`
 	Check  checkCmd                `cmd:"" help:"Validate a configuration file and report the location of errors." example:"quorumta check --config quorumta.yaml --no-secrets"`
 	Serve  serveCmd                `cmd:"" help:"Run a node in the foreground." example:"quorumta serve --config /etc/quorumta/quorumta.yaml"`
-	Apply  clustering.ApplyCommand `cmd:"" help:"Check the edits in this node's directory and apply them to all nodes." example:"quorumta apply\nquorumta apply --confirm 10m\nquorumta apply /etc/quorumta/aliases"`
+	Apply  clustering.ApplyCommand `cmd:"" help:"Check this node's edited files and apply them to all nodes." example:"quorumta apply\nquorumta apply --confirm 10m\nquorumta apply /etc/quorumta/aliases"`
 	Reload settings.ReloadCommand  `cmd:"" help:"Make only this node reload its files, and report the result."`
 }
 

@@ -144,8 +144,15 @@ func upgradeUnderLoad(t *testing.T, old string) {
 		}
 	}
 	before := state()
+	if counted, missing := reportedTotals(t, first); level < event.TotalsVersion && (len(counted) > 0 || !strings.Contains(missing, "upgrade finish")) {
+		t.Errorf("the report before finishing has %v and the caveat %q, want only the advice to finish", counted, missing)
+	}
 	must(t, "cluster", "upgrade", "finish", "--config", tr.Cluster.Nodes[2].Config)
 	waitFor(t, "the new format version to be enabled", func(context.Context) bool { return state().Level == event.Newest })
+	waitFor(t, "the report to count new mail and mention the earlier mail", func(context.Context) bool {
+		counted, missing := reportedTotals(t, first)
+		return len(counted) > 0 && strings.Contains(missing, "is not counted") == (level < event.TotalsVersion)
+	})
 	stop()
 	report := <-loaded
 	if before.Level > level || report.Transient+report.Permanent+report.Unknown > 0 {

@@ -30,7 +30,7 @@ var (
 		`{}`, `{"limit":1}`, `{"waits":true}`, `{"by":"domain"}`, `{"by":"sender"}`, `{"by":"login"}`, `{"by":"application"}`, `{"by":"application","limit":1}`,
 		`{"query":"rival.example"}`, `{"query":"-to:shop.example"}`, `{"query":"application:rival"}`, `{"query":"is:held"}`, `{"query":"is:ended"}`, `{"words":"hold"}`,
 		`{"app":"rival"}`, `{"domain":"rival.example"}`, `{"last":"hour"}`, `{"last":"15m"}`, `{"of":"application","name":"rival"}`, `{"of":"domain","name":"rival.example"}`,
-		`{"since":"2020-01-01T00:00:00Z"}`, `{"recipient":"rival.example"}`, `{"refused":true}`,
+		`{"since":"2020-01-01T00:00:00Z"}`, `{"recipient":"rival.example"}`, `{"refused":true}`, `{"applications":["rival"]}`,
 	}
 	idRequests = []string{
 		`{"id":"@ID"}`, `{"id":"@ID","routes":true}`, `{"id":"@ID","at":"2020-01-01T00:00:00Z"}`, `{"query":"@ID"}`, `{"words":"@ID"}`,

@@ -44,6 +44,7 @@ var procedures = []*procedure{
 	unary(api.ProcDeadLetterList, read("queue dead-letters"), (*Server).listDeadLetters, (*Server).listDeadLetters),
 	unary(api.ProcSuppressionList, read("suppression list"), (*Server).listSuppressions, nil),
 	unary(api.ProcTopList, read("top"), (*Server).top, (*Server).topOwn),
+	unary(api.ProcReportShow, read("report"), (*Server).monthlyReport, (*Server).monthlyReport),
 	unary(api.ProcClientList, read("clients"), (*Server).listClients, (*Server).listClients),
 	stream(api.ProcEvents, read("events"), (*Server).streamEvents, (*Server).streamOwnEvents),
 	unary(api.ProcEventPage, read("export events"), (*Server).eventPage, (*Server).eventPageOwn),

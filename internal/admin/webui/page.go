@@ -177,7 +177,7 @@ func (s *Server) writePage(v *visit, p page) {
 	}
 	f.Pages = []templates.Page{
 		{Name: "Overview", To: "/"}, {Name: "Messages", To: "/messages"}, {Name: "Destinations", To: "/sites"}, {Name: "Senders", To: "/senders"},
-		{Name: "Charts", To: "/charts"}, {Name: "Cluster", To: "/cluster"}, {Name: "Apps", To: "/apps"}, {Name: "Audit", To: "/audit"},
+		{Name: "Charts", To: "/charts"}, {Name: "Report", To: "/report"}, {Name: "Cluster", To: "/cluster"}, {Name: "Apps", To: "/apps"}, {Name: "Audit", To: "/audit"},
 	}
 	for i := range f.Pages {
 		f.Pages[i].Current = f.Pages[i].Name == p.navEntry

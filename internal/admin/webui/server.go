@@ -235,6 +235,8 @@ func (s *Server) authenticatedRoutes() *http.ServeMux {
 	add("GET /retained/{action}", access.Operator, s.previewRetainedAction)
 	add("POST /retained/{action}", access.Operator, s.submitRetainedAction)
 	add("GET /charts", access.Viewer, s.chartsPage)
+	add("GET /report", access.Viewer, s.reportPage)
+	handle("GET /report.csv", access.Viewer, s.exportReport)
 	add("GET /senders", access.Viewer, s.sendersPage)
 	add("GET /clients", access.Viewer, s.clientsPage)
 	add("GET /audit", access.Viewer, s.auditPage)

@@ -103,7 +103,7 @@ func logScale(lowest, highest uint64) scale {
 	steps := max(2, (bits.Len64(highest/base))/2*2)
 	return scale{
 		[3]string{FormatLatency(base << steps), FormatLatency(base << (steps / 2)), FormatLatency(base)},
-		func(n uint64) float64 { return float64(bits.Len64(n/base)-1) / float64(steps) }, FormatLatency,
+		func(n uint64) float64 { return float64(bits.Len64(n/base)-1) / float64(steps) }, formatLatencyBound,
 	}
 }
 
@@ -123,6 +123,17 @@ func FormatLatency(ms uint64) string {
 	return up(3_600_000) + " h"
 }
 
+// formatLatencyBound formats a percentile, of which the statistics know only the class.
+func formatLatencyBound(ms uint64) string {
+	if ms >= api.SlowestClassMS {
+		return fmt.Sprintf("over %d h", ms/2/3_600_000)
+	}
+	return "at most " + FormatLatency(ms)
+}
+
+// dayStep is the step of a month's charts, whose days are in UTC.
+const dayStep = 24 * time.Hour
+
 // frame is the time range and data that a set of charts shares.
 type frame struct {
 	clock  Clock
@@ -131,6 +142,8 @@ type frame struct {
 	// slots is the number of steps on the x axis. A week extends to the coming midnight.
 	slots int
 	days  bool
+	// ended means that the last step is complete.
+	ended bool
 }
 
 // frameOf returns the frame for data. A week starts at midnight so that its days line up with their labels.
@@ -150,16 +163,24 @@ func (f *frame) axis() (list []string) {
 		}
 		return list
 	}
+	last := f.slots
+	if f.step == dayStep { // a date labels a whole step
+		last--
+	}
 	for i := range 5 {
-		list = append(list, f.format(f.points[0].At.Add(f.step*time.Duration(i*f.slots/4)), f.clock.timeOfDay))
+		list = append(list, f.format(f.points[0].At.Add(f.step*time.Duration(i*last/4)), f.clock.timeOfDay))
 	}
 	return list
 }
 
-// format formats t with seconds if the steps are shorter than a minute, and with otherwise if not.
+// format formats t with seconds if the steps are shorter than a minute, as a date if they are days, and with
+// otherwise if they are in between.
 func (f *frame) format(t time.Time, otherwise func(time.Time) string) string {
 	if f.step < time.Minute {
 		return f.clock.WithSeconds(t)
+	}
+	if f.step == dayStep {
+		return t.UTC().Format("2 Jan")
 	}
 	return otherwise(t)
 }
@@ -183,7 +204,7 @@ func (f *frame) draw(title string, scaled func(lowest, highest uint64) scale, al
 	var bars, line strings.Builder
 	for i, drawing := 0, false; i < len(f.points); i++ {
 		step := Step{X: i * stepWidth, At: f.format(f.points[i].At.Time, f.clock.At)}
-		if i == len(f.points)-1 {
+		if i == len(f.points)-1 && !f.ended {
 			step.At, chart.Bars = step.At+", so far", bars.String()
 		}
 		step.Tip = step.At
@@ -211,6 +232,9 @@ func (f *frame) draw(title string, scaled func(lowest, highest uint64) scale, al
 			chart.LeaderChanges += fmt.Sprintf("M%d -8V100", step.X)
 		}
 		chart.Steps = append(chart.Steps, step)
+	}
+	if f.ended {
+		chart.Bars = bars.String()
 	}
 	chart.Open, chart.Line = bars.String()[len(chart.Bars):], line.String()
 	for day := 1; f.days && day < 7; day++ {
@@ -240,7 +264,11 @@ func (f *frame) describeTotals(all ...series) string {
 	}
 	text := strings.Join(parts, ", ") + "."
 	if _, highest, at := f.sum(all[0]); highest > 0 {
-		text += " Peak: " + Count(highest) + " " + strings.ToLower(string(all[0])) + " " + f.clock.In(at) + "."
+		when := f.clock.In(at)
+		if f.step == dayStep {
+			when = "on " + f.format(at, f.clock.At)
+		}
+		text += " Peak: " + Count(highest) + " " + strings.ToLower(string(all[0])) + " " + when + "."
 	}
 	return text
 }
@@ -249,6 +277,8 @@ func (f *frame) describeTotals(all ...series) string {
 func (f *frame) countChart(title string, all ...series) *Chart {
 	unit := " per hour"
 	switch {
+	case f.step == dayStep:
+		unit = " per day"
 	case f.step == time.Minute:
 		unit = " per minute"
 	case f.step == time.Second:
@@ -304,7 +334,7 @@ func (f *frame) latencyChart(total *api.Counts) *Chart {
 	chart := f.draw("Delivery latency", logScale, medianLatency, p95Latency)
 	chart.Sentence = "Nothing was delivered."
 	if _, highest, at := f.sum(medianLatency); highest > 0 {
-		chart.Sentence = "Median " + FormatLatency(uint64(total.MedianMS)) + ", p95 " + FormatLatency(uint64(total.P95MS)) + "."
+		chart.Sentence = "Median " + formatLatencyBound(uint64(total.MedianMS)) + ", p95 " + formatLatencyBound(uint64(total.P95MS)) + "."
 		if highest > uint64(total.MedianMS) {
 			chart.Sentence += " Slowest " + f.clock.In(at) + "."
 		}

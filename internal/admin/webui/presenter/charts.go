@@ -120,7 +120,7 @@ func dayOutcomes(data *api.Chart) (all []Outcome) {
 	}
 	t := &data.Total
 	if t.MedianMS > 0 {
-		all = append(all, Outcome{delivered, Of("with a median latency of ", FormatLatency(uint64(t.MedianMS)), ", p95 ", FormatLatency(uint64(t.P95MS)))})
+		all = append(all, Outcome{delivered, Of("with a median latency of ", formatLatencyBound(uint64(t.MedianMS)), ", p95 ", formatLatencyBound(uint64(t.P95MS)))})
 	}
 	if t.Failed > 0 {
 		all = append(all, Outcome{hasFailed, Of("for ", TextLink(SearchURL("is:failed since:1d"), Plural(t.Failed, "recipient", "recipients")))})

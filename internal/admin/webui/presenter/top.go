@@ -88,7 +88,7 @@ func (c *column) text(counts *api.Counts) string {
 	case c.order != "time":
 		return Count(n)
 	case n > 0:
-		return FormatLatency(n)
+		return formatLatencyBound(n)
 	}
 	return "–"
 }
@@ -166,7 +166,7 @@ func anomalies(q api.TopRequest, top *api.Top) (all []Issue) {
 			continue
 		case byDestination && b.MedianMS > 0 && r.MedianMS >= max(4*b.MedianMS, noticed):
 			t.Title = Of(Untrusted(displayName(r.Name)), " is slower than in the previous ", q.Last)
-			t.Text = Of(": median latency is ", FormatLatency(uint64(r.MedianMS)), ", up from ", FormatLatency(uint64(b.MedianMS)), ".")
+			t.Text = Of(": median latency is ", formatLatencyBound(uint64(r.MedianMS)), ", up from ", formatLatencyBound(uint64(b.MedianMS)), ".")
 		case !byDestination && r.Recipients >= 2*b.Recipients+max(minCount, total/100):
 			t.Title = Of(Untrusted(displayName(r.Name)), " sent more than in the previous ", q.Last)
 			t.Text = Of(": ", Count(r.Recipients), " recipients, up from ", Count(b.Recipients), ".")

@@ -1,0 +1,65 @@
+package webui
+
+import (
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/presenter"
+	"quorumta/mail"
+)
+
+// loadReport returns the monthly report that the URL selects, and its month. If it cannot, it returns nil and the page
+// that says why.
+func loadReport(v *visit) (*api.MonthlyReport, time.Time, page) {
+	month, err := api.ParseMonth(v.FormValue("month"), v.clock.Now)
+	if err != nil {
+		return nil, month, problem(http.StatusNotFound, "No such report", sentence(err.Error()))
+	}
+	q := api.ReportRequest{Month: month.Format(api.MonthLayout)}
+	if name := v.FormValue("application"); name != "" {
+		application, err := mail.ParseApplication(name)
+		if err != nil {
+			return nil, month, problem(http.StatusNotFound, "No such report", sentence(err.Error()))
+		}
+		if own := v.limit(); own != nil && !slices.Contains(own, application.String()) {
+			return nil, month, problem(http.StatusForbidden, "Permission denied", "You can see only the reports of your own applications.")
+		}
+		q.Applications = []string{name}
+	}
+	report, err := v.api.Report(v.Context(), q)
+	if err != nil {
+		return nil, month, errorPage(v, err)
+	}
+	return report, month, page{}
+}
+
+// reportPage shows a month's mail, for all applications that the user may see or for one.
+func (s *Server) reportPage(v *visit) (page, error) {
+	report, month, failure := loadReport(v)
+	if report == nil {
+		return failure, nil
+	}
+	main := presenter.ReportOf(v.clock, month, v.FormValue("application"), report)
+	return page{name: "report", title: main.Headline.String(), navEntry: "Report", main: main}, nil
+}
+
+// exportReport writes a monthly report as a CSV download.
+func (s *Server) exportReport(v *visit) {
+	report, month, failure := loadReport(v)
+	if report == nil {
+		s.writePage(v, failure)
+		return
+	}
+	daily := v.FormValue("by") == "day"
+	name := "report-" + month.Format(api.MonthLayout)
+	if daily {
+		name += "-daily"
+	}
+	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	v.w.Header().Set("Content-Disposition", `attachment; filename="`+name+`.csv"`)
+	_, _ = io.WriteString(v.w, "\ufeff") // without a BOM, Excel assumes the local code page
+	_ = report.WriteCSV(v.w, daily)      // the client may have disconnected
+}
