@@ -37,12 +37,16 @@ type ClientList struct {
 	FailedLookups int `json:"failed_lookups,omitempty"`
 }
 
-// MailClient summarizes the mail from one IP address with one login and certificate.
+// MailClient summarizes the mail from one IP address with one login, certificate and application.
 type MailClient struct {
 	// Address is "" for a program on a Unix socket.
 	Address     string `json:"address"`
 	Login       string `json:"login,omitempty"`
 	Certificate string `json:"certificate,omitempty"`
+	// Application is the name of the API key, which Login repeats, or "" for an SMTP client. Owner is the
+	// application that the mail belongs to, as in Acceptance.
+	Application string `json:"application,omitempty"`
+	Owner       string `json:"owner,omitempty"`
 	// Name is the forward-confirmed reverse DNS name, and Helo the name that the client last claimed.
 	Name      string   `json:"name,omitempty"`
 	Helo      string   `json:"helo,omitempty"`
@@ -74,6 +78,17 @@ func (s ClientSender) String() string {
 		return "@" + s.Domain
 	}
 	return s.Address
+}
+
+// Credential describes how the client authenticated, or returns "" if it did not.
+func (c *MailClient) Credential() string {
+	switch {
+	case c.Application != "":
+		return "API key " + c.Application
+	case c.Login == "" && c.Certificate != "":
+		return "certificate " + c.Certificate
+	}
+	return c.Login
 }
 
 // TLSUse returns "always", "never" or the share of the client's messages that arrived over TLS.

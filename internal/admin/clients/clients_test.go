@@ -60,3 +60,18 @@ func TestFailedLookupsAreCounted(t *testing.T) {
 		t.Errorf("ResolveNames() = %d with %+v, want one failure and two names", failed, list)
 	}
 }
+
+func TestClientsAreIdentifiedLikeApplications(t *testing.T) {
+	tally := NewTally(2)
+	client := event.Client{IP: "10.0.0.1", Login: "shop"}
+	tally.Add(&event.Accepted{Client: client}, time.Time{})
+	tally.Add(&event.Accepted{Client: client, Application: event.Application{Name: "shop"}}, time.Time{})
+	tally.Add(&event.Accepted{Client: client, Assigned: mail.NamedApplication("shop")}, time.Time{})
+	got := ""
+	for _, c := range tally.Clients() {
+		got += c.Owner + " by " + c.Credential() + ";"
+	}
+	if want := "login:shop by shop;shop by shop;shop by API key shop;"; got != want {
+		t.Errorf("clients = %s, want %s", got, want)
+	}
+}

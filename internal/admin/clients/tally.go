@@ -29,7 +29,10 @@ type Tally struct {
 }
 
 // identity distinguishes clients.
-type identity struct{ address, login, certificate string }
+type identity struct {
+	address, login, certificate, apiKey string
+	owner                               mail.Application
+}
 
 // client holds the counts of one client. Its senders are in domains, by normalized domain.
 type client struct {
@@ -60,11 +63,13 @@ func (t *Tally) Full() bool { return len(t.clients) >= maxClients || t.senders >
 // Add counts a message that was accepted at the given time.
 func (t *Tally) Add(a *event.Accepted, at time.Time) {
 	certificate, _ := policy.Inputs(a.Inputs).Get(policy.InputCertificate)
-	id := identity{a.Client.IP, a.Client.Login, certificate}
+	id := identity{a.Client.IP, a.Client.Login, certificate, a.Application.Name, a.Owner()}
 	c := t.clients[id]
 	if c == nil {
 		c = &client{domains: map[string]*domain{}}
 		c.Address, c.Login, c.Certificate, c.First.Time = id.address, id.login, id.certificate, at
+		c.Application = id.apiKey
+		c.Owner = id.owner.String()
 		t.clients[id] = c
 	}
 	c.Messages, c.Recipients, c.Bytes = c.Messages+1, c.Recipients+uint64(len(a.Envelope.Recipients)), c.Bytes+uint64(a.Size)
@@ -135,7 +140,8 @@ func (t *Tally) Clients() []api.MailClient {
 		list = append(list, one)
 	}
 	slices.SortFunc(list, func(a, b api.MailClient) int {
-		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Address, b.Address), cmp.Compare(a.Login, b.Login), cmp.Compare(a.Certificate, b.Certificate))
+		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Address, b.Address), cmp.Compare(a.Login, b.Login),
+			cmp.Compare(a.Certificate, b.Certificate), cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Application, b.Application))
 	})
 	return list
 }

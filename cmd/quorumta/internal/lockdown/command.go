@@ -25,8 +25,8 @@ type Command struct {
 	Since      string   `help:"Use only the mail received since this time: an age (2h, 3d), a weekday (wed) or a date (2026-12-16). Default: the whole history." placeholder:"TIME"`
 	Listener   []string `help:"List and restrict only the clients of this listener. Can be repeated." placeholder:"NAME"`
 	Network    []string `help:"List and restrict only the clients in this network, such as 10.0.0.0/8. Can be repeated." placeholder:"CIDR"`
-	MaxSenders int      `help:"If a client uses more senders than this in one domain, as with generated bounce addresses, list and allow the whole domain." default:"100" placeholder:"N"`
-	Rules      bool     `help:"Print rules for the start of policy.rcpt that reject all other clients, and all other senders of these clients. A client is identified by its login, or else its certificate, or else its IP address. It must use TLS if it always has."`
+	MaxSenders int      `help:"If a client uses more senders than this in one domain, list and allow the whole domain." default:"100" placeholder:"N"`
+	Rules      bool     `help:"Print rules for the start of policy.rcpt that reject all other clients, and all other senders of these clients. A client is identified by its API key or login, or else its certificate, or else its IP address. It must use TLS if it always has."`
 	DryRun     bool     `help:"With --rules: set dry_run, so that the rules only log what they would reject."`
 }
 
@@ -80,15 +80,12 @@ func printTable(out io.Writer, list []api.MailClient) error {
 		return nil
 	}
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "CLIENT\tNAME\tLOGIN\tTLS\tMESSAGES\tRECIPIENTS\tLAST USE\tSENDERS")
+	fmt.Fprintln(w, "CLIENT\tNAME\tLOGIN\tTLS\tMESSAGES\tRECIPIENTS\tLAST USE\tAPPLICATION\tSENDERS")
 	for i := range list {
 		c := &list[i]
-		login := cmp.Or(c.Login, "-")
-		if c.Login == "" && c.Certificate != "" {
-			login = "certificate " + c.Certificate
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", cmp.Or(c.Address, "local"), console.OneLine(displayName(c)), console.OneLine(login), c.TLSUse(),
-			c.Messages, c.Recipients, c.Last.Local().Format("2006-01-02 15:04"), console.OneLine(summarizeSenders(c.Senders)))
+		login := cmp.Or(c.Credential(), "-")
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", cmp.Or(c.Address, "local"), console.OneLine(displayName(c)), console.OneLine(login), c.TLSUse(),
+			c.Messages, c.Recipients, c.Last.Local().Format("2006-01-02 15:04"), console.OneLine(cmp.Or(c.Owner, "-")), console.OneLine(summarizeSenders(c.Senders)))
 	}
 	return w.Flush()
 }

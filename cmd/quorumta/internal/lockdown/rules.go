@@ -36,6 +36,8 @@ type grant struct {
 	last               time.Time
 	plaintext          bool
 	addresses, domains map[string]bool
+	// patterns holds the conditions for generated senders, which are not in addresses.
+	patterns []string
 }
 
 const rulesHeader = `# Include this file as the first item of policy.rcpt. Its rules never accept mail:
@@ -85,6 +87,9 @@ func (r *ruleSet) warnings() (notes []string) {
 	if wholeDomains {
 		notes = append(notes, "Clients that exceed --max-senders may use any sender in that domain; see the rules with sender.domain.")
 	}
+	if slices.ContainsFunc(r.grants(), func(g *grant) bool { return len(g.patterns) > 0 }) {
+		notes = append(notes, "Clients with generated return paths may use any sender of the same form; see the rules with sender.local.")
+	}
 	return notes
 }
 
@@ -114,18 +119,25 @@ func (r *ruleSet) grants() []*grant {
 			}
 		}
 	}
+	for _, g := range byCondition {
+		g.patterns = extractPatterns(g.addresses)
+	}
 	return slices.SortedFunc(maps.Values(byCondition), func(a, b *grant) int { return strings.Compare(a.condition, b.condition) })
 }
 
 // identify returns the strongest identity of a client, and the condition that tests for it. A login or certificate
 // is not tied to an address, because its user may move. The login of a local program is a Unix account, which
-// only its listener distinguishes from a remote user of that name.
+// only its listener distinguishes from a remote user of that name. The same goes for an API key.
 func identify(c *api.MailClient) (name, condition string) {
 	addr, err := netip.ParseAddr(c.Address)
 	switch {
+	case c.Application != "":
+		return "key-" + c.Application, `client.listener == "api" && client.login == ` + literal(c.Login)
 	case err != nil:
 		return "local-" + c.Login, "client.listener in " + listLiteral(c.Listeners) + " && client.login == " + literal(c.Login)
-	case c.Login != "":
+	case c.Login != "" && !slices.Contains(c.Listeners, "api"):
+		return "login-" + c.Login, "client.login == " + literal(c.Login) + ` && client.listener != "api"`
+	case c.Login != "": // an older node lists keys as logins
 		return "login-" + c.Login, "client.login == " + literal(c.Login)
 	case c.Certificate != "":
 		return "certificate-" + c.Certificate, "client.certificate == " + literal(c.Certificate)
@@ -155,6 +167,9 @@ func (g *grant) conditions() (all []string) {
 	}
 	add("sender", g.addresses)
 	add("sender.domain", g.domains)
+	for _, pattern := range g.patterns {
+		all = append(all, client+" && "+pattern)
+	}
 	return all
 }
 

@@ -15,7 +15,7 @@ type Clients struct {
 
 // ClientRow is one client. Senders holds its most frequent senders, and MoreSenders the others.
 type ClientRow struct {
-	Address, Name, Login            Line
+	Address, Name, Login, Owner     Line
 	TLS, Messages, Recipients, Last string
 	Senders, MoreSenders            Line
 }
@@ -42,7 +42,7 @@ func ClientsOf(c Clock, list *api.ClientList) Clients {
 // clientRow builds the row of a client.
 func clientRow(c Clock, m *api.MailClient) ClientRow {
 	row := ClientRow{
-		Address: Of("Local program"), Name: Of(Untrusted(m.Name)), Login: Of(Untrusted(cmp.Or(m.Login, "–"))),
+		Address: Of("Local program"), Name: Of(Untrusted(m.Name)), Login: Of(Untrusted(cmp.Or(m.Credential(), "–"))),
 		TLS: m.TLSUse(), Messages: Count(m.Messages), Recipients: Count(m.Recipients), Last: c.At(m.Last.Time),
 	}
 	if m.Address != "" {
@@ -51,9 +51,7 @@ func clientRow(c Clock, m *api.MailClient) ClientRow {
 	if m.Name == "" && m.Helo != "" {
 		row.Name = Of("HELO ", Untrusted(m.Helo))
 	}
-	if m.Login == "" && m.Certificate != "" {
-		row.Login = Of("certificate ", Untrusted(m.Certificate))
-	}
+	row.Owner = Of(NameLink(SearchURL(Term("application", m.Owner)), m.Owner))
 	senders := make([]Piece, len(m.Senders))
 	for i, s := range m.Senders {
 		senders[i] = Untrusted(s.String())
