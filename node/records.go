@@ -76,6 +76,15 @@ func (n *node) liveWitnesses() []string {
 	})
 }
 
+// recordFailedSession adds a failed session to the rejection log. The statistics count only rejections.
+func (n *node) recordFailedSession(r smtp.Refusal) {
+	c := &r.Client
+	n.records.Rejections.AddFailure(rejectlog.Refusal{
+		Stage: r.Stage, From: r.From, To: r.To, Reply: r.Reply,
+		Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Assigned: r.Assigned, Listener: c.Listener,
+	})
+}
+
 // recordRejection adds a rejection to the rejection log and the statistics.
 func (n *node) recordRejection(r smtp.Refusal) {
 	n.recordFailedLogin(&r)

@@ -150,7 +150,7 @@ func (t *transaction) withGivenRecipients(in policy.Inputs, recorded int) policy
 func (s *session) refusedInputs(rejected *wire.Refusal, rule string) policy.Inputs {
 	code, _, _ := strings.Cut(rejected.Reply, " ")
 	switch {
-	case rejected.Stage == "ehlo", rejected.Stage == "auth", rule == suppressionRule:
+	case slices.Contains([]string{"ehlo", "auth", "tls", "session"}, rejected.Stage), rule == suppressionRule:
 		return ""
 	case rule == "" && slices.Contains([]string{"421", "500", "501", "530", "555"}, code): // session or syntax errors
 		return ""

@@ -12,6 +12,7 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
+	"quorumta/internal/system/transcript"
 	"quorumta/smtp/caller"
 	"quorumta/smtp/wire"
 	"quorumta/smtp/wire/parameter"
@@ -58,6 +59,7 @@ func (p *port) applyLimits(l *Limits) {
 		Idle:          l.Idle,
 		Observe:       s.metrics.Reply,
 		Refused:       p.reportRejection,
+		Failed:        p.reportFailure,
 		Log:           s.o.Log.With("listener", p.Name),
 	}
 	if p.TLS == TLSOffer || p.TLS == TLSRequire {
@@ -151,6 +153,7 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 	if err != nil {
 		if !errors.Is(err, caller.ErrHealthCheck) {
 			p.server.metrics.Connection(p.Name, resultLabel(err))
+			p.reportMissingProxyHeader(conn)
 			p.server.o.Log.Warn("missing or invalid PROXY header from a load balancer", "listener", p.Name, "client", conn.RemoteAddr().String(), "error", err)
 		}
 		_ = conn.Close()
@@ -172,10 +175,14 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 	if tcp, ok := conn.LocalAddr().(*net.TCPAddr); ok {
 		v.server = tcp.AddrPort()
 	}
-	c = wire.NewConn(withConnState(p.server.abortCtx, v), stream, p.wire.Load())
+	ctx := transcript.NewContext(withConnState(p.server.abortCtx, v), p.openTranscript(addr))
+	c = wire.NewConn(ctx, stream, p.wire.Load())
 	c.Identify(client.Account)
 	if state := caller.BalancerTLS(conn); state != nil {
 		c.AssumeTLS(state)
+	}
+	if v.app != nil && v.app.TLS != nil {
+		c.AssumeTLS(v.app.TLS)
 	}
 	if p.isInNetwork(addr, p.Own.PlaintextLogins) {
 		c.AllowPlaintextAuth()
@@ -206,6 +213,11 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 // isInNetwork reports whether a client is in the named network. No client is in the network "".
 func (p *port) isInNetwork(client netip.Addr, name string) bool {
 	return name != "" && p.policy().Env.In(client, name)
+}
+
+// openTranscript returns the transcript of a new connection from addr.
+func (p *port) openTranscript(addr netip.Addr) *transcript.Session {
+	return p.server.o.Transcripts.Open(transcript.Peer{Addr: netip.AddrPortFrom(addr, 0), Listener: p.Name})
 }
 
 // readProxyHeader reads the PROXY header if conn comes from a trusted load balancer. It returns a usable

@@ -22,6 +22,7 @@ import (
 	"quorumta/internal/policy/rewrite"
 	"quorumta/internal/security/mailauth/authresults"
 	"quorumta/internal/security/mailauth/returnpath"
+	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/smtp/rates"
@@ -66,6 +67,11 @@ type Options struct {
 	AwaitPolicy func() bool
 	// Refused, if not nil, is called for each rejection. It is called concurrently and must not block.
 	Refused func(Refusal)
+	// Failed is like Refused for a session that ended without its message, although no rejection explains that. The
+	// stage is tls or session, and Reply holds the cause.
+	Failed func(Refusal)
+	// Transcripts, if not nil, receives the dialogues that operators capture.
+	Transcripts *transcript.Recorder
 	// PolicyFailed, if not nil, receives the error of each rule or filter that defers a client. It is called
 	// concurrently and must not block.
 	PolicyFailed func(error)

@@ -8,6 +8,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/system/transcript"
 	"quorumta/queue/event"
 	"quorumta/smtp/caller"
 	"quorumta/smtp/rules"
@@ -35,8 +36,30 @@ type Refusal struct {
 	Inputs policy.Inputs
 }
 
-// reportRejection adds session details to a rejection and passes it to Options.Refused.
+// reportRejection passes a rejection to Options.Refused.
 func (p *port) reportRejection(c *wire.Conn, rejected wire.Refusal) {
+	p.server.o.Refused(p.describeRejection(c, rejected))
+}
+
+// reportFailure passes a failed session to Options.Failed.
+func (p *port) reportFailure(c *wire.Conn, failure wire.Refusal) {
+	if p.server.o.Failed != nil {
+		p.server.o.Failed(p.describeRejection(c, failure))
+	}
+}
+
+// reportMissingProxyHeader reports a connection from the load balancers' network that lacks a valid PROXY header.
+func (p *port) reportMissingProxyHeader(conn net.Conn) {
+	const cause = "No valid PROXY header, which this listener requires from the client's network"
+	addr := caller.Addr(conn)
+	p.openTranscript(addr).Add(transcript.Note, "connection closed: "+cause)
+	if p.server.o.Failed != nil {
+		p.server.o.Failed(Refusal{Stage: "session", Client: event.Client{IP: addr.String(), Listener: p.Name}, Reply: cause})
+	}
+}
+
+// describeRejection adds the details of the session to a rejection or failure.
+func (p *port) describeRejection(c *wire.Conn, rejected wire.Refusal) Refusal {
 	v := connStateFrom(c.Context())
 	r := Refusal{Stage: rejected.Stage, Reply: rejected.Reply, App: v.app.Event().Name, Rule: v.rejectedBy, User: rejected.User}
 	r.Assigned = cmp.Or(rules.FirstApplication(v.effects), v.rejectedAs)
@@ -55,13 +78,13 @@ func (p *port) reportRejection(c *wire.Conn, rejected wire.Refusal) {
 		r.From = rejected.Address
 	case rejected.Stage == "rcpt":
 		r.To = []string{rejected.Address}
-	case rejected.Stage == "data" && s.tx != nil:
+	case (rejected.Stage == "data" || rejected.Stage == "session") && s.tx != nil:
 		recipients := s.tx.envelope.Recipients
 		for i := range recipients[:min(len(recipients), loggedRecipients)] {
 			r.To = append(r.To, recipients[i].Address.String())
 		}
 	}
-	p.server.o.Refused(r)
+	return r
 }
 
 // reportRejectedConnection passes a connection that is not served to Options.Refused.
@@ -70,5 +93,6 @@ func (p *port) reportRejectedConnection(conn net.Conn, code gosmtp.EnhancedCode,
 	if addr := caller.Addr(conn); addr.IsValid() {
 		r.Client.IP = addr.String()
 	}
+	p.openTranscript(caller.Addr(conn)).Add(transcript.Server, r.Reply)
 	p.server.o.Refused(r)
 }

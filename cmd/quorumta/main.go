@@ -45,8 +45,9 @@ type cli struct {
 	Suppression suppressionCommands `cmd:"" group:"Mail commands:" help:"List or remove the suppressed recipients of applications."`
 	Report      report.Command      `cmd:"" group:"Mail commands:" help:"Report a month's mail and delivery times by application." example:"quorumta report --month last --csv\nquorumta report --application shop --daily"`
 	Record      messages.Record     `embed:"" group:"Diagnostic commands:"`
-	Clients     lockdown.Command    `cmd:"" group:"Diagnostic commands:" help:"List the clients that send mail, or write rules that allow only them." example:"quorumta clients --since 3d\nquorumta clients --rules --network 10.0.0.0/8"`
+	Clients     lockdown.Command    `cmd:"" group:"Diagnostic commands:" help:"List sending clients, or write rules that allow only them." example:"quorumta clients --since 3d\nquorumta clients --rules --network 10.0.0.0/8"`
 	Test        testCmd             `cmd:"" group:"Diagnostic commands:" help:"Test routing, policy and lookups without sending mail."`
+	Transcript  transcriptCmd       `cmd:"" group:"Diagnostic commands:" help:"Show the live SMTP dialogue of a client, login or next hop." example:"quorumta transcript --client 10.0.0.7\nquorumta transcript --next-hop smtp.isp.example --for 2m"`
 	Web         webCmd              `cmd:"" group:"Diagnostic commands:" help:"Print a login link for the web UI."`
 	View        webCmd              `cmd:"" group:"Diagnostic commands:" hidden:"" help:"Alias of quorumta web."`
 	Cluster     clustering.Commands `cmd:"" group:"Cluster commands:" help:"Manage nodes, configuration, certificates and backups."`

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/delivery/transport"
 	"quorumta/internal/system/tracing"
+	"quorumta/internal/system/transcript"
 )
 
 // localConn wraps the connection of a transport that has no hosts.
@@ -27,7 +28,7 @@ func (s *Site) openLocal(ctx context.Context, name string, opener transport.Open
 	ctx, span := tracing.Start(ctx, "connect")
 	span.SetAttributes(attribute.String("quorumta.transport", name))
 	defer span.End()
-	conn, err := opener.Open(ctx)
+	conn, err := opener.Open(transcript.NewContext(ctx, s.set.o.Transcripts.Open(transcript.Peer{Host: name})))
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
 		s.markUnreachable()

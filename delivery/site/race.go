@@ -14,6 +14,7 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/internal/system/tracing"
+	"quorumta/internal/system/transcript"
 )
 
 func dialTCP(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
@@ -37,9 +38,17 @@ func (c *connector) dial(ctx context.Context, h route.Host) (net.Conn, error) {
 	defer cancel()
 	nc, err := egressSettings.Dial(ctx, addr, c.set.o.Dial)
 	if err != nil && ctx.Err() != nil {
-		return nil, context.Cause(ctx)
+		err = context.Cause(ctx)
+	}
+	if err != nil && !errors.Is(err, context.Canceled) {
+		c.openTranscript(h).Add(transcript.Note, "cannot connect: "+err.Error())
 	}
 	return nc, err
+}
+
+// openTranscript returns the transcript of a new connection to h.
+func (c *connector) openTranscript(h route.Host) *transcript.Session {
+	return c.set.o.Transcripts.Open(transcript.Peer{Host: h.Name, Alias: h.Alias, Addr: netip.AddrPortFrom(h.Addr, h.Port)})
 }
 
 // dialResult is the result of dialing one address in a race.

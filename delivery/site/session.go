@@ -13,6 +13,7 @@ import (
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
 	"quorumta/internal/security/tlspolicy"
+	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -126,10 +127,12 @@ type negotiation struct {
 // greet reads the greeting, sends EHLO, negotiates TLS and authenticates. No message data is sent before that.
 func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
 	n.ends = tlspolicy.Endpoints{Local: ipString(nc.LocalAddr()), Remote: n.host.Addr.String()}
+	ctx = transcript.NewContext(ctx, n.openTranscript(n.host))
 	if n.usesImplicitTLS() {
 		tc, err := n.handshake(ctx, nc)
 		if err != nil {
 			_ = nc.Close()
+			transcript.FromContext(ctx).Add(transcript.Note, err.Error())
 			n.reportTLSResult(ctx, nil, err)
 			return nil, n.toFailure(&transport.Error{Phase: transport.PhaseTLS, Err: err})
 		}
@@ -201,6 +204,7 @@ func (n *negotiation) login(ctx context.Context, conn *smtpc.Conn, l *egress.Log
 		}
 		err = unreadable
 	}
+	transcript.FromContext(ctx).Add(transcript.Note, "cannot log in: "+err.Error())
 	conn.Quit(ctx)
 	return &Failure{
 		Kind: event.ErrorAuth, Host: h.Name, IP: h.Addr.String(),

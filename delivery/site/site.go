@@ -18,6 +18,7 @@ import (
 	"quorumta/delivery/transport"
 	"quorumta/delivery/warmup"
 	"quorumta/internal/policy/providers"
+	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/permits"
@@ -51,6 +52,8 @@ type Options struct {
 	Tokens Tokens
 	// WarmUp limits the volume of IP addresses being warmed up. If nil, they are not limited.
 	WarmUp *warmup.Tracker
+	// Transcripts, if not nil, receives the dialogues that operators capture.
+	Transcripts *transcript.Recorder
 	// Dial opens connections. It defaults to plain TCP.
 	Dial egress.Dialer
 	// Now defaults to time.Now.

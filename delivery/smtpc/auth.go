@@ -38,6 +38,12 @@ func (c *Conn) Auth(ctx context.Context, credentials sasl.Login, host string) (f
 		return c.fail(transport.PhaseAuth, mail.Reply{}, err)
 	}
 	l := login{c: c, Exchange: x, secrets: []string{credentials.Password, credentials.Token}}
+	c.transcript.authenticating = true
+	c.transcript.secrets = l.secrets
+	defer func() {
+		c.transcript.authenticating = false
+		c.transcript.secrets = l.secrets // with the responses
+	}()
 	reply, lines, err := l.sendAuth(name)
 	for n := 0; err == nil && reply.Code == 334; n++ {
 		if n == maxChallenges {

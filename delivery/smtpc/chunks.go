@@ -137,8 +137,9 @@ func (w *chunkWriter) finish() error {
 // sendChunk sends the buffered chunk, and reads a reply if too many are outstanding.
 func (w *chunkWriter) sendChunk() error {
 	out := w.c.w
-	_, _ = out.WriteString("BDAT " + strconv.Itoa(len(w.buf)) + "\r\n") // Flush reports any error
-	_, _ = out.Write(w.buf)
+	w.c.writeCommand("BDAT " + strconv.Itoa(len(w.buf)))
+	w.c.transcript.beginConfidential("[content withheld]")
+	_, _ = out.Write(w.buf) // Flush reports any error
 	if err := out.Flush(); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
+	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 )
 
@@ -63,6 +64,7 @@ type Conn struct {
 	used          bool            // a transaction has started since the last EHLO
 	interruptible bool            // a reply from the server interrupts writes
 	closed        bool
+	transcript    transcriber
 }
 
 // Greet takes ownership of nc, reads the greeting and sends EHLO, falling back to HELO (RFC 5321, section
@@ -70,6 +72,7 @@ type Conn struct {
 func Greet(ctx context.Context, nc net.Conn, o Options) (*Conn, error) {
 	o.Timeouts = o.Timeouts.withDefaults()
 	c := &Conn{o: o}
+	c.transcript.Session = transcript.FromContext(ctx)
 	c.attach(nc)
 	c.watchContext(ctx)
 	reply, err := c.readStep("smtp.greeting", o.Timeouts.Greeting)
@@ -140,6 +143,9 @@ func (c *Conn) Quit(ctx context.Context) {
 
 // Close closes the connection without sending QUIT.
 func (c *Conn) Close() {
+	if !c.closed {
+		c.transcript.Add(transcript.Note, "connection closed")
+	}
 	c.closed = true
 	if c.unwatch != nil {
 		c.unwatch()
@@ -164,6 +170,7 @@ func (c *Conn) attach(nc net.Conn) {
 	if secret {
 		state := tc.ConnectionState()
 		c.tls = &state
+		c.transcript.AddTLS(c.tls)
 	}
 }
 
@@ -215,7 +222,9 @@ func (c *Conn) read(limit time.Duration) (mail.Reply, []string, error) {
 	if buffered, _ := c.r.Peek(c.r.Buffered()); !hasWholeReply(buffered) {
 		c.setTimeout(limit)
 	}
-	return readReply(c.r)
+	reply, lines, err := readReply(c.r)
+	c.transcript.reply(reply.Code, lines)
+	return reply, lines, err
 }
 
 // hasWholeReply reports whether b starts with a complete single-line reply, which can be read without a
@@ -236,7 +245,7 @@ func (c *Conn) commandLines(command string, limit time.Duration) (mail.Reply, []
 		reply, err := c.readUnsolicited()
 		return reply, nil, err
 	}
-	_, _ = c.w.WriteString(command + "\r\n") // Flush reports any error
+	c.writeCommand(command)
 	if err := c.w.Flush(); err != nil {
 		return mail.Reply{}, nil, err
 	}
@@ -246,7 +255,6 @@ func (c *Conn) commandLines(command string, limit time.Duration) (mail.Reply, []
 // fail closes the connection and returns the error for the phase. Cancellation and content read errors are
 // marked as local.
 func (c *Conn) fail(phase transport.Phase, reply mail.Reply, err error) *transport.Error {
-	c.Close()
 	e := &transport.Error{Phase: phase, Reply: reply, Err: err}
 	var source sourceError
 	switch {
@@ -255,6 +263,8 @@ func (c *Conn) fail(phase transport.Phase, reply mail.Reply, err error) *transpo
 	case errors.As(err, &source):
 		e.Err, e.Ours = source.err, true
 	}
+	c.transcript.failure(e)
+	c.Close()
 	return e
 }
 

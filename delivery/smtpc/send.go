@@ -213,8 +213,7 @@ func (c *Conn) sendEnvelope(m *transport.Message, chunked bool, res *transport.R
 		}
 		n := min(size, len(steps))
 		for _, s := range steps[:n] {
-			_, _ = c.w.WriteString(s.line) // Flush reports any error
-			_, _ = c.w.WriteString("\r\n")
+			c.writeCommand(s.line)
 		}
 		if err := c.w.Flush(); err != nil {
 			return c.fail(steps[0].phase, c.readPartingReply(), err)
@@ -262,6 +261,7 @@ func (c *Conn) sendData(m *transport.Message, content io.Reader, res *transport.
 	var err error
 	out := lineWriter{w: c.w, dots: true}
 	span := c.startStep("smtp.content")
+	c.transcript.beginConfidential("[content withheld]")
 	c.interruptible = true
 	res.Sent, err = out.copyFrom(content, c.contentBuffer())
 	c.interruptible = false
@@ -283,8 +283,7 @@ func (c *Conn) endMessage(m *transport.Message, res *transport.Result, word stri
 		}
 	}
 	res.Dot = true
-	_, _ = c.w.WriteString(word) // Flush reports any error
-	_, _ = c.w.WriteString("\r\n")
+	c.writeCommand(word)
 	start := time.Now()
 	err := c.w.Flush()
 	tracing.Waited(c.ctx, "smtp.content", start) // the end of the content was still buffered

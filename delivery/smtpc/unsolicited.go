@@ -95,8 +95,8 @@ func (c *Conn) checkNoExtraReplies(res *transport.Result) error {
 	if c.closed || !c.hasUnread() {
 		return nil
 	}
-	_, _ = c.w.WriteString("QUIT\r\n") // the server may have closed the connection
-	_ = c.w.Flush()
+	c.writeCommand("QUIT")
+	_ = c.w.Flush() // the server may have closed the connection
 	for range maxUnsolicited {
 		reply, _, err := c.read(c.o.Timeouts.Quit)
 		var ne net.Error

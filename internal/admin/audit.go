@@ -203,6 +203,9 @@ func describeRequest(p *procedure, request []byte) audit.Record {
 		delete(fields, "original") // or the messages of one import could not share a record
 	case string(api.ProcSiteReroute):
 		about = []string{"domain"}
+	case string(api.ProcTranscriptShow), string(api.ProcTranscriptStop):
+		about = []string{"capture"}
+		delete(fields, "cursor")
 	case string(api.ProcRateReset):
 		about = []string{"key"}
 	case string(api.ProcAccessGrant), string(api.ProcAuthorityExchange):
@@ -276,6 +279,9 @@ func addResult(a *audit.Record, response any) {
 		addCounts(a, response)
 	case *api.Reloaded:
 		a.Error = response.EncryptionError
+	case *api.Transcript:
+		a.Affected = []string{response.ID}
+		a.Count = 1
 	case *api.Resent:
 		a.Affected = append(a.Affected, string(response.ID))
 	case *api.Unconfirmed:

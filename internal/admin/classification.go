@@ -34,6 +34,11 @@ func read(command string) classification {
 	return classification{role: cluster.Look, class: audit.Read, command: command}
 }
 
+// operatorRead is like read for a procedure that viewers may not call.
+func operatorRead(command string) classification {
+	return classification{role: cluster.Operate, class: audit.Read, command: command}
+}
+
 // disclose classifies a procedure that changes nothing, but gives an admin content or secrets. Reads cannot evict
 // its records.
 func disclose(command string) classification {

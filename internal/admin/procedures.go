@@ -55,6 +55,11 @@ var procedures = []*procedure{
 	unary(api.ProcNodeProfile, disclose("cluster profile").onWitnesses(), (*Server).profile, nil),
 	unary(api.ProcViewLink, disclose("view"), (*Server).viewLink, nil),
 
+	unary(api.ProcTranscriptStart, change(cluster.Operate, "transcript"), (*Server).startCapture, nil),
+	unary(api.ProcTranscriptStop, change(cluster.Operate, "transcript --stop"), (*Server).stopCapture, nil),
+	unary(api.ProcTranscriptShow, operatorRead("transcript --show"), (*Server).showTranscript, nil),
+	unary(api.ProcTranscriptList, operatorRead("transcript --list"), (*Server).listCaptures, nil),
+
 	unary(api.ProcQueueAct, changeMail("queue"), (*Server).applyAction,
 		ownID((*Server).applyOwnAction, func(q *api.ActionRequest) mail.MessageID { return q.ID })),
 	unary(api.ProcQueueBounce, changeMail("queue bounce"), (*Server).bounceMessages,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/netip"
 	"slices"
 	"strconv"
 	"time"
@@ -133,6 +134,15 @@ func (s *Server) RecordFailedLogin(client, name, reason string) {
 	if s.records.Rejections != nil {
 		s.records.Rejections.Add(rejectlog.Refusal{
 			Stage: "auth", Client: client, Login: name, Listener: "web", Reply: "web UI: " + reason,
+		})
+	}
+}
+
+// RecordRefusedKey adds an API request that failed authentication to the rejection log. application may be "".
+func (s *Server) RecordRefusedKey(client netip.Addr, application, reason string) {
+	if s.records.Rejections != nil {
+		s.records.Rejections.AddFailure(rejectlog.Refusal{
+			Stage: "auth", Client: client.String(), App: application, Listener: "api", Reply: "API key refused: " + reason,
 		})
 	}
 }

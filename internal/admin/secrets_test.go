@@ -32,6 +32,7 @@ const firstSecret, secondSecret = "plumtree7731", "pearwood4200"
 // gets those whose keys it knows, as a dry run if it has one.
 var validRequests = []string{
 	`{}`, `{"id":"@QUEUED"}`, `{"id":"@COMPLETED"}`, `{"all":true}`, `{"all":true,"act":"hold"}`, `{"id":"@QUEUED","add":["new@x.example"]}`,
+	`{"login":"ann","life_seconds":1}`, `{"capture":"@CAPTURE"}`,
 	`{"all":true,"hosts":["@BROKEN"]}`, `{"by":"application","last":"hour"}`, `{"domain":"unused.example","hosts":["@BROKEN"]}`, `{"domain":"x.example"}`,
 	`{"subject":"domain","name":"unused.example"}`, `{"rate":"hourly","key":"127.0.0.1"}`, `{"shard":1,"node":"n1"}`,
 	`{"node":"n1"}`, `{"id":"@QUEUED","events":"@EVENTS"}`, `{"since":"2020-01-01T00:00:00Z"}`,
@@ -166,12 +167,23 @@ func candidateRequests(t *testing.T, p *procedure, fill *strings.Replacer) (requ
 	return requests
 }
 
+// startCapture starts a capture of the sessions with the next hops, and returns its ID.
+func (n *plantedNode) startCapture(t *testing.T) string {
+	_, text := n.user(t, "admin")(procedureAt(string(api.ProcTranscriptStart)), map[string]any{"next_hop": "127.0.0.1", "life_seconds": 600})
+	var started api.Transcript
+	if err := json.Unmarshal([]byte(text), &started); err != nil || started.ID == "" {
+		t.Fatalf("cannot start a capture: %s", text)
+	}
+	return started.ID
+}
+
 // generateProbes returns the requests that succeed for a viewer or operator, with or without a limit. It checks that
 // each of them is denied exactly what the procedures declare.
 func generateProbes(t *testing.T, n *plantedNode) (probes []probe) {
+	captureID := n.startCapture(t)
 	queued, completed := n.useSecrets(t)
 	events := event.Encode(event.Entry{Groups: []event.Group{{ID: mail.MessageID(queued), Events: []event.Event{&event.Retried{}}}}})
-	fill := strings.NewReplacer("@EVENTS", base64.StdEncoding.EncodeToString(events), "@QUEUED", queued, "@COMPLETED", completed, "@BROKEN", n.lab.broken)
+	fill := strings.NewReplacer("@EVENTS", base64.StdEncoding.EncodeToString(events), "@QUEUED", queued, "@COMPLETED", completed, "@BROKEN", n.lab.broken, "@CAPTURE", captureID)
 	for _, role := range []cluster.Role{cluster.Look, cluster.Operate} {
 		for _, limit := range [][]string{nil, {"shop"}} {
 			who := fmt.Sprint(api.RoleName(string(role)), limit)

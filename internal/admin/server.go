@@ -15,8 +15,10 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/capture"
 	"quorumta/internal/admin/clients"
 	"quorumta/internal/system/rpc"
+	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -59,6 +61,7 @@ type Server struct {
 	configurations Configurations
 	records        Records
 	cursors        cursorCipher
+	transcripts    transcript.Recorder
 
 	processKey processKey
 }
@@ -67,6 +70,7 @@ type Server struct {
 // drain must start draining this node and return immediately.
 func NewServer(node *cluster.Node, q *queue.Queue, drain func()) *Server {
 	s := &Server{node: node, queue: q, drain: drain}
+	capture.Serve(node, node.Name(), &s.transcripts)
 	callDrain.Handle(node, func(context.Context, rpc.Raw) (rpc.Raw, error) {
 		if s.drainRequested.Swap(true) {
 			return []byte{1}, nil

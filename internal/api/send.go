@@ -56,7 +56,7 @@ func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string
 	if err != nil {
 		return nil, err
 	}
-	c := Client{Addr: client.addr, Application: event.Application{Name: client.application, Known: s.o.History()}}
+	c := Client{Addr: client.addr, TLS: client.tls, Application: event.Application{Name: client.application, Known: s.o.History()}}
 	if err := q.setMetadata(&c); err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	_ "embed" // for the document
 	"encoding/hex"
 	"errors"
@@ -43,6 +44,8 @@ type Options struct {
 	Acquire func(client string) (release func(), ok bool)
 	// FailedLogins tracks failed logins and invalid keys. If it is nil, there is no lockout.
 	FailedLogins *lockout.Table
+	// KeyRefused, if not nil, receives each failed authentication. application is "" unless the key is valid.
+	KeyRefused func(client netip.Addr, application, reason string)
 	// Spool is the directory for incoming requests. If it is empty, the system's temporary directory is used.
 	Spool string
 	// KeyChecked, if not nil, is told whether the key that a client address has presented is valid.
@@ -83,6 +86,8 @@ type Client struct {
 	Resubmitted bool
 	// Span is the span of the request. It is invalid if the request has no trace context.
 	Span trace.SpanContext
+	// TLS describes the HTTPS connection. It is nil for plain HTTP.
+	TLS *tls.ConnectionState
 }
 
 // sizeLimits holds the admission control and handlers for one message size limit.
@@ -257,6 +262,7 @@ func invalid(format string, args ...any) error {
 type caller struct {
 	application string
 	addr        netip.Addr
+	tls         *tls.ConnectionState
 	// reserved is the memory that was reserved for the request, in bytes.
 	reserved int64
 	// keyValid reports whether the API key is still valid.
@@ -290,7 +296,9 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 		if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			origin.addr = at.Addr().Unmap().WithZone("")
 		}
+		origin.tls = requestTLS(r, origin.addr)
 		if s.lockedOut(clientlimit.RequestAddr(r), key, origin.application) {
+			s.reportRefusedKey(r, &origin, true)
 			s.refuse(w, r, apiErrorf(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
 			return
 		}
@@ -310,6 +318,7 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 		}
 		if origin.application == "" {
 			s.o.Log.InfoContext(r.Context(), "rejected an API request with a missing or unknown key", "client", origin.addr, "path", r.URL.Path)
+			s.reportRefusedKey(r, &origin, false)
 			s.refuse(w, r, unknownKey(), adm.maxRequest)
 			return
 		}

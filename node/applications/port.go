@@ -118,6 +118,7 @@ func Open(o Options) (*Port, error) {
 		KeyChecked: o.KeyChecked,
 	}
 	s.Acquire, s.Tracer, s.Propagator = p.requests.Acquire, o.Tracer, o.Propagator
+	s.KeyRefused = o.Admin.RecordRefusedKey
 	if net := a.Webhooks.Allow; net != "" {
 		s.Webhooks.Allowed = func(a netip.Addr) bool { return o.Env().In(a, net) }
 	}
@@ -196,7 +197,7 @@ func (p *Port) connect(c api.Client) (net.Conn, error) {
 		p.o.Logins.Certified([]string{rules.Applications}, c.Name)
 	}
 	return p.o.Connect(p.o.File.API.Listener().Name, caller.Known{
-		Account: c.Name, Addr: c.Addr, Application: &caller.Application{Application: c.Application, Fingerprint: c.Fingerprint, Resubmitted: c.Resubmitted, Span: c.Span},
+		Account: c.Name, Addr: c.Addr, Application: &caller.Application{Application: c.Application, Fingerprint: c.Fingerprint, Resubmitted: c.Resubmitted, Span: c.Span, TLS: c.TLS},
 	})
 }
 

@@ -87,6 +87,8 @@ type Application struct {
 	Resubmitted bool
 	// Span is the span of the API call. It is invalid if the caller sent no trace context.
 	Span trace.SpanContext
+	// TLS describes the HTTPS connection. It is nil for plain HTTP.
+	TLS *tls.ConnectionState
 }
 
 // Event returns the application as it is stored with the message. It returns the zero value if a is nil.

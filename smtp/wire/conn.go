@@ -10,11 +10,13 @@ import (
 	"net"
 	"os"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
 	gosmtp "github.com/emersion/go-smtp"
 
+	"quorumta/internal/system/transcript"
 	"quorumta/smtp/wire/parameter"
 )
 
@@ -57,6 +59,9 @@ type Conn struct {
 	current currentCommand
 	wait    readWait
 	gate    drainGate
+
+	progress   progress
+	transcript transcriber
 }
 
 // currentCommand is the command being handled: the verb under which replies are counted, and its argument.
@@ -102,6 +107,7 @@ func NewConn(ctx context.Context, conn net.Conn, o *Options) *Conn {
 	c.in = reader{src: conn, socket: socket, before: c.beforeRead, pools: &o.buffers, smallSize: max(smallBuffer, o.MaxCommand)}
 	c.out = replyWriter{conn: conn}
 	c.gate = drainGate{conn: conn, idle: true}
+	c.transcript.Session = transcript.FromContext(ctx)
 	return c
 }
 
@@ -148,10 +154,12 @@ func (c *Conn) Serve() {
 		_ = c.conn.Close()
 	}()
 	if t, ok := c.conn.(*tls.Conn); ok && !c.handshake(t) {
+		c.reportEnd()
 		return
 	}
 	for c.sendGreeting(); !c.closing && c.handleNext(); {
 	}
+	c.reportEnd()
 	if c.out.flush() == nil && c.closing {
 		c.linger()
 	}
@@ -207,6 +215,7 @@ func (c *Conn) readCommand() (command, error) {
 // parseLine returns the command in a result of readLine. Like rejectLine, it is separate from readCommand so that
 // its frame is not on the stack of an idle connection, which would then need a stack of twice the size.
 func (c *Conn) parseLine(line []byte, err error) (command, error) {
+	c.in.detectClientHello()
 	doubledCR := bytes.HasSuffix(line, []byte("\r"))
 	if line, err = c.trimLine(line, err); err != nil {
 		return command{}, err
@@ -216,11 +225,15 @@ func (c *Conn) parseLine(line []byte, err error) (command, error) {
 	}
 	cmd, err := parseCommand(line)
 	cmd.doubledCR = doubledCR
+	if err == nil {
+		c.transcribeCommand(&cmd)
+	}
 	return cmd, err
 }
 
 // rejectLine replies to a malformed command line.
 func (c *Conn) rejectLine(err error) {
+	c.transcribeCommand(&command{})
 	text := "Syntax error: " + err.Error()
 	if err == errTooLong {
 		text = fmt.Sprintf("Line too long: at most %d octets", c.o.MaxCommand)
@@ -232,10 +245,12 @@ func (c *Conn) rejectLine(err error) {
 // whether it did.
 func (c *Conn) handleReadError(err error) bool {
 	c.current = currentCommand{verb: "?"}
+	if c.closing {
+		return false
+	}
+	c.progress.readError = err
 	var timeout net.Error
 	switch {
-	case c.closing:
-		return false
 	case errors.Is(err, errDraining), c.gate.drainingBetween() && errors.Is(err, os.ErrDeadlineExceeded):
 		c.replyStatus(421, 4, 3, 2, c.o.Hostname+" is shutting down, try another server")
 	case errors.Is(err, errEndless):
@@ -259,6 +274,8 @@ func (c *Conn) reply(code int, enhanced gosmtp.EnhancedCode, text string) {
 	}
 	c.out.add(code, enhanced, text)
 	c.o.observe(c.current.verb, code)
+	c.transcribeReply(code, enhanced, text)
+	c.trackReply(code, enhanced, text)
 	c.reportRejection(code, enhanced, text)
 	if code == 421 || code == 521 {
 		c.closing = true
@@ -291,7 +308,9 @@ func (c *Conn) replyError(err error) {
 		c.replyStatus(451, 4, 3, 0, "Internal error, try again later")
 		return
 	}
+	c.transcript.foreignReply = !slices.Contains(errorReplies[:], *e)
 	c.reply(e.Code, enhancedCode(e), e.Message)
+	c.transcript.foreignReply = false
 }
 
 // startTimeout starts the timeout for a command, or for content.

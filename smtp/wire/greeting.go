@@ -47,5 +47,10 @@ func (c *Conn) awaitSilence(timeout time.Duration) bool {
 	before := c.in.before
 	c.in.before = func() error { return c.conn.SetReadDeadline(until) }
 	defer func() { c.in.before = before }()
-	return errors.Is(c.in.fill(), os.ErrDeadlineExceeded)
+	err := c.in.fill()
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return true
+	}
+	c.progress.readError = err
+	return false
 }

@@ -68,6 +68,9 @@ type Options struct {
 	Observe func(verb string, code int)
 	// Refused, if not nil, is called on the connection's goroutine for each reply that rejects or defers mail.
 	Refused func(*Conn, Refusal)
+	// Failed, if not nil, is called on the connection's goroutine at the end of a connection that failed for another
+	// reason. The stage is tls or session, and Reply holds the cause.
+	Failed func(*Conn, Refusal)
 	// Log receives session panics and failed handshakes (default slog.Default).
 	Log *slog.Logger
 

@@ -50,6 +50,8 @@ type reader struct {
 	large bool
 	r, w  int   // buf[r:w] is unread
 	total int64 // bytes read so far
+	// clientHello is set if the input began with a TLS handshake record.
+	clientHello bool
 }
 
 // buffered returns the bytes that can be read without blocking.
@@ -205,6 +207,13 @@ func (r *reader) readLine(limit int) ([]byte, error) {
 		if err := r.fill(); err != nil {
 			return nil, err
 		}
+	}
+}
+
+// detectClientHello sets clientHello, if the buffer still has the start of the input (RFC 8446, section 5.1).
+func (r *reader) detectClientHello() {
+	if r.total == int64(r.w) {
+		r.clientHello = bytes.HasPrefix(r.buf[:r.w], []byte{22, 3})
 	}
 }
 

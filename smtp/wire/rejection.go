@@ -32,15 +32,17 @@ func (c *Conn) reportRejection(code int, enhanced gosmtp.EnhancedCode, text stri
 	if code < 400 || code == 503 || tooMany || c.o.Refused == nil {
 		return
 	}
-	r := Refusal{Stage: stages[c.current.verb], Reply: strconv.Itoa(code) + " " + text}
+	r := Refusal{Stage: stages[c.current.verb], Reply: formatReply(code, enhanced, text)}
 	if r.Stage == "" || r.Stage == "data" && c.tx.recipients == 0 {
 		return
 	}
-	if enhanced != gosmtp.NoEnhancedCode {
-		r.Reply = fmt.Sprintf("%d %d.%d.%d %s", code, enhanced[0], enhanced[1], enhanced[2], text)
+	if r.Stage == "connect" && c.progress.readError != nil { // a health check that left during the greeting delay
+		return
 	}
+	c.progress.reported = true
 	if keyword := map[string]string{"mail": "FROM:", "rcpt": "TO:"}[r.Stage]; keyword != "" {
 		switch address, _, ok := c.cutPath(c.current.arg, keyword); {
+		case !ok && c.transcript.outOfStep: // probably a line of a message
 		case !ok:
 			r.Address = c.current.arg
 		case address == "":
@@ -58,6 +60,14 @@ func (c *Conn) reportRejection(code int, enhanced gosmtp.EnhancedCode, text stri
 		r.Size = c.o.MaxMessage
 	}
 	c.o.Refused(c, r)
+}
+
+// formatReply returns a reply as one string.
+func formatReply(code int, enhanced gosmtp.EnhancedCode, text string) string {
+	if enhanced == gosmtp.NoEnhancedCode {
+		return strconv.Itoa(code) + " " + text
+	}
+	return fmt.Sprintf("%d %d.%d.%d %s", code, enhanced[0], enhanced[1], enhanced[2], text)
 }
 
 // Session returns the session of the last EHLO or HELO, or nil.

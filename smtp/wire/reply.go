@@ -27,30 +27,36 @@ type replyWriter struct {
 	err  error // first write error; nothing is written after it
 }
 
-// add appends a reply. Each line of the text becomes a line of the reply, with
-// the enhanced code on each (RFC 2034, section 4).
+// add buffers a reply.
 func (w *replyWriter) add(code int, enhanced gosmtp.EnhancedCode, text string) {
-	for more := true; more; {
-		var line string
-		line, text, more = strings.Cut(text, "\n")
-		w.buf = strconv.AppendInt(w.buf, int64(code), 10)
-		if more {
-			w.buf = append(w.buf, '-')
-		} else {
-			w.buf = append(w.buf, ' ')
-		}
-		if enhanced != gosmtp.NoEnhancedCode {
-			for i, number := range enhanced {
-				w.buf = strconv.AppendInt(w.buf, int64(number), 10)
-				w.buf = append(w.buf, ".. "[i])
-			}
-		}
-		w.buf = append(w.buf, sanitizeReplyLine(line)...)
-		w.buf = append(w.buf, '\r', '\n')
-	}
+	w.buf = appendReply(w.buf, code, enhanced, text)
 	if len(w.buf) >= flushThreshold {
 		_ = w.flush() // w.err keeps the error and stops the next read
 	}
+}
+
+// appendReply appends a reply to b. Each line of the text becomes a line of the reply, with the enhanced code on each
+// (RFC 2034, section 4).
+func appendReply(b []byte, code int, enhanced gosmtp.EnhancedCode, text string) []byte {
+	for more := true; more; {
+		var line string
+		line, text, more = strings.Cut(text, "\n")
+		b = strconv.AppendInt(b, int64(code), 10)
+		if more {
+			b = append(b, '-')
+		} else {
+			b = append(b, ' ')
+		}
+		if enhanced != gosmtp.NoEnhancedCode {
+			for i, number := range enhanced {
+				b = strconv.AppendInt(b, int64(number), 10)
+				b = append(b, ".. "[i])
+			}
+		}
+		b = append(b, sanitizeReplyLine(line)...)
+		b = append(b, '\r', '\n')
+	}
+	return b
 }
 
 // flush writes the buffered replies.

@@ -5,13 +5,14 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"syscall"
 	"time"
 
 	gosmtp "github.com/emersion/go-smtp"
+
+	"quorumta/internal/system/transcript"
 )
 
 // startTLS handles STARTTLS (RFC 3207). It resets the connection to its state after the greeting.
@@ -57,17 +58,19 @@ func (c *Conn) handshake(conn *tls.Conn) bool {
 	defer cancel()
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err := conn.HandshakeContext(ctx); err != nil {
-		level := slog.LevelInfo
 		drained := c.gate.drainingBetween() && errors.Is(err, os.ErrDeadlineExceeded)
-		if implicit := c.current.verb == ""; drained || implicit && isHealthCheck(conn, err) {
-			level = slog.LevelDebug
+		if implicit := c.current.verb == ""; drained || (implicit && isHealthCheck(conn, err)) {
+			c.o.log().DebugContext(c.ctx, "tls handshake failed", "client", conn.RemoteAddr().String(), "error", err)
+			c.transcript.Add(transcript.Note, "this port expects a TLS handshake, which was not completed")
+			return false
 		}
-		c.o.log().Log(c.ctx, level, "tls handshake failed", "client", conn.RemoteAddr().String(), "error", err)
+		c.reportHandshakeFailure(err)
 		return false
 	}
 	_ = conn.SetDeadline(time.Time{})
 	state := conn.ConnectionState()
 	c.AssumeTLS(&state)
+	c.transcript.AddTLS(&state)
 	return true
 }
 

@@ -308,6 +308,7 @@ func (c *Conn) abortContent(err error, f protocolError) {
 	if c.closing {
 		return // the reason has already been sent
 	}
+	c.progress.inContent = true
 	var e *gosmtp.SMTPError
 	switch {
 	case errors.As(err, &e):

@@ -35,8 +35,8 @@ type operator struct {
 }
 
 // operate starts a cluster without background traffic in dir, and logs in to its web UI. edit changes each
-// node's configuration.
-func operate(t *testing.T, dir string, nodes int, edit func([]byte) []byte) *operator {
+// node's configuration, and web holds further entries of its web section.
+func operate(t *testing.T, dir string, nodes int, edit func([]byte) []byte, web ...string) *operator {
 	t.Helper()
 	b := browse(t)
 	binary, err := testenv.Relay(t.TempDir())
@@ -46,7 +46,7 @@ func operate(t *testing.T, dir string, nodes int, edit func([]byte) []byte) *ope
 	ctx, cancel := context.WithTimeout(t.Context(), 2*browserTimeout)
 	defer cancel()
 	cluster, err := trial.Start(ctx, trial.Options{Binary: binary, Dir: dir, Nodes: nodes, Edit: func(_ string, config []byte) []byte {
-		return fmt.Appendf(edit(config), "web: {listen: %q, tls: off}\n", webAddress(smtpAddress(config)))
+		return fmt.Appendf(edit(config), "web: {listen: %q, %s}\n", webAddress(smtpAddress(config)), strings.Join(append(web, "tls: off"), ", "))
 	}})
 	if err != nil {
 		t.Fatal(err)

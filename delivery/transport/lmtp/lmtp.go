@@ -12,6 +12,7 @@ import (
 
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
+	"quorumta/internal/system/transcript"
 )
 
 // Options configure a Server. Fields are required unless noted.
@@ -47,6 +48,7 @@ func (s *Server) Open(ctx context.Context) (transport.Conn, error) {
 	d := net.Dialer{Timeout: s.o.ConnectTimeout}
 	nc, err := d.DialContext(ctx, "unix", s.o.Socket)
 	if err != nil {
+		transcript.FromContext(ctx).Add(transcript.Note, "cannot connect: "+err.Error())
 		return nil, &transport.Error{Err: err, Ours: ctx.Err() != nil}
 	}
 	c, err := smtpc.Greet(ctx, nc, s.o.SMTP)

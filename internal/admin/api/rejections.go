@@ -21,7 +21,8 @@ type Rejection struct {
 	// and To is from the last.
 	Count int   `json:"count"`
 	Since *Time `json:"since,omitempty"`
-	// Stage is the rejected SMTP stage: connect, ehlo, auth, mail, rcpt or data.
+	// Stage is the rejected SMTP stage: connect, ehlo, auth, mail, rcpt or data. For a failed session it is tls or
+	// session, and Reply holds the cause.
 	Stage string `json:"stage"`
 	RefusedClient
 	// From is "<>" for the null sender, and "" before MAIL. To has 20 recipients at most.

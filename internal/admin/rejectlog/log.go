@@ -1,6 +1,7 @@
 package rejectlog
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"strings"
@@ -35,6 +36,8 @@ const (
 	maxSimilar = 100
 	countEvery = 10 * time.Second
 	maxGroups  = 10_000
+	// maxSimilarFailures replaces maxSimilar for failures, whose summary is written once a minute.
+	maxSimilarFailures = 3
 )
 
 // Log is one node's log of rejections. Its methods are safe for concurrent use.
@@ -56,6 +59,8 @@ type Log struct {
 type groupKey struct {
 	client, login, assigned, from, rule, stage string
 	code                                       [3]byte
+	// cause is set only for failures.
+	cause string
 }
 
 // flood tracks one group during the current minute: seen rejections were stored, and counted summarizes the
@@ -72,7 +77,8 @@ func New(o Options) *Log {
 
 // Add records a rejection, filling in its time and count. It never waits for the disk.
 func (l *Log) Add(r Refusal) {
-	if period, _ := l.o.Retention(); period <= 0 {
+	if r.Stage == "connect" && r.Rule == "" && strings.HasPrefix(r.Reply, "421 4.3.2") { // every health check of an unready node
+		l.AddFailure(r)
 		return
 	}
 	k := groupKey{client: r.Client, login: r.Login, assigned: r.Assigned, from: r.From, rule: r.Rule, stage: r.Stage}
@@ -80,6 +86,21 @@ func (l *Log) Add(r Refusal) {
 		k.login = strings.Clone(k.login[:min(len(k.login), maxTextBytes)]) // the client chooses the name and its length
 	}
 	copy(k.code[:], r.Reply)
+	l.add(r, k, maxSimilar)
+}
+
+// AddFailure is like Add for a failed session or request. It stores far fewer of a client's repetitions, which a
+// misconfigured health check produces without end. Details in parentheses do not make a cause different.
+func (l *Log) AddFailure(r Refusal) {
+	cause, _, _ := strings.Cut(r.Reply, " (")
+	l.add(r, groupKey{client: r.Client, login: r.Login, assigned: cmp.Or(r.Assigned, r.App), stage: r.Stage, cause: cause}, maxSimilarFailures)
+}
+
+// add stores r, or only counts it if its group has used up its allowance for the current minute.
+func (l *Log) add(r Refusal, k groupKey, allowance int) {
+	if period, _ := l.o.Retention(); period <= 0 {
+		return
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := l.floods[k]
@@ -87,7 +108,7 @@ func (l *Log) Add(r Refusal) {
 		f = new(flood)
 		l.floods[k] = f
 	}
-	if f == nil || f.seen < maxSimilar {
+	if f == nil || f.seen < allowance {
 		if f != nil {
 			f.seen++
 		}
@@ -117,13 +138,13 @@ func (l *Log) appendLocked(r *Refusal) {
 	l.waiting = r.appendLine(l.waiting)
 }
 
-// flushFloods buffers the summary record of each flood. With reset, it also restarts every group's allowance
-// of individual records.
+// flushFloods buffers the summary record of each flood of rejections. With reset, it includes failures, and
+// restarts every group's allowance of individual records.
 func (l *Log) flushFloods(reset bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, f := range l.floods {
-		if f.counted != nil {
+	for k, f := range l.floods {
+		if f.counted != nil && (reset || k.cause == "") {
 			l.appendLocked(f.counted)
 			f.counted = nil
 		}
@@ -151,7 +172,7 @@ func (l *Log) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil || round%int(countEvery/writeEvery) == 0 {
-			l.flushFloods(round%int(time.Minute/writeEvery) == 0)
+			l.flushFloods(ctx.Err() != nil || round%int(time.Minute/writeEvery) == 0)
 		}
 		err = l.flush()
 	}

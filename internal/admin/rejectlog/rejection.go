@@ -26,7 +26,8 @@ type Refusal struct {
 	// and To is from the last.
 	Count int       `json:"count"`
 	Since time.Time `json:"since,omitzero"`
-	// Stage is the rejected SMTP stage: connect, ehlo, auth, mail, rcpt or data.
+	// Stage is the rejected SMTP stage: connect, ehlo, auth, mail, rcpt or data. For a failed session it is tls or
+	// session, and Reply holds the cause.
 	Stage string `json:"stage"`
 
 	// These fields identify the rejected client, as far as it was known. At the auth stage, Login is the name that it

@@ -262,3 +262,29 @@ func TestRejectionHasOwner(t *testing.T) {
 		}
 	}
 }
+
+// A health check that fails four times a second leaves four records a minute, and does not hide another cause.
+func TestRepeatedFailuresAreSummarized(t *testing.T) {
+	l := newWorld(t, "n1").logs["n1"]
+	for i := range 240 {
+		l.AddFailure(Refusal{Stage: "tls", Client: "192.0.2.1", Reply: fmt.Sprintf("TLS handshake failed: reset (port %d)", i)})
+		l.flushFloods(false)
+	}
+	l.AddFailure(Refusal{Stage: "tls", Client: "192.0.2.1", Reply: "TLS handshake failed: expired"})
+	l.flushFloods(true)
+	found := l.Find(t.Context(), words.Query{}, time.Time{}, 1000).Rejections
+	if len(found) != 5 || found[0].Count != 237 || found[1].Reply != "TLS handshake failed: expired" {
+		t.Errorf("found %+v, want three records, the other cause and a summary", found)
+	}
+}
+
+func TestHealthChecksOfAnUnreadyNodeAreSummarized(t *testing.T) {
+	l := newWorld(t, "n1").logs["n1"]
+	for range 240 {
+		l.Add(Refusal{Stage: "connect", Client: "192.0.2.1", Reply: "421 4.3.2 n1 cannot accept mail now"})
+	}
+	l.flushFloods(true)
+	if found := l.Find(t.Context(), words.Query{}, time.Time{}, 1000).Rejections; len(found) != 4 {
+		t.Errorf("found %d records, want three and a summary", len(found))
+	}
+}

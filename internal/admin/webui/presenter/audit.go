@@ -83,6 +83,7 @@ var pastTense = map[string]string{
 	"cluster config push": "Pushed", "cluster config confirm": "Confirmed", "cluster config back": "Rolled back", "cluster token": "Created a token", "cluster certificate issue": "Issued a certificate for",
 	"cluster access revoke": "Revoked access for", "view": "Created a web UI login link", "lift": "Removed the suppression of",
 	"cluster access allow": "Allowed web UI logins for", "cluster join": "Admitted node", "recover": "Recovered the cluster from", "cluster restore": "Restored a backup on",
+	"transcript": "Started the SMTP capture", "transcript --stop": "Stopped the SMTP capture", "transcript --show": "Read the SMTP capture", "transcript --list": "Listed SMTP captures",
 	"login": "Logged in", "logout": "Logged out", "connect": "Connected", "audit records lost": "Lost audit records",
 	"search": "Searched messages", "search rejections": "Searched rejections", "queue list": "Listed the queue", "queue show": "Read the history of",
 	"events": "Read events", "export events": "Exported events", "export CSV": "Exported a search",

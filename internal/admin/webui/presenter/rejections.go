@@ -17,6 +17,7 @@ type RejectionList struct {
 // stages names what was rejected at each SMTP stage.
 var stages = map[string]string{
 	"connect": "The connection", "ehlo": "The EHLO command", "auth": "The login attempt", "mail": "The sender", "rcpt": "The recipient", "data": "The message",
+	"tls": "The TLS handshake", "session": "The session",
 }
 
 // RejectionsOf builds the results page of a search for rejections only.
@@ -52,6 +53,9 @@ func (f *SearchPage) AddRejections(c Clock, query string, r *api.Rejections) {
 	if f.Refused = rejectionList(c, r); r.Cursor != "" {
 		f.Refused.PageLinks = []Button{{Name: "View all rejections", To: SearchURL(query + " is:refused")}}
 	}
+	if len(r.Rejections) > 0 && r.Rejections[0].Client != "" && strings.Contains(query, r.Rejections[0].Client) {
+		f.Refused.PageLinks = append(f.Refused.PageLinks, Button{Name: "Capture a transcript…", To: captureFormURL("client", r.Rejections[0].Client)})
+	}
 	if len(f.Rows) == 0 && len(r.Rejections) > 0 {
 		f.Headline = Of(f.Headline, ", but some mail was rejected")
 	}
@@ -77,6 +81,10 @@ func rejectionRow(c Clock, r *api.Rejection) SearchRow {
 	verb := " was rejected"
 	if isGreylisting("", r.Reply) {
 		row.State, verb = greylisted, " was greylisted"
+	}
+	if r.Stage == "tls" || r.Stage == "session" {
+		row.State = aborted
+		verb = " failed"
 	}
 	var to []Piece
 	for _, a := range r.To {

@@ -326,6 +326,7 @@ func siteButtons(k *SiteInput, suspended bool, n uint64, canOperate bool) (actio
 		} else if n > 0 {
 			actions = append(actions, Button{Name: "Reroute…", To: "/act/reroute?q=" + query})
 		}
+		actions = append(actions, Button{Name: "Transcript…", To: captureFormURL("next-hop", k.host)})
 	}
 	switch {
 	case n > 0 && k.Open.Cursor != "":

@@ -26,6 +26,7 @@ const (
 	complaint    State = "Complaint/failed"
 	refused      State = "Rejected/failed"
 	tempRejected State = "Rejected (4xx)/deferred"
+	aborted      State = "Aborted/failed"
 	greylisted   State = "Greylisted/deferred"
 	held         State = "Held/held"
 	released     State = "Released/plain"
