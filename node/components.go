@@ -30,6 +30,7 @@ import (
 	"quorumta/node/counting"
 	"quorumta/node/internal/domaincheck"
 	"quorumta/node/internal/drift"
+	"quorumta/node/internal/hopcheck"
 	"quorumta/node/internal/retention"
 	"quorumta/node/internal/withdrawal"
 	"quorumta/node/keys/acme"
@@ -80,6 +81,8 @@ type node struct {
 	ruleBuilder
 	// loopGuard recognizes the addresses of the cluster's own listeners.
 	loopGuard *loopguard.Guard
+	// hopCheck tries next hops without sending mail.
+	hopCheck *hopcheck.Checker
 	// security provides the outbound TLS policies.
 	security *security.Security
 	// tokens holds the OAuth tokens for next hops.

@@ -144,6 +144,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	count := startComponent(ctx, broken, "counters", n.counters.Run)
 	catchUp := startComponent(ctx, broken, "catch-up", n.watchCatchUp)
 	deliver := startComponent(ctx, broken, "delivery", n.afterConfiguration(n.delivery.Run))
+	hopCheck := startComponent(ctx, broken, "next hop check", n.hopCheck.Run)
 	secure := startComponent(ctx, broken, "tls policies", n.security.Run)
 	tables := startComponent(ctx, broken, "tables", func(ctx context.Context) error { return n.directories.Watch(ctx, n.log) })
 	inherit := inherited.New(n.cluster, n.file.Data, n.log)
@@ -177,6 +178,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	if err == nil {
 		n.shutDownGracefully(ctx, deliver)
 	}
+	hopCheck.stop()
 	serve.stop()
 	receive.stop()
 	deliver.stop()

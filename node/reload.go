@@ -113,6 +113,7 @@ func (n *node) applyConfig(f *config.File) error {
 	n.applications.SetKeyFile(f.API.Keys)
 	n.webUI.SetPasswordFile(f.Web.Passwords)
 	n.delivery.SetRules(deliver)
+	n.setHopCheckRules(f, deliver, accept.Rewrites)
 	n.retention.Want(retention.Configured(f))
 	n.env.Store(f.Env())
 	n.grace.Store(int64(f.DrainGrace))

@@ -172,6 +172,9 @@ func (n *node) wireDelivery() error {
 	if err != nil {
 		return err
 	}
+	if err := n.wireHopCheck(first); err != nil {
+		return err
+	}
 	hops := n.delivery.Hops()
 	hops.Others = n.counters
 	n.callouts, err = n.newCallouts(f, hops, n.loopGuard.Whose)

@@ -107,6 +107,8 @@ func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.
 			return conn, nil
 		case failure.Kind == event.ErrorRouting: // a problem of this node
 			return nil, failure
+		case failure.Kind == event.ErrorAuth && c.set.trial != nil: // further attempts could lock the account
+			return nil, failure
 		case c.isThrottling(failure):
 			throttled = append(throttled, at)
 			last, failure.Alone = failure, true

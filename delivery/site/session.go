@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
-	"strconv"
 
 	"quorumta/delivery/egress"
 	"quorumta/delivery/internal/failover"
@@ -128,6 +127,7 @@ type negotiation struct {
 func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
 	n.ends = tlspolicy.Endpoints{Local: ipString(nc.LocalAddr()), Remote: n.host.Addr.String()}
 	ctx = transcript.NewContext(ctx, n.openTranscript(n.host))
+	n.set.trial.recordConnection(n.host, n.ends.Local)
 	if n.usesImplicitTLS() {
 		tc, err := n.handshake(ctx, nc)
 		if err != nil {
@@ -153,6 +153,7 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 		conn.Quit(ctx)
 		return nil, policyFailure(n.host, unmet)
 	}
+	n.set.trial.recordTLS(n, conn)
 	if l := egressSettings.LoginFor(n.host.Name, n.host.Port); l != nil {
 		if failure := n.login(ctx, conn, l); failure != nil {
 			return nil, failure
@@ -194,7 +195,7 @@ func (n *negotiation) login(ctx context.Context, conn *smtpc.Conn, l *egress.Log
 		credentials, unreadable := l.Credentials()
 		if unreadable == nil {
 			credentials.Token = cmp.Or(n.token, credentials.Token)
-			err := conn.Auth(ctx, credentials, net.JoinHostPort(h.Name, strconv.Itoa(int(h.Port))))
+			err := n.authenticate(ctx, conn, credentials)
 			if err == nil {
 				return nil
 			}

@@ -127,17 +127,22 @@ type Set struct {
 	backoffs sync.Map
 	// breakerOpened is the channel that BreakerOpened returns.
 	breakerOpened chan struct{}
+	// trial is set if this is the private set of a Trial.
+	trial *Trial
 }
 
 // New returns an empty Set.
-func New(o Options) *Set {
+func New(o Options) *Set { return newWithProfiles(o, providers.Default()) }
+
+// newWithProfiles returns an empty Set with the given provider profiles.
+func newWithProfiles(o Options, known *providers.Table) *Set {
 	o = o.withDefaults()
 	s := &Set{
 		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(maxTLSSessions),
 		sites: map[string]*Site{}, limiters: map[string]*limiter{}, startedAt: o.Now(), breakerOpened: make(chan struct{}, 1),
 	}
 	s.SetTransports(nil)
-	s.rules.Store(&rules{known: providers.Default()})
+	s.rules.Store(&rules{known: known})
 	return s
 }
 

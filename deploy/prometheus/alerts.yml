@@ -401,6 +401,14 @@ groups:
           summary: "Mail from local programs is waiting in {{ $labels.folder }} and is not yet replicated"
           description: "Check the log to see why the node is not accepting it."
           see: "docs/troubleshooting.md#clients-are-rejected"
+      - alert: QuorumtaNextHopCheckFails
+        expr: quorumta_delivery_check_failing_seconds > 0
+        for: 75s
+        labels: {severity: ticket}
+        annotations:
+          summary: "This node's check of next hop {{ $labels.site }} fails: {{ $labels.reply }}"
+          description: "Run quorumta test delivery with an address that uses this hop to compare the nodes. Fix the firewall rule, DNS record, certificate or login that it shows, and run it again."
+          see: "docs/troubleshooting.md#a-next-hop-check-fails"
       - alert: QuorumtaReloadRefused
         expr: quorumta_config_last_reload_successful < 1
         labels: {severity: ticket}

@@ -206,6 +206,8 @@ func describeRequest(p *procedure, request []byte) audit.Record {
 	case string(api.ProcTranscriptShow), string(api.ProcTranscriptStop):
 		about = []string{"capture"}
 		delete(fields, "cursor")
+	case string(api.ProcDeliveryTest):
+		about = []string{"address"}
 	case string(api.ProcRateReset):
 		about = []string{"key"}
 	case string(api.ProcAccessGrant), string(api.ProcAuthorityExchange):
@@ -282,6 +284,13 @@ func addResult(a *audit.Record, response any) {
 	case *api.Transcript:
 		a.Affected = []string{response.ID}
 		a.Count = 1
+	case *api.DeliveryTest:
+		if m := response.Message; m != nil && m.ID != "" {
+			a.Affected = append(a.Affected, string(m.ID))
+		} else if m != nil {
+			a.Error = m.Error
+			a.Unknown = m.Result == api.TestUnknown
+		}
 	case *api.Resent:
 		a.Affected = append(a.Affected, string(response.ID))
 	case *api.Unconfirmed:

@@ -78,6 +78,7 @@ var procedures = []*procedure{
 	unary(api.ProcQueueImportOutcomes, changeMail("queue import").forAdmins(), (*Server).importOutcomes, nil),
 
 	unary(api.ProcSiteOrder, change(cluster.Operate, "site suspend"), (*Server).suspendOrResume, nil),
+	unary(api.ProcDeliveryTest, change(cluster.Operate, "test delivery"), (*Server).testDelivery, nil),
 	unary(api.ProcSiteReroute, change(cluster.Operate, "site reroute"), (*Server).rerouteDomain, nil),
 	unary(api.ProcSuppressionRemove, change(cluster.Operate, "suppression remove"), (*Server).removeSuppressions, nil),
 	unary(api.ProcRateReset, change(cluster.Operate, "rate reset"), (*Server).rateReset, nil),

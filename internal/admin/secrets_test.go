@@ -34,6 +34,7 @@ var validRequests = []string{
 	`{}`, `{"id":"@QUEUED"}`, `{"id":"@COMPLETED"}`, `{"all":true}`, `{"all":true,"act":"hold"}`, `{"id":"@QUEUED","add":["new@x.example"]}`,
 	`{"login":"ann","life_seconds":1}`, `{"capture":"@CAPTURE"}`,
 	`{"all":true,"hosts":["@BROKEN"]}`, `{"by":"application","last":"hour"}`, `{"domain":"unused.example","hosts":["@BROKEN"]}`, `{"domain":"x.example"}`,
+	`{"address":"postgres@x.example"}`, `{"address":"http@x.example"}`, `{"address":"table@x.example"}`,
 	`{"subject":"domain","name":"unused.example"}`, `{"rate":"hourly","key":"127.0.0.1"}`, `{"shard":1,"node":"n1"}`,
 	`{"node":"n1"}`, `{"id":"@QUEUED","events":"@EVENTS"}`, `{"since":"2020-01-01T00:00:00Z"}`,
 }

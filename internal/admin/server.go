@@ -50,6 +50,8 @@ type Server struct {
 	rates   Rates
 	domains Domains
 
+	deliveryTests DeliveryTests
+
 	authority   Authority
 	ui          uiHooks
 	log         *slog.Logger                     // set by SetLogger or by Serve

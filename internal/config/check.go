@@ -69,6 +69,7 @@ func (c *checker) checkAll() {
 	c.checkSites()
 	c.checkKnownSites()
 	c.checkTLSReports()
+	c.checkNextHopCheck()
 	c.checkRetries()
 	c.checkDSN()
 	c.checkRewrites()

@@ -58,6 +58,7 @@ type File struct {
 	Keep           Retention                 `yaml:"keep"`
 	DNS            DNS                       `yaml:"dns" apply:"reload"`
 	DomainCheck    DomainCheck               `yaml:"domain_check" apply:"reload"`
+	NextHopCheck   NextHopCheck              `yaml:"next_hop_check" apply:"reload"`
 	TLSReports     TLSReports                `yaml:"tls_reports" apply:"reload"`
 	Log            Log                       `yaml:"log"`
 	SubmitWait     Duration                  `yaml:"submit_wait" default:"30s" doc:"How long a node waits for the cluster to commit a message before it replies 451 to the client"`

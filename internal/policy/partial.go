@@ -51,6 +51,17 @@ func (p Partial) Text(expr string) (values []string, complete bool) {
 	return slices.Compact(values), complete
 }
 
+// Determines reports whether a template, which may be nil, has the same value for all of the mail.
+func (p Partial) Determines(t *Template) bool {
+	return t == nil || !slices.ContainsFunc(t.parts, func(x part) bool {
+		if x.source == "" {
+			return false
+		}
+		tree, ok := p.parse(x.source)
+		return !ok || !p.isKnown(tree.Expr())
+	})
+}
+
 // parse returns the syntax tree of expr.
 func (p Partial) parse(expr string) (*ast.AST, bool) {
 	parsed, issues := p.Env.conditions.env.Parse(string(textfile.NormalizeUnquotedSpaces([]byte(expr))))

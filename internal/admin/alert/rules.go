@@ -396,6 +396,14 @@ var SecondaryRules = []Rule{
 		DocAnchor: "clients-are-rejected",
 	},
 	{
+		Name:      "QuorumtaNextHopCheckFails",
+		When:      Condition{Metric: "quorumta_delivery_check_failing_seconds", Comparison: Above},
+		For:       75 * time.Second,
+		Summary:   "This node's check of next hop {site} fails: {reply}",
+		Action:    "Run quorumta test delivery with an address that uses this hop to compare the nodes. Fix the firewall rule, DNS record, certificate or login that it shows, and run it again.",
+		DocAnchor: "a-next-hop-check-fails",
+	},
+	{
 		Name:      "QuorumtaReloadRefused",
 		When:      Condition{Metric: "quorumta_config_last_reload_successful", Comparison: Below, Limit: 1},
 		Summary:   "The configuration reload failed: the previous configuration is still active",

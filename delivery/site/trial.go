@@ -1,0 +1,136 @@
+package site
+
+import (
+	"context"
+	"net"
+	"strconv"
+	"time"
+
+	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/route"
+	"quorumta/delivery/smtpc"
+	"quorumta/delivery/smtpc/sasl"
+	"quorumta/delivery/transport"
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+// Trial is a private copy of a destination, for diagnosis. It sets up a session with the code and the settings of a
+// delivery, but shares no backoff, limit or circuit breaker with the destination, so it cannot affect mail. It is
+// used by one goroutine.
+type Trial struct {
+	*Site
+	// Login makes a login attempt by calling send, or returns an error without calling it.
+	Login func(credentials sasl.Login, send func() error) error
+
+	// These fields say how far the last session has got.
+	//
+	// Host is the host that has accepted the connection, and LocalIP is our end of it.
+	Host    route.Host
+	LocalIP string
+	// Negotiated is set once it is settled whether the session uses TLS. TLS is as in transport.Peer, and
+	// Downgraded is set if a better handshake has failed.
+	Negotiated, Downgraded bool
+	TLS                    string
+	// LoggedIn is set if the host has accepted the credentials of User.
+	LoggedIn bool
+	User     string
+}
+
+// NewTrial returns a Trial for t.
+func (s *Set) NewTrial(t route.Target) *Trial {
+	o := s.o
+	o.Permit = nil
+	private := newWithProfiles(o, s.Known())
+	private.SetTransports(*s.transports.Load())
+	private.trial = &Trial{Site: private.Site(t), Login: func(_ sasl.Login, send func() error) error { return send() }}
+	return private.trial
+}
+
+// envelopeTaker is an SMTP or LMTP session.
+type envelopeTaker interface {
+	TakesFrom(ctx context.Context, from, to mail.Address) (transport.Result, error)
+}
+
+// Offer sends MAIL and RCPT over conn, a connection of the trial, and aborts the transaction. The result holds the
+// replies that have arrived, and the failure is nil if the host has accepted both commands.
+func (t *Trial) Offer(ctx context.Context, conn transport.Conn, from, to mail.Address) (transport.Result, *Failure) {
+	if l, ok := conn.(*localConn); ok {
+		conn = l.Conn
+	}
+	taker, ok := conn.(envelopeTaker)
+	if !ok {
+		return transport.Result{}, localFailure("the transport cannot verify recipients")
+	}
+	res, err := taker.TakesFrom(ctx, from, to)
+	switch {
+	case res.Mail.Code != 0 && !res.Mail.Positive():
+		return res, &Failure{Kind: event.ErrorSender, Reply: res.Mail}
+	case res.Accepted():
+		return res, nil
+	case res.Rcpts[0].Code == 0 && err != nil:
+		return res, sessionFailure("", "", err)
+	}
+	return res, &Failure{Kind: event.ErrorRecipient, Reply: res.Rcpts[0]}
+}
+
+// Throttled reports whether f only asks us to come back later.
+func (t *Trial) Throttled(f *Failure) bool {
+	return breaker.Classify(f.Kind, t.Classify(f.Kind, f.Reply), f.Reply) == breaker.Throttling
+}
+
+// recordConnection starts the record of a new session. t may be nil.
+func (t *Trial) recordConnection(h route.Host, localIP string) {
+	if t != nil {
+		*t = Trial{Site: t.Site, Login: t.Login, Host: h, LocalIP: localIP}
+	}
+}
+
+// recordTLS records the result of the TLS negotiation. t may be nil.
+func (t *Trial) recordTLS(n *negotiation, conn *smtpc.Conn) {
+	if t != nil {
+		t.Negotiated = true
+		t.Downgraded = n.level > failover.Best
+		t.TLS = describeTLS(conn.TLS(), n.rule)
+	}
+}
+
+// authenticate sends the credentials, unless a trial withholds them. If it fails, conn is closed.
+func (n *negotiation) authenticate(ctx context.Context, conn *smtpc.Conn, credentials sasl.Login) error {
+	sent := false
+	send := func() error {
+		sent = true
+		err := conn.Auth(ctx, credentials, net.JoinHostPort(n.host.Name, strconv.Itoa(int(n.host.Port))))
+		if err == nil {
+			n.set.health.markLoggedIn(n.endpointOf(n.host))
+		}
+		return err
+	}
+	t := n.set.trial
+	if t == nil {
+		return send()
+	}
+	err := t.Login(credentials, send)
+	if !sent {
+		conn.Quit(ctx)
+		return &transport.Error{Phase: transport.PhaseAuth, Err: err}
+	}
+	t.LoggedIn = err == nil
+	t.User = credentials.User
+	return err
+}
+
+// LastLogin returns when a host of t last accepted its credentials outside a trial, or the zero time.
+func (s *Set) LastLogin(t route.Target) (last time.Time) {
+	c := connector{target: t}
+	for _, h := range t.Hosts {
+		if at := s.health.lastLogin(c.endpointOf(h)); at.After(last) {
+			last = at
+		}
+	}
+	return last
+}
+
+// Quote formats the failure for a metric label.
+func (f *Failure) Quote() string { return breaker.Quote(f.Reply) }

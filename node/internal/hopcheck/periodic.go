@@ -1,0 +1,128 @@
+package hopcheck
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"quorumta/delivery/egress"
+	"quorumta/delivery/route"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
+)
+
+const (
+	// startDelay lets a starting node obtain its configuration, certificates and tokens before the first check.
+	startDelay = 20 * time.Second
+	// roundInterval is the pause between two rounds. Each runs the checks that are due.
+	roundInterval = 30 * time.Second
+	// maxChecks limits concurrent checks. Further ones wait.
+	maxChecks = 16
+)
+
+// check tests one configured hop, or the hops of one recipient.
+type check func(context.Context) []*hop
+
+// Run checks the next hops until ctx ends, while the configuration asks for it.
+func (c *Checker) Run(ctx context.Context) error {
+	var previous *Settings
+	for wait := startDelay; ; wait = roundInterval {
+		woken := false
+		select {
+		case <-time.After(wait):
+		case <-c.wake:
+			woken = true
+		case <-ctx.Done():
+			return nil
+		}
+		r := run{Checker: c, Settings: c.settings.Load()}
+		r.runRound(ctx, func(s checkState) bool {
+			return r.Settings != previous || !time.Now().Before(s.next) || (woken && len(s.failing) > 0)
+		})
+		previous = r.Settings
+	}
+}
+
+// runRound runs the checks that are due, and forgets those that are not configured.
+func (r *run) runRound(ctx context.Context, due func(checkState) bool) {
+	checks := r.listChecks(ctx)
+	r.mu.Lock()
+	maps.DeleteFunc(r.checks, func(key string, _ checkState) bool { return checks[key] == nil })
+	states := maps.Clone(r.checks)
+	r.mu.Unlock()
+	slots := make(chan struct{}, maxChecks)
+	var running sync.WaitGroup
+	for key, test := range checks {
+		if !due(states[key]) {
+			continue
+		}
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() {
+				_ = panics.Report(r.o.Log, "checking a next hop", recover())
+				<-slots
+			}()
+			if hops := test(ctx); ctx.Err() == nil {
+				r.record(key, states[key], hops)
+			}
+		})
+	}
+	running.Wait()
+}
+
+// listChecks returns the configured checks by a key that survives a reload.
+func (r *run) listChecks(ctx context.Context) map[string]check {
+	wanted := &r.File.NextHopCheck
+	if wanted.Interval == 0 || r.File.Cluster.Witness {
+		return nil
+	}
+	checks := map[string]check{}
+	for _, h := range r.configuredHops(ctx) {
+		if !slices.Contains(wanted.Except, h.Router) { // routers that use a hop in the same way share a check
+			checks[cmp.Or(h.Name, h.Router)+" "+h.Transport+" "+string(h.TLS)] = func(ctx context.Context) []*hop { return r.checkHop(ctx, h) }
+		}
+	}
+	for _, to := range wanted.Recipients {
+		checks[mail.Address(to).String()] = func(ctx context.Context) []*hop {
+			hops, _ := r.testMessage(ctx, r.compose(r.defaultSender(), mail.Address(to)))
+			return hops
+		}
+	}
+	return checks
+}
+
+// checkHop opens a session with a configured hop, and offers no mail.
+func (r *run) checkHop(ctx context.Context, configured route.ConfiguredHop) []*hop {
+	routing, cancel := context.WithTimeout(ctx, routeTimeout)
+	defer cancel()
+	h := r.resolveHop(routing, configured, r.compose(r.defaultSender(), r.defaultSender()), 0)
+	switch {
+	case h == nil:
+		return nil
+	case h.target == nil:
+		return []*hop{h}
+	case !r.o.Sites.Verifies(*h.target):
+		return nil
+	}
+	h.m = nil
+	h.target.Secure(routing, r.TLS, &mail.Envelope{})
+	h.suspended = r.o.Suspensions.Waits(r.o.Sites.NewTrial(*h.target))
+	if w := h.target.Way; w != nil && slices.ContainsFunc(w.Logins, r.dependsOnMail) {
+		// The sample was not routed here, so the credentials that it selects may belong to another server.
+		h.target.Way = &egress.Way{Settings: w.Settings, Name: w.Name, From4: w.From4, From6: w.From6, Pooled: w.Pooled}
+	}
+	r.tryHop(ctx, h)
+	return []*hop{h}
+}
+
+// dependsOnMail reports whether the choice or the content of credentials can differ between messages.
+func (s *Settings) dependsOnMail(l egress.Login) bool {
+	p := s.anyMail()
+	if canMatch, canFail := p.Condition(l.If.String()); canMatch && canFail {
+		return true
+	}
+	return l.Texts != nil && (!p.Determines(l.Texts.User) || !p.Determines(l.Texts.Password))
+}
