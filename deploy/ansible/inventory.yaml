@@ -10,6 +10,8 @@ quorumta:
     quorumta_postmaster: ops@corp.example
     # Networks that may relay, such as [10.20.0.0/16].
     quorumta_trusted: []
+    # Each node tries the hosts that routers name at this interval, without sending mail.
+    quorumta_next_hop_check: {interval: 15m}
     # Tables, DKIM keys and password files in files/ that the configuration refers to, such as
     # [aliases, dkim/corp.example.key]. They may be encrypted with ansible-vault.
     quorumta_files: []

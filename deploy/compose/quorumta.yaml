@@ -22,4 +22,5 @@ policy: {rcpt: [{name: trusted, if: client.ip in nets.trusted, do: accept}]}
 routers:
   - {name: smarthost, if: env.MAIL_SMARTHOST != "", hosts: ["${env.MAIL_SMARTHOST:-localhost}"]}
   - {name: internet, mx: {}, ignore_target_hosts: [private]}
+next_hop_check: {interval: 15m}
 keep: {free_disk: 500MB}

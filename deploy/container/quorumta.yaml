@@ -4,6 +4,7 @@
 #   MAIL_SMARTHOST   smarthost, as host:port; the default is to deliver by MX records
 #   MAIL_POSTMASTER  postmaster address
 #   MAIL_SIZE        maximum message size (default 50MB)
+#   MAIL_CHECK       time between checks of the smarthost, or 0s for none (default 15m for a new volume)
 # At startup this file is copied next to the keys, so relative paths refer to them.
 node: n1
 hostname: "${env.MAIL_NAME}"
@@ -23,4 +24,5 @@ policy: {rcpt: [{name: trusted, if: client.ip in nets.trusted, do: accept}]}
 routers:
   - {name: smarthost, if: env.MAIL_SMARTHOST != "", hosts: ["${env.MAIL_SMARTHOST:-localhost}"]}
   - {name: internet, mx: {}, ignore_target_hosts: [private]}
+next_hop_check: {interval: "${env.MAIL_CHECK:-0s}"}
 keep: {free_disk: 500MB}

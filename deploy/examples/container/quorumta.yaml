@@ -18,6 +18,7 @@ cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem,
 tls: {cert: n1/mx.pem, key: n1/mx.key}
 hostname: "${env.RELAY_NAME}"
 postmaster: "${env.RELAY_ADMIN}"
+next_hop_check: {interval: 15m}
 nets: {apps: "${env.RELAY_NETS}"}
 lists: {senders: "${env.RELAY_SENDERS}"}
 lookups: [{name: apps, pairs: "${env.RELAY_LOGINS:-}"}]

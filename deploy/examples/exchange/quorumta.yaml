@@ -13,6 +13,7 @@ user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}
 hostname: relay.corp.example
 postmaster: postmaster@corp.example
+next_hop_check: {interval: 15m}
 tls: {cert: connector.pem, key: connector.key}
 keep: {history: 35d}                 # long enough for "quorumta clients" to see monthly jobs
 

@@ -49,6 +49,8 @@ config:
       - {name: trusted, if: client.ip in nets.trusted, do: accept}
   routers:
     - {name: internet, mx: {}, ignore_target_hosts: [private]}
+  # The default for a new release. One that an older chart installed makes no checks unless this is set.
+  # next_hop_check: {interval: 15m}
 # Environment variables for the configuration, Secrets to mount at /secrets/NAME, and ConfigMaps to
 # mount at /files/NAME.
 env: []

@@ -203,6 +203,9 @@ func (r *release) createMissing(ctx context.Context, in installation, f *config.
 			return err
 		}
 	}
+	if in.state == nil && in.oldFirst == "" && state[keyBootstrap] == bootstrapAllowed {
+		state[keyNextHopCheck] = nextHopCheckInterval
+	}
 	if in.oldFirst != "" {
 		trusts, err := r.keepOldConfig(ctx)
 		if err != nil {

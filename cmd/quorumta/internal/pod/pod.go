@@ -46,6 +46,9 @@ const (
 	keyMembers = "members"
 	// keyTrusted is oldTrust if version 1 of the chart created the cluster with that default.
 	keyTrusted = "trusted"
+	// keyNextHopCheck is the default of next_hop_check.interval. Only new releases get it.
+	keyNextHopCheck      = "next-hop-check"
+	nextHopCheckInterval = "15m"
 )
 
 // release describes the Helm release and the pod. The chart sets its flags through the environment.

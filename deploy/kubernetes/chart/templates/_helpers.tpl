@@ -44,6 +44,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $base := dict "node" $node "hostname" (print $node "." .Values.domain) "postmaster" .Values.postmaster "data" "/var/lib/quorumta/data" "cluster" $cluster }}
 {{- $_ := set $base "admin" (dict "socket" "/run/quorumta/admin.sock" "queue" "/run/quorumta/queue" "listen" ":7980" "metrics" ":9125") }}
 {{- $_ = set $base "tls" (empty .Values.tlsSecret | ternary (dict "cert" "mx.pem" "key" "mx.key") (dict "cert" "/tls/tls.crt" "key" "/tls/tls.key")) }}
+{{- $_ = set $base "next_hop_check" (dict "interval" "${env.QUORUMTA_NEXT_HOP_CHECK:-0s}") }}
 {{- if .Values.encryptionSecret }}
   {{- $_ = set $base "encryption" (dict "key_file" "/encryption/encryption.keys") }}
 {{- end }}
@@ -104,6 +105,7 @@ env:
   {{- if ($values.zones).enabled }}
   - {name: QUORUMTA_ZONE_LABEL, value: {{ include "quorumta.zoneLabel" .root | quote }}}
   {{- end }}
+  - {name: QUORUMTA_NEXT_HOP_CHECK, valueFrom: {configMapKeyRef: {name: {{ .root.Release.Name }}-state, key: next-hop-check, optional: true}}}
   - {name: QUORUMTA_OLD_TRUST, valueFrom: {configMapKeyRef: {name: {{ .root.Release.Name }}-state, key: trusted, optional: true}}}
   {{- with $values.env }}
   {{- toYaml . | nindent 2 }}
