@@ -5,7 +5,7 @@ SHELL := bash
 .ONESHELL:
 .SILENT:
 .NOTPARALLEL:
-.PHONY: build test test-short lint race race-build race-node mutations models ansible active-directory real-mail systemd lab kubernetes fuzz long package smoke reproducible fips container cross release-check
+.PHONY: build test test-short lint race race-build race-node mutations models incidents ansible active-directory real-mail systemd lab kubernetes fuzz long package smoke reproducible fips container cross release-check
 
 # The tag drops Pebble's C zstd library, which no store uses and which is slow to compile.
 # Release builds set it too.
@@ -98,6 +98,9 @@ active-directory:
 	$(call binary)
 	CI=true $(TEST) -run '^TestExchangeExample$$' ./cmd/quorumta -samba $(TESTFLAGS)
 
+incidents:
+	$(TEST) -run 'Notified$$|^TestAlertOutlives' ./node -incidents $(TESTFLAGS)
+
 # The scenarios mostly wait, so two installations run at once. More would starve each other on two cores.
 kubernetes:
 	$(call binary)
@@ -182,7 +185,7 @@ release-check:
 	$(scratch)
 	status=0
 	nice -n 19 make --keep-going reproducible cross >"$$dir/builds" 2>&1 &
-	make --keep-going real-mail systemd ansible active-directory kubernetes || status=1
+	make --keep-going incidents real-mail systemd ansible active-directory kubernetes || status=1
 	wait $$! || status=1
 	cat "$$dir/builds"
 	make --keep-going race-node mutations models smoke fips container || status=1

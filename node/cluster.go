@@ -54,6 +54,8 @@ func (n *node) wireCluster() error {
 		Replication:   f.Cluster.Replicas,
 		Level:         event.Newest,
 		Dir:           f.Data,
+		FS:            n.machine.disk,
+		Network:       n.machine.network,
 		Keys:          n.keySource,
 		TLS:           own.mutual,
 		Join:          registrar.Handle,

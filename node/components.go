@@ -31,6 +31,7 @@ import (
 	"quorumta/node/internal/domaincheck"
 	"quorumta/node/internal/drift"
 	"quorumta/node/internal/hopcheck"
+	"quorumta/node/internal/notify"
 	"quorumta/node/internal/retention"
 	"quorumta/node/internal/withdrawal"
 	"quorumta/node/keys/acme"
@@ -48,6 +49,7 @@ import (
 type node struct {
 	file    *config.File
 	version string
+	machine machine
 	cluster *cluster.Node
 	queue   *queue.Queue
 
@@ -99,6 +101,8 @@ type node struct {
 	retention *retention.Keeper
 	// archive serves backups.
 	archive *archive.Archive
+	// notifier sends alert notifications.
+	notifier *notify.Notifier
 
 	// These fields identify the node within its cluster.
 	//

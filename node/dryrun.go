@@ -17,6 +17,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/system/textfile"
 	"quorumta/internal/system/validity"
+	"quorumta/node/internal/notify"
 	"quorumta/node/keys/authority"
 	"quorumta/node/rules"
 	"quorumta/smtp"
@@ -43,6 +44,7 @@ func dryRun(f *config.File) findings {
 		x.checkKeyPair(f, "certificates["+strconv.Itoa(i)+"]", c.Cert, c.Key)
 	}
 	x.deferred = append(x.deferred, rules.Later(f)...)
+	x.deferred = append(x.deferred, notify.CheckFiles(f)...)
 	return x
 }
 

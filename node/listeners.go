@@ -68,6 +68,9 @@ func (n *node) smtpListeners(f *config.File, set *listenerSet) (all []smtp.Liste
 // listenerOpener returns the function that opens the listeners of set. If the implicit local socket cannot be
 // opened, it falls back to an in-process listener fed by the drop directory.
 func (n *node) listenerOpener(set *listenerSet) func(address string) (net.Listener, error) {
+	if n.machine.network != nil {
+		return n.machine.network.Listen
+	}
 	open := sockets.Opener(&config.File{Listeners: set.all()})
 	return func(address string) (net.Listener, error) {
 		l, err := open(address)

@@ -13,7 +13,6 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/store"
-	"quorumta/internal/config"
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/system/fips"
 	"quorumta/mail"
@@ -39,15 +38,17 @@ const removalLinger = 2 * time.Second
 const leaderWaitTimeout = 3 * time.Second
 
 // runNode runs a node until ctx ends or a drain is requested, then drains it and returns nil. Each value from
-// reload reloads the configuration. It fails if the node cannot start or a component fails.
-func runNode(ctx context.Context, f *config.File, version string, reload <-chan os.Signal) error {
-	n := &node{file: f, version: version, configured: make(chan struct{})}
+// reload reloads the configuration. It fails if the node cannot start or a component fails. n needs only its
+// file and version.
+func runNode(ctx context.Context, n *node, reload <-chan os.Signal) error {
+	f := n.file
+	n.configured = make(chan struct{})
 	n.listeners.Store(listenersOf(f))
 	n.listenersChanged, n.drain = make(chan struct{}, 1), make(chan struct{}, 1)
 	n.minLogLevel.Set(logLevel(f.Log.Level))
 	var err error
 	n.logOutput, err = openLog(ctx, logOptions{
-		File: f, Version: version, Level: &n.minLogLevel, Past: func(id mail.MessageID) []state.Record { return n.queue.Past(id) },
+		File: f, Version: n.version, Level: &n.minLogLevel, Past: func(id mail.MessageID) []state.Record { return n.queue.Past(id) },
 	})
 	if err != nil {
 		return err
@@ -161,6 +162,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	mailq := startServer(ctx, broken, "mailq", n.serveMailq)
 	sweep := startComponent(ctx, broken, "set aside", n.sweepSetAside)
 	webServer := startServer(ctx, broken, "view", n.webUI.Serve)
+	notifier := startComponent(ctx, broken, "notifications", n.notifier.Run)
 	receive := startComponent(ctx, broken, "smtp", n.runInbound) // after admin and view, so that both are up once SMTP greets
 	serve := startComponent(ctx, broken, "api", n.runApplications)
 	metricsLoop := startComponent(ctx, broken, "metrics", func(ctx context.Context) error {
@@ -179,6 +181,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 		n.shutDownGracefully(ctx, deliver)
 	}
 	hopCheck.stop()
+	notifier.stop()
 	serve.stop()
 	receive.stop()
 	deliver.stop()

@@ -143,6 +143,7 @@ func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 	x.TLS = n.security.Checker(n.resolver)
 	n.security.Set(f, n.resolver)
 	n.tokens.Want(rules.OAuthClients(f))
+	n.configureNotifier(f, x.Rules)
 	n.resolver.Apply(x.names)
 	x.commit()
 	n.routers.Store(x.Router)

@@ -32,7 +32,7 @@ func Serve(ctx context.Context, path, name, version string, reload <-chan os.Sig
 		return printErrors(w, found.fatal.Sorted())
 	}
 	tuneMemory()
-	err = runNode(ctx, f, version, reload)
+	err = runNode(ctx, &node{file: f, version: version}, reload)
 	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
 		return fmt.Errorf("%w; the node runs as UID %d, which must own the configuration directory, the key files and the data directory (use chown -R)", err, os.Geteuid())
 	}

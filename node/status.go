@@ -31,15 +31,17 @@ func (n *node) wireACME() error {
 	if err != nil {
 		return err
 	}
-	start := func(cmd *exec.Cmd) error {
-		account, err := owner.Lookup(n.file.User)
-		if err != nil {
-			return err
-		}
-		return account.Start(cmd, false)
-	}
-	n.acmeCerts, err = acme.New(acme.Options{Node: n.cluster, Data: n.file.Data, Listen: n.file.TLS.ACME, Log: n.log, Orders: orders, Commands: &acme.Commands{Start: start}}, n.file.ACME)
+	n.acmeCerts, err = acme.New(acme.Options{Node: n.cluster, Data: n.file.Data, Listen: n.file.TLS.ACME, Log: n.log, Orders: orders, Commands: &acme.Commands{Start: n.startCommand}}, n.file.ACME)
 	return err
+}
+
+// startCommand starts cmd as the node's user, without its privileges.
+func (n *node) startCommand(cmd *exec.Cmd) error {
+	account, err := owner.Lookup(n.file.User)
+	if err != nil {
+		return err
+	}
+	return account.Start(cmd, false)
 }
 
 // attachClientCertificates gives the transports of f the ACME certificates that they name.

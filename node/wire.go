@@ -86,7 +86,7 @@ func (n *node) wire() error {
 	if err := errors.Join(n.wirePushes(), n.wireCounters(), n.wireDomainCheck(), n.registerEncryptionMetrics()); err != nil {
 		return err
 	}
-	if err := errors.Join(n.wireDrift(), n.wireDelivery()); err != nil {
+	if err := errors.Join(n.wireDrift(), n.wireNotifier(), n.wireDelivery()); err != nil {
 		return err
 	}
 	n.logins.Failed = n.pushes.LoginFailed
@@ -158,7 +158,7 @@ func (n *node) wireDelivery() error {
 		Peers:      n.cluster,
 		LoopGuard:  n.loopGuard,
 		Failures:   failures,
-		Sites:      site.Options{SMTP: rules.Sessions(f), Permit: n.permit, Tokens: n.tokens, Transcripts: n.admin.Transcripts()},
+		Sites:      site.Options{SMTP: rules.Sessions(f), Permit: n.permit, Tokens: n.tokens, Transcripts: n.admin.Transcripts(), Dial: n.machine.nextHopDialer()},
 		Unsuppress: n.endMistakenSuppression,
 		Reserve:    n.counters.Reserve,
 		May:        n.mayDeliver,

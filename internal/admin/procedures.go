@@ -79,6 +79,7 @@ var procedures = []*procedure{
 
 	unary(api.ProcSiteOrder, change(cluster.Operate, "site suspend"), (*Server).suspendOrResume, nil),
 	unary(api.ProcDeliveryTest, change(cluster.Operate, "test delivery"), (*Server).testDelivery, nil),
+	unary(api.ProcAlertTest, change(cluster.Operate, "test alert"), (*Server).testAlert, nil),
 	unary(api.ProcSiteReroute, change(cluster.Operate, "site reroute"), (*Server).rerouteDomain, nil),
 	unary(api.ProcSuppressionRemove, change(cluster.Operate, "suppression remove"), (*Server).removeSuppressions, nil),
 	unary(api.ProcRateReset, change(cluster.Operate, "rate reset"), (*Server).rateReset, nil),

@@ -39,6 +39,14 @@ lookups:
   - {name: postgres, sql: {driver: postgres, dsn: "postgres://relay:@SECRET@@BROKEN/mail", query: "select $1"}}
   - {name: mysql, sql: {driver: mysql, dsn_file: dsn, query: "select ?"}}
   - {name: ldap, ldap: {servers: ["ldaps://@BROKEN"], bind_dn: cn=relay, password_file: password, base: dc=x, filter: "(mail=%s)", attributes: [mail]}}
+alerts:
+  channels:
+    - {name: inline, webhook: {url: "https://relay:@SECRET@@BROKEN/@SECRET?key=@SECRET", token_file: password}}
+    - {name: file, webhook: {url_file: url, format: slack}}
+    - {name: host, mail: {to: [ops@x.example], host: "@BROKEN", user: relay, password_file: password}}
+    - {name: routed, mail: {to: [inline@x.example, http@x.example, postgres@x.example]}}
+    - {name: command, command: [/bin/ls, "/@SECRET"]}
+  heartbeat: {url: "http://@BROKEN/@SECRET"}
 rates: [{name: hourly, per: client.ip, messages: 1000/1h}]
 policy:
   rcpt:
@@ -73,7 +81,7 @@ routers:
 `
 
 // plantedFiles are the files that plantedConfiguration names.
-var plantedFiles = map[string]string{"password": "@SECRET\n", "table": "key @SECRET\n", "dsn": "relay:@SECRET@tcp(@BROKEN)/mail\n"}
+var plantedFiles = map[string]string{"url": "http://@BROKEN/@SECRET\n", "password": "@SECRET\n", "table": "key @SECRET\n", "dsn": "relay:@SECRET@tcp(@BROKEN)/mail\n"}
 
 // secretLab starts new clusters, one after the other, whose configurations differ only in their secrets.
 type secretLab struct{ binary, dir, smtp, dns, broken string }

@@ -58,6 +58,7 @@ type Server struct {
 	localStatus func() api.LocalStatus           // may be nil
 	drift       func(context.Context) *api.Drift // may be nil
 	resolveName clients.Resolver                 // may be nil
+	alertTester AlertTester                      // may be nil
 
 	local          LocalNode
 	configurations Configurations

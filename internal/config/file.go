@@ -61,6 +61,7 @@ type File struct {
 	NextHopCheck   NextHopCheck              `yaml:"next_hop_check" apply:"reload"`
 	TLSReports     TLSReports                `yaml:"tls_reports" apply:"reload"`
 	Log            Log                       `yaml:"log"`
+	Alerts         Alerts                    `yaml:"alerts" apply:"reload"`
 	SubmitWait     Duration                  `yaml:"submit_wait" default:"30s" doc:"How long a node waits for the cluster to commit a message before it replies 451 to the client"`
 	DrainGrace     Duration                  `yaml:"drain_grace" apply:"reload" default:"10s" preview:"irrelevant" doc:"During a graceful shutdown, how long ~/readyz~ reports \"not ready\" before the listeners close, so that load balancers can react"`
 	InDoubt        string                    `yaml:"in_doubt" choices:"retry hold" default:"retry" doc:"Action if it is unknown whether a delivery succeeded, as when the connection drops after the final dot: ~retry~ risks a duplicate, and ~hold~ waits for an operator"`

@@ -27,6 +27,8 @@ var (
 	secretName = regexp.MustCompile(`(?i)authorization|cookie|password|passwd|secret|token|api[-_]?key`)
 	// variableReference matches ${env.NAME}, with the quotes that a connection string may put around it.
 	variableReference = regexp.MustCompile(`'?\$\{env\.[^}]*\}'?`)
+	// variableDefault matches ${env.NAME:-default}, whose default is literal text.
+	variableDefault = regexp.MustCompile(`\$\{env\.\w+:-[^}]`)
 	// tableReference matches a lookup table in an expression, and captures its name.
 	tableReference = regexp.MustCompile("\\blookups\\.(`[^`]*`|\\w+)")
 )
@@ -51,6 +53,9 @@ func (f *File) InlineSecrets() (all []InlineSecret) {
 		switch v.Key.Secret {
 		case schema.Password:
 			found = literal && !strings.Contains(text, "${")
+		case schema.Whole:
+			found = literal || variableDefault.MatchString(text)
+			s.What = "a secret"
 		case schema.InDSN:
 			found = HasPassword(text)
 		case schema.InURL:

@@ -17,6 +17,9 @@ transports:
   - {name: smart, smtp: {auth: {user: u, password: hush4}, source: "client.ip in nets.inside ? '' : ''"}}
   - {name: run, pipe: {command: /bin/filter hush5}}
   - {name: hook, http: {url: "https://hook.example?hush6"}}
+alerts:
+  channels: [{name: chat, webhook: {url: "https://hush7.example/"}}]
+  heartbeat: {url: "https://ping.example/hush8"}
 `
 
 // Every change is visible in a diff, and no secret is.
@@ -24,6 +27,7 @@ func TestDiffShowsEveryChange(t *testing.T) {
 	for _, x := range [][3]string{
 		{"casino|pills", "casino|billing", "casino|billing"}, {"hush1", "hush9", redactedAndChanged}, {"hush2", "hush9", redactedAndChanged},
 		{"hush3", "hush9", redactedAndChanged}, {"hush4", "hush9", redactedAndChanged}, {"hush5", "hush9", redactedAndChanged}, {"hush6", "hush9", redactedAndChanged},
+		{"hush7", "hush9", redactedAndChanged}, {"hush8", "hush9", redactedAndChanged},
 	} {
 		diff, err := Diff("a", "b", []byte(diffBase), []byte(strings.Replace(diffBase, x[0], x[1], 1)))
 		if err != nil || strings.Count(diff, x[2]) != 1 || strings.Contains(diff, "hush") {

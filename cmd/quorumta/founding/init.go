@@ -35,7 +35,7 @@ type Command struct {
 	Web                   bool     `help:"Enable the web UI on port 8443. Log in with the link that \"quorumta web\" prints."`
 	Trust                 []string `help:"Allow clients in this network to relay, and repair their mail, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
 	Domain                string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
-	Postmaster            string   `help:"Forward mail for local accounts, such as cron output for root, to this address. Default: a standalone node installed from the package delivers this mail to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
+	Postmaster            string   `help:"Send alerts and mail for local accounts, such as cron output for root, to this address. Default: no alerts are sent, and a standalone node installed from the package delivers local mail to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
 	Signed                bool     `help:"Obtain the SMTP server's TLS certificate from Let's Encrypt, and accept their terms of service. Port 80 must be reachable at each node's host name. With --join: add this node's host name to that certificate." name:"letsencrypt"`
 	TLSCert               string   `help:"Copy this certificate chain to mx.pem, for the SMTP server. To renew it, replace the copy. Default: a self-signed certificate." name:"tls-cert" placeholder:"FILE"`
 	TLSKey                string   `help:"With --tls-cert: private key of the certificate. It is copied to mx.key." name:"tls-key" placeholder:"FILE"`

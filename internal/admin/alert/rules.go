@@ -530,4 +530,12 @@ var SecondaryRules = []Rule{
 		Action:    "Check the syslog daemon, journal or disk that receives the log.",
 		DocAnchor: "log-lines-are-dropped",
 	},
+	{
+		// The delay gives the other nodes their turns.
+		Name: "QuorumtaAlertChannelFails", Shared: true, For: 3 * time.Minute,
+		When:      Condition{Metric: "quorumta_alert_channel_failing", Comparison: Above, MaxBy: "channel"},
+		Summary:   "Notifications to the alert channel {channel} are failing",
+		Action:    "Run quorumta test alert --all-nodes to see the error on each node. The notifications are retried until the channel accepts them.",
+		DocAnchor: "an-alert-channel-fails",
+	},
 }

@@ -20,6 +20,7 @@ const (
 	ProcChartShow            Procedure[ChartRequest, Chart]                          = "ChartShow"
 	ProcDomainCheck          Procedure[DomainRequest, DomainReport]                  = "DomainCheck"
 	ProcSiteList             Procedure[SitesRequest, Sites]                          = "SiteList"
+	ProcAlertTest            Procedure[AlertTestRequest, AlertTest]                  = "AlertTest"
 	ProcRateList             Procedure[RatesRequest, Rates]                          = "RateList"
 	ProcAuditList            Procedure[AuditRequest, Audit]                          = "AuditList"
 	ProcAuditFollow          Procedure[AuditFollowRequest, AuditFeed]                = "AuditFollow"

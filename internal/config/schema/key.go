@@ -93,6 +93,8 @@ const (
 	InURL Secret = "url"
 	// ByName is for the entries of a map, which are secret if their name suggests it.
 	ByName Secret = "named"
+	// Whole is a plain value that grants access by itself, such as the URL of a webhook.
+	Whole Secret = "whole"
 )
 
 // PathKind says what a path refers to.

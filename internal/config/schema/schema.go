@@ -126,7 +126,7 @@ func (k *Key) readTreatment() {
 	k.Legacy, k.Choices = k.tag("legacy"), strings.Fields(k.tag("choices"))
 	k.Local = k.oneOf("scope", "node") != "" || k.parent.Local
 	k.Apply = cmp.Or(Apply(k.oneOf("apply", "reload", "bootstrap")), k.parent.Apply)
-	k.Secret = Secret(k.oneOf("secret", "password", "hash", "dsn", "url", "named"))
+	k.Secret = Secret(k.oneOf("secret", "password", "hash", "dsn", "url", "named", "whole"))
 	k.Preview = cmp.Or(Preview(k.oneOf("preview", "evaluated", "irrelevant")), Unevaluated)
 	if k.Local {
 		k.Preview = LeftOut

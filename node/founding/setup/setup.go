@@ -36,7 +36,7 @@ type Plan struct {
 	Smarthost string
 	// Login holds the credentials for Smarthost, or is nil.
 	Login *Login
-	// Postmaster receives mail for local accounts. Without it, a Machine delivers that mail to mailboxes and
+	// Postmaster receives alerts and mail for local accounts. Without it, a Machine delivers that mail to mailboxes and
 	// other nodes route it normally.
 	Postmaster string
 	// Mailboxes makes a single node without a Postmaster use mailboxes, as a Machine does.
@@ -195,7 +195,7 @@ func (p Plan) writeConfig(n Node, path string) error {
 	}
 	return render(path, "quorumta.yaml.tmpl", map[string]any{
 		"Head": page, "Plan": p, "Loopback": loopback, "SMTP": n.listenAddress(n.SMTP), "Submission": n.listenAddress(submission),
-		"Relaying": relaying, "Lookups": p.lookups(p.Mailboxes), "Trusted": trusted, "Repairs": usesTrusted,
+		"Relaying": relaying, "Lookups": p.lookups(p.Mailboxes), "Trusted": trusted, "Repairs": usesTrusted, "AlertMail": p.alertMail(),
 	})
 }
 

@@ -527,3 +527,11 @@ groups:
           summary: "Log lines are being dropped because the log destination is too slow"
           description: "Check the syslog daemon, journal or disk that receives the log."
           see: "docs/troubleshooting.md#log-lines-are-dropped"
+      - alert: QuorumtaAlertChannelFails
+        expr: max by (job, channel) (quorumta_alert_channel_failing) > 0
+        for: 180s
+        labels: {severity: ticket}
+        annotations:
+          summary: "Notifications to the alert channel {{ $labels.channel }} are failing"
+          description: "Run quorumta test alert --all-nodes to see the error on each node. The notifications are retried until the channel accepts them."
+          see: "docs/troubleshooting.md#an-alert-channel-fails"

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"path/filepath"
+
+	"quorumta/delivery"
+	"quorumta/delivery/site"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
+	"quorumta/node/internal/directmail"
+	"quorumta/node/internal/notify"
+	"quorumta/node/rules"
+	"quorumta/node/viewing"
+)
+
+// wireNotifier creates the sender of alert notifications.
+func (n *node) wireNotifier() (err error) {
+	n.notifier, err = notify.New(notify.Options{
+		Node: n.file.Node,
+		Alerts: func() ([]api.Alert, bool) {
+			all, complete := n.webUI.Alerts()
+			return all, complete && !n.draining.Load()
+		},
+		AcceptsMail: func() bool { return n.readiness.Err() == nil },
+		Peers:       n.notifierPeers,
+		Call:        n.cluster.Call,
+		Registry:    n.cluster,
+		File:        filepath.Join(n.file.Data, "notified.json"),
+		Log:         n.log,
+		Meter:       n.telemetry.Meter("alert"),
+	})
+	n.admin.SetAlertTester(n.notifier.Test)
+	return err
+}
+
+// notifierPeers returns the other members.
+func (n *node) notifierPeers() (peers []notify.Peer) {
+	for _, m := range n.cluster.Nodes() {
+		if m.Name != n.file.Node {
+			peers = append(peers, notify.Peer{Name: m.Name, Alive: m.Alive, Witness: m.Witness})
+		}
+	}
+	return peers
+}
+
+// configureNotifier applies the alerts section of f. r holds the delivery rules of f.
+func (n *node) configureNotifier(f *config.File, r delivery.Rules) {
+	sender := &directmail.Sender{
+		Router: r.Router, Transports: r.Transports, TLS: r.TLS, Outgoing: r.Outgoing,
+		Sites: site.Options{SMTP: rules.Sessions(n.file), Tokens: n.tokens, Dial: n.machine.nextHopDialer()},
+	}
+	env := notify.Environment{Route: sender.Send, MemberAt: n.loopGuard.Whose, Start: n.startCommand}
+	if n.machine.network != nil {
+		env.Dial = n.machine.network.Dial
+	}
+	if n.file.Web.Listen != "" {
+		env.WebURL = viewing.URL(n.file)
+	}
+	for _, fault := range notify.CheckFiles(f) {
+		n.log.Error("configuration problem; this node cannot send some alert notifications", "fault", fault.String())
+	}
+	n.notifier.Configure(notify.NewSettings(f, env))
+}

@@ -1,0 +1,315 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log"
+	"maps"
+	"mime/quotedprintable"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-sasl"
+	gosmtp "github.com/emersion/go-smtp"
+
+	"quorumta/internal/config"
+	"quorumta/internal/test/sim"
+	"quorumta/node/founding/setup"
+)
+
+// stageSecret is the smarthost's password, a part of each URL, and the subject of all mail.
+const stageSecret = "plumtree7731"
+
+// stageHosts maps the nodes to their addresses in the simulated network.
+var stageHosts = map[string]string{"n1": "10.0.0.1", "n2": "10.0.0.2", "n3": "10.0.0.3"}
+
+// stageEdits changes the configuration that "init --postmaster --smarthost" writes.
+var stageEdits = []string{
+	", tls: verify}", "}",
+	"password_file: ", "over: clear, password_file: ",
+	"    - {name: authenticated,", "    - {name: shop, if: sender.local == \"shop\", application: shop}\n    - {name: authenticated,",
+	"    - {name: postmaster, mail:", "    - {name: hook, webhook: {url: \"http://192.0.2.80/" + stageSecret + "\"}}\n    - {name: postmaster, mail:",
+	"  channels:", "  heartbeat: {url: \"http://192.0.2.80/" + stageSecret + "\", interval: 10s}\n  channels:",
+	"\ndsn:", "\ndns: {zones: {example: {file: ../empty.zone}, arpa: {file: ../empty.zone}}}\ndsn:",
+	"\nretry:", "\nrates: [{name: quota, if: sender.local == \"shop\", per: sender.address, messages: 15/1m}]\nretry:",
+}
+
+// stagedAlert is an alert as the webhook has received it.
+type stagedAlert struct{ ID, Name, Status, Severity, Summary, Reply string }
+
+// stage is a cluster of three whole nodes with a smarthost, a webhook receiver and an application that keeps sending.
+// It runs in virtual time.
+type stage struct {
+	t       *testing.T
+	dir     string
+	network *sim.Network
+	disks   map[string]*sim.Disk
+	nodes   map[string]*node
+	stops   map[string]func()
+
+	mu sync.Mutex // guards all below
+	// loginReply and rcptReply are the smarthost's replies, or nil if it works.
+	loginReply, rcptReply error
+	// alerts and texts are what the webhook has received, and mails the bodies of the mail to the postmaster.
+	alerts        []stagedAlert
+	texts, mails  []string
+	bounces       int
+	lastHeartbeat time.Time
+}
+
+func newStage(t *testing.T, stalls *sim.Stalls) *stage {
+	s := &stage{t: t, dir: t.TempDir(), network: sim.NewNetwork(), disks: map[string]*sim.Disk{}, nodes: map[string]*node{}, stops: map[string]func(){}}
+	names := slices.Sorted(maps.Keys(stageHosts))
+	s.must(setup.Write(setup.Plan{
+		Dir: s.dir, Nodes: setup.OnHosts(stageHosts, names, 7900), Domain: "corp.example", Postmaster: "ops@corp.example", Now: time.Now(),
+		Smarthost: "192.0.2.25:587", Login: &setup.Login{User: "relay@corp.example", Password: []byte(stageSecret)},
+		Trust: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
+	}))
+	s.must(os.WriteFile(filepath.Join(s.dir, "empty.zone"), []byte("@ 60 SOA ns. root. 1 60 60 60 60\n"), 0o600))
+	s.startServers()
+	t.Cleanup(s.close)
+	for _, name := range names {
+		s.disks[name] = stalls.NewDisk()
+		s.start(name)
+	}
+	var sending sync.WaitGroup
+	t.Cleanup(sending.Wait)
+	sending.Go(func() {
+		for i := 0; t.Context().Err() == nil; i++ {
+			time.Sleep(5 * time.Second)
+			_ = s.submit(names[i%len(names)], "app@corp.example", fmt.Sprintf("user%d@example%d.example", i, i%7)) // the node may be down
+		}
+	})
+	return s
+}
+
+func (s *stage) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// locked calls f with the mutex held.
+func (s *stage) locked(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+// start runs a node without the listeners that need the operating system's network.
+func (s *stage) start(name string) {
+	if stop := s.stops[name]; stop != nil {
+		stop()
+	}
+	path := filepath.Join(s.dir, name, "quorumta.yaml")
+	text, err := os.ReadFile(path)
+	s.must(err)
+	if !strings.Contains(string(text), stageSecret) {
+		s.must(os.WriteFile(path, []byte(strings.NewReplacer(stageEdits...).Replace(string(text))), 0o600))
+	}
+	f, err := config.Load(path, "")
+	s.must(err)
+	f.Admin = config.Admin{}
+	f.Keep.FreeDisk = 16e6                                 // which keeps the ballast small
+	f.Cluster.Heartbeat = config.Duration(5 * time.Second) // the slowest failover, and the fewest packets to simulate
+	f.Data = filepath.Join(s.dir, name, "data")
+	f.Log.To = filepath.Join(s.dir, name+".log")
+	s.must(os.MkdirAll(f.Data, 0o700))
+	m := machine{network: stageHost{s.network.Host(name), stageHosts[name]}, disk: s.disks[name]}
+	n := &node{file: f, version: "test", machine: m}
+	s.nodes[name] = n
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := runNode(ctx, n, nil); err != nil && ctx.Err() == nil {
+			s.t.Logf("%s: %v", name, err)
+		}
+	})
+	s.stops[name] = func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// kill disconnects nodes before they can tell the others that they are stopping. It does not wait for them to exit.
+func (s *stage) kill(names ...string) {
+	for _, name := range names {
+		s.network.Crash(name)
+		go s.stops[name]()
+	}
+}
+
+// close stops the nodes, and checks that no secret or subject has left them.
+func (s *stage) close() {
+	var stopping sync.WaitGroup
+	for _, stop := range s.stops {
+		stopping.Go(stop)
+	}
+	stopping.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.t.Logf("notifications:\n%s", strings.Join(s.texts, "---\n"))
+	written := slices.Concat(s.texts, s.mails)
+	for name := range s.stops {
+		text, err := os.ReadFile(filepath.Join(s.dir, name+".log"))
+		s.must(err)
+		for line := range strings.Lines(string(text)) {
+			written = append(written, line)
+			if s.t.Failed() && (strings.Contains(line, "alarm") || strings.Contains(line, "notification")) {
+				s.t.Logf("%.300s", strings.TrimSpace(line))
+			}
+		}
+	}
+	for _, text := range written {
+		if strings.Contains(text, stageSecret) {
+			s.t.Errorf("a secret or subject appears in %s", text)
+		}
+	}
+}
+
+// submit sends a message through a node.
+func (s *stage) submit(node, from string, to ...string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	conn, err := s.network.Host("client").Dial(ctx, stageHosts[node]+":25")
+	if err != nil {
+		return err
+	}
+	client := gosmtp.NewClient(conn)
+	defer client.Close()
+	client.CommandTimeout = 5 * time.Second
+	client.SubmissionTimeout = time.Minute
+	if err := client.SendMail(from, to, strings.NewReader("From: "+from+"\r\nSubject: "+stageSecret+"\r\n\r\nhello\r\n")); err != nil {
+		return err
+	}
+	return client.Quit()
+}
+
+// startServers starts the smarthost and the webhook receiver, both on the host "outside".
+func (s *stage) startServers() {
+	mailPort, err := s.network.Host("outside").Listen("192.0.2.25:587")
+	s.must(err)
+	webPort, err := s.network.Host("outside").Listen("192.0.2.80:80")
+	s.must(err)
+	hop := gosmtp.NewServer(gosmtp.BackendFunc(func(*gosmtp.Conn) (gosmtp.Session, error) { return &smarthostSession{stage: s}, nil }))
+	hop.AllowInsecureAuth = true
+	hop.ErrorLog = log.New(io.Discard, "", 0)
+	web := &http.Server{Handler: s}
+	go func() { _ = hop.Serve(mailPort) }()
+	go func() { _ = web.Serve(webPort) }()
+	s.t.Cleanup(func() {
+		_ = hop.Close()
+		_ = web.Close()
+		time.Sleep(2 * time.Minute) // lets the timers of closed connections expire
+	})
+}
+
+// ServeHTTP receives a notification or a heartbeat.
+func (s *stage) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodGet {
+		s.locked(func() { s.lastHeartbeat = time.Now() })
+		return
+	}
+	var m struct {
+		Text   string
+		Alerts []stagedAlert
+	}
+	if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
+		s.t.Errorf("cannot decode a notification: %v", err)
+	}
+	s.locked(func() {
+		s.alerts = append(s.alerts, m.Alerts...)
+		s.texts = append(s.texts, m.Text)
+	})
+}
+
+// smarthostSession requires a login, and knows all recipients except those that start with "unknown".
+type smarthostSession struct {
+	*stage
+	loggedIn bool
+	from, to string
+}
+
+func (*smarthostSession) Reset()                   {}
+func (*smarthostSession) Logout() error            { return nil }
+func (*smarthostSession) AuthMechanisms() []string { return []string{sasl.Plain} }
+
+func (s *smarthostSession) Auth(string) (sasl.Server, error) {
+	return sasl.NewPlainServer(func(_, _, password string) (err error) {
+		s.loggedIn = password == stageSecret
+		s.locked(func() { err = s.loginReply })
+		return err
+	}), nil
+}
+
+func (s *smarthostSession) Mail(from string, _ *gosmtp.MailOptions) error {
+	s.from = from
+	if !s.loggedIn {
+		return gosmtp.ErrAuthRequired
+	}
+	return nil
+}
+
+func (s *smarthostSession) Rcpt(to string, _ *gosmtp.RcptOptions) (err error) {
+	s.to = to
+	if strings.HasPrefix(to, "unknown") {
+		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "User unknown"}
+	}
+	s.locked(func() { err = s.rcptReply })
+	return err
+}
+
+func (s *smarthostSession) Data(r io.Reader) error {
+	text, err := io.ReadAll(r)
+	_, encoded, _ := strings.Cut(string(text), "\r\n\r\n")
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.from == "":
+		s.bounces++
+	case s.from == "relay@corp.example" && s.to == "ops@corp.example":
+		body, _ := io.ReadAll(quotedprintable.NewReader(strings.NewReader(encoded)))
+		s.mails = append(s.mails, string(body))
+	}
+	return err
+}
+
+// stageHost is a node's access to the simulated network.
+type stageHost struct {
+	*sim.Host
+	ip string
+}
+
+func (h stageHost) Listen(address string) (net.Listener, error) {
+	_, port, _ := net.SplitHostPort(address)
+	l, err := h.Host.Listen(net.JoinHostPort(h.ip, port))
+	if port == "25" {
+		return trustedClients{l}, err
+	}
+	return l, err
+}
+
+// trustedClients makes connections appear to come from the trusted network.
+type trustedClients struct{ net.Listener }
+
+func (l trustedClients) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return trustedClient{conn}, err
+}
+
+type trustedClient struct{ net.Conn }
+
+func (trustedClient) RemoteAddr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 9), Port: 40000}
+}

@@ -1,0 +1,219 @@
+// Package directmail delivers a small message that the node has written, without the queue. It uses the configured
+// routers, credentials, TLS policies and signing keys, but makes only one attempt and records nothing. Its
+// connections are separate from those of queued mail, so they neither wait for a backoff nor affect a circuit breaker.
+package directmail
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorumta/delivery/outgoing"
+	"quorumta/delivery/route"
+	"quorumta/delivery/site"
+	"quorumta/delivery/transport"
+	"quorumta/delivery/transport/discard"
+	"quorumta/internal/policy"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
+	"quorumta/mail/header"
+)
+
+// connectTimeout limits the connection to one address, and upstreamTimeout the attempt at an upstream that is not
+// the last. Both leave time for the alternatives.
+const (
+	connectTimeout  = 10 * time.Second
+	upstreamTimeout = 20 * time.Second
+)
+
+// Sender holds the delivery rules of one configuration. It is safe for concurrent use.
+type Sender struct {
+	Router     *route.Table
+	Transports map[string]site.Transport
+	Sites      site.Options
+	// TLS and Outgoing may be nil.
+	TLS      *tlspolicy.Checker
+	Outgoing *outgoing.Rules
+}
+
+// Send delivers a message to a recipient, or to all members if it is an alias. It returns the number of
+// addresses that have accepted the message, and the errors of the others.
+func (s *Sender) Send(ctx context.Context, from, to mail.Address, content []byte) (accepted int, err error) {
+	facts := &policy.Facts{ClientIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), Sender: from, Rcpt: to, Size: int64(len(content)), Recipients: 1}
+	facts.Header = func() (map[string]string, error) { return header.Texts(content), nil }
+	err = errors.Join(s.rewriteAddress(facts, &facts.Sender, rewrite.EnvelopeFrom), s.rewriteAddress(facts, &facts.Rcpt, rewrite.EnvelopeTo))
+	if err != nil {
+		return 0, err
+	}
+	options := s.Sites
+	options.ConnectTimeout = connectTimeout
+	sites := site.New(options)
+	sites.SetTransports(s.Transports)
+	var random [5]byte
+	_, _ = rand.Read(random[:]) // it never fails
+	id := mail.NewMessageID(time.Now(), 0, random)
+	var failures []error
+	err = s.Router.Ends(ctx, facts, func(q route.Request, d route.Decision) {
+		if d.Kind == route.Deliver { // Ends looks up no hosts
+			inherited := d.Handling
+			d = s.Router.Route(ctx, q)
+			d.Handling = inherited
+		}
+		routed := *q.Facts
+		routed.Data = d.Handling.Data
+		a := attempt{Sender: s, sites: sites, id: id, content: content, decision: d, address: routed.Rcpt, facts: s.Router.Seen(d.Router, &routed)}
+		if err := a.deliver(ctx); err != nil {
+			failures = append(failures, err)
+			return
+		}
+		accepted++
+	})
+	err = errors.Join(append(failures, err)...)
+	if accepted == 0 && err == nil {
+		return 0, errDiscarded
+	}
+	return accepted, err
+}
+
+// rewriteAddress applies the rewrite rules that queued mail passes when it is accepted.
+func (s *Sender) rewriteAddress(facts *policy.Facts, address *mail.Address, place rewrite.Place) error {
+	if s.Outgoing == nil {
+		return nil
+	}
+	steps, err := s.Outgoing.Rewrites.Rewrite(facts, *address, place, false)
+	if len(steps) > 0 {
+		*address = steps[len(steps)-1].Address
+	}
+	return err
+}
+
+var errDiscarded = errors.New("the routers discard mail for this recipient")
+
+// attempt is the delivery to one routed address.
+type attempt struct {
+	*Sender
+	sites    *site.Set
+	id       mail.MessageID
+	content  []byte
+	address  mail.Address
+	facts    *policy.Facts
+	decision route.Decision
+	form     outgoing.Form
+}
+
+// Open implements transport.Source.
+func (a *attempt) Open() (io.ReadCloser, error) { return a.form.Open() }
+
+// Facts implements transport.Source.
+func (a *attempt) Facts(int) *policy.Facts { return a.facts }
+
+// deliver tries the upstreams in order until one accepts the message.
+func (a *attempt) deliver(ctx context.Context) error {
+	d := a.decision
+	_, discards := a.Transports[d.Target.Transport].Local.(discard.Transport)
+	if discards || d.Kind == route.Expand {
+		return errDiscarded
+	}
+	if d.Kind != route.Deliver {
+		return fmt.Errorf("cannot route the recipient: %s", describe(d.Reply))
+	}
+	targets := []route.Target{d.Target}
+	if d.WaysOut != nil {
+		targets = d.WaysOut.Targets
+	}
+	last := len(targets) - 1
+	for _, target := range targets[:last] {
+		limited, cancel := context.WithTimeout(ctx, upstreamTimeout)
+		err := a.sendTo(limited, target)
+		cancel()
+		if err == nil {
+			return nil
+		}
+	}
+	return a.sendTo(ctx, targets[last])
+}
+
+// sendTo runs one transaction with a target.
+func (a *attempt) sendTo(ctx context.Context, target route.Target) error {
+	target, err := a.sites.Leaving(target, a.facts, a.id)
+	if err != nil {
+		return err
+	}
+	target.Secure(ctx, a.TLS, &mail.Envelope{})
+	conn, failure := a.sites.Site(target).Connect(ctx, nil)
+	if failure != nil {
+		return fmt.Errorf("router %s: %s", a.decision.Router, describe(failure.Reply))
+	}
+	defer conn.Leave(ctx)
+	a.form, err = a.prepare(ctx, a.Outgoing, target, conn.Peer())
+	if err != nil { // the message may be about the missing key, so it is sent unsigned
+		a.form, err = a.prepare(ctx, &outgoing.Rules{Rewrites: a.rewrites()}, target, conn.Peer())
+	}
+	if err != nil {
+		return err
+	}
+	defer a.form.Close()
+	m := transport.Message{
+		ID: a.id, From: a.form.From, Recipients: []mail.Recipient{{Address: a.address}},
+		Size: a.form.Size, Content: a.form.Content, Again: a, Plain: true,
+	}
+	m.UTF8 = slices.ContainsFunc(a.content, func(b byte) bool { return b > 127 }) // an address in the header
+	m.EightBit = m.UTF8
+	if err := a.Outgoing.RewriteRecipients(target.Transport, m.Recipients, a.Facts, m.UTF8); err != nil {
+		return err
+	}
+	result, err := conn.Send(ctx, &m)
+	if result.Worked() {
+		return nil
+	}
+	if err == nil {
+		err = errors.New(firstRejection(result))
+	}
+	return fmt.Errorf("router %s: %w", a.decision.Router, err)
+}
+
+// rewrites returns the rewrite rules, if there are any.
+func (s *Sender) rewrites() rewrite.Rules {
+	if s.Outgoing == nil {
+		return nil
+	}
+	return s.Outgoing.Rewrites
+}
+
+// prepare returns the message as rules change and sign it.
+func (a *attempt) prepare(ctx context.Context, rules *outgoing.Rules, target route.Target, peer transport.Peer) (outgoing.Form, error) {
+	facts := *a.facts
+	facts.Report = true // signing rules recognize the relay's own mail by this
+	handling := a.decision.Handling
+	return rules.Prepare(ctx, outgoing.Letter{
+		ID: a.id, Content: bytes.NewReader(a.content), Size: int64(len(a.content)),
+		Open:  func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(a.content)), nil },
+		Facts: &facts, From: handling.ReturnPath(facts.Sender), Delivers: peer.Delivers,
+		Add: handling.Add, Remove: handling.Remove, Now: time.Now(), Transport: target.Transport,
+	})
+}
+
+// describe returns a server's reply, or only the text of a local error.
+func describe(r mail.Reply) string {
+	if r.Code == 0 {
+		return r.Text
+	}
+	return r.String()
+}
+
+// firstRejection returns the reply that ended a failed transaction.
+func firstRejection(r transport.Result) string {
+	for _, reply := range slices.Concat([]mail.Reply{r.Mail}, r.Rcpts, []mail.Reply{r.Data, r.Final}, r.Finals) {
+		if reply.Code >= 400 {
+			return reply.String()
+		}
+	}
+	return "the next hop did not confirm the message"
+}
