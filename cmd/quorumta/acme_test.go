@@ -121,7 +121,17 @@ func TestCertificateThroughDNS(t *testing.T) {
 	if err := errors.Join(os.WriteFile(n.Config, []byte(base+section(second)), 0o600), n.Signal(syscall.SIGHUP)); err != nil {
 		t.Fatal(err)
 	}
-	awaitCertificate(issued)
+	renewed := awaitCertificate(issued)
+	if string(renewed.RawSubjectPublicKeyInfo) != string(issued.RawSubjectPublicKeyInfo) {
+		t.Error("the new certificate has another key, which breaks TLSA records")
+	}
+	rotating := replaceOnce(t, section(first), "name: public,", "name: public, rotate_key: true,")
+	if err := errors.Join(os.WriteFile(n.Config, []byte(base+rotating), 0o600), n.Signal(syscall.SIGHUP)); err != nil {
+		t.Fatal(err)
+	}
+	if string(awaitCertificate(renewed).RawSubjectPublicKeyInfo) == string(issued.RawSubjectPublicKeyInfo) {
+		t.Error("rotate_key has kept the key")
+	}
 }
 
 // hopThatRequestsCertificates starts an SMTP server, and returns its address and the last client certificate.

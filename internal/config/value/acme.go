@@ -41,6 +41,8 @@ type Account struct {
 type Issued struct {
 	Name  string   `yaml:"name" type:"name" unset:"required" show:"shown" doc:"Name by which listeners and transports refer to this certificate"`
 	Names []string `yaml:"names" type:"list of names" unset:"required" show:"shown" doc:"Host names that the certificate covers. Without ~acme.dns~, each must resolve to nodes of this cluster. With it, wildcards such as ~*.corp.example~ are allowed"`
+
+	RotateKey bool `yaml:"rotate_key" doc:"Generates a new key for every renewal, which breaks TLSA records for the key"`
 }
 
 // Challenges holds the addresses on which a node answers ACME challenges. An empty address disables that

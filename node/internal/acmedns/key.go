@@ -23,12 +23,13 @@ var algorithms = []string{dns.HmacSHA1, dns.HmacSHA224, dns.HmacSHA256, dns.Hmac
 var (
 	// oneLineKey matches "[ALGORITHM:]NAME:SECRET", the argument of nsupdate -y.
 	oneLineKey = regexp.MustCompile(`^(?:([\w.-]+):)?([\w.-]+):([\w+/=]+)$`)
-	// comment matches a comment in the configuration of BIND or Knot. A secret may contain slashes.
-	comment = regexp.MustCompile(`(?m)(^|\s)(#|//\s).*$`)
+	// stringOrComment matches a comment in the configuration of BIND or Knot. It also matches and captures a quoted
+	// string or an unquoted value, since a secret may contain slashes.
+	stringOrComment = regexp.MustCompile(`("[^"]*"|'[^'\n]*'|\bsecret:?[ \t]+[\w+/=]+|[\w+=][\w+/=:]*)|(?:#|//).*|(?s:/\*.*?\*/)`)
 	// These match the settings of a key in the configuration of BIND or Knot.
 	keyName      = regexp.MustCompile(`\bkey\s+"?([\w.-]+)"?\s*\{|\bid:\s*"?([\w.-]+)`)
 	keyAlgorithm = regexp.MustCompile(`(?:^|[\s{;])algorithm:?\s+"?([\w.-]+)`)
-	keySecret    = regexp.MustCompile(`(?:^|[\s{;])secret:?\s+"?([\w+/=]+)`)
+	keySecret    = regexp.MustCompile(`(?m)(?:^|[\s{;])secret:?\s+(?:"([^"]*)"|'([^']*)'|([^;}\n]+(?:\n[\w+/= \t\r]*$)*))`)
 )
 
 // ReadKey reads a key as written by BIND's tsig-keygen or Knot's keymgr -t, or in the syntax of nsupdate -y.
@@ -46,7 +47,7 @@ func ReadKey(path string) (Key, error) {
 
 // parseKey parses the text of a key file. Errors do not quote it.
 func parseKey(text string) (k Key, err error) {
-	text = strings.TrimSpace(comment.ReplaceAllString(text, ""))
+	text = strings.TrimSpace(stringOrComment.ReplaceAllString(text, "$1"))
 	if m := oneLineKey.FindStringSubmatch(text); m != nil {
 		k = Key{algorithm: m[1], name: m[2], secret: m[3]}
 	} else {
@@ -54,7 +55,8 @@ func parseKey(text string) (k Key, err error) {
 		if len(names) != 1 || len(secrets) != 1 {
 			return Key{}, errors.New("the file must contain one TSIG key, as tsig-keygen or keymgr -t writes it, or as ALGORITHM:NAME:SECRET")
 		}
-		k = Key{name: names[0][1] + names[0][2], secret: secrets[0][1]}
+		parts := strings.Fields(strings.Join(secrets[0][1:], "")) // base64 may be wrapped
+		k = Key{name: names[0][1] + names[0][2], secret: strings.Join(parts, "")}
 		if m := keyAlgorithm.FindStringSubmatch(text); m != nil {
 			k.algorithm = m[1]
 		}
@@ -66,7 +68,7 @@ func parseKey(text string) (k Key, err error) {
 	if !slices.Contains(algorithms, k.algorithm) {
 		return Key{}, errors.New("the algorithm of the TSIG key is not supported; create a key for hmac-sha256")
 	}
-	if _, err := base64.StdEncoding.DecodeString(k.secret); err != nil {
+	if _, err := base64.StdEncoding.DecodeString(k.secret); err != nil || k.secret == "" {
 		return Key{}, errors.New("the secret of the TSIG key is not valid base64")
 	}
 	return k, fips.Refuse(k.Unapproved())

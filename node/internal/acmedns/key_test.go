@@ -13,6 +13,10 @@ func TestKeyFiles(t *testing.T) {
 		`key relay. {algorithm "hmac-sha256";secret "` + secret + `";};`,
 		"# hmac-sha256:relay:" + secret + "\nkey:\n  - id: relay\n    algorithm: hmac-sha256\n    secret: " + secret + "\n",
 		"hmac-sha256:relay:" + secret + "\n",
+		`key relay { secret "` + secret[:20] + " " + secret[20:] + `"; };`,
+		"key relay { secret \"\n" + secret[:20] + "\r\n\t" + secret[20:] + "\"; };",
+		"//key old { secret \"AAAA\"; };\nkey relay { /* algorithm hmac-md5;\n */ secret \"" + secret + "\";//secret \"AAAA\";\n};",
+		"key:\n  - id: relay\n    secret: " + secret[:20] + "\n      " + secret[20:] + " # wrapped\n    algorithm: hmac-sha256\n",
 		"# for ACME\nrelay:" + secret,
 	} {
 		if got, err := parseKey(text); err != nil || got != want {
@@ -20,10 +24,12 @@ func TestKeyFiles(t *testing.T) {
 		}
 	}
 	for text, problem := range map[string]string{
-		"":                         "one TSIG key",
-		secret:                     "one TSIG key",
-		"hmac-md5:relay:" + secret: "not supported",
-		"relay:" + secret[1:]:      "base64",
+		"":                               "one TSIG key",
+		secret:                           "one TSIG key",
+		"hmac-md5:relay:" + secret:       "not supported",
+		`key a { secret "AAAA-AAAA"; };`: "base64",
+		`key a { secret ""; };`:          "base64",
+		"relay:" + secret[1:]:            "base64",
 		strings.Repeat(`key relay { secret "`+secret+`"; };`, 2): "one TSIG key",
 	} {
 		if _, err := parseKey(text); err == nil || !strings.Contains(err.Error(), problem) || strings.Contains(err.Error(), secret[4:20]) {

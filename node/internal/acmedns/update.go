@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"quorumta/node/internal/wildcard"
 )
 
 const (
@@ -26,23 +28,68 @@ type updater struct {
 }
 
 // locate implements provider. It follows CNAME records, because a server silently ignores a record that is added
-// next to one (RFC 2136, section 3.4.2.2).
+// next to one (RFC 2136, section 3.4.2.2). A wildcard CNAME is no such obstacle.
 func (u updater) locate(ctx context.Context, name string) (string, error) {
-	for range maxAliases {
+	lookUpAlias := func(name string) (string, error) {
 		reply, err := u.query(ctx, name, dns.TypeCNAME)
 		if err != nil {
 			return "", err
 		}
-		i := slices.IndexFunc(reply.Answer, func(rr dns.RR) bool {
-			_, isAlias := rr.(*dns.CNAME)
-			return isAlias && strings.EqualFold(rr.Header().Name, name)
-		})
-		if i < 0 {
-			return name, nil
+		return aliasTarget(reply, name), nil
+	}
+	for range maxAliases {
+		target, err := lookUpAlias(name)
+		if err != nil || target == "" {
+			return name, err
 		}
-		name = reply.Answer[i].(*dns.CNAME).Target
+		covered, err := wildcard.Covers(name, lookUpAlias)
+		if err != nil {
+			return "", err
+		}
+		if covered {
+			// If the host depends on the wildcard too, a record below it would hide its address, so the target is
+			// the better place, provided that this server has it.
+			_, host, _ := strings.Cut(name, ".")
+			if hostTarget, err := lookUpAlias(host); err != nil || hostTarget == "" {
+				return name, err
+			}
+			if _, err := u.findZone(ctx, target); err != nil {
+				return name, nil
+			}
+		}
+		name = target
 	}
 	return "", fmt.Errorf("the CNAME records at %s form a loop", name)
+}
+
+// aliasTarget returns the target of the CNAME record of name in a reply, or "".
+func aliasTarget(reply *dns.Msg, name string) string {
+	for _, rr := range reply.Answer {
+		if alias, ok := rr.(*dns.CNAME); ok && strings.EqualFold(alias.Hdr.Name, name) {
+			return dns.CanonicalName(alias.Target)
+		}
+	}
+	return ""
+}
+
+// findZone returns the server's zone that contains name.
+func (u updater) findZone(ctx context.Context, name string) (string, error) {
+	for _, start := range dns.Split(name) {
+		reply, err := u.query(ctx, name[start:], dns.TypeSOA)
+		if err != nil {
+			return "", err
+		}
+		if aliasTarget(reply, name[start:]) != "" { // any SOA record is that of the target
+			continue
+		}
+		records := slices.Concat(reply.Answer, reply.Ns)
+		i := slices.IndexFunc(records, func(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeSOA })
+		if i < 0 {
+			break
+		}
+		return records[i].Header().Name, nil
+	}
+	return "", u.notAuthoritative(name)
 }
 
 // add implements provider.
@@ -55,18 +102,14 @@ func (u updater) remove(ctx context.Context, r record) error {
 
 // update applies change, for r, to the zone that contains it.
 func (u updater) update(ctx context.Context, r record, change func(*dns.Msg, []dns.RR)) error {
-	reply, err := u.query(ctx, r.name, dns.TypeSOA)
+	zone, err := u.findZone(ctx, r.name)
 	if err != nil {
 		return err
 	}
-	records := slices.Concat(reply.Answer, reply.Ns)
-	i := slices.IndexFunc(records, func(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeSOA })
-	if i < 0 {
-		return u.notAuthoritative(r.name)
-	}
-	m := new(dns.Msg).SetUpdate(records[i].Header().Name)
+	m := new(dns.Msg).SetUpdate(zone)
 	change(m, []dns.RR{&dns.TXT{Hdr: dns.RR_Header{Name: r.name, Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: recordTTL}, Txt: []string{r.text}}})
-	if reply, err = u.exchange(ctx, m); err != nil {
+	reply, err := u.exchange(ctx, m)
+	if err != nil {
 		return err
 	}
 	if reply.Rcode != dns.RcodeSuccess {

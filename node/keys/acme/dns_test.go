@@ -59,6 +59,7 @@ func TestDNSChallenges(t *testing.T) {
 		problem  string
 	}{
 		{value.ACMEDNS{Server: ns.Address, KeyFile: ns.KeyFile, Check: []string{ns.Address}}, []string{"mx.corp.example", "*.mx.corp.example", "aliased.corp.example"}, ""},
+		{value.ACMEDNS{Server: ns.Address, KeyFile: ns.KeyFile}, []string{"*.hosted.corp.example", "a.b.hosted.corp.example", "mx.site.corp.example", "same.site.corp.example"}, ""},
 		{value.ACMEDNS{Command: script}, []string{"command.corp.example"}, ""},
 		{value.ACMEDNS{Command: script, Alias: "delegated.corp.example"}, []string{"*.aliased.corp.example"}, ""},
 		{value.ACMEDNS{Server: ns.Address, KeyFile: wrongKey}, []string{"a.corp.example"}, "rejected the key relay. with BADSIG"},
@@ -85,7 +86,7 @@ func TestDNSChallenges(t *testing.T) {
 		}
 	}
 	var left []string
-	for _, name := range []string{"_acme-challenge.mx", "_acme-challenge.command", "_acme-challenge.b", "delegated"} {
+	for _, name := range []string{"_acme-challenge.mx", "_acme-challenge.command", "_acme-challenge.b", "delegated", "_acme-challenge.hosted", "ns"} {
 		left = append(left, ns.TXT(name)...)
 	}
 	if !slices.Equal(left, []string{"other"}) {

@@ -8,6 +8,7 @@ package acme
 
 import (
 	"context"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/tls"
 	"crypto/x509"
@@ -19,6 +20,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"sync"
 	"time"
 
@@ -76,12 +78,22 @@ type Keeper struct {
 	o         Options
 	responder responder
 	wake      chan struct{} // wakes Run after a configuration change
+	// unfinished holds the orders to resume, by certificate name. It belongs to Run.
+	unfinished map[string]*unfinishedOrder
 
 	mu         sync.Mutex // guards the rest
 	wanted     *config.ACME
 	held       map[string]*certState // by name
 	restricted bool                  // this node is a witness that gets no certificates
 	notReady   error                 // why the cluster cannot store certificates yet
+}
+
+// unfinishedOrder is an order that the CA is still working on.
+type unfinishedOrder struct {
+	order
+	// wanted holds the settings with which it was placed, and number is the item that it is to replace.
+	wanted *config.ACME
+	number uint64
 }
 
 // certState holds a certificate, or its temporary substitute, and the state of its orders.
@@ -116,7 +128,7 @@ func (h *certState) cancelBackoff(directory string) {
 
 // New returns a Keeper for the certificates in wanted, which may be nil.
 func New(o Options, wanted *config.ACME) (*Keeper, error) {
-	k := &Keeper{o: o, wake: make(chan struct{}, 1), held: map[string]*certState{}}
+	k := &Keeper{o: o, wake: make(chan struct{}, 1), held: map[string]*certState{}, unfinished: map[string]*unfinishedOrder{}}
 	methodChallenge.Handle(o.Node, func(_ context.Context, c challenge) (struct{}, error) {
 		k.responder.add(c, time.Now())
 		return struct{}{}, nil
@@ -248,12 +260,14 @@ func (k *Keeper) Run(ctx context.Context) error {
 	var responders sync.WaitGroup
 	responders.Go(func() { k.responder.serve(ctx, k.o.Listen, k.o.Log) })
 	defer responders.Wait()
+	defer k.abandonOrders(nil)
 	retry := minFetchRetry
 	for {
 		changed := k.o.Node.MapChanged()
 		k.mu.Lock()
 		wanted := k.wanted
 		k.mu.Unlock()
+		k.abandonOrders(wanted)
 		fetchFailed := false
 		if k.o.Node.Restricted() {
 			k.deleteLocalCopies()
@@ -272,6 +286,17 @@ func (k *Keeper) Run(ctx context.Context) error {
 		case <-time.After(pause):
 		case <-ctx.Done():
 			return nil
+		}
+	}
+}
+
+// abandonOrders gives up the unfinished orders whose settings differ from wanted, or whose certificate another node
+// has obtained.
+func (k *Keeper) abandonOrders(wanted *config.ACME) {
+	for name, o := range k.unfinished {
+		if !reflect.DeepEqual(o.wanted, wanted) || o.number != k.state(name).number {
+			o.abandon()
+			delete(k.unfinished, name)
 		}
 	}
 }
@@ -431,7 +456,18 @@ func (k *Keeper) tryOrder(ctx context.Context, wanted *config.ACME, x value.Issu
 	if h.directory == wanted.Directory && !h.advice.renewAt.IsZero() {
 		o.replaces = certificateID(h.pair.Leaf)
 	}
+	if !h.substitute && !x.RotateKey { // TLSA records may name the key
+		o.key, _ = h.pair.PrivateKey.(crypto.Signer)
+	}
+	if earlier := k.unfinished[x.Name]; earlier != nil {
+		o = earlier.order
+		o.client = client
+		delete(k.unfinished, x.Name)
+	}
 	text, err := o.obtainCertificate(ctx, x.Names)
+	if o.url != "" {
+		k.unfinished[x.Name] = &unfinishedOrder{order: o, wanted: wanted, number: h.number}
+	}
 	if err != nil {
 		return err
 	}

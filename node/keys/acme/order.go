@@ -2,6 +2,7 @@ package acme
 
 import (
 	"context"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/rand"
 	"crypto/tls"
@@ -51,6 +52,25 @@ type order struct {
 	dns acmedns.Publisher
 	// replaces is the certificateID of the certificate that is being renewed, or "".
 	replaces string
+	// key is the key to certify. If it is nil, the order generates one.
+	key crypto.Signer
+	progress
+}
+
+// progress is what a later attempt needs to resume an order.
+type progress struct {
+	// url is that of the order, or "" if there is none to resume.
+	url string
+	// removeRecords is set while the order's DNS challenges are published.
+	removeRecords func()
+}
+
+// abandon removes the DNS challenges and forgets the order.
+func (p *progress) abandon() {
+	if p.removeRecords != nil {
+		p.removeRecords()
+	}
+	*p = progress{}
 }
 
 // newTransport returns an HTTP transport that trusts the CA's server.
@@ -105,38 +125,88 @@ func register(ctx context.Context, client *acme.Client, a *config.ACME) error {
 	return nil
 }
 
-// obtainCertificate orders a certificate for names with a new key. It returns the key and then the chain, in
-// PEM.
+// obtainCertificate orders a certificate for names, or resumes the order. It returns the key and then the chain, in
+// PEM. If the CA has not finished, o keeps its progress.
 func (o *order) obtainCertificate(ctx context.Context, names []string) ([]byte, error) {
-	placed, err := o.place(ctx, names)
+	if o.key == nil {
+		key, err := authority.NewKey()
+		if err != nil {
+			return nil, err
+		}
+		o.key = key
+	}
+	chain, err := o.obtainChain(ctx, names)
+	if !isUnfinished(err) {
+		o.abandon()
+	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot create ACME order: %w", err)
+		return nil, err
+	}
+	text, err := authority.KeyPEM(o.key)
+	if err != nil {
+		return nil, err
+	}
+	for _, der := range chain {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	}
+	if _, err := tls.X509KeyPair(text, text); err != nil {
+		return nil, fmt.Errorf("the ACME server returned an unusable certificate: %w", err)
+	}
+	return text, nil
+}
+
+// obtainChain takes the order through its remaining states (RFC 8555, section 7.1.6).
+func (o *order) obtainChain(ctx context.Context, names []string) ([][]byte, error) {
+	placed, err := o.resumeOrPlace(ctx, names)
+	if err != nil {
+		return nil, err
 	}
 	if err := o.authorize(ctx, placed.AuthzURLs); err != nil {
 		return nil, err
 	}
-	ready, err := o.client.WaitOrder(ctx, placed.URI)
+	ready, err := o.client.WaitOrder(polling(ctx), o.url)
 	if err != nil {
-		return nil, fmt.Errorf("the ACME order did not become ready: %w", err)
+		return nil, fmt.Errorf("the ACME order is not complete: %w", err)
 	}
-	key, err := authority.NewKey()
+	if ready.Status == acme.StatusValid {
+		return o.client.FetchCert(ctx, ready.CertURL, true)
+	}
+	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: names}, o.key)
 	if err != nil {
 		return nil, err
 	}
-	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: names}, key)
-	if err != nil {
-		return nil, err
+	ready.URI = o.url // only the response to a new order must have a Location header (RFC 8555, section 7.4)
+	chain, _, err := o.client.CreateCertFromOrder(polling(ctx), ready, request, true)
+	if refused, ok := errors.AsType[*acme.Error](err); ok && slices.Contains(keyProblems, refused.ProblemType) {
+		err = fmt.Errorf("%w; if the CA does not accept the current key, set acme.certificates[].rotate_key and update any TLSA records", err)
 	}
-	ready.URI = placed.URI // only the response to a new order must have a Location header (RFC 8555, section 7.4)
-	chain, _, err := o.client.CreateCertFromOrder(ctx, ready, request, true)
 	if err != nil {
 		return nil, fmt.Errorf("cannot finalize ACME order: %w", err)
 	}
-	text, err := authority.KeyPEM(key)
-	for _, der := range chain {
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	return chain, nil
+}
+
+// keyProblems are the errors with which a CA rejects a key (RFC 8555, section 6.7).
+var keyProblems = []string{"urn:ietf:params:acme:error:badCSR", "urn:ietf:params:acme:error:badPublicKey"}
+
+// resumeOrPlace returns the unfinished order if the CA can still complete it, and otherwise a new one.
+func (o *order) resumeOrPlace(ctx context.Context, names []string) (*acme.Order, error) {
+	if o.url != "" {
+		placed, err := o.client.GetOrder(ctx, o.url)
+		if isUnfinished(err) {
+			return nil, fmt.Errorf("cannot resume the ACME order: %w", err)
+		}
+		if err == nil && placed.Status != acme.StatusInvalid && (placed.Expires.IsZero() || time.Now().Before(placed.Expires)) {
+			return placed, nil
+		}
+		o.abandon()
 	}
-	return text, err
+	placed, err := o.place(ctx, names)
+	if err != nil {
+		return nil, fmt.Errorf("cannot create ACME order: %w", err)
+	}
+	o.url = placed.URI
+	return placed, nil
 }
 
 // place creates the order. If the CA does not accept it as a replacement, it becomes an ordinary one (RFC 9773,
@@ -173,14 +243,23 @@ func (o *order) authorize(ctx context.Context, urls []string) error {
 		}
 		all = append(all, pending{url, z.Identifier.Value, z.Challenges[i]})
 	}
-	cleanup, err := o.publishAll(ctx, all)
-	defer cleanup()
-	if err != nil {
-		return err
+	if o.removeRecords == nil {
+		cleanup, err := o.publishAll(ctx, all)
+		if err != nil {
+			cleanup()
+			return err
+		}
+		if o.kind == dns01 {
+			o.removeRecords = cleanup
+		}
 	}
 	for _, p := range all {
-		if _, err = o.client.Accept(ctx, p.challenge); err == nil {
-			_, err = o.client.WaitAuthorization(ctx, p.url)
+		var err error
+		if p.challenge.Status != acme.StatusProcessing {
+			_, err = o.client.Accept(polling(ctx), p.challenge)
+		}
+		if err == nil {
+			_, err = o.client.WaitAuthorization(polling(ctx), p.url)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot complete the ACME %s challenge for %s: %w", o.kind, p.name, err)

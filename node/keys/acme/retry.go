@@ -1,9 +1,14 @@
 package acme
 
 import (
+	"bytes"
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +20,8 @@ const (
 	// maxInlineWait is the longest Retry-After (RFC 8555, section 6.6) that an order waits for. With a longer
 	// one it fails and is retried then.
 	maxInlineWait = 30 * time.Second
+	// maxPollWait is the same limit for a CA that is working on the order.
+	maxPollWait = 2 * time.Minute
 	// maxFailures is the number of consecutive failed requests that an order retries.
 	maxFailures = 4
 	// maxNonceRetries limits the retries, after noncePause, of a request with a rejected nonce (RFC 8555,
@@ -25,7 +32,7 @@ const (
 	maxRetryAfter = 7 * 24 * time.Hour
 )
 
-// retryLaterError means that the CA requested a delay longer than maxInlineWait.
+// retryLaterError means that the CA requested a delay longer than an order waits.
 type retryLaterError struct{ after time.Duration }
 
 // Error implements error.
@@ -60,21 +67,48 @@ func backoff(n int, _ *http.Request, r *http.Response) time.Duration {
 	return time.Second << min(n-1, 3)
 }
 
-// boundedWaitTransport turns a successful response with a long Retry-After into an error. The client would
-// otherwise sleep for as long as the CA says while it polls.
+// pollingKey marks the context of requests after which the client waits for the CA to finish.
+type pollingKey struct{}
+
+// polling returns a context whose requests boundedWaitTransport examines.
+func polling(ctx context.Context) context.Context { return context.WithValue(ctx, pollingKey{}, true) }
+
+// boundedWaitTransport turns a response about unfinished work into an error if its Retry-After exceeds maxPollWait.
+// The client would otherwise sleep for as long as the CA says while it polls.
 type boundedWaitTransport struct{ http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
 func (t boundedWaitTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.RoundTripper.RoundTrip(r)
-	if err != nil || resp.StatusCode >= http.StatusMultipleChoices {
+	if err != nil || resp.StatusCode >= http.StatusMultipleChoices || r.Context().Value(pollingKey{}) == nil {
 		return resp, err
 	}
-	if after := retryAfter(resp.Header, time.Now()); after > maxInlineWait {
-		_ = resp.Body.Close()
+	after := retryAfter(resp.Header, time.Now())
+	if after <= maxPollWait {
+		return resp, nil
+	}
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxDocumentBytes))
+	_ = resp.Body.Close()
+	if err != nil {
+		return nil, err
+	}
+	var object struct{ Status string }
+	_ = json.Unmarshal(body, &object) // a certificate chain is not JSON
+	if object.Status == acme.StatusPending || object.Status == acme.StatusProcessing {
 		return nil, retryLaterError{after}
 	}
+	resp.Body = io.NopCloser(bytes.NewReader(body))
 	return resp, nil
+}
+
+// isUnfinished reports whether an order that has ended with err may still succeed, because the CA is only slow, busy
+// or unreachable.
+func isUnfinished(err error) bool {
+	if refused, ok := errors.AsType[*acme.Error](err); ok {
+		return refused.StatusCode >= http.StatusInternalServerError || refused.StatusCode == http.StatusTooManyRequests
+	}
+	_, noResponse := errors.AsType[*url.Error](err) // it also wraps a retryLaterError
+	return noResponse || errors.Is(err, context.DeadlineExceeded)
 }
 
 // requestedDelay returns the delay that the CA requested in a failed order's error, or 0.

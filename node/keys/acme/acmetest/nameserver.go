@@ -16,6 +16,7 @@ import (
 
 // NameServer is a Knot server for the zone corp.example that accepts signed updates of TXT records. In the zone,
 // _acme-challenge.aliased is a CNAME record for "delegated", and _acme-challenge.mx has the TXT record "other".
+// Wildcard CNAME records below "hosted" and "site" lead out of the zone and to "ns".
 type NameServer struct {
 	// Address is its address, and KeyFile the file with its TSIG key, whose name is "relay".
 	Address, KeyFile string
@@ -30,6 +31,9 @@ $TTL 60
 ns A 127.0.0.1
 _acme-challenge.aliased CNAME delegated
 _acme-challenge.mx TXT "other"
+*.hosted CNAME web.hoster.example.
+*.site CNAME ns
+_acme-challenge.same.site CNAME ns
 `
 
 const knotConfig = `server:
