@@ -17,7 +17,7 @@ type DomainCheck struct {
 	Domains  []string          `yaml:"domains" type:"list of domains" show:"shown" preview:"irrelevant" doc:"Domains for which each node repeats ~quorumta test domain~ and raises an alert on errors. See [Checking DNS records](security.md#checking-dns-records)"`
 	Interval Duration          `yaml:"interval" unset:"~1h~" preview:"irrelevant" doc:"Time between two checks, at least ~1m~. A check that finds errors or is incomplete is repeated within five minutes"`
 	Servers  []string          `yaml:"servers" type:"list of IP addresses" unset:"the settings under ~dns~" show:"shown" doc:"Resolvers for the check and for staged DKIM keys. Set this if the node's resolvers see internal versions of your zones"`
-	NAT      map[string]string `yaml:"nat" type:"IP address" show:"shown" preview:"irrelevant" doc:"Public address under which the Internet sees the local IP address NAME. Without it, the check cannot judge a private address"`
+	NAT      map[string]string `yaml:"nat" type:"IP address" show:"shown" preview:"irrelevant" doc:"Public address under which the Internet sees the local IP address or network NAME. The most specific entry applies. Without it, the check cannot judge a private address"`
 }
 
 // ParseDomain returns the ASCII form of a mail domain as an operator may write it.
@@ -46,10 +46,14 @@ func (c *checker) checkDomainCheck() {
 		}
 	}
 	for local, public := range d.NAT {
-		for _, text := range []string{local, public} {
-			if _, err := netip.ParseAddr(text); err != nil {
-				c.errorAt(strict.Join("domain_check.nat", local), strconv.Quote(text)+" is not a valid IP address", "map a local address to its public address, as in nat: {10.0.0.11: 192.0.2.11}")
-			}
+		const hint = "map a local address or network to its public address, as in nat: {10.0.0.0/24: 192.0.2.11}"
+		key := strict.Join("domain_check.nat", local)
+		network, notNetwork := netip.ParsePrefix(local)
+		if _, err := netip.ParseAddr(local); err != nil && (notNetwork != nil || network != network.Masked()) {
+			c.errorAt(key, strconv.Quote(local)+" is not a valid IP address or network", hint)
+		}
+		if _, err := netip.ParseAddr(public); err != nil {
+			c.errorAt(key, strconv.Quote(public)+" is not a valid IP address", hint)
 		}
 	}
 }

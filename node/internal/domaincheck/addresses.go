@@ -29,7 +29,7 @@ func (c *checker) checkAddresses(ctx context.Context) {
 			case isPublicName(s.Helo):
 				x.names = appendNew(x.names, s.Helo)
 			case s.Helo != "":
-				c.add(failed(checkEHLO, "The EHLO name %s is not a public host name, which many receivers reject.", s.Helo).on(node).
+				c.settled = append(c.settled, failed(checkEHLO, "The EHLO name %s is not a public host name, which many receivers reject.", s.Helo).on(node).
 					advise("Set hostname, or helo in the transport or pool, to a name in one of your domains."))
 			}
 		}
@@ -57,7 +57,7 @@ func (c *checker) checkReverse(ctx context.Context, x *client) bool {
 		c.add(lookupFailed(checkPTR, "reverse", label, err))
 		return true
 	}
-	isHelo := slices.ContainsFunc(records, func(r dns.Record) bool { return slices.Contains(x.names, dns.Canonical(r.Value)) })
+	isHelo := pointsTo(records, x.names...)
 	var f finding
 	switch {
 	case len(records) == 0:
@@ -73,12 +73,27 @@ func (c *checker) checkReverse(ctx context.Context, x *client) bool {
 	case len(x.names) == 0:
 		c.add(unknown(checkEHLO, "No public EHLO name is known for %s, so none was compared with its reverse DNS.", label))
 	case isHelo && confirmed == "":
-		f = f.advise("The finding about the EHLO name has the record to add.")
+		f = f.advise("The finding about the EHLO name says what to do.")
+	case !isHelo && confirmed != "":
+		f = f.advise("Keep the record if another server shares the address. Otherwise ask the provider of the address to change it.")
 	case !isHelo:
-		f = f.replace(records, dns.NewRecord(origin.Name, "PTR", x.names[0]+".")).advise("The provider of the address usually sets this record.")
+		f = c.proposeReverse(ctx, f, x, records, origin.Name)
 	}
 	c.add(f)
 	return confirmed != ""
+}
+
+// proposeReverse returns f with a PTR record at owner that replaces the unconfirmed records, if that is safe.
+func (c *checker) proposeReverse(ctx context.Context, f finding, x *client, records []dns.Record, owner string) finding {
+	for _, r := range records {
+		if addrs, _, err := c.resolver.LookupHost(ctx, r.Value); isFailure(err) || slices.ContainsFunc(addrs, isPrivate) {
+			return f.advise("That name may resolve differently in public DNS.", publicViewAdvice)
+		}
+	}
+	if c.addressObstacle(ctx, x.names[0], x.addr) != "" {
+		return f.advise("Correct the EHLO name first.")
+	}
+	return f.replace(records, dns.NewRecord(owner, "PTR", x.names[0]+".")).advise("The provider of the address usually sets this record.")
 }
 
 // checkHelo checks that an EHLO name resolves to addr, or exists if addr is unknown. A mismatch is only a warning
@@ -94,7 +109,7 @@ func (c *checker) checkHelo(ctx context.Context, name string, addr netip.Addr, c
 		return unknown(checkEHLO, "The EHLO name %s exists, but the address that it must have is unknown.", name)
 	}
 	wanted := addressRecord(name, addr)
-	records, origin, err := c.resolver.LookupRecords(ctx, name, wanted.Type)
+	records, origin, err := c.lookUp(ctx, name, wanted.Type)
 	switch {
 	case isFailure(err):
 		return lookupFailed(checkEHLO, wanted.Type, name, err)
@@ -102,7 +117,13 @@ func (c *checker) checkHelo(ctx context.Context, name string, addr netip.Addr, c
 		return passed(checkEHLO, "The EHLO name %s resolves to %s.", name, addr)
 	}
 	f := failed(checkEHLO, "The EHLO name %s does not resolve to %s.", name, addr).errorIf(!confirmed || errors.Is(err, dns.ErrNotFound))
-	if len(records) > 0 {
+	if obstacle := c.addressObstacle(ctx, name, addr); obstacle != "" {
+		return f.advise(obstacle)
+	}
+	h, _ := c.inherited(ctx, name) // lookUp has returned any error
+	if h.isCovered() {
+		f = f.advise("Only a wildcard answers for the name.")
+	} else if len(records) > 0 {
 		f = f.advise("It resolves to " + records[0].Value + ". Remove that record if it is out of date; if it is for another server, give this address its own EHLO name instead.")
 	}
 	return f.replace(nil, addressRecord(origin.Name, addr)).via(name, origin)

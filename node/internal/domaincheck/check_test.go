@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"quorumta/internal/dns"
-	"quorumta/internal/security/mailauth/dkim"
 	"quorumta/internal/security/mailauth/spf"
 	"quorumta/node/rules"
 )
@@ -67,10 +66,8 @@ func TestTenMistakesAreRepaired(t *testing.T) {
 // Each mistake is found and repaired when it is the only one.
 func TestEachMistakeIsRepaired(t *testing.T) {
 	f := newFixture(t, direct+signing+receiving)
-	otherKey, _ := dkim.ParseKey(newSigningKey())
 	for _, m := range append([]mistake{
 		{"no DKIM key", f.goodDKIM, "", "error dkim not published"},
-		{"another DKIM key", f.goodDKIM, dns.TXTLine("s1._domainkey.corp.example", otherKey.Record()), "error dkim different key"},
 		{"a second DKIM record", "", `s1._domainkey.corp.example. TXT "v=DKIM1; p=" "\"\010"`, "error dkim other records"},
 		{"no DMARC record", goodDMARC, "", "warning dmarc no DMARC record"},
 		{"no MX record", goodMX, "", "error mx no MX record"},
@@ -87,7 +84,7 @@ func TestEachMistakeIsRepaired(t *testing.T) {
 
 // A repaired SPF record stays within the lookup limit, and allows every provider that it named.
 func TestSPFOverTheLookupLimit(t *testing.T) {
-	f := newFixture(t, direct+signing)
+	f := newFixture(t, direct+signing+receiving)
 	record := "v=spf1"
 	for i := range 12 {
 		record += fmt.Sprintf(" include:p%d.example", i)
@@ -111,7 +108,7 @@ func TestSPFOfAnAlias(t *testing.T) {
 }
 
 func TestAlignment(t *testing.T) {
-	f := newFixture(t, smarthost+`dkim: [{name: ours, domain: '"corp.example"', selector: '"s1"', key: '"dkim.pem"'}]`)
+	f := newFixture(t, smarthost+receiving+`dkim: [{name: ours, domain: '"corp.example"', selector: '"s1"', key: '"dkim.pem"'}]`)
 	f.expect("ok dmarc passes for mail", "ok dmarc passes for bounces from n3.corp.example")
 	f.plant(mistake{remove: goodDMARC, add: `_dmarc.corp.example. TXT "v=DMARC1; p=reject; adkim=s"`})
 	f.repair(f.expect("ok dmarc passes for mail", "warning dmarc fails for bounces"))
@@ -129,7 +126,7 @@ func TestAlignment(t *testing.T) {
 
 // What a smarthost, NAT, a stopped node or a failed lookup hides is neither a pass nor an error.
 func TestUnknown(t *testing.T) {
-	f := newFixture(t, smarthost+signing)
+	f := newFixture(t, smarthost+signing+receiving)
 	if r := f.expect("unknown setup smarthost", "unknown spf", "no ok spf", "no ok ptr", "ok dkim", "ok dmarc bounces"); r.Errors > 0 || r.Incomplete {
 		t.Errorf("behind a smarthost:%s", r)
 	}
@@ -137,6 +134,8 @@ func TestUnknown(t *testing.T) {
 	f.nodes[2].addr = parseAddr("10.0.0.13")
 	f.configure(direct + signing)
 	f.expect("unknown setup 10.0.0.13", "no error spf", "no ok spf 192.0.2.13", "no error ptr")
+	f.configure(direct + signing + "domain_check: {nat: {10.0.0.0/8: 192.0.2.99, 10.0.0.0/24: 192.0.2.13}}")
+	f.expect("ok spf 192.0.2.13 (n3)")
 	f.configure(direct + signing + "domain_check: {nat: {10.0.0.13: 192.0.2.13}}")
 	f.expect("no unknown setup", "ok spf 192.0.2.13 (n3)", "ok ptr 192.0.2.13")
 
@@ -162,7 +161,7 @@ func TestUnknown(t *testing.T) {
 
 // Only the pools, routers and keys that the domain's mail can use are checked.
 func TestOtherDomainsSettingsAreIgnored(t *testing.T) {
-	f := newFixture(t, `routers:
+	f := newFixture(t, receiving+`routers:
   - {name: inside, if: rcpt.domain == "corp.example", hosts: [exchange.corp.example]}
   - {name: theirs, if: 'sender.domain == "other.example" && client.login != ""', mx: {}, transport: theirs}
   - {name: internet, mx: {}}
@@ -199,7 +198,7 @@ func TestStagedKeys(t *testing.T) {
 	const staged = `{name: new, if: from.domain == "corp.example", selector: '"s2"', key: '"dkim.pem"', staged: true}]`
 	f := newFixture(t, smarthost+"dkim: ["+staged)
 	f.expect("error dkim sent unsigned")
-	f.configure(smarthost + strings.Replace(signing, "}]", "}, "+staged, 1))
+	f.configure(smarthost + receiving + strings.Replace(signing, "}]", "}, "+staged, 1))
 	f.repair(f.expect("warning dkim s2._domainkey", "no error dkim"))
 	f.expectClean()
 	f.configure(smarthost + "dkim: [" + staged)
@@ -208,7 +207,7 @@ func TestStagedKeys(t *testing.T) {
 
 // The errors behind the alert remain while a node is down, and end with a complete check.
 func TestErrorsRemainWhileUnknown(t *testing.T) {
-	f := newFixture(t, direct+signing+"domain_check: {domains: [Corp.Example.]}")
+	f := newFixture(t, direct+signing+receiving+"domain_check: {domains: [Corp.Example.]}")
 	f.plant(mistake{remove: "12.2.0.192.in-addr.arpa. PTR n2.corp.example."})
 	found := f.run()
 	f.nodes[1].down = true

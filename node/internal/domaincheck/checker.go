@@ -20,11 +20,17 @@ const maxTasks = 32
 // checker runs one check of a domain.
 type checker struct {
 	domain   string
+	file     *config.File
 	resolver *dns.Resolver
 	host     host
 	profiles []profile
 	// missesNodes is set if a node has not sent its profile.
 	missesNodes bool
+	// mxHosts lists the domain's MX hosts, unless missesMX is set because their lookup has failed.
+	mxHosts  []string
+	missesMX bool
+	// settled holds the findings that do not depend on DNS. Tasks do not add to it.
+	settled []finding
 	// tasks runs the independent parts of the check.
 	tasks errgroup.Group
 
@@ -33,11 +39,14 @@ type checker struct {
 	// spf and keys hold the results that DMARC builds on. A missing entry is unknown.
 	spf  map[spfQuery]api.DomainResult
 	keys map[publishedKey]api.DomainResult
+	// inheritances caches the results of inherited.
+	inheritances map[string]func() (inheritance, error)
 }
 
 // newChecker returns a checker without profiles.
-func newChecker(domain string, resolver *dns.Resolver, h host) *checker {
-	c := &checker{domain: domain, resolver: resolver, host: h, spf: map[spfQuery]api.DomainResult{}, keys: map[publishedKey]api.DomainResult{}}
+func newChecker(domain string, f *config.File, resolver *dns.Resolver, h host) *checker {
+	c := &checker{domain: domain, file: f, resolver: resolver, host: h, spf: map[spfQuery]api.DomainResult{}, keys: map[publishedKey]api.DomainResult{}}
+	c.inheritances = map[string]func() (inheritance, error){}
 	c.tasks.SetLimit(maxTasks)
 	return c
 }
@@ -48,9 +57,12 @@ func (c *checker) run(ctx context.Context, mx mxRecords) *api.DomainReport {
 	for _, p := range c.profiles {
 		nodes = append(nodes, p.Node)
 		for _, f := range p.Findings {
-			c.add(f.on(p.Node))
+			c.settled = append(c.settled, f.on(p.Node))
 		}
 	}
+	c.mxHosts = mx.hosts()
+	c.missesMX = isFailure(mx.err)
+	internal, err := c.findInternalView(ctx, c.domain, c.mailHosts())
 	var inbound sync.WaitGroup // a slow policy host must not use up the time for the other checks
 	inbound.Go(func() { c.checkInbound(ctx, mx) })
 	c.checkSPF(ctx)
@@ -60,7 +72,19 @@ func (c *checker) run(ctx context.Context, mx mxRecords) *api.DomainReport {
 	c.checkStaged()
 	c.checkDMARC(ctx)
 	inbound.Wait()
-	return newReport(c.domain, nodes, c.findings)
+	if internal != "" {
+		c.discountInternalView(internal)
+	}
+	if err == nil {
+		err = c.withholdInOtherViews(ctx)
+	}
+	if err == nil {
+		err = c.preserveInherited(ctx)
+	}
+	if err != nil {
+		c.withholdAll(err)
+	}
+	return newReport(c.domain, nodes, append(c.settled, c.findings...))
 }
 
 // start runs a task concurrently.
@@ -84,16 +108,6 @@ func (c *checker) flows() iter.Seq2[string, *flow] {
 					return
 				}
 			}
-		}
-	}
-}
-
-// noteLocalZones reports if the domain's records come from a local file.
-func (c *checker) noteLocalZones(f *config.File) {
-	for zone := range f.DNS.Zones {
-		if len(f.DomainCheck.Servers) == 0 && isWithin(c.domain, dns.Canonical(zone)) {
-			c.add(unknown(checkSetup, "The records of %s come from dns.zones, and may differ from those in public DNS.", c.domain).
-				advise("To check the public records, list a resolver in domain_check.servers."))
 		}
 	}
 }
@@ -129,7 +143,7 @@ func values(records []dns.Record) (all []string) {
 // lookUpTXT returns the TXT records of name that are of the wanted kind. If the lookup fails, it adds a finding and
 // returns false.
 func (c *checker) lookUpTXT(ctx context.Context, check, name string, wanted func(text string) bool) ([]dns.Record, dns.Origin, bool) {
-	records, origin, err := c.resolver.LookupRecords(ctx, name, "TXT")
+	records, origin, err := c.lookUp(ctx, name, "TXT")
 	if isFailure(err) {
 		c.add(lookupFailed(check, "TXT", name, err))
 		return nil, origin, false

@@ -3,13 +3,13 @@ package domaincheck
 import (
 	"context"
 	"maps"
+	"regexp"
 	"slices"
 
 	"quorumta/delivery/outgoing"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/dns"
 	"quorumta/internal/security/mailauth/dkim"
-	"quorumta/internal/security/mailauth/spf"
 )
 
 // publishedKey is a key's record and the name at which it must be published.
@@ -33,8 +33,8 @@ func (c *checker) checkDKIM(ctx context.Context) {
 	uses := map[string]*selectorUse{}
 	for node, f := range c.flows() {
 		if len(f.Keys) == 0 && !f.Bounce && !f.Uncertain {
-			c.add(warning(checkDKIM, "Mail from %s is not signed, so it fails DMARC when it is forwarded.", f.Author).on(node).
-				advise("Run quorumta dkim create " + f.Author + ", unless a smarthost signs the mail."))
+			c.settled = append(c.settled, warning(checkDKIM, "Mail from %s is not signed, so it fails DMARC when it is forwarded.", f.Author).on(node).
+				advise("Run quorumta dkim create "+f.Author+", unless a smarthost signs the mail."))
 		}
 		for _, k := range f.Keys {
 			name := publicationOf(k).name
@@ -56,6 +56,7 @@ func (c *checker) checkSelector(ctx context.Context, name string, use *selectorU
 	if !ok {
 		return
 	}
+	h, _ := c.inherited(ctx, name) // lookUpTXT has reported any error
 	for _, ours := range slices.Sorted(maps.Keys(use.nodes)) {
 		wrong := slices.DeleteFunc(slices.Clone(records), func(r dns.Record) bool { return dkim.CompareRecords(r.Value, ours) == nil })
 		var f finding
@@ -65,10 +66,13 @@ func (c *checker) checkSelector(ctx context.Context, name string, use *selectorU
 		case len(use.nodes) > 1:
 			f = failed(checkDKIM, "The nodes have different keys for %s, and this one is not the published key.", name).on(use.nodes[ours]...).
 				advise("Install the same key on all nodes. Keep the one that is published, if any is.")
-		case len(wrong) < len(records):
-			f = failed(checkDKIM, "%s has other records besides our key, and receivers may pick any of them.", name).replace(wrong)
+		case slices.ContainsFunc(wrong, isUsableKey) && !h.isCovered():
+			f = failed(checkDKIM, "%s has a different key, with which another server may sign.", name).
+				advise("Give the nodes a new selector with quorumta dkim create. If that key is out of use, remove its record instead and repeat the check.")
+		case len(wrong) < len(records) && !h.isCovered():
+			f = failed(checkDKIM, "%s has other records besides our key, and receivers may pick any of them.", name).replace(keyRecords(wrong))
 		default:
-			f = unpublishedKey(name, wrong, dns.NewRecord(origin.Name, "TXT", ours))
+			f = unpublishedKey(name, keyRecords(wrong), dns.NewRecord(origin.Name, "TXT", ours))
 		}
 		c.mu.Lock()
 		c.keys[publishedKey{name, ours}] = f.Result
@@ -83,12 +87,24 @@ func (c *checker) checkSelector(ctx context.Context, name string, use *selectorU
 
 // unpublishedKey returns the finding for a name that has the records in wrong instead of ours.
 func unpublishedKey(name string, wrong []dns.Record, ours dns.Record) finding {
-	wrong = slices.DeleteFunc(wrong, func(r dns.Record) bool { return spf.IsRecord(r.Value) }) // these come from a wildcard
 	if len(wrong) == 0 {
 		return failed(checkDKIM, "Our key is not published at %s.", name).replace(nil, ours)
 	}
-	return failed(checkDKIM, "%s does not have our key: %v.", name, dkim.CompareRecords(wrong[0].Value, ours.Value)).replace(wrong, ours).
-		advise("If another server signs with this selector, keep its record and give the nodes a new selector instead.")
+	return failed(checkDKIM, "%s does not have our key: %v.", name, dkim.CompareRecords(wrong[0].Value, ours.Value)).replace(wrong, ours)
+}
+
+// keyTag matches a tag that marks a DKIM key record, valid or not (RFC 6376, section 3.6.1).
+var keyTag = regexp.MustCompile(`(?i)^[\s"]*(v\s*=\s*DKIM|[hkpst]\s*=)`)
+
+// keyRecords returns those of the records that are meant as DKIM keys.
+func keyRecords(records []dns.Record) []dns.Record {
+	return slices.DeleteFunc(slices.Clone(records), func(r dns.Record) bool { return !keyTag.MatchString(r.Value) })
+}
+
+// isUsableKey reports whether signatures can be verified with a record.
+func isUsableKey(r dns.Record) bool {
+	_, err := dkim.ParseRecord(r.Value)
+	return err == nil
 }
 
 // checkStaged reports mail that is unsigned because all its keys are staged and none is published.

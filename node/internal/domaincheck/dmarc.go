@@ -65,7 +65,7 @@ func (c *checker) checkPolicy(ctx context.Context, author string) bool {
 		if len(records) > 1 {
 			f = failed(checkDMARC, "%s has %d DMARC records, so receivers ignore them all.", author, len(records))
 		}
-		c.add(f.replace(records, dns.NewRecord(origin.Name, "TXT", amended)).advise("Tighten the policy once all your mail passes.").via(name, origin))
+		c.add(f.replace(records, dns.NewRecord(origin.Name, "TXT", dmarc.WithoutEnforcement(amended))).advise("Tighten the policy once all your mail passes.").via(name, origin))
 		return false
 	}
 	inherited := dmarc.Check(ctx, c.resolver.Clients(), author, nil)

@@ -108,6 +108,11 @@ func (f finding) replace(remove []dns.Record, add ...dns.Record) finding {
 	return f
 }
 
+// withoutProposal returns f without its records and the advice that introduces them.
+func (f finding) withoutProposal() finding {
+	return finding{Check: f.Check, Result: f.Result, Temporary: f.Temporary, Text: f.Text, Nodes: f.Nodes}
+}
+
 // via returns f with a note if the lookup of name has followed a CNAME, so that its records are for another name.
 func (f finding) via(name string, origin dns.Origin) finding {
 	if origin.Name == name || len(f.Add)+len(f.Remove) == 0 {

@@ -63,15 +63,27 @@ func routedSource(six bool) netip.Addr {
 // range for 464XLAT (RFC 7335).
 var translatedNetworks = []netip.Prefix{netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("192.0.0.0/29")}
 
-// publicAddress returns the address under which other servers see a local one, or false if NAT hides it.
+// isPrivate reports whether addr belongs to a network that the Internet cannot reach.
+func isPrivate(addr netip.Addr) bool {
+	translated := slices.ContainsFunc(translatedNetworks, func(p netip.Prefix) bool { return p.Contains(addr) })
+	return translated || addr.IsPrivate() || addr.IsLinkLocalUnicast()
+}
+
+// publicAddress returns the address under which other servers see a local one, or false if NAT hides it. The most
+// specific entry of domain_check.nat applies.
 func publicAddress(f *config.File, addr netip.Addr) (netip.Addr, bool) {
+	outside := addr
+	longest := -1
 	for local, public := range f.DomainCheck.NAT {
 		if parseAddr(local) == addr {
 			return parseAddr(public), true
 		}
+		if network, err := netip.ParsePrefix(local); err == nil && network.Contains(addr) && network.Bits() > longest {
+			outside = parseAddr(public)
+			longest = network.Bits()
+		}
 	}
-	translated := slices.ContainsFunc(translatedNetworks, func(p netip.Prefix) bool { return p.Contains(addr) })
-	return addr, !translated && !addr.IsPrivate() && !addr.IsLinkLocalUnicast()
+	return outside, longest >= 0 || !isPrivate(addr)
 }
 
 // parseAddr returns the address in text in the form that DNS has, or the zero Addr.

@@ -6,7 +6,7 @@
 // bypasses the node's DNS cache, so that a correction shows at once.
 //
 // Whatever cannot be determined is unknown, and neither passes nor fails. A proposed record keeps what the existing
-// one allows.
+// one allows. Nothing is proposed from an internal view of a zone, or in place of a record that another server may need.
 package domaincheck
 
 import (
@@ -179,8 +179,7 @@ func (m *Monitor) Check(ctx context.Context, domain string) (*api.DomainReport, 
 	defer resolver.Close()
 	limited, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	c := newChecker(domain, resolver, m.host)
-	c.noteLocalZones(f)
+	c := newChecker(domain, f, resolver, m.host)
 	mx := c.lookUpMX(limited)
 	m.collectProfiles(limited, c, profileRequest{Domain: domain, Hosts: mx.hosts()})
 	report := c.run(limited, mx)

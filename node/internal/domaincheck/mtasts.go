@@ -35,8 +35,11 @@ func (c *checker) checkSTS(ctx context.Context, hosts []exchanger) bool {
 	fits := policy != nil && c.checkSTSPolicy(policy, hosts, records, renewed)
 	if _, err := mtasts.ParseRecord(values(records)); err != nil {
 		f := failed(checkSTS, "Senders ignore the record at %s: %v.", name, err)
-		if fits { // a valid record puts the policy into effect
+		unchecked := slices.ContainsFunc(hosts, func(x exchanger) bool { return len(x.endpoints) == 0 || !c.areAllOurs(x.addrs) })
+		if fits && (policy.Mode != mtasts.Enforce || !unchecked) {
 			f = f.replace(records, renewed).via(name, origin)
+		} else {
+			f = f.advise("A valid record puts the policy into effect, so first make sure that every MX host satisfies it, or use the mode testing.")
 		}
 		c.add(f)
 	}
@@ -93,7 +96,11 @@ func (c *checker) checkSTSPolicy(policy *mtasts.Policy, hosts []exchanger, recor
 	if len(unlisted) > 0 {
 		f := failed(checkSTS, "The policy (mode %s) does not list the MX host %s.", policy.Mode, strings.Join(unlisted, ", ")).errorIf(policy.Mode == mtasts.Enforce)
 		f.Policy = strings.Join(lines, "\n") + "\n"
-		c.add(f.advise("Serve this policy at https://mta-sts."+c.domain+"/.well-known/mta-sts.txt, and then change the record:").replace(records, renewed))
+		f = f.advise("Serve this policy at https://mta-sts." + c.domain + "/.well-known/mta-sts.txt.")
+		if _, err := mtasts.ParseRecord(values(records)); err == nil { // otherwise the policy is not in effect yet
+			f = f.advise("Then change the record:").replace(records, renewed)
+		}
+		c.add(f)
 	} else if len(hosts) > 0 {
 		c.add(passed(checkSTS, "The policy (mode %s) lists the MX hosts.", policy.Mode))
 	}

@@ -3,7 +3,6 @@ package domaincheck
 import (
 	"context"
 	"crypto/x509"
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,7 +22,7 @@ type mxRecords struct {
 
 // lookUpMX looks up the domain's MX records.
 func (c *checker) lookUpMX(ctx context.Context) (mx mxRecords) {
-	mx.records, mx.origin, mx.err = c.resolver.LookupRecords(ctx, c.domain, "MX")
+	mx.records, mx.origin, mx.err = c.lookUp(ctx, c.domain, "MX")
 	slices.SortFunc(mx.records, func(a, b dns.Record) int { return strings.Compare(a.Value, b.Value) })
 	if len(mx.records) > maxHosts {
 		c.add(unknown(checkMX, "Only %d of the %d MX records were checked.", maxHosts, len(mx.records)))
@@ -52,6 +51,7 @@ func (mx mxRecords) hosts() (all []string) {
 type exchanger struct {
 	name   string
 	record dns.Record
+	addrs  []netip.Addr
 	origin dns.Origin
 	err    error
 	// endpoints lists our listeners that answer under the name.
@@ -66,6 +66,8 @@ type endpoint struct {
 	chains [][]*x509.Certificate
 	// hasAddress is set if the MX host resolves to the listener's address.
 	hasAddress bool
+	// certain is set unless the MX host may be another server that shares a NAT address or a certificate.
+	certain bool
 }
 
 // checkInbound checks the MX, MTA-STS and TLSA records.
@@ -86,7 +88,7 @@ func (c *checker) checkInbound(ctx context.Context, mx mxRecords) {
 	}
 	usesSTS := c.checkSTS(ctx, hosts)
 	for i := range hosts {
-		c.checkExchanger(&hosts[i], hosts, usesSTS)
+		c.checkExchanger(ctx, &hosts[i], hosts, usesSTS)
 	}
 }
 
@@ -94,14 +96,16 @@ func (c *checker) checkInbound(ctx context.Context, mx mxRecords) {
 // that, its name as their node's host name or in their certificate, as behind NAT or a load balancer.
 func (c *checker) resolveExchanger(ctx context.Context, name string, record dns.Record) exchanger {
 	x := exchanger{name: name, record: record}
-	var addrs []netip.Addr
-	addrs, x.origin, x.err = c.resolver.LookupHost(ctx, name)
+	x.addrs, x.origin, x.err = c.resolver.LookupHost(ctx, name)
 	var byAddress, byHostname, byCertificate []endpoint
 	for _, p := range c.profiles {
 		for _, in := range p.Inbound {
 			e := endpoint{node: p.Node, inbound: in, chains: parseChains(in.Chains[name])}
+			e.certain = p.Hostname == name || slices.ContainsFunc(x.addrs, func(a netip.Addr) bool {
+				return slices.Contains(in.Addrs, a) && !slices.Contains(in.Translated, a)
+			})
 			switch {
-			case slices.ContainsFunc(addrs, func(a netip.Addr) bool { return slices.Contains(in.Addrs, a) }):
+			case slices.ContainsFunc(x.addrs, func(a netip.Addr) bool { return slices.Contains(in.Addrs, a) }):
 				e.hasAddress = true
 				byAddress = append(byAddress, e)
 			case p.Hostname == name || p.Hostname == x.origin.Name:
@@ -148,10 +152,13 @@ func (c *checker) missingMX(ctx context.Context, mx mxRecords) finding {
 	f := failed(checkMX, "%s has no MX record, so it gets no replies or bounces, and many receivers reject its mail.", c.domain).errorIf(direct || len(own) > 0)
 	if len(mx.records) > 0 {
 		f.Text = c.domain + " has a null MX record, so it gets no replies or bounces, and many receivers reject its mail."
-	} else if _, _, err := c.resolver.LookupHost(ctx, c.domain); isFailure(err) {
+	} else if addrs, _, err := c.resolver.LookupHost(ctx, c.domain); isFailure(err) {
 		return lookupFailed(checkMX, "address", c.domain, err)
 	} else if err == nil {
 		f = warning(checkMX, "%s has no MX record, so its mail goes to the domain's own address.", c.domain)
+		if !c.areAllOurs(addrs) {
+			return f.advise("Add an MX record for the server that receives this domain's mail.")
+		}
 	}
 	if len(own) == 0 {
 		return f.advise("Add an MX record for the server that receives this domain's mail. The nodes' policy does not appear to accept it from the Internet.")
@@ -160,17 +167,24 @@ func (c *checker) missingMX(ctx context.Context, mx mxRecords) finding {
 }
 
 // checkExchanger checks that an MX host resolves, and what its listeners offer.
-func (c *checker) checkExchanger(x *exchanger, all []exchanger, usesSTS bool) {
+func (c *checker) checkExchanger(ctx context.Context, x *exchanger, all []exchanger, usesSTS bool) {
 	switch {
 	case parseAddr(x.name).IsValid(), x.err != nil && !isFailure(x.err):
-		c.add(c.danglingMX(x, all))
+		c.add(c.danglingMX(ctx, x, all))
 		return
 	case x.err != nil:
 		c.add(lookupFailed(checkMX, "address", x.name, x.err))
 		return
 	case x.origin.Name != x.name:
 		f := warning(checkMX, "The MX host %s is an alias (CNAME), which RFC 2181 forbids and some senders reject.", x.name)
-		if preference, _ := splitMX(x.record); !usesSTS { // the policy would have to change first
+		// An MTA-STS policy or TLSA records would have to change first, and a provider may change its target.
+		_, _, err := c.resolver.LookupTLSA(ctx, x.name, 25)
+		h, probeErr := c.inherited(ctx, x.name)
+		lacksTLSA := err != nil && !isFailure(err)
+		if h.isCovered() {
+			f = f.advise("Only a wildcard answers for the name. Give it an address record.")
+		} else if !usesSTS && lacksTLSA && probeErr == nil && isWithin(x.origin.Name, c.domain) {
+			preference, _ := splitMX(x.record)
 			f = f.replace([]dns.Record{x.record}, dns.NewRecord(x.record.Name, "MX", preference+" "+x.origin.Name+"."))
 		}
 		c.add(f)
@@ -188,31 +202,52 @@ func (c *checker) checkExchanger(x *exchanger, all []exchanger, usesSTS bool) {
 			f = unknown(checkMX, "Listener %s has a certificate for the MX host %s, but not its address. It is assumed to be behind NAT or a load balancer.", e.Name, x.name)
 		}
 		c.add(f.on(e.node))
+		if !slices.ContainsFunc(x.endpoints, func(other endpoint) bool { return other.node == e.node && !other.Refuses }) {
+			c.add(c.refusingMX(x.name, e).on(e.node))
+		}
 	}
 }
 
+// refusingMX returns the finding for an MX host whose listener rejects the domain's mail.
+func (c *checker) refusingMX(host string, e endpoint) finding {
+	if !e.certain {
+		return unknown(checkMX, "Listener %s rejects mail for %s from the Internet, so the MX host %s must lead to another server.", e.Name, c.domain, host)
+	}
+	return failed(checkMX, "The MX host %s is listener %s, which rejects mail for %s from the Internet.", host, e.Name, c.domain).
+		advise("Accept this domain's recipients in policy.rcpt and route them to its mailbox server, or name that server in the MX record.")
+}
+
 // danglingMX returns the finding for an MX record that names no existing host.
-func (c *checker) danglingMX(x *exchanger, all []exchanger) finding {
+func (c *checker) danglingMX(ctx context.Context, x *exchanger, all []exchanger) finding {
+	if parseAddr(x.name).IsValid() { // some senders deliver to it
+		return failed(checkMX, "An MX record has the IP address %s instead of a host name.", x.name).advise("Give that server a name, and put the name in the record.")
+	}
 	f := failed(checkMX, "The MX host %s has no address.", x.name)
+	_, origin, err := c.lookUp(ctx, x.name, "A")
+	if isFailure(err) {
+		return f
+	}
+	// A host in another zone may be missing only from an internal view of that zone.
+	if evidence, err := c.findInternalView(ctx, x.name, nil); err != nil || evidence != "" {
+		return f.advise("It may exist in public DNS.", publicViewAdvice)
+	}
+	accepting := slices.DeleteFunc(slices.Clone(x.endpoints), func(e endpoint) bool { return e.Refuses })
 	var records []dns.Record
-	if parseAddr(x.name).IsValid() {
-		f.Text = fmt.Sprintf("An MX record has the IP address %s instead of a host name.", x.name)
-	} else {
-		for _, e := range x.endpoints {
-			for _, addr := range e.Public {
-				records = appendNew(records, addressRecord(x.origin.Name, addr))
-			}
+	for _, e := range accepting {
+		for _, addr := range e.Public {
+			records = appendNew(records, addressRecord(origin.Name, addr))
 		}
 	}
+	mayWork := func(other exchanger) bool { return other.err == nil || isFailure(other.err) }
 	works := func(other exchanger) bool { return other.err == nil && !parseAddr(other.name).IsValid() }
 	switch own := c.ownMX(x.record.Name); {
 	case len(records) > 0:
-		return f.replace(nil, records...).via(x.name, x.origin)
-	case len(x.endpoints) > 0 && x.err != nil:
+		return f.replace(nil, records...).via(x.name, origin)
+	case len(accepting) > 0:
 		return f.advise("Add an A record with the public address of the node or its load balancer.")
 	case slices.ContainsFunc(all, works):
 		return f.advise("Add its address, or remove the record:").replace([]dns.Record{x.record})
-	case len(own) > 0:
+	case len(own) > 0 && !slices.ContainsFunc(all, mayWork):
 		return f.advise("Add its address, or name the nodes instead:").replace([]dns.Record{x.record}, own...)
 	}
 	return f.advise("Name the server that receives this domain's mail, and publish its address.")

@@ -11,6 +11,8 @@ import (
 
 	"quorumta/delivery/outgoing"
 	"quorumta/internal/dns"
+	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/node/rules"
 )
 
@@ -26,6 +28,8 @@ type profile struct {
 	Hostname string    `json:"hostname"`
 	Flows    []flow    `json:"flows"`
 	Inbound  []inbound `json:"inbound"`
+	// KeepsKeys is false for older versions, which generate a key for every ACME renewal.
+	KeepsKeys bool `json:"keeps_keys"`
 	// Findings holds what the node has found out by itself.
 	Findings []finding `json:"findings"`
 }
@@ -61,6 +65,10 @@ type inbound struct {
 	Public []netip.Addr `json:"public"`
 	// Accepts is set if it accepts mail for the domain from anyone.
 	Accepts bool `json:"accepts"`
+	// Refuses is set if it is known to reject every recipient in the domain from an untrusted client.
+	Refuses bool `json:"refuses"`
+	// Translated lists those of Addrs that belong to a NAT gateway, which may forward port 25 to another server.
+	Translated []netip.Addr `json:"translated"`
 	// Chains maps each MX host to the certificate chains, in DER, that clients get for it.
 	Chains map[string][][][]byte `json:"chains"`
 }
@@ -79,6 +87,7 @@ type profiler struct {
 func (m *Monitor) profile(ctx context.Context, q profileRequest) (profile, error) {
 	p := &profiler{Settings: m.settings.Load(), host: m.host, domain: q.Domain, usedPools: map[string]bool{}}
 	p.Hostname = dns.Canonical(m.o.Hostname)
+	p.KeepsKeys = true
 	p.Outgoing.RecheckStaged()
 	p.addFlows(ctx)
 	for _, pool := range p.File.Pools {
@@ -93,13 +102,33 @@ func (m *Monitor) profile(ctx context.Context, q profileRequest) (profile, error
 	for _, l := range mxListeners(m.o.Listeners()) {
 		in := inbound{Name: l.Settings.Name, Chains: map[string][][][]byte{}}
 		_, in.Accepts = rules.AcceptsUntrusted(p.File, rcpt, l.Settings.Name, q.Domain)
-		in.Addrs, in.Public = p.listenerAddresses(l.Settings.Address)
+		in.Refuses = !in.Accepts && p.refusesDomain(in.Name)
+		p.addAddresses(&in, l.Settings.Address)
 		for _, name := range q.Hosts {
 			in.Chains[name] = presentedChains(l, name)
 		}
 		p.Inbound = append(p.Inbound, in)
 	}
 	return p.profile, nil
+}
+
+// refusesDomain reports whether no rule can accept a recipient in the domain from an untrusted client of a listener.
+func (p *profiler) refusesDomain(listener string) bool {
+	s := policy.Partial{
+		Env: p.File.Env(), Known: []string{"rcpt.domain", "client.ip", "client.login", "client.listener", "client.certificate"},
+		Facts: &policy.Facts{ClientIP: netip.MustParseAddr("203.0.113.77"), Listener: listener, Rcpt: mail.Address{Local: "anybody", Domain: p.domain}},
+	}
+	for _, r := range p.File.Policy.RCPT {
+		canMatch, canFail := s.Condition(r.If)
+		switch {
+		case !canMatch || r.DryRun || r.Verdict == "rcpt.refusal":
+		case r.Verdict != "" || r.Do == "accept" || r.Do == "hold" || r.Do == "discard":
+			return false
+		case !canFail && (r.Do == "reject" || r.Do == "defer"):
+			return true
+		}
+	}
+	return true
 }
 
 // note adds a finding to the profile.
@@ -123,8 +152,8 @@ func mxListeners(all []Listener) []Listener {
 	return forwarded
 }
 
-// listenerAddresses returns the addresses at which a listener is reached, and those of them that are public.
-func (p *profiler) listenerAddresses(address string) (all, public []netip.Addr) {
+// addAddresses adds the addresses at which a listener is reached.
+func (p *profiler) addAddresses(in *inbound, address string) {
 	name, _, _ := net.SplitHostPort(address)
 	local := []netip.Addr{parseAddr(name)}
 	if !local[0].IsValid() || local[0].IsUnspecified() {
@@ -132,11 +161,14 @@ func (p *profiler) listenerAddresses(address string) (all, public []netip.Addr) 
 	}
 	for _, addr := range local {
 		outside, ok := publicAddress(p.File, addr)
-		if all = append(all, addr, outside); ok && !outside.IsLoopback() {
-			public = append(public, outside)
+		in.Addrs = append(in.Addrs, addr, outside)
+		if ok && !outside.IsLoopback() {
+			in.Public = append(in.Public, outside)
+		}
+		if outside != addr {
+			in.Translated = append(in.Translated, outside)
 		}
 	}
-	return all, public
 }
 
 // presentedChains returns the certificate chains that a listener presents for a name: to a modern client, and to

@@ -66,7 +66,7 @@ func (c *checker) mergeAliases(ctx context.Context, uses map[string]*spfUse) {
 	names := slices.Sorted(maps.Keys(uses))
 	origins := make([]dns.Origin, len(names))
 	for i, name := range names {
-		c.start(func() { _, origins[i], _ = c.resolver.LookupTXT(ctx, name) }) // checkSPFRecord reports failures
+		c.start(func() { _, origins[i], _ = c.lookUp(ctx, name, "TXT") }) // checkSPFRecord reports failures
 	}
 	_ = c.tasks.Wait() // tasks do not fail
 	first := map[string]*spfUse{}
@@ -152,8 +152,8 @@ func (c *checker) evaluateSPF(ctx context.Context, use *spfUse) map[api.DomainRe
 	return results
 }
 
-// missingSPF returns the finding for a name without an SPF record. The new record lets no sender fail hard, and is
-// neutral about other senders if some of ours are unknown.
+// missingSPF returns the finding for a name without an SPF record. The new record is neutral about other senders,
+// which receivers treat like no record (RFC 7208, section 8.2).
 func missingSPF(ctx context.Context, r *dns.Resolver, name string, origin dns.Origin, use *spfUse, addrs []netip.Addr) finding {
 	f := warning(checkSPF, "The EHLO name %s has no SPF record, which receivers check for bounces.", name)
 	if use.envelope {
@@ -162,11 +162,8 @@ func missingSPF(ctx context.Context, r *dns.Resolver, name string, origin dns.Or
 	if len(addrs) == 0 {
 		return f
 	}
-	empty := "v=spf1 ~all"
-	if use.hidden {
-		empty, f = "v=spf1 ?all", f.advise("Change ?all to ~all once the record has the addresses that are unknown here.")
-	}
-	return f.replace(nil, dns.NewRecord(origin.Name, "TXT", spf.Amend(ctx, r.Clients(), name, []string{empty}, addrs).Record))
+	f = f.advise("Change ?all to ~all once the record lists every server that uses this name.")
+	return f.replace(nil, dns.NewRecord(origin.Name, "TXT", spf.Amend(ctx, r.Clients(), name, []string{"v=spf1 ?all"}, addrs).Record))
 }
 
 // describe lists addresses with their owners.

@@ -43,6 +43,16 @@ func Amend(records []string) string {
 	return mildest
 }
 
+// WithoutEnforcement returns a record with each of its policies set to none.
+func WithoutEnforcement(text string) string {
+	for _, tag := range []string{"p", "sp", "np"} {
+		if _, ok := tagValue(text, tag); ok {
+			text = WithTag(text, tag, string(PolicyNone))
+		}
+	}
+	return text
+}
+
 // tagValue returns the value of the first tag with the given name.
 func tagValue(text, name string) (string, bool) {
 	for tag := range strings.SplitSeq(text, ";") {

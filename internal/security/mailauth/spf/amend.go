@@ -57,7 +57,11 @@ func Amend(ctx context.Context, resolver dns.Clients, domain string, records []s
 	for _, t := range a.terms {
 		terms = append(terms, t.text...)
 	}
-	a.Record = strings.Join(unique(slices.Concat(terms, strings.Fields(a.all), a.modifiers)), " ")
+	ignored := slices.DeleteFunc(a.ignored, func(t string) bool { return slices.Contains(terms, t) })
+	if len(ignored) > 0 {
+		a.Cautions = append(a.Cautions, fmt.Sprintf("Receivers ignore %q, which follows %s. Move it forward if those senders are yours.", strings.Join(ignored, " "), a.all))
+	}
+	a.Record = strings.Join(unique(slices.Concat(terms, strings.Fields(a.all), ignored, a.modifiers)), " ")
 	return a.Amendment
 }
 
@@ -70,6 +74,8 @@ type amender struct {
 	terms     []term
 	all       string
 	modifiers []string
+	// ignored are the directives after all. They stay there, since moving them would authorize more senders.
+	ignored []string
 	// redirect is the cost of a redirect= modifier that takes effect.
 	redirect cost
 	// changed is set if the records need a repair, and dropped if that has removed a term.
@@ -96,18 +102,23 @@ func (a *amender) merge(text string, several bool) {
 	}
 	all := ""
 	for _, d := range r.directives {
-		if d.mechanism == "all" {
-			all = strings.ToLower(d.source)
-			break
+		switch {
+		case d.mechanism == "all":
+			all = cmp.Or(all, strings.ToLower(d.source))
+		case all != "":
+			a.ignored = append(a.ignored, d.source)
+		default:
+			a.addTerm(d)
 		}
-		a.addTerm(d)
 	}
 	for _, field := range strings.Fields(text)[1:] {
 		name, target, _ := strings.Cut(field, "=")
 		isRedirect := strings.EqualFold(name, "redirect")
 		include, _ := parseDirective("include:" + target)
 		switch {
-		case !modifier.MatchString(field), isRedirect && all != "": // a redirect after "all" is ignored (section 6.1)
+		case !modifier.MatchString(field):
+		case isRedirect && all != "": // section 6.1
+			a.Cautions = append(a.Cautions, fmt.Sprintf("The term %q has no effect in a record with %s.", field, all))
 		case isRedirect && several:
 			a.addTerm(include)
 			all = "~all"

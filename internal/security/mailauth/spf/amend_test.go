@@ -34,6 +34,7 @@ func TestAmend(t *testing.T) {
 	for published, want := range map[string]string{
 		"v=spf1 mx -ip4:192.0.2.0/24 -all exp=why.example":                  ours + " mx -ip4:192.0.2.0/24 -all exp=why.example",
 		"v=spf1 redirect=p1.example":                                        ours + " redirect=p1.example",
+		"v=spf1 a -all include:p1.example ~all":                             ours + " a -all include:p1.example",
 		"v=spf1 -all ip4:192.0.2.1":                                         ours + " -all",
 		"v=spf1 a -all|v=spf1 a mx ~all":                                    ours + " a mx ~all",
 		"v=spf1 a -all|v=spf1 redirect=p1.example":                          ours + " a include:p1.example ~all",
