@@ -3,6 +3,8 @@ package clustering
 import (
 	"context"
 	"fmt"
+	"io"
+	"net"
 	"text/tabwriter"
 	"time"
 
@@ -42,6 +44,11 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 	generate := func(client *api.Client, ctx context.Context) (created, error) {
 		t, err := client.Token(ctx, lifetime)
+		if err == nil {
+			if status, err := client.Status(ctx); err == nil { // the token is valid regardless
+				warnAboutLoopback(s.Err, status.Nodes)
+			}
+		}
 		return created{t, console.EffectIf(true)}, err
 	}
 	return console.Apply(ctx, &c.Target, s, generate, func(t created) error {
@@ -49,6 +56,17 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 		_, err := fmt.Fprintln(s.Out, t.Token.Token)
 		return err
 	})
+}
+
+// warnAboutLoopback says what to do if other machines cannot reach a member.
+func warnAboutLoopback(w io.Writer, members []api.Node) {
+	for _, n := range members {
+		if host, _, _ := net.SplitHostPort(n.Address); host == "localhost" || net.ParseIP(host).IsLoopback() {
+			fmt.Fprintf(w, "warning: %s has the loopback address %s, so only nodes on its machine can join; for other machines, "+
+				"first put its network address in cluster.members and cluster.listen, and restart it\n", n.Name, n.Address)
+			return
+		}
+	}
 }
 
 // createAccessToken creates a token for the admin port, and prints it or writes it to --dir.
