@@ -40,6 +40,7 @@ const partnerRecipe = `routers: [{name: partner, if: rcpt.domain == "partner.exa
 // credentialOwners maps each user name in the manual to the hosts that may receive its credentials.
 var credentialOwners = map[string][]string{
 	"relay@corp.example": {"smtp.isp.example", "smtp.office365.com", "smtp.gmail.com"},
+	"SMTP_USER":          {"email-smtp.eu-west-1.amazonaws.com"},
 	"news@shop.example":  {"smtp.shop.example"},
 }
 
@@ -126,11 +127,11 @@ func writeRecipeFiles(t *testing.T) string {
 		t.Fatal(err)
 	}
 	zone := "@ 60 IN SOA ns hostmaster 1 60 60 60 60\n"
-	for _, name := range strings.Fields("smtp.isp smtp.shop mail.corp corp mx.slow mx.partner partner else smtp.office365 smtp.gmail") {
+	for _, name := range strings.Fields("smtp.isp smtp.shop mail.corp corp mx.slow mx.partner partner else smtp.office365 smtp.gmail email-smtp.eu-west-1.amazonaws") {
 		zone += name + " 60 IN A 192.0.2.1\n"
 	}
 	for name, text := range map[string]string{
-		"zone": zone, "key.pem": key, "dkim/corp.example.pem": key,
+		"zone": zone, "ses.password": "sesame\n", "key.pem": key, "dkim/corp.example.pem": key,
 		"isp.password": "sesame\n", "microsoft.secret": "sesame\n", "google.json": key, "passwords": "ann@corp.example:x\n", "aliases": "info@shop.example ann@else.example\n",
 		// The tables also have credentials for a sender without a relay.
 		"relays": "@shop.example [smtp.shop.example]:587\n", "users": "@shop.example news@shop.example\n@corp.example news@shop.example\n", "secrets": "* open\n",
@@ -166,7 +167,7 @@ func TestRecipesStaySafeWhenCombined(t *testing.T) {
 			}
 		}
 	}
-	for _, want := range []string{"smtp.isp.example", "smtp.shop.example", "smtp.office365.com", "signed"} {
+	for _, want := range []string{"smtp.isp.example", "smtp.shop.example", "smtp.office365.com", "email-smtp.eu-west-1.amazonaws.com", "signed"} {
 		if seen[want] == 0 {
 			t.Errorf("no combination had a login or signature for %q: %v", want, seen)
 		}
