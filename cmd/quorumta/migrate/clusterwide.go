@@ -18,6 +18,15 @@ import (
 // addressingKeys are the sections in which the old server's host name serves as a mail domain.
 var addressingKeys = []string{"policy", "routers", "rewrites", "dkim"}
 
+// accountsAdvice explains what a cluster needs for the old server's local accounts.
+const accountsAdvice = "each node looks up local recipients in its own /etc/passwd and delivers to its own mailboxes; " +
+	"give every account that receives mail an alias to a remote address, or share the accounts and mailboxes"
+
+// readsAccounts reports whether the treatment of mail depends on the node's user accounts.
+func readsAccounts(f *config.File) bool {
+	return slices.ContainsFunc(f.Needs(), func(n config.Need) bool { return n.Path == "/etc/passwd" })
+}
+
 // makeClusterWide makes the settings mean the same on every node: it writes out the old server's host name wherever
 // that is a mail domain, and shares the listeners.
 func (m *merge) makeClusterWide() error {

@@ -79,7 +79,7 @@ func (c *eximCmd) Run(s console.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	source := exim.Source{Path: absolutePath(c.Config), Hostname: host, OmitUnsupported: c.LeaveOut, Programs: c.sendmailSocket(), Program: exim.FindProgram()}
+	source := exim.Source{Path: absolutePath(c.Config), Hostname: host, OmitUnsupported: c.LeaveOut, Programs: c.sendmailSocket(), Program: exim.FindProgram(), Resolve: migrate.ResolveNames}
 	if c.Node != "" {
 		if f, err := config.LoadAny(c.Node, ""); err == nil { // writeResult reports an unreadable file
 			source.Certificate, source.Key = f.TLS.Cert, f.TLS.Key
@@ -103,7 +103,7 @@ func (c *sendmailCmd) Run(s console.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	result, err := sendmail.Convert(sendmail.Source{Path: absolutePath(c.Config), Hostname: host, Programs: c.sendmailSocket(), M4: sendmail.FindM4()})
+	result, err := sendmail.Convert(sendmail.Source{Path: absolutePath(c.Config), Hostname: host, Programs: c.sendmailSocket(), M4: sendmail.FindM4(), Resolve: migrate.ResolveNames})
 	if err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ type evaluator struct {
 // newEvaluator builds the policy rules, rewrite rules and routers of f. Evaluation performs DNS queries but
 // sends no mail. For probing, blocklists and SPF are queried and the routers do not resolve next hops.
 func newEvaluator(f *config.File, probing bool) (*evaluator, error) {
-	j := &evaluator{file: f, unknowns: map[string]bool{}, resolver: &resolver{}}
+	j := &evaluator{file: f, unknowns: map[string]bool{}, resolver: &resolver{canonical: map[string]string{}}}
 	settings, err := rules.DNS(f)
 	if err != nil {
 		return nil, err
@@ -319,6 +319,9 @@ func (e *evaluator) routeRecipient(ctx context.Context, out *result, q route.Req
 		for _, h := range d.Target.Hosts {
 			port := strconv.Itoa(int(h.Port))
 			out.nextHops[name] = append(out.nextHops[name], hop{strings.ToLower(strings.TrimSuffix(h.Name, ".")), port}, hop{h.Addr.String(), port})
+			if e.current.Program != "" && d.Target.Named { // a log may have the canonical name
+				out.nextHops[name] = append(out.nextHops[name], hop{e.resolver.canonicalName(ctx, h.Name), port})
+			}
 		}
 		if len(d.Target.Hosts) == 0 {
 			out.nextHops[name] = append(out.nextHops[name], hop{})

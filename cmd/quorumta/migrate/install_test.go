@@ -219,3 +219,11 @@ func TestOldServerFilesAreListed(t *testing.T) {
 		t.Errorf("oldServerFiles() = %q, want %q", got, want)
 	}
 }
+
+func TestInstallNamesMissingSocketsAndLocalAccounts(t *testing.T) {
+	x := newInstallation(t, newConfig, newConfig+"logins: [{name: a, dovecot: WORK/auth}]\nlookups: [{name: b, file: /etc/passwd}]\n", nil, nil)
+	out, err := x.run()
+	if err != nil || !strings.Contains(out, "no socket at "+filepath.Dir(x.File)+"/auth") || !strings.Contains(out, accountsAdvice) {
+		t.Errorf("Run() = %v: %s", err, out)
+	}
+}

@@ -1,6 +1,8 @@
 package migrate
 
 import (
+	"crypto/tls"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
@@ -69,6 +71,9 @@ const unknownUser = "missing"
 
 // internet is every next hop of the mail server under test. It records what arrives.
 type internet struct {
+	// security holds the next hops that offer TLS or require a login, by address.
+	security map[string]hopSecurity
+
 	mu sync.Mutex
 	// arrivals holds one description for each recipient, by the number of the message.
 	arrivals map[string][]string
@@ -79,9 +84,9 @@ const dovecotSocket = "/var/spool/postfix/private/dovecot-lmtp"
 
 // startInternet serves SMTP and LMTP on all addresses of "far", and on dovecotSocket if its directory exists, until
 // the test ends.
-func startInternet(t *testing.T) *internet {
+func startInternet(t *testing.T, security map[string]hopSecurity) *internet {
 	t.Helper()
-	in := &internet{arrivals: map[string][]string{}}
+	in := &internet{security: security, arrivals: map[string][]string{}}
 	var sessions sync.WaitGroup
 	t.Cleanup(sessions.Wait)
 	serve := func(network, address string) {
@@ -115,7 +120,9 @@ func (in *internet) receive(conn net.Conn) {
 	_ = conn.SetDeadline(time.Now().Add(2 * time.Minute))
 	text, sender, lmtp := textproto.NewConn(conn), "", false
 	var recipients []string
-	for reply := "220 mx.anywhere.example ESMTP"; text.PrintfLine("%s", reply) == nil && reply[:3] != "221"; {
+	hop := conn.LocalAddr().String() // followed by the encryption and the login
+	remaining := in.security[hop]
+	for reply := "220 mx.anywhere.example ESMTP"; reply == "" || (text.PrintfLine("%s", reply) == nil && reply[:3] != "221"); {
 		line, err := text.ReadLine()
 		if err != nil {
 			return
@@ -125,7 +132,30 @@ func (in *internet) receive(conn net.Conn) {
 		switch reply = "250 2.0.0 OK"; strings.ToUpper(line[:min(4, len(line))]) {
 		case "EHLO", "LHLO":
 			reply, lmtp = "250-mx.anywhere.example\r\n250-8BITMIME\r\n250 ENHANCEDSTATUSCODES", line[0] == 'L'
+			if remaining.tls != nil {
+				reply = strings.Replace(reply, "250 ", "250-STARTTLS\r\n250 ", 1)
+			}
+			if remaining.needsLogin {
+				reply = strings.Replace(reply, "250 ", "250-AUTH PLAIN\r\n250 ", 1)
+			}
+		case "STAR":
+			_ = text.PrintfLine("220 2.0.0 Go ahead")
+			text = textproto.NewConn(tls.Server(conn, remaining.tls))
+			remaining.tls = nil
+			hop += " tls"
+			reply = ""
+		case "AUTH":
+			reply = "535 5.7.8 Wrong password"
+			response, _ := base64.StdEncoding.DecodeString(line[strings.LastIndexByte(line, ' ')+1:])
+			if fields := strings.Split(string(response), "\x00"); len(fields) == 3 && fields[2] == "sesame" {
+				remaining.needsLogin = false
+				hop += " login=" + fields[1]
+				reply = "235 2.7.0 OK"
+			}
 		case "MAIL":
+			if remaining.needsLogin {
+				reply = "530 5.7.0 Authentication required"
+			}
 			sender, recipients = address, nil
 		case "RCPT":
 			if strings.HasPrefix(address, unknownUser+"@") {
@@ -136,7 +166,7 @@ func (in *internet) receive(conn net.Conn) {
 		case "DATA":
 			_ = text.PrintfLine("354 Go ahead")
 			content, _ := text.ReadDotBytes()
-			if in.record(conn.LocalAddr().String(), sender, recipients, string(content)); lmtp {
+			if in.record(hop, sender, recipients, string(content)); lmtp {
 				reply += strings.Repeat("\r\n"+reply, len(recipients)-1)
 			}
 		case "QUIT":

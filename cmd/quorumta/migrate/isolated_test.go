@@ -55,6 +55,7 @@ func isolated(t *testing.T, body func(), env ...string) {
 
 // serveDNS answers queries on 127.0.0.1:53 until the test ends. Every name has an address and a mail host, except
 // for single labels, reverse names and those in nx.example. The blocklist bl.example lists 203.0.113.66.
+// The names of hopKinds have their own records.
 func serveDNS(t *testing.T) {
 	t.Helper()
 	conn, err := new(net.ListenConfig).ListenPacket(t.Context(), "udp", "127.0.0.1:53")
@@ -68,6 +69,9 @@ func serveDNS(t *testing.T) {
 		header := dns.RR_Header{Name: q.Question[0].Name, Rrtype: kind, Class: dns.ClassINET, Ttl: 300}
 		address := net.IPv4(203, 0, 113, 10)
 		switch {
+		case strings.HasSuffix(name, ".hop.example.") || strings.HasSuffix(name, ".alias.example."):
+			m.Answer = hopRecords(name, kind)
+			kind = dns.TypeNone
 		case name == "1.0.0.127.in-addr.arpa." && kind == dns.TypePTR: // as resolvers do (RFC 6761, section 6.3)
 			m.Answer = append(m.Answer, &dns.PTR{Hdr: header, Ptr: "localhost."})
 		case name == "localhost." && kind == dns.TypeA:
@@ -92,6 +96,26 @@ func serveDNS(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// hopRecords answers a query for a name of hopKinds, following its aliases.
+func hopRecords(name string, kind uint16) []dns.RR {
+	label, zone, _ := strings.Cut(name, ".")
+	header := dns.RR_Header{Name: name, Rrtype: kind, Class: dns.ClassINET, Ttl: 300}
+	if next := map[string]string{"alias.example.": ".via.alias.example.", "via.alias.example.": ".hop.example."}[zone]; next != "" {
+		header.Rrtype = dns.TypeCNAME
+		alias := []dns.RR{&dns.CNAME{Hdr: header, Target: label + next}}
+		if kind == dns.TypeCNAME {
+			return alias
+		}
+		return append(alias, hopRecords(label+next, kind)...)
+	}
+	for i := range hopKinds {
+		if hopKinds[i].name == label && kind == dns.TypeA {
+			return []dns.RR{&dns.A{Hdr: header, A: hopAddress(i)}}
+		}
+	}
+	return nil
 }
 
 // chooser makes the random choices of a generator.

@@ -3,7 +3,9 @@ package migrate
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -189,6 +191,23 @@ func (m *merge) remarks(f *config.File) (text string) {
 	}
 	if len(m.node.Cluster.Members) > 1 && !f.Shares("listeners") {
 		text += "The other nodes keep their own listeners.\n"
+	}
+	if readsAccounts(f) {
+		text += "In a cluster, " + accountsAdvice + ".\n"
+	}
+	return text + socketWarnings(f)
+}
+
+// socketWarnings returns a line for each service of f whose socket is missing. That is no error, since the service may
+// not have started yet.
+func socketWarnings(f *config.File) (text string) {
+	for _, n := range slices.Concat(rules.Needs(f), f.IndirectNeeds()) {
+		if n.Kind != schema.Socket {
+			continue
+		}
+		if info, err := os.Stat(n.Path); errors.Is(err, fs.ErrNotExist) || (err == nil && info.Mode().Type() != fs.ModeSocket) {
+			text += fmt.Sprintf("Warning: %s: there is no socket at %s. Start its service or correct the path; until then, it cannot check logins or handle mail.\n", n.Key, n.Path)
+		}
 	}
 	return text
 }

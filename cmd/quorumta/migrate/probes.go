@@ -91,9 +91,26 @@ func queryBoth(ctx context.Context, old probe.Server, f *config.File, probes []p
 	all := make([]probeResult, len(probes))
 	for i, p := range probes {
 		now, by := j.evaluateProbe(ctx, p)
+		if probe.Compare(answers[i], now) == probe.OtherRoute {
+			j.adoptCanonicalNames(ctx, answers[i].Routes, now.Routes)
+		}
 		all[i] = probeResult{p, answers[i], now, by, probe.Compare(answers[i], now), isPostmasterDifference(f, p, answers[i], now)}
 	}
 	return all, ctx.Err()
+}
+
+// adoptCanonicalNames renames the hosts in after that the old server's routes have under their canonical names.
+func (e *evaluator) adoptCanonicalNames(ctx context.Context, before, after []probe.Route) {
+	for i, r := range after {
+		host, port, isHost := strings.Cut(strings.TrimPrefix(r.Hop, "["), "]:")
+		if !isHost {
+			continue
+		}
+		canonical := probe.Host(e.resolver.canonicalName(ctx, host), port)
+		if slices.ContainsFunc(before, func(old probe.Route) bool { return old.Hop == canonical && strings.EqualFold(old.Address, r.Address) }) {
+			after[i].Hop = canonical
+		}
+	}
 }
 
 // isPostmasterDifference reports whether the answers can be expected to differ because a node always accepts

@@ -94,7 +94,7 @@ func compareRealMail(t *testing.T, old oldProgram) {
 	}
 	isolated(t, func() {
 		runScript(t, farMachine)
-		in, messages, arrivals := startInternet(t), 0, 0
+		in, messages, arrivals := startInternet(t, nil), 0, 0
 		for seed := *firstSeed; seed < *firstSeed+uint64(*mailed); seed++ {
 			t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 				sent, arrived := compareOneConfiguration(t, old, in, rand.New(rand.NewPCG(seed, 0)))

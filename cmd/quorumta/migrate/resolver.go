@@ -27,6 +27,8 @@ type resolver struct {
 	failed bool
 	// failureTime is the time spent on such queries since the last answer.
 	failureTime time.Duration
+	// canonical caches the results of canonicalName.
+	canonical map[string]string
 }
 
 // lookUp runs query and records whether it failed. After maxFailureTime of failures, it returns
@@ -73,6 +75,30 @@ func (r *resolver) LookupHost(ctx context.Context, name string) (all []netip.Add
 func (r *resolver) LookupNamed(ctx context.Context, name string) (host dns.Named, err error) {
 	err = r.lookUp(func() error { host, err = r.Resolver.LookupNamed(ctx, name); return err })
 	return host, err
+}
+
+// canonicalTimeout limits the lookup of one canonical name.
+const canonicalTimeout = 2 * time.Second
+
+// canonicalName returns the end of a host's CNAME chain, under which Exim and Sendmail report it. If the lookup fails,
+// it returns host, so that a difference remains.
+func (r *resolver) canonicalName(ctx context.Context, host string) string {
+	r.mu.Lock()
+	name, known := r.canonical[host]
+	r.mu.Unlock()
+	if known {
+		return name
+	}
+	ctx, cancel := context.WithTimeout(ctx, canonicalTimeout)
+	defer cancel()
+	name = host
+	if _, origin, err := r.Resolver.LookupHost(ctx, host); err == nil {
+		name = origin.Name
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.canonical[host] = name
+	return name
 }
 
 // TakesMail reports whether DNS shows that the domain can receive mail.

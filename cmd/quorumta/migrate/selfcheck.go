@@ -65,6 +65,9 @@ func (o *output) validate(r *migrate.Result, checker Checker, nodeSection string
 	var unusable []string
 	if f, err := config.Load(s.path, ""); err == nil { // the check has reported any error
 		o.noteSandbox(r, f, name)
+		if len(f.Cluster.Members) > 1 && readsAccounts(f) {
+			r.Note(migrate.Line{File: name, Line: 1, Option: "local accounts", Outcome: migrate.Rerouted, Reason: accountsAdvice})
+		}
 		for _, warning := range rules.UnusableEntries(f) {
 			unusable = append(unusable, strings.ReplaceAll(warning, s.path, name))
 		}

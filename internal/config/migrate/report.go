@@ -87,6 +87,10 @@ func (r *Result) NoteGeneral(path, subject, reason string) {
 // NoteCommonDifferences adds the general differences from all three programs.
 func (r *Result) NoteCommonDifferences(path string) {
 	r.NoteGeneral(path, "outbound TLS", "DANE and MTA-STS are enforced for domains that publish them; see routers[].dane and routers[].mta_sts")
+	r.NoteGeneral(path, "inbound TLS", "clients need TLS 1.2 or later with ECDHE; TLS 1.0, TLS 1.1, RSA key exchange and 3DES fail unless listeners[].tls.min and "+
+		"listeners[].tls.ciphers allow them, and DHE and anonymous ciphers always fail (see \"Legacy clients\" in docs/security.md)")
+	r.NoteGeneral(path, "AUTH mechanisms", "clients can send a password only with PLAIN or LOGIN; CRAM-MD5, DIGEST-MD5, NTLM, GSSAPI, SCRAM and OAuth are not offered, "+
+		"even if Dovecot or Cyrus SASL has them, so look for clients that use them in the old server's log")
 	r.NoteGeneral(path, "letter case", "the domains of envelope addresses are converted to lowercase")
 	r.NoteGeneral(path, "client names", "they are looked up only in DNS, not in /etc/hosts")
 	r.NoteGeneral(path, "generated text", "bounces, SMTP replies, message IDs and the headers that record a delivery, such as Received, are worded differently, and mail loops end at limits.received")

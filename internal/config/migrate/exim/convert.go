@@ -25,6 +25,8 @@ type Source struct {
 	Program string
 	// Certificate and Key name the files that replace the certificate which Exim generates if it has none.
 	Certificate, Key string
+	// Resolve looks up the canonical names of next hops. If it is nil, none is treated as an alias.
+	Resolve func(hosts []string) migrate.CanonicalNames
 }
 
 // conversion holds the state of one call to Convert.
@@ -61,6 +63,13 @@ type conversion struct {
 	// cannot be converted, whose replacement may need any transport.
 	unused         map[string]bool
 	hasPlaceholder bool
+	// The first pass collects namesToResolve, and the second has their canonical names.
+	namesToResolve []string
+	canonical      migrate.CanonicalNames
+	// credentialsUseHost is set if the outbound credentials depend on $host, and hostTables lists the files in which
+	// that is looked up.
+	credentialsUseHost bool
+	hostTables         []string
 }
 
 // caveat is a difference between an option and its conversion.
@@ -84,9 +93,14 @@ func convert(s Source) (*conversion, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := convertFile(s, f, nil)
-	if unused := c.unusedTransports(); len(unused) > 0 { // their tables, keys and differences must not matter
-		c = convertFile(s, f, unused)
+	c := convertFile(s, f, nil, nil)
+	var canonical migrate.CanonicalNames
+	if s.Resolve != nil {
+		canonical = s.Resolve(c.namesToResolve)
+	}
+	// The tables, keys and differences of unused transports must not matter.
+	if unused := c.unusedTransports(); len(unused)+len(canonical) > 0 {
+		c = convertFile(s, f, unused, canonical)
 	}
 	return c, nil
 }
@@ -114,8 +128,9 @@ func (c *conversion) unusedTransports() map[string]bool {
 }
 
 // convertFile converts a parsed configuration, except for the unused transports.
-func convertFile(s Source, f *settings.File, unused map[string]bool) *conversion {
+func convertFile(s Source, f *settings.File, unused map[string]bool, canonical migrate.CanonicalNames) *conversion {
 	c := &conversion{Source: s, file: f, unused: unused, result: &migrate.Result{}, knownVars: map[string]migrate.Expression{}, failedVars: map[string]error{}, reported: map[settings.Line]bool{}, fileChecks: map[string]bool{}, skippedDrivers: map[settings.Line]bool{}}
+	c.canonical = canonical
 	c.owners = lineOwners(f)
 	if c.result.Parser = s.Program + " -bP"; f.Fallback != "" {
 		c.result.Parser = migrate.BuiltInParser + ", because " + f.Fallback
@@ -207,11 +222,11 @@ func (c *conversion) option(name string) (string, bool) {
 }
 
 // hostnameOption returns an expression for an option such as qualify_domain, which defaults to the server's
-// host name.
+// host name. That name is written out, because the variable hostname differs between nodes.
 func (c *conversion) hostnameOption(name string) migrate.Expression {
 	value, set := c.option(name)
-	if name == "primary_hostname" && !set {
-		return migrate.Member("hostname")
+	if name == "primary_hostname" && (!set || strings.Contains(value, "primary_hostname")) {
+		return migrate.Text(strings.ToLower(c.Hostname))
 	}
 	if !set && name == "qualify_recipient" {
 		return c.hostnameOption("qualify_domain")
@@ -220,8 +235,14 @@ func (c *conversion) hostnameOption(name string) migrate.Expression {
 		return c.hostnameOption("primary_hostname")
 	}
 	e, err := c.defaultScope().compileString(value)
-	if err != nil || c.result.Sections.Get("hostname") == e.Template() {
-		return migrate.Member("hostname")
+	switch {
+	case err != nil && name == "primary_hostname":
+		return migrate.Text(strings.ToLower(c.Hostname))
+	case err != nil:
+		return c.hostnameOption("primary_hostname")
+	}
+	if text, ok := e.Constant(); ok {
+		return migrate.Text(strings.ToLower(text))
 	}
 	return e
 }
@@ -297,7 +318,7 @@ func (c *conversion) convertQualifyDomain(hostname string) string {
 		if err != nil {
 			c.note(o, migrate.Rerouted, "the value cannot be converted, so addresses without a domain get the host name")
 		} else {
-			domain = strings.ReplaceAll(e.Template(), "${hostname}", hostname)
+			domain = e.Template()
 		}
 		c.noteConverted(o, "used in the postmaster address and to qualify addresses that have no domain")
 	}

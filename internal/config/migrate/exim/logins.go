@@ -23,6 +23,9 @@ func (c *conversion) convertAuthenticators() {
 			}
 		}
 		if kind.Value == "dovecot" {
+			if o, ok := settings.Get(d.Options, "public_name"); ok && !strings.EqualFold(o.Value, "PLAIN") && !strings.EqualFold(o.Value, "LOGIN") {
+				c.note(o, migrate.Stricter, "the SASL mechanism "+o.Value+" is not offered; clients must use PLAIN or LOGIN")
+			}
 			if o, ok := settings.Get(d.Options, "server_socket"); ok {
 				c.addLoginBackend(migrate.Mapping{}.With("dovecot", o.Value), "dovecot")
 				c.noteConverted(o, "logins[].dovecot")

@@ -87,8 +87,9 @@ func (s scope) compileLookup(n expansion.Node) (migrate.Expression, error) {
 	if err != nil {
 		return table, err
 	}
-	if key.Text == firstHost {
-		key = migrate.Member(nextHopHosts)
+	if key.Text == s.hostVariable().Text {
+		key = s.canonical.NextHopKeys()
+		s.hostTables = append(s.hostTables, strings.TrimSuffix(strings.TrimSpace(path), ".db"))
 	}
 	if method == "find" {
 		key = withDefaultKey(n.LookupType, typedValue(key))
@@ -106,8 +107,8 @@ func hasDefaultEntry(lookupType string) bool {
 func withDefaultKey(lookupType string, key migrate.Expression) migrate.Expression {
 	switch {
 	case !hasDefaultEntry(lookupType):
-	case key.Text == nextHopHosts:
-		return migrate.Member("(" + nextHopHosts + ` + ["*"])`)
+	case key.Text == nextHopHosts, strings.HasSuffix(key.Text, " + "+nextHopHosts+")"):
+		return migrate.Member("(" + key.Text + ` + ["*"])`)
 	case key.Text == "client.ip":
 		return migrate.List(migrate.Member("string(client.ip)"), migrate.Text("*"))
 	}

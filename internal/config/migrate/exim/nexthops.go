@@ -2,7 +2,7 @@ package exim
 
 import (
 	"errors"
-	"path"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -177,7 +177,7 @@ func (c *conversion) clientCredentials() (login migrate.Mapping, user migrate.Ex
 			continue
 		}
 		var fields []expansion.Text
-		hostScope := scope{conversion: c, names: map[string]migrate.Expression{"host": migrate.Member(firstHost)}}
+		hostScope := scope{conversion: c, names: map[string]migrate.Expression{"host": c.hostVariable()}}
 		if fields, err = parseClientSend(o.Value); err != nil {
 			continue
 		}
@@ -197,6 +197,7 @@ func (c *conversion) clientCredentials() (login migrate.Mapping, user migrate.Ex
 		} else {
 			continue
 		}
+		c.credentialsUseHost = strings.Contains(user.Text+secret.Text, nextHopHosts)
 		secured = strings.Contains(o.Value+condition.Value, "_cipher")
 		if !strings.Contains(o.Value, "{^^}") { // the expansion does not double the carets itself
 			c.checkValues(o.Value, func(value string) bool { return strings.Contains(value, "^^") }, "Exim sends ^^ in credentials as ^, but now both carets are sent; remove one")
@@ -255,6 +256,11 @@ func (c *conversion) allHostsInList(value string, user migrate.Expression) (migr
 		matches := migrate.Relation(h, "==", migrate.Text(name))
 		if end, wildcard := strings.CutPrefix(name, "*"); wildcard {
 			matches = h.Call("endsWith", migrate.Text(end))
+		}
+		for _, host := range slices.Sorted(maps.Keys(c.canonical)) {
+			if host != name && c.listMatchesHost([]string{name}, host) {
+				matches = migrate.Or(matches, migrate.Relation(h, "==", migrate.Text(host)))
+			}
 		}
 		if not {
 			is = migrate.And(migrate.Not(matches), is)
@@ -319,14 +325,7 @@ func (c *conversion) optionMatchesHosts(d settings.Driver, option string, hosts 
 		return false
 	}
 	c.noteConverted(o, "routers[].tls")
-	return slices.ContainsFunc(hosts, func(host string) bool {
-		for _, name := range names {
-			if matches, _ := path.Match(strings.TrimPrefix(name, "!"), host); matches {
-				return name[0] != '!'
-			}
-		}
-		return names[len(names)-1][0] == '!'
-	})
+	return slices.ContainsFunc(hosts, func(host string) bool { return c.listMatchesHost(names, host) })
 }
 
 // withTLSMode returns the router row with the TLS mode that transport d requires for its hosts.

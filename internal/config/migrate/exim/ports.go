@@ -94,5 +94,6 @@ func (c *conversion) attachTransport(d settings.Driver, row migrate.Mapping, tra
 	if transport != "smtp" {
 		row = slices.Clip(row).With("transport", transport)
 	}
+	c.checkNextHops(d, t, row)
 	return []migrate.Mapping{c.withTLSMode(slices.Clip(append(c.withTransportPort(row, transport), c.headerSettings(d, t)...)), t)}, nil
 }

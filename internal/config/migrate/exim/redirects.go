@@ -87,23 +87,12 @@ func (c *conversion) redirectDomain(d settings.Driver) (string, error) {
 	if !ok {
 		return c.qualifyDomain(), nil
 	}
-	e, err := c.withConstantNames(c.defaultScope()).compileString(o.Value)
+	e, err := c.defaultScope().compileString(o.Value)
 	if err != nil || !isStatic(e) && e.Text != "rcpt.domain" {
 		return "", errors.New("qualify_domain cannot be converted because it is not constant")
 	}
 	c.noteConverted(o, "routers[].redirect.qualify_domain")
 	return strings.TrimPrefix(e.Template(), "${rcpt.domain}"), nil
-}
-
-// withConstantNames returns a copy of s in which the variables for the server's own names are literals.
-func (c *conversion) withConstantNames(s scope) scope {
-	s.names = map[string]migrate.Expression{}
-	for _, name := range []string{"primary_hostname", "qualify_domain", "qualify_recipient"} {
-		if host, _ := c.result.Sections.Get("hostname").(string); c.hostnameOption(name).Text == "hostname" && !strings.Contains(host, "$") {
-			s.names[name] = migrate.Text(host)
-		}
-	}
-	return s
 }
 
 // aliasFile returns FILE if t is exactly ${lookup{$local_part}lsearch{FILE}}.

@@ -41,7 +41,7 @@ func (c *conversion) convertRewrite(l settings.Line) (migrate.Mapping, error) {
 		return nil, fmt.Errorf("a rewrite rule can be converted only if it has a pattern and a replacement, and does not use the Q flag")
 	}
 	s := scope{conversion: c, names: map[string]migrate.Expression{"local_part": migrate.Member("address.local"), "domain": migrate.Member("address.domain")}}
-	pattern, err := c.withConstantNames(s).compileString(settings.Unquote(m[1]))
+	pattern, err := c.defaultScope().compileString(settings.Unquote(m[1]))
 	if err != nil {
 		return nil, err
 	}

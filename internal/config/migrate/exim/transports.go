@@ -201,7 +201,6 @@ func (c *conversion) convertAppendfile(d settings.Driver, row migrate.Mapping) m
 // options.
 func (c *conversion) convertSMTPTransport(d settings.Driver) migrate.Mapping {
 	s := migrate.Mapping{}
-	s0 := c.defaultScope()
 	tls := migrate.Mapping{}
 	if ca, ok := settings.Get(d.Options, "tls_verify_certificates"); ok && strings.HasPrefix(ca.Value, "/") && !strings.Contains(ca.Value, "$") {
 		tls = tls.With("ca", ca.Value)
@@ -220,9 +219,10 @@ func (c *conversion) convertSMTPTransport(d settings.Driver) migrate.Mapping {
 	if len(tls) > 0 {
 		s = s.With("tls", tls)
 	}
+	ownName := scope{conversion: c, names: map[string]migrate.Expression{"primary_hostname": migrate.Member("hostname")}} // each node greets with its own
 	for _, o := range [][2]string{{"helo_data", "helo"}, {"interface", "source"}} {
 		if option, ok := settings.Get(d.Options, o[0]); ok {
-			if e, err := s0.compileString(option.Value); err == nil {
+			if e, err := ownName.compileString(option.Value); err == nil {
 				s = s.With(o[1], e.Text)
 				c.noteConverted(option, "transports[].smtp."+o[1])
 			}

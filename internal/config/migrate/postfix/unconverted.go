@@ -196,7 +196,6 @@ func (c *conversion) reportDefaults() {
 		c.note(m, "inet_protocols", migrate.MorePermissive, "mail is sent only over IPv6, but listeners also accept IPv4 clients")
 	}
 	c.result.NoteGeneral(c.Main, "duplicate recipients", "a recipient who also results from an alias or gets a BCC copy receives the message once, not twice")
-	c.result.NoteGeneral(c.Main, "TLS versions", "TLS 1.0 and 1.1 are not used; listeners[].tls.min allows them for old clients")
 	c.result.NoteGeneral(c.Main, "postmaster@"+m.value("myhostname"), "this address is accepted from every client and bypasses rules, rewrites and content_filter; its mail goes to the address in the postmaster key")
 	c.result.NoteGeneral(c.Main, "user@[ADDRESS]", "Postfix treats the IP addresses in inet_interfaces and proxy_interfaces as local domains and local clients; here they are like any other, except for loopback clients")
 	c.result.NoteCommonDifferences(c.Main)

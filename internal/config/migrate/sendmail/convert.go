@@ -17,6 +17,8 @@ type Source struct {
 	Path string
 	// Hostname is the machine's host name, used if the file does not set one.
 	Hostname string
+	// Resolve looks up the canonical names of next hops. If it is nil, none is treated as an alias.
+	Resolve func(hosts []string) migrate.CanonicalNames
 	// Programs is the socket for the sendmail command, or empty if the node has none.
 	Programs string
 	// M4 is the path of m4, or empty to use the built-in parser.
@@ -26,6 +28,9 @@ type Source struct {
 // conversion holds the state of one call to Convert.
 type conversion struct {
 	Source
+	// smarthosts and tableHosts list the names in brackets in settings such as SMART_HOST and in the mailertable.
+	// Sendmail replaces only such names by their canonical ones.
+	smarthosts, tableHosts []string
 	*mc.Config
 	reported map[*mc.Call]bool
 	result   *migrate.Result

@@ -64,6 +64,10 @@ func (c *conversion) convertRouting() {
 	t := c.openTable("mailertable", "mailertable", migrate.Rerouted, "the router mailertable")
 	if t.path != "" {
 		c.checkEntries(t.entries, mailerKey, mailerValue, migrate.Rerouted)
+		for _, e := range t.entries {
+			_, bracketed, _ := strings.Cut(e.value, "[")
+			c.tableHosts = append(c.tableHosts, migrate.HostNamesIn(bracketed)...)
+		}
 		order := []string{"domain", ".parents", "*"}
 		next := c.result.FileLookup(t.path, migrate.Key{Name: "find", Value: order}).Call("find", migrate.Member("rcpt.domain"))
 		remote := migrate.And(migrate.Relation(migrate.Member("sender.domain"), "!=", migrate.Text("")), migrate.Not(c.contains(c.local, "sender.domain")))
@@ -130,6 +134,7 @@ func (c *conversion) convertHosts(call *mc.Call, router string) migrate.Mapping 
 	var hosts []string
 	for host := range strings.SplitSeq(m[2], ":") {
 		if host[0] == '[' {
+			c.smarthosts = append(c.smarthosts, migrate.HostNamesIn(host)...)
 			hosts = append(hosts, strings.Trim(host, "[]")+port)
 		} else {
 			hosts = append(hosts, strings.TrimSuffix(host, ".")+port+"/mx")
@@ -188,7 +193,8 @@ func (c *conversion) convertAuthInfo() migrate.Mapping {
 		return nil
 	}
 	c.checkEntries(entries, regexp.MustCompile(`^\w+:([\w.-]*[A-Za-z])?$`), authInfoValue, migrate.Stricter)
-	logins, host := c.result.Lookup("authinfo", migrate.Mapping{}.With("file", t.path).With("tag", "AuthInfo:").With("find", order)), migrate.Member("site.hosts")
+	logins := c.result.Lookup("authinfo", migrate.Mapping{}.With("file", t.path).With("tag", "AuthInfo:").With("find", order))
+	host := c.resolveNextHops(t.path, entries).NextHopKeys()
 	auth := authEntry(logins.Call("find", host))
 	if slices.ContainsFunc(entries, func(e entry) bool { return strings.EqualFold(e.key, "AuthInfo:") }) { // the default entry
 		fallback := c.result.Lookup("default_login", migrate.Mapping{}.With("file", t.path)).Call("get", migrate.Text("AuthInfo"))
@@ -196,6 +202,25 @@ func (c *conversion) convertAuthInfo() migrate.Mapping {
 	}
 	c.noteDefault("AuthInfo", migrate.Stricter, "mail is deferred if a host with credentials does not offer both TLS and AUTH, and M: is ignored; see transports[].smtp.auth")
 	return auth
+}
+
+// resolveNextHops returns the canonical names of the next hops, and reports each smarthost that none of the AuthInfo
+// entries in the file at path covers.
+func (c *conversion) resolveNextHops(path string, entries []entry) migrate.CanonicalNames {
+	if c.Resolve == nil {
+		return nil
+	}
+	names := c.Resolve(slices.Concat(c.smarthosts, c.tableHosts))
+	for _, host := range c.smarthosts {
+		covers := func(e entry) bool {
+			_, domain, _ := strings.Cut(strings.ToLower(e.key), ":")
+			return domain == "" || strings.HasSuffix("."+host, "."+domain) || strings.HasSuffix("."+names[host], "."+domain)
+		}
+		if len(entries) > 0 && !slices.ContainsFunc(entries, covers) {
+			c.result.NoteMissingPassword(path, host, names)
+		}
+	}
+	return names
 }
 
 // authEntry returns the auth entry for an expression that yields the value of an AuthInfo entry.

@@ -45,10 +45,12 @@ policy:
   rcpt:
     - {name: deny 33, if: 'sender.domain == "spam.example" || sender.address.matches("(?i)^bounce-[0-9]+@")', do: reject}
     - name: deny 38
-      if: '(rcpt.domain == hostname || lookups.domains.get(rcpt.domain, "?") != "?") && (rcpt.local.matches("(?i)^[.]") || rcpt.local.matches("(?i)^.*[@%!/|]"))'
+      if: '(rcpt.domain == "mx.hoster.example" || lookups.domains.get(rcpt.domain, "?") != "?") && (rcpt.local.matches("(?i)^[.]") || rcpt.local.matches("(?i)^.*[@%!/|]"))'
       do: reject
       reply: 550 5.7.1 Restricted characters in address
-    - {name: accept 41, if: 'rcpt.local == "postmaster" && (rcpt.domain == hostname || lookups.domains.get(rcpt.domain, "?") != "?")', do: accept}
+    - name: accept 41
+      if: 'rcpt.local == "postmaster" && (rcpt.domain == "mx.hoster.example" || lookups.domains.get(rcpt.domain, "?") != "?")'
+      do: accept
     - {name: require 43, if: "!sender.known", do: reject, reply: 550 5.7.1 Your domain takes no mail}
     - {name: accept 45, if: client.ip in nets.relay_from, do: accept}
     - {name: accept 47, if: 'client.login != ""', do: accept}
@@ -57,7 +59,7 @@ policy:
       do: reject
     - {name: deny 53, if: 'lookups.blocked.get(sender.address, "?") != "?"', do: reject}
     - name: require 55
-      if: '!(rcpt.domain == hostname || lookups.domains.get(rcpt.domain, "?") != "?" || rcpt.domain in lists.relay_to)'
+      if: '!(rcpt.domain == "mx.hoster.example" || lookups.domains.get(rcpt.domain, "?") != "?" || rcpt.domain in lists.relay_to)'
       do: reject
       reply: 550 5.7.1 relay not permitted
     - {name: deny 57, do: defer, reply: 451 4.7.1 Try again later}
@@ -72,7 +74,7 @@ transports:
   - {name: dovecot, lmtp: {socket: /run/dovecot/lmtp}}
 routers:
   - name: remote
-    if: '!(rcpt.domain == hostname || lookups.domains.get(rcpt.domain, "?") != "?")'
+    if: '!(rcpt.domain == "mx.hoster.example" || lookups.domains.get(rcpt.domain, "?") != "?")'
     mx: {}
     more: false
     ignore_target_hosts: [ignored]
