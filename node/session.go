@@ -78,7 +78,7 @@ func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) err
 	l := s.Listener
 	o.Listeners = []smtp.Listener{{Name: l.Name, TLS: smtp.TLSOff, Extensions: l.Extensions, PriorityFrom: l.Priority, Submission: submissionSettings(f, l.Submission)}}
 	own := listenerOptions(f, l)
-	o.Listeners[0].Own = smtp.ListenerOptions{Strict: own.Strict, NoReverseDNS: own.NoReverseDNS}
+	o.Listeners[0].Own = smtp.ListenerOptions{Strict: own.Strict, PlaintextLogins: own.PlaintextLogins, NoReverseDNS: own.NoReverseDNS}
 	return dialogue.Play(ctx, o, s.Client, in, out)
 }
 
