@@ -23,18 +23,26 @@ import (
 // releases are the commits whose Go API must remain, newest first.
 var releases = []string{"70ec1b09", "02484cf6", "a2020328"}
 
-// The packages outside internal directories are compatible with every release, according to apidiff.
+// The packages outside internal directories are compatible with every release, according to apidiff. They
+// export nothing new unless it is listed, and do not use their own deprecated names.
 func TestGoAPIIsCompatible(t *testing.T) {
 	testenv.SkipIfShort(t, "type-checks every release")
 	var released []goAPI
 	for _, release := range releases {
-		released = append(released, publicPackages(t, testenv.Checkout(t, release)))
+		released = append(released, loadModule(t, testenv.Checkout(t, release)).public)
 	}
-	current := publicPackages(t, root)
+	current := loadModule(t, root)
 	for i, release := range releases {
-		for _, change := range brokenPromises(released[i], released[0], current) {
+		for _, change := range brokenPromises(released[i], released[0], current.public) {
 			t.Errorf("since %s: %s", release, change)
 		}
+	}
+	added := addedNames(released[0], current.public)
+	for _, problem := range compareAdditions(added, readBaseline(t, additionsFile, added)) {
+		t.Error(problem)
+	}
+	for _, use := range current.deprecatedUses(t) {
+		t.Errorf("%s is deprecated: use its replacement", use)
 	}
 }
 
@@ -55,20 +63,7 @@ func brokenPromises(old, newest, current goAPI) []string {
 // The comparison reports removed and changed names, but neither additions nor changes to internal packages.
 func TestIncompatibleGoAPIIsDetected(t *testing.T) {
 	const released = "package p\ntype T struct{ F int }\nfunc (T) M() {}\nfunc New(int) T { return T{} }\n"
-	load := func(files map[string]string) goAPI {
-		dir := t.TempDir()
-		files["go.mod"] = "module m\n"
-		for name, text := range files {
-			path := filepath.Join(dir, name)
-			if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
-		return publicPackages(t, dir)
-	}
+	load := func(files map[string]string) goAPI { return exampleModule(t, files).public }
 	old := load(map[string]string{"p/p.go": released, "internal/p/p.go": released})
 	for _, c := range []struct{ file, text, want string }{
 		{"p/p.go", released + "func Added() {}\n", ""},
@@ -108,16 +103,43 @@ func incompatibleChanges(old, current goAPI) (changes []string) {
 type listedPackage struct {
 	ImportPath, Name, Dir string
 	GoFiles               []string
+	TestGoFiles           []string
+	XTestGoFiles          []string
 	ImportMap             map[string]string
 	DepOnly               bool
 }
 
-// publicPackages returns, by import path, the packages of the module in dir that other modules can import.
+// module holds the type-checked declarations of a Go module, except for its commands.
+type module struct {
+	fset    *token.FileSet
+	own     []listedPackage
+	checked map[string]*types.Package // by import path, including dependencies
+	public  goAPI
+}
+
+// exampleModule loads a module named m that consists of the given files.
+func exampleModule(t *testing.T, files map[string]string) module {
+	t.Helper()
+	dir := t.TempDir()
+	files["go.mod"] = "module m\n"
+	for name, text := range files {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return loadModule(t, dir)
+}
+
+// loadModule loads the module in dir.
 // It type-checks only declarations, which takes seconds, whereas compiling a release takes minutes.
-func publicPackages(t *testing.T, dir string) goAPI {
+func loadModule(t *testing.T, dir string) module {
 	t.Helper()
 	var stderr bytes.Buffer
-	list := exec.CommandContext(t.Context(), "go", "list", "-pgo=off", "-deps", "-json=ImportPath,Name,Dir,GoFiles,ImportMap,DepOnly", "./...")
+	list := exec.CommandContext(t.Context(), "go", "list", "-pgo=off", "-deps", "-json=ImportPath,Name,Dir,GoFiles,TestGoFiles,XTestGoFiles,ImportMap,DepOnly", "./...")
 	list.Dir, list.Env, list.Stderr = dir, append(os.Environ(), "CGO_ENABLED=0"), &stderr
 	out, err := list.Output()
 	if err != nil {
@@ -125,6 +147,7 @@ func publicPackages(t *testing.T, dir string) goAPI {
 	}
 	fset := token.NewFileSet()
 	checked, public := map[string]*types.Package{"unsafe": types.Unsafe}, goAPI{}
+	var own []listedPackage
 	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); { // dependencies come first
 		var p listedPackage
 		if err := d.Decode(&p); err != nil {
@@ -136,14 +159,18 @@ func publicPackages(t *testing.T, dir string) goAPI {
 		if checked[p.ImportPath], err = p.check(fset, checked); err != nil {
 			t.Fatal(err)
 		}
-		if !p.DepOnly && !slices.Contains(strings.Split(p.ImportPath, "/"), "internal") {
+		if p.DepOnly {
+			continue
+		}
+		own = append(own, p)
+		if !slices.Contains(strings.Split(p.ImportPath, "/"), "internal") {
 			public[p.ImportPath] = checked[p.ImportPath]
 		}
 	}
 	if len(public) == 0 {
 		t.Fatalf("found no public package in %s", dir)
 	}
-	return public
+	return module{fset: fset, own: own, checked: checked, public: public}
 }
 
 // check type-checks the package's declarations against its already checked dependencies.
