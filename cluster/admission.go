@@ -65,9 +65,9 @@ type Role = control.Role
 
 // The viewer, operator and admin roles.
 const (
-	Look       = control.Look
-	Operate    = control.Operate
-	Administer = control.Administer
+	RoleViewer   = control.RoleViewer
+	RoleOperator = control.RoleOperator
+	RoleAdmin    = control.RoleAdmin
 )
 
 // LimitedLevel is the first format version in which access can be limited to applications.
@@ -84,7 +84,7 @@ func (n *Node) AccessOf(cert *x509.Certificate) Access {
 		// Without a map, a node with keys cannot tell which of the configured members are witnesses.
 		_, known := m.Member(c.Name)
 		if _, member := n.o.Members[c.Name]; member && !c.Person && (known || c.Name == n.o.Name || !n.wantsKeys()) {
-			return Access{Role: Administer}
+			return Access{Role: RoleAdmin}
 		}
 	}
 	hash, now := sha256.Sum256(cert.RawSubjectPublicKeyInfo), time.Now()

@@ -21,7 +21,7 @@ func (n *Node) newDiskWatch() (*disk.Watch, error) {
 		Ages: func() (ages []disk.Age) {
 			for _, r := range localOf(n).replicas.All() {
 				age := r.DiskAge()
-				ages = append(ages, disk.Age{Age: age, Leads: age > group.SlowDisk && (r.Status().Leads || r.Owes())})
+				ages = append(ages, disk.Age{Age: age, Leads: age > group.SlowDisk && (r.Status().Leads || r.HasUnsyncedEntries())})
 			}
 			return ages
 		},

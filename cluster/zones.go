@@ -19,8 +19,8 @@ var ErrOneZone = fmt.Errorf("new mail must be stored in two zones, but no replic
 // AcrossZones reports whether new mail is acknowledged only after replicas in two zones have stored it.
 func (n *Node) AcrossZones() bool { return n.o.AcrossZones }
 
-// Near reports whether the member is in this node's zone. It also returns true if either zone is unknown.
-func (n *Node) Near(name string) bool {
+// InSameZone reports whether the member is in this node's zone. It also returns true if either zone is unknown.
+func (n *Node) InSameZone(name string) bool {
 	x, ok := n.clusterMap.Now().Member(name)
 	return !ok || x.Zone == "" || n.o.Zone == "" || x.Zone == n.o.Zone
 }
@@ -33,7 +33,7 @@ func (n *Node) AwaitZones(ctx context.Context, shard ShardID, term uint64) (bool
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
-	return g.Afar(ctx, term, n.inOtherZone(shard))
+	return g.AwaitReplication(ctx, term, n.inOtherZone(shard))
 }
 
 // OneZone reports whether this node leads the shard and cannot accept new mail because it would be stored in
@@ -43,7 +43,7 @@ func (n *Node) OneZone(shard ShardID) bool {
 		return false
 	}
 	g, err := localOf(n).group(shard)
-	return err == nil && g.Alone(n.inOtherZone(shard))
+	return err == nil && g.LacksCurrentFollower(n.inOtherZone(shard))
 }
 
 // inOtherZone returns a predicate for the shard's replicas whose copies count as being in another zone. A

@@ -68,7 +68,7 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 			}
 		}
 		switch {
-		case m == nil || m.Held || int(k.N) >= len(m.Recipients) || !m.Recipients[k.N].Phase.Open():
+		case m == nil || m.Held || int(k.N) >= len(m.Recipients) || !m.Recipients[k.N].Phase.IsQueued():
 			return breaker.Gone
 		case open && q != nil && q.Now().Sub(m.Recipients[k.N].LastFailed).Abs() < 2*breakerPollInterval:
 			return breaker.Busy // the breaker of another upstream may have just retried it
@@ -112,7 +112,7 @@ func (d *Deliverer) retryNow(ctx context.Context, byMessage map[mail.MessageID][
 // refuses this node too, the mail then waits for this node's breaker.
 func (d *Deliverer) adoptRefused(ctx context.Context, q *queue.Leader) {
 	defer func() { _ = panics.Report(d.o.Log, "routing of mail that a next hop had refused", recover()) }()
-	known := d.sites.Known()
+	known := d.sites.ProviderProfiles()
 	if !known.CircuitBreaker() {
 		return
 	}

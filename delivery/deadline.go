@@ -43,7 +43,7 @@ func (d *Deliverer) handleOverdue(q *queue.Leader, m *state.Message, recipients 
 // sent.
 func (d *Deliverer) remindSender(a *worker.Attempt, q *queue.Leader, recipients []uint32) {
 	id := a.Message.Accepted.ID
-	for _, events := range d.rules.Load().outcomes().Remind(&a.Attempt, recipients, q.Now()) {
+	for _, events := range d.rules.Load().outcomes().WarnOverdue(&a.Attempt, recipients, q.Now()) {
 		if err := a.Resolve(events); err != nil {
 			d.o.Log.WarnContext(d.records, "failed to queue the delay warning for a missed DELIVERBY deadline",
 				"id", id, "error", err)

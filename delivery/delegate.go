@@ -101,7 +101,7 @@ func (p *preparation) describeUnrouted(list []sorting.One) delegation.Failure {
 		Check: func(ctx context.Context) bool {
 			again := d.rules.Load().Router.Route(ctx, request)
 			if again.Kind == route.Deliver {
-				_, err := d.sites.Leaving(again.Target, request.Facts, id)
+				_, err := d.sites.WithEgress(again.Target, request.Facts, id)
 				return err == nil
 			}
 			return again.Kind != kind || !again.DependsOnNode()

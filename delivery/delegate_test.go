@@ -288,7 +288,7 @@ func TestHistoryAndTraceShowBothNodes(t *testing.T) {
 		time.Sleep(time.Second)
 		leader := c.leader.Process().Node
 		helper := c.first.Process().Node
-		records := c.leader.Past(id)
+		records := c.leader.LocalHistory(id)
 		claimed := records[1].Event.(*event.Claimed)
 		if claimed.By.Node != leader || claimed.Delegation.Helper != helper || !strings.Contains(claimed.Delegation.Reason, "refused") {
 			t.Errorf("claim: %+v", claimed)

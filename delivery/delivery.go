@@ -244,10 +244,10 @@ func New(o Options) (*Deliverer, error) {
 		return nil, err
 	}
 	var err error
-	d.meters, err = meters.New(o.Meter, outcome.Words())
+	d.meters, err = meters.New(o.Meter, outcome.VerdictNames())
 	d.failures.Table = o.Failures
 	d.failures.recovered.nonEmpty, d.failures.waiting = make(chan struct{}, 1), waiting.New()
-	d.failures.OnBack(d.onHostsRecovered)
+	d.failures.OnRecovery(d.onHostsRecovered)
 	d.failures.OnRetry(d.retryLocally)
 	d.records, d.cancelRecords = context.WithCancel(context.Background())
 	if err = errors.Join(err, meters.Observe(o.Meter, d.currentLoad), meters.ObserveFailing(o.Meter, d.failingSites), meters.ObserveRefusing(o.Meter, d.refusingSites)); err != nil {
@@ -256,7 +256,7 @@ func New(o Options) (*Deliverer, error) {
 	d.suspensions = suspension.NewWatcher(suspension.Options{
 		Node: o.Process.Node, Notes: o.Queue, Domains: o.Domains, Accounts: o.Accounts,
 		Changes: func() {
-			d.sites.SetLessons(d.suspensions.Learnt)
+			d.sites.SetThrottling(d.suspensions.Throttling)
 			d.window.Unpark()
 			d.workers.RetryResumed()
 		},
@@ -288,8 +288,8 @@ func (d *Deliverer) Sites() ([]*site.Site, map[string]int, *suspension.Watcher) 
 	return d.sites.All(), d.window.Waiting(), d.suspensions
 }
 
-// Known returns the current provider profiles.
-func (d *Deliverer) Known() *providers.Table { return d.sites.Known() }
+// ProviderProfiles returns the current provider profiles.
+func (d *Deliverer) ProviderProfiles() *providers.Table { return d.sites.ProviderProfiles() }
 
 // WarmUps returns the progress of each IP address being warmed up, per provider.
 func (d *Deliverer) WarmUps() []warmup.Status { return d.o.Sites.WarmUp.Status() }
@@ -300,7 +300,7 @@ func (d *Deliverer) SetRules(r Rules) {
 	d.sites.SetTransports(r.Transports) // must exist before a router refers to them
 	d.sites.SetRules(r.Sites)
 	if r.Known != nil {
-		d.sites.SetKnown(r.Known)
+		d.sites.SetProviderProfiles(r.Known)
 	}
 	if old := d.rules.Swap(&r); old != nil && !r.Router.SameNextHops(old.Router) {
 		d.sites.Supersede()
@@ -309,7 +309,7 @@ func (d *Deliverer) SetRules(r Rules) {
 	d.causes.Resume(nil)
 	d.workers.SetRules(worker.Rules{Router: r.Router, Outgoing: r.Outgoing, Known: r.Known, Rules: r.outcomes()})
 	d.meters.Expect(slices.Collect(maps.Keys(r.Transports))...)
-	d.failures.Expire(r.Retry.Options().Remember)
+	d.failures.SetTTL(r.Retry.Options().Remember)
 }
 
 // recordTimeout is how long shutdown waits for outcomes to be committed.

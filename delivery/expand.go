@@ -43,13 +43,13 @@ func (d *Deliverer) expandAll(q *queue.Leader, m *state.Message, list []sorting.
 	if len(list) == 0 {
 		return false
 	}
-	tracker, x := expand.NewBook(m), expansions{d: d, leader: q, m: m}
+	tracker, x := expand.NewIndex(m), expansions{d: d, leader: q, m: m}
 	for i := range list {
 		e := &list[i]
 		a := d.workers.NewAttempt(q, m, nil)
 		a.Router = e.Decision.Router
 		a.Handling = m.Handling(e.N)
-		events, err := tracker.Of(e.N, &e.Decision)
+		events, err := tracker.Expand(e.N, &e.Decision)
 		var all []outcome.Facts
 		if err == nil {
 			all, err = d.rules.Load().outcomes().Expand(&a.Attempt, e.N, events, q.Now())
@@ -58,7 +58,7 @@ func (d *Deliverer) expandAll(q *queue.Leader, m *state.Message, list []sorting.
 			d.deferExpansion(a, e, err)
 			continue
 		}
-		tracker.Take(events.Parts) // later expansions must see the new recipients
+		tracker.Apply(events.Parts) // later expansions must see the new recipients
 		done := true
 		if into := events.Count(); len(all) == 1 && all[0].Report == nil && into <= maxExpansionBatch {
 			if len(x.list) == maxExpansionBatch || x.targets+into > maxExpansionBatch {
@@ -118,7 +118,7 @@ func (ex *expansions) commitPart(a *worker.Attempt, list []expanded, events outc
 		return false // an earlier leader committed parts first; the next pass adds the rest
 	}
 	for _, e := range list {
-		d.meters.Settled(d.records, meters.By{Outcome: "expanded"})
+		d.meters.CountOutcome(d.records, meters.Labels{Outcome: "expanded"})
 		d.o.Log.LogAttrs(d.records, slog.LevelInfo, "expanded",
 			slog.String("id", string(id)),
 			slog.String("from", ex.m.Accepted.Envelope.From.String()),

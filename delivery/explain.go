@@ -33,7 +33,7 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 		Plan: func(n uint32) retry.Plan { return d.retryPlan(q, m, n) }, Warnings: d.rules.Load().Warnings,
 		Order: d.lookupSuspension, LacksKey: q.LacksKey(&m.Accepted),
 	}
-	jobs, routing := d.window.Where(key)
+	jobs, routing := d.window.Locate(key)
 	for _, j := range jobs {
 		job := explain.Job{Recipients: j.Recipients, Site: j.Lane.Site}
 		if j.Ticket != nil {
@@ -62,18 +62,18 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 		sites[s.Key()] = s
 	}
 	t := explain.Tracer{
-		Router: r.Router, TLS: r.TLS, Failures: d.failures.Table, Retry: r.Retry, Limits: r.Sites, Known: d.Known(), Now: d.o.Now,
+		Router: r.Router, TLS: r.TLS, Failures: d.failures.Table, Retry: r.Retry, Limits: r.Sites, Known: d.ProviderProfiles(), Now: d.o.Now,
 		Site:    func(key string) *site.Site { return sites[key] },
-		Leaving: func(x route.Target, f *policy.Facts) (route.Target, error) { return d.sites.Leaving(x, f, id) },
+		Leaving: func(x route.Target, f *policy.Facts) (route.Target, error) { return d.sites.WithEgress(x, f, id) },
 	}
 	fields := recipient.Header(q, &m.Accepted)
 	for i := range m.Recipients {
 		n := uint32(i)
-		if !m.Recipients[i].Phase.Open() || len(all) == maxTraced {
+		if !m.Recipients[i].Phase.IsQueued() || len(all) == maxTraced {
 			continue
 		}
 		t.Order = func(s *site.Site) string {
-			key := d.suspensions.By(m, n, s)
+			key := d.suspensions.SuspendedBy(m, n, s)
 			if key == "" {
 				return ""
 			}
@@ -112,7 +112,7 @@ func (d *Deliverer) findMessage(id mail.MessageID) (*queue.Leader, *state.Messag
 
 // lookupSuspension returns the suspension or routing override stored under key.
 func (d *Deliverer) lookupSuspension(key string) explain.Order {
-	n, _ := d.o.Queue.Noted(key)
+	n, _ := d.o.Queue.LookupNote(key)
 	return explain.Order{Value: n.Value, By: n.By, Why: n.Why, Until: n.Until}
 }
 
@@ -125,11 +125,11 @@ func (d *Deliverer) retryPlan(q *queue.Leader, m *state.Message, n uint32) retry
 		var f failures.Failure
 		switch class {
 		case retry.Host:
-			f, _, _ = d.failures.Named(r.Host, r.Reply)
+			f, _, _ = d.failures.FindByReply(r.Host, r.Reply)
 		case retry.Address:
 			f, _ = d.failures.Get(failures.Recipient(rules.Retry, m, n))
 		}
-		return f.By(d.failures.Behind(q.Now())).First
+		return f.Shifted(d.failures.ClockLag(q.Now())).First
 	}
 	return rules.Retry.Plan(a.Error(&v, r.LastFailed))
 }

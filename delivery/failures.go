@@ -24,9 +24,9 @@ func (d *Deliverer) splitByHostFailure(q *queue.Leader, m *state.Message, g sort
 	if q.WasRetried(m.Accepted.ID) {
 		return nil, g.Recipients
 	}
-	f, ok := d.failures.TogetherFrom(g.Target.Way.Origin(), failures.Hosts(g.Target.Hosts))
+	f, ok := d.failures.CombinedFrom(g.Target.Way.Origin(), failures.Hosts(g.Target.Hosts))
 	now := q.Now()
-	f = f.By(d.failures.Behind(now))
+	f = f.Shifted(d.failures.ClockLag(now))
 	rules := d.rules.Load().Retry
 	if !ok || now.Sub(f.First) < d.o.Limits.Patience || !f.Next.After(now) || f.Past && rules.Options().TryAfterCutoff {
 		return nil, g.Recipients

@@ -93,7 +93,7 @@ func reportRecovery(t *testing.T, tracker *failures.Table, host string) {
 	t.Helper()
 	key := failures.Host(host, "192.0.2.1:25")
 	gone := failures.Entry{Key: key, Gone: true, With: []failures.Key{key}, Failure: failures.Failure{Last: time.Now(), Node: "n2"}}
-	if _, err := tracker.Hear(t.Context(), failures.Batch{Entries: []failures.Entry{gone}}); err != nil {
+	if _, err := tracker.HandleBatch(t.Context(), failures.Batch{Entries: []failures.Entry{gone}}); err != nil {
 		t.Fatal(err)
 	}
 }

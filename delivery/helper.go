@@ -108,7 +108,7 @@ func matchesLeader(ctx context.Context, task *delegation.Task, places *sorting.P
 }
 
 // reportUnrouted passes the recipients that routing has failed or deferred to the leader.
-func (p *preparation) reportUnrouted(ended []sorting.Ended) {
+func (p *preparation) reportUnrouted(ended []sorting.Unrouted) {
 	for _, e := range ended {
 		report := delegation.Report{By: p.o.Process, Stage: delegation.Routing, Handling: e.Handling}
 		for i, v := range unroutedVerdicts(e.List) {

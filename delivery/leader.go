@@ -86,8 +86,8 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Leader) {
 	o := window.Office{Shard: q.Shard(), Term: q.Term()}
 	d.leaders.set(o, q)
 	defer d.leaders.remove(o)
-	d.window.Enter(o)
-	defer d.window.Leave(o)
+	d.window.AddLeadership(o)
+	defer d.window.RemoveLeadership(o)
 	ctx, cancel := context.WithCancel(ctx)
 	var watchers sync.WaitGroup
 	watchers.Go(func() {
@@ -100,7 +100,7 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Leader) {
 			Rules:   func() thaw.Freeze { return d.rules.Load().Freeze },
 			Release: d.thawMessage,
 			End: func(m *state.Message) {
-				if verdicts := outcome.Late(m); len(verdicts) > 0 {
+				if verdicts := outcome.HeldTooLong(m); len(verdicts) > 0 {
 					d.workers.NewAttempt(q, m, nil).Record(verdicts)
 				}
 			},
@@ -170,7 +170,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-d.window.Stirred():
+		case <-d.window.WorkerExited():
 		case <-d.o.Queue.Granted():
 		case <-tick.C:
 			d.divertJobs()
@@ -179,7 +179,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 			for _, j := range d.window.TakeStuck(200, d.maxWait()) {
 				d.recorders.Go(func() { d.workers.Postpone(j) })
 			}
-			if keys := d.window.Rung(); len(keys) > 0 {
+			if keys := d.window.TakeDueForRouting(); len(keys) > 0 {
 				d.recorders.Go(func() { // routeAgain blocks while the routing limit is reached
 					for _, key := range keys {
 						d.routeAgain(ctx, key)
@@ -188,7 +188,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 			}
 		}
 		start := d.o.Now()
-		for _, l := range d.window.Starts() {
+		for _, l := range d.window.AcquireWorkers() {
 			d.workers.Start(l)
 		}
 		if delay := min(startsPauseFactor*d.o.Now().Sub(start), maxStartsPause); delay > time.Millisecond {

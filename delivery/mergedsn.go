@@ -75,7 +75,7 @@ func (d *Deliverer) siblingDSNs(q *queue.Leader, key window.Key, m *state.Messag
 				other.Accepted.Envelope.Recipients[0].Address != m.Accepted.Envelope.Recipients[0].Address {
 				continue
 			}
-			if jobs, _ := d.window.Where(window.Key{Office: key.Office, ID: row.ID}); len(jobs) > 0 {
+			if jobs, _ := d.window.Locate(window.Key{Office: key.Office, ID: row.ID}); len(jobs) > 0 {
 				continue // already being delivered
 			}
 			if row.ID < key.ID {

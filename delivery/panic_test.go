@@ -30,7 +30,7 @@ func (p *trap) Leave(context.Context)                        {}
 
 func (p *trap) Send(_ context.Context, m *transport.Message) (transport.Result, error) {
 	if p.checked {
-		if err := m.Look(); err != nil {
+		if err := m.CheckFence(); err != nil {
 			return transport.Result{}, err
 		}
 	}

@@ -501,7 +501,7 @@ func (r *relayMTA) deferrals() map[string]uint32 {
 			r.t.Fatal(err)
 		}
 		for i := 0; m != nil && i < len(m.Recipients); i++ {
-			if to := &m.Recipients[i]; to.Phase.Open() {
+			if to := &m.Recipients[i]; to.Phase.IsQueued() {
 				counts[to.Address.String()] = to.Tries
 			}
 		}

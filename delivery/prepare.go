@@ -78,7 +78,7 @@ func (p *preparation) run(ctx context.Context) (again bool) {
 	}
 	p.suspicion = p.leader.Suspicion(p.m)
 	dueCount := len(p.due)
-	p.due = p.suspensions.Free(p.m, p.due)
+	p.due = p.suspensions.Unsuspended(p.m, p.due)
 	p.suspended = dueCount - len(p.due)
 
 	p.deadline = p.Deliverer.deadline(p.leader, p.m)
@@ -120,7 +120,7 @@ func (d *Deliverer) routeAll(ctx context.Context, leader recipient.Opener, m *st
 
 // recordUnrouted commits the outcome of recipients that routing has failed or deferred, unless other nodes must be
 // asked first.
-func (p *preparation) recordUnrouted(ended []sorting.Ended) {
+func (p *preparation) recordUnrouted(ended []sorting.Unrouted) {
 	for _, e := range ended {
 		// Split the recipients so that each DSN stays small enough to send.
 		for part := range slices.Chunk(e.List, p.o.Limits.Recipients) {
@@ -167,7 +167,7 @@ const mailingThreshold = 4
 func (p *preparation) makeJobs(g *sorting.Group) {
 	upstreams := p.chooseUpstream(g, p.m)
 	s := p.siteOf(*g, p.m)
-	if p.suspensions.Waits(s) {
+	if p.suspensions.IsSuspended(s) {
 		p.by = s
 		p.suspended += len(g.Recipients)
 		return
@@ -190,10 +190,10 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 	if !g.Handling.IsZero() {
 		job.Handling = &g.Handling
 	}
-	each := s.Recipients(p.o.Limits.Recipients)
+	each := s.MaxRecipients(p.o.Limits.Recipients)
 	if upstreams != nil {
 		for _, other := range upstreams.Sites {
-			each = other.Recipients(each)
+			each = other.MaxRecipients(each)
 		}
 	}
 	job.Mailing = len(g.Recipients) > mailingThreshold*each
@@ -222,5 +222,5 @@ func (p *preparation) newJob() window.Job {
 
 // siteOf returns the destination of a group of recipients.
 func (d *Deliverer) siteOf(g sorting.Group, m *state.Message) *site.Site {
-	return d.sites.Reach(g.Target, site.Origin{Router: g.Router, Domain: m.Recipients[g.Recipients[0]].Address.Domain})
+	return d.sites.SiteFrom(g.Target, site.Origin{Router: g.Router, Domain: m.Recipients[g.Recipients[0]].Address.Domain})
 }

@@ -102,7 +102,7 @@ func (d *Deliverer) findCauses(ctx context.Context, q *queue.Leader, learn bool)
 func (d *Deliverer) probeCauses(ctx context.Context) {
 	slots := make(chan struct{}, maxConcurrentProbes)
 	for ctx.Err() == nil {
-		for _, due := range d.failures.waiting.Take(maxConcurrentProbes-len(slots), d.o.Now()) {
+		for _, due := range d.failures.waiting.TakeDue(maxConcurrentProbes-len(slots), d.o.Now()) {
 			slots <- struct{}{}
 			d.recorders.Go(func() {
 				defer func() {
@@ -116,7 +116,7 @@ func (d *Deliverer) probeCauses(ctx context.Context) {
 		}
 		pause(ctx, probePause, nil)
 		if len(slots) < maxConcurrentProbes {
-			pause(ctx, d.failures.waiting.Rest(d.o.Now()), d.failures.waiting.Stirred())
+			pause(ctx, d.failures.waiting.UntilNextCheck(d.o.Now()), d.failures.waiting.Rescheduled())
 		}
 	}
 }
@@ -137,7 +137,7 @@ func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 	q, m := d.findMessage(due.ID)
 	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != state.Pending {
-		d.failures.waiting.Forget(due)
+		d.failures.waiting.Remove(due)
 		return
 	}
 	all := d.routeAll(ctx, q, m, []uint32{due.Recipient})
@@ -173,7 +173,7 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 	probed, cause := false, hostDown
 	for _, g.Target = range g.Targets() {
 		s := d.siteOf(g, m)
-		if d.suspensions.Waits(s) {
+		if d.suspensions.IsSuspended(s) {
 			continue
 		}
 		probed = true
@@ -181,7 +181,7 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 		if reachable {
 			keys := failures.Hosts(g.Target.Hosts)
 			for _, key := range keys { // otherwise its mail would be deferred without an attempt
-				d.failures.Worked(key, keys)
+				d.failures.RecordSuccess(key, keys)
 			}
 			d.markRecovered(due.Cause)
 			return
@@ -192,7 +192,7 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 		}
 	}
 	if !probed {
-		d.failures.waiting.Later(due, suspendedPause, d.o.Now())
+		d.failures.waiting.Postpone(due, suspendedPause, d.o.Now())
 		return
 	}
 	d.scheduleProbe(due.Cause, cause)
@@ -200,12 +200,12 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 
 // scheduleProbe schedules the next probe of a cause that persists.
 func (d *Deliverer) scheduleProbe(c waiting.Cause, cause probeFailure) {
-	d.failures.waiting.Still(c, probeIntervals[cause][0], probeIntervals[cause][1], d.o.Now())
+	d.failures.waiting.MarkBlocked(c, probeIntervals[cause][0], probeIntervals[cause][1], d.o.Now())
 }
 
 // markRecovered records that a cause has cleared and schedules a flush of the mail waiting for it.
 func (d *Deliverer) markRecovered(c waiting.Cause) {
-	d.failures.waiting.Gone(c, d.o.Now())
+	d.failures.waiting.MarkResolved(c, d.o.Now())
 	name := c.Host
 	if name == "" {
 		name = domainKey(c.Domain)

@@ -154,8 +154,8 @@ func TestConfigurationOverridesProviderProfile(t *testing.T) {
 				start := time.Now()
 				h.submitTo(3, gmail)
 				h.waitEmpty()
-				if elapsed, rule := time.Since(start), h.limitsOf(gmail); elapsed > 2*time.Minute || rule.Rated() || len(h.Notes(suspension.Lessons)) > 0 {
-					t.Errorf("delivery took %v with limits %+v and throttling entries %+v; want at most 2m and no throttling", elapsed, rule, h.Notes(suspension.Lessons))
+				if elapsed, rule := time.Since(start), h.limitsOf(gmail); elapsed > 2*time.Minute || rule.HasRateLimit() || len(h.Notes(suspension.ThrottlePrefix)) > 0 {
+					t.Errorf("delivery took %v with limits %+v and throttling entries %+v; want at most 2m and no throttling", elapsed, rule, h.Notes(suspension.ThrottlePrefix))
 				}
 			})
 		})
@@ -183,8 +183,8 @@ func TestAnotherHostCannotSlowAProvider(t *testing.T) {
 			start := time.Now()
 			h.submitTo(3, gmail)
 			h.waitFor("Gmail's mail", func() bool { return len(provider.got()) == 3 })
-			if elapsed := time.Since(start); elapsed > 5*time.Second || len(h.Notes(suspension.Lessons)) > 0 {
-				t.Errorf("delivery took %v with throttling entries %+v; want at most 5s and none", elapsed, h.Notes(suspension.Lessons))
+			if elapsed := time.Since(start); elapsed > 5*time.Second || len(h.Notes(suspension.ThrottlePrefix)) > 0 {
+				t.Errorf("delivery took %v with throttling entries %+v; want at most 5s and none", elapsed, h.Notes(suspension.ThrottlePrefix))
 			}
 		})
 	}

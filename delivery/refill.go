@@ -37,13 +37,13 @@ func (d *Deliverer) startRefill(ctx context.Context) {
 
 // refill routes the first messages in a gap.
 func (d *Deliverer) refill(ctx context.Context, g window.Gap) {
-	q := d.leaders.get(g.Office())
+	q := d.leaders.get(g.Leadership())
 	if q == nil {
 		return
 	}
 	rows := q.Due(g.After, g.Until, refillRows)
 	for _, row := range rows {
-		d.routeNew(ctx, window.Key{Office: g.Office(), ID: row.ID})
+		d.routeNew(ctx, window.Key{Office: g.Leadership(), ID: row.ID})
 	}
 	if len(rows) == refillRows {
 		g.After = rows[len(rows)-1]

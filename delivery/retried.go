@@ -28,7 +28,7 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Leader) 
 
 // collectHosts adds the names of the hosts that a message is waiting for to hosts.
 func (d *Deliverer) collectHosts(hosts map[string]bool, q *queue.Leader, id mail.MessageID) {
-	jobs, _ := d.window.Where(window.Key{Office: window.Office{Shard: q.Shard(), Term: q.Term()}, ID: id})
+	jobs, _ := d.window.Locate(window.Key{Office: window.Office{Shard: q.Shard(), Term: q.Term()}, ID: id})
 	for _, j := range jobs {
 		_, names := j.Lane.Site.Names()
 		for _, name := range names {
@@ -40,7 +40,7 @@ func (d *Deliverer) collectHosts(hosts map[string]bool, q *queue.Leader, id mail
 		return
 	}
 	for i := range m.Recipients {
-		if r := &m.Recipients[i]; r.Phase.Open() && r.Host != "" {
+		if r := &m.Recipients[i]; r.Phase.IsQueued() && r.Host != "" {
 			hosts[strings.ToLower(r.Host)] = true
 		}
 	}

@@ -68,7 +68,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 					t.Fatalf("want no activity before the release time; history: %s (%v)", h.history(id), err)
 				}
 				for _, r := range m.Recipients {
-					if r.Phase.Open() && !r.Due.Equal(release) {
+					if r.Phase.IsQueued() && !r.Due.Equal(release) {
 						t.Errorf("%s is due at %v, want %v", r.Address, r.Due, release)
 					}
 				}

@@ -311,7 +311,7 @@ func TestEveryReplyOfAnAttemptIsMatchedAgainstPatterns(t *testing.T) {
 		}
 		h.submit(nil, "1@there.example", "2@there.example")
 		time.Sleep(time.Second)
-		notes := h.Notes(suspension.Lessons)
+		notes := h.Notes(suspension.ThrottlePrefix)
 		if !slices.ContainsFunc(notes, func(n queue.Note) bool { return strings.Contains(n.Value, "second") }) || len(notes) != 2 {
 			t.Errorf("throttling entries = %+v, want one for each pattern", notes)
 		}

@@ -130,8 +130,8 @@ func TestMatchingReplySuspendsDestination(t *testing.T) {
 		a.reply = once("MAIL", "421 4.7.0 please slow down")
 		start := time.Now()
 		h.submit(nil, "1@a.example")
-		h.waitFor("it is learnt", func() bool { return len(h.Notes(suspension.Lessons)) == 1 })
-		n := h.Notes(suspension.Lessons)[0]
+		h.waitFor("it is learnt", func() bool { return len(h.Notes(suspension.ThrottlePrefix)) == 1 })
+		n := h.Notes(suspension.ThrottlePrefix)[0]
 		if !strings.Contains(n.Value, `"reply":"421 4.7.0 please slow down"`) || !strings.Contains(n.Value, `"rule":"all"`) {
 			t.Errorf("throttling entry = %+v, want the reply and the rule's name", n)
 		}
@@ -202,7 +202,7 @@ func TestMatchingReplySwitchesPool(t *testing.T) {
 		}
 		h.submit(nil, "1@a.example")
 		h.waitFor("it to leave", func() bool { return len(a.got()) == 1 })
-		if notes := h.Notes(suspension.Lessons); len(notes) != 1 || !strings.Contains(notes[0].Value, `"pool":"reserve"`) {
+		if notes := h.Notes(suspension.ThrottlePrefix); len(notes) != 1 || !strings.Contains(notes[0].Value, `"pool":"reserve"`) {
 			t.Errorf("throttling entries = %+v, want one for the reserve pool", notes)
 		}
 		h.submit(nil, "2@a.example")

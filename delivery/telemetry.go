@@ -34,7 +34,7 @@ func (d *Deliverer) failingSites() []meters.Failing {
 	waiting, now := d.window.Waiting(), d.o.Now()
 	for _, s := range d.sites.All() {
 		if since, ok := s.FailingSince(); ok && !d.Stale(s) {
-			list = append(list, meters.Failing{Site: s.Key(), Named: s.Named(), Since: now.Sub(since), Waiting: waiting[s.Key()]})
+			list = append(list, meters.Failing{Site: s.Key(), Named: s.HasConfiguredHosts(), Since: now.Sub(since), Waiting: waiting[s.Key()]})
 		}
 	}
 	return list

@@ -86,11 +86,11 @@ func recoverFromClockError(t *testing.T, ahead time.Duration) {
 
 	a.change(func(r *remote) { r.reply = nil })
 	time.Sleep(3 * time.Minute)
-	if _, noted := h.Noted("suspension"); !noted || !a.delivered("during@a.example") || !a.delivered("after@a.example") {
+	if _, noted := h.LookupNote("suspension"); !noted || !a.delivered("during@a.example") || !a.delivered("after@a.example") {
 		t.Fatalf("want the entry to exist (%t) and both deferred messages delivered:\n%s\n%s", noted, h.history(during), h.history(after))
 	}
 	time.Sleep(time.Until(release) - time.Second)
-	if _, noted := h.Noted("suspension"); noted || a.delivered("scheduled@a.example") || len(sender.got()) != 0 {
+	if _, noted := h.LookupNote("suspension"); noted || a.delivered("scheduled@a.example") || len(sender.got()) != 0 {
 		t.Fatalf("before the release time: entry exists %t, %d messages, %d bounces; want false, 2, 0", noted, len(a.got()), len(sender.got()))
 	}
 	time.Sleep(10 * time.Second)

@@ -61,7 +61,7 @@ func (p *preparation) traceQueueTime(ctx context.Context) {
 	_, span := p.leader.StartSpan(ctx, p.o.Tracer, p.m, "queue.wait", trace.WithTimestamp(time.Now().Add(-reported)))
 	defer span.End()
 	span.SetAttributes(attribute.String("quorumta.wait.reason", reason), attribute.Float64("quorumta.wait.seconds", waited.Seconds()))
-	if at, ok := p.leader.TakeoverTime(p.m); ok && time.Since(at) <= waited {
+	if at, ok := p.leader.FailoverTime(p.m); ok && time.Since(at) <= waited {
 		span.AddEvent("takeover", trace.WithTimestamp(at), trace.WithAttributes(attribute.Int64("quorumta.term", int64(p.leader.Term()))))
 	}
 }

@@ -9,17 +9,17 @@ import (
 
 // chooseUpstream sets the target of g to its best usable upstream and returns all upstreams, or nil if the
 // router has none. If none is usable, it picks the first one that is not suspended.
-func (d *Deliverer) chooseUpstream(g *sorting.Group, m *state.Message) *window.WaysOut {
+func (d *Deliverer) chooseUpstream(g *sorting.Group, m *state.Message) *window.Upstreams {
 	if g.WaysOut == nil {
 		return nil
 	}
-	upstreams := &window.WaysOut{Moves: len(g.WaysOut.Targets) - 1, MayTakeLater: g.WaysOut.Incomplete}
+	upstreams := &window.Upstreams{Moves: len(g.WaysOut.Targets) - 1, MayTakeLater: g.WaysOut.Incomplete}
 	allowed := -1
 	for i, t := range g.WaysOut.Targets {
 		g.Target = t
 		s := d.siteOf(*g, m)
 		upstreams.Sites = append(upstreams.Sites, s)
-		if allowed < 0 && !d.suspensions.Waits(s) {
+		if allowed < 0 && !d.suspensions.IsSuspended(s) {
 			allowed = i
 		}
 	}
@@ -33,7 +33,7 @@ func (d *Deliverer) chooseUpstream(g *sorting.Group, m *state.Message) *window.W
 
 // divertJobs moves jobs that are waiting for an unavailable upstream to one that is ready.
 func (d *Deliverer) divertJobs() {
-	for _, l := range d.window.Divert(func(s *site.Site) bool { return d.suspensions.Waits(s) }) {
+	for _, l := range d.window.Divert(func(s *site.Site) bool { return d.suspensions.IsSuspended(s) }) {
 		d.workers.Start(l)
 	}
 }

@@ -36,7 +36,7 @@ func twoProviders(t *testing.T, weights ...int) (h *testNode, first, second *rem
 		}
 		login := egress.Login{Over: egress.OverClear, Texts: &egress.Texts{User: word, Password: word}}
 		transports[name] = site.Transport{SMTP: smtpc.Options{Hostname: name + ".us.example"}, Egress: &egress.Settings{Logins: []egress.Login{login}}}
-		router.Find.WaysOut = append(router.Find.WaysOut, route.WayOut{Hosts: [][]string{{name + ".example"}}, Transport: name, Weight: append(weights, 0, 0)[i]})
+		router.Find.WaysOut = append(router.Find.WaysOut, route.Upstream{Hosts: [][]string{{name + ".example"}}, Transport: name, Weight: append(weights, 0, 0)[i]})
 		h.remote(name + ".example").ehlo = []string{"PIPELINING", "8BITMIME", "AUTH PLAIN"}
 	}
 	h.rules(func(r *Rules) { r.Transports, r.Router = transports, table(t, h.testNet, router) })
@@ -162,9 +162,9 @@ func TestUnresolvedUpstreamPreventsBounce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.remote("second.example").reply = always("MAIL", "550 5.7.1 no")
-		upstreams := []route.WayOut{{Hosts: [][]string{{"first.example"}}}, {Hosts: [][]string{{"second.example"}}}}
+		upstreams := []route.Upstream{{Hosts: [][]string{{"first.example"}}}, {Hosts: [][]string{{"second.example"}}}}
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.testNet, route.Router{Name: "out", Find: route.Find{WaysOut: upstreams}})
+			r.Router = table(t, h.testNet, route.Router{Name: "out", Find: route.HostOptions{WaysOut: upstreams}})
 		})
 		id := h.submit(nil, "1@there.example")
 		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred[0] 550") })

@@ -70,9 +70,9 @@ type Recipient struct {
 	Original string
 }
 
-// Instead returns r with its address replaced by a. ORCPT preserves the address that the client gave, so that
+// WithAddress returns r with its address replaced by a. ORCPT preserves the address that the client gave, so that
 // a DSN names an address that the sender knows (RFC 3461, section 4.2).
-func (r Recipient) Instead(a Address) Recipient {
+func (r Recipient) WithAddress(a Address) Recipient {
 	if a == r.Address {
 		return r
 	}

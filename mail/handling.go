@@ -20,9 +20,9 @@ type Handling struct {
 	Vars Vars
 }
 
-// And merges the settings of a later router into h. Its Errors, Data and variables override h's where set, and
+// Merge merges the settings of a later router into h. Its Errors, Data and variables override h's where set, and
 // its header changes are appended.
-func (h Handling) And(later Handling) Handling {
+func (h Handling) Merge(later Handling) Handling {
 	if later.Errors != nil {
 		h.Errors = later.Errors
 	}
@@ -31,7 +31,7 @@ func (h Handling) And(later Handling) Handling {
 	}
 	h.Add = join(h.Add, later.Add)
 	h.Remove = join(h.Remove, later.Remove)
-	h.Vars = h.Vars.And(later.Vars)
+	h.Vars = h.Vars.Merge(later.Vars)
 	return h
 }
 
@@ -78,21 +78,21 @@ func (h Handling) ReturnPath(sender Address) Address {
 	return *h.Errors
 }
 
-// Marks is the start of the Unicode private-use range used as taint markers. These replace ASCII characters
+// TaintBase is the start of the Unicode private-use range used as taint markers. These replace ASCII characters
 // from untrusted input, so that they have no special meaning to a parser.
-const Marks = '\U000F0000'
+const TaintBase = '\U000F0000'
 
-// Marked reports whether r is a taint marker.
-func Marked(r rune) bool { return r >= Marks && r < Marks+0x80 }
+// IsTaintMarker reports whether r is a taint marker.
+func IsTaintMarker(r rune) bool { return r >= TaintBase && r < TaintBase+0x80 }
 
-// Unmarked replaces each taint marker in text with the ASCII character that it represents.
-func Unmarked(text string) string {
-	if !strings.ContainsFunc(text, Marked) {
+// Untaint replaces each taint marker in text with the ASCII character that it represents.
+func Untaint(text string) string {
+	if !strings.ContainsFunc(text, IsTaintMarker) {
 		return text
 	}
 	return strings.Map(func(r rune) rune {
-		if Marked(r) {
-			return r - Marks
+		if IsTaintMarker(r) {
+			return r - TaintBase
 		}
 		return r
 	}, text)

@@ -8,17 +8,17 @@ import (
 func TestHandlingAndMergesSettings(t *testing.T) {
 	owner := Address{Local: "owner", Domain: "list.example"}
 	list := Handling{Errors: &owner, Add: []string{"List-Id: <a>"}, Remove: []string{"DKIM-Signature"}, Data: "list", Vars: Vars{{"a", "1"}, {"b", "1"}}}
-	both := list.And(Handling{Add: []string{"X-B: 2"}, Remove: []string{"X-*"}, Vars: Vars{{"b", "2"}}})
+	both := list.Merge(Handling{Add: []string{"X-B: 2"}, Remove: []string{"X-*"}, Vars: Vars{{"b", "2"}}})
 	want := Handling{Errors: &owner, Add: []string{"List-Id: <a>", "X-B: 2"}, Remove: []string{"DKIM-Signature", "X-*"}, Data: "list", Vars: Vars{{"a", "1"}, {"b", "2"}}}
 	if !reflect.DeepEqual(both, want) {
-		t.Errorf("And() = %+v, want %+v", both, want)
+		t.Errorf("Merge() = %+v, want %+v", both, want)
 	}
 	if len(list.Add) != 1 {
-		t.Errorf("And() modified its receiver: %+v", list)
+		t.Errorf("Merge() modified its receiver: %+v", list)
 	}
-	nobody := list.And(Handling{Errors: &Address{}, Data: "new"})
+	nobody := list.Merge(Handling{Errors: &Address{}, Data: "new"})
 	if !nobody.Errors.IsNull() || nobody.Data != "new" {
-		t.Errorf("And() = %+v, want the later Errors and Data", nobody)
+		t.Errorf("Merge() = %+v, want the later Errors and Data", nobody)
 	}
 }
 

@@ -33,8 +33,8 @@ func (v Vars) With(name, text string) Vars {
 	return slices.Concat(v[:i], Vars{{name, text}}, rest)
 }
 
-// And returns v merged with later, whose values take precedence.
-func (v Vars) And(later Vars) Vars {
+// Merge returns v merged with later, whose values take precedence.
+func (v Vars) Merge(later Vars) Vars {
 	if len(v) == 0 {
 		return later
 	}

@@ -13,14 +13,14 @@ func TestVars(t *testing.T) {
 	if !reflect.DeepEqual(both, want) || len(folder) != 1 || none != nil {
 		t.Fatalf("With() = %v, want %v; earlier values %v and %v must be unchanged", both, want, folder, none)
 	}
-	later := both.And(Vars{{"folder", "spam"}, {"new", "1"}})
+	later := both.Merge(Vars{{"folder", "spam"}, {"new", "1"}})
 	if got := [...]string{later.Get("folder"), later.Get("new"), later.Get("account"), later.Get("none"), none.Get("folder")}; got != [...]string{"spam", "1", "a", "", ""} {
-		t.Errorf("values after And() = %q, want spam, 1, a and two empty ones", got)
+		t.Errorf("values after Merge() = %q, want spam, 1, a and two empty ones", got)
 	}
 	if both.Get("folder") != "junk" || len(both) != 3 {
-		t.Errorf("And() modified its receiver: %v", both)
+		t.Errorf("Merge() modified its receiver: %v", both)
 	}
-	if got := both.And(nil); !reflect.DeepEqual(got, both) || !reflect.DeepEqual(none.And(both), both) {
-		t.Error("And() with an empty list changed the variables")
+	if got := both.Merge(nil); !reflect.DeepEqual(got, both) || !reflect.DeepEqual(none.Merge(both), both) {
+		t.Error("Merge() with an empty list changed the variables")
 	}
 }

@@ -49,7 +49,7 @@ func (n *node) configureNotifier(f *config.File, r delivery.Rules) {
 		Router: r.Router, Transports: r.Transports, TLS: r.TLS, Outgoing: r.Outgoing,
 		Sites: site.Options{SMTP: rules.Sessions(n.file), Tokens: n.tokens, Dial: n.machine.nextHopDialer()},
 	}
-	env := notify.Environment{Route: sender.Send, MemberAt: n.loopGuard.Whose, Start: n.startCommand}
+	env := notify.Environment{Route: sender.Send, MemberAt: n.loopGuard.MemberAt, Start: n.startCommand}
 	if n.machine.network != nil {
 		env.Dial = n.machine.network.Dial
 	}

@@ -25,7 +25,7 @@ type callouts struct {
 func newMXRoutes(f *config.File, o route.Options) (*route.Table, error) {
 	outside := func(a netip.Addr) bool { a = a.Unmap(); return a.IsGlobalUnicast() && !a.IsPrivate() }
 	o.Hostname, o.Routers = f.Hostname, []route.Router{{
-		Name: "exchangers", MX: true, Find: route.Find{Ignore: func(a netip.Addr) bool { return !outside(a) }},
+		Name: "exchangers", MX: true, Find: route.HostOptions{Ignore: func(a netip.Addr) bool { return !outside(a) }},
 	}}
 	return route.New(o)
 }

@@ -93,7 +93,7 @@ type node struct {
 	// These fields hold the components that serve operators.
 	admin        *admin.Server
 	adminOptions admin.Options
-	webUI        *viewing.Rooms
+	webUI        *viewing.Services
 	records      admin.Records
 	// activity records what applications do, for the alerts about them.
 	activity *alert.Activity

@@ -65,7 +65,7 @@ func (n *node) buildInboundPolicy(f *config.File, listeners *listenerSet) (smtp.
 
 // buildInspection builds the filters, recorded headers and sender authentication of f. Sender authentication
 // is enabled only if the configuration uses it.
-func buildInspection(f *config.File, resolver *dns.Resolver, now func() time.Time, log *slog.Logger) (l smtp.Looks, err error) {
+func buildInspection(f *config.File, resolver *dns.Resolver, now func() time.Time, log *slog.Logger) (l smtp.Inspection, err error) {
 	if l.Filters, err = rules.Filters(f, log); err != nil {
 		return l, err
 	}

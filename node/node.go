@@ -48,7 +48,7 @@ func runNode(ctx context.Context, n *node, reload <-chan os.Signal) error {
 	n.minLogLevel.Set(logLevel(f.Log.Level))
 	var err error
 	n.logOutput, err = openLog(ctx, logOptions{
-		File: f, Version: n.version, Level: &n.minLogLevel, Past: func(id mail.MessageID) []state.Record { return n.queue.Past(id) },
+		File: f, Version: n.version, Level: &n.minLogLevel, Past: func(id mail.MessageID) []state.Record { return n.queue.LocalHistory(id) },
 	})
 	if err != nil {
 		return err

@@ -128,7 +128,7 @@ func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (
 // them, and returns them.
 func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 	f.Env().BindHostnames(hostnames.New(n.queue))
-	x, err := n.ruleBuilder.build(f, buildEnv{n.loopGuard.Whose, n.log, n.telemetry.Meter})
+	x, err := n.ruleBuilder.build(f, buildEnv{n.loopGuard.MemberAt, n.log, n.telemetry.Meter})
 	if err != nil {
 		return delivery.Rules{}, err
 	}

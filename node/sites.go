@@ -30,7 +30,7 @@ func (n *node) wireSites() {
 			subject, name, ok := suspension.Parse(key)
 			return string(subject), name, ok
 		},
-		SuspensionPrefix: suspension.Suspensions, ThrottlePrefix: suspension.Lessons,
+		SuspensionPrefix: suspension.Suspensions, ThrottlePrefix: suspension.ThrottlePrefix,
 		ReroutePrefix: suspension.Reroutes, CheckHost: route.CheckHost,
 		All: n.listSites, WarmUps: n.listWarmUps, Retry: n.delivery.Retry,
 	})
@@ -44,10 +44,10 @@ func (n *node) listSites() []api.Site {
 		s := one.Status()
 		x := api.Site{
 			Key: s.Key, Hosts: s.Hosts, Connections: s.Connections, Limit: s.Limit, Waiting: waiting[s.Key],
-			Rules: s.Rules, MailSuspended: suspensions.Waits(one), Provider: s.Provider,
+			Rules: s.Rules, MailSuspended: suspensions.IsSuspended(one), Provider: s.Provider,
 		}
 		for i := range s.Used {
-			x.Limits = append(x.Limits, s.Used[i].Rule.Words()...)
+			x.Limits = append(x.Limits, s.Used[i].Rule.Describe()...)
 		}
 		if s.Place != s.Key {
 			x.BaseKey = s.Place
@@ -62,7 +62,7 @@ func (n *node) listSites() []api.Site {
 			x.Failing, x.Reason = &api.Time{Time: s.Since}, explain.Failure(s.Why.Host, s.Why.Reply)
 		}
 		x.Recent = apiOutcomes(&s)
-		x.Recent.Stale, x.Recent.Configured = n.delivery.Stale(one), one.Named()
+		x.Recent.Stale, x.Recent.Configured = n.delivery.Stale(one), one.HasConfiguredHosts()
 		_, x.Recent.Refusing = one.Refusal()
 		list = append(list, x)
 	}

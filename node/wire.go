@@ -131,7 +131,7 @@ func (n *node) wireDelivery() error {
 		},
 	})
 	failures := n.wireFailureTable()
-	callListeners.Handle(n.cluster, func(context.Context, struct{}) ([]netip.AddrPort, error) { return n.loopGuard.Here() })
+	callListeners.Handle(n.cluster, func(context.Context, struct{}) ([]netip.AddrPort, error) { return n.loopGuard.LocalAddresses() })
 	var err error
 	if n.security, err = security.New(n.queue, n.log, n.telemetry.Meter("delivery")); err != nil {
 		return err
@@ -177,7 +177,7 @@ func (n *node) wireDelivery() error {
 	}
 	hops := n.delivery.Hops()
 	hops.Others = n.counters
-	n.callouts, err = n.newCallouts(f, hops, n.loopGuard.Whose)
+	n.callouts, err = n.newCallouts(f, hops, n.loopGuard.MemberAt)
 	return err
 }
 
@@ -195,7 +195,7 @@ func (n *node) wireFailureTable() *failures.Table {
 			return callFailures.Call(ctx, n.cluster.Call, member, b)
 		},
 	})
-	callFailures.Handle(n.cluster, failureTable.Hear)
+	callFailures.Handle(n.cluster, failureTable.HandleBatch)
 	return failureTable
 }
 
@@ -276,7 +276,7 @@ func (n *node) wireSMTP() error {
 	}
 	n.applications, err = applications.Open(applications.Options{
 		File: f, Node: n.cluster, Queue: n.queue, Admin: n.admin, Logins: n.logins, Connect: n.smtp.Connect, Env: n.env.Load,
-		Known: n.delivery.Known, TLS: n.listenerCerts.Listener, Guard: n.connectionGuard(), Guesses: &n.lockouts, Log: n.log, Meter: n.telemetry.Meter("api"),
+		Known: n.delivery.ProviderProfiles, TLS: n.listenerCerts.Listener, Guard: n.connectionGuard(), Guesses: &n.lockouts, Log: n.log, Meter: n.telemetry.Meter("api"),
 		Tracer: n.telemetry.Tracer("api"), Propagator: n.telemetry.Propagator(), KeyChecked: n.recordKeyCheck,
 	})
 	return err

@@ -26,8 +26,8 @@ func (q *Queue) ApplicationEvents(ctx context.Context, application string, after
 	return q.queries.ApplicationEvents(ctx, application, after, since, limit)
 }
 
-// ToldEnd returns, for each shard, the cursor after the application's latest event. It fails if a shard does
+// LatestApplicationCursors returns, for each shard, the cursor after the application's latest event. It fails if a shard does
 // not respond.
-func (q *Queue) ToldEnd(ctx context.Context, application string) (map[uint16]Place, error) {
+func (q *Queue) LatestApplicationCursors(ctx context.Context, application string) (map[uint16]Place, error) {
 	return q.queries.ToldEnd(ctx, application)
 }

@@ -21,7 +21,7 @@ func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, reports []*event.
 	for _, r := range reports {
 		g.Events = append(g.Events, q.completeDSN(Outcome{ID: id, Report: r}))
 	}
-	g = event.AtLevel(q.o.Level(), q.linkReports(g)) // confirmFromHistory needs the event as it is stored
+	g = event.Downgrade(q.o.Level(), q.linkReports(g)) // confirmFromHistory needs the event as it is stored
 	if err := q.checkFormatVersion(g); err != nil {
 		return err
 	}

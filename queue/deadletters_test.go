@@ -71,7 +71,7 @@ func (h failingQueue) reject(id mail.MessageID, recipients ...uint32) {
 func (h failingQueue) bounce(id mail.MessageID, recipients ...uint32) mail.MessageID {
 	h.t.Helper()
 	h.must(h.Resolve(h.t.Context(), Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}}, Report: newBounce()}))
-	history := h.Past(id)
+	history := h.LocalHistory(id)
 	notice, _ := event.NoticeOf(history[len(history)-1].Event)
 	return mail.MessageID(notice.Bounces)
 }
@@ -101,7 +101,7 @@ func (h failingQueue) expect(id mail.MessageID, want string) {
 		return nil
 	}))
 	got := fmt.Sprintf("content %t, dead %v, bounces", h.hasContent(id), dead)
-	bounces, _ := h.Bounces(h.t.Context(), h.Past(id))
+	bounces, _ := h.Bounces(h.t.Context(), h.LocalHistory(id))
 	for _, b := range bounces {
 		got += " " + b.State
 	}
@@ -176,7 +176,7 @@ func TestMergedBounceDecidesForAllThatItReplaces(t *testing.T) {
 		h.must(h.Resolve(t.Context(), Outcome{ID: first, Events: merged, Report: newBounce()}))
 		h.must(h.Resolve(t.Context(), Outcome{ID: second, Events: merged}))
 		h.expect(id, "content true, dead [], bounces queued")
-		bounces, _ := h.Bounces(t.Context(), h.Past(id))
+		bounces, _ := h.Bounces(t.Context(), h.LocalHistory(id))
 		h.reject(bounces[0].ID, 0)
 		h.expect(id, "content true, dead [0 1], bounces failed")
 	})
@@ -189,7 +189,7 @@ func TestNoDeadLettersWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
 			report := newBounce()
 			report.Envelope.Recipients[0].Address = submission("a@b.example").Envelope.From
 			h.must(h.Bounce(t.Context(), id, []*event.Accepted{report}, "op", ""))
-			bounces, complete := h.Bounces(t.Context(), h.Past(id))
+			bounces, complete := h.Bounces(t.Context(), h.LocalHistory(id))
 			if h.hasContent(id) || !complete || len(bounces) != 1 || bounces[0].State != "queued" {
 				t.Errorf("content %t, Bounces() = %v, %t; want no content and one queued bounce", h.hasContent(id), bounces, complete)
 			}

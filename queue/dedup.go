@@ -39,11 +39,11 @@ func NamedFingerprint(submitter, key string) *Fingerprint {
 	return intake.NamedFingerprint(submitter, key)
 }
 
-// BeginOnce is Begin with deduplication: if the same message was submitted to any node within the last two
-// hours, Commit returns the first ID. A transaction that produces several messages starts one with BeginOnce
+// BeginDeduplicated is Begin with deduplication: if the same message was submitted to any node within the last two
+// hours, Commit returns the first ID. A transaction that produces several messages starts one with BeginDeduplicated
 // and the others with Begin.
-func (q *Queue) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail.MessageID) []byte) (*Upload, error) {
-	return q.intake.BeginOnce(ctx, f, prefix)
+func (q *Queue) BeginDeduplicated(ctx context.Context, f *Fingerprint, prefix func(mail.MessageID) []byte) (*Upload, error) {
+	return q.intake.BeginDeduplicated(ctx, f, prefix)
 }
 
 // Find returns the ID of the message that was submitted with an idempotency key, or "" if there is none.
@@ -51,7 +51,7 @@ func (q *Queue) Find(ctx context.Context, f *Fingerprint) (mail.MessageID, error
 	return q.owners.Earlier(ctx, f, 0)
 }
 
-// ownerShards finds the shard that deduplicates a fingerprint. It implements intake.Homes.
+// ownerShards finds the shard that deduplicates a fingerprint. It implements intake.OwnerShards.
 type ownerShards struct {
 	q *Queue
 
@@ -64,21 +64,21 @@ type ownerShards struct {
 type outage struct{ since, last time.Time }
 
 // Home returns the owner shard of a fingerprint and whether it accepts mail now. It returns 0 if no shard can
-// be the owner at present. It implements intake.Homes.
+// be the owner at present. It implements intake.OwnerShards.
 func (own *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
 	var awaited uint16
-	for _, id := range f.Homes(own.q.members.Shards()) {
+	for _, id := range f.RankOwners(own.q.members.Shards()) {
 		err := own.q.members.Accepting(id)
 		switch {
 		case err == nil:
 			own.clearOutage(id)
 			return cmp.Or(awaited, id), awaited == 0
 		case errors.Is(err, cluster.ErrRetires), errors.Is(err, cluster.ErrNoSuchShard): // skipped permanently
-		case errors.Is(err, cluster.ErrNotLeader) && f.Named(): // or it has only one zone
+		case errors.Is(err, cluster.ErrNotLeader) && f.IsIdempotencyKey(): // or it has only one zone
 			return id, false
 		case errors.Is(err, cluster.ErrNotLeader) && own.shouldWait(id):
 			awaited = cmp.Or(awaited, id) // continue, so that the timeouts of its substitutes run concurrently
-		case f.Named():
+		case f.IsIdempotencyKey():
 			return 0, false // temporarily out of disk space; a retry would not look for the message elsewhere
 		}
 	}
@@ -87,10 +87,10 @@ func (own *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
 
 // Earlier looks for the fingerprint in its former owner shards and returns the first message found, or "".
 // Shards are numbered in order of creation, and each one owned the fingerprints for which it ranked first at
-// the time. A retiring shard is no longer an owner but still knows its keys. Earlier implements intake.Homes.
+// the time. A retiring shard is no longer an owner but still knows its keys. Earlier implements intake.OwnerShards.
 func (own *ownerShards) Earlier(ctx context.Context, f *Fingerprint, owner uint16) (mail.MessageID, error) {
 	newest := uint16(math.MaxUint16)
-	for _, id := range f.Homes(own.q.members.Shards()) {
+	for _, id := range f.RankOwners(own.q.members.Shards()) {
 		if id >= newest {
 			continue // it has never ranked first
 		}
@@ -146,7 +146,7 @@ type dedupRequest struct {
 	Key   []byte `json:"key"`
 }
 
-// First asks the shard's leader for the message with a deduplication key. It implements intake.Homes.
+// First asks the shard's leader for the message with a deduplication key. It implements intake.OwnerShards.
 func (own *ownerShards) First(ctx context.Context, shard uint16, key event.Key) (mail.MessageID, error) {
 	req := dedupRequest{shard, key[:]}
 	leader := own.q.members.Leader(shard)
@@ -165,6 +165,6 @@ func (own *ownerShards) serveFirst(_ context.Context, req dedupRequest) (first m
 	if own.q.shards.activeLeader(req.Shard) == nil || len(req.Key) != len(event.Key{}) {
 		return "", batch.ErrNoOffice
 	}
-	err = own.q.shards.View(req.Shard, func(r state.Reader) { first = state.First(r, event.Key(req.Key)) })
+	err = own.q.shards.View(req.Shard, func(r state.Reader) { first = state.FindByDeduplicationKey(r, event.Key(req.Key)) })
 	return first, err
 }

@@ -56,7 +56,7 @@ func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedba
 		events := feedbackEvents(r, source, indexRecipients(history, known.Reached))
 		g := event.Group{ID: id}
 		for _, e := range events {
-			if known.Take(e) {
+			if known.Accept(e) {
 				g.Events = append(g.Events, e)
 			}
 		}

@@ -40,7 +40,7 @@ func (ss *shards) forwarder(shard uint16) *batch.Writer {
 	defer ss.mu.Unlock()
 	if ss.forwarders[shard] == nil {
 		pace := func() time.Duration { return forwardInterval }
-		ss.forwarders[shard] = batch.New(1, pace, ss.spawn, func(waiting []batch.Waiting) {
+		ss.forwarders[shard] = batch.New(1, pace, ss.spawn, func(waiting []batch.PendingGroup) {
 			groups := make([]event.Group, len(waiting))
 			for i, w := range waiting {
 				groups[i] = w.Group

@@ -48,15 +48,15 @@ func (q *Queue) ListAt(ctx context.Context, at time.Time, s Selection, cursor st
 	return q.queries.ListAt(ctx, at, s, cursor, limit)
 }
 
-// News returns the history records that follow the per-shard cursors in cursors, and advances the cursors. It
+// RecordsAfter returns the history records that follow the per-shard cursors in cursors, and advances the cursors. It
 // stops at end unless that is zero. A shard without a cursor starts at since.
-func (q *Queue) News(ctx context.Context, cursors map[uint16]Mark, since, end time.Time) (NewsPage, error) {
+func (q *Queue) RecordsAfter(ctx context.Context, cursors map[uint16]Mark, since, end time.Time) (NewsPage, error) {
 	return q.queries.News(ctx, cursors, since, end)
 }
 
 // HasContent reports whether the message's content should still be stored: it is queued, or its content is
 // retained.
-func (q *Queue) HasContent(h *History) bool { return h.Open || !q.KeptUntil(h.Records).IsZero() }
+func (q *Queue) HasContent(h *History) bool { return h.Open || !q.RetainedUntil(h.Records).IsZero() }
 
 // Sent returns the message as its client sent it, with the header edits applied. size is the number of bytes
 // that the client sent; anything stored before them is omitted.

@@ -21,7 +21,7 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 		poll := func() (more bool) {
 			names := w.running()
 			queried++
-			page, err := w.nodes[names[queried%len(names)]].queue.News(t.Context(), cursors, since, time.Time{})
+			page, err := w.nodes[names[queried%len(names)]].queue.RecordsAfter(t.Context(), cursors, since, time.Time{})
 			for _, n := range page.List {
 				for i := n.First; i < n.End; i++ {
 					got[fmt.Sprint(n.History.Records[0].ID, i)]++

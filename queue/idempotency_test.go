@@ -18,12 +18,12 @@ func TestIdempotencyKeyStaysWithOwnerShard(t *testing.T) {
 	const full = 1
 	var keys []string // keys that this shard owns
 	for i := 0; len(keys) < 3; i++ {
-		if key := fmt.Sprint(i); NamedFingerprint("shop", key).Homes([]uint16{1, 2})[0] == full {
+		if key := fmt.Sprint(i); NamedFingerprint("shop", key).RankOwners([]uint16{1, 2})[0] == full {
 			keys = append(keys, key)
 		}
 	}
 	send := func(key string) (mail.MessageID, error) {
-		u, err := h.BeginOnce(t.Context(), NamedFingerprint("shop", key), received)
+		u, err := h.BeginDeduplicated(t.Context(), NamedFingerprint("shop", key), received)
 		if err != nil {
 			return "", err
 		}

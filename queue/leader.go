@@ -17,8 +17,8 @@ type Leader = office.Leader
 // Claim is the exclusive right to make one delivery attempt.
 type Claim = office.Claim
 
-// Claiming is a claim that has been proposed and may not be committed yet.
-type Claiming = office.Claiming
+// PendingClaim is a claim that has been proposed and may not be committed yet.
+type PendingClaim = office.Claiming
 
 // Suspicion is how strongly a message is suspected of crashing the processes that deliver it.
 type Suspicion = office.Suspicion
@@ -78,6 +78,6 @@ func (q *Queue) serveContent(_ context.Context, request rpc.Raw) (rpc.Raw, error
 }
 
 // serveAttempts tells a new leader whether this process may have sent the final dot in the given attempts.
-func (q *Queue) serveAttempts(_ context.Context, req attempt.Question) (attempt.Answer, error) {
+func (q *Queue) serveAttempts(_ context.Context, req attempt.Request) (attempt.Response, error) {
 	return q.attempts.Reply(q.self.Boot, req), nil
 }

@@ -202,12 +202,12 @@ func (h *testQueue) settler(o *Leader) *Leader {
 func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	remote := event.Process{Node: "n2", Boot: 7}
-	resp := func(boot uint64, k ...attempt.Knowledge) func(string, string, []byte) ([]byte, error) {
+	resp := func(boot uint64, k ...attempt.Status) func(string, string, []byte) ([]byte, error) {
 		return func(node, method string, request []byte) ([]byte, error) {
 			if node != "n2" || method != attempt.Method {
 				return nil, cluster.ErrUnreachable
 			}
-			return json.Marshal(attempt.Answer{Boot: boot, Known: k})
+			return json.Marshal(attempt.Response{Boot: boot, Known: k})
 		}
 	}
 	for _, c := range []struct {
@@ -232,7 +232,7 @@ func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 			start := time.Now()
 			s := h.settler(o)
 			eventually(t, "settled", func() bool {
-				s.Settle(t.Context())
+				s.ResolveOrphanedClaims(t.Context())
 				return phase(t, o, id, 0).Phase == state.Pending
 			})
 			if elapsed := time.Since(start); elapsed < c.timeout {
@@ -255,12 +255,12 @@ func TestAWaitingProcessIsLeftAlone(t *testing.T) {
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	h.faults.set(func() {
 		h.faults.call = func(string, string, []byte) ([]byte, error) {
-			return json.Marshal(attempt.Answer{Boot: 7, Known: []attempt.Knowledge{attempt.Waiting}})
+			return json.Marshal(attempt.Response{Boot: 7, Known: []attempt.Status{attempt.Waiting}})
 		}
 	})
 	h.claimFor(o, event.Process{Node: "n2", Boot: 7}, id)
-	if wait := h.settler(o).Settle(t.Context()); wait != time.Second {
-		t.Errorf("Settle() = %v, want 1s", wait)
+	if wait := h.settler(o).ResolveOrphanedClaims(t.Context()); wait != time.Second {
+		t.Errorf("ResolveOrphanedClaims() = %v, want 1s", wait)
 	}
 	if phase(t, o, id, 0).Phase != state.InFlight {
 		t.Error("the recipient is no longer in flight")
@@ -279,7 +279,7 @@ func TestAnOrphanedClaimIsReturned(t *testing.T) {
 	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	h.claimFor(o, h.self, id)
-	h.settler(o).Settle(t.Context())
+	h.settler(o).ResolveOrphanedClaims(t.Context())
 	waitDue(t, o, 1)
 }
 
@@ -294,8 +294,8 @@ func TestFailedSettlementIsRetriedPromptly(t *testing.T) {
 			return nil, cluster.ErrNotLeader
 		}
 	})
-	if wait := h.settler(o).Settle(t.Context()); wait > 100*time.Millisecond {
-		t.Errorf("Settle() = %v, want at most 100ms", wait)
+	if wait := h.settler(o).ResolveOrphanedClaims(t.Context()); wait > 100*time.Millisecond {
+		t.Errorf("ResolveOrphanedClaims() = %v, want at most 100ms", wait)
 	}
 }
 
@@ -305,9 +305,9 @@ func TestAttemptStatesAreReportedToNewLeader(t *testing.T) {
 	h.attempts.Begin(sent.Key(), []uint32{0})
 	h.attempts.Begin(unsent.Key(), []uint32{1})
 	h.attempts.Send(sent.Key())
-	req := attempt.Question{Boot: h.self.Boot, Attempts: []attempt.Named{{ID: "a", Number: 1}, {ID: "a", Number: 2}, {ID: "b", Number: 1}}}
+	req := attempt.Request{Boot: h.self.Boot, Attempts: []attempt.Ref{{ID: "a", Number: 1}, {ID: "a", Number: 2}, {ID: "b", Number: 1}}}
 	k, err := h.serveAttempts(t.Context(), req)
-	if want := []attempt.Knowledge{attempt.Waiting, attempt.Unsent, attempt.Unsent}; err != nil || !slices.Equal(k.Known, want) {
+	if want := []attempt.Status{attempt.Waiting, attempt.Unsent, attempt.Unsent}; err != nil || !slices.Equal(k.Known, want) {
 		t.Errorf("serveAttempts() = %v, %v, want %v", k.Known, err, want)
 	}
 	req.Boot++
@@ -506,7 +506,7 @@ func TestUnfinishedUploadsAreSweptAndHistoryPruned(t *testing.T) {
 	}
 	eventually(t, "swept", func() bool { return uploads() == 0 })
 	pruned := func(now time.Time) int {
-		events := o.Outdated(now)
+		events := o.ExpiryEvents(now)
 		return len(slices.DeleteFunc(events, func(ev event.Event) bool { return ev.Kind() != event.KindPruned }))
 	}
 

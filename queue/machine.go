@@ -75,7 +75,7 @@ func (s *shard) publish(term uint64, groups []event.Group, results []state.Resul
 			if state.IsImportHold(ev) {
 				s.imports.seen.Store(true)
 			}
-			s.q.notes.Fold(s.id, g.At, ev)
+			s.q.notes.Apply(s.id, g.At, ev)
 			if r, ok := historyRecord(g, term, ev); ok {
 				records = append(records, r)
 			}
@@ -124,7 +124,7 @@ func (s *shard) Unlead() { s.q.shards.stopLeading(s.id) }
 // panics. It holds the messages that the entry names and rejects its groups. It accepts arbitrary bytes
 // (PROTOCOL 22).
 func (s *shard) Skipped(view cluster.View, batch cluster.Batch, e cluster.Entry) []cluster.Result {
-	s.recent.Forget()
+	s.recent.Clear()
 	held, results := skip.Entry(view, batch, s.id, e.Index, e.Term, e.Data)
 	for _, g := range held {
 		s.q.o.Log.Error("a log entry was skipped, so a message that it refers to has been put on hold", "id", g.ID, "shard", s.id, "entry", e.Index)
@@ -141,8 +141,8 @@ func (s *shard) Skipped(view cluster.View, batch cluster.Batch, e cluster.Entry)
 func (s *shard) Restored() {
 	s.timeline.Store(nil)
 	s.imports.scanned.Store(false)
-	s.recent.Forget()
-	s.q.notes.Forget(s.id)
+	s.recent.Clear()
+	s.q.notes.Invalidate(s.id)
 	s.feed.Skip()
 	if x := s.q.shards.index; x != nil {
 		x.Missed(s.id)
@@ -160,6 +160,6 @@ func (s *shard) Checksum() uint64 { return s.q.notes.Checksum(s.id) }
 // feed.
 func (s *shard) Close() {
 	s.q.shards.drop(s)
-	s.q.notes.Forget(s.id)
+	s.q.notes.Invalidate(s.id)
 	s.feed.Close()
 }

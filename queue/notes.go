@@ -20,7 +20,7 @@ var (
 )
 
 // newNotes creates the shared key-value store.
-func (q *Queue) newNotes() *notes.Board {
+func (q *Queue) newNotes() *notes.Store {
 	return notes.New(notes.Options{
 		Members:  q.members,
 		Leaders:  q.members,
@@ -65,11 +65,11 @@ func (q *Queue) NoteUsage() []notes.Usage { return q.notes.Usage() }
 // NoteBudgetsApply reports whether the cluster's format version has budgets for shared entries.
 func (q *Queue) NoteBudgetsApply() bool { return q.o.Level() >= event.ApplicationsVersion }
 
-// NoteRoom returns the maximum number of shared entries that the cluster can store until NoteBudgetsApply.
-func (q *Queue) NoteRoom() int { return len(q.members.Shards()) * state.MaxNotes }
+// NoteCapacity returns the maximum number of shared entries that the cluster can store until NoteBudgetsApply.
+func (q *Queue) NoteCapacity() int { return len(q.members.Shards()) * state.MaxNotes }
 
-// Noted returns the shared entry with the key from this node's cache.
-func (q *Queue) Noted(key string) (Note, bool) { return q.notes.Get(key) }
+// LookupNote returns the shared entry with the key from this node's cache.
+func (q *Queue) LookupNote(key string) (Note, bool) { return q.notes.Get(key) }
 
 // NotesChanged returns a channel that is closed at the next change to the shared entries. Expiry does not
 // count as a change.
@@ -77,4 +77,4 @@ func (q *Queue) NotesChanged() <-chan struct{} { return q.notes.Changed() }
 
 // NotesKnown reports whether this node has loaded, from the leaders of all shards, the shared entries that
 // were committed when it started.
-func (q *Queue) NotesKnown() bool { return q.notes.Known() }
+func (q *Queue) NotesKnown() bool { return q.notes.Loaded() }

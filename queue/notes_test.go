@@ -43,8 +43,8 @@ func TestSharedEntriesSurviveFailover(t *testing.T) {
 		for shard := range uint16(3) {
 			w.awaitLeader(shard+1, first.name)
 		}
-		if n, ok := m.queue.Noted("c"); !ok || n.Value != "vc" || n.By != "op" || n.Why != "test" {
-			t.Errorf("Noted(\"c\") = %+v, %v, want value vc by op with reason test", n, ok)
+		if n, ok := m.queue.LookupNote("c"); !ok || n.Value != "vc" || n.By != "op" || n.Why != "test" {
+			t.Errorf("LookupNote(\"c\") = %+v, %v, want value vc by op with reason test", n, ok)
 		}
 		changed := m.queue.NotesChanged()
 		other := w.nodes[w.running()[1]]
@@ -137,7 +137,7 @@ func TestSharedEntriesReachNodesWithoutReplica(t *testing.T) {
 		}
 		for _, name := range w.names {
 			w.within(3*time.Second, name+" knows", func() bool {
-				n, ok := w.nodes[name].queue.Noted("b")
+				n, ok := w.nodes[name].queue.LookupNote("b")
 				return ok && n.Value == "\xff" && len(noteKeys(w.nodes[name])) == 3
 			})
 		}
@@ -164,7 +164,7 @@ func TestNodesWithoutReplicaFollowTheLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.within(1200*time.Millisecond, "the entry arrives", func() bool {
-			_, ok := m.queue.Noted("key")
+			_, ok := m.queue.LookupNote("key")
 			return ok && m.node.LeaderChecksum(1) != before
 		})
 	})

@@ -48,7 +48,7 @@ type orphan struct {
 func (s *shard) notify(term uint64, records []state.Record) {
 	t := &s.notifier
 	if t.led.Load() == term {
-		s.q.o.Tell(records, s.applier.Ended())
+		s.q.o.Tell(records, s.applier.Completed())
 		return
 	}
 	leader := s.q.members.Leader(s.id)
@@ -61,7 +61,7 @@ func (s *shard) notify(term uint64, records []state.Record) {
 		}
 		t.orphans = nil
 	case t.former != "" && s.q.clock.Now().Sub(records[0].At) < maxOrphanAge:
-		t.orphans = append(t.orphans, orphan{t.former, term, records, slices.Clone(s.applier.Ended())})
+		t.orphans = append(t.orphans, orphan{t.former, term, records, slices.Clone(s.applier.Completed())})
 	}
 }
 

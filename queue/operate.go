@@ -46,9 +46,9 @@ type AgeGroup = query.Group
 // AgeBounds returns the upper bounds of the age histogram's buckets.
 func AgeBounds() []time.Duration { return query.AgeBounds[:] }
 
-// CountChosen counts the selected messages of all shards. Unless by is "", it also counts their queued
+// CountSelected counts the selected messages of all shards. Unless by is "", it also counts their queued
 // recipients by age and by "domain", "host" (the last one tried), "sender" or "application".
-func (q *Queue) CountChosen(ctx context.Context, s Selection, by string) (Chosen, error) {
+func (q *Queue) CountSelected(ctx context.Context, s Selection, by string) (Chosen, error) {
 	return q.queries.CountChosen(ctx, s, by)
 }
 
@@ -139,7 +139,7 @@ const (
 	// quorum.
 	leaderTimeout = 5 * time.Second
 	// operationPageSize is how many messages ChangeAll handles at a time.
-	operationPageSize = batch.MostGroups
+	operationPageSize = batch.MaxGroups
 )
 
 // Operate performs an operation on a message and records the operator and the reason. An operation that

@@ -37,7 +37,7 @@ func TestOwnerTimeoutsRunConcurrently(t *testing.T) {
 		h.awaitLeader()
 	}
 	f := NewFingerprint("login ann", &mail.Envelope{From: address("a@a.example")}, "<1@a.example>")
-	order := f.Homes(h.members.Shards())
+	order := f.RankOwners(h.members.Shards())
 	h.faults.set(func() {
 		h.faults.accepting = map[uint16]error{order[0]: cluster.ErrNotLeader, order[1]: cluster.ErrNotLeader}
 	})

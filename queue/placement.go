@@ -29,7 +29,7 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 				continue
 			}
 			// Look up other leaders only if no locally led shard accepts the message.
-			if rank%3 == remoteLeaderRank && !q.members.node.Near(q.members.Leader(id)) {
+			if rank%3 == remoteLeaderRank && !q.members.node.InSameZone(q.members.Leader(id)) {
 				ranks[k]++
 				continue
 			}

@@ -55,7 +55,7 @@ func TestTreatmentsAfterUpgradeAndRestart(t *testing.T) {
 		t.Errorf("message from before the upgrade = %+v, want pending with no handling", m)
 	}
 	m, ok := o.Message(id)
-	if !ok || m.Held || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != state.Held || m.WhyHeld(1) != "held by rule ask" {
+	if !ok || m.Held || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != state.Held || m.HoldReason(1) != "held by rule ask" {
 		t.Errorf("message after restart = %+v, want folder=junk for recipient 0 and recipient 1 held by rule", m)
 	}
 }

@@ -59,8 +59,8 @@ func (ss *shards) proposeAll(ctx context.Context, shard uint16, groups []event.G
 	// Until the upgrade is finished, the leader may run an older version that rejects unknown fields.
 	level, downgraded := ss.q.o.Level(), slices.Clone(groups)
 	for i, g := range groups {
-		if office.Known(level, g) == nil { // otherwise the leader reports the error
-			downgraded[i] = event.AtLevel(level, g)
+		if office.CheckFormatVersion(level, g) == nil { // otherwise the leader reports the error
+			downgraded[i] = event.Downgrade(level, g)
 		}
 	}
 	reply, err := callPropose.Call(ctx, ss.node.Call, leader, event.Encode(event.Entry{Groups: downgraded}))

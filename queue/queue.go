@@ -140,7 +140,7 @@ type Queue struct {
 	queries       *query.Asker
 
 	// These fields hold the cluster-wide services: the key-value store, the shared limits and deduplication.
-	notes   *notes.Board
+	notes   *notes.Store
 	permits *permits.Node
 	owners  ownerShards
 
@@ -319,10 +319,10 @@ func (q *Queue) Await(ctx context.Context) error {
 
 // Strain returns the current commit latency: how long this node's clients wait after sending a message. It is
 // 0 if no mail is arriving.
-func (q *Queue) Strain() time.Duration { return q.intake.Strain() }
+func (q *Queue) Strain() time.Duration { return q.intake.CommitLatency() }
 
 // Time returns the current time, corrected for jumps of this node's clock. It is comparable with Leader.Now.
-func (q *Queue) Time() time.Time { return q.clock.Right() }
+func (q *Queue) Time() time.Time { return q.clock.Corrected() }
 
 // ClockTrusted reports whether this node's clock is reliable enough to expire mail. If it is not, Resolve does
 // not record Expired and Warned events.

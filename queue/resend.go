@@ -30,9 +30,9 @@ func (q *Queue) contentRetention(shard uint16) time.Duration {
 	return q.expiry().Content
 }
 
-// KeptUntil returns when the retained content of a completed message expires, given its history. It returns
+// RetainedUntil returns when the retained content of a completed message expires, given its history. It returns
 // the zero time if the content is not retained.
-func (q *Queue) KeptUntil(history []state.Record) time.Time {
+func (q *Queue) RetainedUntil(history []state.Record) time.Time {
 	var ended time.Time
 	for i, r := range history {
 		switch e := r.Event.(type) {
@@ -82,7 +82,7 @@ func (q *Queue) loadResendable(ctx context.Context, id mail.MessageID) (*resend.
 	if open != nil {
 		return nil, fmt.Errorf("%w: %s is still in the queue; retry it, edit its recipients, or resend only the failed ones", ErrNotResent, id)
 	}
-	if q.KeptUntil(history).IsZero() {
+	if q.RetainedUntil(history).IsZero() {
 		undelivered, err := q.Undelivered(ctx, id)
 		if err != nil {
 			return nil, err

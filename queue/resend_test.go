@@ -39,10 +39,10 @@ func (h *testQueue) submitAndBounce(s Submission) mail.MessageID {
 // PROTOCOL 55.
 func TestRetainedContentExpires(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	for name, level := range map[string]int{"in time": event.Newest, "at once before the upgrade is finished": event.KeptContent - 1} {
+	for name, level := range map[string]int{"in time": event.Newest, "at once before the upgrade is finished": event.RetainedContentVersion - 1} {
 		t.Run(name, func(t *testing.T) {
 			keep := time.Second
-			if level < event.KeptContent {
+			if level < event.RetainedContentVersion {
 				keep = time.Hour
 			}
 			h := open(t, 1, Options{KeepContent: keep, UploadTimeout: 400 * time.Millisecond, Level: func() int { return level }})

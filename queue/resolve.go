@@ -180,7 +180,7 @@ func (q *Queue) endAttempts(g event.Group) {
 func (q *Queue) markAttemptsLost(g event.Group) {
 	for _, ev := range g.Events {
 		if number, _ := attemptOfEvent(ev); number > 0 {
-			q.attempts.Lose(attempt.Key{ID: g.ID, Number: number})
+			q.attempts.MarkLost(attempt.Key{ID: g.ID, Number: number})
 		}
 	}
 }

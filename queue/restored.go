@@ -108,5 +108,5 @@ func (q *Queue) serveResume(ctx context.Context, r resumeRequest) (resumeRespons
 
 // checkFormatVersion returns ErrTooNew if the cluster's format version does not allow the group's events.
 func (q *Queue) checkFormatVersion(g event.Group) error {
-	return office.Known(q.o.Level(), g)
+	return office.CheckFormatVersion(q.o.Level(), g)
 }

@@ -121,8 +121,8 @@ func TestSharedEntriesRequireFinalizedUpgrade(t *testing.T) {
 	if err := h.Note(t.Context(), "key", "value", time.Time{}); !errors.Is(err, ErrTooNew) {
 		t.Errorf("Note() = %v, want ErrTooNew", err)
 	}
-	if n, ok := h.Noted("key"); !ok || n.Value != "value" {
-		t.Errorf("Noted() = %+v, %v, want the local value", n, ok)
+	if n, ok := h.LookupNote("key"); !ok || n.Value != "value" {
+		t.Errorf("LookupNote() = %+v, %v, want the local value", n, ok)
 	}
 	for _, key := range []string{"", strings.Repeat("k", event.MaxNoteKey+1)} {
 		if err := h.Note(t.Context(), key, "", time.Time{}); !errors.Is(err, ErrNoteTooLong) {

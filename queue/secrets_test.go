@@ -30,11 +30,11 @@ func TestRotationDoesNotUndoAChangeToASecret(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second) // virtual time
-			before, _ := h.Noted(name)
+			before, _ := h.LookupNote(name)
 			active := keys.use(encryption.Generate())
 			h.notes.Rewrite(t.Context(), 1, read, sealNote(keys.Ring().Newest(), name, read.Value))
 			time.Sleep(3 * reencryptInterval)
-			after, exists := h.Noted(name)
+			after, exists := h.LookupNote(name)
 			if got, err := h.RevealNote(after); err != nil || got != want || (exists && keyOfNote(after) != active) {
 				t.Errorf("the secret is %q under key %s (%v), want %q under %s", got, keyOfNote(after), err, want, active)
 			}

@@ -87,7 +87,7 @@ func (ss *shards) host(id uint16) *shard {
 	}
 	ss.mu.Unlock()
 	if begins {
-		ss.q.notes.Forget(id)
+		ss.q.notes.Invalidate(id)
 		if ss.index != nil {
 			ss.index.Follow(id, &s.feed)
 		}

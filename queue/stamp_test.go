@@ -73,7 +73,7 @@ func TestClockJumpDoesNotExpireOrPrune(t *testing.T) {
 		t.Errorf("recipient = %+v, want pending and not warned", r)
 	}
 	// By this clock the upload and the history have expired. The sweep runs every second.
-	if n := len(o.Outdated(h.o.Now())); n < 2 {
+	if n := len(o.ExpiryEvents(h.o.Now())); n < 2 {
 		t.Fatalf("%d things are outdated, want an upload and a day", n)
 	}
 	at := readings.Load()

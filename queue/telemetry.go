@@ -92,7 +92,7 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 			_ = q.shards.View(o.Shard(), func(r state.Reader) {
 				c := state.Count(r)
 				n.Messages += c.Messages
-				held, _ := state.HeldBack(r)
+				held, _ := state.CountHeld(r)
 				n.Held += held
 				n.InFlight += c.InFlight
 				n.Content += c.Content
@@ -100,7 +100,7 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 				if rows := state.Due(r, state.DueRow{}, now, 1); len(rows) > 0 {
 					waited = max(waited, now.Sub(rows[0].Due))
 				}
-				state.Open(r, "", func(id mail.MessageID) bool { // IDs sort by time
+				state.EachQueued(r, "", func(id mail.MessageID) bool { // IDs sort by time
 					if m, ok := state.Load(r, id); ok {
 						age = max(age, now.Sub(m.At))
 					}

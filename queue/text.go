@@ -56,7 +56,7 @@ func (q *Queue) readPart(ctx context.Context, a *event.Accepted, n uint32) (part
 		part, err = q.crypter.Decrypt(key, a.ID, n, stored)
 		return err == nil && len(part) > 0 && (a.Parts > 0 || q.digests.Match(part, a.Digest))
 	}
-	req := office.AskContent(a.ID, n)
+	req := office.EncodeContentRequest(a.ID, n)
 	if b, err := office.ServeContent(q.shards.View, req); err == nil && valid(b) {
 		return part, nil
 	}

@@ -152,7 +152,7 @@ func TestTakeoverIsInTheTrace(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, _ := o.Message(id)
-		if _, inherited := o.TakeoverTime(m); inherited {
+		if _, inherited := o.FailoverTime(m); inherited {
 			t.Error("the accepting leader reports a takeover")
 		}
 		w.kill(leader.name)
@@ -162,7 +162,7 @@ func TestTakeoverIsInTheTrace(t *testing.T) {
 			t.Errorf("parent %+v, status %v, attributes %v; want an in-doubt error under %+v", s.Parent(), s.Status(), s.Attributes(), accepting)
 		}
 		successor, _ := w.awaitLeader(1, leader.name)
-		if _, inherited := successor.TakeoverTime(m); !inherited {
+		if _, inherited := successor.FailoverTime(m); !inherited {
 			t.Error("the new leader reports no takeover")
 		}
 	})

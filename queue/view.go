@@ -46,8 +46,8 @@ func (q *Queue) Hosted() []uint16 {
 // View calls f with a snapshot of the local replica of a shard. It fails if this node has no replica.
 func (q *Queue) View(shard uint16, f func(state.Reader)) error { return q.shards.View(shard, f) }
 
-// Past returns a message's history from the local replica, or nil if there is none.
-func (q *Queue) Past(id mail.MessageID) []state.Record {
+// LocalHistory returns a message's history from the local replica, or nil if there is none.
+func (q *Queue) LocalHistory(id mail.MessageID) []state.Record {
 	var history []state.Record
 	_ = q.shards.View(id.Shard(), func(r state.Reader) { history, _ = state.History(r, id) })
 	return history
@@ -78,7 +78,7 @@ func (ss *shards) cachedView(shard uint16) office.View {
 // lazyView opens a snapshot of the store only when a read misses the row cache. It is not safe for concurrent
 // use.
 type lazyView struct {
-	*recent.Rows // state.Recaller
+	*recent.Rows // state.RowCache
 	node         *cluster.Node
 	shard        uint16
 	timeline     state.Timeline
@@ -89,7 +89,7 @@ type lazyView struct {
 }
 
 // Recall returns rows from the cache, or a single row from the store without opening a snapshot. It implements
-// state.Recaller.
+// state.RowCache.
 func (v *lazyView) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
 	rows, ok = v.Rows.Recall(keys...)
 	if ok || len(keys) > 1 || v.err != nil {

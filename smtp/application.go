@@ -92,7 +92,7 @@ func (s *session) dropSuppressed(t *transaction) error {
 	for _, to := range suppressed {
 		s.logDiscardedRecipient(to, suppressionRule)
 	}
-	l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.Changed(suppressed, nil)
+	l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRecipientChanges(suppressed, nil)
 	t.envelope.Recipients, t.actions.List = l.Recipients, l.Treatments
 	return nil
 }

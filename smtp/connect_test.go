@@ -94,7 +94,7 @@ func TestRulesRedirectRecipients(t *testing.T) {
 	for i, r := range a.Envelope.Recipients {
 		got = append(got, r.Address.Local)
 		for _, x := range a.Treatments {
-			if x.Of(uint32(i)) {
+			if x.AppliesTo(uint32(i)) {
 				got = append(got, x.Handling.Add...)
 			}
 		}

@@ -52,7 +52,7 @@ func (s *session) inspectContent(t *transaction, a *arrival) ([]mail.HeaderEdit,
 // cancelOnDisconnect cancels all work on the message soon after the client disconnects, until end is called.
 func (s *session) cancelOnDisconnect(t *transaction) (end func()) {
 	ctx := t.trace.ctx
-	watchCtx, stop := s.conn.Attend(ctx)
+	watchCtx, stop := s.conn.WatchDisconnect(ctx)
 	t.trace.ctx = watchCtx
 	before := t.lookups.SetContext(watchCtx)
 	return func() {
@@ -108,7 +108,7 @@ func (s *session) runContentStage(t *transaction, m *Mail) error {
 	}
 	h, err := m.Header()
 	if err == nil {
-		h, err = fields.Written(h, d.Header, t.envelope.UTF8)
+		h, err = fields.NormalizeAdded(h, d.Header, t.envelope.UTF8)
 	}
 	if err == nil {
 		err = s.rewriteHeader(m, h)

@@ -67,10 +67,10 @@ func TestContentRulesRunPerRecipient(t *testing.T) {
 	for _, x := range a.Treatments {
 		byRule[x.Rule+x.Handling.Vars.Get("folder")] = x
 	}
-	if x, ok := byRule["junkjunk of free"]; !ok || !x.Of(1) || x.Of(0) {
+	if x, ok := byRule["junkjunk of free"]; !ok || !x.AppliesTo(1) || x.AppliesTo(0) {
 		t.Errorf("treatments = %+v, want the junk marking for recipient 1 only", a.Treatments)
 	}
-	if x := byRule["look"]; !x.Hold || !x.Of(0) || x.Of(1) {
+	if x := byRule["look"]; !x.Hold || !x.AppliesTo(0) || x.AppliesTo(1) {
 		t.Errorf("treatments = %+v, want a hold for recipient 0 only", a.Treatments)
 	}
 	if !strings.Contains(h.log.String(), "msg=discarded client=127.0.0.1 helo=x from=a@example.net to=drop@example.org rule=drop") {
@@ -107,7 +107,7 @@ func TestContentRulesSeeEarlierVariables(t *testing.T) {
 	for i, r := range a.Envelope.Recipients {
 		text := r.Address.Local + " " + r.Original
 		for _, x := range a.Treatments {
-			if x.Of(uint32(i)) {
+			if x.AppliesTo(uint32(i)) {
 				text += " " + x.Handling.Vars.Get("team")
 			}
 		}

@@ -121,7 +121,7 @@ func readHead(r io.Reader, buf []byte, h *watch.Header) ([]byte, error) {
 	n := 0
 	for !h.Over && len(buf)-n >= 2 {
 		m, err := r.Read(buf[n:])
-		h.Pass(buf[n : n+m])
+		h.Scan(buf[n : n+m])
 		n += m
 		if err == io.EOF {
 			break
@@ -154,7 +154,7 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuf
 		s.server.throttle(t.trace.ctx)
 		n, err := r.Read(*buf.bytes)
 		p = (*buf.bytes)[:n]
-		h.Pass(p)
+		h.Scan(p)
 		switch {
 		case err == nil && h.Received > s.server.limits.Load().Received:
 			err = looping.reply()

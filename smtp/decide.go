@@ -117,10 +117,10 @@ func (s *session) logNotes(ctx context.Context, name string, notes []rules.Note)
 	}
 }
 
-// delay waits before the reply. The total delay of a transaction is capped at rules.MostDelay, so that the
+// delay waits before the reply. The total delay of a transaction is capped at rules.MaxDelay, so that the
 // client does not time out.
 func (s *session) delay(ctx context.Context, limit time.Duration) {
-	if limit = min(limit, rules.MostDelay-s.tx.delayed); limit <= 0 {
+	if limit = min(limit, rules.MaxDelay-s.tx.delayed); limit <= 0 {
 		return
 	}
 	s.tx.delayed += limit

@@ -45,7 +45,7 @@ func (t *transaction) addRecipient(to mail.Recipient, v *connState, d *Decision)
 // applyRedirects applies the redirects and copies that rules requested to the envelope.
 func (t *transaction) applyRedirects() {
 	if t.redirected {
-		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.Led(t.effects)
+		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRedirects(t.effects)
 		t.envelope.Recipients, t.actions.List, t.redirected = l.Recipients, l.Treatments, false
 	}
 }

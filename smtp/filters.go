@@ -64,7 +64,7 @@ func (s *session) connectionInfo() policy.Connection {
 		c.Mechanism = s.conn.Mechanism()
 	}
 	if s.tx != nil {
-		c.Author = s.conn.Wishes().Author
+		c.Author = s.conn.ExtraMailOptions().Author
 	}
 	if state := s.conn.TLS(); state != nil && len(state.PeerCertificates) > 0 {
 		own := state.PeerCertificates[0]
@@ -148,7 +148,7 @@ func (s *session) applyFilterChanges(t *transaction, a *arrival, m *Mail, f *fil
 		m.Facts.Sender = *f.Sender
 	}
 	if len(f.RemoveRcpt)+len(f.AddRcpt) > 0 {
-		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.Changed(f.RemoveRcpt, s.addedRecipients(f))
+		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRecipientChanges(f.RemoveRcpt, s.addedRecipients(f))
 		t.envelope.Recipients, t.actions.List = l.Recipients, l.Treatments
 	}
 	if len(f.Edits) > 0 {

@@ -43,7 +43,7 @@ func (s *session) runConnectStage() (time.Duration, *rejection) {
 		return 0, nil
 	}
 	// The delay is applied before the greeting, so runStage must not wait.
-	s.tx = &transaction{policy: p, delayed: rules.MostDelay, lookups: s.newInquiry(p)}
+	s.tx = &transaction{policy: p, delayed: rules.MaxDelay, lookups: s.newInquiry(p)}
 	d, refused := s.runStage(stageConnect, p.Connect, &Mail{Facts: s.facts(mail.Address{}), Envelope: &s.tx.envelope, conn: v})
 	if v.inputs = s.tx.lookups.AddResults("", maxLookups); s.nameResolved {
 		v.inputs = v.inputs.With(inName, s.client.Name)

@@ -189,7 +189,7 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 	}
 	bareLF := p.isInNetwork(addr, p.Own.BareLF) && !p.isInNetwork(addr, p.Own.Strict)
 	if bareLF {
-		c.Mend()
+		c.AllowBareLF()
 	}
 	if bareLF || p.submissionRules(addr) != nil {
 		c.Tolerate()

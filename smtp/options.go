@@ -102,7 +102,7 @@ type Policy struct {
 	// Content, if not nil, runs for each fully received message before it is acknowledged.
 	Content Stage
 	// Looks configures the inspection of messages outside the stages.
-	Looks Looks
+	Looks Inspection
 	// Explain, if not nil, receives the result of each rule before the client gets its reply.
 	Explain func(stage string, s rules.Step)
 	// StageTime is the timeout of each stage. The default is one minute.
@@ -128,8 +128,8 @@ type Policy struct {
 	Subjects *policy.Condition
 }
 
-// Looks configures filters, sender authentication and other inspection outside the policy stages.
-type Looks struct {
+// Inspection configures filters, sender authentication and other inspection outside the policy stages.
+type Inspection struct {
 	// Filters receive messages as they arrive, before Policy.Content runs.
 	Filters filter.Chain
 	// Vouch, if not nil, performs sender authentication when a rule reads a result.

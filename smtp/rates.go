@@ -17,18 +17,18 @@ func (s *session) countMessage() error {
 	if t.policy.Rates == nil {
 		return nil
 	}
-	d, size, notes, err := t.policy.Rates.Message(ctx, t.declaredSize, s.facts(mail.Address{}))
+	d, size, notes, err := t.policy.Rates.CountMessage(ctx, t.declaredSize, s.facts(mail.Address{}))
 	t.counted = size
 	return s.applyRateDecision(ctx, d, notes, err)
 }
 
 // countActualSize counts a received message against the byte rate limits if it is larger than announced.
 func (s *session) countActualSize(t *transaction) error {
-	if t.size <= t.declaredSize || !t.policy.Rates.Counts(rates.Bytes) {
+	if t.size <= t.declaredSize || !t.policy.Rates.HasLimit(rates.Bytes) {
 		return nil
 	}
 	ctx := s.tracedContext()
-	t.policy.Rates.Settle(ctx, t.counted, 0)
+	t.policy.Rates.Correct(ctx, t.counted, 0)
 	d, size, notes, err := t.policy.Rates.Count(ctx, rates.Bytes, t.size, s.facts(mail.Address{}))
 	t.counted = size
 	if err = s.applyRateDecision(ctx, d, notes, err); err == nil && d.Do == policy.Discard {
@@ -74,6 +74,6 @@ func (s *session) countLimitedLogin(ctx context.Context, d *policy.Decision) {
 // not accepted.
 func (s *session) correctCountedSize(t *transaction) {
 	if len(t.counted) > 0 {
-		t.policy.Rates.Taken(context.WithoutCancel(s.conn.Context()), t.counted, t.accepted, t.size)
+		t.policy.Rates.CorrectSize(context.WithoutCancel(s.conn.Context()), t.counted, t.accepted, t.size)
 	}
 }

@@ -91,7 +91,7 @@ func (r *Recorded) storedInputs(names ...string) (stored policy.Inputs) {
 type Replayed struct {
 	// Named lists the recipients as the client gave them. It has one entry without an address if the
 	// transaction ended before RCPT.
-	Named []Named
+	Named []ReplayedRecipient
 	// Letter holds the final recipients and their policy actions. Origin maps them to Named.
 	rules.Letter
 	Sender   mail.Address
@@ -108,8 +108,8 @@ type Replayed struct {
 	Unseen bool
 }
 
-// Named is the outcome of a replay for one recipient.
-type Named struct {
+// ReplayedRecipient is the outcome of a replay for one recipient.
+type ReplayedRecipient struct {
 	Address string
 	// Decision is accept, discard, reject or defer, or zero if the record is insufficient.
 	policy.Decision
@@ -133,7 +133,7 @@ const originType = "named"
 type Replayer struct {
 	server *Server
 	ports  map[string]*port
-	looks  Looks
+	looks  Inspection
 	// Past holds the recorded inputs of the current mail.
 	Past policy.Past
 	mail *Recorded
@@ -152,7 +152,7 @@ func NewReplayer(o Options) (*Replayer, error) {
 	r := &Replayer{mail: new(Recorded), ports: map[string]*port{}, looks: o.Policy.Looks, mailDecisions: [2]map[string]policy.Decision{{}, {}}}
 	listeners := o.Listeners
 	o.Listeners, o.Store, o.Log, o.Now, o.Reverse = nil, replayStore{}, slog.New(slog.DiscardHandler), r.now, r.recordedClientName
-	o.Policy.Looks, o.Policy.ClientNames, o.Policy.Sources.Past = Looks{}, false, &r.Past
+	o.Policy.Looks, o.Policy.ClientNames, o.Policy.Sources.Past = Inspection{}, false, &r.Past
 	var err error
 	if r.server, err = New(o); err != nil {
 		return nil, err
@@ -200,15 +200,15 @@ func (r *Replayer) intInput(name string) int64 {
 	return n
 }
 
-// Play replays m up to the stage that it originally reached. The facts in the result are valid until the next
+// Replay replays m up to the stage that it originally reached. The facts in the result are valid until the next
 // call.
-func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed {
+func (r *Replayer) Replay(ctx context.Context, m *Recorded) *Replayed {
 	r.mail, r.Past = m, policy.Past{Inputs: m.Inputs}
 	p := r.ports[m.Client.Listener]
 	if p == nil {
-		return m.Ended(Named{Unknown: "the listener " + m.Client.Listener + ", which is not configured on this node"})
+		return m.WithOutcome(ReplayedRecipient{Unknown: "the listener " + m.Client.Listener + ", which is not configured on this node"})
 	}
-	out := m.Ended(Named{})
+	out := m.WithOutcome(ReplayedRecipient{})
 	s := r.newReplaySession(ctx, p)
 	defer s.state.close()
 	end := r.playConnectAndMail(s)
@@ -238,10 +238,10 @@ func (r *Recorded) givenRecipients() []string {
 	return r.To
 }
 
-// Ended returns the result of a replay of r in which every recipient has the given outcome.
-func (r *Recorded) Ended(outcome Named) *Replayed {
+// WithOutcome returns the result of a replay of r in which every recipient has the given outcome.
+func (r *Recorded) WithOutcome(outcome ReplayedRecipient) *Replayed {
 	to := r.givenRecipients()
-	out := &Replayed{Named: make([]Named, max(len(to), 1))}
+	out := &Replayed{Named: make([]ReplayedRecipient, max(len(to), 1))}
 	for i := range to {
 		out.Named[i].Address = to[i]
 	}
@@ -249,13 +249,13 @@ func (r *Recorded) Ended(outcome Named) *Replayed {
 	return out
 }
 
-// Report is Play for a report that we generated, such as a DSN. It is accepted unchanged.
+// Report is Replay for a report that we generated, such as a DSN. It is accepted unchanged.
 func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
 	r.mail, r.Past = m, policy.Past{}
 	out := &Replayed{Sender: a.Envelope.From, Facts: &policy.Facts{Sender: a.Envelope.From, Size: a.Size, Report: true, Application: a.Owner()}}
 	r.addHeaderFacts(out.Facts)
 	for i, to := range a.Envelope.Recipients {
-		out.Named = append(out.Named, Named{Address: m.To[i], Decision: acceptedOutcome().Decision})
+		out.Named = append(out.Named, ReplayedRecipient{Address: m.To[i], Decision: acceptedOutcome().Decision})
 		out.Recipients = append(out.Recipients, mail.Recipient{Address: to.Address, Original: originType + ";" + strconv.Itoa(i)})
 	}
 	return out
@@ -263,7 +263,7 @@ func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
 
 // applyFinalOutcome applies the outcome of the transaction to all recipients that were not rejected
 // individually.
-func (r *Replayed) applyFinalOutcome(end Named) {
+func (r *Replayed) applyFinalOutcome(end ReplayedRecipient) {
 	for i := range r.Named {
 		if n := &r.Named[i]; n.Do == "" || end.Do != policy.Accept && (n.Do == policy.Accept || n.Do == policy.Discard && end.Do != policy.Discard) {
 			n.Decision, n.Unknown = end.Decision, end.Unknown
@@ -276,13 +276,13 @@ func (r *Replayer) newReplaySession(ctx context.Context, p *port) *session {
 	m := r.mail
 	v := &connState{replayed: true}
 	v.addr, _ = netip.ParseAddr(m.Client.IP) // local programs have no address
-	s := &session{server: r.server, port: p, conn: wire.Recorded(withConnState(ctx, v), m.Client.Login), state: v}
+	s := &session{server: r.server, port: p, conn: wire.NewReplayConn(withConnState(ctx, v), m.Client.Login), state: v}
 	s.client = event.Client{IP: m.Client.IP, Listener: m.Client.Listener}
 	return s
 }
 
 // playConnectAndMail replays the connect stage and MAIL, and returns the outcome.
-func (r *Replayer) playConnectAndMail(s *session) Named {
+func (r *Replayer) playConnectAndMail(s *session) ReplayedRecipient {
 	m, in := r.mail, r.Past.Inputs
 	tls := m.Client.TLS
 	if value, _ := in.Get(inTLS); value == "true" {
@@ -308,20 +308,22 @@ func (r *Replayer) playConnectAndMail(s *session) Named {
 }
 
 // acceptedOutcome returns the outcome for accepted mail.
-func acceptedOutcome() Named { return Named{Decision: policy.Decision{Do: policy.Accept}} }
+func acceptedOutcome() ReplayedRecipient {
+	return ReplayedRecipient{Decision: policy.Decision{Do: policy.Accept}}
+}
 
 // tooLargeOutcome returns the size limit reply of package wire, which a replay bypasses.
-func tooLargeOutcome() Named {
-	return Named{Decision: policy.Decision{Do: policy.Reject, Rule: "limits.message", Reply: mail.Reply{Code: 552, Enhanced: "5.3.4", Text: "Message exceeds the size limit"}}}
+func tooLargeOutcome() ReplayedRecipient {
+	return ReplayedRecipient{Decision: policy.Decision{Do: policy.Reject, Rule: "limits.message", Reply: mail.Reply{Code: 552, Enhanced: "5.3.4", Text: "Message exceeds the size limit"}}}
 }
 
 // tooManyOutcome returns the recipient limit reply of package wire, which a replay bypasses.
-func tooManyOutcome() Named {
-	return Named{Decision: policy.Decision{Do: policy.Defer, Rule: "limits.recipients", Reply: mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "Too many recipients"}}}
+func tooManyOutcome() ReplayedRecipient {
+	return ReplayedRecipient{Decision: policy.Decision{Do: policy.Defer, Rule: "limits.recipients", Reply: mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "Too many recipients"}}}
 }
 
 // playMail replays MAIL. Only the first record of a transaction counts against rate limits.
-func (r *Replayer) playMail(s *session, from string, opts *gosmtp.MailOptions) Named {
+func (r *Replayer) playMail(s *session, from string, opts *gosmtp.MailOptions) ReplayedRecipient {
 	number, several := r.Past.Inputs.Get(inNumber)
 	key := r.mail.Node + " " + s.port.Name + " " + number
 	before, again := r.mailDecisions[0][key]
@@ -329,14 +331,14 @@ func (r *Replayer) playMail(s *session, from string, opts *gosmtp.MailOptions) N
 		before, again = r.mailDecisions[1][key]
 	}
 	if again && before.Do != policy.Accept {
-		return Named{Decision: before}
+		return ReplayedRecipient{Decision: before}
 	}
 	err := s.beginTransaction(from, opts, nil)
 	if err == nil && !again {
 		err = s.countMessage()
 	}
 	if err == nil {
-		s.tx.delayed = rules.MostDelay // skip delays
+		s.tx.delayed = rules.MaxDelay // skip delays
 	}
 	end := r.outcome(s, err)
 	if several && !again && end.Do != "" {
@@ -349,7 +351,7 @@ func (r *Replayer) playMail(s *session, from string, opts *gosmtp.MailOptions) N
 }
 
 // playTransaction replays the recipients and the content, and returns the outcome of the transaction.
-func (r *Replayer) playTransaction(s *session, out *Replayed) Named {
+func (r *Replayer) playTransaction(s *session, out *Replayed) ReplayedRecipient {
 	t := s.tx
 	t.recorded.before = int(r.intInput(inAccepted))
 	t.recorded.rcptCommands = t.recorded.before + int(r.intInput(inRejected))
@@ -383,21 +385,21 @@ func (r *Replayer) playTransaction(s *session, out *Replayed) Named {
 }
 
 // outcome converts the result of a session method to a replay outcome.
-func (r *Replayer) outcome(s *session, err error) Named {
+func (r *Replayer) outcome(s *session, err error) ReplayedRecipient {
 	rule := s.state.rejectedBy
 	s.state.rejectedBy = ""
 	if err == nil {
 		return acceptedOutcome()
 	}
 	if err == errDiscarded {
-		return Named{Decision: policy.Decision{Do: policy.Discard, Rule: s.tx.lastRule()}}
+		return ReplayedRecipient{Decision: policy.Decision{Do: policy.Discard, Rule: s.tx.lastRule()}}
 	}
 	reply, ok := errors.AsType[*gosmtp.SMTPError](err)
 	if !ok {
 		reply = policyFailed.reply()
 	}
 	if reply == policyFailed.reply() && r.Past.Missed != "" {
-		return Named{Unknown: r.Past.Missed}
+		return ReplayedRecipient{Unknown: r.Past.Missed}
 	}
 	d := policy.Decision{Do: policy.Reject, Rule: rule, Reply: fromSMTPError(reply)}
 	if reply.Code < 500 {
@@ -406,7 +408,7 @@ func (r *Replayer) outcome(s *session, err error) Named {
 	if reply == policyFailed.reply() && s.state.failure != nil {
 		d.Reply.Text = s.state.failure.Error()
 	}
-	return Named{Decision: d}
+	return ReplayedRecipient{Decision: d}
 }
 
 // lastRule returns the rule most recently added to the transaction, or "".

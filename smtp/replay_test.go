@@ -34,7 +34,7 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 	var live smtp.Options
 	rejections := make(chan smtp.Refusal, 1)
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Looks = smtp.Looks{Filters: filter.Chain{{Name: "look", Filter: scanner}}, Kept: []string{policy.Authors, "x-absent", "x-team"}}
+		o.Policy.Looks = smtp.Inspection{Filters: filter.Chain{{Name: "look", Filter: scanner}}, Kept: []string{policy.Authors, "x-absent", "x-team"}}
 		o.Policy.Content = refusing(`dnsbl("bl.example", client.ip) == "" || size(parts) > 5 || message.size > 500`)
 		o.Policy.Sources.Listed = func(context.Context, string, string) (string, error) { queried++; return "listed\n", nil }
 		o.Refused = func(r smtp.Refusal) { rejections <- r }
@@ -71,7 +71,7 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n := replayer.Play(t.Context(), x.mail).Named[0]
+		n := replayer.Replay(t.Context(), x.mail).Named[0]
 		if got := string(n.Do) + n.Unknown; got != x.want || queried > 0 {
 			t.Errorf("%s: %+v, want %s; %d questions", x.expr, n, x.want, queried)
 		}

@@ -19,7 +19,7 @@ import (
 
 // playRecipientFilters finishes the replay of a rejected recipient. A filter's rejection is repeated if that
 // filter still applies.
-func (r *Replayer) playRecipientFilters(s *session) Named {
+func (r *Replayer) playRecipientFilters(s *session) ReplayedRecipient {
 	refused := r.mail.Refused
 	chain, err := r.matchingFilters(s)
 	if err != nil {
@@ -32,7 +32,7 @@ func (r *Replayer) playRecipientFilters(s *session) Named {
 	if d.Reply.Code >= 500 {
 		d.Do = policy.Reject
 	}
-	return Named{Decision: d}
+	return ReplayedRecipient{Decision: d}
 }
 
 // parseReply parses a reply that this server recorded.
@@ -43,7 +43,7 @@ func parseReply(text string) mail.Reply {
 }
 
 // playContent replays the steps of Data and prepareSubmission in the same order.
-func (r *Replayer) playContent(s *session, out *Replayed) Named {
+func (r *Replayer) playContent(s *session, out *Replayed) ReplayedRecipient {
 	t, limit := s.tx, s.port.wire.Load().MaxMessage
 	_, whole := r.Past.Inputs.Get(inSize)
 	t.size = r.intInput(inSize)
@@ -51,7 +51,7 @@ func (r *Replayer) playContent(s *session, out *Replayed) Named {
 	case t.size > limit, r.intInput(inExceeded) >= limit:
 		return tooLargeOutcome()
 	case !whole:
-		return Named{Unknown: "the content, which was not received completely"}
+		return ReplayedRecipient{Unknown: "the content, which was not received completely"}
 	}
 	noAuthor := false
 	m := &Mail{Facts: s.facts(mail.Address{}), Envelope: &t.envelope}
@@ -72,7 +72,7 @@ func (r *Replayer) playContent(s *session, out *Replayed) Named {
 		err = s.runContentStage(t, m)
 	}
 	if noAuthor {
-		return Named{Unknown: "from"}
+		return ReplayedRecipient{Unknown: "from"}
 	}
 	if err == nil {
 		out.markDiscarded(t)

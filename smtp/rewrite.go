@@ -18,7 +18,7 @@ func (s *session) rewriteSender(in rewrite.Place) error {
 func (s *session) rewriteRecipient(r *mail.Recipient, in rewrite.Place) error {
 	to, err := s.rewriteAddress(r.Address, in)
 	if err == nil {
-		*r = r.Instead(to)
+		*r = r.WithAddress(to)
 	}
 	return err
 }

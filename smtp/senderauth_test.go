@@ -23,7 +23,7 @@ _dmarc.bad.example. TXT "v=DMARC1; p=quarantine"
 func enableSenderAuth(t testing.TB, o *smtp.Options, field string) {
 	t.Helper()
 	o.Hostname = "mx.example.org"
-	o.Policy.Looks = smtp.Looks{
+	o.Policy.Looks = smtp.Inspection{
 		Vouch:   authresults.New(authresults.Options{Resolver: authtest.Resolver(t, domains), Hostname: o.Hostname}),
 		Results: condition(t, o.Policy.Env, field, "sender"),
 	}

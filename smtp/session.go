@@ -66,7 +66,7 @@ type transaction struct {
 	lookups *policy.QueryCache
 	// delayed is the total reply delay so far.
 	delayed time.Duration
-	actions rules.Treated
+	actions rules.RecipientActions
 	// effects holds the rule effects for each accepted recipient. redirected is set if any of them redirects
 	// or copies the mail.
 	effects    [][]rules.Said
@@ -174,19 +174,19 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 			UTF8:     utf8,
 			// RFC 8689, section 4.1: this must be stored with the message.
 			RequireTLS: opts.RequireTLS,
-			Priority:   s.conn.Wishes().Priority,
-			DeliverBy:  s.conn.Wishes().DeliverBy,
+			Priority:   s.conn.ExtraMailOptions().Priority,
+			DeliverBy:  s.conn.ExtraMailOptions().DeliverBy,
 		},
 		originalSender: sender,
 		declaredSize:   opts.Size,
-		release:        s.conn.Wishes().Release,
+		release:        s.conn.ExtraMailOptions().Release,
 		policy:         s.port.policy(),
 		startedAt:      s.server.o.Now(),
 		pending:        pending,
-		actions:        rules.Treated{List: s.state.treatments()},
+		actions:        rules.RecipientActions{List: s.state.treatments()},
 		application:    rules.FirstApplication(s.state.effects),
 	}
-	if s.conn.Wishes().QueueOnly {
+	if s.conn.ExtraMailOptions().QueueOnly {
 		s.tx.rules = []string{event.QueueOnly}
 	}
 	s.tx.senderAuth = newSenderAuth(s.tx.policy.Looks.Vouch, s.state.addr, s.client.Helo, sender)
@@ -290,7 +290,7 @@ func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 	}
 	if to != r.Address {
 		s.tx.returnPathID = cmp.Or(s.tx.returnPathID, s.tx.policy.Returns.Message(r.Address, s.server.o.Now()))
-		*r, facts.Rcpt = r.Instead(to), to
+		*r, facts.Rcpt = r.WithAddress(to), to
 	}
 	if !accepted {
 		if d, err = s.runRcptStage(facts); err == nil {

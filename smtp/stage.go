@@ -139,7 +139,7 @@ type ContentRules []rules.Rule
 
 // Decide implements Stage.
 func (r ContentRules) Decide(ctx context.Context, m *Mail) (Decision, error) {
-	j, err := rules.Judge(ctx, r, m.Facts, rules.Letter{Recipients: m.Envelope.Recipients, Treatments: m.actions}, m.explain)
+	j, err := rules.EvaluateContent(ctx, r, m.Facts, rules.Letter{Recipients: m.Envelope.Recipients, Treatments: m.actions}, m.explain)
 	return Decision{Decision: j.Decision, Delay: j.Delay, Notes: j.Notes, Judged: &j}, err
 }
 

@@ -25,7 +25,7 @@ type queueStore struct{ *queue.Queue }
 
 // Begin implements Store.
 func (s queueStore) Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error) {
-	u, err := s.BeginOnce(ctx, f, received)
+	u, err := s.BeginDeduplicated(ctx, f, received)
 	if err != nil {
 		return nil, err
 	}

@@ -14,12 +14,12 @@ type Role string
 
 // The viewer, operator and admin roles. The empty role permits nothing.
 const (
-	Look       Role = "look"
-	Operate    Role = "operate"
-	Administer Role = "administer"
+	RoleViewer   Role = "look"
+	RoleOperator Role = "operate"
+	RoleAdmin    Role = "administer"
 )
 
-var roles = []Role{Look, Operate, Administer}
+var roles = []Role{RoleViewer, RoleOperator, RoleAdmin}
 
 // Includes reports whether r permits everything that other permits.
 func (r Role) Includes(other Role) bool {
@@ -128,11 +128,11 @@ func (m Map) checkRole(a Access) error {
 	switch role, limited := a.Role.Unlimited(); {
 	case !slices.Contains(roles, role), limited != (len(a.Applications) > 0):
 		return fmt.Errorf("unknown role %q: use viewer, operator or admin", a.Role)
-	case limited && role == Administer:
+	case limited && role == RoleAdmin:
 		return errors.New("an admin cannot be limited to applications: use the viewer or operator role")
 	case limited && m.Level < LimitedLevel:
 		return fmt.Errorf("the cluster's upgrade is not finished: limiting access to applications needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", LimitedLevel)
-	case len(a.Allow) > 0 && a.Role != Operate.Limited():
+	case len(a.Allow) > 0 && a.Role != RoleOperator.Limited():
 		return errors.New("--allow applies only to an operator who is limited to applications: use it with --role operator and --app")
 	case len(a.Allow) > 0 && m.Level < allowLevel:
 		return fmt.Errorf("the cluster's upgrade is not finished: --allow needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", allowLevel)
@@ -206,11 +206,11 @@ func (m Map) RoleOf(c Certificate, hash []byte, now time.Time) Role {
 	case m.Admits(c) && m.Restricted(c.Name):
 		return ""
 	case m.Admits(c):
-		return Administer
+		return RoleAdmin
 	case c.Person:
 		return m.RoleByHash(hash, false, now).Role
 	case c.Name == FirstAdministrator && c.Issued >= m.Initial:
-		return Administer
+		return RoleAdmin
 	}
 	return ""
 }

@@ -134,23 +134,23 @@ func TestAdministratorsHaveRoles(t *testing.T) {
 	}
 	role := func(c control.Certificate, hash string) control.Role { return m.RoleOf(c, []byte(hash), now) }
 	first, anna := control.Certificate{Name: "admin", Issued: 5_000}, control.Certificate{Name: "anna", Person: true}
-	if role(first, "x") != control.Administer || role(control.Certificate{Name: "n1"}, "x") != control.Administer {
+	if role(first, "x") != control.RoleAdmin || role(control.Certificate{Name: "n1"}, "x") != control.RoleAdmin {
 		t.Error("RoleOf() is not admin for the first administrator or for a member")
 	}
 	if role(anna, "a") != "" || role(control.Certificate{Name: "mx.example"}, "x") != "" {
 		t.Error("RoleOf() returned a role that was never granted")
 	}
-	grant("anna", control.Operate, "a", false)
-	grant("anna", control.Look, "t", true)
-	if role(anna, "a") != control.Operate || role(anna, "t") != "" || m.RoleByHash([]byte("t"), true, now).Role != control.Look {
+	grant("anna", control.RoleOperator, "a", false)
+	grant("anna", control.RoleViewer, "t", true)
+	if role(anna, "a") != control.RoleOperator || role(anna, "t") != "" || m.RoleByHash([]byte("t"), true, now).Role != control.RoleViewer {
 		t.Error("RoleOf() or RoleByHash() does not match the granted roles")
 	}
 	if late := time.Unix(20_000, 0); m.RoleOf(anna, []byte("a"), late) != "" || m.RoleByHash([]byte("t"), true, late).Role != "" {
 		t.Error("RoleOf() or RoleByHash() returned a role after its expiry")
 	}
 	for _, bad := range []control.Access{
-		{Name: "n1", Role: control.Look, Hash: []byte("1"), Expires: 20_000}, {Name: "bob", Role: "root", Hash: []byte("1"), Expires: 20_000},
-		{Name: "bob", Role: control.Look, Expires: 20_000}, {Name: "bob", Role: control.Look, Hash: []byte("1"), Expires: 10_000},
+		{Name: "n1", Role: control.RoleViewer, Hash: []byte("1"), Expires: 20_000}, {Name: "bob", Role: "root", Hash: []byte("1"), Expires: 20_000},
+		{Name: "bob", Role: control.RoleViewer, Expires: 20_000}, {Name: "bob", Role: control.RoleViewer, Hash: []byte("1"), Expires: 10_000},
 	} {
 		if events, err := m.Grant(bad, now); err == nil {
 			t.Errorf("Grant(%+v) = %v, want an error", bad, events)
@@ -163,13 +163,13 @@ func TestAdministratorsHaveRoles(t *testing.T) {
 	}
 	events, err = m.Revoke("admin", "boss", now)
 	m = applyDecision(t, m, events, err)
-	if role(first, "x") != "" || role(control.Certificate{Name: "admin", Issued: 10_001}, "x") != control.Administer {
+	if role(first, "x") != "" || role(control.Certificate{Name: "admin", Issued: 10_001}, "x") != control.RoleAdmin {
 		t.Error("after Revoke(admin), want the old certificate rejected and a later one accepted")
 	}
 	if _, err := m.Revoke("anna", "boss", now); err == nil {
 		t.Error("Revoke() of a name without access succeeded, want an error")
 	}
-	for _, pair := range [][2]control.Role{{control.Look, control.Operate}, {control.Operate, control.Administer}, {"", control.Look}, {"x", control.Look}} {
+	for _, pair := range [][2]control.Role{{control.RoleViewer, control.RoleOperator}, {control.RoleOperator, control.RoleAdmin}, {"", control.RoleViewer}, {"x", control.RoleViewer}} {
 		if pair[0].Includes(pair[1]) || !pair[1].Includes(pair[1]) {
 			t.Errorf("Includes() is wrong for %q and %q: want only the second to include the second", pair[0], pair[1])
 		}

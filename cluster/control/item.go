@@ -10,8 +10,8 @@ import (
 	"quorumta/internal/system/encryption"
 )
 
-// MostItem is the maximum size of an item's content in bytes. The content must fit into one log entry.
-const MostItem = 512 << 10
+// MaxItemBytes is the maximum size of an item's content in bytes. The content must fit into one log entry.
+const MaxItemBytes = 512 << 10
 
 // encryptionAllowance is how many bytes encryption may add to the content.
 const encryptionAllowance = 64
@@ -85,8 +85,8 @@ func (m Map) Keep(x Item, content []byte, before uint64, retain int, now time.Ti
 		return nil, m.requireCertifiedLevel()
 	case x.Name == "" || retain < 1:
 		return nil, errors.New("internal error: cannot store a configuration, certificate or token: its name or retention count is missing")
-	case size > MostItem:
-		return nil, fmt.Errorf("%s is %d bytes long, but the cluster can store at most %d", x.Name, len(content), MostItem)
+	case size > MaxItemBytes:
+		return nil, fmt.Errorf("%s is %d bytes long, but the cluster can store at most %d", x.Name, len(content), MaxItemBytes)
 	case newest.Number != before && !newest.Unreadable() && bytes.Equal(newest.Hash, hash) && newest.By == x.By:
 		return nil, nil // a retry after a lost response
 	case newest.Number != before:

@@ -36,7 +36,7 @@ func TestItemsAreVersionedAndRetained(t *testing.T) {
 	if err := keep(m.Newest("configuration").Number, "c", "anna"); err != nil || len(m.Items) != 2 || m.Items[0].By != "bob" {
 		t.Errorf("third Keep() = %v with items %+v, want the newest two", err, m.Items)
 	}
-	if err := keep(m.Newest("configuration").Number, strings.Repeat("x", control.MostItem+1), "anna"); err == nil {
+	if err := keep(m.Newest("configuration").Number, strings.Repeat("x", control.MaxItemBytes+1), "anna"); err == nil {
 		t.Error("Keep() of oversized content succeeded, want an error")
 	}
 	if _, err := threeMemberMap(t, 6).Keep(control.Item{Name: "x"}, nil, 0, 1, now); err == nil || !strings.Contains(err.Error(), "upgrade finish") {

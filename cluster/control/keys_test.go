@@ -125,7 +125,7 @@ func TestEncryptionRestrictsWitnesses(t *testing.T) {
 		witness := control.Certificate{Name: "w"}
 		before := m.RoleOf(witness, nil, time.Time{})
 		m = m.WithKeys(keyIDs{1})
-		if after := m.RoleOf(witness, nil, time.Time{}); before != control.Administer || after != "" {
+		if after := m.RoleOf(witness, nil, time.Time{}); before != control.RoleAdmin || after != "" {
 			t.Errorf("the witness's role changes from %q to %q, want from admin to none", before, after)
 		}
 		settle()

@@ -9,12 +9,12 @@ import (
 // applications are ignored or lost.
 func TestLimitedAccessFailsClosed(t *testing.T) {
 	now, shop := time.Unix(1000, 0), []string{"shop"}
-	for _, limited := range []Role{Look.Limited(), Operate.Limited()} {
-		if limited.Includes(Look) {
+	for _, limited := range []Role{RoleViewer.Limited(), RoleOperator.Limited()} {
+		if limited.Includes(RoleViewer) {
 			t.Errorf("%s includes the viewer role", limited)
 		}
 	}
-	existing := Access{Name: "ann", Role: Operate, Hash: []byte("old"), Expires: 2000}
+	existing := Access{Name: "ann", Role: RoleOperator, Hash: []byte("old"), Expires: 2000}
 	for _, c := range []struct {
 		name    string
 		level   int
@@ -23,12 +23,12 @@ func TestLimitedAccessFailsClosed(t *testing.T) {
 		hash    string
 		granted bool
 	}{
-		{"limited", LimitedLevel, Operate.Limited(), shop, "new", true},
-		{"before the upgrade is finished", LimitedLevel - 1, Operate.Limited(), shop, "new", false},
-		{"applications lost", LimitedLevel, Operate.Limited(), nil, "new", false},
-		{"applications with an unlimited role", LimitedLevel, Operate, shop, "new", false},
-		{"limited admin", LimitedLevel, Administer.Limited(), shop, "new", false},
-		{"key that is already unlimited", LimitedLevel, Operate.Limited(), shop, "old", false},
+		{"limited", LimitedLevel, RoleOperator.Limited(), shop, "new", true},
+		{"before the upgrade is finished", LimitedLevel - 1, RoleOperator.Limited(), shop, "new", false},
+		{"applications lost", LimitedLevel, RoleOperator.Limited(), nil, "new", false},
+		{"applications with an unlimited role", LimitedLevel, RoleOperator, shop, "new", false},
+		{"limited admin", LimitedLevel, RoleAdmin.Limited(), shop, "new", false},
+		{"key that is already unlimited", LimitedLevel, RoleOperator.Limited(), shop, "old", false},
 	} {
 		m := Map{Level: c.level, Access: []Access{existing}}
 		events, err := m.Grant(Access{Name: "ann", Role: c.role, Applications: c.apps, Hash: []byte(c.hash), Expires: 2000}, now)
@@ -40,15 +40,15 @@ func TestLimitedAccessFailsClosed(t *testing.T) {
 
 func TestGrantOfPrivileges(t *testing.T) {
 	shop := []string{"shop"}
-	existing := Access{Name: "ann", Role: Operate.Limited(), Applications: shop, Hash: []byte("old"), Expires: 2000}
+	existing := Access{Name: "ann", Role: RoleOperator.Limited(), Applications: shop, Hash: []byte("old"), Expires: 2000}
 	for _, c := range []struct {
 		level   int
 		role    Role
 		hash    string
 		granted bool
 	}{
-		{allowLevel, Operate, "new", true}, {allowLevel - 1, Operate, "new", false},
-		{allowLevel, Look, "new", false}, {allowLevel, Operate, "old", false},
+		{allowLevel, RoleOperator, "new", true}, {allowLevel - 1, RoleOperator, "new", false},
+		{allowLevel, RoleViewer, "new", false}, {allowLevel, RoleOperator, "old", false},
 	} {
 		m := Map{Level: c.level, Access: []Access{existing}}
 		a := Access{Name: "ann", Role: c.role.Limited(), Applications: shop, Allow: []string{"new-recipients"}, Hash: []byte(c.hash), Expires: 2000}

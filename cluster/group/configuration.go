@@ -28,7 +28,7 @@ func splitVoters(servers []raft.Server) (voters, nonvoters []raft.ServerID) {
 // none.
 func (g *Group) committedConfig() fold.Configuration {
 	var c fold.Configuration
-	if newest := g.fsm.Newest(); newest != nil {
+	if newest := g.fsm.LatestConfiguration(); newest != nil {
 		c = *newest
 	}
 	if labels, err := g.o.Snapshots.List(); err == nil && len(labels) > 0 && labels[0].ConfigurationIndex > c.Index {

@@ -47,7 +47,7 @@ func (g *Group) electsEarly() bool { return g.o.Early != nil && g.o.Early() }
 
 // shareOfTimeout returns a percentage of this replica's heartbeat timeout.
 func (r *replica) shareOfTimeout(percent time.Duration) time.Duration {
-	return r.g.promise.Kept() * percent / 100
+	return r.g.promise.Timeout() * percent / 100
 }
 
 // watchLeader checks the leader whenever its connection breaks or it falls silent, and replaces it if it has
@@ -143,7 +143,7 @@ func (r *replica) asSuspecting(term uint64) successor {
 // the best candidate among them. It gives up when the suspicion ends, or after a heartbeat timeout, when Raft
 // holds its own election.
 func (r *replica) replaceLeader(ctx context.Context, s *suspicion) {
-	ctx, cancel := context.WithTimeout(ctx, r.g.promise.Kept())
+	ctx, cancel := context.WithTimeout(ctx, r.g.promise.Timeout())
 	defer cancel()
 	voters := r.voters()
 	others := slices.DeleteFunc(slices.Clone(voters), func(id raft.ServerID) bool { return id == r.g.o.Self || id == s.leader })
@@ -187,7 +187,7 @@ func (g *Group) Suspect() raft.ServerID {
 		return ""
 	}
 	s := r.suspicion.Load()
-	if s == nil || s.responded || time.Since(s.at) > 2*g.promise.Kept() || g.Leader() == s.leader {
+	if s == nil || s.responded || time.Since(s.at) > 2*g.promise.Timeout() || g.Leader() == s.leader {
 		return ""
 	}
 	return s.leader

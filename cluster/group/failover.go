@@ -84,12 +84,12 @@ func (r *replica) runFailover(ctx context.Context, leader raft.ServerID) bool {
 		if _, now := r.raft.LeaderWithID(); now != leader && now != "" {
 			return false
 		}
-		if time.Since(r.raft.LastContact()) < transport.LeaseOf(r.g.promise.Kept()) || (o.best && r.anyStillWaiting(ctx, leader, o.agreeing)) {
+		if time.Since(r.raft.LastContact()) < transport.LeaseOf(r.g.promise.Timeout()) || (o.best && r.anyStillWaiting(ctx, leader, o.agreeing)) {
 			continue
 		}
 		r.g.o.Log.Info("the leader is down; starting an election", "shard", r.g.o.Shard, "leader", leader, "best", o.best)
 		if o.best && r.g.isLastChoice() {
-			r.trans.Stand()
+			r.trans.SkipCampaignDelay()
 		}
 		r.g.metrics.countFailover()
 		r.failover.Store(&failover{leader: leader, term: term, since: time.Now(), shortened: true})
@@ -185,7 +185,7 @@ func (r *replica) assessLeader(ctx context.Context, leader raft.ServerID) Standi
 	if !r.refusesConnections(ctx, leader) {
 		return Standing{}
 	}
-	end := r.raft.LastContact().Add(transport.LeaseOf(r.g.promise.Kept()))
+	end := r.raft.LastContact().Add(transport.LeaseOf(r.g.promise.Timeout()))
 	if r.grace.After(end) {
 		end = r.grace
 	}
@@ -215,7 +215,7 @@ func (r *replica) finishFailover() {
 	}
 	_, leader := r.raft.LeaderWithID()
 	elected := leader != "" && (leader != f.leader || r.raft.CurrentTerm() > f.term)
-	if !elected && time.Since(f.since) < 10*r.g.promise.Kept() {
+	if !elected && time.Since(f.since) < 10*r.g.promise.Timeout() {
 		return
 	}
 	r.setTimeouts(unscaled)

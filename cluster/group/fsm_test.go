@@ -131,8 +131,8 @@ func TestPanicInApplyDiscardsItsBatch(t *testing.T) {
 		if index, _ := all[0].o.State.Applied(); index != 2 || !all[0].has("a") || all[0].has("b") {
 			t.Errorf("Applied() = %d, want 2 with only the first entry in the state", index)
 		}
-		if err := <-f.Broken(); !strings.Contains(err.Error(), "entry 4") {
-			t.Errorf("Broken() delivered %v, want an error naming entry 4", err)
+		if err := <-f.Failures(); !strings.Contains(err.Error(), "entry 4") {
+			t.Errorf("Failures() delivered %v, want an error naming entry 4", err)
 		}
 	})
 }

@@ -79,7 +79,7 @@ type Options struct {
 	Promises func(ctx context.Context, voter raft.ServerID, term uint64) (Promises, error)
 	Early    func() bool
 	// Heartbeat is Raft's heartbeat and election timeout, the minimum time that a follower waits for an
-	// unresponsive leader. A leader may request up to MostHeartbeat (PROTOCOL 50) once Patient reports that
+	// unresponsive leader. A leader may request up to MaxHeartbeatTimeout (PROTOCOL 50) once Patient reports that
 	// every member supports such requests.
 	Heartbeat, MostHeartbeat time.Duration
 	Patient                  func() bool
@@ -314,9 +314,9 @@ func (g *Group) DiskAge() time.Duration {
 	return max(time.Duration(g.o.Entries.Oldest()), time.Duration(g.o.State.Oldest()), applyAge)
 }
 
-// Owes reports whether entries that this replica appended as the leader are still unsynced. It may have lost
+// HasUnsyncedEntries reports whether entries that this replica appended as the leader are still unsynced. It may have lost
 // leadership since.
-func (g *Group) Owes() bool { return g.o.Entries.Synced() != math.MaxUint64 }
+func (g *Group) HasUnsyncedEntries() bool { return g.o.Entries.Synced() != math.MaxUint64 }
 
 // mustStepDown reports whether this replica's disk is so slow that it must stop acting as the leader and let
 // the others elect a new one (PROTOCOL 30).

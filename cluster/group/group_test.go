@@ -160,7 +160,7 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	must(err)
 	b.o = Options{
 		Shard: 1, Self: raft.ServerID(name + "/i"), Flush: b.store.FlushState, Failed: func() error { return nil },
-		Machine: b.machine, Peers: noPeers{}, Heartbeat: time.Second, MostHeartbeat: MostHeartbeat, Patient: func() bool { return true }, TrailingBytes: 1 << 20, SnapshotBytes: 1 << 30,
+		Machine: b.machine, Peers: noPeers{}, Heartbeat: time.Second, MostHeartbeat: MaxHeartbeatTimeout, Patient: func() bool { return true }, TrailingBytes: 1 << 20, SnapshotBytes: 1 << 30,
 		Connect: func(lost func(string)) *wire.Layer { return b.port.Open(1, lost) }, Framed: func() bool { return true },
 		Excused: func() bool { return false }, Passive: func() bool { return b.passive }, Log: log, Meter: meter,
 	}

@@ -95,7 +95,7 @@ func (r *replica) startBarrier(ctx context.Context) chan barrier {
 // activateLeadership makes this node the active leader and calls Lead, unless it has already lost leadership
 // of the term.
 func (r *replica) activateLeadership(ctx context.Context, term uint64) {
-	if !r.isRaftLeader(term) || r.lease.Over(term) {
+	if !r.isRaftLeader(term) || r.lease.Ended(term) {
 		return
 	}
 	// All configurations before the term's barrier are committed, and only the active leader proposes new
@@ -149,7 +149,7 @@ func (g *Group) Leader() raft.ServerID {
 		return ""
 	}
 	_, id := r.raft.LeaderWithID()
-	if id == g.o.Self && r.lease.Over(r.raft.CurrentTerm()) {
+	if id == g.o.Self && r.lease.Ended(r.raft.CurrentTerm()) {
 		return ""
 	}
 	return id
@@ -174,7 +174,7 @@ func (g *Group) Transfer(ctx context.Context, to raft.ServerID) error {
 		return r.raft.LeadershipTransferToServer(to, raft.ServerAddress(to))
 	})
 	r.finishTransfer(err)
-	if r.lease.Over(term) && r.isRaftLeader(term) {
+	if r.lease.Ended(term) && r.isRaftLeader(term) {
 		r.requestReopen("leadership was offered to " + string(to) + ", which did not take it")
 	}
 	if err != nil {

@@ -24,7 +24,7 @@ func Bootstrap(o Options, servers []raft.Server) error {
 	if err != nil {
 		return fmt.Errorf("cannot bootstrap shard %d: %w", o.Shard, err)
 	}
-	log := &journal.Journal{Log: o.Entries, Mark: o.Mark, Snaps: o.Snapshots, Folded: o.State.Applied, Uncache: o.Entries.Uncache,
+	log := &journal.LogStore{Log: o.Entries, Mark: o.Mark, Snaps: o.Snapshots, Folded: o.State.Applied, Uncache: o.Entries.Uncache,
 		Begin: func() error { return nil }, Leads: func() bool { return false }}
 	last, _ := o.Entries.Tail()
 	label, _ := o.Snapshots.Label()

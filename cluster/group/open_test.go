@@ -14,8 +14,8 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-func (b *testReplica) journal() *journal.Journal {
-	return &journal.Journal{Log: b.o.Entries, Mark: b.o.Mark, Snaps: b.o.Snapshots, Folded: b.o.State.Applied, Uncache: b.o.Entries.Uncache,
+func (b *testReplica) journal() *journal.LogStore {
+	return &journal.LogStore{Log: b.o.Entries, Mark: b.o.Mark, Snaps: b.o.Snapshots, Folded: b.o.State.Applied, Uncache: b.o.Entries.Uncache,
 		Begin: func() error { return nil }, Installed: func() {}, Leads: func() bool { return false }}
 }
 

@@ -43,7 +43,7 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 	if err != nil {
 		return nil, err
 	}
-	done, ok := resp.(fold.Folded)
+	done, ok := resp.(fold.Response)
 	if !ok {
 		return nil, fmt.Errorf("%w: this node's replica of the shard has stopped", ErrUnknownOutcome)
 	}
@@ -53,7 +53,7 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 
 // isActiveLeader reports whether this node is the active leader in term and has a valid lease.
 func (r *replica) isActiveLeader(term uint64) bool {
-	return term != 0 && r.activeTerm.Load() == term && r.isRaftLeader(term) && r.lease.Runs(term, time.Now())
+	return term != 0 && r.activeTerm.Load() == term && r.isRaftLeader(term) && r.lease.IsValid(term, time.Now())
 }
 
 // propose submits an entry to Raft and waits for the state machine's response. release, if not nil, is called

@@ -89,7 +89,7 @@ func (g *Group) open() (*replica, error) {
 		return nil, err
 	}
 	config := raftConfig(g.o)
-	config.HeartbeatTimeout = g.promise.Kept()
+	config.HeartbeatTimeout = g.promise.Timeout()
 	config.ElectionTimeout = config.HeartbeatTimeout
 	r := &replica{
 		g:      g,
@@ -116,7 +116,7 @@ func (g *Group) open() (*replica, error) {
 	r.timeoutRequests = patience.NewLeader(r.lease, r.agent.Call, transport.Timeout)
 	var started atomic.Pointer[raft.Raft] // requests may arrive before NewRaft returns
 	r.trans = r.newTransport(stream, &started, config.Logger)
-	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.pausedForSpace, Needed: g.witnessRetention(&started),
+	log := &journal.LogStore{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.pausedForSpace, Needed: g.witnessRetention(&started),
 		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache,
 		Installed: func() { r.requestReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
 	if r.raft, err = raft.NewRaft(config, g.fsm, g.logStore(log), g.newStableStore(stream), r.agent.Store(), r.trans); err != nil {
@@ -246,7 +246,7 @@ func (r *replica) run(ctx context.Context) error {
 			return nil
 		case reason := <-r.reopen:
 			return &reopenError{reason}
-		case err := <-r.g.fsm.Broken():
+		case err := <-r.g.fsm.Failures():
 			return err
 		case <-r.g.halted:
 			return r.g.halt

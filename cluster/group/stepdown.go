@@ -35,7 +35,7 @@ func (r *replica) registerHandler(stream raft.StreamLayer) {
 		if len(request) > 0 && request[0] == queryHistory {
 			return r.handleComparison(raft.ServerID(from), request)
 		}
-		if patience.Concerns(request) {
+		if patience.IsRequest(request) {
 			return nil, r.g.promise.Handle(ctx, follower{r}, request)
 		}
 		return r.agent.Handle(from, request)
@@ -69,7 +69,7 @@ func (r *replica) stepDown(ctx context.Context, term uint64) bool {
 	if len(candidates) <= len(voters)/2 || !r.g.mustStepDown() {
 		return false
 	}
-	r.trans.Resign(term)
+	r.trans.StepDown(term)
 	select {
 	case r.steppedDown <- term:
 	case <-ctx.Done():

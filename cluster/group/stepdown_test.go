@@ -159,7 +159,7 @@ func TestLeaderKeepsLeaseWhenAllDisksHang(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.lease.Over(term) {
+		if r.lease.Ended(term) {
 			t.Error("the leader gave up its lease, want it kept")
 		}
 	})
@@ -200,9 +200,9 @@ func TestResignationWithoutSuccessorCausesElection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.trans.Resign(term)
+		r.trans.StepDown(term)
 		if err := first.put("refused"); !errors.Is(err, ErrNotLeader) {
-			t.Errorf("Propose() after Resign() = %v, want ErrNotLeader", err)
+			t.Errorf("Propose() after StepDown() = %v, want ErrNotLeader", err)
 		}
 		wait(t, "somebody leads in another term", func() bool {
 			return slices.ContainsFunc(all, func(b *testReplica) bool { now, ok := b.g.Term(); return ok && now > term })

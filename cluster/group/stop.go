@@ -32,7 +32,7 @@ func (g *Group) waitForResume(ctx context.Context, reason error) {
 	select {
 	case <-g.wake:
 		g.o.Log.Info("resuming the shard's replica", "shard", g.o.Shard)
-		g.fsm.Mend()
+		g.fsm.ClearFailure()
 		g.mu.Lock()
 		g.stopped = nil
 		g.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 	"quorumta/cluster/group/patience"
 )
 
-// MostHeartbeat is the longest heartbeat timeout that a leader requests by default.
-const MostHeartbeat = patience.Most
+// MaxHeartbeatTimeout is the longest heartbeat timeout that a leader requests by default.
+const MaxHeartbeatTimeout = patience.MaxTimeout
 
 // unscaled is the argument to setTimeouts that selects the full heartbeat timeout.
 func unscaled(d time.Duration) time.Duration { return d }
@@ -22,7 +22,7 @@ func unscaled(d time.Duration) time.Duration { return d }
 // a follower with the minimum timeout.
 func (r *replica) setTimeouts(of func(timeout time.Duration) time.Duration) {
 	r.reloadConfig(func(c *raft.ReloadableConfig) {
-		c.ElectionTimeout = of(r.g.promise.Kept())
+		c.ElectionTimeout = of(r.g.promise.Timeout())
 		c.HeartbeatTimeout = c.ElectionTimeout
 		if r.raft.State() == raft.Leader {
 			c.HeartbeatTimeout = min(r.g.o.Heartbeat, c.ElectionTimeout)
@@ -38,13 +38,13 @@ func (r *replica) heartbeatTimeout() time.Duration {
 			return wanted
 		}
 	}
-	return r.g.promise.Kept()
+	return r.g.promise.Timeout()
 }
 
 // negotiateTimeoutLoop adapts the followers' heartbeat timeout to the round-trip time while this replica is
 // the leader (PROTOCOL 50).
 func (r *replica) negotiateTimeoutLoop(ctx context.Context) {
-	pace := patience.Pace{Least: r.g.o.Heartbeat, Most: max(r.g.o.Heartbeat, r.g.o.MostHeartbeat)}
+	pace := patience.Estimator{Least: r.g.o.Heartbeat, Most: max(r.g.o.Heartbeat, r.g.o.MostHeartbeat)}
 	var ledTerm uint64
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
@@ -61,14 +61,14 @@ func (r *replica) negotiateTimeoutLoop(ctx context.Context) {
 		}
 		if term != ledTerm {
 			ledTerm = term
-			pace.Begin(time.Now(), r.g.promise.Kept())
+			pace.Begin(time.Now(), r.g.promise.Timeout())
 		}
-		before := pace.Now()
+		before := pace.Timeout()
 		latency, known := r.quorumLatency()
 		if known && pace.Next(time.Now(), latency) != before {
-			r.g.o.Log.Info("adjusted the heartbeat timeout to the round-trip time", "shard", r.g.o.Shard, "round_trip", latency, "from", before, "to", pace.Now())
+			r.g.o.Log.Info("adjusted the heartbeat timeout to the round-trip time", "shard", r.g.o.Shard, "round_trip", latency, "from", before, "to", pace.Timeout())
 		}
-		r.timeoutRequests.Want(term, pace.Now())
+		r.timeoutRequests.Want(term, pace.Timeout())
 		for _, id := range r.voters() {
 			if id != r.g.o.Self {
 				r.helpers.Go(func() { r.timeoutRequests.Request(ctx, id) })
@@ -86,7 +86,7 @@ func (r *replica) quorumLatency() (d time.Duration, known bool) {
 	voters := r.voters()
 	var all []time.Duration
 	for _, id := range voters {
-		if d, ok := r.trans.Distance(id, r.heartbeatTimeout()); ok && id != r.g.o.Self {
+		if d, ok := r.trans.HeartbeatLatency(id, r.heartbeatTimeout()); ok && id != r.g.o.Self {
 			all = append(all, d)
 		}
 	}

@@ -97,7 +97,7 @@ func (r *replica) upToDateVoters(term uint64) []raft.ServerID {
 	last, _ := r.g.o.Entries.Tail()
 	contacts := r.lease.Contacts(term)
 	ids := slices.DeleteFunc(r.voters(), func(id raft.ServerID) bool {
-		return id == r.g.o.Self || time.Since(contacts[id]) > r.heartbeatTimeout() || !r.lease.Progress.Have(term, last, []raft.ServerID{id})
+		return id == r.g.o.Self || time.Since(contacts[id]) > r.heartbeatTimeout() || !r.lease.Progress.AnyAcknowledged(term, last, []raft.ServerID{id})
 	})
 	slices.SortFunc(ids, func(a, b raft.ServerID) int { return contacts[b].Compare(contacts[a]) })
 	return ids
@@ -107,12 +107,12 @@ func (r *replica) upToDateVoters(term uint64) []raft.ServerID {
 // demands a snapshot if that entry is missing. A witness has no snapshot to send, and its log may start
 // directly after one that it received, so it supplies that term itself.
 type witnessLog struct {
-	*journal.Journal
+	*journal.LogStore
 	g *Group
 }
 
 // logStore returns the log store to give to Raft.
-func (g *Group) logStore(j *journal.Journal) raft.LogStore {
+func (g *Group) logStore(j *journal.LogStore) raft.LogStore {
 	if g.isWitness() {
 		return witnessLog{j, g}
 	}
@@ -121,7 +121,7 @@ func (g *Group) logStore(j *journal.Journal) raft.LogStore {
 
 // GetLog implements raft.LogStore.
 func (l witnessLog) GetLog(index uint64, entry *raft.Log) error {
-	err := l.Journal.GetLog(index, entry)
+	err := l.LogStore.GetLog(index, entry)
 	if !errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}

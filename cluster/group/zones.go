@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// followerPollInterval is how often Afar checks that the followers are still responding.
+// followerPollInterval is how often AwaitReplication checks that the followers are still responding.
 const followerPollInterval = 100 * time.Millisecond
 
 // remoteFollowerTimeout returns how long a follower may be unresponsive and still count as keeping up. It
@@ -25,10 +25,10 @@ func (r *replica) otherVoters(counts func(raft.ServerID) bool) (ids []raft.Serve
 	return ids
 }
 
-// Afar waits until another voter that satisfies counts has stored everything that this node, the leader in
+// AwaitReplication waits until another voter that satisfies counts has stored everything that this node, the leader in
 // term, has applied so far. It returns false if no such voter is keeping up or ctx is done, and
 // ErrUnknownOutcome if another node may have become the leader.
-func (g *Group) Afar(ctx context.Context, term uint64, counts func(raft.ServerID) bool) (bool, error) {
+func (g *Group) AwaitReplication(ctx context.Context, term uint64, counts func(raft.ServerID) bool) (bool, error) {
 	r, err := g.replica()
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
@@ -37,7 +37,7 @@ func (g *Group) Afar(ctx context.Context, term uint64, counts func(raft.ServerID
 	applied, _ := g.o.State.Applied()
 	index, followers := max(r.raft.AppliedIndex(), applied), r.otherVoters(counts)
 	progress := &r.lease.Progress
-	if progress.Have(term, index, followers) {
+	if progress.AnyAcknowledged(term, index, followers) {
 		return true, nil
 	}
 	tick := time.NewTicker(followerPollInterval)
@@ -45,11 +45,11 @@ func (g *Group) Afar(ctx context.Context, term uint64, counts func(raft.ServerID
 	for {
 		changed := progress.Changed()
 		switch {
-		case progress.Have(term, index, followers):
+		case progress.AnyAcknowledged(term, index, followers):
 			return true, nil
 		case !r.isRaftLeader(term):
 			return false, fmt.Errorf("%w: this node is no longer the leader", ErrUnknownOutcome)
-		case !progress.Keep(term, index, followers, time.Now(), g.remoteFollowerTimeout()):
+		case !progress.AnyKeepingUp(term, index, followers, time.Now(), g.remoteFollowerTimeout()):
 			return false, nil
 		}
 		select {
@@ -61,12 +61,12 @@ func (g *Group) Afar(ctx context.Context, term uint64, counts func(raft.ServerID
 	}
 }
 
-// Alone reports whether this node is the active leader and no other voter that satisfies counts is keeping up.
-func (g *Group) Alone(counts func(raft.ServerID) bool) bool {
+// LacksCurrentFollower reports whether this node is the active leader and no other voter that satisfies counts is keeping up.
+func (g *Group) LacksCurrentFollower(counts func(raft.ServerID) bool) bool {
 	r, err := g.replica()
 	if err != nil {
 		return false
 	}
 	term := r.activeTerm.Load()
-	return term != 0 && !r.lease.Progress.Keep(term, r.raft.AppliedIndex(), r.otherVoters(counts), time.Now(), g.remoteFollowerTimeout())
+	return term != 0 && !r.lease.Progress.AnyKeepingUp(term, r.raft.AppliedIndex(), r.otherVoters(counts), time.Now(), g.remoteFollowerTimeout())
 }

@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// A proposal may return before Raft counts it as applied. Afar must wait for that entry too.
+// A proposal may return before Raft counts it as applied. AwaitReplication must wait for that entry too.
 func TestAfarWaitsForEverythingInTheState(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		for _, b := range all {
@@ -25,7 +25,7 @@ func TestAfarWaitsForEverythingInTheState(t *testing.T) {
 			term, _ := l.g.Term()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			is, err := l.g.Afar(ctx, term, func(raft.ServerID) bool { return true })
+			is, err := l.g.AwaitReplication(ctx, term, func(raft.ServerID) bool { return true })
 			if err != nil {
 				t.Error(err)
 			}

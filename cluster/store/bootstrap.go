@@ -78,5 +78,5 @@ func (s *Store) bootstrapFromStream(shard uint16, f Founding, r io.Reader) error
 	if err := log.SetUint64([]byte("CurrentTerm"), term); err != nil {
 		return err
 	}
-	return snaps.Found(index, term, f.Configuration, f.Lineage)
+	return snaps.Bootstrap(index, term, f.Configuration, f.Lineage)
 }

@@ -82,7 +82,7 @@ func (t *Transport) observeRequest(rpc raft.RPC) {
 		t.campaigns.leaderTerm = max(t.campaigns.leaderTerm, req.Term)
 	case *raft.RequestPreVoteRequest:
 		if t.o.Ahead != nil && t.o.Ahead(req.LastLogTerm, req.LastLogIndex) {
-			t.Stand()
+			t.SkipCampaignDelay()
 		}
 	case *raft.TimeoutNowRequest: // sent by the leader of the current term
 		t.campaigns.granted.Store(t.o.Term() + 1)

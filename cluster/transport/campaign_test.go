@@ -70,13 +70,13 @@ func TestTimeoutNowGrantsTransferFlag(t *testing.T) {
 func TestResignEndsLeaseAndStopsSending(t *testing.T) {
 	withPair(t, func(from, _ *Transport) {
 		from.o.Lease.confirm(5, "n2/i", time.Now())
-		if !from.o.Lease.Runs(5, time.Now()) {
+		if !from.o.Lease.IsValid(5, time.Now()) {
 			t.Fatal("the lease is invalid before Resign()")
 		}
-		from.Resign(5)
-		from.Resign(4)
-		if from.o.Lease.Runs(5, time.Now()) {
-			t.Error("the lease is still valid after Resign()")
+		from.StepDown(5)
+		from.StepDown(4)
+		if from.o.Lease.IsValid(5, time.Now()) {
+			t.Error("the lease is still valid after StepDown()")
 		}
 		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); !errors.Is(err, errSteppedDown) {
 			t.Errorf("AppendEntries() = %v, want errResigned", err)

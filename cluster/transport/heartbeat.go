@@ -104,9 +104,9 @@ func (h *heartbeats) close() {
 	h.running.Wait()
 }
 
-// Distance returns how long the peer takes to acknowledge a heartbeat. ok is false if there are too few
+// HeartbeatLatency returns how long the peer takes to acknowledge a heartbeat. ok is false if there are too few
 // samples, or the peer has not responded within maxSilence.
-func (t *Transport) Distance(peer raft.ServerID, maxSilence time.Duration) (d time.Duration, ok bool) {
+func (t *Transport) HeartbeatLatency(peer raft.ServerID, maxSilence time.Duration) (d time.Duration, ok bool) {
 	all := &t.heartbeats
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -35,7 +35,7 @@ func TestStuckHeartbeatDoesNotBlockTheNext(t *testing.T) {
 		if latency := time.Since(start); latency != 201*time.Millisecond {
 			t.Errorf("AppendEntries() returned after %s, want 201ms", latency)
 		}
-		if !from.o.Lease.Runs(5, start.Add(999*time.Millisecond)) || from.o.Lease.Runs(5, start.Add(time.Second)) {
+		if !from.o.Lease.IsValid(5, start.Add(999*time.Millisecond)) || from.o.Lease.IsValid(5, start.Add(time.Second)) {
 			t.Error("the lease does not count from the second heartbeat's send time")
 		}
 	})
@@ -46,7 +46,7 @@ func TestResignedLeaderRepeatsNoHeartbeat(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
 		var beats atomic.Int32
 		go respondAfter(to, func(int) time.Duration { beats.Add(1); return 0 })
-		time.AfterFunc(300*time.Millisecond, func() { from.Resign(5) })
+		time.AfterFunc(300*time.Millisecond, func() { from.StepDown(5) })
 		err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{})
 		if got := beats.Load(); !errors.Is(err, errSteppedDown) || got != 2 {
 			t.Errorf("sent %d heartbeats and returned %v, want 2 and errResigned", got, err)
@@ -79,14 +79,14 @@ func TestContactIsReportedForExtendedTimeout(t *testing.T) {
 			if last > want || last < want-200*time.Millisecond {
 				t.Errorf("timeout %s: contact was reported for %s, want %s", timeout, last, want)
 			}
-			if from.o.Lease.Runs(5, time.Now()) {
+			if from.o.Lease.IsValid(5, time.Now()) {
 				t.Error("the lease is valid without any response")
 			}
 		})
 	}
 }
 
-// Distance is the minimum of the last latencies, as long as the peer responds.
+// HeartbeatLatency is the minimum of the last latencies, as long as the peer responds.
 func TestDistanceIsMinimumOfRecentLatencies(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
 		latency := []time.Duration{90, 40, 70, 60, 80, 65}
@@ -95,13 +95,13 @@ func TestDistanceIsMinimumOfRecentLatencies(t *testing.T) {
 			if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)
 			}
-			if d, ok := from.Distance("n2/i", time.Second); d != want*time.Millisecond || ok != (want != 0) {
-				t.Errorf("Distance() after response %d = %s, %t, want %s", i, d, ok, want*time.Millisecond)
+			if d, ok := from.HeartbeatLatency("n2/i", time.Second); d != want*time.Millisecond || ok != (want != 0) {
+				t.Errorf("HeartbeatLatency() after response %d = %s, %t, want %s", i, d, ok, want*time.Millisecond)
 			}
 		}
 		time.Sleep(time.Second)
-		if _, ok := from.Distance("n2/i", time.Second); ok {
-			t.Error("Distance() of an unresponsive peer returned ok, want false")
+		if _, ok := from.HeartbeatLatency("n2/i", time.Second); ok {
+			t.Error("HeartbeatLatency() of an unresponsive peer returned ok, want false")
 		}
 	})
 }

@@ -138,15 +138,15 @@ func (l *Lease) End(term uint64) {
 	l.ended = max(l.ended, term)
 }
 
-// Over reports whether End has given up the lease for the term.
-func (l *Lease) Over(term uint64) bool {
+// Ended reports whether End has given up the lease for the term.
+func (l *Lease) Ended(term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return term <= l.ended
 }
 
-// Runs reports whether the lease for the term is valid at now.
-func (l *Lease) Runs(term uint64, now time.Time) bool {
+// IsValid reports whether the lease for the term is valid at now.
+func (l *Lease) IsValid(term uint64, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if term <= l.ended {

@@ -15,7 +15,7 @@ func TestLeaseUsesAgreedTimeout(t *testing.T) {
 		l := leaseOf("a", "b", "c")
 		until := func(desc string, sent time.Time, want time.Duration) {
 			t.Helper()
-			if !l.Runs(3, sent.Add(want-1)) || l.Runs(3, sent.Add(want)) {
+			if !l.IsValid(3, sent.Add(want-1)) || l.IsValid(3, sent.Add(want)) {
 				t.Errorf("%s: the lease does not last exactly %s", desc, want)
 			}
 		}
@@ -42,7 +42,7 @@ func TestLeaseUsesAgreedTimeout(t *testing.T) {
 		}
 		l.Lengthen(4, "b", 2*time.Second, 1)
 		l.confirm(4, "c", time.Now())
-		if l.Runs(3, time.Now()) || !l.Runs(4, time.Now()) || l.Runs(4, time.Now().Add(800*time.Millisecond)) {
+		if l.IsValid(3, time.Now()) || !l.IsValid(4, time.Now()) || l.IsValid(4, time.Now().Add(800*time.Millisecond)) {
 			t.Error("an agreement with one follower or in one term counts for another")
 		}
 	})

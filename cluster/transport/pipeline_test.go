@@ -90,7 +90,7 @@ func TestPipelinedAppendsAreMerged(t *testing.T) {
 				t.Errorf("future %d has response %+v, error %v and request %+v, want success for its own entry", i, f.Response(), f.Error(), f.Request())
 			}
 		}
-		if !from.o.Lease.Runs(5, time.Now()) {
+		if !from.o.Lease.IsValid(5, time.Now()) {
 			t.Error("the lease is invalid after the responses")
 		}
 	})
@@ -178,7 +178,7 @@ func TestAFailedAppendEndsThePipeline(t *testing.T) {
 				if err := <-sent; err == nil {
 					t.Error("AppendEntries() succeeded after the failure, want an error")
 				}
-				if from.o.Lease.Runs(5, time.Now()) {
+				if from.o.Lease.IsValid(5, time.Now()) {
 					t.Error("the lease is valid after a failed append")
 				}
 			})
@@ -277,13 +277,13 @@ func TestPipelineSendsNothingAfterResign(t *testing.T) {
 		}()
 		synctest.Wait()
 		waits := tried.Load()
-		from.Resign(5)
+		from.StepDown(5)
 		go func() {
 			rpc := <-to.Consumer()
 			rpc.Respond(&raft.AppendEntriesResponse{Term: 5, Success: true}, nil)
 		}()
 		if <-p.Consumer(); <-sent != waits {
-			t.Error("an append was sent after Resign()")
+			t.Error("an append was sent after StepDown()")
 		}
 	})
 }

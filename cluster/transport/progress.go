@@ -53,8 +53,8 @@ func (p *Progress) Changed() <-chan struct{} {
 	return p.changed
 }
 
-// Have reports whether any of the followers has acknowledged all entries up to index in the term.
-func (p *Progress) Have(term, index uint64, followers []raft.ServerID) bool {
+// AnyAcknowledged reports whether any of the followers has acknowledged all entries up to index in the term.
+func (p *Progress) AnyAcknowledged(term, index uint64, followers []raft.ServerID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, id := range followers {
@@ -65,9 +65,9 @@ func (p *Progress) Have(term, index uint64, followers []raft.ServerID) bool {
 	return false
 }
 
-// Keep reports whether any of the followers is keeping up: it has responded within timeout and is at most
+// AnyKeepingUp reports whether any of the followers is keeping up: it has responded within timeout and is at most
 // maxLag entries behind index. At the start of a term, when that is not known yet, it assumes so.
-func (p *Progress) Keep(term, index uint64, followers []raft.ServerID, now time.Time, timeout time.Duration) bool {
+func (p *Progress) AnyKeepingUp(term, index uint64, followers []raft.ServerID, now time.Time, timeout time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(followers) > 0 && (p.term != term || now.Sub(p.since) < timeout) {

@@ -18,8 +18,8 @@ func TestProgressTracksAcknowledgementsPerTerm(t *testing.T) {
 	accept(&p, "n3", 2, 90, 10)
 	accept(&p, "n3", 2, 0, 0) // a heartbeat
 	accept(&p, "n2", 2, 100, 50)
-	if !p.Have(2, 100, remote) || p.Have(2, 101, remote) || p.Have(3, 1, remote) || !p.Have(2, 150, []raft.ServerID{"n2", "n3"}) {
-		t.Errorf("Have() does not match the acknowledged appends: %+v", p.peers)
+	if !p.AnyAcknowledged(2, 100, remote) || p.AnyAcknowledged(2, 101, remote) || p.AnyAcknowledged(3, 1, remote) || !p.AnyAcknowledged(2, 150, []raft.ServerID{"n2", "n3"}) {
+		t.Errorf("AnyAcknowledged() does not match the acknowledged appends: %+v", p.peers)
 	}
 	changed := p.Changed()
 	accept(&p, "n3", 2, 100, 1)
@@ -29,19 +29,19 @@ func TestProgressTracksAcknowledgementsPerTerm(t *testing.T) {
 		t.Error("Changed() was not closed when a follower advanced")
 	}
 	accept(&p, "n3", 1, 500, 1)
-	if p.Have(2, 102, remote) {
-		t.Error("Have() counts a response from an older term")
+	if p.AnyAcknowledged(2, 102, remote) {
+		t.Error("AnyAcknowledged() counts a response from an older term")
 	}
 	now = now.Add(2 * timeout)
 	accept(&p, "n2", 2, 151, 0)
-	if p.Keep(2, 151, remote, now, timeout) || !p.Keep(2, 151, []raft.ServerID{"n2"}, now, timeout) {
-		t.Error("Keep() must be false for an unresponsive follower and true for a responsive one")
+	if p.AnyKeepingUp(2, 151, remote, now, timeout) || !p.AnyKeepingUp(2, 151, []raft.ServerID{"n2"}, now, timeout) {
+		t.Error("AnyKeepingUp() must be false for an unresponsive follower and true for a responsive one")
 	}
 	accept(&p, "n3", 2, 0, 0)
-	if !p.Keep(2, 151, remote, now, timeout) || p.Keep(2, 151+2*maxLag, remote, now, timeout) {
-		t.Error("Keep() must be true for a small lag and false for a large one")
+	if !p.AnyKeepingUp(2, 151, remote, now, timeout) || p.AnyKeepingUp(2, 151+2*maxLag, remote, now, timeout) {
+		t.Error("AnyKeepingUp() must be true for a small lag and false for a large one")
 	}
-	if !p.Keep(3, 151, remote, now, timeout) || p.Keep(3, 151, nil, now, timeout) {
-		t.Error("Keep() in a new term must be true with followers and false without")
+	if !p.AnyKeepingUp(3, 151, remote, now, timeout) || p.AnyKeepingUp(3, 151, nil, now, timeout) {
+		t.Error("AnyKeepingUp() in a new term must be true with followers and false without")
 	}
 }

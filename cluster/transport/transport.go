@@ -99,7 +99,7 @@ type Transport struct {
 	campaignDelay   campaignDelay
 	contacts        contacts
 	campaigns       campaigns
-	steppedDownTerm atomic.Uint64 // the newest term passed to Resign
+	steppedDownTerm atomic.Uint64 // the newest term passed to StepDown
 
 	// These fields hold what a transport knows about the network paths to other members.
 	rtts    rttTracker
@@ -226,9 +226,9 @@ func (t *Transport) checkMaySend(term uint64) error {
 	return nil
 }
 
-// Resign permanently ends the lease for the term and stops sending as its leader. It is called before
+// StepDown permanently ends the lease for the term and stops sending as its leader. It is called before
 // leadership is offered to other nodes.
-func (t *Transport) Resign(term uint64) {
+func (t *Transport) StepDown(term uint64) {
 	t.o.Lease.End(term)
 	for old := t.steppedDownTerm.Load(); old < term && !t.steppedDownTerm.CompareAndSwap(old, term); {
 		old = t.steppedDownTerm.Load()
@@ -300,8 +300,8 @@ func (d *campaignDelay) waive(now time.Time) {
 	d.since, d.last = time.Time{}, now
 }
 
-// Stand lets a passive node campaign without delay, because no other replica can win.
-func (t *Transport) Stand() { t.campaignDelay.waive(time.Now()) }
+// SkipCampaignDelay lets a passive node campaign without delay, because no other replica can win.
+func (t *Transport) SkipCampaignDelay() { t.campaignDelay.waive(time.Now()) }
 
 // Consumer implements raft.Transport.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.rpcs }

@@ -235,7 +235,7 @@ func TestLeaseCountsFromSending(t *testing.T) {
 			if err := from.AppendEntries("n2/i", "n2/i", probe(5), &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)
 			}
-			if from.o.Lease.Runs(5, time.Now()) {
+			if from.o.Lease.IsValid(5, time.Now()) {
 				t.Errorf("%s renews the lease", desc)
 			}
 		}
@@ -244,16 +244,16 @@ func TestLeaseCountsFromSending(t *testing.T) {
 		if err := from.AppendEntries("n2/i", "n2/i", probe(5), &raft.AppendEntriesResponse{}); err != nil {
 			t.Fatal(err)
 		}
-		if !from.o.Lease.Runs(5, sent.Add(799*time.Millisecond)) || from.o.Lease.Runs(5, sent.Add(800*time.Millisecond)) {
+		if !from.o.Lease.IsValid(5, sent.Add(799*time.Millisecond)) || from.o.Lease.IsValid(5, sent.Add(800*time.Millisecond)) {
 			t.Error("the lease does not end 800 ms after sending")
 		}
-		if from.o.Lease.Runs(4, sent) || from.o.Lease.Runs(6, sent) {
+		if from.o.Lease.IsValid(4, sent) || from.o.Lease.IsValid(6, sent) {
 			t.Error("the lease is valid for another term")
 		}
 		// A transfer ends the lease before its request is sent.
 		go func() {
 			rpc := <-to.Consumer()
-			if from.o.Lease.Runs(5, sent) {
+			if from.o.Lease.IsValid(5, sent) {
 				t.Error("the lease is valid while TimeoutNow is in flight")
 			}
 			rpc.Respond(&raft.TimeoutNowResponse{}, nil)
@@ -290,11 +290,11 @@ func TestLeaseNeedsAMajority(t *testing.T) {
 			l.confirm(3, ids[i], start.Add(-ago))
 			l.confirm(2, ids[i], start) // a late response from an earlier term
 		}
-		if got := l.Runs(3, start); got != c.runs {
-			t.Errorf("%d followers acknowledged %v ago: Runs() = %t, want %t", c.others, c.responded, got, c.runs)
+		if got := l.IsValid(3, start); got != c.runs {
+			t.Errorf("%d followers acknowledged %v ago: IsValid() = %t, want %t", c.others, c.responded, got, c.runs)
 		}
-		if l.End(3); l.Runs(3, start) {
-			t.Errorf("%d followers: Runs() = true after End()", c.others)
+		if l.End(3); l.IsValid(3, start) {
+			t.Errorf("%d followers: IsValid() = true after End()", c.others)
 		}
 	}
 }
@@ -304,25 +304,25 @@ func TestLeaseNeedsAMajority(t *testing.T) {
 func TestLeaseKnowsBothConfigurations(t *testing.T) {
 	now := time.Now()
 	l := NewLease(800*time.Millisecond, "a")
-	if l.Runs(3, now) {
-		t.Error("Runs() = true before SetVoters()")
+	if l.IsValid(3, now) {
+		t.Error("IsValid() = true before SetVoters()")
 	}
 	l.SetVoters([]raft.ServerID{"a"}, []raft.ServerID{"a", "b"})
-	if l.Runs(3, now) {
-		t.Error("Runs() = true without a response from the new voter")
+	if l.IsValid(3, now) {
+		t.Error("IsValid() = true without a response from the new voter")
 	}
 	l.confirm(3, "b", now)
-	if !l.Runs(3, now) {
-		t.Error("Runs() = false although all voters have responded")
+	if !l.IsValid(3, now) {
+		t.Error("IsValid() = false although all voters have responded")
 	}
 	l.SetVoters([]raft.ServerID{"a", "b", "c"}, []raft.ServerID{"a", "c"})
-	if l.Runs(3, now) {
-		t.Error("Runs() = true with only the voter that is being removed")
+	if l.IsValid(3, now) {
+		t.Error("IsValid() = true with only the voter that is being removed")
 	}
 	l.SetVoters([]raft.ServerID{"b", "c"})
 	l.confirm(3, "c", now)
-	if !l.Runs(3, now) {
-		t.Error("Runs() = false for a majority that excludes this replica")
+	if !l.IsValid(3, now) {
+		t.Error("IsValid() = false for a majority that excludes this replica")
 	}
 }
 

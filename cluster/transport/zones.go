@@ -130,7 +130,7 @@ func (f *frameEncoder) encode(r *raft.AppendEntriesRequest) []byte {
 		form = formOmitted
 		f.t.remote.recordOmitted(f.peer, last)
 	}
-	latency, _ := f.t.Distance(f.peer, f.t.o.Patience())
+	latency, _ := f.t.HeartbeatLatency(f.peer, f.t.o.Patience())
 	if form == 0 && latency < minCompressRTT {
 		return nil
 	}
@@ -219,6 +219,6 @@ func (t *Transport) zoneOf(peer string) string {
 
 // isResponsive reports whether a follower has acknowledged a heartbeat within half the heartbeat timeout.
 func (t *Transport) isResponsive(peer raft.ServerID) bool {
-	_, ok := t.Distance(peer, t.o.Patience()/2)
+	_, ok := t.HeartbeatLatency(peer, t.o.Patience()/2)
 	return ok
 }

@@ -17,9 +17,9 @@ import (
 )
 
 // converted returns text after conversion, and whether a conversion was needed.
-func converted(t *testing.T, text string, w Want) (string, bool, error) {
+func converted(t *testing.T, text string, w Requirements) (string, bool, error) {
 	t.Helper()
-	s, err := Look(strings.NewReader(text))
+	s, err := Inspect(strings.NewReader(text))
 	if err != nil {
 		return "", false, err
 	}
@@ -45,121 +45,121 @@ func crlf(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") }
 func TestConversions(t *testing.T) {
 	long, word := strings.Repeat("x", 1500), strings.Repeat("word ", 300)
 	for name, c := range map[string]struct {
-		want     Want
+		want     Requirements
 		in, out  string
 		is       error
 		contains bool
 		same     bool // a plan is made, but the output equals the input
 	}{
-		"nothing to do": {want: Want{SevenBit: true, Lines: true}, in: "Subject: x\n\nhi\n", out: "Subject: x\n\nhi\n"},
-		"taken":         {want: Want{}, in: "Subject: x\n\nhü" + long + "\n", out: "Subject: x\n\nhü" + long + "\n"},
+		"nothing to do": {want: Requirements{SevenBit: true, Lines: true}, in: "Subject: x\n\nhi\n", out: "Subject: x\n\nhi\n"},
+		"taken":         {want: Requirements{}, in: "Subject: x\n\nhü" + long + "\n", out: "Subject: x\n\nhü" + long + "\n"},
 		"no MIME": {
-			want: Want{SevenBit: true}, in: "Subject: x\n\nhü = a \n.\n",
+			want: Requirements{SevenBit: true}, in: "Subject: x\n\nhü = a \n.\n",
 			out: "Subject: x\nMIME-Version: 1.0\nContent-Type: text/plain; charset=unknown-8bit\nContent-Transfer-Encoding: quoted-printable\n\nh=C3=BC =3D a=20\n.\n",
 		},
 		"text": {
-			want: Want{SevenBit: true}, in: "MIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\nContent-Transfer-Encoding:\n 8bit\nX: y\n\nü\n\nend",
+			want: Requirements{SevenBit: true}, in: "MIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\nContent-Transfer-Encoding:\n 8bit\nX: y\n\nü\n\nend",
 			out: "MIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\nContent-Transfer-Encoding: quoted-printable\nX: y\n\n=C3=BC\n\nend",
 		},
 		"no text": {
-			want: Want{SevenBit: true}, in: "MIME-Version: 1.0\nContent-Type: application/x\n\nü\n",
+			want: Requirements{SevenBit: true}, in: "MIME-Version: 1.0\nContent-Type: application/x\n\nü\n",
 			out: "MIME-Version: 1.0\nContent-Type: application/x\nContent-Transfer-Encoding: base64\n\nw7wNCg==\n",
 		},
 		"parts": {
-			want: Want{SevenBit: true},
+			want: Requirements{SevenBit: true},
 			in: "MIME-Version: 1.0\nContent-Transfer-Encoding: 8bit\nContent-Type: multipart/mixed; boundary=\"b b\"\n\npré\n--b b\n\nplain\n" +
 				"--b b\nContent-Type: text/html\nContent-Transfer-Encoding: 8bit\n\nü\n\n--b b  \nContent-Type: image/x\n\nüü\n--b b--\nafter é\n",
 			out: "MIME-Version: 1.0\nContent-Transfer-Encoding: 7bit\nContent-Type: multipart/mixed; boundary=\"b b\"\n\npr??\n--b b\n\nplain\n" +
 				"--b b\nContent-Type: text/html\nContent-Transfer-Encoding: quoted-printable\n\n=C3=BC\n\n--b b  \nContent-Type: image/x\nContent-Transfer-Encoding: base64\n\nw7zDvA==\n--b b--\nafter ??\n",
 		},
 		"message within": {
-			want: Want{SevenBit: true},
+			want: Requirements{SevenBit: true},
 			in: "MIME-Version: 1.0\nContent-Type: multipart/digest; boundary=a\n\n--a\n\nSubject: inner\n\nü\n--a\nContent-Type: message/rfc822\nContent-Transfer-Encoding: 8bit\n\n" +
 				"MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=c\n\n--c\n\nö\n--a--\n",
 			out: "MIME-Version: 1.0\nContent-Type: multipart/digest; boundary=a\n\n--a\n\nSubject: inner\nMIME-Version: 1.0\nContent-Type: text/plain; charset=unknown-8bit\nContent-Transfer-Encoding: quoted-printable\n\n=C3=BC\n" +
 				"--a\nContent-Type: message/rfc822\nContent-Transfer-Encoding: 7bit\n\nMIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=c\n\n--c\nContent-Transfer-Encoding: quoted-printable\n\n=C3=B6\n--a--\n",
 		},
 		"header within": {
-			want: Want{SevenBit: true},
+			want: Requirements{SevenBit: true},
 			in: "Subject: für\nMIME-Version: 1.0\nContent-Type: message/rfc822\nContent-Transfer-Encoding: 8bit\n\nFrom: \"Jörg\n Müller\" <j@a.example>\nTo: x\n" +
 				"Subject: one größer über all\nX: \xfc\n\nplain\n",
 			out: "Subject: für\nMIME-Version: 1.0\nContent-Type: message/rfc822\nContent-Transfer-Encoding: 7bit\n\nFrom: =?utf-8?q?J=C3=B6rg_M=C3=BCller?= <j@a.example>\nTo: x\n" +
 				"Subject: one =?utf-8?q?gr=C3=B6=C3=9Fer_=C3=BCber?= all\nX: =?unknown-8bit?q?=FC?=\n\nplain\n",
 		},
 		"signed header within": {
-			want: Want{SevenBit: true}, is: ErrSealed,
+			want: Requirements{SevenBit: true}, is: ErrSealed,
 			in: "Content-Type: multipart/signed; boundary=a\n\n--a\nX: ü\n\nx\n--a--\n",
 		},
 		"signed": {
-			want: Want{SevenBit: true}, is: ErrSealed,
+			want: Requirements{SevenBit: true}, is: ErrSealed,
 			in: "MIME-Version: 1.0\nContent-Type: multipart/signed; boundary=a\n\n--a\nContent-Type: text/plain\nContent-Transfer-Encoding: 8bit\n\nü\n--a--\n",
 		},
 		"signed, elsewhere": {
-			want: Want{SevenBit: true},
+			want: Requirements{SevenBit: true},
 			in:   "MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=o\n\n--o\nContent-Type: multipart/signed; boundary=a\n\n--a\n\nx\n--a--\n--o\n\nü\n--o--\n",
 			out:  "MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=o\n\n--o\nContent-Type: multipart/signed; boundary=a\n\n--a\n\nx\n--a--\n--o\nContent-Transfer-Encoding: quoted-printable\n\n=C3=BC\n--o--\n",
 		},
 		"signed, around": {
-			want: Want{SevenBit: true},
+			want: Requirements{SevenBit: true},
 			in:   "MIME-Version: 1.0\nContent-Type: multipart/signed; boundary=a\n\nfür\n--a\nContent-Type: multipart/mixed; boundary=b\n\n--b\n\nx\n--b--\ny\n--a\nContent-Type: application/pgp-signature; name=ü.asc\n\nz\n--a--\nfür\n",
 			out:  "MIME-Version: 1.0\nContent-Type: multipart/signed; boundary=a\n\nf??r\n--a\nContent-Type: multipart/mixed; boundary=b\n\n--b\n\nx\n--b--\ny\n--a\nContent-Type: application/pgp-signature; name*=utf-8''%C3%BC.asc\n\nz\n--a--\nf??r\n",
 		},
 		"signed, epilogue within": {
-			want: Want{SevenBit: true}, is: ErrSealed,
+			want: Requirements{SevenBit: true}, is: ErrSealed,
 			in: "Content-Type: multipart/signed; boundary=a\n\n--a\nContent-Type: multipart/mixed; boundary=b\n\n--b\n\nx\n--b--\nü\n--a--\n",
 		},
 		"signed, long": {
-			want: Want{Lines: true}, in: "MIME-Version: 1.0\nContent-Type: multipart/signed; boundary=a\n\n--a\nX: " + word + "\n\n" + long + "\n--a--\n",
+			want: Requirements{Lines: true}, in: "MIME-Version: 1.0\nContent-Type: multipart/signed; boundary=a\n\n--a\nX: " + word + "\n\n" + long + "\n--a--\n",
 			out: "MIME-Version: 1.0\nContent-Type: multipart/signed; boundary=a\n\n--a\nX: " + word + "\n\n" + long + "\n--a--\n", same: true,
 		},
 		"encrypted": {
-			want: Want{SevenBit: true},
+			want: Requirements{SevenBit: true},
 			in:   "Content-Type: multipart/encrypted; boundary=a\n\n--a\nContent-Type: application/octet-stream\nContent-Transfer-Encoding: binary\n\nü\n--a--\n",
 			out:  "Content-Type: multipart/encrypted; boundary=a\n\n--a\nContent-Type: application/octet-stream\nContent-Transfer-Encoding: base64\n\nw7w=\n--a--\n",
 		},
 		"not what it says": {
-			want: Want{SevenBit: true}, in: "Content-Type: multipart/mixed; boundary=a\nContent-Transfer-Encoding: quoted-printable\n\n--a\nContent-Transfer-Encoding: base64\n\nQUJD\nü\n--a\nContent-Transfer-Encoding: Quoted-Printable\n\na=3Dü\n--a--\n",
+			want: Requirements{SevenBit: true}, in: "Content-Type: multipart/mixed; boundary=a\nContent-Transfer-Encoding: quoted-printable\n\n--a\nContent-Transfer-Encoding: base64\n\nQUJD\nü\n--a\nContent-Transfer-Encoding: Quoted-Printable\n\na=3Dü\n--a--\n",
 			out: "Content-Type: multipart/mixed; boundary=a\nContent-Transfer-Encoding: quoted-printable\n\n--a\nContent-Transfer-Encoding: base64\n\nQUJD\n??\n--a\nContent-Transfer-Encoding: Quoted-Printable\n\na=3D=C3=BC\n--a--\n",
 		},
 		"encoding twice": {
-			want: Want{SevenBit: true}, in: "MIME-Version: 1.0\nContent-Transfer-Encoding: 8bit\nX: y\nContent-Transfer-Encoding: 8bit\n\nü\n",
+			want: Requirements{SevenBit: true}, in: "MIME-Version: 1.0\nContent-Transfer-Encoding: 8bit\nX: y\nContent-Transfer-Encoding: 8bit\n\nü\n",
 			out: "MIME-Version: 1.0\nContent-Transfer-Encoding: quoted-printable\nX: y\n\n=C3=BC\n",
 		},
-		"other encoding": {want: Want{SevenBit: true}, is: ErrFixed, in: "Content-Transfer-Encoding: x-yenc\n\nü\n"},
-		"no boundary":    {want: Want{SevenBit: true}, is: ErrFixed, in: "Content-Type: multipart/mixed\n\n--a\n\nü\n--a--\n"},
+		"other encoding": {want: Requirements{SevenBit: true}, is: ErrFixed, in: "Content-Transfer-Encoding: x-yenc\n\nü\n"},
+		"no boundary":    {want: Requirements{SevenBit: true}, is: ErrFixed, in: "Content-Type: multipart/mixed\n\n--a\n\nü\n--a--\n"},
 		"own header": {
-			want: Want{SevenBit: true, Header: true}, in: "From: Jörg <j@a.example>\nContent-Type: application/x; name=\"ü.x\"\nContent-Transfer-Encoding: base64\n\nQUJD\n",
+			want: Requirements{SevenBit: true, Header: true}, in: "From: Jörg <j@a.example>\nContent-Type: application/x; name=\"ü.x\"\nContent-Transfer-Encoding: base64\n\nQUJD\n",
 			out: "From: =?utf-8?q?J=C3=B6rg?= <j@a.example>\nContent-Type: application/x; name*=utf-8''%C3%BC.x\nContent-Transfer-Encoding: base64\n\nQUJD\n",
 		},
 		"report": {
-			want: Want{SevenBit: true},
+			want: Requirements{SevenBit: true},
 			in: "Content-Type: multipart/report; boundary=a; report-type=delivery-status\n\n--a\nContent-Type: message/delivery-status\nContent-Transfer-Encoding: 8bit\n\nReporting-MTA: dns; x\n\n" +
 				"Final-Recipient: rfc822; jörg@a.example\nDiagnostic-Code: smtp; 550 keine\n Grüße\n--a\nContent-Type: message/global-headers\n\nTo: ü@a\n--a--\n",
 			out: "Content-Type: multipart/report; boundary=a; report-type=delivery-status\n\n--a\nContent-Type: message/delivery-status\nContent-Transfer-Encoding: 7bit\n\nReporting-MTA: dns; x\n\n" +
 				"Final-Recipient: utf-8; j\\x{F6}rg@a.example\nDiagnostic-Code: smtp; 550 keine =?utf-8?q?Gr=C3=BC=C3=9Fe?=\n--a\nContent-Type: message/global-headers\nContent-Transfer-Encoding: quoted-printable\n\nTo: =C3=BC@a\n--a--\n",
 		},
-		"piece of a message": {want: Want{SevenBit: true}, is: ErrFixed, in: "Content-Type: message/partial; id=a; number=1\n\nü\n"},
+		"piece of a message": {want: Requirements{SevenBit: true}, is: ErrFixed, in: "Content-Type: message/partial; id=a; number=1\n\nü\n"},
 		"no end": {
-			want: Want{SevenBit: true}, in: "Content-Type: multipart/mixed; boundary=\"=a=\" (x)\n\n--=a=\n\nü\n--=a=\n--=a=\n\n\nü", out: "Content-Type: multipart/mixed; boundary=\"=a=\" (x)\n\n--=a=\nContent-Transfer-Encoding: quoted-printable\n\n=C3=BC\n--=a=\n--=a=\nContent-Transfer-Encoding: quoted-printable\n\n\n=C3=BC",
+			want: Requirements{SevenBit: true}, in: "Content-Type: multipart/mixed; boundary=\"=a=\" (x)\n\n--=a=\n\nü\n--=a=\n--=a=\n\n\nü", out: "Content-Type: multipart/mixed; boundary=\"=a=\" (x)\n\n--=a=\nContent-Transfer-Encoding: quoted-printable\n\n=C3=BC\n--=a=\n--=a=\nContent-Transfer-Encoding: quoted-printable\n\n\n=C3=BC",
 		},
-		"long line":       {want: Want{Lines: true}, in: "MIME-Version: 1.0\n\n" + long + "\nü\n", out: "Content-Transfer-Encoding: quoted-printable\n\nxxx", contains: true},
-		"long line, kept": {want: Want{SevenBit: true}, in: "MIME-Version: 1.0\n\n" + long + "\n", out: "MIME-Version: 1.0\n\n" + long + "\n"},
+		"long line":       {want: Requirements{Lines: true}, in: "MIME-Version: 1.0\n\n" + long + "\nü\n", out: "Content-Transfer-Encoding: quoted-printable\n\nxxx", contains: true},
+		"long line, kept": {want: Requirements{SevenBit: true}, in: "MIME-Version: 1.0\n\n" + long + "\n", out: "MIME-Version: 1.0\n\n" + long + "\n"},
 		"long header": {
-			want: Want{Lines: true}, in: "Subject: " + word + "\n\nhi\n",
+			want: Requirements{Lines: true}, in: "Subject: " + word + "\n\nhi\n",
 			out: "Subject: " + word[:984] + "\n" + word[984:] + "\n\nhi\n",
 		},
-		"long word": {want: Want{Lines: true}, in: "Subject: " + long + "\n\nhi\n", out: "Subject:\n " + long[:997] + "\n " + long[997:] + "\n\nhi\n"},
+		"long word": {want: Requirements{Lines: true}, in: "Subject: " + long + "\n\nhi\n", out: "Subject:\n " + long[:997] + "\n " + long[997:] + "\n\nhi\n"},
 		"long list": {
-			want: Want{Lines: true}, in: "To:" + strings.Repeat("a@b.example,", 100) + "\n\nhi\n",
+			want: Requirements{Lines: true}, in: "To:" + strings.Repeat("a@b.example,", 100) + "\n\nhi\n",
 			out: "To:" + strings.Repeat("a@b.example,", 82) + "\n " + strings.Repeat("a@b.example,", 18) + "\n\nhi\n",
 		},
-		"long ASCII": {want: Want{Lines: true}, in: "\n" + long + "\n", out: "MIME-Version: 1.0\nContent-Transfer-Encoding: quoted-printable\n\nxxx", contains: true},
+		"long ASCII": {want: Requirements{Lines: true}, in: "\n" + long + "\n", out: "MIME-Version: 1.0\nContent-Transfer-Encoding: quoted-printable\n\nxxx", contains: true},
 		"long base64": {
-			want: Want{Lines: true}, in: "Content-Transfer-Encoding: base64\n\n" + strings.Repeat("QUJD", 300) + "\n",
+			want: Requirements{Lines: true}, in: "Content-Transfer-Encoding: base64\n\n" + strings.Repeat("QUJD", 300) + "\n",
 			out: "\n" + strings.Repeat("QUJD", 300)[:75] + "\nDQUJD", contains: true,
 		},
 		"long quoted": {
-			want: Want{Lines: true}, in: "Content-Transfer-Encoding: quoted-printable\n\n" + strings.Repeat("=C3=BC", 300) + "\n",
+			want: Requirements{Lines: true}, in: "Content-Transfer-Encoding: quoted-printable\n\n" + strings.Repeat("=C3=BC", 300) + "\n",
 			out: "=BC=\n=C3", contains: true,
 		},
 	} {
@@ -212,7 +212,7 @@ func TestConversionPreservesDecodedContent(t *testing.T) {
 		}
 	}
 	text = crlf(text + "--o--\n")
-	got, changed, err := converted(t, text, Want{SevenBit: true, Lines: true})
+	got, changed, err := converted(t, text, Requirements{SevenBit: true, Lines: true})
 	if err != nil || !changed {
 		t.Fatalf("conversion: changed = %v, error %v, want a change and no error", changed, err)
 	}
@@ -267,17 +267,17 @@ func TestTooComplexMessageFailsOnlyIfConversionIsNeeded(t *testing.T) {
 	} {
 		for _, c := range []struct {
 			more string
-			want Want
+			want Requirements
 			is   error
 		}{
-			{"x", Want{SevenBit: true, Lines: true}, nil},
-			{"ü", Want{Lines: true}, nil},
-			{"ü", Want{SevenBit: true}, ErrTooComplex},
-			{strings.Repeat("x", MaxLine), Want{SevenBit: true, Lines: true}, nil},
-			{strings.Repeat("x", MaxLine+1), Want{SevenBit: true}, nil},
-			{strings.Repeat("x", MaxLine+1), Want{Lines: true}, ErrTooComplex},
+			{"x", Requirements{SevenBit: true, Lines: true}, nil},
+			{"ü", Requirements{Lines: true}, nil},
+			{"ü", Requirements{SevenBit: true}, ErrTooComplex},
+			{strings.Repeat("x", MaxLine), Requirements{SevenBit: true, Lines: true}, nil},
+			{strings.Repeat("x", MaxLine+1), Requirements{SevenBit: true}, nil},
+			{strings.Repeat("x", MaxLine+1), Requirements{Lines: true}, ErrTooComplex},
 		} {
-			s, err := Look(strings.NewReader(crlf(text + "\n" + c.more + "\n")))
+			s, err := Inspect(strings.NewReader(crlf(text + "\n" + c.more + "\n")))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -287,8 +287,8 @@ func TestTooComplexMessageFailsOnlyIfConversionIsNeeded(t *testing.T) {
 		}
 	}
 	boom := errors.New("boom")
-	if _, err := Look(io.MultiReader(strings.NewReader("a: b\r\n\r\nx"), iotest.ErrReader(boom))); !errors.Is(err, boom) {
-		t.Errorf("Look() with a failing reader = %v, want the reader's error", err)
+	if _, err := Inspect(io.MultiReader(strings.NewReader("a: b\r\n\r\nx"), iotest.ErrReader(boom))); !errors.Is(err, boom) {
+		t.Errorf("Inspect() with a failing reader = %v, want the reader's error", err)
 	}
 }
 
@@ -299,11 +299,11 @@ func FuzzConversion(f *testing.F) {
 	f.Add("Subject: x\n\nü")
 	f.Fuzz(func(t *testing.T, text string) {
 		text = strings.ReplaceAll(strings.ReplaceAll(text, "\r", ""), "\n", "\r\n")
-		got, changed, err := converted(t, text, Want{SevenBit: true, Lines: true})
+		got, changed, err := converted(t, text, Requirements{SevenBit: true, Lines: true})
 		if err != nil || !changed {
 			return
 		}
-		s, err := Look(strings.NewReader(got))
+		s, err := Inspect(strings.NewReader(got))
 		if err != nil {
 			t.Fatal(err)
 		}

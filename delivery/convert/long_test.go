@@ -12,7 +12,7 @@ func TestRepairKeepsLineEndings(t *testing.T) {
 	for _, length := range []int{pieceSize - 2, pieceSize - 1, pieceSize, 2*pieceSize - 1, 4 << 20} {
 		body := strings.Repeat("x", length) + "\r\nend\r\n"
 		for _, head := range []string{"Subject: x", "Content-Transfer-Encoding: quoted-printable"} {
-			got, _, err := converted(t, head+"\r\n\r\n"+body, Want{Lines: true})
+			got, _, err := converted(t, head+"\r\n\r\n"+body, Requirements{Lines: true})
 			if err != nil || strings.Count(got, "\r") != strings.Count(got, "\r\n") {
 				t.Errorf("%s, %d octets: got a bare CR or the error %v", head, length, err)
 			}

@@ -49,8 +49,8 @@ type surveyor struct {
 	line int
 }
 
-// Look reads a whole message from r and returns its Survey. It fails only if r does.
-func Look(r io.Reader) (*Survey, error) {
+// Inspect reads a whole message from r and returns its Survey. It fails only if r does.
+func Inspect(r io.Reader) (*Survey, error) {
 	s := &Survey{}
 	count := &statsReader{r: r}
 	w := newWalker(count, &surveyor{s: s})
@@ -150,8 +150,8 @@ func (s *surveyor) between(piece []byte, first, _, sealed bool) {
 
 func (s *surveyor) end(bool) {}
 
-// Want specifies the conversions that are required.
-type Want struct {
+// Requirements specifies the conversions that are required.
+type Requirements struct {
 	// SevenBit requires 7-bit content in bodies and part headers. Header requires it in the top-level header.
 	SevenBit, Header bool
 	// Lines requires breaking overlong lines, except in signed parts.
@@ -189,7 +189,7 @@ const (
 
 // Plan lists the conversion for each part of a message.
 type Plan struct {
-	want    Want
+	want    Requirements
 	parts   []part
 	changes []change
 	size    int64
@@ -197,7 +197,7 @@ type Plan struct {
 
 // Plan returns the conversions needed to satisfy w, or nil if the message already does. It returns ErrSealed,
 // ErrFixed or ErrTooComplex if conversion is impossible.
-func (s *Survey) Plan(w Want) (*Plan, error) {
+func (s *Survey) Plan(w Requirements) (*Plan, error) {
 	if !(w.SevenBit && s.EightBit) && !(w.Header && s.header) && !(w.Lines && s.LongLines) {
 		return nil, nil
 	}

@@ -17,7 +17,7 @@ func (r *report) statusPart(d detail) []byte {
 	w.field("Original-Envelope-Id", r.m.Accepted.Envelope.EnvID)
 	w.field("Reporting-MTA", "dns; "+r.Hostname)
 	w.field("Arrival-Date", r.m.At.UTC().Format(dateFormat))
-	if released := r.m.Released(); released.After(r.m.At) {
+	if released := r.m.ReleaseTime(); released.After(r.m.At) {
 		w.field("Future-Release-Request", "until; "+released.UTC().Format(time.RFC3339)) // RFC 4865
 	}
 	if by := r.m.Accepted.Envelope.DeliverBy; !by.IsZero() {

@@ -17,8 +17,8 @@ const (
 	FamilyPrefer6 Family = "prefer6"
 )
 
-// Reaches reports whether the address family and source address settings allow a connection to addr.
-func (w *Way) Reaches(addr netip.Addr) bool {
+// CanReach reports whether the address family and source address settings allow a connection to addr.
+func (w *Way) CanReach(addr netip.Addr) bool {
 	if w == nil {
 		return true
 	}
@@ -29,9 +29,9 @@ func (w *Way) Reaches(addr netip.Addr) bool {
 	return !w.From4.IsValid() && !w.From6.IsValid() || w.source(addr).IsValid()
 }
 
-// Before compares two addresses of a host by family preference. It returns a negative number if a is tried
+// CompareAddresses compares two addresses of a host by family preference. It returns a negative number if a is tried
 // first, a positive number if b is, and 0 if they are tried together.
-func (w *Way) Before(a, b netip.Addr) int {
+func (w *Way) CompareAddresses(a, b netip.Addr) int {
 	if w == nil || w.Family != FamilyPrefer4 && w.Family != FamilyPrefer6 {
 		return 0
 	}

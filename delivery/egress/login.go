@@ -58,9 +58,9 @@ var (
 	errUnverified = errors.New("credentials were not sent because the server's certificate was not verified")
 )
 
-// May returns an error if Over forbids sending the credentials on a connection that is encrypted and verified
+// CheckSecurity returns an error if Over forbids sending the credentials on a connection that is encrypted and verified
 // as given.
-func (l *Login) May(encrypted, verified bool) error {
+func (l *Login) CheckSecurity(encrypted, verified bool) error {
 	switch {
 	case l.Over == OverClear:
 	case !encrypted:

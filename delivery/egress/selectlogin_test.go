@@ -12,12 +12,12 @@ func TestCredentialsGoOnlyToTheirHosts(t *testing.T) {
 	s := Settings{Logins: []Login{{Hosts: []string{"smtp.isp.example:587"}, User: "isp"}, {Hosts: []string{"*.partner.example"}, User: "partner"}}}
 	hosts := []hostpattern.Host{{Name: "fallback.example", Port: 587}, {Name: "smtp.isp.example", Port: 587}, {Name: "smtp.isp.example", Port: 25}, {Name: "mx.partner.example", Port: 25}}
 	want := []string{"", "isp", "", "partner"}
-	together, err := s.Way(from("corp.example"), "m1", Choice{Hosts: hosts})
+	together, err := s.Evaluate(from("corp.example"), "m1", Choice{Hosts: hosts})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, h := range hosts {
-		alone, err := s.Way(from("corp.example"), "m1", Choice{Hosts: hosts[i : i+1]})
+		alone, err := s.Evaluate(from("corp.example"), "m1", Choice{Hosts: hosts[i : i+1]})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -35,9 +35,9 @@ func TestCredentialsGoOnlyToTheirHosts(t *testing.T) {
 
 func TestAccessTokenIsNotSharedBetweenHosts(t *testing.T) {
 	s := Settings{Logins: []Login{{Hosts: []string{"a.example"}, User: "a", OAuth: "a"}, {Hosts: []string{"b.example"}, User: "b"}}}
-	_, err := s.Way(from("corp.example"), "m1", Choice{Hosts: []hostpattern.Host{{Name: "a.example"}, {Name: "b.example"}}})
+	_, err := s.Evaluate(from("corp.example"), "m1", Choice{Hosts: []hostpattern.Host{{Name: "a.example"}, {Name: "b.example"}}})
 	if !errors.Is(err, errMixedTokens) {
-		t.Errorf("Way() = %v, want errMixedTokens", err)
+		t.Errorf("Evaluate() = %v, want errMixedTokens", err)
 	}
 }
 
@@ -45,7 +45,7 @@ func TestAccessTokenIsNotSharedBetweenHosts(t *testing.T) {
 func TestAdviceDoesNotLeakCredentials(t *testing.T) {
 	for _, l := range []Login{{}, {Hosts: []string{"smtp.isp.example"}}} {
 		for _, encrypted := range []bool{false, true} {
-			advice := l.May(encrypted, false).Error()
+			advice := l.CheckSecurity(encrypted, false).Error()
 			if strings.Contains(advice, "auth.over") || strings.Contains(advice, "tls: verify") != (l.Hosts != nil) {
 				t.Errorf("with the hosts %v, the advice is %q", l.Hosts, advice)
 			}

@@ -77,9 +77,9 @@ const PoolKey = " pool="
 // ErrNoAddress means that this node has neither the configured source address nor any address of the pool.
 var ErrNoAddress = errors.New("no source IP address is available for the outbound connection")
 
-// Way evaluates the settings for a recipient. The choice of pool address is a hash of the message ID, so every
+// Evaluate evaluates the settings for a recipient. The choice of pool address is a hash of the message ID, so every
 // attempt uses the same source address while it is available, which greylisting servers require.
-func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Way, error) {
+func (s *Settings) Evaluate(f *policy.Facts, id mail.MessageID, c Choice) (*Way, error) {
 	w := &Way{Settings: s}
 	if c.Pool == "" || s.selectFromPool(w, c.Pool, id, c) != nil {
 		if err := s.selectSource(w, f, id, c); err != nil {
@@ -91,7 +91,7 @@ func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Way, erro
 		return nil, fmt.Errorf("cannot determine the HELO name: %w", err)
 	}
 	if helo != "" {
-		if !Heloable(helo) {
+		if !IsValidHelo(helo) {
 			return nil, fmt.Errorf("the HELO name %q is neither a host name nor an address literal", helo)
 		}
 		w.Name = helo
@@ -179,9 +179,9 @@ func (w *Way) source(to netip.Addr) netip.Addr {
 	return w.From6
 }
 
-// Heloable reports whether name is valid in EHLO: a host name or an address literal (RFC 5321, section
+// IsValidHelo reports whether name is valid in EHLO: a host name or an address literal (RFC 5321, section
 // 4.1.1.1).
-func Heloable(name string) bool {
+func IsValidHelo(name string) bool {
 	if literal, ok := strings.CutPrefix(name, "["); ok {
 		literal = strings.TrimPrefix(strings.TrimSuffix(literal, "]"), "IPv6:")
 		_, err := netip.ParseAddr(literal)

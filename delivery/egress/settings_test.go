@@ -79,15 +79,15 @@ func TestWayEvaluatesSettings(t *testing.T) {
 		"none.example":  {wantErr: `unknown source address pool "nothing"`},
 		"lost.example":  {wantErr: "node n1 has no address in pool lost"},
 	} {
-		w, err := s.Way(from(domain), "m1", Choice{})
+		w, err := s.Evaluate(from(domain), "m1", Choice{})
 		if c.wantErr != "" {
 			if err == nil || !strings.Contains(err.Error(), c.wantErr) {
-				t.Errorf("%s: Way() = %v, want an error containing %q", domain, err, c.wantErr)
+				t.Errorf("%s: Evaluate() = %v, want an error containing %q", domain, err, c.wantErr)
 			}
 			continue
 		}
 		if err != nil {
-			t.Errorf("%s: Way() failed: %v", domain, err)
+			t.Errorf("%s: Evaluate() failed: %v", domain, err)
 			continue
 		}
 		var sources []string
@@ -140,19 +140,19 @@ func TestFamilyRestrictsAndOrdersAddresses(t *testing.T) {
 	} {
 		w := &Way{Settings: &Settings{Family: family}}
 		got := ""
-		if w.Reaches(v4) {
+		if w.CanReach(v4) {
 			got += "4"
 		}
-		if w.Reaches(v6) {
+		if w.CanReach(v6) {
 			got += "6"
 		}
-		if got != c.reaches || w.Before(v4, v6) != c.order || w.Before(v6, v4) != -c.order || w.Before(v4, v4) != 0 {
-			t.Errorf("family %q: reaches %s with order %d, want %s and %d", family, got, w.Before(v4, v6), c.reaches, c.order)
+		if got != c.reaches || w.CompareAddresses(v4, v6) != c.order || w.CompareAddresses(v6, v4) != -c.order || w.CompareAddresses(v4, v4) != 0 {
+			t.Errorf("family %q: reaches %s with order %d, want %s and %d", family, got, w.CompareAddresses(v4, v6), c.reaches, c.order)
 		}
 	}
 	only4 := &Way{Settings: &Settings{}, From4: v4}
-	if !only4.Reaches(v4) || only4.Reaches(v6) {
-		t.Error("with only an IPv4 source, Reaches() must be true for IPv4 and false for IPv6")
+	if !only4.CanReach(v4) || only4.CanReach(v6) {
+		t.Error("with only an IPv4 source, CanReach() must be true for IPv4 and false for IPv6")
 	}
 }
 
@@ -203,7 +203,7 @@ func TestLoginRequiresConfiguredSecurity(t *testing.T) {
 			name             string
 			secret, verified bool
 		}{{"clear", false, false}, {"tls", true, false}, {"verified", true, true}} {
-			if l.May(c.secret, c.verified) == nil {
+			if l.CheckSecurity(c.secret, c.verified) == nil {
 				got = append(got, c.name)
 			}
 		}

@@ -25,7 +25,7 @@ func TestLoginExpressionsSeparateDestinations(t *testing.T) {
 	resolve := func(user, password string) (*Way, error) {
 		f := from("corp.example")
 		f.Vars = mail.Vars{}.With("user", user).With("password", password)
-		return s.Way(f, "m1", Choice{})
+		return s.Evaluate(f, "m1", Choice{})
 	}
 	keys := map[string]bool{}
 	for _, c := range []struct{ user, password, key string }{

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// Most is the maximum number of recipients of a message after expansion.
-	Most = 250_000
+	// MaxRecipients is the maximum number of recipients of a message after expansion.
+	MaxRecipients = 250_000
 	// partSize and partBytes limit the recipients and bytes in one event.
 	partSize  = 500
 	partBytes = 64 << 10
@@ -50,13 +50,15 @@ func (f *Facts) Count() int {
 	return n
 }
 
-// Of returns the events that expand recipient n of m according to d. It fails if the message would exceed Most
+// Recipient returns the events that expand recipient n of m according to d. It fails if the message would exceed MaxRecipients
 // recipients.
-func Of(m *state.Message, n uint32, d *route.Decision) (Facts, error) { return NewBook(m).Of(n, d) }
+func Recipient(m *state.Message, n uint32, d *route.Decision) (Facts, error) {
+	return NewIndex(m).Expand(n, d)
+}
 
-// Of returns the events that expand recipient n according to d, assuming that all events passed to Take are
-// committed. It fails if the message would exceed Most recipients.
-func (b *Book) Of(n uint32, d *route.Decision) (Facts, error) {
+// Expand returns the events that expand recipient n according to d, assuming that all events passed to Apply are
+// committed. It fails if the message would exceed MaxRecipients recipients.
+func (b *Index) Expand(n uint32, d *route.Decision) (Facts, error) {
 	x := expansion{tracker: b, m: b.m, n: n, d: d}
 	for i := range d.Into {
 		if d.Into[i].Self {
@@ -66,16 +68,16 @@ func (b *Book) Of(n uint32, d *route.Decision) (Facts, error) {
 		}
 	}
 	children := x.children()
-	if len(x.m.Recipients)+len(children) > Most {
+	if len(x.m.Recipients)+len(children) > MaxRecipients {
 		return Facts{}, fmt.Errorf("too many recipients (%d) in the expansion of <%s>: the limit is %d per message",
-			len(children), x.m.Recipients[n].Address, Most)
+			len(children), x.m.Recipients[n].Address, MaxRecipients)
 	}
 	return Facts{Parts: x.splitIntoEvents(children), Report: x.successAction()}, nil
 }
 
 // expansion is the working state for expanding one recipient.
 type expansion struct {
-	tracker *Book
+	tracker *Index
 	m       *state.Message
 	n       uint32
 	d       *route.Decision

@@ -96,14 +96,14 @@ func TestExpansionInheritsDSNParameters(t *testing.T) {
 		{"a copy with a keeper", all, into("j@x.example", "a@x.example self"), &owner, "0 at 1, j@x.example/0/, a@x.example/6//apart; "},
 	} {
 		test.d.Handling.Errors = test.errors
-		f, err := Of(message(test.notify, "a@x.example pending"), 0, test.d)
+		f, err := Recipient(message(test.notify, "a@x.example pending"), 0, test.d)
 		if got := show(f); err != nil || got != test.want {
 			t.Errorf("%s: got %s, %v; want %s", test.name, got, err, test.want)
 		}
 	}
 	m := message(success, "a@x.example pending")
 	m.Recipients[0].Original = "rfc822;first@x.example"
-	if f, _ := Of(m, 0, into("b@x.example")); f.Parts[0].Into[0].Original != "rfc822;first@x.example" {
+	if f, _ := Recipient(m, 0, into("b@x.example")); f.Parts[0].Into[0].Original != "rfc822;first@x.example" {
 		t.Errorf("child = %+v, want the original ORCPT preserved", f.Parts[0].Into[0])
 	}
 }
@@ -127,7 +127,7 @@ func TestExpansionOmitsDuplicates(t *testing.T) {
 		{"the beginning of this expansion", message(0, "a@x.example pending", "b@x.example expanded 0", "c@x.example delivered 1"), 0, into("b@x.example", "d@x.example"), "d@x.example"},
 		{"one command for two", message(0, "a@x.example pending"), 0, into("a@x.example=|cat", "a@x.example=|cat", "a@x.example=|dog"), "a@x.example a@x.example"},
 	} {
-		f, err := Of(test.m, test.n, test.d)
+		f, err := Recipient(test.m, test.n, test.d)
 		var got []string
 		for _, c := range f.Parts[0].Into {
 			got = append(got, c.Address.String())
@@ -145,9 +145,9 @@ func TestLargeExpansionIsSplitIntoParts(t *testing.T) {
 	}
 	d := into(list...)
 	d.Handling.Data = "list"
-	f, err := Of(message(mail.NotifySuccess, "a@x.example pending", "b@x.example pending"), 1, d)
+	f, err := Recipient(message(mail.NotifySuccess, "a@x.example pending", "b@x.example pending"), 1, d)
 	if err != nil || len(f.Parts) != 3 || f.Count() != 1200 || f.Report != Expanded {
-		t.Fatalf("Of() = %d parts, %d recipients, report %q, %v, want 3, 1200, expanded", len(f.Parts), f.Count(), f.Report, err)
+		t.Fatalf("Recipient() = %d parts, %d recipients, report %q, %v, want 3, 1200, expanded", len(f.Parts), f.Count(), f.Report, err)
 	}
 	count := uint32(2)
 	for i, p := range f.Parts {
@@ -160,9 +160,9 @@ func TestLargeExpansionIsSplitIntoParts(t *testing.T) {
 	for n := range 400 {
 		long.Into = append(long.Into, route.Child{Address: mail.Address{Local: fmt.Sprint(n), Domain: strings.Repeat("x", 250)}})
 	}
-	f, err = Of(message(0, "a@x.example pending"), 0, long)
+	f, err = Recipient(message(0, "a@x.example pending"), 0, long)
 	if err != nil || len(f.Parts) != 2 || f.Count() != 400 {
-		t.Errorf("Of() with long addresses = %d parts, %v, want 2 parts with 400 recipients", len(f.Parts), err)
+		t.Errorf("Recipient() with long addresses = %d parts, %v, want 2 parts with 400 recipients", len(f.Parts), err)
 	}
 	for _, p := range f.Parts {
 		if size := len(event.Encode(event.Entry{Groups: []event.Group{{Events: []event.Event{p}}}})); size > 128<<10 {
@@ -173,10 +173,10 @@ func TestLargeExpansionIsSplitIntoParts(t *testing.T) {
 
 func TestExpansionFailsBeyondRecipientLimit(t *testing.T) {
 	d := &route.Decision{}
-	for n := range Most + 1 {
+	for n := range MaxRecipients + 1 {
 		d.Into = append(d.Into, route.Child{Address: mail.Address{Local: fmt.Sprint(n), Domain: "x"}})
 	}
-	if _, err := Of(message(0, "a@x.example pending"), 0, d); err == nil || !strings.Contains(err.Error(), "too many") {
-		t.Errorf("Of() = %v, want a \"too many\" error", err)
+	if _, err := Recipient(message(0, "a@x.example pending"), 0, d); err == nil || !strings.Contains(err.Error(), "too many") {
+		t.Errorf("Recipient() = %v, want a \"too many\" error", err)
 	}
 }

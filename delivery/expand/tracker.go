@@ -8,9 +8,9 @@ import (
 	"quorumta/queue/state"
 )
 
-// Book indexes the recipients of a message for a series of expansions, so that the cost of each does not grow
+// Index indexes the recipients of a message for a series of expansions, so that the cost of each does not grow
 // with the number of recipients. It is not safe for concurrent use.
-type Book struct {
+type Index struct {
 	m *state.Message
 	// private is set once m is a private copy that may be modified.
 	private bool
@@ -20,9 +20,9 @@ type Book struct {
 	children map[uint32][]uint32
 }
 
-// NewBook returns a Book for the committed state of a message. It never modifies m.
-func NewBook(m *state.Message) *Book {
-	b := &Book{m: m, present: make(map[recipientKey]int, len(m.Recipients)), children: map[uint32][]uint32{}}
+// NewIndex returns an Index for the committed state of a message. It never modifies m.
+func NewIndex(m *state.Message) *Index {
+	b := &Index{m: m, present: make(map[recipientKey]int, len(m.Recipients)), children: map[uint32][]uint32{}}
 	for i := range m.Recipients {
 		b.index(uint32(i))
 	}
@@ -30,7 +30,7 @@ func NewBook(m *state.Message) *Book {
 }
 
 // index adds recipient n to the present and children maps.
-func (b *Book) index(n uint32) {
+func (b *Index) index(n uint32) {
 	r := &b.m.Recipients[n]
 	if r.Phase != state.Expanded {
 		b.present[newRecipientKey(r.Address, r.Item)]++
@@ -40,8 +40,8 @@ func (b *Book) index(n uint32) {
 	}
 }
 
-// Take applies expansion events to the Book's copy of the message, as if they were committed.
-func (b *Book) Take(parts []*event.Expanded) {
+// Apply applies expansion events to the Index's copy of the message, as if they were committed.
+func (b *Index) Apply(parts []*event.Expanded) {
 	if !b.private {
 		m := *b.m
 		m.Recipients = slices.Clone(m.Recipients)
@@ -66,7 +66,7 @@ func (b *Book) Take(parts []*event.Expanded) {
 // duplicateFilter returns a function that reports whether a recipient must be omitted from the expansion of
 // recipient n, because the message already has it. Expanded recipients, n itself and its ancestors do not
 // count, unless an earlier part of this expansion added the same address.
-func (b *Book) duplicateFilter(n uint32) func(recipientKey) bool {
+func (b *Index) duplicateFilter(n uint32) func(recipientKey) bool {
 	line := map[recipientKey]int{}
 	for _, i := range append(b.m.Ancestors(n), n) {
 		if r := &b.m.Recipients[i]; r.Phase != state.Expanded {

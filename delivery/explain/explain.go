@@ -91,7 +91,7 @@ type Order struct {
 // Waiting returns an explanation for each recipient that is still queued.
 func (c *Case) Waiting() (all []Waiting) {
 	for i := range c.Message.Recipients {
-		if c.Message.Recipients[i].Phase.Open() {
+		if c.Message.Recipients[i].Phase.IsQueued() {
 			all = append(all, c.explainRecipient(uint32(i)))
 		}
 	}
@@ -110,7 +110,7 @@ func (c *Case) explainRecipient(n uint32) Waiting {
 		w.For = ForKey
 		w.Why = c.Message.Accepted.Encryption.Key.String()
 	case r.Phase == state.Held:
-		w.For, w.Why = ForRelease, c.Message.WhyHeld(n)
+		w.For, w.Why = ForRelease, c.Message.HoldReason(n)
 	case c.Message.Held:
 		w.For, w.Why = ForRelease, "held: "+c.Message.HeldWhy
 	case c.Message.Suspended:
@@ -149,7 +149,7 @@ func (c *Case) explainSuspension(w *Waiting, job int) bool {
 	case c.Parked != nil:
 		s = c.Parked
 	}
-	key := c.Suspensions.By(c.Message, w.Recipient, s)
+	key := c.Suspensions.SuspendedBy(c.Message, w.Recipient, s)
 	if key == "" {
 		return false
 	}
@@ -163,8 +163,8 @@ func (o Order) Words(key string) string {
 	if subject, name, ok := suspension.Parse(key); ok {
 		return strings.TrimSuffix(fmt.Sprintf("%s %s is suspended by %s: %s", subject, name, o.By, o.Why), ": ")
 	}
-	var l suspension.Lesson
-	if strings.HasPrefix(key, suspension.Lessons) && json.Unmarshal([]byte(o.Value), &l) == nil {
+	var l suspension.Throttle
+	if strings.HasPrefix(key, suspension.ThrottlePrefix) && json.Unmarshal([]byte(o.Value), &l) == nil {
 		return fmt.Sprintf("rule %s suspended the site after the reply %s", l.Rule, l.Reply)
 	}
 	return key
@@ -186,7 +186,7 @@ func (c *Case) addRetryPlan(w *Waiting, r *state.Recipient) {
 	if plan.Warnings != nil {
 		warnings = plan.Warnings
 	}
-	if at, ok := warnings.Next(c.Message.Released(), r.Warned); ok && at.Before(plan.Until) {
+	if at, ok := warnings.Next(c.Message.ReleaseTime(), r.Warned); ok && at.Before(plan.Until) {
 		w.Warns = at
 	}
 }
@@ -206,7 +206,7 @@ func (c *Case) addDeliverBy(w *Waiting) {
 
 // explainDestination fills in why a job queued for destination s is waiting.
 func (c *Case) explainDestination(w *Waiting, s *site.Site) {
-	if until, reason, ok := s.Suspended(); ok {
+	if until, reason, ok := s.Backoff(); ok {
 		w.For, w.Until, w.Why = ForSite, until, Failure(reason.Host, reason.Reply)
 		return
 	}
@@ -222,7 +222,7 @@ func (c *Case) explainFailingHost(w *Waiting, r *state.Recipient) {
 	if retry.ClassOf(r.Error) != retry.Host {
 		return
 	}
-	f, address, ok := c.Failures.Named(r.Host, r.Reply)
+	f, address, ok := c.Failures.FindByReply(r.Host, r.Reply)
 	if !ok {
 		return
 	}

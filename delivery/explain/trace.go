@@ -120,12 +120,12 @@ func (t *Tracer) traceTarget(ctx context.Context, out Trace, target route.Target
 		return out
 	}
 	hosts := len(target.Hosts)
-	target.Hosts = slices.DeleteFunc(slices.Clone(target.Hosts), func(h route.Host) bool { return !target.Way.Reaches(h.Addr) })
+	target.Hosts = slices.DeleteFunc(slices.Clone(target.Hosts), func(h route.Host) bool { return !target.Way.CanReach(h.Addr) })
 	if hosts > 0 && len(target.Hosts) == 0 {
 		out.Result, out.Reply = results[route.Defer], "451 4.3.5 transport "+target.Transport+" cannot reach any IP address of the destination from this node"
 		return out
 	}
-	target.Secure(ctx, t.TLS, e)
+	target.LookupTLSPolicy(ctx, t.TLS, e)
 	out.Transport, out.Site = target.Transport, target.Key
 	out.Leaves = describeEgress(target.Way)
 	if len(target.Hosts) > 0 {
@@ -230,7 +230,7 @@ func (t *Tracer) addLimits(out *Trace, target route.Target, domain string) {
 
 // describeRule returns the name and limits of r as one line of text.
 func describeRule(r *limit.Rule) string {
-	words := r.Words()
+	words := r.Describe()
 	for i := range r.Patterns {
 		words = append(words, "replies matching "+r.Patterns[i].Match.String())
 	}

@@ -34,7 +34,7 @@ func (t *Table) nowLocked() time.Time {
 		return now
 	}
 	for key, e := range t.entries {
-		moved := e.By(leap)
+		moved := e.Shifted(leap)
 		if leap > 0 && !moved.Last.After(now) || leap < 0 && e.Last.After(now) {
 			e.shift(leap)
 			t.entries[key] = e
@@ -43,16 +43,16 @@ func (t *Table) nowLocked() time.Time {
 	return now
 }
 
-// Behind returns how far the table's clock is behind a shard's time, which may be stalled or ahead. Shift a
+// ClockLag returns how far the table's clock is behind a shard's time, which may be stalled or ahead. Shift a
 // Failure by this amount before comparing it with the shard's times.
-func (t *Table) Behind(shard time.Time) time.Duration {
+func (t *Table) ClockLag(shard time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return shard.Sub(t.nowLocked())
 }
 
-// By returns f with its non-zero times shifted by d.
-func (f Failure) By(d time.Duration) Failure {
+// Shifted returns f with its non-zero times shifted by d.
+func (f Failure) Shifted(d time.Duration) Failure {
 	for _, t := range []*time.Time{&f.First, &f.Last, &f.Next} {
 		if !t.IsZero() {
 			*t = t.Add(d)

@@ -112,9 +112,9 @@ func (t *Table) nextBatch() Batch {
 	return batch
 }
 
-// Hear handles a batch from another node. It merges the entries and, if batch.All is set, returns this node's
+// HandleBatch handles a batch from another node. It merges the entries and, if batch.All is set, returns this node's
 // table.
-func (t *Table) Hear(_ context.Context, batch Batch) (Batch, error) {
+func (t *Table) HandleBatch(_ context.Context, batch Batch) (Batch, error) {
 	t.merge(batch.Entries)
 	var resp Batch
 	if batch.All {
@@ -131,7 +131,7 @@ func (t *Table) Hear(_ context.Context, batch Batch) (Batch, error) {
 	return resp, nil
 }
 
-// merge adopts the entries that are newer than the local ones, and calls the OnRetry and OnBack callbacks as
+// merge adopts the entries that are newer than the local ones, and calls the OnRetry and OnRecovery callbacks as
 // needed.
 func (t *Table) merge(entries []Entry) {
 	var valid []Entry

@@ -45,7 +45,7 @@ func (c *cluster) join(t *testing.T, name string) *Table {
 			if cut {
 				return Batch{}, errors.New("unreachable")
 			}
-			return to.Hear(ctx, batch)
+			return to.HandleBatch(ctx, batch)
 		},
 	})
 	c.mu.Lock()
@@ -89,15 +89,15 @@ func TestFailuresAndRecoveryReachAllNodes(t *testing.T) {
 		var mu sync.Mutex
 		back := map[string][]Key{}
 		for name, x := range map[string]*Table{"a": a, "b": b, "c": late} {
-			x.OnBack(func(keys []Key) {
+			x.OnRecovery(func(keys []Key) {
 				mu.Lock()
 				defer mu.Unlock()
 				back[name] = append(back[name], keys...)
 			})
 		}
 		other := Host("mx2.far.example", "192.0.2.2:25")
-		late.Worked(h, []Key{h, other})
-		late.Worked(h, []Key{h, other}) // no longer failing, so this has no effect
+		late.RecordSuccess(h, []Key{h, other})
+		late.RecordSuccess(h, []Key{h, other}) // no longer failing, so this has no effect
 		time.Sleep(time.Second)
 		mu.Lock()
 		defer mu.Unlock()
@@ -116,8 +116,8 @@ func TestStaleUpdatesAreIgnored(t *testing.T) {
 		b.Failed(h, event.ErrorRefused, bad)
 		old, _ := b.Get(h)
 		time.Sleep(time.Second)
-		b.Worked(h, []Key{h})
-		if _, err := b.Hear(t.Context(), Batch{Entries: []Entry{{Key: h, Failure: old}}}); err != nil {
+		b.RecordSuccess(h, []Key{h})
+		if _, err := b.HandleBatch(t.Context(), Batch{Entries: []Entry{{Key: h, Failure: old}}}); err != nil {
 			t.Fatal(err)
 		}
 		if _, ok := b.Get(h); ok {
@@ -125,7 +125,7 @@ func TestStaleUpdatesAreIgnored(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		old.First, old.Last = time.Now(), time.Now()
-		_, _ = b.Hear(t.Context(), Batch{Entries: []Entry{{Key: h, Failure: old}}})
+		_, _ = b.HandleBatch(t.Context(), Batch{Entries: []Entry{{Key: h, Failure: old}}})
 		if got, ok := b.Get(h); !ok || !got.First.Equal(old.First) {
 			t.Error("a newer failure was not adopted")
 		}
@@ -160,18 +160,18 @@ func TestTogetherFailsOnlyIfAllKeysFail(t *testing.T) {
 		begin := time.Now()
 		b.Failed(one, event.ErrorRefused, bad)
 		b.Wait([]Key{one}, begin.Add(4*time.Hour), true)
-		if _, ok := b.Together([]Key{one, two}); ok {
-			t.Error("Together() reports a failure although one key is not failing")
+		if _, ok := b.Combined([]Key{one, two}); ok {
+			t.Error("Combined() reports a failure although one key is not failing")
 		}
 		time.Sleep(time.Hour)
 		b.Failed(two, event.ErrorConnectTimeout, bad)
 		b.Wait([]Key{two, Host("unknown", "")}, begin.Add(3*time.Hour), false)
-		f, ok := b.Together([]Key{one, two})
+		f, ok := b.Combined([]Key{one, two})
 		if !ok || !f.First.Equal(begin.Add(time.Hour)) || !f.Next.Equal(begin.Add(3*time.Hour)) || f.Past || f.Kind != event.ErrorConnectTimeout {
-			t.Errorf("Together() = %+v, %v, want the latest First, the earliest Next with its Kind, and not Past", f, ok)
+			t.Errorf("Combined() = %+v, %v, want the latest First, the earliest Next with its Kind, and not Past", f, ok)
 		}
-		if _, ok := b.Together(nil); ok {
-			t.Error("Together(nil) reports a failure")
+		if _, ok := b.Combined(nil); ok {
+			t.Error("Combined(nil) reports a failure")
 		}
 	})
 }
@@ -179,7 +179,7 @@ func TestTogetherFailsOnlyIfAllKeysFail(t *testing.T) {
 func TestTableExpiresAndEvictsEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "b"})
-		b.Expire(time.Hour)
+		b.SetTTL(time.Hour)
 		first := Address("a@far.example", "s@corp.example")
 		b.Failed(first, event.ErrorRecipient, mail.Reply{Code: 450, Text: string(make([]byte, 1000))})
 		if got, _ := b.Get(first); len(got.Reply.Text) != maxText {
@@ -224,8 +224,8 @@ func TestNamedPrefersAddressWithMatchingReply(t *testing.T) {
 			refused("25"): "mx 192.0.2.1:25", refused("26"): "mx 192.0.2.1:26", {Text: "read tcp 192.0.2.9:4000->192.0.2.1:25: i/o timeout"}: "mx 192.0.2.1:25",
 			refused("27"): "", {Text: "else"}: "", busy: "", // no port, or more than one, has failed in this way
 		} {
-			if _, address, ok := b.Named("MX", reply); ok != (want != "") || address != want {
-				t.Errorf("Named(%s) = %q, %v, want %q", reply, address, ok, want)
+			if _, address, ok := b.FindByReply("MX", reply); ok != (want != "") || address != want {
+				t.Errorf("FindByReply(%s) = %q, %v, want %q", reply, address, ok, want)
 			}
 		}
 	})

@@ -71,7 +71,7 @@ func (e *Entry) combine(other *Entry) {
 
 // shift moves all times of e by d.
 func (e *Entry) shift(d time.Duration) {
-	e.Failure = e.By(d)
+	e.Failure = e.Shifted(d)
 	e.Observers = maps.Clone(e.Observers)
 	for node, at := range e.Observers {
 		e.Observers[node] = at.Add(d)

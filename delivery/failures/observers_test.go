@@ -19,7 +19,7 @@ func TestHostFailureAppliesToOthersOnlyOnceConfirmed(t *testing.T) {
 			batch := tables[node].nextBatch()
 			for i, table := range tables {
 				table.merge(batch.Entries)
-				if _, applies := table.TogetherFrom(source, keys); applies != want[i] {
+				if _, applies := table.CombinedFrom(source, keys); applies != want[i] {
 					t.Errorf("the failure applies to n%d: %t", i+1, applies)
 				}
 			}
@@ -30,7 +30,7 @@ func TestHostFailureAppliesToOthersOnlyOnceConfirmed(t *testing.T) {
 		tables[0].Wait(keys, time.Now().Add(time.Hour), true)
 		time.Sleep(time.Second)
 		failOn(1, "", [3]bool{true, true, true})
-		if f, _ := tables[2].Together(keys); time.Since(f.First) > 0 || f.Past {
+		if f, _ := tables[2].Combined(keys); time.Since(f.First) > 0 || f.Past {
 			t.Errorf("the time for which only n1 has failed counts against the host: %+v", f)
 		}
 		time.Sleep(2 * observationTTL)

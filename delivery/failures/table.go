@@ -107,16 +107,16 @@ func New(o Options) *Table {
 	}
 }
 
-// Expire sets how long an entry lasts without an update. The default is 7 days.
-func (t *Table) Expire(after time.Duration) {
+// SetTTL sets how long an entry lasts without an update. The default is 7 days.
+func (t *Table) SetTTL(after time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.expiry = after
 }
 
-// OnBack sets the function called when a failing key recovers on any node. f receives the keys that recover
+// OnRecovery sets the function called when a failing key recovers on any node. f receives the keys that recover
 // together, and must not block.
-func (t *Table) OnBack(f func(keys []Key)) {
+func (t *Table) OnRecovery(f func(keys []Key)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.onRecover = f
@@ -190,9 +190,9 @@ func (t *Table) Wait(keys []Key, next time.Time, expired bool) {
 	}
 }
 
-// Worked records a success and reports whether key was failing. related lists the keys that recover together,
+// RecordSuccess records a success and reports whether key was failing. related lists the keys that recover together,
 // including key itself. The call is cheap if key was not failing.
-func (t *Table) Worked(key Key, related []Key) (failed bool) {
+func (t *Table) RecordSuccess(key Key, related []Key) (failed bool) {
 	t.mu.Lock()
 	now := t.nowLocked()
 	_, known := t.getLocked(key, now)
@@ -215,14 +215,14 @@ func (t *Table) Get(key Key) (Failure, bool) {
 	return e.Failure, ok
 }
 
-// Together combines the failures of interchangeable keys, such as the hosts of a destination. ok is true only
+// Combined combines the failures of interchangeable keys, such as the hosts of a destination. ok is true only
 // if all are failing, and each failure was seen by this node or by two others. The result has the latest First and
 // the earliest Next.
-func (t *Table) Together(keys []Key) (f Failure, ok bool) { return t.TogetherFrom("", keys) }
+func (t *Table) Combined(keys []Key) (f Failure, ok bool) { return t.CombinedFrom("", keys) }
 
-// TogetherFrom is like Together, but also counts the failures that any node saw from the same configured source
+// CombinedFrom is like Combined, but also counts the failures that any node saw from the same configured source
 // address.
-func (t *Table) TogetherFrom(source string, keys []Key) (f Failure, ok bool) {
+func (t *Table) CombinedFrom(source string, keys []Key) (f Failure, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
@@ -246,10 +246,10 @@ func (t *Table) TogetherFrom(source string, keys []Key) (f Failure, ok bool) {
 	return f, len(keys) > 0
 }
 
-// Named returns the failure of a host that explains reply, and the host name with its address. Queued mail does
+// FindByReply returns the failure of a host that explains reply, and the host name with its address. Queued mail does
 // not record ports, so it goes by the reply: an identical one, or else a similar one, and then the most recent.
 // ok is false if no failure fits, or if those at several ports fit equally well.
-func (t *Table) Named(host string, reply mail.Reply) (f Failure, address string, ok bool) {
+func (t *Table) FindByReply(host string, reply mail.Reply) (f Failure, address string, ok bool) {
 	prefix := "host " + strings.ToLower(host) + " "
 	rank := func(e Entry) int {
 		same := e.Reply.Code == reply.Code && e.Reply.Text == reply.Text[:min(len(reply.Text), maxText)]

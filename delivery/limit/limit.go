@@ -1,5 +1,5 @@
 // Package limit defines per-destination limits on connections, messages and recipients, for one node and for
-// the cluster. A Rule holds the configured limits, and a Pace enforces this node's share of the rates.
+// the cluster. A Rule holds the configured limits, and a RateLimiter enforces this node's share of the rates.
 //
 // A rate applies to every window of its period, not only on average: about 3% may be sent as a burst, and the
 // rest is spread evenly. Shares can therefore move between nodes at any time without the total exceeding the
@@ -25,10 +25,10 @@ type Rule struct {
 	Patterns []Pattern
 }
 
-// Eased returns a copy of r with adaptive throttling applied: limits are multiplied by factor if it is between
+// Throttled returns a copy of r with adaptive throttling applied: limits are multiplied by factor if it is between
 // 0 and 1, and Connections is capped at connections unless that is 0. usual is the default connection limit,
 // which is scaled if r has no cluster-wide limit.
-func (r Rule) Eased(connections int, factor float64, usual int) *Rule {
+func (r Rule) Throttled(connections int, factor float64, usual int) *Rule {
 	if factor > 0 && factor < 1 {
 		part := func(n int) int {
 			if n == 0 {
@@ -36,7 +36,7 @@ func (r Rule) Eased(connections int, factor float64, usual int) *Rule {
 			}
 			return max(1, int(float64(n)*factor))
 		}
-		if r.Connections == 0 && !r.Rated() {
+		if r.Connections == 0 && !r.HasRateLimit() {
 			r.Connections = usual
 		}
 		r.Connections, r.PerNode = part(r.Connections), part(r.PerNode)
@@ -49,8 +49,8 @@ func (r Rule) Eased(connections int, factor float64, usual int) *Rule {
 	return &r
 }
 
-// Words returns a phrase for each limit that r sets, such as "10 connections".
-func (r *Rule) Words() (words []string) {
+// Describe returns a phrase for each limit that r sets, such as "10 connections".
+func (r *Rule) Describe() (words []string) {
 	for _, x := range []struct {
 		n    int
 		text string
@@ -67,10 +67,10 @@ func (r *Rule) Words() (words []string) {
 }
 
 // Shared reports whether r has a cluster-wide limit that the nodes must share.
-func (r *Rule) Shared() bool { return r.Connections > 0 || r.Rated() }
+func (r *Rule) Shared() bool { return r.Connections > 0 || r.HasRateLimit() }
 
-// Rated reports whether r sets a rate limit.
-func (r *Rule) Rated() bool {
+// HasRateLimit reports whether r sets a rate limit.
+func (r *Rule) HasRateLimit() bool {
 	return r.MessagesPerMinute > 0 || r.MessagesPerHour > 0 || r.RecipientsPerMinute > 0
 }
 
@@ -94,8 +94,8 @@ type Part struct {
 	Nodes int
 }
 
-// Pace enforces the rate limits of one destination. It is safe for concurrent use.
-type Pace struct {
+// RateLimiter enforces the rate limits of one destination. It is safe for concurrent use.
+type RateLimiter struct {
 	mu                         sync.Mutex
 	minute, hour, perRecipient bucket
 }
@@ -107,9 +107,9 @@ type bucket struct {
 	filledAt, takenAt time.Time
 }
 
-// Take reserves capacity for a message with the given number of recipients, and returns how long it must wait.
+// Reserve reserves capacity for a message with the given number of recipients, and returns how long it must wait.
 // It reserves nothing and returns false if the wait would exceed maxWait or the node has no share.
-func (p *Pace) Take(r *Rule, part Part, recipients int, now time.Time, maxWait time.Duration) (time.Duration, bool) {
+func (p *RateLimiter) Reserve(r *Rule, part Part, recipients int, now time.Time, maxWait time.Duration) (time.Duration, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	rates := p.ratesLocked(r)
@@ -130,8 +130,8 @@ func (p *Pace) Take(r *Rule, part Part, recipients int, now time.Time, maxWait t
 	return wait, true
 }
 
-// Return releases the capacity that Take reserved for a message that was not sent.
-func (p *Pace) Return(r *Rule, recipients int) {
+// Release releases the capacity that Reserve reserved for a message that was not sent.
+func (p *RateLimiter) Release(r *Rule, recipients int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, rate := range p.ratesLocked(r) {
@@ -141,7 +141,7 @@ func (p *Pace) Return(r *Rule, recipients int) {
 
 // Wait returns how long a message with one recipient would have to wait. ok is false if the node has no share
 // of the rates.
-func (p *Pace) Wait(r *Rule, part Part, now time.Time) (wait time.Duration, ok bool) {
+func (p *RateLimiter) Wait(r *Rule, part Part, now time.Time) (wait time.Duration, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, rate := range p.ratesLocked(r) {
@@ -155,7 +155,7 @@ func (p *Pace) Wait(r *Rule, part Part, now time.Time) (wait time.Duration, ok b
 }
 
 // Ready reports whether a message with one recipient could be sent within the given time.
-func (p *Pace) Ready(r *Rule, part Part, now time.Time, timeout time.Duration) bool {
+func (p *RateLimiter) Ready(r *Rule, part Part, now time.Time, timeout time.Duration) bool {
 	wait, ok := p.Wait(r, part, now)
 	return ok && wait <= timeout
 }
@@ -170,7 +170,7 @@ type rate struct {
 }
 
 // ratesLocked returns the rate limits that r sets, each with its bucket.
-func (p *Pace) ratesLocked(r *Rule) []rate {
+func (p *RateLimiter) ratesLocked(r *Rule) []rate {
 	all := [3]rate{
 		{&p.minute, r.MessagesPerMinute, time.Minute, false},
 		{&p.hour, r.MessagesPerHour, time.Hour, false},

@@ -8,11 +8,11 @@ import (
 
 // sendTimes returns the times at which a node with an endless backlog sends messages.
 func sendTimes(r *Rule, part func(time.Duration) Part, recipients int, duration time.Duration) []time.Duration {
-	var p Pace
+	var p RateLimiter
 	var all []time.Duration
 	begin := time.Unix(1_700_000_000, 0)
 	for at := time.Duration(0); at < duration; {
-		wait, ok := p.Take(r, part(at), recipients, begin.Add(at), 2*time.Second)
+		wait, ok := p.Reserve(r, part(at), recipients, begin.Add(at), 2*time.Second)
 		if !ok {
 			at += 100 * time.Millisecond
 			continue
@@ -88,7 +88,7 @@ func TestRateHoldsWhileSharesMove(t *testing.T) {
 // A node keeps its partial token when its share moves on.
 func TestRotatingShareWastesLittleCapacity(t *testing.T) {
 	r, begin := &Rule{MessagesPerMinute: 100}, time.Unix(1_700_000_000, 0)
-	var nodes [3]Pace
+	var nodes [3]RateLimiter
 	var together []time.Duration
 	for at := time.Duration(0); at < 10*time.Minute; at += 10 * time.Millisecond {
 		for i := range nodes {
@@ -96,7 +96,7 @@ func TestRotatingShareWastesLittleCapacity(t *testing.T) {
 			if int(at/time.Second)%len(nodes) == i {
 				part.Share = 1
 			}
-			if _, ok := nodes[i].Take(r, part, 1, begin.Add(at), 0); ok {
+			if _, ok := nodes[i].Reserve(r, part, 1, begin.Add(at), 0); ok {
 				together = append(together, at)
 			}
 		}
@@ -107,31 +107,31 @@ func TestRotatingShareWastesLittleCapacity(t *testing.T) {
 }
 
 func TestIdleNodeSendsOneMessageImmediately(t *testing.T) {
-	var p Pace
+	var p RateLimiter
 	r, partial, none := &Rule{MessagesPerMinute: 60}, Part{Share: 1.0 / 3, Nodes: 3}, Part{Nodes: 3}
 	now := time.Unix(1_700_000_000, 0)
 	for _, rest := range []time.Duration{time.Second, time.Hour, 90 * time.Second} {
 		now = now.Add(rest)
-		p.Take(r, none, 1, now, 0) // first call, before it has a share
+		p.Reserve(r, none, 1, now, 0) // first call, before it has a share
 		now = now.Add(100 * time.Millisecond)
-		_, first := p.Take(r, partial, 1, now, 0)
-		if _, second := p.Take(r, partial, 1, now, 0); !first || second {
-			t.Errorf("after %v idle: Take() = %t, then %t, want true, then false", rest, first, second)
+		_, first := p.Reserve(r, partial, 1, now, 0)
+		if _, second := p.Reserve(r, partial, 1, now, 0); !first || second {
+			t.Errorf("after %v idle: Reserve() = %t, then %t, want true, then false", rest, first, second)
 		}
 	}
 }
 
 func TestReadyAgreesWithTake(t *testing.T) {
-	var p Pace
+	var p RateLimiter
 	r, part, now := &Rule{MessagesPerMinute: 60, RecipientsPerMinute: 600}, Part{1, 1}, time.Unix(1_700_000_000, 0)
 	for range 3 {
-		p.Take(r, part, 1, now, time.Second)
+		p.Reserve(r, part, 1, now, time.Second)
 	}
 	if p.Ready(r, part, now, time.Second) {
 		t.Error("Ready() = true after the burst was used up")
 	}
-	if _, ok := p.Take(r, part, 1, now, time.Second); ok {
-		t.Error("Take() succeeded although the wait exceeds the maximum")
+	if _, ok := p.Reserve(r, part, 1, now, time.Second); ok {
+		t.Error("Reserve() succeeded although the wait exceeds the maximum")
 	}
 	if !p.Ready(r, part, now.Add(3*time.Second), 0) {
 		t.Error("Ready() = false after the bucket was refilled")
@@ -142,15 +142,15 @@ func TestReadyAgreesWithTake(t *testing.T) {
 }
 
 func TestReturnRefundsCapacity(t *testing.T) {
-	var p Pace
+	var p RateLimiter
 	r, part, now := &Rule{MessagesPerMinute: 120, RecipientsPerMinute: 2400}, Part{1, 1}, time.Unix(1_700_000_000, 0)
-	p.Take(r, part, 1, now, time.Second)
+	p.Reserve(r, part, 1, now, time.Second)
 	now = now.Add(time.Hour) // the bucket is full
 	accepted := func() (n int) {
 		for ; n < 100; n++ {
-			if wait, ok := p.Take(r, part, 15, now, time.Second); !ok || wait > 0 {
+			if wait, ok := p.Reserve(r, part, 15, now, time.Second); !ok || wait > 0 {
 				if ok {
-					p.Return(r, 15)
+					p.Release(r, 15)
 				}
 				return n
 			}
@@ -161,8 +161,8 @@ func TestReturnRefundsCapacity(t *testing.T) {
 	if all == 0 || all == 100 {
 		t.Fatalf("burst size = %d, want between 1 and 99", all)
 	}
-	p.Return(r, 15)
-	p.Return(r, 15)
+	p.Release(r, 15)
+	p.Release(r, 15)
 	if again := accepted(); again != 2 {
 		t.Errorf("took %d after refunding 2, want 2", again)
 	}

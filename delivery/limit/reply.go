@@ -21,8 +21,8 @@ type Pattern struct {
 	Pool        string
 }
 
-// Heard returns the first pattern that matches a 4xx or 5xx reply, or nil.
-func Heard(patterns []Pattern, r mail.Reply) *Pattern {
+// MatchPattern returns the first pattern that matches a 4xx or 5xx reply, or nil.
+func MatchPattern(patterns []Pattern, r mail.Reply) *Pattern {
 	if r.Code < 400 {
 		return nil
 	}

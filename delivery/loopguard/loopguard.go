@@ -43,7 +43,7 @@ type Options struct {
 	Local func(netip.Addr) bool
 	// Members maps member names to their cluster addresses.
 	Members func() map[string]string
-	// Ask returns the result of Here on another member. It is not called concurrently.
+	// Ask returns the result of LocalAddresses on another member. It is not called concurrently.
 	Ask func(ctx context.Context, member string) ([]netip.AddrPort, error)
 }
 
@@ -71,10 +71,10 @@ func New(o Options) *Guard {
 	return &Guard{o: o, reported: map[string][]netip.AddrPort{}}
 }
 
-// Whose returns the member that listens at a, and whether there is one. It recognizes equivalent forms of an
+// MemberAt returns the member that listens at a, and whether there is one. It recognizes equivalent forms of an
 // address: IPv4 mapped into IPv6, addresses of a translating gateway, and the unspecified address, which means
 // this machine.
-func (g *Guard) Whose(a netip.AddrPort) (member string, ok bool) {
+func (g *Guard) MemberAt(a netip.AddrPort) (member string, ok bool) {
 	for _, addr := range dns.EffectiveAddrs(a.Addr()) {
 		if member, ok = g.lookupOwner(netip.AddrPortFrom(addr, a.Port())); ok {
 			return member, true
@@ -101,8 +101,8 @@ func (g *Guard) lookupOwner(a netip.AddrPort) (member string, ok bool) {
 // anyLoopback returns the address that represents all of 127.0.0.0/8 in listener lists.
 func anyLoopback() netip.Addr { return netip.AddrFrom4([4]byte{127, 0, 0, 0}) }
 
-// Here returns every address and port at which this node's listeners can be reached.
-func (g *Guard) Here() ([]netip.AddrPort, error) {
+// LocalAddresses returns every address and port at which this node's listeners can be reached.
+func (g *Guard) LocalAddresses() ([]netip.AddrPort, error) {
 	var all []netip.AddrPort
 	for _, l := range g.o.Listeners() {
 		tcp, ok := l.(*net.TCPAddr)
@@ -182,7 +182,7 @@ func (g *Guard) refresh(ctx context.Context) (all bool) {
 // another machine.
 func (g *Guard) listenersOf(ctx context.Context, name, address string) ([]netip.AddrPort, error) {
 	if name == g.o.Name {
-		return g.Here()
+		return g.LocalAddresses()
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()

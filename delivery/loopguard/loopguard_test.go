@@ -34,11 +34,11 @@ func TestWhoseFindsListenersOfAllMembers(t *testing.T) {
 			if down {
 				return nil, errors.New("down")
 			}
-			return far.Here()
+			return far.LocalAddresses()
 		},
 	})
-	if _, ok := p.Whose(netip.MustParseAddrPort("10.0.0.1:25")); ok {
-		t.Error("Whose() found a listener before the first refresh")
+	if _, ok := p.MemberAt(netip.MustParseAddrPort("10.0.0.1:25")); ok {
+		t.Error("MemberAt() found a listener before the first refresh")
 	}
 	for _, down = range []bool{false, true} { // a member's last response is kept while it is down
 		if !p.refresh(t.Context()) {
@@ -53,7 +53,7 @@ func TestWhoseFindsListenersOfAllMembers(t *testing.T) {
 			"198.51.100.7:25": "n1", "198.51.100.7:587": "",
 			"10.0.0.2:25": "n2", "127.0.0.1:2525": "", "10.0.0.3:25": "",
 		} {
-			if got, ok := p.Whose(netip.MustParseAddrPort(at)); got != want || ok != (want != "") {
+			if got, ok := p.MemberAt(netip.MustParseAddrPort(at)); got != want || ok != (want != "") {
 				t.Errorf("%s is a listener of %q, want %q", at, got, want)
 			}
 		}
@@ -70,8 +70,8 @@ func TestMembersOnOneMachineShareLoopback(t *testing.T) {
 		},
 	})
 	p.refresh(t.Context())
-	if got, _ := p.Whose(netip.MustParseAddrPort("127.0.0.1:8002")); got != "n2" {
-		t.Errorf("Whose() = %q, want n2", got)
+	if got, _ := p.MemberAt(netip.MustParseAddrPort("127.0.0.1:8002")); got != "n2" {
+		t.Errorf("MemberAt() = %q, want n2", got)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestRunRetriesUnresponsiveMemberWithBackoff(t *testing.T) {
 			p.Run(ctx)
 		}()
 		time.Sleep(4 * time.Second) // virtual time; retries follow after 1 s and 2 s more
-		if _, ok := p.Whose(netip.MustParseAddrPort("10.0.0.2:25")); !ok || queried.Load() != 3 {
+		if _, ok := p.MemberAt(netip.MustParseAddrPort("10.0.0.2:25")); !ok || queried.Load() != 3 {
 			t.Errorf("after 4 s: listener known = %v after %d queries, want true after 3", ok, queried.Load())
 		}
 		time.Sleep(time.Minute)

@@ -31,17 +31,17 @@ type Meters struct {
 
 	mu sync.Mutex
 	// outcomeAttrs caches the attribute sets of the Recipients counter.
-	outcomeAttrs map[By]metric.MeasurementOption
+	outcomeAttrs map[Labels]metric.MeasurementOption
 }
 
-// By holds the labels of the Recipients counter.
-type By struct{ Outcome, Transport string }
+// Labels holds the labels of the Recipients counter.
+type Labels struct{ Outcome, Transport string }
 
-// Settled counts the outcome of a delivery attempt for one recipient.
-func (m *Meters) Settled(ctx context.Context, by By) { m.addRecipients(ctx, 1, by) }
+// CountOutcome counts the outcome of a delivery attempt for one recipient.
+func (m *Meters) CountOutcome(ctx context.Context, by Labels) { m.addRecipients(ctx, 1, by) }
 
 // addRecipients adds n to the Recipients counter with the given labels.
-func (m *Meters) addRecipients(ctx context.Context, n int64, by By) {
+func (m *Meters) addRecipients(ctx context.Context, n int64, by Labels) {
 	m.mu.Lock()
 	o := m.outcomeAttrs[by]
 	if o == nil {
@@ -55,7 +55,7 @@ func (m *Meters) addRecipients(ctx context.Context, n int64, by By) {
 
 // New creates the delivery metrics. outcomes lists the values of the outcome label.
 func New(m metric.Meter, outcomes []string) (*Meters, error) {
-	x := Meters{outcomes: outcomes, outcomeAttrs: map[By]metric.MeasurementOption{}}
+	x := Meters{outcomes: outcomes, outcomeAttrs: map[Labels]metric.MeasurementOption{}}
 	var errs [8]error
 	x.Recipients, errs[0] = m.Int64Counter("quorumta_delivery_recipients",
 		metric.WithDescription("Recipient outcomes of delivery attempts; by outcome, transport"))
@@ -106,7 +106,7 @@ func (m *Meters) initCounters() {
 func (m *Meters) Expect(transports ...string) {
 	for _, transport := range transports {
 		for _, outcome := range m.outcomes {
-			m.addRecipients(context.Background(), 0, By{Outcome: outcome, Transport: transport})
+			m.addRecipients(context.Background(), 0, Labels{Outcome: outcome, Transport: transport})
 		}
 	}
 }

@@ -18,7 +18,7 @@ func (r Rules) Bounce(a *Attempt, reason string, maxRecipients int, now time.Tim
 	}
 	s := settlement{Rules: r, a: a, now: now}
 	for i := range a.Message.Recipients {
-		if phase := a.Message.Recipients[i].Phase; phase.Open() && phase != state.Expanded {
+		if phase := a.Message.Recipients[i].Phase; phase.IsQueued() && phase != state.Expanded {
 			s.verdicts = append(s.verdicts, Verdict{Recipient: uint32(i), What: Failed, Kind: event.ErrorInternal, Reply: mail.Reply{Text: text}})
 		}
 	}

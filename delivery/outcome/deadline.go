@@ -30,7 +30,7 @@ func (a *Attempt) applyDeliverBy(v *Verdict, now time.Time) {
 // countWarnings sets v.warnings to the number of delay warnings due by now. A passed DELIVERBY deadline in
 // notify mode counts as one more, and sets v.Overdue if that warning has not been sent.
 func (a *Attempt) countWarnings(v *Verdict, ages retry.Warnings, now time.Time) {
-	released := a.Message.Released()
+	released := a.Message.ReleaseTime()
 	v.warnings = ages.Passed(released, now)
 	if by := a.Message.Accepted.Envelope.DeliverBy; by.Passed(now) && !by.Return {
 		v.Overdue = a.Message.Recipients[v.Recipient].Warned <= ages.Passed(released, by.At)
@@ -60,9 +60,9 @@ func Overdue(m *state.Message, recipients []uint32) []Verdict {
 	return verdicts
 }
 
-// Remind returns the events and delay warnings for waiting recipients whose DELIVERBY deadline has passed.
+// WarnOverdue returns the events and delay warnings for waiting recipients whose DELIVERBY deadline has passed.
 // Each recipient is reported once.
-func (r Rules) Remind(a *Attempt, recipients []uint32, now time.Time) []Facts {
+func (r Rules) WarnOverdue(a *Attempt, recipients []uint32, now time.Time) []Facts {
 	s := settlement{Rules: r, a: a, now: now}
 	for _, v := range Overdue(a.Message, recipients) {
 		v.What, v.Expired = Deferred, false

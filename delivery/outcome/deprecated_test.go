@@ -9,7 +9,7 @@ import (
 
 func TestJudgeReturnsExcessRecipients(t *testing.T) {
 	ok := mail.Reply{Code: 250}
-	for reply, want := range map[mail.Reply]What{
+	for reply, want := range map[mail.Reply]Result{
 		{Code: 452, Enhanced: "4.5.3", Text: "no more"}:      Returned,
 		{Code: 552, Enhanced: "5.5.3", Text: "no more"}:      Returned,
 		{Code: 452, Text: "no more"}:                         Returned,

@@ -24,7 +24,7 @@ func (s *settlement) freezeEvents(verdicts []Verdict) Facts {
 			claimed = false
 		}
 		o.Events = append(o.Events, &event.Deferred{
-			Recipients: g.recipients, Attempt: s.attempt(g.Verdict, claimed), Error: g.Kind, Due: s.now.Add(RestAfterFault),
+			Recipients: g.recipients, Attempt: s.attempt(g.Verdict, claimed), Error: g.Kind, Due: s.now.Add(InternalErrorDelay),
 		})
 		reply := g.Reply.Text
 		if g.Reply.Code != 0 {
@@ -35,8 +35,8 @@ func (s *settlement) freezeEvents(verdicts []Verdict) Facts {
 	return o
 }
 
-// Late returns failure verdicts for the pending recipients of a message that has been held for too long.
-func Late(m *state.Message) []Verdict {
+// HeldTooLong returns failure verdicts for the pending recipients of a message that has been held for too long.
+func HeldTooLong(m *state.Message) []Verdict {
 	var verdicts []Verdict
 	for i := range m.Recipients {
 		r := &m.Recipients[i]

@@ -11,9 +11,9 @@ const (
 // journalRule is the retry rule name shown for such a retry.
 const journalRule = "(journal report)"
 
-// Kept reports whether the recipient would have failed or expired, but was deferred because its message is a
+// IsRetainedJournal reports whether the recipient would have failed or expired, but was deferred because its message is a
 // journal report.
-func (v *Verdict) Kept() bool { return v.Rule == journalRule }
+func (v *Verdict) IsRetainedJournal() bool { return v.Rule == journalRule }
 
 // keepJournal turns the failure or expiry of a journal report into a deferral. The archive has no other copy
 // and no sender can resend it (PROTOCOL 53), so only an operator can remove it.

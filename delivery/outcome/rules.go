@@ -16,8 +16,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// RestAfterFault is the retry delay after an internal error.
-const RestAfterFault = time.Minute
+// InternalErrorDelay is the retry delay after an internal error.
+const InternalErrorDelay = time.Minute
 
 // Rules holds the configuration that determines what follows a verdict.
 type Rules struct {
@@ -104,7 +104,7 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 	case Returned:
 		v.Due = now.Add(a.Pause)
 		if v.Kind == event.ErrorInternal {
-			v.Due = now.Add(max(a.Pause, RestAfterFault))
+			v.Due = now.Add(max(a.Pause, InternalErrorDelay))
 		}
 	case Deferred, Doubted:
 		e := a.Error(v, now)

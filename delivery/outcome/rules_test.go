@@ -58,7 +58,7 @@ func TestRetryClockRestartsWhenErrorClassChanges(t *testing.T) {
 	now := start.Add(3 * time.Hour) // two hours after the first failure
 	for name, c := range map[string]struct {
 		before, now event.ErrorKind
-		kind        What
+		kind        Result
 		want        time.Duration
 	}{
 		"the host goes on failing":            {event.ErrorConnect, event.ErrorLost, Deferred, 6 * time.Hour},
@@ -90,9 +90,9 @@ func TestRuleWarningsOverrideDefaultsAndShareOneDSN(t *testing.T) {
 		{Recipient: 2, What: Deferred, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 451}},
 	}
 	r.Schedule(attempt(m), v, now)
-	all, err := r.Settle(attempt(m), 0, v, now)
+	all, err := r.Events(attempt(m), 0, v, now)
 	if err != nil || len(all) != 1 || all[0].Report == nil {
-		t.Fatalf("Settle() = %+v, %v, want one Facts with a DSN", all, err)
+		t.Fatalf("Events() = %+v, %v, want one Facts with a DSN", all, err)
 	}
 	steps := map[uint32][]uint32{}
 	for _, e := range all[0].Events {
@@ -138,9 +138,9 @@ func TestDSNOmitsUnreadableContent(t *testing.T) {
 	a := attempt(m)
 	a.Content = func() (io.ReadCloser, error) { return nil, errors.New("no disk") }
 	v := []Verdict{{What: Failed, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550}}}
-	all, err := r.Settle(a, 1, v, start)
+	all, err := r.Events(a, 1, v, start)
 	if err != nil || len(all) != 1 || all[0].Report == nil {
-		t.Fatalf("Settle() = %+v, %v, want one Facts with a DSN", all, err)
+		t.Fatalf("Events() = %+v, %v, want one Facts with a DSN", all, err)
 	}
 }
 
@@ -157,9 +157,9 @@ func TestErrorAddressReplacesSenderAndKeepsRequireTLS(t *testing.T) {
 	}
 	r := rules(t, retry.Rule{Name: "r", Steps: []retry.Step{step('F', time.Hour, time.Minute)}})
 	r.DSN.Return = mail.ReturnFull
-	events, err := r.Settle(a, 1, []Verdict{{What: Failed, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Text: "no"}}}, start)
+	events, err := r.Events(a, 1, []Verdict{{What: Failed, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Text: "no"}}}, start)
 	if err != nil || len(events) != 1 || events[0].Report == nil {
-		t.Fatalf("Settle() = %+v, %v, want one Facts with a DSN", events, err)
+		t.Fatalf("Events() = %+v, %v, want one Facts with a DSN", events, err)
 	}
 	report := events[0].Report
 	if to := report.Envelope.Recipients[0].Address; to != *a.Handling.Errors || !report.Envelope.RequireTLS {

@@ -21,11 +21,11 @@ type Facts struct {
 	Hold string
 }
 
-// Settle returns the events and DSNs for verdicts that have been through Schedule. claim is the attempt's
+// Events returns the events and DSNs for verdicts that have been through Schedule. claim is the attempt's
 // claim number, or 0 without a claim. Each Facts has at most one DSN, and they are merged where possible. An
 // error means that a required DSN could not be built; the Facts are still valid, and return the affected
 // recipients to the queue.
-func (r Rules) Settle(a *Attempt, claim uint32, verdicts []Verdict, now time.Time) ([]Facts, error) {
+func (r Rules) Events(a *Attempt, claim uint32, verdicts []Verdict, now time.Time) ([]Facts, error) {
 	s := settlement{Rules: r, a: a, claim: claim, verdicts: verdicts, now: now}
 	return s.events(), s.dsnErr
 }
@@ -106,7 +106,7 @@ func (s *settlement) failedEvents() []Facts {
 }
 
 // bounceEvents returns the Failed and Expired events for verdicts, with their DSN. If the DSN cannot be built,
-// no recipient may fail: it sets s.fault and returns them to the queue.
+// no recipient may fail: it records the error and returns them to the queue.
 func (s *settlement) bounceEvents(verdicts []Verdict) Facts {
 	var o Facts
 	var list []dsn.Status
@@ -138,7 +138,7 @@ func (s *settlement) requeueEvents(list []dsn.Status) Facts {
 	if s.claim == 0 {
 		return Facts{}
 	}
-	e := &event.Returned{Number: s.claim, Due: s.now.Add(RestAfterFault), Why: "failed to build the DSN"}
+	e := &event.Returned{Number: s.claim, Due: s.now.Add(InternalErrorDelay), Why: "failed to build the DSN"}
 	for _, status := range list {
 		e.Recipients = append(e.Recipients, uint32(status.N))
 	}

@@ -10,12 +10,12 @@ import (
 	"quorumta/queue/event"
 )
 
-// What is the result of an attempt for one recipient.
-type What uint8
+// Result is the result of an attempt for one recipient.
+type Result uint8
 
 // The possible results.
 const (
-	Delivered What = iota + 1
+	Delivered Result = iota + 1
 	Deferred
 	Failed
 	// Returned means that the message was neither sent nor rejected, and goes back to the queue.
@@ -27,7 +27,7 @@ const (
 // Verdict is the result for one recipient, with its reason and retry schedule.
 type Verdict struct {
 	Recipient uint32
-	What      What
+	What      Result
 	Kind      event.ErrorKind
 	Reply     mail.Reply
 	// Router is set if routing ended without a destination.
@@ -70,8 +70,8 @@ func (v *Verdict) AboutAddress() bool {
 	return v.Class.Scope == "" || v.Class.Scope == providers.ScopeRecipient || v.Class.Scope == providers.ScopeMessage
 }
 
-// Word returns the verdict's name in logs and metrics.
-func (v *Verdict) Word() string {
+// Name returns the verdict's name in logs and metrics.
+func (v *Verdict) Name() string {
 	switch {
 	case v.Expired:
 		return "expired"
@@ -85,8 +85,10 @@ func (v *Verdict) Word() string {
 	return "deferred"
 }
 
-// Words returns all values of Verdict.Word.
-func Words() []string { return []string{"expired", "delivered", "failed", "returned", "deferred"} }
+// VerdictNames returns all values of Verdict.Name.
+func VerdictNames() []string {
+	return []string{"expired", "delivered", "failed", "returned", "deferred"}
+}
 
 // Cause classifies the error that ended a session.
 type Cause struct {
@@ -132,7 +134,7 @@ func split(verdicts []Verdict, res *transport.Result) {
 		switch {
 		case excess && whole:
 			v.What = Returned
-		case atRcpt && res.Worked() && (excess || v.Class.Action == providers.NewConnection):
+		case atRcpt && res.AnyDelivered() && (excess || v.Class.Action == providers.NewConnection):
 			v.What, v.Kind, v.Soon = Returned, event.ErrorNone, false
 		case atRcpt && excess && res.Accepted():
 			v.What = Deferred // whatever happened to the others, this recipient has not been tried

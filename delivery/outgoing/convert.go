@@ -13,10 +13,10 @@ import (
 	"quorumta/mail/header"
 )
 
-// Fit converts 8-bit content and overlong lines as how specifies, or returns a *Refusal if the message cannot
-// be sent. sevenBit is set if the server lacks 8BITMIME. Call Fit before Prepare, so that signatures cover the
+// Convert converts 8-bit content and overlong lines as how specifies, or returns a *Refusal if the message cannot
+// be sent. sevenBit is set if the server lacks 8BITMIME. Call Convert before Prepare, so that signatures cover the
 // converted message. It may read the content one extra time.
-func (l *Letter) Fit(sevenBit bool, settings egress.Convert) error {
+func (l *Input) Convert(sevenBit bool, settings egress.Convert) error {
 	eightBit := sevenBit && settings.EightBit != egress.EightBitLeave
 	long := settings.LongLines == egress.LinesRepair || settings.LongLines == egress.LinesRefuse
 	byDefault, err := l.repairsByDefault(settings)
@@ -32,7 +32,7 @@ func (l *Letter) Fit(sevenBit bool, settings egress.Convert) error {
 	case eightBit && settings.EightBit == egress.EightBitRefuse && survey.EightBit:
 		return permanentError("5.6.3", "the message has 8-bit content, which the server does not accept")
 	}
-	want := convert.Want{
+	want := convert.Requirements{
 		SevenBit: eightBit, Header: eightBit && !l.UTF8, Lines: byDefault || settings.LongLines == egress.LinesRepair, KeepPlain: byDefault,
 	}
 	plan, err := survey.Plan(want)
@@ -55,7 +55,7 @@ func (l *Letter) Fit(sevenBit bool, settings egress.Convert) error {
 // repairsByDefault reports whether overlong lines are to be repaired although the transport does not say so. A
 // message that keeps a DKIM or ARC signature is left alone: the repair would certainly break the signature, whereas
 // the server may accept the lines.
-func (l *Letter) repairsByDefault(settings egress.Convert) (bool, error) {
+func (l *Input) repairsByDefault(settings egress.Convert) (bool, error) {
 	if settings.LongLines != "" || !l.stored.longLines || l.Delivers {
 		return false, nil
 	}
@@ -76,13 +76,13 @@ func (l *Letter) repairsByDefault(settings egress.Convert) (bool, error) {
 }
 
 // survey scans the content for 8-bit data and overlong lines.
-func (l *Letter) survey() (*convert.Survey, error) {
+func (l *Input) survey() (*convert.Survey, error) {
 	content, err := l.Open()
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = content.Close() }()
-	return convert.Look(content)
+	return convert.Inspect(content)
 }
 
 // conversionFailure handles a message that cannot be converted (RFC 6152, section 3). It returns nil under

@@ -5,5 +5,5 @@
 // header fields, sign with DKIM, and seal with ARC. Signatures precede the header but depend on the body hash,
 // so a signed message is read twice unless it is small enough to buffer.
 //
-// Rules is safe for concurrent use. A Letter or a Form belongs to one goroutine.
+// Rules is safe for concurrent use. An Input or a Prepared belongs to one goroutine.
 package outgoing

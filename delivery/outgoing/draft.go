@@ -15,9 +15,9 @@ import (
 	"quorumta/mail/header"
 )
 
-// draft is the working state for preparing one Letter.
+// draft is the working state for preparing one Input.
 type draft struct {
-	Letter
+	Input
 	// After loadHeader, source is positioned at the body, and skip is the length of the original header in
 	// octets.
 	source *bufio.Reader
@@ -116,7 +116,7 @@ func (r *Rules) RewriteRecipients(transport string, recipients []mail.Recipient,
 			return configError(err)
 		}
 		if len(steps) > 0 {
-			recipients[i] = recipients[i].Instead(steps[len(steps)-1].Address)
+			recipients[i] = recipients[i].WithAddress(steps[len(steps)-1].Address)
 		}
 	}
 	return nil
@@ -129,7 +129,7 @@ func (r *Rules) RewriteRecipients(transport string, recipients []mail.Recipient,
 // rejects the null sender. The queue still has the null sender, so their failure causes no further DSN. Double
 // bounces and other hosts' DSNs keep the null sender. Otherwise the provider could bounce them to that address,
 // and its bounce could fail here and cause the next double bounce.
-func (r *Rules) rewriteSender(l *Letter) (mail.Address, error) {
+func (r *Rules) rewriteSender(l *Input) (mail.Address, error) {
 	var steps []rewrite.Step
 	var err error
 	if l.From.IsNull() && l.Facts.Report && !l.stored.doubleBounce && !l.Delivers {

@@ -7,16 +7,16 @@ import (
 	"quorumta/mail/header"
 )
 
-// Edit applies the header edits recorded when the message was accepted. Call it before Fit and Prepare, which
+// Edit applies the header edits recorded when the message was accepted. Call it before Convert and Prepare, which
 // work on the edited message. By default, DSNs return the stored message, which is the one that the sender knows.
-func (l *Letter) Edit(edits []mail.HeaderEdit) {
+func (l *Input) Edit(edits []mail.HeaderEdit) {
 	if len(edits) == 0 {
 		return
 	}
 	stored := l.Open
 	l.stored.open = stored
 	l.Content = header.Edited(l.Content, edits)
-	l.Size += header.Grown(edits)
+	l.Size += header.SizeChange(edits)
 	l.Open = func() (io.ReadCloser, error) {
 		content, err := stored()
 		if err != nil {

@@ -42,7 +42,7 @@ func TestEditsApplyBeforeConversionAndSigning(t *testing.T) {
 			for _, sevenBit := range []bool{false, true} {
 				l := s.letter()
 				l.Edit(edits(t, s.content, "X-Spam: yes\r\n", "X-Inside"))
-				if err := l.Fit(sevenBit, egress.Convert{}); err != nil {
+				if err := l.Convert(sevenBit, egress.Convert{}); err != nil {
 					t.Fatal(err)
 				}
 				l.Remove = []string{"subject"}

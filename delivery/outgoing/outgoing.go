@@ -30,8 +30,8 @@ type Rules struct {
 	Returns *returnpath.Rules
 }
 
-// Letter is a stored message with the delivery settings for one group of recipients.
-type Letter struct {
+// Input is a stored message with the delivery settings for one group of recipients.
+type Input struct {
 	// ID is the message's queue ID.
 	ID mail.MessageID
 	// Content reads the stored content from the start, and is closed by the caller. Open opens it again.
@@ -64,21 +64,21 @@ type Letter struct {
 
 // storedMessage describes a letter as it is in the queue.
 type storedMessage struct {
-	// open opens the original content if Edit or Fit has changed it. Otherwise it is nil.
+	// open opens the original content if Edit or Convert has changed it. Otherwise it is nil.
 	open         func() (io.ReadCloser, error)
 	doubleBounce bool
 	longLines    bool
 }
 
 // SetDoubleBounce records whether the letter is a DSN about a message with the null sender.
-func (l *Letter) SetDoubleBounce(is bool) { l.stored.doubleBounce = is }
+func (l *Input) SetDoubleBounce(is bool) { l.stored.doubleBounce = is }
 
-// SetLongLines records whether the letter came from a trusted client and has overlong lines, which Fit then
+// SetLongLines records whether the letter came from a trusted client and has overlong lines, which Convert then
 // repairs by default.
-func (l *Letter) SetLongLines(has bool) { l.stored.longLines = has }
+func (l *Input) SetLongLines(has bool) { l.stored.longLines = has }
 
-// Form is the final form of a message, ready to send.
-type Form struct {
+// Prepared is the final form of a message, ready to send.
+type Prepared struct {
 	// From is the reverse-path.
 	From mail.Address
 	// Content can be read once. Size is its length in octets.
@@ -140,10 +140,10 @@ func headerTooLong(err error) error {
 
 // Prepare applies the rules to l and returns its final form. An error is either a *Refusal or a failure to
 // read the content.
-func (r *Rules) Prepare(ctx context.Context, l Letter) (Form, error) {
+func (r *Rules) Prepare(ctx context.Context, l Input) (Prepared, error) {
 	from, err := r.returnPath(&l)
 	if err != nil {
-		return Form{}, err
+		return Prepared{}, err
 	}
 	f, err := r.prepareContent(ctx, l)
 	f.From = from
@@ -154,7 +154,7 @@ func (r *Rules) Prepare(ctx context.Context, l Letter) (Form, error) {
 func (r *Rules) Forwards() bool { return r != nil && r.Returns.Rewrites() }
 
 // returnPath returns the reverse-path for l after rewriting and the Returns rules.
-func (r *Rules) returnPath(l *Letter) (mail.Address, error) {
+func (r *Rules) returnPath(l *Input) (mail.Address, error) {
 	if r == nil {
 		return l.From, nil
 	}
@@ -172,21 +172,21 @@ func (r *Rules) returnPath(l *Letter) (mail.Address, error) {
 }
 
 // prepareContent rewrites, edits, signs and seals the content of l.
-func (r *Rules) prepareContent(ctx context.Context, l Letter) (Form, error) {
-	d := draft{Letter: l}
+func (r *Rules) prepareContent(ctx context.Context, l Input) (Prepared, error) {
+	d := draft{Input: l}
 	list, last, err := r.applyRules(ctx, &d)
 	if err == nil {
 		list, err = dropUnpublished(ctx, list)
 	}
 	if err != nil {
-		return Form{}, err
+		return Prepared{}, err
 	}
 	edited := len(l.Add)+len(l.Remove) > 0
 	if !edited && len(list) == 0 && last == nil && d.source == nil {
 		return unmodifiedForm(l), nil
 	}
 	if err := d.loadHeader(); err != nil {
-		return Form{}, err
+		return Prepared{}, err
 	}
 	if edited {
 		d.editHeader()
@@ -194,12 +194,12 @@ func (r *Rules) prepareContent(ctx context.Context, l Letter) (Form, error) {
 	if d.header.Get("From") == "" {
 		list = nil // From was removed, so the message cannot be signed
 	}
-	f := Form{open: l.Open, skip: d.skip, head: []byte(l.Top)}
+	f := Prepared{open: l.Open, skip: d.skip, head: []byte(l.Top)}
 	signed := len(list) > 0 || last != nil
 	if signed {
 		fields, err := d.sign(ctx, list, last, &f)
 		if err != nil {
-			return Form{}, err
+			return Prepared{}, err
 		}
 		for _, field := range fields {
 			f.head = append(f.head, field...)
@@ -236,8 +236,8 @@ func (r *Rules) applyRules(ctx context.Context, d *draft) (list []plannedSignatu
 }
 
 // unmodifiedForm returns the content of l unchanged, preceded by l.Top.
-func unmodifiedForm(l Letter) Form {
-	f := Form{Content: l.Content, Size: l.Size + int64(len(l.Top)), open: l.Open}
+func unmodifiedForm(l Input) Prepared {
+	f := Prepared{Content: l.Content, Size: l.Size + int64(len(l.Top)), open: l.Open}
 	if l.Top != "" {
 		f.head = []byte(l.Top)
 		f.Content = io.MultiReader(bytes.NewReader(f.head), l.Content)
@@ -246,7 +246,7 @@ func unmodifiedForm(l Letter) Form {
 }
 
 // Open returns a new reader of the final content.
-func (f *Form) Open() (io.ReadCloser, error) {
+func (f *Prepared) Open() (io.ReadCloser, error) {
 	if f.whole {
 		return io.NopCloser(io.MultiReader(bytes.NewReader(f.head), bytes.NewReader(f.body))), nil
 	}
@@ -265,7 +265,7 @@ func (f *Form) Open() (io.ReadCloser, error) {
 }
 
 // Close closes f.Content if it needs closing.
-func (f *Form) Close() {
+func (f *Prepared) Close() {
 	if c, ok := f.Content.(io.Closer); ok {
 		_ = c.Close()
 	}

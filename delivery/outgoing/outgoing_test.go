@@ -46,16 +46,16 @@ func (s *store) open() (io.ReadCloser, error) {
 	return io.NopCloser(iotest.HalfReader(strings.NewReader(s.content))), nil
 }
 
-func (s *store) letter() Letter {
+func (s *store) letter() Input {
 	c, _ := s.open()
-	return Letter{
+	return Input{
 		Content: c, Open: s.open, Size: int64(len(s.content)), Now: time.Now(),
 		Facts: &policy.Facts{Sender: mail.Address{Local: "a", Domain: "corp.example"}},
 	}
 }
 
 // prepare is like form, and also checks that Size is exact.
-func prepare(t *testing.T, r *Rules, l Letter) (Form, string) {
+func prepare(t *testing.T, r *Rules, l Input) (Prepared, string) {
 	t.Helper()
 	f, got := form(t, r, l)
 	if int64(len(got)) != f.Size {
@@ -64,7 +64,7 @@ func prepare(t *testing.T, r *Rules, l Letter) (Form, string) {
 	return f, got
 }
 
-func form(t *testing.T, r *Rules, l Letter) (Form, string) {
+func form(t *testing.T, r *Rules, l Input) (Prepared, string) {
 	t.Helper()
 	f, err := r.Prepare(t.Context(), l)
 	if err != nil {
@@ -419,9 +419,9 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 			first.Seal = []Sealer{sealer}
 			first.Seal[0].Canon.Body = c.form
 			_, arrived := prepare(t, &first, (&store{content: c.text}).letter())
-			converted := func(content string) (Form, string) {
+			converted := func(content string) (Prepared, string) {
 				l := (&store{content: content}).letter()
-				if err := l.Fit(true, c.settings); err != nil {
+				if err := l.Convert(true, c.settings); err != nil {
 					t.Fatal(err)
 				}
 				return form(t, r, l) // not prepare, because Size is only an estimate
@@ -448,11 +448,11 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 				t.Error("a broken chain is sealed as a good one")
 			}
 			l := (&store{content: arrived}).letter()
-			if err := l.Fit(true, c.settings); err != nil {
+			if err := l.Convert(true, c.settings); err != nil {
 				t.Fatal(err)
 			}
 			if lost := errors.New("lost"); l.stored.open == nil {
-				t.Error("Fit() did not convert the message")
+				t.Error("Convert() did not convert the message")
 			} else {
 				for _, after := range []int{0, len(arrived) - 3} {
 					l.Content, _ = l.Open()

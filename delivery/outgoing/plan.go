@@ -13,9 +13,9 @@ import (
 )
 
 // ReturnPath returns the reverse-path that Prepare would choose for l. It does not read the content.
-func (r *Rules) ReturnPath(l Letter) (mail.Address, error) { return r.returnPath(&l) }
+func (r *Rules) ReturnPath(l Input) (mail.Address, error) { return r.returnPath(&l) }
 
-// Plan describes what Prepare would do to a message's header, apart from Letter.Add and Letter.Remove.
+// Plan describes what Prepare would do to a message's header, apart from Input.Add and Input.Remove.
 type Plan struct {
 	// Rewritten lists the fields that rewrites and edits change or add, in their new form.
 	Rewritten []string
@@ -25,8 +25,8 @@ type Plan struct {
 
 // PlanHeader applies the rules to l without signing anything. It reads only the header of l.Content, and only if
 // a rule needs it. Its errors are those of Prepare.
-func (r *Rules) PlanHeader(ctx context.Context, l Letter) (p Plan, err error) {
-	d := draft{Letter: l}
+func (r *Rules) PlanHeader(ctx context.Context, l Input) (p Plan, err error) {
+	d := draft{Input: l}
 	list, last, err := r.applyRules(ctx, &d)
 	if err != nil {
 		return p, err
@@ -63,8 +63,8 @@ func (s *plannedSignature) describe() string {
 }
 
 // Author returns the From address that Prepare would give l.
-func (r *Rules) Author(ctx context.Context, l Letter) (mail.Address, error) {
-	d := draft{Letter: l}
+func (r *Rules) Author(ctx context.Context, l Input) (mail.Address, error) {
+	d := draft{Input: l}
 	if err := r.changeHeader(ctx, &d); err != nil {
 		return mail.Address{}, err
 	}

@@ -73,7 +73,7 @@ func (s *seal) readArrivedChain(d *draft) error {
 		return err
 	}
 	defer func() { _ = content.Close() }()
-	stored := draft{Letter: Letter{Content: content}}
+	stored := draft{Input: Input{Content: content}}
 	if err := stored.loadHeader(); err != nil {
 		return err
 	}

@@ -176,7 +176,7 @@ const maxBufferedBody = 64 << 10
 
 // sign returns the ARC set and DKIM signatures to prepend to the header. It reads the body once, and buffers
 // it in f if it is small.
-func (d *draft) sign(ctx context.Context, list []plannedSignature, s *seal, f *Form) (header.Header, error) {
+func (d *draft) sign(ctx context.Context, list []plannedSignature, s *seal, f *Prepared) (header.Header, error) {
 	var forms []canon.Form
 	for i := range list {
 		forms = append(forms, list[i].Canon.Body)
@@ -205,7 +205,7 @@ func (d *draft) sign(ctx context.Context, list []plannedSignature, s *seal, f *F
 }
 
 // hashBody reads the body once and returns its hash in each canonicalization. It buffers a small body in f.
-func (d *draft) hashBody(forms []canon.Form, f *Form) (map[canon.Form][]byte, error) {
+func (d *draft) hashBody(forms []canon.Form, f *Prepared) (map[canon.Form][]byte, error) {
 	bodies := map[canon.Form]*canon.Body{}
 	var writers []io.Writer
 	for _, form := range forms {

@@ -7,14 +7,14 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Said is the result of matching one rule against an error.
-type Said struct {
+// RuleResult is the result of matching one rule against an error.
+type RuleResult struct {
 	Rule    string `json:"rule"`
 	Verdict string `json:"verdict"`
 	Why     string `json:"why,omitempty"`
 }
 
-// The values of Said.Verdict. Fits is a match, and Passes is no match.
+// The values of RuleResult.Verdict. Fits is a match, and Passes is no match.
 const (
 	Fits   = "fits"
 	Passes = "passes"
@@ -23,7 +23,7 @@ const (
 )
 
 // Explain returns the result of each rule for e, up to the first that matches or fails to evaluate.
-func (r *Rules) Explain(e Error) (all []Said) {
+func (r *Rules) Explain(e Error) (all []RuleResult) {
 	for i := range r.rules {
 		match := r.rules[i].match(&e)
 		if all = append(all, match); match.Verdict != Passes {
@@ -34,18 +34,18 @@ func (r *Rules) Explain(e Error) (all []Said) {
 }
 
 // match checks the rule's error patterns and condition against e.
-func (rule *Rule) match(e *Error) Said {
+func (rule *Rule) match(e *Error) RuleResult {
 	if len(rule.Errors) > 0 && !slices.ContainsFunc(rule.Errors, func(p Pattern) bool { return p.matches(e) }) {
-		return Said{rule.Name, Passes, rule.errorMismatchReason()}
+		return RuleResult{rule.Name, Passes, rule.errorMismatchReason()}
 	}
 	matches, err := rule.If.Eval(&policy.Facts{Sender: e.Sender, Rcpt: e.Recipient})
 	switch {
 	case err != nil:
-		return Said{rule.Name, Broken, "if: " + err.Error()}
+		return RuleResult{rule.Name, Broken, "if: " + err.Error()}
 	case matches:
-		return Said{Rule: rule.Name, Verdict: Fits}
+		return RuleResult{Rule: rule.Name, Verdict: Fits}
 	}
-	return Said{rule.Name, Passes, "if: " + rule.If.String() + " is false"}
+	return RuleResult{rule.Name, Passes, "if: " + rule.If.String() + " is false"}
 }
 
 // errorMismatchReason returns an explanation that lists the errors the rule applies to.

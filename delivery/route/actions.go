@@ -8,9 +8,9 @@ import (
 	"quorumta/mail"
 )
 
-// Say holds the settings that a router attaches to the recipients it takes, for use by transports and DSNs.
+// RecipientSettings holds the settings that a router attaches to the recipients it takes, for use by transports and DSNs.
 // Empty fields have no effect.
-type Say struct {
+type RecipientSettings struct {
 	// Errors yields the reverse-path, which receives DSNs. An empty result means the null sender.
 	Errors *policy.Text
 	// Add lists header fields to add, each as "Name: value".
@@ -25,7 +25,7 @@ type Say struct {
 }
 
 // eval evaluates the settings for one recipient. An error indicates a configuration problem.
-func (s *Say) eval(f *policy.Facts) (mail.Handling, error) {
+func (s *RecipientSettings) eval(f *policy.Facts) (mail.Handling, error) {
 	h := mail.Handling{Remove: s.Remove}
 	if s.Errors != nil {
 		text, err := s.Errors.Marked(f)

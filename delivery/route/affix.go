@@ -107,9 +107,9 @@ func suffixLength(local string, suffixes []string) int {
 	return 0
 }
 
-// Seen returns f as the named router's expressions see it, without prefix and suffix. It returns f unchanged
+// VariablesFor returns f as the named router's expressions see it, without prefix and suffix. It returns f unchanged
 // if the router does not exist or does not match.
-func (t *Table) Seen(router string, f *policy.Facts) *policy.Facts {
+func (t *Table) VariablesFor(router string, f *policy.Facts) *policy.Facts {
 	if i, ok := t.index[router]; ok {
 		if stripped, ok := t.routers[i].Affix.strip(f); ok {
 			return stripped

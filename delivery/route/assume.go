@@ -96,8 +96,8 @@ func (r *router) describe() string {
 	return text
 }
 
-// Ends routes a recipient through all aliases and calls f with each final decision. An alias that discards the
+// EachFinalDecision routes a recipient through all aliases and calls f with each final decision. An alias that discards the
 // mail is reported with the kind Expand.
-func (t *Table) Ends(ctx context.Context, facts *policy.Facts, f func(Request, Decision)) error {
+func (t *Table) EachFinalDecision(ctx context.Context, facts *policy.Facts, f func(Request, Decision)) error {
 	return (&preview{end: f}).follow(ctx, t, Request{Facts: facts})
 }

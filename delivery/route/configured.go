@@ -48,7 +48,7 @@ func (t *Table) hopsOfEntry(ctx context.Context, r router, entry string, f *poli
 	}
 	r.MX = false
 	r.Hosts = [][]string{{entry}}
-	r.Find = Find{Ignore: r.Find.Ignore, Texts: r.Find.Texts}
+	r.Find = HostOptions{Ignore: r.Find.Ignore, Texts: r.Find.Texts}
 	if e, err := parseEndpoint(entry, r.Port); err == nil { // otherwise it is a template
 		r.groups = [][]endpoint{{e}}
 	}

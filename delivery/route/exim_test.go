@@ -215,9 +215,9 @@ remote:
 // routersLikeExims returns our equivalent of eximRouters.
 func routersLikeExims(t *testing.T) []Router {
 	below := func(d string) bool { return strings.HasSuffix(d, ".good.example") }
-	mx := func(f Find) Router { return Router{MX: true, Find: f, Flow: Flow{Last: true}} }
+	mx := func(f HostOptions) Router { return Router{MX: true, Find: f, Flow: Flow{Last: true}} }
 	declining := func(r Router) Router { r.Flow.Last = false; return r }
-	hosts := func(f Find, list ...string) Router {
+	hosts := func(f HostOptions, list ...string) Router {
 		r := Router{Find: f}
 		for _, h := range list {
 			r.Hosts = append(r.Hosts, []string{h})
@@ -230,26 +230,26 @@ func routersLikeExims(t *testing.T) []Router {
 		name string
 		Router
 	}{
-		{"mx", mx(Find{})},
-		{"selfdefer", mx(Find{Self: ActDefer})},
-		{"selfpass", mx(Find{Self: ActPass})},
-		{"ignore", mx(Find{Ignore: func(a netip.Addr) bool {
+		{"mx", mx(HostOptions{})},
+		{"selfdefer", mx(HostOptions{Self: ActDefer})},
+		{"selfpass", mx(HostOptions{Self: ActPass})},
+		{"ignore", mx(HostOptions{Ignore: func(a netip.Addr) bool {
 			return slices.ContainsFunc(private, func(p netip.Prefix) bool { return p.Contains(a) })
 		}})},
-		{"needs", mx(Find{MXDomains: below})},
-		{"mxfail", mx(Find{MXFail: in("broken.example")})},
-		{"strict", mx(Find{MXDomains: in("broken.example"), MXFail: in("broken.example")})},
-		{"faildefer", mx(Find{FailDefer: below})},
-		{"srv", mx(Find{SRV: "smtp"})},
-		{"second", declining(mx(Find{Secondary: true}))},
-		{"pass", mx(Find{Timeout: ActPass})},
-		{"decline", declining(mx(Find{NotFound: ActDecline}))},
-		{"hosts", hosts(Find{}, "b.good.example", "c.good.example:2525", "198.51.100.77:2626")},
-		{"hostmx", hosts(Find{}, "two.good.example/mx")},
-		{"hostgone", hosts(Find{}, "nowhere.good.example")},
-		{"hostdecline", hosts(Find{NotFound: ActDecline}, "nowhere.good.example")},
-		{"hostsome", hosts(Find{}, "nowhere.good.example", "a.good.example")},
-		{"hostlame", hosts(Find{}, "mx.broken.example")},
+		{"needs", mx(HostOptions{MXDomains: below})},
+		{"mxfail", mx(HostOptions{MXFail: in("broken.example")})},
+		{"strict", mx(HostOptions{MXDomains: in("broken.example"), MXFail: in("broken.example")})},
+		{"faildefer", mx(HostOptions{FailDefer: below})},
+		{"srv", mx(HostOptions{SRV: "smtp"})},
+		{"second", declining(mx(HostOptions{Secondary: true}))},
+		{"pass", mx(HostOptions{Timeout: ActPass})},
+		{"decline", declining(mx(HostOptions{NotFound: ActDecline}))},
+		{"hosts", hosts(HostOptions{}, "b.good.example", "c.good.example:2525", "198.51.100.77:2626")},
+		{"hostmx", hosts(HostOptions{}, "two.good.example/mx")},
+		{"hostgone", hosts(HostOptions{}, "nowhere.good.example")},
+		{"hostdecline", hosts(HostOptions{NotFound: ActDecline}, "nowhere.good.example")},
+		{"hostsome", hosts(HostOptions{}, "nowhere.good.example", "a.good.example")},
+		{"hostlame", hosts(HostOptions{}, "mx.broken.example")},
 		{"suffix", Router{Hosts: [][]string{{"a.good.example"}}, Affix: Affix{Suffixes: []string{"-request", "+*"}}}},
 		{"affix", Router{Hosts: [][]string{{"a.good.example"}}, Affix: Affix{
 			Prefixes: []string{"real-", "*="}, PrefixOptional: true, Suffixes: []string{"+*"}, SuffixOptional: true,

@@ -9,11 +9,11 @@ import (
 	"quorumta/mail"
 )
 
-// Find holds the options that control how a router finds hosts. The zero value follows RFC 5321. Its functions
+// HostOptions holds the options that control how a router finds hosts. The zero value follows RFC 5321. Its functions
 // are called concurrently.
-type Find struct {
+type HostOptions struct {
 	// WaysOut lists upstreams with their own transports. It replaces Router.Hosts.
-	WaysOut []WayOut
+	WaysOut []Upstream
 	// Ignore reports IP addresses that are treated as nonexistent (ignore_target_hosts).
 	Ignore func(netip.Addr) bool
 	// MXDomains reports domains that must have an MX or SRV record; an address record is not enough.
@@ -39,20 +39,20 @@ type Find struct {
 }
 
 // dropIgnored removes the hosts with ignored addresses and reports whether there were any.
-func (f *Find) dropIgnored(hosts []Host) (rest []Host, ignored bool) {
+func (f *HostOptions) dropIgnored(hosts []Host) (rest []Host, ignored bool) {
 	rest = slices.DeleteFunc(slices.Clone(hosts), func(h Host) bool { return f.ignores(h.Addr) })
 	return rest, len(rest) < len(hosts)
 }
 
 // ignores reports whether addr is unroutable or matched by Ignore.
-func (f *Find) ignores(addr netip.Addr) bool {
+func (f *HostOptions) ignores(addr netip.Addr) bool {
 	return dns.IsNonHostAddr(addr) || f.Ignore != nil && slices.ContainsFunc(dns.EffectiveAddrs(addr), f.Ignore)
 }
 
 // dropPlaceholders removes addresses that domain owners publish to mean "no host": unroutable addresses and
 // ignored loopback addresses. They must not count as a loop to this relay, which would hide the less preferred
 // hosts.
-func (f *Find) dropPlaceholders(hosts []Host) []Host {
+func (f *HostOptions) dropPlaceholders(hosts []Host) []Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h Host) bool {
 		loopback := slices.ContainsFunc(dns.EffectiveAddrs(h.Addr), netip.Addr.IsLoopback)
 		return dns.IsNonHostAddr(h.Addr) || loopback && f.ignores(h.Addr)
@@ -72,7 +72,7 @@ const (
 )
 
 // validate checks that the actions are known.
-func (f *Find) validate() error {
+func (f *HostOptions) validate() error {
 	for _, a := range []Action{f.NotFound, f.Timeout, f.Self} {
 		switch a {
 		case "", ActFail, ActDefer, ActPass, ActDecline:

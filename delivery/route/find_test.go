@@ -16,49 +16,49 @@ func in(domains ...string) func(string) bool {
 // Later routers catch what the router under test declines or passes.
 func TestHostLookupOptions(t *testing.T) {
 	private := func(a netip.Addr) bool { return a.Is4() && a.As4()[3] < 4 } // the IPv4 addresses of two.example
-	mx := func(f Find) Router { return Router{Name: "r", MX: true, Find: f} }
-	hosts := func(f Find, list ...string) Router { return Router{Name: "r", Hosts: [][]string{list}, Find: f} }
+	mx := func(f HostOptions) Router { return Router{Name: "r", MX: true, Find: f} }
+	hosts := func(f HostOptions, list ...string) Router { return Router{Name: "r", Hosts: [][]string{list}, Find: f} }
 	tests := []struct {
 		name, rcpt string
 		r          Router
 		want       string
 	}{
-		{"ignored addresses", "x@two.example", mx(Find{Ignore: private}), "r 0:a.two.example=[2001:db8::1]:25"},
-		{"all ignored", "x@same.example", mx(Find{Ignore: func(netip.Addr) bool { return true }}), "r fail 550 5.4.4"},
-		{"all ignored, declined", "x@same.example", mx(Find{Ignore: func(netip.Addr) bool { return true }, NotFound: ActDecline}), "next fail 556 5.1.10"},
-		{"an ignored literal", "x@[192.0.2.1]", mx(Find{Ignore: private}), "r fail 550 5.4.4"},
-		{"no MX where one is wanted", "x@bare.example", mx(Find{MXDomains: in("bare.example")}), "r fail 550 5.1.2"},
-		{"no MX, and none is wanted", "x@bare.example", mx(Find{MXDomains: in("two.example")}), "r 0:bare.example=192.0.2.4:25"},
-		{"a time-out for no MX", "x@slow.example", mx(Find{MXFail: in("slow.example")}), "r 0:slow.example=192.0.2.5:25"},
-		{"a time-out for no MX where one is wanted", "x@slow.example", mx(Find{MXFail: in("slow.example"), MXDomains: in("slow.example")}), "r fail 550 5.1.2"},
-		{"a time-out elsewhere", "x@slow.example", mx(Find{MXFail: in("two.example")}), "r defer 451 4.4.3"},
-		{"a time-out that passes", "x@slow.example", mx(Find{Timeout: ActPass}), "last fail 556 5.1.10"},
-		{"what is missing waits", "x@missing.example", mx(Find{FailDefer: in("missing.example")}), "r defer 451 4.1.2"},
-		{"without an address it waits", "x@empty.example", mx(Find{FailDefer: in("empty.example")}), "r defer 451 4.1.2"},
-		{"what is missing is declined", "x@missing.example", mx(Find{NotFound: ActDecline}), "next fail 556 5.1.10"},
-		{"null MX is an answer", "x@null.example", mx(Find{NotFound: ActDecline}), "r fail 556 5.1.10"},
-		{"we are the best", "x@loop.example", mx(Find{Self: ActPass}), "last fail 556 5.1.10"},
-		{"we are the best, and wait", "x@loop.example", mx(Find{Self: ActDefer}), "r defer 451 4.4.6"},
-		{"secondary", "x@backup.example", mx(Find{Secondary: true}), "r 0:b.two.example=192.0.2.2:25"},
-		{"not a secondary", "x@two.example", mx(Find{Secondary: true}), "next fail 556 5.1.10"},
-		{"primary is no secondary", "x@loop.example", mx(Find{Secondary: true}), "next fail 556 5.1.10"},
-		{"SRV", "x@srv.example", mx(Find{SRV: "smtp"}), "r 0:b.two.example=192.0.2.2:2525 0:c.two.example=192.0.2.3:2526 1:bare.example=192.0.2.4:25"},
-		{"SRV of none", "x@nosrv.example", mx(Find{SRV: "smtp"}), "r fail 556 5.1.10"},
-		{"SRV is slow", "x@slowsrv.example", mx(Find{SRV: "smtp"}), "r defer 451 4.4.3"},
-		{"no SRV", "x@same.example", mx(Find{SRV: "smtp"}), "r 0:c.two.example=192.0.2.3:25 0:a.two.example=[2001:db8::1]:25 0:a.two.example=192.0.2.1:25 1:b.two.example=192.0.2.2:25"},
-		{"hosts: MX of a name", "x@z", hosts(Find{}, "two.example:26/mx"), "r 0:a.two.example=[2001:db8::1]:26 0:a.two.example=192.0.2.1:26 0:c.two.example=192.0.2.3:26 1:b.two.example=192.0.2.2:26"},
-		{"hosts: MX of two names", "x@z", hosts(Find{}, "second.example/MX", "bare.example/mx"), "r 0:c.two.example=192.0.2.3:25 0:bare.example=192.0.2.4:25 1:b.two.example=192.0.2.2:25"},
-		{"hosts: MX of a slow name", "x@z", hosts(Find{}, "slow.example/mx"), "r defer 451 4.4.3"},
-		{"hosts: MX of no name", "x@z", hosts(Find{}, "missing.example/mx", "null.example/mx"), "r defer 451 4.3.5"},
-		{"hosts: none is found", "x@z", hosts(Find{NotFound: ActFail}, "nowhere.example"), "r fail 550 5.3.5"},
-		{"hosts: none is found, declined", "x@z", hosts(Find{NotFound: ActDecline}, "nowhere.example"), "next fail 556 5.1.10"},
-		{"hosts: all ignored", "x@z", hosts(Find{Ignore: private}, "b.two.example"), "r defer 451 4.3.5"},
-		{"fallback behind MX", "x@same.example", Router{Name: "r", MX: true, Find: Find{Fallback: []string{"bare.example:26", "nowhere.example"}}},
+		{"ignored addresses", "x@two.example", mx(HostOptions{Ignore: private}), "r 0:a.two.example=[2001:db8::1]:25"},
+		{"all ignored", "x@same.example", mx(HostOptions{Ignore: func(netip.Addr) bool { return true }}), "r fail 550 5.4.4"},
+		{"all ignored, declined", "x@same.example", mx(HostOptions{Ignore: func(netip.Addr) bool { return true }, NotFound: ActDecline}), "next fail 556 5.1.10"},
+		{"an ignored literal", "x@[192.0.2.1]", mx(HostOptions{Ignore: private}), "r fail 550 5.4.4"},
+		{"no MX where one is wanted", "x@bare.example", mx(HostOptions{MXDomains: in("bare.example")}), "r fail 550 5.1.2"},
+		{"no MX, and none is wanted", "x@bare.example", mx(HostOptions{MXDomains: in("two.example")}), "r 0:bare.example=192.0.2.4:25"},
+		{"a time-out for no MX", "x@slow.example", mx(HostOptions{MXFail: in("slow.example")}), "r 0:slow.example=192.0.2.5:25"},
+		{"a time-out for no MX where one is wanted", "x@slow.example", mx(HostOptions{MXFail: in("slow.example"), MXDomains: in("slow.example")}), "r fail 550 5.1.2"},
+		{"a time-out elsewhere", "x@slow.example", mx(HostOptions{MXFail: in("two.example")}), "r defer 451 4.4.3"},
+		{"a time-out that passes", "x@slow.example", mx(HostOptions{Timeout: ActPass}), "last fail 556 5.1.10"},
+		{"what is missing waits", "x@missing.example", mx(HostOptions{FailDefer: in("missing.example")}), "r defer 451 4.1.2"},
+		{"without an address it waits", "x@empty.example", mx(HostOptions{FailDefer: in("empty.example")}), "r defer 451 4.1.2"},
+		{"what is missing is declined", "x@missing.example", mx(HostOptions{NotFound: ActDecline}), "next fail 556 5.1.10"},
+		{"null MX is an answer", "x@null.example", mx(HostOptions{NotFound: ActDecline}), "r fail 556 5.1.10"},
+		{"we are the best", "x@loop.example", mx(HostOptions{Self: ActPass}), "last fail 556 5.1.10"},
+		{"we are the best, and wait", "x@loop.example", mx(HostOptions{Self: ActDefer}), "r defer 451 4.4.6"},
+		{"secondary", "x@backup.example", mx(HostOptions{Secondary: true}), "r 0:b.two.example=192.0.2.2:25"},
+		{"not a secondary", "x@two.example", mx(HostOptions{Secondary: true}), "next fail 556 5.1.10"},
+		{"primary is no secondary", "x@loop.example", mx(HostOptions{Secondary: true}), "next fail 556 5.1.10"},
+		{"SRV", "x@srv.example", mx(HostOptions{SRV: "smtp"}), "r 0:b.two.example=192.0.2.2:2525 0:c.two.example=192.0.2.3:2526 1:bare.example=192.0.2.4:25"},
+		{"SRV of none", "x@nosrv.example", mx(HostOptions{SRV: "smtp"}), "r fail 556 5.1.10"},
+		{"SRV is slow", "x@slowsrv.example", mx(HostOptions{SRV: "smtp"}), "r defer 451 4.4.3"},
+		{"no SRV", "x@same.example", mx(HostOptions{SRV: "smtp"}), "r 0:c.two.example=192.0.2.3:25 0:a.two.example=[2001:db8::1]:25 0:a.two.example=192.0.2.1:25 1:b.two.example=192.0.2.2:25"},
+		{"hosts: MX of a name", "x@z", hosts(HostOptions{}, "two.example:26/mx"), "r 0:a.two.example=[2001:db8::1]:26 0:a.two.example=192.0.2.1:26 0:c.two.example=192.0.2.3:26 1:b.two.example=192.0.2.2:26"},
+		{"hosts: MX of two names", "x@z", hosts(HostOptions{}, "second.example/MX", "bare.example/mx"), "r 0:c.two.example=192.0.2.3:25 0:bare.example=192.0.2.4:25 1:b.two.example=192.0.2.2:25"},
+		{"hosts: MX of a slow name", "x@z", hosts(HostOptions{}, "slow.example/mx"), "r defer 451 4.4.3"},
+		{"hosts: MX of no name", "x@z", hosts(HostOptions{}, "missing.example/mx", "null.example/mx"), "r defer 451 4.3.5"},
+		{"hosts: none is found", "x@z", hosts(HostOptions{NotFound: ActFail}, "nowhere.example"), "r fail 550 5.3.5"},
+		{"hosts: none is found, declined", "x@z", hosts(HostOptions{NotFound: ActDecline}, "nowhere.example"), "next fail 556 5.1.10"},
+		{"hosts: all ignored", "x@z", hosts(HostOptions{Ignore: private}, "b.two.example"), "r defer 451 4.3.5"},
+		{"fallback behind MX", "x@same.example", Router{Name: "r", MX: true, Find: HostOptions{Fallback: []string{"bare.example:26", "nowhere.example"}}},
 			"r 0:c.two.example=192.0.2.3:25 0:a.two.example=[2001:db8::1]:25 0:a.two.example=192.0.2.1:25 1:b.two.example=192.0.2.2:25 2:bare.example=192.0.2.4:26"},
-		{"fallback behind hosts", "x@z", Router{Name: "r", Hosts: [][]string{{"b.two.example"}}, Find: Find{Fallback: []string{"bare.example", "192.0.2.9"}}},
+		{"fallback behind hosts", "x@z", Router{Name: "r", Hosts: [][]string{{"b.two.example"}}, Find: HostOptions{Fallback: []string{"bare.example", "192.0.2.9"}}},
 			"r 0:b.two.example=192.0.2.2:25 1:bare.example=192.0.2.4:25 2:192.0.2.9=192.0.2.9:25"},
-		{"fallback is for hosts that fail, not for routing that does", "x@slow.example", Router{Name: "r", MX: true, Find: Find{Fallback: []string{"bare.example"}}}, "r defer 451 4.4.3"},
-		{"hosts: time-out", "x@z", hosts(Find{Timeout: ActPass}, "slow.host.example"), "last fail 556 5.1.10"},
+		{"fallback is for hosts that fail, not for routing that does", "x@slow.example", Router{Name: "r", MX: true, Find: HostOptions{Fallback: []string{"bare.example"}}}, "r defer 451 4.4.3"},
+		{"hosts: time-out", "x@z", hosts(HostOptions{Timeout: ActPass}, "slow.host.example"), "last fail 556 5.1.10"},
 	}
 	zones := world()
 	zones["SRV _smtp._tcp.srv.example"] = []dns.SRV{
@@ -117,7 +117,7 @@ func TestShuffleFollowsSRVWeights(t *testing.T) {
 
 func TestNewRejectsInvalidFindFlowAndAffix(t *testing.T) {
 	for want, r := range map[string]Router{
-		`expected "fail"`:                {Name: "r", MX: true, Find: Find{Self: "send"}},
+		`expected "fail"`:                {Name: "r", MX: true, Find: HostOptions{Self: "send"}},
 		"cannot be used for an MX":       {Name: "r", Hosts: [][]string{{"192.0.2.1/mx"}}},
 		"not the name of a later router": {Name: "r", MX: true, Flow: Flow{Pass: "r"}},
 		"unknown router":                 {Name: "r", MX: true, Flow: Flow{Redirect: "x"}},

@@ -68,7 +68,7 @@ func (t *Table) UsesMX(router string) bool {
 }
 
 // domainNotFound applies FailDefer and NotFound to the default decision for a domain without usable records.
-func (f *Find) domainNotFound(domain string, of Decision) Decision {
+func (f *HostOptions) domainNotFound(domain string, of Decision) Decision {
 	if matchesDomain(f.FailDefer, domain) {
 		return ActDefer.override(of)
 	}

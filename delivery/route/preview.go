@@ -69,7 +69,7 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	defer func() { p.inherited = above }()
 	for _, c := range d.Into {
 		if p.inherited = above; !c.Self {
-			p.inherited = above.And(d.Handling)
+			p.inherited = above.Merge(d.Handling)
 		}
 		key := [2]string{d.Router, c.Address.Key()}
 		if c.Item != "" { // commands and files are delivered under the alias's address
@@ -93,7 +93,7 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 
 // finish reports a final decision, with the settings that the recipient inherits from its expansions.
 func (p *preview) finish(q Request, d Decision) {
-	d.Handling = p.inherited.And(d.Handling)
+	d.Handling = p.inherited.Merge(d.Handling)
 	p.end(q, d)
 }
 
@@ -134,6 +134,6 @@ func (r *Router) onlyJournals() bool {
 }
 
 // mayPass reports whether a DNS result can make the router pass or decline.
-func (f *Find) mayPass() bool {
+func (f *HostOptions) mayPass() bool {
 	return f.Secondary || slices.ContainsFunc([]Action{f.NotFound, f.Timeout, f.Self}, func(a Action) bool { return a == ActPass || a == ActDecline })
 }

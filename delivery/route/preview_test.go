@@ -6,12 +6,12 @@ import (
 )
 
 func TestPreviewListsFinalRecipientsAndArchives(t *testing.T) {
-	journal := func(text string) Say {
+	journal := func(text string) RecipientSettings {
 		archives, err := environment(t).Template(text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return Say{Journal: archives}
+		return RecipientSettings{Journal: archives}
 	}
 	alias := func(local, to string) Router {
 		return Router{Name: local, If: condition(t, fmt.Sprintf("rcpt.local == %q", local)), Redirect: &Redirect{Data: text(t, fmt.Sprintf("%q", to))}}
@@ -22,7 +22,7 @@ func TestPreviewListsFinalRecipientsAndArchives(t *testing.T) {
 		alias("sub", "ann@corp.example, out@missing.example, team@corp.example"),
 		alias("later", ":defer: not now"),
 		Router{Name: "local", If: condition(t, `rcpt.domain in lists.ours`), Accept: "lmtp"},
-		Router{Name: "maybe", If: condition(t, `rcpt.local == "maybe"`), MX: true, Find: Find{NotFound: ActPass}, Say: journal("maybe@archive.example")},
+		Router{Name: "maybe", If: condition(t, `rcpt.local == "maybe"`), MX: true, Find: HostOptions{NotFound: ActPass}, Say: journal("maybe@archive.example")},
 		Router{Name: "internet", MX: true, Say: journal("${sender.local}@archive.example")})
 	for to, want := range map[string]string{
 		"ann@corp.example":      "[ann@corp.example] [] <nil>",

@@ -46,7 +46,7 @@ empty           TXT "nothing"
 alias           CNAME corp.example.
 gone            MX  10 nowhere
 `, netip.MustParseAddrPort("127.0.0.1:9"))
-	table, err := New(Options{Hostname: "relay.example", Resolver: r, Routers: []Router{{Name: "r", MX: true, Find: Find{SRV: "smtp"}}}})
+	table, err := New(Options{Hostname: "relay.example", Resolver: r, Routers: []Router{{Name: "r", MX: true, Find: HostOptions{SRV: "smtp"}}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -261,7 +261,7 @@ func TestExplainRecordsEachRouterStep(t *testing.T) {
 		Router{Name: "inside", If: condition(t, `rcpt.domain in lists.ours`), Accept: "lmtp"},
 		Router{Name: "owners", Affix: Affix{Prefixes: []string{"owner-"}}, Accept: "lmtp"},
 		Router{Name: "old", Redirect: &Redirect{Data: text(t, `""`)}},
-		Router{Name: "partner", Hosts: [][]string{{"nowhere.example"}}, Find: Find{NotFound: ActPass}},
+		Router{Name: "partner", Hosts: [][]string{{"nowhere.example"}}, Find: HostOptions{NotFound: ActPass}},
 		Router{Name: "internet", MX: true})
 	d := all.Route(t.Context(), Request{Facts: facts("x@null.example"), Explain: true})
 	var got []string
@@ -308,7 +308,7 @@ func TestRouterSetsHandling(t *testing.T) {
 	owner := mail.Address{Local: "owner-info", Domain: "corp.example"}
 	r := Router{
 		Name: "r", Accept: "lmtp", Affix: Affix{Suffixes: []string{"+*"}, SuffixOptional: true},
-		Say: Say{
+		Say: RecipientSettings{
 			Errors: text(t, `"owner-" + rcpt.local + "@" + rcpt.domain`),
 			Add:    []*policy.Text{text(t, `"X-Box: " + rcpt.suffix`), text(t, `rcpt.local == "z" ? "X-Z: 1" : ""`)},
 			Remove: []string{"X-*"}, Data: text(t, `rcpt.local`),
@@ -320,13 +320,13 @@ func TestRouterSetsHandling(t *testing.T) {
 	if !reflect.DeepEqual(d.Handling, want) {
 		t.Errorf("Handling = %+v, want %+v", d.Handling, want)
 	}
-	if seen := all.Seen("r", facts("info+a@corp.example")); seen.Rcpt.Local != "info" || seen.Suffix != "+a" {
-		t.Errorf("Seen() = %+v, want local part info and suffix +a", seen)
+	if seen := all.VariablesFor("r", facts("info+a@corp.example")); seen.Rcpt.Local != "info" || seen.Suffix != "+a" {
+		t.Errorf("VariablesFor() = %+v, want local part info and suffix +a", seen)
 	}
-	if f := facts("a@b.example"); all.Seen("none", f) != f {
-		t.Error("Seen() for an unknown router changed the variables")
+	if f := facts("a@b.example"); all.VariablesFor("none", f) != f {
+		t.Error("VariablesFor() for an unknown router changed the variables")
 	}
-	for name, actions := range map[string]Say{
+	for name, actions := range map[string]RecipientSettings{
 		"errors_to: \"no\" is not":     {Errors: text(t, `"no"`)},
 		"more than one line":           {Add: []*policy.Text{text(t, `"X: a\r\nBcc: b"`)}},
 		`expected "Name: value"`:       {Add: []*policy.Text{text(t, `"X Y: a"`)}},
@@ -339,7 +339,7 @@ func TestRouterSetsHandling(t *testing.T) {
 			t.Errorf("want a 4.3.5 deferral containing %s, got %+v", name, d)
 		}
 	}
-	if d := table(t, Router{Name: "r", Accept: "lmtp", Say: Say{Errors: text(t, `""`)}}).Route(t.Context(), Request{Facts: facts("a@b.example")}); d.Handling.Errors == nil || !d.Handling.Errors.IsNull() {
+	if d := table(t, Router{Name: "r", Accept: "lmtp", Say: RecipientSettings{Errors: text(t, `""`)}}).Route(t.Context(), Request{Facts: facts("a@b.example")}); d.Handling.Errors == nil || !d.Handling.Errors.IsNull() {
 		t.Errorf("Handling with an empty errors_to = %+v, want the null address", d.Handling)
 	}
 }

@@ -69,13 +69,13 @@ type Router struct {
 	// MX routes by the recipient's domain.
 	MX bool
 	// Find holds further options for Hosts and MX.
-	Find Find
+	Find HostOptions
 	// Accept names a transport that needs no hosts.
 	Accept string
 	// Redirect expands the recipient as an alias.
 	Redirect *Redirect
 	// Say holds the settings attached to the recipients that the router takes.
-	Say Say
+	Say RecipientSettings
 	// Flow controls which router runs next.
 	Flow Flow
 	// Port is the default port for Hosts and the port for MX hosts. 0 means 25.

@@ -17,17 +17,17 @@ type Texts struct {
 	// Hosts maps each entry of Router.Hosts and Find.Fallback that has expressions to its template.
 	Hosts map[string]*policy.Template
 	// Transports lists the transports that a template may name.
-	Transports map[string]Carrier
+	Transports map[string]TransportInfo
 }
 
-// Carrier describes a transport for the purpose of routing.
-type Carrier struct {
+// TransportInfo describes a transport for the purpose of routing.
+type TransportInfo struct {
 	// Hosts is set if the transport connects to the router's hosts, and LMTP if it speaks LMTP.
 	Hosts, LMTP bool
 }
 
 // defaultPort returns 24 for LMTP and 25 for SMTP.
-func (c Carrier) defaultPort() uint16 {
+func (c TransportInfo) defaultPort() uint16 {
 	if c.LMTP {
 		return 24
 	}
@@ -225,7 +225,7 @@ func (he *hostEval) isTransportName(name string) bool {
 
 // selectTransport resolves a transport name from a template and returns its default port. "" means the
 // router's transport. If that uses SMTP, it also stands in for undefined names such as "esmtp" and "relay".
-func (he *hostEval) selectTransport(name string) (Carrier, uint16, error) {
+func (he *hostEval) selectTransport(name string) (TransportInfo, uint16, error) {
 	own, ok := he.Find.Texts.Transports[he.Transport]
 	if !ok {
 		own.Hosts = true
@@ -243,7 +243,7 @@ func (he *hostEval) selectTransport(name string) (Carrier, uint16, error) {
 			return own, 0, fmt.Errorf(`unknown transport %q; add it to the "transports" section or correct the table`, name)
 		}
 		if name = he.Transport; own.LMTP {
-			name, named, port = "smtp", Carrier{Hosts: true}, 25
+			name, named, port = "smtp", TransportInfo{Hosts: true}, 25
 		}
 	}
 	if he.transport != "" && he.transport != name {

@@ -43,8 +43,8 @@ func routerWithExpressions(t *testing.T, fallback []string, groups ...[]string) 
 		"x@inner.example": "relay:lmtp:[b.two.example]", "x@plain.example": "[b.two.example] smtp:[192.0.2.9]", "x@colons.example": "relay:[b.two.example]:[192.0.2.9]",
 		"x@broken.example": "broken", "x@wrong.example": "[b.two.example", "x@drop.example": "discard:", "x@default.example": ":",
 	}})
-	r := Router{Name: "r", Hosts: groups, Find: Find{Fallback: fallback, Texts: Texts{
-		Hosts: map[string]*policy.Template{}, Transports: map[string]Carrier{"boxes": {Hosts: true, LMTP: true}, "lmtp": {LMTP: true}},
+	r := Router{Name: "r", Hosts: groups, Find: HostOptions{Fallback: fallback, Texts: Texts{
+		Hosts: map[string]*policy.Template{}, Transports: map[string]TransportInfo{"boxes": {Hosts: true, LMTP: true}, "lmtp": {LMTP: true}},
 	}}}
 	for _, group := range append(groups[:len(groups):len(groups)], fallback) {
 		for _, host := range group {
@@ -99,7 +99,7 @@ func TestHostsFromLookupTables(t *testing.T) {
 		{"x@a,b", routerWithExpressions(t, nil, []string{"[${rcpt.domain}]"}), "r fail 550 5.1.2"},
 	}
 	for _, test := range tests {
-		table := table(t, test.r, Router{Name: "next", Hosts: [][]string{{"nowhere.example"}}, Find: Find{NotFound: ActFail}})
+		table := table(t, test.r, Router{Name: "next", Hosts: [][]string{{"nowhere.example"}}, Find: HostOptions{NotFound: ActFail}})
 		d := table.Route(t.Context(), Request{Facts: facts(test.rcpt)})
 		if got := describe(d); got != test.want {
 			t.Errorf("%s by %q:\n got %s (%s)\nwant %s", test.rcpt, test.r.Hosts, got, d.Reply.Text, test.want)

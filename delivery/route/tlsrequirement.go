@@ -7,9 +7,9 @@ import (
 	"quorumta/mail"
 )
 
-// Secure looks up the TLS policy for sending e to the target and stores it in Policy. It extends Key so that
+// LookupTLSPolicy looks up the TLS policy for sending e to the target and stores it in Policy. It extends Key so that
 // mail with different policies does not share connections. It may block for a minute.
-func (t *Target) Secure(ctx context.Context, c *tlspolicy.Checker, e *mail.Envelope) {
+func (t *Target) LookupTLSPolicy(ctx context.Context, c *tlspolicy.Checker, e *mail.Envelope) {
 	if len(t.Hosts) == 0 {
 		return
 	}

@@ -46,13 +46,13 @@ _smtp._tcp.srv  SRV 1 5 2525 mx
 		{Router{MX: true, Demand: both}, "Alias.signed.example", tlspolicy.Demand{DANE: on, STS: true, Domain: "alias.signed.example", Alias: "signed.example", Secure: true}},
 		// Without an MX record, the host name cannot have been forged.
 		{Router{MX: true, Demand: dane}, "bare.plain.example", tlspolicy.Demand{DANE: on, Domain: "bare.plain.example", Alias: "bare.plain.example", Secure: true}},
-		{Router{MX: true, Demand: both, Find: Find{SRV: "smtp"}}, "srv.plain.example", tlspolicy.Demand{DANE: on, Domain: "srv.plain.example"}},
+		{Router{MX: true, Demand: both, Find: HostOptions{SRV: "smtp"}}, "srv.plain.example", tlspolicy.Demand{DANE: on, Domain: "srv.plain.example"}},
 		{Router{MX: true, Demand: both}, "[192.0.2.1]", tlspolicy.Demand{DANE: on}},
 		{Router{Hosts: [][]string{{"mx.plain.example"}}, Demand: dane}, "else.example", tlspolicy.Demand{DANE: on, Secure: true}},
 		{Router{Hosts: [][]string{{"signed.example/MX"}}, Demand: dane}, "else.example", tlspolicy.Demand{DANE: on, Secure: true}},
 		// Fallback hosts count too.
-		{Router{MX: true, Demand: dane, Find: Find{Fallback: []string{"mx.plain.example"}}}, "signed.example", tlspolicy.Demand{DANE: on, Domain: "signed.example", Alias: "signed.example", Secure: true}},
-		{Router{MX: true, Demand: dane, Find: Find{Fallback: []string{"plain.example/mx"}}}, "signed.example", tlspolicy.Demand{DANE: on, Domain: "signed.example", Alias: "signed.example"}},
+		{Router{MX: true, Demand: dane, Find: HostOptions{Fallback: []string{"mx.plain.example"}}}, "signed.example", tlspolicy.Demand{DANE: on, Domain: "signed.example", Alias: "signed.example", Secure: true}},
+		{Router{MX: true, Demand: dane, Find: HostOptions{Fallback: []string{"plain.example/mx"}}}, "signed.example", tlspolicy.Demand{DANE: on, Domain: "signed.example", Alias: "signed.example"}},
 		{Router{Hosts: [][]string{{"mx.signed.example", "plain.example/MX"}}, Demand: dane}, "else.example", tlspolicy.Demand{DANE: on}},
 	} {
 		c.router.Name = "r"

@@ -32,7 +32,7 @@ func TestUnusableAndOwnAddressesAreSkipped(t *testing.T) {
 		}
 		return "", false
 	}
-	mx, careful := Router{Name: "r", MX: true}, Router{Name: "r", MX: true, Find: Find{Ignore: private}}
+	mx, careful := Router{Name: "r", MX: true}, Router{Name: "r", MX: true, Find: HostOptions{Ignore: private}}
 	for _, test := range []struct {
 		router     Router
 		own        bool

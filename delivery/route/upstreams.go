@@ -11,9 +11,9 @@ import (
 	"quorumta/mail"
 )
 
-// WayOut is one of a router's upstreams: hosts with their own transport, forming their own destination. The
+// Upstream is one of a router's upstreams: hosts with their own transport, forming their own destination. The
 // fields are those of Router.
-type WayOut struct {
+type Upstream struct {
 	Hosts     [][]string
 	Transport string
 	Port      uint16

@@ -59,10 +59,10 @@ func (s *Site) Judge(ctx context.Context, conn transport.Conn, t *breaker.Transa
 
 // Accepts reports whether the destination accepts an envelope from this node. It sends no message.
 func (s *Site) Accepts(ctx context.Context, e breaker.Envelope) bool {
-	if !s.begin(true) && !s.Begin() {
+	if !s.begin(true) && !s.AcquireSlot() {
 		return false
 	}
-	defer s.End()
+	defer s.ReleaseSlot()
 	ctx, cancel := context.WithTimeout(ctx, envelopeProbeTimeout)
 	defer cancel()
 	conn, failure := s.Connect(ctx, nil)

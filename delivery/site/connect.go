@@ -33,7 +33,7 @@ type connector struct {
 
 // Connect opens a session with the first host that accepts one. It tries groups in order, the hosts of a group
 // in random order, and recently failed hosts last. If the policy allows plaintext, it does not wait for TLS to
-// recover. On failure the caller must call Refused. policy is the TLS policy of the message; if nil, the target's
+// recover. On failure the caller must call RecordConnectionFailure. policy is the TLS policy of the message; if nil, the target's
 // policy applies.
 func (s *Site) Connect(ctx context.Context, policy *tlspolicy.Policy) (transport.Conn, *Failure) {
 	return s.Continue(ctx, policy, &failover.History{Urgent: true}, failover.Step{})

@@ -3,10 +3,13 @@ package site
 import (
 	"context"
 	"slices"
+	"time"
 
 	"quorumta/delivery/internal/failover"
+	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
+	"quorumta/internal/policy"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
@@ -44,3 +47,160 @@ func (s *Site) addressesExcept(tried []route.Host) []failover.Address {
 		return slices.ContainsFunc(tried, func(h route.Host) bool { return addressOf(h) == a })
 	})
 }
+
+// Lessons is the former name of ThrottlingSource.
+//
+// Deprecated: Use [ThrottlingSource].
+type Lessons = ThrottlingSource
+
+// Used is the former name of Usage.
+//
+// Deprecated: Use [Usage].
+type Used = Usage
+
+// Known is the former name of ProviderProfiles.
+//
+// Deprecated: Use [Set.ProviderProfiles].
+func (s *Set) Known() *providers.Table { return s.ProviderProfiles() }
+
+// Leaving is the former name of WithEgress.
+//
+// Deprecated: Use [Set.WithEgress].
+func (s *Set) Leaving(t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
+	return s.WithEgress(t, f, id)
+}
+
+// Reach is the former name of SiteFrom.
+//
+// Deprecated: Use [Set.SiteFrom].
+func (s *Set) Reach(t route.Target, origin Origin) *Site { return s.SiteFrom(t, origin) }
+
+// SetKnown is the former name of SetProviderProfiles.
+//
+// Deprecated: Use [Set.SetProviderProfiles].
+func (s *Set) SetKnown(table *providers.Table) { s.SetProviderProfiles(table) }
+
+// SetLessons is the former name of SetThrottling.
+//
+// Deprecated: Use [Set.SetThrottling].
+func (s *Set) SetLessons(throttles ThrottlingSource) { s.SetThrottling(throttles) }
+
+// Await is the former name of AwaitRate.
+//
+// Deprecated: Use [Site.AwaitRate].
+func (s *Site) Await(ctx context.Context, recipients int, timeout time.Duration) bool {
+	return s.AwaitRate(ctx, recipients, timeout)
+}
+
+// Back is the former name of RecoveredAt.
+//
+// Deprecated: Use [Site.RecoveredAt].
+func (s *Site) Back() time.Time { return s.RecoveredAt() }
+
+// Begin is the former name of AcquireSlot.
+//
+// Deprecated: Use [Site.AcquireSlot].
+func (s *Site) Begin() bool { return s.AcquireSlot() }
+
+// End is the former name of ReleaseSlot.
+//
+// Deprecated: Use [Site.ReleaseSlot].
+func (s *Site) End() { s.ReleaseSlot() }
+
+// Fewer is the former name of LowerConnectionLimit.
+//
+// Deprecated: Use [Site.LowerConnectionLimit].
+func (s *Site) Fewer(open int) { s.LowerConnectionLimit(open) }
+
+// Heard is the former name of MatchPattern.
+//
+// Deprecated: Use [Site.MatchPattern].
+func (s *Site) Heard(r mail.Reply) (pattern *limit.Pattern, rule string) {
+	return s.MatchPattern(r)
+}
+
+// Idle is the former name of IdleTimeout.
+//
+// Deprecated: Use [Site.IdleTimeout].
+func (s *Site) Idle(maximum time.Duration) time.Duration { return s.IdleTimeout(maximum) }
+
+// Messages is the former name of MaxMessages.
+//
+// Deprecated: Use [Site.MaxMessages].
+func (s *Site) Messages(maximum int) int { return s.MaxMessages(maximum) }
+
+// Named is the former name of HasConfiguredHosts.
+//
+// Deprecated: Use [Site.HasConfiguredHosts].
+func (s *Site) Named() bool { return s.HasConfiguredHosts() }
+
+// Open is the former name of OpenConnections.
+//
+// Deprecated: Use [Site.OpenConnections].
+func (s *Site) Open() int { return s.OpenConnections() }
+
+// Recipients is the former name of MaxRecipients.
+//
+// Deprecated: Use [Site.MaxRecipients].
+func (s *Site) Recipients(maximum int) int { return s.MaxRecipients(maximum) }
+
+// Refused is the former name of RecordConnectionFailure.
+//
+// Deprecated: Use [Site.RecordConnectionFailure].
+func (s *Site) Refused(f Failure) (suspended bool) { return s.RecordConnectionFailure(f) }
+
+// Return is the former name of ReleaseRate.
+//
+// Deprecated: Use [Site.ReleaseRate].
+func (s *Site) Return(recipients int) { s.ReleaseRate(recipients) }
+
+// Sated is the former name of ClearDemand.
+//
+// Deprecated: Use [Site.ClearDemand].
+func (s *Site) Sated() { s.ClearDemand() }
+
+// Slow is the former name of RecordThrottling.
+//
+// Deprecated: Use [Site.RecordThrottling].
+func (s *Site) Slow(f Failure) { s.RecordThrottling(f) }
+
+// Suspended is the former name of Backoff.
+//
+// Deprecated: Use [Site.Backoff].
+func (s *Site) Suspended() (until time.Time, cause Failure, ok bool) { return s.Backoff() }
+
+// Take is the former name of ReserveRate.
+//
+// Deprecated: Use [Site.ReserveRate].
+func (s *Site) Take(recipients int, timeout time.Duration) (wait time.Duration, ok bool) {
+	return s.ReserveRate(recipients, timeout)
+}
+
+// Takes is the former name of VerifyRecipient.
+//
+// Deprecated: Use [Site.VerifyRecipient].
+func (s *Site) Takes(ctx context.Context, to mail.Address) (mail.Reply, *Failure) {
+	return s.VerifyRecipient(ctx, to)
+}
+
+// Wanted is the former name of ShortenBackoff.
+//
+// Deprecated: Use [Site.ShortenBackoff].
+func (s *Site) Wanted(next time.Time) { s.ShortenBackoff(next) }
+
+// Watch is the former name of CountAccepted.
+//
+// Deprecated: Use [Site.CountAccepted].
+func (s *Site) Watch(period time.Duration) (periodEnded, constrained bool) {
+	return s.CountAccepted(period)
+}
+
+// Worked is the former name of RecordSuccess.
+//
+// Deprecated: Use [Site.RecordSuccess].
+func (s *Site) Worked() { s.RecordSuccess() }
+
+// Yields is the former name of NeedsFallback.
+//
+// Deprecated: Use [Site.NeedsFallback].
+func (s *Site) Yields() bool { return s.NeedsFallback() }

@@ -22,13 +22,13 @@ func (s *Set) Assign(ctx context.Context, t route.Target, f *policy.Facts, id ma
 	return s.chooseEgress(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.Take(ctx, share, string(id)+f.Rcpt.Key()) })
 }
 
-// Leaving returns t with the source address, proxy and credentials that a delivery would use. Unlike Assign,
+// WithEgress returns t with the source address, proxy and credentials that a delivery would use. Unlike Assign,
 // it does not count against warm-up quotas, so it suits callers that send no mail.
-func (s *Set) Leaving(t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
-	return s.chooseEgress(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.HasRoom(share, string(id)+f.Rcpt.Key()) })
+func (s *Set) WithEgress(t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
+	return s.chooseEgress(t, f, id, func(share warmup.Share) bool { return s.o.WarmUp.HasCapacity(share, string(id)+f.Rcpt.Key()) })
 }
 
-// chooseEgress implements Assign and Leaving. hasCapacity decides whether an address being warmed up may take the
+// chooseEgress implements Assign and WithEgress. hasCapacity decides whether an address being warmed up may take the
 // recipient.
 func (s *Set) chooseEgress(t route.Target, f *policy.Facts, id mail.MessageID, hasCapacity func(warmup.Share) bool) (route.Target, error) {
 	settings, _ := s.transport(t)
@@ -56,7 +56,7 @@ func (s *Set) chooseEgress(t route.Target, f *policy.Facts, id mail.MessageID, h
 			return hasCapacity(shareOf(a, r.known.ProviderOf(hostNames(t.Hosts)...).Name))
 		}
 	}
-	egressSettings, err := settings.Egress.Way(&to, id, choice)
+	egressSettings, err := settings.Egress.Evaluate(&to, id, choice)
 	if err != nil {
 		return t, fmt.Errorf("transport %s: %w", t.Transport, err)
 	}
@@ -78,7 +78,7 @@ func AddressKey(key string) string {
 // addressPaused reports whether a destination with the given AddressKey is suspended or backing off.
 func (s *Set) addressPaused(key string) bool {
 	if x, ok := s.backoffs.Load(key); ok {
-		if _, _, waits := x.(*Site).Suspended(); waits {
+		if _, _, waits := x.(*Site).Backoff(); waits {
 			return true
 		}
 	}
@@ -99,9 +99,9 @@ func (s *Site) HasFallback() bool {
 	return s.target.Way != nil && s.target.Way.HasFallback
 }
 
-// Yields reports whether the destination's mail should be routed again, because its source address is paused and
+// NeedsFallback reports whether the destination's mail should be routed again, because its source address is paused and
 // has a fallback.
-func (s *Site) Yields() bool { return s.HasFallback() && s.set.addressPaused(AddressKey(s.key)) }
+func (s *Site) NeedsFallback() bool { return s.HasFallback() && s.set.addressPaused(AddressKey(s.key)) }
 
 // shareOf returns the warm-up quota of a source address at a provider.
 func shareOf(a *egress.Address, provider string) warmup.Share {

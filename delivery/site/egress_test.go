@@ -30,7 +30,7 @@ func siteWithEgress(t *testing.T, set *Set, s egress.Settings, x route.Target) *
 	t.Helper()
 	set.SetTransports(map[string]Transport{"out": {SMTP: set.o.SMTP, Egress: &s}})
 	x.Transport = "out"
-	x, err := set.Leaving(x, &policy.Facts{}, "m1")
+	x, err := set.WithEgress(x, &policy.Facts{}, "m1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +208,7 @@ func TestEgressSettingsSeparateSites(t *testing.T) {
 	x.Transport = "out"
 	sites := map[*Site]bool{}
 	for _, name := range []string{"one.example", "two.example", "one.example", ""} {
-		leaving, err := set.Leaving(x, &policy.Facts{ClientName: name}, "m1")
+		leaving, err := set.WithEgress(x, &policy.Facts{ClientName: name}, "m1")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -245,8 +245,8 @@ func TestEgressSettingsSeparateSites(t *testing.T) {
 			t.Errorf("site %q: backing off = %v, want true only for one.example", s.Key(), dead)
 		}
 	}
-	if _, err := set.Leaving(x, &policy.Facts{ClientName: "no name"}, "m1"); err == nil || !strings.Contains(err.Error(), "transport out: the HELO name") {
-		t.Errorf("Leaving() with an invalid EHLO name = %v, want an error naming the transport", err)
+	if _, err := set.WithEgress(x, &policy.Facts{ClientName: "no name"}, "m1"); err == nil || !strings.Contains(err.Error(), "transport out: the HELO name") {
+		t.Errorf("WithEgress() with an invalid EHLO name = %v, want an error naming the transport", err)
 	}
 }
 

@@ -15,8 +15,8 @@ func (s *Site) Hosts() []route.Host {
 	return s.target.Hosts
 }
 
-// Named reports whether the hosts were configured by the operator.
-func (s *Site) Named() bool {
+// HasConfiguredHosts reports whether the hosts were configured by the operator.
+func (s *Site) HasConfiguredHosts() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.target.Named

@@ -35,11 +35,11 @@ type Permit interface {
 type rules struct {
 	find      limit.Rules
 	known     *providers.Table
-	throttles Lessons
+	throttles ThrottlingSource
 }
 
-// Lessons returns the adaptive throttling state for a destination key or place key.
-type Lessons func(key string) limit.Learnt
+// ThrottlingSource returns the adaptive throttling state for a destination key or place key.
+type ThrottlingSource func(key string) limit.Learnt
 
 // SetRules replaces the operator's limits; find may be nil. A destination picks them up the next time mail is
 // routed to it.
@@ -47,17 +47,17 @@ func (s *Set) SetRules(find limit.Rules) {
 	s.updateRules(func(r *rules) { r.find = find })
 }
 
-// SetKnown replaces the provider profiles. They take effect as for SetRules.
-func (s *Set) SetKnown(table *providers.Table) {
+// SetProviderProfiles replaces the provider profiles. They take effect as for SetRules.
+func (s *Set) SetProviderProfiles(table *providers.Table) {
 	s.updateRules(func(r *rules) { r.known = table })
 }
 
-// Known returns the provider profiles.
-func (s *Set) Known() *providers.Table { return s.rules.Load().known }
+// ProviderProfiles returns the provider profiles.
+func (s *Set) ProviderProfiles() *providers.Table { return s.rules.Load().known }
 
-// SetLessons replaces the source of adaptive throttling state, which may be nil. It takes effect as for
+// SetThrottling replaces the source of adaptive throttling state, which may be nil. It takes effect as for
 // SetRules.
-func (s *Set) SetLessons(throttles Lessons) {
+func (s *Set) SetThrottling(throttles ThrottlingSource) {
 	s.updateRules(func(r *rules) { r.throttles = throttles })
 }
 
@@ -82,7 +82,7 @@ func (r *rules) throttleRule(key string) limit.Learnt {
 // it.
 type limiter struct {
 	grant atomic.Pointer[limitGrant]
-	pace  limit.Pace
+	pace  limit.RateLimiter
 	// takesTurns is set if the limit is that of a destination, and not of a source address.
 	takesTurns bool
 
@@ -131,7 +131,7 @@ func (s *Site) resolveLimitsLocked(origin Origin) {
 		if site == nil {
 			site = &limit.Rule{}
 		}
-		site = site.Eased(throttle.Connections, throttle.Factor, s.maxConcurrencyLocked())
+		site = site.Throttled(throttle.Connections, throttle.Factor, s.maxConcurrencyLocked())
 	}
 	var found limiters
 	if site != nil {
@@ -206,7 +206,7 @@ const maxStartDelay = 250 * time.Millisecond
 // signalDemand tells the permits that mail is waiting. Shares without demand go to other nodes.
 func (l limiters) signalDemand() {
 	for _, a := range l {
-		if t := a.grant.Load(); t.rule.Rated() {
+		if t := a.grant.Load(); t.rule.HasRateLimit() {
 			t.rateShare()
 		}
 	}
@@ -216,7 +216,7 @@ func (l limiters) signalDemand() {
 // how many connections the destination s would accept. The caller must hold the lock of s.
 func (l limiters) acquireConnection(s *Site, wanted int, now time.Time) bool {
 	for _, a := range l {
-		if t := a.grant.Load(); t.rule.Rated() && !a.pace.Ready(t.rule, t.rateShare(), now, maxStartDelay) {
+		if t := a.grant.Load(); t.rule.HasRateLimit() && !a.pace.Ready(t.rule, t.rateShare(), now, maxStartDelay) {
 			a.mu.Lock()
 			a.contendLocked(s, now)
 			a.mu.Unlock()
@@ -277,9 +277,9 @@ func (l limiters) releaseConnection() {
 	}
 }
 
-// Sated reports that no more mail is waiting for the destination, so that other nodes can use its share of
+// ClearDemand reports that no more mail is waiting for the destination, so that other nodes can use its share of
 // cluster-wide limits immediately.
-func (s *Site) Sated() {
+func (s *Site) ClearDemand() {
 	l := s.limiters.Load()
 	if l == nil {
 		return
@@ -309,10 +309,10 @@ func (t *limitGrant) rateShare() limit.Part {
 	return limit.Part{Share: share, Nodes: max(nodes, 1)}
 }
 
-// Take reserves rate limit capacity for one message with the given number of recipients and returns how long
+// ReserveRate reserves rate limit capacity for one message with the given number of recipients and returns how long
 // to wait before sending. It returns false if the wait would exceed maxWait, the destination is throttling us,
 // or the node holds too many connections. The job then keeps waiting without a connection.
-func (s *Site) Take(recipients int, timeout time.Duration) (wait time.Duration, ok bool) {
+func (s *Site) ReserveRate(recipients int, timeout time.Duration) (wait time.Duration, ok bool) {
 	if s.isPaused() {
 		return 0, false
 	}
@@ -335,22 +335,22 @@ func (s *Site) Take(recipients int, timeout time.Duration) (wait time.Duration, 
 	return wait, true
 }
 
-// take is Site.Take for a single limiter.
+// take is Site.ReserveRate for a single limiter.
 func (l *limiter) take(recipients int, now time.Time, timeout time.Duration) (time.Duration, bool) {
 	t := l.grant.Load()
 	if !l.mayKeepConnections(t) {
 		return 0, false
 	}
-	if !t.rule.Rated() {
+	if !t.rule.HasRateLimit() {
 		return 0, true
 	}
-	return l.pace.Take(t.rule, t.rateShare(), recipients, now, timeout)
+	return l.pace.Reserve(t.rule, t.rateShare(), recipients, now, timeout)
 }
 
-// Await calls Take and sleeps for the returned duration. It returns false, with nothing reserved, if Take does
+// AwaitRate calls ReserveRate and sleeps for the returned duration. It returns false, with nothing reserved, if ReserveRate does
 // or ctx is canceled.
-func (s *Site) Await(ctx context.Context, recipients int, timeout time.Duration) bool {
-	wait, ok := s.Take(recipients, timeout)
+func (s *Site) AwaitRate(ctx context.Context, recipients int, timeout time.Duration) bool {
+	wait, ok := s.ReserveRate(recipients, timeout)
 	if !ok || wait == 0 {
 		return ok
 	}
@@ -360,13 +360,13 @@ func (s *Site) Await(ctx context.Context, recipients int, timeout time.Duration)
 	case <-timer.C:
 		return true
 	case <-ctx.Done():
-		s.Return(recipients)
+		s.ReleaseRate(recipients)
 		return false
 	}
 }
 
-// Return releases the capacity that Take reserved for a message that was not sent.
-func (s *Site) Return(recipients int) {
+// ReleaseRate releases the capacity that ReserveRate reserved for a message that was not sent.
+func (s *Site) ReleaseRate(recipients int) {
 	if l := s.limiters.Load(); l != nil {
 		l.release(recipients)
 	}
@@ -375,21 +375,21 @@ func (s *Site) Return(recipients int) {
 // release returns the rate capacity of one message to every limiter.
 func (l limiters) release(recipients int) {
 	for _, a := range l {
-		if t := a.grant.Load(); t.rule.Rated() {
-			a.pace.Return(t.rule, recipients)
+		if t := a.grant.Load(); t.rule.HasRateLimit() {
+			a.pace.Release(t.rule, recipients)
 		}
 	}
 }
 
-// Heard returns the first operator-defined pattern that matches a reply and the name of its rule, or nil.
-func (s *Site) Heard(r mail.Reply) (pattern *limit.Pattern, rule string) {
+// MatchPattern returns the first operator-defined pattern that matches a reply and the name of its rule, or nil.
+func (s *Site) MatchPattern(r mail.Reply) (pattern *limit.Pattern, rule string) {
 	l := s.limiters.Load()
 	if l == nil {
 		return nil, ""
 	}
 	for _, a := range *l {
 		t := a.grant.Load()
-		if p := limit.Heard(t.rule.Patterns, r); p != nil {
+		if p := limit.MatchPattern(t.rule.Patterns, r); p != nil {
 			return p, t.rule.Name
 		}
 	}
@@ -418,8 +418,8 @@ func (s *Site) Names() (key string, hosts []string) {
 // the slot.
 const contendedIdleTimeout = 250 * time.Millisecond
 
-// Idle returns how long a connection may wait for the next message, capped at upper.
-func (s *Site) Idle(maximum time.Duration) time.Duration {
+// IdleTimeout returns how long a connection may wait for the next message, capped at upper.
+func (s *Site) IdleTimeout(maximum time.Duration) time.Duration {
 	if l := s.limiters.Load(); l != nil {
 		for _, a := range *l {
 			if t := a.grant.Load(); t.permit != nil && t.rule.Connections > 0 {
@@ -433,13 +433,13 @@ func (s *Site) Idle(maximum time.Duration) time.Duration {
 	return maximum
 }
 
-// Messages returns the maximum number of messages per connection, capped at upper.
-func (s *Site) Messages(maximum int) int {
+// MaxMessages returns the maximum number of messages per connection, capped at upper.
+func (s *Site) MaxMessages(maximum int) int {
 	return s.lowestLimit(maximum, func(r *limit.Rule) int { return r.MessagesPerConnection })
 }
 
-// Recipients returns the maximum number of recipients per transaction, capped at upper.
-func (s *Site) Recipients(maximum int) int {
+// MaxRecipients returns the maximum number of recipients per transaction, capped at upper.
+func (s *Site) MaxRecipients(maximum int) int {
 	s.mu.Lock()
 	target := s.target
 	s.mu.Unlock()

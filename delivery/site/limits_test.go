@@ -57,15 +57,15 @@ func TestRulesAndPermitsLimitSites(t *testing.T) {
 		reach := func(key string) *Site {
 			dest := target(route.TLSOff, host("a", "192.0.2.1", 0))
 			dest.Key = key
-			return set.Reach(dest, Origin{Router: "internet", Domain: key + ".example"})
+			return set.SiteFrom(dest, Origin{Router: "internet", Domain: key + ".example"})
 		}
 		other := reach("other")
 		for range 5 {
-			if !other.Begin() {
-				t.Fatal("Begin() = false for a destination without a rule")
+			if !other.AcquireSlot() {
+				t.Fatal("AcquireSlot() = false for a destination without a rule")
 			}
 		}
-		if wait, ok := other.Take(1000, 0); wait != 0 || !ok || other.Messages(100) != 100 || other.Recipients(100) != 100 {
+		if wait, ok := other.ReserveRate(1000, 0); wait != 0 || !ok || other.MaxMessages(100) != 100 || other.MaxRecipients(100) != 100 {
 			t.Error("a destination without a rule is limited")
 		}
 		s := reach("big")
@@ -73,22 +73,22 @@ func TestRulesAndPermitsLimitSites(t *testing.T) {
 		if len(queried) != 2 || queried[1].Domain != "big.example" || queried[1].Router != "internet" || queried[1].Hosts[0] != "a" {
 			t.Errorf("rules were queried for %+v, want once per destination with its router, domain and hosts", queried)
 		}
-		if one, two, three := s.Begin(), s.Begin(), s.Begin(); !one || !two || three || cluster.active != 2 {
+		if one, two, three := s.AcquireSlot(), s.AcquireSlot(), s.AcquireSlot(); !one || !two || three || cluster.active != 2 {
 			t.Errorf("the permit has %d active connections, want exactly 2 granted", cluster.active)
 		}
-		if s.Sated(); !cluster.satisfied || cluster.active != 2 {
+		if s.ClearDemand(); !cluster.satisfied || cluster.active != 2 {
 			t.Errorf("after Sated: sated = %t with %d connections, want true and 2", cluster.satisfied, cluster.active)
 		}
-		if s.Idle(time.Minute) != contendedIdleTimeout || s.Idle(0) != 0 || other.Idle(time.Minute) != time.Minute {
-			t.Error("Idle() must shorten the idle time only for a destination with scarce connections")
+		if s.IdleTimeout(time.Minute) != contendedIdleTimeout || s.IdleTimeout(0) != 0 || other.IdleTimeout(time.Minute) != time.Minute {
+			t.Error("IdleTimeout() must shorten the idle time only for a destination with scarce connections")
 		}
-		if s.Messages(100) != 7 || s.Messages(5) != 5 || s.Recipients(100) != 8 {
-			t.Error("Messages() or Recipients() ignores the rule's limit")
+		if s.MaxMessages(100) != 7 || s.MaxMessages(5) != 5 || s.MaxRecipients(100) != 8 {
+			t.Error("MaxMessages() or MaxRecipients() ignores the rule's limit")
 		}
 		// The node has half of 60 per minute, with a small burst.
 		sent, start := 0, time.Now()
 		for time.Since(start) < 2*time.Minute {
-			wait, ok := s.Take(1, 2*time.Second)
+			wait, ok := s.ReserveRate(1, 2*time.Second)
 			if !ok {
 				time.Sleep(time.Second)
 				continue
@@ -101,18 +101,18 @@ func TestRulesAndPermitsLimitSites(t *testing.T) {
 		}
 		// The cluster revokes a connection.
 		cluster.connections = 1
-		if _, ok := s.Take(1, time.Hour); ok {
-			t.Error("Take() succeeded on a connection beyond the permit")
+		if _, ok := s.ReserveRate(1, time.Hour); ok {
+			t.Error("ReserveRate() succeeded on a connection beyond the permit")
 		}
-		s.End()
+		s.ReleaseSlot()
 		if cluster.active != 1 {
 			t.Errorf("the permit has %d active connections after End, want 1", cluster.active)
 		}
 		// Removing the rules lifts the limits.
 		set.SetRules(nil)
 		reach("big")
-		if wait, ok := s.Take(1, 0); wait != 0 || !ok {
-			t.Error("Take() is still limited after the rules were removed")
+		if wait, ok := s.ReserveRate(1, 0); wait != 0 || !ok {
+			t.Error("ReserveRate() is still limited after the rules were removed")
 		}
 	})
 }
@@ -128,14 +128,14 @@ func TestSourceAddressAndSiteLimitsAreShared(t *testing.T) {
 		return set.Site(route.Target{Key: key + w.Key, Way: w})
 	}
 	a1, b1, a2 := reach("a", "192.0.2.1"), reach("b", "192.0.2.1"), reach("a", "192.0.2.2")
-	if !a1.Begin() || !b1.Begin() || b1.Begin() || a1.Begin() {
+	if !a1.AcquireSlot() || !b1.AcquireSlot() || b1.AcquireSlot() || a1.AcquireSlot() {
 		t.Error("want exactly 2 connections from one source address")
 	}
-	if one, two, three := a2.Begin(), a2.Begin(), a2.Begin(); !one || !two || three {
+	if one, two, three := a2.AcquireSlot(), a2.AcquireSlot(), a2.AcquireSlot(); !one || !two || three {
 		t.Error("want 2 more connections from a second address, and no third")
 	}
-	a1.End()
-	if !b1.Begin() || a2.Begin() {
+	a1.ReleaseSlot()
+	if !b1.AcquireSlot() || a2.AcquireSlot() {
 		t.Error("a released connection must go to the destination that has capacity")
 	}
 }
@@ -154,8 +154,8 @@ func TestLimitIsSharedAcrossTLSPolicies(t *testing.T) {
 		dest := target(route.TLSTry, host("a", "192.0.2.1", 0))
 		dest.Policy = new(tlspolicy.Checker).Policy(t.Context(), tlspolicy.Demand{Mode: tlspolicy.Try, Sender: sender})
 		dest.Key = "big" + dest.Policy.Class([]string{"a"})
-		s := set.Reach(dest, Origin{})
-		for s.Begin() {
+		s := set.SiteFrom(dest, Origin{})
+		for s.AcquireSlot() {
 			started++
 		}
 	}
@@ -169,12 +169,12 @@ func TestCanceledAwaitReleasesItsReservation(t *testing.T) {
 		set := New(Options{})
 		set.SetRules(func(limit.Place) (site, address *limit.Rule) { return &limit.Rule{MessagesPerMinute: 10}, nil })
 		s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
-		s.Take(1, time.Hour)
+		s.ReserveRate(1, time.Hour)
 		before := s.Status().Used[0].Wait
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if s.Await(ctx, 1, time.Hour) {
-			t.Fatal("Await() = true with a canceled context")
+		if s.AwaitRate(ctx, 1, time.Hour) {
+			t.Fatal("AwaitRate() = true with a canceled context")
 		}
 		if after := s.Status().Used[0].Wait; after != before {
 			t.Errorf("the next message waits %v, want %v as before", after, before)

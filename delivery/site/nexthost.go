@@ -44,7 +44,7 @@ func (s *Site) Addresses() []failover.Address {
 // reachable returns the addresses of t that its egress settings can reach.
 func reachable(t route.Target) (list []failover.Address) {
 	for _, h := range t.Hosts {
-		if t.Way.Reaches(h.Addr) {
+		if t.Way.CanReach(h.Addr) {
 			list = append(list, addressOf(h))
 		}
 	}
@@ -74,12 +74,12 @@ func (c *connector) candidates(step failover.Step) []candidate {
 		if _, ok := order[h.Name]; !ok {
 			order[h.Name] = rand.Int()
 		}
-		if way.Reaches(h.Addr) {
+		if way.CanReach(h.Addr) {
 			list = append(list, candidate{Host: h})
 		}
 	}
 	slices.SortStableFunc(list, func(a, b candidate) int {
-		return cmp.Or(a.Group-b.Group, cmp.Compare(order[a.Name], order[b.Name]), way.Before(a.Addr, b.Addr),
+		return cmp.Or(a.Group-b.Group, cmp.Compare(order[a.Name], order[b.Name]), way.CompareAddresses(a.Addr, b.Addr),
 			b.Addr.Unmap().BitLen()-a.Addr.Unmap().BitLen())
 	})
 	for i := range list {
@@ -106,7 +106,7 @@ func allowed(list []candidate, step failover.Step) []candidate {
 func (c *connector) nextRace(list []candidate) (race []route.Host) {
 	first := list[0]
 	for _, x := range list {
-		if x.Name != first.Name || x.Port != first.Port || x.Group != first.Group || x.tier != first.tier || c.target.Way.Before(x.Addr, first.Addr) != 0 {
+		if x.Name != first.Name || x.Port != first.Port || x.Group != first.Group || x.tier != first.tier || c.target.Way.CompareAddresses(x.Addr, first.Addr) != 0 {
 			break
 		}
 		race = append(race, x.Host)

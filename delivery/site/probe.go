@@ -11,17 +11,17 @@ const probeConnectTimeout = 3 * time.Second
 // Probe reports whether the destination accepts a session. It connects as a delivery would, even during
 // backoff, but sends no mail. It returns false and a nil failure if no connection slot is available.
 func (s *Site) Probe(ctx context.Context) (bool, *Failure) {
-	if s.Open() > 0 && s.Reached() {
+	if s.OpenConnections() > 0 && s.Reached() {
 		return true, nil
 	}
 	if !s.begin(true) {
 		return false, nil
 	}
-	defer s.End()
+	defer s.ReleaseSlot()
 	conn, failure := s.Connect(context.WithValue(ctx, probeKey{}, true), nil)
 	if failure != nil {
 		if !failure.Demand {
-			s.Refused(*failure)
+			s.RecordConnectionFailure(*failure)
 		}
 		return false, failure
 	}

@@ -87,10 +87,10 @@ func (s *Site) GrowsTo() int {
 	return 0
 }
 
-// Watch counts an accepted message. Once per period it returns periodEnded, and constrained if the limits constrained
+// CountAccepted counts an accepted message. Once per period it returns periodEnded, and constrained if the limits constrained
 // delivery: mail waited for them and this node used at least a tenth of the rate. The second condition is
 // needed because even a few messages wait for the node to obtain its share.
-func (s *Site) Watch(period time.Duration) (periodEnded, constrained bool) {
+func (s *Site) CountAccepted(period time.Duration) (periodEnded, constrained bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()

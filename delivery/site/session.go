@@ -187,7 +187,7 @@ func (n *negotiation) login(ctx context.Context, conn *smtpc.Conn, l *egress.Log
 	h := n.host
 	secret := conn.TLS() != nil && conn.TLS().Version >= tls.VersionTLS12
 	// With an optional login the TLS policy accepts any host, so verify the certificate here.
-	err := l.May(secret, secret && (n.rule.RequiresAuth() || l.Optional && n.rule.Verify(conn.TLS(), n.baseTLS.RootCAs) == nil))
+	err := l.CheckSecurity(secret, secret && (n.rule.RequiresAuth() || l.Optional && n.rule.Verify(conn.TLS(), n.baseTLS.RootCAs) == nil))
 	if l.Optional && (err != nil || len(conn.Extensions().Auth) == 0) {
 		return nil
 	}

@@ -114,11 +114,11 @@ func (n *node) deliver() {
 	for n.town.ctx.Err() == nil {
 		select {
 		case <-n.town.ctx.Done():
-		case <-n.window.Stirred():
+		case <-n.window.WorkerExited():
 		case <-n.permits.Granted():
 		case <-tick.C:
 		}
-		for _, l := range n.window.Starts() {
+		for _, l := range n.window.AcquireWorkers() {
 			n.town.running.Go(func() { n.work(l) })
 		}
 	}
@@ -129,7 +129,7 @@ func (n *node) work(l *window.Lane) {
 	var wait time.Duration
 	for connected := false; ; {
 		j := n.window.Next(l, wait)
-		if j != nil && !l.Site.Await(n.town.ctx, 1, 2*time.Second) {
+		if j != nil && !l.Site.AwaitRate(n.town.ctx, 1, 2*time.Second) {
 			n.window.Requeue(j)
 			j = nil
 		}
@@ -138,7 +138,7 @@ func (n *node) work(l *window.Lane) {
 			break
 		}
 		if l := n.town.lead(j.Office.Shard); l.node != n || l.term != j.Office.Term {
-			j.Lane.Site.Return(1) // another node leads the shard now
+			j.Lane.Site.ReleaseRate(1) // another node leads the shard now
 			n.window.Done(j, time.Time{})
 			continue
 		}
@@ -151,16 +151,16 @@ func (n *node) work(l *window.Lane) {
 			n.town.onSent(j)
 		}
 		n.town.mu.Unlock()
-		l.Site.Worked()
+		l.Site.RecordSuccess()
 		n.window.Done(j, time.Time{})
 		if l.Site.MustYield() {
 			n.town.connect(connected, -1)
 			break
 		}
-		wait = l.Site.Idle(2 * time.Second)
+		wait = l.Site.IdleTimeout(2 * time.Second)
 	}
-	l.Site.End()
-	n.window.Ended(l)
+	l.Site.ReleaseSlot()
+	n.window.ReleaseWorker(l)
 }
 
 func (w *town) connect(changes bool, by int) {
@@ -186,13 +186,13 @@ func (w *town) move(shard uint16, to *node) {
 	}
 	set(lead{nil, old.term})
 	if old.node != nil {
-		old.node.window.Leave(window.Office{Shard: shard, Term: old.term})
+		old.node.window.RemoveLeadership(window.Office{Shard: shard, Term: old.term})
 	}
 	time.Sleep(100 * time.Millisecond)
 	set(lead{to, old.term + 1})
 	time.Sleep(100 * time.Millisecond)
 	o := window.Office{Shard: shard, Term: old.term + 1}
-	to.window.Enter(o)
+	to.window.AddLeadership(o)
 	for i := range 300 {
 		k := window.Key{Office: o, ID: mail.MessageID(fmt.Sprint(i))}
 		to.window.Admit(k)

@@ -148,7 +148,7 @@ func newWithProfiles(o Options, known *providers.Table) *Set {
 
 // Transport describes how a configured transport delivers mail.
 type Transport struct {
-	// Verifies means that Local opens LMTP sessions, which Takes can use to verify recipients.
+	// Verifies means that Local opens LMTP sessions, which VerifyRecipient can use to verify recipients.
 	Verifies bool
 	// Local opens connections for a transport without hosts. If nil, mail goes to the target's hosts.
 	Local transport.Opener
@@ -179,10 +179,10 @@ type Origin struct{ Router, Domain string }
 
 // Site returns the destination for t, creating it if necessary, and updates its hosts because addresses
 // change.
-func (s *Set) Site(t route.Target) *Site { return s.Reach(t, Origin{}) }
+func (s *Set) Site(t route.Target) *Site { return s.SiteFrom(t, Origin{}) }
 
-// Reach is like Site and also passes the origin to the limit rules.
-func (s *Set) Reach(t route.Target, origin Origin) *Site {
+// SiteFrom is like Site and also passes the origin to the limit rules.
+func (s *Set) SiteFrom(t route.Target, origin Origin) *Site {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	found := s.sites[t.Key]
@@ -228,10 +228,10 @@ type Site struct {
 
 	mu     sync.Mutex
 	target route.Target
-	// limit is the current connection limit, active the number of slots granted by Begin and not yet returned
-	// by End, and open the number of established connections.
+	// limit is the current connection limit, active the number of slots granted by AcquireSlot and not yet returned
+	// by ReleaseSlot, and open the number of established connections.
 	limit, active, open int
-	// lastGrant is when Begin last granted a slot.
+	// lastGrant is when AcquireSlot last granted a slot.
 	lastGrant time.Time
 	// growAfter is the earliest time at which limit may grow.
 	growAfter time.Time
@@ -289,7 +289,7 @@ type Site struct {
 	periodAccepted int
 
 	// limiters holds the limiters, or nil, as resolved from the rules snapshot resolvedFrom. charged holds the
-	// limiters charged for each slot, in the order of Begin.
+	// limiters charged for each slot, in the order of AcquireSlot.
 	limiters     atomic.Pointer[limiters]
 	resolvedFrom *rules
 	charged      []*limiters
@@ -332,11 +332,11 @@ func (s *Site) isEvictable(now time.Time) bool {
 // the destination has recovered.
 const probeWait = 30 * time.Second
 
-// Begin acquires a connection slot, which End releases. It returns false if the destination is backing off or
+// AcquireSlot acquires a connection slot, which ReleaseSlot releases. It returns false if the destination is backing off or
 // at its limit.
-func (s *Site) Begin() bool { return s.begin(false) }
+func (s *Site) AcquireSlot() bool { return s.begin(false) }
 
-// begin implements Begin. A probe ignores the backoff and may run alongside one other connection, which may be
+// begin implements AcquireSlot. A probe ignores the backoff and may run alongside one other connection, which may be
 // hanging.
 func (s *Site) begin(probe bool) bool {
 	s.mu.Lock()
@@ -372,8 +372,8 @@ func (s *Site) begin(probe bool) bool {
 	return true
 }
 
-// End releases a slot acquired by Begin, after the connection has been closed.
-func (s *Site) End() {
+// ReleaseSlot releases a slot acquired by AcquireSlot, after the connection has been closed.
+func (s *Site) ReleaseSlot() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.active--
@@ -420,9 +420,9 @@ func (s *Site) Reached() bool {
 	return s.reached
 }
 
-// Back returns when the destination last recovered from an outage, or when the process started. Older mail is
+// RecoveredAt returns when the destination last recovered from an outage, or when the process started. Older mail is
 // backlog. During an outage it returns the start of the current second.
-func (s *Site) Back() time.Time {
+func (s *Site) RecoveredAt() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unreachable {
@@ -431,9 +431,9 @@ func (s *Site) Back() time.Time {
 	return s.recoveredAt
 }
 
-// Refused records a failed or unusable connection. If other connections work, it only caps the concurrency
+// RecordConnectionFailure records a failed or unusable connection. If other connections work, it only caps the concurrency
 // for a minute and returns false. Otherwise it normally starts a backoff and returns true.
-func (s *Site) Refused(f Failure) (suspended bool) {
+func (s *Site) RecordConnectionFailure(f Failure) (suspended bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
@@ -469,9 +469,9 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 	return true
 }
 
-// Wanted shortens the backoff to end at next, the time at which a retry rule wants the destination tried
+// ShortenBackoff shortens the backoff to end at next, the time at which a retry rule wants the destination tried
 // again.
-func (s *Site) Wanted(next time.Time) {
+func (s *Site) ShortenBackoff(next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if next.Before(s.until) && next.After(s.set.o.Now()) {
@@ -479,8 +479,8 @@ func (s *Site) Wanted(next time.Time) {
 	}
 }
 
-// Suspended returns the end of the backoff, the last failure, and whether the backoff is still in effect.
-func (s *Site) Suspended() (until time.Time, cause Failure, ok bool) {
+// Backoff returns the end of the backoff, the last failure, and whether the backoff is still in effect.
+func (s *Site) Backoff() (until time.Time, cause Failure, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	until = s.backoffEndLocked()

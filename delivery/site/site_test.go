@@ -239,34 +239,34 @@ func TestFailingSiteBacksOffAndIsProbed(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": nil}}
 		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
 		for range 5 {
-			if !s.Begin() {
-				t.Fatal("Begin() = false, want 5 connections for a new destination")
+			if !s.AcquireSlot() {
+				t.Fatal("AcquireSlot() = false, want 5 connections for a new destination")
 			}
 		}
-		if s.Begin() {
-			t.Fatal("Begin() allowed a sixth connection")
+		if s.AcquireSlot() {
+			t.Fatal("AcquireSlot() allowed a sixth connection")
 		}
 		for range 5 {
 			_, failure := s.Connect(t.Context(), nil)
-			if !s.Refused(*failure) {
-				t.Fatal("Refused() = false, want a backoff")
+			if !s.RecordConnectionFailure(*failure) {
+				t.Fatal("RecordConnectionFailure() = false, want a backoff")
 			}
-			s.End()
+			s.ReleaseSlot()
 		}
-		until, cause, ok := s.Suspended()
-		if !ok || time.Until(until) > 6*time.Second || cause.Host != "a" || s.Begin() {
-			t.Fatalf("Suspended() = %v, %+v, %v, want a backoff of at most 6s caused by host a", until, cause, ok)
+		until, cause, ok := s.Backoff()
+		if !ok || time.Until(until) > 6*time.Second || cause.Host != "a" || s.AcquireSlot() {
+			t.Fatalf("Backoff() = %v, %+v, %v, want a backoff of at most 6s caused by host a", until, cause, ok)
 		}
 		// One probe at a time, at growing intervals.
 		for i := range 8 {
 			time.Sleep(time.Until(until))
-			if !s.Begin() || s.Begin() {
+			if !s.AcquireSlot() || s.AcquireSlot() {
 				t.Fatal("want exactly one probe after the backoff")
 			}
 			_, failure := s.Connect(t.Context(), nil)
-			s.Refused(*failure)
-			s.End()
-			next, _, _ := s.Suspended()
+			s.RecordConnectionFailure(*failure)
+			s.ReleaseSlot()
+			next, _, _ := s.Backoff()
 			if gap := time.Until(next); gap < time.Duration(i)*5*time.Second/2 || gap > 331*time.Second {
 				t.Errorf("backoff %d is %v, want it growing up to 331s", i, gap)
 			}
@@ -274,18 +274,18 @@ func TestFailingSiteBacksOffAndIsProbed(t *testing.T) {
 		}
 		n.hosts["192.0.2.1"] = healthy()
 		time.Sleep(time.Until(until))
-		if !s.Begin() {
-			t.Fatal("Begin() = false, want a probe")
+		if !s.AcquireSlot() {
+			t.Fatal("AcquireSlot() = false, want a probe")
 		}
 		conn, failure := s.Connect(t.Context(), nil)
 		if failure != nil {
 			t.Fatal(failure)
 		}
-		if _, failing := s.Failing(); failing || !s.Begin() {
+		if _, failing := s.Failing(); failing || !s.AcquireSlot() {
 			t.Error("the destination is still in backoff after a successful probe")
 		}
-		if !s.Back().Equal(time.Now()) { // mail accepted since the last failure has waited too
-			t.Errorf("Back() = %v, want the time of this connection", s.Back())
+		if !s.RecoveredAt().Equal(time.Now()) { // mail accepted since the last failure has waited too
+			t.Errorf("RecoveredAt() = %v, want the time of this connection", s.RecoveredAt())
 		}
 		conn.Leave(t.Context())
 	})
@@ -295,23 +295,23 @@ func TestRefusedExtraConnectionLowersLimitWithoutBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
 		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
-		s.Begin()
+		s.AcquireSlot()
 		conn, _ := s.Connect(t.Context(), nil)
-		s.Begin()
-		if s.Refused(Failure{Kind: event.ErrorGreeting}) {
-			t.Error("Refused() = true while another connection works")
+		s.AcquireSlot()
+		if s.RecordConnectionFailure(Failure{Kind: event.ErrorGreeting}) {
+			t.Error("RecordConnectionFailure() = true while another connection works")
 		}
-		s.End()
-		if s.Begin() {
-			t.Error("Begin() = true above the lowered limit")
+		s.ReleaseSlot()
+		if s.AcquireSlot() {
+			t.Error("AcquireSlot() = true above the lowered limit")
 		}
-		s.Worked()
-		if s.Begin() {
+		s.RecordSuccess()
+		if s.AcquireSlot() {
 			t.Error("the limit grew again immediately")
 		}
 		time.Sleep(time.Minute)
-		s.Worked()
-		if !s.Begin() {
+		s.RecordSuccess()
+		if !s.AcquireSlot() {
 			t.Error("the limit did not grow again after a minute")
 		}
 		conn.Leave(t.Context())
@@ -324,14 +324,14 @@ func TestOutageDoesNotLowerConnectionLimit(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
 		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
 		conn, _ := s.Connect(t.Context(), nil)
-		s.Refused(Failure{Kind: event.ErrorRefused})
+		s.RecordConnectionFailure(Failure{Kind: event.ErrorRefused})
 		conn.Leave(t.Context())
-		s.Refused(Failure{Kind: event.ErrorRefused})
+		s.RecordConnectionFailure(Failure{Kind: event.ErrorRefused})
 		time.Sleep(10 * time.Minute)
 		conn, _ = s.Connect(t.Context(), nil)
 		defer conn.Leave(t.Context())
 		for range 100 {
-			s.Worked()
+			s.RecordSuccess()
 		}
 		if limit := s.Status().Limit; limit != 20 {
 			t.Errorf("connection limit = %d, want 20", limit)
@@ -345,10 +345,10 @@ func TestConnectionLimitGrowsWithSuccess(t *testing.T) {
 		dest.Named = named
 		s := newSet(&network{}).Site(dest)
 		for range 100 {
-			s.Worked()
+			s.RecordSuccess()
 		}
 		n := 0
-		for s.Begin() {
+		for s.AcquireSlot() {
 			n++
 		}
 		if n != want {
@@ -380,16 +380,16 @@ func TestFrequentlyUsedSiteSurvivesEviction(t *testing.T) {
 			if i > 1000 && !s.Reached() {
 				t.Fatalf("the destination was evicted after %d others", i)
 			}
-			if !s.Begin() {
-				t.Fatal("Begin() = false, want a connection")
+			if !s.AcquireSlot() {
+				t.Fatal("AcquireSlot() = false, want a connection")
 			}
 			conn, failure := s.Connect(t.Context(), nil)
 			if failure != nil {
 				t.Fatal(failure)
 			}
-			s.Worked()
+			s.RecordSuccess()
 			conn.Leave(t.Context())
-			s.End()
+			s.ReleaseSlot()
 		}
 		time.Sleep(time.Hour)
 		for i := range 2 * maxSites {

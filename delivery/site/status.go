@@ -25,13 +25,13 @@ type Status struct {
 	// Since is when the destination started failing, or zero. Why is the last failure.
 	Since time.Time
 	Why   Failure
-	Used  []Used
+	Used  []Usage
 	// Outcomes is what it has recently done with recipients.
 	Outcomes Outcomes
 }
 
-// Used is this node's usage of one rule for a destination or source address.
-type Used struct {
+// Usage is this node's usage of one rule for a destination or source address.
+type Usage struct {
 	Rule limit.Rule
 	// Connections counts only this node's connections.
 	Connections int
@@ -42,12 +42,12 @@ type Used struct {
 }
 
 // usage returns the limiter's current connections and rate limit wait.
-func (l *limiter) usage(now time.Time) Used {
+func (l *limiter) usage(now time.Time) Usage {
 	t := l.grant.Load()
 	l.mu.Lock()
-	u := Used{Rule: *t.rule, Connections: l.active}
+	u := Usage{Rule: *t.rule, Connections: l.active}
 	l.mu.Unlock()
-	if t.rule.Rated() {
+	if t.rule.HasRateLimit() {
 		wait, ok := l.pace.Wait(t.rule, t.rateShare(), now)
 		u.Wait, u.None = wait, !ok
 	}
@@ -76,7 +76,7 @@ func (s *Site) Status() Status {
 			t := a.grant.Load()
 			x.Rules = append(x.Rules, t.rule.Name)
 			x.Used = append(x.Used, a.usage(s.set.o.Now()))
-			if t.permit != nil && t.rule.Rated() {
+			if t.permit != nil && t.rule.HasRateLimit() {
 				x.Shared, x.Share = true, t.rateShare().Share
 			}
 		}

@@ -85,7 +85,7 @@ func (w *waiter) isWaiting(m *state.Message) bool {
 		return false
 	}
 	r := &m.Recipients[w.n]
-	return r.Phase.Open() && (r.LastFailed.Equal(w.failed) || r.Reply.Code == w.reply.Code && strings.HasPrefix(w.reply.Text, r.Reply.Text)) // stored replies are truncated
+	return r.Phase.IsQueued() && (r.LastFailed.Equal(w.failed) || r.Reply.Code == w.reply.Code && strings.HasPrefix(w.reply.Text, r.Reply.Text)) // stored replies are truncated
 }
 
 // RecordDelivery records that the destination has accepted a message.

@@ -18,9 +18,9 @@ const (
 	recipientLimitTTL = time.Hour
 )
 
-// Slow records that the destination is throttling us. It backs off exponentially, is then probed with one
+// RecordThrottling records that the destination is throttling us. It backs off exponentially, is then probed with one
 // connection, and its connection limit is halved.
-func (s *Site) Slow(f Failure) {
+func (s *Site) RecordThrottling(f Failure) {
 	c := s.Classify(f.Kind, f.Reply)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -44,8 +44,8 @@ func (s *Site) Slow(f Failure) {
 	s.growAfter = now.Add(reducedLimitTTL)
 }
 
-// Open returns the number of open connections.
-func (s *Site) Open() int {
+// OpenConnections returns the number of open connections.
+func (s *Site) OpenConnections() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.open
@@ -67,9 +67,9 @@ func (s *Site) CountOpen() (maximum func() int) {
 	}
 }
 
-// Fewer lowers the connection limit after a host refused one of open connections. Call it after closing that
+// LowerConnectionLimit lowers the connection limit after a host refused one of open connections. Call it after closing that
 // connection.
-func (s *Site) Fewer(open int) {
+func (s *Site) LowerConnectionLimit(open int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reduceLimitLocked(open)
@@ -86,9 +86,9 @@ func (s *Site) reduceLimitLocked(refused int) {
 	s.rejectedAtConns, s.retryLimitAt = refused, exceed
 }
 
-// Worked records an accepted message and raises the connection limit by one if allowed. A count that was
+// RecordSuccess records an accepted message and raises the connection limit by one if allowed. A count that was
 // refused is retried only occasionally.
-func (s *Site) Worked() {
+func (s *Site) RecordSuccess() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()

@@ -78,7 +78,7 @@ func wantsLogin(r mail.Reply) bool { return r.Code == 530 || r.Code == 534 || r.
 // defers the message.
 func (s *session) transact(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	res, err := s.Conn.Send(ctx, m)
-	if s.onDelivery != nil && res.Worked() {
+	if s.onDelivery != nil && res.AnyDelivered() {
 		s.onDelivery()
 		s.onDelivery = nil
 	}

@@ -42,7 +42,7 @@ type Trial struct {
 func (s *Set) NewTrial(t route.Target) *Trial {
 	o := s.o
 	o.Permit = nil
-	private := newWithProfiles(o, s.Known())
+	private := newWithProfiles(o, s.ProviderProfiles())
 	private.SetTransports(*s.transports.Load())
 	private.trial = &Trial{Site: private.Site(t), Login: func(_ sasl.Login, send func() error) error { return send() }}
 	return private.trial

@@ -49,7 +49,7 @@ func withTurns(t *testing.T, n int, rule limit.Rule, f func(*turns)) {
 			w.leaders[shard] = lead{w.nodes[shard%n], 1}
 		}
 		for i, node := range w.nodes {
-			node.window.Enter(window.Office{Shard: uint16(i), Term: 1})
+			node.window.AddLeadership(window.Office{Shard: uint16(i), Term: 1})
 			w.running.Go(func() { node.permits.Run(ctx) })
 			w.running.Go(node.deliver)
 		}
@@ -63,7 +63,7 @@ func withTurns(t *testing.T, n int, rule limit.Rule, f func(*turns)) {
 			t.Errorf("%d connections were open at once, want at most %d", w.peak, rule.Connections)
 		}
 		for from, at := range w.sent {
-			if to, _ := slices.BinarySearchFunc(w.sent, at.Add(time.Minute), time.Time.Compare); rule.Rated() && to-from > rule.MessagesPerMinute {
+			if to, _ := slices.BinarySearchFunc(w.sent, at.Add(time.Minute), time.Time.Compare); rule.HasRateLimit() && to-from > rule.MessagesPerMinute {
 				t.Fatalf("%d messages were sent in a minute, want at most %d", to-from, rule.MessagesPerMinute)
 			}
 		}
@@ -147,7 +147,7 @@ func TestBacklogsOnDifferentNodesShareLimit(t *testing.T) {
 			others []window.Job
 			want   float64
 		}{"applications": {[]window.Job{billing, codes}, 1.0 / 3}, "priorities": {[]window.Job{urgent}, 1.0 / 8}} {
-			t.Run(fmt.Sprint(name, rule.Words()), func(t *testing.T) {
+			t.Run(fmt.Sprint(name, rule.Describe()), func(t *testing.T) {
 				withTurns(t, 3, rule, func(w *turns) {
 					w.queue(0, 1000, news)
 					time.Sleep(3 * time.Second)
@@ -159,7 +159,7 @@ func TestBacklogsOnDifferentNodesShareLimit(t *testing.T) {
 					all, _ := w.since(start, "")
 					own, _ := w.since(start, "news")
 					possible := 600 * rule.Connections
-					if rule.Rated() {
+					if rule.HasRateLimit() {
 						possible = rule.MessagesPerMinute
 					}
 					t.Logf("%d of %d", own, all)
@@ -203,7 +203,7 @@ func TestSourceAddressesTakeTurnsAtDestination(t *testing.T) {
 			w.queueAt(other, 0, 1, codes)
 			time.Sleep(4 * time.Second) // under a rate limit, two seconds are already reserved
 			if count, _ := w.since(start, "codes"); count != 1 {
-				t.Errorf("%v: the message from another source address is still waiting after 4s", rule.Words())
+				t.Errorf("%v: the message from another source address is still waiting after 4s", rule.Describe())
 			}
 		})
 	}

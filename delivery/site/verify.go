@@ -22,10 +22,10 @@ func (s *Set) Verifies(t route.Target) bool {
 	return len(t.Hosts) > 0 || settings.Verifies
 }
 
-// Takes connects as a delivery would and returns the host's reply to RCPT for the address, without sending
+// VerifyRecipient connects as a delivery would and returns the host's reply to RCPT for the address, without sending
 // mail. A transport without a server accepts every address. A failure means that the check could not be made;
-// callers do not report it to Refused, so delivery continues.
-func (s *Site) Takes(ctx context.Context, to mail.Address) (mail.Reply, *Failure) {
+// callers do not report it to RecordConnectionFailure, so delivery continues.
+func (s *Site) VerifyRecipient(ctx context.Context, to mail.Address) (mail.Reply, *Failure) {
 	conn, failure := s.Connect(ctx, nil)
 	if failure != nil {
 		return mail.Reply{}, failure

@@ -97,7 +97,7 @@ func TestLMTPConnectionIsReused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, rcpts := range [][]string{{"a@them.example", "no@them.example", "b@them.example", "c@them.example"}, {"d@them.example"}} {
-		if res, err := conn.Send(context.Background(), message("hi\r\n", rcpts...)); err != nil || !res.Worked() {
+		if res, err := conn.Send(context.Background(), message("hi\r\n", rcpts...)); err != nil || !res.AnyDelivered() {
 			t.Fatalf("Send() = %+v, %v, want success", res, err)
 		}
 	}

@@ -20,7 +20,7 @@ type Places struct {
 	// Groups holds the deliverable recipients by destination, in order of first appearance.
 	Groups []Group
 	// Ended holds the recipients that routing failed or deferred, grouped by their handling.
-	Ended []Ended
+	Ended []Unrouted
 	// Expanded holds the recipients that are aliases or lists.
 	Expanded []One
 }
@@ -43,8 +43,8 @@ func (g *Group) Targets() []route.Target {
 	return g.WaysOut.Targets
 }
 
-// Ended is a set of failed or deferred recipients whose DSNs go to the same address.
-type Ended struct {
+// Unrouted is a set of failed or deferred recipients whose DSNs go to the same address.
+type Unrouted struct {
 	Handling mail.Handling
 	List     []One
 }
@@ -90,7 +90,7 @@ func (r *Rules) Sort(ctx context.Context, opener recipient.Opener, m *state.Mess
 			q.Hosts = r.Hosts(m, n)
 		}
 		decision := r.applyEgress(ctx, r.Router.Route(ctx, q), q.Facts, m.Accepted.ID)
-		handling := m.Handling(n).And(decision.Handling)
+		handling := m.Handling(n).Merge(decision.Handling)
 		switch decision.Kind {
 		case route.Deliver:
 			g := Group{WaysOut: decision.WaysOut, Target: decision.Target, Router: decision.Router, Handling: handling}
@@ -112,7 +112,7 @@ func (r *Rules) Sort(ctx context.Context, opener recipient.Opener, m *state.Mess
 			if !ok {
 				i = len(all.Ended)
 				endings[handling.Key()] = i
-				all.Ended = append(all.Ended, Ended{Handling: handling})
+				all.Ended = append(all.Ended, Unrouted{Handling: handling})
 			}
 			all.Ended[i].List = append(all.Ended[i].List, One{n, decision})
 		}
@@ -127,7 +127,7 @@ func (r *Rules) prepareGroup(ctx context.Context, g *Group, e *mail.Envelope, do
 	targets := g.Targets()
 	for i := range targets {
 		t := &targets[i]
-		t.Secure(ctx, r.TLS, e)
+		t.LookupTLSPolicy(ctx, r.TLS, e)
 		if i > 0 {
 			key.target += "\n"
 		}

@@ -7,7 +7,7 @@ import (
 	"quorumta/internal/policy/providers"
 )
 
-// observerFor returns the value of Lesson.Node for a reply of class c. A limit on an account applies to all nodes. So
+// observerFor returns the value of Throttle.Node for a reply of class c. A limit on an account applies to all nodes. So
 // does a limit on a configured source address, which is part of the destination's key.
 func (w *Watcher) observerFor(s *site.Site, c providers.Class) string {
 	if c.Scope == providers.ScopeAccount || s.Source() != "" {
@@ -16,31 +16,31 @@ func (w *Watcher) observerFor(s *site.Site, c providers.Class) string {
 	return w.o.Node
 }
 
-// applicable returns those of a destination's lessons that apply to a node. Another node's lesson applies only if a
+// applicable returns those of a destination's throttles that apply to a node. Another node's throttle applies only if a
 // third node confirms it. A scale that is specific to some nodes replaces a common one that was last raised.
-func applicable(lessons []Lesson, node string) []Lesson {
-	has := func(match func(Lesson) bool) bool { return slices.ContainsFunc(lessons, match) }
-	var list []Lesson
+func applicable(lessons []Throttle, node string) []Throttle {
+	has := func(match func(Throttle) bool) bool { return slices.ContainsFunc(lessons, match) }
+	var list []Throttle
 	for _, l := range lessons {
-		overridden := has(func(own Lesson) bool { return own.Node == node && own.Sort() == l.Sort() })
-		confirmed := has(func(other Lesson) bool {
-			return other.Node != "" && other.Node != l.Node && other.Sort() == l.Sort() && other.Reply != ""
+		overridden := has(func(own Throttle) bool { return own.Node == node && own.Kind() == l.Kind() })
+		confirmed := has(func(other Throttle) bool {
+			return other.Node != "" && other.Node != l.Node && other.Kind() == l.Kind() && other.Reply != ""
 		})
 		if l.Node == "" || l.Node == node || (l.Reply != "" && confirmed && !overridden) {
 			list = append(list, l)
 		}
 	}
 	if slices.ContainsFunc(list, isNodeScale) {
-		return slices.DeleteFunc(list, func(l Lesson) bool { return l.Node == "" && l.Scale > 0 && l.Reply == "" })
+		return slices.DeleteFunc(list, func(l Throttle) bool { return l.Node == "" && l.Scale > 0 && l.Reply == "" })
 	}
 	return list
 }
 
 // isNodeScale reports whether l scales the limits because of replies to one node.
-func isNodeScale(l Lesson) bool { return l.Node != "" && l.Scale > 0 }
+func isNodeScale(l Throttle) bool { return l.Node != "" && l.Scale > 0 }
 
-// lowestScale returns the lesson that determines a destination's scale, which is zero if there is none.
-func lowestScale(lessons []Lesson) (lowest Lesson) {
+// lowestScale returns the throttle that determines a destination's scale, which is zero if there is none.
+func lowestScale(lessons []Throttle) (lowest Throttle) {
 	for _, l := range lessons {
 		if l.Scale > 0 && (lowest.Scale == 0 || l.Scale < lowest.Scale) {
 			lowest = l

@@ -18,7 +18,7 @@ func TestPauseAppliesToOthersOnlyOnceConfirmed(t *testing.T) {
 	} {
 		var notes []Note
 		for _, node := range x.observers {
-			l := Lesson{Site: "mx.example", Reply: "421 4.7.28", Suspend: true, Node: node}
+			l := Throttle{Site: "mx.example", Reply: "421 4.7.28", Suspend: true, Node: node}
 			notes = append(notes, Note{Key: l.Key(), Value: l.Value(), Until: now.Add(time.Minute)})
 		}
 		list := List{node: "n3"}

@@ -30,8 +30,8 @@ var Subjects = []Subject{OfSite, OfSender, OfDomain, OfLogin, OfApplication}
 
 // The key prefixes of the shared entries.
 const (
-	Suspensions = "suspend/"
-	Lessons     = "learnt/"
+	Suspensions    = "suspend/"
+	ThrottlePrefix = "learnt/"
 	// Reroutes is followed by a domain. The value is a space-separated list of hosts.
 	Reroutes = "reroute/"
 )
@@ -76,8 +76,8 @@ func Parse(key string) (s Subject, name string, ok bool) {
 	return "", "", false
 }
 
-// Lesson is an adaptive throttling action for a destination.
-type Lesson struct {
+// Throttle is an adaptive throttling action for a destination.
+type Throttle struct {
 	Site string `json:"site"`
 	// Rule and Pattern identify the rule that matched Reply.
 	Rule    string `json:"rule"`
@@ -92,14 +92,14 @@ type Lesson struct {
 	// Scale multiplies the provider's limits. Avoid is a pool address not to send from.
 	Scale float64 `json:"scale,omitempty"`
 	Avoid string  `json:"avoid,omitempty"`
-	// Node is the node whose own address the reply was about, or "" if the lesson applies to all nodes.
+	// Node is the node whose own address the reply was about, or "" if the throttle applies to all nodes.
 	Node string `json:"node,omitempty"`
 	// Until is when the action expires.
 	Until time.Time `json:"-"`
 }
 
-// Key returns the key of the lesson's shared entry. A later lesson of the same kind replaces an earlier one.
-func (l *Lesson) Key() string {
+// Key returns the key of the throttle's shared entry. A later throttle of the same kind replaces an earlier one.
+func (l *Throttle) Key() string {
 	site := l.Site
 	if len(site) > 400 { // keys are limited in length
 		site = site[:400]
@@ -110,11 +110,11 @@ func (l *Lesson) Key() string {
 	if l.Node != "" {
 		site = l.Node + "/" + site
 	}
-	return Lessons + l.Sort() + "/" + site
+	return ThrottlePrefix + l.Kind() + "/" + site
 }
 
-// Sort returns the kind of lesson: suspend, connections, pool, scale, avoid or slow.
-func (l *Lesson) Sort() string {
+// Kind returns the kind of throttle: suspend, connections, pool, scale, avoid or slow.
+func (l *Throttle) Kind() string {
 	switch {
 	case l.Suspend:
 		return "suspend"
@@ -130,8 +130,8 @@ func (l *Lesson) Sort() string {
 	return "slow"
 }
 
-// Value returns the lesson as JSON, the value of its shared entry.
-func (l *Lesson) Value() string {
+// Value returns the throttle as JSON, the value of its shared entry.
+func (l *Throttle) Value() string {
 	b, _ := json.Marshal(l) // plain fields cannot fail
 	return string(b)
 }
@@ -147,14 +147,14 @@ type Note struct {
 type table struct {
 	expiries map[Subject]map[string]time.Time
 	// throttles holds the adaptive throttling actions by destination key.
-	throttles map[string][]Lesson
+	throttles map[string][]Throttle
 	// reroutes holds the routing overrides by domain.
 	reroutes map[string]Note
 	// addresses holds the expiries of the suspensions of destinations that use a pool, by site.AddressKey.
 	addresses map[string][]time.Time
 }
 
-// List holds the current suspensions, lessons and routing overrides. While it is empty, a query costs one
+// List holds the current suspensions, throttles and routing overrides. While it is empty, a query costs one
 // atomic load. It is safe for concurrent use.
 type List struct {
 	current atomic.Pointer[table]
@@ -170,7 +170,7 @@ type List struct {
 // Set replaces the contents of the list with entries. It returns the earliest expiry, or the zero time if none
 // expires.
 func (ls *List) Set(entries []Note) (ends time.Time) {
-	o := &table{expiries: map[Subject]map[string]time.Time{}, throttles: map[string][]Lesson{}, reroutes: map[string]Note{}, addresses: map[string][]time.Time{}}
+	o := &table{expiries: map[Subject]map[string]time.Time{}, throttles: map[string][]Throttle{}, reroutes: map[string]Note{}, addresses: map[string][]time.Time{}}
 	for _, n := range entries {
 		switch s, name, ok := Parse(n.Key); {
 		case ok:
@@ -181,8 +181,8 @@ func (ls *List) Set(entries []Note) (ends time.Time) {
 			if s == OfSite {
 				o.indexAddress(name, n.Until)
 			}
-		case strings.HasPrefix(n.Key, Lessons):
-			var l Lesson
+		case strings.HasPrefix(n.Key, ThrottlePrefix):
+			var l Throttle
 			if json.Unmarshal([]byte(n.Value), &l) != nil || l.Site == "" {
 				continue // written by another version
 			}
@@ -223,10 +223,10 @@ func (ls *List) addressSuspended(key string, now time.Time) bool {
 	return o != nil && slices.ContainsFunc(o.addresses[key], func(until time.Time) bool { return until.IsZero() || now.Before(until) })
 }
 
-// None reports whether the list is empty.
-func (ls *List) None() bool { return ls.current.Load() == nil }
+// IsEmpty reports whether the list is empty.
+func (ls *List) IsEmpty() bool { return ls.current.Load() == nil }
 
-// throttledSites returns the number of destinations that have lessons.
+// throttledSites returns the number of destinations that have throttles.
 func (ls *List) throttledSites() int {
 	if o := ls.current.Load(); o != nil {
 		return len(o.throttles)
@@ -299,7 +299,7 @@ func (ls *List) suspendedLogin(o *table, login string, now time.Time) string {
 	return ""
 }
 
-// Site returns the key of the suspension or lesson that pauses a destination, matched by its key or host
+// Site returns the key of the suspension or throttle that pauses a destination, matched by its key or host
 // names, or "" if there is none.
 func (ls *List) Site(key string, hosts []string, now time.Time) (by string) {
 	o := ls.current.Load()
@@ -322,13 +322,13 @@ func (ls *List) Site(key string, hosts []string, now time.Time) (by string) {
 	return ""
 }
 
-// Lessons returns the unexpired lessons for a destination key.
-func (ls *List) Lessons(key string, now time.Time) []Lesson {
+// Throttles returns the unexpired throttles for a destination key.
+func (ls *List) Throttles(key string, now time.Time) []Throttle {
 	o := ls.current.Load()
 	if o == nil {
 		return nil
 	}
-	var list []Lesson
+	var list []Throttle
 	for _, l := range o.throttles[key] {
 		if now.Before(l.Until) {
 			list = append(list, l)

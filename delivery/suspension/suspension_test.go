@@ -10,10 +10,10 @@ import (
 func TestListMatchesSuspensionsAndLessons(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	var b List
-	if !b.None() || b.Mail(mail.Address{Local: "a", Domain: "x"}, "l", "d", now) != "" {
+	if !b.IsEmpty() || b.Mail(mail.Address{Local: "a", Domain: "x"}, "l", "d", now) != "" {
 		t.Error("an empty List reports a suspension")
 	}
-	l := Lesson{Site: "key", Connections: 3, Until: now.Add(time.Minute)}
+	l := Throttle{Site: "key", Connections: 3, Until: now.Add(time.Minute)}
 	ends := b.Set([]Note{
 		{Key: Key(OfSender, "X.example."), Until: now.Add(time.Hour)},
 		{Key: Key(OfSite, "key")},
@@ -39,8 +39,8 @@ func TestListMatchesSuspensionsAndLessons(t *testing.T) {
 		t.Error("a suspended sender must match in any case, and not match other senders")
 	}
 	b.Set([]Note{{Key: l.Key(), Value: l.Value(), Until: l.Until}})
-	if got := b.Lessons("key", now); len(got) != 1 || got[0].Connections != 3 || len(b.Lessons("key", l.Until)) != 0 {
-		t.Errorf("Lessons() = %+v, want one lesson with 3 connections until it expires", got)
+	if got := b.Throttles("key", now); len(got) != 1 || got[0].Connections != 3 || len(b.Throttles("key", l.Until)) != 0 {
+		t.Errorf("Throttles() = %+v, want one lesson with 3 connections until it expires", got)
 	}
 }
 

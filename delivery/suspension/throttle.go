@@ -34,9 +34,9 @@ const (
 	maxThrottledSites = 1000
 )
 
-// HeedClassified applies adaptive throttling to a destination's reply, classified as c, and shares the result with all
+// ApplyThrottling applies adaptive throttling to a destination's reply, classified as c, and shares the result with all
 // nodes. The operator's patterns take precedence over the provider profiles.
-func (w *Watcher) HeedClassified(s *site.Site, r mail.Reply, c providers.Class) {
+func (w *Watcher) ApplyThrottling(s *site.Site, r mail.Reply, c providers.Class) {
 	if !w.applyRulePattern(s, r) {
 		w.applyProviderProfile(s, r, c)
 	}
@@ -44,11 +44,11 @@ func (w *Watcher) HeedClassified(s *site.Site, r mail.Reply, c providers.Class) 
 
 // applyRulePattern applies the configured pattern that matches r, and reports whether there is one.
 func (w *Watcher) applyRulePattern(s *site.Site, r mail.Reply) bool {
-	p, rule := s.Heard(r)
+	p, rule := s.MatchPattern(r)
 	if p == nil {
 		return false
 	}
-	l := Lesson{
+	l := Throttle{
 		Site: s.Key(), Rule: rule, Pattern: p.Match.String(), Reply: r.String(),
 		Suspend: p.Suspend, Connections: p.Connections, Factor: p.Factor, Pool: p.Pool,
 	}
@@ -65,7 +65,7 @@ func (w *Watcher) applyProviderProfile(s *site.Site, r mail.Reply, c providers.C
 	if c.Rule == nil || !w.canThrottle(s) {
 		return
 	}
-	base := Lesson{Site: s.Key(), Rule: "known:" + c.Rule.Name, Pattern: c.Rule.Match, Reply: r.String(), Node: w.observerFor(s, c)}
+	base := Throttle{Site: s.Key(), Rule: "known:" + c.Rule.Name, Pattern: c.Rule.Match, Reply: r.String(), Node: w.observerFor(s, c)}
 	if c.Action == providers.Pause {
 		l := base
 		l.Suspend = true
@@ -90,13 +90,13 @@ func (w *Watcher) Delivered(s *site.Site) {
 	if ceiling == 0 {
 		return
 	}
-	periodEnded, constrained := s.Watch(raiseEvery)
+	periodEnded, constrained := s.CountAccepted(raiseEvery)
 	if !constrained {
 		ceiling = 1
 	}
 	if scale := w.scale(s); periodEnded && scale < ceiling && w.canThrottle(s) {
-		raised := Lesson{Site: s.Key(), Rule: "known:" + s.Provider(), Scale: min(scale*raiseBy, ceiling)}
-		if isNodeScale(lowestScale(w.known.Lessons(s.Key(), w.o.Now()))) {
+		raised := Throttle{Site: s.Key(), Rule: "known:" + s.Provider(), Scale: min(scale*raiseBy, ceiling)}
+		if isNodeScale(lowestScale(w.known.Throttles(s.Key(), w.o.Now()))) {
 			raised.Node = w.o.Node
 		}
 		w.publishThrottle(raised, scaleFor, raiseEvery)
@@ -105,21 +105,21 @@ func (w *Watcher) Delivered(s *site.Site) {
 
 // scale returns the current multiplier of the destination's provider limits.
 func (w *Watcher) scale(s *site.Site) float64 {
-	return min(cmp.Or(w.Learnt(s.Key()).Scale, 1), float64(s.GrowsTo()))
+	return min(cmp.Or(w.Throttling(s.Key()).Scale, 1), float64(s.GrowsTo()))
 }
 
 // canThrottle reports whether maxThrottledSites allows writing an entry for s.
 func (w *Watcher) canThrottle(s *site.Site) bool {
 	n := w.known.throttledSites()
-	return n < maxThrottledSites || s.Provider() != "" && (n < 2*maxThrottledSites || len(w.known.Lessons(s.Key(), w.o.Now())) > 0)
+	return n < maxThrottledSites || s.Provider() != "" && (n < 2*maxThrottledSites || len(w.known.Throttles(s.Key(), w.o.Now())) > 0)
 }
 
 // publishThrottle shares l with all nodes in the background, valid for the duration ttl. It does nothing if an
 // entry with the same key is younger than fresh or is being written.
-func (w *Watcher) publishThrottle(l Lesson, ttl, fresh time.Duration) {
+func (w *Watcher) publishThrottle(l Throttle, ttl, fresh time.Duration) {
 	now := w.o.Now()
 	l.Until = now.Add(ttl)
-	for _, old := range w.known.Lessons(l.Site, now) {
+	for _, old := range w.known.Throttles(l.Site, now) {
 		// Limits that were just raised may be lowered immediately.
 		superseded := old.Reply == "" && l.Reply != ""
 		if old.Key() == l.Key() && old.Until.Sub(now) > ttl-fresh && !superseded {
@@ -135,7 +135,7 @@ func (w *Watcher) publishThrottle(l Lesson, ttl, fresh time.Duration) {
 	}
 	w.o.Spawn(func(ctx context.Context) {
 		defer w.publishing.Delete(l.Key())
-		w.o.Lessons.Add(ctx, 1, metric.WithAttributes(attribute.String("what", l.Sort())))
+		w.o.Lessons.Add(ctx, 1, metric.WithAttributes(attribute.String("what", l.Kind())))
 		w.o.Log.Log(ctx, level, "adaptive throttling adjusted", "site", l.Site, "rule", l.Rule, "pattern", l.Pattern, "reply", l.Reply,
 			"suspend", l.Suspend, "connections", l.Connections, "factor", l.Factor, "pool", l.Pool, "scale", l.Scale, "avoid", l.Avoid, "until", l.Until)
 		if err := w.o.Notes.Note(ctx, l.Key(), l.Value(), l.Until); err != nil {

@@ -50,7 +50,7 @@ type Options struct {
 type Watcher struct {
 	o          Options
 	known      List
-	publishing sync.Map // keys of the lessons being written
+	publishing sync.Map // keys of the throttles being written
 	loaded     chan struct{}
 }
 
@@ -88,7 +88,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		changed := w.o.Notes.NotesChanged()
 		complete := w.o.Notes.NotesKnown() || w.o.Now().Sub(start) > initialLoadTimeout
 		var entries []Note
-		for _, prefix := range []string{Suspensions, Lessons, Reroutes} {
+		for _, prefix := range []string{Suspensions, ThrottlePrefix, Reroutes} {
 			w.o.Notes.EachNote(prefix, func(key, value string, until time.Time) {
 				entries = append(entries, Note{Key: key, Value: value, Until: until})
 			})
@@ -127,14 +127,14 @@ func sleepOrChange(ctx context.Context, d time.Duration, changed <-chan struct{}
 	}
 }
 
-// Learnt returns the combined effect of the lessons for a destination key, a Site.Place key or a
+// Throttling returns the combined effect of the throttles for a destination key, a Site.Place key or a
 // site.AddressKey.
-func (w *Watcher) Learnt(key string) (l limit.Learnt) {
-	if w.known.None() {
+func (w *Watcher) Throttling(key string) (l limit.Learnt) {
+	if w.known.IsEmpty() {
 		return l
 	}
 	l.Suspended = w.known.addressSuspended(key, w.o.Now())
-	lessons := w.known.Lessons(key, w.o.Now())
+	lessons := w.known.Throttles(key, w.o.Now())
 	l.Scale = lowestScale(lessons).Scale
 	for _, one := range lessons {
 		l.Connections = max(l.Connections, one.Connections)
@@ -149,10 +149,10 @@ func (w *Watcher) Learnt(key string) (l limit.Learnt) {
 	return l
 }
 
-// Free returns the recipients that are not suspended by application, sender, login or domain. It does not modify
+// Unsuspended returns the recipients that are not suspended by application, sender, login or domain. It does not modify
 // its argument.
-func (w *Watcher) Free(m *state.Message, recipients []uint32) []uint32 {
-	if w.known.None() {
+func (w *Watcher) Unsuspended(m *state.Message, recipients []uint32) []uint32 {
+	if w.known.IsEmpty() {
 		return recipients
 	}
 	now := w.o.Now()
@@ -167,23 +167,23 @@ func (w *Watcher) Free(m *state.Message, recipients []uint32) []uint32 {
 // Hosts returns the routing override for recipient n: that of the message, or else that of the recipient's
 // domain, or nil. Domain overrides do not apply to the commands and files of an alias.
 func (w *Watcher) Hosts(m *state.Message, n uint32) []string {
-	if r := &m.Recipients[n]; len(m.Hosts) == 0 && r.Item == "" && !w.known.None() {
+	if r := &m.Recipients[n]; len(m.Hosts) == 0 && r.Item == "" && !w.known.IsEmpty() {
 		return w.known.Hosts(r.Address.Domain, w.o.Now())
 	}
 	return m.Hosts
 }
 
-// Waits reports whether the destination is suspended.
-func (w *Watcher) Waits(s Site) bool {
-	if w.known.None() {
+// IsSuspended reports whether the destination is suspended.
+func (w *Watcher) IsSuspended(s Site) bool {
+	if w.known.IsEmpty() {
 		return false
 	}
 	key, hosts := s.Names()
 	return w.known.Site(key, hosts, w.o.Now()) != ""
 }
 
-// By returns the key of the entry that suspends recipient n, or "". s is its destination, or nil if unknown.
-func (w *Watcher) By(m *state.Message, n uint32, s Site) (key string) {
+// SuspendedBy returns the key of the entry that suspends recipient n, or "". s is its destination, or nil if unknown.
+func (w *Watcher) SuspendedBy(m *state.Message, n uint32, s Site) (key string) {
 	now := w.o.Now()
 	if key = w.known.Application(m.Accepted.Owner(), now); key == "" {
 		key = w.known.Mail(m.Accepted.Envelope.From, m.Accepted.Client.Login, m.Recipients[n].Address.Domain, now)

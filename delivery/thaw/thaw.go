@@ -36,8 +36,8 @@ type Freeze struct {
 	ThawAfter, EndAfter time.Duration
 }
 
-// Office is the part of the shard's active leader that this package uses. It is not called concurrently.
-type Office interface {
+// Leader is the part of the shard's active leader that this package uses. It is not called concurrently.
+type Leader interface {
 	// Held returns a page of held messages after the given ID, and the cursor for the next page.
 	Held(after mail.MessageID, limit int) (held []state.HeldMessage, next mail.MessageID)
 	// Now returns the shard's time.
@@ -46,7 +46,7 @@ type Office interface {
 
 // Options configure Run.
 type Options struct {
-	Office Office
+	Office Leader
 	// Rules returns the current settings. If neither ThawAfter nor EndAfter is set, no messages are read.
 	Rules func() Freeze
 	// Trusted reports whether the clock is reliable enough to expire messages.

@@ -87,9 +87,9 @@ type Deadline struct {
 	Return, Trace bool
 }
 
-// Look runs the fencing check BeforeDot and wraps its failure in an *Error. It is for transports that have
+// CheckFence runs the fencing check BeforeDot and wraps its failure in an *Error. It is for transports that have
 // nothing to close on failure.
-func (m *Message) Look() error {
+func (m *Message) CheckFence() error {
 	if m.BeforeDot == nil {
 		return nil
 	}
@@ -138,8 +138,8 @@ func (r *Result) FinalOf(i int) mail.Reply {
 	return r.Final
 }
 
-// Worked reports whether the message was delivered to at least one recipient.
-func (r *Result) Worked() bool {
+// AnyDelivered reports whether the message was delivered to at least one recipient.
+func (r *Result) AnyDelivered() bool {
 	for _, reply := range r.Finals {
 		if reply.Positive() {
 			return true

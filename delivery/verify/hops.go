@@ -121,11 +121,11 @@ func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Facts) (
 	if d.Kind != route.Deliver || !h.o.Sites.Verifies(d.Target) {
 		return d.Kind != route.Fail, nil
 	}
-	target, err := h.o.Sites.Leaving(d.Target, f, "")
+	target, err := h.o.Sites.WithEgress(d.Target, f, "")
 	if err != nil {
 		return false, err
 	}
-	target.Secure(ctx, h.o.TLS(), &mail.Envelope{})
+	target.LookupTLSPolicy(ctx, h.o.TLS(), &mail.Envelope{})
 	key := f.Rcpt.Key() + " at " + target.Key
 	if accepted, ok := h.lookupCache(ctx, key); ok {
 		return accepted, nil
@@ -136,7 +136,7 @@ func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Facts) (
 	}
 	defer func() { <-s.slots }()
 	destination := h.o.Sites.Site(target)
-	reply, failure := destination.Takes(ctx, f.Rcpt)
+	reply, failure := destination.VerifyRecipient(ctx, f.Rcpt)
 	if failure != nil {
 		err := fmt.Errorf("cannot query %s to verify <%s>: %s", failure.Host, f.Rcpt, failure.Reply)
 		h.startBackoff(ctx, s, err)

@@ -49,7 +49,7 @@ type cause struct {
 
 // List holds the causes known to a process. It is safe for concurrent use.
 type List struct {
-	// wake is the channel that Stirred returns.
+	// wake is the channel that Rescheduled returns.
 	wake chan struct{}
 
 	mu     sync.Mutex
@@ -59,11 +59,11 @@ type List struct {
 // New returns an empty List.
 func New() *List { return &List{wake: make(chan struct{}, 1), causes: map[Cause]*cause{}} }
 
-// Stirred returns a channel that signals when a check may be due earlier than Rest reported. It must have only
+// Rescheduled returns a channel that signals when a check may be due earlier than UntilNextCheck reported. It must have only
 // one reader.
-func (l *List) Stirred() <-chan struct{} { return l.wake }
+func (l *List) Rescheduled() <-chan struct{} { return l.wake }
 
-// notify signals the Stirred channel without blocking.
+// notify signals the Rescheduled channel without blocking.
 func (l *List) notify() {
 	select {
 	case l.wake <- struct{}{}:
@@ -71,8 +71,8 @@ func (l *List) notify() {
 	}
 }
 
-// Rest returns the time until the next check is due, at most an hour.
-func (l *List) Rest(now time.Time) time.Duration {
+// UntilNextCheck returns the time until the next check is due, at most an hour.
+func (l *List) UntilNextCheck(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	pause := time.Hour
@@ -115,9 +115,9 @@ type Due struct {
 	Asked bool
 }
 
-// Take returns up to n causes whose check is due. Each is not returned again until Gone, Still, Later or
-// Forget reports the result.
-func (l *List) Take(n int, now time.Time) []Due {
+// TakeDue returns up to n causes whose check is due. Each is not returned again until MarkResolved, MarkBlocked, Postpone or
+// Remove reports the result.
+func (l *List) TakeDue(n int, now time.Time) []Due {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var list []Due
@@ -137,26 +137,28 @@ func (l *List) Take(n int, now time.Time) []Due {
 	return list
 }
 
-// Still records that c persists. The interval to the next check starts at shortest and doubles up to longest, but
+// MarkBlocked records that c persists. The interval to the next check starts at shortest and doubles up to longest, but
 // is never below the cause's backoff.
-func (l *List) Still(c Cause, shortest, longest time.Duration, now time.Time) {
+func (l *List) MarkBlocked(c Cause, shortest, longest time.Duration, now time.Time) {
 	l.finishCheck(c, func(x *cause) {
 		x.wait = min(max(2*x.wait, shortest), longest)
 		x.next = now.Add(max(x.wait, x.backoff))
 	})
 }
 
-// Later reschedules a check that could not be performed.
-func (l *List) Later(d Due, after time.Duration, now time.Time) {
+// Postpone reschedules a check that could not be performed.
+func (l *List) Postpone(d Due, after time.Duration, now time.Time) {
 	l.finishCheck(d.Cause, func(x *cause) { x.next, x.requested = now.Add(after), d.Asked })
 }
 
-// Gone records that c is resolved.
-func (l *List) Gone(c Cause, now time.Time) { l.finishCheck(c, func(x *cause) { x.resolvedAt = now }) }
+// MarkResolved records that c is resolved.
+func (l *List) MarkResolved(c Cause, now time.Time) {
+	l.finishCheck(c, func(x *cause) { x.resolvedAt = now })
+}
 
-// Forget removes the cause of d because its sample recipient is no longer waiting. The cause stays if it has
+// Remove removes the cause of d because its sample recipient is no longer waiting. The cause stays if it has
 // received a new sample meanwhile.
-func (l *List) Forget(d Due) {
+func (l *List) Remove(d Due) {
 	l.finishCheck(d.Cause, func(x *cause) {
 		if x.Example == d.Example {
 			delete(l.causes, d.Cause)

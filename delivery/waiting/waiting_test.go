@@ -11,29 +11,29 @@ func TestListSchedulesChecksWithBackoff(t *testing.T) {
 	host, x := Cause{Host: "mx.example"}, Example{ID: "m1"}
 	check := func(want int) {
 		t.Helper()
-		if got := l.Take(10, now); len(got) != want {
-			t.Fatalf("Take() = %v, want %d causes", got, want)
+		if got := l.TakeDue(10, now); len(got) != want {
+			t.Fatalf("TakeDue() = %v, want %d causes", got, want)
 		}
 	}
 	l.Add(host, x, true, now)
 	check(0)
-	if pause := l.Rest(now); pause != firstCheckDelay {
-		t.Errorf("Rest() = %v, want firstCheckDelay", pause)
+	if pause := l.UntilNextCheck(now); pause != firstCheckDelay {
+		t.Errorf("UntilNextCheck() = %v, want firstCheckDelay", pause)
 	}
 	now = now.Add(firstCheckDelay)
 	check(1)
 	check(0) // a check is in progress
-	l.Still(host, time.Second, 4*time.Second, now)
+	l.MarkBlocked(host, time.Second, 4*time.Second, now)
 	now = now.Add(time.Second)
 	check(1)
-	l.Still(host, time.Second, 4*time.Second, now)
+	l.MarkBlocked(host, time.Second, 4*time.Second, now)
 	now = now.Add(time.Second)
 	check(0)
 	l.CheckNow(map[string]bool{"mx.example": true}, now)
-	if got := l.Take(10, now); len(got) != 1 || !got[0].Asked || got[0].Example != x {
-		t.Fatalf("Take() after CheckNow = %+v, want the cause with Asked set", got)
+	if got := l.TakeDue(10, now); len(got) != 1 || !got[0].Asked || got[0].Example != x {
+		t.Fatalf("TakeDue() after CheckNow = %+v, want the cause with Asked set", got)
 	}
-	l.Gone(host, now)
+	l.MarkResolved(host, now)
 	now = now.Add(time.Minute)
 	check(0)
 	l.Add(host, x, true, now) // it failed again
@@ -41,9 +41,9 @@ func TestListSchedulesChecksWithBackoff(t *testing.T) {
 	check(0)
 	now = now.Add(time.Second)
 	check(1)
-	l.Forget(Due{Cause: host, Example: Example{ID: "another"}})
+	l.Remove(Due{Cause: host, Example: Example{ID: "another"}})
 	check(1)
-	l.Forget(Due{Cause: host, Example: x})
+	l.Remove(Due{Cause: host, Example: x})
 	now = now.Add(time.Hour)
 	check(0)
 }

@@ -30,8 +30,8 @@ type Day struct {
 	Blamed    int `json:"blamed"`
 }
 
-// Worse reports whether more than 5% of the replies were Blamed, which keeps the limit from growing.
-func (d Day) Worse() bool { return 20*d.Blamed > d.Delivered+d.Blamed }
+// BlocksGrowth reports whether more than 5% of the replies were Blamed, which keeps the limit from growing.
+func (d Day) BlocksGrowth() bool { return 20*d.Blamed > d.Delivered+d.Blamed }
 
 // Stopped reports whether at least 10 replies, and more than 20%, were Blamed during warm-up. The address then
 // gets no more mail that day.
@@ -44,7 +44,7 @@ func (d Day) State() string {
 		return "warm"
 	case d.Stopped():
 		return "stopped"
-	case d.Worse():
+	case d.BlocksGrowth():
 		return "held"
 	}
 	return "growing"
@@ -69,7 +69,7 @@ func (d Day) merge(o Day) Day {
 func (d Day) advanceTo(date string, p Plan) Day {
 	if d.Date < date {
 		limit := d.Limit
-		if !d.Warm && !d.Worse() && 2*d.Delivered >= limit {
+		if !d.Warm && !d.BlocksGrowth() && 2*d.Delivered >= limit {
 			limit = int(min(math.Ceil(float64(limit)*p.Growth), float64(p.Until)))
 		}
 		d = Day{Date: date, Limit: limit}

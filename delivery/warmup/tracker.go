@@ -91,9 +91,9 @@ func New(o Options) *Tracker {
 
 func (s Share) key() string { return s.Address + "/" + s.Provider }
 
-// HasRoom reports whether recipient is already assigned to the address today, or could be. It returns false
+// HasCapacity reports whether recipient is already assigned to the address today, or could be. It returns false
 // after startup until the shared entries are loaded.
-func (t *Tracker) HasRoom(s Share, recipient string) bool {
+func (t *Tracker) HasCapacity(s Share, recipient string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	x, day := t.todayLocked(s)

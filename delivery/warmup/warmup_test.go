@@ -99,7 +99,7 @@ func TestNodesShareALimit(t *testing.T) {
 	if a, b := offer(t, n1, "a", 20), offer(t, n2, "b", 20); a != 20 || b != 10 {
 		t.Errorf("before any entry is written, the nodes took %d and %d, want 20 and 10", a, b)
 	}
-	if !n1.Take(t.Context(), share(), "a0") || !n1.HasRoom(share(), "a1") || n2.HasRoom(share(), "c") {
+	if !n1.Take(t.Context(), share(), "a0") || !n1.HasCapacity(share(), "a1") || n2.HasCapacity(share(), "c") {
 		t.Error("at the limit, assigned recipients must stay allowed and new ones be refused")
 	}
 	n1.flush(t.Context())
@@ -145,12 +145,12 @@ func TestFutureDatedDayEndsAtNextMidnight(t *testing.T) {
 	wrong.flush(t.Context())
 	c.now = right
 	n1, n2 := c.start("n1"), c.start("n2")
-	if n1.HasRoom(share, "b") {
-		t.Error("HasRoom() = true, want today's count to be kept")
+	if n1.HasCapacity(share, "b") {
+		t.Error("HasCapacity() = true, want today's count to be kept")
 	}
 	c.now = right.AddDate(0, 0, 1)
-	if !n1.HasRoom(share, "b") || !n2.HasRoom(share, "b") {
-		t.Error("HasRoom() = false on the next day, want true")
+	if !n1.HasCapacity(share, "b") || !n2.HasCapacity(share, "b") {
+		t.Error("HasCapacity() = false on the next day, want true")
 	}
 }
 

@@ -9,8 +9,8 @@ const newMailAge = 10 * time.Second
 // IsNew reports whether a message accepted at the given time still counts as new mail.
 func IsNew(accepted, now time.Time) bool { return now.Sub(accepted) < newMailAge }
 
-// Unnoticed is how long a destination's recovery may go undetected.
-const Unnoticed = 3 * time.Second
+// RecoveryDetectionDelay is how long a destination's recovery may go undetected.
+const RecoveryDetectionDelay = 3 * time.Second
 
 // ageQueue interleaves an application's new mail with its backlog so that neither starves. The newest part of the
 // backlog, which may have arrived after the destination recovered, is served ahead of the rest.
@@ -46,7 +46,7 @@ func (a *ageQueue) setRecoveryTime(back time.Time) {
 // queueFor returns the subqueue for j, based on its age and the recovery time.
 func (a *ageQueue) queueFor(j *Job) *fairQueue {
 	switch {
-	case !IsNew(j.Accepted, j.since) || a.recoveredAt.Sub(j.Accepted) > Unnoticed:
+	case !IsNew(j.Accepted, j.since) || a.recoveredAt.Sub(j.Accepted) > RecoveryDetectionDelay:
 		return &a.backlog
 	case j.Accepted.Before(a.recoveredAt):
 		return &a.latest

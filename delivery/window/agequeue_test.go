@@ -42,7 +42,7 @@ func testBacklog(t *testing.T, many int, backlog string) {
 	s := l.sites.Site(route.Target{Key: "away", Transport: "door"})
 	connect := func() {
 		if _, failure := s.Connect(t.Context(), nil); failure != nil {
-			s.Refused(*failure)
+			s.RecordConnectionFailure(*failure)
 		}
 	}
 	add := func(id string, accepted time.Time) {

@@ -36,14 +36,14 @@ func TestIdleConnectionClosesWhenOthersWait(t *testing.T) {
 			if l.Next(lane, 2*time.Second) != nil {
 				t.Error("Next() returned a job from an empty queue")
 			}
-			lane.Site.End()
-			l.Ended(lane)
+			lane.Site.ReleaseSlot()
+			l.ReleaseWorker(lane)
 			return time.Since(since)
 		}
 		if kept := idle(started[0]); kept != 0 {
 			t.Errorf("an idle connection was kept for %v while other destinations wait, want 0", kept)
 		}
-		started = append(started, l.Starts()...) // a waiting destination gets the free connection
+		started = append(started, l.AcquireWorkers()...) // a waiting destination gets the free connection
 		if len(started) != 408 {
 			t.Errorf("%d waiting destinations started, want 1", len(started)-407)
 		}
@@ -75,7 +75,7 @@ func TestUnreachedSitesLeaveConnectionsForOthers(t *testing.T) {
 			unresponsive++
 		}
 	}
-	unresponsive += len(l.Starts())
+	unresponsive += len(l.AcquireWorkers())
 	if unresponsive != 407 {
 		t.Errorf("got %d connections to unreached destinations, want 407", unresponsive)
 	}

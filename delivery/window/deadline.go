@@ -54,7 +54,7 @@ func (w *Window) withdrawLocked(late map[Key]bool) {
 // messages.
 func (w *Window) takeYieldingLocked() (keys []Key) {
 	for _, l := range w.lanes {
-		if l.queue.len() == 0 || !l.Site.Yields() {
+		if l.queue.len() == 0 || !l.Site.NeedsFallback() {
 			continue
 		}
 		l.queue.filter(func(j *Job) bool {

@@ -27,7 +27,7 @@ func (w *Window) acquireDelegatorLocked(l *Lane) bool {
 	if l.public {
 		limit = max(1, limit/2)
 	}
-	if w.closed || w.delegators >= limit || !l.Site.Begin() {
+	if w.closed || w.delegators >= limit || !l.Site.AcquireSlot() {
 		return false
 	}
 	w.delegators++

@@ -1,5 +1,7 @@
 package window
 
+import "quorumta/delivery/site"
+
 // Impatient removes and returns up to n jobs that have waited for longer than Limits.Patience and whose
 // destination is failing now.
 //
@@ -18,3 +20,65 @@ func (w *Window) Impatient(n int) []*Job {
 	}
 	return list
 }
+
+// Unnoticed is the former name of RecoveryDetectionDelay.
+//
+// Deprecated: Use [RecoveryDetectionDelay].
+const Unnoticed = RecoveryDetectionDelay
+
+// WaysOut is the former name of Upstreams.
+//
+// Deprecated: Use [Upstreams].
+type WaysOut = Upstreams
+
+// Office is the former name of Leadership.
+//
+// Deprecated: Use [Gap.Leadership].
+func (g Gap) Office() Office { return g.Leadership() }
+
+// Ahead is the former name of Prefetch.
+//
+// Deprecated: Use [Window.Prefetch].
+func (w *Window) Ahead(l *Lane) *Job { return w.Prefetch(l) }
+
+// Ended is the former name of ReleaseWorker.
+//
+// Deprecated: Use [Window.ReleaseWorker].
+func (w *Window) Ended(l *Lane) { w.ReleaseWorker(l) }
+
+// Enter is the former name of AddLeadership.
+//
+// Deprecated: Use [Window.AddLeadership].
+func (w *Window) Enter(o Office) { w.AddLeadership(o) }
+
+// Leave is the former name of RemoveLeadership.
+//
+// Deprecated: Use [Window.RemoveLeadership].
+func (w *Window) Leave(o Office) { w.RemoveLeadership(o) }
+
+// PassOn is the former name of FailOver.
+//
+// Deprecated: Use [Window.FailOver].
+func (w *Window) PassOn(old *Job, recipients []uint32, upstreams *Upstreams, to *site.Site) *Lane {
+	return w.FailOver(old, recipients, upstreams, to)
+}
+
+// Rung is the former name of TakeDueForRouting.
+//
+// Deprecated: Use [Window.TakeDueForRouting].
+func (w *Window) Rung() []Key { return w.TakeDueForRouting() }
+
+// Starts is the former name of AcquireWorkers.
+//
+// Deprecated: Use [Window.AcquireWorkers].
+func (w *Window) Starts() []*Lane { return w.AcquireWorkers() }
+
+// Stirred is the former name of WorkerExited.
+//
+// Deprecated: Use [Window.WorkerExited].
+func (w *Window) Stirred() <-chan struct{} { return w.WorkerExited() }
+
+// Where is the former name of Locate.
+//
+// Deprecated: Use [Window.Locate].
+func (w *Window) Where(k Key) (jobs []*Job, routing bool) { return w.Locate(k) }

@@ -23,8 +23,8 @@ func TestImpatientDependsOnlyOnFailing(t *testing.T) {
 		if got := l.Impatient(1); len(got) != 0 {
 			t.Errorf("Impatient(1) returned %d jobs of a destination that is not failing, want 0", len(got))
 		}
-		s.Worked()
-		s.Refused(site.Failure{Host: "x"})
+		s.RecordSuccess()
+		s.RecordConnectionFailure(site.Failure{Host: "x"})
 		if got := l.Impatient(6); len(got) != 6 || l.Load().Waiting != 2 {
 			t.Errorf("Impatient(6) returned %d jobs with load %+v, want 6 and 2 waiting", len(got), l.Load())
 		}

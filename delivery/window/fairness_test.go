@@ -185,7 +185,7 @@ func TestGapLocatesDroppedJobsOfDrainedApplication(t *testing.T) {
 	}
 	l.lanes["busy"].queue.filter(func(j *Job) bool { return j.Application.Name == "news" })
 	gaps := l.TakeGaps(9)
-	if len(gaps) != 1 || gaps[0].Office() != l.o || gaps[0].After.Due.Sub(start) != 1050*time.Second || gaps[0].Until.Sub(start) != 1099*time.Second {
+	if len(gaps) != 1 || gaps[0].Leadership() != l.o || gaps[0].After.Due.Sub(start) != 1050*time.Second || gaps[0].Until.Sub(start) != 1099*time.Second {
 		t.Fatalf("TakeGaps() = %+v, want the last 50 messages", gaps)
 	}
 	l.ReturnGap(gaps[0])

@@ -45,7 +45,7 @@ type Job struct {
 	// Deadline is when the message must be routed again so that its sender is notified (RFC 2852), or zero.
 	Deadline time.Time
 	// WaysOut lists the job's upstreams. If nil, only the lane's destination can be used.
-	WaysOut *WaysOut
+	WaysOut *Upstreams
 	// Routed connects the job to the trace of its routing.
 	Routed Routed
 	// Suspicion says whether the message may have crashed other processes.

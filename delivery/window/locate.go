@@ -1,8 +1,8 @@
 package window
 
-// Where returns a message's jobs and reports whether it is being routed. Callers may read only the jobs'
+// Locate returns a message's jobs and reports whether it is being routed. Callers may read only the jobs'
 // Recipients, Lane, WaysOut, Ticket and Session.
-func (w *Window) Where(k Key) (jobs []*Job, routing bool) {
+func (w *Window) Locate(k Key) (jobs []*Job, routing bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e := w.entries[k]

@@ -29,8 +29,8 @@ type gapKey struct {
 	family      family
 }
 
-// Office returns the leadership in whose index the gap lies.
-func (g Gap) Office() Office { return g.key.family.leadership }
+// Leadership returns the leadership in whose index the gap lies.
+func (g Gap) Leadership() Office { return g.key.family.leadership }
 
 // makeSpaceLocked drops a waiting job to make space for j, because its lane or the window is full. If no job
 // should yield its place, it drops j and returns false.
@@ -98,7 +98,7 @@ func (w *Window) TakeGaps(n int) (gaps []Gap) {
 		low := l.queue.len() / (2 * reserveDivisor * max(1, len(l.gaps)))
 		for key, g := range l.gaps {
 			switch {
-			case !w.held[g.Office()]:
+			case !w.held[g.Leadership()]:
 				delete(l.gaps, key)
 			case len(gaps) < n && l.queue.len() > 0 && l.queue.count(key) <= low:
 				delete(l.gaps, key)

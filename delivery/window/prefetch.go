@@ -1,15 +1,15 @@
 package window
 
-// Ahead takes a job to be claimed before a worker is free for it. It returns nil unless the lane has more
+// Prefetch takes a job to be claimed before a worker is free for it. It returns nil unless the lane has more
 // waiting jobs than workers.
-func (w *Window) Ahead(l *Lane) *Job {
+func (w *Window) Prefetch(l *Lane) *Job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if l.queue.len() <= l.workers {
 		return nil
 	}
 	w.waiting--
-	l.queue.setRecoveryTime(l.Site.Back())
+	l.queue.setRecoveryTime(l.Site.RecoveredAt())
 	j := l.queue.pop()
 	w.sweepIfDrainedLocked(l)
 	return j

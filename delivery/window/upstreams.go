@@ -7,8 +7,8 @@ import (
 	"quorumta/delivery/site"
 )
 
-// WaysOut lists the upstreams of a job whose router has several. It is immutable once a job refers to it.
-type WaysOut struct {
+// Upstreams lists the upstreams of a job whose router has several. It is immutable once a job refers to it.
+type Upstreams struct {
 	// Sites lists the upstreams that have not rejected the job, best first, including the lane's own.
 	Sites []*site.Site
 	// Moves is how many more times the job may switch upstreams after a connection failure.
@@ -26,9 +26,9 @@ const (
 	maxDiverted = 1000
 )
 
-// PassOn creates a job at another destination for some recipients of old. The caller must still call Done for
+// FailOver creates a job at another destination for some recipients of old. The caller must still call Done for
 // old. It returns the new lane if a worker must be started for it, and otherwise nil.
-func (w *Window) PassOn(old *Job, recipients []uint32, upstreams *WaysOut, to *site.Site) *Lane {
+func (w *Window) FailOver(old *Job, recipients []uint32, upstreams *Upstreams, to *site.Site) *Lane {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e := w.entries[old.Key]

@@ -37,12 +37,12 @@ type Window struct {
 	now    func() time.Time
 
 	mu sync.Mutex
-	// held is the set of leaderships between Enter and Leave.
+	// held is the set of leaderships between AddLeadership and RemoveLeadership.
 	held    map[Office]bool
 	entries map[Key]*entry
 	lanes   map[string]*Lane
 	parked  map[Key]parking
-	// longest is the lane with the most jobs, as of the last job added or the last call of Starts. It may be nil.
+	// longest is the lane with the most jobs, as of the last job added or the last call of AcquireWorkers. It may be nil.
 	longest *Lane
 
 	// These fields hold the times at which messages must be routed again: alarms and job deadlines.
@@ -79,8 +79,8 @@ func New(l Limits, now func() time.Time) *Window {
 	}
 }
 
-// Enter registers a leadership. Only messages of registered leaderships are admitted.
-func (w *Window) Enter(o Office) {
+// AddLeadership registers a leadership. Only messages of registered leaderships are admitted.
+func (w *Window) AddLeadership(o Office) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.held[o] = true
@@ -181,7 +181,7 @@ func (w *Window) assignLocked(j *Job, s *site.Site) *Lane {
 	}
 	j.Lane, j.arrived = l, w.now()
 	l.divertible = l.divertible || j.WaysOut != nil
-	l.queue.setRecoveryTime(s.Back())
+	l.queue.setRecoveryTime(s.RecoveredAt())
 	return l
 }
 
@@ -206,7 +206,7 @@ func (w *Window) acquireWorkerLocked(l *Lane) bool {
 	}
 	limit := w.limits.maxWorkers()
 	limit -= limit * kept / 16
-	if w.closed || w.workers >= limit || !l.Site.Begin() {
+	if w.closed || w.workers >= limit || !l.Site.AcquireSlot() {
 		return false
 	}
 	w.workers++
@@ -214,9 +214,9 @@ func (w *Window) acquireWorkerLocked(l *Lane) bool {
 	return true
 }
 
-// Starts acquires a worker slot for each lane that has waiting jobs and may have another worker, and returns
+// AcquireWorkers acquires a worker slot for each lane that has waiting jobs and may have another worker, and returns
 // those lanes.
-func (w *Window) Starts() []*Lane {
+func (w *Window) AcquireWorkers() []*Lane {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var list []*Lane
@@ -254,7 +254,7 @@ func (w *Window) Next(l *Lane, wait time.Duration) *Job {
 // window's lock held, so no Wake is missed.
 func (w *Window) NextUnless(l *Lane, wait time.Duration, ready func() bool) *Job {
 	w.mu.Lock()
-	l.queue.setRecoveryTime(l.Site.Back())
+	l.queue.setRecoveryTime(l.Site.RecoveredAt())
 	j := l.queue.pop()
 	if j != nil {
 		w.waiting--
@@ -287,8 +287,8 @@ func (w *Window) NextUnless(l *Lane, wait time.Duration, ready func() bool) *Job
 	}
 }
 
-// Ended releases the slot of a worker that has exited.
-func (w *Window) Ended(l *Lane) {
+// ReleaseWorker releases the slot of a worker that has exited.
+func (w *Window) ReleaseWorker(l *Lane) {
 	w.mu.Lock()
 	if l.delegates {
 		w.delegators--
@@ -303,8 +303,8 @@ func (w *Window) Ended(l *Lane) {
 	}
 }
 
-// Stirred returns a channel that is signaled when a worker exits and its slot becomes free.
-func (w *Window) Stirred() <-chan struct{} { return w.workerExited }
+// WorkerExited returns a channel that is signaled when a worker exits and its slot becomes free.
+func (w *Window) WorkerExited() <-chan struct{} { return w.workerExited }
 
 // Requeue puts a job that could not be tried back at the front of its lane.
 func (w *Window) Requeue(j *Job) {
@@ -343,9 +343,9 @@ func (w *Window) doneLocked(j *Job) {
 	w.removeIfIdleLocked(j.Key, e)
 }
 
-// Rung returns the messages that must be routed again: those whose alarm or deadline has expired, and those
+// TakeDueForRouting returns the messages that must be routed again: those whose alarm or deadline has expired, and those
 // that were waiting for a paused source address.
-func (w *Window) Rung() []Key {
+func (w *Window) TakeDueForRouting() []Key {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
@@ -401,8 +401,8 @@ func (w *Window) Dropped() uint64 {
 	return w.drops
 }
 
-// Leave unregisters a leadership and drops its waiting jobs. Jobs in progress continue but are not requeued.
-func (w *Window) Leave(o Office) {
+// RemoveLeadership unregisters a leadership and drops its waiting jobs. Jobs in progress continue but are not requeued.
+func (w *Window) RemoveLeadership(o Office) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.held, o)
@@ -411,7 +411,7 @@ func (w *Window) Leave(o Office) {
 		l.queue.filter(func(j *Job) bool { return j.Office != o })
 		w.waiting -= before - l.queue.len()
 		if l.queue.len() == 0 && before > 0 {
-			l.Site.Sated()
+			l.Site.ClearDemand()
 		}
 	}
 	for k := range w.entries {
@@ -454,7 +454,7 @@ func (w *Window) Load() Load {
 		x.Jobs += len(e.jobs)
 	}
 	for _, l := range w.lanes {
-		if _, _, ok := l.Site.Suspended(); ok {
+		if _, _, ok := l.Site.Backoff(); ok {
 			x.Suspended++
 		}
 	}

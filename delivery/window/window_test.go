@@ -66,7 +66,7 @@ func newLanes(jobs int) lanes {
 		o:      Office{1, 1},
 		sites:  site.New(site.Options{}),
 	}
-	l.Enter(l.o)
+	l.AddLeadership(l.o)
 	return l
 }
 
@@ -133,7 +133,7 @@ func TestMemoryPressureStartsFewerWorkers(t *testing.T) {
 		t.Errorf("started %d workers with load %+v, want 2 and 20 waiting", started, l.Load())
 	}
 	l.limits.Pressed = func() bool { return false }
-	if n := len(l.Starts()); n != 11 {
+	if n := len(l.AcquireWorkers()); n != 11 {
 		t.Errorf("started %d more workers after the pressure ended, want 11", n)
 	}
 }
@@ -174,9 +174,9 @@ func TestLeaveDropsJobsOfEndedTerm(t *testing.T) {
 		t.Fatal("Next() = nil, want a job")
 	}
 	old := l.o
-	l.Leave(old)
+	l.RemoveLeadership(old)
 	if got := l.Load(); got.Jobs != 0 || got.Waiting != 0 {
-		t.Errorf("Load() after Leave = %+v, want no jobs", got)
+		t.Errorf("Load() after RemoveLeadership = %+v, want no jobs", got)
 	}
 	l.Requeue(j)
 	l.Done(j, time.Now())
@@ -184,7 +184,7 @@ func TestLeaveDropsJobsOfEndedTerm(t *testing.T) {
 		t.Errorf("a job of an ended term was queued again: %+v", got)
 	}
 	l.o = Office{1, 2}
-	l.Enter(l.o)
+	l.AddLeadership(l.o)
 	if again, _ := l.put("1", "x"); again == nil {
 		t.Error("the next term cannot admit the message")
 	}
@@ -201,12 +201,12 @@ func TestAlarmReadmitsDueRecipientsWhileOthersWait(t *testing.T) {
 		l.Add(b, l.site("y"))
 		l.Routed(k)
 		l.Done(a, time.Now().Add(time.Minute))
-		if len(l.Rung()) != 0 {
-			t.Error("Rung() returned the message before it was due")
+		if len(l.TakeDueForRouting()) != 0 {
+			t.Error("TakeDueForRouting() returned the message before it was due")
 		}
 		time.Sleep(time.Minute)
-		if got := l.Rung(); !slices.Equal(got, []Key{k}) {
-			t.Errorf("Rung() = %v, want the message", got)
+		if got := l.TakeDueForRouting(); !slices.Equal(got, []Key{k}) {
+			t.Errorf("TakeDueForRouting() = %v, want the message", got)
 		}
 		busy, ok := l.Readmit(k)
 		if !ok || !slices.Equal(busy, []uint32{1, 2}) {
@@ -234,7 +234,7 @@ func TestImpatientReturnsOnlyJobsOfFailingSites(t *testing.T) {
 		if len(l.TakeStuck(100, 15*time.Minute)) != 0 {
 			t.Error("TakeStuck() returned jobs of a destination that is only slow")
 		}
-		s.Refused(site.Failure{Host: "x"})
+		s.RecordConnectionFailure(site.Failure{Host: "x"})
 		if got := l.TakeStuck(6, 15*time.Minute); len(got) != 6 || l.Load().Waiting != 2 {
 			t.Errorf("TakeStuck(6) returned %d jobs with load %+v, want 6 and 2 waiting", len(got), l.Load())
 		}
@@ -257,11 +257,11 @@ func TestOverdueMailingLeavesLaneQuickly(t *testing.T) {
 		l.Routed(k)
 	}
 	startTime := time.Now()
-	if keys, load := l.Rung(), l.Load(); len(keys) != many || load.Jobs != 1 || load.Waiting != 1 {
-		t.Errorf("Rung() returned %d keys with load %+v, want the whole mailing and 1 job left", len(keys), load)
+	if keys, load := l.TakeDueForRouting(), l.Load(); len(keys) != many || load.Jobs != 1 || load.Waiting != 1 {
+		t.Errorf("TakeDueForRouting() returned %d keys with load %+v, want the whole mailing and 1 job left", len(keys), load)
 	}
 	if elapsed := time.Since(startTime); elapsed > 10*time.Second { // normally takes hundredths of a second
-		t.Errorf("Rung() took %v, want at most 10s", elapsed)
+		t.Errorf("TakeDueForRouting() took %v, want at most 10s", elapsed)
 	}
 }
 
@@ -283,14 +283,14 @@ func TestPermitIsReleasedWhenLastShardLeaves(t *testing.T) {
 	l.sites = site.New(site.Options{Permit: func(string, int) site.Permit { return recorder }})
 	l.sites.SetRules(func(limit.Place) (site, address *limit.Rule) { return &limit.Rule{Connections: 10}, nil })
 	first, second := l.o, Office{2, 1}
-	l.Enter(second)
+	l.AddLeadership(second)
 	l.put("a", "one")
 	l.o = second
 	l.put("b", "one")
-	if l.Leave(first); recorder.satisfied != 0 {
+	if l.RemoveLeadership(first); recorder.satisfied != 0 {
 		t.Error("the permit was released while another shard has mail")
 	}
-	if l.Leave(second); recorder.satisfied != 1 {
+	if l.RemoveLeadership(second); recorder.satisfied != 1 {
 		t.Errorf("the permit was released %d times, want 1", recorder.satisfied)
 	}
 }
@@ -312,12 +312,12 @@ func TestFailingSitesLeaveConnectionsForHealthyOnes(t *testing.T) {
 		for i := range 1000 {
 			name := fmt.Sprint("bad", i)
 			s := l.site(name)
-			s.Refused(site.Failure{})
+			s.RecordConnectionFailure(site.Failure{})
 			time.Sleep(time.Millisecond)
 			l.put(name, name)
 		}
 		time.Sleep(10 * time.Second) // their backoff ends
-		started = len(l.Starts())
+		started = len(l.AcquireWorkers())
 		if started == 0 || started >= 500 {
 			t.Errorf("%d of 500 connections went to failing destinations, want some but not all", started)
 		}

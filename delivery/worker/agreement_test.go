@@ -13,7 +13,7 @@ import (
 
 // Each case repeats the same results at the times that chooseResult asks for.
 func TestWhenAFailureBecomesPermanent(t *testing.T) {
-	result := func(stage delegation.Stage, what outcome.What, code int) nodeResult {
+	result := func(stage delegation.Stage, what outcome.Result, code int) nodeResult {
 		return nodeResult{Stage: stage, Verdict: outcome.Verdict{What: what, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: code, Text: "no"}}}
 	}
 	noDomain := result(delegation.Routing, outcome.Failed, 550)

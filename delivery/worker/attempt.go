@@ -79,7 +79,7 @@ type Attempt struct {
 	recipients []uint32
 	startedAt  time.Time
 	// form is the message as it is sent, after conversion and signing.
-	form outgoing.Form
+	form outgoing.Prepared
 	// damaged is set if the stored content differs from what was accepted.
 	damaged bool
 	// unsent is set if the message could not be prepared, so that the host has not seen it.
@@ -94,7 +94,7 @@ type Attempt struct {
 	// proposed is set once the claim has been proposed. claiming is non-nil until its result is known, and
 	// claimErr is set if it failed.
 	proposed bool
-	claiming *queue.Claiming
+	claiming *queue.PendingClaim
 	claimErr error
 	// claim is valid after awaitClaim has succeeded.
 	claim     queue.Claim
@@ -148,7 +148,7 @@ func (a *Attempt) overdue() bool {
 func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer transport.Peer) error {
 	defer tracing.Waited(ctx, "delivery.prepare", time.Now())
 	accepted := &a.Message.Accepted
-	l := outgoing.Letter{
+	l := outgoing.Input{
 		ID: accepted.ID, Content: content, Open: a.Content, Size: accepted.Size,
 		Facts: a.Facts(0), From: a.Envelope().From, Forwarded: sorting.Forwarded(a.Message, a.recipients[0]), Delivers: a.Delivers, Top: a.traceFields(),
 		Add: a.Handling.Add, Remove: a.Handling.Remove, UTF8: accepted.Envelope.UTF8, Now: a.pool.o.Queue.Time(), Transport: a.Transport,
@@ -157,7 +157,7 @@ func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer tr
 	l.SetLongLines(slices.Contains(accepted.Rules, event.LongLines))
 	l.Facts.Span = trace.SpanFromContext(ctx)
 	l.Edit(accepted.Header)
-	err := l.Fit(peer.SevenBit, a.egressSettings.Conversion())
+	err := l.Convert(peer.SevenBit, a.egressSettings.Conversion())
 	if err == nil {
 		a.form, err = a.pool.rules.Load().Outgoing.Prepare(ctx, l)
 	}
@@ -171,7 +171,7 @@ func (a *Attempt) Open() (io.ReadCloser, error) { return a.form.Open() }
 func (a *Attempt) Facts(i int) *policy.Facts {
 	f := recipient.Facts(a.Message, a.recipients[i])
 	f.Data = a.Handling.Data
-	return a.pool.rules.Load().Router.Seen(a.Router, f)
+	return a.pool.rules.Load().Router.VariablesFor(a.Router, f)
 }
 
 // beginClaim proposes the claim without waiting for it, so that the commit overlaps with the SMTP dialogue.
@@ -226,7 +226,7 @@ func (a *Attempt) fencingCheck() error {
 	if !a.pool.o.Dispatcher.MayDeliver(a.leader) {
 		return unhealthyStoreError{}
 	}
-	if !a.leader.Goes(a.Message) {
+	if !a.leader.IsDeliverable(a.Message) {
 		return queue.ErrStale
 	}
 	return a.leader.MaySend(a.claim)

@@ -192,7 +192,7 @@ func (c *conversation) permit(step *delegation.Step) delegation.Answer {
 	if held == nil || held.awaitClaim() != nil || !isSubset(step.Recipients, held.recipients) {
 		return delegation.Answer{}
 	}
-	if len(c.o.Suspensions.Free(c.m, step.Recipients)) < len(step.Recipients) {
+	if len(c.o.Suspensions.Unsuspended(c.m, step.Recipients)) < len(step.Recipients) {
 		return delegation.Answer{}
 	}
 	held.claim.Recipients = step.Recipients

@@ -204,10 +204,10 @@ func (d *delegatedJob) untriedBy(node string) []uint32 {
 
 // isWanted reports whether the open recipients should still be delivered now, under this leadership.
 func (d *delegatedJob) isWanted() bool {
-	if d.o.Dispatcher.Office(d.job.Office) == nil || !d.leader.Goes(d.m) || d.NewAttempt(d.leader, d.m, nil).overdue() {
+	if d.o.Dispatcher.Office(d.job.Office) == nil || !d.leader.IsDeliverable(d.m) || d.NewAttempt(d.leader, d.m, nil).overdue() {
 		return false
 	}
-	return len(d.o.Suspensions.Free(d.m, d.open)) == len(d.open)
+	return len(d.o.Suspensions.Unsuspended(d.m, d.open)) == len(d.open)
 }
 
 // dueAt records that a recipient is due at t, unless that is zero.

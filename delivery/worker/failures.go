@@ -41,7 +41,7 @@ func (a *Attempt) recordFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 	for i := range verdicts {
 		v := &verdicts[i]
 		if v.What == outcome.Delivered || v.What == outcome.Failed {
-			known.Worked(failures.Recipient(r, a.Message, v.Recipient), nil)
+			known.RecordSuccess(failures.Recipient(r, a.Message, v.Recipient), nil)
 			continue
 		}
 		if v.What != outcome.Deferred || !v.Wait.IsZero() {
@@ -72,12 +72,12 @@ func (a *Attempt) firstFailure(r *retry.Rules) func(retry.Class, uint32) time.Ti
 		switch class {
 		case retry.Host:
 			if !a.ownRetryTime {
-				f, _ = a.pool.o.Failures.TogetherFrom(a.egressSettings.Origin(), failures.Hosts(a.hosts))
+				f, _ = a.pool.o.Failures.CombinedFrom(a.egressSettings.Origin(), failures.Hosts(a.hosts))
 			}
 		case retry.Address:
 			f, _ = a.pool.o.Failures.Get(failures.Recipient(r, a.Message, n))
 		}
-		return f.By(a.pool.o.Failures.Behind(a.leader.Now())).First
+		return f.Shifted(a.pool.o.Failures.ClockLag(a.leader.Now())).First
 	}
 }
 
@@ -87,7 +87,7 @@ func (a *Attempt) recordNextTry(verdicts []outcome.Verdict) {
 		v := &verdicts[i]
 		if v.What == outcome.Deferred && v.Wait.IsZero() && retry.ClassOf(v.Kind) == retry.Host && !v.Next.IsZero() {
 			known := a.pool.o.Failures
-			known.Wait(failures.Hosts(a.hosts), v.Next.Add(-known.Behind(a.leader.Now())), v.Past)
+			known.Wait(failures.Hosts(a.hosts), v.Next.Add(-known.ClockLag(a.leader.Now())), v.Past)
 			return
 		}
 	}

@@ -106,7 +106,7 @@ func (a *Attempt) recordDelivered(verdicts []outcome.Verdict) {
 	if len(delivered) == 0 {
 		return
 	}
-	all, _ := a.pool.rules.Load().Settle(&a.Attempt, a.claim.Number, delivered, a.leader.Now()) // only a bounce can fail
+	all, _ := a.pool.rules.Load().Events(&a.Attempt, a.claim.Number, delivered, a.leader.Now()) // only a bounce can fail
 	for _, events := range all {
 		if err := a.Resolve(events); err != nil {
 			a.pool.o.Log.ErrorContext(a.pool.o.Records, "failed to record a delegated delivery; the shard leader will resolve the attempt", "id", a.Message.Accepted.ID, "error", err)
@@ -118,7 +118,7 @@ func (a *Attempt) recordDelivered(verdicts []outcome.Verdict) {
 // node too, because the leader can ask another one.
 func (p *Pool) AwaitSession(key window.Key, s *delegation.Session) {
 	for {
-		jobs, _ := p.o.Window.Where(key)
+		jobs, _ := p.o.Window.Locate(key)
 		jobs = slices.DeleteFunc(jobs, func(j *window.Job) bool { return j.Session != s })
 		ended := s.Context().Err() != nil
 		for _, j := range jobs {
@@ -137,6 +137,6 @@ func (p *Pool) AwaitSession(key window.Key, s *delegation.Session) {
 
 // isHopeless reports whether a job would have to wait for the backoff of a destination that this node cannot use.
 func (p *Pool) isHopeless(j *window.Job) bool {
-	_, _, backingOff := j.Lane.Site.Suspended()
+	_, _, backingOff := j.Lane.Site.Backoff()
 	return backingOff && p.isUnusable(j.Lane.Site) && (j.WaysOut == nil || p.FirstUsable(j.WaysOut.Sites) < 0)
 }

@@ -23,7 +23,7 @@ func (ms *mailings) read(q *queue.Leader, id mail.MessageID, recipients []uint32
 	ms.mu.Lock()
 	m := ms.known[id].Value()
 	ms.mu.Unlock()
-	if m != nil && q.Same(m, recipients) {
+	if m != nil && q.IsUnchanged(m, recipients) {
 		return m, true
 	}
 	m, ok := q.Message(id)

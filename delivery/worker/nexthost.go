@@ -59,16 +59,16 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 			done = append(done, v)
 		}
 	}
-	if w.workCtx.Err() != nil || a.awaitClaim() != nil || !w.lane.Site.Await(ctx, len(rest), w.o.Idle) {
+	if w.workCtx.Err() != nil || a.awaitClaim() != nil || !w.lane.Site.AwaitRate(ctx, len(rest), w.o.Idle) {
 		return false
 	}
-	if x.result.Worked() {
-		w.lane.Site.Worked()
+	if x.result.AnyDelivered() {
+		w.lane.Site.RecordSuccess()
 	}
 	from, _ := site.HostOf(w.conn)
 	w.disconnect() // close first, because the limit may be one connection
 	if w.openSession(ctx, a, step) != nil {
-		w.lane.Site.Return(len(rest))
+		w.lane.Site.ReleaseRate(len(rest))
 		return false
 	}
 	// A limit that applies to one address family must not pause the destination while the other one works.

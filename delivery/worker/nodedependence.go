@@ -66,7 +66,7 @@ func EncodeVerdict(v *outcome.Verdict, dependsOnNode bool) delegation.Verdict {
 // decodeVerdict is the inverse of EncodeVerdict.
 func decodeVerdict(v *delegation.Verdict) outcome.Verdict {
 	return outcome.Verdict{
-		Recipient: v.Recipient, What: outcome.What(v.What), Kind: v.Kind, Reply: v.Reply, Router: v.Router, Unread: v.Unread,
+		Recipient: v.Recipient, What: outcome.Result(v.What), Kind: v.Kind, Reply: v.Reply, Router: v.Router, Unread: v.Unread,
 		Class: v.Class, Soon: v.Soon, HopRefused: v.HopRefused,
 	}
 }

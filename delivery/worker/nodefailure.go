@@ -23,7 +23,7 @@ func hopOf(s *site.Site) delegation.Hop {
 	switch {
 	case len(s.Hosts()) == 0:
 		return delegation.Mailbox
-	case s.Named():
+	case s.HasConfiguredHosts():
 		return delegation.Configured
 	}
 	return delegation.Public
@@ -42,7 +42,7 @@ func (p *Pool) dependsOnNode(s *site.Site, stage delegation.Stage, v *outcome.Ve
 	if v.What == outcome.Delivered {
 		return false
 	}
-	if pattern, _ := s.Heard(v.Reply); pattern != nil && v.Reply.Code != 0 {
+	if pattern, _ := s.MatchPattern(v.Reply); pattern != nil && v.Reply.Code != 0 {
 		return false // the administrator has declared the reply to be throttling
 	}
 	return isNodeFailure(v, stage, hopOf(s)) && !p.isBlockedAt(s)
@@ -171,13 +171,13 @@ func (a *Attempt) newEnvelopeCheck(v *outcome.Verdict) func(context.Context) boo
 	e := breaker.Envelope{From: clone(a.judged[i].From), To: clone(a.judged[i].To)}
 	s := a.site
 	suspensions := a.pool.o.Suspensions
-	return func(ctx context.Context) bool { return !suspensions.Waits(s) && s.Accepts(ctx, e) }
+	return func(ctx context.Context) bool { return !suspensions.IsSuspended(s) && s.Accepts(ctx, e) }
 }
 
 // newConnectionCheck returns a function that reports whether this node can open a session with s.
 func (p *Pool) newConnectionCheck(s *site.Site) func(context.Context) bool {
 	return func(ctx context.Context) bool {
-		if p.o.Suspensions.Waits(s) {
+		if p.o.Suspensions.IsSuspended(s) {
 			return false
 		}
 		reachable, _ := s.Probe(ctx)
@@ -230,7 +230,7 @@ func (a *Attempt) newLateRecorder() Recorder {
 func (a *Attempt) shortenBackoff(verdicts []outcome.Verdict, again time.Time) {
 	early := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.Soon })
 	if a.site != nil && !again.IsZero() && !early {
-		a.site.Wanted(a.pool.toLocalTime(a.leader, again))
+		a.site.ShortenBackoff(a.pool.toLocalTime(a.leader, again))
 	}
 }
 

@@ -129,8 +129,8 @@ func (p *Pool) Start(l *window.Lane) {
 		for _, t := range p.prefetches.leave(l) {
 			w.requeue(t)
 		}
-		l.Site.End()
-		p.o.Window.Ended(l)
+		l.Site.ReleaseSlot()
+		p.o.Window.ReleaseWorker(l)
 	})
 }
 

@@ -152,7 +152,7 @@ func (w *worker) nextTask(wait time.Duration) (t task, ok bool) {
 		}
 	}
 	for w.prefetch.reserve() {
-		j := w.o.Window.Ahead(w.lane)
+		j := w.o.Window.Prefetch(w.lane)
 		if j == nil {
 			w.prefetch.add(task{})
 			break
@@ -185,7 +185,7 @@ func (p *Pool) prefetchClaims(x *prefetchQueue, j *window.Job) {
 // waited for minutes behind unresponsive servers while suspensions and routes changed.
 func (w *worker) stillDeliverable(t task) bool {
 	a, s := t.attempt, w.lane.Site
-	if w.isSuspended(a) || a.proposed && !a.leader.Goes(a.Message) { // unclaimed recipients are checked when they are claimed
+	if w.isSuspended(a) || a.proposed && !a.leader.IsDeliverable(a.Message) { // unclaimed recipients are checked when they are claimed
 		return false
 	}
 	return w.o.Now().Sub(a.startedAt) <= freshFor || w.reroute(trace.ContextWithSpan(w.workCtx, t.span), a, s)
@@ -193,7 +193,7 @@ func (w *worker) stillDeliverable(t task) bool {
 
 // isSuspended reports whether the destination or any recipient of the attempt is suspended.
 func (w *worker) isSuspended(a *Attempt) bool {
-	return w.o.Suspensions.Waits(w.lane.Site) || len(w.o.Suspensions.Free(a.Message, a.recipients)) < len(a.recipients)
+	return w.o.Suspensions.IsSuspended(w.lane.Site) || len(w.o.Suspensions.Unsuspended(a.Message, a.recipients)) < len(a.recipients)
 }
 
 // requeue gives up a task that was not carried out, and returns its claim if it has one.
@@ -218,7 +218,7 @@ func (p *Pool) requeue(t task) {
 // the server waiting.
 func (w *worker) fencingCheck(a *Attempt) error {
 	const noticeable = time.Millisecond
-	highLatency, waited := a.leader.Far(), false
+	highLatency, waited := a.leader.HasDistantReplicas(), false
 	if highLatency {
 		start := time.Now()
 		_ = a.awaitClaim() // a.fencingCheck returns the same error

@@ -28,7 +28,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	log, id := a.pool.o.Log, a.Message.Accepted.ID
 	defer func() {
 		if err := panics.Report(log, "recording the outcome of "+string(id), recover()); err != nil {
-			again = a.leader.Now().Add(outcome.RestAfterFault)
+			again = a.leader.Now().Add(outcome.InternalErrorDelay)
 			a.recordInDoubt(again)
 			a.hold(thaw.Holder, err.Error()) // the message may have been delivered
 		}
@@ -48,7 +48,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	a.Pause = a.pool.stalls.pause(&a.Attempt, verdicts)
 	again = rules.Schedule(&a.Attempt, verdicts, now)
 	a.recordNextTry(verdicts)
-	all, err := rules.Settle(&a.Attempt, a.claim.Number, verdicts, now)
+	all, err := rules.Events(&a.Attempt, a.claim.Number, verdicts, now)
 	if err != nil {
 		log.ErrorContext(a.pool.o.Records, "failed to build a DSN; the recipients stay in the queue", "id", id, "error", err)
 	}

@@ -71,7 +71,7 @@ func (w *waiters) takeResumed(suspended func(*site.Site) bool) map[mail.MessageI
 // RetryResumed makes recipients due that were deferred while an upstream was suspended, if that
 // suspension has ended. It does not wait for the queue.
 func (p *Pool) RetryResumed() {
-	resumed := p.waiters.takeResumed(func(s *site.Site) bool { return p.o.Suspensions.Waits(s) })
+	resumed := p.waiters.takeResumed(func(s *site.Site) bool { return p.o.Suspensions.IsSuspended(s) })
 	if len(resumed) == 0 {
 		return
 	}

@@ -125,14 +125,14 @@ func (a *Attempt) traceOutcome(ctx context.Context, verdicts []outcome.Verdict) 
 		attribute.String("quorumta.router", cmp.Or(worst.Router, a.Router)), attribute.String("quorumta.transport", a.Transport),
 		attribute.String("server.address", a.Host), attribute.String("network.peer.address", a.IP),
 		attribute.Int("quorumta.recipients", len(verdicts)), attribute.Int("quorumta.recipients.delivered", delivered),
-		attribute.String("quorumta.outcome", worst.Word()), attribute.Bool("quorumta.in_doubt", worst.What == outcome.Doubted),
+		attribute.String("quorumta.outcome", worst.Name()), attribute.Bool("quorumta.in_doubt", worst.What == outcome.Doubted),
 	)
 	traceReply(span, worst.Reply, worst.Kind, worst.What != outcome.Delivered && worst.What != outcome.Returned)
 }
 
 // severity ranks outcomes from delivered (0) to failed (4).
-func severity(w outcome.What) int {
-	return map[outcome.What]int{outcome.Returned: 1, outcome.Deferred: 2, outcome.Doubted: 3, outcome.Failed: 4}[w]
+func severity(w outcome.Result) int {
+	return map[outcome.Result]int{outcome.Returned: 1, outcome.Deferred: 2, outcome.Doubted: 3, outcome.Failed: 4}[w]
 }
 
 // traceReply records a reply on a span. If failed is set, it marks the span as an error whose error.type is
@@ -205,11 +205,11 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 	lines := a.pool.o.Log.Enabled(ctx, slog.LevelInfo)
 	for i := range verdicts {
 		v := &verdicts[i]
-		a.pool.o.Meters.Settled(ctx, meters.By{Outcome: v.Word(), Transport: a.Transport})
+		a.pool.o.Meters.CountOutcome(ctx, meters.Labels{Outcome: v.Name(), Transport: a.Transport})
 		if v.What == outcome.Doubted {
 			a.pool.o.Meters.Doubts.Add(ctx, 1)
 		}
-		if v.Kept() {
+		if v.IsRetainedJournal() {
 			a.pool.o.Meters.JournalRefused.Add(ctx, 1)
 			a.pool.o.Log.ErrorContext(ctx, "journal report could not be delivered and stays in the queue; fix the archive or its route, then run queue retry",
 				"id", accepted.ID, "to", a.Message.Recipients[v.Recipient].Address.String(), "reply", v.Reply.String())
@@ -224,7 +224,7 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 		if v.Router != "" {
 			router = v.Router
 		}
-		a.pool.o.Log.LogAttrs(ctx, slog.LevelInfo, v.Word(),
+		a.pool.o.Log.LogAttrs(ctx, slog.LevelInfo, v.Name(),
 			slog.String("id", string(accepted.ID)),
 			slog.String("from", accepted.Envelope.From.String()),
 			slog.String("to", a.Message.Recipients[v.Recipient].Address.String()),

@@ -39,7 +39,7 @@ func blamesHost(c providers.Class) bool {
 // slowDown makes the destination back off if the deferral indicates throttling.
 func (w *worker) slowDown(a *Attempt, refused *outcome.Verdict) {
 	if do := refused.Class.Action; do.Slows() || do == providers.FewerConnections || do == providers.FewerOrNextHost {
-		w.lane.Site.Slow(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply})
+		w.lane.Site.RecordThrottling(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply})
 	}
 }
 
@@ -59,7 +59,7 @@ func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *window
 		w.lane.Site.Avoid(from)
 	}
 	w.disconnect()
-	w.lane.Site.Fewer(x.try.Open)
+	w.lane.Site.LowerConnectionLimit(x.try.Open)
 	for i := range x.verdicts {
 		x.verdicts[i].What = outcome.Returned
 	}
@@ -85,7 +85,7 @@ func (w *worker) learnFrom(verdicts []outcome.Verdict) {
 		}
 		if v.Reply != last {
 			last = v.Reply
-			w.o.Suspensions.HeedClassified(s, v.Reply, v.Class)
+			w.o.Suspensions.ApplyThrottling(s, v.Reply, v.Class)
 		}
 	}
 	s.CountReplies(delivered, rejected)
@@ -95,7 +95,7 @@ func (w *worker) learnFrom(verdicts []outcome.Verdict) {
 }
 
 // sameVerdict returns an identical verdict for each recipient.
-func sameVerdict(recipients []uint32, kind outcome.What, cause site.Failure) []outcome.Verdict {
+func sameVerdict(recipients []uint32, kind outcome.Result, cause site.Failure) []outcome.Verdict {
 	verdicts := make([]outcome.Verdict, len(recipients))
 	for i, n := range recipients {
 		verdicts[i] = outcome.Verdict{Recipient: n, What: kind, Kind: cause.Kind, Reply: cause.Reply}
@@ -104,7 +104,7 @@ func sameVerdict(recipients []uint32, kind outcome.What, cause site.Failure) []o
 }
 
 // siteVerdicts is like sameVerdict for a failure of the destination s, and classifies the reply.
-func siteVerdicts(s *site.Site, recipients []uint32, kind outcome.What, cause site.Failure) []outcome.Verdict {
+func siteVerdicts(s *site.Site, recipients []uint32, kind outcome.Result, cause site.Failure) []outcome.Verdict {
 	verdicts, class := sameVerdict(recipients, kind, cause), s.Classify(cause.Kind, cause.Reply)
 	for i := range verdicts {
 		verdicts[i].Class, verdicts[i].Soon = class, class.Limit()

@@ -99,7 +99,7 @@ func summarize(s *site.Site, verdicts []outcome.Verdict) failover.Transaction {
 			}
 		case outcome.Deferred:
 			t.Deferred++
-			if pattern, _ := s.Heard(v.Reply); pattern != nil {
+			if pattern, _ := s.MatchPattern(v.Reply); pattern != nil {
 				t.Matched = true
 			}
 			if v.Class.Action.SparesOtherHosts() && !isWide(t.Sparing) {

@@ -14,14 +14,14 @@ import (
 // rate-limited destination counts as usable, because the window diverts jobs that wait there.
 func (p *Pool) FirstUsable(sites []*site.Site) int {
 	return slices.IndexFunc(sites, func(s *site.Site) bool {
-		return s.Readiness() != site.Down && !p.o.Suspensions.Waits(s)
+		return s.Readiness() != site.Down && !p.o.Suspensions.IsSuspended(s)
 	})
 }
 
 // rerouteTime returns when a job that was not tried should be routed again: now if its destination is
 // suspended and it has other upstreams or source addresses, and otherwise the zero time.
 func (p *Pool) rerouteTime(j *window.Job) time.Time {
-	if j.WaysOut != nil && p.o.Suspensions.Waits(j.Lane.Site) || j.Lane.Site.Yields() {
+	if j.WaysOut != nil && p.o.Suspensions.IsSuspended(j.Lane.Site) || j.Lane.Site.NeedsFallback() {
 		return p.o.Now()
 	}
 	return time.Time{}
@@ -31,7 +31,7 @@ func (p *Pool) rerouteTime(j *window.Job) time.Time {
 // instead, and suspended lists the upstreams that may take them later.
 type handover struct {
 	recipients []uint32
-	upstreams  *window.WaysOut
+	upstreams  *window.Upstreams
 	to         *site.Site
 	suspended  []*site.Site
 }
@@ -61,7 +61,7 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 	if final && next < 0 {
 		// Waiting for an upstream that is down is better than bouncing. A suspended upstream
 		// cannot hold the job: it would be routed again and offered to this one at once.
-		next = slices.IndexFunc(others, func(s *site.Site) bool { return !p.o.Suspensions.Waits(s) })
+		next = slices.IndexFunc(others, func(s *site.Site) bool { return !p.o.Suspensions.IsSuspended(s) })
 		upstreams.MayTakeLater = upstreams.MayTakeLater || next < 0 && len(others) > 0
 	}
 	if next < 0 || !refused && upstreams.Moves == 0 {
@@ -71,7 +71,7 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 			}
 			h.recipients = append(h.recipients, v.Recipient)
 		}
-		h.suspended = slices.DeleteFunc(others, func(s *site.Site) bool { return !p.o.Suspensions.Waits(s) })
+		h.suspended = slices.DeleteFunc(others, func(s *site.Site) bool { return !p.o.Suspensions.IsSuspended(s) })
 		return h
 	}
 	if refused {
@@ -100,7 +100,7 @@ func (p *Pool) handOver(j *window.Job, h handover) {
 	if h.to == nil {
 		return
 	}
-	if l := p.o.Window.PassOn(j, h.recipients, h.upstreams, h.to); l != nil {
+	if l := p.o.Window.FailOver(j, h.recipients, h.upstreams, h.to); l != nil {
 		p.Start(l)
 	}
 }

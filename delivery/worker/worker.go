@@ -64,21 +64,21 @@ func (w *worker) run() {
 		if !ok {
 			break
 		}
-		if !w.lane.Site.Await(w.workCtx, len(t.job.Recipients), w.o.Idle) {
+		if !w.lane.Site.AwaitRate(w.workCtx, len(t.job.Recipients), w.o.Idle) {
 			w.requeue(t) // the job keeps waiting without a connection
 			break
 		}
 		w.sent = false
 		connected := w.runIsolated(t)
 		if !w.sent {
-			w.lane.Site.Return(len(t.job.Recipients))
+			w.lane.Site.ReleaseRate(len(t.job.Recipients))
 		}
 		if !connected || w.lane.Site.MustYield() {
 			break
 		}
 		wait = 0
 		if w.conn != nil {
-			wait = w.lane.Site.Idle(w.o.Idle)
+			wait = w.lane.Site.IdleTimeout(w.o.Idle)
 		}
 	}
 	w.disconnect()
@@ -114,7 +114,7 @@ func (w *worker) runTask(t task) (connected bool) {
 		t.attempt.startedAt = w.o.Now()
 	}
 	defer t.span.End()
-	if wait := yieldTime(w.o.Queue.Strain(), t.attempt.Message.At, w.lane.Site.Back().Add(-window.Unnoticed)); wait > 0 {
+	if wait := yieldTime(w.o.Queue.Strain(), t.attempt.Message.At, w.lane.Site.RecoveredAt().Add(-window.RecoveryDetectionDelay)); wait > 0 {
 		w.pause(wait)
 		t.traceWait(wait)
 	}
@@ -132,9 +132,9 @@ func (p *Pool) prepareTask(j *window.Job) (t task) {
 	}
 	a := p.readJob(j, plan)
 	if a != nil {
-		a.recipients = p.o.Suspensions.Free(a.Message, a.recipients)
+		a.recipients = p.o.Suspensions.Unsuspended(a.Message, a.recipients)
 	}
-	if a == nil || len(a.recipients) == 0 || p.o.Suspensions.Waits(j.Lane.Site) || !p.awaitMayDeliver(a.leader) {
+	if a == nil || len(a.recipients) == 0 || p.o.Suspensions.IsSuspended(j.Lane.Site) || !p.awaitMayDeliver(a.leader) {
 		p.o.Window.Done(j, p.rerouteTime(j))
 		return task{}
 	}
@@ -159,7 +159,7 @@ func (p *Pool) prepareTask(j *window.Job) (t task) {
 func (p *Pool) recoverJob(j *window.Job, cleanup func()) {
 	if panicked := recover(); panicked != nil {
 		_ = panics.Report(p.o.Log, "a delivery attempt for "+string(j.ID), panicked)
-		p.o.Window.Done(j, p.o.Now().Add(outcome.RestAfterFault))
+		p.o.Window.Done(j, p.o.Now().Add(outcome.InternalErrorDelay))
 		cleanup()
 	}
 }
@@ -304,11 +304,11 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 	if failure == nil {
 		peer := w.conn.Peer()
 		hostKeys := failures.Hosts(a.hosts)
-		if w.o.Failures.Worked(failures.Name(peer.Host), hostKeys) {
+		if w.o.Failures.RecordSuccess(failures.Name(peer.Host), hostKeys) {
 			hostKeys = nil // report the recovery only once
 		}
 		for _, key := range a.peerKeys(peer.Host, peer.IP) {
-			w.o.Failures.Worked(key, hostKeys)
+			w.o.Failures.RecordSuccess(key, hostKeys)
 		}
 		return true
 	}
@@ -321,7 +321,7 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 		kind = outcome.Failed
 	default:
 		w.o.Meters.Connected(false)
-		if !w.lane.Site.Refused(*failure) {
+		if !w.lane.Site.RecordConnectionFailure(*failure) {
 			kind = outcome.Returned
 		}
 	}
@@ -330,7 +330,7 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 	a.failed = a.failedHostKeys(failure)
 	trace.SpanFromContext(ctx).SetStatus(codes.Error, failure.Reply.Text)
 	if kind == outcome.Returned && !a.proposed {
-		w.o.Suspensions.HeedClassified(w.lane.Site, failure.Reply, w.lane.Site.Classify(failure.Kind, failure.Reply))
+		w.o.Suspensions.ApplyThrottling(w.lane.Site, failure.Reply, w.lane.Site.Classify(failure.Kind, failure.Reply))
 		w.o.Window.Requeue(j)
 		return false
 	}
@@ -438,7 +438,7 @@ func (w *worker) claim(ctx context.Context, a *Attempt) error {
 	if a.weight == 0 {
 		defer tracing.Waited(ctx, "queue.backpressure", time.Now())
 		weight := int64(2)
-		if a.leader.Far() {
+		if a.leader.HasDistantReplicas() {
 			weight = 1
 		}
 		if err := w.unrecorded.Acquire(ctx, weight); err != nil {
@@ -462,17 +462,17 @@ func (w *worker) updateSiteHealth(x *transaction) {
 	switch {
 	case err == nil && w.conn == nil: // tryOtherAddress disconnected and reached no other host
 	case err == nil:
-		if x.result.Worked() {
+		if x.result.AnyDelivered() {
 			w.sentOnConn++
-			w.lane.Site.Worked()
+			w.lane.Site.RecordSuccess()
 		}
-		if w.conn.Closed() || w.sentOnConn >= w.lane.Site.Messages(cmp.Or(w.conn.Peer().Messages, w.o.Messages)) {
+		if w.conn.Closed() || w.sentOnConn >= w.lane.Site.MaxMessages(cmp.Or(w.conn.Peer().Messages, w.o.Messages)) {
 			w.disconnect()
 		}
 	default:
 		w.disconnect()
 		if w.sentOnConn == 0 && atFault {
-			w.lane.Site.Refused(x.failure)
+			w.lane.Site.RecordConnectionFailure(x.failure)
 		}
 	}
 }

@@ -187,7 +187,7 @@ func (s *Server) rotateCA(ctx context.Context, q *api.RotateRequest) (*api.Excha
 	if err != nil || len(q.Key) == 0 {
 		return out, err
 	}
-	out.Access, err = s.grant(ctx, &api.AccessRequest{Name: q.Name, Role: string(cluster.Administer), Key: q.Key, By: q.By})
+	out.Access, err = s.grant(ctx, &api.AccessRequest{Name: q.Name, Role: string(cluster.RoleAdmin), Key: q.Key, By: q.By})
 	return out, err
 }
 

@@ -116,7 +116,7 @@ func (s *Server) auditDenied(r *http.Request, client caller, required cluster.Ro
 	p := procedureAt(r.URL.Path)
 	var request []byte
 	body := io.LimitReader(r.Body, maxDeniedRequest)
-	if required == cluster.Operate {
+	if required == cluster.RoleOperator {
 		request, _ = io.ReadAll(body) // a partial request yields no details
 	}
 	a := describeRequest(p, request)

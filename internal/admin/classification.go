@@ -21,28 +21,28 @@ type classification struct {
 
 // status classifies a procedure that changes nothing and shows no single message. It is not audited.
 func status(role cluster.Role) classification {
-	return classification{role: role, logged: role != cluster.Look}
+	return classification{role: role, logged: role != cluster.RoleViewer}
 }
 
 // preparation classifies a step of an admin's command that has no effect until an audited procedure follows.
 func preparation(command string) classification {
-	return classification{role: cluster.Administer, command: command}
+	return classification{role: cluster.RoleAdmin, command: command}
 }
 
 // read classifies a procedure that shows a viewer messages, addresses or history.
 func read(command string) classification {
-	return classification{role: cluster.Look, class: audit.Read, command: command}
+	return classification{role: cluster.RoleViewer, class: audit.Read, command: command}
 }
 
 // operatorRead is like read for a procedure that viewers may not call.
 func operatorRead(command string) classification {
-	return classification{role: cluster.Operate, class: audit.Read, command: command}
+	return classification{role: cluster.RoleOperator, class: audit.Read, command: command}
 }
 
 // disclose classifies a procedure that changes nothing, but gives an admin content or secrets. Reads cannot evict
 // its records.
 func disclose(command string) classification {
-	return classification{role: cluster.Administer, logged: true, class: audit.Admin, command: command}
+	return classification{role: cluster.RoleAdmin, logged: true, class: audit.Admin, command: command}
 }
 
 // change classifies a procedure that changes anything but messages.
@@ -52,12 +52,12 @@ func change(role cluster.Role, command string) classification {
 
 // changeMail classifies a procedure with which an operator changes messages.
 func changeMail(command string) classification {
-	return classification{role: cluster.Operate, changes: true, logged: true, class: audit.Mail, command: command}
+	return classification{role: cluster.RoleOperator, changes: true, logged: true, class: audit.Mail, command: command}
 }
 
 // forAdmins returns c with the admin role.
 func (c classification) forAdmins() classification {
-	c.role = cluster.Administer
+	c.role = cluster.RoleAdmin
 	return c
 }
 

@@ -39,7 +39,7 @@ func toAPIMessage(m *state.Message, now time.Time) api.Message {
 			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: formatReply(r.Reply), InDoubtAttempts: r.Doubts,
 			FirstFailed: optionalTime(r.FirstFailed), LastFailed: optionalTime(r.LastFailed), Warned: r.Warned,
 		}
-		for _, t := range m.Treatments(uint32(i)) {
+		for _, t := range m.PolicyActions(uint32(i)) {
 			one.PolicyActions = append(one.PolicyActions, toAPIPolicyAction(&m.Accepted, t))
 		}
 		out.Recipients = append(out.Recipients, one)

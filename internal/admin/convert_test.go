@@ -17,7 +17,7 @@ func TestTreatmentsAreShown(t *testing.T) {
 		return mail.Recipient{Address: mail.Address{Local: local, Domain: "x"}}
 	}
 	e := &event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{to("a"), to("b")}}, Treatments: []event.Treatment{
-		{Rule: "junk", Recipients: []uint32{1}, Handling: mail.Handling{Vars: mail.Vars{{Name: "v", Text: "a" + string(mail.Marks+',') + "b"}}}},
+		{Rule: "junk", Recipients: []uint32{1}, Handling: mail.Handling{Vars: mail.Vars{{Name: "v", Text: "a" + string(mail.TaintBase+',') + "b"}}}},
 		{Rule: "ask", Hold: true, Handling: mail.Handling{Add: []string{"X: 1"}, Remove: []string{"Y"}}},
 	}}
 	query := `{"rule":"ask","headers_add":["X: 1"],"headers_remove":["Y"],"hold":true}`

@@ -25,7 +25,7 @@ func (s *Server) countMessages(ctx context.Context, q *api.CountRequest) (*api.T
 		t, err := s.queue.Count(ctx)
 		return toAPITotals(&t), err
 	}
-	c, err := s.queue.CountChosen(ctx, selected, q.By)
+	c, err := s.queue.CountSelected(ctx, selected, q.By)
 	return ToAPITotals(&c, q.By, q.Limit), err
 }
 

@@ -27,7 +27,7 @@ func (h *testNode) addDeadLetter(t *testing.T, application string) mail.MessageI
 	check(err)
 	bounce := &event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{{Address: from}}}, Content: []byte("x")}
 	check(h.queue.Resolve(t.Context(), queue.Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: []uint32{0, 1}}}, Report: bounce}))
-	bounces, _ := h.queue.Bounces(t.Context(), h.queue.Past(id))
+	bounces, _ := h.queue.Bounces(t.Context(), h.queue.LocalHistory(id))
 	check(h.queue.Resolve(t.Context(), queue.Outcome{ID: bounces[0].ID, Events: []event.Event{&event.Failed{Recipients: []uint32{0}}}}))
 	wait(t, func() bool {
 		u, _ := h.queue.Undelivered(t.Context(), id)

@@ -43,7 +43,7 @@ func (s *Server) newDigestKey() digestKey {
 
 // digestKeyFor returns the digestKey for the caller of a request.
 func (s *Server) digestKeyFor(ctx context.Context) digestKey {
-	if callerOf(ctx).HasRole(string(cluster.Administer)) {
+	if callerOf(ctx).HasRole(string(cluster.RoleAdmin)) {
 		return digestKey{}
 	}
 	return s.newDigestKey()
@@ -138,7 +138,7 @@ func (s *Server) keyedReplicaDigests(ctx context.Context, q *api.DigestRequest) 
 func visibleEvents(ctx context.Context, r state.Record, to []string) []api.Event {
 	events := toAPIEvents(r, to)
 	for i := range events {
-		if a := events[i].Acceptance; a != nil && !callerOf(ctx).HasRole(string(cluster.Administer)) {
+		if a := events[i].Acceptance; a != nil && !callerOf(ctx).HasRole(string(cluster.RoleAdmin)) {
 			a.Digest = ""
 		}
 	}

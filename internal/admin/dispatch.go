@@ -58,7 +58,7 @@ func procedureAt(path string) *procedure {
 			return p
 		}
 	}
-	return &procedure{name: "an admin request", classification: classification{role: cluster.Administer}}
+	return &procedure{name: "an admin request", classification: classification{role: cluster.RoleAdmin}}
 }
 
 // path returns the request path of p.

@@ -75,7 +75,7 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 	deadline := time.Now().Add(min(time.Duration(q.WaitSeconds)*time.Second, maxWait))
 	for {
 		queryTime := s.queue.Time()
-		page, err := s.queue.News(ctx, c.Positions, time.UnixMilli(c.Since), timeOrZero(q.Until))
+		page, err := s.queue.RecordsAfter(ctx, c.Positions, time.UnixMilli(c.Since), timeOrZero(q.Until))
 		if err != nil {
 			return nil, err
 		}

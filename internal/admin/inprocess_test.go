@@ -13,7 +13,7 @@ func TestInProcessClientsAreAuthorized(t *testing.T) {
 	h := open(t)
 	h.server.SetLogger(slog.New(slog.DiscardHandler))
 	id := h.submit(t, "b.example")
-	viewer, operator := h.server.ClientFor("ann", cluster.Look), h.server.ClientFor("lena", cluster.Operate)
+	viewer, operator := h.server.ClientFor("ann", cluster.RoleViewer), h.server.ClientFor("lena", cluster.RoleOperator)
 	totals, err := viewer.Count(t.Context(), api.CountRequest{})
 	if err != nil || totals.Total != 1 {
 		t.Errorf("Count() = %+v, %v, want a total of 1", totals, err)

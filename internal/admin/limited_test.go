@@ -157,7 +157,7 @@ func TestLimitedUsersAreIsolated(t *testing.T) {
 
 	histories := func(ids []mail.MessageID) (all []string) {
 		for _, id := range ids {
-			all = append(all, respond(t, handler, api.Permissions{Role: string(cluster.Look)}, "QueueShow", `{"id":"`+string(id)+`"}`))
+			all = append(all, respond(t, handler, api.Permissions{Role: string(cluster.RoleViewer)}, "QueueShow", `{"id":"`+string(id)+`"}`))
 		}
 		return all
 	}

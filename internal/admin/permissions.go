@@ -50,7 +50,7 @@ func (s *Server) authenticate(r *http.Request) caller {
 	}
 	if r.TLS == nil {
 		principal, _ := r.Context().Value(peerKey{}).(string)
-		return caller{principal, api.Permissions{Role: string(cluster.Administer)}}
+		return caller{principal, api.Permissions{Role: string(cluster.RoleAdmin)}}
 	}
 	if len(r.TLS.PeerCertificates) > 0 {
 		cert := r.TLS.PeerCertificates[0]

@@ -73,7 +73,7 @@ func serveTLS(t *testing.T, h *testNode, log *lines) (address string, ca *author
 func TestEveryProcedureNeedsARole(t *testing.T) {
 	mux := (&Server{}).Handler().(*http.ServeMux)
 	for _, method := range []string{"ClusterStatus", "ClusterDigest", "ClusterUpgradeStatus", "QueueList", "QueueCount", "QueueShow", "SiteList", "Events"} {
-		if procedureAt("/v1/"+method).role != cluster.Look {
+		if procedureAt("/v1/"+method).role != cluster.RoleViewer {
 			t.Errorf("the role of %s = %q, want the viewer role", method, procedureAt("/v1/"+method).role)
 		}
 	}
@@ -85,7 +85,7 @@ func TestEveryProcedureNeedsARole(t *testing.T) {
 		}
 	}
 	for _, all := range []string{"ClusterToken", "ClusterRemove", "ClusterBackup", "AccessGrant", "AuthorityExchange", "SomethingNew"} {
-		if procedureAt("/v1/"+all).role != cluster.Administer {
+		if procedureAt("/v1/"+all).role != cluster.RoleAdmin {
 			t.Errorf("the role of %s = %q, want the admin role", all, procedureAt("/v1/"+all).role)
 		}
 	}
@@ -98,7 +98,7 @@ func TestRoleNames(t *testing.T) {
 	client := api.DialTLS(address, &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{ca.issue("admin", net.IPv4(127, 0, 0, 1))}})
 	defer client.Close()
 	wait(t, func() bool { _, err := client.Count(t.Context(), api.CountRequest{}); return err == nil })
-	for name, stored := range map[string]cluster.Role{"viewer": cluster.Look, "operator": cluster.Operate, "admin": cluster.Administer} {
+	for name, stored := range map[string]cluster.Role{"viewer": cluster.RoleViewer, "operator": cluster.RoleOperator, "admin": cluster.RoleAdmin} {
 		if got := api.RoleName(string(stored)); got != name {
 			t.Errorf("%s is shown as %s, want %s", stored, got, name)
 		}

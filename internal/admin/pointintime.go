@@ -65,7 +65,7 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 		return nil, refused("message %s did not exist at that time; it was accepted at %s", id, records[0].At.Format(time.RFC3339))
 	}
 	out := &api.Show{History: []api.Event{}}
-	m, open := state.Then(records, at)
+	m, open := state.MessageAt(records, at)
 	out.Recipients = RecipientStates(slices.DeleteFunc(slices.Clone(records), func(r state.Record) bool { return r.At.After(at) }), m, at)
 	if open {
 		out.Message = new(messageAt(queue.Was{Message: m, Records: records}, at))

@@ -24,7 +24,7 @@ func toAPIPolicyAction(a *event.Accepted, t *event.Treatment) api.PolicyAction {
 		if out.Vars == nil {
 			out.Vars = map[string]string{}
 		}
-		out.Vars[v.Name] = mail.Unmarked(v.Text)
+		out.Vars[v.Name] = mail.Untaint(v.Text)
 	}
 	return out
 }

@@ -30,7 +30,7 @@ func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates,
 	if err != nil {
 		return nil, err
 	}
-	if q.Key == "" && !callerOf(ctx).HasRole(string(cluster.Administer)) {
+	if q.Key == "" && !callerOf(ctx).HasRole(string(cluster.RoleAdmin)) {
 		hideTypedNames(list.Counts)
 	}
 	return list, nil

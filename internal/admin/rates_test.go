@@ -23,9 +23,9 @@ func TestOnlyAdminsListTheNamesOfFailedLogins(t *testing.T) {
 		key  string
 		want []string
 	}{
-		{cluster.Administer, "", []string{"ann", "192.0.2.1", "2001:db8::/64", "typed"}},
-		{cluster.Operate, "", []string{"ann", "192.0.2.1", "2001:db8::/64", hiddenName}},
-		{cluster.Look, "typed", []string{"typed"}},
+		{cluster.RoleAdmin, "", []string{"ann", "192.0.2.1", "2001:db8::/64", "typed"}},
+		{cluster.RoleOperator, "", []string{"ann", "192.0.2.1", "2001:db8::/64", hiddenName}},
+		{cluster.RoleViewer, "typed", []string{"typed"}},
 	} {
 		list, err := s.ClientFor("lena", c.role).Rates(t.Context(), api.RatesRequest{Key: c.key})
 		if err != nil {

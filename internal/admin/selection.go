@@ -34,7 +34,7 @@ func (s *Server) selection(ctx context.Context, q api.Selection) (queue.Selectio
 // the message. The shards' leaders evaluate it with the configuration's secrets in scope, and may run an older
 // version, so it must not leave this node unchecked.
 func checkExpression(ctx context.Context, expr string) error {
-	if expr == "" || callerOf(ctx).HasRole(string(cluster.Administer)) {
+	if expr == "" || callerOf(ctx).HasRole(string(cluster.RoleAdmin)) {
 		return nil
 	}
 	err := policy.CheckMessageOnly(expr)

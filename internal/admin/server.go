@@ -288,7 +288,7 @@ func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show
 		}
 		out.Message = &open
 	} else {
-		out.RetainedUntil = optionalTime(s.queue.KeptUntil(records))
+		out.RetainedUntil = optionalTime(s.queue.RetainedUntil(records))
 	}
 	to := historyRecipients(records)
 	for _, r := range records {

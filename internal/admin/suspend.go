@@ -179,7 +179,7 @@ func (s *Server) setEntry(ctx context.Context, n queue.Note) (*api.Done, error) 
 	if !n.Until.IsZero() && !n.Until.After(s.queue.Time()) {
 		return nil, invalid("the end time has already passed; give a longer duration")
 	}
-	old, known := s.queue.Noted(n.Key)
+	old, known := s.queue.LookupNote(n.Key)
 	err := s.queue.NoteBy(ctx, n)
 	if err == nil && known && old.Value == n.Value && old.Why == n.Why && old.Until.Equal(n.Until) {
 		return api.Unchanged("already in effect"), nil
@@ -190,7 +190,7 @@ func (s *Server) setEntry(ctx context.Context, n queue.Note) (*api.Done, error) 
 // removeEntry removes a suspension or routing override, even one that has not reached this node yet. It counts
 // as changed if this node knew of it.
 func (s *Server) removeEntry(ctx context.Context, key, by, reason string) (*api.Done, error) {
-	_, known := s.queue.Noted(key)
+	_, known := s.queue.LookupNote(key)
 	err := s.queue.Unnote(ctx, key, by, reason)
 	if err == nil && !known {
 		return &api.Done{}, nil

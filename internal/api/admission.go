@@ -32,7 +32,7 @@ const (
 // admission limits the memory used by large requests. A request is spooled first and gets memory only once it
 // is complete, so a client that announces a large body and stalls reserves none.
 type admission struct {
-	spool *spool.Room
+	spool *spool.Pool
 	// all limits the total bytes in memory. maxRequest is the maximum request size.
 	all        *semaphore.Weighted
 	maxRequest int64
@@ -51,7 +51,7 @@ type share struct {
 
 // newAdmission returns an admission that spools to dir and accepts requests of up to maxRequest bytes.
 func newAdmission(dir string, maxRequest int64) *admission {
-	return &admission{spool: spool.NewRoom(dir), all: semaphore.NewWeighted(max(memoryBudget, maxRequest)), maxRequest: maxRequest, apps: map[string]*share{}}
+	return &admission{spool: spool.NewPool(dir), all: semaphore.NewWeighted(max(memoryBudget, maxRequest)), maxRequest: maxRequest, apps: map[string]*share{}}
 }
 
 // acquireShare returns an application's quotas, which remain valid until cleanup is called.

@@ -78,7 +78,7 @@ func (s *Server) events(ctx context.Context, q *Follow) (*Events, error) {
 	}
 	application := callerOf(ctx).application
 	if q.Cursor == fromNow {
-		at, err := s.o.Queue.ToldEnd(ctx, application)
+		at, err := s.o.Queue.LatestApplicationCursors(ctx, application)
 		return &Events{Events: []Event{}, Cursor: positions(at).String()}, err
 	}
 	at, err := parseCursor(q.Cursor)

@@ -83,7 +83,7 @@ func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string
 	// A repeated request still goes through the log. The original may be about to be withdrawn
 	// because its client got an error, and only the log can decide between the two (PROTOCOL 36).
 	c.Resubmitted, c.Span = original != nil, trace.SpanContextFromContext(ctx)
-	if sent.ID, err = s.submitSMTP(c, p); err != nil || !c.Fingerprint.Repeated() {
+	if sent.ID, err = s.submitSMTP(c, p); err != nil || !c.Fingerprint.IsDuplicate() {
 		return sent, err
 	}
 	if original == nil || original.ID != sent.ID { // a concurrent request came first

@@ -91,7 +91,7 @@ func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppre
 // suppress commits a suppression of a for the application. n supplies the reason and expiry.
 func (s *Server) suppress(ctx context.Context, application string, a mail.Address, n queue.Note, eventID string) (*Suppression, error) {
 	n.Key, n.By = suppressionKey(application, a), "application "+application
-	if _, known := s.o.Queue.Noted(n.Key); !known {
+	if _, known := s.o.Queue.LookupNote(n.Key); !known {
 		if err := s.checkSuppressionCount(application); err != nil {
 			return nil, err
 		}
@@ -115,7 +115,7 @@ func (s *Server) checkSuppressionCount(application string) error {
 	switch {
 	case len(q.Notes(suppressionPrefix(application))) >= maxSuppressed:
 		return fmt.Errorf("%w: application %s has the maximum of %d suppressions; remove some with SuppressionEnd", queue.ErrNoteNoRoom, application, maxSuppressed)
-	case !q.NoteBudgetsApply() && len(q.Notes(suppressions)) >= q.NoteRoom()/suppressedShare:
+	case !q.NoteBudgetsApply() && len(q.Notes(suppressions)) >= q.NoteCapacity()/suppressedShare:
 		return fmt.Errorf("%w: all applications share one limit until the cluster's upgrade is finished", queue.ErrNoteNoRoom)
 	}
 	return nil
@@ -123,7 +123,7 @@ func (s *Server) checkSuppressionCount(application string) error {
 
 // IsSuppressed reports whether an application has suppressed an address. It reads this node's cache.
 func IsSuppressed(q *queue.Queue, application string, a mail.Address) bool {
-	_, ok := q.Noted(suppressionKey(application, a))
+	_, ok := q.LookupNote(suppressionKey(application, a))
 	return ok
 }
 

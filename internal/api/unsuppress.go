@@ -13,7 +13,7 @@ import (
 // caused it. Suppressions that the application added, or that a complaint caused, stay.
 func EndMistakenSuppression(ctx context.Context, q *queue.Queue, application string, a mail.Address, age time.Duration) error {
 	const clockTolerance = 5 * time.Second
-	n, ok := q.Noted(suppressionKey(application, a))
+	n, ok := q.LookupNote(suppressionKey(application, a))
 	if !ok || suppressionOf(n).EventID == "" || strings.HasPrefix(n.Why, "complaint: ") || q.Time().Sub(n.At) > age+clockTolerance {
 		return nil
 	}

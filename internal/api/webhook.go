@@ -128,7 +128,7 @@ func (s *Server) webhookSet(ctx context.Context, q *WebhookSet) (*Webhook, error
 // initCheckpoint makes a new webhook start after all existing events. If that fails, the follower instead
 // reads and skips today's earlier events.
 func (s *Server) initCheckpoint(ctx context.Context, application, name string, now time.Time) {
-	at, err := s.o.Queue.ToldEnd(ctx, application)
+	at, err := s.o.Queue.LatestApplicationCursors(ctx, application)
 	if err == nil {
 		err = s.storeJSON(ctx, progressPrefix+application+"/"+name, checkpoint{Since: now, Cursor: positions(at).String()})
 	}
@@ -161,7 +161,7 @@ func (s *Server) storeHook(ctx context.Context, application, name string, h hook
 // loadHook returns the stored configuration of a webhook, and whether it exists. It fails if the webhook exists and
 // cannot be decrypted.
 func (s *Server) loadHook(application, name string) (h hook, ok bool, err error) {
-	n, ok := s.o.Queue.Noted(webhookPrefix + application + "/" + name)
+	n, ok := s.o.Queue.LookupNote(webhookPrefix + application + "/" + name)
 	if !ok {
 		return h, false, nil
 	}
@@ -208,7 +208,7 @@ func (s *Server) webhooksOf(application string) []Webhook {
 
 // loadProgress returns a follower's checkpoint, or the zero value if there is none.
 func (s *Server) loadProgress(application, name string) (p checkpoint) {
-	if n, ok := s.o.Queue.Noted(progressPrefix + application + "/" + name); ok {
+	if n, ok := s.o.Queue.LookupNote(progressPrefix + application + "/" + name); ok {
 		_ = json.Unmarshal([]byte(n.Value), &p) // written by this package
 	}
 	return p
@@ -217,7 +217,7 @@ func (s *Server) loadProgress(application, name string) (p checkpoint) {
 // webhookEnd handles WebhookEnd: it deletes a webhook and its checkpoint.
 func (s *Server) webhookEnd(ctx context.Context, q *WebhookEnd) (*Done, error) {
 	application := callerOf(ctx).application
-	if _, ok := s.o.Queue.Noted(webhookPrefix + application + "/" + q.Name); !ok { // needs no key
+	if _, ok := s.o.Queue.LookupNote(webhookPrefix + application + "/" + q.Name); !ok { // needs no key
 		return nil, errNoWebhook(q.Name)
 	}
 	if err := s.o.Queue.Unnote(ctx, webhookPrefix+application+"/"+q.Name, "", ""); err != nil {

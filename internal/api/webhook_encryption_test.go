@@ -47,7 +47,7 @@ func TestWebhookSecretIsEncrypted(t *testing.T) {
 			ring, _ := encryption.ParseRing([]byte(lines))
 			keys.Store(&encryption.Fixed{Loaded: ring, ActiveID: ring.Newest().ID()})
 			time.Sleep(10 * time.Second)
-			n, _ := q.Noted(webhookPrefix + "shop/orders")
+			n, _ := q.LookupNote(webhookPrefix + "shop/orders")
 			h, _, err := s.loadHook("shop", "orders")
 			if id, _ := encryption.SealedWith([]byte(n.Value)); id != ring.Newest().ID() || strings.Contains(n.Value, first.Secret) || h.Secret != first.Secret {
 				t.Fatalf("the webhook is stored as %q and read as %+v, %v; want the same secret under the newest key", n.Value, h, err)

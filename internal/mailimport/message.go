@@ -78,7 +78,7 @@ func isHeld(r state.Recipient) bool { return r.Phase == state.Held }
 
 // allHeldByRules reports whether policy rules hold all queued recipients.
 func allHeldByRules(m *state.Message) bool {
-	return !slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase.Open() && !isHeld(r) })
+	return !slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase.IsQueued() && !isHeld(r) })
 }
 
 // verifyContent checks a message's content against its size and digest. It sets a.Content if there are no parts.
@@ -107,7 +107,7 @@ func (r *replica) verifyContent(a *event.Accepted) error {
 func recipientChanges(history []state.Record, m *state.Message) (changes []event.Event) {
 	var released []uint32
 	for n := range uint32(len(m.Accepted.Envelope.Recipients)) {
-		holds := func(t event.Treatment) bool { return t.Hold && t.Of(n) }
+		holds := func(t event.Treatment) bool { return t.Hold && t.AppliesTo(n) }
 		if slices.ContainsFunc(m.Accepted.Treatments, holds) && !isHeld(m.Recipients[n]) {
 			released = append(released, n)
 		}

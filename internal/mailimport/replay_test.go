@@ -244,7 +244,7 @@ func TestImportKeepsRecipientsAndHolds(t *testing.T) {
 	got, _ := state.Load(&rows, id)
 	queued := map[string]state.Phase{}
 	for _, r := range got.Recipients {
-		if r.Phase.Open() {
+		if r.Phase.IsQueued() {
 			queued[r.Address.Local] = r.Phase
 		}
 	}

@@ -12,8 +12,8 @@ import (
 func showMarkers(s string) string {
 	var b strings.Builder
 	for _, r := range s {
-		if mail.Marked(r) {
-			b.WriteString("‹" + string(r-mail.Marks) + "›")
+		if mail.IsTaintMarker(r) {
+			b.WriteString("‹" + string(r-mail.TaintBase) + "›")
 			continue
 		}
 		b.WriteRune(r)
@@ -167,7 +167,7 @@ func FuzzMarked(f *testing.F) {
 	f.Fuzz(func(t *testing.T, local string, n int) {
 		local = strings.ToValidUTF8(local, "?")
 		local = strings.Map(func(r rune) rune {
-			if mail.Marked(r) {
+			if mail.IsTaintMarker(r) {
 				return '?'
 			}
 			return r

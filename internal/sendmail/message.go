@@ -119,7 +119,7 @@ func parseAddressList(list string) []string {
 	for _, m := range header.Mailboxes(list) {
 		all = append(all, m.Address(list))
 	}
-	for _, m := range header.Bare(list) {
+	for _, m := range header.UnqualifiedMailboxes(list) {
 		all = append(all, strings.NewReplacer("\r\n", "").Replace(list[m.AddrStart:m.AddrEnd]))
 	}
 	return all

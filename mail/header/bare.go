@@ -1,5 +1,5 @@
 package header
 
-// Bare returns the mailboxes without a domain in an address field such as From or To. Local programs often
+// UnqualifiedMailboxes returns the mailboxes without a domain in an address field such as From or To. Local programs often
 // write such addresses.
-func Bare(value string) []Mailbox { return mailboxes(value, false) }
+func UnqualifiedMailboxes(value string) []Mailbox { return mailboxes(value, false) }

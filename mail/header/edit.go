@@ -26,9 +26,9 @@ func Parse(line string, utf8 bool) (Field, bool) {
 	return f.Folded(), true
 }
 
-// Written returns a copy of to in which each field that is not in from has been normalized by Parse. It fails
+// NormalizeAdded returns a copy of to in which each field that is not in from has been normalized by Parse. It fails
 // if such a field has no valid name.
-func Written(from, to Header, utf8 bool) (Header, error) {
+func NormalizeAdded(from, to Header, utf8 bool) (Header, error) {
 	to = slices.Clone(to)
 	for i, f := range to {
 		if slices.Contains(from, f) {
@@ -45,7 +45,7 @@ func Written(from, to Header, utf8 bool) (Header, error) {
 
 // Edits returns the edits that turn the header from, at the start of a message, into the header to. Fields
 // that appear in both in the same order are untouched. All fields must be complete, as returned by Make, Exact
-// and Written.
+// and NormalizeAdded.
 func Edits(from, to Header) []mail.HeaderEdit {
 	d := difference{from: from, left: map[Field]int{}}
 	for _, f := range from {
@@ -125,8 +125,8 @@ func Edited(content io.Reader, edits []mail.HeaderEdit) io.Reader {
 	return io.MultiReader(append(all, content)...)
 }
 
-// Grown returns the number of bytes that edits add to a message, which may be negative.
-func Grown(edits []mail.HeaderEdit) int64 {
+// SizeChange returns the number of bytes that edits add to a message, which may be negative.
+func SizeChange(edits []mail.HeaderEdit) int64 {
 	n := int64(0)
 	for _, e := range edits {
 		n += int64(len(e.Put)) - int64(e.Cut)

@@ -62,23 +62,23 @@ func TestNewFieldsAreSanitized(t *testing.T) {
 		"\r\nX: a\r\n":      "",
 		"Gr\xc3\xbc: a\r\n": "",
 	} {
-		parsed, err := Written(nil, Header{Field(text)}, false)
+		parsed, err := NormalizeAdded(nil, Header{Field(text)}, false)
 		if want == "" {
 			if err == nil {
-				t.Errorf("Written(%q) = %q, want an error", text, parsed)
+				t.Errorf("NormalizeAdded(%q) = %q, want an error", text, parsed)
 			}
 			continue
 		}
 		if err != nil || len(parsed) != 1 || parsed[0] != Field(want) {
-			t.Errorf("Written(%q) = %q, %v, want %q", text, parsed, err, want)
+			t.Errorf("NormalizeAdded(%q) = %q, %v, want %q", text, parsed, err, want)
 		}
 	}
-	if parsed, err := Written(Header{"X:  ü\r\n"}, Header{"X:  ü\r\n", "To: ü@b.c"}, true); err != nil || parsed[0] != "X:  ü\r\n" || parsed[1] != "To: ü@b.c\r\n" {
-		t.Errorf("Written() with UTF-8 allowed = %q, %v, want both fields in UTF-8", parsed, err)
+	if parsed, err := NormalizeAdded(Header{"X:  ü\r\n"}, Header{"X:  ü\r\n", "To: ü@b.c"}, true); err != nil || parsed[0] != "X:  ü\r\n" || parsed[1] != "To: ü@b.c\r\n" {
+		t.Errorf("NormalizeAdded() with UTF-8 allowed = %q, %v, want both fields in UTF-8", parsed, err)
 	}
 }
 
-// Edits can turn any header into any other, and Grown gives the change in size.
+// Edits can turn any header into any other, and SizeChange gives the change in size.
 func TestEditsMakeAnyHeader(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		field := rapid.SampledFrom([]Field{"A: 1\r\n", "B: 2\r\n\tthree\r\n", "C: 3\r\n", "D: 4\r\n"})
@@ -87,7 +87,7 @@ func TestEditsMakeAnyHeader(t *testing.T) {
 		edits := Edits(from, to)
 		before := string(from.Bytes()) + "body"
 		got := edited(t, before, edits)
-		if got != string(to.Bytes())+"body" || Grown(edits) != int64(len(got)-len(before)) {
+		if got != string(to.Bytes())+"body" || SizeChange(edits) != int64(len(got)-len(before)) {
 			t.Fatalf("%q became %q by %+v", before, got, edits)
 		}
 	})

@@ -204,7 +204,7 @@ func (p *Port) connect(c api.Client) (net.Conn, error) {
 // scopedSearch returns a search function that is restricted to one application's messages. This relies on
 // query terms being ANDed.
 func (p *Port) scopedSearch() func(context.Context, string, adminapi.SearchRequest) (*adminapi.Search, error) {
-	client := p.o.Admin.ClientFor("applications", cluster.Look)
+	client := p.o.Admin.ClientFor("applications", cluster.RoleViewer)
 	return func(ctx context.Context, application string, q adminapi.SearchRequest) (*adminapi.Search, error) {
 		q.Query = "app:" + application + " " + q.Query
 		found, err := client.Search(adminapi.WithoutAudit(ctx), q) // applications poll for their own mail

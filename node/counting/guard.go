@@ -70,7 +70,7 @@ func (g *Guard) Names(logins []string, login string, domains []string) []string 
 // Barred reports whether a failed-login limit blocks the client or the account. Failures by others do not
 // block an account at an address where it has logged in before.
 func (g *Guard) Barred(ctx context.Context, client netip.Addr, name string) (bool, error) {
-	if !g.rates.Counts(rates.FailedLogins) {
+	if !g.rates.HasLimit(rates.FailedLogins) {
 		return false, nil
 	}
 	exceeded, err := g.overLimit(ctx, client, name)
@@ -85,7 +85,7 @@ func (g *Guard) overLimit(ctx context.Context, client netip.Addr, name string) (
 
 // Tried records the result of a password check.
 func (g *Guard) Tried(ctx context.Context, client netip.Addr, name string, right bool) {
-	if !g.rates.Counts(rates.FailedLogins) {
+	if !g.rates.HasLimit(rates.FailedLogins) {
 		return
 	}
 	if right {
@@ -95,7 +95,7 @@ func (g *Guard) Tried(ctx context.Context, client netip.Addr, name string, right
 	if client.IsValid() {
 		g.known.recordStrike(ctx, client, name)
 	}
-	if err := g.rates.Note(ctx, rates.FailedLogins, 1, g.loginFacts(ctx, client, name)); err != nil {
+	if err := g.rates.Record(ctx, rates.FailedLogins, 1, g.loginFacts(ctx, client, name)); err != nil {
 		g.log.ErrorContext(ctx, "failed to count a failed login for rate limiting", "client", client.String(), "login", name, "error", err)
 	}
 }

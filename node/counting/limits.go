@@ -27,14 +27,14 @@ func Bound(p *smtp.Policy, f *config.File, by Shared) (err error) {
 	if p.Rates, err = rules.Rates(f, by, by.open); err != nil {
 		return err
 	}
-	if p.Rates.Counts(rates.Connections) || p.Rates.Counts(rates.FailedLogins) {
+	if p.Rates.HasLimit(rates.Connections) || p.Rates.HasLimit(rates.FailedLogins) {
 		logins := map[string]bool{}
 		for _, l := range f.Listeners {
 			logins[l.Name] = len(l.Logins) > 0
 		}
 		p.Connect = connectionLimitStage{p.Connect, p.Rates, by, logins}
 	}
-	if p.Rates.Counts(rates.Recipients) {
+	if p.Rates.HasLimit(rates.Recipients) {
 		p.Rcpt = recipientLimitStage{p.Rcpt, p.Rates}
 	}
 	return nil
@@ -62,7 +62,7 @@ func (c connectionLimitStage) Decide(ctx context.Context, m *smtp.Mail) (d smtp.
 		var more []decide.Note
 		var entered rates.Receipt
 		d.Decision, entered, more, err = c.rates.Count(ctx, rates.Connections, 1, m.Facts)
-		m.AtEnd(func() { c.rates.Leave(entered) })
+		m.AtEnd(func() { c.rates.Release(entered) })
 		notes = append(notes, more...)
 	}
 	if err == nil && d.Do == "" && c.next != nil {

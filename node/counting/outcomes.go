@@ -13,11 +13,11 @@ import (
 // are none.
 func Outcomes(f *config.File, by Shared) (func(ctx context.Context, facts *policy.Facts, failed bool), error) {
 	t, err := rules.Rates(f, by, by.open)
-	if err != nil || !t.Counts(rates.Failures) {
+	if err != nil || !t.HasLimit(rates.Failures) {
 		return nil, err
 	}
 	return func(ctx context.Context, facts *policy.Facts, failed bool) {
-		if err := t.Outcome(ctx, failed, facts); err != nil {
+		if err := t.CountOutcome(ctx, failed, facts); err != nil {
 			by.log.WarnContext(ctx, "failed to count a delivery result for rate limiting", "login", facts.Login, "sender", facts.Sender.String(), "error", err)
 		}
 	}, nil

@@ -19,7 +19,7 @@ import (
 	"quorumta/smtp/rates"
 )
 
-// Shared provides a node's cluster-wide counters. It implements rates.Counters and rules.Memory.
+// Shared provides a node's cluster-wide counters. It implements rates.Counters and rules.GreylistStore.
 type Shared struct {
 	*counters.Counters
 	now func() time.Time
@@ -65,7 +65,7 @@ func (s Shared) Add(ctx context.Context, set, key string, n int64, per time.Dura
 	return rates.Count(x), err
 }
 
-// Seen implements rules.Memory.
+// Seen implements rules.GreylistStore.
 func (s Shared) Seen(ctx context.Context, set, key string, keep time.Duration) (time.Duration, bool, error) {
 	first, known, err := s.Counters.Seen(ctx, counters.Key{Set: set, Name: key}, keep)
 	return s.now().Sub(first), known, err

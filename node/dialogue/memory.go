@@ -74,7 +74,7 @@ func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
 				continue
 			}
 			for _, v := range t.Handling.Vars {
-				printf("  %s sets %s: %s", t.Rule, v.Name, mail.Unmarked(v.Text))
+				printf("  %s sets %s: %s", t.Rule, v.Name, mail.Untaint(v.Text))
 			}
 			for _, field := range t.Handling.Add {
 				printf("  %s adds %s", t.Rule, field)

@@ -31,7 +31,7 @@ const unknownPassword = "the client's password, which the changed authentication
 
 // authenticate prepares the login of m for the replay. It returns nil if the login works or there is none, and
 // otherwise the outcome for all recipients.
-func (s *side) authenticate(ctx context.Context, m *recorded) *smtp.Named {
+func (s *side) authenticate(ctx context.Context, m *recorded) *smtp.ReplayedRecipient {
 	name, backends := m.Client.Login, s.backends[m.Client.Listener]
 	if name == "" || len(backends) == 0 {
 		return nil
@@ -42,7 +42,7 @@ func (s *side) authenticate(ctx context.Context, m *recorded) *smtp.Named {
 		}
 	}
 	if m.login.origin == "" {
-		return &smtp.Named{Unknown: "which authentication backend accepted the login"}
+		return &smtp.ReplayedRecipient{Unknown: "which authentication backend accepted the login"}
 	}
 	source := m.login.origin.Source()
 	password, known, err := s.config.Logins.StoredPassword(ctx, source, name)
@@ -51,15 +51,15 @@ func (s *side) authenticate(ctx context.Context, m *recorded) *smtp.Named {
 	}
 	switch {
 	case err != nil:
-		return &smtp.Named{Unknown: "the stored password, and backend " + source + " cannot look it up now"}
+		return &smtp.ReplayedRecipient{Unknown: "the stored password, and backend " + source + " cannot look it up now"}
 	case known && password == "" && len(s.possibleBackends(ctx, name, backends)) == 0:
-		failed := &smtp.Named{Decision: policy.Decision{Do: policy.Reject, Rule: "logins." + source}}
+		failed := &smtp.ReplayedRecipient{Decision: policy.Decision{Do: policy.Reject, Rule: "logins." + source}}
 		failed.Reply.Code, failed.Reply.Enhanced, failed.Reply.Text = 535, "5.7.8", "Authentication failed"
 		return failed
 	case s.assumesNewPasswords && password != "" && password != m.login.password && !s.backendChanged(source):
 		m.login.assumed = true
 	case known && password == "", password != m.login.password, !s.handled && s.backendChanged(source):
-		return &smtp.Named{Unknown: unknownPassword}
+		return &smtp.ReplayedRecipient{Unknown: unknownPassword}
 	}
 	s.config.Logins.Assume(name, m.login.origin)
 	return nil

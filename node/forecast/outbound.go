@@ -24,8 +24,8 @@ import (
 func (s *side) prepareOutbound(ctx context.Context, p *smtp.Replayed, q *route.Request, d *route.Decision, apiRoute *api.RecipientRoute, f *recipientOutcome) {
 	facts := *q.Facts
 	facts.Data = cmp.Or(d.Handling.Data, facts.Data)
-	l := outgoing.Letter{
-		Facts: s.routers.Seen(d.Router, &facts), From: p.Sender, Now: s.mail.At, Transport: d.Target.Transport, UTF8: s.mail.UTF8(),
+	l := outgoing.Input{
+		Facts: s.routers.VariablesFor(d.Router, &facts), From: p.Sender, Now: s.mail.At, Transport: d.Target.Transport, UTF8: s.mail.UTF8(),
 		Forwarded: len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != facts.Rcpt,
 		Delivers: slices.ContainsFunc(s.config.File.Transports, func(t config.Transport) bool {
 			return t.Name == d.Target.Transport && t.SMTP == nil
@@ -55,7 +55,7 @@ func (s *side) prepareOutbound(ctx context.Context, p *smtp.Replayed, q *route.R
 }
 
 // planHeader adds the rewritten fields and the signatures of l to apiRoute.
-func (s *side) planHeader(ctx context.Context, l outgoing.Letter, apiRoute *api.RecipientRoute, f *recipientOutcome) error {
+func (s *side) planHeader(ctx context.Context, l outgoing.Input, apiRoute *api.RecipientRoute, f *recipientOutcome) error {
 	l.Content = &lazyReader{open: func() (io.Reader, error) {
 		h, complete, err := s.OutboundHeader()
 		if !complete && s.changes.touch("rewrites") && s.config.Outgoing.Rewrites.ForTransport(l.Transport, true).In(rewrite.AllHeaders&^rewrite.From) {

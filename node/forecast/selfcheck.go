@@ -116,7 +116,7 @@ func computedHostsCaveats(f *config.File) (caveats []string) {
 
 // contradicts reports whether a replay differs from the record. A replay with an unknown result does not.
 func (s *side) contradicts(m *recorded, p *smtp.Replayed, outcomes []recipientOutcome) bool {
-	if slices.ContainsFunc(p.Named, func(n smtp.Named) bool { return n.Unknown != "" }) {
+	if slices.ContainsFunc(p.Named, func(n smtp.ReplayedRecipient) bool { return n.Unknown != "" }) {
 		return false
 	}
 	if m.history == nil {
@@ -134,7 +134,7 @@ func (s *side) contradicts(m *recorded, p *smtp.Replayed, outcomes []recipientOu
 		return true
 	}
 	for n := range uint32(len(p.Recipients)) {
-		isHeld := func(t event.Treatment) bool { return t.Hold && t.Of(n) }
+		isHeld := func(t event.Treatment) bool { return t.Hold && t.AppliesTo(n) }
 		if slices.ContainsFunc(p.Treatments, isHeld) != slices.ContainsFunc(a.Treatments, isHeld) {
 			return true
 		}

@@ -226,9 +226,9 @@ func (s *side) play(ctx context.Context, m *recorded) (outcomes []recipientOutco
 	if m.report != nil {
 		p = s.Report(&m.Recorded, m.report)
 	} else if outcome := s.authenticate(ctx, m); outcome != nil {
-		p = m.Ended(*outcome)
+		p = m.WithOutcome(*outcome)
 	} else {
-		p = s.Play(ctx, &m.Recorded)
+		p = s.Replay(ctx, &m.Recorded)
 	}
 	outcomes = make([]recipientOutcome, len(p.Named))
 	first := -1 // first accepted recipient; copies are attributed to it
@@ -264,7 +264,7 @@ func (s *side) play(ctx context.Context, m *recorded) (outcomes []recipientOutco
 // route routes recipient n of p, and adds the destinations and header changes to f.
 func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *recipientOutcome) error {
 	for i := range p.Treatments {
-		if t := &p.Treatments[i]; t.Of(n) {
+		if t := &p.Treatments[i]; t.AppliesTo(n) {
 			if f.Header = appendHeaderChanges(f.Header, &t.Handling); t.Hold && f.Action == string(policy.Accept) {
 				f.Action, f.Rule = string(policy.Hold), t.Rule
 			}
@@ -272,7 +272,7 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *recipie
 	}
 	facts := *p.Facts
 	facts.Rcpt, facts.Vars, facts.Recipients = p.Recipients[n].Address, p.Vars(n, nil), len(p.Recipients)
-	err := s.routers.Ends(ctx, &facts, func(q route.Request, d route.Decision) {
+	err := s.routers.EachFinalDecision(ctx, &facts, func(q route.Request, d route.Decision) {
 		apiRoute := api.RecipientRoute{Address: q.Facts.Rcpt.String(), Router: d.Router}
 		if q.Item != "" && !strings.HasPrefix(q.Item, "by ") {
 			apiRoute.Address = q.Item
@@ -302,7 +302,7 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *recipie
 		f.To, f.Header = append(f.To, apiRoute), appendHeaderChanges(f.Header, &d.Handling)
 	})
 	if err == nil && s.routers.Journals() {
-		_, archives, _ := s.routers.Preview(ctx, &facts) // Ends has already reported a deferral
+		_, archives, _ := s.routers.Preview(ctx, &facts) // EachFinalDecision has already reported a deferral
 		f.Journal = appendArchives(f.Journal, archives)
 	}
 	if err != nil && ctx.Err() == nil { // the expansion is too large, as it would be in real delivery

@@ -17,7 +17,7 @@ var (
 )
 
 // KeptFields returns the header fields that content rules, priorities and routers read. They are stored with
-// each message (smtp.Looks.Kept).
+// each message (smtp.Inspection.Kept).
 func KeptFields(f *config.File) (names []string) {
 	walkStrings(reflect.ValueOf([]any{f.Policy.Content, f.Priorities, f.Routers}), func(text string) {
 		for _, m := range fieldNamed.FindAllStringSubmatch(text, -1) {

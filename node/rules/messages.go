@@ -27,7 +27,7 @@ func messageFacts(m *state.Message, now time.Time) *policy.MessageFacts {
 		Subject: encoded.Words(m.Accepted.Subject), State: queue.State(m, now),
 	}
 	for _, r := range m.Recipients {
-		if r.Phase.Open() {
+		if r.Phase.IsQueued() {
 			f.Recipients = append(f.Recipients, r.Address)
 			f.Tries = max(f.Tries, r.Tries)
 		}

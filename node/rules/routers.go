@@ -77,7 +77,7 @@ func (c *compiler) compileText(expr string) *policy.Text {
 // compileHosts compiles the host names of r that contain expressions, and lists the transports that they may
 // select.
 func (c *compiler) compileHosts(f *config.File, r *config.Router) route.Texts {
-	texts := route.Texts{Hosts: map[string]*policy.Template{}, Transports: map[string]route.Carrier{}}
+	texts := route.Texts{Hosts: map[string]*policy.Template{}, Transports: map[string]route.TransportInfo{}}
 	for _, group := range append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback) {
 		for _, host := range group {
 			if !config.HasExpression(host) {
@@ -90,7 +90,7 @@ func (c *compiler) compileHosts(f *config.File, r *config.Router) route.Texts {
 	}
 	for i := range f.Transports {
 		t := &f.Transports[i]
-		texts.Transports[t.Name] = route.Carrier{Hosts: t.NeedsHosts(), LMTP: t.LMTP != nil}
+		texts.Transports[t.Name] = route.TransportInfo{Hosts: t.NeedsHosts(), LMTP: t.LMTP != nil}
 	}
 	return texts
 }
@@ -106,7 +106,7 @@ func compileRouter(f *config.File, r *config.Router, tables map[string]*Table) (
 			Prefixes: r.Prefix, Suffixes: r.Suffix, PrefixOptional: r.PrefixOptional, SuffixOptional: r.SuffixOptional,
 		},
 		Find:      hostFinding(f, r),
-		Say:       route.Say{Remove: r.HeadersRemove, Data: c.compileText(r.AddressData)},
+		Say:       route.RecipientSettings{Remove: r.HeadersRemove, Data: c.compileText(r.AddressData)},
 		Flow:      route.Flow{Unseen: r.Unseen, Last: r.More != nil && !*r.More, Pass: r.PassRouter, Redirect: r.RedirectRouter},
 		Transport: r.Transport, Port: DefaultPort(f, r.Transport), TLS: route.TLSMode(r.TLS), Trace: r.Trace,
 		Demand: tlspolicy.Demand{DANE: tlspolicy.DANEMode(r.UsesDANE()), STS: r.UsesMTASTS()},
@@ -135,11 +135,11 @@ func compileRouter(f *config.File, r *config.Router, tables map[string]*Table) (
 }
 
 // hostFinding returns the settings with which r finds its next hops.
-func hostFinding(f *config.File, r *config.Router) route.Find {
-	out := route.Find{NotFound: route.Action(r.HostFindFailed), Self: route.Action(r.Self), Fallback: r.Fallback}
+func hostFinding(f *config.File, r *config.Router) route.HostOptions {
+	out := route.HostOptions{NotFound: route.Action(r.HostFindFailed), Self: route.Action(r.Self), Fallback: r.Fallback}
 	for i, upstream := range r.Upstreams {
 		one := r.UpstreamRouter(i)
-		out.WaysOut = append(out.WaysOut, route.WayOut{
+		out.WaysOut = append(out.WaysOut, route.Upstream{
 			Hosts: one.Hosts, Transport: one.Transport, Port: DefaultPort(f, one.Transport), TLS: route.TLSMode(one.TLS),
 			Demand: tlspolicy.Demand{DANE: tlspolicy.DANEMode(one.UsesDANE())}, Weight: upstream.Weight,
 		})

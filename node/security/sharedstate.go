@@ -46,7 +46,7 @@ type stsCache struct{ queue *queue.Queue }
 
 // Load implements mtasts.Cache.
 func (c stsCache) Load(_ context.Context, domain string) (r mtasts.CachedPolicy, ok bool) {
-	entry, ok := c.queue.Noted("mta-sts/" + domain)
+	entry, ok := c.queue.LookupNote("mta-sts/" + domain)
 	if !ok || decodeValue(entry.Value, &r) != nil {
 		return mtasts.CachedPolicy{}, false
 	}
@@ -86,7 +86,7 @@ func dayPrefix(day tlsrpt.Day) string { return fmt.Sprintf("tls-rpt/%d/", day) }
 // Publish implements tlsrpt.Ledger.
 func (l ledger) Publish(ctx context.Context, day tlsrpt.Day, domain string, counts tlsrpt.Counts) {
 	key := dayPrefix(day) + domain + "/" + l.self
-	if _, known := l.queue.Noted(key); !known && len(l.queue.Notes(dayPrefix(day))) >= maxEntriesPerDay {
+	if _, known := l.queue.LookupNote(key); !known && len(l.queue.Notes(dayPrefix(day))) >= maxEntriesPerDay {
 		return
 	}
 	if value, err := encodeValue(counts); err == nil {
@@ -99,11 +99,11 @@ func (l ledger) Publish(ctx context.Context, day tlsrpt.Day, domain string, coun
 // its name reports only its own counts.
 func (l ledger) Collect(ctx context.Context, day tlsrpt.Day) (counts map[string]tlsrpt.Counts, all bool) {
 	key := fmt.Sprintf("tls-rpt-by/%d", day)
-	if by, ok := l.queue.Noted(key); ok && by.Value != l.self {
+	if by, ok := l.queue.LookupNote(key); ok && by.Value != l.self {
 		return nil, true
 	}
 	localOnly := l.queue.Note(ctx, key, l.self, day.End().Add(countsRetention)) != nil
-	if by, ok := l.queue.Noted(key); ok && by.Value != l.self {
+	if by, ok := l.queue.LookupNote(key); ok && by.Value != l.self {
 		return nil, true
 	}
 	counts = map[string]tlsrpt.Counts{}

@@ -6,7 +6,7 @@ import (
 )
 
 // Alerts returns the alerts of the whole cluster, one for each problem. complete is false while the node is starting.
-func (r *Rooms) Alerts() (all []api.Alert, complete bool) {
+func (r *Services) Alerts() (all []api.Alert, complete bool) {
 	complete = r.alerts.Ready()
 	return alert.Merge(r.alerts.All()), complete
 }

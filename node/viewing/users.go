@@ -17,7 +17,7 @@ const (
 
 // registerUserLookup lets the admin server look for a name in the web UI of every node. Nodes can have different
 // login methods, and some have no web UI.
-func (r *Rooms) registerUserLookup(o Options) {
+func (r *Services) registerUserLookup(o Options) {
 	local := func(name string) admin.WebUser {
 		web, user := &o.File.Web, admin.NoWebUser
 		if web.Listen != "" && (len(web.Logins) > 0 || web.OpenID != nil) {

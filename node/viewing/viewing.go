@@ -65,8 +65,8 @@ type Options struct {
 	Log        *slog.Logger
 }
 
-// Rooms holds the alert watcher and, if configured, the web UI server.
-type Rooms struct {
+// Services holds the alert watcher and, if configured, the web UI server.
+type Services struct {
 	alerts *alert.Watcher
 	webUI  *webui.Server
 	// passwords is nil unless the web UI has a password file.
@@ -74,17 +74,17 @@ type Rooms struct {
 }
 
 // SetPasswordFile makes a web UI that has a password file read another one. It ignores "".
-func (r *Rooms) SetPasswordFile(path string) {
+func (r *Services) SetPasswordFile(path string) {
 	if r.passwords != nil && path != "" {
 		r.passwords.SetPath(path)
 	}
 }
 
 // Run runs both until ctx ends.
-func (r *Rooms) Run(ctx context.Context) error { return r.Serve(ctx, func() {}) }
+func (r *Services) Run(ctx context.Context) error { return r.Serve(ctx, func() {}) }
 
 // Serve is like Run, and calls listening once the web UI's port is open, or at once if there is none.
-func (r *Rooms) Serve(ctx context.Context, listening func()) error {
+func (r *Services) Serve(ctx context.Context, listening func()) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.alerts.Run(ctx) })
 	if r.webUI != nil {
@@ -96,11 +96,11 @@ func (r *Rooms) Serve(ctx context.Context, listening func()) error {
 }
 
 // New creates the components and registers their RPCs. The cluster must not be running yet.
-func New(o Options) (*Rooms, error) {
+func New(o Options) (*Services, error) {
 	callSites.Handle(o.Cluster, func(_ context.Context, name string) (*api.Sites, error) { return o.Admin.LocalSites(name), nil })
 	o.Admin.SetSiteCollector(siteCollector(o))
 	callApps.Handle(o.Cluster, func(context.Context, struct{}) ([]api.Application, error) { return o.Applications(), nil })
-	r := &Rooms{alerts: newAlertWatcher(o)}
+	r := &Services{alerts: newAlertWatcher(o)}
 	r.registerUserLookup(o)
 	if o.File.Web.Listen == "" {
 		return r, nil
@@ -365,6 +365,6 @@ func hasAccessSince(m control.Map, by string, since time.Time) bool {
 		return m.Initial <= since.Unix()
 	}
 	return slices.ContainsFunc(m.Access, func(a control.Access) bool {
-		return a.Name == name && a.Role == control.Administer && a.Token == (kind == "token") && a.Given <= since.Unix() && time.Now().Unix() < a.Expires
+		return a.Name == name && a.Role == control.RoleAdmin && a.Token == (kind == "token") && a.Given <= since.Unix() && time.Now().Unix() < a.Expires
 	})
 }

@@ -13,31 +13,31 @@ import (
 const Method = "queue.attempts"
 
 // RPC is Method with its request and response types.
-const RPC rpc.Method[Question, Answer] = Method
+const RPC rpc.Method[Request, Response] = Method
 
-// Question asks a node for the status of the attempts of the process with a boot ID.
-type Question struct {
-	Boot     uint64  `json:"boot"`
-	Attempts []Named `json:"attempts"`
+// Request asks a node for the status of the attempts of the process with a boot ID.
+type Request struct {
+	Boot     uint64 `json:"boot"`
+	Attempts []Ref  `json:"attempts"`
 }
 
-// Named identifies an attempt in a Question.
-type Named struct {
+// Ref identifies an attempt in a Request.
+type Ref struct {
 	ID     mail.MessageID `json:"id"`
 	Number uint32         `json:"number"`
 }
 
-// Answer is the response of the running process. Known has one item per attempt if the boot IDs match, and is
+// Response is the response of the running process. Known has one item per attempt if the boot IDs match, and is
 // otherwise empty.
-type Answer struct {
-	Boot  uint64      `json:"boot"`
-	Known []Knowledge `json:"known"`
+type Response struct {
+	Boot  uint64   `json:"boot"`
+	Known []Status `json:"known"`
 }
 
 // Reply returns the status of the attempts in a new leader's request. boot is this process's boot ID. Attempts
 // reported as Unsent are revoked.
-func (t *Table) Reply(boot uint64, q Question) Answer {
-	a := Answer{Boot: boot}
+func (t *Table) Reply(boot uint64, q Request) Response {
+	a := Response{Boot: boot}
 	if q.Boot != boot {
 		return a
 	}
@@ -47,9 +47,9 @@ func (t *Table) Reply(boot uint64, q Question) Answer {
 	return a
 }
 
-// AskProcess asks a process on another node for the status of its attempts. known is nil if the process has
+// QueryProcess asks a process on another node for the status of its attempts. known is nil if the process has
 // exited; responded is false if the RPC failed.
-func AskProcess(ctx context.Context, f call.Func, p event.Process, q Question) (known []Knowledge, responded bool) {
+func QueryProcess(ctx context.Context, f call.Func, p event.Process, q Request) (known []Status, responded bool) {
 	a, err := RPC.Call(ctx, f, p.Node, q)
 	if err != nil {
 		return nil, false
@@ -58,7 +58,7 @@ func AskProcess(ctx context.Context, f call.Func, p event.Process, q Question) (
 }
 
 // statusesFor returns the attempt statuses for a request, or nil if the response came from another process.
-func (a Answer) statusesFor(q Question) []Knowledge {
+func (a Response) statusesFor(q Request) []Status {
 	if a.Boot != q.Boot || len(a.Known) != len(q.Attempts) {
 		return nil
 	}

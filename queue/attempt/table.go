@@ -7,18 +7,18 @@ import (
 	"quorumta/mail"
 )
 
-// Knowledge is the status that a process reports for one of its attempts. The numbers are sent between nodes
+// Status is the status that a process reports for one of its attempts. The numbers are sent between nodes
 // and must not change.
-type Knowledge uint8
+type Status uint8
 
 // The statuses of an attempt.
 const (
 	// Unsent means that no final dot was sent, and none will be.
-	Unsent Knowledge = 1
+	Unsent Status = 1
 	// Waiting means that the dot may have been sent, and the outcome will be reported.
-	Waiting Knowledge = 2
+	Waiting Status = 2
 	// Lost means that the dot may have been sent, and the outcome will not be reported.
-	Lost Knowledge = 3
+	Lost Status = 3
 )
 
 // Key identifies an attempt.
@@ -65,8 +65,8 @@ func (t *Table) Send(k Key) bool {
 	return true
 }
 
-// Unsend undoes one Send whose dot was not sent after all. Dots sent to earlier hosts still count.
-func (t *Table) Unsend(k Key) {
+// UndoSend undoes one Send whose dot was not sent after all. Dots sent to earlier hosts still count.
+func (t *Table) UndoSend(k Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if e := t.open[k]; e != nil && e.dots > 0 {
@@ -88,8 +88,8 @@ func (t *Table) End(k Key, recipients []uint32) {
 	}
 }
 
-// Lose records that the attempt's outcome will never be committed.
-func (t *Table) Lose(k Key) {
+// MarkLost records that the attempt's outcome will never be committed.
+func (t *Table) MarkLost(k Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.open[k]
@@ -112,7 +112,7 @@ func (t *Table) Has(k Key) bool {
 
 // Query returns an attempt's status for a new leader. If that is Unsent, it revokes the attempt so that Send
 // fails.
-func (t *Table) Query(k Key) Knowledge {
+func (t *Table) Query(k Key) Status {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.open[k]

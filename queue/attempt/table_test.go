@@ -38,9 +38,9 @@ func TestAttemptIsLostOnlyIfDataMayHaveEnded(t *testing.T) {
 	}
 	tab.Send(sent)
 	tab.Send(revoked)
-	tab.Unsend(revoked)
+	tab.UndoSend(revoked)
 	for _, k := range []Key{sent, unsent, revoked, {"b", 1}} {
-		tab.Lose(k)
+		tab.MarkLost(k)
 	}
 	if tab.Query(sent) != Lost || tab.Query(unsent) != Unsent || tab.Query(revoked) != Unsent {
 		t.Errorf("Query() of lost attempts = %d, %d, %d, want Lost, Unsent, Unsent", tab.Query(sent), tab.Query(unsent), tab.Query(revoked))
@@ -48,7 +48,7 @@ func TestAttemptIsLostOnlyIfDataMayHaveEnded(t *testing.T) {
 	if tab.Has(sent) || tab.Has(unsent) {
 		t.Error("Has() = true for a lost attempt, want false")
 	}
-	tab.Unsend(unsent)
+	tab.UndoSend(unsent)
 	if tab.Send(unsent) {
 		t.Error("Send() = true for an attempt that is not in the table, want false")
 	}

@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// MostGroups and maxEntryBytes limit a shared entry. maxEntryBytes fits three parts of large messages: the
+	// MaxGroups and maxEntryBytes limit a shared entry. maxEntryBytes fits three parts of large messages: the
 	// log allows 1 MiB per entry, and sizes other than content are estimates.
-	MostGroups    = 200
+	MaxGroups     = 200
 	maxEntryBytes = 3*event.MaxPart + 16<<10
 	// maxWaiting and maxWaitingBytes limit the groups that wait for an entry. New mail may use three quarters
 	// of each, which leaves capacity for the outcomes of queued mail.
@@ -37,9 +37,9 @@ const (
 	// After an entry with minYieldSize groups, the goroutines that are ready to run go first, so that their
 	// groups share the next entry. This saves syncs on a busy CPU, and delays nothing on an idle one.
 	minYieldSize = 4
-	// Far is the round-trip time from which entries are pipelined: one starts every 1/entriesPerRoundTrip of a
+	// PipelineRoundTrip is the round-trip time from which entries are pipelined: one starts every 1/entriesPerRoundTrip of a
 	// round trip, with at most maxPipelined in flight.
-	Far                 = 2 * time.Millisecond
+	PipelineRoundTrip   = 2 * time.Millisecond
 	entriesPerRoundTrip = 8
 	maxPipelined        = 32
 )
@@ -79,9 +79,9 @@ func (v Verdict) Error() error {
 	return fmt.Errorf("the queue did not apply the change, for example because the shard's leader changed in the meantime (result %q)", v.Result)
 }
 
-// Waiting is a group that waits for an entry. Settled is called once with the verdict, from any goroutine, and
+// PendingGroup is a group that waits for an entry. Settled is called once with the verdict, from any goroutine, and
 // must not block.
-type Waiting struct {
+type PendingGroup struct {
 	Group   event.Group
 	Settled func(Verdict)
 	// Span is the proposer's trace context, or zero.
@@ -93,10 +93,10 @@ type Writer struct {
 	maxInFlight int
 	roundTrip   func() time.Duration
 	spawn       func(func()) bool
-	commit      func([]Waiting) // see office/commit.go
+	commit      func([]PendingGroup) // see office/commit.go
 
 	mu        sync.Mutex
-	waiting   []Waiting
+	waiting   []PendingGroup
 	bytes     int       // estimated size of the waiting groups
 	since     time.Time // when the current batch started to wait
 	writing   int       // entries in flight
@@ -107,23 +107,23 @@ type Writer struct {
 	closed bool
 }
 
-// New returns a Writer. It calls commit from up to maxInFlight goroutines, or more while roundTrip is at least Far.
+// New returns a Writer. It calls commit from up to maxInFlight goroutines, or more while roundTrip is at least PipelineRoundTrip.
 // commit must write its groups as one entry and call each one's Settled; it may do so after returning, so that
 // other entries are not delayed. Groups keep their order within an entry, but concurrent entries may be
 // reordered. spawn starts a goroutine, or returns false during shutdown.
-func New(atOnce int, roundTrip func() time.Duration, spawn func(func()) bool, commit func([]Waiting)) *Writer {
+func New(atOnce int, roundTrip func() time.Duration, spawn func(func()) bool, commit func([]PendingGroup)) *Writer {
 	return &Writer{maxInFlight: atOnce, roundTrip: roundTrip, spawn: spawn, commit: commit}
 }
 
 // Add queues a group for the log. settled is called with the verdict, possibly before Add returns.
 func (w *Writer) Add(g event.Group, settled func(Verdict)) {
-	if err := w.Enqueue(Waiting{Group: g, Settled: settled}); err != nil {
+	if err := w.Enqueue(PendingGroup{Group: g, Settled: settled}); err != nil {
 		settled(Verdict{Err: err})
 	}
 }
 
 // Enqueue is like Add, but returns an error instead of calling Settled if the group cannot be queued.
-func (w *Writer) Enqueue(g Waiting) error {
+func (w *Writer) Enqueue(g PendingGroup) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
@@ -153,10 +153,10 @@ func (w *Writer) Enqueue(g Waiting) error {
 // It returns false if no goroutine can be started, in which case the groups would wait forever.
 func (w *Writer) startLocked() bool {
 	rtt, maxInFlight := w.roundTrip(), w.maxInFlight
-	if rtt >= Far {
+	if rtt >= PipelineRoundTrip {
 		maxInFlight = max(maxInFlight, maxPipelined)
 	}
-	if w.writing > 0 && (w.writing >= maxInFlight || rtt < Far && !w.fullLocked()) {
+	if w.writing > 0 && (w.writing >= maxInFlight || rtt < PipelineRoundTrip && !w.fullLocked()) {
 		return true
 	}
 	if delay := w.delayLocked(w.writing, rtt); delay > 0 {
@@ -171,16 +171,16 @@ func (w *Writer) startLocked() bool {
 }
 
 // fullLocked reports whether enough groups are waiting to fill an entry.
-func (w *Writer) fullLocked() bool { return len(w.waiting) >= MostGroups || w.bytes >= maxEntryBytes/2 }
+func (w *Writer) fullLocked() bool { return len(w.waiting) >= MaxGroups || w.bytes >= maxEntryBytes/2 }
 
 // delayLocked returns how much longer the waiting groups should wait for others, given the number of other
 // entries in flight and the round-trip time.
 func (w *Writer) delayLocked(inFlight int, rtt time.Duration) time.Duration {
 	var delay time.Duration
-	if inFlight > 0 && rtt >= Far && !w.fullLocked() {
+	if inFlight > 0 && rtt >= PipelineRoundTrip && !w.fullLocked() {
 		delay = rtt/entriesPerRoundTrip - time.Since(w.lastStart)
 	}
-	if (inFlight == 0 || rtt >= Far) && w.mayWaitLocked() {
+	if (inFlight == 0 || rtt >= PipelineRoundTrip) && w.mayWaitLocked() {
 		delay = max(delay, maxBatchDelay-time.Since(w.since))
 	}
 	return delay
@@ -189,7 +189,7 @@ func (w *Writer) delayLocked(inFlight int, rtt time.Duration) time.Duration {
 // mayWaitLocked reports whether the batch is still small and recent, and contains no urgent group.
 func (w *Writer) mayWaitLocked() bool {
 	return len(w.waiting) < minBatchSize && time.Since(w.since) < maxBatchDelay &&
-		!slices.ContainsFunc(w.waiting, func(g Waiting) bool { return !mayWait(g.Group) })
+		!slices.ContainsFunc(w.waiting, func(g PendingGroup) bool { return !mayWait(g.Group) })
 }
 
 // armTimerLocked schedules an entry to start after the delay, unless one is scheduled earlier.
@@ -233,7 +233,7 @@ func (w *Writer) writeLoop() {
 
 // nextBatch removes and returns the groups for the next entry, in order. If none are ready it returns nil, and
 // the calling goroutine must exit.
-func (w *Writer) nextBatch() []Waiting {
+func (w *Writer) nextBatch() []PendingGroup {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.waiting) > 0 {
@@ -244,7 +244,7 @@ func (w *Writer) nextBatch() []Waiting {
 		}
 	}
 	n, bytes := 0, 0
-	for n < len(w.waiting) && n < MostGroups {
+	for n < len(w.waiting) && n < MaxGroups {
 		more := estimateSize(w.waiting[n].Group)
 		if n > 0 && bytes+more > maxEntryBytes {
 			break

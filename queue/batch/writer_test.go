@@ -21,7 +21,7 @@ type harness struct {
 	gate    chan struct{}
 	begun   atomic.Bool // an entry has reached the gate
 	mu      sync.Mutex
-	entries [][]Waiting
+	entries [][]PendingGroup
 }
 
 // near returns a round-trip time of zero.
@@ -40,7 +40,7 @@ func (h *harness) occupy(l *Writer) {
 	}
 }
 
-func (h *harness) commit(batch []Waiting) {
+func (h *harness) commit(batch []PendingGroup) {
 	h.begun.Store(true)
 	<-h.gate
 	h.mu.Lock()
@@ -63,7 +63,7 @@ func TestAnEntryIsBoundedAndKeepsTheOrder(t *testing.T) {
 			settled++
 		})
 	}
-	for range 2*MostGroups + 2 {
+	for range 2*MaxGroups + 2 {
 		add(&event.Released{})
 	}
 	for range 5 {
@@ -71,11 +71,11 @@ func TestAnEntryIsBoundedAndKeepsTheOrder(t *testing.T) {
 	}
 	close(h.gate)
 	h.running.Wait()
-	if settled != 2*MostGroups+7 {
-		t.Errorf("%d groups were settled, want %d", settled, 2*MostGroups+7)
+	if settled != 2*MaxGroups+7 {
+		t.Errorf("%d groups were settled, want %d", settled, 2*MaxGroups+7)
 	}
 	for _, e := range h.entries {
-		if len(e) > MostGroups {
+		if len(e) > MaxGroups {
 			t.Errorf("an entry has %d groups, want at most MostGroups", len(e))
 		}
 		parts := 0
@@ -96,8 +96,8 @@ func TestFullOrClosedWriterRejectsGroups(t *testing.T) {
 	h.occupy(l)
 	var refused []Verdict
 	refuse := func(v Verdict) { refused = append(refused, v) }
-	for range maxWaiting + 2*MostGroups {
-		if err := l.Enqueue(Waiting{Group: event.Group{Events: []event.Event{&event.Released{}}}, Settled: func(Verdict) {}}); err != nil {
+	for range maxWaiting + 2*MaxGroups {
+		if err := l.Enqueue(PendingGroup{Group: event.Group{Events: []event.Event{&event.Released{}}}, Settled: func(Verdict) {}}); err != nil {
 			if !errors.Is(err, ErrBusy) {
 				t.Fatal(err)
 			}
@@ -113,7 +113,7 @@ func TestFullOrClosedWriterRejectsGroups(t *testing.T) {
 		t.Errorf("verdicts = %v, want one not proposed and then ErrNoOffice", refused)
 	}
 	none := New(1, near, func(func()) bool { return false }, h.commit)
-	if err := none.Enqueue(Waiting{}); !errors.Is(err, ErrNoOffice) {
+	if err := none.Enqueue(PendingGroup{}); !errors.Is(err, ErrNoOffice) {
 		t.Errorf("Enqueue() when no goroutine can start = %v, want ErrNoOffice", err)
 	}
 }
@@ -135,8 +135,8 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 	h.occupy(l)
 	var mu sync.Mutex
 	settled := 0
-	ev := Waiting{Group: event.Group{Events: []event.Event{&event.Released{}}}, Settled: func(Verdict) {}}
-	part := Waiting{
+	ev := PendingGroup{Group: event.Group{Events: []event.Event{&event.Released{}}}, Settled: func(Verdict) {}}
+	part := PendingGroup{
 		Group: event.Group{ID: "a", Events: []event.Event{&event.BodyPart{Content: make([]byte, event.MaxPart)}}},
 		Settled: func(Verdict) {
 			mu.Lock()
@@ -312,7 +312,7 @@ func TestEntriesArePipelinedAtHighLatency(t *testing.T) {
 		var running sync.WaitGroup
 		entries := 0
 		var mu sync.Mutex
-		w := New(1, func() time.Duration { return rtt }, func(f func()) bool { running.Go(f); return true }, func(batch []Waiting) {
+		w := New(1, func() time.Duration { return rtt }, func(f func()) bool { running.Go(f); return true }, func(batch []PendingGroup) {
 			mu.Lock()
 			entries++
 			mu.Unlock()

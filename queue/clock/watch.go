@@ -41,8 +41,8 @@ func NewWatch(o Options) *Watch {
 	return w
 }
 
-// Now returns Right as events store it: in UTC, to the millisecond.
-func (w *Watch) Now() time.Time { return w.Right().UTC().Truncate(time.Millisecond) }
+// Now returns Corrected as events store it: in UTC, to the millisecond.
+func (w *Watch) Now() time.Time { return w.Corrected().UTC().Truncate(time.Millisecond) }
 
 // Read returns Now and the confidence in it.
 func (w *Watch) Read() (time.Time, Confidence) {
@@ -53,9 +53,9 @@ func (w *Watch) Read() (time.Time, Confidence) {
 	return w.Now(), confidence
 }
 
-// Right returns the wall-clock time, adjusted for the clock's jumps and for the time on which a
+// Corrected returns the wall-clock time, adjusted for the clock's jumps and for the time on which a
 // majority of the members agree.
-func (w *Watch) Right() time.Time {
+func (w *Watch) Corrected() time.Time {
 	w.reading.Lock()
 	wall, steady := w.o.Now(), w.monotonic()
 	jump := w.Guard.Tick(wall, steady)
@@ -80,7 +80,7 @@ func (w *Watch) Trusted() bool {
 }
 
 // checkForJump reads the clocks, so that a jump is detected.
-func (w *Watch) checkForJump() { w.Right() }
+func (w *Watch) checkForJump() { w.Corrected() }
 
 // monotonic returns the monotonic time since the Watch was created.
 func (w *Watch) monotonic() time.Duration { return time.Since(w.started) }

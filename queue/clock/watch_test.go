@@ -163,8 +163,8 @@ func TestFailedComparisonAfterJumpIsRetriedSoon(t *testing.T) {
 		synctest.Wait()
 		partitioned.Store(false)
 		time.Sleep(2 * retryInterval)
-		if got := w.Right(); !got.Equal(now()) {
-			t.Errorf("Right() = %v, want %v", got, now())
+		if got := w.Corrected(); !got.Equal(now()) {
+			t.Errorf("Corrected() = %v, want %v", got, now())
 		}
 	})
 }

@@ -52,7 +52,7 @@ func Plan(m *state.Message, w *Wish, since int) (*event.Edited, error) {
 		edited: event.Edited{Count: uint32(len(m.Recipients))},
 	}
 	for i := range m.Recipients {
-		if r := &m.Recipients[i]; r.Phase.Open() && r.Item == "" {
+		if r := &m.Recipients[i]; r.Phase.IsQueued() && r.Item == "" {
 			p.queued[r.Address.Key()] = append(p.queued[r.Address.Key()], uint32(i))
 		}
 	}

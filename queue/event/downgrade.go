@@ -31,10 +31,10 @@ func (k ErrorKind) legacyKind() ErrorKind {
 	return k
 }
 
-// AtLevel returns the group downgraded to a format version, so that outcomes and expansions can be recorded
+// Downgrade returns the group downgraded to a format version, so that outcomes and expansions can be recorded
 // while older members remain. It removes newer fields, taint markers and error kinds. It does not modify the
 // events of g.
-func AtLevel(level int, g Group) Group {
+func Downgrade(level int, g Group) Group {
 	if level >= DeadLettersVersion {
 		return g
 	}
@@ -54,7 +54,7 @@ func AtLevel(level int, g Group) Group {
 		switch e := ev.(type) {
 		case *Expanded:
 			plain := *e
-			plain.Handling.Data, plain.Handling.Vars = mail.Unmarked(e.Handling.Data), nil
+			plain.Handling.Data, plain.Handling.Vars = mail.Untaint(e.Handling.Data), nil
 			events[i] = &plain
 		case *Released: // older versions cannot hold single recipients
 			events[i] = &Released{By: e.By}

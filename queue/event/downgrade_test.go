@@ -26,7 +26,7 @@ func TestNewErrorKindsAreDowngraded(t *testing.T) {
 			if late, ok := old[kind]; ok && level < 3 {
 				want = late
 			}
-			entry, err := Decode(Encode(Entry{Term: 1, Groups: []Group{AtLevel(level, group)}}))
+			entry, err := Decode(Encode(Entry{Term: 1, Groups: []Group{Downgrade(level, group)}}))
 			if err != nil {
 				t.Errorf("Decode() with error kind %d: %v", kind, err)
 				continue
@@ -46,16 +46,16 @@ func TestNewErrorKindsAreDowngraded(t *testing.T) {
 func TestReleasedAtOlderLevels(t *testing.T) {
 	own := &Released{By: "a", Own: true}
 	for level := 1; level <= Newest; level++ {
-		if LevelOf(own) > level {
-			t.Errorf("LevelOf(Released) is above format version %d", level)
+		if RequiredVersion(own) > level {
+			t.Errorf("RequiredVersion(Released) is above format version %d", level)
 		}
-		e := AtLevel(level, Group{Events: []Event{own}}).Events[0].(*Released)
+		e := Downgrade(level, Group{Events: []Event{own}}).Events[0].(*Released)
 		if e.By != "a" || e.Own != (level >= 7) {
-			t.Errorf("AtLevel(%d) = %+v, want Own only from version 7", level, e)
+			t.Errorf("Downgrade(%d) = %+v, want Own only from version 7", level, e)
 		}
 	}
-	if level := LevelOf(&Released{Recipients: []uint32{1}}); level != 7 {
-		t.Errorf("LevelOf(Released with recipients) = %d, want 7", level)
+	if level := RequiredVersion(&Released{Recipients: []uint32{1}}); level != 7 {
+		t.Errorf("RequiredVersion(Released with recipients) = %d, want 7", level)
 	}
 }
 
@@ -63,13 +63,13 @@ func TestReleasedAtOlderLevels(t *testing.T) {
 func TestRemovedAtOlderLevels(t *testing.T) {
 	recalled := &Removed{By: "a", Why: "b", Recalled: true}
 	for level := 1; level <= Newest; level++ {
-		e := AtLevel(level, Group{Events: []Event{recalled}}).Events[0].(*Removed)
-		if LevelOf(recalled) > level || e.By != "a" || e.Why != "b" || e.Recalled != (level >= 7) {
-			t.Errorf("AtLevel(%d) = %+v, want Recalled only from version 7", level, e)
+		e := Downgrade(level, Group{Events: []Event{recalled}}).Events[0].(*Removed)
+		if RequiredVersion(recalled) > level || e.By != "a" || e.Why != "b" || e.Recalled != (level >= 7) {
+			t.Errorf("Downgrade(%d) = %+v, want Recalled only from version 7", level, e)
 		}
 	}
-	if level := LevelOf(&Accepted{Key: Key{1}}); level != 7 {
-		t.Errorf("LevelOf(Accepted with a key) = %d, want 7", level)
+	if level := RequiredVersion(&Accepted{Key: Key{1}}); level != 7 {
+		t.Errorf("RequiredVersion(Accepted with a key) = %d, want 7", level)
 	}
 }
 
@@ -77,9 +77,9 @@ func TestRemovedAtOlderLevels(t *testing.T) {
 func TestDoubtedAtOlderLevels(t *testing.T) {
 	recalled := &Doubted{Recalled: true}
 	for level := 1; level <= Newest; level++ {
-		e := AtLevel(level, Group{Events: []Event{recalled}}).Events[0].(*Doubted)
-		if LevelOf(recalled) > level || e.Number != 0 || e.Recalled != (level >= 7) {
-			t.Errorf("AtLevel(%d) = %+v, want number 0, and Recalled only from version 7", level, e)
+		e := Downgrade(level, Group{Events: []Event{recalled}}).Events[0].(*Doubted)
+		if RequiredVersion(recalled) > level || e.Number != 0 || e.Recalled != (level >= 7) {
+			t.Errorf("Downgrade(%d) = %+v, want number 0, and Recalled only from version 7", level, e)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestDoubtedAtOlderLevels(t *testing.T) {
 // Router data is recorded without taint markers while an older member, which might deliver the message, does
 // not support them.
 func TestTaintMarkersAreStrippedForOlderVersions(t *testing.T) {
-	marked := "team a" + string(mail.Marks+' ') + "b" + string(mail.Marks+',') + "c"
+	marked := "team a" + string(mail.TaintBase+' ') + "b" + string(mail.TaintBase+',') + "c"
 	group := Group{ID: "0123456789abcdefghjk", Events: []Event{&Expanded{
 		Recipient: 1, Router: "lists", Into: []Child{{Item: "|x"}}, Handling: mail.Handling{Data: marked, Vars: mail.Vars{{Name: "a", Text: "b"}}},
 	}}}
@@ -96,7 +96,7 @@ func TestTaintMarkersAreStrippedForOlderVersions(t *testing.T) {
 		if level >= 7 {
 			want = marked
 		}
-		entry, err := Decode(Encode(Entry{Term: 1, Groups: []Group{AtLevel(level, group)}}))
+		entry, err := Decode(Encode(Entry{Term: 1, Groups: []Group{Downgrade(level, group)}}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,8 +116,8 @@ func TestTaintMarkersAreStrippedForOlderVersions(t *testing.T) {
 // Events that version 7 members cannot apply require format version 8.
 func TestEventsRequiringFormatVersion8(t *testing.T) {
 	for _, e := range []Event{&Accepted{JournalReport: "0123456789abcdefghjk"}, &Accepted{Journal: true}, &BounceReceived{}, &ComplaintReceived{}} {
-		if level := LevelOf(e); level != 8 {
-			t.Errorf("LevelOf(%+v) = %d, want 8", e, level)
+		if level := RequiredVersion(e); level != 8 {
+			t.Errorf("RequiredVersion(%+v) = %d, want 8", e, level)
 		}
 	}
 }
@@ -125,8 +125,8 @@ func TestEventsRequiringFormatVersion8(t *testing.T) {
 // Events that version 8 members cannot apply require format version 9.
 func TestEventsRequiringFormatVersion9(t *testing.T) {
 	for _, e := range []Event{&Accepted{Keep: true}, &Accepted{Inputs: "size=1"}, &Accepted{Resent: Resent{By: "lena"}, Journal: true}, &Discarded{}} {
-		if level := LevelOf(e); level != 9 {
-			t.Errorf("LevelOf(%+v) = %d, want 9", e, level)
+		if level := RequiredVersion(e); level != 9 {
+			t.Errorf("RequiredVersion(%+v) = %d, want 9", e, level)
 		}
 	}
 }
@@ -136,13 +136,13 @@ func TestDeliveredAtOlderLevels(t *testing.T) {
 	signed := &Delivered{Recipients: []uint32{1}, Attempt: Attempt{Host: "mx"}, DKIM: "s._domainkey.x.example"}
 	group := Group{Events: []Event{signed, signed}}
 	for level := 1; level <= Newest; level++ {
-		for _, ev := range AtLevel(level, group).Events {
-			if e := ev.(*Delivered); LevelOf(signed) > level || len(e.Recipients) != 1 || e.Attempt.Host != "mx" || (e.DKIM != "") != (level >= 11) {
-				t.Errorf("AtLevel(%d) = %+v, want DKIM only from version 11", level, e)
+		for _, ev := range Downgrade(level, group).Events {
+			if e := ev.(*Delivered); RequiredVersion(signed) > level || len(e.Recipients) != 1 || e.Attempt.Host != "mx" || (e.DKIM != "") != (level >= 11) {
+				t.Errorf("Downgrade(%d) = %+v, want DKIM only from version 11", level, e)
 			}
 		}
 		if group.Events[0] != signed || group.Events[1] != signed || signed.DKIM == "" {
-			t.Fatal("AtLevel() modified its argument")
+			t.Fatal("Downgrade() modified its argument")
 		}
 	}
 }
@@ -155,16 +155,16 @@ func TestVersion11FieldsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := full(k)
-		if !reflect.DeepEqual(AtLevel(ApplicationsVersion, e.Groups[0]), full(k).Groups[0]) {
-			t.Errorf("AtLevel(11) changes %s", k)
+		if !reflect.DeepEqual(Downgrade(ApplicationsVersion, e.Groups[0]), full(k).Groups[0]) {
+			t.Errorf("Downgrade(11) changes %s", k)
 		}
-		downgraded := AtLevel(ApplicationsVersion-1, e.Groups[0])
+		downgraded := Downgrade(ApplicationsVersion-1, e.Groups[0])
 		if a, ok := downgraded.Events[0].(*Accepted); ok {
-			a.Encryption = Encryption{} // it cannot be removed, so LevelOf keeps such an event out of the log
+			a.Encryption = Encryption{} // it cannot be removed, so RequiredVersion keeps such an event out of the log
 		}
 		if n, ok := downgraded.Events[0].(*Noted); ok {
-			if LevelOf(n) != 12 { // its condition cannot be removed either
-				t.Errorf("LevelOf() of a rewrite = %d, want 12", LevelOf(n))
+			if RequiredVersion(n) != 12 { // its condition cannot be removed either
+				t.Errorf("RequiredVersion() of a rewrite = %d, want 12", RequiredVersion(n))
 			}
 			n.Replaces = ""
 			n.Written = time.Time{}
@@ -187,12 +187,12 @@ func TestVersion12FieldsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := full(k)
-		old := Encode(Entry{Term: e.Term, Groups: []Group{AtLevel(DeadLettersVersion-1, e.Groups[0])}})
+		old := Encode(Entry{Term: e.Term, Groups: []Group{Downgrade(DeadLettersVersion-1, e.Groups[0])}})
 		if got, want := hex.EncodeToString(old), strings.TrimSpace(string(text)); got != want {
 			t.Errorf("%s at format version 11:\n got %s\nwant %s", k, got, want)
 		}
 		if !reflect.DeepEqual(e, full(k)) {
-			t.Errorf("AtLevel() modified %s", k)
+			t.Errorf("Downgrade() modified %s", k)
 		}
 	}
 }

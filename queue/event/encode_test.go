@@ -164,21 +164,21 @@ func TestOlderEncodings(t *testing.T) {
 		} else if strings.HasSuffix(file, "_11.hex") {
 			limit = 11
 		}
-		if limit == 10 && !reflect.DeepEqual(AtLevel(limit, e.Groups[0]), e.Groups[0]) {
-			t.Errorf("%s: AtLevel(10) changes an entry of that version", file)
+		if limit == 10 && !reflect.DeepEqual(Downgrade(limit, e.Groups[0]), e.Groups[0]) {
+			t.Errorf("%s: Downgrade(10) changes an entry of that version", file)
 		}
-		if level := LevelOf(e.Groups[0].Events[0]); level > limit {
-			t.Errorf("%s: LevelOf() = %d, want at most %d", file, level, limit)
+		if level := RequiredVersion(e.Groups[0].Events[0]); level > limit {
+			t.Errorf("%s: RequiredVersion() = %d, want at most %d", file, level, limit)
 		}
 	}
 	accepted := full(KindAccepted).Groups[0].Events[0].(*Accepted)
 	for _, encrypted := range []Event{accepted, full(KindBodyPart).Groups[0].Events[0]} {
-		if level := LevelOf(encrypted); level != 11 {
-			t.Errorf("LevelOf(encrypted %v) = %d, want 11", encrypted.Kind(), level)
+		if level := RequiredVersion(encrypted); level != 11 {
+			t.Errorf("RequiredVersion(encrypted %v) = %d, want 11", encrypted.Kind(), level)
 		}
 	}
-	if accepted.Encryption = (Encryption{}); LevelOf(accepted) != 9 {
-		t.Errorf("LevelOf(Accepted with all other fields) = %d, want 9", LevelOf(accepted))
+	if accepted.Encryption = (Encryption{}); RequiredVersion(accepted) != 9 {
+		t.Errorf("RequiredVersion(Accepted with all other fields) = %d, want 9", RequiredVersion(accepted))
 	}
 }
 
@@ -392,8 +392,8 @@ func TestKindsRequireTheirFormatVersion(t *testing.T) {
 		case KindRequeued, KindBounceEnded, KindDismissed, KindTotalsCopied, KindTotalsArchived:
 			want = 12
 		}
-		if k.Level() != want || want > Newest {
-			t.Errorf("%s.Level() = %d, want %d", k, k.Level(), want)
+		if k.FormatVersion() != want || want > Newest {
+			t.Errorf("%s.FormatVersion() = %d, want %d", k, k.FormatVersion(), want)
 		}
 	}
 }
@@ -441,8 +441,8 @@ func TestPriorities(t *testing.T) {
 		if err != nil || got.Groups[0].Events[0].(*Accepted).Envelope.Priority != p {
 			t.Errorf("round trip of priority %d = %+v, %v", p, got, err)
 		}
-		if level := LevelOf(a); (level == 3) != (p != 0) {
-			t.Errorf("priority %d: LevelOf() = %d, want 3 exactly if the priority is nonzero", p, level)
+		if level := RequiredVersion(a); (level == 3) != (p != 0) {
+			t.Errorf("priority %d: RequiredVersion() = %d, want 3 exactly if the priority is nonzero", p, level)
 		}
 	}
 }
@@ -452,8 +452,8 @@ func TestTreatmentsRequireFormatVersion7(t *testing.T) {
 	for want, a := range map[int]*Accepted{
 		1: {}, 6: {Digest: Digest{By: BLAKE3}}, 7: {Digest: Digest{By: BLAKE3}, Treatments: []Treatment{{Hold: true}}},
 	} {
-		if got := LevelOf(a); got != want {
-			t.Errorf("LevelOf(%+v) = %d, want %d", a, got, want)
+		if got := RequiredVersion(a); got != want {
+			t.Errorf("RequiredVersion(%+v) = %d, want %d", a, got, want)
 		}
 	}
 }
@@ -466,8 +466,8 @@ func TestDeliverBy(t *testing.T) {
 	if err != nil || got.Groups[0].Events[0].(*Accepted).Envelope.DeliverBy != want {
 		t.Errorf("round trip = %+v, %v, want DeliverBy %+v", got, err, want)
 	}
-	if level := LevelOf(a); level != 3 {
-		t.Errorf("LevelOf() = %d, want 3", level)
+	if level := RequiredVersion(a); level != 3 {
+		t.Errorf("RequiredVersion() = %d, want 3", level)
 	}
 }
 

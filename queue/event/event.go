@@ -218,8 +218,8 @@ type Treatment struct {
 	Rule string
 }
 
-// Of reports whether the treatment applies to recipient n of the envelope.
-func (t *Treatment) Of(n uint32) bool {
+// AppliesTo reports whether the treatment applies to recipient n of the envelope.
+func (t *Treatment) AppliesTo(n uint32) bool {
 	if len(t.Recipients) == 0 {
 		return true
 	}

@@ -58,7 +58,7 @@ func (k Kind) String() string {
 //   - 1 is the first release.
 //   - 4 and 5 add no events. From 4, nodes store large values in separate files; from 5, Raft appends use our
 //     own framing (cluster.Options).
-//   - 7 adds certificates in the cluster map (cluster/control), taint markers in router data (mail.Marks),
+//   - 7 adds certificates in the cluster map (cluster/control), taint markers in router data (mail.TaintBase),
 //     header edits, per-recipient policy actions and deduplication keys.
 //   - 8 adds journal reports, and bounces and complaints in the history.
 //   - 9 adds retained content and recorded policy inputs.
@@ -69,12 +69,12 @@ func (k Kind) String() string {
 const Newest = 12
 
 // ApplicationsVersion is the first format version that stores Accepted.Assigned, Application.Budgeted,
-// Noted.Budget and Delivered.DKIM. Before it, AtLevel removes them.
+// Noted.Budget and Delivered.DKIM. Before it, Downgrade removes them.
 const ApplicationsVersion = 11
 
-// KeptContent is the first format version that allows Accepted.Keep, Accepted.Resent, Accepted.Inputs and
+// RetainedContentVersion is the first format version that allows Accepted.Keep, Accepted.Resent, Accepted.Inputs and
 // Discarded.
-const KeptContent = 9
+const RetainedContentVersion = 9
 
 // journalVersion is the first format version that allows Accepted.JournalReport, Accepted.Journal,
 // BounceReceived and ComplaintReceived.
@@ -85,15 +85,15 @@ const journalVersion = 8
 // send the message unedited or despite a hold.
 const policyActionsVersion = 7
 
-// Level returns the format version that introduced the kind.
-func (k Kind) Level() int {
+// FormatVersion returns the format version that introduced the kind.
+func (k Kind) FormatVersion() int {
 	switch {
 	case k >= KindRequeued:
 		return DeadLettersVersion
 	case k >= KindAudited:
 		return AuditVersion
 	case k >= KindDiscarded:
-		return KeptContent
+		return RetainedContentVersion
 	case k >= KindBounceReceived:
 		return journalVersion
 	case k == KindExpanded:
@@ -106,14 +106,14 @@ func (k Kind) Level() int {
 	return 1
 }
 
-// LevelOf returns the format version that an event requires, based on its kind and the fields that it uses.
-func LevelOf(e Event) int {
+// RequiredVersion returns the format version that an event requires, based on its kind and the fields that it uses.
+func RequiredVersion(e Event) int {
 	if a, ok := e.(*Accepted); ok {
 		switch {
 		case a.Encrypted():
 			return EncryptionVersion
 		case a.Keep, a.Resent != (Resent{}), a.Inputs != "":
-			return KeptContent
+			return RetainedContentVersion
 		case a.JournalReport != "", a.Journal:
 			return journalVersion
 		case len(a.Header)+len(a.Treatments) > 0, a.Key != (Key{}), a.Application.Name != "":
@@ -136,7 +136,7 @@ func LevelOf(e Event) int {
 	if r, ok := e.(*Released); ok && len(r.Recipients) > 0 {
 		return policyActionsVersion
 	}
-	return e.Kind().Level()
+	return e.Kind().FormatVersion()
 }
 
 // hasExtendedParameters reports whether an envelope uses TLS requirements, a priority or DELIVERBY, which need

@@ -9,7 +9,7 @@ import (
 )
 
 // DeadLettersVersion is the first format version that allows Requeued, BounceEnded and Dismissed, and that stores
-// a Notice and Removed.MergedInto. Before it, AtLevel removes those two.
+// a Notice and Removed.MergedInto. Before it, Downgrade removes those two.
 const DeadLettersVersion = 12
 
 // Notice links a failure to the bounces that report it, whose Accepted events are in the same group. It is zero

@@ -69,11 +69,11 @@ func (f *Fingerprint) add(texts ...string) {
 	}
 }
 
-// Repeated reports, after Commit, whether the message was a resubmission.
-func (f *Fingerprint) Repeated() bool { return f != nil && f.duplicate }
+// IsDuplicate reports, after Commit, whether the message was a resubmission.
+func (f *Fingerprint) IsDuplicate() bool { return f != nil && f.duplicate }
 
-// Named reports whether the fingerprint is an idempotency key.
-func (f *Fingerprint) Named() bool { return f != nil && f.idempotencyKey }
+// IsIdempotencyKey reports whether the fingerprint is an idempotency key.
+func (f *Fingerprint) IsIdempotencyKey() bool { return f != nil && f.idempotencyKey }
 
 // hashPrefix returns the first 64 bits of the current hash.
 func hashPrefix(h hash.Hash) uint64 { return binary.BigEndian.Uint64(h.Sum(nil)) }
@@ -99,9 +99,9 @@ func (f *Fingerprint) Key() event.Key {
 	return f.key
 }
 
-// Homes sorts the shards by their preference as the fingerprint's owner (rendezvous hashing). All nodes get
+// RankOwners sorts the shards by their preference as the fingerprint's owner (rendezvous hashing). All nodes get
 // the same order, and few owners change when shards are added or removed.
-func (f *Fingerprint) Homes(shards []uint16) []uint16 {
+func (f *Fingerprint) RankOwners(shards []uint16) []uint16 {
 	return slices.SortedFunc(slices.Values(shards), func(a, b uint16) int { return cmp.Compare(f.rank(a), f.rank(b)) })
 }
 

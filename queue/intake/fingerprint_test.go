@@ -55,7 +55,7 @@ func TestFingerprintsSpreadOverShards(t *testing.T) {
 	led, moved := map[uint16]int{}, 0
 	for i := range uint64(fingerprints) {
 		m := &Fingerprint{ownerHash: i}
-		before, after := m.Homes([]uint16{1, 2, 3}), m.Homes([]uint16{4, 3, 2, 1})
+		before, after := m.RankOwners([]uint16{1, 2, 3}), m.RankOwners([]uint16{4, 3, 2, 1})
 		led[before[0]]++
 		if before[0] != after[0] {
 			moved++

@@ -52,7 +52,7 @@ type Options struct {
 	// Spawn starts a goroutine whose context ends with the queue, or returns false during shutdown.
 	Spawn   func(func(context.Context)) bool
 	Clients Clients
-	Homes   Homes
+	Homes   OwnerShards
 	// Digests caches checksums of received content. Level returns the permitted format version.
 	Digests *content.Digests
 	Level   func() int
@@ -87,7 +87,7 @@ type Intake struct {
 	meters         meters
 	partLimiter    inFlightLimiter // for parts
 	messageLimiter inFlightLimiter // for single-part messages, so that they do not wait behind large ones
-	spool          *spool.Room
+	spool          *spool.Pool
 	buffers        bufferPool
 	latency        commitLatency
 	outage         outage
@@ -95,7 +95,7 @@ type Intake struct {
 
 // New returns an Intake with the given options.
 func New(o Options) *Intake {
-	return &Intake{o: o, meters: newMeters(o), spool: spool.NewRoom(o.SpoolDir)}
+	return &Intake{o: o, meters: newMeters(o), spool: spool.NewPool(o.SpoolDir)}
 }
 
 // meters are the intake's instruments.

@@ -258,15 +258,15 @@ func TestCommittedPartsAreReleased(t *testing.T) {
 	s := &shards{verdict: applied}
 	u := begin(t, s.options(t))
 	defer u.Abort()
-	for range 2 * spool.Memory / event.MaxPart {
+	for range 2 * spool.MaxMemoryBytes / event.MaxPart {
 		write(t, u, event.MaxPart)
 		s.mu.Lock()
 		s.events = nil
 		s.mu.Unlock()
 	}
 	u.placement.running.Wait()
-	if held := len(u.placement.committed) * event.MaxPart; held > spool.Memory || held == 0 {
-		t.Errorf("%d MB of a %d MB message are in memory, want some but at most spool.Memory", held>>20, 2*spool.Memory>>20)
+	if held := len(u.placement.committed) * event.MaxPart; held > spool.MaxMemoryBytes || held == 0 {
+		t.Errorf("%d MB of a %d MB message are in memory, want some but at most spool.Memory", held>>20, 2*spool.MaxMemoryBytes>>20)
 	}
 }
 
@@ -461,7 +461,7 @@ func TestUploadWithoutSpoolCannotSwitchShards(t *testing.T) {
 			o := s.options(t)
 			o.SpoolDir = filepath.Join(o.SpoolDir, "none")
 			u := begin(t, o)
-			_, err := u.Write(make([]byte, spool.Memory+1))
+			_, err := u.Write(make([]byte, spool.MaxMemoryBytes+1))
 			if err == nil {
 				_, err = u.Commit(Submission{})
 			}

@@ -30,7 +30,7 @@ type Frame struct {
 
 // mayJournal returns ErrJournal until the cluster's format version allows journal reports.
 func (in *Intake) mayJournal() error {
-	if event.LevelOf(&event.Accepted{Journal: true}) > in.o.Level() {
+	if event.RequiredVersion(&event.Accepted{Journal: true}) > in.o.Level() {
 		return fmt.Errorf("%w: the cluster's format version does not support journaling yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrJournal)
 	}
 	return nil

@@ -40,5 +40,5 @@ func (l *commitLatency) current(now time.Time) time.Duration {
 	return l.mean
 }
 
-// Strain returns the average commit latency of inbound mail, or 0 if none has arrived recently.
-func (in *Intake) Strain() time.Duration { return in.latency.current(time.Now()) }
+// CommitLatency returns the average commit latency of inbound mail, or 0 if none has arrived recently.
+func (in *Intake) CommitLatency() time.Duration { return in.latency.current(time.Now()) }

@@ -104,7 +104,7 @@ func (m *actionMerger) add(t event.Treatment) {
 func actionSize(t *event.Treatment) (int, error) {
 	size := actionOverhead + len(t.Rule) + len(t.Handling.Data) + indexBytes*len(t.Recipients)
 	for _, v := range t.Handling.Vars {
-		text := len(mail.Unmarked(v.Text)) // without taint markers
+		text := len(mail.Untaint(v.Text)) // without taint markers
 		switch {
 		case len(v.Name) > maxVarName:
 			return 0, fmt.Errorf("%w: rule %s uses a variable name that is too long (%d bytes); the limit is %d", ErrTreatments, t.Rule, len(v.Name), maxVarName)
@@ -138,7 +138,7 @@ func (in *Intake) normalize(s Submission) (Submission, error) {
 	if s.Treatments, err = compactActions(s.Treatments, removed, len(s.Envelope.Recipients)); err != nil {
 		return s, err
 	}
-	if event.LevelOf(&event.Accepted{Treatments: s.Treatments}) > in.o.Level() {
+	if event.RequiredVersion(&event.Accepted{Treatments: s.Treatments}) > in.o.Level() {
 		return s, fmt.Errorf("%w: the cluster's format version does not support them yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrTreatments)
 	}
 	return s, nil

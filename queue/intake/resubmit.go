@@ -14,8 +14,8 @@ import (
 // ownerTimeout replaces moveTimeout for a message that only its owner shard may accept.
 const ownerTimeout = 10 * time.Second
 
-// Homes locates the owner shards that deduplicate resubmitted messages. It is safe for concurrent use.
-type Homes interface {
+// OwnerShards locates the owner shards that deduplicate resubmitted messages. It is safe for concurrent use.
+type OwnerShards interface {
 	// Home returns the fingerprint's owner shard, or 0 if there is none. ready is false while that shard
 	// awaits a leader. It does not block.
 	Home(f *Fingerprint) (shard uint16, ready bool)
@@ -38,7 +38,7 @@ func (in *Intake) ownerShard(f *Fingerprint) (shard uint16, ready bool) {
 
 // canDeduplicate reports whether the cluster's format version allows deduplication keys.
 func (in *Intake) canDeduplicate() bool {
-	return event.LevelOf(&event.Accepted{Key: event.Key{1}}) <= in.o.Level()
+	return event.RequiredVersion(&event.Accepted{Key: event.Key{1}}) <= in.o.Level()
 }
 
 // nextShard chooses the shard on which to retry the message. It waits for the owner shard, if there is one.
@@ -50,7 +50,7 @@ func (u *Upload) nextShard() (uint16, error) {
 		if ready {
 			return shard, nil
 		}
-		if u.fingerprint.Named() && (shard == 0 || time.Since(start) > ownerTimeout) {
+		if u.fingerprint.IsIdempotencyKey() && (shard == 0 || time.Since(start) > ownerTimeout) {
 			return 0, fmt.Errorf("%w: the shard that stores the idempotency key is unavailable", ErrUnavailable)
 		}
 		if shard == 0 {
@@ -82,7 +82,7 @@ func (u *Upload) moveLimit() time.Duration {
 // findInFormerOwners reports whether a former owner shard has a message with the same idempotency key, and if
 // so discards the upload.
 func (u *Upload) findInFormerOwners() (bool, error) {
-	if !u.fingerprint.Named() {
+	if !u.fingerprint.IsIdempotencyKey() {
 		return false, nil
 	}
 	if owner, _ := u.intake.ownerShard(u.fingerprint); owner != u.placement.shard {

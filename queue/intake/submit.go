@@ -69,7 +69,7 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 		Header:    storedHeaderEdits(p.head, s),
 	}
 	a.Treatments, a.Application, a.Resent, a.Assigned = s.Treatments, s.Application, s.Resent, s.Assigned
-	if u.intake.o.Level() >= event.KeptContent {
+	if u.intake.o.Level() >= event.RetainedContentVersion {
 		a.Keep, a.Inputs = u.intake.o.KeepContent, s.Inputs
 		if keeps := u.intake.o.KeepsContent; keeps != nil {
 			a.Keep = keeps()

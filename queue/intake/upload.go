@@ -88,12 +88,12 @@ type placement struct {
 // Begin starts a message. prefix builds the header fields stored before the content, given the message's ID.
 // It is called again if the message moves to another shard.
 func (in *Intake) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (*Upload, error) {
-	return in.BeginOnce(ctx, nil, prefix)
+	return in.BeginDeduplicated(ctx, nil, prefix)
 }
 
-// BeginOnce is Begin with deduplication. The caller writes the content to f before Commit. If a transaction
+// BeginDeduplicated is Begin with deduplication. The caller writes the content to f before Commit. If a transaction
 // produces several messages, only one may use the fingerprint.
-func (in *Intake) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail.MessageID) []byte) (*Upload, error) {
+func (in *Intake) BeginDeduplicated(ctx context.Context, f *Fingerprint, prefix func(mail.MessageID) []byte) (*Upload, error) {
 	shard, err := in.Ready(ctx)
 	if err != nil {
 		return nil, err

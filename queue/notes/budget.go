@@ -20,7 +20,7 @@ type Usage struct {
 }
 
 // Usage returns the usage of every class, each followed by the applications that have entries in it.
-func (b *Board) Usage() []Usage {
+func (b *Store) Usage() []Usage {
 	all := map[state.NoteAccount]Usage{}
 	for _, class := range state.NoteClasses() {
 		all[state.NoteAccount{Class: class}] = Usage{}
@@ -53,7 +53,7 @@ func (b *Board) Usage() []Usage {
 
 // fullError returns an ErrNoRoom that names the budget for which a shard has rejected n. The cache may lag, or
 // the shard may predate budgets, so it cannot always name one.
-func (b *Board) fullError(shard uint16, n *Note) error {
+func (b *Store) fullError(shard uint16, n *Note) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s, before := b.cacheLocked(shard), uint64(0)
@@ -88,7 +88,7 @@ func (*budgetError) Unwrap() error { return ErrNoRoom }
 
 // tooManyPendingLocked reports whether the key's account has maxLocalWrites pending writes of other keys. Each
 // account has its own limit, so that none can block another while a shard is unavailable.
-func (b *Board) tooManyPendingLocked(key string) bool {
+func (b *Store) tooManyPendingLocked(key string) bool {
 	if _, known := b.own[key]; known || len(b.own) < maxLocalWrites {
 		return false
 	}
@@ -96,7 +96,7 @@ func (b *Board) tooManyPendingLocked(key string) bool {
 }
 
 // setLocalLocked stores a local write, replacing any other with the same key.
-func (b *Board) setLocalLocked(w *localWrite) {
+func (b *Store) setLocalLocked(w *localWrite) {
 	if b.own[w.Key] == nil {
 		b.pending[state.AccountOf(w.Key)]++
 	}
@@ -104,7 +104,7 @@ func (b *Board) setLocalLocked(w *localWrite) {
 }
 
 // dropLocalLocked removes the local write with the key, which must exist.
-func (b *Board) dropLocalLocked(key string) {
+func (b *Store) dropLocalLocked(key string) {
 	b.pending[state.AccountOf(key)]--
 	delete(b.own, key)
 }

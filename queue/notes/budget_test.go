@@ -33,7 +33,7 @@ func TestPendingWritesAreLimitedPerAccount(t *testing.T) {
 	put("suppressed/news/0", pending)
 	put("suppressed/shop/a", pending)
 	put("suspend/application/news", pending)
-	b.Fold(1, time.Now(), &event.Noted{Key: "suppressed/news/0"})
+	b.Apply(1, time.Now(), &event.Noted{Key: "suppressed/news/0"})
 	put("suppressed/news/more", pending)
 }
 
@@ -50,7 +50,7 @@ func (s storedShard) View(_ uint16, f func(state.Reader)) error {
 // remoteBoard passes RPCs to a board, and records the size of the largest response.
 type remoteBoard struct {
 	*fakeCluster
-	board   *Board
+	board   *Store
 	largest int
 }
 

@@ -19,7 +19,7 @@ func hashEntry(n Note) uint64 {
 }
 
 // Checksum returns the checksum of a shard's cached entries in constant time, or 0 if they are not loaded.
-func (b *Board) Checksum(shard uint16) uint64 {
+func (b *Store) Checksum(shard uint16) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if s := b.shards[shard]; s != nil && s.loaded && s.current {
@@ -29,7 +29,7 @@ func (b *Board) Checksum(shard uint16) uint64 {
 }
 
 // matchesLeader reports whether the cache of a shard without a local replica needs no fetch.
-func (b *Board) matchesLeader(shard uint16) bool {
+func (b *Store) matchesLeader(shard uint16) bool {
 	if b.o.Reported == nil {
 		return false
 	}

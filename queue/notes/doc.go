@@ -9,5 +9,5 @@
 // first segments of a key select them (state.AccountOf).
 //
 // If the owner shard is unavailable, a write takes effect on the local node, which reports that and commits it
-// later. The newest committed write wins. A Board is safe for concurrent use.
+// later. The newest committed write wins. A Store is safe for concurrent use.
 package notes

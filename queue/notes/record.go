@@ -33,7 +33,7 @@ const (
 // Put stores an entry, replacing any with the same key, and sets its At. It waits up to ten seconds for the
 // commit. It returns one of the errors above, or the error of Options.Known, which has the same effect as
 // ErrHere.
-func (b *Board) Put(ctx context.Context, n Note) error {
+func (b *Store) Put(ctx context.Context, n Note) error {
 	if n.Key == "" || len(n.Key) > event.MaxNoteKey || len(n.Value) > event.MaxNoteValue || len(n.By)+len(n.Why) > event.MaxNoteValue {
 		return ErrTooLong
 	}
@@ -42,7 +42,7 @@ func (b *Board) Put(ctx context.Context, n Note) error {
 }
 
 // Remove deletes the entry with the key, if any. It waits and fails as Put does.
-func (b *Board) Remove(ctx context.Context, key, by, reason string) error {
+func (b *Store) Remove(ctx context.Context, key, by, reason string) error {
 	if key == "" || len(key) > event.MaxNoteKey || len(by)+len(reason) > event.MaxNoteValue {
 		return ErrTooLong
 	}
@@ -52,7 +52,7 @@ func (b *Board) Remove(ctx context.Context, key, by, reason string) error {
 // Rewrite tries once to store another encoding of an entry that the caller has read from a shard's state. It has no
 // effect if the entry has changed since, or before format version 12. The entry keeps its time, so it does not
 // supersede a write that is waiting on another node.
-func (b *Board) Rewrite(ctx context.Context, shard uint16, stored Note, value string) {
+func (b *Store) Rewrite(ctx context.Context, shard uint16, stored Note, value string) {
 	e := &event.Noted{
 		Key: stored.Key, Value: value, Until: stored.Until, By: stored.By, Why: stored.Why,
 		Budget: event.BudgetExempt, Replaces: stored.Value, Written: stored.At,
@@ -66,7 +66,7 @@ func (b *Board) Rewrite(ctx context.Context, shard uint16, stored Note, value st
 }
 
 // write makes a change effective on this node immediately, and then commits it.
-func (b *Board) write(ctx context.Context, o *localWrite) error {
+func (b *Store) write(ctx context.Context, o *localWrite) error {
 	o.At, o.proposing = b.o.Clock.Now(), true
 	b.mu.Lock()
 	if b.tooManyPendingLocked(o.Key) {
@@ -82,7 +82,7 @@ func (b *Board) write(ctx context.Context, o *localWrite) error {
 }
 
 // commitWrite proposes a local write and records the result. If the shard is full, the write is dropped.
-func (b *Board) commitWrite(ctx context.Context, o *localWrite) error {
+func (b *Store) commitWrite(ctx context.Context, o *localWrite) error {
 	err := b.propose(ctx, o)
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -111,7 +111,7 @@ func (w *localWrite) event() event.Event {
 }
 
 // propose retries a write until the owner shard gives a definite result or ctx ends.
-func (b *Board) propose(ctx context.Context, o *localWrite) error {
+func (b *Store) propose(ctx context.Context, o *localWrite) error {
 	g := event.Group{Events: []event.Event{o.event()}}
 	if err := b.o.Known(g); err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 // Note is a shared key-value entry.
 type Note = state.Note
 
-// Options configures a Board. Every field but Reported is required, and the functions must be safe for
+// Options configures a Store. Every field but Reported is required, and the functions must be safe for
 // concurrent use.
 type Options struct {
 	Members  call.Members
@@ -46,9 +46,9 @@ type Replicas interface {
 	View(shard uint16, f func(state.Reader)) error
 }
 
-// Board is this node's view of all shared entries. It is safe for concurrent use, and only Put, Remove and Run
+// Store is this node's view of all shared entries. It is safe for concurrent use, and only Put, Remove and Run
 // block.
-type Board struct {
+type Store struct {
 	o      Options
 	reload chan struct{} // signaled when a shard must be reloaded
 
@@ -91,16 +91,16 @@ type localWrite struct {
 	committedAt time.Time
 }
 
-// New returns an empty Board.
-func New(o Options) *Board {
-	return &Board{
+// New returns an empty Store.
+func New(o Options) *Store {
+	return &Store{
 		o: o, reload: make(chan struct{}, 1), shards: map[uint16]*shardCache{}, own: map[string]*localWrite{},
 		pending: map[state.NoteAccount]int{}, changed: make(chan struct{}),
 	}
 }
 
 // List returns the unexpired entries with the key prefix, sorted by key.
-func (b *Board) List(prefix string) []Note {
+func (b *Store) List(prefix string) []Note {
 	now := b.o.Clock.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -118,13 +118,13 @@ func (b *Board) List(prefix string) []Note {
 		}
 	}
 	maps.DeleteFunc(found, func(key string, n Note) bool {
-		return n.Ended(now) || b.own[key] != nil && b.own[key].deletes
+		return n.Expired(now) || b.own[key] != nil && b.own[key].deletes
 	})
 	return slices.SortedFunc(maps.Values(found), func(a, b Note) int { return cmp.Compare(a.Key, b.Key) })
 }
 
 // Get returns the entry with the key, unless it has expired.
-func (b *Board) Get(key string) (Note, bool) {
+func (b *Store) Get(key string) (Note, bool) {
 	now := b.o.Clock.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -132,12 +132,12 @@ func (b *Board) Get(key string) (Note, bool) {
 	if o := b.own[key]; o != nil {
 		n, ok = o.Note, !o.deletes
 	}
-	return n, ok && !n.Ended(now)
+	return n, ok && !n.Expired(now)
 }
 
 // newestCommittedLocked returns the newest committed entry with the key. There can briefly be two when the
 // owner shard changes.
-func (b *Board) newestCommittedLocked(key string) (newest Note, ok bool) {
+func (b *Store) newestCommittedLocked(key string) (newest Note, ok bool) {
 	for _, s := range b.shards {
 		n, exists := s.entries[key]
 		if n = s.timeline.Note(n); exists && (!ok || n.At.After(newest.At)) {
@@ -148,20 +148,20 @@ func (b *Board) newestCommittedLocked(key string) (newest Note, ok bool) {
 }
 
 // Changed returns a channel that is closed at the next change. Expiry does not count.
-func (b *Board) Changed() <-chan struct{} {
+func (b *Store) Changed() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.changed
 }
 
 // signalChangeLocked closes and replaces the channel that Changed returns.
-func (b *Board) signalChangeLocked() {
+func (b *Store) signalChangeLocked() {
 	close(b.changed)
 	b.changed = make(chan struct{})
 }
 
-// Known reports whether this node has loaded all entries that were committed when it started.
-func (b *Board) Known() bool {
+// Loaded reports whether this node has loaded all entries that were committed when it started.
+func (b *Store) Loaded() bool {
 	shards := b.o.Leaders.Shards()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -173,9 +173,9 @@ func (b *Board) Known() bool {
 	return len(shards) > 0
 }
 
-// Fold updates the cache with an event applied to a local replica. It must be called in log order, and ignores
+// Apply updates the cache with an event applied to a local replica. It must be called in log order, and ignores
 // unrelated events.
-func (b *Board) Fold(shard uint16, at time.Time, e event.Event) {
+func (b *Store) Apply(shard uint16, at time.Time, e event.Event) {
 	var n Note
 	ends := false
 	switch e := e.(type) {
@@ -215,7 +215,7 @@ func (w *localWrite) isConfirmedBy(n *Note, ends bool) bool {
 }
 
 // cacheLocked returns the shard's cache, creating it if necessary.
-func (b *Board) cacheLocked(shard uint16) *shardCache {
+func (b *Store) cacheLocked(shard uint16) *shardCache {
 	s := b.shards[shard]
 	if s == nil {
 		s = &shardCache{
@@ -227,8 +227,8 @@ func (b *Board) cacheLocked(shard uint16) *shardCache {
 	return s
 }
 
-// Forget schedules a reload of a shard's entries, after a snapshot restore or a change of replicas.
-func (b *Board) Forget(shard uint16) {
+// Invalidate schedules a reload of a shard's entries, after a snapshot restore or a change of replicas.
+func (b *Store) Invalidate(shard uint16) {
 	b.mu.Lock()
 	if s := b.shards[shard]; s != nil {
 		s.loaded, s.touched = false, map[string]bool{}
@@ -242,7 +242,7 @@ func (b *Board) Forget(shard uint16) {
 
 // beginLoad tracks the keys that are applied until end is called, because a concurrent load may return older
 // values.
-func (b *Board) beginLoad(shard uint16) (end func()) {
+func (b *Store) beginLoad(shard uint16) (end func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.cacheLocked(shard)
@@ -263,7 +263,7 @@ func (s *shardCache) clearTouchedLocked() {
 }
 
 // replaceEntries replaces a shard's cache with loaded entries, keeping those applied during the load.
-func (b *Board) replaceEntries(shard uint16, read map[string]Note) {
+func (b *Store) replaceEntries(shard uint16, read map[string]Note) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.cacheLocked(shard)

@@ -24,7 +24,7 @@ type fakeCluster struct {
 	call   func() listResponse
 }
 
-func newBoard(a *fakeCluster) *Board {
+func newBoard(a *fakeCluster) *Store {
 	now := func() time.Time { a.onCall("Clock"); return time.Now() }
 	none := func() []string { return nil }
 	watch := clock.NewWatch(clock.Options{Now: now, Others: none, Log: slog.New(slog.DiscardHandler)})
@@ -61,7 +61,7 @@ func TestFetchDoesNotOverwriteNewerChanges(t *testing.T) {
 		// The leader's earlier state: it has the deleted entry and lacks the new one.
 		return listResponse{Notes: []wireEntry{{Key: []byte("old"), Value: []byte("x")}}}
 	}})
-	b.Fold(1, time.Now(), &event.Noted{Key: "old", Value: "x"})
+	b.Apply(1, time.Now(), &event.Noted{Key: "old", Value: "x"})
 	b.replaceEntries(1, map[string]Note{"old": {Key: "old", Value: "x"}})
 	done := make(chan struct{})
 	go func() {
@@ -69,8 +69,8 @@ func TestFetchDoesNotOverwriteNewerChanges(t *testing.T) {
 		b.fetch(t.Context(), 1)
 	}()
 	<-called
-	b.Fold(1, time.Now(), &event.Noted{Key: "new", Value: "y"})
-	b.Fold(1, time.Now(), &event.Unnoted{Key: "old"})
+	b.Apply(1, time.Now(), &event.Noted{Key: "new", Value: "y"})
+	b.Apply(1, time.Now(), &event.Unnoted{Key: "old"})
 	close(responded)
 	<-done
 	if n, ok := b.Get("new"); !ok || n.Value != "y" {
@@ -85,17 +85,17 @@ func TestFetchDoesNotOverwriteNewerChanges(t *testing.T) {
 func TestNewLeaderKeepsFoldedEntries(t *testing.T) {
 	b := newBoard(&fakeCluster{shards: []uint16{1}, here: 1, onCall: func(string) {}})
 	b.replaceEntries(1, map[string]Note{})
-	b.Fold(1, time.Now(), &event.Noted{Key: "new", Value: "y"})
+	b.Apply(1, time.Now(), &event.Noted{Key: "new", Value: "y"})
 	b.refresh(t.Context())
-	if _, ok := b.Get("new"); !ok || !b.Known() {
-		t.Errorf("the entry was found: %t, Known() = %t; want both", ok, b.Known())
+	if _, ok := b.Get("new"); !ok || !b.Loaded() {
+		t.Errorf("the entry was found: %t, Loaded() = %t; want both", ok, b.Loaded())
 	}
 }
 
 // A board's dependencies call it while holding their own locks, so calling them under the board's lock could
 // deadlock.
 func TestDependenciesAreNotCalledUnderLock(t *testing.T) {
-	var b *Board
+	var b *Store
 	called := map[string]bool{}
 	query := func(desc string) {
 		if b == nil {
@@ -109,10 +109,10 @@ func TestDependenciesAreNotCalledUnderLock(t *testing.T) {
 		b.mu.Unlock()
 	}
 	b = newBoard(&fakeCluster{shards: []uint16{1, 2}, here: 1, onCall: query, call: func() listResponse { return listResponse{Same: true} }})
-	b.Fold(1, time.Now(), &event.Noted{Key: "key", Value: "x"})
+	b.Apply(1, time.Now(), &event.Noted{Key: "key", Value: "x"})
 	for _, do := range []func(){
 		func() { b.refresh(t.Context()) }, func() { b.retryLocalWrites(t.Context()) }, func() { b.cleanUp(t.Context()) },
-		func() { b.List("") }, func() { b.Get("key") }, func() { b.Known() },
+		func() { b.List("") }, func() { b.Get("key") }, func() { b.Loaded() },
 	} {
 		do()
 	}
@@ -164,7 +164,7 @@ func TestUnchangedShardIsNotScanned(t *testing.T) {
 		&event.Noted{Key: "a", Value: "x"}, &event.Noted{Key: "b"}, &event.Noted{Key: "a", Value: "y"},
 		&event.Unnoted{Key: "b"}, &event.Unnoted{Key: "c"},
 	} {
-		b.Fold(1, now, e)
+		b.Apply(1, now, e)
 	}
 	scans = 0
 	sum := checksum(map[string]Note{"a": {Key: "a", Value: "y", At: now}})

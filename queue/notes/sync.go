@@ -59,14 +59,14 @@ type wireEntry struct {
 }
 
 // Handlers returns the RPC handlers, by method name.
-func (b *Board) Handlers() map[string]call.Handler {
+func (b *Store) Handlers() map[string]call.Handler {
 	handlers := rpc.Handlers{}
 	callNotes.Handle(handlers, b.serveList)
 	return handlers
 }
 
 // serveList returns a shard's entries to another node, unless its copy is current.
-func (b *Board) serveList(_ context.Context, q listRequest) (listResponse, error) {
+func (b *Store) serveList(_ context.Context, q listRequest) (listResponse, error) {
 	if b.o.Leaders.Led(q.Shard) && q.Sum != 0 && q.Sum == b.Checksum(q.Shard) {
 		return listResponse{Same: true}, nil
 	}
@@ -98,7 +98,7 @@ func (b *Board) serveList(_ context.Context, q listRequest) (listResponse, error
 }
 
 // readReplica returns all entries in the local replica of a shard.
-func (b *Board) readReplica(shard uint16) (map[string]Note, error) {
+func (b *Store) readReplica(shard uint16) (map[string]Note, error) {
 	local := map[string]Note{}
 	err := b.o.Replicas.View(shard, func(r state.Reader) {
 		state.EachNote(r, "", func(n Note) bool {
@@ -110,7 +110,7 @@ func (b *Board) readReplica(shard uint16) (map[string]Note, error) {
 }
 
 // Run keeps the board up to date until ctx ends.
-func (b *Board) Run(ctx context.Context) {
+func (b *Store) Run(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	var lastCleanup time.Time
@@ -121,7 +121,7 @@ func (b *Board) Run(ctx context.Context) {
 			lastCleanup = now
 			b.cleanUp(ctx)
 		}
-		if !b.Known() {
+		if !b.Loaded() {
 			clock.Pause(ctx, initialPollInterval)
 			continue
 		}
@@ -135,7 +135,7 @@ func (b *Board) Run(ctx context.Context) {
 
 // refresh loads unread local replicas, fetches the remaining shards if they have changed, and drops shards that
 // no longer exist.
-func (b *Board) refresh(ctx context.Context) {
+func (b *Store) refresh(ctx context.Context) {
 	shards := b.o.Leaders.Shards()
 	known := map[uint16]bool{}
 	var queries sync.WaitGroup
@@ -151,7 +151,7 @@ func (b *Board) refresh(ctx context.Context) {
 		b.mu.Lock()
 		read, current := b.cacheLocked(shard).loaded, b.cacheLocked(shard).current
 		b.mu.Unlock()
-		// Once loaded, Fold keeps the cache current. A second load could miss an event that has been folded
+		// Once loaded, Apply keeps the cache current. A second load could miss an event that has been folded
 		// but not yet written.
 		if !read {
 			end := b.beginLoad(shard)
@@ -176,7 +176,7 @@ func (b *Board) refresh(ctx context.Context) {
 }
 
 // fetch loads a shard's entries from its leader. Without a local replica, it falls back to any other.
-func (b *Board) fetch(ctx context.Context, shard uint16) {
+func (b *Store) fetch(ctx context.Context, shard uint16) {
 	defer b.beginLoad(shard)()
 	b.mu.Lock()
 	known := b.cacheLocked(shard).sum
@@ -208,7 +208,7 @@ func (b *Board) fetch(ctx context.Context, shard uint16) {
 
 // fetchNextPage appends the next page of a shard's entries to a. If they change between pages, the checksums
 // differ and the shard is fetched again.
-func (b *Board) fetchNextPage(ctx context.Context, node string, shard uint16, a *listResponse) error {
+func (b *Store) fetchNextPage(ctx context.Context, node string, shard uint16, a *listResponse) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	q := listRequest{Shard: shard, Paged: true, After: a.Notes[len(a.Notes)-1].Key}
@@ -218,7 +218,7 @@ func (b *Board) fetchNextPage(ctx context.Context, node string, shard uint16, a 
 }
 
 // markCurrent records, if current is true, that the cache has matched the leader's state.
-func (b *Board) markCurrent(shard uint16, current bool) {
+func (b *Store) markCurrent(shard uint16, current bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.cacheLocked(shard)
@@ -226,7 +226,7 @@ func (b *Board) markCurrent(shard uint16, current bool) {
 }
 
 // dropConfirmedWrites drops local writes that were committed before the shard's leader was polled.
-func (b *Board) dropConfirmedWrites(shard uint16, polledAt time.Time) {
+func (b *Store) dropConfirmedWrites(shard uint16, polledAt time.Time) {
 	shards := b.o.Leaders.Shards()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -253,7 +253,7 @@ func decodeEntries(list []wireEntry) map[string]Note {
 
 // retryLocalWrites proposes uncommitted local writes again, and drops those that have expired or been
 // superseded.
-func (b *Board) retryLocalWrites(ctx context.Context) {
+func (b *Store) retryLocalWrites(ctx context.Context) {
 	now := b.o.Clock.Now()
 	var waiting []*localWrite
 	b.mu.Lock()
@@ -262,7 +262,7 @@ func (b *Board) retryLocalWrites(ctx context.Context) {
 		newer, known := b.newestCommittedLocked(key)
 		switch {
 		case o.proposing:
-		case o.Ended(now), known && newer.At.After(o.At), !o.committedAt.IsZero() && now.Sub(o.committedAt) > cleanupInterval:
+		case o.Expired(now), known && newer.At.After(o.At), !o.committedAt.IsZero() && now.Sub(o.committedAt) > cleanupInterval:
 			b.dropLocalLocked(key)
 			b.signalChangeLocked()
 		case o.committedAt.IsZero():
@@ -294,7 +294,7 @@ func (w *localWrite) followClock(now time.Time) {
 
 // cleanUp deletes expired entries from the shards that this node leads, and moves entries whose owner shard has
 // changed.
-func (b *Board) cleanUp(ctx context.Context) {
+func (b *Store) cleanUp(ctx context.Context) {
 	now, shards := b.o.Clock.Now(), b.o.Leaders.Shards()
 	ctx, cancel := context.WithTimeout(ctx, cleanupInterval)
 	defer cancel()
@@ -310,8 +310,8 @@ func (b *Board) cleanUp(ctx context.Context) {
 			at, _ := ownerShard(shards, n.Key)
 			switch {
 			case len(expired)+len(misplaced) >= maxCleanupBatch:
-			case n.Ended(now):
-				if stored.Ended(s.timeline.Stamp(now)) { // the state checks this, by its timestamps
+			case n.Expired(now):
+				if stored.Expired(s.timeline.Stamp(now)) { // the state checks this, by its timestamps
 					expired = append(expired, stored)
 				}
 			case at != shard && !strings.HasPrefix(n.Key, state.TimelinePrefix):
@@ -331,7 +331,7 @@ func (b *Board) cleanUp(ctx context.Context) {
 }
 
 // moveToOwner moves an entry to its owner shard, unless a newer one exists.
-func (b *Board) moveToOwner(ctx context.Context, shard uint16, n Note) {
+func (b *Store) moveToOwner(ctx context.Context, shard uint16, n Note) {
 	b.mu.Lock()
 	newest, _ := b.newestCommittedLocked(n.Key)
 	b.mu.Unlock()
@@ -345,7 +345,7 @@ func (b *Board) moveToOwner(ctx context.Context, shard uint16, n Note) {
 }
 
 // proposeDelete tries once to delete an entry. On failure, tidy finds it again.
-func (b *Board) proposeDelete(ctx context.Context, shard uint16, e *event.Unnoted) {
+func (b *Store) proposeDelete(ctx context.Context, shard uint16, e *event.Unnoted) {
 	g := event.Group{ID: b.o.Draw(shard), Events: []event.Event{e}}
 	if b.o.Known(g) == nil {
 		b.o.Shards.Propose(ctx, shard, g)

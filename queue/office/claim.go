@@ -35,23 +35,23 @@ type Claim struct {
 // Key returns the attempt's key in the process's attempt table.
 func (c Claim) Key() attempt.Key { return attempt.Key{ID: c.ID, Number: c.Number} }
 
-// Claim claims recipients of a message as Begin does, and waits until the claim is committed.
+// Claim claims recipients of a message as BeginClaim does, and waits until the claim is committed.
 func (l *Leader) Claim(ctx context.Context, id mail.MessageID, recipients []uint32) (Claim, error) {
-	c, err := l.Begin(id, recipients)
+	c, err := l.BeginClaim(id, recipients)
 	if err != nil {
 		return Claim{}, err
 	}
 	return c.Wait(ctx, 0)
 }
 
-// Begin proposes a claim on recipients of a message without waiting for the commit. The caller must call Wait
-// before the final dot. Begin returns ErrStale if a recipient is no longer pending or the message is held, and
+// BeginClaim proposes a claim on recipients of a message without waiting for the commit. The caller must call Wait
+// before the final dot. BeginClaim returns ErrStale if a recipient is no longer pending or the message is held, and
 // ErrLeadershipLost if this node no longer leads the shard.
-func (l *Leader) Begin(id mail.MessageID, recipients []uint32) (*Claiming, error) {
+func (l *Leader) BeginClaim(id mail.MessageID, recipients []uint32) (*Claiming, error) {
 	return l.BeginDelegated(id, recipients, event.Delegation{})
 }
 
-// BeginDelegated is like Begin for an attempt that another node makes. The claim is still this process's own.
+// BeginDelegated is like BeginClaim for an attempt that another node makes. The claim is still this process's own.
 func (l *Leader) BeginDelegated(id mail.MessageID, recipients []uint32, d event.Delegation) (*Claiming, error) {
 	if !l.hasLease() {
 		return nil, ErrLeadershipLost
@@ -78,7 +78,7 @@ type Claiming struct {
 }
 
 // Wait blocks until the claim is committed, ctx ends or limit passes (0 means no limit). On success a quorum
-// has the claim on stable storage and this node has applied it. It can also return the errors of Begin. If the
+// has the claim on stable storage and this node has applied it. It can also return the errors of BeginClaim. If the
 // caller gives up, the recipients are returned to the queue as soon as the claim commits. Later calls return
 // the same result.
 func (c *Claiming) Wait(ctx context.Context, limit time.Duration) (Claim, error) {
@@ -151,8 +151,8 @@ func (l *Leader) startClaim(id mail.MessageID, recipients []uint32, d event.Dele
 	entered, err := l.overlay.enter(id, recipients, free, func(f state.Free, number uint32) error {
 		c.claim.Number, c.more = number, f.More
 		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: l.opt.Self, Delegation: d}
-		return l.log.Enqueue(batch.Waiting{
-			Group:   event.AtLevel(l.opt.Level(), event.Group{ID: id, Events: []event.Event{claimed}}),
+		return l.log.Enqueue(batch.PendingGroup{
+			Group:   event.Downgrade(l.opt.Level(), event.Group{ID: id, Events: []event.Event{claimed}}),
 			Settled: func(v batch.Verdict) { l.finishClaim(c, v) },
 		})
 	})
@@ -207,7 +207,7 @@ func (l *Leader) MaySend(c Claim) error {
 	// The lease is checked last. A new leader that asked this process before Send was told
 	// "not sent", and the attempt is revoked; one that asks later is told "sent".
 	if !l.hasLease() {
-		l.opt.Attempts.Unsend(c.Key())
+		l.opt.Attempts.UndoSend(c.Key())
 		return ErrLeadershipLost
 	}
 	return nil
@@ -218,5 +218,5 @@ func (l *Leader) MaySend(c Claim) error {
 func (l *Leader) claimIsCurrent(c Claim) bool {
 	v := l.opt.View(l.shard)
 	defer v.Close()
-	return len(c.Recipients) > 0 && state.Current(v, c.ID, c.Number, c.Recipients)
+	return len(c.Recipients) > 0 && state.IsCurrentAttempt(v, c.ID, c.Number, c.Recipients)
 }

@@ -22,10 +22,10 @@ import (
 // proposed.
 var ErrTooNew = fmt.Errorf("%w: the cluster's format version does not support this operation yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", batch.ErrNotProposed)
 
-// Known returns ErrTooNew if an event in the group needs a format version above level.
-func Known(level int, g event.Group) error {
+// CheckFormatVersion returns ErrTooNew if an event in the group needs a format version above level.
+func CheckFormatVersion(level int, g event.Group) error {
 	for _, ev := range g.Events {
-		if event.LevelOf(ev) > level {
+		if event.RequiredVersion(ev) > level {
 			return ErrTooNew
 		}
 	}
@@ -55,7 +55,7 @@ func (l *Leader) ProposeOne(ctx context.Context, g event.Group) batch.Verdict {
 func (l *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdict {
 	settled := make(chan batch.Verdict, 1)
 	level := l.opt.Level()
-	if err := Known(level, g); err != nil {
+	if err := CheckFormatVersion(level, g); err != nil {
 		settled <- batch.Verdict{Err: err}
 		return settled
 	}
@@ -74,8 +74,8 @@ func (l *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdic
 		settled <- batch.Verdict{Err: err}
 		return settled
 	}
-	w := batch.Waiting{
-		Group: event.AtLevel(level, l.adaptToImport(g)), Settled: func(v batch.Verdict) { settled <- v }, Span: trace.SpanContextFromContext(ctx),
+	w := batch.PendingGroup{
+		Group: event.Downgrade(level, l.adaptToImport(g)), Settled: func(v batch.Verdict) { settled <- v }, Span: trace.SpanContextFromContext(ctx),
 	}
 	if l.opt.Admits != nil && !l.opt.Admits(w.Group) {
 		settled <- batch.Verdict{Result: state.Malformed}
@@ -115,7 +115,7 @@ func awaitVerdict(ctx context.Context, settled <-chan batch.Verdict) batch.Verdi
 
 // commit timestamps the groups, commits them as one entry in this leader's term, and delivers their verdicts.
 // The log writer calls it.
-func (l *Leader) commit(groups []batch.Waiting) {
+func (l *Leader) commit(groups []batch.PendingGroup) {
 	if l.opt.Zones != nil {
 		if groups = l.registerZoneWaits(groups); len(groups) == 0 {
 			return
@@ -174,7 +174,7 @@ func (l *Leader) resultFor(g event.Group, r state.Result) state.Result {
 
 // sampledSpans returns the distinct sampled spans of the groups. Those of new messages come first, because
 // clients wait for them. Parts of large messages are not traced, since there can be hundreds.
-func sampledSpans(groups []batch.Waiting) []trace.SpanContext {
+func sampledSpans(groups []batch.PendingGroup) []trace.SpanContext {
 	var messages, others []trace.SpanContext
 	for _, w := range groups {
 		if !w.Span.IsSampled() || len(w.Group.Events) == 0 {

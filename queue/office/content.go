@@ -166,8 +166,8 @@ func (l *Leader) readLocalPart(p partRef) ([]byte, bool) {
 	return state.Content(v, p.ID, p.N)
 }
 
-// AskContent encodes a request to ServeContent for part n of a message.
-func AskContent(id mail.MessageID, n uint32) []byte {
+// EncodeContentRequest encodes a request to ServeContent for part n of a message.
+func EncodeContentRequest(id mail.MessageID, n uint32) []byte {
 	request, _ := json.Marshal(partRef{id, n}) // cannot fail for a string and a number
 	return request
 }
@@ -176,7 +176,7 @@ func AskContent(id mail.MessageID, n uint32) []byte {
 func (l *Leader) fetchPart(node string, p partRef) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, fetchTimeout)
 	defer cancel()
-	return ContentRPC.Call(ctx, l.opt.Members.Call, node, AskContent(p.ID, p.N))
+	return ContentRPC.Call(ctx, l.opt.Members.Call, node, EncodeContentRequest(p.ID, p.N))
 }
 
 // ServeContent returns the part of a message's content that the request names.

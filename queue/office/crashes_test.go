@@ -23,7 +23,7 @@ func (s *shard) crash(id mail.MessageID, boot uint64) *state.Message {
 	m, _ := s.leader.Message(id)
 	s.do(id, &event.Claimed{Number: m.Attempts + 1, Recipients: []uint32{0}, By: event.Process{Node: "n1", Boot: boot}})
 	s.failOver()
-	s.leader.Settle(s.t.Context())
+	s.leader.ResolveOrphanedClaims(s.t.Context())
 	m, _ = s.leader.Message(id)
 	return m
 }

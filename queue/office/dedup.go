@@ -20,7 +20,7 @@ func (l *Leader) findOriginal(g event.Group) (first mail.MessageID) {
 	if key == (event.Key{}) {
 		return ""
 	}
-	l.view(func(r state.Reader) { first = state.First(r, key) })
+	l.view(func(r state.Reader) { first = state.FindByDeduplicationKey(r, key) })
 	if first == g.ID {
 		return "" // the same submission, proposed again
 	}
@@ -37,7 +37,7 @@ func dedupKey(g event.Group) event.Key {
 
 // enqueueResubmission queues a resubmission for the log, in the background, once another zone has the first
 // message.
-func (l *Leader) enqueueResubmission(w batch.Waiting, first mail.MessageID) {
+func (l *Leader) enqueueResubmission(w batch.PendingGroup, first mail.MessageID) {
 	wait := func() {
 		ctx, cancel := context.WithTimeout(l.ctx, zoneTimeout)
 		defer cancel()
@@ -57,8 +57,8 @@ func (l *Leader) enqueueResubmission(w batch.Waiting, first mail.MessageID) {
 
 // registerZoneWaits adds the new messages among the groups to the zone wait list. It rejects resubmissions of
 // messages that are still waiting, and returns the other groups.
-func (l *Leader) registerZoneWaits(groups []batch.Waiting) []batch.Waiting {
-	return slices.DeleteFunc(groups, func(w batch.Waiting) bool {
+func (l *Leader) registerZoneWaits(groups []batch.PendingGroup) []batch.PendingGroup {
+	return slices.DeleteFunc(groups, func(w batch.PendingGroup) bool {
 		repeats := isNewMessage(w.Group) && !l.zoneWaits.enter(w.Group.ID, dedupKey(w.Group))
 		if repeats {
 			w.Settled(batch.Verdict{Err: batch.ErrRepeats})

@@ -17,7 +17,7 @@ func (l *Leader) Held(after mail.MessageID, limit int) (held []state.HeldMessage
 	if state.Count(v).Held == 0 {
 		return nil, ""
 	}
-	state.Open(v, after, func(id mail.MessageID) bool {
+	state.EachQueued(v, after, func(id mail.MessageID) bool {
 		if m, ok := state.Load(v, id); ok && m.Held {
 			_, _ = content.Reveal(l.opt.keys().Ring(), &m.Accepted) // as in Message
 			held = append(held, state.HeldMessage{Message: m, Since: heldSince(v, m)})

@@ -139,9 +139,11 @@ func (l *Leader) Context() context.Context { return l.ctx }
 // Shard returns the ID of the shard.
 func (l *Leader) Shard() uint16 { return l.shard }
 
-// Far reports whether the replicas are so far apart that a claim may take longer than a delivery. It does not
+// HasDistantReplicas reports whether the replicas are so far apart that a claim may take longer than a delivery. It does not
 // block.
-func (l *Leader) Far() bool { return l.opt.Shards.RoundTrip(l.shard) >= batch.Far }
+func (l *Leader) HasDistantReplicas() bool {
+	return l.opt.Shards.RoundTrip(l.shard) >= batch.PipelineRoundTrip
+}
 
 // Term returns the Raft term of this leadership.
 func (l *Leader) Term() uint64 { return l.term }
@@ -200,23 +202,23 @@ func (l *Leader) Message(id mail.MessageID) (*state.Message, bool) {
 	return m, ok
 }
 
-// Same reports whether a message that was loaded earlier is still up to date for the given recipients. Its
+// IsUnchanged reports whether a message that was loaded earlier is still up to date for the given recipients. Its
 // cost depends on their number, not on the total.
-func (l *Leader) Same(m *state.Message, recipients []uint32) bool {
+func (l *Leader) IsUnchanged(m *state.Message, recipients []uint32) bool {
 	v := l.opt.View(l.shard)
 	defer v.Close()
-	return state.Same(v, m, recipients)
+	return state.IsUnchanged(v, m, recipients)
 }
 
-// Goes reports whether a message that was loaded earlier is still deliverable: it has not been completed, held
+// IsDeliverable reports whether a message that was loaded earlier is still deliverable: it has not been completed, held
 // or rerouted, and is not waiting for its cause.
-func (l *Leader) Goes(m *state.Message) bool {
+func (l *Leader) IsDeliverable(m *state.Message) bool {
 	if l.WaitsForCause(m) {
 		return false
 	}
 	v := l.opt.View(l.shard)
 	defer v.Close()
-	return state.Goes(v, m)
+	return state.IsDeliverable(v, m)
 }
 
 // Rerouted reports whether an operator has rerouted a message since it was loaded.

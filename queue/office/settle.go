@@ -25,7 +25,7 @@ const (
 	idleInterval = 5 * time.Second
 )
 
-// settleState is the state kept between calls of Settle. The goroutine that calls Settle owns it.
+// settleState is the state kept between calls of ResolveOrphanedClaims. The goroutine that calls ResolveOrphanedClaims owns it.
 type settleState struct {
 	// unresponsiveSince records when each process first failed to respond.
 	unresponsiveSince map[event.Process]time.Time
@@ -33,20 +33,20 @@ type settleState struct {
 	exclusive bool
 }
 
-// settleLoop calls Settle until ctx ends.
+// settleLoop calls ResolveOrphanedClaims until ctx ends.
 func (l *Leader) settleLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		if !clock.Pause(ctx, l.Settle(ctx)) {
+		if !clock.Pause(ctx, l.ResolveOrphanedClaims(ctx)) {
 			return
 		}
 	}
 }
 
-// Settle resolves orphaned claims, mainly those of earlier leaders that may have crashed. It asks each
+// ResolveOrphanedClaims resolves orphaned claims, mainly those of earlier leaders that may have crashed. It asks each
 // claiming process for their status and records the result (PROTOCOL 33). It returns how long to wait before
 // the next call. New claims can proceed meanwhile, because recipients in flight cannot be claimed. It must be
 // called from one goroutine, as Run does.
-func (l *Leader) Settle(ctx context.Context) time.Duration {
+func (l *Leader) ResolveOrphanedClaims(ctx context.Context) time.Duration {
 	wait := idleInterval
 	for p, claims := range l.orphanedClaims() {
 		wait = min(wait, l.settleProcess(ctx, p, claims))
@@ -111,7 +111,7 @@ func (l *Leader) settleProcess(ctx context.Context, p event.Process, claims []st
 	if known == nil {
 		l.penalizeCrash(groups, p)
 	}
-	for chunk := range slices.Chunk(groups, batch.MostGroups) {
+	for chunk := range slices.Chunk(groups, batch.MaxGroups) {
 		for _, v := range l.proposeResolutions(ctx, chunk, ended) {
 			if !v.Definite() {
 				wait = min(wait, retryInterval)
@@ -137,7 +137,7 @@ func (s *settleState) unresponsiveFor(p event.Process) time.Duration {
 
 // resolutionEvent returns the event that ends an orphaned claim: Returned if no final dot was sent, and
 // otherwise Doubted.
-func (l *Leader) resolutionEvent(c state.Claim, k attempt.Knowledge) event.Event {
+func (l *Leader) resolutionEvent(c state.Claim, k attempt.Status) event.Event {
 	if k == attempt.Unsent {
 		return &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: "the leader changed before it was sent"}
 	}
@@ -148,17 +148,17 @@ func (l *Leader) resolutionEvent(c state.Claim, k attempt.Knowledge) event.Event
 
 // queryProcess asks a process for the status of its claims. responded is false if its node does not respond;
 // known is nil if the process has exited.
-func (l *Leader) queryProcess(ctx context.Context, p event.Process, claims []state.Claim) (known []attempt.Knowledge, responded bool) {
-	query := attempt.Question{Boot: p.Boot}
+func (l *Leader) queryProcess(ctx context.Context, p event.Process, claims []state.Claim) (known []attempt.Status, responded bool) {
+	query := attempt.Request{Boot: p.Boot}
 	for _, c := range claims {
-		query.Attempts = append(query.Attempts, attempt.Named{ID: c.ID, Number: c.Number})
+		query.Attempts = append(query.Attempts, attempt.Ref{ID: c.ID, Number: c.Number})
 	}
 	if p.Node == l.opt.Self.Node {
 		return l.opt.Attempts.Reply(l.opt.Self.Boot, query).Known, true
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	return attempt.AskProcess(ctx, l.opt.Members.Call, p, query)
+	return attempt.QueryProcess(ctx, l.opt.Members.Call, p, query)
 }
 
 // Run resolves orphaned claims, deletes expired data and saves the timeline until ctx ends.

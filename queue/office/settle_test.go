@@ -19,7 +19,7 @@ type claimant struct {
 }
 
 func (c claimant) Call(_ context.Context, _, _ string, request []byte) ([]byte, error) {
-	var ask attempt.Question
+	var ask attempt.Request
 	if err := json.Unmarshal(request, &ask); err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func TestClaimIsNotReturnedWhileItsLeaseMayBeValid(t *testing.T) {
 			}
 			return nil
 		}
-		s.leader.Settle(t.Context())
+		s.leader.ResolveOrphanedClaims(t.Context())
 		s.running.Wait()
 		if returned := slices.Contains(s.kinds, event.KindReturned); returned == sends {
 			t.Errorf("dot sent = %t: committed %v, want Returned only if no dot was sent", sends, s.kinds)

@@ -26,7 +26,7 @@ func (l *Leader) sweepLoop(ctx context.Context) {
 	for {
 		// Read the time first, so that Trusted detects any jump that affected it.
 		if now := l.Now(); l.opt.Clock.Trusted() && l.hasLease() {
-			for _, ev := range l.Outdated(now) {
+			for _, ev := range l.ExpiryEvents(now) {
 				l.log.Add(event.Group{Events: []event.Event{ev}}, func(batch.Verdict) {})
 			}
 			l.discardExpiredContent(ctx, now)
@@ -43,8 +43,8 @@ func (l *Leader) discardExpiredContent(ctx context.Context, now time.Time) {
 	for {
 		var before time.Time
 		l.view(func(r state.Reader) {
-			if timeline := state.TimelineOf(r); state.HasKept(r, timeline.Stamp(now)) {
-				if end := timeline.Stamp(now.Add(-l.opt.KeepContent(l.shard))); state.HasKept(r, end) {
+			if timeline := state.TimelineOf(r); state.HasRetained(r, timeline.Stamp(now)) {
+				if end := timeline.Stamp(now.Add(-l.opt.KeepContent(l.shard))); state.HasRetained(r, end) {
 					before = end.UTC().Truncate(time.Millisecond)
 				}
 			}
@@ -73,8 +73,8 @@ func (l *Leader) historyPeriod() time.Duration {
 	return l.opt.KeepHistory()
 }
 
-// Outdated returns the events that delete the uploads and days of history that have expired at now.
-func (l *Leader) Outdated(now time.Time) []event.Event {
+// ExpiryEvents returns the events that delete the uploads and days of history that have expired at now.
+func (l *Leader) ExpiryEvents(now time.Time) []event.Event {
 	var events []event.Event
 	l.view(func(r state.Reader) {
 		var ids []mail.MessageID

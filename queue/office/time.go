@@ -50,7 +50,7 @@ type shardClock struct {
 // goes back when a clock that was ahead is corrected.
 func (l *Leader) Now() time.Time {
 	if l.IsFollower() {
-		return l.opt.Clock.Right()
+		return l.opt.Clock.Corrected()
 	}
 	l.clock.mu.Lock()
 	defer l.clock.mu.Unlock()

@@ -63,9 +63,9 @@ func (l *Leader) DescribeSpan(span trace.Span, m *state.Message) {
 	)
 }
 
-// TakeoverTime returns the local time at which this leader took over m from an earlier one. ok is false if it
+// FailoverTime returns the local time at which this leader took over m from an earlier one. ok is false if it
 // has accepted m itself.
-func (l *Leader) TakeoverTime(m *state.Message) (at time.Time, ok bool) {
+func (l *Leader) FailoverTime(m *state.Message) (at time.Time, ok bool) {
 	l.clock.mu.Lock()
 	defer l.clock.mu.Unlock()
 	return l.clock.loaded, !m.At.After(l.clock.inherited)

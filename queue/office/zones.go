@@ -118,7 +118,7 @@ func isNewMessage(g event.Group) bool {
 
 // zoneWaiter is a committed group that is waiting for a second zone.
 type zoneWaiter struct {
-	batch.Waiting
+	batch.PendingGroup
 	verdict batch.Verdict
 	at      time.Time // the time of its entry
 }

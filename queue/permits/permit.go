@@ -148,8 +148,8 @@ func (p *Permit) Rates() (share float64, nodes int) {
 	return g.Share, g.Nodes
 }
 
-// Holds returns the grant currently in effect and the expiry of the last lease.
-func (p *Permit) Holds() (Grant, time.Time) {
+// CurrentGrant returns the grant currently in effect and the expiry of the last lease.
+func (p *Permit) CurrentGrant() (Grant, time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.grantLocked(p.node.o.Now()), p.until

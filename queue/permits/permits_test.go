@@ -305,7 +305,7 @@ func TestRatesFollowTheirUse(t *testing.T) {
 			used += total
 			for _, name := range w.names {
 				if !slices.Contains(users, name) {
-					g, _ := w.nodes[name].Permit("site", 0).Holds()
+					g, _ := w.nodes[name].Permit("site", 0).CurrentGrant()
 					total += g.Share
 				}
 			}
@@ -406,7 +406,7 @@ func TestNodesSplitLimitEquallyWithoutLeader(t *testing.T) {
 		}
 		all := 0
 		for _, name := range w.names {
-			g, _ := w.nodes[name].Permit("site", 10).Holds()
+			g, _ := w.nodes[name].Permit("site", 10).CurrentGrant()
 			all += g.Connections
 			if g.Connections < 3 || g.Share < 0.3 {
 				t.Errorf("%s holds %+v, want about a third", name, g)
@@ -434,7 +434,7 @@ func TestNewLeaderWaitsForUnresponsiveHolder(t *testing.T) {
 		var waited time.Duration
 		for waited == 0 {
 			_, total := w.shares("site", "n2", "n3")
-			held, until := w.nodes["n1"].Permit("site", 0).Holds()
+			held, until := w.nodes["n1"].Permit("site", 0).CurrentGrant()
 			if time.Now().Before(until) {
 				total += held.Share
 			}

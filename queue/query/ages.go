@@ -96,7 +96,7 @@ func (a *Asker) serveAges(ctx context.Context, req agesRequest) (agesResponse, e
 	}
 	scanned := 0
 	viewed := a.o.Replicas.View(req.Shard, func(r state.Reader) {
-		state.Open(r, req.After, func(id mail.MessageID) bool {
+		state.EachQueued(r, req.After, func(id mail.MessageID) bool {
 			if scanned == maxCounted || a.overdue(now, scanned) || ctx.Err() != nil {
 				c.More = true
 				return false
@@ -159,7 +159,7 @@ func (resp *agesResponse) group(m *state.Message, req agesRequest, now time.Time
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
 		domain := mail.Fold(r.Address.Domain)
-		if !r.Phase.Open() || req.Selection.Domain != "" && domain != mail.Fold(req.Selection.Domain) {
+		if !r.Phase.IsQueued() || req.Selection.Domain != "" && domain != mail.Fold(req.Selection.Domain) {
 			continue
 		}
 		name := domain

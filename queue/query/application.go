@@ -73,12 +73,12 @@ func (t *Told) Application() string {
 func (a *Asker) serveAppEvents(ctx context.Context, req appEventsRequest) (appEventsResponse, error) {
 	t := appEventsResponse{Next: req.After, Histories: map[mail.MessageID][][]byte{}}
 	hasNew := true // clients poll constantly, and usually there is nothing new
-	if err := a.o.Replicas.Glance(req.Shard, func(r state.Reader) { hasNew = state.Untold(r, req.After) }); err != nil || !hasNew {
+	if err := a.o.Replicas.Glance(req.Shard, func(r state.Reader) { hasNew = state.MayHaveEventsAfter(r, req.After) }); err != nil || !hasNew {
 		return t, err
 	}
 	limit, size := min(max(req.Limit, 1), maxListed), 0
 	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
-		t.Since, t.Forgotten = state.ToldSince(r), state.Forgotten(r, req.After)
+		t.Since, t.Forgotten = state.FirstApplicationEventDay(r), state.IsCursorExpired(r, req.After)
 		t.Next = state.ApplicationEvents(r, req.Application, req.After, req.From, func(at state.Place, id mail.MessageID, n uint32) bool {
 			if _, known := t.Histories[id]; !known {
 				records, _ := state.History(r, id)

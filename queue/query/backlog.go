@@ -120,7 +120,7 @@ func (a *Asker) scanBacklog(ctx context.Context, shard uint16) (backlogResponse,
 	start := time.Now()
 	domains := map[string]*Backlog{}
 	err := a.o.Replicas.View(shard, func(r state.Reader) {
-		state.Open(r, "", func(id mail.MessageID) bool {
+		state.EachQueued(r, "", func(id mail.MessageID) bool {
 			if m, ok := state.Load(r, id); ok {
 				addToBacklog(m, domains)
 			}
@@ -144,7 +144,7 @@ func (a *Asker) scanBacklog(ctx context.Context, shard uint16) (backlogResponse,
 func addToBacklog(m *state.Message, domains map[string]*Backlog) {
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
-		if !r.Phase.Open() {
+		if !r.Phase.IsQueued() {
 			continue
 		}
 		one := Backlog{Domain: mail.Fold(r.Address.Domain), Recipients: 1, Oldest: m.At, Host: r.Host, Replied: r.LastFailed, Error: r.Error}

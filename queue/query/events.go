@@ -190,7 +190,7 @@ func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) 
 	}
 	state.Closed(r, each)
 	if more {
-		state.Open(r, "", each)
+		state.EachQueued(r, "", each)
 	}
 	return more
 }

@@ -85,7 +85,7 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 		if seen = 0; day < first {
 			continue
 		}
-		state.Ended(r, day, s.From, end, func(p state.Past) bool {
+		state.EachCompleted(r, day, s.From, end, func(p state.Past) bool {
 			more := hasSpace(p.ID)
 			if more && (s.Since.IsZero() || !p.Last().Before(s.Since)) {
 				entries = append(entries, entry{p.ID, History{Records: p.History()}})
@@ -94,7 +94,7 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 		})
 	}
 	seen = 0
-	state.OpenFrom(r, s.From, end, func(id mail.MessageID) bool {
+	state.EachQueuedFrom(r, s.From, end, func(id mail.MessageID) bool {
 		more := hasSpace(id)
 		if more {
 			records, _ := state.History(r, id)
@@ -241,7 +241,7 @@ func (a *Asker) ListAt(ctx context.Context, at time.Time, s Selection, cursor st
 	}
 	span, recipients := Span{From: mail.MessageID(cursor), Before: FirstID(at.Add(idSkew)), Since: at}, 0
 	page.Stale, err = a.Histories(ctx, span, func(h *History) error {
-		m, open := state.Then(h.Records, at)
+		m, open := state.MessageAt(h.Records, at)
 		if !open || m.Accepted.ID == span.From {
 			return nil
 		}

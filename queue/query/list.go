@@ -99,7 +99,7 @@ func (a *Asker) serveList(ctx context.Context, req listRequest) (listResponse, e
 	limit := min(max(req.Limit, 1), maxListed)
 	scanned, recipients := 0, 0
 	viewed := a.o.Replicas.View(req.Shard, func(r state.Reader) {
-		state.Open(r, req.After, func(id mail.MessageID) bool {
+		state.EachQueued(r, req.After, func(id mail.MessageID) bool {
 			full := scanned == maxScanned || len(l.Messages) == limit || recipients > maxRecipients
 			if full || a.overdue(now, scanned) || ctx.Err() != nil {
 				l.More = true
@@ -207,7 +207,7 @@ func (a *Asker) serveCount(_ context.Context, req countRequest) (*countResponse,
 	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
 		n := state.Count(r)
 		c.Total, c.InFlight = n.Messages, n.InFlight
-		c.Held, c.Restored = state.HeldBack(r)
+		c.Held, c.Restored = state.CountHeld(r)
 		if n.Held > 0 {
 			c.Restored += a.countImported(req.Shard, r)
 		}

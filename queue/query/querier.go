@@ -36,7 +36,7 @@ type Options struct {
 	Now   func() time.Time
 	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
 	Filter func(expr string) (func(*state.Message) (bool, error), error)
-	// Imported returns the number of a shard's imported messages that state.HeldBack does not count as
+	// Imported returns the number of a shard's imported messages that state.CountHeld does not count as
 	// suspended. If it is nil, every count scans the shard.
 	Imported func(shard uint16, r state.Reader) uint64
 	// Index is the search index. If it is nil, searches scan the history.

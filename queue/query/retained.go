@@ -140,7 +140,7 @@ func (s *retainedScan) run(r state.Reader, after RetainedCursor) {
 	}
 	withKept := s.query.Only != DeadLetterRecipients
 	if withKept && !after.Undelivered {
-		state.EachKeptAfter(r, state.Kept{ID: after.ID, Ended: after.Ended}, func(k state.Kept) bool {
+		state.EachRetainedAfter(r, state.RetainedContent{ID: after.ID, Ended: after.Ended}, func(k state.RetainedContent) bool {
 			return visit(RetainedCursor{Ended: k.Ended, ID: k.ID})
 		})
 		if s.page.Next != nil {

@@ -173,7 +173,7 @@ func (s Selection) matchesRecipient(m *state.Message, pending bool, now time.Tim
 	domain := mail.Fold(s.Domain)
 	for n := range m.Recipients {
 		r := &m.Recipients[n]
-		if !r.Phase.Open() || domain != "" && mail.Fold(r.Address.Domain) != domain {
+		if !r.Phase.IsQueued() || domain != "" && mail.Fold(r.Address.Domain) != domain {
 			continue
 		}
 		is := search.StateOf(m, n, now)

@@ -26,7 +26,7 @@ var finalStates = map[state.Phase]string{
 // only the history records.
 func StateOf(m *state.Message, n int, now time.Time) string {
 	switch r := &m.Recipients[n]; {
-	case !r.Phase.Open():
+	case !r.Phase.IsQueued():
 		return finalStates[r.Phase]
 	case m.Held, m.Suspended, r.Phase == state.Held:
 		return words.HeldBack
@@ -181,7 +181,7 @@ func (m *message) addAttempt(a attempt, phase state.Phase, kind event.ErrorKind)
 // updateQueued calls change for each of the given recipients that is still queued.
 func (m *message) updateQueued(numbers []uint32, change func(*recipient)) {
 	for _, n := range numbers {
-		if int(n) < len(m.recipients) && m.recipients[n].phase.Open() {
+		if int(n) < len(m.recipients) && m.recipients[n].phase.IsQueued() {
 			change(&m.recipients[n])
 		}
 	}
@@ -190,7 +190,7 @@ func (m *message) updateQueued(numbers []uint32, change func(*recipient)) {
 // finishAll moves all queued recipients to phase.
 func (m *message) finishAll(phase state.Phase) {
 	for i := range m.recipients {
-		if m.recipients[i].phase.Open() {
+		if m.recipients[i].phase.IsQueued() {
 			m.recipients[i].phase = phase
 		}
 	}

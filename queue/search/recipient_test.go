@@ -37,7 +37,7 @@ func TestStatesMatchPerRecipient(t *testing.T) {
 		&event.Deferred{Recipients: []uint32{3}, Attempt: reply("later"), Error: event.ErrorRecipient, Due: now.Add(time.Hour)},
 		&event.Doubted{Number: 1, Recipients: []uint32{4}})
 	m, _ := summarize(history)
-	m.queued, _ = state.Then(history, now)
+	m.queued, _ = state.MessageAt(history, now)
 	for query, want := range map[string]struct {
 		state, first string
 		// selected is set if a queue command acts on the message.
@@ -101,10 +101,10 @@ func TestHistoryAgreesWithStateMachine(t *testing.T) {
 	child := mail.Recipient{Address: mail.Address{Local: "child", Domain: "x.example"}}
 	for range 100 {
 		history := historyOf(now, []string{"stays", "a", "b", "c"})
-		queued, _ := state.Then(history, now)
+		queued, _ := state.MessageAt(history, now)
 		for range 8 {
 			n, count := uint32(1+random.IntN(len(queued.Recipients)-1)), uint32(len(queued.Recipients))
-			if !queued.Recipients[n].Phase.Open() {
+			if !queued.Recipients[n].Phase.IsQueued() {
 				continue
 			}
 			one, try := []uint32{n}, event.Attempt{Number: queued.Attempts + 1}
@@ -121,11 +121,11 @@ func TestHistoryAgreesWithStateMachine(t *testing.T) {
 			for _, e := range choices[random.IntN(len(choices))] {
 				history = append(history, state.Record{ID: history[0].ID, At: now, Term: 1, Event: e})
 			}
-			queued, _ = state.Then(history, now)
+			queued, _ = state.MessageAt(history, now)
 		}
 		var want, got []string
 		for n := range queued.Recipients {
-			if want = append(want, StateOf(queued, n, now)); queued.Recipients[n].Phase.Open() {
+			if want = append(want, StateOf(queued, n, now)); queued.Recipients[n].Phase.IsQueued() {
 				want[n] = words.Removed
 			}
 		}

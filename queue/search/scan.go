@@ -173,7 +173,7 @@ func (s *scan) finishIfFull(p *Page) bool {
 func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
 	if walk.Open() && state.Count(s.r).Messages > 0 {
 		var open []mail.MessageID
-		state.Open(s.r, "", func(id mail.MessageID) bool {
+		state.EachQueued(s.r, "", func(id mail.MessageID) bool {
 			open = append(open, id)
 			return s.ctx.Err() == nil
 		})
@@ -226,7 +226,7 @@ func historyStart(r state.Reader, days []uint32) time.Time {
 	if state.Count(r).Messages == 0 {
 		return first
 	}
-	state.Open(r, "", func(id mail.MessageID) bool {
+	state.EachQueued(r, "", func(id mail.MessageID) bool {
 		if at := id.Time(); first.IsZero() || at.Before(first) {
 			first = at
 		}
@@ -297,13 +297,13 @@ func (s *scan) idRange(from, until time.Time) (lo, hi mail.MessageID) {
 func (s *scan) isDense(from, until time.Time) bool {
 	lo, hi := s.idRange(from, until)
 	seen := 0
-	state.OpenFrom(s.r, lo, hi, func(mail.MessageID) bool {
+	state.EachQueuedFrom(s.r, lo, hi, func(mail.MessageID) bool {
 		seen++
 		return seen <= maxPerWindow
 	})
 	for _, day := range s.days {
 		if keys.DayEnd(day).After(from) && seen <= maxPerWindow {
-			state.Ended(s.r, day, lo, hi, func(state.Past) bool {
+			state.EachCompleted(s.r, day, lo, hi, func(state.Past) bool {
 				seen++
 				return seen <= maxPerWindow
 			})
@@ -317,7 +317,7 @@ func (s *scan) isDense(from, until time.Time) bool {
 func (s *scan) scanWindow(from, until time.Time) (seen int) {
 	lo, hi := s.idRange(from, until)
 	s.found = nil
-	state.OpenFrom(s.r, lo, hi, func(id mail.MessageID) bool {
+	state.EachQueuedFrom(s.r, lo, hi, func(id mail.MessageID) bool {
 		seen++
 		s.checkID(id)
 		return s.ctx.Err() == nil
@@ -326,7 +326,7 @@ func (s *scan) scanWindow(from, until time.Time) (seen int) {
 		if !keys.DayEnd(day).After(from) {
 			continue
 		}
-		state.Ended(s.r, day, lo, hi, func(p state.Past) bool {
+		state.EachCompleted(s.r, day, lo, hi, func(p state.Past) bool {
 			seen++
 			s.checkHistory(p.History(), nil)
 			return s.ctx.Err() == nil

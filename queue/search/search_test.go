@@ -239,9 +239,9 @@ func (w *world) counts() (indexed, recorded map[string]int) {
 		}
 	}
 	for _, day := range state.Days(w.state) {
-		state.Ended(w.state, day, "", "~", func(p state.Past) bool { report(p.History()); return true })
+		state.EachCompleted(w.state, day, "", "~", func(p state.Past) bool { report(p.History()); return true })
 	}
-	state.Open(w.state, "", func(id mail.MessageID) bool {
+	state.EachQueued(w.state, "", func(id mail.MessageID) bool {
 		history, _ := state.History(w.state, id)
 		report(history)
 		return true

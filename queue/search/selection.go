@@ -130,7 +130,7 @@ func (m *message) selectTriedAt(hosts []string, among selection, latest bool) se
 
 // isQueued reports whether recipient n is still queued.
 func (m *message) isQueued(n int) bool {
-	return m.queued != nil && n < len(m.queued.Recipients) && m.queued.Recipients[n].Phase.Open()
+	return m.queued != nil && n < len(m.queued.Recipients) && m.queued.Recipients[n].Phase.IsQueued()
 }
 
 // filter returns those of the given recipients for which keep is true, or false if there are none.

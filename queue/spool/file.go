@@ -9,40 +9,40 @@ import (
 	"quorumta/internal/system/tempfile"
 )
 
-// Memory is the total memory for all files of a Room, in bytes. The rest goes to disk.
-const Memory = 32 << 20
+// MaxMemoryBytes is the total memory for all files of a Pool, in bytes. The rest goes to disk.
+const MaxMemoryBytes = 32 << 20
 
 // maxIdle limits the disk files kept for reuse.
 const maxIdle = 64
 
-// Room creates spool files and reuses their inodes, because creating and deleting one took a millisecond on
+// Pool creates spool files and reuses their inodes, because creating and deleting one took a millisecond on
 // ext4. It is safe for concurrent use.
-type Room struct {
+type Pool struct {
 	dir  string
 	idle chan *tempfile.File // empty
 	free atomic.Int64        // bytes of memory that may still be held
 }
 
-// NewRoom returns a Room that uses dir, or the system's temporary directory if dir is "".
-func NewRoom(dir string) *Room {
-	r := &Room{dir: dir, idle: make(chan *tempfile.File, maxIdle)}
-	r.free.Store(Memory)
+// NewPool returns a Pool that uses dir, or the system's temporary directory if dir is "".
+func NewPool(dir string) *Pool {
+	r := &Pool{dir: dir, idle: make(chan *tempfile.File, maxIdle)}
+	r.free.Store(MaxMemoryBytes)
 	return r
 }
 
 // File is spooled content, in memory and then encrypted on disk. It is not safe for concurrent use.
 type File struct {
-	spool *Room
+	spool *Pool
 	parts [][]byte       // before what is in f
 	held  int64          // bytes of memory
 	f     *tempfile.File // nil before it is needed
 }
 
 // Create makes an empty file.
-func (r *Room) Create() *File { return &File{spool: r} }
+func (r *Pool) Create() *File { return &File{spool: r} }
 
 // open returns an empty file.
-func (r *Room) open() (*tempfile.File, error) {
+func (r *Pool) open() (*tempfile.File, error) {
 	select {
 	case f := <-r.idle:
 		return f, nil

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// full returns a Room without memory, so that everything goes to disk.
-func full(dir string) *Room {
-	r := NewRoom(dir)
+// full returns a Pool without memory, so that everything goes to disk.
+func full(dir string) *Pool {
+	r := NewPool(dir)
 	r.free.Store(0)
 	return r
 }
@@ -33,7 +33,7 @@ func read(t *testing.T, f *File) string {
 
 func TestContentIsRereadableAndLeavesNoFile(t *testing.T) {
 	dir := t.TempDir()
-	for _, r := range []*Room{NewRoom(dir), full(dir)} {
+	for _, r := range []*Pool{NewPool(dir), full(dir)} {
 		f := r.Create()
 		for _, s := range []string{"one ", "two"} {
 			add(t, f, s)
@@ -57,9 +57,9 @@ func TestContentIsRereadableAndLeavesNoFile(t *testing.T) {
 
 // Content overflows from memory to disk, and closing a file frees its memory.
 func TestMemoryIsBounded(t *testing.T) {
-	r := NewRoom(t.TempDir())
+	r := NewPool(t.TempDir())
 	first, second := r.Create(), r.Create()
-	half := strings.Repeat("0123456789", Memory/20)
+	half := strings.Repeat("0123456789", MaxMemoryBytes/20)
 	for _, text := range []string{half, "in memory", half, "on disk"} {
 		add(t, first, text)
 	}

@@ -16,12 +16,12 @@ func (m *Message) Ancestors(n uint32) []uint32 {
 func (m *Message) Handling(n uint32) mail.Handling {
 	line := append([]uint32{n}, m.Ancestors(n)...)
 	var h mail.Handling
-	for _, t := range m.Treatments(n) {
-		h = h.And(t.Handling)
+	for _, t := range m.PolicyActions(n) {
+		h = h.Merge(t.Handling)
 	}
 	for i := len(line) - 1; i > 0; i-- {
 		if e := m.Recipients[line[i]].Expansion; e != nil && !m.Recipients[line[i-1]].Apart {
-			h = h.And(e.Handling)
+			h = h.Merge(e.Handling)
 		}
 	}
 	return h

@@ -108,12 +108,12 @@ func (ap *applier) pruneAppEvents(day uint32) {
 	}
 }
 
-// ToldSince returns the first day in the application event index, or 0 if nothing has been indexed.
-func ToldSince(r Reader) uint32 { return readShard(r).appEvents.first }
+// FirstApplicationEventDay returns the first day in the application event index, or 0 if nothing has been indexed.
+func FirstApplicationEventDay(r Reader) uint32 { return readShard(r).appEvents.first }
 
-// Forgotten reports whether application events after a cursor have been deleted with their history, or the
+// IsCursorExpired reports whether application events after a cursor have been deleted with their history, or the
 // cursor predates the index.
-func Forgotten(r Reader, after Place) bool {
+func IsCursorExpired(r Reader, after Place) bool {
 	l := readShard(r).appEvents
 	if l.pruned == (Place{}) {
 		return after != Place{} && after.Day < l.first
@@ -121,9 +121,9 @@ func Forgotten(r Reader, after Place) bool {
 	return after.Before(l.pruned)
 }
 
-// Untold reports whether there may be application events after a cursor. It reads one row, which a Recaller
+// MayHaveEventsAfter reports whether there may be application events after a cursor. It reads one row, which a RowCache
 // serves from memory.
-func Untold(r Reader, after Place) bool {
+func MayHaveEventsAfter(r Reader, after Place) bool {
 	key := keys.ShardKey()
 	row := readRows(r, key)[0]
 	return row != nil && after.Before(decodeRow(key, row, describeShard).appEvents.newest)

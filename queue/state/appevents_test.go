@@ -99,8 +99,8 @@ func TestApplicationGetsEachEventOnceInOrder(t *testing.T) {
 	if r := f.apply(day.Add(72*time.Hour), "", &event.Pruned{Day: pruned}); r != Applied {
 		t.Fatalf("applying Pruned = %v, want Applied", r)
 	}
-	if since := ToldSince(f.s); since != pruned+1 {
-		t.Errorf("ToldSince() = %d, want the day after %d", since, pruned)
+	if since := FirstApplicationEventDay(f.s); since != pruned+1 {
+		t.Errorf("FirstApplicationEventDay() = %d, want the day after %d", since, pruned)
 	}
 	if left, _ := f.events("shop", Place{}, 100); len(left) == 0 || len(left) >= len(want) {
 		t.Errorf("%d of %d events are left after pruning, want some but not all", len(left), len(want))
@@ -115,8 +115,8 @@ func TestIdleCursorSurvivesPruning(t *testing.T) {
 	_, before := f.events("shop", Place{}, 100)
 	id, _ := f.accept(day, "shop", "a")
 	other, _ := f.accept(day.Add(time.Hour), "other", "b")
-	if Forgotten(f.s, before) || !Forgotten(f.s, Place{Day: 5, Index: 1, N: 1}) {
-		t.Error("Forgotten() must be false for a position from before the first event, and true for an older day")
+	if IsCursorExpired(f.s, before) || !IsCursorExpired(f.s, Place{Day: 5, Index: 1, N: 1}) {
+		t.Error("IsCursorExpired() must be false for a position from before the first event, and true for an older day")
 	}
 	f.apply(day.Add(time.Hour), id, &event.Removed{By: "op"})
 	_, seen := f.events("shop", Place{}, 1)
@@ -125,14 +125,14 @@ func TestIdleCursorSurvivesPruning(t *testing.T) {
 	if r := f.apply(day.Add(72*time.Hour), "", &event.Pruned{Day: keys.DayOf(day)}); r != Applied {
 		t.Fatalf("applying Pruned = %v, want Applied", r)
 	}
-	if Forgotten(f.s, end) || !Forgotten(f.s, seen) || !Forgotten(f.s, before) {
-		t.Errorf("Forgotten() = %v at the end, %v after the first event, %v at the start; want false, true, true", Forgotten(f.s, end), Forgotten(f.s, seen), Forgotten(f.s, before))
+	if IsCursorExpired(f.s, end) || !IsCursorExpired(f.s, seen) || !IsCursorExpired(f.s, before) {
+		t.Errorf("IsCursorExpired() = %v at the end, %v after the first event, %v at the start; want false, true, true", IsCursorExpired(f.s, end), IsCursorExpired(f.s, seen), IsCursorExpired(f.s, before))
 	}
 	next, _ := f.accept(day.Add(96*time.Hour), "shop", "c")
-	if events, _ := f.events("shop", end, 100); Forgotten(f.s, end) || !slices.Equal(events, []string{fmt.Sprint(next, " accepted")}) {
+	if events, _ := f.events("shop", end, 100); IsCursorExpired(f.s, end) || !slices.Equal(events, []string{fmt.Sprint(next, " accepted")}) {
 		t.Errorf("new events = %q, want only the new message", events)
 	}
-	if now := ApplicationEvents(f.s, "shop", Place{}, keys.DayOf(day)+100, nil); Forgotten(f.s, now) || now.Day != keys.DayOf(day)+4 {
+	if now := ApplicationEvents(f.s, "shop", Place{}, keys.DayOf(day)+100, nil); IsCursorExpired(f.s, now) || now.Day != keys.DayOf(day)+4 {
 		t.Errorf("end position = %+v, want a valid position on the newest day", now)
 	}
 }
@@ -153,8 +153,8 @@ func TestApplicationKeysLastTheirStatedTime(t *testing.T) {
 	var key event.Key
 	copy(key[:], "invoice")
 	delete(f.s, string(keys.AgainKey(0, key)))
-	if id := First(f.s, key); id != first {
-		t.Errorf("First() = %q, want %q", id, first)
+	if id := FindByDeduplicationKey(f.s, key); id != first {
+		t.Errorf("FindByDeduplicationKey() = %q, want %q", id, first)
 	}
 	if _, r := f.accept(epoch.Add(8*24*time.Hour), "shop", "invoice"); r != Applied {
 		t.Errorf("accept() after eight days = %s, want Applied", r)

@@ -38,8 +38,8 @@ func (w copyingWriter) Delete(key []byte) { w.Writer.Delete(bytes.Clone(key)) }
 // use. The zero value is ready.
 type Applier struct{ f applier }
 
-// Ended returns the messages that the last entry completed. The slice is valid until the next Apply.
-func (a *Applier) Ended() []mail.MessageID { return a.f.completed }
+// Completed returns the messages that the last entry completed. The slice is valid until the next Apply.
+func (a *Applier) Completed() []mail.MessageID { return a.f.completed }
 
 // Apply applies an entry like the function Apply, except that the Writer must not retain keys or values.
 func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) []Result {

@@ -158,8 +158,8 @@ func (d *draft) withdraw() Result {
 	return result
 }
 
-// First returns the message that was submitted with a deduplication key, or "".
-func First(r Reader, key event.Key) mail.MessageID {
+// FindByDeduplicationKey returns the message that was submitted with a deduplication key, or "".
+func FindByDeduplicationKey(r Reader, key event.Key) mail.MessageID {
 	s := readShard(r)
 	first, _, ok := dedupTable{generations: &s.fingerprints}.find(r, new(keys.Buffer), key)
 	if !ok {

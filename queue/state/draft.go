@@ -59,7 +59,7 @@ func (ap *applier) loadDraft(id mail.MessageID, at time.Time) (*draft, bool) {
 // newDraft returns an empty draft for a message.
 func (ap *applier) newDraft(id mail.MessageID, at time.Time) *draft {
 	d := &draft{f: ap, id: id, at: at}
-	d.st.roster.Of(id, roster.Source{Rows: ap.r, In: &ap.in})
+	d.st.roster.Bind(id, roster.Source{Rows: ap.r, In: &ap.in})
 	return d
 }
 
@@ -93,7 +93,7 @@ func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 	if ap.shard.suspends(0) {
 		d.st.exemptEra = ap.shard.era
 	}
-	d.st.roster.Expect(len(a.Envelope.Recipients))
+	d.st.roster.Reserve(len(a.Envelope.Recipients))
 	for range a.Envelope.Recipients {
 		d.addRecipient(Recipient{Due: timeOrDefault(a.Due, at)})
 	}
@@ -185,7 +185,7 @@ func (ap *applier) storeNewMessage(d *draft) {
 // releaseClaims removes recipients that are no longer in flight from the claims index.
 func (ap *applier) releaseClaims(d *draft, sum roster.Summary) {
 	ap.inFlight = ap.inFlight[:0]
-	d.st.roster.Landed(func(number uint32) {
+	d.st.roster.EachEndedAttempt(func(number uint32) {
 		if !slices.Contains(ap.inFlight, number) {
 			ap.inFlight = append(ap.inFlight, number)
 		}
@@ -216,7 +216,7 @@ func (ap *applier) insertClaims(d *draft) {
 // remain.
 func (ap *applier) putClaim(d *draft, number uint32, put func(key, value []byte)) {
 	ap.claim.Recipients = slices.DeleteFunc(ap.claim.Recipients, func(n uint32) bool {
-		return d.st.roster.Left(n, number)
+		return d.st.roster.HasLeftAttempt(n, number)
 	})
 	key := ap.key.Numbered(keys.Claim, d.id, number)
 	if len(ap.claim.Recipients) == 0 {

@@ -43,7 +43,7 @@ func Dump(r Reader) string {
 		fmt.Fprintf(&b, "content %s part %d: %d bytes\n", k[1:1+keys.IDLength], binary.BigEndian.Uint32(k[1+keys.IDLength:]), len(v))
 		return true
 	})
-	EachKept(r, time.Time{}, func(k Kept) bool {
+	EachRetained(r, time.Time{}, func(k RetainedContent) bool {
 		fmt.Fprintf(&b, "kept %s since %s, parts %d\n", k.ID, formatTime(k.Ended), k.Parts)
 		return true
 	})
@@ -64,7 +64,7 @@ func Dump(r Reader) string {
 		fmt.Fprintf(&b, "told %x: %s record %d\n", k[1:], row[:keys.IDLength], binary.BigEndian.Uint32(row[keys.IDLength:]))
 		return true
 	})
-	Open(r, "", func(id mail.MessageID) bool {
+	EachQueued(r, "", func(id mail.MessageID) bool {
 		dumpMessage(&b, r, id)
 		return true
 	})

@@ -42,8 +42,8 @@ func FeedbackOf(history []Record) *Feedback {
 	return b
 }
 
-// Take reports whether the history accepts a bounce or complaint event, and if so marks it as seen.
-func (f *Feedback) Take(e event.Event) bool {
+// Accept reports whether the history accepts a bounce or complaint event, and if so marks it as seen.
+func (f *Feedback) Accept(e event.Event) bool {
 	list := feedbackKeys(e)
 	if len(list) == 0 || len(f.Reached) == 0 || f.count+len(list) > MaxFeedback {
 		return false
@@ -106,7 +106,7 @@ func (ap *applier) applyFeedback(g event.Group, at time.Time) Result {
 	}
 	b := FeedbackOf(h.records)
 	for _, e := range g.Events {
-		if !b.Take(e) {
+		if !b.Accept(e) {
 			return Stale
 		}
 	}

@@ -17,8 +17,8 @@ func TestFeedbackIsBounded(t *testing.T) {
 		history = append(history, Record{Event: &event.BounceReceived{Recipient: n}})
 	}
 	b := FeedbackOf(history)
-	if b.Take(&event.ComplaintReceived{Recipients: all[:2]}) || !b.Take(&event.ComplaintReceived{Recipients: all[:1]}) || b.Take(&event.ComplaintReceived{}) {
-		t.Errorf("Take() does not enforce the limit of %d", MaxFeedback)
+	if b.Accept(&event.ComplaintReceived{Recipients: all[:2]}) || !b.Accept(&event.ComplaintReceived{Recipients: all[:1]}) || b.Accept(&event.ComplaintReceived{}) {
+		t.Errorf("Accept() does not enforce the limit of %d", MaxFeedback)
 	}
 	long := strings.Repeat("x", event.MaxFeedbackText+1)
 	if !malformedFeedback(&event.BounceReceived{Final: long}) || !malformedFeedback(&event.ComplaintReceived{Type: long}) {

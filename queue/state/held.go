@@ -79,12 +79,12 @@ func (m *Message) markHeldIfAllHeld(sum roster.Summary) {
 		return
 	}
 	first := slices.IndexFunc(m.Recipients, func(r Recipient) bool { return r.Phase == Held })
-	m.Held, m.HeldWhy = true, m.WhyHeld(uint32(first))
+	m.Held, m.HeldWhy = true, m.HoldReason(uint32(first))
 }
 
-// Treatments returns the policy actions for recipient n, or for the envelope recipient that it was expanded
+// PolicyActions returns the policy actions for recipient n, or for the envelope recipient that it was expanded
 // from, in order.
-func (m *Message) Treatments(n uint32) (all []*event.Treatment) {
+func (m *Message) PolicyActions(n uint32) (all []*event.Treatment) {
 	if len(m.Accepted.Treatments) == 0 {
 		return nil
 	}
@@ -92,17 +92,17 @@ func (m *Message) Treatments(n uint32) (all []*event.Treatment) {
 		n = m.Recipients[n].Parent - 1
 	}
 	for i := range m.Accepted.Treatments {
-		if t := &m.Accepted.Treatments[i]; t.Of(n) {
+		if t := &m.Accepted.Treatments[i]; t.AppliesTo(n) {
 			all = append(all, t)
 		}
 	}
 	return all
 }
 
-// WhyHeld returns the reason why recipient n is in the phase Held.
-func (m *Message) WhyHeld(n uint32) string {
+// HoldReason returns the reason why recipient n is in the phase Held.
+func (m *Message) HoldReason(n uint32) string {
 	rule := ""
-	for _, t := range m.Treatments(n) {
+	for _, t := range m.PolicyActions(n) {
 		if t.Hold {
 			rule = t.Rule
 		}

@@ -131,12 +131,12 @@ func checkMemory(t *rapid.T, s mapStore, rows *recent.Rows) {
 		if f, ok := ToClaim(cachedStore{s, rows}, id, []uint32{0}); ok != claimable || f != free {
 			t.Fatalf("ToClaim(%s) = %v %+v from the store, but %v %+v from the cache", id, claimable, free, ok, f)
 		}
-		if cached && !Same(cachedStore{s, rows}, known, []uint32{0}) {
-			t.Fatalf("Same(%s) = false for an unchanged message", id)
+		if cached && !IsUnchanged(cachedStore{s, rows}, known, []uint32{0}) {
+			t.Fatalf("IsUnchanged(%s) = false for an unchanged message", id)
 		}
 		for _, attempt := range []uint32{1, 2} {
-			if Current(s, id, attempt, []uint32{0}) != Current(cachedStore{s, rows}, id, attempt, []uint32{0}) {
-				t.Fatalf("Current() for attempt %d of %s differs between the store and the cache", attempt, id)
+			if IsCurrentAttempt(s, id, attempt, []uint32{0}) != IsCurrentAttempt(cachedStore{s, rows}, id, attempt, []uint32{0}) {
+				t.Fatalf("IsCurrentAttempt() for attempt %d of %s differs between the store and the cache", attempt, id)
 			}
 		}
 	}

@@ -93,7 +93,7 @@ func ForImported(r Reader, id mail.MessageID, e event.Event) []event.Event {
 	return nil
 }
 
-// CountImported returns the number of suspended imported messages, and how many of them HeldBack does not
+// CountImported returns the number of suspended imported messages, and how many of them CountHeld does not
 // count as suspended. It reads the status of every queued message.
 func CountImported(r Reader) (all, additional uint64) {
 	s, holder := readShard(r), []byte(importHolder)

@@ -24,7 +24,7 @@ func checkInvariants(t failer, s mapStore) {
 	due := map[DueRow]bool{}
 	flights := map[flight]string{}
 	var heldBack, waiting uint64
-	Open(s, "", func(id mail.MessageID) bool {
+	EachQueued(s, "", func(id mail.MessageID) bool {
 		m, _ := Load(s, id)
 		checkMessage(t, s, id, m)
 		c.Messages++
@@ -75,11 +75,11 @@ func checkInvariants(t failer, s mapStore) {
 	if got := Count(s); got != c {
 		t.Fatalf("the counters are %+v, a scan counts %+v", got, c)
 	}
-	held, suspended := HeldBack(s)
+	held, suspended := CountHeld(s)
 	if held != heldBack || suspended != waiting {
 		t.Fatalf("%d held and suspended, %d of them suspended; a scan counts %d and %d", held, suspended, heldBack, waiting)
 	}
-	if Empty(s) != (c.Messages == 0 && c.Uploads == 0 && len(Days(s)) == 0 && countNotes(s) == 0 && !HasKept(s, time.Time{})) {
+	if Empty(s) != (c.Messages == 0 && c.Uploads == 0 && len(Days(s)) == 0 && countNotes(s) == 0 && !HasRetained(s, time.Time{})) {
 		t.Fatalf("Empty() = %v, which contradicts the counts %+v", Empty(s), c)
 	}
 	if n := CountDue(s, time.UnixMilli(1<<48-1)); n != uint64(len(due)) {
@@ -121,7 +121,7 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 	t.Helper()
 	open := false
 	for i, r := range m.Recipients {
-		open = open || r.Phase.Open()
+		open = open || r.Phase.IsQueued()
 		waits := r.Phase == Pending || r.Phase == Held
 		if waits == r.Due.IsZero() || r.Attempt > m.Attempts {
 			t.Fatalf("%s: recipient %d is inconsistent: %+v with %d attempts", id, i, r, m.Attempts)
@@ -145,7 +145,7 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 // checkContent looks for orphaned rows.
 func checkContent(t failer, s mapStore, owners map[mail.MessageID]uint32) {
 	t.Helper()
-	EachStored(s, func(k Kept) bool {
+	EachStored(s, func(k RetainedContent) bool {
 		_, open := owners[k.ID]
 		if _, whole := Content(s, k.ID, k.Parts-1); open || !whole {
 			t.Fatalf("the content of %s is listed as kept; open: %t, whole: %t", k.ID, open, whole)

@@ -23,8 +23,8 @@ func TestApplicationCannotEvictKeysOfAnother(t *testing.T) {
 			Application: event.Application{Name: application, Known: retention, Budgeted: true},
 		}
 		copy(a.Key[:], key)
-		if got := f.apply(now, a.ID, a); got != want || (First(f.s, a.Key) == a.ID) != (want == Applied) {
-			t.Fatalf("key %q of %s: %s, first message %q, want %s", key, application, got, First(f.s, a.Key), want)
+		if got := f.apply(now, a.ID, a); got != want || (FindByDeduplicationKey(f.s, a.Key) == a.ID) != (want == Applied) {
+			t.Fatalf("key %q of %s: %s, first message %q, want %s", key, application, got, FindByDeduplicationKey(f.s, a.Key), want)
 		}
 	}
 	f.accept(now, "shop", "before upgrade")

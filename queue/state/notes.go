@@ -26,8 +26,8 @@ type Note struct {
 	By, Why string
 }
 
-// Ended reports whether the entry has expired.
-func (n *Note) Ended(now time.Time) bool { return !n.Until.IsZero() && !now.Before(n.Until) }
+// Expired reports whether the entry has expired.
+func (n *Note) Expired(now time.Time) bool { return !n.Until.IsZero() && !now.Before(n.Until) }
 
 // describeNote encodes or decodes a Note, without its key.
 func describeNote(f *codec.Fields, n *Note) {
@@ -121,7 +121,7 @@ func removeNote(r Reader, w Writer, e *event.Unnoted, at time.Time) Result {
 	switch {
 	case e.Key == "":
 		return Malformed
-	case !ok, !e.Until.IsZero() && (!n.Until.Equal(e.Until) || !n.Ended(at)):
+	case !ok, !e.Until.IsZero() && (!n.Until.Equal(e.Until) || !n.Expired(at)):
 		return Stale
 	}
 	s := totalOfNotes(r)

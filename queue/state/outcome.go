@@ -139,10 +139,10 @@ func (d *draft) deliver(e *event.Delivered) Result {
 	if number == 0 || number > d.st.attempts {
 		return Malformed
 	}
-	claimed := func(r *Recipient) bool { return r.Phase.Open() && number <= r.Attempt }
+	claimed := func(r *Recipient) bool { return r.Phase.IsQueued() && number <= r.Attempt }
 	return d.updateRecipients(e.Recipients, claimed, func(r *Recipient) {
 		d.complete(r, Delivered)
-		r.Note(e.Attempt, event.ErrorNone)
+		r.RecordAttempt(e.Attempt, event.ErrorNone)
 	})
 }
 
@@ -155,7 +155,7 @@ func (d *draft) postpone(e *event.Deferred) Result {
 		}
 		r.Tries++
 		r.FirstFailed, r.LastFailed = timeOrDefault(r.FirstFailed, d.at), d.at
-		r.Note(e.Attempt, e.Error)
+		r.RecordAttempt(e.Attempt, e.Error)
 	})
 }
 
@@ -163,13 +163,13 @@ func (d *draft) postpone(e *event.Deferred) Result {
 func (d *draft) failRecipients(list []uint32, phase Phase, a event.Attempt, kind event.ErrorKind) Result {
 	return d.updateRecipients(list, inAttempt(a.Number), func(r *Recipient) {
 		d.complete(r, phase)
-		r.Note(a, kind)
+		r.RecordAttempt(a, kind)
 	})
 }
 
 // warn records a delay warning for the queued recipients that have had the previous one.
 func (d *draft) warn(e *event.Warned) Result {
-	next := func(r *Recipient) bool { return r.Phase.Open() && r.Warned+1 == e.Step }
+	next := func(r *Recipient) bool { return r.Phase.IsQueued() && r.Warned+1 == e.Step }
 	return d.updateRecipients(e.Recipients, next, func(r *Recipient) { r.Warned = e.Step })
 }
 
@@ -212,7 +212,7 @@ func (d *draft) edit(e *event.Edited) Result {
 		switch {
 		case !ok:
 			return Malformed
-		case !r.Phase.Open():
+		case !r.Phase.IsQueued():
 			return Stale
 		}
 		d.complete(r, Removed)
@@ -275,7 +275,7 @@ func (d *draft) closeAll(phase Phase) Result {
 	d.removed = phase == Removed
 	result := Stale
 	d.st.roster.All(func(_ uint32, r *Recipient) {
-		if r.Phase.Open() {
+		if r.Phase.IsQueued() {
 			d.complete(r, phase)
 			result = Applied
 		}

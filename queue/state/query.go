@@ -13,8 +13,8 @@ import (
 	"quorumta/queue/state/roster"
 )
 
-// Recaller is an optional interface of a Reader that caches rows. It is safe for concurrent use.
-type Recaller interface {
+// RowCache is an optional interface of a Reader that caches rows. It is safe for concurrent use.
+type RowCache interface {
 	// Recall returns a consistent set of rows, with nil for those that do not exist. ok is false unless it can
 	// supply all of them. The rows must not be modified.
 	Recall(keys ...[]byte) (rows [][]byte, ok bool)
@@ -25,7 +25,7 @@ type Recaller interface {
 
 // readRows returns the rows for the keys, from the cache if possible. Missing rows are nil.
 func readRows(r Reader, keys ...[]byte) [][]byte {
-	if c, ok := r.(Recaller); ok {
+	if c, ok := r.(RowCache); ok {
 		if rows, ok := c.Recall(keys...); ok {
 			return rows
 		}
@@ -58,7 +58,7 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 		return nil, false
 	}
 	s := decodeRow(keys.ShardKey(), rows[2], describeShard)
-	memory, ok := r.(Recaller)
+	memory, ok := r.(RowCache)
 	if !ok {
 		return assemble(r, id, rows).message(&s), true
 	}
@@ -98,7 +98,7 @@ func assemble(r Reader, id mail.MessageID, rows [][]byte) *loaded {
 		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: make([]Recipient, st.roster.Count()),
 		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HeldWhy: st.heldReason, Hosts: st.hosts,
 	}}
-	st.roster.Of(id, roster.Source{Rows: r, In: new(codec.Fields)})
+	st.roster.Bind(id, roster.Source{Rows: r, In: new(codec.Fields)})
 	st.roster.All(func(n uint32, p *Recipient) { l.Recipients[n] = *p })
 	for i, enveloped := range l.Accepted.Envelope.Recipients {
 		l.Recipients[i].Recipient = enveloped
@@ -108,9 +108,9 @@ func assemble(r Reader, id mail.MessageID, rows [][]byte) *loaded {
 	return l
 }
 
-// Released returns when delivery starts: the acceptance time, or the later time that the sender requested.
+// ReleaseTime returns when delivery starts: the acceptance time, or the later time that the sender requested.
 // Delays are measured from then.
-func (m *Message) Released() time.Time {
+func (m *Message) ReleaseTime() time.Time {
 	if m.Accepted.Due.After(m.At) {
 		return m.Accepted.Due
 	}
@@ -131,9 +131,9 @@ func (m *Message) DueAt(now time.Time) []uint32 {
 	return list
 }
 
-// Current reports whether all of the recipients are in flight in the given attempt, and the message is neither
+// IsCurrentAttempt reports whether all of the recipients are in flight in the given attempt, and the message is neither
 // held nor suspended. It is the fencing check before the final dot, and reads only these recipients' rows.
-func Current(r Reader, id mail.MessageID, number uint32, recipients []uint32) bool {
+func IsCurrentAttempt(r Reader, id mail.MessageID, number uint32, recipients []uint32) bool {
 	st, s, ok := loadStatus(r, id)
 	if !ok || st.held || s.suspends(st.exemptEra) {
 		return false
@@ -255,8 +255,8 @@ func History(r Reader, id mail.MessageID) ([]Record, bool) {
 	return nil, false
 }
 
-// Open calls f for each queued message with an ID greater than above, in ascending order.
-func Open(r Reader, above mail.MessageID, f func(mail.MessageID) bool) {
+// EachQueued calls f for each queued message with an ID greater than above, in ascending order.
+func EachQueued(r Reader, above mail.MessageID, f func(mail.MessageID) bool) {
 	lo := []byte{keys.Status}
 	if above != "" {
 		lo = keys.After(keys.IDKey(keys.Status, above))
@@ -264,9 +264,9 @@ func Open(r Reader, above mail.MessageID, f func(mail.MessageID) bool) {
 	r.Scan(lo, []byte{keys.Status + 1}, func(k, _ []byte) bool { return f(mail.MessageID(k[1:])) })
 }
 
-// OpenFrom calls f for each queued message with an ID in [lo, hi). The upper bound avoids scanning the
+// EachQueuedFrom calls f for each queued message with an ID in [lo, hi). The upper bound avoids scanning the
 // tombstones of later messages.
-func OpenFrom(r Reader, lo, hi mail.MessageID, f func(mail.MessageID) bool) {
+func EachQueuedFrom(r Reader, lo, hi mail.MessageID, f func(mail.MessageID) bool) {
 	r.Scan(keys.IDKey(keys.Status, lo), keys.IDKey(keys.Status, hi), func(k, _ []byte) bool { return f(mail.MessageID(k[1:])) })
 }
 
@@ -286,8 +286,8 @@ type Past struct {
 	timeline Timeline
 }
 
-// Ended calls f for each message that completed on the day and has an ID in [lo, hi), in ascending order.
-func Ended(r Reader, day uint32, lo, hi mail.MessageID, f func(Past) bool) {
+// EachCompleted calls f for each message that completed on the day and has an ID in [lo, hi), in ascending order.
+func EachCompleted(r Reader, day uint32, lo, hi mail.MessageID, f func(Past) bool) {
 	timeline := TimelineOf(r)
 	r.Scan(keys.ClosedKey(day, lo), keys.ClosedKey(day, hi), func(k, row []byte) bool {
 		return f(Past{ID: mail.MessageID(k[5:]), key: k, row: row, timeline: timeline})
@@ -328,7 +328,7 @@ func Empty(r Reader) bool {
 	if s.totals.Archived != s.totals.Version {
 		return false
 	}
-	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !hasSharedNotes(r) && !HasKept(r, time.Time{}) && ReadAuditLog(r).Last == 0
+	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !hasSharedNotes(r) && !HasRetained(r, time.Time{}) && ReadAuditLog(r).Last == 0
 }
 
 // LastTime returns the newest timestamp of any applied group, as it is stored. A leader uses none

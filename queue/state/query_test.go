@@ -121,8 +121,8 @@ func TestCurrent(t *testing.T) {
 		{ids[4], 1, []uint32{0}, false},
 	}
 	for _, tt := range tests {
-		if got := Current(s, tt.id, tt.number, tt.list); got != tt.want {
-			t.Errorf("Current(%s, %d, %v) = %v, want %v", tt.id, tt.number, tt.list, got, tt.want)
+		if got := IsCurrentAttempt(s, tt.id, tt.number, tt.list); got != tt.want {
+			t.Errorf("IsCurrentAttempt(%s, %d, %v) = %v, want %v", tt.id, tt.number, tt.list, got, tt.want)
 		}
 	}
 }
@@ -153,13 +153,13 @@ func TestOpenAndClosed(t *testing.T) {
 	var open []mail.MessageID
 	for id, more := mail.MessageID(""), true; more; {
 		more = false
-		Open(s, id, func(next mail.MessageID) bool {
+		EachQueued(s, id, func(next mail.MessageID) bool {
 			open, id, more = append(open, next), next, true
 			return false
 		})
 	}
 	if !reflect.DeepEqual(open, ids[1:4]) {
-		t.Errorf("Open() = %v, want %v", open, ids[1:4])
+		t.Errorf("EachQueued() = %v, want %v", open, ids[1:4])
 	}
 	var closed []mail.MessageID
 	Closed(s, func(id mail.MessageID) bool { closed = append(closed, id); return true })

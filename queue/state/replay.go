@@ -7,9 +7,9 @@ import (
 	"quorumta/queue/state/memory"
 )
 
-// Then reconstructs a message's state at a past time by replaying its history. It returns false if the message
+// MessageAt reconstructs a message's state at a past time by replaying its history. It returns false if the message
 // was not queued then. Suspensions are not part of the history and are ignored.
-func Then(history []Record, at time.Time) (*Message, bool) {
+func MessageAt(history []Record, at time.Time) (*Message, bool) {
 	if len(history) == 0 || history[0].At.After(at) {
 		return nil, false
 	}

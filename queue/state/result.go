@@ -18,7 +18,7 @@ const (
 	Late      Result = 8  // committed in a different term than it was decided in
 	Malformed Result = 9  // the group is invalid
 	Full      Result = 10 // no capacity for another shared entry
-	Repeated  Result = 11 // a resubmission; First returns the original's ID
+	Repeated  Result = 11 // a resubmission; FindByDeduplicationKey returns the original's ID
 )
 
 // OK reports whether the group has been applied, now or earlier.

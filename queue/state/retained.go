@@ -29,8 +29,8 @@ func (ap *applier) deleteContent(id mail.MessageID, parts uint32) {
 
 // discardRetained applies a Discarded event: it deletes the oldest retained content.
 func (ap *applier) discardRetained(e *event.Discarded) Result {
-	var list []Kept
-	EachKept(ap.r, e.Before, func(k Kept) bool {
+	var list []RetainedContent
+	EachRetained(ap.r, e.Before, func(k RetainedContent) bool {
 		list = append(list, k)
 		return len(list) < event.MaxDiscarded
 	})
@@ -50,8 +50,8 @@ func (ap *applier) discardRetained(e *event.Discarded) Result {
 	return Applied
 }
 
-// Kept describes the retained content of a completed message.
-type Kept struct {
+// RetainedContent describes the retained content of a completed message.
+type RetainedContent struct {
 	ID    mail.MessageID
 	Ended time.Time
 	Parts uint32
@@ -59,9 +59,9 @@ type Kept struct {
 	Key encryption.KeyID
 }
 
-// EachKept calls f for the retained content of messages that completed before a time, oldest first. The zero
+// EachRetained calls f for the retained content of messages that completed before a time, oldest first. The zero
 // time means no limit.
-func EachKept(r Reader, before time.Time, f func(Kept) bool) {
+func EachRetained(r Reader, before time.Time, f func(RetainedContent) bool) {
 	hi := []byte{keys.Kept + 1}
 	if !before.IsZero() {
 		hi = new(keys.Buffer).Kept(before, "")
@@ -69,16 +69,16 @@ func EachKept(r Reader, before time.Time, f func(Kept) bool) {
 	scanKept(r, []byte{keys.Kept}, hi, f)
 }
 
-// EachKeptAfter continues an unlimited EachKept after the given element. The zero value starts at the beginning.
-func EachKeptAfter(r Reader, after Kept, f func(Kept) bool) {
+// EachRetainedAfter continues an unlimited EachRetained after the given element. The zero value starts at the beginning.
+func EachRetainedAfter(r Reader, after RetainedContent, f func(RetainedContent) bool) {
 	scanKept(r, keys.After(new(keys.Buffer).Kept(after.Ended, after.ID)), []byte{keys.Kept + 1}, f)
 }
 
 // scanKept calls f for the rows of retained content with keys in [lo, hi).
-func scanKept(r Reader, lo, hi []byte, f func(Kept) bool) {
+func scanKept(r Reader, lo, hi []byte, f func(RetainedContent) bool) {
 	r.Scan(lo, hi, func(k, row []byte) bool {
 		ended, id := keys.ParseDue(k)
-		kept := Kept{ID: id, Ended: ended, Parts: binary.BigEndian.Uint32(row)}
+		kept := RetainedContent{ID: id, Ended: ended, Parts: binary.BigEndian.Uint32(row)}
 		if len(row) > 4 {
 			kept.Key = encryption.KeyID(binary.BigEndian.Uint64(row[4:]))
 		}
@@ -86,10 +86,10 @@ func scanKept(r Reader, lo, hi []byte, f func(Kept) bool) {
 	})
 }
 
-// HasKept reports whether any message that completed before a time has retained content. The zero time means
+// HasRetained reports whether any message that completed before a time has retained content. The zero time means
 // no limit.
-func HasKept(r Reader, before time.Time) (reached bool) {
-	EachKept(r, before, func(Kept) bool {
+func HasRetained(r Reader, before time.Time) (reached bool) {
+	EachRetained(r, before, func(RetainedContent) bool {
 		reached = true
 		return false
 	})

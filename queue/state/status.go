@@ -33,9 +33,9 @@ func ToClaim(r Reader, id mail.MessageID, recipients []uint32) (Free, bool) {
 	return Free{Attempts: st.attempts, More: int(all.Open-all.Flying-all.Held) > len(recipients)}, true
 }
 
-// Same reports whether a message that was loaded earlier is still up to date for delivery to the given
+// IsUnchanged reports whether a message that was loaded earlier is still up to date for delivery to the given
 // recipients. It reads only their rows.
-func Same(r Reader, m *Message, recipients []uint32) bool {
+func IsUnchanged(r Reader, m *Message, recipients []uint32) bool {
 	st, s, ok := loadStatus(r, m.Accepted.ID)
 	if !ok || !st.matchesHeld(m.Held) || !slices.Equal(st.hosts, m.Hosts) || s.suspends(st.exemptEra) != m.Suspended {
 		return false
@@ -55,9 +55,9 @@ func Same(r Reader, m *Message, recipients []uint32) bool {
 	return true
 }
 
-// Goes reports whether a message that was loaded earlier is still deliverable: it is queued, not held or
+// IsDeliverable reports whether a message that was loaded earlier is still deliverable: it is queued, not held or
 // suspended, and has not been rerouted since.
-func Goes(r Reader, m *Message) bool {
+func IsDeliverable(r Reader, m *Message) bool {
 	st, s, ok := loadStatus(r, m.Accepted.ID)
 	return ok && !st.held && !s.suspends(st.exemptEra) && slices.Equal(st.hosts, m.Hosts)
 }
@@ -89,10 +89,10 @@ func loadStatus(r Reader, id mail.MessageID) (*status, *shard, bool) {
 		return nil, nil, false
 	}
 	st := decodeRow(key, rows[0], describeStatus)
-	if _, ok := r.(Recaller); ok && st.roster.Chunked() { // the other rows must come from the same snapshot
+	if _, ok := r.(RowCache); ok && st.roster.Chunked() { // the other rows must come from the same snapshot
 		return loadStatus(struct{ Reader }{r}, id)
 	}
-	st.roster.Of(id, roster.Source{Rows: r, In: new(codec.Fields)})
+	st.roster.Bind(id, roster.Source{Rows: r, In: new(codec.Fields)})
 	s := decodeRow(keys.ShardKey(), rows[1], describeShard)
 	return &st, &s, true
 }

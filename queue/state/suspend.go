@@ -31,8 +31,8 @@ func Suspended(r Reader) (Suspension, bool) {
 	return s.suspension, s.suspends(0)
 }
 
-// HeldBack returns the number of messages that are held or suspended, and the number that are suspended.
-func HeldBack(r Reader) (held, suspended uint64) {
+// CountHeld returns the number of messages that are held or suspended, and the number that are suspended.
+func CountHeld(r Reader) (held, suspended uint64) {
 	s := readShard(r)
 	if !s.suspends(0) {
 		return s.counts.Held, 0

@@ -131,9 +131,9 @@ func TestTotalsOfRandomHistories(t *testing.T) {
 			Apply(h.s, h.s, 1, st.term, reencode(t, event.Entry{Term: st.decided, Wall: st.wall, Groups: []event.Group{st.group}}))
 		}
 		var queued int64
-		Open(h.s, "", func(id mail.MessageID) bool {
+		EachQueued(h.s, "", func(id mail.MessageID) bool {
 			m, _ := Load(h.s, id)
-			queued += int64(len(slices.DeleteFunc(m.Recipients, func(r Recipient) bool { return !r.Phase.Open() })))
+			queued += int64(len(slices.DeleteFunc(m.Recipients, func(r Recipient) bool { return !r.Phase.IsQueued() })))
 			return true
 		})
 		if c := SumTotals(h.s, 1, totals.Query{Month: march}).Own.Days[0]; c.Accepted != c.Delivered+c.Failed+c.Removed+queued {

@@ -115,9 +115,9 @@ func OwedBounces(r Reader, id mail.MessageID) []OwedBounce {
 }
 
 // EachStored calls f once for each completed message that still has content, for whichever reason.
-func EachStored(r Reader, f func(Kept) bool) {
+func EachStored(r Reader, f func(RetainedContent) bool) {
 	more := true
-	EachKept(r, time.Time{}, func(k Kept) bool {
+	EachRetained(r, time.Time{}, func(k RetainedContent) bool {
 		more = f(k)
 		return more
 	})
@@ -125,7 +125,7 @@ func EachStored(r Reader, f func(Kept) bool) {
 		return
 	}
 	EachUndelivered(r, "", func(u Undelivered) bool {
-		return !u.SoleHolder || f(Kept{ID: u.ID, Ended: u.Since, Parts: u.parts, Key: u.key})
+		return !u.SoleHolder || f(RetainedContent{ID: u.ID, Ended: u.Since, Parts: u.parts, Key: u.key})
 	})
 }
 
@@ -148,7 +148,7 @@ func (d *draft) noteFailure(e event.Event) {
 		add(e.Recipients, e.Attempt.Number)
 	case *event.Bounced:
 		d.st.roster.All(func(n uint32, r *Recipient) {
-			if r.Phase.Open() {
+			if r.Phase.IsQueued() {
 				d.failed = append(d.failed, n)
 			}
 		})

@@ -8,8 +8,8 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Outcome counts a delivery attempt for one recipient in every rate that limits failures.
-func (t *Table) Outcome(ctx context.Context, failed bool, f *policy.Facts) error {
+// CountOutcome counts a delivery attempt for one recipient in every rate that limits failures.
+func (t *Table) CountOutcome(ctx context.Context, failed bool, f *policy.Facts) error {
 	var errs []error
 	for i := range t.rates() {
 		r := &t.Rates[i]

@@ -40,8 +40,8 @@ func (t *Table) add(ctx context.Context, x counted, maximum int64) (Count, error
 	return t.Counters.Add(ctx, x.set, x.key, x.n, x.per, maximum)
 }
 
-// Leave releases the concurrent counts in r when a connection closes.
-func (t *Table) Leave(r Receipt) {
+// Release releases the concurrent counts in r when a connection closes.
+func (t *Table) Release(r Receipt) {
 	for _, x := range r {
 		if x.per == 0 {
 			t.Open.add(x.set, x.key, -x.n, -1)

@@ -84,7 +84,7 @@ type Table struct {
 // Set returns the name of the counter set for a rate and a quantity.
 func Set(rate string, unit What) string { return rate + "." + string(unit) }
 
-// Receipt lists the increments made, so that Settle can correct them.
+// Receipt lists the increments made, so that Correct can correct them.
 type Receipt []counted
 
 type counted struct {
@@ -105,23 +105,23 @@ func (t *Table) Count(ctx context.Context, unit What, n int64, f *policy.Facts) 
 		case err != nil && r.Skip && !policy.IsNotRecorded(err):
 			notes = append(notes, rules.Note{Rule: r.Name, Err: err})
 		case err != nil:
-			t.Settle(ctx, done, 0)
+			t.Correct(ctx, done, 0)
 			return d, nil, notes, fmt.Errorf("rate limit %s: %w", r.Name, err)
 		case d.Do == "":
 			done = append(done, x...)
 		case r.Try:
 			notes = append(notes, rules.Note{Rule: r.Name, Would: d})
 		default:
-			t.Settle(ctx, done, 0)
+			t.Correct(ctx, done, 0)
 			return d, nil, notes, nil
 		}
 	}
 	return policy.Decision{}, done, notes, nil
 }
 
-// Message checks the failure limits, then counts one message and its size. The receipt covers the size and is
-// for Taken.
-func (t *Table) Message(ctx context.Context, size int64, f *policy.Facts) (d policy.Decision, receipt Receipt, notes []rules.Note, err error) {
+// CountMessage checks the failure limits, then counts one message and its size. The receipt covers the size and is
+// for CorrectSize.
+func (t *Table) CountMessage(ctx context.Context, size int64, f *policy.Facts) (d policy.Decision, receipt Receipt, notes []rules.Note, err error) {
 	for _, x := range []struct {
 		What
 		n int64
@@ -136,16 +136,16 @@ func (t *Table) Message(ctx context.Context, size int64, f *policy.Facts) (d pol
 	return d, receipt, notes, nil
 }
 
-// Taken corrects the counted size of a message to its actual size, or to zero if it was not accepted.
-func (t *Table) Taken(ctx context.Context, r Receipt, accepted bool, size int64) {
+// CorrectSize corrects the counted size of a message to its actual size, or to zero if it was not accepted.
+func (t *Table) CorrectSize(ctx context.Context, r Receipt, accepted bool, size int64) {
 	if !accepted {
 		size = 0
 	}
-	t.Settle(ctx, r, size)
+	t.Correct(ctx, r, size)
 }
 
-// Counts reports whether any rate limits unit.
-func (t *Table) Counts(unit What) bool {
+// HasLimit reports whether any rate limits unit.
+func (t *Table) HasLimit(unit What) bool {
 	return slices.ContainsFunc(t.rates(), func(r Rate) bool {
 		return slices.ContainsFunc(r.Limits, func(l Limit) bool { return l.What == unit })
 	})
@@ -174,7 +174,7 @@ func (r *Rate) limitFor(unit What, f *policy.Facts) (x limit, ok bool, err error
 		if matches, err := r.If.Eval(f); err != nil || !matches {
 			return x, false, err
 		}
-		f = rules.Counted(f)
+		f = rules.NormalizeForCounting(f)
 		x.set = Set(r.Name, unit)
 		if x.key, err = r.Per.Eval(f); err != nil || x.key == "" && r.Per != nil {
 			return x, false, err
@@ -242,8 +242,8 @@ func defaultReply(do policy.Verdict, unit What) mail.Reply {
 	return mail.Reply{}
 }
 
-// Note adds n of what to every matching rate without enforcing limits.
-func (t *Table) Note(ctx context.Context, unit What, n int64, f *policy.Facts) error {
+// Record adds n of what to every matching rate without enforcing limits.
+func (t *Table) Record(ctx context.Context, unit What, n int64, f *policy.Facts) error {
 	var errs []error
 	for i := range t.rates() {
 		r := &t.Rates[i]
@@ -258,8 +258,8 @@ func (t *Table) Note(ctx context.Context, unit What, n int64, f *policy.Facts) e
 	return errors.Join(errs...)
 }
 
-// Settle corrects each increment in r to n. If ctx ends first, the old count remains.
-func (t *Table) Settle(ctx context.Context, r Receipt, n int64) {
+// Correct corrects each increment in r to n. If ctx ends first, the old count remains.
+func (t *Table) Correct(ctx context.Context, r Receipt, n int64) {
 	for _, x := range r {
 		if x.n != n {
 			_, _ = t.add(ctx, counted{x.set, x.key, n - x.n, x.per}, -1)

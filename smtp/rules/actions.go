@@ -5,15 +5,15 @@ import (
 	"quorumta/queue/event"
 )
 
-// Treated collects the per-recipient policy actions of a transaction, to be stored with the message.
-type Treated struct {
+// RecipientActions collects the per-recipient policy actions of a transaction, to be stored with the message.
+type RecipientActions struct {
 	List []event.Treatment
 	// indexes maps a rule and its actions to an index in List, since most recipients share the same actions.
 	indexes map[string]int
 }
 
 // Add records the actions in o for recipient n.
-func (t *Treated) Add(n uint32, o *Outcome) {
+func (t *RecipientActions) Add(n uint32, o *Outcome) {
 	for _, effects := range o.Said {
 		if !effects.Handling.IsZero() {
 			t.addAction(n, event.Treatment{Rule: effects.Rule, Handling: effects.Handling})
@@ -25,7 +25,7 @@ func (t *Treated) Add(n uint32, o *Outcome) {
 }
 
 // addAction applies x to recipient n, reusing an identical entry of List if there is one.
-func (t *Treated) addAction(n uint32, x event.Treatment) {
+func (t *RecipientActions) addAction(n uint32, x event.Treatment) {
 	key := x.Rule + "\x00" + x.Handling.Key()
 	if x.Hold {
 		key += "\x00"

@@ -28,7 +28,7 @@ type Judgement struct {
 	// By lists the rules that decided or changed the recipients.
 	By []string
 	// Gone lists the silently discarded recipients.
-	Gone []Gone
+	Gone []DiscardedRecipient
 	// Archives receive a journal report. There may be duplicates.
 	Archives []mail.Address
 	// Application is the first application name that a rule assigned, or "".
@@ -38,18 +38,18 @@ type Judgement struct {
 	Notes []Note
 }
 
-// Gone is a discarded recipient and the rule that discarded it.
-type Gone struct {
+// DiscardedRecipient is a discarded recipient and the rule that discarded it.
+type DiscardedRecipient struct {
 	Rcpt mail.Address
 	Rule string
 }
 
-// Judge evaluates rules separately for each recipient of l, with that recipient's variables. It modifies
+// EvaluateContent evaluates rules separately for each recipient of l, with that recipient's variables. It modifies
 // neither l nor f. explain is as for Decide.
 //
 // It returns an error if ctx ends, or if a rule fails for some recipient and no rule rejects the message
 // permanently.
-func Judge(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, explain func(Step)) (Judgement, error) {
+func EvaluateContent(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, explain func(Step)) (Judgement, error) {
 	d := &evaluator{rules: rules, explain: explain}
 	if len(l.Recipients) > 1 {
 		d.cache = make([]map[string]*ruleResult, len(rules))
@@ -90,8 +90,8 @@ func Judge(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, explain
 // Vars returns the connection's variables, all, combined with those set for recipient n.
 func (l *Letter) Vars(n uint32, all mail.Vars) mail.Vars {
 	for i := range l.Treatments {
-		if t := &l.Treatments[i]; t.Of(n) {
-			all = all.And(t.Handling.Vars)
+		if t := &l.Treatments[i]; t.AppliesTo(n) {
+			all = all.Merge(t.Handling.Vars)
 		}
 	}
 	return all
@@ -115,15 +115,15 @@ func (j *Judgement) applyOutcomes(l Letter, outcomes []Outcome) {
 		}
 		j.addRule(o.Rule)
 		if o.Do == policy.Discard {
-			j.Gone = append(j.Gone, Gone{r.Address, o.Rule})
+			j.Gone = append(j.Gone, DiscardedRecipient{r.Address, o.Rule})
 			continue
 		}
 		for _, a := range to {
 			places[i] = append(places[i], uint32(len(j.Letter.Recipients)))
-			j.Letter.Recipients = append(j.Letter.Recipients, r.Instead(a))
+			j.Letter.Recipients = append(j.Letter.Recipients, r.WithAddress(a))
 		}
 	}
-	actions := Treated{List: reindexTreatments(l.Treatments, places)}
+	actions := RecipientActions{List: reindexTreatments(l.Treatments, places)}
 	for i := range outcomes {
 		for _, n := range places[i] {
 			actions.Add(n, &outcomes[i])
@@ -139,9 +139,9 @@ func (j *Judgement) applyOutcomes(l Letter, outcomes []Outcome) {
 	}
 }
 
-// Led returns l with the redirects and copies of the rules before DATA applied. effects holds the effects per
+// WithRedirects returns l with the redirects and copies of the rules before DATA applied. effects holds the effects per
 // recipient.
-func (l Letter) Led(effects [][]Said) Letter {
+func (l Letter) WithRedirects(effects [][]Said) Letter {
 	var j Judgement
 	outcomes := make([]Outcome, len(effects))
 	for i, list := range effects {
@@ -153,8 +153,8 @@ func (l Letter) Led(effects [][]Said) Letter {
 	return j.Letter
 }
 
-// Changed returns l with the addresses in removed dropped and the recipients in added appended.
-func (l Letter) Changed(removed []mail.Address, added []mail.Recipient) Letter {
+// WithRecipientChanges returns l with the addresses in removed dropped and the recipients in added appended.
+func (l Letter) WithRecipientChanges(removed []mail.Address, added []mail.Recipient) Letter {
 	places := make([][]uint32, len(l.Recipients))
 	var to Letter
 	isRemoved, present := map[mail.Address]bool{}, map[mail.Address]bool{}

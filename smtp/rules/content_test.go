@@ -28,7 +28,7 @@ func formatRecipients(l Letter) string {
 	for i, r := range l.Recipients {
 		text := r.Address.Local
 		for _, t := range l.Treatments {
-			if !t.Of(uint32(i)) {
+			if !t.AppliesTo(uint32(i)) {
 				continue
 			}
 			if t.Hold {
@@ -78,7 +78,7 @@ func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 			}
 		}
 		before := slices.Clone(l.Treatments)
-		j, err := Judge(t.Context(), rules, &policy.Facts{Helo: test.helo}, l, nil)
+		j, err := EvaluateContent(t.Context(), rules, &policy.Facts{Helo: test.helo}, l, nil)
 		if err != nil {
 			j.Do = "fails"
 		}
@@ -97,7 +97,7 @@ func TestContentRulesRedirectAndCopy(t *testing.T) {
 	b := newFixture(t)
 	rules := []Rule{{Name: "move", Effects: Effects{To: b.template("new@example.org"), Copy: b.template("${rcpt.local}@archive.example")}}}
 	l := Letter{Recipients: []mail.Recipient{{Address: mail.Address{Local: "a@b,c", Domain: "example.org"}, Notify: mail.NotifySuccess}}}
-	j, err := Judge(t.Context(), rules, &policy.Facts{}, l, nil)
+	j, err := EvaluateContent(t.Context(), rules, &policy.Facts{}, l, nil)
 	want := []mail.Recipient{
 		{Address: mail.Address{Local: "new", Domain: "example.org"}, Notify: mail.NotifySuccess, Original: `rfc822;"a@b,c"@example.org`},
 		{Address: mail.Address{Local: "a@b,c", Domain: "archive.example"}, Notify: mail.NotifyNever},
@@ -106,7 +106,7 @@ func TestContentRulesRedirectAndCopy(t *testing.T) {
 		t.Errorf("recipients = %+v, %v; want %+v", j.Letter.Recipients, err, want)
 	}
 	rules[0].Effects.To = b.template("${client.helo}")
-	if _, err := Judge(t.Context(), rules, &policy.Facts{Helo: "nowhere"}, l, nil); err == nil || !strings.Contains(err.Error(), `rule move: redirect: "nowhere" is not a valid address`) {
+	if _, err := EvaluateContent(t.Context(), rules, &policy.Facts{Helo: "nowhere"}, l, nil); err == nil || !strings.Contains(err.Error(), `rule move: redirect: "nowhere" is not a valid address`) {
 		t.Error(err)
 	}
 }
@@ -120,7 +120,7 @@ func TestRecipientIndependentRulesRunOnce(t *testing.T) {
 		{Name: "vars", If: b.condition(`vars.x == "1"`), Do: policy.Accept},
 	}
 	queried := map[string]int{}
-	j, err := Judge(t.Context(), rules, &policy.Facts{Helo: "x"}, Letter{Recipients: to("a", "b", "c", "d")}, func(s Step) { queried[fmt.Sprint(s.Rule, s.Rcpt.Local)]++ })
+	j, err := EvaluateContent(t.Context(), rules, &policy.Facts{Helo: "x"}, Letter{Recipients: to("a", "b", "c", "d")}, func(s Step) { queried[fmt.Sprint(s.Rule, s.Rcpt.Local)]++ })
 	want := map[string]int{"all": 1, "eacha": 1, "eachb": 1, "eachc": 1, "eachd": 1, "vars": 2}
 	if err != nil || !reflect.DeepEqual(queried, want) || len(j.Notes) != 1 {
 		t.Errorf("evaluations = %v with notes %v, %v; want %v with one note", queried, j.Notes, errors.Unwrap(err), want)

@@ -7,10 +7,10 @@ import (
 	"quorumta/mail"
 )
 
-// Counted returns a copy of f normalized for rate limits and greylisting, so that a different spelling does
+// NormalizeForCounting returns a copy of f normalized for rate limits and greylisting, so that a different spelling does
 // not get a fresh count. Addresses and logins are lowercased and lose their +detail, and an IPv6 address
 // becomes its /64.
-func Counted(f *policy.Facts) *policy.Facts {
+func NormalizeForCounting(f *policy.Facts) *policy.Facts {
 	x := *f
 	if len(x.Logins) > 0 {
 		x.Login = x.Logins[0]

@@ -10,9 +10,9 @@ import (
 	"quorumta/mail/header"
 )
 
-// MostDelay is the longest delay that rules can impose. A client times out after five minutes (RFC 5321,
+// MaxDelay is the longest delay that rules can impose. A client times out after five minutes (RFC 5321,
 // section 4.5.3.2).
-const MostDelay = time.Minute
+const MaxDelay = time.Minute
 
 // Effects are the actions of a rule other than its verdict. The zero value has none.
 type Effects struct {
@@ -97,7 +97,7 @@ func (e *Effects) evalApplication(f *policy.Facts) (string, error) {
 	return name, nil
 }
 
-// evalDelay evaluates Delay and caps it at MostDelay.
+// evalDelay evaluates Delay and caps it at MaxDelay.
 func (e *Effects) evalDelay(f *policy.Facts) (delay time.Duration, err error) {
 	if e.Delay == nil {
 		return 0, nil
@@ -109,7 +109,7 @@ func (e *Effects) evalDelay(f *policy.Facts) (delay time.Duration, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("delay: %w", err)
 	}
-	return max(0, min(delay, MostDelay)), nil
+	return max(0, min(delay, MaxDelay)), nil
 }
 
 // eval returns the header field, or "" for none. Untrusted input can only be part of the value, never the name
@@ -139,8 +139,8 @@ func (fd *Field) eval(f *policy.Facts) (string, error) {
 func replaceControls(text string) string {
 	return strings.Map(func(r rune) rune {
 		plain := r
-		if mail.Marked(r) {
-			plain -= mail.Marks
+		if mail.IsTaintMarker(r) {
+			plain -= mail.TaintBase
 		}
 		if plain < ' ' && plain != '\t' || plain == 0x7f {
 			return ' '

@@ -100,7 +100,7 @@ func (o *Outcome) Final(d policy.Decision) policy.Decision {
 
 // merge adds a rule's effects and verdicts to o.
 func (o *Outcome) merge(a *ruleResult) {
-	o.Vars, o.Delay = o.Vars.And(a.effects.Handling.Vars), o.Delay+a.delay
+	o.Vars, o.Delay = o.Vars.Merge(a.effects.Handling.Vars), o.Delay+a.delay
 	if !a.effects.isZero() {
 		o.Said = append(o.Said, a.effects)
 	}

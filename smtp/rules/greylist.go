@@ -17,11 +17,11 @@ import (
 type Greylist struct {
 	// For is how long a new combination is deferred.
 	For    time.Duration
-	Memory Memory
+	Memory GreylistStore
 }
 
-// Memory is the cluster-wide greylist store. Calls return promptly even if a node is unresponsive.
-type Memory interface {
+// GreylistStore is the cluster-wide greylist store. Calls return promptly even if a node is unresponsive.
+type GreylistStore interface {
 	// Seen records a key for at least keep, and returns how long it has been known.
 	Seen(ctx context.Context, set, key string, keep time.Duration) (age time.Duration, known bool, err error)
 }
@@ -62,7 +62,7 @@ var numbers = regexp.MustCompile(`[0-9]+`)
 // greylistKey returns the key for the mail in f: the client's network (large senders retry from other hosts),
 // the sender without its varying parts, and the recipient.
 func greylistKey(f *policy.Facts) string {
-	x := Counted(f)
+	x := NormalizeForCounting(f)
 	client := x.ClientIP.String()
 	if ip := x.ClientIP.Unmap(); ip.Is4() {
 		if net, err := ip.Prefix(24); err == nil {

@@ -112,7 +112,7 @@ func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *pol
 	}
 	if word == "sleep" {
 		seconds, err := strconv.Atoi(argument)
-		a.delay = min(a.delay+time.Duration(max(0, seconds))*time.Second, MostDelay)
+		a.delay = min(a.delay+time.Duration(max(0, seconds))*time.Second, MaxDelay)
 		return x, false, err
 	}
 	if expr, ok := permits[word]; ok {

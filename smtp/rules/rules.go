@@ -128,7 +128,7 @@ func (r *Rule) evaluate(f *policy.Facts, a *ruleResult) *ruleResult {
 	}
 	a.effects.Rule = r.Name
 	before := f.Vars
-	f.Vars = f.Vars.And(a.effects.Handling.Vars) // the verdict sees the rule's own variables
+	f.Vars = f.Vars.Merge(a.effects.Handling.Vars) // the verdict sees the rule's own variables
 	if r.Verdict == nil {
 		a.decision, a.err = r.fixedDecision(f)
 	} else if err := r.evalVerdict(f, a); err != nil {

@@ -36,8 +36,8 @@ type Header struct {
 	field              *string
 }
 
-// Pass scans the next bytes of the content.
-func (h *Header) Pass(p []byte) {
+// Scan scans the next bytes of the content.
+func (h *Header) Scan(p []byte) {
 	for !h.Over && len(p) > 0 {
 		i := bytes.IndexByte(p, '\n')
 		if i < 0 {
@@ -144,8 +144,8 @@ func (h *Header) TLSOptional() bool {
 	return strings.EqualFold(strings.TrimSpace(h.tlsRequired), "no")
 }
 
-// Report reports whether the message is of the type multipart/report (RFC 6522).
-func (h *Header) Report() bool {
+// IsReport reports whether the message is of the type multipart/report (RFC 6522).
+func (h *Header) IsReport() bool {
 	kind, _, _ := strings.Cut(h.contentType, ";")
 	return strings.EqualFold(strings.TrimSpace(kind), "multipart/report")
 }
@@ -154,5 +154,5 @@ func (h *Header) Report() bool {
 // section 5). Some responders write "auto-generated", which counts if they refer to another message.
 func (h *Header) AutomaticResponse() bool {
 	kind := strings.ToLower(h.autoSubmitted)
-	return h.Report() || h.responder || strings.Contains(kind, "auto-replied") || (h.inReply && strings.Contains(kind, "auto-"))
+	return h.IsReport() || h.responder || strings.Contains(kind, "auto-replied") || (h.inReply && strings.Contains(kind, "auto-"))
 }

@@ -14,7 +14,7 @@ func TestHeaderFieldsAreExtracted(t *testing.T) {
 		var h Header
 		for rest := content; rest != ""; {
 			n := min(step, len(rest))
-			h.Pass([]byte(rest[:n]))
+			h.Scan([]byte(rest[:n]))
 			rest = rest[n:]
 		}
 		if h.Received != 2 || h.Subject() != "a\tb" || h.Traceparent != "00-x" || !h.Over {
@@ -35,7 +35,7 @@ func TestSubjects(t *testing.T) {
 		strings.Repeat("ж", 900):         strings.Repeat("ж", 128),
 	} {
 		var h Header
-		h.Pass([]byte("Subject: " + field + "\r\n\r\n"))
+		h.Scan([]byte("Subject: " + field + "\r\n\r\n"))
 		if got := h.Subject(); got != want {
 			t.Errorf("%.40q: %q, want %q", field, got, want)
 		}

@@ -69,8 +69,8 @@ func (cn *crlfNormalizer) appendNormalized(out, in []byte) []byte {
 	return out
 }
 
-// Mend allows the client to end lines with a bare LF. It must be called before Serve.
-func (c *Conn) Mend() {
+// AllowBareLF allows the client to end lines with a bare LF. It must be called before Serve.
+func (c *Conn) AllowBareLF() {
 	c.allowBareLF = true
 	c.in.src = &crlfNormalizer{src: c.in.src}
 }

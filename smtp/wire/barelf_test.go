@@ -24,7 +24,7 @@ func TestBareLFIsNormalized(t *testing.T) {
 				b := &recorder{}
 				conn := &scripted{in: []byte(d.input), step: step}
 				c := NewConn(t.Context(), conn, testOptions(b))
-				c.Mend()
+				c.AllowBareLF()
 				c.Serve()
 				if got := codes(conn.out.String()); got != d.replies {
 					t.Errorf("step %d: got %s, want %s", step, got, d.replies)

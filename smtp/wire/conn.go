@@ -111,13 +111,13 @@ func NewConn(ctx context.Context, conn net.Conn, o *Options) *Conn {
 	return c
 }
 
-// Recorded returns a stub connection for replaying a session. It cannot be served.
-func Recorded(ctx context.Context, login string) *Conn {
+// NewReplayConn returns a stub connection for replaying a session. It cannot be served.
+func NewReplayConn(ctx context.Context, login string) *Conn {
 	return &Conn{ctx: ctx, login: login}
 }
 
-// Wishes returns the MAIL parameters that MailOptions lacks. They are set before the session's Mail is called.
-func (c *Conn) Wishes() parameter.Wishes { return c.tx.params }
+// ExtraMailOptions returns the MAIL parameters that MailOptions lacks. They are set before the session's Mail is called.
+func (c *Conn) ExtraMailOptions() parameter.Wishes { return c.tx.params }
 
 // Context returns a context that ends when the server aborts the connection.
 func (c *Conn) Context() context.Context { return c.ctx }

@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// disconnectPollInterval is how often Attend checks whether the client is still connected.
+	// disconnectPollInterval is how often WatchDisconnect checks whether the client is still connected.
 	disconnectPollInterval = time.Second
 	// clientTimeout is how long clients wait for the reply to a message (RFC 5321, section 4.5.3.2.6).
 	clientTimeout = 10 * time.Minute
 )
 
-// ErrGone is the cancellation cause of the context that Attend returns.
+// ErrGone is the cancellation cause of the context that WatchDisconnect returns.
 var ErrGone = errors.New("the client disconnected or stopped waiting")
 
-// Attend returns a context that is canceled with ErrGone soon after the waiting client disconnects, or after
-// clientTimeout. Once stop has returned, Attend no longer cancels it.
-func (c *Conn) Attend(ctx context.Context) (watchCtx context.Context, stop func()) {
+// WatchDisconnect returns a context that is canceled with ErrGone soon after the waiting client disconnects, or after
+// clientTimeout. Once stop has returned, WatchDisconnect no longer cancels it.
+func (c *Conn) WatchDisconnect(ctx context.Context) (watchCtx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var mu sync.Mutex // guards over
 	done, until := false, time.Now().Add(clientTimeout)

@@ -43,7 +43,7 @@ func (c *Conn) startTLS(cmd command) {
 	conn := tls.Server(c.conn, c.o.TLS)
 	c.conn, c.out.conn, c.in.src = conn, conn, conn
 	if c.allowBareLF {
-		c.Mend()
+		c.AllowBareLF()
 	}
 	c.gate.set(true, conn)
 	if !c.handshake(conn) {

@@ -165,7 +165,7 @@ func TestCopiesMatchAppliedMessages(t *testing.T) {
 	total := 0
 	for i, got := range load(t, inflated) {
 		want := memory{}
-		state.Open(got, "", func(id mail.MessageID) bool {
+		state.EachQueued(got, "", func(id mail.MessageID) bool {
 			if id.Shard() != uint16(i+1) {
 				t.Errorf("shard %d contains message %s, which belongs to shard %d", i+1, id, id.Shard())
 			}

@@ -42,8 +42,8 @@ type Options struct {
 	Log     *slog.Logger
 }
 
-// FSM applies the committed entries of one shard. Raft calls its methods from one goroutine. Age, Newest,
-// Failed, Broken and Mend are safe for concurrent use.
+// FSM applies the committed entries of one shard. Raft calls its methods from one goroutine. Age, LatestConfiguration,
+// Failed, Failures and ClearFailure are safe for concurrent use.
 type FSM struct {
 	o   Options
 	log *slog.Logger
@@ -75,8 +75,8 @@ type Configuration struct {
 	Servers []raft.Server
 }
 
-// Labelled is a snapshot sink that exposes the index and term of its snapshot.
-type Labelled interface {
+// MetadataSink is a snapshot sink that exposes the index and term of its snapshot.
+type MetadataSink interface {
 	Label() (index, term uint64)
 }
 
@@ -91,8 +91,8 @@ func New(o Options) *FSM {
 	}
 }
 
-// Folded is the response to the proposer of an applied entry.
-type Folded struct {
+// Response is the response to the proposer of an applied entry.
+type Response struct {
 	Results []Result
 	Index   uint64
 }
@@ -100,7 +100,7 @@ type Folded struct {
 // Apply implements raft.FSM.
 func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch implements raft.BatchingFSM. Each response is a Folded, or nil if the entry was not passed to the
+// ApplyBatch implements raft.BatchingFSM. Each result is a Response, or nil if the entry was not passed to the
 // machine or the batch failed.
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
@@ -185,7 +185,7 @@ func (f *FSM) applyLogs(logs []*raft.Log, responses []any) (err error) {
 				sum = xxhash.Sum64(l.Data)
 			}
 			chain = extendDigest(chain, l, sum, results)
-			responses[i] = Folded{results, l.Index}
+			responses[i] = Response{results, l.Index}
 		}
 	}
 	if !pending {
@@ -226,8 +226,8 @@ func extendDigest(chain [32]byte, l *raft.Log, sum uint64, results []Result) [32
 	return sha256.Sum256(next)
 }
 
-// Newest returns the newest committed configuration seen in a log entry since startup, or nil.
-func (f *FSM) Newest() *Configuration { return f.newest.Load() }
+// LatestConfiguration returns the newest committed configuration seen in a log entry since startup, or nil.
+func (f *FSM) LatestConfiguration() *Configuration { return f.newest.Load() }
 
 // recordConfigurations remembers the newest configuration among the committed entries.
 func (f *FSM) recordConfigurations(logs []*raft.Log) {

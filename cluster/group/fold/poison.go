@@ -36,8 +36,8 @@ func (f *FSM) apply(u *store.Update, e Entry) []Result {
 	return nil
 }
 
-// Mend clears a failure, so that applying resumes from the stored state.
-func (f *FSM) Mend() {
+// ClearFailure clears a failure, so that applying resumes from the stored state.
+func (f *FSM) ClearFailure() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	select {
@@ -47,8 +47,8 @@ func (f *FSM) Mend() {
 	f.failed.Store(false)
 }
 
-// Failed reports whether the FSM has stopped applying entries. Mend resets it.
+// Failed reports whether the FSM has stopped applying entries. ClearFailure resets it.
 func (f *FSM) Failed() bool { return f.failed.Load() }
 
-// Broken returns a channel that receives the cause each time the FSM fails.
-func (f *FSM) Broken() <-chan error { return f.fatal }
+// Failures returns a channel that receives the cause each time the FSM fails.
+func (f *FSM) Failures() <-chan error { return f.fatal }

@@ -61,7 +61,7 @@ type metadataSnapshot struct{ fsm *FSM }
 // Persist implements raft.FSMSnapshot. After a barrier or no-op, the snapshot's index can exceed the applied
 // index, which is therefore raised first (PROTOCOL 1). The state must be durable before the log is compacted.
 func (m metadataSnapshot) Persist(sink raft.SnapshotSink) error {
-	s, ok := sink.(Labelled)
+	s, ok := sink.(MetadataSink)
 	if !ok {
 		return fmt.Errorf("internal error: cannot save a snapshot: its destination (type %T) has no snapshot metadata", sink)
 	}

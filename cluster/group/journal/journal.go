@@ -60,9 +60,9 @@ type Labels interface {
 	Label() (index, term uint64)
 }
 
-// Journal wraps a shard's log for Raft. It maintains the high-water mark, and retains the entry at the
+// LogStore wraps a shard's log for Raft. It maintains the high-water mark, and retains the entry at the
 // snapshot's index, which shows at the next start that the log continues from the snapshot.
-type Journal struct {
+type LogStore struct {
 	Log
 	Mark  Mark
 	Snaps Labels
@@ -90,14 +90,14 @@ type Journal struct {
 	replaces bool
 }
 
-var _ raft.MonotonicLogStore = (*Journal)(nil)
+var _ raft.MonotonicLogStore = (*LogStore)(nil)
 
 // ErrRests means that the replica accepts no entries until its disk has free space. It falls behind as if it
 // were down, and catches up later.
 var ErrRests = errors.New("the disk is nearly full, so this replica has stopped storing new Raft log entries; free some disk space on its node")
 
 // StoreLog implements raft.LogStore.
-func (j *Journal) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log{log}) }
+func (j *LogStore) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log{log}) }
 
 // StoreLogs implements raft.LogStore. A leader syncs its entries while they are being sent to the followers,
 // so that a commit waits for one sync instead of two. Raft counts the leader toward the quorum at once, but
@@ -106,7 +106,7 @@ func (j *Journal) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log
 //
 // Entries that replace truncated ones are stored even if the disk is nearly full. Until then Raft assumes that
 // the truncated entries still exist, and after an error it would reject everything that follows.
-func (j *Journal) StoreLogs(logs []*raft.Log) error {
+func (j *LogStore) StoreLogs(logs []*raft.Log) error {
 	if err := j.Begin(); err != nil {
 		return fmt.Errorf("cannot mark the new replica as initialized on disk: %w", err)
 	}
@@ -132,13 +132,13 @@ func (j *Journal) StoreLogs(logs []*raft.Log) error {
 }
 
 // pausedForSpace reports whether entries must be rejected because the disk is nearly full.
-func (j *Journal) pausedForSpace() bool { return j.Rests != nil && j.Rests() }
+func (j *LogStore) pausedForSpace() bool { return j.Rests != nil && j.Rests() }
 
 // needsImmediateSync reports whether Raft itself acts on the entry, which must therefore be synced first.
 func needsImmediateSync(log *raft.Log) bool { return log.Type != raft.LogCommand }
 
 // DeleteRange implements raft.LogStore.
-func (j *Journal) DeleteRange(lo, hi uint64) error {
+func (j *LogStore) DeleteRange(lo, hi uint64) error {
 	label, labelTerm := j.Snaps.Label()
 	last, lastTerm := j.Tail()
 	if hi < last {

@@ -13,12 +13,12 @@ const (
 // steps lists the timeouts that a leader chooses from. They are coarse so that changes are rare.
 var steps = []time.Duration{time.Second, 1500 * time.Millisecond, 2 * time.Second, 3 * time.Second, 5 * time.Second}
 
-// Most is the longest timeout that a leader requests by default.
-const Most = 5 * time.Second
+// MaxTimeout is the longest timeout that a leader requests by default.
+const MaxTimeout = 5 * time.Second
 
-// Pace computes the heartbeat timeout that a leader needs. The timeout grows immediately, and shrinks once a
+// Estimator computes the heartbeat timeout that a leader needs. The timeout grows immediately, and shrinks once a
 // shorter one has been sufficient for a minute.
-type Pace struct {
+type Estimator struct {
 	// Least and Most are the minimum and maximum timeout.
 	Least, Most time.Duration
 
@@ -28,15 +28,15 @@ type Pace struct {
 }
 
 // Begin resets the timeout to length, the value agreed with the previous leader.
-func (p *Pace) Begin(now time.Time, length time.Duration) {
+func (p *Estimator) Begin(now time.Time, length time.Duration) {
 	p.length, p.needed, p.since = min(max(length, p.Least), p.Most), 0, now
 }
 
-// Now returns the current timeout.
-func (p *Pace) Now() time.Duration { return p.length }
+// Timeout returns the current timeout.
+func (p *Estimator) Timeout() time.Duration { return p.length }
 
 // Next updates and returns the timeout, given the time that a quorum currently takes to respond.
-func (p *Pace) Next(now time.Time, latency time.Duration) time.Duration {
+func (p *Estimator) Next(now time.Time, latency time.Duration) time.Duration {
 	need := p.Most
 	for _, step := range steps {
 		if step >= roundTrips*latency {

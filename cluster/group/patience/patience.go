@@ -1,11 +1,11 @@
 // Package patience negotiates the heartbeat timeout between a shard's leader and its followers (PROTOCOL 50).
 //
 // Over slow or congested links responses take long, and the followers must not elect another leader meanwhile.
-// The leader derives the timeout from its quorum's latency (Pace) and requests it from every follower
+// The leader derives the timeout from its quorum's latency (Estimator) and requests it from every follower
 // (Leader). A follower stores its promise durably (Promise). Until a follower has agreed, the leader relies
 // only on the minimum timeout. The leader shortens its own lease before it requests a shorter timeout.
 //
-// Leader and Promise are safe for concurrent use; Pace is not.
+// Leader and Promise are safe for concurrent use; Estimator is not.
 package patience
 
 import (
@@ -37,8 +37,8 @@ type request struct {
 	length       time.Duration
 }
 
-// Concerns reports whether b is a timeout request, which Promise.Handle can serve.
-func Concerns(b []byte) bool { return len(b) == requestLength && b[0] == requestKind }
+// IsRequest reports whether b is a timeout request, which Promise.Handle can serve.
+func IsRequest(b []byte) bool { return len(b) == requestLength && b[0] == requestKind }
 
 // encode returns the request in its wire format.
 func (r request) encode() []byte {
@@ -47,7 +47,7 @@ func (r request) encode() []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(r.length))
 }
 
-// decode parses a request for which Concerns is true.
+// decode parses a request for which IsRequest is true.
 func decode(b []byte) request {
 	return request{binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint64(b[9:]), time.Duration(binary.BigEndian.Uint64(b[17:]))}
 }
@@ -83,18 +83,18 @@ func Open(store Store, minimum time.Duration) (*Promise, error) {
 	return p, nil
 }
 
-// Kept returns the promised timeout.
-func (p *Promise) Kept() time.Duration { return time.Duration(p.current.Load()) }
+// Timeout returns the promised timeout.
+func (p *Promise) Timeout() time.Duration { return time.Duration(p.current.Load()) }
 
 // Voter is the replica that makes the promise.
 type Voter interface {
 	// Term returns the replica's current term, or an error if it cannot make promises.
 	Term() (uint64, error)
-	// Wait sets the replica's timeouts to the value of Promise.Kept.
+	// Wait sets the replica's timeouts to the value of Promise.Timeout.
 	Wait()
 }
 
-// Handle serves a request for which Concerns is true. If it returns nil, the replica waits at least the
+// Handle serves a request for which IsRequest is true. If it returns nil, the replica waits at least the
 // requested time for its leader, even after a restart.
 func (p *Promise) Handle(ctx context.Context, v Voter, b []byte) error {
 	select {
@@ -116,7 +116,7 @@ func (p *Promise) accept(v Voter, r request) error {
 		return ErrLate
 	}
 	stored := max(r.length, p.minimum)
-	if stored != p.Kept() {
+	if stored != p.Timeout() {
 		if err := p.store.SetUint64([]byte(key), uint64(stored)); err != nil {
 			return fmt.Errorf("cannot store the heartbeat timeout: %w", err)
 		}

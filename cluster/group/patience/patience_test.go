@@ -32,14 +32,14 @@ type voter struct {
 
 func (v *voter) Term() (uint64, error) { return v.term, nil }
 
-func (v *voter) Wait() { v.waits = v.promise.Kept() }
+func (v *voter) Wait() { v.waits = v.promise.Timeout() }
 
 // A follower accepts the latest request from the leader of its term, and remembers it after a restart.
 func TestPromiseAcceptsLatestRequestAndPersists(t *testing.T) {
 	store := memStore{}
 	p, err := Open(store, time.Second)
-	if err != nil || p.Kept() != time.Second {
-		t.Fatalf("Open() = %v with Kept() = %v, want nil and 1s", err, p.Kept())
+	if err != nil || p.Timeout() != time.Second {
+		t.Fatalf("Open() = %v with Timeout() = %v, want nil and 1s", err, p.Timeout())
 	}
 	v := &voter{term: 5, promise: p}
 	for _, c := range []struct {
@@ -57,16 +57,16 @@ func TestPromiseAcceptsLatestRequestAndPersists(t *testing.T) {
 		{request{5, 5, 3 * time.Second}, false, 3 * time.Second},
 	} {
 		b := c.encode()
-		if !Concerns(b) {
-			t.Fatalf("Concerns(%+v) = false, want true", c.request)
+		if !IsRequest(b) {
+			t.Fatalf("IsRequest(%+v) = false, want true", c.request)
 		}
-		if err := p.Handle(t.Context(), v, b); errors.Is(err, ErrLate) != c.late || p.Kept() != c.stored || v.waits != c.stored {
-			t.Errorf("Handle(%+v) = %v with Kept() = %s and timeout %s, want late = %t and %s", c.request, err, p.Kept(), v.waits, c.late, c.stored)
+		if err := p.Handle(t.Context(), v, b); errors.Is(err, ErrLate) != c.late || p.Timeout() != c.stored || v.waits != c.stored {
+			t.Errorf("Handle(%+v) = %v with Timeout() = %s and timeout %s, want late = %t and %s", c.request, err, p.Timeout(), v.waits, c.late, c.stored)
 		}
 	}
 	again, err := Open(store, time.Second)
-	if err != nil || again.Kept() != 3*time.Second {
-		t.Errorf("Kept() after a restart = %s, %v, want 3s", again.Kept(), err)
+	if err != nil || again.Timeout() != 3*time.Second {
+		t.Errorf("Timeout() after a restart = %s, %v, want 3s", again.Timeout(), err)
 	}
 }
 
@@ -211,7 +211,7 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 // The timeout grows at once, shrinks after a minute in which less was enough, and stays within its limits.
 func TestTimeoutGrowsAtOnceAndShrinksSlowly(t *testing.T) {
 	start := time.Now()
-	p := Pace{Least: time.Second, Most: Most}
+	p := Estimator{Least: time.Second, Most: MaxTimeout}
 	p.Begin(start, time.Second)
 	for _, c := range []struct {
 		at      time.Duration
@@ -232,7 +232,7 @@ func TestTimeoutGrowsAtOnceAndShrinksSlowly(t *testing.T) {
 			t.Errorf("at %d s, Next(%s) = %s, want %s", c.at, c.latency, got, c.want)
 		}
 	}
-	fixed := Pace{Least: 3 * time.Second, Most: 3 * time.Second}
+	fixed := Estimator{Least: 3 * time.Second, Most: 3 * time.Second}
 	fixed.Begin(start, 5*time.Second)
 	for _, d := range []time.Duration{0, time.Second} {
 		if got := fixed.Next(start, d); got != 3*time.Second {

@@ -24,7 +24,7 @@ type dir struct {
 	fs     vfs.FS
 	path   string
 	seq    uint64
-	newest atomic.Pointer[Label] // nil: none
+	newest atomic.Pointer[Metadata] // nil: none
 }
 
 // incomingName is the file to which a snapshot is downloaded.
@@ -89,7 +89,7 @@ func (d *dir) load() error {
 func (d *dir) file(name string) string { return d.fs.PathJoin(d.path, name) }
 
 // readLabel reads the label with the given ID and checks that it matches its file name.
-func (d *dir) readLabel(id string) (*Label, error) {
+func (d *dir) readLabel(id string) (*Metadata, error) {
 	f, err := d.fs.Open(d.file(id + metadataSuffix))
 	if err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func (d *dir) readLabel(id string) (*Label, error) {
 
 // Newest returns the newest label, or nil. The caller must not modify it. It does not block while a label is
 // being written.
-func (d *dir) Newest() *Label { return d.newest.Load() }
+func (d *dir) Newest() *Metadata { return d.newest.Load() }
 
 // Next returns the sequence number for a new snapshot.
 func (d *dir) Next() uint64 {
@@ -121,7 +121,7 @@ func (d *dir) Next() uint64 {
 
 // Keep durably makes l the newest label and then deletes the previous snapshot. left is any error from that
 // deletion, which openDir will repeat.
-func (d *dir) Keep(l *Label) (left, err error) {
+func (d *dir) Keep(l *Metadata) (left, err error) {
 	if err := d.writeLabel(l); err != nil {
 		return nil, fmt.Errorf("cannot write the snapshot metadata: %w", err)
 	}
@@ -139,7 +139,7 @@ func (d *dir) Keep(l *Label) (left, err error) {
 }
 
 // writeLabel atomically and durably writes a label's file.
-func (d *dir) writeLabel(l *Label) error {
+func (d *dir) writeLabel(l *Metadata) error {
 	path := d.file(l.ID() + metadataSuffix)
 	f, err := d.fs.Create(path+tempSuffix, vfs.WriteCategoryUnspecified)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Label is a snapshot's metadata. A snapshot exists only once its label does. The file "<id>.label" contains:
+// Metadata is a snapshot's metadata. A snapshot exists only once its label does. The file "<id>.label" contains:
 //
 //	magic 4 · version 2 · kind 1 · snapshot version 2 · index 8 · term 8 ·
 //	configuration index 8 · size of the data 8 · lineage 16 · configuration
@@ -17,7 +17,7 @@ import (
 //
 // Numbers are big-endian, and the checksum covers all preceding bytes. The ID consists of the snapshot's
 // sequence number in 16 hexadecimal digits, its term and its index.
-type Label struct {
+type Metadata struct {
 	Seq         uint64
 	Kind        Kind
 	Version     raft.SnapshotVersion
@@ -52,10 +52,10 @@ const (
 )
 
 // ID returns the snapshot's ID for Raft.
-func (l *Label) ID() string { return fmt.Sprintf("%016x-%d-%d", l.Seq, l.Term, l.Index) }
+func (l *Metadata) ID() string { return fmt.Sprintf("%016x-%d-%d", l.Seq, l.Term, l.Index) }
 
 // Meta converts the label to Raft's metadata. For a marker, Size is 0.
-func (l *Label) Meta() *raft.SnapshotMeta {
+func (l *Metadata) Meta() *raft.SnapshotMeta {
 	return &raft.SnapshotMeta{
 		Version:            l.Version,
 		ID:                 l.ID(),
@@ -68,7 +68,7 @@ func (l *Label) Meta() *raft.SnapshotMeta {
 }
 
 // encode returns the contents of the label's file.
-func (l *Label) encode() []byte {
+func (l *Metadata) encode() []byte {
 	b := append(make([]byte, 0, 512), metadataMagic...)
 	b = binary.BigEndian.AppendUint16(b, metadataVersion)
 	b = append(b, byte(l.Kind))
@@ -82,7 +82,7 @@ func (l *Label) encode() []byte {
 }
 
 // decode is the inverse of encode. It leaves Seq unset, since that comes from the file name.
-func decode(b []byte) (l *Label, err error) {
+func decode(b []byte) (l *Metadata, err error) {
 	n := len(b) - 4
 	switch {
 	case n < metadataFixedSize || string(b[:4]) != metadataMagic || binary.BigEndian.Uint32(b[n:]) != crc32.Checksum(b[:n], castagnoli):
@@ -96,7 +96,7 @@ func decode(b []byte) (l *Label, err error) {
 			err = fmt.Errorf("the snapshot metadata has no valid Raft configuration: %v", r)
 		}
 	}()
-	l = &Label{
+	l = &Metadata{
 		Kind:        Kind(b[6]),
 		Version:     raft.SnapshotVersion(binary.BigEndian.Uint16(b[7:])),
 		Index:       binary.BigEndian.Uint64(b[9:]),

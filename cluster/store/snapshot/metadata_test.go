@@ -10,7 +10,7 @@ import (
 )
 
 func TestLabelKeepsEveryField(t *testing.T) {
-	want := &Label{
+	want := &Metadata{
 		Kind: Received, Version: 1, Index: 3, Term: 2, ConfigIndex: 1, Size: 99, Lineage: [16]byte{5},
 		Config: raft.Configuration{Servers: []raft.Server{{ID: "n1-x", Address: "10.0.0.1:7900"}}},
 	}
@@ -24,7 +24,7 @@ func TestLabelKeepsEveryField(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add((&Label{Kind: Marker, Version: 1, Index: 3, Term: 2}).encode())
+	f.Add((&Metadata{Kind: Marker, Version: 1, Index: 3, Term: 2}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		summed := binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 		for _, b := range [][]byte{b, summed} {

@@ -10,7 +10,7 @@ import (
 // or Take.
 type sink struct {
 	snapshots *Store
-	metadata  *Label
+	metadata  *Metadata
 	data      *incoming // nil until the first Write
 	header    Header    // header of the data; set by verify or Take
 	fetched   int64     // size passed to Take

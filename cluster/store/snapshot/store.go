@@ -94,11 +94,11 @@ func (s *Store) Resume() (resumed bool, err error) {
 	return true, nil
 }
 
-// Found creates the initial marker for a shard whose state came from a backup.
-func (s *Store) Found(index, term uint64, members raft.Configuration, lineage [16]byte) error {
+// Bootstrap creates the initial marker for a shard whose state came from a backup.
+func (s *Store) Bootstrap(index, term uint64, members raft.Configuration, lineage [16]byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.saveLabelLocked(&Label{
+	return s.saveLabelLocked(&Metadata{
 		Seq:         s.dir.Next(),
 		Kind:        Marker,
 		Version:     raft.SnapshotVersionMax,
@@ -111,7 +111,7 @@ func (s *Store) Found(index, term uint64, members raft.Configuration, lineage [1
 }
 
 // awaitsRestore reports whether l is a received snapshot that has not been restored into the state.
-func (s *Store) awaitsRestore(l *Label) bool {
+func (s *Store) awaitsRestore(l *Metadata) bool {
 	if l.Kind != Received {
 		return false
 	}
@@ -128,7 +128,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &sink{snapshots: s, metadata: &Label{
+	return &sink{snapshots: s, metadata: &Metadata{
 		Seq:         s.dir.Next(),
 		Kind:        Marker,
 		Version:     version,
@@ -228,7 +228,7 @@ func (s *Store) Label() (index, term uint64) {
 
 // saveLabel durably makes l the newest label. It ignores a marker if the newest snapshot has a higher index or
 // awaits restore, which happens when one is received while the marker is being created.
-func (s *Store) saveLabel(l *Label) error {
+func (s *Store) saveLabel(l *Metadata) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.dir.Newest()
@@ -239,7 +239,7 @@ func (s *Store) saveLabel(l *Label) error {
 }
 
 // saveLabelLocked durably makes l the newest label. A failure to delete the old snapshot is only logged.
-func (s *Store) saveLabelLocked(l *Label) error {
+func (s *Store) saveLabelLocked(l *Metadata) error {
 	left, err := s.dir.Keep(l)
 	if err != nil {
 		return s.o.Fail(err)

@@ -42,7 +42,7 @@ func (c *Command) printCluster(s console.Streams, p setup.Plan, written bool) er
 			return err
 		}
 	}
-	_, err = fmt.Fprintln(s.Err, describeFaultTolerance(len(p.Nodes), p.Bears()))
+	_, err = fmt.Fprintln(s.Err, describeFaultTolerance(len(p.Nodes), p.ToleratedFailures()))
 	c.printNextSteps(s.Err, s.Err, records) // standard output has only the commands that start the nodes
 	return err
 }

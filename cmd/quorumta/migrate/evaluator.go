@@ -284,7 +284,7 @@ func (e *evaluator) applyPolicy(f *policy.Facts, out *result) ([]mail.Recipient,
 		return nil, nil
 	}
 	to := decide.Letter{Recipients: []mail.Recipient{{Address: e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)}}}
-	return to.Led(decisions).Recipients, nil
+	return to.WithRedirects(decisions).Recipients, nil
 }
 
 // rewriteAddress returns a as rewritten by the rules for the given place. It returns a unchanged if no rule
@@ -363,7 +363,7 @@ func (e *evaluator) addOutboundForm(ctx context.Context, out *result, f *policy.
 		return err
 	}
 	if out.form == nil {
-		form, err := e.outgoing.Prepare(ctx, outgoing.Letter{
+		form, err := e.outgoing.Prepare(ctx, outgoing.Input{
 			Content: strings.NewReader(e.message), Size: int64(len(e.message)), Facts: f, From: f.Sender, Transport: d.Target.Transport, UTF8: true,
 			Add: d.Handling.Add, Remove: d.Handling.Remove,
 		})

@@ -193,7 +193,7 @@ func newSimulator(f *config.File, warnings io.Writer) (*simulator, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.table, err = rules.Routers(f, route.Options{Resolver: t.resolver, Own: newLoopGuard(f).Whose}, opened.Tables, log); err != nil {
+	if t.table, err = rules.Routers(f, route.Options{Resolver: t.resolver, Own: newLoopGuard(f).MemberAt}, opened.Tables, log); err != nil {
 		return nil, err
 	}
 	return t, t.setUpTracer(f, log)
@@ -206,7 +206,7 @@ func (s *simulator) route(ctx context.Context, q route.Request, inherited mail.H
 	a := &routeResult{Address: rcpt.String(), Item: q.Item}
 	var d route.Decision
 	a.Trace, d = s.tracer.Trace(ctx, q, &mail.Envelope{From: q.Facts.Sender})
-	handling := inherited.And(d.Handling)
+	handling := inherited.Merge(d.Handling)
 	switch a.Result {
 	case "deliver":
 		a.addHandling(handling)

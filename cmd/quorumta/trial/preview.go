@@ -59,7 +59,7 @@ func (s *simulator) setUpTracer(f *config.File, log *slog.Logger) error {
 	policies := mtasts.New(mtasts.Options{TXT: s.lookupTXT, Dial: s.resolver.DialContext, Log: log})
 	s.tracer = explain.Tracer{
 		Router: s.table, Known: f.ProviderProfiles(), TLS: &tlspolicy.Checker{Resolver: s.resolver, STS: policies}, Now: time.Now,
-		Leaving: func(x route.Target, f *policy.Facts) (route.Target, error) { return sites.Leaving(x, f, "") },
+		Leaving: func(x route.Target, f *policy.Facts) (route.Target, error) { return sites.WithEgress(x, f, "") },
 	}
 	if s.tracer.Limits, err = rules.Sites(f, log); err != nil {
 		return err
@@ -95,7 +95,7 @@ func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handli
 	text := []byte("From: " + cmp.Or(given["from"], "<"+q.Facts.Sender.String()+">") + "\r\n\r\n")
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(text)), nil }
 	forwarded := len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != q.Facts.Rcpt
-	form, err := s.outgoing.Prepare(ctx, outgoing.Letter{
+	form, err := s.outgoing.Prepare(ctx, outgoing.Input{
 		Content: bytes.NewReader(text), Open: open, Size: int64(len(text)), Facts: q.Facts, From: from, Forwarded: forwarded, Delivers: local, Now: time.Now(), Transport: transport,
 	})
 	if err != nil {

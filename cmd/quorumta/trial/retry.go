@@ -31,7 +31,7 @@ type retryPlan struct {
 	Sender  string `json:"sender"`
 	Error   string `json:"error"`
 	// Rules holds the verdict of each rule in order, up to the one that matches.
-	Rules []retry.Said `json:"rules"`
+	Rules []retry.RuleResult `json:"rules"`
 	// Rule is "" if no rule matches and the default schedule applies.
 	Rule     string         `json:"rule"`
 	Steps    []string       `json:"steps"`
@@ -100,7 +100,7 @@ func (c *retryCmd) simulateRetries(all *retry.Rules, e retry.Error, now time.Tim
 	first := all.Plan(e)
 	out := retryPlan{
 		Address: e.Recipient.String(), Sender: e.Sender.String(), Error: c.Error, Rule: first.Rule,
-		Rules: append([]retry.Said{}, all.Explain(e)...), Steps: []string{}, Attempts: []retryAttempt{}, Warnings: []int64{},
+		Rules: append([]retry.RuleResult{}, all.Explain(e)...), Steps: []string{}, Attempts: []retryAttempt{}, Warnings: []int64{},
 		FinalAfter: int64(first.Until.Sub(now) / time.Second),
 	}
 	for _, step := range first.Steps {

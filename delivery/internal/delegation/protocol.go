@@ -116,7 +116,7 @@ type Report struct {
 // Verdict is an outcome.Verdict before the retry rules are applied.
 type Verdict struct {
 	Recipient  uint32          `json:"recipient"`
-	What       uint8           `json:"what"` // an outcome.What
+	What       uint8           `json:"what"` // an outcome.Result
 	Kind       event.ErrorKind `json:"kind,omitempty"`
 	Reply      mail.Reply      `json:"reply"`
 	Router     string          `json:"router,omitempty"`

@@ -23,7 +23,7 @@ func (Transport) Peer() transport.Peer { return transport.Peer{RelaysDSN: true} 
 // Send implements transport.Conn.
 func (Transport) Send(_ context.Context, m *transport.Message) (transport.Result, error) {
 	res := transport.Result{Rcpts: make([]mail.Reply, len(m.Recipients))}
-	if err := m.Look(); err != nil {
+	if err := m.CheckFence(); err != nil {
 		return res, err
 	}
 	res.Dot = true

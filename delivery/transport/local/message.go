@@ -11,11 +11,11 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Letter writes the message for recipient i in the local format: LF line endings, with Return-Path and
+// WriteMessage writes the message for recipient i in the local format: LF line endings, with Return-Path and
 // Delivered-To prepended (RFC 5321, section 4.4). It returns the size written and the size with CRLF. A
 // failure to read content is a *transport.Error; any other error comes from w.
-func Letter(w io.Writer, m *transport.Message, i int, content io.Reader) (size, virtual int64, err error) {
-	return Headers{}.Letter(w, m, i, content)
+func WriteMessage(w io.Writer, m *transport.Message, i int, content io.Reader) (size, virtual int64, err error) {
+	return Headers{}.WriteMessage(w, m, i, content)
 }
 
 // Headers yields the addresses in the fields that record a delivery. An empty result omits the field.
@@ -49,8 +49,8 @@ func (h Headers) format(m *transport.Message, i int) (string, error) {
 	return head, nil
 }
 
-// Letter is like the function Letter, with the fields that h yields. It also fails if they cannot be evaluated.
-func (h Headers) Letter(w io.Writer, m *transport.Message, i int, content io.Reader) (size, virtual int64, err error) {
+// WriteMessage is like the function WriteMessage, with the fields that h yields. It also fails if they cannot be evaluated.
+func (h Headers) WriteMessage(w io.Writer, m *transport.Message, i int, content io.Reader) (size, virtual int64, err error) {
 	head, err := h.format(m, i)
 	if err != nil {
 		return 0, 0, err

@@ -19,9 +19,9 @@ var (
 	ErrSetup = errors.New("transport is misconfigured")
 )
 
-// Place returns the absolute path of the mailbox for recipient i, from the path expression or, if that is nil,
+// MailboxPath returns the absolute path of the mailbox for recipient i, from the path expression or, if that is nil,
 // from the alias. It rejects addresses that could escape the intended directory.
-func Place(path *policy.Text, m *transport.Message, i int) (string, error) {
+func MailboxPath(path *policy.Text, m *transport.Message, i int) (string, error) {
 	facts := m.Again.Facts(i)
 	if path == nil {
 		return parsePath(facts.Data)

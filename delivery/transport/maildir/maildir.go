@@ -101,7 +101,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	if written == 0 {
 		return res, nil
 	}
-	if err := m.Look(); err != nil {
+	if err := m.CheckFence(); err != nil {
 		return withoutFinals(res), err
 	}
 	res.Dot = true
@@ -138,7 +138,7 @@ func (c *conn) writeTemp(ctx context.Context, m *transport.Message, i int, l *pe
 	if ctx.Err() != nil {
 		return nil, &transport.Error{Phase: transport.PhaseContent, Err: context.Cause(ctx), Ours: true}
 	}
-	if l.box, mailboxErr = local.Place(c.o.Path, m, i); mailboxErr != nil {
+	if l.box, mailboxErr = local.MailboxPath(c.o.Path, m, i); mailboxErr != nil {
 		return mailboxErr, nil
 	}
 	content := m.Content
@@ -164,7 +164,7 @@ func (c *conn) writeTemp(ctx context.Context, m *transport.Message, i int, l *pe
 		l.name = ""
 		return fmt.Errorf("delivery as %s failed: %w", c.o.Owner, mailboxErr), nil
 	}
-	l.size, l.virtual, mailboxErr = c.o.Headers.Letter(f, m, i, content)
+	l.size, l.virtual, mailboxErr = c.o.Headers.WriteMessage(f, m, i, content)
 	if mailboxErr == nil {
 		mailboxErr = f.Sync()
 	}

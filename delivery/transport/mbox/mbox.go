@@ -53,7 +53,7 @@ func (c *conn) Leave(context.Context) {}
 // Send implements transport.Conn. The message has one recipient.
 func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	res := transport.Result{Rcpts: make([]mail.Reply, 1)}
-	path, err := local.Place(c.o.Path, m, 0)
+	path, err := local.MailboxPath(c.o.Path, m, 0)
 	if err != nil {
 		res.Final = errorReply(err)
 		return res, nil
@@ -73,7 +73,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		return res, nil
 	}
 	defer box.close()
-	if err := m.Look(); err != nil {
+	if err := m.CheckFence(); err != nil {
 		return res, err
 	}
 	res.Dot = true
@@ -97,7 +97,7 @@ func (c *conn) spoolMessage(m *transport.Message) (*tempfile.File, error) {
 	}
 	_, err = io.WriteString(f, local.FromLine(m.From, time.Now()))
 	if err == nil {
-		_, _, err = c.o.Headers.Letter(&fromQuoter{w: f, inPrefix: true}, m, 0, m.Content)
+		_, _, err = c.o.Headers.WriteMessage(&fromQuoter{w: f, inPrefix: true}, m, 0, m.Content)
 	}
 	if err == nil {
 		_, err = io.WriteString(f, "\n")

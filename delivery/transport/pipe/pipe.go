@@ -127,7 +127,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	defer func() { _ = input.Close() }()
 	printed := &outputBuffer{limit: c.o.Output}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = input, printed, printed
-	if err := m.Look(); err != nil {
+	if err := m.CheckFence(); err != nil {
 		return res, err
 	}
 	if err := runAs.Start(cmd, c.o.Gain); err != nil {
@@ -251,7 +251,7 @@ func (c *conn) spoolMessage(m *transport.Message) (*os.File, error) {
 		_, err = io.WriteString(f, local.FromLine(m.From, time.Now()))
 	}
 	if err == nil {
-		_, _, err = c.o.Headers.Letter(f, m, 0, m.Content)
+		_, _, err = c.o.Headers.WriteMessage(f, m, 0, m.Content)
 	}
 	if err == nil {
 		_, err = f.Seek(0, io.SeekStart)

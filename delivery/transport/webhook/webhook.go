@@ -137,7 +137,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	if res.Finals[0].Positive() && !body.checked {
 		// The server responded before reading the whole body. The claim must still be committed before the
 		// result counts.
-		_ = m.Look()
+		_ = m.CheckFence()
 	}
 	res.Dot = body.checked || res.Finals[0].Positive()
 	return res, nil

@@ -75,7 +75,7 @@ func (s *sampler) scanBatch(k *Collector, shard uint16) {
 	}
 	_ = k.o.View(shard, func(r state.Reader) { // without a replica there is nothing to count
 		left := readAtOnce
-		state.Open(r, c.after, func(id mail.MessageID) bool {
+		state.EachQueued(r, c.after, func(id mail.MessageID) bool {
 			if m, ok := state.Load(r, id); ok {
 				s.countQueued(c.inProgress, m)
 			}
@@ -96,7 +96,7 @@ func (s *sampler) countQueued(to *bucket, m *state.Message) {
 		names[n] = true
 	}
 	for i := range m.Recipients {
-		if r := &m.Recipients[i]; r.Phase.Open() {
+		if r := &m.Recipients[i]; r.Phase.IsQueued() {
 			names[s.internName(Domain, r.Address.Domain)], names[s.internName(Host, r.Host)] = true, true
 		}
 	}

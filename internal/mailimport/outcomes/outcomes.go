@@ -55,7 +55,7 @@ func Merge(m *state.Message, events []event.Event) []event.Event {
 	var drop []uint32
 	for n := 0; n < len(m.Recipients); n++ { // expansions append recipients
 		switch counterpart := x.matches[n]; {
-		case !m.Recipients[n].Phase.Open():
+		case !m.Recipients[n].Phase.IsQueued():
 		case other.removed, counterpart != nil && counterpart.complete():
 			m.Recipients[n].Close(state.Removed)
 			drop = append(drop, uint32(n))
@@ -73,7 +73,7 @@ func Merge(m *state.Message, events []event.Event) []event.Event {
 
 // Queued reports whether m has a recipient that has not completed.
 func Queued(m *state.Message) bool {
-	return slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase.Open() })
+	return slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase.IsQueued() })
 }
 
 // merger holds the state of Merge.

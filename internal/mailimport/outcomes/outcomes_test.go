@@ -42,7 +42,7 @@ func members(name string) []string {
 func owed(rows *memory.Rows) (names []string) {
 	if m, ok := state.Load(rows, id); ok {
 		for _, r := range m.Recipients {
-			if r.Phase.Open() {
+			if r.Phase.IsQueued() {
 				names = append(names, members(r.Address.Local)...)
 			}
 		}
@@ -62,7 +62,7 @@ func advance(t *testing.T, random *rand.Rand, rows *memory.Rows, edits bool) {
 		n := random.Uint32N(count)
 		name := m.Recipients[n].Address.Local
 		switch {
-		case !m.Recipients[n].Phase.Open():
+		case !m.Recipients[n].Phase.IsQueued():
 		case random.IntN(60) == 0:
 			apply(t, rows, &event.Removed{By: "op"})
 		case edits && random.IntN(4) == 0:

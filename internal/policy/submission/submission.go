@@ -143,7 +143,7 @@ func (r *Rules) qualifyField(f header.Field, allowUTF8 bool) header.Field {
 	value := f.Value()
 	var b strings.Builder
 	done := 0
-	for _, m := range header.Bare(value) {
+	for _, m := range header.UnqualifiedMailboxes(value) {
 		if isValidAddress(value[m.AddrStart:m.AddrEnd] + "@" + r.Domain) {
 			b.WriteString(value[done:m.AddrEnd] + "@" + r.Domain)
 			done = m.AddrEnd

@@ -8,7 +8,7 @@ import (
 )
 
 // markerBase is the first marker. There is one marker for each ASCII character.
-const markerBase = mail.Marks
+const markerBase = mail.TaintBase
 
 // specialChars lists the printable ASCII characters that have a meaning to some parser. A dot is special only
 // where it could lead out of a directory.
@@ -62,7 +62,7 @@ func MarkAddress(text string) string {
 	return b.String() + domain
 }
 
-func isMarker(r rune) bool { return mail.Marked(r) }
+func isMarker(r rune) bool { return mail.IsTaintMarker(r) }
 
 // OneLine replaces each line break and control character, marked or not, with a space.
 func OneLine(text string) string {
@@ -89,7 +89,7 @@ func Plain(text string) string {
 	if strings.IndexByte(text, markerLeadByte) < 0 {
 		return text // the common case
 	}
-	return mail.Unmarked(text)
+	return mail.Untaint(text)
 }
 
 // markerLeadByte is the first byte of every marker in UTF-8.

@@ -85,11 +85,11 @@ func newMessageParser(rewrites rewrite.Rules) func(text string) {
 // parseContent runs the header scanner, the MIME parser and the 7-bit conversion planner on a message.
 func parseContent(text string) {
 	var seen watch.Header
-	seen.Pass([]byte(text))
+	seen.Scan([]byte(text))
 	_ = seen.Subject()
 	_, _ = parts.Read(strings.NewReader(text))
-	if survey, err := convert.Look(strings.NewReader(text)); err == nil {
-		_, _ = survey.Plan(convert.Want{SevenBit: true, Lines: true})
+	if survey, err := convert.Inspect(strings.NewReader(text)); err == nil {
+		_, _ = survey.Plan(convert.Requirements{SevenBit: true, Lines: true})
 	}
 }
 
@@ -101,7 +101,7 @@ func parseFields(h header.Header) {
 		for domain := range header.Domains(value) {
 			_ = domain
 		}
-		header.Bare(value)
+		header.UnqualifiedMailboxes(value)
 		header.EncodeNames(value)
 		header.Folded("X", f.Text())
 	}

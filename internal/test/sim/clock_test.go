@@ -147,7 +147,7 @@ func (k *clocks) check(c *Cluster, in *load, sink *sink) {
 		return
 	}
 	q := c.process(node).queue
-	if _, noted := q.Noted(probeKey); noted {
+	if _, noted := q.LookupNote(probeKey); noted {
 		c.log.complain("CLOCK: a note with a TTL of 10 s still exists")
 	}
 	c.log.complainAll(checkListed(q, l))

@@ -70,7 +70,7 @@ func newMailGraph(seed uint64) *mailGraph {
 	}
 	g.routers = append(g.routers, route.Router{
 		Name: "upstreams", If: mustSucceed(env.Condition(`rcpt.local == "blocked"`)),
-		Find: route.Find{WaysOut: []route.WayOut{{Hosts: [][]string{{"192.0.2.1"}}}, {Hosts: [][]string{{backupUpstream}}}}},
+		Find: route.HostOptions{WaysOut: []route.Upstream{{Hosts: [][]string{{"192.0.2.1"}}}, {Hosts: [][]string{{backupUpstream}}}}},
 	}, route.Router{Name: "internet", MX: true})
 	if g.random.IntN(3) == 0 {
 		g.copyTo = parse(g.address())

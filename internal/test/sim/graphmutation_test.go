@@ -20,7 +20,7 @@ func init() {
 		name:      "failover to a suspended upstream",
 		violation: "TIGHT LOOP: ",
 		plant: []edit{
-			{"delivery/worker/upstreams.go", "return !p.o.Suspensions.Waits(s) })\n		upstreams.", "return true })\n		upstreams."},
+			{"delivery/worker/upstreams.go", "return !p.o.Suspensions.IsSuspended(s) })\n		upstreams.", "return true })\n		upstreams."},
 			{"delivery/worker/stall.go", "	if count%stallsPerPause != 0 {", "	if count > 0 {"},
 		},
 		run: "^TestSchedules$", args: args,

@@ -287,7 +287,7 @@ func (c *Cluster) claimLate() (tried int) {
 
 // pendingClaim returns a claim for the pending recipients of some message that is not held, or nil.
 func pendingClaim(r state.Reader, by event.Process) (claim *event.Group) {
-	state.Open(r, "", func(id mail.MessageID) bool {
+	state.EachQueued(r, "", func(id mail.MessageID) bool {
 		m, _ := state.Load(r, id)
 		claimed := &event.Claimed{Number: m.Attempts + 1, By: by}
 		for n, x := range m.Recipients {

@@ -151,7 +151,7 @@ func (c *Cluster) takeProbe(shard cluster.ShardID) {
 	if err != nil {
 		return
 	}
-	state.Open(view, "", func(id mail.MessageID) bool { x.id = id; return true })
+	state.EachQueued(view, "", func(id mail.MessageID) bool { x.id = id; return true })
 	done()
 	s := x.leader.status(shard)
 	x.term, x.index = s.Term, max(s.Applied, s.Commit)

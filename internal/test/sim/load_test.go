@@ -201,7 +201,7 @@ func (s *load) submitDirect(l *testMessage) {
 		return
 	}
 	defer p.gate.inside.Done()
-	l.keyless = l.keyless || p.node.Map().Level < event.LevelOf(&event.Accepted{Key: event.Key{1}})
+	l.keyless = l.keyless || p.node.Map().Level < event.RequiredVersion(&event.Accepted{Key: event.Key{1}})
 	s.cluster.noteKeys(l)
 	id, err := submit(p.queue, l)
 	s.cluster.noteKeys(l)
@@ -231,7 +231,7 @@ func submit(q *queue.Queue, l *testMessage) (mail.MessageID, error) {
 	if l.again {
 		fingerprint = queue.NewFingerprint("sim", &e, l.id)
 	}
-	u, err := q.BeginOnce(context.Background(), fingerprint, func(id mail.MessageID) []byte {
+	u, err := q.BeginDeduplicated(context.Background(), fingerprint, func(id mail.MessageID) []byte {
 		return []byte("Received: with SIM id " + string(id) + "\r\n")
 	})
 	if err != nil {

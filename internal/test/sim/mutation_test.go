@@ -110,7 +110,7 @@ var mutations = []mutation{
 		violation: "are valid at the same time",
 		plant: []edit{{
 			"cluster/group/replica.go",
-			"config.HeartbeatTimeout = g.promise.Kept()",
+			"config.HeartbeatTimeout = g.promise.Timeout()",
 			"config.HeartbeatTimeout = g.o.Heartbeat",
 		}},
 		room: "cluster/group",
@@ -246,7 +246,7 @@ var mutations = []mutation{
 		plant: []edit{{
 			"queue/dedup.go",
 			"		case errors.Is(err, cluster.ErrNotLeader) && own.shouldWait(id):",
-			"		case errors.Is(err, cluster.ErrOneZone) && !f.Named():\n		case errors.Is(err, cluster.ErrNotLeader) && own.shouldWait(id):",
+			"		case errors.Is(err, cluster.ErrOneZone) && !f.IsIdempotencyKey():\n		case errors.Is(err, cluster.ErrNotLeader) && own.shouldWait(id):",
 		}},
 		room: "queue",
 		run:  "^TestAHomeIsWaitedFor$",

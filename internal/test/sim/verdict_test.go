@@ -202,7 +202,7 @@ func checkState(r state.Reader) (faults []string) {
 	var c state.Counts
 	due := map[state.DueRow]bool{}
 	flights := map[string]bool{}
-	state.Open(r, "", func(id mail.MessageID) bool {
+	state.EachQueued(r, "", func(id mail.MessageID) bool {
 		m, _ := state.Load(r, id)
 		c.Messages++
 		c.Content += uint64(m.Accepted.Size)

@@ -110,7 +110,7 @@ func collectAccepted(s *store.Store, shard cluster.ShardID, has map[mail.Message
 	view := st.View()
 	defer view.Close()
 	note := func(id mail.MessageID) bool { has[id] = true; return true }
-	state.Open(view, "", note)
+	state.EachQueued(view, "", note)
 	state.Closed(view, note)
 	log, err := s.Log(shard)
 	if err != nil {

@@ -257,8 +257,8 @@ func (p Plan) replicas() int {
 	return 5
 }
 
-// Bears returns how many arbitrary node failures the cluster tolerates.
-func (p Plan) Bears() int { return (min(len(p.Nodes), p.replicas()) - 1) / 2 }
+// ToleratedFailures returns how many arbitrary node failures the cluster tolerates.
+func (p Plan) ToleratedFailures() int { return (min(len(p.Nodes), p.replicas()) - 1) / 2 }
 
 // Hostnames returns the host names of all nodes.
 func (p Plan) Hostnames() (all []string) {

@@ -206,15 +206,15 @@ func TestPlanWithFiveNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.Cluster.Replicas != 5 || p.Bears() != 2 {
-		t.Errorf("%d replicas tolerate %d failures, want 5 and 2", f.Cluster.Replicas, p.Bears())
+	if f.Cluster.Replicas != 5 || p.ToleratedFailures() != 2 {
+		t.Errorf("%d replicas tolerate %d failures, want 5 and 2", f.Cluster.Replicas, p.ToleratedFailures())
 	}
 	if f.Listeners[0].Certificate != "public" || f.TLS.ACME.HTTP != ":80" || !slices.Contains(f.ACME.Certificates[0].Names, "n5.corp.example") {
 		t.Errorf("listener, TLS, ACME = %+v, %+v, %+v; want a public ACME certificate for n5", f.Listeners[0], f.TLS, f.ACME)
 	}
 	for nodes, want := range map[int]int{1: 0, 2: 0, 3: 1, 4: 1, 7: 2} {
-		if p.Nodes = OnOneHost(nodes, "127.0.0.1", 7900); p.Bears() != want {
-			t.Errorf("%d nodes tolerate %d failures, want %d", nodes, p.Bears(), want)
+		if p.Nodes = OnOneHost(nodes, "127.0.0.1", 7900); p.ToleratedFailures() != want {
+			t.Errorf("%d nodes tolerate %d failures, want %d", nodes, p.ToleratedFailures(), want)
 		}
 	}
 }

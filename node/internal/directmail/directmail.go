@@ -60,15 +60,15 @@ func (s *Sender) Send(ctx context.Context, from, to mail.Address, content []byte
 	_, _ = rand.Read(random[:]) // it never fails
 	id := mail.NewMessageID(time.Now(), 0, random)
 	var failures []error
-	err = s.Router.Ends(ctx, facts, func(q route.Request, d route.Decision) {
-		if d.Kind == route.Deliver { // Ends looks up no hosts
+	err = s.Router.EachFinalDecision(ctx, facts, func(q route.Request, d route.Decision) {
+		if d.Kind == route.Deliver { // EachFinalDecision looks up no hosts
 			inherited := d.Handling
 			d = s.Router.Route(ctx, q)
 			d.Handling = inherited
 		}
 		routed := *q.Facts
 		routed.Data = d.Handling.Data
-		a := attempt{Sender: s, sites: sites, id: id, content: content, decision: d, address: routed.Rcpt, facts: s.Router.Seen(d.Router, &routed)}
+		a := attempt{Sender: s, sites: sites, id: id, content: content, decision: d, address: routed.Rcpt, facts: s.Router.VariablesFor(d.Router, &routed)}
 		if err := a.deliver(ctx); err != nil {
 			failures = append(failures, err)
 			return
@@ -105,7 +105,7 @@ type attempt struct {
 	address  mail.Address
 	facts    *policy.Facts
 	decision route.Decision
-	form     outgoing.Form
+	form     outgoing.Prepared
 }
 
 // Open implements transport.Source.
@@ -142,11 +142,11 @@ func (a *attempt) deliver(ctx context.Context) error {
 
 // sendTo runs one transaction with a target.
 func (a *attempt) sendTo(ctx context.Context, target route.Target) error {
-	target, err := a.sites.Leaving(target, a.facts, a.id)
+	target, err := a.sites.WithEgress(target, a.facts, a.id)
 	if err != nil {
 		return err
 	}
-	target.Secure(ctx, a.TLS, &mail.Envelope{})
+	target.LookupTLSPolicy(ctx, a.TLS, &mail.Envelope{})
 	conn, failure := a.sites.Site(target).Connect(ctx, nil)
 	if failure != nil {
 		return fmt.Errorf("router %s: %s", a.decision.Router, describe(failure.Reply))
@@ -170,7 +170,7 @@ func (a *attempt) sendTo(ctx context.Context, target route.Target) error {
 		return err
 	}
 	result, err := conn.Send(ctx, &m)
-	if result.Worked() {
+	if result.AnyDelivered() {
 		return nil
 	}
 	if err == nil {
@@ -188,11 +188,11 @@ func (s *Sender) rewrites() rewrite.Rules {
 }
 
 // prepare returns the message as rules change and sign it.
-func (a *attempt) prepare(ctx context.Context, rules *outgoing.Rules, target route.Target, peer transport.Peer) (outgoing.Form, error) {
+func (a *attempt) prepare(ctx context.Context, rules *outgoing.Rules, target route.Target, peer transport.Peer) (outgoing.Prepared, error) {
 	facts := *a.facts
 	facts.Report = true // signing rules recognize the relay's own mail by this
 	handling := a.decision.Handling
-	return rules.Prepare(ctx, outgoing.Letter{
+	return rules.Prepare(ctx, outgoing.Input{
 		ID: a.id, Content: bytes.NewReader(a.content), Size: int64(len(a.content)),
 		Open:  func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(a.content)), nil },
 		Facts: &facts, From: handling.ReturnPath(facts.Sender), Delivers: peer.Delivers,

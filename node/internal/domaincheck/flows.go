@@ -111,7 +111,7 @@ func (p *profiler) addSmarthostFlows(ctx context.Context, s sample, r *config.Ro
 // addFlow adds the flow of the sample through a router and a transport.
 func (p *profiler) addFlow(ctx context.Context, s sample, r *config.Router, transport string, sources []source) {
 	f := flow{Bounce: s.bounce, Sources: sources}
-	l := outgoing.Letter{
+	l := outgoing.Input{
 		Content: strings.NewReader("From: <" + s.author.String() + ">\r\n\r\n"), Facts: s.Facts, From: s.Facts.Sender, Transport: transport, Now: time.Now(),
 	}
 	if r.ErrorsTo != nil && !s.bounce {

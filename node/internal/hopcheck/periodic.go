@@ -108,8 +108,8 @@ func (r *run) checkHop(ctx context.Context, configured route.ConfiguredHop) []*h
 		return nil
 	}
 	h.m = nil
-	h.target.Secure(routing, r.TLS, &mail.Envelope{})
-	h.suspended = r.o.Suspensions.Waits(r.o.Sites.NewTrial(*h.target))
+	h.target.LookupTLSPolicy(routing, r.TLS, &mail.Envelope{})
+	h.suspended = r.o.Suspensions.IsSuspended(r.o.Sites.NewTrial(*h.target))
 	if w := h.target.Way; w != nil && slices.ContainsFunc(w.Logins, r.dependsOnMail) {
 		// The sample was not routed here, so the credentials that it selects may belong to another server.
 		h.target.Way = &egress.Way{Settings: w.Settings, Name: w.Name, From4: w.From4, From6: w.From6, Pooled: w.Pooled}

@@ -14,9 +14,9 @@ import (
 // liveSite returns the destination that delivery uses for the first router.
 func (f *fixture) liveSite() *site.Site {
 	facts := &policy.Facts{Rcpt: mail.Address{Local: "bob", Domain: "b.example"}}
-	target, err := f.o.Sites.Leaving(f.settings.Load().Router.Route(f.t.Context(), route.Request{Facts: facts}).Target, facts, "")
+	target, err := f.o.Sites.WithEgress(f.settings.Load().Router.Route(f.t.Context(), route.Request{Facts: facts}).Target, facts, "")
 	f.must(err)
-	target.Secure(f.t.Context(), nil, &mail.Envelope{})
+	target.LookupTLSPolicy(f.t.Context(), nil, &mail.Envelope{})
 	return f.o.Sites.Site(target)
 }
 
@@ -120,7 +120,7 @@ func TestLoginFailureEndsSoonAfterTheRepair(t *testing.T) {
 func TestDeliveryStateIsNotAffected(t *testing.T) {
 	withFixture(t, "by success", checking+oneHost, func(f *fixture) {
 		live := f.liveSite()
-		live.Refused(site.Failure{Kind: event.ErrorGreeting, Reply: mail.Reply{Code: 554, Text: "Access denied"}})
+		live.RecordConnectionFailure(site.Failure{Kind: event.ErrorGreeting, Reply: mail.Reply{Code: 554, Text: "Access denied"}})
 		f.test(toBob)
 		f.expectFailures(time.Minute)
 		f.expectCommands("QUIT", 2)

@@ -66,7 +66,7 @@ func (r *run) routeMessage(ctx context.Context, m *message) (hops []*hop, comple
 	rules := sorting.Rules{
 		Router: r.Router, TLS: r.TLS, Hosts: r.o.Suspensions.Hosts,
 		Leaving: func(_ context.Context, t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error) {
-			return r.o.Sites.Leaving(t, f, id)
+			return r.o.Sites.WithEgress(t, f, id)
 		},
 	}
 	for n := uint32(0); int(n) < len(m.Recipients); n++ {
@@ -88,7 +88,7 @@ func (r *run) routeMessage(ctx context.Context, m *message) (hops []*hop, comple
 
 // expandAlias adds the expansion of recipient n to m. It returns a hop only if the mail ends here.
 func expandAlias(m *message, n uint32, d *route.Decision) []*hop {
-	facts, err := expand.Of(m.Message, n, d)
+	facts, err := expand.Recipient(m.Message, n, d)
 	if err != nil {
 		return []*hop{newHop(m, n, d.Router).failWith(api.StageRoute, err.Error())}
 	}
@@ -137,7 +137,7 @@ func (r *run) routedHops(ctx context.Context, m *message, n uint32, g *sorting.G
 		if len(t.Hosts) == 0 {
 			hosts["transport "+t.Transport] = nil
 		}
-		suspended := r.o.Suspensions.By(m.Message, n, r.o.Sites.NewTrial(t)) != ""
+		suspended := r.o.Suspensions.SuspendedBy(m.Message, n, r.o.Sites.NewTrial(t)) != ""
 		first := len(hops)
 		for name, list := range hosts {
 			part := t
@@ -210,7 +210,7 @@ func (r *run) resolveHop(ctx context.Context, configured route.ConfiguredHop, m 
 		return h.failWith(api.StageDNS, "the host does not exist, or has only ignored addresses")
 	}
 	h.Hop = cmp.Or(h.Hop, "transport "+h.Transport)
-	t, err := r.o.Sites.Leaving(d.Target, recipient.Facts(m.Message, n), m.Accepted.ID)
+	t, err := r.o.Sites.WithEgress(d.Target, recipient.Facts(m.Message, n), m.Accepted.ID)
 	switch {
 	case errors.Is(err, egress.ErrNoAddress):
 		return h.failWith(api.StageConnection, err.Error())

@@ -189,12 +189,12 @@ func (r *run) offerEnvelope(ctx context.Context, h *hop, t *site.Trial, conn tra
 }
 
 // prepare rewrites and signs the message for peer. It returns the closed form and the rewritten recipient.
-func (r *run) prepare(ctx context.Context, h *hop, peer transport.Peer) (outgoing.Form, mail.Address, error) {
+func (r *run) prepare(ctx context.Context, h *hop, peer transport.Peer) (outgoing.Prepared, mail.Address, error) {
 	a := &h.m.Accepted
 	facts := recipient.Facts(h.m.Message, h.n)
 	facts.Data = h.handling.Data
-	facts = r.Router.Seen(h.Router, facts)
-	form, err := r.Outgoing.Prepare(ctx, outgoing.Letter{
+	facts = r.Router.VariablesFor(h.Router, facts)
+	form, err := r.Outgoing.Prepare(ctx, outgoing.Input{
 		ID: a.ID, Content: strings.NewReader(h.m.content), Open: func() (io.ReadCloser, error) { return h.m.Open(a) }, Size: a.Size,
 		Facts: facts, From: h.handling.ReturnPath(a.Envelope.From), Forwarded: sorting.Forwarded(h.m.Message, h.n), Delivers: peer.Delivers,
 		Add: h.handling.Add, Remove: h.handling.Remove, UTF8: a.Envelope.UTF8, Now: h.m.At, Transport: h.Transport,

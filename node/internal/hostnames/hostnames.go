@@ -72,7 +72,7 @@ type Publisher struct {
 func (p Publisher) Publish(ctx context.Context) {
 	key := prefix + p.Queue.Process().Node
 	until := p.Queue.Time().Add(lifetime)
-	if note, ok := p.Queue.Noted(key); ok && note.Value == p.Hostname && until.Sub(note.Until).Abs() < renewAfter {
+	if note, ok := p.Queue.LookupNote(key); ok && note.Value == p.Hostname && until.Sub(note.Until).Abs() < renewAfter {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)

@@ -153,7 +153,7 @@ func (s *Sweeper) findEndedBounces(l Leader) (decisions []decision) {
 				return true
 			}
 			for _, owed := range state.OwedBounces(r, u.ID) {
-				if phase, queued := state.PhaseOf(r, owed.ID, 0); owed.Failed || (queued && phase.Open()) {
+				if phase, queued := state.PhaseOf(r, owed.ID, 0); owed.Failed || (queued && phase.IsQueued()) {
 					continue
 				}
 				if bounce := Follow(owed.ID, history); bounce.State != Queued {

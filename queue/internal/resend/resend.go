@@ -185,7 +185,7 @@ func (o *Original) treatments(origins []uint32) []event.Treatment {
 		original := &o.Accepted.Treatments[i]
 		t := event.Treatment{Handling: original.Handling, Rule: original.Rule}
 		for n, origin := range origins {
-			if original.Of(origin) {
+			if original.AppliesTo(origin) {
 				t.Recipients = append(t.Recipients, uint32(n))
 			}
 		}

@@ -397,7 +397,7 @@ func (b *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32
 		if day > b.day {
 			b.day, b.lastID = day, ""
 		}
-		state.Ended(r, day, b.lastID+"\x00", "~", func(e state.Past) bool {
+		state.EachCompleted(r, day, b.lastID+"\x00", "~", func(e state.Past) bool {
 			if more = !b.admit(e.ID); more {
 				return false
 			}
@@ -414,7 +414,7 @@ func (b *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32
 // readQueued passes the next queued messages to add, and reports whether more remain.
 func (b *backfill) readQueued(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
 	today := keys.DayOf(state.LastTime(r))
-	state.Open(r, b.lastID, func(id mail.MessageID) bool {
+	state.EachQueued(r, b.lastID, func(id mail.MessageID) bool {
 		if more = !b.admit(id); more {
 			return false
 		}

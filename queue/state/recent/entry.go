@@ -159,7 +159,7 @@ func (e *Entry) DeleteRange(lo, hi []byte) {
 func (e *Entry) End() {
 	s := e.rows
 	if e.bypass {
-		s.Forget()
+		s.Clear()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

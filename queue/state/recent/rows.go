@@ -38,7 +38,7 @@ type decodedRow struct {
 // rows are cached, because message content will be read.
 func (c *Rows) Entry(index uint64, r Reader, w Writer, contents bool) *Entry {
 	if c.current == nil || index != c.last+1 {
-		c.Forget()
+		c.Clear()
 	}
 	e := &c.entry
 	clear(e.written)
@@ -52,8 +52,8 @@ func (c *Rows) Entry(index uint64, r Reader, w Writer, contents bool) *Entry {
 	return e
 }
 
-// Forget clears the cache. Call it when the state changes other than through Entry.
-func (c *Rows) Forget() {
+// Clear clears the cache. Call it when the state changes other than through Entry.
+func (c *Rows) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.last, c.size = 0, 0

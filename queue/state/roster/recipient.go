@@ -24,8 +24,8 @@ const (
 	Held      Phase = 8 // held by a policy rule until released; format version 7
 )
 
-// Open reports whether the recipient is still queued: pending, in flight or held.
-func (p Phase) Open() bool { return p <= InFlight || p == Held }
+// IsQueued reports whether the recipient is still queued: pending, in flight or held.
+func (p Phase) IsQueued() bool { return p <= InFlight || p == Held }
 
 // Recipient is a recipient with its delivery status.
 type Recipient struct {
@@ -76,8 +76,8 @@ func (r *Recipient) Close(phase Phase) { r.Phase, r.Due = phase, time.Time{} }
 // MaxReplyText is how many bytes of a reply's text the status stores. The history has the full text.
 const MaxReplyText = 512
 
-// Note stores the error, host and reply of the latest attempt.
-func (r *Recipient) Note(a event.Attempt, kind event.ErrorKind) {
+// RecordAttempt stores the error, host and reply of the latest attempt.
+func (r *Recipient) RecordAttempt(a event.Attempt, kind event.ErrorKind) {
 	r.Error, r.Host = kind, a.Host
 	r.Reply = mail.Reply{Code: a.Reply.Code, Enhanced: a.Reply.Enhanced, Text: a.Reply.Text}
 	if len(r.Reply.Text) > MaxReplyText {

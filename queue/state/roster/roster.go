@@ -40,11 +40,11 @@ type Source struct {
 	In   *codec.Fields
 }
 
-// Of binds the roster to a message and to the source from which it loads further rows.
-func (ro *Roster) Of(id mail.MessageID, from Source) { ro.id, ro.rows = id, from }
+// Bind binds the roster to a message and to the source from which it loads further rows.
+func (ro *Roster) Bind(id mail.MessageID, from Source) { ro.id, ro.rows = id, from }
 
-// Expect resets an empty roster with capacity for n recipients, up to one chunk.
-func (ro *Roster) Expect(n int) { ro.inline = make([]slot, 0, min(n, ChunkSize)) }
+// Reserve resets an empty roster with capacity for n recipients, up to one chunk.
+func (ro *Roster) Reserve(n int) { ro.inline = make([]slot, 0, min(n, ChunkSize)) }
 
 // Count returns the number of recipients.
 func (ro *Roster) Count() uint32 { return ro.count }
@@ -204,9 +204,9 @@ func (ro *Roster) At(n uint32) (*Recipient, bool) {
 	return &ro.loadChunk(n).slots[n%ChunkSize].Recipient, true
 }
 
-// Left reports whether recipient n is no longer in flight in the attempt. A recipient whose row has not been
+// HasLeftAttempt reports whether recipient n is no longer in flight in the attempt. A recipient whose row has not been
 // loaded cannot have left it.
-func (ro *Roster) Left(n, number uint32) bool {
+func (ro *Roster) HasLeftAttempt(n, number uint32) bool {
 	if ro.sections == nil {
 		return ro.inline[n].InFlightIn() != number
 	}
@@ -293,9 +293,9 @@ func (s *Summary) add(o Summary) {
 	}
 }
 
-// Landed calls f with the attempt number of each recipient that has left its attempt since it was loaded.
+// EachEndedAttempt calls f with the attempt number of each recipient that has left its attempt since it was loaded.
 // Numbers may repeat.
-func (ro *Roster) Landed(f func(number uint32)) {
+func (ro *Roster) EachEndedAttempt(f func(number uint32)) {
 	visitFinished := func(slots []slot) {
 		for i := range slots {
 			if s := &slots[i]; s.flight != 0 && s.flight != s.InFlightIn() {

@@ -1,0 +1,6 @@
+package journal
+
+// Journal is the former name of LogStore.
+//
+// Deprecated: Use [LogStore].
+type Journal = LogStore

@@ -1,0 +1,8 @@
+package delivery
+
+import "quorumta/internal/policy/providers"
+
+// Known is the former name of ProviderProfiles.
+//
+// Deprecated: Use [Deliverer.ProviderProfiles].
+func (d *Deliverer) Known() *providers.Table { return d.ProviderProfiles() }

@@ -1,0 +1,6 @@
+package sorting
+
+// Ended is the former name of Unrouted.
+//
+// Deprecated: Use [Unrouted].
+type Ended = Unrouted

@@ -1,0 +1,6 @@
+package thaw
+
+// Office is the former name of Leader.
+//
+// Deprecated: Use [Leader].
+type Office = Leader

@@ -1,0 +1,16 @@
+package batch
+
+// Far is the former name of PipelineRoundTrip.
+//
+// Deprecated: Use [PipelineRoundTrip].
+const Far = PipelineRoundTrip
+
+// MostGroups is the former name of MaxGroups.
+//
+// Deprecated: Use [MaxGroups].
+const MostGroups = MaxGroups
+
+// Waiting is the former name of PendingGroup.
+//
+// Deprecated: Use [PendingGroup].
+type Waiting = PendingGroup
