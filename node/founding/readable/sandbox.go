@@ -33,8 +33,11 @@ func PackagedSandbox() Sandbox {
 // unitDirs lists the directories of systemd's units, in order of increasing precedence.
 var unitDirs = []string{"/lib/systemd/system", "/usr/lib/systemd/system", "/run/systemd/system", "/etc/systemd/system"}
 
+// stagingDir is the subdirectory of a node's directory in which a deployment validates files before it installs them.
+const stagingDir = "staged"
+
 // installedSandbox returns the sandbox of quorumta.service with its drop-ins, and whether that unit starts a node
-// from the directory of the configuration at path.
+// from the directory of the configuration at path, or from the one for which it is staged.
 func installedSandbox(path string) (Sandbox, bool) {
 	var unit []byte
 	var names []string
@@ -57,7 +60,8 @@ func installedSandbox(path string) (Sandbox, bool) {
 	}
 	whole, err := filepath.Abs(path)
 	return s, err == nil && slices.ContainsFunc(s["ExecStart"], func(word string) bool {
-		return filepath.Dir(strings.TrimPrefix(word, "--config=")) == filepath.Dir(whole)
+		dir := filepath.Dir(strings.TrimPrefix(word, "--config="))
+		return filepath.Dir(whole) == dir || filepath.Dir(whole) == filepath.Join(dir, stagingDir)
 	})
 }
 

@@ -31,6 +31,9 @@ func TestSandboxFollowsTheUnitAndItsDropIns(t *testing.T) {
 		if _, elsewhere := installedSandbox("/srv/trial/quorumta.yaml"); !applies || elsewhere {
 			t.Fatalf("the unit applies to /etc/quorumta: %t, and to another directory: %t", applies, elsewhere)
 		}
+		if _, staged := installedSandbox("/etc/quorumta/staged/quorumta.yaml"); !staged {
+			t.Fatal("the unit does not apply to a staged configuration")
+		}
 		return s
 	}
 	expect := func(s Sandbox, want string) {
