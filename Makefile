@@ -92,7 +92,7 @@ models:
 
 ansible:
 	$(call binary)
-	$(TEST) -run '^TestAnsiblePlaybook$$' ./cmd/quorumta -ansible $(TESTFLAGS)
+	$(TEST) -run '^TestAnsible' ./cmd/quorumta -ansible $(TESTFLAGS)
 
 active-directory:
 	$(call binary)

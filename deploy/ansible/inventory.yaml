@@ -1,4 +1,5 @@
-# The host names become the node names. Use an odd number of hosts.
+# Use an odd number of hosts. The first label of a name becomes the node name. A fully qualified name,
+# such as mx1.corp.example, needs neither ansible_host nor quorumta_domain.
 quorumta:
   hosts:
     mx1: {ansible_host: 10.0.0.1}

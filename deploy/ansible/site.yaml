@@ -1,4 +1,4 @@
-# Sets up a quorumta cluster, and rolls out configuration changes one node at a time:
+# Sets up a quorumta cluster, adds and replaces nodes, and rolls out configuration changes one node at a time:
 #
 #   ansible-playbook -i inventory.yaml site.yaml
 #
@@ -9,32 +9,30 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Look for a configuration
-      ansible.builtin.stat: {path: "{{ quorumta_dir }}/quorumta.yaml", get_checksum: false, get_mime: false, get_attributes: false}
-      register: installed
+    - ansible.builtin.import_tasks: tasks/survey.yaml
 
     - name: Generate the cluster's certificates
       ansible.builtin.command: >-
         {{ quorumta_local_binary | quote }} init --ensure --json --dir {{ quorumta_secrets | quote }}
-        --domain {{ quorumta_domain | quote }} --port {{ quorumta_cluster_port }}
-        {% for name in groups.quorumta %} --node {{ name }}={{ hostvars[name].quorumta_address | quote }}{% endfor %}
+        --domain {{ quorumta_domain | default(quorumta_hostname.partition('.')[2]) | quote }} --port {{ quorumta_cluster_port }}
+        {% for name in groups.quorumta %} --node {{ hostvars[name].quorumta_node }}={{ hostvars[name].quorumta_address | quote }}{% endfor %}
       delegate_to: localhost
       vars: {ansible_become: false}
       run_once: true
-      when: ansible_play_hosts | map('extract', hostvars, ['installed', 'stat', 'exists']) | reject | list | length > 0
+      when: new_cluster
       register: init
       changed_when: init.rc == 0 and (init.stdout | from_json).changed > 0
 
     # Only once: a node renews its own certificate, and first-start.json would let it start
     # without its queue if its disk were missing.
-    - name: Install the keys of a new node
+    - name: Install the keys of an initial member
       ansible.builtin.copy:
-        src: "{{ quorumta_secrets }}/{{ inventory_hostname }}/{{ item }}"
+        src: "{{ quorumta_secrets }}/{{ quorumta_node }}/{{ item }}"
         dest: "{{ quorumta_dir }}/"
         owner: "{{ quorumta_user }}"
         mode: "0600"
-      loop: [ca.pem, ca.key, "{{ inventory_hostname }}.pem", "{{ inventory_hostname }}.key", mx.pem, mx.key, first-start.json]
-      when: not installed.stat.exists
+      loop: [ca.pem, ca.key, "{{ quorumta_node }}.pem", "{{ quorumta_node }}.key", mx.pem, mx.key, first-start.json]
+      when: new_cluster
       no_log: true
 
     - name: Stage the tables and keys
@@ -57,23 +55,31 @@
         mode: "0600"
       diff: false # it may contain passwords
 
+    # A host that has yet to join has no keys. A cluster that grows may have an even number of nodes.
     - name: Validate the staged files
-      ansible.builtin.command: "{{ quorumta_binary | quote }} check --config {{ quorumta_dir | quote }}/staged/quorumta.yaml"
+      ansible.builtin.command: >-
+        {{ quorumta_binary | quote }} check --force --config {{ quorumta_dir | quote }}/staged/quorumta.yaml
+        {{ '--no-secrets' if joins else '' }}
       changed_when: false
-
-    - name: Find out whether the node is running
-      ansible.builtin.command: systemctl is-active {{ quorumta_service | quote }}
-      register: service
-      changed_when: false
-      failed_when: false
 
     # These nodes handle no mail, and a new cluster needs all of them before it can start.
     - name: Start the node
-      when: service.stdout != 'active'
+      when: service.stdout != 'active' and not joins
       block:
         - ansible.builtin.import_tasks: tasks/install.yaml
         - name: Enable and start the service
           ansible.builtin.systemd: {name: "{{ quorumta_service }}", state: started, enabled: true}
+
+# This precedes the rollout, because a cluster with a dead member cannot spare another node.
+- name: Add new and replaced nodes, one at a time
+  hosts: quorumta
+  gather_facts: false
+  serial: 1
+  any_errors_fatal: true
+  tasks:
+    - name: Add the node
+      ansible.builtin.include_tasks: tasks/join.yaml
+      when: joins
 
 - name: Roll out the configuration, one node at a time
   hosts: quorumta
@@ -107,12 +113,12 @@
       when: reload is not skipped and (reload.stdout | from_json).restart | length > 0
       block:
         - name: Wait until the cluster can spare the node
-          ansible.builtin.command: "{{ quorumta }} cluster wait {{ inventory_hostname }} --spare {{ config }}"
+          ansible.builtin.command: "{{ quorumta }} cluster wait {{ quorumta_node }} --spare {{ config }}"
           changed_when: false
 
         - name: Restart the service
           ansible.builtin.systemd: {name: "{{ quorumta_service }}", state: restarted}
 
     - name: Wait until the node accepts mail and has caught up
-      ansible.builtin.command: "{{ quorumta }} cluster wait {{ inventory_hostname }} {{ config }}"
+      ansible.builtin.command: "{{ quorumta }} cluster wait {{ quorumta_node }} {{ config }}"
       changed_when: false

@@ -6,8 +6,15 @@ quorumta_dir: /etc/quorumta
 quorumta_data: /var/lib/quorumta/data
 quorumta_run: /run/quorumta
 
-quorumta_address: "{{ ansible_host }}"
+# The node's name in the cluster, which cannot change later, and its name in SMTP.
+quorumta_node: "{{ inventory_hostname_short }}"
+quorumta_hostname: "{{ inventory_hostname if inventory_hostname is search('[.][A-Za-z]') else quorumta_node ~ '.' ~ quorumta_domain }}"
+
+quorumta_address: "{{ ansible_host | default(inventory_hostname) }}"
 quorumta_cluster_port: 7900
+quorumta_endpoint: "{{ '[' ~ quorumta_address ~ ']' if ':' in quorumta_address else quorumta_address }}:{{ quorumta_cluster_port }}"
+# On the host itself, its name often resolves to a loopback address.
+quorumta_listen: "{{ ':' ~ quorumta_cluster_port if quorumta_address == inventory_hostname else quorumta_endpoint }}"
 quorumta_smtp: ":25"
 quorumta_metrics: 127.0.0.1:9125
 
