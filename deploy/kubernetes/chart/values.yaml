@@ -1,7 +1,7 @@
 # docs/kubernetes.md describes how to install and operate the chart.
 image:
   repository: quorumta
-  # The default is the chart's appVersion.
+  # The default is the chart's appVersion. Quote a tag that looks like a number.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -12,6 +12,8 @@ nodes: 3
 # If true, the nodes never bootstrap a new cluster, even if the ConfigMap RELEASE-state permits it
 # or is missing.
 founded: false
+# If true, all nodes stop and their pods wait in the container "prepare", for a restore or a recovery.
+maintenance: false
 
 # Allow several nodes on one machine. Losing a machine that runs a majority of the nodes
 # stops all mail.
@@ -51,6 +53,11 @@ config:
     - {name: internet, mx: {}, ignore_target_hosts: [private]}
   # The default for a new release. One that an older chart installed makes no checks unless this is set.
   # next_hop_check: {interval: 15m}
+# More configuration, as the text of a quorumta.yaml. It overrides config, and Helm does not parse it, so
+# values such as no and 0660 need no quotes.
+configText: ""
+# Tables and included files, by their paths relative to the configuration. They are not secret.
+files: {}
 # Environment variables for the configuration, Secrets to mount at /secrets/NAME, and ConfigMaps to
 # mount at /files/NAME.
 env: []
@@ -80,6 +87,10 @@ service:
   annotations: {}
   # Relay permission depends on client addresses. Local preserves them for LoadBalancer and NodePort.
   externalTrafficPolicy: Local
+  # For the type LoadBalancer: the networks that may connect (default: all), its class and its address.
+  loadBalancerSourceRanges: []
+  loadBalancerClass: ""
+  loadBalancerIP: ""
   ports:
     - {name: smtp, port: 25, targetPort: 2525}
 
@@ -102,6 +113,7 @@ podSecurityContext:
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
-# The pods opt out of the sidecars of Istio and Linkerd, unless these values opt in.
+# For the pods of the nodes and of the hook. The nodes opt out of the sidecars of Istio and Linkerd, unless
+# these values opt in. The hook always opts out.
 podAnnotations: {}
 podLabels: {}

@@ -67,6 +67,7 @@ func startCluster(t *testing.T) *cluster {
 	c.startDNS()
 	c.startProvisioner()
 	c.kubelet = startKubelet(c)
+	c.installKubectlWrapper()
 	return c
 }
 

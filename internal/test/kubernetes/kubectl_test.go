@@ -20,6 +20,17 @@ import (
 // the container at this address, in the test's network namespace.
 const execTargetsAddress = "127.0.0.1:10255"
 
+// installKubectlWrapper puts the wrapper in the cluster's directory bin.
+func (c *cluster) installKubectlWrapper() {
+	kubectl, err := exec.LookPath("kubectl")
+	must(c.t, err)
+	must(c.t, os.MkdirAll(c.path("bin"), 0o755))
+	// The test is process 1 of its PID namespace.
+	wrapper := "#!/bin/sh\nexport " + kubectlVariable + "=" + shellQuote(kubectl) + "\nexec /proc/1/exe \"$@\"\n"
+	must(c.t, os.WriteFile(c.path("bin", "kubectl"), []byte(wrapper), 0o755))
+	c.kubelet.serveExecTargets()
+}
+
 // serveExecTargets serves the execTarget of each running container as JSON.
 func (k *kubelet) serveExecTargets() {
 	c := k.cluster

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"strings"
@@ -77,7 +76,6 @@ func serveManualCluster(t *testing.T) {
 		must(t, c.kubelet.addNode(fmt.Sprint("machine-", i), fields{"topology.kubernetes.io/zone": fmt.Sprint("zone-", i)}))
 	}
 	c.startServiceProxy()
-	c.kubelet.serveExecTargets()
 	c.startFileSink(filepath.Join(logs, "received.d"))
 	c.writeEnterScript(filepath.Join(logs, "enter.sh"), pid)
 	must(t, os.WriteFile(c.path("resolv.conf"), []byte("search svc.cluster.local cluster.local\nnameserver "+dnsAddress+"\noptions ndots:5\n"), 0o644))
@@ -92,13 +90,7 @@ func serveManualCluster(t *testing.T) {
 // writeEnterScript writes the script that runs a command in the test's namespaces, with kubectl and Helm configured.
 func (c *cluster) writeEnterScript(path, pid string) {
 	t := c.t
-	kubectl, err := exec.LookPath("kubectl")
-	must(t, err)
 	must(t, os.MkdirAll(c.path("home"), 0o700))
-	must(t, os.MkdirAll(c.path("bin"), 0o755))
-	// The test is process 1 of its PID namespace.
-	wrapper := "#!/bin/sh\nexport " + kubectlVariable + "=" + shellQuote(kubectl) + "\nexec /proc/1/exe \"$@\"\n"
-	must(t, os.WriteFile(c.path("bin", "kubectl"), []byte(wrapper), 0o755))
 	env := fmt.Sprintf("KUBECONFIG=%s HOME=%s PATH=%s",
 		shellQuote(c.path("kubeconfig")), shellQuote(c.path("home")), shellQuote(c.path("bin")+":"+os.Getenv("PATH")))
 	must(t, os.WriteFile(path, fmt.Appendf(nil, enterScript, pid, shellQuote(c.path("kubeconfig")), env), 0o755))

@@ -155,6 +155,35 @@ func (r *release) deploy(verb string, values ...string) string {
 	return out
 }
 
+// uninstall removes the release, and waits until its pods are gone.
+func (r *release) uninstall() {
+	r.t.Helper()
+	_, err := output(r.command("helm", "uninstall", releaseName))
+	must(r.t, err)
+	waitFor(r.t, "the pods to be deleted", func() error {
+		for i := range maxNodes {
+			if _, exists := r.cluster.pods.get(r.namespace, podName(i)); exists {
+				return fmt.Errorf("%s still exists", podName(i))
+			}
+		}
+		return nil
+	})
+}
+
+// expectProtectedClaims checks that the claims of three nodes have the options that Argo CD respects.
+func (r *release) expectProtectedClaims() {
+	r.t.Helper()
+	waitFor(r.t, "the claims to be protected", func() error {
+		for i := range 3 {
+			claim, _ := r.cluster.claims.get(r.namespace, "data-"+podName(i))
+			if got := claim.Metadata.Annotations["argocd.argoproj.io/sync-options"]; got != "Prune=false,Delete=false" {
+				return fmt.Errorf("the claim of %s has the options %q", podName(i), got)
+			}
+		}
+		return nil
+	})
+}
+
 // expectRefusal checks that an upgrade fails, names the reason and leaves all pods alone.
 func (r *release) expectRefusal(values, reason string) {
 	r.t.Helper()

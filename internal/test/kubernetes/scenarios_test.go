@@ -63,6 +63,16 @@ var installations = []struct {
 		r.scenario("ApplyAgain", func(r *release) { applyAgain(r, "config: {limits: {message: 11MB}}") })
 		r.scenario("AllPodsDeleted", allPodsDeleted)
 	}},
+	{"Text", func(r *release) {
+		r.deploy("install", trustClient, sharedPorts)
+		r.scenario("ConfigurationAndTables", configurationAsText)
+	}},
+	{"Disaster", func(r *release) {
+		r.deploy("install", trustClient)
+		r.scenario("Recover", recoverFromSurvivor)
+		r.scenario("RestoreInPlace", restoreInPlace)
+		r.scenario("RestoreIntoNewRelease", restoreIntoNewRelease)
+	}},
 	{"Released", func(r *release) {
 		r.createSecrets(os.Getenv("COMPAT_PROGRAM"))
 		current := r.chart
@@ -163,6 +173,7 @@ config:
 
 func checkCustomValues(r *release) {
 	expectGreeting(r, "relay.corp.example")
+	r.expectProtectedClaims()
 	uid, err := r.node(0).exec(r.t.Context(), "stat", "-c", "%u", "/var/lib/quorumta/data")
 	if strings.TrimSpace(uid) != "1000680000" {
 		r.t.Errorf("the data directory belongs to %q (%v)", uid, err)
@@ -328,16 +339,7 @@ func rollBack(r *release) {
 // reinstall checks that a new installation resumes the cluster, with the mail that it held.
 func reinstall(r *release) {
 	r.withOutage(func() {
-		_, err := output(r.command("helm", "uninstall", releaseName))
-		must(r.t, err)
-		waitFor(r.t, "the pods to be deleted", func() error {
-			for i := range 3 {
-				if _, exists := r.cluster.pods.get(r.namespace, podName(i)); exists {
-					return fmt.Errorf("%s still exists", podName(i))
-				}
-			}
-			return nil
-		})
+		r.uninstall()
 		r.deploy("install")
 		r.awaitHealthy()
 	})
@@ -352,5 +354,6 @@ func upgradeFromRelease(r *release) {
 	if !maps.Equal(keys, r.keys()) {
 		r.t.Error("the Secrets were changed")
 	}
+	r.expectProtectedClaims()
 	r.loseVolume(1)
 }

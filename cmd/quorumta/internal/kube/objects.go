@@ -40,6 +40,15 @@ func (ConfigMap) collection(namespace string) string {
 	return "/api/v1/namespaces/" + namespace + "/configmaps"
 }
 
+// Claim is a PersistentVolumeClaim.
+type Claim struct {
+	Meta `json:"metadata"`
+}
+
+func (Claim) collection(namespace string) string {
+	return "/api/v1/namespaces/" + namespace + "/persistentvolumeclaims"
+}
+
 // Node is a machine.
 type Node struct {
 	Meta `json:"metadata"`

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -41,14 +40,20 @@ func (c *agentCmd) Run(ctx context.Context, s console.Streams) error {
 	if err := r.connect(s.Err); err != nil {
 		return err
 	}
-	f, err := inspect(filepath.Join(r.etc(), configFile), r.etc())
+	f, err := r.inspectInstalled()
 	if err != nil {
 		return err
 	}
 	a := agent{release: r, file: f, node: api.DialSocket(f.Admin.Socket)}
 	defer a.node.Close()
+	isProtected := false
 	for last := ""; ; {
-		if err := a.runRound(ctx); err == nil {
+		var claimErr error
+		if !isProtected {
+			claimErr = r.protectClaim(ctx)
+			isProtected = claimErr == nil
+		}
+		if err := errors.Join(claimErr, a.runRound(ctx)); err == nil {
 			last = ""
 		} else if err.Error() != last && ctx.Err() == nil {
 			last = err.Error()
@@ -60,15 +65,21 @@ func (c *agentCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 }
 
-// runRound does each of the agent's jobs once. It does nothing unless the node responds.
+// runRound does each of the agent's jobs once. Except for stopping the node, they need it to respond.
 func (a agent) runRound(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	status, err := a.node.Status(ctx)
+	state, err := kube.Get[kube.ConfigMap](ctx, a.api, a.stateName())
 	if err != nil {
 		return err
 	}
-	state, err := kube.Get[kube.ConfigMap](ctx, a.api, a.stateName())
+	if inMaintenance(state.Data) {
+		return a.deleteOwnPod(ctx, "the release is in maintenance")
+	}
+	if isSuperseded(a.file, state.Data) {
+		return a.deleteOwnPod(ctx, "a recovery has replaced its node's cluster")
+	}
+	status, err := a.node.Status(ctx)
 	if err != nil {
 		return err
 	}

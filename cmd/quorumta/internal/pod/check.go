@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,11 +23,12 @@ import (
 type Checker func(ctx context.Context, path string, noSecrets bool, w io.Writer) (ok bool)
 
 type checkCmd struct {
-	Release    release       `embed:""`
-	SkipConfig bool          `help:"Do not validate the configuration."`
-	SkipHealth bool          `help:"Accept a cluster in which some pods are not ready."`
-	Wait       time.Duration `default:"30s" help:"Maximum time to wait for all pods to be ready."`
-	Mounts     []string      `default:"/secrets/*,/files/*,/tls" help:"Patterns of the directories at which Secrets and ConfigMaps are mounted."`
+	Release     release       `embed:""`
+	SkipConfig  bool          `help:"Do not validate the configuration."`
+	SkipHealth  bool          `help:"Accept a cluster in which some pods are not ready."`
+	Maintenance bool          `help:"Stop all nodes, and hold their pods in the init container."`
+	Wait        time.Duration `default:"30s" help:"Maximum time to wait for all pods to be ready."`
+	Mounts      []string      `default:"/secrets/*,/files/*,/tls" help:"Patterns of the directories at which Secrets and ConfigMaps are mounted."`
 }
 
 // installation is what exists of a release before the hook changes anything.
@@ -56,7 +58,7 @@ func (c *checkCmd) Run(ctx context.Context, s console.Streams, check Checker) er
 	if err != nil {
 		return err
 	}
-	f, err := inspect(r.Source, r.etc())
+	f, err := r.inspect(r.etc())
 	if err == nil && !c.SkipConfig {
 		err = r.validateConfig(ctx, check, f, in.isServing())
 		if in.isServing() {
@@ -72,7 +74,7 @@ func (c *checkCmd) Run(ctx context.Context, s console.Streams, check Checker) er
 		if in, err = r.observe(ctx); err == nil {
 			err = r.checkSize(in)
 		}
-		if err == nil && !c.SkipHealth {
+		if err == nil && !c.SkipHealth && !c.Maintenance {
 			err = r.checkHealth(in)
 		}
 		return err
@@ -80,7 +82,7 @@ func (c *checkCmd) Run(ctx context.Context, s console.Streams, check Checker) er
 	if err != nil {
 		return fmt.Errorf("no pod was changed, because %w", err)
 	}
-	return r.createMissing(ctx, in, f)
+	return r.createMissing(ctx, in, f, c.Maintenance)
 }
 
 // observe reads the installation.
@@ -119,6 +121,9 @@ func (r *release) validateConfig(ctx context.Context, check Checker, f *config.F
 	}
 	var report strings.Builder
 	if !check(ctx, filepath.Join(r.etc(), configFile), !withSecrets, &report) {
+		if err := r.textErrors(); err != nil {
+			return fmt.Errorf("\n%w", err)
+		}
 		return errors.New("\n" + strings.TrimSpace(report.String()))
 	}
 	_, err = io.WriteString(r.log, report.String())
@@ -134,7 +139,7 @@ func checkMounts(patterns []string) (err error) {
 			entries, readErr := os.ReadDir(dir)
 			isKey := func(e os.DirEntry) bool { return !strings.HasPrefix(e.Name(), "..") } // the others are the kubelet's
 			if readErr == nil && !slices.ContainsFunc(entries, isKey) {
-				readErr = fmt.Errorf("the Secret or ConfigMap for %s is missing or empty; create it before the upgrade", dir)
+				readErr = fmt.Errorf("the Secret or ConfigMap for %s is missing or empty; create it before the upgrade, or put tables in the value files", dir)
 			}
 			err = errors.Join(err, readErr)
 		}
@@ -194,9 +199,9 @@ func (r *release) checkHealth(in installation) error {
 	return nil
 }
 
-// createMissing creates the Secrets and the state.
-func (r *release) createMissing(ctx context.Context, in installation, f *config.File) error {
-	state := map[string]string{keyBootstrap: bootstrapUsed}
+// createMissing creates the Secrets and the state, and starts or ends maintenance.
+func (r *release) createMissing(ctx context.Context, in installation, f *config.File, maintenance bool) error {
+	state := map[string]string{keyBootstrap: bootstrapUsed, keyMaintenance: strconv.FormatBool(maintenance)}
 	if !in.isBootstrapped() && !r.Founded {
 		state[keyBootstrap] = bootstrapAllowed
 		if err := r.createNodeSecrets(ctx, f); err != nil {
@@ -238,7 +243,7 @@ func (r *release) keepOldConfig(ctx context.Context) (trusts bool, err error) {
 		return false, err
 	}
 	keep := map[string]string{
-		"helm.sh/resource-policy": "keep", "argocd.argoproj.io/sync-options": "Prune=false", "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
+		"helm.sh/resource-policy": "keep", argoSyncOptions: "Prune=false", argoCompareOptions: "IgnoreExtraneous",
 	}
 	return hasOldTrust(old.Data[configFile]), r.api.Patch(ctx, kube.ConfigMap{Meta: kube.Meta{Name: old.Name, Annotations: keep}})
 }

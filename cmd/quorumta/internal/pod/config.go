@@ -24,19 +24,32 @@ const (
 		"that hides the addresses of its clients; set config.nets.trusted to the networks of your applications"
 )
 
-// inspect decodes the configuration at source as if it were in dir. The files that it names need not exist.
-func inspect(source, dir string) (*config.File, error) {
-	text, err := os.ReadFile(source)
+// inspectInstalled decodes the configuration on the volume.
+func (r *release) inspectInstalled() (*config.File, error) {
+	path := filepath.Join(r.etc(), configFile)
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return config.Inspect(text, path, "")
+}
+
+// inspect decodes the chart's configuration as if it were in dir. The files that it names need not exist.
+func (r *release) inspect(dir string) (*config.File, error) {
+	text, err := r.configuration()
 	if err != nil {
 		return nil, err
 	}
 	return config.Inspect(text, filepath.Join(dir, configFile), "")
 }
 
-// writeConfig copies the chart's configuration to dir. It adds zone unless that is empty or the configuration has
-// one, and drops the default CA key if dir lacks it.
+// writeConfig copies the chart's configuration and files to dir. It adds zone unless that is empty or the
+// configuration has one, and drops the default CA key if dir lacks it.
 func (r *release) writeConfig(dir, zone string) error {
-	text, err := os.ReadFile(r.Source)
+	if err := r.writeFiles(dir); err != nil {
+		return err
+	}
+	text, err := r.configuration()
 	if err != nil {
 		return err
 	}
@@ -86,7 +99,7 @@ func hasOldTrust(text string) bool {
 
 // warnOfOldTrust logs a warning unless the values name the trusted networks.
 func (r *release) warnOfOldTrust() {
-	if text, _ := os.ReadFile(r.Source); bytes.Contains(text, []byte("QUORUMTA_OLD_TRUST")) {
+	if text, _ := r.configuration(); bytes.Contains(text, []byte("QUORUMTA_OLD_TRUST")) {
 		r.logf(oldTrustWarning)
 	}
 }

@@ -50,7 +50,7 @@ func (p *preparation) enroll(ctx context.Context) error {
 	}
 	defer os.RemoveAll(staging)
 	if p.mayBootstrap() {
-		if err := p.stageBootstrap(dir); err != nil {
+		if err := p.stageBootstrap(ctx, dir); err != nil {
 			return err
 		}
 		p.withdrawRequest(ctx) // made while the pod waited for the permission
@@ -70,7 +70,7 @@ func (p *preparation) adviceIfAllLost() string {
 }
 
 // stageBootstrap writes the files of an initial member. The nodes bootstrap only if all of them are empty.
-func (p *preparation) stageBootstrap(dir string) error {
+func (p *preparation) stageBootstrap(ctx context.Context, dir string) error {
 	first := p.secret.firstStart()
 	if first.Cluster == "" {
 		return fmt.Errorf("the Secret %s is missing or has no %s; run helm upgrade, whose hook creates missing Secrets", p.Node, setup.FirstStartFile)
@@ -79,6 +79,17 @@ func (p *preparation) stageBootstrap(dir string) error {
 	first.Incarnations = map[string]string{} // the release determines the initial members
 	for _, name := range p.podNames() {
 		first.Incarnations[name] = certified[name]
+	}
+	if inMaintenance(p.state) {
+		if err := p.readIncarnations(ctx, first); err != nil {
+			return err
+		}
+	}
+	// The new cluster takes its ID from the Secrets, so it may have the ID of one that a recovery has replaced.
+	if p.state[keyRecoveries] != "" {
+		if err := p.setState(ctx, map[string]string{keyRecoveries: ""}); err != nil {
+			return err
+		}
 	}
 	return errors.Join(p.secret.write(dir, nodeFiles(p.Node)...), first.Write(dir))
 }
@@ -107,7 +118,7 @@ func (p *preparation) joinWithCertificate(ctx context.Context, dir string) error
 	if err := p.secret.write(dir, nodeFiles(p.Node)...); err != nil {
 		return err
 	}
-	f, err := inspect(p.Source, dir)
+	f, err := p.inspect(dir)
 	if err != nil {
 		return err
 	}

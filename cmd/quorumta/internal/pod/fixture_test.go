@@ -39,6 +39,8 @@ type object = map[string]any
 type fixture struct {
 	t       *testing.T
 	release release
+	// maintenance is passed to the hook.
+	maintenance bool
 
 	mu      sync.Mutex
 	objects map[string]object // by "RESOURCE/NAME"
@@ -137,7 +139,7 @@ func (f *fixture) putOldRelease(first, trusted string) {
 
 // check runs the hook, which has a volume of its own.
 func (f *fixture) check() error {
-	c := checkCmd{Release: f.release, Wait: pollInterval / 2}
+	c := checkCmd{Release: f.release, Maintenance: f.maintenance, Wait: pollInterval / 2}
 	c.Release.Volume = f.t.TempDir()
 	return c.Run(f.t.Context(), console.Streams{Err: io.Discard}, passesCheck)
 }
@@ -150,13 +152,10 @@ func passesCheck(ctx context.Context, path string, noSecrets bool, w io.Writer) 
 
 // prepare makes one attempt of the init container.
 func (f *fixture) prepare() error {
-	file, err := inspect(f.release.Source, f.release.etc())
+	file, err := f.release.inspect(f.release.etc())
 	f.must(err)
 	p := preparation{release: &f.release, file: file}
-	if err := p.read(f.t.Context(), "machine"); err != nil {
-		return err
-	}
-	return p.prepare(f.t.Context())
+	return p.attempt(f.t.Context(), "machine")
 }
 
 // state returns the data of the state ConfigMap, or nil.

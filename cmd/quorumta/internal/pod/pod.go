@@ -2,7 +2,8 @@
 //
 // Three kinds of objects outlive the volumes and the Helm release:
 //
-//   - The ConfigMap RELEASE-state holds the one-time permission to bootstrap, and the names of the members.
+//   - The ConfigMap RELEASE-state holds the one-time permission to bootstrap, the names of the members, the
+//     maintenance switch and the recoveries.
 //   - A Secret per initial member holds its first keys. A node's current keys are on its volume.
 //   - The Secret RELEASE-join carries join tokens from running nodes to pods with empty volumes.
 //
@@ -49,6 +50,10 @@ const (
 	// keyNextHopCheck is the default of next_hop_check.interval. Only new releases get it.
 	keyNextHopCheck      = "next-hop-check"
 	nextHopCheckInterval = "15m"
+	// keyMaintenance is "true" while no node may run.
+	keyMaintenance = "maintenance"
+	// keyRecoveries holds a pair OLD=NEW of cluster IDs for each recovery, separated by spaces.
+	keyRecoveries = "recoveries"
 )
 
 // release describes the Helm release and the pod. The chart sets its flags through the environment.
@@ -60,6 +65,7 @@ type release struct {
 	Founded   bool   `env:"QUORUMTA_FOUNDED" help:"Never bootstrap a cluster."`
 	ZoneLabel string `env:"QUORUMTA_ZONE_LABEL" help:"Label that holds the zone of a machine. Default: no zones."`
 	Source    string `default:"/config/quorumta.yaml" help:"Configuration file from the chart."`
+	Files     string `help:"Directory with the values configText and files. Default: the release has neither."`
 	Volume    string `default:"/var/lib/quorumta" help:"Mount point of the node's volume."`
 
 	api *kube.Client

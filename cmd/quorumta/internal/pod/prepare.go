@@ -12,13 +12,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"quorumta/cluster/identity"
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/kube"
 	"quorumta/internal/config"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/node/founding/salvage"
 	"quorumta/node/founding/setup"
 )
 
@@ -32,29 +31,53 @@ type preparation struct {
 	*release
 	// file is the chart's configuration, as if it were on the volume.
 	file *config.File
+	// isHeld is set once the volume has been handed to the administrator for maintenance.
+	isHeld bool
 	// The remaining fields are read from the API at each attempt. secret is nil if the node has no Secret.
 	zone   string
 	state  map[string]string
 	secret keys
 }
 
-// Run prepares the volume for "quorumta serve". It waits until the node has data or may start without any.
+// Run prepares the volume for "quorumta serve". It waits until the node has data or may start without any, and
+// until maintenance has ended.
 func (c *prepareCmd) Run(ctx context.Context, s console.Streams) error {
 	r := &c.Release
 	if err := r.connect(s.Err); err != nil {
 		return err
 	}
-	f, err := inspect(r.Source, r.etc())
+	f, err := r.inspect(r.etc())
 	if err != nil {
 		return err
 	}
 	p := &preparation{release: r, file: f}
-	return r.retry(ctx, func() error {
-		if err := p.read(ctx, c.Machine); err != nil {
+	if err := r.protectClaim(ctx); err != nil {
+		r.logf("warning: %v; the agent will retry", err)
+	}
+	return r.retry(ctx, func() error { return p.attempt(ctx, c.Machine) })
+}
+
+// attempt returns nil if the node may start, and otherwise what it is waiting for.
+func (p *preparation) attempt(ctx context.Context, machine string) error {
+	if err := salvage.Check(p.file.Data); err != nil { // the volume may look empty
+		return err
+	}
+	if err := p.recordRecovery(ctx); err != nil {
+		return err
+	}
+	if err := p.read(ctx, machine); err != nil {
+		return err
+	}
+	if !inMaintenance(p.state) {
+		return p.prepare(ctx)
+	}
+	if !p.isHeld {
+		if err := p.prepare(ctx); err != nil {
 			return err
 		}
-		return p.prepare(ctx)
-	})
+		p.isHeld = true
+	}
+	return errHeld
 }
 
 // read gets the state, the node's Secret and the zone.
@@ -91,7 +114,8 @@ func (p *preparation) prepare(ctx context.Context) error {
 		return err
 	}
 	pending, _ := setup.ReadFirstStart(p.etc(), p.Node) // enroll replaces an unreadable file
-	if !p.hasData() && !pending.Joining {
+	isJoining := pending.Joining && parseRecoveries(p.state)[pending.Cluster] == ""
+	if !p.hasData() && !isJoining {
 		if err := p.enroll(ctx); err != nil {
 			return err
 		}
@@ -124,13 +148,14 @@ func (p *preparation) keepOldTrust(ctx context.Context) error {
 	return p.setState(ctx, map[string]string{keyTrusted: oldTrust})
 }
 
-// setAsideUnusableData renames the data directory if the node was removed from the cluster, or if it has never
-// been a member and waits to bootstrap with other members than the release has now.
+// setAsideUnusableData renames the data directory if the node was removed from the cluster, if a recovery has
+// replaced that cluster, or if the node has never been a member and waits to bootstrap with other members than the
+// release has now. During maintenance the data stays in place, because it may be needed for a recovery.
 func (p *preparation) setAsideUnusableData() error {
-	if !exists(filepath.Join(p.file.Data, "id")) {
+	if inMaintenance(p.state) || !exists(filepath.Join(p.file.Data, "id")) {
 		return nil
 	}
-	id, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: p.file.Data, Name: p.Node})
+	id, err := openIdentity(p.file)
 	if err != nil {
 		return nil // the node reports the error
 	}
@@ -138,7 +163,7 @@ func (p *preparation) setAsideUnusableData() error {
 	restore, _ := id.Restore()
 	isResized := p.mayBootstrap() && !id.Admitted() && restore == "" && first.Cluster != "" && !first.Joining &&
 		!slices.Equal(slices.Sorted(maps.Keys(first.Incarnations)), slices.Sorted(slices.Values(p.podNames())))
-	if id.Obsolete().Cause != identity.Removed && !isResized {
+	if id.Obsolete().Cause != identity.Removed && !isResized && !isSuperseded(p.file, p.state) {
 		return nil
 	}
 	return p.setAside(p.file.Data)

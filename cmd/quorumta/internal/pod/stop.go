@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -23,7 +22,7 @@ type stopCmd struct {
 func (c *stopCmd) Run(ctx context.Context, s console.Streams) error {
 	r := &c.Release
 	r.log = s.Err
-	f, err := inspect(filepath.Join(r.etc(), configFile), r.etc())
+	f, err := r.inspectInstalled()
 	if err != nil {
 		return err
 	}
@@ -32,6 +31,9 @@ func (c *stopCmd) Run(ctx context.Context, s console.Streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
 	return r.retry(ctx, func() error {
+		if exists(stopMarker(f)) {
+			return nil
+		}
 		call, cancel := context.WithTimeout(ctx, roundTimeout)
 		defer cancel()
 		status, err := node.Status(call)

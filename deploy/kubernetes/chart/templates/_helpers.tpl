@@ -1,6 +1,6 @@
 {{- define "quorumta.labels" -}}
 app.kubernetes.io/name: quorumta
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{/* Values that version 1 of the chart lacks may be missing, because of "helm upgrade --reuse-values". */}}
@@ -8,24 +8,10 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ hasKey .values .key | ternary (get .values .key) .default | int }}
 {{- end }}
 
-{{/* Helm reads the keywords on and off as booleans. This restores them in the map or list .value. */}}
-{{- define "quorumta.restoreKeywords" -}}
-{{- $parent := . }}
-{{- range $key, $value := .value }}
-  {{- if or (kindIs "map" $value) (kindIs "slice" $value) }}
-    {{- include "quorumta.restoreKeywords" (dict "key" (toString $key) "value" $value) }}
-  {{- else if and (kindIs "bool" $value) (kindIs "map" $parent.value) }}
-    {{- if or (has $key (list "tls" "mode" "dane" "mta_sts" "deduplicate")) (eq $parent.key "extensions") }}
-      {{- $_ := set $parent.value $key (ternary "on" "off" $value) }}
-    {{- end }}
-  {{- end }}
-{{- end }}
-{{- end }}
-
 {{/* The configuration file: the chart's settings, overridden by .Values.config. */}}
 {{- define "quorumta.config" -}}
 {{- $own := deepCopy (.Values.config | default dict) }}
-{{- include "quorumta.restoreKeywords" (dict "key" "" "value" $own) }}
+{{- include "quorumta.checkTypes" (dict "types" (.Files.Get "files/types.json" | fromJson) "path" "config" "shown" "config" "value" $own) }}
 {{- $node := "${env.QUORUMTA_NODE}" }}
 {{- $port := dig "cluster" "listen" ":7900" $own | splitList ":" | last }}
 {{- $members := dict }}
@@ -61,6 +47,28 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- get (dict "cluster" $config.cluster.listen "admin" $config.admin.listen "metrics" $config.admin.metrics) .name | splitList ":" | last }}
 {{- end }}
 
+{{/* The ports of the node's container. Each number and name appears once, as server-side apply requires. */}}
+{{- define "quorumta.containerPorts" -}}
+{{- $own := list "cluster" "admin" "metrics" }}
+{{- $numbers := list }}
+{{- range $own }}
+  {{- $numbers = append $numbers (include "quorumta.port" (dict "root" $ "name" .) | atoi) }}
+- {name: {{ . }}, containerPort: {{ last $numbers }}}
+{{- end }}
+{{- range .Values.service.ports }}
+  {{- $number := .targetPort | default .port | int }}
+  {{- if not (has $number $numbers) }}
+    {{- $numbers = append $numbers $number }}
+    {{- /* A Service allows more names than a container. */}}
+    {{- if or (has .name $own) (gt (len .name) 15) (contains "--" .name) (not (regexMatch "[a-z]" .name)) }}
+- {containerPort: {{ $number }}}
+    {{- else }}
+- {name: {{ quote .name }}, containerPort: {{ $number }}}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The settings that the hook's pod shares with those of the nodes. */}}
 {{- define "quorumta.pod" -}}
 automountServiceAccountToken: false # only the containers that need the token mount it
@@ -83,7 +91,10 @@ securityContext:
 
 {{/* The settings that all containers share. .node names the node in the hook's pod, and .api mounts the token. */}}
 {{- define "quorumta.container" -}}
-{{- $values := .root.Values -}}
+{{- $values := .root.Values }}
+{{- if kindIs "float64" $values.image.tag }}
+  {{- fail "image.tag: Helm has read the tag as a number, which can change it; put it in quotes" }}
+{{- end -}}
 image: "{{ $values.image.repository }}:{{ $values.image.tag | default .root.Chart.AppVersion }}"
 imagePullPolicy: {{ $values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
@@ -178,7 +189,7 @@ volumeMounts:
 name: {{ .root.Release.Name }}-check
 labels:
   app.kubernetes.io/name: quorumta-check
-  app.kubernetes.io/instance: {{ .root.Release.Name }}
+  app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
 annotations:
   helm.sh/hook: pre-install,pre-upgrade,pre-rollback
   helm.sh/hook-weight: {{ .weight | quote }}

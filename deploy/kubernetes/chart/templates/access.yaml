@@ -16,7 +16,14 @@ rules:
   - {apiGroups: [""], resources: [configmaps], verbs: [get, patch], resourceNames: [{{ .Release.Name }}-state]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [pods], verbs: [delete], resourceNames: {{ include "quorumta.podNames" . }}}
-  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ .Release.Name }}]}
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [get, patch]
+    resourceNames:
+      {{- range include "quorumta.podNames" . | fromJsonArray }}
+      - data-{{ . }}
+      {{- end }}
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ .Release.Name | quote }}]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

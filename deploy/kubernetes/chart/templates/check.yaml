@@ -19,7 +19,7 @@ rules:
   - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: {{ include "quorumta.podNames" . }}}
   - {apiGroups: [""], resources: [configmaps], verbs: [get, patch], resourceNames: [{{ .Release.Name }}-state, {{ .Release.Name }}-config]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
-  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ .Release.Name }}]}
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ .Release.Name | quote }}]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -27,20 +27,27 @@ metadata: {{- include "quorumta.hookMetadata" (dict "root" . "weight" -1) | nind
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ .Release.Name }}-check}
 subjects: [{kind: ServiceAccount, name: {{ .Release.Name }}-check, namespace: {{ .Release.Namespace | quote }}}]
 ---
+{{- $texts := include "quorumta.textItems" . | trim }}
+{{- $wait := .Values.checkWait | default 30 | int }}
+{{- /* A mesh's proxy would keep the Job from completing. */}}
+{{- $labels := dict "app.kubernetes.io/name" "quorumta-check" "app.kubernetes.io/instance" .Release.Name "sidecar.istio.io/inject" "false" }}
+{{- $annotations := dict "linkerd.io/inject" "disabled" }}
 apiVersion: batch/v1
 kind: Job
 metadata: {{- include "quorumta.hookMetadata" (dict "root" . "weight" 0) | nindent 2 }}
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 0
+  activeDeadlineSeconds: {{ add $wait 600 }} # allows for scheduling and pulling the image
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: quorumta-check
-        app.kubernetes.io/instance: {{ .Release.Name }}
-        sidecar.istio.io/inject: "false" # a proxy would keep the Job from completing
+        {{- merge $labels (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
-        linkerd.io/inject: disabled
+        {{- merge $annotations (omit (.Values.podAnnotations | default dict) "sidecar.istio.io/inject") | toYaml | nindent 8 }}
+        {{- if $texts }}
+        {{- include "quorumta.textAnnotations" . | trim | nindent 8 }}
+        {{- end }}
     spec:
       restartPolicy: Never
       serviceAccountName: {{ .Release.Name }}-check
@@ -51,7 +58,14 @@ spec:
             - quorumta
             - kubernetes
             - check
-            - --wait={{ .Values.checkWait | default 30 }}s
+            - --wait={{ $wait }}s
+            {{- /* An older image rejects these flags, whereas it would ignore environment variables. */}}
+            {{- if $texts }}
+            - --files=/config/files
+            {{- end }}
+            {{- if .Values.maintenance }}
+            - --maintenance
+            {{- end }}
             {{- range .Values.skipChecks }}
             - --skip-{{ . }}
             {{- end }}
@@ -59,5 +73,12 @@ spec:
           resources: {{- include "quorumta.helperResources" . | nindent 12 }}
       volumes:
         - {name: data, emptyDir: {}}
-        - {name: config, configMap: {name: {{ .Release.Name }}-check}}
+        - name: config
+          projected:
+            sources:
+              - configMap: {name: {{ .Release.Name }}-check}
+              {{- with $texts }}
+              - downwardAPI:
+                  items: {{- nindent 20 . }}
+              {{- end }}
         {{- include "quorumta.volumes" (dict "root" . "optional" true) | nindent 8 }}

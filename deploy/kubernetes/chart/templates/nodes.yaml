@@ -5,11 +5,15 @@
 {{- /* A mesh's proxy connects from loopback, which hides the clients, and is not running yet during "prepare". */}}
 {{- $annotations := merge (dict) (.Values.podAnnotations | default dict) (dict "linkerd.io/inject" "disabled") }}
 {{- $mesh := dict "sidecar.istio.io/inject" (get $annotations "sidecar.istio.io/inject" | default "false") }}
+{{- $texts := include "quorumta.textItems" . | trim }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ .Release.Name | quote }}
   labels: {{- include "quorumta.labels" . | nindent 4 }}
+  {{- if .Values.maintenance }}
+  annotations: {quorumta/maintenance: "true"} # Argo CD does not notice a change that affects only the hook
+  {{- end }}
 spec:
   serviceName: {{ .Release.Name }}-nodes
   replicas: {{ .Values.nodes }}
@@ -24,6 +28,9 @@ spec:
       annotations:
         # Unlike a ConfigMap, an annotation never changes during the life of a pod.
         quorumta/config: {{ include "quorumta.config" . | toJson }}
+        {{- if $texts }}
+        {{- include "quorumta.textAnnotations" . | trim | nindent 8 }}
+        {{- end }}
         kubectl.kubernetes.io/default-container: quorumta
         {{- toYaml $annotations | nindent 8 }}
     spec:
@@ -33,7 +40,7 @@ spec:
       {{- if (.Values.zones).enabled }}
       topologySpreadConstraints:
         - maxSkew: 1
-          topologyKey: {{ include "quorumta.zoneLabel" . }}
+          topologyKey: {{ include "quorumta.zoneLabel" . | quote }}
           whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels: {{- include "quorumta.labels" . | nindent 14 }}
@@ -55,7 +62,7 @@ spec:
           {{- end }}
       initContainers:
         - name: prepare
-          command: [quorumta, kubernetes, prepare]
+          command: [quorumta, kubernetes, prepare{{ if $texts }}, --files=/config/files{{ end }}]
           {{- include "quorumta.container" (dict "root" . "api" true) | nindent 10 }}
           resources: {{- include "quorumta.helperResources" . | nindent 12 }}
       containers:
@@ -64,12 +71,7 @@ spec:
           {{- include "quorumta.container" (dict "root" .) | nindent 10 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           ports:
-            {{- range .Values.service.ports }}
-            - {name: {{ .name }}, containerPort: {{ .targetPort | default .port }}}
-            {{- end }}
-            {{- range list "cluster" "admin" "metrics" }}
-            - {name: {{ . }}, containerPort: {{ include "quorumta.port" (dict "root" $ "name" .) }}}
-            {{- end }}
+            {{- include "quorumta.containerPorts" . | trim | nindent 12 }}
           startupProbe:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 5
@@ -100,6 +102,9 @@ spec:
           downwardAPI:
             items:
               - {path: quorumta.yaml, fieldRef: {fieldPath: "metadata.annotations['quorumta/config']"}}
+              {{- with $texts }}
+              {{- nindent 14 . }}
+              {{- end }}
         {{- include "quorumta.volumes" (dict "root" . "optional" false) | nindent 8 }}
   volumeClaimTemplates:
     - metadata:
@@ -107,8 +112,8 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.storage.className }}
-        storageClassName: {{ . }}
+        storageClassName: {{ quote . }}
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.storage.size }}
+            storage: {{ toJson .Values.storage.size }}

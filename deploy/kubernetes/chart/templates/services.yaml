@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ .Release.Name | quote }}
   labels: {{- include "quorumta.labels" . | nindent 4 }}
   {{- with .Values.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
@@ -11,6 +11,11 @@ spec:
   type: {{ .Values.service.type }}
   {{- if ne .Values.service.type "ClusterIP" }}
   externalTrafficPolicy: {{ .Values.service.externalTrafficPolicy }}
+  {{- end }}
+  {{- range $key, $value := pick .Values.service "loadBalancerSourceRanges" "loadBalancerClass" "loadBalancerIP" }}
+  {{- with $value }}
+  {{ $key }}: {{ toJson . }}
+  {{- end }}
   {{- end }}
   selector: {{- include "quorumta.labels" . | nindent 4 }}
   ports: {{- toYaml .Values.service.ports | nindent 4 }}
@@ -35,7 +40,7 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ .Release.Name | quote }}
   labels: {{- include "quorumta.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
