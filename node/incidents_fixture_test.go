@@ -41,7 +41,7 @@ var stageEdits = []string{
 	"    - {name: postmaster, mail:", "    - {name: hook, webhook: {url: \"http://192.0.2.80/" + stageSecret + "\"}}\n    - {name: postmaster, mail:",
 	"  channels:", "  heartbeat: {url: \"http://192.0.2.80/" + stageSecret + "\", interval: 10s}\n  channels:",
 	"\ndsn:", "\ndns: {zones: {example: {file: ../empty.zone}, arpa: {file: ../empty.zone}}}\ndsn:",
-	"\nretry:", "\nrates: [{name: quota, if: sender.local == \"shop\", per: sender.address, messages: 15/1m}]\nretry:",
+	"\nretry:", "\nrates: [{name: quota, if: sender.local == \"shop\", per: message.application, recipients: 15/1m}]\nretry:",
 }
 
 // stagedAlert is an alert as the webhook has received it.

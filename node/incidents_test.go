@@ -169,6 +169,7 @@ func TestAlertOutlivesTheNodeThatRaisedIt(t *testing.T) {
 		has := func(status string) bool { return len(s.received("QuorumtaDiskNearlyFull", "", status)) == 1 }
 		s.disks["n1"].Fill(12e6)
 		s.await("the start", time.Now(), 2*time.Minute, func() bool { return has("firing") })
+		time.Sleep(10 * time.Second) // the others would repeat a notification that they have not learned of
 		s.kill("n1")
 		time.Sleep(3 * time.Minute)
 		s.await("no end", time.Now(), 0, func() bool { return !has("resolved") })

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -37,7 +38,8 @@ func TestAlertURLsAreSecrets(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := f.InlineSecrets(); len(got) != want {
+		got := slices.DeleteFunc(f.InlineSecrets(), func(s InlineSecret) bool { return !strings.HasPrefix(s.Key, "alerts.") })
+		if len(got) != want {
 			t.Errorf("InlineSecrets() with %s = %v, want %d", url, got, want)
 		}
 	}
