@@ -10,8 +10,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// Refusing describes a configured next hop that refuses this node's mail. Reply is its first refusal, so that an
-// outage is one time series.
+// Refusing describes a configured next hop that refuses this node's mail. Reply is its first refusal. The gauge
+// omits it, because it can quote a subject.
 type Refusing struct {
 	Site, Reply string
 	Since       time.Duration
@@ -21,12 +21,12 @@ type Refusing struct {
 // whenever metrics are collected.
 func ObserveRefusing(m metric.Meter, refusing func() []Refusing) error {
 	_, err := m.Float64ObservableGauge("quorumta_delivery_site_refusing", metric.WithUnit("s"),
-		metric.WithDescription("How long a configured next hop has been refusing this node's mail, for up to ten sites; by site, reply"),
+		metric.WithDescription("How long a configured next hop has been refusing this node's mail, for up to ten sites; by site"),
 		metric.WithFloat64Callback(func(_ context.Context, to metric.Float64Observer) error {
 			list := refusing()
 			slices.SortFunc(list, func(a, b Refusing) int { return cmp.Compare(b.Since, a.Since) })
 			for _, r := range list[:min(len(list), maxFailing)] {
-				to.Observe(r.Since.Seconds(), metric.WithAttributes(attribute.String("site", r.Site), attribute.String("reply", r.Reply)))
+				to.Observe(r.Since.Seconds(), metric.WithAttributes(attribute.String("site", r.Site)))
 			}
 			return nil
 		}))
