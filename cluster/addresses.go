@@ -145,7 +145,8 @@ func (b *addressBook) Informed(id string) bool {
 
 // redirectLocked switches a member to another address, and wakes the caller of Addresses.
 func (b *addressBook) redirectLocked(r *route, address string, now time.Time) {
-	r.dialed, r.since = address, now
+	r.dialed = address
+	r.since = now
 	select {
 	case b.redirected <- struct{}{}:
 	default:
@@ -199,13 +200,16 @@ func (b *addressBook) chooseAddressLocked(x control.Member, now time.Time) strin
 	if x.Name == control.NameOf(b.self) {
 		return x.Address
 	}
-	r, stored, alive := b.routes[x.RaftID()], b.stored()[x.RaftID()], b.alive(x.Name)
+	r := b.routes[x.RaftID()]
+	stored := b.stored()[x.RaftID()]
+	alive := b.alive(x.Name)
 	switch {
 	case r == nil:
 		r = &route{dialed: cmp.Or(stored, x.Address), since: now, relayed: map[string]string{}}
 		b.routes[x.RaftID()] = r
 	case r.mapped != x.Address && !(alive && r.dialed == r.ping.Address):
-		r.dialed, r.since = x.Address, now
+		r.dialed = x.Address
+		r.since = now
 	case alive:
 		r.since = now
 	case now.Sub(r.since) >= redialInterval:
@@ -213,7 +217,8 @@ func (b *addressBook) chooseAddressLocked(x control.Member, now time.Time) strin
 		slices.Sort(known)
 		known = slices.DeleteFunc(slices.Compact(known), func(address string) bool { return address == "" })
 		if len(known) > 0 {
-			r.dialed, r.since = known[(slices.Index(known, r.dialed)+1)%len(known)], now
+			r.dialed = known[(slices.Index(known, r.dialed)+1)%len(known)]
+			r.since = now
 		}
 	}
 	r.mapped = x.Address

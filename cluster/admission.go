@@ -79,7 +79,8 @@ func (n *Node) RoleOf(cert *x509.Certificate) Role { return n.AccessOf(cert).Rol
 
 // AccessOf returns the role of a certificate, the applications to which it is limited, and its privileges for them.
 func (n *Node) AccessOf(cert *x509.Certificate) Access {
-	m, c := n.clusterMap.Now().Map, control.ReadCertificate(cert)
+	m := n.clusterMap.Now().Map
+	c := control.ReadCertificate(cert)
 	if m.Version == 0 || len(m.Members) == 0 {
 		// Without a map, a node with keys cannot tell which of the configured members are witnesses.
 		_, known := m.Member(c.Name)
@@ -87,7 +88,8 @@ func (n *Node) AccessOf(cert *x509.Certificate) Access {
 			return Access{Role: RoleAdmin}
 		}
 	}
-	hash, now := sha256.Sum256(cert.RawSubjectPublicKeyInfo), time.Now()
+	hash := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
+	now := time.Now()
 	grant := m.RoleByHash(hash[:], false, now)
 	return Access{Role: m.RoleOf(c, hash[:], now), Applications: grant.Applications, Allow: grant.Allow}
 }

@@ -83,7 +83,7 @@ func (n *Node) servePing(ctx context.Context, r pingRequest) (pingResponse, erro
 func (n *Node) isClone(ctx context.Context, caller string, r pingRequest) bool {
 	name := control.NameOf(caller)
 	known, alive := n.peers.Get(name)
-	if r.Boot == 0 || known.Report.Boot == r.Boot || !alive && !n.addresses.WouldRedirect(caller, r) {
+	if r.Boot == 0 || known.Report.Boot == r.Boot || (!alive && !n.addresses.WouldRedirect(caller, r)) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, cloneCheckTimeout)
@@ -93,7 +93,7 @@ func (n *Node) isClone(ctx context.Context, caller string, r pingRequest) bool {
 		return false
 	}
 	id := name + "/" + original.Incarnation
-	return id == caller || r.New && n.Map().Current(id)
+	return id == caller || (r.New && n.Map().Current(id))
 }
 
 // newCloneCounter creates the counter at zero, so that the metric exists before the first clone.

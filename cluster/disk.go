@@ -122,12 +122,14 @@ func (n *Node) lowOnDisk() bool { return n.o.FreeDisk > 0 && n.disk.Low() }
 func (n *Node) countReplicasWithSpace(s control.Shard) (withSpace int, full []string) {
 	for _, id := range s.Replicas {
 		name := control.NameOf(id)
-		free, alive := n.disk.Free(), true
+		free := n.disk.Free()
+		alive := true
 		low := func() bool { return free < n.o.FreeDisk }
 		if name != n.o.Name {
 			var o peers.Peer
 			o, alive = n.peers.Get(name)
-			if free = o.Report.Free; o.Report.Witness {
+			free = o.Report.Free
+			if o.Report.Witness {
 				low = func() bool { return o.Report.Low }
 			}
 		}
@@ -162,7 +164,7 @@ func (n *Node) checkLeaderReachable(shard ShardID) error {
 	r, open := localOf(n).replicas.Get(shard)
 	if leader := n.Leader(shard); leader != n.o.Name {
 		// A replica that has just started suspects its leader late or not at all, so silence counts too.
-		if !n.isResponsive(leader) || open && (r.LeaderFailed() || r.Silent(time.Second) && n.peers.Overdue(leader)) {
+		if !n.isResponsive(leader) || (open && (r.LeaderFailed() || (r.Silent(time.Second) && n.peers.Overdue(leader)))) {
 			return fmt.Errorf("the shard has no reachable leader%.0w", ErrNotLeader)
 		}
 		return nil

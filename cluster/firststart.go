@@ -49,7 +49,7 @@ type firstStart struct {
 
 // isNew reports whether the data directory has never belonged to a member.
 func (n *Node) isNew() bool {
-	return n.isUnconfirmedRestore() || n.o.FirstStart != nil && !n.identity.Admitted() && len(n.identity.Replicas()) == 0
+	return n.isUnconfirmedRestore() || (n.o.FirstStart != nil && !n.identity.Admitted() && len(n.identity.Replicas()) == 0)
 }
 
 // isUnconfirmedRestore reports whether the data directory was filled from a backup, and the other
@@ -72,7 +72,8 @@ func (n *Node) confirmRestore(ctx context.Context) error {
 		return err
 	}
 	m, err := n.storedMap()
-	if err = cmp.Or(err, n.identity.ConfirmRestores(agreed.List)); err != nil {
+	err = cmp.Or(err, n.identity.ConfirmRestores(agreed.List))
+	if err != nil {
 		return err
 	}
 	n.adopt(m)
@@ -86,9 +87,11 @@ func (n *Node) prepareFirstStart() {
 		Self: n.member, Addresses: n.o.Members, Replication: n.o.Replication, Shards: n.o.Shards,
 		Restore: n.identity.Restore, Map: n.Map, Call: n.Call,
 	}
-	n.first.joins, n.first.neverRan = n.isNew(), !n.identity.Admitted()
+	n.first.joins = n.isNew()
+	n.first.neverRan = !n.identity.Admitted()
 	if n.first.joins {
-		o.Initial, o.Absent = n.o.FirstStart.Initial, n.o.FirstStart.Absent
+		o.Initial = n.o.FirstStart.Initial
+		o.Absent = n.o.FirstStart.Absent
 	}
 	if n.first.joins || n.needsStartupChecks() {
 		n.first.waiting.Store(&ErrStarting)
@@ -126,7 +129,8 @@ func (n *Node) becomeMember(ctx context.Context) {
 		n.checkStartup(ctx)
 		return
 	}
-	start, log := time.Now(), waitLog{log: n.o.Log}
+	start := time.Now()
+	log := waitLog{log: n.o.Log}
 	for {
 		changed := n.clusterMap.Changed()
 		m := n.Map()
@@ -218,7 +222,8 @@ func (w *waitLog) record(reason error, waited time.Duration) {
 	if reason.Error() == w.reason && waited-w.at < waitLogInterval {
 		return
 	}
-	w.reason, w.at = reason.Error(), waited
+	w.reason = reason.Error()
+	w.at = waited
 	level := slog.LevelInfo
 	if waited >= waitLogInterval {
 		level = slog.LevelWarn

@@ -76,7 +76,7 @@ func (n *Node) wantsKeys() bool { return n.o.Keys != nil && !n.o.Witness && n.o.
 
 // awaitsKey reports whether this node belongs to a new cluster that is meant to encrypt from the start.
 func (n *Node) awaitsKey(c *mapSnapshot) bool {
-	return (c.AwaitsKey || c.Version == 0 && c.Level >= control.EncryptionLevel) && n.wantsKeys()
+	return (c.AwaitsKey || (c.Version == 0 && c.Level >= control.EncryptionLevel)) && n.wantsKeys()
 }
 
 // MissingKey returns an error that wraps encryption.ErrNoKey if this is a full node that lacks a needed key.
@@ -88,7 +88,7 @@ func (n *Node) checkKeys(c *mapSnapshot) error {
 		return nil
 	}
 	ring := n.ring()
-	if ring == nil && (c.Encrypted() && n.wantsKeys() || n.awaitsKey(c)) {
+	if ring == nil && ((c.Encrypted() && n.wantsKeys()) || n.awaitsKey(c)) {
 		return fmt.Errorf("no encryption key is loaded: %w%.0w", n.o.Keys.Err(), encryption.ErrNoKey)
 	}
 	for _, id := range c.neededKeys {

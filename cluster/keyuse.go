@@ -85,7 +85,9 @@ func (n *Node) watchKeyUse(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		changed := n.MapChanged()
-		if m, now := n.Map(), time.Now(); m.Encrypted() && n.Healthy() {
+		m := n.Map()
+		now := time.Now()
+		if m.Encrypted() && n.Healthy() {
 			n.keyUse.Store(&keyUseSample{w.sample(m, now), now})
 		}
 		select {
@@ -133,7 +135,7 @@ func (w *keyWatch) count(r *replica, known *replicaKeys, active encryption.KeyID
 	view := r.View()
 	defer view.Close()
 	counts := user.CountKeys(view)
-	if len(counts.Secrets) > 1 || len(counts.Secrets) == 1 && counts.Secrets[active] == 0 {
+	if len(counts.Secrets) > 1 || (len(counts.Secrets) == 1 && counts.Secrets[active] == 0) {
 		known.erasedFor = 0
 	} else if known.erasedFor != active {
 		known.erasedFor = active
@@ -149,7 +151,7 @@ func (k *replicaKeys) logged(keys []control.Key, stored []encryption.KeyID, firs
 		if _, marked := k.marks[key.ID]; inUse || !marked {
 			k.marks[key.ID] = applied
 		}
-		if inUse || first != 0 && first < k.marks[key.ID] {
+		if inUse || (first != 0 && first < k.marks[key.ID]) {
 			ids = append(ids, key.ID)
 		}
 	}

@@ -67,7 +67,7 @@ func (f *mapFollower) applyMap(c *mapSnapshot) bool {
 	f.current = c
 	var err error
 	current := c.Current(f.identity.RaftID())
-	if current || c.Version > 0 && f.identity.Admitted() {
+	if current || (c.Version > 0 && f.identity.Admitted()) {
 		err = errors.Join(f.identity.NoteDepartures(f.stored.Departed(c.Map)), f.identity.KeepMap(c.Encode()))
 		f.stored = c.Map
 	}

@@ -13,5 +13,8 @@ func (n *Node) publishMetrics() (stop func()) {
 		n.o.Log.Warn("failed to register the metric for differing settings", "err", err)
 		unregisterToo = func() error { return nil }
 	}
-	return func() { _, _ = unregister(), unregisterToo() } // they fail only if the meter has shut down
+	return func() {
+		_ = unregister()
+		_ = unregisterToo()
+	} // they fail only if the meter has shut down
 }

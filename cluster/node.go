@@ -121,13 +121,16 @@ func Open(o Options) (*Node, error) {
 	n.clusterMap = newMapCache(m, n.ring)
 	n.addresses = n.newAddressBook()
 	n.prepareFirstStart()
-	if n.health.clones, err = newCloneCounter(o.Meter); err != nil {
+	n.health.clones, err = newCloneCounter(o.Meter)
+	if err != nil {
 		return nil, err
 	}
-	if n.digests, err = n.newComparer(); err != nil {
+	n.digests, err = n.newComparer()
+	if err != nil {
 		return nil, err
 	}
-	if n.disk, err = n.newDiskWatch(); err != nil {
+	n.disk, err = n.newDiskWatch()
+	if err != nil {
 		return nil, err
 	}
 	n.port, err = n.newPort()

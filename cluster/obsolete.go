@@ -33,13 +33,17 @@ func (n *Node) obsoleteError(o identity.Obsolescence) error {
 		salvage = "run quorumta queue import on the old directory, which may hold the only copy of some messages"
 		rejoin  = "Move the data directory aside, join the cluster under the same name with a token from quorumta cluster token, and then " + salvage
 	)
-	kind, name, dir := ErrClone, n.o.Name, n.o.Dir
+	kind := ErrClone
+	name := n.o.Name
+	dir := n.o.Dir
 	var text string
 	switch o.Cause {
 	case identity.Removed:
-		kind, text = ErrRemoved, fmt.Sprintf("%s has left the cluster, and %s can be deleted", name, dir)
+		kind = ErrRemoved
+		text = fmt.Sprintf("%s has left the cluster, and %s can be deleted", name, dir)
 	case identity.Replaced:
-		kind, text = ErrRemoved, fmt.Sprintf("another node (ID %s) has joined as %s and replaced this node (ID %s). The data in %s is obsolete. "+
+		kind = ErrRemoved
+		text = fmt.Sprintf("another node (ID %s) has joined as %s and replaced this node (ID %s). The data in %s is obsolete. "+
 			"Start the newer node instead, or move the directory aside and join with a token from quorumta cluster token. Then %s",
 			o.By, name, n.identity.Incarnation(), dir, salvage)
 	case identity.Cloned:
@@ -83,7 +87,7 @@ func (n *Node) hasForgotten(ctx context.Context, m control.Map) bool {
 	}
 	// A node that has run since its rollback has a longer log, and may even have a higher map version.
 	isNews := func(own control.Map) bool {
-		return m.Version > own.Version || len(m.Members) > 1 && len(own.Members) == 1 && !n.hasSeenMembershipChange()
+		return m.Version > own.Version || (len(m.Members) > 1 && len(own.Members) == 1 && !n.hasSeenMembershipChange())
 	}
 	if !isNews(n.Map()) {
 		return false

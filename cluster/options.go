@@ -150,7 +150,8 @@ func (o *Options) applyDefaults() error {
 	o.TrailingBytes = cmp.Or(o.TrailingBytes, 1<<30)
 	o.SnapshotBytes = cmp.Or(o.SnapshotBytes, min(max(o.TrailingBytes, 16<<20), 256<<20))
 	if o.Witness {
-		o.SnapshotBytes, o.FreeDisk = min(o.SnapshotBytes, witnessSnapshotBytes), min(o.FreeDisk, witnessMaxFreeDisk)
+		o.SnapshotBytes = min(o.SnapshotBytes, witnessSnapshotBytes)
+		o.FreeDisk = min(o.FreeDisk, witnessMaxFreeDisk)
 	}
 	o.MemoryBytes = cmp.Or(o.MemoryBytes, 256<<20)
 	if o.Tracer == nil {
@@ -172,7 +173,7 @@ func (o *Options) applyDefaults() error {
 	if !slices.Contains([]int{0, 1, 3, 5}, o.Replication) {
 		return fmt.Errorf("invalid number of replicas %d: use 1, 3 or 5; an even number adds no fault tolerance", o.Replication)
 	}
-	if o.Witness && (!o.Joining && len(o.Incarnations) > 0 || o.FirstStart != nil && len(o.FirstStart.Initial) > 0) {
+	if o.Witness && ((!o.Joining && len(o.Incarnations) > 0) || (o.FirstStart != nil && len(o.FirstStart.Initial) > 0)) {
 		return errInitialWitness
 	}
 	if o.TrailingBytes < 0 {

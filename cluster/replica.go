@@ -86,7 +86,8 @@ func (n *local) addReplica(spec group.Options, sealed uint64) error {
 		machine = n.machine(spec.Shard)
 	}
 	if machine != nil {
-		n.machines[spec.Shard], spec.Machine = machine, machine
+		n.machines[spec.Shard] = machine
+		spec.Machine = machine
 	}
 	g, err := group.New(spec)
 	if err != nil {
@@ -188,13 +189,16 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		Meter:         n.o.Meter,
 		Tracer:        n.o.Tracer,
 	}
-	if spec.Entries, err = n.store.Log(shard); err != nil {
+	spec.Entries, err = n.store.Log(shard)
+	if err != nil {
 		return spec, err
 	}
-	if spec.State, err = n.store.State(shard, n.identity.Cluster()); err != nil {
+	spec.State, err = n.store.State(shard, n.identity.Cluster())
+	if err != nil {
 		return spec, err
 	}
-	if spec.Snapshots, err = n.store.Snapshots(shard, spec.State); err != nil {
+	spec.Snapshots, err = n.store.Snapshots(shard, spec.State)
+	if err != nil {
 		return spec, err
 	}
 	spec.Mark, err = n.store.Mark(shard)

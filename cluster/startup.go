@@ -52,7 +52,9 @@ func (n *Node) isCheckingStartup() bool { return !n.first.joins && n.Waiting() !
 
 // checkStartup keeps a member from accepting and delivering mail until startupObstacle finds nothing, or ctx is done.
 func (n *Node) checkStartup(ctx context.Context) {
-	start, moved, log := time.Now(), n.hasMoved(), waitLog{log: n.o.Log}
+	start := time.Now()
+	moved := n.hasMoved()
+	log := waitLog{log: n.o.Log}
 	n.queryUnknownSeeds(ctx)
 	for {
 		err := n.startupObstacle(time.Since(start), moved)
@@ -108,7 +110,8 @@ func (n *Node) hasMoved() bool {
 
 // noteUnrecognizedCall records a call that suggests that this node would start a second cluster.
 func (n *Node) noteUnrecognizedCall(c wire.UnrecognizedCall) {
-	m, who := n.Map(), c.Certificate
+	m := n.Map()
+	who := c.Certificate
 	var counts bool
 	switch {
 	case n.Waiting() == nil || who.Person:
@@ -145,7 +148,8 @@ func (n *Node) checkCallers() error {
 // only voter of the control group. They may not know its address. It uses a port of its own, which does not
 // listen, so that these nodes are not accepted as members.
 func (n *Node) queryUnknownSeeds(ctx context.Context) {
-	m, seeds := n.Map(), map[string]string{}
+	m := n.Map()
+	seeds := map[string]string{}
 	for name, address := range n.o.Members {
 		departed := slices.ContainsFunc(n.identity.Departures(), func(id string) bool { return control.NameOf(id) == name })
 		if _, known := m.Member(name); !known && !departed {

@@ -33,7 +33,8 @@ func (n *Node) Nodes() (nodes []NodeStatus) {
 			if errors.Is(n.health.shutdownCause(), ErrRemoved) {
 				continue // it may have learned this from a rejection, without the new map
 			}
-			o.Report, alive = n.report(), true
+			o.Report = n.report()
+			alive = true
 		} else if x.Incarnation != "" && o.Report.Incarnation != x.Incarnation {
 			alive = false // the process that responds has not been admitted
 		}
@@ -57,7 +58,8 @@ func (n *Node) LivePeers() []string {
 // members. It notices a partition sooner than NodeStatus.Alive.
 func (n *Node) Reachable() (reachable, members int) {
 	for _, member := range n.Nodes() {
-		if members++; member.Alive && (member.Name == n.o.Name || !n.peers.Overdue(member.Name)) {
+		members++
+		if member.Alive && (member.Name == n.o.Name || !n.peers.Overdue(member.Name)) {
 			reachable++
 		}
 	}
@@ -101,9 +103,13 @@ func (n *Node) shardStatus(shard ShardID) ShardStatus {
 	if r, open := localOf(n).replicas.Get(shard); open {
 		s := r.Status()
 		ownApplied = s.Applied
-		seen.Term, seen.Commit, seen.Applied, seen.Stopped = s.Term, s.Commit, s.Applied, s.Stopped
+		seen.Term = s.Term
+		seen.Commit = s.Commit
+		seen.Applied = s.Applied
+		seen.Stopped = s.Stopped
 		seen.Heartbeat = s.Heartbeat
-		seen.Voters, seen.Others = idStrings(s.Voters), idStrings(s.Nonvoters)
+		seen.Voters = idStrings(s.Voters)
+		seen.Others = idStrings(s.Nonvoters)
 		seen.Contacts = func(id string) time.Time { return s.Contacts[raft.ServerID(id)] }
 	}
 	seen.AppliedOn = func(name string) uint64 {

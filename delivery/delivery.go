@@ -246,11 +246,13 @@ func New(o Options) (*Deliverer, error) {
 	var err error
 	d.meters, err = meters.New(o.Meter, outcome.VerdictNames())
 	d.failures.Table = o.Failures
-	d.failures.recovered.nonEmpty, d.failures.waiting = make(chan struct{}, 1), waiting.New()
+	d.failures.recovered.nonEmpty = make(chan struct{}, 1)
+	d.failures.waiting = waiting.New()
 	d.failures.OnRecovery(d.onHostsRecovered)
 	d.failures.OnRetry(d.retryLocally)
 	d.records, d.cancelRecords = context.WithCancel(context.Background())
-	if err = errors.Join(err, meters.Observe(o.Meter, d.currentLoad), meters.ObserveFailing(o.Meter, d.failingSites), meters.ObserveRefusing(o.Meter, d.refusingSites)); err != nil {
+	err = errors.Join(err, meters.Observe(o.Meter, d.currentLoad), meters.ObserveFailing(o.Meter, d.failingSites), meters.ObserveRefusing(o.Meter, d.refusingSites))
+	if err != nil {
 		return nil, err
 	}
 	d.suspensions = suspension.NewWatcher(suspension.Options{

@@ -43,7 +43,8 @@ func (d *Deliverer) expandAll(q *queue.Leader, m *state.Message, list []sorting.
 	if len(list) == 0 {
 		return false
 	}
-	tracker, x := expand.NewIndex(m), expansions{d: d, leader: q, m: m}
+	tracker := expand.NewIndex(m)
+	x := expansions{d: d, leader: q, m: m}
 	for i := range list {
 		e := &list[i]
 		a := d.workers.NewAttempt(q, m, nil)
@@ -64,7 +65,9 @@ func (d *Deliverer) expandAll(q *queue.Leader, m *state.Message, list []sorting.
 			if len(x.list) == maxExpansionBatch || x.targets+into > maxExpansionBatch {
 				done = x.commitBatch()
 			}
-			x.list, x.events, x.targets = append(x.list, expanded{e, into}), append(x.events, all[0].Events...), x.targets+into
+			x.list = append(x.list, expanded{e, into})
+			x.events = append(x.events, all[0].Events...)
+			x.targets += into
 		} else {
 			done = x.commitBatch() && x.commitSingle(a, expanded{e, into}, all)
 		}
@@ -81,8 +84,11 @@ func (ex *expansions) commitBatch() bool {
 	if len(ex.list) == 0 {
 		return true
 	}
-	list, events := ex.list, ex.events
-	ex.list, ex.events, ex.targets = nil, nil, 0
+	list := ex.list
+	events := ex.events
+	ex.list = nil
+	ex.events = nil
+	ex.targets = 0
 	return ex.commitPart(ex.d.workers.NewAttempt(ex.leader, ex.m, nil), list, outcome.Facts{Events: events}, true)
 }
 
@@ -99,7 +105,8 @@ func (ex *expansions) commitSingle(a *worker.Attempt, e expanded, all []outcome.
 // commitPart commits events for the listed expansions; last marks the part that completes them. It returns
 // false if the caller should stop expanding.
 func (ex *expansions) commitPart(a *worker.Attempt, list []expanded, events outcome.Facts, last bool) bool {
-	d, id := ex.d, ex.m.Accepted.ID
+	d := ex.d
+	id := ex.m.Accepted.ID
 	err := a.Resolve(events)
 	switch {
 	case errors.Is(err, queue.ErrTooNew):

@@ -118,7 +118,8 @@ func (d *Deliverer) lookupSuspension(key string) explain.Order {
 
 // retryPlan applies the retry rules to the last failure of recipient n.
 func (d *Deliverer) retryPlan(q *queue.Leader, m *state.Message, n uint32) retry.Plan {
-	rules, r := d.rules.Load(), &m.Recipients[n]
+	rules := d.rules.Load()
+	r := &m.Recipients[n]
 	v := outcome.Verdict{Recipient: n, What: outcome.Deferred, Kind: r.Error, Reply: r.Reply}
 	a := outcome.Attempt{Message: m}
 	a.Since = func(class retry.Class, n uint32) time.Time {

@@ -28,7 +28,7 @@ func (d *Deliverer) splitByHostFailure(q *queue.Leader, m *state.Message, g sort
 	now := q.Now()
 	f = f.Shifted(d.failures.ClockLag(now))
 	rules := d.rules.Load().Retry
-	if !ok || now.Sub(f.First) < d.o.Limits.Patience || !f.Next.After(now) || f.Past && rules.Options().TryAfterCutoff {
+	if !ok || now.Sub(f.First) < d.o.Limits.Patience || !f.Next.After(now) || (f.Past && rules.Options().TryAfterCutoff) {
 		return nil, g.Recipients
 	}
 	for _, n := range g.Recipients {
@@ -55,7 +55,8 @@ func (p *preparation) deferIfHostsFailing(g sorting.Group) []uint32 {
 	if len(wait) > 0 {
 		a := p.newAttempt()
 		a.SetRoute(g.Router, g.Target, &g.Handling)
-		a.Host, a.IP = g.Target.Hosts[0].Name, g.Target.Hosts[0].Addr.String()
+		a.Host = g.Target.Hosts[0].Name
+		a.IP = g.Target.Hosts[0].Addr.String()
 		a.Record(wait)
 	}
 	return try

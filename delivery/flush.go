@@ -137,7 +137,7 @@ func recipientsWaitingFor(q *queue.Leader, m *state.Message, hosts hostNames) []
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
 		cause, ok := causeOf(r)
-		if ok && r.Due.After(q.Now()) && (hosts[cause.Host] || cause.Domain != "" && hosts[domainKey(cause.Domain)]) {
+		if ok && r.Due.After(q.Now()) && (hosts[cause.Host] || (cause.Domain != "" && hosts[domainKey(cause.Domain)])) {
 			list = append(list, uint32(i))
 		}
 	}
@@ -149,7 +149,7 @@ func recipientsWaitingFor(q *queue.Leader, m *state.Message, hosts hostNames) []
 func causeOf(r *state.Recipient) (waiting.Cause, bool) {
 	class := retry.ClassOf(r.Error)
 	switch {
-	case r.Phase != state.Pending || class != retry.Host && r.Error != event.ErrorRouting:
+	case r.Phase != state.Pending || (class != retry.Host && r.Error != event.ErrorRouting):
 		return waiting.Cause{}, false
 	case class == retry.Host && r.Host != "":
 		return waiting.Cause{Host: strings.ToLower(r.Host)}, true

@@ -64,7 +64,8 @@ func (g *gate) Enter(ctx context.Context, key string) (leave func(), ok bool) {
 		g.keys[key] = d
 	}
 	d.users++
-	slow, stuck := d.slow, g.stuck
+	slow := d.slow
+	stuck := g.stuck
 	_, fast := g.fast[key]
 	wait := gateWait
 	if fast && !slow && time.Now().After(g.noLongWait) {
@@ -138,7 +139,8 @@ func (g *gate) dropUser(key string, slow bool) {
 	defer g.mu.Unlock()
 	d := g.keys[key]
 	d.slow = slow
-	if d.users--; d.users == 0 {
+	d.users--
+	if d.users == 0 {
 		delete(g.keys, key)
 	}
 }

@@ -56,7 +56,7 @@ func isMergeableDSN(m *state.Message) bool {
 func isBeingTried(q *queue.Leader, id mail.MessageID) bool {
 	m, ok := q.Message(id)
 	return ok && !m.Held && slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool {
-		return r.Phase == state.InFlight || r.Phase == state.Pending && !r.Due.After(q.Now())
+		return r.Phase == state.InFlight || (r.Phase == state.Pending && !r.Due.After(q.Now()))
 	})
 }
 
@@ -95,15 +95,18 @@ func (d *Deliverer) mergeDSNs(ctx context.Context, q *queue.Leader, reports []*s
 	first := &reports[0].Accepted
 	slices.SortFunc(reports[1:], func(a, b *state.Message) int { return cmp.Compare(a.Accepted.ID, b.Accepted.ID) })
 	original, history, err := d.o.Queue.Show(ctx, first.Cause)
-	if err != nil || original == nil && len(history) == 0 {
+	if err != nil || (original == nil && len(history) == 0) {
 		d.o.Log.DebugContext(ctx, "DSNs were not merged", "id", first.ID, "error", err)
 		return false
 	}
-	accepted, at := (*event.Accepted)(nil), time.Time{}
+	accepted := (*event.Accepted)(nil)
+	at := time.Time{}
 	if original != nil {
-		accepted, at = &original.Accepted, original.At
+		accepted = &original.Accepted
+		at = original.At
 	} else if acceptance, ok := history[0].Event.(*event.Accepted); ok {
-		accepted, at = acceptance, history[0].At
+		accepted = acceptance
+		at = history[0].At
 	} else {
 		return false
 	}

@@ -87,7 +87,8 @@ func (p *preparation) run(ctx context.Context) (again bool) {
 	if ctx.Err() != nil {
 		return false
 	}
-	if p.leader = p.leaders.get(p.key.Office); p.leader != nil {
+	p.leader = p.leaders.get(p.key.Office)
+	if p.leader != nil {
 		p.recordUnrouted(places.Ended)
 		again = p.expand(ctx, places.Expanded)
 	}
@@ -199,7 +200,8 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 	job.Mailing = len(g.Recipients) > mailingThreshold*each
 	for part := range slices.Chunk(g.Recipients, each) {
 		j := job
-		j.Recipients, j.Due = part, p.m.Recipients[part[0]].Due
+		j.Recipients = part
+		j.Due = p.m.Recipients[part[0]].Due
 		s.RecordWaiting(p.m, part[0])
 		if p.window.Add(&j, s) {
 			p.workers.Start(j.Lane)

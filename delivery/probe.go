@@ -170,7 +170,8 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 
 // probeSites connects to the destinations of g until one accepts a session, and updates the cause accordingly.
 func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.Group, m *state.Message) {
-	probed, cause := false, hostDown
+	probed := false
+	cause := hostDown
 	for _, g.Target = range g.Targets() {
 		s := d.siteOf(g, m)
 		if d.suspensions.IsSuspended(s) {

@@ -112,7 +112,8 @@ func (d *Deliverer) flushRecovered(ctx context.Context) {
 // flush makes the mail waiting for recovered destinations due now. A destination that was flushed within
 // flushPause is flushed later instead.
 func (d *Deliverer) flush(ctx context.Context, sites [][]string) {
-	now, later := hostNames{}, hostNames{}
+	now := hostNames{}
+	later := hostNames{}
 	for _, hosts := range sites {
 		if d.failures.Begin(hosts[0], d.o.Now()) {
 			now.Add(hosts)

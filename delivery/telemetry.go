@@ -31,7 +31,8 @@ func (d *Deliverer) Stale(s *site.Site) bool {
 // failingSites returns the failing destinations for the metrics, except for stale ones.
 func (d *Deliverer) failingSites() []meters.Failing {
 	var list []meters.Failing
-	waiting, now := d.window.Waiting(), d.o.Now()
+	waiting := d.window.Waiting()
+	now := d.o.Now()
 	for _, s := range d.sites.All() {
 		if since, ok := s.FailingSince(); ok && !d.Stale(s) {
 			list = append(list, meters.Failing{Site: s.Key(), Named: s.HasConfiguredHosts(), Since: now.Sub(since), Waiting: waiting[s.Key()]})

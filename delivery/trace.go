@@ -43,12 +43,16 @@ func (p *preparation) traceQueueTime(ctx context.Context) {
 	if len(p.due) == 0 || p.session != nil {
 		return
 	}
-	r, since, reason := &p.m.Recipients[p.due[0]], p.m.At, "new"
+	r := &p.m.Recipients[p.due[0]]
+	since := p.m.At
+	reason := "new"
 	switch {
 	case r.LastFailed.After(since):
-		since, reason = r.LastFailed, "retry"
+		since = r.LastFailed
+		reason = "retry"
 	case r.Attempt > 0 || r.Parent != 0:
-		since, reason = r.Due, "requeued"
+		since = r.Due
+		reason = "requeued"
 	case p.m.Accepted.NotBefore().After(since):
 		reason = "scheduled"
 	}

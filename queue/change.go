@@ -96,22 +96,25 @@ func (c Change) skipReason(m *state.Message, now time.Time) string {
 	changes := true
 	switch c.Act {
 	case ActHold: // an operator's hold adds to the holds of policy rules, which have no holder
-		changes = !m.Held || m.HeldBy == "" && !has(state.Pending) && !has(state.InFlight)
+		changes = !m.Held || (m.HeldBy == "" && !has(state.Pending) && !has(state.InFlight))
 	case ActRelease:
 		if m.HeldBy == "" && has(state.Held) && c.keepsQuarantine(m) {
 			return SkippedQuarantined
 		}
-		if changes = m.Held || has(state.Held); !changes && m.Suspended {
+		changes = m.Held || has(state.Held)
+		if !changes && m.Suspended {
 			return "restored from a backup; use quorumta queue release --restored"
 		}
 	case ActResume:
 		changes = m.Suspended
 	case ActReroute:
-		if changes = !slices.Equal(m.Hosts, c.Hosts); !changes && len(c.Hosts) == 0 {
+		changes = !slices.Equal(m.Hosts, c.Hosts)
+		if !changes && len(c.Hosts) == 0 {
 			return "not rerouted"
 		}
 	case ActRetry:
-		switch changes = has(state.Pending); {
+		changes = has(state.Pending)
+		switch {
 		case m.Held || m.Suspended:
 			return "held; release it first"
 		case m.Accepted.NotBefore().After(now):
@@ -148,9 +151,11 @@ func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID) (Eff
 	}
 	// The state machine decides whether a hold, removal or resumption has an effect. It records the others even
 	// if they have none.
-	if err == nil && (c.DryRun || c.Act != ActHold && c.Act != ActRemove && c.Act != ActResume) {
-		if e.Message, err = q.Queued(ctx, id); err == nil {
-			if e.Skipped = c.skipReason(e.Message, q.clock.Now()); e.Skipped != "" || c.DryRun {
+	if err == nil && (c.DryRun || (c.Act != ActHold && c.Act != ActRemove && c.Act != ActResume)) {
+		e.Message, err = q.Queued(ctx, id)
+		if err == nil {
+			e.Skipped = c.skipReason(e.Message, q.clock.Now())
+			if e.Skipped != "" || c.DryRun {
 				return e, nil
 			}
 		}
@@ -170,7 +175,8 @@ func (q *Queue) Queued(ctx context.Context, id mail.MessageID) (m *state.Message
 	}
 	err = q.untilCurrent(ctx, func() (stale []uint16, err error) {
 		var old bool
-		if m, old, err = q.queries.Queued(ctx, id); old {
+		m, old, err = q.queries.Queued(ctx, id)
+		if old {
 			stale = []uint16{id.Shard()}
 		}
 		return stale, err
@@ -237,7 +243,8 @@ func (q *Queue) EachSelected(ctx context.Context, s Selection, f func(shard uint
 			})
 		}
 		shards.Wait()
-		if cursor = page.Cursor; cursor == "" {
+		cursor = page.Cursor
+		if cursor == "" {
 			return errors.Join(slices.Collect(maps.Values(failed))...)
 		}
 	}
@@ -295,7 +302,8 @@ func (q *Queue) changePage(ctx context.Context, c Change, events []event.Event, 
 			err = markUnknown(ErrUnavailable, unknown)
 			failed = markUnknown(failed, unknown && !errors.Is(failed, cluster.ErrUnknownOutcome))
 		default:
-			if changed, err = q.commitChange(ctx, groups[i], !v.Definite() && !v.NotProposed()); !errors.Is(err, ErrNotFound) {
+			changed, err = q.commitChange(ctx, groups[i], !v.Definite() && !v.NotProposed())
+			if !errors.Is(err, ErrNotFound) {
 				failed = err
 			}
 		}

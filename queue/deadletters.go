@@ -109,7 +109,8 @@ func (q *Queue) eachRetainedIn(ctx context.Context, shard uint16, s RetainedQuer
 			page = read
 			return nil, err
 		})
-		if err = errors.Join(err, ctx.Err()); err != nil {
+		err = errors.Join(err, ctx.Err())
+		if err != nil {
 			return err
 		}
 		if err := f(page.Messages); err != nil {

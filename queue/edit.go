@@ -60,7 +60,8 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, reason 
 		if err != nil || edited == nil {
 			return markUnknown(err, since > 0)
 		}
-		edited.By, edited.Why = by, reason
+		edited.By = by
+		edited.Why = reason
 		v := q.shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{edited}})
 		switch {
 		case v.Definite() && v.Result.OK():
@@ -68,7 +69,8 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, reason 
 		case v.Definite() && v.Result != state.Stale && v.Result != state.Unknown:
 			return fmt.Errorf("cannot edit %s: the queue did not apply the change (result %q); check the message with quorumta queue show, then try again", id, v.Result)
 		case !v.Definite() && !v.NotProposed() && since == 0:
-			since, tried = len(m.Recipients), edited
+			since = len(m.Recipients)
+			tried = edited
 		}
 		// The recipients changed concurrently, or the outcome is unknown: read them again.
 		if !clock.Pause(ctx, wait) {

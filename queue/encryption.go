@@ -81,7 +81,8 @@ func (q *Queue) DecryptImport(original mail.MessageID, ev event.Event) error {
 		if err == nil {
 			e.Content, err = q.crypter.Decrypt(key, original, e.N, e.Content)
 		}
-		e.KeyID, e.Size = 0, 0
+		e.KeyID = 0
+		e.Size = 0
 		return err
 	case *event.Accepted:
 		e.ID = original

@@ -120,10 +120,12 @@ func indexRecipients(history []state.Record, reached []uint32) recipientIndex {
 // find returns the index of the recipient that a report names. forwarded is true if the report is about
 // another address, to which a later host forwarded that recipient's mail.
 func (idx recipientIndex) find(r feedback.Recipient) (n uint32, forwarded, ok bool) {
-	if n, ok = idx.byAddress[r.Address.Key()]; ok || r.Original.IsNull() {
+	n, ok = idx.byAddress[r.Address.Key()]
+	if ok || r.Original.IsNull() {
 		return n, false, ok
 	}
-	if n, ok = idx.byAddress[r.Original.Key()]; ok {
+	n, ok = idx.byAddress[r.Original.Key()]
+	if ok {
 		return n, true, true
 	}
 	if list := idx.byOriginal[r.Original.Key()]; len(list) == 1 {
@@ -145,7 +147,7 @@ func (idx recipientIndex) hidesRecipient(r *feedback.Report) bool {
 func (idx recipientIndex) onlyCandidate(r *feedback.Report) []uint32 {
 	var candidates []uint32
 	for key, n := range idx.byAddress {
-		if len(idx.byAddress) == 1 || len(r.Recipients) == 1 && strings.HasSuffix(key, "@"+r.Recipients[0].Address.Domain) {
+		if len(idx.byAddress) == 1 || (len(r.Recipients) == 1 && strings.HasSuffix(key, "@"+r.Recipients[0].Address.Domain)) {
 			candidates = append(candidates, n)
 		}
 	}

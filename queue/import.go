@@ -86,7 +86,7 @@ func (q *Queue) committedHistory(ctx context.Context, id mail.MessageID) ([]stat
 func wasCanceled(history []state.Record) bool {
 	removed, ok := history[len(history)-1].Event.(*event.Removed)
 	return history[0].Event.Kind() != event.KindAccepted ||
-		ok && removed.Recalled && slices.ContainsFunc(history, func(r state.Record) bool { return state.IsImportHold(r.Event) })
+		(ok && removed.Recalled && slices.ContainsFunc(history, func(r state.Record) bool { return state.IsImportHold(r.Event) }))
 }
 
 // ImportPart stores a plaintext part of the content of a message that Import then adds. It can be repeated.
@@ -110,7 +110,8 @@ func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.E
 	}
 	// A deduplication key could make the shard drop the message, and a journal report is imported separately.
 	bare := *a
-	bare.Key, bare.JournalReport = event.Key{}, ""
+	bare.Key = event.Key{}
+	bare.JournalReport = ""
 	events := slices.Concat([]event.Event{&bare}, changes, []event.Event{state.ImportHold(hold.By, hold.Why)})
 	result, err := q.proposeImport(ctx, event.Group{ID: a.ID, Events: events})
 	switch {
@@ -156,7 +157,7 @@ func (ss *shards) countImported(id uint16, r state.Reader) uint64 {
 	ss.mu.Lock()
 	s := ss.byID[id]
 	ss.mu.Unlock()
-	if s == nil || s.imports.scanned.Load() && !s.imports.seen.Load() {
+	if s == nil || (s.imports.scanned.Load() && !s.imports.seen.Load()) {
 		return 0
 	}
 	found, additional := state.CountImported(r)

@@ -26,7 +26,8 @@ func (q *Queue) KeyUsage(ctx context.Context) (list []KeyUsage, complete bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	all, complete := map[string]KeyUsage{}, true
+	all := map[string]KeyUsage{}
+	complete = true
 	for _, shard := range q.members.Shards() {
 		counts, err := q.serveChargedKeys(ctx, shard)
 		if leader := q.members.Leader(shard); err != nil && leader != "" && leader != q.self.Node {

@@ -201,7 +201,8 @@ func (q *Queue) commitChange(ctx context.Context, g event.Group, tried bool) (ch
 	}
 	shard := g.ID.Shard()
 	result, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
-	switch unknown = unknown || tried; {
+	unknown = unknown || tried
+	switch {
 	case err != nil:
 		return false, markUnknown(err, unknown)
 	case result.OK(), result == state.Stale: // an earlier proposal may be why this one had no effect

@@ -16,7 +16,8 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 	}
 	shards := q.members.Shards()
 	first := int(q.rotation.Add(1))
-	full, accepting := 0, len(shards)
+	full := 0
+	accepting := len(shards)
 	ranks := make([]int, len(shards))
 	for i, id := range shards {
 		ranks[i] = q.shardRank(id, avoid)

@@ -57,7 +57,8 @@ func (ss *shards) proposeAll(ctx context.Context, shard uint16, groups []event.G
 	defer cancel()
 	defer ss.watchLeader(shard, leader, cancel)()
 	// Until the upgrade is finished, the leader may run an older version that rejects unknown fields.
-	level, downgraded := ss.q.o.Level(), slices.Clone(groups)
+	level := ss.q.o.Level()
+	downgraded := slices.Clone(groups)
 	for i, g := range groups {
 		if office.CheckFormatVersion(level, g) == nil { // otherwise the leader reports the error
 			downgraded[i] = event.Downgrade(level, g)

@@ -169,7 +169,9 @@ func newQueue(node *cluster.Node, w clusterTransport, o Options) *Queue {
 	q.leaderOptions = q.newLeaderOptions()
 	q.intake = q.newIntake()
 	q.queries = q.newQueries()
-	q.notes, q.permits, q.owners = q.newNotes(), q.newPermits(), ownerShards{q: q}
+	q.notes = q.newNotes()
+	q.permits = q.newPermits()
+	q.owners = ownerShards{q: q}
 	node.Host(func(id cluster.ShardID) cluster.Machine { return q.shards.host(id) })
 	q.registerHandlers()
 	return q

@@ -160,7 +160,8 @@ func (q *Queue) withoutTimedEvents(outcome Outcome) Outcome {
 			events = append(events, ev)
 		}
 	}
-	outcome.Events, outcome.Report = events, nil
+	outcome.Events = events
+	outcome.Report = nil
 	return outcome
 }
 

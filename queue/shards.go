@@ -35,7 +35,8 @@ type shards struct {
 
 // open initializes the set of shards and creates the search index if one is configured.
 func (ss *shards) open(q *Queue, node clusterTransport) {
-	ss.q, ss.node = q, node
+	ss.q = q
+	ss.node = node
 	ss.byID = map[uint16]*shard{}
 	ss.leaders = map[uint16]*Leader{}
 	ss.forwarders = map[uint16]*batch.Writer{}

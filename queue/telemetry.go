@@ -54,7 +54,8 @@ func newMeters(q *Queue) meters {
 		metric.WithDescription("How far the median of the members' clocks is ahead of this node's clock"))
 	errs = append(errs, err)
 	x.gauges, err = q.newGauges(m)
-	if err = errors.Join(append(errs, err)...); err != nil {
+	err = errors.Join(append(errs, err)...)
+	if err != nil {
 		q.o.Log.Warn("failed to register some queue metrics", "error", err)
 	}
 	return x

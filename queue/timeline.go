@@ -19,7 +19,8 @@ func (v timedView) Timeline() state.Timeline { return v.timeline }
 // timeline returns the timeline of a shard, or the identity if this node has no replica of it.
 func (ss *shards) timeline(shard uint16) state.Timeline {
 	ss.mu.Lock()
-	s, o := ss.byID[shard], ss.leaders[shard]
+	s := ss.byID[shard]
+	o := ss.leaders[shard]
 	ss.mu.Unlock()
 	if o != nil {
 		if t := o.Timeline(); t != nil {

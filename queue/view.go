@@ -71,7 +71,8 @@ func (ss *shards) cachedView(shard uint16) office.View {
 		r.Rows = &s.recent
 		return r
 	}
-	r.Rows, r.err = &recent.Rows{}, cluster.ErrNoSuchShard
+	r.Rows = &recent.Rows{}
+	r.err = cluster.ErrNoSuchShard
 	return r
 }
 

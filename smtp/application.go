@@ -37,7 +37,7 @@ func (s *session) owner(t *transaction) mail.Application {
 // already applied the list of its own key, and repeats an accepted request unchanged.
 func (s *session) isSuppressed(application string, to mail.Address) bool {
 	api := s.state.app
-	if application == "" || s.server.o.Suppressed == nil || api != nil && (api.Name == application || api.Resubmitted) {
+	if application == "" || s.server.o.Suppressed == nil || (api != nil && (api.Name == application || api.Resubmitted)) {
 		return false
 	}
 	return s.server.o.Suppressed(application, to)
@@ -93,6 +93,7 @@ func (s *session) dropSuppressed(t *transaction) error {
 		s.logDiscardedRecipient(to, suppressionRule)
 	}
 	l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRecipientChanges(suppressed, nil)
-	t.envelope.Recipients, t.actions.List = l.Recipients, l.Treatments
+	t.envelope.Recipients = l.Recipients
+	t.actions.List = l.Treatments
 	return nil
 }

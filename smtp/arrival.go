@@ -38,7 +38,8 @@ func (a *arrival) Write(p []byte) (int, error) {
 	if a.Looks != nil && !a.Late {
 		seen := p
 		if a.First != nil {
-			seen, a.First = a.First, nil
+			seen = a.First
+			a.First = nil
 		}
 		_, _ = a.Looks.Write(seen) // never fails
 	}
@@ -61,7 +62,8 @@ func (a *arrival) Replace(head fields.Header, body io.ReadCloser) (size int64, e
 		return 0, false, err
 	}
 	to := &countingWriter{to: other}
-	if _, err = to.Write(head.Bytes()); err == nil {
+	_, err = to.Write(head.Bytes())
+	if err == nil {
 		_, err = io.Copy(to, body)
 	}
 	if err != nil {
@@ -83,7 +85,8 @@ type countingWriter struct {
 // Write implements io.Writer.
 func (c *countingWriter) Write(p []byte) (int, error) {
 	n, err := c.to.Write(p)
-	c.n, c.eightBit = c.n+int64(n), c.eightBit || hasEightBit(p)
+	c.n += int64(n)
+	c.eightBit = c.eightBit || hasEightBit(p)
 	return n, err
 }
 

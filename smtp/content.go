@@ -65,14 +65,16 @@ func (s *session) cancelOnDisconnect(t *transaction) (end func()) {
 // addContentFacts adds lazily computed facts about the content to m.Facts. The returned function gives the
 // header error, if any, that made the author fact empty.
 func (s *session) addContentFacts(t *transaction, m *Mail) (unread func() error) {
-	f, failed := m.Facts, error(nil)
+	f := m.Facts
+	failed := error(nil)
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
 		h, err := m.Header()
 		return fields.Texts(h.Bytes()), err
 	})
 	f.Author = sync.OnceValue(func() mail.Address {
 		h, err := m.Header()
-		if failed = err; err != nil {
+		failed = err
+		if err != nil {
 			return mail.Address{}
 		}
 		return firstAuthor(h)
@@ -85,7 +87,9 @@ func (s *session) addContentFacts(t *transaction, m *Mail) (unread func() error)
 		original := m.unedited()
 		v.Arrived(t.trace.ctx, original.Content)
 		f.Content.SPF = func() (string, error) { return v.SPF(t.trace.ctx), nil }
-		f.Content.DKIM, f.Content.DMARC, f.Content.DMARCPolicy = v.Domains, v.DMARC, v.Wanted
+		f.Content.DKIM = v.Domains
+		f.Content.DMARC = v.DMARC
+		f.Content.DMARCPolicy = v.Wanted
 	}
 	return func() error { return failed }
 }
@@ -95,7 +99,9 @@ func (s *session) runContentStage(t *transaction, m *Mail) error {
 	if t.policy.Content == nil {
 		return nil
 	}
-	m.Facts.Size, m.Facts.Recipients, m.actions = t.size, len(t.envelope.Recipients), t.actions.List
+	m.Facts.Size = t.size
+	m.Facts.Recipients = len(t.envelope.Recipients)
+	m.actions = t.actions.List
 	d, refused := s.runStage(stageContent, t.policy.Content, m)
 	if refused != nil {
 		return refused
@@ -139,7 +145,8 @@ func (s *session) applyContentDecision(t *transaction, d *Decision) error {
 				s.logDiscardedRecipient(removed.Rcpt, removed.Rule)
 				t.recorded.lastRemovingRule = removed.Rule
 			}
-			t.envelope.Recipients, t.actions.List = j.Letter.Recipients, j.Letter.Treatments
+			t.envelope.Recipients = j.Letter.Recipients
+			t.actions.List = j.Letter.Treatments
 		}
 	}
 	switch d.Do {
@@ -199,7 +206,8 @@ func (t *transaction) splitTopEdits(edits []mail.HeaderEdit) (above string, rest
 		return "", edits
 	}
 	rest = slices.Clone(edits)
-	if rest[0].Put = rest[0].Put[len(t.topmost):]; rest[0].Put == "" && rest[0].Cut == 0 {
+	rest[0].Put = rest[0].Put[len(t.topmost):]
+	if rest[0].Put == "" && rest[0].Cut == 0 {
 		rest = rest[1:]
 	}
 	return t.topmost, rest

@@ -55,7 +55,8 @@ const loggedRecipients = 20
 // Data implements go-smtp's Session. On success it returns a 250 reply with the queue ID as an SMTPError,
 // which the interface allows.
 func (s *session) Data(r io.Reader) error {
-	t, start := s.tx, time.Now()
+	t := s.tx
+	start := time.Now()
 	buf := getBuffer(&s.server.chunkPool)
 	defer buf.release()
 	if s.submission != nil {
@@ -178,7 +179,8 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuf
 // prepareSubmission runs every step between the last byte of a message and its commit, and returns the
 // metadata to store with the content.
 func (s *session) prepareSubmission(t *transaction, upload *arrival, h *watch.Header) (queue.Submission, error) {
-	t.recorded.whole, t.recorded.size = true, t.size
+	t.recorded.whole = true
+	t.recorded.size = t.size
 	// RFC 8689, section 4.1: the TLS-Required header is ignored if REQUIRETLS was given.
 	t.envelope.TLSOptional = !t.envelope.RequireTLS && h.TLSOptional() && s.server.o.Store.MayWish()
 	if err := s.countActualSize(t); err != nil {
@@ -194,11 +196,13 @@ func (s *session) prepareSubmission(t *transaction, upload *arrival, h *watch.He
 	if err != nil {
 		return queue.Submission{}, err
 	}
-	headerID, subject := cmp.Or(h.MessageID, addedMessageID(edits)), h.Subject()
+	headerID := cmp.Or(h.MessageID, addedMessageID(edits))
+	subject := h.Subject()
 	withSubject := s.recordsSubject(t)
 	if !withSubject {
 		subject = ""
-		if edits, err = t.embedSubjectChanges(upload, edits); err != nil {
+		edits, err = t.embedSubjectChanges(upload, edits)
+		if err != nil {
 			return queue.Submission{}, s.stageFailure(stageContent, err)
 		}
 	}
@@ -216,7 +220,8 @@ func (s *session) prepareSubmission(t *transaction, upload *arrival, h *watch.He
 
 		Treatments: t.actions.List, Application: s.state.app.Event(), Assigned: t.assigned(), Inputs: string(s.acceptedInputs(t, withSubject)),
 	}
-	if submission.Journal, err = s.buildJournalReport(t, &submission, upload, edits); err != nil {
+	submission.Journal, err = s.buildJournalReport(t, &submission, upload, edits)
+	if err != nil {
 		return queue.Submission{}, s.stageFailure(stageJournal, err)
 	}
 	return submission, nil
@@ -233,12 +238,14 @@ func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fi
 	chain, err := s.filterChain(t)
 	if err == nil && len(chain) > 0 {
 		a.Looks, err = chain.Begin(t.trace.receiveContext(), s.filterMail(t), s.facts(mail.Address{}))
-		a.First, a.Late = t.withCompletedHeader(head), s.submission != nil && t.completed == nil
+		a.First = t.withCompletedHeader(head)
+		a.Late = s.submission != nil && t.completed == nil
 	}
 	if err != nil {
 		return nil, s.stageFailure(stageFilters, err)
 	}
-	if a.Upload, err = a.Begin(); err != nil {
+	a.Upload, err = a.Begin()
+	if err != nil {
 		a.Over()
 	}
 	return a, err
@@ -267,7 +274,8 @@ func (s *session) rejectMessage(t *transaction, err error) error {
 		reason = by.reason
 	}
 	if !errors.As(err, &reply) {
-		reply, reason = queueReply(err), "unavailable"
+		reply = queueReply(err)
+		reason = "unavailable"
 		if errors.Is(err, errIncomplete) {
 			reason = "cut_off"
 		}

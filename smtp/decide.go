@@ -40,7 +40,8 @@ func (r *rejection) Unwrap() error { return r.SMTPError }
 // runStage runs a policy stage, records its verdict and applies its delay. The rejection is nil only if the
 // mail may proceed.
 func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *rejection) {
-	t, ctx := s.tx, s.tracedContext()
+	t := s.tx
+	ctx := s.tracedContext()
 	if t.trace != nil {
 		ctx = t.trace.ctx
 	}
@@ -61,7 +62,8 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *reject
 	}
 	if changing := t.policy.Sources.Changing; err == nil && d.Reply.Code/100 == 5 && changing != nil && changing(start) {
 		// An address that was just added to a table must not be rejected permanently.
-		d.Do, d.Reply = policy.Defer, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "a table is being updated, try again later: " + d.Reply.Text}
+		d.Do = policy.Defer
+		d.Reply = mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "a table is being updated, try again later: " + d.Reply.Text}
 	}
 	endStageSpan(span, &d, s.redactError(err))
 	if err != nil {
@@ -120,7 +122,8 @@ func (s *session) logNotes(ctx context.Context, name string, notes []rules.Note)
 // delay waits before the reply. The total delay of a transaction is capped at rules.MaxDelay, so that the
 // client does not time out.
 func (s *session) delay(ctx context.Context, limit time.Duration) {
-	if limit = min(limit, rules.MaxDelay-s.tx.delayed); limit <= 0 {
+	limit = min(limit, rules.MaxDelay-s.tx.delayed)
+	if limit <= 0 {
 		return
 	}
 	s.tx.delayed += limit
@@ -206,7 +209,8 @@ func logLevelFor(err error, otherwise slog.Level) (level slog.Level, advice stri
 	if !errors.As(err, &unanswered) {
 		return otherwise, ""
 	}
-	if level = unanswered.Level(); level == slog.LevelWarn {
+	level = unanswered.Level()
+	if level == slog.LevelWarn {
 		advice = ": mail is being deferred. Check that the service the rule queries is reachable, or set on_error: skip on the rule"
 	}
 	return level, advice

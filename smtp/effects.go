@@ -46,7 +46,9 @@ func (t *transaction) addRecipient(to mail.Recipient, v *connState, d *Decision)
 func (t *transaction) applyRedirects() {
 	if t.redirected {
 		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRedirects(t.effects)
-		t.envelope.Recipients, t.actions.List, t.redirected = l.Recipients, l.Treatments, false
+		t.envelope.Recipients = l.Recipients
+		t.actions.List = l.Treatments
+		t.redirected = false
 	}
 }
 

@@ -33,7 +33,8 @@ func (s *session) recordFeedback(t *transaction, h *watch.Header, content func()
 	if t.returnPathID != "" && !slices.Contains(report.IDs, t.returnPathID) {
 		report.IDs = slices.Insert(report.IDs, 0, t.returnPathID)
 	}
-	kind, result := "bounce", "recorded"
+	kind := "bounce"
+	result := "recorded"
 	if report.Complaint != "" {
 		kind = "complaint"
 	}

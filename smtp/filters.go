@@ -19,7 +19,8 @@ func (s *session) filterChain(t *transaction) (filter.Chain, error) {
 	if t.filters != nil || len(t.policy.Looks.Filters) == 0 {
 		return t.filters, nil
 	}
-	chosen, facts := filter.Chain{}, s.facts(mail.Address{})
+	chosen := filter.Chain{}
+	facts := s.facts(mail.Address{})
 	for _, f := range t.policy.Looks.Filters {
 		if f.ByRcpt { // its condition is evaluated per recipient
 			chosen = append(chosen, f)
@@ -68,7 +69,8 @@ func (s *session) connectionInfo() policy.Connection {
 	}
 	if state := s.conn.TLS(); state != nil && len(state.PeerCertificates) > 0 {
 		own := state.PeerCertificates[0]
-		c.Fingerprint, c.Key = caller.Fingerprint(own.Raw), caller.Fingerprint(own.RawSubjectPublicKeyInfo)
+		c.Fingerprint = caller.Fingerprint(own.Raw)
+		c.Key = caller.Fingerprint(own.RawSubjectPublicKeyInfo)
 		if s.certificate != "" {
 			c.Issuer = own.Issuer.CommonName
 		}
@@ -149,7 +151,8 @@ func (s *session) applyFilterChanges(t *transaction, a *arrival, m *Mail, f *fil
 	}
 	if len(f.RemoveRcpt)+len(f.AddRcpt) > 0 {
 		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRecipientChanges(f.RemoveRcpt, s.addedRecipients(f))
-		t.envelope.Recipients, t.actions.List = l.Recipients, l.Treatments
+		t.envelope.Recipients = l.Recipients
+		t.actions.List = l.Treatments
 	}
 	if len(f.Edits) > 0 {
 		h, err := m.Header()
@@ -160,7 +163,8 @@ func (s *session) applyFilterChanges(t *transaction, a *arrival, m *Mail, f *fil
 		for _, field := range h[:above] {
 			t.topmost += string(field)
 		}
-		if err = s.rewriteHeader(m, h); err != nil {
+		err = s.rewriteHeader(m, h)
+		if err != nil {
 			return err
 		}
 	}
@@ -181,6 +185,7 @@ func (s *session) applyFilterChanges(t *transaction, a *arrival, m *Mail, f *fil
 		return fmt.Errorf("cannot read the replacement body: %w", err)
 	}
 	size, eightBit, err := a.Replace(head, body)
-	t.size, t.envelope.EightBit = size, t.envelope.EightBit || eightBit
+	t.size = size
+	t.envelope.EightBit = t.envelope.EightBit || eightBit
 	return err
 }

@@ -38,17 +38,21 @@ func (p *port) chooseGreeting(c *wire.Conn) wire.Greeting {
 // runConnectStage runs the connect stage, stores its effects in the connection state and returns the greeting
 // delay.
 func (s *session) runConnectStage() (time.Duration, *rejection) {
-	p, v := s.port.policy(), s.state
+	p := s.port.policy()
+	v := s.state
 	if p.Connect == nil {
 		return 0, nil
 	}
 	// The delay is applied before the greeting, so runStage must not wait.
 	s.tx = &transaction{policy: p, delayed: rules.MaxDelay, lookups: s.newInquiry(p)}
 	d, refused := s.runStage(stageConnect, p.Connect, &Mail{Facts: s.facts(mail.Address{}), Envelope: &s.tx.envelope, conn: v})
-	if v.inputs = s.tx.lookups.AddResults("", maxLookups); s.nameResolved {
+	v.inputs = s.tx.lookups.AddResults("", maxLookups)
+	if s.nameResolved {
 		v.inputs = v.inputs.With(inName, s.client.Name)
 	}
-	v.effects, v.vars, v.connectDecision = d.Said, d.Vars, d.Decision
+	v.effects = d.Said
+	v.vars = d.Vars
+	v.connectDecision = d.Decision
 	return d.Delay, refused
 }
 

@@ -82,7 +82,8 @@ type LoginOrigins interface {
 
 // collectInputs returns the inputs of the transaction so far, or of the connection if there is no transaction.
 func (s *session) collectInputs(lookups int) policy.Inputs {
-	in, t := s.state.inputs, s.tx
+	in := s.state.inputs
+	t := s.tx
 	if s.certificate != "" {
 		in = in.With(inCert, s.certificate)
 	}
@@ -193,14 +194,16 @@ func (s *session) refusedInputs(rejected *wire.Refusal, rule string) policy.Inpu
 // usually depend on them. It runs for every message, so it does not parse the header.
 func (t *transaction) recordAuthor(head []byte) {
 	var from []byte
-	count, inFromHeader := 0, false
+	count := 0
+	inFromHeader := false
 	for line := range bytes.Lines(head) {
 		if len(bytes.TrimRight(line, "\r\n")) == 0 {
 			break
 		}
 		if line[0] != ' ' && line[0] != '\t' {
 			name, _, _ := bytes.Cut(line, []byte(":"))
-			if inFromHeader = bytes.EqualFold(bytes.TrimRight(name, " \t"), []byte("From")); inFromHeader {
+			inFromHeader = bytes.EqualFold(bytes.TrimRight(name, " \t"), []byte("From"))
+			if inFromHeader {
 				count++
 			}
 		}
@@ -209,9 +212,10 @@ func (t *transaction) recordAuthor(head []byte) {
 		}
 	}
 	_, value, _ := strings.Cut(string(from), ":")
-	value, sender := strings.TrimSpace(value), t.originalSender.String()
+	value = strings.TrimSpace(value)
+	sender := t.originalSender.String()
 	name, bracketed := strings.CutSuffix(value, "<"+sender+">")
-	if count == 1 && sender != "" && (value == sender || bracketed && !strings.ContainsAny(name, ",<@(:;\\") && strings.Count(name, `"`)%2 == 0) {
+	if count == 1 && sender != "" && (value == sender || (bracketed && !strings.ContainsAny(name, ",<@(:;\\") && strings.Count(name, `"`)%2 == 0)) {
 		t.recorded.author = inAuthor + "="
 	} else {
 		t.recorded.author = policy.Inputs("").With(inAuthors, string(from))
@@ -222,7 +226,7 @@ func (t *transaction) recordAuthor(head []byte) {
 func (s *session) recordHeaderInputs(t *transaction, m *Mail) {
 	stored := t.policy.Looks.Kept
 	mayDiffer := s.submission != nil || len(t.filters) > 0 // from what recordAuthor saw
-	if (mayDiffer || s.client.Login != "" && len(s.port.Logins) > 0) && !slices.Contains(stored, policy.Authors) {
+	if (mayDiffer || (s.client.Login != "" && len(s.port.Logins) > 0)) && !slices.Contains(stored, policy.Authors) {
 		stored = append(slices.Clip(stored), policy.Authors)
 	}
 	if len(stored) == 0 {

@@ -52,7 +52,8 @@ func (s *session) buildJournalReport(t *transaction, x *queue.Submission, upload
 		message: x, archives: archives, members: members, submitted: s.submission != nil || s.client.Login != "",
 	}
 	// If the header is too long to parse, the report does not distinguish To and Cc.
-	if r.header, err = m.Header(); err != nil && !errors.Is(err, fields.ErrTooLong) {
+	r.header, err = m.Header()
+	if err != nil && !errors.Is(err, fields.ErrTooLong) {
 		return nil, err
 	}
 	return r.build(), nil
@@ -78,13 +79,15 @@ func (s *session) previewRouting(t *transaction, routers Routers, m *Mail) ([][]
 	msg := rules.Letter{Treatments: t.actions.List}
 	for i, r := range t.envelope.Recipients {
 		f := s.facts(r.Address)
-		f.Size, f.Fields = t.size, policy.Fields{Vars: msg.Vars(uint32(i), nil)}
+		f.Size = t.size
+		f.Fields = policy.Fields{Vars: msg.Vars(uint32(i), nil)}
 		f.Header = header
 		list, archives, err := routers.Preview(ctx, f)
 		if err != nil && routers.Journals() { // otherwise the report merely lacks the alias expansion
 			return nil, fmt.Errorf("cannot determine whether a router requires a journal report: %w", err)
 		}
-		members[i], t.archives = list, append(t.archives, archives...)
+		members[i] = list
+		t.archives = append(t.archives, archives...)
 	}
 	return members, nil
 }

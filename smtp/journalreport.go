@@ -63,7 +63,8 @@ func (r *journalReport) build() *queue.Journal {
 // frame returns the parts of the report before and after the original message.
 func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) queue.Frame {
 	// The boundary is random, so no message can contain it.
-	boundary, id := "=_"+rand.Text(), "<"+string(report)+"@"+r.hostname+">"
+	boundary := "=_" + rand.Text()
+	id := "<" + string(report) + "@" + r.hostname + ">"
 	date := r.at.UTC().Format("Mon, 2 Jan 2006 15:04:05 -0700")
 	subject := sanitizeLine(encoded.Words(cmp.Or(r.header.Get("Subject").Text(), r.message.Subject)))
 	var to []string
@@ -117,7 +118,8 @@ func (r *journalReport) envelopePart(subject string, id mail.MessageID) []byte {
 	e := &r.message.Envelope
 	headerID := sanitizeLine(cmp.Or(r.header.Get("Message-ID").Text(), r.message.HeaderID, "<"+string(id)+"@"+r.hostname+">"))
 	fmt.Fprintf(&b, "Sender: %s\r\nSubject: %s\r\nMessage-Id: %s\r\n", cmp.Or(e.From.String(), "<>"), subject, headerID)
-	addressed, unnamed := r.recipientHeaders(), "Recipient"
+	addressed := r.recipientHeaders()
+	unnamed := "Recipient"
 	if r.submitted {
 		unnamed = "Bcc"
 	}

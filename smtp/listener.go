@@ -66,7 +66,8 @@ func (p *port) applyLimits(l *Limits) {
 		o.TLS = p.Config
 	}
 	if len(p.Logins) > 0 {
-		o.Login, o.Certified = p.checkPassword, p.certificateLogin
+		o.Login = p.checkPassword
+		o.Certified = p.certificateLogin
 	}
 	p.wire.Store(o)
 }
@@ -160,9 +161,11 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 		return nil, nil
 	}
 	addr := caller.Addr(conn)
-	client, limit := caller.Caller{Net: caller.Net(addr), Account: caller.Account(conn)}, p.server.limits.Load().PerClient
+	client := caller.Caller{Net: caller.Net(addr), Account: caller.Account(conn)}
+	limit := p.server.limits.Load().PerClient
 	if p.Own.PerClient > 0 {
-		client.Port, limit = p.Name, p.Own.PerClient
+		client.Port = p.Name
+		limit = p.Own.PerClient
 	}
 	stream := conn
 	if p.TLS == TLSImplicit {
@@ -253,7 +256,8 @@ func (p *port) offers(ctx context.Context) parameter.Offers {
 	}
 	supported := p.server.o.Store.MayWish()
 	o.Priority = p.PriorityFrom != "" && env.In(addr, p.PriorityFrom) && supported
-	o.DeliverBy, o.Least = p.DeliverByFrom != "" && env.In(addr, p.DeliverByFrom) && supported, p.DeliverByLeast
+	o.DeliverBy = p.DeliverByFrom != "" && env.In(addr, p.DeliverByFrom) && supported
+	o.Least = p.DeliverByLeast
 	return o
 }
 

@@ -108,7 +108,8 @@ type Accounts interface {
 
 // setLogin stores the client's login and the other names of its account.
 func (s *session) setLogin(login string) {
-	s.client.Login, s.logins = login, nil
+	s.client.Login = login
+	s.logins = nil
 	if known, ok := s.port.policy().Logins.(Accounts); ok && login != "" {
 		s.logins = known.Names(s.port.Logins, login, s.relayDomains())
 	}

@@ -34,8 +34,10 @@ func (s *session) markLongLines(t *transaction, content io.Reader) io.Reader {
 func (m *longLineMarker) Read(p []byte) (int, error) {
 	n, err := m.src.Read(p)
 	for line := range bytes.Lines(p[:n]) {
-		if m.column += len(line); m.column > maxSentLine && !m.found {
-			m.found, m.t.rules = true, append(slices.Clip(m.t.rules), event.LongLines)
+		m.column += len(line)
+		if m.column > maxSentLine && !m.found {
+			m.found = true
+			m.t.rules = append(slices.Clip(m.t.rules), event.LongLines)
 		}
 		if line[len(line)-1] == '\n' {
 			m.column = 0

@@ -276,7 +276,8 @@ func (l *Listener) normalize(fallback *tls.Config) error {
 	switch l.TLS {
 	case TLSOff:
 	case TLSOffer, TLSRequire, TLSImplicit:
-		if setDefault(&l.Config, fallback); l.Config == nil {
+		setDefault(&l.Config, fallback)
+		if l.Config == nil {
 			return fmt.Errorf("TLS mode %q needs a certificate; set tls.cert and tls.key", l.TLS)
 		}
 	default:

@@ -13,7 +13,8 @@ import (
 // countMessage counts a message and its announced size against the rate limits. It returns a rejection if one
 // is exceeded.
 func (s *session) countMessage() error {
-	t, ctx := s.tx, s.tracedContext()
+	t := s.tx
+	ctx := s.tracedContext()
 	if t.policy.Rates == nil {
 		return nil
 	}
@@ -31,7 +32,8 @@ func (s *session) countActualSize(t *transaction) error {
 	t.policy.Rates.Correct(ctx, t.counted, 0)
 	d, size, notes, err := t.policy.Rates.Count(ctx, rates.Bytes, t.size, s.facts(mail.Address{}))
 	t.counted = size
-	if err = s.applyRateDecision(ctx, d, notes, err); err == nil && d.Do == policy.Discard {
+	err = s.applyRateDecision(ctx, d, notes, err)
+	if err == nil && d.Do == policy.Discard {
 		t.addRule(d.Rule)
 		return errDiscarded
 	}

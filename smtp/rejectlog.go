@@ -63,15 +63,21 @@ func (p *port) describeRejection(c *wire.Conn, rejected wire.Refusal) Refusal {
 	v := connStateFrom(c.Context())
 	r := Refusal{Stage: rejected.Stage, Reply: rejected.Reply, App: v.app.Event().Name, Rule: v.rejectedBy, User: rejected.User}
 	r.Assigned = cmp.Or(rules.FirstApplication(v.effects), v.rejectedAs)
-	defer func() { v.rejectedBy, v.rejectedAs = "", "" }()
+	defer func() {
+		v.rejectedBy = ""
+		v.rejectedAs = ""
+	}()
 	s, ok := c.Session().(*session)
 	if !ok {
 		s = newSession(p, c, v)
 	}
-	r.Client, r.Reply = s.client, s.redactSubject(r.Reply)
-	r.Client.Login, r.Inputs = c.Login(), s.refusedInputs(&rejected, r.Rule)
+	r.Client = s.client
+	r.Reply = s.redactSubject(r.Reply)
+	r.Client.Login = c.Login()
+	r.Inputs = s.refusedInputs(&rejected, r.Rule)
 	if s.tx != nil {
-		r.From, r.Assigned = cmp.Or(s.tx.originalSender.String(), "<>"), cmp.Or(s.tx.application, r.Assigned)
+		r.From = cmp.Or(s.tx.originalSender.String(), "<>")
+		r.Assigned = cmp.Or(s.tx.application, r.Assigned)
 	}
 	switch {
 	case rejected.Stage == "mail":

@@ -151,10 +151,17 @@ const maxMailDecisions = 50_000
 func NewReplayer(o Options) (*Replayer, error) {
 	r := &Replayer{mail: new(Recorded), ports: map[string]*port{}, looks: o.Policy.Looks, mailDecisions: [2]map[string]policy.Decision{{}, {}}}
 	listeners := o.Listeners
-	o.Listeners, o.Store, o.Log, o.Now, o.Reverse = nil, replayStore{}, slog.New(slog.DiscardHandler), r.now, r.recordedClientName
-	o.Policy.Looks, o.Policy.ClientNames, o.Policy.Sources.Past = Inspection{}, false, &r.Past
+	o.Listeners = nil
+	o.Store = replayStore{}
+	o.Log = slog.New(slog.DiscardHandler)
+	o.Now = r.now
+	o.Reverse = r.recordedClientName
+	o.Policy.Looks = Inspection{}
+	o.Policy.ClientNames = false
+	o.Policy.Sources.Past = &r.Past
 	var err error
-	if r.server, err = New(o); err != nil {
+	r.server, err = New(o)
+	if err != nil {
 		return nil, err
 	}
 	r.server.stop() // the server never runs
@@ -203,7 +210,8 @@ func (r *Replayer) intInput(name string) int64 {
 // Replay replays m up to the stage that it originally reached. The facts in the result are valid until the next
 // call.
 func (r *Replayer) Replay(ctx context.Context, m *Recorded) *Replayed {
-	r.mail, r.Past = m, policy.Past{Inputs: m.Inputs}
+	r.mail = m
+	r.Past = policy.Past{Inputs: m.Inputs}
 	p := r.ports[m.Client.Listener]
 	if p == nil {
 		return m.WithOutcome(ReplayedRecipient{Unknown: "the listener " + m.Client.Listener + ", which is not configured on this node"})
@@ -223,8 +231,11 @@ func (r *Replayer) Replay(ctx context.Context, m *Recorded) *Replayed {
 		out.Rules = t.rules
 		if end.Do == policy.Accept {
 			out.Letter = rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}
-			out.Archives, out.Application = t.archives, t.application
-			out.Sender, out.Priority, out.Facts = t.envelope.From, t.envelope.Priority, r.routerFacts(s)
+			out.Archives = t.archives
+			out.Application = t.application
+			out.Sender = t.envelope.From
+			out.Priority = t.envelope.Priority
+			out.Facts = r.routerFacts(s)
 		}
 	}
 	return out
@@ -251,7 +262,8 @@ func (r *Recorded) WithOutcome(outcome ReplayedRecipient) *Replayed {
 
 // Report is Replay for a report that we generated, such as a DSN. It is accepted unchanged.
 func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
-	r.mail, r.Past = m, policy.Past{}
+	r.mail = m
+	r.Past = policy.Past{}
 	out := &Replayed{Sender: a.Envelope.From, Facts: &policy.Facts{Sender: a.Envelope.From, Size: a.Size, Report: true, Application: a.Owner()}}
 	r.addHeaderFacts(out.Facts)
 	for i, to := range a.Envelope.Recipients {
@@ -265,8 +277,9 @@ func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
 // individually.
 func (r *Replayed) applyFinalOutcome(end ReplayedRecipient) {
 	for i := range r.Named {
-		if n := &r.Named[i]; n.Do == "" || end.Do != policy.Accept && (n.Do == policy.Accept || n.Do == policy.Discard && end.Do != policy.Discard) {
-			n.Decision, n.Unknown = end.Decision, end.Unknown
+		if n := &r.Named[i]; n.Do == "" || (end.Do != policy.Accept && (n.Do == policy.Accept || (n.Do == policy.Discard && end.Do != policy.Discard))) {
+			n.Decision = end.Decision
+			n.Unknown = end.Unknown
 		}
 	}
 }
@@ -283,14 +296,16 @@ func (r *Replayer) newReplaySession(ctx context.Context, p *port) *session {
 
 // playConnectAndMail replays the connect stage and MAIL, and returns the outcome.
 func (r *Replayer) playConnectAndMail(s *session) ReplayedRecipient {
-	m, in := r.mail, r.Past.Inputs
+	m := r.mail
+	in := r.Past.Inputs
 	tls := m.Client.TLS
 	if value, _ := in.Get(inTLS); value == "true" {
 		tls = "TLS"
 	}
 	certificate, _ := in.Get(inCert)
 	if s.port.TLS == TLSImplicit {
-		s.client.TLS, s.certificate = tls, certificate
+		s.client.TLS = tls
+		s.certificate = certificate
 	}
 	if _, refused := s.runConnectStage(); refused != nil {
 		return r.outcome(s, refused)
@@ -299,7 +314,10 @@ func (r *Replayer) playConnectAndMail(s *session) ReplayedRecipient {
 	if m.Stage == "connect" {
 		return acceptedOutcome()
 	}
-	s.client.Helo, s.client.TLS, s.certificate, s.submission = m.Client.Helo, tls, certificate, s.port.submissionRules(s.state.addr)
+	s.client.Helo = m.Client.Helo
+	s.client.TLS = tls
+	s.certificate = certificate
+	s.submission = s.port.submissionRules(s.state.addr)
 	opts := &gosmtp.MailOptions{Size: r.intInput(inAnnounced), UTF8: m.UTF8()}
 	if opts.Size > s.port.wire.Load().MaxMessage {
 		return tooLargeOutcome()
@@ -356,7 +374,8 @@ func (r *Replayer) playTransaction(s *session, out *Replayed) ReplayedRecipient 
 	t.recorded.before = int(r.intInput(inAccepted))
 	t.recorded.rcptCommands = t.recorded.before + int(r.intInput(inRejected))
 	for i := range out.Named {
-		n, known := &out.Named[i], len(t.envelope.Recipients)
+		n := &out.Named[i]
+		known := len(t.envelope.Recipients)
 		end := tooManyOutcome()
 		if t.recorded.before+len(t.recorded.givenRecipients) < s.port.wire.Load().MaxRecipients {
 			end = r.outcome(s, s.Rcpt(n.Address, &gosmtp.RcptOptions{OriginalRecipientType: originType, OriginalRecipient: strconv.Itoa(i)}))
@@ -364,7 +383,8 @@ func (r *Replayer) playTransaction(s *session, out *Replayed) ReplayedRecipient 
 		if end.Do == "" {
 			return end // this recipient might cause the content to be rejected for all
 		}
-		if n.Decision = end.Decision; end.Do == policy.Accept {
+		n.Decision = end.Decision
+		if end.Do == policy.Accept {
 			n.Rule = t.recorded.rule
 			if len(t.envelope.Recipients) == known && t.recorded.discarded {
 				n.Do = policy.Discard

@@ -44,7 +44,8 @@ func parseReply(text string) mail.Reply {
 
 // playContent replays the steps of Data and prepareSubmission in the same order.
 func (r *Replayer) playContent(s *session, out *Replayed) ReplayedRecipient {
-	t, limit := s.tx, s.port.wire.Load().MaxMessage
+	t := s.tx
+	limit := s.port.wire.Load().MaxMessage
 	_, whole := r.Past.Inputs.Get(inSize)
 	t.size = r.intInput(inSize)
 	switch {
@@ -61,7 +62,8 @@ func (r *Replayer) playContent(s *session, out *Replayed) ReplayedRecipient {
 		err = s.countActualSize(t)
 	}
 	if err == nil && s.client.Login != "" && len(s.port.Logins) > 0 {
-		if m.header, err = r.fromHeader(); err == nil {
+		m.header, err = r.fromHeader()
+		if err == nil {
 			err = s.authorizeAuthors(m)
 		}
 	}
@@ -93,7 +95,8 @@ func (r *Replayed) markDiscarded(t *transaction) {
 	}
 	for i := range r.Named {
 		if n := &r.Named[i]; n.Do == policy.Accept && !left[i] {
-			n.Do, n.Rule = policy.Discard, t.recorded.lastRemovingRule
+			n.Do = policy.Discard
+			n.Rule = t.recorded.lastRemovingRule
 		}
 	}
 }
@@ -183,7 +186,8 @@ func (r *Replayer) fromHeader() (fields.Header, error) {
 func (r *Replayer) OutboundHeader() (h fields.Header, complete bool, err error) {
 	missed := r.Past.Missed
 	defer func() { r.Past.Missed = missed }()
-	if h, err = r.readHeader("the complete header"); err == nil {
+	h, err = r.readHeader("the complete header")
+	if err == nil {
 		return h, true, nil
 	}
 	h, err = r.fromHeader()
@@ -258,7 +262,8 @@ func (r *Replayer) routerFacts(s *session) *policy.Facts {
 	f := s.facts(mail.Address{})
 	f.Fields = policy.Fields{Name: s.clientName}
 	r.addHeaderFacts(f)
-	if f.Size = r.mail.Stored; f.Size == 0 { // rejected mail has no stored size
+	f.Size = r.mail.Stored
+	if f.Size == 0 { // rejected mail has no stored size
 		f.Size = max(s.tx.size, s.tx.declaredSize)
 	}
 	return f

@@ -35,7 +35,8 @@ func (t *transaction) isDuplicateRecipient(r *mail.Recipient, original mail.Addr
 	if !t.policy.Rewrites.In(rewrite.SMTP | rewrite.EnvelopeTo) {
 		return false
 	}
-	key, changed := recipientKey{r.Address, r.Notify}, r.Address != original
+	key := recipientKey{r.Address, r.Notify}
+	changed := r.Address != original
 	before, known := t.named[key]
 	if known && (before || changed) {
 		return true

@@ -43,7 +43,8 @@ func (a *senderAuth) SPF(ctx context.Context) string {
 
 // Arrived supplies the received message. open must return it unedited.
 func (a *senderAuth) Arrived(ctx context.Context, open func() (io.Reader, error)) {
-	a.ctx, a.open = ctx, open
+	a.ctx = ctx
+	a.open = open
 }
 
 // Asked reports whether Results has been computed.

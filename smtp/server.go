@@ -200,7 +200,8 @@ func (s *Server) acquireSlot(conn net.Conn) error {
 func (s *Server) releaseSlot() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open--; s.open == 0 && s.draining {
+	s.open--
+	if s.open == 0 && s.draining {
 		close(s.idle)
 	}
 }
@@ -225,7 +226,8 @@ func (s *Server) unregisterClient(c *wire.Conn, client caller.Caller) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
-	if s.clients[client]--; s.clients[client] == 0 {
+	s.clients[client]--
+	if s.clients[client] == 0 {
 		delete(s.clients, client)
 	}
 }

@@ -157,7 +157,7 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 		return unavailable.reply()
 	}
 	sender, err := mail.ParseAddress(s.qualifySender(from))
-	if err != nil || !sender.IsNull() && sender.Domain == "" {
+	if err != nil || (!sender.IsNull() && sender.Domain == "") {
 		s.server.metrics.Refused(s.conn.Context(), "syntax")
 		return badSender.reply()
 	}
@@ -191,7 +191,8 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 	}
 	s.tx.senderAuth = newSenderAuth(s.tx.policy.Looks.Vouch, s.state.addr, s.client.Helo, sender)
 	s.tx.lookups = s.newInquiry(s.tx.policy)
-	if err = s.checkLoginValid(); err == nil {
+	err = s.checkLoginValid()
+	if err == nil {
 		err = s.authorizeSender(sender)
 	}
 	if err == nil {
@@ -221,7 +222,8 @@ func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
 	}
 	declared := s.tx.envelope.UTF8
 	address, s.tx.envelope.UTF8 = encodeUndeclared(address, declared)
-	if err = s.admitRecipient(address, opts); err != nil {
+	err = s.admitRecipient(address, opts)
+	if err != nil {
 		s.tx.envelope.UTF8 = declared
 	}
 	return err
@@ -237,7 +239,8 @@ func (s *session) admitRecipient(address mail.Address, opts *gosmtp.RcptOptions)
 	} else {
 		var err error
 		known := len(s.tx.rules)
-		if d, err = s.checkRecipient(&recipient); err != nil {
+		d, err = s.checkRecipient(&recipient)
+		if err != nil {
 			s.tx.rules = s.tx.rules[:known] // forget the rules of a rejected recipient
 			return err
 		}
@@ -247,7 +250,9 @@ func (s *session) admitRecipient(address mail.Address, opts *gosmtp.RcptOptions)
 	}
 	s.tx.addRule(d.Rule)
 	recorded := &s.tx.recorded
-	recorded.givenRecipients, recorded.rule, recorded.discarded = append(recorded.givenRecipients, address), d.Rule, d.Do == policy.Discard
+	recorded.givenRecipients = append(recorded.givenRecipients, address)
+	recorded.rule = d.Rule
+	recorded.discarded = d.Do == policy.Discard
 	if d.Do == policy.Discard {
 		s.logDiscardedRecipient(recipient.Address, d.Rule)
 		return nil
@@ -290,10 +295,12 @@ func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 	}
 	if to != r.Address {
 		s.tx.returnPathID = cmp.Or(s.tx.returnPathID, s.tx.policy.Returns.Message(r.Address, s.server.o.Now()))
-		*r, facts.Rcpt = r.WithAddress(to), to
+		*r = r.WithAddress(to)
+		facts.Rcpt = to
 	}
 	if !accepted {
-		if d, err = s.runRcptStage(facts); err == nil {
+		d, err = s.runRcptStage(facts)
+		if err == nil {
 			err = s.checkSuppressed(&d, r.Address)
 		}
 		if err != nil {
@@ -344,7 +351,8 @@ func (s *session) facts(rcpt mail.Address) *policy.Facts {
 	}
 	f.RcptCommands = s.tx.recorded.rcptCommands
 	if api := s.state.app; api != nil {
-		f.Resubmitted, f.Application = api.Resubmitted, mail.NamedApplication(api.Name)
+		f.Resubmitted = api.Resubmitted
+		f.Application = mail.NamedApplication(api.Name)
 	}
 	f.Assign(s.tx.application)
 	return f

@@ -15,7 +15,8 @@ func socketpair() (a, b *net.UnixConn, err error) {
 	}
 	a, err = connFromFD(fds[0])
 	b, other := connFromFD(fds[1])
-	if err = errors.Join(err, other); err == nil {
+	err = errors.Join(err, other)
+	if err == nil {
 		return a, b, nil
 	}
 	for _, c := range []*net.UnixConn{a, b} {

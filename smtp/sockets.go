@@ -82,7 +82,8 @@ func (s *Server) PrepareListeners(listeners []Listener, listen func(address stri
 		err := l.normalize(s.o.TLS)
 		if err == nil && c.sockets[i] == nil {
 			c.sockets[i] = &socket{}
-			if c.sockets[i].Listener, err = listen(l.Address, closing); err == nil {
+			c.sockets[i].Listener, err = listen(l.Address, closing)
+			if err == nil {
 				c.opened = append(c.opened, c.sockets[i])
 			}
 		}

@@ -114,7 +114,8 @@ func (m *Mail) Header() (fields.Header, error) {
 		if err != nil {
 			return nil, err
 		}
-		if m.header, err = fields.Read(bufio.NewReader(content), maxHeaderBytes); err != nil {
+		m.header, err = fields.Read(bufio.NewReader(content), maxHeaderBytes)
+		if err != nil {
 			return nil, fmt.Errorf("cannot read the header: %w", err)
 		}
 	}
@@ -122,7 +123,10 @@ func (m *Mail) Header() (fields.Header, error) {
 }
 
 // setEdits replaces the header edits and clears the cached header.
-func (m *Mail) setEdits(edits []mail.HeaderEdit) { m.edits, m.header = edits, nil }
+func (m *Mail) setEdits(edits []mail.HeaderEdit) {
+	m.edits = edits
+	m.header = nil
+}
 
 // Rules is a Stage made of configured rules. The first verdict decides. Rules block only on lookups, which
 // have their own timeouts.

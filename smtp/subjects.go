@@ -61,7 +61,9 @@ func (s *session) recordsSubject(t *transaction) bool {
 		senders := []mail.Address{t.originalSender, t.envelope.From}
 		for _, sender := range slices.Compact(senders) {
 			f := s.facts(rcpt)
-			f.Sender, f.Size, f.Header = sender, max(f.Size, t.size), header
+			f.Sender = sender
+			f.Size = max(f.Size, t.size)
+			f.Header = header
 			f.Assign(s.state.rejectedAs)
 			recorded, err := t.policy.Subjects.Eval(f)
 			if err != nil { // its text may quote the header
@@ -123,7 +125,8 @@ func (t *transaction) embedSubjectChanges(a *arrival, edits []mail.HeaderEdit) (
 	}
 	above, below := t.splitTopEdits(edits)
 	if hasSubject(above) {
-		above, below = "", edits
+		above = ""
+		below = edits
 	}
 	content, err := (&Mail{upload: a, ctx: t.trace.ctx, edits: below}).Content()
 	if err != nil {
@@ -138,7 +141,9 @@ func (t *transaction) embedSubjectChanges(a *arrival, edits []mail.HeaderEdit) (
 	if err != nil {
 		return nil, err
 	}
-	t.size, t.recorded.size, t.envelope.EightBit = size, size, t.envelope.EightBit || eightBit
+	t.size = size
+	t.recorded.size = size
+	t.envelope.EightBit = t.envelope.EightBit || eightBit
 	if above == "" {
 		return nil, nil
 	}
@@ -162,14 +167,15 @@ func (t *transaction) applySubjectActions(h fields.Header) fields.Header {
 		removes := slices.ContainsFunc(x.Handling.Remove, isName)
 		forSome := len(x.Recipients) > 0 && len(x.Recipients) < len(t.envelope.Recipients)
 		byPattern := fields.Select(slices.DeleteFunc(slices.Clone(x.Handling.Remove), isName))
-		if forSome && (removes || addsSubject(x)) || slices.ContainsFunc(added, byPattern) {
+		if (forSome && (removes || addsSubject(x))) || slices.ContainsFunc(added, byPattern) {
 			return h
 		}
 		removed = removed || removes
 	}
 	for i := range t.actions.List {
 		x := &t.actions.List[i].Handling
-		x.Add, x.Remove = slices.DeleteFunc(slices.Clone(x.Add), hasSubject), slices.DeleteFunc(slices.Clone(x.Remove), isName)
+		x.Add = slices.DeleteFunc(slices.Clone(x.Add), hasSubject)
+		x.Remove = slices.DeleteFunc(slices.Clone(x.Remove), isName)
 	}
 	return append(slices.DeleteFunc(h, func(f fields.Field) bool { return removed && f.Is("Subject") }), added...)
 }

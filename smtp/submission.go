@@ -46,7 +46,8 @@ func (p *port) submissionRules(client netip.Addr) *submission.Rules {
 		return nil
 	}
 	rules := s.Rules
-	rules.EnvelopeOnly, rules.HeaderOnly = envelope, header
+	rules.EnvelopeOnly = envelope
+	rules.HeaderOnly = header
 	return &rules
 }
 
@@ -112,7 +113,7 @@ func (s *session) completeHeader(m *Mail) error {
 // computeSubmissionEdits stores in the transaction the edits that complete the header h.
 func (s *session) computeSubmissionEdits(h fields.Header) error {
 	rules := *s.submission
-	rules.Bare = rules.Bare || rules.HeaderOnly && h.Get("From") != "" && s.tx.hasOnlyRecipientsIn(s.port.Submission.UnqualifiedFor)
+	rules.Bare = rules.Bare || (rules.HeaderOnly && h.Get("From") != "" && s.tx.hasOnlyRecipientsIn(s.port.Submission.UnqualifiedFor))
 	completed := s.port.commandSettings(s.state).Header(rules.Header(h, s.submissionOrigin()), s.accountAddress())
 	edits, err := s.diffHeader(h, completed)
 	s.tx.completed = append([]mail.HeaderEdit{}, edits...)

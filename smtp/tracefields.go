@@ -23,7 +23,8 @@ func (f traceFields) Get(name string) string {
 		return strings.TrimSpace(f.traceparent)
 	}
 	var value []byte
-	found, parents := false, 0
+	found := false
+	parents := 0
 	for line := range bytes.Lines(f.head) {
 		line = bytes.TrimRight(line, "\r\n")
 		if len(line) > 0 && (line[0] == ' ' || line[0] == '\t') {
@@ -39,7 +40,8 @@ func (f traceFields) Get(name string) string {
 		if found || len(line) == 0 || parents > 1 {
 			break
 		}
-		if found = strings.EqualFold(string(key), name); found {
+		found = strings.EqualFold(string(key), name)
+		if found {
 			value = append(value, rest...)
 		}
 	}

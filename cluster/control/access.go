@@ -152,7 +152,7 @@ func (m Map) expiredAccessEvents(now time.Time) (events []Event) {
 
 // HasAccess reports whether anything that was issued for the name has not been revoked yet.
 func (m Map) HasAccess(name string) bool {
-	return strings.EqualFold(name, FirstAdministrator) && m.Initial == 0 ||
+	return (strings.EqualFold(name, FirstAdministrator) && m.Initial == 0) ||
 		slices.ContainsFunc(m.Access, func(a Access) bool { return strings.EqualFold(a.Name, name) })
 }
 

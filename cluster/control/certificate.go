@@ -103,12 +103,16 @@ func (m Map) Renewal(x Member) Certificate {
 // administrators, CAs, certificate cutoffs and encryption keys.
 func (m Map) Inherit(before Map) Map {
 	m = m.clone()
-	m.Access, m.Initial, m.Authorities = slices.Clone(before.Access), before.Initial, before.Authorities
-	m.ActiveKey, m.Keys = before.ActiveKey, before.Keys
+	m.Access = slices.Clone(before.Access)
+	m.Initial = before.Initial
+	m.Authorities = before.Authorities
+	m.ActiveKey = before.ActiveKey
+	m.Keys = before.Keys
 	m.RetiredKeys = before.RetiredKeys
 	for i, x := range m.Members {
 		if old, has := before.Member(x.Name); has {
-			m.Members[i].Certified, m.Members[i].Issued = old.Certified, old.Issued
+			m.Members[i].Certified = old.Certified
+			m.Members[i].Issued = old.Issued
 		}
 	}
 	return m
@@ -118,7 +122,11 @@ func (m Map) Inherit(before Map) Map {
 // still be members.
 func (m Map) stripUnsupported(x Member) Member {
 	if m.Level < CertifiedLevel {
-		x.Certified, x.Issued, x.Zone, x.Quiet, x.Witness = "", 0, "", false, false
+		x.Certified = ""
+		x.Issued = 0
+		x.Zone = ""
+		x.Quiet = false
+		x.Witness = false
 	}
 	return x
 }

@@ -73,7 +73,7 @@ func (m Map) Announce(x Member) ([]Event, error) {
 // differs reports whether m, a member's description of itself, has anything to update in its map entry old.
 func (m Member) differs(old Member) bool {
 	return m.Address != old.Address || m.Version != old.Version || m.Level != old.Level || m.Zone != old.Zone || m.Quiet != old.Quiet ||
-		old.Issued == 0 && m.Issued != 0 || m.hasRenewedCertificate(old)
+		(old.Issued == 0 && m.Issued != 0) || m.hasRenewedCertificate(old)
 }
 
 // hasRenewedCertificate reports whether a member that joined with another incarnation's certificate now has
@@ -99,7 +99,9 @@ func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Ev
 	case x.Leaving:
 		return nil, nil
 	}
-	remain, live, mail := 0, 0, 0
+	remain := 0
+	live := 0
+	mail := 0
 	for _, other := range m.Members {
 		if other.Name == name || other.Leaving {
 			continue

@@ -174,9 +174,14 @@ func (m *Map) applyMember(e Event) error {
 		return errInconsistent
 	case e.Kind == Announced && e.Member != nil:
 		x := &m.Members[i]
-		x.Address, x.Version, x.Level, x.Zone, x.Quiet = e.Member.Address, e.Member.Version, e.Member.Level, e.Member.Zone, e.Member.Quiet
+		x.Address = e.Member.Address
+		x.Version = e.Member.Version
+		x.Level = e.Member.Level
+		x.Zone = e.Member.Zone
+		x.Quiet = e.Member.Quiet
 		if x.Issued == 0 || e.Member.hasRenewedCertificate(*x) {
-			x.Certified, x.Issued = e.Member.Certified, e.Member.Issued
+			x.Certified = e.Member.Certified
+			x.Issued = e.Member.Issued
 		}
 	case e.Kind == Leaving:
 		m.Members[i].Leaving = true
@@ -215,7 +220,8 @@ func (m *Map) applyShard(e Event, index uint64) error {
 	case Retired:
 		s.Retiring = true
 	case Revived:
-		s.Retiring, s.Sealed = false, 0
+		s.Retiring = false
+		s.Sealed = 0
 	case Sealed:
 		s.Sealed = index
 	case Unsealed:

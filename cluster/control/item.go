@@ -42,7 +42,8 @@ func (x Item) Empty() bool { return bytes.Equal(x.Hash, hashOf(nil)) }
 
 // Encrypt returns the item and its content as they are stored under key.
 func (x Item) Encrypt(key *encryption.Key, content []byte) (Item, []byte) {
-	x.Key, x.Hash = key.ID(), hashOf(content)
+	x.Key = key.ID()
+	x.Hash = hashOf(content)
 	return x, key.Seal("item "+x.Name, content)
 }
 
@@ -76,9 +77,11 @@ func (m Map) MayKeep() error { return m.requireCertifiedLevel() }
 // content are the results of Encrypt.
 func (m Map) Keep(x Item, content []byte, before uint64, retain int, now time.Time) ([]Event, error) {
 	newest := m.Newest(x.Name)
-	hash, size := hashOf(content), len(content)
+	hash := hashOf(content)
+	size := len(content)
 	if x.Key != 0 {
-		hash, size = x.Hash, size-encryptionAllowance
+		hash = x.Hash
+		size -= encryptionAllowance
 	}
 	switch {
 	case m.requireCertifiedLevel() != nil:
@@ -92,7 +95,8 @@ func (m Map) Keep(x Item, content []byte, before uint64, retain int, now time.Ti
 	case newest.Number != before:
 		return nil, fmt.Errorf("%s: %w", x.Name, ErrOvertaken)
 	}
-	x.Number, x.Hash = 0, hash
+	x.Number = 0
+	x.Hash = hash
 	if x.At == 0 {
 		x.At = now.Unix()
 	}
@@ -102,7 +106,8 @@ func (m Map) Keep(x Item, content []byte, before uint64, retain int, now time.Ti
 		if m.Items[i].Name != x.Name {
 			continue
 		}
-		if has++; has >= retain {
+		has++
+		if has >= retain {
 			events = append(events, Event{Kind: Dropped, Item: &Item{Name: x.Name, Number: m.Items[i].Number}})
 		}
 	}

@@ -67,7 +67,8 @@ func (m Map) NeededKeys() (ids []encryption.KeyID) {
 func (m Map) WithKeys(ids []encryption.KeyID) Map {
 	m.Keys = nil
 	for i, id := range ids {
-		if m.Keys = append(m.Keys, Key{id, KeyNeeded}); i == 0 {
+		m.Keys = append(m.Keys, Key{id, KeyNeeded})
+		if i == 0 {
 			m.ActiveKey = id
 		}
 	}

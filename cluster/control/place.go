@@ -103,10 +103,13 @@ func (p *plan) stayingMembers() (all, alive []Member) {
 // follows the membership: it grows with live members, and shrinks when members leave.
 func (p *plan) adjustShardCount() {
 	all, alive := p.stayingMembers()
-	all, alive = fullMembers(all), fullMembers(alive)
-	maximum, minimum := p.m.WantShards, p.m.WantShards
+	all = fullMembers(all)
+	alive = fullMembers(alive)
+	maximum := p.m.WantShards
+	minimum := p.m.WantShards
 	if p.m.WantShards == 0 {
-		maximum, minimum = max(len(all), 1), max(len(alive), 1)
+		maximum = max(len(all), 1)
+		minimum = max(len(alive), 1)
 	}
 	activeShards := 0
 	for _, s := range p.m.Shards {

@@ -84,12 +84,16 @@ func (p *plan) rebalanceOne() {
 					continue
 				}
 				to := withID(withoutID(s.Replicas, id), x.RaftID())
-				spread, gain := p.m.Crowded(s.Replicas)-p.m.Crowded(to), load[NameOf(id)]-load[x.Name]
-				if spread < 0 || spread == 0 && (gain < 2 || s.ID == 0) {
+				spread := p.m.Crowded(s.Replicas) - p.m.Crowded(to)
+				gain := load[NameOf(id)] - load[x.Name]
+				if spread < 0 || (spread == 0 && (gain < 2 || s.ID == 0)) {
 					continue
 				}
 				if best.replicas == nil || cmp.Or(spread-best.spread, gain-best.gain) > 0 {
-					best.shard, best.replicas, best.spread, best.gain = s.ID, to, spread, gain
+					best.shard = s.ID
+					best.replicas = to
+					best.spread = spread
+					best.gain = gain
 				}
 			}
 		}

@@ -104,7 +104,7 @@ func (p *plan) isSurplusWitness(shard ShardID, voters []string, id string) bool 
 		return slices.Index(p.witnessesAmong(voters), id) >= p.maxControlWitnesses()
 	}
 	first := slices.IndexFunc(voters, func(v string) bool { return p.isStaying(v) && p.m.Witness(NameOf(v)) })
-	return !p.wantsWitness(shard) || first >= 0 && voters[first] != id
+	return !p.wantsWitness(shard) || (first >= 0 && voters[first] != id)
 }
 
 // candidates returns the live members that could join the staying replicas. For a shard these are the

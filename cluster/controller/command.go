@@ -143,7 +143,8 @@ func (c *Controller) Order(ctx context.Context, o Order) error {
 			if err == nil {
 				return nil
 			}
-			if last = err; unknown != nil {
+			last = err
+			if unknown != nil {
 				last = fmt.Errorf("%w%.0w", err, unknown)
 			}
 			if !c.o.Again(err) {

@@ -106,14 +106,16 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 		if !ok {
 			return fmt.Errorf("cannot change the cluster's membership or settings: this node is not the leader of the control group%.0w", c.o.NotLeader)
 		}
-		m, first := c.o.Group.Map(), c.o.First()
+		m := c.o.Group.Map()
+		first := c.o.First()
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		if m.Version == 0 && first.Version > 0 {
 			return fmt.Errorf("this node's data is inconsistent: it has version %d of the cluster's membership list, but the Raft log that stores the list is empty", first.Version)
 		}
-		events, err := []control.Event{{Kind: control.Founded, Map: &first}}, error(nil)
+		events := []control.Event{{Kind: control.Founded, Map: &first}}
+		err := error(nil)
 		if m.Version > 0 {
 			events, err = decision(m)
 		}

@@ -47,7 +47,8 @@ func (s Sight) observedState() control.Facts {
 		o, _ := s.Peers.Get(leader)
 		seen := o.Report.Map
 		if local := own.Shards[g.ID]; local.Office != nil && local.Term >= at.Term {
-			at, seen = local, own.Map
+			at = local
+			seen = own.Map
 		}
 		if at.Office != nil {
 			f.Groups[g.ID] = control.Report{

@@ -35,7 +35,7 @@ func checkReplacement(m control.Map, x control.Member, live map[string]peers.Rep
 		var unusable []string
 		for _, id := range g.Replicas {
 			// A replica that stopped at a poison entry resumes once the entry is skipped.
-			if r := live[control.NameOf(id)].Shards[g.ID]; id != old.RaftID() && (r.Blank || r.Stopped && r.Poison == 0) {
+			if r := live[control.NameOf(id)].Shards[g.ID]; id != old.RaftID() && (r.Blank || (r.Stopped && r.Poison == 0)) {
 				unusable = append(unusable, control.NameOf(id))
 			}
 		}

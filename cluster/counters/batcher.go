@@ -52,7 +52,8 @@ func (b *batcher[Q, A]) request(ctx context.Context, requests []Q) ([]A, error) 
 // all waiters get the error.
 func (b *batcher[Q, A]) sendBatch(ctx context.Context) {
 	b.mu.Lock()
-	n, all := 0, []Q(nil)
+	n := 0
+	all := []Q(nil)
 	for _, x := range b.waiting {
 		if n > 0 && len(all)+len(x.requests) > maxBatch {
 			break
@@ -72,15 +73,18 @@ func (b *batcher[Q, A]) sendBatch(ctx context.Context) {
 		b.mu.Unlock()
 	}
 	for _, x := range group {
-		x.done, x.err = true, err
+		x.done = true
+		x.err = err
 		if err == nil {
-			x.responses, responses = responses[:len(x.requests)], responses[len(x.requests):]
+			x.responses = responses[:len(x.requests)]
+			responses = responses[len(x.requests):]
 		}
 		x.wake <- struct{}{}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.busy = len(b.waiting) > 0; b.busy {
+	b.busy = len(b.waiting) > 0
+	if b.busy {
 		b.waiting[0].wake <- struct{}{}
 	}
 }

@@ -37,7 +37,8 @@ func newBucket() *bucket {
 // changeLocked applies change to the key's record, creating it if necessary, and updates the memory
 // accounting.
 func (b *bucket) changeLocked(k Key, change func(*record)) {
-	r, before := b.records[k], 0
+	r := b.records[k]
+	before := 0
 	if r == nil {
 		r = &record{Key: k}
 		b.records[k] = r
@@ -51,7 +52,8 @@ func (b *bucket) changeLocked(k Key, change func(*record)) {
 // growLocked adjusts the memory accounting of the bucket and the set by a number of bytes.
 func (b *bucket) growLocked(set string, by int) {
 	b.size += by
-	if b.sets[set] += by; b.sets[set] <= 0 {
+	b.sets[set] += by
+	if b.sets[set] <= 0 {
 		delete(b.sets, set)
 	}
 }
@@ -83,7 +85,8 @@ func (b *bucket) trimLocked(limit int, now int64) {
 			if victim == nil || b.evictsBeforeLocked(r, victim, now) {
 				victim = r
 			}
-			if seen++; seen == evictionSample {
+			seen++
+			if seen == evictionSample {
 				break
 			}
 		}
@@ -101,8 +104,10 @@ func (b *bucket) evictsBeforeLocked(x, y *record, now int64) bool {
 	if x.Set != y.Set {
 		return b.sets[x.Set] > b.sets[y.Set]
 	}
-	if a, b := x.usedFraction(now), y.usedFraction(now); a != b {
-		return a < b
+	usedX := x.usedFraction(now)
+	usedY := y.usedFraction(now)
+	if usedX != usedY {
+		return usedX < usedY
 	}
 	return x.Until < y.Until
 }

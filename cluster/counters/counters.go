@@ -202,7 +202,8 @@ func (c *Counters) Reset(ctx context.Context, k Key) error {
 
 // ownerAmongAll returns the member that owns a key while all members are usable.
 func (c *Counters) ownerAmongAll(k Key) string {
-	owner, bucket := c.o.Node, int(bucketOf(k))
+	owner := c.o.Node
+	bucket := int(bucketOf(k))
 	for _, m := range c.o.Members() {
 		if rendezvousHash(m.Name, bucket) < rendezvousHash(owner, bucket) {
 			owner = m.Name

@@ -83,7 +83,8 @@ func (it *Item) usedFraction() float64 { return float64(it.Used) / float64(max(i
 
 // listLocal returns the keys that match the query and that this node owns.
 func (c *Counters) listLocal(_ context.Context, q query) ([]Item, error) {
-	v, now := c.view.Load(), c.o.Now().UnixMilli()
+	v := c.view.Load()
+	now := c.o.Now().UnixMilli()
 	var list []Item
 	for i, b := range c.buckets {
 		if v.order[i][0].Name != c.o.Node {

@@ -81,10 +81,11 @@ func (c *Counters) missingRecords(v *view, ops []op) []recordUpdate {
 
 // executeOp executes one operation and fills in a. If the record has changed, it returns the change.
 func (c *Counters) executeOp(v *view, o *op, a *opResult) (change record, changed bool) {
-	b, now := c.buckets[bucketOf(o.Key)], c.o.Now().UnixMilli()
+	b := c.buckets[bucketOf(o.Key)]
+	now := c.o.Now().UnixMilli()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.records[o.Key] == nil && (o.What == opReset || o.What == opCount && o.N == 0 && o.Owed == 0) {
+	if b.records[o.Key] == nil && (o.What == opReset || (o.What == opCount && o.N == 0 && o.Owed == 0)) {
 		a.Over = o.Most == 0
 		return change, false
 	}
@@ -97,10 +98,12 @@ func (c *Counters) executeOp(v *view, o *op, a *opResult) (change record, change
 				a.Spare = max(o.Most-a.Used, 0) / int64(100*v.size)
 			}
 		case opSeen:
-			change, changed = r.markSeen(o, a, now), true
+			change = r.markSeen(o, a, now)
+			changed = true
 		case opReset:
 			r.clear(now)
-			change, changed = r.clone(), true
+			change = r.clone()
+			changed = true
 		}
 	})
 	b.trimLocked(c.o.Memory/buckets, now)
@@ -139,7 +142,8 @@ func (r *record) markSeen(o *op, a *opResult, now int64) (change record) {
 	if r.First != 0 && r.Until <= now {
 		r.clear(r.Until)
 	}
-	if a.Known = r.First != 0; !a.Known {
+	a.Known = r.First != 0
+	if !a.Known {
 		r.First = max(now, r.Cleared+1)
 	}
 	r.Until = max(r.Until, now+o.Keep)

@@ -15,7 +15,8 @@ func (c *Counters) Write(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	lines, now := json.NewEncoder(packed), c.o.Now().UnixMilli()
+	lines := json.NewEncoder(packed)
+	now := c.o.Now().UnixMilli()
 	for _, b := range c.buckets {
 		b.mu.Lock()
 		records := make([]record, 0, len(b.records))

@@ -100,7 +100,8 @@ func (r *record) fitsAt(n, now int64) int64 {
 	used := r.used(r.Per, now)
 	for _, s := range all {
 		if end := s.expiry(r.Per); end > now {
-			if used -= s.Added - s.Back; used+n <= r.Most {
+			used -= s.Added - s.Back
+			if used+n <= r.Most {
 				return end
 			}
 		}
@@ -134,7 +135,8 @@ func (r *record) dropFuture(now int64) {
 	for i := range r.Rows {
 		x := &r.Rows[i]
 		for len(x.Slots) > 0 && x.Slots[len(x.Slots)-1].At > limit {
-			x.Slots, dropped = x.Slots[:len(x.Slots)-1], true
+			x.Slots = x.Slots[:len(x.Slots)-1]
+			dropped = true
 		}
 	}
 	if dropped && r.First == 0 {
@@ -154,10 +156,12 @@ func (r *record) clear(before int64) {
 // merge merges another node's record for the key, and reports whether that added any information.
 func (r *record) merge(o *record) (changed bool) {
 	if o.Per != 0 {
-		r.Per, r.Most = o.Per, o.Most
+		r.Per = o.Per
+		r.Most = o.Most
 	}
 	if o.Cleared > r.Cleared {
-		r.Cleared, changed = o.Cleared, true
+		r.Cleared = o.Cleared
+		changed = true
 		for i := range r.Rows {
 			r.Rows[i].Slots = slices.DeleteFunc(r.Rows[i].Slots, func(s slot) bool { return s.At <= r.Cleared })
 		}
@@ -166,15 +170,17 @@ func (r *record) merge(o *record) (changed bool) {
 		}
 	}
 	if o.First > r.Cleared && (r.First == 0 || o.First < r.First) {
-		r.First, changed = o.First, true
+		r.First = o.First
+		changed = true
 	}
 	if o.Until > r.Until {
-		r.Until, changed = o.Until, true
+		r.Until = o.Until
+		changed = true
 	}
 	for _, remote := range o.Rows {
 		local := r.row(remote.By)
 		for _, s := range remote.Slots {
-			changed = s.At > r.Cleared && local.merge(s) || changed
+			changed = (s.At > r.Cleared && local.merge(s)) || changed
 		}
 	}
 	return changed
@@ -189,7 +195,8 @@ func (n *nodeCounts) merge(s slot) (changed bool) {
 	}
 	local := &n.Slots[i]
 	changed = s.Added > local.Added || s.Back > local.Back
-	local.Added, local.Back = max(s.Added, local.Added), max(s.Back, local.Back)
+	local.Added = max(s.Added, local.Added)
+	local.Back = max(s.Back, local.Back)
 	return changed
 }
 

@@ -79,7 +79,8 @@ func (c *Counters) sendBuckets(ctx context.Context, m Member, batch syncRequest)
 
 // sendSync sends a syncRequest to a member, and merges the records in its response.
 func (c *Counters) sendSync(ctx context.Context, node string, x syncRequest) error {
-	x.From, x.Boot = c.o.Node, c.o.Boot
+	x.From = c.o.Node
+	x.Boot = c.o.Boot
 	k, err := methodSync.Call(ctx, c.call, node, x)
 	if err != nil {
 		return err
@@ -92,8 +93,10 @@ func (c *Counters) sendSync(ctx context.Context, node string, x syncRequest) err
 
 // mergeRecord merges a record received from a member into the local bucket.
 func (c *Counters) mergeRecord(from string, x *record) {
-	b, now := c.buckets[bucketOf(x.Key)], c.o.Now().UnixMilli()
-	if x.dropFuture(now); x.Until <= now {
+	b := c.buckets[bucketOf(x.Key)]
+	now := c.o.Now().UnixMilli()
+	x.dropFuture(now)
+	if x.Until <= now {
 		return
 	}
 	b.mu.Lock()

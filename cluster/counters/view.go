@@ -84,10 +84,11 @@ type backoff struct {
 func (c *Counters) refreshView() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	members, now := c.o.Members(), time.Now()
+	members := c.o.Members()
+	now := time.Now()
 	all := slices.DeleteFunc(slices.Clone(members), func(m Member) bool {
 		x := c.backoffs[m.Name]
-		return m.Name != c.o.Node && (!m.Alive || x.boot == m.Boot && now.Before(x.until))
+		return m.Name != c.o.Node && (!m.Alive || (x.boot == m.Boot && now.Before(x.until)))
 	})
 	if !slices.ContainsFunc(all, func(m Member) bool { return m.Name == c.o.Node }) {
 		all = append(all, Member{Name: c.o.Node, Boot: c.o.Boot, Alive: true})
@@ -102,7 +103,8 @@ func (c *Counters) refreshView() {
 func (c *Counters) backOffMember(node string, err error) {
 	old := errors.Is(err, wire.ErrNoMethod)
 	c.mu.Lock()
-	x, now := c.backoffs[node], time.Now()
+	x := c.backoffs[node]
+	now := time.Now()
 	if i := slices.IndexFunc(c.view.Load().all, func(m Member) bool { return m.Name == node }); i >= 0 {
 		x.boot = c.view.Load().all[i].Boot
 	}

@@ -157,7 +157,8 @@ func (c *Comparer) compareOnce(ctx context.Context, r Request, timeout time.Dura
 	if err != nil {
 		return d, err
 	}
-	own.Node, at.Index = c.o.Self, own.Applied
+	own.Node = c.o.Self
+	at.Index = own.Applied
 	voters := c.o.Voters(r.Shard)
 	d.Replicas = make([]Replica, len(voters))
 	var queries sync.WaitGroup

@@ -166,7 +166,8 @@ func (w *Watch) check(ctx context.Context) {
 	}
 	now := time.Now() // after the ages, so that a pause that they include is noticed
 	w.pauses.tick(now, oldest)
-	oldest, leading = w.pauses.runningTime(oldest), w.pauses.runningTime(leading)
+	oldest = w.pauses.runningTime(oldest)
+	leading = w.pauses.runningTime(leading)
 	slow := oldest > w.o.Slow
 	if w.slow.Swap(slow) != slow {
 		is := int64(0)

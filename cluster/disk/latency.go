@@ -63,9 +63,11 @@ func (l *syncLatency) compare(now time.Time, peers []time.Duration) (slower, cha
 		l.since = time.Time{}
 		return l.slower, false
 	}
-	limit, minDuration := max(slowFactor*median(peers), tolerableLatency), slowerAfter
+	limit := max(slowFactor*median(peers), tolerableLatency)
+	minDuration := slowerAfter
 	if l.slower {
-		limit, minDuration = limit/2, recoveredAfter
+		limit = limit / 2
+		minDuration = recoveredAfter
 	}
 	switch {
 	case own > limit == l.slower:
@@ -73,7 +75,8 @@ func (l *syncLatency) compare(now time.Time, peers []time.Duration) (slower, cha
 	case l.since.IsZero():
 		l.since = now
 	case now.Sub(l.since) >= minDuration:
-		l.slower, l.since = !l.slower, time.Time{}
+		l.slower = !l.slower
+		l.since = time.Time{}
 		return l.slower, true
 	}
 	return l.slower, false

@@ -82,8 +82,11 @@ func (r *replica) releaseInstalledSnapshot() {
 // one it has applied, against which the leader checks its log.
 func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 	own, _ := g.o.State.Applied()
-	now, transferred := time.Now(), g.chunks.pins.LastTransfer(g.o.Shard)
-	needed, slowest, lagging := own, own, map[raft.ServerID]lag{}
+	now := time.Now()
+	transferred := g.chunks.pins.LastTransfer(g.o.Shard)
+	needed := own
+	slowest := own
+	lagging := map[raft.ServerID]lag{}
 	for _, s := range replicas {
 		if s.ID == g.o.Self {
 			continue
@@ -99,7 +102,8 @@ func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 		if transferred.After(l.since) {
 			l.since = transferred
 		}
-		lagging[s.ID], slowest = l, min(slowest, applied)
+		lagging[s.ID] = l
+		slowest = min(slowest, applied)
 		// A witness has no snapshot to offer instead, so it never gives up (PROTOCOL 48).
 		if g.isWitness() || now.Sub(transferred) < transferGap || g.retains(l, now) {
 			needed = min(needed, applied)
@@ -115,7 +119,7 @@ func (g *Group) retains(l lag, now time.Time) bool {
 	switch stalled := now.Sub(l.since); {
 	case stalled < shortRetention:
 		return true
-	case stalled >= longRetention || g.o.Low != nil && g.o.Low():
+	case stalled >= longRetention || (g.o.Low != nil && g.o.Low()):
 		return false
 	}
 	snapshot, err := g.o.State.DiskBytes()

@@ -114,7 +114,8 @@ func (r *replica) reportHistory(peer raft.ServerID, full bool) historyReport {
 		report.Starts = report.Starts[max(len(report.Starts)-recentStarts, 0):]
 	}
 	if r.isActiveLeader(r.activeTerm.Load()) {
-		report.Leads, report.Voter = r.isMember(peer), slices.Contains(r.voters(), peer)
+		report.Leads = r.isMember(peer)
+		report.Voter = slices.Contains(r.voters(), peer)
 	}
 	return report
 }
@@ -138,7 +139,8 @@ func (r *replica) evaluateReport(peer raft.ServerID, report historyReport) {
 		g.history.Adopt(report.Starts)
 	}
 	// The peer read Seen before this replica reads its log, so progress in between cannot look like a loss.
-	stored, catchingUp := g.history.Stored(), g.catchingUp.Load()
+	stored := g.history.Stored()
+	catchingUp := g.catchingUp.Load()
 	switch {
 	case stored < report.Seen && (report.Voter || !catchingUp) && !r.isSoleVoter():
 		g.disqualify(rolledBack(peer, report.Seen, stored))
@@ -156,7 +158,8 @@ func (r *replica) resolveConflict(peer raft.ServerID, peerLeads bool, conflict e
 		g.o.Log.Error("the Raft logs of two replicas contradict each other, so they exchange no entries or votes; "+
 			"start all nodes, so that the replica in the minority can be identified", "shard", g.o.Shard, "peer", peer, "err", conflict)
 	}
-	voters, opposed := r.voters(), 0
+	voters := r.voters()
+	opposed := 0
 	for _, id := range voters {
 		if g.observed.Conflicts(id) {
 			opposed++

@@ -81,11 +81,12 @@ func (r *replica) watchLeader(ctx context.Context) {
 // has just broken, or "".
 func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicion {
 	s := &suspicion{term: r.raft.CurrentTerm(), contact: r.raft.LastContact()}
-	if _, s.leader = r.raft.LeaderWithID(); s.leader == "" || s.leader == r.g.o.Self {
+	_, s.leader = r.raft.LeaderWithID()
+	if s.leader == "" || s.leader == r.g.o.Self {
 		return nil
 	}
 	timedOut := time.Since(s.contact) >= r.shareOfTimeout(silencePercent)
-	if !timedOut && lost != s.leader || !slices.Contains(r.voters(), r.g.o.Self) {
+	if (!timedOut && lost != s.leader) || !slices.Contains(r.voters(), r.g.o.Self) {
 		return nil
 	}
 	probeCtx, cancel := context.WithTimeout(ctx, r.shareOfTimeout(probePercent))
@@ -94,7 +95,8 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 	case timedOut:
 		var leading bool
 		response, err := r.probeLeader(probeCtx, s)
-		if s.responded = err == nil; s.responded && (json.Unmarshal(response, &leading) != nil || leading) {
+		s.responded = err == nil
+		if s.responded && (json.Unmarshal(response, &leading) != nil || leading) {
 			return nil
 		}
 	case r.refusesConnections(probeCtx, s.leader):

@@ -185,7 +185,7 @@ func (r *replica) awaitEarlierLeases(ctx context.Context, term uint64, voters []
 					case <-ctx.Done():
 					}
 				}
-				if err == nil && p.Final || !pause(ctx, promisesPause) {
+				if (err == nil && p.Final) || !pause(ctx, promisesPause) {
 					return
 				}
 			}

@@ -47,9 +47,13 @@ func (d guard) CheckRequest(rpc raft.RPC) error {
 	var conflict error
 	switch req := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		leader, term, conflict = req.ID, req.Term, g.checkAppend(req)
+		leader = req.ID
+		term = req.Term
+		conflict = g.checkAppend(req)
 	case *raft.InstallSnapshotRequest:
-		leader, term, conflict = req.ID, req.Term, g.history.Check(history.Entry{Index: req.LastLogIndex, Term: req.LastLogTerm})
+		leader = req.ID
+		term = req.Term
+		conflict = g.history.Check(history.Entry{Index: req.LastLogIndex, Term: req.LastLogTerm})
 	}
 	// A deposed leader may lack committed entries. The terms are read last, so that they cover what was compared.
 	if conflict == nil || term < max(d.storedTerm, termOf(d.started.Load()), g.history.Committed().Term) {

@@ -111,7 +111,8 @@ func (r *replica) activateLeadership(ctx context.Context, term uint64) {
 // deactivateLeadership ends the active leadership and calls Unlead. It returns the term, or 0 if this node was
 // not the active leader.
 func (r *replica) deactivateLeadership() (term uint64) {
-	if term = r.activeTerm.Swap(0); term != 0 {
+	term = r.activeTerm.Swap(0)
+	if term != 0 {
 		r.g.o.Log.Info("this node is no longer the shard's leader", "shard", r.g.o.Shard, "term", term)
 		r.g.o.Machine.Unlead()
 	}

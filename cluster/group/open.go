@@ -66,7 +66,8 @@ func (g *Group) prepare() (empty bool, err error) {
 	if err := g.restoreReceived(); err != nil {
 		return false, err
 	}
-	log, snaps := g.o.Entries, g.o.Snapshots
+	log := g.o.Entries
+	snaps := g.o.Snapshots
 	label, labelTerm := snaps.Label()
 	last, lastTerm := log.Tail()
 	empty = g.isEmpty()

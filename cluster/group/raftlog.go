@@ -29,7 +29,8 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
 	switch level {
 	case hclog.Error:
-		if to = slog.LevelWarn; isRoutineError(msg, args) {
+		to = slog.LevelWarn
+		if isRoutineError(msg, args) {
 			to = slog.LevelDebug
 		}
 	case hclog.Warn:

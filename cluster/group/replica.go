@@ -119,7 +119,8 @@ func (g *Group) open() (*replica, error) {
 	log := &journal.LogStore{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.pausedForSpace, Needed: g.witnessRetention(&started),
 		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache,
 		Installed: func() { r.requestReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
-	if r.raft, err = raft.NewRaft(config, g.fsm, g.logStore(log), g.newStableStore(stream), r.agent.Store(), r.trans); err != nil {
+	r.raft, err = raft.NewRaft(config, g.fsm, g.logStore(log), g.newStableStore(stream), r.agent.Store(), r.trans)
+	if err != nil {
 		r.cancel()
 		r.agent.Close()
 		_ = r.trans.Close()

@@ -105,7 +105,8 @@ func (r *replica) pollSuccessors(ctx context.Context, term uint64, voters []raft
 // compareCandidates orders replicas by their claim to win an election: the longest log first, and among equal
 // logs the draining voters last.
 func compareCandidates(a, b successor) int {
-	at, bt := journal.Position{Term: a.Term, Index: a.Index}, journal.Position{Term: b.Term, Index: b.Index}
+	at := journal.Position{Term: a.Term, Index: a.Index}
+	bt := journal.Position{Term: b.Term, Index: b.Index}
 	return cmp.Or(bt.Compare(at), cmp.Compare(boolToInt(a.Draining), boolToInt(b.Draining)), cmp.Compare(b.id, a.id))
 }
 

@@ -33,7 +33,8 @@ const (
 func encodeSpans(ctx context.Context) (encoded []byte) {
 	spans := tracing.Batch(ctx)
 	for _, c := range spans[:min(len(spans), maxSpans)] {
-		id, span := c.TraceID(), c.SpanID()
+		id := c.TraceID()
+		span := c.SpanID()
 		encoded = append(encoded, id[:]...)
 		encoded = append(encoded, span[:]...)
 		encoded = append(encoded, byte(c.TraceFlags()))

@@ -29,7 +29,9 @@ const (
 func (g *Group) isWitness() bool { return g.o.Machine == nil }
 
 // neverLeads reports whether this replica, if it is elected, hands over leadership without becoming active.
-func (g *Group) neverLeads() bool { return g.isWitness() || g.o.Restricted != nil && g.o.Restricted() }
+func (g *Group) neverLeads() bool {
+	return g.isWitness() || (g.o.Restricted != nil && g.o.Restricted())
+}
 
 // isLastChoice reports whether this replica should win a failover only if no other has an equally long log.
 func (g *Group) isLastChoice() bool { return g.neverLeads() || (g.o.Cordoned != nil && g.o.Cordoned()) }
@@ -50,7 +52,7 @@ func (g *Group) snapshotStores() (fetch.Snapshots, fetch.Chunks) {
 // It may then be the only replica with those entries.
 func (g *Group) witnessIsAhead(term, index uint64) bool {
 	last, lastTerm := g.o.Entries.Tail()
-	return g.neverLeads() && (lastTerm > term || lastTerm == term && last > index)
+	return g.neverLeads() && (lastTerm > term || (lastTerm == term && last > index))
 }
 
 // transferFromWitness offers leadership in turn to each voter that has received this witness's whole log, until
@@ -214,7 +216,8 @@ func (r *replica) watchWitness() {
 	if !r.g.isWitness() {
 		return
 	}
-	t, log := &r.g.warnings, r.g.o.Log.With("shard", r.g.o.Shard)
+	t := &r.g.warnings
+	log := r.g.o.Log.With("shard", r.g.o.Shard)
 	stranded := r.strandedVoters()
 	r.g.metrics.stranded.Record(context.Background(), int64(len(stranded)), r.g.metrics.shard)
 	if len(stranded) > 0 && !slices.Equal(stranded, t.stranded) {
@@ -224,7 +227,8 @@ func (r *replica) watchWitness() {
 	r.g.metrics.witnessLeading.Record(context.Background(), boolToInt(r.raft.State() == raft.Leader), r.g.metrics.shard)
 	switch {
 	case r.raft.State() != raft.Leader:
-		t.since, t.stuck = time.Time{}, false
+		t.since = time.Time{}
+		t.stuck = false
 	case t.since.IsZero():
 		t.since = time.Now()
 	case !t.stuck && time.Since(t.since) > witnessLeadWarnAfter:

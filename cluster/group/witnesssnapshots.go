@@ -67,7 +67,8 @@ func (s *metadataSink) Write(b []byte) (int, error) {
 	h, err := stream.NewReader(bytes.NewReader(s.head)).Header()
 	switch {
 	case err == nil:
-		s.head, s.headerStored = nil, true
+		s.head = nil
+		s.headerStored = true
 		return len(b), writeMetadataOnly(s.SnapshotSink, h)
 	case len(s.head) > maxHeaderBytes:
 		return 0, fmt.Errorf("cannot read the header of a snapshot: %w", err)

@@ -35,7 +35,8 @@ func (g *Group) AwaitReplication(ctx context.Context, term uint64, counts func(r
 	}
 	// Raft completes a proposal once the state has it, and may advance its applied index only afterward.
 	applied, _ := g.o.State.Applied()
-	index, followers := max(r.raft.AppliedIndex(), applied), r.otherVoters(counts)
+	index := max(r.raft.AppliedIndex(), applied)
+	followers := r.otherVoters(counts)
 	progress := &r.lease.Progress
 	if progress.AnyAcknowledged(term, index, followers) {
 		return true, nil

@@ -29,7 +29,8 @@ func verifyChecksum(path string, text []byte) (content []byte, sealed bool, err 
 	if i < 0 {
 		return text, false, nil
 	}
-	if i++; !bytes.Equal(addChecksum(text[:i]), text) {
+	i++
+	if !bytes.Equal(addChecksum(text[:i]), text) {
 		return nil, false, checksumError(path)
 	}
 	return text[:i], true, nil
@@ -55,7 +56,8 @@ func (i *Identity) readFile(name string) (text []byte, sealed bool, err error) {
 		return nil, false, err
 	}
 	text, err = io.ReadAll(f)
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return nil, false, err
 	}
 	return verifyChecksum(i.path(name), text)
@@ -72,7 +74,8 @@ func (i *Identity) replaceFile(name string, text []byte) error {
 		return err
 	}
 	_, err = f.Write(addChecksum(text))
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err != nil {
 		return err
 	}
 	if err := files.Rename(i.path(name+".new"), i.path(name)); err != nil {

@@ -109,7 +109,8 @@ func Open(o Owner) (*Identity, error) {
 		return nil, fmt.Errorf("%s contains data, but the node's identity file \"id\" is missing: restore the file, or move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory", o.Dir)
 	}
 	if o.Alone {
-		o.Cluster, o.Incarnation = rand.Text(), rand.Text()
+		o.Cluster = rand.Text()
+		o.Incarnation = rand.Text()
 	}
 	if o.NewIncarnation {
 		o.Incarnation = NewIncarnation()
@@ -153,12 +154,14 @@ func (r *record) upgradeLegacyFields() {
 	for shard := 1; shard <= r.Shards; shard++ {
 		r.Replicas[uint16(shard)] = stage
 	}
-	r.Shards, r.Founded = 0, false
+	r.Shards = 0
+	r.Founded = false
 }
 
 // checkOwner returns an error if the stored identity does not match the Owner passed to Open.
 func (i *Identity) checkOwner() error {
-	o, id := i.owner, i.id
+	o := i.owner
+	id := i.id
 	switch {
 	case id.Node != o.Name:
 		return fmt.Errorf("%s belongs to node %s, but this node is %s: give each node its own data directory", o.Dir, id.Node, o.Name)
@@ -286,8 +289,14 @@ func (i *Identity) update(f func(*record) bool) error {
 		return err
 	}
 	i.mu.Lock()
-	i.id.Replicas, i.id.Admitted, i.id.Departed, i.id.Restores = id.Replicas, id.Admitted, id.Departed, id.Restores
-	i.id.Obsolete, i.id.DuplicateOf, i.id.Addresses = id.Obsolete, id.DuplicateOf, id.Addresses // the other fields never change
+	i.id.Replicas = id.Replicas
+	i.id.Admitted = id.Admitted
+	i.id.Departed = id.Departed
+	i.id.Restores = id.Restores
+	// The other fields never change.
+	i.id.Obsolete = id.Obsolete
+	i.id.DuplicateOf = id.DuplicateOf
+	i.id.Addresses = id.Addresses
 	i.mu.Unlock()
 	return nil
 }

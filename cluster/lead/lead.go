@@ -177,7 +177,8 @@ func (m *Mover) voterID(g Group, name string) string {
 // leader, or else the member that leads the fewest shards. Leaving and cordoned members come last, because
 // leadership would soon move again.
 func (m *Mover) evacuationTarget(g Group) string {
-	best, fewest := "", 0
+	best := ""
+	fewest := 0
 	for _, name := range m.o.Peers.Names() {
 		if !m.isEligible(name, g) {
 			continue
@@ -193,7 +194,8 @@ func (m *Mover) evacuationTarget(g Group) string {
 			leaderships = -1
 		}
 		if best == "" || leaderships < fewest {
-			best, fewest = name, leaderships
+			best = name
+			fewest = leaderships
 		}
 	}
 	return best

@@ -129,7 +129,8 @@ func (p *Peers) recordResult(o *state, r Report, err error) {
 	if now.Sub(o.Answered) > aliveFor || o.Report.Boot != r.Boot {
 		o.Since = now
 	}
-	o.Answered, o.Report = now, r
+	o.Answered = now
+	o.Report = r
 }
 
 // Get returns a member's last known status, and whether it has responded recently.
@@ -158,7 +159,8 @@ func (p *Peers) Leader(shard uint16) (leader string, at Replica) {
 	defer p.mu.Unlock()
 	for name, o := range p.others {
 		if r := o.Report.Shards[shard]; r.Leads && o.alive() && (leader == "" || r.Term > at.Term) {
-			leader, at = name, r
+			leader = name
+			at = r
 		}
 	}
 	return leader, at

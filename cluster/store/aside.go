@@ -119,7 +119,8 @@ func (s *Store) metadataFiles(dir string) (names []string, version string, err e
 		if err != nil {
 			return nil, "", err
 		}
-		names, sizes[name] = append(names, name), info.Size()
+		names = append(names, name)
+		sizes[name] = info.Size()
 	}
 	return names, fmt.Sprint(sizes), nil
 }
@@ -128,7 +129,8 @@ func (s *Store) metadataFiles(dir string) (names []string, version string, err e
 // are already there, or are deleted meanwhile.
 func (s *Store) linkImmutable(from, to string) error {
 	names, err := s.o.FS.List(from)
-	if err = errors.Join(err, s.o.FS.MkdirAll(to, 0o700)); err != nil {
+	err = errors.Join(err, s.o.FS.MkdirAll(to, 0o700))
+	if err != nil {
 		return err
 	}
 	for _, name := range names {
@@ -147,7 +149,7 @@ func (s *Store) linkImmutable(from, to string) error {
 // them.
 func (s *Store) protectSetAside() error {
 	names, err := s.o.FS.List(s.path(AsideDir))
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(names) == 0 {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(names) == 0) {
 		return nil
 	}
 	return s.rows.Files.Seal()

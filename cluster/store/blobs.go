@@ -68,11 +68,13 @@ func (b *blobRewrites) stop() {
 // copying the blob files twice, because new deletions could prolong it forever.
 func (b *blobRewrites) begin(db *pebble.DB) {
 	limit := 2*int64(db.Metrics().BlobFiles.LiveSize) + rewriteSlack
-	now, written := time.Now(), b.written.Load()
+	now := time.Now()
+	written := b.written.Load()
 	refill := int64(min(now.Sub(b.updated), 24*time.Hour).Seconds() * rewriteRate)
 	// The debt shrinks with the files, so that a drained queue is erased promptly.
 	b.spent = min(max(b.spent-refill, 0)+written-b.charged, limit)
-	b.charged, b.updated = written, now
+	b.charged = written
+	b.updated = now
 	b.throttled.Store(true)
 	if !b.inRound() && b.spent < rewriteBurst {
 		b.roundEnd.Store(written + limit)

@@ -70,7 +70,8 @@ func (s *Store) bootstrapFromStream(shard uint16, f Founding, r io.Reader) error
 	case h.Shard != shard:
 		return fmt.Errorf("%w: the snapshot belongs to shard %d", ErrForeign, h.Shard)
 	}
-	index, term := max(h.Applied, 1), max(h.Term, 1)
+	index := max(h.Applied, 1)
+	term := max(h.Term, 1)
 	now := rows.Head{Cluster: f.Cluster, Lineage: f.Lineage, Applied: index, Term: term, Chain: h.Chain}
 	if err := state.replace(in, now); err != nil {
 		return err

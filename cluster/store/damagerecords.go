@@ -25,7 +25,8 @@ func (d damageRecords) write(name, text string) error {
 		return fmt.Errorf("cannot write the file that marks a replica as damaged: %w", err)
 	}
 	_, err = f.Write([]byte(text))
-	if err = errors.Join(err, f.Sync(), f.Close(), d.sync()); err != nil {
+	err = errors.Join(err, f.Sync(), f.Close(), d.sync())
+	if err != nil {
 		return fmt.Errorf("cannot write the file that marks a replica as damaged: %w", err)
 	}
 	return nil
@@ -39,7 +40,8 @@ func (d damageRecords) read(name string) (text string, ok bool) {
 		return err.Error(), absent == nil
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxRecordBytes))
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return err.Error(), true
 	}
 	return string(b), true

@@ -40,14 +40,16 @@ func (s *Store) openPebbles() (err error) {
 		return err
 	}
 	wal, _ := since.Value()
-	if s.log, err = s.openPebble("log", options, logManifest, wal); err != nil {
+	s.log, err = s.openPebble("log", options, logManifest, wal)
+	if err != nil {
 		return err
 	}
 	// Opening has flushed all older WALs, so the next check can skip them.
 	if err := since.Lower(created.Load(), 0); err != nil {
 		return err
 	}
-	if s.state, err = s.openPebble("state", s.stateOptions(), stateManifest, 0); err != nil {
+	s.state, err = s.openPebble("state", s.stateOptions(), stateManifest, 0)
+	if err != nil {
 		return err
 	}
 	if err := s.openLarge(); err != nil {
@@ -99,7 +101,8 @@ func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) 
 	o.EventListener.FlushEnd = func(i pebble.FlushInfo) { flushErr.Store(&i.Err) }
 	report := o.EventListener.BackgroundError
 	o.EventListener.BackgroundError = func(err error) {
-		if report(err); !opened.Load() && errors.Is(err, *flushErr.Load()) {
+		report(err)
+		if !opened.Load() && errors.Is(err, *flushErr.Load()) {
 			done <- result{err: fmt.Errorf("%w: %w", ErrNoFlush, err)}
 			runtime.Goexit()
 		}

@@ -63,7 +63,8 @@ func (s *Store) erase(ctx context.Context, p movePolicy) error {
 	}
 	var content, compacted []pebble.KeyRange
 	for _, shard := range shards {
-		content, compacted = append(content, contentKeys(shard.id)), append(compacted, shard.log.CompactedKeys())
+		content = append(content, contentKeys(shard.id))
+		compacted = append(compacted, shard.log.CompactedKeys())
 	}
 	// A compaction retains what an open view can see, so it would be wasted.
 	stateClean := s.awaitReaders(ctx)
@@ -71,7 +72,8 @@ func (s *Store) erase(ctx context.Context, p movePolicy) error {
 		if err := s.compactOverwritten(ctx); err != nil {
 			return fmt.Errorf("cannot erase overwritten secrets: %w", err)
 		}
-		if stateClean, err = s.purge(ctx, s.state, content, &e.stateBlobs, s.FlushState); err != nil {
+		stateClean, err = s.purge(ctx, s.state, content, &e.stateBlobs, s.FlushState)
+		if err != nil {
 			return fmt.Errorf("cannot erase deleted content: %w", err)
 		}
 	}
@@ -79,7 +81,8 @@ func (s *Store) erase(ctx context.Context, p movePolicy) error {
 	if err != nil {
 		return fmt.Errorf("cannot erase deleted log entries: %w", err)
 	}
-	e.erased, e.complete = writes, stateClean && logClean && s.rows.Files.Empty()
+	e.erased = writes
+	e.complete = stateClean && logClean && s.rows.Files.Empty()
 	return nil
 }
 

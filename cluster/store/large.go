@@ -20,7 +20,8 @@ func (s *Store) openLarge() error {
 	if err != nil {
 		return err
 	}
-	if s.rows, err = rows.Open(s.state, files); err != nil {
+	s.rows, err = rows.Open(s.state, files)
+	if err != nil {
 		return fmt.Errorf("error reading the shard's data: %w", s.withDamagedPath("state", err))
 	}
 	return s.protectSetAside()
@@ -104,12 +105,15 @@ func (s *Store) collect(ctx context.Context, p movePolicy) error {
 		if err != nil {
 			return err
 		}
-		empty, total, batch = append(empty, file.Number), total+moved, batch+moved
+		empty = append(empty, file.Number)
+		total += moved
+		batch += moved
 		if batch >= moveBatch {
 			if err := s.removeEmpty(ctx, empty); err != nil {
 				return err
 			}
-			empty, batch = nil, 0
+			empty = nil
+			batch = 0
 		}
 	}
 	return s.removeEmpty(ctx, empty)
@@ -139,7 +143,8 @@ func (s *Store) evacuate(ctx context.Context, shards []shardData, file uint64, m
 			return total, rows.ErrInUse
 		}
 		moved, err := shard.log.Inline(inFile)
-		if total += moved; err != nil {
+		total += moved
+		if err != nil {
 			return total, err
 		}
 	}
@@ -153,7 +158,8 @@ func (s *Store) evacuate(ctx context.Context, shards []shardData, file uint64, m
 			return total, err
 		}
 		moved, err := s.rows.Inline(shard.id, lockableState{shard.state}, file, moveRows)
-		if total += moved; err != nil {
+		total += moved
+		if err != nil {
 			return total, err
 		}
 	}

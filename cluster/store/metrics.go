@@ -22,12 +22,14 @@ func (s *Store) PublishMetrics(m metric.Meter) (stop func() error, err error) {
 	var all []metric.Observable
 	gauge := func(name, unit, desc string) metric.Int64Observable {
 		g, err := m.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(desc))
-		errs, all = append(errs, err), append(all, g)
+		errs = append(errs, err)
+		all = append(all, g)
 		return g
 	}
 	counter := func(name, unit, desc string) metric.Int64Observable {
 		c, err := m.Int64ObservableCounter(name, metric.WithUnit(unit), metric.WithDescription(desc))
-		errs, all = append(errs, err), append(all, c)
+		errs = append(errs, err)
+		all = append(all, c)
 		return c
 	}
 	o := observables{

@@ -103,7 +103,9 @@ type growth struct {
 func (r *reclaimer) runDuePass(ctx context.Context) error {
 	now := growth{time.Now(), r.store.appendedBytes()}
 	r.collected.bytes = min(r.collected.bytes, now.bytes) // a dropped log leaves the sum
-	quiet, low, waited := r.quiet(now), r.o.Low(), now.at.Sub(r.erased)
+	quiet := r.quiet(now)
+	low := r.o.Low()
+	waited := now.at.Sub(r.erased)
 	switch {
 	case low && waited >= lowInterval:
 		return r.erase(ctx, movePolicy{allowance: math.MaxInt64, largeLogs: true})
@@ -136,7 +138,8 @@ func (r *reclaimer) quiet(now growth) bool {
 
 // erase runs an erase pass and schedules the next one.
 func (r *reclaimer) erase(ctx context.Context, p movePolicy) error {
-	start, blocked := time.Now(), r.store.erasure.blocked
+	start := time.Now()
+	blocked := r.store.erasure.blocked
 	// Spare files go first: on a full disk, every other step needs space for its writes.
 	err := r.store.rows.Files.Seal()
 	r.o.CompactLogs()

@@ -60,7 +60,8 @@ func (s *Store) snapshotDir(shard uint16) string {
 // liveStream returns a snapshot stream of the current state.
 func (st *State) liveStream() (now snapshot.Stream, err error) {
 	view := st.View()
-	if now.Size, err = view.Size(); err != nil {
+	now.Size, err = view.Size()
+	if err != nil {
 		view.Close()
 		return now, err
 	}

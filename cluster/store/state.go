@@ -120,7 +120,8 @@ func (st *State) RaiseApplied(index, term uint64) error {
 	if index <= h.Applied || h.Restoring {
 		return st.store.Err()
 	}
-	h.Applied, h.Term = index, term
+	h.Applied = index
+	h.Term = term
 	return st.advanceLocked(h)
 }
 
@@ -155,7 +156,8 @@ func (st *State) resolveRow(row []byte) ([]byte, bool) {
 func (st *State) snapshot() (*pebble.Snapshot, *rows.Head, error) {
 	st.mu.Lock()
 	_ = st.writeChangesLocked()
-	snap, h := st.store.state.NewSnapshot(), st.head.Load()
+	snap := st.store.state.NewSnapshot()
+	h := st.head.Load()
 	st.mu.Unlock()
 	// If the store is dead or the shard was dropped, the in-memory head may not match the snapshot.
 	var err error

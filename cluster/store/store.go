@@ -144,7 +144,8 @@ func Open(o Options) (*Store, error) {
 		return nil, errors.Join(err, s.closePebbles())
 	}
 	path := s.path("marks", "marks")
-	if s.logWatermarks, err = mark.Open(mark.Options{FS: s.o.FS, Path: path, Log: o.Log, Fail: s.fail}); err != nil {
+	s.logWatermarks, err = mark.Open(mark.Options{FS: s.o.FS, Path: path, Log: o.Log, Fail: s.fail})
+	if err != nil {
 		return nil, errors.Join(err, s.closePebbles())
 	}
 	if err := s.syncDir(s.path("marks")); err != nil {
@@ -343,7 +344,9 @@ func (s *Store) Mark(shard uint16) (*Mark, error) {
 	if err != nil {
 		return nil, err
 	}
-	if has, want := l.Ballots(), m.Ballots(); has < want {
+	has := l.Ballots()
+	want := m.Ballots()
+	if has < want {
 		return nil, fmt.Errorf("shard %d: expected %d saved votes and Raft terms, but found only %d in %s: %w", shard, want, has, s.path("log"), ErrForgotten)
 	}
 	l.CountBallots(m.CountBallots)

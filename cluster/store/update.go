@@ -132,7 +132,9 @@ func (u *Update) Commit(index, term uint64, chain [32]byte) {
 	if index < h.Applied {
 		panic(fmt.Sprintf("internal error: shard %d applied log entry %d after entry %d", st.shard, index, h.Applied))
 	}
-	h.Applied, h.Term, h.Chain = index, term, chain
+	h.Applied = index
+	h.Term = term
+	h.Chain = chain
 	u.end()
 	// Errors can be ignored: a dead store acknowledges no entries, and this one is in the log.
 	if batch := u.batch; batch != nil {

@@ -47,7 +47,8 @@ func (s *Store) Waits() bool { return s.ballast.Waits() }
 // Usage returns the store's resource usage. It is meant for metric scrapes, and is too slow to call per
 // message.
 func (s *Store) Usage() Usage {
-	log, state := s.log.Metrics(), s.state.Metrics()
+	log := s.log.Metrics()
+	state := s.state.Metrics()
 	u := Usage{
 		Log:    pebbleUsage(log),
 		State:  pebbleUsage(state),
@@ -58,7 +59,8 @@ func (s *Store) Usage() Usage {
 	}
 	u.State.WAL = 0 // Pebble derives this value, but there is no WAL
 	if disk, err := s.o.FS.GetDiskUsage(s.o.Dir); err == nil {
-		u.Free, u.Total = disk.AvailBytes, disk.TotalBytes
+		u.Free = disk.AvailBytes
+		u.Total = disk.TotalBytes
 	}
 	memtables := uint64(s.o.MemoryBytes)
 	u.Reserve = u.Log.reserve(memtables) + u.State.reserve(memtables)

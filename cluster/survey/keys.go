@@ -47,15 +47,18 @@ func KeyFacts(m control.Map, reports map[string]peers.Report) control.KeyFacts {
 			f.Held[x.Name] = r.Keys
 		}
 		if r.KeyUse == nil {
-			f.MembersKnown, f.ShardsKnown = false, f.ShardsKnown && (!alive || x.Witness)
+			f.MembersKnown = false
+			f.ShardsKnown = f.ShardsKnown && (!alive || x.Witness)
 			continue
 		}
 		f.MembersKnown = f.MembersKnown && r.KeyUse.Map >= m.Version
-		f.Writing, f.Logged = append(f.Writing, r.KeyUse.Writing...), append(f.Logged, r.KeyUse.Logged...)
+		f.Writing = append(f.Writing, r.KeyUse.Writing...)
+		f.Logged = append(f.Logged, r.KeyUse.Logged...)
 	}
 	for _, s := range m.Shards {
 		counts, known := leaderCounts(s.ID, reports)
-		f.Stored, f.ShardsKnown = append(f.Stored, counts.IDs()...), f.ShardsKnown && known
+		f.Stored = append(f.Stored, counts.IDs()...)
+		f.ShardsKnown = f.ShardsKnown && known
 	}
 	slices.Sort(f.Stored)
 	return f
@@ -75,9 +78,11 @@ func leaderCounts(shard control.ShardID, reports map[string]peers.Report) (count
 
 // OfEncryption returns the status of the keys, given the reports of the live members by name.
 func OfEncryption(m control.Map, reports map[string]peers.Report) Encryption {
-	e, held := Encryption{Active: m.ActiveKey}, KeyFacts(m, reports).Held
+	e := Encryption{Active: m.ActiveKey}
+	held := KeyFacts(m, reports).Held
 	var err error
-	if e.Next, err = m.NextKey(held); err != nil {
+	e.Next, err = m.NextKey(held)
+	if err != nil {
 		e.Obstacle = err.Error()
 	}
 	if !m.Encrypted() {
@@ -135,7 +140,8 @@ func ofKey(k control.Key, m control.Map, reports map[string]peers.Report) Key {
 func countUses(id encryption.KeyID, m control.Map, reports map[string]peers.Report) (k Key) {
 	for _, s := range m.Shards {
 		counts, _ := leaderCounts(s.ID, reports)
-		k.Messages, k.Secrets = k.Messages+counts.Messages[id], k.Secrets+counts.Secrets[id]
+		k.Messages += counts.Messages[id]
+		k.Secrets += counts.Secrets[id]
 	}
 	for _, x := range m.Items {
 		if x.Key == id && !x.Empty() {

@@ -41,7 +41,8 @@ func Differences(nodes []Node) (all []Difference) {
 			values := settings[setting]
 			i := slices.IndexFunc(values, func(v Value) bool { return v.Value == value })
 			if i < 0 {
-				i, values = len(values), append(values, Value{Value: value})
+				i = len(values)
+				values = append(values, Value{Value: value})
 			}
 			values[i].Nodes = append(values[i].Nodes, n.Name)
 			settings[setting] = values

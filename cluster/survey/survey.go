@@ -81,7 +81,8 @@ type Shard struct {
 func OfNode(x control.Member, r peers.Report, alive bool) Node {
 	var leaderships, stopped []control.ShardID
 	if alive { // other nodes have taken over a dead member's shards
-		leaderships, stopped = r.Leads(), stoppedShards(r)
+		leaderships = r.Leads()
+		stopped = stoppedShards(r)
 	}
 	return Node{
 		Name:     x.Name,
@@ -148,7 +149,8 @@ type Sight struct {
 func Reported(leader string, at peers.Replica) Sight {
 	s := Sight{Leader: leader, Term: at.Term, Commit: at.Commit, Applied: at.Applied, Heartbeat: time.Duration(at.HeartbeatMS) * time.Millisecond}
 	if at.Office != nil {
-		s.Voters, s.Others = at.Office.Voters, at.Office.Others
+		s.Voters = at.Office.Voters
+		s.Others = at.Office.Others
 	}
 	return s
 }

@@ -37,7 +37,8 @@ func Zones(members []control.Member, alive func(name string) bool, shards []cont
 	for i := range all {
 		z := &all[i]
 		for _, s := range shards {
-			left, others := 0, map[string]bool{}
+			left := 0
+			others := map[string]bool{}
 			for _, id := range s.Replicas {
 				name := control.NameOf(id)
 				if zones[name] == z.Name || !alive(name) {

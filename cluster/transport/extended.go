@@ -61,7 +61,8 @@ func (t *Transport) openExtendedFrame(frame []byte) (form byte, f fieldReader, e
 	if len(frame) == 0 || frame[0] >= knownForms {
 		return 0, f, fmt.Errorf("%w: unknown encoding", errMalformed)
 	}
-	form, frame = frame[0], frame[1:]
+	form = frame[0]
+	frame = frame[1:]
 	if form&formCompressed == 0 {
 		return form, fieldReader{rest: frame}, nil
 	}
@@ -113,7 +114,8 @@ func (t *Transport) decodeExtendedAppend(form byte, f fieldReader) (*raft.Append
 		neighbor = raft.ServerAddress(f.readString())
 		absent = make([]omittedEntry, min(f.readUvarint(), maxEntries))
 		for i := range absent {
-			absent[i].at, absent[i].sum = f.readUvarint(), f.readUvarint()
+			absent[i].at = f.readUvarint()
+			absent[i].sum = f.readUvarint()
 		}
 	}
 	r, err := f.readRequest(absent)
@@ -136,7 +138,8 @@ func (t *Transport) fetchOmitted(r *raft.AppendEntriesRequest, neighbor raft.Ser
 	}
 	size := uint64(0)
 	for _, m := range absent {
-		if size += m.length; m.length > frameLimit || size > frameLimit {
+		size += m.length
+		if m.length > frameLimit || size > frameLimit {
 			return fmt.Errorf("%w: the entries exceed the size limit", errMalformed)
 		}
 	}

@@ -53,7 +53,8 @@ func readAnyFrame(r io.Reader) (frame []byte, formed bool, err error) {
 	}
 	n := binary.BigEndian.Uint32(length[:])
 	formed = n&extendedBit != 0
-	if n &^= extendedBit; n > frameLimit {
+	n &^= extendedBit
+	if n > frameLimit {
 		return nil, false, fmt.Errorf("%w: its size (%d bytes) exceeds the limit", errMalformed, n)
 	}
 	frame = make([]byte, n)
@@ -110,19 +111,24 @@ func (f *fieldReader) readRequest(absent []omittedEntry) (*raft.AppendEntriesReq
 	if count > maxEntries {
 		return nil, fmt.Errorf("%w: it has too many log entries (%d)", errMalformed, count)
 	}
-	entries, lengths := make([]raft.Log, count), make([]uint64, count)
+	entries := make([]raft.Log, count)
+	lengths := make([]uint64, count)
 	for i := range entries {
 		e := &entries[i]
-		e.Type, e.Term, e.Index = raft.LogType(f.readUvarint()), f.readUvarint(), f.readUvarint()
+		e.Type = raft.LogType(f.readUvarint())
+		e.Term = f.readUvarint()
+		e.Index = f.readUvarint()
 		if at := int64(f.readUvarint()); at != 0 {
 			e.AppendedAt = time.Unix(0, at).UTC()
 		}
-		e.Extensions, lengths[i] = f.readString(), f.readUvarint()
+		e.Extensions = f.readString()
+		lengths[i] = f.readUvarint()
 		r.Entries = append(r.Entries, e)
 	}
 	for i := range entries {
 		if len(absent) > 0 && absent[0].at == uint64(i) {
-			absent[0].entry, absent[0].length = &entries[i], lengths[i]
+			absent[0].entry = &entries[i]
+			absent[0].length = lengths[i]
 			absent = absent[1:]
 			continue
 		}
@@ -202,7 +208,8 @@ func (f *fieldReader) readHeader() raft.RPCHeader {
 func (f *fieldReader) readUvarint() uint64 {
 	v, n := binary.Uvarint(f.rest)
 	if n <= 0 {
-		f.rest, f.short = nil, true
+		f.rest = nil
+		f.short = true
 		return 0
 	}
 	f.rest = f.rest[n:]
@@ -218,7 +225,8 @@ func (f *fieldReader) readBytes(n uint64) []byte {
 	case n == 0:
 		return nil
 	case n > uint64(len(f.rest)):
-		f.rest, f.short = nil, true
+		f.rest = nil
+		f.short = true
 		return nil
 	}
 	b := f.rest[:n:n]

@@ -58,7 +58,8 @@ func (h *heartbeats) begin(peer raft.ServerID, term uint64) bool {
 		h.peers[peer] = p
 	}
 	if term > p.term {
-		p.term, p.lastResponse = term, time.Now()
+		p.term = term
+		p.lastResponse = time.Now()
 	}
 	if h.closed || p.inFlight == maxHeartbeats {
 		return false
@@ -136,7 +137,8 @@ func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, a
 		}
 		select {
 		case a := <-responses:
-			if inFlight--; a.err == nil || inFlight == 0 {
+			inFlight--
+			if a.err == nil || inFlight == 0 {
 				*resp = a.resp
 				return a.err
 			}
@@ -167,7 +169,8 @@ type heartbeatResult struct {
 func (t *Transport) exchangeHeartbeat(id raft.ServerID, target raft.ServerAddress, args raft.AppendEntriesRequest, responses chan<- heartbeatResult) {
 	var a heartbeatResult
 	sent := time.Now()
-	if a.err = t.exchange(&t.heartbeats.links, id, target, &args, &a.resp); a.err == nil {
+	a.err = t.exchange(&t.heartbeats.links, id, target, &args, &a.resp)
+	if a.err == nil {
 		t.recordReply(id, &args, &a.resp, sent)
 	}
 	t.heartbeats.end(id, sent, a.err)

@@ -99,7 +99,7 @@ func (d *dialer) Close() error {
 // within one term.
 func (t *Transport) skipRedundantSnapshot(rpc raft.RPC) bool {
 	req, ok := rpc.Command.(*raft.InstallSnapshotRequest)
-	if !ok || req.Term != t.o.Term() || req.LastLogIndex >= t.o.Snapshot() && !t.o.Holds(req.LastLogIndex, req.LastLogTerm) {
+	if !ok || req.Term != t.o.Term() || (req.LastLogIndex >= t.o.Snapshot() && !t.o.Holds(req.LastLogIndex, req.LastLogTerm)) {
 		return false
 	}
 	t.running.Go(func() {
@@ -115,7 +115,7 @@ func (t *Transport) skipRedundantSnapshot(rpc raft.RPC) bool {
 // (PROTOCOL 5, 63).
 func (t *Transport) stripCompactedEntries(rpc raft.RPC) raft.RPC {
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	if !ok || req.PrevLogEntry == 0 && len(req.Entries) == 0 {
+	if !ok || (req.PrevLogEntry == 0 && len(req.Entries) == 0) {
 		return rpc
 	}
 	end := t.o.Snapshot()
@@ -123,8 +123,10 @@ func (t *Transport) stripCompactedEntries(rpc raft.RPC) raft.RPC {
 		return rpc
 	}
 	rest := *req
-	rest.PrevLogEntry, rest.PrevLogTerm = 0, 0
-	if rest.Entries = req.Entries[min(end-req.PrevLogEntry, uint64(len(req.Entries))):]; len(rest.Entries) == 0 {
+	rest.PrevLogEntry = 0
+	rest.PrevLogTerm = 0
+	rest.Entries = req.Entries[min(end-req.PrevLogEntry, uint64(len(req.Entries))):]
+	if len(rest.Entries) == 0 {
 		rest.LeaderCommitIndex = min(rest.LeaderCommitIndex, end) // the log beyond the snapshot has not been compared
 	}
 	rpc.Command = &rest

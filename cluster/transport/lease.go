@@ -57,7 +57,9 @@ func (l *Lease) SetVoters(configurations ...[]raft.ServerID) {
 	before := slices.Concat(l.configurations...)
 	for id, p := range l.peers {
 		if !slices.Contains(before, id) {
-			p.validFor, p.agreed, p.request = min(p.validFor, l.minDuration), 0, 0
+			p.validFor = min(p.validFor, l.minDuration)
+			p.agreed = 0
+			p.request = 0
 			l.peers[id] = p
 		}
 	}
@@ -77,7 +79,8 @@ func (l *Lease) confirm(term uint64, peer raft.ServerID, sent time.Time) {
 		counts = l.durationFor(p.agreed)
 	}
 	if sent.Add(counts).After(p.sent.Add(p.validFor)) {
-		p.sent, p.validFor = sent, counts
+		p.sent = sent
+		p.validFor = counts
 	}
 	l.peers[peer] = p
 }
@@ -105,7 +108,9 @@ func (l *Lease) Lengthen(term uint64, peer raft.ServerID, timeout time.Duration,
 		return
 	}
 	p := l.peers[peer]
-	p.agreed, p.request, p.since = timeout, request, time.Now()
+	p.agreed = timeout
+	p.request = request
+	p.since = time.Now()
 	l.peers[peer] = p
 }
 
@@ -115,7 +120,8 @@ func (l *Lease) Shorten(timeout time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, p := range l.peers {
-		p.validFor, p.agreed = min(p.validFor, l.durationFor(timeout)), min(p.agreed, timeout)
+		p.validFor = min(p.validFor, l.durationFor(timeout))
+		p.agreed = min(p.agreed, timeout)
 		l.peers[id] = p
 	}
 }

@@ -92,7 +92,8 @@ func (t *Transport) fetchEntries(target raft.ServerAddress, absent []omittedEntr
 			return err
 		}
 		_ = l.SetDeadline(end)
-		if _, err = l.Write(frame); err == nil {
+		_, err = l.Write(frame)
+		if err == nil {
 			resp, err = readFrame(l)
 		}
 		if err != nil {
@@ -131,7 +132,9 @@ func fillOmitted(absent []omittedEntry, resp []byte) error {
 // serveEntries responds to a request for entry data. It waits for the entries as long as the request allows,
 // and sends an empty response if they do not arrive.
 func (t *Transport) serveEntries(l *link, f fieldReader) error {
-	from, timeout, count := f.readString(), f.readUvarint(), f.readUvarint()
+	from := f.readString()
+	timeout := f.readUvarint()
+	count := f.readUvarint()
 	wanted := make([]uint64, 0, 2*min(count, maxEntries))
 	for range cap(wanted) {
 		wanted = append(wanted, f.readUvarint())
@@ -147,7 +150,8 @@ func (t *Transport) serveEntries(l *link, f fieldReader) error {
 	head := []byte{0, 0, 0, 0}
 	for i := 0; i < len(wanted); i += 2 {
 		one, ok := t.awaitEntry(wanted[i], wanted[i+1], end.C)
-		if size += len(one); !ok || size > frameLimit/2 {
+		size += len(one)
+		if !ok || size > frameLimit/2 {
 			_, err := l.Write(finishFrame(head[:4], 0))
 			return err
 		}

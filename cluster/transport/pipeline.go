@@ -139,14 +139,17 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		}
 		last := one.Entries[len(one.Entries)-1]
 		next := *args
-		next.PrevLogEntry, next.PrevLogTerm, next.Entries = last.Index, last.Term, rest
+		next.PrevLogEntry = last.Index
+		next.PrevLogTerm = last.Term
+		next.Entries = rest
 		args = &next
 	}
 }
 
 // send writes an append once it fits into the send window.
 func (p *pipeline) send(f *pendingAppend) (err error) {
-	if f.inFlightBytes, err = p.reserve(f.size); err != nil {
+	f.inFlightBytes, err = p.reserve(f.size)
+	if err != nil {
 		return err
 	}
 	if err := p.t.checkMaySend(f.args.Term); err != nil { // this node may have resigned while waiting
@@ -255,9 +258,11 @@ func (p *pipeline) awaitReply(f *pendingAppend) bool {
 	}
 	if err != nil {
 		p.t.windows.recordFailure(p.peer, f.inFlightBytes, err)
-		f.err, resp = err, raft.AppendEntriesResponse{}
+		f.err = err
+		resp = raft.AppendEntriesResponse{}
 	}
-	if *f.resp = resp; !resp.Success || resp.Term != f.args.Term {
+	*f.resp = resp
+	if !resp.Success || resp.Term != f.args.Term {
 		return false
 	}
 	p.t.windows.recordReply(p.peer, f.inFlightBytes, time.Since(f.sent), p.t.responseLimit(p.peer))

@@ -32,7 +32,9 @@ func (p *Progress) recordAccepted(peer raft.ServerID, a *raft.AppendEntriesReque
 		return
 	}
 	if a.Term > p.term {
-		p.term, p.since, p.peers = a.Term, now, map[raft.ServerID]followerProgress{}
+		p.term = a.Term
+		p.since = now
+		p.peers = map[raft.ServerID]followerProgress{}
 	}
 	f := p.peers[peer]
 	lastIndex := a.PrevLogEntry + uint64(len(a.Entries))

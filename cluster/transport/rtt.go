@@ -41,7 +41,9 @@ func (t *rttTracker) record(peer raft.ServerID, latency time.Duration, now time.
 		}
 		t.peers[peer] = &peerRTT{since: now, now: latency, before: latency}
 	case now.Sub(one.since) > rttWindow:
-		one.since, one.now, one.before = now, latency, one.now
+		one.since = now
+		one.before = one.now
+		one.now = latency
 	default:
 		one.now = min(one.now, latency)
 	}

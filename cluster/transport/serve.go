@@ -23,7 +23,8 @@ func (t *Transport) acceptLoop() {
 // serveAppends passes a connection's appends to Raft until it closes. Pipelined appends that have arrived
 // meanwhile are merged, so that they share one sync.
 func (t *Transport) serveAppends(l *link) {
-	readAhead, ended := make(chan *raft.AppendEntriesRequest, maxReadAhead), make(chan struct{})
+	readAhead := make(chan *raft.AppendEntriesRequest, maxReadAhead)
+	ended := make(chan struct{})
 	defer close(ended)
 	defer l.Close()
 	t.running.Go(func() { t.readAhead(l, readAhead, ended) })
@@ -31,7 +32,8 @@ func (t *Transport) serveAppends(l *link) {
 	for {
 		first := next
 		if first == nil {
-			if first = <-readAhead; first == nil {
+			first = <-readAhead
+			if first == nil {
 				return
 			}
 		}
@@ -66,7 +68,8 @@ func (t *Transport) readAhead(l *link, readAhead chan<- *raft.AppendEntriesReque
 // is the append that did not continue them, if any.
 func gatherContiguous(first *raft.AppendEntriesRequest, readAhead <-chan *raft.AppendEntriesRequest) (appends []*raft.AppendEntriesRequest, next *raft.AppendEntriesRequest) {
 	appends = []*raft.AppendEntriesRequest{first}
-	size, count := 0, 0
+	size := 0
+	count := 0
 	for last := first; ; last = next {
 		for _, e := range last.Entries {
 			size += len(e.Data) + entryOverhead
@@ -99,7 +102,8 @@ func (t *Transport) processAppends(l *link, appends []*raft.AppendEntriesRequest
 		}
 		if i == 1 {
 			sum := *whole
-			whole, sum.Entries = &sum, append([]*raft.Log(nil), sum.Entries...)
+			whole = &sum
+			sum.Entries = append([]*raft.Log(nil), sum.Entries...)
 		}
 		if i > 0 {
 			whole.Entries = append(whole.Entries, one.Entries...)

@@ -297,7 +297,8 @@ func (d *campaignDelay) shouldDefer(now time.Time, length time.Duration) bool {
 func (d *campaignDelay) waive(now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.since, d.last = time.Time{}, now
+	d.since = time.Time{}
+	d.last = now
 }
 
 // SkipCampaignDelay lets a passive node campaign without delay, because no other replica can win.
@@ -384,7 +385,8 @@ func (t *Transport) withholdVote(rpc raft.RPC) bool {
 	switch req := rpc.Command.(type) {
 	case *raft.RequestVoteRequest:
 		// In a transfer, the leader itself releases this replica from its promise.
-		if grace = grace && !req.LeadershipTransfer; !grace && t.mayVote(req.ID, req.LastLogIndex, req.LastLogTerm) {
+		grace = grace && !req.LeadershipTransfer
+		if !grace && t.mayVote(req.ID, req.LastLogIndex, req.LastLogTerm) {
 			return false
 		}
 		rpc.Respond(&raft.RequestVoteResponse{RPCHeader: t.header(), Term: req.Term}, nil)

@@ -49,7 +49,8 @@ func (w *sendWindows) recordReply(peer raft.ServerID, bytes int, latency, limit 
 	case latency > limit:
 		w.shrinkLocked(peer, int(float64(bytes)*limit.Seconds()/latency.Seconds()))
 	case narrow && bytes > window/2:
-		if window += bytes / 8; window > 2*appendLimit {
+		window += bytes / 8
+		if window > 2*appendLimit {
 			delete(w.peers, peer)
 			return
 		}

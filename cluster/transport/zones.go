@@ -50,7 +50,9 @@ func (z *remoteZones) chooseSource(peer raft.ServerID, zone string, first, last 
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if z.peers == nil {
-		z.peers, z.relays, z.fallbackUntil = map[raft.ServerID]*remoteFollower{}, map[string]raft.ServerID{}, map[string]time.Time{}
+		z.peers = map[raft.ServerID]*remoteFollower{}
+		z.relays = map[string]raft.ServerID{}
+		z.fallbackUntil = map[string]time.Time{}
 	}
 	p := z.peers[peer]
 	if p == nil {
@@ -61,7 +63,8 @@ func (z *remoteZones) chooseSource(peer raft.ServerID, zone string, first, last 
 		p.lastOmitted = 0
 		z.fallbackUntil[zone] = now.Add(fallbackPeriod)
 	}
-	p.zone, p.sent = zone, last
+	p.zone = zone
+	p.sent = last
 	if now.Before(z.fallbackUntil[zone]) || !z.hasNeighborLocked(peer, zone, healthy) {
 		return "", false
 	}
@@ -172,7 +175,8 @@ func (f *frameEncoder) compress(form byte) (ok bool) {
 	body := f.buf[5:]
 	b := append(f.compressed[:0], 0, 0, 0, 0, form|formCompressed)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(body)))
-	if f.compressed, ok = f.t.o.Zones.Packer().Pack(b, body); ok {
+	f.compressed, ok = f.t.o.Zones.Packer().Pack(b, body)
+	if ok {
 		f.compressed = finishExtendedFrame(f.compressed)
 	}
 	return ok

@@ -40,9 +40,11 @@ func (l *handshakeLimiter) add(conn net.Conn) (v, out *pendingConn) {
 	v = &pendingConn{conn: conn, from: sourceKey(conn.RemoteAddr())}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	list, limit := &l.fromUnknown, maxHandshakesPerHost
+	list := &l.fromUnknown
+	limit := maxHandshakesPerHost
 	if l.known[v.from] {
-		list, limit = &l.fromKnown, maxHandshakes
+		list = &l.fromKnown
+		limit = maxHandshakes
 	}
 	busiest, count := countByAddress(*list, v.from)
 	switch {
@@ -91,7 +93,8 @@ func (l *handshakeLimiter) beginJoin(from string) bool {
 func (l *handshakeLimiter) endJoin(from string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.joins[from]--; l.joins[from] == 0 {
+	l.joins[from]--
+	if l.joins[from] == 0 {
 		delete(l.joins, from)
 	}
 }
@@ -99,9 +102,11 @@ func (l *handshakeLimiter) endJoin(from string) {
 // countByAddress counts the connections per address, and returns the address with the most. first is the
 // default.
 func countByAddress(list []*pendingConn, first string) (busiest string, count map[string]int) {
-	count, busiest = map[string]int{}, first
+	count = map[string]int{}
+	busiest = first
 	for _, v := range list {
-		if count[v.from]++; count[v.from] > count[busiest] {
+		count[v.from]++
+		if count[v.from] > count[busiest] {
 			busiest = v.from
 		}
 	}
@@ -143,7 +148,8 @@ func sourceKey(a net.Addr) string {
 	if err != nil {
 		return host
 	}
-	if ip = ip.Unmap().WithZone(""); ip.Is6() && !ip.IsLoopback() {
+	ip = ip.Unmap().WithZone("")
+	if ip.Is6() && !ip.IsLoopback() {
 		if net, err := ip.Prefix(64); err == nil {
 			return net.String()
 		}

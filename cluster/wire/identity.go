@@ -33,7 +33,8 @@ func (p *Port) tlsConfig() *tls.Config {
 	c.SessionTicketsDisabled = true
 	if p.o.Authorities != nil {
 		if pool := Pool(p.o.Authorities()); pool != nil {
-			c.ClientCAs, c.RootCAs = pool, pool
+			c.ClientCAs = pool
+			c.RootCAs = pool
 		}
 	}
 	return c
@@ -132,7 +133,8 @@ func Own(config *tls.Config) (c control.Certificate, err error) {
 		if len(pair.Certificate) == 0 {
 			return c, errors.New("this node has no cluster certificate")
 		}
-		if leaf, err = x509.ParseCertificate(pair.Certificate[0]); err != nil {
+		leaf, err = x509.ParseCertificate(pair.Certificate[0])
+		if err != nil {
 			return c, err
 		}
 	}

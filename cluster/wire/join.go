@@ -56,9 +56,12 @@ func (p *Port) joinTLS() *tls.Config {
 	c := p.tlsConfig()
 	c.NextProtos = []string{joinProtocol}
 	c.ClientAuth = tls.NoClientCert
-	c.ClientCAs, c.VerifyPeerCertificate, c.VerifyConnection = nil, nil, nil
+	c.ClientCAs = nil
+	c.VerifyPeerCertificate = nil
+	c.VerifyConnection = nil
 	own := c.Clone()
-	c.Certificates, c.GetConfigForClient = nil, nil
+	c.Certificates = nil
+	c.GetConfigForClient = nil
 	c.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		cert, err := serverCertificate(own, hello)
 		if err != nil {

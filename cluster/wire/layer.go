@@ -115,7 +115,8 @@ func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends 
 	underlying := &batchingConn{}
 	var counted *memberConn
 	conn, err := l.port.dial(ctx, nameOf(peer), raftProtocol, func(c net.Conn) net.Conn {
-		underlying.Conn, counted = c, c.(*memberConn)
+		underlying.Conn = c
+		counted = c.(*memberConn)
 		return underlying
 	})
 	if err != nil {
@@ -193,7 +194,8 @@ func (s *stream) Read(p []byte) (int, error) {
 	if n > 0 && s.bytesSinceResponse == 0 {
 		s.unlimited = p[0] == installSnapshot
 	}
-	if s.bytesSinceResponse += n; err == nil && s.bytesSinceResponse > frameLimit && !s.unlimited {
+	s.bytesSinceResponse += n
+	if err == nil && s.bytesSinceResponse > frameLimit && !s.unlimited {
 		return 0, errFrame
 	}
 	return n, err

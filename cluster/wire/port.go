@@ -190,14 +190,16 @@ func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 	underlying := p.roster.track(raw, "", "")
 	buffered := &batchingConn{Conn: underlying}
 	var conn net.Conn = buffered
-	protocol, name := "", ""
+	protocol := ""
+	name := ""
 	if p.o.TLS == nil {
 		plain, err := peekFirstByte(conn)
 		if err != nil {
 			_ = conn.Close() // a probe, which closes without sending anything
 			return
 		}
-		conn, protocol = plain, plain.protocol()
+		conn = plain
+		protocol = plain.protocol()
 	} else {
 		secure := tls.Server(conn, p.serverTLS())
 		if err := secure.HandshakeContext(ctx); err != nil {
@@ -212,10 +214,12 @@ func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 			p.serveJoin(ctx, secure)
 			return
 		}
-		conn, protocol = secure, state.NegotiatedProtocol
+		conn = secure
+		protocol = state.NegotiatedProtocol
 		peerCert := state.PeerCertificates[0]
 		subject := control.ReadCertificate(peerCert)
-		if name = subject.Name; !p.roster.assignOwner(underlying, subject, peerCert) {
+		name = subject.Name
+		if !p.roster.assignOwner(underlying, subject, peerCert) {
 			p.rejectNonMember(ctx, conn, protocol, peerCert, served)
 			return
 		}

@@ -41,8 +41,10 @@ func (p *Port) serveReplica(ctx context.Context, b rpc.Raw) (rpc.Raw, error) {
 	if len(b) < 4 || len(b)-4 < int(binary.BigEndian.Uint16(b[2:])) {
 		return nil, errors.New("the request from another node is truncated")
 	}
-	shard, length := binary.BigEndian.Uint16(b), int(binary.BigEndian.Uint16(b[2:]))
-	to, request := string(b[4:4+length]), b[4+length:]
+	shard := binary.BigEndian.Uint16(b)
+	length := int(binary.BigEndian.Uint16(b[2:]))
+	to := string(b[4 : 4+length])
+	request := b[4+length:]
 	if to != p.o.Self {
 		return nil, fmt.Errorf("the request is addressed to node %s, but this node is %s", to, p.o.Self)
 	}

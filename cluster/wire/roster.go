@@ -63,10 +63,12 @@ func (r *roster) track(conn net.Conn, name, dialed string) *memberConn {
 func (r *roster) assignOwner(h *memberConn, subject control.Certificate, peerCert *x509.Certificate) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, ok := r.members[subject.Name]; !ok || peerCert != nil && !r.admitsLocked(subject) {
+	if _, ok := r.members[subject.Name]; !ok || (peerCert != nil && !r.admitsLocked(subject)) {
 		return false
 	}
-	h.name, h.identity, h.cert = subject.Name, subject, peerCert
+	h.name = subject.Name
+	h.identity = subject
+	h.cert = peerCert
 	return true
 }
 

@@ -54,7 +54,8 @@ func (t *traffic) setMembers(self string, members map[string]string) {
 		if name == self {
 			continue
 		}
-		if peers[name] = t.peers[name]; peers[name] == nil {
+		peers[name] = t.peers[name]
+		if peers[name] == nil {
 			peers[name] = &peerTraffic{}
 		}
 	}

@@ -35,7 +35,8 @@ func asciiStatusField(f header.Field) string {
 		return string(f)
 	}
 	if kind, address, ok := strings.Cut(f.Text(), ";"); ok && strings.HasSuffix(strings.ToLower(f.Name()), "-recipient") && utf8.ValidString(address) {
-		if kind = strings.TrimSpace(kind); strings.EqualFold(kind, "rfc822") {
+		kind = strings.TrimSpace(kind)
+		if strings.EqualFold(kind, "rfc822") {
 			kind = "utf-8" // RFC 6533, section 3
 		}
 		return string(header.Make(f.Name(), kind+"; "+mail.UTF8XText(strings.TrimSpace(address))))
@@ -50,7 +51,8 @@ func fieldEnd(raw []byte) int {
 		if i < 0 {
 			return len(raw)
 		}
-		if at += i + 1; at == len(raw) || raw[at] != ' ' && raw[at] != '\t' {
+		at += i + 1
+		if at == len(raw) || (raw[at] != ' ' && raw[at] != '\t') {
 			return at
 		}
 	}

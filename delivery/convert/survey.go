@@ -63,7 +63,9 @@ func Inspect(r io.Reader) (*Survey, error) {
 		if errors.Is(err, ErrTooComplex) {
 			// A message that needs no conversion may have any structure.
 			_, err = io.Copy(io.Discard, count)
-			s.complex, s.EightBit, s.LongLines = true, count.eightBit, count.long
+			s.complex = true
+			s.EightBit = count.eightBit
+			s.LongLines = count.long
 			return s, err
 		}
 		if err != nil {
@@ -93,7 +95,8 @@ func (r *statsReader) Read(p []byte) (int, error) {
 			break
 		}
 		r.long = r.line+i > MaxLine+1 // allow for the CR
-		r.line, rest = 0, rest[i+1:]
+		r.line = 0
+		rest = rest[i+1:]
 	}
 	return n, err
 }
@@ -108,7 +111,7 @@ func (s *surveyor) entity(e *entity) {
 	for line := range bytes.Lines(e.raw) {
 		p.longHeader = p.longHeader || len(bytes.TrimRight(line, "\r\n")) > MaxLine
 	}
-	s.s.header = s.s.header || len(s.s.parts) == 0 && eightBit(e.raw)
+	s.s.header = s.s.header || (len(s.s.parts) == 0 && eightBit(e.raw))
 	p.eightBitHeader = len(s.s.parts) > 0 && eightBit(e.raw)
 	s.s.EightBit = s.s.EightBit || p.eightBitHeader
 	s.s.LongLines = s.s.LongLines || p.longHeader
@@ -145,7 +148,7 @@ func (s *surveyor) between(piece []byte, first, _, sealed bool) {
 	long := s.line > MaxLine
 	s.s.EightBit = s.s.EightBit || has8Bit
 	s.s.LongLines = s.s.LongLines || long
-	s.s.signed = s.s.signed || sealed && has8Bit
+	s.s.signed = s.s.signed || (sealed && has8Bit)
 }
 
 func (s *surveyor) end(bool) {}
@@ -210,17 +213,19 @@ func (s *Survey) Plan(w Requirements) (*Plan, error) {
 	p := &Plan{want: w, parts: s.parts, changes: make([]change, len(s.parts)), size: s.size}
 	for i := range s.parts {
 		x := &s.parts[i]
-		has8Bit, long := w.SevenBit && x.eightBit, w.Lines && x.long
+		has8Bit := w.SevenBit && x.eightBit
+		long := w.Lines && x.long
 		if x.signed {
-			if has8Bit || w.SevenBit && x.eightBitHeader {
+			if has8Bit || (w.SevenBit && x.eightBitHeader) {
 				return nil, ErrSealed
 			}
 			continue
 		}
-		if !has8Bit && !long || !x.leaf {
+		if (!has8Bit && !long) || !x.leaf {
 			continue
 		}
-		if p.changes[i] = x.change(); p.changes[i] == unchanged && has8Bit {
+		p.changes[i] = x.change()
+		if p.changes[i] == unchanged && has8Bit {
 			return nil, ErrFixed
 		}
 		if w.KeepPlain && x.nonMIME && !has8Bit {

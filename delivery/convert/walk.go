@@ -164,20 +164,22 @@ func (w *walker) handleDelimiter(i int, closing bool, line []byte, ended bool) e
 		w.frames = w.frames[:i]
 		w.section = inBetween
 	}
-	w.header, w.top = w.header[:0], false
+	w.header = w.header[:0]
+	w.top = false
 	return nil
 }
 
 // beginEntity parses the header just read, passes the entity to the visitor and prepares to read its content.
 func (w *walker) beginEntity() error {
-	if w.parts++; w.parts > maxParts {
+	w.parts++
+	if w.parts > maxParts {
 		return ErrTooComplex
 	}
 	e := entity{raw: w.header, top: w.top, media: "text/plain", encoding: "7bit"}
 	if n := len(w.frames); n > 0 && !w.top {
 		f := &w.frames[n-1]
 		f.parts++
-		w.signed = f.signed || f.signs && f.parts == 1
+		w.signed = f.signed || (f.signs && f.parts == 1)
 		if f.digest {
 			e.media = "message/rfc822" // RFC 2046, section 5.1.5
 		}
@@ -192,7 +194,8 @@ func (w *walker) beginEntity() error {
 	w.header = w.header[:0]
 	switch {
 	case inside:
-		w.section, w.top = inHeader, true
+		w.section = inHeader
+		w.top = true
 	case multi:
 		if len(w.frames) == maxDepth {
 			return ErrTooComplex
@@ -220,8 +223,9 @@ func (e *entity) parseHeader() (boundary string) {
 		if strings.HasPrefix(media, "multipart/") {
 			boundary = strings.TrimRight(header.ParameterOf(parameters, "boundary"), " \t\r\n")
 		}
-		if boundary != "" || !known && strings.Contains(media, "/") {
-			e.media, known = media, true
+		if boundary != "" || (!known && strings.Contains(media, "/")) {
+			e.media = media
+			known = true
 		}
 		rest = rest[end:]
 	}
@@ -264,7 +268,7 @@ func findField(header []byte, name string) (start, end int) {
 				break
 			}
 			next += i + 1
-			if next == len(header) || header[next] != ' ' && header[next] != '\t' {
+			if next == len(header) || (header[next] != ' ' && header[next] != '\t') {
 				break
 			}
 		}

@@ -57,7 +57,8 @@ func (r *reader) entity(e *entity) {
 		r.change = r.plan.changes[r.n]
 	}
 	r.n++
-	r.pendingEOL, r.body = false, nil
+	r.pendingEOL = false
+	r.body = nil
 	r.writeHeader(e)
 	switch r.change {
 	case toQuoted:
@@ -82,7 +83,7 @@ func (r *reader) writeHeader(e *entity) {
 	if encoding != "" {
 		raw = withTransferEncoding(e, encoding, r.change == toQuoted && !r.plan.parts[r.n-1].eightBit)
 	}
-	if !e.signed && (r.plan.want.SevenBit && r.n > 1 || r.plan.want.Header && r.n == 1) {
+	if !e.signed && ((r.plan.want.SevenBit && r.n > 1) || (r.plan.want.Header && r.n == 1)) {
 		raw = asciiHeader(raw)
 	}
 	if !r.plan.want.Lines || e.signed {
@@ -103,7 +104,8 @@ func withTransferEncoding(e *entity, encoding string, ascii bool) []byte {
 		out = append(append(out, e.raw[:start]...), label...)
 		rest := e.raw[end:]
 		for start, end = findField(rest, "Content-Transfer-Encoding"); start < end; start, end = findField(rest, "Content-Transfer-Encoding") {
-			out, rest = append(out, rest[:start]...), rest[end:] // drop duplicates
+			out = append(out, rest[:start]...)
+			rest = rest[end:] // drop duplicates
 		}
 		out = append(out, rest...)
 	} else {
@@ -161,10 +163,11 @@ func (r *reader) text(piece []byte, first, last bool) {
 		if r.pendingEOL {
 			r.field = append(r.field, "\r\n"...)
 		}
-		if first && (len(piece) == 0 || piece[0] != ' ' && piece[0] != '\t') || len(r.field) > maxHeader {
+		if (first && (len(piece) == 0 || (piece[0] != ' ' && piece[0] != '\t'))) || len(r.field) > maxHeader {
 			r.flushField()
 		}
-		r.field, r.pendingEOL = append(r.field, piece...), last
+		r.field = append(r.field, piece...)
+		r.pendingEOL = last
 		return
 	}
 	if r.pendingEOL {
@@ -195,7 +198,8 @@ func (r *reader) flushField() {
 
 // writeLineEnd writes the pending CRLF, through the body encoder if there is one.
 func (r *reader) writeLineEnd() {
-	r.pendingEOL, r.column = false, 0
+	r.pendingEOL = false
+	r.column = 0
 	if r.body != nil {
 		_, _ = r.body.Write([]byte("\r\n"))
 		return
@@ -209,7 +213,7 @@ func (r *reader) writeWrapped(piece []byte) {
 	quoted := r.change == wrapQuoted
 	for _, b := range piece {
 		// Do not break inside a three-octet =XX escape.
-		if r.column >= encodedLine-1 || quoted && (b == '=' || b >= 0x80) && r.column >= encodedLine-3 {
+		if r.column >= encodedLine-1 || (quoted && (b == '=' || b >= 0x80) && r.column >= encodedLine-3) {
 			if quoted {
 				r.out.WriteByte('=')
 			}

@@ -157,7 +157,8 @@ var errTooLarge = errors.New("the delivery status notification is too large beca
 func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []Status, content io.Reader) (written *event.Accepted, err error) {
 	defer func() {
 		if panicErr := panics.Report(b.log(), "building a DSN for "+string(m.Accepted.ID), recover()); panicErr != nil {
-			written, err = nil, panicErr
+			written = nil
+			err = panicErr
 		}
 	}()
 	if to.IsNull() {
@@ -173,7 +174,8 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 	if !slices.ContainsFunc(rcpts, r.notifyRequested) {
 		return nil, nil // the common case; avoid reading the content
 	}
-	if content, err = r.edited(content, rcpts[0].N); err == nil {
+	content, err = r.edited(content, rcpts[0].N)
+	if err == nil {
 		r.returned, err = r.readReturned(content)
 	}
 	if err != nil {
@@ -206,7 +208,8 @@ func (b *Builder) warnUnreported(m *state.Message, n int) {
 func (r *report) compose() (*event.Accepted, error) {
 	if r.templates == nil {
 		var err error
-		if r.templates, err = NewTemplates(nil); err != nil {
+		r.templates, err = NewTemplates(nil)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -217,16 +220,21 @@ func (r *report) compose() (*event.Accepted, error) {
 		r.warnUnreported(r.m, r.rcpts[0].N)
 		return nil, nil
 	}
-	r.messageID, r.lang, r.utf8 = derived.HeaderID, r.language(), r.needsUTF8()
+	r.lang = r.language()
+	r.utf8 = r.needsUTF8()
+	r.messageID = derived.HeaderID
 	text, err := r.renderToFit()
 	if err != nil {
 		return nil, err
 	}
-	derived.Envelope.EightBit, derived.Envelope.UTF8 = !isASCII(text), r.utf8
+	derived.Envelope.EightBit = !isASCII(text)
+	derived.Envelope.UTF8 = r.utf8
 	if r.m.Accepted.Subject == "" && r.header["subject"] != "" {
 		r.subject = "" // the original's subject is not recorded, and a template may have quoted it
 	}
-	derived.Subject, derived.Size, derived.Content = r.subject, int64(len(text)), text
+	derived.Subject = r.subject
+	derived.Size = int64(len(text))
+	derived.Content = text
 	return derived, nil
 }
 
@@ -261,7 +269,7 @@ func (r *report) withDefaultAction(s Status) Status {
 // needsUTF8 reports whether an address in the DSN, or the returned content, requires SMTPUTF8. Otherwise the
 // DSN avoids it, because the sender's server may not support it.
 func (r *report) needsUTF8() bool {
-	if r.m.Accepted.Envelope.UTF8 && !isASCII(r.returned.text) || !r.to.InASCII().ASCII() {
+	if (r.m.Accepted.Envelope.UTF8 && !isASCII(r.returned.text)) || !r.to.InASCII().ASCII() {
 		return true
 	}
 	for _, s := range r.rcpts {
@@ -298,7 +306,8 @@ func (r *report) renderToFit() ([]byte, error) {
 // render returns the complete DSN message at level of detail d.
 func (r *report) render(d detail) []byte {
 	w := &writer{ascii: !r.utf8}
-	text, status := r.humanReadablePart(d), r.statusPart(d)
+	text := r.humanReadablePart(d)
+	status := r.statusPart(d)
 	parts := mimeparts.Writer{Out: &w.Buffer, Boundary: r.boundary(text, status)}
 	w.field("Date", r.now.UTC().Format(dateFormat))
 	w.field("From", "Mail Delivery System <"+r.Author().String()+">")

@@ -53,7 +53,8 @@ func (r *report) edited(content io.Reader, n int) (io.Reader, error) {
 
 // editHeader applies the edits and rewrites of r.Editor to h.
 func (r *report) editHeader(h header.Header, n int) (header.Header, error) {
-	facts, utf8 := r.Editor.Facts(r.m, uint32(n)), r.m.Accepted.Envelope.UTF8
+	facts := r.Editor.Facts(r.m, uint32(n))
+	utf8 := r.m.Accepted.Envelope.UTF8
 	general, _ := r.Editor.Edits.ForTransport("")
 	edits, err := general.Matching(facts)
 	if err != nil {

@@ -42,7 +42,9 @@ func (a Action) kind() Kind {
 func (b *Builder) Join(original *event.Accepted, at time.Time, to mail.Address, reports [][]byte) (joint *event.Accepted, n int, err error) {
 	defer func() {
 		if panicErr := panics.Report(b.log(), "merging the DSNs for "+string(original.ID), recover()); panicErr != nil {
-			joint, n, err = nil, 0, panicErr
+			joint = nil
+			n = 0
+			err = panicErr
 		}
 	}()
 	r := report{Builder: b, m: &state.Message{Accepted: *original, At: at}, to: to, now: time.Now(), templates: b.Templates}
@@ -57,7 +59,7 @@ func (b *Builder) Join(original *event.Accepted, at time.Time, to mail.Address, 
 		if n == 0 && err != nil {
 			return nil, 0, fmt.Errorf("cannot merge the DSNs for %s: %w", original.ID, err)
 		}
-		if err != nil || n > 0 && len(r.rcpts)+len(parsed.rcpts) > maxMerged {
+		if err != nil || (n > 0 && len(r.rcpts)+len(parsed.rcpts) > maxMerged) {
 			break
 		}
 		r.merge(parsed)
@@ -77,7 +79,7 @@ func (r *report) merge(t parsedDSN) {
 		r.m.Recipients = append(r.m.Recipients, state.Recipient{Recipient: t.to[i]})
 		r.rcpts = append(r.rcpts, s)
 	}
-	if len(r.returned.text) == 0 || t.returned.whole && !r.returned.whole {
+	if len(r.returned.text) == 0 || (t.returned.whole && !r.returned.whole) {
 		r.returned = t.returned
 	}
 }
@@ -155,7 +157,8 @@ func (p *parsedDSN) parseStatusPart(part []byte) error {
 		if kind, address, ok := strings.Cut(fields.Get("Original-Recipient"), ";"); ok {
 			r.Original = kind + ";" + strings.TrimSpace(address)
 		}
-		p.to, p.rcpts = append(p.to, r), append(p.rcpts, parseStatus(fields))
+		p.to = append(p.to, r)
+		p.rcpts = append(p.rcpts, parseStatus(fields))
 	}
 	return nil
 }
@@ -174,7 +177,8 @@ func parseStatus(fields textproto.MIMEHeader) Status {
 	if strings.HasPrefix(fields.Get("Diagnostic-Code"), "smtp;") {
 		s.Reply = parseReply(s.Reply.Text)
 	}
-	s.Expired, s.Overdue = s.Action == Failed && s.Code == "4.4.7", s.Code == "5.4.7"
+	s.Expired = s.Action == Failed && s.Code == "4.4.7"
+	s.Overdue = s.Code == "5.4.7"
 	s.LastAttempt, _ = time.Parse(dateFormat, fields.Get("Last-Attempt-Date")) // zero if absent
 	s.RetryUntil, _ = time.Parse(dateFormat, fields.Get("Will-Retry-Until"))
 	return s
@@ -189,7 +193,8 @@ func parseReply(text string) mail.Reply {
 	}
 	r := mail.Reply{Code: code, Text: rest}
 	if enhanced, rest, _ := strings.Cut(rest, " "); enhancedPattern.MatchString(enhanced) {
-		r.Enhanced, r.Text = enhanced, rest
+		r.Enhanced = enhanced
+		r.Text = rest
 	}
 	return r
 }

@@ -76,7 +76,8 @@ func (r *report) readReturned(content io.Reader) (returned, error) {
 // has the fields that delivery removes, and a DSN may go to a list owner or the postmaster instead of the sender.
 func withoutBlindCopies(text []byte) []byte {
 	out := make([]byte, 0, len(text))
-	blind, at := false, 0
+	blind := false
+	at := 0
 	for line := range bytes.Lines(text) {
 		if string(line) == "\r\n" {
 			break
@@ -85,7 +86,8 @@ func withoutBlindCopies(text []byte) []byte {
 			f := header.Field(line)
 			blind = f.Is("Bcc") || f.Is("Resent-Bcc")
 		}
-		if at += len(line); !blind {
+		at += len(line)
+		if !blind {
 			out = append(out, line...)
 		}
 	}

@@ -102,7 +102,8 @@ func (t *Templates) add(language, kind, text string) error {
 		Subject: "x", MessageID: "<x@example.org>", More: 1,
 		Recipients: []templateRecipient{{Address: "rcpt@example.org", Host: "mx.example.org", Text: "x", Replied: true, Expired: true, Until: dateFormat}, {}},
 	}
-	sample.Done, sample.Waiting = sample.Recipients, sample.Recipients
+	sample.Done = sample.Recipients
+	sample.Waiting = sample.Recipients
 	for _, data := range []*templateData{sample, {}} {
 		if _, _, err := execute(parsed, data); err != nil {
 			return err
@@ -123,15 +124,18 @@ func (t *Templates) Has(language string) bool { return t.sets[strings.ToLower(la
 func (t *Templates) render(language, kind string, data *templateData) (subject string, text []byte, err error) {
 	own := t.sets[strings.ToLower(language)][kind]
 	if own == nil {
-		language, own = defaultLanguage, t.sets[defaultLanguage][kind]
+		language = defaultLanguage
+		own = t.sets[defaultLanguage][kind]
 	}
-	if subject, text, err = execute(own, data); err == nil {
+	subject, text, err = execute(own, data)
+	if err == nil {
 		return subject, text, nil
 	}
 	err = fmt.Errorf("template %s/%s.txt: %w", language, kind, err)
 	subject, text, broken := execute(t.fallback[kind], data)
 	if broken != nil {
-		subject, text = "Delivery report", []byte("The report below shows the delivery status of your message.\r\n")
+		subject = "Delivery report"
+		text = []byte("The report below shows the delivery status of your message.\r\n")
 	}
 	return subject, text, errors.Join(err, broken)
 }

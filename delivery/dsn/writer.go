@@ -42,7 +42,8 @@ func (w *writer) field(name, value string) {
 		for len(word) > 900 { // no line may exceed 998 octets
 			cut := runeStart(word, 900)
 			w.WriteString("\r\n " + word[:cut])
-			word, width = word[cut:], lineLength
+			word = word[cut:]
+			width = lineLength
 		}
 		if i > 0 && width+1+len(word) > lineLength {
 			w.WriteString("\r\n")
@@ -92,7 +93,7 @@ func sanitize(s string, ascii bool, limit int) string {
 			space = b.Len() > 0
 			continue
 		}
-		if c == utf8.RuneError || unicode.Is(unicode.Cf, c) || ascii && c >= utf8.RuneSelf {
+		if c == utf8.RuneError || unicode.Is(unicode.Cf, c) || (ascii && c >= utf8.RuneSelf) {
 			c = '?'
 		}
 		if b.Len()+4 > limit {

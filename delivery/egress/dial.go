@@ -46,7 +46,8 @@ func (w *Way) dialViaSocks(ctx context.Context, to netip.AddrPort, system Dialer
 			last = fmt.Errorf("SOCKS server %s: %w", server.Server, err)
 			continue
 		}
-		if err = withContext(ctx, nc, func() error { return server.connect(nc, to) }); err == nil {
+		err = withContext(ctx, nc, func() error { return server.connect(nc, to) })
+		if err == nil {
 			return nc, nil
 		}
 		_ = nc.Close()

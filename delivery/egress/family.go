@@ -23,16 +23,16 @@ func (w *Way) CanReach(addr netip.Addr) bool {
 		return true
 	}
 	is4 := addr.Unmap().Is4()
-	if w.Family == Family4 && !is4 || w.Family == Family6 && is4 {
+	if (w.Family == Family4 && !is4) || (w.Family == Family6 && is4) {
 		return false
 	}
-	return !w.From4.IsValid() && !w.From6.IsValid() || w.source(addr).IsValid()
+	return (!w.From4.IsValid() && !w.From6.IsValid()) || w.source(addr).IsValid()
 }
 
 // CompareAddresses compares two addresses of a host by family preference. It returns a negative number if a is tried
 // first, a positive number if b is, and 0 if they are tried together.
 func (w *Way) CompareAddresses(a, b netip.Addr) int {
-	if w == nil || w.Family != FamilyPrefer4 && w.Family != FamilyPrefer6 {
+	if w == nil || (w.Family != FamilyPrefer4 && w.Family != FamilyPrefer6) {
 		return 0
 	}
 	rank := func(addr netip.Addr) int {

@@ -85,7 +85,8 @@ func (l *Login) Credentials() (sasl.Login, error) {
 	login := sasl.Login{User: l.User, Password: l.password, Mechanisms: l.Mechanisms}
 	var err error
 	if l.PasswordFile != "" {
-		if login.Password, err = ReadSecret(l.PasswordFile); err != nil {
+		login.Password, err = ReadSecret(l.PasswordFile)
+		if err != nil {
 			return sasl.Login{}, err
 		}
 	}
@@ -118,7 +119,8 @@ func ReadSecret(path string) (string, error) {
 		return "", fmt.Errorf("cannot read the password or token file: %w", err)
 	}
 	line, _, _ := strings.Cut(string(textfile.Decode(text)), "\n")
-	if line = strings.TrimSuffix(line, "\r"); line == "" {
+	line = strings.TrimSuffix(line, "\r")
+	if line == "" {
 		return "", fmt.Errorf("the first line of the password or token file %s is empty", path)
 	}
 	return line, nil

@@ -102,7 +102,8 @@ func (p *Pool) choose(id mail.MessageID, usable func(*Address) bool) *Address {
 		// proportional to w.
 		u := (float64(xxhash.Sum64String(string(id)+" "+a.Name)>>11) + 0.5) / (1 << 53)
 		if score := -float64(max(1, a.Weight)) / math.Log(u); score > best {
-			chosen, best = a, score
+			chosen = a
+			best = score
 		}
 	}
 	return chosen
@@ -122,7 +123,8 @@ const interfaceCacheTTL = 5 * time.Second
 // Has reports whether addr belongs to this machine, which includes all of 127.0.0.0/8. If the interfaces
 // cannot be listed it returns true, and connecting will reveal any error.
 func (i *Interfaces) Has(addr netip.Addr) bool {
-	if addr = addr.Unmap().WithZone(""); addr.Is4() && addr.IsLoopback() {
+	addr = addr.Unmap().WithZone("")
+	if addr.Is4() && addr.IsLoopback() {
 		return true
 	}
 	i.mu.Lock()
@@ -132,7 +134,8 @@ func (i *Interfaces) Has(addr netip.Addr) bool {
 		if err != nil {
 			return true
 		}
-		i.read, i.known = now, map[netip.Addr]bool{}
+		i.read = now
+		i.known = map[netip.Addr]bool{}
 		for _, a := range list {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {
 				i.known[p.Addr().Unmap()] = true

@@ -26,7 +26,8 @@ func (s *Settings) selectLogins(w *Way, f *policy.Facts, hosts []hostpattern.Hos
 	perHost := slices.ContainsFunc(s.Logins, func(l Login) bool { return l.PerHost })
 	if !slices.ContainsFunc(s.Logins, func(l Login) bool { return len(l.Hosts) > 0 }) && (!perHost || len(f.Hosts) < 2) {
 		login, key, err := s.matchLogin(f, hostpattern.Host{})
-		w.Login, w.Key = login, w.Key+key
+		w.Login = login
+		w.Key += key
 		return err
 	}
 	if hosts == nil {
@@ -37,7 +38,8 @@ func (s *Settings) selectLogins(w *Way, f *policy.Facts, hosts []hostpattern.Hos
 	w.byHost = map[hostPort]*Login{}
 	keys := map[hostPort]string{}
 	for _, h := range hosts {
-		at, facts := hostPort{h.Name, h.Port}, *f
+		at := hostPort{h.Name, h.Port}
+		facts := *f
 		if _, seen := keys[at]; seen {
 			continue
 		}
@@ -51,7 +53,9 @@ func (s *Settings) selectLogins(w *Way, f *policy.Facts, hosts []hostpattern.Hos
 		if l != nil && w.Login != nil && l.OAuth != w.Login.OAuth {
 			return errMixedTokens
 		}
-		w.Login, w.byHost[at], keys[at] = cmp.Or(w.Login, l), l, key
+		w.Login = cmp.Or(w.Login, l)
+		w.byHost[at] = l
+		keys[at] = key
 	}
 	w.Key += joinLoginKeys(keys)
 	return nil

@@ -151,7 +151,8 @@ func (s *Settings) selectFromPool(w *Way, name string, id mail.MessageID, c Choi
 	for _, addr := range chosen.Addrs {
 		w.setSource(addr)
 	}
-	w.Name, w.Pooled = chosen.Helo, chosen
+	w.Name = chosen.Helo
+	w.Pooled = chosen
 	w.Key = key(chosen)
 	w.HasFallback = chosen.WarmUp != nil && slices.ContainsFunc(pool.Addresses, func(a Address) bool { return a.WarmUp == nil && usable(&a) })
 	return nil
@@ -159,7 +160,8 @@ func (s *Settings) selectFromPool(w *Way, name string, id mail.MessageID, c Choi
 
 // setSource sets addr as the source address for its family.
 func (w *Way) setSource(addr netip.Addr) {
-	if addr = addr.Unmap(); addr.Is4() {
+	addr = addr.Unmap()
+	if addr.Is4() {
 		w.From4 = addr
 	} else {
 		w.From6 = addr

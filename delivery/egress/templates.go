@@ -40,16 +40,19 @@ func (l *Login) resolve(f *policy.Facts) (login *Login, keySuffix string, err er
 		return l, "", nil
 	}
 	resolved := *l
-	if resolved.User, err = l.Texts.User.Eval(f); err != nil {
+	resolved.User, err = l.Texts.User.Eval(f)
+	if err != nil {
 		return nil, "", fmt.Errorf("SMTP AUTH user: %w", err)
 	}
-	if resolved.User = strings.TrimSpace(resolved.User); resolved.User == "" {
+	resolved.User = strings.TrimSpace(resolved.User)
+	if resolved.User == "" {
 		return nil, "", nil
 	}
 	if l.Texts.Password == nil {
 		return &resolved, "", nil
 	}
-	if resolved.password, err = l.Texts.Password.Eval(f); err != nil {
+	resolved.password, err = l.Texts.Password.Eval(f)
+	if err != nil {
 		return nil, "", fmt.Errorf("SMTP AUTH password: %w", err)
 	}
 	if resolved.password == "" {

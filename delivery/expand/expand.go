@@ -136,7 +136,8 @@ func withoutSuccess(n mail.Notify) mail.Notify {
 	if n&mail.NotifySuccess == 0 {
 		return n
 	}
-	if n &^= mail.NotifySuccess; n == 0 {
+	n &^= mail.NotifySuccess
+	if n == 0 {
 		return mail.NotifyNever
 	}
 	return n
@@ -165,14 +166,16 @@ func (e *expansion) splitIntoEvents(children []event.Child) []*event.Expanded {
 	next := func() *event.Expanded {
 		return &event.Expanded{Recipient: e.n, Router: e.d.Router, Count: count, Handling: e.d.Handling}
 	}
-	part, size := next(), 0
+	part := next()
+	size := 0
 	parts := []*event.Expanded{part}
 	for _, c := range children {
 		bytes := len(c.Address.Local) + len(c.Address.Domain) + len(c.Original) + len(c.Item)
-		if len(part.Into) == partSize || size > 0 && size+bytes > partBytes {
+		if len(part.Into) == partSize || (size > 0 && size+bytes > partBytes) {
 			part.More = true
 			count += uint32(len(part.Into))
-			part, size = next(), 0
+			part = next()
+			size = 0
 			parts = append(parts, part)
 		}
 		part.Into = append(part.Into, c)

@@ -45,7 +45,8 @@ func (b *Index) Apply(parts []*event.Expanded) {
 	if !b.private {
 		m := *b.m
 		m.Recipients = slices.Clone(m.Recipients)
-		b.m, b.private = &m, true
+		b.m = &m
+		b.private = true
 	}
 	for _, part := range parts {
 		r := &b.m.Recipients[part.Recipient]

@@ -110,11 +110,14 @@ func (c *Case) explainRecipient(n uint32) Waiting {
 		w.For = ForKey
 		w.Why = c.Message.Accepted.Encryption.Key.String()
 	case r.Phase == state.Held:
-		w.For, w.Why = ForRelease, c.Message.HoldReason(n)
+		w.For = ForRelease
+		w.Why = c.Message.HoldReason(n)
 	case c.Message.Held:
-		w.For, w.Why = ForRelease, "held: "+c.Message.HeldWhy
+		w.For = ForRelease
+		w.Why = "held: " + c.Message.HeldWhy
 	case c.Message.Suspended:
-		w.For, w.Why = ForRelease, "restored from a backup"
+		w.For = ForRelease
+		w.Why = "restored from a backup"
 	case r.Phase == state.InFlight:
 		w.For = ForAnswer
 	case c.explainSuspension(&w, job):
@@ -124,12 +127,14 @@ func (c *Case) explainRecipient(n uint32) Waiting {
 	case job >= 0:
 		c.explainDestination(&w, c.Jobs[job].Site)
 	case r.FirstFailed.IsZero() && r.Due.After(now) && r.Due.Equal(c.Message.Accepted.Due):
-		w.For, w.Until = ForDate, r.Due
+		w.For = ForDate
+		w.Until = r.Due
 	case r.Due.After(now) && c.Refused[n]:
 		w.For = ForHost
 		w.Why = "circuit breaker open: the next hop refuses our mail, and delivery resumes when it recovers"
 	case r.Due.After(now):
-		w.For, w.Until = ForTime, r.Due
+		w.For = ForTime
+		w.Until = r.Due
 		c.explainFailingHost(&w, r)
 	case c.Routing:
 		w.For = ForRouting
@@ -154,7 +159,9 @@ func (c *Case) explainSuspension(w *Waiting, job int) bool {
 		return false
 	}
 	o := c.Order(key)
-	w.For, w.Until, w.Why = ForOrder, o.Until, o.Words(key)
+	w.For = ForOrder
+	w.Until = o.Until
+	w.Why = o.Words(key)
 	return true
 }
 
@@ -176,7 +183,8 @@ func (c *Case) addRetryPlan(w *Waiting, r *state.Recipient) {
 		return
 	}
 	plan := c.Plan(w.Recipient)
-	if w.Rule = plan.Rule; !c.Message.Accepted.Journal { // a journal report never expires
+	w.Rule = plan.Rule
+	if !c.Message.Accepted.Journal { // a journal report never expires
 		w.Expires = plan.Until
 	}
 	if plan.Step < len(plan.Steps) {
@@ -207,14 +215,18 @@ func (c *Case) addDeliverBy(w *Waiting) {
 // explainDestination fills in why a job queued for destination s is waiting.
 func (c *Case) explainDestination(w *Waiting, s *site.Site) {
 	if until, reason, ok := s.Backoff(); ok {
-		w.For, w.Until, w.Why = ForSite, until, Failure(reason.Host, reason.Reply)
+		w.For = ForSite
+		w.Until = until
+		w.Why = Failure(reason.Host, reason.Reply)
 		return
 	}
 	if reason, ok := s.Failing(); ok {
-		w.For, w.Why = ForSite, "a connection attempt is in progress; last error: "+Failure(reason.Host, reason.Reply)
+		w.For = ForSite
+		w.Why = "a connection attempt is in progress; last error: " + Failure(reason.Host, reason.Reply)
 		return
 	}
-	w.For, w.Why = ForTurn, "other mail is ahead of it, or the connection limit has been reached"
+	w.For = ForTurn
+	w.Why = "other mail is ahead of it, or the connection limit has been reached"
 }
 
 // explainFailingHost updates w if the recipient's last host is known to be failing.

@@ -108,7 +108,8 @@ func (t *Tracer) Trace(ctx context.Context, q route.Request, e *mail.Envelope) (
 	}
 	i := max(0, slices.IndexFunc(upstreams, func(upstream Trace) bool { return upstream.Result == out.Result }))
 	first := upstreams[i]
-	first.Steps, first.Otherwise = out.Steps, slices.Delete(upstreams, i, i+1)
+	first.Steps = out.Steps
+	first.Otherwise = slices.Delete(upstreams, i, i+1)
 	return first, d
 }
 
@@ -116,17 +117,20 @@ func (t *Tracer) Trace(ctx context.Context, q route.Request, e *mail.Envelope) (
 func (t *Tracer) traceTarget(ctx context.Context, out Trace, target route.Target, q *route.Request, e *mail.Envelope) Trace {
 	target, err := t.Leaving(target, q.Facts)
 	if err != nil {
-		out.Result, out.Reply = results[route.Defer], "451 4.3.5 "+err.Error()
+		out.Result = results[route.Defer]
+		out.Reply = "451 4.3.5 " + err.Error()
 		return out
 	}
 	hosts := len(target.Hosts)
 	target.Hosts = slices.DeleteFunc(slices.Clone(target.Hosts), func(h route.Host) bool { return !target.Way.CanReach(h.Addr) })
 	if hosts > 0 && len(target.Hosts) == 0 {
-		out.Result, out.Reply = results[route.Defer], "451 4.3.5 transport "+target.Transport+" cannot reach any IP address of the destination from this node"
+		out.Result = results[route.Defer]
+		out.Reply = "451 4.3.5 transport " + target.Transport + " cannot reach any IP address of the destination from this node"
 		return out
 	}
 	target.LookupTLSPolicy(ctx, t.TLS, e)
-	out.Transport, out.Site = target.Transport, target.Key
+	out.Transport = target.Transport
+	out.Site = target.Key
 	out.Leaves = describeEgress(target.Way)
 	if len(target.Hosts) > 0 {
 		out.TLS = string(target.TLS)

@@ -20,7 +20,8 @@ func (c *clock) measureJump(now time.Time) time.Duration {
 	if c.now.IsZero() || by.Abs() < minClockJump {
 		by = 0
 	}
-	c.monotonic, c.now = steady, now
+	c.monotonic = steady
+	c.now = now
 	return by
 }
 
@@ -35,7 +36,7 @@ func (t *Table) nowLocked() time.Time {
 	}
 	for key, e := range t.entries {
 		moved := e.Shifted(leap)
-		if leap > 0 && !moved.Last.After(now) || leap < 0 && e.Last.After(now) {
+		if (leap > 0 && !moved.Last.After(now)) || (leap < 0 && e.Last.After(now)) {
 			e.shift(leap)
 			t.entries[key] = e
 		}

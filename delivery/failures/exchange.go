@@ -159,7 +159,8 @@ func (t *Table) merge(entries []Entry) {
 		}
 		t.setLocked(e, false)
 	}
-	back, retry := t.onRecover, t.onRetry
+	back := t.onRecover
+	retry := t.onRetry
 	t.mu.Unlock()
 	if len(hosts) > 0 {
 		retry(hosts)

@@ -138,7 +138,10 @@ func (t *Table) Retry(hosts map[string]bool) {
 	for key := range t.entries {
 		e, failing := t.getLocked(key, now)
 		if name, ok := key.HostName(); ok && failing && hosts[name] {
-			e.Next, e.Last, e.Past, e.Retry = now, now, false, true
+			e.Next = now
+			e.Last = now
+			e.Past = false
+			e.Retry = true
 			t.setLocked(e, true)
 		}
 	}
@@ -171,7 +174,8 @@ func (t *Table) FailedFrom(source string, key Key, kind event.ErrorKind, reply m
 func (t *Table) Learn(host string, since time.Time, kind event.ErrorKind, reply mail.Reply) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now, key := t.nowLocked(), Name(host)
+	now := t.nowLocked()
+	key := Name(host)
 	if _, known := t.entries[key]; !known {
 		t.setLocked(Entry{Key: key, Failure: Failure{First: since, Last: now, Kind: kind, Reply: reply, Node: t.o.Name}}, false)
 	}
@@ -184,7 +188,9 @@ func (t *Table) Wait(keys []Key, next time.Time, expired bool) {
 	now := t.nowLocked()
 	for _, key := range keys {
 		if e, ok := t.getLocked(key, now); ok {
-			e.Next, e.Past, e.Retry = next, expired, false
+			e.Next = next
+			e.Past = expired
+			e.Retry = false
 			t.setLocked(e, true)
 		}
 	}
@@ -239,7 +245,9 @@ func (t *Table) CombinedFrom(source string, keys []Key) (f Failure, ok bool) {
 			f.First = e.First
 		}
 		if e.Next.Before(f.Next) {
-			f.Next, f.Kind, f.Reply = e.Next, e.Kind, e.Reply
+			f.Next = e.Next
+			f.Kind = e.Kind
+			f.Reply = e.Reply
 		}
 		f.Past = f.Past && e.Past
 	}
@@ -265,7 +273,9 @@ func (t *Table) FindByReply(host string, reply mail.Reply) (f Failure, address s
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now, best, bestRank := t.nowLocked(), Entry{}, 0
+	now := t.nowLocked()
+	best := Entry{}
+	bestRank := 0
 	for key := range t.entries {
 		if !strings.HasPrefix(string(key), prefix) {
 			continue
@@ -274,7 +284,9 @@ func (t *Table) FindByReply(host string, reply mail.Reply) (f Failure, address s
 		switch r := rank(e); {
 		case !failing || r == 0 || r < bestRank:
 		case r > bestRank:
-			best, bestRank, ok = e, r, true
+			best = e
+			bestRank = r
+			ok = true
 		case key.port() != best.Key.port():
 			ok = false
 		case e.Last.After(best.Last):
@@ -295,7 +307,8 @@ func similarReplies(a, b mail.Reply) bool {
 	if a.Code != 0 || b.Code != 0 {
 		return a.Code == b.Code && a.Enhanced == b.Enhanced
 	}
-	x, y := remotePort.FindStringSubmatch(a.Text), remotePort.FindStringSubmatch(b.Text)
+	x := remotePort.FindStringSubmatch(a.Text)
+	y := remotePort.FindStringSubmatch(b.Text)
 	return x != nil && y != nil && x[1] == y[1]
 }
 
@@ -339,7 +352,7 @@ func (t *Table) setLocked(e Entry, broadcast bool) {
 func (t *Table) evictLocked() {
 	now := t.nowLocked()
 	maps.DeleteFunc(t.entries, func(_ Key, e Entry) bool {
-		return now.Sub(e.Last) >= t.expiry || e.Gone && now.Sub(e.Last) >= tombstoneTTL
+		return now.Sub(e.Last) >= t.expiry || (e.Gone && now.Sub(e.Last) >= tombstoneTTL)
 	})
 	if len(t.entries) < maxEntries*3/4 {
 		return

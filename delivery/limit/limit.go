@@ -39,8 +39,10 @@ func (r Rule) Throttled(connections int, factor float64, usual int) *Rule {
 		if r.Connections == 0 && !r.HasRateLimit() {
 			r.Connections = usual
 		}
-		r.Connections, r.PerNode = part(r.Connections), part(r.PerNode)
-		r.MessagesPerMinute, r.MessagesPerHour = part(r.MessagesPerMinute), part(r.MessagesPerHour)
+		r.Connections = part(r.Connections)
+		r.PerNode = part(r.PerNode)
+		r.MessagesPerMinute = part(r.MessagesPerMinute)
+		r.MessagesPerHour = part(r.MessagesPerHour)
 		r.RecipientsPerMinute = part(r.RecipientsPerMinute)
 	}
 	if connections > 0 && (r.Connections == 0 || connections < r.Connections) {
@@ -198,14 +200,16 @@ func (r rate) reservedTokens(nodes int) float64 { return min(1, r.burst(nodes)/f
 // wait refills the bucket and returns the time until it has enough tokens for a message. It returns false if
 // the node has no share.
 func (r rate) wait(part Part, recipients int, now time.Time) (time.Duration, bool) {
-	b, own := r.bucket, r.reservedTokens(part.Nodes)
+	b := r.bucket
+	own := r.reservedTokens(part.Nodes)
 	// A node that was idle for a whole period regains its reserve, even without a share. The exception is a
 	// recipient debt, since one message may have used the tokens of many periods.
 	if now.Sub(b.takenAt) >= r.period && (b.tokens >= 0 || !r.perRecipient) {
 		b.tokens = max(b.tokens, own)
 	}
 	if part.Share <= 0 { // tokens beyond the reserve now belong to other nodes
-		b.tokens, b.filledAt = min(b.tokens, own), now
+		b.tokens = min(b.tokens, own)
+		b.filledAt = now
 		return 0, false
 	}
 	burst := r.burst(part.Nodes)

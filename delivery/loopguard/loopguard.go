@@ -76,7 +76,8 @@ func New(o Options) *Guard {
 // this machine.
 func (g *Guard) MemberAt(a netip.AddrPort) (member string, ok bool) {
 	for _, addr := range dns.EffectiveAddrs(a.Addr()) {
-		if member, ok = g.lookupOwner(netip.AddrPortFrom(addr, a.Port())); ok {
+		member, ok = g.lookupOwner(netip.AddrPortFrom(addr, a.Port()))
+		if ok {
 			return member, true
 		}
 	}
@@ -131,7 +132,8 @@ func (g *Guard) Run(ctx context.Context) {
 	for {
 		wait := refreshInterval
 		if !g.refresh(ctx) {
-			wait, again = again, min(2*again, refreshInterval)
+			wait = again
+			again = min(2*again, refreshInterval)
 		}
 		timer := time.NewTimer(wait)
 		select {
@@ -174,7 +176,9 @@ func (g *Guard) refresh(ctx context.Context) (all bool) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.owners, g.wildcardPorts, g.reported = by, open, reported
+	g.owners = by
+	g.wildcardPorts = open
+	g.reported = reported
 	return all
 }
 

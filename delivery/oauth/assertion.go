@@ -61,7 +61,8 @@ func readKey(c Client) (*key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("key_file: %s %w", c.KeyFile, err)
 	}
-	k, header := &key{account: account.Email, digest: sha256.Sum256(text)}, (&jose.SignerOptions{}).WithType("JWT")
+	k := &key{account: account.Email, digest: sha256.Sum256(text)}
+	header := (&jose.SignerOptions{}).WithType("JWT")
 	if id := cmp.Or(c.KeyID, account.KeyID); id != "" {
 		header.WithHeader("kid", id)
 	}
@@ -80,7 +81,8 @@ func readKey(c Client) (*key, error) {
 	case c.Provider == Microsoft:
 		algorithm = jose.PS256 // https://learn.microsoft.com/entra/identity-platform/certificate-credentials
 	}
-	if k.signer, err = jose.NewSigner(jose.SigningKey{Algorithm: algorithm, Key: private}, header); err != nil {
+	k.signer, err = jose.NewSigner(jose.SigningKey{Algorithm: algorithm, Key: private}, header)
+	if err != nil {
 		return nil, fmt.Errorf("key_file: %w", err)
 	}
 	return k, nil
@@ -136,7 +138,8 @@ func (c *Credentials) assertion(now time.Time) (string, error) {
 	if c.Provider == Google {
 		claims["scope"] = c.Scope
 	} else {
-		claims["nbf"], claims["jti"] = from, newGUID()
+		claims["nbf"] = from
+		claims["jti"] = newGUID()
 	}
 	text, err := json.Marshal(claims)
 	if err != nil {
@@ -153,6 +156,7 @@ func (c *Credentials) assertion(now time.Time) (string, error) {
 func newGUID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // it never fails
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	b[6] = b[6]&0x0f | 0x40
+	b[8] = b[8]&0x3f | 0x80
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

@@ -66,18 +66,22 @@ func (c Client) Load() (*Credentials, error) {
 	x := &Credentials{Client: c.withDefaults()}
 	var err error
 	if c.SecretFile != "" {
-		if x.secret, err = egress.ReadSecret(c.SecretFile); err != nil {
+		x.secret, err = egress.ReadSecret(c.SecretFile)
+		if err != nil {
 			return nil, fmt.Errorf("client_secret_file: %w", err)
 		}
 	}
 	if c.RefreshFile != "" {
-		if x.refresh, err = egress.ReadSecret(c.RefreshFile); err != nil {
+		x.refresh, err = egress.ReadSecret(c.RefreshFile)
+		if err != nil {
 			return nil, fmt.Errorf("refresh_token_file: %w", err)
 		}
 	}
-	x.secret, x.refresh = strings.TrimSpace(x.secret), strings.TrimSpace(x.refresh)
+	x.secret = strings.TrimSpace(x.secret)
+	x.refresh = strings.TrimSpace(x.refresh)
 	if c.KeyFile != "" {
-		if x.key, err = readKey(x.Client); err != nil {
+		x.key, err = readKey(x.Client)
+		if err != nil {
 			return nil, err
 		}
 		x.ID = cmp.Or(x.ID, x.key.account)
@@ -87,7 +91,8 @@ func (c Client) Load() (*Credentials, error) {
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}}
 	if c.CAFile != "" {
-		if transport.TLSClientConfig.RootCAs, err = textfile.Roots(c.CAFile); err != nil {
+		transport.TLSClientConfig.RootCAs, err = textfile.Roots(c.CAFile)
+		if err != nil {
 			return nil, fmt.Errorf("cannot read the CA certificates for the OAuth provider: %w", err)
 		}
 	}

@@ -85,7 +85,8 @@ func (c *Credentials) Request(ctx context.Context, refresh string, now time.Time
 	case lifetime <= time.Since(start):
 		return out, &Error{text: "the token server returned an expired token"}
 	}
-	out.Access, out.Life = got.AccessToken, lifetime
+	out.Access = got.AccessToken
+	out.Life = lifetime
 	return out, nil
 }
 
@@ -116,7 +117,8 @@ func (c *Credentials) requestConfig(refresh string, now time.Time) (*clientcrede
 	form.Set("grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer") // section 2.1
 	form.Set("assertion", assertion)
 	if c.Provider == Google { // both are in the assertion
-		config.ClientID, config.Scopes = "", nil
+		config.ClientID = ""
+		config.Scopes = nil
 	}
 	return config, err
 }

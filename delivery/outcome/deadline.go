@@ -18,7 +18,9 @@ func (a *Attempt) applyDeliverBy(v *Verdict, now time.Time) {
 	switch {
 	case by.IsZero():
 	case by.Passed(now) && by.Return:
-		v.Expired, v.Overdue, v.Due = true, true, time.Time{}
+		v.Expired = true
+		v.Overdue = true
+		v.Due = time.Time{}
 	case !by.Passed(now):
 		v.Due = earlier(v.Due, by.At)
 		if by.Return {
@@ -53,7 +55,8 @@ func Overdue(m *state.Message, recipients []uint32) []Verdict {
 		r := &m.Recipients[n]
 		v := Verdict{Recipient: n, What: Failed, Kind: r.Error, Reply: r.Reply, Expired: true, Overdue: true}
 		if v.Kind == event.ErrorNone {
-			v.Kind, v.Reply = event.ErrorInternal, mail.Reply{Text: "no delivery was attempted"}
+			v.Kind = event.ErrorInternal
+			v.Reply = mail.Reply{Text: "no delivery was attempted"}
 		}
 		verdicts[i] = v
 	}
@@ -65,7 +68,8 @@ func Overdue(m *state.Message, recipients []uint32) []Verdict {
 func (r Rules) WarnOverdue(a *Attempt, recipients []uint32, now time.Time) []Facts {
 	s := settlement{Rules: r, a: a, now: now}
 	for _, v := range Overdue(a.Message, recipients) {
-		v.What, v.Expired = Deferred, false
+		v.What = Deferred
+		v.Expired = false
 		a.countWarnings(&v, r.warnings(r.Retry.Plan(a.Error(&v, now))), now)
 		if v.Overdue {
 			s.verdicts = append(s.verdicts, v)
@@ -89,7 +93,7 @@ func (a *Attempt) successDSNCandidates(list []dsn.Status) []dsn.Status {
 	for i := range list {
 		notify := a.Message.Recipients[list[i].N].Notify
 		list[i].Traced = !by.IsZero() && !a.Delivers && notify&mail.NotifyNever == 0 &&
-			(by.Trace || !a.DeliversBy && notify.Wants(mail.NotifyDelay))
+			(by.Trace || (!a.DeliversBy && notify.Wants(mail.NotifyDelay)))
 	}
 	if !a.RelaysDSN {
 		return list

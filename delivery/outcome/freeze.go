@@ -45,7 +45,8 @@ func HeldTooLong(m *state.Message) []Verdict {
 		}
 		v := Verdict{Recipient: uint32(i), What: Failed, Kind: r.Error, Reply: r.Reply}
 		if v.Kind == event.ErrorNone {
-			v.Kind, v.Reply = event.ErrorInternal, mail.Reply{Enhanced: "5.4.7", Text: "the message was held for too long"}
+			v.Kind = event.ErrorInternal
+			v.Reply = mail.Reply{Enhanced: "5.4.7", Text: "the message was held for too long"}
 		}
 		verdicts = append(verdicts, v)
 	}

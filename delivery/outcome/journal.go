@@ -28,6 +28,7 @@ func (a *Attempt) keepJournal(v *Verdict, now time.Time) {
 	if v.What == Failed {
 		v.What = Deferred
 	}
-	v.Expired, v.Rule = false, journalRule
+	v.Expired = false
+	v.Rule = journalRule
 	v.Due = now.Add(min(max(now.Sub(a.Message.At)/2, minJournalRetry), maxJournalRetry))
 }

@@ -80,7 +80,9 @@ func (a *Attempt) envelope(handling mail.Handling) *mail.Envelope {
 		return e
 	}
 	own := *e
-	own.From, own.Return, own.EnvID = path, mail.ReturnUnset, ""
+	own.From = path
+	own.Return = mail.ReturnUnset
+	own.EnvID = ""
 	return &own
 }
 
@@ -109,7 +111,11 @@ func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 	case Deferred, Doubted:
 		e := a.Error(v, now)
 		plan := r.Retry.Plan(e)
-		v.Rule, v.Due, v.Expired, v.Past, v.Next = plan.Rule, plan.Due, plan.Expired, plan.Past, plan.Due
+		v.Rule = plan.Rule
+		v.Due = plan.Due
+		v.Expired = plan.Expired
+		v.Past = plan.Past
+		v.Next = plan.Due
 		if v.Expired {
 			if v.Past {
 				v.Next = r.Retry.Probe(e)

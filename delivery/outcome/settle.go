@@ -84,7 +84,8 @@ func (s *settlement) deliveredEvents() []Facts {
 				list[i].Action = dsn.Delivered
 			}
 		}
-		if list = s.a.successDSNCandidates(list); len(list) > 0 {
+		list = s.a.successDSNCandidates(list)
+		if len(list) > 0 {
 			o.Report, _ = s.buildDSN(dsn.Success, list)
 		}
 		all = append(all, o)
@@ -125,7 +126,8 @@ func (s *settlement) bounceEvents(verdicts []Verdict) Facts {
 		list = append(list, s.statuses(g)...)
 	}
 	var err error
-	if o.Report, err = s.buildDSN(dsn.Failure, list); err == nil {
+	o.Report, err = s.buildDSN(dsn.Failure, list)
+	if err == nil {
 		return o
 	}
 	s.dsnErr = err
@@ -311,7 +313,8 @@ func (s *settlement) status(v *Verdict) dsn.Status {
 	}
 	if v.Overdue && s.a.Host == "" { // no attempt was made now, so report the last one
 		r := &s.a.Message.Recipients[v.Recipient]
-		status.Host, status.LastAttempt = r.Host, r.LastFailed
+		status.Host = r.Host
+		status.LastAttempt = r.LastFailed
 	}
 	return status
 }
@@ -325,7 +328,8 @@ func (s *settlement) addressee(kind dsn.Kind, n uint32) mail.Address {
 // message cannot be read, its content is omitted.
 func (s *settlement) buildDSN(kind dsn.Kind, list []dsn.Status) (*event.Accepted, error) {
 	n := uint32(list[0].N)
-	to, m := s.addressee(kind, n), s.a.messageForDSN(n)
+	to := s.addressee(kind, n)
+	m := s.a.messageForDSN(n)
 	content := &lazyContent{open: s.a.Content}
 	report, err := s.DSN.Build(kind, to, m, list, content)
 	content.close()

@@ -111,7 +111,8 @@ func JudgeWith(recipients []uint32, res transport.Result, err error, cause Cause
 			v.Unread = res.Unread[i]
 		}
 		if v.What == Deferred || v.What == Failed {
-			if v.Class = classify(v.Kind, v.Reply); v.Class.Temporary {
+			v.Class = classify(v.Kind, v.Reply)
+			if v.Class.Temporary {
 				v.What = Deferred
 			}
 			v.Soon = v.Class.Limit()
@@ -135,7 +136,9 @@ func split(verdicts []Verdict, res *transport.Result) {
 		case excess && whole:
 			v.What = Returned
 		case atRcpt && res.AnyDelivered() && (excess || v.Class.Action == providers.NewConnection):
-			v.What, v.Kind, v.Soon = Returned, event.ErrorNone, false
+			v.What = Returned
+			v.Kind = event.ErrorNone
+			v.Soon = false
 		case atRcpt && excess && res.Accepted():
 			v.What = Deferred // whatever happened to the others, this recipient has not been tried
 		}
@@ -162,7 +165,8 @@ func RecipientLimit(verdicts []Verdict) int {
 func judgeOne(res *transport.Result, i int, err error, cause Cause) Verdict {
 	var e *transport.Error
 	isLocal := errors.As(err, &e) && e.Ours
-	rcpt, final := res.Rcpts[i], res.FinalOf(i)
+	rcpt := res.Rcpts[i]
+	final := res.FinalOf(i)
 	switch {
 	case isRejection(res.Mail):
 		return rejectionVerdict(res.Mail, event.ErrorSender)

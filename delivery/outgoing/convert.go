@@ -20,7 +20,7 @@ func (l *Input) Convert(sevenBit bool, settings egress.Convert) error {
 	eightBit := sevenBit && settings.EightBit != egress.EightBitLeave
 	long := settings.LongLines == egress.LinesRepair || settings.LongLines == egress.LinesRefuse
 	byDefault, err := l.repairsByDefault(settings)
-	if err != nil || !eightBit && !long && !byDefault {
+	if err != nil || (!eightBit && !long && !byDefault) {
 		return err
 	}
 	survey, err := l.survey()
@@ -47,7 +47,9 @@ func (l *Input) Convert(sevenBit bool, settings egress.Convert) error {
 		if l.stored.open == nil {
 			l.stored.open = l.Open
 		}
-		l.Content, l.Open, l.Size = plan.Reader(l.Content), convertedOpener(plan, l.Open), plan.Size()
+		l.Content = plan.Reader(l.Content)
+		l.Open = convertedOpener(plan, l.Open)
+		l.Size = plan.Size()
 	}
 	return nil
 }

@@ -96,7 +96,9 @@ func (d *draft) rewriteHeader(ctx context.Context, edits rewrite.Edits, rules re
 	if err != nil {
 		return configError(err)
 	}
-	if d.header, names = changed, append(edited, names...); len(names) > 0 {
+	d.header = changed
+	names = append(edited, names...)
+	if len(names) > 0 {
 		d.changed = true
 		trace.SpanFromContext(ctx).SetAttributes(attribute.StringSlice("rewrite.rules", names))
 	}
@@ -174,7 +176,8 @@ func author(h header.Header) mail.Address {
 // editHeader removes the fields in d.Remove and appends those in d.Add, as Exim does. An added value cannot
 // terminate a field or the header early.
 func (d *draft) editHeader() {
-	kept, removed := make(header.Header, 0, len(d.header)+len(d.Add)), header.Select(d.Remove)
+	kept := make(header.Header, 0, len(d.header)+len(d.Add))
+	removed := header.Select(d.Remove)
 	for _, f := range d.header {
 		if !removed(f) {
 			kept = append(kept, f)

@@ -204,7 +204,9 @@ func (r *Rules) prepareContent(ctx context.Context, l Input) (Prepared, error) {
 		for _, field := range fields {
 			f.head = append(f.head, field...)
 		}
-		f.Signatures, f.Keys, f.BrokenChain = len(list), keyNames(list), d.chainErr
+		f.Signatures = len(list)
+		f.Keys = keyNames(list)
+		f.BrokenChain = d.chainErr
 	}
 	head := d.header.Bytes()
 	if !edited && !signed && !d.changed {
@@ -225,10 +227,12 @@ func (r *Rules) applyRules(ctx context.Context, d *draft) (list []plannedSignatu
 	if r == nil {
 		return nil, nil, nil
 	}
-	if err = r.changeHeader(ctx, d); err != nil {
+	err = r.changeHeader(ctx, d)
+	if err != nil {
 		return nil, nil, err
 	}
-	if list, err = r.selectSignatures(d); err != nil {
+	list, err = r.selectSignatures(d)
+	if err != nil {
 		return nil, nil, err
 	}
 	last, err = r.selectSeal(d)

@@ -48,7 +48,8 @@ func (r *Rules) PlanHeader(ctx context.Context, l Input) (p Plan, err error) {
 // describe returns the parameters of the signature, with short hashes of the public key and the header lists.
 func (s *plannedSignature) describe() string {
 	public, _ := x509.MarshalPKIXPublicKey(s.Key.Public()) // the key's type was checked when it was parsed
-	key, form := sha256.Sum256(public), sha256.Sum256(fmt.Append(nil, s.Sign, s.Oversign, s.Canon))
+	key := sha256.Sum256(public)
+	form := sha256.Sum256(fmt.Append(nil, s.Sign, s.Oversign, s.Canon))
 	text := fmt.Sprintf("d=%s s=%s key=%x headers=%x", s.Domain, s.Selector, key[:4], form[:4])
 	if s.Identity != "" {
 		text += " i=" + s.Identity

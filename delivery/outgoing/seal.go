@@ -77,7 +77,8 @@ func (s *seal) readArrivedChain(d *draft) error {
 	if err := stored.loadHeader(); err != nil {
 		return err
 	}
-	s.original, s.chain = stored.header, arc.Read(stored.header)
+	s.original = stored.header
+	s.chain = arc.Read(stored.header)
 	form, ok := s.chain.Body()
 	if !ok {
 		return nil
@@ -113,7 +114,8 @@ func (s *seal) buildSet(ctx context.Context, h header.Header, sums map[canon.For
 	// Extend the outgoing chain, from which fields may have been removed.
 	out := arc.Read(h)
 	if left, broken := out.CheckStructure(); left != arc.Pass {
-		found, reason = left, broken
+		found = left
+		reason = broken
 	}
 	set, err := out.Seal(h, found, sums[s.Signature.Canon.Body], s.Servers[0], arc.Results(s.original, s.Servers), s.Signature, d.Now)
 	switch {

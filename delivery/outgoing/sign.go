@@ -136,17 +136,22 @@ func (s *Signer) evaluate(f *policy.Facts) (plannedSignature, bool, error) {
 	domain := ""
 	if s.Domain == nil {
 		domain = f.Author().Domain
-	} else if domain, err = s.Domain.Eval(f); err != nil {
-		return c, false, err
+	} else {
+		domain, err = s.Domain.Eval(f)
+		if err != nil {
+			return c, false, err
+		}
 	}
 	if domain == "" {
 		return c, false, nil // no domain to sign for, as in a message without an author
 	}
 	// d= must be in ASCII, like the DNS name (RFC 6376, section 3.5).
-	if c.Domain, err = (mail.Address{Local: "x", Domain: strings.ToLower(domain)}).HostName(); err != nil {
+	c.Domain, err = (mail.Address{Local: "x", Domain: strings.ToLower(domain)}).HostName()
+	if err != nil {
 		return c, false, fmt.Errorf("invalid signing domain %q: %w", domain, err)
 	}
-	if c.Selector, err = s.Selector.Eval(f); err != nil {
+	c.Selector, err = s.Selector.Eval(f)
+	if err != nil {
 		return c, false, err
 	}
 	c.Selector = strings.ToLower(c.Selector)
@@ -214,7 +219,8 @@ func (d *draft) hashBody(forms []canon.Form, f *Prepared) (map[canon.Form][]byte
 			writers = append(writers, bodies[form])
 		}
 	}
-	if f.whole = d.Size-d.skip <= maxBufferedBody; f.whole {
+	f.whole = d.Size-d.skip <= maxBufferedBody
+	if f.whole {
 		buffered := bytes.NewBuffer(make([]byte, 0, max(0, d.Size-d.skip)+bytes.MinRead))
 		writers = append(writers, buffered)
 		defer func() { f.body = buffered.Bytes() }()

@@ -45,8 +45,10 @@ type publication struct {
 // has reports whether the key of s is published under its selector. After a failed lookup, the previous answer
 // stays in effect. While one message repeats the lookup, the others use that answer too.
 func (p *Publications) has(ctx context.Context, s *dkim.Signature) (bool, error) {
-	name, record := dkim.RecordName(s.Selector, s.Domain), s.Key.Record()
-	id, now := name+" "+record, time.Now()
+	name := dkim.RecordName(s.Selector, s.Domain)
+	record := s.Key.Record()
+	id := name + " " + record
+	now := time.Now()
 	p.mu.Lock()
 	last, ok := p.known[id]
 	if ok && !now.Before(last.until) {
@@ -59,7 +61,8 @@ func (p *Publications) has(ctx context.Context, s *dkim.Signature) (bool, error)
 	result, _, _ := p.flights.Do(id, func() (any, error) {
 		next := p.lookUp(ctx, name, record)
 		if next.err != nil && ok && last.err == nil {
-			next.published, next.err = last.published, nil
+			next.published = last.published
+			next.err = nil
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()

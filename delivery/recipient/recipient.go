@@ -35,7 +35,8 @@ func ancestors(m *state.Message, n uint32) (list []policy.Ancestor) {
 
 // Facts returns the policy variables for recipient n of m.
 func Facts(m *state.Message, n uint32) *policy.Facts {
-	a, handling := &m.Accepted, m.Handling(n)
+	a := &m.Accepted
+	handling := m.Handling(n)
 	ip, err := netip.ParseAddr(a.Client.IP)
 	if err != nil {
 		ip = netip.Addr{} // locally generated DSNs have no client

@@ -158,7 +158,8 @@ func Example(name string) (e Error, ok bool) {
 	if len(p.kinds) > 0 {
 		e.Kind = p.kinds[0]
 	}
-	e.MX, e.Unread = p.lookup == byMX, p.unread
+	e.MX = p.lookup == byMX
+	e.Unread = p.unread
 	if p.name == "lookup" {
 		e.Reply.Enhanced = "4.4.3"
 	}

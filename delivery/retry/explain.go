@@ -26,7 +26,8 @@ const (
 func (r *Rules) Explain(e Error) (all []RuleResult) {
 	for i := range r.rules {
 		match := r.rules[i].match(&e)
-		if all = append(all, match); match.Verdict != Passes {
+		all = append(all, match)
+		if match.Verdict != Passes {
 			break
 		}
 	}

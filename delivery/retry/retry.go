@@ -145,7 +145,8 @@ func (r *Rules) ShortestCutoff() time.Duration {
 func (r *Rules) Plan(e Error) Plan {
 	rule := r.findRule(&e)
 	p := Plan{Rule: rule.Name, Steps: rule.Steps, Warnings: rule.Warnings}
-	since, own := orNow(e.Since, e.Now), orNow(e.FirstFailed, e.Now)
+	since := orNow(e.Since, e.Now)
+	own := orNow(e.FirstFailed, e.Now)
 	p.Until = since
 	if len(rule.Steps) == 0 {
 		p.Expired = true
@@ -160,7 +161,8 @@ func (r *Rules) Plan(e Error) Plan {
 		stepStart = rule.Steps[p.Step].Cutoff
 	}
 	if !e.Now.Before(p.Until) {
-		p.Expired, p.Step = true, len(rule.Steps)
+		p.Expired = true
+		p.Step = len(rule.Steps)
 		return p
 	}
 	p.Due = earlier(e.Now.Add(r.interval(rule.Steps[p.Step], elapsed-stepStart)), p.Until)

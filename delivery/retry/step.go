@@ -33,14 +33,17 @@ func ParseStep(s string) (Step, error) {
 	}
 	step := Step{Letter: fields[0][0], Factor: 1}
 	var err error
-	if step.Cutoff, err = parseDuration(fields[1]); err != nil {
+	step.Cutoff, err = parseDuration(fields[1])
+	if err != nil {
 		return Step{}, fmt.Errorf("retry step %q: cutoff: %w", s, err)
 	}
-	if step.Interval, err = parseDuration(fields[2]); err != nil {
+	step.Interval, err = parseDuration(fields[2])
+	if err != nil {
 		return Step{}, fmt.Errorf("retry step %q: interval: %w", s, err)
 	}
 	if step.Letter != 'F' {
-		if step.Factor, err = strconv.ParseFloat(fields[3], 64); err != nil {
+		step.Factor, err = strconv.ParseFloat(fields[3], 64)
+		if err != nil {
 			return Step{}, fmt.Errorf("retry step %q: factor: expected a number, such as 1.5", s)
 		}
 	}
@@ -133,7 +136,8 @@ func parseDuration(s string) (time.Duration, error) {
 			return 0, fmt.Errorf("%q is longer than ten years", s)
 		}
 		total += time.Duration(n) * unit
-		if rest = rest[digits+1:]; rest == "" {
+		rest = rest[digits+1:]
+		if rest == "" {
 			return total, nil
 		}
 	}

@@ -33,7 +33,7 @@ func (s *RecipientSettings) eval(f *policy.Facts) (mail.Handling, error) {
 			return h, fmt.Errorf("errors_to: %w", err)
 		}
 		a, err := policy.ParseAddress(text)
-		if err != nil || a.Domain == "" && !a.IsNull() {
+		if err != nil || (a.Domain == "" && !a.IsNull()) {
 			return h, fmt.Errorf("errors_to: %q is not a valid mail address", policy.Plain(text))
 		}
 		h.Errors = &a
@@ -56,7 +56,8 @@ func (s *RecipientSettings) eval(f *policy.Facts) (mail.Handling, error) {
 		h.Add = append(h.Add, text)
 	}
 	var err error
-	if h.Data, err = s.Data.Marked(f); err != nil {
+	h.Data, err = s.Data.Marked(f)
+	if err != nil {
 		return h, fmt.Errorf("address_data: %w", err)
 	}
 	return h, nil

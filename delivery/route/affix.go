@@ -32,7 +32,7 @@ func (a *Affix) validate() error {
 			return fmt.Errorf("invalid suffix %q: it needs some fixed text, and * is allowed only at the end", s)
 		}
 	}
-	if a.PrefixOptional && len(a.Prefixes) == 0 || a.SuffixOptional && len(a.Suffixes) == 0 {
+	if (a.PrefixOptional && len(a.Prefixes) == 0) || (a.SuffixOptional && len(a.Suffixes) == 0) {
 		return errors.New("prefix_optional or suffix_optional is set, but the router has no corresponding prefix or suffix")
 	}
 	return nil
@@ -47,12 +47,14 @@ func (a *Affix) strip(f *policy.Facts) (*policy.Facts, bool) {
 	stripped := *f
 	local := f.Rcpt.Local
 	if n := prefixLength(local, a.Prefixes); n > 0 {
-		stripped.Prefix, local = local[:n], local[n:]
+		stripped.Prefix = local[:n]
+		local = local[n:]
 	} else if len(a.Prefixes) > 0 && !a.PrefixOptional {
 		return nil, false
 	}
 	if n := suffixLength(local, a.Suffixes); n > 0 {
-		local, stripped.Suffix = local[:len(local)-n], local[len(local)-n:]
+		stripped.Suffix = local[len(local)-n:]
+		local = local[:len(local)-n]
 	} else if len(a.Suffixes) > 0 && !a.SuffixOptional {
 		return nil, false
 	}
@@ -94,7 +96,8 @@ func suffixLength(local string, suffixes []string) int {
 		at := -1
 		if wildcard {
 			// At least one byte must precede the suffix.
-			if at = strings.Index(lower[min(1, len(lower)):], text); at >= 0 {
+			at = strings.Index(lower[min(1, len(lower)):], text)
+			if at >= 0 {
 				at++
 			}
 		} else if strings.HasSuffix(lower, text) {

@@ -46,7 +46,7 @@ func (f *HostOptions) dropIgnored(hosts []Host) (rest []Host, ignored bool) {
 
 // ignores reports whether addr is unroutable or matched by Ignore.
 func (f *HostOptions) ignores(addr netip.Addr) bool {
-	return dns.IsNonHostAddr(addr) || f.Ignore != nil && slices.ContainsFunc(dns.EffectiveAddrs(addr), f.Ignore)
+	return dns.IsNonHostAddr(addr) || (f.Ignore != nil && slices.ContainsFunc(dns.EffectiveAddrs(addr), f.Ignore))
 }
 
 // dropPlaceholders removes addresses that domain owners publish to mean "no host": unroutable addresses and
@@ -55,7 +55,7 @@ func (f *HostOptions) ignores(addr netip.Addr) bool {
 func (f *HostOptions) dropPlaceholders(hosts []Host) []Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h Host) bool {
 		loopback := slices.ContainsFunc(dns.EffectiveAddrs(h.Addr), netip.Addr.IsLoopback)
-		return dns.IsNonHostAddr(h.Addr) || loopback && f.ignores(h.Addr)
+		return dns.IsNonHostAddr(h.Addr) || (loopback && f.ignores(h.Addr))
 	})
 }
 

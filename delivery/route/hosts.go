@@ -73,20 +73,23 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 		e.mx = true
 		return e, err
 	}
-	name, digits := text, ""
+	name := text
+	digits := ""
 	switch {
 	case strings.HasPrefix(text, "["):
 		end := strings.IndexByte(text, ']')
 		if end < 0 {
 			return endpoint{}, fmt.Errorf("host %q: missing closing bracket", text)
 		}
-		name, digits = text[1:end], text[end+1:]
+		name = text[1:end]
+		digits = text[end+1:]
 		if _, err := netip.ParseAddr(name); err != nil {
 			return endpoint{}, fmt.Errorf("host %q: expected an IP address in brackets; unlike in Postfix, a name needs none, so write %s", text, name+digits)
 		}
 	case strings.Count(text, ":") == 1:
 		colon := strings.IndexByte(text, ':')
-		name, digits = text[:colon], text[colon:]
+		name = text[:colon]
+		digits = text[colon:]
 	}
 	if digits != "" {
 		n, err := strconv.ParseUint(strings.TrimPrefix(digits, ":"), 10, 16)
@@ -99,20 +102,23 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 		return endpoint{name: unspecifiedToLoopback(addr).String(), port: port}, nil
 	}
 	// Validate the encoding first, because lowercasing replaces invalid bytes.
-	named, valid := !strings.HasSuffix(name, "."), utf8.ValidString(name)
+	named := !strings.HasSuffix(name, ".")
+	valid := utf8.ValidString(name)
 	name = canonicalHost(name)
 	if !valid || strings.ContainsAny(name, " \t/@:,[]%") || strings.Contains("."+name+".", "..") {
 		return endpoint{}, fmt.Errorf("host %q: expected name, name:port or [address]:port", text)
 	}
 	if addr, err := netip.ParseAddr(name); err == nil { // an IPv4 address with a trailing dot
-		name, named = unspecifiedToLoopback(addr).String(), false
+		name = unspecifiedToLoopback(addr).String()
+		named = false
 	}
 	return endpoint{name: name, port: port, configured: named}, nil
 }
 
 // unspecifiedToLoopback maps 0.0.0.0 and :: to the loopback address, as other programs interpret them.
 func unspecifiedToLoopback(addr netip.Addr) netip.Addr {
-	switch addr = addr.Unmap(); addr {
+	addr = addr.Unmap()
+	switch addr {
 	case netip.IPv4Unspecified():
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	case netip.IPv6Unspecified():
@@ -174,7 +180,8 @@ func (t *Table) expandMX(ctx context.Context, groups [][]endpoint) (all [][]endp
 				case errors.Is(err, dns.ErrNotFound), errors.Is(err, dns.ErrNullMX):
 					found = nil
 				case err != nil:
-					found, reason = nil, temporaryDNSError(err)
+					found = nil
+					reason = temporaryDNSError(err)
 				default:
 					found = groupByPreference(list, e.port)
 				}
@@ -196,7 +203,8 @@ func (t *Table) expandMX(ctx context.Context, groups [][]endpoint) (all [][]endp
 func markExchangers(ranks [][]endpoint, of endpoint) {
 	for _, rank := range ranks {
 		for i := range rank {
-			rank[i].alias, rank[i].template = of.name+"/mx", of.template
+			rank[i].alias = of.name + "/mx"
+			rank[i].template = of.template
 		}
 	}
 }

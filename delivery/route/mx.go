@@ -34,7 +34,8 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	target := r.newTarget(siteKey(&r.Router, found.groups))
 	target.Demand.Domain = canonicalHost(domain)
 	if !found.fromSRV { // MTA-STS applies only to MX hosts
-		target.Demand.STS, target.Demand.Alias = r.Demand.STS, found.origin.Name
+		target.Demand.STS = r.Demand.STS
+		target.Demand.Alias = found.origin.Name
 	}
 	// With an implicit MX the host is the domain itself, so its name needs no DNSSEC validation.
 	target.Demand.Secure = found.origin.Secure || found.implicit
@@ -95,7 +96,7 @@ func (t *Table) lookupMailHosts(ctx context.Context, r *router, domain string) (
 	}
 	f := &r.Find
 	list, origin, err := t.resolver.LookupMX(ctx, domain)
-	implicit := errors.Is(err, dns.ErrNoData) || errors.Is(err, dns.ErrTemporary) && matchesDomain(f.MXFail, domain)
+	implicit := errors.Is(err, dns.ErrNoData) || (errors.Is(err, dns.ErrTemporary) && matchesDomain(f.MXFail, domain))
 	switch {
 	case err == nil:
 	case implicit && matchesDomain(f.MXDomains, domain):
@@ -159,7 +160,8 @@ func (t *Table) routeByLiteral(r *router, domain string) Decision {
 	if loop != "" {
 		return r.Find.Self.override(failed(r.Name, 554, "5.4.6", "the address literal points back to this relay ("+loop+")"))
 	}
-	if hosts, _ = r.Find.dropIgnored(hosts); len(hosts) == 0 {
+	hosts, _ = r.Find.dropIgnored(hosts)
+	if len(hosts) == 0 {
 		return r.Find.NotFound.override(failed(r.Name, 550, "5.4.4", "the address literal is not reachable from this relay"))
 	}
 	target.Hosts = hosts

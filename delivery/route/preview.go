@@ -68,7 +68,8 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	above := p.inherited
 	defer func() { p.inherited = above }()
 	for _, c := range d.Into {
-		if p.inherited = above; !c.Self {
+		p.inherited = above
+		if !c.Self {
 			p.inherited = above.Merge(d.Handling)
 		}
 		key := [2]string{d.Router, c.Address.Key()}
@@ -81,7 +82,8 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 		}
 		p.followed[key] = true
 		f := *q.Facts
-		if f.Rcpt = c.Address; !c.Self && d.Handling.Data != "" {
+		f.Rcpt = c.Address
+		if !c.Self && d.Handling.Data != "" {
 			f.Data = d.Handling.Data
 		}
 		if err := p.follow(ctx, t, Request{Facts: &f, Ancestors: ancestors}); err != nil {

@@ -162,7 +162,8 @@ func (w *walk) expandItems(r *router, f *policy.Facts, items []aliases.Item, sou
 			return deferred(r.Name, "4.3.5", "router "+r.Name+", "+source+": :fail:, :defer: and :unknown: cannot be combined with other targets")
 		}
 	}
-	if d.Reply.Text = source; len(by) > 0 {
+	d.Reply.Text = source
+	if len(by) > 0 {
 		slices.Sort(by)
 		d.Reply.Text += ", rewritten by " + strings.Join(slices.Compact(by), ", ")
 	}

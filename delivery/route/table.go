@@ -140,7 +140,8 @@ func New(o Options) (*Table, error) {
 	if t.files == nil {
 		t.files = &aliases.Files{Now: time.Now}
 	}
-	if t.changing = o.Changing; t.changing == nil {
+	t.changing = o.Changing
+	if t.changing == nil {
 		t.changing = func(time.Time) bool { return false }
 	}
 	if t.ownListener == nil {
@@ -250,10 +251,12 @@ func newRouter(r Router) (router, error) {
 		checked.groups = append(checked.groups, endpoints)
 	}
 	var err error
-	if checked.fallback, err = parseFallback(&r); err != nil {
+	checked.fallback, err = parseFallback(&r)
+	if err != nil {
 		return router{}, err
 	}
-	if checked.upstreams, err = parseUpstreams(&r); err != nil {
+	checked.upstreams, err = parseUpstreams(&r)
+	if err != nil {
 		return router{}, err
 	}
 	checked.key = siteKey(&r, checked.groups)

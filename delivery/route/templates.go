@@ -96,22 +96,27 @@ func (he *hostEval) evalPrimary() error {
 		return err
 	}
 	if he.transport != "" && he.transport != he.Transport {
-		he.Transport, he.switched = he.transport, true
-		if groups, err = he.evalGroups(he.Hosts); err != nil {
+		he.Transport = he.transport
+		he.switched = true
+		groups, err = he.evalGroups(he.Hosts)
+		if err != nil {
 			return err
 		}
 	}
 	carrier, known := he.Find.Texts.Transports[he.Transport]
 	switch {
 	case known && !carrier.Hosts:
-		he.Hosts, he.Accept = nil, he.Transport
+		he.Hosts = nil
+		he.Accept = he.Transport
 	case he.domain:
-		he.Hosts, he.MX = nil, true
+		he.Hosts = nil
+		he.MX = true
 	case len(groups) == 0:
 		d := declined(he.Name, "its hosts setting yields no host for this address")
 		he.decision = &d
 	}
-	he.groups, he.key = groups, siteKey(&he.Router, groups)
+	he.groups = groups
+	he.key = siteKey(&he.Router, groups)
 	return nil
 }
 
@@ -123,10 +128,11 @@ func (he *hostEval) evalFallback() error {
 	}
 	he.domain = false
 	groups, err := he.evalGroups(list)
-	if err == nil && (he.decision != nil || he.domain || he.transport != "" && he.transport != he.Transport) {
+	if err == nil && (he.decision != nil || he.domain || (he.transport != "" && he.transport != he.Transport)) {
 		err = errors.New(`the "fallback" expression must return host names, not a transport or an action`)
 	}
-	he.fallback, he.Find.Fallback = groups, nil
+	he.fallback = groups
+	he.Find.Fallback = nil
 	for _, group := range groups {
 		he.Find.Fallback = append(he.Find.Fallback, group[0].String())
 	}
@@ -189,7 +195,7 @@ func (he *hostEval) evalHost(host string) ([]endpoint, error) {
 	if err != nil {
 		return nil, fmt.Errorf("next hop %q: %w", text, err)
 	}
-	he.domain = he.domain || hop.Transport != "" && carrier.Hosts && len(hop.Hosts) == 0
+	he.domain = he.domain || (hop.Transport != "" && carrier.Hosts && len(hop.Hosts) == 0)
 	var found []endpoint
 	for _, h := range hop.Hosts {
 		if h.Leads && strings.EqualFold(h.Name, hop.Transport) {
@@ -205,7 +211,8 @@ func (he *hostEval) evalHost(host string) ([]endpoint, error) {
 		if err != nil {
 			return nil, err
 		}
-		e.mx, e.template = h.MX && !carrier.LMTP, host
+		e.mx = h.MX && !carrier.LMTP
+		e.template = host
 		e.configured = false // part of the name may come from the message
 		found = append(found, e)
 	}
@@ -233,7 +240,8 @@ func (he *hostEval) selectTransport(name string) (TransportInfo, uint16, error) 
 	if name == "" {
 		return own, he.Port, nil
 	}
-	named, port := own, he.Port
+	named := own
+	port := he.Port
 	if he.hasTransport(name) {
 		named = he.Find.Texts.Transports[name]
 		port = named.defaultPort()
@@ -242,8 +250,11 @@ func (he *hostEval) selectTransport(name string) (TransportInfo, uint16, error) 
 		if name != "esmtp" && name != "relay" && (!strings.HasPrefix(name, "smtp") || name == "smtps") {
 			return own, 0, fmt.Errorf(`unknown transport %q; add it to the "transports" section or correct the table`, name)
 		}
-		if name = he.Transport; own.LMTP {
-			name, named, port = "smtp", TransportInfo{Hosts: true}, 25
+		name = he.Transport
+		if own.LMTP {
+			name = "smtp"
+			named = TransportInfo{Hosts: true}
+			port = 25
 		}
 	}
 	if he.transport != "" && he.transport != name {

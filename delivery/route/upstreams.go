@@ -39,7 +39,11 @@ func parseUpstreams(r *Router) ([]router, error) {
 	for i, upstream := range r.Find.WaysOut {
 		one := *r
 		one.Find.WaysOut = nil
-		one.Hosts, one.Transport, one.Port, one.TLS, one.Demand = upstream.Hosts, upstream.Transport, upstream.Port, upstream.TLS, upstream.Demand
+		one.Hosts = upstream.Hosts
+		one.Transport = upstream.Transport
+		one.Port = upstream.Port
+		one.TLS = upstream.TLS
+		one.Demand = upstream.Demand
 		checked, err := newRouter(one)
 		if err != nil {
 			return nil, fmt.Errorf("upstream %d: %w", i+1, err)

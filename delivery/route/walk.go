@@ -39,7 +39,8 @@ func (t *Table) Route(ctx context.Context, q Request) Decision {
 func (w *walk) route(ctx context.Context) Decision {
 	if len(w.Ancestors) > 0 {
 		facts := *w.Facts
-		facts.Ancestors, w.Facts = nil, &facts
+		facts.Ancestors = nil
+		w.Facts = &facts
 		for _, a := range w.Ancestors {
 			facts.Ancestors = append(facts.Ancestors, policy.Ancestor(a))
 		}

@@ -141,7 +141,8 @@ func Run(ctx context.Context, o Options) {
 			continue
 		}
 		s.waitForChange(ctx, min(max(elapsed*tailPauseFactor, minTailPause), maxTailPause), nil, nil)
-		if indexChanged = isClosed(changed); indexChanged {
+		indexChanged = isClosed(changed)
+		if indexChanged {
 			continue // look up the next due time only when idle
 		}
 		s.waitForChange(ctx, s.untilNext(), changed, requests)
@@ -236,11 +237,14 @@ func (s *scanner) untilNext() time.Duration {
 // by the clock, because a row appears only when its entry commits, which may be long after its timestamp. It
 // reports whether it found rows or messages have arrived recently.
 func (s *scanner) readTail(ctx context.Context) (found bool) {
-	now, pace := s.Now(), s.Pace()
+	now := s.Now()
+	pace := s.Pace()
 	if s.tail.After(now) { // a clock that was ahead has been corrected
-		s.tail, s.newest = now, now
+		s.tail = now
+		s.newest = now
 	}
-	s.read, found = now, !s.arrived.IsZero() && pace.Sub(s.arrived) <= overlap
+	s.read = now
+	found = !s.arrived.IsZero() && pace.Sub(s.arrived) <= overlap
 	after := state.DueRow{Due: s.tail.Add(-overlap)}
 	for ctx.Err() == nil {
 		rows := s.Index.Due(after, now, pageRows)
@@ -296,14 +300,18 @@ func (s *scanner) endLongPause(pace time.Time) {
 // sweepPage dispatches the next page of the sweep if it is due, starting a sweep if necessary. It reports
 // whether another page should follow immediately.
 func (s *scanner) sweepPage(ctx context.Context) bool {
-	w, start := &s.sweep, s.Pace()
+	w := &s.sweep
+	start := s.Pace()
 	requests, _ := s.Window.Sweeps()
 	s.endLongPause(start)
 	switch {
 	case w.running && start.Before(w.next), !w.running && start.Before(w.next) && requests == w.served:
 		return false
 	case !w.running:
-		w.running, w.at, w.served, w.cost = true, state.DueRow{}, requests, 0
+		w.running = true
+		w.at = state.DueRow{}
+		w.served = requests
+		w.cost = 0
 	}
 	before := s.Window.Dropped()
 	wasted := before-w.dropped >= pageRows/2 && !w.ended.IsZero()
@@ -316,11 +324,14 @@ func (s *scanner) sweepPage(ctx context.Context) bool {
 	elapsed := now.Sub(start)
 	w.cost += elapsed
 	if len(rows) < pageRows {
-		w.running, w.ended = false, now
-		w.next, w.recheck = now.Add(min(max(sweepPause, w.cost*sweepPauseFactor), maxSweepPause)), now.Add(sweepPause)
+		w.running = false
+		w.ended = now
+		w.next = now.Add(min(max(sweepPause, w.cost*sweepPauseFactor), maxSweepPause))
+		w.recheck = now.Add(sweepPause)
 		return false
 	}
-	w.at, w.next = rows[len(rows)-1], now
+	w.at = rows[len(rows)-1]
+	w.next = now
 	if wasted {
 		w.next = now.Add(elapsed * pagePauseFactor)
 	}

@@ -49,17 +49,20 @@ func (s *Site) Continue(ctx context.Context, policy *tlspolicy.Policy, h *failov
 		c.policy = policyOf(c.target)
 	}
 	var ok bool
-	if c.settings, ok = s.set.transport(c.target); !ok {
+	c.settings, ok = s.set.transport(c.target)
+	if !ok {
 		return nil, localFailure("transport " + c.target.Transport + " is no longer configured")
 	}
 	if c.settings.Local != nil {
 		return s.openLocal(ctx, c.target.Transport, c.settings.Local)
 	}
 	var err error
-	if c.baseTLS, err = c.transportTLSConfig(); err != nil {
+	c.baseTLS, err = c.transportTLSConfig()
+	if err != nil {
 		return nil, localFailure(err.Error())
 	}
-	h.Addresses, h.Patience = reachable(c.target), s.set.o.PlaintextAfter
+	h.Addresses = reachable(c.target)
+	h.Patience = s.set.o.PlaintextAfter
 	if step.Do != failover.OtherAddress {
 		step.Addresses = h.Addresses
 	}
@@ -111,7 +114,8 @@ func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.
 			return nil, failure
 		case c.isThrottling(failure):
 			throttled = append(throttled, at)
-			last, failure.Alone = failure, true
+			last = failure
+			failure.Alone = true
 		case len(throttled) == 0 && hosts[0].tier == best:
 			last = failure
 		}

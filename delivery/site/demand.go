@@ -28,7 +28,9 @@ func (s *Site) SetDemand(d permits.Demand) {
 	if s.demandFor != nil && s.demandFor != l {
 		s.demandFor.setDemand(s, permits.Demand{})
 	}
-	if s.demand, s.demandFor = d, l; l != nil {
+	s.demand = d
+	s.demandFor = l
+	if l != nil {
 		l.setDemand(s, d)
 	}
 }
@@ -48,9 +50,11 @@ func (l limiters) setDemand(s *Site, d permits.Demand) {
 			a.demands[s] = d
 		}
 		if p, ok := a.grant.Load().permit.(demandPermit); ok {
-			total, n := d, 0
+			total := d
+			n := 0
 			for other, demand := range a.demands {
-				if n++; n > maxSummed {
+				n++
+				if n > maxSummed {
 					break
 				}
 				if other != s {
@@ -113,7 +117,7 @@ func (l *limiter) owesTurn(s *Site, now time.Time) bool {
 	own := l.demands[s]
 	return !own.Waiting || slices.ContainsFunc(l.contenders, func(w contender) bool {
 		d := l.demands[w.site]
-		return now.Sub(w.since) >= backlogWait || d.Priority > own.Priority || d.Priority == own.Priority && d.Brief
+		return now.Sub(w.since) >= backlogWait || d.Priority > own.Priority || (d.Priority == own.Priority && d.Brief)
 	})
 }
 

@@ -60,7 +60,8 @@ func (s *Set) chooseEgress(t route.Target, f *policy.Facts, id mail.MessageID, h
 	if err != nil {
 		return t, fmt.Errorf("transport %s: %w", t.Transport, err)
 	}
-	t.Way, t.Key = egressSettings, t.Key+egressSettings.Key
+	t.Way = egressSettings
+	t.Key += egressSettings.Key
 	return t, nil
 }
 

@@ -79,7 +79,10 @@ func (h *health) markFailed(at endpoint) {
 
 // markDowngraded remembers for downgradeTTL which TLS level the endpoint needs.
 func (h *health) markDowngraded(at endpoint, s failover.Level) {
-	h.update(at, func(n *addrHealth) { n.level, n.downgradeUntil = s, h.o.Now().Add(downgradeTTL) })
+	h.update(at, func(n *addrHealth) {
+		n.level = s
+		n.downgradeUntil = h.o.Now().Add(downgradeTTL)
+	})
 }
 
 // markLoggedIn records a successful login.
@@ -102,7 +105,8 @@ func (h *health) markWorking(at endpoint) {
 	if !ok {
 		return
 	}
-	n.failures, n.avoidUntil = 0, time.Time{}
+	n.failures = 0
+	n.avoidUntil = time.Time{}
 	h.entries[at] = n
 }
 

@@ -116,14 +116,17 @@ func (s *Site) resolveLimitsLocked(origin Origin) {
 	if now.find != nil {
 		site, address = now.find(p)
 	}
-	key, throttle := "site/"+p.Key, now.throttleRule(s.key)
+	key := "site/" + p.Key
+	throttle := now.throttleRule(s.key)
 	reader := &replyMatcher{table: now.known, provider: now.known.ProviderOf(p.Hosts...), relay: s.target.Named && len(s.target.Hosts) > 0}
 	if egressSettings := s.target.Way; egressSettings != nil && egressSettings.Login != nil {
 		reader.login = egressSettings.Login.User
 	}
 	if site == nil { // an operator's rule replaces all limits of the provider profile
-		if site = ProviderRule(reader.provider, s.target, throttle.Scale); site != nil {
-			key, reader.scaled = providerKey(s.key), true
+		site = ProviderRule(reader.provider, s.target, throttle.Scale)
+		if site != nil {
+			key = providerKey(s.key)
+			reader.scaled = true
 		}
 	}
 	s.matcher.Store(reader)

@@ -68,7 +68,8 @@ type candidate struct {
 // candidates returns the addresses that step allows, in the order to try them: by preference, and equally
 // preferred hosts in random order. Addresses that have failed recently come last.
 func (c *connector) candidates(step failover.Step) []candidate {
-	order, way := map[string]int{}, c.target.Way
+	order := map[string]int{}
+	way := c.target.Way
 	var list []candidate
 	for _, h := range c.target.Hosts {
 		if _, ok := order[h.Name]; !ok {

@@ -49,8 +49,11 @@ func (s *Site) resume(hosts map[string]bool) {
 	}
 	s.resumed = s.resumed || s.failures > 0
 	s.Breaker().TrySoon()
-	s.failures, s.throttleReplies, s.history.superseded = 0, 0, true
-	s.until, s.pausedUntil = time.Time{}, time.Time{}
+	s.failures = 0
+	s.throttleReplies = 0
+	s.history.superseded = true
+	s.until = time.Time{}
+	s.pausedUntil = time.Time{}
 	c := connector{Site: s, target: s.target}
 	for _, h := range s.target.Hosts {
 		s.set.health.markWorking(c.endpointOf(h))

@@ -94,13 +94,15 @@ func (s *Site) CountAccepted(period time.Duration) (periodEnded, constrained boo
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
-	if s.periodAccepted++; now.Sub(s.periodStart) < period {
+	s.periodAccepted++
+	if now.Sub(s.periodStart) < period {
 		return false, false
 	}
 	periodEnded = now.Sub(s.periodStart) < 2*period // start a new period after an idle gap
 	if l := s.limiters.Load(); s.limited.Swap(false) && l != nil {
 		constrained = float64(10*s.periodAccepted) >= float64((*l)[0].grant.Load().rule.MessagesPerMinute)*period.Minutes()
 	}
-	s.periodStart, s.periodAccepted = now, 0
+	s.periodStart = now
+	s.periodAccepted = 0
 	return periodEnded, constrained
 }

@@ -27,7 +27,9 @@ var errTimedOut = errors.New("timed out")
 
 // dial connects to one address within the connect timeout.
 func (c *connector) dial(ctx context.Context, h route.Host) (net.Conn, error) {
-	egressSettings, limit, addr := c.target.Way, c.set.o.ConnectTimeout, netip.AddrPortFrom(h.Addr, h.Port)
+	egressSettings := c.target.Way
+	limit := c.set.o.ConnectTimeout
+	addr := netip.AddrPortFrom(h.Addr, h.Port)
 	if egressSettings != nil {
 		limit = cmp.Or(egressSettings.Connect, limit)
 	}
@@ -69,7 +71,8 @@ func (c *connector) dialRace(ctx context.Context, hosts []route.Host) (net.Conn,
 	defer cancel()
 	order := interleave(hosts)
 	results := make(chan dialResult, len(order))
-	started, ended := 0, 0
+	started := 0
+	ended := 0
 	start := func() {
 		i := order[started]
 		started++
@@ -129,7 +132,8 @@ func interleave(hosts []route.Host) []int {
 	var order []int
 	for len(v6) > 0 && len(v4) > 0 {
 		order = append(order, v6[0], v4[0])
-		v6, v4 = v6[1:], v4[1:]
+		v6 = v6[1:]
+		v4 = v4[1:]
 	}
 	return slices.Concat(order, v6, v4)
 }

@@ -72,8 +72,8 @@ func (s *session) Send(ctx context.Context, m *transport.Message) (transport.Res
 // Closed implements transport.Conn. It also returns true once the session has reached the server's limits.
 func (s *session) Closed() bool {
 	offers := s.Extensions()
-	return s.Conn.Closed() || offers.Messages > 0 && s.messages >= offers.Messages ||
-		offers.Domains > 0 && len(s.domains) >= offers.Domains
+	return s.Conn.Closed() || (offers.Messages > 0 && s.messages >= offers.Messages) ||
+		(offers.Domains > 0 && len(s.domains) >= offers.Domains)
 }
 
 // Peer implements transport.Conn.
@@ -103,7 +103,8 @@ func (c *connector) openSession(ctx context.Context, rule *tlspolicy.Rule, h rou
 		}
 		t.level = step.Level
 		var err error
-		if nc, err = c.dial(ctx, h); err != nil {
+		nc, err = c.dial(ctx, h)
+		if err != nil {
 			return nil, c.noSession(connectFailure(h, err), h)
 		}
 	}
@@ -138,7 +139,8 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 		}
 		nc = tc
 	}
-	o, egressSettings := n.settings.SMTP, n.target.Way
+	o := n.settings.SMTP
+	egressSettings := n.target.Way
 	if egressSettings != nil {
 		o.Hostname = cmp.Or(egressSettings.Name, o.Hostname)
 	}
@@ -187,7 +189,7 @@ func (n *negotiation) login(ctx context.Context, conn *smtpc.Conn, l *egress.Log
 	h := n.host
 	secret := conn.TLS() != nil && conn.TLS().Version >= tls.VersionTLS12
 	// With an optional login the TLS policy accepts any host, so verify the certificate here.
-	err := l.CheckSecurity(secret, secret && (n.rule.RequiresAuth() || l.Optional && n.rule.Verify(conn.TLS(), n.baseTLS.RootCAs) == nil))
+	err := l.CheckSecurity(secret, secret && (n.rule.RequiresAuth() || (l.Optional && n.rule.Verify(conn.TLS(), n.baseTLS.RootCAs) == nil)))
 	if l.Optional && (err != nil || len(conn.Extensions().Auth) == 0) {
 		return nil
 	}

@@ -355,7 +355,7 @@ func (s *Site) begin(probe bool) bool {
 	if allow != nil {
 		allow.signalDemand()
 	}
-	if s.active >= limit || !probe && now.Before(s.backoffEndLocked()) {
+	if s.active >= limit || (!probe && now.Before(s.backoffEndLocked())) {
 		return false
 	}
 	if allow != nil {
@@ -405,9 +405,12 @@ func (s *Site) markConnected() {
 	s.open++
 	s.opened++
 	if s.unreachable {
-		s.recoveredAt, s.unreachable = s.set.o.Now(), false
+		s.recoveredAt = s.set.o.Now()
+		s.unreachable = false
 	}
-	s.failures, s.until, s.reached = 0, time.Time{}, true
+	s.failures = 0
+	s.until = time.Time{}
+	s.reached = true
 	s.resumed = false
 	s.sessionRefusal = breaker.Refusal{}
 }
@@ -461,7 +464,8 @@ func (s *Site) RecordConnectionFailure(f Failure) (suspended bool) {
 	}
 	s.until = now.Add(backoff(s.failures, s.set.o.Suspend, s.set.o.SuspendMost))
 	s.failures++
-	s.limit, s.reached = s.set.o.Initial, false
+	s.limit = s.set.o.Initial
+	s.reached = false
 	s.recordBackoffLocked()
 	if !tooMany {
 		s.rejectedAtConns = 0 // earlier refusals were the start of this outage, not a concurrency limit

@@ -34,7 +34,7 @@ func (n *negotiation) wantsTLS() bool { return n.rule.UseTLS() && n.level < fail
 // usesImplicitTLS reports whether the session starts with a TLS handshake. A transport that is configured for
 // that never uses plaintext, whatever the policy allows.
 func (n *negotiation) usesImplicitTLS() bool {
-	return n.target.Way != nil && n.target.Way.TLS.Implicit || n.host.Port == smtps && n.wantsTLS()
+	return (n.target.Way != nil && n.target.Way.TLS.Implicit) || (n.host.Port == smtps && n.wantsTLS())
 }
 
 // startTLS issues STARTTLS if the policy calls for it and the session is not yet encrypted.
@@ -82,7 +82,7 @@ func (n *negotiation) reportTLSResult(ctx context.Context, state *tls.Connection
 		err = tlspolicy.ErrNotOffered
 	}
 	var e *transport.Error
-	refused := errors.Is(err, tlspolicy.ErrNotOffered) || errors.As(err, &e) && e.Reply.Code != 0
+	refused := errors.Is(err, tlspolicy.ErrNotOffered) || (errors.As(err, &e) && e.Reply.Code != 0)
 	if err != nil && !refused && n.level == failover.Best && n.weakestLevel() > failover.Best {
 		return // the negotiation will be retried
 	}
@@ -96,7 +96,8 @@ func (n *negotiation) toFailure(err error) *Failure {
 	n.timedOut = n.timedOut || errors.Is(err, context.DeadlineExceeded)
 	if tlspolicy.Untrusted(err) || f.Kind == event.ErrorTLSRequired {
 		policyErr := policyFailure(n.host, n.rule.Failed(f.Reply.Text))
-		f.Reply, f.Final = policyErr.Reply, policyErr.Final
+		f.Reply = policyErr.Reply
+		f.Final = policyErr.Final
 	}
 	f.Demand = n.rule.StricterThanRouter() && (f.Kind == event.ErrorTLS || f.Kind == event.ErrorTLSRequired)
 	return f

@@ -49,7 +49,8 @@ func (l *limiter) usage(now time.Time) Usage {
 	l.mu.Unlock()
 	if t.rule.HasRateLimit() {
 		wait, ok := l.pace.Wait(t.rule, t.rateShare(), now)
-		u.Wait, u.None = wait, !ok
+		u.Wait = wait
+		u.None = !ok
 	}
 	return u
 }
@@ -59,14 +60,17 @@ func (s *Site) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x := Status{Key: s.key, Place: PlaceOf(s.target, Origin{}).Key, Hosts: hostNames(s.target.Hosts), Connections: s.active, Limit: s.limit}
-	x.Provider, x.Outcomes = s.Provider(), s.history.Outcomes
-	x.Outcomes.Domains, x.Outcomes.Replies = slices.Clone(x.Outcomes.Domains), slices.Clone(x.Outcomes.Replies)
+	x.Provider = s.Provider()
+	x.Outcomes = s.history.Outcomes
+	x.Outcomes.Domains = slices.Clone(x.Outcomes.Domains)
+	x.Outcomes.Replies = slices.Clone(x.Outcomes.Replies)
 	x.Outcomes.Times = slices.Clone(x.Outcomes.Times)
 	if until := s.backoffEndLocked(); s.set.o.Now().Before(until) {
 		x.Suspended = until
 	}
 	if !x.Suspended.IsZero() || s.failures+s.throttleReplies > 0 {
-		x.Why, x.Since = s.last, s.since
+		x.Why = s.last
+		x.Since = s.since
 	} else if r, open := s.Breaker().Refusal(); open {
 		x.Why = Failure{Kind: r.Kind, Host: r.Host, Reply: r.Reply}
 		x.Since = r.Since
@@ -77,7 +81,8 @@ func (s *Site) Status() Status {
 			x.Rules = append(x.Rules, t.rule.Name)
 			x.Used = append(x.Used, a.usage(s.set.o.Now()))
 			if t.permit != nil && t.rule.HasRateLimit() {
-				x.Shared, x.Share = true, t.rateShare().Share
+				x.Shared = true
+				x.Share = t.rateShare().Share
 			}
 		}
 	}

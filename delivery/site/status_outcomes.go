@@ -85,7 +85,7 @@ func (w *waiter) isWaiting(m *state.Message) bool {
 		return false
 	}
 	r := &m.Recipients[w.n]
-	return r.Phase.IsQueued() && (r.LastFailed.Equal(w.failed) || r.Reply.Code == w.reply.Code && strings.HasPrefix(w.reply.Text, r.Reply.Text)) // stored replies are truncated
+	return r.Phase.IsQueued() && (r.LastFailed.Equal(w.failed) || (r.Reply.Code == w.reply.Code && strings.HasPrefix(w.reply.Text, r.Reply.Text))) // stored replies are truncated
 }
 
 // RecordDelivery records that the destination has accepted a message.
@@ -93,7 +93,11 @@ func (s *Site) RecordDelivery() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := &s.history
-	h.Delivered, h.Undelivered, h.Since, h.Domains, h.Times = s.set.o.Now(), 0, time.Time{}, nil, nil
+	h.Delivered = s.set.o.Now()
+	h.Undelivered = 0
+	h.Since = time.Time{}
+	h.Domains = nil
+	h.Times = nil
 	h.run = 0
 }
 
@@ -102,8 +106,10 @@ func (s *Site) RecordDelivery() {
 func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h, address := &s.history, m.Recipients[n].Address
-	u.At, u.Count = s.set.o.Now(), 1
+	h := &s.history
+	address := m.Recipients[n].Address
+	u.At = s.set.o.Now()
+	u.Count = 1
 	unknownUser := u.Permanent && u.Mailbox
 	if u.First && !unknownUser {
 		h.run++
@@ -120,7 +126,8 @@ func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 	if domain := mail.Fold(address.Domain); len(h.Domains) < maxDomains && !slices.Contains(h.Domains, domain) {
 		h.Domains = append(h.Domains, strings.Clone(domain))
 	}
-	h.address, h.superseded = mail.Address{Local: strings.Clone(address.Local), Domain: strings.Clone(address.Domain)}, false
+	h.address = mail.Address{Local: strings.Clone(address.Local), Domain: strings.Clone(address.Domain)}
+	h.superseded = false
 	if i := slices.IndexFunc(h.Replies, u.resembles); i >= 0 {
 		u.Count += h.Replies[i].Count
 		h.Replies = slices.Delete(h.Replies, i, i+1)
@@ -150,7 +157,8 @@ func (s *Site) RecordWaiting(m *state.Message, n uint32) {
 func (h *history) addWaiter(m *state.Message, n uint32, reply mail.Reply) {
 	i := slices.IndexFunc(h.waiters, func(w waiter) bool { return w.id == m.Accepted.ID })
 	if i < 0 && len(h.waiters) < maxWaiters {
-		i, h.waiters = len(h.waiters), append(h.waiters, waiter{})
+		i = len(h.waiters)
+		h.waiters = append(h.waiters, waiter{})
 	} else if i < 0 {
 		i = rand.IntN(maxWaiters)
 	}

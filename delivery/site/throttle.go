@@ -56,7 +56,8 @@ func (s *Site) OpenConnections() int {
 func (s *Site) CountOpen() (maximum func() int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	open, opened := s.open, s.opened
+	open := s.open
+	opened := s.opened
 	return func() int {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -83,7 +84,8 @@ func (s *Site) reduceLimitLocked(refused int) {
 		refused = max(refused, s.rejectedAtConns)
 	}
 	s.limit = max(1, s.open)
-	s.rejectedAtConns, s.retryLimitAt = refused, exceed
+	s.rejectedAtConns = refused
+	s.retryLimitAt = exceed
 }
 
 // RecordSuccess records an accepted message and raises the connection limit by one if allowed. A count that was
@@ -92,7 +94,8 @@ func (s *Site) RecordSuccess() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
-	s.throttleReplies, s.accepted = 0, now
+	s.throttleReplies = 0
+	s.accepted = now
 	s.throttled = false
 	if s.open > 0 { // the connection was only slow
 		s.failures = 0
@@ -104,7 +107,8 @@ func (s *Site) RecordSuccess() {
 		s.limit++
 	case !now.Before(s.retryLimitAt):
 		s.limit++
-		s.rejectedAtConns, s.retryLimitAt = s.limit+1, now.Add(reducedLimitTTL)
+		s.rejectedAtConns = s.limit + 1
+		s.retryLimitAt = now.Add(reducedLimitTTL)
 	}
 }
 
@@ -128,7 +132,8 @@ func (s *Site) LimitRecipients(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now := s.set.o.Now(); n <= s.maxRecipients || !now.Before(s.maxRecipientsUntil) {
-		s.maxRecipients, s.maxRecipientsUntil = n, now.Add(recipientLimitTTL)
+		s.maxRecipients = n
+		s.maxRecipientsUntil = now.Add(recipientLimitTTL)
 	}
 }
 

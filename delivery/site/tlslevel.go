@@ -34,8 +34,10 @@ func (n *negotiation) recordFailure(f *Failure, again bool) {
 	case f.Reply.Code != 0:
 		try.Fault = failover.TLSRefused
 	default:
-		try.Fault, try.BrokenTLS = failover.HandshakeFailed, n.known == failover.Plaintext || n.isDownForTLS()
-		if n.handshakeFailed = true; n.known == failover.Legacy {
+		try.Fault = failover.HandshakeFailed
+		try.BrokenTLS = n.known == failover.Plaintext || n.isDownForTLS()
+		n.handshakeFailed = true
+		if n.known == failover.Legacy {
 			n.set.health.markDowngraded(n.endpointOf(n.host), failover.Best)
 		}
 	}
@@ -52,7 +54,8 @@ func (s *Site) isDownForTLS() bool {
 
 // recallDowngrade sets the first level to try. That is never plaintext, so TLS is used as soon as it recovers.
 func (n *negotiation) recallDowngrade() {
-	if n.known = n.set.health.levelFor(n.endpointOf(n.host)); n.known == failover.Legacy {
+	n.known = n.set.health.levelFor(n.endpointOf(n.host))
+	if n.known == failover.Legacy {
 		n.level = min(n.known, n.weakestLevel())
 	}
 }
@@ -60,11 +63,13 @@ func (n *negotiation) recallDowngrade() {
 // rememberDowngrade saves later sessions a wait, once this one has delivered a message: the timeout of a host
 // that ignores modern handshakes, or PlaintextAfter. A working handshake ends the latter.
 func (n *negotiation) rememberDowngrade(s *session) {
-	health, at, level := n.set.health, n.endpointOf(n.host), n.level
+	health := n.set.health
+	at := n.endpointOf(n.host)
+	level := n.level
 	if s.TLS() != nil && n.known == failover.Plaintext {
 		health.markDowngraded(at, failover.Best)
 	}
-	if level == failover.Legacy && n.timedOut || level == failover.Plaintext && n.handshakeFailed {
+	if (level == failover.Legacy && n.timedOut) || (level == failover.Plaintext && n.handshakeFailed) {
 		s.onDelivery = func() { health.markDowngraded(at, level) }
 	}
 }
@@ -73,7 +78,8 @@ func (n *negotiation) rememberDowngrade(s *session) {
 // ClientHello of TLS 1.2 or earlier. The operator's settings take precedence. Mandatory TLS still requires
 // version 1.2.
 func (n *negotiation) allowLegacyTLS(cfg *tls.Config) {
-	if cfg.MaxVersion = tls.VersionTLS12; !n.rule.RequiresTLS() {
+	cfg.MaxVersion = tls.VersionTLS12
+	if !n.rule.RequiresTLS() {
 		cfg.MinVersion = cmp.Or(n.baseTLS.MinVersion, tls.VersionTLS10)
 	}
 	cfg.CurvePreferences = []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}

@@ -41,7 +41,8 @@ func (c *connector) getToken(ctx context.Context, h route.Host) *Failure {
 	defer tracing.Waited(ctx, "oauth.token", time.Now())
 	err := errors.New("OAuth tokens can be obtained only by a running node")
 	if c.set.o.Tokens != nil {
-		if c.token, err = c.set.o.Tokens.Token(ctx, name); err == nil {
+		c.token, err = c.set.o.Tokens.Token(ctx, name)
+		if err == nil {
 			return nil
 		}
 	}

@@ -31,7 +31,8 @@ func (s *Site) VerifyRecipient(ctx context.Context, to mail.Address) (mail.Reply
 		return mail.Reply{}, failure
 	}
 	defer conn.Leave(ctx)
-	inner, peer := conn, conn.Peer()
+	inner := conn
+	peer := conn.Peer()
 	if l, ok := conn.(*localConn); ok {
 		inner = l.Conn
 	}

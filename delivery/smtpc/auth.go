@@ -52,7 +52,8 @@ func (c *Conn) Auth(ctx context.Context, credentials sasl.Login, host string) (f
 		reply, lines, err = l.respond(lines[0])
 	}
 	if err == nil && reply.Positive() {
-		if err = x.Done(); err == nil {
+		err = x.Done()
+		if err == nil {
 			return nil
 		}
 		reply = mail.Reply{}

@@ -69,7 +69,8 @@ func (c *Conn) resyncBeforeBDAT(m *transport.Message) error {
 		return c.fail(transport.PhaseMail, mail.Reply{}, fmt.Errorf("%w: it no longer advertises CHUNKING after a second %s: %q", transport.ErrProtocol, c.helloCommand(), truncate(reply.Text, 80)))
 	}
 	c.ext = ext
-	c.used, c.needsReset = false, false // EHLO has reset the session
+	c.used = false
+	c.needsReset = false // EHLO has reset the session
 	return nil
 }
 
@@ -80,7 +81,8 @@ func (c *Conn) sendBDAT(m *transport.Message, content io.Reader, res *transport.
 	out := lineWriter{w: &w}
 	span := c.startStep("smtp.content")
 	var err error
-	if res.Sent, err = out.copyFrom(content, c.contentBuffer()); err == nil {
+	res.Sent, err = out.copyFrom(content, c.contentBuffer())
+	if err == nil {
 		err = w.finish()
 	}
 	endStep(span, w.rejection, err)
@@ -148,7 +150,8 @@ func (w *chunkWriter) sendChunk() error {
 	if w.c.ext.Pipelining {
 		window = maxPipelinedChunks
 	}
-	if w.open++; w.open > window {
+	w.open++
+	if w.open > window {
 		return w.readChunkReply()
 	}
 	return nil

@@ -157,7 +157,8 @@ func (c *Conn) Close() {
 func (c *Conn) attach(nc net.Conn) {
 	tc, secret := nc.(*tls.Conn)
 	if secret {
-		if c.socket, _ = tc.NetConn().(*socket); c.socket == nil {
+		c.socket, _ = tc.NetConn().(*socket)
+		if c.socket == nil {
 			c.socket = &socket{} // not from Handshake, so polling uses a short deadline
 		}
 	} else {
@@ -259,9 +260,11 @@ func (c *Conn) fail(phase transport.Phase, reply mail.Reply, err error) *transpo
 	var source sourceError
 	switch {
 	case c.ctx.Err() != nil && err != nil:
-		e.Err, e.Ours = context.Cause(c.ctx), true
+		e.Err = context.Cause(c.ctx)
+		e.Ours = true
 	case errors.As(err, &source):
-		e.Err, e.Ours = source.err, true
+		e.Err = source.err
+		e.Ours = true
 	}
 	c.transcript.failure(e)
 	c.Close()
@@ -273,7 +276,8 @@ func (c *Conn) hello() error {
 	c.ext = Extensions{}
 	reply, lines, err := c.commandStep("smtp.hello", c.helloCommand(), c.o.Timeouts.Hello)
 	if err == nil && reply.Permanent() && !c.o.LMTP {
-		if reply, _, err = c.commandStep("smtp.hello", "HELO "+c.o.Hostname, c.o.Timeouts.Hello); err == nil {
+		reply, _, err = c.commandStep("smtp.hello", "HELO "+c.o.Hostname, c.o.Timeouts.Hello)
+		if err == nil {
 			lines = nil
 		}
 	}

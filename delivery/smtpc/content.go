@@ -61,21 +61,24 @@ func (w *lineWriter) write(p []byte) error {
 // cleanPrefixLen returns how many leading bytes of p can be written unchanged. It does one search per line and
 // detects bare LFs by counting them.
 func (w *lineWriter) cleanPrefixLen(p []byte) int {
-	if w.cr || w.mixed || w.dots && !w.inLine && p[0] == '.' {
+	if w.cr || w.mixed || (w.dots && !w.inLine && p[0] == '.') {
 		return 0
 	}
-	n, ends := 0, 0
+	n := 0
+	ends := 0
 	for n < len(p) {
 		i := bytes.IndexByte(p[n:], '\r')
 		if i < 0 {
 			n = len(p)
 			break
 		}
-		if n += i; n+1 == len(p) || p[n+1] != '\n' {
+		n += i
+		if n+1 == len(p) || p[n+1] != '\n' {
 			break
 		}
 		n += len("\r\n")
-		if ends++; w.dots && n < len(p) && p[n] == '.' {
+		ends++
+		if w.dots && n < len(p) && p[n] == '.' {
 			break
 		}
 	}
@@ -104,7 +107,8 @@ func (w *lineWriter) writeLinePiece(p []byte) (int, error) {
 	if err := w.writeText(p[:end]); err != nil {
 		return 0, err
 	}
-	if w.cr = p[end] == '\r'; w.cr {
+	w.cr = p[end] == '\r'
+	if w.cr {
 		return end + 1, nil
 	}
 	return end + 1, w.endLine()

@@ -40,7 +40,8 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	if !c.rejectUTF8Recipients(m, &res) {
 		return res, nil
 	}
-	chunked, first := c.useBDAT(m), !c.used
+	chunked := c.useBDAT(m)
+	first := !c.used
 	c.used = true
 	if err := c.sendEnvelope(m, chunked, &res); err != nil {
 		if first && c.rejectedBeforeClose(&res, err) {
@@ -76,7 +77,7 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 // connection, in which case those replies stand.
 func (c *Conn) rejectedBeforeClose(res *transport.Result, err error) bool {
 	var e *transport.Error
-	if !errors.As(err, &e) || !e.Lost() && e.Reply.Code != 421 {
+	if !errors.As(err, &e) || (!e.Lost() && e.Reply.Code != 421) {
 		return false
 	}
 	for _, r := range res.Rcpts {
@@ -99,7 +100,8 @@ func (c *Conn) abortTransaction(res *transport.Result, first bool) error {
 		c.needsReset = false
 		return nil
 	}
-	res.Mail, res.Data = mail.Reply{}, mail.Reply{}
+	res.Mail = mail.Reply{}
+	res.Data = mail.Reply{}
 	clear(res.Rcpts)
 	return c.fail(transport.PhaseMail, reply, cmp.Or(err, errReset))
 }
@@ -298,7 +300,8 @@ func (c *Conn) endMessage(m *transport.Message, res *transport.Result, word stri
 		}
 		return c.checkNoExtraReplies(res)
 	}
-	if res.Final, err = c.readStep("smtp.dot", c.o.Timeouts.Dot); err != nil {
+	res.Final, err = c.readStep("smtp.dot", c.o.Timeouts.Dot)
+	if err != nil {
 		return c.fail(transport.PhaseDot, mail.Reply{}, err)
 	}
 	if res.Final.Code == 421 {
@@ -375,7 +378,7 @@ func (c *Conn) mailCommand(m *transport.Message, international bool) string {
 func (c *Conn) deliverByProblem(m *transport.Message) string {
 	d := m.DeliverBy
 	switch {
-	case d == nil || !d.Return || c.o.LMTP && c.ext.DeliverBy == 0:
+	case d == nil || !d.Return || (c.o.LMTP && c.ext.DeliverBy == 0):
 		return ""
 	case c.ext.DeliverBy == 0:
 		return "message has a delivery deadline, but the server does not offer DELIVERBY"

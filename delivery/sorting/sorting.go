@@ -80,7 +80,8 @@ type groupKey struct {
 
 // Sort routes the given recipients of m and groups the results.
 func (r *Rules) Sort(ctx context.Context, opener recipient.Opener, m *state.Message, recipients []uint32) (all Places) {
-	groups, endings := map[groupKey]int{}, map[string]int{}
+	groups := map[groupKey]int{}
+	endings := map[string]int{}
 	fields := recipient.Header(opener, &m.Accepted)
 	span := trace.SpanFromContext(ctx)
 	for _, n := range recipients {
@@ -123,7 +124,8 @@ func (r *Rules) Sort(ctx context.Context, opener recipient.Opener, m *state.Mess
 // prepareGroup applies the TLS policy to the targets of g, and returns the group key for a recipient in
 // domain. It clears the group's variables if no transport uses them.
 func (r *Rules) prepareGroup(ctx context.Context, g *Group, e *mail.Envelope, domain string) groupKey {
-	key, vars := groupKey{router: g.Router}, false
+	key := groupKey{router: g.Router}
+	vars := false
 	targets := g.Targets()
 	for i := range targets {
 		t := &targets[i]
@@ -132,12 +134,13 @@ func (r *Rules) prepareGroup(ctx context.Context, g *Group, e *mail.Envelope, do
 			key.target += "\n"
 		}
 		key.target += t.Key
-		vars = vars || r.Vars != nil && r.Vars(t.Transport)
+		vars = vars || (r.Vars != nil && r.Vars(t.Transport))
 		if t.Way != nil && t.Way.Limits.OneDomain {
 			key.domain = domain
 		}
 	}
-	if g.Target = targets[0]; !vars {
+	g.Target = targets[0]
+	if !vars {
 		g.Handling.Vars = nil
 	}
 	key.handling = g.Handling.Key()
@@ -167,7 +170,8 @@ func (r *Rules) applyEgressToUpstreams(ctx context.Context, x route.Decision, fa
 	var last route.Decision
 	for _, t := range x.WaysOut.Ordered(id) {
 		t.Data = x.Target.Data
-		if last = r.applyEgress(ctx, route.Decision{Kind: route.Deliver, Router: x.Router, Target: t}, facts, id); last.Kind == route.Deliver {
+		last = r.applyEgress(ctx, route.Decision{Kind: route.Deliver, Router: x.Router, Target: t}, facts, id)
+		if last.Kind == route.Deliver {
 			upstreams.Targets = append(upstreams.Targets, last.Target)
 		} else {
 			upstreams.Incomplete = true
@@ -176,7 +180,8 @@ func (r *Rules) applyEgressToUpstreams(ctx context.Context, x route.Decision, fa
 	if len(upstreams.Targets) == 0 {
 		return last
 	}
-	x.Target, x.WaysOut = upstreams.Targets[0], &upstreams
+	x.Target = upstreams.Targets[0]
+	x.WaysOut = &upstreams
 	return x
 }
 

@@ -212,7 +212,8 @@ func (ls *List) Set(entries []Note) (ends time.Time) {
 
 // indexAddress adds the suspension of a destination to t.addresses if the destination uses a pool.
 func (t *table) indexAddress(key string, until time.Time) {
-	if key = site.AddressKey(key); key != "" {
+	key = site.AddressKey(key)
+	if key != "" {
 		t.addresses[key] = append(t.addresses[key], until)
 	}
 }

@@ -78,7 +78,8 @@ func (w *Watcher) applyProviderProfile(s *site.Site, r mail.Reply, c providers.C
 	}
 	if c.Action == providers.OtherAddress && s.Address() != "" {
 		l := base
-		l.Site, l.Avoid = s.Place(), s.Address()
+		l.Site = s.Place()
+		l.Avoid = s.Address()
 		w.publishThrottle(l, avoidFor, avoidFor/2)
 	}
 }
@@ -111,7 +112,7 @@ func (w *Watcher) scale(s *site.Site) float64 {
 // canThrottle reports whether maxThrottledSites allows writing an entry for s.
 func (w *Watcher) canThrottle(s *site.Site) bool {
 	n := w.known.throttledSites()
-	return n < maxThrottledSites || s.Provider() != "" && (n < 2*maxThrottledSites || len(w.known.Throttles(s.Key(), w.o.Now())) > 0)
+	return n < maxThrottledSites || (s.Provider() != "" && (n < 2*maxThrottledSites || len(w.known.Throttles(s.Key(), w.o.Now())) > 0))
 }
 
 // publishThrottle shares l with all nodes in the background, valid for the duration ttl. It does nothing if an

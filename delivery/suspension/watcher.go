@@ -83,7 +83,8 @@ const initialLoadTimeout = 5 * time.Second
 // Run keeps the Watcher's list current until ctx is canceled.
 func (w *Watcher) Run(ctx context.Context) {
 	var known []Note
-	start, loaded := w.o.Now(), false
+	start := w.o.Now()
+	loaded := false
 	for ctx.Err() == nil {
 		changed := w.o.Notes.NotesChanged()
 		complete := w.o.Notes.NotesKnown() || w.o.Now().Sub(start) > initialLoadTimeout
@@ -95,7 +96,8 @@ func (w *Watcher) Run(ctx context.Context) {
 		}
 		var ends time.Time
 		if !slices.Equal(entries, known) {
-			known, ends = entries, w.known.Set(entries)
+			known = entries
+			ends = w.known.Set(entries)
 			w.o.Changes()
 		} else if len(entries) > 0 {
 			ends = w.known.Set(entries)
@@ -185,7 +187,8 @@ func (w *Watcher) IsSuspended(s Site) bool {
 // SuspendedBy returns the key of the entry that suspends recipient n, or "". s is its destination, or nil if unknown.
 func (w *Watcher) SuspendedBy(m *state.Message, n uint32, s Site) (key string) {
 	now := w.o.Now()
-	if key = w.known.Application(m.Accepted.Owner(), now); key == "" {
+	key = w.known.Application(m.Accepted.Owner(), now)
+	if key == "" {
 		key = w.known.Mail(m.Accepted.Envelope.From, m.Accepted.Client.Login, m.Recipients[n].Address.Domain, now)
 	}
 	if key == "" && s != nil {

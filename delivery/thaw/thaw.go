@@ -60,7 +60,7 @@ type Options struct {
 func Run(ctx context.Context, o Options) {
 	for sleep(ctx, scanInterval) {
 		f := o.Rules()
-		if f.ThawAfter == 0 && f.EndAfter == 0 || !o.Trusted() {
+		if (f.ThawAfter == 0 && f.EndAfter == 0) || !o.Trusted() {
 			continue
 		}
 		for after, more := mail.MessageID(""), true; more; more = after != "" && sleep(ctx, pageDelay) {
@@ -75,7 +75,8 @@ func Run(ctx context.Context, o Options) {
 
 // thawOrExpire fails or releases a held message if it has reached the corresponding time limit in f.
 func (o *Options) thawOrExpire(h state.HeldMessage, f Freeze) {
-	m, now := h.Message, o.Office.Now()
+	m := h.Message
+	now := o.Office.Now()
 	frozen := m.HeldBy == Freezer
 	switch {
 	case frozen && f.EndAfter > 0 && now.Sub(m.At) >= f.EndAfter:

@@ -104,7 +104,8 @@ func (h *Hops) Sender(ctx context.Context, facts *policy.Facts) (bool, error) {
 		return true, nil
 	}
 	to := *facts
-	to.Sender, to.Rcpt = mail.Address{}, facts.Sender
+	to.Sender = mail.Address{}
+	to.Rcpt = facts.Sender
 	d, f, err := resolveRecipient(ctx, h.o.Router(), &to)
 	if err == nil && d.Kind == route.Fail && d.Router == "" && h.o.Exchangers != nil {
 		d, f, err = resolveRecipient(ctx, h.o.Exchangers, &to)
@@ -159,7 +160,7 @@ func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Facts) (
 // isAboutUs reports whether a rejection is due to a limit on our mail or to the standing of our IP address, so
 // that it says nothing about the address that was queried.
 func isAboutUs(c providers.Class) bool {
-	return c.Temporary || !c.Scope.Narrow() && (c.Meaning == providers.TooFast || c.Meaning == providers.Listed || c.Meaning == providers.Reputation)
+	return c.Temporary || (!c.Scope.Narrow() && (c.Meaning == providers.TooFast || c.Meaning == providers.Listed || c.Meaning == providers.Reputation))
 }
 
 // cacheTTL returns how long a positive or negative result is cached.
@@ -231,7 +232,8 @@ func (h *Hops) acquireSlot(ctx context.Context, key string) (*calloutSite, error
 		s = &calloutSite{slots: make(chan struct{}, maxCalloutsPerSite)}
 		h.sites[key] = s
 	}
-	backoffUntil, lastErr := s.backoffUntil, s.lastErr
+	backoffUntil := s.backoffUntil
+	lastErr := s.lastErr
 	h.mu.Unlock()
 	if now.Before(backoffUntil) {
 		return nil, lastErr
@@ -251,5 +253,6 @@ func (h *Hops) startBackoff(ctx context.Context, s *calloutSite, lastErr error) 
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s.backoffUntil, s.lastErr = h.o.Now().Add(failureBackoff), lastErr
+	s.backoffUntil = h.o.Now().Add(failureBackoff)
+	s.lastErr = lastErr
 }

@@ -98,7 +98,9 @@ func (l *List) Add(c Cause, x Example, tried bool, now time.Time) {
 	case known.resolvedAt.IsZero():
 		known.Example = x
 	default:
-		known.Example, known.resolvedAt, known.wait = x, time.Time{}, 0
+		known.Example = x
+		known.resolvedAt = time.Time{}
+		known.wait = 0
 		if tried {
 			known.backoff = min(max(2*known.backoff, minBackoff), maxBackoff)
 		}
@@ -148,7 +150,10 @@ func (l *List) MarkBlocked(c Cause, shortest, longest time.Duration, now time.Ti
 
 // Postpone reschedules a check that could not be performed.
 func (l *List) Postpone(d Due, after time.Duration, now time.Time) {
-	l.finishCheck(d.Cause, func(x *cause) { x.next, x.requested = now.Add(after), d.Asked })
+	l.finishCheck(d.Cause, func(x *cause) {
+		x.next = now.Add(after)
+		x.requested = d.Asked
+	})
 }
 
 // MarkResolved records that c is resolved.
@@ -171,7 +176,8 @@ func (l *List) finishCheck(c Cause, change func(*cause)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if x := l.causes[c]; x != nil {
-		x.busy, x.requested = false, false
+		x.busy = false
+		x.requested = false
 		change(x)
 		l.notify()
 	}
@@ -183,7 +189,10 @@ func (l *List) CheckNow(hosts map[string]bool, now time.Time) {
 	defer l.mu.Unlock()
 	for host := range hosts {
 		if x := l.causes[Cause{Host: host}]; x != nil && x.resolvedAt.IsZero() {
-			x.next, x.backoff, x.wait, x.requested = now, 0, 0, true
+			x.next = now
+			x.backoff = 0
+			x.wait = 0
+			x.requested = true
 		}
 	}
 	l.notify()

@@ -106,7 +106,8 @@ func (t *Tracker) HasCapacity(s Share, recipient string) bool {
 func (t *Tracker) Take(ctx context.Context, s Share, recipient string) bool {
 	t.mu.Lock()
 	x, day := t.todayLocked(s)
-	has, hasCapacity := x != nil && x.alreadyAllowed(day, recipient), x != nil && x.hasCapacity(day) && !t.o.Now().Before(x.failedUntil)
+	has := x != nil && x.alreadyAllowed(day, recipient)
+	hasCapacity := x != nil && x.hasCapacity(day) && !t.o.Now().Before(x.failedUntil)
 	t.mu.Unlock()
 	if has || !hasCapacity {
 		return has
@@ -152,7 +153,7 @@ func (t *Tracker) writeReservation(ctx context.Context, key string) bool {
 // alreadyAllowed reports whether recipient needs no new reservation: the address is warm, or it was assigned
 // today and warm-up has not been stopped.
 func (s *state) alreadyAllowed(day Day, recipient string) bool {
-	return day.Warm || s.assigned[xxhash.Sum64String(recipient)] && !day.Stopped()
+	return day.Warm || (s.assigned[xxhash.Sum64String(recipient)] && !day.Stopped())
 }
 
 // hasCapacity reports whether another recipient can be assigned on day.
@@ -166,7 +167,7 @@ func (t *Tracker) Count(s Share, delivered, rejected int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	x, day := t.todayLocked(s)
-	if x == nil || day.Warm && x.own.Delivered+x.own.Blamed > 0 {
+	if x == nil || (day.Warm && x.own.Delivered+x.own.Blamed > 0) {
 		return // one write per day keeps the address warm
 	}
 	x.own.Delivered += delivered
@@ -195,9 +196,13 @@ func (t *Tracker) todayLocked(s Share) (*state, Day) {
 	}
 	day := x.own.merge(x.others).advanceTo(today, s.Plan)
 	if x.own.Date != day.Date {
-		x.own, x.assigned, x.fullAt, x.committed = Day{Date: day.Date}, map[uint64]bool{}, 0, 0
+		x.own = Day{Date: day.Date}
+		x.assigned = map[uint64]bool{}
+		x.fullAt = 0
+		x.committed = 0
 	}
-	x.own.Limit, x.own.Warm = day.Limit, day.Warm
+	x.own.Limit = day.Limit
+	x.own.Warm = day.Warm
 	return x, day
 }
 
@@ -283,7 +288,8 @@ func (t *Tracker) flush(ctx context.Context) {
 	t.mu.Lock()
 	for key, x := range t.shares {
 		if x.unwritten {
-			keys, x.unwritten = append(keys, key), false
+			keys = append(keys, key)
+			x.unwritten = false
 		}
 	}
 	t.mu.Unlock()
@@ -306,7 +312,8 @@ func (t *Tracker) write(ctx context.Context, key string, reserve bool) error {
 	defer t.writer.Release(1)
 	t.mu.Lock()
 	x := t.shares[key]
-	day, covered := x.own, x.own.Assigned <= x.committed
+	day := x.own
+	covered := x.own.Assigned <= x.committed
 	if !reserve {
 		x.committed = min(x.committed, day.Assigned) // the write takes back what was not used
 	}

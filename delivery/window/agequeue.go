@@ -67,7 +67,8 @@ func (a *ageQueue) pushFront(j *Job) {
 // pop removes and returns the next job, or nil.
 func (a *ageQueue) pop() *Job {
 	order := [...]*fairQueue{&a.fresh, &a.latest, &a.backlog}
-	switch a.turn++; {
+	a.turn++
+	switch {
 	case a.turn%backlogTurn == 0:
 		order = [...]*fairQueue{&a.backlog, &a.latest, &a.fresh}
 	case a.turn%2 == 0:
@@ -84,7 +85,8 @@ func (a *ageQueue) pop() *Job {
 // evict removes and returns a job that should yield its place to incoming, or returns nil. Older mail yields to
 // newer mail, except for a reserve that lets it use its turns.
 func (a *ageQueue) evict(incoming *Job) *Job {
-	to, reserve := a.queueFor(incoming), a.len()/reserveDivisor
+	to := a.queueFor(incoming)
+	reserve := a.len() / reserveDivisor
 	switch {
 	case to != &a.backlog && a.backlog.len() > reserve:
 		return a.backlog.shed()

@@ -47,7 +47,8 @@ func (q *applicationQueue) join(a mail.Application) (*applications, *member[mail
 
 // update must follow every change to the jobs of m, a member of r. It moves m to the other ring if necessary.
 func (q *applicationQueue) update(r *applications, m *member[mail.Application, ageQueue]) {
-	n, to := m.queue.len(), &q.current
+	n := m.queue.len()
+	to := &q.current
 	if n == m.queue.backlog.len() {
 		to = &q.backlogged
 	}
@@ -103,7 +104,8 @@ func (q *applicationQueue) pop() *Job {
 	switch {
 	case q.backlogged.jobs == 0:
 	case q.current.jobs == 0 || q.passed >= q.turnsOfCurrent():
-		r, q.passed = &q.backlogged, 0
+		r = &q.backlogged
+		q.passed = 0
 	default:
 		q.passed++
 	}
@@ -115,7 +117,7 @@ func (q *applicationQueue) pop() *Job {
 
 // longest returns the application with the most jobs, and its ring. The queue must not be empty.
 func (q *applicationQueue) longest() (*applications, *member[mail.Application, ageQueue]) {
-	if q.current.jobs == 0 || q.backlogged.jobs > 0 && q.backlogged.longest().size >= q.current.longest().size {
+	if q.current.jobs == 0 || (q.backlogged.jobs > 0 && q.backlogged.longest().size >= q.current.longest().size) {
 		return &q.backlogged, q.backlogged.longest()
 	}
 	return &q.current, q.current.longest()

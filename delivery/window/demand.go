@@ -66,7 +66,7 @@ func (q *applicationQueue) hasBrief() bool {
 func (f *fairQueue) hasBrief() bool {
 	return anyMember(&f.families, func(group *flows) bool {
 		return group.jobs <= maxBrief ||
-			group.members() <= maxInspected && anyMember(group, func(jobs *[]*Job) bool { return len(*jobs) <= maxBrief })
+			(group.members() <= maxInspected && anyMember(group, func(jobs *[]*Job) bool { return len(*jobs) <= maxBrief }))
 	})
 }
 

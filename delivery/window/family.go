@@ -20,20 +20,25 @@ type family struct {
 
 // family returns the family of the job's sender.
 func (j *Job) family() family {
-	f, local := family{leadership: j.Office}, j.Sender
+	f := family{leadership: j.Office}
+	local := j.Sender
 	if at := strings.LastIndexByte(local, '@'); at >= 0 {
-		local, f.domain = local[:at], lastTwoLabels(local[at+1:])
+		f.domain = lastTwoLabels(local[at+1:])
+		local = local[:at]
 	}
 	f.stem = local
 	if i := strings.IndexAny(local, "+-=._"); i >= 0 {
-		f.stem, f.tagged = local[:i], true
+		f.stem = local[:i]
+		f.tagged = true
 	}
 	if word := strings.TrimRight(f.stem, "0123456789"); word != f.stem {
-		f.stem, f.tagged = word, true
+		f.stem = word
+		f.tagged = true
 	}
 	// A word that still has digits is probably an ID, and in alice=example.com@ the first word is the recipient's.
-	if i := strings.IndexAny(local, "+-="); i >= 0 && local[i] == '=' || strings.ContainsAny(f.stem, "0123456789") {
-		f.stem, f.tagged = "", true
+	if i := strings.IndexAny(local, "+-="); (i >= 0 && local[i] == '=') || strings.ContainsAny(f.stem, "0123456789") {
+		f.stem = ""
+		f.tagged = true
 	}
 	return f
 }

@@ -38,7 +38,8 @@ func (w *Window) makeSpaceLocked(j *Job) bool {
 	from := j.Lane
 	var less *Job
 	if w.longest != nil && w.longest.queue.len() > 2*(from.queue.len()+1) { // other lanes have filled the window
-		from, less = w.longest, w.longest.queue.shed()
+		from = w.longest
+		less = w.longest.queue.shed()
 	} else {
 		less = from.queue.evict(j)
 	}
@@ -74,7 +75,7 @@ func (l *Lane) addGap(g Gap) {
 	old, known := l.gaps[g.key]
 	switch {
 	case known:
-		if c := old.After.Due.Compare(g.After.Due); c < 0 || c == 0 && old.After.ID < g.After.ID {
+		if c := old.After.Due.Compare(g.After.Due); c < 0 || (c == 0 && old.After.ID < g.After.ID) {
 			g.After = old.After
 		}
 		if old.Until.After(g.Until) {

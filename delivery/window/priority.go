@@ -78,7 +78,8 @@ func (q *priorityQueue) pushFront(j *Job) {
 	if j.Priority == q.levels[0].priority {
 		q.streak = max(q.streak-1, 0)
 	} else if j.lowTurn {
-		q.streak, q.next = lowPriorityInterval-1, max(q.next-1, 0)
+		q.streak = lowPriorityInterval - 1
+		q.next = max(q.next-1, 0)
 	}
 }
 
@@ -89,7 +90,8 @@ func (q *priorityQueue) pop() *Job {
 	}
 	i := 0
 	if lower := len(q.levels) - 1; lower > 0 {
-		if q.streak++; q.streak == lowPriorityInterval {
+		q.streak++
+		if q.streak == lowPriorityInterval {
 			q.streak = 0
 			i = 1 + q.next%lower
 			q.next++
@@ -112,7 +114,7 @@ func (q *priorityQueue) evict(incoming *Job) *Job {
 		}
 	}
 	own := q.find(incoming.Priority)
-	if own == nil && reserve > 0 || own != nil && own.len() < reserve {
+	if (own == nil && reserve > 0) || (own != nil && own.len() < reserve) {
 		return q.shed()
 	}
 	if own == nil {

@@ -56,15 +56,20 @@ func (r *ring[K, Q]) join(key K) *member[K, Q] {
 	m = &member[K, Q]{key: key}
 	heap.Push(&r.bySize, m)
 	if r.front == nil {
-		m.prev, m.next, r.front = m, m, m
+		m.prev = m
+		m.next = m
+		r.front = m
 	} else {
 		if r.byKey == nil {
 			r.byKey = map[K]*member[K, Q]{r.front.key: r.front}
 		}
 		if r.served == nil {
 			m.linkBefore(r.front)
-		} else if m.linkBefore(r.served); r.front == r.served {
-			r.front = m
+		} else {
+			m.linkBefore(r.served)
+			if r.front == r.served {
+				r.front = m
+			}
 		}
 	}
 	if r.byKey != nil {
@@ -76,7 +81,8 @@ func (r *ring[K, Q]) join(key K) *member[K, Q] {
 // resize records the number of jobs that m now has, and removes m if it has none.
 func (r *ring[K, Q]) resize(m *member[K, Q], size int) {
 	r.jobs += size - m.size
-	if m.size = size; size > 0 {
+	m.size = size
+	if size > 0 {
 		heap.Fix(&r.bySize, m.index)
 		return
 	}
@@ -97,7 +103,8 @@ func (r *ring[K, Q]) resize(m *member[K, Q], size int) {
 
 // takeTurn returns the member whose turn it is and moves it to the back. The ring must not be empty.
 func (r *ring[K, Q]) takeTurn() *member[K, Q] {
-	r.served, r.front = r.front, r.front.next
+	r.served = r.front
+	r.front = r.front.next
 	return r.served
 }
 
@@ -141,11 +148,16 @@ func (r *ring[K, Q]) all() iter.Seq[*member[K, Q]] {
 }
 
 func (m *member[K, Q]) linkBefore(next *member[K, Q]) {
-	m.prev, m.next = next.prev, next
-	m.prev.next, next.prev = m, m
+	m.prev = next.prev
+	m.next = next
+	m.prev.next = m
+	next.prev = m
 }
 
-func (m *member[K, Q]) unlink() { m.prev.next, m.next.prev = m.next, m.prev }
+func (m *member[K, Q]) unlink() {
+	m.prev.next = m.next
+	m.next.prev = m.prev
+}
 
 // sizeHeap is a heap with the longest member first.
 type sizeHeap[K comparable, Q any] []*member[K, Q]
@@ -159,7 +171,8 @@ func (h sizeHeap[K, Q]) Less(i, j int) bool { return h[i].size > h[j].size }
 // Swap implements heap.Interface.
 func (h sizeHeap[K, Q]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
+	h[i].index = i
+	h[j].index = j
 }
 
 // Push implements heap.Interface.

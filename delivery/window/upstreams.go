@@ -36,7 +36,8 @@ func (w *Window) FailOver(old *Job, recipients []uint32, upstreams *Upstreams, t
 		return nil
 	}
 	j := *old
-	j.Recipients, j.WaysOut = recipients, upstreams
+	j.Recipients = recipients
+	j.WaysOut = upstreams
 	e.jobs = append(e.jobs, &j)
 	w.trackDeadlineLocked(&j)
 	if !w.moveLocked(&j, to) {

@@ -91,7 +91,7 @@ func (w *Window) AddLeadership(o Office) {
 func (w *Window) Admit(k Key) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed || !w.held[k.Office] || w.entries[k] != nil || len(w.parked) > 0 && w.parkedLocked(k) {
+	if w.closed || !w.held[k.Office] || w.entries[k] != nil || (len(w.parked) > 0 && w.parkedLocked(k)) {
 		return false
 	}
 	w.entries[k] = &entry{routing: true}
@@ -104,7 +104,7 @@ func (w *Window) Readmit(k Key) (busy []uint32, ok bool) {
 	defer w.mu.Unlock()
 	e := w.entries[k]
 	switch {
-	case w.closed || !w.held[k.Office] || e != nil && e.routing:
+	case w.closed || !w.held[k.Office] || (e != nil && e.routing):
 		return nil, false
 	case e == nil:
 		e = &entry{}
@@ -179,7 +179,8 @@ func (w *Window) assignLocked(j *Job, s *site.Site) *Lane {
 		l = &Lane{Site: s, delegates: j.Ticket != nil, public: j.Ticket != nil && j.Ticket.IsPublic()}
 		w.lanes[s.Key()] = l
 	}
-	j.Lane, j.arrived = l, w.now()
+	j.Lane = l
+	j.arrived = w.now()
 	l.divertible = l.divertible || j.WaysOut != nil
 	l.queue.setRecoveryTime(s.RecoveredAt())
 	return l

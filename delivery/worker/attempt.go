@@ -119,15 +119,23 @@ func (p *Pool) NewAttempt(q *queue.Leader, m *state.Message, recipients []uint32
 
 // SetRoute stores the routing result in the attempt.
 func (a *Attempt) SetRoute(router string, t route.Target, handling *mail.Handling) {
-	a.Router, a.Transport, a.traced, a.policy = router, t.Transport, t.Trace, t.Policy
-	a.hosts, a.MX, a.egressSettings = t.Hosts, !t.Named, t.Way
+	a.Router = router
+	a.Transport = t.Transport
+	a.traced = t.Trace
+	a.policy = t.Policy
+	a.hosts = t.Hosts
+	a.MX = !t.Named
+	a.egressSettings = t.Way
 	if handling != nil {
 		a.Handling = *handling
 	}
 }
 
 // setHost stores the host name and IP address at which the attempt failed.
-func (a *Attempt) setHost(failure site.Failure) { a.Host, a.IP = failure.Host, failure.IP }
+func (a *Attempt) setHost(failure site.Failure) {
+	a.Host = failure.Host
+	a.IP = failure.IP
+}
 
 // remainingDeadline returns the time left until the DELIVERBY deadline, or nil if the message has none.
 func (a *Attempt) remainingDeadline() *transport.Deadline {

@@ -42,7 +42,8 @@ func (w *worker) openSession(ctx context.Context, a *Attempt, step failover.Step
 		return failure
 	}
 	w.o.Meters.Connected(true)
-	w.conn, w.sentOnConn = conn, 0
+	w.conn = conn
+	w.sentOnConn = 0
 	a.singleUse = a.singleUse || site.TryOn(conn).Level == failover.Plaintext
 	return nil
 }
@@ -54,7 +55,8 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 	var deferred, done []outcome.Verdict
 	for _, v := range x.verdicts {
 		if v.What == outcome.Deferred {
-			rest, deferred = append(rest, v.Recipient), append(deferred, v)
+			rest = append(rest, v.Recipient)
+			deferred = append(deferred, v)
 		} else {
 			done = append(done, v)
 		}
@@ -83,7 +85,7 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 	a.recipients = rest
 	a.claim.Recipients = rest
 	to, _ := site.HostOf(w.conn)
-	a.singleUse = a.singleUse || to.Group != from.Group && !closed && x.result.Mail.Code < 400
+	a.singleUse = a.singleUse || (to.Group != from.Group && !closed && x.result.Mail.Code < 400)
 	return true
 }
 

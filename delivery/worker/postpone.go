@@ -24,7 +24,8 @@ func (p *Pool) Postpone(j *window.Job) {
 	a.stage = delegation.Connecting
 	j.Lane.Site.RecordWaiting(a.Message, a.recipients[0])
 	a.continueJobTrace(j)
-	a.hosts, a.ownRetryTime = j.Lane.Site.Hosts(), j.WaysOut != nil
+	a.hosts = j.Lane.Site.Hosts()
+	a.ownRetryTime = j.WaysOut != nil
 	verdicts := siteVerdicts(j.Lane.Site, a.recipients, outcome.Deferred, cause)
 	a.traceUntried(verdicts)
 	a.traceJobWait(p.o.Records, j)

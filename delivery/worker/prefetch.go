@@ -137,15 +137,18 @@ func (q *prefetchQueue) adjustDepth(highLatency, waited bool) {
 	case !highLatency:
 		q.depth = 0
 	case waited:
-		q.depth, q.unblocked = min(q.depth+1, maxPrefetch*q.workers), 0
+		q.depth = min(q.depth+1, maxPrefetch*q.workers)
+		q.unblocked = 0
 	case q.unblocked >= shrinkAfter:
-		q.depth, q.unblocked = max(0, q.depth-1), 0
+		q.depth = max(0, q.depth-1)
+		q.unblocked = 0
 	}
 }
 
 // nextTask returns the worker's next task, waiting up to wait for one, and starts claiming further jobs ahead.
 func (w *worker) nextTask(wait time.Duration) (t task, ok bool) {
-	if t, ok = w.prefetch.take(); !ok {
+	t, ok = w.prefetch.take()
+	if !ok {
 		t.job = w.o.Window.NextUnless(w.lane, wait, w.prefetch.hasReady)
 		if t.job == nil { // another worker may have claimed one ahead in the meantime
 			return w.prefetch.take()
@@ -184,8 +187,9 @@ func (p *Pool) prefetchClaims(x *prefetchQueue, j *window.Job) {
 // stillDeliverable reports whether a task that was claimed ahead may still go to this destination. It may have
 // waited for minutes behind unresponsive servers while suspensions and routes changed.
 func (w *worker) stillDeliverable(t task) bool {
-	a, s := t.attempt, w.lane.Site
-	if w.isSuspended(a) || a.proposed && !a.leader.IsDeliverable(a.Message) { // unclaimed recipients are checked when they are claimed
+	a := t.attempt
+	s := w.lane.Site
+	if w.isSuspended(a) || (a.proposed && !a.leader.IsDeliverable(a.Message)) { // unclaimed recipients are checked when they are claimed
 		return false
 	}
 	return w.o.Now().Sub(a.startedAt) <= freshFor || w.reroute(trace.ContextWithSpan(w.workCtx, t.span), a, s)
@@ -218,7 +222,8 @@ func (p *Pool) requeue(t task) {
 // the server waiting.
 func (w *worker) fencingCheck(a *Attempt) error {
 	const noticeable = time.Millisecond
-	highLatency, waited := a.leader.HasDistantReplicas(), false
+	highLatency := a.leader.HasDistantReplicas()
+	waited := false
 	if highLatency {
 		start := time.Now()
 		_ = a.awaitClaim() // a.fencingCheck returns the same error

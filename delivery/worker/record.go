@@ -25,7 +25,8 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 		a.reportToLeader(verdicts)
 		return time.Time{}
 	}
-	log, id := a.pool.o.Log, a.Message.Accepted.ID
+	log := a.pool.o.Log
+	id := a.Message.Accepted.ID
 	defer func() {
 		if err := panics.Report(log, "recording the outcome of "+string(id), recover()); err != nil {
 			again = a.leader.Now().Add(outcome.InternalErrorDelay)
@@ -40,7 +41,8 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 		return a.leader.Now().Add(time.Second)
 	}
 	a.traceUntried(verdicts)
-	now, rules := a.leader.Now(), a.pool.rules.Load()
+	now := a.leader.Now()
+	rules := a.pool.rules.Load()
 	a.Took = a.pool.o.Now().Sub(a.startedAt)
 	a.recordFailures(verdicts, rules.Retry)
 	a.returnIfInconclusive(verdicts)

@@ -31,10 +31,15 @@ func (w *worker) updateSiteStatus(a *Attempt, j *window.Job, verdicts []outcome.
 // disown attributes the verdicts for a message that could not be prepared to this node, so that they neither
 // name the host nor affect it.
 func (w *worker) disown(a *Attempt, verdicts []outcome.Verdict) {
-	a.Host, a.IP, a.TLS, a.KeyExchange = "", "", "", ""
+	a.Host = ""
+	a.IP = ""
+	a.TLS = ""
+	a.KeyExchange = ""
 	for i := range verdicts {
 		v := &verdicts[i]
-		v.Kind, v.Class, v.Soon = event.ErrorInternal, providers.Class{}, false
+		v.Kind = event.ErrorInternal
+		v.Class = providers.Class{}
+		v.Soon = false
 	}
 	w.sent = false
 }

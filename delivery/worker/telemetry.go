@@ -111,7 +111,8 @@ func (a *Attempt) traceOutcome(ctx context.Context, verdicts []outcome.Verdict) 
 	if !span.IsRecording() || len(verdicts) == 0 {
 		return
 	}
-	worst, delivered := &verdicts[0], 0
+	worst := &verdicts[0]
+	delivered := 0
 	for i := range verdicts {
 		v := &verdicts[i]
 		if v.What == outcome.Delivered {

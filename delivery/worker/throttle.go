@@ -20,7 +20,7 @@ func widestDeferral(verdicts []outcome.Verdict) (widest outcome.Verdict, all boo
 		switch v := &verdicts[i]; {
 		case v.What != outcome.Deferred:
 			all = false
-		case widest.What == 0 || isWide(v.Class) && !isWide(widest.Class):
+		case widest.What == 0 || (isWide(v.Class) && !isWide(widest.Class)):
 			widest = *v
 		}
 	}
@@ -69,7 +69,9 @@ func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *window
 
 // learnFrom feeds the replies of an attempt into the metrics, IP warm-up and adaptive throttling.
 func (w *worker) learnFrom(verdicts []outcome.Verdict) {
-	s, delivered, rejected := w.lane.Site, 0, 0
+	s := w.lane.Site
+	delivered := 0
+	rejected := 0
 	var last mail.Reply
 	for i := range verdicts {
 		v := &verdicts[i]
@@ -105,9 +107,11 @@ func sameVerdict(recipients []uint32, kind outcome.Result, cause site.Failure) [
 
 // siteVerdicts is like sameVerdict for a failure of the destination s, and classifies the reply.
 func siteVerdicts(s *site.Site, recipients []uint32, kind outcome.Result, cause site.Failure) []outcome.Verdict {
-	verdicts, class := sameVerdict(recipients, kind, cause), s.Classify(cause.Kind, cause.Reply)
+	verdicts := sameVerdict(recipients, kind, cause)
+	class := s.Classify(cause.Kind, cause.Reply)
 	for i := range verdicts {
-		verdicts[i].Class, verdicts[i].Soon = class, class.Limit()
+		verdicts[i].Class = class
+		verdicts[i].Soon = class.Limit()
 	}
 	return verdicts
 }

@@ -49,12 +49,16 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	var all bool
 	x.widest, all = widestDeferral(x.verdicts)
 	x.try = site.TryOn(w.conn)
-	x.try.Class, x.try.Transaction = x.widest.Class, summarize(s, x.verdicts)
-	x.try.Dot, x.try.Reused, x.try.Carried, x.try.Open = x.result.Dot, reused, w.sentOnConn > 0, mostOpen()
+	x.try.Class = x.widest.Class
+	x.try.Transaction = summarize(s, x.verdicts)
+	x.try.Dot = x.result.Dot
+	x.try.Reused = reused
+	x.try.Carried = w.sentOnConn > 0
+	x.try.Open = mostOpen()
 	switch {
 	case a.unsent || isLocalError(x.err):
 		x.try.Fault = failover.Local
-	case explained || all && x.widest.Class.Action.SparesOtherHosts():
+	case explained || (all && x.widest.Class.Action.SparesOtherHosts()):
 	case x.err != nil && blamesHost(s.Classify(cause.Kind, cause.Reply)):
 		x.try.Fault = failover.Dropped
 	}
@@ -118,6 +122,6 @@ func applyStep(step failover.Step, verdicts []outcome.Verdict) {
 		if v.What == outcome.Failed && !step.Final.Covers(v.Class) {
 			v.What = outcome.Deferred
 		}
-		v.Soon = v.Soon || step.Soon && v.What == outcome.Deferred
+		v.Soon = v.Soon || (step.Soon && v.What == outcome.Deferred)
 	}
 }

@@ -21,7 +21,7 @@ func (p *Pool) FirstUsable(sites []*site.Site) int {
 // rerouteTime returns when a job that was not tried should be routed again: now if its destination is
 // suspended and it has other upstreams or source addresses, and otherwise the zero time.
 func (p *Pool) rerouteTime(j *window.Job) time.Time {
-	if j.WaysOut != nil && p.o.Suspensions.IsSuspended(j.Lane.Site) || j.Lane.Site.NeedsFallback() {
+	if (j.WaysOut != nil && p.o.Suspensions.IsSuspended(j.Lane.Site)) || j.Lane.Site.NeedsFallback() {
 		return p.o.Now()
 	}
 	return time.Time{}
@@ -44,9 +44,10 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 		return h
 	}
 	var open []*outcome.Verdict
-	refused, final := false, false
+	refused := false
+	final := false
 	for i := range verdicts {
-		if v := &verdicts[i]; v.What == outcome.Deferred || v.What == outcome.Failed && !v.Class.RejectsRecipient() {
+		if v := &verdicts[i]; v.What == outcome.Deferred || (v.What == outcome.Failed && !v.Class.RejectsRecipient()) {
 			open = append(open, v)
 			final = final || v.What == outcome.Failed
 			refused = refused || v.What == outcome.Failed || retry.ClassOf(v.Kind) != retry.Host
@@ -62,9 +63,9 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 		// Waiting for an upstream that is down is better than bouncing. A suspended upstream
 		// cannot hold the job: it would be routed again and offered to this one at once.
 		next = slices.IndexFunc(others, func(s *site.Site) bool { return !p.o.Suspensions.IsSuspended(s) })
-		upstreams.MayTakeLater = upstreams.MayTakeLater || next < 0 && len(others) > 0
+		upstreams.MayTakeLater = upstreams.MayTakeLater || (next < 0 && len(others) > 0)
 	}
-	if next < 0 || !refused && upstreams.Moves == 0 {
+	if next < 0 || (!refused && upstreams.Moves == 0) {
 		for _, v := range open {
 			if upstreams.MayTakeLater {
 				v.What = outcome.Deferred
@@ -82,12 +83,13 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 	p.o.Log.InfoContext(p.o.Records, "trying the next upstream", "id", a.Message.Accepted.ID, "transport", a.Transport,
 		"host", a.Host, "reply", open[0].Reply.String(), "next", others[next].Key())
 	for _, v := range open {
-		upstreams.MayTakeLater = upstreams.MayTakeLater || refused && v.What == outcome.Deferred
+		upstreams.MayTakeLater = upstreams.MayTakeLater || (refused && v.What == outcome.Deferred)
 		h.recipients = append(h.recipients, v.Recipient)
 		v.What = outcome.Returned
 		v.Reply.Text = "trying the next upstream after " + a.Host + ": " + v.Reply.String()
 	}
-	h.upstreams, h.to = &upstreams, others[next]
+	h.upstreams = &upstreams
+	h.to = others[next]
 	return h
 }
 

@@ -103,7 +103,8 @@ func (w *worker) runTask(t task) (connected bool) {
 		w.awaitDelegated(t.job)
 		return true
 	case t.attempt == nil:
-		if t = w.prepareTask(t.job); t.attempt == nil {
+		t = w.prepareTask(t.job)
+		if t.attempt == nil {
 			return true
 		}
 	case !w.isCurrent(t.job) || !w.awaitMayDeliver(t.attempt.leader) || t.attempt.overdue() || !w.stillDeliverable(t):
@@ -358,7 +359,8 @@ func (w *worker) waitForRecord(recorded <-chan struct{}) {
 func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, err error) {
 	defer func() {
 		if panicErr := panics.Report(w.o.Log, "delivery of "+string(a.Message.Accepted.ID), recover()); panicErr != nil {
-			res, err = untriedResult(a), &transport.Error{Phase: transport.PhaseContent, Err: panicErr, Ours: true}
+			res = untriedResult(a)
+			err = &transport.Error{Phase: transport.PhaseContent, Err: panicErr, Ours: true}
 			res.Dot = a.proposed && a.claiming == nil && a.claimErr == nil // the fencing check has run, so the dot may have been sent
 		}
 	}()
@@ -420,7 +422,8 @@ func (w *worker) prepareFailureResult(ctx context.Context, a *Attempt, err error
 	var prepareErr *outgoing.Refusal
 	if errors.As(err, &prepareErr) {
 		w.o.Log.ErrorContext(ctx, "failed to prepare the message for delivery", "id", a.Message.Accepted.ID, "error", err)
-		res.Mail, a.unsent = prepareErr.Reply, true
+		res.Mail = prepareErr.Reply
+		a.unsent = true
 		return res, nil
 	}
 	a.damaged = errors.Is(err, queue.ErrDamaged)
@@ -455,7 +458,8 @@ func (w *worker) claim(ctx context.Context, a *Attempt) error {
 // updateSiteHealth reports the transaction's success or failure to the destination, and closes the connection
 // if it cannot be reused.
 func (w *worker) updateSiteHealth(x *transaction) {
-	err, atFault := x.err, x.try.Fault == failover.Dropped
+	err := x.err
+	atFault := x.try.Fault == failover.Dropped
 	if !isLocalError(err) {
 		w.lane.Site.SetBroken(atFault && w.sentOnConn == 0)
 	}

@@ -130,9 +130,11 @@ func (w *Writer) Enqueue(g PendingGroup) error {
 		return ErrNoOffice
 	}
 	bytes := estimateSize(g.Group)
-	groups, heavy := maxWaiting, maxWaitingBytes
+	groups := maxWaiting
+	heavy := maxWaitingBytes
 	if isNewMail(g.Group) {
-		groups, heavy = groups/4*3, heavy/4*3
+		groups = groups / 4 * 3
+		heavy = heavy / 4 * 3
 	}
 	if len(w.waiting) >= groups || w.bytes+bytes > heavy {
 		return ErrBusy
@@ -143,7 +145,8 @@ func (w *Writer) Enqueue(g PendingGroup) error {
 	w.waiting = append(w.waiting, g)
 	w.bytes += bytes
 	if !w.startLocked() {
-		w.waiting, w.bytes = w.waiting[:len(w.waiting)-1], w.bytes-bytes
+		w.waiting = w.waiting[:len(w.waiting)-1]
+		w.bytes -= bytes
 		return ErrNoOffice
 	}
 	return nil
@@ -152,11 +155,12 @@ func (w *Writer) Enqueue(g PendingGroup) error {
 // startLocked proposes the pending groups as one log entry, now or by timer, if the concurrency limit allows.
 // It returns false if no goroutine can be started, in which case the groups would wait forever.
 func (w *Writer) startLocked() bool {
-	rtt, maxInFlight := w.roundTrip(), w.maxInFlight
+	rtt := w.roundTrip()
+	maxInFlight := w.maxInFlight
 	if rtt >= PipelineRoundTrip {
 		maxInFlight = max(maxInFlight, maxPipelined)
 	}
-	if w.writing > 0 && (w.writing >= maxInFlight || rtt < PipelineRoundTrip && !w.fullLocked()) {
+	if w.writing > 0 && (w.writing >= maxInFlight || (rtt < PipelineRoundTrip && !w.fullLocked())) {
 		return true
 	}
 	if delay := w.delayLocked(w.writing, rtt); delay > 0 {
@@ -243,7 +247,8 @@ func (w *Writer) nextBatch() []PendingGroup {
 			return nil
 		}
 	}
-	n, bytes := 0, 0
+	n := 0
+	bytes := 0
 	for n < len(w.waiting) && n < MaxGroups {
 		more := estimateSize(w.waiting[n].Group)
 		if n > 0 && bytes+more > maxEntryBytes {
@@ -259,7 +264,8 @@ func (w *Writer) nextBatch() []PendingGroup {
 	}
 	batch := w.waiting[:n:n]
 	w.lastStart = time.Now()
-	w.waiting, w.since = w.waiting[n:], w.lastStart
+	w.waiting = w.waiting[n:]
+	w.since = w.lastStart
 	return batch
 }
 
@@ -267,7 +273,9 @@ func (w *Writer) nextBatch() []PendingGroup {
 func (w *Writer) Close() {
 	w.mu.Lock()
 	left := w.waiting
-	w.waiting, w.bytes, w.closed = nil, 0, true
+	w.waiting = nil
+	w.bytes = 0
+	w.closed = true
 	if w.timer != nil {
 		w.timer.Stop()
 	}

@@ -51,7 +51,9 @@ func (g *Guard) Tick(wall time.Time, steady time.Duration) time.Duration {
 	if !g.ticked || jump.Abs() <= maxOffset {
 		jump = 0
 	}
-	g.wall, g.monotonic, g.ticked = wall.Round(0), steady, true
+	g.wall = wall.Round(0)
+	g.monotonic = steady
+	g.ticked = true
 	if jump == 0 {
 		return 0
 	}
@@ -97,18 +99,22 @@ func (g *Guard) Compare(offsets []time.Duration, members int) time.Duration {
 		return g.offset
 	}
 	g.jumpsAtCheck = g.jumps
-	if g.singleNode = len(offsets) == 0; g.singleNode { // no other clock confirms or contradicts this one
-		g.confidence, g.skewed = Confirmed, false
+	g.singleNode = len(offsets) == 0
+	if g.singleNode { // no other clock confirms or contradicts this one
+		g.confidence = Confirmed
+		g.skewed = false
 		return 0
 	}
-	g.confidence, g.skewed = max(g.confidence, Disputed), median.Abs() > maxOffset
+	g.confidence = max(g.confidence, Disputed)
+	g.skewed = median.Abs() > maxOffset
 	if !g.skewed {
 		g.probationEnd = 0
 	}
 	// One clock against another proves nothing, so the node does not adopt the other's time.
 	agreeing := slices.DeleteFunc(slices.Clone(all), func(d time.Duration) bool { return (d - median).Abs() > maxOffset })
 	if !g.skewed || 2*len(agreeing) > len(all) {
-		g.confidence, g.offset = Confirmed, median
+		g.confidence = Confirmed
+		g.offset = median
 	}
 	return median
 }
@@ -117,7 +123,8 @@ func (g *Guard) Compare(offsets []time.Duration, members int) time.Duration {
 // from zero, so that if two clocks disagree, neither is trusted.
 func medianOffset(all []time.Duration) time.Duration {
 	slices.Sort(all)
-	lower, upper := all[(len(all)-1)/2], all[len(all)/2]
+	lower := all[(len(all)-1)/2]
+	upper := all[len(all)/2]
 	if lower.Abs() > upper.Abs() {
 		return lower
 	}
@@ -152,5 +159,5 @@ func (g *Guard) Trusted(steady time.Duration) bool {
 // trustedLocked is Trusted for callers that hold g.mu.
 func (g *Guard) trustedLocked(steady time.Duration) bool {
 	// A node without peers follows a backward jump at once: it cannot make anything expire.
-	return !g.skewed && (steady >= g.probationEnd || g.singleNode && g.offset > 0)
+	return !g.skewed && (steady >= g.probationEnd || (g.singleNode && g.offset > 0))
 }

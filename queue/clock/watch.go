@@ -57,7 +57,8 @@ func (w *Watch) Read() (time.Time, Confidence) {
 // majority of the members agree.
 func (w *Watch) Corrected() time.Time {
 	w.reading.Lock()
-	wall, steady := w.o.Now(), w.monotonic()
+	wall := w.o.Now()
+	steady := w.monotonic()
 	jump := w.Guard.Tick(wall, steady)
 	offset := w.Guard.Offset(steady)
 	w.reading.Unlock()

@@ -79,7 +79,8 @@ func (d *Digests) cacheChecksum(digest event.Digest, cheap uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.newer == nil || len(d.newer) >= maxCached {
-		d.newer, d.older = map[event.Digest]uint64{}, d.newer
+		d.older = d.newer
+		d.newer = map[event.Digest]uint64{}
 	}
 	d.newer[digest] = cheap
 }
@@ -88,7 +89,8 @@ func (d *Digests) cacheChecksum(digest event.Digest, cheap uint64) {
 func (d *Digests) cachedChecksum(digest event.Digest) (cheap uint64, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if cheap, ok = d.newer[digest]; !ok {
+	cheap, ok = d.newer[digest]
+	if !ok {
 		cheap, ok = d.older[digest]
 	}
 	return cheap, ok
@@ -112,7 +114,8 @@ func (d *Digests) Reader(parts uint32, digest event.Digest, load func(n uint32) 
 	if cheap, ok := d.cachedChecksum(digest); ok {
 		// The running sums are then checksums, not digests. After a mismatch repair cannot verify the parts
 		// already returned, so the whole content must be read again.
-		r.sum, r.want = xxh3.New(), Sum{}
+		r.sum = xxh3.New()
+		r.want = Sum{}
 		binary.BigEndian.PutUint64(r.want[:], cheap)
 		return r
 	}

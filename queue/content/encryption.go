@@ -43,11 +43,13 @@ func (c *Crypter) Encrypt(key *encryption.Key, g event.Group, compress bool) eve
 		switch e := ev.(type) {
 		case *event.BodyPart:
 			part := *e
-			part.KeyID, part.Size = key.ID(), uint32(len(e.Content))
+			part.KeyID = key.ID()
+			part.Size = uint32(len(e.Content))
 			part.Content = c.sealChunk(cipherFor(key, g.ID), e.N, e.Content, compress)
 			g.Events[i] = &part
 		case *event.Accepted:
-			a, cipher := *e, cipherFor(key, e.ID)
+			a := *e
+			cipher := cipherFor(key, e.ID)
 			private := cipher.Seal(nil, a.TakePrivate(), privateLabel(e))
 			a.Encryption = event.Encryption{Key: key.ID(), Private: private}
 			if a.Parts == 0 {
@@ -64,7 +66,8 @@ func (c *Crypter) sealChunk(cipher encryption.Cipher, n uint32, part []byte, com
 	var unpackedSize uint32
 	if compress {
 		if packed, ok := c.packer.Pack(make([]byte, 0, len(part)), part); ok {
-			unpackedSize, part = uint32(len(part)), packed
+			unpackedSize = uint32(len(part))
+			part = packed
 		}
 	}
 	chunk := binary.BigEndian.AppendUint32(make([]byte, 0, len(part)+event.ChunkOverhead), unpackedSize)
@@ -85,7 +88,8 @@ func (c *Crypter) Decrypt(key *encryption.Key, id mail.MessageID, n uint32, stor
 	if err != nil || unpackedSize == 0 {
 		return part, err
 	}
-	if part, err = c.packer.Unpack(part, int(min(unpackedSize, event.MaxPart))); err != nil {
+	part, err = c.packer.Unpack(part, int(min(unpackedSize, event.MaxPart)))
+	if err != nil {
 		return nil, errors.Join(encryption.ErrCorrupt, err)
 	}
 	return part, nil

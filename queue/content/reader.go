@@ -44,14 +44,16 @@ func (r *reader) nextPart() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.next++; r.sum == nil {
+	r.next++
+	if r.sum == nil {
 		return b, nil
 	}
 	r.sum.Write(b)
 	var sum Sum
 	r.sum.Sum(sum[:0])
 	if n+1 == r.parts && sum != r.want {
-		if b, err = r.repair(r.sums); err != nil {
+		b, err = r.repair(r.sums)
+		if err != nil {
 			return nil, err
 		}
 		sum = r.want
@@ -62,7 +64,8 @@ func (r *reader) nextPart() ([]byte, error) {
 
 // Close implements io.Closer.
 func (r *reader) Close() error {
-	r.rest, r.err = nil, io.ErrClosedPipe
+	r.rest = nil
+	r.err = io.ErrClosedPipe
 	return nil
 }
 
@@ -76,7 +79,8 @@ func Verify(parts uint32, digest event.Digest, load func(n uint32) ([]byte, erro
 			return nil, nil, false
 		}
 		sum.Write(b)
-		sums, last = append(sums, Sum(sum.Sum(nil))), b
+		sums = append(sums, Sum(sum.Sum(nil)))
+		last = b
 	}
 	return sums, last, Sum(sum.Sum(nil)) == digest.Sum
 }

@@ -49,11 +49,17 @@ func (a *Accepted) Derive(derivation Derivation, draft Accepted) *Accepted {
 		if a.Envelope.From.IsNull() || isDSNID(a.HeaderID) {
 			draft.HeaderID = doubleBounceID + strings.TrimPrefix(draft.HeaderID, "<")
 		}
-		draft.Cause, draft.Trace, draft.Assigned = a.ID, a.Trace, a.Owner()
+		draft.Cause = a.ID
+		draft.Trace = a.Trace
+		draft.Assigned = a.Owner()
 	case AsJournal:
-		draft.Cause, draft.Trace, draft.Journal = a.ID, a.Trace, true
+		draft.Cause = a.ID
+		draft.Trace = a.Trace
+		draft.Journal = true
 	case AsResend:
-		draft.Resent.Of, draft.Due, draft.Assigned = a.ID, a.NotBefore(), a.Owner()
+		draft.Resent.Of = a.ID
+		draft.Due = a.NotBefore()
+		draft.Assigned = a.Owner()
 	}
 	return &draft
 }

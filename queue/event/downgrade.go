@@ -47,14 +47,16 @@ func Downgrade(level int, g Group) Group {
 	for i, ev := range events {
 		events[i] = withoutApplicationFields(ev)
 	}
-	if g.Events = events; level >= taintMarkersVersion {
+	g.Events = events
+	if level >= taintMarkersVersion {
 		return g
 	}
 	for i, ev := range events {
 		switch e := ev.(type) {
 		case *Expanded:
 			plain := *e
-			plain.Handling.Data, plain.Handling.Vars = mail.Untaint(e.Handling.Data), nil
+			plain.Handling.Data = mail.Untaint(e.Handling.Data)
+			plain.Handling.Vars = nil
 			events[i] = &plain
 		case *Released: // older versions cannot hold single recipients
 			events[i] = &Released{By: e.By}
@@ -78,7 +80,8 @@ func withoutApplicationFields(ev Event) Event {
 	case *Accepted:
 		if !e.Assigned.IsZero() || e.Application.Budgeted {
 			plain := *e
-			plain.Assigned, plain.Application.Budgeted = mail.Application{}, false
+			plain.Assigned = mail.Application{}
+			plain.Application.Budgeted = false
 			return &plain
 		}
 	case *Delivered:

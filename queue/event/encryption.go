@@ -52,11 +52,15 @@ type addedFields struct {
 // event shares.
 func (a *Accepted) TakePrivate() []byte {
 	p := private{digest: a.Digest, header: a.Header, inputs: a.Inputs, said: a.Application.Said}
-	a.Digest, a.Header, a.Inputs, a.Application.Said = Digest{}, nil, "", Key{}
+	a.Digest = Digest{}
+	a.Header = nil
+	a.Inputs = ""
+	a.Application.Said = Key{}
 	a.Treatments = slices.Clone(a.Treatments)
 	for i := range a.Treatments {
 		if h := &a.Treatments[i].Handling; len(h.Add) > 0 {
-			p.added, h.Add = append(p.added, addedFields{uint32(i), h.Add}), nil
+			p.added = append(p.added, addedFields{uint32(i), h.Add})
+			h.Add = nil
 		}
 	}
 	return codec.Encode(&p, 128, describePrivate)
@@ -75,7 +79,11 @@ func (a *Accepted) RestorePrivate(encoded []byte) error {
 		}
 		treatments[x.treatment].Handling.Add = x.fields
 	}
-	a.Digest, a.Header, a.Inputs, a.Application.Said, a.Treatments = p.digest, p.header, p.inputs, p.said, treatments
+	a.Digest = p.digest
+	a.Header = p.header
+	a.Inputs = p.inputs
+	a.Application.Said = p.said
+	a.Treatments = treatments
 	return nil
 }
 
@@ -95,7 +103,8 @@ func DescribeKeyID(f *codec.Fields, n codec.Number, id *encryption.KeyID) {
 // describeEncryption encodes or decodes an Encryption.
 func describeEncryption(f *codec.Fields, e *Encryption) {
 	DescribeKeyID(f, 1, &e.Key)
-	if f.Bytes(2, &e.Private); f.Reading() {
+	f.Bytes(2, &e.Private)
+	if f.Reading() {
 		e.Private = bytes.Clone(e.Private) // a history record must not retain the entry's content
 	}
 }

@@ -51,7 +51,8 @@ func (f *Feed[R]) Publish(records []R) {
 	for w := range f.followers {
 		w.pending = append(w.pending, records...)
 		if len(w.pending) > w.maxPending {
-			w.pending, w.overrun = nil, true
+			w.pending = nil
+			w.overrun = true
 		}
 		select {
 		case w.wake <- struct{}{}:
@@ -66,7 +67,8 @@ func (f *Feed[R]) Skip() {
 	defer f.mu.Unlock()
 	f.recent = nil
 	for w := range f.followers {
-		w.pending, w.overrun = nil, true
+		w.pending = nil
+		w.overrun = true
 		select {
 		case w.wake <- struct{}{}:
 		default:
@@ -107,7 +109,9 @@ func (f *Feed[R]) FollowUpTo(maxPending int) *Follower[R] {
 func (f *Follower[R]) Next(ctx context.Context) ([]R, error) {
 	for {
 		f.feed.mu.Lock()
-		records, overrun, closed := f.pending, f.overrun, f.feed.closed
+		records := f.pending
+		overrun := f.overrun
+		closed := f.feed.closed
 		f.pending = nil
 		f.feed.mu.Unlock()
 		switch {

@@ -55,7 +55,9 @@ func NewFingerprint(submitter string, e *mail.Envelope, id string) *Fingerprint 
 func NamedFingerprint(submitter, key string) *Fingerprint {
 	f := &Fingerprint{sum: sha256.New(), idempotencyKey: true}
 	f.add("key", submitter, key)
-	f.ownerHash, f.key, f.sum = hashPrefix(f.sum), event.Key(f.sum.Sum(nil)), nil
+	f.ownerHash = hashPrefix(f.sum)
+	f.key = event.Key(f.sum.Sum(nil))
+	f.sum = nil
 	return f
 }
 

@@ -48,7 +48,8 @@ func (l *inFlightLimiter) acquireWithin(ctx context.Context, shard uint16, bytes
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if release, err = l.acquire(ctx, shard, bytes); err != nil {
+	release, err = l.acquire(ctx, shard, bytes)
+	if err != nil {
 		return nil, fmt.Errorf("%w (shard %d): %w", errBackpressure, shard, err)
 	}
 	return release, nil

@@ -39,7 +39,8 @@ func compactActions(actions []event.Treatment, removed []uint32, recipients int)
 			continue
 		}
 		if len(t.Recipients) > 0 {
-			if t.Recipients = renumber(t.Recipients, removed); len(t.Recipients) == 0 {
+			t.Recipients = renumber(t.Recipients, removed)
+			if len(t.Recipients) == 0 {
 				continue
 			}
 			if last := t.Recipients[len(t.Recipients)-1]; int(last) >= recipients {
@@ -135,7 +136,8 @@ func (in *Intake) normalize(s Submission) (Submission, error) {
 		return s, nil
 	}
 	var err error
-	if s.Treatments, err = compactActions(s.Treatments, removed, len(s.Envelope.Recipients)); err != nil {
+	s.Treatments, err = compactActions(s.Treatments, removed, len(s.Envelope.Recipients))
+	if err != nil {
 		return s, err
 	}
 	if event.RequiredVersion(&event.Accepted{Treatments: s.Treatments}) > in.o.Level() {

@@ -96,7 +96,8 @@ func (u *Upload) findInFormerOwners() (bool, error) {
 	}
 	if first != "" {
 		u.discard()
-		u.originalID, u.fingerprint.duplicate = first, true
+		u.originalID = first
+		u.fingerprint.duplicate = true
 		u.intake.meters.repeated.Add(u.ctx, 1)
 	}
 	return first != "", nil
@@ -113,7 +114,8 @@ func (u *Upload) resolveDuplicate(key event.Key) error {
 			return fmt.Errorf("%w: the message is a duplicate, but the record of the original expired during the check", errTryOtherShard)
 		case err == nil:
 			u.discard()
-			u.originalID, u.fingerprint.duplicate = first, true
+			u.originalID = first
+			u.fingerprint.duplicate = true
 			u.intake.meters.repeated.Add(u.ctx, 1)
 			u.intake.o.Log.Info("deduplicated a resubmitted message", "id", first)
 			return nil

@@ -68,16 +68,21 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 		Cause:     s.Cause,
 		Header:    storedHeaderEdits(p.head, s),
 	}
-	a.Treatments, a.Application, a.Resent, a.Assigned = s.Treatments, s.Application, s.Resent, s.Assigned
+	a.Treatments = s.Treatments
+	a.Application = s.Application
+	a.Resent = s.Resent
+	a.Assigned = s.Assigned
 	if u.intake.o.Level() >= event.RetainedContentVersion {
-		a.Keep, a.Inputs = u.intake.o.KeepContent, s.Inputs
+		a.Keep = u.intake.o.KeepContent
+		a.Inputs = s.Inputs
 		if keeps := u.intake.o.KeepsContent; keeps != nil {
 			a.Keep = keeps()
 		}
 		a.SetTraceState(trace.SpanContextFromContext(u.ctx).TraceState().String())
 	}
 	if u.fingerprint != nil && u.intake.canDeduplicate() {
-		a.Key, a.Application.Budgeted = u.fingerprint.Key(), a.Application.Name != ""
+		a.Key = u.fingerprint.Key()
+		a.Application.Budgeted = a.Application.Name != ""
 	}
 	if !s.Release.IsZero() {
 		a.Due = s.Release.UTC().Truncate(time.Millisecond)
@@ -92,9 +97,11 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 // which the shard recognizes by submitter and digest (PROTOCOL 19). It returns errTryOtherShard if the shard
 // certainly did not accept it, and ErrUnsettled if that stays unknown.
 func (in *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
-	g, size := event.Group{ID: a.ID, Events: []event.Event{a}}, len(a.Content)
+	g := event.Group{ID: a.ID, Events: []event.Event{a}}
+	size := len(a.Content)
 	for _, r := range reports {
-		g.Events, size = append(g.Events, r), size+len(r.Content)
+		g.Events = append(g.Events, r)
+		size += len(r.Content)
 	}
 	waiting, cancel := context.WithTimeout(ctx, in.o.SubmitWait)
 	defer cancel()

@@ -99,7 +99,8 @@ func (in *Intake) BeginDeduplicated(ctx context.Context, f *Fingerprint, prefix 
 		return nil, err
 	}
 	if f != nil && in.o.ActiveKey != nil {
-		if f.blinding, err = in.o.ActiveKey(); err != nil {
+		f.blinding, err = in.o.ActiveKey()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -380,7 +381,8 @@ func (u *Upload) commit(s Submission) error {
 		}
 		elapsed := time.Since(startedAt)
 		u.unresponsive[u.placement.shard] = elapsed >= slowRejection
-		search.unresponsive, u.waited = search.unresponsive+u.waited, 0
+		search.unresponsive += u.waited
+		u.waited = 0
 		if !search.shouldContinue(err, elapsed) {
 			return u.finalError(err)
 		}

@@ -29,9 +29,10 @@ func (b *Store) Usage() []Usage {
 	for _, s := range b.shards {
 		for account, bytes := range s.usage {
 			u := all[account]
-			u.Bytes, u.Fullest = u.Bytes+bytes, max(u.Fullest, bytes)
+			u.Bytes += bytes
+			u.Fullest = max(u.Fullest, bytes)
 			for other, keys := range s.keys {
-				if other == account || account.Application == "" && other.Class == account.Class {
+				if other == account || (account.Application == "" && other.Class == account.Class) {
 					u.Entries += len(keys)
 				}
 			}
@@ -41,7 +42,8 @@ func (b *Store) Usage() []Usage {
 	b.mu.Unlock()
 	list := make([]Usage, 0, len(all))
 	for account, u := range all {
-		if u.NoteAccount = account; u.Entries > 0 || account.Application == "" {
+		u.NoteAccount = account
+		if u.Entries > 0 || account.Application == "" {
 			list = append(list, u)
 		}
 	}
@@ -56,7 +58,8 @@ func (b *Store) Usage() []Usage {
 func (b *Store) fullError(shard uint16, n *Note) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s, before := b.cacheLocked(shard), uint64(0)
+	s := b.cacheLocked(shard)
+	before := uint64(0)
 	if old, ok := s.entries[n.Key]; ok {
 		before = old.Cost()
 	}
@@ -116,7 +119,8 @@ func (s *shardCache) set(n Note) {
 	if s.keys[account] == nil {
 		s.keys[account] = map[string]struct{}{}
 	}
-	s.entries[n.Key], s.keys[account][n.Key] = n, struct{}{}
+	s.entries[n.Key] = n
+	s.keys[account][n.Key] = struct{}{}
 	s.sum += hashEntry(n)
 	s.usage.Charge(account, 0, n.Cost())
 }
@@ -137,9 +141,10 @@ func (s *shardCache) remove(key string) {
 // each calls f for each cached entry with the key prefix. It reads only the accounts that the prefix allows, so
 // one application's entries do not slow down the readers of others.
 func (s *shardCache) each(prefix string, f func(Note)) {
-	wanted, segments := state.AccountOf(prefix), strings.Count(prefix, "/")
+	wanted := state.AccountOf(prefix)
+	segments := strings.Count(prefix, "/")
 	for account, keys := range s.keys {
-		if segments > 0 && account.Class != wanted.Class || segments > 1 && account != wanted {
+		if (segments > 0 && account.Class != wanted.Class) || (segments > 1 && account != wanted) {
 			continue
 		}
 		for key := range keys {

@@ -33,7 +33,8 @@ func (b *Store) matchesLeader(shard uint16) bool {
 	if b.o.Reported == nil {
 		return false
 	}
-	reported, shards := b.o.Reported(shard), b.o.Leaders.Shards()
+	reported := b.o.Reported(shard)
+	shards := b.o.Leaders.Shards()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if s := b.cacheLocked(shard); !s.current || s.sum != reported {

@@ -67,7 +67,8 @@ func (b *Store) Rewrite(ctx context.Context, shard uint16, stored Note, value st
 
 // write makes a change effective on this node immediately, and then commits it.
 func (b *Store) write(ctx context.Context, o *localWrite) error {
-	o.At, o.proposing = b.o.Clock.Now(), true
+	o.At = b.o.Clock.Now()
+	o.proposing = true
 	b.mu.Lock()
 	if b.tooManyPendingLocked(o.Key) {
 		b.mu.Unlock()
@@ -120,7 +121,8 @@ func (b *Store) propose(ctx context.Context, o *localWrite) error {
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		shard, ok := ownerShard(b.o.Leaders.Shards(), o.Key)
 		if g.ID.Shard() != shard {
-			g.ID, unknown = b.o.Draw(shard), false
+			g.ID = b.o.Draw(shard)
+			unknown = false
 		}
 		if ok {
 			v := b.o.Shards.Propose(ctx, shard, g)

@@ -107,7 +107,8 @@ func (b *Store) List(prefix string) []Note {
 	found := map[string]Note{}
 	for _, s := range b.shards {
 		s.each(prefix, func(n Note) {
-			if n = s.timeline.Note(n); found[n.Key].Key == "" || n.At.After(found[n.Key].At) {
+			n = s.timeline.Note(n)
+			if found[n.Key].Key == "" || n.At.After(found[n.Key].At) {
 				found[n.Key] = n
 			}
 		})
@@ -118,7 +119,7 @@ func (b *Store) List(prefix string) []Note {
 		}
 	}
 	maps.DeleteFunc(found, func(key string, n Note) bool {
-		return n.Expired(now) || b.own[key] != nil && b.own[key].deletes
+		return n.Expired(now) || (b.own[key] != nil && b.own[key].deletes)
 	})
 	return slices.SortedFunc(maps.Values(found), func(a, b Note) int { return cmp.Compare(a.Key, b.Key) })
 }
@@ -130,7 +131,8 @@ func (b *Store) Get(key string) (Note, bool) {
 	defer b.mu.Unlock()
 	n, ok := b.newestCommittedLocked(key)
 	if o := b.own[key]; o != nil {
-		n, ok = o.Note, !o.deletes
+		n = o.Note
+		ok = !o.deletes
 	}
 	return n, ok && !n.Expired(now)
 }
@@ -140,8 +142,10 @@ func (b *Store) Get(key string) (Note, bool) {
 func (b *Store) newestCommittedLocked(key string) (newest Note, ok bool) {
 	for _, s := range b.shards {
 		n, exists := s.entries[key]
-		if n = s.timeline.Note(n); exists && (!ok || n.At.After(newest.At)) {
-			newest, ok = n, true
+		n = s.timeline.Note(n)
+		if exists && (!ok || n.At.After(newest.At)) {
+			newest = n
+			ok = true
 		}
 	}
 	return newest, ok
@@ -182,7 +186,8 @@ func (b *Store) Apply(shard uint16, at time.Time, e event.Event) {
 	case *event.Noted:
 		n = Note{Key: e.Key, Value: e.Value, At: e.WrittenAt(at), Until: e.Until, By: e.By, Why: e.Why}
 	case *event.Unnoted:
-		n, ends = Note{Key: e.Key}, true
+		n = Note{Key: e.Key}
+		ends = true
 	default:
 		return
 	}
@@ -231,7 +236,8 @@ func (b *Store) cacheLocked(shard uint16) *shardCache {
 func (b *Store) Invalidate(shard uint16) {
 	b.mu.Lock()
 	if s := b.shards[shard]; s != nil {
-		s.loaded, s.touched = false, map[string]bool{}
+		s.loaded = false
+		s.touched = map[string]bool{}
 	}
 	b.mu.Unlock()
 	select {
@@ -284,7 +290,8 @@ func (b *Store) replaceEntries(shard uint16, read map[string]Note) {
 			s.set(n)
 		}
 	}
-	s.timeline, s.loaded = timelineIn(read, shard), true
+	s.timeline = timelineIn(read, shard)
+	s.loaded = true
 	s.clearTouchedLocked()
 	if !same {
 		b.signalChangeLocked()
@@ -300,7 +307,9 @@ func ownerShard(shards []uint16, key string) (shard uint16, ok bool) {
 		_, _ = h.Write([]byte{byte(id >> 8), byte(id)})
 		_, _ = h.Write([]byte(key))
 		if sum := mix(h.Sum64()); !ok || sum > highest {
-			shard, highest, ok = id, sum, true
+			shard = id
+			highest = sum
+			ok = true
 		}
 	}
 	return shard, ok

@@ -83,7 +83,8 @@ func (b *Store) serveList(_ context.Context, q listRequest) (listResponse, error
 		if key <= string(q.After) {
 			continue
 		}
-		if a.More = q.Paged && size >= pageBytes; a.More {
+		a.More = q.Paged && size >= pageBytes
+		if a.More {
 			break
 		}
 		n := local[key]
@@ -149,14 +150,16 @@ func (b *Store) refresh(ctx context.Context) {
 		}
 		isLeader := b.o.Leaders.Led(shard)
 		b.mu.Lock()
-		read, current := b.cacheLocked(shard).loaded, b.cacheLocked(shard).current
+		read := b.cacheLocked(shard).loaded
+		current := b.cacheLocked(shard).current
 		b.mu.Unlock()
 		// Once loaded, Apply keeps the cache current. A second load could miss an event that has been folded
 		// but not yet written.
 		if !read {
 			end := b.beginLoad(shard)
 			all, err := b.readReplica(shard)
-			if read = err == nil; read {
+			read = err == nil
+			if read {
 				b.replaceEntries(shard, all)
 			}
 			end()
@@ -181,7 +184,8 @@ func (b *Store) fetch(ctx context.Context, shard uint16) {
 	b.mu.Lock()
 	known := b.cacheLocked(shard).sum
 	b.mu.Unlock()
-	leader, start := b.o.Leaders.Leader(shard), b.o.Clock.Now()
+	leader := b.o.Leaders.Leader(shard)
+	start := b.o.Clock.Now()
 	first, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	for _, node := range call.Holders(b.o.Members, shard) {
@@ -213,7 +217,8 @@ func (b *Store) fetchNextPage(ctx context.Context, node string, shard uint16, a 
 	defer cancel()
 	q := listRequest{Shard: shard, Paged: true, After: a.Notes[len(a.Notes)-1].Key}
 	next, err := callNotes.Call(ctx, b.o.Members.Call, node, q)
-	a.Notes, a.More = append(a.Notes, next.Notes...), next.More
+	a.Notes = append(a.Notes, next.Notes...)
+	a.More = next.More
 	return err
 }
 
@@ -295,7 +300,8 @@ func (w *localWrite) followClock(now time.Time) {
 // cleanUp deletes expired entries from the shards that this node leads, and moves entries whose owner shard has
 // changed.
 func (b *Store) cleanUp(ctx context.Context) {
-	now, shards := b.o.Clock.Now(), b.o.Leaders.Shards()
+	now := b.o.Clock.Now()
+	shards := b.o.Leaders.Shards()
 	ctx, cancel := context.WithTimeout(ctx, cleanupInterval)
 	defer cancel()
 	for _, shard := range shards {

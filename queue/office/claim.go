@@ -83,7 +83,8 @@ type Claiming struct {
 // the same result.
 func (c *Claiming) Wait(ctx context.Context, limit time.Duration) (Claim, error) {
 	if !c.known {
-		c.known, c.err = true, c.awaitVerdict(ctx, limit)
+		c.err = c.awaitVerdict(ctx, limit)
+		c.known = true
 	}
 	if c.err != nil {
 		return Claim{}, c.err
@@ -149,7 +150,8 @@ func (l *Leader) startClaim(id mail.MessageID, recipients []uint32, d event.Dele
 		return f, ok
 	}
 	entered, err := l.overlay.enter(id, recipients, free, func(f state.Free, number uint32) error {
-		c.claim.Number, c.more = number, f.More
+		c.claim.Number = number
+		c.more = f.More
 		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: l.opt.Self, Delegation: d}
 		return l.log.Enqueue(batch.PendingGroup{
 			Group:   event.Downgrade(l.opt.Level(), event.Group{ID: id, Events: []event.Event{claimed}}),

@@ -117,7 +117,8 @@ func awaitVerdict(ctx context.Context, settled <-chan batch.Verdict) batch.Verdi
 // The log writer calls it.
 func (l *Leader) commit(groups []batch.PendingGroup) {
 	if l.opt.Zones != nil {
-		if groups = l.registerZoneWaits(groups); len(groups) == 0 {
+		groups = l.registerZoneWaits(groups)
+		if len(groups) == 0 {
 			return
 		}
 	}

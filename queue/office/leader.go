@@ -113,7 +113,8 @@ type Leader struct {
 // New returns the active leader for a shard that this node has started to lead.
 func New(opt *Options, shard uint16, term uint64) *Leader {
 	o := &Leader{opt: opt, shard: shard, term: term, changed: make(chan struct{})}
-	o.arrivals.signal, o.retried.signal = make(chan struct{}, 1), make(chan struct{}, 1)
+	o.arrivals.signal = make(chan struct{}, 1)
+	o.retried.signal = make(chan struct{}, 1)
 	o.retried.operated = make(chan struct{}, 1)
 	o.ctx, o.cancel = context.WithCancel(context.Background())
 	o.log = batch.New(8, func() time.Duration { return opt.Shards.RoundTrip(shard) }, opt.Spawn, o.commit)
@@ -243,7 +244,7 @@ func (l *Leader) unclaimable(id mail.MessageID) bool {
 // withheld reports whether the message must not be sent, because its client has received or may still receive
 // a temporary failure.
 func (l *Leader) withheld(id mail.MessageID) bool {
-	return l.opt.Unsettled.Has(id) || l.opt.Zones != nil && l.zoneWaits.has(id)
+	return l.opt.Unsettled.Has(id) || (l.opt.Zones != nil && l.zoneWaits.has(id))
 }
 
 // WaitsForCause reports whether m is the journal report of a withheld message. Both may still be withdrawn

@@ -77,7 +77,8 @@ func (o *overlay) leave(id mail.MessageID, recipients []uint32) {
 	if a == nil {
 		return
 	}
-	if a.claims--; a.claims == 0 {
+	a.claims--
+	if a.claims == 0 {
 		delete(o.pending, id)
 		return
 	}

@@ -92,14 +92,19 @@ func (l *Leader) releaseTime(g event.Group, now time.Time, timeline state.Timeli
 func (l *Leader) nowLocked() time.Time {
 	c := &l.clock
 	if c.loaded.IsZero() {
-		l.view(func(r state.Reader) { c.last, c.timeline = state.LastTime(r), state.TimelineOf(r) })
-		c.loaded, c.resumed = time.Now(), c.timeline.Wall(c.last)
+		l.view(func(r state.Reader) {
+			c.last = state.LastTime(r)
+			c.timeline = state.TimelineOf(r)
+		})
+		c.loaded = time.Now()
+		c.resumed = c.timeline.Wall(c.last)
 		c.inherited = c.resumed
 	}
 	now, confidence := l.opt.Clock.Read()
 	switch {
 	case c.last.IsZero():
-		c.loaded, c.resumed = time.Now(), now
+		c.loaded = time.Now()
+		c.resumed = now
 		return now
 	case confidence == clock.Confirmed:
 		l.correctLocked(now)

@@ -55,7 +55,8 @@ func (z *zoneWaitList) enter(id mail.MessageID, key event.Key) bool {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if z.ids == nil {
-		z.ids, z.keys = map[mail.MessageID]*zoneDecision{}, map[event.Key]mail.MessageID{}
+		z.ids = map[mail.MessageID]*zoneDecision{}
+		z.keys = map[event.Key]mail.MessageID{}
 	}
 	if first, known := z.keys[key]; known && first != id {
 		if !z.ids[first].accepted {
@@ -80,7 +81,8 @@ func (z *zoneWaitList) leave(id mail.MessageID) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if f := z.ids[id]; f != nil {
-		if f.waiting--; f.waiting == 0 {
+		f.waiting--
+		if f.waiting == 0 {
 			delete(z.ids, id)
 			if f.key != (event.Key{}) {
 				delete(z.keys, f.key)
@@ -106,7 +108,8 @@ func (z *zoneWaitList) decide(id mail.MessageID, accept bool) (confirmed bool) {
 		return accept
 	}
 	if !f.accepted && !f.withdrawing {
-		f.accepted, f.withdrawing = accept, !accept
+		f.accepted = accept
+		f.withdrawing = !accept
 	}
 	return f.accepted
 }
@@ -130,7 +133,8 @@ func (l *Leader) awaitZones(groups []zoneWaiter) {
 		ctx, cancel := context.WithTimeout(l.ctx, zoneTimeout)
 		defer cancel()
 		confirmed, err := l.opt.Zones.AwaitZones(ctx, l.shard, l.term)
-		if err = errors.Join(err, l.ctx.Err()); err != nil {
+		err = errors.Join(err, l.ctx.Err())
+		if err != nil {
 			l.notifySubmitters(groups, unknownVerdict("cannot confirm that the message was replicated to a second zone", err))
 			return
 		}
@@ -161,7 +165,7 @@ func (l *Leader) alreadyAttempted(w zoneWaiter) (did bool) {
 	}
 	l.view(func(r state.Reader) {
 		m, open := state.Load(r, w.Group.ID)
-		did = open && m.Attempts > 0 || !open && !wasWithdrawn(r, w.Group.ID)
+		did = (open && m.Attempts > 0) || (!open && !wasWithdrawn(r, w.Group.ID))
 	})
 	return did
 }
@@ -225,6 +229,6 @@ func wasWithdrawn(r state.Reader, id mail.MessageID) bool {
 	records, _ := state.History(r, id)
 	return slices.ContainsFunc(records, func(record state.Record) bool {
 		e, removed := record.Event.(*event.Removed)
-		return removed && (e.Recalled || e.By == "quorumta" && e.Why == withdrawnReason)
+		return removed && (e.Recalled || (e.By == "quorumta" && e.Why == withdrawnReason))
 	})
 }

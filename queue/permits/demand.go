@@ -40,7 +40,8 @@ func (d Demand) Plus(other Demand) Demand {
 	case !d.Waiting:
 		return other
 	case other.Priority > d.Priority:
-		d.Priority, d.Brief = other.Priority, other.Brief
+		d.Priority = other.Priority
+		d.Brief = other.Brief
 	case other.Priority == d.Priority:
 		d.Brief = d.Brief || other.Brief
 	}
@@ -49,10 +50,13 @@ func (d Demand) Plus(other Demand) Demand {
 	} else {
 		d.Few = 0
 	}
-	switch ours, theirs := d.backlogs(), other.backlogs(); {
+	ours := d.backlogs()
+	theirs := other.backlogs()
+	switch {
 	case len(theirs) == 0:
 	case len(ours) == 0 || other.BacklogPriority > d.BacklogPriority:
-		d.Backlogs, d.BacklogPriority = other.Backlogs, other.BacklogPriority
+		d.Backlogs = other.Backlogs
+		d.BacklogPriority = other.BacklogPriority
 	case other.BacklogPriority == d.BacklogPriority:
 		all := slices.Concat(ours, theirs)
 		slices.Sort(all)

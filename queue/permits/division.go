@@ -47,7 +47,8 @@ const epsilon = 1e-9
 func divide(holders map[string]*holder, limit int, now time.Time) {
 	var wanting, rated []*holder
 	for _, h := range holders {
-		h.target, h.entitled = Grant{}, 0
+		h.target = Grant{}
+		h.entitled = 0
 		if now.Sub(h.reportedAt) > staleAfter {
 			h.target = h.granted
 			limit -= h.connections()
@@ -79,8 +80,9 @@ func divideConnections(wanting []*holder, limit int, scarce bool, now time.Time)
 	weights, top := weigh(wanting, scarce)
 	saturated := isSaturated(wanting, limit)
 	for _, h := range wanting {
-		h.target.Contended = scarce || saturated && len(h.demand.Backlogs) == 0
-		if h.usable = h.wanted; saturated && (h.demand.Idle || h.demand.Few > 0) {
+		h.target.Contended = scarce || (saturated && len(h.demand.Backlogs) == 0)
+		h.usable = h.wanted
+		if saturated && (h.demand.Idle || h.demand.Few > 0) {
 			h.usable = min(h.wanted, h.active+h.demand.Few)
 		}
 	}
@@ -111,9 +113,11 @@ func divideConnections(wanting []*holder, limit int, scarce bool, now time.Time)
 // isSaturated reports whether the nodes want more connections than there are, and one of them has a backlog. No
 // node then gets a connection in reserve.
 func isSaturated(wanting []*holder, limit int) bool {
-	wanted, backlog := 0, false
+	wanted := 0
+	backlog := false
 	for _, h := range wanting {
-		wanted, backlog = wanted+h.wanted, backlog || len(h.demand.Backlogs) > 0
+		wanted += h.wanted
+		backlog = backlog || len(h.demand.Backlogs) > 0
 	}
 	return backlog && wanted > limit
 }
@@ -122,7 +126,8 @@ func isSaturated(wanting []*holder, limit int) bool {
 // backlog weighs the same, on however many nodes it has mail. Brief mail counts only if countBrief is set.
 func weigh(holders []*holder, countBrief bool) (weights []float64, top mail.Priority) {
 	top = noPriority
-	priorities, spread := make([]mail.Priority, len(holders)), map[uint32]int{}
+	priorities := make([]mail.Priority, len(holders))
+	spread := map[uint32]int{}
 	for i, h := range holders {
 		switch {
 		case countBrief:
@@ -141,7 +146,8 @@ func weigh(holders []*holder, countBrief bool) (weights []float64, top mail.Prio
 	weights = make([]float64, len(holders))
 	var high, low float64
 	for i, h := range holders {
-		if weights[i] = h.weight(spread, countBrief); priorities[i] < top {
+		weights[i] = h.weight(spread, countBrief)
+		if priorities[i] < top {
 			low += weights[i]
 		} else {
 			high += weights[i]
@@ -163,7 +169,7 @@ func weigh(holders []*holder, countBrief bool) (weights []float64, top mail.Prio
 // weight returns how many applications the node stands for. spread counts the nodes on which each application has
 // a backlog.
 func (h *holder) weight(spread map[uint32]int, countBrief bool) (weight float64) {
-	if len(h.demand.Backlogs) == 0 || countBrief && h.demand.Brief {
+	if len(h.demand.Backlogs) == 0 || (countBrief && h.demand.Brief) {
 		weight = 1
 	}
 	for _, id := range h.demand.Backlogs {
@@ -183,7 +189,8 @@ func (h *holder) priority() mail.Priority {
 // entitle sets each holder's entitlement to its weighted share of limit. None gets more than it can use, and the
 // others divide what it leaves.
 func entitle(holders []*holder, weights []float64, limit int) {
-	order, total := make([]int, len(holders)), 0.0
+	order := make([]int, len(holders))
+	total := 0.0
 	for i := range order {
 		order[i] = i
 		total += weights[i]
@@ -195,7 +202,8 @@ func entitle(holders []*holder, weights []float64, limit int) {
 	for _, i := range order {
 		h := holders[i]
 		h.entitled = min(float64(h.usable), left*weights[i]/total)
-		left, total = left-h.entitled, total-weights[i]
+		left -= h.entitled
+		total -= weights[i]
 	}
 }
 
@@ -217,7 +225,7 @@ func (h *holder) hasTurn() bool { return h.granted.Connections > int(h.entitled+
 func (h *holder) claim(now time.Time) claim {
 	brief := h.demand.Brief && h.entitled < 1 && !h.outranked && h.balance > -maxBriefDebt
 	switch held := now.Sub(h.changedAt); {
-	case h.hasTurn() && !h.demand.Idle && (held < minTurn || (brief || h.outranked && h.rates) && held < briefTurn || h.active == 0 && !h.rates && held < startTimeout):
+	case h.hasTurn() && !h.demand.Idle && (held < minTurn || ((brief || (h.outranked && h.rates)) && held < briefTurn) || (h.active == 0 && !h.rates && held < startTimeout)):
 		return claimBegun
 	case h.outranked && !h.demand.Idle && h.balance >= lowPriorityCredit:
 		return claimOverdue
@@ -231,7 +239,8 @@ func (h *holder) claim(now time.Time) claim {
 
 // compareClaims orders nodes by their claim to a turn, strongest first.
 func compareClaims(a, b *holder, now time.Time) int {
-	ca, cb := a.claim(now), b.claim(now)
+	ca := a.claim(now)
+	cb := b.claim(now)
 	switch {
 	case ca != cb:
 		return cmp.Compare(cb, ca)

@@ -92,8 +92,12 @@ func (l *ledger) recordReport(node string, r report, now time.Time) *holder {
 		holders[node] = h
 	}
 	h.held = Grant{Connections: r.Connections, Share: r.Share}
-	h.active, h.wanted, h.rates, h.demand = r.Active, r.Wanted, r.Rates, r.Demand
-	h.reportedAt, h.recalled = now, false
+	h.active = r.Active
+	h.wanted = r.Wanted
+	h.rates = r.Rates
+	h.demand = r.Demand
+	h.reportedAt = now
+	h.recalled = false
 	if left := now.Add(time.Duration(r.LeftMS) * time.Millisecond); left.After(h.until) {
 		h.until = left
 	}
@@ -103,7 +107,8 @@ func (l *ledger) recordReport(node string, r report, now time.Time) *holder {
 // grant records a report, and computes and records the node's new grant. nodes is the number of members. It also
 // returns the other nodes whose grants should change now.
 func (l *ledger) grant(node string, r report, nodes int, now time.Time) (g Grant, recall []string) {
-	h, holders := l.recordReport(node, r, now), l.keys[r.Key]
+	h := l.recordReport(node, r, now)
+	holders := l.keys[r.Key]
 	g = h.held
 	l.complete = l.complete || now.Sub(l.startedAt) > leaseDuration
 	if l.complete {
@@ -114,7 +119,8 @@ func (l *ledger) grant(node string, r report, nodes int, now time.Time) (g Grant
 		h.changedAt = now
 	}
 	g.Nodes = nodes
-	h.granted, h.until = g, now.Add(leaseDuration)
+	h.granted = g
+	h.until = now.Add(leaseDuration)
 	for name, other := range holders {
 		if l.complete && other != h && !other.recalled && other.available(holders, r.Limit).differs(other.granted) {
 			other.recalled = true

@@ -109,10 +109,12 @@ func (nd *Node) Granted() <-chan struct{} { return nd.granted }
 
 // ownerShard returns the shard whose leader divides the limit for key, or false if there are no shards.
 func ownerShard(shards []uint16, key string) (uint16, bool) {
-	best, found := "", uint16(0)
+	best := ""
+	found := uint16(0)
 	for _, id := range shards {
 		if p := rank(key, strconv.Itoa(int(id))); best == "" || p < best {
-			best, found = p, id
+			best = p
+			found = id
 		}
 	}
 	return found, best != ""
@@ -195,7 +197,8 @@ func (nd *Node) awaitRefresh(ctx context.Context, tick <-chan time.Time) {
 // refresh reports the permits in use to the leaders of their owner shards, concurrently, and stores the new
 // grants.
 func (nd *Node) refresh(ctx context.Context) {
-	now, shards := nd.o.Now(), nd.o.Leaders.Shards()
+	now := nd.o.Now()
+	shards := nd.o.Leaders.Shards()
 	requested := map[string]*Permit{}
 	byShard := map[uint16]*grantRequest{}
 	for _, p := range nd.livePermits() {
@@ -255,7 +258,8 @@ func (nd *Node) serve(ctx context.Context, q grantRequest) (grantResponse, error
 	var recall []string
 	for i, r := range q.Reports {
 		g, others := b.grant(q.Node, r, nodes, nd.o.Now())
-		a.Grants[i], recall = g, append(recall, others...)
+		a.Grants[i] = g
+		recall = append(recall, others...)
 	}
 	nd.ledgers.mu.Unlock()
 	slices.Sort(recall)
@@ -287,7 +291,8 @@ func (nd *Node) ensureLedger(ctx context.Context, shard uint16, term uint64) {
 	results = append(results, rpc.Result[holdings]{Node: nd.o.Node, Response: own, Err: err})
 	nd.ledgers.mu.Lock()
 	defer nd.ledgers.mu.Unlock()
-	settled, now := true, nd.o.Now()
+	settled := true
+	now := nd.o.Now()
 	for _, held := range results {
 		settled = settled && held.Err == nil
 		for _, r := range held.Response.Reports {
@@ -302,7 +307,8 @@ func (nd *Node) ensureLedger(ctx context.Context, shard uint16, term uint64) {
 // serveHeld returns this node's current grants to a new leader, and fences off earlier terms.
 func (nd *Node) serveHeld(_ context.Context, q holdingsRequest) (holdings, error) {
 	var all holdings
-	now, shards := nd.o.Now(), nd.o.Leaders.Shards()
+	now := nd.o.Now()
+	shards := nd.o.Leaders.Shards()
 	for _, p := range nd.livePermits() {
 		if shard, _ := ownerShard(shards, p.key); shard != q.Shard {
 			continue

@@ -79,7 +79,8 @@ func (p *Permit) Connection(active, wanted int) bool {
 	if allowed {
 		p.active++
 	} else {
-		p.wanted, p.denied = max(p.wanted, wanted, active+1), now
+		p.wanted = max(p.wanted, wanted, active+1)
+		p.denied = now
 	}
 	contended := p.held.Contended
 	p.mu.Unlock()
@@ -96,7 +97,8 @@ func (p *Permit) Ended(active int, satisfied bool) {
 	awaited := p.limit > 0 && active < p.active && (active >= p.held.Connections || p.held.Contended)
 	p.active = active
 	if satisfied {
-		p.denied, p.used = time.Time{}, time.Time{}
+		p.denied = time.Time{}
+		p.used = time.Time{}
 	}
 	p.mu.Unlock()
 	if awaited { // another node is waiting for this connection
@@ -109,9 +111,10 @@ func (p *Permit) Ended(active int, satisfied bool) {
 // SetDemand records what is waiting for the limit on this node. The leader divides the limit accordingly.
 func (p *Permit) SetDemand(d Demand) {
 	p.mu.Lock()
-	needsTurn := p.held.Contended || p.limit > 0 && p.held.Connections == 0
-	changed := d.Priority > p.demand.Priority || needsTurn && (d.Priority != p.demand.Priority || d.Brief != p.demand.Brief || d.Waiting != p.demand.Waiting)
-	p.demand, p.hasDemand = d, true
+	needsTurn := p.held.Contended || (p.limit > 0 && p.held.Connections == 0)
+	changed := d.Priority > p.demand.Priority || (needsTurn && (d.Priority != p.demand.Priority || d.Brief != p.demand.Brief || d.Waiting != p.demand.Waiting))
+	p.demand = d
+	p.hasDemand = true
 	p.mu.Unlock()
 	if changed {
 		p.node.wake()
@@ -213,7 +216,9 @@ func (p *Permit) report(now time.Time) (report, bool) {
 		p.held.Share = 0 // released: other nodes may have it once this report arrives
 	}
 	if now.Before(p.until) {
-		r.Connections, r.Share, r.LeftMS = p.held.Connections, p.held.Share, p.until.Sub(now).Milliseconds()
+		r.Connections = p.held.Connections
+		r.Share = p.held.Share
+		r.LeftMS = p.until.Sub(now).Milliseconds()
 	}
 	return r, p.active > 0 || now.Sub(p.seen) <= idleTimeout
 }
@@ -228,14 +233,15 @@ func (p *Permit) smoothDemandLocked(now time.Time) Demand {
 	if d != p.demand && !p.held.Contended && now.Sub(p.recentAt) < demandTTL {
 		return d
 	}
-	p.recent, p.recentAt = p.demand, now
+	p.recent = p.demand
+	p.recentAt = now
 	return p.demand
 }
 
 // wantsLocked reports whether a demand made at the time requestedAt is still current.
 func (p *Permit) wantsLocked(requestedAt, now time.Time) bool {
 	since := now.Sub(requestedAt)
-	return since <= demandTTL || requestedAt.Before(p.grewAt) && since <= min(graceCalls*p.callInterval, leaseDuration)
+	return since <= demandTTL || (requestedAt.Before(p.grewAt) && since <= min(graceCalls*p.callInterval, leaseDuration))
 }
 
 // storeGrant stores a grant from a request sent at the time requestedAt, unless the grant has expired or comes from
@@ -257,7 +263,9 @@ func (p *Permit) storeGrant(g Grant, requestedAt time.Time, term uint64) {
 		p.grewAt = p.node.o.Now()
 		notify(p.node.granted)
 	}
-	p.held, p.until, p.term = g, requestedAt.Add(leaseDuration), term
+	p.held = g
+	p.until = requestedAt.Add(leaseDuration)
+	p.term = term
 }
 
 // observeTerm records a new leader's term. Grants from earlier terms are ignored from then on.

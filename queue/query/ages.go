@@ -108,7 +108,8 @@ func (a *Asker) serveAges(ctx context.Context, req agesRequest) (agesResponse, e
 				return true
 			}
 			var take bool
-			if take, err = matches(m, historyIn(r, id)); take {
+			take, err = matches(m, historyIn(r, id))
+			if take {
 				c.Totals.count(m, req.Selection.State, now)
 				c.group(m, req, now)
 			}
@@ -159,7 +160,7 @@ func (resp *agesResponse) group(m *state.Message, req agesRequest, now time.Time
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
 		domain := mail.Fold(r.Address.Domain)
-		if !r.Phase.IsQueued() || req.Selection.Domain != "" && domain != mail.Fold(req.Selection.Domain) {
+		if !r.Phase.IsQueued() || (req.Selection.Domain != "" && domain != mail.Fold(req.Selection.Domain)) {
 			continue
 		}
 		name := domain
@@ -218,7 +219,8 @@ func (a *Asker) CountChosen(ctx context.Context, s Selection, by string) (Chosen
 					errs = append(errs, err)
 				}
 				mu.Unlock()
-				if req.After = c.Until; err != nil || !c.More {
+				req.After = c.Until
+				if err != nil || !c.More {
 					return
 				}
 			}

@@ -76,9 +76,11 @@ func (a *Asker) serveAppEvents(ctx context.Context, req appEventsRequest) (appEv
 	if err := a.o.Replicas.Glance(req.Shard, func(r state.Reader) { hasNew = state.MayHaveEventsAfter(r, req.After) }); err != nil || !hasNew {
 		return t, err
 	}
-	limit, size := min(max(req.Limit, 1), maxListed), 0
+	limit := min(max(req.Limit, 1), maxListed)
+	size := 0
 	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
-		t.Since, t.Forgotten = state.FirstApplicationEventDay(r), state.IsCursorExpired(r, req.After)
+		t.Since = state.FirstApplicationEventDay(r)
+		t.Forgotten = state.IsCursorExpired(r, req.After)
 		t.Next = state.ApplicationEvents(r, req.Application, req.After, req.From, func(at state.Place, id mail.MessageID, n uint32) bool {
 			if _, known := t.Histories[id]; !known {
 				records, _ := state.History(r, id)
@@ -103,7 +105,8 @@ func (a *Asker) ToldEnd(ctx context.Context, application string) (map[uint16]sta
 	if err != nil {
 		return nil, err
 	}
-	responses, errs := make([]appEventsResponse, len(shards)), make([]error, len(shards))
+	responses := make([]appEventsResponse, len(shards))
+	errs := make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
@@ -133,7 +136,8 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 	if !since.IsZero() {
 		from = keys.DayOf(since)
 	}
-	responses, errs := make([]appEventsResponse, len(shards)), make([]error, len(shards))
+	responses := make([]appEventsResponse, len(shards))
+	errs := make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {

@@ -48,11 +48,14 @@ func (b *Backlog) add(o *Backlog) {
 	if b.Oldest.IsZero() || o.Oldest.Before(b.Oldest) {
 		b.Oldest = o.Oldest
 	}
-	if b.Next.IsZero() || !o.Next.IsZero() && o.Next.Before(b.Next) {
+	if b.Next.IsZero() || (!o.Next.IsZero() && o.Next.Before(b.Next)) {
 		b.Next = o.Next
 	}
 	if o.Replied.After(b.Replied) {
-		b.Host, b.Reply, b.Replied, b.Error = o.Host, o.Reply, o.Replied, o.Error
+		b.Host = o.Host
+		b.Reply = o.Reply
+		b.Replied = o.Replied
+		b.Error = o.Error
 	}
 }
 
@@ -149,7 +152,8 @@ func addToBacklog(m *state.Message, domains map[string]*Backlog) {
 		}
 		one := Backlog{Domain: mail.Fold(r.Address.Domain), Recipients: 1, Oldest: m.At, Host: r.Host, Replied: r.LastFailed, Error: r.Error}
 		if r.Reply.Text != "" || r.Reply.Code != 0 {
-			if one.Reply = r.Reply.Text; r.Reply.Code != 0 {
+			one.Reply = r.Reply.Text
+			if r.Reply.Code != 0 {
 				one.Reply = r.Reply.String()
 			}
 		}

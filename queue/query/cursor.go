@@ -66,7 +66,9 @@ func (n *cursorResponse) add(h History, cursor *Mark, until int64) {
 	before := func(ms int64) int {
 		return sort.Search(len(h.Records), func(i int) bool { return h.Records[i].At.UnixMilli() >= ms })
 	}
-	if first, end := max(before(cursor.From), cursor.Sent[h.Records[0].ID]), before(until); first < end {
+	first := max(before(cursor.From), cursor.Sent[h.Records[0].ID])
+	end := before(until)
+	if first < end {
 		n.News = append(n.News, News{h, first, end})
 	}
 }
@@ -74,7 +76,8 @@ func (n *cursorResponse) add(h History, cursor *Mark, until int64) {
 // serveSinceCursor returns the next records after a cursor from this node's replica. A replica that is behind the
 // cursor returns none.
 func (a *Asker) serveSinceCursor(_ context.Context, req cursorRequest) (cursorResponse, error) {
-	out, m := cursorResponse{Mark: req.Mark}, &req.Mark
+	out := cursorResponse{Mark: req.Mark}
+	m := &req.Mark
 	t := a.recentChanges.lockShard(req.Shard, a.o.Replicas.Follow)
 	defer t.mu.Unlock()
 	if t.follower == nil {
@@ -91,7 +94,7 @@ func (a *Asker) serveSinceCursor(_ context.Context, req cursorRequest) (cursorRe
 		if req.End != 0 {
 			until = min(until, req.End)
 		}
-		if last.IsZero() || until < max(m.From, m.Until) || until == m.From && until == req.End {
+		if last.IsZero() || until < max(m.From, m.Until) || (until == m.From && until == req.End) {
 			return
 		}
 		switch {
@@ -104,7 +107,8 @@ func (a *Asker) serveSinceCursor(_ context.Context, req cursorRequest) (cursorRe
 		case m.From < until:
 			until = t.pageEnd(m.From, until)
 			out.read(r, m, t.between(m.From, until), until)
-			out.Mark, out.More = Mark{From: until}, true
+			out.Mark = Mark{From: until}
+			out.More = true
 		case a.o.Now().Sub(timeline.Wall(last)) >= quietPeriod:
 			out.addNewest(r, m, t.between(m.From, until+1))
 		default:
@@ -124,7 +128,8 @@ func (n *cursorResponse) scan(r state.Reader, m *Mark, until int64) {
 	for _, h := range found {
 		n.add(h, m, until)
 	}
-	n.Mark, n.More = Mark{From: m.From, Sent: m.Sent, Until: until, Next: next}, true
+	n.Mark = Mark{From: m.From, Sent: m.Sent, Until: until, Next: next}
+	n.More = true
 	if next == "" {
 		n.Mark = Mark{From: until}
 	}
@@ -197,7 +202,9 @@ func (a *Asker) News(ctx context.Context, cursors map[uint16]Mark, since, end ti
 			all.Silent = append(all.Silent, err.Error())
 			continue
 		}
-		cursors[shard], all.List, all.More = response.Mark, append(all.List, response.News...), all.More || response.More
+		cursors[shard] = response.Mark
+		all.List = append(all.List, response.News...)
+		all.More = all.More || response.More
 	}
 	return all, ctx.Err()
 }

@@ -52,7 +52,8 @@ func (a *Asker) Follow(ctx context.Context, f func(state.Record) bool) error {
 func (a *Asker) read(ctx context.Context, of readRequest, f func(state.Record) bool) error {
 	shards, err := a.shards()
 	if of.ID != "" {
-		shards, err = []uint16{of.ID.Shard()}, nil
+		shards = []uint16{of.ID.Shard()}
+		err = nil
 	}
 	if err != nil {
 		return err
@@ -100,7 +101,8 @@ func (a *Asker) openLocal(r readRequest) *stream {
 	if r.Follow {
 		s.follower = a.o.Replicas.Follow(r.Shard)
 	}
-	if s.skipHistory = r.New; r.New && s.follower != nil {
+	s.skipHistory = r.New
+	if r.New && s.follower != nil {
 		_, _ = s.follower.Take(nil) // discard the records that the feed has buffered
 	}
 	return s
@@ -197,7 +199,7 @@ func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) 
 
 // isNew reports whether rec matches the stream's message filter and was not part of the history.
 func (s *stream) isNew(rec state.Record) bool {
-	if s.id != "" && rec.ID != s.id || rec.At.Before(s.last) {
+	if (s.id != "" && rec.ID != s.id) || rec.At.Before(s.last) {
 		return false
 	}
 	return !rec.At.Equal(s.last) || !s.sent[string(encodeRecord(rec))]

@@ -65,7 +65,8 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 		History
 	}
 	var entries []entry
-	end, first := s.Before, keys.DayOf(s.Since)
+	end := s.Before
+	first := keys.DayOf(s.Since)
 	if end == "" {
 		end = lastID
 	}
@@ -76,13 +77,16 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 	// remaining scans.
 	seen := 0
 	hasSpace := func(id mail.MessageID) bool {
-		if seen++; seen > historyPageSize {
-			end, next = id, id
+		seen++
+		if seen > historyPageSize {
+			end = id
+			next = id
 		}
 		return seen <= historyPageSize
 	}
 	for _, day := range state.Days(r) {
-		if seen = 0; day < first {
+		seen = 0
+		if day < first {
 			continue
 		}
 		state.EachCompleted(r, day, s.From, end, func(p state.Past) bool {
@@ -166,11 +170,13 @@ func (h *History) UnmarshalJSON(text []byte) error {
 // queryReplica queries this node's replica of a shard or, if it has none, the other nodes, starting with the
 // leader.
 func queryReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, err error) {
-	if r, err = local(ctx, req); err == nil || a.hasReplica(shard) {
+	r, err = local(ctx, req)
+	if err == nil || a.hasReplica(shard) {
 		return r, err
 	}
 	for _, node := range call.Holders(a.o.Members, shard) {
-		if r, err = queryNode[Q, R](ctx, a, node, method, req); err == nil {
+		r, err = queryNode[Q, R](ctx, a, node, method, req)
+		if err == nil {
 			return r, nil
 		}
 	}
@@ -191,7 +197,8 @@ func (a *Asker) Histories(ctx context.Context, s Span, f func(*History) error) (
 	fill := func(i int, from mail.MessageID) (err error) {
 		for req := (historiesRequest{shards[i], Span{from, s.Before, s.Since}}); ; req.From = pages[i].Next {
 			pages[i], err = queryReplica(ctx, a, req.Shard, callHistories, a.serveHistories, req)
-			if err = errors.Join(err, ctx.Err()); err != nil || len(pages[i].Histories) > 0 || pages[i].Next == "" {
+			err = errors.Join(err, ctx.Err())
+			if err != nil || len(pages[i].Histories) > 0 || pages[i].Next == "" {
 				return err
 			}
 		}
@@ -216,7 +223,8 @@ func (a *Asker) Histories(ctx context.Context, s Span, f func(*History) error) (
 		}
 		p := &pages[first]
 		err = f(&p.Histories[0])
-		if p.Histories = p.Histories[1:]; err == nil && len(p.Histories) == 0 && p.Next != "" {
+		p.Histories = p.Histories[1:]
+		if err == nil && len(p.Histories) == 0 && p.Next != "" {
 			err = fill(first, p.Next)
 		}
 	}
@@ -239,7 +247,8 @@ func (a *Asker) ListAt(ctx context.Context, at time.Time, s Selection, cursor st
 	if err != nil {
 		return nil, page, err
 	}
-	span, recipients := Span{From: mail.MessageID(cursor), Before: FirstID(at.Add(idSkew)), Since: at}, 0
+	span := Span{From: mail.MessageID(cursor), Before: FirstID(at.Add(idSkew)), Since: at}
+	recipients := 0
 	page.Stale, err = a.Histories(ctx, span, func(h *History) error {
 		m, open := state.MessageAt(h.Records, at)
 		if !open || m.Accepted.ID == span.From {
@@ -252,7 +261,8 @@ func (a *Asker) ListAt(ctx context.Context, at time.Time, s Selection, cursor st
 			page.Cursor = string(list[len(list)-1].Accepted.ID)
 			return ErrEnough
 		}
-		list, recipients = append(list, Was{m, h.Records}), recipients+len(m.Recipients)
+		list = append(list, Was{m, h.Records})
+		recipients += len(m.Recipients)
 		return nil
 	})
 	return list, page, err

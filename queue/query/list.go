@@ -97,7 +97,8 @@ func (a *Asker) serveList(ctx context.Context, req listRequest) (listResponse, e
 		return l, err
 	}
 	limit := min(max(req.Limit, 1), maxListed)
-	scanned, recipients := 0, 0
+	scanned := 0
+	recipients := 0
 	viewed := a.o.Replicas.View(req.Shard, func(r state.Reader) {
 		state.EachQueued(r, req.After, func(id mail.MessageID) bool {
 			full := scanned == maxScanned || len(l.Messages) == limit || recipients > maxRecipients
@@ -112,7 +113,8 @@ func (a *Asker) serveList(ctx context.Context, req listRequest) (listResponse, e
 				return true
 			}
 			var take bool
-			if take, err = chosen(m, historyIn(r, id)); take {
+			take, err = chosen(m, historyIn(r, id))
+			if take {
 				l.Messages = append(l.Messages, m)
 				recipients += len(m.Recipients)
 			}
@@ -140,7 +142,8 @@ func (a *Asker) List(ctx context.Context, s Selection, cursor string, limit int)
 		if err != nil {
 			return page, err
 		}
-		if cursor = string(horizon); cursor == "" {
+		cursor = string(horizon)
+		if cursor == "" {
 			break
 		}
 	}
@@ -206,7 +209,8 @@ func (a *Asker) serveCount(_ context.Context, req countRequest) (*countResponse,
 	var c countResponse
 	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
 		n := state.Count(r)
-		c.Total, c.InFlight = n.Messages, n.InFlight
+		c.Total = n.Messages
+		c.InFlight = n.InFlight
 		c.Held, c.Restored = state.CountHeld(r)
 		if n.Held > 0 {
 			c.Restored += a.countImported(req.Shard, r)
@@ -238,13 +242,15 @@ func (a *Asker) countImported(shard uint16, r state.Reader) uint64 {
 func (a *Asker) Count(ctx context.Context) (Totals, error) {
 	var t Totals
 	responses, stale, err := queryAllShards(ctx, a, callCount, a.serveCount, func(shard uint16) countRequest { return countRequest{shard} })
-	t.Stale, t.Shards = stale, map[uint16]uint64{}
+	t.Stale = stale
+	t.Shards = map[uint16]uint64{}
 	shards := a.o.Leaders.Shards()
 	for i, c := range responses {
 		if c == nil { // no replica responded, so its count is unknown
 			continue
 		}
-		if t.add(c.Totals); i < len(shards) {
+		t.add(c.Totals)
+		if i < len(shards) {
 			t.Shards[shards[i]] = c.Total
 		}
 	}

@@ -141,7 +141,9 @@ func queryAllShards[Q, R any](ctx context.Context, a *Asker, method rpc.Method[Q
 	if err != nil {
 		return nil, nil, err
 	}
-	responses, stale, errs := make([]R, len(shards)), make([]bool, len(shards)), make([]error, len(shards))
+	responses := make([]R, len(shards))
+	stale := make([]bool, len(shards))
+	errs := make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() { responses[i], stale[i], errs[i] = queryLeader(ctx, a, id, method, local, req(id)) })
@@ -160,15 +162,19 @@ func queryAllShards[Q, R any](ctx context.Context, a *Asker, method rpc.Method[Q
 // there is none, to any other node's, and marks the result as stale. If the leader is too old for the
 // method, this node's replica answers once it has caught up.
 func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
-	current, leader, tooOld := a.o.Leaders.Led(shard), a.o.Leaders.Leader(shard), false
+	current := a.o.Leaders.Led(shard)
+	leader := a.o.Leaders.Leader(shard)
+	tooOld := false
 	if !current && leader != "" && leader != a.o.Node {
-		if r, err = queryNode(ctx, a, leader, method, req); err == nil {
+		r, err = queryNode(ctx, a, leader, method, req)
+		if err == nil {
 			return r, false, nil
 		}
 		tooOld = strings.HasSuffix(string(method), withTerms) && errors.Is(err, rpc.ErrNoMethod)
 		current = tooOld && a.hasReplica(shard) && a.catchUp(ctx, shard)
 	}
-	if r, err = local(ctx, req); err == nil || a.hasReplica(shard) {
+	r, err = local(ctx, req)
+	if err == nil || a.hasReplica(shard) {
 		return r, !current, err
 	}
 	for _, node := range call.Holders(a.o.Members, shard) {

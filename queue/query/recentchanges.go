@@ -47,7 +47,8 @@ func (r *recentChanges) lockShard(shard uint16, follow func(uint16) *feed.Follow
 	r.mu.Lock()
 	t := r.byShard[shard]
 	if t == nil {
-		if t = new(shardChanges); r.byShard == nil {
+		t = new(shardChanges)
+		if r.byShard == nil {
 			r.byShard = map[uint16]*shardChanges{}
 		}
 		r.byShard[shard] = t
@@ -71,7 +72,9 @@ func (t *shardChanges) reset() {
 	if t.follower != nil {
 		t.follower.Close()
 	}
-	t.follower, t.list, t.since = nil, nil, 0
+	t.follower = nil
+	t.list = nil
+	t.since = 0
 }
 
 // update appends new records from the feed. The list then covers at least r, because records are published
@@ -100,7 +103,8 @@ func (t *shardChanges) update(r state.Reader) bool {
 // begin initializes the list with the messages that have a record at r's newest timestamp.
 func (t *shardChanges) begin(r state.Reader) {
 	last := state.LastTime(r)
-	t.list, t.since = nil, last.UnixMilli()
+	t.list = nil
+	t.since = last.UnixMilli()
 	for span := (Span{Since: last}); ; {
 		found, next := scan(r, span)
 		for _, h := range found {
@@ -108,7 +112,8 @@ func (t *shardChanges) begin(r state.Reader) {
 				t.list = append(t.list, change{t.since, newest.ID})
 			}
 		}
-		if span.From = next; next == "" {
+		span.From = next
+		if next == "" {
 			return
 		}
 	}

@@ -126,7 +126,7 @@ type chunkSender struct {
 func (cs *chunkSender) run(s source, follow bool) {
 	more, err := s.history(cs.ctx, func(rec state.Record) bool {
 		cs.add(rec)
-		return len(cs.next.Records) < maxChunkRecords && cs.bytes < maxChunkBytes || cs.flush()
+		return (len(cs.next.Records) < maxChunkRecords && cs.bytes < maxChunkBytes) || cs.flush()
 	})
 	if !more {
 		return // the client stopped polling
@@ -178,7 +178,8 @@ func (cs *chunkSender) flush() bool {
 	defer idle.Stop()
 	select {
 	case cs.chunks <- cs.next:
-		cs.next, cs.bytes = chunk{}, 0
+		cs.next = chunk{}
+		cs.bytes = 0
 		return true
 	case <-idle.C:
 	case <-cs.ctx.Done():
@@ -220,7 +221,8 @@ func (a *Asker) openRemote(ctx context.Context, r readRequest) (source, error) {
 	err := errors.New("no other node is available to answer the query")
 	for _, node := range call.Holders(a.o.Members, r.Shard) {
 		var t readerHandle
-		if t, err = queryNode(ctx, a, node, callRead, r); err == nil {
+		t, err = queryNode(ctx, a, node, callRead, r)
+		if err == nil {
 			return &remote{querier: a, node: node, handle: t}, nil
 		}
 	}
@@ -256,7 +258,8 @@ func (r *remote) next(ctx context.Context) ([]state.Record, error) {
 	}
 	records := make([]state.Record, len(l.Records))
 	for i, b := range l.Records {
-		if records[i], err = decodeRecord(b); err != nil {
+		records[i], err = decodeRecord(b)
+		if err != nil {
 			return nil, err
 		}
 	}

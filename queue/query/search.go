@@ -144,7 +144,8 @@ func queryBestEffort[Q, R any](ctx context.Context, a *Asker, shards []uint16, m
 	for i, id := range shards {
 		wg.Go(func() {
 			r, stale, err := queryLeader(ctx, a, id, method, local, req(id))
-			switch responses[i] = r; {
+			responses[i] = r
+			switch {
 			case err != nil:
 				warnings[i] = fmt.Sprintf("shard %d is not responding: %v", id, err)
 			case stale:

@@ -131,12 +131,14 @@ func (a *Asker) compile(s Selection, now time.Time) (predicate, error) {
 	}
 	condition := func(*state.Message) (bool, error) { return true, nil }
 	var pending bool
-	if s.If, pending = cutPending(s.If); s.If != "" {
+	s.If, pending = cutPending(s.If)
+	if s.If != "" {
 		if a.o.Filter == nil {
 			return nil, errors.New("this queue listing does not support filter expressions; select messages by other criteria, such as state")
 		}
 		var err error
-		if condition, err = a.o.Filter(s.If); err != nil {
+		condition, err = a.o.Filter(s.If)
+		if err != nil {
 			return nil, fmt.Errorf("invalid filter expression %q: %w", s.If, err)
 		}
 	}
@@ -145,8 +147,8 @@ func (a *Asker) compile(s Selection, now time.Time) (predicate, error) {
 		if s.EncryptionKey != "" && m.Accepted.Encryption.Key != key {
 			return false, nil
 		}
-		if !search.InScope(s.Scope, &m.Accepted) || s.Restored && !m.Suspended || max(now.Sub(m.At), 0) < s.OlderThan ||
-			!s.matchesAuthor(m) || !s.matchesRecipient(m, pending, now) || s.Query != nil && !search.MatchesQueued(*s.Query, m, history, now) {
+		if !search.InScope(s.Scope, &m.Accepted) || (s.Restored && !m.Suspended) || max(now.Sub(m.At), 0) < s.OlderThan ||
+			!s.matchesAuthor(m) || !s.matchesRecipient(m, pending, now) || (s.Query != nil && !search.MatchesQueued(*s.Query, m, history, now)) {
 			return false, nil
 		}
 		return condition(m)
@@ -173,7 +175,7 @@ func (s Selection) matchesRecipient(m *state.Message, pending bool, now time.Tim
 	domain := mail.Fold(s.Domain)
 	for n := range m.Recipients {
 		r := &m.Recipients[n]
-		if !r.Phase.IsQueued() || domain != "" && mail.Fold(r.Address.Domain) != domain {
+		if !r.Phase.IsQueued() || (domain != "" && mail.Fold(r.Address.Domain) != domain) {
 			continue
 		}
 		is := search.StateOf(m, n, now)

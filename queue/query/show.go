@@ -71,7 +71,8 @@ func (a *Asker) show(ctx context.Context, req showRequest) (*state.Message, []st
 	}
 	records := make([]state.Record, len(s.History))
 	for i, b := range s.History {
-		if records[i], err = decodeRecord(b); err != nil {
+		records[i], err = decodeRecord(b)
+		if err != nil {
 			return nil, nil, stale, fmt.Errorf("cannot show %s: %w", req.ID, err)
 		}
 	}

@@ -45,7 +45,8 @@ func (m *message) match(q words.Query, now time.Time) (selected selection, ok bo
 	if !InScope(q.Scope, m.accepted) || m.last.Before(q.Touched) || m.fails(q, isAboutMessage, nil) {
 		return nil, false
 	}
-	if selected = m.selectRecipients(q); selected != nil && !slices.Contains(selected, true) {
+	selected = m.selectRecipients(q)
+	if selected != nil && !slices.Contains(selected, true) {
 		return nil, false
 	}
 	selected, ok = m.selectByState(q, selected, now)
@@ -109,7 +110,7 @@ func (m *message) matchesTerm(t *words.Term, selected selection) bool {
 		return m.hasReply(t.Text, selected)
 	case words.Text:
 		return words.Within(words.Plain(m.subject()), t.Text) || m.hasReply(t.Text, selected) ||
-			t.Word != "" && (m.matchesAuthor(t.Word) || m.matchesRecipient(t.Word))
+			(t.Word != "" && (m.matchesAuthor(t.Word) || m.matchesRecipient(t.Word)))
 	}
 	return false
 }
@@ -169,6 +170,6 @@ func (m *message) lastAttempt(q words.Query, selected selection) *attempt {
 func (r *recipient) namedBy(q words.Query) bool {
 	return slices.ContainsFunc(q.Terms, func(t words.Term) bool {
 		byAddress := t.Kind == words.To || t.Kind == words.Address || t.Kind == words.Place
-		return !t.Not && (byAddress && words.Names(r.address, t.Text) || t.Word != "" && words.Names(r.address, t.Word))
+		return !t.Not && ((byAddress && words.Names(r.address, t.Text)) || (t.Word != "" && words.Names(r.address, t.Word)))
 	})
 }

@@ -95,7 +95,8 @@ type status struct {
 // otherwise the worst outcome.
 func (m *message) status(selected selection, now time.Time) status {
 	if queued, ok := m.filter(selected, m.isQueued); ok {
-		part, doubts := *m.queued, false
+		part := *m.queued
+		doubts := false
 		part.Recipients = nil
 		for n := range queued {
 			if queued[n] {
@@ -146,7 +147,8 @@ func (m *message) result(q words.Query, selected selection, now time.Time) Found
 		Recipients: len(m.accepted.Envelope.Recipients), To: []string{}, Owner: m.accepted.Owner().String(),
 	}
 	s := m.status(selected, now)
-	f.State, f.Next = s.name, s.next
+	f.State = s.name
+	f.Next = s.next
 	f.Queued = m.isQueuedFor(q)
 	if tags := m.accepted.Application.Tags; len(tags) > 0 {
 		f.Tags = make(map[string]string, len(tags))
@@ -156,10 +158,12 @@ func (m *message) result(q words.Query, selected selection, now time.Time) Found
 	}
 	if last := m.lastAttempt(q, s.cause); last != nil {
 		f.Replied = last.at
-		if f.Host = last.Host; f.Host == "" {
+		f.Host = last.Host
+		if f.Host == "" {
 			f.Host = last.IP
 		}
-		if f.Reply = last.Reply.Text; last.Reply.Code != 0 {
+		f.Reply = last.Reply.Text
+		if last.Reply.Code != 0 {
 			f.Reply = last.Reply.String()
 		}
 	}
@@ -169,7 +173,7 @@ func (m *message) result(q words.Query, selected selection, now time.Time) Found
 				return f
 			}
 			p := &m.recipients[i]
-			if first := p.namedBy(q) || p.original && selected != nil && selected[i]; first == wanted && (p.original || wanted) {
+			if first := p.namedBy(q) || (p.original && selected != nil && selected[i]); first == wanted && (p.original || wanted) {
 				f.To = append(f.To, p.address.String())
 			}
 		}

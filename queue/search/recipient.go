@@ -90,7 +90,8 @@ type recipient struct {
 // stateOf returns the state of recipient n at now. While the message is queued, the replicated state takes
 // precedence over the history, except for what only the history records.
 func (m *message) stateOf(n int, now time.Time) string {
-	p, name := &m.recipients[n], finalStates[m.recipients[n].phase]
+	p := &m.recipients[n]
+	name := finalStates[m.recipients[n].phase]
 	if m.queued != nil && n < len(m.queued.Recipients) {
 		name = StateOf(m.queued, n, now)
 	}
@@ -138,7 +139,8 @@ func (m *message) apply(r state.Record) {
 	case *event.BounceReceived:
 		m.attempts = append(m.attempts, attempt{event.Attempt{Host: e.Source.Reporter, Reply: e.Reply}, []uint32{e.Recipient}, r.At})
 		if int(e.Recipient) < len(m.recipients) {
-			m.recipients[e.Recipient].reported, m.recipients[e.Recipient].last = true, len(m.attempts)
+			m.recipients[e.Recipient].reported = true
+			m.recipients[e.Recipient].last = len(m.attempts)
 		}
 	case *event.Expanded:
 		if !e.More {
@@ -170,10 +172,12 @@ func (m *message) addRecipient(a mail.Address, parent uint32) {
 func (m *message) addAttempt(a attempt, phase state.Phase, kind event.ErrorKind) {
 	m.attempts = append(m.attempts, a)
 	m.updateQueued(a.recipients, func(p *recipient) {
-		p.phase, p.inDoubt = phase, false
+		p.phase = phase
+		p.inDoubt = false
 		p.tries++
 		if !p.reported || phase != state.Delivered { // a DSN can be recorded before the delivery that it reports
-			p.last, p.lastError = len(m.attempts), kind
+			p.last = len(m.attempts)
+			p.lastError = kind
 		}
 	})
 }

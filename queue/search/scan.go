@@ -79,7 +79,8 @@ func (sh Shard) Find(ctx context.Context, req Request, now time.Time) (p Page, e
 			before = min(before, req.Before)
 		}
 		// The snapshot is taken afterward, so it contains everything that the index knows.
-		if walk, err = sh.Index(req.Query, int(open), from, before); err != nil {
+		walk, err = sh.Index(req.Query, int(open), from, before)
+		if err != nil {
 			walk = nil // fall back to scanning the history
 		}
 	}
@@ -144,11 +145,13 @@ func (s *scan) page(walk Walk) (p Page) {
 		}
 		seen := s.scanWindow(lo, hi)
 		if s.ctx.Err() != nil {
-			p.Until, p.More = firstID(hi), true
+			p.Until = firstID(hi)
+			p.More = true
 			break
 		}
 		p.Messages = append(p.Messages, s.takeMatches()...)
-		if hi = lo; seen < minPerWindow {
+		hi = lo
+		if seen < minPerWindow {
 			window *= 8
 		}
 		if s.finishIfFull(&p) {
@@ -164,7 +167,8 @@ func (s *scan) finishIfFull(p *Page) bool {
 		return false
 	}
 	p.Messages = p.Messages[:s.req.Limit]
-	p.Until, p.More = p.Messages[s.req.Limit-1].ID, true
+	p.Until = p.Messages[s.req.Limit-1].ID
+	p.More = true
 	return true
 }
 
@@ -181,7 +185,8 @@ func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
 	}
 	for {
 		if s.ctx.Err() != nil {
-			p.Until, p.More = s.req.Before, true
+			p.Until = s.req.Before
+			p.More = true
 			if p.Until == "" {
 				_, until := idTimeRange(s.req, s.now, s.timeline)
 				p.Until = firstID(until)
@@ -263,7 +268,8 @@ const (
 
 // step must be called for each message. It sleeps when the time slice is used up.
 func (t *throttle) step() {
-	if t.done++; t.done%64 != 0 {
+	t.done++
+	if t.done%64 != 0 {
 		return
 	}
 	now := time.Now()
@@ -286,7 +292,8 @@ func (s *scan) takeMatches() []Found {
 
 // idRange returns the ID range for a time window, excluding the IDs already examined.
 func (s *scan) idRange(from, until time.Time) (lo, hi mail.MessageID) {
-	lo, hi = firstID(from), firstID(until)
+	lo = firstID(from)
+	hi = firstID(until)
 	if s.req.Before != "" {
 		hi = min(hi, s.req.Before)
 	}

@@ -11,7 +11,7 @@ import (
 type selection []bool
 
 // has reports whether recipient n is selected.
-func (s selection) has(n uint32) bool { return s == nil || int(n) < len(s) && s[n] }
+func (s selection) has(n uint32) bool { return s == nil || (int(n) < len(s) && s[n]) }
 
 // hasAny reports whether any of the recipients is selected.
 func (s selection) hasAny(recipients []uint32) bool {
@@ -77,7 +77,8 @@ func (m *message) selectByState(q words.Query, among selection, now time.Time) (
 		}
 		return terms
 	}
-	if selected, ok = m.filter(among, func(n int) bool { return satisfied(n) == len(found) }); ok {
+	selected, ok = m.filter(among, func(n int) bool { return satisfied(n) == len(found) })
+	if ok {
 		return selected, true
 	}
 	return m.filter(among, func(n int) bool { return satisfied(n) > 0 })
@@ -87,10 +88,12 @@ func (m *message) selectByState(q words.Query, among selection, now time.Time) (
 // its negation excludes a message that has one, so that "-is:held" never selects held mail. Ended is the negation
 // of Open, and "-is:delivered" needs one recipient that has not been delivered.
 func (m *message) matchState(t *words.Term, among selection, now time.Time) (selection, bool) {
-	text, not := t.Text, t.Not
+	text := t.Text
+	not := t.Not
 	switch {
 	case text == words.Ended:
-		text, not = words.Open, !not
+		text = words.Open
+		not = !not
 	case text == words.Delivered && not:
 		return m.filter(among, func(n int) bool { return m.stateOf(n, now) != Expanded && !m.isIn(n, text, now) })
 	}
@@ -106,7 +109,7 @@ func (m *message) selectNamed(names []string) selection {
 	named := make(selection, len(m.recipients))
 	for i := range m.recipients {
 		p := &m.recipients[i]
-		named[i] = p.parent > 0 && named.has(p.parent-1) ||
+		named[i] = (p.parent > 0 && named.has(p.parent-1)) ||
 			slices.ContainsFunc(names, func(name string) bool { return words.Names(p.address, name) })
 	}
 	return named
@@ -120,7 +123,7 @@ func (m *message) selectTriedAt(hosts []string, among selection, latest bool) se
 		a := &m.attempts[i]
 		matchesHost := slices.ContainsFunc(hosts, a.isAt)
 		for _, n := range a.recipients {
-			if int(n) < len(tried) && among.has(n) && (matchesHost || latest && m.isQueued(int(n))) {
+			if int(n) < len(tried) && among.has(n) && (matchesHost || (latest && m.isQueued(int(n)))) {
 				tried[n] = matchesHost
 			}
 		}

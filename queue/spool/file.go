@@ -60,11 +60,13 @@ func (sf *File) Add(part []byte) (err error) {
 	if sf.f == nil {
 		n := int64(cap(part))
 		if sf.spool.free.Add(-n) >= 0 {
-			sf.parts, sf.held = append(sf.parts, part), sf.held+n
+			sf.parts = append(sf.parts, part)
+			sf.held += n
 			return nil
 		}
 		sf.spool.free.Add(n)
-		if sf.f, err = sf.spool.open(); err != nil {
+		sf.f, err = sf.spool.open()
+		if err != nil {
 			return err
 		}
 	}
@@ -93,7 +95,9 @@ func (sf *File) Reader() io.Reader {
 func (sf *File) Close() error {
 	sf.spool.free.Add(sf.held)
 	f := sf.f
-	sf.parts, sf.held, sf.f = nil, 0, nil
+	sf.parts = nil
+	sf.held = 0
+	sf.f = nil
 	if f == nil {
 		return nil
 	}

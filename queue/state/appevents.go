@@ -102,7 +102,8 @@ func (ap *applier) pruneAppEvents(day uint32) {
 		return
 	}
 	ap.w.DeleteRange(keys.ToldKey(0, 0, 0, 0), keys.ToldKey(day+1, 0, 0, 0))
-	l.first, l.pruned = day+1, Place{Day: day + 1}
+	l.first = day + 1
+	l.pruned = Place{Day: day + 1}
 	if l.newest.Day <= day { // a reader that has seen the newest event has missed nothing
 		l.pruned = l.newest
 	}
@@ -162,7 +163,7 @@ func (p Place) Before(q Place) bool {
 	if p.Day != q.Day {
 		return p.Day < q.Day
 	}
-	return p.Index < q.Index || p.Index == q.Index && p.N < q.N
+	return p.Index < q.Index || (p.Index == q.Index && p.N < q.N)
 }
 
 // Start returns the beginning of the place's day.

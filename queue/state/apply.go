@@ -44,8 +44,13 @@ func (a *Applier) Completed() []mail.MessageID { return a.f.completed }
 // Apply applies an entry like the function Apply, except that the Writer must not retain keys or values.
 func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
 	f := &a.f
-	f.r, f.w, f.proposedTerm, f.term, f.shard = r, w, e.Term, term, shard{}
-	f.appEventPosition, f.completed = appEventPosition{index: index}, f.completed[:0]
+	f.r = r
+	f.w = w
+	f.proposedTerm = e.Term
+	f.term = term
+	f.shard = shard{}
+	f.appEventPosition = appEventPosition{index: index}
+	f.completed = f.completed[:0]
 	if row, ok := r.Get(f.key.Shard()); ok {
 		mustRead(f.key.Shard(), codec.Get(&f.in, row, &f.shard, describeShard))
 	}
@@ -62,7 +67,11 @@ func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) [
 		w.Set(f.key.Shard(), codec.Put(&f.out, &f.shard, describeShard))
 	}
 	// Do not retain large values until the next entry.
-	f.r, f.w, f.entry, f.bare, f.claim = nil, nil, Record{}, event.Accepted{}, Claim{}
+	f.r = nil
+	f.w = nil
+	f.entry = Record{}
+	f.bare = event.Accepted{}
+	f.claim = Claim{}
 	return results
 }
 

@@ -84,7 +84,8 @@ func ReadAuditLog(r Reader) AuditLog {
 func (l *AuditLog) class(class uint8) *AuditClass {
 	i := slices.IndexFunc(l.Classes, func(c AuditClass) bool { return c.Class == class })
 	if i < 0 {
-		i, l.Classes = len(l.Classes), append(l.Classes, AuditClass{Class: class})
+		i = len(l.Classes)
+		l.Classes = append(l.Classes, AuditClass{Class: class})
 	}
 	return &l.Classes[i]
 }
@@ -115,8 +116,9 @@ func (ap *applier) applyAudited(e *event.Audited, at time.Time) Result {
 	if e.Epoch == 0 {
 		return Malformed
 	}
-	l, dropped := ReadAuditLog(ap.r), oldestAuditEntries(ap.r, e.Drop.Class, 0, int(e.Drop.Count))
-	if len(dropped) != int(e.Drop.Count) || len(dropped) > 0 && dropped[0].Number != e.Drop.First {
+	l := ReadAuditLog(ap.r)
+	dropped := oldestAuditEntries(ap.r, e.Drop.Class, 0, int(e.Drop.Count))
+	if len(dropped) != int(e.Drop.Count) || (len(dropped) > 0 && dropped[0].Number != e.Drop.First) {
 		return Stale
 	}
 	for i := range dropped {
@@ -132,10 +134,12 @@ func (ap *applier) applyAudited(e *event.Audited, at time.Time) Result {
 			continue
 		}
 		l.Last++
-		entry, c := AuditEntry{AuditRecord: record, Number: l.Last, Appended: at}, l.class(record.Class)
+		entry := AuditEntry{AuditRecord: record, Number: l.Last, Appended: at}
+		c := l.class(record.Class)
 		ap.w.Set(keys.AuditKey(record.Class, l.Last), codec.Append(nil, &entry, describeAuditEntry))
 		ap.w.Set(index, binary.BigEndian.AppendUint64(nil, l.Last))
-		c.Bytes, c.Appended = c.Bytes+entry.Cost(), at
+		c.Bytes += entry.Cost()
+		c.Appended = at
 	}
 	if l.Last == before && len(dropped) == 0 {
 		return Duplicate

@@ -120,7 +120,8 @@ func (u NoteUsage) Exceeded(a NoteAccount, before, after uint64) (NoteAccount, b
 	if after <= before {
 		return NoteAccount{}, false
 	}
-	class, own := NoteAccount{Class: a.Class}, u[a]+after-before
+	class := NoteAccount{Class: a.Class}
+	own := u[a] + after - before
 	switch {
 	case own > a.Limit():
 		return a, true
@@ -144,7 +145,8 @@ func usageKey(a NoteAccount) string {
 // chargeNote updates the stored usage for an entry whose cost is about to change. It reports false, and changes
 // nothing, if the change exceeds a budget. The first charge of a shard counts its existing entries.
 func chargeNote(r Reader, w Writer, sum *noteSum, key string, before, after uint64, mode event.Budget) bool {
-	account, usage := AccountOf(key), NoteUsage{}
+	account := AccountOf(key)
+	usage := NoteUsage{}
 	if sum.budgeted {
 		for _, a := range []NoteAccount{account, {Class: account.Class}} {
 			if row, ok := readRow(r, []byte(usageKey(a)), describeUsageRow); ok {

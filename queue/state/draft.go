@@ -52,7 +52,9 @@ func (ap *applier) loadDraft(id mail.MessageID, at time.Time) (*draft, bool) {
 	d := ap.newDraft(id, at)
 	mustRead(key, codec.Get(&ap.in, row, &d.st, describeStatus))
 	sum := d.st.roster.Summarize()
-	d.due, d.exemptEra, d.counts = d.st.due(sum), d.st.exemptEra, d.st.counts(sum, ap.shard.era)
+	d.due = d.st.due(sum)
+	d.exemptEra = d.st.exemptEra
+	d.counts = d.st.counts(sum, ap.shard.era)
 	return d, true
 }
 
@@ -86,9 +88,12 @@ func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 		return nil, Missing
 	}
 	d := ap.newDraft(a.ID, at)
-	d.accepted, d.upload = a, u
-	d.st.size, d.st.parts = a.Size, max(a.Parts, 1)
-	d.st.keep, d.st.key = a.Keep, a.Encryption.Key
+	d.accepted = a
+	d.upload = u
+	d.st.size = a.Size
+	d.st.parts = max(a.Parts, 1)
+	d.st.keep = a.Keep
+	d.st.key = a.Encryption.Key
 	d.st.setApplications(a)
 	if ap.shard.suspends(0) {
 		d.st.exemptEra = ap.shard.era
@@ -295,7 +300,8 @@ func (s *status) due(sum roster.Summary) time.Time {
 func (s *status) counts(sum roster.Summary, era uint32) Counts {
 	c := Counts{Messages: 1, Held: boolToCount(s.held || sum.Held > 0), InFlight: boolToCount(sum.Flying > 0), Content: uint64(s.size)}
 	if era > 0 && s.exemptEra == era {
-		c.Free, c.FreeHeld = 1, c.Held
+		c.Free = 1
+		c.FreeHeld = c.Held
 	}
 	return c
 }

@@ -50,7 +50,7 @@ func (f *Feedback) Accept(e event.Event) bool {
 	}
 	for i, k := range list {
 		_, reached := slices.BinarySearch(f.Reached, uint32(k.recipient))
-		if f.seen[k] || !reached && k.recipient != unnamed || slices.Contains(list[:i], k) {
+		if f.seen[k] || (!reached && k.recipient != unnamed) || slices.Contains(list[:i], k) {
 			return false
 		}
 	}

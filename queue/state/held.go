@@ -15,7 +15,7 @@ import (
 func validTreatments(a *event.Accepted) bool {
 	for i := range a.Treatments {
 		list := a.Treatments[i].Recipients
-		if !slices.IsSorted(list) || len(list) > 0 && int(list[len(list)-1]) >= len(a.Envelope.Recipients) {
+		if !slices.IsSorted(list) || (len(list) > 0 && int(list[len(list)-1]) >= len(a.Envelope.Recipients)) {
 			return false
 		}
 	}
@@ -48,7 +48,9 @@ func (d *draft) release(e *event.Released) Result {
 	}
 	result := Stale
 	if d.st.held {
-		d.st.held, d.st.heldBy, d.st.heldReason = false, "", ""
+		d.st.held = false
+		d.st.heldBy = ""
+		d.st.heldReason = ""
 		result = Applied
 	}
 	if e.Own || d.st.roster.Summarize().Held == 0 {
@@ -79,7 +81,8 @@ func (m *Message) markHeldIfAllHeld(sum roster.Summary) {
 		return
 	}
 	first := slices.IndexFunc(m.Recipients, func(r Recipient) bool { return r.Phase == Held })
-	m.Held, m.HeldWhy = true, m.HoldReason(uint32(first))
+	m.HeldWhy = m.HoldReason(uint32(first))
+	m.Held = true
 }
 
 // PolicyActions returns the policy actions for recipient n, or for the envelope recipient that it was expanded

@@ -54,7 +54,9 @@ func (l *loaded) splitImportHold() {
 	if !imported {
 		return
 	}
-	l.Suspended, l.Held, l.HeldBy = true, by != "", by
+	l.Suspended = true
+	l.Held = by != ""
+	l.HeldBy = by
 	if by == "" {
 		l.HeldWhy = ""
 	}
@@ -96,7 +98,8 @@ func ForImported(r Reader, id mail.MessageID, e event.Event) []event.Event {
 // CountImported returns the number of suspended imported messages, and how many of them CountHeld does not
 // count as suspended. It reads the status of every queued message.
 func CountImported(r Reader) (all, additional uint64) {
-	s, holder := readShard(r), []byte(importHolder)
+	s := readShard(r)
+	holder := []byte(importHolder)
 	r.Scan([]byte{keys.Status}, []byte{keys.Status + 1}, func(key, row []byte) bool {
 		if !bytes.Contains(row, holder) {
 			return true

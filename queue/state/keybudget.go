@@ -54,11 +54,13 @@ func (ap *applier) chargeKey(t dedupTable, application string, at time.Time) boo
 	if ap.rotate(t, at) {
 		ap.w.DeleteRange(keys.ChargedKey(t.current, 0), keys.ChargedKey(t.current+1, 0))
 	}
-	key, row := keys.ChargedKey(t.current, applicationNumber(application)), chargedRow{application: application}
+	key := keys.ChargedKey(t.current, applicationNumber(application))
+	row := chargedRow{application: application}
 	if stored, ok := readRow(ap.r, key, describeChargedRow); ok {
 		row.keys = stored.keys
 	}
-	if row.keys++; row.keys*KeyCost > KeyBudget {
+	row.keys++
+	if row.keys*KeyCost > KeyBudget {
 		return false
 	}
 	ap.w.Set(key, codec.Put(&ap.out, &row, describeChargedRow))
@@ -67,7 +69,8 @@ func (ap *applier) chargeKey(t dedupTable, application string, at time.Time) boo
 
 // ChargedKeys returns the number of idempotency keys that count toward each application's budget.
 func ChargedKeys(r Reader) map[string]uint64 {
-	counts, current := map[string]uint64{}, readShard(r).budgetedKeys.current
+	counts := map[string]uint64{}
+	current := readShard(r).budgetedKeys.current
 	r.Scan(keys.ChargedKey(current, 0), keys.ChargedKey(current+1, 0), func(k, v []byte) bool {
 		row := decodeRow(k, v, describeChargedRow)
 		counts[row.application] = row.keys

@@ -53,10 +53,16 @@ func describeNoteSum(f *codec.Fields, s *noteSum) {
 }
 
 // add adds an entry to the totals.
-func (s *noteSum) add(n *Note) { s.count, s.bytes = s.count+1, s.bytes+n.size() }
+func (s *noteSum) add(n *Note) {
+	s.count++
+	s.bytes += n.size()
+}
 
 // subtract removes an entry from the totals.
-func (s *noteSum) subtract(n *Note) { s.count, s.bytes = s.count-1, s.bytes-n.size() }
+func (s *noteSum) subtract(n *Note) {
+	s.count--
+	s.bytes -= n.size()
+}
 
 // size returns the bytes that the entry counts toward MaxNoteBytes.
 func (n *Note) size() uint64 { return uint64(len(n.Key) + len(n.Value) + len(n.By) + len(n.Why)) }
@@ -97,7 +103,8 @@ func putNote(r Reader, w Writer, n Note, mode event.Budget) Result {
 	if n.Key == "" || long {
 		return Malformed
 	}
-	s, before := totalOfNotes(r), uint64(0)
+	s := totalOfNotes(r)
+	before := uint64(0)
 	if old, ok := NoteOf(r, n.Key); ok {
 		s.subtract(&old)
 		before = old.Cost()

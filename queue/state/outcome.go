@@ -99,7 +99,9 @@ func (d *draft) claim(e *event.Claimed) Result {
 		if r.Phase != Pending {
 			return Stale
 		}
-		r.Phase, r.Attempt, r.Due = InFlight, e.Number, time.Time{}
+		r.Phase = InFlight
+		r.Attempt = e.Number
+		r.Due = time.Time{}
 	}
 	d.st.attempts = e.Number
 	d.claims = append(d.claims, e)
@@ -112,7 +114,8 @@ func (d *draft) returnToPending(e *event.Returned) Result {
 		return Malformed
 	}
 	return d.updateRecipients(e.Recipients, inAttempt(e.Number), func(r *Recipient) {
-		r.Phase, r.Due = Pending, timeOrDefault(e.Due, d.at)
+		r.Phase = Pending
+		r.Due = timeOrDefault(e.Due, d.at)
 	})
 }
 
@@ -123,11 +126,14 @@ func (d *draft) markInDoubt(e *event.Doubted) Result {
 		return Malformed
 	}
 	result := d.updateRecipients(e.Recipients, inAttempt(e.Number), func(r *Recipient) {
-		r.Phase, r.Due = Pending, timeOrDefault(e.Due, d.at)
+		r.Phase = Pending
+		r.Due = timeOrDefault(e.Due, d.at)
 		r.Doubts++
 	})
 	if result == Applied && e.Hold && !d.st.held {
-		d.st.held, d.st.heldBy, d.st.heldReason = true, "", "in doubt"
+		d.st.held = true
+		d.st.heldBy = ""
+		d.st.heldReason = "in doubt"
 	}
 	return result
 }
@@ -149,12 +155,14 @@ func (d *draft) deliver(e *event.Delivered) Result {
 // postpone applies a Deferred event. If it has no error, the retry schedule does not advance.
 func (d *draft) postpone(e *event.Deferred) Result {
 	return d.updateRecipients(e.Recipients, inAttempt(e.Attempt.Number), func(r *Recipient) {
-		r.Phase, r.Due = Pending, timeOrDefault(e.Due, d.at)
+		r.Phase = Pending
+		r.Due = timeOrDefault(e.Due, d.at)
 		if e.Error == event.ErrorNone {
 			return
 		}
 		r.Tries++
-		r.FirstFailed, r.LastFailed = timeOrDefault(r.FirstFailed, d.at), d.at
+		r.FirstFailed = timeOrDefault(r.FirstFailed, d.at)
+		r.LastFailed = d.at
 		r.RecordAttempt(e.Attempt, e.Error)
 	})
 }
@@ -244,7 +252,9 @@ func (d *draft) hold(e *event.Held) Result {
 	if d.st.held || d.st.roster.Summarize().Open == 0 {
 		return Stale
 	}
-	d.st.held, d.st.heldBy, d.st.heldReason = true, e.By, e.Why
+	d.st.held = true
+	d.st.heldBy = e.By
+	d.st.heldReason = e.Why
 	return Applied
 }
 

@@ -154,7 +154,8 @@ func Due(r Reader, after DueRow, until time.Time, limit int) []DueRow {
 		return nil
 	}
 	s := readShard(r)
-	indexes, timeline := s.activeEras(), TimelineOf(r)
+	indexes := s.activeEras()
+	timeline := TimelineOf(r)
 	for _, era := range indexes {
 		left := limit
 		scanDue(r, era, after, until, func(k []byte) bool {
@@ -184,13 +185,14 @@ func CountDue(r Reader, until time.Time) uint64 {
 
 // scanDue calls f for the keys of an era's due index that follow from and are due at or before until.
 func scanDue(r Reader, era uint32, from DueRow, until time.Time, f func(key []byte) bool) {
-	lo, timeline := keys.DueIndex(era), TimelineOf(r)
+	lo := keys.DueIndex(era)
+	timeline := TimelineOf(r)
 	if from != (DueRow{}) {
 		lo = keys.After(keys.DueKey(era, timeline.dueStampUp(from.Due), from.ID))
 	}
 	hi := keys.DueKey(era, timeline.dueStamp(until).Add(time.Millisecond), "")
 	catchingUp := until.Before(timeline.End())
-	r.Scan(lo, hi, func(k, _ []byte) bool { return catchingUp && scheduledAfter(r, k, until) || f(k) })
+	r.Scan(lo, hi, func(k, _ []byte) bool { return (catchingUp && scheduledAfter(r, k, until)) || f(k) })
 }
 
 // scheduledAfter reports whether a key of the due index is the release time of scheduled mail that

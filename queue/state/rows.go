@@ -168,7 +168,10 @@ func (u *upload) add(n uint32, size int) {
 // complete reports whether exactly the parts 0 to count-1 are stored, with the given total size.
 func (u *upload) complete(count uint32, size int64) bool {
 	var recorded, next uint32
-	u.have.each(func(n uint32) { recorded, next = recorded+1, n+1 })
+	u.have.each(func(n uint32) {
+		recorded++
+		next = n + 1
+	})
 	return recorded == count && next == count && u.size == uint64(size)
 }
 

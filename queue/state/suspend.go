@@ -11,7 +11,8 @@ import (
 func (ap *applier) suspend(e *event.Suspended, at time.Time) Result {
 	ap.shard.suspension = Suspension{At: at, By: e.By, Backup: e.Backup}
 	ap.shard.era++
-	ap.shard.counts.Free, ap.shard.counts.FreeHeld = 0, 0
+	ap.shard.counts.Free = 0
+	ap.shard.counts.FreeHeld = 0
 	return Applied
 }
 

@@ -136,7 +136,8 @@ func (t Timeline) Stamp(wall time.Time) time.Time {
 // dueWall is Wall for due times. It keeps distinct times distinct, because they are cursors into
 // the due index. Whatever was due before the newest correction's timestamp is in the past.
 func (t Timeline) dueWall(stamp time.Time) time.Time {
-	c, ms := t.newest(), stamp.UnixMilli()
+	c := t.newest()
+	ms := stamp.UnixMilli()
 	switch {
 	case len(t.corrections) == 0 || stamp.IsZero():
 		return stamp
@@ -148,7 +149,8 @@ func (t Timeline) dueWall(stamp time.Time) time.Time {
 
 // dueStamp is the inverse of dueWall, rounded down.
 func (t Timeline) dueStamp(wall time.Time) time.Time {
-	c, ms := t.newest(), wall.UnixMilli()
+	c := t.newest()
+	ms := wall.UnixMilli()
 	switch {
 	case len(t.corrections) == 0 || wall.IsZero():
 		return wall
@@ -188,14 +190,17 @@ func (t Timeline) convertMessage(m *Message) {
 	m.At = t.Wall(m.At)
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
-		r.Due, r.FirstFailed, r.LastFailed = t.recipientDue(r.Due, &m.Accepted), t.Wall(r.FirstFailed), t.Wall(r.LastFailed)
+		r.Due = t.recipientDue(r.Due, &m.Accepted)
+		r.FirstFailed = t.Wall(r.FirstFailed)
+		r.LastFailed = t.Wall(r.LastFailed)
 	}
 }
 
 // Group returns the group as it goes into the log: with the timestamp, and with due times converted
 // to timestamps, except for the release time of its message. It does not modify the events of g.
 func (t Timeline) Group(g event.Group, stamp, release time.Time) event.Group {
-	if g.At = stamp; len(t.corrections) > 0 {
+	g.At = stamp
+	if len(t.corrections) > 0 {
 		g.Events = slices.Clone(g.Events)
 		for i, e := range g.Events {
 			g.Events[i] = convertDue(e, func(due time.Time) time.Time {
@@ -276,16 +281,20 @@ func convertDue(e event.Event, convert func(time.Time) time.Time) event.Event {
 	switch original := e.(type) {
 	case *event.Deferred:
 		c := *original
-		e, due = &c, &c.Due
+		e = &c
+		due = &c.Due
 	case *event.Returned:
 		c := *original
-		e, due = &c, &c.Due
+		e = &c
+		due = &c.Due
 	case *event.Doubted:
 		c := *original
-		e, due = &c, &c.Due
+		e = &c
+		due = &c.Due
 	case *event.Retried:
 		c := *original
-		e, due = &c, &c.Due
+		e = &c
+		due = &c.Due
 	}
 	if due != nil && !due.IsZero() {
 		*due = convert(*due)

@@ -26,7 +26,8 @@ func (ap *applier) applyRecalledDoubt(id mail.MessageID, e *event.Doubted, at ti
 	if !accepted || ap.wasAcknowledged(id, a) || slices.ContainsFunc(history, isRecalledDoubt) {
 		return Stale
 	}
-	if e.Recipients = reachedRecipients(history); len(e.Recipients) == 0 {
+	e.Recipients = reachedRecipients(history)
+	if len(e.Recipients) == 0 {
 		return Stale
 	}
 	closed.rows = append(closed.rows, ap.encodeRecord(at, e))

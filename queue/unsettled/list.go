@@ -210,5 +210,5 @@ func (l *List) recordDoubt(ctx context.Context, id mail.MessageID) bool {
 	if v.Definite() && v.Result.OK() {
 		l.o.Log.Warn("settled: the message that got a 451 reply had already been sent and may arrive twice", "id", id)
 	}
-	return v.Definite() && v.Result != state.Late || v.NotProposed() && l.o.Gone(id)
+	return (v.Definite() && v.Result != state.Late) || (v.NotProposed() && l.o.Gone(id))
 }

@@ -22,7 +22,7 @@ func (l *List) watchUntilCompleted(id mail.MessageID) {
 	if !known && !full {
 		l.watched[id] = struct{}{}
 	}
-	l.overflowed = l.overflowed || !known && full // the next process finds it in the file
+	l.overflowed = l.overflowed || (!known && full) // the next process finds it in the file
 	l.mu.Unlock()
 	if known || full {
 		return
@@ -31,7 +31,7 @@ func (l *List) watchUntilCompleted(id mail.MessageID) {
 	l.o.Spawn(func(ctx context.Context) {
 		for wait := time.Second; clock.Pause(ctx, wait); wait = min(2*wait, maxWatchInterval) {
 			v := l.proposeRemoval(ctx, id)
-			if ended := v.Definite() && v.Result != state.Stale; ended && l.recordDoubt(ctx, id) || v.NotProposed() && l.o.Gone(id) {
+			if ended := v.Definite() && v.Result != state.Stale; (ended && l.recordDoubt(ctx, id)) || (v.NotProposed() && l.o.Gone(id)) {
 				l.mu.Lock()
 				delete(l.watched, id)
 				l.mu.Unlock()

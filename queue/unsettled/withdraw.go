@@ -150,7 +150,8 @@ func (l *List) followAwaited(node string, shard uint16, ids []mail.MessageID) {
 				continue
 			}
 			remaining, done := l.releaseResolved(ctx, ids, deferred, awaited)
-			if ids = remaining; len(done) > 0 {
+			ids = remaining
+			if len(done) > 0 {
 				l.o.Freed(shard, done)
 			}
 		}

@@ -47,7 +47,8 @@ type firstRead struct {
 func (f *firstRead) Read(b []byte) (int, error) {
 	n, err := f.Conn.Read(b)
 	if !f.done {
-		f.done, f.closed = true, n == 0 && !errors.Is(err, os.ErrDeadlineExceeded)
+		f.done = true
+		f.closed = n == 0 && !errors.Is(err, os.ErrDeadlineExceeded)
 	}
 	return n, err
 }

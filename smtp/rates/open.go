@@ -24,7 +24,8 @@ func (o *Open) add(set, key string, n, maximum int64) Count {
 	if n > 0 && maximum >= 0 && used+n > maximum {
 		return Count{Used: used, Over: true}
 	}
-	if used += n; used <= 0 {
+	used += n
+	if used <= 0 {
 		delete(o.by, name)
 	} else {
 		o.by[name] = used

@@ -176,10 +176,12 @@ func (r *Rate) limitFor(unit What, f *policy.Facts) (x limit, ok bool, err error
 		}
 		f = rules.NormalizeForCounting(f)
 		x.set = Set(r.Name, unit)
-		if x.key, err = r.Per.Eval(f); err != nil || x.key == "" && r.Per != nil {
+		x.key, err = r.Per.Eval(f)
+		if err != nil || (x.key == "" && r.Per != nil) {
 			return x, false, err
 		}
-		if x.Bound, err = l.Of(f); err != nil {
+		x.Bound, err = l.Of(f)
+		if err != nil {
 			return x, false, fmt.Errorf("%s: %w", unit, err)
 		}
 		return x, true, nil
@@ -216,7 +218,8 @@ func (r *Rate) exceededDecision(unit What, f *policy.Facts) (d policy.Decision, 
 		d.Do = policy.Defer
 	}
 	if r.Words != nil {
-		if d.Reply.Text, err = r.Words.Reply(f); err != nil {
+		d.Reply.Text, err = r.Words.Reply(f)
+		if err != nil {
 			return d, fmt.Errorf("reply: %w", err)
 		}
 	}

@@ -22,7 +22,8 @@ func (r *Rule) evalVerdict(f *policy.Facts, a *ruleResult) error {
 		return r.Restrictions.apply(r.Name, x.Restrictions, f, a)
 	}
 	a.setVerdict(r.Name, &x)
-	a.note, a.warn = x.LogText, x.Warn
+	a.note = x.LogText
+	a.warn = x.Warn
 	if x.Field != "" {
 		if name, _, ok := strings.Cut(x.Field, ":"); !ok || !header.IsName(name) {
 			return fmt.Errorf(`invalid action %q; expected "PREPEND Name: value"`, text)
@@ -33,7 +34,8 @@ func (r *Rule) evalVerdict(f *policy.Facts, a *ruleResult) error {
 		return nil
 	}
 	// Reparse with taint markers, so that untrusted input can only be part of an address or name.
-	if text, err = r.Verdict.Marked(f); err == nil {
+	text, err = r.Verdict.Marked(f)
+	if err == nil {
 		x, err = policy.ParseAction(text)
 	}
 	if err != nil {

@@ -62,14 +62,17 @@ func EvaluateContent(ctx context.Context, rules []Rule, f *policy.Facts, l Lette
 			return j, context.Cause(ctx)
 		}
 		one := *f
-		one.Rcpt, one.Vars = l.Recipients[i].Address, l.Vars(uint32(i), f.Vars)
+		one.Rcpt = l.Recipients[i].Address
+		one.Vars = l.Vars(uint32(i), f.Vars)
 		one.Assign(j.Application)
 		o, err := d.decide(&one)
 		if o.Do == "" && o.IfTaken.Do != "" {
 			o.Decision = o.IfTaken // no rule rejected it
 		}
-		outcomes[i], j.Application = o, cmp.Or(j.Application, FirstApplication(o.Said))
-		j.Delay, j.Notes = max(j.Delay, o.Delay), append(j.Notes, o.Notes...)
+		outcomes[i] = o
+		j.Application = cmp.Or(j.Application, FirstApplication(o.Said))
+		j.Delay = max(j.Delay, o.Delay)
+		j.Notes = append(j.Notes, o.Notes...)
 		switch {
 		case err != nil && unknown == nil:
 			unknown = err
@@ -102,10 +105,12 @@ func (j *Judgement) applyOutcomes(l Letter, outcomes []Outcome) {
 	places := make([][]uint32, len(outcomes)) // new indexes of each recipient
 	var copies []mail.Address
 	for i := range outcomes {
-		o, r := &outcomes[i], l.Recipients[i]
+		o := &outcomes[i]
+		r := l.Recipients[i]
 		to := []mail.Address{r.Address}
 		for _, effects := range o.Said {
-			copies, j.Archives = append(copies, effects.Copies...), append(j.Archives, effects.Archives...)
+			copies = append(copies, effects.Copies...)
+			j.Archives = append(j.Archives, effects.Archives...)
 			if len(effects.To) > 0 {
 				to = effects.To // the last redirect wins
 			}
@@ -157,7 +162,8 @@ func (l Letter) WithRedirects(effects [][]Said) Letter {
 func (l Letter) WithRecipientChanges(removed []mail.Address, added []mail.Recipient) Letter {
 	places := make([][]uint32, len(l.Recipients))
 	var to Letter
-	isRemoved, present := map[mail.Address]bool{}, map[mail.Address]bool{}
+	isRemoved := map[mail.Address]bool{}
+	present := map[mail.Address]bool{}
 	for _, a := range removed {
 		isRemoved[a] = true
 	}
@@ -202,7 +208,8 @@ func reindexTreatments(list []event.Treatment, places [][]uint32) []event.Treatm
 			for _, n := range t.Recipients {
 				to = append(to, places[n]...)
 			}
-			if t.Recipients = to; len(to) == 0 {
+			t.Recipients = to
+			if len(to) == 0 {
 				continue
 			}
 		}

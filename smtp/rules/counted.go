@@ -16,7 +16,8 @@ func NormalizeForCounting(f *policy.Facts) *policy.Facts {
 		x.Login = x.Logins[0]
 	}
 	x.Login = normalizeLogin(x.Login)
-	x.Sender, x.Rcpt = normalizeAddress(x.Sender), normalizeAddress(x.Rcpt)
+	x.Sender = normalizeAddress(x.Sender)
+	x.Rcpt = normalizeAddress(x.Rcpt)
 	if ip := x.ClientIP.Unmap(); ip.Is6() {
 		if net, err := ip.WithZone("").Prefix(64); err == nil {
 			x.ClientIP = net.Addr()

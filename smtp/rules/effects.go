@@ -65,16 +65,20 @@ func (e *Effects) eval(f *policy.Facts) (effects Said, delay time.Duration, err 
 		}
 	}
 	h.Remove = e.Remove
-	if effects.To, err = e.To.Addresses(f); err != nil {
+	effects.To, err = e.To.Addresses(f)
+	if err != nil {
 		return effects, 0, fmt.Errorf("redirect: %w", err)
 	}
-	if effects.Copies, err = e.Copy.Addresses(f); err != nil {
+	effects.Copies, err = e.Copy.Addresses(f)
+	if err != nil {
 		return effects, 0, fmt.Errorf("copy: %w", err)
 	}
-	if effects.Archives, err = e.Journal.Addresses(f); err != nil {
+	effects.Archives, err = e.Journal.Addresses(f)
+	if err != nil {
 		return effects, 0, fmt.Errorf("journal: %w", err)
 	}
-	if effects.Application, err = e.evalApplication(f); err != nil {
+	effects.Application, err = e.evalApplication(f)
+	if err != nil {
 		return effects, 0, fmt.Errorf("application: %w", err)
 	}
 	delay, err = e.evalDelay(f)
@@ -115,7 +119,8 @@ func (e *Effects) evalDelay(f *policy.Facts) (delay time.Duration, err error) {
 // eval returns the header field, or "" for none. Untrusted input can only be part of the value, never the name
 // or a second field.
 func (fd *Field) eval(f *policy.Facts) (string, error) {
-	text, err := "", error(nil)
+	text := ""
+	err := error(nil)
 	if fd.Made != nil {
 		text, err = fd.Made.Marked(f)
 	} else {
@@ -142,7 +147,7 @@ func replaceControls(text string) string {
 		if mail.IsTaintMarker(r) {
 			plain -= mail.TaintBase
 		}
-		if plain < ' ' && plain != '\t' || plain == 0x7f {
+		if (plain < ' ' && plain != '\t') || plain == 0x7f {
 			return ' '
 		}
 		return r

@@ -68,7 +68,8 @@ func (e *evaluator) decide(f *policy.Facts) (Outcome, error) {
 		if a.err != nil || !a.matched || r.Try {
 			continue // such a rule has no effects
 		}
-		if o.merge(a); f.Assign(a.effects.Application) || len(a.effects.Handling.Vars) > 0 {
+		o.merge(a)
+		if f.Assign(a.effects.Application) || len(a.effects.Handling.Vars) > 0 {
 			f.Vars = o.Vars
 			seen = e.cacheKey(f)
 		}
@@ -83,8 +84,8 @@ func (e *evaluator) decide(f *policy.Facts) (Outcome, error) {
 // skipsOnError reports whether the rule is skipped after err. A sender can make a message unparsable on
 // purpose, so that never skips a rule that may reject. A replay never skips for missing inputs.
 func (r *Rule) skipsOnError(err error) bool {
-	admits := r.Do == policy.Accept || r.Do == "" && r.Verdict == nil && r.Greylist == nil
-	return r.Skip && !policy.IsNotRecorded(err) && (admits || !errors.Is(err, parts.ErrMalformed) && !errors.Is(err, header.ErrTooLong))
+	admits := r.Do == policy.Accept || (r.Do == "" && r.Verdict == nil && r.Greylist == nil)
+	return r.Skip && !policy.IsNotRecorded(err) && (admits || (!errors.Is(err, parts.ErrMalformed) && !errors.Is(err, header.ErrTooLong)))
 }
 
 // Final returns d, or the conditional verdict (IfTaken or IfRefused) that replaces it.
@@ -100,7 +101,8 @@ func (o *Outcome) Final(d policy.Decision) policy.Decision {
 
 // merge adds a rule's effects and verdicts to o.
 func (o *Outcome) merge(a *ruleResult) {
-	o.Vars, o.Delay = o.Vars.Merge(a.effects.Handling.Vars), o.Delay+a.delay
+	o.Vars = o.Vars.Merge(a.effects.Handling.Vars)
+	o.Delay += a.delay
 	if !a.effects.isZero() {
 		o.Said = append(o.Said, a.effects)
 	}
@@ -121,7 +123,8 @@ func (e *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult
 	r := &e.rules[i]
 	once := e.cache != nil && !r.Own
 	if once {
-		if a, again = e.cache[i][seen]; again {
+		a, again = e.cache[i][seen]
+		if again {
 			return a, true
 		}
 	}
@@ -138,7 +141,9 @@ func (e *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult
 	if e.explain != nil {
 		step := Step{Rule: r.Name}
 		if a != nil {
-			step.Holds, step.Decision, step.Err = a.matched, a.displayDecision(), a.err
+			step.Holds = a.matched
+			step.Decision = a.displayDecision()
+			step.Err = a.err
 		}
 		if e.cache != nil && r.Own {
 			step.Rcpt = f.Rcpt
@@ -150,7 +155,7 @@ func (e *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult
 
 // cacheKey returns the cache key for the facts that rules can change: the application and the variables.
 func (e *evaluator) cacheKey(f *policy.Facts) string {
-	if e.cache == nil || len(f.Vars) == 0 && !f.Assigned {
+	if e.cache == nil || (len(f.Vars) == 0 && !f.Assigned) {
 		return ""
 	}
 	var b strings.Builder

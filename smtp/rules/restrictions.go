@@ -76,7 +76,8 @@ var permits = map[string]string{
 func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *ruleResult) error {
 	try := false
 	for i := 0; i < len(words); i++ {
-		word, argument := strings.ToLower(words[i]), ""
+		word := strings.ToLower(words[i])
+		argument := ""
 		last := i == len(words)-1
 		if x := restrictions[word]; (strings.Contains(x.If, "%s") || word == "sleep") && !last {
 			i++
@@ -93,7 +94,8 @@ func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *r
 		case ends:
 			return nil
 		case x.Do != "" && try:
-			a.note, a.warn = "would have rejected: "+x.Reply.String(), true
+			a.note = "would have rejected: " + x.Reply.String()
+			a.warn = true
 		case x.Do != "":
 			a.setVerdict(rule, &x)
 			return nil
@@ -130,7 +132,8 @@ func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *pol
 	}
 	matches, err := rs.evalCondition(strings.Replace(r.If, "%s", strconv.Quote(argument), 1), f)
 	if matches {
-		x.Do, x.Reply = string(policy.Reject), r.Reply
+		x.Do = string(policy.Reject)
+		x.Reply = r.Reply
 		if r.Reply.Code < 500 {
 			x.Do = string(policy.Defer)
 		}
@@ -148,7 +151,8 @@ func (rs *Restrictions) evalCondition(expr string, f *policy.Facts) (bool, error
 	rs.mu.Unlock()
 	if c == nil {
 		var err error
-		if c, err = rs.env.Condition(expr, rs.groups...); err != nil {
+		c, err = rs.env.Condition(expr, rs.groups...)
+		if err != nil {
 			return false, fmt.Errorf("a restriction in a table cannot be evaluated at this stage of the SMTP session: %w", err)
 		}
 		rs.mu.Lock()

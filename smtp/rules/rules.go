@@ -123,7 +123,8 @@ func (r *Rule) evaluate(f *policy.Facts, a *ruleResult) *ruleResult {
 	if err != nil {
 		return a
 	}
-	if a.effects, a.delay, a.err = r.Effects.eval(f); a.err != nil {
+	a.effects, a.delay, a.err = r.Effects.eval(f)
+	if a.err != nil {
 		return a
 	}
 	a.effects.Rule = r.Name
@@ -132,7 +133,8 @@ func (r *Rule) evaluate(f *policy.Facts, a *ruleResult) *ruleResult {
 	if r.Verdict == nil {
 		a.decision, a.err = r.fixedDecision(f)
 	} else if err := r.evalVerdict(f, a); err != nil {
-		a.decision, a.err = policy.Decision{Rule: r.Name}, fmt.Errorf("verdict: %w", err)
+		a.decision = policy.Decision{Rule: r.Name}
+		a.err = fmt.Errorf("verdict: %w", err)
 	}
 	f.Vars = before
 	if r.Provisional {
@@ -158,7 +160,8 @@ func (r *Rule) fixedDecision(f *policy.Facts) (policy.Decision, error) {
 	d := policy.Decision{Rule: r.Name, Do: r.Do, Reply: r.Reply}
 	if r.Greylist != nil {
 		greylisted, err := r.Greylist.decide(f)
-		if d.Do = greylisted.Do; err != nil || d.Do == "" {
+		d.Do = greylisted.Do
+		if err != nil || d.Do == "" {
 			return d, err
 		}
 		if d.Reply == (mail.Reply{}) {

@@ -94,11 +94,13 @@ func Exim(t testing.TB, relay string, more ...string) *Server {
 			t.Fatalf("chown: %v: %s", err, out)
 		}
 	}
-	host, to := "127.0.0.1", "25"
+	host := "127.0.0.1"
+	to := "25"
 	if relay != "" {
 		host, to, _ = net.SplitHostPort(relay)
 	}
-	port, conf := testenv.Port(t), filepath.Join(dir, "exim.conf")
+	port := testenv.Port(t)
+	conf := filepath.Join(dir, "exim.conf")
 	more = append(more, "", "")
 	writeFile(t, conf, removeOverridden(eximConf, more[0]), dir, port, host, to, server, more[0], more[1])
 	startProgram(t, filepath.Join(dir, "said"), nil, server, "-C", conf, "-bdf", "-q1s")

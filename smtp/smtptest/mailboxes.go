@@ -97,7 +97,8 @@ func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 	}
 	testenv.Python(t, "python3", "imaplib", "poplib")
 	dir := sharedTempDir(t, "run", "state", "mail")
-	d.Dir, d.Socket = filepath.Join(dir, "mail"), filepath.Join(dir, "run", "lmtp")
+	d.Dir = filepath.Join(dir, "mail")
+	d.Socket = filepath.Join(dir, "run", "lmtp")
 	var rows strings.Builder
 	for _, u := range users {
 		address, quota, ok := strings.Cut(u, " ")
@@ -115,8 +116,11 @@ func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 		}
 	}
 	lmtp := testenv.Port(t)
-	d.imap, d.pop3, d.Address = testenv.Port(t), testenv.Port(t), fmt.Sprintf("127.0.0.1:%d", lmtp)
-	d.conf, d.outputFile = filepath.Join(dir, "dovecot.conf"), filepath.Join(dir, "said")
+	d.imap = testenv.Port(t)
+	d.pop3 = testenv.Port(t)
+	d.Address = fmt.Sprintf("127.0.0.1:%d", lmtp)
+	d.conf = filepath.Join(dir, "dovecot.conf")
+	d.outputFile = filepath.Join(dir, "said")
 	writeFile(t, filepath.Join(dir, "users"), "%s", rows.String())
 	writeFile(t, d.conf, mailboxesConf, dir, d.imap, d.pop3, lmtp)
 	t.Cleanup(func() {

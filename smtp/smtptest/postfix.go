@@ -88,7 +88,8 @@ func Postfix(t testing.TB, relay string, settings ...string) *Server {
 	if host, port, err := net.SplitHostPort(relay); err == nil {
 		relay = "[" + host + "]:" + port
 	}
-	port, conf := testenv.Port(t), filepath.Join(dir, "etc")
+	port := testenv.Port(t)
+	conf := filepath.Join(dir, "etc")
 	writeFile(t, filepath.Join(conf, "main.cf"), "%s", Override(fmt.Sprintf(postfixMain, dir, relay), settings))
 	writeFile(t, filepath.Join(conf, "master.cf"), postfixMaster, port)
 	stop := func() { _ = exec.Command("postfix", "-c", conf, "stop").Run() }

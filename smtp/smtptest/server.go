@@ -81,7 +81,8 @@ func startProgram(t testing.TB, log string, end func(), name string, args ...str
 		t.Fatal(err)
 	}
 	cmd := exec.Command(name, args...)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout = out
+	cmd.Stderr = out
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -193,7 +194,8 @@ func Pair(t testing.TB, name string) (cert, key string) {
 		t.Fatal(err)
 	}
 	dir := sharedTempDir(t)
-	cert, key = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	cert = filepath.Join(dir, "cert.pem")
+	key = filepath.Join(dir, "key.pem")
 	writeFile(t, cert, "%s", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	writeFile(t, key, "%s", pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: secret}))
 	return cert, key

@@ -60,7 +60,9 @@ func (h *Header) bufferLine(p []byte) {
 func (h *Header) scanLine(line []byte) {
 	switch {
 	case len(line) == 0:
-		h.Over, h.line, h.field = true, nil, nil
+		h.Over = true
+		h.line = nil
+		h.field = nil
 	case line[0] == ' ' || line[0] == '\t':
 		h.appendValue(line)
 	default:
@@ -115,7 +117,8 @@ func (h *Header) appendValue(value []byte) {
 	if h.field == &h.subject {
 		h.subject = strings.TrimLeft(h.subject+string(value), " \t")
 		if len(h.subject) > maxLineBytes {
-			h.subject, h.field = h.subject[:maxLineBytes], nil
+			h.subject = h.subject[:maxLineBytes]
+			h.field = nil
 		}
 		return
 	}
@@ -123,7 +126,8 @@ func (h *Header) appendValue(value []byte) {
 	text = strings.TrimLeft(text, " \t")
 	if len(text) > maxFieldBytes {
 		text = strings.ToValidUTF8(text[:maxFieldBytes], "")
-		*h.field, h.field = text, nil
+		*h.field = text
+		h.field = nil
 		return
 	}
 	*h.field = text

@@ -34,7 +34,10 @@ func (c *Conn) Mechanism() string { return c.mechanism }
 func (c *Conn) LoggedIn() time.Time { return c.since }
 
 // Identify sets the login of a client that is known without a password. It must be called before Serve.
-func (c *Conn) Identify(login string) { c.login, c.mechanism = login, external }
+func (c *Conn) Identify(login string) {
+	c.login = login
+	c.mechanism = external
+}
 
 // AllowPlaintextAuth lets the client authenticate without TLS, unless Options.RequireTLS is set. It must be called
 // before Serve.
@@ -138,7 +141,8 @@ func (c *Conn) readCredentials(initial string) (name, password string, ok bool) 
 		}
 		return parts[1], parts[2], true
 	case "LOGIN":
-		if name, ok = c.readSASLResponse(initial, "Username:"); ok {
+		name, ok = c.readSASLResponse(initial, "Username:")
+		if ok {
 			password, ok = c.readSASLResponse("", "Password:")
 		}
 		return name, password, ok
@@ -195,7 +199,8 @@ func (c *Conn) checkPassword(name, password string) {
 	if isValidUserName(name) {
 		c.claimed = name
 	}
-	login, err := "", error(nil)
+	login := ""
+	err := error(nil)
 	if isValidUserName(name) && password != "" && !strings.Contains(password, "\x00") {
 		ctx, cancel := context.WithTimeout(c.ctx, loginTimeout)
 		login, err = c.o.Login(ctx, name, password)
@@ -207,7 +212,8 @@ func (c *Conn) checkPassword(name, password string) {
 	case login == "":
 		c.rejectLogin()
 	default:
-		c.login, c.since = login, time.Now()
+		c.login = login
+		c.since = time.Now()
 		c.replyStatus(235, 2, 7, 0, "Authentication successful")
 	}
 }

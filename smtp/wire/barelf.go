@@ -51,9 +51,10 @@ func (cn *crlfNormalizer) appendNormalized(out, in []byte) []byte {
 	for _, c := range in {
 		bare := c == '\n' && !cn.cr
 		if c == '\n' && !cn.firstLineSeen {
-			cn.firstLineSeen, cn.strict = true, cn.cr
+			cn.firstLineSeen = true
+			cn.strict = cn.cr
 		}
-		if cn.strict && cn.dot && (bare || cn.bare && c == '\r') {
+		if cn.strict && cn.dot && (bare || (cn.bare && c == '\r')) {
 			out = append(out, '.')
 		}
 		if bare {
@@ -61,7 +62,8 @@ func (cn *crlfNormalizer) appendNormalized(out, in []byte) []byte {
 		}
 		out = append(out, c)
 		cn.dot = cn.atLineStart && c == '.'
-		cn.atLineStart, cn.cr = c == '\n', c == '\r'
+		cn.atLineStart = c == '\n'
+		cn.cr = c == '\r'
 		if cn.atLineStart {
 			cn.bare = bare
 		}

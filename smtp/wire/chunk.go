@@ -77,7 +77,9 @@ func (c *Conn) rejectInvalidChunk() {
 
 // beginChunk starts a chunk and checks its size against the message size limit.
 func (r *chunkReader) beginChunk(size int64, last bool) {
-	r.left, r.size, r.last = size, size, last
+	r.left = size
+	r.size = size
+	r.last = last
 	r.c.startTimeout(true)
 	if size > r.validator.max-r.validator.size {
 		r.validator.fail(tooBig)
@@ -126,7 +128,8 @@ func (r *chunkReader) readEnd(p []byte) (int, error) {
 func (r *chunkReader) readChunk(p []byte) (int, error) {
 	in := &r.c.in
 	if len(in.buffered()) == 0 {
-		if r.err = unexpectedEOF(in.fill()); r.err != nil {
+		r.err = unexpectedEOF(in.fill())
+		if r.err != nil {
 			return 0, r.err
 		}
 	}

@@ -83,7 +83,8 @@ func cutPath(arg, keyword string) (mailbox, rest string, ok bool) {
 	if end < 0 {
 		return "", "", false
 	}
-	mailbox, rest = s[1:end], s[end+1:]
+	mailbox = s[1:end]
+	rest = s[end+1:]
 	if rest != "" && rest[0] != ' ' {
 		return "", "", false
 	}

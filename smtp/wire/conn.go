@@ -217,7 +217,8 @@ func (c *Conn) readCommand() (command, error) {
 func (c *Conn) parseLine(line []byte, err error) (command, error) {
 	c.in.detectClientHello()
 	doubledCR := bytes.HasSuffix(line, []byte("\r"))
-	if line, err = c.trimLine(line, err); err != nil {
+	line, err = c.trimLine(line, err)
+	if err != nil {
 		return command{}, err
 	}
 	if c.tolerant {
@@ -283,7 +284,8 @@ func (c *Conn) reply(code int, enhanced gosmtp.EnhancedCode, text string) {
 	if code < 500 || c.closing {
 		return
 	}
-	if c.errors++; c.tooManyErrors() {
+	c.errors++
+	if c.tooManyErrors() {
 		c.reply(421, gosmtp.EnhancedCode{4, 7, 0}, "Too many errors, closing")
 	}
 }
@@ -334,7 +336,8 @@ func (c *Conn) beforeRead() error {
 	}
 	deadline := c.wait.since.Add(timeout)
 	if c.wait.content {
-		now, allowance := time.Now(), (c.in.total-c.wait.before)/c.o.minRate()
+		now := time.Now()
+		allowance := (c.in.total - c.wait.before) / c.o.minRate()
 		deadline = c.wait.since.Add(c.o.Idle + time.Duration(allowance)*time.Second)
 		if now.After(deadline) {
 			return errSlow
@@ -357,7 +360,8 @@ func (g *drainGate) drainingBetween() bool {
 func (g *drainGate) set(between bool, conn net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.idle, g.conn = between, conn
+	g.idle = between
+	g.conn = conn
 }
 
 // linger half-closes the connection and briefly discards input. Closing with unread input would reset the

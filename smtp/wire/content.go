@@ -57,7 +57,9 @@ func (v *contentValidator) scanValidLines(p []byte, dots bool) int {
 	if v.cr || v.violation != noError {
 		return 0
 	}
-	n, lines, col := 0, 0, v.col
+	n := 0
+	lines := 0
+	col := v.col
 	for {
 		i := bytes.IndexByte(p[n:], '\r')
 		if i < 0 {
@@ -67,14 +69,17 @@ func (v *contentValidator) scanValidLines(p []byte, dots bool) int {
 			break
 		}
 		if n+i+1 >= len(p) { // the line is incomplete
-			n, col = n+i, col+i
+			n += i
+			col += i
 			break
 		}
 		if p[n+i+1] != '\n' {
 			break
 		}
-		n, col = n+i+2, 0
-		if lines++; n == len(p) || dots && p[n] == '.' {
+		n = n + i + 2
+		col = 0
+		lines++
+		if n == len(p) || (dots && p[n] == '.') {
 			break
 		}
 	}
@@ -84,7 +89,8 @@ func (v *contentValidator) scanValidLines(p []byte, dots bool) int {
 	}
 	if n > 0 {
 		v.checkSizeAndNUL(p[:n])
-		v.col, v.at = col, midLine
+		v.col = col
+		v.at = midLine
 		if col == 0 {
 			v.at = afterCRLF
 		}
@@ -107,10 +113,12 @@ func (v *contentValidator) scanLine(p []byte) int {
 		v.at = afterLF
 		v.fail(bareLF)
 	}
-	if v.col++; v.col > v.line {
+	v.col++
+	if v.col > v.line {
 		v.fail(longLine)
 	}
-	v.col, v.cr = 0, false
+	v.col = 0
+	v.cr = false
 	return i + 1
 }
 
@@ -122,15 +130,18 @@ func (v *contentValidator) scanText(p []byte) {
 	if v.cr || bytes.IndexByte(p[:len(p)-1], '\r') >= 0 {
 		v.fail(bareCR)
 	}
-	v.cr, v.at = p[len(p)-1] == '\r', midLine
-	if v.col += len(p); v.col > v.line {
+	v.cr = p[len(p)-1] == '\r'
+	v.at = midLine
+	v.col += len(p)
+	if v.col > v.line {
 		v.fail(longLine)
 	}
 }
 
 // checkSizeAndNUL adds p to the size and performs the checks that do not depend on lines.
 func (v *contentValidator) checkSizeAndNUL(p []byte) {
-	if v.size += int64(len(p)); v.size > v.max {
+	v.size += int64(len(p))
+	if v.size > v.max {
 		v.fail(tooBig)
 	}
 	if bytes.IndexByte(p, 0) >= 0 {
@@ -221,7 +232,8 @@ func (d *dotReader) decode(p []byte) (int, error) {
 			if n > 0 {
 				return n, nil
 			}
-			if d.err = unexpectedEOF(d.in.fill()); d.err != nil {
+			d.err = unexpectedEOF(d.in.fill())
+			if d.err != nil {
 				break
 			}
 		}
@@ -249,13 +261,15 @@ func (d *dotReader) handleDot() bool {
 	if b[0] != '.' {
 		return false
 	}
-	if d.err = unexpectedEOF(d.in.ensureBuffered(2)); d.err != nil {
+	d.err = unexpectedEOF(d.in.ensureBuffered(2))
+	if d.err != nil {
 		return true
 	}
 	end := 1 // index of the first byte after the dot and the CRs of a line ending
-	for d.in.buffered()[end] == '\r' && (end == 1 || end == 2 && d.doubledCR) {
+	for d.in.buffered()[end] == '\r' && (end == 1 || (end == 2 && d.doubledCR)) {
 		end++
-		if d.err = unexpectedEOF(d.in.ensureBuffered(end + 1)); d.err != nil {
+		d.err = unexpectedEOF(d.in.ensureBuffered(end + 1))
+		if d.err != nil {
 			return true
 		}
 	}

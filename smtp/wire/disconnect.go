@@ -24,7 +24,8 @@ var ErrGone = errors.New("the client disconnected or stopped waiting")
 func (c *Conn) WatchDisconnect(ctx context.Context) (watchCtx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var mu sync.Mutex // guards over
-	done, until := false, time.Now().Add(clientTimeout)
+	done := false
+	until := time.Now().Add(clientTimeout)
 	// A client that has pipelined more input, such as QUIT, may have half-closed and still read our reply.
 	pollSocket := c.in.socket != nil && len(c.in.buffered()) == 0
 	_, secure := c.conn.(*tls.Conn)
@@ -54,7 +55,8 @@ func (c *Conn) WatchDisconnect(ctx context.Context) (watchCtx context.Context, s
 // alert counts as closing.
 func (s *socket) peerClosed(secure bool) bool {
 	var head [6]byte
-	n, err := 0, error(nil)
+	n := 0
+	err := error(nil)
 	if s.raw.Control(func(fd uintptr) {
 		n, _, err = syscall.Recvfrom(int(fd), head[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
 	}) != nil {
@@ -67,5 +69,5 @@ func (s *socket) peerClosed(secure bool) bool {
 		return true
 	}
 	const alert, data, sealedAlert = 21, 23, 19 // record types, and the length of a TLS 1.3 alert
-	return secure && n >= 5 && (head[0] == alert || head[0] == data && head[3] == 0 && head[4] == sealedAlert)
+	return secure && n >= 5 && (head[0] == alert || (head[0] == data && head[3] == 0 && head[4] == sealedAlert))
 }

@@ -69,7 +69,8 @@ func (r *reader) fill() error {
 		r.swapBuffer(&r.pools.small, r.smallSize)
 	}
 	if r.r == r.w {
-		r.r, r.w = 0, 0
+		r.r = 0
+		r.w = 0
 	}
 	if r.w == len(r.buf) {
 		r.w = copy(r.buf, r.buf[r.r:r.w])
@@ -149,7 +150,9 @@ func (r *reader) swapBuffer(pool *sync.Pool, size int) {
 	}
 	n := copy(*p, r.buffered())
 	r.release()
-	r.held, r.buf, r.w = p, *p, n
+	r.held = p
+	r.buf = *p
+	r.w = n
 }
 
 // release returns the buffer to its pool and drops any unread bytes.
@@ -161,7 +164,11 @@ func (r *reader) release() {
 	default:
 		r.pools.small.Put(r.held)
 	}
-	r.held, r.buf, r.large, r.r, r.w = nil, nil, false, 0, 0
+	r.held = nil
+	r.buf = nil
+	r.large = false
+	r.r = 0
+	r.w = 0
 }
 
 // useLargeBuffer switches to a large buffer for content.

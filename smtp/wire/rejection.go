@@ -33,7 +33,7 @@ func (c *Conn) reportRejection(code int, enhanced gosmtp.EnhancedCode, text stri
 		return
 	}
 	r := Refusal{Stage: stages[c.current.verb], Reply: formatReply(code, enhanced, text)}
-	if r.Stage == "" || r.Stage == "data" && c.tx.recipients == 0 {
+	if r.Stage == "" || (r.Stage == "data" && c.tx.recipients == 0) {
 		return
 	}
 	if r.Stage == "connect" && c.progress.readError != nil { // a health check that left during the greeting delay

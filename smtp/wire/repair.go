@@ -31,7 +31,8 @@ func (c *Conn) contentForSession(content io.Reader, v *contentValidator) io.Read
 	if !c.repairs {
 		return content
 	}
-	v.repaired, v.line = true, math.MaxInt
+	v.repaired = true
+	v.line = math.MaxInt
 	return &contentRepairer{src: content}
 }
 
@@ -71,7 +72,8 @@ func (r *contentRepairer) repair(p []byte) {
 			for ; r.crs > 0; r.crs-- {
 				r.out.WriteByte(' ')
 			}
-			if n = bytes.IndexAny(p, "\r\n\x00"); n < 0 {
+			n = bytes.IndexAny(p, "\r\n\x00")
+			if n < 0 {
 				n = len(p)
 			}
 			r.out.Write(p[:n])

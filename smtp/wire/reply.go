@@ -64,7 +64,8 @@ func (w *replyWriter) flush() error {
 	if w.err != nil || len(w.buf) == 0 {
 		return w.err
 	}
-	if w.err = w.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); w.err == nil {
+	w.err = w.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
+	if w.err == nil {
 		_, w.err = w.conn.Write(w.buf)
 	}
 	w.buf = w.buf[:0]

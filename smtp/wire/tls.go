@@ -41,7 +41,9 @@ func (c *Conn) startTLS(cmd command) {
 		return
 	}
 	conn := tls.Server(c.conn, c.o.TLS)
-	c.conn, c.out.conn, c.in.src = conn, conn, conn
+	c.conn = conn
+	c.out.conn = conn
+	c.in.src = conn
 	if c.allowBareLF {
 		c.AllowBareLF()
 	}
@@ -77,7 +79,7 @@ func (c *Conn) handshake(conn *tls.Conn) bool {
 // isHealthCheck reports whether a handshake failed as it does when a load balancer checks the port. A TCP check
 // closes the connection without sending anything, and a TLS check resets it as soon as it has a response.
 func isHealthCheck(conn *tls.Conn, err error) bool {
-	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF) && conn.ConnectionState().Version == 0
+	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || (errors.Is(err, io.EOF) && conn.ConnectionState().Version == 0)
 }
 
 // AssumeTLS treats the connection as encrypted. Call it before Serve if a load balancer terminates the client's

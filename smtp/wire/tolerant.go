@@ -116,8 +116,9 @@ func repairPath(s string) (mailbox, rest string, ok bool) {
 	if n := strings.IndexByte(mask[start:], '>'); n >= 0 {
 		end = start + n
 	}
-	name, tail := mask[:start], mask[end:]
-	if strings.Contains(name, ">") || strings.Contains(name, "@") && strings.ContainsAny(name, ",;") || strings.Trim(tail, ">,; ") != "" {
+	name := mask[:start]
+	tail := mask[end:]
+	if strings.Contains(name, ">") || (strings.Contains(name, "@") && strings.ContainsAny(name, ",;")) || strings.Trim(tail, ">,; ") != "" {
 		return "", "", false
 	}
 	mailbox = repairAddress(s[start:end], mask[start:end])
@@ -129,12 +130,14 @@ func repairPath(s string) (mailbox, rest string, ok bool) {
 func maskQuoted(s string) string {
 	mask := []byte(s)
 	for i := 0; i < len(mask); i++ {
-		fill, end := byte('q'), -1
+		fill := byte('q')
+		end := -1
 		switch mask[i] {
 		case '"':
 			end = closingDelimiter(s, i, '"')
 		case '(':
-			fill, end = ' ', closingDelimiter(s, i, ')')
+			fill = ' '
+			end = closingDelimiter(s, i, ')')
 		default:
 			continue
 		}
@@ -156,7 +159,8 @@ func closingDelimiter(s string, start int, closing byte) int {
 		case '\\':
 			i++
 		case closing:
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i
 			}
 		case s[start]:
@@ -222,8 +226,9 @@ func repairAddress(address, mask string) string {
 	if at < 0 {
 		return address
 	}
-	local, domain := address[:at], strings.TrimSuffix(address[at:], ".")
-	if local == "" || strings.ContainsAny(local, `@\:[]`) && !strings.ContainsAny(local, `",; `) {
+	local := address[:at]
+	domain := strings.TrimSuffix(address[at:], ".")
+	if local == "" || (strings.ContainsAny(local, `@\:[]`) && !strings.ContainsAny(local, `",; `)) {
 		local = `"` + local + `"`
 	}
 	return local + domain

@@ -178,7 +178,8 @@ func (c *Conn) mail(arg string) {
 		c.replyError(refused)
 		return
 	}
-	switch c.tx.declaredSize = opts.Size; {
+	c.tx.declaredSize = opts.Size
+	switch {
 	case opts.RequireTLS && (c.tls == nil || !c.o.mayRequireTLS()):
 		c.replyError(parameter.Unknown())
 		return
@@ -234,7 +235,7 @@ func (c *Conn) rcpt(arg string) {
 // lacksSMTPUTF8 reports whether MAIL or RCPT must be rejected because the transaction did not declare SMTPUTF8.
 // A tolerated client may omit the parameter unless the extension is withheld from it.
 func (c *Conn) lacksSMTPUTF8(address, parameters string, offers parameter.Offers) bool {
-	return !isASCII(parameters) || !isASCII(address) && (!c.tolerant || offers.Withholds("SMTPUTF8"))
+	return !isASCII(parameters) || (!isASCII(address) && (!c.tolerant || offers.Withholds("SMTPUTF8")))
 }
 
 // requireRecipients reports whether the transaction is ready for content, and replies with an error if not.
@@ -282,7 +283,7 @@ func requireFullRead(err error, ended bool) error {
 // 2xx code is a custom success reply.
 func isAccepted(err error) bool {
 	var e *gosmtp.SMTPError
-	return err == nil || errors.As(err, &e) && e.Code/100 == 2
+	return err == nil || (errors.As(err, &e) && e.Code/100 == 2)
 }
 
 // replyToContent replies at the end of the content and resets the transaction. A content fault takes

@@ -38,7 +38,8 @@ func (a *Agent) callSource(ctx context.Context, peer string, request []byte) ([]
 	if len(resp) < 4 || binary.BigEndian.Uint32(resp) > maxChunkBytes {
 		return nil, fmt.Errorf("%w: the response contains no valid chunk", ErrDamaged)
 	}
-	size, chunk := int(binary.BigEndian.Uint32(resp)), resp[4:]
+	size := int(binary.BigEndian.Uint32(resp))
+	chunk := resp[4:]
 	if size == 0 {
 		return chunk, nil
 	}

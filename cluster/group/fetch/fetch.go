@@ -119,7 +119,9 @@ func (f *Fetcher) serve(request []byte, call callFunc, start func(func(context.C
 	if len(request) == 0 {
 		return nil, errors.New("the snapshot transfer request is empty")
 	}
-	switch kind, body := request[0], request[1:]; {
+	kind := request[0]
+	body := request[1:]
+	switch {
 	case kind == kindFetch:
 		if !IsManifest(body) {
 			return nil, errors.New("the snapshot transfer request has no manifest (list of chunks)")
@@ -135,12 +137,13 @@ func (f *Fetcher) serve(request []byte, call callFunc, start func(func(context.C
 // request different snapshots. The second then waits as long as the first keeps polling; otherwise each would
 // cancel the other's download.
 func (f *Fetcher) fetch(manifest []byte, call callFunc, start func(func(context.Context)) bool) progress {
-	hash, now := sha256.Sum256(manifest), time.Now()
+	hash := sha256.Sum256(manifest)
+	now := time.Now()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	wanted := (f.running || f.status.Done) && now.Sub(f.lastPoll) < pollExpiry
 	switch {
-	case f.installing || f.manifestHash != hash && wanted:
+	case f.installing || (f.manifestHash != hash && wanted):
 		return progress{}
 	case f.manifestHash != hash && f.running:
 		f.cancel() // abandoned; the next poll starts the new download
@@ -155,7 +158,9 @@ func (f *Fetcher) fetch(manifest []byte, call callFunc, start func(func(context.
 		f.status.Error = ""
 		return status
 	}
-	f.manifestHash, f.status, f.cancel = hash, progress{}, func() {}
+	f.manifestHash = hash
+	f.status = progress{}
+	f.cancel = func() {}
 	f.running = start(func(ctx context.Context) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -166,7 +171,8 @@ func (f *Fetcher) fetch(manifest []byte, call callFunc, start func(func(context.
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.running = false
-		if f.status.Done = err == nil; err != nil {
+		f.status.Done = err == nil
+		if err != nil {
 			f.status.Error = err.Error()
 		}
 	})
@@ -179,7 +185,8 @@ func (f *Fetcher) download(ctx context.Context, manifest []byte, call callFunc) 
 	if err != nil {
 		return err
 	}
-	start, size := time.Now(), 0
+	start := time.Now()
+	size := 0
 	for {
 		i, more := d.Next()
 		f.setProgress(i)
@@ -209,7 +216,8 @@ func fetchChunk(ctx context.Context, d Download, id [16]byte, i int, call callFu
 		if err != nil {
 			return 0, fmt.Errorf("cannot fetch snapshot chunk %d: %w", i, err)
 		}
-		if err = d.Add(chunk); !errors.Is(err, ErrDamaged) {
+		err = d.Add(chunk)
+		if !errors.Is(err, ErrDamaged) {
 			return len(chunk), err
 		}
 	}
@@ -231,7 +239,8 @@ func (f *Fetcher) take(manifest []byte, use func() error) error {
 		f.mu.Unlock()
 		return errors.New("cannot install the shard's snapshot: this node has not finished downloading it, or is already installing it")
 	}
-	f.status, f.installing = progress{}, true
+	f.status = progress{}
+	f.installing = true
 	f.mu.Unlock()
 	err := use()
 	f.mu.Lock()

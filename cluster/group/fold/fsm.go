@@ -169,13 +169,17 @@ func (f *FSM) applyLogs(logs []*raft.Log, responses []any) (err error) {
 		if pending {
 			f.beginEntry()
 		}
-		at, applied, term, pending = l, l.Index, l.Term, true
+		at = l
+		applied = l.Index
+		term = l.Term
+		pending = true
 		switch place, isCheckpoint := checkpoint.In(l); {
 		case f.o.Machine == nil:
 		case isCheckpoint:
 			f.commit(u, applied, term, chain)
 			f.Digests.Note(place, applied, chain, func() checkpoint.View { return f.o.State.View() })
-			u, pending = f.o.State.Update(), false
+			u = f.o.State.Update()
+			pending = false
 		case l.Type == raft.LogCommand:
 			ref, stored := f.o.Kept(l)
 			u.From(l.Data, ref)

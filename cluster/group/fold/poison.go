@@ -17,7 +17,8 @@ func (f *FSM) savePoison(l *raft.Log, panicked any) error {
 		return e
 	}
 	var err error
-	if e.Place, err = f.o.Poison(f.o.Shard, l.Index, l.Data); err != nil {
+	e.Place, err = f.o.Poison(f.o.Shard, l.Index, l.Data)
+	if err != nil {
 		f.log.Error("failed to save a copy of the log entry that could not be applied", "entry", l.Index, "err", err)
 	}
 	return e

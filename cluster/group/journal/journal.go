@@ -145,7 +145,8 @@ func (j *LogStore) DeleteRange(lo, hi uint64) error {
 		if j.Needed != nil {
 			hi = min(hi, max(j.Needed(), 1)-1)
 		}
-		if hi = min(hi, label-1); label == 0 || hi < lo {
+		hi = min(hi, label-1)
+		if label == 0 || hi < lo {
 			return nil
 		}
 		return j.Log.DeleteRange(lo, hi)
@@ -167,7 +168,7 @@ func (j *LogStore) DeleteRange(lo, hi uint64) error {
 		}
 	}
 	err := j.Log.DeleteRange(lo, hi)
-	if lo <= label && (label < last || label == last && labelTerm != lastTerm) {
+	if lo <= label && (label < last || (label == last && labelTerm != lastTerm)) {
 		j.Installed()
 	}
 	return err

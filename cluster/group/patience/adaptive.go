@@ -29,7 +29,9 @@ type Estimator struct {
 
 // Begin resets the timeout to length, the value agreed with the previous leader.
 func (p *Estimator) Begin(now time.Time, length time.Duration) {
-	p.length, p.needed, p.since = min(max(length, p.Least), p.Most), 0, now
+	p.length = min(max(length, p.Least), p.Most)
+	p.needed = 0
+	p.since = now
 }
 
 // Timeout returns the current timeout.
@@ -46,7 +48,9 @@ func (p *Estimator) Next(now time.Time, latency time.Duration) time.Duration {
 	}
 	p.needed = max(p.needed, need)
 	if p.needed >= p.length || now.Sub(p.since) >= shrinkDelay {
-		p.length, p.needed, p.since = p.needed, 0, now
+		p.length = p.needed
+		p.needed = 0
+		p.since = now
 	}
 	return p.length
 }

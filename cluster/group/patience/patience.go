@@ -122,7 +122,8 @@ func (p *Promise) accept(v Voter, r request) error {
 		}
 		p.current.Store(int64(stored))
 	}
-	p.term, p.number = r.term, r.number
+	p.term = r.term
+	p.number = r.number
 	v.Wait()
 	// The write can be slow. If the replica was closed meanwhile, it may have been reopened with the old
 	// timeouts.

@@ -88,11 +88,13 @@ func (a *Agreement) Status(context.Context, struct{}) (Status, error) {
 	s := Status{Member: a.o.Self(), RestoreID: id}
 	switch {
 	case m.Current(s.Member.RaftID()):
-		s.Map, s.List = &m, agreed
+		s.Map = &m
+		s.List = agreed
 	case len(m.Members) == 0:
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		s.List, s.Absent = a.list, a.absent
+		s.List = a.list
+		s.Absent = a.absent
 	}
 	return s, nil
 }

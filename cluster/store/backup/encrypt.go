@@ -102,7 +102,8 @@ type chunkWriter struct {
 func (c *chunkWriter) Write(p []byte) (n int, err error) {
 	for n < len(p) && err == nil {
 		take := min(chunkSize-len(c.pending), len(p)-n)
-		c.pending, n = append(c.pending, p[n:n+take]...), n+take
+		c.pending = append(c.pending, p[n:n+take]...)
+		n += take
 		if len(c.pending) == chunkSize {
 			err = c.flush()
 		}
@@ -113,7 +114,9 @@ func (c *chunkWriter) Write(p []byte) (n int, err error) {
 // flush encrypts and writes the pending input.
 func (c *chunkWriter) flush() error {
 	n, err := c.w.Write(c.cipher.Seal(nil, c.pending, chunkLabel(c.chunks)))
-	c.pending, c.chunks, c.written = c.pending[:0], c.chunks+1, c.written+int64(n)
+	c.pending = c.pending[:0]
+	c.chunks++
+	c.written += int64(n)
 	return err
 }
 

@@ -67,7 +67,8 @@ func NewReader(r io.Reader) (*Reader, error) {
 	in.header = Header{Cluster: string(b), Made: time.Unix(0, int64(binary.BigEndian.Uint64(fixed[6:]))).UTC()}
 	in.start = int64(headerFixed + len(b) + sumSize)
 	if v >= metadataVersion {
-		if in.header.Kept, err = in.readMetadata(); err != nil {
+		in.header.Kept, err = in.readMetadata()
+		if err != nil {
 			return nil, badf("cannot read the backup's metadata: %w", err)
 		}
 		in.start += 4 + sumSize + int64(len(in.header.Kept)) + sumSize

@@ -140,7 +140,8 @@ func (w *Writer) attach(source Source) error {
 	if err != nil {
 		return err
 	}
-	if w.write(appendSum(binary.BigEndian.AppendUint64(nil, uint64(size)))); w.err != nil {
+	w.write(appendSum(binary.BigEndian.AppendUint64(nil, uint64(size))))
+	if w.err != nil {
 		return w.err
 	}
 	n, err := source.WriteTo(io.MultiWriter(w.w, w.hash))
@@ -235,7 +236,8 @@ func (v *verifier) finish(err error) (Section, error) {
 // readSection verifies a whole stream and returns its header, pair count and digest.
 func readSection(r io.Reader) (s Section, err error) {
 	in := stream.NewReader(r)
-	if s.Header, err = in.Header(); err != nil {
+	s.Header, err = in.Header()
+	if err != nil {
 		return s, err
 	}
 	if err := in.Verify(); err != nil {

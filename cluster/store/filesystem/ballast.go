@@ -135,7 +135,7 @@ func (b *Ballast) drop() {
 	b.fullAt.Store(now)
 	b.missing.Store(true)
 	err := b.remove()
-	if loggedAt := b.loggedAt.Load(); err != nil || now-loggedAt > int64(fullLogInterval) && b.loggedAt.CompareAndSwap(loggedAt, now) {
+	if loggedAt := b.loggedAt.Load(); err != nil || (now-loggedAt > int64(fullLogInterval) && b.loggedAt.CompareAndSwap(loggedAt, now)) {
 		b.o.Log.Error("the disk is full: this node accepts no mail and leads no shard, and its writes will block once the ballast is used up; free some space",
 			"dir", b.o.FS.PathDir(b.o.Path), "err", err)
 	}

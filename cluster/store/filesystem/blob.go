@@ -81,7 +81,8 @@ func finishing() bool {
 	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
 	for more := true; more; {
 		var frame runtime.Frame
-		if frame, more = frames.Next(); strings.HasSuffix(frame.Function, "Writable).Finish") {
+		frame, more = frames.Next()
+		if strings.HasSuffix(frame.Function, "Writable).Finish") {
 			return true
 		}
 	}

@@ -139,7 +139,8 @@ func scanRecords(fs vfs.FS, path string, number uint64) (found recordScan, err e
 	r := newRecordReader(record.NewReader, f, number)
 	for err == nil {
 		var in io.Reader
-		if in, err = r.Next(); err == nil {
+		in, err = r.Next()
+		if err == nil {
 			_, err = io.Copy(io.Discard, in)
 		}
 		if err == nil {

@@ -91,7 +91,8 @@ func (r *reserve) releaseOne() bool {
 		return false
 	}
 	_ = r.spares[last].Close()
-	r.spares, r.tried = r.spares[:last], time.Now()
+	r.spares = r.spares[:last]
+	r.tried = time.Now()
 	return true
 }
 

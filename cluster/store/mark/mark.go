@@ -80,7 +80,7 @@ type value struct{ term, index, stableWrites uint64 }
 
 // less orders marks by term and then index.
 func (v value) less(w value) bool {
-	return v.term < w.term || v.term == w.term && v.index < w.index
+	return v.term < w.term || (v.term == w.term && v.index < w.index)
 }
 
 // Open opens or creates the file and starts its writer, which Close stops.
@@ -261,7 +261,10 @@ func (m *Mark) loadLocked() (found bool, err error) {
 		case !ok:
 			damaged = damaged || [size]byte(b) != [size]byte{}
 		case !found || seq > m.seq:
-			found, m.seq, m.want, m.onDisk = true, seq, v, v
+			found = true
+			m.seq = seq
+			m.want = v
+			m.onDisk = v
 		}
 	}
 	if damaged && !found {
@@ -308,7 +311,8 @@ func (m *Mark) Value() (term, index uint64) {
 func (m *Mark) Raise(term, index uint64) {
 	m.raise(func(v *value) {
 		if v.less(value{term: term, index: index}) {
-			v.term, v.index = term, index
+			v.term = term
+			v.index = index
 		}
 	})
 }
@@ -349,7 +353,8 @@ func (m *Mark) Lower(term, index uint64) error {
 	defer m.file.write.Unlock()
 	m.file.mu.Lock()
 	dropped := m.file.marks[m.shard] != m
-	m.want.term, m.want.index = term, index
+	m.want.term = term
+	m.want.index = index
 	v := m.want
 	m.file.mu.Unlock()
 	if dropped {

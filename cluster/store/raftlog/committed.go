@@ -27,7 +27,8 @@ func (l *Log) loadCommitted() error {
 		return nil
 	}
 	if n := &l.committed; err == nil && len(v) == 16 {
-		n.index, n.term = binary.BigEndian.Uint64(v), binary.BigEndian.Uint64(v[8:])
+		n.index = binary.BigEndian.Uint64(v)
+		n.term = binary.BigEndian.Uint64(v[8:])
 		n.written = n.index
 	}
 	return err
@@ -40,7 +41,8 @@ func (l *Log) NoteCommitted(index, term uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if index > n.index {
-		n.index, n.term = index, term
+		n.index = index
+		n.term = term
 	}
 }
 

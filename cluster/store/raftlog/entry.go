@@ -75,7 +75,8 @@ func encodeWithRef(l *raft.Log, r Ref) []byte {
 
 // encodeHeader encodes everything before the data into b and returns its length.
 func encodeHeader(b []byte, version byte, l *raft.Log) int {
-	b[0], b[1] = version, byte(l.Type)
+	b[0] = version
+	b[1] = byte(l.Type)
 	binary.BigEndian.PutUint64(b[2:], l.Term)
 	var at int64
 	if !l.AppendedAt.IsZero() {

@@ -36,7 +36,8 @@ func (l *Log) Inline(selected func(Ref) bool) (copied int64, err error) {
 		if err := l.inlineEntry(next.index, next.ref, data); err != nil {
 			return copied, err
 		}
-		copied, from = copied+int64(len(data)), next.index+1
+		copied += int64(len(data))
+		from = next.index + 1
 	}
 }
 
@@ -82,7 +83,7 @@ func (l *Log) refers(index uint64, ref Ref) bool {
 		return true
 	}
 	now, isExternal := RefOf(row)
-	return closer.Close() != nil || isExternal && now == ref
+	return closer.Close() != nil || (isExternal && now == ref)
 }
 
 // BytesFrom estimates the size of the entries from the index to the end of the log.

@@ -49,7 +49,9 @@ func (l *Log) storeLarge(logs []*raft.Log, again bool) (pending, error) {
 			continue
 		}
 		r.bytes += maxRefRow
-		indexes, data, sums = append(indexes, e.Index), append(data, e.Data), append(sums, dataChecksum(e))
+		indexes = append(indexes, e.Index)
+		data = append(data, e.Data)
+		sums = append(sums, dataChecksum(e))
 	}
 	if len(data) == 0 {
 		return r, nil
@@ -114,9 +116,12 @@ func (l *Log) trimTornTail() error {
 		if !whole {
 			first = keyIndex(it.Key())
 		}
-		seen, last, err = seen+n, max(last, keyIndex(it.Key())), failed
+		seen += n
+		last = max(last, keyIndex(it.Key()))
+		err = failed
 	}
-	if err = errors.Join(err, it.Error(), it.Close()); err != nil {
+	err = errors.Join(err, it.Error(), it.Close())
+	if err != nil {
 		return l.o.Fail(fmt.Errorf("cannot read the end of the Raft log: %w", err))
 	}
 	if first == 0 {
@@ -150,7 +155,8 @@ type oldest struct {
 // OldestRef returns the log's oldest reference to a bulk file, or false if there is none.
 func (l *Log) OldestRef() (r Ref, ok bool, err error) {
 	l.mu.RLock()
-	first, known := l.first, l.oldestRef
+	first := l.first
+	known := l.oldestRef
 	l.mu.RUnlock()
 	if known.found && known.index >= first {
 		return known.ref, true, nil

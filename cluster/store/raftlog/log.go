@@ -120,7 +120,8 @@ func (l *Log) loadBounds() error {
 	if err == nil && it.Last() {
 		l.last = keyIndex(it.Key())
 	}
-	if err = errors.Join(err, it.Close()); err != nil {
+	err = errors.Join(err, it.Close())
+	if err != nil {
 		return l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
 	}
 	if l.last == 0 {
@@ -138,7 +139,8 @@ func (l *Log) loadBounds() error {
 // after it.
 func (l *Log) totalSizeAt(point sizePoint, last uint64) (uint64, error) {
 	total := point.Total
-	from, to := indexKey(l.shard, kindEntry, point.Index+1), indexKey(l.shard, kindEntry, last+1)
+	from := indexKey(l.shard, kindEntry, point.Index+1)
+	to := indexKey(l.shard, kindEntry, last+1)
 	err := l.scan(from, to, func(it *pebble.Iterator) error {
 		n, _, _, err := inspectEntry(it)
 		total += uint64(n)
@@ -156,7 +158,8 @@ func (l *Log) scan(lo, hi []byte, f func(*pebble.Iterator) error) error {
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		err = f(it)
 	}
-	if err = errors.Join(err, it.Close()); err != nil {
+	err = errors.Join(err, it.Close())
+	if err != nil {
 		return l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
 	}
 	return nil
@@ -231,11 +234,13 @@ func (l *Log) read(index uint64, log *raft.Log) error {
 		decoded := decode(v, index, log)
 		data, large := RefOf(v)
 		// Pebble returns an empty value for a damaged blob and reports the error on Close.
-		if err = closer.Close(); err == nil {
+		err = closer.Close()
+		if err == nil {
 			err = decoded
 		}
 		if err == nil && large {
-			if log.Data, err = l.o.Bulk.Read(data); err != nil && !l.refers(index, data) {
+			log.Data, err = l.o.Bulk.Read(data)
+			if err != nil && !l.refers(index, data) {
 				return l.read(index, log) // Inline has moved the data in the meantime
 			}
 		}
@@ -268,7 +273,9 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 // data, which waits for the bulk files to sync. again is passed to Bulk.Append.
 func (l *Log) appendEntries(logs []*raft.Log, again bool, commit func(b *pebble.Batch, data func() error) error) error {
 	l.mu.RLock()
-	last, point, total := l.last, l.sizes.Last(), l.sizes.Total
+	last := l.last
+	point := l.sizes.Last()
+	total := l.sizes.Total
 	l.mu.RUnlock()
 
 	for _, e := range logs {
@@ -317,7 +324,8 @@ func (l *Log) publish(logs []*raft.Log, points []sizePoint, total uint64) {
 		l.first = logs[0].Index
 	}
 	tail := logs[len(logs)-1]
-	l.last, l.lastTerm = tail.Index, tail.Term
+	l.last = tail.Index
+	l.lastTerm = tail.Term
 	l.sizes.points = append(l.sizes.points, points...)
 	l.sizes.Total = total
 	l.recent.Add(logs, l.o.Recent())
@@ -336,9 +344,11 @@ func (l *Log) commit(op string, batch *pebble.Batch, o *pebble.WriteOptions) err
 // return, but a deleted prefix may reappear after a crash.
 func (l *Log) DeleteRange(lo, hi uint64) error {
 	l.mu.RLock()
-	first, last := l.first, l.last
+	first := l.first
+	last := l.last
 	l.mu.RUnlock()
-	lo, hi = max(lo, first), min(hi, last)
+	lo = max(lo, first)
+	hi = min(hi, last)
 	switch {
 	case first == 0 || lo > hi:
 		return nil
@@ -371,9 +381,12 @@ func (l *Log) Drop() error {
 
 // clearLocked resets the in-memory state to that of an empty log.
 func (l *Log) clearLocked() {
-	l.first, l.last, l.lastTerm = 0, 0, 0
+	l.first = 0
+	l.last = 0
+	l.lastTerm = 0
 	l.recent.Clear()
-	l.sizes, l.oldestRef = sizes{}, oldest{invalidations: l.oldestRef.invalidations + 1}
+	l.sizes = sizes{}
+	l.oldestRef = oldest{invalidations: l.oldestRef.invalidations + 1}
 }
 
 // deleteAll deletes [lo, hi], which was the whole log. Entries appended meanwhile are kept.
@@ -409,7 +422,9 @@ func (l *Log) truncateTail(lo, hi uint64) error {
 		return err
 	}
 	l.mu.Lock()
-	l.last, l.lastTerm, l.oldestRef = tail.Index, tail.Term, oldest{invalidations: l.oldestRef.invalidations + 1}
+	l.last = tail.Index
+	l.lastTerm = tail.Term
+	l.oldestRef = oldest{invalidations: l.oldestRef.invalidations + 1}
 	l.recent.Cut(l.first, l.last)
 	l.sizes.Cut(l.first, l.last)
 	point := l.sizes.Last()
@@ -437,7 +452,8 @@ func (l *Log) delete(lo, hi uint64, o *pebble.WriteOptions) error {
 
 // addDeletes adds the deletion of the entries and size points in [lo, hi] to the batch.
 func (l *Log) addDeletes(batch *pebble.Batch, lo, hi uint64) error {
-	sizesFrom, sizesTo := indexKey(l.shard, kindSize, lo), indexKey(l.shard, kindSize, hi+1)
+	sizesFrom := indexKey(l.shard, kindSize, lo)
+	sizesTo := indexKey(l.shard, kindSize, hi+1)
 	if hi-lo >= pointDeletes {
 		return errors.Join(
 			batch.DeleteRange(indexKey(l.shard, kindEntry, lo), indexKey(l.shard, kindEntry, hi+1), nil),

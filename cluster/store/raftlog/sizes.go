@@ -61,7 +61,8 @@ func (s *sizes) Within(bytes, first, last uint64) uint64 {
 // start of the log, with an estimated total.
 func (s *sizes) surroundingPoints(total, first, last uint64) (lower, upper sizePoint) {
 	n := sort.Search(len(s.points), func(i int) bool { return s.points[i].Total >= total })
-	lower, upper = sizePoint{Index: first - 1}, sizePoint{last, s.Total}
+	lower = sizePoint{Index: first - 1}
+	upper = sizePoint{last, s.Total}
 	if n < len(s.points) {
 		upper = s.points[n]
 	}

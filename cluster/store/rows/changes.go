@@ -53,7 +53,8 @@ func newChange(value []byte, fresh bool, d *Data) change {
 		_, inside = offsetIn(d.Bytes, value)
 	}
 	if inside {
-		n.row, n.data = value, d
+		n.row = value
+		n.data = d
 	} else {
 		n.row = append(make([]byte, 0, len(value)), value...) // never nil
 	}
@@ -152,7 +153,8 @@ func (c *Changes) Shed(r *Rows, budget int64) {
 			return
 		}
 		c.account(n, -1)
-		n.row, n.data = bytes.Clone(r.rowFor(n.row, n.data)), nil
+		n.row = bytes.Clone(r.rowFor(n.row, n.data))
+		n.data = nil
 		c.account(n, 1)
 	}
 }
@@ -163,7 +165,8 @@ func (c *Changes) Append(later *Changes) {
 		*c, *later = *later, *c
 		return
 	}
-	c.released, later.released = append(c.released, later.released...), nil
+	c.released = append(c.released, later.released...)
+	later.released = nil
 	for _, n := range later.last { // each entry is accounted in only one of the two
 		later.account(n, -1)
 	}
@@ -180,7 +183,8 @@ func (c *Changes) Append(later *Changes) {
 // Clear discards all changes.
 func (c *Changes) Clear() {
 	clear(c.last)
-	c.size, c.data = 0, 0
+	c.size = 0
+	c.data = 0
 }
 
 // Write adds the changes to a batch for the shard, and records their bulk file references in refs.

@@ -49,7 +49,8 @@ func (r *Rows) Inline(shard uint16, state State, file uint64, move bool) (int64,
 
 // inline implements Inline. It visits the keys listed for the files and then deletes those lists.
 func (r *Rows) inline(shard uint16, state State, file uint64, move bool) (moved int64, err error) {
-	lo, hi := listKey(shard, 0, 0), listKey(shard, file, math.MaxUint64)
+	lo := listKey(shard, 0, 0)
+	hi := listKey(shard, file, math.MaxUint64)
 	it, err := r.DB.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
 	if err != nil {
 		return 0, err
@@ -70,11 +71,13 @@ func (r *Rows) inline(shard uint16, state State, file uint64, move bool) (moved 
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		progressed = true
 		var list []byte
-		if list, err = it.ValueAndErr(); err == nil {
+		list, err = it.ValueAndErr()
+		if err == nil {
 			err = eachListedKey(list, visit)
 		}
 	}
-	if err = errors.Join(err, it.Close()); err != nil || !progressed {
+	err = errors.Join(err, it.Close())
+	if err != nil || !progressed {
 		return moved, err
 	}
 	batch := r.DB.NewBatch()

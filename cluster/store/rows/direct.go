@@ -104,12 +104,14 @@ func writeInPlace(to *os.File, v []byte, at int64) error {
 		return nil
 	}
 	ends := alignedPages(2)
-	first, last := ends[:page], ends[page:]
+	first := ends[:page]
+	last := ends[page:]
 	var parts [][]byte
 	if before := int(at % page); before > 0 {
 		n := copy(first[before:], v)
 		parts = append(parts, first)
-		v, at = v[n:], at-int64(before)
+		v = v[n:]
+		at -= int64(before)
 	}
 	whole := len(v) &^ (page - 1)
 	if whole > 0 {

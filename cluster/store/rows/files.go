@@ -80,7 +80,8 @@ func (f *file) close() (err error) {
 		err = f.direct.Close()
 	}
 	err = errors.Join(err, f.File.Close())
-	f.direct, f.File = nil, nil
+	f.direct = nil
+	f.File = nil
 	return err
 }
 
@@ -154,7 +155,8 @@ func (f *Files) write(values [][]byte, again bool) (*file, []int64, error) {
 		f.cached = true
 		to.unsynced-- // nothing will refer to the partial write
 		f.mu.Unlock()
-		if to, at, err = f.reserve(values, again); err != nil {
+		to, at, err = f.reserve(values, again)
+		if err != nil {
 			return nil, nil, err
 		}
 	}
@@ -193,7 +195,7 @@ func (f *Files) sync(to *file) error {
 func (f *Files) reserve(values [][]byte, again bool) (*file, []int64, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.newest == nil || f.newest.size >= f.sealSize || f.cached && f.newest.direct != nil {
+	if f.newest == nil || f.newest.size >= f.sealSize || (f.cached && f.newest.direct != nil) {
 		if err := f.startFileLocked(); err != nil {
 			return nil, nil, err
 		}
@@ -222,7 +224,8 @@ func (f *Files) startFileLocked() error {
 		f.spares = f.spares[:last]
 	}
 	var err error
-	if n.File, err = f.fs.OpenReadWrite(f.path(n.number), vfs.WriteCategoryUnspecified); err != nil {
+	n.File, err = f.fs.OpenReadWrite(f.path(n.number), vfs.WriteCategoryUnspecified)
+	if err != nil {
 		return err
 	}
 	dir, err := f.fs.OpenDir(f.dir)
@@ -236,7 +239,9 @@ func (f *Files) startFileLocked() error {
 		n.direct = openDirect(n.File, f.path(n.number))
 	}
 	f.sealNewestLocked()
-	f.last, f.files[n.number], f.newest = n.number, n, n
+	f.last = n.number
+	f.files[n.number] = n
+	f.newest = n
 	return nil
 }
 
@@ -303,7 +308,8 @@ func (f *Files) acquire(number uint64) (*file, error) {
 			return nil, err
 		}
 		var err error
-		if from.File, err = f.fs.Open(f.path(number)); err != nil {
+		from.File, err = f.fs.Open(f.path(number))
+		if err != nil {
 			return nil, fmt.Errorf("cannot open a message data file: %w", err)
 		}
 	}
@@ -320,7 +326,8 @@ func (f *Files) closeIdleLocked() error {
 		if each.File == nil || each == f.newest {
 			continue
 		}
-		if open++; each.direct != nil {
+		open++
+		if each.direct != nil {
 			open++
 		}
 		if each.unsynced == 0 {
@@ -334,7 +341,8 @@ func (f *Files) closeIdleLocked() error {
 		if !each.use.TryLock() {
 			continue
 		}
-		if open--; each.direct != nil {
+		open--
+		if each.direct != nil {
 			open--
 		}
 		err := each.close()
@@ -375,7 +383,8 @@ func (f *Files) Remove(number uint64) error {
 	if obsolete.File != nil {
 		err = obsolete.close()
 	}
-	if err = errors.Join(err, f.recycleOrRemove(obsolete)); err != nil {
+	err = errors.Join(err, f.recycleOrRemove(obsolete))
+	if err != nil {
 		return fmt.Errorf("cannot remove a message data file: %w", err)
 	}
 	return nil

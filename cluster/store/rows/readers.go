@@ -43,9 +43,11 @@ func (r *Readers) Epoch() uint64 {
 // Wait reports whether all reads that were in progress at the call have ended within the
 // timeout. Like Epoch, it is called by one goroutine at a time.
 func (r *Readers) Wait(ctx context.Context, timeout time.Duration) bool {
-	target, deadline := r.epoch.Load()+2, time.Now().Add(timeout)
+	target := r.epoch.Load() + 2
+	deadline := time.Now().Add(timeout)
 	for pause := 100 * time.Microsecond; ; pause = min(2*pause, 50*time.Millisecond) {
-		if r.Epoch(); r.Epoch() >= target {
+		r.Epoch()
+		if r.Epoch() >= target {
 			return true
 		}
 		if ctx.Err() != nil || time.Now().After(deadline) {

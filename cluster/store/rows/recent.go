@@ -33,10 +33,11 @@ func (r *recent) add(p locatedValue) {
 
 // find returns the index of the last cached value that starts at or before ref in the same file.
 func (r *recent) find(ref Ref) (int, bool) {
-	file, offset := FileOf(ref), offsetOf(ref)
+	file := FileOf(ref)
+	offset := offsetOf(ref)
 	after := sort.Search(len(r.values), func(i int) bool {
 		p := r.values[i]
-		return p.file > file || p.file == file && p.offset > offset
+		return p.file > file || (p.file == file && p.offset > offset)
 	})
 	return after - 1, after > 0 && r.values[after-1].file == file
 }

@@ -41,7 +41,8 @@ func (f *Files) Seal() error {
 	f.mu.Lock()
 	f.sealNewestLocked()
 	spares := f.spares
-	f.spares, f.recycleFrom = nil, f.last+1
+	f.spares = nil
+	f.recycleFrom = f.last + 1
 	f.mu.Unlock()
 	var errs []error
 	for _, s := range spares {
@@ -55,7 +56,8 @@ func (f *Files) Seal() error {
 // sealNewestLocked stops appending to the newest file and records the time.
 func (f *Files) sealNewestLocked() {
 	if f.newest != nil {
-		f.newest.sealed, f.newest = time.Now(), nil
+		f.newest.sealed = time.Now()
+		f.newest = nil
 	}
 }
 

@@ -22,7 +22,8 @@ func (w *Writes) Delete(key []byte) { w.add(key, change{}) }
 func (w *Writes) add(key []byte, n change) {
 	w.keys = append(w.keys, key...)
 	w.list = append(w.list, write{n, len(w.keys)})
-	if w.size += changeOverhead + len(key); n.data == nil {
+	w.size += changeOverhead + len(key)
+	if n.data == nil {
 		w.size += len(n.row)
 	}
 }

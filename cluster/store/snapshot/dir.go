@@ -95,7 +95,8 @@ func (d *dir) readLabel(id string) (*Metadata, error) {
 		return nil, err
 	}
 	b, err := io.ReadAll(f)
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return nil, err
 	}
 	l, err := decode(b)
@@ -103,7 +104,8 @@ func (d *dir) readLabel(id string) (*Metadata, error) {
 		return nil, err
 	}
 	hex, _, _ := strings.Cut(id, "-")
-	if l.Seq, err = strconv.ParseUint(hex, 16, 64); err != nil || l.ID() != id {
+	l.Seq, err = strconv.ParseUint(hex, 16, 64)
+	if err != nil || l.ID() != id {
 		return nil, fmt.Errorf("%w: its content does not match its file name", ErrDamaged)
 	}
 	return l, nil
@@ -149,7 +151,8 @@ func (d *dir) writeLabel(l *Metadata) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return err
 	}
 	if err := d.fs.Rename(path+tempSuffix, path); err != nil {

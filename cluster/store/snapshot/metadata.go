@@ -87,7 +87,7 @@ func decode(b []byte) (l *Metadata, err error) {
 	switch {
 	case n < metadataFixedSize || string(b[:4]) != metadataMagic || binary.BigEndian.Uint32(b[n:]) != crc32.Checksum(b[:n], castagnoli):
 		return nil, ErrDamaged
-	case binary.BigEndian.Uint16(b[4:]) != metadataVersion || Kind(b[6]) != Marker && Kind(b[6]) != Received:
+	case binary.BigEndian.Uint16(b[4:]) != metadataVersion || (Kind(b[6]) != Marker && Kind(b[6]) != Received):
 		return nil, errors.New("the snapshot metadata requires a newer version of quorumta")
 	}
 	// Raft panics on an invalid configuration, which a good checksum should rule out.

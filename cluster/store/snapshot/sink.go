@@ -43,7 +43,8 @@ func (s *sink) Write(b []byte) (int, error) {
 	}
 	if s.data == nil {
 		var err error
-		if s.data, err = s.snapshots.dir.Receive(s.ID(), s.verify); err != nil {
+		s.data, err = s.snapshots.dir.Receive(s.ID(), s.verify)
+		if err != nil {
 			return 0, err
 		}
 	}
@@ -58,7 +59,8 @@ func (s *sink) Take(h Header, size int64) error {
 	if n := s.snapshots.dir.Fetched(); n != size {
 		return fmt.Errorf("the downloaded snapshot has %d bytes, expected %d", n, size)
 	}
-	s.header, s.fetched = h, size
+	s.header = h
+	s.fetched = size
 	return nil
 }
 
@@ -99,7 +101,8 @@ func (s *sink) closeReceived() error {
 	size := s.fetched
 	if s.data != nil {
 		var err error
-		if size, err = s.data.Verdict(); err != nil {
+		size, err = s.data.Verdict()
+		if err != nil {
 			return err
 		}
 	}
@@ -114,7 +117,9 @@ func (s *sink) closeReceived() error {
 	if err := finish(); err != nil {
 		return s.snapshots.o.Fail(err)
 	}
-	s.metadata.Kind, s.metadata.Size, s.metadata.Lineage = Received, size, h.Lineage
+	s.metadata.Kind = Received
+	s.metadata.Size = size
+	s.metadata.Lineage = h.Lineage
 	return nil
 }
 

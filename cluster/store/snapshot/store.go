@@ -213,7 +213,8 @@ func (s *Store) Restored(id string) error {
 		return fmt.Errorf("shard %d: cannot delete snapshot %s before it has been fully restored", s.o.Shard, id)
 	}
 	m := *l
-	m.Kind, m.Size = Marker, 0
+	m.Kind = Marker
+	m.Size = 0
 	return s.saveLabelLocked(&m)
 }
 

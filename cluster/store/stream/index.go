@@ -69,7 +69,8 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 			return nil, badf("block %d is truncated", len(x.frames)+1)
 		}
 		f := frame{at: at + 4, n: length}
-		if f.key, err = x.firstKey(peek[4:n], f); err != nil {
+		f.key, err = x.firstKey(peek[4:n], f)
+		if err != nil {
 			return nil, err
 		}
 		x.frames = append(x.frames, f)
@@ -124,7 +125,7 @@ func (x *Index) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 		pairs := x.framePairs(nth)
 		first, _ := searchPairs(pairs, lo)
 		for _, p := range pairs[first:] {
-			if hi != nil && bytes.Compare(p.key, hi) >= 0 || !f(p.key, p.value) {
+			if (hi != nil && bytes.Compare(p.key, hi) >= 0) || !f(p.key, p.value) {
 				return
 			}
 		}
@@ -147,7 +148,8 @@ func (x *Index) framePairs(nth int) []pair {
 	x.cache = append(x.cache, r)
 	total := 0
 	for i := len(x.cache) - 1; i >= 0; i-- {
-		if total += x.cache[i].bytes; total > frameCacheBytes && i < len(x.cache)-1 {
+		total += x.cache[i].bytes
+		if total > frameCacheBytes && i < len(x.cache)-1 {
 			x.cache = slices.Delete(x.cache, 0, i+1)
 			break
 		}

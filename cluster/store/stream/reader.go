@@ -115,9 +115,11 @@ func (r *Reader) parseFrame(b []byte, f func(key, value []byte) error) error {
 			if w <= 0 || n > uint64(len(b)-w) {
 				return badf("a record is truncated")
 			}
-			pair[i], b = b[w:w+int(n)], b[w+int(n):]
+			pair[i] = b[w : w+int(n)]
+			b = b[w+int(n):]
 		}
-		key, value := pair[0], pair[1]
+		key := pair[0]
+		value := pair[1]
 		if r.pairs > 0 && bytes.Compare(key, r.last) <= 0 {
 			return badf("its database keys are not in ascending order")
 		}

@@ -104,7 +104,8 @@ func NewSizer(h Header) *Sizer {
 func (s *Sizer) Add(key, value int) {
 	s.frame += pairSize(key, value)
 	if s.frame >= frameFull {
-		s.total, s.frame = s.total+4+s.frame+sumSize, 0
+		s.total = s.total + 4 + s.frame + sumSize
+		s.frame = 0
 	}
 }
 
@@ -149,7 +150,8 @@ func Resume(w io.Writer) *Writer { return &Writer{w: w} }
 func NewWriter(w io.Writer, h Header) *Writer {
 	out := &Writer{w: w, digest: NewDigest()}
 	b, err := h.Encode()
-	if out.err = err; err == nil {
+	out.err = err
+	if err == nil {
 		out.write(b)
 	}
 	return out
@@ -161,7 +163,8 @@ func (w *Writer) write(b []byte) {
 		return
 	}
 	n, err := w.w.Write(b)
-	w.n, w.err = w.n+int64(n), err
+	w.n += int64(n)
+	w.err = err
 }
 
 // Pair writes a pair, whose key must be greater than the previous one. It does not retain key or value.

@@ -39,13 +39,14 @@ func (d *Download) open() error {
 			return err
 		}
 	}
-	if d.file, err = d.fs.OpenReadWrite(d.path, vfs.WriteCategoryUnspecified); err != nil {
+	d.file, err = d.fs.OpenReadWrite(d.path, vfs.WriteCategoryUnspecified)
+	if err != nil {
 		return err
 	}
 	for _, c := range d.manifest.Chunks {
 		b := make([]byte, c.Size)
 		_, err := d.file.ReadAt(b, d.size)
-		if errors.Is(err, io.EOF) || err == nil && sha256.Sum256(b) != c.Digest {
+		if errors.Is(err, io.EOF) || (err == nil && sha256.Sum256(b) != c.Digest) {
 			return nil
 		}
 		if err != nil {

@@ -113,10 +113,12 @@ func Decode(b []byte) (*Manifest, error) {
 		return nil, fmt.Errorf("%w: the manifest (list of chunks) is truncated", ErrBad)
 	}
 	var err error
-	if m.Header, err = stream.NewReader(bytes.NewReader(rest[:length])).Header(); err != nil {
+	m.Header, err = stream.NewReader(bytes.NewReader(rest[:length])).Header()
+	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBad, err)
 	}
-	count, chunks := binary.BigEndian.Uint32(rest[length:]), rest[length+4:]
+	count := binary.BigEndian.Uint32(rest[length:])
+	chunks := rest[length+4:]
 	if uint64(len(chunks)) != uint64(count)*chunkHead {
 		return nil, fmt.Errorf("%w: the manifest should list %d chunks, but has the wrong size (%d bytes)", ErrBad, count, len(chunks))
 	}

@@ -107,7 +107,8 @@ func (p *Pins) reuseOrRelease(n *pin, index uint64) bool {
 
 // buildManifest opens a view for n, reads it once to compute its manifest, and starts the expiry timers.
 func (p *Pins) buildManifest(ctx context.Context, n *pin, rate int64, open func() View) (*Manifest, error) {
-	view, splitter := open(), newChunker()
+	view := open()
+	splitter := newChunker()
 	// Throttle a parallel writer, because the chunker needs whole frames.
 	_, err := view.WriteTo(io.MultiWriter(splitter, throttle.NewWriter(ctx, io.Discard, rate)))
 	m := &Manifest{Chunks: splitter.chunks}
@@ -119,7 +120,8 @@ func (p *Pins) buildManifest(ctx context.Context, n *pin, rate int64, open func(
 	defer p.mu.Unlock()
 	defer close(n.ready)
 	defer p.leaveLocked(n)
-	n.view, n.chunker = view, splitter
+	n.view = view
+	n.chunker = splitter
 	switch {
 	case err != nil:
 		n.err = fmt.Errorf("cannot determine the size of shard %d: %w", n.shard, err)

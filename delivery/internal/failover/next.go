@@ -51,7 +51,7 @@ const (
 
 // Covers reports whether a rejection of the given class is permanent.
 func (f Finality) Covers(c providers.Class) bool {
-	return f == AllFinal || f == BadMailboxesFinal && c.RejectsRecipient()
+	return f == AllFinal || (f == BadMailboxesFinal && c.RejectsRecipient())
 }
 
 // Step is the result of Next.
@@ -76,11 +76,13 @@ func Next(h *History) Step {
 	final, deferred, rejected, elsewhere := h.result()
 	step := Step{Final: final}
 	if deferred {
-		step.Soon, step.Addresses = h.awaitsTLS(), h.remaining()
+		step.Soon = h.awaitsTLS()
+		step.Addresses = h.remaining()
 	}
 	switch {
 	case len(step.Addresses) > 0:
-		step.Do, step.Last = OtherAddress, h.redundant(step.Addresses)
+		step.Do = OtherAddress
+		step.Last = h.redundant(step.Addresses)
 	case h.Upstreams && (deferred || elsewhere):
 		step.Do = OtherUpstream
 	case deferred:
@@ -93,7 +95,8 @@ func Next(h *History) Step {
 
 // repeat returns the step, if any, that gives the host of the last try another chance.
 func (h *History) repeat(t *Try) (Step, bool) {
-	all, do := t.Recipients > 0 && t.Deferred == t.Recipients, t.Class.Action
+	all := t.Recipients > 0 && t.Deferred == t.Recipients
+	do := t.Class.Action
 	switch {
 	case t.Fault == TLSRefused:
 		return Step{Do: LowerTLS, Level: Plaintext}, t.Level < Plaintext && t.Weakest == Plaintext
@@ -118,7 +121,8 @@ func (h *History) result() (final Finality, deferred, rejected, elsewhere bool) 
 		return AllFinal, false, true, true
 	}
 	t := &h.Tries[i]
-	final, permanent := h.finality(i), t.Rejected
+	final = h.finality(i)
+	permanent := t.Rejected
 	switch final {
 	case BadMailboxesFinal:
 		permanent = t.BadMailboxes
@@ -145,8 +149,8 @@ func (h *History) finality(i int) Finality {
 // awaitsTLS reports whether a failure of opportunistic TLS may be the reason that mail is deferred.
 func (h *History) awaitsTLS() bool {
 	return h.count(func(t *Try) bool {
-		unusable := t.Fault == TLSClosed || t.Fault == HandshakeFailed && t.Level == Legacy
-		return unusable && t.Weakest == Plaintext || t.Level > Best && t.Rejected > 0
+		unusable := t.Fault == TLSClosed || (t.Fault == HandshakeFailed && t.Level == Legacy)
+		return (unusable && t.Weakest == Plaintext) || (t.Level > Best && t.Rejected > 0)
 	}) > 0
 }
 

@@ -72,8 +72,10 @@ func (s *Server) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, out := r.Clone(r.Context()), httptest.NewRecorder()
-	in.Body, in.Host = io.NopCloser(bytes.NewReader(body)), r.URL.Host
+	in := r.Clone(r.Context())
+	out := httptest.NewRecorder()
+	in.Body = io.NopCloser(bytes.NewReader(body))
+	in.Host = r.URL.Host
 	s.ServeHTTP(out, in)
 	if err := r.Context().Err(); err != nil {
 		return nil, err
@@ -99,7 +101,8 @@ func (s *Server) Grant(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.tokens == nil {
-		s.tokens, s.used = map[string]time.Time{}, map[string]bool{}
+		s.tokens = map[string]time.Time{}
+		s.used = map[string]bool{}
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := s.checkLocked(r); err != nil {
@@ -124,7 +127,8 @@ func (s *Server) checkLocked(r *http.Request) error {
 	form := r.PostForm
 	id, secret, basic := r.BasicAuth()
 	if !basic {
-		id, secret = form.Get("client_id"), form.Get("client_secret")
+		id = form.Get("client_id")
+		secret = form.Get("client_secret")
 	}
 	switch grant := form.Get("grant_type"); {
 	case grant == "urn:ietf:params:oauth:grant-type:jwt-bearer":

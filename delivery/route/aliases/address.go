@@ -39,7 +39,8 @@ func parseLocalPart(local string) (mail.Address, error) {
 // personal name fails to parse later.
 func addrSpec(s string) string {
 	var b strings.Builder
-	depth, quoted := 0, false
+	depth := 0
+	quoted := false
 	for i := 0; i < len(s); i++ {
 		c := s[i]
 		switch {
@@ -72,7 +73,8 @@ func addrSpec(s string) string {
 
 // lastAt returns the index of the last unquoted @, or -1.
 func lastAt(spec string) int {
-	quoted, at := false, -1
+	quoted := false
+	at := -1
 	for i := 0; i < len(spec); i++ {
 		switch c := spec[i]; {
 		case c == '\\' && quoted:

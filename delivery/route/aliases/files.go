@@ -107,7 +107,7 @@ func (f *Files) Changing(since time.Time) bool {
 	f.mu.Unlock()
 	for path, x := range used {
 		stamp, err := filestamp.Stat(path)
-		if !x.replaced.IsZero() && !x.replaced.Before(since) || err == nil && stamp != x.stamp {
+		if (!x.replaced.IsZero() && !x.replaced.Before(since)) || (err == nil && stamp != x.stamp) {
 			return true
 		}
 	}
@@ -142,7 +142,8 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 			all = append(all, item)
 			continue
 		}
-		if in.files++; depth == maxIncludeDepth || in.files > maxIncludeFiles {
+		in.files++
+		if depth == maxIncludeDepth || in.files > maxIncludeFiles {
 			return nil, fmt.Errorf("%s: too many :include: files, or they are nested too deeply", item.Text)
 		}
 		x, err := in.get(fileKey{item.Text, true})
@@ -150,7 +151,8 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 			return nil, err
 		}
 		inner, _, err := ParseFile(x.text)
-		if in.items += len(inner); err == nil && in.items > maxItems {
+		in.items += len(inner)
+		if err == nil && in.items > maxItems {
 			err = errTooMany
 		}
 		var syntaxErr *Mistake
@@ -175,7 +177,7 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 // for a large one, it returns the previous version if there is one.
 func (f *Files) get(u fileKey) (*file, error) {
 	x, r, err := f.refresh(u)
-	if r == nil || x != nil && !r.waitBriefly() {
+	if r == nil || (x != nil && !r.waitBriefly()) {
 		return x, err
 	}
 	<-r.done
@@ -201,7 +203,8 @@ func (f *Files) refresh(u fileKey) (*file, *fileLoad, error) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	x, r := f.known[u], f.reading[u]
+	x := f.known[u]
+	r := f.reading[u]
 	if x != nil {
 		x.lastUsed = f.Now()
 		if stamp := filestamp.Of(info); stamp == x.stamp || stamp.ModifiedWithin(settleTime, x.lastUsed) {
@@ -239,7 +242,8 @@ func (l *fileLoad) waitBriefly() bool {
 func (f *Files) startLoadLocked(u fileKey, info os.FileInfo, before *file) *fileLoad {
 	r := &fileLoad{startedAt: time.Now(), done: make(chan struct{})}
 	if f.reading == nil {
-		f.known, f.reading = map[fileKey]*file{}, map[fileKey]*fileLoad{}
+		f.known = map[fileKey]*file{}
+		f.reading = map[fileKey]*fileLoad{}
 	}
 	f.reading[u] = r
 	go func() {
@@ -247,7 +251,8 @@ func (f *Files) startLoadLocked(u fileKey, info os.FileInfo, before *file) *file
 		r.file, r.err = f.read(u, info, before)
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if delete(f.reading, u); r.err == nil {
+		delete(f.reading, u)
+		if r.err == nil {
 			f.storeLocked(u, r.file)
 		}
 	}()
@@ -292,8 +297,11 @@ func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 	if u.list {
 		x.text = string(text)
 		_, more, _ = ParseFile(x.text) // Include reports the error when the list is used
-	} else if x.table, more = ParseTable(string(text)); mostlyInvalid(len(x.table.index), x.table.invalidLines) {
-		return nil, fmt.Errorf("%s:%s (%d invalid lines, %d valid)", u.path, more[0], x.table.invalidLines, len(x.table.index))
+	} else {
+		x.table, more = ParseTable(string(text))
+		if mostlyInvalid(len(x.table.index), x.table.invalidLines) {
+			return nil, fmt.Errorf("%s:%s (%d invalid lines, %d valid)", u.path, more[0], x.table.invalidLines, len(x.table.index))
+		}
 	}
 	errs = append(errs, more...)
 	if f.Told != nil && len(errs) > 0 {

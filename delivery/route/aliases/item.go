@@ -184,7 +184,9 @@ func cutDirective(s string) (kind Kind, rest string, ok bool) {
 // addresses, in comments and brackets.
 func itemEnd(s string) (int, error) {
 	plain := s[0] == '|' || s[0] == '/' || s[0] == ':'
-	quoted, depth, open := false, 0, byte(0)
+	quoted := false
+	depth := 0
+	open := byte(0)
 	for i := 0; i < len(s); i++ {
 		c := s[i]
 		switch {
@@ -193,14 +195,14 @@ func itemEnd(s string) (int, error) {
 		case c == '"' && depth == 0:
 			quoted = !quoted
 		case quoted:
-		case !plain && open != '<' && (c == '(' || c == ')' && depth > 0):
+		case !plain && open != '<' && (c == '(' || (c == ')' && depth > 0)):
 			depth += map[byte]int{'(': 1, ')': -1}[c]
 		case depth > 0:
 		case !plain && (c == '<' || c == '['):
 			open = c
 		case open == '<' && c == '>', open == '[' && c == ']':
 			open = 0
-		case c == '\n' || c == ',' && open == 0:
+		case c == '\n' || (c == ',' && open == 0):
 			return i, nil
 		}
 	}
@@ -342,7 +344,8 @@ func cutQuoted(s string) (inside, rest string, ok bool) {
 		case '"':
 			return b.String(), s[i+1:], true
 		case '\\':
-			if i++; i < len(s) {
+			i++
+			if i < len(s) {
 				b.WriteByte(s[i])
 			}
 		default:

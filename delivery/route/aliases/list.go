@@ -15,7 +15,8 @@ func ParseFile(list string) ([]Item, []Fault, error) {
 	var errs []Fault
 	reportInvalid := 0
 	r := listParser{skip: func(m *Mistake) bool {
-		if reportInvalid++; first == nil {
+		reportInvalid++
+		if first == nil {
 			first = m
 		}
 		if reportInvalid <= maxErrors {

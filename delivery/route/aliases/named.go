@@ -10,7 +10,11 @@ import (
 // splitNamed splits s into words and addresses in angle brackets, and drops the comments between them. It returns
 // nil if s has no address in angle brackets.
 func splitNamed(s string) (words []string) {
-	start, depth, quoted, angle, found := 0, 0, false, false, false
+	start := 0
+	depth := 0
+	quoted := false
+	angle := false
+	found := false
 	cut := func(end, next int) {
 		if word := s[start:end]; word != "" && word != ";" {
 			words = append(words, word)
@@ -25,19 +29,23 @@ func splitNamed(s string) (words []string) {
 			quoted = !quoted
 		case quoted:
 		case angle:
-			if angle = c != '>'; !angle {
+			angle = c != '>'
+			if !angle {
 				cut(i+1, i+1)
 			}
 		case c == '(':
-			if depth++; depth == 1 {
+			depth++
+			if depth == 1 {
 				cut(i, i)
 			}
 		case c == ')' && depth > 0:
-			depth, start = depth-1, i+1
+			depth--
+			start = i + 1
 		case depth > 0:
 		case c == '<':
 			cut(i, i)
-			angle, found = true, true
+			angle = true
+			found = true
 		case c == ' ' || c == '\t':
 			cut(i, i+1)
 		}
@@ -78,7 +86,8 @@ func parseNamed(words []string) (items []Item, err error) {
 			}
 			before = before[:n]
 		}
-		items, next = append(append(items, before...), Item{Kind: Address, Address: a}), i+1
+		items = append(append(items, before...), Item{Kind: Address, Address: a})
+		next = i + 1
 	}
 	rest := words[next:]
 	if len(rest) > 0 && rest[0][0] == '#' && !slices.ContainsFunc(rest, func(word string) bool { return strings.Contains(word, "@") }) {
@@ -90,7 +99,7 @@ func parseNamed(words []string) (items []Item, err error) {
 
 // isNameWord reports whether word can be part of a display name, because it does not look like an item.
 func isNameWord(word string) bool {
-	return len(word) == 1 || lastAt(word) < 0 && strings.IndexByte(`|/:\`, word[0]) < 0
+	return len(word) == 1 || (lastAt(word) < 0 && strings.IndexByte(`|/:\`, word[0]) < 0)
 }
 
 // parseWords parses each word as an address.

@@ -59,7 +59,8 @@ func ParseTable(text string) (*Table, []Fault) {
 			reportInvalid(line, err.Error())
 			return true
 		}
-		if key = Fold(key); key == "" || strings.TrimSpace(items) == "" {
+		key = Fold(key)
+		if key == "" || strings.TrimSpace(items) == "" {
 			reportInvalid(line, "expected an entry of the form name: targets")
 			return true
 		}
@@ -126,8 +127,12 @@ func (t *Table) entryAt(p indexEntry) (key string, e Entry) {
 // scanEntries calls yield with the offset, line number and unfolded text of each entry, until yield returns
 // false.
 func scanEntries(text string, yield func(at, line int, entry string) bool, report func(line int, msg string)) {
-	entry, more := "", strings.Builder{} // more accumulates a multiline entry
-	at, startLine, number, offset := 0, 0, 0, 0
+	entry := ""
+	more := strings.Builder{} // more accumulates a multiline entry
+	at := 0
+	startLine := 0
+	number := 0
+	offset := 0
 	end := func() bool {
 		if startLine == 0 {
 			return true
@@ -150,7 +155,9 @@ func scanEntries(text string, yield func(at, line int, entry string) bool, repor
 			if !end() {
 				return
 			}
-			at, startLine, entry = lineOffset, number, line
+			at = lineOffset
+			startLine = number
+			entry = line
 		case startLine == 0:
 			report(number, "the line begins with whitespace, but there is no entry for it to continue")
 		default:
@@ -171,7 +178,8 @@ func cutKey(text string) (key, items string, err error) {
 		if !ok {
 			return "", "", fmt.Errorf("%q: missing closing quote", shorten(text))
 		}
-		key, rest = inside, after
+		key = inside
+		rest = after
 	}
 	end := strings.IndexAny(rest, ": \t")
 	if end < 0 {

@@ -22,7 +22,8 @@ func (t *Table) Notes(owned bool) []Fault {
 			warnings = append(warnings, Fault{e.Line, fmt.Sprintf("%s: this alias contains :fail: or :defer:, so its other addresses receive no mail; Exim would deliver to those listed before the directive", key)})
 		}
 	}
-	if sortByLine(owners); len(owners) > 0 {
+	sortByLine(owners)
+	if len(owners) > 0 {
 		msg := fmt.Sprintf("bounces for %s go to the sender; Postfix and Sendmail, unlike Exim, send them to owner-%[1]s", owners[0].What)
 		if n := len(owners) - 1; n > 0 {
 			msg += fmt.Sprintf(" (likewise for %d more)", n)

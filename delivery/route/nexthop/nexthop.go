@@ -112,21 +112,24 @@ func parseHost(item string) (h Host, rest string, err error) {
 	h.MX = true
 	if strings.HasPrefix(item, "[") {
 		var closed bool
-		if name, after, closed = strings.Cut(item[1:], "]"); !closed {
+		name, after, closed = strings.Cut(item[1:], "]")
+		if !closed {
 			return h, "", fmt.Errorf("host %q: missing closing bracket", policy.Plain(item))
 		}
 		if len(name) > 5 && strings.EqualFold(name[:5], "ipv6:") {
 			name = name[5:]
 		}
 		h.MX = false
-		if after, colon = strings.CutPrefix(after, ":"); !colon && after != "" {
+		after, colon = strings.CutPrefix(after, ":")
+		if !colon && after != "" {
 			return h, "", fmt.Errorf("host %q: expected a colon and a port after the bracket", policy.Plain(item))
 		}
 	}
 	if policy.IsTainted(name) {
 		return h, "", fmt.Errorf("host %q: %w", policy.Plain(name), ErrForeign)
 	}
-	if h.Name = strings.TrimSuffix(name, "/mx"); h.Name == "" {
+	h.Name = strings.TrimSuffix(name, "/mx")
+	if h.Name == "" {
 		return h, "", fmt.Errorf("host %q: missing host name", policy.Plain(item))
 	}
 	if _, err := netip.ParseAddr(h.Name); err == nil {

@@ -42,7 +42,8 @@ func Refusal(text, otherwise string) mail.Reply {
 		}
 		return parsed
 	}
-	if reply.Text = text; text == "" {
+	reply.Text = text
+	if text == "" {
 		reply.Text = "delivery to this address is not permitted"
 	}
 	return reply

@@ -9,7 +9,7 @@ import (
 // characters other than line endings with "?", and trims trailing newlines.
 func Clean(s string) string {
 	clean := strings.Map(func(r rune) rune {
-		if r != '\n' && r < ' ' || r == 0x7f || r == utf8.RuneError {
+		if (r != '\n' && r < ' ') || r == 0x7f || r == utf8.RuneError {
 			return '?'
 		}
 		return r

@@ -35,7 +35,8 @@ func (h Headers) format(m *transport.Message, i int) (string, error) {
 	}{{"X-Original-To", "", h.OriginalTo}, {"Delivered-To", m.Recipients[i].Address.String(), h.DeliveredTo}} {
 		if field.expression != nil {
 			var err error
-			if field.address, err = field.expression.Eval(m.Again.Facts(i)); err != nil {
+			field.address, err = field.expression.Eval(m.Again.Facts(i))
+			if err != nil {
 				return "", fmt.Errorf("cannot determine the header %s: %w", field.name, err)
 			}
 			if strings.ContainsAny(field.address, "\r\n\x00") {
@@ -83,7 +84,8 @@ func (w *lfWriter) Write(p []byte) (int, error) {
 			w.buf = append(w.buf, '\r')
 		}
 		i := bytes.IndexByte(rest, '\r')
-		if w.cr = i >= 0; !w.cr {
+		w.cr = i >= 0
+		if !w.cr {
 			w.buf = append(w.buf, rest...)
 			break
 		}

@@ -51,7 +51,8 @@ func asMailboxOwner(box string, f func(*os.Root) error) error {
 		if err != nil {
 			return err
 		}
-		if root, err = found.OpenRoot(relative); err != nil {
+		root, err = found.OpenRoot(relative)
+		if err != nil {
 			return err
 		}
 		defer func() { _ = root.Close() }()

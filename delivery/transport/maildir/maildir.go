@@ -138,7 +138,8 @@ func (c *conn) writeTemp(ctx context.Context, m *transport.Message, i int, l *pe
 	if ctx.Err() != nil {
 		return nil, &transport.Error{Phase: transport.PhaseContent, Err: context.Cause(ctx), Ours: true}
 	}
-	if l.box, mailboxErr = local.MailboxPath(c.o.Path, m, i); mailboxErr != nil {
+	l.box, mailboxErr = local.MailboxPath(c.o.Path, m, i)
+	if mailboxErr != nil {
 		return mailboxErr, nil
 	}
 	content := m.Content
@@ -187,7 +188,8 @@ func (c *conn) prepareMailbox(root *os.Root, size int64) error {
 	for _, folder := range []string{"tmp", "new", "cur"} {
 		_, err := root.Stat(folder)
 		if errors.Is(err, fs.ErrNotExist) {
-			if err = root.Mkdir(folder, 0o700); errors.Is(err, fs.ErrExist) {
+			err = root.Mkdir(folder, 0o700)
+			if errors.Is(err, fs.ErrExist) {
 				err = nil
 			}
 			err = errors.Join(err, syncDir(root, "."))
@@ -272,13 +274,16 @@ func errorReply(err error) mail.Reply {
 	r := mail.Reply{Code: 451, Enhanced: "4.3.0", Text: err.Error()}
 	switch {
 	case errors.Is(err, local.ErrAddress):
-		r.Code, r.Enhanced = 553, "5.1.3"
+		r.Code = 553
+		r.Enhanced = "5.1.3"
 	case errors.Is(err, local.ErrSetup):
 		r.Enhanced = "4.3.5"
 	case errors.Is(err, errFull), errors.Is(err, syscall.EDQUOT):
-		r.Code, r.Enhanced = 452, mailboxFullCode
+		r.Code = 452
+		r.Enhanced = mailboxFullCode
 	case errors.Is(err, syscall.ENOSPC):
-		r.Code, r.Enhanced = 452, "4.3.1"
+		r.Code = 452
+		r.Enhanced = "4.3.1"
 	}
 	return r
 }

@@ -59,7 +59,7 @@ type usage struct{ bytes, messages int64 }
 
 // exceededBy reports whether adding a message of the given size to u would exceed q.
 func (q Quota) exceededBy(u usage, size int64) bool {
-	return q.Bytes > 0 && u.bytes+size > q.Bytes || q.Messages > 0 && u.messages+1 > q.Messages
+	return (q.Bytes > 0 && u.bytes+size > q.Bytes) || (q.Messages > 0 && u.messages+1 > q.Messages)
 }
 
 // checkSpace returns errFull if a message of the given size would exceed the quota. It recalculates
@@ -69,9 +69,10 @@ func (q Quota) checkSpace(root *os.Root, size int64, now time.Time) error {
 		return nil
 	}
 	u, lines, age, ok := q.readSizeFile(root, now)
-	if !ok || q.exceededBy(u, size) && (lines > 2 || age > staleAfter) {
+	if !ok || (q.exceededBy(u, size) && (lines > 2 || age > staleAfter)) {
 		var err error
-		if u, err = q.recount(root); err != nil {
+		u, err = q.recount(root)
+		if err != nil {
 			return err
 		}
 	}
@@ -95,7 +96,8 @@ func (q Quota) readSizeFile(root *os.Root, now time.Time) (u usage, lines int, a
 	}
 	in := bufio.NewScanner(io.LimitReader(f, maxSizeFileBytes))
 	for in.Scan() {
-		if lines++; lines == 1 {
+		lines++
+		if lines == 1 {
 			if in.Text() != q.definitionLine() {
 				return u, 0, 0, false
 			}

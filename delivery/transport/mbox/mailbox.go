@@ -44,9 +44,11 @@ func (c *conn) mailboxOwner(path string) (runAs owner.Owner, mode fs.FileMode, e
 	if err != nil {
 		return runAs, 0, err
 	}
-	group, mode := "", fs.FileMode(0o600)
+	group := ""
+	mode = fs.FileMode(0o600)
 	if dir.Mode().Perm()&0o020 != 0 {
-		group, mode = ":"+strconv.Itoa(int(dir.Sys().(*syscall.Stat_t).Gid)), 0o660
+		group = ":" + strconv.Itoa(int(dir.Sys().(*syscall.Stat_t).Gid))
+		mode = 0o660
 	}
 	if u, err := user.Lookup(filepath.Base(path)); err == nil {
 		runAs, err = owner.Lookup(u.Uid + group)

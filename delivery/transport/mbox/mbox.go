@@ -141,15 +141,18 @@ func errorReply(err error) mail.Reply {
 	r := mail.Reply{Code: 451, Enhanced: "4.3.0", Text: err.Error()}
 	switch {
 	case errors.Is(err, local.ErrAddress):
-		r.Code, r.Enhanced = 553, "5.1.3"
+		r.Code = 553
+		r.Enhanced = "5.1.3"
 	case errors.Is(err, local.ErrSetup):
 		r.Enhanced = "4.3.5"
 	case errors.Is(err, errLocked):
 		r.Enhanced = "4.2.0"
 	case errors.Is(err, syscall.EDQUOT):
-		r.Code, r.Enhanced = 452, "4.2.2"
+		r.Code = 452
+		r.Enhanced = "4.2.2"
 	case errors.Is(err, syscall.ENOSPC):
-		r.Code, r.Enhanced = 452, "4.3.1"
+		r.Code = 452
+		r.Enhanced = "4.3.1"
 	}
 	return r
 }

@@ -25,24 +25,30 @@ func (q *fromQuoter) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
 		if !q.inPrefix {
 			end := bytes.IndexByte(rest, '\n') + 1
-			if q.inPrefix = end > 0; !q.inPrefix {
+			q.inPrefix = end > 0
+			if !q.inPrefix {
 				end = len(rest)
 			}
-			out, rest = append(out, rest[:end]...), rest[end:]
+			out = append(out, rest[:end]...)
+			rest = rest[end:]
 			continue
 		}
 		if rest[0] == '>' && q.held == 0 {
-			out, rest = append(out, '>'), rest[1:]
+			out = append(out, '>')
+			rest = rest[1:]
 			continue
 		}
 		if rest[0] == fromPrefix[q.held] {
-			if q.held, rest = q.held+1, rest[1:]; q.held < len(fromPrefix) {
+			q.held++
+			rest = rest[1:]
+			if q.held < len(fromPrefix) {
 				continue
 			}
 			out = append(out, '>')
 		}
 		out = append(out, fromPrefix[:q.held]...)
-		q.inPrefix, q.held = false, 0
+		q.inPrefix = false
+		q.held = 0
 	}
 	if _, err := q.w.Write(out); err != nil {
 		return 0, err

@@ -43,20 +43,23 @@ func Lookup(name string) (Owner, error) {
 	userName, group, _ := strings.Cut(name, ":")
 	u, err := user.Lookup(userName)
 	if err != nil {
-		if u, err = user.LookupId(userName); err != nil {
+		u, err = user.LookupId(userName)
+		if err != nil {
 			return Owner{}, fmt.Errorf("user %q does not exist on this host", userName)
 		}
 	}
 	o := Owner{Name: name, home: u.HomeDir}
 	o.uid, _ = strconv.Atoi(u.Uid)
 	o.gid, _ = strconv.Atoi(u.Gid)
-	if o.groups, err = groupsOf(u); err != nil {
+	o.groups, err = groupsOf(u)
+	if err != nil {
 		return Owner{}, fmt.Errorf("cannot find the groups of user %s: %w", userName, err)
 	}
 	if group != "" {
 		g, err := user.LookupGroup(group)
 		if err != nil {
-			if g, err = user.LookupGroupId(group); err != nil {
+			g, err = user.LookupGroupId(group)
+			if err != nil {
 				return Owner{}, fmt.Errorf("group %q does not exist on this host", group)
 			}
 		}

@@ -68,7 +68,8 @@ func (o Owner) dropInheritable(gain bool) error {
 	if err := unix.Capget(&header, &sets[0]); err != nil {
 		return err
 	}
-	sets[0].Inheritable, sets[1].Inheritable = 0, 0
+	sets[0].Inheritable = 0
+	sets[1].Inheritable = 0
 	if err := unix.Capset(&header, &sets[0]); err != nil {
 		return err
 	}

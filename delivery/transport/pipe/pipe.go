@@ -126,7 +126,9 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	}
 	defer func() { _ = input.Close() }()
 	printed := &outputBuffer{limit: c.o.Output}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = input, printed, printed
+	cmd.Stdin = input
+	cmd.Stdout = printed
+	cmd.Stderr = printed
 	if err := m.CheckFence(); err != nil {
 		return res, err
 	}
@@ -150,7 +152,8 @@ func (c *conn) buildCommand(m *transport.Message) (cmd *exec.Cmd, runAs owner.Ow
 	if err != nil {
 		return nil, runAs, err
 	}
-	if runAs, err = c.runAsUser(facts); err != nil {
+	runAs, err = c.runAsUser(facts)
+	if err != nil {
 		return nil, runAs, err
 	}
 	cmd = &exec.Cmd{Path: line[0], Args: line, Dir: "/"}
@@ -195,13 +198,15 @@ func (c *conn) commandLine(f *policy.Facts) ([]string, error) {
 	if c.o.Command == "" {
 		return c.aliasCommandLine(f)
 	}
-	line, free := []string{c.o.Command}, c.o.Dashes
+	line := []string{c.o.Command}
+	free := c.o.Dashes
 	for _, a := range c.o.Arguments {
 		value, err := expandArgument(a, f, free)
 		if err != nil {
 			return nil, err
 		}
-		line, free = append(line, value), free || a.String() == "--"
+		line = append(line, value)
+		free = free || a.String() == "--"
 	}
 	return line, nil
 }
@@ -301,7 +306,8 @@ func (c *conn) wait(ctx context.Context, cmd *exec.Cmd) (*os.ProcessState, error
 	case <-timer.C:
 		cause = fmt.Errorf("the command timed out after %v and was killed", c.o.Timeout)
 	case <-ctx.Done():
-		cause, isLocal = context.Cause(ctx), true
+		cause = context.Cause(ctx)
+		isLocal = true
 	}
 	group := -cmd.Process.Pid
 	_ = syscall.Kill(group, syscall.SIGTERM)

@@ -20,7 +20,8 @@ func splitCommand(line string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		words, s = append(words, word), rest
+		words = append(words, word)
+		s = rest
 	}
 	if len(words) == 0 || !strings.HasPrefix(words[0], "/") {
 		return nil, fmt.Errorf("alias command %q must begin with the absolute path of a program", line)

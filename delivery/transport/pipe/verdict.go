@@ -38,7 +38,8 @@ func (t *Transport) exitReply(state *os.ProcessState, printed string) mail.Reply
 	}
 	r := mail.Reply{Code: 554, Enhanced: "5." + word.code, Text: withOutput(msg, printed)}
 	if status == 126 || status == 127 || slices.Contains(t.o.Temporary, status) {
-		r.Code, r.Enhanced = 451, "4."+word.code
+		r.Code = 451
+		r.Enhanced = "4." + word.code
 	}
 	return r
 }

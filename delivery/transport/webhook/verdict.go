@@ -44,7 +44,8 @@ func (c *conn) applyRetryAfter(resp *http.Response) {
 	now := c.o.Now()
 	until, err := http.ParseTime(after)
 	if seconds, numeric := strconv.ParseUint(after, 10, 31); numeric == nil {
-		until, err = now.Add(time.Duration(seconds)*time.Second), nil
+		until = now.Add(time.Duration(seconds) * time.Second)
+		err = nil
 	}
 	if err != nil || !until.After(now) {
 		return

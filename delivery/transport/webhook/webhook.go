@@ -200,14 +200,17 @@ func (c *conn) requestError(ctx context.Context, b *body, err error) error {
 	e := &transport.Error{Err: err}
 	switch {
 	case b.err != nil:
-		e.Phase, e.Err, e.Ours = transport.PhaseContent, b.err, true
+		e.Phase = transport.PhaseContent
+		e.Err = b.err
+		e.Ours = true
 	case b.checked:
 		e.Phase = transport.PhaseDot
 	case b.started:
 		e.Phase = transport.PhaseContent
 	}
 	if ctx.Err() != nil && b.err == nil {
-		e.Err, e.Ours = context.Cause(ctx), true
+		e.Err = context.Cause(ctx)
+		e.Ours = true
 	}
 	return e
 }

@@ -13,7 +13,7 @@ func init() {
 	}, mutation{
 		name:      "a release time is read as a timestamp",
 		violation: "CLOCK: scheduled message|EARLY: ",
-		plant:     []edit{{"queue/state/timeline.go", "	m.At = t.Wall(m.At)\n", "	m.At, m.Accepted.Due = t.Wall(m.At), t.dueWall(m.Accepted.Due)\n"}, {"queue/state/query.go", "catchingUp && scheduledAfter(r, k, until) || f(k)", "catchingUp && false || f(k)"}},
+		plant:     []edit{{"queue/state/timeline.go", "	m.At = t.Wall(m.At)\n", "	m.At, m.Accepted.Due = t.Wall(m.At), t.dueWall(m.Accepted.Due)\n"}, {"queue/state/query.go", "(catchingUp && scheduledAfter(r, k, until)) || f(k)", "catchingUp && false || f(k)"}},
 		run:       "^TestSchedules$", args: args,
 	})
 }

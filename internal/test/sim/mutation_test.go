@@ -351,8 +351,8 @@ var mutations = []mutation{
 		violation: "want a failure",
 		plant: []edit{{
 			"cluster/transport/pipeline.go",
-			"	if *f.resp = resp; !resp.Success || resp.Term != f.args.Term {",
-			"	resp.Success = err == nil\n	if *f.resp = resp; !resp.Success || resp.Term != f.args.Term {",
+			"	*f.resp = resp\n	if !resp.Success || resp.Term != f.args.Term {",
+			"	resp.Success = err == nil\n	*f.resp = resp\n	if !resp.Success || resp.Term != f.args.Term {",
 		}},
 		room: "cluster/transport",
 		run:  "^TestAFailedAppendEndsThePipeline$",

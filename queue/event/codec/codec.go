@@ -58,7 +58,8 @@ func Append[T any](b []byte, v *T, describe func(*Fields, *T)) []byte {
 func Encode[T any](v *T, sizeHint int, describe func(*Fields, *T)) []byte {
 	f := Fields{b: make([]byte, 0, sizeHint), long: []piece{}}
 	describe(&f, v)
-	all, from := make([][]byte, 0, 2*len(f.long)+1), 0
+	all := make([][]byte, 0, 2*len(f.long)+1)
+	from := 0
 	for _, p := range f.long {
 		all = append(all, f.b[from:p.at], p.value)
 		from = p.at
@@ -206,7 +207,8 @@ func (f *Fields) sharedString(part []byte) string {
 	at := cap(f.all) - cap(part)
 	end := at + len(part)
 	if at < f.from || end > f.from+len(f.text) {
-		f.from, f.text = at, string(f.all[at:max(end, min(at+stringChunkBytes, len(f.all)))])
+		f.from = at
+		f.text = string(f.all[at:max(end, min(at+stringChunkBytes, len(f.all)))])
 	}
 	return f.text[at-f.from : end-f.from]
 }
@@ -220,7 +222,9 @@ func (f *Fields) beginField(n Number) int {
 // endField inserts the length before the bytes written since start.
 func (f *Fields) endField(start int) {
 	var length [10]byte
-	size, long, inside := len(f.b)-start, 0, len(f.long)
+	size := len(f.b) - start
+	long := 0
+	inside := len(f.long)
 	for ; inside > 0 && f.long[inside-1].at > start; inside-- {
 		long += len(f.long[inside-1].value)
 	}

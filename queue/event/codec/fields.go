@@ -67,7 +67,8 @@ func (f *Fields) Fixed64(n Number, v *uint64) {
 		f.failMalformed(n, "is zero or truncated")
 		return
 	}
-	*v, f.b = x, f.b[size:]
+	*v = x
+	f.b = f.b[size:]
 }
 
 // Time encodes or decodes field n as a varint of milliseconds since 1970. The zero time and times up to the

@@ -143,7 +143,8 @@ func (o *Original) PlanRecipients(selected []uint32) Plan {
 	needed := make([]bool, len(o.Recipients))
 	whole := make([]bool, len(o.Recipients))
 	for _, n := range selected {
-		needed[n], whole[n] = true, true
+		needed[n] = true
+		whole[n] = true
 	}
 	for n := len(o.Recipients) - 1; n >= 0; n-- { // members follow their alias
 		if r := &o.Recipients[n]; len(r.members) > 0 && !needed[n] {

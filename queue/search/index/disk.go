@@ -16,7 +16,8 @@ func (d disk) Unwrap() vfs.FS { return d.FS }
 func (d disk) wrapFile(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		d.failed(err)
-		if f, err = vfs.NewMem().Create("lost", vfs.WriteCategoryUnspecified); err != nil {
+		f, err = vfs.NewMem().Create("lost", vfs.WriteCategoryUnspecified)
+		if err != nil {
 			return nil, err
 		}
 	}

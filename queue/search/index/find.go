@@ -100,7 +100,8 @@ const minSelectivity = 8
 // chooseClause selects the clause with the fewest candidates in the newest day. It returns false if there are
 // too many, or on a read error.
 func (w *Walk) chooseClause(clauses []Clause, open int, live *builder) bool {
-	best, fewest := Walk{}, -1
+	best := Walk{}
+	fewest := -1
 	messages := live.count()
 	for _, seg := range w.segments {
 		if seg.day == w.segments[0].day {
@@ -108,7 +109,8 @@ func (w *Walk) chooseClause(clauses []Clause, open int, live *builder) bool {
 		}
 	}
 	for _, c := range clauses {
-		w.clause, w.days = c, nil
+		w.clause = c
+		w.days = nil
 		n := live.find(c).count()
 		if c.Open {
 			n += open
@@ -123,10 +125,12 @@ func (w *Walk) chooseClause(clauses []Clause, open int, live *builder) bool {
 			}
 		}
 		if fewest < 0 || n < fewest {
-			best, fewest = *w, n
+			best = *w
+			fewest = n
 		}
 	}
-	w.clause, w.days = best.clause, best.days
+	w.clause = best.clause
+	w.days = best.days
 	return fewest < 1000 || fewest < messages/minSelectivity
 }
 
@@ -151,7 +155,7 @@ func (w *Walk) Next() (mail.MessageID, error) {
 				break // an unread segment may hold a newer one
 			}
 			w.candidates = w.candidates[:n-1]
-			if id >= w.before || n > 1 && w.candidates[n-2] == id {
+			if id >= w.before || (n > 1 && w.candidates[n-2] == id) {
 				continue
 			}
 			return id, nil
@@ -186,7 +190,8 @@ func (w *Walk) readNextSegment() error {
 	for n := range hits.all() {
 		if int(n)/idsInRow != row {
 			row = int(n) / idsInRow
-			if ids, err = w.index.get(idsKey(w.shard, seg, uint16(row))); err != nil {
+			ids, err = w.index.get(idsKey(w.shard, seg, uint16(row)))
+			if err != nil {
 				return err
 			}
 			if ids == nil { // the day has just expired, or the index is being rebuilt
@@ -226,7 +231,8 @@ func (w *Walk) hits(seg segment) (set, error) {
 			day = matches
 		}
 		for number, hits := range day {
-			if hits.intersect(matches[number]); hits.count() == 0 {
+			hits.intersect(matches[number])
+			if hits.count() == 0 {
 				delete(day, number)
 			}
 		}

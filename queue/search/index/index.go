@@ -216,7 +216,7 @@ func (x *Index) Run(ctx context.Context) {
 // waitToRebuild sleeps for wait and, if that is positive, until there is enough free space. It discards new
 // records meanwhile, because the rebuild reads them from the history.
 func (x *Index) waitToRebuild(ctx context.Context, wait time.Duration) {
-	for end := time.Now().Add(wait); ctx.Err() == nil && (time.Now().Before(end) || wait > 0 && !x.canRebuild()); {
+	for end := time.Now().Add(wait); ctx.Err() == nil && (time.Now().Before(end) || (wait > 0 && !x.canRebuild())); {
 		for _, s := range x.allShards() {
 			_, _ = s.follower.Take(nil)
 		}
@@ -246,7 +246,8 @@ func (x *Index) follow(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			done.more, done.applied = done.more || one.more, done.applied || one.applied
+			done.more = done.more || one.more
+			done.applied = done.applied || one.applied
 		}
 		if err := x.failure(); err != nil {
 			return err

@@ -74,7 +74,8 @@ func setKey(shard uint16, s segment, hash uint64) []byte {
 func prefixEnd(prefix []byte) []byte {
 	k := append([]byte{}, prefix...)
 	for i := len(k) - 1; i >= 0; i-- {
-		if k[i]++; k[i] != 0 {
+		k[i]++
+		if k[i] != 0 {
 			return k[:i+1]
 		}
 	}
@@ -94,8 +95,11 @@ func decodeSegment(k, v []byte) (s segment, err error) {
 	if len(k) != 11 || len(v) != 5+2*keys.IDLength {
 		return s, errRow
 	}
-	s.day, s.number = binary.BigEndian.Uint32(k[3:]), binary.BigEndian.Uint32(k[7:])
-	s.bits, s.count = v[0], binary.BigEndian.Uint32(v[1:])
-	s.oldest, s.newest = mail.MessageID(v[5:5+keys.IDLength]), mail.MessageID(v[5+keys.IDLength:])
+	s.day = binary.BigEndian.Uint32(k[3:])
+	s.number = binary.BigEndian.Uint32(k[7:])
+	s.bits = v[0]
+	s.count = binary.BigEndian.Uint32(v[1:])
+	s.oldest = mail.MessageID(v[5 : 5+keys.IDLength])
+	s.newest = mail.MessageID(v[5+keys.IDLength:])
 	return s, nil
 }

@@ -70,16 +70,20 @@ func (l *ledger) count(r *state.Record, timeline state.Timeline) bool {
 	case *event.Accepted, *event.Expanded, *event.Edited:
 		return l.cacheDomains(r)
 	case *event.Delivered:
-		numbers, one.Delivered = e.Recipients, 1
+		numbers = e.Recipients
+		one.Delivered = 1
 	case *event.Deferred:
 		if e.Error == event.ErrorNone {
 			return true // postponed without an attempt
 		}
-		numbers, one.Deferred = e.Recipients, 1
+		numbers = e.Recipients
+		one.Deferred = 1
 	case *event.Failed:
-		numbers, one.Failed = e.Recipients, 1
+		numbers = e.Recipients
+		one.Failed = 1
 	case *event.Expired:
-		numbers, one.Expired = e.Recipients, 1
+		numbers = e.Recipients
+		one.Expired = 1
 	default:
 		return true
 	}
@@ -143,8 +147,10 @@ func (l *ledger) cacheDomains(r *state.Record) bool {
 	if known { // the earlier recipients are missing
 		return false
 	}
-	if l.known += len(domains); l.domains == nil || len(l.domains) >= maxCachedMessages || l.known > maxCachedRecipients {
-		l.domains, l.known = map[plainID][]string{}, len(domains)
+	l.known += len(domains)
+	if l.domains == nil || len(l.domains) >= maxCachedMessages || l.known > maxCachedRecipients {
+		l.domains = map[plainID][]string{}
+		l.known = len(domains)
 	}
 	l.domains[toPlainID(r.ID)] = domains
 	return true
@@ -193,9 +199,11 @@ func (l *ledger) write(x *Index, to setter, shard uint16) error {
 	if len(l.counts) == 0 {
 		return nil
 	}
-	first, last := uint32(math.MaxUint32), uint32(0)
+	first := uint32(math.MaxUint32)
+	last := uint32(0)
 	for h := range l.counts {
-		first, last = min(first, h.Hour), max(last, h.Hour)
+		first = min(first, h.Hour)
+		last = max(last, h.Hour)
 	}
 	err := x.scanHours(shard, first, last, func(h Hour, o Outcomes) {
 		if more := l.counts[h]; more != nil {
@@ -244,7 +252,8 @@ func decodeOutcomes(b []byte) (o Outcomes) {
 		if size <= 0 {
 			return o
 		}
-		*n, b = v, b[size:]
+		*n = v
+		b = b[size:]
 	}
 	return o
 }
@@ -271,7 +280,8 @@ func (x *Index) Outcomes(id uint16, from, until time.Time, domain string, all bo
 		x.fail(err)
 		return ErrNotReady
 	}
-	first, last := max(hourOf(from), s.first*24), hourOf(until)
+	first := max(hourOf(from), s.first*24)
+	last := hourOf(until)
 	for h, o := range s.counts {
 		if h.Hour >= first && h.Hour <= last && (all || h.Domain == domain) {
 			f(h, *o)

@@ -62,7 +62,7 @@ type builder struct {
 
 // full reports whether r must go into a new segment, because of size or a change of day.
 func (b *builder) full(r *state.Record) bool {
-	return b.count() == maxMessages || len(b.postings) >= maxPostings || b.count() > 0 && keys.DayOf(r.At) != b.day
+	return b.count() == maxMessages || len(b.postings) >= maxPostings || (b.count() > 0 && keys.DayOf(r.At) != b.day)
 }
 
 // count returns the number of messages in the segment.
@@ -104,7 +104,8 @@ func (b *builder) id(n uint16) mail.MessageID {
 // reset empties the builder for the next segment.
 func (b *builder) reset() {
 	clear(b.known)
-	b.ids, b.postings = b.ids[:0], b.postings[:0]
+	b.ids = b.ids[:0]
+	b.postings = b.postings[:0]
 }
 
 // write stores the segment's rows under the given number, and returns its metadata.
@@ -112,7 +113,8 @@ func (b *builder) write(to setter, shard uint16, number uint32) (segment, error)
 	s := segment{day: b.day, number: number, count: uint32(b.count()), oldest: b.id(0), newest: b.id(0)}
 	for n := range b.count() {
 		id := b.id(uint16(n))
-		s.oldest, s.newest = min(s.oldest, id), max(s.newest, id)
+		s.oldest = min(s.oldest, id)
+		s.newest = max(s.newest, id)
 	}
 	for len(b.postings)>>s.bits > postingsInBucket && s.bits < maxBucketBits {
 		s.bits++
@@ -129,7 +131,8 @@ func (b *builder) write(to setter, shard uint16, number uint32) (segment, error)
 		if len(bucket) == 0 {
 			continue
 		}
-		first, sets := bucket[0], b.commonHashes(bucket)
+		first := bucket[0]
+		sets := b.commonHashes(bucket)
 		for hash, common := range sets {
 			if err := to.Set(setKey(shard, s, hash), common.encode(), nil); err != nil {
 				return s, err
@@ -152,7 +155,8 @@ func (b *builder) buckets(bits uint8) [][]uint64 {
 	for i := range len(ends) - 1 {
 		ends[i+1] += ends[i]
 	}
-	sorted, at := make([]uint64, len(b.postings)), slices.Clone(ends)
+	sorted := make([]uint64, len(b.postings))
+	at := slices.Clone(ends)
 	for _, p := range b.postings {
 		bucket := p >> (64 - bits)
 		sorted[at[bucket]] = p

@@ -61,8 +61,12 @@ func (s *shard) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.live.reset()
-	s.live.last, s.ledger = time.Time{}, ledger{}
-	s.loaded, s.written, s.missing, s.backfill = false, written{}, false, nil
+	s.live.last = time.Time{}
+	s.ledger = ledger{}
+	s.loaded = false
+	s.written = written{}
+	s.missing = false
+	s.backfill = nil
 }
 
 // roundResult is the result of one indexing round.
@@ -90,12 +94,14 @@ func (s *shard) advance() (done roundResult, err error) {
 	if err := s.load(); err != nil || !s.loaded {
 		return done, err
 	}
-	if done.applied, err = s.indexPending(); err != nil {
+	done.applied, err = s.indexPending()
+	if err != nil {
 		return done, err
 	}
 	if s.missing {
 		s.behind.Store(true)
-		if done.more, err = s.continueBackfill(); err != nil {
+		done.more, err = s.continueBackfill()
+		if err != nil {
 			return done, err
 		}
 	}
@@ -130,7 +136,8 @@ func (s *shard) load() error {
 		return err
 	}
 	// If the state has no newer records, nothing is missing.
-	s.loaded, s.missing = true, s.covered.IsZero() || last.After(s.covered)
+	s.loaded = true
+	s.missing = s.covered.IsZero() || last.After(s.covered)
 	return nil
 }
 
@@ -181,7 +188,9 @@ func (s *shard) scheduleBackfill() error {
 			return err
 		}
 	}
-	s.missing, s.backfill, s.counts = true, nil, nil
+	s.missing = true
+	s.backfill = nil
+	s.counts = nil
 	return nil
 }
 
@@ -207,7 +216,7 @@ func (s *shard) indexRecords(records []state.Record, v state.Reader) error {
 // countOutcomes counts an applied record, unless the backfill covers it. It returns false if it needs to look
 // up the message's recipients and v is nil.
 func (s *shard) countOutcomes(r *state.Record, v state.Reader) bool {
-	if s.missing && (s.backfill == nil || s.backfill.until.IsZero() || !r.At.After(s.backfill.until)) || s.count(r, s.timeline) {
+	if (s.missing && (s.backfill == nil || s.backfill.until.IsZero() || !r.At.After(s.backfill.until))) || s.count(r, s.timeline) {
 		return true
 	}
 	if v == nil {
@@ -371,7 +380,9 @@ func (s *shard) continueBackfill() (more bool, err error) {
 	for h, o := range p.sums.counts {
 		s.ledger.add(h, *o)
 	}
-	s.missing, s.backfill, s.after = false, nil, p.until
+	s.missing = false
+	s.backfill = nil
+	s.after = p.until
 	if p.until.After(s.covered) {
 		s.covered = p.until
 	}
@@ -395,13 +406,15 @@ func (b *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32
 			continue
 		}
 		if day > b.day {
-			b.day, b.lastID = day, ""
+			b.day = day
+			b.lastID = ""
 		}
 		state.EachCompleted(r, day, b.lastID+"\x00", "~", func(e state.Past) bool {
-			if more = !b.admit(e.ID); more {
+			more = !b.admit(e.ID)
+			if more {
 				return false
 			}
-			return !b.since.IsZero() && e.Last().Before(b.since) || add(e.History(), day)
+			return (!b.since.IsZero() && e.Last().Before(b.since)) || add(e.History(), day)
 		})
 		if more {
 			return true
@@ -415,7 +428,8 @@ func (b *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32
 func (b *backfill) readQueued(r state.Reader, add func([]state.Record, uint32) bool) (more bool) {
 	today := keys.DayOf(state.LastTime(r))
 	state.EachQueued(r, b.lastID, func(id mail.MessageID) bool {
-		if more = !b.admit(id); more {
+		more = !b.admit(id)
+		if more {
 			return false
 		}
 		history, _ := state.History(r, id)

@@ -86,7 +86,8 @@ func split(text string) ([]word, error) {
 		}
 		var w word
 		if len(rest) > 1 && strings.ContainsRune("-−–", rest[0]) && !unicode.IsSpace(rest[1]) {
-			w.not, rest = true, rest[1:]
+			w.not = true
+			rest = rest[1:]
 		}
 		end := 0
 		for end < len(rest) && !unicode.IsSpace(rest[end]) && !(closingQuote[rest[end]] != 0 && (end == 0 || rest[end-1] == ':')) {
@@ -100,7 +101,8 @@ func split(text string) ([]word, error) {
 			if length < 0 {
 				return nil, syntaxErrorf("missing closing quotation mark: %s", string(rest))
 			}
-			w.text, w.quoted = w.text+string(rest[1:1+length]), true
+			w.text += string(rest[1 : 1+length])
+			w.quoted = true
 			rest = rest[length+2:]
 		}
 		list = append(list, w)
@@ -148,7 +150,7 @@ func parseKeyed(w word, now time.Time) (Term, error) {
 	case Subject, Reply:
 		return textTerm(kind, w.text)
 	case Login, App, Application:
-		if kind == Login || kind == App && !strings.Contains(w.text, ":") {
+		if kind == Login || (kind == App && !strings.Contains(w.text, ":")) {
 			return Term{Kind: kind, Text: mail.Fold(w.text)}, nil
 		}
 		return ApplicationTerm(w.text)
@@ -193,10 +195,12 @@ func nearestKey(typed string) string {
 	if key := keySynonyms[typed]; key != "" {
 		return key
 	}
-	best, fewest := "", 3
+	best := ""
+	fewest := 3
 	for _, key := range keys {
 		if d := spelling.Distance(typed, key); d < fewest && d < len(key) {
-			best, fewest = key, d
+			best = key
+			fewest = d
 		}
 	}
 	return best

@@ -48,7 +48,8 @@ func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
 // appendUnicode implements AppendPlain for non-ASCII text.
 func appendUnicode(b []byte, text string) []byte {
-	begin, runes := len(b), []rune(fold(text))
+	begin := len(b)
+	runes := []rune(fold(text))
 	space := func() {
 		if len(b) > begin && b[len(b)-1] != ' ' {
 			b = append(b, ' ')
@@ -59,7 +60,8 @@ func appendUnicode(b []byte, text string) []byte {
 		switch {
 		case unicode.IsLetter(r), unicode.IsDigit(r):
 			before := standalone
-			if standalone = unspaced(r); standalone || before {
+			standalone = unspaced(r)
+			if standalone || before {
 				space()
 			}
 			b = utf8.AppendRune(b, r)
@@ -87,7 +89,7 @@ var baseLetters = strings.NewReplacer("ø", "o", "ł", "l", "đ", "d", "ħ", "h"
 // fold removes case, width, accents and invisible characters.
 func fold(text string) string {
 	text = strings.Map(func(r rune) rune {
-		if isAccent(r) || r != '\u200b' && unicode.In(r, unicode.Cf, unicode.Variation_Selector) {
+		if isAccent(r) || (r != '\u200b' && unicode.In(r, unicode.Cf, unicode.Variation_Selector)) {
 			return -1
 		}
 		return r
@@ -121,7 +123,8 @@ func Within(text, words string) bool {
 		if i < 0 {
 			return false
 		}
-		begin, end := at+i, at+i+len(words)
+		begin := at + i
+		end := at + i + len(words)
 		if (begin == 0 || text[begin-1] == ' ') && (end == len(text) || text[end] == ' ') {
 			return true
 		}

@@ -27,13 +27,14 @@ func (r *timeRange) add(text string, now time.Time) bool {
 			side = &next.ends[1]
 		}
 		m, ok := parseMoment(piece, now)
-		if !ok || m.dated() && side.dated() || m.timed() && side.timed() {
+		if !ok || (m.dated() && side.dated()) || (m.timed() && side.timed()) {
 			return false
 		}
 		if side.dated() {
 			m.day = side.day
 		} else if side.timed() {
-			m.clock, m.unit = side.clock, side.unit
+			m.clock = side.clock
+			m.unit = side.unit
 		}
 		*side = m
 	}
@@ -78,7 +79,9 @@ func (m timeSpec) window(now time.Time) (from, until time.Time) {
 
 // resolve returns the start and end of the range. A time without a day means its most recent occurrence.
 func (r *timeRange) resolve(now time.Time) (from, until time.Time) {
-	a, b, day := r.ends[0], r.ends[1], today(now)
+	a := r.ends[0]
+	b := r.ends[1]
+	day := today(now)
 	begin := a
 	if a.unit == 0 {
 		begin = b

@@ -133,7 +133,7 @@ func Moment(text string, now time.Time) (from, until time.Time, err error) {
 	var m timeSpec
 	for _, word := range strings.Fields(text) {
 		next, ok := parseMoment(word, now)
-		if !ok || m.timed() || m.dated() && next.dated() {
+		if !ok || m.timed() || (m.dated() && next.dated()) {
 			return from, until, syntaxErrorf("invalid time %q: use an age (2d, 90m), a time of day (9:30), a day (wed, 12-16, 2026-12-16), or a day and time (2026-12-16T9:30)", text)
 		}
 		if m.dated() {

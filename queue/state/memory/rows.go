@@ -29,7 +29,7 @@ func (r *Rows) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	}
 	from, _ := slices.BinarySearch(r.sorted, string(lo))
 	for _, k := range r.sorted[from:] {
-		if hi != nil && k >= string(hi) || !f([]byte(k), r.rows[k]) {
+		if (hi != nil && k >= string(hi)) || !f([]byte(k), r.rows[k]) {
 			return
 		}
 	}
@@ -40,7 +40,8 @@ func (r *Rows) Set(key, value []byte) {
 	if r.rows == nil {
 		r.rows = map[string][]byte{}
 	}
-	r.rows[string(key)], r.sorted = slices.Clone(value), nil
+	r.rows[string(key)] = slices.Clone(value)
+	r.sorted = nil
 }
 
 // Insert implements state.Writer. It panics if the key exists.

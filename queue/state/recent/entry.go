@@ -82,7 +82,8 @@ func (e *Entry) recordMiss(key []byte) {
 	if len(p) == 0 || e.misses%floorSearchInterval != 1 {
 		return
 	}
-	seen, found := 0, true
+	seen := 0
+	found := true
 	e.r.Scan(key, prefixEnd(p), func(k, _ []byte) bool {
 		seen++
 		found = seen <= maxKeysAboveFloor && e.willBeCached(k)
@@ -106,7 +107,8 @@ func (e *Entry) willBeCached(key []byte) bool {
 func prefixEnd(p []byte) []byte {
 	hi := bytes.Clone(p)
 	for i := len(hi) - 1; i >= 0; i-- {
-		if hi[i]++; hi[i] != 0 {
+		hi[i]++
+		if hi[i] != 0 {
 			return hi[:i+1]
 		}
 	}

@@ -56,8 +56,11 @@ func (c *Rows) Entry(index uint64, r Reader, w Writer, contents bool) *Entry {
 func (c *Rows) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.last, c.size = 0, 0
-	c.current, c.previous, c.floors = map[string][]byte{}, nil, map[string]string{}
+	c.last = 0
+	c.size = 0
+	c.current = map[string][]byte{}
+	c.previous = nil
+	c.floors = map[string]string{}
 	c.decoded = map[string]decodedRow{}
 }
 
@@ -68,7 +71,8 @@ func (c *Rows) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	for i, key := range keys {
-		if rows[i], ok = c.lookup(key); !ok {
+		rows[i], ok = c.lookup(key)
+		if !ok {
 			return nil, false
 		}
 	}
@@ -130,7 +134,7 @@ func (c *Rows) putLocked(key string, row []byte) {
 
 // rotateLocked drops the older generation if the younger one is full.
 func (c *Rows) rotateLocked() {
-	if c.size < c.Most || c.Most == 0 && c.size < defaultGenerationBytes {
+	if c.size < c.Most || (c.Most == 0 && c.size < defaultGenerationBytes) {
 		return
 	}
 	for key := range c.previous { // the order is irrelevant, because floors only rise
@@ -139,7 +143,9 @@ func (c *Rows) rotateLocked() {
 			delete(c.decoded, key)
 		}
 	}
-	c.current, c.previous, c.size = map[string][]byte{}, c.current, 0
+	c.previous = c.current
+	c.current = map[string][]byte{}
+	c.size = 0
 }
 
 // raiseFloorLocked moves the floor of the key's prefix, if any, above a key that may exist but is not cached.

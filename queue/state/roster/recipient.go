@@ -71,14 +71,18 @@ type Expansion struct {
 }
 
 // Close completes the recipient with a final phase.
-func (r *Recipient) Close(phase Phase) { r.Phase, r.Due = phase, time.Time{} }
+func (r *Recipient) Close(phase Phase) {
+	r.Phase = phase
+	r.Due = time.Time{}
+}
 
 // MaxReplyText is how many bytes of a reply's text the status stores. The history has the full text.
 const MaxReplyText = 512
 
 // RecordAttempt stores the error, host and reply of the latest attempt.
 func (r *Recipient) RecordAttempt(a event.Attempt, kind event.ErrorKind) {
-	r.Error, r.Host = kind, a.Host
+	r.Error = kind
+	r.Host = a.Host
 	r.Reply = mail.Reply{Code: a.Reply.Code, Enhanced: a.Reply.Enhanced, Text: a.Reply.Text}
 	if len(r.Reply.Text) > MaxReplyText {
 		r.Reply.Text = r.Reply.Text[:MaxReplyText]

@@ -41,7 +41,10 @@ type Source struct {
 }
 
 // Bind binds the roster to a message and to the source from which it loads further rows.
-func (ro *Roster) Bind(id mail.MessageID, from Source) { ro.id, ro.rows = id, from }
+func (ro *Roster) Bind(id mail.MessageID, from Source) {
+	ro.id = id
+	ro.rows = from
+}
 
 // Reserve resets an empty roster with capacity for n recipients, up to one chunk.
 func (ro *Roster) Reserve(n int) { ro.inline = make([]slot, 0, min(n, ChunkSize)) }
@@ -235,7 +238,8 @@ func (ro *Roster) Add(r Recipient) {
 		return
 	}
 	if n == ChunkSize {
-		ro.sections, ro.inline = []section{{chunks: []chunk{{slots: ro.inline}}}}, nil
+		ro.sections = []section{{chunks: []chunk{{slots: ro.inline}}}}
+		ro.inline = nil
 	}
 	if n%SectionSize == 0 {
 		ro.sections = append(ro.sections, section{chunks: []chunk{}})
@@ -288,7 +292,7 @@ func (s *Summary) add(o Summary) {
 	s.Open += o.Open
 	s.Flying += o.Flying
 	s.Held += o.Held
-	if s.Due.IsZero() || !o.Due.IsZero() && o.Due.Before(s.Due) {
+	if s.Due.IsZero() || (!o.Due.IsZero() && o.Due.Before(s.Due)) {
 		s.Due = o.Due
 	}
 }

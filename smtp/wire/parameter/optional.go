@@ -143,7 +143,7 @@ func (o Offers) parseDeliverBy(w *Wishes, value string, now time.Time) *gosmtp.S
 	digits, mode, _ := strings.Cut(strings.ToUpper(value), ";")
 	seconds, err := strconv.ParseInt(digits, 10, 64)
 	mode, trace := strings.CutSuffix(mode, "T")
-	if err != nil || len(strings.TrimLeft(digits, "+-")) > 9 || mode != "N" && mode != "R" {
+	if err != nil || len(strings.TrimLeft(digits, "+-")) > 9 || (mode != "N" && mode != "R") {
 		return badBy.reply()
 	}
 	w.DeliverBy = mail.DeliverBy{At: now.Add(time.Duration(seconds) * time.Second).UTC(), Return: mode == "R", Trace: trace}

@@ -31,7 +31,7 @@ func parse(s string) ([]parameter, *gosmtp.SMTPError) {
 		var p parameter
 		p.keyword, p.value, p.hasValue = strings.Cut(word, "=")
 		p.keyword = strings.ToUpper(p.keyword)
-		if !isKeyword(p.keyword) || p.hasValue && (p.value == "" || strings.Contains(p.value, "=")) {
+		if !isKeyword(p.keyword) || (p.hasValue && (p.value == "" || strings.Contains(p.value, "="))) {
 			return nil, syntax.reply()
 		}
 		for _, other := range list {
@@ -47,7 +47,7 @@ func parse(s string) ([]parameter, *gosmtp.SMTPError) {
 // isKeyword reports whether s is a valid uppercase esmtp-keyword.
 func isKeyword(s string) bool {
 	for i, c := range []byte(s) {
-		alnum := c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
+		alnum := (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
 		if !alnum && (c != '-' || i == 0) {
 			return false
 		}
@@ -138,7 +138,8 @@ func Rcpt(s string, offers Offers) (*gosmtp.RcptOptions, *gosmtp.SMTPError) {
 		switch p.keyword {
 		case "NOTIFY":
 			var ok bool
-			if opts.Notify, ok = parseNotify(p.value); !ok {
+			opts.Notify, ok = parseNotify(p.value)
+			if !ok {
 				return nil, badNotify.reply()
 			}
 		case "ORCPT":
@@ -146,7 +147,8 @@ func Rcpt(s string, offers Offers) (*gosmtp.RcptOptions, *gosmtp.SMTPError) {
 			if !ok || len(p.value) > maxORCPT {
 				return nil, badORCPT.reply()
 			}
-			opts.OriginalRecipientType, opts.OriginalRecipient = kind, address
+			opts.OriginalRecipientType = kind
+			opts.OriginalRecipient = address
 		default:
 			return nil, Unknown()
 		}

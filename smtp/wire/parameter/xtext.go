@@ -35,7 +35,8 @@ func parseHexPair(s string) (byte, bool) {
 	if len(s) < 2 {
 		return 0, false
 	}
-	hi, lo := strings.IndexByte(digits, s[0]), strings.IndexByte(digits, s[1])
+	hi := strings.IndexByte(digits, s[0])
+	lo := strings.IndexByte(digits, s[1])
 	return byte(hi<<4 | lo&15), hi >= 0 && lo >= 0
 }
 
@@ -46,7 +47,8 @@ func decodeUTF8Xtext(s string) (string, bool) {
 	for s != "" {
 		r, size := utf8.DecodeRuneInString(s)
 		if r == '\\' {
-			if r, size = parseEmbeddedRune(s); size == 0 {
+			r, size = parseEmbeddedRune(s)
+			if size == 0 {
 				return "", false
 			}
 		} else if r == '+' || r == '=' || r == ' ' {

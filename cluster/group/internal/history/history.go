@@ -49,7 +49,8 @@ func Open(log *store.Log, state *store.State, snapshots *store.Snapshots) (*Hist
 func (h *History) Save() error {
 	h.scan()
 	h.mu.Lock()
-	starts, unsaved := h.starts, h.unsaved
+	starts := h.starts
+	unsaved := h.unsaved
 	h.unsaved = false
 	h.mu.Unlock()
 	if !unsaved {
@@ -67,7 +68,8 @@ func (h *History) Save() error {
 func (h *History) Committed() Entry {
 	index, term := h.state.Applied()
 	if noted, notedTerm := h.log.Committed(); noted > index {
-		index, term = noted, notedTerm
+		index = noted
+		term = notedTerm
 	}
 	return Entry{Index: index, Term: term}
 }
@@ -124,8 +126,10 @@ func (h *History) Adopt(starts []Start) {
 			merged[i].Previous = s.Previous
 		}
 	}
-	if merged = merged[max(len(merged)-maxStarts, 0):]; !slices.Equal(merged, h.starts) {
-		h.starts, h.unsaved = merged, true
+	merged = merged[max(len(merged)-maxStarts, 0):]
+	if !slices.Equal(merged, h.starts) {
+		h.starts = merged
+		h.unsaved = true
 	}
 }
 

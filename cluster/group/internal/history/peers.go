@@ -57,14 +57,21 @@ func (p *Peers) Stored(id raft.ServerID) (index uint64) {
 // RecordAgreement records that the peer has the same history, and has committed up to an entry, while this
 // replica has committed up to own.
 func (p *Peers) RecordAgreement(id raft.ServerID, committed Entry, own uint64) {
-	p.update(id, func(o *peer) { o.agreed, o.conflicted, o.committed, o.own = time.Now(), time.Time{}, committed, own })
+	p.update(id, func(o *peer) {
+		o.agreed = time.Now()
+		o.conflicted = time.Time{}
+		o.committed = committed
+		o.own = own
+	})
 }
 
 // RecordConflict records that the peer has another history, and reports whether that is new.
 func (p *Peers) RecordConflict(id raft.ServerID) (first bool) {
 	p.update(id, func(o *peer) {
 		first = o.conflicted.IsZero()
-		o.agreed, o.conflicted, o.committed = time.Time{}, time.Now(), Entry{}
+		o.agreed = time.Time{}
+		o.conflicted = time.Now()
+		o.committed = Entry{}
 	})
 	return first
 }
@@ -73,7 +80,8 @@ func (p *Peers) RecordConflict(id raft.ServerID) (first bool) {
 func (p *Peers) Extend(id raft.ServerID) {
 	p.update(id, func(o *peer) {
 		if !isRecent(o.conflicted) {
-			o.agreed, o.conflicted = time.Now(), time.Time{}
+			o.agreed = time.Now()
+			o.conflicted = time.Time{}
 		}
 	})
 }

@@ -46,7 +46,7 @@ func (e Entry) excludes(other Entry) bool {
 	case e.Index > other.Index:
 		return e.Term < other.Term
 	}
-	return e.Term != other.Term || e.Stamp != other.Stamp && e.Stamp != 0 && other.Stamp != 0
+	return e.Term != other.Term || (e.Stamp != other.Stamp && e.Stamp != 0 && other.Stamp != 0)
 }
 
 // Start is the first entry of a term.
