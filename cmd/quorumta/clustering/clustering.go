@@ -21,7 +21,7 @@ import (
 
 // Commands holds the subcommands of "quorumta cluster".
 type Commands struct {
-	Status    statusCmd    `cmd:"" help:"Show the state of nodes and shards, and any active alerts."`
+	Status    statusCmd    `cmd:"" help:"Show the state of nodes and shards, and any active alerts." example:"quorumta cluster status --nagios"`
 	Wait      waitCmd      `cmd:"" help:"Wait until nodes accept mail and their replicas have caught up, such as after a restart." example:"quorumta cluster wait n2 --wait 2m"`
 	Digest    digestCmd    `cmd:"" help:"Compare checksums to verify that the replicas of each shard are identical." example:"quorumta cluster digest --deep"`
 	Drain     drainCmd     `cmd:"" help:"Shut down a node gracefully, after it has handed its work to other nodes and finished the deliveries in progress." example:"quorumta cluster drain n2"`

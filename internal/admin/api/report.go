@@ -38,7 +38,7 @@ func ParseMonth(text string, now time.Time) (time.Time, error) {
 	}
 	month, err := time.Parse(MonthLayout, text)
 	if err != nil {
-		return month, fmt.Errorf("%.40q is not a month; write one such as %s, or last", text, current.Format(MonthLayout))
+		return month, fmt.Errorf("that is not a month; write one such as %s, or last", current.Format(MonthLayout))
 	}
 	if oldest := totals.OldestMonth(now); month.Before(oldest) || month.After(current) {
 		return month, fmt.Errorf("there is no report for %s; choose a month from %s to %s", text, oldest.Format(MonthLayout), current.Format(MonthLayout))

@@ -1,4 +1,4 @@
-// Package capture starts, reads and stops SMTP transcripts on all nodes. Each node keeps its own lines and ends its
+// Package capture controls SMTP transcripts on all nodes. Each node keeps its own lines and ends its
 // part by itself, so a capture needs neither a quorum nor the node that started it.
 package capture
 

@@ -149,7 +149,7 @@ func (f *fixture) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Or
 // dial connects to a simulated host.
 func (f *fixture) dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 	host := hostNames[to.Addr().As4()[2]]
-	if f.answer(host, "DIAL") == "hang" {
+	if f.replyTo(host, "DIAL") == "hang" {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -158,7 +158,7 @@ func (f *fixture) dial(ctx context.Context, to netip.AddrPort) (net.Conn, error)
 		defer server.Close()
 		lines := bufio.NewScanner(server)
 		for line := "GREETING"; ; line = lines.Text() {
-			if reply := f.answer(host, line); reply != "hang" {
+			if reply := f.replyTo(host, line); reply != "hang" {
 				fmt.Fprint(server, reply+"\r\n")
 			}
 			if !lines.Scan() {
@@ -169,8 +169,8 @@ func (f *fixture) dial(ctx context.Context, to netip.AddrPort) (net.Conn, error)
 	return client, nil
 }
 
-// answer records a command and returns its reply.
-func (f *fixture) answer(host, line string) string {
+// replyTo records a command and returns its reply.
+func (f *fixture) replyTo(host, line string) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.received = append(f.received, host+" "+line)
