@@ -85,8 +85,8 @@ func New(o Options) (*Notifier, error) {
 	return n, n.registerMetrics()
 }
 
-// Configure replaces the settings. A new destination is told of the active alerts, and a failing one is retried at
-// once, since the change may have repaired it.
+// Configure replaces the settings. A new destination is told of the active alerts, and a failing one is retried
+// soon, since the change may have repaired it.
 func (n *Notifier) Configure(settings Settings) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -96,8 +96,7 @@ func (n *Notifier) Configure(settings Settings) {
 		if s == nil {
 			s = &state{tracker: tracker{ledger: ledger{}, observed: map[string]*observation{}}}
 		}
-		s.retryAt = time.Time{}
-		s.dueAt = time.Time{}
+		s.shortenBackoff(time.Now())
 		states[d.id()] = s
 	}
 	n.settings = settings

@@ -314,3 +314,18 @@ func TestLedgerIsBoundedAndSurvivesClockSteps(t *testing.T) {
 		t.Errorf("the ledger has %d entries, and %+v", len(l), l["old"].Firing)
 	}
 }
+
+func TestReloadsDelayNoNotification(t *testing.T) {
+	inCluster(t, func(c *testCluster) {
+		c.edit(func(m *testMember) { m.failure = errors.New("firewalled") }, "n1")
+		c.setAlerts(warning("a"))
+		for range 15 {
+			time.Sleep(2 * time.Second)
+			for _, m := range c.members {
+				m.Configure(m.currentSettings())
+			}
+		}
+		c.stop(testNodes...)
+		c.expect("n2 WARNING: a")
+	})
+}

@@ -68,3 +68,11 @@ func (s *schedule) recordFailure(now time.Time, err error) {
 	s.retryAt = now.Add(s.backoff)
 	s.dueAt = s.retryAt
 }
+
+// shortenBackoff ends a backoff soon, but leaves the other nodes enough time to take their turns.
+func (s *schedule) shortenBackoff(now time.Time) {
+	if soon := now.Add(2 * pollInterval); s.retryAt.After(soon) {
+		s.retryAt = soon
+		s.dueAt = soon
+	}
+}
