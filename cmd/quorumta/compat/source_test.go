@@ -132,6 +132,10 @@ func TestOfferedNames(t *testing.T) {
 				for i := 0; i < len(args); i += 2 {
 					add("log key", args[i])
 				}
+			case slices.ContainsFunc(args, isSecondsUnit): // Prometheus appends the unit to the metric's name
+				if s, _ := stringLiteral(args[0]); whole.MatchString(s) {
+					names = append(names, "name "+s+"_seconds")
+				}
 			case of == "attribute":
 				add("attribute", args[0])
 			case of == "slog" && len(args) == 2:
@@ -173,4 +177,14 @@ func printedKeys(value ast.Expr) (keys []ast.Expr) {
 		}
 	}
 	return keys
+}
+
+// isSecondsUnit reports whether e is the option metric.WithUnit("s").
+func isSecondsUnit(e ast.Expr) bool {
+	of, name, args := splitCall(e)
+	if of != "metric" || name != "WithUnit" {
+		return false
+	}
+	unit, _ := stringLiteral(args[0])
+	return unit == "s"
 }
