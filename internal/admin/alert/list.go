@@ -121,6 +121,7 @@ const maxReplyBytes = 250
 
 var (
 	mailAddress = regexp.MustCompile(`[^\s<>]+@[^\s<>]+`)
+	maskedLogin = regexp.MustCompile(`login as @:? `)
 	unprintable = regexp.MustCompile(`[^ -~]`)
 	replyCodes  = regexp.MustCompile(`^[2-5]\d\d\b(?:[- ][245]\.\d+\.\d+)?`)
 )
@@ -129,5 +130,6 @@ var (
 func quoteReply(reply string) string {
 	reply = strings.Join(strings.Fields(reply), " ")
 	reply = unprintable.ReplaceAllString(mailAddress.ReplaceAllString(reply, "@"), "?")
+	reply = maskedLogin.ReplaceAllString(reply, "")
 	return reply[:min(len(reply), maxReplyBytes)]
 }

@@ -59,6 +59,29 @@ func TestOnlyADeliveryEndsAnOutage(t *testing.T) {
 	}
 }
 
+// An idle node remembers a refusal until its next attempt, which can take as long as a connection timeout.
+func TestRepairedRefusalDoesNotReturn(t *testing.T) {
+	inCluster(t, "n1 n2", func(c *testCluster) {
+		const key = hopKey + " smarthost verify"
+		const reply = "535 5.7.8 login as @: Password expired"
+		refused := hopAfter("auth_failed", reply)
+		refused[0].Key = key
+		refused[0].Failing = &api.Time{Time: time.Now()}
+		refused[0].Reason = "hop.example: " + reply
+		refused[0].Recent.Refusing = true
+		c.wait(time.Minute)
+		working := workingHop()
+		working[0].Key = key
+		c.running["n1"].sites = refused
+		c.running["n2"].sites = working
+		c.stays(45*time.Second, "")
+		c.wait(30 * time.Second) // its mail is still waiting, so the problem is real
+		if a := c.first(); a.Notice || a.Subject != key || a.Reply != "535 5.7.8 Password expired" || strings.Contains(a.Summary, "verify") {
+			c.t.Errorf("problem = %+v", a)
+		}
+	})
+}
+
 // A node that was down meanwhile must not bring the alert back.
 func TestOutageEndsWhenItsMailIsGone(t *testing.T) {
 	inCluster(t, "n1 n2 n3", func(c *testCluster) {

@@ -151,6 +151,7 @@ func (r *round) alertNames(o *outage) (names []string) {
 	failing := x.State() == api.SiteFailing
 	switch {
 	case !isConfigured(x):
+	case failing && o.isContradicted() && !r.open.has(o.id) && r.heldFor(o.id) < outageDelay:
 	case failing:
 		if x.Recent != nil && x.Recent.Refusing && age >= refusalDelay {
 			names = append(names, nextHopRefuses)
@@ -173,6 +174,22 @@ func (r *round) alertNames(o *outage) (names []string) {
 	return names
 }
 
+// isContradicted reports whether some node has delivered to the destination since another one failed to open a session.
+// That node may not have tried again since the repair.
+func (o *outage) isContradicted() bool {
+	recent := o.site.Recent
+	return recent != nil && recent.Delivered != nil && recent.Delivered.After(o.since) && !isTransactionError(recent.Error)
+}
+
+// displayName returns the destination's hosts, without the settings that complete its key.
+func (o *outage) displayName() string {
+	hosts, _, _ := strings.Cut(o.site.Key, " ")
+	if hosts == "accept" { // a transport without hosts
+		return o.site.Key
+	}
+	return hosts
+}
+
 // reply returns as much of the last reply as cannot quote a message.
 func (o *outage) reply() string {
 	switch {
@@ -186,7 +203,8 @@ func (o *outage) reply() string {
 
 // alert returns the named alert for the outage.
 func (o *outage) alert(name string, queued Queued) api.Alert {
-	a := newDerived(name, o.id, o.site.Key, o.reply(), o.since)
+	a := newDerived(name, o.id, o.displayName(), o.reply(), o.since)
+	a.Subject = o.site.Key
 	a.Action = cmp.Or(api.AdviceFor(o.last.Error), a.Action)
 	if o.site.State() == api.SiteRejecting {
 		a.Action = "These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it."
@@ -205,6 +223,6 @@ func (o *outage) notice() api.Alert {
 	a := o.alert(siteFails, Queued{})
 	a.Name = "QuorumtaSiteTrouble"
 	a.Notice = true
-	a.Summary = "Destination " + o.site.Key + " is " + string(o.site.State())
+	a.Summary = "Destination " + o.displayName() + " is " + string(o.site.State())
 	return a
 }

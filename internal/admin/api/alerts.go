@@ -41,7 +41,7 @@ func SiteProblemID(key string) string { return "site/" + key }
 func AdviceFor(kind string) string {
 	switch kind {
 	case "auth_failed":
-		return "Correct the user name and password for this host in the configuration and run quorumta apply, then retry the queued mail."
+		return "Correct the user name and password for this host, in the transport or its password file, and run quorumta apply. If mail keeps waiting, run quorumta queue retry --all."
 	case "tls", "tls_required":
 		return "Check the host’s STARTTLS support and certificate against the router’s tls setting, then retry the queued mail."
 	case "internal":
