@@ -377,7 +377,7 @@ var SecondaryRules = []Rule{
 	{
 		Name: applicationCannotLogIn, Shared: true, Derived: true,
 		When:      listed(applicationCannotLogIn, "subject"),
-		Summary:   "Application {subject} can no longer log in",
+		Summary:   "Application {subject} cannot log in",
 		Action:    "Give the application its current password or API key, or restore its account. quorumta search is:refused lists the attempts.",
 		DocAnchor: "an-application-cannot-log-in",
 	},

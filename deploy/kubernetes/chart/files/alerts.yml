@@ -384,7 +384,7 @@ groups:
         expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaApplicationCannotLogIn", severity!="notice"}) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "Application {{ $labels.subject }} can no longer log in"
+          summary: "Application {{ $labels.subject }} cannot log in"
           description: "Give the application its current password or API key, or restore its account. quorumta search is:refused lists the attempts."
           see: "docs/troubleshooting.md#an-application-cannot-log-in"
       - alert: QuorumtaApplicationSilent
