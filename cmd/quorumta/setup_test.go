@@ -19,6 +19,7 @@ func TestThreeNodesFromTheManual(t *testing.T) {
 	testenv.Program(t, "swaks", "swaks")
 	w := newWorld(t)
 	w.startACME()
+	w.setOwnMX("mail.corp.example") // this cluster only sends mail
 	blocks := codeBlocks(t, "installation.md", "Set up three nodes")
 	if count := strings.Count(blocks[0]+blocks[1]+blocks[1]+blocks[2], "\n"); count > 12 {
 		t.Errorf("the setup takes %d commands, want at most 12", count)

@@ -45,6 +45,7 @@ type world struct {
 
 	mu        sync.Mutex
 	published map[string]string // TXT records that a command has printed, by name
+	ownMX     string            // the MX host of corp.example
 }
 
 // newWorld starts a world that runs until the test ends.
@@ -58,6 +59,7 @@ func startWorld(t *testing.T, scripts string, args ...string) *world {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
 	w := &world{t: t, timeout: time.Minute, dir: filepath.Join(t.TempDir(), "world"), mail: &smarthost{got: map[string][]arrival{}}, published: map[string]string{}}
+	w.setOwnMX("mx1.corp.example")
 	w.tokenServers = map[string]*oauthtest.Server{"login.microsoftonline.com": {}, "oauth2.googleapis.com": {}}
 	scripts, err := filepath.Abs(scripts)
 	if err != nil {
@@ -259,6 +261,13 @@ func (w *world) startACME() {
 	})
 }
 
+// setOwnMX publishes the MX host of corp.example.
+func (w *world) setOwnMX(host string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.ownMX = host
+}
+
 // serveDNS answers DNS queries for the recipes.
 func (w *world) serveDNS(out dns.ResponseWriter, q *dns.Msg) {
 	m := new(dns.Msg)
@@ -269,7 +278,10 @@ func (w *world) serveDNS(out dns.ResponseWriter, q *dns.Msg) {
 	if n, ok := strings.CutPrefix(name, "mx"); ok && strings.HasSuffix(n, ".corp.example") {
 		address, host = "10.0.0."+n[:1], true
 	}
-	exchanger := map[string]string{"corp.example": "mx1.corp.example", "else.example": "mx.else.example", "archive.example": "mx.else.example", "slow.example": "mx.slow.example"}[name]
+	w.mu.Lock()
+	ownMX := w.ownMX
+	w.mu.Unlock()
+	exchanger := map[string]string{"corp.example": ownMX, "else.example": "mx.else.example", "archive.example": "mx.else.example", "slow.example": "mx.slow.example"}[name]
 	record := ""
 	switch q.Question[0].Qtype {
 	case dns.TypeA:
