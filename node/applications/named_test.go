@@ -106,8 +106,10 @@ func TestRuleNamedApplication(t *testing.T) {
 		}
 	}
 	err := node.Query(t.Context(), &top, "top", "--by", "application")
-	// The application's fifth message is the bounce.
-	if rows := top.Rows; err != nil || len(rows) != 2 || rows[0].Name != "shop" || rows[0].Messages != 5 || rows[0].Refused != 1 || !strings.HasPrefix(rows[1].Name, "client:127.") {
-		t.Errorf("top = %+v, %v, want shop with 5 messages and 1 rejection, and the client", rows, err)
+	if rows := top.Rows; err != nil || len(rows) != 3 || rows[0].Name != "shop" || rows[0].Messages != 4 || rows[0].Refused != 1 || !strings.HasPrefix(rows[1].Name, "client:127.") {
+		t.Fatalf("top = %+v, %v, want shop with 4 messages and 1 rejection, the client and the relay", rows, err)
+	}
+	if relay := top.Rows[2]; relay.Name != "system:relay" || relay.Messages != 1 {
+		t.Errorf("the last row is %+v, want the relay with the bounce", relay)
 	}
 }
