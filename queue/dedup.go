@@ -87,7 +87,7 @@ func (own *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
 
 // Earlier looks for the fingerprint in its former owner shards and returns the first message found, or "".
 // Shards are numbered in order of creation, and each one owned the fingerprints for which it ranked first at
-// the time. A retiring shard is no longer an owner but still knows its keys. Earlier implements intake.OwnerShards.
+// the time. A retiring shard is not an owner but still knows its keys. Earlier implements intake.OwnerShards.
 func (own *ownerShards) Earlier(ctx context.Context, f *Fingerprint, owner uint16) (mail.MessageID, error) {
 	newest := uint16(math.MaxUint16)
 	for _, id := range f.RankOwners(own.q.members.Shards()) {

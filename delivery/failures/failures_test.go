@@ -97,7 +97,7 @@ func TestFailuresAndRecoveryReachAllNodes(t *testing.T) {
 		}
 		other := Host("mx2.far.example", "192.0.2.2:25")
 		late.RecordSuccess(h, []Key{h, other})
-		late.RecordSuccess(h, []Key{h, other}) // no longer failing, so this has no effect
+		late.RecordSuccess(h, []Key{h, other}) // already recovered, so this has no effect
 		time.Sleep(time.Second)
 		mu.Lock()
 		defer mu.Unlock()

@@ -161,7 +161,7 @@ func (l *List) MarkResolved(c Cause, now time.Time) {
 	l.finishCheck(c, func(x *cause) { x.resolvedAt = now })
 }
 
-// Remove removes the cause of d because its sample recipient is no longer waiting. The cause stays if it has
+// Remove removes the cause of d because its sample recipient has stopped waiting. The cause stays if it has
 // received a new sample meanwhile.
 func (l *List) Remove(d Due) {
 	l.finishCheck(d.Cause, func(x *cause) {

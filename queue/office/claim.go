@@ -45,7 +45,7 @@ func (l *Leader) Claim(ctx context.Context, id mail.MessageID, recipients []uint
 }
 
 // BeginClaim proposes a claim on recipients of a message without waiting for the commit. The caller must call Wait
-// before the final dot. BeginClaim returns ErrStale if a recipient is no longer pending or the message is held, and
+// before the final dot. BeginClaim returns ErrStale if a recipient is not pending or the message is held, and
 // ErrLeadershipLost if this node no longer leads the shard.
 func (l *Leader) BeginClaim(id mail.MessageID, recipients []uint32) (*Claiming, error) {
 	return l.BeginDelegated(id, recipients, event.Delegation{})

@@ -20,7 +20,7 @@ const (
 var ErrGone = errors.New("the client disconnected or stopped waiting")
 
 // WatchDisconnect returns a context that is canceled with ErrGone soon after the waiting client disconnects, or after
-// clientTimeout. Once stop has returned, WatchDisconnect no longer cancels it.
+// clientTimeout. Once stop has returned, WatchDisconnect does not cancel it.
 func (c *Conn) WatchDisconnect(ctx context.Context) (watchCtx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var mu sync.Mutex // guards over

@@ -207,7 +207,7 @@ func (ro *Roster) At(n uint32) (*Recipient, bool) {
 	return &ro.loadChunk(n).slots[n%ChunkSize].Recipient, true
 }
 
-// HasLeftAttempt reports whether recipient n is no longer in flight in the attempt. A recipient whose row has not been
+// HasLeftAttempt reports whether recipient n has ceased to be in flight in the attempt. A recipient whose row has not been
 // loaded cannot have left it.
 func (ro *Roster) HasLeftAttempt(n, number uint32) bool {
 	if ro.sections == nil {

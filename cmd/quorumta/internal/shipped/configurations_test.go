@@ -28,8 +28,8 @@ const (
 	// deviceNetwork is trusted wherever the administrator supplies the network.
 	deviceNetwork = "10.20.0.0/24"
 	deviceAddress = "10.20.0.9"
-	// strangerAddress is trusted nowhere. The gateway example exempts it from greylisting.
-	strangerAddress = "203.0.113.40"
+	// untrustedAddress is trusted nowhere. The gateway example exempts it from greylisting.
+	untrustedAddress = "203.0.113.40"
 )
 
 // configuration is a shipped configuration and its clients.
@@ -162,7 +162,7 @@ func (c configuration) inboundSections(t *testing.T, program, dir string) string
 	if strings.HasPrefix(c.name, "examples/") {
 		tables, _ := filepath.Glob(filepath.Join(root, "deploy", filepath.Dir(c.name), "*")) // the pattern is valid
 		for _, path := range tables {
-			write(t, filepath.Join(dir, filepath.Base(path)), strings.ReplaceAll(read(t, path), "203.0.113 ", "198.51.100 ")) // admit the stranger
+			write(t, filepath.Join(dir, filepath.Base(path)), strings.ReplaceAll(read(t, path), "203.0.113 ", "198.51.100 ")) // admit the untrusted client
 		}
 	}
 	var backends struct{ Logins []struct{ Name string } }
@@ -189,12 +189,12 @@ func (c configuration) start(t *testing.T, program string) *relay {
 	r.device = client{source: cmp.Or(c.device, deviceAddress), server: "127.0.0.1:" + cmp.Or(c.port, "25"), domain: "else.example", tls: c.login, login: c.login}
 	const soa = "@ 60 IN SOA ns. ops. 1 60 60 60 60\n"
 	write(t, r.dir+"/example.zone", "$ORIGIN example.\n"+soa+"* 60 IN A 192.0.2.1\n")
-	write(t, r.dir+"/stranger.zone", "$ORIGIN 203.in-addr.arpa.\n"+soa) // reverse lookups of the devices fail
+	write(t, r.dir+"/untrusted.zone", "$ORIGIN 203.in-addr.arpa.\n"+soa) // reverse lookups of the devices fail
 	text := sectionsOf(read(t, r.dir+"/quorumta.yaml"), "node|data|cluster|admin|tls|postmaster")
 	text += c.inboundSections(t, program, r.dir)
 	text += fmt.Sprintf(`hostname: %s
 routers: [{name: hop, hosts: [%q]}]
-dns: {servers: ["127.0.0.1:53"], zones: {example: {file: example.zone}, 203.in-addr.arpa: {file: stranger.zone}}}
+dns: {servers: ["127.0.0.1:53"], zones: {example: {file: example.zone}, 203.in-addr.arpa: {file: untrusted.zone}}}
 keep: {free_disk: 10MB}
 `, hostname, r.address)
 	write(t, r.dir+"/quorumta.yaml", text)

@@ -92,7 +92,7 @@ func TestSimulatedSessionsAllowPlaintextLogins(t *testing.T) {
 	path := dir + "/quorumta.yaml"
 	write(t, path, strings.Replace(read(t, path), "tls: require,", "plaintext_logins: private,", 1))
 	write(t, dir+"/commands", "QUIT\n")
-	for source, want := range map[string]string{deviceAddress: "235 2.7.0", strangerAddress: "538 5.7.11"} {
+	for source, want := range map[string]string{deviceAddress: "235 2.7.0", untrustedAddress: "538 5.7.11"} {
 		if out := run(t, program, "test", "session", "--config", path, "--listener=submission", "--login=ann", "--from", source, dir+"/commands"); !strings.Contains(out, want) {
 			t.Errorf("a login from %s lacks the reply %s:\n%s", source, want, out)
 		}

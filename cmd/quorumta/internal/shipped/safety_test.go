@@ -9,8 +9,8 @@ import (
 
 // checkSafety checks that the tolerance for devices does not help anyone else.
 func (c configuration) checkSafety(t *testing.T, r *relay) {
-	stranger := client{source: strangerAddress, server: r.device.server, domain: "else.example", tls: c.login}
-	r.checkClosed(t, stranger, cmp.Or(c.inbound, hostname))
+	untrusted := client{source: untrustedAddress, server: r.device.server, domain: "else.example", tls: c.login}
+	r.checkClosed(t, untrusted, cmp.Or(c.inbound, hostname))
 	if c.strict {
 		r.checkStrict(t, r.device)
 	} else {
@@ -20,14 +20,14 @@ func (c configuration) checkSafety(t *testing.T, r *relay) {
 		r.checkStrict(t, client{source: c.forwarder, server: r.device.server, domain: "else.example"})
 	}
 	if c.inbound != "" {
-		stranger.domain = c.inbound
-		r.checkStrict(t, stranger)
+		untrusted.domain = c.inbound
+		r.checkStrict(t, untrusted)
 	}
-	// Everyone may write to the postmaster, so strangers can send content to every listener.
+	// Everyone may write to the postmaster, so untrusted clients can send content to every listener.
 	toPostmaster := quirk{recipients, "RCPT TO:<postmaster>"}
 	for _, end := range falseEnds {
-		if s := r.newSession(toPostmaster, smuggle(end, "postmaster")); isAccepted(stranger.play(t, s)) && !c.login {
-			t.Errorf("a stranger may send %q", end)
+		if s := r.newSession(toPostmaster, smuggle(end, "postmaster")); isAccepted(untrusted.play(t, s)) && !c.login {
+			t.Errorf("an untrusted client may send %q", end)
 		}
 	}
 	r.awaitEmptyQueue(t)
@@ -38,8 +38,8 @@ func (c configuration) checkSafety(t *testing.T, r *relay) {
 	}
 }
 
-// checkClosed checks that a stranger cannot relay, whatever it claims to be and however it writes the recipient.
-func (r *relay) checkClosed(t *testing.T, stranger client, ownDomain string) {
+// checkClosed checks that an untrusted client cannot relay, whatever it claims to be and however it writes the recipient.
+func (r *relay) checkClosed(t *testing.T, untrusted client, ownDomain string) {
 	attempts := slices.Concat(malformed, []quirk{
 		{hello, "EHLO localhost"}, {hello, "EHLO [" + r.device.source + "]"}, {hello, "EHLO " + hostname},
 		{preamble, "XCLIENT ADDR=" + r.device.source}, {preamble, "PROXY TCP4 " + r.device.source + " 127.0.0.1 1025 25"},
@@ -49,8 +49,8 @@ func (r *relay) checkClosed(t *testing.T, stranger client, ownDomain string) {
 		attempts = append(attempts, quirk{recipients, "RCPT TO:<" + strings.ReplaceAll(to, "OWN", ownDomain) + ">"})
 	}
 	for _, q := range attempts {
-		if s := r.newSession(q); slices.Contains(stranger.play(t, s), "RCPT 250") {
-			t.Errorf("a stranger may relay with %s", s)
+		if s := r.newSession(q); slices.Contains(untrusted.play(t, s), "RCPT 250") {
+			t.Errorf("an untrusted client may relay with %s", s)
 		}
 	}
 }
