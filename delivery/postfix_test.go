@@ -217,13 +217,13 @@ func TestDeliveryIsNoWorseThanPostfix(t *testing.T) {
 }
 
 func TestManualListsDifferencesFromPostfix(t *testing.T) {
-	manual, err := os.ReadFile("../docs/reference.md")
+	manual, err := os.ReadFile("../docs/delivery.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range append(slices.Collect(maps.Keys(deliberate)), refusedAccess) {
 		if !strings.Contains(string(manual), "\n| "+name+" |") {
-			t.Errorf("docs/reference.md has no table row for %q", name)
+			t.Errorf("docs/delivery.md has no table row for %q", name)
 		}
 	}
 }

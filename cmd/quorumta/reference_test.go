@@ -35,8 +35,8 @@ func TestReference(t *testing.T) {
 	const path = "../../docs/reference.md"
 	var b strings.Builder
 	b.WriteString("# Reference\n\nThis page lists all [configuration keys](#configuration-keys), [variables](#variables), [functions](#functions), [commands](#commands), " +
-		"[metrics](#metrics), [alerts](#alerts), [event columns](#event-columns) and [provider profiles](#provider-profiles), " +
-		"followed by [limits and rare cases](#limits-and-rare-cases). All but that last section is generated from the source code by `go test ./cmd/quorumta -run TestReference -update`.\n")
+		"[metrics](#metrics), [alerts](#alerts), [event columns](#event-columns) and [provider profiles](#provider-profiles). " +
+		"It is generated from the source code by `go test ./cmd/quorumta -run TestReference -update`.\n")
 	writeKeys(&b)
 	writeWords(&b)
 	writeCommands(t, &b)
@@ -44,13 +44,6 @@ func TestReference(t *testing.T) {
 	writeAlarms(&b)
 	writeColumns(&b)
 	writeKnownSites(&b)
-	const handWritten = "\n## Limits and rare cases\n"
-	text, err := os.ReadFile(path)
-	_, section, found := strings.Cut(string(text), handWritten)
-	if !found {
-		t.Fatalf("%s lacks its hand-written section %q (%v)", path, handWritten, err)
-	}
-	b.WriteString(handWritten + section)
 	if *update {
 		if err := os.WriteFile(path, []byte(b.String()), 0o644); err != nil {
 			t.Fatal(err)

@@ -2,7 +2,7 @@
 // next step: reconnect, try another address, a lower TLS level or another upstream, defer, or bounce.
 //
 // The package is pure. Package site opens sessions and package worker runs transactions; each appends what
-// happened to the History and carries out the step. docs/reference.md lists the differences from Postfix.
+// happened to the History and carries out the step. docs/delivery.md lists the differences from Postfix.
 //
 // Invariants:
 //
