@@ -1,5 +1,5 @@
-// Package jsoncall adds JSON encoding to RPCs between nodes. It remains for programs that import it; this module
-// declares each of its calls as an rpc.Method.
+// Package jsoncall adds JSON encoding to RPCs between nodes, and remains only for programs that import it. This
+// module declares each of its calls as an rpc.Method.
 package jsoncall
 
 import (

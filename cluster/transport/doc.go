@@ -1,5 +1,5 @@
-// Package transport connects the replicas of a shard. It wraps hashicorp/raft's network transport, maintains
-// the leader lease (PROTOCOL 25), and guards against defects of the library.
+// Package transport carries Raft's messages between the replicas of a shard and maintains the leader lease
+// (PROTOCOL 25). It wraps hashicorp/raft's network transport and guards against defects of the library.
 //
 // Appends, which are nearly all the traffic, use our own framing on separate connections. One goroutine passes
 // all incoming requests to Raft in order; the methods of Transport and Lease are safe for concurrent use. The

@@ -1,4 +1,4 @@
-// Package crew is a goroutine pool (task pool) for short tasks. Reusing goroutines saves each task the cost of
+// Package crew is a goroutine pool for short tasks. Reusing goroutines saves each task the cost of
 // growing a new stack. The number of concurrent tasks is not limited.
 package crew
 

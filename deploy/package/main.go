@@ -1,4 +1,4 @@
-// Command package builds quorumta from the Git checkout and creates .deb and .rpm packages:
+// Command package builds quorumta from the Git checkout and creates .deb and .rpm packages. For example:
 //
 //	go run ./deploy/package --to /tmp/packages
 //

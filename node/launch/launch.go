@@ -1,4 +1,4 @@
-// Package launch performs a re-exec of the program in the same process, to apply settings that take effect
+// Package launch re-executes the binary in the same process, to apply settings that take effect
 // only at startup. It also acts as a container's init.
 package launch
 

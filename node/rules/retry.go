@@ -1,5 +1,5 @@
-// Package rules is the builder that compiles a configuration into the routers, transports, retry rules and
-// policies of smtp and delivery, and finds warnings about it. The node uses it at startup and on reload, as do
+// Package rules compiles a configuration into the routers, transports, retry rules and policies of smtp and
+// delivery, and warns about likely errors in it. The node uses it at startup and on reload, as do
 // the commands that explain rules.
 //
 // Directories and Logins hold resources across reloads. Their Open methods change nothing until Keep is

@@ -1,4 +1,4 @@
-// Package viewing wires the web server for the web UI, and the alert watcher, into a node. It also provides
+// Package viewing wires the web UI and the alert watcher into a node. It also provides
 // the RPCs through which each node's UI shows the whole cluster.
 package viewing
 

@@ -1,5 +1,5 @@
-// Package skip handles poison log entries. When operators decide to skip an entry that panics on apply, it
-// holds the messages that the entry names (PROTOCOL 22). It is pure.
+// Package skip holds the messages named in a poison log entry, one that panics on apply, when operators decide
+// to skip that entry (PROTOCOL 22). It is pure.
 package skip
 
 import (

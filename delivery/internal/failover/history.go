@@ -1,5 +1,5 @@
-// Package failover decides how a delivery attempt continues. Next takes the attempt's history and returns the
-// next step: reconnect, try another address, a lower TLS level or another upstream, defer, or bounce.
+// Package failover chooses the next step of a delivery attempt: reconnect, try another address, a lower TLS level
+// or another upstream, defer, or bounce. Next derives that step from the attempt's history.
 //
 // The package is pure. Package site opens sessions and package worker runs transactions; each appends what
 // happened to the History and carries out the step. docs/delivery.md lists the differences from Postfix.

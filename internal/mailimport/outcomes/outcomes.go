@@ -1,4 +1,4 @@
-// Package outcomes applies what one copy of a message has achieved to another copy.
+// Package outcomes merges the delivery outcomes of one copy of a message into another copy.
 //
 // The copies share an envelope, but may have expanded aliases in different orders. Recipients are therefore
 // matched by their ancestors and address, and one without a match stays queued. Outcomes are not repeated, because

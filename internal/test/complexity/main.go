@@ -1,4 +1,4 @@
-// Command complexity is a complexity check that finds parsers whose cost grows faster than their input.
+// Command complexity finds parsers whose cost grows faster than their input.
 //
 // It feeds repetitive input of several shapes to every parser of untrusted or operator-written text, and
 // counts the statements executed and the bytes allocated. It also checks that input ten times a parser's size

@@ -1,4 +1,4 @@
-// Package inherited handles the carryover of cluster items (pushed configurations, ACME certificates and the
+// Package inherited copies cluster items (pushed configurations, ACME certificates and the
 // ACME account key) to the new cluster after a restore or recovery.
 //
 // The items come from the backup and wait in a file in the data directory until the new control group leader

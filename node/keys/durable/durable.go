@@ -1,5 +1,5 @@
-// Package durable creates and replaces small files so that they survive a power loss. It is a public wrapper
-// around internal/system/atomicfile, which this module uses directly.
+// Package durable is a public wrapper around internal/system/atomicfile, which this module uses directly. It
+// creates and replaces small files so that they survive a power loss.
 package durable
 
 import "quorumta/internal/system/atomicfile"

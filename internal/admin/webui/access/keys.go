@@ -31,7 +31,7 @@ type Key struct {
 
 const (
 	// sessionLifetime is the lifetime of a session, and unprovenLifetime that of one whose credentials cannot be
-	// checked again. renewal is how long a key signs new sessions.
+	// checked again. rotationInterval is how long a key signs new sessions.
 	sessionLifetime  = 12 * time.Hour
 	unprovenLifetime = time.Hour
 	rotationInterval = 24 * time.Hour
