@@ -52,6 +52,7 @@ var allowedImports = map[string][]string{
 	"internal/test/sim":             {"*"},
 	"internal/test/kubernetes":      {"internal/test/testenv"},
 	"internal/test/models":          {"internal/test/testenv"},
+	"internal/test/nexthop":         {},
 	"internal/test/archtest":        {},
 
 	"internal/policy/submission":    {"mail", "mail/header"},

@@ -1,0 +1,24 @@
+package testenv
+
+import (
+	"testing"
+	"time"
+)
+
+// maxPollInterval is the longest pause between two checks of a condition.
+const maxPollInterval = 50 * time.Millisecond
+
+// WaitFor polls condition until it is true, and fails the test if that takes longer than timeout. The pauses
+// grow with the time already spent, so short waits end promptly and long ones use little CPU time. In a synctest
+// bubble, it uses virtual time.
+func WaitFor(t testing.TB, timeout time.Duration, description string, condition func() bool) {
+	t.Helper()
+	start := time.Now()
+	for !condition() {
+		elapsed := time.Since(start)
+		if elapsed > timeout {
+			t.Fatal("timed out after " + timeout.String() + ": " + description)
+		}
+		time.Sleep(min(time.Millisecond+elapsed/10, maxPollInterval))
+	}
+}
