@@ -92,11 +92,11 @@ models:
 
 ansible:
 	$(call binary)
-	$(TEST) -run '^TestAnsible' ./cmd/quorumta -ansible $(TESTFLAGS)
+	$(TEST) -run '^TestAnsible' ./internal/test/e2e -ansible $(TESTFLAGS)
 
 active-directory:
 	$(call binary)
-	CI=true $(TEST) -run '^TestExchangeExample$$' ./cmd/quorumta -samba $(TESTFLAGS)
+	CI=true $(TEST) -run '^TestExchangeExample$$' ./internal/test/e2e -samba $(TESTFLAGS)
 
 incidents:
 	$(TEST) -run 'Notified$$|^TestAlertOutlives' ./node -incidents $(TESTFLAGS)
@@ -149,12 +149,12 @@ systemd:
 	git clone -q --shared --no-checkout . "$$dir/source"
 	git -C "$$dir/source" checkout -q $(OLDER)
 	PGO=off go -C "$$dir/source" run ./deploy/package --to "$$dir/old"
-	CI=true $(TEST) -run '^TestSystemd' ./cmd/quorumta -packages "$$dir/new" -older-packages "$$dir/old" $(TESTFLAGS)
+	CI=true $(TEST) -run '^TestSystemd' ./internal/test/e2e -packages "$$dir/new" -older-packages "$$dir/old" $(TESTFLAGS)
 
 lab:
 	$(call binary)
 	PGO=off go run ./deploy/package --to "$$dir"
-	$(TEST) -v -timeout 0 -run '^TestSystemdByHand$$' ./cmd/quorumta -packages "$$dir" -by-hand
+	$(TEST) -v -timeout 0 -run '^TestSystemdByHand$$' ./internal/test/e2e -packages "$$dir" -by-hand
 
 package:
 	go run ./deploy/package --to dist

@@ -14,7 +14,7 @@
 //	COMPAT_WRITE=1 go test ./cmd/quorumta/compat ./cmd/quorumta -run Offered
 //
 // Then copy the testdata files back. The baselines for metrics and stored data are written by the released
-// binary; see cmd/quorumta/stored_test.go. Only everything.yaml, a configuration that sets every key, is
+// binary; see internal/test/e2e/stored_test.go. Only everything.yaml, a configuration that sets every key, is
 // edited by hand.
 package compat
 

@@ -1,0 +1,97 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	gosmtp "github.com/emersion/go-smtp"
+
+	"quorumta/bench/proc"
+	"quorumta/internal/admin/api"
+	"quorumta/queue/event"
+)
+
+// forgetfulHop is a next hop that does not know the "lost" recipients until open is set.
+type forgetfulHop struct{ deferringHop }
+
+// NewSession implements gosmtp.Backend.
+func (h *forgetfulHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
+	return &forgetfulSession{recordingSession{recordingHop: &h.recordingHop}, h}, nil
+}
+
+type forgetfulSession struct {
+	recordingSession
+	hop *forgetfulHop
+}
+
+func (s *forgetfulSession) Rcpt(to string, o *gosmtp.RcptOptions) error {
+	if strings.HasPrefix(to, "lost") && !s.hop.open.Load() {
+		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "User unknown"}
+	}
+	return s.recordingSession.Rcpt(to, o)
+}
+
+// With the default configuration, mail whose bounce fails raises an alert and survives the loss of a node. One
+// command then delivers it to the failed recipients, once.
+func TestDeadLettersAreResentOnce(t *testing.T) {
+	t.Parallel()
+	hop := new(forgetfulHop)
+	server := gosmtp.NewServer(hop)
+	server.Domain = "next.example"
+	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: listen(t, server)})
+	second, third := c.Nodes[1], c.Nodes[2]
+	var ids []string
+	for _, n := range c.Nodes {
+		waitFor(t, "the newest format version", func(ctx context.Context) bool {
+			var u upgrade
+			return n.Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.Level == event.Newest
+		})
+	}
+	for i, n := range c.Nodes {
+		ids = append(ids, submitTo(t, n, "lost@us.example", "Subject: invoice\r\n\r\nx", fmt.Sprintf("ok%d@x.example", i), fmt.Sprintf("lost%d@x.example", i)))
+	}
+	told := submitTo(t, second, "me@us.example", "Subject: typo\r\n\r\nx", "lost@x.example")
+	awaitDeadLetters := func(want int) {
+		waitFor(t, fmt.Sprint(want, " dead letters"), func(ctx context.Context) bool {
+			var found api.DeadLetters
+			return second.Query(ctx, &found, "queue", "dead-letters") == nil && found.Total == want
+		})
+	}
+	awaitDeadLetters(3)
+	waitFor(t, "the alert", func(context.Context) bool {
+		return strings.Contains(eventually(t, second, "cluster", "status", "--json"), "QuorumtaDeadLetters")
+	})
+	waitEmpty(t, c)
+	for id, want := range map[string]string{told: "was delivered to me@us.example", ids[0]: "failed, so lost@us.example was not notified: 550"} {
+		if got := eventually(t, second, "queue", "show", id); !strings.Contains(got, want) {
+			t.Errorf("queue show printed %s, want %q", got, want)
+		}
+	}
+	eventually(t, second, "queue", "dismiss", ids[2])
+	mustFail(t, 2, "ID is empty", "queue", "resend", "", "--failed", "--config", second.Config)
+	c.Nodes[0].Kill()
+	hop.open.Store(true)
+	if got := eventually(t, second, "queue", "resend", "--failed", "--sender", "lost@us.example", "--dry-run"); !strings.Contains(got, "would change 2 messages") {
+		t.Errorf("the dry run printed %s, want 2 messages", got)
+	}
+	awaitDeadLetters(2)
+	eventually(t, second, "queue", "resend", "--dead-letters")
+	eventually(t, third, "queue", "resend", "--failed", "--sender", "lost@us.example")
+	awaitDeadLetters(0)
+	waitEmpty(t, c)
+	hop.mu.Lock()
+	defer hop.mu.Unlock()
+	var got []string
+	for _, m := range hop.got {
+		if name, ok := strings.CutSuffix(strings.TrimSpace(m.to), "@x.example"); ok {
+			got = append(got, name)
+		}
+	}
+	slices.Sort(got)
+	if want := []string{"lost0", "lost1", "ok0", "ok1", "ok2"}; !slices.Equal(got, want) {
+		t.Errorf("mail arrived for %v, want %v", got, want)
+	}
+}

@@ -1,0 +1,60 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"quorumta/bench/proc"
+)
+
+// launchWithFewFiles starts a process with a limit of 300 file descriptors.
+func launchWithFewFiles(_ string, cmd *exec.Cmd) error {
+	cmd.Args = append([]string{"sh", "-c", `ulimit -n 300 && exec "$0" "$@"`, cmd.Path}, cmd.Args[1:]...)
+	cmd.Path = "/bin/sh"
+	return cmd.Start()
+}
+
+// A node turns clients away before it runs out of file descriptors. It keeps serving existing clients, and
+// accepts new ones when there is capacity again.
+func TestNodeLimitsClientsToItsFileDescriptors(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, proc.Options{Nodes: 1, Launch: launchWithFewFiles})
+	n := c.Nodes[0]
+	first := dialSMTP(t, n.SMTP)
+	var crowd []net.Conn
+	for range 400 {
+		conn, err := net.Dial("tcp", n.SMTP)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		crowd = append(crowd, conn)
+	}
+	last, buf := crowd[len(crowd)-1], make([]byte, 100)
+	if k, err := last.Read(buf); err != nil || !bytes.HasPrefix(buf[:k], []byte("421 4.")) {
+		t.Errorf("the last client read %q, %v; want a 421 reply", buf[:k], err)
+	}
+	for range 20 { // each message needs file descriptors
+		first.sendMessage("a@us.example", "b@them.example", "", "Subject: x\r\n\r\n"+strings.Repeat("hello hello hello\r\n", 20_000))
+	}
+	for _, conn := range crowd {
+		_ = conn.Close()
+	}
+	waitFor(t, "a client to be served", func(context.Context) bool {
+		conn, err := net.Dial("tcp", n.SMTP)
+		if err != nil {
+			return false
+		}
+		defer conn.Close()
+		k, _ := conn.Read(buf)
+		return bytes.HasPrefix(buf[:k], []byte("220 "))
+	})
+	if log, err := os.ReadFile(n.LogFile); err != nil || !bytes.Contains(log, []byte("the limit of 300 file descriptors")) {
+		t.Errorf("the log does not mention the file descriptor limit (read error: %v)", err)
+	}
+}

@@ -1,0 +1,53 @@
+package e2e
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/bench/proc"
+	"quorumta/internal/sendmail/maildrop"
+	handin "quorumta/internal/sendmail/submit"
+)
+
+// Mail that the sendmail command spooled while no node was running is accepted once, as sent by its local
+// user.
+func TestSpooledMailIsSent(t *testing.T) {
+	t.Parallel()
+	dir, err := os.MkdirTemp("", "drops") // socket paths must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	subdir := maildrop.Dir(filepath.Join(dir, "waits"))
+	if err := os.Mkdir(string(subdir), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	text := strings.NewReader("Subject: x\r\n\r\nx\r\n")
+	for _, id := range []string{"x1", "x2", "x3"} {
+		if err := subdir.Put(&handin.Message{
+			ID: id, At: time.Now(), From: "root", To: []string{"b@them.example"}, Content: io.NewSectionReader(text, 0, text.Size()),
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	listeners, rules := regexp.MustCompile(`(?m)^limits:`), regexp.MustCompile(`(?m)^  rcpt:.*\n`)
+	c := startCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
+		config = listeners.ReplaceAll(config, []byte("  - {name: local, address: "+dir+"/smtp, submission: {domain: web1.example, drop: "+string(subdir)+"}}\nlimits:"))
+		return rules.ReplaceAll(config, []byte("  rcpt:\n    - {name: accounts, if: client.login == \"root\" && client.listener == \"local\", do: accept}\n"))
+	}})
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		if names, err := subdir.Names(); err != nil || time.Now().After(deadline) {
+			t.Fatalf("spool still contains %v (error %v), want it empty", names, err)
+		} else if len(names) == 0 {
+			break
+		}
+	}
+	if out := must(t, "events", "--config", c.Nodes[0].Config); strings.Count(out, `"from":"root@web1.example"`) != 3 {
+		t.Errorf("events printed\n%s\nwant 3 messages from root@web1.example", out)
+	}
+}

@@ -1,0 +1,164 @@
+package e2e
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/bench/load"
+	"quorumta/bench/proc"
+	"quorumta/bench/trial"
+	"quorumta/internal/test/testenv"
+	"quorumta/queue/event"
+)
+
+// previousReleases are the commits from which TestRollingUpgradeUnderLoad upgrades, newest first. They have older
+// format versions, so that the test also covers finishing an upgrade.
+var previousReleases = []string{"70ec1b09", "20a3c18e"}
+
+// buildRelease builds the binary of a commit.
+func buildRelease(t *testing.T, commit string) string {
+	t.Helper()
+	dir := testenv.Checkout(t, commit)
+	old := filepath.Join(dir, "quorumta")
+	build := exec.CommandContext(t.Context(), "go", "build", testenv.TagsFlag(), "-buildvcs=false", "-pgo=off", "-o", old, "./cmd/quorumta")
+	build.Dir = dir
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build commit %s: %v\n%s", commit, err, out)
+	}
+	return old
+}
+
+// upgrade is the output of "cluster upgrade status --json".
+type upgrade struct {
+	Level, Ready, Newest int
+	Members              []struct {
+		Node, Version string
+		Level         int
+	}
+}
+
+// reports reports whether the node runs the given version, which supports the given format version.
+func (u upgrade) reports(node, version string, level int) bool {
+	for _, m := range u.Members {
+		if m.Node == node {
+			return m.Level == level && m.Version == version
+		}
+	}
+	return false
+}
+
+// restartWith drains and stops a node, starts it with another binary, and waits until it is ready.
+func restartWith(t *testing.T, n *proc.Node, program string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	if err := n.Stop(ctx); err != nil {
+		t.Errorf("stop %s: %v", n.Name, err)
+	}
+	n.Use(program)
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.WaitReady(ctx); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A cluster of a previous release is upgraded, downgraded and upgraded again, one node at a time, without
+// rejecting or losing mail.
+func TestRollingUpgradeUnderLoad(t *testing.T) {
+	testenv.SkipIfShort(t, "starts nodes")
+	programs := map[string]string{}
+	if path := os.Getenv("COMPAT_PROGRAM"); path != "" {
+		programs["COMPAT_PROGRAM"] = path
+	} else {
+		for _, commit := range previousReleases {
+			programs[commit] = buildRelease(t, commit) // before t.Parallel, so that the compiler does not starve other tests
+		}
+	}
+	t.Parallel()
+	for name, old := range programs {
+		t.Run(name, func(t *testing.T) { upgradeUnderLoad(t, old) })
+	}
+}
+
+func upgradeUnderLoad(t *testing.T, old string) {
+	tr := startTrialWith(t, old, trial.Options{Nodes: 3, Edit: shortDrain})
+	first := tr.Cluster.Nodes[0]
+	state := func() (u upgrade) {
+		out, _, status := command(t, "cluster", "upgrade", "status", "--config", first.Config, "--json")
+		if status == 0 {
+			decode(t, out, &u)
+		}
+		return u
+	}
+	oldVersion := ""
+	level := 0 // the previous release's format version, which may be the current one
+	waitFor(t, "the old nodes to report their format version", func(context.Context) bool {
+		u := state()
+		level = u.Newest
+		if len(u.Members) > 0 {
+			oldVersion = u.Members[0].Version
+		}
+		return level > 0 && u.Ready == level && u.Level == level
+	})
+	version := strings.TrimSpace(strings.TrimPrefix(must(t, "version"), "quorumta"))
+	l, err := tr.NewLoad(load.Options{Sessions: 10, Duration: 5 * time.Minute, Rate: 80})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	loaded := make(chan load.Report, 1)
+	go func() { loaded <- l.Run(ctx) }()
+	awaitMail := func() {
+		before := l.Report().Acknowledged
+		waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > before+50 })
+	}
+	// switchTo restarts a node with another binary, and lets it store mail with that binary.
+	switchTo := func(n *proc.Node, program, version string, level int) {
+		restartWith(t, n, program)
+		waitFor(t, n.Name+" to report version "+version, func(context.Context) bool { return state().reports(n.Name, version, level) })
+		awaitMail()
+	}
+	awaitMail()
+	for _, n := range tr.Cluster.Nodes {
+		switchTo(n, binary, version, event.Newest)
+	}
+	for _, n := range tr.Cluster.Nodes {
+		switchTo(n, old, oldVersion, level)
+	}
+	for i, n := range tr.Cluster.Nodes {
+		switchTo(n, binary, version, event.Newest)
+		if i == 0 {
+			var u upgrade
+			decode(t, must(t, "cluster", "upgrade", "finish", "--config", first.Config, "--json"), &u)
+			if u.Level > level || u.Ready != level || u.Newest != event.Newest {
+				t.Errorf("upgrade finish with old nodes running = %+v, want the format version unchanged", u)
+			}
+		}
+	}
+	before := state()
+	if counted, missing := reportedTotals(t, first); level < event.TotalsVersion && (len(counted) > 0 || !strings.Contains(missing, "upgrade finish")) {
+		t.Errorf("the report before finishing has %v and the caveat %q, want only the advice to finish", counted, missing)
+	}
+	must(t, "cluster", "upgrade", "finish", "--config", tr.Cluster.Nodes[2].Config)
+	waitFor(t, "the new format version to be enabled", func(context.Context) bool { return state().Level == event.Newest })
+	waitFor(t, "the report to count new mail and mention the earlier mail", func(context.Context) bool {
+		counted, missing := reportedTotals(t, first)
+		return len(counted) > 0 && strings.Contains(missing, "is not counted") == (level < event.TotalsVersion)
+	})
+	stop()
+	report := <-loaded
+	if before.Level > level || report.Transient+report.Permanent+report.Unknown > 0 {
+		t.Errorf("status before finishing = %+v, want the old format version; %d deferred, %d rejected, %d unknown, want none: %v", before, report.Transient, report.Permanent, report.Unknown, report.Refusals)
+	}
+	if v := awaitVerdict(t, tr); !v.OK() || v.SecondCopies > 0 {
+		t.Errorf("verdict after the upgrade = %+v, want no loss or duplicates", v)
+	}
+}
