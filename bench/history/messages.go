@@ -1,6 +1,7 @@
 package history
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"time"
 
@@ -96,7 +97,9 @@ func (m *messages) events(n int) []event.Group {
 				Listener: "mx", Protocol: "ESMTPS", TLS: "TLSv1.3 TLS_AES_128_GCM_SHA256"},
 			Envelope: mail.Envelope{From: o.from, Recipients: []mail.Recipient{{Address: o.to}}},
 			HeaderID: fmt.Sprintf("<m%d@%s>", o.number, o.from.Domain), Size: 1, Content: []byte("x"), Rules: []string{"trusted"},
-			Inputs: o.inputs(),
+			Inputs: o.inputs(), Assigned: mail.NamedApplication(o.from.Local),
+			// Real digests are all different, and do not compress.
+			Digest: event.Digest{Sum: sha256.Sum256([]byte(o.id))},
 		}),
 		groupAfter(0, &event.Claimed{Number: 1, Recipients: all, By: by}),
 	}
@@ -112,5 +115,5 @@ func (m *messages) events(n int) []event.Group {
 		return append(groups, groupAfter(0, &event.Failed{Recipients: all, Attempt: tried(number, full), Error: event.ErrorRecipient}))
 	}
 	okReply := mail.Reply{Code: 250, Enhanced: "2.0.0", Text: fmt.Sprintf("Ok: queued as 4X%xyZ", o.number)}
-	return append(groups, groupAfter(0, &event.Delivered{Recipients: all, Attempt: tried(number, okReply)}))
+	return append(groups, groupAfter(0, &event.Delivered{Recipients: all, Attempt: tried(number, okReply), DKIM: "mail._domainkey." + o.from.Domain}))
 }
