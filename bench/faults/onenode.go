@@ -151,7 +151,8 @@ func (r *round) breakNode(ctx context.Context, v *member, b breakage) (err error
 	if err != nil {
 		return err
 	}
-	r.note = fmt.Sprintf("another node delivered after %.1f s", first.Sub(broken).Seconds())
+	r.delegatedAfter = first.Sub(broken)
+	r.note = fmt.Sprintf("another node delivered after %.1f s", r.delegatedAfter.Seconds())
 	from := time.Now()
 	if err := r.hold(ctx); err != nil {
 		return err

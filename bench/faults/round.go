@@ -52,6 +52,8 @@ type round struct {
 	ended  time.Time // when the fault was reverted
 	victim []string
 	note   string // becomes Result.Note
+	// delegatedAfter is how long another node took to deliver for a victim that kept its shards, or 0.
+	delegatedAfter time.Duration
 	// endLoad stops the clients and waits for them. It is idempotent.
 	endLoad func()
 }
@@ -211,6 +213,9 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 	if len(r.fault.Shards) > 0 {
 		result.Takeover = r.fault.Takeover(r.trial.Sink, acked)
 		result.Wait = r.fault.LongestWait(records, r.ended)
+	}
+	if r.delegatedAfter > 0 {
+		result.Takeover = r.delegatedAfter.Seconds()
 	}
 	for _, m := range r.members {
 		for _, pattern := range forbidden {
