@@ -5,7 +5,7 @@ SHELL := bash
 .ONESHELL:
 .SILENT:
 .NOTPARALLEL:
-.PHONY: build test test-short lint race race-build race-node mutations models incidents ansible active-directory real-mail systemd lab kubernetes fuzz long package smoke reproducible fips container cross release-check
+.PHONY: build test test-short lint race race-build race-node mutations models incidents ansible active-directory real-mail systemd lab kubernetes fuzz long package smoke reproducible fips container cross fault-results release-check
 
 # The tag drops Pebble's C zstd library, which no store uses and which is slow to compile.
 # Release builds set it too.
@@ -179,13 +179,16 @@ cross:
 	$(scratch)
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm64 go build -o "$$dir" ./cmd/quorumta ./cmd/quorumta-client
 
+fault-results:
+	$(TEST) -run '^TestStoredFaultResultsSupportRelease$$' ./bench/internal/published -release
+
 # These checks are slow and rarely change their answer, so .ci/run leaves them out. Those that only compile
 # use the CPU time during which the others wait for servers.
 release-check:
 	$(scratch)
 	status=0
 	nice -n 19 make --keep-going reproducible cross >"$$dir/builds" 2>&1 &
-	make --keep-going incidents real-mail systemd ansible active-directory kubernetes || status=1
+	make --keep-going fault-results incidents real-mail systemd ansible active-directory kubernetes || status=1
 	wait $$! || status=1
 	cat "$$dir/builds"
 	make --keep-going race-node mutations models smoke fips container || status=1

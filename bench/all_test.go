@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,7 +15,7 @@ func TestPublishedRunHasEveryCell(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := work.Plan{Rounds: 4, Cells: otherCells()}
+	p := work.Plan{Rounds: earlier[len(earlier)-1].Round, Cells: otherCells()}
 	for _, with := range []string{"", "equal load", "rules and logins", "everything on"} {
 		c := fullLoad()
 		c.With = with
@@ -22,7 +24,11 @@ func TestPublishedRunHasEveryCell(t *testing.T) {
 	if err := checkAllMeasured([]work.Plan{p}, earlier); err != nil {
 		t.Error(err)
 	}
-	if err := checkAllMeasured([]work.Plan{p}, earlier[1:]); err == nil || !strings.Contains(err.Error(), "10 KB × 50: only 3 of 4 rounds") {
-		t.Errorf("checkAllMeasured without the first result = %v, want an error about 3 of 4 rounds", err)
+	incomplete := slices.DeleteFunc(earlier, func(r work.Result) bool {
+		return r.Subject == currentSubject && r.Cell == fullLoad() && r.Round == 1
+	})
+	want := fmt.Sprintf("10 KB × 50: only %d of %d rounds", p.Rounds-1, p.Rounds)
+	if err := checkAllMeasured([]work.Plan{p}, incomplete); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("checkAllMeasured without the first result = %v, want an error with %q", err, want)
 	}
 }

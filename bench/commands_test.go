@@ -10,6 +10,7 @@ import (
 
 	"quorumta/bench/depth"
 	"quorumta/bench/floor"
+	"quorumta/bench/internal/published"
 	"quorumta/bench/subject"
 	"quorumta/bench/work"
 	"quorumta/internal/test/testenv"
@@ -122,6 +123,24 @@ func TestCommandsOnOneNode(t *testing.T) {
 		}
 		if r := readReport(t, out).Results[0]; r.Accepted == 0 || !r.Complete() {
 			t.Errorf("checked result = %+v, want accepted mail delivered exactly once", r)
+		}
+	})
+	t.Run("history-size", func(t *testing.T) {
+		c := historySizeCmd{Binary: binary, Messages: 20_000, Out: out}
+		if err := c.Run(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		text, err := os.ReadFile(out + ".json")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var r published.HistorySize
+		if err := json.Unmarshal(text, &r); err != nil {
+			t.Fatal(err)
+		}
+		// The digest alone takes 32 bytes, and the manual promises at most 1 KB.
+		if size := (r.HistoryBytes + r.IndexBytes) / int64(c.Messages); size < 32 || size > 1000 || r.Provenance.Format == 0 {
+			t.Errorf("report = %+v, want a format version and 32 to 1,000 bytes per message", r)
 		}
 	})
 	t.Run("depth", func(t *testing.T) {

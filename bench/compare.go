@@ -7,9 +7,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
+	"quorumta/bench/internal/provenance"
+	"quorumta/bench/internal/published"
 	"quorumta/bench/measure"
 	"quorumta/bench/subject"
 	"quorumta/bench/work"
@@ -27,6 +28,19 @@ type gridFlags struct {
 	Rounds   int           `help:"Number of rounds; tables show medians." default:"3"`
 	Dir      string        `help:"Directory for data and configurations, on the disk to be measured." type:"path"`
 	Out      string        `help:"Path prefix for the JSON report and plots: NAME.json and NAME-….svg." placeholder:"docs/internals/performance/NAME" type:"path"`
+
+	// record, unless nil, is added to the JSON report.
+	record *provenance.Record
+}
+
+// recordProvenance makes the JSON report, if there is one, identify the measured binary.
+func (f *gridFlags) recordProvenance(ctx context.Context, binary string) error {
+	if f.Out == "" {
+		return nil
+	}
+	record, err := provenance.Begin(ctx, binary)
+	f.record = &record
+	return err
 }
 
 // plan returns a plan with one cell for each combination of the flags.
@@ -57,7 +71,7 @@ func (f gridFlags) compareWithTable(ctx context.Context, table func(work.Report)
 		return err
 	}
 	defer remove()
-	report := work.Report{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost(),
+	report := work.Report{Command: provenance.CommandLine(os.Args[1:]), Started: time.Now().UTC(), Machine: measure.ThisHost(),
 		Durable: map[string]string{}}
 	for i, p := range plans {
 		plans[i].Dir = dir
@@ -71,7 +85,10 @@ func (f gridFlags) compareWithTable(ctx context.Context, table func(work.Report)
 		return errors.Join(err, errors.New("nothing was measured"))
 	}
 	report.Medians = work.Medians(report.Results)
-	err = errors.Join(err, table(report), writeReport(f.Out, report))
+	if f.record != nil {
+		f.record.Finish()
+	}
+	err = errors.Join(err, table(report), writeReport(f.Out, published.Comparison{Provenance: f.record, Report: report}))
 	if f.Out == "" {
 		return err
 	}

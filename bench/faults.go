@@ -13,6 +13,8 @@ import (
 
 	"quorumta/bench/faults"
 	"quorumta/bench/faults/summary"
+	"quorumta/bench/internal/provenance"
+	"quorumta/bench/internal/published"
 )
 
 // faultsCmd implements "bench faults".
@@ -43,7 +45,7 @@ type faultsCmd struct {
 
 // faultsReport is the output of --json.
 type faultsReport struct {
-	faults.Report
+	published.FaultRun
 	Summary []summary.Row `json:"summary"`
 }
 
@@ -61,27 +63,45 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1
 	}
-	report, err := faults.Run(ctx, faults.Options{
+	run, err := c.describeRun(ctx)
+	if err != nil {
+		return err
+	}
+	run.Report, err = faults.Run(ctx, faults.Options{
 		Binary: c.Binary, Old: c.Old, Dir: c.Dir, Nodes: c.Nodes, Faults: c.Fault, Repeat: c.Repeat, Seed: c.Seed,
 		For: c.For, Rate: c.Rate, Plain: c.Plain, Leads: c.Leads, Login: c.Login, Month: c.Month, Away: c.Away,
 	}, func(line string) { fmt.Fprintln(os.Stderr, line) })
-	if len(report.Results) > 0 {
-		err = errors.Join(err, c.report(os.Stdout, report))
+	run.Provenance.Finish()
+	if len(run.Results) > 0 {
+		err = errors.Join(err, c.report(os.Stdout, run))
 	}
-	if err == nil && !report.OK() {
+	if err == nil && !run.OK() {
 		err = errVerdict
 	}
 	return err
 }
 
+// describeRun returns a report without results. It queries the binaries only if the report will be saved.
+func (c *faultsCmd) describeRun(ctx context.Context) (run published.FaultRun, err error) {
+	run = published.FaultRun{Leads: c.Leads, Login: c.Login}
+	if c.JSON == "" {
+		return run, nil
+	}
+	run.Provenance, err = provenance.Begin(ctx, c.Binary)
+	if err == nil && c.Old != "" {
+		run.OldCommit, err = provenance.Commit(ctx, c.Old)
+	}
+	return run, err
+}
+
 // report prints the results, adds a summary if rounds were repeated, and writes the JSON file.
-func (c *faultsCmd) report(w io.Writer, report faults.Report) error {
-	rows := summary.Of(report)
-	err := report.Print(w)
+func (c *faultsCmd) report(w io.Writer, run published.FaultRun) error {
+	rows := summary.Of(run.Report)
+	err := run.Print(w)
 	if err == nil && c.Repeat > 1 {
 		err = summary.Print(w, rows)
 	}
-	return errors.Join(err, writeJSON(c.JSON, faultsReport{report, rows}))
+	return errors.Join(err, writeJSON(c.JSON, faultsReport{run, rows}))
 }
 
 // list prints the name and description of each fault.

@@ -71,6 +71,8 @@ type cli struct {
 	Search  searchCmd  `cmd:"" help:"Measure search latency with a large history, while new mail arrives."`
 	View    webUICmd   `cmd:"" help:"Measure web UI response times under full load."`
 
+	HistorySize historySizeCmd `cmd:"" help:"Measure the disk space that a message takes in the history and the search index."`
+
 	Refusals refusals.Command `cmd:"" help:"Measure the cost of a million rejections, and the time to find one of them."`
 	Replay   replay.Command   `cmd:"" help:"Measure the time to replay a day of traffic against another configuration, and the effect on new mail."`
 	Foretold replay.Foretold  `cmd:"" help:"Check that configuration changes have the effects that their impact previews predict."`

@@ -1,0 +1,210 @@
+package published
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"quorumta/bench/faults"
+	"quorumta/bench/internal/provenance"
+	"quorumta/bench/measure"
+	"quorumta/bench/work"
+)
+
+const exampleFormat = 7
+
+// exampleRecord describes a run that starts at the given minute and takes two.
+func exampleRecord(minute int) provenance.Record {
+	started := time.Date(2020, 1, 2, 3, minute, 0, 0, time.UTC)
+	return provenance.Record{Commit: "0123abcd", Format: exampleFormat, Command: "example", Started: started,
+		Finished: started.Add(2 * time.Minute), Machine: measure.Host{CPUs: 2, Model: "Example"}}
+}
+
+// exampleFaultRun returns a run in which every fault passes, with times that are proportional to the seed.
+func exampleFaultRun(seed int) FaultRun {
+	run := FaultRun{Provenance: exampleRecord(seed), Report: faults.Report{Seed: uint64(seed), Nodes: 3, Rate: 20, For: 10}}
+	for _, name := range faults.Names() {
+		run.Results = append(run.Results, faults.Result{Fault: name, Gap: float64(seed) / 10, Takeover: float64(seed),
+			Outcome: faults.Outcome{Acknowledged: 1000, Wait: float64(seed) / 100}})
+	}
+	return run
+}
+
+// exampleComparison returns three rounds, in which the cluster is 2, 4 and 6 times as fast as Postfix.
+func exampleComparison(cells ...work.Cell) Comparison {
+	c := Comparison{Provenance: new(exampleRecord(0))}
+	for round := 1; round <= 3; round++ {
+		for i, cell := range cells {
+			c.Results = append(c.Results,
+				work.Result{Subject: cluster, Round: round, Cell: cell, RelayRate: float64(round * cell.Sessions * 20), Parts: []work.Part{{CPU: 1.5 * float64(i+1)}}},
+				work.Result{Subject: postfix, Round: round, Cell: cell, RelayRate: float64(cell.Sessions * 10)})
+		}
+	}
+	return c
+}
+
+// exampleFiles returns a complete set of reports in their stored form.
+func exampleFiles(t *testing.T) fstest.MapFS {
+	t.Helper()
+	reports := map[string]any{
+		"all.json": exampleComparison(workload(50, plainRelay), workload(50, withPolicy), workload(50, allChecks),
+			workload(1, plainRelay), workload(10, plainRelay), workload(200, plainRelay), workload(1000, plainRelay)),
+		"disks.json":   exampleComparison(workload(10, "500 writes/s")),
+		"history.json": HistorySize{Provenance: exampleRecord(0), Messages: 1000, HistoryBytes: 200_000, IndexBytes: 50_000},
+	}
+	for seed := 1; seed <= 3; seed++ {
+		run := exampleFaultRun(seed)
+		reports[fmt.Sprintf("faults-%d.json", seed)] = run
+		run.Leads = 3
+		run.Login = seed == 2
+		reports[fmt.Sprintf("failover-%d.json", seed)] = run
+	}
+	files := fstest.MapFS{}
+	for name, report := range reports {
+		text, err := json.Marshal(report)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stored, err := Compact(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files[name] = &fstest.MapFile{Data: stored}
+	}
+	return files
+}
+
+func exampleReports(t *testing.T) *Reports {
+	t.Helper()
+	r, err := Load(exampleFiles(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func wantError(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Errorf("error = %v, want one with %q", err, text)
+	}
+}
+
+func TestFiguresFollowFromReports(t *testing.T) {
+	texts := exampleReports(t).texts()
+	rounds := 3 * len(faults.Names())
+	for name, want := range map[string]string{
+		"throughput-headline": "2 Example cores relay 2,000 messages per second (10 KB each, 50 sessions). That is 4.0 times",
+		"faults-headline":     fmt.Sprintf("In %d test runs with injected faults, none of the %d,000 acknowledged", rounds, rounds),
+		"chart":               "bar [40, 400, 2000, 8000, 40000]\n    line [10, 100, 500, 2000, 10000]",
+		"cpu-plain":           "0.5 ms",
+		"cpu-checked":         "1.5 ms",
+		"capacity":            "| 5 | 4,400 | 2,200 | 1,450 |",
+		"throughput":          "| 10 KB × 50, all checks | 2,000 | 4.00 (2.00 to 6.00) |",
+		"disks":               "| 10 KB × 10, 500 writes/s | 400 |",
+		"faults":              "on 2020-01-02 at commit `0123abcd` (format version 7), on 2 Example cores. Up to 2 of",
+		"fault-times":         "writes hang. | 0.20 / 0.30 | 2.00 / 3.00 |",
+		"failover":            "| Paused | 3 | 0.02 / 0.03 | 0.02 / 0.02 | 2.00 / 3.00 |",
+		"one-node":            "server stops. | 2.00 / 3.00 | 0 |",
+		"history":             "200 bytes of history and 50 bytes of search index",
+		"history-bytes":       "250 bytes",
+	} {
+		if !strings.Contains(texts[name], want) {
+			t.Errorf("%s lacks %q:\n%s", name, want, texts[name])
+		}
+	}
+}
+
+func TestTablesNameExistingFaults(t *testing.T) {
+	for _, label := range slices.Concat(selectedFaults, failoverFaults, oneNodeFaults) {
+		if !slices.Contains(faults.Names(), label.fault) {
+			t.Errorf("there is no fault %q", label.fault)
+		}
+	}
+}
+
+func TestViolationIsPublishedAndBlocksRelease(t *testing.T) {
+	for want, violate := range map[string]func(*faults.Result){
+		"at least 2 of":            func(r *faults.Result) { r.Lost = 2 },
+		"2 5xx replies":            func(r *faults.Result) { r.Permanent = 2 },
+		"2 deliveries of rejected": func(r *faults.Result) { r.Unexpected = 2 },
+		"2 diverged":               func(r *faults.Result) { r.Differences = 2 },
+		"2 duplicates":             func(r *faults.Result) { r.OutsideDoubt = 2 },
+		"failed with seed 2":       func(r *faults.Result) { r.Problem = "the queue did not drain" },
+	} {
+		r := exampleReports(t)
+		violate(&r.faults[1].Results[0])
+		if text := r.faultsHeadline() + r.faultsSection(); !strings.Contains(text, want) || strings.Contains(text, "none of") {
+			t.Errorf("want %q and no claim of success in:\n%s", want, text)
+		}
+		wantError(t, r.CheckRelease(exampleFormat), "failed with seed 2")
+	}
+}
+
+func TestReleaseNeedsCurrentAndCompleteResults(t *testing.T) {
+	if err := exampleReports(t).CheckRelease(exampleFormat); err != nil {
+		t.Errorf("current and complete results were rejected: %v", err)
+	}
+	wantError(t, exampleReports(t).CheckRelease(exampleFormat+1), "format version 7, but the newest is 8")
+	for _, c := range []struct {
+		name, want string
+		change     func(*Reports)
+	}{
+		{"one old fault run", "format version 6", func(r *Reports) { r.faults[2].Provenance.Format-- }},
+		{"one old failover run", "format version 6", func(r *Reports) { r.failover[2].Provenance.Format-- }},
+		{"loss during failover", "failed with seed 1", func(r *Reports) { r.failover[0].Results[0].Lost = 1 }},
+		{"two runs", "only 2 of 3 seeds", func(r *Reports) { r.faults = r.faults[1:] }},
+		{"repeated seed", "only 2 of 3 seeds", func(r *Reports) { r.faults[1].Seed = 1 }},
+		{"interrupted run", "only 2 of 3 seeds", func(r *Reports) { r.faults[0].Results = r.faults[0].Results[:5] }},
+		{"skipped fault", "only 2 of 3 seeds", func(r *Reports) {
+			r.faults[0].Results[0] = faults.Result{Fault: faults.Names()[0], Skipped: "requires root"}
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := exampleReports(t)
+			c.change(r)
+			wantError(t, r.CheckRelease(exampleFormat), c.want)
+		})
+	}
+}
+
+func TestLoadRejectsMissingAndAnonymousReports(t *testing.T) {
+	_, err := Load(fstest.MapFS{})
+	wantError(t, err, "no report matches faults-*.json")
+	files := exampleFiles(t)
+	files["faults-4.json"] = &fstest.MapFile{Data: []byte(`{"provenance":{"format":7},"seed":4}`)}
+	_, err = Load(files)
+	wantError(t, err, "faults-4.json names no commit")
+}
+
+func TestRender(t *testing.T) {
+	r := exampleReports(t)
+	const page = "It takes <!-- measured: cpu-plain -->%s<!-- end -->.\n\n<!-- measured: history-bytes -->\n%s<!-- end -->\n"
+	want := fmt.Sprintf(page, "0.5 ms", "\n250 bytes\n\n")
+	for _, before := range []string{fmt.Sprintf(page, "", ""), fmt.Sprintf(page, "9 ms", "stale\n"), want} {
+		if got, err := r.Render(before); got != want || err != nil {
+			t.Errorf("Render(%q) = %q, %v, want %q", before, got, err, want)
+		}
+	}
+	_, err := r.Render("<!-- measured: typo --><!-- end -->")
+	wantError(t, err, `"typo"`)
+	_, err = r.Render("<!-- measured: chart -->\nProse.\n" + want)
+	wantError(t, err, "lacks its <!-- end -->")
+	r.throughput.Results = slices.DeleteFunc(r.throughput.Results, func(r work.Result) bool { return r.Cell.Sessions == 200 })
+	_, err = r.Render(want)
+	wantError(t, err, "no comparison with Postfix for 10 KB × 200")
+}
+
+func TestCompact(t *testing.T) {
+	const full = `{"seed": 18446744073709551615, "results": [{"rate": 1234.56789, "histogram": [1]}, {"note": "1.23456789"}], "medians": [], "summary": []}`
+	const want = "{\"seed\":18446744073709551615,\"results\":[\n{\"rate\":1234.6},\n{\"note\":\"1.23456789\"}\n]}\n"
+	for _, text := range []string{full, want} {
+		if got, err := Compact([]byte(text)); string(got) != want || err != nil {
+			t.Errorf("Compact(%q) = %q, %v, want %q", text, got, err, want)
+		}
+	}
+}
