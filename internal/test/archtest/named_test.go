@@ -6,6 +6,7 @@ import (
 	"go/doc"
 	"go/parser"
 	"go/token"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -31,7 +32,6 @@ func TestDocsCode(t *testing.T) {
 func deadCode(all []page, tests map[string]bool) (findings []string) {
 	file := regexp.MustCompile(`^([\w./-]+/[\w.-]+\.go)(?:: (.+))?$`)
 	dirPattern := regexp.MustCompile(`^(?:bench|cluster|cmd|delivery|deploy|internal|mail|node|queue|smtp)/[\w./-]+$`)
-	test := regexp.MustCompile(`^(?:Test|Fuzz|Benchmark)[A-Z]\w*$`)
 	argument := regexp.MustCompile(`(?:^|\s)\./((?:bench|cluster|cmd|delivery|internal|mail|node|queue|smtp)(?:/[\w-]+)*)(?:\s|/\.\.\.|` + "`" + `|$)`)
 	for _, p := range all {
 		for _, lines := range [][]string{p.lines, p.blocks} {
@@ -45,7 +45,7 @@ func deadCode(all []page, tests map[string]bool) (findings []string) {
 			text := m[1]
 			ref := file.FindStringSubmatch(text)
 			switch {
-			case test.MatchString(text) && !tests[text]:
+			case testName.MatchString(text) && !tests[text]:
 				findings = append(findings, fmt.Sprintf("%s: there is no test %s", at, text))
 			case ref != nil && !exists(ref[1]), ref == nil && dirPattern.MatchString(text) && !exists(text):
 				findings = append(findings, fmt.Sprintf("%s: there is no %s", at, text))
@@ -57,13 +57,98 @@ func deadCode(all []page, tests map[string]bool) (findings []string) {
 	return findings
 }
 
-// declarations returns the names that a file declares. A method appears as Type.Method and, with a pointer
-// receiver, also as (*Type).Method.
-func declarations(name string) (names []string) {
+// developerPages lists the pages in which a mixed-case word in a code span is a Go name. In other pages it is
+// usually a header field or another program's option.
+var developerPages = []string{
+	"CONTRIBUTING.md",
+	"docs/internals/architecture.md",
+	"docs/internals/design.md",
+	"docs/internals/extending.md",
+	"docs/internals/protocol.md",
+	"docs/internals/releasing.md",
+	"docs/internals/storage.md",
+}
+
+// The code that developer pages refer to without a path exists: `file.go`, package `name`, `funcName`,
+// `package.Name` and `Type.Member`.
+func TestDocsShortNames(t *testing.T) {
+	tr := load(t)
+	known := collectSymbols(tr)
+	known["RecoverCluster"] = true // a function of hashicorp/raft that the protocol rules forbid
+	all := pages(t)
+	for _, name := range developerPages {
+		i := slices.IndexFunc(all, func(p page) bool { return p.path == name })
+		if i < 0 {
+			t.Fatalf("there is no page %s", name)
+		}
+		report(t, deadShortNames(all[i], tr.names(), known))
+	}
+}
+
+var (
+	shortFile    = regexp.MustCompile(`^\w+\.go$`)
+	shortPackage = regexp.MustCompile("[Pp]ackage `(\\w+)`")
+	goName       = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9]*(?:\.[A-Za-z][A-Za-z0-9]*)?$`)
+	mixedCase    = regexp.MustCompile(`[a-z]\.?[A-Z]|[A-Z][a-z]`)
+	testName     = regexp.MustCompile(`^(?:Test|Fuzz|Benchmark)[A-Z]\w*$`)
+)
+
+// deadShortNames checks the short names on a page. A file must be in one of the packages that its line names, or in
+// any package if the line names none.
+func deadShortNames(p page, packages []string, known symbols) (findings []string) {
+	p.each(shortPackage, func(at string, m []string) {
+		if !slices.ContainsFunc(packages, func(dir string) bool { return path.Base(dir) == m[1] }) {
+			findings = append(findings, fmt.Sprintf("%s: there is no package %s", at, m[1]))
+		}
+	})
+	for i, line := range p.lines {
+		for _, m := range code.FindAllStringSubmatch(line, -1) {
+			name := m[1]
+			found := true
+			switch {
+			case shortFile.MatchString(name):
+				found = slices.ContainsFunc(packagesInScope(line, packages), func(dir string) bool { return exists(dir + "/" + name) })
+			case goName.MatchString(name) && mixedCase.MatchString(name) && !testName.MatchString(name):
+				found = known[name]
+			}
+			if !found {
+				findings = append(findings, fmt.Sprintf("%s:%d: there is no %s", p.path, i+1, name))
+			}
+		}
+	}
+	return findings
+}
+
+// packagesInScope returns the packages that a line names by their path or that of a file, or all if it names none.
+func packagesInScope(line string, all []string) []string {
+	var named []string
+	for _, m := range code.FindAllStringSubmatch(line, -1) {
+		dir, _, isFile := strings.Cut(m[1], ".go")
+		if isFile {
+			dir = path.Dir(dir)
+		}
+		if slices.Contains(all, dir) {
+			named = append(named, dir)
+		}
+	}
+	if len(named) == 0 {
+		return all
+	}
+	return named
+}
+
+// declarations returns the names that the named file declares.
+func declarations(name string) []string {
 	f, err := parser.ParseFile(token.NewFileSet(), filepath.Join("../../..", filepath.FromSlash(name)), nil, parser.SkipObjectResolution)
 	if err != nil {
 		return nil
 	}
+	return declaredIn(f)
+}
+
+// declaredIn returns the names that a file declares. A method appears as Type.Method and, with a pointer
+// receiver, also as (*Type).Method.
+func declaredIn(f *ast.File) (names []string) {
 	for _, d := range f.Decls {
 		switch d := d.(type) {
 		case *ast.FuncDecl:
@@ -112,12 +197,7 @@ func funcNames(d *ast.FuncDecl) []string {
 func TestDocsPackages(t *testing.T) {
 	tr := load(t)
 	for _, name := range tr.names() {
-		var texts []string
-		for _, f := range tr.packages[name] {
-			if f.ast.Doc != nil {
-				texts = append(texts, f.ast.Doc.Text())
-			}
-		}
+		texts := tr.packageComments(name)
 		if len(texts) != 1 {
 			t.Errorf("%s: %d of its files have a comment on the package, want one", name, len(texts))
 			continue
@@ -149,6 +229,26 @@ func checkSynopsis(name, text string) string {
 		return fmt.Sprintf("its first sentence has %d characters, the limit is %d", len(first), maxSynopsisChars)
 	}
 	return ""
+}
+
+// The short name check finds real problems and nothing else.
+func TestDocsShortNamesFinds(t *testing.T) {
+	tr := load(t)
+	known := collectSymbols(tr)
+	for text, want := range map[string]int{
+		"`node` has `wire.go`\n`smtp/data.go: x`, `session.go`\n`doc.go`":  0,
+		"`node` has `data.go`\n`smtp/data.go: x`, `id.go`\n`no_such.go`":   3,
+		"Package `smtp`, package `maildrop` and package `outlet`":          1,
+		"`Accepted.Header` `queue.Upload` `metric.Meter` `localTransport`": 0,
+		"`Accepted.Commit` `queue.Stage` `kindsOfTransports`":              3,
+		"`Message.CheckFence` replaces the deprecated `Message.Look`":      1,
+		"`keep.content` `GOMEMLIMIT` `Retry-After` `README.md`":            0,
+	} {
+		findings := deadShortNames(newPage("docs/page.md", text), tr.names(), known)
+		if len(findings) != want {
+			t.Errorf("%s\nhas %d problems, want %d: %q", text, len(findings), want, findings)
+		}
+	}
 }
 
 // The code reference checks find real problems and nothing else.

@@ -81,6 +81,17 @@ func load(t *testing.T) tree {
 // names returns the package directories, sorted.
 func (tr tree) names() []string { return slices.Sorted(maps.Keys(tr.packages)) }
 
+// packageComments returns the package comments in the package's files.
+func (tr tree) packageComments(pkg string) []string {
+	var texts []string
+	for _, f := range tr.packages[pkg] {
+		if f.ast.Doc != nil {
+			texts = append(texts, f.ast.Doc.Text())
+		}
+	}
+	return texts
+}
+
 // imports returns the package's imports, sorted.
 func (tr tree) imports(pkg string) []string {
 	set := map[string]bool{}
