@@ -13,10 +13,7 @@ func submissionSettings(f *config.File, s *config.Submission) *smtp.Submission {
 	if s == nil {
 		return nil
 	}
-	remove := s.HeadersRemove
-	if remove == nil { // an empty list removes nothing
-		remove = submission.BlindCopyFields()
-	}
+	remove := config.WithDefaults(*s).HeadersRemove // an empty list removes nothing
 	var command submission.Command
 	if c := s.Sendmail; c != nil {
 		command = submission.Command{

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 )
 
@@ -17,15 +16,15 @@ const HeartbeatName = "heartbeat"
 
 // Alerts configures the notifications about alerts.
 type Alerts struct {
-	Name      string          `yaml:"name" type:"name" unset:"~quorumta~" show:"shown" preview:"irrelevant" doc:"Name of this cluster in the title of each notification"`
+	Name      string          `yaml:"name" type:"name" default:"quorumta" zero:"unset" show:"shown" preview:"irrelevant" doc:"Name of this cluster in the title of each notification"`
 	Channels  []AlertChannel  `yaml:"channels" preview:"irrelevant" doc:"Channels that are notified when an alert starts or ends. Each has exactly one of ~mail~, ~webhook~ and ~command~. See [Alert notifications](alerts.md)"`
 	Heartbeat *AlertHeartbeat `yaml:"heartbeat" preview:"irrelevant" doc:"URL that each node requests at intervals while it can accept mail, so that an external service notices a cluster that is down. See [Heartbeat](alerts.md#heartbeat)"`
 }
 
 // AlertChannel is one way of notifying people.
 type AlertChannel struct {
-	Name     string        `yaml:"name" type:"name" unset:"required" show:"shown" preview:"irrelevant" doc:"Name of the channel, used in logs, metrics and ~quorumta test alert~"`
-	Severity string        `yaml:"severity" choices:"warning critical" unset:"~warning~" preview:"irrelevant" doc:"Lowest severity of the alerts that the channel receives"`
+	Name     string        `yaml:"name" type:"name" required:"true" show:"shown" preview:"irrelevant" doc:"Name of the channel, used in logs, metrics and ~quorumta test alert~"`
+	Severity string        `yaml:"severity" choices:"warning critical" default:"warning" zero:"unset" preview:"irrelevant" doc:"Lowest severity of the alerts that the channel receives"`
 	Mail     *AlertMail    `yaml:"mail" preview:"irrelevant" doc:"Sends notifications by mail, without using the queue"`
 	Webhook  *AlertWebhook `yaml:"webhook" preview:"irrelevant" doc:"Posts notifications to a URL"`
 	Command  []string      `yaml:"command" type:"list of strings" path:"program" preview:"irrelevant" doc:"Absolute path of a program, followed by its arguments. It runs as the node's user, without a shell, and reads the notification as JSON"`
@@ -33,7 +32,7 @@ type AlertChannel struct {
 
 // AlertMail holds the settings of a mail channel.
 type AlertMail struct {
-	To           []Address `yaml:"to" type:"list of addresses" unset:"required" show:"shown" preview:"irrelevant" doc:"Recipients of the notifications"`
+	To           []Address `yaml:"to" type:"list of addresses" required:"true" show:"shown" preview:"irrelevant" doc:"Recipients of the notifications" hint:"list the recipients, as in to: [ops@corp.example]"`
 	From         Address   `yaml:"from" unset:"~quorumta@~ and the ~hostname~" show:"shown" preview:"irrelevant" doc:"Envelope sender and author of the notifications"`
 	Host         string    `yaml:"host" type:"host:port" unset:"the next hop that the routers choose" show:"shown" preview:"irrelevant" doc:"SMTP server that receives the notifications. It cannot be a node of this cluster"`
 	TLS          string    `yaml:"tls" choices:"verify implicit off" unset:"~implicit~ on port 465, otherwise ~verify~" preview:"irrelevant" doc:"TLS for ~host~: ~verify~ requires STARTTLS, and ~implicit~ uses TLS from the first byte. Both verify the certificate"`
@@ -46,7 +45,7 @@ type AlertMail struct {
 type AlertWebhook struct {
 	URL       string `yaml:"url" secret:"whole" preview:"irrelevant" doc:"URL to which notifications are posted. It is a secret, so take it from an environment variable or use ~url_file~"`
 	URLFile   string `yaml:"url_file" path:"file secret" preview:"irrelevant" doc:"File whose first line is the URL. It must have mode 0600"`
-	Format    string `yaml:"format" choices:"json slack teams" unset:"~json~" preview:"irrelevant" doc:"Form of the request body"`
+	Format    string `yaml:"format" choices:"json slack teams" default:"json" zero:"unset" preview:"irrelevant" doc:"Form of the request body"`
 	TokenFile string `yaml:"token_file" path:"file secret" preview:"irrelevant" doc:"File whose first line is sent as a bearer token. It must have mode 0600"`
 	CA        string `yaml:"ca" unset:"system CAs" path:"file" preview:"irrelevant" doc:"CA certificates used to verify the HTTP server"`
 }
@@ -55,7 +54,7 @@ type AlertWebhook struct {
 type AlertHeartbeat struct {
 	URL      string   `yaml:"url" secret:"whole" preview:"irrelevant" doc:"URL that is requested with GET. It is a secret, so take it from an environment variable or use ~url_file~"`
 	URLFile  string   `yaml:"url_file" path:"file secret" preview:"irrelevant" doc:"File whose first line is the URL. It must have mode 0600"`
-	Interval Duration `yaml:"interval" unset:"~1m~" preview:"irrelevant" doc:"Time between two requests of a node, at least ~10s~"`
+	Interval Duration `yaml:"interval" default:"1m" min:"10s" zero:"unset" preview:"irrelevant" doc:"Time between two requests of a node"`
 	CA       string   `yaml:"ca" unset:"system CAs" path:"file" preview:"irrelevant" doc:"CA certificates used to verify the HTTP server"`
 }
 
@@ -79,9 +78,6 @@ func (c *checker) checkAlerts() {
 	}
 	if h := c.file.Alerts.Heartbeat; h != nil {
 		c.checkAlertURL("alerts.heartbeat", h.URL, h.URLFile)
-		if h.Interval != 0 && h.Interval < Duration(10*time.Second) {
-			c.errorAt("alerts.heartbeat.interval", "alerts.heartbeat.interval must be at least 10s", "the default is 1m")
-		}
 	}
 }
 
@@ -131,9 +127,6 @@ func (c *checker) checkAlertURL(path, inline, file string) {
 
 // checkAlertMail validates the mail settings at path.
 func (c *checker) checkAlertMail(path string, m *AlertMail) {
-	if len(m.To) == 0 {
-		c.errorAt(path+".to", `the key "to" is missing`, "list the recipients, as in to: [ops@corp.example]")
-	}
 	for i, to := range m.To {
 		if slices.Contains(m.To[:i], to) {
 			c.errorAt(fmt.Sprintf("%s.to[%d]", path, i), "the recipient is listed twice", "")

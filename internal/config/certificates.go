@@ -13,9 +13,9 @@ import (
 // Certificate is an additional listener certificate. It is presented to clients that request one of its names
 // (SNI, RFC 6066, section 3).
 type Certificate struct {
-	Name string `yaml:"name" type:"name" unset:"required" show:"shown" doc:"Name by which ~listeners[].certificate~ refers to this certificate"`
-	Cert string `yaml:"cert" unset:"required" path:"file" doc:"PEM file with the certificate, followed by its intermediate certificates"`
-	Key  string `yaml:"key" unset:"required" path:"file secret" doc:"Private key for the certificate. The file must have mode 0600"`
+	Name string `yaml:"name" type:"name" required:"true" show:"shown" doc:"Name by which ~listeners[].certificate~ refers to this certificate"`
+	Cert string `yaml:"cert" required:"true" path:"file" missing:"a certificate requires both \"cert\" and \"key\"" doc:"PEM file with the certificate, followed by its intermediate certificates" hint:"for example: {name: partners, cert: partners.pem, key: partners.key}"`
+	Key  string `yaml:"key" required:"true" path:"file secret" missing:"a certificate requires both \"cert\" and \"key\"" doc:"Private key for the certificate. The file must have mode 0600" hint:"for example: {name: partners, cert: partners.pem, key: partners.key}"`
 }
 
 // checkCertificates validates the additional certificates and the listeners' references to them.
@@ -25,7 +25,6 @@ func (c *checker) checkCertificates() {
 		path := "certificates[" + strconv.Itoa(i) + "]"
 		c.checkUniqueName(path, x.Name, names)
 		if x.Cert == "" || x.Key == "" {
-			c.errorAt(path, "a certificate requires both \"cert\" and \"key\"", "for example: {name: partners, cert: partners.pem, key: partners.key}")
 			continue
 		}
 		c.checkFile(path+".cert", x.Cert)

@@ -21,6 +21,8 @@ import (
 type checker struct {
 	*strict.Decoder
 	file *File
+	// reported holds the messages that errorAt has recorded, by key path.
+	reported map[string][]string
 }
 
 var nodeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
@@ -29,6 +31,7 @@ var nodeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 func (c *checker) errorAt(path, message, hint string) {
 	if !c.FailedToDecode(path) {
 		c.AddErrorAt(path, message, hint)
+		c.reported[path] = append(c.reported[path], message)
 	}
 }
 
@@ -56,7 +59,6 @@ func (c *checker) checkAll() {
 	c.checkCertificates()
 	c.checkAPI()
 	c.checkClientCAs()
-	c.checkLimits()
 	c.checkFilters()
 	c.checkPolicy()
 	c.checkRates()
@@ -83,33 +85,40 @@ func (c *checker) checkAll() {
 	c.checkDNS()
 	c.checkExpectMail()
 	c.checkDomainCheck()
+	c.checkConstraints()
+}
+
+// checkConstraints reports required keys that are missing and values that are out of range. It runs last, and
+// skips the keys for which another check has given a more specific error.
+func (c *checker) checkConstraints() {
+	for _, v := range schema.Check(Schema(), c.file) {
+		if len(c.reported[v.Path]) > 0 || slices.Contains(c.reported[v.Section], v.Message) {
+			continue
+		}
+		if _, written := c.Positions[v.Path]; written {
+			c.errorAt(v.Path, v.Message, v.Hint)
+		} else {
+			c.errorAt(v.Section, v.Message, v.Hint)
+		}
+	}
 }
 
 // checkChoices validates the keys whose declarations list their values.
 func (c *checker) checkChoices() {
-	schema.Visit(c.file.keys, c.file, func(v schema.Value) {
+	schema.Visit(Schema(), c.file, func(v schema.Value) {
 		if len(v.Key.Choices) > 0 && (v.Text != "" || !v.Key.AllowsEmpty()) {
 			c.checkChoice(v.Path, v.Text, v.Key.Choices...)
 		}
 	})
 }
 
-// checkIdentity validates the node name, hostname, postmaster address and member list.
+// checkIdentity validates the hostname and the member list.
 func (c *checker) checkIdentity() {
 	f := c.file
-	if f.Node == "" {
-		c.errorAt("node", "the key \"node\" is missing", "set it in the file, as in node: n1, or pass --node n1")
-	}
-	if f.Hostname == "" {
-		c.errorAt("hostname", "the key \"hostname\" is missing", "set it to the name that this node's IP address resolves to")
-	} else if !value.IsHostName(f.Hostname) {
+	if f.Hostname != "" && !value.IsHostName(f.Hostname) {
 		c.errorAt("hostname", strconv.Quote(f.Hostname)+" is not a valid host name", "")
 	}
-	if f.Postmaster == (Address{}) {
-		c.errorAt("postmaster", "the key \"postmaster\" is missing", "set it to an address that a person reads, as RFC 5321 requires")
-	}
 	if len(f.Cluster.Members) == 0 {
-		c.errorAt("cluster.members", "cluster.members is missing", "list all nodes, including this one, as in members: {n1: 10.0.0.1:7900, …}")
 		return
 	}
 	if _, ok := f.Cluster.Members[f.Node]; f.Node != "" && !ok {
@@ -123,23 +132,13 @@ func (c *checker) checkIdentity() {
 	}
 }
 
-// minLogKeep is the minimum for cluster.log_keep. With less, a short restart would force a full snapshot
-// transfer.
-const minLogKeep = 16_000_000
-
-// checkRaftSettings validates the zone, shard count, replica count and log retention.
+// checkRaftSettings validates the zone and the replica count.
 func (c *checker) checkRaftSettings() {
 	f := c.file.Cluster
 	f.CheckZone(sectionChecker{c, "cluster"})
-	if f.Shards < 0 || f.Shards > 4095 {
-		c.errorAt("cluster.shards", "cluster.shards must be between 1 and 4095", "")
-	}
 	if r := f.Replicas; r != 1 && r != 3 && r != 5 {
 		c.errorAt("cluster.replicas", fmt.Sprintf("cluster.replicas cannot be %d", r),
 			"use 1, 3 or 5 (an even number does not improve fault tolerance)")
-	}
-	if f.LogKeep < minLogKeep {
-		c.errorAt("cluster.log_keep", "cluster.log_keep must be at least 16MB", "with less, even a short restart forces a full snapshot transfer")
 	}
 }
 
@@ -151,9 +150,6 @@ func (f *File) HasEvenMembers() bool { return len(f.Cluster.Members)%2 == 0 }
 func (c *checker) checkTLSFiles() {
 	f := c.file
 	t := f.Cluster.TLS
-	if t.CA == "" || t.Cert == "" || t.Key == "" {
-		c.errorAt("cluster.tls", "cluster.tls requires \"ca\", \"cert\" and \"key\"", "quorumta init generates these files")
-	}
 	if (f.TLS.Cert == "") != (f.TLS.Key == "") {
 		c.errorAt("tls", "the \"tls\" section requires both \"cert\" and \"key\"", "")
 	}
@@ -183,26 +179,10 @@ func (c *checker) checkListeners() {
 	}
 }
 
-// checkLimits validates the top-level limits section.
-func (c *checker) checkLimits() {
-	l := c.file.Limits
-	for path, v := range map[string]int{
-		"limits.message": int(l.Message), "limits.recipients": l.Recipients,
-		"limits.connections": l.Connections, "limits.per_client": l.PerClient, "limits.received": l.Received,
-	} {
-		if v < 1 {
-			c.errorAt(path, path+" must be at least 1", "")
-		}
-	}
-	if l.Recipients > 0 && l.Recipients < 100 {
-		c.errorAt("limits.recipients", "the recipient limit must be at least 100", "this is the minimum required by RFC 5321, section 4.5.3.1.8")
-	}
-}
-
 // ErrorAt returns an error that points to the value at a key path in the loaded file. Components use it for
 // problems that only they can detect.
 func (f *File) ErrorAt(path, message string) error {
-	_, d, err := parse(f.declarations(), f.path)
+	_, d, err := parse(Schema(), f.path)
 	if err != nil {
 		return errors.New(path + ": " + f.sources.environment.Redact(message))
 	}
@@ -211,13 +191,10 @@ func (f *File) ErrorAt(path, message string) error {
 	return d.Errors
 }
 
-// checkUniqueName verifies that a list entry has a name that is not in seen, and adds it. Names identify
+// checkUniqueName verifies that the name of a list entry is not in seen, and adds it. Names identify
 // entries in events and traces.
 func (c *checker) checkUniqueName(path, name string, seen map[string]bool) {
-	switch {
-	case name == "":
-		c.errorAt(path, "the key \"name\" is missing", "give each entry in this list a unique name")
-	case seen[name]:
+	if name != "" && seen[name] {
 		c.errorAt(path+".name", "the name "+name+" is used more than once in this list", "")
 	}
 	seen[name] = true
@@ -306,11 +283,5 @@ func (c *checker) checkRetention() {
 	}
 	if keep.Undelivered > keep.History {
 		c.errorAt("keep.undelivered", "keep.undelivered cannot be longer than keep.history", "increase keep.history or reduce keep.undelivered")
-	}
-	if time.Duration(keep.Audit) < time.Hour {
-		c.errorAt("keep.audit", "keep.audit must be at least 1h, because the audit log cannot be turned off", "for example: audit: 400d")
-	}
-	if keep.AuditSize < 64_000 {
-		c.errorAt("keep.audit_size", "keep.audit_size must be at least 64KB", "for example: audit_size: 64MB")
 	}
 }

@@ -19,7 +19,7 @@ type DNS struct {
 
 // DNSZone is a zone that is served from a master file. Secure treats its answers as validated by DNSSEC.
 type DNSZone struct {
-	File   string `yaml:"file" unset:"required" path:"file" doc:"Zone file in standard master file format (RFC 1035)"`
+	File   string `yaml:"file" required:"true" path:"file" doc:"Zone file in standard master file format (RFC 1035)"`
 	Secure bool   `yaml:"secure" doc:"Treats answers from this zone as validated by DNSSEC"`
 }
 
@@ -33,7 +33,7 @@ func (c *checker) checkDNS() {
 	for name, z := range c.file.DNS.Zones {
 		path := strict.Join("dns.zones", name)
 		if z.File == "" {
-			c.errorAt(path, "DNS zone "+name+" has no file", "write "+name+": {file: "+name+".zone}")
+			c.errorAt(strict.Join(path, "file"), "DNS zone "+name+" has no file", "write "+name+": {file: "+name+".zone}")
 		} else if _, err := os.Stat(z.File); err != nil {
 			c.errorAt(strict.Join(path, "file"), "cannot read "+z.File, "check that the path exists (relative paths start at the main configuration file's directory)")
 		}

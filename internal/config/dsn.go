@@ -37,9 +37,6 @@ func (c *checker) checkDSN() {
 		path := "dsn.suppress[" + strconv.Itoa(i) + "]"
 		c.checkUniqueName(path, s.Name, names)
 		c.checkDSNCondition(path+".if", s.If)
-		if s.If == "" {
-			c.errorAt(path, "this rule has no condition and would suppress every bounce", "add an \"if\" condition that selects the DSNs to suppress")
-		}
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 
 // ExpectedMail names an application whose silence raises an alert.
 type ExpectedMail struct {
-	Application string   `yaml:"application" type:"application" unset:"required" show:"shown" doc:"A name such as ~billing~, ~login:NAME~ or ~client:ADDRESS~, as ~quorumta top --by application~ prints it"`
-	Every       Duration `yaml:"every" unset:"required" doc:"Longest normal time between two of its messages, at least ~1m~"`
+	Application string   `yaml:"application" type:"application" required:"true" show:"shown" doc:"A name such as ~billing~, ~login:NAME~ or ~client:ADDRESS~, as ~quorumta top --by application~ prints it"`
+	Every       Duration `yaml:"every" required:"true" min:"1m" doc:"Longest normal time between two of its messages" hint:"for a daily job, use 26h"`
 }
 
 // ExpectedApplications maps the applications in expect_mail to their longest normal silence.
@@ -39,8 +39,5 @@ func (c *checker) checkExpectMail() {
 			c.errorAt(path+".application", "the application "+application.String()+" is listed more than once", "remove one entry")
 		}
 		seen[application] = true
-		if e.Every < Duration(time.Minute) {
-			c.errorAt(path+".every", "every must be at least 1m", "for a daily job, use 26h")
-		}
 	}
 }

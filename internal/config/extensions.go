@@ -29,8 +29,8 @@ func (c *checker) checkExtensions(path string, l Listener) {
 	}
 	if r := l.FutureRelease; r != nil {
 		c.checkNetName(path+".future_release.from", r.From, "set \"from\" to the name of a network defined under \"nets\"")
-		if limit := time.Duration(r.Max); limit < time.Second || limit >= 1e9*time.Second {
-			c.errorAt(path+".future_release.max", "future_release.max must be at least 1s and less than 31 years", "for example: max: 30d")
+		if time.Duration(r.Max) >= 1e9*time.Second {
+			c.errorAt(path+".future_release.max", "future_release.max must be less than 31 years", "for example: max: 30d")
 		}
 	}
 	if r := l.DeliverBy; r != nil {
@@ -58,8 +58,5 @@ func (c *checker) checkPriorities() {
 		path := "priorities[" + strconv.Itoa(i) + "]"
 		c.checkUniqueName(path, r.Name, names)
 		c.checkCondition(path+".if", r.If, PriorityConditions()...)
-		if r.Priority < -9 || r.Priority > 9 {
-			c.errorAt(path+".priority", "\"priority\" must be between -9 and 9", "the default is 0")
-		}
 	}
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"reflect"
+	"sync"
 
 	"quorumta/internal/config/egress"
 	"quorumta/internal/config/lookups"
@@ -15,10 +16,10 @@ import (
 // File is a node's configuration. Paths in it are absolute after Load. The tags of its fields, which package
 // schema explains, declare the keys.
 type File struct {
-	Node           string                    `yaml:"node" scope:"node" type:"name" unset:"required" show:"shown" doc:"Name of this node in ~cluster.members~. It can also be given with ~--node~"`
+	Node           string                    `yaml:"node" scope:"node" type:"name" required:"true" show:"shown" doc:"Name of this node in ~cluster.members~. It can also be given with ~--node~" hint:"set it in the file, as in node: n1, or pass --node n1"`
 	User           string                    `yaml:"user" type:"user" unset:"the user that starts the node" show:"shown" doc:"System account that the node switches to at startup, as ~name~ or ~name:group~. See [Dropping privileges](security.md#dropping-privileges)"`
-	Hostname       string                    `yaml:"hostname" scope:"node" type:"name" unset:"required" show:"shown" doc:"Host name used in the SMTP banner, in EHLO and in ~Received~ headers. It should match the node's reverse DNS"`
-	Postmaster     Address                   `yaml:"postmaster" unset:"required" show:"shown" preview:"evaluated" doc:"Address that receives mail sent to ~<postmaster>~"`
+	Hostname       string                    `yaml:"hostname" scope:"node" type:"name" required:"true" show:"shown" doc:"Host name used in the SMTP banner, in EHLO and in ~Received~ headers. It should match the node's reverse DNS" hint:"set it to the name that this node's IP address resolves to"`
+	Postmaster     Address                   `yaml:"postmaster" required:"true" show:"shown" preview:"evaluated" doc:"Address that receives mail sent to ~<postmaster>~" hint:"set it to an address that a person reads, as RFC 5321 requires"`
 	Data           string                    `yaml:"data" scope:"node" default:"/var/lib/quorumta" path:"output" doc:"Data directory, created with mode 0700. It holds the node's identity, the Raft logs, the queue and message content. See [Data and disk](configuration.md#data-and-disk)"`
 	Cluster        Cluster                   `yaml:"cluster" scope:"node"`
 	Encryption     value.Encryption          `yaml:"encryption" scope:"node" apply:"reload"`
@@ -42,7 +43,7 @@ type File struct {
 	Lookups        []lookups.Lookup          `yaml:"lookups" apply:"reload" preview:"evaluated" doc:"Lookup tables. Each has exactly one of ~file~, ~folder~, ~pairs~, ~sql~ and ~ldap~. See [Tables](tables.md)"`
 	Pools          []egress.Pool             `yaml:"pools" apply:"reload" doc:"Pools of source IP addresses for outbound mail. See [Source address pools](delivery.md#source-address-pools)"`
 	Transports     []Transport               `yaml:"transports" apply:"reload" unset:"the built-in ~smtp~ transport" doc:"Delivery methods. Each has exactly one of ~smtp~, ~lmtp~, ~maildir~, ~mbox~, ~pipe~, ~http~ and ~discard~. See [Transports](delivery.md#transports)"`
-	Routers        []Router                  `yaml:"routers" apply:"reload" unset:"required" preview:"evaluated" doc:"Routing rules, tried in order for each recipient. Each has one of ~hosts~, ~mx~, ~upstreams~, ~accept~, ~redirect~ and ~copy~. See [Routers](routing.md#routers)"`
+	Routers        []Router                  `yaml:"routers" apply:"reload" unset:"required, except on a witness" preview:"evaluated" doc:"Routing rules, tried in order for each recipient. Each has one of ~hosts~, ~mx~, ~upstreams~, ~accept~, ~redirect~ and ~copy~. See [Routers](routing.md#routers)"`
 	Sites          []Site                    `yaml:"sites" apply:"reload" doc:"Outbound limits for each site. A site is a destination, identified by its hosts, port, TLS policy and source address. The first matching rule applies. See [Sites and limits](delivery.md#sites-and-limits)"`
 	KnownSites     providers.Settings        `yaml:"known_sites" apply:"reload"`
 	Retry          []Retry                   `yaml:"retry" apply:"reload" default:"[{name: default, steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h]}]" unset:"see [Retries](delivery.md#retries)" doc:"Retry schedules, which set how often and for how long deferred mail is retried. The first matching rule applies"`
@@ -112,14 +113,10 @@ func Defaults() *File {
 	return new(strict.Decoder).New(reflect.TypeFor[File]()).Addr().Interface().(*File)
 }
 
-// Schema returns the declarations of all configuration keys. It reads them on each call, so keep the result
-// instead of calling it in a loop.
-func Schema() *schema.Schema { return schema.New[File]() }
+// WithDefaults returns a copy of a section in which the keys that the loader leaves unset have their defaults.
+func WithDefaults[T any](section T) T { return strict.WithDefaults(section) }
 
-// declarations returns the schema with which f was decoded.
-func (f *File) declarations() *schema.Schema {
-	if f.keys == nil { // f was not loaded from a file
-		return Schema()
-	}
-	return f.keys
-}
+var fileSchema = sync.OnceValue(schema.New[File])
+
+// Schema returns the declarations of all configuration keys. All callers share the result and must not modify it.
+func Schema() *schema.Schema { return fileSchema() }

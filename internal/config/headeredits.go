@@ -20,9 +20,6 @@ func (c *checker) checkHeaderEdits() {
 		c.checkUniqueName(path, e.Name, names)
 		c.checkCondition(path+".if", e.If, e.Groups()...)
 		c.checkTransportNames(path, e.Transports)
-		if len(e.Match) == 0 {
-			c.errorAt(path, `the key "match" is missing`, `set it to a list of patterns such as ['/^X-Internal-/']`)
-		}
 		for j, text := range e.Match {
 			p, err := rewrite.ParsePattern(text)
 			if err != nil {

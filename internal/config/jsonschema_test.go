@@ -29,10 +29,14 @@ func TestJSONSchema(t *testing.T) {
 		t.Fatal(err)
 	}
 	valid := []string{
-		example, string(everything), standardNames, legacyNames(standardNames), "include: [a.yaml]\nrouters: [{include: r/*.yaml}, {mx: }]",
-		`{limits: {recipients: "${env.N}"}, nets: {a: "${env.NETS}"}, log: {level: "${env.L}"}, transports: [{smtp: {ip: 4, auth: {user: a}}}]}`,
+		example, string(everything), standardNames, legacyNames(standardNames), "include: [a.yaml]\nrouters: [{include: r/*.yaml}, {name: a, mx: }]",
+		`{limits: {recipients: "${env.N}"}, nets: {a: "${env.NETS}"}, log: {level: "${env.L}"}, transports: [{name: a, smtp: {ip: 4, auth: {user: a}}}]}`,
+		"cluster: {shards: 0, tls: {ca: a}}", "srs: {domain: a, secret: b, length: 0, hash: ''}", "limits: {recipients: 100}",
 	}
-	invalid := []string{"routres: []", "routers: [{hots: [a]}]", "log: {level: loud}", "limits: {recipients: many}", "routers: [{unseen: 3}]", "routers: {name: a}", "nets: {a: {fil: x}}"}
+	invalid := []string{
+		"routres: []", "routers: [{name: a, hots: [a]}]", "log: {level: loud}", "limits: {recipients: many}", "routers: [{name: a, unseen: 3}]", "routers: {name: a}", "nets: {a: {fil: x}}",
+		"routers: [{mx: }]", "srs: {domain: a}", "srs: {domain: a, secret: b, length: 3}", "cluster: {shards: 4096}", "limits: {recipients: 0}",
+	}
 	text, err := Schema().JSON("test")
 	if err != nil {
 		t.Fatal(err)
@@ -55,6 +59,19 @@ func TestJSONSchema(t *testing.T) {
 	for i, verdict := range verdicts {
 		if (verdict == "True") != (i < len(valid)) {
 			t.Errorf("valid = %s for:\n%s", verdict, files[i])
+		}
+	}
+}
+
+func TestJSONSchemaDefaultsHaveTheTypeOfTheirKey(t *testing.T) {
+	text, err := Schema().JSON("test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	compact := strings.Join(strings.Fields(string(text)), "")
+	for _, want := range []string{`"21d"`, `"0666"`, `"1.2"`, `"!message.bulk"`, `1.5`, `0`, `true`, `false`, `[71,72,73,74,75]`} {
+		if !strings.Contains(compact, `"default":`+want) {
+			t.Errorf("no key has the default %s", want)
 		}
 	}
 }

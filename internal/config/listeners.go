@@ -53,14 +53,6 @@ func (c *checker) checkListener(path string, l *Listener) {
 	if greeting := l.Greeting(c.file.Hostname); len(greeting) > maxBannerLength || strings.ContainsFunc(greeting, func(r rune) bool { return r < ' ' || r > '~' }) {
 		c.errorAt(path+".banner", "the banner must be a single line of printable ASCII with at most "+strconv.Itoa(maxBannerLength)+" characters", "")
 	}
-	for key, n := range map[string]int{"message": int(l.Limits.Message), "recipients": l.Limits.Recipients, "per_client": l.Limits.PerClient} {
-		if n < 0 {
-			c.errorAt(path+".limits."+key, "this limit must be at least 1", "remove it to use the value from the top-level limits section")
-		}
-	}
-	if n := l.Limits.Recipients; n > 0 && n < 100 {
-		c.errorAt(path+".limits.recipients", "the recipient limit must be at least 100", "this is the minimum required by RFC 5321, section 4.5.3.1.8")
-	}
 }
 
 // maxBannerLength leaves room for the reply code in a line of 512 octets.

@@ -77,7 +77,7 @@ func load(text []byte, path string, o Options, validate bool) (*File, error) {
 			f.useStandIns(o.StandIns)
 		}
 		if validate {
-			c := checker{Decoder: errs, file: f}
+			c := checker{Decoder: errs, file: f, reported: map[string][]string{}}
 			c.checkAll()
 			c.checkSharedSections()
 			f.Listeners = slices.DeleteFunc(f.Listeners, f.skipsListener)
@@ -116,7 +116,7 @@ func decode(keys *schema.Schema, tree *source.Tree, d *strict.Decoder) *File {
 		return nil
 	}
 	f := Defaults()
-	f.sources = sources{keys: keys, files: tree.Files, includeWarnings: tree.Warnings, ignored: d.Ignored, environment: d.Environment}
+	f.sources = sources{files: tree.Files, includeWarnings: tree.Warnings, ignored: d.Ignored, environment: d.Environment}
 	if tree.Root != nil {
 		f.digest = portable.Digest(keys, tree.Root)
 		d.Decode(effectiveKeys(keys, tree.Root), reflect.ValueOf(f).Elem(), "")

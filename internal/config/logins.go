@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"quorumta/internal/config/lookups"
 	"quorumta/internal/config/value"
@@ -59,9 +58,6 @@ func (c *checker) checkLogins() {
 		if l.Senders != "" && c.file.env != nil {
 			_, err := c.file.env.AddressText(l.Senders)
 			c.reportCompileError(path+".senders", err)
-		}
-		if time.Duration(l.Timeout) > time.Minute {
-			c.errorAt(path+".timeout", "\"timeout\" must be at most 1m", "use a shorter timeout, because SMTP clients may not wait longer")
 		}
 	}
 }

@@ -128,7 +128,7 @@ func (f *File) resolvePaths(o Options) {
 	f.bases = map[string]string{}
 	f.stored = f.selectStoredFiles(o)
 	secretTables := f.secretTables()
-	schema.Rewrite(f.declarations(), f, func(v schema.Value) string {
+	schema.Rewrite(Schema(), f, func(v schema.Value) string {
 		if !v.IsPath() {
 			return v.Text
 		}
@@ -201,7 +201,7 @@ var embeddedPaths = []struct {
 // IndirectNeeds returns what Needs omits because no key is declared as its path: the sockets and files that
 // expressions and connection strings name, and the constant directories of mailboxes, as outputs.
 func (f *File) IndirectNeeds() (all []Need) {
-	schema.Visit(f.declarations(), f, func(v schema.Value) {
+	schema.Visit(Schema(), f, func(v schema.Value) {
 		for _, e := range embeddedPaths {
 			for _, m := range e.pattern.FindAllStringSubmatch(v.Text, -1) {
 				all = append(all, Need{Key: v.Path, Written: m[1], Path: filepath.Clean(m[1]), Kind: e.kind, Optional: true})

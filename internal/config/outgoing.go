@@ -3,7 +3,6 @@ package config
 import (
 	"strconv"
 	"strings"
-	"time"
 
 	"quorumta/internal/config/value"
 )
@@ -32,8 +31,8 @@ func (c *checker) checkOutbound() {
 		c.checkCondition(path+".if", d.If, contentGroups()...)
 		c.checkStringExpression(path+".domain", d.Domain, contentGroups()...)
 		c.checkStringExpression(path+".identity", d.Identity, contentGroups()...)
-		c.checkRequiredExpression(path, "selector", d.Selector)
-		c.checkRequiredExpression(path, "key", d.Key)
+		c.checkStringExpression(path+".selector", d.Selector, contentGroups()...)
+		c.checkStringExpression(path+".key", d.Key, contentGroups()...)
 		c.checkSignedHeaders(path+".headers", d.Headers)
 		c.checkSignedHeaders(path+".oversign", d.Oversign)
 		for j, name := range d.Oversign {
@@ -59,9 +58,9 @@ func (c *checker) checkARC() {
 		path := "arc[" + strconv.Itoa(i) + "]"
 		c.checkUniqueName(path, a.Name, names)
 		c.checkCondition(path+".if", a.If, contentGroups()...)
-		c.checkRequiredExpression(path, "domain", a.Domain)
-		c.checkRequiredExpression(path, "selector", a.Selector)
-		c.checkRequiredExpression(path, "key", a.Key)
+		c.checkStringExpression(path+".domain", a.Domain, contentGroups()...)
+		c.checkStringExpression(path+".selector", a.Selector, contentGroups()...)
+		c.checkStringExpression(path+".key", a.Key, contentGroups()...)
 		c.checkSignedHeaders(path+".headers", a.Headers)
 		for j, server := range append([]string{a.Server}, a.Trust...) {
 			if strings.ContainsFunc(server, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ';' || r == '"' }) || server == "" && j > 0 {
@@ -71,23 +70,11 @@ func (c *checker) checkARC() {
 	}
 }
 
-// day is the unit in which the age of SRS and BATV addresses is measured.
-const day = Duration(24 * time.Hour)
-
 // checkSRS validates the srs section.
 func (c *checker) checkSRS(s *SRS) {
 	c.checkCondition("srs.if", s.If, "client", "sender", "message")
 	if !value.IsHostName(s.Domain) {
 		c.errorAt("srs.domain", "srs.domain is missing or invalid", "set it to a domain whose MX records point to this relay")
-	}
-	if s.Secret == "" {
-		c.errorAt("srs.secret", "srs.secret is missing", "set it to the path of a file that has mode 0600 and is identical on all nodes")
-	}
-	if s.Length != 0 && (s.Length < 4 || s.Length > 20) {
-		c.errorAt("srs.length", "srs.length must be between 4 and 20", "")
-	}
-	if s.MaxAge != 0 && (s.MaxAge < day || s.MaxAge > 500*day) {
-		c.errorAt("srs.max_age", "srs.max_age must be between 1d and 500d", "the default is 21d")
 	}
 }
 
@@ -103,22 +90,10 @@ func (c *checker) checkBATV(b *BATV) {
 	if b.Keys[b.Key] == "" {
 		c.errorAt("batv.key", "batv.key does not refer to an entry in batv.keys", "set it to the number of the signing key, as in key: 1")
 	}
-	if b.MaxAge != 0 && (b.MaxAge < day || b.MaxAge > 300*day) {
-		c.errorAt("batv.max_age", "batv.max_age must be between 1d and 300d", "the default is 7d")
-	}
 }
 
 // contentGroups returns the groups of policy variables available to DKIM and ARC expressions.
 func contentGroups() []string { return []string{"client", "sender", "message", "from"} }
-
-// checkRequiredExpression compiles the mandatory string expression under key and records any errors.
-func (c *checker) checkRequiredExpression(path, key, expr string) {
-	if expr == "" {
-		c.errorAt(path, "the key "+strconv.Quote(key)+" is missing", `set it to an expression; a fixed string needs two pairs of quotes, as in '"text"'`)
-		return
-	}
-	c.checkStringExpression(path+"."+key, expr, contentGroups()...)
-}
 
 // checkStringExpression compiles an optional expression that yields a string and records any errors.
 func (c *checker) checkStringExpression(path, expr string, groups ...string) {

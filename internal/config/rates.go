@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strconv"
 	"strings"
-	"time"
 
 	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
@@ -85,9 +84,6 @@ func (c *checker) checkRateAction(path string, r *value.Rate) {
 	}
 }
 
-// maxGreylistDelay is the longest allowed greylisting delay. Senders retry several times in the first hours.
-const maxGreylistDelay = 12 * time.Hour
-
 // checkGreylists validates the greylisting rules.
 func (c *checker) checkGreylists() {
 	for i, r := range c.file.Policy.Connect {
@@ -97,11 +93,8 @@ func (c *checker) checkGreylists() {
 	}
 	for i, r := range c.file.Policy.RCPT {
 		path := "policy.rcpt[" + strconv.Itoa(i) + "].greylist"
-		switch {
-		case r.Greylist != 0 && (r.Do != "" || r.Verdict != ""):
+		if r.Greylist != 0 && (r.Do != "" || r.Verdict != "") {
 			c.errorAt(path, "\"greylist\" cannot be combined with \"do\" or \"verdict\"", "put the action in a separate rule after the greylist rule")
-		case r.Greylist > Duration(maxGreylistDelay):
-			c.errorAt(path, "\"greylist\" must be at most 12h", "5m is a typical value")
 		}
 	}
 }

@@ -3,7 +3,6 @@ package config
 import (
 	"slices"
 	"strconv"
-	"time"
 )
 
 // checkRetries validates the retry rules and retry limits.
@@ -13,16 +12,7 @@ func (c *checker) checkRetries() {
 		path := "retry[" + strconv.Itoa(i) + "]"
 		c.checkUniqueName(path, r.Name, names)
 		c.checkCondition(path+".if", r.If, "sender", "rcpt")
-		if r.Steps == nil {
-			c.errorAt(path, "the retry rule has no steps", "add a schedule such as steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h], or steps: [] to bounce after the first failure")
-		}
 		c.checkWarnAfter(path+".warn_after", r.WarnAfter)
-	}
-	if l := time.Duration(c.file.RetryLimits.Interval); l < time.Minute || l > 24*time.Hour {
-		c.errorAt("retry_limits.interval", "retry_limits.interval must be between 1m and 24h", "this value is the upper limit for the intervals of all retry steps")
-	}
-	if time.Duration(c.file.RetryLimits.Retention) < time.Hour {
-		c.errorAt("retry_limits.remember", "retry_limits.remember must be at least 1h", "choose a value that is longer than the longest retry interval")
 	}
 }
 

@@ -45,7 +45,7 @@ func NamesSecret(text string) bool { return secretName.MatchString(text) }
 // environment variables.
 func (f *File) InlineSecrets() (all []InlineSecret) {
 	secretTables := f.secretTables()
-	schema.Visit(f.declarations(), f, func(v schema.Value) {
+	schema.Visit(Schema(), f, func(v schema.Value) {
 		s := InlineSecret{Key: v.Path, What: "a password"}
 		text := f.environment.Written(v.Path, v.Text)
 		literal := text != "" && !strings.Contains(text, "${env.")
@@ -91,7 +91,7 @@ func yieldsSecret(v schema.Value) bool {
 // secretTables returns the paths, such as "lookups[2]", of the tables from which secrets are looked up.
 func (f *File) secretTables() (paths []string) {
 	names := map[string]bool{}
-	schema.Visit(f.declarations(), f, func(v schema.Value) {
+	schema.Visit(Schema(), f, func(v schema.Value) {
 		if yieldsSecret(v) {
 			for _, m := range tableReference.FindAllStringSubmatch(v.Text, -1) {
 				names[strings.Trim(m[1], "`")] = true

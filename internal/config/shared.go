@@ -14,11 +14,11 @@ func (f *File) Shared() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	_, _, shared, err := portable.Split(f.declarations(), f.path, text)
+	_, _, shared, err := portable.Split(Schema(), f.path, text)
 	if err != nil {
 		return nil, err
 	}
-	return portable.MarshalLegacy(f.declarations(), shared)
+	return portable.MarshalLegacy(Schema(), shared)
 }
 
 // Digest returns a hash of the cluster-wide part of the configuration as it was loaded. Formatting and key

@@ -19,14 +19,22 @@ type (
 // ProviderProfiles returns the table of provider profiles with the file's known_sites overrides applied. The
 // file must have been validated.
 func (f *File) ProviderProfiles() *providers.Table {
+	if !f.changesProviderProfiles() {
+		return providers.Default()
+	}
 	table, _ := providers.New(f.KnownSites)
 	return table
 }
 
+func (f *File) changesProviderProfiles() bool {
+	s := f.KnownSites
+	return s.Use != "" || s.CircuitBreaker != "" || len(s.Providers)+len(s.Replies) > 0
+}
+
 // checkKnownSites validates the overrides of provider profiles.
 func (c *checker) checkKnownSites() {
-	if s := c.file.KnownSites; s.Use != "" || s.CircuitBreaker != "" || len(s.Providers)+len(s.Replies) > 0 {
-		_, errs := providers.New(s)
+	if c.file.changesProviderProfiles() {
+		_, errs := providers.New(c.file.KnownSites)
 		for _, f := range errs {
 			c.errorAt("known_sites."+f.Path, f.Message, f.Hint)
 		}
@@ -44,16 +52,6 @@ func (c *checker) checkSites() {
 			_, err := c.file.env.SiteCondition(s.If)
 			c.reportCompileError(path+".if", err)
 		}
-		for key, n := range map[string]int{
-			"connections": s.Connections, "per_node": s.PerNode,
-			"messages_per_minute": s.MessagesPerMinute, "messages_per_hour": s.MessagesPerHour,
-			"recipients_per_minute":   s.RecipientsPerMinute,
-			"messages_per_connection": s.MessagesPerConnection, "recipients_per_message": s.RecipientsPerMessage,
-		} {
-			if n < 0 {
-				c.errorAt(path+"."+key, "this limit must be at least 1", "remove the key if you want no limit")
-			}
-		}
 		c.checkSiteReplies(path, s.Replies)
 		if s.PerNode > 0 && s.Connections > 0 && s.PerNode > s.Connections {
 			c.errorAt(path+".per_node", "\"per_node\" cannot exceed \"connections\", which is the limit for the whole cluster", "set per_node to at most "+strconv.Itoa(s.Connections))
@@ -70,9 +68,6 @@ func (c *checker) checkSiteReplies(path string, list []SiteReply) {
 			c.errorAt(at+".match", strconv.Quote(r.Match)+" is not a valid regular expression", `for example: match: "^421 .*too many"`)
 		}
 		c.checkChoice(at+".do", r.Do, "suspend", "connections", "slow", "pool")
-		if r.For <= 0 {
-			c.errorAt(at+".for", `the key "for" is missing`, "add the duration of the action, such as \"for: 30m\"")
-		}
 		if (r.Do == "connections") != (r.To > 0) {
 			c.errorAt(at+".to", `"do: connections" requires a positive number in "to"; other actions must not set "to"`, "for example: do: connections, to: 2")
 		}

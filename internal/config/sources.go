@@ -5,13 +5,11 @@ import (
 	"regexp"
 	"slices"
 
-	"quorumta/internal/config/schema"
 	"quorumta/internal/config/strict"
 )
 
 // sources records where a configuration was read from.
 type sources struct {
-	keys  *schema.Schema
 	files []string
 	// includeWarnings holds warnings about include patterns that are probably misspelled.
 	includeWarnings []string
@@ -42,7 +40,7 @@ func (f *File) Files() []string {
 // FileContaining returns the file that contains the value at a key path, or "" if the value came from an
 // environment variable.
 func (f *File) FileContaining(path string) string {
-	_, d, err := parse(f.declarations(), f.path)
+	_, d, err := parse(Schema(), f.path)
 	if err != nil {
 		return f.path
 	}

@@ -52,7 +52,7 @@ func (f *File) useStandIns(s *StandIns) {
 	for _, v := range f.environment.Unset() {
 		f.unchecked = append(f.unchecked, Unchecked{v.Path, "the unset environment variable " + v.Name})
 	}
-	schema.Rewrite(f.keys, f, func(v schema.Value) string {
+	schema.Rewrite(Schema(), f, func(v schema.Value) string {
 		text := v.Text
 		if v.Key.Type == "user" && text != "" && !accountExists(text) {
 			f.unchecked = append(f.unchecked, Unchecked{v.Path, "the account " + text + ", which this machine does not have"})

@@ -13,7 +13,7 @@ import (
 
 // Transport is a delivery method that routers refer to. Exactly one of the kinds is set.
 type Transport struct {
-	Name    string       `yaml:"name" type:"name" unset:"required" show:"shown" doc:"Name by which routers refer to this transport. The transport named ~smtp~ is the default for routers that name none"`
+	Name    string       `yaml:"name" type:"name" required:"true" show:"shown" doc:"Name by which routers refer to this transport. The transport named ~smtp~ is the default for routers that name none"`
 	SMTP    *egress.SMTP `yaml:"smtp" doc:"Delivers to remote servers over SMTP. See [SMTP](delivery.md#smtp)"`
 	LMTP    *LMTP        `yaml:"lmtp" doc:"Delivers to a mailbox server such as Dovecot over LMTP (RFC 2033). See [LMTP](delivery.md#lmtp)"`
 	Maildir *Maildir     `yaml:"maildir" doc:"Delivers to local Maildir mailboxes. See [Maildir](delivery.md#maildir)"`
@@ -117,13 +117,8 @@ func (c *checker) checkTransportSettings(path string, t *Transport) {
 	if t.Mbox != nil && t.Mbox.Path != "" {
 		c.checkRouterExpression(path+".mbox.path", t.Mbox.Path)
 	}
-	if m := t.Maildir; m != nil {
-		if m.Path != "" {
-			c.checkRouterExpression(path+".maildir.path", m.Path)
-		}
-		if m.QuotaMessages < 0 {
-			c.errorAt(path+".maildir.quota_messages", "quota_messages cannot be negative", "remove the key if you want no limit")
-		}
+	if t.Maildir != nil && t.Maildir.Path != "" {
+		c.checkRouterExpression(path+".maildir.path", t.Maildir.Path)
 	}
 }
 
@@ -152,9 +147,6 @@ func (c *checker) checkHTTPTransport(path string, h *HTTP) {
 	}
 }
 
-// maxPipeOutput is the maximum number of bytes of a command's output that an event may store.
-const maxPipeOutput = 20_000
-
 // checkPipeTransport validates the settings of a pipe transport.
 func (c *checker) checkPipeTransport(path string, p *Pipe) {
 	if len(p.Command) > 0 && !strings.HasPrefix(p.Command[0], "/") {
@@ -165,17 +157,6 @@ func (c *checker) checkPipeTransport(path string, p *Pipe) {
 		if p.User != "" {
 			c.errorAt(path+".account", "\"account\" and \"user\" cannot both be set", "use \"user\" for a fixed system account, or \"account\" to select one per recipient")
 		}
-	}
-	if p.Output > maxPipeOutput {
-		c.errorAt(path+".output", "\"output\" must be at most 20KB", "the command's output is stored on every replica")
-	}
-	for i, status := range p.Temporary {
-		if status < 1 || status > 255 {
-			c.errorAt(path+".temporary["+strconv.Itoa(i)+"]", "exit statuses in \"temporary\" must be between 1 and 255", "")
-		}
-	}
-	if p.Processes < 0 {
-		c.errorAt(path+".processes", "\"processes\" cannot be negative", "")
 	}
 	for name := range p.Environment {
 		if !envVariableName.MatchString(name) {

@@ -8,14 +8,11 @@ import (
 
 // Upstream is an upstream: a set of a router's hosts with its own transport.
 type Upstream struct {
-	Hosts     Hosts  `yaml:"hosts" type:"list of hosts" unset:"required" show:"shown" preview:"evaluated" doc:"Hosts of this upstream, written like ~routers[].hosts~ but without expressions"`
+	Hosts     Hosts  `yaml:"hosts" type:"list of hosts" required:"true" show:"shown" preview:"evaluated" doc:"Hosts of this upstream, written like ~routers[].hosts~ but without expressions" hint:"for example: {hosts: [\"smtp.isp.example:587\"], transport: NAME}"`
 	Transport string `yaml:"transport" type:"transport name" unset:"the router's ~transport~" show:"shown" preview:"evaluated" doc:"Transport used to deliver to this upstream"`
 	TLS       string `yaml:"tls" choices:"off try require verify" unset:"the router's ~tls~" preview:"evaluated" doc:"TLS policy for this upstream, as in ~routers[].tls~"`
-	Weight    int    `yaml:"weight" preview:"evaluated" doc:"Relative share of the mail. Consecutive upstreams that have a weight are load-balanced instead of tried in order"`
+	Weight    int    `yaml:"weight" min:"1" max:"1000000" zero:"unset" preview:"evaluated" doc:"Relative share of the mail. Consecutive upstreams that have a weight are load-balanced instead of tried in order" hint:"remove it to try this upstream in list order"`
 }
-
-// maxWeight keeps the sum of upstream weights from overflowing.
-const maxWeight = 1_000_000
 
 // UpstreamRouter returns a router that consists only of upstream i and the settings that it inherits from r.
 func (r *Router) UpstreamRouter(i int) *Router {
@@ -27,12 +24,9 @@ func (r *Router) UpstreamRouter(i int) *Router {
 func (c *checker) checkUpstreams(path string, r *Router) {
 	for i, upstream := range r.Upstreams {
 		at, one := path+".upstreams["+strconv.Itoa(i)+"]", r.UpstreamRouter(i)
-		switch {
-		case len(upstream.Hosts) == 0:
-			c.errorAt(at, "the key \"hosts\" is missing", `for example: {hosts: ["smtp.isp.example:587"], transport: NAME}`)
-		case slices.ContainsFunc(slices.Concat(upstream.Hosts...), HasExpression):
+		if slices.ContainsFunc(slices.Concat(upstream.Hosts...), HasExpression) {
 			c.errorAt(at+".hosts", "the hosts of an upstream cannot contain expressions", "define a separate router with an \"if\" condition for each case")
-		default:
+		} else {
 			c.checkRouterHosts(at, one)
 		}
 		if upstream.Transport != "" {
@@ -40,9 +34,6 @@ func (c *checker) checkUpstreams(path string, r *Router) {
 		}
 		if upstream.TLS != "" {
 			c.checkRouterTLS(at, one)
-		}
-		if upstream.Weight < 0 || upstream.Weight > maxWeight {
-			c.errorAt(at+".weight", "\"weight\" must be between 1 and "+strconv.Itoa(maxWeight), "remove it to try this upstream in list order")
 		}
 	}
 }

@@ -99,7 +99,7 @@ func addressPools(f *config.File) map[string]egress.Pool {
 		for _, a := range p.Addresses {
 			x := egress.Address{Name: a.Name, Helo: a.Helo, Weight: a.Weight, Nodes: a.Nodes}
 			if a.WarmUp != nil {
-				w := a.WarmUp.WithDefaults()
+				w := config.WithDefaults(*a.WarmUp)
 				x.WarmUp = &warmup.Plan{FirstDay: w.FirstDay, Until: w.Until, Growth: w.Growth}
 			}
 			for _, text := range a.Source {

@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -72,16 +71,12 @@ type OpenedLogins struct {
 	done    bool
 }
 
-// defaultLoginTimeout is the default timeout of a backend. Dovecot delays its response to a wrong password by
-// up to 17 s.
-const defaultLoginTimeout = 20 * time.Second
-
 // Open builds the backends of f, reusing unchanged ones. It makes no queries.
 func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 	o := &OpenedLogins{parent: l, next: map[string]backend{}}
 	for i, row := range f.Logins {
 		path := fmt.Sprintf("logins[%d]", i)
-		s := &login.Source{Name: row.Name, Timeout: cmp.Or(time.Duration(row.Timeout), defaultLoginTimeout), Exact: row.ExactNames}
+		s := &login.Source{Name: row.Name, Timeout: time.Duration(config.WithDefaults(row).Timeout), Exact: row.ExactNames}
 		b, err := l.openBackEnd(f, path, row)
 		if err == nil {
 			o.next[row.Name], s.Backend = b, b.Backend
@@ -98,7 +93,7 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 	}
 	if f.API.Senders != "" {
 		row := config.Login{Name: Applications, Senders: f.API.Senders}
-		s := &login.Source{Name: row.Name, Backend: login.Certificate{}, Timeout: defaultLoginTimeout}
+		s := &login.Source{Name: row.Name, Backend: login.Certificate{}, Timeout: time.Duration(config.WithDefaults(config.Login{}).Timeout)}
 		var err error
 		if s.Senders, err = compileSenders(f, "api", row, s.Timeout); err != nil {
 			o.Drop()

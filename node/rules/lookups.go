@@ -258,13 +258,13 @@ func openRemoteSource(l lookups.Lookup, secret string) (lookup.Source, error) {
 		if s.DSNFile != "" {
 			dsn = secret
 		}
-		return sqldb.Open(sqldb.Options{Driver: s.Driver, DSN: dsn, Query: s.Query, Args: s.Args, Connections: l.Connections})
+		return sqldb.Open(sqldb.Options{Driver: s.Driver, DSN: dsn, Query: s.Query, Args: s.Args, Connections: config.WithDefaults(l).Connections})
 	}
 	s := l.LDAP
 	o := ldapdir.Options{
 		Servers: s.Servers, StartTLS: s.StartTLS, TLS: &tls.Config{MinVersion: tls.VersionTLS12}, CA: s.CA,
 		BindDN: s.BindDN, Password: secret, Base: s.Base, Scope: s.Scope, Filter: s.Filter, Attributes: s.Attributes, FailOnReferral: !s.IgnoreReferrals,
-		Connections: l.Connections,
+		Connections: config.WithDefaults(l).Connections,
 	}
 	return ldapdir.Open(o)
 }

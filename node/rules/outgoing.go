@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup arc.Lookup) (*outgoing
 				Name: a.Name, Optional: a.Optional, Sign: a.Headers,
 				Canon: canon.Pair{Header: canon.Relaxed, Body: canon.Relaxed},
 			},
-			Servers: append([]string{orDefault(a.Server, f.Hostname)}, a.Trust...), Lookup: lookup,
+			Servers: append([]string{cmp.Or(a.Server, f.Hostname)}, a.Trust...), Lookup: lookup,
 		}
 		if s.Sign == nil { // a seal must survive the headers that the next relay adds
 			s.Sign = append(append([]string{"DKIM-Signature"}, dkim.DefaultOversign()...), dkim.DefaultSign()...)

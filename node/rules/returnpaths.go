@@ -21,7 +21,8 @@ func Returns(f *config.File) (*returnpath.Rules, error) {
 	}
 	r := &returnpath.Rules{}
 	var err error
-	if s := f.SRS; s != nil {
+	if f.SRS != nil {
+		s := config.WithDefaults(*f.SRS)
 		if r.SRSIf, err = f.Env().Condition(s.If, returnpath.OutGroups()...); err != nil {
 			return nil, err
 		}
@@ -30,11 +31,12 @@ func Returns(f *config.File) (*returnpath.Rules, error) {
 			return nil, f.ErrorAt("srs.secret", err.Error())
 		}
 		r.SRS = &srs.Rewriter{
-			Domain: s.Domain, Secrets: secrets, SHA1: s.Hash == "sha1", Length: orDefault(s.Length, 4),
-			MaxAge: orDefault(inDays(s.MaxAge), 21), Separator: orDefault(s.Separator, "=")[0],
+			Domain: s.Domain, Secrets: secrets, SHA1: s.Hash == "sha1", Length: s.Length,
+			MaxAge: inDays(s.MaxAge), Separator: s.Separator[0],
 		}
 	}
-	if b := f.BATV; b != nil {
+	if f.BATV != nil {
+		b := config.WithDefaults(*f.BATV)
 		if r.BATVIf, err = f.Env().Condition(b.If, returnpath.OutGroups()...); err != nil {
 			return nil, err
 		}
@@ -43,7 +45,7 @@ func Returns(f *config.File) (*returnpath.Rules, error) {
 				return nil, err
 			}
 		}
-		r.BATV = &batv.Tagger{Keys: map[int][]byte{}, Key: int(b.Key[0] - '0'), Days: orDefault(inDays(b.MaxAge), 7), WithID: b.WithID}
+		r.BATV = &batv.Tagger{Keys: map[int][]byte{}, Key: int(b.Key[0] - '0'), Days: inDays(b.MaxAge), WithID: b.WithID}
 		for number, path := range b.Keys {
 			key, err := readSecrets(path)
 			if err != nil {
@@ -53,14 +55,6 @@ func Returns(f *config.File) (*returnpath.Rules, error) {
 		}
 	}
 	return r, nil
-}
-
-// orDefault returns value, or otherwise if it is zero.
-func orDefault[T comparable](value, otherwise T) T {
-	if value == *new(T) {
-		return otherwise
-	}
-	return value
 }
 
 // inDays returns d in whole days.

@@ -23,17 +23,17 @@ type SMTP struct {
 	Helo        string   `yaml:"helo" type:"expression" unset:"~hostname~" show:"result" doc:"Returns the host name to send in EHLO. An empty string selects the pool address's ~helo~ or the default"`
 	Source      string   `yaml:"source" type:"expression" unset:"chosen by the operating system" show:"result" doc:"Returns the source IP address for outbound connections. A node that does not have this address defers the mail"`
 	Pool        string   `yaml:"pool" type:"expression" show:"result" doc:"Returns the name of the source address pool from ~pools~, or an empty string to use no pool"`
-	IP          string   `yaml:"ip" type:"keyword" choices:"any 4 6 prefer4 prefer6" unset:"~any~" doc:"IP versions to use: ~any~, ~4~ (IPv4 only), ~6~ (IPv6 only), ~prefer4~ or ~prefer6~"`
+	IP          string   `yaml:"ip" type:"keyword" choices:"any 4 6 prefer4 prefer6" default:"any" zero:"unset" doc:"IP versions to use: ~any~, ~4~ (IPv4 only), ~6~ (IPv6 only), ~prefer4~ or ~prefer6~"`
 	TLS         TLS      `yaml:"tls"`
 	Socks       []Socks  `yaml:"socks" doc:"SOCKS5 proxies for outbound connections"`
 	Proxy       Proxy    `yaml:"proxy"`
 	Timeouts    Timeouts `yaml:"timeouts"`
-	Messages    int      `yaml:"connection_max_messages" unset:"~100~" doc:"Maximum number of messages sent over one connection"`
-	Recipients  int      `yaml:"max_rcpt" unset:"~100~" doc:"Maximum number of recipients per SMTP transaction, up to 100"`
-	MultiDomain *bool    `yaml:"multi_domain" unset:"~true~" doc:"Allows recipients in different domains to share one SMTP transaction"`
-	EightBit    string   `yaml:"eight_bit" choices:"convert try leave refuse" unset:"~convert~" doc:"How 8-bit content is handled if the server lacks 8BITMIME: convert it or bounce, convert it if possible, send it unchanged, or bounce. See [Conversions](delivery.md#conversions)"`
+	Messages    int      `yaml:"connection_max_messages" default:"100" min:"1" zero:"unset" doc:"Maximum number of messages sent over one connection"`
+	Recipients  int      `yaml:"max_rcpt" default:"100" min:"1" subject:"max_rcpt" zero:"unset" doc:"Maximum number of recipients per SMTP transaction, up to 100"`
+	MultiDomain *bool    `yaml:"multi_domain" default:"true" zero:"unset" doc:"Allows recipients in different domains to share one SMTP transaction"`
+	EightBit    string   `yaml:"eight_bit" choices:"convert try leave refuse" default:"convert" zero:"unset" doc:"How 8-bit content is handled if the server lacks 8BITMIME: convert it or bounce, convert it if possible, send it unchanged, or bounce. See [Conversions](delivery.md#conversions)"`
 	LongLines   string   `yaml:"long_lines" type:"keyword" choices:"leave repair refuse" unset:"~repair~ for unsigned mail from [trusted clients](delivery.md#conversions), otherwise ~leave~" doc:"How lines longer than 998 bytes are handled: ~leave~ sends them unchanged, ~repair~ folds or re-encodes them, and ~refuse~ bounces the message"`
-	Keepalive   *bool    `yaml:"keepalive" unset:"~true~" doc:"Enables TCP keepalive on outbound connections"`
+	Keepalive   *bool    `yaml:"keepalive" default:"true" zero:"unset" doc:"Enables TCP keepalive on outbound connections"`
 }
 
 // Logins lists relay credentials. The first entry whose hosts and condition match is used. A single entry may be
@@ -47,13 +47,13 @@ func (Logins) AllowSingleEntry() {}
 type Login struct {
 	Hosts        []string `yaml:"hosts" type:"list of hosts" unset:"every host" show:"shown" doc:"The only hosts that receive these credentials, written as in a router's ~hosts~ or as ~*.DOMAIN~. Without a port, any port matches. A template matches the hosts that a router obtains from the same template"`
 	If           string   `yaml:"if" type:"condition" unset:"always" doc:"Selects the mail that uses these credentials. Variables: ~client~, ~sender~, ~rcpt~, ~message~"`
-	User         string   `yaml:"user" type:"template" unset:"required" doc:"User name for SMTP AUTH. If it evaluates to an empty string, mail is sent without authentication"`
+	User         string   `yaml:"user" type:"template" unset:"required, except for ~EXTERNAL~" doc:"User name for SMTP AUTH. If it evaluates to an empty string, mail is sent without authentication"`
 	Password     string   `yaml:"password" type:"template" secret:"password" doc:"Password for SMTP AUTH. Set only one of ~password~, ~password_file~, ~token_file~ and ~oauth~"`
 	PasswordFile string   `yaml:"password_file" path:"file secret" doc:"File whose first line is the password. It must have mode 0600"`
 	TokenFile    string   `yaml:"token_file" path:"file secret" doc:"File whose first line is an OAuth access token. It must have mode 0600"`
 	OAuth        *OAuth   `yaml:"oauth" doc:"Obtains and renews OAuth access tokens automatically. See [OAuth](providers.md#oauth)"`
 	Mechanisms   []string `yaml:"mechanisms" type:"list of keywords" unset:"all that suit the credentials" show:"shown" doc:"SASL mechanisms to use, in order of preference"`
-	MinSecurity  string   `yaml:"over" type:"keyword" choices:"verified tls clear" unset:"~verified~" doc:"Minimum security for sending credentials: ~verified~ (TLS with a verified certificate), ~tls~ (any TLS) or ~clear~ (TLS not required)"`
+	MinSecurity  string   `yaml:"over" type:"keyword" choices:"verified tls clear" default:"verified" zero:"unset" doc:"Minimum security for sending credentials: ~verified~ (TLS with a verified certificate), ~tls~ (any TLS) or ~clear~ (TLS not required)"`
 	Optional     bool     `yaml:"optional" doc:"Delivers without AUTH if the server does not offer it or ~over~ is not met. Any valid certificate then counts as ~verified~, whatever the router's ~tls~ setting"`
 	PerHost      bool     `yaml:"per_host" doc:"Selects credentials separately for each host, with only that host in ~site.hosts~. By default, all hosts of a router use the same credentials"`
 }
@@ -64,50 +64,50 @@ type TLS struct {
 	Key         string   `yaml:"key" unset:"required with ~cert~" path:"file secret" doc:"Private key for the client certificate. The file must have mode 0600"`
 	Certificate string   `yaml:"certificate" type:"name" show:"shown" doc:"Name of an [ACME certificate](security.md#acme-certificates) to present instead of ~cert~. Mail is deferred until it has been issued"`
 	CA          string   `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify remote SMTP servers"`
-	Min         string   `yaml:"min" type:"~1.2~, ~1.3~" unset:"~1.2~" show:"shown" doc:"Minimum TLS version for outbound connections. See [Legacy servers](security.md#legacy-servers)"`
+	Min         string   `yaml:"min" type:"~1.2~, ~1.3~" default:"1.2" zero:"unset" show:"shown" doc:"Minimum TLS version for outbound connections. See [Legacy servers](security.md#legacy-servers)"`
 	Ciphers     []string `yaml:"ciphers" type:"list of names" unset:"all supported suites" show:"shown" doc:"TLS 1.2 cipher suites to offer, by IANA name"`
 	Implicit    bool     `yaml:"implicit" doc:"Uses TLS from the first byte instead of STARTTLS on every port, not only on port 465"`
 }
 
 // Socks is a SOCKS5 server.
 type Socks struct {
-	Address      string `yaml:"address" type:"address:port" unset:"required" show:"shown" doc:"IP address and port of the SOCKS5 proxy"`
-	Weight       int    `yaml:"weight" unset:"~1~" doc:"Relative share of the connections that use this proxy"`
+	Address      string `yaml:"address" type:"address:port" required:"true" show:"shown" doc:"IP address and port of the SOCKS5 proxy"`
+	Weight       int    `yaml:"weight" default:"1" min:"1" zero:"unset" doc:"Relative share of the connections that use this proxy"`
 	User         string `yaml:"user" doc:"User name for the SOCKS5 proxy"`
 	PasswordFile string `yaml:"password_file" unset:"required with ~user~" path:"file secret" doc:"File that contains the proxy password. It must have mode 0600"`
 }
 
 // Proxy configures the PROXY protocol on outbound connections.
 type Proxy struct {
-	Version int    `yaml:"version" type:"~1~, ~2~" doc:"Sends a PROXY protocol header of this version on outbound connections"`
+	Version int    `yaml:"version" type:"~1~, ~2~" min:"1" max:"2" subject:"the PROXY protocol version" zero:"unset" doc:"Sends a PROXY protocol header of this version on outbound connections"`
 	Server  string `yaml:"server" type:"address:port" show:"shown" doc:"Outbound proxy to connect to instead of the destination host. The PROXY header gives it the destination address"`
 }
 
 // Timeouts limits the phases of a session. Zero selects the default (RFC 5321, section 4.5.3.2).
 type Timeouts struct {
-	Connect  value.Duration `yaml:"connect" unset:"~30s~" doc:"Timeout for establishing the TCP connection"`
-	Greeting value.Duration `yaml:"greeting" unset:"~5m~" doc:"Timeout for the server's 220 greeting"`
-	Hello    value.Duration `yaml:"hello" unset:"~5m~" doc:"Timeout for the reply to EHLO"`
-	TLS      value.Duration `yaml:"tls" unset:"~1m~" doc:"Timeout for STARTTLS and the TLS handshake"`
-	Mail     value.Duration `yaml:"mail" unset:"~5m~" doc:"Timeout for the reply to MAIL FROM"`
-	Rcpt     value.Duration `yaml:"rcpt" unset:"~5m~" doc:"Timeout for the reply to RCPT TO"`
-	Data     value.Duration `yaml:"data" unset:"~2m~" doc:"Timeout for the reply to DATA"`
-	Block    value.Duration `yaml:"block" unset:"~3m~" doc:"Timeout for sending each block of message content"`
-	Dot      value.Duration `yaml:"dot" unset:"~10m~" doc:"Timeout for the reply to the final dot that ends the message"`
+	Connect  value.Duration `yaml:"connect" default:"30s" zero:"unset" doc:"Timeout for establishing the TCP connection"`
+	Greeting value.Duration `yaml:"greeting" default:"5m" zero:"unset" doc:"Timeout for the server's 220 greeting"`
+	Hello    value.Duration `yaml:"hello" default:"5m" zero:"unset" doc:"Timeout for the reply to EHLO"`
+	TLS      value.Duration `yaml:"tls" default:"1m" zero:"unset" doc:"Timeout for STARTTLS and the TLS handshake"`
+	Mail     value.Duration `yaml:"mail" default:"5m" zero:"unset" doc:"Timeout for the reply to MAIL FROM"`
+	Rcpt     value.Duration `yaml:"rcpt" default:"5m" zero:"unset" doc:"Timeout for the reply to RCPT TO"`
+	Data     value.Duration `yaml:"data" default:"2m" zero:"unset" doc:"Timeout for the reply to DATA"`
+	Block    value.Duration `yaml:"block" default:"3m" zero:"unset" doc:"Timeout for sending each block of message content"`
+	Dot      value.Duration `yaml:"dot" default:"10m" zero:"unset" doc:"Timeout for the reply to the final dot that ends the message"`
 }
 
 // Pool is a set of source addresses across which outbound mail is spread.
 type Pool struct {
-	Name      string    `yaml:"name" type:"name" unset:"required" show:"shown" doc:"Name by which ~transports[].smtp.pool~ refers to this pool"`
-	Addresses []Address `yaml:"addresses" unset:"required" doc:"Members of the pool. Each is a source address with its own EHLO name and share of the mail"`
+	Name      string    `yaml:"name" type:"name" required:"true" show:"shown" doc:"Name by which ~transports[].smtp.pool~ refers to this pool"`
+	Addresses []Address `yaml:"addresses" required:"true" missing:"the pool has no addresses" doc:"Members of the pool. Each is a source address with its own EHLO name and share of the mail" hint:"for example: addresses: [{name: a, source: [192.0.2.10], helo: a.example}]"`
 }
 
 // Address is one sending identity in a pool: source IP addresses and a HELO name.
 type Address struct {
-	Name   string   `yaml:"name" type:"name" unset:"required" show:"shown" doc:"Name of the pool member. It appears in the destination names that ~quorumta site~ shows"`
-	Source []string `yaml:"source" type:"list of IP addresses" unset:"required" show:"shown" doc:"Source IP address, or one IPv4 and one IPv6 address"`
+	Name   string   `yaml:"name" type:"name" required:"true" show:"shown" doc:"Name of the pool member. It appears in the destination names that ~quorumta site~ shows"`
+	Source []string `yaml:"source" type:"list of IP addresses" required:"true" show:"shown" doc:"Source IP address, or one IPv4 and one IPv6 address" hint:"for example: source: [192.0.2.10]"`
 	Helo   string   `yaml:"helo" type:"name" unset:"~hostname~" show:"shown" doc:"Host name sent in EHLO from this address"`
-	Weight int      `yaml:"weight" unset:"~1~" doc:"Relative share of the pool's mail that is sent from this address"`
+	Weight int      `yaml:"weight" default:"1" min:"1" zero:"unset" doc:"Relative share of the pool's mail that is sent from this address"`
 	Nodes  []string `yaml:"nodes" type:"list of names" unset:"nodes that have the address on an interface" show:"shown" doc:"Nodes that can send from this address"`
 	WarmUp *WarmUp  `yaml:"warm_up" doc:"Warms up a new IP address by raising its daily volume gradually. Write ~{}~ for the defaults. See [IP warm-up](providers.md#ip-warm-up)"`
 }
@@ -147,11 +147,6 @@ func (s *SMTP) Check(c Checker) {
 		s.Socks[i].check(c, "socks["+strconv.Itoa(i)+"]")
 	}
 	s.Proxy.check(c)
-	for path, n := range map[string]int{"connection_max_messages": s.Messages, "max_rcpt": s.Recipients} {
-		if n < 0 {
-			c.AddError(path, path+" must be at least 1", "remove it to use the default limit")
-		}
-	}
 }
 
 // mechanisms are the supported SASL mechanisms.
@@ -328,17 +323,11 @@ func (s *Socks) check(c Checker, path string) {
 	if (s.User == "") != (s.PasswordFile == "") {
 		c.AddError(path, "SOCKS authentication requires both \"user\" and \"password_file\"", "")
 	}
-	if s.Weight < 0 {
-		c.AddError(path+".weight", "\"weight\" must be at least 1", "")
-	}
 	checkSecretFile(c, path+".password_file", s.PasswordFile)
 }
 
 // check validates the outbound PROXY protocol settings.
 func (p *Proxy) check(c Checker) {
-	if p.Version < 0 || p.Version > 2 {
-		c.AddError("proxy.version", "the PROXY protocol version must be 1 or 2", "")
-	}
 	if p.Server == "" {
 		return
 	}
@@ -352,17 +341,11 @@ func (p *Proxy) check(c Checker) {
 
 // Check validates the pool and its addresses and reports errors to c.
 func (p *Pool) Check(c Checker) {
-	if len(p.Addresses) == 0 {
-		c.AddError("", "the pool has no addresses", "for example: addresses: [{name: a, source: [192.0.2.10], helo: a.example}]")
-	}
 	seen := map[string]bool{}
 	for i := range p.Addresses {
 		a := &p.Addresses[i]
 		path := "addresses[" + strconv.Itoa(i) + "]"
-		switch {
-		case a.Name == "":
-			c.AddError(path, "the key \"name\" is missing", "give each address in the pool a unique name")
-		case seen[a.Name]:
+		if a.Name != "" && seen[a.Name] {
 			c.AddError(path+".name", "the name "+a.Name+" is used more than once in this list", "")
 		}
 		seen[a.Name] = true
@@ -384,12 +367,6 @@ func (a *Address) check(c Checker, path string) {
 			c.AddError(at, "\"source\" can contain only one IPv4 and one IPv6 address", "add a separate pool entry for each additional address")
 		}
 		families[addr.Unmap().Is4()] = true
-	}
-	if len(a.Source) == 0 {
-		c.AddError(path, "the key \"source\" is missing", "for example: source: [192.0.2.10]")
-	}
-	if a.Weight < 0 {
-		c.AddError(path+".weight", "\"weight\" must be at least 1", "")
 	}
 	if a.Helo != "" && (strings.ContainsFunc(a.Helo, func(r rune) bool { return r <= ' ' || r >= 0x7f }) || len(a.Helo) > 253) {
 		c.AddError(path+".helo", strconv.Quote(a.Helo)+" is not a valid host name", "")

@@ -13,7 +13,7 @@ type OAuth struct {
 	URL              string `yaml:"url" type:"URL" unset:"depends on ~provider~" show:"url" doc:"HTTPS URL of the token endpoint. Requests honor the ~HTTPS_PROXY~ environment variable"`
 	Scope            string `yaml:"scope" unset:"depends on ~provider~" show:"shown" doc:"OAuth scopes to request, separated by spaces"`
 	Grant            string `yaml:"grant" type:"keyword" choices:"client_credentials refresh_token jwt_bearer" unset:"inferred" doc:"OAuth grant type. The default is ~refresh_token~ if ~refresh_token_file~ is set, otherwise ~jwt_bearer~ for ~google~ and ~client_credentials~ for other providers"`
-	ClientID         string `yaml:"client_id" unset:"required" show:"shown" doc:"OAuth client ID. It can be omitted with a Google service account key, which contains its own"`
+	ClientID         string `yaml:"client_id" unset:"required, except for a Google service account" show:"shown" doc:"OAuth client ID. It can be omitted with a Google service account key, which contains its own"`
 	ClientSecretFile string `yaml:"client_secret_file" path:"file secret" doc:"File whose first line is the client secret. It must have mode 0600"`
 	RefreshTokenFile string `yaml:"refresh_token_file" path:"file secret" doc:"File that contains the initial refresh token. It must have mode 0600 and be identical on all nodes. The cluster stores later refresh tokens itself"`
 	KeyFile          string `yaml:"key_file" path:"file secret" doc:"Private key that signs JWT assertions, used instead of a client secret: RSA or P-256 in PEM, or a Google JSON key. It must have mode 0600"`

@@ -7,7 +7,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"time"
 
 	"quorumta/internal/config/schema"
 	"quorumta/internal/config/value"
@@ -16,7 +15,7 @@ import (
 
 // Lookup configures a lookup table. Exactly one of SQL, LDAP, File, Folder and Pairs is set.
 type Lookup struct {
-	Name        string         `yaml:"name" type:"name" unset:"required" show:"shown" preview:"irrelevant" doc:"Name of the table, used as ~lookups.NAME~ in expressions and in ~routers[].redirect.lookups~"`
+	Name        string         `yaml:"name" type:"name" required:"true" show:"shown" preview:"irrelevant" doc:"Name of the table, used as ~lookups.NAME~ in expressions and in ~routers[].redirect.lookups~"`
 	SQL         *SQL           `yaml:"sql" doc:"Looks up keys in an SQL database"`
 	LDAP        *LDAP          `yaml:"ldap" doc:"Looks up keys in an LDAP directory"`
 	File        string         `yaml:"file" path:"file table per_domain" optional_if:"optional" preview:"evaluated" doc:"Text file with one entry per line. If the path contains ~${domain}~, each domain has its own file"`
@@ -27,10 +26,10 @@ type Lookup struct {
 	Optional    bool           `yaml:"optional" doc:"Lets the node start while the file is missing. Mail that needs the table is deferred until the file exists"`
 	Dir         string         `yaml:"folder" path:"directory" preview:"evaluated" doc:"Directory used as a table: each file's relative path is a key, and its first line is the value"`
 	Pairs       *string        `yaml:"pairs" preview:"evaluated" doc:"Inline table of space-separated pairs, such as ~a.example=mail.a.example b.example=mail.b.example~"`
-	Timeout     value.Duration `yaml:"timeout" unset:"~5s~" doc:"Timeout for one SQL or LDAP query. The maximum is ~1m~"`
-	CacheTTL    value.Duration `yaml:"cache_ttl" legacy:"keep" unset:"~1m~" doc:"How long the result of an SQL or LDAP query is cached"`
-	NegativeTTL value.Duration `yaml:"negative_ttl" legacy:"keep_missing" unset:"~1s~" doc:"How long a \"not found\" result of an SQL or LDAP query is cached"`
-	Connections int            `yaml:"connections" unset:"~4~" doc:"Maximum number of concurrent connections from each node to each SQL or LDAP server"`
+	Timeout     value.Duration `yaml:"timeout" default:"5s" max:"1m" zero:"unset" doc:"Timeout for one SQL or LDAP query" hint:"use a shorter timeout, because slow lookups hold up other mail"`
+	CacheTTL    value.Duration `yaml:"cache_ttl" legacy:"keep" default:"1m" zero:"unset" doc:"How long the result of an SQL or LDAP query is cached"`
+	NegativeTTL value.Duration `yaml:"negative_ttl" legacy:"keep_missing" default:"1s" zero:"unset" doc:"How long a \"not found\" result of an SQL or LDAP query is cached"`
+	Connections int            `yaml:"connections" default:"4" min:"1" zero:"unset" doc:"Maximum number of concurrent connections from each node to each SQL or LDAP server"`
 }
 
 // Forms are the valid values of Lookup.Find. Package table implements them.
@@ -38,24 +37,24 @@ var Forms = []string{"address", "plain", "local", "@domain", "domain", ".domain"
 
 // SQL configures a lookup that runs an SQL query.
 type SQL struct {
-	Driver  string   `yaml:"driver" choices:"postgres mysql sqlite" unset:"required" doc:"Database type. Use ~mysql~ for MariaDB"`
+	Driver  string   `yaml:"driver" choices:"postgres mysql sqlite" required:"true" doc:"Database type. Use ~mysql~ for MariaDB"`
 	DSN     string   `yaml:"dsn" type:"string" unset:"required unless ~dsn_file~ is set" path:"file" secret:"dsn" doc:"Database connection string"`
 	DSNFile string   `yaml:"dsn_file" unset:"required unless ~dsn~ is set" path:"file secret" doc:"File that contains the database connection string. It must have mode 0600"`
-	Query   string   `yaml:"query" unset:"required" doc:"SQL query whose first column is the result. The key is passed as the parameter ~$1~ (PostgreSQL) or ~?~ (MySQL, SQLite)"`
-	Args    []string `yaml:"args" type:"list of keywords" choices:"key local domain" unset:"~[key]~" doc:"Value of each query parameter, in order: ~key~ (the whole key), ~local~ (its local part) or ~domain~ (its domain)"`
+	Query   string   `yaml:"query" required:"true" doc:"SQL query whose first column is the result. The key is passed as the parameter ~$1~ (PostgreSQL) or ~?~ (MySQL, SQLite)" hint:"for example: select goto from alias where address = $1 (use ? instead of $1 for mysql and sqlite)"`
+	Args    []string `yaml:"args" type:"list of keywords" choices:"key local domain" default:"[key]" zero:"unset" doc:"Value of each query parameter, in order: ~key~ (the whole key), ~local~ (its local part) or ~domain~ (its domain)"`
 }
 
 // LDAP configures a lookup that runs an LDAP search.
 type LDAP struct {
-	Servers         []string `yaml:"servers" type:"list of URLs" unset:"required" show:"url" doc:"LDAP servers (~ldap://~, ~ldaps://~ or ~ldapi://~), tried in order"`
+	Servers         []string `yaml:"servers" type:"list of URLs" required:"true" show:"url" doc:"LDAP servers (~ldap://~, ~ldaps://~ or ~ldapi://~), tried in order" hint:"for example: servers: [ldaps://ldap.corp.example]"`
 	StartTLS        bool     `yaml:"starttls" doc:"Uses STARTTLS on ~ldap://~ connections"`
 	CA              string   `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify the LDAP servers"`
 	BindDN          string   `yaml:"bind_dn" unset:"anonymous bind" doc:"DN to bind as for searches"`
 	PasswordFile    string   `yaml:"password_file" unset:"required with ~bind_dn~" path:"file secret" doc:"File that contains the password for ~bind_dn~. It must have mode 0600"`
 	Base            string   `yaml:"base" unset:"the directory root" show:"shown" doc:"Base DN of the search"`
-	Scope           string   `yaml:"scope" choices:"sub one base" unset:"~sub~" doc:"Scope of the LDAP search"`
-	Filter          string   `yaml:"filter" unset:"required" show:"shown" doc:"Search filter: ~%s~ is the lookup key, ~%u~ its local part and ~%d~ its domain"`
-	Attributes      []string `yaml:"attributes" unset:"required" show:"shown" doc:"Attributes whose values form the result. For ~proxyAddresses~ and ~targetAddress~, a ~redirect~ router uses each entry's primary SMTP address, and expressions get the values unchanged"`
+	Scope           string   `yaml:"scope" choices:"sub one base" default:"sub" zero:"unset" doc:"Scope of the LDAP search"`
+	Filter          string   `yaml:"filter" required:"true" show:"shown" doc:"Search filter: ~%s~ is the lookup key, ~%u~ its local part and ~%d~ its domain"`
+	Attributes      []string `yaml:"attributes" required:"true" show:"shown" doc:"Attributes whose values form the result. For ~proxyAddresses~ and ~targetAddress~, a ~redirect~ router uses each entry's primary SMTP address, and expressions get the values unchanged" hint:"list the attributes to return, as in attributes: [mailForwardingAddress]"`
 	IgnoreReferrals bool     `yaml:"ignore_referrals" doc:"Treats a search that returns only referrals as \"not found\". By default, such a search defers the mail. Referrals are never followed"`
 }
 
@@ -101,12 +100,6 @@ func (l *Lookup) Check(c Checker) {
 	if len(l.Find) > 0 && (l.Form != "" || l.Dir != "" || l.Subdomains) {
 		c.AddError("find", "\"find\" cannot be combined with \"form\", \"folder\" or \"subdomains\"", "remove \"find\" or the conflicting key (to match subdomains, add \"parents\" to \"find\")")
 	}
-	if time.Duration(l.Timeout) > time.Minute {
-		c.AddError("timeout", "\"timeout\" must be at most 1m", "use a shorter timeout, because slow lookups hold up other mail")
-	}
-	if l.Connections < 0 {
-		c.AddError("connections", "\"connections\" must be at least 1", "")
-	}
 }
 
 // check validates the settings of an SQL lookup.
@@ -115,9 +108,6 @@ func (s *SQL) check(c Checker) {
 		c.AddError("sql", "\"sql\" requires exactly one of \"dsn\" and \"dsn_file\"", "use dsn_file if the connection string contains a password")
 	}
 	checkSecretFile(c, "sql.dsn_file", s.DSNFile)
-	if s.Query == "" {
-		c.AddError("sql.query", "the key \"query\" is missing", "for example: select goto from alias where address = $1 (use ? instead of $1 for mysql and sqlite)")
-	}
 	if strings.Contains(s.Query, "%s") || strings.Contains(s.Query, "%u") {
 		c.AddError("sql.query", "the query must use SQL parameters instead of %s or %u", "write $1 (postgres) or ? (mysql, sqlite) without quotes, and use args: [local, domain] to pass parts of the key")
 	}
@@ -125,9 +115,6 @@ func (s *SQL) check(c Checker) {
 
 // check validates the settings of an LDAP lookup.
 func (l *LDAP) check(c Checker) {
-	if len(l.Servers) == 0 {
-		c.AddError("ldap.servers", "the key \"servers\" is missing", "for example: servers: [ldaps://ldap.corp.example]")
-	}
 	for i, s := range l.Servers {
 		scheme, ok := ldapScheme(s)
 		if !ok {
@@ -149,9 +136,6 @@ func (l *LDAP) check(c Checker) {
 	}
 	if !strings.Contains(l.Filter, "%") {
 		c.AddError("ldap.filter", "the LDAP filter has no placeholder for the lookup key", `use %s (the whole key), %u (its local part) or %d (its domain), as in filter: "(mail=%s)"`)
-	}
-	if len(l.Attributes) == 0 {
-		c.AddError("ldap.attributes", "the key \"attributes\" is missing", "list the attributes to return, as in attributes: [mailForwardingAddress]")
 	}
 }
 

@@ -2,8 +2,8 @@
 //
 //	Wait Duration `yaml:"wait" default:"30s" apply:"reload" doc:"How long a node waits before it uses ~other.key~"`
 //
-// Decoding, path resolution, redaction, the reload, the impact preview, the reference and the JSON Schema all
-// follow from the tags. Only yaml and doc are required. In type, unset and doc, ~x~ stands for `x`.
+// Decoding, validation, path resolution, redaction, the reload, the impact preview, the reference and the JSON
+// Schema all follow from the tags. Only yaml and doc are required. In type, unset and doc, ~x~ stands for `x`.
 //
 //	yaml         the name of the key
 //	legacy       a second name, which is the only one that older versions accept
@@ -11,8 +11,18 @@
 //	type         the type in the reference, if the Go type does not imply it. Environment variables are never
 //	             substituted into a condition, an expression or a template, or a list of them
 //	choices      the allowed values, separated by spaces; the loader rejects all others
-//	default      the value, in YAML, that the loader sets if the key is absent
-//	unset        what an absent key means, for the reference: "required", "system CAs"; by default "none"
+//	default      the constant value, in YAML, of an absent key. The loader sets it, unless there is a zero tag
+//	zero         unset, if the field's zero value (0, "" or nil) stands for an absent key. That value is exempt
+//	             from the range, and the loader keeps it, so that code can tell whether the key was set.
+//	             strict.WithDefaults replaces it with the default
+//	unset        what an absent key means if that is not a constant, for the reference: "system CAs",
+//	             "required with ~user~" or the name of another key; by default "none"
+//	required     true if the key must have a non-empty value, or present if an empty list is enough
+//	min, max     the inclusive range of a number, duration or size, or of each entry of a list of them
+//	above        like min, but exclusive
+//	subject      what a range error calls the key, instead of its name
+//	missing      the error for an absent required key, instead of the standard one
+//	hint         the advice that follows either error
 //	show         a Display. Numbers, booleans, choices and paths are shown, expressions are shown without
 //	             their literals, and all other strings are hidden unless this tag says otherwise
 //	preview      evaluated or irrelevant; see Preview

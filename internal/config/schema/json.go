@@ -21,6 +21,11 @@ type jsonSchema struct {
 	Type        []string               `json:"type,omitempty"`
 	Enum        []json.RawMessage      `json:"enum,omitempty"`
 	Pattern     string                 `json:"pattern,omitempty"`
+	Default     any                    `json:"default,omitempty"`
+	Minimum     *float64               `json:"minimum,omitempty"`
+	Above       *float64               `json:"exclusiveMinimum,omitempty"`
+	Maximum     *float64               `json:"maximum,omitempty"`
+	Required    []string               `json:"required,omitempty"`
 	AnyOf       []*jsonSchema          `json:"anyOf,omitempty"`
 	Items       *jsonSchema            `json:"items,omitempty"`
 	Properties  map[string]*jsonSchema `json:"properties,omitempty"`
@@ -30,7 +35,8 @@ type jsonSchema struct {
 }
 
 // JSON returns a JSON Schema with which editors complete and check configuration files. It accepts every file
-// that the loader accepts. No key is required, because an included or pushed file has only some of them.
+// that the loader accepts. Keys are required only within list entries and optional sections, because an included
+// or pushed file has only some of the others. The range of a duration or size is part of its description.
 func (s *Schema) JSON(title string) ([]byte, error) {
 	files := &jsonSchema{
 		Description: "Includes other files, by name or pattern.",
@@ -65,6 +71,10 @@ func sectionSchema(section *Key) *jsonSchema {
 		property := valueSchema(k, k.field.Type)
 		if !k.isGroup() {
 			property.Description, property.Markdown = k.Summary(), k.Summary()
+		}
+		property.Default = k.jsonDefault()
+		if k.required && k.Legacy == "" && !section.isGroup() {
+			s.Required = append(s.Required, k.Name)
 		}
 		s.Properties[k.Name] = property
 		if k.Legacy != "" {
@@ -101,9 +111,9 @@ func valueSchema(k *Key, of reflect.Type) *jsonSchema {
 	case reflect.Bool:
 		return anyOf(enumSchema([]string{"true", "false"}), variable)
 	case reflect.Int:
-		return anyOf(&jsonSchema{Type: []string{"integer", "string"}, Pattern: `^[-+]?[0-9]+$`}, variable)
+		return numberSchema(k, "integer", `^[-+]?[0-9]+$`)
 	case reflect.Float64:
-		return anyOf(&jsonSchema{Type: []string{"number", "string"}, Pattern: `^[-+0-9.eE]+$`}, variable)
+		return numberSchema(k, "number", `^[-+0-9.eE]+$`)
 	}
 	if len(k.Choices) == 0 {
 		return text
@@ -112,6 +122,36 @@ func valueSchema(k *Key, of reflect.Type) *jsonSchema {
 		return anyOf(enumSchema(k.Choices), variable, &jsonSchema{Type: []string{"string"}, Pattern: "^$"})
 	}
 	return anyOf(enumSchema(k.Choices), variable)
+}
+
+// numberSchema returns the schema of a number in the range of k. In quotes, it only has to match pattern.
+func numberSchema(k *Key, kind, pattern string) *jsonSchema {
+	inRange := &jsonSchema{Type: []string{kind, "string"}, Pattern: pattern, Minimum: k.minimum, Above: k.above, Maximum: k.maximum}
+	s := anyOf(inRange, definition("variable"))
+	if k.zeroIsUnset && k.field.Type.Kind() != reflect.Slice && !k.inRange(0) {
+		s.AnyOf = append(s.AnyOf, enumSchema([]string{"0"}))
+	}
+	return s
+}
+
+// jsonDefault returns the key's constant default as a JSON value, or nil if it has none.
+func (k *Key) jsonDefault() any {
+	text := k.tag("default")
+	if text == "" {
+		if k.field.Type.Kind() == reflect.Bool && k.tag("unset") == "" {
+			return false
+		}
+		return nil
+	}
+	node := strict.ParseTag(text)
+	if k.field.Type.Kind() == reflect.String { // YAML would read 0666 and 1.2 as numbers
+		return node.Value
+	}
+	var value any
+	if err := node.Decode(&value); err != nil {
+		k.invalid(err.Error())
+	}
+	return value
 }
 
 // listSchema returns the schema of a list, which may include files or come from an environment variable.

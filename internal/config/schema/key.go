@@ -29,6 +29,7 @@ type Key struct {
 	// Keys are the keys of a section, or of each entry of a list or map of sections.
 	Keys []*Key
 
+	constraints
 	parent *Key
 	field  reflect.StructField
 	tags   []structTag
@@ -136,7 +137,7 @@ func (k *Key) Sibling(name string) *Key {
 
 // AllowsEmpty reports whether the empty string is a valid choice, with the same meaning as an absent key.
 func (k *Key) AllowsEmpty() bool {
-	return k.tag("default") == "" && k.Default != "required" && k.field.Type.Kind() == reflect.String
+	return (k.tag("default") == "" || k.zeroIsUnset) && !k.required && k.field.Type.Kind() == reflect.String
 }
 
 // isGroup reports whether the key only groups other keys, and has no meaning of its own.

@@ -110,6 +110,7 @@ func (s *Schema) declareKeys(section *Key) {
 		}
 		k.readTags()
 		k.readTreatment()
+		k.readConstraints()
 		k.readDocumentation()
 		k.Display = Display(k.oneOf("show", "shown", "hidden", "expression", "result", "url", "host", "program"))
 		k.Display = cmp.Or(k.Display, k.impliedDisplay())
@@ -157,8 +158,10 @@ func (k *Key) readDocumentation() {
 	k.Description, k.Type, k.Default = markdown("doc"), cmp.Or(markdown("type"), k.impliedType()), markdown("unset")
 	switch {
 	case k.Default != "":
+	case k.required:
+		k.Default = "required"
 	case k.tag("default") != "":
-		k.Default = "`" + k.tag("default") + "`"
+		k.Default = "`" + strings.Trim(k.tag("default"), "'") + "`"
 	case k.field.Type.Kind() == reflect.Bool:
 		k.Default = "`false`"
 	default:
@@ -172,6 +175,17 @@ func (k *Key) readDocumentation() {
 	}
 	if k.Description == "" && !k.isGroup() {
 		k.invalid("the doc tag is missing")
+	}
+	if rule := k.describeRange("`"); rule != "" {
+		subject := "It "
+		if k.field.Type.Kind() == reflect.Slice {
+			subject = "Each "
+		}
+		text, reference, found := strings.Cut(strings.TrimSuffix(k.Description, "."), ". See ")
+		k.Description = text + ". " + subject + rule
+		if found {
+			k.Description += ". See " + reference
+		}
 	}
 }
 

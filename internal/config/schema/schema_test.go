@@ -64,6 +64,18 @@ func TestInvalidDeclarationPanics(t *testing.T) {
 		"unexpected word secrets": New[struct {
 			A string `yaml:"a" path:"file secrets" doc:"A"`
 		}],
+		"out of range": New[struct {
+			A int `yaml:"a" default:"1" min:"2" doc:"A"`
+		}],
+		"not one of the choices": New[struct {
+			A string `yaml:"a" choices:"a b" default:"c" doc:"A"`
+		}],
+		"needs a number": New[struct {
+			A string `yaml:"a" max:"2" doc:"A"`
+		}],
+		"a required key cannot": New[struct {
+			A int `yaml:"a" required:"true" default:"1" doc:"A"`
+		}],
 		"only a top-level key": New[struct {
 			A testConfig `yaml:"a"`
 		}],

@@ -12,18 +12,53 @@ type fieldDefault struct {
 	value *yaml.Node
 }
 
-// New returns an addressable value of the given type, in which each field with a default tag has that value.
-// It panics if a default is invalid.
+// New returns an addressable value of the given type, in which each field with a default tag has that value,
+// unless it is also tagged zero:"unset". It panics if a default is invalid.
 func (d *Decoder) New(of reflect.Type) reflect.Value {
 	v := reflect.New(of).Elem()
 	for _, f := range d.defaultsOf(of) {
-		plain := Decoder{Positions: map[string]Position{}}
-		if plain.Decode(f.value, v.FieldByIndex(f.index), ""); len(plain.Errors) > 0 {
-			panic("strict: invalid default for " + of.FieldByIndex(f.index).Name + ": " + plain.Errors[0].Message)
-		}
+		decodeTag(f.value, v.FieldByIndex(f.index))
 	}
 	return v
 }
+
+// WithDefaults returns a copy of a struct in which each zero field that is tagged zero:"unset" has its default.
+// It does not descend into nested sections. It parses the tags, so do not call it for each message.
+func WithDefaults[T any](section T) T {
+	for field, v := range reflect.ValueOf(&section).Elem().Fields() {
+		if text := field.Tag.Get("default"); text != "" && staysUnset(field) && v.IsZero() {
+			v.Set(TagValue(text, field.Type))
+		}
+	}
+	return section
+}
+
+// TagValue decodes the YAML text of a tag into a value of the given type. It panics if the text is invalid.
+func TagValue(text string, of reflect.Type) reflect.Value {
+	v := reflect.New(of).Elem()
+	decodeTag(ParseTag(text), v)
+	return v
+}
+
+// ParseTag parses the YAML text of a tag. It panics if the text is invalid.
+func ParseTag(text string) *yaml.Node {
+	var doc yaml.Node
+	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
+		panic("strict: invalid tag value " + text + ": " + err.Error())
+	}
+	return doc.Content[0]
+}
+
+func decodeTag(n *yaml.Node, v reflect.Value) {
+	plain := Decoder{Positions: map[string]Position{}}
+	plain.Decode(n, v, "")
+	if len(plain.Errors) > 0 {
+		panic("strict: invalid tag value for " + v.Type().String() + ": " + plain.Errors[0].Message)
+	}
+}
+
+// staysUnset reports whether the field keeps its zero value if its key is absent.
+func staysUnset(field reflect.StructField) bool { return field.Tag.Get("zero") == "unset" }
 
 // defaultsOf returns the defaults of a struct type, including those of the structs that it contains directly.
 func (d *Decoder) defaultsOf(of reflect.Type) (all []fieldDefault) {
@@ -40,12 +75,8 @@ func (d *Decoder) defaultsOf(of reflect.Type) (all []fieldDefault) {
 		for _, inner := range d.defaultsOf(field.Type) {
 			all = append(all, fieldDefault{append([]int{field.Index[0]}, inner.index...), inner.value})
 		}
-		if text := field.Tag.Get("default"); text != "" {
-			var doc yaml.Node
-			if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
-				panic("strict: invalid default for " + field.Name + ": " + err.Error())
-			}
-			all = append(all, fieldDefault{field.Index, doc.Content[0]})
+		if text := field.Tag.Get("default"); text != "" && !staysUnset(field) {
+			all = append(all, fieldDefault{field.Index, ParseTag(text)})
 		}
 	}
 	if d.defaults == nil {

@@ -7,18 +7,17 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // ACME configures the listener certificates that are obtained from an ACME CA (RFC 8555).
 type ACME struct {
-	Directory    string   `yaml:"directory" type:"URL" unset:"required" show:"url" doc:"Directory URL of the ACME CA"`
+	Directory    string   `yaml:"directory" type:"URL" required:"true" show:"url" doc:"Directory URL of the ACME CA"`
 	Contact      string   `yaml:"contact" show:"shown" doc:"Contact email address for the ACME account"`
-	Terms        string   `yaml:"terms" type:"~accepted~" unset:"required" show:"shown" doc:"Confirms that you have read and accept the CA's terms of service"`
+	Terms        string   `yaml:"terms" type:"~accepted~" required:"true" show:"shown" doc:"Confirms that you have read and accept the CA's terms of service"`
 	CA           string   `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify the ACME server"`
 	Account      *Account `yaml:"account" doc:"External account binding (EAB), for CAs that require an existing account"`
 	DNS          *ACMEDNS `yaml:"dns" doc:"Proves control of the names with DNS records (dns-01), so that the CA need not reach any node. Set either ~server~ or ~command~"`
-	Certificates []Issued `yaml:"certificates" unset:"required" doc:"Certificates to request from the CA"`
+	Certificates []Issued `yaml:"certificates" required:"true" doc:"Certificates to request from the CA" hint:"for example: certificates: [{name: mx, names: [mx1.corp.example]}]"`
 }
 
 // ACMEDNS configures how dns-01 challenges are published.
@@ -26,21 +25,21 @@ type ACMEDNS struct {
 	Server  string   `yaml:"server" type:"host or host:port" show:"shown" doc:"Primary name server that accepts dynamic updates (RFC 2136) over TCP"`
 	KeyFile string   `yaml:"key_file" unset:"required with ~server~" path:"file secret" doc:"TSIG key for the updates, as written by BIND's ~tsig-keygen~ or Knot's ~keymgr -t~, or as ~ALGORITHM:NAME:SECRET~. The file must have mode 0600"`
 	Command []string `yaml:"command" type:"list of strings" path:"program" doc:"Program that changes the DNS, with the node's user and environment. Three arguments are appended: ~present~ or ~cleanup~, the record's name with a final dot, and its text"`
-	Alias   string   `yaml:"alias" type:"name" unset:"~_acme-challenge.NAME~" show:"shown" doc:"Name at which all records are published, if each ~_acme-challenge.NAME~ is a CNAME record that points to it"`
+	Alias   string   `yaml:"alias" type:"name" unset:"~_acme-challenge.NAME~ for each name" show:"shown" doc:"Name at which all records are published, if each ~_acme-challenge.NAME~ is a CNAME record that points to it"`
 	Check   []string `yaml:"check" type:"list of hosts" show:"shown" doc:"Name servers, usually the zone's public ones, that must serve a record before the CA is asked to validate it. They have 10 minutes"`
-	Wait    Duration `yaml:"wait" default:"30s" doc:"Additional time for the records to reach all name servers, up to ~1h~"`
+	Wait    Duration `yaml:"wait" default:"30s" max:"1h" doc:"Additional time for the records to reach all name servers"`
 }
 
 // Account holds the credentials for external account binding.
 type Account struct {
-	ID      string `yaml:"id" unset:"required" doc:"EAB key ID issued by the CA"`
-	KeyFile string `yaml:"key_file" unset:"required" path:"file secret" doc:"File that contains the EAB key as issued by the CA (base64url). It must have mode 0600"`
+	ID      string `yaml:"id" required:"true" missing:"acme.account requires both \"id\" and \"key_file\"" doc:"EAB key ID issued by the CA" hint:"use the external account binding credentials issued by the CA"`
+	KeyFile string `yaml:"key_file" required:"true" path:"file secret" missing:"acme.account requires both \"id\" and \"key_file\"" doc:"File that contains the EAB key as issued by the CA (base64url). It must have mode 0600" hint:"use the external account binding credentials issued by the CA"`
 }
 
 // Issued is a certificate to request from the CA.
 type Issued struct {
-	Name  string   `yaml:"name" type:"name" unset:"required" show:"shown" doc:"Name by which listeners and transports refer to this certificate"`
-	Names []string `yaml:"names" type:"list of names" unset:"required" show:"shown" doc:"Host names that the certificate covers. Without ~acme.dns~, each must resolve to nodes of this cluster. With it, wildcards such as ~*.corp.example~ are allowed"`
+	Name  string   `yaml:"name" type:"name" required:"true" show:"shown" doc:"Name by which listeners and transports refer to this certificate"`
+	Names []string `yaml:"names" type:"list of names" required:"true" show:"shown" doc:"Host names that the certificate covers. Without ~acme.dns~, each must resolve to nodes of this cluster. With it, wildcards such as ~*.corp.example~ are allowed" hint:"for example: names: [mx1.corp.example]"`
 
 	RotateKey bool `yaml:"rotate_key" doc:"Generates a new key for every renewal, which breaks TLSA records for the key"`
 }
@@ -75,20 +74,11 @@ func (a *ACME) Check(addError func(key, message, hint string)) {
 	if a.Terms != "accepted" {
 		addError("terms", "the CA's terms of service have not been accepted", "read them, then set \"terms: accepted\"")
 	}
-	if a.Account != nil && (a.Account.ID == "" || a.Account.KeyFile == "") {
-		addError("account", "acme.account requires both \"id\" and \"key_file\"", "use the external account binding credentials issued by the CA")
-	}
 	if a.DNS != nil {
 		a.DNS.check(addError)
 	}
-	if len(a.Certificates) == 0 {
-		addError("certificates", "acme.certificates is missing", "for example: certificates: [{name: mx, names: [mx1.corp.example]}]")
-	}
 	for i, x := range a.Certificates {
 		path := "certificates[" + strconv.Itoa(i) + "]"
-		if len(x.Names) == 0 {
-			addError(path, "the certificate has no host names", "for example: names: [mx1.corp.example]")
-		}
 		for j, name := range x.Names {
 			host, wildcard := strings.CutPrefix(name, "*.")
 			if !qualifiedHostName.MatchString(host) || len(name) > 253 || wildcard && a.DNS == nil {
@@ -124,9 +114,6 @@ func (d *ACMEDNS) check(addError func(key, message, hint string)) {
 	}
 	if d.Alias != "" && !recordName.MatchString(d.Alias) {
 		addError("dns.alias", strconv.Quote(d.Alias)+" is not a valid DNS name", "use the target of the CNAME records")
-	}
-	if time.Duration(d.Wait) > time.Hour {
-		addError("dns.wait", "\"wait\" must be at most 1h", "")
 	}
 }
 

@@ -11,11 +11,11 @@ import (
 // API configures the HTTP API through which applications send mail and track it.
 type API struct {
 	Listen      string       `yaml:"listen" type:"host:port or ~systemd:NAME~" show:"shown" doc:"Address of the [HTTP API](api.md) through which applications send mail. The API is disabled unless this is set"`
-	TLS         *ListenerTLS `yaml:"tls" type:"keyword or section" unset:"~implicit~" show:"shown" doc:"~implicit~ serves the API over HTTPS. ~off~ serves plain HTTP, for use behind a proxy that terminates TLS"`
+	TLS         *ListenerTLS `yaml:"tls" type:"keyword or section" default:"implicit" zero:"unset" show:"shown" doc:"~implicit~ serves the API over HTTPS. ~off~ serves plain HTTP, for use behind a proxy that terminates TLS"`
 	Certificate string       `yaml:"certificate" type:"name" unset:"~tls.cert~" show:"shown" doc:"Name of the entry in ~certificates~ that the API presents"`
-	Keys        string       `yaml:"keys" unset:"required" path:"file secret table" doc:"File that contains the hashes of the applications' API keys. Add a key with ~quorumta api key~"`
+	Keys        string       `yaml:"keys" unset:"required with ~listen~" path:"file secret table" doc:"File that contains the hashes of the applications' API keys. Add a key with ~quorumta api key~"`
 	Senders     string       `yaml:"senders" type:"expression" unset:"no restriction" doc:"Returns the names of the applications that may send from the address in the variable ~address~, like ~logins[].senders~"`
-	Suppress    Duration     `yaml:"suppress" unset:"~0s~" doc:"How long an application's mail to a recipient is suppressed after the remote server reports that recipient as unknown. ~0s~ disables suppression"`
+	Suppress    Duration     `yaml:"suppress" default:"0s" doc:"How long an application's mail to a recipient is suppressed after the remote server reports that recipient as unknown. ~0s~ disables suppression"`
 	Webhooks    Webhooks     `yaml:"webhooks"`
 }
 

@@ -5,27 +5,22 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 
 	"quorumta/internal/config/schema"
 )
 
 // Filter configures an external content filter. Exactly one of Rspamd, Spamd, Clamd and Milter is set.
 type Filter struct {
-	Name    string   `yaml:"name" type:"name" unset:"required" show:"shown" doc:"Name of the filter. Policy rules read its result as ~filters.NAME.score~ and ~filters.NAME.found~"`
+	Name    string   `yaml:"name" type:"name" required:"true" show:"shown" doc:"Name of the filter. Policy rules read its result as ~filters.NAME.score~ and ~filters.NAME.found~"`
 	Rspamd  Sockets  `yaml:"rspamd" type:"string" show:"url" doc:"URL of rspamd, such as ~http://127.0.0.1:11333~. For failover, list several URLs separated by spaces"`
 	Spamd   Sockets  `yaml:"spamd" type:"string" path:"socket" show:"url" doc:"Address of SpamAssassin's spamd (host:port or a socket path). For failover, list several addresses separated by spaces"`
 	Clamd   Sockets  `yaml:"clamd" type:"string" path:"socket" show:"url" doc:"Address of ClamAV's clamd (host:port or a socket path). For failover, list several addresses separated by spaces"`
 	Milter  Sockets  `yaml:"milter" type:"string" path:"socket" show:"url" doc:"Address of a milter (host:port or a socket path). For failover, list several addresses separated by spaces"`
 	If      string   `yaml:"if" type:"condition" unset:"always" preview:"evaluated" doc:"Selects the mail that is passed to this filter. Variables: ~client~, ~sender~, ~rcpt~"`
-	OnError string   `yaml:"on_error" choices:"defer skip" unset:"~defer~" doc:"Action if the filter fails: ~defer~ replies 451, and ~skip~ continues without the filter"`
-	Timeout Duration `yaml:"timeout" unset:"~30s~" doc:"Total time to wait for this filter per message. The maximum is ~5m~"`
+	OnError string   `yaml:"on_error" choices:"defer skip" default:"defer" zero:"unset" doc:"Action if the filter fails: ~defer~ replies 451, and ~skip~ continues without the filter"`
+	Timeout Duration `yaml:"timeout" default:"30s" max:"5m" zero:"unset" doc:"Total time to wait for this filter per message" hint:"SMTP clients give up after waiting 10 minutes"`
 	Size    Size     `yaml:"size" unset:"~500KB~ for ~spamd~, otherwise unlimited" preview:"evaluated" doc:"Largest message that is scanned. Larger messages bypass the filter and count as clean"`
 }
-
-// maxFilterTimeout limits a filter's timeout. Clients give up after ten minutes (RFC 5321, section 4.5.3.2.6),
-// and there may be several filters.
-const maxFilterTimeout = 5 * time.Minute
 
 // Resolve makes the socket paths absolute, relative to dir.
 func (f *Filter) Resolve(dir string) { schema.Resolve(f, dir) }
@@ -86,9 +81,6 @@ func (f *Filter) Validate() (key, message, hint string) {
 	}
 	if len(f.Servers()) == 0 && kind == "rspamd" {
 		return ".rspamd", "the rspamd URL is missing", `for example: "http://127.0.0.1:11333"`
-	}
-	if time.Duration(f.Timeout) > maxFilterTimeout {
-		return ".timeout", "a filter's timeout must be at most 5m", "SMTP clients give up after waiting 10 minutes"
 	}
 	return "", "", ""
 }

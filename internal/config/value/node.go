@@ -24,19 +24,19 @@ type Admin struct {
 // Retention configures retention times and the reserve of free disk space.
 type Retention struct {
 	History     Duration `yaml:"history" apply:"reload" default:"7d" preview:"irrelevant" doc:"How long the delivery history of a message is retained after it leaves the queue"`
-	Content     Duration `yaml:"content" apply:"reload" preview:"irrelevant" unset:"~0s~" doc:"How long the content of a message is retained after it leaves the queue, so that it can be [resent](operations.md#resend-a-message). It cannot exceed ~keep.history~"`
+	Content     Duration `yaml:"content" apply:"reload" preview:"irrelevant" default:"0s" doc:"How long the content of a message is retained after it leaves the queue, so that it can be [resent](operations.md#resend-a-message). It cannot exceed ~keep.history~"`
 	Undelivered Duration `yaml:"undelivered" apply:"reload" unset:"~7d~, or ~keep.history~ if that is shorter; ~0s~ if ~keep.content~ is set to ~0s~" preview:"irrelevant" doc:"How long a failed message is retained as a [dead letter](operations.md#dead-letters) after its bounce has failed too. ~0s~ also stops retaining failed mail while its bounce is queued. It cannot exceed ~keep.history~"`
 	Subjects    string   `yaml:"subjects" type:"condition" unset:"always" apply:"reload" preview:"irrelevant" doc:"Selects the mail whose [subject is recorded](operations.md#keep-subjects-out-of-the-history). It must be true for every recipient. Variables: ~client~, ~sender~, ~rcpt~, ~message~, ~header~"`
 	Refused     Duration `yaml:"refused" apply:"reload" default:"7d" preview:"irrelevant" doc:"How long each node retains its [record of rejected mail](operations.md#rejected-mail), up to 90 MB. ~0s~ disables the record"`
-	Audit       Duration `yaml:"audit" default:"400d" apply:"reload" preview:"irrelevant" doc:"How long records of the [audit log](operations.md#audit-log) are retained, at least ~1h~. A [reduction](operations.md#change-retention) takes effect after a day"`
-	AuditSize   Size     `yaml:"audit_size" default:"64MB" apply:"reload" preview:"irrelevant" doc:"Maximum size of each class of audit records, at least ~64KB~. A record takes about 300 bytes. Above it, the class's oldest records are deleted and an alert is raised"`
+	Audit       Duration `yaml:"audit" default:"400d" apply:"reload" min:"1h" preview:"irrelevant" doc:"How long records of the [audit log](operations.md#audit-log) are retained. A [reduction](operations.md#change-retention) takes effect after a day" hint:"the audit log cannot be turned off"`
+	AuditSize   Size     `yaml:"audit_size" default:"64MB" apply:"reload" min:"64KB" preview:"irrelevant" doc:"Maximum size of each class of audit records. A record takes about 300 bytes. Above it, the class's oldest records are deleted and an alert is raised" hint:"for example: audit_size: 64MB"`
 	FreeDisk    Size     `yaml:"free_disk" default:"5GB" doc:"Minimum free disk space. If a majority of a shard's replicas have less, the shard defers new mail. See [Data and disk](configuration.md#data-and-disk)"`
 }
 
 // Log configures the log format, destination and level.
 type Log struct {
 	Format string `yaml:"format" choices:"json text exim postfix" default:"json" preview:"irrelevant" doc:"Log format. ~exim~ and ~postfix~ imitate the log lines of those MTAs, for existing log tools. See [Logs](monitoring.md#logs)"`
-	To     string `yaml:"to" type:"string" unset:"~stderr~" path:"output" show:"url" preview:"irrelevant" doc:"Log destination: ~stderr~, ~journal~, ~syslog~, ~udp://host:514~, ~tcp://host:514~, ~unix:///path~ or a file path"`
+	To     string `yaml:"to" type:"string" default:"stderr" zero:"unset" path:"output" show:"url" preview:"irrelevant" doc:"Log destination: ~stderr~, ~journal~, ~syslog~, ~udp://host:514~, ~tcp://host:514~, ~unix:///path~ or a file path"`
 	Level  string `yaml:"level" apply:"reload" choices:"debug info warn error" default:"info" preview:"irrelevant" doc:"Minimum severity to log. Debug and info lines are buffered for up to 10 ms"`
 }
 

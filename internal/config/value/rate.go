@@ -43,7 +43,7 @@ func (r *Reply) CheckWhole(string) error {
 
 // Rate is an inbound rate limit. Each distinct value of Per is counted separately.
 type Rate struct {
-	Name         string `yaml:"name" type:"name" unset:"required" show:"shown" preview:"irrelevant" doc:"Name of the rate limit, used in logs and in ~quorumta rate~ commands"`
+	Name         string `yaml:"name" type:"name" required:"true" show:"shown" preview:"irrelevant" doc:"Name of the rate limit, used in logs and in ~quorumta rate~ commands"`
 	If           string `yaml:"if" type:"condition" unset:"always" preview:"evaluated" doc:"Selects the traffic to count. Variables: ~client~, ~sender~, ~rcpt~, ~message~; only recipient limits have ~rcpt~, failure limits lack ~message~, and connection and login limits have only ~client~"`
 	Per          string `yaml:"per" type:"expression" unset:"one shared counter" preview:"evaluated" doc:"Returns the key to count by, such as ~client.login~, ~sender.domain~ or ~client.ip~. Each key has its own counter. An empty key is not counted"`
 	Messages     string `yaml:"messages" type:"template" unset:"unlimited" show:"result" preview:"evaluated" doc:"Maximum number of messages per period, such as ~100/1h~. The period can be ~1s~ to ~31d~. ~unlimited/1h~ sets no limit"`
@@ -52,10 +52,10 @@ type Rate struct {
 	Connections  string `yaml:"connections" type:"template" unset:"unlimited" show:"result" doc:"Maximum connection rate, such as ~60/1m~. A plain number, such as ~5~, limits concurrent connections per node instead"`
 	FailedLogins string `yaml:"failed_logins" type:"template" unset:"unlimited" show:"result" doc:"Maximum number of failed logins per period, such as ~10/1h~. A client over the limit cannot log in, except to accounts that have logged in from its address before"`
 	Failures     string `yaml:"failures" type:"template" unset:"unlimited" show:"result" doc:"Maximum share of failed deliveries. ~30% of 50/1h~ triggers when over 30% of at least 50 recipients fail within an hour. See [Compromised accounts](policy.md#compromised-accounts)"`
-	Do           string `yaml:"do" type:"keyword" unset:"~defer~" show:"shown" preview:"evaluated" doc:"Action when the limit is exceeded: ~defer~, ~reject~, ~hold~ or ~discard~. Connection and login limits support only ~defer~ and ~reject~"`
+	Do           string `yaml:"do" type:"keyword" default:"defer" zero:"unset" show:"shown" preview:"evaluated" doc:"Action when the limit is exceeded: ~defer~, ~reject~, ~hold~ or ~discard~. Connection and login limits support only ~defer~ and ~reject~"`
 	Reply        Reply  `yaml:"reply" type:"template" unset:"depends on ~do~" show:"expression" doc:"SMTP reply sent when the limit is exceeded, such as ~450 4.7.1 Rate limit exceeded~"`
 	DryRun       bool   `yaml:"dry_run" preview:"evaluated" doc:"Logs when the limit is exceeded without enforcing it"`
-	OnError      string `yaml:"on_error" choices:"defer skip" unset:"~defer~" preview:"evaluated" doc:"Action if the limit cannot be evaluated, as when a lookup fails: ~defer~ replies 451, and ~skip~ ignores the limit"`
+	OnError      string `yaml:"on_error" choices:"defer skip" default:"defer" zero:"unset" preview:"evaluated" doc:"Action if the limit cannot be evaluated, as when a lookup fails: ~defer~ replies 451, and ~skip~ ignores the limit"`
 }
 
 // Limit is one limit of a Rate: its configuration key and its unparsed value.

@@ -18,5 +18,5 @@ type Redirect struct {
 	QualifyDomain string   `yaml:"qualify_domain" type:"name" unset:"the recipient's domain" show:"shown" preview:"evaluated" doc:"Domain appended to alias targets that have none"`
 	PipeTransport string   `yaml:"pipe_transport" type:"transport name" show:"shown" preview:"evaluated" doc:"Transport for alias targets of the form ~\\|command~"`
 	FileTransport string   `yaml:"file_transport" type:"transport name" show:"shown" preview:"evaluated" doc:"Transport for alias targets of the form ~/file~"`
-	Rewrite       *bool    `yaml:"rewrite" unset:"~true~" preview:"evaluated" doc:"Applies the rules in ~rewrites~ to the addresses that result from alias expansion"`
+	Rewrite       *bool    `yaml:"rewrite" default:"true" zero:"unset" preview:"evaluated" doc:"Applies the rules in ~rewrites~ to the addresses that result from alias expansion"`
 }

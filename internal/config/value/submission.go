@@ -6,7 +6,7 @@ type Submission struct {
 	HeadersFrom   string   `yaml:"headers_from" type:"network name" unset:"same as ~from~" show:"shown" doc:"Clients whose headers are completed, if they differ from those whose envelope addresses are. For other clients, no header is added and no address in a header is changed"`
 	Domain        string   `yaml:"domain" type:"name" unset:"~hostname~" show:"shown" doc:"Domain appended to addresses that have none"`
 	HideClient    bool     `yaml:"hide_client" doc:"Omits the client's name and IP address from the ~Received~ header that this node adds"`
-	HeadersRemove []string `yaml:"headers_remove" type:"list of names" unset:"~[Bcc, Resent-Bcc]~" show:"shown" doc:"Headers to remove from submitted messages. A list replaces the default. ~Name-*~ matches every header with that prefix"`
+	HeadersRemove []string `yaml:"headers_remove" type:"list of names" default:"[Bcc, Resent-Bcc]" zero:"unset" show:"shown" doc:"Headers to remove from submitted messages. A list replaces the default. ~Name-*~ matches every header with that prefix"`
 	Drop          string   `yaml:"drop" unset:"~/var/spool/quorumta~ for a Unix socket, otherwise none" path:"output" doc:"Drop directory in which the [sendmail command](sendmail.md) leaves mail while no node is available. The listener picks up mail from there"`
 
 	UnqualifiedFor []string         `yaml:"unqualified_for" type:"list of names" show:"shown" doc:"If a client is in ~headers_from~ but not in ~from~, and all its recipients are in these domains, the addresses in its headers are left as they are"`
@@ -19,7 +19,7 @@ type SendmailCommand struct {
 	TrustedUsers    []string `yaml:"trusted_users" type:"list of names" show:"shown" doc:"Accounts to which ~full_name~, ~own_sender~ and ~sender_header~ do not apply"`
 	FullName        bool     `yaml:"full_name" doc:"Puts the account's full name in a generated ~From~ header even if ~-f~ names another sender"`
 	OwnSender       bool     `yaml:"own_sender" doc:"Replaces the envelope sender with the account's name and ~submission.domain~, unless it is the null sender"`
-	SenderHeader    string   `yaml:"sender_header" type:"keyword" unset:"~keep~" show:"shown" doc:"What happens to the ~Sender~ header: ~keep~, ~remove~, or ~replace~, which also adds the account's address unless ~From~ has it"`
+	SenderHeader    string   `yaml:"sender_header" type:"keyword" default:"keep" zero:"unset" show:"shown" doc:"What happens to the ~Sender~ header: ~keep~, ~remove~, or ~replace~, which also adds the account's address unless ~From~ has it"`
 }
 
 // DropDir is the default drop directory of the sendmail command.

@@ -14,7 +14,7 @@ import (
 // Web configures the web UI.
 type Web struct {
 	Listen      string     `yaml:"listen" type:"host:port" show:"shown" doc:"Address of the [web UI](web-ui.md). The web UI is disabled unless this is set"`
-	TLS         string     `yaml:"tls" type:"~on~, ~off~" unset:"~on~" show:"shown" doc:"Whether the web UI uses HTTPS. ~off~ is for a reverse proxy on the same host and requires a loopback address in ~web.listen~"`
+	TLS         string     `yaml:"tls" type:"~on~, ~off~" default:"on" zero:"unset" show:"shown" doc:"Whether the web UI uses HTTPS. ~off~ is for a reverse proxy on the same host and requires a loopback address in ~web.listen~"`
 	Certificate string     `yaml:"certificate" type:"name" unset:"~tls.cert~" show:"shown" doc:"Name of the entry in ~certificates~ that the web UI presents"`
 	URL         string     `yaml:"url" type:"URL" unset:"built from the host name and port" show:"url" doc:"URL at which browsers reach this node's web UI. Required for OpenID Connect"`
 	Passwords   string     `yaml:"passwords" path:"file secret table" doc:"Password file for web UI users, with one ~NAME:HASH~ entry per line"`
@@ -26,11 +26,11 @@ type Web struct {
 
 // WebOpenID configures web UI login through an OpenID Connect provider.
 type WebOpenID struct {
-	Issuer     string `yaml:"issuer" type:"URL" unset:"required" show:"url" doc:"Issuer URL of the OpenID provider"`
-	ClientID   string `yaml:"client_id" unset:"required" show:"shown" doc:"Client ID under which the web UI is registered with the provider"`
+	Issuer     string `yaml:"issuer" type:"URL" unset:"required with ~web.listen~" show:"url" doc:"Issuer URL of the OpenID provider"`
+	ClientID   string `yaml:"client_id" unset:"required with ~web.listen~" show:"shown" doc:"Client ID under which the web UI is registered with the provider"`
 	SecretFile string `yaml:"secret_file" path:"file secret" doc:"File that contains the client secret. It must have mode 0600"`
-	Name       string `yaml:"name" unset:"~email~" show:"shown" doc:"Claim that contains the user name. Use ~a.b~ for a claim ~b~ nested in ~a~"`
-	Groups     string `yaml:"groups" unset:"~groups~" show:"shown" doc:"Claim that contains the user's groups, which you can list in ~web.roles~"`
+	Name       string `yaml:"name" default:"email" zero:"unset" show:"shown" doc:"Claim that contains the user name. Use ~a.b~ for a claim ~b~ nested in ~a~"`
+	Groups     string `yaml:"groups" default:"groups" zero:"unset" show:"shown" doc:"Claim that contains the user's groups, which you can list in ~web.roles~"`
 	CA         string `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify the OpenID provider"`
 }
 
@@ -43,7 +43,7 @@ type WebRoles struct {
 
 // WebTeam assigns web UI roles that are limited to the mail of some applications.
 type WebTeam struct {
-	Applications []string `yaml:"applications" type:"list of applications" unset:"required" show:"shown" doc:"Applications whose mail the team sees, such as ~billing~, ~login:NAME~ or ~client:ADDRESS~"`
+	Applications []string `yaml:"applications" type:"list of applications" unset:"required with ~web.listen~" show:"shown" doc:"Applications whose mail the team sees, such as ~billing~, ~login:NAME~ or ~client:ADDRESS~"`
 	Viewer       []string `yaml:"viewer" type:"list of names" show:"shown" doc:"Users and groups, written as in ~web.roles~, that can search, chart and export this mail"`
 	Operator     []string `yaml:"operator" type:"list of names" show:"shown" doc:"Users and groups that can also hold, release, retry, edit, bounce, remove and resend this mail"`
 	Allow        []string `yaml:"allow" type:"list of names" show:"shown" doc:"Additional privileges of the team's operators: ~new-recipients~ (send messages to any address, which discloses their content) and ~release-quarantine~ (deliver mail that a policy rule holds)"`

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"go.yaml.in/yaml/v3"
 
@@ -21,11 +22,11 @@ func builtIn() []byte { return []byte(expandConcepts(tableFile)) }
 
 // Settings is the known_sites section of the configuration. table.yaml has the same format.
 type Settings struct {
-	Use       string     `yaml:"use" json:"use,omitempty" type:"keyword" unset:"~all~" show:"shown" doc:"Which built-in [provider profiles and reply rules](#provider-profiles) apply: ~all~, ~general~ (only the reply rules that are not specific to a provider) or ~none~"`
+	Use       string     `yaml:"use" json:"use,omitempty" type:"keyword" default:"all" zero:"unset" show:"shown" doc:"Which built-in [provider profiles and reply rules](#provider-profiles) apply: ~all~, ~general~ (only the reply rules that are not specific to a provider) or ~none~"`
 	Providers []Provider `yaml:"providers" json:"providers" doc:"Adds a provider profile, or overrides individual settings of the built-in profile with the same name"`
 	Replies   []Row      `yaml:"replies" json:"replies" doc:"Adds a reply rule ahead of the [built-in rules](#reply-rules), or overrides individual settings of the built-in rule with the same name"`
 
-	CircuitBreaker string `yaml:"circuit_breaker" json:"circuit_breaker,omitempty" type:"keyword" unset:"~on~" show:"shown" doc:"With ~on~, mail waits if a next hop that a router names [refuses this node](delivery.md#circuit-breaker) or rejects every recipient. With ~off~, such 5xx replies bounce the mail"`
+	CircuitBreaker string `yaml:"circuit_breaker" json:"circuit_breaker,omitempty" type:"keyword" default:"on" zero:"unset" show:"shown" doc:"With ~on~, mail waits if a next hop that a router names [refuses this node](delivery.md#circuit-breaker) or rejects every recipient. With ~off~, such 5xx replies bounce the mail"`
 }
 
 // SettingsError is an error in Settings.
@@ -34,11 +35,13 @@ type SettingsError struct {
 	Path, Message, Hint string
 }
 
-// Default returns the built-in table.
-func Default() *Table {
+var defaultTable = sync.OnceValue(func() *Table {
 	t, _ := New(Settings{}) // a test checks that the file has no errors
 	return t
-}
+})
+
+// Default returns the built-in table. All callers share it and must not modify the lists in its providers.
+func Default() *Table { return defaultTable() }
 
 // New builds the table for the given settings. It must not be used if any faults are returned.
 func New(s Settings) (*Table, []SettingsError) {
@@ -100,9 +103,6 @@ func (b *builder) addProviders(base, changes []Provider) {
 		b.checkName(path, p.Name, seen)
 		if p.Name != "" && !providerName.MatchString(p.Name) || p.Name == Others {
 			b.addError(path+".name", fmt.Sprintf("invalid provider name %q", p.Name), "use lowercase letters, digits and hyphens; the name "+Others+" is reserved")
-		}
-		if min(p.Connections, p.MessagesPerMinute, p.MessagesPerConnection, p.GrowsTo) < 0 {
-			b.addError(path, "limits must be greater than 0", "")
 		}
 		p.Hosts = b.normalizeDomains(path+".hosts", p.Hosts)
 		at := slices.IndexFunc(base, func(x Provider) bool { return x.Name == p.Name })

@@ -12,19 +12,19 @@ import (
 // Provider describes a large mail provider and the initial limits of each of its destinations. Limits are
 // cluster-wide and per source address. 0 means no limit.
 type Provider struct {
-	Name                  string   `yaml:"name" json:"name" type:"name" unset:"required" show:"shown" doc:"Name of the provider profile to add or override"`
+	Name                  string   `yaml:"name" json:"name" type:"name" required:"true" show:"shown" doc:"Name of the provider profile to add or override"`
 	Hosts                 []string `yaml:"hosts" json:"hosts" type:"list of names" unset:"built-in value" show:"shown" doc:"Host names that identify the provider's mail servers. Subdomains also match"`
-	Connections           int      `yaml:"connections" json:"connections" unset:"built-in value" doc:"Initial cluster-wide limit on concurrent connections, per destination and source address"`
-	MessagesPerMinute     int      `yaml:"messages_per_minute" json:"messages_per_minute" unset:"built-in value" doc:"Initial cluster-wide limit on messages per minute, per destination and source address"`
-	MessagesPerConnection int      `yaml:"messages_per_connection" json:"messages_per_connection" unset:"built-in value" doc:"Maximum number of messages sent over one connection to the provider"`
-	GrowsTo               int      `yaml:"grows_to" json:"grows_to" unset:"built-in value, or ~1~" doc:"Maximum factor by which the connection and rate limits can grow beyond their initial values"`
+	Connections           int      `yaml:"connections" json:"connections" unset:"built-in value" min:"1" zero:"unset" doc:"Initial cluster-wide limit on concurrent connections, per destination and source address"`
+	MessagesPerMinute     int      `yaml:"messages_per_minute" json:"messages_per_minute" unset:"built-in value" min:"1" zero:"unset" doc:"Initial cluster-wide limit on messages per minute, per destination and source address"`
+	MessagesPerConnection int      `yaml:"messages_per_connection" json:"messages_per_connection" unset:"built-in value" min:"1" zero:"unset" doc:"Maximum number of messages sent over one connection to the provider"`
+	GrowsTo               int      `yaml:"grows_to" json:"grows_to" unset:"built-in value, or ~1~" min:"1" zero:"unset" doc:"Maximum factor by which the connection and rate limits can grow beyond their initial values"`
 	Sources               []string `yaml:"sources" json:"sources,omitempty" unset:"built-in value" show:"url" doc:"References, such as URLs, that document these limits. They have no effect on delivery"`
 	Off                   bool     `yaml:"off" json:"off,omitempty" doc:"Disables this provider's limits and reply rules"`
 }
 
 // Row is a rule that classifies replies.
 type Row struct {
-	Name      string  `yaml:"name" json:"name" type:"name" unset:"required" show:"shown" doc:"Name of the reply rule to add or override"`
+	Name      string  `yaml:"name" json:"name" type:"name" required:"true" show:"shown" doc:"Name of the reply rule to add or override"`
 	Provider  string  `yaml:"provider" json:"provider,omitempty" type:"name" unset:"any host" show:"shown" doc:"Restricts the reply rule to this provider's hosts"`
 	Match     string  `yaml:"match" json:"match" type:"regular expression" unset:"required for a new rule" show:"shown" doc:"Case-insensitive pattern matched against the SMTP reply, after it is joined into one line and each email address is replaced by ~@~"`
 	Also      string  `yaml:"also" json:"also,omitempty" type:"regular expression" show:"shown" doc:"Second pattern that the reply must also match"`

@@ -3,6 +3,7 @@ package archtest
 import (
 	"go/ast"
 	"go/token"
+	"go/types"
 	"slices"
 	"strings"
 	"testing"
@@ -76,6 +77,14 @@ func TestPackageLevel(t *testing.T) {
 	}
 }
 
+// lazyTables names the immutable tables that are built on first use, because that is expensive.
+var lazyTables = []string{"fileSchema", "defaultTable"}
+
+func isLazyTable(name string, value ast.Expr) bool {
+	call, ok := value.(*ast.CallExpr)
+	return ok && types.ExprString(call.Fun) == "sync.OnceValue" && slices.Contains(lazyTables, name)
+}
+
 // checkVars allows errors, tables, compiled patterns, embedded files, strings that the linker sets and
 // assertions that a type implements an interface.
 func checkVars(t *testing.T, tr tree, d *ast.GenDecl) {
@@ -87,7 +96,7 @@ func checkVars(t *testing.T, tr tree, d *ast.GenDecl) {
 		}
 		for i, name := range spec.Names {
 			setByLinker := spec.Doc != nil && strings.Contains(spec.Doc.Text(), "linker's -X flag")
-			if name.Name == "_" || setByLinker || (i < len(spec.Values) && constant(spec.Values[i])) {
+			if name.Name == "_" || setByLinker || (i < len(spec.Values) && (constant(spec.Values[i]) || isLazyTable(name.Name, spec.Values[i]))) {
 				continue
 			}
 			t.Errorf("%s: package-level variable %s is neither error, table, pattern nor embedded file", tr.position(name.Pos()), name.Name)

@@ -10,7 +10,6 @@
 package domaincheck
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -41,9 +40,8 @@ const (
 	checkTimeout   = time.Minute
 	// The first periodic check waits startDelay for the other nodes to start. One that does not pass is repeated
 	// after retryInterval at the latest.
-	startDelay      = 30 * time.Second
-	retryInterval   = 5 * time.Minute
-	defaultInterval = time.Hour
+	startDelay    = 30 * time.Second
+	retryInterval = 5 * time.Minute
 	// maxChecks limits concurrent checks. Further ones wait.
 	maxChecks = 4
 )
@@ -149,7 +147,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			return nil
 		}
 		s := m.settings.Load()
-		wait = cmp.Or(time.Duration(s.File.DomainCheck.Interval), defaultInterval)
+		wait = time.Duration(config.WithDefaults(s.File.DomainCheck).Interval)
 		for _, domain := range s.domains() {
 			report, err := m.Check(ctx, domain)
 			if err != nil && ctx.Err() == nil {

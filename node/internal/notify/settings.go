@@ -63,7 +63,8 @@ func NewSettings(f *config.File, env Environment) Settings {
 	if f.Cluster.Witness {
 		return Settings{witness: true}
 	}
-	s := Settings{origin: origin{Cluster: cmp.Or(plainLine(f.Alerts.Name), "quorumta"), Node: f.Node, Host: f.Hostname, WebURL: env.WebURL}}
+	name := cmp.Or(plainLine(f.Alerts.Name), config.WithDefaults(config.Alerts{}).Name)
+	s := Settings{origin: origin{Cluster: name, Node: f.Node, Host: f.Hostname, WebURL: env.WebURL}}
 	for _, c := range f.Alerts.Channels {
 		d := destination{channel: c.Name, criticalOnly: c.Severity == "critical"}
 		switch {
@@ -84,7 +85,7 @@ func NewSettings(f *config.File, env Environment) Settings {
 	}
 	if h := f.Alerts.Heartbeat; h != nil {
 		w := webhook{env, config.AlertWebhook{URL: h.URL, URLFile: h.URLFile, CA: h.CA}}
-		s.heartbeatInterval = cmp.Or(time.Duration(h.Interval), time.Minute)
+		s.heartbeatInterval = time.Duration(config.WithDefaults(*h).Interval)
 		s.heartbeat = &destination{
 			channel:  config.HeartbeatName,
 			transmit: func(ctx context.Context, _ *notification) error { return w.request(ctx, http.MethodGet, nil) },

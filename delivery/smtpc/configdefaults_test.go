@@ -1,0 +1,28 @@
+package smtpc
+
+import (
+	"testing"
+	"time"
+
+	"quorumta/internal/config/egress"
+	"quorumta/internal/config/strict"
+)
+
+func TestDefaultsMatchConfiguration(t *testing.T) {
+	declared := strict.WithDefaults(egress.Timeouts{})
+	got := Timeouts{}.withDefaults()
+	want := Timeouts{
+		Greeting: time.Duration(declared.Greeting),
+		Hello:    time.Duration(declared.Hello),
+		TLS:      time.Duration(declared.TLS),
+		Mail:     time.Duration(declared.Mail),
+		Rcpt:     time.Duration(declared.Rcpt),
+		Data:     time.Duration(declared.Data),
+		Block:    time.Duration(declared.Block),
+		Dot:      time.Duration(declared.Dot),
+		Quit:     got.Quit, // has no key
+	}
+	if got != want {
+		t.Errorf("timeouts = %+v, but the configuration declares %+v", got, want)
+	}
+}

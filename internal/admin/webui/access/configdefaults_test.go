@@ -1,0 +1,18 @@
+package access
+
+import (
+	"testing"
+
+	"quorumta/internal/config/strict"
+	"quorumta/internal/config/value"
+)
+
+func TestDefaultsMatchConfiguration(t *testing.T) {
+	declared := strict.WithDefaults(value.WebOpenID{})
+	if emailClaim != declared.Name {
+		t.Errorf("name claim = %v, but the configuration declares %v", emailClaim, declared.Name)
+	}
+	if defaultGroupClaim != declared.Groups {
+		t.Errorf("group claim = %v, but the configuration declares %v", defaultGroupClaim, declared.Groups)
+	}
+}
