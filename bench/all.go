@@ -61,15 +61,21 @@ func (c *peersCmd) runAll(ctx context.Context, installRoot string) error {
 	if err != nil {
 		return err
 	}
-	comparison := work.Standing{Subject: currentSubject, Bases: []string{"postfix", "chasquid", "floor"}, Kept: earlier}
+	comparison := work.Standing{Bases: []string{"postfix", "chasquid", "floor"}, Kept: earlier}
+	return errors.Join(c.compareStanding(ctx, comparison, plans), site.Verdict())
+}
+
+// compareStanding runs the plans and prints how the three-node cluster compares with the bases and --older.
+func (c *peersCmd) compareStanding(ctx context.Context, comparison work.Standing, plans []work.Plan) error {
+	comparison.Subject = currentSubject
 	if c.Older != "" {
 		comparison.Older = olderSubject
 	}
-	return errors.Join(c.compareWithTable(ctx, func(r work.Report) error {
+	return c.compareWithTable(ctx, func(r work.Report) error {
 		err := work.Print(os.Stdout, r.Medians, "postfix", "floor")
 		fmt.Println()
 		return errors.Join(err, comparison.Print(os.Stdout, r.Results), checkAllMeasured(plans, r.Results))
-	}, plans...), site.Verdict())
+	}, plans...)
 }
 
 // checkAllMeasured returns an error if the three-node cluster lacks a round of any cell, because the table

@@ -22,10 +22,12 @@ type peersCmd struct {
 	clusterFlags
 	gridFlags
 
-	// These flags belong to "bench peers --all".
-	All   bool   `help:"Run every workload in docs/internals/measurements.md on three nodes and print a verdict. Each workload sets its own sizes and durations. Takes about 40 minutes."`
-	Older string `help:"With --all: another quorumta binary, which runs each workload alternately with --binary." type:"existingfile"`
-	Kept  string `help:"With --all: the JSON file of an earlier run (see --out) to compare each workload with." type:"existingfile"`
+	// These flags belong to "bench peers --all" and "bench peers --disks".
+	All    bool   `help:"Run every workload in docs/internals/measurements.md on three nodes and print a verdict. Each workload sets its own sizes and durations. Takes about 40 minutes."`
+	Disks  bool   `help:"Compare three nodes with Postfix at 1, 10 and 50 sessions, with each server's disk limited to --writes."`
+	Writes []int  `help:"With --disks: writes per second that a disk allows." default:"3000,500"`
+	Older  string `help:"With --all or --disks: another quorumta binary, which runs each workload alternately with --binary." type:"existingfile"`
+	Kept   string `help:"With --all or --disks: the JSON file of an earlier run (see --out) to compare each workload with." type:"existingfile"`
 
 	Peer    []string `help:"Mail server to compare with (default: all). Repeatable." enum:"postfix,chasquid"`
 	Rooms   string   `help:"Directory in which the other servers are installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
@@ -38,8 +40,14 @@ type peersCmd struct {
 // Run installs the other MTAs, traces their syncs, measures all subjects in turn, and compares them with
 // Postfix.
 func (c *peersCmd) Run(ctx context.Context) error {
-	if !c.All && (c.Older != "" || c.Kept != "") {
-		return errors.New("--older and --kept require --all")
+	if c.All && c.Disks {
+		return errors.New("--all and --disks are separate runs; choose one")
+	}
+	if c.Disks && (c.Held || c.Share != 0 || c.Rate != 0) {
+		return errors.New("--disks defines its own workloads and cannot be combined with --held, --share or --rate")
+	}
+	if !c.All && !c.Disks && (c.Older != "" || c.Kept != "") {
+		return errors.New("--older and --kept require --all or --disks")
 	}
 	if c.All && (c.Held || c.Share != 0 || c.Rate != 0) {
 		return errors.New("--all defines its own workloads and cannot be combined with --held, --share or --rate")
@@ -53,6 +61,9 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	}
 	if c.All {
 		return c.runAll(ctx, installRoot)
+	}
+	if c.Disks {
+		return c.runDisks(ctx, installRoot)
 	}
 	p := c.plan()
 	p.Held, p.Share, p.Of = c.Held, c.Share, c.Of
