@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime/debug"
 
+	"quorumta/internal/system/pressure"
 	"quorumta/node/launch"
 	"quorumta/node/rules"
 )
@@ -39,20 +40,15 @@ func Serve(ctx context.Context, path, name, version string, reload <-chan os.Sig
 	return err
 }
 
-const (
-	// memoryGoal is the garbage collector's soft memory limit, in bytes. Most of it is long-lived caches and
-	// memtables.
-	memoryGoal = 450 << 20
-	// gcPercent is the GOGC value. The default of 100 costs 3 to 4% more CPU time per message.
-	gcPercent = 200
-)
+// gcPercent is the GOGC value. The default of 100 costs 3 to 4% more CPU time per message.
+const gcPercent = 200
 
 // tuneMemory requests huge pages, and sets the memory limit and GC percentage unless GOMEMLIMIT or GOGC is
 // set.
 func tuneMemory() {
-	_ = launch.Heap(memoryGoal) // a kernel without huge pages is merely slower
+	_ = launch.Heap(pressure.WorkingSetBytes) // a kernel without huge pages is merely slower
 	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(memoryGoal)
+		debug.SetMemoryLimit(pressure.DefaultLimit())
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

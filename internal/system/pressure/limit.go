@@ -1,0 +1,30 @@
+package pressure
+
+import "github.com/KimMachineGun/automemlimit/memlimit"
+
+// WorkingSetBytes is the Go memory that a busy node needs with a simple configuration.
+const WorkingSetBytes = 450 << 20
+
+// DefaultLimit returns the Go memory limit for this process, in bytes. It depends on the machine's memory and on
+// the lowest limit of the process's cgroup and its ancestors.
+func DefaultLimit() int64 { return limitFor(memlimit.FromSystem, memlimit.FromCgroup) }
+
+// limitFor returns half of the smallest amount that the sources report, which leaves the rest to the storage
+// engine and the file cache. If half is less than the working set, it returns up to three quarters. A source
+// fails if it knows no amount; if all fail, the limit is the working set.
+func limitFor(sources ...memlimit.Provider) int64 {
+	var available uint64
+	for _, source := range sources {
+		amount, err := source()
+		if err != nil || amount == 0 {
+			continue
+		}
+		if available == 0 || amount < available {
+			available = amount
+		}
+	}
+	if available == 0 {
+		return WorkingSetBytes
+	}
+	return int64(max(available/2, min(WorkingSetBytes, available/4*3)))
+}
