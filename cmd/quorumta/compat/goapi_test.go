@@ -188,6 +188,9 @@ func (p listedPackage) check(fset *token.FileSet, checked map[string]*types.Pack
 		}
 		files = append(files, f)
 	}
+	if i := slices.Index(p.GoFiles, deprecatedFile); i >= 0 {
+		restoreTypeNames(files, files[i])
+	}
 	config := types.Config{IgnoreFuncBodies: true, Importer: importer(func(path string) *types.Package {
 		if vendored, ok := p.ImportMap[path]; ok {
 			path = vendored
