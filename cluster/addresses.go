@@ -77,7 +77,7 @@ func (n *Node) learnAddress(caller string, r pingRequest) error {
 	}
 	x, _ := m.Member(control.NameOf(caller))
 	known, alive := n.peers.Get(x.Name)
-	n.addresses.Heard(caller, r, alive && known.Report.Boot == r.Boot, time.Now())
+	n.addresses.RecordPing(caller, r, alive && known.Report.Boot == r.Boot, time.Now())
 	moved := r.Address
 	if moved == x.Address {
 		moved = ""
@@ -85,7 +85,7 @@ func (n *Node) learnAddress(caller string, r pingRequest) error {
 	if n.identity.Addresses()[caller] == moved {
 		return nil
 	}
-	err := n.identity.KeepAddresses(func(all map[string]string) {
+	err := n.identity.UpdateAddresses(func(all map[string]string) {
 		all[caller] = moved
 		maps.DeleteFunc(all, func(id, address string) bool { return address == "" || !m.Current(id) })
 	})
@@ -95,7 +95,7 @@ func (n *Node) learnAddress(caller string, r pingRequest) error {
 	return err
 }
 
-// WouldRedirect reports whether the ping would make Heard dial the member at another address.
+// WouldRedirect reports whether the ping would make RecordPing dial the member at another address.
 func (b *addressBook) WouldRedirect(id string, ping pingRequest) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -103,9 +103,9 @@ func (b *addressBook) WouldRedirect(id string, ping pingRequest) bool {
 	return r != nil && ping.Address != "" && ping != r.ping && ping.Address != r.dialed
 }
 
-// Heard records a member's ping. The first one from each process makes this node dial the address in it, unless
+// RecordPing records a member's ping. The first one from each process makes this node dial the address in it, unless
 // that process is reachable at the address in use.
-func (b *addressBook) Heard(id string, ping pingRequest, reachable bool, now time.Time) {
+func (b *addressBook) RecordPing(id string, ping pingRequest, reachable bool, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	r := b.routes[id]
@@ -118,9 +118,9 @@ func (b *addressBook) Heard(id string, ping pingRequest, reachable bool, now tim
 	}
 }
 
-// Relayed records the addresses, by Raft ID, that a member has passed on. A new one is tried at once if its
+// RecordRelayed records the addresses, by Raft ID, that a member has passed on. A new one is tried at once if its
 // owner is unresponsive.
-func (b *addressBook) Relayed(by string, addresses map[string]string, now time.Time) {
+func (b *addressBook) RecordRelayed(by string, addresses map[string]string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, r := range b.routes {
@@ -136,8 +136,8 @@ func (b *addressBook) Relayed(by string, addresses map[string]string, now time.T
 	}
 }
 
-// Informed reports whether the member has confirmed that it stores this node's new address.
-func (b *addressBook) Informed(id string) bool {
+// KnowsNewAddress reports whether the member has confirmed that it stores this node's new address.
+func (b *addressBook) KnowsNewAddress(id string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.routes[id] != nil && b.routes[id].informed
@@ -153,10 +153,10 @@ func (b *addressBook) redirectLocked(r *route, address string, now time.Time) {
 	}
 }
 
-// Turn records which members were removed between two cluster maps, and lets them connect for departureGrace.
-// From control.CertifiedLevel on this is unnecessary: a removed member learns of its removal when its
-// connection is rejected.
-func (b *addressBook) Turn(old, next control.Map, now time.Time) {
+// RecordDepartures records which members were removed between two cluster maps, and lets them connect for
+// departureGrace. From control.CertifiedLevel on this is unnecessary: a removed member learns of its removal when
+// its connection is rejected.
+func (b *addressBook) RecordDepartures(old, next control.Map, now time.Time) {
 	if next.Level >= control.CertifiedLevel {
 		return
 	}

@@ -17,7 +17,7 @@ import (
 // Admits reports whether a certificate belongs to the member that it names. For a node that is not on the
 // cluster map yet, the name alone is enough, because it comes from the options.
 func (n *Node) Admits(c control.Certificate) bool {
-	m := n.clusterMap.Now().Map
+	m := n.clusterMap.Current().Map
 	_, known := m.Member(c.Name)
 	return !known || m.Admits(c)
 }
@@ -29,7 +29,7 @@ func (n *Node) rejectionDetail(name string) string {
 	if !n.hasSeenMembershipChange() {
 		return ""
 	}
-	m := n.clusterMap.Now().Map
+	m := n.clusterMap.Current().Map
 	x, _ := m.Member(name)
 	return fmt.Sprintf("%d %s", m.Version, x.Incarnation)
 }
@@ -40,7 +40,7 @@ func (n *Node) rejectionDetail(name string) string {
 func (n *Node) handleRejection(reason string) {
 	number, incarnation, _ := strings.Cut(reason, " ")
 	version, err := strconv.ParseUint(number, 10, 64)
-	if err != nil || version <= n.clusterMap.Now().Version || !n.identity.Admitted() || incarnation == n.identity.Incarnation() {
+	if err != nil || version <= n.clusterMap.Current().Version || !n.identity.Admitted() || incarnation == n.identity.Incarnation() {
 		return
 	}
 	n.shutDownAsRemoved(incarnation)
@@ -58,7 +58,7 @@ func (n *Node) shutDownAsRemoved(incarnation string) {
 
 // Authorities returns the DER certificates of the CAs that the members trust, newest last. An empty result
 // means that the CA in the options is trusted.
-func (n *Node) Authorities() [][]byte { return n.clusterMap.Now().Authorities }
+func (n *Node) Authorities() [][]byte { return n.clusterMap.Current().Authorities }
 
 // Role is an administrator's permission level.
 type Role = control.Role
@@ -70,8 +70,8 @@ const (
 	RoleAdmin    = control.RoleAdmin
 )
 
-// LimitedLevel is the first format version in which access can be limited to applications.
-const LimitedLevel = control.LimitedLevel
+// LimitedAccessVersion is the first format version in which access can be limited to applications.
+const LimitedAccessVersion = control.LimitedAccessVersion
 
 // RoleOf returns the role that a certificate has on the admin port, or "" if it has none. Members have the
 // admin role, except for restricted witnesses.
@@ -79,7 +79,7 @@ func (n *Node) RoleOf(cert *x509.Certificate) Role { return n.AccessOf(cert).Rol
 
 // AccessOf returns the role of a certificate, the applications to which it is limited, and its privileges for them.
 func (n *Node) AccessOf(cert *x509.Certificate) Access {
-	m := n.clusterMap.Now().Map
+	m := n.clusterMap.Current().Map
 	c := control.ReadCertificate(cert)
 	if m.Version == 0 || len(m.Members) == 0 {
 		// Without a map, a node with keys cannot tell which of the configured members are witnesses.
@@ -103,7 +103,7 @@ func (n *Node) RoleOfToken(secret []byte) (Role, string) {
 // AccessOfToken returns the access that a token grants, or the zero value if it grants none.
 func (n *Node) AccessOfToken(secret []byte) Access {
 	hash := sha256.Sum256(secret)
-	return n.clusterMap.Now().RoleByHash(hash[:], true, time.Now())
+	return n.clusterMap.Current().RoleByHash(hash[:], true, time.Now())
 }
 
 // MapChanged returns a channel that is closed at the next change of the cluster map.
@@ -111,7 +111,7 @@ func (n *Node) MapChanged() <-chan struct{} { return n.clusterMap.Changed() }
 
 // certificate returns the identity in this node's own certificate, or the zero value if it has none.
 func (n *Node) certificate() control.Certificate {
-	c, err := wire.Own(n.o.TLS)
+	c, err := wire.LocalIdentity(n.o.TLS)
 	if err != nil {
 		n.o.Log.Warn("cannot read this node's own certificate", "err", err)
 	}
@@ -126,7 +126,7 @@ func (n *Node) AuthorityPool() *x509.CertPool { return wire.Pool(n.Authorities()
 
 // HasTokens reports whether any administrator has an access token.
 func (n *Node) HasTokens() bool {
-	return slices.ContainsFunc(n.clusterMap.Now().Access, func(a Access) bool { return a.Token })
+	return slices.ContainsFunc(n.clusterMap.Current().Access, func(a Access) bool { return a.Token })
 }
 
 // Backdating is how long before its issue time a cluster certificate becomes valid.

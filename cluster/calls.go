@@ -24,28 +24,28 @@ func (n *Node) registerHandlers() {
 	bootstrap.Method.Handle(n, n.first.agreement.Status)
 	n.port.HandleIntroductions(n.receiveMap)
 	methodMap.Handle(n, func(context.Context, struct{}) (control.Map, error) { return n.Map(), nil })
-	methodCommand.Handle(n, func(ctx context.Context, o controller.Order) (struct{}, error) {
+	methodCommand.Handle(n, func(ctx context.Context, o controller.Command) (struct{}, error) {
 		if err := n.checkOrder(control.NameOf(wire.CallerID(ctx)), o); err != nil {
 			return struct{}{}, err
 		}
-		return struct{}{}, n.controller.Here(ctx, o)
+		return struct{}{}, n.controller.ExecuteLocally(ctx, o)
 	})
 	methodContent.Handle(n, n.serveContent)
 	methodStoredContent.Handle(n, func(_ context.Context, number uint64) (storedItem, error) { return n.readItem(number) })
 	methodItemMetadata.Handle(n, n.serveItemMetadata)
 	methodReleased.Handle(n, n.serveReleased)
-	methodStanding.Handle(n, n.serveStanding)
+	methodAssessLeader.Handle(n, n.serveAssessment)
 	methodPromises.Handle(n, n.servePromises)
-	lead.TransferRPC.Handle(n, n.leaderMover.Here)
-	lead.NoticeRPC.Handle(n, n.leaderMover.Notice)
+	lead.TransferRPC.Handle(n, n.leaderMover.HandleTransfer)
+	lead.NoticeRPC.Handle(n, n.leaderMover.HandleNotice)
 	digest.CompareRPC.Handle(n, n.digests.Compare)
 	digest.AtRPC.Handle(n, n.digests.At)
-	digest.VerdictRPC.Handle(n, n.digests.Hear)
+	digest.VerdictRPC.Handle(n, n.digests.HandleVerdict)
 }
 
 // report returns this node's status, which it sends in response to a ping.
 func (n *Node) report() peers.Report {
-	c := n.clusterMap.Now()
+	c := n.clusterMap.Current()
 	r := peers.Report{
 		Boot:        n.boot,
 		Incarnation: n.identity.Incarnation(),

@@ -54,7 +54,7 @@ func (n *Node) ping(ctx context.Context, name string) (peers.Report, error) {
 			n.stopAsObsolete(identity.Cloned, name)
 		}
 	default:
-		n.addresses.Relayed(name, r.Moved, time.Now())
+		n.addresses.RecordRelayed(name, r.Moved, time.Now())
 	}
 	return r.Report, err
 }

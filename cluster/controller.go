@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/system/rpc"
 )
 
-const methodCommand rpc.Method[controller.Order, struct{}] = "cluster.order"
+const methodCommand rpc.Method[controller.Command, struct{}] = "cluster.order"
 
 // Results of applying an entry in the control group.
 const (
@@ -27,7 +27,7 @@ type controlMachine struct {
 
 // Apply implements Machine.
 func (c *controlMachine) Apply(view View, batch Batch, entry Entry) []Result {
-	m, ok := controller.Fold(view, batch, entry.Index, entry.Data)
+	m, ok := controller.Apply(view, batch, entry.Index, entry.Data)
 	if !ok {
 		return []Result{resultRejected}
 	}
@@ -79,9 +79,9 @@ func (g controlGroup) Propose(ctx context.Context, term uint64, change []byte) (
 // Map implements controller.ControlGroup.
 func (g controlGroup) Map() control.Map { return g.node.controlMap() }
 
-// sight returns this node's observation of the cluster.
-func (n *Node) sight() controller.Sight {
-	return controller.Sight{Self: n.o.Name, Incarnation: n.identity.Incarnation(), Peers: n.peers, Map: n.Map, Own: n.report}
+// observe returns this node's observation of the cluster.
+func (n *Node) observe() controller.Observation {
+	return controller.Observation{Self: n.o.Name, Incarnation: n.identity.Incarnation(), Peers: n.peers, Map: n.Map, Own: n.report}
 }
 
 // newController creates the controller, which changes the cluster map while this node leads the control group
@@ -89,9 +89,9 @@ func (n *Node) sight() controller.Sight {
 func (n *Node) newController() *controller.Controller {
 	return controller.New(controller.Options{
 		Group: controlGroup{n},
-		First: n.mapToFound,
-		Sight: n.sight(),
-		Ask: func(ctx context.Context, leader string, o controller.Order) error {
+		First: n.bootstrapMap,
+		Sight: n.observe(),
+		Ask: func(ctx context.Context, leader string, o controller.Command) error {
 			if n.Map().Restricted(leader) { // a command can contain secrets
 				return fmt.Errorf("the witness %s is still handing over the control group%.0w", leader, ErrNotLeader)
 			}

@@ -38,8 +38,8 @@ func TestMapIsPublishedOnlyAfterItIsStored(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := control.Found([]control.Member{{Name: "n1", Incarnation: "i1"}}, 1, 1)
-	change, err := control.Change{Events: []control.Event{{Kind: control.Founded, Map: &first}}}.Encode()
+	first := control.Bootstrap([]control.Member{{Name: "n1", Incarnation: "i1"}}, 1, 1)
+	change, err := control.Change{Events: []control.Event{{Kind: control.Bootstrapped, Map: &first}}}.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}

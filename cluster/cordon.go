@@ -13,11 +13,11 @@ func (n *Node) SetCordoned(ctx context.Context, name string, cordoned bool) erro
 	if cordoned {
 		act = controller.Cordon
 	}
-	return n.controller.Order(ctx, controller.Order{Act: act, Name: name})
+	return n.controller.Submit(ctx, controller.Command{Act: act, Name: name})
 }
 
 // Yields reports whether this node is cordoned and about to hand over the shard, so that it should not deliver.
 func (n *Node) Yields(shard ShardID) bool { return n.leaderMover.Yields(shard) }
 
 // isCordoned reports whether this node is cordoned.
-func (n *Node) isCordoned() bool { return n.clusterMap.Now().Cordoned(n.o.Name) }
+func (n *Node) isCordoned() bool { return n.clusterMap.Current().Cordoned(n.o.Name) }

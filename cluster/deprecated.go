@@ -19,3 +19,18 @@ const Operate = RoleOperator
 //
 // Deprecated: Use [Node.InSameZone].
 func (n *Node) Near(name string) bool { return n.InSameZone(name) }
+
+// LimitedLevel is the former name of LimitedAccessVersion.
+//
+// Deprecated: Use [LimitedAccessVersion].
+const LimitedLevel = LimitedAccessVersion
+
+// ErrOvertaken is the former name of ErrVersionConflict.
+//
+// Deprecated: Use [ErrVersionConflict].
+var ErrOvertaken = ErrVersionConflict
+
+// ErrRetires is the former name of ErrShardRetiring.
+//
+// Deprecated: Use [ErrShardRetiring].
+var ErrRetires = ErrShardRetiring

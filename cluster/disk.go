@@ -30,7 +30,7 @@ func (n *Node) newDiskWatch() (*disk.Watch, error) {
 		Fail:    n.fatal,
 		Free:    n.freeDiskBytes,
 		Floor:   n.o.FreeDisk,
-		Others:  n.peers.Syncs,
+		Others:  n.peers.SyncLatencies,
 		Dir:     n.o.Dir,
 		Log:     n.o.Log,
 		Meter:   n.o.Meter,
@@ -88,14 +88,14 @@ func (n *Node) freeDiskBytes() uint64 {
 
 // Accepting returns nil if new messages may be proposed to the shard: it has a reachable leader, is not
 // retiring, and a majority of its replicas are alive and have the minimum free space. Otherwise the error is
-// ErrNotLeader, ErrRetires, ErrOneZone, ErrDiskFull or ErrNoSuchShard.
+// ErrNotLeader, ErrShardRetiring, ErrOneZone, ErrDiskFull or ErrNoSuchShard.
 func (n *Node) Accepting(shard ShardID) error {
-	s, ok := n.clusterMap.Now().Shard(shard)
+	s, ok := n.clusterMap.Current().Shard(shard)
 	switch {
 	case !ok || shard == 0:
 		return fmt.Errorf("shard %d: %w", shard, ErrNoSuchShard)
 	case s.Retiring:
-		return fmt.Errorf("shard %d: %w", shard, ErrRetires)
+		return fmt.Errorf("shard %d: %w", shard, ErrShardRetiring)
 	case n.failure() != nil || n.Waiting() != nil:
 		return fmt.Errorf("%w%.0w", cmp.Or(n.failure(), n.Waiting(), ErrStarting), ErrNotLeader)
 	case n.disk.Slow() && n.Leader(shard) == n.o.Name: // other shards need not wait for this disk
@@ -147,10 +147,10 @@ func (n *Node) countReplicasWithSpace(s control.Shard) (withSpace int, full []st
 // pausedForSpace reports whether this node's replica of the shard should reject new entries: the disk is
 // almost full, and the other replicas form a quorum without it.
 func (n *Node) pausedForSpace(shard ShardID) bool {
-	if n.o.FreeDisk == 0 || !n.disk.Scarce() {
+	if n.o.FreeDisk == 0 || !n.disk.CriticallyLow() {
 		return false
 	}
-	s, ok := n.clusterMap.Now().Shard(shard)
+	s, ok := n.clusterMap.Current().Shard(shard)
 	if !ok {
 		return false
 	}

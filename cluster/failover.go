@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	methodStanding rpc.Method[standingRequest, group.Standing] = "cluster.standing"
-	methodPromises rpc.Method[promisesRequest, group.Promises] = "cluster.promises"
+	methodAssessLeader rpc.Method[assessmentRequest, group.LeaderAssessment] = "cluster.standing"
+	methodPromises     rpc.Method[promisesRequest, group.Promises]           = "cluster.promises"
 )
 
 // groupPeers implements group.Peers, the queries that a group sends to other nodes outside Raft.
@@ -29,24 +29,24 @@ func (p groupPeers) Refused(ctx context.Context, id raft.ServerID) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// standingRequest is the RPC request for a group.Standing.
-type standingRequest struct {
+// assessmentRequest is the RPC request for a group.LeaderAssessment.
+type assessmentRequest struct {
 	Shard ShardID       `json:"shard"`
 	Dead  raft.ServerID `json:"dead"`
 }
 
 // Standing implements group.Peers.
-func (p groupPeers) Standing(ctx context.Context, id raft.ServerID, shard uint16, dead raft.ServerID) (group.Standing, error) {
-	return methodStanding.Call(ctx, p.node.Call, nameOf(id), standingRequest{shard, dead})
+func (p groupPeers) Standing(ctx context.Context, id raft.ServerID, shard uint16, dead raft.ServerID) (group.LeaderAssessment, error) {
+	return methodAssessLeader.Call(ctx, p.node.Call, nameOf(id), assessmentRequest{shard, dead})
 }
 
-// serveStanding returns the local replica's assessment of a leader that the caller suspects to be dead.
-func (n *Node) serveStanding(ctx context.Context, r standingRequest) (group.Standing, error) {
+// serveAssessment returns the local replica's assessment of a leader that the caller suspects to be dead.
+func (n *Node) serveAssessment(ctx context.Context, r assessmentRequest) (group.LeaderAssessment, error) {
 	h, err := localOf(n).group(r.Shard)
 	if err != nil {
-		return group.Standing{}, err
+		return group.LeaderAssessment{}, err
 	}
-	return h.Standing(ctx, r.Dead), nil
+	return h.AssessLeader(ctx, r.Dead), nil
 }
 
 // promisesRequest is the RPC request for a voter's group.Promises.

@@ -5,7 +5,7 @@ import "slices"
 // Holders returns the other members that may have a shard's data: its leader first, and unresponsive members
 // last. While the shard moves, they include both its old and its new nodes.
 func (n *Node) Holders(shard ShardID) []string {
-	s, _ := n.clusterMap.Now().Shard(shard)
+	s, _ := n.clusterMap.Current().Shard(shard)
 	leader := n.Leader(shard)
 	var responsive, unresponsive []string
 	for _, m := range n.members() {

@@ -23,23 +23,23 @@ const (
 // Item describes a versioned cluster object, such as a configuration or a certificate.
 type Item = control.Item
 
-// ErrOvertaken means that another version of the item was stored concurrently.
-var ErrOvertaken = control.ErrOvertaken
+// ErrVersionConflict means that another version of the item was stored concurrently.
+var ErrVersionConflict = control.ErrVersionConflict
 
 // ErrNoContent means that no reachable member has the item's content. The caller can retry.
 var ErrNoContent = errors.New("no reachable member has a copy of the requested configuration, certificate or token")
 
 // Keep stores a new version of an item. before is the number of the current version, or 0 if there is none; if
-// it is out of date, Keep fails with ErrOvertaken. Only the newest versions of each name are retained, up to
+// it is out of date, Keep fails with ErrVersionConflict. Only the newest versions of each name are retained, up to
 // keep. The cluster map lists them, so every member learns of the change through MapChanged. With encryption on,
 // the content is stored encrypted. If x.Key is set, content is already encrypted with that key, and x has its Hash.
 func (n *Node) Keep(ctx context.Context, x Item, content []byte, before uint64, keep int) error {
-	return n.controller.Order(ctx, controller.Order{Act: controller.Keep, Item: &x, Content: content, Index: before, Count: keep})
+	return n.controller.Submit(ctx, controller.Command{Act: controller.StoreItem, Item: &x, Content: content, Index: before, Count: keep})
 }
 
 // Content returns an item's decrypted content from this node or another one, after verifying its hash. Every error
-// wraps ErrNoContent. It also wraps ErrOvertaken if a newer version has replaced the item, which can happen at any
-// time after the caller has read the map. MapChanged then announces the newer version.
+// wraps ErrNoContent. It also wraps ErrVersionConflict if a newer version has replaced the item, which can happen
+// at any time after the caller has read the map. MapChanged then announces the newer version.
 func (n *Node) Content(ctx context.Context, x Item) (content []byte, err error) {
 	if x.Unreadable() { // MapChanged announces the item again once it is readable
 		return nil, fmt.Errorf("cannot fetch %s version %d: %w%.0w", x.Name, x.Number, &encryption.MissingKeyError{ID: x.Key}, ErrNoContent)
@@ -90,7 +90,7 @@ func (n *Node) fetchItem(x Item, fetch func(from string) error) error {
 	own := fetch(n.o.Name)
 	err := own
 	for _, other := range n.Nodes() {
-		if err == nil || errors.Is(err, ErrOvertaken) {
+		if err == nil || errors.Is(err, ErrVersionConflict) {
 			break
 		}
 		if other.Alive && other.Name != n.o.Name {
@@ -100,8 +100,8 @@ func (n *Node) fetchItem(x Item, fetch func(from string) error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, ErrOvertaken):
-		err = fmt.Errorf("%w%.0w", ErrOvertaken, ErrNoContent)
+	case errors.Is(err, ErrVersionConflict):
+		err = fmt.Errorf("%w%.0w", ErrVersionConflict, ErrNoContent)
 	case errors.Is(own, encryption.ErrNoKey):
 		err = fmt.Errorf("%w%.0w", own, ErrNoContent)
 	case !errors.Is(err, ErrNoContent):
@@ -144,7 +144,7 @@ func (n *Node) readItem(number uint64) (storedItem, error) {
 	case ok && i >= 0:
 		return storedItem{m.Items[i], slices.Clone(content)}, nil
 	case i < 0 && m.Version > number:
-		return storedItem{}, ErrOvertaken
+		return storedItem{}, ErrVersionConflict
 	}
 	return storedItem{}, ErrNoContent
 }

@@ -35,10 +35,10 @@ func TestReplacedItemIsNotReportedAsMissing(t *testing.T) {
 			if content, err := node.Content(w.t.Context(), current); err != nil || string(content) != "current" {
 				w.t.Errorf("%s: Content(current) = %q, %v", name, content, err)
 			}
-			if _, err := node.Content(w.t.Context(), old); !errors.Is(err, cluster.ErrOvertaken) || !errors.Is(err, cluster.ErrNoContent) {
+			if _, err := node.Content(w.t.Context(), old); !errors.Is(err, cluster.ErrVersionConflict) || !errors.Is(err, cluster.ErrNoContent) {
 				w.t.Errorf("%s: Content(old) = %v, want ErrOvertaken and ErrNoContent", name, err)
 			}
-			if _, err := node.Content(w.t.Context(), future); errors.Is(err, cluster.ErrOvertaken) || !errors.Is(err, cluster.ErrNoContent) {
+			if _, err := node.Content(w.t.Context(), future); errors.Is(err, cluster.ErrVersionConflict) || !errors.Is(err, cluster.ErrNoContent) {
 				w.t.Errorf("%s: Content(future) = %v, want only ErrNoContent", name, err)
 			}
 		}

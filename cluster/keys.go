@@ -38,7 +38,7 @@ func (k activeKeys) Ring() *encryption.Ring { return k.node.ring() }
 // Active implements encryption.Keys.
 func (k activeKeys) Active() (*encryption.Key, error) {
 	n := k.node
-	c := n.clusterMap.Now()
+	c := n.clusterMap.Current()
 	switch err := n.checkKeys(c); {
 	case err != nil:
 		return nil, err
@@ -80,7 +80,7 @@ func (n *Node) awaitsKey(c *mapSnapshot) bool {
 }
 
 // MissingKey returns an error that wraps encryption.ErrNoKey if this is a full node that lacks a needed key.
-func (n *Node) MissingKey() error { return n.checkKeys(n.clusterMap.Now()) }
+func (n *Node) MissingKey() error { return n.checkKeys(n.clusterMap.Current()) }
 
 // checkKeys implements MissingKey for the given map.
 func (n *Node) checkKeys(c *mapSnapshot) error {
@@ -111,8 +111,8 @@ func (n *Node) lacksKeysToLead() bool {
 	})
 }
 
-// mapToFound returns the map that this node commits if the control group has none yet.
-func (n *Node) mapToFound() control.Map {
+// bootstrapMap returns the map that this node commits if the control group has none yet.
+func (n *Node) bootstrapMap() control.Map {
 	m := n.Map()
 	m.AwaitsKey = n.wantsKeys() && !m.Encrypted() && m.Level >= control.EncryptionLevel
 	return m
@@ -121,16 +121,16 @@ func (n *Node) mapToFound() control.Map {
 // Encryption returns the status of the cluster's encryption keys, as far as the live members report it.
 func (n *Node) Encryption() survey.Encryption {
 	m := n.Map()
-	return survey.OfEncryption(m, n.sight().LiveReports(m))
+	return survey.OfEncryption(m, n.observe().LiveReports(m))
 }
 
 // AbandonKey declares a key lost, so that the nodes accept mail without it. The items that it encrypts are
 // dropped, and the messages stay queued. It fails if any full node has the key or is down.
 func (n *Node) AbandonKey(ctx context.Context, id encryption.KeyID) error {
-	return n.controller.Order(ctx, controller.Order{Act: controller.AbandonKey, Key: id})
+	return n.controller.Submit(ctx, controller.Command{Act: controller.AbandonKey, Key: id})
 }
 
 // ReactivateKey makes a former key the active one. It fails unless that is the last key on every full node.
 func (n *Node) ReactivateKey(ctx context.Context, id encryption.KeyID) error {
-	return n.controller.Order(ctx, controller.Order{Act: controller.ReactivateKey, Key: id})
+	return n.controller.Submit(ctx, controller.Command{Act: controller.ReactivateKey, Key: id})
 }

@@ -270,7 +270,7 @@ func TestRestrictedWitnessIsRefused(t *testing.T) {
 		}
 		self, _ := w.node("n1").Map().Member("w")
 		other, _ := w.node("n1").Map().Member("n1")
-		for _, o := range []controller.Order{{Act: controller.Token}, {Act: controller.Remove, Name: "n1"}, {Act: controller.Announce, Member: other}, {Act: controller.Announce, Member: self}} {
+		for _, o := range []controller.Command{{Act: controller.Token}, {Act: controller.Remove, Name: "n1"}, {Act: controller.Announce, Member: other}, {Act: controller.Announce, Member: self}} {
 			err := call.Do(ctx, leader, "cluster.order", o, &struct{}{})
 			if own := o.Member == self; own && err != nil || !own && !errors.Is(err, cluster.ErrRestricted) {
 				w.t.Errorf("the command %s for %q = %v, want success only for the witness's own entry", o.Act, o.Member.Name, err)

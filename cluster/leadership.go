@@ -45,12 +45,12 @@ func (n *Node) newMover() *lead.Mover {
 		Self:      n.o.Name,
 		Peers:     n.peers,
 		Groups:    ledGroups{n},
-		Preferred: func(shard uint16) string { return n.clusterMap.Now().Lead[shard] },
+		Preferred: func(shard uint16) string { return n.clusterMap.Current().Lead[shard] },
 		Leaving: func(name string) bool {
-			x, ok := n.clusterMap.Now().Member(name)
+			x, ok := n.clusterMap.Current().Member(name)
 			return !ok || x.Leaving
 		},
-		Cordoned: func(name string) bool { return n.clusterMap.Now().Cordoned(name) },
+		Cordoned: func(name string) bool { return n.clusterMap.Current().Cordoned(name) },
 		Unfit:    n.ineligibleToLead,
 		Ask:      rpc.Untyped(n.Call),
 		Log:      n.o.Log,

@@ -83,8 +83,8 @@ var (
 	ErrRemoved = errors.New("this node is no longer a cluster member")
 	// ErrDiskFull means that too few of the shard's replicas have the minimum free space.
 	ErrDiskFull = errors.New("the disk is full on too many of the shard's nodes; free some disk space")
-	// ErrRetires means that the shard accepts no new mail and will be deleted. It wraps ErrNotLeader.
-	ErrRetires = fmt.Errorf("the shard accepts no new mail because it is being emptied for removal%.0w", ErrNotLeader)
+	// ErrShardRetiring means that the shard accepts no new mail and will be deleted. It wraps ErrNotLeader.
+	ErrShardRetiring = fmt.Errorf("the shard accepts no new mail because it is being emptied for removal%.0w", ErrNotLeader)
 )
 
 // remoteErrors lists the errors that still match with errors.Is after a handler on another node has returned
@@ -97,7 +97,7 @@ var remoteErrors = map[string]error{
 	"no-such-shard":   ErrNoSuchShard,
 	"token":           ErrToken,
 	"disk-full":       ErrDiskFull,
-	"overtaken":       ErrOvertaken,
+	"overtaken":       ErrVersionConflict,
 	"no-key":          encryption.ErrNoKey,
 	"no-content":      ErrNoContent,
 	"restricted":      ErrRestricted,

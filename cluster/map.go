@@ -9,10 +9,10 @@ import (
 )
 
 // Map returns the newest cluster map that this node has seen. The caller must not modify it.
-func (n *Node) Map() control.Map { return n.clusterMap.Now().Map }
+func (n *Node) Map() control.Map { return n.clusterMap.Current().Map }
 
 // Shards returns the cluster's shards in ascending order, including retiring ones.
-func (n *Node) Shards() []ShardID { return slices.Clone(n.clusterMap.Now().IDs) }
+func (n *Node) Shards() []ShardID { return slices.Clone(n.clusterMap.Current().IDs) }
 
 // firstMap returns the cluster map to start with: the result of storedMap, or an empty map while a restore is
 // unconfirmed.
@@ -54,8 +54,8 @@ func (n *Node) storedMap() (control.Map, error) {
 		}
 		members = append(members, x)
 	}
-	m := control.Found(members, n.o.Replication, n.o.Shards)
-	return m, n.identity.KeepMap(m.Encode())
+	m := control.Bootstrap(members, n.o.Replication, n.o.Shards)
+	return m, n.identity.SaveMap(m.Encode())
 }
 
 // checkFormatVersion returns an error if the cluster map requires a newer format version than this binary

@@ -42,15 +42,15 @@ func newMapCache(m control.Map, ring func() *encryption.Ring) *mapCache {
 	return a
 }
 
-// Now returns the newest cluster map.
-func (mc *mapCache) Now() *mapSnapshot { return mc.current.Load() }
+// Current returns the newest cluster map.
+func (mc *mapCache) Current() *mapSnapshot { return mc.current.Load() }
 
 // MembershipChanged reports whether the cache has ever held a map whose members are not the initial ones.
 func (mc *mapCache) MembershipChanged() bool { return mc.membershipChanged.Load() }
 
-// News returns a channel that delivers one value if the map has changed since the previous receive. It
+// Updates returns a channel that delivers one value if the map has changed since the previous receive. It
 // supports only one receiver.
-func (mc *mapCache) News() <-chan struct{} { return mc.updated }
+func (mc *mapCache) Updates() <-chan struct{} { return mc.updated }
 
 // Changed returns a channel that is closed at the next change of the map.
 func (mc *mapCache) Changed() <-chan struct{} {
@@ -63,7 +63,7 @@ func (mc *mapCache) Changed() <-chan struct{} {
 func (mc *mapCache) Begin(m control.Map) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	if now := mc.Now(); now.Version == 0 && len(now.Members) == 0 {
+	if now := mc.Current(); now.Version == 0 && len(now.Members) == 0 {
 		mc.set(m)
 	}
 }
@@ -72,7 +72,7 @@ func (mc *mapCache) Begin(m control.Map) {
 func (mc *mapCache) Offer(m control.Map) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	if m.Version > mc.Now().Version {
+	if m.Version > mc.Current().Version {
 		mc.set(m)
 	}
 }
@@ -81,18 +81,18 @@ func (mc *mapCache) Offer(m control.Map) {
 func (mc *mapCache) Reveal(items []Item) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	m := mc.Now().Map
+	m := mc.Current().Map
 	m.Items = withMetadata(m.Items, items)
 	mc.set(m)
 }
 
 // set installs m and notifies all listeners.
 func (mc *mapCache) set(m control.Map) {
-	if before := mc.Now(); before != nil {
+	if before := mc.Current(); before != nil {
 		m.Items = withMetadata(m.Items, before.Items)
 	}
 	m = m.Reveal(mc.ring())
-	c := &mapSnapshot{Map: m, Lead: m.Leads(), neededKeys: m.NeededKeys(), received: time.Now()}
+	c := &mapSnapshot{Map: m, Lead: m.PreferredLeaders(), neededKeys: m.NeededKeys(), received: time.Now()}
 	for _, s := range m.Shards {
 		c.IDs = append(c.IDs, s.ID)
 	}

@@ -21,7 +21,7 @@ type mapFollower struct {
 	*Node
 	current   *mapSnapshot // the map that was processed last
 	stored    control.Map  // the map on disk
-	replicas  *replicas.Keeper
+	replicas  *replicas.Reconciler
 	announcer *controller.Announcer
 	leaving   leaving
 	published *mapSnapshot // the map whose addresses were last given to the port
@@ -42,18 +42,18 @@ func (n *Node) followMapLoop(ctx context.Context) {
 	tick := time.NewTicker(followInterval)
 	defer tick.Stop()
 	for {
-		c := n.clusterMap.Now()
+		c := n.clusterMap.Current()
 		if c != k.current && !k.applyMap(c) {
 			return
 		}
 		k.updateAddresses(c)
 		k.adoptOldCluster(c)
-		k.replicas.Act(ctx, k.current.Map)
-		k.announcer.Look(ctx, k.current.Map)
+		k.replicas.Reconcile(ctx, k.current.Map)
+		k.announcer.AnnounceChanges(ctx, k.current.Map)
 		k.leaving.startIfLeaving(ctx, k)
 		select {
 		case <-tick.C:
-		case <-n.clusterMap.News():
+		case <-n.clusterMap.Updates():
 		case <-n.addresses.redirected:
 		case <-ctx.Done():
 			return
@@ -68,7 +68,7 @@ func (f *mapFollower) applyMap(c *mapSnapshot) bool {
 	var err error
 	current := c.Current(f.identity.RaftID())
 	if current || (c.Version > 0 && f.identity.Admitted()) {
-		err = errors.Join(f.identity.NoteDepartures(f.stored.Departed(c.Map)), f.identity.KeepMap(c.Encode()))
+		err = errors.Join(f.identity.NoteDepartures(f.stored.Departed(c.Map)), f.identity.SaveMap(c.Encode()))
 		f.stored = c.Map
 	}
 	if current {
@@ -87,10 +87,10 @@ func (f *mapFollower) applyMap(c *mapSnapshot) bool {
 		f.shutDown(err)
 		return false
 	}
-	if err := localOf(f.Node).store.Raise(c.Level); err != nil {
+	if err := localOf(f.Node).store.UpgradeFormat(c.Level); err != nil {
 		return false // the store has reported the error
 	}
-	f.addresses.Turn(old.Map, c.Map, time.Now())
+	f.addresses.RecordDepartures(old.Map, c.Map, time.Now())
 	return true
 }
 
@@ -115,7 +115,7 @@ func (n *Node) isResponsive(name string) bool {
 // versions every member replicated every shard, so all members derive the same map from their own replicas.
 func (f *mapFollower) adoptOldCluster(c *mapSnapshot) {
 	held := slices.DeleteFunc(f.identity.Replicas(), func(shard ShardID) bool { return shard == 0 })
-	if len(c.Members) > 0 || len(held) == 0 || !f.identity.Old() {
+	if len(c.Members) > 0 || len(held) == 0 || !f.identity.PredatesMap() {
 		return
 	}
 	r, open := localOf(f.Node).replicas.Get(held[0])
@@ -131,10 +131,10 @@ func (f *mapFollower) adoptOldCluster(c *mapSnapshot) {
 	if len(members) == 0 {
 		return
 	}
-	m := control.Found(members, f.o.Replication, len(held))
+	m := control.Bootstrap(members, f.o.Replication, len(held))
 	m.WantShards = f.o.Shards
 	m.Level = min(1, f.o.Level) // the format that those versions wrote
-	if err := f.identity.KeepMap(m.Encode()); err != nil {
+	if err := f.identity.SaveMap(m.Encode()); err != nil {
 		f.fatal(err)
 		return
 	}

@@ -33,7 +33,7 @@ func (n *Node) handleReport(ctx context.Context, name string, r peers.Report) {
 
 // syncMap exchanges cluster maps with a member that has responded to a ping, if their versions differ.
 func (n *Node) syncMap(ctx context.Context, name string, r peers.Report) {
-	switch c := n.clusterMap.Now(); {
+	switch c := n.clusterMap.Current(); {
 	case r.Map > c.Version:
 		if err := n.fetchMap(ctx, name); err != nil {
 			n.o.Log.Info("cannot fetch a newer cluster map", "from", name, "err", err)
@@ -60,7 +60,7 @@ func (n *Node) fetchMap(ctx context.Context, name string) error {
 // pushMap sends this node's map to another member, which decides whether to trust it.
 func (n *Node) pushMap(ctx context.Context, name string) {
 	m := n.Map()
-	if m.Version == 0 || !m.Current(n.identity.RaftID()) || n.identity.Stage(0) == identity.Wrong {
+	if m.Version == 0 || !m.Current(n.identity.RaftID()) || n.identity.Stage(0) == identity.Diverged {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, mapTimeout)

@@ -139,13 +139,13 @@ func Open(o Options) (*Node, error) {
 	}
 	localOf(n).store, err = store.Open(store.Options{
 		Dir: o.Dir, FS: o.FS, MemoryBytes: o.MemoryBytes, Ballast: ballastSize(o.FreeDisk), Log: o.Log, Fatal: n.fatal, Synced: n.disk.Synced,
-		Apart: func() bool { return n.clusterMap.Now().Level >= valueSeparationVersion },
-		Level: func() int { return n.clusterMap.Now().Level },
+		Apart: func() bool { return n.clusterMap.Current().Level >= valueSeparationVersion },
+		Level: func() int { return n.clusterMap.Current().Level },
 	})
 	if err != nil {
 		return nil, err
 	}
-	n.identity.WriteBy(localOf(n).store.FS())
+	n.identity.SetFS(localOf(n).store.FS())
 	if err := localOf(n).openAll(); err != nil {
 		return nil, errors.Join(err, localOf(n).store.Close())
 	}
@@ -196,7 +196,7 @@ func (n *Node) openIdentity() (*identity.Identity, error) {
 func (n *Node) Host(machine func(ShardID) Machine) {
 	n.machine = machine
 	for _, spec := range localOf(n).ready {
-		s, _ := n.clusterMap.Now().Shard(spec.Shard)
+		s, _ := n.clusterMap.Current().Shard(spec.Shard)
 		if err := localOf(n).addReplica(spec, s.Sealed); err != nil {
 			n.o.Log.Error("cannot open a replica", "shard", spec.Shard, "err", err)
 		}
@@ -227,7 +227,7 @@ func (n *Node) Run(ctx context.Context) error {
 		cancel()
 		ended <- err
 	}()
-	defer context.AfterFunc(ctx, localOf(n).store.Hurry)()
+	defer context.AfterFunc(ctx, localOf(n).store.StopWaitingForSpace)()
 	localOf(n).replicas.Start(ctx)
 	var running sync.WaitGroup
 	for _, loop := range []func(context.Context){n.followMapLoop, n.becomeMember, n.peers.Run, n.controller.Run, n.reconcile, n.leaderMover.Run, n.digests.Run, n.watchZones, n.watchKeyUse, n.revealItems} {
@@ -304,7 +304,7 @@ func (n *Node) Leader(shard ShardID) string {
 // while a starting node checks whether it is obsolete (PROTOCOL 65).
 func (n *Node) Term(shard ShardID) (term uint64, ok bool) {
 	g, err := localOf(n).group(shard)
-	if err != nil || n.failure() != nil || n.isCheckingStartup() || n.digests.Doubted(shard) || n.Restricted() {
+	if err != nil || n.failure() != nil || n.isCheckingStartup() || n.digests.IsDisputed(shard) || n.Restricted() {
 		return 0, false
 	}
 	return g.Term()
@@ -322,7 +322,7 @@ func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []b
 	if err := n.failure(); err != nil {
 		return nil, fmt.Errorf("%w%.0w", err, ErrNotLeader)
 	}
-	if s, ok := n.clusterMap.Now().Shard(shard); ok && s.Sealed != 0 {
+	if s, ok := n.clusterMap.Current().Shard(shard); ok && s.Sealed != 0 {
 		return nil, fmt.Errorf("shard %d has been emptied and removed%.0w", shard, ErrNotLeader)
 	}
 	if above := trace.SpanContextFromContext(ctx); !above.IsValid() || above.IsRemote() {

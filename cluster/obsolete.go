@@ -71,7 +71,7 @@ func (n *Node) checkMap(ctx context.Context, from string, m control.Map) (adopta
 			return false
 		}
 	case n.mayVoteAlone(own.Control): // all maps originate here
-		if n.hasForgotten(ctx, m) {
+		if n.isMissingFromHistory(ctx, m) {
 			n.stopAsObsolete(identity.RolledBack, from)
 		}
 		return false
@@ -79,22 +79,22 @@ func (n *Node) checkMap(ctx context.Context, from string, m control.Map) (adopta
 	return true
 }
 
-// hasForgotten reports whether a map of this cluster is missing from the history of this node, which is the only
-// voter of the control group. It returns false if that is not known yet.
-func (n *Node) hasForgotten(ctx context.Context, m control.Map) bool {
+// isMissingFromHistory reports whether a map of this cluster is missing from the history of this node, which is
+// the only voter of the control group. It returns false if that is not known yet.
+func (n *Node) isMissingFromHistory(ctx context.Context, m control.Map) bool {
 	if n.isBeyondOwnLog(0, m.Version) {
 		return true
 	}
 	// A node that has run since its rollback has a longer log, and may even have a higher map version.
-	isNews := func(own control.Map) bool {
+	isUnknownTo := func(own control.Map) bool {
 		return m.Version > own.Version || (len(m.Members) > 1 && len(own.Members) == 1 && !n.hasSeenMembershipChange())
 	}
-	if !isNews(n.Map()) {
+	if !isUnknownTo(n.Map()) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
 	defer cancel()
-	return n.Barrier(ctx, 0) == nil && isNews(n.controlMap()) // after a crash, the map may lag behind the log
+	return n.Barrier(ctx, 0) == nil && isUnknownTo(n.controlMap()) // after a crash, the map may lag behind the log
 }
 
 // checkReport stops this node if a member has committed entries that this node, as a group's only voter, would

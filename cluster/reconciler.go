@@ -35,7 +35,7 @@ func (n *Node) reconcile(ctx context.Context) {
 // nextStep returns the next configuration change for a shard. It returns the zero Step if there is nothing to
 // do, or if this node is not the active leader.
 func (n *Node) nextStep(shard ShardID) reconcile.Step {
-	c := n.clusterMap.Now()
+	c := n.clusterMap.Current()
 	r, open := localOf(n).replicas.Get(shard)
 	if !open {
 		return reconcile.Step{}
@@ -60,7 +60,7 @@ func (n *Node) nextStep(shard ShardID) reconcile.Step {
 		at := o.Report.Shards[r.shard]
 		return at, alive && id == name+"/"+o.Report.Incarnation
 	}
-	return reconcile.Next(now, s.Replicas, reconcile.Facts{
+	return reconcile.Next(now, s.Replicas, reconcile.ObservedState{
 		Self: n.identity.RaftID(),
 		Live: func(id string) bool {
 			at, ok := reportOf(id)
@@ -127,7 +127,7 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
 		return at
 	}
 	servers, _, settled := r.Configuration()
-	at.Office = &peers.Office{Settled: settled, OneZone: n.OneZone(r.shard)}
+	at.Office = &peers.LeaderStatus{Settled: settled, OneZone: n.OneZone(r.shard)}
 	for _, server := range servers {
 		if server.Suffrage == raft.Voter {
 			at.Office.Voters = append(at.Office.Voters, string(server.ID))
@@ -149,7 +149,7 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
 
 // allSealed reports whether every other current or planned replica of the shard has reported that it is
 // sealed.
-func (n *Node) allSealed(o *peers.Office, s control.Shard) bool {
+func (n *Node) allSealed(o *peers.LeaderStatus, s control.Shard) bool {
 	for _, id := range slices.Concat(o.Voters, o.Others, s.Replicas) {
 		name := control.NameOf(id)
 		report, alive := n.peers.Get(name)

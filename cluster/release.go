@@ -31,7 +31,7 @@ func (n *Node) isReleased(ctx context.Context, r replicas.Request) bool {
 
 // serveReleased is the leader's side of isReleased.
 func (n *Node) serveReleased(_ context.Context, r replicas.Request) (bool, error) {
-	if !r.Sound(n.clusterMap.Now().Map) {
+	if !r.CanConfirm(n.clusterMap.Current().Map) {
 		return false, nil
 	}
 	h, err := localOf(n).group(r.Shard)

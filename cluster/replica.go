@@ -60,7 +60,7 @@ func (n *local) prepareGroup(s control.Shard) (spec group.Options, err error) {
 	if err != nil {
 		return spec, fmt.Errorf("shard %d failed to start: %w", s.ID, err)
 	}
-	if stage != identity.Founding {
+	if stage != identity.Bootstrapping {
 		return spec, nil
 	}
 	var servers []raft.Server
@@ -94,8 +94,8 @@ func (n *local) addReplica(spec group.Options, sealed uint64) error {
 		return fmt.Errorf("cannot create the metrics of shard %d: %w", spec.Shard, err)
 	}
 	switch n.identity.Stage(spec.Shard) {
-	case identity.Wrong:
-		g.Stop(asDiverged(digest.ErrWrong))
+	case identity.Diverged:
+		g.Stop(asDiverged(digest.ErrDiverged))
 	case identity.Damaged:
 		g.Stop(store.ErrDamaged)
 	}
@@ -111,7 +111,7 @@ func asDiverged(reason error) error { return fmt.Errorf("%w%.0w", reason, group.
 func (n *Node) recordDisqualified(shard ShardID, reason error) {
 	stage := identity.Damaged
 	if errors.Is(reason, group.ErrDiverged) {
-		stage = identity.Wrong
+		stage = identity.Diverged
 	}
 	if err := n.identity.Set(stage, shard); err != nil {
 		n.fatal(fmt.Errorf("cannot mark this node's replica of shard %d as inconsistent on disk: %w", shard, err))
@@ -148,8 +148,8 @@ func (l localReplicas) Drop(shard uint16) error {
 }
 
 // newReplicaManager creates the manager that opens, closes and deletes replicas while the node runs.
-func (n *Node) newReplicaManager() *replicas.Keeper {
-	return replicas.NewKeeper(replicas.Options{
+func (n *Node) newReplicaManager() *replicas.Reconciler {
+	return replicas.NewReconciler(replicas.Options{
 		Self: n.identity.RaftID(), Identity: n.identity, Node: localReplicas{n}, Released: n.isReleased, Log: n.o.Log,
 		SetAside: func(shard uint16, now time.Time) (string, error) { return localOf(n).store.SetAside(shard, now) },
 	})
@@ -167,13 +167,13 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		Disqualified:  func(reason error) { n.recordDisqualified(shard, reason) },
 		Assigned:      func(id raft.ServerID) bool { return n.assigned(shard, id) },
 		Connect:       func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
-		Framed:        func() bool { return n.clusterMap.Now().Level >= framedVersion },
+		Framed:        func() bool { return n.clusterMap.Current().Level >= framedVersion },
 		Peers:         groupPeers{n.Node},
 		Promises:      groupPeers{n.Node}.promises(shard),
-		Early:         func() bool { return n.clusterMap.Now().Level >= earlyElectionVersion },
+		Early:         func() bool { return n.clusterMap.Current().Level >= earlyElectionVersion },
 		Heartbeat:     n.o.Heartbeat,
 		MostHeartbeat: n.o.maxHeartbeat,
-		Patient:       func() bool { return n.clusterMap.Now().Level >= adaptiveTimeoutVersion },
+		Patient:       func() bool { return n.clusterMap.Current().Level >= adaptiveTimeoutVersion },
 		TrailingBytes: n.o.TrailingBytes,
 		SnapshotBytes: n.o.SnapshotBytes,
 		Excused:       n.majorityHasSlowDisks,
@@ -183,8 +183,8 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		Restricted:    n.Restricted,
 		Low:           n.lowOnDisk,
 		Rests:         func() bool { return n.pausedForSpace(shard) },
-		Skip:          func(index uint64) bool { return n.clusterMap.Now().Skipped(shard, index) },
-		Poison:        group.KeepPoison(n.o.FS, n.o.FS.PathJoin(n.o.Dir, "poison")),
+		Skip:          func(index uint64) bool { return n.clusterMap.Current().Skipped(shard, index) },
+		Poison:        group.PoisonSaver(n.o.FS, n.o.FS.PathJoin(n.o.Dir, "poison")),
 		Log:           n.o.Log,
 		Meter:         n.o.Meter,
 		Tracer:        n.o.Tracer,
@@ -211,7 +211,7 @@ func (n *Node) recordStage(s control.Shard) (identity.Stage, error) {
 	stage := n.identity.Stage(s.ID)
 	switch {
 	case stage == identity.None && slices.Contains(s.Founders, n.identity.RaftID()):
-		stage = identity.Founding
+		stage = identity.Bootstrapping
 	case stage == identity.None || stage == identity.Gone:
 		stage = identity.Blank
 	case stage == identity.Dropping:
@@ -226,7 +226,7 @@ func (n *local) openAll() error {
 	if n.isUnconfirmedRestore() {
 		return nil // the mapFollower opens the replicas later
 	}
-	c := n.clusterMap.Now()
+	c := n.clusterMap.Current()
 	ids := n.identity.Replicas()
 	if n.identity.Fresh() {
 		for _, s := range c.Groups() {
@@ -260,6 +260,6 @@ func (n *local) openAll() error {
 
 // assigned reports whether the cluster map assigns a replica of the shard to the node.
 func (n *Node) assigned(shard ShardID, id raft.ServerID) bool {
-	s, _ := n.clusterMap.Now().Shard(shard)
+	s, _ := n.clusterMap.Current().Shard(shard)
 	return slices.Contains(s.Replicas, string(id))
 }

@@ -135,7 +135,7 @@ func TestRejoinThatWouldDestroyAQuorumIsRejected(t *testing.T) {
 		o := w.options(w.nodes["n1"])
 		id, err := identity.Open(identity.Owner{FS: o.FS, Dir: o.Dir, Name: "n1"})
 		if err == nil {
-			err = id.Set(identity.Wrong, 1)
+			err = id.Set(identity.Diverged, 1)
 		}
 		if err != nil {
 			w.t.Fatal(err)

@@ -99,7 +99,7 @@ func (n *Node) startupObstacle(waited time.Duration, moved bool) error {
 // mayLackAddress reports whether another member may not know this node's new address. An older version learns it
 // only from the cluster map.
 func (n *Node) mayLackAddress(x control.Member) bool {
-	return x.Name != n.o.Name && !n.addresses.Informed(x.RaftID()) && (n.hasMoved() || !n.isResponsive(x.Name))
+	return x.Name != n.o.Name && !n.addresses.KnowsNewAddress(x.RaftID()) && (n.hasMoved() || !n.isResponsive(x.Name))
 }
 
 // hasMoved reports whether the cluster map has another address for this node than its options.

@@ -68,7 +68,7 @@ func (n *Node) Reachable() (reachable, members int) {
 
 // members returns the members in the cluster map, or those in the options if there is no map yet.
 func (n *Node) members() []control.Member {
-	if c := n.clusterMap.Now(); len(c.Members) > 0 {
+	if c := n.clusterMap.Current(); len(c.Members) > 0 {
 		return c.Members
 	}
 	var all []control.Member
@@ -120,7 +120,7 @@ func (n *Node) shardStatus(shard ShardID) ShardStatus {
 		return o.Report.Shards[shard].Applied
 	}
 	seen.OneZone = errors.Is(n.checkSecondZone(shard), ErrOneZone)
-	s, _ := n.clusterMap.Now().Shard(shard)
+	s, _ := n.clusterMap.Current().Shard(shard)
 	return survey.OfShard(shard, s, seen)
 }
 

@@ -31,7 +31,7 @@ var ErrRestricted = errors.New("with encryption on, a witness has no access to m
 var witnessMethods = []string{
 	// Membership and Raft.
 	string(methodPing), string(bootstrap.Method), wire.IntroduceMethod, string(methodMap), string(methodCommand),
-	string(methodReleased), string(methodStanding), string(methodPromises), "cluster.replica",
+	string(methodReleased), string(methodAssessLeader), string(methodPromises), "cluster.replica",
 	// Comparing clocks.
 	"queue.clock",
 	// Renewing its own certificate, and naming a member that can admit a node.
@@ -43,11 +43,11 @@ var witnessMethods = []string{
 }
 
 // Restricted reports whether this node is a witness in a cluster with encryption.
-func (n *Node) Restricted() bool { return n.o.Witness && n.clusterMap.Now().Encrypted() }
+func (n *Node) Restricted() bool { return n.o.Witness && n.clusterMap.Current().Encrypted() }
 
 // checkCall returns ErrRestricted if the named member may not call an RPC method on another node.
 func (n *Node) checkCall(member, method string) error {
-	if n.clusterMap.Now().Restricted(member) && !slices.Contains(witnessMethods, method) {
+	if n.clusterMap.Current().Restricted(member) && !slices.Contains(witnessMethods, method) {
 		return fmt.Errorf("%s: %w", member, ErrRestricted)
 	}
 	return nil
@@ -55,9 +55,9 @@ func (n *Node) checkCall(member, method string) error {
 
 // checkOrder returns ErrRestricted if the named member may not send the command. A restricted witness may only
 // update its own entry in the cluster map.
-func (n *Node) checkOrder(member string, o controller.Order) error {
+func (n *Node) checkOrder(member string, o controller.Command) error {
 	own := (o.Act == controller.Announce || o.Act == controller.Join) && o.Member.Name == member
-	if n.clusterMap.Now().Restricted(member) && !own {
+	if n.clusterMap.Current().Restricted(member) && !own {
 		return fmt.Errorf("%s: %w", member, ErrRestricted)
 	}
 	return nil
@@ -65,7 +65,7 @@ func (n *Node) checkOrder(member string, o controller.Order) error {
 
 // neverLeads reports whether the named member would hand over the group's leadership at once.
 func (n *Node) neverLeads(shard ShardID, name string) bool {
-	return n.isWitness(shard, name) || n.clusterMap.Now().Restricted(name)
+	return n.isWitness(shard, name) || n.clusterMap.Current().Restricted(name)
 }
 
 // selfIsWitness reports whether this node is a witness for the shard. The control group is small, so every
@@ -74,7 +74,7 @@ func (n *Node) selfIsWitness(shard ShardID) bool { return n.o.Witness && shard !
 
 // isWitness reports whether the named member is a witness for the shard.
 func (n *Node) isWitness(shard ShardID, name string) bool {
-	return shard != 0 && n.clusterMap.Now().Witness(name)
+	return shard != 0 && n.clusterMap.Current().Witness(name)
 }
 
 // appliedBy returns the applied index that another replica of the shard last reported.

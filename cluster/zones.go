@@ -21,7 +21,7 @@ func (n *Node) AcrossZones() bool { return n.o.AcrossZones }
 
 // InSameZone reports whether the member is in this node's zone. It also returns true if either zone is unknown.
 func (n *Node) InSameZone(name string) bool {
-	x, ok := n.clusterMap.Now().Member(name)
+	x, ok := n.clusterMap.Current().Member(name)
 	return !ok || x.Zone == "" || n.o.Zone == "" || x.Zone == n.o.Zone
 }
 
@@ -50,7 +50,7 @@ func (n *Node) OneZone(shard ShardID) bool {
 // replica with an unknown zone does not count. A witness counts only while its log has all entries that other
 // replicas lack (PROTOCOL 48).
 func (n *Node) inOtherZone(shard ShardID) func(raft.ServerID) bool {
-	m := n.clusterMap.Now().Map
+	m := n.clusterMap.Current().Map
 	return func(id raft.ServerID) bool {
 		x, ok := m.Member(control.NameOf(string(id)))
 		if !ok || x.Zone == "" || n.o.Zone == "" || x.Zone == n.o.Zone {
@@ -66,7 +66,7 @@ func (n *Node) inOtherZone(shard ShardID) func(raft.ServerID) bool {
 
 // Zones returns the members' zones, and the effect that losing each one would have now.
 func (n *Node) Zones() []survey.Zone {
-	c := n.clusterMap.Now()
+	c := n.clusterMap.Current()
 	alive := func(name string) bool { return name == n.o.Name || n.isResponsive(name) }
 	return survey.Zones(c.Members, alive, c.Shards, n.o.AcrossZones)
 }
@@ -85,7 +85,7 @@ func (n *Node) checkSecondZone(shard ShardID) error {
 	switch {
 	case !oneZone:
 		return nil
-	case n.clusterMap.Now().Level < zonedVersion:
+	case n.clusterMap.Current().Level < zonedVersion:
 		return fmt.Errorf("shard %d: %w; the nodes' zones are unknown until you run 'quorumta cluster upgrade finish'", shard, ErrOneZone)
 	}
 	return fmt.Errorf("shard %d: %w", shard, ErrOneZone)

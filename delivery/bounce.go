@@ -20,8 +20,8 @@ const (
 	maxBounces = 20
 )
 
-// ErrElsewhere means that this node does not lead the message's shard or may not deliver at the moment.
-var ErrElsewhere = errors.New("another node is the shard's leader")
+// ErrNotLeader means that this node does not lead the message's shard or may not deliver at the moment.
+var ErrNotLeader = errors.New("another node is the shard's leader")
 
 // bounceError is a queue.ErrRefused that says why a message cannot be bounced.
 type bounceError struct {
@@ -40,14 +40,14 @@ func (e *bounceError) Unwrap() error { return queue.ErrRefused }
 // Bounce returns a message to its sender at an operator's request. It holds the message so that no new attempt
 // starts, then completes it and queues the required DSNs.
 //
-// It returns ErrElsewhere, queue.ErrNotFound if the message is not queued, or an error of queue.Bounce. It
+// It returns ErrNotLeader, queue.ErrNotFound if the message is not queued, or an error of queue.Bounce. It
 // returns queue.ErrRefused if an encryption key is missing, or the message has no sender, needs too many DSNs or
 // stays in flight for too long; in the last two cases the message remains held.
 func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, cause string) error {
 	q, m := d.findMessage(id)
 	switch {
 	case q == nil:
-		return ErrElsewhere
+		return ErrNotLeader
 	case m == nil:
 		return fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 	case m.Accepted.Envelope.From.IsNull():
@@ -58,7 +58,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, cause str
 	if err := q.CheckActiveKey(); err != nil {
 		return &bounceError{id, "the DSN cannot be encrypted: " + err.Error()}
 	}
-	if err := d.o.Queue.Operate(ctx, queue.ActHold, id, by, "about to be bounced"); err != nil {
+	if err := d.o.Queue.Operate(ctx, queue.ActionHold, id, by, "about to be bounced"); err != nil {
 		return err
 	}
 	m, err := d.awaitNoneInFlight(ctx, q, id)

@@ -75,7 +75,7 @@ var deadlines = map[string]struct {
 	"behind others": {
 		options: func(o *Options) {
 			o.Sites.SMTP.Timeouts.Rcpt = 2 * time.Hour
-			o.Rules.Sites = func(limit.Place) (site, address *limit.Rule) { return &limit.Rule{Name: "one", PerNode: 1}, nil }
+			o.Rules.Sites = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{Name: "one", PerNode: 1}, nil }
 		},
 		wait: func(h *testNode, a *remote) func() {
 			var free atomic.Bool

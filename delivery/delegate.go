@@ -43,10 +43,10 @@ const (
 // setUpDelegation prepares the Deliverer for both sides of a delegation, and returns the options for its workers.
 func (d *Deliverer) setUpDelegation() worker.DelegationOptions {
 	d.causes = delegation.NewTable(d.o.Now, d.o.Log)
-	d.helping = delegation.NewServer(d.help)
+	d.helping = delegation.NewServer(d.deliverDelegated)
 	o := worker.DelegationOptions{
 		Causes: d.causes, Expand: d.expandAll, Started: d.retryDeferredFor,
-		Route: func(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32) sorting.Places {
+		Route: func(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32) sorting.Result {
 			return d.routeAll(ctx, q, m, recipients)
 		},
 	}
@@ -64,8 +64,8 @@ func routingCause(m *state.Message, n uint32) delegation.Cause {
 
 // delegateUnrouted asks the helpers about recipients for which routing has failed in a way that may depend on this
 // node, such as in a DNS query or lookup. It returns the recipients whose failure should be recorded now.
-func (p *preparation) delegateUnrouted(a *worker.Attempt, list []sorting.One) (rest []sorting.One) {
-	var doubtful []sorting.One
+func (p *preparation) delegateUnrouted(a *worker.Attempt, list []sorting.RoutedRecipient) (rest []sorting.RoutedRecipient) {
+	var doubtful []sorting.RoutedRecipient
 	for _, x := range list {
 		if x.Decision.DependsOnNode() {
 			doubtful = append(doubtful, x)
@@ -87,7 +87,7 @@ func (p *preparation) delegateUnrouted(a *worker.Attempt, list []sorting.One) (r
 }
 
 // describeUnrouted returns the failure behind the first of the listed routing decisions.
-func (p *preparation) describeUnrouted(list []sorting.One) delegation.Failure {
+func (p *preparation) describeUnrouted(list []sorting.RoutedRecipient) delegation.Failure {
 	decision := &list[0].Decision
 	kind := decision.Kind
 	request := recipient.Request(p.m, list[0].N, func() (map[string]string, error) { return nil, nil })

@@ -239,7 +239,7 @@ func pauseHelperAt(c *replicas, command string) (history func() string, hold fun
 	<-reached
 	time.Sleep(time.Second) // the claim is committed
 	history = func() string { return c.second.history(id) }
-	hold = func() error { return c.leader.Operate(c.leader.t.Context(), queue.ActHold, id, "test", "test") }
+	hold = func() error { return c.leader.Operate(c.leader.t.Context(), queue.ActionHold, id, "test", "test") }
 	return history, hold, func() { close(resumed) }
 }
 

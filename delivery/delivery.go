@@ -216,7 +216,7 @@ type Deliverer struct {
 
 	// workers runs delivery attempts. recorders runs the tasks that route messages and record outcomes.
 	workers   *worker.Pool
-	recorders crew.Crew
+	recorders crew.Pool
 	// records is canceled by cancelRecords when shutdown stops waiting for outcomes to be committed.
 	records       context.Context
 	cancelRecords context.CancelFunc

@@ -168,7 +168,7 @@ func TestHeldWhileWaiting(t *testing.T) {
 		}
 		h.waitFor("the site is suspended", func() bool { return h.delivery.window.Load().Suspended == 1 })
 		for _, id := range ids {
-			if err := h.Operate(t.Context(), queue.ActHold, id, "operator", "test"); err != nil {
+			if err := h.Operate(t.Context(), queue.ActionHold, id, "operator", "test"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -178,7 +178,7 @@ func TestHeldWhileWaiting(t *testing.T) {
 			t.Fatalf("%d held messages were sent, want 0", len(a.got()))
 		}
 		for _, id := range ids {
-			if err := h.Operate(t.Context(), queue.ActRelease, id, "operator", "test"); err != nil {
+			if err := h.Operate(t.Context(), queue.ActionRelease, id, "operator", "test"); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -6,3 +6,8 @@ import "quorumta/internal/policy/providers"
 //
 // Deprecated: Use [Deliverer.ProviderProfiles].
 func (d *Deliverer) Known() *providers.Table { return d.ProviderProfiles() }
+
+// ErrElsewhere is the former name of ErrNotLeader.
+//
+// Deprecated: Use [ErrNotLeader].
+var ErrElsewhere = ErrNotLeader

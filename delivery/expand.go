@@ -33,13 +33,13 @@ type expansions struct {
 
 // expanded is an expanded recipient and the number of recipients that replace it.
 type expanded struct {
-	*sorting.One
+	*sorting.RoutedRecipient
 	targets int
 }
 
 // expandAll commits the alias expansions of the listed recipients. It reports whether the message should be
 // routed again.
-func (d *Deliverer) expandAll(q *queue.Leader, m *state.Message, list []sorting.One) (again bool) {
+func (d *Deliverer) expandAll(q *queue.Leader, m *state.Message, list []sorting.RoutedRecipient) (again bool) {
 	if len(list) == 0 {
 		return false
 	}
@@ -51,7 +51,7 @@ func (d *Deliverer) expandAll(q *queue.Leader, m *state.Message, list []sorting.
 		a.Router = e.Decision.Router
 		a.Handling = m.Handling(e.N)
 		events, err := tracker.Expand(e.N, &e.Decision)
-		var all []outcome.Facts
+		var all []outcome.EventGroup
 		if err == nil {
 			all, err = d.rules.Load().outcomes().Expand(&a.Attempt, e.N, events, q.Now())
 		}
@@ -89,11 +89,11 @@ func (ex *expansions) commitBatch() bool {
 	ex.list = nil
 	ex.events = nil
 	ex.targets = 0
-	return ex.commitPart(ex.d.workers.NewAttempt(ex.leader, ex.m, nil), list, outcome.Facts{Events: events}, true)
+	return ex.commitPart(ex.d.workers.NewAttempt(ex.leader, ex.m, nil), list, outcome.EventGroup{Events: events}, true)
 }
 
 // commitSingle commits the parts of one expansion. It returns false if the caller should stop expanding.
-func (ex *expansions) commitSingle(a *worker.Attempt, e expanded, all []outcome.Facts) bool {
+func (ex *expansions) commitSingle(a *worker.Attempt, e expanded, all []outcome.EventGroup) bool {
 	for i, part := range all {
 		if !ex.commitPart(a, []expanded{e}, part, i == len(all)-1) {
 			return false
@@ -104,14 +104,14 @@ func (ex *expansions) commitSingle(a *worker.Attempt, e expanded, all []outcome.
 
 // commitPart commits events for the listed expansions; last marks the part that completes them. It returns
 // false if the caller should stop expanding.
-func (ex *expansions) commitPart(a *worker.Attempt, list []expanded, events outcome.Facts, last bool) bool {
+func (ex *expansions) commitPart(a *worker.Attempt, list []expanded, events outcome.EventGroup, last bool) bool {
 	d := ex.d
 	id := ex.m.Accepted.ID
 	err := a.Resolve(events)
 	switch {
 	case errors.Is(err, queue.ErrTooNew):
 		for _, e := range list {
-			d.deferExpansion(a, e.One, err)
+			d.deferExpansion(a, e.RoutedRecipient, err)
 		}
 		return false
 	case err != nil:
@@ -140,7 +140,7 @@ func (ex *expansions) commitPart(a *worker.Attempt, list []expanded, events outc
 }
 
 // deferExpansion defers a recipient whose expansion failed.
-func (d *Deliverer) deferExpansion(a *worker.Attempt, e *sorting.One, cause error) {
+func (d *Deliverer) deferExpansion(a *worker.Attempt, e *sorting.RoutedRecipient, cause error) {
 	reply := mail.Reply{Code: 451, Enhanced: "4.3.5", Text: cause.Error()}
 	a.Record([]outcome.Verdict{{
 		Recipient: e.N, What: outcome.Deferred, Kind: event.ErrorRouting, Reply: reply, Router: e.Decision.Router,

@@ -27,7 +27,7 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 	if m == nil {
 		return nil, false
 	}
-	key := window.Key{Office: window.Office{Shard: q.Shard(), Term: q.Term()}, ID: id}
+	key := window.Key{Office: window.Leadership{Shard: q.Shard(), Term: q.Term()}, ID: id}
 	c := explain.Case{
 		Message: m, Now: q.Now(), Parked: d.window.Parked(key), Suspensions: d.suspensions, Failures: d.failures.Table,
 		Plan: func(n uint32) retry.Plan { return d.retryPlan(q, m, n) }, Warnings: d.rules.Load().Warnings,
@@ -77,7 +77,7 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 			if key == "" {
 				return ""
 			}
-			return d.lookupSuspension(key).Words(key)
+			return d.lookupSuspension(key).Describe(key)
 		}
 		request := recipient.Request(m, n, fields)
 		request.Hosts = d.suspensions.Hosts(m, n)
@@ -111,9 +111,9 @@ func (d *Deliverer) findMessage(id mail.MessageID) (*queue.Leader, *state.Messag
 }
 
 // lookupSuspension returns the suspension or routing override stored under key.
-func (d *Deliverer) lookupSuspension(key string) explain.Order {
+func (d *Deliverer) lookupSuspension(key string) explain.Suspension {
 	n, _ := d.o.Queue.LookupNote(key)
-	return explain.Order{Value: n.Value, By: n.By, Why: n.Why, Until: n.Until}
+	return explain.Suspension{Value: n.Value, By: n.By, Why: n.Why, Until: n.Until}
 }
 
 // retryPlan applies the retry rules to the last failure of recipient n.

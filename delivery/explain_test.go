@@ -44,7 +44,7 @@ func TestExplain(t *testing.T) {
 		if w := got[1]; w.For != explain.ForHost || !strings.Contains(w.Why, "dead.example 192.0.2.2:25 has been failing since 2000-01-01T00:00:") || !strings.Contains(w.Why, "connection refused") {
 			t.Errorf("recipient at a failing host = %+v, want ForHost with the failure", w)
 		}
-		if w := got[2]; w.For != explain.ForAnswer || w.Rule != "" || !w.Expires.IsZero() {
+		if w := got[2]; w.For != explain.ForReply || w.Rule != "" || !w.Expires.IsZero() {
 			t.Errorf("recipient in progress = %+v, want ForAnswer without rule or expiry", w)
 		}
 		if _, present := got[3]; present && len(h.remote("alive.example").got()) > 0 {
@@ -55,7 +55,7 @@ func TestExplain(t *testing.T) {
 		if len(all) != 1 || all[0].For != explain.ForSite || all[0].Until.IsZero() || !strings.Contains(all[0].Why, "dead.example: connection refused") {
 			t.Errorf("recipient at a destination in backoff = %+v, want ForSite with a time and reason", all)
 		}
-		if err := h.Operate(t.Context(), queue.ActHold, id, "me", "for a look"); err != nil {
+		if err := h.Operate(t.Context(), queue.ActionHold, id, "me", "for a look"); err != nil {
 			t.Fatal(err)
 		}
 		if w := reported()[0]; w.For != explain.ForRelease || !strings.Contains(w.Why, "for a look") {

@@ -211,7 +211,7 @@ func TestExpiringMessageGetsLastAttempt(t *testing.T) {
 		time.Sleep(90 * time.Minute)
 		key := failures.Host("a.example", "192.0.2.1:25")
 		tracker.Failed(key, event.ErrorRefused, mail.Reply{Text: "connection refused"})
-		tracker.Wait([]failures.Key{key}, time.Now().Add(10*time.Hour), false)
+		tracker.SetNextRetry([]failures.Key{key}, time.Now().Add(10*time.Hour), false)
 		time.Sleep(20 * time.Minute)
 		a.change(func(*remote) { reply = "" })
 		other := h.submit(nil, "2@a.example")

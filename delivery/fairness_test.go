@@ -20,7 +20,7 @@ func TestApplicationsTakeTurnsBeyondActiveQueue(t *testing.T) {
 		h := open(t, func(o *Options) {
 			o.Limits.Window = 400
 			o.May = func(uint16, uint64) bool { return running.Load() }
-			o.Rules.Sites = func(limit.Place) (site, address *limit.Rule) { return &limit.Rule{PerNode: 1}, nil }
+			o.Rules.Sites = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{PerNode: 1}, nil }
 		})
 		r := h.remote("slow.example")
 		r.reply = func(line string) string {

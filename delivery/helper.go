@@ -24,8 +24,9 @@ const (
 	helpedTTL = time.Hour
 )
 
-// help routes and sends the recipients that another node's leader has delegated. It returns the session's last step.
-func (d *Deliverer) help(s *delegation.Session) (last delegation.Action) {
+// deliverDelegated routes and sends the recipients that another node's leader has delegated. It returns the
+// session's last step.
+func (d *Deliverer) deliverDelegated(s *delegation.Session) (last delegation.Action) {
 	task := s.Task
 	defer func() {
 		if panics.Report(d.o.Log, "delegated routing of "+string(task.ID), recover()) != nil {
@@ -40,7 +41,7 @@ func (d *Deliverer) help(s *delegation.Session) (last delegation.Action) {
 		return delegation.Unavailable
 	}
 	d.helpedShards.Store(task.ID.Shard(), d.o.Now())
-	key := window.Key{Office: window.Office{Shard: task.ID.Shard(), Term: task.Term}, ID: task.ID}
+	key := window.Key{Office: window.Leadership{Shard: task.ID.Shard(), Term: task.Term}, ID: task.ID}
 	p := preparation{Deliverer: d, key: key, leader: s.Replica, m: s.Message, read: d.o.Now(), due: task.Recipients, session: s}
 	places := p.routeTraced(ctx)
 	if !matchesLeader(ctx, task, &places) {
@@ -83,12 +84,12 @@ func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
 
 // matchesLeader reports whether this node's routes are acceptable to a leader that has a route of its own. A
 // difference in configuration or DNS must not redirect or bounce the mail, or send it with less protection.
-func matchesLeader(ctx context.Context, task *delegation.Task, places *sorting.Places) bool {
+func matchesLeader(ctx context.Context, task *delegation.Task, places *sorting.Result) bool {
 	if task.Router == "" {
 		return true
 	}
 	for _, e := range places.Ended {
-		if slices.ContainsFunc(e.List, func(x sorting.One) bool { return !x.Decision.DependsOnNode() }) {
+		if slices.ContainsFunc(e.List, func(x sorting.RoutedRecipient) bool { return !x.Decision.DependsOnNode() }) {
 			return false
 		}
 	}
@@ -119,7 +120,7 @@ func (p *preparation) reportUnrouted(ended []sorting.Unrouted) {
 }
 
 // reportExpansions passes alias expansions to the leader.
-func (p *preparation) reportExpansions(list []sorting.One) {
+func (p *preparation) reportExpansions(list []sorting.RoutedRecipient) {
 	step := delegation.Step{Action: delegation.Expand}
 	for _, x := range list {
 		d := &x.Decision

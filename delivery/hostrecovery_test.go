@@ -141,9 +141,9 @@ func TestOperatorRetryIgnoresBackoff(t *testing.T) {
 					retry := func() {
 						var err error
 						if all {
-							_, err = h.OperateAll(t.Context(), queue.ActRetry, queue.Selection{}, "ann", "")
+							_, err = h.OperateAll(t.Context(), queue.ActionRetry, queue.Selection{}, "ann", "")
 						} else {
-							err = h.Operate(t.Context(), queue.ActRetry, ids[7], "ann", "")
+							err = h.Operate(t.Context(), queue.ActionRetry, ids[7], "ann", "")
 						}
 						if err != nil {
 							t.Fatal(err)
@@ -207,7 +207,7 @@ func TestNewMailIsRoutedAheadOfBacklog(t *testing.T) {
 		time.Sleep(time.Hour)
 		a.change(func(r *remote) { r.reply = nil })
 		names.slow.Store(true)
-		if _, err := h.OperateAll(t.Context(), queue.ActRetry, queue.Selection{}, "ann", ""); err != nil {
+		if _, err := h.OperateAll(t.Context(), queue.ActionRetry, queue.Selection{}, "ann", ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -279,7 +279,7 @@ func TestReleasedMailIsDeliveredToRecoveredHost(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h, newHost, ids := smartHostDown(t, many, 20*time.Minute)
 				held := slices.Delete(ids, free, free+1)
-				action := func(a queue.Act) {
+				action := func(a queue.Action) {
 					for _, id := range held {
 						if err := h.Operate(t.Context(), a, id, "ann", ""); err != nil {
 							t.Fatal(err)
@@ -293,11 +293,11 @@ func TestReleasedMailIsDeliveredToRecoveredHost(t *testing.T) {
 						t.Fatalf("%d messages have arrived, want %d", got, n)
 					}
 				}
-				action(queue.ActHold)
+				action(queue.ActionHold)
 				expect(0)
 				newHost.change(func(r *remote) { r.refuse = false })
 				expect(1)
-				action(queue.ActRelease)
+				action(queue.ActionRelease)
 				expect(many)
 			})
 		})

@@ -21,16 +21,16 @@ import (
 // leaderSet holds the active shard leaderships that this node is delivering for.
 type leaderSet struct {
 	mu   sync.Mutex
-	held map[window.Office]*queue.Leader
+	held map[window.Leadership]*queue.Leader
 	// paused counts the leaderships whose delivery is paused.
 	paused atomic.Int64
 }
 
-// get returns the active leader for o, or nil if this node has stopped delivering for it.
-func (s *leaderSet) get(o window.Office) *queue.Leader {
+// get returns the active leader for leadership, or nil if this node has stopped delivering for it.
+func (s *leaderSet) get(leadership window.Leadership) *queue.Leader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.held[o]
+	return s.held[leadership]
 }
 
 // all returns the active leaders in no particular order.
@@ -40,21 +40,21 @@ func (s *leaderSet) all() []*queue.Leader {
 	return slices.Collect(maps.Values(s.held))
 }
 
-// set registers q as the active leader for o.
-func (s *leaderSet) set(o window.Office, q *queue.Leader) {
+// set registers q as the active leader for leadership.
+func (s *leaderSet) set(leadership window.Leadership, q *queue.Leader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.held == nil {
-		s.held = map[window.Office]*queue.Leader{}
+		s.held = map[window.Leadership]*queue.Leader{}
 	}
-	s.held[o] = q
+	s.held[leadership] = q
 }
 
-// remove unregisters the active leader for o.
-func (s *leaderSet) remove(o window.Office) {
+// remove unregisters the active leader for leadership.
+func (s *leaderSet) remove(leadership window.Leadership) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.held, o)
+	delete(s.held, leadership)
 }
 
 // leasePollInterval is how often a leader checks whether it may deliver.
@@ -83,11 +83,11 @@ func (d *Deliverer) serveShard(ctx context.Context, q *queue.Leader) {
 
 // deliverShard delivers a shard's mail until ctx is canceled or the leader may no longer deliver.
 func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Leader) {
-	o := window.Office{Shard: q.Shard(), Term: q.Term()}
-	d.leaders.set(o, q)
-	defer d.leaders.remove(o)
-	d.window.AddLeadership(o)
-	defer d.window.RemoveLeadership(o)
+	leadership := window.Leadership{Shard: q.Shard(), Term: q.Term()}
+	d.leaders.set(leadership, q)
+	defer d.leaders.remove(leadership)
+	d.window.AddLeadership(leadership)
+	defer d.window.RemoveLeadership(leadership)
 	ctx, cancel := context.WithCancel(ctx)
 	var watchers sync.WaitGroup
 	watchers.Go(func() {
@@ -111,7 +111,7 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Leader) {
 	scan.Run(ctx, scan.Options{
 		Index:  q,
 		Window: d.window,
-		Take:   func(ctx context.Context, id mail.MessageID) { d.routeNew(ctx, window.Key{Office: o, ID: id}) },
+		Take:   func(ctx context.Context, id mail.MessageID) { d.routeNew(ctx, window.Key{Office: leadership, ID: id}) },
 		Now:    q.Now,
 		Pace:   d.o.Now,
 	})
@@ -147,7 +147,7 @@ func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *queue.Leader, allowe
 	}
 }
 
-// After scanning all lanes, dispatch sleeps for startsPauseFactor times the duration of the scan, up to
+// After scanning all destination queues, dispatch sleeps for startsPauseFactor times the duration of the scan, up to
 // maxStartsPause. The scan is expensive when ten thousand destinations have mail.
 const (
 	startsPauseFactor = 9
@@ -160,9 +160,9 @@ func (d *Deliverer) maxWait() time.Duration {
 	return min(d.o.Limits.Patience, d.rules.Load().Retry.ShortestCutoff()/4)
 }
 
-// dispatch runs the periodic work until ctx is canceled. It starts workers for lanes that may connect again,
-// diverts jobs to other upstreams, refills lanes, defers jobs that have waited too long, and reroutes messages
-// whose alarm has fired.
+// dispatch runs the periodic work until ctx is canceled. It starts workers for destination queues that may connect
+// again, diverts jobs to other upstreams, refills destination queues, defers jobs that have waited too long, and
+// reroutes messages whose alarm has fired.
 func (d *Deliverer) dispatch(ctx context.Context) {
 	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()
@@ -188,8 +188,8 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 			}
 		}
 		start := d.o.Now()
-		for _, l := range d.window.AcquireWorkers() {
-			d.workers.Start(l)
+		for _, dq := range d.window.AcquireWorkers() {
+			d.workers.Start(dq)
 		}
 		if delay := min(startsPauseFactor*d.o.Now().Sub(start), maxStartsPause); delay > time.Millisecond {
 			select { // every worker that exits triggers another scan

@@ -104,7 +104,7 @@ func TestPatternMatchSkipsNextHost(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
 			r.Router = table(t, h.testNet, route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}})
-			r.Sites = func(limit.Place) (site, address *limit.Rule) {
+			r.Sites = func(limit.Destination) (site, address *limit.Rule) {
 				return &limit.Rule{Name: "all", Patterns: []limit.Pattern{{Match: regexp.MustCompile("too fast"), For: time.Hour, Suspend: true}}}, nil
 			}
 		})

@@ -472,7 +472,7 @@ func (r *relayMTA) attempt(round int, begin func()) map[string]bool {
 			begin()
 			o.Sites.PlaintextAfter = time.Nanosecond // the messages are no longer new
 			before = r.deferrals()
-			if _, err := r.OperateAll(r.t.Context(), queue.ActRetry, queue.Selection{}, "test", ""); err != nil {
+			if _, err := r.OperateAll(r.t.Context(), queue.ActionRetry, queue.Selection{}, "test", ""); err != nil {
 				r.t.Fatal(err)
 			}
 		}

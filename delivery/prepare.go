@@ -113,7 +113,7 @@ func (p *preparation) restoreRelease(ctx context.Context, release time.Time) {
 }
 
 // routeAll routes the given recipients of m and groups them by destination.
-func (d *Deliverer) routeAll(ctx context.Context, leader recipient.Opener, m *state.Message, recipients []uint32) sorting.Places {
+func (d *Deliverer) routeAll(ctx context.Context, leader recipient.Opener, m *state.Message, recipients []uint32) sorting.Result {
 	r := d.rules.Load()
 	rules := sorting.Rules{Router: r.Router, TLS: r.TLS, Forwards: r.Outgoing.Forwards(), Vars: r.Vars, Hosts: d.suspensions.Hosts, Leaving: d.sites.Assign}
 	return rules.Sort(ctx, leader, m, recipients)
@@ -135,7 +135,7 @@ func (p *preparation) recordUnrouted(ended []sorting.Unrouted) {
 }
 
 // unroutedVerdicts returns the verdicts for recipients that routing has failed or deferred.
-func unroutedVerdicts(list []sorting.One) []outcome.Verdict {
+func unroutedVerdicts(list []sorting.RoutedRecipient) []outcome.Verdict {
 	verdicts := make([]outcome.Verdict, len(list))
 	for i := range list {
 		x := &list[i].Decision
@@ -149,7 +149,7 @@ func unroutedVerdicts(list []sorting.One) []outcome.Verdict {
 }
 
 // expand commits alias expansions within a trace span and reports whether the message should be routed again.
-func (p *preparation) expand(ctx context.Context, list []sorting.One) (again bool) {
+func (p *preparation) expand(ctx context.Context, list []sorting.RoutedRecipient) (again bool) {
 	if len(list) == 0 {
 		return false
 	}

@@ -75,7 +75,7 @@ func (d *Deliverer) surveyLoop(ctx context.Context, q *queue.Leader) {
 		pause(ctx, max(minSurveyPause, surveyPauseFactor*d.o.Now().Sub(start)), nil)
 		select {
 		case <-ctx.Done():
-		case <-q.Operated():
+		case <-q.OperatorChanges():
 		}
 	}
 }
@@ -92,7 +92,7 @@ func (d *Deliverer) findCauses(ctx context.Context, q *queue.Leader, learn bool)
 			}
 			d.failures.waiting.Add(cause, waiting.Example{ID: m.Accepted.ID, Recipient: uint32(i)}, false, d.o.Now())
 			if learn && cause.Host != "" {
-				d.failures.Learn(cause.Host, r.FirstFailed, r.Error, r.Reply)
+				d.failures.RecordFailingSince(cause.Host, r.FirstFailed, r.Error, r.Reply)
 			}
 		}
 	})

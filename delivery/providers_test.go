@@ -137,7 +137,7 @@ func TestRepliesAdjustProviderLimits(t *testing.T) {
 func TestConfigurationOverridesProviderProfile(t *testing.T) {
 	for name, change := range map[string]func(*testNode, *Rules){
 		"a rule": func(_ *testNode, r *Rules) {
-			r.Sites = func(limit.Place) (site, address *limit.Rule) {
+			r.Sites = func(limit.Destination) (site, address *limit.Rule) {
 				return &limit.Rule{Name: "mine", Patterns: []limit.Pattern{{Match: regexp.MustCompile("4.7.28"), For: time.Second, Connections: 9}}}, nil
 			}
 		},

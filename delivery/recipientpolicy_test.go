@@ -37,7 +37,7 @@ func TestPerRecipientPolicyActions(t *testing.T) {
 				a := h.remote("a.example")
 				withFolder := func(text string) mail.Handling { return mail.Handling{Vars: mail.Vars{{Name: "folder", Text: text}}} }
 				id := h.submitContent("Subject: test\r\nX-Inside: 1\r\n\r\nx\r\n", func(s *queue.Submission) {
-					s.Treatments = []event.Treatment{
+					s.Treatments = []event.PolicyAction{
 						{Rule: "in", Handling: withFolder("in"), Recipients: []uint32{0}},
 						{Rule: "junk", Handling: withFolder("junk"), Recipients: []uint32{1, 2}},
 						{Rule: "mark", Handling: mail.Handling{Add: []string{"X-Spam: yes"}, Remove: []string{"X-Inside"}}, Recipients: []uint32{2}},
@@ -46,7 +46,7 @@ func TestPerRecipientPolicyActions(t *testing.T) {
 				}, "1@a.example", "2@a.example", "3@a.example", "4@a.example")
 				held := func() bool { m := h.message(id); return m.Held && m.HeldWhy == "held by rule ask" }
 				h.waitFor("only one is left, and held", held)
-				if err := h.Operate(t.Context(), queue.ActHold, id, thaw.Holder, "damaged"); err != nil {
+				if err := h.Operate(t.Context(), queue.ActionHold, id, thaw.Holder, "damaged"); err != nil {
 					t.Fatal(err)
 				}
 				h.waitFor("the relay lets it go", held)

@@ -28,7 +28,7 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Leader) 
 
 // collectHosts adds the names of the hosts that a message is waiting for to hosts.
 func (d *Deliverer) collectHosts(hosts map[string]bool, q *queue.Leader, id mail.MessageID) {
-	jobs, _ := d.window.Locate(window.Key{Office: window.Office{Shard: q.Shard(), Term: q.Term()}, ID: id})
+	jobs, _ := d.window.Locate(window.Key{Office: window.Leadership{Shard: q.Shard(), Term: q.Term()}, ID: id})
 	for _, j := range jobs {
 		_, names := j.Lane.Site.Names()
 		for _, name := range names {

@@ -19,38 +19,38 @@ import (
 
 // PROTOCOL 59: no operation sends, expands or bounces a message before its release time.
 func TestOperationsKeepTheReleaseTime(t *testing.T) {
-	action := func(h *testNode, id mail.MessageID, actions ...queue.Act) (err error) {
+	action := func(h *testNode, id mail.MessageID, actions ...queue.Action) (err error) {
 		for _, a := range actions {
 			err = errors.Join(err, h.Operate(h.t.Context(), a, id, "op", ""))
 		}
 		return err
 	}
-	edit := func(h *testNode, id mail.MessageID, w queue.Wish) error {
+	edit := func(h *testNode, id mail.MessageID, w queue.EditRequest) error {
 		return h.Edit(h.t.Context(), id, w, "op", "")
 	}
-	add := func(to string) queue.Wish { return queue.Wish{Add: []mail.Address{address(to)}} }
+	add := func(to string) queue.EditRequest { return queue.EditRequest{Add: []mail.Address{address(to)}} }
 	for name, operate := range map[string]func(*testNode, mail.MessageID) error{
-		"retry": func(h *testNode, id mail.MessageID) error { return action(h, id, queue.ActRetry) },
+		"retry": func(h *testNode, id mail.MessageID) error { return action(h, id, queue.ActionRetry) },
 		"retry all": func(h *testNode, _ mail.MessageID) error {
-			n, err := h.OperateAll(h.t.Context(), queue.ActRetry, queue.Selection{}, "op", "")
+			n, err := h.OperateAll(h.t.Context(), queue.ActionRetry, queue.Selection{}, "op", "")
 			if n != 0 {
 				return fmt.Errorf("%d messages were counted as retried", n)
 			}
 			return err
 		},
 		"hold, retry, release": func(h *testNode, id mail.MessageID) error {
-			return action(h, id, queue.ActHold, queue.ActRetry, queue.ActRelease)
+			return action(h, id, queue.ActionHold, queue.ActionRetry, queue.ActionRelease)
 		},
 		"add":            func(h *testNode, id mail.MessageID) error { return edit(h, id, add("2@there.example")) },
 		"add unroutable": func(h *testNode, id mail.MessageID) error { return edit(h, id, add("2@nowhere.example")) },
 		"replace": func(h *testNode, id mail.MessageID) error {
-			return edit(h, id, queue.Wish{Replace: []queue.Replacement{{Old: address("1@there.example"), New: address("2@there.example")}}})
+			return edit(h, id, queue.EditRequest{Replace: []queue.Replacement{{Old: address("1@there.example"), New: address("2@there.example")}}})
 		},
 		"hold, add, release": func(h *testNode, id mail.MessageID) error {
-			return errors.Join(action(h, id, queue.ActHold), edit(h, id, add("2@there.example")), action(h, id, queue.ActRelease))
+			return errors.Join(action(h, id, queue.ActionHold), edit(h, id, add("2@there.example")), action(h, id, queue.ActionRelease))
 		},
 		"reroute, retry": func(h *testNode, id mail.MessageID) error {
-			return errors.Join(h.Reroute(h.t.Context(), id, []string{"there.example"}, "op", ""), action(h, id, queue.ActRetry))
+			return errors.Join(h.Reroute(h.t.Context(), id, []string{"there.example"}, "op", ""), action(h, id, queue.ActionRetry))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -89,7 +89,7 @@ func TestRetrySendsQueueOnlyMail(t *testing.T) {
 		h.submit(func(s *queue.Submission) { s.Release, s.Rules = time.Now().Add(time.Hour), []string{event.QueueOnly} }, "1@there.example")
 		time.Sleep(time.Minute)
 		eachOnce(t, 0, dest)
-		if n, err := h.OperateAll(t.Context(), queue.ActRetry, queue.Selection{}, "op", ""); n != 1 || err != nil {
+		if n, err := h.OperateAll(t.Context(), queue.ActionRetry, queue.Selection{}, "op", ""); n != 1 || err != nil {
 			t.Fatalf("OperateAll(retry) = %d, %v; want 1, nil", n, err)
 		}
 		time.Sleep(time.Second)

@@ -190,7 +190,7 @@ func TestMessageWithTooManyRecipientsIsSplit(t *testing.T) {
 				h := open(t, nil)
 				r := h.remote("there.example")
 				h.rules(func(r *Rules) {
-					r.Sites = func(limit.Place) (site, address *limit.Rule) { return &limit.Rule{PerNode: 1}, nil }
+					r.Sites = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{PerNode: 1}, nil }
 				})
 				seen := map[string]bool{}
 				r.reply = func(line string) string {
@@ -299,7 +299,7 @@ func TestEveryReplyOfAnAttemptIsMatchedAgainstPatterns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Sites = func(limit.Place) (site, address *limit.Rule) {
+			r.Sites = func(limit.Destination) (site, address *limit.Rule) {
 				return &limit.Rule{Name: "mine", Patterns: []limit.Pattern{
 					{Match: regexp.MustCompile("first"), For: time.Hour, Connections: 2},
 					{Match: regexp.MustCompile("second"), For: time.Hour, Suspend: true},

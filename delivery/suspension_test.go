@@ -67,7 +67,7 @@ func TestSuspendedMailWaitsUntilResumed(t *testing.T) {
 					t.Fatalf("history = %s with %d messages delivered, want no activity during the suspension", story, len(a.got()))
 				}
 				cause, _ := h.delivery.Explain(id)
-				if want := string(tt.subject) + " " + suspension.Name(tt.subject, tt.name) + " is suspended by op: test"; len(cause) != 1 || cause[0].For != explain.ForOrder || cause[0].Why != want {
+				if want := string(tt.subject) + " " + suspension.Name(tt.subject, tt.name) + " is suspended by op: test"; len(cause) != 1 || cause[0].For != explain.ForSuspension || cause[0].Why != want {
 					t.Errorf("Explain() = %+v, want %q", cause, want)
 				}
 				start := time.Now()
@@ -119,7 +119,7 @@ func TestMatchingReplySuspendsDestination(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Sites = func(limit.Place) (site, address *limit.Rule) {
+			r.Sites = func(limit.Destination) (site, address *limit.Rule) {
 				return &limit.Rule{Name: "all", Patterns: []limit.Pattern{
 					{Match: regexp.MustCompile(`^421 .*slow down`), For: time.Hour, Suspend: true},
 				}}, nil
@@ -138,7 +138,7 @@ func TestMatchingReplySuspendsDestination(t *testing.T) {
 		second := h.submit(nil, "2@a.example")
 		h.waitFor("it waits, and is told why", func() bool {
 			cause, _ := h.delivery.Explain(second)
-			return len(cause) == 1 && cause[0].For == explain.ForOrder && strings.Contains(cause[0].Why, "rule all suspended the site after the reply 421 4.7.0 please slow down")
+			return len(cause) == 1 && cause[0].For == explain.ForSuspension && strings.Contains(cause[0].Why, "rule all suspended the site after the reply 421 4.7.0 please slow down")
 		})
 		h.waitEmpty()
 		if elapsed := time.Since(start); elapsed < time.Hour || elapsed > 2*time.Hour {
@@ -170,7 +170,7 @@ func TestMatchingReplySwitchesPool(t *testing.T) {
 			"usual": one("usual.us.example"), "reserve": one("reserve.us.example"),
 		}}, nil)
 		h.rules(func(r *Rules) {
-			r.Sites = func(limit.Place) (site, address *limit.Rule) {
+			r.Sites = func(limit.Destination) (site, address *limit.Rule) {
 				return &limit.Rule{Name: "all", Patterns: []limit.Pattern{
 					{Match: regexp.MustCompile(`^550 .*your address`), For: time.Hour, Pool: "nothing"},
 					{Match: regexp.MustCompile(`^421 .*your address`), For: time.Hour, Pool: "reserve"},

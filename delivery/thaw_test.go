@@ -51,7 +51,7 @@ func TestFrozenReports(t *testing.T) {
 			t.Error("the frozen DSN was thawed automatically")
 		}
 		before := strings.Count(h.history(id), "claimed")
-		if err := h.Operate(t.Context(), queue.ActRelease, id, "me", ""); err != nil {
+		if err := h.Operate(t.Context(), queue.ActionRelease, id, "me", ""); err != nil {
 			t.Fatal(err)
 		}
 		h.waitFor("it is frozen again", func() bool { return held() && strings.Count(h.history(id), "claimed") > before })
@@ -73,7 +73,7 @@ func TestIgnoredReports(t *testing.T) {
 		a.reply = times(1, "RCPT", "450 4.2.0 later")
 		id := h.submit(noSender, "gone@a.example")
 		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred") })
-		if err := h.Operate(t.Context(), queue.ActHold, id, "me", "by hand"); err != nil {
+		if err := h.Operate(t.Context(), queue.ActionHold, id, "me", "by hand"); err != nil {
 			t.Fatal(err)
 		}
 		a.change(func(r *remote) { r.reply = always("RCPT", "550 5.1.1 who?") })
@@ -81,7 +81,7 @@ func TestIgnoredReports(t *testing.T) {
 		if m := h.message(id); m == nil || m.HeldBy != "me" {
 			t.Fatal("the operator's hold was lifted")
 		}
-		if err := h.Operate(t.Context(), queue.ActRelease, id, "me", ""); err != nil {
+		if err := h.Operate(t.Context(), queue.ActionRelease, id, "me", ""); err != nil {
 			t.Fatal(err)
 		}
 		h.waitEmpty()
@@ -97,7 +97,7 @@ func TestThaw(t *testing.T) {
 		a.refuse = true
 		id := h.submit(nil, "1@a.example")
 		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred") })
-		if err := h.Operate(t.Context(), queue.ActHold, id, thaw.Holder, "stored content is damaged"); err != nil {
+		if err := h.Operate(t.Context(), queue.ActionHold, id, thaw.Holder, "stored content is damaged"); err != nil {
 			t.Fatal(err)
 		}
 		a.change(func(r *remote) { r.refuse = false })

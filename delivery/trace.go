@@ -15,7 +15,7 @@ import (
 
 // routeTraced routes the due recipients within the delivery.route span, which later work on an old message
 // uses as its parent.
-func (p *preparation) routeTraced(ctx context.Context) sorting.Places {
+func (p *preparation) routeTraced(ctx context.Context) sorting.Result {
 	ctx, span := p.leader.StartSpan(ctx, p.o.Tracer, p.m, "delivery.route")
 	defer span.End()
 	p.span = span.SpanContext()

@@ -33,7 +33,7 @@ func (d *Deliverer) chooseUpstream(g *sorting.Group, m *state.Message) *window.U
 
 // divertJobs moves jobs that are waiting for an unavailable upstream to one that is ready.
 func (d *Deliverer) divertJobs() {
-	for _, l := range d.window.Divert(func(s *site.Site) bool { return d.suspensions.IsSuspended(s) }) {
-		d.workers.Start(l)
+	for _, dq := range d.window.Divert(func(s *site.Site) bool { return d.suspensions.IsSuspended(s) }) {
+		d.workers.Start(dq)
 	}
 }

@@ -34,7 +34,7 @@ func twoProviders(t *testing.T, weights ...int) (h *testNode, first, second *rem
 		if err != nil {
 			t.Fatal(err)
 		}
-		login := egress.Login{Over: egress.OverClear, Texts: &egress.Texts{User: word, Password: word}}
+		login := egress.Login{Over: egress.OverClear, Texts: &egress.LoginTemplates{User: word, Password: word}}
 		transports[name] = site.Transport{SMTP: smtpc.Options{Hostname: name + ".us.example"}, Egress: &egress.Settings{Logins: []egress.Login{login}}}
 		router.Find.WaysOut = append(router.Find.WaysOut, route.Upstream{Hosts: [][]string{{name + ".example"}}, Transport: name, Weight: append(weights, 0, 0)[i]})
 		h.remote(name + ".example").ehlo = []string{"PIPELINING", "8BITMIME", "AUTH PLAIN"}
@@ -194,7 +194,7 @@ func TestRateLimitedUpstreamOverflowsToNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, first, second := twoProviders(t)
 		h.rules(func(r *Rules) {
-			r.Sites = func(p limit.Place) (site, address *limit.Rule) {
+			r.Sites = func(p limit.Destination) (site, address *limit.Rule) {
 				if p.Hosts[0] == "first.example" {
 					site = &limit.Rule{Name: "first", MessagesPerMinute: 20}
 				}

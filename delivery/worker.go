@@ -14,9 +14,11 @@ import (
 // Workers call these methods during attempts.
 var _ worker.Dispatcher = (*Deliverer)(nil)
 
-// Office implements worker.Dispatcher. It returns the active leader for o, or nil if that leadership has
+// Office implements worker.Dispatcher. It returns the active leader for leadership, or nil if that leadership has
 // ended.
-func (d *Deliverer) Office(o window.Office) *queue.Leader { return d.leaders.get(o) }
+func (d *Deliverer) Office(leadership window.Leadership) *queue.Leader {
+	return d.leaders.get(leadership)
+}
 
 // MayDeliver implements worker.Dispatcher. It reports whether the store is healthy and the leader's lease is
 // valid. For a helper, the leader checks that itself.

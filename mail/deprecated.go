@@ -29,3 +29,8 @@ func (r Recipient) Instead(a Address) Recipient { return r.WithAddress(a) }
 //
 // Deprecated: Use [Vars.Merge].
 func (v Vars) And(later Vars) Vars { return v.Merge(later) }
+
+// Misspelt is the former name of SyntaxProblem.
+//
+// Deprecated: Use [SyntaxProblem].
+func Misspelt(text string) string { return SyntaxProblem(text) }

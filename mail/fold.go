@@ -49,8 +49,8 @@ func isFolded(text string) bool {
 	return true
 }
 
-// Misspelt returns the reason why text cannot be an address, domain or name, or "" if it is plausible.
-func Misspelt(text string) string {
+// SyntaxProblem returns the reason why text cannot be an address, domain or name, or "" if it is plausible.
+func SyntaxProblem(text string) string {
 	inside := trimBrackets(text)
 	if strings.HasPrefix(inside, `"`) { // a quoted local-part
 		if end := strings.LastIndex(inside, `"@`); end > 0 {

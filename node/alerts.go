@@ -47,7 +47,7 @@ func (n *node) notifierPeers() (peers []notify.Peer) {
 func (n *node) configureNotifier(f *config.File, r delivery.Rules) {
 	sender := &directmail.Sender{
 		Router: r.Router, Transports: r.Transports, TLS: r.TLS, Outgoing: r.Outgoing,
-		Sites: site.Options{SMTP: rules.Sessions(n.file), Tokens: n.tokens, Dial: n.machine.nextHopDialer()},
+		Sites: site.Options{SMTP: rules.SMTPClientOptions(n.file), Tokens: n.tokens, Dial: n.machine.nextHopDialer()},
 	}
 	env := notify.Environment{Route: sender.Send, MemberAt: n.loopGuard.MemberAt, Start: n.startCommand}
 	if n.machine.network != nil {

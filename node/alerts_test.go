@@ -74,7 +74,7 @@ func TestAlertMailFollowsTheConfiguration(t *testing.T) {
 		t.Cleanup(r.discard)
 		t.Cleanup(builder.resolver.Close)
 		dial := func(ctx context.Context, to netip.AddrPort) (net.Conn, error) { return host.Dial(ctx, to.String()) }
-		sender := directmail.Sender{Router: r.Router, Transports: r.Transports, Outgoing: r.Outgoing, Sites: site.Options{SMTP: rules.Sessions(f), Dial: dial}}
+		sender := directmail.Sender{Router: r.Router, Transports: r.Transports, Outgoing: r.Outgoing, Sites: site.Options{SMTP: rules.SMTPClientOptions(f), Dial: dial}}
 		from := mail.Address{Local: "q", Domain: "x.example"}
 		accepted, err := sender.Send(t.Context(), from, mail.Address{Local: "ops", Domain: "x.example"}, []byte("From: q@x.example\r\n\r\nhello\r\n"))
 		if accepted != len(received) || (err == nil) != (c.failure == "") || !strings.Contains(fmt.Sprint(err), c.failure) {

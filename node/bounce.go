@@ -46,7 +46,7 @@ func (n *node) wireBounce() {
 // bounce returns a message to its sender, forwarding the request to the shard's leader if necessary.
 func (n *node) bounce(ctx context.Context, id mail.MessageID, by, reason string) error {
 	err := n.delivery.Bounce(ctx, id, by, reason)
-	if !errors.Is(err, delivery.ErrElsewhere) {
+	if !errors.Is(err, delivery.ErrNotLeader) {
 		return err
 	}
 	leader := n.cluster.Leader(id.Shard())

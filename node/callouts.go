@@ -48,7 +48,7 @@ func (c *callouts) addSources(s *policy.Sources, accepted func(*policy.Facts) (*
 
 // newStandaloneCallouts returns callouts that work without a running node.
 func (b *ruleBuilder) newStandaloneCallouts(f *config.File, x *builtRules) (*callouts, error) {
-	sites := site.New(site.Options{SMTP: rules.Sessions(f)})
+	sites := site.New(site.Options{SMTP: rules.SMTPClientOptions(f)})
 	sites.SetTransports(x.Transports)
 	return b.newCallouts(f, verify.HopsOptions{Sites: sites, Router: func() *route.Table { return x.Router }}, nil)
 }

@@ -69,17 +69,17 @@ func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (r CheckResult,
 		*count += len(lines)
 	}
 	found := dryRun(f)
-	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, rules.Encodings(f), passwordWarnings(f), rules.Exposed(f), rules.Aliases(f), rules.Included(f), rules.Dead(f), rules.Unfit(f), rules.Unread(f), rules.Imported(f), rules.FIPSWarnings(f))...)
+	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.Aliases(f), rules.Included(f), rules.TableWarnings(f), rules.PasswordHashWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
 	switch {
 	case o.NoSecrets:
 	case os.Geteuid() == 0:
-		found.fatal = append(found.fatal, rules.Foreign(f, permissionDeniedText)...)
+		found.fatal = append(found.fatal, rules.CheckTransportUsers(f, permissionDeniedText)...)
 	default:
-		for _, fault := range rules.Foreign(f, permissionUncheckedText) {
+		for _, fault := range rules.CheckTransportUsers(f, permissionUncheckedText) {
 			write(&r.Warnings, fault.String())
 		}
 	}
-	if reason := rules.Shut(f); reason != "" {
+	if reason := rules.NoMailReason(f); reason != "" {
 		write(&r.Warnings, o.Path+": this configuration accepts no mail: "+reason)
 	}
 	if o.NoSecrets {
@@ -92,7 +92,7 @@ func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (r CheckResult,
 			write(&r.Warnings, o.Path+": "+text)
 		}
 		write(&r.Warnings, directoryWarnings(f)...)
-		write(&r.Warnings, rules.EndingClients(f, time.Now())...)
+		write(&r.Warnings, rules.OAuthExpiryWarnings(f, time.Now())...)
 		write(&r.FailingTokens, failingTokens(ctx, f)...)
 		faults, warnings := checkEncryptionKeys(ctx, f)
 		write(&r.Warnings, warnings...)

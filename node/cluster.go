@@ -170,14 +170,14 @@ func (r roster) Join(ctx context.Context, m enroll.Member) error {
 }
 
 // retryWhileBootstrapping calls decide with the cluster map, and retries for up to bootstrapWait while it
-// returns control.ErrFounding.
+// returns control.ErrBootstrapping.
 func (r roster) retryWhileBootstrapping(ctx context.Context, decide func(control.Map) error) error {
 	ctx, cancel := context.WithTimeout(ctx, bootstrapWait)
 	defer cancel()
 	for {
 		changed := r.cluster.MapChanged()
 		err := decide(r.cluster.Map())
-		if !errors.Is(err, control.ErrFounding) {
+		if !errors.Is(err, control.ErrBootstrapping) {
 			return err
 		}
 		select {

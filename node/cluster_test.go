@@ -18,7 +18,7 @@ func TestAWitnessWaitsForTheUpgrade(t *testing.T) {
 	if err := checkWitnessSupport(control.Map{Level: control.CertifiedLevel}, x); err != nil {
 		t.Errorf("checkWitnessSupport() after the upgrade = %v, want nil", err)
 	}
-	if err := checkWitnessSupport(control.Map{}, x); !errors.Is(err, control.ErrFounding) || strings.Contains(err.Error(), "upgrade") {
+	if err := checkWitnessSupport(control.Map{}, x); !errors.Is(err, control.ErrBootstrapping) || strings.Contains(err.Error(), "upgrade") {
 		t.Errorf("checkWitnessSupport() during bootstrap = %v, want ErrFounding", err)
 	}
 	x.Witness = false

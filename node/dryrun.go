@@ -43,7 +43,7 @@ func dryRun(f *config.File) findings {
 	for i, c := range f.Certificates {
 		x.checkKeyPair(f, "certificates["+strconv.Itoa(i)+"]", c.Cert, c.Key)
 	}
-	x.deferred = append(x.deferred, rules.Later(f)...)
+	x.deferred = append(x.deferred, rules.LazyLoadErrors(f)...)
 	x.deferred = append(x.deferred, notify.CheckFiles(f)...)
 	return x
 }

@@ -58,7 +58,7 @@ func (n *node) buildInboundPolicy(f *config.File, listeners *listenerSet) (smtp.
 		return p, err
 	}
 	p.Looks.Routers = func() smtp.Routers { return n.routers.Load() }
-	p.ClientNames, p.Sources = rules.NameClients(f), newPolicySources(n.resolver, p.Rewrites, n.routers.Load, n.callouts, n.log)
+	p.ClientNames, p.Sources = rules.UsesClientName(f), newPolicySources(n.resolver, p.Rewrites, n.routers.Load, n.callouts, n.log)
 	p.Sources.Used, p.Sources.Changing = p.Rates.Used, n.directories.Changing
 	return p, nil
 }
@@ -69,7 +69,7 @@ func buildInspection(f *config.File, resolver *dns.Resolver, now func() time.Tim
 	if l.Filters, err = rules.Filters(f, log); err != nil {
 		return l, err
 	}
-	l.Kept = rules.KeptFields(f)
+	l.Kept = rules.ReferencedHeaders(f)
 	wanted := f.Policy.Results
 	if wanted == "" {
 		wanted = "false"
@@ -77,7 +77,7 @@ func buildInspection(f *config.File, resolver *dns.Resolver, now func() time.Tim
 	if l.Results, err = f.Env().Condition(wanted, config.ResultFacts()...); err != nil {
 		return l, fmt.Errorf("policy.authentication_results: %w", err)
 	}
-	if f.Policy.Results != "" || rules.AskWhoVouches(f) {
+	if f.Policy.Results != "" || rules.UsesSenderAuth(f) {
 		l.Vouch = authresults.New(authresults.Options{Resolver: resolver, Hostname: f.Hostname, Now: now})
 	}
 	return l, nil

@@ -117,7 +117,7 @@ func (n *node) localSubmitter(listener string) func(uid uint32) *submit.Sender {
 		return &submit.Sender{Host: n.file.Hostname, Nodes: []submit.Node{{
 			Name: "this node",
 			Dial: func(context.Context) (net.Conn, error) {
-				return n.smtp.Connect(listener, caller.Known{Account: caller.Name(uid)})
+				return n.smtp.Connect(listener, caller.AuthenticatedConn{Account: caller.Name(uid)})
 			},
 		}}}
 	}

@@ -177,7 +177,7 @@ func (n *node) newPreviewConfig(f *config.File) (*forecast.Configuration, error)
 		built.discard()
 		return nil, err
 	}
-	built.logins.Lend()
+	built.logins.ActivateTemporarily()
 	p.Logins = m.logins
 	o := smtp.Options{Hostname: f.Hostname, Limits: smtpLimits(f), Policy: p, Postmaster: mail.Address(f.Postmaster), Listeners: applications.Listener(f)}
 	listeners := n.listeners.Load()

@@ -229,7 +229,7 @@ func (f *previewFixture) previewMail(t *testing.T) {
 	h.add(t, "ann@corp.example", bob, "login=people").Client.Login = "ann"
 	h.add(t, "zoe@corp.example", []string{"postmaster@corp.example"}, "to=postmaster")
 	verdict := policy.Inputs("").With("f:scan", "1 virus").With("verdict", "scan\nhold\n")
-	h.add(t, "spam@corp.example", bob, verdict).Treatments = []event.Treatment{{Hold: true}}
+	h.add(t, "spam@corp.example", bob, verdict).Treatments = []event.PolicyAction{{Hold: true}}
 	var many []string
 	for i := range 101 {
 		many = append(many, fmt.Sprint("u", i, "@many.example"))

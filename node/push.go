@@ -189,7 +189,7 @@ func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Finding
 		explainDenied(&out, path)
 	}
 	found := rollout.Findings{Said: out.String(), Wrong: err != nil}
-	if err == nil && rules.Shut(n.running.Load()) == "" { // the file may already have the change
+	if err == nil && rules.NoMailReason(n.running.Load()) == "" { // the file may already have the change
 		found.Stops = noMailReason(path, n.file.Node)
 	}
 	return found
@@ -202,7 +202,7 @@ func noMailReason(path, node string) string {
 	if err != nil {
 		return ""
 	}
-	return rules.Shut(f)
+	return rules.NoMailReason(f)
 }
 
 // reloadRequest asks for a reload. pushed is set if the rollout has written the file, and done receives the result.

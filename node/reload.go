@@ -77,7 +77,7 @@ func (n *node) reloadAndReport(ctx context.Context) (*api.Reloaded, error) {
 
 // applyConfig applies the reloadable settings of f, or returns an error.
 func (n *node) applyConfig(f *config.File) error {
-	if errs := rules.Foreign(f, permissionDeniedText); len(errs) > 0 {
+	if errs := rules.CheckTransportUsers(f, permissionDeniedText); len(errs) > 0 {
 		return errs
 	}
 	listeners, err := n.listenersAfterReload(f)

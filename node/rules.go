@@ -44,10 +44,10 @@ type builtRules struct {
 }
 
 // commit makes the newly opened tables and backends replace the previous ones.
-func (r builtRules) commit() { r.opened.Keep(); r.logins.Keep() }
+func (r builtRules) commit() { r.opened.Activate(); r.logins.Activate() }
 
 // discard closes the newly opened tables and backends.
-func (r builtRules) discard() { r.opened.Drop(); r.logins.Drop() }
+func (r builtRules) discard() { r.opened.Discard(); r.logins.Discard() }
 
 // buildEnv provides a ruleBuilder with logging, metrics, and the member that listens at an address.
 type buildEnv struct {
@@ -103,7 +103,7 @@ func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (
 	if x.Transports, err = rules.Transports(f); err != nil {
 		return err
 	}
-	x.Vars, x.Known = rules.LookAtVars(f), f.ProviderProfiles()
+	x.Vars, x.Known = rules.UsesRuleVariables(f), f.ProviderProfiles()
 	if x.Retry, err = rules.Retry(f); err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (
 		return err
 	}
 	x.Warnings, x.Freeze = rules.Warnings(f.DSN.WarnAfter), freezeSettings(f)
-	if x.DSN, err = rules.Reports(f, env.log); err != nil {
+	if x.DSN, err = rules.CompileDSN(f, env.log); err != nil {
 		return err
 	}
 	x.DSN.Signs = x.Outgoing.SignsReport
@@ -150,11 +150,11 @@ func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 	n.domains.Set(domaincheck.Settings{File: f, Outgoing: x.Outgoing, BounceAuthor: x.DSN.Author})
 	for _, path := range aliasFiles(n.loaded) {
 		if !slices.Contains(aliasFiles(f), path) {
-			n.aliases.Forget(path)
+			n.aliases.Evict(path)
 		}
 	}
 	n.loaded = f
-	for _, failure := range rules.Later(f) {
+	for _, failure := range rules.LazyLoadErrors(f) {
 		n.log.Error("configuration problem; mail that depends on this setting will be deferred", "fault", failure.String())
 	}
 	return x.Rules, nil
@@ -164,7 +164,7 @@ func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 // while the old rules still handle mail; a starting node does not.
 func (n *node) preloadAliases(f *config.File) {
 	for _, path := range aliasFiles(f) {
-		if n.aliases.Ahead(path); n.loaded != nil {
+		if n.aliases.Preload(path); n.loaded != nil {
 			_, _ = n.aliases.Table(path) // lookups report the error
 		}
 	}
@@ -204,7 +204,7 @@ func smtpLimits(f *config.File) smtp.Limits {
 func compilePolicy(f *config.File) (smtp.Policy, error) {
 	p := smtp.Policy{Env: f.Env(), Trusted: trustedNetwork(f)}
 	var err error
-	if p.Returns, err = rules.Returns(f); err != nil {
+	if p.Returns, err = rules.CompileReturnPaths(f); err != nil {
 		return p, err
 	}
 	if p.Rewrites, err = rules.Rewrites(f); err != nil {

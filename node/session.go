@@ -42,7 +42,7 @@ func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) err
 	if err != nil {
 		return err
 	}
-	defer built.opened.Drop()
+	defer built.opened.Discard()
 	defer m.resolver.Close()
 	p, err := compilePolicy(f)
 	if err != nil {

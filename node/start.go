@@ -28,7 +28,7 @@ func Serve(ctx context.Context, path, name, version string, reload <-chan os.Sig
 		return err
 	}
 	found := dryRun(f)
-	found.fatal = append(found.fatal, rules.Foreign(f, permissionDeniedText)...)
+	found.fatal = append(found.fatal, rules.CheckTransportUsers(f, permissionDeniedText)...)
 	if len(found.fatal) > 0 {
 		return printErrors(w, found.fatal.Sorted())
 	}

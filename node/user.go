@@ -89,7 +89,7 @@ func requiredCapabilities(f *config.File, runAs owner.Owner) (keep []uintptr) {
 			break
 		}
 	}
-	if rules.ActsForOthers(f, runAs) {
+	if rules.RunsAsOtherUsers(f, runAs) {
 		keep = append(keep, unix.CAP_SETUID, unix.CAP_SETGID)
 	}
 	return keep
@@ -118,7 +118,7 @@ func chownNodeFiles(f *config.File, runAs owner.Owner) error {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(subdir.path), 0o755), os.Mkdir(subdir.path, subdir.mode)); err != nil {
 			return err
 		}
-		if err := runAs.Take(subdir.path); err != nil {
+		if err := runAs.Chown(subdir.path); err != nil {
 			return err
 		}
 	}
@@ -126,11 +126,11 @@ func chownNodeFiles(f *config.File, runAs owner.Owner) error {
 	for _, target := range []string{dir, f.Data} {
 		if _, err := os.Stat(filepath.Join(target, setup.FirstStartFile)); err == nil {
 			if inside, err := filepath.Rel(dir, f.Data); target == dir || err == nil && filepath.IsLocal(inside) {
-				if err := runAs.Take(dir); err != nil {
+				if err := runAs.Chown(dir); err != nil {
 					return err
 				}
 			}
-			return runAs.Take(f.Data)
+			return runAs.Chown(f.Data)
 		}
 	}
 	return nil

@@ -158,7 +158,7 @@ func (n *node) wireDelivery() error {
 		Peers:      n.cluster,
 		LoopGuard:  n.loopGuard,
 		Failures:   failures,
-		Sites:      site.Options{SMTP: rules.Sessions(f), Permit: n.permit, Tokens: n.tokens, Transcripts: n.admin.Transcripts(), Dial: n.machine.nextHopDialer()},
+		Sites:      site.Options{SMTP: rules.SMTPClientOptions(f), Permit: n.permit, Tokens: n.tokens, Transcripts: n.admin.Transcripts(), Dial: n.machine.nextHopDialer()},
 		Unsuppress: n.endMistakenSuppression,
 		Reserve:    n.counters.Reserve,
 		May:        n.mayDeliver,

@@ -8,26 +8,26 @@ import (
 	"quorumta/queue/state"
 )
 
-// Told is an event about a message that an application submitted, and Place is its position in the shard's
-// log.
+// ApplicationEvent is an event about a message that an application submitted, and ApplicationCursor is its
+// position in the shard's log.
 type (
-	Told  = query.Told
-	Place = state.Place
+	ApplicationEvent  = query.ApplicationEvent
+	ApplicationCursor = state.ApplicationCursor
 )
 
-// ErrForgotten means that events after a cursor have been deleted with their history.
-var ErrForgotten = query.ErrForgotten
+// ErrCursorExpired means that events after a cursor have been deleted with their history.
+var ErrCursorExpired = query.ErrCursorExpired
 
 // ApplicationEvents returns the next events about an application's mail and advances the per-shard cursors in
 // after. Each event is returned once, and those of one message are in order. Days before that of since are
 // skipped, and so is a shard that does not respond. If the history after a cursor is gone, it removes that
-// cursor and returns ErrForgotten.
-func (q *Queue) ApplicationEvents(ctx context.Context, application string, after map[uint16]Place, since time.Time, limit int) ([]Told, error) {
+// cursor and returns ErrCursorExpired.
+func (q *Queue) ApplicationEvents(ctx context.Context, application string, after map[uint16]ApplicationCursor, since time.Time, limit int) ([]ApplicationEvent, error) {
 	return q.queries.ApplicationEvents(ctx, application, after, since, limit)
 }
 
 // LatestApplicationCursors returns, for each shard, the cursor after the application's latest event. It fails if a shard does
 // not respond.
-func (q *Queue) LatestApplicationCursors(ctx context.Context, application string) (map[uint16]Place, error) {
-	return q.queries.ToldEnd(ctx, application)
+func (q *Queue) LatestApplicationCursors(ctx context.Context, application string) (map[uint16]ApplicationCursor, error) {
+	return q.queries.LatestApplicationCursors(ctx, application)
 }

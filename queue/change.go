@@ -20,13 +20,13 @@ import (
 
 // Change is an operator's change to queued messages.
 type Change struct {
-	Act Act
-	// Hosts are the next hops for ActReroute. An empty list restores normal routing.
+	Act Action
+	// Hosts are the next hops for ActionReroute. An empty list restores normal routing.
 	Hosts      []string
 	By, Reason string
 	// DryRun reports the effects without changing anything.
 	DryRun bool
-	// KeepQuarantine, if set, selects the messages in which ActRelease leaves the holds of policy rules in place.
+	// KeepQuarantine, if set, selects the messages in which ActionRelease leaves the holds of policy rules in place.
 	KeepQuarantine func(*state.Message) bool
 }
 
@@ -52,7 +52,7 @@ const SkippedQuarantined = "held by a policy rule, which you may not override"
 
 // keepsQuarantine reports whether c releases m without the recipients that policy rules hold.
 func (c Change) keepsQuarantine(m *state.Message) bool {
-	return c.Act == ActRelease && c.KeepQuarantine != nil && c.KeepQuarantine(m)
+	return c.Act == ActionRelease && c.KeepQuarantine != nil && c.KeepQuarantine(m)
 }
 
 // eventsFor adapts the result of events to one message.
@@ -66,26 +66,26 @@ func (c Change) eventsFor(m *state.Message, events []event.Event) []event.Event 
 // events returns the events that record the change.
 func (c Change) events() ([]event.Event, error) {
 	switch c.Act {
-	case ActHold:
+	case ActionHold:
 		return []event.Event{&event.Held{By: c.By, Why: c.Reason}}, nil
-	case ActRelease:
+	case ActionRelease:
 		return []event.Event{&event.Released{By: c.By}}, nil
-	case ActRetry:
+	case ActionRetry:
 		return []event.Event{&event.Retried{By: c.By}}, nil
-	case ActRemove:
+	case ActionRemove:
 		return []event.Event{&event.Removed{By: c.By, Why: c.Reason}}, nil
-	case ActResume:
+	case ActionResume:
 		return []event.Event{&event.Resumed{By: c.By}}, nil
-	case ActReroute:
+	case ActionReroute:
 		return []event.Event{&event.Rerouted{By: c.By, Hosts: c.Hosts, Why: c.Reason}}, nil
 	}
 	return nil, fmt.Errorf("unknown queue operation %q", c.Act)
 }
 
 // noEffect gives the usual reason why an operation leaves a message as it is.
-var noEffect = map[Act]string{
-	ActHold: "already held", ActRelease: "not held", ActRetry: "a delivery is in progress", ActRemove: SkippedGone,
-	ActResume: "not restored from a backup", ActReroute: "already routed this way",
+var noEffect = map[Action]string{
+	ActionHold: "already held", ActionRelease: "not held", ActionRetry: "a delivery is in progress", ActionRemove: SkippedGone,
+	ActionResume: "not restored from a backup", ActionReroute: "already routed this way",
 }
 
 // skipReason returns why the change would leave m as it is, or "" if it would change m.
@@ -95,9 +95,9 @@ func (c Change) skipReason(m *state.Message, now time.Time) string {
 	}
 	changes := true
 	switch c.Act {
-	case ActHold: // an operator's hold adds to the holds of policy rules, which have no holder
+	case ActionHold: // an operator's hold adds to the holds of policy rules, which have no holder
 		changes = !m.Held || (m.HeldBy == "" && !has(state.Pending) && !has(state.InFlight))
-	case ActRelease:
+	case ActionRelease:
 		if m.HeldBy == "" && has(state.Held) && c.keepsQuarantine(m) {
 			return SkippedQuarantined
 		}
@@ -105,14 +105,14 @@ func (c Change) skipReason(m *state.Message, now time.Time) string {
 		if !changes && m.Suspended {
 			return "restored from a backup; use quorumta queue release --restored"
 		}
-	case ActResume:
+	case ActionResume:
 		changes = m.Suspended
-	case ActReroute:
+	case ActionReroute:
 		changes = !slices.Equal(m.Hosts, c.Hosts)
 		if !changes && len(c.Hosts) == 0 {
 			return "not rerouted"
 		}
-	case ActRetry:
+	case ActionRetry:
 		changes = has(state.Pending)
 		switch {
 		case m.Held || m.Suspended:
@@ -151,7 +151,7 @@ func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID) (Eff
 	}
 	// The state machine decides whether a hold, removal or resumption has an effect. It records the others even
 	// if they have none.
-	if err == nil && (c.DryRun || (c.Act != ActHold && c.Act != ActRemove && c.Act != ActResume)) {
+	if err == nil && (c.DryRun || (c.Act != ActionHold && c.Act != ActionRemove && c.Act != ActionResume)) {
 		e.Message, err = q.Queued(ctx, id)
 		if err == nil {
 			e.Skipped = c.skipReason(e.Message, q.clock.Now())

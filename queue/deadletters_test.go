@@ -203,7 +203,7 @@ func TestEncryptedDeadLetter(t *testing.T) {
 	key := keys.use(encryption.Generate())
 	withFailures(t, Options{KeepUndelivered: time.Hour, KeepContent: 10 * time.Second, Keys: keys}, func(t *testing.T, h failingQueue) {
 		id := h.accept(2*event.MaxPart, "a@b.example")
-		want, _, err := h.Text(t.Context(), id, 3*event.MaxPart)
+		want, _, err := h.ContentPrefix(t.Context(), id, 3*event.MaxPart)
 		h.must(err)
 		h.reject(h.bounce(id, 0), 0, 1)
 		time.Sleep(time.Minute)
@@ -218,7 +218,7 @@ func TestEncryptedDeadLetter(t *testing.T) {
 		expectKeys(state.KeyUse{Key: key, Retained: 1})
 		resent, err := h.Resend(t.Context(), id, nil, "op", "")
 		h.must(err)
-		if got, _, err := h.Text(t.Context(), resent, 3*event.MaxPart); err != nil || !bytes.Equal(got, want) {
+		if got, _, err := h.ContentPrefix(t.Context(), resent, 3*event.MaxPart); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("the copy has %d bytes, error %v; want the original's %d", len(got), err, len(want))
 		}
 		expectKeys(state.KeyUse{Key: key, Queued: 1})

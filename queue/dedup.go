@@ -73,7 +73,7 @@ func (own *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
 		case err == nil:
 			own.clearOutage(id)
 			return cmp.Or(awaited, id), awaited == 0
-		case errors.Is(err, cluster.ErrRetires), errors.Is(err, cluster.ErrNoSuchShard): // skipped permanently
+		case errors.Is(err, cluster.ErrShardRetiring), errors.Is(err, cluster.ErrNoSuchShard): // skipped permanently
 		case errors.Is(err, cluster.ErrNotLeader) && f.IsIdempotencyKey(): // or it has only one zone
 			return id, false
 		case errors.Is(err, cluster.ErrNotLeader) && own.shouldWait(id):
@@ -163,7 +163,7 @@ func (own *ownerShards) First(ctx context.Context, shard uint16, key event.Key) 
 // may not have applied every entry.
 func (own *ownerShards) serveFirst(_ context.Context, req dedupRequest) (first mail.MessageID, err error) {
 	if own.q.shards.activeLeader(req.Shard) == nil || len(req.Key) != len(event.Key{}) {
-		return "", batch.ErrNoOffice
+		return "", batch.ErrNoLeader
 	}
 	err = own.q.shards.View(req.Shard, func(r state.Reader) { first = state.FindByDeduplicationKey(r, event.Key(req.Key)) })
 	return first, err

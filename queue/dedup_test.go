@@ -78,7 +78,7 @@ func TestResubmissionGetsOriginalID(t *testing.T) {
 			t.Errorf("Count() = %+v, %v, want one message per distinct content", n, err)
 		}
 		_, leader := w.awaitLeader(first["a"].Shard())
-		if err := leader.queue.Operate(t.Context(), queue.ActRemove, first["b"], "op", "test"); err != nil {
+		if err := leader.queue.Operate(t.Context(), queue.ActionRemove, first["b"], "op", "test"); err != nil {
 			t.Fatal(err)
 		}
 		w.kill(leader.name)
@@ -143,7 +143,7 @@ func resubmitAfter451(t *testing.T, early bool) {
 			deaf = w.nodes["n2"]
 		}
 		w.net.PartitionOneWay(leader.name, deaf.name)
-		if id, err := w.submitOnce(deaf, "x"); !errors.Is(err, queue.ErrUnsettled) {
+		if id, err := w.submitOnce(deaf, "x"); !errors.Is(err, queue.ErrCommitUnknown) {
 			t.Fatalf("submitOnce() on the partitioned node = %s, %v, want ErrUnsettled", id, err)
 		}
 		var first mail.MessageID

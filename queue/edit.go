@@ -12,10 +12,10 @@ import (
 	"quorumta/queue/state"
 )
 
-// Wish lists the recipients that an operator wants to drop, add or replace. Replacement substitutes one
+// EditRequest lists the recipients that an operator wants to drop, add or replace. Replacement substitutes one
 // recipient for another.
 type (
-	Wish        = edit.Wish
+	EditRequest = edit.Request
 	Replacement = edit.Replacement
 )
 
@@ -23,7 +23,7 @@ type (
 var ErrRefused = edit.ErrRefused
 
 // CheckEdit returns the message that Edit would change, or the error that it would return.
-func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, w Wish) (*state.Message, error) {
+func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, w EditRequest) (*state.Message, error) {
 	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, w Wish) (*stat
 // Edit changes the recipients of a message and records the operator and the reason. It returns ErrRefused if
 // the edit does not apply to the message, ErrNotFound if the message is not queued, and ErrUnavailable if the
 // shard does not respond.
-func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, reason string) error {
+func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w EditRequest, by, reason string) error {
 	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
 		return err
 	}

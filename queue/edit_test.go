@@ -33,7 +33,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 			return results, err
 		}
 	})
-	w := Wish{Add: []mail.Address{recipient("b")}, Replace: []Replacement{{Old: recipient("a"), New: recipient("c")}}}
+	w := EditRequest{Add: []mail.Address{recipient("b")}, Replace: []Replacement{{Old: recipient("a"), New: recipient("c")}}}
 	if err := h.Edit(t.Context(), id, w, "op", "test"); err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 8 {
 		all.Go(func() {
-			if err := h.Edit(t.Context(), id, Wish{Add: []mail.Address{recipient(fmt.Sprint(i))}}, "op", ""); err != nil {
+			if err := h.Edit(t.Context(), id, EditRequest{Add: []mail.Address{recipient(fmt.Sprint(i))}}, "op", ""); err != nil {
 				t.Error(err)
 			}
 		})
@@ -57,7 +57,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 	if m, _ := o.Message(id); len(m.Recipients) != 3+8 {
 		t.Errorf("got %d recipients after 8 concurrent additions, want 11", len(m.Recipients))
 	}
-	rest := Wish{Drop: []mail.Address{recipient("b"), recipient("c")}}
+	rest := EditRequest{Drop: []mail.Address{recipient("b"), recipient("c")}}
 	for i := range 8 {
 		rest.Drop = append(rest.Drop, recipient(fmt.Sprint(i)))
 	}
@@ -85,7 +85,7 @@ func TestEditRequiresFinalizedUpgrade(t *testing.T) {
 	h := open(t, 1, Options{Level: func() int { return 2 }})
 	h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Edit(t.Context(), id, Wish{Drop: []mail.Address{recipient("a")}}, "op", ""); !errors.Is(err, ErrTooNew) {
+	if err := h.Edit(t.Context(), id, EditRequest{Drop: []mail.Address{recipient("a")}}, "op", ""); !errors.Is(err, ErrTooNew) {
 		t.Errorf("Edit() = %v, want ErrTooNew", err)
 	}
 	if err := h.Reroute(t.Context(), id, []string{"h"}, "op", "a reason"); !errors.Is(err, ErrTooNew) {

@@ -105,7 +105,7 @@ func TestEncryptedContent(t *testing.T) {
 		if m, _ := o.Message(resent); !slices.Equal(m.Accepted.Header, []mail.HeaderEdit{{At: uint32(len(received(edited))), Put: "X-Rule: secret\r\n"}}) {
 			t.Errorf("the leader sees the header edits %+v", m.Accepted.Header)
 		}
-		if text, _, err := h.Text(t.Context(), resent, 1000); err != nil || !bytes.Contains(text, []byte("X-Rule: secret\r\nSubject: x")) {
+		if text, _, err := h.ContentPrefix(t.Context(), resent, 1000); err != nil || !bytes.Contains(text, []byte("X-Rule: secret\r\nSubject: x")) {
 			t.Errorf("Text() = %q, %v, want the edited message", text, err)
 		}
 		h.expectKeysInUse(state.KeyUse{Key: key, Queued: 4, Retained: 2}) // two resent, a journal report and a DSN
@@ -137,7 +137,7 @@ func TestKeyChangeDuringUpload(t *testing.T) {
 			synctest.Wait()
 			time.Sleep(time.Second) // virtual time, in which the first upload is abandoned
 			h.expectKeysInUse(state.KeyUse{Key: encryption.KeyID(key.Load()), Queued: 1})
-			if err := h.Operate(t.Context(), ActRemove, id, "op", ""); err != nil {
+			if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(2 * time.Minute) // until its content is discarded
@@ -179,7 +179,7 @@ func TestWrongKeyIsATemporaryFailure(t *testing.T) {
 		keys.current.Store(&encryption.Fixed{Loaded: keys.Ring(), ActiveID: active})
 
 		_, commitErr := started.Commit(submission("a@b.example"))
-		if _, _, err := h.Text(t.Context(), id, 100); !errors.Is(err, encryption.ErrNoKey) {
+		if _, _, err := h.ContentPrefix(t.Context(), id, 100); !errors.Is(err, encryption.ErrNoKey) {
 			t.Errorf("Text() = %v, want ErrNoKey", err)
 		}
 		for what, err := range map[string]error{"Ready": h.Ready(), "Commit": commitErr} {

@@ -15,16 +15,16 @@ import (
 
 // Types for bulk reads of the history; see package query.
 type (
-	History  = query.History
-	Span     = query.Span
-	Was      = query.Was
-	Mark     = query.Mark
-	News     = query.News
-	NewsPage = query.NewsPage
+	History           = query.History
+	Span              = query.Span
+	PastState         = query.PastState
+	HistoryCursor     = query.HistoryCursor
+	HistoryUpdate     = query.HistoryUpdate
+	HistoryUpdatePage = query.HistoryUpdatePage
 )
 
-// ErrEnough can be returned by the callback of Histories to stop early without an error.
-var ErrEnough = query.ErrEnough
+// ErrStopScan can be returned by the callback of Histories to stop early without an error.
+var ErrStopScan = query.ErrStopScan
 
 // FirstID returns the boundary between the IDs generated before t and those generated from t on.
 func FirstID(t time.Time) mail.MessageID { return query.FirstID(t) }
@@ -44,14 +44,14 @@ func (q *Queue) Histories(ctx context.Context, s Span, f func(*History) error) (
 
 // ListAt returns the selected messages that were queued at a past time, in ID order, starting after the
 // cursor.
-func (q *Queue) ListAt(ctx context.Context, at time.Time, s Selection, cursor string, limit int) ([]Was, Page, error) {
+func (q *Queue) ListAt(ctx context.Context, at time.Time, s Selection, cursor string, limit int) ([]PastState, Page, error) {
 	return q.queries.ListAt(ctx, at, s, cursor, limit)
 }
 
 // RecordsAfter returns the history records that follow the per-shard cursors in cursors, and advances the cursors. It
 // stops at end unless that is zero. A shard without a cursor starts at since.
-func (q *Queue) RecordsAfter(ctx context.Context, cursors map[uint16]Mark, since, end time.Time) (NewsPage, error) {
-	return q.queries.News(ctx, cursors, since, end)
+func (q *Queue) RecordsAfter(ctx context.Context, cursors map[uint16]HistoryCursor, since, end time.Time) (HistoryUpdatePage, error) {
+	return q.queries.RecordsAfter(ctx, cursors, since, end)
 }
 
 // HasContent reports whether the message's content should still be stored: it is queued, or its content is

@@ -16,7 +16,7 @@ import (
 func TestNewsReturnsEachRecordOnce(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4"}, 2, func(t *testing.T, w *world) {
-		since, cursors, got := time.Now(), map[uint16]queue.Mark{}, map[string]int{}
+		since, cursors, got := time.Now(), map[uint16]queue.HistoryCursor{}, map[string]int{}
 		queried := 0
 		poll := func() (more bool) {
 			names := w.running()
@@ -45,7 +45,7 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 		for round := range 24 {
 			submit(round % 3)
 			if round%2 == 0 {
-				_ = w.nodes["n1"].queue.Operate(t.Context(), []queue.Act{queue.ActHold, queue.ActRemove}[round%4/2], ids[round], "op", "test") // a leader may be missing
+				_ = w.nodes["n1"].queue.Operate(t.Context(), []queue.Action{queue.ActionHold, queue.ActionRemove}[round%4/2], ids[round], "op", "test") // a leader may be missing
 			}
 			if round == 8 {
 				w.kill("n2")

@@ -39,7 +39,7 @@ func TestIdempotencyKeyStaysWithOwnerShard(t *testing.T) {
 			t.Errorf("send() with the owner's disks full = %s, %v, want ErrUnavailable", id, err)
 		}
 	}
-	h.faults.set(func() { h.faults.accepting = map[uint16]error{full: cluster.ErrRetires} })
+	h.faults.set(func() { h.faults.accepting = map[uint16]error{full: cluster.ErrShardRetiring} })
 	if id, err := send(keys[0]); id != first || err != nil {
 		t.Errorf("send() of a known key to a retiring shard = %s, %v, want the original ID", id, err)
 	}

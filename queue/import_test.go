@@ -37,7 +37,7 @@ func TestImportedMailWaitsLikeRestoredMail(t *testing.T) {
 	newID := func(n byte) mail.MessageID { return mail.NewMessageID(time.Now(), 1, [5]byte{n}) }
 	plain, held := h.importMessage(t, newID(1), event.Held{}), h.importMessage(t, newID(2), event.Held{By: "lena"})
 	heldLater, released := h.importMessage(t, newID(3), event.Held{}), h.importMessage(t, newID(4), event.Held{By: "lena"})
-	for id, act := range map[mail.MessageID]Act{heldLater: ActHold, released: ActRelease} {
+	for id, act := range map[mail.MessageID]Action{heldLater: ActionHold, released: ActionRelease} {
 		if err := h.Operate(t.Context(), act, id, "lena", ""); err != nil {
 			t.Fatal(err)
 		}
@@ -76,7 +76,7 @@ func TestImportGetsAnotherIDIfItCannotKeepItsOwn(t *testing.T) {
 		if id == original || id.Shard() != 1 {
 			t.Errorf("%s was imported as %s, want a new ID on shard 1", original, id)
 		}
-		if err := h.Operate(t.Context(), ActRemove, id, "op", ""); err != nil {
+		if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
 			t.Fatal(err)
 		}
 		if again, err := h.ImportID(t.Context(), original); err != nil || again != "" {

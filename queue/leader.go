@@ -18,7 +18,7 @@ type Leader = office.Leader
 type Claim = office.Claim
 
 // PendingClaim is a claim that has been proposed and may not be committed yet.
-type PendingClaim = office.Claiming
+type PendingClaim = office.PendingClaim
 
 // Suspicion is how strongly a message is suspected of crashing the processes that deliver it.
 type Suspicion = office.Suspicion

@@ -149,7 +149,7 @@ func TestFencingCheckRejectsStaleClaims(t *testing.T) {
 	if err := o.MaySend(c); !errors.Is(err, ErrStale) {
 		t.Errorf("MaySend() of a revoked attempt = %v, want ErrStale", err)
 	}
-	if err := h.Operate(t.Context(), ActRemove, id, "op", "test"); err != nil {
+	if err := h.Operate(t.Context(), ActionRemove, id, "op", "test"); err != nil {
 		t.Fatal(err)
 	}
 	if err := o.MaySend(c); !errors.Is(err, ErrStale) {
@@ -511,7 +511,7 @@ func TestUnfinishedUploadsAreSweptAndHistoryPruned(t *testing.T) {
 	}
 
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Operate(t.Context(), ActRemove, id, "op", ""); err != nil {
+	if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	if n := pruned(h.clock.Now().Add(time.Minute)); n != 0 {

@@ -182,7 +182,7 @@ func TestMessageLifecycle(t *testing.T) {
 	if want := (Totals{Total: 1, Deferred: 1, Shards: map[uint16]uint64{1: 1}}); err != nil || !reflect.DeepEqual(totals, want) {
 		t.Errorf("totals %+v, %v; want %+v", totals, err, want)
 	}
-	if err := h.Operate(t.Context(), ActRetry, id, "op", ""); err != nil {
+	if err := h.Operate(t.Context(), ActionRetry, id, "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	waitDue(t, o, 1)

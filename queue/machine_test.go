@@ -41,7 +41,7 @@ func TestPoisonEntryIsSkipped(t *testing.T) {
 	if rows := waitDue(t, successor, 1); rows[0].ID != other {
 		t.Errorf("Due() = %v, want only the unaffected message", rows)
 	}
-	if err := h.Operate(t.Context(), ActRelease, id, "op", ""); err != nil {
+	if err := h.Operate(t.Context(), ActionRelease, id, "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	waitDue(t, successor, 2)

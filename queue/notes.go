@@ -14,9 +14,9 @@ type Note = notes.Note
 
 // Reasons why a note was not committed; see package notes.
 var (
-	ErrNoteHere    = notes.ErrHere
-	ErrNoteNoRoom  = notes.ErrNoRoom
-	ErrNoteTooLong = notes.ErrTooLong
+	ErrNoteLocalOnly = notes.ErrLocalOnly
+	ErrNoteStoreFull = notes.ErrFull
+	ErrNoteTooLong   = notes.ErrTooLong
 )
 
 // newNotes creates the shared key-value store.
@@ -34,7 +34,7 @@ func (q *Queue) newNotes() *notes.Store {
 }
 
 // Note stores a shared key-value entry, replacing any other with the same key. It expires at until, or never
-// if that is zero. Note waits up to ten seconds for the commit. After ErrNoteHere or ErrTooNew the entry is in
+// if that is zero. Note waits up to ten seconds for the commit. After ErrNoteLocalOnly or ErrTooNew the entry is in
 // effect on this node only, which keeps trying to commit it. After any other error it has no effect.
 func (q *Queue) Note(ctx context.Context, key, value string, until time.Time) error {
 	return q.notes.Put(ctx, Note{Key: key, Value: value, Until: until})

@@ -108,10 +108,10 @@ func TestSharedEntryWaitsForOwnerShard(t *testing.T) {
 		w.net.Partition("n1", "n3")
 		time.Sleep(5 * time.Second) // virtual time: let the others take over
 		m := w.nodes["n1"]
-		if err := m.queue.Note(t.Context(), "new", "y", time.Now().Add(time.Hour)); !errors.Is(err, queue.ErrNoteHere) {
+		if err := m.queue.Note(t.Context(), "new", "y", time.Now().Add(time.Hour)); !errors.Is(err, queue.ErrNoteLocalOnly) {
 			t.Errorf("Note() while partitioned = %v, want ErrNoteHere", err)
 		}
-		if err := m.queue.Unnote(t.Context(), "old", "op", ""); !errors.Is(err, queue.ErrNoteHere) {
+		if err := m.queue.Unnote(t.Context(), "old", "op", ""); !errors.Is(err, queue.ErrNoteLocalOnly) {
 			t.Errorf("Unnote() while partitioned = %v, want ErrNoteHere", err)
 		}
 		if got := noteKeys(m); !slices.Equal(got, []string{"new"}) {

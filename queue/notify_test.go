@@ -48,7 +48,7 @@ func TestSuccessorReportsRecordsOfDeadLeader(t *testing.T) {
 				w.net.PartitionOneWay(name, dead.name) // they receive the entry but cannot acknowledge it
 			}
 		}
-		if _, err := w.trySubmit(dead, 10); !errors.Is(err, queue.ErrUnsettled) {
+		if _, err := w.trySubmit(dead, 10); !errors.Is(err, queue.ErrCommitUnknown) {
 			t.Fatalf("err = %v, want ErrUnsettled", err)
 		}
 		w.kill(dead.name)

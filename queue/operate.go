@@ -37,8 +37,8 @@ func (q *Queue) List(ctx context.Context, s Selection, cursor string, limit int)
 // Count counts the queued messages of all shards.
 func (q *Queue) Count(ctx context.Context) (Totals, error) { return q.queries.Count(ctx) }
 
-// Chosen holds the counts of the selected messages.
-type Chosen = query.Chosen
+// SelectionCounts holds the counts of the selected messages.
+type SelectionCounts = query.SelectionCounts
 
 // AgeGroup is the age histogram of the queued recipients for one domain, host or sender.
 type AgeGroup = query.Group
@@ -48,8 +48,8 @@ func AgeBounds() []time.Duration { return query.AgeBounds[:] }
 
 // CountSelected counts the selected messages of all shards. Unless by is "", it also counts their queued
 // recipients by age and by "domain", "host" (the last one tried), "sender" or "application".
-func (q *Queue) CountSelected(ctx context.Context, s Selection, by string) (Chosen, error) {
-	return q.queries.CountChosen(ctx, s, by)
+func (q *Queue) CountSelected(ctx context.Context, s Selection, by string) (SelectionCounts, error) {
+	return q.queries.CountSelected(ctx, s, by)
 }
 
 // Show returns a message and its history. The message is nil if it has completed. The error is ErrNotFound if
@@ -106,30 +106,30 @@ func (q *Queue) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time,
 	return q.queries.Backlog(ctx)
 }
 
-// Outcomes is a request for delivery statistics, and Counted is the response.
+// Outcomes is a request for delivery statistics, and AttemptStats is the response.
 type (
-	Outcomes = query.Outcomes
-	Counted  = query.Counted
+	Outcomes     = query.Outcomes
+	AttemptStats = query.AttemptStats
 )
 
 // Outcomes counts the outcomes of delivery attempts, by hour and by domain.
-func (q *Queue) Outcomes(ctx context.Context, req Outcomes) (Counted, error) {
+func (q *Queue) Outcomes(ctx context.Context, req Outcomes) (AttemptStats, error) {
 	return q.queries.Outcomes(ctx, req)
 }
 
-// Act is an operation that an operator performs on a message.
-type Act string
+// Action is an operation that an operator performs on a message.
+type Action string
 
 // The operations.
 const (
-	ActHold    Act = "hold"
-	ActRelease Act = "release"
-	ActRetry   Act = "retry"
-	ActRemove  Act = "remove"
-	// ActResume releases a message that was suspended when a backup was restored.
-	ActResume Act = "resume"
-	// ActReroute sends a message to Change.Hosts.
-	ActReroute Act = "reroute"
+	ActionHold    Action = "hold"
+	ActionRelease Action = "release"
+	ActionRetry   Action = "retry"
+	ActionRemove  Action = "remove"
+	// ActionResume releases a message that was suspended when a backup was restored.
+	ActionResume Action = "resume"
+	// ActionReroute sends a message to Change.Hosts.
+	ActionReroute Action = "reroute"
 )
 
 const (
@@ -146,7 +146,7 @@ const (
 // changes nothing, such as holding a held message, succeeds. Operate returns ErrNotFound if the message is not
 // queued, and ErrUnavailable if the shard does not respond. The error also matches cluster.ErrUnknownOutcome
 // if the operation was proposed and may still take effect.
-func (q *Queue) Operate(ctx context.Context, action Act, id mail.MessageID, by, reason string) error {
+func (q *Queue) Operate(ctx context.Context, action Action, id mail.MessageID, by, reason string) error {
 	events, err := Change{Act: action, By: by, Reason: reason}.events()
 	if err != nil {
 		return err
@@ -158,7 +158,7 @@ func (q *Queue) Operate(ctx context.Context, action Act, id mail.MessageID, by, 
 }
 
 // OperateAll performs an operation on all selected messages and returns how many it changed.
-func (q *Queue) OperateAll(ctx context.Context, action Act, s Selection, by, reason string) (int, error) {
+func (q *Queue) OperateAll(ctx context.Context, action Action, s Selection, by, reason string) (int, error) {
 	return q.countChanged(ctx, Change{Act: action, By: by, Reason: reason}, s)
 }
 
@@ -173,7 +173,7 @@ func (q *Queue) Reroute(ctx context.Context, id mail.MessageID, hosts []string, 
 
 // RerouteAll reroutes all selected messages and returns how many it changed.
 func (q *Queue) RerouteAll(ctx context.Context, s Selection, hosts []string, by, reason string) (int, error) {
-	return q.countChanged(ctx, Change{Act: ActReroute, Hosts: hosts, By: by, Reason: reason}, s)
+	return q.countChanged(ctx, Change{Act: ActionReroute, Hosts: hosts, By: by, Reason: reason}, s)
 }
 
 // countChanged is ChangeAll for callers that need only the number of changed messages.

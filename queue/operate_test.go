@@ -21,11 +21,11 @@ func TestOperatorActionsAreRecorded(t *testing.T) {
 	o := h.awaitLeader()
 	ctx := t.Context()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	for _, action := range []Act{ActHold, ActHold, ActRelease, ActRetry, ActRemove} {
+	for _, action := range []Action{ActionHold, ActionHold, ActionRelease, ActionRetry, ActionRemove} {
 		if err := h.Operate(ctx, action, id, "op", "test"); err != nil {
 			t.Errorf("Operate(%s): %v", action, err)
 		}
-		if m, ok := o.Message(id); action == ActHold && (!ok || !m.Held || m.HeldBy != "op" || m.HeldWhy != "test") {
+		if m, ok := o.Message(id); action == ActionHold && (!ok || !m.Held || m.HeldBy != "op" || m.HeldWhy != "test") {
 			t.Errorf("message after hold = %+v, want held by op with reason test", m)
 		}
 	}
@@ -33,7 +33,7 @@ func TestOperatorActionsAreRecorded(t *testing.T) {
 	if k := h.kinds(id); !slices.Equal(k, want) {
 		t.Errorf("history %v, want %v", k, want)
 	}
-	if err := h.Operate(ctx, ActHold, id, "op", ""); !errors.Is(err, ErrNotFound) {
+	if err := h.Operate(ctx, ActionHold, id, "op", ""); !errors.Is(err, ErrNotFound) {
 		t.Errorf("Operate() on a removed message = %v, want ErrNotFound", err)
 	}
 	if err := h.Operate(ctx, "smash", id, "op", ""); err == nil {
@@ -52,17 +52,17 @@ func TestOperationOnDeliveredMessageFails(t *testing.T) {
 			return h.Reroute(t.Context(), id, []string{"a.example"}, "op", "")
 		},
 		"edit": func(h *testQueue, id mail.MessageID) error {
-			return h.Edit(t.Context(), id, Wish{Add: []mail.Address{{Local: "c", Domain: "d.example"}}}, "op", "")
+			return h.Edit(t.Context(), id, EditRequest{Add: []mail.Address{{Local: "c", Domain: "d.example"}}}, "op", "")
 		},
 		"all": func(h *testQueue, id mail.MessageID) error {
-			n, err := h.OperateAll(t.Context(), ActRemove, Selection{}, "op", "")
+			n, err := h.OperateAll(t.Context(), ActionRemove, Selection{}, "op", "")
 			if err == nil && n == 0 {
 				return ErrNotFound
 			}
 			return fmt.Errorf("%d removed, %w", n, err)
 		},
 	}
-	for _, action := range []Act{ActRemove, ActHold, ActRetry} {
+	for _, action := range []Action{ActionRemove, ActionHold, ActionRetry} {
 		actions[string(action)] = func(h *testQueue, id mail.MessageID) error { return h.Operate(t.Context(), action, id, "op", "") }
 	}
 	for name, action := range actions {
@@ -110,13 +110,13 @@ func TestOperationWithUnknownOutcomeIsRetried(t *testing.T) {
 			return results, err
 		}
 	})
-	if err := h.Operate(t.Context(), ActRemove, id, "op", ""); err != nil {
+	if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
 		t.Error(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	h.shards.stopLeading(1)
-	if err := h.Operate(ctx, ActRemove, id, "op", ""); !errors.Is(err, ErrUnavailable) {
+	if err := h.Operate(ctx, ActionRemove, id, "op", ""); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("Operate() without a leader = %v, want ErrUnavailable", err)
 	}
 }
@@ -154,7 +154,7 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 	if !slices.Equal(got, ids) {
 		t.Errorf("listed %v, want %v", got, ids)
 	}
-	if err := h.Operate(ctx, ActHold, ids[0], "op", ""); err != nil {
+	if err := h.Operate(ctx, ActionHold, ids[0], "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
@@ -180,7 +180,7 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 			t.Errorf("List(%+v) succeeded, want an error", s)
 		}
 	}
-	n, err := h.OperateAll(ctx, ActRemove, Selection{Domain: "c.example"}, "op", "test")
+	n, err := h.OperateAll(ctx, ActionRemove, Selection{Domain: "c.example"}, "op", "test")
 	if totals, _ := h.Count(ctx); err != nil || n != 15 || totals.Total != 15 || totals.Held+totals.Due != 15 {
 		t.Errorf("OperateAll() removed %d and left %+v, error %v, want 15 removed and 15 left", n, totals, err)
 	}
@@ -251,7 +251,7 @@ func TestFollowingOneMessage(t *testing.T) {
 		kinds = append(kinds, r.Event.Kind())
 		if len(kinds) == 1 {
 			h.submit([]byte("other\r\n"), "a@b.example")
-			if err := h.Operate(t.Context(), ActRemove, id, "op", ""); err != nil {
+			if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
 				t.Error(err)
 			}
 		}

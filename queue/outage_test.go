@@ -47,7 +47,7 @@ func TestDeliveryAfter451IsRecordedAsInDoubt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := <-reported; !errors.Is(err, queue.ErrUnsettled) {
+		if err := <-reported; !errors.Is(err, queue.ErrCommitUnknown) {
 			t.Fatalf("err = %v, want ErrUnsettled", err)
 		}
 		time.Sleep(10 * time.Minute) // virtual time

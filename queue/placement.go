@@ -41,7 +41,7 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 			switch {
 			case errors.Is(err, cluster.ErrDiskFull):
 				full++
-			case errors.Is(err, cluster.ErrRetires):
+			case errors.Is(err, cluster.ErrShardRetiring):
 				accepting-- // regardless of its disk space
 			}
 		}

@@ -34,7 +34,7 @@ func TestRepeatedPoisonSubmissionStopsOneShard(t *testing.T) {
 		}
 		for _, name := range w.names {
 			refusal := w.submitUndecodable(w.nodes[name])
-			if !errors.Is(refusal, queue.ErrUnavailable) && !errors.Is(refusal, queue.ErrUnsettled) {
+			if !errors.Is(refusal, queue.ErrUnavailable) && !errors.Is(refusal, queue.ErrCommitUnknown) {
 				t.Errorf("retry through %s = %v, want a temporary failure", name, refusal)
 			}
 			if _, err := w.trySubmit(w.nodes[name], 600<<10); err != nil {

@@ -16,7 +16,7 @@ import (
 // recipient b.
 func treatedSubmission() Submission {
 	s := submission("a@b.example", "b@b.example")
-	s.Treatments = []event.Treatment{
+	s.Treatments = []event.PolicyAction{
 		{Rule: "junk", Handling: mail.Handling{Vars: mail.Vars{{Name: "folder", Text: "junk"}}}, Recipients: []uint32{0}},
 		{Rule: "ask", Hold: true, Recipients: []uint32{1}},
 	}
@@ -38,7 +38,7 @@ func TestTreatmentsAfterUpgradeAndRestart(t *testing.T) {
 	h := openOn(t, fs, 1, Options{Level: func() int { return 6 }})
 	h.awaitLeader()
 	old := h.submit([]byte("x\r\n"), "a@b.example")
-	if _, err := h.commit(treatedSubmission()); !errors.Is(err, intake.ErrTreatments) {
+	if _, err := h.commit(treatedSubmission()); !errors.Is(err, intake.ErrPolicyActions) {
 		t.Errorf("commit() at format version 6 = %v, want ErrTreatments", err)
 	}
 	h.close()
@@ -95,7 +95,7 @@ func TestReleasingOneRecipient(t *testing.T) {
 	if _, err := o.Claim(t.Context(), id, []uint32{2}); !errors.Is(err, ErrStale) {
 		t.Errorf("Claim() of the recipient that is still held = %v, want ErrStale", err)
 	}
-	if err := h.Operate(t.Context(), ActRelease, id, "op", ""); err != nil {
+	if err := h.Operate(t.Context(), ActionRelease, id, "op", ""); err != nil {
 		t.Error(err)
 	}
 	if _, err := o.Claim(t.Context(), id, []uint32{2}); err != nil {

@@ -51,7 +51,7 @@ func (ss *shards) proposeAll(ctx context.Context, shard uint16, groups []event.G
 	}
 	leader := ss.node.Leader(shard)
 	if leader == "" || leader == ss.q.self.Node {
-		return repeatVerdict(batch.Verdict{Err: batch.ErrNoOffice}, len(groups))
+		return repeatVerdict(batch.Verdict{Err: batch.ErrNoLeader}, len(groups))
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
@@ -139,7 +139,7 @@ func (ss *shards) servePropose(ctx context.Context, request rpc.Raw) (rpc.Raw, e
 	if len(reply) == 0 {
 		return reply, nil
 	}
-	result := repeatVerdict(batch.Verdict{Err: batch.ErrNoOffice}, len(reply))
+	result := repeatVerdict(batch.Verdict{Err: batch.ErrNoLeader}, len(reply))
 	if o := ss.activeLeader(entry.Groups[0].ID.Shard()); o != nil {
 		result = ss.proposeForwarded(ctx, o, from, entry.Groups)
 	}
@@ -149,7 +149,7 @@ func (ss *shards) servePropose(ctx context.Context, request rpc.Raw) (rpc.Raw, e
 			reply[i] = byte(v.Result)
 		case v.NotProposed() && errors.Is(v.Err, cluster.ErrDiskFull):
 			reply[i] = respDiskFull
-		case errors.Is(v.Err, batch.ErrRepeats):
+		case errors.Is(v.Err, batch.ErrDuplicatePending):
 			reply[i] = respDuplicate
 		case v.NotProposed():
 			reply[i] = respNotProposed
@@ -169,11 +169,11 @@ func decodeVerdicts(reply []byte, n int) []batch.Verdict {
 	for i, b := range reply {
 		switch b {
 		case respNotProposed:
-			all[i].Err = batch.ErrNoOffice
+			all[i].Err = batch.ErrNoLeader
 		case respDiskFull:
 			all[i].Err = classifyProposeError(cluster.ErrDiskFull)
 		case respDuplicate:
-			all[i].Err = batch.ErrRepeats
+			all[i].Err = batch.ErrDuplicatePending
 		case respUnknown:
 			all[i].Err = cluster.ErrUnknownOutcome
 		default:

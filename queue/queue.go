@@ -37,9 +37,9 @@ const (
 	ErrUnavailable = intake.ErrUnavailable
 	// ErrDiskFull means that no shard has enough disk space (452 4.3.1).
 	ErrDiskFull = intake.ErrDiskFull
-	// ErrUnsettled means that the commit outcome is unknown, or that the message was recorded as abandoned
+	// ErrCommitUnknown means that the commit outcome is unknown, or that the message was recorded as abandoned
 	// (451 4.3.0).
-	ErrUnsettled = intake.ErrUnsettled
+	ErrCommitUnknown = intake.ErrCommitUnknown
 )
 
 // Other errors of the queue.
@@ -137,7 +137,7 @@ type Queue struct {
 	shards        shards
 	leaderOptions *office.Options // shared by all active leaders on this node
 	intake        *intake.Intake
-	queries       *query.Asker
+	queries       *query.Client
 
 	// These fields hold the cluster-wide services: the key-value store, the shared limits and deduplication.
 	notes   *notes.Store
@@ -215,7 +215,7 @@ func (q *Queue) newUnsettled() *unsettled.List {
 }
 
 // newQueries creates the component that runs read-only queries across shards.
-func (q *Queue) newQueries() *query.Asker {
+func (q *Queue) newQueries() *query.Client {
 	return query.New(query.Options{
 		Node:     q.self.Node,
 		Members:  q.members,

@@ -82,7 +82,7 @@ func giveUpDuringFailover(t *testing.T, heirGoesOn time.Duration) {
 				switch {
 				case err == nil:
 					accepted[id] = true
-				case errors.Is(err, queue.ErrUnsettled), errors.Is(err, queue.ErrUnavailable):
+				case errors.Is(err, queue.ErrCommitUnknown), errors.Is(err, queue.ErrUnavailable):
 					refused[generated] = true
 				default:
 					t.Error(err)

@@ -28,7 +28,7 @@ func TestReplaceReportsWhetherDSNWasCommitted(t *testing.T) {
 				}
 			})
 		case "ended":
-			if err := h.Operate(t.Context(), ActRemove, id, "op", ""); err != nil {
+			if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -77,7 +77,7 @@ func TestResend(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, _, err := h.Show(t.Context(), created)
-		text, _, unread := h.Text(t.Context(), created, 1000)
+		text, _, unread := h.ContentPrefix(t.Context(), created, 1000)
 		if err != nil || unread != nil {
 			t.Fatal(err, unread)
 		}

@@ -69,7 +69,7 @@ func (q *Queue) Resume(ctx context.Context, by string) error {
 	if totals, unread := q.Count(ctx); unread == nil && totals.Restored == 0 && len(totals.Stale) == 0 {
 		return err
 	}
-	_, imported := q.OperateAll(ctx, ActResume, Selection{Restored: true}, by, "")
+	_, imported := q.OperateAll(ctx, ActionResume, Selection{Restored: true}, by, "")
 	return errors.Join(err, imported)
 }
 
@@ -83,7 +83,7 @@ func (q *Queue) resumeShard(ctx context.Context, r resumeRequest) batch.Verdict 
 	defer cancel()
 	a, err := callResume.Call(ctx, q.members.Call, leader, r)
 	if err == nil && a.Result == 0 {
-		err = batch.ErrNoOffice
+		err = batch.ErrNoLeader
 	}
 	return batch.Verdict{Result: a.Result, Err: err}
 }
@@ -92,7 +92,7 @@ func (q *Queue) resumeShard(ctx context.Context, r resumeRequest) batch.Verdict 
 func (q *Queue) resumeLocalShard(ctx context.Context, r resumeRequest) batch.Verdict {
 	o := q.shards.activeLeader(r.Shard)
 	if o == nil {
-		return batch.Verdict{Err: batch.ErrNoOffice}
+		return batch.Verdict{Err: batch.ErrNoLeader}
 	}
 	return o.Propose(ctx, []event.Group{{Events: []event.Event{&event.Resumed{By: r.By}}}})[0]
 }

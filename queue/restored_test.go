@@ -48,11 +48,11 @@ func TestRestoredMailWaitsUntilItIsResumed(t *testing.T) {
 		t.Errorf("List(Restored) = %d messages, %v, want 3", len(page.Messages), err)
 	}
 	// Resume one message, then a selection, then all.
-	if err := h.Operate(t.Context(), ActResume, ids[0], "op", ""); err != nil {
+	if err := h.Operate(t.Context(), ActionResume, ids[0], "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	waitDue(t, o, 2)
-	if n, err := h.OperateAll(t.Context(), ActResume, Selection{Restored: true, Domain: "c.example"}, "op", ""); n != 0 || err != nil {
+	if n, err := h.OperateAll(t.Context(), ActionResume, Selection{Restored: true, Domain: "c.example"}, "op", ""); n != 0 || err != nil {
 		t.Errorf("OperateAll() with a selection that matches nothing = %d, %v, want 0", n, err)
 	}
 	changed := o.Changed()
@@ -74,10 +74,10 @@ func TestEventsAboveFormatVersionAreNotProposed(t *testing.T) {
 	h := open(t, 1, Options{Level: func() int { return 1 }})
 	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Operate(t.Context(), ActResume, id, "op", ""); !errors.Is(err, ErrTooNew) {
+	if err := h.Operate(t.Context(), ActionResume, id, "op", ""); !errors.Is(err, ErrTooNew) {
 		t.Errorf("Operate() = %v, want ErrTooNew", err)
 	}
-	if _, err := h.OperateAll(t.Context(), ActResume, Selection{}, "op", ""); !errors.Is(err, ErrTooNew) {
+	if _, err := h.OperateAll(t.Context(), ActionResume, Selection{}, "op", ""); !errors.Is(err, ErrTooNew) {
 		t.Errorf("OperateAll() = %v, want ErrTooNew", err)
 	}
 	if err := h.Resume(t.Context(), "op"); !errors.Is(err, ErrTooNew) {

@@ -51,7 +51,9 @@ func TestDeadLettersAreCountedByKey(t *testing.T) {
 		keys := new(changingKeys)
 		keys.use()
 		withFailures(t, Options{KeepUndelivered: time.Hour, KeepContent: keep, Keys: keys}, func(t *testing.T, h failingQueue) {
-			addDeadLetter := func() { h.must(h.Operate(t.Context(), ActRemove, h.bounce(h.accept(10, "a@b.example"), 0), "op", "")) }
+			addDeadLetter := func() {
+				h.must(h.Operate(t.Context(), ActionRemove, h.bounce(h.accept(10, "a@b.example"), 0), "op", ""))
+			}
 			addDeadLetter()
 			key := keys.use(encryption.Generate())
 			addDeadLetter()

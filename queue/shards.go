@@ -163,7 +163,7 @@ func (ss *shards) stopLeading(id uint16) {
 // RunLeaders returns when ctx has ended and every f has returned.
 func (q *Queue) RunLeaders(ctx context.Context, f func(context.Context, *Leader)) error {
 	return q.shards.runForEachLeader(ctx, func(ctx context.Context, o *Leader) {
-		q.unconfirmed.Recall(ctx, o.Shard())
+		q.unconfirmed.CollectUnconfirmed(ctx, o.Shard())
 		var guard sync.WaitGroup
 		guard.Go(func() { q.unconfirmed.Guard(ctx, o.Shard()) })
 		if q.node.AwaitExclusive(ctx, o.Shard(), o.Term()) == nil {

@@ -62,7 +62,7 @@ func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 			}
 		})
 		id := w.submit(m, shard)
-		if err := m.queue.Operate(t.Context(), queue.ActHold, id, "op", "test"); err != nil {
+		if err := m.queue.Operate(t.Context(), queue.ActionHold, id, "op", "test"); err != nil {
 			t.Fatal(err)
 		}
 		want := []event.Kind{event.KindAccepted, event.KindHeld}
@@ -149,7 +149,7 @@ func TestResumingThroughAnyNode(t *testing.T) {
 			t.Errorf("Count() = %+v, %v, want all messages restored, on 3 shards", n, err)
 		}
 		for _, id := range ids {
-			if err := m.queue.Operate(t.Context(), queue.ActResume, id, "op", ""); err != nil {
+			if err := m.queue.Operate(t.Context(), queue.ActionResume, id, "op", ""); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -163,7 +163,7 @@ func TestResumingThroughAnyNode(t *testing.T) {
 			t.Errorf("Count() = %+v, %v, want all messages resumed and due", n, err)
 		}
 		foreign := mail.NewMessageID(time.Now(), 9, [5]byte{})
-		if err := m.queue.Operate(t.Context(), queue.ActHold, foreign, "op", ""); !errors.Is(err, queue.ErrNotFound) {
+		if err := m.queue.Operate(t.Context(), queue.ActionHold, foreign, "op", ""); !errors.Is(err, queue.ErrNotFound) {
 			t.Errorf("Operate() for a nonexistent shard = %v, want ErrNotFound", err)
 		}
 		if _, _, err := m.queue.Show(t.Context(), foreign); !errors.Is(err, queue.ErrNotFound) {

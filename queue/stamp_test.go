@@ -36,7 +36,7 @@ func TestClockJumpDoesNotExpireOrPrune(t *testing.T) {
 	}})
 	o := h.awaitLeader()
 	old := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Operate(t.Context(), ActRemove, old, "op", ""); err != nil {
+	if err := h.Operate(t.Context(), ActionRemove, old, "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	u, err := h.Begin(t.Context(), received)

@@ -81,7 +81,7 @@ func TestAnUnknownOutcomeIsAbandonedInTheEnd(t *testing.T) {
 			return next()
 		}
 	})
-	if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, ErrUnsettled) {
+	if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, ErrCommitUnknown) {
 		t.Fatalf("err = %v, want ErrUnsettled", err)
 	}
 	h.faults.set(func() { h.faults.propose = nil })
@@ -129,7 +129,7 @@ func TestPersistentUnknownOutcomeReturnsErrUnsettled(t *testing.T) {
 			return nil, cluster.ErrUnknownOutcome
 		}
 	})
-	if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, ErrUnsettled) {
+	if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, ErrCommitUnknown) {
 		t.Errorf("trySubmit() = %v, want ErrUnsettled", err)
 	}
 }
@@ -155,7 +155,7 @@ func TestAnUnsettledMessageIsNeverSent(t *testing.T) {
 				return next()
 			}
 		})
-		if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, ErrUnsettled) {
+		if _, err := h.trySubmit([]byte("x\r\n")); !errors.Is(err, ErrCommitUnknown) {
 			t.Fatalf("trySubmit() = %v, want ErrUnsettled", err)
 		}
 		if rows := o.Due(state.DueRow{}, time.Now(), 10); len(rows) != 0 {
@@ -277,7 +277,7 @@ func TestSubmissionFailsWithoutUsableShard(t *testing.T) {
 		{"no leader", map[uint16]error{1: cluster.ErrNotLeader, 2: cluster.ErrNotLeader}, ErrUnavailable},
 		{"all full", map[uint16]error{1: cluster.ErrDiskFull, 2: cluster.ErrDiskFull}, ErrDiskFull},
 		{"one full, one without leader", map[uint16]error{1: cluster.ErrDiskFull, 2: cluster.ErrNotLeader}, ErrUnavailable},
-		{"one full, one retires", map[uint16]error{1: cluster.ErrDiskFull, 2: cluster.ErrRetires}, ErrDiskFull},
+		{"one full, one retires", map[uint16]error{1: cluster.ErrDiskFull, 2: cluster.ErrShardRetiring}, ErrDiskFull},
 		{"one full", map[uint16]error{1: cluster.ErrDiskFull}, nil},
 	} {
 		h.faults.set(func() { h.faults.accepting = c.accepting })

@@ -22,7 +22,7 @@ func TestQueueMetrics(t *testing.T) {
 		h.submit([]byte("x\r\n"), "a@b.example")
 	}
 	rows := waitDue(t, o, 3)
-	if err := h.Operate(t.Context(), ActHold, rows[0].ID, "op", ""); err != nil {
+	if err := h.Operate(t.Context(), ActionHold, rows[0].ID, "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	c, err := o.Claim(t.Context(), rows[1].ID, []uint32{0})

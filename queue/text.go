@@ -12,9 +12,9 @@ import (
 	"quorumta/queue/office"
 )
 
-// Text returns up to maxBytes bytes from the start of a queued message or dead letter, with its header edits
+// ContentPrefix returns up to maxBytes bytes from the start of a queued message or dead letter, with its header edits
 // applied. whole is true if that is the entire message.
-func (q *Queue) Text(ctx context.Context, id mail.MessageID, maxBytes int) (text []byte, whole bool, err error) {
+func (q *Queue) ContentPrefix(ctx context.Context, id mail.MessageID, maxBytes int) (text []byte, whole bool, err error) {
 	m, history, err := q.Show(ctx, id)
 	if err != nil {
 		return nil, false, err

@@ -117,13 +117,13 @@ func TestOperationsFailSoonWithoutQuorum(t *testing.T) {
 		w.kill("n3")
 		q := w.nodes["n1"].queue
 		retryAll := func(s queue.Selection) error {
-			_, err := q.OperateAll(t.Context(), queue.ActRetry, s, "op", "")
+			_, err := q.OperateAll(t.Context(), queue.ActionRetry, s, "op", "")
 			return err
 		}
 		for i, operate := range []func() error{
 			func() error { return retryAll(queue.Selection{}) },
 			func() error { return retryAll(queue.Selection{Domain: "none.example"}) },
-			func() error { return q.Operate(t.Context(), queue.ActHold, id, "op", "") },
+			func() error { return q.Operate(t.Context(), queue.ActionHold, id, "op", "") },
 		} {
 			start := time.Now()
 			if err := operate(); !errors.Is(err, queue.ErrUnavailable) || time.Since(start) > 15*time.Second {

@@ -12,13 +12,13 @@ import (
 
 // An operation that was proposed as the quorum was lost may still take effect, unlike a later one.
 func TestOperationWithUnknownOutcomeSaysSo(t *testing.T) {
-	added := queue.Wish{Add: []mail.Address{{Local: "x", Domain: "b.example"}}}
+	added := queue.EditRequest{Add: []mail.Address{{Local: "x", Domain: "b.example"}}}
 	for name, operate := range map[string]func(*testing.T, *queue.Queue, mail.MessageID) error{
 		"remove": func(t *testing.T, q *queue.Queue, id mail.MessageID) error {
-			return q.Operate(t.Context(), queue.ActRemove, id, "op", "")
+			return q.Operate(t.Context(), queue.ActionRemove, id, "op", "")
 		},
 		"remove all": func(t *testing.T, q *queue.Queue, _ mail.MessageID) error {
-			_, err := q.OperateAll(t.Context(), queue.ActRemove, queue.Selection{}, "op", "")
+			_, err := q.OperateAll(t.Context(), queue.ActionRemove, queue.Selection{}, "op", "")
 			return err
 		},
 		"bounce": func(t *testing.T, q *queue.Queue, id mail.MessageID) error {

@@ -279,7 +279,7 @@ func TestSubmittingThroughANodeThatLeadsNothing(t *testing.T) {
 			if b, err := io.ReadAll(r); err != nil || int64(len(b)) != n || len(b) != size+len(id) {
 				t.Errorf("Content() read %d bytes, %v, want the complete message", len(b), err)
 			}
-			if err := m.queue.Operate(t.Context(), queue.ActHold, id, "op", "test"); err != nil {
+			if err := m.queue.Operate(t.Context(), queue.ActionHold, id, "op", "test"); err != nil {
 				t.Error(err)
 			}
 			if k := w.kinds(m, id); !slices.Equal(k, []event.Kind{event.KindAccepted, event.KindHeld}) {
@@ -497,7 +497,7 @@ func TestNoNodeSendsMessageThatGot451(t *testing.T) {
 		w.net.Partition(others[0], others[1])
 		w.net.PartitionOneWay(others[0], m.name) // both receive the entry but cannot acknowledge it
 		w.net.PartitionOneWay(others[1], m.name)
-		if _, err := w.trySubmit(m, 10); !errors.Is(err, queue.ErrUnsettled) {
+		if _, err := w.trySubmit(m, 10); !errors.Is(err, queue.ErrCommitUnknown) {
 			t.Fatalf("err = %v, want ErrUnsettled", err)
 		}
 		w.net.Pause(m.name)

@@ -92,8 +92,8 @@ func (s *session) dropSuppressed(t *transaction) error {
 	for _, to := range suppressed {
 		s.logDiscardedRecipient(to, suppressionRule)
 	}
-	l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRecipientChanges(suppressed, nil)
-	t.envelope.Recipients = l.Recipients
-	t.actions.List = l.Treatments
+	m := rules.Message{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRecipientChanges(suppressed, nil)
+	t.envelope.Recipients = m.Recipients
+	t.actions.List = m.Treatments
 	return nil
 }

@@ -20,8 +20,8 @@ type Upload interface {
 	Abort()
 }
 
-// arrival streams an inbound message to the queue and to the content filters.
-type arrival struct {
+// inboundStream streams an inbound message to the queue and to the content filters.
+type inboundStream struct {
 	Upload
 	// Begin starts a new upload. Replace calls it again.
 	Begin func() (Upload, error)
@@ -34,7 +34,7 @@ type arrival struct {
 }
 
 // Write implements io.Writer.
-func (a *arrival) Write(p []byte) (int, error) {
+func (a *inboundStream) Write(p []byte) (int, error) {
 	if a.Looks != nil && !a.Late {
 		seen := p
 		if a.First != nil {
@@ -47,7 +47,7 @@ func (a *arrival) Write(p []byte) (int, error) {
 }
 
 // Over stops the filters.
-func (a *arrival) Over() {
+func (a *inboundStream) Over() {
 	if a.Looks != nil {
 		_ = a.Looks.Close() // their results are known or no longer needed
 	}
@@ -55,7 +55,7 @@ func (a *arrival) Over() {
 
 // Replace restarts the upload with the original header and a new body. It returns the new size and whether
 // the content has 8-bit bytes.
-func (a *arrival) Replace(head fields.Header, body io.ReadCloser) (size int64, eightBit bool, err error) {
+func (a *inboundStream) Replace(head fields.Header, body io.ReadCloser) (size int64, eightBit bool, err error) {
 	defer body.Close()
 	other, err := a.Begin()
 	if err != nil {

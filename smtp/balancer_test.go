@@ -22,7 +22,7 @@ func TestUnreadyServerGreetsWith421(t *testing.T) {
 	c.expectReply("421 4.3.2")
 	c.expectClose()
 
-	conn, err := h.server.Connect("mx", caller.Known{Account: "root"})
+	conn, err := h.server.Connect("mx", caller.AuthenticatedConn{Account: "root"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestUnreadyServerGreetsWith421(t *testing.T) {
 func TestLocalMailWaitsForThePolicy(t *testing.T) {
 	var current atomic.Bool
 	h := open(t, func(o *smtp.Options) { o.AwaitPolicy = current.Load })
-	conn, err := h.server.Connect("mx", caller.Known{Account: "root"})
+	conn, err := h.server.Connect("mx", caller.AuthenticatedConn{Account: "root"})
 	if err != nil {
 		t.Fatal(err)
 	}

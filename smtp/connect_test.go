@@ -70,14 +70,14 @@ func TestRulesRedirectRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Do: policy.Accept}}
-			effects := rules.Said{Rule: "service", Handling: mail.Handling{Add: []string{"X-For: " + m.Facts.Rcpt.Local}}}
+			effects := rules.EvaluatedEffects{Rule: "service", Handling: mail.Handling{Add: []string{"X-For: " + m.Facts.Rcpt.Local}}}
 			switch m.Facts.Rcpt.Local {
 			case "old":
 				effects.To = []mail.Address{{Local: "new", Domain: "example.org"}}
 			case "seen":
 				effects.Copies = []mail.Address{{Local: "archive", Domain: "example.org"}}
 			}
-			d.Said = []rules.Said{effects}
+			d.Said = []rules.EvaluatedEffects{effects}
 			return d, nil
 		})
 	})
@@ -109,7 +109,7 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Connect = stage(func(context.Context, *smtp.Mail) (smtp.Decision, error) {
 			vars := mail.Vars{{Name: "from", Text: "outside"}}
-			return smtp.Decision{Vars: vars, Said: []rules.Said{{Rule: "outside", Handling: mail.Handling{Vars: vars}}}}, nil
+			return smtp.Decision{Vars: vars, Said: []rules.EvaluatedEffects{{Rule: "outside", Handling: mail.Handling{Vars: vars}}}}, nil
 		})
 		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 			if got := m.Facts.Vars.Get("from"); got != "outside" {
@@ -118,7 +118,7 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Do: policy.Accept}}
 			switch local, _, _ := strings.Cut(m.Facts.Rcpt.Local, "-"); local {
 			case "marked":
-				d.Said = []rules.Said{{Rule: "mark", Handling: mail.Handling{Add: []string{"X-Marked: yes"}}}}
+				d.Said = []rules.EvaluatedEffects{{Rule: "mark", Handling: mail.Handling{Add: []string{"X-Marked: yes"}}}}
 			case "held":
 				d.Decision = policy.Decision{Rule: "look", Do: policy.Hold}
 			case "gone":

@@ -21,7 +21,7 @@ type connState struct {
 	replayed bool
 	// effects, vars and connectDecision are the results of the connect stage. A hold or discard there applies
 	// to all mail of the connection.
-	effects         []rules.Said
+	effects         []rules.EvaluatedEffects
 	vars            mail.Vars
 	connectDecision policy.Decision
 	// port is the client's TCP port.

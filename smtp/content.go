@@ -16,12 +16,12 @@ import (
 
 // inspectContent runs header completion, filters and content rules, in that order, on a fully received
 // message. It returns the header edits.
-func (s *session) inspectContent(t *transaction, a *arrival) ([]mail.HeaderEdit, error) {
+func (s *session) inspectContent(t *transaction, a *inboundStream) ([]mail.HeaderEdit, error) {
 	if t.policy.Content == nil && a.Looks == nil && t.senderAuth == nil && s.submission == nil && s.client.Login == "" && len(t.policy.Looks.Kept) == 0 {
 		return nil, nil // nothing inspects the content
 	}
 	defer s.cancelOnDisconnect(t)()
-	m := &Mail{Facts: s.facts(mail.Address{}), Envelope: &t.envelope, upload: a, ctx: t.trace.ctx}
+	m := &Mail{Facts: s.policyVariables(mail.Address{}), Envelope: &t.envelope, upload: a, ctx: t.trace.ctx}
 	defer s.recordHeaderInputs(t, m)
 	if err := s.completeHeader(m); err != nil {
 		return nil, s.stageFailure(stageContent, err)
@@ -29,7 +29,7 @@ func (s *session) inspectContent(t *transaction, a *arrival) ([]mail.HeaderEdit,
 	if err := s.authorizeAuthors(m); err != nil {
 		return nil, err
 	}
-	unread := s.addContentFacts(t, m)
+	unread := s.addContentVariables(t, m)
 	if err := s.finishFilters(t, a, m); err != nil {
 		return nil, err
 	}
@@ -62,14 +62,14 @@ func (s *session) cancelOnDisconnect(t *transaction) (end func()) {
 	}
 }
 
-// addContentFacts adds lazily computed facts about the content to m.Facts. The returned function gives the
-// header error, if any, that made the author fact empty.
-func (s *session) addContentFacts(t *transaction, m *Mail) (unread func() error) {
+// addContentVariables adds lazily computed policy variables about the content to m.Facts. The returned function
+// gives the header error, if any, that made the author fact empty.
+func (s *session) addContentVariables(t *transaction, m *Mail) (unread func() error) {
 	f := m.Facts
 	failed := error(nil)
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
 		h, err := m.Header()
-		return fields.Texts(h.Bytes()), err
+		return fields.ValuesByName(h.Bytes()), err
 	})
 	f.Author = sync.OnceValue(func() mail.Address {
 		h, err := m.Header()
@@ -133,27 +133,27 @@ func (s *session) applyContentDecision(t *transaction, d *Decision) error {
 		t.addRule(d.Rule)
 	}
 	for _, effect := range d.Said {
-		t.actions.List = append(t.actions.List, event.Treatment{Rule: effect.Rule, Handling: effect.Handling})
+		t.actions.List = append(t.actions.List, event.PolicyAction{Rule: effect.Rule, Handling: effect.Handling})
 	}
-	if j := d.Judged; j != nil {
-		t.archives = append(t.archives, j.Archives...)
-		for _, rule := range j.By {
+	if result := d.Judged; result != nil {
+		t.archives = append(t.archives, result.Archives...)
+		for _, rule := range result.By {
 			t.addRule(rule)
 		}
 		if d.Do != policy.Discard { // otherwise one log line lists them all
-			for _, removed := range j.Gone {
+			for _, removed := range result.Gone {
 				s.logDiscardedRecipient(removed.Rcpt, removed.Rule)
 				t.recorded.lastRemovingRule = removed.Rule
 			}
-			t.envelope.Recipients = j.Letter.Recipients
-			t.actions.List = j.Letter.Treatments
+			t.envelope.Recipients = result.Letter.Recipients
+			t.actions.List = result.Letter.Treatments
 		}
 	}
 	switch d.Do {
 	case policy.Discard:
 		return errDiscarded
 	case policy.Hold:
-		t.actions.List = append(t.actions.List, event.Treatment{Rule: d.Rule, Hold: true})
+		t.actions.List = append(t.actions.List, event.PolicyAction{Rule: d.Rule, Hold: true})
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func TestContentRulesRunPerRecipient(t *testing.T) {
 	if len(a.Envelope.Recipients) != 2 || a.Envelope.Recipients[0].Address.Local != "hold" || strings.Join(a.Rules, " ") != "inbound drop look" {
 		t.Errorf("accepted for %v by %q, want 2 recipients by inbound, drop and look", a.Envelope.Recipients, a.Rules)
 	}
-	byRule := map[string]event.Treatment{}
+	byRule := map[string]event.PolicyAction{}
 	for _, x := range a.Treatments {
 		byRule[x.Rule+x.Handling.Vars.Get("folder")] = x
 	}

@@ -178,7 +178,7 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuf
 
 // prepareSubmission runs every step between the last byte of a message and its commit, and returns the
 // metadata to store with the content.
-func (s *session) prepareSubmission(t *transaction, upload *arrival, h *watch.Header) (queue.Submission, error) {
+func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *watch.Header) (queue.Submission, error) {
 	t.recorded.whole = true
 	t.recorded.size = t.size
 	// RFC 8689, section 4.1: the TLS-Required header is ignored if REQUIRETLS was given.
@@ -228,16 +228,16 @@ func (s *session) prepareSubmission(t *transaction, upload *arrival, h *watch.He
 }
 
 // beginUpload starts the upload of a message and starts the filters whose conditions match.
-func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fingerprint) (*arrival, error) {
+func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fingerprint) (*inboundStream, error) {
 	at := s.server.o.Now()
-	a := &arrival{Begin: func() (Upload, error) {
+	a := &inboundStream{Begin: func() (Upload, error) {
 		return s.server.o.Store.Begin(t.trace.ctx, fingerprint, func(id mail.MessageID) []byte {
 			return s.hideClient(receivedField(s.server.o.Hostname, s.client, &t.envelope, s.cipher, id, at))
 		})
 	}}
 	chain, err := s.filterChain(t)
 	if err == nil && len(chain) > 0 {
-		a.Looks, err = chain.Begin(t.trace.receiveContext(), s.filterMail(t), s.facts(mail.Address{}))
+		a.Looks, err = chain.Begin(t.trace.receiveContext(), s.filterMail(t), s.policyVariables(mail.Address{}))
 		a.First = t.withCompletedHeader(head)
 		a.Late = s.submission != nil && t.completed == nil
 	}

@@ -98,7 +98,7 @@ func (s *session) rejectByRule(name string, d *policy.Decision, to string) *reje
 }
 
 // logNotes logs the messages of rules, the reasons why rules were skipped, and the verdicts of trial rules.
-func (s *session) logNotes(ctx context.Context, name string, notes []rules.Note) {
+func (s *session) logNotes(ctx context.Context, name string, notes []rules.LogEntry) {
 	for _, n := range notes {
 		if n.Text != "" {
 			level := slog.LevelInfo

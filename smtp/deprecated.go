@@ -21,3 +21,8 @@ func (r *Recorded) Ended(outcome ReplayedRecipient) *Replayed { return r.WithOut
 //
 // Deprecated: Use [Replayer.Replay].
 func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed { return r.Replay(ctx, m) }
+
+// AtEnd is the former name of OnDisconnect.
+//
+// Deprecated: Use [Mail.OnDisconnect].
+func (m *Mail) AtEnd(f func()) { m.OnDisconnect(f) }

@@ -17,14 +17,14 @@ import (
 	"quorumta/smtp/watch"
 )
 
-// treatments returns the actions that connect rules apply to all mail of the connection.
-func (c *connState) treatments() []event.Treatment {
-	var list []event.Treatment
+// policyActions returns the actions that connect rules apply to all mail of the connection.
+func (c *connState) policyActions() []event.PolicyAction {
+	var list []event.PolicyAction
 	for _, effects := range c.effects {
-		list = append(list, event.Treatment{Rule: effects.Rule, Handling: effects.Handling})
+		list = append(list, event.PolicyAction{Rule: effects.Rule, Handling: effects.Handling})
 	}
 	if c.connectDecision.Do == policy.Hold {
-		list = append(list, event.Treatment{Rule: c.connectDecision.Rule, Hold: true})
+		list = append(list, event.PolicyAction{Rule: c.connectDecision.Rule, Hold: true})
 	}
 	return list
 }
@@ -39,15 +39,15 @@ func (t *transaction) addRecipient(to mail.Recipient, v *connState, d *Decision)
 	for i := range effects {
 		t.archives = append(t.archives, effects[i].Archives...)
 	}
-	t.redirected = t.redirected || slices.ContainsFunc(effects, func(x rules.Said) bool { return len(x.To)+len(x.Copies) > 0 })
+	t.redirected = t.redirected || slices.ContainsFunc(effects, func(x rules.EvaluatedEffects) bool { return len(x.To)+len(x.Copies) > 0 })
 }
 
 // applyRedirects applies the redirects and copies that rules requested to the envelope.
 func (t *transaction) applyRedirects() {
 	if t.redirected {
-		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRedirects(t.effects)
-		t.envelope.Recipients = l.Recipients
-		t.actions.List = l.Treatments
+		m := rules.Message{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRedirects(t.effects)
+		t.envelope.Recipients = m.Recipients
+		t.actions.List = m.Treatments
 		t.redirected = false
 	}
 }

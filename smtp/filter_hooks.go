@@ -59,7 +59,7 @@ func (s *session) Unknown(command string) error {
 	var d policy.Decision
 	chain, err := s.filterChain(s.tx)
 	if err == nil && len(chain) > 0 {
-		d, err = chain.Unknown(s.conn.Context(), s.filterMail(s.tx), s.facts(mail.Address{}), command)
+		d, err = chain.Unknown(s.conn.Context(), s.filterMail(s.tx), s.policyVariables(mail.Address{}), command)
 	}
 	if err == nil && d.Do != "" {
 		err = normalizeDecision(stageFilters, &d)

@@ -20,7 +20,7 @@ func (s *session) filterChain(t *transaction) (filter.Chain, error) {
 		return t.filters, nil
 	}
 	chosen := filter.Chain{}
-	facts := s.facts(mail.Address{})
+	facts := s.policyVariables(mail.Address{})
 	for _, f := range t.policy.Looks.Filters {
 		if f.ByRcpt { // its condition is evaluated per recipient
 			chosen = append(chosen, f)
@@ -79,8 +79,8 @@ func (s *session) connectionInfo() policy.Connection {
 }
 
 // finishFilters waits for the filters and applies their verdict and changes. It adds their results to the
-// facts for content rules.
-func (s *session) finishFilters(t *transaction, a *arrival, m *Mail) error {
+// policy variables for content rules.
+func (s *session) finishFilters(t *transaction, a *inboundStream, m *Mail) error {
 	if a.Looks == nil {
 		return nil
 	}
@@ -138,21 +138,21 @@ func (s *session) applyFilterVerdict(t *transaction, m *Mail, d *policy.Decision
 		return errDiscarded
 	case policy.Hold:
 		t.addRule(d.Rule)
-		t.actions.List = append(t.actions.List, event.Treatment{Rule: d.Rule, Hold: true})
+		t.actions.List = append(t.actions.List, event.PolicyAction{Rule: d.Rule, Hold: true})
 	}
 	return nil
 }
 
 // applyFilterChanges applies the envelope, header and body changes that filters requested.
-func (s *session) applyFilterChanges(t *transaction, a *arrival, m *Mail, f *filter.Finding) error {
+func (s *session) applyFilterChanges(t *transaction, a *inboundStream, m *Mail, f *filter.Finding) error {
 	if f.Sender != nil {
 		s.replaceSender(t, f)
 		m.Facts.Sender = *f.Sender
 	}
 	if len(f.RemoveRcpt)+len(f.AddRcpt) > 0 {
-		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRecipientChanges(f.RemoveRcpt, s.addedRecipients(f))
-		t.envelope.Recipients = l.Recipients
-		t.actions.List = l.Treatments
+		msg := rules.Message{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRecipientChanges(f.RemoveRcpt, s.addedRecipients(f))
+		t.envelope.Recipients = msg.Recipients
+		t.actions.List = msg.Treatments
 	}
 	if len(f.Edits) > 0 {
 		h, err := m.Header()

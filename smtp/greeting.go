@@ -45,7 +45,7 @@ func (s *session) runConnectStage() (time.Duration, *rejection) {
 	}
 	// The delay is applied before the greeting, so runStage must not wait.
 	s.tx = &transaction{policy: p, delayed: rules.MaxDelay, lookups: s.newInquiry(p)}
-	d, refused := s.runStage(stageConnect, p.Connect, &Mail{Facts: s.facts(mail.Address{}), Envelope: &s.tx.envelope, conn: v})
+	d, refused := s.runStage(stageConnect, p.Connect, &Mail{Facts: s.policyVariables(mail.Address{}), Envelope: &s.tx.envelope, conn: v})
 	v.inputs = s.tx.lookups.AddResults("", maxLookups)
 	if s.nameResolved {
 		v.inputs = v.inputs.With(inName, s.client.Name)

@@ -241,7 +241,7 @@ func (s *session) recordHeaderInputs(t *transaction, m *Mail) {
 			t.recorded.contentInputs = t.recorded.contentInputs.With(inAuthors, string(fields.Header(h.All("From")).Bytes()))
 			continue
 		}
-		text, present := fields.Texts(fields.Header(h.All(name)).Bytes())[name]
+		text, present := fields.ValuesByName(fields.Header(h.All(name)).Bytes())[name]
 		if present {
 			text = ":" + text
 		}

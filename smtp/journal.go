@@ -74,11 +74,11 @@ func (s *session) previewRouting(t *transaction, routers Routers, m *Mail) ([][]
 			return nil, err
 		}
 		text, err := io.ReadAll(io.LimitReader(content, routerHeaderLimit))
-		return fields.Texts(text), err
+		return fields.ValuesByName(text), err
 	})
-	msg := rules.Letter{Treatments: t.actions.List}
+	msg := rules.Message{Treatments: t.actions.List}
 	for i, r := range t.envelope.Recipients {
-		f := s.facts(r.Address)
+		f := s.policyVariables(r.Address)
 		f.Size = t.size
 		f.Fields = policy.Fields{Vars: msg.Vars(uint32(i), nil)}
 		f.Header = header

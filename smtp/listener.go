@@ -33,7 +33,7 @@ const localHoldLimit = time.Hour
 // port serves connections with one version of a Listener's settings.
 type port struct {
 	Listener
-	*lineage
+	*listenerState
 	server *Server
 	local  bool // the socket is a Unix socket
 	wire   atomic.Pointer[wire.Options]

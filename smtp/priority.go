@@ -11,8 +11,8 @@ func (s *session) prioritizeByHeader(t *transaction, head []byte) error {
 	if len(t.policy.Priorities) == 0 || !s.server.o.Store.MayWish() {
 		return nil
 	}
-	facts := s.facts(mail.Address{})
-	facts.Header = func() (map[string]string, error) { return fields.Texts(t.withCompletedHeader(head)), nil }
+	facts := s.policyVariables(mail.Address{})
+	facts.Header = func() (map[string]string, error) { return fields.ValuesByName(t.withCompletedHeader(head)), nil }
 	return s.prioritize(t, facts)
 }
 

@@ -18,7 +18,7 @@ func (s *session) countMessage() error {
 	if t.policy.Rates == nil {
 		return nil
 	}
-	d, size, notes, err := t.policy.Rates.CountMessage(ctx, t.declaredSize, s.facts(mail.Address{}))
+	d, size, notes, err := t.policy.Rates.CountMessage(ctx, t.declaredSize, s.policyVariables(mail.Address{}))
 	t.counted = size
 	return s.applyRateDecision(ctx, d, notes, err)
 }
@@ -30,7 +30,7 @@ func (s *session) countActualSize(t *transaction) error {
 	}
 	ctx := s.tracedContext()
 	t.policy.Rates.Correct(ctx, t.counted, 0)
-	d, size, notes, err := t.policy.Rates.Count(ctx, rates.Bytes, t.size, s.facts(mail.Address{}))
+	d, size, notes, err := t.policy.Rates.Count(ctx, rates.Bytes, t.size, s.policyVariables(mail.Address{}))
 	t.counted = size
 	err = s.applyRateDecision(ctx, d, notes, err)
 	if err == nil && d.Do == policy.Discard {
@@ -42,7 +42,7 @@ func (s *session) countActualSize(t *transaction) error {
 
 // applyRateDecision applies the result of a rate limit check to the transaction. It returns a rejection if the
 // mail must not proceed.
-func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, notes []rules.Note, err error) error {
+func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, notes []rules.LogEntry, err error) error {
 	t := s.tx
 	s.logNotes(ctx, "rates", notes)
 	s.countLimitedLogin(ctx, &d)
@@ -51,7 +51,7 @@ func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, note
 	case err != nil:
 		return s.stageFailure("rates", err)
 	case d.Do == policy.Hold:
-		t.actions.List = append(t.actions.List, event.Treatment{Rule: d.Rule, Hold: true})
+		t.actions.List = append(t.actions.List, event.PolicyAction{Rule: d.Rule, Hold: true})
 	case d.Do == policy.Discard:
 		t.overLimit = d
 	case d.Do != "":

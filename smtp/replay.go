@@ -166,7 +166,7 @@ func NewReplayer(o Options) (*Replayer, error) {
 	}
 	r.server.stop() // the server never runs
 	for _, l := range listeners {
-		p := &port{Listener: l, lineage: &lineage{}, server: r.server}
+		p := &port{Listener: l, listenerState: &listenerState{}, server: r.server}
 		p.applyLimits(r.server.limits.Load())
 		r.ports[l.Name] = p
 	}
@@ -207,8 +207,8 @@ func (r *Replayer) intInput(name string) int64 {
 	return n
 }
 
-// Replay replays m up to the stage that it originally reached. The facts in the result are valid until the next
-// call.
+// Replay replays m up to the stage that it originally reached. The policy variables in the result are valid until
+// the next call.
 func (r *Replayer) Replay(ctx context.Context, m *Recorded) *Replayed {
 	r.mail = m
 	r.Past = policy.Past{Inputs: m.Inputs}
@@ -230,12 +230,12 @@ func (r *Replayer) Replay(ctx context.Context, m *Recorded) *Replayed {
 		s.correctCountedSize(t)
 		out.Rules = t.rules
 		if end.Do == policy.Accept {
-			out.Letter = rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.actions.List}
+			out.Letter = rules.Message{Recipients: t.envelope.Recipients, Treatments: t.actions.List}
 			out.Archives = t.archives
 			out.Application = t.application
 			out.Sender = t.envelope.From
 			out.Priority = t.envelope.Priority
-			out.Facts = r.routerFacts(s)
+			out.Facts = r.routerVariables(s)
 		}
 	}
 	return out
@@ -265,7 +265,7 @@ func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
 	r.mail = m
 	r.Past = policy.Past{}
 	out := &Replayed{Sender: a.Envelope.From, Facts: &policy.Facts{Sender: a.Envelope.From, Size: a.Size, Report: true, Application: a.Owner()}}
-	r.addHeaderFacts(out.Facts)
+	r.addHeaderVariables(out.Facts)
 	for i, to := range a.Envelope.Recipients {
 		out.Named = append(out.Named, ReplayedRecipient{Address: m.To[i], Decision: acceptedOutcome().Decision})
 		out.Recipients = append(out.Recipients, mail.Recipient{Address: to.Address, Original: originType + ";" + strconv.Itoa(i)})
@@ -322,7 +322,7 @@ func (r *Replayer) playConnectAndMail(s *session) ReplayedRecipient {
 	if opts.Size > s.port.wire.Load().MaxMessage {
 		return tooLargeOutcome()
 	}
-	return r.playMail(s, m.Sender(), opts)
+	return r.replayMail(s, m.Sender(), opts)
 }
 
 // acceptedOutcome returns the outcome for accepted mail.
@@ -340,8 +340,8 @@ func tooManyOutcome() ReplayedRecipient {
 	return ReplayedRecipient{Decision: policy.Decision{Do: policy.Defer, Rule: "limits.recipients", Reply: mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "Too many recipients"}}}
 }
 
-// playMail replays MAIL. Only the first record of a transaction counts against rate limits.
-func (r *Replayer) playMail(s *session, from string, opts *gosmtp.MailOptions) ReplayedRecipient {
+// replayMail replays MAIL. Only the first record of a transaction counts against rate limits.
+func (r *Replayer) replayMail(s *session, from string, opts *gosmtp.MailOptions) ReplayedRecipient {
 	number, several := r.Past.Inputs.Get(inNumber)
 	key := r.mail.Node + " " + s.port.Name + " " + number
 	before, again := r.mailDecisions[0][key]
@@ -401,7 +401,7 @@ func (r *Replayer) playTransaction(s *session, out *Replayed) ReplayedRecipient 
 	if r.mail.Stage != "data" {
 		return r.playRecipientFilters(s)
 	}
-	return r.playContent(s, out)
+	return r.replayContent(s, out)
 }
 
 // outcome converts the result of a session method to a replay outcome.

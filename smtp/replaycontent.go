@@ -42,8 +42,8 @@ func parseReply(text string) mail.Reply {
 	return mail.Reply{Code: code, Text: rest}
 }
 
-// playContent replays the steps of Data and prepareSubmission in the same order.
-func (r *Replayer) playContent(s *session, out *Replayed) ReplayedRecipient {
+// replayContent replays the steps of Data and prepareSubmission in the same order.
+func (r *Replayer) replayContent(s *session, out *Replayed) ReplayedRecipient {
 	t := s.tx
 	limit := s.port.wire.Load().MaxMessage
 	_, whole := r.Past.Inputs.Get(inSize)
@@ -55,8 +55,8 @@ func (r *Replayer) playContent(s *session, out *Replayed) ReplayedRecipient {
 		return ReplayedRecipient{Unknown: "the content, which was not received completely"}
 	}
 	noAuthor := false
-	m := &Mail{Facts: s.facts(mail.Address{}), Envelope: &t.envelope}
-	r.addContentFacts(m.Facts, &noAuthor)
+	m := &Mail{Facts: s.policyVariables(mail.Address{}), Envelope: &t.envelope}
+	r.addContentVariables(m.Facts, &noAuthor)
 	err := s.prioritize(t, m.Facts)
 	if err == nil {
 		err = s.countActualSize(t)
@@ -68,7 +68,7 @@ func (r *Replayer) playContent(s *session, out *Replayed) ReplayedRecipient {
 		}
 	}
 	if err == nil {
-		err = r.playFilters(s, m)
+		err = r.replayFilters(s, m)
 	}
 	if err == nil {
 		err = s.runContentStage(t, m)
@@ -101,11 +101,11 @@ func (r *Replayed) markDiscarded(t *transaction) {
 	}
 }
 
-// addContentFacts makes the recorded content available in f. The author fact cannot return an error, so
+// addContentVariables makes the recorded content available in f. The author fact cannot return an error, so
 // *noAuthor is set if it is unavailable.
-func (r *Replayer) addContentFacts(f *policy.Facts, noAuthor *bool) {
+func (r *Replayer) addContentVariables(f *policy.Facts, noAuthor *bool) {
 	f.Content = policy.ContentOf(func() (io.Reader, error) { return r.openContent("the content, which is no longer stored") })
-	r.addHeaderFacts(f)
+	r.addHeaderVariables(f)
 	f.Author = func() mail.Address {
 		if r.mail.author == nil {
 			h, err := r.fromHeader()
@@ -120,11 +120,11 @@ func (r *Replayer) addContentFacts(f *policy.Facts, noAuthor *bool) {
 	}
 }
 
-// addHeaderFacts makes the recorded header available in f.
-func (r *Replayer) addHeaderFacts(f *policy.Facts) {
+// addHeaderVariables makes the recorded header available in f.
+func (r *Replayer) addHeaderVariables(f *policy.Facts) {
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
 		h, err := r.readHeader("the complete header")
-		return fields.Texts(h.Bytes()), err
+		return fields.ValuesByName(h.Bytes()), err
 	})
 	f.Field = func(name string) (string, bool, error) {
 		if text, stored := r.Past.Inputs.Get(inField + name); stored {
@@ -199,7 +199,7 @@ func (r *Replayer) matchingFilters(s *session) (chain filter.Chain, err error) {
 	for _, f := range r.looks.Filters {
 		isHeld := false
 		for i := 0; !isHeld && i < len(s.tx.envelope.Recipients); i++ {
-			isHeld, err = f.If.Eval(s.facts(s.tx.envelope.Recipients[i].Address))
+			isHeld, err = f.If.Eval(s.policyVariables(s.tx.envelope.Recipients[i].Address))
 			if err != nil && (!f.FailOpen || policy.IsNotRecorded(err)) {
 				return nil, err
 			}
@@ -211,8 +211,8 @@ func (r *Replayer) matchingFilters(s *session) (chain filter.Chain, err error) {
 	return chain, nil
 }
 
-// playFilters applies the recorded results of the filters that would receive the mail.
-func (r *Replayer) playFilters(s *session, m *Mail) error {
+// replayFilters applies the recorded results of the filters that would receive the mail.
+func (r *Replayer) replayFilters(s *session, m *Mail) error {
 	chain, err := r.matchingFilters(s)
 	if err != nil {
 		return s.stageFailure(stageFilters, err)
@@ -252,16 +252,16 @@ func (r *Replayer) applyFilterVerdict(s *session, d *policy.Decision) error {
 		s.tx.addRule(d.Rule)
 		return errDiscarded
 	case policy.Hold:
-		s.tx.actions.List = append(s.tx.actions.List, event.Treatment{Rule: d.Rule, Hold: true})
+		s.tx.actions.List = append(s.tx.actions.List, event.PolicyAction{Rule: d.Rule, Hold: true})
 	}
 	return nil
 }
 
-// routerFacts returns the facts that routers see for the message, without a recipient.
-func (r *Replayer) routerFacts(s *session) *policy.Facts {
-	f := s.facts(mail.Address{})
+// routerVariables returns the policy variables that routers see for the message, without a recipient.
+func (r *Replayer) routerVariables(s *session) *policy.Facts {
+	f := s.policyVariables(mail.Address{})
 	f.Fields = policy.Fields{Name: s.clientName}
-	r.addHeaderFacts(f)
+	r.addHeaderVariables(f)
 	f.Size = r.mail.Stored
 	if f.Size == 0 { // rejected mail has no stored size
 		f.Size = max(s.tx.size, s.tx.declaredSize)

@@ -55,7 +55,7 @@ func (s *session) rewriteAddress(a mail.Address, in rewrite.Place) (mail.Address
 	if !t.policy.Rewrites.In(in) {
 		return a, nil
 	}
-	steps, err := t.policy.Rewrites.Rewrite(s.facts(mail.Address{}), a, in, t.envelope.UTF8)
+	steps, err := t.policy.Rewrites.Rewrite(s.policyVariables(mail.Address{}), a, in, t.envelope.UTF8)
 	if err != nil {
 		s.server.o.Log.Error("failed to rewrite an address", "client", s.client.IP, "from", t.originalSender.String(), "error", err)
 		s.server.metrics.Refused(s.conn.Context(), "policy_error")

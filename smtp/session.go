@@ -69,7 +69,7 @@ type transaction struct {
 	actions rules.RecipientActions
 	// effects holds the rule effects for each accepted recipient. redirected is set if any of them redirects
 	// or copies the mail.
-	effects    [][]rules.Said
+	effects    [][]rules.EvaluatedEffects
 	redirected bool
 	// counted is the receipt for the size counted against rate limits. overLimit is the discard decision of an
 	// exceeded limit.
@@ -183,7 +183,7 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 		policy:         s.port.policy(),
 		startedAt:      s.server.o.Now(),
 		pending:        pending,
-		actions:        rules.RecipientActions{List: s.state.treatments()},
+		actions:        rules.RecipientActions{List: s.state.policyActions()},
 		application:    rules.FirstApplication(s.state.effects),
 	}
 	if s.conn.ExtraMailOptions().QueueOnly {
@@ -286,7 +286,7 @@ func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 	if err := s.rewriteRecipient(r, rewrite.SMTP); err != nil {
 		return d, err
 	}
-	facts := s.facts(r.Address)
+	facts := s.policyVariables(r.Address)
 	to, accepted, err := s.tx.policy.Returns.DecodeRecipient(facts, s.server.o.Now())
 	if err != nil {
 		err = s.rejectReturnPath(r.Address, err)
@@ -334,8 +334,8 @@ func (s *session) rejectReturnPath(to mail.Address, err error) error {
 	return reply
 }
 
-// facts returns the policy variables for the transaction and the given recipient.
-func (s *session) facts(rcpt mail.Address) *policy.Facts {
+// policyVariables returns the policy variables for the transaction and the given recipient.
+func (s *session) policyVariables(rcpt mail.Address) *policy.Facts {
 	f := &policy.Facts{
 		ClientIP:   s.state.addr,
 		ClientName: s.client.Name,

@@ -19,8 +19,8 @@ type socket struct {
 	port atomic.Pointer[port]
 }
 
-// lineage is shared by the successive versions of a listener that keeps its name and address.
-type lineage struct {
+// listenerState is shared by the successive versions of a listener that keeps its name and address.
+type listenerState struct {
 	// transactions numbers the transactions that have a rejected recipient.
 	transactions atomic.Uint64
 	// retired is set once the listener has been removed.
@@ -111,10 +111,10 @@ func (c *ListenerChange) keepSocket(l Listener, sameName bool) *socket {
 func (s *Server) newPort(l Listener, k *socket) *port {
 	p := &port{Listener: l, server: s, local: k.Addr().Network() == "unix"}
 	if old := k.port.Load(); old != nil && old.Name == l.Name {
-		p.lineage = old.lineage
+		p.listenerState = old.listenerState
 		return p
 	}
-	p.lineage = &lineage{}
+	p.listenerState = &listenerState{}
 	p.transactions.Store(uint64(time.Now().Unix()%1000) * 1_000_000) // avoid the numbers of the previous run
 	return p
 }
@@ -129,7 +129,7 @@ func (c *ListenerChange) Commit(policy Policy) {
 	last := &retirement{policy: s.policy.Load(), deadline: s.o.Now().Add(retiredTime)}
 	for _, k := range *s.sockets.Load() {
 		old := k.port.Load()
-		if !slices.ContainsFunc(c.ports, func(p *port) bool { return p.lineage == old.lineage }) {
+		if !slices.ContainsFunc(c.ports, func(p *port) bool { return p.listenerState == old.listenerState }) {
 			old.retired.Store(last)
 		}
 	}

@@ -40,7 +40,7 @@ type Mail struct {
 	edits  []mail.HeaderEdit
 	header fields.Header
 	// actions holds the per-recipient actions of earlier rules.
-	actions []event.Treatment
+	actions []event.PolicyAction
 	// conn is the connection state. It is set only for the connect stage.
 	conn *connState
 	// explain, if not nil, receives the result of each rule.
@@ -56,21 +56,21 @@ type Decision struct {
 	IfTaken, IfRefused policy.Decision
 	// Said holds the effects of rules, which are stored with the message. Vars holds the variables for later
 	// rules.
-	Said []rules.Said
+	Said []rules.EvaluatedEffects
 	Vars mail.Vars
 	// Delay is how long the client waits for the reply.
 	Delay time.Duration
 	// Notes are logged.
-	Notes []rules.Note
+	Notes []rules.LogEntry
 	// Judged, if not nil, replaces the recipients. It applies only to the content stage.
-	Judged *rules.Judgement
+	Judged *rules.ContentResult
 	// Header, if not nil, replaces Mail.Header in every outbound copy before signing. New fields are complete
 	// ("Name: value") and are encoded as ASCII if necessary. It applies only to the content stage.
 	Header fields.Header
 }
 
-// AtEnd registers f to be called when the connection closes. It has no effect outside the connect stage.
-func (m *Mail) AtEnd(f func()) {
+// OnDisconnect registers f to be called when the connection closes. It has no effect outside the connect stage.
+func (m *Mail) OnDisconnect(f func()) {
 	if m.conn != nil {
 		m.conn.onClose = append(m.conn.onClose, f)
 	}
@@ -143,8 +143,8 @@ type ContentRules []rules.Rule
 
 // Decide implements Stage.
 func (r ContentRules) Decide(ctx context.Context, m *Mail) (Decision, error) {
-	j, err := rules.EvaluateContent(ctx, r, m.Facts, rules.Letter{Recipients: m.Envelope.Recipients, Treatments: m.actions}, m.explain)
-	return Decision{Decision: j.Decision, Delay: j.Delay, Notes: j.Notes, Judged: &j}, err
+	result, err := rules.EvaluateContent(ctx, r, m.Facts, rules.Message{Recipients: m.Envelope.Recipients, Treatments: m.actions}, m.explain)
+	return Decision{Decision: result.Decision, Delay: result.Delay, Notes: result.Notes, Judged: &result}, err
 }
 
 const (

@@ -51,7 +51,7 @@ func (s *session) recordsSubject(t *transaction) bool {
 		if t.recorded.head == nil {
 			return nil, errors.New("the header is incomplete or too long")
 		}
-		return fields.Texts(t.recorded.head), nil
+		return fields.ValuesByName(t.recorded.head), nil
 	})
 	recipients := slices.Clone(t.recorded.givenRecipients)
 	for _, r := range t.envelope.Recipients {
@@ -60,7 +60,7 @@ func (s *session) recordsSubject(t *transaction) bool {
 	for _, rcpt := range recipients {
 		senders := []mail.Address{t.originalSender, t.envelope.From}
 		for _, sender := range slices.Compact(senders) {
-			f := s.facts(rcpt)
+			f := s.policyVariables(rcpt)
 			f.Sender = sender
 			f.Size = max(f.Size, t.size)
 			f.Header = header
@@ -118,7 +118,7 @@ func (s *session) redactError(err error) error {
 
 // embedSubjectChanges writes a subject that a filter or rule has changed into the content, because header edits
 // and policy actions are part of the history. It returns the edits that remain.
-func (t *transaction) embedSubjectChanges(a *arrival, edits []mail.HeaderEdit) ([]mail.HeaderEdit, error) {
+func (t *transaction) embedSubjectChanges(a *inboundStream, edits []mail.HeaderEdit) ([]mail.HeaderEdit, error) {
 	edited := slices.ContainsFunc(edits, func(e mail.HeaderEdit) bool { return hasSubject(e.Put) })
 	if !edited && !slices.ContainsFunc(t.actions.List, addsSubject) {
 		return edits, nil
@@ -181,10 +181,10 @@ func (t *transaction) applySubjectActions(h fields.Header) fields.Header {
 }
 
 // addsSubject reports whether a policy action adds a Subject field.
-func addsSubject(x event.Treatment) bool { return slices.ContainsFunc(x.Handling.Add, hasSubject) }
+func addsSubject(x event.PolicyAction) bool { return slices.ContainsFunc(x.Handling.Add, hasSubject) }
 
 // hasSubject reports whether text, which consists of header fields, has a Subject field.
 func hasSubject(text string) bool {
-	_, found := fields.Texts([]byte(text))["subject"]
+	_, found := fields.ValuesByName([]byte(text))["subject"]
 	return found
 }

@@ -115,7 +115,7 @@ func TestSloppyDialoguesAsPostfix(t *testing.T) {
 		ours[to], dialogues[to] = fmt.Sprintf("<%s> %q", e.From, tolerant.outgoingBody(id)), lines
 	}
 	for _, text := range postfix.Arrivals(t, len(ours)) {
-		fields := header.Texts([]byte(text))
+		fields := header.ValuesByName([]byte(text))
 		to := fields["delivered-to"]
 		if theirs := fmt.Sprintf("%s %q", fields["return-path"], smtptest.Body(text)); ours[to] != theirs {
 			t.Errorf("%q: we send %s to %s, but Postfix delivers %s", dialogues[to], ours[to], to, theirs)

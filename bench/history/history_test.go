@@ -65,7 +65,7 @@ func countCompleted(t *testing.T, shard io.Reader) (ended int) {
 		t.Errorf("days = %v and counts = %+v, want 4 days and an empty queue", days, state.Count(rows))
 	}
 	for _, day := range state.Days(rows) {
-		state.EachCompleted(rows, day, "", "~", func(p state.Past) bool {
+		state.EachCompleted(rows, day, "", "~", func(p state.CompletedMessage) bool {
 			history := p.History()
 			if accepted, ok := history[0].Event.(*event.Accepted); !ok || len(history) < 3 || keys.DayOf(p.Last()) != day || accepted.ID != p.ID {
 				t.Errorf("history of %s on day %d = %v, want its acceptance and at least 2 more events, ending that day", p.ID, day, history)

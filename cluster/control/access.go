@@ -30,11 +30,11 @@ func (r Role) Includes(other Role) bool {
 // other, so a version or a caller that does not know about limits grants it nothing.
 const limitedSuffix = "-limited"
 
-// LimitedLevel is the first format version that allows Access.Applications.
-const LimitedLevel = 11
+// LimitedAccessVersion is the first format version that allows Access.Applications.
+const LimitedAccessVersion = 11
 
-// allowLevel is the first format version that allows Access.Allow.
-const allowLevel = 12
+// allowVersion is the first format version that allows Access.Allow.
+const allowVersion = 12
 
 // Limited returns the role to store in an Access that has Applications.
 func (r Role) Limited() Role { return r + limitedSuffix }
@@ -74,15 +74,15 @@ type Access struct {
 
 var errOldFormat = fmt.Errorf("the cluster's upgrade is not finished: this feature needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", CertifiedLevel)
 
-// ErrFounding is returned for decisions that must wait until a new cluster has chosen its format version,
+// ErrBootstrapping is returned for decisions that must wait until a new cluster has chosen its format version,
 // which takes about a second.
-var ErrFounding = errors.New("the cluster is still bootstrapping: try again in a moment")
+var ErrBootstrapping = errors.New("the cluster is still bootstrapping: try again in a moment")
 
-// requireCertifiedLevel returns an error if the map's format version is below CertifiedLevel.
-func (m Map) requireCertifiedLevel() error {
+// requireCertifiedVersion returns an error if the map's format version is below CertifiedLevel.
+func (m Map) requireCertifiedVersion() error {
 	switch {
 	case m.Level == 0:
-		return ErrFounding
+		return ErrBootstrapping
 	case m.Level < CertifiedLevel:
 		return errOldFormat
 	}
@@ -94,7 +94,7 @@ func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 	a.Given = now.Unix()
 	_, member := m.Member(a.Name)
 	events := m.expiredAccessEvents(now)
-	if err := m.requireCertifiedLevel(); err != nil {
+	if err := m.requireCertifiedVersion(); err != nil {
 		return nil, err
 	}
 	if err := m.checkRole(a); err != nil {
@@ -130,12 +130,12 @@ func (m Map) checkRole(a Access) error {
 		return fmt.Errorf("unknown role %q: use viewer, operator or admin", a.Role)
 	case limited && role == RoleAdmin:
 		return errors.New("an admin cannot be limited to applications: use the viewer or operator role")
-	case limited && m.Level < LimitedLevel:
-		return fmt.Errorf("the cluster's upgrade is not finished: limiting access to applications needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", LimitedLevel)
+	case limited && m.Level < LimitedAccessVersion:
+		return fmt.Errorf("the cluster's upgrade is not finished: limiting access to applications needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", LimitedAccessVersion)
 	case len(a.Allow) > 0 && a.Role != RoleOperator.Limited():
 		return errors.New("--allow applies only to an operator who is limited to applications: use it with --role operator and --app")
-	case len(a.Allow) > 0 && m.Level < allowLevel:
-		return fmt.Errorf("the cluster's upgrade is not finished: --allow needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", allowLevel)
+	case len(a.Allow) > 0 && m.Level < allowVersion:
+		return fmt.Errorf("the cluster's upgrade is not finished: --allow needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", allowVersion)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (m Map) HasAccess(name string) bool {
 
 // Revoke returns the events that revoke all certificates and tokens issued for the name so far.
 func (m Map) Revoke(name, by string, now time.Time) ([]Event, error) {
-	if err := m.requireCertifiedLevel(); err != nil {
+	if err := m.requireCertifiedVersion(); err != nil {
 		return nil, err
 	}
 	var events []Event
@@ -232,8 +232,8 @@ const maxAuthorities = 4
 // differ from before, and is idempotent.
 func (m Map) Trust(before, authorities [][]byte) ([]Event, error) {
 	switch {
-	case m.requireCertifiedLevel() != nil:
-		return nil, m.requireCertifiedLevel()
+	case m.requireCertifiedVersion() != nil:
+		return nil, m.requireCertifiedVersion()
 	case len(authorities) == 0 || len(authorities) > maxAuthorities:
 		return nil, fmt.Errorf("cannot trust %d CAs: the cluster must trust from 1 to %d CAs", len(authorities), maxAuthorities)
 	case slices.EqualFunc(authorities, m.Authorities, bytes.Equal):

@@ -41,8 +41,8 @@ func threeMemberMap(t *testing.T, level int) control.Map {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		members = append(members, control.Member{Name: name, Incarnation: "i-" + name, Address: name + ":1", Level: level})
 	}
-	first := control.Found(members, 3, 3)
-	return applyDecision(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
+	first := control.Bootstrap(members, 3, 3)
+	return applyDecision(t, control.Map{}, []control.Event{{Kind: control.Bootstrapped, Map: &first}}, nil)
 }
 
 func nobody(string) bool { return false }
@@ -89,11 +89,11 @@ func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 	if text, _ := json.Marshal(events); err != nil || strings.Contains(string(text), "issued") || strings.Contains(string(text), "certified") {
 		t.Fatalf("Join() at format version 6 = %s, %v, want no certificate fields", text, err)
 	}
-	if m.Says(own) {
+	if m.NeedsAnnouncement(own) {
 		t.Error("Says() = true for details that the format version cannot record, want false")
 	}
 	m = applyDecision(t, m, []control.Event{{Kind: control.Upgraded, Count: 7}}, nil)
-	if !m.Says(own) || !m.Admits(control.Certificate{Name: "n3", Issued: 300}) {
+	if !m.NeedsAnnouncement(own) || !m.Admits(control.Certificate{Name: "n3", Issued: 300}) {
 		t.Error("after the upgrade, want Says() and Admits() to be true until the certificate is recorded")
 	}
 	events, err = m.Announce(own)
@@ -114,12 +114,12 @@ func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 		t.Error("Admits() = false for the certificate used to rejoin, want true")
 	}
 	back.Certified, back.Issued = "second", 800
-	if !m.Says(back) {
+	if !m.NeedsAnnouncement(back) {
 		t.Error("Says() = false for a renewed certificate, want true")
 	}
 	events, err = m.Announce(back)
 	m = applyDecision(t, m, events, err)
-	if m.Admits(control.Certificate{Name: "n3", Issued: 300}) || !m.Admits(control.Certificate{Name: "n3", Incarnation: "second", Issued: 800}) || m.Says(back) {
+	if m.Admits(control.Certificate{Name: "n3", Issued: 300}) || !m.Admits(control.Certificate{Name: "n3", Incarnation: "second", Issued: 800}) || m.NeedsAnnouncement(back) {
 		t.Error("after the renewal, want only the new certificate admitted and nothing left to announce")
 	}
 }
@@ -186,8 +186,8 @@ func TestRevocationsSurviveDisasterRecovery(t *testing.T) {
 	before = applyDecision(t, before, events, err)
 	events, err = before.Trust(nil, [][]byte{[]byte("a")})
 	before = applyDecision(t, before, events, err)
-	first := control.Found([]control.Member{{Name: "n1", Incarnation: "again", Address: "n1:1", Level: 7}}, 3, 1).Inherit(before)
-	m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
+	first := control.Bootstrap([]control.Member{{Name: "n1", Incarnation: "again", Address: "n1:1", Level: 7}}, 3, 1).Inherit(before)
+	m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Bootstrapped, Map: &first}}, nil)
 	if m.RoleOf(control.Certificate{Name: "admin", Issued: 5_000}, nil, now) != "" || len(m.Authorities) != 1 {
 		t.Error("Inherit() lost the revocation or the trusted CAs")
 	}

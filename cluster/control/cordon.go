@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// cordonLevel is the format version that introduced the Cordoned and Uncordoned events.
-const cordonLevel = 12
+// cordonVersion is the format version that introduced the Cordoned and Uncordoned events.
+const cordonVersion = 12
 
 // Cordon returns the event that cordons or uncordons a member. It is idempotent.
 func (m Map) Cordon(name string, cordoned bool) ([]Event, error) {
@@ -19,7 +19,7 @@ func (m Map) Cordon(name string, cordoned bool) ([]Event, error) {
 	case !cordoned:
 		return []Event{{Kind: Uncordoned, Name: name}}, nil
 	}
-	if err := m.checkLevel(cordonLevel, "cordoning a node"); err != nil {
+	if err := m.checkFormatVersion(cordonVersion, "cordoning a node"); err != nil {
 		return nil, err
 	}
 	return []Event{{Kind: Cordoned, Name: name}}, nil

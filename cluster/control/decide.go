@@ -27,7 +27,7 @@ func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 		return nil, fmt.Errorf("node %s cannot join: its version of quorumta is too old (it supports format version %d, but the cluster uses %d); upgrade the node", x.Name, x.Level, m.Level)
 	}
 	if x.Witness && m.Level == 0 {
-		return nil, fmt.Errorf("node %s cannot join as a witness until all initial members have started: %w", x.Name, ErrFounding)
+		return nil, fmt.Errorf("node %s cannot join as a witness until all initial members have started: %w", x.Name, ErrBootstrapping)
 	}
 	if x.Witness && m.Level < CertifiedLevel {
 		return nil, fmt.Errorf("node %s cannot join: a witness requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", x.Name, CertifiedLevel)
@@ -82,9 +82,9 @@ func (m Member) hasRenewedCertificate(old Member) bool {
 	return m.Certified == old.Incarnation && old.Certified != old.Incarnation
 }
 
-// Says reports whether x is a current member whose details differ from the map, so that it should announce
+// NeedsAnnouncement reports whether x is a current member whose details differ from the map, so that it should announce
 // them.
-func (m Map) Says(x Member) bool {
+func (m Map) NeedsAnnouncement(x Member) bool {
 	old, has := m.Member(x.Name)
 	return m.Version != 0 && has && old.RaftID() == x.RaftID() && m.stripUnsupported(x).differs(old)
 }
@@ -123,19 +123,19 @@ func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Ev
 	return []Event{{Kind: Leaving, Name: name}}, nil
 }
 
-// Count returns the event that sets how many shards accept new mail; 0 means one per member.
-func (m Map) Count(shards int) ([]Event, error) {
+// SetShardCount returns the event that sets how many shards accept new mail; 0 means one per member.
+func (m Map) SetShardCount(shards int) ([]Event, error) {
 	if shards < 0 || shards > int(LastShard) {
 		return nil, fmt.Errorf("invalid number of shards %d: use 1 to %d, or 0 for one per member", shards, LastShard)
 	}
 	if shards == m.WantShards {
 		return nil, nil
 	}
-	return []Event{{Kind: Counted, Count: shards}}, nil
+	return []Event{{Kind: ShardCountSet, Count: shards}}, nil
 }
 
-// replicasLevel is the format version that introduced the ReplicasRaised event.
-const replicasLevel = 12
+// replicasVersion is the format version that introduced the ReplicasRaised event.
+const replicasVersion = 12
 
 // RaiseReplicas returns the event that raises the number of replicas per shard. Next then adds them one by one.
 func (m Map) RaiseReplicas(count int) ([]Event, error) {
@@ -147,17 +147,17 @@ func (m Map) RaiseReplicas(count int) ([]Event, error) {
 	case count != 3 && count != 5:
 		return nil, fmt.Errorf("invalid number of replicas %d: use 3 or 5", count)
 	}
-	if err := m.checkLevel(replicasLevel, "raising the number of replicas"); err != nil {
+	if err := m.checkFormatVersion(replicasVersion, "raising the number of replicas"); err != nil {
 		return nil, err
 	}
 	return []Event{{Kind: ReplicasRaised, Count: count}}, nil
 }
 
-// checkLevel returns an error if the cluster has not reached the format version that an operation requires.
-func (m Map) checkLevel(level int, operation string) error {
+// checkFormatVersion returns an error if the cluster has not reached the format version that an operation requires.
+func (m Map) checkFormatVersion(level int, operation string) error {
 	switch {
 	case m.Level == 0:
-		return fmt.Errorf("%s is not possible until all initial members have started: %w", operation, ErrFounding)
+		return fmt.Errorf("%s is not possible until all initial members have started: %w", operation, ErrBootstrapping)
 	case m.Level < level:
 		return fmt.Errorf("%s requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", operation, level)
 	}

@@ -16,8 +16,8 @@ func member(name, incarnation string, level int) control.Member {
 // founded returns a bootstrapped map of three members.
 func founded(t *testing.T) control.Map {
 	t.Helper()
-	first := control.Found([]control.Member{member("n1", "a", 2), member("n2", "b", 2), member("n3", "c", 1)}, 3, 0)
-	return change(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}})
+	first := control.Bootstrap([]control.Member{member("n1", "a", 2), member("n2", "b", 2), member("n3", "c", 1)}, 3, 0)
+	return change(t, control.Map{}, []control.Event{{Kind: control.Bootstrapped, Map: &first}})
 }
 
 func change(t *testing.T, m control.Map, events []control.Event) control.Map {
@@ -72,8 +72,8 @@ func TestJoinAndRemoveAreValidated(t *testing.T) {
 }
 
 func TestTheLastMemberStays(t *testing.T) {
-	first := control.Found([]control.Member{member("n1", "a", 1)}, 0, 0)
-	m := change(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}})
+	first := control.Bootstrap([]control.Member{member("n1", "a", 1)}, 0, 0)
+	m := change(t, control.Map{}, []control.Event{{Kind: control.Bootstrapped, Map: &first}})
 	if _, err := m.Remove("n1", true, func(string) bool { return true }); err == nil {
 		t.Error("Remove() of the last member succeeded, want an error")
 	}
@@ -172,7 +172,7 @@ func TestUnknownChangesAreNotApplied(t *testing.T) {
 	for _, e := range []control.Event{
 		{Kind: control.Left, Name: "n9"}, {Kind: control.Opened, Shard: 2, Replicas: []string{"n1/a"}},
 		{Kind: control.Assigned, Shard: 9, Replicas: []string{"n1/a"}}, {Kind: control.Assigned, Shard: 1},
-		{Kind: control.Closed, Shard: 0}, {Kind: control.TokenGone, Token: &control.Token{}}, {Kind: control.Joined}, {Kind: control.Founded},
+		{Kind: control.Closed, Shard: 0}, {Kind: control.TokenGone, Token: &control.Token{}}, {Kind: control.Joined}, {Kind: control.Bootstrapped},
 	} {
 		if _, err := m.Apply(9, control.Change{Base: m.Version, Events: []control.Event{e}}); err == nil {
 			t.Errorf("Apply(%+v) succeeded, want an error", e)

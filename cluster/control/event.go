@@ -17,28 +17,28 @@ type Kind string
 
 // The kinds, and the fields of Event that each one uses.
 const (
-	Founded   Kind = "founded"    // Map: the initial map
-	Joined    Kind = "joined"     // Member: a new member or a new incarnation
-	Announced Kind = "announced"  // Member: its updated details
-	Leaving   Kind = "leaving"    // Name
-	Left      Kind = "left"       // Name
-	Opened    Kind = "opened"     // Shard, Replicas: a new shard
-	Assigned  Kind = "assigned"   // Shard, Replicas
-	Retired   Kind = "retired"    // Shard: accepts no new mail
-	Revived   Kind = "revived"    // Shard: accepts new mail again
-	Sealed    Kind = "sealed"     // Shard: accepts no more proposals
-	Unsealed  Kind = "unsealed"   // Shard: the seal is lifted
-	Closed    Kind = "closed"     // Shard: is deleted
-	Counted   Kind = "counted"    // Count: how many shards accept new mail
-	TokenMade Kind = "token_made" // Token
-	TokenGone Kind = "token_gone" // Token: used or expired
-	Upgraded  Kind = "upgraded"   // Count: the format version
-	Skipped   Kind = "skipped"    // Shard, Index
-	Granted   Kind = "granted"    // Access (format version 7)
-	Revoked   Kind = "revoked"    // Access; without a hash, init's admin certificates issued before Given (format version 7)
-	Trusted   Kind = "trusted"    // Authorities: the new set (format version 7)
-	Kept      Kind = "kept"       // Item, Content (format version 7)
-	Dropped   Kind = "dropped"    // Item: its number (format version 7)
+	Bootstrapped  Kind = "founded"    // Map: the initial map
+	Joined        Kind = "joined"     // Member: a new member or a new incarnation
+	Announced     Kind = "announced"  // Member: its updated details
+	Leaving       Kind = "leaving"    // Name
+	Left          Kind = "left"       // Name
+	Opened        Kind = "opened"     // Shard, Replicas: a new shard
+	Assigned      Kind = "assigned"   // Shard, Replicas
+	Retired       Kind = "retired"    // Shard: accepts no new mail
+	Revived       Kind = "revived"    // Shard: accepts new mail again
+	Sealed        Kind = "sealed"     // Shard: accepts no more proposals
+	Unsealed      Kind = "unsealed"   // Shard: the seal is lifted
+	Closed        Kind = "closed"     // Shard: is deleted
+	ShardCountSet Kind = "counted"    // Count: how many shards accept new mail
+	TokenMade     Kind = "token_made" // Token
+	TokenGone     Kind = "token_gone" // Token: used or expired
+	Upgraded      Kind = "upgraded"   // Count: the format version
+	Skipped       Kind = "skipped"    // Shard, Index
+	Granted       Kind = "granted"    // Access (format version 7)
+	Revoked       Kind = "revoked"    // Access; without a hash, init's admin certificates issued before Given (format version 7)
+	Trusted       Kind = "trusted"    // Authorities: the new set (format version 7)
+	ItemStored    Kind = "kept"       // Item, Content (format version 7)
+	Dropped       Kind = "dropped"    // Item: its number (format version 7)
 
 	Keyed       Kind = "keyed"       // ActiveKey, Keys: their new values (format version 11); RetiredKeys: additions (format version 12)
 	Reencrypted Kind = "reencrypted" // Item: its number, new key and Private; Content (format version 11)
@@ -120,11 +120,11 @@ func (m Map) Apply(index uint64, c Change) (Map, error) {
 
 // applyEvent applies one event to the map in place. index is that of its log entry.
 func (m *Map) applyEvent(e Event, index uint64) error {
-	if m.Version == 0 && e.Kind != Founded {
+	if m.Version == 0 && e.Kind != Bootstrapped {
 		return errInconsistent
 	}
 	switch e.Kind {
-	case Founded:
+	case Bootstrapped:
 		if m.Version != 0 || e.Map == nil || e.Map.Version != 0 {
 			return errInconsistent
 		}
@@ -136,7 +136,7 @@ func (m *Map) applyEvent(e Event, index uint64) error {
 		return m.applyOpened(e)
 	case Assigned, Retired, Revived, Sealed, Unsealed, Closed, Skipped:
 		return m.applyShard(e, index)
-	case Counted:
+	case ShardCountSet:
 		m.WantShards = e.Count
 	case ReplicasRaised:
 		m.Replication = e.Count
@@ -148,7 +148,7 @@ func (m *Map) applyEvent(e Event, index uint64) error {
 		return m.applyAccess(e)
 	case Trusted:
 		m.Authorities = e.Authorities
-	case Kept, Dropped, Reencrypted:
+	case ItemStored, Dropped, Reencrypted:
 		return m.applyItem(e, index)
 	case Keyed:
 		m.applyKeyed(e)

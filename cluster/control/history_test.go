@@ -57,8 +57,8 @@ func (h *history) found(count int) {
 		members = append(members, h.newcomer(fmt.Sprintf("n%d", i+1)))
 		h.boot(members[i])
 	}
-	first := control.Found(members, []int{0, 3, 5}[h.rand.IntN(3)], h.rand.IntN(3))
-	h.apply([]control.Event{{Kind: control.Founded, Map: &first}})
+	first := control.Bootstrap(members, []int{0, 3, 5}[h.rand.IntN(3)], h.rand.IntN(3))
+	h.apply([]control.Event{{Kind: control.Bootstrapped, Map: &first}})
 }
 
 func (h *history) newcomer(name string) control.Member {
@@ -107,7 +107,7 @@ func (h *history) happen() {
 			h.process[name] = x.Incarnation
 		}
 	case 8:
-		events, err := h.m.Count(h.rand.IntN(7))
+		events, err := h.m.SetShardCount(h.rand.IntN(7))
 		if err != nil {
 			h.t.Fatal(err)
 		}
@@ -132,8 +132,8 @@ func (h *history) quorate(id control.ShardID) bool {
 	return 2*live > len(v)
 }
 
-func (h *history) facts() control.Facts {
-	f := control.Facts{
+func (h *history) facts() control.ObservedState {
+	f := control.ObservedState{
 		Alive:  h.alive,
 		Serves: func(string) bool { return !h.stable && h.rand.IntN(2) == 0 },
 		Groups: map[control.ShardID]control.Report{},
@@ -242,7 +242,7 @@ func (h *history) reconcile() {
 			continue
 		}
 		self := v[h.rand.IntN(len(v))] // any live voter may be the leader
-		step := reconcile.Next(h.config[id], s.Replicas, reconcile.Facts{
+		step := reconcile.Next(h.config[id], s.Replicas, reconcile.ObservedState{
 			Self: self, Live: h.live, CaughtUp: func(id string) bool { return h.live(id) && h.rand.IntN(2) == 0 },
 			Lost: func(string) bool { return false },
 		})
@@ -321,7 +321,7 @@ func (h *history) rest() {
 			load[control.NameOf(id)]++
 		}
 	}
-	for _, name := range h.m.Leads() {
+	for _, name := range h.m.PreferredLeaders() {
 		leaderships[name]++
 	}
 	for _, x := range h.m.Members {
@@ -332,8 +332,8 @@ func (h *history) rest() {
 			h.t.Errorf("Leads() prefers the witness %s", x.Name)
 		}
 	}
-	if len(h.m.Leads()) != len(h.m.Shards) {
-		h.t.Errorf("Leads() = %v, want an entry for each of %d shards", h.m.Leads(), len(h.m.Shards))
+	if len(h.m.PreferredLeaders()) != len(h.m.Shards) {
+		h.t.Errorf("Leads() = %v, want an entry for each of %d shards", h.m.PreferredLeaders(), len(h.m.Shards))
 	}
 	for desc, count := range map[string]map[string]int{"replicas": load, "leads": leaderships} {
 		highest, lowest := 0, 1<<30

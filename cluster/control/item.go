@@ -31,7 +31,7 @@ type Item struct {
 	Label string `json:"label,omitempty"`
 	// Private, if set, is stored in place of Hash and Label, and holds them encrypted. (Format version 12.)
 	Private []byte `json:"private,omitempty"`
-	// By names the item's author, and At is its creation time in Unix seconds. Keep replaces a zero At with
+	// By names the item's author, and At is its creation time in Unix seconds. StoreItem replaces a zero At with
 	// the current time.
 	By string `json:"by,omitempty"`
 	At int64  `json:"at,omitempty"`
@@ -56,8 +56,8 @@ func (x Item) Decrypt(ring *encryption.Ring, stored []byte) ([]byte, error) {
 	return ring.Open("item "+x.Name, stored)
 }
 
-// ErrOvertaken means that another version of the item was stored concurrently.
-var ErrOvertaken = errors.New("another operation stored a new version of this configuration, certificate or token at the same time")
+// ErrVersionConflict means that another version of the item was stored concurrently.
+var ErrVersionConflict = errors.New("another operation stored a new version of this configuration, certificate or token at the same time")
 
 // Newest returns the newest item with the name. Its Number is 0 if there is none.
 func (m Map) Newest(name string) (newest Item) {
@@ -69,13 +69,13 @@ func (m Map) Newest(name string) (newest Item) {
 	return newest
 }
 
-// MayKeep returns an error if the cluster's format version does not support items yet.
-func (m Map) MayKeep() error { return m.requireCertifiedLevel() }
+// CheckItemsSupported returns an error if the cluster's format version does not support items yet.
+func (m Map) CheckItemsSupported() error { return m.requireCertifiedVersion() }
 
-// Keep returns the events that store a new version of an item and drop old ones, so that no more than retain
-// remain. It returns ErrOvertaken unless before is the number of the newest version. If x.Key is set, x and
+// StoreItem returns the events that store a new version of an item and drop old ones, so that no more than retain
+// remain. It returns ErrVersionConflict unless before is the number of the newest version. If x.Key is set, x and
 // content are the results of Encrypt.
-func (m Map) Keep(x Item, content []byte, before uint64, retain int, now time.Time) ([]Event, error) {
+func (m Map) StoreItem(x Item, content []byte, before uint64, retain int, now time.Time) ([]Event, error) {
 	newest := m.Newest(x.Name)
 	hash := hashOf(content)
 	size := len(content)
@@ -84,8 +84,8 @@ func (m Map) Keep(x Item, content []byte, before uint64, retain int, now time.Ti
 		size -= encryptionAllowance
 	}
 	switch {
-	case m.requireCertifiedLevel() != nil:
-		return nil, m.requireCertifiedLevel()
+	case m.requireCertifiedVersion() != nil:
+		return nil, m.requireCertifiedVersion()
 	case x.Name == "" || retain < 1:
 		return nil, errors.New("internal error: cannot store a configuration, certificate or token: its name or retention count is missing")
 	case size > MaxItemBytes:
@@ -93,7 +93,7 @@ func (m Map) Keep(x Item, content []byte, before uint64, retain int, now time.Ti
 	case newest.Number != before && !newest.Unreadable() && bytes.Equal(newest.Hash, hash) && newest.By == x.By:
 		return nil, nil // a retry after a lost response
 	case newest.Number != before:
-		return nil, fmt.Errorf("%s: %w", x.Name, ErrOvertaken)
+		return nil, fmt.Errorf("%s: %w", x.Name, ErrVersionConflict)
 	}
 	x.Number = 0
 	x.Hash = hash
@@ -111,10 +111,10 @@ func (m Map) Keep(x Item, content []byte, before uint64, retain int, now time.Ti
 			events = append(events, Event{Kind: Dropped, Item: &Item{Name: x.Name, Number: m.Items[i].Number}})
 		}
 	}
-	return append(events, Event{Kind: Kept, Item: &x, Content: content}), nil
+	return append(events, Event{Kind: ItemStored, Item: &x, Content: content}), nil
 }
 
-// applyItem applies a Kept, Dropped or Reencrypted event. A new item gets index as its number.
+// applyItem applies an ItemStored, Dropped or Reencrypted event. A new item gets index as its number.
 func (m *Map) applyItem(e Event, index uint64) error {
 	if e.Item == nil {
 		return errInconsistent
@@ -122,7 +122,7 @@ func (m *Map) applyItem(e Event, index uint64) error {
 	x := *e.Item
 	i := slices.IndexFunc(m.Items, func(y Item) bool { return y.Number == x.Number })
 	switch {
-	case e.Kind == Kept && x.Number == 0:
+	case e.Kind == ItemStored && x.Number == 0:
 		x.Number = index
 		m.Items = append(m.Items, x)
 	case e.Kind == Dropped && i >= 0:

@@ -14,7 +14,7 @@ import (
 func TestItemsAreVersionedAndRetained(t *testing.T) {
 	m, now := threeMemberMap(t, 7), time.Unix(10_000, 0)
 	keep := func(before uint64, text, by string) error {
-		events, err := m.Keep(control.Item{Name: "configuration", By: by}, []byte(text), before, 2, now)
+		events, err := m.StoreItem(control.Item{Name: "configuration", By: by}, []byte(text), before, 2, now)
 		if err == nil {
 			m = applyDecision(t, m, events, nil)
 		}
@@ -27,7 +27,7 @@ func TestItemsAreVersionedAndRetained(t *testing.T) {
 	if first.Number == 0 || first.By != "anna" || first.At != now.Unix() || m.Newest("other").Number != 0 {
 		t.Errorf("Newest() = %+v, want a numbered item by anna with the current time", first)
 	}
-	if err := keep(0, "b", "bob"); !errors.Is(err, control.ErrOvertaken) {
+	if err := keep(0, "b", "bob"); !errors.Is(err, control.ErrVersionConflict) {
 		t.Errorf("Keep() with an outdated predecessor = %v, want ErrOvertaken", err)
 	}
 	if err := errors.Join(keep(first.Number, "b", "bob"), keep(first.Number, "b", "bob")); err != nil || len(m.Items) != 2 {
@@ -39,10 +39,10 @@ func TestItemsAreVersionedAndRetained(t *testing.T) {
 	if err := keep(m.Newest("configuration").Number, strings.Repeat("x", control.MaxItemBytes+1), "anna"); err == nil {
 		t.Error("Keep() of oversized content succeeded, want an error")
 	}
-	if _, err := threeMemberMap(t, 6).Keep(control.Item{Name: "x"}, nil, 0, 1, now); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
+	if _, err := threeMemberMap(t, 6).StoreItem(control.Item{Name: "x"}, nil, 0, 1, now); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
 		t.Errorf("Keep() at format version 6 = %v, want advice to finish the upgrade", err)
 	}
-	events, _ := m.Keep(control.Item{Name: "x"}, []byte("secret"), 0, 1, now)
+	events, _ := m.StoreItem(control.Item{Name: "x"}, []byte("secret"), 0, 1, now)
 	if redacted := (control.Change{Events: events}).Redacted(); strings.Contains(redacted, "c2VjcmV0") || !strings.Contains(redacted, `"kept"`) {
 		t.Errorf("Redacted() = %s, want the event without its content", redacted)
 	}

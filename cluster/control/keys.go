@@ -33,8 +33,8 @@ type Key struct {
 	State KeyState         `json:"state"`
 }
 
-// KeyFacts is what the live members report about encryption keys.
-type KeyFacts struct {
+// KeyReports is what the live members report about encryption keys.
+type KeyReports struct {
 	// Held lists the keys of each live full member, oldest first. A member without keys has an empty entry.
 	Held map[string][]encryption.KeyID
 	// Stored lists the keys that the shards' leaders find in their states, and Writing those with which some
@@ -126,7 +126,7 @@ func (m Map) candidateKey(held map[string][]encryption.KeyID) encryption.KeyID {
 
 // NextKeys returns the event that activates a new key and updates the states of the others, or none if nothing
 // changes.
-func (m Map) NextKeys(f KeyFacts) []Event {
+func (m Map) NextKeys(f KeyReports) []Event {
 	active := m.ActiveKey
 	if next, err := m.NextKey(f.Held); next != 0 && err == nil {
 		active = next

@@ -13,8 +13,8 @@ import (
 type keyIDs = []encryption.KeyID
 
 // holding returns the facts of a quiet cluster whose members n1, n2 and so on have the given keys.
-func holding(keys ...keyIDs) control.KeyFacts {
-	f := control.KeyFacts{Held: map[string]keyIDs{}, ShardsKnown: true, MembersKnown: true}
+func holding(keys ...keyIDs) control.KeyReports {
+	f := control.KeyReports{Held: map[string]keyIDs{}, ShardsKnown: true, MembersKnown: true}
 	for i, ids := range keys {
 		f.Held["n"+string(rune('1'+i))] = ids
 	}
@@ -28,7 +28,7 @@ func TestKeyBecomesActiveOnlyOnAllFullNodes(t *testing.T) {
 	on := applyDecision(t, off, off.NextKeys(holding(one, one, one)), nil)
 	for name, c := range map[string]struct {
 		m        control.Map
-		facts    control.KeyFacts
+		facts    control.KeyReports
 		want     encryption.KeyID
 		obstacle string
 	}{
@@ -55,18 +55,18 @@ func TestKeyIsRetiredOnlyWhenNothingUsesIt(t *testing.T) {
 	both := keyIDs{1, 2}
 	start := threeMemberMap(t, control.EncryptionLevel).WithKeys(keyIDs{2, 1})
 	for name, c := range map[string]struct {
-		edit func(*control.Map, *control.KeyFacts)
+		edit func(*control.Map, *control.KeyReports)
 		want control.KeyState
 	}{
-		"nothing":          {func(*control.Map, *control.KeyFacts) {}, ""},
-		"a message":        {func(_ *control.Map, f *control.KeyFacts) { f.Stored = keyIDs{1} }, control.KeyNeeded},
-		"an item":          {func(m *control.Map, _ *control.KeyFacts) { m.Items = []control.Item{{Key: 1}} }, control.KeyNeeded},
-		"an old map":       {func(_ *control.Map, f *control.KeyFacts) { f.Writing = keyIDs{1} }, control.KeyNeeded},
-		"a silent shard":   {func(_ *control.Map, f *control.KeyFacts) { f.ShardsKnown = false }, control.KeyNeeded},
-		"a log":            {func(_ *control.Map, f *control.KeyFacts) { f.Logged = keyIDs{1} }, control.KeyLogged},
-		"a silent member":  {func(_ *control.Map, f *control.KeyFacts) { f.MembersKnown = false }, control.KeyLogged},
-		"returning mail":   {func(m *control.Map, f *control.KeyFacts) { *m, f.Stored = m.WithKeys(keyIDs{2}), keyIDs{1} }, control.KeyNeeded},
-		"a returning node": {func(m *control.Map, f *control.KeyFacts) { *m, f.Writing = m.WithKeys(keyIDs{2}), keyIDs{1} }, ""},
+		"nothing":          {func(*control.Map, *control.KeyReports) {}, ""},
+		"a message":        {func(_ *control.Map, f *control.KeyReports) { f.Stored = keyIDs{1} }, control.KeyNeeded},
+		"an item":          {func(m *control.Map, _ *control.KeyReports) { m.Items = []control.Item{{Key: 1}} }, control.KeyNeeded},
+		"an old map":       {func(_ *control.Map, f *control.KeyReports) { f.Writing = keyIDs{1} }, control.KeyNeeded},
+		"a silent shard":   {func(_ *control.Map, f *control.KeyReports) { f.ShardsKnown = false }, control.KeyNeeded},
+		"a log":            {func(_ *control.Map, f *control.KeyReports) { f.Logged = keyIDs{1} }, control.KeyLogged},
+		"a silent member":  {func(_ *control.Map, f *control.KeyReports) { f.MembersKnown = false }, control.KeyLogged},
+		"returning mail":   {func(m *control.Map, f *control.KeyReports) { *m, f.Stored = m.WithKeys(keyIDs{2}), keyIDs{1} }, control.KeyNeeded},
+		"a returning node": {func(m *control.Map, f *control.KeyReports) { *m, f.Writing = m.WithKeys(keyIDs{2}), keyIDs{1} }, ""},
 	} {
 		m, f := start, holding(both, both, both)
 		c.edit(&m, &f)
@@ -86,7 +86,7 @@ func TestKeyIsRetiredOnlyWhenNothingUsesIt(t *testing.T) {
 func TestOnlyALostKeyCanBeAbandoned(t *testing.T) {
 	m, fresh := threeMemberMap(t, control.EncryptionLevel).WithKeys(keyIDs{1}), keyIDs{2}
 	m.Items = []control.Item{{Name: "token", Number: 1, Key: 1}}
-	for name, f := range map[string]control.KeyFacts{"a node has it": holding(fresh, keyIDs{1}, fresh), "a node is down": holding(fresh, fresh)} {
+	for name, f := range map[string]control.KeyReports{"a node has it": holding(fresh, keyIDs{1}, fresh), "a node is down": holding(fresh, fresh)} {
 		if _, err := m.AbandonKey(1, f.Held); err == nil {
 			t.Errorf("the key was abandoned although %s", name)
 		}

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Leads returns the preferred leader of each shard, spread as evenly as the replica placement allows. The
+// PreferredLeaders returns the preferred leader of each shard, spread as evenly as the replica placement allows. The
 // result is deterministic.
-func (m Map) Leads() map[ShardID]string {
+func (m Map) PreferredLeaders() map[ShardID]string {
 	leaders := map[ShardID]string{}
 	count := map[string]int{}
 	names := m.eligibleLeaders()

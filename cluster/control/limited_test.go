@@ -23,12 +23,12 @@ func TestLimitedAccessFailsClosed(t *testing.T) {
 		hash    string
 		granted bool
 	}{
-		{"limited", LimitedLevel, RoleOperator.Limited(), shop, "new", true},
-		{"before the upgrade is finished", LimitedLevel - 1, RoleOperator.Limited(), shop, "new", false},
-		{"applications lost", LimitedLevel, RoleOperator.Limited(), nil, "new", false},
-		{"applications with an unlimited role", LimitedLevel, RoleOperator, shop, "new", false},
-		{"limited admin", LimitedLevel, RoleAdmin.Limited(), shop, "new", false},
-		{"key that is already unlimited", LimitedLevel, RoleOperator.Limited(), shop, "old", false},
+		{"limited", LimitedAccessVersion, RoleOperator.Limited(), shop, "new", true},
+		{"before the upgrade is finished", LimitedAccessVersion - 1, RoleOperator.Limited(), shop, "new", false},
+		{"applications lost", LimitedAccessVersion, RoleOperator.Limited(), nil, "new", false},
+		{"applications with an unlimited role", LimitedAccessVersion, RoleOperator, shop, "new", false},
+		{"limited admin", LimitedAccessVersion, RoleAdmin.Limited(), shop, "new", false},
+		{"key that is already unlimited", LimitedAccessVersion, RoleOperator.Limited(), shop, "old", false},
 	} {
 		m := Map{Level: c.level, Access: []Access{existing}}
 		events, err := m.Grant(Access{Name: "ann", Role: c.role, Applications: c.apps, Hash: []byte(c.hash), Expires: 2000}, now)
@@ -47,8 +47,8 @@ func TestGrantOfPrivileges(t *testing.T) {
 		hash    string
 		granted bool
 	}{
-		{allowLevel, RoleOperator, "new", true}, {allowLevel - 1, RoleOperator, "new", false},
-		{allowLevel, RoleViewer, "new", false}, {allowLevel, RoleOperator, "old", false},
+		{allowVersion, RoleOperator, "new", true}, {allowVersion - 1, RoleOperator, "new", false},
+		{allowVersion, RoleViewer, "new", false}, {allowVersion, RoleOperator, "old", false},
 	} {
 		m := Map{Level: c.level, Access: []Access{existing}}
 		a := Access{Name: "ann", Role: c.role.Limited(), Applications: shop, Allow: []string{"new-recipients"}, Hash: []byte(c.hash), Expires: 2000}

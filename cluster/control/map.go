@@ -131,9 +131,9 @@ type Skip struct {
 	Index uint64  `json:"index"`
 }
 
-// Found returns the initial map of a new cluster, with its shards spread evenly over the members. If shards is
+// Bootstrap returns the initial map of a new cluster, with its shards spread evenly over the members. If shards is
 // 0, there is one per member. A member's Level is 0 if unknown.
-func Found(members []Member, replication, shards int) Map {
+func Bootstrap(members []Member, replication, shards int) Map {
 	m := Map{Members: slices.Clone(members), Replication: replication, WantShards: shards, Next: 1}
 	slices.SortFunc(m.Members, byName)
 	for i, x := range m.Members {

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Facts is the cluster state observed by the control group's leader.
-type Facts struct {
+// ObservedState is the cluster state observed by the control group's leader.
+type ObservedState struct {
 	// Alive reports whether the member responds and has the incarnation in the map.
 	Alive func(name string) bool
 	// Serves reports whether the member responds and may still accept mail.
@@ -32,9 +32,9 @@ type Report struct {
 
 // Next returns the events that move the map toward its desired state. They drop members that have finished
 // leaving, open, retire and close shards, and move at most one replica per group.
-func Next(m Map, f Facts) []Event {
-	p := &plan{m: m.clone(), Facts: f}
-	p.chooseInitialLevel()
+func Next(m Map, observed ObservedState) []Event {
+	p := &plan{m: m.clone(), ObservedState: observed}
+	p.chooseInitialVersion()
 	p.dropMembers()
 	p.adjustShardCount()
 	p.closeShards()
@@ -44,7 +44,7 @@ func Next(m Map, f Facts) []Event {
 
 // plan accumulates events and applies them to a copy of the map.
 type plan struct {
-	Facts
+	ObservedState
 	m      Map
 	events []Event
 }
@@ -56,8 +56,8 @@ func (p *plan) emit(e Event) {
 	}
 }
 
-// chooseInitialLevel sets a new cluster's format version once all initial members have reported theirs.
-func (p *plan) chooseInitialLevel() {
+// chooseInitialVersion sets a new cluster's format version once all initial members have reported theirs.
+func (p *plan) chooseInitialVersion() {
 	if minimum := lowestFormatVersion(p.m.Members); p.m.Level == 0 && minimum > 0 {
 		p.emit(Event{Kind: Upgraded, Count: minimum})
 	}
@@ -255,7 +255,7 @@ func (p *plan) nextReplicas(s Shard, r Report) []string {
 	case len(r.Voters) > n:
 		load := p.replicasPerMember()
 		return withoutID(r.Voters, slices.MaxFunc(r.Voters, func(a, b string) int {
-			return cmp.Or(p.liveness(b)-p.liveness(a), p.m.Crowded(withoutID(r.Voters, b))-p.m.Crowded(withoutID(r.Voters, a)), load[NameOf(a)]-load[NameOf(b)])
+			return cmp.Or(p.liveness(b)-p.liveness(a), p.m.ZoneImbalance(withoutID(r.Voters, b))-p.m.ZoneImbalance(withoutID(r.Voters, a)), load[NameOf(a)]-load[NameOf(b)])
 		}))
 	}
 	return r.Voters
@@ -294,7 +294,7 @@ func (p *plan) chooseNewReplica(shard ShardID, voters, staying []string, name st
 		if x.Name == name {
 			return id
 		}
-		if best == "" || cmp.Or(p.m.Crowded(withID(staying, id))-p.m.Crowded(withID(staying, best)), load[x.Name]-load[NameOf(best)]) < 0 {
+		if best == "" || cmp.Or(p.m.ZoneImbalance(withID(staying, id))-p.m.ZoneImbalance(withID(staying, best)), load[x.Name]-load[NameOf(best)]) < 0 {
 			best = id
 		}
 	}

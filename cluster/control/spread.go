@@ -18,10 +18,10 @@ func (m Map) ZoneOf(raftID string) string {
 	return x.zone()
 }
 
-// Crowded measures how unevenly replicas are spread over zones, as the sum of the squared replica counts per
+// ZoneImbalance measures how unevenly replicas are spread over zones, as the sum of the squared replica counts per
 // zone. For sets of equal size, lower is better, and if any set denies every zone a majority, the least
 // crowded one does. There are no local minima, so exchanging one replica at a time reaches the optimum.
-func (m Map) Crowded(raftIDs []string) (squares int) {
+func (m Map) ZoneImbalance(raftIDs []string) (squares int) {
 	zones := map[string]int{}
 	for _, id := range raftIDs {
 		zones[m.ZoneOf(id)]++
@@ -57,7 +57,7 @@ func (p *plan) chooseSpread(from []Member, n int) (ids []string) {
 	for len(ids) < n {
 		left := slices.DeleteFunc(slices.Clone(from), func(x Member) bool { return slices.Contains(ids, x.RaftID()) })
 		ids = append(ids, slices.MinFunc(left, func(a, b Member) int {
-			return cmp.Or(p.m.Crowded(withID(ids, a.RaftID()))-p.m.Crowded(withID(ids, b.RaftID())), load[a.Name]-load[b.Name])
+			return cmp.Or(p.m.ZoneImbalance(withID(ids, a.RaftID()))-p.m.ZoneImbalance(withID(ids, b.RaftID())), load[a.Name]-load[b.Name])
 		}).RaftID())
 	}
 	return slices.Sorted(slices.Values(ids))
@@ -84,7 +84,7 @@ func (p *plan) rebalanceOne() {
 					continue
 				}
 				to := withID(withoutID(s.Replicas, id), x.RaftID())
-				spread := p.m.Crowded(s.Replicas) - p.m.Crowded(to)
+				spread := p.m.ZoneImbalance(s.Replicas) - p.m.ZoneImbalance(to)
 				gain := load[NameOf(id)] - load[x.Name]
 				if spread < 0 || (spread == 0 && (gain < 2 || s.ID == 0)) {
 					continue

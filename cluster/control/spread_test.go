@@ -10,16 +10,16 @@ import (
 )
 
 // settled returns the facts of a cluster whose members are all alive and match the map.
-func settled(m control.Map) control.Facts {
+func settled(m control.Map) control.ObservedState {
 	yes := func(string) bool { return true }
-	f := control.Facts{Alive: yes, Serves: yes, Groups: map[control.ShardID]control.Report{}}
+	f := control.ObservedState{Alive: yes, Serves: yes, Groups: map[control.ShardID]control.Report{}}
 	for _, s := range m.Groups() {
 		f.Groups[s.ID] = control.Report{Voters: s.Replicas, Settled: true, Seen: m.Version}
 	}
 	return f
 }
 
-// leastCrowded returns the lowest Crowded value of any n members.
+// leastCrowded returns the lowest ZoneImbalance value of any n members.
 func leastCrowded(m control.Map, n int) int {
 	lowest := 1 << 30
 	for set := range 1 << len(m.Members) {
@@ -30,7 +30,7 @@ func leastCrowded(m control.Map, n int) int {
 			}
 		}
 		if len(ids) == n {
-			lowest = min(lowest, m.Crowded(ids))
+			lowest = min(lowest, m.ZoneImbalance(ids))
 		}
 	}
 	return lowest
@@ -46,15 +46,15 @@ func TestReplicasAreSpreadOverZones(t *testing.T) {
 			name := fmt.Sprint("n", i)
 			members = append(members, control.Member{Name: name, Incarnation: "i", Address: name + ":1", Level: 7})
 		}
-		first := control.Found(members, []int{1, 3, 5}[rng.IntN(3)], 0)
-		m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
+		first := control.Bootstrap(members, []int{1, 3, 5}[rng.IntN(3)], 0)
+		m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Bootstrapped, Map: &first}}, nil)
 		for _, x := range members {
 			x.Zone = []string{"", "a", "a", "b", "b", "c"}[rng.IntN(6)]
 			events, err := m.Announce(x)
 			m = applyDecision(t, m, events, err)
 		}
 		if rng.IntN(2) == 0 {
-			events, err := m.Count(1 + rng.IntN(12))
+			events, err := m.SetShardCount(1 + rng.IntN(12))
 			m = applyDecision(t, m, events, err)
 		}
 		for rounds := 0; ; rounds++ {
@@ -76,7 +76,7 @@ func TestReplicasAreSpreadOverZones(t *testing.T) {
 			m = applyDecision(t, m, events, nil)
 		}
 		for _, s := range m.Groups() {
-			if got, best := m.Crowded(s.Replicas), leastCrowded(m, len(s.Replicas)); got != best {
+			if got, best := m.ZoneImbalance(s.Replicas), leastCrowded(m, len(s.Replicas)); got != best {
 				t.Errorf("seed %d: group %d is on %v with Crowded() = %d, want %d; members: %+v", seed, s.ID, s.Replicas, got, best, m.Members)
 			}
 		}

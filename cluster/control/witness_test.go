@@ -38,8 +38,8 @@ func TestWitnessIsPlacedOnlyWhereNeeded(t *testing.T) {
 				members = append(members, x)
 			}
 		}
-		first := control.Found(members, c.replication, 0)
-		m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
+		first := control.Bootstrap(members, c.replication, 0)
+		m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Bootstrapped, Map: &first}}, nil)
 		for _, x := range members {
 			events, err := m.Announce(x)
 			m = applyDecision(t, m, events, err)
@@ -78,7 +78,7 @@ func TestWitnessIsPlacedOnlyWhereNeeded(t *testing.T) {
 			if got := strings.Join(places, " "); got != c.want {
 				t.Errorf("%s, %d replicas: shard %d is on %v in the zones %q, want %q", c.members, c.replication, s.ID, s.Replicas, got, c.want)
 			}
-			if leader := m.Leads()[s.ID]; leader == "" || leader >= "v" {
+			if leader := m.PreferredLeaders()[s.ID]; leader == "" || leader >= "v" {
 				t.Errorf("%s: Leads()[%d] = %q, want a full member", c.members, s.ID, leader)
 			}
 		}

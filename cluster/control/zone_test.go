@@ -12,21 +12,21 @@ func TestMapTracksMemberZones(t *testing.T) {
 	self := control.Member{Name: "n1", Incarnation: "i-n1", Address: "n1:1", Level: 7, Zone: "fra"}
 	m := threeMemberMap(t, 7)
 	for _, zone := range []string{"fra", "ber", ""} {
-		if self.Zone = zone; !m.Says(self) {
+		if self.Zone = zone; !m.NeedsAnnouncement(self) {
 			t.Fatalf("Says() = false for the new zone %q, want true", zone)
 		}
 		events, err := m.Announce(self)
 		m = applyDecision(t, m, events, err)
-		if x, _ := m.Member("n1"); x.Zone != zone || m.Says(self) {
+		if x, _ := m.Member("n1"); x.Zone != zone || m.NeedsAnnouncement(self) {
 			t.Errorf("member after Announce() = %+v, want zone %q", x, zone)
 		}
 	}
 	self.Zone, self.Level = "fra", 6
 	old := threeMemberMap(t, 6)
-	if old.Says(self) {
+	if old.NeedsAnnouncement(self) {
 		t.Error("Says() = true for a zone at format version 6, want false")
 	}
-	first := control.Found([]control.Member{self, {Name: "n2", Level: 6}}, 3, 2)
+	first := control.Bootstrap([]control.Member{self, {Name: "n2", Level: 6}}, 3, 2)
 	if text := string(first.Encode()); strings.Contains(text, "fra") {
 		t.Errorf("Found() at format version 6 = %s, want no zone", text)
 	}

@@ -24,10 +24,10 @@ func (c *Controller) NewAnnouncer(self func() control.Member) *Announcer {
 	return &Announcer{controller: c, self: self, inFlight: make(chan struct{}, 1)}
 }
 
-// Look compares this node with its entry in m, and announces any difference in the background.
-func (a *Announcer) Look(ctx context.Context, m control.Map) {
+// AnnounceChanges compares this node with its entry in m, and announces any difference in the background.
+func (a *Announcer) AnnounceChanges(ctx context.Context, m control.Map) {
 	own := a.self()
-	if !m.Says(own) {
+	if !m.NeedsAnnouncement(own) {
 		return
 	}
 	select {
@@ -39,7 +39,7 @@ func (a *Announcer) Look(ctx context.Context, m control.Map) {
 		defer func() { <-a.inFlight }()
 		ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 		defer cancel()
-		if err := a.controller.Order(ctx, Order{Act: Announce, Member: own}); err != nil && ctx.Err() == nil {
+		if err := a.controller.Submit(ctx, Command{Act: Announce, Member: own}); err != nil && ctx.Err() == nil {
 			a.controller.o.Log.Warn("failed to update this node's entry in the cluster map", "err", err)
 		}
 	})

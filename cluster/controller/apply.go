@@ -30,9 +30,9 @@ func contentKey(number uint64) []byte { return fmt.Appendf(nil, ContentPrefix+"%
 // Content returns the stored content of the item with the given number.
 func Content(view View, number uint64) (content []byte, ok bool) { return view.Get(contentKey(number)) }
 
-// Fold applies the log entry at index to the control group's state, and returns the new map. ok is false if
+// Apply applies the log entry at index to the control group's state, and returns the new map. ok is false if
 // the change is rejected. It panics on a change that this version does not support, which stops the replica.
-func Fold(view View, batch Batch, index uint64, entry []byte) (m control.Map, ok bool) {
+func Apply(view View, batch Batch, index uint64, entry []byte) (m control.Map, ok bool) {
 	change, err := control.DecodeChange(entry)
 	if err != nil {
 		panic(err)
@@ -46,7 +46,7 @@ func Fold(view View, batch Batch, index uint64, entry []byte) (m control.Map, ok
 	}
 	for _, e := range change.Events {
 		switch e.Kind {
-		case control.Kept:
+		case control.ItemStored:
 			batch.Set(contentKey(index), e.Content)
 		case control.Reencrypted:
 			batch.Set(contentKey(e.Item.Number), e.Content)

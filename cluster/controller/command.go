@@ -11,30 +11,30 @@ import (
 	"quorumta/internal/system/encryption"
 )
 
-// Values of Order.Act. They may change only with the cluster's format version.
+// Values of Command.Act. They may change only with the cluster's format version.
 const (
-	Join     = "join"
-	Remove   = "remove"
-	Token    = "token"
-	Redeem   = "redeem"
-	Shards   = "shards"
-	Upgrade  = "upgrade"
-	Skip     = "skip"
-	Announce = "announce"
-	Grant    = "grant"
-	Revoke   = "revoke"
-	Trust    = "trust"
-	Keep     = "keep"
-	Cordon   = "cordon"
-	Uncordon = "uncordon"
-	Replicas = "replicas"
+	Join      = "join"
+	Remove    = "remove"
+	Token     = "token"
+	Redeem    = "redeem"
+	Shards    = "shards"
+	Upgrade   = "upgrade"
+	Skip      = "skip"
+	Announce  = "announce"
+	Grant     = "grant"
+	Revoke    = "revoke"
+	Trust     = "trust"
+	StoreItem = "keep"
+	Cordon    = "cordon"
+	Uncordon  = "uncordon"
+	Replicas  = "replicas"
 
 	AbandonKey    = "abandon_key"
 	ReactivateKey = "reactivate_key"
 )
 
-// Order is a command for the leader of the control group.
-type Order struct {
+// Command is a command for the leader of the control group.
+type Command struct {
 	Act     string          `json:"act"`
 	Member  control.Member  `json:"member,omitzero"`
 	Name    string          `json:"name,omitempty"`
@@ -51,21 +51,21 @@ type Order struct {
 	Authorities [][]byte `json:"authorities,omitempty"`
 
 	Item *control.Item `json:"item,omitempty"`
-	// Content is the item's content. For Keep, Index is the number of the previous version, and Count is how
+	// Content is the item's content. For StoreItem, Index is the number of the previous version, and Count is how
 	// many versions to retain.
 	Content []byte `json:"content,omitempty"`
 
 	Key encryption.KeyID `json:"key,omitempty"`
 }
 
-// Here executes a command on this node, which must lead the control group. If the cluster is still
+// ExecuteLocally executes a command on this node, which must lead the control group. If the cluster is still
 // bootstrapping, it retries for up to bootstrapTimeout.
-func (c *Controller) Here(ctx context.Context, o Order) error {
+func (c *Controller) ExecuteLocally(ctx context.Context, o Command) error {
 	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()
 	for {
 		err := c.execute(ctx, o)
-		if !errors.Is(err, control.ErrFounding) {
+		if !errors.Is(err, control.ErrBootstrapping) {
 			return err
 		}
 		select {
@@ -77,7 +77,7 @@ func (c *Controller) Here(ctx context.Context, o Order) error {
 }
 
 // execute turns a command into events and commits them.
-func (c *Controller) execute(ctx context.Context, o Order) error {
+func (c *Controller) execute(ctx context.Context, o Command) error {
 	return c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) {
 		switch o.Act {
 		case Join:
@@ -86,7 +86,7 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 		case Remove:
 			events, err := m.Remove(o.Name, o.Force, c.o.Sight.Alive)
 			if len(events) > 0 && !o.Force {
-				err = m.CheckKeysRemain(o.Name, c.o.Sight.keyFacts(m).Held)
+				err = m.CheckKeysRemain(o.Name, c.o.Sight.keyReports(m).Held)
 			}
 			return events, err
 		case Token:
@@ -95,7 +95,7 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 			events, err := m.Redeem(o.Secret, c.o.Now(), o.Member, c.o.Sight.Alive)
 			return events, cmp.Or(err, checkReplacement(m, o.Member, c.o.Sight.LiveReports(m)))
 		case Shards:
-			return m.Count(o.Count)
+			return m.SetShardCount(o.Count)
 		case Replicas:
 			return m.RaiseReplicas(o.Count)
 		case Cordon, Uncordon:
@@ -115,24 +115,24 @@ func (c *Controller) execute(ctx context.Context, o Order) error {
 			return m.Revoke(o.Name, o.By, c.o.Now())
 		case Trust:
 			return m.Trust(o.Before, o.Authorities)
-		case Keep:
+		case StoreItem:
 			if o.Item == nil {
 				break
 			}
-			return c.keep(m, o)
+			return c.storeItem(m, o)
 		case ReactivateKey:
-			return m.ReactivateKey(o.Key, c.o.Sight.keyFacts(m).Held)
+			return m.ReactivateKey(o.Key, c.o.Sight.keyReports(m).Held)
 		case AbandonKey:
-			return m.AbandonKey(o.Key, c.o.Sight.keyFacts(m).Held)
+			return m.AbandonKey(o.Key, c.o.Sight.keyReports(m).Held)
 		}
 		return nil, fmt.Errorf("the leader of the control group is too old to support the command %q; upgrade all nodes, then try again", o.Act)
 	})
 }
 
-// Order sends a command to the leader of the control group, and retries for up to commandTimeout while there is
+// Submit sends a command to the leader of the control group, and retries for up to commandTimeout while there is
 // none. A command may therefore be executed more than once. If an attempt had an unknown outcome, the returned
 // error wraps that attempt's error, whatever the later ones report.
-func (c *Controller) Order(ctx context.Context, o Order) error {
+func (c *Controller) Submit(ctx context.Context, o Command) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	last := c.o.NotLeader

@@ -45,9 +45,9 @@ type Options struct {
 	// First returns the initial cluster map.
 	First func() control.Map
 	// Sight provides this node's observations of the cluster.
-	Sight Sight
-	// Ask sends a command to the leader, which executes it with Here.
-	Ask func(ctx context.Context, leader string, o Order) error
+	Sight Observation
+	// Ask sends a command to the leader, which executes it with ExecuteLocally.
+	Ask func(ctx context.Context, leader string, o Command) error
 	// Again reports whether a command that failed with the error may be retried.
 	Again func(error) bool
 	// NotLeader is the error to return if the control group has no usable leader.
@@ -114,7 +114,7 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 		if m.Version == 0 && first.Version > 0 {
 			return fmt.Errorf("this node's data is inconsistent: it has version %d of the cluster's membership list, but the Raft log that stores the list is empty", first.Version)
 		}
-		events := []control.Event{{Kind: control.Founded, Map: &first}}
+		events := []control.Event{{Kind: control.Bootstrapped, Map: &first}}
 		err := error(nil)
 		if m.Version > 0 {
 			events, err = decision(m)

@@ -8,8 +8,10 @@ import (
 	"quorumta/cluster/survey"
 )
 
-// keyFacts collects what the live members report about encryption keys.
-func (s Sight) keyFacts(m control.Map) control.KeyFacts { return survey.KeyFacts(m, s.LiveReports(m)) }
+// keyReports collects what the live members report about encryption keys.
+func (s Observation) keyReports(m control.Map) control.KeyReports {
+	return survey.KeyReports(m, s.LiveReports(m))
+}
 
 // updateKeys activates a key that all full nodes have, records which keys are still in use, and encrypts all items
 // with the active key (PROTOCOL 67). A witness does none of this.
@@ -17,7 +19,7 @@ func (c *Controller) updateKeys(ctx context.Context) error {
 	if c.o.Content == nil || c.o.Sight.Map().Witness(c.o.Sight.Self) {
 		return nil
 	}
-	err := c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) { return m.NextKeys(c.o.Sight.keyFacts(m)), nil })
+	err := c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) { return m.NextKeys(c.o.Sight.keyReports(m)), nil })
 	for more := true; more && err == nil; {
 		err = c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) {
 			events := c.reencryptOne(m)
@@ -48,9 +50,9 @@ func (c *Controller) reencryptOne(m control.Map) []control.Event {
 	return nil
 }
 
-// keep returns the events for a Keep command. The leader encrypts the content, so that no item is stored
+// storeItem returns the events for a StoreItem command. The leader encrypts the content, so that no item is stored
 // unencrypted once a key is active, however old the map of the command's sender is.
-func (c *Controller) keep(m control.Map, o Order) ([]control.Event, error) {
+func (c *Controller) storeItem(m control.Map, o Command) ([]control.Event, error) {
 	ring := c.o.Ring()
 	x := o.Item.Reveal(ring)
 	content := o.Content
@@ -63,7 +65,7 @@ func (c *Controller) keep(m control.Map, o Order) ([]control.Event, error) {
 	switch {
 	case x.Key != 0 || len(content) == 0:
 	case m.AwaitsKey && ring != nil:
-		return nil, fmt.Errorf("no encryption key is active yet: %w", control.ErrFounding)
+		return nil, fmt.Errorf("no encryption key is active yet: %w", control.ErrBootstrapping)
 	case m.Encrypted():
 		key, err := ring.Key(m.ActiveKey)
 		if err != nil {
@@ -71,5 +73,5 @@ func (c *Controller) keep(m control.Map, o Order) ([]control.Event, error) {
 		}
 		x, content = m.EncryptItem(x, key, content)
 	}
-	return m.Reveal(ring).Keep(x, content, o.Index, o.Count, c.o.Now())
+	return m.Reveal(ring).StoreItem(x, content, o.Index, o.Count, c.o.Now())
 }

@@ -5,9 +5,9 @@ import (
 	"quorumta/cluster/peers"
 )
 
-// Sight is a node's observation of the cluster: the cluster map, its own status and the other members'
+// Observation is a node's observation of the cluster: the cluster map, its own status and the other members'
 // reports.
-type Sight struct {
+type Observation struct {
 	// Self and Incarnation identify this node.
 	Self, Incarnation string
 	Map               func() control.Map
@@ -16,7 +16,7 @@ type Sight struct {
 }
 
 // Alive reports whether the member responds and has the incarnation in the map.
-func (s Sight) Alive(name string) bool {
+func (s Observation) Alive(name string) bool {
 	x, ok := s.Map().Member(name)
 	if !ok {
 		return false
@@ -29,9 +29,9 @@ func (s Sight) Alive(name string) bool {
 }
 
 // observedState collects the observed state on which control.Next bases its decisions.
-func (s Sight) observedState() control.Facts {
+func (s Observation) observedState() control.ObservedState {
 	own := s.Own()
-	f := control.Facts{
+	observed := control.ObservedState{
 		Alive: s.Alive,
 		Serves: func(name string) bool {
 			if name == s.Self {
@@ -51,18 +51,18 @@ func (s Sight) observedState() control.Facts {
 			seen = own.Map
 		}
 		if at.Office != nil {
-			f.Groups[g.ID] = control.Report{
+			observed.Groups[g.ID] = control.Report{
 				Voters: at.Office.Voters, Others: at.Office.Others, Settled: at.Office.Settled,
 				Empty: at.Office.Empty, Ended: at.Office.Ended, Seen: seen,
 			}
 		}
 	}
-	return f
+	return observed
 }
 
 // poisonedReplicas returns, by member name, the entry at which each live member's replica of the shard has
 // stopped because of a panic.
-func (s Sight) poisonedReplicas(shard control.ShardID) map[string]uint64 {
+func (s Observation) poisonedReplicas(shard control.ShardID) map[string]uint64 {
 	all := map[string]uint64{}
 	record := func(name string, r peers.Report) {
 		if at := r.Shards[shard].Poison; at != 0 {

@@ -10,7 +10,7 @@ import (
 )
 
 // LiveReports returns the reports of the live members, by name.
-func (s Sight) LiveReports(m control.Map) map[string]peers.Report {
+func (s Observation) LiveReports(m control.Map) map[string]peers.Report {
 	reports := map[string]peers.Report{s.Self: s.Own()}
 	for _, x := range m.Members {
 		if o, alive := s.Peers.Get(x.Name); alive && x.Name != s.Self && o.Report.Incarnation == x.Incarnation {

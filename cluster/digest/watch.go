@@ -21,8 +21,8 @@ const (
 	verdictTimeout = 5 * time.Second
 )
 
-// ErrWrong is the reason for stopping a replica that differs from a majority.
-var ErrWrong = errors.New("the replica differs from a majority of the others; " +
+// ErrDiverged is the reason for stopping a replica that differs from a majority.
+var ErrDiverged = errors.New("the replica differs from a majority of the others; " +
 	"to rebuild it, move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
 
 // Replicas gives access to this node's replicas. It must be safe for concurrent use.
@@ -187,9 +187,9 @@ func (c *Comparer) updateGauge(ctx context.Context, d Shard) {
 	c.differ.Record(ctx, is, metric.WithAttributes(attribute.Int("shard", int(d.ID))))
 }
 
-// Hear serves MethodVerdict. It stops this node's replica if that has diverged, and pauses or resumes delivery
+// HandleVerdict serves MethodVerdict. It stops this node's replica if that has diverged, and pauses or resumes delivery
 // according to v.Doubt.
-func (c *Comparer) Hear(_ context.Context, v Verdict) (struct{}, error) {
+func (c *Comparer) HandleVerdict(_ context.Context, v Verdict) (struct{}, error) {
 	c.mu.Lock()
 	wasSuspect := c.suspect[v.Shard]
 	c.suspect[v.Shard] = v.Doubt
@@ -199,7 +199,7 @@ func (c *Comparer) Hear(_ context.Context, v Verdict) (struct{}, error) {
 	c.mu.Unlock()
 	switch {
 	case v.Wrong:
-		c.o.Replicas.Stop(v.Shard, ErrWrong)
+		c.o.Replicas.Stop(v.Shard, ErrDiverged)
 	case v.Doubt && !wasSuspect:
 		c.o.Log.Error("the replicas of a shard differ and no majority of them agrees: mail is accepted, but delivery is paused; "+
 			"compare them with quorumta cluster digest --deep", "shard", v.Shard)
@@ -209,8 +209,8 @@ func (c *Comparer) Hear(_ context.Context, v Verdict) (struct{}, error) {
 	return struct{}{}, nil
 }
 
-// Doubted reports whether the shard's delivery is paused because its replicas differ and no majority agrees.
-func (c *Comparer) Doubted(shard uint16) bool {
+// IsDisputed reports whether the shard's delivery is paused because its replicas differ and no majority agrees.
+func (c *Comparer) IsDisputed(shard uint16) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.suspect[shard]

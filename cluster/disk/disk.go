@@ -135,9 +135,9 @@ func (w *Watch) Free() uint64 {
 // Low reports whether free space is below Options.Floor.
 func (w *Watch) Low() bool { return w.Free() < w.o.Floor }
 
-// Scarce reports whether free space is below half of Options.Floor, so that only data that cannot go elsewhere
+// CriticallyLow reports whether free space is below half of Options.Floor, so that only data that cannot go elsewhere
 // should be written.
-func (w *Watch) Scarce() bool { return w.Free() < w.o.Floor/2 }
+func (w *Watch) CriticallyLow() bool { return w.Free() < w.o.Floor/2 }
 
 // Run monitors the disk until ctx is done.
 func (w *Watch) Run(ctx context.Context) {

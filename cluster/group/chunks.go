@@ -90,7 +90,7 @@ func (s sharedSnapshots) Take(sink raft.SnapshotSink, manifest []byte) error {
 	if !ok {
 		return fmt.Errorf("internal error: a downloaded snapshot cannot be stored in a destination of type %T", sink)
 	}
-	if err := s.state.Foreign(m.Header); err != nil {
+	if err := s.state.CheckOrigin(m.Header); err != nil {
 		return fmt.Errorf("cannot install the downloaded snapshot: %w", err)
 	}
 	return adopter.Take(snapshot.Header{Applied: m.Header.Applied, Lineage: m.Header.Lineage}, m.Size())

@@ -47,7 +47,7 @@ func (g *Group) CompactLog() {
 		return
 	}
 	g.chunks.pins.ReleaseUpTo(g.o.Shard, needed)
-	err = errors.Join(g.deleteBefore(needed), g.fetcher.Discard(transfer.Idle, g.removeIncoming))
+	err = errors.Join(g.deleteBefore(needed), g.fetcher.Discard(transfer.PinIdleTimeout, g.removeIncoming))
 	if err != nil && g.o.Failed() == nil && !errors.Is(err, store.ErrDropped) {
 		g.o.Log.Warn("failed to compact the log; the next pass will retry", "shard", g.o.Shard, "err", err)
 	}

@@ -196,7 +196,7 @@ func TestRemovedReplicaCausesNoElection(t *testing.T) {
 		if gone.g.Leader() == gone.o.Self {
 			t.Error("the removed replica considers itself the leader")
 		}
-		if s := gone.g.Standing(ctx, first.o.Self); s.Agrees {
+		if s := gone.g.AssessLeader(ctx, first.o.Self); s.Agrees {
 			t.Error("Standing() of the removed replica agrees that the leader is dead")
 		}
 	})

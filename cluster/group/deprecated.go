@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 )
 
@@ -29,3 +30,22 @@ func (g *Group) Alone(counts func(raft.ServerID) bool) bool {
 //
 // Deprecated: Use [Group.HasUnsyncedEntries].
 func (g *Group) Owes() bool { return g.HasUnsyncedEntries() }
+
+// Standing is the former name of LeaderAssessment.
+//
+// Deprecated: Use [LeaderAssessment].
+type Standing = LeaderAssessment
+
+// Standing is the former name of AssessLeader.
+//
+// Deprecated: Use [Group.AssessLeader].
+func (g *Group) Standing(ctx context.Context, leader raft.ServerID) LeaderAssessment {
+	return g.AssessLeader(ctx, leader)
+}
+
+// KeepPoison is the former name of PoisonSaver.
+//
+// Deprecated: Use [PoisonSaver].
+func KeepPoison(fs vfs.FS, dir string) func(shard uint16, index uint64, data []byte) (string, error) {
+	return PoisonSaver(fs, dir)
+}

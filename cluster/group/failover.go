@@ -16,9 +16,9 @@ import (
 // soon as its lease has ended.
 
 const (
-	// standingTimeout limits probing the leader, and polling other replicas that probe it. It allows for more
+	// assessmentTimeout limits probing the leader, and polling other replicas that probe it. It allows for more
 	// than two round trips between distant nodes.
-	standingTimeout = time.Second
+	assessmentTimeout = time.Second
 	// minPollTimeout is the minimum time allowed for polling the other replicas. Waiting longer costs nothing
 	// while the leader's lease may still be valid.
 	minPollTimeout = 500 * time.Millisecond
@@ -38,8 +38,8 @@ type failover struct {
 	shortened bool // Raft's timeouts have been shortened
 }
 
-// Standing is a replica's assessment of a leader that is suspected to be dead (PROTOCOL 26).
-type Standing struct {
+// LeaderAssessment is a replica's assessment of a leader that is suspected to be dead (PROTOCOL 26).
+type LeaderAssessment struct {
 	// Agrees is set if this replica also finds the leader dead.
 	Agrees bool `json:"agrees"`
 	// Term and Index are the end of its log.
@@ -102,7 +102,7 @@ func (r *replica) runFailover(ctx context.Context, leader raft.ServerID) bool {
 // anyStillWaiting reports whether any of the agreeing replicas is still waiting for the leader's lease to
 // expire. It would deny its vote, and the next election would start late.
 func (r *replica) anyStillWaiting(ctx context.Context, leader raft.ServerID, agreeing []raft.ServerID) bool {
-	for _, s := range r.pollReplicas(ctx, leader, agreeing, standingTimeout) {
+	for _, s := range r.pollReplicas(ctx, leader, agreeing, assessmentTimeout) {
 		if s.Wait > 0 {
 			return true
 		}
@@ -142,13 +142,13 @@ func (r *replica) planCampaign(ctx context.Context, leader raft.ServerID) (o cam
 	return o, true
 }
 
-// agreement is the standing of another replica that also finds the leader dead.
+// agreement is the assessment of another replica that also finds the leader dead.
 type agreement struct {
-	Standing
+	LeaderAssessment
 	expires time.Time // when its Wait expires
 }
 
-// pollReplicas requests the standing of the other replicas, and returns those that find the leader dead within
+// pollReplicas requests the assessment of the other replicas, and returns those that find the leader dead within
 // the time limit.
 func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replicas []raft.ServerID, timeout time.Duration) map[raft.ServerID]agreement {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -174,23 +174,23 @@ func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replic
 	return all
 }
 
-// assessLeader probes the leader and returns this replica's standing.
-func (r *replica) assessLeader(ctx context.Context, leader raft.ServerID) Standing {
+// assessLeader probes the leader and returns this replica's assessment.
+func (r *replica) assessLeader(ctx context.Context, leader raft.ServerID) LeaderAssessment {
 	_, known := r.raft.LeaderWithID()
 	if r.raft.State() == raft.Leader || !slices.Contains(r.voters(), r.g.o.Self) || (known != leader && known != "") {
-		return Standing{}
+		return LeaderAssessment{}
 	}
-	ctx, cancel := context.WithTimeout(ctx, standingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, assessmentTimeout)
 	defer cancel()
 	if !r.refusesConnections(ctx, leader) {
-		return Standing{}
+		return LeaderAssessment{}
 	}
 	end := r.raft.LastContact().Add(transport.LeaseOf(r.g.promise.Timeout()))
 	if r.grace.After(end) {
 		end = r.grace
 	}
 	at := r.lastPosition()
-	return Standing{Agrees: true, Term: at.Term, Index: at.Index, Witness: r.g.isLastChoice(), Wait: max(time.Until(end), 0)}
+	return LeaderAssessment{Agrees: true, Term: at.Term, Index: at.Index, Witness: r.g.isLastChoice(), Wait: max(time.Until(end), 0)}
 }
 
 // refusesConnections reports whether the leader's port refuses connections, which shows that its process is
@@ -222,12 +222,12 @@ func (r *replica) finishFailover() {
 	r.failover.Store(nil)
 }
 
-// Standing returns this replica's assessment of a leader that another replica finds dead. If it agrees, it
+// AssessLeader returns this replica's assessment of a leader that another replica finds dead. If it agrees, it
 // joins the failover even if it has not noticed a broken connection itself.
-func (g *Group) Standing(ctx context.Context, leader raft.ServerID) Standing {
+func (g *Group) AssessLeader(ctx context.Context, leader raft.ServerID) LeaderAssessment {
 	r, err := g.replica()
 	if err != nil {
-		return Standing{}
+		return LeaderAssessment{}
 	}
 	s := r.assessLeader(ctx, leader)
 	if s.Agrees {

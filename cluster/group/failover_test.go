@@ -34,21 +34,21 @@ func (g *testPeers) Refused(_ context.Context, id raft.ServerID) bool {
 	return g.closing < 0
 }
 
-func (g *testPeers) Standing(ctx context.Context, id raft.ServerID, _ uint16, dead raft.ServerID) (Standing, error) {
+func (g *testPeers) Standing(ctx context.Context, id raft.ServerID, _ uint16, dead raft.ServerID) (LeaderAssessment, error) {
 	g.mu.Lock()
 	g.queried++
 	if len(g.waits) > 0 {
 		wait := g.waits[0]
 		g.waits = g.waits[1:]
 		g.mu.Unlock()
-		return Standing{Agrees: true, Wait: wait}, nil
+		return LeaderAssessment{Agrees: true, Wait: wait}, nil
 	}
 	g.mu.Unlock()
 	i := slices.IndexFunc(g.all, func(b *testReplica) bool { return b.o.Self == id })
 	if i < 0 {
-		return Standing{}, errors.New("no such peer")
+		return LeaderAssessment{}, errors.New("no such peer")
 	}
-	return g.all[i].g.Standing(ctx, dead), nil
+	return g.all[i].g.AssessLeader(ctx, dead), nil
 }
 
 // kill stops a replica like kill -9. Its port still accepts closing probes.

@@ -82,7 +82,7 @@ func TestLargeStateIsFetched(t *testing.T) {
 			if t.Logf("%s: it came after %v", failure, elapsed); elapsed > 10*time.Second {
 				t.Errorf("%s: the snapshot took %v, want at most 10s", failure, elapsed)
 			}
-			if n := joiner.g.fetcher.Taken(); n != 1 {
+			if n := joiner.g.fetcher.InstalledCount(); n != 1 {
 				t.Errorf("%s: Taken() = %d, want 1", failure, n)
 			}
 			if names, err := joiner.fs.List("d/snapshots/1"); err != nil || len(names) != 1 {

@@ -104,7 +104,7 @@ type Options struct {
 	// is skipped.
 	Skip func(index uint64) bool
 	// Poison saves an entry that panicked when applied, so that an operator can inspect it, and returns its
-	// location (see KeepPoison). If it is nil, the entry is not saved.
+	// location (see PoisonSaver). If it is nil, the entry is not saved.
 	Poison func(shard uint16, index uint64, data []byte) (place string, err error)
 	Log    *slog.Logger
 	Meter  metric.Meter
@@ -118,7 +118,7 @@ type Peers interface {
 	// process is gone.
 	Refused(ctx context.Context, peer raft.ServerID) bool
 	// Standing requests the peer's assessment of a leader that is suspected to be dead.
-	Standing(ctx context.Context, peer raft.ServerID, shard uint16, dead raft.ServerID) (Standing, error)
+	Standing(ctx context.Context, peer raft.ServerID, shard uint16, dead raft.ServerID) (LeaderAssessment, error)
 }
 
 // Group is one shard on this node. Its methods are safe for concurrent use.
@@ -208,7 +208,7 @@ func (g *Group) flushForSnapshot() error {
 
 // recordApplied is called after each batch of entries has been applied.
 func (g *Group) recordApplied(took time.Duration, entries int) {
-	g.o.Entries.NoteCommitted(g.o.State.Applied())
+	g.o.Entries.RecordCommitted(g.o.State.Applied())
 	g.metrics.recordApply(took, entries)
 }
 

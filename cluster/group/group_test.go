@@ -74,8 +74,8 @@ type noPeers struct{}
 
 func (noPeers) Refused(context.Context, raft.ServerID) bool { return false }
 
-func (noPeers) Standing(context.Context, raft.ServerID, uint16, raft.ServerID) (Standing, error) {
-	return Standing{}, errors.New("not asked")
+func (noPeers) Standing(context.Context, raft.ServerID, uint16, raft.ServerID) (LeaderAssessment, error) {
+	return LeaderAssessment{}, errors.New("not asked")
 }
 
 // testReplica is one replica of shard 1, with its store and port.

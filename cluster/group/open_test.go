@@ -205,7 +205,7 @@ func TestClosedGroupReturnsErrNotLeader(t *testing.T) {
 		if _, ok := b.g.Term(); ok || b.g.Leader() != "" {
 			t.Error("Term() or Leader() reports a leader in a closed group")
 		}
-		if s := b.g.Standing(context.Background(), "n1/i"); s.Agrees {
+		if s := b.g.AssessLeader(context.Background(), "n1/i"); s.Agrees {
 			t.Error("Standing() agrees in a closed group")
 		}
 	})

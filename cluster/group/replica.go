@@ -153,7 +153,7 @@ func (r *replica) newTransport(stream *wire.Layer, started *atomic.Pointer[raft.
 		Holds:     g.hasEntry,
 		Snapshot:  func() uint64 { index, _ := g.o.Snapshots.Label(); return index },
 		Synced:    g.o.Entries.Synced,
-		Settle:    g.o.Entries.Settle,
+		Settle:    g.o.Entries.AwaitAllSynced,
 		Entry:     g.o.Entries.GetLog,
 		Committed: func() uint64 { return commitOf(started.Load()) },
 		Guard:     guard{r, started, storedTerm},

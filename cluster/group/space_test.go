@@ -64,7 +64,7 @@ func TestFullDiskDoesNotInterruptReplacement(t *testing.T) {
 		b.fill(1, 59)
 		j, full := b.journal(), true
 		j.Rests = func() bool { return full }
-		if err := j.DeleteRange(50, 59); !errors.Is(err, journal.ErrRests) {
+		if err := j.DeleteRange(50, 59); !errors.Is(err, journal.ErrLowDiskSpace) {
 			t.Errorf("DeleteRange() on a full disk = %v, want ErrRests", err)
 		}
 		if last, _ := j.LastIndex(); last != 59 {
@@ -78,7 +78,7 @@ func TestFullDiskDoesNotInterruptReplacement(t *testing.T) {
 		if err := j.StoreLog(&raft.Log{Index: 50, Term: 2}); err != nil {
 			t.Errorf("StoreLog() of a replacement = %v, want nil", err)
 		}
-		if err := j.StoreLog(&raft.Log{Index: 51, Term: 2}); !errors.Is(err, journal.ErrRests) {
+		if err := j.StoreLog(&raft.Log{Index: 51, Term: 2}); !errors.Is(err, journal.ErrLowDiskSpace) {
 			t.Errorf("StoreLog() of the next entry = %v, want ErrRests", err)
 		}
 	})

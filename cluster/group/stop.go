@@ -14,9 +14,9 @@ import (
 // it is skipped.
 type PoisonError = poison.Error
 
-// KeepPoison returns a function for Options.Poison that saves entries in dir as SHARD-INDEX.bin.
-func KeepPoison(fs vfs.FS, dir string) func(shard uint16, index uint64, data []byte) (string, error) {
-	return poison.Keep(fs, dir)
+// PoisonSaver returns a function for Options.Poison that saves entries in dir as SHARD-INDEX.bin.
+func PoisonSaver(fs vfs.FS, dir string) func(shard uint16, index uint64, data []byte) (string, error) {
+	return poison.Saver(fs, dir)
 }
 
 // waitForResume marks the replica as stopped, and blocks until Resume or Stop is called or ctx is done.

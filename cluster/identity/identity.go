@@ -147,7 +147,7 @@ func (r *record) upgradeLegacyFields() {
 	if r.Replicas == nil {
 		r.Replicas = map[uint16]Stage{}
 	}
-	stage := Founding
+	stage := Bootstrapping
 	if r.Founded {
 		stage = Held
 	}
@@ -217,15 +217,15 @@ func (i *Identity) ConfirmRestores(list string) error {
 // Recovered reports whether the directory is the result of a disaster recovery.
 func (i *Identity) Recovered() bool { return i.id.Recovered }
 
-// Addresses returns the addresses that KeepAddresses stored last. The caller must not modify the result.
+// Addresses returns the addresses that UpdateAddresses stored last. The caller must not modify the result.
 func (i *Identity) Addresses() map[string]string {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.id.Addresses
 }
 
-// KeepAddresses lets edit change a copy of the stored addresses, by Raft ID, and durably stores the result.
-func (i *Identity) KeepAddresses(edit func(addresses map[string]string)) error {
+// UpdateAddresses lets edit change a copy of the stored addresses, by Raft ID, and durably stores the result.
+func (i *Identity) UpdateAddresses(edit func(addresses map[string]string)) error {
 	return i.update(func(id *record) bool {
 		before := id.Addresses
 		id.Addresses = map[string]string{}
@@ -261,8 +261,8 @@ func (i *Identity) Departures() []string {
 	return i.id.Departed
 }
 
-// Old reports whether the identity was written by a version that had no cluster map.
-func (i *Identity) Old() bool { return i.old }
+// PredatesMap reports whether the identity was written by a version that had no cluster map.
+func (i *Identity) PredatesMap() bool { return i.old }
 
 // Cluster returns the cluster's ID.
 func (i *Identity) Cluster() string { return i.id.Cluster }
@@ -313,11 +313,11 @@ func (i *Identity) write(id record) error {
 	return nil
 }
 
-// WriteBy switches to another handle for the same file system. It must be called before the identity is used
+// SetFS switches to another handle for the same file system. It must be called before the identity is used
 // concurrently.
-func (i *Identity) WriteBy(fs vfs.FS) { i.owner.FS = fs }
+func (i *Identity) SetFS(fs vfs.FS) { i.owner.FS = fs }
 
-// Map returns the encoded cluster map that KeepMap stored last, or nil if there is none.
+// Map returns the encoded cluster map that SaveMap stored last, or nil if there is none.
 func (i *Identity) Map() ([]byte, error) {
 	i.files.Lock()
 	defer i.files.Unlock()
@@ -331,8 +331,8 @@ func (i *Identity) Map() ([]byte, error) {
 	return text, err
 }
 
-// KeepMap durably stores an encoded cluster map.
-func (i *Identity) KeepMap(text []byte) error {
+// SaveMap durably stores an encoded cluster map.
+func (i *Identity) SaveMap(text []byte) error {
 	i.files.Lock()
 	defer i.files.Unlock()
 	if err := i.replaceFile("map", text); err != nil {

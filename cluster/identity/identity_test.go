@@ -59,12 +59,12 @@ func TestStagesSurviveALossOfPower(t *testing.T) {
 	if !p.Fresh() || p.RaftID() != "n1/i1" {
 		t.Errorf("Fresh() = %v, RaftID() = %s, want true, n1/i1", p.Fresh(), p.RaftID())
 	}
-	for shard, stage := range map[uint16]Stage{0: Founding, 1: Held, 2: Blank, 3: Gone, 4: Wrong} {
+	for shard, stage := range map[uint16]Stage{0: Bootstrapping, 1: Held, 2: Blank, 3: Gone, 4: Diverged} {
 		if err := p.Set(stage, shard); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := p.KeepMap([]byte(`{"version":7}`)); err != nil {
+	if err := p.SaveMap([]byte(`{"version":7}`)); err != nil {
 		t.Fatal(err)
 	}
 	again := owner(files.CrashClone(vfs.CrashCloneCfg{}))
@@ -88,7 +88,7 @@ func TestOldIdentitiesAreRead(t *testing.T) {
 	}
 	write(t, files, "data/id", []byte(`{"cluster":"c1","node":"n1","incarnation":"i1","shards":2,"founded":true}`))
 	p := mustOpen(t, owner(files))
-	if !p.Old() || p.Stage(1) != Held || p.Stage(2) != Held || p.Stage(0) != None {
+	if !p.PredatesMap() || p.Stage(1) != Held || p.Stage(2) != Held || p.Stage(0) != None {
 		t.Errorf("identity = %+v, want an old one with shards 1 and 2 held", p.id)
 	}
 }
@@ -100,7 +100,7 @@ func TestDamagedIdentitiesAreRefused(t *testing.T) {
 	if err := p.Set(Held, 1, 2); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.KeepMap([]byte(`{"version":7}`)); err != nil {
+	if err := p.SaveMap([]byte(`{"version":7}`)); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"id", "map"} {

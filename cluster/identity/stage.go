@@ -11,14 +11,15 @@ type Stage string
 const (
 	// None means that the node has never had a replica.
 	None Stage = ""
-	// Founding means that the node is writing the shard's initial configuration.
-	Founding Stage = "founding"
+	// Bootstrapping means that the node is writing the shard's initial configuration.
+	Bootstrapping Stage = "founding"
 	// Blank means that the shard is assigned to the node, which has no data for it yet.
 	Blank Stage = "blank"
 	// Held means that the node has a replica. If its data is missing, it has been lost.
 	Held Stage = "held"
-	// Wrong means that the replica differed from a majority of the replicas, or from its leader. It is never started again.
-	Wrong Stage = "wrong"
+	// Diverged means that the replica differed from a majority of the replicas, or from its leader. It is never
+	// started again.
+	Diverged Stage = "wrong"
 	// Damaged means that the replica is unusable. It is deleted once it has been removed from the shard's
 	// configuration, and then rebuilt.
 	Damaged Stage = "damaged"

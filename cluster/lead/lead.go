@@ -250,14 +250,14 @@ func (m *Mover) notifyTarget(ctx context.Context, shard uint16, to string) {
 	}
 }
 
-// Notice serves MethodNotice. It starts the cooldown for a shard that is being transferred to this node.
-func (m *Mover) Notice(_ context.Context, shard uint16) (struct{}, error) {
+// HandleNotice serves MethodNotice. It starts the cooldown for a shard that is being transferred to this node.
+func (m *Mover) HandleNotice(_ context.Context, shard uint16) (struct{}, error) {
 	m.transfers.startCooldown(shard)
 	return struct{}{}, nil
 }
 
-// Here serves MethodTransfer. It performs a transfer requested by an operator, if the target is eligible.
-func (m *Mover) Here(ctx context.Context, r Request) (struct{}, error) {
+// HandleTransfer serves MethodTransfer. It performs a transfer requested by an operator, if the target is eligible.
+func (m *Mover) HandleTransfer(ctx context.Context, r Request) (struct{}, error) {
 	g, err := m.o.Groups.Get(r.Shard)
 	if err != nil || r.To == m.o.Self {
 		return struct{}{}, err
@@ -283,7 +283,7 @@ func (m *Mover) Drain(ctx context.Context) error {
 	defer tick.Stop()
 	for {
 		left, err := m.drainOnce(ctx)
-		if left == 0 || !m.o.Peers.SomeTake() {
+		if left == 0 || !m.o.Peers.AnyCanLead() {
 			return err
 		}
 		select {

@@ -186,7 +186,7 @@ func TestNodeLowOnSpaceLeadsNothing(t *testing.T) {
 func TestPlannedTransferStartsCooldown(t *testing.T) {
 	withMover(t, []uint16{1, 2}, func(s *fixture) {
 		s.prefer[1], s.prefer[2] = "n2", "n3"
-		if _, err := s.mover.Notice(s.ctx, 1); err != nil {
+		if _, err := s.mover.HandleNotice(s.ctx, 1); err != nil {
 			t.Fatal(err)
 		}
 		go s.mover.Run(s.ctx)

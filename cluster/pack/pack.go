@@ -22,19 +22,19 @@ const (
 	window = 1 << 20
 )
 
-// ErrMalformed means that the input is not the output of Pack, or has the wrong length.
+// ErrMalformed means that the input is not the output of Compress, or has the wrong length.
 var ErrMalformed = errors.New("cannot decompress the data from another node")
 
-// Packer compresses and decompresses data. It is safe for concurrent use, and allocates its buffers on first
+// Compressor compresses and decompresses data. It is safe for concurrent use, and allocates its buffers on first
 // use.
-type Packer struct {
+type Compressor struct {
 	encoder func() (*zstd.Encoder, error)
 	decoder func() (*zstd.Decoder, error)
 }
 
-// New returns a Packer.
-func New() *Packer {
-	return &Packer{
+// New returns a Compressor.
+func New() *Compressor {
+	return &Compressor{
 		encoder: sync.OnceValues(func() (*zstd.Encoder, error) {
 			return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(window),
 				zstd.WithAllLitEntropyCompression(true), // otherwise base64 would not shrink
@@ -46,13 +46,13 @@ func New() *Packer {
 	}
 }
 
-// Pack appends the compressed form of b to dst. If that saves too little, it returns dst's original content
+// Compress appends the compressed form of b to dst. If that saves too little, it returns dst's original content
 // and false.
-func (p *Packer) Pack(dst, b []byte) (packed []byte, ok bool) {
+func (c *Compressor) Compress(dst, b []byte) (packed []byte, ok bool) {
 	if len(b) < minSize {
 		return dst, false
 	}
-	e, err := p.encoder()
+	e, err := c.encoder()
 	if err != nil {
 		return dst, false
 	}
@@ -63,10 +63,10 @@ func (p *Packer) Pack(dst, b []byte) (packed []byte, ok bool) {
 	return packed, true
 }
 
-// Unpack decompresses b, whose original length must be size. The output never grows beyond size, whatever b
+// Decompress decompresses b, whose original length must be size. The output never grows beyond size, whatever b
 // claims, so the caller must limit size.
-func (p *Packer) Unpack(b []byte, size int) ([]byte, error) {
-	d, err := p.decoder()
+func (c *Compressor) Decompress(b []byte, size int) ([]byte, error) {
+	d, err := c.decoder()
 	if err != nil {
 		return nil, err
 	}

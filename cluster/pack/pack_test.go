@@ -29,12 +29,12 @@ func TestMailShrinks(t *testing.T) {
 	all := samples()
 	for desc, maxRatio := range map[string]float64{"text": 0.5, "base64": 0.8} {
 		b := all[desc]
-		packed, ok := p.Pack([]byte("before"), b)
+		packed, ok := p.Compress([]byte("before"), b)
 		if !ok || !bytes.HasPrefix(packed, []byte("before")) || float64(len(packed)) > maxRatio*float64(len(b)) {
 			t.Errorf("%s: Pack() returned %d bytes for %d, ok %v, want a smaller result after the prefix", desc, len(packed), len(b), ok)
 			continue
 		}
-		if back, err := p.Unpack(packed[len("before"):], len(b)); err != nil || !bytes.Equal(back, b) {
+		if back, err := p.Decompress(packed[len("before"):], len(b)); err != nil || !bytes.Equal(back, b) {
 			t.Errorf("%s: Unpack() returned %d bytes, %v, want the original", desc, len(back), err)
 		}
 	}
@@ -43,7 +43,7 @@ func TestMailShrinks(t *testing.T) {
 func TestIncompressibleDataIsNotPacked(t *testing.T) {
 	p := New()
 	for desc, b := range map[string][]byte{"noise": samples()["noise"], "little": bytes.Repeat([]byte("x"), minSize-1), "nothing": nil} {
-		if packed, ok := p.Pack([]byte("before"), b); ok || string(packed) != "before" {
+		if packed, ok := p.Compress([]byte("before"), b); ok || string(packed) != "before" {
 			t.Errorf("%s: Pack() returned %d bytes, want only the prefix and false", desc, len(packed))
 		}
 	}
@@ -52,16 +52,16 @@ func TestIncompressibleDataIsNotPacked(t *testing.T) {
 // A decompression bomb cannot expand beyond the given size.
 func TestUnpackNeverExceedsGivenSize(t *testing.T) {
 	p := New()
-	bomb, ok := p.Pack(nil, make([]byte, 64<<20))
+	bomb, ok := p.Compress(nil, make([]byte, 64<<20))
 	if !ok {
 		t.Fatal("Pack() of 64 MB of zeros returned false")
 	}
 	for _, size := range []int{0, 1000, 64<<20 - 1} {
-		if _, err := p.Unpack(bomb, size); !errors.Is(err, ErrMalformed) {
+		if _, err := p.Decompress(bomb, size); !errors.Is(err, ErrMalformed) {
 			t.Errorf("Unpack() of 64 MB with size %d = %v, want ErrMalformed", size, err)
 		}
 	}
-	if got := testing.AllocsPerRun(1, func() { _, _ = p.Unpack(bomb, 1000) }); got > 100 {
+	if got := testing.AllocsPerRun(1, func() { _, _ = p.Decompress(bomb, 1000) }); got > 100 {
 		t.Errorf("a rejected Unpack() made %v allocations, want at most 100", got)
 	}
 }
@@ -69,12 +69,12 @@ func TestUnpackNeverExceedsGivenSize(t *testing.T) {
 func FuzzUnpack(f *testing.F) {
 	p := New()
 	for _, b := range samples() {
-		packed, _ := p.Pack(nil, b)
+		packed, _ := p.Compress(nil, b)
 		f.Add(packed, len(b))
 	}
 	f.Fuzz(func(t *testing.T, b []byte, size int) {
 		size &= 1<<20 - 1
-		if out, err := p.Unpack(b, size); err == nil && len(out) != size || err != nil && !errors.Is(err, ErrMalformed) {
+		if out, err := p.Decompress(b, size); err == nil && len(out) != size || err != nil && !errors.Is(err, ErrMalformed) {
 			t.Errorf("Unpack() returned %d bytes for size %d, %v, want that size or ErrMalformed", len(out), size, err)
 		}
 	})
@@ -87,7 +87,7 @@ func BenchmarkPack(b *testing.B) {
 			var buf []byte
 			b.SetBytes(10_000)
 			for b.Loop() {
-				buf, _ = p.Pack(buf[:0], all[:10_000])
+				buf, _ = p.Compress(buf[:0], all[:10_000])
 			}
 			b.ReportMetric(float64(len(buf))/10_000, "ratio")
 		})

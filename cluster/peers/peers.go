@@ -176,8 +176,8 @@ func (p *Peers) Slow() (count int) {
 	return count
 }
 
-// Syncs returns the fsync latencies reported by the live members that have a measurement.
-func (p *Peers) Syncs() (all []time.Duration) {
+// SyncLatencies returns the fsync latencies reported by the live members that have a measurement.
+func (p *Peers) SyncLatencies() (all []time.Duration) {
 	for _, name := range p.Names() {
 		if o, alive := p.Get(name); alive && o.Report.SyncMicros > 0 {
 			all = append(all, time.Duration(o.Report.SyncMicros)*time.Microsecond)
@@ -186,9 +186,9 @@ func (p *Peers) Syncs() (all []time.Duration) {
 	return all
 }
 
-// SomeTake reports whether any other member could accept leadership: it is alive, not draining, not a
+// AnyCanLead reports whether any other member could accept leadership: it is alive, not draining, not a
 // witness, and has the encryption keys.
-func (p *Peers) SomeTake() bool {
+func (p *Peers) AnyCanLead() bool {
 	for _, name := range p.Names() {
 		if o, alive := p.Get(name); alive && !o.Report.Draining && !o.Report.Witness && !o.Report.Keyless {
 			return true

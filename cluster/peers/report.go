@@ -65,11 +65,11 @@ type Replica struct {
 	// versions do not.
 	Checksum uint64 `json:"checksum,omitempty"`
 	// Office is set while the node is the shard's active leader.
-	Office *Office `json:"office,omitempty"`
+	Office *LeaderStatus `json:"office,omitempty"`
 }
 
-// Office is the additional status that a shard's active leader reports.
-type Office struct {
+// LeaderStatus is the additional status that a shard's active leader reports.
+type LeaderStatus struct {
 	// Voters and Others are the Raft IDs of the voters and non-voters. Settled is set if no configuration
 	// change is pending.
 	Voters  []string `json:"voters"`

@@ -12,8 +12,8 @@ type Server struct {
 	Voter bool
 }
 
-// Facts is the state of the replicas as observed by the group's leader.
-type Facts struct {
+// ObservedState is the state of the replicas as observed by the group's leader.
+type ObservedState struct {
 	// Self is the leader's Raft ID.
 	Self string
 	// Live reports whether the replica responds and has not stopped. CaughtUp reports whether it also has
@@ -44,8 +44,8 @@ type Step struct {
 }
 
 // Next returns the next step from a committed configuration toward the wanted replicas.
-func Next(servers []Server, wanted []string, f Facts) Step {
-	g := group{servers, wanted, f}
+func Next(servers []Server, wanted []string, observed ObservedState) Step {
+	g := group{servers, wanted, observed}
 	for _, next := range []func() Step{g.removeUnwantedNonvoter, g.removeLost, g.promoteCaughtUp, g.addMissing, g.removeUnwantedVoter} {
 		if s := next(); s.Action != None {
 			return s
@@ -58,7 +58,7 @@ func Next(servers []Server, wanted []string, f Facts) Step {
 type group struct {
 	servers  []Server
 	wanted   []string
-	observed Facts
+	observed ObservedState
 }
 
 // voters returns the Raft IDs of the current voters.

@@ -42,7 +42,7 @@ func TestNextChoosesOneSafeStep(t *testing.T) {
 			servers = append(servers, Server{ID: id, Voter: id == word})
 		}
 		live := func(id string) bool { return !slices.Contains(strings.Fields(c.dead), id) }
-		got := Next(servers, strings.Fields(c.wanted), Facts{Self: c.self, Live: live, CaughtUp: func(id string) bool {
+		got := Next(servers, strings.Fields(c.wanted), ObservedState{Self: c.self, Live: live, CaughtUp: func(id string) bool {
 			return live(id) && !slices.Contains(strings.Fields(c.behind), id)
 		}, Lost: func(id string) bool { return id == "lost" }})
 		if got != c.want {

@@ -29,7 +29,7 @@ type Replica interface {
 	Resume() error
 }
 
-// Node opens, closes and deletes a node's replicas. Only the Keeper calls it.
+// Node opens, closes and deletes a node's replicas. Only the Reconciler calls it.
 type Node interface {
 	// Replicas returns the open replicas in order of shard.
 	Replicas() []Replica
@@ -42,7 +42,7 @@ type Node interface {
 	Drop(shard uint16) error
 }
 
-// Options configures a Keeper. Every field except SetAside is required.
+// Options configures a Reconciler. Every field except SetAside is required.
 type Options struct {
 	Self     string // the node's Raft ID
 	Identity *identity.Identity
@@ -55,67 +55,67 @@ type Options struct {
 	Log      *slog.Logger
 }
 
-// Keeper reconciles a node's replicas with the cluster map. It is not safe for concurrent use.
-type Keeper struct {
+// Reconciler reconciles a node's replicas with the cluster map. It is not safe for concurrent use.
+type Reconciler struct {
 	o       Options
 	retryAt map[uint16]time.Time // when to retry shards that failed to open
 }
 
-// NewKeeper returns a Keeper.
-func NewKeeper(o Options) *Keeper { return &Keeper{o: o, retryAt: map[uint16]time.Time{}} }
+// NewReconciler returns a Reconciler.
+func NewReconciler(o Options) *Reconciler { return &Reconciler{o: o, retryAt: map[uint16]time.Time{}} }
 
-// Act opens, resumes, rebuilds and deletes replicas to match m. The map must already be on disk, so that the
+// Reconcile opens, resumes, rebuilds and deletes replicas to match m. The map must already be on disk, so that the
 // next start sees it too.
-func (k *Keeper) Act(ctx context.Context, m control.Map) {
-	k.reopenSealed(m)
-	k.openAssigned(m)
-	k.resumeSkipped(m)
-	k.closeDamaged()
-	k.deleteReleased(ctx, m)
+func (rc *Reconciler) Reconcile(ctx context.Context, m control.Map) {
+	rc.reopenSealed(m)
+	rc.openAssigned(m)
+	rc.resumeSkipped(m)
+	rc.closeDamaged()
+	rc.deleteReleased(ctx, m)
 }
 
 // reopenSealed reopens the replicas of newly sealed shards, so that no earlier proposal is still in flight. A
 // shard is deleted if its leader finds it empty after that.
-func (k *Keeper) reopenSealed(m control.Map) {
-	for _, r := range k.o.Node.Replicas() {
+func (rc *Reconciler) reopenSealed(m control.Map) {
+	for _, r := range rc.o.Node.Replicas() {
 		s, ok := m.Shard(r.Shard())
 		if ok && s.Sealed != 0 && r.Sealed() != s.Sealed {
-			k.o.Node.Close(s.ID)
-			k.openReplica(s)
+			rc.o.Node.Close(s.ID)
+			rc.openReplica(s)
 		}
 	}
 }
 
 // openAssigned opens the replicas that the map assigns to this node and that are not open yet.
-func (k *Keeper) openAssigned(m control.Map) {
+func (rc *Reconciler) openAssigned(m control.Map) {
 	open := map[uint16]bool{}
-	for _, r := range k.o.Node.Replicas() {
+	for _, r := range rc.o.Node.Replicas() {
 		open[r.Shard()] = true
 	}
 	for _, s := range m.Groups() {
-		if open[s.ID] || !slices.Contains(s.Replicas, k.o.Self) || time.Now().Before(k.retryAt[s.ID]) {
+		if open[s.ID] || !slices.Contains(s.Replicas, rc.o.Self) || time.Now().Before(rc.retryAt[s.ID]) {
 			continue
 		}
-		if stage := k.o.Identity.Stage(s.ID); stage != identity.Damaged && stage != identity.Dropping {
-			k.openReplica(s)
+		if stage := rc.o.Identity.Stage(s.ID); stage != identity.Damaged && stage != identity.Dropping {
+			rc.openReplica(s)
 		}
 	}
 }
 
 // openReplica opens one replica. After a failure, it delays the next attempt by openRetryDelay.
-func (k *Keeper) openReplica(s control.Shard) {
-	if err := k.o.Node.Open(s); err != nil {
-		k.o.Log.Error("cannot open a replica", "shard", s.ID, "err", err)
-		k.retryAt[s.ID] = time.Now().Add(openRetryDelay)
+func (rc *Reconciler) openReplica(s control.Shard) {
+	if err := rc.o.Node.Open(s); err != nil {
+		rc.o.Log.Error("cannot open a replica", "shard", s.ID, "err", err)
+		rc.retryAt[s.ID] = time.Now().Add(openRetryDelay)
 	}
 }
 
 // resumeSkipped resumes replicas that stopped at an entry that the map now marks as skipped.
-func (k *Keeper) resumeSkipped(m control.Map) {
-	for _, r := range k.o.Node.Replicas() {
+func (rc *Reconciler) resumeSkipped(m control.Map) {
+	for _, r := range rc.o.Node.Replicas() {
 		if poison, _ := r.Stopped(); poison != 0 && m.Skipped(r.Shard(), poison) {
 			if err := r.Resume(); err != nil {
-				k.o.Log.Info("failed to resume a replica", "shard", r.Shard(), "err", err)
+				rc.o.Log.Info("failed to resume a replica", "shard", r.Shard(), "err", err)
 			}
 		}
 	}
@@ -123,17 +123,17 @@ func (k *Keeper) resumeSkipped(m control.Map) {
 
 // closeDamaged marks replicas that stopped with store.ErrDamaged as damaged and closes them, so that they are
 // rebuilt.
-func (k *Keeper) closeDamaged() {
-	for _, r := range k.o.Node.Replicas() {
+func (rc *Reconciler) closeDamaged() {
+	for _, r := range rc.o.Node.Replicas() {
 		_, reason := r.Stopped()
 		if !errors.Is(reason, store.ErrDamaged) {
 			continue
 		}
-		if err := k.o.Identity.Set(identity.Damaged, r.Shard()); err != nil {
-			k.o.Log.Error("a replica is damaged, and the damage could not be recorded on disk", "shard", r.Shard(), "err", err)
+		if err := rc.o.Identity.Set(identity.Damaged, r.Shard()); err != nil {
+			rc.o.Log.Error("a replica is damaged, and the damage could not be recorded on disk", "shard", r.Shard(), "err", err)
 			continue
 		}
-		k.o.Log.Error("a replica is damaged; rebuilding it from the other replicas", "shard", r.Shard(), "err", reason)
-		k.o.Node.Close(r.Shard())
+		rc.o.Log.Error("a replica is damaged; rebuilding it from the other replicas", "shard", r.Shard(), "err", reason)
+		rc.o.Node.Close(r.Shard())
 	}
 }

@@ -27,7 +27,7 @@ type node struct {
 	answers  []bool // the leader's responses in order; false afterward
 	done     []string
 	asideErr error
-	keeper   *replicas.Keeper
+	keeper   *replicas.Reconciler
 }
 
 type replica struct {
@@ -56,7 +56,7 @@ func newNode(t *testing.T) *node {
 		t.Fatal(err)
 	}
 	n := &node{t: t, identity: p, open: map[uint16]*replica{1: {shard: 1}}}
-	n.keeper = replicas.NewKeeper(replicas.Options{
+	n.keeper = replicas.NewReconciler(replicas.Options{
 		Self: self, Identity: p, Log: slog.New(slog.DiscardHandler),
 		Node: n,
 		SetAside: func(shard uint16, _ time.Time) (string, error) {
@@ -110,7 +110,7 @@ func (n *node) record(desc string, shard uint16) {
 // action runs the keeper on a map with only shard 1, and returns its calls.
 func (n *node) action(s control.Shard) []string {
 	s.ID, n.done = 1, nil
-	n.keeper.Act(n.t.Context(), control.Map{Version: 9, Next: 2, Shards: []control.Shard{s}})
+	n.keeper.Reconcile(n.t.Context(), control.Map{Version: 9, Next: 2, Shards: []control.Shard{s}})
 	return n.done
 }
 
@@ -151,7 +151,7 @@ func TestInterruptedDeletionIsCompleted(t *testing.T) {
 	if err := n.identity.Set(identity.Dropping, 1); err != nil {
 		t.Fatal(err)
 	}
-	n.keeper.Act(t.Context(), control.Map{Version: 9, Next: 2, Shards: []control.Shard{{ID: 1, Replicas: []string{self}}}})
+	n.keeper.Reconcile(t.Context(), control.Map{Version: 9, Next: 2, Shards: []control.Shard{{ID: 1, Replicas: []string{self}}}})
 	n.want(n.done, "drop 1")
 	if n.identity.Stage(1) != identity.Gone {
 		t.Errorf("stage = %q, want Gone", n.identity.Stage(1))
@@ -196,12 +196,12 @@ func TestReplicaResumesWhenItsEntryIsSkipped(t *testing.T) {
 	r := n.open[1]
 	r.reason, r.poison = errors.New("applying an entry panicked"), 7
 	m := control.Map{Version: 9, Next: 2, Shards: []control.Shard{{ID: 1, Replicas: []string{self}}}, Skips: []control.Skip{{Shard: 1, Index: 6}}}
-	n.keeper.Act(t.Context(), m)
+	n.keeper.Reconcile(t.Context(), m)
 	if r.resumed {
 		t.Error("the replica resumed although another entry was skipped")
 	}
 	m.Skips[0].Index = 7
-	n.keeper.Act(t.Context(), m)
+	n.keeper.Reconcile(t.Context(), m)
 	if !r.resumed {
 		t.Error("the replica did not resume after its entry was skipped")
 	}

@@ -15,12 +15,12 @@ import (
 // data directory, before its first start.
 var ErrNotEmpty = errors.New("the shard already has data; restore into an empty data directory")
 
-// ErrUnfounded means that Found was interrupted in this shard. Restore the backup again into an empty data
+// ErrPartlyRestored means that Bootstrap was interrupted in this shard. Restore the backup again into an empty data
 // directory.
-var ErrUnfounded = errors.New("a backup was only partly restored into the shard; restore it again into an empty data directory")
+var ErrPartlyRestored = errors.New("a backup was only partly restored into the shard; restore it again into an empty data directory")
 
-// Founding describes how to bootstrap a shard of a new cluster. Every field is required.
-type Founding struct {
+// BootstrapOptions describes how to bootstrap a shard of a new cluster. Every field is required.
+type BootstrapOptions struct {
 	// Cluster is the ID of the new cluster.
 	Cluster string
 	// Configuration is the shard's initial Raft configuration, identical on all members.
@@ -30,22 +30,22 @@ type Founding struct {
 	Lineage [16]byte
 }
 
-// Found bootstraps a shard of a new cluster from a snapshot stream. The stream may come from another cluster,
+// Bootstrap bootstraps a shard of a new cluster from a snapshot stream. The stream may come from another cluster,
 // but must be of the same shard, because message IDs include the shard. Every initial member calls it with the
 // same stream before its first start.
 //
 // The log starts empty, after a snapshot at the stream's applied index and term. Thus neither goes backward,
-// and the log can never be replayed onto an empty state. Everything is durable when Found returns. After an
-// error or crash, the shard is refused at startup with ErrUnfounded, and Found may be called again.
-func (s *Store) Found(shard uint16, f Founding, r io.Reader) error {
+// and the log can never be replayed onto an empty state. Everything is durable when Bootstrap returns. After an
+// error or crash, the shard is refused at startup with ErrPartlyRestored, and Bootstrap may be called again.
+func (s *Store) Bootstrap(shard uint16, f BootstrapOptions, r io.Reader) error {
 	if err := s.bootstrapFromStream(shard, f, r); err != nil {
 		return fmt.Errorf("cannot bootstrap shard %d: %w", shard, err)
 	}
 	return nil
 }
 
-// bootstrapFromStream implements Found.
-func (s *Store) bootstrapFromStream(shard uint16, f Founding, r io.Reader) error {
+// bootstrapFromStream implements Bootstrap.
+func (s *Store) bootstrapFromStream(shard uint16, f BootstrapOptions, r io.Reader) error {
 	log, err := s.Log(shard)
 	if err != nil {
 		return err

@@ -17,8 +17,8 @@ import (
 )
 
 // founding returns the bootstrap parameters of another cluster.
-func founding(lineage byte) Founding {
-	return Founding{Cluster: "c2", Configuration: configuration, Lineage: [16]byte{lineage}}
+func founding(lineage byte) BootstrapOptions {
+	return BootstrapOptions{Cluster: "c2", Configuration: configuration, Lineage: [16]byte{lineage}}
 }
 
 // A backup of one cluster bootstraps another, with the same mail, its own identity, and a log that starts
@@ -56,11 +56,11 @@ func TestBootstrapFromBackup(t *testing.T) {
 	s := open(t, fs)
 	f := founding(0)
 	f.Lineage = backup.Lineage("c2", sections[0])
-	if err := s.Found(3, f, section); err != nil {
+	if err := s.Bootstrap(3, f, section); err != nil {
 		t.Fatal(err)
 	}
 	crashed := fs.CrashClone(vfs.CrashCloneCfg{})
-	if err := s.Found(3, f, section); !errors.Is(err, ErrNotEmpty) {
+	if err := s.Bootstrap(3, f, section); !errors.Is(err, ErrNotEmpty) {
 		t.Errorf("second Found = %v, want ErrNotEmpty", err)
 	}
 	mustClose(t, s)
@@ -96,14 +96,14 @@ func TestBootstrapFromBackup(t *testing.T) {
 	}
 }
 
-// Power fails at each write of Found. The shard is then complete, refused or empty, and can be restored again.
+// Power fails at each write of Bootstrap. The shard is then complete, refused or empty, and can be restored again.
 func TestCrashWhileBootstrapping(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	b, want := streamOf(t, 100, 1)
 	power := newPowerCuts()
 	s := open(t, power.fs)
-	clones := power.during(t, func() error { return s.Found(1, founding(7), bytes.NewReader(b)) })
-	clones = append(clones, power.mem.CrashClone(vfs.CrashCloneCfg{})) // a completed Found is durable
+	clones := power.during(t, func() error { return s.Bootstrap(1, founding(7), bytes.NewReader(b)) })
+	clones = append(clones, power.mem.CrashClone(vfs.CrashCloneCfg{})) // a completed Bootstrap is durable
 	mustClose(t, s)
 	var nothing, refused, whole int
 	for _, clone := range clones {
@@ -115,7 +115,7 @@ func TestCrashWhileBootstrapping(t *testing.T) {
 		index, _ := st.Applied()
 		n, err := s.Snapshots(1, st)
 		switch {
-		case errors.Is(err, ErrUnfounded):
+		case errors.Is(err, ErrPartlyRestored):
 			refused++
 		case err != nil:
 			t.Fatal(err)
@@ -129,7 +129,7 @@ func TestCrashWhileBootstrapping(t *testing.T) {
 		default:
 			t.Fatalf("applied index is %d, want a complete or an empty state", index)
 		}
-		if err := s.Found(1, founding(7), bytes.NewReader(b)); err != nil && !errors.Is(err, ErrNotEmpty) {
+		if err := s.Bootstrap(1, founding(7), bytes.NewReader(b)); err != nil && !errors.Is(err, ErrNotEmpty) {
 			t.Fatal(err)
 		}
 		mustClose(t, s)
@@ -154,11 +154,11 @@ func TestBootstrapRejectsDamagedStream(t *testing.T) {
 		} else {
 			b[at] ^= 1 << rng.IntN(8)
 		}
-		if err := s.Found(1, founding(1), bytes.NewReader(b)); !errors.Is(err, stream.ErrBad) && !errors.Is(err, ErrForeign) {
+		if err := s.Bootstrap(1, founding(1), bytes.NewReader(b)); !errors.Is(err, stream.ErrBad) && !errors.Is(err, ErrForeign) {
 			t.Fatalf("damage %d: Found = %v, want ErrBad or ErrForeign", i, err)
 		}
 	}
-	if err := s.Found(2, founding(1), bytes.NewReader(good)); !errors.Is(err, ErrForeign) {
+	if err := s.Bootstrap(2, founding(1), bytes.NewReader(good)); !errors.Is(err, ErrForeign) {
 		t.Errorf("Found with another shard's stream = %v, want ErrForeign", err)
 	}
 	st, err := s.State(1, "c2")
@@ -168,7 +168,7 @@ func TestBootstrapRejectsDamagedStream(t *testing.T) {
 	if !st.Restoring() || files(t, s) != "" {
 		t.Errorf("after a damaged stream, snapshot files = %q, want none and an unfinished restore", files(t, s))
 	}
-	if err := s.Found(1, founding(2), io.Reader(bytes.NewReader(good))); err != nil {
+	if err := s.Bootstrap(1, founding(2), io.Reader(bytes.NewReader(good))); err != nil {
 		t.Fatal(err)
 	}
 	if d := cmp.Diff(want, viewed(st)); d != "" {

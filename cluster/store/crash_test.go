@@ -515,7 +515,7 @@ func TestStoreSoonIsReadableBeforeSync(t *testing.T) {
 		}
 		awaited := make(chan error, 2)
 		go func() { awaited <- l.Await(3) }()
-		go func() { awaited <- l.Settle(nil) }()
+		go func() { awaited <- l.AwaitAllSynced(nil) }()
 		if err := l.Await(1); err != nil {
 			t.Error(err)
 		}

@@ -18,9 +18,9 @@ import (
 // others. The node's other shards are unaffected.
 var ErrDamaged = errors.New("this replica is damaged and must be rebuilt from the other replicas")
 
-// ErrForgotten is an ErrDamaged for a log that has lost a synced term or vote, so that the replica could vote
+// ErrVoteLost is an ErrDamaged for a log that has lost a synced term or vote, so that the replica could vote
 // twice.
-var ErrForgotten = fmt.Errorf("this node's saved vote in a leader election is missing from the Raft log: %w", ErrDamaged)
+var ErrVoteLost = fmt.Errorf("this node's saved vote in a leader election is missing from the Raft log: %w", ErrDamaged)
 
 // unknownShard is the name of the damage record for damage that cannot be attributed to a shard.
 const unknownShard = "unknown"

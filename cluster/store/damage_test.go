@@ -558,7 +558,7 @@ func TestLostVoteIsDetected(t *testing.T) {
 	if last, _ := logOf(t, s).LastIndex(); last != 9 {
 		t.Errorf("the log ends at %d, want 9", last)
 	}
-	if _, err := s.Mark(1); !errors.Is(err, ErrForgotten) {
+	if _, err := s.Mark(1); !errors.Is(err, ErrVoteLost) {
 		t.Errorf("Mark(1) = %v, want ErrForgotten", err)
 	}
 }

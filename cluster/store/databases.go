@@ -126,10 +126,10 @@ func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) 
 	}
 }
 
-// Raise upgrades both databases to the file format of the given cluster format version, which older binaries
+// UpgradeFormat upgrades both databases to the file format of the given cluster format version, which older binaries
 // may be unable to read. It is called when an upgrade is finalized, and does nothing if the format is
 // unchanged.
-func (s *Store) Raise(level int) error {
+func (s *Store) UpgradeFormat(level int) error {
 	want := formatAt(level)
 	for _, db := range []*pebble.DB{s.log, s.state} {
 		if db.FormatMajorVersion() >= want {
@@ -196,5 +196,5 @@ func (s *Store) closePebble(name string, db *pebble.DB) (err error) {
 // withDamagedPath adds the damaged file's path to an error from the database in dir, if the error identifies
 // one.
 func (s *Store) withDamagedPath(dir string, err error) error {
-	return filesystem.Named(s.o.FS, s.path(dir), err)
+	return filesystem.WithDamagedPath(s.o.FS, s.path(dir), err)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// New files use the first format, and Raise upgrades an open store.
+// New files use the first format, and UpgradeFormat upgrades an open store.
 func TestRaiseUpgradesFileFormat(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer mustClose(t, s)
@@ -15,7 +15,7 @@ func TestRaiseUpgradesFileFormat(t *testing.T) {
 	if before != formatAt(0) || before > pebble.FormatNewest {
 		t.Errorf("new files have format %d, and the first level allows %d", before, formatAt(0))
 	}
-	if err := s.Raise(1000); err != nil {
+	if err := s.UpgradeFormat(1000); err != nil {
 		t.Fatal(err)
 	}
 	for name, db := range map[string]*pebble.DB{"log": s.log, "state": s.state} {

@@ -16,7 +16,7 @@ import (
 
 // openLarge opens the bulk files. The databases must already be open.
 func (s *Store) openLarge() error {
-	files, err := rows.OpenFiles(s.o.FS, s.path("bulk"), s.o.MemoryBytes, filesystem.KeptOpen())
+	files, err := rows.OpenFiles(s.o.FS, s.path("bulk"), s.o.MemoryBytes, filesystem.MaxCachedFiles())
 	if err != nil {
 		return err
 	}

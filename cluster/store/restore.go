@@ -37,7 +37,7 @@ func (st *State) restore(in *stream.Reader) error {
 	if err != nil {
 		return err
 	}
-	if err := st.Foreign(h); err != nil {
+	if err := st.CheckOrigin(h); err != nil {
 		return err
 	}
 	old := *st.head.Load()
@@ -61,8 +61,8 @@ func (st *State) replace(in *stream.Reader, now rows.Head) error {
 	return st.endRestore(now)
 }
 
-// Foreign returns ErrForeign if the stream belongs to another shard or cluster.
-func (st *State) Foreign(h stream.Header) error {
+// CheckOrigin returns ErrForeign if the stream belongs to another shard or cluster.
+func (st *State) CheckOrigin(h stream.Header) error {
 	if cluster := st.head.Load().Cluster; h.Shard != st.shard || h.Cluster != cluster {
 		return fmt.Errorf("%w: the snapshot belongs to shard %d of cluster %q, not to shard %d of cluster %q", ErrForeign, h.Shard, h.Cluster, st.shard, cluster)
 	}

@@ -75,7 +75,7 @@ func (st *State) verifyStream(r io.Reader) (snapshot.Header, error) {
 	in := stream.NewReader(r)
 	h, err := in.Header()
 	if err == nil {
-		err = st.Foreign(h)
+		err = st.CheckOrigin(h)
 	}
 	if err == nil {
 		err = in.Verify()
@@ -92,7 +92,7 @@ func snapshotHeader(h stream.Header) snapshot.Header {
 // only behind a snapshot, and a restored state always comes with one.
 func (s *Store) checkNoSnapshotNeeded(shard uint16, state *State) error {
 	if state.Lineage() != [16]byte{} {
-		return ErrUnfounded
+		return ErrPartlyRestored
 	}
 	l, err := s.Log(shard)
 	if err != nil {

@@ -162,13 +162,13 @@ func (s *Store) recentBytes() int64 { return s.o.MemoryBytes / recentDivisor }
 // free space.
 func (s *Store) FS() vfs.FS { return s.o.FS }
 
-// Hurry makes writes fail instead of waiting for free space, so that the process can exit.
-func (s *Store) Hurry() { s.ballast.Hurry() }
+// StopWaitingForSpace makes writes fail instead of waiting for free space, so that the process can exit.
+func (s *Store) StopWaitingForSpace() { s.ballast.Hurry() }
 
 // Close writes the marks, flushes the state and closes both databases. All views and snapshot streams must be
 // closed first.
 func (s *Store) Close() error {
-	s.Hurry()
+	s.StopWaitingForSpace()
 	if s.Err() == nil {
 		s.syncing.Wait()
 	}
@@ -327,7 +327,7 @@ func (s *Store) Log(shard uint16) (*Log, error) {
 type Mark = mark.Mark
 
 // Mark opens a shard's high-water mark. It fails with ErrDamaged if an existing mark is missing or unreadable,
-// and with ErrForgotten if the log has lost a vote. All calls for one shard return the same Mark.
+// and with ErrVoteLost if the log has lost a vote. All calls for one shard return the same Mark.
 func (s *Store) Mark(shard uint16) (*Mark, error) {
 	l, err := s.Log(shard)
 	if err != nil {
@@ -347,7 +347,7 @@ func (s *Store) Mark(shard uint16) (*Mark, error) {
 	has := l.Ballots()
 	want := m.Ballots()
 	if has < want {
-		return nil, fmt.Errorf("shard %d: expected %d saved votes and Raft terms, but found only %d in %s: %w", shard, want, has, s.path("log"), ErrForgotten)
+		return nil, fmt.Errorf("shard %d: expected %d saved votes and Raft terms, but found only %d in %s: %w", shard, want, has, s.path("log"), ErrVoteLost)
 	}
 	l.CountBallots(m.CountBallots)
 	if expected {

@@ -70,7 +70,7 @@ func (s *Store) commonOptions(name string, blobs *blobRewrites) *pebble.Options 
 		L0StopWritesThreshold:       64,
 		FlushDelayDeleteRange:       10 * time.Second,
 		MaxManifestFileSize:         maxManifest,
-		MaxOpenFiles:                filesystem.KeptOpen(),
+		MaxOpenFiles:                filesystem.MaxCachedFiles(),
 		CompactionConcurrencyRange:  func() (int, int) { return 1, max(1, runtime.GOMAXPROCS(0)) },
 		Logger:                      pebbleLog{store: s, name: name},
 		EventListener: &pebble.EventListener{
@@ -113,7 +113,7 @@ func jitteredSize(limit int64) uint64 { return uint64(limit - rand.Int64N(limit*
 func (s *Store) logOptions() *pebble.Options {
 	o := s.commonOptions("log", &s.erasure.logBlobs)
 	// The log's files are rarely read again.
-	o.FS = filesystem.WriteAhead(filesystem.TimeSyncs(filesystem.ForgetBlobs(o.FS), s.o.Synced))
+	o.FS = filesystem.WriteAhead(filesystem.TimeSyncs(filesystem.EvictBlobs(o.FS), s.o.Synced))
 	// Entries reach a table with any memtable size, since the log is compacted much later. Small memtables are
 	// reused sooner, and faulting in fresh memory costs a writer milliseconds.
 	o.MemTableSize = min(o.MemTableSize, jitteredSize(logMemtable))

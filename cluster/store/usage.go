@@ -39,7 +39,7 @@ const (
 )
 
 // Full reports whether a write has found the disk full and space has not been freed since.
-func (s *Store) Full() bool { return s.ballast.Lacking() }
+func (s *Store) Full() bool { return s.ballast.IsMissing() }
 
 // Waits reports whether a write is blocked on a full disk.
 func (s *Store) Waits() bool { return s.ballast.Waits() }

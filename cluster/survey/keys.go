@@ -38,9 +38,9 @@ type Key struct {
 	MemoryOnly []string
 }
 
-// KeyFacts summarizes what the live members report about encryption keys. reports is keyed by name.
-func KeyFacts(m control.Map, reports map[string]peers.Report) control.KeyFacts {
-	f := control.KeyFacts{Held: map[string][]encryption.KeyID{}, ShardsKnown: true, MembersKnown: true}
+// KeyReports summarizes what the live members report about encryption keys. reports is keyed by name.
+func KeyReports(m control.Map, reports map[string]peers.Report) control.KeyReports {
+	f := control.KeyReports{Held: map[string][]encryption.KeyID{}, ShardsKnown: true, MembersKnown: true}
 	for _, x := range m.Members {
 		r, alive := reports[x.Name]
 		if alive && !x.Witness {
@@ -79,7 +79,7 @@ func leaderCounts(shard control.ShardID, reports map[string]peers.Report) (count
 // OfEncryption returns the status of the keys, given the reports of the live members by name.
 func OfEncryption(m control.Map, reports map[string]peers.Report) Encryption {
 	e := Encryption{Active: m.ActiveKey}
-	held := KeyFacts(m, reports).Held
+	held := KeyReports(m, reports).Held
 	var err error
 	e.Next, err = m.NextKey(held)
 	if err != nil {

@@ -129,8 +129,8 @@ func strandedMembers(r peers.Report) (names []string) {
 	return names
 }
 
-// Sight is the raw state of a shard, taken from the local replica or else from the leader's report.
-type Sight struct {
+// Observation is the raw state of a shard, taken from the local replica or else from the leader's report.
+type Observation struct {
 	Leader                string
 	Term, Commit, Applied uint64
 	Heartbeat             time.Duration
@@ -145,9 +145,9 @@ type Sight struct {
 	OneZone bool
 }
 
-// Reported builds a Sight from the report of the shard's leader.
-func Reported(leader string, at peers.Replica) Sight {
-	s := Sight{Leader: leader, Term: at.Term, Commit: at.Commit, Applied: at.Applied, Heartbeat: time.Duration(at.HeartbeatMS) * time.Millisecond}
+// Reported builds an Observation from the report of the shard's leader.
+func Reported(leader string, at peers.Replica) Observation {
+	s := Observation{Leader: leader, Term: at.Term, Commit: at.Commit, Applied: at.Applied, Heartbeat: time.Duration(at.HeartbeatMS) * time.Millisecond}
 	if at.Office != nil {
 		s.Voters = at.Office.Voters
 		s.Others = at.Office.Others
@@ -156,7 +156,7 @@ func Reported(leader string, at peers.Replica) Sight {
 }
 
 // OfShard builds a shard's status from its entry in the cluster map and its observed state.
-func OfShard(id control.ShardID, s control.Shard, seen Sight) Shard {
+func OfShard(id control.ShardID, s control.Shard, seen Observation) Shard {
 	all := Shard{
 		ID: id, Leader: seen.Leader, Term: seen.Term, Commit: seen.Commit, Applied: seen.Applied,
 		Retiring: s.Retiring, Stopped: seen.Stopped, OneZone: seen.OneZone,

@@ -46,3 +46,8 @@ func (t *Transport) Resign(term uint64) { t.StepDown(term) }
 //
 // Deprecated: Use [Transport.SkipCampaignDelay].
 func (t *Transport) Stand() { t.SkipCampaignDelay() }
+
+// Standing is the former name of SnapshotPlaceholder.
+//
+// Deprecated: Use [SnapshotPlaceholder].
+type Standing = SnapshotPlaceholder

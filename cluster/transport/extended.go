@@ -45,7 +45,7 @@ type Zones interface {
 	// members support extended frames.
 	Zone(peer string) string
 	// Packer returns the node's compressor.
-	Packer() *pack.Packer
+	Packer() *pack.Compressor
 }
 
 // omittedEntry is an entry whose data must be fetched from another replica.
@@ -69,7 +69,7 @@ func (t *Transport) openExtendedFrame(frame []byte) (form byte, f fieldReader, e
 	if len(frame) < 4 || binary.BigEndian.Uint32(frame) > frameLimit || t.o.Zones == nil {
 		return 0, f, fmt.Errorf("%w: the decompressed size exceeds the limit", errMalformed)
 	}
-	whole, err := t.o.Zones.Packer().Unpack(frame[4:], int(binary.BigEndian.Uint32(frame)))
+	whole, err := t.o.Zones.Packer().Decompress(frame[4:], int(binary.BigEndian.Uint32(frame)))
 	if err != nil {
 		return 0, f, fmt.Errorf("%w: %w", errMalformed, err)
 	}

@@ -13,8 +13,8 @@ import (
 // restoreRate is the minimum rate, in bytes per second, at which a follower is assumed to restore a snapshot.
 const restoreRate = 4 << 20
 
-// Standing is a request body that stands in for a snapshot that the follower has already fetched.
-type Standing interface {
+// SnapshotPlaceholder is a request body that stands in for a snapshot that the follower has already fetched.
+type SnapshotPlaceholder interface {
 	io.Reader
 	// StandsFor returns the size of that snapshot in bytes.
 	StandsFor() int64
@@ -52,7 +52,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 // For a manifest it sets the timeout from the snapshot's real size. Raft's transport would scale it by the
 // bytes sent, give up too early, and cause a second download.
 func (t *Transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, sent io.Reader) error {
-	standing, ok := sent.(Standing)
+	placeholder, ok := sent.(SnapshotPlaceholder)
 	if !ok {
 		return t.NetworkTransport.InstallSnapshot(id, target, args, resp, sent)
 	}
@@ -62,7 +62,7 @@ func (t *Transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, ar
 		Logger:  t.o.Log,
 		Stream:  dials,
 		MaxPool: 1,
-		Timeout: restoreTimeout(standing.StandsFor()),
+		Timeout: restoreTimeout(placeholder.StandsFor()),
 	})
 	slowTransport.TimeoutScale = math.MaxInt // adds nothing for the manifest's length
 	defer func() { _ = slowTransport.Close() }()

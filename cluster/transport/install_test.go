@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// standIn is a Standing for a snapshot of the given size.
+// standIn is a SnapshotPlaceholder for a snapshot of the given size.
 type standIn struct {
 	*bytes.Reader
 	size int64

@@ -84,7 +84,7 @@ type Options struct {
 	// Zones identifies peers in other zones. Nil means that there are none.
 	Zones Zones
 	// Send is called before a snapshot is sent. It returns the body to send instead of data, which may be a
-	// Standing, and keeps args.Size consistent with it.
+	// SnapshotPlaceholder, and keeps args.Size consistent with it.
 	Send func(peer raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error)
 	// Traced is called with the entries of each received append. The function that it returns, if not nil, is
 	// called with the response.

@@ -341,10 +341,10 @@ func TestCorruptNeighborDataIsRejected(t *testing.T) {
 	}
 }
 
-type fuzzZones struct{ packer *pack.Packer }
+type fuzzZones struct{ packer *pack.Compressor }
 
-func (fuzzZones) Zone(string) string     { return "" }
-func (z fuzzZones) Packer() *pack.Packer { return z.packer }
+func (fuzzZones) Zone(string) string         { return "" }
+func (z fuzzZones) Packer() *pack.Compressor { return z.packer }
 
 func FuzzForm(f *testing.F) {
 	tr := &Transport{o: Options{Zones: fuzzZones{pack.New()}, Log: hclog.NewNullLogger()}}

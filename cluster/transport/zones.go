@@ -175,7 +175,7 @@ func (f *frameEncoder) compress(form byte) (ok bool) {
 	body := f.buf[5:]
 	b := append(f.compressed[:0], 0, 0, 0, 0, form|formCompressed)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(body)))
-	f.compressed, ok = f.t.o.Zones.Packer().Pack(b, body)
+	f.compressed, ok = f.t.o.Zones.Packer().Compress(b, body)
 	if ok {
 		f.compressed = finishExtendedFrame(f.compressed)
 	}

@@ -119,8 +119,8 @@ func (p *Port) dial(ctx context.Context, name, protocol string, wrap func(net.Co
 	return secure, nil
 }
 
-// Own returns the identity in the certificate that config presents, or the zero value if config is nil.
-func Own(config *tls.Config) (c control.Certificate, err error) {
+// LocalIdentity returns the identity in the certificate that config presents, or the zero value if config is nil.
+func LocalIdentity(config *tls.Config) (c control.Certificate, err error) {
 	if config == nil {
 		return c, nil
 	}

@@ -92,7 +92,7 @@ type Port struct {
 	rejected   metric.Int64Counter
 	rejectLog  logLimiter
 	traffic    traffic
-	compressor *pack.Packer
+	compressor *pack.Compressor
 
 	mu     sync.Mutex // guards layers
 	layers map[uint16]*Layer

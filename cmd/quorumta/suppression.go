@@ -119,7 +119,7 @@ func parseMomentFlag(name, text string) (*api.Time, error) {
 	if text == "" {
 		return nil, nil
 	}
-	t, _, err := words.Moment(text, time.Now())
+	t, _, err := words.ParseTime(text, time.Now())
 	if err != nil {
 		return nil, console.UsageError{Text: "--" + name + ": " + err.Error()}
 	}

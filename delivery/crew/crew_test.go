@@ -6,7 +6,7 @@ import (
 )
 
 func TestTasksRunConcurrentlyAndWaitCoversAll(t *testing.T) {
-	var c Crew
+	var c Pool
 	var ran atomic.Int64
 	for range 3 {
 		gate := make(chan struct{})
@@ -24,7 +24,7 @@ func TestTasksRunConcurrentlyAndWaitCoversAll(t *testing.T) {
 }
 
 func TestGoroutinesAreReused(t *testing.T) {
-	var c Crew
+	var c Pool
 	task := func() {}
 	c.Go(task)
 	c.tasks.Wait()

@@ -182,7 +182,7 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 		return nil, fmt.Errorf("cannot build the DSN for message %s: %w", m.Accepted.ID, err)
 	}
 	r.returned.text = withoutBlindCopies(r.returned.text)
-	r.header = header.Texts(r.returned.text)
+	r.header = header.ValuesByName(r.returned.text)
 	for _, status := range rcpts {
 		if r.shouldReport(status) {
 			r.rcpts = append(r.rcpts, r.withDefaultAction(status))

@@ -67,7 +67,7 @@ func (b *Builder) Join(original *event.Accepted, at time.Time, to mail.Address, 
 	}
 	slices.SortStableFunc(r.rcpts, func(a, b Status) int { return int(a.Action.kind()) - int(b.Action.kind()) })
 	r.kind = r.rcpts[0].Action.kind()
-	r.header = header.Texts(r.returned.text)
+	r.header = header.ValuesByName(r.returned.text)
 	joint, err = r.compose()
 	return joint, n, err
 }

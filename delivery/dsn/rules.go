@@ -49,7 +49,7 @@ func (r *report) shouldReport(s Status) bool {
 	if !r.notifyRequested(s) {
 		return false
 	}
-	facts := r.facts(s)
+	facts := r.policyVariables(s)
 	for _, rule := range r.Rules.Suppress {
 		matches, err := rule.If.Eval(facts)
 		if err != nil {
@@ -81,8 +81,8 @@ func (r *report) notifyRequested(s Status) bool {
 	return r.isDoubleBounce() || s.Traced || r.m.Recipients[s.N].Notify.Wants(r.kind.notify())
 }
 
-// facts returns the policy variables for evaluating DSN rules on a recipient.
-func (r *report) facts(s Status) *policy.ReportFacts {
+// policyVariables returns the policy variables for evaluating DSN rules on a recipient.
+func (r *report) policyVariables(s Status) *policy.ReportFacts {
 	a := &r.m.Accepted
 	ip, err := netip.ParseAddr(a.Client.IP)
 	if err != nil {
@@ -100,7 +100,7 @@ func (r *report) facts(s Status) *policy.ReportFacts {
 
 // language selects the template language: by rule, then by the Content-Language header, then English.
 func (r *report) language() string {
-	facts := r.facts(r.rcpts[0])
+	facts := r.policyVariables(r.rcpts[0])
 	for _, rule := range r.Rules.Languages {
 		matches, err := rule.If.Eval(facts)
 		if err != nil {

@@ -32,10 +32,10 @@ const (
 	LinesRefuse Lines = "refuse"
 )
 
-// Conversion returns the conversion settings, or the defaults if w is nil.
-func (w *Way) Conversion() Convert {
-	if w == nil {
+// Conversion returns the conversion settings, or the defaults if cfg is nil.
+func (cfg *Config) Conversion() Convert {
+	if cfg == nil {
 		return Convert{}
 	}
-	return w.Convert
+	return cfg.Convert
 }

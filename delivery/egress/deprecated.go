@@ -20,16 +20,26 @@ func (l *Login) May(encrypted, verified bool) error { return l.CheckSecurity(enc
 // Way is the former name of Evaluate.
 //
 // Deprecated: Use [Settings.Evaluate].
-func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Way, error) {
+func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Config, error) {
 	return s.Evaluate(f, id, c)
 }
 
 // Before is the former name of CompareAddresses.
 //
-// Deprecated: Use [Way.CompareAddresses].
-func (w *Way) Before(a, b netip.Addr) int { return w.CompareAddresses(a, b) }
+// Deprecated: Use [Config.CompareAddresses].
+func (cfg *Config) Before(a, b netip.Addr) int { return cfg.CompareAddresses(a, b) }
 
 // Reaches is the former name of CanReach.
 //
-// Deprecated: Use [Way.CanReach].
-func (w *Way) Reaches(addr netip.Addr) bool { return w.CanReach(addr) }
+// Deprecated: Use [Config.CanReach].
+func (cfg *Config) Reaches(addr netip.Addr) bool { return cfg.CanReach(addr) }
+
+// Way is the former name of Config.
+//
+// Deprecated: Use [Config].
+type Way = Config
+
+// Texts is the former name of LoginTemplates.
+//
+// Deprecated: Use [LoginTemplates].
+type Texts = LoginTemplates

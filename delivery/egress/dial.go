@@ -11,21 +11,21 @@ import (
 // Dialer opens a connection to an address.
 type Dialer func(ctx context.Context, to netip.AddrPort) (net.Conn, error)
 
-// Dial connects to an address using the source address, SOCKS servers and PROXY protocol settings of w. It
-// uses the system dialer if w is nil or needs no socket options.
-func (w *Way) Dial(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
-	if w == nil {
+// Dial connects to an address using the source address, SOCKS servers and PROXY protocol settings of cfg. It
+// uses the system dialer if cfg is nil or needs no socket options.
+func (cfg *Config) Dial(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
+	if cfg == nil {
 		return system(ctx, to)
 	}
 	target := to
-	if w.Proxy.Server.IsValid() {
-		target = w.Proxy.Server
+	if cfg.Proxy.Server.IsValid() {
+		target = cfg.Proxy.Server
 	}
-	nc, err := w.dialViaSocks(ctx, target, system)
-	if err != nil || w.Proxy.Version == 0 {
+	nc, err := cfg.dialViaSocks(ctx, target, system)
+	if err != nil || cfg.Proxy.Version == 0 {
 		return nc, err
 	}
-	if err := w.writeProxyHeader(ctx, nc, to); err != nil {
+	if err := cfg.writeProxyHeader(ctx, nc, to); err != nil {
 		_ = nc.Close()
 		return nil, err
 	}
@@ -34,14 +34,14 @@ func (w *Way) Dial(ctx context.Context, to netip.AddrPort, system Dialer) (net.C
 
 // dialViaSocks connects to an address through the first SOCKS server that succeeds, or directly if none is
 // configured.
-func (w *Way) dialViaSocks(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
-	if len(w.Socks) == 0 {
-		return w.dialDirect(ctx, to, system)
+func (cfg *Config) dialViaSocks(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
+	if len(cfg.Socks) == 0 {
+		return cfg.dialDirect(ctx, to, system)
 	}
 	var last error
-	for _, i := range weightedShuffle(w.Socks) {
-		server := &w.Socks[i]
-		nc, err := w.dialDirect(ctx, server.Server, system)
+	for _, i := range weightedShuffle(cfg.Socks) {
+		server := &cfg.Socks[i]
+		nc, err := cfg.dialDirect(ctx, server.Server, system)
 		if err != nil {
 			last = fmt.Errorf("SOCKS server %s: %w", server.Server, err)
 			continue
@@ -60,19 +60,19 @@ func (w *Way) dialViaSocks(ctx context.Context, to netip.AddrPort, system Dialer
 }
 
 // dialDirect opens a TCP connection, bound to the configured source address if there is one.
-func (w *Way) dialDirect(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
-	source := w.source(to.Addr())
-	if w.Proxy.Server.IsValid() { // the source address belongs to the proxy
+func (cfg *Config) dialDirect(ctx context.Context, to netip.AddrPort, system Dialer) (net.Conn, error) {
+	source := cfg.source(to.Addr())
+	if cfg.Proxy.Server.IsValid() { // the source address belongs to the proxy
 		source = netip.Addr{}
 	}
-	if !source.IsValid() && !w.Silent {
+	if !source.IsValid() && !cfg.Silent {
 		return system(ctx, to)
 	}
 	d := net.Dialer{}
 	if source.IsValid() {
 		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(source, 0))
 	}
-	if w.Silent {
+	if cfg.Silent {
 		d.KeepAlive = -1
 	}
 	return d.DialContext(ctx, "tcp", to.String())
@@ -89,14 +89,14 @@ func withContext(ctx context.Context, nc net.Conn, do func() error) error {
 }
 
 // Origin identifies the configured source addresses and proxy, which other nodes may share. It is "" if the system
-// chooses the address, or w is nil.
-func (w *Way) Origin() (origin string) {
-	if w == nil {
+// chooses the address, or cfg is nil.
+func (cfg *Config) Origin() (origin string) {
+	if cfg == nil {
 		return ""
 	}
-	addresses := []netip.Addr{w.From4, w.From6}
-	if w.Settings != nil {
-		addresses = append(addresses, w.Proxy.Server.Addr())
+	addresses := []netip.Addr{cfg.From4, cfg.From6}
+	if cfg.Settings != nil {
+		addresses = append(addresses, cfg.Proxy.Server.Addr())
 	}
 	for _, a := range addresses {
 		if a.IsValid() && !a.IsUnspecified() {

@@ -57,7 +57,7 @@ func host(t *testing.T, network, address string, proxied bool) netip.AddrPort {
 }
 
 // observedSource connects through w and returns the client address that the host sees.
-func observedSource(t *testing.T, w *Way, to netip.AddrPort) (netip.Addr, error) {
+func observedSource(t *testing.T, w *Config, to netip.AddrPort) (netip.Addr, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -78,7 +78,7 @@ func observedSource(t *testing.T, w *Way, to netip.AddrPort) (netip.Addr, error)
 	return ap.Addr(), nil
 }
 
-func checkSource(t *testing.T, w *Way, to netip.AddrPort, want string) {
+func checkSource(t *testing.T, w *Config, to netip.AddrPort, want string) {
 	t.Helper()
 	if got, err := observedSource(t, w, to); err != nil || got != addr(want) {
 		t.Errorf("source address at the host = %v, %v, want %s", got, err, want)
@@ -88,9 +88,9 @@ func checkSource(t *testing.T, w *Way, to netip.AddrPort, want string) {
 func TestDialUsesSourceAddress(t *testing.T) {
 	to := host(t, "tcp4", "127.0.0.1:0", false)
 	checkSource(t, nil, to, "127.0.0.1")
-	checkSource(t, &Way{Settings: &Settings{}, From4: addr("127.0.0.7"), From6: addr("::1")}, to, "127.0.0.7")
-	checkSource(t, &Way{Settings: &Settings{Silent: true}}, to, "127.0.0.1")
-	if _, err := observedSource(t, &Way{Settings: &Settings{}, From4: addr("192.0.2.77")}, to); err == nil {
+	checkSource(t, &Config{Settings: &Settings{}, From4: addr("127.0.0.7"), From6: addr("::1")}, to, "127.0.0.7")
+	checkSource(t, &Config{Settings: &Settings{Silent: true}}, to, "127.0.0.1")
+	if _, err := observedSource(t, &Config{Settings: &Settings{}, From4: addr("192.0.2.77")}, to); err == nil {
 		t.Error("connected from an address that is not ours")
 	}
 }
@@ -144,20 +144,20 @@ func TestDialThroughMicrosocks(t *testing.T) {
 	to := host(t, "tcp4", "127.0.0.1:0", false)
 	password := file(t, "password", "geheim\n")
 	good := Socks{Server: server, User: "me", PasswordFile: password}
-	checkSource(t, &Way{Settings: &Settings{Socks: []Socks{good}}}, to, "127.0.0.5")
+	checkSource(t, &Config{Settings: &Settings{Socks: []Socks{good}}}, to, "127.0.0.5")
 	dead := Socks{Server: testenv.Address(t), Weight: 1000}
-	checkSource(t, &Way{Settings: &Settings{Socks: []Socks{dead, good}}}, to, "127.0.0.5")
+	checkSource(t, &Config{Settings: &Settings{Socks: []Socks{dead, good}}}, to, "127.0.0.5")
 	for want, s := range map[string]Socks{
 		"authentication method":    {Server: server},
 		"rejected the credentials": {Server: server, User: "me", PasswordFile: file(t, "wrong", "falsch\n")},
 		"no such file":             {Server: server, User: "me", PasswordFile: "/nonexistent"},
 	} {
-		_, err := observedSource(t, &Way{Settings: &Settings{Socks: []Socks{s}}}, to)
+		_, err := observedSource(t, &Config{Settings: &Settings{Socks: []Socks{s}}}, to)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Dial() = %v, want an error containing %q", err, want)
 		}
 	}
-	if _, err := observedSource(t, &Way{Settings: &Settings{Socks: []Socks{good}}}, testenv.Address(t)); err == nil || !strings.Contains(err.Error(), "SOCKS server") {
+	if _, err := observedSource(t, &Config{Settings: &Settings{Socks: []Socks{good}}}, testenv.Address(t)); err == nil || !strings.Contains(err.Error(), "SOCKS server") {
 		t.Errorf("Dial() to a closed port = %v, want an error naming the SOCKS server", err)
 	}
 }
@@ -177,7 +177,7 @@ socks pass { from: 127.0.0.0/8 to: 0.0.0.0/0 }
 func TestDialThroughDante(t *testing.T) {
 	server, forbidden := testenv.Address(t), host(t, "tcp4", "127.0.0.1:0", false)
 	run(t, server, "dante-server", "danted", "-f", file(t, "danted.conf", fmt.Sprintf(danteConf, server.Port(), forbidden.Port())))
-	w := &Way{Settings: &Settings{Socks: []Socks{{Server: server}}}, From4: addr("127.0.0.8")}
+	w := &Config{Settings: &Settings{Socks: []Socks{{Server: server}}}, From4: addr("127.0.0.8")}
 	checkSource(t, w, host(t, "tcp4", "127.0.0.1:0", false), "127.0.0.1")
 	if _, err := observedSource(t, w, forbidden); err == nil || !strings.Contains(err.Error(), "not allowed by the proxy's rules") {
 		t.Errorf("Dial() to a blocked port = %v, want an error about the proxy's rules", err)
@@ -204,12 +204,12 @@ func TestProxyProtocolWithHAProxy(t *testing.T) {
 	in, out := testenv.Address(t), testenv.Address(t)
 	run(t, in, "haproxy", "haproxy", "-db", "-f", file(t, "haproxy.cfg", fmt.Sprintf(haproxyConf, in.Port(), to.Port(), out.Port())))
 	for version := 1; version <= 2; version++ {
-		host := &Way{Settings: &Settings{Proxy: Proxy{Version: version}}, From4: addr("127.0.0.6")}
+		host := &Config{Settings: &Settings{Proxy: Proxy{Version: version}}, From4: addr("127.0.0.6")}
 		checkSource(t, host, in, "127.0.0.6")
-		server := &Way{Settings: &Settings{Proxy: Proxy{Version: version, Server: out}}, From4: addr("192.0.2.44")}
+		server := &Config{Settings: &Settings{Proxy: Proxy{Version: version, Server: out}}, From4: addr("192.0.2.44")}
 		checkSource(t, server, to, "192.0.2.44")
 	}
-	six := &Way{Settings: &Settings{Proxy: Proxy{Version: 2, Server: out}}}
+	six := &Config{Settings: &Settings{Proxy: Proxy{Version: 2, Server: out}}}
 	if _, err := observedSource(t, six, netip.MustParseAddrPort("[2001:db8::1]:25")); err == nil || !strings.Contains(err.Error(), "no source address is configured") {
 		t.Errorf("Dial() to IPv6 without an IPv6 source = %v, want an error about the source address", err)
 	}

@@ -18,25 +18,25 @@ const (
 )
 
 // CanReach reports whether the address family and source address settings allow a connection to addr.
-func (w *Way) CanReach(addr netip.Addr) bool {
-	if w == nil {
+func (cfg *Config) CanReach(addr netip.Addr) bool {
+	if cfg == nil {
 		return true
 	}
 	is4 := addr.Unmap().Is4()
-	if (w.Family == Family4 && !is4) || (w.Family == Family6 && is4) {
+	if (cfg.Family == Family4 && !is4) || (cfg.Family == Family6 && is4) {
 		return false
 	}
-	return (!w.From4.IsValid() && !w.From6.IsValid()) || w.source(addr).IsValid()
+	return (!cfg.From4.IsValid() && !cfg.From6.IsValid()) || cfg.source(addr).IsValid()
 }
 
 // CompareAddresses compares two addresses of a host by family preference. It returns a negative number if a is tried
 // first, a positive number if b is, and 0 if they are tried together.
-func (w *Way) CompareAddresses(a, b netip.Addr) int {
-	if w == nil || (w.Family != FamilyPrefer4 && w.Family != FamilyPrefer6) {
+func (cfg *Config) CompareAddresses(a, b netip.Addr) int {
+	if cfg == nil || (cfg.Family != FamilyPrefer4 && cfg.Family != FamilyPrefer6) {
 		return 0
 	}
 	rank := func(addr netip.Addr) int {
-		if addr.Unmap().Is4() == (w.Family == FamilyPrefer4) {
+		if addr.Unmap().Is4() == (cfg.Family == FamilyPrefer4) {
 			return 0
 		}
 		return 1

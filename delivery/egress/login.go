@@ -34,7 +34,7 @@ type Login struct {
 	// variables.
 	PerHost bool
 	// Texts, unless nil, supplies the user and password from expressions or literal configuration values.
-	Texts *Texts
+	Texts *LoginTemplates
 	// password is the result of evaluating Texts.Password.
 	password string
 }

@@ -55,7 +55,7 @@ type Choice struct {
 	// has.
 	HasRoom func(*Address) bool
 	// Paused reports whether the destination takes no mail from an address being warmed up. The argument is the
-	// address's part of Way.Key. Paused may be nil.
+	// address's part of Config.Key. Paused may be nil.
 	Paused func(egressKey string) bool
 	// Hosts lists the destination's hosts, for logins that name theirs. If it is nil, only the host names in
 	// the policy variables are known.

@@ -19,8 +19,8 @@ type Proxy struct {
 }
 
 // writeProxyHeader sends the PROXY header on a new connection.
-func (w *Way) writeProxyHeader(ctx context.Context, nc net.Conn, to netip.AddrPort) error {
-	h, err := w.proxyHeader(nc, to)
+func (cfg *Config) writeProxyHeader(ctx context.Context, nc net.Conn, to netip.AddrPort) error {
+	h, err := cfg.proxyHeader(nc, to)
 	if err != nil {
 		return err
 	}
@@ -31,9 +31,9 @@ func (w *Way) writeProxyHeader(ctx context.Context, nc net.Conn, to netip.AddrPo
 }
 
 // proxyHeader builds the PROXY header with the connection's source and destination addresses.
-func (w *Way) proxyHeader(nc net.Conn, to netip.AddrPort) (*proxyproto.Header, error) {
+func (cfg *Config) proxyHeader(nc net.Conn, to netip.AddrPort) (*proxyproto.Header, error) {
 	h := &proxyproto.Header{
-		Version: byte(w.Proxy.Version), Command: proxyproto.PROXY, TransportProtocol: proxyproto.TCPv4,
+		Version: byte(cfg.Proxy.Version), Command: proxyproto.PROXY, TransportProtocol: proxyproto.TCPv4,
 		DestinationAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(to.Addr().Unmap(), to.Port())),
 	}
 	if !to.Addr().Unmap().Is4() {
@@ -44,7 +44,7 @@ func (w *Way) proxyHeader(nc net.Conn, to netip.AddrPort) (*proxyproto.Header, e
 		return nil, fmt.Errorf("cannot send the PROXY protocol header: %s is not a TCP connection", nc.LocalAddr())
 	}
 	source := from.AddrPort()
-	if own := w.source(to.Addr()); w.Proxy.Server.IsValid() && own.IsValid() {
+	if own := cfg.source(to.Addr()); cfg.Proxy.Server.IsValid() && own.IsValid() {
 		source = netip.AddrPortFrom(own, source.Port())
 	}
 	if source.Addr().Unmap().Is4() != to.Addr().Unmap().Is4() {

@@ -20,14 +20,14 @@ type hostPort struct {
 // errMixedTokens is returned because a destination holds one access token, which all of its hosts would receive.
 var errMixedTokens = errors.New("the hosts of one router cannot use OAuth together with other credentials; list them as the router's upstreams")
 
-// selectLogins sets the logins of w for the hosts and extends w.Key. If all hosts use the same login, the key
+// selectLogins sets the logins of cfg for the hosts and extends cfg.Key. If all hosts use the same login, the key
 // omits the host names, so that the destination stays the same when its hosts change.
-func (s *Settings) selectLogins(w *Way, f *policy.Facts, hosts []hostpattern.Host) error {
+func (s *Settings) selectLogins(cfg *Config, f *policy.Facts, hosts []hostpattern.Host) error {
 	perHost := slices.ContainsFunc(s.Logins, func(l Login) bool { return l.PerHost })
 	if !slices.ContainsFunc(s.Logins, func(l Login) bool { return len(l.Hosts) > 0 }) && (!perHost || len(f.Hosts) < 2) {
 		login, key, err := s.matchLogin(f, hostpattern.Host{})
-		w.Login = login
-		w.Key += key
+		cfg.Login = login
+		cfg.Key += key
 		return err
 	}
 	if hosts == nil {
@@ -35,7 +35,7 @@ func (s *Settings) selectLogins(w *Way, f *policy.Facts, hosts []hostpattern.Hos
 			hosts = append(hosts, hostpattern.Host{Name: name})
 		}
 	}
-	w.byHost = map[hostPort]*Login{}
+	cfg.byHost = map[hostPort]*Login{}
 	keys := map[hostPort]string{}
 	for _, h := range hosts {
 		at := hostPort{h.Name, h.Port}
@@ -50,18 +50,18 @@ func (s *Settings) selectLogins(w *Way, f *policy.Facts, hosts []hostpattern.Hos
 		if err != nil {
 			return err
 		}
-		if l != nil && w.Login != nil && l.OAuth != w.Login.OAuth {
+		if l != nil && cfg.Login != nil && l.OAuth != cfg.Login.OAuth {
 			return errMixedTokens
 		}
-		w.Login = cmp.Or(w.Login, l)
-		w.byHost[at] = l
+		cfg.Login = cmp.Or(cfg.Login, l)
+		cfg.byHost[at] = l
 		keys[at] = key
 	}
-	w.Key += joinLoginKeys(keys)
+	cfg.Key += joinLoginKeys(keys)
 	return nil
 }
 
-// joinLoginKeys returns the part of Way.Key for the logins of several hosts.
+// joinLoginKeys returns the part of Config.Key for the logins of several hosts.
 func joinLoginKeys(keys map[hostPort]string) (joined string) {
 	if distinct := slices.Compact(slices.Sorted(maps.Values(keys))); len(distinct) == 1 {
 		return distinct[0]
@@ -78,7 +78,7 @@ func joinLoginKeys(keys map[hostPort]string) (joined string) {
 	return joined
 }
 
-// matchLogin returns the first login that applies to f at host h, and its contribution to Way.Key. The login is
+// matchLogin returns the first login that applies to f at host h, and its contribution to Config.Key. The login is
 // nil if no authentication applies.
 func (s *Settings) matchLogin(f *policy.Facts, h hostpattern.Host) (*Login, string, error) {
 	for i := range s.Logins {
@@ -101,16 +101,16 @@ func (s *Settings) matchLogin(f *policy.Facts, h hostpattern.Host) (*Login, stri
 	return nil, "", nil
 }
 
-// LoginFor returns the login to use at a port of host, or nil. w may be nil.
-func (w *Way) LoginFor(host string, port uint16) *Login {
+// LoginFor returns the login to use at a port of host, or nil. cfg may be nil.
+func (cfg *Config) LoginFor(host string, port uint16) *Login {
 	switch {
-	case w == nil:
+	case cfg == nil:
 		return nil
-	case w.byHost != nil:
-		return cmp.Or(w.byHost[hostPort{host, port}], w.byHost[hostPort{name: host}])
+	case cfg.byHost != nil:
+		return cmp.Or(cfg.byHost[hostPort{host, port}], cfg.byHost[hostPort{name: host}])
 	}
-	return w.Login
+	return cfg.Login
 }
 
-// LoginAt is like LoginFor for a Way that was evaluated without Choice.Hosts, so that ports do not matter.
-func (w *Way) LoginAt(host string) *Login { return w.LoginFor(host, 0) }
+// LoginAt is like LoginFor for a Config that was evaluated without Choice.Hosts, so that ports do not matter.
+func (cfg *Config) LoginAt(host string) *Login { return cfg.LoginFor(host, 0) }

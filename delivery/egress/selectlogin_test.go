@@ -21,7 +21,7 @@ func TestCredentialsGoOnlyToTheirHosts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, w := range []*Way{together, alone} {
+		for _, w := range []*Config{together, alone} {
 			got := ""
 			if l := w.LoginFor(h.Name, h.Port); l != nil {
 				got = l.User

@@ -50,8 +50,8 @@ type Limits struct {
 	OneDomain bool
 }
 
-// Way is a transport's Settings evaluated for one recipient. It must not be modified.
-type Way struct {
+// Config is a transport's Settings evaluated for one recipient. It must not be modified.
+type Config struct {
 	*Settings
 	// Key distinguishes the Ways of one transport. It is "" if no source address, EHLO name or login was
 	// selected.
@@ -71,7 +71,7 @@ type Way struct {
 	byHost map[hostPort]*Login
 }
 
-// PoolKey starts the part of Way.Key that names a pool address.
+// PoolKey starts the part of Config.Key that names a pool address.
 const PoolKey = " pool="
 
 // ErrNoAddress means that this node has neither the configured source address nor any address of the pool.
@@ -79,10 +79,10 @@ var ErrNoAddress = errors.New("no source IP address is available for the outboun
 
 // Evaluate evaluates the settings for a recipient. The choice of pool address is a hash of the message ID, so every
 // attempt uses the same source address while it is available, which greylisting servers require.
-func (s *Settings) Evaluate(f *policy.Facts, id mail.MessageID, c Choice) (*Way, error) {
-	w := &Way{Settings: s}
-	if c.Pool == "" || s.selectFromPool(w, c.Pool, id, c) != nil {
-		if err := s.selectSource(w, f, id, c); err != nil {
+func (s *Settings) Evaluate(f *policy.Facts, id mail.MessageID, c Choice) (*Config, error) {
+	cfg := &Config{Settings: s}
+	if c.Pool == "" || s.selectFromPool(cfg, c.Pool, id, c) != nil {
+		if err := s.selectSource(cfg, f, id, c); err != nil {
 			return nil, err
 		}
 	}
@@ -94,24 +94,24 @@ func (s *Settings) Evaluate(f *policy.Facts, id mail.MessageID, c Choice) (*Way,
 		if !IsValidHelo(helo) {
 			return nil, fmt.Errorf("the HELO name %q is neither a host name nor an address literal", helo)
 		}
-		w.Name = helo
-		w.Key += " helo=" + helo
+		cfg.Name = helo
+		cfg.Key += " helo=" + helo
 	}
-	if err := s.selectLogins(w, f, c.Hosts); err != nil {
+	if err := s.selectLogins(cfg, f, c.Hosts); err != nil {
 		return nil, fmt.Errorf("cannot select the relay credentials: %w", err)
 	}
-	return w, nil
+	return cfg, nil
 }
 
-// selectSource sets the source addresses of w from the Pool expression or, failing that, the Source
+// selectSource sets the source addresses of cfg from the Pool expression or, failing that, the Source
 // expression.
-func (s *Settings) selectSource(w *Way, f *policy.Facts, id mail.MessageID, c Choice) error {
+func (s *Settings) selectSource(cfg *Config, f *policy.Facts, id mail.MessageID, c Choice) error {
 	name, err := s.Pool.Eval(f)
 	if err != nil {
 		return fmt.Errorf("cannot select the source address pool: %w", err)
 	}
 	if name != "" {
-		return s.selectFromPool(w, name, id, c)
+		return s.selectFromPool(cfg, name, id, c)
 	}
 	text, err := s.Source.Eval(f)
 	if err != nil || text == "" {
@@ -124,13 +124,13 @@ func (s *Settings) selectSource(w *Way, f *policy.Facts, id mail.MessageID, c Ch
 	if !s.canSendFrom(addr) {
 		return fmt.Errorf("%w: %s is not an address of node %s", ErrNoAddress, addr, s.Node)
 	}
-	w.setSource(addr)
-	w.Key = " from=" + addr.String()
+	cfg.setSource(addr)
+	cfg.Key = " from=" + addr.String()
 	return nil
 }
 
-// selectFromPool sets the source addresses, EHLO name and key of w from an address of the named pool.
-func (s *Settings) selectFromPool(w *Way, name string, id mail.MessageID, c Choice) error {
+// selectFromPool sets the source addresses, EHLO name and key of cfg from an address of the named pool.
+func (s *Settings) selectFromPool(cfg *Config, name string, id mail.MessageID, c Choice) error {
 	pool, ok := s.Pools[name]
 	if !ok {
 		return fmt.Errorf("unknown source address pool %q", name)
@@ -149,22 +149,22 @@ func (s *Settings) selectFromPool(w *Way, name string, id mail.MessageID, c Choi
 		return fmt.Errorf("%w: node %s has no address in pool %s", ErrNoAddress, s.Node, name)
 	}
 	for _, addr := range chosen.Addrs {
-		w.setSource(addr)
+		cfg.setSource(addr)
 	}
-	w.Name = chosen.Helo
-	w.Pooled = chosen
-	w.Key = key(chosen)
-	w.HasFallback = chosen.WarmUp != nil && slices.ContainsFunc(pool.Addresses, func(a Address) bool { return a.WarmUp == nil && usable(&a) })
+	cfg.Name = chosen.Helo
+	cfg.Pooled = chosen
+	cfg.Key = key(chosen)
+	cfg.HasFallback = chosen.WarmUp != nil && slices.ContainsFunc(pool.Addresses, func(a Address) bool { return a.WarmUp == nil && usable(&a) })
 	return nil
 }
 
 // setSource sets addr as the source address for its family.
-func (w *Way) setSource(addr netip.Addr) {
+func (cfg *Config) setSource(addr netip.Addr) {
 	addr = addr.Unmap()
 	if addr.Is4() {
-		w.From4 = addr
+		cfg.From4 = addr
 	} else {
-		w.From6 = addr
+		cfg.From6 = addr
 	}
 }
 
@@ -174,11 +174,11 @@ func (s *Settings) canSendFrom(addr netip.Addr) bool {
 }
 
 // source returns the source address for connections to the given address, or the zero Addr if there is none.
-func (w *Way) source(to netip.Addr) netip.Addr {
+func (cfg *Config) source(to netip.Addr) netip.Addr {
 	if to.Unmap().Is4() {
-		return w.From4
+		return cfg.From4
 	}
-	return w.From6
+	return cfg.From6
 }
 
 // IsValidHelo reports whether name is valid in EHLO: a host name or an address literal (RFC 5321, section

@@ -138,7 +138,7 @@ func TestFamilyRestrictsAndOrdersAddresses(t *testing.T) {
 		"": {"46", 0}, FamilyAny: {"46", 0}, Family4: {"4", 0}, Family6: {"6", 0},
 		FamilyPrefer4: {"46", -1}, FamilyPrefer6: {"46", 1},
 	} {
-		w := &Way{Settings: &Settings{Family: family}}
+		w := &Config{Settings: &Settings{Family: family}}
 		got := ""
 		if w.CanReach(v4) {
 			got += "4"
@@ -150,7 +150,7 @@ func TestFamilyRestrictsAndOrdersAddresses(t *testing.T) {
 			t.Errorf("family %q: reaches %s with order %d, want %s and %d", family, got, w.CompareAddresses(v4, v6), c.reaches, c.order)
 		}
 	}
-	only4 := &Way{Settings: &Settings{}, From4: v4}
+	only4 := &Config{Settings: &Settings{}, From4: v4}
 	if !only4.CanReach(v4) || only4.CanReach(v6) {
 		t.Error("with only an IPv4 source, CanReach() must be true for IPv4 and false for IPv6")
 	}

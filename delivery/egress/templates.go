@@ -12,8 +12,8 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Texts holds the expressions that yield a user and password for each recipient. It must not be copied.
-type Texts struct {
+// LoginTemplates holds the expressions that yield a user and password for each recipient. It must not be copied.
+type LoginTemplates struct {
 	// User and Password are evaluated per recipient. Password is nil if the secret comes from elsewhere, such
 	// as a file.
 	User, Password *policy.Template
@@ -26,7 +26,7 @@ type Texts struct {
 	first map[string][sha256.Size]byte
 }
 
-// maxUsers limits the size of Texts.first. Further users always get a password fingerprint in their
+// maxUsers limits the size of LoginTemplates.first. Further users always get a password fingerprint in their
 // destination key.
 const maxUsers = 100_000
 
@@ -63,7 +63,7 @@ func (l *Login) resolve(f *policy.Facts) (login *Login, keySuffix string, err er
 
 // passwordSuffix returns a fingerprint of password for the destination key. It returns "" for the first
 // password seen for user, so that all nodes normally agree on the key.
-func (t *Texts) passwordSuffix(user, password string) string {
+func (t *LoginTemplates) passwordSuffix(user, password string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.key == nil {

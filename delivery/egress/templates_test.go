@@ -14,7 +14,7 @@ func TestLoginExpressionsSeparateDestinations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var texts Texts
+	var texts LoginTemplates
 	if texts.User, err = env.Template("${vars.user}"); err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +22,7 @@ func TestLoginExpressionsSeparateDestinations(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := Settings{Logins: []Login{{Texts: &texts}}}
-	resolve := func(user, password string) (*Way, error) {
+	resolve := func(user, password string) (*Config, error) {
 		f := from("corp.example")
 		f.Vars = mail.Vars{}.With("user", user).With("password", password)
 		return s.Evaluate(f, "m1", Choice{})

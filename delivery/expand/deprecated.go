@@ -24,14 +24,19 @@ func NewBook(m *state.Message) *Index { return NewIndex(m) }
 // Of is the former name of Recipient.
 //
 // Deprecated: Use [Recipient].
-func Of(m *state.Message, n uint32, d *route.Decision) (Facts, error) { return Recipient(m, n, d) }
+func Of(m *state.Message, n uint32, d *route.Decision) (Events, error) { return Recipient(m, n, d) }
 
 // Of is the former name of Expand.
 //
 // Deprecated: Use [Index.Expand].
-func (b *Index) Of(n uint32, d *route.Decision) (Facts, error) { return b.Expand(n, d) }
+func (b *Index) Of(n uint32, d *route.Decision) (Events, error) { return b.Expand(n, d) }
 
 // Take is the former name of Apply.
 //
 // Deprecated: Use [Index.Apply].
 func (b *Index) Take(parts []*event.Expanded) { b.Apply(parts) }
+
+// Facts is the former name of Events.
+//
+// Deprecated: Use [Events].
+type Facts = Events

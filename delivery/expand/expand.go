@@ -24,8 +24,8 @@ const (
 	partBytes = 64 << 10
 )
 
-// Facts holds the events of one expansion, to be committed in order.
-type Facts struct {
+// Events holds the events of one expansion, to be committed in order.
+type Events struct {
 	Parts []*event.Expanded
 	// Report is the action of the success DSN to send with the last part, or "" for none.
 	Report Report
@@ -42,7 +42,7 @@ const (
 )
 
 // Count returns the number of recipients that the expansion adds.
-func (f *Facts) Count() int {
+func (f *Events) Count() int {
 	n := 0
 	for _, part := range f.Parts {
 		n += len(part.Into)
@@ -52,13 +52,13 @@ func (f *Facts) Count() int {
 
 // Recipient returns the events that expand recipient n of m according to d. It fails if the message would exceed MaxRecipients
 // recipients.
-func Recipient(m *state.Message, n uint32, d *route.Decision) (Facts, error) {
+func Recipient(m *state.Message, n uint32, d *route.Decision) (Events, error) {
 	return NewIndex(m).Expand(n, d)
 }
 
 // Expand returns the events that expand recipient n according to d, assuming that all events passed to Apply are
 // committed. It fails if the message would exceed MaxRecipients recipients.
-func (b *Index) Expand(n uint32, d *route.Decision) (Facts, error) {
+func (b *Index) Expand(n uint32, d *route.Decision) (Events, error) {
 	x := expansion{tracker: b, m: b.m, n: n, d: d}
 	for i := range d.Into {
 		if d.Into[i].Self {
@@ -69,10 +69,10 @@ func (b *Index) Expand(n uint32, d *route.Decision) (Facts, error) {
 	}
 	children := x.children()
 	if len(x.m.Recipients)+len(children) > MaxRecipients {
-		return Facts{}, fmt.Errorf("too many recipients (%d) in the expansion of <%s>: the limit is %d per message",
+		return Events{}, fmt.Errorf("too many recipients (%d) in the expansion of <%s>: the limit is %d per message",
 			len(children), x.m.Recipients[n].Address, MaxRecipients)
 	}
-	return Facts{Parts: x.splitIntoEvents(children), Report: x.successAction()}, nil
+	return Events{Parts: x.splitIntoEvents(children), Report: x.successAction()}, nil
 }
 
 // expansion is the working state for expanding one recipient.

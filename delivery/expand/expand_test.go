@@ -51,7 +51,7 @@ func into(list ...string) *route.Decision {
 	return d
 }
 
-func show(f Facts) string {
+func show(f Events) string {
 	var out []string
 	for _, p := range f.Parts {
 		s := fmt.Sprintf("%d at %d", p.Recipient, p.Count)

@@ -36,17 +36,17 @@ type Waiting struct {
 
 // What a recipient waits for.
 const (
-	ForRelease = "release"    // the message is held, or was restored from a backup
-	ForOrder   = "order"      // an operator or adaptive throttling has suspended delivery
-	ForAnswer  = "answer"     // a delivery attempt is in progress
-	ForRouting = "routing"    // routing is in progress
-	ForSite    = "site"       // the destination is backing off or being probed
-	ForTurn    = "connection" // other mail is ahead, or the destination's limit is reached
-	ForHost    = "host"       // the host is known to be failing
-	ForTime    = "time"       // the next attempt under the retry rule
-	ForDate    = "date"       // the sender requested future release (RFC 4865)
-	ForKey     = "key"        // the node lacks the message's encryption key
-	ForSweep   = "sweep"      // the next scan for due messages
+	ForRelease    = "release"    // the message is held, or was restored from a backup
+	ForSuspension = "order"      // an operator or adaptive throttling has suspended delivery
+	ForReply      = "answer"     // a delivery attempt is in progress
+	ForRouting    = "routing"    // routing is in progress
+	ForSite       = "site"       // the destination is backing off or being probed
+	ForTurn       = "connection" // other mail is ahead, or the destination's limit is reached
+	ForHost       = "host"       // the host is known to be failing
+	ForTime       = "time"       // the next attempt under the retry rule
+	ForDate       = "date"       // the sender requested future release (RFC 4865)
+	ForKey        = "key"        // the node lacks the message's encryption key
+	ForSweep      = "sweep"      // the next scan for due messages
 )
 
 // Case is a queued message together with the node's delivery state for it.
@@ -71,7 +71,7 @@ type Case struct {
 	Plan     func(n uint32) retry.Plan
 	Warnings retry.Warnings
 	// Order returns the suspension stored under key.
-	Order func(key string) Order
+	Order func(key string) Suspension
 }
 
 // Job is a group of recipients queued for the same destination.
@@ -82,8 +82,8 @@ type Job struct {
 	Delegated string
 }
 
-// Order describes a suspension: its stored value, author, reason and expiry.
-type Order struct {
+// Suspension describes a suspension: its stored value, author, reason and expiry.
+type Suspension struct {
 	Value, By, Why string
 	Until          time.Time
 }
@@ -119,7 +119,7 @@ func (c *Case) explainRecipient(n uint32) Waiting {
 		w.For = ForRelease
 		w.Why = "restored from a backup"
 	case r.Phase == state.InFlight:
-		w.For = ForAnswer
+		w.For = ForReply
 	case c.explainSuspension(&w, job):
 	case job >= 0 && c.Jobs[job].Delegated != "":
 		w.For = ForTurn
@@ -159,14 +159,14 @@ func (c *Case) explainSuspension(w *Waiting, job int) bool {
 		return false
 	}
 	o := c.Order(key)
-	w.For = ForOrder
+	w.For = ForSuspension
 	w.Until = o.Until
-	w.Why = o.Words(key)
+	w.Why = o.Describe(key)
 	return true
 }
 
-// Words describes the suspension stored under key: what is suspended, by whom and why.
-func (o Order) Words(key string) string {
+// Describe describes the suspension stored under key: what is suspended, by whom and why.
+func (o Suspension) Describe(key string) string {
 	if subject, name, ok := suspension.Parse(key); ok {
 		return strings.TrimSuffix(fmt.Sprintf("%s %s is suspended by %s: %s", subject, name, o.By, o.Why), ": ")
 	}

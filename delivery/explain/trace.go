@@ -155,7 +155,7 @@ func (t *Tracer) describeHostFailure(h route.Host, q *route.Request, target *rou
 	if t.Failures == nil {
 		return ""
 	}
-	f, ok := t.Failures.Get(failures.Host(h.Name, route.At(h).String()))
+	f, ok := t.Failures.Get(failures.Host(h.Name, route.HostAddrPort(h).String()))
 	if !ok {
 		return ""
 	}
@@ -194,19 +194,19 @@ func (t *Tracer) addLimits(out *Trace, target route.Target, domain string) {
 		reached = t.Site(target.Key)
 	}
 	if reached == nil {
-		p := site.PlaceOf(target, site.Origin{Router: out.Router, Domain: domain})
+		dest := site.DestinationOf(target, site.Origin{Router: out.Router, Domain: domain})
 		var one, address *limit.Rule
 		if t.Limits != nil {
-			one, address = t.Limits(p)
+			one, address = t.Limits(dest)
 		}
 		if one == nil && t.Known != nil {
-			one = site.ProviderRule(t.Known.ProviderOf(p.Hosts...), target, 1)
+			one = site.ProviderRule(t.Known.ProviderOf(dest.Hosts...), target, 1)
 		}
 		if one != nil {
 			out.Limits = append(out.Limits, describeRule(one))
 		}
-		if address != nil && p.Address != "" {
-			out.Limits = append(out.Limits, describeRule(address)+", for all mail from "+p.Address)
+		if address != nil && dest.Address != "" {
+			out.Limits = append(out.Limits, describeRule(address)+", for all mail from "+dest.Address)
 		}
 		return
 	}
@@ -248,9 +248,9 @@ func describeRule(r *limit.Rule) string {
 	return name + ": " + strings.Join(words, ", ")
 }
 
-// describeEgress returns one phrase for each egress setting in w.
-func describeEgress(w *egress.Way) (words []string) {
-	if w == nil {
+// describeEgress returns one phrase for each egress setting in cfg.
+func describeEgress(cfg *egress.Config) (words []string) {
+	if cfg == nil {
 		return nil
 	}
 	add := func(is bool, format string, args ...any) {
@@ -258,20 +258,20 @@ func describeEgress(w *egress.Way) (words []string) {
 			words = append(words, fmt.Sprintf(format, args...))
 		}
 	}
-	for part := range strings.FieldsSeq(w.Key) {
+	for part := range strings.FieldsSeq(cfg.Key) {
 		name, ok := strings.CutPrefix(part, "pool=")
 		add(ok, "pool %s", name)
 	}
-	for _, from := range []netip.Addr{w.From4, w.From6} {
+	for _, from := range []netip.Addr{cfg.From4, cfg.From6} {
 		add(from.IsValid(), "from %s", from)
 	}
-	add(w.Name != "", "EHLO %s", w.Name)
-	if w.Login != nil {
-		add(true, "login %s", w.Login.User)
+	add(cfg.Name != "", "EHLO %s", cfg.Name)
+	if cfg.Login != nil {
+		add(true, "login %s", cfg.Login.User)
 	}
-	for _, s := range w.Socks {
+	for _, s := range cfg.Socks {
 		add(true, "via SOCKS server %s", s.Server)
 	}
-	add(w.Proxy.Server.IsValid(), "via PROXY server %s", w.Proxy.Server)
+	add(cfg.Proxy.Server.IsValid(), "via PROXY server %s", cfg.Proxy.Server)
 	return words
 }

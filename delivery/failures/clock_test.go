@@ -15,7 +15,7 @@ func TestClockCorrectionDoesNotAgeEntries(t *testing.T) {
 			b := New(Options{Now: func() time.Time { return time.Now().Add(wrong) }})
 			own, remote := Host("mx", "192.0.2.1:25"), Host("mx", "192.0.2.2:25")
 			b.Failed(own, event.ErrorRefused, bad)
-			b.Wait([]Key{own}, time.Now().Add(wrong+time.Hour), false)
+			b.SetNextRetry([]Key{own}, time.Now().Add(wrong+time.Hour), false)
 			time.Sleep(time.Minute)
 			now := time.Now()
 			_, _ = b.HandleBatch(t.Context(), Batch{Entries: []Entry{{Key: remote, Failure: Failure{First: now, Last: now, Next: now.Add(time.Hour)}}}})

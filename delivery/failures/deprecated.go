@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
 // By is the former name of Shifted.
@@ -52,3 +53,15 @@ func (t *Table) Together(keys []Key) (f Failure, ok bool) { return t.Combined(ke
 func (t *Table) Worked(key Key, related []Key) (failed bool) {
 	return t.RecordSuccess(key, related)
 }
+
+// Learn is the former name of RecordFailingSince.
+//
+// Deprecated: Use [Table.RecordFailingSince].
+func (t *Table) Learn(host string, since time.Time, kind event.ErrorKind, reply mail.Reply) {
+	t.RecordFailingSince(host, since, kind, reply)
+}
+
+// Wait is the former name of SetNextRetry.
+//
+// Deprecated: Use [Table.SetNextRetry].
+func (t *Table) Wait(keys []Key, next time.Time, expired bool) { t.SetNextRetry(keys, next, expired) }

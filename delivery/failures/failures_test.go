@@ -72,7 +72,7 @@ func TestFailuresAndRecoveryReachAllNodes(t *testing.T) {
 		h := Host("mx.far.example", "192.0.2.1:25")
 		first := time.Now()
 		a.Failed(h, event.ErrorRefused, bad)
-		a.Wait([]Key{h}, first.Add(time.Hour), false)
+		a.SetNextRetry([]Key{h}, first.Add(time.Hour), false)
 		time.Sleep(time.Second)
 		got, ok := b.Get(h)
 		if !ok || !got.First.Equal(first) || !got.Next.Equal(first.Add(time.Hour)) || got.Kind != event.ErrorRefused || got.Reply != bad || got.Node != "a" {
@@ -159,13 +159,13 @@ func TestTogetherFailsOnlyIfAllKeysFail(t *testing.T) {
 		one, two := Host("one", "192.0.2.1:25"), Host("two", "192.0.2.2:25")
 		begin := time.Now()
 		b.Failed(one, event.ErrorRefused, bad)
-		b.Wait([]Key{one}, begin.Add(4*time.Hour), true)
+		b.SetNextRetry([]Key{one}, begin.Add(4*time.Hour), true)
 		if _, ok := b.Combined([]Key{one, two}); ok {
 			t.Error("Combined() reports a failure although one key is not failing")
 		}
 		time.Sleep(time.Hour)
 		b.Failed(two, event.ErrorConnectTimeout, bad)
-		b.Wait([]Key{two, Host("unknown", "")}, begin.Add(3*time.Hour), false)
+		b.SetNextRetry([]Key{two, Host("unknown", "")}, begin.Add(3*time.Hour), false)
 		f, ok := b.Combined([]Key{one, two})
 		if !ok || !f.First.Equal(begin.Add(time.Hour)) || !f.Next.Equal(begin.Add(3*time.Hour)) || f.Past || f.Kind != event.ErrorConnectTimeout {
 			t.Errorf("Combined() = %+v, %v, want the latest First, the earliest Next with its Kind, and not Past", f, ok)
@@ -238,7 +238,7 @@ func TestRetryMakesHostDueOnAllNodes(t *testing.T) {
 		a, b := c.join(t, "a"), c.join(t, "b")
 		h := Host("mx.far.example", "192.0.2.1:25")
 		a.Failed(h, event.ErrorRefused, bad)
-		a.Wait([]Key{h}, time.Now().Add(time.Hour), false)
+		a.SetNextRetry([]Key{h}, time.Now().Add(time.Hour), false)
 		time.Sleep(time.Second)
 		var mu sync.Mutex
 		received := map[string]bool{}

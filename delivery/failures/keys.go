@@ -10,7 +10,7 @@ import (
 func Hosts(hosts []route.Host) []Key {
 	keys := make([]Key, 0, len(hosts))
 	for _, h := range hosts {
-		keys = append(keys, Host(h.Name, route.At(h).String()))
+		keys = append(keys, Host(h.Name, route.HostAddrPort(h).String()))
 	}
 	return keys
 }

@@ -27,7 +27,7 @@ func TestHostFailureAppliesToOthersOnlyOnceConfirmed(t *testing.T) {
 		failOn(0, "", [3]bool{true, false, false})
 		time.Sleep(96 * time.Hour)
 		failOn(0, "", [3]bool{true, false, false})
-		tables[0].Wait(keys, time.Now().Add(time.Hour), true)
+		tables[0].SetNextRetry(keys, time.Now().Add(time.Hour), true)
 		time.Sleep(time.Second)
 		failOn(1, "", [3]bool{true, true, true})
 		if f, _ := tables[2].Combined(keys); time.Since(f.First) > 0 || f.Past {

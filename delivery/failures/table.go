@@ -169,9 +169,9 @@ func (t *Table) FailedFrom(source string, key Key, kind event.ErrorKind, reply m
 	t.setLocked(e, true)
 }
 
-// Learn records that a host has been failing since the given time, as derived from queued mail. It does not
-// replace an existing entry and is not broadcast.
-func (t *Table) Learn(host string, since time.Time, kind event.ErrorKind, reply mail.Reply) {
+// RecordFailingSince records that a host has been failing since the given time, as derived from queued mail. It
+// does not replace an existing entry and is not broadcast.
+func (t *Table) RecordFailingSince(host string, since time.Time, kind event.ErrorKind, reply mail.Reply) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
@@ -181,8 +181,8 @@ func (t *Table) Learn(host string, since time.Time, kind event.ErrorKind, reply 
 	}
 }
 
-// Wait sets the next retry time, and whether the last cutoff has passed, for those keys that are failing.
-func (t *Table) Wait(keys []Key, next time.Time, expired bool) {
+// SetNextRetry sets the next retry time, and whether the last cutoff has passed, for those keys that are failing.
+func (t *Table) SetNextRetry(keys []Key, next time.Time, expired bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()

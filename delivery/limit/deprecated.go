@@ -24,7 +24,7 @@ func (p *RateLimiter) Return(r *Rule, recipients int) { p.Release(r, recipients)
 // Take is the former name of Reserve.
 //
 // Deprecated: Use [RateLimiter.Reserve].
-func (p *RateLimiter) Take(r *Rule, part Part, recipients int, now time.Time, maxWait time.Duration) (time.Duration, bool) {
+func (p *RateLimiter) Take(r *Rule, part NodeShare, recipients int, now time.Time, maxWait time.Duration) (time.Duration, bool) {
 	return p.Reserve(r, part, recipients, now, maxWait)
 }
 
@@ -44,3 +44,18 @@ func (r *Rule) Rated() bool { return r.HasRateLimit() }
 //
 // Deprecated: Use [Rule.Describe].
 func (r *Rule) Words() (words []string) { return r.Describe() }
+
+// Place is the former name of Destination.
+//
+// Deprecated: Use [Destination].
+type Place = Destination
+
+// Learnt is the former name of Throttling.
+//
+// Deprecated: Use [Throttling].
+type Learnt = Throttling
+
+// Part is the former name of NodeShare.
+//
+// Deprecated: Use [NodeShare].
+type Part = NodeShare

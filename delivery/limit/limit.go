@@ -76,8 +76,8 @@ func (r *Rule) HasRateLimit() bool {
 	return r.MessagesPerMinute > 0 || r.MessagesPerHour > 0 || r.RecipientsPerMinute > 0
 }
 
-// Place describes a destination for matching against rules.
-type Place struct {
+// Destination describes a destination for matching against rules.
+type Destination struct {
 	// Key is the destination key, and Hosts are its host names.
 	Key   string
 	Hosts []string
@@ -88,10 +88,10 @@ type Place struct {
 }
 
 // Rules returns the rule for a destination and the rule for its source address. Either may be nil.
-type Rules func(Place) (site, address *Rule)
+type Rules func(Destination) (site, address *Rule)
 
-// Part is this node's share of the cluster-wide rates: the fraction Share, with at most Nodes nodes sharing.
-type Part struct {
+// NodeShare is this node's share of the cluster-wide rates: the fraction Share, with at most Nodes nodes sharing.
+type NodeShare struct {
 	Share float64
 	Nodes int
 }
@@ -111,7 +111,7 @@ type bucket struct {
 
 // Reserve reserves capacity for a message with the given number of recipients, and returns how long it must wait.
 // It reserves nothing and returns false if the wait would exceed maxWait or the node has no share.
-func (p *RateLimiter) Reserve(r *Rule, part Part, recipients int, now time.Time, maxWait time.Duration) (time.Duration, bool) {
+func (p *RateLimiter) Reserve(r *Rule, part NodeShare, recipients int, now time.Time, maxWait time.Duration) (time.Duration, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	rates := p.ratesLocked(r)
@@ -143,7 +143,7 @@ func (p *RateLimiter) Release(r *Rule, recipients int) {
 
 // Wait returns how long a message with one recipient would have to wait. ok is false if the node has no share
 // of the rates.
-func (p *RateLimiter) Wait(r *Rule, part Part, now time.Time) (wait time.Duration, ok bool) {
+func (p *RateLimiter) Wait(r *Rule, part NodeShare, now time.Time) (wait time.Duration, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, rate := range p.ratesLocked(r) {
@@ -157,7 +157,7 @@ func (p *RateLimiter) Wait(r *Rule, part Part, now time.Time) (wait time.Duratio
 }
 
 // Ready reports whether a message with one recipient could be sent within the given time.
-func (p *RateLimiter) Ready(r *Rule, part Part, now time.Time, timeout time.Duration) bool {
+func (p *RateLimiter) Ready(r *Rule, part NodeShare, now time.Time, timeout time.Duration) bool {
 	wait, ok := p.Wait(r, part, now)
 	return ok && wait <= timeout
 }
@@ -199,7 +199,7 @@ func (r rate) reservedTokens(nodes int) float64 { return min(1, r.burst(nodes)/f
 
 // wait refills the bucket and returns the time until it has enough tokens for a message. It returns false if
 // the node has no share.
-func (r rate) wait(part Part, recipients int, now time.Time) (time.Duration, bool) {
+func (r rate) wait(part NodeShare, recipients int, now time.Time) (time.Duration, bool) {
 	b := r.bucket
 	own := r.reservedTokens(part.Nodes)
 	// A node that was idle for a whole period regains its reserve, even without a share. The exception is a

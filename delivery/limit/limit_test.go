@@ -7,7 +7,7 @@ import (
 )
 
 // sendTimes returns the times at which a node with an endless backlog sends messages.
-func sendTimes(r *Rule, part func(time.Duration) Part, recipients int, duration time.Duration) []time.Duration {
+func sendTimes(r *Rule, part func(time.Duration) NodeShare, recipients int, duration time.Duration) []time.Duration {
 	var p RateLimiter
 	var all []time.Duration
 	begin := time.Unix(1_700_000_000, 0)
@@ -38,7 +38,7 @@ func maxInWindow(all []time.Duration, window time.Duration) int {
 
 // The rate must also be almost fully used.
 func TestRateHoldsInEveryWindow(t *testing.T) {
-	alone := func(time.Duration) Part { return Part{1, 3} }
+	alone := func(time.Duration) NodeShare { return NodeShare{1, 3} }
 	tests := []struct {
 		rule         Rule
 		recipients   int
@@ -64,15 +64,15 @@ func TestRateHoldsWhileSharesMove(t *testing.T) {
 	r := &Rule{MessagesPerMinute: 100}
 	var together []time.Duration
 	for node := range 3 {
-		part := func(at time.Duration) Part {
+		part := func(at time.Duration) NodeShare {
 			// For 30 s a single node has the whole rate, then each has a third.
 			switch turn := int(at/(10*time.Second)) % 6; {
 			case turn < 2 && node == 0, turn == 2 && node == 1:
-				return Part{1, 3}
+				return NodeShare{1, 3}
 			case turn >= 3:
-				return Part{1.0 / 3, 3}
+				return NodeShare{1.0 / 3, 3}
 			}
-			return Part{0, 3}
+			return NodeShare{0, 3}
 		}
 		together = append(together, sendTimes(r, part, 1, 10*time.Minute)...)
 	}
@@ -92,7 +92,7 @@ func TestRotatingShareWastesLittleCapacity(t *testing.T) {
 	var together []time.Duration
 	for at := time.Duration(0); at < 10*time.Minute; at += 10 * time.Millisecond {
 		for i := range nodes {
-			part := Part{Nodes: len(nodes)}
+			part := NodeShare{Nodes: len(nodes)}
 			if int(at/time.Second)%len(nodes) == i {
 				part.Share = 1
 			}
@@ -108,7 +108,7 @@ func TestRotatingShareWastesLittleCapacity(t *testing.T) {
 
 func TestIdleNodeSendsOneMessageImmediately(t *testing.T) {
 	var p RateLimiter
-	r, partial, none := &Rule{MessagesPerMinute: 60}, Part{Share: 1.0 / 3, Nodes: 3}, Part{Nodes: 3}
+	r, partial, none := &Rule{MessagesPerMinute: 60}, NodeShare{Share: 1.0 / 3, Nodes: 3}, NodeShare{Nodes: 3}
 	now := time.Unix(1_700_000_000, 0)
 	for _, rest := range []time.Duration{time.Second, time.Hour, 90 * time.Second} {
 		now = now.Add(rest)
@@ -123,7 +123,7 @@ func TestIdleNodeSendsOneMessageImmediately(t *testing.T) {
 
 func TestReadyAgreesWithTake(t *testing.T) {
 	var p RateLimiter
-	r, part, now := &Rule{MessagesPerMinute: 60, RecipientsPerMinute: 600}, Part{1, 1}, time.Unix(1_700_000_000, 0)
+	r, part, now := &Rule{MessagesPerMinute: 60, RecipientsPerMinute: 600}, NodeShare{1, 1}, time.Unix(1_700_000_000, 0)
 	for range 3 {
 		p.Reserve(r, part, 1, now, time.Second)
 	}
@@ -136,14 +136,14 @@ func TestReadyAgreesWithTake(t *testing.T) {
 	if !p.Ready(r, part, now.Add(3*time.Second), 0) {
 		t.Error("Ready() = false after the bucket was refilled")
 	}
-	if p.Ready(r, Part{0, 1}, now.Add(time.Hour), time.Hour) {
+	if p.Ready(r, NodeShare{0, 1}, now.Add(time.Hour), time.Hour) {
 		t.Error("Ready() = true without a share")
 	}
 }
 
 func TestReturnRefundsCapacity(t *testing.T) {
 	var p RateLimiter
-	r, part, now := &Rule{MessagesPerMinute: 120, RecipientsPerMinute: 2400}, Part{1, 1}, time.Unix(1_700_000_000, 0)
+	r, part, now := &Rule{MessagesPerMinute: 120, RecipientsPerMinute: 2400}, NodeShare{1, 1}, time.Unix(1_700_000_000, 0)
 	p.Reserve(r, part, 1, now, time.Second)
 	now = now.Add(time.Hour) // the bucket is full
 	accepted := func() (n int) {

@@ -35,9 +35,9 @@ func MatchPattern(patterns []Pattern, r mail.Reply) *Pattern {
 	return nil
 }
 
-// Learnt is the adaptive throttling state of a destination: a connection cap, a factor for its limits, a
+// Throttling is the adaptive throttling state of a destination: a connection cap, a factor for its limits, a
 // replacement pool and the source addresses to avoid. Zero values have no effect.
-type Learnt struct {
+type Throttling struct {
 	Connections int
 	Factor      float64
 	Pool        string

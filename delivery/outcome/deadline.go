@@ -65,7 +65,7 @@ func Overdue(m *state.Message, recipients []uint32) []Verdict {
 
 // WarnOverdue returns the events and delay warnings for waiting recipients whose DELIVERBY deadline has passed.
 // Each recipient is reported once.
-func (r Rules) WarnOverdue(a *Attempt, recipients []uint32, now time.Time) []Facts {
+func (r Rules) WarnOverdue(a *Attempt, recipients []uint32, now time.Time) []EventGroup {
 	s := settlement{Rules: r, a: a, now: now}
 	for _, v := range Overdue(a.Message, recipients) {
 		v.What = Deferred
@@ -75,7 +75,7 @@ func (r Rules) WarnOverdue(a *Attempt, recipients []uint32, now time.Time) []Fac
 			s.verdicts = append(s.verdicts, v)
 		}
 	}
-	var all []Facts
+	var all []EventGroup
 	for _, verdicts := range s.groupByAddressee(dsn.Delay, s.warningDue) {
 		if w := s.warningEvents(verdicts); w.Report != nil {
 			all = append(all, w)

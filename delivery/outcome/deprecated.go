@@ -43,14 +43,14 @@ func Words() []string { return VerdictNames() }
 // Remind is the former name of WarnOverdue.
 //
 // Deprecated: Use [Rules.WarnOverdue].
-func (r Rules) Remind(a *Attempt, recipients []uint32, now time.Time) []Facts {
+func (r Rules) Remind(a *Attempt, recipients []uint32, now time.Time) []EventGroup {
 	return r.WarnOverdue(a, recipients, now)
 }
 
 // Settle is the former name of Events.
 //
 // Deprecated: Use [Rules.Events].
-func (r Rules) Settle(a *Attempt, claim uint32, verdicts []Verdict, now time.Time) ([]Facts, error) {
+func (r Rules) Settle(a *Attempt, claim uint32, verdicts []Verdict, now time.Time) ([]EventGroup, error) {
 	return r.Events(a, claim, verdicts, now)
 }
 
@@ -63,3 +63,8 @@ func (v *Verdict) Kept() bool { return v.IsRetainedJournal() }
 //
 // Deprecated: Use [Verdict.Name].
 func (v *Verdict) Word() string { return v.Name() }
+
+// Facts is the former name of EventGroup.
+//
+// Deprecated: Use [EventGroup].
+type Facts = EventGroup

@@ -15,8 +15,8 @@ func (s *settlement) shouldFreeze() bool {
 
 // freezeEvents defers the recipients and requests a hold, in place of a failure that would be reported to
 // nobody. The hold is committed separately, because the message may already be held.
-func (s *settlement) freezeEvents(verdicts []Verdict) Facts {
-	var o Facts
+func (s *settlement) freezeEvents(verdicts []Verdict) EventGroup {
+	var o EventGroup
 	for _, g := range groupVerdicts(verdicts) {
 		claimed := true
 		if g.What == Doubted {

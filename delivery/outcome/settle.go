@@ -12,9 +12,9 @@ import (
 	"quorumta/queue/state"
 )
 
-// Facts is a group of events about one message that are committed together, with the DSN that they cause, if
+// EventGroup is a group of events about one message that are committed together, with the DSN that they cause, if
 // any.
-type Facts struct {
+type EventGroup struct {
 	Events []event.Event
 	Report *event.Accepted
 	// Hold, unless empty, is the reason for holding the message after the events are committed.
@@ -22,10 +22,10 @@ type Facts struct {
 }
 
 // Events returns the events and DSNs for verdicts that have been through Schedule. claim is the attempt's
-// claim number, or 0 without a claim. Each Facts has at most one DSN, and they are merged where possible. An
-// error means that a required DSN could not be built; the Facts are still valid, and return the affected
+// claim number, or 0 without a claim. Each EventGroup has at most one DSN, and they are merged where possible. An
+// error means that a required DSN could not be built; the groups are still valid, and return the affected
 // recipients to the queue.
-func (r Rules) Events(a *Attempt, claim uint32, verdicts []Verdict, now time.Time) ([]Facts, error) {
+func (r Rules) Events(a *Attempt, claim uint32, verdicts []Verdict, now time.Time) ([]EventGroup, error) {
 	s := settlement{Rules: r, a: a, claim: claim, verdicts: verdicts, now: now}
 	return s.events(), s.dsnErr
 }
@@ -41,11 +41,11 @@ type settlement struct {
 	dsnErr error
 }
 
-// events returns the Facts for all verdicts, merged into one if they have at most one DSN and that is not a
+// events returns the event groups for all verdicts, merged into one if they have at most one DSN and that is not a
 // success DSN.
-func (s *settlement) events() []Facts {
-	var all []Facts
-	var merged Facts
+func (s *settlement) events() []EventGroup {
+	var all []EventGroup
+	var merged EventGroup
 	reports := 0
 	delivered := s.deliveredEvents()
 	for _, o := range slices.Concat(delivered, s.failedEvents(), s.deferredEvents()) {
@@ -61,19 +61,19 @@ func (s *settlement) events() []Facts {
 		}
 	}
 	// Keep a success DSN separate: the failures may be postponed if the clock is not trusted.
-	success := slices.ContainsFunc(delivered, func(o Facts) bool { return o.Report != nil })
+	success := slices.ContainsFunc(delivered, func(o EventGroup) bool { return o.Report != nil })
 	if len(all) > 1 && reports <= 1 && !success {
-		return []Facts{merged}
+		return []EventGroup{merged}
 	}
 	return all
 }
 
 // deliveredEvents returns the Delivered events, with a success DSN if the next hop will not send one (RFC 3461,
 // section 5.2.2).
-func (s *settlement) deliveredEvents() []Facts {
-	var all []Facts
+func (s *settlement) deliveredEvents() []EventGroup {
+	var all []EventGroup
 	for _, verdicts := range s.groupByAddressee(dsn.Success, func(v *Verdict) bool { return v.What == Delivered }) {
-		var o Facts
+		var o EventGroup
 		var list []dsn.Status
 		for _, g := range groupVerdicts(verdicts) {
 			o.Events = append(o.Events, &event.Delivered{Recipients: g.recipients, Attempt: s.attempt(g.Verdict, true), DKIM: s.a.DKIM})
@@ -93,9 +93,9 @@ func (s *settlement) deliveredEvents() []Facts {
 	return all
 }
 
-// failedEvents returns the Facts for failed and expired recipients, one per DSN addressee.
-func (s *settlement) failedEvents() []Facts {
-	var all []Facts
+// failedEvents returns the event groups for failed and expired recipients, one per DSN addressee.
+func (s *settlement) failedEvents() []EventGroup {
+	var all []EventGroup
 	for _, verdicts := range s.groupByAddressee(dsn.Failure, func(v *Verdict) bool { return v.What == Failed || v.Expired }) {
 		if s.shouldFreeze() {
 			all = append(all, s.freezeEvents(verdicts))
@@ -108,8 +108,8 @@ func (s *settlement) failedEvents() []Facts {
 
 // bounceEvents returns the Failed and Expired events for verdicts, with their DSN. If the DSN cannot be built,
 // no recipient may fail: it records the error and returns them to the queue.
-func (s *settlement) bounceEvents(verdicts []Verdict) Facts {
-	var o Facts
+func (s *settlement) bounceEvents(verdicts []Verdict) EventGroup {
+	var o EventGroup
 	var list []dsn.Status
 	for _, g := range groupVerdicts(verdicts) {
 		claimed := true
@@ -136,20 +136,20 @@ func (s *settlement) bounceEvents(verdicts []Verdict) Facts {
 
 // requeueEvents returns an event that releases the claim on the listed recipients, or no event if there is no
 // claim.
-func (s *settlement) requeueEvents(list []dsn.Status) Facts {
+func (s *settlement) requeueEvents(list []dsn.Status) EventGroup {
 	if s.claim == 0 {
-		return Facts{}
+		return EventGroup{}
 	}
 	e := &event.Returned{Number: s.claim, Due: s.now.Add(InternalErrorDelay), Why: "failed to build the DSN"}
 	for _, status := range list {
 		e.Recipients = append(e.Recipients, uint32(status.N))
 	}
-	return Facts{Events: []event.Event{e}}
+	return EventGroup{Events: []event.Event{e}}
 }
 
 // deferredEvents returns the events for recipients that will be retried, and any delay warnings that are due.
-func (s *settlement) deferredEvents() []Facts {
-	var o Facts
+func (s *settlement) deferredEvents() []EventGroup {
+	var o EventGroup
 	for _, g := range s.groupMatching(func(v *Verdict) bool { return !v.Due.IsZero() }) {
 		switch g.What {
 		case Returned:
@@ -166,7 +166,7 @@ func (s *settlement) deferredEvents() []Facts {
 			Recipients: g.recipients, Attempt: s.attempt(g.Verdict, g.What != Doubted), Error: g.Kind, Due: g.Due,
 		})
 	}
-	all := []Facts{o}
+	all := []EventGroup{o}
 	for _, verdicts := range s.groupByAddressee(dsn.Delay, s.warningDue) {
 		if w := s.warningEvents(verdicts); w.Report != nil {
 			all = append(all, w)
@@ -182,8 +182,8 @@ func (s *settlement) warningDue(v *Verdict) bool {
 
 // warningEvents returns the Warned events and the delay warning for verdicts. One DSN covers all warnings that
 // have become due since the last.
-func (s *settlement) warningEvents(verdicts []Verdict) Facts {
-	var o Facts
+func (s *settlement) warningEvents(verdicts []Verdict) EventGroup {
+	var o EventGroup
 	steps := map[uint32]*event.Warned{}
 	var list []dsn.Status
 	for i := range verdicts {
@@ -350,10 +350,10 @@ func (a *Attempt) messageForDSN(n uint32) *state.Message {
 	return &m
 }
 
-// Expand returns one Facts for each part of recipient n's expansion. The last includes the success DSN, if one
+// Expand returns one EventGroup for each part of recipient n's expansion. The last includes the success DSN, if one
 // is due.
-func (r Rules) Expand(a *Attempt, n uint32, events expand.Facts, now time.Time) ([]Facts, error) {
-	all := make([]Facts, len(events.Parts))
+func (r Rules) Expand(a *Attempt, n uint32, events expand.Events, now time.Time) ([]EventGroup, error) {
+	all := make([]EventGroup, len(events.Parts))
 	for i, part := range events.Parts {
 		all[i].Events = []event.Event{part}
 	}

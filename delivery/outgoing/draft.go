@@ -148,8 +148,8 @@ func (r *Rules) rewriteSender(l *Input) (mail.Address, error) {
 	return steps[len(steps)-1].Address, nil
 }
 
-// facts returns the letter's policy variables, with the author read from the header on demand.
-func (d *draft) facts() *policy.Facts {
+// policyVariables returns the message's policy variables, with the author read from the header on demand.
+func (d *draft) policyVariables() *policy.Facts {
 	f := *d.Facts
 	f.Author = func() mail.Address {
 		if d.loadHeader() != nil {

@@ -69,7 +69,7 @@ func (r *Rules) Author(ctx context.Context, l Input) (mail.Address, error) {
 	if err := r.changeHeader(ctx, &d); err != nil {
 		return mail.Address{}, err
 	}
-	return d.facts().Author(), d.err
+	return d.policyVariables().Author(), d.err
 }
 
 // SigningKey is the public part of the key that a Signer uses for a message.

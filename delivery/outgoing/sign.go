@@ -97,7 +97,7 @@ func (r *Rules) SignsReport(author mail.Address) bool {
 
 // planSignature returns the signature for d, or false if the signer does not apply.
 func (s *Signer) planSignature(d *draft) (plannedSignature, bool, error) {
-	facts := d.facts()
+	facts := d.policyVariables()
 	var c plannedSignature
 	matches, err := s.If.Eval(facts)
 	if err == nil && matches && d.loadHeader() == nil {

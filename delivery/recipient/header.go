@@ -34,6 +34,6 @@ func Header(from Opener, a *event.Accepted) func() (map[string]string, error) {
 		if len(text) == maxHeader { // drop a partial last line
 			text = text[:bytes.LastIndexByte(text, '\n')+1]
 		}
-		return header.Texts(text), nil
+		return header.ValuesByName(text), nil
 	})
 }

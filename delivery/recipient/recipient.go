@@ -13,7 +13,7 @@ import (
 // Request returns the routing request for recipient n of m. fields is the result of Header.
 func Request(m *state.Message, n uint32, fields func() (map[string]string, error)) route.Request {
 	r := &m.Recipients[n]
-	q := route.Request{Facts: Facts(m, n), Hosts: m.Hosts, Item: r.Item}
+	q := route.Request{Facts: PolicyVariables(m, n), Hosts: m.Hosts, Item: r.Item}
 	q.Facts.Header = fields
 	for _, a := range q.Facts.Ancestors {
 		q.Ancestors = append(q.Ancestors, route.Ancestor(a))
@@ -33,8 +33,8 @@ func ancestors(m *state.Message, n uint32) (list []policy.Ancestor) {
 	return list
 }
 
-// Facts returns the policy variables for recipient n of m.
-func Facts(m *state.Message, n uint32) *policy.Facts {
+// PolicyVariables returns the policy variables for recipient n of m.
+func PolicyVariables(m *state.Message, n uint32) *policy.Facts {
 	a := &m.Accepted
 	handling := m.Handling(n)
 	ip, err := netip.ParseAddr(a.Client.IP)

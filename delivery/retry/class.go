@@ -14,8 +14,8 @@ const (
 	Message
 	// Address means a 4xx reply to RCPT, a routing failure or a full mailbox.
 	Address
-	// Ours means an internal error.
-	Ours
+	// Internal means an internal error.
+	Internal
 )
 
 // ClassOf returns the class of an error kind, or 0 for ErrorNone.
@@ -28,7 +28,7 @@ func ClassOf(kind event.ErrorKind) Class {
 	case event.ErrorRouting, event.ErrorRecipient, event.ErrorQuota:
 		return Address
 	case event.ErrorInternal:
-		return Ours
+		return Internal
 	}
 	return Host
 }

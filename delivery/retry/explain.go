@@ -14,12 +14,12 @@ type RuleResult struct {
 	Why     string `json:"why,omitempty"`
 }
 
-// The values of RuleResult.Verdict. Fits is a match, and Passes is no match.
+// The values of RuleResult.Verdict. RuleMatched is a match, and RuleSkipped is no match.
 const (
-	Fits   = "fits"
-	Passes = "passes"
-	// Broken means that the condition failed to evaluate, so the default schedule applies.
-	Broken = "fails"
+	RuleMatched = "fits"
+	RuleSkipped = "passes"
+	// RuleFailed means that the condition failed to evaluate, so the default schedule applies.
+	RuleFailed = "fails"
 )
 
 // Explain returns the result of each rule for e, up to the first that matches or fails to evaluate.
@@ -27,7 +27,7 @@ func (r *Rules) Explain(e Error) (all []RuleResult) {
 	for i := range r.rules {
 		match := r.rules[i].match(&e)
 		all = append(all, match)
-		if match.Verdict != Passes {
+		if match.Verdict != RuleSkipped {
 			break
 		}
 	}
@@ -37,16 +37,16 @@ func (r *Rules) Explain(e Error) (all []RuleResult) {
 // match checks the rule's error patterns and condition against e.
 func (rule *Rule) match(e *Error) RuleResult {
 	if len(rule.Errors) > 0 && !slices.ContainsFunc(rule.Errors, func(p Pattern) bool { return p.matches(e) }) {
-		return RuleResult{rule.Name, Passes, rule.errorMismatchReason()}
+		return RuleResult{rule.Name, RuleSkipped, rule.errorMismatchReason()}
 	}
 	matches, err := rule.If.Eval(&policy.Facts{Sender: e.Sender, Rcpt: e.Recipient})
 	switch {
 	case err != nil:
-		return RuleResult{rule.Name, Broken, "if: " + err.Error()}
+		return RuleResult{rule.Name, RuleFailed, "if: " + err.Error()}
 	case matches:
-		return RuleResult{Rule: rule.Name, Verdict: Fits}
+		return RuleResult{Rule: rule.Name, Verdict: RuleMatched}
 	}
-	return RuleResult{rule.Name, Passes, "if: " + rule.If.String() + " is false"}
+	return RuleResult{rule.Name, RuleSkipped, "if: " + rule.If.String() + " is false"}
 }
 
 // errorMismatchReason returns an explanation that lists the errors the rule applies to.

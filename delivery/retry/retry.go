@@ -194,9 +194,9 @@ func (r *Rules) interval(s Step, since time.Duration) time.Duration {
 func (r *Rules) findRule(e *Error) *Rule {
 	for i := range r.rules {
 		switch r.rules[i].match(e).Verdict {
-		case Fits:
+		case RuleMatched:
 			return &r.rules[i]
-		case Broken:
+		case RuleFailed:
 			return &Rule{Steps: defaultSteps}
 		}
 	}

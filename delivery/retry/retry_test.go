@@ -144,12 +144,12 @@ func TestFirstMatchingRuleApplies(t *testing.T) {
 			t.Errorf("%+v: got %s, want %s", test.e, got, test.want)
 		}
 		all := r.Explain(test.e)
-		if last := all[len(all)-1]; test.want != "15m0s" && (last.Verdict != Fits || last.Rule != p.Rule) {
+		if last := all[len(all)-1]; test.want != "15m0s" && (last.Verdict != RuleMatched || last.Rule != p.Rule) {
 			t.Errorf("Explain(%+v) = %+v, want it to end with a match of rule %s", test.e, all, p.Rule)
 		}
 	}
 	boom := r.Explain(Error{Sender: mail.Address{Local: "boom", Domain: "x"}, Recipient: x})
-	if len(boom) != 1 || boom[0].Verdict != Broken || boom[0].Why == "" {
+	if len(boom) != 1 || boom[0].Verdict != RuleFailed || boom[0].Why == "" {
 		t.Errorf("Explain() with a failing condition = %+v, want one Broken result with a reason", boom)
 	}
 }

@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"net/netip"
 
 	"quorumta/internal/policy"
 	"quorumta/internal/security/tlspolicy"
@@ -48,3 +49,18 @@ func (t *Table) Seen(router string, f *policy.Facts) *policy.Facts {
 func (t *Target) Secure(ctx context.Context, c *tlspolicy.Checker, e *mail.Envelope) {
 	t.LookupTLSPolicy(ctx, c, e)
 }
+
+// WaysOut is the former name of Upstreams.
+//
+// Deprecated: Use [Upstreams].
+type WaysOut = Upstreams
+
+// Texts is the former name of HostTemplates.
+//
+// Deprecated: Use [HostTemplates].
+type Texts = HostTemplates
+
+// At is the former name of HostAddrPort.
+//
+// Deprecated: Use [HostAddrPort].
+func At(h Host) netip.AddrPort { return HostAddrPort(h) }

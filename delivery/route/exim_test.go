@@ -381,7 +381,7 @@ func compact(d Decision) string {
 	}
 	var hosts []string
 	for _, h := range d.Target.Hosts {
-		hosts = append(hosts, fmt.Sprintf("%d:%s", h.Group, At(h)))
+		hosts = append(hosts, fmt.Sprintf("%d:%s", h.Group, HostAddrPort(h)))
 	}
 	slices.Sort(hosts)
 	return d.Router + " " + strings.Join(hosts, " ")

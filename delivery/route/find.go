@@ -35,7 +35,7 @@ type HostOptions struct {
 	// Fallback lists hosts that are tried, in order, after those from Hosts or MX.
 	Fallback []string
 	// Texts supports hosts that contain expressions.
-	Texts Texts
+	Texts HostTemplates
 }
 
 // dropIgnored removes the hosts with ignored addresses and reports whether there were any.

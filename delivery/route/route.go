@@ -37,7 +37,7 @@ type Decision struct {
 	// Target is set for Deliver.
 	Target Target
 	// WaysOut is set if the router has upstreams. Target is then the first of them.
-	WaysOut *WaysOut
+	WaysOut *Upstreams
 	// Reply is set for Fail and Defer. It is generated locally.
 	Reply mail.Reply
 	// Into lists the new recipients for Expand. If it is empty, the mail is discarded.
@@ -114,7 +114,7 @@ type Target struct {
 	// Transport is the name of a configured transport, or "smtp".
 	Transport string
 	// Way holds the egress settings, whose key is part of Key. If nil, the system defaults apply.
-	Way *egress.Way
+	Way *egress.Config
 	// Data is the router's data for the transport. Egress expressions see it as rcpt.data.
 	Data string
 	// UnresolvedMX is set if routing was only assumed, and MX records would supply hosts that Hosts lacks.
@@ -151,8 +151,8 @@ func (h Host) Policy(of *tlspolicy.Policy) *tlspolicy.Policy {
 	return of
 }
 
-// At returns the host's IP address and port.
-func At(h Host) netip.AddrPort { return netip.AddrPortFrom(h.Addr, h.Port) }
+// HostAddrPort returns the host's IP address and port.
+func HostAddrPort(h Host) netip.AddrPort { return netip.AddrPortFrom(h.Addr, h.Port) }
 
 // TLSMode is a target's TLS requirement.
 type TLSMode string

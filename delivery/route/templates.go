@@ -12,8 +12,8 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Texts supports routers whose hosts contain expressions.
-type Texts struct {
+// HostTemplates supports routers whose hosts contain expressions.
+type HostTemplates struct {
 	// Hosts maps each entry of Router.Hosts and Find.Fallback that has expressions to its template.
 	Hosts map[string]*policy.Template
 	// Transports lists the transports that a template may name.
@@ -38,7 +38,7 @@ func (c TransportInfo) defaultPort() uint16 {
 const lookupTimeout = time.Minute
 
 // hasTemplates reports whether any of the hosts contains expressions.
-func (t *Texts) hasTemplates(groups ...[]string) bool {
+func (t *HostTemplates) hasTemplates(groups ...[]string) bool {
 	return slices.ContainsFunc(groups, func(group []string) bool {
 		return slices.ContainsFunc(group, func(host string) bool { return t.Hosts[host] != nil })
 	})

@@ -43,7 +43,7 @@ func routerWithExpressions(t *testing.T, fallback []string, groups ...[]string) 
 		"x@inner.example": "relay:lmtp:[b.two.example]", "x@plain.example": "[b.two.example] smtp:[192.0.2.9]", "x@colons.example": "relay:[b.two.example]:[192.0.2.9]",
 		"x@broken.example": "broken", "x@wrong.example": "[b.two.example", "x@drop.example": "discard:", "x@default.example": ":",
 	}})
-	r := Router{Name: "r", Hosts: groups, Find: HostOptions{Fallback: fallback, Texts: Texts{
+	r := Router{Name: "r", Hosts: groups, Find: HostOptions{Fallback: fallback, Texts: HostTemplates{
 		Hosts: map[string]*policy.Template{}, Transports: map[string]TransportInfo{"boxes": {Hosts: true, LMTP: true}, "lmtp": {LMTP: true}},
 	}}}
 	for _, group := range append(groups[:len(groups):len(groups)], fallback) {

@@ -24,8 +24,8 @@ type Upstream struct {
 	Weight int
 }
 
-// WaysOut lists the upstreams that may take a recipient's mail.
-type WaysOut struct {
+// Upstreams lists the upstreams that may take a recipient's mail.
+type Upstreams struct {
 	// Targets are in the router's order.
 	Targets []Target
 	// Incomplete is set if an upstream is missing because of a temporary failure. It may later accept mail
@@ -56,7 +56,7 @@ func parseUpstreams(r *Router) ([]router, error) {
 // routeByUpstreams resolves all upstreams and omits those without hosts. If none is left, the recipient is
 // deferred, unless an Action overrides that for every upstream.
 func (t *Table) routeByUpstreams(ctx context.Context, r *router) Decision {
-	var upstreams WaysOut
+	var upstreams Upstreams
 	var none Decision
 	for i := range r.upstreams {
 		d := t.routeByHosts(ctx, &r.upstreams[i])
@@ -78,11 +78,11 @@ func (t *Table) routeByUpstreams(ctx context.Context, r *router) Decision {
 
 // Ordered returns the targets in the order in which a message tries them. Adjacent targets with weights are
 // shuffled by weight. The order depends only on id, so the recipients of a message stay together.
-func (w *WaysOut) Ordered(id mail.MessageID) []Target {
+func (ups *Upstreams) Ordered(id mail.MessageID) []Target {
 	seed := fnv.New64a()
 	_, _ = seed.Write([]byte(id)) // writing to a hash never fails
 	random := rand.New(rand.NewPCG(seed.Sum64(), 0))
-	list := slices.Clone(w.Targets)
+	list := slices.Clone(ups.Targets)
 	for i := range list {
 		total := 0
 		for j := i; j < len(list) && list[j].Weight > 0; j++ {

@@ -84,7 +84,7 @@ func offerEnvelope(ctx context.Context, conn transport.Conn, e breaker.Envelope)
 		return mail.Reply{}
 	}
 	s.messages++
-	res, err := s.TakesFrom(ctx, e.From, e.To)
+	res, err := s.ProbeEnvelope(ctx, e.From, e.To)
 	switch {
 	case err != nil:
 		return mail.Reply{}

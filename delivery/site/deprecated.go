@@ -204,3 +204,23 @@ func (s *Site) Worked() { s.RecordSuccess() }
 //
 // Deprecated: Use [Site.NeedsFallback].
 func (s *Site) Yields() bool { return s.NeedsFallback() }
+
+// PlaceOf is the former name of DestinationOf.
+//
+// Deprecated: Use [DestinationOf].
+func PlaceOf(t route.Target, origin Origin) limit.Destination { return DestinationOf(t, origin) }
+
+// Place is the former name of BaseKey.
+//
+// Deprecated: Use [Site.BaseKey].
+func (s *Site) Place() string { return s.BaseKey() }
+
+// GrowsTo is the former name of MaxGrowthFactor.
+//
+// Deprecated: Use [Site.MaxGrowthFactor].
+func (s *Site) GrowsTo() int { return s.MaxGrowthFactor() }
+
+// UsedUp is the former name of RateLimited.
+//
+// Deprecated: Use [RateLimited].
+const UsedUp = RateLimited

@@ -88,7 +88,7 @@ func (s *Set) addressPaused(key string) bool {
 
 // recordBackoffLocked lets addressPaused find the destination if its source address is being warmed up.
 func (s *Site) recordBackoffLocked() {
-	if w := s.target.Way; w != nil && w.Pooled != nil && w.Pooled.WarmUp != nil {
+	if cfg := s.target.Way; cfg != nil && cfg.Pooled != nil && cfg.Pooled.WarmUp != nil {
 		s.set.backoffs.Store(AddressKey(s.key), s)
 	}
 }
@@ -117,7 +117,7 @@ func (s *Site) Address() string {
 	return ""
 }
 
-// Source returns the egress.Way.Origin of the destination.
+// Source returns the egress.Config.Origin of the destination.
 func (s *Site) Source() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -39,7 +39,7 @@ type rules struct {
 }
 
 // ThrottlingSource returns the adaptive throttling state for a destination key or place key.
-type ThrottlingSource func(key string) limit.Learnt
+type ThrottlingSource func(key string) limit.Throttling
 
 // SetRules replaces the operator's limits; find may be nil. A destination picks them up the next time mail is
 // routed to it.
@@ -71,9 +71,9 @@ func (s *Set) updateRules(f func(*rules)) {
 }
 
 // throttleRule returns the adaptive throttling state for a destination key or place key.
-func (r *rules) throttleRule(key string) limit.Learnt {
+func (r *rules) throttleRule(key string) limit.Throttling {
 	if r.throttles == nil {
-		return limit.Learnt{}
+		return limit.Throttling{}
 	}
 	return r.throttles(key)
 }
@@ -111,14 +111,14 @@ func (s *Site) resolveLimitsLocked(origin Origin) {
 		return
 	}
 	s.resolvedFrom = now
-	p := PlaceOf(s.target, origin)
+	dest := DestinationOf(s.target, origin)
 	var site, address *limit.Rule
 	if now.find != nil {
-		site, address = now.find(p)
+		site, address = now.find(dest)
 	}
-	key := "site/" + p.Key
+	key := "site/" + dest.Key
 	throttle := now.throttleRule(s.key)
-	reader := &replyMatcher{table: now.known, provider: now.known.ProviderOf(p.Hosts...), relay: s.target.Named && len(s.target.Hosts) > 0}
+	reader := &replyMatcher{table: now.known, provider: now.known.ProviderOf(dest.Hosts...), relay: s.target.Named && len(s.target.Hosts) > 0}
 	if egressSettings := s.target.Way; egressSettings != nil && egressSettings.Login != nil {
 		reader.login = egressSettings.Login.User
 	}
@@ -140,8 +140,8 @@ func (s *Site) resolveLimitsLocked(origin Origin) {
 	if site != nil {
 		found = append(found, s.set.limiterLocked(key, site))
 	}
-	if address != nil && p.Address != "" {
-		found = append(found, s.set.limiterLocked(addressPrefix+p.Address, address))
+	if address != nil && dest.Address != "" {
+		found = append(found, s.set.limiterLocked(addressPrefix+dest.Address, address))
 	}
 	s.limiters.Store(&found)
 	if len(found) == 0 {
@@ -149,27 +149,27 @@ func (s *Site) resolveLimitsLocked(origin Origin) {
 	}
 }
 
-// PlaceOf returns the attributes of a target that limit rules match on.
-func PlaceOf(t route.Target, origin Origin) limit.Place {
+// DestinationOf returns the attributes of a target that limit rules match on.
+func DestinationOf(t route.Target, origin Origin) limit.Destination {
 	// Destinations that differ only in TLS policy reach the same hosts, so they share limits.
 	key := strings.TrimSuffix(t.Key, policyOf(t).Class(hostNames(t.Hosts)))
-	p := limit.Place{Key: key, Hosts: hostNames(t.Hosts), Router: origin.Router, Domain: origin.Domain}
-	if w := t.Way; w != nil {
-		p.Key = strings.TrimSuffix(key, w.Key)
-		p.Address = sourceAddress(t)
+	dest := limit.Destination{Key: key, Hosts: hostNames(t.Hosts), Router: origin.Router, Domain: origin.Domain}
+	if cfg := t.Way; cfg != nil {
+		dest.Key = strings.TrimSuffix(key, cfg.Key)
+		dest.Address = sourceAddress(t)
 	}
-	return p
+	return dest
 }
 
 // sourceAddress returns the target's source IP address, or "" if the system chooses it.
 func sourceAddress(t route.Target) string {
-	switch w := t.Way; {
-	case w == nil:
+	switch cfg := t.Way; {
+	case cfg == nil:
 		return ""
-	case w.From4.IsValid():
-		return w.From4.String()
-	case w.From6.IsValid():
-		return w.From6.String()
+	case cfg.From4.IsValid():
+		return cfg.From4.String()
+	case cfg.From6.IsValid():
+		return cfg.From6.String()
 	}
 	return ""
 }
@@ -304,12 +304,12 @@ func (l *limiter) mayKeepConnections(t *limitGrant) bool {
 }
 
 // rateShare returns this node's share of the rate limits.
-func (t *limitGrant) rateShare() limit.Part {
+func (t *limitGrant) rateShare() limit.NodeShare {
 	if t.permit == nil {
-		return limit.Part{Share: 1, Nodes: 1}
+		return limit.NodeShare{Share: 1, Nodes: 1}
 	}
 	share, nodes := t.permit.Rates()
-	return limit.Part{Share: share, Nodes: max(nodes, 1)}
+	return limit.NodeShare{Share: share, Nodes: max(nodes, 1)}
 }
 
 // ReserveRate reserves rate limit capacity for one message with the given number of recipients and returns how long
@@ -399,11 +399,11 @@ func (s *Site) MatchPattern(r mail.Reply) (pattern *limit.Pattern, rule string) 
 	return nil, ""
 }
 
-// Place returns the destination's key without the egress and TLS policy parts.
-func (s *Site) Place() string {
+// BaseKey returns the destination's key without the egress and TLS policy parts.
+func (s *Site) BaseKey() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return PlaceOf(s.target, Origin{}).Key
+	return DestinationOf(s.target, Origin{}).Key
 }
 
 // Names returns the destination's key and the names of its hosts, first alone and then as host:port.

@@ -45,9 +45,9 @@ func TestRulesAndPermitsLimitSites(t *testing.T) {
 			}
 			return cluster
 		}})
-		var queried []limit.Place
+		var queried []limit.Destination
 		rule := &limit.Rule{Name: "big", Connections: 10, PerNode: 3, MessagesPerMinute: 60, MessagesPerConnection: 7, RecipientsPerMessage: 8}
-		set.SetRules(func(p limit.Place) (site, address *limit.Rule) {
+		set.SetRules(func(p limit.Destination) (site, address *limit.Rule) {
 			queried = append(queried, p)
 			if p.Key == "big" {
 				return rule, nil
@@ -120,11 +120,11 @@ func TestRulesAndPermitsLimitSites(t *testing.T) {
 // Destinations share a source address's limit, and source addresses share a destination's.
 func TestSourceAddressAndSiteLimitsAreShared(t *testing.T) {
 	set := New(Options{Permit: func(string, int) Permit { return &permit{connections: 100, share: 1} }})
-	set.SetRules(func(p limit.Place) (site, address *limit.Rule) {
+	set.SetRules(func(p limit.Destination) (site, address *limit.Rule) {
 		return &limit.Rule{Connections: 3}, &limit.Rule{PerNode: 2}
 	})
 	reach := func(key, from string) *Site {
-		w := &egress.Way{Key: " from=" + from, From4: netip.MustParseAddr(from)}
+		w := &egress.Config{Key: " from=" + from, From4: netip.MustParseAddr(from)}
 		return set.Site(route.Target{Key: key + w.Key, Way: w})
 	}
 	a1, b1, a2 := reach("a", "192.0.2.1"), reach("b", "192.0.2.1"), reach("a", "192.0.2.2")
@@ -143,7 +143,7 @@ func TestSourceAddressAndSiteLimitsAreShared(t *testing.T) {
 func TestLimitIsSharedAcrossTLSPolicies(t *testing.T) {
 	set := New(Options{})
 	rule := &limit.Rule{Name: "big", PerNode: 3}
-	set.SetRules(func(p limit.Place) (site, address *limit.Rule) {
+	set.SetRules(func(p limit.Destination) (site, address *limit.Rule) {
 		if p.Key != "big" {
 			t.Errorf("rules were queried for %q, want big", p.Key)
 		}
@@ -167,7 +167,7 @@ func TestLimitIsSharedAcrossTLSPolicies(t *testing.T) {
 func TestCanceledAwaitReleasesItsReservation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := New(Options{})
-		set.SetRules(func(limit.Place) (site, address *limit.Rule) { return &limit.Rule{MessagesPerMinute: 10}, nil })
+		set.SetRules(func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{MessagesPerMinute: 10}, nil })
 		s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
 		s.ReserveRate(1, time.Hour)
 		before := s.Status().Used[0].Wait

@@ -69,18 +69,18 @@ type candidate struct {
 // preferred hosts in random order. Addresses that have failed recently come last.
 func (c *connector) candidates(step failover.Step) []candidate {
 	order := map[string]int{}
-	way := c.target.Way
+	egressConfig := c.target.Way
 	var list []candidate
 	for _, h := range c.target.Hosts {
 		if _, ok := order[h.Name]; !ok {
 			order[h.Name] = rand.Int()
 		}
-		if way.CanReach(h.Addr) {
+		if egressConfig.CanReach(h.Addr) {
 			list = append(list, candidate{Host: h})
 		}
 	}
 	slices.SortStableFunc(list, func(a, b candidate) int {
-		return cmp.Or(a.Group-b.Group, cmp.Compare(order[a.Name], order[b.Name]), way.CompareAddresses(a.Addr, b.Addr),
+		return cmp.Or(a.Group-b.Group, cmp.Compare(order[a.Name], order[b.Name]), egressConfig.CompareAddresses(a.Addr, b.Addr),
 			b.Addr.Unmap().BitLen()-a.Addr.Unmap().BitLen())
 	})
 	for i := range list {

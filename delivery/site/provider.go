@@ -79,8 +79,8 @@ func StageOf(kind event.ErrorKind) providers.Stage {
 	return providers.AtSession
 }
 
-// GrowsTo returns the maximum factor by which the provider's limits may grow, or 0 if they do not apply.
-func (s *Site) GrowsTo() int {
+// MaxGrowthFactor returns the maximum factor by which the provider's limits may grow, or 0 if they do not apply.
+func (s *Site) MaxGrowthFactor() int {
 	if r := s.matcher.Load(); r.scaled {
 		return max(1, r.provider.GrowsTo)
 	}

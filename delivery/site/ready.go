@@ -9,8 +9,8 @@ const (
 	Ready Readiness = iota
 	// NoShare means that this node has requested, but does not yet hold, a share of the rate limits.
 	NoShare
-	// UsedUp means that the next message must wait for a rate limit.
-	UsedUp
+	// RateLimited means that the next message must wait for a rate limit.
+	RateLimited
 	// Recovering means that the backoff after a failure has expired, and one message may be tried.
 	Recovering
 	// Down means that the destination has failed and is backing off or being probed.
@@ -33,7 +33,7 @@ func (s *Site) Readiness() Readiness {
 		for _, a := range *l {
 			switch u := a.usage(now); {
 			case u.Wait > 0:
-				return UsedUp
+				return RateLimited
 			case u.None:
 				state = NoShare
 			}

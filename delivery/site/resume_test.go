@@ -26,7 +26,7 @@ func TestTLSSessionsAreResumedPerSite(t *testing.T) {
 	roots.AppendCertsFromPEM(text)
 	set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, TLS: &tls.Config{RootCAs: roots}})
 	address := netip.MustParseAddrPort(server.Address)
-	resumed := func(mode route.TLSMode, place string, egressSettings *egress.Way) bool {
+	resumed := func(mode route.TLSMode, place string, egressSettings *egress.Config) bool {
 		t.Helper()
 		dest := target(mode, route.Host{Name: "localhost", Addr: address.Addr(), Port: address.Port()})
 		dest.Key, dest.Way = place, egressSettings
@@ -41,11 +41,11 @@ func TestTLSSessionsAreResumedPerSite(t *testing.T) {
 		}
 		return state.DidResume
 	}
-	own := &egress.Way{Settings: &egress.Settings{TLS: egress.TLS{CA: cert}}}
+	own := &egress.Config{Settings: &egress.Settings{TLS: egress.TLS{CA: cert}}}
 	for _, c := range []struct {
 		mode           route.TLSMode
 		place          string
-		egressSettings *egress.Way
+		egressSettings *egress.Config
 		want           bool
 	}{
 		{route.TLSTry, "try", nil, false},

@@ -67,7 +67,7 @@ func (w *town) add(name string) {
 	n := &node{town: w, name: name}
 	n.permits = permits.New(permits.Options{Node: name, Members: n, Leaders: n, Now: time.Now})
 	sites := site.New(site.Options{Permit: func(key string, connections int) site.Permit { return n.permits.Permit(key, connections) }})
-	sites.SetRules(func(limit.Place) (site, address *limit.Rule) {
+	sites.SetRules(func(limit.Destination) (site, address *limit.Rule) {
 		return &w.rule, nil
 	})
 	n.sites = sites
@@ -125,7 +125,7 @@ func (n *node) deliver() {
 }
 
 // work delivers messages over one connection.
-func (n *node) work(l *window.Lane) {
+func (n *node) work(l *window.DestinationQueue) {
 	var wait time.Duration
 	for connected := false; ; {
 		j := n.window.Next(l, wait)
@@ -186,12 +186,12 @@ func (w *town) move(shard uint16, to *node) {
 	}
 	set(lead{nil, old.term})
 	if old.node != nil {
-		old.node.window.RemoveLeadership(window.Office{Shard: shard, Term: old.term})
+		old.node.window.RemoveLeadership(window.Leadership{Shard: shard, Term: old.term})
 	}
 	time.Sleep(100 * time.Millisecond)
 	set(lead{to, old.term + 1})
 	time.Sleep(100 * time.Millisecond)
-	o := window.Office{Shard: shard, Term: old.term + 1}
+	o := window.Leadership{Shard: shard, Term: old.term + 1}
 	to.window.AddLeadership(o)
 	for i := range 300 {
 		k := window.Key{Office: o, ID: mail.MessageID(fmt.Sprint(i))}

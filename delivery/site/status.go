@@ -59,7 +59,7 @@ func (l *limiter) usage(now time.Time) Usage {
 func (s *Site) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	x := Status{Key: s.key, Place: PlaceOf(s.target, Origin{}).Key, Hosts: hostNames(s.target.Hosts), Connections: s.active, Limit: s.limit}
+	x := Status{Key: s.key, Place: DestinationOf(s.target, Origin{}).Key, Hosts: hostNames(s.target.Hosts), Connections: s.active, Limit: s.limit}
 	x.Provider = s.Provider()
 	x.Outcomes = s.history.Outcomes
 	x.Outcomes.Domains = slices.Clone(x.Outcomes.Domains)

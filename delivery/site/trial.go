@@ -48,9 +48,9 @@ func (s *Set) NewTrial(t route.Target) *Trial {
 	return private.trial
 }
 
-// envelopeTaker is an SMTP or LMTP session.
-type envelopeTaker interface {
-	TakesFrom(ctx context.Context, from, to mail.Address) (transport.Result, error)
+// envelopeProber is an SMTP or LMTP session.
+type envelopeProber interface {
+	ProbeEnvelope(ctx context.Context, from, to mail.Address) (transport.Result, error)
 }
 
 // Offer sends MAIL and RCPT over conn, a connection of the trial, and aborts the transaction. The result holds the
@@ -59,11 +59,11 @@ func (t *Trial) Offer(ctx context.Context, conn transport.Conn, from, to mail.Ad
 	if l, ok := conn.(*localConn); ok {
 		conn = l.Conn
 	}
-	taker, ok := conn.(envelopeTaker)
+	taker, ok := conn.(envelopeProber)
 	if !ok {
 		return transport.Result{}, localFailure("the transport cannot verify recipients")
 	}
-	res, err := taker.TakesFrom(ctx, from, to)
+	res, err := taker.ProbeEnvelope(ctx, from, to)
 	switch {
 	case res.Mail.Code != 0 && !res.Mail.Positive():
 		return res, &Failure{Kind: event.ErrorSender, Reply: res.Mail}

@@ -49,7 +49,7 @@ func withTurns(t *testing.T, n int, rule limit.Rule, f func(*turns)) {
 			w.leaders[shard] = lead{w.nodes[shard%n], 1}
 		}
 		for i, node := range w.nodes {
-			node.window.AddLeadership(window.Office{Shard: uint16(i), Term: 1})
+			node.window.AddLeadership(window.Leadership{Shard: uint16(i), Term: 1})
 			w.running.Go(func() { node.permits.Run(ctx) })
 			w.running.Go(node.deliver)
 		}
@@ -78,7 +78,7 @@ func (w *turns) queueAt(s *site.Site, node, count int, like window.Job) {
 	for range count {
 		w.added++
 		j := like
-		j.Key = window.Key{Office: window.Office{Shard: uint16(node), Term: 1}, ID: mail.MessageID(fmt.Sprint(w.added))}
+		j.Key = window.Key{Office: window.Leadership{Shard: uint16(node), Term: 1}, ID: mail.MessageID(fmt.Sprint(w.added))}
 		j.Recipients, j.Accepted = []uint32{0}, time.Now()
 		n.window.Admit(j.Key)
 		if n.window.Add(&j, s) {
@@ -195,7 +195,7 @@ func TestUrgentMailOvertakesBacklogsOfOtherNodes(t *testing.T) {
 func TestSourceAddressesTakeTurnsAtDestination(t *testing.T) {
 	for _, rule := range []limit.Rule{{Connections: 1}, {MessagesPerMinute: 120}} {
 		withTurns(t, 1, rule, func(w *turns) {
-			way := &egress.Way{Key: " from=192.0.2.9", From4: netip.MustParseAddr("192.0.2.9")}
+			way := &egress.Config{Key: " from=192.0.2.9", From4: netip.MustParseAddr("192.0.2.9")}
 			other := w.nodes[0].sites.Site(route.Target{Key: "big" + way.Key, Way: way})
 			w.queue(0, 1000, news)
 			time.Sleep(3 * time.Second)

@@ -13,7 +13,7 @@ import (
 // verifier is an SMTP or LMTP session that can check a recipient without sending mail. It is used by one
 // goroutine.
 type verifier interface {
-	Takes(ctx context.Context, to mail.Address) (transport.Result, error)
+	ProbeRecipient(ctx context.Context, to mail.Address) (transport.Result, error)
 }
 
 // Verifies reports whether a target has a server that can verify recipients.
@@ -40,7 +40,7 @@ func (s *Site) VerifyRecipient(ctx context.Context, to mail.Address) (mail.Reply
 	if !ok {
 		return mail.Reply{Code: 250}, nil
 	}
-	res, err := c.Takes(ctx, to)
+	res, err := c.ProbeRecipient(ctx, to)
 	switch {
 	case err != nil:
 		return mail.Reply{}, sessionFailure(peer.Host, peer.IP, err)

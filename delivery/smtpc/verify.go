@@ -7,14 +7,15 @@ import (
 	"quorumta/mail"
 )
 
-// Takes checks whether the server accepts a recipient from the null sender, without sending mail. The result
+// ProbeRecipient checks whether the server accepts a recipient from the null sender, without sending mail. The result
 // holds the replies to MAIL and RCPT. Errors are as for Send.
-func (c *Conn) Takes(ctx context.Context, to mail.Address) (transport.Result, error) {
-	return c.TakesFrom(ctx, mail.Address{}, to)
+func (c *Conn) ProbeRecipient(ctx context.Context, to mail.Address) (transport.Result, error) {
+	return c.ProbeEnvelope(ctx, mail.Address{}, to)
 }
 
-// TakesFrom is like Takes for the given sender. Canceling ctx after it has returned does not affect the session.
-func (c *Conn) TakesFrom(ctx context.Context, from, to mail.Address) (transport.Result, error) {
+// ProbeEnvelope is like ProbeRecipient for the given sender. Canceling ctx after it has returned does not affect
+// the session.
+func (c *Conn) ProbeEnvelope(ctx context.Context, from, to mail.Address) (transport.Result, error) {
 	defer c.watchContext(context.Background())
 	c.watchContext(ctx)
 	m := &transport.Message{From: from, Recipients: []mail.Recipient{{Address: to}}}

@@ -4,3 +4,13 @@ package sorting
 //
 // Deprecated: Use [Unrouted].
 type Ended = Unrouted
+
+// Places is the former name of Result.
+//
+// Deprecated: Use [Result].
+type Places = Result
+
+// One is the former name of RoutedRecipient.
+//
+// Deprecated: Use [RoutedRecipient].
+type One = RoutedRecipient

@@ -15,21 +15,21 @@ import (
 	"quorumta/queue/state"
 )
 
-// Places is the result of routing the recipients of a message.
-type Places struct {
+// Result is the result of routing the recipients of a message.
+type Result struct {
 	// Groups holds the deliverable recipients by destination, in order of first appearance.
 	Groups []Group
 	// Ended holds the recipients that routing failed or deferred, grouped by their handling.
 	Ended []Unrouted
 	// Expanded holds the recipients that are aliases or lists.
-	Expanded []One
+	Expanded []RoutedRecipient
 }
 
 // Group is a set of recipients with the same router, destination and handling.
 type Group struct {
 	Target route.Target
 	// WaysOut, unless nil, lists all upstreams in the order for this message. Target is one of them.
-	WaysOut    *route.WaysOut
+	WaysOut    *route.Upstreams
 	Router     string
 	Handling   mail.Handling
 	Recipients []uint32
@@ -46,11 +46,11 @@ func (g *Group) Targets() []route.Target {
 // Unrouted is a set of failed or deferred recipients whose DSNs go to the same address.
 type Unrouted struct {
 	Handling mail.Handling
-	List     []One
+	List     []RoutedRecipient
 }
 
-// One is a recipient's index with its routing decision.
-type One struct {
+// RoutedRecipient is a recipient's index with its routing decision.
+type RoutedRecipient struct {
 	N        uint32
 	Decision route.Decision
 }
@@ -79,7 +79,7 @@ type groupKey struct {
 }
 
 // Sort routes the given recipients of m and groups the results.
-func (r *Rules) Sort(ctx context.Context, opener recipient.Opener, m *state.Message, recipients []uint32) (all Places) {
+func (r *Rules) Sort(ctx context.Context, opener recipient.Opener, m *state.Message, recipients []uint32) (all Result) {
 	groups := map[groupKey]int{}
 	endings := map[string]int{}
 	fields := recipient.Header(opener, &m.Accepted)
@@ -105,7 +105,7 @@ func (r *Rules) Sort(ctx context.Context, opener recipient.Opener, m *state.Mess
 			}
 			all.Groups[i].Recipients = append(all.Groups[i].Recipients, n)
 		case route.Expand:
-			all.Expanded = append(all.Expanded, One{n, decision})
+			all.Expanded = append(all.Expanded, RoutedRecipient{n, decision})
 		default:
 			r.TLS.CountDNSSECFailure(decision.Bogus)
 			handling.Vars = nil // DSNs do not use variables
@@ -115,7 +115,7 @@ func (r *Rules) Sort(ctx context.Context, opener recipient.Opener, m *state.Mess
 				endings[handling.Key()] = i
 				all.Ended = append(all.Ended, Unrouted{Handling: handling})
 			}
-			all.Ended[i].List = append(all.Ended[i].List, One{n, decision})
+			all.Ended[i].List = append(all.Ended[i].List, RoutedRecipient{n, decision})
 		}
 	}
 	return all
@@ -166,7 +166,7 @@ func (r *Rules) applyEgress(ctx context.Context, x route.Decision, facts *policy
 // applyEgressToUpstreams is applyEgress for several upstreams. It orders them for the message and drops
 // unusable ones, and defers only if none remains.
 func (r *Rules) applyEgressToUpstreams(ctx context.Context, x route.Decision, facts *policy.Facts, id mail.MessageID) route.Decision {
-	upstreams := route.WaysOut{Incomplete: x.WaysOut.Incomplete}
+	upstreams := route.Upstreams{Incomplete: x.WaysOut.Incomplete}
 	var last route.Decision
 	for _, t := range x.WaysOut.Ordered(id) {
 		t.Data = x.Target.Data

@@ -78,7 +78,7 @@ func (w *Watcher) HeedClassified(s *site.Site, r mail.Reply, c providers.Class) 
 // Learnt is the former name of Throttling.
 //
 // Deprecated: Use [Watcher.Throttling].
-func (w *Watcher) Learnt(key string) (l limit.Learnt) { return w.Throttling(key) }
+func (w *Watcher) Learnt(key string) (l limit.Throttling) { return w.Throttling(key) }
 
 // Waits is the former name of IsSuspended.
 //

@@ -18,7 +18,7 @@ func TestHeedStopsAtFirstOperatorPattern(t *testing.T) {
 		{Match: regexp.MustCompile("second"), For: time.Hour, Suspend: true},
 	}}
 	sites := site.New(site.Options{})
-	sites.SetRules(func(limit.Place) (_, _ *limit.Rule) { return rule, nil })
+	sites.SetRules(func(limit.Destination) (_, _ *limit.Rule) { return rule, nil })
 	s := sites.Site(route.Target{Key: "x", Hosts: []route.Host{{Name: "x"}}})
 	published := 0
 	w := NewWatcher(Options{Now: time.Now, Spawn: func(func(context.Context)) { published++ }})

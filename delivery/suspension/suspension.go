@@ -200,8 +200,8 @@ func (ls *List) Set(entries []Note) (ends time.Time) {
 			ends = n.Until
 		}
 	}
-	for key, lessons := range o.throttles {
-		o.throttles[key] = applicable(lessons, ls.node)
+	for key, throttles := range o.throttles {
+		o.throttles[key] = applicable(throttles, ls.node)
 	}
 	if len(o.expiries)+len(o.throttles)+len(o.reroutes) == 0 {
 		o = nil

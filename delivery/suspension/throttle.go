@@ -53,7 +53,7 @@ func (w *Watcher) applyRulePattern(s *site.Site, r mail.Reply) bool {
 		Suspend: p.Suspend, Connections: p.Connections, Factor: p.Factor, Pool: p.Pool,
 	}
 	if p.Pool != "" {
-		l.Site = s.Place()
+		l.Site = s.BaseKey()
 	}
 	w.publishThrottle(l, p.For, p.For/2)
 	return true
@@ -71,14 +71,14 @@ func (w *Watcher) applyProviderProfile(s *site.Site, r mail.Reply, c providers.C
 		l.Suspend = true
 		w.publishThrottle(l, pauseFor, pauseFor/2)
 	}
-	if (c.Action.Slows() || c.Action == providers.FewerConnections) && s.GrowsTo() > 0 {
+	if (c.Action.Slows() || c.Action == providers.FewerConnections) && s.MaxGrowthFactor() > 0 {
 		l := base
 		l.Scale = max(w.scale(s)/2, minScale)
 		w.publishThrottle(l, scaleFor, lowerEvery)
 	}
 	if c.Action == providers.OtherAddress && s.Address() != "" {
 		l := base
-		l.Site = s.Place()
+		l.Site = s.BaseKey()
 		l.Avoid = s.Address()
 		w.publishThrottle(l, avoidFor, avoidFor/2)
 	}
@@ -87,7 +87,7 @@ func (w *Watcher) applyProviderProfile(s *site.Site, r mail.Reply, c providers.C
 // Delivered records that a destination accepted mail. Sustained success raises its provider limits back to the
 // profile's values, and beyond them while the limits are delaying mail.
 func (w *Watcher) Delivered(s *site.Site) {
-	ceiling := float64(s.GrowsTo())
+	ceiling := float64(s.MaxGrowthFactor())
 	if ceiling == 0 {
 		return
 	}
@@ -106,7 +106,7 @@ func (w *Watcher) Delivered(s *site.Site) {
 
 // scale returns the current multiplier of the destination's provider limits.
 func (w *Watcher) scale(s *site.Site) float64 {
-	return min(cmp.Or(w.Throttling(s.Key()).Scale, 1), float64(s.GrowsTo()))
+	return min(cmp.Or(w.Throttling(s.Key()).Scale, 1), float64(s.MaxGrowthFactor()))
 }
 
 // canThrottle reports whether maxThrottledSites allows writing an entry for s.

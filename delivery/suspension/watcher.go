@@ -129,9 +129,9 @@ func sleepOrChange(ctx context.Context, d time.Duration, changed <-chan struct{}
 	}
 }
 
-// Throttling returns the combined effect of the throttles for a destination key, a Site.Place key or a
+// Throttling returns the combined effect of the throttles for a destination key, a Site.BaseKey key or a
 // site.AddressKey.
-func (w *Watcher) Throttling(key string) (l limit.Learnt) {
+func (w *Watcher) Throttling(key string) (l limit.Throttling) {
 	if w.known.IsEmpty() {
 		return l
 	}

@@ -40,14 +40,14 @@ type HopsOptions struct {
 	// Exchangers routes any domain to its MX hosts, for sender verification.
 	Exchangers *route.Table
 	// Others shares results with other nodes; nil means there are none.
-	Others Memory
+	Others SharedCache
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }
 
-// Memory is a cluster-wide cache of names, which may evict them early. It is called concurrently and must
+// SharedCache is a cluster-wide cache of names, which may evict them early. It is called concurrently and must
 // respond quickly.
-type Memory interface {
+type SharedCache interface {
 	// Noted reports whether Note was called for name within the last keep.
 	Noted(ctx context.Context, name string, keep time.Duration) bool
 	Note(ctx context.Context, name string, keep time.Duration)

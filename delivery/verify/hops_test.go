@@ -217,7 +217,7 @@ func TestSenderCalloutFallsBackToMX(t *testing.T) {
 	})
 }
 
-// notes implements Memory.
+// notes implements SharedCache.
 type notes map[string]time.Time
 
 func (n notes) Noted(_ context.Context, name string, keep time.Duration) bool {

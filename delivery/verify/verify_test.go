@@ -45,7 +45,7 @@ func TestRefusalFollowsRoutersAndAliases(t *testing.T) {
 	_, archive := compile(t, `"archive@corp.example"`)
 	rob, _ := compile(t, `rcpt.address == "rob@corp.example" || rcpt.address == "archive@corp.example"`)
 	table, err := route.New(route.Options{
-		Hostname: "relay.corp.example", Files: &aliases.Files{Now: time.Now, Told: func(string, []aliases.Fault) {}},
+		Hostname: "relay.corp.example", Files: &aliases.Files{Now: time.Now, Told: func(string, []aliases.LineProblem) {}},
 		Routers: []route.Router{
 			{Name: "copy", Redirect: &route.Redirect{Data: archive, Unseen: true}},
 			{Name: "aliases", If: corp, Redirect: &route.Redirect{Files: []string{file}, Commands: "pipe", Paths: "file"}},

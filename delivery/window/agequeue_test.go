@@ -78,7 +78,7 @@ func testBacklog(t *testing.T, many int, backlog string) {
 	}
 	first := ""
 	for range 12 {
-		first += string(l.Next(l.lanes["away"], 0).ID) + " "
+		first += string(l.Next(l.destQueues["away"], 0).ID) + " "
 	}
 	want := "new0 new1 new2 new3 new4 new5 new6 old0 new7 new8 new9 old1 "
 	if backlog == "since the last look" { // it may have arrived after the host recovered

@@ -17,7 +17,7 @@ import (
 func TestIdleConnectionClosesWhenOthersWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(10_000)
-		var started []*Lane
+		var started []*DestinationQueue
 		for i := range 600 {
 			if j, start := l.put(fmt.Sprint("m", i), fmt.Sprint("site", i)); start {
 				started = append(started, j.Lane)
@@ -26,7 +26,7 @@ func TestIdleConnectionClosesWhenOthersWait(t *testing.T) {
 		if len(started) != 407 || l.Load().Waiting != 600 {
 			t.Fatalf("started %d workers with load %+v, want 407 and 600 waiting", len(started), l.Load())
 		}
-		idle := func(lane *Lane) time.Duration {
+		idle := func(lane *DestinationQueue) time.Duration {
 			j := l.Next(lane, 0)
 			if j == nil {
 				t.Fatal("Next() = nil, want a job")

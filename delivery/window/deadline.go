@@ -29,12 +29,12 @@ func (w *Window) takeOverdueLocked(now time.Time) []Key {
 	return slices.Collect(maps.Keys(late))
 }
 
-// withdrawLocked removes the waiting jobs of the given messages. It visits each lane only once, because all
+// withdrawLocked removes the waiting jobs of the given messages. It visits each queue only once, because all
 // messages of a mailing reach their deadline together.
 func (w *Window) withdrawLocked(late map[Key]bool) {
 	waiting := map[*Job]bool{}
-	for _, l := range w.lanes {
-		l.queue.filter(func(j *Job) bool {
+	for _, dq := range w.destQueues {
+		dq.queue.filter(func(j *Job) bool {
 			if late[j.Key] {
 				waiting[j] = true
 			}
@@ -53,11 +53,11 @@ func (w *Window) withdrawLocked(late map[Key]bool) {
 // takeYieldingLocked removes the waiting jobs that another source address should send, and returns their
 // messages.
 func (w *Window) takeYieldingLocked() (keys []Key) {
-	for _, l := range w.lanes {
-		if l.queue.len() == 0 || !l.Site.NeedsFallback() {
+	for _, dq := range w.destQueues {
+		if dq.queue.len() == 0 || !dq.Site.NeedsFallback() {
 			continue
 		}
-		l.queue.filter(func(j *Job) bool {
+		dq.queue.filter(func(j *Job) bool {
 			keys = append(keys, j.Key)
 			w.waiting--
 			w.doneLocked(j)

@@ -22,37 +22,37 @@ type Session interface {
 // acquireDelegatorLocked takes a slot for a worker that passes jobs to other nodes. These slots are counted apart
 // from connections: two nodes that wait for each other must still be able to connect. Third parties, thousands of
 // which may be unresponsive, get half of them.
-func (w *Window) acquireDelegatorLocked(l *Lane) bool {
+func (w *Window) acquireDelegatorLocked(dq *DestinationQueue) bool {
 	limit := w.limits.maxWorkers()
-	if l.public {
+	if dq.public {
 		limit = max(1, limit/2)
 	}
-	if w.closed || w.delegators >= limit || !l.Site.AcquireSlot() {
+	if w.closed || w.delegators >= limit || !dq.Site.AcquireSlot() {
 		return false
 	}
 	w.delegators++
-	l.workers++
+	dq.workers++
 	return true
 }
 
-// Backlogged returns the lanes that have waiting jobs and connect to their destinations themselves.
-func (w *Window) Backlogged() (lanes []*Lane) {
+// Backlogged returns the queues that have waiting jobs and connect to their destinations themselves.
+func (w *Window) Backlogged() (destQueues []*DestinationQueue) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, l := range w.lanes {
-		if !l.delegates && l.queue.len() > 0 {
-			lanes = append(lanes, l)
+	for _, dq := range w.destQueues {
+		if !dq.delegates && dq.queue.len() > 0 {
+			destQueues = append(destQueues, dq)
 		}
 	}
-	return lanes
+	return destQueues
 }
 
-// TakeWaiting removes and returns the lane's waiting jobs that match. The caller must call Done for each. matches is
+// TakeWaiting removes and returns the queue's waiting jobs that match. The caller must call Done for each. matches is
 // called with the window's lock held.
-func (w *Window) TakeWaiting(l *Lane, matches func(*Job) bool) (taken []*Job) {
+func (w *Window) TakeWaiting(dq *DestinationQueue, matches func(*Job) bool) (taken []*Job) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	l.queue.filter(func(j *Job) bool {
+	dq.queue.filter(func(j *Job) bool {
 		if !matches(j) {
 			return true
 		}

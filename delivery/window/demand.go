@@ -13,10 +13,10 @@ const (
 	maxInspected = permits.MaxBacklogs
 )
 
-// publishDemand tells the lane's destination what is waiting, if other nodes or lanes share its limits.
-func (l *Lane) publishDemand() {
-	if l.Site.SharesLimits() {
-		l.Site.SetDemand(l.queue.demand())
+// publishDemand tells the queue's destination what is waiting, if other nodes or queues share its limits.
+func (dq *DestinationQueue) publishDemand() {
+	if dq.Site.SharesLimits() {
+		dq.Site.SetDemand(dq.queue.demand())
 	}
 }
 

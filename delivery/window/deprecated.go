@@ -11,9 +11,9 @@ func (w *Window) Impatient(n int) []*Job {
 	defer w.mu.Unlock()
 	var list []*Job
 	before := w.now().Add(-w.limits.Patience)
-	for _, l := range w.lanes {
-		if _, failing := l.Site.Failing(); failing {
-			old := l.queue.takeOlderThan(before, n-len(list))
+	for _, dq := range w.destQueues {
+		if _, failing := dq.Site.Failing(); failing {
+			old := dq.queue.takeOlderThan(before, n-len(list))
 			w.waiting -= len(old)
 			list = append(list, old...)
 		}
@@ -34,32 +34,32 @@ type WaysOut = Upstreams
 // Office is the former name of Leadership.
 //
 // Deprecated: Use [Gap.Leadership].
-func (g Gap) Office() Office { return g.Leadership() }
+func (g Gap) Office() Leadership { return g.Leadership() }
 
 // Ahead is the former name of Prefetch.
 //
 // Deprecated: Use [Window.Prefetch].
-func (w *Window) Ahead(l *Lane) *Job { return w.Prefetch(l) }
+func (w *Window) Ahead(dq *DestinationQueue) *Job { return w.Prefetch(dq) }
 
 // Ended is the former name of ReleaseWorker.
 //
 // Deprecated: Use [Window.ReleaseWorker].
-func (w *Window) Ended(l *Lane) { w.ReleaseWorker(l) }
+func (w *Window) Ended(dq *DestinationQueue) { w.ReleaseWorker(dq) }
 
 // Enter is the former name of AddLeadership.
 //
 // Deprecated: Use [Window.AddLeadership].
-func (w *Window) Enter(o Office) { w.AddLeadership(o) }
+func (w *Window) Enter(leadership Leadership) { w.AddLeadership(leadership) }
 
 // Leave is the former name of RemoveLeadership.
 //
 // Deprecated: Use [Window.RemoveLeadership].
-func (w *Window) Leave(o Office) { w.RemoveLeadership(o) }
+func (w *Window) Leave(leadership Leadership) { w.RemoveLeadership(leadership) }
 
 // PassOn is the former name of FailOver.
 //
 // Deprecated: Use [Window.FailOver].
-func (w *Window) PassOn(old *Job, recipients []uint32, upstreams *Upstreams, to *site.Site) *Lane {
+func (w *Window) PassOn(old *Job, recipients []uint32, upstreams *Upstreams, to *site.Site) *DestinationQueue {
 	return w.FailOver(old, recipients, upstreams, to)
 }
 
@@ -71,7 +71,7 @@ func (w *Window) Rung() []Key { return w.TakeDueForRouting() }
 // Starts is the former name of AcquireWorkers.
 //
 // Deprecated: Use [Window.AcquireWorkers].
-func (w *Window) Starts() []*Lane { return w.AcquireWorkers() }
+func (w *Window) Starts() []*DestinationQueue { return w.AcquireWorkers() }
 
 // Stirred is the former name of WorkerExited.
 //
@@ -82,3 +82,13 @@ func (w *Window) Stirred() <-chan struct{} { return w.WorkerExited() }
 //
 // Deprecated: Use [Window.Locate].
 func (w *Window) Where(k Key) (jobs []*Job, routing bool) { return w.Locate(k) }
+
+// Office is the former name of Leadership.
+//
+// Deprecated: Use [Leadership].
+type Office = Leadership
+
+// Lane is the former name of DestinationQueue.
+//
+// Deprecated: Use [DestinationQueue].
+type Lane = DestinationQueue

@@ -4,7 +4,7 @@ import "testing"
 
 func TestShardsTakeTurns(t *testing.T) {
 	var f fairQueue
-	own, other := Office{1, 7}, Office{2, 3}
+	own, other := Leadership{1, 7}, Leadership{2, 3}
 	for range 1000 {
 		f.push(&Job{Key: Key{Office: own}, Sender: "a@example"})
 	}

@@ -40,7 +40,7 @@ func (l lanes) offer(id string, j Job) {
 // serve finishes the next n jobs of the destination "busy" and returns them.
 func (l lanes) serve(n int) (jobs []*Job) {
 	for range n {
-		j := l.Next(l.lanes["busy"], 0)
+		j := l.Next(l.destQueues["busy"], 0)
 		jobs = append(jobs, j)
 		l.Done(j, time.Time{})
 	}
@@ -74,7 +74,7 @@ func TestMessageDoesNotWaitBehindNewsletter(t *testing.T) {
 	}
 }
 
-// Whatever the order of arrival, applications share a full lane and its turns equally, and no job is lost track of.
+// Whatever the order of arrival, applications share a full queue and its turns equally, and no job is lost track of.
 func TestApplicationsShareFullLane(t *testing.T) {
 	for seed := range uint64(50) {
 		random, l := rand.New(rand.NewPCG(seed, 0)), newLanes(1200)
@@ -127,7 +127,7 @@ func TestReturnedJobKeepsItsTurn(t *testing.T) {
 			if l.serve(1)[0].ID[0] == 'b' {
 				got++
 			}
-			l.Requeue(l.Next(l.lanes["busy"], 0))
+			l.Requeue(l.Next(l.destQueues["busy"], 0))
 		}
 		if got != c.want {
 			t.Errorf("%s: got %d of 32 turns, want %d", name, got, c.want)
@@ -183,7 +183,7 @@ func TestGapLocatesDroppedJobsOfDrainedApplication(t *testing.T) {
 	if gaps := l.TakeGaps(9); len(gaps) != 0 {
 		t.Fatalf("TakeGaps() = %+v while both applications have jobs", gaps)
 	}
-	l.lanes["busy"].queue.filter(func(j *Job) bool { return j.Application.Name == "news" })
+	l.destQueues["busy"].queue.filter(func(j *Job) bool { return j.Application.Name == "news" })
 	gaps := l.TakeGaps(9)
 	if len(gaps) != 1 || gaps[0].Leadership() != l.o || gaps[0].After.Due.Sub(start) != 1050*time.Second || gaps[0].Until.Sub(start) != 1099*time.Second {
 		t.Fatalf("TakeGaps() = %+v, want the last 50 messages", gaps)

@@ -9,7 +9,7 @@ import "strings"
 // Because the leadership is part of it, the mail of a shard gained by failover moves at once, whatever else is
 // waiting.
 type family struct {
-	leadership Office
+	leadership Leadership
 	// stem is the first word of the local part, or "" if that word varies.
 	stem string
 	// tagged separates bounce+17 and bounce-17 from the plain address bounce.

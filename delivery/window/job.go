@@ -12,15 +12,15 @@ import (
 	"quorumta/queue/state"
 )
 
-// Office identifies one leadership of a shard. Jobs in flight under one term are not tracked under the next.
-type Office struct {
+// Leadership identifies one leadership of a shard. Jobs in flight under one term are not tracked under the next.
+type Leadership struct {
 	Shard uint16
 	Term  uint64
 }
 
 // Key identifies a message in the window.
 type Key struct {
-	Office Office
+	Office Leadership
 	ID     mail.MessageID
 }
 
@@ -44,7 +44,7 @@ type Job struct {
 	Plan *Plan
 	// Deadline is when the message must be routed again so that its sender is notified (RFC 2852), or zero.
 	Deadline time.Time
-	// WaysOut lists the job's upstreams. If nil, only the lane's destination can be used.
+	// WaysOut lists the job's upstreams. If nil, only the queue's destination can be used.
 	WaysOut *Upstreams
 	// Routed connects the job to the trace of its routing.
 	Routed Routed
@@ -54,8 +54,8 @@ type Job struct {
 	Ticket  Ticket
 	Session Session
 	// Lane is set by Add.
-	Lane *Lane
-	// since is when the job started waiting, and arrived is when it entered this lane.
+	Lane *DestinationQueue
+	// since is when the job started waiting, and arrived is when it entered this queue.
 	since, arrived time.Time
 	// lowTurn is set if the job was served on a turn reserved for lower priorities.
 	lowTurn bool
@@ -79,20 +79,20 @@ type Plan struct {
 // maxPlans is the number of waiting jobs above which new ones drop their Plan to save memory.
 const maxPlans = 1000
 
-// Lane is the queue of one destination. Other packages may use only Site.
-type Lane struct {
+// DestinationQueue is the queue of one destination. Other packages may use only Site.
+type DestinationQueue struct {
 	Site *site.Site
 	// queue holds the waiting jobs.
 	queue priorityQueue
 	// idle holds the workers that have an open connection and no job, most recent last.
 	idle []chan *Job
-	// workers counts the lane's workers, including idle ones.
+	// workers counts the queue's workers, including idle ones.
 	workers int
 	// dropped is set if jobs did not fit. A sweep of the index will find them.
 	dropped bool
 	// gaps records where those jobs are.
 	gaps map[gapKey]Gap
-	// divertible is set once the lane has had a job with other upstreams.
+	// divertible is set once the queue has had a job with other upstreams.
 	divertible bool
 	// delegates is set if the jobs have tickets. Site then only limits the workers. public is set if the tickets
 	// concern a third party.
@@ -100,11 +100,11 @@ type Lane struct {
 }
 
 // handToIdle gives j to the most recently idle worker. It returns false if none is idle.
-func (l *Lane) handToIdle(j *Job) bool {
-	k := len(l.idle)
+func (dq *DestinationQueue) handToIdle(j *Job) bool {
+	k := len(dq.idle)
 	if k > 0 {
-		l.idle[k-1] <- j
-		l.idle = l.idle[:k-1]
+		dq.idle[k-1] <- j
+		dq.idle = dq.idle[:k-1]
 	}
 	return k > 0
 }

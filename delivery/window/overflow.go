@@ -7,19 +7,19 @@ import (
 	"quorumta/queue/state"
 )
 
-// maxGaps limits the gaps of one lane. Other dropped jobs wait for a sweep.
+// maxGaps limits the gaps of one queue. Other dropped jobs wait for a sweep.
 const maxGaps = 256
 
-// Gap is a range of a shard's due index with jobs of one application and sender that did not fit into their lane.
-// Reading it refills their part of the lane, which would otherwise stay empty until a sweep has passed the
+// Gap is a range of a shard's due index with jobs of one application and sender that did not fit into their queue.
+// Reading it refills their part of the queue, which would otherwise stay empty until a sweep has passed the
 // backlogs of all others.
 type Gap struct {
 	// The range starts after the row After, and ends with the rows that are due at Until.
 	After state.DueRow
 	Until time.Time
 
-	lane *Lane
-	key  gapKey
+	destQueue *DestinationQueue
+	key       gapKey
 }
 
 // gapKey identifies the jobs that share a Gap.
@@ -30,14 +30,14 @@ type gapKey struct {
 }
 
 // Leadership returns the leadership in whose index the gap lies.
-func (g Gap) Leadership() Office { return g.key.family.leadership }
+func (g Gap) Leadership() Leadership { return g.key.family.leadership }
 
-// makeSpaceLocked drops a waiting job to make space for j, because its lane or the window is full. If no job
+// makeSpaceLocked drops a waiting job to make space for j, because its queue or the window is full. If no job
 // should yield its place, it drops j and returns false.
 func (w *Window) makeSpaceLocked(j *Job) bool {
 	from := j.Lane
 	var less *Job
-	if w.longest != nil && w.longest.queue.len() > 2*(from.queue.len()+1) { // other lanes have filled the window
+	if w.longest != nil && w.longest.queue.len() > 2*(from.queue.len()+1) { // other queues have filled the window
 		from = w.longest
 		less = w.longest.queue.shed()
 	} else {
@@ -55,24 +55,24 @@ func (w *Window) makeSpaceLocked(j *Job) bool {
 	return true
 }
 
-// trackLongestLocked makes l the longest lane if it is.
-func (w *Window) trackLongestLocked(l *Lane) {
-	if w.longest == nil || l.queue.len() > w.longest.queue.len() {
-		w.longest = l
+// trackLongestLocked makes dq the longest queue if it is.
+func (w *Window) trackLongestLocked(dq *DestinationQueue) {
+	if w.longest == nil || dq.queue.len() > w.longest.queue.len() {
+		w.longest = dq
 	}
 }
 
 // recordDrop adds a dropped job to its gap.
-func (l *Lane) recordDrop(j *Job) {
-	l.addGap(Gap{
+func (dq *DestinationQueue) recordDrop(j *Job) {
+	dq.addGap(Gap{
 		After: state.DueRow{Due: j.Due.Truncate(time.Millisecond)}, Until: j.Due,
-		lane: l, key: gapKey{j.Priority, j.Application, j.family()},
+		destQueue: dq, key: gapKey{j.Priority, j.Application, j.family()},
 	})
 }
 
 // addGap records g, or widens the existing gap with the same key to cover it.
-func (l *Lane) addGap(g Gap) {
-	old, known := l.gaps[g.key]
+func (dq *DestinationQueue) addGap(g Gap) {
+	old, known := dq.gaps[g.key]
 	switch {
 	case known:
 		if c := old.After.Due.Compare(g.After.Due); c < 0 || (c == 0 && old.After.ID < g.After.ID) {
@@ -81,28 +81,28 @@ func (l *Lane) addGap(g Gap) {
 		if old.Until.After(g.Until) {
 			g.Until = old.Until
 		}
-	case len(l.gaps) >= maxGaps:
+	case len(dq.gaps) >= maxGaps:
 		return
-	case l.gaps == nil:
-		l.gaps = map[gapKey]Gap{}
+	case dq.gaps == nil:
+		dq.gaps = map[gapKey]Gap{}
 	}
-	l.gaps[g.key] = g
+	dq.gaps[g.key] = g
 }
 
-// TakeGaps removes and returns up to n gaps whose senders are running out of jobs while others fill the lane. The
+// TakeGaps removes and returns up to n gaps whose senders are running out of jobs while others fill the queue. The
 // caller should route the messages in each, and pass any part that it has not read to ReturnGap.
 func (w *Window) TakeGaps(n int) (gaps []Gap) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, l := range w.lanes {
-		// The threshold is far below an equal share of the lane, so that the jobs fit this time.
-		low := l.queue.len() / (2 * reserveDivisor * max(1, len(l.gaps)))
-		for key, g := range l.gaps {
+	for _, dq := range w.destQueues {
+		// The threshold is far below an equal share of the queue, so that the jobs fit this time.
+		low := dq.queue.len() / (2 * reserveDivisor * max(1, len(dq.gaps)))
+		for key, g := range dq.gaps {
 			switch {
 			case !w.held[g.Leadership()]:
-				delete(l.gaps, key)
-			case len(gaps) < n && l.queue.len() > 0 && l.queue.count(key) <= low:
-				delete(l.gaps, key)
+				delete(dq.gaps, key)
+			case len(gaps) < n && dq.queue.len() > 0 && dq.queue.count(key) <= low:
+				delete(dq.gaps, key)
 				gaps = append(gaps, g)
 			}
 		}
@@ -114,7 +114,7 @@ func (w *Window) TakeGaps(n int) (gaps []Gap) {
 func (w *Window) ReturnGap(g Gap) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	g.lane.addGap(g)
+	g.destQueue.addGap(g)
 }
 
 // count returns the number of waiting jobs that have the key.

@@ -75,7 +75,7 @@ func TestUrgentMailDisplacesOtherMailWhenFull(t *testing.T) {
 	if got := l.Load().Jobs; got != before {
 		t.Errorf("got %d jobs, want %d as before", got, before)
 	}
-	lane := l.lanes["dead"]
+	lane := l.destQueues["dead"]
 	if j := l.Next(lane, 0); j == nil || j.Key != k {
 		t.Errorf("Next() = %+v, want the urgent message", j)
 	}

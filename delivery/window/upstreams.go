@@ -9,7 +9,7 @@ import (
 
 // Upstreams lists the upstreams of a job whose router has several. It is immutable once a job refers to it.
 type Upstreams struct {
-	// Sites lists the upstreams that have not rejected the job, best first, including the lane's own.
+	// Sites lists the upstreams that have not rejected the job, best first, including the queue's own.
 	Sites []*site.Site
 	// Moves is how many more times the job may switch upstreams after a connection failure.
 	Moves int
@@ -21,14 +21,14 @@ const (
 	// shareWait is how long a job waits for its destination's rate limit before it is diverted. A node that
 	// has been idle needs a moment to obtain its share of the rate.
 	shareWait = time.Second
-	// maxDiverted is the lane length up to which jobs are diverted into it. The rest of a backlog stays where
+	// maxDiverted is the queue length up to which jobs are diverted into it. The rest of a backlog stays where
 	// it is until there is space.
 	maxDiverted = 1000
 )
 
 // FailOver creates a job at another destination for some recipients of old. The caller must still call Done for
-// old. It returns the new lane if a worker must be started for it, and otherwise nil.
-func (w *Window) FailOver(old *Job, recipients []uint32, upstreams *Upstreams, to *site.Site) *Lane {
+// old. It returns the new queue if a worker must be started for it, and otherwise nil.
+func (w *Window) FailOver(old *Job, recipients []uint32, upstreams *Upstreams, to *site.Site) *DestinationQueue {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e := w.entries[old.Key]
@@ -47,14 +47,14 @@ func (w *Window) FailOver(old *Job, recipients []uint32, upstreams *Upstreams, t
 }
 
 // Divert moves jobs from failing, suspended or rate-limited destinations to their best other upstream that is
-// ready. It returns one lane for each worker to start. suspended is called with the window's lock held.
-func (w *Window) Divert(suspended func(*site.Site) bool) (starts []*Lane) {
+// ready. It returns one queue for each worker to start. suspended is called with the window's lock held.
+func (w *Window) Divert(suspended func(*site.Site) bool) (starts []*DestinationQueue) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	d := diversion{w: w, suspended: suspended, capacity: map[*site.Site]int{}}
-	for _, l := range w.lanes {
-		if l.divertible && l.queue.len() > 0 {
-			d.takeFrom(l)
+	for _, dq := range w.destQueues {
+		if dq.divertible && dq.queue.len() > 0 {
+			d.takeFrom(dq)
 		}
 	}
 	w.waiting -= len(d.moves)
@@ -85,22 +85,22 @@ type move struct {
 	to  *site.Site
 }
 
-// takeFrom removes the jobs that should be diverted from l and adds them to d.moves.
-func (d *diversion) takeFrom(l *Lane) {
+// takeFrom removes the jobs that should be diverted from dq and adds them to d.moves.
+func (d *diversion) takeFrom(dq *DestinationQueue) {
 	before := d.w.now()
-	switch state := l.Site.Readiness(); {
-	case d.suspended(l.Site) || state == site.Down || state == site.Recovering:
+	switch state := dq.Site.Readiness(); {
+	case d.suspended(dq.Site) || state == site.Down || state == site.Recovering:
 	case state == site.Ready:
 		return
 	default:
 		before = before.Add(-shareWait)
 	}
-	l.queue.filter(func(j *Job) bool {
+	dq.queue.filter(func(j *Job) bool {
 		if j.WaysOut == nil || j.arrived.After(before) {
 			return true
 		}
 		for _, s := range j.WaysOut.Sites {
-			if s.Key() != l.Site.Key() && d.capacityAt(s) > 0 {
+			if s.Key() != dq.Site.Key() && d.capacityAt(s) > 0 {
 				d.capacity[s]--
 				d.moves = append(d.moves, move{j, s})
 				return false
@@ -123,22 +123,22 @@ func (d *diversion) capacityAt(s *site.Site) int {
 	case state == site.Recovering:
 		capacity = 1
 	}
-	if l := d.w.lanes[s.Key()]; l != nil {
-		capacity -= l.queue.len()
+	if dq := d.w.destQueues[s.Key()]; dq != nil {
+		capacity -= dq.queue.len()
 	}
 	d.capacity[s] = capacity
 	return capacity
 }
 
-// moveLocked puts a job that is in no lane into the lane of to. It ignores the destination's share of the
+// moveLocked puts a job that is in no queue into the queue of to. It ignores the destination's share of the
 // window, since the job already had a place. It reports whether a worker must be started.
 func (w *Window) moveLocked(j *Job, to *site.Site) (start bool) {
 	j.Plan = nil // the plan refers to the old destination
-	l := w.assignLocked(j, to)
-	if l.handToIdle(j) {
+	dq := w.assignLocked(j, to)
+	if dq.handToIdle(j) {
 		return false
 	}
-	l.queue.push(j)
+	dq.queue.push(j)
 	w.waiting++
-	return w.acquireWorkerLocked(l)
+	return w.acquireWorkerLocked(dq)
 }

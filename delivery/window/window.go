@@ -13,7 +13,7 @@ import (
 type Limits struct {
 	// Jobs is the maximum number of waiting jobs. One destination may have a quarter of them.
 	Jobs int
-	// Connections is the maximum number of workers across all lanes.
+	// Connections is the maximum number of workers across all queues.
 	Connections int
 	// Patience is how long Impatient lets a job wait for a failing destination.
 	Patience time.Duration
@@ -38,20 +38,20 @@ type Window struct {
 
 	mu sync.Mutex
 	// held is the set of leaderships between AddLeadership and RemoveLeadership.
-	held    map[Office]bool
-	entries map[Key]*entry
-	lanes   map[string]*Lane
-	parked  map[Key]parking
-	// longest is the lane with the most jobs, as of the last job added or the last call of AcquireWorkers. It may be nil.
-	longest *Lane
+	held       map[Leadership]bool
+	entries    map[Key]*entry
+	destQueues map[string]*DestinationQueue
+	parked     map[Key]parking
+	// longest is the queue with the most jobs, as of the last job added or the last call of AcquireWorkers. It may be nil.
+	longest *DestinationQueue
 
 	// These fields hold the times at which messages must be routed again: alarms and job deadlines.
 	timers    []reminder
 	deadlines map[Key]time.Time
 
-	// waiting counts the jobs in lanes, and workers the granted worker slots.
+	// waiting counts the jobs in queues, and workers the granted worker slots.
 	waiting, workers int
-	// delegators counts the workers of lanes that delegate.
+	// delegators counts the workers of queues that delegate.
 	delegators int
 	closed     bool
 	// workerExited is signaled when a worker exits.
@@ -66,12 +66,12 @@ type Window struct {
 // New returns an empty window that uses the clock now.
 func New(l Limits, now func() time.Time) *Window {
 	return &Window{
-		limits:  l,
-		now:     now,
-		held:    map[Office]bool{},
-		entries: map[Key]*entry{},
-		lanes:   map[string]*Lane{},
-		parked:  map[Key]parking{},
+		limits:     l,
+		now:        now,
+		held:       map[Leadership]bool{},
+		entries:    map[Key]*entry{},
+		destQueues: map[string]*DestinationQueue{},
+		parked:     map[Key]parking{},
 
 		deadlines:    map[Key]time.Time{},
 		workerExited: make(chan struct{}, 1),
@@ -80,10 +80,10 @@ func New(l Limits, now func() time.Time) *Window {
 }
 
 // AddLeadership registers a leadership. Only messages of registered leaderships are admitted.
-func (w *Window) AddLeadership(o Office) {
+func (w *Window) AddLeadership(leadership Leadership) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.held[o] = true
+	w.held[leadership] = true
 }
 
 // Admit marks a message as being routed. It returns false if the message is already tracked or parked, its
@@ -135,8 +135,8 @@ func (w *Window) removeIfIdleLocked(k Key, e *entry) {
 	}
 }
 
-// Add hands j to an idle worker for s or queues it in the lane. If the lane or the window is full, j or a job
-// with a weaker claim is dropped. It reports whether the caller must start a worker for the lane.
+// Add hands j to an idle worker for s or queues it in the destination queue. If that or the window is full, j or a job
+// with a weaker claim is dropped. It reports whether the caller must start a worker for the queue.
 func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -149,15 +149,15 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 	if w.closed || e == nil {
 		return false
 	}
-	l := w.assignLocked(j, s)
+	dq := w.assignLocked(j, s)
 	j.since = j.arrived
 	w.trackDeadlineLocked(j)
-	if l.handToIdle(j) {
+	if dq.handToIdle(j) {
 		e.jobs = append(e.jobs, j)
 		return false
 	}
-	start = w.acquireWorkerLocked(l)
-	if !start && (l.queue.len() >= w.limits.Jobs/4 || w.waiting >= w.limits.Jobs) && !w.makeSpaceLocked(j) {
+	start = w.acquireWorkerLocked(dq)
+	if !start && (dq.queue.len() >= w.limits.Jobs/4 || w.waiting >= w.limits.Jobs) && !w.makeSpaceLocked(j) {
 		return false
 	}
 	if w.waiting >= maxPlans {
@@ -165,73 +165,73 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 	}
 	w.entries[j.Key] = e // making space may have dropped its last job
 	e.jobs = append(e.jobs, j)
-	l.queue.push(j)
+	dq.queue.push(j)
 	w.waiting++
-	w.trackLongestLocked(l)
-	l.publishDemand()
+	w.trackLongestLocked(dq)
+	dq.publishDemand()
 	return start
 }
 
-// assignLocked sets j.Lane to the lane of s, creating it if necessary, and returns the lane.
-func (w *Window) assignLocked(j *Job, s *site.Site) *Lane {
-	l := w.lanes[s.Key()]
-	if l == nil {
-		l = &Lane{Site: s, delegates: j.Ticket != nil, public: j.Ticket != nil && j.Ticket.IsPublic()}
-		w.lanes[s.Key()] = l
+// assignLocked sets j.Lane to the queue of s, creating it if necessary, and returns the queue.
+func (w *Window) assignLocked(j *Job, s *site.Site) *DestinationQueue {
+	dq := w.destQueues[s.Key()]
+	if dq == nil {
+		dq = &DestinationQueue{Site: s, delegates: j.Ticket != nil, public: j.Ticket != nil && j.Ticket.IsPublic()}
+		w.destQueues[s.Key()] = dq
 	}
-	j.Lane = l
+	j.Lane = dq
 	j.arrived = w.now()
-	l.divertible = l.divertible || j.WaysOut != nil
-	l.queue.setRecoveryTime(s.RecoveredAt())
-	return l
+	dq.divertible = dq.divertible || j.WaysOut != nil
+	dq.queue.setRecoveryTime(s.RecoveredAt())
+	return dq
 }
 
-// acquireWorkerLocked takes a worker slot for the lane and reports success. Some lanes cannot use all slots:
+// acquireWorkerLocked takes a worker slot for the queue and reports success. Some queues cannot use all slots:
 //
-//   - 2/16 are withheld from lanes that already have a worker. A worker runs as long as its lane has jobs, so
+//   - 2/16 are withheld from queues that already have a worker. A worker runs as long as its queue has jobs, so
 //     a few large backlogs would starve other mail.
 //   - 3/16 are withheld from destinations not yet reached, and 4/16 from failing ones. Thousands may be
 //     unresponsive, or recover, at the same time.
-func (w *Window) acquireWorkerLocked(l *Lane) bool {
-	if l.delegates {
-		return w.acquireDelegatorLocked(l)
+func (w *Window) acquireWorkerLocked(dq *DestinationQueue) bool {
+	if dq.delegates {
+		return w.acquireDelegatorLocked(dq)
 	}
 	kept := 0
-	if l.workers > 0 {
+	if dq.workers > 0 {
 		kept = 2
 	}
-	if _, failing := l.Site.Failing(); failing {
+	if _, failing := dq.Site.Failing(); failing {
 		kept += 4
-	} else if !l.Site.Reached() {
+	} else if !dq.Site.Reached() {
 		kept += 3
 	}
 	limit := w.limits.maxWorkers()
 	limit -= limit * kept / 16
-	if w.closed || w.workers >= limit || !l.Site.AcquireSlot() {
+	if w.closed || w.workers >= limit || !dq.Site.AcquireSlot() {
 		return false
 	}
 	w.workers++
-	l.workers++
+	dq.workers++
 	return true
 }
 
-// AcquireWorkers acquires a worker slot for each lane that has waiting jobs and may have another worker, and returns
-// those lanes.
-func (w *Window) AcquireWorkers() []*Lane {
+// AcquireWorkers acquires a worker slot for each queue that has waiting jobs and may have another worker, and returns
+// those queues.
+func (w *Window) AcquireWorkers() []*DestinationQueue {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var list []*Lane
-	for key, l := range w.lanes {
-		w.sweepIfDrainedLocked(l)
-		w.trackLongestLocked(l)
-		l.publishDemand()
+	var list []*DestinationQueue
+	for key, dq := range w.destQueues {
+		w.sweepIfDrainedLocked(dq)
+		w.trackLongestLocked(dq)
+		dq.publishDemand()
 		switch {
-		case l.queue.len() > 0:
-			if w.acquireWorkerLocked(l) {
-				list = append(list, l)
+		case dq.queue.len() > 0:
+			if w.acquireWorkerLocked(dq) {
+				list = append(list, dq)
 			}
-		case l.workers == 0 && !l.dropped:
-			delete(w.lanes, key)
+		case dq.workers == 0 && !dq.dropped:
+			delete(w.destQueues, key)
 		}
 	}
 	return list
@@ -245,29 +245,29 @@ func (w *Window) contendedLocked() bool {
 	return w.waiting > 0 && w.workers >= limit-limit/4
 }
 
-// Next returns the lane's next job. It waits up to wait for one, unless other lanes need the worker's slot. It
+// Next returns the queue's next job. It waits up to wait for one, unless other queues need the worker's slot. It
 // returns nil if the worker should exit.
-func (w *Window) Next(l *Lane, wait time.Duration) *Job {
-	return w.NextUnless(l, wait, func() bool { return false })
+func (w *Window) Next(dq *DestinationQueue, wait time.Duration) *Job {
+	return w.NextUnless(dq, wait, func() bool { return false })
 }
 
 // NextUnless is like Next but does not wait if ready reports a job claimed ahead. ready is called with the
 // window's lock held, so no Wake is missed.
-func (w *Window) NextUnless(l *Lane, wait time.Duration, ready func() bool) *Job {
+func (w *Window) NextUnless(dq *DestinationQueue, wait time.Duration, ready func() bool) *Job {
 	w.mu.Lock()
-	l.queue.setRecoveryTime(l.Site.RecoveredAt())
-	j := l.queue.pop()
+	dq.queue.setRecoveryTime(dq.Site.RecoveredAt())
+	j := dq.queue.pop()
 	if j != nil {
 		w.waiting--
-		w.sweepIfDrainedLocked(l)
-		l.publishDemand()
+		w.sweepIfDrainedLocked(dq)
+		dq.publishDemand()
 	}
 	if j != nil || wait == 0 || w.closed || w.contendedLocked() || ready() {
 		w.mu.Unlock()
 		return j
 	}
 	handoff := make(chan *Job, 1)
-	l.idle = append(l.idle, handoff)
+	dq.idle = append(dq.idle, handoff)
 	w.mu.Unlock()
 
 	timer := time.NewTimer(wait)
@@ -278,7 +278,7 @@ func (w *Window) NextUnless(l *Lane, wait time.Duration, ready func() bool) *Job
 	case <-timer.C:
 	}
 	w.mu.Lock()
-	l.idle = slices.DeleteFunc(l.idle, func(c chan *Job) bool { return c == handoff })
+	dq.idle = slices.DeleteFunc(dq.idle, func(c chan *Job) bool { return c == handoff })
 	w.mu.Unlock()
 	select {
 	case j := <-handoff: // handed over just as the timer fired
@@ -289,14 +289,14 @@ func (w *Window) NextUnless(l *Lane, wait time.Duration, ready func() bool) *Job
 }
 
 // ReleaseWorker releases the slot of a worker that has exited.
-func (w *Window) ReleaseWorker(l *Lane) {
+func (w *Window) ReleaseWorker(dq *DestinationQueue) {
 	w.mu.Lock()
-	if l.delegates {
+	if dq.delegates {
 		w.delegators--
 	} else {
 		w.workers--
 	}
-	l.workers--
+	dq.workers--
 	w.mu.Unlock()
 	select {
 	case w.workerExited <- struct{}{}:
@@ -307,7 +307,7 @@ func (w *Window) ReleaseWorker(l *Lane) {
 // WorkerExited returns a channel that is signaled when a worker exits and its slot becomes free.
 func (w *Window) WorkerExited() <-chan struct{} { return w.workerExited }
 
-// Requeue puts a job that could not be tried back at the front of its lane.
+// Requeue puts a job that could not be tried back at the front of its destination queue.
 func (w *Window) Requeue(j *Job) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -368,22 +368,22 @@ func (w *Window) TakeStuck(n int, timeout time.Duration) []*Job {
 	defer w.mu.Unlock()
 	var list []*Job
 	before := w.now().Add(-timeout)
-	for _, l := range w.lanes {
-		if l.queue.len() == 0 || !l.Site.StuckSince(before) {
+	for _, dq := range w.destQueues {
+		if dq.queue.len() == 0 || !dq.Site.StuckSince(before) {
 			continue
 		}
-		old := l.queue.takeOlderThan(before, n-len(list))
+		old := dq.queue.takeOlderThan(before, n-len(list))
 		w.waiting -= len(old)
 		list = append(list, old...)
 	}
 	return list
 }
 
-// sweepIfDrainedLocked requests a sweep once a lane that dropped jobs has space again. The dropped jobs exist
+// sweepIfDrainedLocked requests a sweep once a queue that dropped jobs has space again. The dropped jobs exist
 // only in the index.
-func (w *Window) sweepIfDrainedLocked(l *Lane) {
-	if l.dropped && l.queue.len() < w.limits.Jobs/16 && w.waiting < w.limits.Jobs {
-		l.dropped = false
+func (w *Window) sweepIfDrainedLocked(dq *DestinationQueue) {
+	if dq.dropped && dq.queue.len() < w.limits.Jobs/16 && w.waiting < w.limits.Jobs {
+		dq.dropped = false
 		w.requestSweepLocked()
 	}
 }
@@ -403,26 +403,26 @@ func (w *Window) Dropped() uint64 {
 }
 
 // RemoveLeadership unregisters a leadership and drops its waiting jobs. Jobs in progress continue but are not requeued.
-func (w *Window) RemoveLeadership(o Office) {
+func (w *Window) RemoveLeadership(leadership Leadership) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.held, o)
-	for _, l := range w.lanes {
-		before := l.queue.len()
-		l.queue.filter(func(j *Job) bool { return j.Office != o })
-		w.waiting -= before - l.queue.len()
-		if l.queue.len() == 0 && before > 0 {
-			l.Site.ClearDemand()
+	delete(w.held, leadership)
+	for _, dq := range w.destQueues {
+		before := dq.queue.len()
+		dq.queue.filter(func(j *Job) bool { return j.Office != leadership })
+		w.waiting -= before - dq.queue.len()
+		if dq.queue.len() == 0 && before > 0 {
+			dq.Site.ClearDemand()
 		}
 	}
 	for k := range w.entries {
-		if k.Office == o {
+		if k.Office == leadership {
 			delete(w.entries, k)
 			delete(w.deadlines, k)
 		}
 	}
-	w.timers = slices.DeleteFunc(w.timers, func(a reminder) bool { return a.key.Office == o })
-	maps.DeleteFunc(w.parked, func(k Key, _ parking) bool { return k.Office == o })
+	w.timers = slices.DeleteFunc(w.timers, func(a reminder) bool { return a.key.Office == leadership })
+	maps.DeleteFunc(w.parked, func(k Key, _ parking) bool { return k.Office == leadership })
 }
 
 // Close drops all waiting jobs, so that workers exit after their current one.
@@ -430,17 +430,17 @@ func (w *Window) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.closed = true
-	for _, l := range w.lanes {
-		for _, handoff := range l.idle {
+	for _, dq := range w.destQueues {
+		for _, handoff := range dq.idle {
 			handoff <- nil
 		}
-		l.idle = nil
-		l.queue = priorityQueue{}
+		dq.idle = nil
+		dq.queue = priorityQueue{}
 	}
 	w.waiting = 0
 }
 
-// Load counts a window's jobs, the jobs waiting for a connection, the workers, and the lanes whose destination
+// Load counts a window's jobs, the jobs waiting for a connection, the workers, and the queues whose destination
 // is backing off.
 type Load struct {
 	Jobs, Waiting, Workers, Suspended int
@@ -454,8 +454,8 @@ func (w *Window) Load() Load {
 	for _, e := range w.entries {
 		x.Jobs += len(e.jobs)
 	}
-	for _, l := range w.lanes {
-		if _, _, ok := l.Site.Backoff(); ok {
+	for _, dq := range w.destQueues {
+		if _, _, ok := dq.Site.Backoff(); ok {
 			x.Suspended++
 		}
 	}
@@ -467,8 +467,8 @@ func (w *Window) Waiting() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	waiting := map[string]int{}
-	for key, l := range w.lanes {
-		if n := l.queue.len(); n > 0 {
+	for key, dq := range w.destQueues {
+		if n := dq.queue.len(); n > 0 {
 			waiting[key] = n
 		}
 	}

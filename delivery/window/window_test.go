@@ -53,17 +53,17 @@ func TestTakeOlderThanHonorsTimeAndLimit(t *testing.T) {
 	}
 }
 
-// lanes is a Window with destinations that are never connected to.
+// queues is a Window with destinations that are never connected to.
 type lanes struct {
 	*Window
-	o     Office
+	o     Leadership
 	sites *site.Set
 }
 
 func newLanes(jobs int) lanes {
 	l := lanes{
 		Window: New(Limits{Jobs: jobs, Connections: 500, Pressed: func() bool { return false }}, time.Now),
-		o:      Office{1, 1},
+		o:      Leadership{1, 1},
 		sites:  site.New(site.Options{}),
 	}
 	l.AddLeadership(l.o)
@@ -106,7 +106,7 @@ func TestOneSiteCannotFillActiveQueue(t *testing.T) {
 		t.Error("a sweep was requested while the lane is full")
 	}
 	_, next := l.Sweeps()
-	lane := l.lanes["dead"]
+	lane := l.destQueues["dead"]
 	for lane.queue.len() > 0 {
 		l.Done(l.Next(lane, 0), time.Time{})
 	}
@@ -183,7 +183,7 @@ func TestLeaveDropsJobsOfEndedTerm(t *testing.T) {
 	if got := l.Load(); got.Waiting != 0 || len(l.timers) != 0 {
 		t.Errorf("a job of an ended term was queued again: %+v", got)
 	}
-	l.o = Office{1, 2}
+	l.o = Leadership{1, 2}
 	l.AddLeadership(l.o)
 	if again, _ := l.put("1", "x"); again == nil {
 		t.Error("the next term cannot admit the message")
@@ -241,7 +241,7 @@ func TestImpatientReturnsOnlyJobsOfFailingSites(t *testing.T) {
 	})
 }
 
-// Other jobs in the lane stay.
+// Other jobs in the queue stay.
 func TestOverdueMailingLeavesLaneQuickly(t *testing.T) {
 	l := newLanes(100_000)
 	s := l.site("slow")
@@ -281,8 +281,8 @@ func TestPermitIsReleasedWhenLastShardLeaves(t *testing.T) {
 	l := newLanes(400)
 	recorder := &recordingPermit{}
 	l.sites = site.New(site.Options{Permit: func(string, int) site.Permit { return recorder }})
-	l.sites.SetRules(func(limit.Place) (site, address *limit.Rule) { return &limit.Rule{Connections: 10}, nil })
-	first, second := l.o, Office{2, 1}
+	l.sites.SetRules(func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{Connections: 10}, nil })
+	first, second := l.o, Leadership{2, 1}
 	l.AddLeadership(second)
 	l.put("a", "one")
 	l.o = second

@@ -42,7 +42,7 @@ type Attempt struct {
 	// policy is the TLS policy for connections.
 	policy *tlspolicy.Policy
 	// egressSettings holds the egress settings. If nil, the system defaults apply.
-	egressSettings *egress.Way
+	egressSettings *egress.Config
 	// traced is set if the hosts receive a traceparent header.
 	traced bool
 	// ownRetryTime is set if the mail has other upstreams. Its retry time then must not count from failures that
@@ -177,7 +177,7 @@ func (a *Attempt) Open() (io.ReadCloser, error) { return a.form.Open() }
 
 // Facts implements transport.Source. It returns the policy variables for the attempt's i-th recipient.
 func (a *Attempt) Facts(i int) *policy.Facts {
-	f := recipient.Facts(a.Message, a.recipients[i])
+	f := recipient.PolicyVariables(a.Message, a.recipients[i])
 	f.Data = a.Handling.Data
 	return a.pool.rules.Load().Router.VariablesFor(a.Router, f)
 }

@@ -11,7 +11,7 @@ import (
 // applyBreaker reports the transaction that began at the given time to the destination's circuit breaker, and
 // defers the recipients whose rejection is the next hop's fault.
 func (w *worker) applyBreaker(ctx context.Context, a *Attempt, x *transaction, began time.Time) {
-	if a.unsent || isLocalError(x.err) || !w.lane.Site.UsesBreaker() {
+	if a.unsent || isLocalError(x.err) || !w.destQueue.Site.UsesBreaker() {
 		return
 	}
 	t := breaker.Transaction{
@@ -35,7 +35,7 @@ func (w *worker) applyBreaker(ctx context.Context, a *Attempt, x *transaction, b
 			t.Results[i].Class = v.Class
 		}
 	}
-	w.lane.Site.Judge(ctx, w.conn, &t)
+	w.destQueue.Site.Judge(ctx, w.conn, &t)
 	a.judged = t.Results
 	for i := range t.Results {
 		if r := &t.Results[i]; r.Wait {

@@ -294,13 +294,13 @@ func (c *conversation) isInconclusive(v *outcome.Verdict, stage delegation.Stage
 
 // expand commits the helper's alias expansions. It returns false if they do not fit the session.
 func (c *conversation) expand(expansions []delegation.Expansion) bool {
-	var list []sorting.One
+	var list []sorting.RoutedRecipient
 	for _, e := range expansions {
 		if !slices.Contains(c.open, e.Recipient) {
 			return false
 		}
 		decision := route.Decision{Kind: route.Expand, Router: e.Router, Reply: e.Reply, Into: e.Into, Handling: e.Handling}
-		list = append(list, sorting.One{N: e.Recipient, Decision: decision})
+		list = append(list, sorting.RoutedRecipient{N: e.Recipient, Decision: decision})
 	}
 	if m, queued := c.leader.Message(c.job.ID); queued { // other jobs may have added recipients
 		c.o.Delegation.Expand(c.leader, m, list)

@@ -25,25 +25,25 @@ type DelegationOptions struct {
 	Send   rpc.Transport
 	Causes *delegation.Table
 	// Route routes recipients on this node.
-	Route func(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32) sorting.Places
+	Route func(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32) sorting.Result
 	// Expand commits the alias expansions of a helper.
-	Expand func(q *queue.Leader, m *state.Message, list []sorting.One) (again bool)
+	Expand func(q *queue.Leader, m *state.Message, list []sorting.RoutedRecipient) (again bool)
 	// Started is called when a helper begins to deliver for a cause, with the local destinations of the first
 	// message. Other mail may have been deferred for that cause.
 	Started func(f delegation.Failure, targets []route.Target)
 }
 
 // Delegate queues a copy of j for the helpers. If the ticket has verdicts, the copy has only their recipients. The
-// jobs of a cause share a lane, so they are limited and take turns like those of a destination.
+// jobs of a cause share a queue, so they are limited and take turns like those of a destination.
 func (p *Pool) Delegate(j window.Job, t *Ticket) {
-	if t.Verdicts != nil {
-		j.Recipients = recipientsOf(t.Verdicts)
+	if t.verdicts != nil {
+		j.Recipients = recipientsOf(t.verdicts)
 	}
 	j.Ticket = t
 	j.Plan = nil
 	j.WaysOut = nil
-	lane := p.delegationLanes.Site(route.Target{Key: "delegated " + t.Cause.Key + " " + t.Cause.Domain})
-	if p.o.Window.Add(&j, lane) {
+	destQueue := p.delegationQueues.Site(route.Target{Key: "delegated " + t.Cause.Key + " " + t.Cause.Domain})
+	if p.o.Window.Add(&j, destQueue) {
 		p.Start(j.Lane)
 	}
 }
@@ -113,9 +113,9 @@ func (p *Pool) runDelegated(j *window.Job) {
 		task: delegation.Task{ID: j.ID, Term: j.Office.Term, Hosts: a.Message.Hosts},
 	}
 	nodeRefused := p.o.Delegation.Causes.DeliveredLately(d.ticket.Cause.Key)
-	for _, v := range d.ticket.Verdicts {
+	for _, v := range d.ticket.verdicts {
 		result := nodeResult{Stage: d.ticket.Stage, Verdict: v, NodeRefused: nodeRefused}
-		d.failures[v.Recipient] = []nodeFailure{{nodeResult: result, node: p.o.Process.Node, record: &d.ticket.Record}}
+		d.failures[v.Recipient] = []nodeFailure{{nodeResult: result, node: p.o.Process.Node, record: &d.ticket.record}}
 	}
 	d.run()
 	p.o.Window.Done(j, p.toLocalTime(d.leader, d.again))
@@ -251,7 +251,7 @@ func (d *delegatedJob) recordFailures() {
 			results[i] = failures[i].nodeResult
 		}
 		alone := len(failures) == 1 && d.unreachable
-		complete := d.ticket.Verdicts != nil && !d.undecided && !alone
+		complete := d.ticket.verdicts != nil && !d.undecided && !alone
 		i, v := chooseResult(results, complete, &d.m.Recipients[n], now)
 		if v.What == outcome.Deferred && (lost || d.undecided || failures[i].node != d.o.Process.Node) {
 			v.Soon = true // nothing on this node would notice the recovery

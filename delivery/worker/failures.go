@@ -87,7 +87,7 @@ func (a *Attempt) recordNextTry(verdicts []outcome.Verdict) {
 		v := &verdicts[i]
 		if v.What == outcome.Deferred && v.Wait.IsZero() && retry.ClassOf(v.Kind) == retry.Host && !v.Next.IsZero() {
 			known := a.pool.o.Failures
-			known.Wait(failures.Hosts(a.hosts), v.Next.Add(-known.ClockLag(a.leader.Now())), v.Past)
+			known.SetNextRetry(failures.Hosts(a.hosts), v.Next.Add(-known.ClockLag(a.leader.Now())), v.Past)
 			return
 		}
 	}

@@ -9,17 +9,17 @@ import (
 	"quorumta/queue/state"
 )
 
-// mailings caches messages with very many recipients. Each attempt covers only a few of them, and rereading
+// largeMessageCache caches messages with very many recipients. Each attempt covers only a few of them, and rereading
 // all recipients for each would take quadratic time. An entry lives as long as the message is referenced. It
 // is safe for concurrent use.
-type mailings struct {
+type largeMessageCache struct {
 	mu    sync.Mutex
 	known map[mail.MessageID]weak.Pointer[state.Message]
 }
 
 // read returns the message for an attempt on the given recipients. The result is shared and must not be
 // modified. The state of other recipients may be stale.
-func (ms *mailings) read(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+func (ms *largeMessageCache) read(q *queue.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
 	ms.mu.Lock()
 	m := ms.known[id].Value()
 	ms.mu.Unlock()
@@ -34,7 +34,7 @@ func (ms *mailings) read(q *queue.Leader, id mail.MessageID, recipients []uint32
 }
 
 // store caches m if it has enough recipients to be worth it.
-func (ms *mailings) store(m *state.Message) {
+func (ms *largeMessageCache) store(m *state.Message) {
 	const minRecipients = 1000
 	if len(m.Recipients) < minRecipients {
 		return

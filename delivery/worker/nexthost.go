@@ -21,7 +21,7 @@ func (w *worker) beginHistory(a *Attempt, upstreams bool) {
 // decide adds a transaction to the history and returns the next step.
 func (w *worker) decide(t failover.Try) failover.Step {
 	if t.Deferred+t.Rejected > 0 {
-		w.history.Addresses = w.lane.Site.Addresses()
+		w.history.Addresses = w.destQueue.Site.Addresses()
 	}
 	w.history.Tries = append(w.history.Tries, t)
 	return failover.Next(&w.history)
@@ -37,7 +37,7 @@ func (w *worker) halt() failover.Step {
 func (w *worker) openSession(ctx context.Context, a *Attempt, step failover.Step) *site.Failure {
 	w.history.Age = a.leader.Now().Sub(a.Message.At)
 	w.history.Urgent = a.leader.WasRetried(a.Message.Accepted.ID)
-	conn, failure := w.lane.Site.Continue(ctx, a.policy, &w.history, step)
+	conn, failure := w.destQueue.Site.Continue(ctx, a.policy, &w.history, step)
 	if failure != nil {
 		return failure
 	}
@@ -61,23 +61,23 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 			done = append(done, v)
 		}
 	}
-	if w.workCtx.Err() != nil || a.awaitClaim() != nil || !w.lane.Site.AwaitRate(ctx, len(rest), w.o.Idle) {
+	if w.workCtx.Err() != nil || a.awaitClaim() != nil || !w.destQueue.Site.AwaitRate(ctx, len(rest), w.o.Idle) {
 		return false
 	}
 	if x.result.AnyDelivered() {
-		w.lane.Site.RecordSuccess()
+		w.destQueue.Site.RecordSuccess()
 	}
 	from, _ := site.HostOf(w.conn)
 	w.disconnect() // close first, because the limit may be one connection
 	if w.openSession(ctx, a, step) != nil {
-		w.lane.Site.ReleaseRate(len(rest))
+		w.destQueue.Site.ReleaseRate(len(rest))
 		return false
 	}
 	// A limit that applies to one address family must not pause the destination while the other one works.
-	w.learnFrom(slices.DeleteFunc(deferred, func(v outcome.Verdict) bool { return v.Class.Action.SparesOtherHosts() && isWide(v.Class) }))
+	w.observeReplies(slices.DeleteFunc(deferred, func(v outcome.Verdict) bool { return v.Class.Action.SparesOtherHosts() && isWide(v.Class) }))
 	closed := x.err != nil && !x.try.Class.Scope.Narrow()
 	if x.try.Fault != failover.Dropped && (closed || isWide(x.try.Sparing)) {
-		w.lane.Site.Avoid(from)
+		w.destQueue.Site.Avoid(from)
 	}
 	if len(done) > 0 {
 		w.recordPart(a, done)
@@ -98,7 +98,7 @@ func (w *worker) recordPart(a *Attempt, verdicts []outcome.Verdict) {
 		a.more = a.more || verdicts[i].What == outcome.Returned
 	}
 	a.settled += len(verdicts)
-	w.learnFrom(verdicts)
+	w.observeReplies(verdicts)
 	ticket := w.planDelegation(&own, verdicts)
 	job := *w.job
 	done := make(chan struct{})

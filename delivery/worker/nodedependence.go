@@ -46,10 +46,10 @@ func isNodeFailure(v *outcome.Verdict, stage delegation.Stage, hop delegation.Ho
 // Ticket marks a job of the leader that helpers are to carry out.
 type Ticket struct {
 	delegation.Failure
-	// Verdicts holds the results of the leader's own attempt, and Record commits them if no helper does better.
+	// verdicts holds the results of the leader's own attempt, and record commits them if no helper does better.
 	// Both are nil if the leader made no attempt, because the failure was already known.
-	Verdicts []outcome.Verdict
-	Record   Recorder
+	verdicts []outcome.Verdict
+	record   Recorder
 }
 
 // Recorder commits verdicts, and returns when a recipient is next due or the zero time.

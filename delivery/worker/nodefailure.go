@@ -30,7 +30,7 @@ func hopOf(s *site.Site) delegation.Hop {
 }
 
 // operatorOf returns the name under which blocks by a public destination are recorded.
-func operatorOf(s *site.Site) string { return cmp.Or(s.Provider(), s.Place()) }
+func operatorOf(s *site.Site) string { return cmp.Or(s.Provider(), s.BaseKey()) }
 
 // isBlockedAt reports whether s is a public destination that has recently blocked or throttled this node.
 func (p *Pool) isBlockedAt(s *site.Site) bool {
@@ -64,7 +64,7 @@ func (w *worker) recordBlocks(verdicts []outcome.Verdict) {
 	if !slices.ContainsFunc(verdicts, blocks) && !slices.ContainsFunc(w.history.Tries, refusesSession) {
 		return
 	}
-	if s := w.lane.Site; hopOf(s) == delegation.Public {
+	if s := w.destQueue.Site; hopOf(s) == delegation.Public {
 		w.o.Delegation.Causes.RecordBlock(operatorOf(s))
 	}
 }
@@ -202,7 +202,7 @@ func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *T
 		p.o.Delegation.Causes.HelperLost(f.Cause)
 		return nil
 	}
-	return &Ticket{Failure: f, Verdicts: verdicts, Record: a.newLateRecorder()}
+	return &Ticket{Failure: f, verdicts: verdicts, record: a.newLateRecorder()}
 }
 
 // newLateRecorder returns a function that records verdicts of the attempt after its claim has ended.
@@ -285,16 +285,16 @@ func (p *Pool) DelegateBacklog() {
 	for _, shard := range p.o.Queue.Hosted() {
 		helped[shard] = p.HasHelper(shard)
 	}
-	for _, l := range p.o.Window.Backlogged() {
-		f, _, active := p.o.Delegation.Causes.Active(delegation.Cause{Key: l.Site.Key()})
-		if !active || !p.isUnusable(l.Site) {
+	for _, dq := range p.o.Window.Backlogged() {
+		f, _, active := p.o.Delegation.Causes.Active(delegation.Cause{Key: dq.Site.Key()})
+		if !active || !p.isUnusable(dq.Site) {
 			continue
 		}
 		stuck := func(j *window.Job) bool {
 			return j.Session == nil && helped[j.Office.Shard] && (j.WaysOut == nil || p.FirstUsable(j.WaysOut.Sites) < 0)
 		}
 		ticket := &Ticket{Failure: f}
-		for _, j := range p.o.Window.TakeWaiting(l, stuck) {
+		for _, j := range p.o.Window.TakeWaiting(dq, stuck) {
 			p.Delegate(*j, ticket)
 			p.o.Window.Done(j, time.Time{})
 		}

@@ -32,7 +32,7 @@ import (
 // Dispatcher is the source of the jobs that workers run. Workers call it concurrently.
 type Dispatcher interface {
 	// Office returns the shard's active leader, or nil if that leadership has ended.
-	Office(o window.Office) *queue.Leader
+	Office(leadership window.Leadership) *queue.Leader
 	// MayDeliver reports whether the leader's store is healthy and its lease is valid. It is called before
 	// each attempt and right before each final dot.
 	MayDeliver(q *queue.Leader) bool
@@ -57,7 +57,7 @@ type Options struct {
 	Meters      *meters.Meters
 	// Recorders commits outcomes in the background. Records is canceled when uncommitted outcomes must be
 	// abandoned.
-	Recorders *crew.Crew
+	Recorders *crew.Pool
 	Records   context.Context
 	// Idle is how long an open connection waits for the next message. Messages is the maximum number of
 	// messages per connection.
@@ -86,13 +86,13 @@ type Rules struct {
 type Pool struct {
 	o          Options
 	rules      atomic.Pointer[Rules]
-	mailings   mailings
+	mailings   largeMessageCache
 	prefetches prefetchQueues
 	waiters    waiters
 	stalls     stalls
 	suspects   isolation
-	// delegationLanes supplies the stand-in destinations of the lanes that delegate.
-	delegationLanes *site.Set
+	// delegationQueues supplies the stand-in destinations of the queues that delegate.
+	delegationQueues *site.Set
 	// workCtx is canceled by abort to abort the attempts in flight.
 	workCtx context.Context
 	abort   context.CancelFunc
@@ -105,7 +105,7 @@ func New(o Options) *Pool {
 		o.Delegation.Causes = delegation.NewTable(o.Now, o.Log)
 	}
 	p := &Pool{o: o}
-	p.delegationLanes = site.New(site.Options{Initial: delegatorsPerCause, Concurrency: delegatorsPerCause, Now: o.Now})
+	p.delegationQueues = site.New(site.Options{Initial: delegatorsPerCause, Concurrency: delegatorsPerCause, Now: o.Now})
 	p.workCtx, p.abort = context.WithCancel(context.Background())
 	return p
 }
@@ -121,16 +121,16 @@ func (p *Pool) Read(q *queue.Leader, id mail.MessageID, recipients []uint32) (*s
 	return p.mailings.read(q, id, recipients)
 }
 
-// Start starts a worker for the lane, using a slot that the window has already granted.
-func (p *Pool) Start(l *window.Lane) {
+// Start starts a worker for the destination queue, using a slot that the window has already granted.
+func (p *Pool) Start(dq *window.DestinationQueue) {
 	p.workers.Go(func() {
-		w := worker{Pool: p, lane: l, prefetch: p.prefetches.join(l), unrecorded: semaphore.NewWeighted(maxUnrecorded)}
+		w := worker{Pool: p, destQueue: dq, prefetch: p.prefetches.join(dq), unrecorded: semaphore.NewWeighted(maxUnrecorded)}
 		w.run()
-		for _, t := range p.prefetches.leave(l) {
+		for _, t := range p.prefetches.leave(dq) {
 			w.requeue(t)
 		}
-		l.Site.ReleaseSlot()
-		p.o.Window.ReleaseWorker(l)
+		dq.Site.ReleaseSlot()
+		p.o.Window.ReleaseWorker(dq)
 	})
 }
 

@@ -29,9 +29,9 @@ type task struct {
 	span    trace.Span
 }
 
-// prefetchQueue holds the tasks claimed ahead for a lane. When replicas are far apart, a claim takes longer
-// than a delivery, so enough claims are made in advance that the server never waits for one. All connections
-// of the lane share the queue, so an unresponsive server delays only its own message.
+// prefetchQueue holds the tasks claimed ahead for a destination queue. When replicas are far apart, a claim takes
+// longer than a delivery, so enough claims are made in advance that the server never waits for one. All
+// connections of the destination share the queue, so an unresponsive server delays only its own message.
 type prefetchQueue struct {
 	mu      sync.Mutex
 	workers int
@@ -42,23 +42,23 @@ type prefetchQueue struct {
 	depth, unblocked int
 }
 
-// prefetchQueues holds the prefetch queue of each lane that has workers. It is safe for concurrent use.
+// prefetchQueues holds the prefetch queue of each destination queue that has workers. It is safe for concurrent use.
 type prefetchQueues struct {
 	mu  sync.Mutex
-	all map[*window.Lane]*prefetchQueue
+	all map[*window.DestinationQueue]*prefetchQueue
 }
 
-// join registers a worker for the lane and returns the lane's prefetch queue.
-func (p *prefetchQueues) join(l *window.Lane) *prefetchQueue {
+// join registers a worker for the destination queue and returns its prefetch queue.
+func (p *prefetchQueues) join(dq *window.DestinationQueue) *prefetchQueue {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	x := p.all[l]
+	x := p.all[dq]
 	if x == nil {
 		if p.all == nil {
-			p.all = map[*window.Lane]*prefetchQueue{}
+			p.all = map[*window.DestinationQueue]*prefetchQueue{}
 		}
 		x = &prefetchQueue{}
-		p.all[l] = x
+		p.all[dq] = x
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -67,17 +67,17 @@ func (p *prefetchQueues) join(l *window.Lane) *prefetchQueue {
 }
 
 // leave unregisters a worker. If it was the last one, leave returns the remaining tasks.
-func (p *prefetchQueues) leave(l *window.Lane) []task {
+func (p *prefetchQueues) leave(dq *window.DestinationQueue) []task {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	x := p.all[l]
+	x := p.all[dq]
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.workers--
 	if x.workers > 0 {
 		return nil
 	}
-	delete(p.all, l)
+	delete(p.all, dq)
 	left := x.ready
 	x.ready = nil
 	return left
@@ -149,13 +149,13 @@ func (q *prefetchQueue) adjustDepth(highLatency, waited bool) {
 func (w *worker) nextTask(wait time.Duration) (t task, ok bool) {
 	t, ok = w.prefetch.take()
 	if !ok {
-		t.job = w.o.Window.NextUnless(w.lane, wait, w.prefetch.hasReady)
+		t.job = w.o.Window.NextUnless(w.destQueue, wait, w.prefetch.hasReady)
 		if t.job == nil { // another worker may have claimed one ahead in the meantime
 			return w.prefetch.take()
 		}
 	}
 	for w.prefetch.reserve() {
-		j := w.o.Window.Prefetch(w.lane)
+		j := w.o.Window.Prefetch(w.destQueue)
 		if j == nil {
 			w.prefetch.add(task{})
 			break
@@ -188,7 +188,7 @@ func (p *Pool) prefetchClaims(x *prefetchQueue, j *window.Job) {
 // waited for minutes behind unresponsive servers while suspensions and routes changed.
 func (w *worker) stillDeliverable(t task) bool {
 	a := t.attempt
-	s := w.lane.Site
+	s := w.destQueue.Site
 	if w.isSuspended(a) || (a.proposed && !a.leader.IsDeliverable(a.Message)) { // unclaimed recipients are checked when they are claimed
 		return false
 	}
@@ -197,7 +197,7 @@ func (w *worker) stillDeliverable(t task) bool {
 
 // isSuspended reports whether the destination or any recipient of the attempt is suspended.
 func (w *worker) isSuspended(a *Attempt) bool {
-	return w.o.Suspensions.IsSuspended(w.lane.Site) || len(w.o.Suspensions.Unsuspended(a.Message, a.recipients)) < len(a.recipients)
+	return w.o.Suspensions.IsSuspended(w.destQueue.Site) || len(w.o.Suspensions.Unsuspended(a.Message, a.recipients)) < len(a.recipients)
 }
 
 // requeue gives up a task that was not carried out, and returns its claim if it has one.

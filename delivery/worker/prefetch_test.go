@@ -66,7 +66,7 @@ func TestConnectionHasAtMostTwoUnrecordedClaims(t *testing.T) {
 
 func TestPrefetchDepthAdaptsAndIsLimited(t *testing.T) {
 	var all prefetchQueues
-	lane := &window.Lane{}
+	lane := &window.DestinationQueue{}
 	x := all.join(lane)
 	if all.join(lane) != x {
 		t.Fatal("two workers of one lane got different prefetch queues")
@@ -125,7 +125,7 @@ func (elsewhere) Reroute(context.Context, *queue.Leader, *state.Message, []uint3
 
 func TestPrefetchedTaskIsReroutedAfterLongWait(t *testing.T) {
 	now := time.Now()
-	w := worker{lane: &window.Lane{}, Pool: New(Options{
+	w := worker{destQueue: &window.DestinationQueue{}, Pool: New(Options{
 		Dispatcher: elsewhere{}, Suspensions: suspension.NewWatcher(suspension.Options{}), Now: func() time.Time { return now },
 	})}
 	work := task{attempt: &Attempt{startedAt: now}, span: trace.SpanFromContext(t.Context())}
@@ -161,17 +161,17 @@ func TestOperatorActionsApplyToPrefetchedTasks(t *testing.T) {
 		running.Go(func() { _ = q.Run(ctx) })
 		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *queue.Leader) { leaders <- o }) })
 		o := <-leaders
-		w := worker{lane: &window.Lane{}, prefetch: &prefetchQueue{}, Pool: New(Options{
+		w := worker{destQueue: &window.DestinationQueue{}, prefetch: &prefetchQueue{}, Pool: New(Options{
 			Dispatcher: steady{}, Queue: q, Records: ctx, Now: time.Now, Suspensions: suspension.NewWatcher(suspension.Options{}),
 		})}
 		to := []mail.Recipient{{Address: mail.Address{Local: "a", Domain: "b.example"}}, {Address: mail.Address{Local: "b", Domain: "c.example"}}}
 		for name, action := range map[string]func(id mail.MessageID) error{
 			"none":    func(mail.MessageID) error { return nil },
-			"hold":    func(id mail.MessageID) error { return q.Operate(ctx, queue.ActHold, id, "op", "") },
+			"hold":    func(id mail.MessageID) error { return q.Operate(ctx, queue.ActionHold, id, "op", "") },
 			"reroute": func(id mail.MessageID) error { return q.Reroute(ctx, id, []string{"d.example"}, "op", "") },
-			"remove":  func(id mail.MessageID) error { return q.Operate(ctx, queue.ActRemove, id, "op", "") },
+			"remove":  func(id mail.MessageID) error { return q.Operate(ctx, queue.ActionRemove, id, "op", "") },
 			"edit": func(id mail.MessageID) error {
-				return q.Edit(ctx, id, queue.Wish{Drop: []mail.Address{to[0].Address}}, "op", "")
+				return q.Edit(ctx, id, queue.EditRequest{Drop: []mail.Address{to[0].Address}}, "op", "")
 			},
 		} {
 			u, err := q.Begin(ctx, func(mail.MessageID) []byte { return nil })

@@ -138,7 +138,7 @@ func (a *Attempt) reportTried(tried func(context.Context, *policy.Facts, bool), 
 		v := &verdicts[i]
 		failed := (v.What == outcome.Failed || v.What == outcome.Deferred) && isRejectionKind(v.Kind) && v.Class.FaultsSubmitter()
 		if (failed || v.What == outcome.Delivered) && !a.wasRejected(known, v.Recipient) {
-			tried(a.pool.o.Records, recipient.Facts(a.Message, v.Recipient), failed)
+			tried(a.pool.o.Records, recipient.PolicyVariables(a.Message, v.Recipient), failed)
 		}
 	}
 }
@@ -168,7 +168,7 @@ const ReportWait = 10 * time.Second
 
 // Resolve commits f. DSNs about the same message that are generated in the same ReportWait period get the same
 // due time, so that they can be merged.
-func (a *Attempt) Resolve(f outcome.Facts) error {
+func (a *Attempt) Resolve(f outcome.EventGroup) error {
 	if _, expands := f.Events[0].(*event.Expanded); f.Report != nil && (expands || len(a.Message.Recipients) > 1) {
 		f.Report.Due = a.Message.At.Add(max(0, a.leader.Now().Sub(a.Message.At)).Truncate(ReportWait))
 	}
@@ -181,7 +181,7 @@ func (a *Attempt) Resolve(f outcome.Facts) error {
 // hold puts the attempt's message on hold and logs any error.
 func (a *Attempt) hold(by, cause string) {
 	id := a.Message.Accepted.ID
-	if err := a.pool.o.Queue.Operate(a.pool.o.Records, queue.ActHold, id, by, cause); err != nil {
+	if err := a.pool.o.Queue.Operate(a.pool.o.Records, queue.ActionHold, id, by, cause); err != nil {
 		a.pool.o.Log.ErrorContext(a.pool.o.Records, "failed to hold the message", "id", id, "error", err)
 	}
 }

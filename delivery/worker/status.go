@@ -16,7 +16,7 @@ func (w *worker) updateSiteStatus(a *Attempt, j *window.Job, verdicts []outcome.
 		case outcome.Delivered:
 			delivered = true
 		case outcome.Deferred, outcome.Doubted, outcome.Failed:
-			w.lane.Site.RecordFailure(a.Message, v.Recipient, site.Undelivered{
+			w.destQueue.Site.RecordFailure(a.Message, v.Recipient, site.Undelivered{
 				Why: site.Failure{Kind: v.Kind, Host: a.Host, Reply: v.Reply}, Permanent: v.What == outcome.Failed, PassedOn: j.WaysOut != nil,
 				Mailbox: v.Class.Scope == providers.ScopeRecipient || v.Kind == event.ErrorQuota, Greylisted: v.Class.Meaning == "greylisted",
 				First: a.session == nil && a.Message.Recipients[v.Recipient].LastFailed.IsZero(), Summary: a.quoteReply(v),
@@ -24,13 +24,13 @@ func (w *worker) updateSiteStatus(a *Attempt, j *window.Job, verdicts []outcome.
 		}
 	}
 	if delivered {
-		w.lane.Site.RecordDelivery()
+		w.destQueue.Site.RecordDelivery()
 	}
 }
 
-// disown attributes the verdicts for a message that could not be prepared to this node, so that they neither
+// attributeToNode attributes the verdicts for a message that could not be prepared to this node, so that they neither
 // name the host nor affect it.
-func (w *worker) disown(a *Attempt, verdicts []outcome.Verdict) {
+func (w *worker) attributeToNode(a *Attempt, verdicts []outcome.Verdict) {
 	a.Host = ""
 	a.IP = ""
 	a.TLS = ""

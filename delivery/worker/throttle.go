@@ -39,14 +39,14 @@ func blamesHost(c providers.Class) bool {
 // slowDown makes the destination back off if the deferral indicates throttling.
 func (w *worker) slowDown(a *Attempt, refused *outcome.Verdict) {
 	if do := refused.Class.Action; do.Slows() || do == providers.FewerConnections || do == providers.FewerOrNextHost {
-		w.lane.Site.RecordThrottling(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply})
+		w.destQueue.Site.RecordThrottling(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply})
 	}
 }
 
 // hastenIfYielding marks deferred recipients for an early retry if they can be sent from another source address.
 func (w *worker) hastenIfYielding(verdicts []outcome.Verdict) {
 	for i := range verdicts {
-		if v := &verdicts[i]; v.What == outcome.Deferred && !v.Class.Scope.Narrow() && w.lane.Site.HasFallback() {
+		if v := &verdicts[i]; v.What == outcome.Deferred && !v.Class.Scope.Narrow() && w.destQueue.Site.HasFallback() {
 			v.Soon = true
 		}
 	}
@@ -56,10 +56,10 @@ func (w *worker) hastenIfYielding(verdicts []outcome.Verdict) {
 // and returns the recipients to the queue.
 func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *window.Job, x *transaction) {
 	if from, ok := site.HostOf(w.conn); ok && x.err != nil {
-		w.lane.Site.Avoid(from)
+		w.destQueue.Site.Avoid(from)
 	}
 	w.disconnect()
-	w.lane.Site.LowerConnectionLimit(x.try.Open)
+	w.destQueue.Site.LowerConnectionLimit(x.try.Open)
 	for i := range x.verdicts {
 		x.verdicts[i].What = outcome.Returned
 	}
@@ -67,9 +67,9 @@ func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *window
 	w.recordAsync(a, j, x.verdicts, failover.ShedConnection)
 }
 
-// learnFrom feeds the replies of an attempt into the metrics, IP warm-up and adaptive throttling.
-func (w *worker) learnFrom(verdicts []outcome.Verdict) {
-	s := w.lane.Site
+// observeReplies feeds the replies of an attempt into the metrics, IP warm-up and adaptive throttling.
+func (w *worker) observeReplies(verdicts []outcome.Verdict) {
+	s := w.destQueue.Site
 	delivered := 0
 	rejected := 0
 	var last mail.Reply

@@ -28,8 +28,8 @@ type transaction struct {
 // transact sends the message over the worker's connection and evaluates the replies. reused says whether the
 // connection was opened for an earlier message.
 func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x transaction) {
-	s := w.lane.Site
-	mostOpen := s.CountOpen()
+	s := w.destQueue.Site
+	maxOpen := s.CountOpen()
 	began := w.o.Now()
 	x.result, x.err = w.send(ctx, a)
 	if x.err != nil {
@@ -42,7 +42,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	x.verdicts = outcome.JudgeWith(a.recipients, x.result, x.err, cause, s.Classify)
 	explained := x.err != nil && x.blameMailbox(s)
 	if a.unsent {
-		w.disown(a, x.verdicts)
+		w.attributeToNode(a, x.verdicts)
 	}
 	a.repliesAfterContent = x.result.Finals != nil
 	w.applyBreaker(ctx, a, &x, began)
@@ -54,7 +54,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	x.try.Dot = x.result.Dot
 	x.try.Reused = reused
 	x.try.Carried = w.sentOnConn > 0
-	x.try.Open = mostOpen()
+	x.try.Open = maxOpen()
 	switch {
 	case a.unsent || isLocalError(x.err):
 		x.try.Fault = failover.Local

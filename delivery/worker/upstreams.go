@@ -102,7 +102,7 @@ func (p *Pool) handOver(j *window.Job, h handover) {
 	if h.to == nil {
 		return
 	}
-	if l := p.o.Window.FailOver(j, h.recipients, h.upstreams, h.to); l != nil {
-		p.Start(l)
+	if dq := p.o.Window.FailOver(j, h.recipients, h.upstreams, h.to); dq != nil {
+		p.Start(dq)
 	}
 }

@@ -35,12 +35,12 @@ const (
 	maxYield       = 100 * time.Millisecond
 )
 
-// worker runs the jobs of one lane over one connection at a time.
+// worker runs the jobs of one destination queue over one connection at a time.
 type worker struct {
 	*Pool
-	lane     *window.Lane
-	prefetch *prefetchQueue
-	conn     transport.Conn
+	destQueue *window.DestinationQueue
+	prefetch  *prefetchQueue
+	conn      transport.Conn
 	// sentOnConn counts the messages sent over conn.
 	sentOnConn int
 	// job and history are those of the current attempt.
@@ -55,7 +55,7 @@ type worker struct {
 	unrecorded *semaphore.Weighted
 }
 
-// run processes the lane's jobs until none is left, the destination cannot be used or the connection's turn has
+// run processes the queue's jobs until none is left, the destination cannot be used or the connection's turn has
 // ended. It then disconnects.
 func (w *worker) run() {
 	var wait time.Duration
@@ -64,21 +64,21 @@ func (w *worker) run() {
 		if !ok {
 			break
 		}
-		if !w.lane.Site.AwaitRate(w.workCtx, len(t.job.Recipients), w.o.Idle) {
+		if !w.destQueue.Site.AwaitRate(w.workCtx, len(t.job.Recipients), w.o.Idle) {
 			w.requeue(t) // the job keeps waiting without a connection
 			break
 		}
 		w.sent = false
 		connected := w.runIsolated(t)
 		if !w.sent {
-			w.lane.Site.ReleaseRate(len(t.job.Recipients))
+			w.destQueue.Site.ReleaseRate(len(t.job.Recipients))
 		}
-		if !connected || w.lane.Site.MustYield() {
+		if !connected || w.destQueue.Site.MustYield() {
 			break
 		}
 		wait = 0
 		if w.conn != nil {
-			wait = w.lane.Site.IdleTimeout(w.o.Idle)
+			wait = w.destQueue.Site.IdleTimeout(w.o.Idle)
 		}
 	}
 	w.disconnect()
@@ -115,7 +115,7 @@ func (w *worker) runTask(t task) (connected bool) {
 		t.attempt.startedAt = w.o.Now()
 	}
 	defer t.span.End()
-	if wait := yieldTime(w.o.Queue.Strain(), t.attempt.Message.At, w.lane.Site.RecoveredAt().Add(-window.RecoveryDetectionDelay)); wait > 0 {
+	if wait := yieldTime(w.o.Queue.Strain(), t.attempt.Message.At, w.destQueue.Site.RecoveredAt().Add(-window.RecoveryDetectionDelay)); wait > 0 {
 		w.pause(wait)
 		t.traceWait(wait)
 	}
@@ -225,7 +225,7 @@ func (p *Pool) reroute(ctx context.Context, a *Attempt, s *site.Site) bool {
 // returns, and records the outcome. It returns false if the worker must exit.
 func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 	w.job = j
-	a.site = w.lane.Site
+	a.site = w.destQueue.Site
 	w.beginHistory(a, j.WaysOut != nil)
 	for reused := w.conn != nil; ; reused = false {
 		if w.conn == nil && !w.connect(ctx, a, j) {
@@ -244,14 +244,14 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 			continue
 		}
 		if n := outcome.RecipientLimit(x.verdicts); n > 0 {
-			w.lane.Site.LimitRecipients(n)
+			w.destQueue.Site.LimitRecipients(n)
 		}
 		if step.Do == failover.ShedConnection {
 			w.dropExcessConnection(ctx, a, j, &x)
 			return false
 		}
 		if from, ok := site.HostOf(w.conn); ok && x.try.Fault == failover.Dropped {
-			w.lane.Site.Avoid(from)
+			w.destQueue.Site.Avoid(from)
 		}
 		applyStep(step, x.verdicts)
 		if step.Do == failover.OtherAddress {
@@ -322,7 +322,7 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 		kind = outcome.Failed
 	default:
 		w.o.Meters.Connected(false)
-		if !w.lane.Site.RecordConnectionFailure(*failure) {
+		if !w.destQueue.Site.RecordConnectionFailure(*failure) {
 			kind = outcome.Returned
 		}
 	}
@@ -331,11 +331,11 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 	a.failed = a.failedHostKeys(failure)
 	trace.SpanFromContext(ctx).SetStatus(codes.Error, failure.Reply.Text)
 	if kind == outcome.Returned && !a.proposed {
-		w.o.Suspensions.ApplyThrottling(w.lane.Site, failure.Reply, w.lane.Site.Classify(failure.Kind, failure.Reply))
+		w.o.Suspensions.ApplyThrottling(w.destQueue.Site, failure.Reply, w.destQueue.Site.Classify(failure.Kind, failure.Reply))
 		w.o.Window.Requeue(j)
 		return false
 	}
-	verdicts := siteVerdicts(w.lane.Site, a.recipients, kind, *failure)
+	verdicts := siteVerdicts(w.destQueue.Site, a.recipients, kind, *failure)
 	step := w.halt()
 	applyStep(step, verdicts)
 	a.traceOutcome(ctx, verdicts)
@@ -373,7 +373,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	}
 	defer func() { _ = content.Close() }()
 	if n := len(a.recipients); n > 1 && !a.proposed {
-		a.recipients = a.recipients[:w.lane.Site.AcceptedRecipients(min(n, cmp.Or(peer.Recipients, n)))]
+		a.recipients = a.recipients[:w.destQueue.Site.AcceptedRecipients(min(n, cmp.Or(peer.Recipients, n)))]
 	}
 	if err := w.claim(ctx, a); err != nil {
 		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: err, Ours: true}
@@ -461,22 +461,22 @@ func (w *worker) updateSiteHealth(x *transaction) {
 	err := x.err
 	atFault := x.try.Fault == failover.Dropped
 	if !isLocalError(err) {
-		w.lane.Site.SetBroken(atFault && w.sentOnConn == 0)
+		w.destQueue.Site.SetBroken(atFault && w.sentOnConn == 0)
 	}
 	switch {
 	case err == nil && w.conn == nil: // tryOtherAddress disconnected and reached no other host
 	case err == nil:
 		if x.result.AnyDelivered() {
 			w.sentOnConn++
-			w.lane.Site.RecordSuccess()
+			w.destQueue.Site.RecordSuccess()
 		}
-		if w.conn.Closed() || w.sentOnConn >= w.lane.Site.MaxMessages(cmp.Or(w.conn.Peer().Messages, w.o.Messages)) {
+		if w.conn.Closed() || w.sentOnConn >= w.destQueue.Site.MaxMessages(cmp.Or(w.conn.Peer().Messages, w.o.Messages)) {
 			w.disconnect()
 		}
 	default:
 		w.disconnect()
 		if w.sentOnConn == 0 && atFault {
-			w.lane.Site.RecordConnectionFailure(x.failure)
+			w.destQueue.Site.RecordConnectionFailure(x.failure)
 		}
 	}
 }
@@ -486,7 +486,7 @@ func (w *worker) updateSiteHealth(x *transaction) {
 func (w *worker) recordAsync(a *Attempt, j *window.Job, verdicts []outcome.Verdict, last failover.Action) (recorded <-chan struct{}) {
 	done := make(chan struct{})
 	if !a.unsent {
-		w.learnFrom(verdicts)
+		w.observeReplies(verdicts)
 		w.updateSiteStatus(a, j, verdicts)
 		w.hastenIfYielding(verdicts)
 	}

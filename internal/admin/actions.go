@@ -102,8 +102,8 @@ func (s *Server) change(ctx context.Context, c queue.Change, to target) (*api.Do
 
 // applyAction holds, releases, retries, removes or resumes one message or the selected messages.
 func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Done, error) {
-	c := queue.Change{Act: queue.Act(q.Action), By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
-	if !slices.Contains([]queue.Act{queue.ActHold, queue.ActRelease, queue.ActRetry, queue.ActRemove, queue.ActResume}, c.Act) {
+	c := queue.Change{Act: queue.Action(q.Action), By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
+	if !slices.Contains([]queue.Action{queue.ActionHold, queue.ActionRelease, queue.ActionRetry, queue.ActionRemove, queue.ActionResume}, c.Act) {
 		return nil, invalid("unknown action %q; use hold, release, retry, remove or resume", q.Action)
 	}
 	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All)
@@ -123,7 +123,7 @@ func (s *Server) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*a
 	if err := s.checkHosts(q.Hosts); err != nil {
 		return nil, err
 	}
-	c := queue.Change{Act: queue.ActReroute, Hosts: q.Hosts, By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
+	c := queue.Change{Act: queue.ActionReroute, Hosts: q.Hosts, By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
 	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All)
 	if err != nil {
 		return nil, err

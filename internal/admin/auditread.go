@@ -88,7 +88,7 @@ func containsWords(a *api.AuditRecord, wanted []string) bool {
 		command += " outcome unknown"
 	}
 	text := words.Plain(strings.Join(append([]string{a.By, a.Action, command, a.Arguments, a.Reason, a.Error}, a.Affected...), " "))
-	return !slices.ContainsFunc(wanted, func(w string) bool { return !words.Within(text, w) })
+	return !slices.ContainsFunc(wanted, func(w string) bool { return !words.ContainsWords(text, w) })
 }
 
 // followAudit returns the audit records after the request's cursor, in order. If there are none, it waits up to the

@@ -81,7 +81,7 @@ func (s *Server) tallyHistory(ctx context.Context, span queue.Span, selected *cl
 		if tally.Full() {
 			missing = append(missing, "there are too many clients and senders, so it omits the mail after "+
 				at.UTC().Format(time.RFC3339)+"; select a listener, a network or a shorter period")
-			return queue.ErrEnough
+			return queue.ErrStopScan
 		}
 		tally.Add(a, at)
 		return nil

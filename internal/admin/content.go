@@ -20,7 +20,7 @@ func (s *Server) messageContent(ctx context.Context, q *api.ContentRequest) (*ap
 	if q.MaxBytes < 0 || q.MaxBytes > maxContentBytes {
 		return nil, invalid("max_bytes must be between 1 and %d", maxContentBytes)
 	}
-	text, whole, err := s.queue.Text(ctx, id, cmp.Or(q.MaxBytes, maxContentBytes))
+	text, whole, err := s.queue.ContentPrefix(ctx, id, cmp.Or(q.MaxBytes, maxContentBytes))
 	if err != nil {
 		return nil, err
 	}

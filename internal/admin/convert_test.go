@@ -16,7 +16,7 @@ func TestTreatmentsAreShown(t *testing.T) {
 	to := func(local string) mail.Recipient {
 		return mail.Recipient{Address: mail.Address{Local: local, Domain: "x"}}
 	}
-	e := &event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{to("a"), to("b")}}, Treatments: []event.Treatment{
+	e := &event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{to("a"), to("b")}}, Treatments: []event.PolicyAction{
 		{Rule: "junk", Recipients: []uint32{1}, Handling: mail.Handling{Vars: mail.Vars{{Name: "v", Text: "a" + string(mail.TaintBase+',') + "b"}}}},
 		{Rule: "ask", Hold: true, Handling: mail.Handling{Add: []string{"X: 1"}, Remove: []string{"Y"}}},
 	}}

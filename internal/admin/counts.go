@@ -31,7 +31,7 @@ func (s *Server) countMessages(ctx context.Context, q *api.CountRequest) (*api.T
 
 // ToAPITotals converts queue counts to their API form. Unless by is "", it includes the age distribution of up to
 // limit groups (0 means 100).
-func ToAPITotals(c *queue.Chosen, by string, limit int) *api.Totals {
+func ToAPITotals(c *queue.SelectionCounts, by string, limit int) *api.Totals {
 	out := toAPITotals(&c.Totals)
 	if by != "" {
 		out.Ages = toAPIAges(c.Groups, by, cmp.Or(limit, 100))

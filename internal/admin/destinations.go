@@ -40,7 +40,7 @@ func destinationsOf(history []state.Record) *destinations {
 			}
 			d.accepted = e
 			for n, to := range e.Envelope.Recipients {
-				add(to.Address, slices.ContainsFunc(e.Treatments, func(t event.Treatment) bool { return t.Hold && t.AppliesTo(uint32(n)) }))
+				add(to.Address, slices.ContainsFunc(e.Treatments, func(t event.PolicyAction) bool { return t.Hold && t.AppliesTo(uint32(n)) }))
 			}
 		case *event.Expanded:
 			for i := range e.Into {

@@ -36,7 +36,7 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.D
 }
 
 // parseEdit parses the addresses in an edit request and returns the first error.
-func parseEdit(q *api.EditRequest) (w queue.Wish, err error) {
+func parseEdit(q *api.EditRequest) (w queue.EditRequest, err error) {
 	read := func(text string) mail.Address {
 		a, parseErr := mail.ParseAddress(text)
 		switch {

@@ -265,7 +265,7 @@ func (s *eventStream) matchesSender(ctx context.Context, r state.Record) bool {
 			}
 		}
 	}
-	return words.Names(from, foldAddress(s.request.Sender))
+	return words.MatchesAddress(from, foldAddress(s.request.Sender))
 }
 
 // concernsRecipient reports whether e concerns a recipient that matches wanted, an address or a domain. An
@@ -273,7 +273,7 @@ func (s *eventStream) matchesSender(ctx context.Context, r state.Record) bool {
 func concernsRecipient(e *api.Event, to []string, wanted string) bool {
 	matches := func(address string) bool {
 		a, err := mail.ParseAddress(address)
-		return err == nil && words.Names(a, wanted)
+		return err == nil && words.MatchesAddress(a, wanted)
 	}
 	if e.Recipient != "" {
 		return matches(e.Recipient) || slices.ContainsFunc(e.Into, matches)

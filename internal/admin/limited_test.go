@@ -119,7 +119,7 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 func TestLimitedUsersAreIsolated(t *testing.T) {
 	h := openWithRecords(t)
 	h.bounce = func(id mail.MessageID) error {
-		return h.queue.Operate(t.Context(), queue.ActRemove, id, "ann", "bounced")
+		return h.queue.Operate(t.Context(), queue.ActionRemove, id, "ann", "bounced")
 	}
 	handler := h.server.authorize(h.server.Handler(), nil)
 	var methods []string

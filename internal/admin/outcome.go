@@ -45,7 +45,7 @@ func isDryRun(request any) bool {
 // mayTakeEffect reports whether a change that returned err may have been made, or may still be. That includes
 // every unanswered RPC and abandoned wait, so that no procedure has to tell them apart.
 func mayTakeEffect(err error) bool {
-	unknown := []error{cluster.ErrUnknownOutcome, queue.ErrUnsettled, queue.ErrNoteHere, context.DeadlineExceeded, context.Canceled}
+	unknown := []error{cluster.ErrUnknownOutcome, queue.ErrCommitUnknown, queue.ErrNoteLocalOnly, context.DeadlineExceeded, context.Canceled}
 	return slices.ContainsFunc(unknown, func(target error) bool { return errors.Is(err, target) }) ||
 		errors.Is(err, cluster.ErrUnreachable) && !errors.Is(err, cluster.ErrNoMethod)
 }

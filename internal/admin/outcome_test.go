@@ -16,7 +16,7 @@ import (
 
 func TestUnknownOutcomeReachesClientAndLog(t *testing.T) {
 	for cause, unknown := range map[error]bool{
-		cluster.ErrUnknownOutcome: true, cluster.ErrUnreachable: true, context.DeadlineExceeded: true, queue.ErrNoteHere: true,
+		cluster.ErrUnknownOutcome: true, cluster.ErrUnreachable: true, context.DeadlineExceeded: true, queue.ErrNoteLocalOnly: true,
 		asPreconditionError(context.Canceled): true, cluster.ErrNotLeader: false, queue.ErrUnavailable: false,
 	} {
 		var log strings.Builder

@@ -87,8 +87,8 @@ func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
 				s.deny(w, r, principal, required)
 				return
 			}
-			if s.node.Map().Level < cluster.LimitedLevel { // an older member would ignore the limit in an RPC
-				s.writeError(w, r, refused("access that is limited to applications needs format version %d; ask a cluster administrator to finish the upgrade", cluster.LimitedLevel))
+			if s.node.Map().Level < cluster.LimitedAccessVersion { // an older member would ignore the limit in an RPC
+				s.writeError(w, r, refused("access that is limited to applications needs format version %d; ask a cluster administrator to finish the upgrade", cluster.LimitedAccessVersion))
 				return
 			}
 			h, ctx = limited, withScope(ctx, applications)

@@ -68,7 +68,7 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 	m, open := state.MessageAt(records, at)
 	out.Recipients = RecipientStates(slices.DeleteFunc(slices.Clone(records), func(r state.Record) bool { return r.At.After(at) }), m, at)
 	if open {
-		out.Message = new(messageAt(queue.Was{Message: m, Records: records}, at))
+		out.Message = new(messageAt(queue.PastState{Message: m, Records: records}, at))
 	}
 	to := historyRecipients(records)
 	for _, r := range records {
@@ -81,7 +81,7 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 
 // messageAt converts a past state of a message to its API form, with the reason why each recipient was
 // waiting.
-func messageAt(previous queue.Was, at time.Time) api.Message {
+func messageAt(previous queue.PastState, at time.Time) api.Message {
 	out := toAPIMessage(previous.Message, at)
 	for i := range previous.Recipients {
 		r, w := &previous.Recipients[i], &api.WaitReason{}

@@ -12,7 +12,7 @@ import (
 
 // toAPIPolicyAction converts a per-recipient policy action to its API form. It strips the taint markers from
 // variables, since only expressions need them. If the subject of a is not recorded, it hides an added one too.
-func toAPIPolicyAction(a *event.Accepted, t *event.Treatment) api.PolicyAction {
+func toAPIPolicyAction(a *event.Accepted, t *event.PolicyAction) api.PolicyAction {
 	out := api.PolicyAction{Rule: t.Rule, HeadersRemove: t.Handling.Remove, Hold: t.Hold}
 	for _, line := range t.Handling.Add {
 		if name, _, _ := strings.Cut(line, ":"); a.Subject == "" && strings.EqualFold(strings.TrimSpace(name), "Subject") {
@@ -46,7 +46,7 @@ func toAPIPolicyActions(a *event.Accepted, to []string) []api.PolicyAction {
 
 // releaseRecipients releases individual recipients that a policy rule has put on hold.
 func (s *Server) releaseRecipients(ctx context.Context, c queue.Change, id mail.MessageID, to []string) (*api.Done, error) {
-	if c.Act != queue.ActRelease {
+	if c.Act != queue.ActionRelease {
 		return nil, invalid("recipients can be specified only for the action \"release\", not for %q", c.Act)
 	}
 	var list []mail.Address

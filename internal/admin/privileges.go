@@ -92,7 +92,7 @@ func (s *Server) applyOwnAction(ctx context.Context, q *api.ActionRequest) (*api
 // warnOfKeptQuarantine adds a warning to done if c has released a message, but not all of its recipients.
 func warnOfKeptQuarantine(done *api.Done, c queue.Change, e queue.Effect) {
 	const warning = `recipients that a policy rule holds stay on hold, because you lack the privilege "` + api.ReleaseQuarantine + `"`
-	if c.Act != queue.ActRelease || e.Skipped != "" || slices.Contains(done.Warnings, warning) {
+	if c.Act != queue.ActionRelease || e.Skipped != "" || slices.Contains(done.Warnings, warning) {
 		return
 	}
 	isHeld := func(r state.Recipient) bool { return r.Phase == state.Held }

@@ -31,7 +31,7 @@ func (h *testNode) submitToTwo(t *testing.T, application string, quarantined boo
 		Recipients: []mail.Recipient{{Address: mail.Address{Local: "a", Domain: "x.example"}}, {Address: mail.Address{Local: "b", Domain: "x.example"}}},
 	}}
 	if quarantined {
-		s.Treatments = []event.Treatment{{Rule: "leak", Hold: true, Recipients: []uint32{1}}}
+		s.Treatments = []event.PolicyAction{{Rule: "leak", Hold: true, Recipients: []uint32{1}}}
 	}
 	id, err := u.Commit(s)
 	if err != nil {

@@ -71,7 +71,7 @@ func (s *Server) storeRevocation(ctx context.Context, r revocation, by string) e
 		}
 		label, _ := json.Marshal(append(list, r)) // strings and times always encode
 		err := s.node.Keep(ctx, cluster.Item{Name: revocationsItem, Label: string(label), By: by}, nil, before, 1)
-		if err != nil && !errors.Is(err, cluster.ErrOvertaken) {
+		if err != nil && !errors.Is(err, cluster.ErrVersionConflict) {
 			return asPreconditionError(err)
 		}
 		if err := s.syncMap(ctx); err != nil {

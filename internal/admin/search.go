@@ -45,7 +45,7 @@ func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api
 		return nil, err
 	}
 	if query.OnlyRefused() {
-		return &api.Search{Messages: []api.Found{}, Interpretation: query.Says(), OnlyRefused: true}, nil
+		return &api.Search{Messages: []api.Found{}, Interpretation: query.Describe(), OnlyRefused: true}, nil
 	}
 	if q.Cursor != "" {
 		if _, err := mail.ParseMessageID(q.Cursor); err != nil {
@@ -62,7 +62,7 @@ func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api
 	}
 	out := &api.Search{
 		Messages: make([]api.Found, 0, len(found.Messages)), Cursor: found.Cursor,
-		Missing: found.Missing, Since: optionalTime(found.Since), Interpretation: query.Says(),
+		Missing: found.Missing, Since: optionalTime(found.Since), Interpretation: query.Describe(),
 	}
 	for i := range found.Messages {
 		m := &found.Messages[i]

@@ -115,7 +115,7 @@ func withCode(err error) error {
 		return err
 	case errors.Is(err, queue.ErrNotFound):
 		code = connect.CodeNotFound
-	case errors.Is(err, queue.ErrUnavailable), errors.Is(err, queue.ErrUnsettled), errors.Is(err, queue.ErrDiskFull), errors.Is(err, queue.ErrNoMap), errors.Is(err, queue.ErrNoReplica), errors.Is(err, queue.ErrNoteHere),
+	case errors.Is(err, queue.ErrUnavailable), errors.Is(err, queue.ErrCommitUnknown), errors.Is(err, queue.ErrDiskFull), errors.Is(err, queue.ErrNoMap), errors.Is(err, queue.ErrNoReplica), errors.Is(err, queue.ErrNoteLocalOnly),
 		errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrUnknownOutcome), errors.Is(err, context.DeadlineExceeded):
 		code = connect.CodeUnavailable
 	case errors.Is(err, queue.ErrStale), errors.Is(err, queue.ErrTooNew), errors.Is(err, queue.ErrRefused), errors.Is(err, queue.ErrNotResent):

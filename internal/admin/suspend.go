@@ -64,7 +64,7 @@ func (s *Server) checkApplicationSubject(q *api.SuspendRequest) error {
 
 // unmatchable returns why no mail can have the name, or "" if some may.
 func unmatchable(subject, name string) string {
-	problem := mail.Misspelt(name)
+	problem := mail.SyntaxProblem(name)
 	switch folded := mail.Fold(name); {
 	case subject != "site" && subject != "sender" && subject != "domain":
 		return ""

@@ -47,14 +47,14 @@ func TestUpgradeSeparatesBudgets(t *testing.T) {
 			}
 			stored := len(q.Notes(suppressions))
 			suspension := queue.Note{Key: "suspend/login/news", By: "op", Why: strings.Repeat("x", 200)}
-			if err := q.NoteBy(t.Context(), suspension); !errors.Is(err, queue.ErrNoteNoRoom) {
+			if err := q.NoteBy(t.Context(), suspension); !errors.Is(err, queue.ErrNoteStoreFull) {
 				t.Fatalf("at format version %d, NoteBy() = %v, want the shared limit to apply", older, err)
 			}
 			level.Store(event.ApplicationsVersion)
 			if err := errors.Join(q.NoteBy(t.Context(), suspension), q.Note(t.Context(), "audit/other/1", "x", time.Time{}), suppress("shop", 200)); err != nil {
 				t.Errorf("after the upgrade from format version %d: %v", older, err)
 			}
-			if err := suppress("news", 0); !errors.Is(err, queue.ErrNoteNoRoom) || !strings.Contains(err.Error(), "application news has used up its budget for suppressions") {
+			if err := suppress("news", 0); !errors.Is(err, queue.ErrNoteStoreFull) || !strings.Contains(err.Error(), "application news has used up its budget for suppressions") {
 				t.Errorf("adding to a list that is over its budget: %v, want an error that names the budget", err)
 			}
 			if got := len(q.Notes(suppressionPrefix("news"))); got != stored {
@@ -76,11 +76,11 @@ func TestSuppressionsAreCountedPerApplication(t *testing.T) {
 			}
 		}
 		suppress := suppressor(t, q)
-		if last, more, other := suppress("news", 0), suppress("news", 0), suppress("shop", 0); last != nil || other != nil || !errors.Is(more, queue.ErrNoteNoRoom) {
+		if last, more, other := suppress("news", 0), suppress("news", 0), suppress("shop", 0); last != nil || other != nil || !errors.Is(more, queue.ErrNoteStoreFull) {
 			t.Errorf("the last suppression: %v; one more: %v; another application's: %v; want only the second to fail", last, more, other)
 		}
 		level.Store(event.ApplicationsVersion - 1)
-		if err := suppress("shop", 0); !errors.Is(err, queue.ErrNoteNoRoom) {
+		if err := suppress("shop", 0); !errors.Is(err, queue.ErrNoteStoreFull) {
 			t.Errorf("without budgets: %v, want half of the entries to be left to operators", err)
 		}
 	})

@@ -18,7 +18,7 @@ func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
 		return nil, err
 	}
 	if response.Message.State != "ended" {
-		err = s.o.Queue.Operate(ctx, queue.ActRemove, response.Message.ID, "application "+callerOf(ctx).application, "cancelled")
+		err = s.o.Queue.Operate(ctx, queue.ActionRemove, response.Message.ID, "application "+callerOf(ctx).application, "cancelled")
 		if err != nil && !errors.Is(err, queue.ErrNotFound) {
 			return nil, err
 		}

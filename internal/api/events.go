@@ -29,7 +29,7 @@ const (
 )
 
 // positions holds a reader's position in the log of each shard.
-type positions map[uint16]queue.Place
+type positions map[uint16]queue.ApplicationCursor
 
 // String encodes the positions as a cursor, such as "1.20443.18274.0,2.20443.91.3".
 func (p positions) String() string {
@@ -49,7 +49,7 @@ func parseCursor(cursor string) (positions, error) {
 	}
 	for one := range strings.SplitSeq(cursor, ",") {
 		var shard uint16
-		var at queue.Place
+		var at queue.ApplicationCursor
 		if n, err := fmt.Sscanf(one, "%d.%d.%d.%d", &shard, &at.Day, &at.Index, &at.N); n != 4 || err != nil {
 			return nil, invalid("cursor: invalid value; use the cursor from a previous response")
 		}
@@ -120,7 +120,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 }
 
 // toEventList converts history records to API events.
-func toEventList(appEvents []queue.Told) []Event {
+func toEventList(appEvents []queue.ApplicationEvent) []Event {
 	out := []Event{}
 	for i := range appEvents {
 		out = append(out, toEvents(&appEvents[i])...)
@@ -129,7 +129,7 @@ func toEventList(appEvents []queue.Told) []Event {
 }
 
 // toEvents converts a history record to API events, one for each recipient that it concerns.
-func toEvents(t *queue.Told) []Event {
+func toEvents(t *queue.ApplicationEvent) []Event {
 	id := fmt.Sprintf("%d.%d.%d.%d", t.Shard, t.Day, t.Index, t.N)
 	return recordEvents(id, t.Event(), t.History, admin.Recipients(t.History))
 }

@@ -40,9 +40,9 @@ type follower struct {
 	application, name string
 	since             time.Time
 	// handle processes an event and returns the endpoint's response, if any.
-	handle func(context.Context, *queue.Told) (response string, err error)
+	handle func(context.Context, *queue.ApplicationEvent) (response string, err error)
 	// readEvents is Queue.ApplicationEvents.
-	readEvents func(ctx context.Context, application string, after map[uint16]queue.Place, since time.Time, limit int) ([]queue.Told, error)
+	readEvents func(ctx context.Context, application string, after map[uint16]queue.ApplicationCursor, since time.Time, limit int) ([]queue.ApplicationEvent, error)
 	// show is Queue.Show.
 	show func(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error)
 	// readErr is the error of the last read, or nil.
@@ -121,7 +121,7 @@ func (f *follower) read(ctx context.Context) bool {
 		since = time.Time{}
 	}
 	events, err := f.readEvents(ctx, f.application, f.at, since, 100)
-	if errors.Is(err, queue.ErrForgotten) {
+	if errors.Is(err, queue.ErrCursorExpired) {
 		f.s.o.Log.WarnContext(ctx, "skipping webhook events: they expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
 		return true
 	}
@@ -221,7 +221,9 @@ func (s *Server) followers() map[string]*followerSpec {
 	}
 	if s.o.Suppress > 0 {
 		for _, application := range applications {
-			handle := func(ctx context.Context, t *queue.Told) (string, error) { return s.autoSuppress(ctx, application, t) }
+			handle := func(ctx context.Context, t *queue.ApplicationEvent) (string, error) {
+				return s.autoSuppress(ctx, application, t)
+			}
 			all[application] = &followerSpec{&follower{s: s, application: application, handle: handle, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ""}
 		}
 	}
@@ -242,7 +244,7 @@ func activeWebhooks(applications []string, hooks []queue.Note) (active []queue.N
 
 // autoSuppress adds the recipients of an event that shows an unknown mailbox or a complaint to the
 // application's suppressions. Its results are those of follower.handle.
-func (s *Server) autoSuppress(ctx context.Context, application string, t *queue.Told) (string, error) {
+func (s *Server) autoSuppress(ctx context.Context, application string, t *queue.ApplicationEvent) (string, error) {
 	if !suppresses(s.o.ProviderProfiles(), t.Event().Event) {
 		return "", nil
 	}
@@ -263,7 +265,7 @@ func (s *Server) autoSuppress(ctx context.Context, application string, t *queue.
 			continue
 		}
 		_, err = s.suppress(ctx, application, a, n, e.EventID)
-		if errors.Is(err, queue.ErrNoteNoRoom) { // the only cost is another rejection later
+		if errors.Is(err, queue.ErrNoteStoreFull) { // the only cost is another rejection later
 			s.o.Log.WarnContext(ctx, "cannot suppress a recipient because the suppression list is full", "application", application, "id", t.Event().ID, "error", err)
 			continue
 		}

@@ -25,7 +25,7 @@ func TestReadFailureIsLoggedOnce(t *testing.T) {
 	var err error
 	f := &follower{
 		s: &Server{o: Options{Log: slog.New(slog.NewTextHandler(&log, nil))}}, application: "shop", name: "orders",
-		readEvents: func(context.Context, string, map[uint16]queue.Place, time.Time, int) ([]queue.Told, error) {
+		readEvents: func(context.Context, string, map[uint16]queue.ApplicationCursor, time.Time, int) ([]queue.ApplicationEvent, error) {
 			return nil, err
 		},
 	}
@@ -138,7 +138,7 @@ func TestShortLivedFollowersDoNotRepeatEvents(t *testing.T) {
 		for range turns {
 			send(t, q, "shop")
 			f := &follower{s: s, application: "shop", name: "orders", readEvents: q.ApplicationEvents, show: q.Show}
-			f.handle = func(context.Context, *queue.Told) (string, error) {
+			f.handle = func(context.Context, *queue.ApplicationEvent) (string, error) {
 				posted++
 				return "200 OK", nil
 			}

@@ -25,7 +25,7 @@ var errRefused = errors.New("the webhook endpoint rejected the event")
 type lane struct {
 	id mail.MessageID
 	// events carry their History until the first of them is rejected.
-	events  []queue.Told
+	events  []queue.ApplicationEvent
 	refused bool
 	// from is the position to resume from if the lane is lost. number is its sequence number.
 	from    positions
@@ -136,7 +136,7 @@ func (l *lane) dropHistory() {
 
 // reloadHistory reads the message's history again if dropHistory has freed it.
 func (f *follower) reloadHistory(ctx context.Context, l *lane) error {
-	if !slices.ContainsFunc(l.events, func(t queue.Told) bool { return t.History == nil }) {
+	if !slices.ContainsFunc(l.events, func(t queue.ApplicationEvent) bool { return t.History == nil }) {
 		return nil
 	}
 	_, history, err := f.show(ctx, l.id)

@@ -29,13 +29,13 @@ func (s *fakeHistory) add(id string) {
 	s.all = append(s.all, state.Record{ID: mail.MessageID(id), At: time.Now(), Event: &event.Accepted{ID: mail.MessageID(id)}})
 }
 
-func (s *fakeHistory) events(_ context.Context, _ string, after map[uint16]queue.Place, _ time.Time, limit int) (events []queue.Told, err error) {
+func (s *fakeHistory) events(_ context.Context, _ string, after map[uint16]queue.ApplicationCursor, _ time.Time, limit int) (events []queue.ApplicationEvent, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(events) < limit && int(after[1].Index) < len(s.all) {
 		record := s.all[after[1].Index]
-		after[1] = queue.Place{Index: after[1].Index + 1}
-		events = append(events, queue.Told{Shard: 1, Place: after[1], History: []state.Record{record}})
+		after[1] = queue.ApplicationCursor{Index: after[1].Index + 1}
+		events = append(events, queue.ApplicationEvent{Shard: 1, Place: after[1], History: []state.Record{record}})
 	}
 	return events, nil
 }
@@ -61,7 +61,7 @@ func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
 		f := &follower{
 			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: func() time.Duration { return 24 * time.Hour }}}, application: "shop", name: "orders",
 			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,
-			handle: func(_ context.Context, e *queue.Told) (string, error) {
+			handle: func(_ context.Context, e *queue.ApplicationEvent) (string, error) {
 				time.Sleep(10 * time.Millisecond)
 				mu.Lock()
 				defer mu.Unlock()
@@ -108,7 +108,9 @@ func TestReadingPausesWhileEndpointIsDown(t *testing.T) {
 		f := &follower{
 			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: func() time.Duration { return 24 * time.Hour }}}, application: "shop",
 			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,
-			handle: func(context.Context, *queue.Told) (string, error) { return "", errors.New("connection refused") },
+			handle: func(context.Context, *queue.ApplicationEvent) (string, error) {
+				return "", errors.New("connection refused")
+			},
 		}
 		for i := range 2 * maxPending {
 			s.add(fmt.Sprint(i))

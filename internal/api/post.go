@@ -96,7 +96,7 @@ type webhookSender struct {
 
 // postRecord posts the events of a record that the webhook subscribes to, skipping repeated deferrals. It
 // implements follower.handle.
-func (w *webhookSender) postRecord(ctx context.Context, t *queue.Told) (response string, err error) {
+func (w *webhookSender) postRecord(ctx context.Context, t *queue.ApplicationEvent) (response string, err error) {
 	for k, e := range toEvents(t) {
 		if !slices.Contains(w.Events, e.Event.Event) || isRepeatedDeferral(t, k) {
 			continue
@@ -110,7 +110,7 @@ func (w *webhookSender) postRecord(ctx context.Context, t *queue.Told) (response
 
 // isRepeatedDeferral reports whether t is a deferral whose k-th recipient got the same reply in its previous
 // deferral.
-func isRepeatedDeferral(t *queue.Told, k int) bool {
+func isRepeatedDeferral(t *queue.ApplicationEvent, k int) bool {
 	now, ok := t.Event().Event.(*event.Deferred)
 	if !ok || k >= len(now.Recipients) {
 		return false

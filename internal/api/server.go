@@ -231,9 +231,9 @@ func toAPIError(err error) error {
 		switch {
 		case errors.Is(err, queue.ErrNotFound):
 			code = connect.CodeNotFound
-		case errors.Is(err, queue.ErrForgotten):
+		case errors.Is(err, queue.ErrCursorExpired):
 			code = connect.CodeOutOfRange
-		case errors.Is(err, queue.ErrNoteNoRoom):
+		case errors.Is(err, queue.ErrNoteStoreFull):
 			code = connect.CodeResourceExhausted
 		case errors.Is(err, queue.ErrNoteTooLong):
 			code = connect.CodeInvalidArgument

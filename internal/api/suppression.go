@@ -114,9 +114,9 @@ func (s *Server) checkSuppressionCount(application string) error {
 	q := s.o.Queue
 	switch {
 	case len(q.Notes(suppressionPrefix(application))) >= maxSuppressed:
-		return fmt.Errorf("%w: application %s has the maximum of %d suppressions; remove some with SuppressionEnd", queue.ErrNoteNoRoom, application, maxSuppressed)
+		return fmt.Errorf("%w: application %s has the maximum of %d suppressions; remove some with SuppressionEnd", queue.ErrNoteStoreFull, application, maxSuppressed)
 	case !q.NoteBudgetsApply() && len(q.Notes(suppressions)) >= q.NoteCapacity()/suppressedShare:
-		return fmt.Errorf("%w: all applications share one limit until the cluster's upgrade is finished", queue.ErrNoteNoRoom)
+		return fmt.Errorf("%w: all applications share one limit until the cluster's upgrade is finished", queue.ErrNoteStoreFull)
 	}
 	return nil
 }

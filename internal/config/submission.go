@@ -40,7 +40,7 @@ func (f *File) blindCopyWarnings() (out []string) {
 		if l.Submission == nil || len(l.Submission.HeadersRemove) == 0 {
 			continue
 		}
-		kept := slices.DeleteFunc([]string{"Bcc", "Resent-Bcc"}, func(name string) bool { return header.Make(name, "x").Among(l.Submission.HeadersRemove) })
+		kept := slices.DeleteFunc([]string{"Bcc", "Resent-Bcc"}, func(name string) bool { return header.Make(name, "x").HasAnyName(l.Submission.HeadersRemove) })
 		if names := strings.Join(kept, " and "); names != "" {
 			message := fmt.Sprintf("listener %s does not remove %s, so recipients can see who received a blind copy; add %s to headers_remove", l.Name, names, names)
 			out = append(out, f.ErrorAt(fmt.Sprintf("listeners[%d].submission.headers_remove", i), message).Error())

@@ -107,7 +107,7 @@ func (r *replica) verifyContent(a *event.Accepted) error {
 func recipientChanges(history []state.Record, m *state.Message) (changes []event.Event) {
 	var released []uint32
 	for n := range uint32(len(m.Accepted.Envelope.Recipients)) {
-		holds := func(t event.Treatment) bool { return t.Hold && t.AppliesTo(n) }
+		holds := func(t event.PolicyAction) bool { return t.Hold && t.AppliesTo(n) }
 		if slices.ContainsFunc(m.Accepted.Treatments, holds) && !isHeld(m.Recipients[n]) {
 			released = append(released, n)
 		}

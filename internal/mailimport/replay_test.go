@@ -82,7 +82,7 @@ func recipients(names ...string) (all []mail.Recipient) {
 }
 
 // accept adds a message with random content. Without names, it has one recipient.
-func (s *source) accept(size int, treatments []event.Treatment, names ...string) mail.MessageID {
+func (s *source) accept(size int, treatments []event.PolicyAction, names ...string) mail.MessageID {
 	id := mail.NewMessageID(noon, 1, [5]byte{byte(len(s.content))})
 	text := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{byte(len(s.content))}).Read(text)
@@ -228,7 +228,7 @@ func TestSetAsideReplicaOutlivesItsShard(t *testing.T) {
 
 func TestImportKeepsRecipientsAndHolds(t *testing.T) {
 	s := newSource(t)
-	id := s.accept(100, []event.Treatment{{Recipients: []uint32{2, 3}, Hold: true, Rule: "r"}}, "delivered", "list", "held", "released", "dropped")
+	id := s.accept(100, []event.PolicyAction{{Recipients: []uint32{2, 3}, Hold: true, Rule: "r"}}, "delivered", "list", "held", "released", "dropped")
 	s.append(id, &event.Expanded{Recipient: 1, Into: []event.Child{{Recipient: recipients("member")[0]}, {Recipient: recipients("served")[0]}}})
 	s.deliver(id, 0, 6)
 	s.append(id, &event.Released{Recipients: []uint32{3}})

@@ -16,3 +16,18 @@ func Grown(edits []mail.HeaderEdit) int64 { return SizeChange(edits) }
 //
 // Deprecated: Use [NormalizeAdded].
 func Written(from, to Header, utf8 bool) (Header, error) { return NormalizeAdded(from, to, utf8) }
+
+// Among is the former name of HasAnyName.
+//
+// Deprecated: Use [Field.HasAnyName].
+func (f Field) Among(names []string) bool { return f.HasAnyName(names) }
+
+// Named is the former name of FormatMailbox.
+//
+// Deprecated: Use [FormatMailbox].
+func Named(name string, a mail.Address) string { return FormatMailbox(name, a) }
+
+// Texts is the former name of ValuesByName.
+//
+// Deprecated: Use [ValuesByName].
+func Texts(header []byte) map[string]string { return ValuesByName(header) }

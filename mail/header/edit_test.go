@@ -105,7 +105,7 @@ func TestNames(t *testing.T) {
 		"=?utf-8?Q?a=2Cb?=": `"=?utf-8?Q?a=2Cb?=" <a@x.example>`,
 		" ":                 `a@x.example`,
 	} {
-		got := Named(name, mail.Address{Local: "a", Domain: "x.example"})
+		got := FormatMailbox(name, mail.Address{Local: "a", Domain: "x.example"})
 		if boxes := Mailboxes(got); got != want || len(boxes) != 1 || boxes[0].Address(got) != "a@x.example" {
 			t.Errorf("Named(%q) = %s, want %s", name, got, want)
 		}

@@ -9,8 +9,8 @@ import (
 	"quorumta/mail/encoded"
 )
 
-// Named formats an address with an optional display name (RFC 5322, section 3.4).
-func Named(name string, a mail.Address) string {
+// FormatMailbox formats an address with an optional display name (RFC 5322, section 3.4).
+func FormatMailbox(name string, a mail.Address) string {
 	if name = Phrase(name); name == "" {
 		return a.String()
 	}
@@ -30,7 +30,7 @@ func Phrase(name string) string {
 	return name
 }
 
-// DisplayName returns the text of a malformed mailbox as a name for Named: decoded, and without quotes, angle
+// DisplayName returns the text of a malformed mailbox as a name for FormatMailbox: decoded, and without quotes, angle
 // brackets and surrounding separators.
 func DisplayName(text string) string {
 	text = strings.NewReplacer(`\"`, "", `"`, "", "<", " ", ">", " ").Replace(encoded.Unlabelled(text))

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Among reports whether the field has one of the names, ignoring case. A trailing * matches any suffix.
-func (f Field) Among(names []string) bool {
+// HasAnyName reports whether the field has one of the names, ignoring case. A trailing * matches any suffix.
+func (f Field) HasAnyName(names []string) bool {
 	name := f.Name()
 	for _, n := range names {
 		start, any := strings.CutSuffix(n, "*")
@@ -30,7 +30,7 @@ func Pattern(text string) (p *regexp.Regexp, ok bool, err error) {
 	return p, true, nil
 }
 
-// Select returns a predicate for the fields that match one of the names (see Among) or patterns (see Pattern).
+// Select returns a predicate for the fields that match one of the names (see HasAnyName) or patterns (see Pattern).
 // An invalid pattern matches nothing, so callers must validate patterns first.
 func Select(chosen []string) func(Field) bool {
 	var names []string
@@ -44,7 +44,7 @@ func Select(chosen []string) func(Field) bool {
 		}
 	}
 	return func(f Field) bool {
-		if f.Among(names) {
+		if f.HasAnyName(names) {
 			return true
 		}
 		if len(patterns) == 0 || f.Name() == "" {

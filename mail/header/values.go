@@ -2,9 +2,9 @@ package header
 
 import "strings"
 
-// Texts returns a header's unfolded values by lowercase field name. Repeated fields are joined with ", ".
+// ValuesByName returns a header's unfolded values by lowercase field name. Repeated fields are joined with ", ".
 // Parsing stops at a blank line, and invalid UTF-8 becomes "?".
-func Texts(header []byte) map[string]string {
+func ValuesByName(header []byte) map[string]string {
 	found := map[string]*strings.Builder{}
 	var last *strings.Builder
 	for line := range strings.Lines(strings.ToValidUTF8(string(header), "?")) {

@@ -221,7 +221,7 @@ func (m *message) endHeader(line int64) error {
 		return err
 	}
 	if len(m.open) == 0 && m.depth == 0 {
-		if err := Sound(h); err != nil {
+		if err := ValidateHeader(h); err != nil {
 			return err
 		}
 		m.summary.Fields = appendFields(m.summary.Fields, h)

@@ -96,9 +96,9 @@ func Read(r io.Reader) (*Summary, error) {
 	return s, nil
 }
 
-// Sound returns ErrMalformed if h contains a line that is not a header field. A leading mbox "From " line is
+// ValidateHeader returns ErrMalformed if h contains a line that is not a header field. A leading mbox "From " line is
 // common and is tolerated.
-func Sound(h header.Header) error {
+func ValidateHeader(h header.Header) error {
 	for i, f := range h {
 		if f.Name() == "" && (i > 0 || !strings.HasPrefix(strings.TrimPrefix(string(f), ">"), "From ")) {
 			return malformed("a header line is malformed")

@@ -46,7 +46,7 @@ type Options struct {
 	Queue   *queue.Queue
 	Admin   *admin.Server
 	Logins  *rules.Logins
-	Connect func(listener string, client caller.Known) (net.Conn, error)
+	Connect func(listener string, client caller.AuthenticatedConn) (net.Conn, error)
 	// Env returns the networks of the current configuration.
 	Env func() *policy.Env
 	// Known returns the current provider profiles.
@@ -196,7 +196,7 @@ func (p *Port) connect(c api.Client) (net.Conn, error) {
 	if p.o.File.API.Senders != "" {
 		p.o.Logins.Certified([]string{rules.Applications}, c.Name)
 	}
-	return p.o.Connect(p.o.File.API.Listener().Name, caller.Known{
+	return p.o.Connect(p.o.File.API.Listener().Name, caller.AuthenticatedConn{
 		Account: c.Name, Addr: c.Addr, Application: &caller.Application{Application: c.Application, Fingerprint: c.Fingerprint, Resubmitted: c.Resubmitted, Span: c.Span, TLS: c.TLS},
 	})
 }

@@ -23,7 +23,7 @@ func encodeItems(ctx context.Context, node itemSource) (string, error) {
 	for try := 1; ; try++ {
 		changed := node.MapChanged()
 		text, err := inherited.Encode(node.Map(), func(x cluster.Item) ([]byte, error) { return node.StoredContent(ctx, x) })
-		if !errors.Is(err, cluster.ErrOvertaken) || try == maxTries {
+		if !errors.Is(err, cluster.ErrVersionConflict) || try == maxTries {
 			return text, err
 		}
 		select {

@@ -23,7 +23,7 @@ func (s *renewingSource) MapChanged() <-chan struct{} { return nil }
 func (s *renewingSource) StoredContent(_ context.Context, x cluster.Item) ([]byte, error) {
 	s.number = min(s.number+1, s.final)
 	if x.Number != s.number {
-		return nil, cluster.ErrOvertaken
+		return nil, cluster.ErrVersionConflict
 	}
 	return []byte("token"), nil
 }
@@ -37,7 +37,7 @@ func TestBackupRereadsReplacedItems(t *testing.T) {
 		if names, err := inherited.Names(text); err != nil || names["oauth/out"] != 1 {
 			t.Errorf("the backup has the items %v (%v), want one token", names, err)
 		}
-		if _, err := encodeItems(t.Context(), &renewingSource{number: 1, final: maxTries + 1}); !errors.Is(err, cluster.ErrOvertaken) {
+		if _, err := encodeItems(t.Context(), &renewingSource{number: 1, final: maxTries + 1}); !errors.Is(err, cluster.ErrVersionConflict) {
 			t.Errorf("encodeItems() with an item that keeps changing = %v, want ErrOvertaken", err)
 		}
 	})

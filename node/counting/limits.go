@@ -51,7 +51,7 @@ type connectionLimitStage struct {
 
 // Decide implements smtp.Stage.
 func (c connectionLimitStage) Decide(ctx context.Context, m *smtp.Mail) (d smtp.Decision, err error) {
-	var notes []decide.Note
+	var notes []decide.LogEntry
 	if c.logins[m.Facts.Listener] {
 		d.Decision, _, notes, err = c.rates.Count(ctx, rates.FailedLogins, 0, m.Facts)
 		if d.Do != "" && c.known.isKnownAddress(ctx, m.Facts.ClientIP) {
@@ -59,10 +59,10 @@ func (c connectionLimitStage) Decide(ctx context.Context, m *smtp.Mail) (d smtp.
 		}
 	}
 	if err == nil && d.Do == "" {
-		var more []decide.Note
+		var more []decide.LogEntry
 		var entered rates.Receipt
 		d.Decision, entered, more, err = c.rates.Count(ctx, rates.Connections, 1, m.Facts)
-		m.AtEnd(func() { c.rates.Release(entered) })
+		m.OnDisconnect(func() { c.rates.Release(entered) })
 		notes = append(notes, more...)
 	}
 	if err == nil && d.Do == "" && c.next != nil {

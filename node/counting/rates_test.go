@@ -130,8 +130,8 @@ rates:
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer o.Drop()
-	o.Keep()
+	defer o.Discard()
+	o.Activate()
 	r := newTestServer(t, f)
 	send := func(login string) string {
 		return r.runSession(dialogue.Client{TLS: true, Login: login}, append([]string{"EHLO x"}, message("a@corp.example", "b@example.org")...)...)

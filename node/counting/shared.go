@@ -24,7 +24,7 @@ type Shared struct {
 	*counters.Counters
 	now func() time.Time
 	// open counts this node's connections.
-	open *rates.Open
+	open *rates.ConnectionCounter
 	// The rest is for Run: the data directory, whether this is the only node, and the log.
 	dir        string
 	singleNode func() bool
@@ -47,7 +47,7 @@ func Of(node *cluster.Node, dir string, now func() time.Time, log *slog.Logger, 
 		return Shared{}, err
 	}
 	rpc.Register(node, c.Handlers())
-	return Shared{c, now, new(rates.Open), dir, func() bool { return len(node.Nodes()) == 1 }, log}, nil
+	return Shared{c, now, new(rates.ConnectionCounter), dir, func() bool { return len(node.Nodes()) == 1 }, log}, nil
 }
 
 // Alone returns standalone counters for testing rate limits. Run must not be called on them.
@@ -56,7 +56,7 @@ func Alone() (Shared, error) { return AloneAt(time.Now) }
 // AloneAt is Alone with the given clock.
 func AloneAt(now func() time.Time) (Shared, error) {
 	c, err := counters.New(counters.Options{Now: now})
-	return Shared{Counters: c, now: now, open: new(rates.Open)}, err
+	return Shared{Counters: c, now: now, open: new(rates.ConnectionCounter)}, err
 }
 
 // Add implements rates.Counters.
@@ -74,13 +74,13 @@ func (s Shared) Seen(ctx context.Context, set, key string, keep time.Duration) (
 // calloutSet is the counter set that caches callout results.
 const calloutSet = "call-outs"
 
-// Noted implements verify.Memory.
+// Noted implements verify.SharedCache.
 func (s Shared) Noted(ctx context.Context, name string, keep time.Duration) bool {
 	n, err := s.Get(ctx, counters.Key{Set: calloutSet, Name: name}, keep)
 	return err == nil && n > 0
 }
 
-// Note implements verify.Memory.
+// Note implements verify.SharedCache.
 func (s Shared) Note(ctx context.Context, name string, keep time.Duration) {
 	_, _ = s.Counters.Add(ctx, counters.Key{Set: calloutSet, Name: name}, 1, keep, -1) // on error the callout is simply repeated
 }

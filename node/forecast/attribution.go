@@ -192,7 +192,7 @@ func (a *Attribution) readMessage(ctx context.Context, id mail.MessageID) (m *re
 		if h.Records[0].ID == id {
 			m = fromHistory(ctx, a.queue, h)
 		}
-		return queue.ErrEnough
+		return queue.ErrStopScan
 	})
 	return m
 }

@@ -53,7 +53,7 @@ func (r *reader) read(ctx context.Context) (missing []string, err error) {
 	if err == nil && !r.timeIsUp() {
 		err = refused.Until(ctx, time.Time{}, onRejection)
 	}
-	if err != nil && err != queue.ErrEnough {
+	if err != nil && err != queue.ErrStopScan {
 		return nil, err
 	}
 	if len(stale) > 0 {
@@ -130,7 +130,7 @@ func (r *reader) add(ctx context.Context, m *recorded) error {
 		return err
 	}
 	if r.batch = make([]*recorded, 0, batchSize); r.timeIsUp() {
-		return queue.ErrEnough
+		return queue.ErrStopScan
 	}
 	if latency := r.Queue.Strain(); latency > yieldThreshold {
 		select {

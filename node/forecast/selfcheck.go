@@ -134,7 +134,7 @@ func (s *side) contradicts(m *recorded, p *smtp.Replayed, outcomes []recipientOu
 		return true
 	}
 	for n := range uint32(len(p.Recipients)) {
-		isHeld := func(t event.Treatment) bool { return t.Hold && t.AppliesTo(n) }
+		isHeld := func(t event.PolicyAction) bool { return t.Hold && t.AppliesTo(n) }
 		if slices.ContainsFunc(p.Treatments, isHeld) != slices.ContainsFunc(a.Treatments, isHeld) {
 			return true
 		}

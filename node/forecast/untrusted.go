@@ -89,7 +89,7 @@ func (a *Attribution) baselineLocked(ctx context.Context) *baseline {
 			b.add(m)
 		}
 		if max(len(b.clients), len(b.delivered)) >= maxBaselineEntries {
-			return queue.ErrEnough
+			return queue.ErrStopScan
 		}
 		return nil
 	})

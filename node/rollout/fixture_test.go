@@ -266,7 +266,7 @@ func (n *fakeNode) Keep(_ context.Context, x cluster.Item, content []byte, befor
 		c.failConfig = false
 		return cluster.ErrNotLeader
 	}
-	events, err := c.m.Keep(x, content, before, limit, time.Now().Add(c.skipped))
+	events, err := c.m.StoreItem(x, content, before, limit, time.Now().Add(c.skipped))
 	if len(events) > 0 {
 		c.m, err = c.m.Apply(c.m.Version+1, control.Change{Base: c.m.Version, Events: events})
 		c.contents[c.m.Version] = content

@@ -226,7 +226,7 @@ func (r *Rollout) watchOutdated(ctx context.Context, reconciled <-chan struct{})
 		case <-ctx.Done():
 			return
 		}
-		if err := r.updateOutdated(ctx); err != nil && !errors.Is(err, cluster.ErrOvertaken) && ctx.Err() == nil {
+		if err := r.updateOutdated(ctx); err != nil && !errors.Is(err, cluster.ErrVersionConflict) && ctx.Err() == nil {
 			r.o.Log.Debug("failed to record whether the pushed configuration is outdated; retrying", "error", err)
 		}
 	}

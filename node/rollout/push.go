@@ -119,7 +119,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 	if err := r.requireStored(shared, out.Nodes); err != nil && q.Number == 0 { // a majority already has an earlier version
 		return nil, err
 	}
-	if err := r.commit(ctx, h.newest.Number, &q, shared, out); errors.Is(err, cluster.ErrOvertaken) {
+	if err := r.commit(ctx, h.newest.Number, &q, shared, out); errors.Is(err, cluster.ErrVersionConflict) {
 		return nil, errConcurrentPush
 	} else if err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest,
 	}
 	switch open := h.awaitsConfirmation(r.o.Now()); {
 	case h.newest.Number != before:
-		return cluster.ErrOvertaken
+		return cluster.ErrVersionConflict
 	case !h.onTrial(), open && x.Label == h.newest.Label:
 	case open && q.ConfirmSeconds > 0:
 		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", before)

@@ -68,7 +68,7 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 		return err
 	}
 	if r.history().trial.trialLabel != l { // Keep takes a concurrent trial by the same author for a retry
-		return cluster.ErrOvertaken
+		return cluster.ErrVersionConflict
 	}
 	return r.storeConfig(ctx, x, shared.Text, h.newest.Number)
 }
@@ -103,7 +103,7 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 		t.State = stateConfirmed
 		err = r.storeTrial(ctx, t.trialLabel, q.By, []byte(stateConfirmed), t.item)
 	}
-	if errors.Is(err, cluster.ErrOvertaken) {
+	if errors.Is(err, cluster.ErrVersionConflict) {
 		return nil, errors.New("another operation has just confirmed or rolled back the configuration; run quorumta cluster config list to see the outcome")
 	}
 	return t.toAPI(), err
@@ -140,7 +140,7 @@ func (r *Rollout) endTrial(ctx context.Context, h *history, reason string) (*his
 		} else {
 			err = r.pushLastGood(ctx, h.trial)
 		}
-		if err == nil || errors.Is(err, cluster.ErrOvertaken) { // another node may have taken the step
+		if err == nil || errors.Is(err, cluster.ErrVersionConflict) { // another node may have taken the step
 			err = r.syncMap(ctx)
 		}
 		if err != nil {
@@ -148,7 +148,7 @@ func (r *Rollout) endTrial(ctx context.Context, h *history, reason string) (*his
 		}
 	}
 	if h.onTrial() {
-		return nil, cluster.ErrOvertaken
+		return nil, cluster.ErrVersionConflict
 	}
 	return h, nil
 }
@@ -162,7 +162,7 @@ func (r *Rollout) watchTrials(ctx context.Context) {
 		if h := r.history(); h.onTrial() && !r.restricted() {
 			again = time.After(watchInterval)
 			err := r.stepRollback(ctx, h)
-			if err != nil && !errors.Is(err, cluster.ErrOvertaken) && ctx.Err() == nil && err.Error() != logged {
+			if err != nil && !errors.Is(err, cluster.ErrVersionConflict) && ctx.Err() == nil && err.Error() != logged {
 				logged = err.Error()
 				r.o.Log.Warn("configuration rollback failed; retrying", "number", h.newest.Number, "error", err)
 			}

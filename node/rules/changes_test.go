@@ -20,7 +20,7 @@ func TestChangingDetectsStaleTables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Keep()
+	o.Activate()
 	changing := func() bool {
 		d.changes = tableChanges{}
 		return d.Changing(time.Now())

@@ -12,7 +12,7 @@ import (
 func Check(f *config.File) error {
 	var all config.Faults
 	_, retries := Retry(f)
-	_, reports := Reports(f, slog.Default())
+	_, reports := CompileDSN(f, slog.Default())
 	_, transports := Transports(f)
 	_, filters := Filters(f, slog.Default())
 	for _, err := range []error{retries, reports, transports, filters, CheckFIPS(f)} {

@@ -7,9 +7,9 @@ import (
 	"quorumta/internal/config"
 )
 
-// NameClients reports whether client.name is used by rules that run after the client has disconnected, such as
+// UsesClientName reports whether client.name is used by rules that run after the client has disconnected, such as
 // routers, sites and DSN rules.
-func NameClients(f *config.File) bool {
+func UsesClientName(f *config.File) bool {
 	later := *f
 	later.Policy, later.Priorities, later.Keep.Subjects = config.Policy{}, nil, ""
 	return containsText(reflect.ValueOf(later), "client.name")

@@ -10,7 +10,7 @@ func TestClientNameIsResolvedIfNeededAfterSession(t *testing.T) {
 		"priorities: [{name: a, if: 'client.name == \"a.example\"', priority: 3}]\n":             false,
 		"transports: [{name: out, smtp: {helo: 'client.name != \"\" ? client.name : \"a\"'}}]\n": true,
 	} {
-		if got := NameClients(load(t, t.TempDir(), more)); got != want {
+		if got := UsesClientName(load(t, t.TempDir(), more)); got != want {
 			t.Errorf("NameClients(%s) = %t, want %t", more, got, want)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Unread returns warnings about invalid lines in the API key file and the web UI password file.
-func Unread(f *config.File) (out []string) {
+// CredentialFileWarnings returns warnings about invalid lines in the API key file and the web UI password file.
+func CredentialFileWarnings(f *config.File) (out []string) {
 	for _, x := range []struct {
 		path string
 		read func([]byte) (map[string]string, error)

@@ -19,7 +19,7 @@ func TestInvalidCredentialLinesAreReported(t *testing.T) {
 		return path
 	}
 	f := &config.File{}
-	if got := Unread(f); got != nil {
+	if got := CredentialFileWarnings(f); got != nil {
 		t.Errorf("Unread() without files = %q, want nil", got)
 	}
 	f.API.Keys, f.Web.Passwords = write("keys", "shop\n"), write("people", "lena:$6$x\ntom\nann\n")
@@ -28,7 +28,7 @@ func TestInvalidCredentialLinesAreReported(t *testing.T) {
 		f.Web.Passwords + ": line 2: expected NAME:HASH; generate a hash with openssl passwd -6",
 		f.Web.Passwords + ": line 3: expected NAME:HASH; generate a hash with openssl passwd -6",
 	}
-	if got := Unread(f); !slices.Equal(got, want) {
+	if got := CredentialFileWarnings(f); !slices.Equal(got, want) {
 		t.Errorf("Unread() = %q, want %q", got, want)
 	}
 }

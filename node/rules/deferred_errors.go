@@ -19,9 +19,9 @@ import (
 	"quorumta/node/internal/acmedns"
 )
 
-// Later returns the errors that let a node start but make mail fail, in files and settings that are loaded on
+// LazyLoadErrors returns the errors that let a node start but make mail fail, in files and settings that are loaded on
 // first use.
-func Later(f *config.File) config.Faults {
+func LazyLoadErrors(f *config.File) config.Faults {
 	var all config.Faults
 	report := func(path string, err error) {
 		var errs config.Faults
@@ -91,9 +91,9 @@ func checkRemoteLookup(l *lookups.Lookup) error {
 	return sqldb.CheckDSN(l.SQL.Driver, dsn)
 }
 
-// Encodings returns warnings about lines that are not UTF-8 in DSN templates and password files. Aliases
+// EncodingWarnings returns warnings about lines that are not UTF-8 in DSN templates and password files. Aliases
 // covers alias files.
-func Encodings(f *config.File) []string {
+func EncodingWarnings(f *config.File) []string {
 	var files []string
 	if f.DSN.Templates != "" {
 		files, _ = filepath.Glob(filepath.Join(f.DSN.Templates, "*", "*.txt")) // the pattern is valid

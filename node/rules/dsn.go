@@ -12,8 +12,8 @@ import (
 	"quorumta/mail"
 )
 
-// Reports compiles the DSN settings of f. Template errors are config.Faults.
-func Reports(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
+// CompileDSN compiles the DSN settings of f. Template errors are config.Faults.
+func CompileDSN(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 	d := f.DSN
 	b := &dsn.Builder{
 		Hostname: f.Hostname, Postmaster: mail.Address(f.Postmaster), MaxBody: int64(d.MaxBody), Return: mail.ReturnHeaders,
@@ -31,7 +31,7 @@ func Reports(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 		return nil, f.ErrorAt("dsn.templates", err.Error())
 	}
 	if d.ReturnEdited {
-		b.Editor = &dsn.Editor{Facts: recipient.Facts}
+		b.Editor = &dsn.Editor{Facts: recipient.PolicyVariables}
 		if b.Editor.Edits, err = HeaderEdits(f); err != nil {
 			return nil, err
 		}

@@ -32,7 +32,7 @@ func smtpTransport(f *config.File, s *keys.SMTP) (site.Transport, error) {
 	if err := compileEgressExpressions(f, s, out); err != nil {
 		return site.Transport{}, err
 	}
-	settings := Sessions(f)
+	settings := SMTPClientOptions(f)
 	settings.Timeouts = smtpTimeouts(&s.Timeouts)
 	return site.Transport{Egress: out, SMTP: settings}, nil
 }
@@ -73,11 +73,11 @@ func compileEgressExpressions(f *config.File, s *keys.SMTP, out *egress.Settings
 
 // loginTemplates compiles relay credentials that use expressions or an inline password, and returns nil for
 // others. Errors never contain the password.
-func loginTemplates(f *config.File, l *keys.Login) (*egress.Texts, error) {
+func loginTemplates(f *config.File, l *keys.Login) (*egress.LoginTemplates, error) {
 	if l.Password == "" && !strings.Contains(l.User, "${") {
 		return nil, nil
 	}
-	var texts egress.Texts
+	var texts egress.LoginTemplates
 	var err error
 	if texts.User, err = f.Env().Template(l.User); err != nil {
 		return nil, fmt.Errorf("auth.user: %w", err)

@@ -44,9 +44,11 @@ func hasUntrustedHosts(r *config.Router) bool {
 	})
 }
 
-// Exposed returns security warnings: routers that can be directed to internal addresses, and world-readable
+// SecurityWarnings returns security warnings: routers that can be directed to internal addresses, and world-readable
 // secrets.
-func Exposed(f *config.File) []string { return append(internalRouteWarnings(f), Secrets(f)...) }
+func SecurityWarnings(f *config.File) []string {
+	return append(internalRouteWarnings(f), Secrets(f)...)
+}
 
 // internalRouteWarnings returns a warning for each router that untrusted DNS records can direct to internal
 // addresses.
@@ -57,7 +59,7 @@ func internalRouteWarnings(f *config.File) []string {
 		if !hasUntrustedHosts(r) || domainCondition.MatchString(r.If) && !strings.Contains(r.If, "!") {
 			continue
 		}
-		ignore := hostFinding(f, r).Ignore
+		ignore := hostOptions(f, r).Ignore
 		if ignore == nil {
 			ignore = func(netip.Addr) bool { return false }
 		}

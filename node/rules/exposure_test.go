@@ -47,7 +47,7 @@ cluster: {members: {n1: "127.0.0.1:7900"}, tls: {ca: ca.pem, cert: n1.pem, key: 
 		if err != nil {
 			t.Fatal(router, err)
 		}
-		got := strings.Join(Exposed(f), "\n")
+		got := strings.Join(SecurityWarnings(f), "\n")
 		if !strings.Contains(got, want) || (got == "") != (want == "") || got != "" && !strings.HasPrefix(got, path+":") {
 			t.Errorf("%s: got %q, want %q", router, got, want)
 		}

@@ -80,8 +80,8 @@ func CheckFIPS(f *config.File) error {
 	return all
 }
 
-// unapprovedSettings lists the settings of f that need unapproved algorithms. Unfit covers password hashes, and
-// other checks report unreadable files.
+// unapprovedSettings lists the settings of f that need unapproved algorithms. PasswordHashWarnings covers password
+// hashes, and other checks report unreadable files.
 func unapprovedSettings(f *config.File) (all []unapproved) {
 	add := func(path, algorithm, advice string) {
 		if algorithm != "" {

@@ -38,9 +38,9 @@ func awaitsUsers(f *config.File, l *lookups.Lookup) bool {
 // maxHashWarnings limits the individual warnings per table.
 const maxHashWarnings = 20
 
-// Unfit returns warnings about entries in password tables that are not usable hashes. Locked accounts are not
-// reported.
-func Unfit(f *config.File) []string {
+// PasswordHashWarnings returns warnings about entries in password tables that are not usable hashes. Locked
+// accounts are not reported.
+func PasswordHashWarnings(f *config.File) []string {
 	var out []string
 	for _, row := range f.Logins {
 		name := PasswordTable(row.Password)
@@ -61,7 +61,7 @@ func Unfit(f *config.File) []string {
 	return out
 }
 
-// unusableHashes returns the warnings of Unfit for one table.
+// unusableHashes returns the warnings of PasswordHashWarnings for one table.
 func unusableHashes(file *table.File, row config.Login) (out []string) {
 	more := 0
 	file.Texts(func(line int, text string) bool {

@@ -16,9 +16,9 @@ var (
 	authorReference = regexp.MustCompile(`\bfrom\b`)
 )
 
-// KeptFields returns the header fields that content rules, priorities and routers read. They are stored with
+// ReferencedHeaders returns the header fields that content rules, priorities and routers read. They are stored with
 // each message (smtp.Inspection.Kept).
-func KeptFields(f *config.File) (names []string) {
+func ReferencedHeaders(f *config.File) (names []string) {
 	walkStrings(reflect.ValueOf([]any{f.Policy.Content, f.Priorities, f.Routers}), func(text string) {
 		for _, m := range fieldNamed.FindAllStringSubmatch(text, -1) {
 			names = append(names, strings.ToLower(m[1]+m[2]+m[3]))

@@ -15,7 +15,7 @@ import (
 // export leaves. Aliases checks the alias files themselves.
 func Included(f *config.File) []string {
 	var out []string
-	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.Fault) {
+	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.LineProblem) {
 		for _, failure := range errs {
 			out = append(out, path+":"+failure.String())
 		}

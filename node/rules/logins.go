@@ -62,7 +62,7 @@ func (l *Logins) Check(ctx context.Context, names []string, name, password strin
 	return account, err
 }
 
-// OpenedLogins holds the backends of one configuration until Keep or Drop is called. Only the first of these
+// OpenedLogins holds the backends of one configuration until Activate or Discard is called. Only the first of these
 // calls has an effect. A nil value has no backends.
 type OpenedLogins struct {
 	parent  *Logins
@@ -86,7 +86,7 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 			err = f.ErrorAt(path+".exact_names", `"exact_names" applies only to "dovecot", "saslauthd" and "command"; remove it`)
 		}
 		if err != nil {
-			o.Drop()
+			o.Discard()
 			return nil, err
 		}
 		o.sources = append(o.sources, s)
@@ -96,7 +96,7 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 		s := &login.Source{Name: row.Name, Backend: login.Certificate{}, Timeout: time.Duration(config.WithDefaults(config.Login{}).Timeout)}
 		var err error
 		if s.Senders, err = compileSenders(f, "api", row, s.Timeout); err != nil {
-			o.Drop()
+			o.Discard()
 			return nil, err
 		}
 		o.sources = append(o.sources, s)
@@ -108,8 +108,8 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 // as certificates do for others. No configured backend can have this name.
 const Applications = "api:"
 
-// Keep activates the backends. Replaced ones are closed once their queries must have finished.
-func (o *OpenedLogins) Keep() {
+// Activate activates the backends. Replaced ones are closed once their queries must have finished.
+func (o *OpenedLogins) Activate() {
 	if o == nil || o.done {
 		return
 	}
@@ -123,11 +123,11 @@ func (o *OpenedLogins) Keep() {
 	o.parent.open = o.next
 }
 
-// Lend activates the backends until Drop is called. It is for a Logins that had none.
-func (o *OpenedLogins) Lend() { o.parent.Set(o.sources) }
+// ActivateTemporarily activates the backends until Discard is called. It is for a Logins that had none.
+func (o *OpenedLogins) ActivateTemporarily() { o.parent.Set(o.sources) }
 
-// Drop closes the newly opened backends when a configuration is not applied.
-func (o *OpenedLogins) Drop() {
+// Discard closes the newly opened backends when a configuration is not applied.
+func (o *OpenedLogins) Discard() {
 	if o == nil || o.done {
 		return
 	}

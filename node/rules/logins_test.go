@@ -24,8 +24,8 @@ func activateLogins(t *testing.T, l *Logins, f *config.File) *Logins {
 	if err != nil {
 		t.Fatal(err)
 	}
-	opened.Keep()
-	opened.Drop() // no effect after Keep
+	opened.Activate()
+	opened.Discard() // no effect after Activate
 	return l
 }
 

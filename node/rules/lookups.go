@@ -89,7 +89,7 @@ func (d *Directories) Probe(ctx context.Context, name string) error {
 // closeDelay is how long a replaced table or backend stays open. It exceeds the duration of any query.
 const closeDelay = time.Minute + 5*time.Second
 
-// Opened holds the tables of one configuration until Keep or Drop is called. Only the first of these calls has
+// Opened holds the tables of one configuration until Activate or Discard is called. Only the first of these calls has
 // an effect.
 type Opened struct {
 	// Tables holds the lookups by name.
@@ -107,7 +107,7 @@ type Opened struct {
 func (d *Directories) Open(f *config.File) (*Opened, error) {
 	o := &Opened{Tables: map[string]*Table{}, nets: map[string]policy.NetSet{}, lists: map[string]policy.NameSet{}, d: d, next: map[string]directory{}}
 	if err := o.openAll(f); err != nil {
-		o.Drop()
+		o.Discard()
 		return nil, err
 	}
 	if env := f.Env(); env != nil {
@@ -166,8 +166,8 @@ func (o *Opened) openAll(f *config.File) error {
 	return nil
 }
 
-// Keep activates the tables. Replaced ones are closed once their queries must have finished.
-func (o *Opened) Keep() {
+// Activate activates the tables. Replaced ones are closed once their queries must have finished.
+func (o *Opened) Activate() {
 	if o.done {
 		return
 	}
@@ -188,8 +188,8 @@ func (o *Opened) Keep() {
 	o.d.watched.Store(&list)
 }
 
-// Drop closes the newly opened tables when a configuration is not applied.
-func (o *Opened) Drop() {
+// Discard closes the newly opened tables when a configuration is not applied.
+func (o *Opened) Discard() {
 	if o.done {
 		return
 	}

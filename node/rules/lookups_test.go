@@ -41,8 +41,8 @@ func TestRejectedReloadClosesOnlyNewTables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first.Keep()
-	first.Drop() // no effect after Keep
+	first.Activate()
+	first.Discard() // no effect after Activate
 	refused, err := d.Open(&config.File{Lookups: []lookups.Lookup{people("one"), people("two")}})
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestRejectedReloadClosesOnlyNewTables(t *testing.T) {
 	if one != first.Tables["one"] || !responses(two, "a") {
 		t.Error("the existing table was not reused, or the new one was not opened")
 	}
-	refused.Drop()
+	refused.Discard()
 	if old, new := responses(one, "c"), responses(two, "c"); !old || new {
 		t.Errorf("after Drop the old table works: %t, the new one: %t; want true, false", old, new)
 	}

@@ -16,12 +16,12 @@ func Filter(env func() *policy.Env, now func() time.Time) func(expr string) (fun
 		if err != nil {
 			return nil, err
 		}
-		return func(m *state.Message) (bool, error) { return c.Eval(messageFacts(m, now())) }, nil
+		return func(m *state.Message) (bool, error) { return c.Eval(messageVariables(m, now())) }, nil
 	}
 }
 
-// messageFacts returns the policy variables of a queued message.
-func messageFacts(m *state.Message, now time.Time) *policy.MessageFacts {
+// messageVariables returns the policy variables of a queued message.
+func messageVariables(m *state.Message, now time.Time) *policy.MessageFacts {
 	f := &policy.MessageFacts{
 		Sender: m.Accepted.Envelope.From, Size: m.Accepted.Size, Age: now.Sub(m.At),
 		Subject: encoded.Words(m.Accepted.Subject), State: queue.State(m, now),

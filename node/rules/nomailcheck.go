@@ -7,8 +7,8 @@ import (
 	"quorumta/internal/config"
 )
 
-// Shut returns why f would accept no mail or deliver none, or "" if that is not the case.
-func Shut(f *config.File) string {
+// NoMailReason returns why f would accept no mail or deliver none, or "" if that is not the case.
+func NoMailReason(f *config.File) string {
 	if f.Cluster.Witness && len(f.Routers) == 0 {
 		return ""
 	}

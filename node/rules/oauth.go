@@ -60,12 +60,12 @@ func oauthClient(l *keys.Login) oauth.Client {
 // certificateNotice is how long before expiry the check warns about a client certificate.
 const certificateNotice = 30 * 24 * time.Hour
 
-// EndingClients returns warnings about OAuth client certificates that expire soon.
-func EndingClients(f *config.File, now time.Time) (lines []string) {
+// OAuthExpiryWarnings returns warnings about OAuth client certificates that expire soon.
+func OAuthExpiryWarnings(f *config.File, now time.Time) (lines []string) {
 	eachOAuth(f, func(path, _ string, c oauth.Client) {
 		x, err := c.Load()
 		if err != nil {
-			return // Later reports it
+			return // LazyLoadErrors reports it
 		}
 		if end := x.CertificateEnd(); end.After(now) && end.Sub(now) < certificateNotice {
 			lines = append(lines, f.ErrorAt(path+".cert_file", "the certificate expires on "+end.Format(time.DateOnly)+"; upload a new one to the OAuth provider").Error())

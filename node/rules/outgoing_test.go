@@ -62,7 +62,7 @@ func TestSRSAndBATVSecretsAreLoaded(t *testing.T) {
 		t.Fatal(err)
 	}
 	const text = "srs: {domain: srs.example, secret: two}\nbatv: {keys: {3: two}, key: 3}\n"
-	r, err := Returns(load(t, dir, text))
+	r, err := CompileReturnPaths(load(t, dir, text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,11 +80,11 @@ func TestSRSAndBATVSecretsAreLoaded(t *testing.T) {
 		if key == "keys" {
 			old += "}"
 		}
-		if _, err := Returns(load(t, dir, strings.Replace(text, old, change, 1))); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := CompileReturnPaths(load(t, dir, strings.Replace(text, old, change, 1))); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Returns() with %s = %v, want an error with %q", change, err, want)
 		}
 	}
-	if r, err := Returns(load(t, dir, "")); r != nil || err != nil {
+	if r, err := CompileReturnPaths(load(t, dir, "")); r != nil || err != nil {
 		t.Errorf("Returns() without srs or batv = %v, %v; want nil, nil", r, err)
 	}
 }

@@ -27,8 +27,8 @@ func Stage(f *config.File, rows []config.Rule, groups ...string) ([]decide.Rule,
 	return all, nil
 }
 
-// AskWhoVouches reports whether any policy rule reads an SPF, DKIM or DMARC result.
-func AskWhoVouches(f *config.File) bool {
+// UsesSenderAuth reports whether any policy rule reads an SPF, DKIM or DMARC result.
+func UsesSenderAuth(f *config.File) bool {
 	return slices.ContainsFunc([]string{"spf.", "dkim.", "dmarc."}, func(name string) bool { return containsText(reflect.ValueOf(f.Policy), name) })
 }
 

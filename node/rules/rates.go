@@ -15,7 +15,7 @@ import (
 )
 
 // Rates compiles the inbound rate limits of f.
-func Rates(f *config.File, counters rates.Counters, open *rates.Open) (*rates.Table, error) {
+func Rates(f *config.File, counters rates.Counters, open *rates.ConnectionCounter) (*rates.Table, error) {
 	t := &rates.Table{Counters: counters, Open: open}
 	for i := range f.Rates {
 		r, err := compileRate(f.Env(), &f.Rates[i])
@@ -57,7 +57,7 @@ func compileRate(env *policy.Env, r *value.Rate) (x rates.Rate, err error) {
 			bound, err := of(nil)
 			of = func(*policy.Facts) (rates.Bound, error) { return bound, err }
 		}
-		x.Limits = append(x.Limits, rates.Limit{What: rates.What(l.Key), Of: of})
+		x.Limits = append(x.Limits, rates.Limit{What: rates.Quantity(l.Key), Of: of})
 	}
 	if strings.Contains(r.Reply.Text, "${") {
 		if x.Words, err = env.Template(r.Reply.Text, groups...); err != nil {

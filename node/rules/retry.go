@@ -2,7 +2,7 @@
 // delivery, and warns about likely errors in it. The node uses it at startup and on reload, as do
 // the commands that explain rules.
 //
-// Directories and Logins hold resources across reloads. Their Open methods change nothing until Keep is
+// Directories and Logins hold resources across reloads. Their Open methods change nothing until Activate is
 // called.
 package rules
 

@@ -13,9 +13,9 @@ import (
 	"quorumta/internal/security/mailauth/srs"
 )
 
-// Returns compiles the SRS and BATV settings of f, or returns nil if it has none. Unreadable secrets are
+// CompileReturnPaths compiles the SRS and BATV settings of f, or returns nil if it has none. Unreadable secrets are
 // config.Faults.
-func Returns(f *config.File) (*returnpath.Rules, error) {
+func CompileReturnPaths(f *config.File) (*returnpath.Rules, error) {
 	if f.SRS == nil && f.BATV == nil {
 		return nil, nil
 	}

@@ -17,7 +17,7 @@ import (
 
 // AliasFiles returns a cache of alias files that can be shared across reloads. It logs errors in them.
 func AliasFiles(log *slog.Logger) *aliases.Files {
-	return &aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.Fault) {
+	return &aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.LineProblem) {
 		for _, failure := range errs {
 			log.Warn("aliases: " + path + ":" + failure.String())
 		}
@@ -76,8 +76,8 @@ func (c *compiler) compileText(expr string) *policy.Text {
 
 // compileHosts compiles the host names of r that contain expressions, and lists the transports that they may
 // select.
-func (c *compiler) compileHosts(f *config.File, r *config.Router) route.Texts {
-	texts := route.Texts{Hosts: map[string]*policy.Template{}, Transports: map[string]route.TransportInfo{}}
+func (c *compiler) compileHosts(f *config.File, r *config.Router) route.HostTemplates {
+	texts := route.HostTemplates{Hosts: map[string]*policy.Template{}, Transports: map[string]route.TransportInfo{}}
 	for _, group := range append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback) {
 		for _, host := range group {
 			if !config.HasExpression(host) {
@@ -105,7 +105,7 @@ func compileRouter(f *config.File, r *config.Router, tables map[string]*Table) (
 		Affix: route.Affix{
 			Prefixes: r.Prefix, Suffixes: r.Suffix, PrefixOptional: r.PrefixOptional, SuffixOptional: r.SuffixOptional,
 		},
-		Find:      hostFinding(f, r),
+		Find:      hostOptions(f, r),
 		Say:       route.RecipientSettings{Remove: r.HeadersRemove, Data: c.compileText(r.AddressData)},
 		Flow:      route.Flow{Unseen: r.Unseen, Last: r.More != nil && !*r.More, Pass: r.PassRouter, Redirect: r.RedirectRouter},
 		Transport: r.Transport, Port: DefaultPort(f, r.Transport), TLS: route.TLSMode(r.TLS), Trace: r.Trace,
@@ -134,8 +134,8 @@ func compileRouter(f *config.File, r *config.Router, tables map[string]*Table) (
 	return out, c.err
 }
 
-// hostFinding returns the settings with which r finds its next hops.
-func hostFinding(f *config.File, r *config.Router) route.HostOptions {
+// hostOptions returns the settings with which r finds its next hops.
+func hostOptions(f *config.File, r *config.Router) route.HostOptions {
 	out := route.HostOptions{NotFound: route.Action(r.HostFindFailed), Self: route.Action(r.Self), Fallback: r.Fallback}
 	for i, upstream := range r.Upstreams {
 		one := r.UpstreamRouter(i)
@@ -173,7 +173,7 @@ func Aliases(f *config.File) []string { return aliasWarnings(f, true) }
 // aliasWarnings implements Aliases. The warning about owner aliases is included only if owners is set.
 func aliasWarnings(f *config.File, owners bool) []string {
 	var out []string
-	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.Fault) {
+	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.LineProblem) {
 		for _, failure := range errs {
 			out = append(out, path+":"+failure.String())
 		}
@@ -188,7 +188,7 @@ func aliasWarnings(f *config.File, owners bool) []string {
 				out = append(out, err.Error())
 				continue
 			}
-			for _, warning := range table.Notes(!owners || r.ErrorsTo != nil) {
+			for _, warning := range table.Warnings(!owners || r.ErrorsTo != nil) {
 				out = append(out, path+":"+warning.String())
 			}
 		}

@@ -42,7 +42,7 @@ routers: [{name: out, hosts: [smtp.example:25]}]
 		if err != nil {
 			t.Fatalf("Load with %s: %v", part, err)
 		}
-		got := Exposed(f)
+		got := SecurityWarnings(f)
 		if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0], want) || !strings.Contains(got[0], "mode 644")) || strings.Contains(strings.Join(got, ""), "hush") {
 			t.Errorf("warnings for %s:\n%q, want %q", part, got, want)
 		}

@@ -34,8 +34,8 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 	if len(all) == 0 {
 		return nil, nil
 	}
-	return func(p limit.Place) (rule, address *limit.Rule) {
-		facts := &policy.SiteFacts{Key: p.Key, Hosts: p.Hosts, Address: p.Address, Router: p.Router, Domain: p.Domain}
+	return func(dest limit.Destination) (rule, address *limit.Rule) {
+		facts := &policy.SiteFacts{Key: dest.Key, Hosts: dest.Hosts, Address: dest.Address, Router: dest.Router, Domain: dest.Domain}
 		for i := range all {
 			found := &rule
 			if all[i].address {
@@ -46,7 +46,7 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 			}
 			matches, err := all[i].condition.Eval(facts)
 			if err != nil {
-				log.Error("failed to evaluate the condition of a site rule; applying the rule anyway", "rule", all[i].rule.Name, "site", p.Key, "error", err)
+				log.Error("failed to evaluate the condition of a site rule; applying the rule anyway", "rule", all[i].rule.Name, "site", dest.Key, "error", err)
 			}
 			if matches || err != nil {
 				*found = &all[i].rule

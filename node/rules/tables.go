@@ -172,16 +172,18 @@ var (
 	_ lineWarner  = (*table.Domains)(nil)
 )
 
-// Dead returns warnings about table lines that are invalid, unreachable or partly ignored, and about empty tables.
-func Dead(f *config.File) []string { return tableWarnings(f, true) }
+// TableWarnings returns warnings about table lines that are invalid, unreachable or partly ignored, and about
+// empty tables.
+func TableWarnings(f *config.File) []string { return tableWarnings(f, true) }
 
 // UnusableEntries returns the warnings about entries of tables and alias files that a node cannot apply as they are
 // written. It omits those that no mail server would act on, such as duplicate keys.
 func UnusableEntries(f *config.File) []string {
-	return slices.Concat(tableWarnings(f, false), aliasWarnings(f, false), Included(f), Unfit(f))
+	return slices.Concat(tableWarnings(f, false), aliasWarnings(f, false), Included(f), PasswordHashWarnings(f))
 }
 
-// tableWarnings implements Dead. Unless all is set, it returns only the warnings about invalid lines and values.
+// tableWarnings implements TableWarnings. Unless all is set, it returns only the warnings about invalid lines and
+// values.
 func tableWarnings(f *config.File, all bool) []string {
 	var out []string
 	record := func(l *lookups.Lookup, single bool, path string) {

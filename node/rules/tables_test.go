@@ -64,7 +64,7 @@ func TestReloadReusesUnchangedTables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first.Keep()
+	first.Activate()
 	condition, err := f.Env().Condition("client.ip in nets.office && rcpt.domain in lists.ours")
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func TestReloadReusesUnchangedTables(t *testing.T) {
 	if second.Tables["virtual"] != first.Tables["virtual"] || second.Tables["shapes"] == first.Tables["shapes"] {
 		t.Error("want the unchanged table reused and the changed one reopened")
 	}
-	second.Keep()
+	second.Activate()
 	_, err = d.Open(loaded(t, dir, map[string]string{"shapes": "/^a(?=b)/ c\n", "virtual": "", "nets": "corp.example\n"}))
 	var errs config.Faults
 	if !errors.As(err, &errs) || len(errs) != 2 {
@@ -139,7 +139,7 @@ func TestWatchReloadsChangedTables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Keep()
+	o.Activate()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	warnings := make(logged, 10)
 	var watching sync.WaitGroup
@@ -203,7 +203,7 @@ func opened(t *testing.T, f *config.File) *Opened {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(o.Drop)
+	t.Cleanup(o.Discard)
 	return o
 }
 
@@ -219,7 +219,7 @@ rates:
   - {name: t, per: sender, messages: "${sender.local}/1h"}
 `,
 	})
-	got := Dead(f)
+	got := TableWarnings(f)
 	want := []string{"pair 2: duplicate key", "later:2: duplicate key", `"1.000"`, "virtual:2: ", "virtual:3: ", "shapes:1: ", "pair 3: "}
 	if !slices.EqualFunc(got, want, strings.Contains) {
 		t.Errorf("Dead() = %q, want %q", got, want)

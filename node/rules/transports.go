@@ -43,7 +43,7 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 			continue
 		}
 		if t.NeedsHosts() {
-			o := Sessions(f)
+			o := SMTPClientOptions(f)
 			o.LMTP = true
 			list[t.Name] = site.Transport{SMTP: o}
 			continue
@@ -66,7 +66,7 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 func localTransport(f *config.File, path string, t *config.Transport) (transport.Opener, error) {
 	switch {
 	case t.LMTP != nil:
-		return lmtp.New(lmtp.Options{Socket: t.LMTP.Socket, SMTP: Sessions(f)}), nil
+		return lmtp.New(lmtp.Options{Socket: t.LMTP.Socket, SMTP: SMTPClientOptions(f)}), nil
 	case t.Maildir != nil:
 		return maildirTransport(f, path+".maildir", t.Maildir)
 	case t.Mbox != nil:
@@ -79,8 +79,8 @@ func localTransport(f *config.File, path string, t *config.Transport) (transport
 	return discard.Transport{}, nil
 }
 
-// ActsForOthers reports whether any transport runs as a user other than node.
-func ActsForOthers(f *config.File, node owner.Owner) bool {
+// RunsAsOtherUsers reports whether any transport runs as a user other than node.
+func RunsAsOtherUsers(f *config.File, node owner.Owner) bool {
 	for _, t := range f.Transports {
 		if t.Mbox != nil && t.Mbox.User == "" || t.Pipe != nil && t.Pipe.Account != "" {
 			return true // the user depends on the recipient
@@ -94,9 +94,9 @@ func ActsForOthers(f *config.File, node owner.Owner) bool {
 	return false
 }
 
-// Foreign returns a fault for each transport whose user this process cannot act as. describe supplies the
+// CheckTransportUsers returns a fault for each transport whose user this process cannot act as. describe supplies the
 // text.
-func Foreign(f *config.File, describe func(owner.Owner) string) config.Faults {
+func CheckTransportUsers(f *config.File, describe func(owner.Owner) string) config.Faults {
 	var all config.Faults
 	for i, t := range f.Transports {
 		path := fmt.Sprintf("transports[%d].pipe.user", i)
@@ -290,8 +290,8 @@ func compileTemplate(f *config.File, path, text string) (*policy.Template, error
 	return x, nil
 }
 
-// Sessions returns the base options of the node's SMTP client.
-func Sessions(f *config.File) smtpc.Options { return smtpc.Options{Hostname: f.Hostname} }
+// SMTPClientOptions returns the base options of the node's SMTP client.
+func SMTPClientOptions(f *config.File) smtpc.Options { return smtpc.Options{Hostname: f.Hostname} }
 
 // DefaultPort returns the default port of a transport: 25, or 24 for LMTP, which must not use the SMTP port
 // (RFC 2033, section 5).

@@ -6,9 +6,9 @@ import (
 	"quorumta/internal/config"
 )
 
-// LookAtVars returns a function that reports whether outbound expressions for a transport read rule variables.
+// UsesRuleVariables returns a function that reports whether outbound expressions for a transport read rule variables.
 // If so, recipients with different variables need separate transactions.
-func LookAtVars(f *config.File) func(transport string) bool {
+func UsesRuleVariables(f *config.File) func(transport string) bool {
 	usesVars := func(v any) bool { return containsText(reflect.ValueOf(v), "vars") }
 	if usesVars(f.DKIM) || usesVars(f.ARC) || usesVars(f.Rewrites) || usesVars(f.HeaderEdits) {
 		return func(string) bool { return true }

@@ -14,3 +14,13 @@ const MostGroups = MaxGroups
 //
 // Deprecated: Use [PendingGroup].
 type Waiting = PendingGroup
+
+// ErrNoOffice is the former name of ErrNoLeader.
+//
+// Deprecated: Use [ErrNoLeader].
+var ErrNoOffice = ErrNoLeader
+
+// ErrRepeats is the former name of ErrDuplicatePending.
+//
+// Deprecated: Use [ErrDuplicatePending].
+var ErrRepeats = ErrDuplicatePending

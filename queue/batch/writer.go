@@ -48,13 +48,13 @@ const (
 var (
 	// ErrNotProposed means that nothing was proposed, so another shard may be tried.
 	ErrNotProposed = errors.New("the write to the queue was not attempted")
-	// ErrNoOffice is an ErrNotProposed: the shard has no known active leader.
-	ErrNoOffice = fmt.Errorf("%w: the shard has no leader", ErrNotProposed)
+	// ErrNoLeader is an ErrNotProposed: the shard has no known active leader.
+	ErrNoLeader = fmt.Errorf("%w: the shard has no leader", ErrNotProposed)
 	// ErrBusy is an ErrNotProposed: too many groups are waiting.
 	ErrBusy = fmt.Errorf("%w: too many writes are waiting to be committed", ErrNotProposed)
-	// ErrRepeats is an ErrNotProposed: the shard has an earlier submission of the message, which it cannot
+	// ErrDuplicatePending is an ErrNotProposed: the shard has an earlier submission of the message, which it cannot
 	// acknowledge yet. Retry on the same shard; another would create a duplicate.
-	ErrRepeats = fmt.Errorf("%w: the message was already submitted but has not been replicated to a second zone yet", ErrNotProposed)
+	ErrDuplicatePending = fmt.Errorf("%w: the message was already submitted but has not been replicated to a second zone yet", ErrNotProposed)
 )
 
 // Verdict is the result of proposing a group. If Err is ErrNotProposed, nothing was proposed. With any other
@@ -127,7 +127,7 @@ func (w *Writer) Enqueue(g PendingGroup) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
-		return ErrNoOffice
+		return ErrNoLeader
 	}
 	bytes := estimateSize(g.Group)
 	groups := maxWaiting
@@ -147,7 +147,7 @@ func (w *Writer) Enqueue(g PendingGroup) error {
 	if !w.startLocked() {
 		w.waiting = w.waiting[:len(w.waiting)-1]
 		w.bytes -= bytes
-		return ErrNoOffice
+		return ErrNoLeader
 	}
 	return nil
 }
@@ -269,7 +269,7 @@ func (w *Writer) nextBatch() []PendingGroup {
 	return batch
 }
 
-// Close rejects all waiting and future groups with ErrNoOffice.
+// Close rejects all waiting and future groups with ErrNoLeader.
 func (w *Writer) Close() {
 	w.mu.Lock()
 	left := w.waiting
@@ -281,7 +281,7 @@ func (w *Writer) Close() {
 	}
 	w.mu.Unlock()
 	for _, w := range left {
-		w.Settled(Verdict{Err: ErrNoOffice})
+		w.Settled(Verdict{Err: ErrNoLeader})
 	}
 }
 

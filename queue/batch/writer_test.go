@@ -109,11 +109,11 @@ func TestFullOrClosedWriterRejectsGroups(t *testing.T) {
 	l.Add(event.Group{}, refuse)
 	close(h.gate)
 	h.running.Wait()
-	if len(refused) != 2 || !refused[0].NotProposed() || !errors.Is(refused[1].Err, ErrNoOffice) {
+	if len(refused) != 2 || !refused[0].NotProposed() || !errors.Is(refused[1].Err, ErrNoLeader) {
 		t.Errorf("verdicts = %v, want one not proposed and then ErrNoOffice", refused)
 	}
 	none := New(1, near, func(func()) bool { return false }, h.commit)
-	if err := none.Enqueue(PendingGroup{}); !errors.Is(err, ErrNoOffice) {
+	if err := none.Enqueue(PendingGroup{}); !errors.Is(err, ErrNoLeader) {
 		t.Errorf("Enqueue() when no goroutine can start = %v, want ErrNoOffice", err)
 	}
 }
@@ -272,7 +272,7 @@ func TestDelayedGroupsKeepWaitingAfterAnEntry(t *testing.T) {
 		}
 		last := add(&event.Claimed{})
 		l.Close()
-		if !errors.Is(last.Err, ErrNoOffice) {
+		if !errors.Is(last.Err, ErrNoLeader) {
 			t.Errorf("verdict after Close() = %v, want ErrNoOffice", last.Err)
 		}
 		time.Sleep(2 * maxBatchDelay)

@@ -25,10 +25,10 @@ import (
 const chunkHeaderSize = event.ChunkOverhead - encryption.Overhead
 
 // Crypter encrypts and decrypts content. It is safe for concurrent use.
-type Crypter struct{ packer *pack.Packer }
+type Crypter struct{ compressor *pack.Compressor }
 
 // NewCrypter returns a Crypter.
-func NewCrypter() *Crypter { return &Crypter{packer: pack.New()} }
+func NewCrypter() *Crypter { return &Crypter{compressor: pack.New()} }
 
 // HasContent reports whether an event carries message content.
 func HasContent(ev event.Event) bool {
@@ -65,7 +65,7 @@ func (c *Crypter) Encrypt(key *encryption.Key, g event.Group, compress bool) eve
 func (c *Crypter) sealChunk(cipher encryption.Cipher, n uint32, part []byte, compress bool) []byte {
 	var unpackedSize uint32
 	if compress {
-		if packed, ok := c.packer.Pack(make([]byte, 0, len(part)), part); ok {
+		if packed, ok := c.compressor.Compress(make([]byte, 0, len(part)), part); ok {
 			unpackedSize = uint32(len(part))
 			part = packed
 		}
@@ -88,7 +88,7 @@ func (c *Crypter) Decrypt(key *encryption.Key, id mail.MessageID, n uint32, stor
 	if err != nil || unpackedSize == 0 {
 		return part, err
 	}
-	part, err = c.packer.Unpack(part, int(min(unpackedSize, event.MaxPart)))
+	part, err = c.compressor.Decompress(part, int(min(unpackedSize, event.MaxPart)))
 	if err != nil {
 		return nil, errors.Join(encryption.ErrCorrupt, err)
 	}

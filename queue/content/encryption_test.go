@@ -36,7 +36,7 @@ func privateMessage() *event.Accepted {
 		ID: testID(1), Content: text, Size: int64(len(text)), Digest: event.Digest{Sum: [32]byte([]byte(strings.Repeat("secret..", 4))), By: event.BLAKE3},
 		Header: []mail.HeaderEdit{{Put: "Subject: secret\r\n"}}, Inputs: "h:Subject=secret",
 		Application: event.Application{Name: "shop", Said: event.Key([]byte("secret..secret.."))},
-		Treatments:  []event.Treatment{{Hold: true}, {Handling: mail.Handling{Add: []string{"X-Was: secret"}}}},
+		Treatments:  []event.PolicyAction{{Hold: true}, {Handling: mail.Handling{Add: []string{"X-Was: secret"}}}},
 	}
 }
 

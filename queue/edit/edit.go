@@ -19,8 +19,8 @@ const (
 // ErrRefused means that the edit does not apply to the message. The wrapping error gives the reason.
 var ErrRefused = errors.New("the recipients were not changed")
 
-// Wish is an operator's requested change to the recipients.
-type Wish struct {
+// Request is an operator's requested change to the recipients.
+type Request struct {
 	// Drop lists queued recipients to remove without a DSN.
 	Drop []mail.Address
 	// Add lists additional recipients.
@@ -33,13 +33,13 @@ type Wish struct {
 type Replacement struct{ Old, New mail.Address }
 
 // Size returns the number of requested changes.
-func (w *Wish) Size() int { return len(w.Drop) + len(w.Add) + len(w.Replace) }
+func (req *Request) Size() int { return len(req.Drop) + len(req.Add) + len(req.Replace) }
 
 // Plan returns the event that applies the changes to m, or nil if nothing remains to be done. On a retry,
 // since is the recipient count at the first try, so that changes are not repeated; otherwise it is 0. Errors
 // wrap ErrRefused.
-func Plan(m *state.Message, w *Wish, since int) (*event.Edited, error) {
-	switch n := w.Size(); {
+func Plan(m *state.Message, req *Request, since int) (*event.Edited, error) {
+	switch n := req.Size(); {
 	case n == 0:
 		return nil, fmt.Errorf("%w: specify recipients to drop, add or replace", ErrRefused)
 	case n > maxChanges:
@@ -56,17 +56,17 @@ func Plan(m *state.Message, w *Wish, since int) (*event.Edited, error) {
 			p.queued[r.Address.Key()] = append(p.queued[r.Address.Key()], uint32(i))
 		}
 	}
-	for _, a := range w.Drop {
+	for _, a := range req.Drop {
 		if err := p.drop(a); err != nil {
 			return nil, err
 		}
 	}
-	for _, r := range w.Replace {
+	for _, r := range req.Replace {
 		if err := p.replace(r); err != nil {
 			return nil, err
 		}
 	}
-	for _, a := range w.Add {
+	for _, a := range req.Add {
 		p.add(a)
 	}
 	if len(p.edited.Drop)+len(p.edited.Add) == 0 {

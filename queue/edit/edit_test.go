@@ -20,8 +20,8 @@ func address(s string) mail.Address {
 }
 
 // parseRequest parses "-drop", "+add" and "old=new".
-func parseRequest(text string) *Wish {
-	var w Wish
+func parseRequest(text string) *Request {
+	var w Request
 	for word := range strings.FieldsSeq(text) {
 		switch old, newer, both := strings.Cut(word, "="); {
 		case both:

@@ -22,5 +22,10 @@ func (k Kind) Level() int { return k.FormatVersion() }
 
 // Of is the former name of AppliesTo.
 //
-// Deprecated: Use [Treatment.AppliesTo].
-func (t *Treatment) Of(n uint32) bool { return t.AppliesTo(n) }
+// Deprecated: Use [PolicyAction.AppliesTo].
+func (t *PolicyAction) Of(n uint32) bool { return t.AppliesTo(n) }
+
+// Treatment is the former name of PolicyAction.
+//
+// Deprecated: Use [PolicyAction].
+type Treatment = PolicyAction

@@ -450,7 +450,7 @@ func TestPriorities(t *testing.T) {
 // Per-recipient policy actions require the same format version as header edits.
 func TestTreatmentsRequireFormatVersion7(t *testing.T) {
 	for want, a := range map[int]*Accepted{
-		1: {}, 6: {Digest: Digest{By: BLAKE3}}, 7: {Digest: Digest{By: BLAKE3}, Treatments: []Treatment{{Hold: true}}},
+		1: {}, 6: {Digest: Digest{By: BLAKE3}}, 7: {Digest: Digest{By: BLAKE3}, Treatments: []PolicyAction{{Hold: true}}},
 	} {
 		if got := RequiredVersion(a); got != want {
 			t.Errorf("RequiredVersion(%+v) = %d, want %d", a, got, want)

@@ -35,23 +35,23 @@ func (a *Accepted) Concealed() bool { return a.Encryption.Private != nil }
 // private holds the fields of an Accepted that quote the content, or that could confirm a guess about it. No
 // event's effect on the state depends on them.
 type private struct {
-	digest Digest
-	header []mail.HeaderEdit
-	inputs string
-	said   Key
-	added  []addedFields
+	digest      Digest
+	header      []mail.HeaderEdit
+	inputs      string
+	requestHash Key
+	added       []addedFields
 }
 
-// addedFields are the header fields that one of the treatments adds.
+// addedFields are the header fields that one of the policy actions adds.
 type addedFields struct {
-	treatment uint32
-	fields    []string
+	action uint32
+	fields []string
 }
 
 // TakePrivate clears the private fields and returns their encoding. It modifies no memory that a copy of the
 // event shares.
 func (a *Accepted) TakePrivate() []byte {
-	p := private{digest: a.Digest, header: a.Header, inputs: a.Inputs, said: a.Application.Said}
+	p := private{digest: a.Digest, header: a.Header, inputs: a.Inputs, requestHash: a.Application.Said}
 	a.Digest = Digest{}
 	a.Header = nil
 	a.Inputs = ""
@@ -72,18 +72,18 @@ func (a *Accepted) RestorePrivate(encoded []byte) error {
 	if err := codec.Decode(encoded, &p, describePrivate); err != nil {
 		return err
 	}
-	treatments := slices.Clone(a.Treatments)
+	actions := slices.Clone(a.Treatments)
 	for _, x := range p.added {
-		if int(x.treatment) >= len(treatments) {
+		if int(x.action) >= len(actions) {
 			return codec.ErrMalformed
 		}
-		treatments[x.treatment].Handling.Add = x.fields
+		actions[x.action].Handling.Add = x.fields
 	}
 	a.Digest = p.digest
 	a.Header = p.header
 	a.Inputs = p.inputs
-	a.Application.Said = p.said
-	a.Treatments = treatments
+	a.Application.Said = p.requestHash
+	a.Treatments = actions
 	return nil
 }
 
@@ -115,9 +115,9 @@ func describePrivate(f *codec.Fields, p *private) {
 	codec.Enum(f, 2, &p.digest.By, BLAKE3)
 	codec.List(f, 3, &p.header, describeHeaderEdit)
 	codec.String(f, 4, &p.inputs)
-	f.Array(5, p.said[:])
+	f.Array(5, p.requestHash[:])
 	codec.List(f, 6, &p.added, func(f *codec.Fields, x *addedFields) {
-		f.Uint32(1, &x.treatment)
+		f.Uint32(1, &x.action)
 		codec.Strings(f, 2, &x.fields)
 	})
 }

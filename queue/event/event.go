@@ -158,7 +158,7 @@ type Accepted struct {
 	// Header lists edits to apply to the header; the content is stored as received. (Level 7.)
 	Header []mail.HeaderEdit
 	// Treatments are the per-recipient policy actions; later ones add to earlier ones. (Level 7.)
-	Treatments []Treatment
+	Treatments []PolicyAction
 	// Key is the deduplication key, or zero if the message is not deduplicated. (Level 7.)
 	Key Key
 	// Application is set for mail submitted through the API. (Level 7.)
@@ -206,9 +206,9 @@ type Application struct {
 // only the client that sends it.
 type Key [16]byte
 
-// Treatment is a policy rule's action on some recipients. It also applies to the recipients that they expand
+// PolicyAction is a policy rule's action on some recipients. It also applies to the recipients that they expand
 // to.
-type Treatment struct {
+type PolicyAction struct {
 	// Recipients are ascending indexes into the envelope; empty means all.
 	Recipients []uint32
 	Handling   mail.Handling
@@ -218,8 +218,8 @@ type Treatment struct {
 	Rule string
 }
 
-// AppliesTo reports whether the treatment applies to recipient n of the envelope.
-func (t *Treatment) AppliesTo(n uint32) bool {
+// AppliesTo reports whether the policy action applies to recipient n of the envelope.
+func (t *PolicyAction) AppliesTo(n uint32) bool {
 	if len(t.Recipients) == 0 {
 		return true
 	}

@@ -287,8 +287,8 @@ func describeHeaderEdit(f *codec.Fields, e *mail.HeaderEdit) {
 	codec.String(f, 4, &e.Put)
 }
 
-// describePolicyAction encodes or decodes a Treatment.
-func describePolicyAction(f *codec.Fields, t *Treatment) {
+// describePolicyAction encodes or decodes a PolicyAction.
+func describePolicyAction(f *codec.Fields, t *PolicyAction) {
 	f.Uint32s(1, &t.Recipients)
 	codec.Message(f, 2, &t.Handling, DescribeHandling)
 	f.Bool(3, &t.Hold)

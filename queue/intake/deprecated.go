@@ -38,3 +38,13 @@ func (in *Intake) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mai
 //
 // Deprecated: Use [Intake.CommitLatency].
 func (in *Intake) Strain() time.Duration { return in.CommitLatency() }
+
+// ErrTreatments is the former name of ErrPolicyActions.
+//
+// Deprecated: Use [ErrPolicyActions].
+const ErrTreatments = ErrPolicyActions
+
+// ErrUnsettled is the former name of ErrCommitUnknown.
+//
+// Deprecated: Use [ErrCommitUnknown].
+const ErrUnsettled = ErrCommitUnknown

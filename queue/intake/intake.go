@@ -30,11 +30,11 @@ const (
 	ErrUnavailable Refusal = "the queue is unavailable"
 	// ErrDiskFull means that no shard has enough disk space (452 4.3.1).
 	ErrDiskFull Refusal = "no shard has enough free disk space to accept mail"
-	// ErrUnsettled means that the commit outcome is unknown, or the message was recorded as abandoned (451
+	// ErrCommitUnknown means that the commit outcome is unknown, or the message was recorded as abandoned (451
 	// 4.3.0).
-	ErrUnsettled Refusal = "it is unknown whether the message was committed"
-	// ErrTreatments means that the per-recipient policy actions cannot be stored (451 4.3.0).
-	ErrTreatments Refusal = "cannot store the policy actions for the recipients"
+	ErrCommitUnknown Refusal = "it is unknown whether the message was committed"
+	// ErrPolicyActions means that the per-recipient policy actions cannot be stored (451 4.3.0).
+	ErrPolicyActions Refusal = "cannot store the policy actions for the recipients"
 	// ErrJournal means that a required journal report cannot be created (451 4.3.0).
 	ErrJournal Refusal = "cannot store the journal report"
 )
@@ -136,7 +136,7 @@ func (m *meters) observeSubmission(ctx context.Context, elapsed time.Duration, e
 		verdict = "accepted"
 	case errors.Is(err, context.Canceled):
 		verdict = "aborted"
-	case errors.Is(err, ErrUnsettled):
+	case errors.Is(err, ErrCommitUnknown):
 		verdict = "unsettled"
 	case errors.Is(err, ErrDiskFull):
 		verdict = "disk_full"

@@ -86,7 +86,7 @@ func (s *shards) RoundTrip(uint16) time.Duration { return 0 }
 
 // Commit implements batch.Shards. This node leads no shard.
 func (s *shards) Commit(context.Context, uint16, uint64, []byte) ([]state.Result, error) {
-	return nil, batch.ErrNoOffice
+	return nil, batch.ErrNoLeader
 }
 
 func (s *shards) count(kind event.Kind) int {
@@ -315,7 +315,7 @@ func TestNothingIsLostOnTheWayToAnotherShard(t *testing.T) {
 			var n atomic.Int64
 			s := &shards{verdict: func(uint16, event.Event) batch.Verdict {
 				if bad[int(n.Add(1))-1] {
-					return batch.Verdict{Err: batch.ErrNoOffice}
+					return batch.Verdict{Err: batch.ErrNoLeader}
 				}
 				return batch.Verdict{Result: state.Applied}
 			}}
@@ -375,7 +375,7 @@ func TestFirstVerdictDeterminesFinalShard(t *testing.T) {
 		shard   uint16
 		err     error
 	}{
-		{"a part was not proposed", refusing(event.KindBodyPart, batch.Verdict{Err: batch.ErrNoOffice}), 2, nil},
+		{"a part was not proposed", refusing(event.KindBodyPart, batch.Verdict{Err: batch.ErrNoLeader}), 2, nil},
 		{"a part is unknown", refusing(event.KindBodyPart, batch.Verdict{Err: unknown}), 2, nil},
 		{"a part meets another upload", refusing(event.KindBodyPart, batch.Verdict{Result: state.Conflict}), 2, nil},
 		{"not proposed", refusing(event.KindAccepted, batch.Verdict{Err: batch.ErrBusy}), 2, nil},
@@ -430,7 +430,7 @@ func TestMissingPartsAfterAnUnknownOutcome(t *testing.T) {
 // An upload fails within two seconds if no other shard is available.
 func TestUploadFailsQuicklyWithoutAnotherShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &shards{verdict: refusing(event.KindBodyPart, batch.Verdict{Err: batch.ErrNoOffice})}
+		s := &shards{verdict: refusing(event.KindBodyPart, batch.Verdict{Err: batch.ErrNoLeader})}
 		u := begin(t, s.options(t))
 		s.mu.Lock()
 		s.placed = ErrDiskFull
@@ -456,7 +456,7 @@ func TestUploadWithoutSpoolCannotSwitchShards(t *testing.T) {
 		for _, fails := range []bool{false, true} {
 			s := &shards{verdict: applied}
 			if fails {
-				s.verdict = refusing(event.KindBodyPart, batch.Verdict{Err: batch.ErrNoOffice})
+				s.verdict = refusing(event.KindBodyPart, batch.Verdict{Err: batch.ErrNoLeader})
 			}
 			o := s.options(t)
 			o.SpoolDir = filepath.Join(o.SpoolDir, "none")
@@ -529,7 +529,7 @@ func TestStalledShardLeavesTimeForOthers(t *testing.T) {
 						return batch.Verdict{Err: batch.ErrBusy}
 					}
 					if rejections.Add(1) < 3 && shard == 2 {
-						return batch.Verdict{Err: batch.ErrNoOffice} // it is electing a leader
+						return batch.Verdict{Err: batch.ErrNoLeader} // it is electing a leader
 					}
 					return batch.Verdict{Result: state.Applied}
 				}}
@@ -552,7 +552,7 @@ func TestRejectingShardsAreRetriedWithPause(t *testing.T) {
 			if queried++; queried > 1000 {
 				return batch.Verdict{Result: state.Applied} // otherwise virtual time would never advance
 			}
-			return batch.Verdict{Err: batch.ErrNoOffice}
+			return batch.Verdict{Err: batch.ErrNoLeader}
 		}}
 		u := begin(t, s.options(t))
 		write(t, u, 10)
@@ -574,7 +574,7 @@ func TestResubmissionStaysWithItsShard(t *testing.T) {
 					t.Errorf("the message was proposed to shard %d, want only shard 1", shard)
 				case vouches && time.Since(start) > 3*time.Second:
 				case ev.Kind() == event.KindAccepted:
-					return batch.Verdict{Err: batch.ErrRepeats}
+					return batch.Verdict{Err: batch.ErrDuplicatePending}
 				}
 				return batch.Verdict{Result: state.Applied}
 			}}

@@ -15,23 +15,23 @@ const (
 	maxVarName     = 64
 	maxVarText     = 4 << 10
 	maxActionBytes = 64 << 10
-	// actionOverhead is the size of a treatment without its strings, and indexBytes that of one recipient.
+	// actionOverhead is the size of a policy action without its strings, and indexBytes that of one recipient.
 	actionOverhead, indexBytes = 16, 2
 )
 
 // actionMerger merges identical policy actions, which rules produce separately for each recipient.
 type actionMerger struct {
-	list []event.Treatment
-	// same maps an action to its newest treatment. last holds 1 + the index of each recipient's newest
-	// treatment, and all the same for treatments of all recipients.
+	list []event.PolicyAction
+	// same maps an action to its newest entry. last holds 1 + the index of each recipient's newest
+	// entry, and all the same for entries of all recipients.
 	same map[string]int
 	last []int
 	all  int
 }
 
 // compactActions merges the policy actions, drops empty ones and renumbers them for an envelope without the
-// recipients in removed. It returns ErrTreatments if they are invalid or too large.
-func compactActions(actions []event.Treatment, removed []uint32, recipients int) ([]event.Treatment, error) {
+// recipients in removed. It returns ErrPolicyActions if they are invalid or too large.
+func compactActions(actions []event.PolicyAction, removed []uint32, recipients int) ([]event.PolicyAction, error) {
 	b := actionMerger{same: map[string]int{}, last: make([]int, recipients)}
 	for i := range actions {
 		t := actions[i]
@@ -44,7 +44,7 @@ func compactActions(actions []event.Treatment, removed []uint32, recipients int)
 				continue
 			}
 			if last := t.Recipients[len(t.Recipients)-1]; int(last) >= recipients {
-				return nil, fmt.Errorf("%w: rule %s refers to recipient %d, but the message has only %d", ErrTreatments, t.Rule, last, recipients)
+				return nil, fmt.Errorf("%w: rule %s refers to recipient %d, but the message has only %d", ErrPolicyActions, t.Rule, last, recipients)
 			}
 		}
 		b.add(t)
@@ -63,7 +63,7 @@ func compactActions(actions []event.Treatment, removed []uint32, recipients int)
 		size += n
 	}
 	if size > maxActionBytes {
-		return nil, fmt.Errorf("%w: the policy actions for this message need %d bytes of storage, but the limit is %d", ErrTreatments, size, maxActionBytes)
+		return nil, fmt.Errorf("%w: the policy actions for this message need %d bytes of storage, but the limit is %d", ErrPolicyActions, size, maxActionBytes)
 	}
 	return b.list, nil
 }
@@ -80,9 +80,9 @@ func renumber(list, removed []uint32) []uint32 {
 	return kept
 }
 
-// add merges a treatment into an identical earlier one, unless that would change the order of a recipient's
+// add merges a policy action into an identical earlier one, unless that would change the order of a recipient's
 // actions.
-func (m *actionMerger) add(t event.Treatment) {
+func (m *actionMerger) add(t event.PolicyAction) {
 	key := strconv.Quote(t.Rule) + strconv.FormatBool(t.Hold) + t.Handling.Key()
 	at, known := m.same[key]
 	since := func(n uint32) bool { return m.last[n] > at }
@@ -101,16 +101,16 @@ func (m *actionMerger) add(t event.Treatment) {
 	}
 }
 
-// actionSize returns a treatment's approximate stored size, or an error if a variable is too large.
-func actionSize(t *event.Treatment) (int, error) {
+// actionSize returns a policy action's approximate stored size, or an error if a variable is too large.
+func actionSize(t *event.PolicyAction) (int, error) {
 	size := actionOverhead + len(t.Rule) + len(t.Handling.Data) + indexBytes*len(t.Recipients)
 	for _, v := range t.Handling.Vars {
 		text := len(mail.Untaint(v.Text)) // without taint markers
 		switch {
 		case len(v.Name) > maxVarName:
-			return 0, fmt.Errorf("%w: rule %s uses a variable name that is too long (%d bytes); the limit is %d", ErrTreatments, t.Rule, len(v.Name), maxVarName)
+			return 0, fmt.Errorf("%w: rule %s uses a variable name that is too long (%d bytes); the limit is %d", ErrPolicyActions, t.Rule, len(v.Name), maxVarName)
 		case text > maxVarText:
-			return 0, fmt.Errorf("%w: rule %s sets %s to a string of %d bytes, but the limit is %d", ErrTreatments, t.Rule, v.Name, text, maxVarText)
+			return 0, fmt.Errorf("%w: rule %s sets %s to a string of %d bytes, but the limit is %d", ErrPolicyActions, t.Rule, v.Name, text, maxVarText)
 		}
 		size += len(v.Name) + len(v.Text)
 	}
@@ -123,7 +123,7 @@ func actionSize(t *event.Treatment) (int, error) {
 }
 
 // normalize removes duplicate recipients from a submission and compacts its policy actions. It returns
-// ErrTreatments or ErrJournal if they cannot be stored at the cluster's format version.
+// ErrPolicyActions or ErrJournal if they cannot be stored at the cluster's format version.
 func (in *Intake) normalize(s Submission) (Submission, error) {
 	if s.Journal != nil {
 		if err := in.mayJournal(); err != nil {
@@ -141,7 +141,7 @@ func (in *Intake) normalize(s Submission) (Submission, error) {
 		return s, err
 	}
 	if event.RequiredVersion(&event.Accepted{Treatments: s.Treatments}) > in.o.Level() {
-		return s, fmt.Errorf("%w: the cluster's format version does not support them yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrTreatments)
+		return s, fmt.Errorf("%w: the cluster's format version does not support them yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrPolicyActions)
 	}
 	return s, nil
 }

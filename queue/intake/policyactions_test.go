@@ -18,22 +18,22 @@ func sets(name, text string) mail.Handling {
 // removed.
 func TestTreatmentsAreCompacted(t *testing.T) {
 	junk, in, add := sets("folder", "junk"), sets("folder", "in"), mail.Handling{Add: []string{"X: 1"}}
-	one := func(rule string, h mail.Handling, to ...uint32) event.Treatment {
-		return event.Treatment{Rule: rule, Handling: h, Recipients: to}
+	one := func(rule string, h mail.Handling, to ...uint32) event.PolicyAction {
+		return event.PolicyAction{Rule: rule, Handling: h, Recipients: to}
 	}
 	for name, test := range map[string]struct {
-		actions []event.Treatment
+		actions []event.PolicyAction
 		removed []uint32
-		want    []event.Treatment
+		want    []event.PolicyAction
 	}{
-		"nothing":        {[]event.Treatment{one("r", mail.Handling{}, 0)}, nil, nil},
-		"each alone":     {[]event.Treatment{one("r", junk, 3), one("r", junk, 0), one("r", junk, 1)}, nil, []event.Treatment{one("r", junk, 0, 1, 3)}},
-		"all in the end": {[]event.Treatment{one("r", junk, 0), one("r", junk, 1), one("r", junk, 2), one("r", junk, 3)}, nil, []event.Treatment{one("r", junk)}},
-		"other rules":    {[]event.Treatment{one("r", junk, 0), one("s", junk, 1)}, nil, []event.Treatment{one("r", junk, 0), one("s", junk, 1)}},
-		"order counts":   {[]event.Treatment{one("r", junk, 0), one("r", in, 1), one("r", junk, 1)}, nil, []event.Treatment{one("r", junk, 0), one("r", in, 1), one("r", junk, 1)}},
-		"all between":    {[]event.Treatment{one("r", junk, 0), one("r", in), one("r", junk, 1)}, nil, []event.Treatment{one("r", junk, 0), one("r", in), one("r", junk, 1)}},
-		"twice":          {[]event.Treatment{one("r", add, 0), one("r", add, 0)}, nil, []event.Treatment{one("r", add, 0), one("r", add, 0)}},
-		"gone":           {[]event.Treatment{one("r", junk, 1), one("s", in, 5, 0, 3), one("t", add, 4)}, []uint32{1, 4}, []event.Treatment{one("s", in, 0, 2, 3)}},
+		"nothing":        {[]event.PolicyAction{one("r", mail.Handling{}, 0)}, nil, nil},
+		"each alone":     {[]event.PolicyAction{one("r", junk, 3), one("r", junk, 0), one("r", junk, 1)}, nil, []event.PolicyAction{one("r", junk, 0, 1, 3)}},
+		"all in the end": {[]event.PolicyAction{one("r", junk, 0), one("r", junk, 1), one("r", junk, 2), one("r", junk, 3)}, nil, []event.PolicyAction{one("r", junk)}},
+		"other rules":    {[]event.PolicyAction{one("r", junk, 0), one("s", junk, 1)}, nil, []event.PolicyAction{one("r", junk, 0), one("s", junk, 1)}},
+		"order counts":   {[]event.PolicyAction{one("r", junk, 0), one("r", in, 1), one("r", junk, 1)}, nil, []event.PolicyAction{one("r", junk, 0), one("r", in, 1), one("r", junk, 1)}},
+		"all between":    {[]event.PolicyAction{one("r", junk, 0), one("r", in), one("r", junk, 1)}, nil, []event.PolicyAction{one("r", junk, 0), one("r", in), one("r", junk, 1)}},
+		"twice":          {[]event.PolicyAction{one("r", add, 0), one("r", add, 0)}, nil, []event.PolicyAction{one("r", add, 0), one("r", add, 0)}},
+		"gone":           {[]event.PolicyAction{one("r", junk, 1), one("s", in, 5, 0, 3), one("t", add, 4)}, []uint32{1, 4}, []event.PolicyAction{one("s", in, 0, 2, 3)}},
 	} {
 		got, err := compactActions(test.actions, test.removed, 4)
 		if err != nil || !reflect.DeepEqual(got, test.want) {
@@ -46,20 +46,20 @@ func TestTreatmentsAreCompacted(t *testing.T) {
 // are always accepted.
 func TestUnstorableTreatmentsAreRejected(t *testing.T) {
 	long := strings.Repeat("x", maxVarText)
-	var many []event.Treatment
+	var many []event.PolicyAction
 	for i := range 16 {
-		many = append(many, event.Treatment{Rule: "r", Handling: sets("v", long[i:])})
+		many = append(many, event.PolicyAction{Rule: "r", Handling: sets("v", long[i:])})
 	}
 	for wantText, test := range map[string]struct {
-		actions []event.Treatment
+		actions []event.PolicyAction
 		level   int
 	}{
-		"":                   {[]event.Treatment{{Rule: "r"}}, 6},
-		"finish the upgrade": {[]event.Treatment{{Hold: true}}, 6},
-		"rule r uses a variable name that is too long (65 bytes)": {[]event.Treatment{{Rule: "r", Handling: sets(long[:65], "")}}, 7},
-		"rule r sets v to a string of 4097 bytes":                 {[]event.Treatment{{Rule: "r", Handling: sets("v", long+"x")}}, 7},
+		"":                   {[]event.PolicyAction{{Rule: "r"}}, 6},
+		"finish the upgrade": {[]event.PolicyAction{{Hold: true}}, 6},
+		"rule r uses a variable name that is too long (65 bytes)": {[]event.PolicyAction{{Rule: "r", Handling: sets(long[:65], "")}}, 7},
+		"rule r sets v to a string of 4097 bytes":                 {[]event.PolicyAction{{Rule: "r", Handling: sets("v", long+"x")}}, 7},
 		"the limit is 65536":                                      {many, 7},
-		"recipient 1, but":                                        {[]event.Treatment{{Hold: true, Recipients: []uint32{1}}}, 7},
+		"recipient 1, but":                                        {[]event.PolicyAction{{Hold: true, Recipients: []uint32{1}}}, 7},
 	} {
 		s := &shards{verdict: applied}
 		o := s.options(t)
@@ -67,7 +67,7 @@ func TestUnstorableTreatmentsAreRejected(t *testing.T) {
 		u := begin(t, o)
 		write(t, u, 1)
 		_, err := u.Commit(Submission{Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}, Treatments: test.actions})
-		if wantText == "" && err != nil || wantText != "" && (!errors.Is(err, ErrTreatments) || !strings.Contains(err.Error(), wantText)) {
+		if wantText == "" && err != nil || wantText != "" && (!errors.Is(err, ErrPolicyActions) || !strings.Contains(err.Error(), wantText)) {
 			t.Errorf("Commit() = %v, want ErrTreatments containing %q, or nil if that is empty", err, wantText)
 		}
 		if accepted := s.count(event.KindAccepted); (accepted == 1) != (wantText == "") {

@@ -33,7 +33,7 @@ func TestContentIsReadAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := &shards{verdict: func(shard uint16, ev event.Event) batch.Verdict {
 				if part, ok := ev.(*event.BodyPart); ok && x.rejects && shard == 1 && part.N == 1 {
-					return batch.Verdict{Err: batch.ErrNoOffice}
+					return batch.Verdict{Err: batch.ErrNoLeader}
 				}
 				return batch.Verdict{Result: state.Applied}
 			}}

@@ -35,7 +35,7 @@ type Submission struct {
 	// Above holds complete fields to insert before our Received header. It has the same restriction as Header.
 	Above string
 	// Treatments are the per-recipient policy actions, by envelope index. Empty ones are not stored.
-	Treatments []event.Treatment
+	Treatments []event.PolicyAction
 	// Application identifies the API client. It has the same restriction as Header.
 	Application event.Application
 	// Journal is the message's journal report, or nil.
@@ -95,7 +95,7 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 
 // proposeAccepted commits a message and its reports. While the outcome is unknown it repeats the proposal,
 // which the shard recognizes by submitter and digest (PROTOCOL 19). It returns errTryOtherShard if the shard
-// certainly did not accept it, and ErrUnsettled if that stays unknown.
+// certainly did not accept it, and ErrCommitUnknown if that stays unknown.
 func (in *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
 	g := event.Group{ID: a.ID, Events: []event.Event{a}}
 	size := len(a.Content)
@@ -114,7 +114,7 @@ func (in *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, report
 	unknown := false
 	for start := time.Now(); ; {
 		v := in.o.Shards.Propose(waiting, a.ID.Shard(), g)
-		repeats := errors.Is(v.Err, batch.ErrRepeats)
+		repeats := errors.Is(v.Err, batch.ErrDuplicatePending)
 		switch {
 		case v.Definite():
 			return in.handleAcceptResult(ctx, g, v.Result, unknown)
@@ -169,7 +169,7 @@ func (in *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state
 var errAbandoned = fmt.Errorf("%w: the submission was aborted because its commit could not be confirmed", errTryOtherShard)
 
 // abandon resolves an unknown commit outcome by proposing Abandoned; whichever event commits first wins. It
-// returns nil if the message was accepted, errAbandoned if not, and ErrUnsettled on timeout.
+// returns nil if the message was accepted, errAbandoned if not, and ErrCommitUnknown on timeout.
 func (in *Intake) abandon(ctx context.Context, g event.Group) error {
 	a := g.Events[0].(*event.Accepted)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(abandonTimeout, in.o.SubmitWait))
@@ -194,7 +194,7 @@ func (in *Intake) abandon(ctx context.Context, g event.Group) error {
 			in.meters.unconfirmed.Add(ctx, 1)
 			in.o.Log.Error("unsettled", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP, "step", "withdrawing the message", "error", v.Err)
 			in.o.Clients.Keep(a)
-			return ErrUnsettled
+			return ErrCommitUnknown
 		}
 	}
 }

@@ -334,8 +334,8 @@ func (f spoolWriter) Write(b []byte) (int, error) {
 }
 
 // Commit accepts the message and returns its ID. On success a quorum has it on stable storage. A resubmission
-// is discarded and gets the original ID. After ErrUnavailable, ErrDiskFull, ErrJournal and ErrTreatments
-// nothing is queued; after ErrUnsettled the message may be. The upload ends in every case.
+// is discarded and gets the original ID. After ErrUnavailable, ErrDiskFull, ErrJournal and ErrPolicyActions
+// nothing is queued; after ErrCommitUnknown the message may be. The upload ends in every case.
 func (u *Upload) Commit(s Submission) (mail.MessageID, error) {
 	err := u.err
 	if err == nil {
@@ -398,7 +398,7 @@ func (u *Upload) commit(s Submission) error {
 // finalError returns the error for a message that no shard accepted.
 func (u *Upload) finalError(err error) error {
 	if errors.Is(err, errAbandoned) {
-		return fmt.Errorf("the submission was aborted because its commit could not be confirmed%.0w", ErrUnsettled)
+		return fmt.Errorf("the submission was aborted because its commit could not be confirmed%.0w", ErrCommitUnknown)
 	}
 	if _, now := u.intake.o.Place(nil); now != nil {
 		return now

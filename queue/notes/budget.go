@@ -53,7 +53,7 @@ func (b *Store) Usage() []Usage {
 	return list
 }
 
-// fullError returns an ErrNoRoom that names the budget for which a shard has rejected n. The cache may lag, or
+// fullError returns an ErrFull that names the budget for which a shard has rejected n. The cache may lag, or
 // the shard may predate budgets, so it cannot always name one.
 func (b *Store) fullError(shard uint16, n *Note) error {
 	b.mu.Lock()
@@ -65,12 +65,12 @@ func (b *Store) fullError(shard uint16, n *Note) error {
 	}
 	account, ok := s.usage.Exceeded(state.AccountOf(n.Key), before, n.Cost())
 	if !ok {
-		return fmt.Errorf("%w on shard %d; 'quorumta cluster usage' shows what it holds", ErrNoRoom, shard)
+		return fmt.Errorf("%w on shard %d; 'quorumta cluster usage' shows what it holds", ErrFull, shard)
 	}
 	return &budgetError{account, shard}
 }
 
-// budgetError is an ErrNoRoom that is caused by one account's budget.
+// budgetError is an ErrFull that is caused by one account's budget.
 type budgetError struct {
 	account state.NoteAccount
 	shard   uint16
@@ -86,8 +86,8 @@ func (e *budgetError) Error() string {
 		owner, e.account.Class.Budget().Name, e.account.Limit()>>10, e.shard)
 }
 
-// Unwrap returns ErrNoRoom.
-func (*budgetError) Unwrap() error { return ErrNoRoom }
+// Unwrap returns ErrFull.
+func (*budgetError) Unwrap() error { return ErrFull }
 
 // tooManyPendingLocked reports whether the key's account has maxLocalWrites pending writes of other keys. Each
 // account has its own limit, so that none can block another while a shard is unavailable.

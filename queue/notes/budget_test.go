@@ -29,7 +29,7 @@ func TestPendingWritesAreLimitedPerAccount(t *testing.T) {
 	for i := range maxLocalWrites {
 		put(fmt.Sprint("suppressed/news/", i), pending)
 	}
-	put("suppressed/news/more", ErrNoRoom)
+	put("suppressed/news/more", ErrFull)
 	put("suppressed/news/0", pending)
 	put("suppressed/shop/a", pending)
 	put("suspend/application/news", pending)

@@ -25,3 +25,13 @@ func (b *Store) Forget(shard uint16) { b.Invalidate(shard) }
 //
 // Deprecated: Use [Store.Loaded].
 func (b *Store) Known() bool { return b.Loaded() }
+
+// ErrHere is the former name of ErrLocalOnly.
+//
+// Deprecated: Use [ErrLocalOnly].
+var ErrHere = ErrLocalOnly
+
+// ErrNoRoom is the former name of ErrFull.
+//
+// Deprecated: Use [ErrFull].
+var ErrNoRoom = ErrFull

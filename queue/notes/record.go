@@ -13,12 +13,12 @@ import (
 
 // Reasons why an entry was not committed.
 var (
-	// ErrHere means that the owner shard is unavailable. Until it responds, the entry is in effect on this
+	// ErrLocalOnly means that the owner shard is unavailable. Until it responds, the entry is in effect on this
 	// node only.
-	ErrHere = errors.New("the change applies only on this node for now; the other nodes will get it when its shard is available again")
-	// ErrNoRoom means that the entry's budget is used up, or too many local writes are pending. The entry has no
+	ErrLocalOnly = errors.New("the change applies only on this node for now; the other nodes will get it when its shard is available again")
+	// ErrFull means that the entry's budget is used up, or too many local writes are pending. The entry has no
 	// effect.
-	ErrNoRoom = errors.New("the cluster's key-value store is full")
+	ErrFull = errors.New("the cluster's key-value store is full")
 	// ErrTooLong means that the key or value is too long. The entry has no effect.
 	ErrTooLong = errors.New("the key or value is too long to be stored")
 )
@@ -32,7 +32,7 @@ const (
 
 // Put stores an entry, replacing any with the same key, and sets its At. It waits up to ten seconds for the
 // commit. It returns one of the errors above, or the error of Options.Known, which has the same effect as
-// ErrHere.
+// ErrLocalOnly.
 func (b *Store) Put(ctx context.Context, n Note) error {
 	if n.Key == "" || len(n.Key) > event.MaxNoteKey || len(n.Value) > event.MaxNoteValue || len(n.By)+len(n.Why) > event.MaxNoteValue {
 		return ErrTooLong
@@ -72,7 +72,7 @@ func (b *Store) write(ctx context.Context, o *localWrite) error {
 	b.mu.Lock()
 	if b.tooManyPendingLocked(o.Key) {
 		b.mu.Unlock()
-		return fmt.Errorf("%w: %d similar changes are waiting for a shard; try again later", ErrNoRoom, maxLocalWrites)
+		return fmt.Errorf("%w: %d similar changes are waiting for a shard; try again later", ErrFull, maxLocalWrites)
 	}
 	b.setLocalLocked(o)
 	b.signalChangeLocked()
@@ -92,7 +92,7 @@ func (b *Store) commitWrite(ctx context.Context, o *localWrite) error {
 	case b.own[o.Key] != o: // already applied, or superseded
 	case err == nil:
 		o.committedAt = b.o.Clock.Now()
-	case errors.Is(err, ErrNoRoom):
+	case errors.Is(err, ErrFull):
 		b.dropLocalLocked(o.Key)
 		b.signalChangeLocked()
 	}
@@ -140,7 +140,7 @@ func (b *Store) propose(ctx context.Context, o *localWrite) error {
 			}
 		}
 		if !clock.Pause(ctx, wait) {
-			return fmt.Errorf("%w (shard %d)", ErrHere, shard)
+			return fmt.Errorf("%w (shard %d)", ErrLocalOnly, shard)
 		}
 	}
 }

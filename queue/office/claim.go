@@ -47,12 +47,12 @@ func (l *Leader) Claim(ctx context.Context, id mail.MessageID, recipients []uint
 // BeginClaim proposes a claim on recipients of a message without waiting for the commit. The caller must call Wait
 // before the final dot. BeginClaim returns ErrStale if a recipient is not pending or the message is held, and
 // ErrLeadershipLost if this node no longer leads the shard.
-func (l *Leader) BeginClaim(id mail.MessageID, recipients []uint32) (*Claiming, error) {
+func (l *Leader) BeginClaim(id mail.MessageID, recipients []uint32) (*PendingClaim, error) {
 	return l.BeginDelegated(id, recipients, event.Delegation{})
 }
 
 // BeginDelegated is like BeginClaim for an attempt that another node makes. The claim is still this process's own.
-func (l *Leader) BeginDelegated(id mail.MessageID, recipients []uint32, d event.Delegation) (*Claiming, error) {
+func (l *Leader) BeginDelegated(id mail.MessageID, recipients []uint32, d event.Delegation) (*PendingClaim, error) {
 	if !l.hasLease() {
 		return nil, ErrLeadershipLost
 	}
@@ -62,8 +62,8 @@ func (l *Leader) BeginDelegated(id mail.MessageID, recipients []uint32, d event.
 	return l.startClaim(id, recipients, d)
 }
 
-// Claiming is a proposed claim. Its exported methods are not safe for concurrent use.
-type Claiming struct {
+// PendingClaim is a proposed claim. Its exported methods are not safe for concurrent use.
+type PendingClaim struct {
 	claim Claim
 	// decided is set by whichever happens first: the caller gives up, or is granted the attempt.
 	decided atomic.Bool
@@ -81,7 +81,7 @@ type Claiming struct {
 // has the claim on stable storage and this node has applied it. It can also return the errors of BeginClaim. If the
 // caller gives up, the recipients are returned to the queue as soon as the claim commits. Later calls return
 // the same result.
-func (c *Claiming) Wait(ctx context.Context, limit time.Duration) (Claim, error) {
+func (c *PendingClaim) Wait(ctx context.Context, limit time.Duration) (Claim, error) {
 	if !c.known {
 		c.err = c.awaitVerdict(ctx, limit)
 		c.known = true
@@ -94,7 +94,7 @@ func (c *Claiming) Wait(ctx context.Context, limit time.Duration) (Claim, error)
 
 // SettledAt returns when the claim was committed or refused, which may be long before Wait is called. It
 // returns the zero time if that has not happened.
-func (c *Claiming) SettledAt() time.Time {
+func (c *PendingClaim) SettledAt() time.Time {
 	if at := c.settledAt.Load(); at != 0 {
 		return time.Unix(0, at)
 	}
@@ -102,7 +102,7 @@ func (c *Claiming) SettledAt() time.Time {
 }
 
 // awaitVerdict waits for the claim's verdict, or abandons the claim when ctx ends or limit passes.
-func (c *Claiming) awaitVerdict(ctx context.Context, limit time.Duration) error {
+func (c *PendingClaim) awaitVerdict(ctx context.Context, limit time.Duration) error {
 	select {
 	case v := <-c.settled:
 		return claimError(v)
@@ -142,14 +142,14 @@ func claimError(v batch.Verdict) error {
 }
 
 // startClaim numbers a claim and passes it to the log writer, which calls finishClaim with the verdict.
-func (l *Leader) startClaim(id mail.MessageID, recipients []uint32, d event.Delegation) (*Claiming, error) {
-	c := &Claiming{settled: make(chan batch.Verdict, 1)}
+func (l *Leader) startClaim(id mail.MessageID, recipients []uint32, d event.Delegation) (*PendingClaim, error) {
+	c := &PendingClaim{settled: make(chan batch.Verdict, 1)}
 	c.claim = Claim{ID: id, Recipients: slices.Clone(recipients)}
-	free := func() (f state.Free, ok bool) {
-		l.view(func(r state.Reader) { f, ok = state.ToClaim(r, id, recipients) })
+	free := func() (f state.Claimable, ok bool) {
+		l.view(func(r state.Reader) { f, ok = state.LoadClaimable(r, id, recipients) })
 		return f, ok
 	}
-	entered, err := l.overlay.enter(id, recipients, free, func(f state.Free, number uint32) error {
+	entered, err := l.overlay.enter(id, recipients, free, func(f state.Claimable, number uint32) error {
 		c.claim.Number = number
 		c.more = f.More
 		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: l.opt.Self, Delegation: d}
@@ -169,7 +169,7 @@ func (l *Leader) startClaim(id mail.MessageID, recipients []uint32, d event.Dele
 
 // finishClaim handles the verdict on a claim: it registers the attempt, or returns the claim if the caller has
 // given up.
-func (l *Leader) finishClaim(c *Claiming, v batch.Verdict) {
+func (l *Leader) finishClaim(c *PendingClaim, v batch.Verdict) {
 	applied := v.Err == nil && v.Result == state.Applied
 	wanted := applied && c.decided.CompareAndSwap(false, true)
 	if wanted {

@@ -61,7 +61,7 @@ func (l *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdic
 	}
 	if l.opt.Exclusive != nil && slices.ContainsFunc(g.Events, stopsDelivery) {
 		if err := l.opt.Exclusive(ctx, l.shard, l.term); err != nil {
-			settled <- batch.Verdict{Err: fmt.Errorf("%w: %w", batch.ErrNoOffice, err)}
+			settled <- batch.Verdict{Err: fmt.Errorf("%w: %w", batch.ErrNoLeader, err)}
 			return settled
 		}
 	}

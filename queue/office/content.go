@@ -25,9 +25,9 @@ var (
 	ErrNotFound = errors.New("no such message")
 	// ErrDamaged means that the stored content does not match its digest.
 	ErrDamaged = errors.New("stored content is damaged")
-	// ErrElsewhere means that the content is corrupt on this node. The next attempt will read it from a node
+	// ErrLocalCopyDamaged means that the content is corrupt on this node. The next attempt will read it from a node
 	// with an intact copy.
-	ErrElsewhere = errors.New("the content is corrupt on this node")
+	ErrLocalCopyDamaged = errors.New("the content is corrupt on this node")
 )
 
 const (
@@ -60,7 +60,7 @@ func (l *Leader) Content(id mail.MessageID) (io.ReadCloser, int64, error) {
 // not be sent.
 //
 // Missing or corrupt content is fetched from another replica. If none has an intact copy, the message is held,
-// never bounced, and the error is ErrDamaged (PROTOCOL 13). After ErrElsewhere, the next attempt reads the
+// never bounced, and the error is ErrDamaged (PROTOCOL 13). After ErrLocalCopyDamaged, the next attempt reads the
 // intact copy. After encryption.ErrNoKey the message is intact, and must wait.
 func (l *Leader) Open(a *event.Accepted) (io.ReadCloser, error) {
 	if a.Encrypted() {
@@ -97,7 +97,7 @@ func (l *Leader) partLoader(a *event.Accepted) func(uint32) ([]byte, error) {
 }
 
 // repairLastPart finds a node with an intact copy of the content. It returns that node's last part if the
-// parts already returned were correct, and otherwise ErrElsewhere.
+// parts already returned were correct, and otherwise ErrLocalCopyDamaged.
 func (l *Leader) repairLastPart(a *event.Accepted, partSums []content.Sum) ([]byte, error) {
 	l.opt.Log.Error("message content is corrupt on this node; fetching it from another replica", "id", a.ID)
 	for _, node := range call.Holders(l.opt.Members, l.shard) {
@@ -110,7 +110,7 @@ func (l *Leader) repairLastPart(a *event.Accepted, partSums []content.Sum) ([]by
 		if slices.Equal(sums[:len(partSums)], partSums) {
 			return last, nil
 		}
-		return nil, fmt.Errorf("message %s: %w, but intact on %s", a.ID, ErrElsewhere, node)
+		return nil, fmt.Errorf("message %s: %w, but intact on %s", a.ID, ErrLocalCopyDamaged, node)
 	}
 	return nil, l.holdDamaged(a)
 }
@@ -203,7 +203,7 @@ func (l *Leader) holdDamaged(a *event.Accepted) error {
 		return fmt.Errorf("%w: %s has already left the queue", ErrNotFound, a.ID)
 	}
 	if l.IsFollower() { // only the leader's replica is known to be complete
-		return fmt.Errorf("message %s: %w", a.ID, ErrElsewhere)
+		return fmt.Errorf("message %s: %w", a.ID, ErrLocalCopyDamaged)
 	}
 	l.opt.Counters.Damaged.Add(l.ctx, 1)
 	l.opt.Log.Error("message content is corrupt on every reachable replica; the message has been put on hold", "id", a.ID)

@@ -43,7 +43,7 @@ func (l *Leader) enqueueResubmission(w batch.PendingGroup, first mail.MessageID)
 		defer cancel()
 		has, err := l.opt.Zones.AwaitZones(ctx, l.shard, l.term)
 		if err != nil || !has || l.zoneWaits.has(first) {
-			w.Settled(batch.Verdict{Err: batch.ErrRepeats})
+			w.Settled(batch.Verdict{Err: batch.ErrDuplicatePending})
 			return
 		}
 		if err := l.log.Enqueue(w); err != nil {
@@ -51,7 +51,7 @@ func (l *Leader) enqueueResubmission(w batch.PendingGroup, first mail.MessageID)
 		}
 	}
 	if !l.opt.Spawn(wait) {
-		w.Settled(batch.Verdict{Err: batch.ErrNoOffice})
+		w.Settled(batch.Verdict{Err: batch.ErrNoLeader})
 	}
 }
 
@@ -61,7 +61,7 @@ func (l *Leader) registerZoneWaits(groups []batch.PendingGroup) []batch.PendingG
 	return slices.DeleteFunc(groups, func(w batch.PendingGroup) bool {
 		repeats := isNewMessage(w.Group) && !l.zoneWaits.enter(w.Group.ID, dedupKey(w.Group))
 		if repeats {
-			w.Settled(batch.Verdict{Err: batch.ErrRepeats})
+			w.Settled(batch.Verdict{Err: batch.ErrDuplicatePending})
 		}
 		return repeats
 	})

@@ -32,7 +32,7 @@ func Known(level int, g event.Group) error { return CheckFormatVersion(level, g)
 // Begin is the former name of BeginClaim.
 //
 // Deprecated: Use [Leader.BeginClaim].
-func (l *Leader) Begin(id mail.MessageID, recipients []uint32) (*Claiming, error) {
+func (l *Leader) Begin(id mail.MessageID, recipients []uint32) (*PendingClaim, error) {
 	return l.BeginClaim(id, recipients)
 }
 
@@ -69,3 +69,23 @@ func (l *Leader) Settle(ctx context.Context) time.Duration { return l.ResolveOrp
 func (l *Leader) TakeoverTime(m *state.Message) (at time.Time, ok bool) {
 	return l.FailoverTime(m)
 }
+
+// Unsettled is the former name of WithheldMessages.
+//
+// Deprecated: Use [WithheldMessages].
+type Unsettled = WithheldMessages
+
+// Claiming is the former name of PendingClaim.
+//
+// Deprecated: Use [PendingClaim].
+type Claiming = PendingClaim
+
+// Operated is the former name of OperatorChanges.
+//
+// Deprecated: Use [Leader.OperatorChanges].
+func (l *Leader) Operated() <-chan struct{} { return l.OperatorChanges() }
+
+// ErrElsewhere is the former name of ErrLocalCopyDamaged.
+//
+// Deprecated: Use [ErrLocalCopyDamaged].
+var ErrElsewhere = ErrLocalCopyDamaged

@@ -37,7 +37,7 @@ type Options struct {
 	View func(shard uint16) View
 	// Spawn starts a goroutine, or returns false during shutdown.
 	Spawn     func(func()) bool
-	Unsettled Unsettled
+	Unsettled WithheldMessages
 	// Zones is nil if a quorum is enough to acknowledge new mail.
 	Zones Zones
 	// Level returns the format version that events may use.
@@ -64,9 +64,9 @@ type Options struct {
 	Tracer      trace.Tracer
 }
 
-// Unsettled is the set of messages that this process must not claim, because their clients are waiting for a
+// WithheldMessages is the set of messages that this process must not claim, because their clients are waiting for a
 // reply or were told to retry. unsettled.List implements it.
-type Unsettled interface {
+type WithheldMessages interface {
 	// Has reports whether the message is in the set. It is safe for concurrent use and does not block.
 	Has(id mail.MessageID) bool
 }

@@ -67,7 +67,7 @@ func newShard(t *testing.T) *shard {
 
 // Propose implements batch.Shards. An active leader never calls it.
 func (s *shard) Propose(context.Context, uint16, event.Group) batch.Verdict {
-	return batch.Verdict{Err: batch.ErrNoOffice}
+	return batch.Verdict{Err: batch.ErrNoLeader}
 }
 
 // RoundTrip implements batch.Shards.
@@ -204,7 +204,7 @@ func TestContentIsFetchedFromAReplica(t *testing.T) {
 			id := s.accept(c.parts...)
 			c.spoil(s, id)
 			for range c.tries - 1 {
-				if _, held, err := s.read(id); !errors.Is(err, ErrElsewhere) || held {
+				if _, held, err := s.read(id); !errors.Is(err, ErrLocalCopyDamaged) || held {
 					t.Fatalf("read() = %v, held %v, want ErrElsewhere and not held", err, held)
 				}
 			}

@@ -32,7 +32,7 @@ func (o *overlay) has(id mail.MessageID) bool {
 // enter numbers a claim, calls propose and records the claim, all under the lock so that claims reach the log
 // in order. free checks the recipients in the latest state and must be fast. enter returns false if a
 // recipient cannot be claimed or propose fails.
-func (o *overlay) enter(id mail.MessageID, recipients []uint32, free func() (state.Free, bool), propose func(f state.Free, number uint32) error) (bool, error) {
+func (o *overlay) enter(id mail.MessageID, recipients []uint32, free func() (state.Claimable, bool), propose func(f state.Claimable, number uint32) error) (bool, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	f, ok := free()

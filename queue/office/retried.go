@@ -82,11 +82,11 @@ func (l *Leader) WasRetried(id mail.MessageID) bool {
 	return ok && l.opt.Clock.Now().Sub(at) < retriedFor
 }
 
-// Operated returns a channel that is signaled when a message is held, released, resumed, removed, bounced or
+// OperatorChanges returns a channel that is signaled when a message is held, released, resumed, removed, bounced or
 // edited. It must have only one reader.
-func (l *Leader) Operated() <-chan struct{} { return l.retried.operated }
+func (l *Leader) OperatorChanges() <-chan struct{} { return l.retried.operated }
 
-// signalOperation signals the Operated channel if the event is one of those actions.
+// signalOperation signals the OperatorChanges channel if the event is one of those actions.
 func (l *Leader) signalOperation(ev event.Event) {
 	switch ev.(type) {
 	case *event.Held, *event.Released, *event.Resumed, *event.Removed, *event.Bounced, *event.Edited:

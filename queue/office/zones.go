@@ -144,7 +144,7 @@ func (l *Leader) awaitZones(groups []zoneWaiter) {
 			case l.zoneWaits.decide(w.Group.ID, confirmed || l.alreadyAttempted(w)):
 				l.notifySubmitter(w, w.verdict)
 			case w.verdict.Result == state.Repeated: // this submission was not stored
-				l.notifySubmitter(w, batch.Verdict{Err: batch.ErrRepeats})
+				l.notifySubmitter(w, batch.Verdict{Err: batch.ErrDuplicatePending})
 			default:
 				left = append(left, w)
 			}

@@ -119,7 +119,7 @@ func TestResubmissionIsNotProposedWithOneZone(t *testing.T) {
 	s.do(first.ID, first.Events...)
 	s.running.Wait()
 	s.leader.opt.Zones = oneZone{}
-	if v := s.leader.ProposeOne(t.Context(), accepted(2)); !v.NotProposed() || !errors.Is(v.Err, batch.ErrRepeats) {
+	if v := s.leader.ProposeOne(t.Context(), accepted(2)); !v.NotProposed() || !errors.Is(v.Err, batch.ErrDuplicatePending) {
 		t.Errorf("ProposeOne() = %+v, want not proposed with ErrRepeats", v)
 	}
 }
@@ -141,12 +141,12 @@ func TestWhatNobodyWasToldOfIsWithdrawn(t *testing.T) {
 			one, two := s.leader.enqueue(t.Context(), first), s.leader.enqueue(t.Context(), second)
 			close(known)
 			v := []batch.Verdict{<-one, <-two}
-			if v[0].Result != state.Abandoned || !errors.Is(v[1].Err, batch.ErrRepeats) {
+			if v[0].Result != state.Abandoned || !errors.Is(v[1].Err, batch.ErrDuplicatePending) {
 				t.Errorf("concurrent verdicts = %+v, want Abandoned and ErrRepeats", v)
 			}
 			continue
 		}
-		if v := s.leader.ProposeOne(t.Context(), second); !errors.Is(v.Err, batch.ErrRepeats) {
+		if v := s.leader.ProposeOne(t.Context(), second); !errors.Is(v.Err, batch.ErrDuplicatePending) {
 			t.Errorf("ProposeOne(second) = %+v, want ErrRepeats", v)
 		}
 		if v := s.leader.ProposeOne(t.Context(), first); v.Err != nil || v.Result != state.Abandoned {
@@ -183,7 +183,7 @@ func (l leaving) Commit(ctx context.Context, id uint16, term uint64, b []byte) (
 	e, err := event.Decode(bytes.Clone(b))
 	if err == nil && e.Groups[0].Events[0].Kind() == event.KindRemoved {
 		time.AfterFunc(time.Millisecond, l.leader.End)
-		return nil, batch.ErrNoOffice
+		return nil, batch.ErrNoLeader
 	}
 	return l.shard.Commit(ctx, id, term, b)
 }

@@ -86,7 +86,7 @@ func divideConnections(wanting []*holder, limit int, scarce bool, now time.Time)
 			h.usable = min(h.wanted, h.active+h.demand.Few)
 		}
 	}
-	entitle(wanting, weights, limit)
+	assignEntitlements(wanting, weights, limit)
 	var candidates []*holder
 	for _, h := range wanting {
 		h.target.Connections = int(h.entitled + epsilon)
@@ -186,9 +186,9 @@ func (h *holder) priority() mail.Priority {
 	return h.demand.Priority
 }
 
-// entitle sets each holder's entitlement to its weighted share of limit. None gets more than it can use, and the
-// others divide what it leaves.
-func entitle(holders []*holder, weights []float64, limit int) {
+// assignEntitlements sets each holder's entitlement to its weighted share of limit. None gets more than it can
+// use, and the others divide what it leaves.
+func assignEntitlements(holders []*holder, weights []float64, limit int) {
 	order := make([]int, len(holders))
 	total := 0.0
 	for i := range order {
@@ -247,7 +247,7 @@ func compareClaims(a, b *holder, now time.Time) int {
 	case ca == claimBrief: // the node whose last turn is longest ago
 		return cmp.Or(a.lastTurn(now).Compare(b.lastTurn(now)), cmp.Compare(a.node, b.node))
 	}
-	return cmp.Or(cmp.Compare(b.standing(), a.standing()), cmp.Compare(a.node, b.node))
+	return cmp.Or(cmp.Compare(b.effectiveBalance(), a.effectiveBalance()), cmp.Compare(a.node, b.node))
 }
 
 // lastTurn returns when the node last had a turn.
@@ -258,8 +258,8 @@ func (h *holder) lastTurn(now time.Time) time.Time {
 	return h.changedAt
 }
 
-// standing returns the node's balance, plus its lead if it has the turn.
-func (h *holder) standing() float64 {
+// effectiveBalance returns the node's balance, plus its lead if it has the turn.
+func (h *holder) effectiveBalance() float64 {
 	if h.hasTurn() {
 		return h.balance + holderLead
 	}

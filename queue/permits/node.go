@@ -92,8 +92,8 @@ func (nd *Node) livePermits() []*Permit {
 // wake triggers an early refresh.
 func (nd *Node) wake() { notify(nd.wakeup) }
 
-// hurry triggers a refresh without the usual gap.
-func (nd *Node) hurry() { notify(nd.hurried) }
+// refreshNow triggers a refresh without the usual gap.
+func (nd *Node) refreshNow() { notify(nd.hurried) }
 
 // notify sends on a channel without blocking.
 func notify(ch chan struct{}) {

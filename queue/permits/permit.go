@@ -102,7 +102,7 @@ func (p *Permit) Ended(active int, satisfied bool) {
 	}
 	p.mu.Unlock()
 	if awaited { // another node is waiting for this connection
-		p.node.hurry()
+		p.node.refreshNow()
 	} else if satisfied {
 		p.node.wake()
 	}
@@ -255,7 +255,7 @@ func (p *Permit) storeGrant(g Grant, requestedAt time.Time, term uint64) {
 	}
 	switch {
 	case g.Connections < p.held.Connections && p.active < p.held.Connections, g.Share < p.held.Share-epsilon:
-		p.node.hurry() // to acknowledge the reduction
+		p.node.refreshNow() // to acknowledge the reduction
 	case g.More:
 		p.node.wake()
 	}

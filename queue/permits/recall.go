@@ -19,7 +19,7 @@ const maxRecalls = 64
 // recall asks a node to report at once. It does not block.
 func (nd *Node) recall(node string) {
 	if node == nd.o.Node {
-		nd.hurry()
+		nd.refreshNow()
 		return
 	}
 	select {
@@ -48,6 +48,6 @@ func (nd *Node) sendRecalls(ctx context.Context) {
 
 // serveChanged handles callChanged.
 func (nd *Node) serveChanged(context.Context, struct{}) (struct{}, error) {
-	nd.hurry()
+	nd.refreshNow()
 	return struct{}{}, nil
 }

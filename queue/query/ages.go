@@ -59,8 +59,8 @@ type Group struct {
 	Ages Ages
 }
 
-// Chosen holds the counts of the selected messages. Groups is sorted by recipient count, largest first.
-type Chosen struct {
+// SelectionCounts holds the counts of the selected messages. Groups is sorted by recipient count, largest first.
+type SelectionCounts struct {
 	Totals
 	Groups []Group
 }
@@ -87,17 +87,17 @@ type agesResponse struct {
 }
 
 // serveAges counts one page of selected messages in this node's replica.
-func (a *Asker) serveAges(ctx context.Context, req agesRequest) (agesResponse, error) {
+func (qc *Client) serveAges(ctx context.Context, req agesRequest) (agesResponse, error) {
 	c := agesResponse{Groups: map[string]Ages{}, By: req.By}
-	now := a.o.Now()
-	matches, err := a.compile(req.Selection, now)
+	now := qc.o.Now()
+	matches, err := qc.compile(req.Selection, now)
 	if err != nil {
 		return c, err
 	}
 	scanned := 0
-	viewed := a.o.Replicas.View(req.Shard, func(r state.Reader) {
+	viewed := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
 		state.EachQueued(r, req.After, func(id mail.MessageID) bool {
-			if scanned == maxCounted || a.overdue(now, scanned) || ctx.Err() != nil {
+			if scanned == maxCounted || qc.overdue(now, scanned) || ctx.Err() != nil {
 				c.More = true
 				return false
 			}
@@ -178,17 +178,17 @@ func (resp *agesResponse) group(m *state.Message, req agesRequest, now time.Time
 	}
 }
 
-// CountChosen counts the selected messages of all shards. Unless by is empty, it also groups their queued
+// CountSelected counts the selected messages of all shards. Unless by is empty, it also groups their queued
 // recipients by domain, host, sender or application.
-func (a *Asker) CountChosen(ctx context.Context, s Selection, by string) (Chosen, error) {
-	var all Chosen
+func (qc *Client) CountSelected(ctx context.Context, s Selection, by string) (SelectionCounts, error) {
+	var all SelectionCounts
 	if !slices.Contains([]string{"", ByDomain, ByHost, BySender, byApplication}, by) {
 		return all, fmt.Errorf("recipients can be grouped by %s, %s, %s or %s, but not by %q", ByDomain, ByHost, BySender, byApplication, by)
 	}
-	if _, err := a.compile(s, a.o.Now()); err != nil {
+	if _, err := qc.compile(s, qc.o.Now()); err != nil {
 		return all, err
 	}
-	shards, err := a.shards()
+	shards, err := qc.shards()
 	if err != nil {
 		return all, err
 	}
@@ -201,7 +201,7 @@ func (a *Asker) CountChosen(ctx context.Context, s Selection, by string) (Chosen
 	for _, id := range shards {
 		wg.Go(func() {
 			for req := (agesRequest{Shard: id, Selection: s, By: by}); ; {
-				c, stale, err := queryLeader(ctx, a, id, selectionMethod(s, callAges), a.serveAges, req)
+				c, stale, err := queryLeader(ctx, qc, id, selectionMethod(s, callAges), qc.serveAges, req)
 				if err == nil && by == byApplication && c.By != by {
 					c = agesResponse{}
 					err = fmt.Errorf("the leader of shard %d runs an older version, which cannot group by application; upgrade all nodes first", id)

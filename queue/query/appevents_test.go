@@ -24,7 +24,7 @@ func (f missingShard) View(shard uint16, see func(state.Reader)) error {
 
 func (f missingShard) Glance(shard uint16, see func(state.Reader)) error { return f.View(shard, see) }
 
-// A client that starts at ToldEnd gets only later events.
+// A client that starts at LatestApplicationCursors gets only later events.
 func TestToldEndSkipsExistingEvents(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		send := func(k byte) mail.MessageID {
@@ -33,7 +33,7 @@ func TestToldEndSkipsExistingEvents(t *testing.T) {
 			return id
 		}
 		send(1)
-		at, err := n.b.ToldEnd(t.Context(), "shop")
+		at, err := n.b.LatestApplicationCursors(t.Context(), "shop")
 		if reported, lost := n.b.ApplicationEvents(t.Context(), "shop", at, time.Time{}, 10); err != nil || lost != nil || len(reported) != 0 {
 			t.Errorf("ApplicationEvents() after %+v = %+v; errors %v, %v; want no events", at, reported, err, lost)
 		}
@@ -47,7 +47,7 @@ func TestToldEndSkipsExistingEvents(t *testing.T) {
 		}
 		r := missingShard{replica{nodes: n, name: "n1"}}
 		more := New(Options{Node: "n1", Members: r, Leaders: r, Replicas: r, Now: time.Now, Spawn: n.spawn})
-		if at, err := more.ToldEnd(t.Context(), "shop"); !errors.Is(err, errNone) {
+		if at, err := more.LatestApplicationCursors(t.Context(), "shop"); !errors.Is(err, errNone) {
 			t.Errorf("ToldEnd() with an unreachable shard = %+v, %v, want errNone", at, err)
 		}
 	})

@@ -18,14 +18,14 @@ import (
 
 const callAppEvents rpc.Method[appEventsRequest, appEventsResponse] = "queue.told"
 
-// ErrForgotten means that the events after a cursor have expired from the history.
-var ErrForgotten = errors.New("the events after this cursor have expired from the history")
+// ErrCursorExpired means that the events after a cursor have expired from the history.
+var ErrCursorExpired = errors.New("the events after this cursor have expired from the history")
 
 // appEventsRequest asks a shard for an application's events after a position.
 type appEventsRequest struct {
-	Shard       uint16      `json:"shard"`
-	Application string      `json:"application"`
-	After       state.Place `json:"after"`
+	Shard       uint16                  `json:"shard"`
+	Application string                  `json:"application"`
+	After       state.ApplicationCursor `json:"after"`
 	// From is the first day to return events for.
 	From  uint32 `json:"from,omitempty"`
 	Limit int    `json:"limit"`
@@ -37,7 +37,7 @@ func (r appEventsRequest) shardID() uint16 { return r.Shard }
 type appEventsResponse struct {
 	Events    []eventRef                  `json:"events"`
 	Histories map[mail.MessageID][][]byte `json:"histories"`
-	Next      state.Place                 `json:"next"`
+	Next      state.ApplicationCursor     `json:"next"`
 	// Since is the first retained day. Forgotten is set if events after the requested position have expired.
 	Since     uint32 `json:"since"`
 	Forgotten bool   `json:"forgotten,omitempty"`
@@ -45,14 +45,15 @@ type appEventsResponse struct {
 
 // eventRef is the position of an event and its index in the message's history.
 type eventRef struct {
-	state.Place
+	state.ApplicationCursor
 	ID     mail.MessageID `json:"id"`
 	Record uint32         `json:"record"`
 }
 
-// Told is an event of a message submitted by an application.
-type Told struct {
+// ApplicationEvent is an event of a message submitted by an application.
+type ApplicationEvent struct {
 	Shard uint16
+	// Place is the position of the event, a state.ApplicationCursor.
 	state.Place
 	// History is the message's history, and Record is the index of the event in it.
 	History []state.Record
@@ -60,28 +61,28 @@ type Told struct {
 }
 
 // Event returns the history record of the event.
-func (t *Told) Event() state.Record { return t.History[t.Record] }
+func (t *ApplicationEvent) Event() state.Record { return t.History[t.Record] }
 
 // Application returns the name of the API key that submitted the message, or "".
-func (t *Told) Application() string {
+func (t *ApplicationEvent) Application() string {
 	a, _ := t.History[0].Event.(*event.Accepted)
 	return a.Application.Name
 }
 
 // serveAppEvents returns an application's next events from this node's replica. A lagging replica returns
 // fewer events, but never different ones.
-func (a *Asker) serveAppEvents(ctx context.Context, req appEventsRequest) (appEventsResponse, error) {
+func (qc *Client) serveAppEvents(ctx context.Context, req appEventsRequest) (appEventsResponse, error) {
 	t := appEventsResponse{Next: req.After, Histories: map[mail.MessageID][][]byte{}}
 	hasNew := true // clients poll constantly, and usually there is nothing new
-	if err := a.o.Replicas.Glance(req.Shard, func(r state.Reader) { hasNew = state.MayHaveEventsAfter(r, req.After) }); err != nil || !hasNew {
+	if err := qc.o.Replicas.Glance(req.Shard, func(r state.Reader) { hasNew = state.MayHaveEventsAfter(r, req.After) }); err != nil || !hasNew {
 		return t, err
 	}
 	limit := min(max(req.Limit, 1), maxListed)
 	size := 0
-	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
+	err := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
 		t.Since = state.FirstApplicationEventDay(r)
 		t.Forgotten = state.IsCursorExpired(r, req.After)
-		t.Next = state.ApplicationEvents(r, req.Application, req.After, req.From, func(at state.Place, id mail.MessageID, n uint32) bool {
+		t.Next = state.ApplicationEvents(r, req.Application, req.After, req.From, func(at state.ApplicationCursor, id mail.MessageID, n uint32) bool {
 			if _, known := t.Histories[id]; !known {
 				records, _ := state.History(r, id)
 				rows := make([][]byte, len(records))
@@ -98,10 +99,10 @@ func (a *Asker) serveAppEvents(ctx context.Context, req appEventsRequest) (appEv
 	return t, errors.Join(err, ctx.Err())
 }
 
-// ToldEnd returns the position after the application's last event in each shard. It fails if any shard does
-// not respond, because a missing position would mean replaying that shard from the start.
-func (a *Asker) ToldEnd(ctx context.Context, application string) (map[uint16]state.Place, error) {
-	shards, err := a.shards()
+// LatestApplicationCursors returns the position after the application's last event in each shard. It fails if any
+// shard does not respond, because a missing position would mean replaying that shard from the start.
+func (qc *Client) LatestApplicationCursors(ctx context.Context, application string) (map[uint16]state.ApplicationCursor, error) {
+	shards, err := qc.shards()
 	if err != nil {
 		return nil, err
 	}
@@ -110,11 +111,11 @@ func (a *Asker) ToldEnd(ctx context.Context, application string) (map[uint16]sta
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			responses[i], _, errs[i] = queryLeader(ctx, a, id, callAppEvents, a.serveAppEvents, appEventsRequest{id, application, state.Place{}, math.MaxUint32, 1})
+			responses[i], _, errs[i] = queryLeader(ctx, qc, id, callAppEvents, qc.serveAppEvents, appEventsRequest{id, application, state.ApplicationCursor{}, math.MaxUint32, 1})
 		})
 	}
 	wg.Wait()
-	end := map[uint16]state.Place{}
+	end := map[uint16]state.ApplicationCursor{}
 	for i, id := range shards {
 		end[id] = responses[i].Next
 	}
@@ -125,10 +126,10 @@ func (a *Asker) ToldEnd(ctx context.Context, application string) (map[uint16]sta
 // returned once, and the events of a message are in order. If since is nonzero, earlier days are skipped.
 //
 // Unresponsive shards are left for a later call, unless all shards fail. If events after a position have
-// expired, it deletes that position and returns ErrForgotten, so that the next call continues with the oldest
+// expired, it deletes that position and returns ErrCursorExpired, so that the next call continues with the oldest
 // retained events.
-func (a *Asker) ApplicationEvents(ctx context.Context, application string, after map[uint16]state.Place, since time.Time, limit int) ([]Told, error) {
-	shards, err := a.shards()
+func (qc *Client) ApplicationEvents(ctx context.Context, application string, after map[uint16]state.ApplicationCursor, since time.Time, limit int) ([]ApplicationEvent, error) {
+	shards, err := qc.shards()
 	if err != nil {
 		return nil, err
 	}
@@ -141,14 +142,14 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			responses[i], _, errs[i] = queryLeader(ctx, a, id, callAppEvents, a.serveAppEvents, appEventsRequest{id, application, after[id], from, limit})
+			responses[i], _, errs[i] = queryLeader(ctx, qc, id, callAppEvents, qc.serveAppEvents, appEventsRequest{id, application, after[id], from, limit})
 		})
 	}
 	wg.Wait()
 	if err := dropExpiredPositions(after, shards, responses); err != nil {
 		return nil, err
 	}
-	var all []Told
+	var all []ApplicationEvent
 	failed := 0
 	for i, id := range shards {
 		if errs[i] != nil {
@@ -164,10 +165,10 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 	if failed == len(shards) {
 		return nil, errors.Join(errs...)
 	}
-	slices.SortStableFunc(all, func(a, b Told) int { return a.Event().At.Compare(b.Event().At) })
+	slices.SortStableFunc(all, func(a, b ApplicationEvent) int { return a.Event().At.Compare(b.Event().At) })
 	page := all[:min(len(all), limit)]
 	for i, id := range shards {
-		if errs[i] == nil && !slices.ContainsFunc(all[len(page):], func(t Told) bool { return t.Shard == id }) {
+		if errs[i] == nil && !slices.ContainsFunc(all[len(page):], func(t ApplicationEvent) bool { return t.Shard == id }) {
 			after[id] = responses[i].Next
 		}
 	}
@@ -179,20 +180,20 @@ func (a *Asker) ApplicationEvents(ctx context.Context, application string, after
 	return page, nil
 }
 
-// dropExpiredPositions deletes the positions whose following events have expired, and returns ErrForgotten if
+// dropExpiredPositions deletes the positions whose following events have expired, and returns ErrCursorExpired if
 // there were any.
-func dropExpiredPositions(after map[uint16]state.Place, shards []uint16, responses []appEventsResponse) (err error) {
+func dropExpiredPositions(after map[uint16]state.ApplicationCursor, shards []uint16, responses []appEventsResponse) (err error) {
 	for i, id := range shards {
 		if _, known := after[id]; known && responses[i].Forgotten {
 			delete(after, id)
-			err = fmt.Errorf("%w; the oldest retained event is from %s", ErrForgotten, state.Place{Day: responses[i].Since}.Start().Format(time.DateOnly))
+			err = fmt.Errorf("%w; the oldest retained event is from %s", ErrCursorExpired, state.ApplicationCursor{Day: responses[i].Since}.Start().Format(time.DateOnly))
 		}
 	}
 	return err
 }
 
 // events decodes the response into the application's events, each with its history.
-func (r *appEventsResponse) events(shard uint16, application string) ([]Told, error) {
+func (r *appEventsResponse) events(shard uint16, application string) ([]ApplicationEvent, error) {
 	histories := map[mail.MessageID][]state.Record{}
 	for id, rows := range r.Histories {
 		for _, row := range rows {
@@ -203,10 +204,10 @@ func (r *appEventsResponse) events(shard uint16, application string) ([]Told, er
 			histories[id] = append(histories[id], rec)
 		}
 	}
-	var list []Told
+	var list []ApplicationEvent
 	for _, e := range r.Events {
 		if h := histories[e.ID]; int(e.Record) < len(h) && submittedBy(h, application) { // otherwise expired, or another application's
-			list = append(list, Told{Shard: shard, Place: e.Place, History: h, Record: int(e.Record)})
+			list = append(list, ApplicationEvent{Shard: shard, Place: e.ApplicationCursor, History: h, Record: int(e.Record)})
 		}
 	}
 	return list, nil

@@ -91,15 +91,15 @@ func (s *backlogScan) fresh() bool {
 
 // serveBacklog returns the backlog of this node's replica. If the caller gives up, the scan continues so that
 // the next caller can use its result.
-func (a *Asker) serveBacklog(ctx context.Context, req countRequest) (backlogResponse, error) {
-	b := &a.backlogs
+func (qc *Client) serveBacklog(ctx context.Context, req countRequest) (backlogResponse, error) {
+	b := &qc.backlogs
 	b.mu.Lock()
 	g := b.shards[req.Shard]
 	if g == nil || !g.fresh() {
 		g = &backlogScan{done: make(chan struct{})}
-		if !a.o.Spawn(func(ctx context.Context) {
+		if !qc.o.Spawn(func(ctx context.Context) {
 			defer close(g.done)
-			g.response, g.err = a.scanBacklog(ctx, req.Shard)
+			g.response, g.err = qc.scanBacklog(ctx, req.Shard)
 		}) {
 			b.mu.Unlock()
 			return backlogResponse{}, context.Canceled // the node is shutting down
@@ -119,10 +119,10 @@ func (a *Asker) serveBacklog(ctx context.Context, req countRequest) (backlogResp
 }
 
 // scanBacklog scans a shard's queued messages and sums them by recipient domain.
-func (a *Asker) scanBacklog(ctx context.Context, shard uint16) (backlogResponse, error) {
+func (qc *Client) scanBacklog(ctx context.Context, shard uint16) (backlogResponse, error) {
 	start := time.Now()
 	domains := map[string]*Backlog{}
-	err := a.o.Replicas.View(shard, func(r state.Reader) {
+	err := qc.o.Replicas.View(shard, func(r state.Reader) {
 		state.EachQueued(r, "", func(id mail.MessageID) bool {
 			if m, ok := state.Load(r, id); ok {
 				addToBacklog(m, domains)
@@ -133,7 +133,7 @@ func (a *Asker) scanBacklog(ctx context.Context, shard uint16) (backlogResponse,
 	if err != nil || ctx.Err() != nil {
 		return backlogResponse{}, cmp.Or(err, ctx.Err())
 	}
-	now := backlogResponse{Domains: make([]Backlog, 0, len(domains)), AsOf: a.o.Now()}
+	now := backlogResponse{Domains: make([]Backlog, 0, len(domains)), AsOf: qc.o.Now()}
 	for _, b := range domains {
 		now.Domains = append(now.Domains, *b)
 	}
@@ -176,12 +176,12 @@ func addToBacklog(m *state.Message, domains map[string]*Backlog) {
 // Backlog returns the domains that have queued recipients, largest first. asOf is the time of the oldest scan
 // used, which can be some time ago for a large queue. missing describes the shards that failed or had no
 // leader.
-func (a *Asker) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time, missing []string, err error) {
-	shards, err := a.shards()
+func (qc *Client) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time, missing []string, err error) {
+	shards, err := qc.shards()
 	if err != nil {
 		return nil, asOf, nil, err
 	}
-	responses, missing := queryBestEffort(ctx, a, shards, callBacklog, a.serveBacklog, func(shard uint16) countRequest { return countRequest{shard} })
+	responses, missing := queryBestEffort(ctx, qc, shards, callBacklog, qc.serveBacklog, func(shard uint16) countRequest { return countRequest{shard} })
 	sums := map[string]*Backlog{}
 	for _, l := range responses {
 		if !l.AsOf.IsZero() && (asOf.IsZero() || l.AsOf.Before(asOf)) {

@@ -27,8 +27,8 @@ const (
 	quietPeriod = 500 * time.Millisecond
 )
 
-// Mark is a cursor into a shard's history. Times are Unix milliseconds.
-type Mark struct {
+// HistoryCursor is a cursor into a shard's history. Times are Unix milliseconds.
+type HistoryCursor struct {
 	// All records before From have been sent. For messages with records at exactly From, Sent holds the number
 	// of their records sent so far.
 	From int64                  `json:"from"`
@@ -39,8 +39,8 @@ type Mark struct {
 	Next  mail.MessageID `json:"next,omitempty"`
 }
 
-// News is a message history in which Records[First:End] are new.
-type News struct {
+// HistoryUpdate is a message history in which Records[First:End] are new.
+type HistoryUpdate struct {
 	History History `json:"history"`
 	First   int     `json:"first"`
 	End     int     `json:"end"`
@@ -48,46 +48,46 @@ type News struct {
 
 // cursorRequest asks a replica for the records after Mark and, unless End is 0, before End.
 type cursorRequest struct {
-	Shard uint16 `json:"shard"`
-	Mark  Mark   `json:"mark"`
-	End   int64  `json:"end,omitempty"`
+	Shard uint16        `json:"shard"`
+	Mark  HistoryCursor `json:"mark"`
+	End   int64         `json:"end,omitempty"`
 }
 
 // cursorResponse holds new records and the cursor after them. More is set if further records may be available
 // immediately.
 type cursorResponse struct {
-	News []News `json:"news"`
-	Mark Mark   `json:"mark"`
-	More bool   `json:"more,omitempty"`
+	News []HistoryUpdate `json:"news"`
+	Mark HistoryCursor   `json:"mark"`
+	More bool            `json:"more,omitempty"`
 }
 
 // add appends the records of h that come after the cursor and before until, if there are any.
-func (n *cursorResponse) add(h History, cursor *Mark, until int64) {
+func (n *cursorResponse) add(h History, cursor *HistoryCursor, until int64) {
 	before := func(ms int64) int {
 		return sort.Search(len(h.Records), func(i int) bool { return h.Records[i].At.UnixMilli() >= ms })
 	}
 	first := max(before(cursor.From), cursor.Sent[h.Records[0].ID])
 	end := before(until)
 	if first < end {
-		n.News = append(n.News, News{h, first, end})
+		n.News = append(n.News, HistoryUpdate{h, first, end})
 	}
 }
 
 // serveSinceCursor returns the next records after a cursor from this node's replica. A replica that is behind the
 // cursor returns none.
-func (a *Asker) serveSinceCursor(_ context.Context, req cursorRequest) (cursorResponse, error) {
+func (qc *Client) serveSinceCursor(_ context.Context, req cursorRequest) (cursorResponse, error) {
 	out := cursorResponse{Mark: req.Mark}
 	m := &req.Mark
-	t := a.recentChanges.lockShard(req.Shard, a.o.Replicas.Follow)
+	t := qc.recentChanges.lockShard(req.Shard, qc.o.Replicas.Follow)
 	defer t.mu.Unlock()
 	if t.follower == nil {
 		return out, fmt.Errorf("this node has no replica of shard %d", req.Shard)
 	}
-	timeline := a.timeline(req.Shard)
+	timeline := qc.timeline(req.Shard)
 	if req.End != 0 {
 		req.End = timeline.Stamp(time.UnixMilli(req.End)).UnixMilli()
 	}
-	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
+	err := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
 		r = state.Raw(r) // cursors hold raw log timestamps
 		last := state.LastTime(r)
 		until := last.UnixMilli()
@@ -107,9 +107,9 @@ func (a *Asker) serveSinceCursor(_ context.Context, req cursorRequest) (cursorRe
 		case m.From < until:
 			until = t.pageEnd(m.From, until)
 			out.read(r, m, t.between(m.From, until), until)
-			out.Mark = Mark{From: until}
+			out.Mark = HistoryCursor{From: until}
 			out.More = true
-		case a.o.Now().Sub(timeline.Wall(last)) >= quietPeriod:
+		case qc.o.Now().Sub(timeline.Wall(last)) >= quietPeriod:
 			out.addNewest(r, m, t.between(m.From, until+1))
 		default:
 			out.More = req.End != 0 // a caller with an end time needs these records too
@@ -123,20 +123,20 @@ func (a *Asker) serveSinceCursor(_ context.Context, req cursorRequest) (cursorRe
 }
 
 // scan reads the next page of the history, adds its records before until, and advances the cursor.
-func (n *cursorResponse) scan(r state.Reader, m *Mark, until int64) {
+func (n *cursorResponse) scan(r state.Reader, m *HistoryCursor, until int64) {
 	found, next := scan(r, Span{From: m.Next, Before: FirstID(time.UnixMilli(until).Add(idSkew)), Since: time.UnixMilli(m.From)})
 	for _, h := range found {
 		n.add(h, m, until)
 	}
-	n.Mark = Mark{From: m.From, Sent: m.Sent, Until: until, Next: next}
+	n.Mark = HistoryCursor{From: m.From, Sent: m.Sent, Until: until, Next: next}
 	n.More = true
 	if next == "" {
-		n.Mark = Mark{From: until}
+		n.Mark = HistoryCursor{From: until}
 	}
 }
 
 // read adds the new records before until of the given messages.
-func (n *cursorResponse) read(r state.Reader, m *Mark, ids []mail.MessageID, until int64) {
+func (n *cursorResponse) read(r state.Reader, m *HistoryCursor, ids []mail.MessageID, until int64) {
 	for i := 0; i < len(ids); i++ {
 		records, _ := state.History(r, ids[i])
 		if !isMessage(records) {
@@ -154,7 +154,7 @@ func (n *cursorResponse) read(r state.Reader, m *Mark, ids []mail.MessageID, unt
 
 // addNewest adds the records with the shard's newest timestamp, which may still gain more records. If they
 // cover more than maxSent messages, they wait until a later record exists.
-func (n *cursorResponse) addNewest(r state.Reader, m *Mark, ids []mail.MessageID) {
+func (n *cursorResponse) addNewest(r state.Reader, m *HistoryCursor, ids []mail.MessageID) {
 	if len(ids) > maxSent {
 		return
 	}
@@ -166,38 +166,38 @@ func (n *cursorResponse) addNewest(r state.Reader, m *Mark, ids []mail.MessageID
 	}
 }
 
-// NewsPage holds the records that follow the cursors of all shards.
-type NewsPage struct {
-	List []News
+// HistoryUpdatePage holds the records that follow the cursors of all shards.
+type HistoryUpdatePage struct {
+	List []HistoryUpdate
 	// More is set if further records may be available immediately. Silent describes the shards that did not
 	// respond.
 	More   bool
 	Silent []string
 }
 
-// News returns the records after cursors and advances the cursors. A shard without a mark starts at since. Each
+// RecordsAfter returns the records after cursors and advances the cursors. A shard without a mark starts at since. Each
 // record is returned once, and the records of a message are in order. If end is nonzero, only earlier records
 // are returned, and a shard without a mark is reported in Silent if its local replica cannot catch up with the
 // leader.
-func (a *Asker) News(ctx context.Context, cursors map[uint16]Mark, since, end time.Time) (NewsPage, error) {
-	shards, err := a.shards()
+func (qc *Client) RecordsAfter(ctx context.Context, cursors map[uint16]HistoryCursor, since, end time.Time) (HistoryUpdatePage, error) {
+	shards, err := qc.shards()
 	if err != nil {
-		return NewsPage{}, err
+		return HistoryUpdatePage{}, err
 	}
-	var all NewsPage
+	var all HistoryUpdatePage
 	for _, shard := range shards {
-		req := cursorRequest{Shard: shard, Mark: Mark{From: since.UnixMilli()}}
+		req := cursorRequest{Shard: shard, Mark: HistoryCursor{From: since.UnixMilli()}}
 		if m, known := cursors[shard]; known {
 			req.Mark = m
 		}
 		if !end.IsZero() {
 			req.End = end.UnixMilli()
-			if _, hasCursor := cursors[shard]; !hasCursor && a.hasReplica(shard) && !a.catchUp(ctx, shard) {
+			if _, hasCursor := cursors[shard]; !hasCursor && qc.hasReplica(shard) && !qc.catchUp(ctx, shard) {
 				all.Silent = append(all.Silent, fmt.Sprintf("shard %d: %v", shard, ErrIncomplete))
 				continue
 			}
 		}
-		response, err := queryReplica(ctx, a, shard, callSinceCursor, a.serveSinceCursor, req)
+		response, err := queryReplica(ctx, qc, shard, callSinceCursor, qc.serveSinceCursor, req)
 		if err != nil {
 			all.Silent = append(all.Silent, err.Error())
 			continue

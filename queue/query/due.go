@@ -41,8 +41,8 @@ func (c dueCount) estimate(messages uint64) uint64 {
 
 // Due returns the number of messages in a shard that are due at now. Above 10,000, the result may be an
 // estimate based on a recent count.
-func (a *Asker) Due(shard uint16, r state.Reader, now time.Time) uint64 {
-	t := &a.dueCache
+func (qc *Client) Due(shard uint16, r state.Reader, now time.Time) uint64 {
+	t := &qc.dueCache
 	t.mu.Lock()
 	known := t.shards[shard]
 	t.mu.Unlock()

@@ -38,19 +38,19 @@ type source interface {
 // It reads this node's replica once that has caught up with the leader, or a remote replica if there is no
 // local one. If the replica cannot catch up, Events delivers what it has and, unless follow is set, returns
 // ErrIncomplete. A follower that is too slow gets feed.ErrBehind.
-func (a *Asker) Events(ctx context.Context, id mail.MessageID, follow bool, f func(state.Record) bool) error {
-	return a.read(ctx, readRequest{ID: id, Follow: follow}, f)
+func (qc *Client) Events(ctx context.Context, id mail.MessageID, follow bool, f func(state.Record) bool) error {
+	return qc.read(ctx, readRequest{ID: id, Follow: follow}, f)
 }
 
 // Follow calls f for each record applied from now on, in log order per shard, until ctx is canceled (returning
 // nil) or f returns false. A follower that is too slow gets feed.ErrBehind.
-func (a *Asker) Follow(ctx context.Context, f func(state.Record) bool) error {
-	return a.read(ctx, readRequest{Follow: true, New: true}, f)
+func (qc *Client) Follow(ctx context.Context, f func(state.Record) bool) error {
+	return qc.read(ctx, readRequest{Follow: true, New: true}, f)
 }
 
 // read implements Events and Follow. It reads all shards, or only the shard of the requested message.
-func (a *Asker) read(ctx context.Context, of readRequest, f func(state.Record) bool) error {
-	shards, err := a.shards()
+func (qc *Client) read(ctx context.Context, of readRequest, f func(state.Record) bool) error {
+	shards, err := qc.shards()
 	if of.ID != "" {
 		shards = []uint16{of.ID.Shard()}
 		err = nil
@@ -61,7 +61,7 @@ func (a *Asker) read(ctx context.Context, of readRequest, f func(state.Record) b
 	var sources []source
 	for _, shard := range shards {
 		of.Shard = shard
-		s, err := a.open(ctx, of)
+		s, err := qc.open(ctx, of)
 		if err != nil {
 			return fmt.Errorf("cannot read the history of shard %d: %w", shard, err)
 		}
@@ -88,18 +88,18 @@ func (a *Asker) read(ctx context.Context, of readRequest, f func(state.Record) b
 
 // open returns a local or remote source for a shard. A following source misses no record applied after this
 // call.
-func (a *Asker) open(ctx context.Context, r readRequest) (source, error) {
-	if a.hasReplica(r.Shard) {
-		return a.openLocal(r), nil
+func (qc *Client) open(ctx context.Context, r readRequest) (source, error) {
+	if qc.hasReplica(r.Shard) {
+		return qc.openLocal(r), nil
 	}
-	return a.openRemote(ctx, r)
+	return qc.openRemote(ctx, r)
 }
 
 // openLocal returns a source that reads this node's replica.
-func (a *Asker) openLocal(r readRequest) *stream {
-	s := &stream{querier: a, shard: r.Shard, id: r.ID, sent: map[string]bool{}}
+func (qc *Client) openLocal(r readRequest) *stream {
+	s := &stream{querier: qc, shard: r.Shard, id: r.ID, sent: map[string]bool{}}
 	if r.Follow {
-		s.follower = a.o.Replicas.Follow(r.Shard)
+		s.follower = qc.o.Replicas.Follow(r.Shard)
 	}
 	s.skipHistory = r.New
 	if r.New && s.follower != nil {
@@ -110,16 +110,16 @@ func (a *Asker) openLocal(r readRequest) *stream {
 
 // catchUp waits until this node's replica has reached the leader's current position, and reports whether it
 // did so in time.
-func (a *Asker) catchUp(ctx context.Context, shard uint16) bool {
+func (qc *Client) catchUp(ctx context.Context, shard uint16) bool {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	c, stale, err := queryLeader(ctx, a, shard, callCount, a.serveCount, countRequest{shard})
+	c, stale, err := queryLeader(ctx, qc, shard, callCount, qc.serveCount, countRequest{shard})
 	if err != nil || stale {
 		return false
 	}
 	for {
 		var last time.Time
-		if a.o.Replicas.View(shard, func(r state.Reader) { last = state.LastTime(r) }) != nil {
+		if qc.o.Replicas.View(shard, func(r state.Reader) { last = state.LastTime(r) }) != nil {
 			return false
 		}
 		if !last.Before(c.Last) {
@@ -132,14 +132,14 @@ func (a *Asker) catchUp(ctx context.Context, shard uint16) bool {
 }
 
 // timeline returns the shard's timeline, or the identity if this node has no replica of it.
-func (a *Asker) timeline(shard uint16) (t state.Timeline) {
-	_ = a.o.Replicas.Glance(shard, func(r state.Reader) { t = state.TimelineOf(r) })
+func (qc *Client) timeline(shard uint16) (t state.Timeline) {
+	_ = qc.o.Replicas.Glance(shard, func(r state.Reader) { t = state.TimelineOf(r) })
 	return t
 }
 
 // stream is a source that reads the history, and then new records, from this node's replica.
 type stream struct {
-	querier  *Asker
+	querier  *Client
 	shard    uint16
 	id       mail.MessageID               // "" for all
 	follower *feed.Follower[state.Record] // nil: none
@@ -190,7 +190,7 @@ func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) 
 		more = emit(id)
 		return more
 	}
-	state.Closed(r, each)
+	state.EachClosedHistory(r, each)
 	if more {
 		state.EachQueued(r, "", each)
 	}

@@ -89,7 +89,7 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 		if day < first {
 			continue
 		}
-		state.EachCompleted(r, day, s.From, end, func(p state.Past) bool {
+		state.EachCompleted(r, day, s.From, end, func(p state.CompletedMessage) bool {
 			more := hasSpace(p.ID)
 			if more && (s.Since.IsZero() || !p.Last().Before(s.Since)) {
 				entries = append(entries, entry{p.ID, History{Records: p.History()}})
@@ -133,8 +133,8 @@ type historiesResponse struct {
 }
 
 // serveHistories returns the first page of a span from this node's replica.
-func (a *Asker) serveHistories(_ context.Context, req historiesRequest) (p historiesResponse, err error) {
-	err = a.o.Replicas.View(req.Shard, func(r state.Reader) { p.Histories, p.Next = scan(r, req.Span) })
+func (qc *Client) serveHistories(_ context.Context, req historiesRequest) (p historiesResponse, err error) {
+	err = qc.o.Replicas.View(req.Shard, func(r state.Reader) { p.Histories, p.Next = scan(r, req.Span) })
 	return p, err
 }
 
@@ -169,13 +169,13 @@ func (h *History) UnmarshalJSON(text []byte) error {
 
 // queryReplica queries this node's replica of a shard or, if it has none, the other nodes, starting with the
 // leader.
-func queryReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, err error) {
+func queryReplica[Q, R any](ctx context.Context, qc *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, err error) {
 	r, err = local(ctx, req)
-	if err == nil || a.hasReplica(shard) {
+	if err == nil || qc.hasReplica(shard) {
 		return r, err
 	}
-	for _, node := range call.Holders(a.o.Members, shard) {
-		r, err = queryNode[Q, R](ctx, a, node, method, req)
+	for _, node := range call.Holders(qc.o.Members, shard) {
+		r, err = queryNode[Q, R](ctx, qc, node, method, req)
 		if err == nil {
 			return r, nil
 		}
@@ -183,20 +183,20 @@ func queryReplica[Q, R any](ctx context.Context, a *Asker, shard uint16, method 
 	return r, fmt.Errorf("shard %d: %w (last error: %w)", shard, ErrNoReplica, err)
 }
 
-// ErrEnough can be returned by the callback of Histories to stop early without an error.
-var ErrEnough = errors.New("the scan of the message history was stopped early")
+// ErrStopScan can be returned by the callback of Histories to stop early without an error.
+var ErrStopScan = errors.New("the scan of the message history was stopped early")
 
 // Histories calls f for each message in s, in ID order. It prefers local replicas, and holds no snapshot
 // between pages. stale lists the shards whose newest records may be missing.
-func (a *Asker) Histories(ctx context.Context, s Span, f func(*History) error) (stale []uint16, err error) {
-	shards, err := a.shards()
+func (qc *Client) Histories(ctx context.Context, s Span, f func(*History) error) (stale []uint16, err error) {
+	shards, err := qc.shards()
 	if err != nil {
 		return nil, err
 	}
 	pages := make([]historiesResponse, len(shards))
 	fill := func(i int, from mail.MessageID) (err error) {
 		for req := (historiesRequest{shards[i], Span{from, s.Before, s.Since}}); ; req.From = pages[i].Next {
-			pages[i], err = queryReplica(ctx, a, req.Shard, callHistories, a.serveHistories, req)
+			pages[i], err = queryReplica(ctx, qc, req.Shard, callHistories, qc.serveHistories, req)
 			err = errors.Join(err, ctx.Err())
 			if err != nil || len(pages[i].Histories) > 0 || pages[i].Next == "" {
 				return err
@@ -204,7 +204,7 @@ func (a *Asker) Histories(ctx context.Context, s Span, f func(*History) error) (
 		}
 	}
 	for i, shard := range shards {
-		if a.hasReplica(shard) && !a.catchUp(ctx, shard) {
+		if qc.hasReplica(shard) && !qc.catchUp(ctx, shard) {
 			stale = append(stale, shard)
 		}
 		if err := fill(i, s.From); err != nil {
@@ -228,28 +228,28 @@ func (a *Asker) Histories(ctx context.Context, s Span, f func(*History) error) (
 			err = fill(first, p.Next)
 		}
 	}
-	if err == ErrEnough {
+	if err == ErrStopScan {
 		err = nil
 	}
 	return stale, err
 }
 
-// Was is the state of a message at a past time, along with its complete history.
-type Was struct {
+// PastState is the state of a message at a past time, along with its complete history.
+type PastState struct {
 	*state.Message
 	Records []state.Record
 }
 
 // ListAt returns the selected messages that were queued at the given time, in ID order after the cursor. Only
 // Cursor and Stale are set in page.
-func (a *Asker) ListAt(ctx context.Context, at time.Time, s Selection, cursor string, limit int) (list []Was, page Page, err error) {
-	chosen, err := a.compile(s, at)
+func (qc *Client) ListAt(ctx context.Context, at time.Time, s Selection, cursor string, limit int) (list []PastState, page Page, err error) {
+	chosen, err := qc.compile(s, at)
 	if err != nil {
 		return nil, page, err
 	}
 	span := Span{From: mail.MessageID(cursor), Before: FirstID(at.Add(idSkew)), Since: at}
 	recipients := 0
-	page.Stale, err = a.Histories(ctx, span, func(h *History) error {
+	page.Stale, err = qc.Histories(ctx, span, func(h *History) error {
 		m, open := state.MessageAt(h.Records, at)
 		if !open || m.Accepted.ID == span.From {
 			return nil
@@ -259,9 +259,9 @@ func (a *Asker) ListAt(ctx context.Context, at time.Time, s Selection, cursor st
 		}
 		if len(list) == limit || recipients > maxRecipients {
 			page.Cursor = string(list[len(list)-1].Accepted.ID)
-			return ErrEnough
+			return ErrStopScan
 		}
-		list = append(list, Was{m, h.Records})
+		list = append(list, PastState{m, h.Records})
 		recipients += len(m.Recipients)
 		return nil
 	})

@@ -63,7 +63,7 @@ type Suspension struct {
 // State returns the state of a queued message at now: "held" (on hold or restored from a backup), "in_flight"
 // (an attempt is in progress), "due" or "deferred".
 func State(m *state.Message, now time.Time) string {
-	name, _ := search.Standing(m, false, now)
+	name, _ := search.QueuedState(m, false, now)
 	if name == words.Sending {
 		return "in_flight"
 	}
@@ -89,20 +89,20 @@ type listResponse struct {
 }
 
 // serveList returns one page of selected messages from this node's replica.
-func (a *Asker) serveList(ctx context.Context, req listRequest) (listResponse, error) {
+func (qc *Client) serveList(ctx context.Context, req listRequest) (listResponse, error) {
 	var l listResponse
-	now := a.o.Now()
-	chosen, err := a.compile(req.Selection, now)
+	now := qc.o.Now()
+	chosen, err := qc.compile(req.Selection, now)
 	if err != nil {
 		return l, err
 	}
 	limit := min(max(req.Limit, 1), maxListed)
 	scanned := 0
 	recipients := 0
-	viewed := a.o.Replicas.View(req.Shard, func(r state.Reader) {
+	viewed := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
 		state.EachQueued(r, req.After, func(id mail.MessageID) bool {
 			full := scanned == maxScanned || len(l.Messages) == limit || recipients > maxRecipients
-			if full || a.overdue(now, scanned) || ctx.Err() != nil {
+			if full || qc.overdue(now, scanned) || ctx.Err() != nil {
 				l.More = true
 				return false
 			}
@@ -126,19 +126,19 @@ func (a *Asker) serveList(ctx context.Context, req listRequest) (listResponse, e
 
 // overdue reports whether a scan has exceeded maxScanTime. A scan always covers at least one message, so that
 // paging makes progress.
-func (a *Asker) overdue(start time.Time, scanned int) bool {
-	return scanned > 0 && a.o.Now().Sub(start) >= maxScanTime
+func (qc *Client) overdue(start time.Time, scanned int) bool {
+	return scanned > 0 && qc.o.Now().Sub(start) >= maxScanTime
 }
 
 // List returns up to limit selected messages after the cursor, in ID order.
-func (a *Asker) List(ctx context.Context, s Selection, cursor string, limit int) (Page, error) {
+func (qc *Client) List(ctx context.Context, s Selection, cursor string, limit int) (Page, error) {
 	limit = min(max(limit, 1), maxListed)
 	var page Page
-	if _, err := a.compile(s, a.o.Now()); err != nil {
+	if _, err := qc.compile(s, qc.o.Now()); err != nil {
 		return page, err
 	}
 	for len(page.Messages) < limit {
-		horizon, err := a.listRound(ctx, s, mail.MessageID(cursor), limit, &page)
+		horizon, err := qc.listRound(ctx, s, mail.MessageID(cursor), limit, &page)
 		if err != nil {
 			return page, err
 		}
@@ -157,8 +157,8 @@ func (a *Asker) List(ctx context.Context, s Selection, cursor string, limit int)
 
 // listRound queries all shards once and appends their messages to page, up to the highest ID that all shards
 // have covered. It returns that ID, or "" if nothing is left.
-func (a *Asker) listRound(ctx context.Context, s Selection, after mail.MessageID, limit int, page *Page) (mail.MessageID, error) {
-	responses, stale, err := queryAllShards(ctx, a, selectionMethod(s, callList), a.serveList, func(shard uint16) listRequest {
+func (qc *Client) listRound(ctx context.Context, s Selection, after mail.MessageID, limit int, page *Page) (mail.MessageID, error) {
+	responses, stale, err := queryAllShards(ctx, qc, selectionMethod(s, callList), qc.serveList, func(shard uint16) listRequest {
 		return listRequest{Shard: shard, Selection: s, After: after, Limit: limit}
 	})
 	if err != nil {
@@ -205,20 +205,20 @@ type countResponse struct {
 }
 
 // serveCount counts the queued messages in this node's replica by state.
-func (a *Asker) serveCount(_ context.Context, req countRequest) (*countResponse, error) {
+func (qc *Client) serveCount(_ context.Context, req countRequest) (*countResponse, error) {
 	var c countResponse
-	err := a.o.Replicas.View(req.Shard, func(r state.Reader) {
+	err := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
 		n := state.Count(r)
 		c.Total = n.Messages
 		c.InFlight = n.InFlight
 		c.Held, c.Restored = state.CountHeld(r)
 		if n.Held > 0 {
-			c.Restored += a.countImported(req.Shard, r)
+			c.Restored += qc.countImported(req.Shard, r)
 		}
 		if reason, ok := state.Suspended(r); ok {
 			c.Suspended = []Suspension{{Shard: req.Shard, At: reason.At, By: reason.By, Backup: reason.Backup}}
 		}
-		c.Due = a.Due(req.Shard, r, a.o.Now())
+		c.Due = qc.Due(req.Shard, r, qc.o.Now())
 		// A message with one recipient in flight and another due counts as both. The remainder is deferred.
 		c.Deferred = c.Total - min(c.Total, c.Held+c.InFlight+c.Due)
 		c.Last = state.LastTime(r)
@@ -230,21 +230,21 @@ func (a *Asker) serveCount(_ context.Context, req countRequest) (*countResponse,
 }
 
 // countImported returns the number of imported messages to add to a shard's suspended ones.
-func (a *Asker) countImported(shard uint16, r state.Reader) uint64 {
-	if a.o.Imported != nil {
-		return a.o.Imported(shard, r)
+func (qc *Client) countImported(shard uint16, r state.Reader) uint64 {
+	if qc.o.Imported != nil {
+		return qc.o.Imported(shard, r)
 	}
 	_, n := state.CountImported(r)
 	return n
 }
 
 // Count returns the number of queued messages in all shards, by state.
-func (a *Asker) Count(ctx context.Context) (Totals, error) {
+func (qc *Client) Count(ctx context.Context) (Totals, error) {
 	var t Totals
-	responses, stale, err := queryAllShards(ctx, a, callCount, a.serveCount, func(shard uint16) countRequest { return countRequest{shard} })
+	responses, stale, err := queryAllShards(ctx, qc, callCount, qc.serveCount, func(shard uint16) countRequest { return countRequest{shard} })
 	t.Stale = stale
 	t.Shards = map[uint16]uint64{}
-	shards := a.o.Leaders.Shards()
+	shards := qc.o.Leaders.Shards()
 	for i, c := range responses {
 		if c == nil { // no replica responded, so its count is unknown
 			continue

@@ -8,7 +8,7 @@ import (
 	"quorumta/queue/search/index"
 )
 
-const callOutcomes rpc.Method[outcomesRequest, Counted] = "queue.outcomes"
+const callOutcomes rpc.Method[outcomesRequest, AttemptStats] = "queue.outcomes"
 
 // Outcomes is a query for delivery attempt statistics.
 type Outcomes struct {
@@ -26,8 +26,8 @@ type outcomesRequest struct {
 	Outcomes
 }
 
-// Counted holds delivery attempt statistics by hour since the Unix epoch and by domain.
-type Counted struct {
+// AttemptStats holds delivery attempt statistics by hour since the Unix epoch and by domain.
+type AttemptStats struct {
 	Hours   map[uint32]index.Outcomes `json:"hours"`
 	Domains map[string]index.Outcomes `json:"domains,omitempty"`
 	// Missing describes the shards that failed or had no leader.
@@ -35,7 +35,7 @@ type Counted struct {
 }
 
 // add adds o to the total of h's domain if domain is set, and otherwise to the total of h's hour.
-func (c *Counted) add(h index.Hour, o index.Outcomes, domain bool) {
+func (c *AttemptStats) add(h index.Hour, o index.Outcomes, domain bool) {
 	if domain {
 		sum := c.Domains[h.Domain]
 		sum.Add(o)
@@ -48,14 +48,14 @@ func (c *Counted) add(h index.Hour, o index.Outcomes, domain bool) {
 }
 
 // serveOutcomes reads one shard's delivery attempt statistics from this node's index.
-func (a *Asker) serveOutcomes(_ context.Context, req outcomesRequest) (Counted, error) {
-	c := Counted{Hours: map[uint32]index.Outcomes{}, Domains: map[string]index.Outcomes{}}
-	if a.o.Index == nil {
+func (qc *Client) serveOutcomes(_ context.Context, req outcomesRequest) (AttemptStats, error) {
+	c := AttemptStats{Hours: map[uint32]index.Outcomes{}, Domains: map[string]index.Outcomes{}}
+	if qc.o.Index == nil {
 		return c, index.ErrNotReady
 	}
-	err := a.o.Index.Outcomes(req.Shard, req.From, req.Until, req.Domain, false, func(h index.Hour, o index.Outcomes) { c.add(h, o, false) })
+	err := qc.o.Index.Outcomes(req.Shard, req.From, req.Until, req.Domain, false, func(h index.Hour, o index.Outcomes) { c.add(h, o, false) })
 	if err == nil && req.Each {
-		err = a.o.Index.Outcomes(req.Shard, req.From, req.Until, "", true, func(h index.Hour, o index.Outcomes) {
+		err = qc.o.Index.Outcomes(req.Shard, req.From, req.Until, "", true, func(h index.Hour, o index.Outcomes) {
 			if h.Domain != "" {
 				c.add(h, o, true)
 			}
@@ -66,13 +66,13 @@ func (a *Asker) serveOutcomes(_ context.Context, req outcomesRequest) (Counted, 
 
 // Outcomes sums the delivery attempt statistics of all shards. They reach back as far as the history is
 // retained.
-func (a *Asker) Outcomes(ctx context.Context, req Outcomes) (Counted, error) {
-	sum := Counted{Hours: map[uint32]index.Outcomes{}, Domains: map[string]index.Outcomes{}}
-	shards, err := a.shards()
+func (qc *Client) Outcomes(ctx context.Context, req Outcomes) (AttemptStats, error) {
+	sum := AttemptStats{Hours: map[uint32]index.Outcomes{}, Domains: map[string]index.Outcomes{}}
+	shards, err := qc.shards()
 	if err != nil {
 		return sum, err
 	}
-	responses, missing := queryBestEffort(ctx, a, shards, callOutcomes, a.serveOutcomes, func(shard uint16) outcomesRequest { return outcomesRequest{shard, req} })
+	responses, missing := queryBestEffort(ctx, qc, shards, callOutcomes, qc.serveOutcomes, func(shard uint16) outcomesRequest { return outcomesRequest{shard, req} })
 	for _, c := range responses {
 		for hour, o := range c.Hours {
 			sum.add(index.Hour{Hour: hour}, o, false)

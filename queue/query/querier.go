@@ -22,7 +22,7 @@ const queryTimeout = 5 * time.Second
 // busy leader returns a shorter page instead of appearing unreachable.
 const maxScanTime = time.Second
 
-// Options holds the dependencies of an Asker. All fields except Filter, Imported and Index are required. The functions
+// Options holds the dependencies of a Client. All fields except Filter, Imported and Index are required. The functions
 // are called concurrently.
 type Options struct {
 	// Node is this node's name.
@@ -54,8 +54,8 @@ type Replicas interface {
 	Follow(shard uint16) *feed.Follower[state.Record]
 }
 
-// Asker runs queries across shards. Its methods are safe for concurrent use.
-type Asker struct {
+// Client runs queries across shards. Its methods are safe for concurrent use.
+type Client struct {
 	o             Options
 	readers       readerTable
 	dueCache      dueCache
@@ -65,32 +65,32 @@ type Asker struct {
 	searches chan struct{}
 }
 
-// New returns an Asker that uses o.
-func New(o Options) *Asker { return &Asker{o: o, searches: make(chan struct{}, maxSearches)} }
+// New returns a Client that uses o.
+func New(o Options) *Client { return &Client{o: o, searches: make(chan struct{}, maxSearches)} }
 
 // anyReplica is the suffix of RPC methods that any replica serves, not only the leader.
 const anyReplica = ".any"
 
 // Handlers returns the RPC handlers that other nodes call, by method name.
-func (a *Asker) Handlers() map[string]call.Handler {
+func (qc *Client) Handlers() map[string]call.Handler {
 	handlers := rpc.Handlers{}
-	callHistories.Handle(handlers, a.serveHistories)
-	callSinceCursor.Handle(handlers, a.serveSinceCursor)
-	callRead.Handle(handlers, a.serveRead)
-	callNext.Handle(handlers, a.serveNext)
-	addLeaderQuery(handlers, callList, leaderOnly(a, a.serveList), a.serveList)
-	addLeaderQuery(handlers, callList+withTerms, leaderOnly(a, a.serveList), a.serveList)
-	addLeaderQuery(handlers, callAges, leaderOnly(a, a.serveAges), a.serveAges)
-	addLeaderQuery(handlers, callAges+withTerms, leaderOnly(a, a.serveAges), a.serveAges)
-	addLeaderQuery(handlers, callSearch, a.serveSearch, a.serveSearch)
-	addLeaderQuery(handlers, callSearch+withTerms, a.serveSearch, a.serveSearch)
-	addLeaderQuery(handlers, callCount, leaderOnly(a, a.serveCount), a.serveCount)
-	addLeaderQuery(handlers, callShow, leaderOnly(a, a.serveShow), a.serveShow)
-	addLeaderQuery(handlers, callAppEvents, leaderOnly(a, a.serveAppEvents), a.serveAppEvents)
-	addLeaderQuery(handlers, callRetained, leaderOnly(a, a.serveRetained), a.serveRetained)
-	addLeaderQuery(handlers, callTotals, leaderOnly(a, a.serveTotals), a.serveTotals)
-	addLeaderQuery(handlers, callBacklog, a.serveBacklog, a.serveBacklog)
-	addLeaderQuery(handlers, callOutcomes, a.serveOutcomes, a.serveOutcomes)
+	callHistories.Handle(handlers, qc.serveHistories)
+	callSinceCursor.Handle(handlers, qc.serveSinceCursor)
+	callRead.Handle(handlers, qc.serveRead)
+	callNext.Handle(handlers, qc.serveNext)
+	addLeaderQuery(handlers, callList, leaderOnly(qc, qc.serveList), qc.serveList)
+	addLeaderQuery(handlers, callList+withTerms, leaderOnly(qc, qc.serveList), qc.serveList)
+	addLeaderQuery(handlers, callAges, leaderOnly(qc, qc.serveAges), qc.serveAges)
+	addLeaderQuery(handlers, callAges+withTerms, leaderOnly(qc, qc.serveAges), qc.serveAges)
+	addLeaderQuery(handlers, callSearch, qc.serveSearch, qc.serveSearch)
+	addLeaderQuery(handlers, callSearch+withTerms, qc.serveSearch, qc.serveSearch)
+	addLeaderQuery(handlers, callCount, leaderOnly(qc, qc.serveCount), qc.serveCount)
+	addLeaderQuery(handlers, callShow, leaderOnly(qc, qc.serveShow), qc.serveShow)
+	addLeaderQuery(handlers, callAppEvents, leaderOnly(qc, qc.serveAppEvents), qc.serveAppEvents)
+	addLeaderQuery(handlers, callRetained, leaderOnly(qc, qc.serveRetained), qc.serveRetained)
+	addLeaderQuery(handlers, callTotals, leaderOnly(qc, qc.serveTotals), qc.serveTotals)
+	addLeaderQuery(handlers, callBacklog, qc.serveBacklog, qc.serveBacklog)
+	addLeaderQuery(handlers, callOutcomes, qc.serveOutcomes, qc.serveOutcomes)
 	return handlers
 }
 
@@ -109,9 +109,9 @@ var errNotLeader = errors.New("this node is not the shard's leader, so its repli
 
 // leaderOnly wraps serve so that it fails unless this node is the shard's active leader. A node that has just
 // won an election may not have applied all entries yet.
-func leaderOnly[Q request, R any](a *Asker, serve func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
+func leaderOnly[Q request, R any](qc *Client, serve func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
 	return func(ctx context.Context, q Q) (R, error) {
-		if !a.o.Leaders.Led(q.shardID()) {
+		if !qc.o.Leaders.Led(q.shardID()) {
 			var none R
 			return none, errNotLeader
 		}
@@ -127,8 +127,8 @@ var ErrNoReplica = errors.New("no leader or replica is reachable; start the node
 
 // shards returns all shard IDs. It fails with ErrNoMap if they are not known yet, because an empty result
 // would look like an empty queue.
-func (a *Asker) shards() ([]uint16, error) {
-	if shards := a.o.Leaders.Shards(); len(shards) > 0 {
+func (qc *Client) shards() ([]uint16, error) {
+	if shards := qc.o.Leaders.Shards(); len(shards) > 0 {
 		return shards, nil
 	}
 	return nil, ErrNoMap
@@ -136,8 +136,8 @@ func (a *Asker) shards() ([]uint16, error) {
 
 // queryAllShards queries all shard leaders concurrently. It also returns the shards for which another replica
 // responded, whose results may be stale.
-func queryAllShards[Q, R any](ctx context.Context, a *Asker, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) ([]R, []uint16, error) {
-	shards, err := a.shards()
+func queryAllShards[Q, R any](ctx context.Context, qc *Client, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) ([]R, []uint16, error) {
+	shards, err := qc.shards()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -146,7 +146,7 @@ func queryAllShards[Q, R any](ctx context.Context, a *Asker, method rpc.Method[Q
 	errs := make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
-		wg.Go(func() { responses[i], stale[i], errs[i] = queryLeader(ctx, a, id, method, local, req(id)) })
+		wg.Go(func() { responses[i], stale[i], errs[i] = queryLeader(ctx, qc, id, method, local, req(id)) })
 	}
 	wg.Wait()
 	var old []uint16
@@ -161,24 +161,24 @@ func queryAllShards[Q, R any](ctx context.Context, a *Asker, method rpc.Method[Q
 // queryLeader sends a query to the shard's leader. If that fails, it falls back to this node's replica or, if
 // there is none, to any other node's, and marks the result as stale. If the leader is too old for the
 // method, this node's replica answers once it has caught up.
-func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
-	current := a.o.Leaders.Led(shard)
-	leader := a.o.Leaders.Leader(shard)
+func queryLeader[Q, R any](ctx context.Context, qc *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
+	current := qc.o.Leaders.Led(shard)
+	leader := qc.o.Leaders.Leader(shard)
 	tooOld := false
-	if !current && leader != "" && leader != a.o.Node {
-		r, err = queryNode(ctx, a, leader, method, req)
+	if !current && leader != "" && leader != qc.o.Node {
+		r, err = queryNode(ctx, qc, leader, method, req)
 		if err == nil {
 			return r, false, nil
 		}
 		tooOld = strings.HasSuffix(string(method), withTerms) && errors.Is(err, rpc.ErrNoMethod)
-		current = tooOld && a.hasReplica(shard) && a.catchUp(ctx, shard)
+		current = tooOld && qc.hasReplica(shard) && qc.catchUp(ctx, shard)
 	}
 	r, err = local(ctx, req)
-	if err == nil || a.hasReplica(shard) {
+	if err == nil || qc.hasReplica(shard) {
 		return r, !current, err
 	}
-	for _, node := range call.Holders(a.o.Members, shard) {
-		if r, replicaErr := queryNode(ctx, a, node, method+anyReplica, req); replicaErr == nil {
+	for _, node := range call.Holders(qc.o.Members, shard) {
+		if r, replicaErr := queryNode(ctx, qc, node, method+anyReplica, req); replicaErr == nil {
 			return r, true, nil
 		}
 	}
@@ -189,13 +189,13 @@ func queryLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method r
 }
 
 // queryNode makes one RPC to node, limited to queryTimeout.
-func queryNode[Q, R any](ctx context.Context, a *Asker, node string, method rpc.Method[Q, R], req Q) (R, error) {
+func queryNode[Q, R any](ctx context.Context, qc *Client, node string, method rpc.Method[Q, R], req Q) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	return method.Call(ctx, a.o.Members.Call, node, req)
+	return method.Call(ctx, qc.o.Members.Call, node, req)
 }
 
 // hasReplica reports whether this node has a replica of the shard.
-func (a *Asker) hasReplica(shard uint16) bool {
-	return a.o.Replicas.View(shard, func(state.Reader) {}) == nil
+func (qc *Client) hasReplica(shard uint16) bool {
+	return qc.o.Replicas.View(shard, func(state.Reader) {}) == nil
 }

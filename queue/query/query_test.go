@@ -36,7 +36,7 @@ type nodes struct {
 	// newcomer means that the nodes have not received the cluster map.
 	newcomer bool
 	ctx      context.Context
-	a, b     *Asker
+	a, b     *Client
 }
 
 func newNodes(t *testing.T, ctx context.Context) *nodes {
@@ -203,7 +203,7 @@ func TestIncompleteHistoryReturnsError(t *testing.T) {
 			"behind the leader":   {leader: "n3", ahead: true},
 		} {
 			n.leader, n.ahead = by.leader, by.ahead
-			for name, querier := range map[string]*Asker{"replica": n.a, "elsewhere": n.b} {
+			for name, querier := range map[string]*Client{"replica": n.a, "elsewhere": n.b} {
 				records := 0
 				err := querier.Events(t.Context(), "", false, func(state.Record) bool { records++; return true })
 				if records != 1 || (err == nil) != by.whole || err != nil && !strings.Contains(err.Error(), "may be missing") {
@@ -242,7 +242,7 @@ func TestRemoteHistoryEqualsLocal(t *testing.T) {
 		}
 		n.apply(ids[7], &event.Removed{By: "op"})
 		var localLog, remoteLog, one recordLog
-		for querier, list := range map[*Asker]*recordLog{n.a: &localLog, n.b: &remoteLog} {
+		for querier, list := range map[*Client]*recordLog{n.a: &localLog, n.b: &remoteLog} {
 			if err := querier.Events(t.Context(), "", false, list.add); err != nil {
 				t.Fatal(err)
 			}

@@ -91,23 +91,23 @@ func (r *readerTable) end(number uint64) {
 }
 
 // serveRead starts a reader on this node's replica and returns its ticket.
-func (a *Asker) serveRead(_ context.Context, r readRequest) (readerHandle, error) {
-	if !a.hasReplica(r.Shard) {
+func (qc *Client) serveRead(_ context.Context, r readRequest) (readerHandle, error) {
+	if !qc.hasReplica(r.Shard) {
 		return readerHandle{}, fmt.Errorf("this node has no replica of shard %d", r.Shard)
 	}
-	number, pieces, ok := a.readers.begin()
+	number, pieces, ok := qc.readers.begin()
 	if !ok {
 		return readerHandle{}, errors.New("too many message history queries are running on this node; try again later")
 	}
-	s := a.openLocal(r)
-	running := a.o.Spawn(func(ctx context.Context) {
-		defer a.readers.end(number)
+	s := qc.openLocal(r)
+	running := qc.o.Spawn(func(ctx context.Context) {
+		defer qc.readers.end(number)
 		defer s.close()
 		(&chunkSender{ctx: ctx, chunks: pieces}).run(s, r.Follow)
 	})
 	if !running {
 		s.close()
-		a.readers.end(number)
+		qc.readers.end(number)
 		return readerHandle{}, errors.New("this node is shutting down")
 	}
 	return readerHandle{number}, nil
@@ -188,8 +188,8 @@ func (cs *chunkSender) flush() bool {
 }
 
 // serveNext waits for and returns the next chunk of a reader.
-func (a *Asker) serveNext(ctx context.Context, t readerHandle) (chunk, error) {
-	pieces := a.readers.get(t.Number)
+func (qc *Client) serveNext(ctx context.Context, t readerHandle) (chunk, error) {
+	pieces := qc.readers.get(t.Number)
 	if pieces == nil {
 		return chunk{}, errReaderClosed
 	}
@@ -209,7 +209,7 @@ var errReaderClosed = errors.New("the message history query has already been clo
 
 // remote is a source that another node reads on this node's behalf.
 type remote struct {
-	querier     *Asker
+	querier     *Client
 	node        string
 	handle      readerHandle
 	historyDone bool
@@ -217,13 +217,13 @@ type remote struct {
 
 // openRemote starts a reader on another node: the leader if it is reachable, otherwise any node with a
 // replica.
-func (a *Asker) openRemote(ctx context.Context, r readRequest) (source, error) {
+func (qc *Client) openRemote(ctx context.Context, r readRequest) (source, error) {
 	err := errors.New("no other node is available to answer the query")
-	for _, node := range call.Holders(a.o.Members, r.Shard) {
+	for _, node := range call.Holders(qc.o.Members, r.Shard) {
 		var t readerHandle
-		t, err = queryNode(ctx, a, node, callRead, r)
+		t, err = queryNode(ctx, qc, node, callRead, r)
 		if err == nil {
-			return &remote{querier: a, node: node, handle: t}, nil
+			return &remote{querier: qc, node: node, handle: t}, nil
 		}
 	}
 	return nil, fmt.Errorf("this node has no replica of the shard, and no other node can provide its message history: %w", err)

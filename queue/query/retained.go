@@ -91,8 +91,8 @@ type retainedRequest struct {
 func (r retainedRequest) shardID() uint16 { return r.Shard }
 
 // Retained returns a page of a shard's retained messages. stale is set if the leader did not respond.
-func (a *Asker) Retained(ctx context.Context, shard uint16, q RetainedQuery, after RetainedCursor) (page RetainedPage, stale bool, err error) {
-	return queryLeader(ctx, a, shard, callRetained, a.serveRetained, retainedRequest{shard, q, after})
+func (qc *Client) Retained(ctx context.Context, shard uint16, q RetainedQuery, after RetainedCursor) (page RetainedPage, stale bool, err error) {
+	return queryLeader(ctx, qc, shard, callRetained, qc.serveRetained, retainedRequest{shard, q, after})
 }
 
 // retainedScan builds a RetainedPage.
@@ -107,19 +107,19 @@ type retainedScan struct {
 }
 
 // serveRetained reads a page from this node's replica.
-func (a *Asker) serveRetained(_ context.Context, req retainedRequest) (RetainedPage, error) {
+func (qc *Client) serveRetained(_ context.Context, req retainedRequest) (RetainedPage, error) {
 	if err := req.Query.Validate(); err != nil {
 		return RetainedPage{}, err
 	}
-	s := retainedScan{query: req.Query, now: a.o.Now(), deadline: time.Now().Add(maxScanTime)}
+	s := retainedScan{query: req.Query, now: qc.o.Now(), deadline: time.Now().Add(maxScanTime)}
 	flags := req.Query.Selection
 	flags.Query = nil
 	var err error
-	s.matches, err = a.compile(flags, s.now)
+	s.matches, err = qc.compile(flags, s.now)
 	if err != nil {
 		return RetainedPage{}, err
 	}
-	err = a.o.Replicas.View(req.Shard, func(r state.Reader) { s.run(r, req.After) })
+	err = qc.o.Replicas.View(req.Shard, func(r state.Reader) { s.run(r, req.After) })
 	return s.page, errors.Join(err, s.err)
 }
 

@@ -45,36 +45,36 @@ type searchRequest struct {
 }
 
 // serveSearch waits for a free search slot and searches this node's replica.
-func (a *Asker) serveSearch(ctx context.Context, req searchRequest) (search.Page, error) {
+func (qc *Client) serveSearch(ctx context.Context, req searchRequest) (search.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, shardSearchTimeout)
 	defer cancel()
 	select {
-	case a.searches <- struct{}{}:
-		defer func() { <-a.searches }()
+	case qc.searches <- struct{}{}:
+		defer func() { <-qc.searches }()
 	case <-ctx.Done():
 		return search.Page{}, errors.New("too many searches are running; try again later")
 	}
 	local := search.Shard{
-		Timeline: a.timeline(req.Shard),
-		View:     func(f func(state.Reader)) error { return a.o.Replicas.View(req.Shard, f) },
+		Timeline: qc.timeline(req.Shard),
+		View:     func(f func(state.Reader)) error { return qc.o.Replicas.View(req.Shard, f) },
 		Count: func() (open uint64, err error) {
-			err = a.o.Replicas.Glance(req.Shard, func(r state.Reader) { open = state.Count(r).Messages })
+			err = qc.o.Replicas.Glance(req.Shard, func(r state.Reader) { open = state.Count(r).Messages })
 			return open, err
 		},
 	}
-	if x := a.o.Index; x != nil {
+	if x := qc.o.Index; x != nil {
 		local.Index = func(q words.Query, open int, from time.Time, before mail.MessageID) (search.Walk, error) {
 			return x.Find(req.Shard, index.Clauses(q), open, from, before)
 		}
 	}
-	return local.Find(ctx, req.Request, a.o.Now())
+	return local.Find(ctx, req.Request, qc.o.Now())
 }
 
 // Search returns the queued and completed messages that match q and are older than the cursor. After a few
 // seconds it returns partial results with a cursor to continue from.
-func (a *Asker) Search(ctx context.Context, q words.Query, cursor string, limit int) (Search, error) {
+func (qc *Client) Search(ctx context.Context, q words.Query, cursor string, limit int) (Search, error) {
 	found := Search{Messages: []search.Found{}, Cursor: cursor}
-	shards, err := a.shards()
+	shards, err := qc.shards()
 	if err != nil {
 		return found, err
 	}
@@ -85,7 +85,7 @@ func (a *Asker) Search(ctx context.Context, q words.Query, cursor string, limit 
 	lastRound := time.Now().Add(searchTimeout - shardSearchTimeout)
 	for {
 		req := search.Request{Query: q, Before: mail.MessageID(found.Cursor), Limit: limit - len(found.Messages)}
-		a.searchRound(ctx, shards, req, &found)
+		qc.searchRound(ctx, shards, req, &found)
 		if found.Cursor == "" || len(found.Messages) >= limit || len(found.Missing) > 0 || time.Now().After(lastRound) {
 			return found, nil
 		}
@@ -106,8 +106,8 @@ func searchMethod(q words.Query) rpc.Method[searchRequest, search.Page] {
 
 // searchRound queries the shards once and appends their matches to the result, down to the lowest ID that all
 // shards have covered.
-func (a *Asker) searchRound(ctx context.Context, shards []uint16, req search.Request, to *Search) {
-	pages, missing := queryBestEffort(ctx, a, shards, searchMethod(req.Query), a.serveSearch, func(id uint16) searchRequest { return searchRequest{id, req} })
+func (qc *Client) searchRound(ctx context.Context, shards []uint16, req search.Request, to *Search) {
+	pages, missing := queryBestEffort(ctx, qc, shards, searchMethod(req.Query), qc.serveSearch, func(id uint16) searchRequest { return searchRequest{id, req} })
 	to.Missing = append(to.Missing, missing...)
 	var horizon mail.MessageID
 	for _, p := range pages {
@@ -137,13 +137,13 @@ func (a *Asker) searchRound(ctx context.Context, shards []uint16, req search.Req
 
 // queryBestEffort queries the leaders of the shards concurrently and tolerates failures. missing describes
 // each shard that failed or responded without a leader.
-func queryBestEffort[Q, R any](ctx context.Context, a *Asker, shards []uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) (responses []R, missing []string) {
+func queryBestEffort[Q, R any](ctx context.Context, qc *Client, shards []uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) (responses []R, missing []string) {
 	responses = make([]R, len(shards))
 	warnings := make([]string, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			r, stale, err := queryLeader(ctx, a, id, method, local, req(id))
+			r, stale, err := queryLeader(ctx, qc, id, method, local, req(id))
 			responses[i] = r
 			switch {
 			case err != nil:

@@ -125,7 +125,7 @@ func historyIn(r state.Reader, id mail.MessageID) func() []state.Record {
 }
 
 // compile validates s and returns a predicate that matches the messages it selects at now.
-func (a *Asker) compile(s Selection, now time.Time) (predicate, error) {
+func (qc *Client) compile(s Selection, now time.Time) (predicate, error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
@@ -133,11 +133,11 @@ func (a *Asker) compile(s Selection, now time.Time) (predicate, error) {
 	var pending bool
 	s.If, pending = cutPending(s.If)
 	if s.If != "" {
-		if a.o.Filter == nil {
+		if qc.o.Filter == nil {
 			return nil, errors.New("this queue listing does not support filter expressions; select messages by other criteria, such as state")
 		}
 		var err error
-		condition, err = a.o.Filter(s.If)
+		condition, err = qc.o.Filter(s.If)
 		if err != nil {
 			return nil, fmt.Errorf("invalid filter expression %q: %w", s.If, err)
 		}

@@ -21,7 +21,7 @@ func TestOlderLeaderGetsNoNewFilter(t *testing.T) {
 				t.Errorf("List() with a released filter = %+v, %v, want the message", page, err)
 			}
 			_, listed := n.b.List(t.Context(), s, "", 10)
-			_, counted := n.b.CountChosen(t.Context(), s, "")
+			_, counted := n.b.CountSelected(t.Context(), s, "")
 			for _, err := range []error{listed, counted} {
 				if err == nil || !strings.Contains(err.Error(), "n1 runs an older version") {
 					t.Errorf("%+v without a replica: %v, want an error that names the old node", s, err)
@@ -52,7 +52,7 @@ func TestPendingMatchesPerRecipient(t *testing.T) {
 	busy, later := &m.Recipients[0], &m.Recipients[1]
 	busy.Address, busy.Phase = mail.Address{Local: "a", Domain: "busy.example"}, state.InFlight
 	later.Address, later.Due, later.Tries = mail.Address{Local: "b", Domain: "later.example"}, now.Add(time.Hour), 1
-	a := new(Asker)
+	a := new(Client)
 	a.o.Filter = func(text string) (func(*state.Message) (bool, error), error) {
 		return func(*state.Message) (bool, error) { return text == "(yes)", nil }, nil
 	}

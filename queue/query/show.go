@@ -29,9 +29,9 @@ type showResponse struct {
 }
 
 // serveShow reads a message and its history from this node's replica.
-func (a *Asker) serveShow(_ context.Context, req showRequest) (showResponse, error) {
+func (qc *Client) serveShow(_ context.Context, req showRequest) (showResponse, error) {
 	var s showResponse
-	err := a.o.Replicas.View(req.ID.Shard(), func(r state.Reader) {
+	err := qc.o.Replicas.View(req.ID.Shard(), func(r state.Reader) {
 		if !req.HistoryOnly {
 			s.Message, _ = state.Load(r, req.ID)
 		}
@@ -45,27 +45,27 @@ func (a *Asker) serveShow(_ context.Context, req showRequest) (showResponse, err
 
 // Show returns a message and its history. The message is nil once it has completed, and both are nil or empty
 // if the ID is unknown.
-func (a *Asker) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
-	m, records, _, err := a.show(ctx, showRequest{ID: id})
+func (qc *Client) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
+	m, records, _, err := qc.show(ctx, showRequest{ID: id})
 	return m, records, err
 }
 
 // Queued returns a queued message, or nil. stale is set if the leader did not respond.
-func (a *Asker) Queued(ctx context.Context, id mail.MessageID) (m *state.Message, stale bool, err error) {
-	m, _, stale, err = a.show(ctx, showRequest{ID: id})
+func (qc *Client) Queued(ctx context.Context, id mail.MessageID) (m *state.Message, stale bool, err error) {
+	m, _, stale, err = qc.show(ctx, showRequest{ID: id})
 	return m, stale, err
 }
 
 // History returns a message's records. stale is set if the leader did not respond, in which case some or all
 // records may be missing.
-func (a *Asker) History(ctx context.Context, id mail.MessageID) (records []state.Record, stale bool, err error) {
-	_, records, stale, err = a.show(ctx, showRequest{ID: id, HistoryOnly: true})
+func (qc *Client) History(ctx context.Context, id mail.MessageID) (records []state.Record, stale bool, err error) {
+	_, records, stale, err = qc.show(ctx, showRequest{ID: id, HistoryOnly: true})
 	return records, stale, err
 }
 
 // show implements Show and History. The bool reports whether the result is stale.
-func (a *Asker) show(ctx context.Context, req showRequest) (*state.Message, []state.Record, bool, error) {
-	s, stale, err := queryLeader(ctx, a, req.shardID(), callShow, a.serveShow, req)
+func (qc *Client) show(ctx context.Context, req showRequest) (*state.Message, []state.Record, bool, error) {
+	s, stale, err := queryLeader(ctx, qc, req.shardID(), callShow, qc.serveShow, req)
 	if err != nil {
 		return nil, nil, stale, fmt.Errorf("cannot show %s: %w", req.ID, err)
 	}

@@ -21,8 +21,8 @@ type totalsRequest struct {
 func (r totalsRequest) shardID() uint16 { return r.Shard }
 
 // MonthlyTotals adds up the daily totals of all shards. The result names the shards that did not answer.
-func (a *Asker) MonthlyTotals(ctx context.Context, q totals.Query) (totals.Summary, error) {
-	shards, err := a.shards()
+func (qc *Client) MonthlyTotals(ctx context.Context, q totals.Query) (totals.Summary, error) {
+	shards, err := qc.shards()
 	if err != nil {
 		return totals.Summary{}, err
 	}
@@ -32,7 +32,7 @@ func (a *Asker) MonthlyTotals(ctx context.Context, q totals.Query) (totals.Summa
 	var wg sync.WaitGroup
 	for i, shard := range shards {
 		wg.Go(func() {
-			answers[i], stale[i], errs[i] = queryLeader(ctx, a, shard, callTotals, a.serveTotals, totalsRequest{shard, q})
+			answers[i], stale[i], errs[i] = queryLeader(ctx, qc, shard, callTotals, qc.serveTotals, totalsRequest{shard, q})
 		})
 	}
 	wg.Wait()
@@ -46,13 +46,13 @@ func (a *Asker) MonthlyTotals(ctx context.Context, q totals.Query) (totals.Summa
 		}
 	}
 	summary.Sums, summary.Gaps = totals.Combine(answers)
-	summary.Gaps = totals.MergeGaps(summary.Gaps, q.Month, a.o.Now())
+	summary.Gaps = totals.MergeGaps(summary.Gaps, q.Month, qc.o.Now())
 	return summary, nil
 }
 
 // serveTotals answers from this node's replica.
-func (a *Asker) serveTotals(_ context.Context, r totalsRequest) (summary totals.ShardSummary, err error) {
+func (qc *Client) serveTotals(_ context.Context, r totalsRequest) (summary totals.ShardSummary, err error) {
 	r.Month = totals.MonthOf(r.Month)
-	err = a.o.Replicas.View(r.Shard, func(view state.Reader) { summary = state.SumTotals(view, r.Shard, r.Query) })
+	err = qc.o.Replicas.View(r.Shard, func(view state.Reader) { summary = state.SumTotals(view, r.Shard, r.Query) })
 	return summary, err
 }

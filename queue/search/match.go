@@ -94,7 +94,7 @@ func (m *message) matchesTerm(t *words.Term, selected selection) bool {
 	case words.Client:
 		return matchesClient(client, t.Text)
 	case words.Login:
-		return words.NamesLogin(client.Login, t.Text)
+		return words.MatchesLogin(client.Login, t.Text)
 	case words.App:
 		return m.accepted.VisibleTo(t.Text)
 	case words.Application:
@@ -105,27 +105,29 @@ func (m *message) matchesTerm(t *words.Term, selected selection) bool {
 			return slices.Contains(texts[:], t.Text)
 		})
 	case words.Subject:
-		return words.Within(words.Plain(m.subject()), t.Text)
+		return words.ContainsWords(words.Plain(m.subject()), t.Text)
 	case words.Reply:
 		return m.hasReply(t.Text, selected)
 	case words.Text:
-		return words.Within(words.Plain(m.subject()), t.Text) || m.hasReply(t.Text, selected) ||
+		return words.ContainsWords(words.Plain(m.subject()), t.Text) || m.hasReply(t.Text, selected) ||
 			(t.Word != "" && (m.matchesAuthor(t.Word) || m.matchesRecipient(t.Word)))
 	}
 	return false
 }
 
 // matchesSender reports whether text names the envelope sender.
-func (m *message) matchesSender(text string) bool { return words.Names(m.accepted.Envelope.From, text) }
+func (m *message) matchesSender(text string) bool {
+	return words.MatchesAddress(m.accepted.Envelope.From, text)
+}
 
 // matchesAuthor reports whether text names the envelope sender or the login.
 func (m *message) matchesAuthor(text string) bool {
-	return m.matchesSender(text) || words.NamesLogin(m.accepted.Client.Login, text)
+	return m.matchesSender(text) || words.MatchesLogin(m.accepted.Client.Login, text)
 }
 
 // matchesRecipient reports whether text names any recipient.
 func (m *message) matchesRecipient(text string) bool {
-	return slices.ContainsFunc(m.recipients, func(p recipient) bool { return words.Names(p.address, text) })
+	return slices.ContainsFunc(m.recipients, func(p recipient) bool { return words.MatchesAddress(p.address, text) })
 }
 
 // matchesHost reports whether any attempt for the selected recipients went to the host that text names.
@@ -134,18 +136,20 @@ func (m *message) matchesHost(text string, selected selection) bool {
 }
 
 // isAt reports whether the attempt went to the given IP address, host name or a name under it.
-func (a *attempt) isAt(host string) bool { return a.IP == host || words.Below(mail.Fold(a.Host), host) }
+func (a *attempt) isAt(host string) bool {
+	return a.IP == host || words.IsInDomain(mail.Fold(a.Host), host)
+}
 
 // matchesClient reports whether text is the client's IP address, or its host or HELO name or a parent domain
 // of either.
 func matchesClient(c *event.Client, text string) bool {
-	return c.IP == text || words.Below(mail.Fold(c.Name), text) || words.Below(mail.Fold(c.Helo), text)
+	return c.IP == text || words.IsInDomain(mail.Fold(c.Name), text) || words.IsInDomain(mail.Fold(c.Helo), text)
 }
 
 // hasReply reports whether any reply for the selected recipients contains the words in text.
 func (m *message) hasReply(text string, selected selection) bool {
 	return slices.ContainsFunc(m.attempts, func(a attempt) bool {
-		return selected.hasAny(a.recipients) && words.Within(words.Plain(a.Reply.String()), text)
+		return selected.hasAny(a.recipients) && words.ContainsWords(words.Plain(a.Reply.String()), text)
 	})
 }
 
@@ -170,6 +174,6 @@ func (m *message) lastAttempt(q words.Query, selected selection) *attempt {
 func (r *recipient) namedBy(q words.Query) bool {
 	return slices.ContainsFunc(q.Terms, func(t words.Term) bool {
 		byAddress := t.Kind == words.To || t.Kind == words.Address || t.Kind == words.Place
-		return !t.Not && ((byAddress && words.Names(r.address, t.Text)) || (t.Word != "" && words.Names(r.address, t.Word)))
+		return !t.Not && ((byAddress && words.MatchesAddress(r.address, t.Text)) || (t.Word != "" && words.MatchesAddress(r.address, t.Word)))
 	})
 }

@@ -104,7 +104,7 @@ func (m *message) status(selected selection, now time.Time) status {
 				doubts = doubts || m.recipients[n].inDoubt
 			}
 		}
-		name, next := Standing(&part, doubts, now)
+		name, next := QueuedState(&part, doubts, now)
 		return status{name, next, queued}
 	}
 	for _, end := range failureStates {
@@ -115,9 +115,9 @@ func (m *message) status(selected selection, now time.Time) status {
 	return status{name: words.Delivered, cause: selected}
 }
 
-// Standing returns the state of a queued message at now, one of words.States, and the time of its next
+// QueuedState returns the state of a queued message at now, one of words.States, and the time of its next
 // attempt, or zero if none is scheduled. doubts means that an earlier attempt may have succeeded.
-func Standing(m *state.Message, doubts bool, now time.Time) (name string, next time.Time) {
+func QueuedState(m *state.Message, doubts bool, now time.Time) (name string, next time.Time) {
 	for i := range m.Recipients {
 		switch StateOf(m, i, now) {
 		case words.Sending:

@@ -109,11 +109,11 @@ func (m *message) stateOf(n int, now time.Time) string {
 func (m *message) isIn(n int, text string, now time.Time) bool {
 	switch name := m.stateOf(n, now); name {
 	case Expanded:
-		return !m.recipients[n].replaced && words.IsIn(words.Delivered, text)
+		return !m.recipients[n].replaced && words.MatchesState(words.Delivered, text)
 	case words.InDoubt:
-		return words.IsIn(name, text) || StateOf(m.queued, n, now) == text
+		return words.MatchesState(name, text) || StateOf(m.queued, n, now) == text
 	default:
-		return words.IsIn(name, text)
+		return words.MatchesState(name, text)
 	}
 }
 

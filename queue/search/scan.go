@@ -86,7 +86,7 @@ func (sh Shard) Find(ctx context.Context, req Request, now time.Time) (p Page, e
 	}
 	err = sh.View(func(r state.Reader) {
 		s := &scan{ctx: ctx, r: r, req: req, now: now, timeline: sh.Timeline, days: state.Days(r)}
-		if req.Query.OnlyOpen() {
+		if req.Query.OnlyQueued() {
 			s.days = nil // no completed message can match
 		}
 		if touched := req.Query.Touched; !touched.IsZero() {
@@ -310,7 +310,7 @@ func (s *scan) isDense(from, until time.Time) bool {
 	})
 	for _, day := range s.days {
 		if keys.DayEnd(day).After(from) && seen <= maxPerWindow {
-			state.EachCompleted(s.r, day, lo, hi, func(state.Past) bool {
+			state.EachCompleted(s.r, day, lo, hi, func(state.CompletedMessage) bool {
 				seen++
 				return seen <= maxPerWindow
 			})
@@ -333,7 +333,7 @@ func (s *scan) scanWindow(from, until time.Time) (seen int) {
 		if !keys.DayEnd(day).After(from) {
 			continue
 		}
-		state.EachCompleted(s.r, day, lo, hi, func(p state.Past) bool {
+		state.EachCompleted(s.r, day, lo, hi, func(p state.CompletedMessage) bool {
 			seen++
 			s.checkHistory(p.History(), nil)
 			return s.ctx.Err() == nil

@@ -239,7 +239,7 @@ func (w *world) counts() (indexed, recorded map[string]int) {
 		}
 	}
 	for _, day := range state.Days(w.state) {
-		state.EachCompleted(w.state, day, "", "~", func(p state.Past) bool { report(p.History()); return true })
+		state.EachCompleted(w.state, day, "", "~", func(p state.CompletedMessage) bool { report(p.History()); return true })
 	}
 	state.EachQueued(w.state, "", func(id mail.MessageID) bool {
 		history, _ := state.History(w.state, id)

@@ -33,7 +33,7 @@ func (m *message) selectRecipients(q words.Query) selection {
 		case t.Kind == words.To:
 			names = append(names, t.Text)
 		case t.Word != "":
-			if m.matchesRecipient(t.Word) && !m.matchesAuthor(t.Word) && !words.Within(words.Plain(m.subject()), t.Text) {
+			if m.matchesRecipient(t.Word) && !m.matchesAuthor(t.Word) && !words.ContainsWords(words.Plain(m.subject()), t.Text) {
 				names = append(names, t.Word)
 			}
 		case t.Kind != words.Address && t.Kind != words.Place, m.matchesAuthor(t.Text):
@@ -110,7 +110,7 @@ func (m *message) selectNamed(names []string) selection {
 	for i := range m.recipients {
 		p := &m.recipients[i]
 		named[i] = (p.parent > 0 && named.has(p.parent-1)) ||
-			slices.ContainsFunc(names, func(name string) bool { return words.Names(p.address, name) })
+			slices.ContainsFunc(names, func(name string) bool { return words.MatchesAddress(p.address, name) })
 	}
 	return named
 }

@@ -48,10 +48,10 @@ func TestHandlingComesFromAncestors(t *testing.T) {
 // those marked Apart.
 func TestTreatmentsAreInherited(t *testing.T) {
 	s, id := mapStore{}, messageOf(3)
-	mark := event.Treatment{Rule: "mark", Handling: mail.Handling{Add: []string{"X: 1"}, Vars: mail.Vars{{Name: "a", Text: "1"}, {Name: "b", Text: "1"}}}}
-	junk := event.Treatment{Rule: "junk", Recipients: []uint32{1}, Handling: mail.Handling{Vars: mail.Vars{{Name: "a", Text: "2"}}}}
+	mark := event.PolicyAction{Rule: "mark", Handling: mail.Handling{Add: []string{"X: 1"}, Vars: mail.Vars{{Name: "a", Text: "1"}, {Name: "b", Text: "1"}}}}
+	junk := event.PolicyAction{Rule: "junk", Recipients: []uint32{1}, Handling: mail.Handling{Vars: mail.Vars{{Name: "a", Text: "2"}}}}
 	for i, e := range []event.Event{
-		&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2)}, Treatments: []event.Treatment{mark, junk}},
+		&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2)}, Treatments: []event.PolicyAction{mark, junk}},
 		&event.Expanded{Recipient: 1, Into: []event.Child{{}, {Apart: true}}, Router: "aliases", Handling: mail.Handling{Add: []string{"Y: 2"}}},
 		&event.Edited{Add: make([]event.Addition, 1), Count: 4},
 	} {

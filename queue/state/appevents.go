@@ -15,9 +15,9 @@ import (
 // Applications poll for the events about their mail. These events are therefore indexed by day and log order,
 // until that day's history is deleted.
 
-// Place is a cursor into a shard's application events. Later events have greater places, and an event's place
-// never changes.
-type Place struct {
+// ApplicationCursor is a cursor into a shard's application events. Later events have greater places, and an
+// event's place never changes.
+type ApplicationCursor struct {
 	// Day is the event's day, Index its log entry, and N its position within the entry.
 	Day   uint32 `json:"day"`
 	Index uint64 `json:"index"`
@@ -29,18 +29,18 @@ type appEventRange struct {
 	// first is the first indexed day, or 0 if nothing has been indexed.
 	first uint32
 	// newest is the place of the last event. Cursors before pruned have missed deleted events.
-	newest, pruned Place
+	newest, pruned ApplicationCursor
 }
 
 // describeAppEventRange encodes or decodes an appEventRange.
 func describeAppEventRange(f *codec.Fields, l *appEventRange) {
 	f.Uint32(1, &l.first)
-	codec.Message(f, 2, &l.newest, describePlace)
-	codec.Message(f, 3, &l.pruned, describePlace)
+	codec.Message(f, 2, &l.newest, describeCursor)
+	codec.Message(f, 3, &l.pruned, describeCursor)
 }
 
-// describePlace encodes or decodes a Place.
-func describePlace(f *codec.Fields, p *Place) {
+// describeCursor encodes or decodes an ApplicationCursor.
+func describeCursor(f *codec.Fields, p *ApplicationCursor) {
 	f.Uint32(1, &p.Day)
 	f.Uint64(2, &p.Index)
 	f.Uint32(3, &p.N)
@@ -90,7 +90,7 @@ func (ap *applier) indexRecordsUnder(d *draft, application uint64) {
 	for i := range d.records {
 		row := binary.BigEndian.AppendUint32([]byte(d.id), d.st.records+uint32(i))
 		ap.w.Insert(ap.key.ApplicationEvent(day, application, ap.index, ap.appEventCount), row)
-		ap.shard.appEvents.newest = Place{Day: day, Index: ap.index, N: ap.appEventCount}
+		ap.shard.appEvents.newest = ApplicationCursor{Day: day, Index: ap.index, N: ap.appEventCount}
 		ap.appEventCount++
 	}
 }
@@ -101,9 +101,9 @@ func (ap *applier) pruneAppEvents(day uint32) {
 	if l.first == 0 || l.first > day {
 		return
 	}
-	ap.w.DeleteRange(keys.ToldKey(0, 0, 0, 0), keys.ToldKey(day+1, 0, 0, 0))
+	ap.w.DeleteRange(keys.ApplicationEventKey(0, 0, 0, 0), keys.ApplicationEventKey(day+1, 0, 0, 0))
 	l.first = day + 1
-	l.pruned = Place{Day: day + 1}
+	l.pruned = ApplicationCursor{Day: day + 1}
 	if l.newest.Day <= day { // a reader that has seen the newest event has missed nothing
 		l.pruned = l.newest
 	}
@@ -114,17 +114,17 @@ func FirstApplicationEventDay(r Reader) uint32 { return readShard(r).appEvents.f
 
 // IsCursorExpired reports whether application events after a cursor have been deleted with their history, or the
 // cursor predates the index.
-func IsCursorExpired(r Reader, after Place) bool {
+func IsCursorExpired(r Reader, after ApplicationCursor) bool {
 	l := readShard(r).appEvents
-	if l.pruned == (Place{}) {
-		return after != Place{} && after.Day < l.first
+	if l.pruned == (ApplicationCursor{}) {
+		return after != ApplicationCursor{} && after.Day < l.first
 	}
 	return after.Before(l.pruned)
 }
 
 // MayHaveEventsAfter reports whether there may be application events after a cursor. It reads one row, which a RowCache
 // serves from memory.
-func MayHaveEventsAfter(r Reader, after Place) bool {
+func MayHaveEventsAfter(r Reader, after ApplicationCursor) bool {
 	key := keys.ShardKey()
 	row := readRows(r, key)[0]
 	return row != nil && after.Before(decodeRow(key, row, describeShard).appEvents.newest)
@@ -133,21 +133,21 @@ func MayHaveEventsAfter(r Reader, after Place) bool {
 // ApplicationEvents calls f, in log order, for each of an application's events after a cursor, with its place,
 // its message and its index in that message's History. It skips days before from. It returns the cursor from
 // which to continue.
-func ApplicationEvents(r Reader, application string, after Place, from uint32, f func(at Place, id mail.MessageID, record uint32) bool) Place {
+func ApplicationEvents(r Reader, application string, after ApplicationCursor, from uint32, f func(at ApplicationCursor, id mail.MessageID, record uint32) bool) ApplicationCursor {
 	l := readShard(r).appEvents
 	if !after.Before(l.newest) {
 		return after
 	}
 	number := applicationNumber(application)
 	for day := max(after.Day, from, l.first); day <= l.newest.Day; day++ {
-		lo := keys.ToldKey(day, number, 0, 0)
+		lo := keys.ApplicationEventKey(day, number, 0, 0)
 		if day == after.Day {
-			lo = keys.After(keys.ToldKey(day, number, after.Index, after.N))
+			lo = keys.After(keys.ApplicationEventKey(day, number, after.Index, after.N))
 		}
 		more := true
-		r.Scan(lo, keys.ToldKey(day, number+1, 0, 0), func(k, row []byte) bool {
+		r.Scan(lo, keys.ApplicationEventKey(day, number+1, 0, 0), func(k, row []byte) bool {
 			k = k[len(k)-12:]
-			after = Place{Day: day, Index: binary.BigEndian.Uint64(k), N: binary.BigEndian.Uint32(k[8:])}
+			after = ApplicationCursor{Day: day, Index: binary.BigEndian.Uint64(k), N: binary.BigEndian.Uint32(k[8:])}
 			more = f(after, mail.MessageID(row[:keys.IDLength]), binary.BigEndian.Uint32(row[keys.IDLength:]))
 			return more
 		})
@@ -159,7 +159,7 @@ func ApplicationEvents(r Reader, application string, after Place, from uint32, f
 }
 
 // Before reports whether p precedes q.
-func (p Place) Before(q Place) bool {
+func (p ApplicationCursor) Before(q ApplicationCursor) bool {
 	if p.Day != q.Day {
 		return p.Day < q.Day
 	}
@@ -167,4 +167,4 @@ func (p Place) Before(q Place) bool {
 }
 
 // Start returns the beginning of the place's day.
-func (p Place) Start() time.Time { return keys.DayEnd(p.Day).Add(-24 * time.Hour) }
+func (p ApplicationCursor) Start() time.Time { return keys.DayEnd(p.Day).Add(-24 * time.Hour) }

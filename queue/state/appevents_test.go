@@ -36,8 +36,8 @@ func (f *appShard) accept(at time.Time, application, key string) (mail.MessageID
 }
 
 // events lists up to most of the application's events after a position.
-func (f *appShard) events(application string, after Place, limit int) (list []string, end Place) {
-	end = ApplicationEvents(f.s, application, after, 0, func(_ Place, id mail.MessageID, n uint32) bool {
+func (f *appShard) events(application string, after ApplicationCursor, limit int) (list []string, end ApplicationCursor) {
+	end = ApplicationEvents(f.s, application, after, 0, func(_ ApplicationCursor, id mail.MessageID, n uint32) bool {
 		h, ok := History(f.s, id)
 		if !ok || int(n) >= len(h) {
 			f.t.Errorf("%s has no record %d", id, n)
@@ -72,7 +72,7 @@ func TestApplicationGetsEachEventOnceInOrder(t *testing.T) {
 	}
 	for _, limit := range []int{1, 2, 100} {
 		var all []string
-		var at Place
+		var at ApplicationCursor
 		for {
 			subset, end := f.events("shop", at, limit)
 			if len(subset) == 0 {
@@ -92,7 +92,7 @@ func TestApplicationGetsEachEventOnceInOrder(t *testing.T) {
 		}
 		want = append(want, fmt.Sprint(last, " retried"))
 	}
-	if none, _ := f.events("nobody", Place{}, 1); len(none) != 0 {
+	if none, _ := f.events("nobody", ApplicationCursor{}, 1); len(none) != 0 {
 		t.Errorf("events of an unknown application = %q, want none", none)
 	}
 	pruned := keys.DayOf(day)
@@ -102,7 +102,7 @@ func TestApplicationGetsEachEventOnceInOrder(t *testing.T) {
 	if since := FirstApplicationEventDay(f.s); since != pruned+1 {
 		t.Errorf("FirstApplicationEventDay() = %d, want the day after %d", since, pruned)
 	}
-	if left, _ := f.events("shop", Place{}, 100); len(left) == 0 || len(left) >= len(want) {
+	if left, _ := f.events("shop", ApplicationCursor{}, 100); len(left) == 0 || len(left) >= len(want) {
 		t.Errorf("%d of %d events are left after pruning, want some but not all", len(left), len(want))
 	}
 }
@@ -112,14 +112,14 @@ func TestApplicationGetsEachEventOnceInOrder(t *testing.T) {
 func TestIdleCursorSurvivesPruning(t *testing.T) {
 	f := &appShard{t: t, s: mapStore{}}
 	day := keys.DayEnd(keys.DayOf(epoch))
-	_, before := f.events("shop", Place{}, 100)
+	_, before := f.events("shop", ApplicationCursor{}, 100)
 	id, _ := f.accept(day, "shop", "a")
 	other, _ := f.accept(day.Add(time.Hour), "other", "b")
-	if IsCursorExpired(f.s, before) || !IsCursorExpired(f.s, Place{Day: 5, Index: 1, N: 1}) {
+	if IsCursorExpired(f.s, before) || !IsCursorExpired(f.s, ApplicationCursor{Day: 5, Index: 1, N: 1}) {
 		t.Error("IsCursorExpired() must be false for a position from before the first event, and true for an older day")
 	}
 	f.apply(day.Add(time.Hour), id, &event.Removed{By: "op"})
-	_, seen := f.events("shop", Place{}, 1)
+	_, seen := f.events("shop", ApplicationCursor{}, 1)
 	f.apply(day.Add(2*time.Hour), other, &event.Removed{By: "op"})
 	_, end := f.events("shop", seen, 100)
 	if r := f.apply(day.Add(72*time.Hour), "", &event.Pruned{Day: keys.DayOf(day)}); r != Applied {
@@ -132,7 +132,7 @@ func TestIdleCursorSurvivesPruning(t *testing.T) {
 	if events, _ := f.events("shop", end, 100); IsCursorExpired(f.s, end) || !slices.Equal(events, []string{fmt.Sprint(next, " accepted")}) {
 		t.Errorf("new events = %q, want only the new message", events)
 	}
-	if now := ApplicationEvents(f.s, "shop", Place{}, keys.DayOf(day)+100, nil); IsCursorExpired(f.s, now) || now.Day != keys.DayOf(day)+4 {
+	if now := ApplicationEvents(f.s, "shop", ApplicationCursor{}, keys.DayOf(day)+100, nil); IsCursorExpired(f.s, now) || now.Day != keys.DayOf(day)+4 {
 		t.Errorf("end position = %+v, want a valid position on the newest day", now)
 	}
 }
@@ -152,7 +152,7 @@ func TestApplicationKeysLastTheirStatedTime(t *testing.T) {
 	}
 	var key event.Key
 	copy(key[:], "invoice")
-	delete(f.s, string(keys.AgainKey(0, key)))
+	delete(f.s, string(keys.DeduplicationKey(0, key)))
 	if id := FindByDeduplicationKey(f.s, key); id != first {
 		t.Errorf("FindByDeduplicationKey() = %q, want %q", id, first)
 	}

@@ -12,8 +12,8 @@ import (
 // A client that misses our reply submits its message again. The shard recognizes the duplicate by its key and
 // keeps only the first message (PROTOCOL 36). These limits must never change, or replicas would diverge.
 const (
-	// KeyTime is how long a deduplication key is retained.
-	KeyTime = 2 * time.Hour
+	// DeduplicationTTL is how long a deduplication key is retained.
+	DeduplicationTTL = 2 * time.Hour
 	// maxKeys limits each of the two generations of keys. Under a higher load the older generation is dropped
 	// early.
 	maxKeys = 1 << 20
@@ -36,9 +36,9 @@ type dedupTable struct {
 // dedupTable returns the table that holds the message's deduplication key.
 func (s *shard) dedupTable(a *event.Accepted) dedupTable {
 	if a.Application.Name == "" {
-		return dedupTable{&s.fingerprints, 0, KeyTime, maxKeys}
+		return dedupTable{&s.fingerprints, 0, DeduplicationTTL, maxKeys}
 	}
-	return dedupTable{&s.idempotencyKeys, firstIdempotencyTable, min(max(a.Application.Known, KeyTime), maxIdempotencyKeyTime), maxIdempotencyKeys}
+	return dedupTable{&s.idempotencyKeys, firstIdempotencyTable, min(max(a.Application.Known, DeduplicationTTL), maxIdempotencyKeyTime), maxIdempotencyKeys}
 }
 
 // generations is the state of a dedupTable, stored in the shard's row. Keys expire in bulk: the older
@@ -77,7 +77,7 @@ func (t dedupTable) find(r Reader, b *keys.Buffer, key event.Key) (s dedupRow, i
 		return s, 0, false
 	}
 	for _, in := range [2]byte{t.first + t.current, t.first + 1 - t.current} {
-		k := b.Again(in, key)
+		k := b.Deduplication(in, key)
 		if row, ok := r.Get(k); ok {
 			return decodeRow(k, row, describeDedupRow), in, true
 		}
@@ -102,7 +102,7 @@ func (ap *applier) checkResubmission(a *event.Accepted, at time.Time) bool {
 	}
 	if !s.acknowledged {
 		s.acknowledged = true
-		ap.w.Set(ap.key.Again(in, a.Key), codec.Put(&ap.out, &s, describeDedupRow))
+		ap.w.Set(ap.key.Deduplication(in, a.Key), codec.Put(&ap.out, &s, describeDedupRow))
 	}
 	return true
 }
@@ -116,7 +116,7 @@ func (ap *applier) rotate(g dedupTable, at time.Time) bool {
 		return false
 	}
 	*g.generations = generations{current: 1 - g.current, since: at}
-	ap.w.DeleteRange([]byte{keys.Again, g.first + g.current}, []byte{keys.Again, g.first + g.current + 1})
+	ap.w.DeleteRange([]byte{keys.Deduplication, g.first + g.current}, []byte{keys.Deduplication, g.first + g.current + 1})
 	return true
 }
 
@@ -130,7 +130,7 @@ func (ap *applier) storeDedupKey(d *draft) {
 		}
 	}
 	g.keys++
-	ap.w.Set(ap.key.Again(g.first+g.current, d.accepted.Key), codec.Put(&ap.out, &dedupRow{id: d.id, at: d.at}, describeDedupRow))
+	ap.w.Set(ap.key.Deduplication(g.first+g.current, d.accepted.Key), codec.Put(&ap.out, &dedupRow{id: d.id, at: d.at}, describeDedupRow))
 }
 
 // withdraw removes a message whose client received a temporary failure, and deletes its key so that a
@@ -146,7 +146,7 @@ func (d *draft) withdraw() Result {
 	s, in, ok := d.f.findDedupKey(a)
 	switch own := ok && s.id == d.id; {
 	case own && !s.acknowledged:
-		d.staleDedupKey = keys.AgainKey(in, a.Key)
+		d.staleDedupKey = keys.DeduplicationKey(in, a.Key)
 	case a.Key != event.Key{}:
 		return Stale
 	}

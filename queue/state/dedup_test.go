@@ -39,7 +39,7 @@ func TestKeysAreBounded(t *testing.T) {
 		t.Errorf("accept() with an evicted key = %s, want Applied", r)
 	}
 	rows := 0
-	s.Scan([]byte{keys.Again}, []byte{keys.Again + 1}, func(_, _ []byte) bool { rows++; return true })
+	s.Scan([]byte{keys.Deduplication}, []byte{keys.Deduplication + 1}, func(_, _ []byte) bool { rows++; return true })
 	if rows != 2 {
 		t.Errorf("%d keys are left, want 2", rows)
 	}

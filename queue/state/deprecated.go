@@ -53,7 +53,7 @@ func EachKept(r Reader, before time.Time, f func(RetainedContent) bool) {
 // Ended is the former name of EachCompleted.
 //
 // Deprecated: Use [EachCompleted].
-func Ended(r Reader, day uint32, lo, hi mail.MessageID, f func(Past) bool) {
+func Ended(r Reader, day uint32, lo, hi mail.MessageID, f func(CompletedMessage) bool) {
 	EachCompleted(r, day, lo, hi, f)
 }
 
@@ -65,7 +65,7 @@ func First(r Reader, key event.Key) mail.MessageID { return FindByDeduplicationK
 // Forgotten is the former name of IsCursorExpired.
 //
 // Deprecated: Use [IsCursorExpired].
-func Forgotten(r Reader, after Place) bool { return IsCursorExpired(r, after) }
+func Forgotten(r Reader, after ApplicationCursor) bool { return IsCursorExpired(r, after) }
 
 // Goes is the former name of IsDeliverable.
 //
@@ -112,7 +112,7 @@ func ToldSince(r Reader) uint32 { return FirstApplicationEventDay(r) }
 // Untold is the former name of MayHaveEventsAfter.
 //
 // Deprecated: Use [MayHaveEventsAfter].
-func Untold(r Reader, after Place) bool { return MayHaveEventsAfter(r, after) }
+func Untold(r Reader, after ApplicationCursor) bool { return MayHaveEventsAfter(r, after) }
 
 // Ended is the former name of Completed.
 //
@@ -132,7 +132,7 @@ func (m *Message) Released() time.Time { return m.ReleaseTime() }
 // Treatments is the former name of PolicyActions.
 //
 // Deprecated: Use [Message.PolicyActions].
-func (m *Message) Treatments(n uint32) (all []*event.Treatment) { return m.PolicyActions(n) }
+func (m *Message) Treatments(n uint32) (all []*event.PolicyAction) { return m.PolicyActions(n) }
 
 // WhyHeld is the former name of HoldReason.
 //
@@ -143,3 +143,35 @@ func (m *Message) WhyHeld(n uint32) string { return m.HoldReason(n) }
 //
 // Deprecated: Use [Note.Expired].
 func (n *Note) Ended(now time.Time) bool { return n.Expired(now) }
+
+// Past is the former name of CompletedMessage.
+//
+// Deprecated: Use [CompletedMessage].
+type Past = CompletedMessage
+
+// Free is the former name of Claimable.
+//
+// Deprecated: Use [Claimable].
+type Free = Claimable
+
+// Place is the former name of ApplicationCursor.
+//
+// Deprecated: Use [ApplicationCursor].
+type Place = ApplicationCursor
+
+// ToClaim is the former name of LoadClaimable.
+//
+// Deprecated: Use [LoadClaimable].
+func ToClaim(r Reader, id mail.MessageID, recipients []uint32) (Claimable, bool) {
+	return LoadClaimable(r, id, recipients)
+}
+
+// KeyTime is the former name of DeduplicationTTL.
+//
+// Deprecated: Use [DeduplicationTTL].
+const KeyTime = DeduplicationTTL
+
+// Closed is the former name of EachClosedHistory.
+//
+// Deprecated: Use [EachClosedHistory].
+func Closed(r Reader, f func(mail.MessageID) bool) { EachClosedHistory(r, f) }

@@ -69,7 +69,7 @@ func (ap *applier) newDraft(id mail.MessageID, at time.Time) *draft {
 func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 	inline := a.Parts == 0
 	switch {
-	case a.ID == "", len(a.Envelope.Recipients) == 0, a.Size < 0, a.Parts > maxParts, !validTreatments(a),
+	case a.ID == "", len(a.Envelope.Recipients) == 0, a.Size < 0, a.Parts > maxParts, !validPolicyActions(a),
 		inline && !validChunk(a.Content, a.Size, a.Encryption.Key),
 		!inline && len(a.Content) != 0:
 		return nil, Malformed

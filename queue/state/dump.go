@@ -55,12 +55,12 @@ func Dump(r Reader) string {
 		fmt.Fprintf(&b, "note %s=%s at %s until %s by %q: %q\n", n.Key, n.Value, formatTime(n.At), formatTime(n.Until), n.By, n.Why)
 		return true
 	})
-	r.Scan([]byte{keys.Again}, []byte{keys.Again + 1}, func(k, row []byte) bool {
+	r.Scan([]byte{keys.Deduplication}, []byte{keys.Deduplication + 1}, func(k, row []byte) bool {
 		s := decodeRow(k, row, describeDedupRow)
 		fmt.Fprintf(&b, "key %s of %s at %s, told %v, generation %d\n", bytes.TrimRight(k[2:], "\x00"), s.id, formatTime(s.at), s.acknowledged, k[1])
 		return true
 	})
-	r.Scan([]byte{keys.Told}, []byte{keys.Told + 1}, func(k, row []byte) bool {
+	r.Scan([]byte{keys.ApplicationEvent}, []byte{keys.ApplicationEvent + 1}, func(k, row []byte) bool {
 		fmt.Fprintf(&b, "told %x: %s record %d\n", k[1:], row[:keys.IDLength], binary.BigEndian.Uint32(row[keys.IDLength:]))
 		return true
 	})
@@ -68,7 +68,7 @@ func Dump(r Reader) string {
 		dumpMessage(&b, r, id)
 		return true
 	})
-	Closed(r, func(id mail.MessageID) bool {
+	EachClosedHistory(r, func(id mail.MessageID) bool {
 		fmt.Fprintf(&b, "closed %s\n", id)
 		dumpHistory(&b, r, id)
 		return true

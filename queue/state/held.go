@@ -11,8 +11,8 @@ import (
 // recipients, which are in the phase Held. If all remaining recipients are held, the message also counts as
 // held.
 
-// validTreatments reports whether every treatment's recipient indexes are sorted and in range.
-func validTreatments(a *event.Accepted) bool {
+// validPolicyActions reports whether every policy action's recipient indexes are sorted and in range.
+func validPolicyActions(a *event.Accepted) bool {
 	for i := range a.Treatments {
 		list := a.Treatments[i].Recipients
 		if !slices.IsSorted(list) || (len(list) > 0 && int(list[len(list)-1]) >= len(a.Envelope.Recipients)) {
@@ -23,7 +23,7 @@ func validTreatments(a *event.Accepted) bool {
 }
 
 // applyPolicyHolds holds the recipients of a new message that policy rules have put on hold.
-func (d *draft) applyPolicyHolds(list []event.Treatment) {
+func (d *draft) applyPolicyHolds(list []event.PolicyAction) {
 	for i := range list {
 		t := &list[i]
 		if !t.Hold {
@@ -87,7 +87,7 @@ func (m *Message) markHeldIfAllHeld(sum roster.Summary) {
 
 // PolicyActions returns the policy actions for recipient n, or for the envelope recipient that it was expanded
 // from, in order.
-func (m *Message) PolicyActions(n uint32) (all []*event.Treatment) {
+func (m *Message) PolicyActions(n uint32) (all []*event.PolicyAction) {
 	if len(m.Accepted.Treatments) == 0 {
 		return nil
 	}

@@ -127,8 +127,8 @@ func checkMemory(t *rapid.T, s mapStore, rows *recent.Rows) {
 		if c, ok := Content(cachedStore{s, rows}, id, 0); ok != present || string(c) != string(content) {
 			t.Fatalf("Content(%s) = %q from the store, but %q from the cache", id, content, c)
 		}
-		free, claimable := ToClaim(s, id, []uint32{0})
-		if f, ok := ToClaim(cachedStore{s, rows}, id, []uint32{0}); ok != claimable || f != free {
+		free, claimable := LoadClaimable(s, id, []uint32{0})
+		if f, ok := LoadClaimable(cachedStore{s, rows}, id, []uint32{0}); ok != claimable || f != free {
 			t.Fatalf("ToClaim(%s) = %v %+v from the store, but %v %+v from the cache", id, claimable, free, ok, f)
 		}
 		if cached && !IsUnchanged(cachedStore{s, rows}, known, []uint32{0}) {
@@ -254,8 +254,8 @@ func (h *historian) accepted(id mail.MessageID) *event.Accepted {
 }
 
 // treatment generates a policy action for some recipients, which usually exist.
-func (h *historian) treatment(recipients int) event.Treatment {
-	t := event.Treatment{Rule: "r", Hold: h.chance(40, "hold by a rule")}
+func (h *historian) treatment(recipients int) event.PolicyAction {
+	t := event.PolicyAction{Rule: "r", Hold: h.chance(40, "hold by a rule")}
 	if h.chance(50, "variable") {
 		t.Handling.Vars = mail.Vars{{Name: "a", Text: "junk"}}
 	}

@@ -145,7 +145,7 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 // checkContent looks for orphaned rows.
 func checkContent(t failer, s mapStore, owners map[mail.MessageID]uint32) {
 	t.Helper()
-	EachStored(s, func(k RetainedContent) bool {
+	eachStored(s, func(k RetainedContent) bool {
 		_, open := owners[k.ID]
 		if _, whole := Content(s, k.ID, k.Parts-1); open || !whole {
 			t.Fatalf("the content of %s is listed as kept; open: %t, whole: %t", k.ID, open, whole)

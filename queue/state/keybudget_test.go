@@ -52,7 +52,7 @@ func TestApplicationCannotEvictKeysOfAnother(t *testing.T) {
 		send("news", key, Repeated)
 	}
 	rows := 0
-	f.s.Scan([]byte{keys.Again}, []byte{keys.Again + 1}, func(_, _ []byte) bool { rows++; return true })
+	f.s.Scan([]byte{keys.Deduplication}, []byte{keys.Deduplication + 1}, func(_, _ []byte) bool { rows++; return true })
 	if got := ChargedKeys(f.s); rows != 2 || !maps.Equal(got, map[string]uint64{"news": 1}) {
 		t.Errorf("%d keys are stored and %v are charged, want 2 and one of news", rows, got)
 	}

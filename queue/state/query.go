@@ -272,15 +272,15 @@ func EachQueuedFrom(r Reader, lo, hi mail.MessageID, f func(mail.MessageID) bool
 	r.Scan(keys.IDKey(keys.Status, lo), keys.IDKey(keys.Status, hi), func(k, _ []byte) bool { return f(mail.MessageID(k[1:])) })
 }
 
-// Closed calls f for each ID with a closed history, including abandoned IDs, ordered by day and ID.
-func Closed(r Reader, f func(mail.MessageID) bool) {
+// EachClosedHistory calls f for each ID with a closed history, including abandoned IDs, ordered by day and ID.
+func EachClosedHistory(r Reader, f func(mail.MessageID) bool) {
 	r.Scan([]byte{keys.Closed}, []byte{keys.Closed + 1}, func(k, _ []byte) bool {
 		return f(mail.MessageID(k[5:]))
 	})
 }
 
-// Past is a completed message. It is valid only during the callback that receives it.
-type Past struct {
+// CompletedMessage is a completed message. It is valid only during the callback that receives it.
+type CompletedMessage struct {
 	ID  mail.MessageID
 	key []byte
 	row []byte
@@ -289,15 +289,15 @@ type Past struct {
 }
 
 // EachCompleted calls f for each message that completed on the day and has an ID in [lo, hi), in ascending order.
-func EachCompleted(r Reader, day uint32, lo, hi mail.MessageID, f func(Past) bool) {
+func EachCompleted(r Reader, day uint32, lo, hi mail.MessageID, f func(CompletedMessage) bool) {
 	timeline := TimelineOf(r)
 	r.Scan(keys.ClosedKey(day, lo), keys.ClosedKey(day, hi), func(k, row []byte) bool {
-		return f(Past{ID: mail.MessageID(k[5:]), key: k, row: row, timeline: timeline})
+		return f(CompletedMessage{ID: mail.MessageID(k[5:]), key: k, row: row, timeline: timeline})
 	})
 }
 
 // History decodes the message's history records.
-func (p Past) History() []Record {
+func (p CompletedMessage) History() []Record {
 	closed := decodeRow(p.key, p.row, describeRecords)
 	history := make([]Record, len(closed.rows))
 	for i, row := range closed.rows {
@@ -308,7 +308,7 @@ func (p Past) History() []Record {
 }
 
 // Last returns the time of the message's last history record.
-func (p Past) Last() time.Time {
+func (p CompletedMessage) Last() time.Time {
 	closed := decodeRow(p.key, p.row, describeRecords)
 	return p.timeline.Wall(decodeRow(p.key, closed.rows[len(closed.rows)-1], describeRecord).At)
 }

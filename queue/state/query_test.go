@@ -162,7 +162,7 @@ func TestOpenAndClosed(t *testing.T) {
 		t.Errorf("EachQueued() = %v, want %v", open, ids[1:4])
 	}
 	var closed []mail.MessageID
-	Closed(s, func(id mail.MessageID) bool { closed = append(closed, id); return true })
+	EachClosedHistory(s, func(id mail.MessageID) bool { closed = append(closed, id); return true })
 	if !reflect.DeepEqual(closed, ids[4:5]) {
 		t.Errorf("Closed() = %v, want %v", closed, ids[4:5])
 	}

@@ -16,7 +16,7 @@ func (ap *applier) retainContent(d *draft) {
 	if d.st.key != 0 {
 		row = binary.BigEndian.AppendUint64(row, uint64(d.st.key))
 	}
-	ap.w.Insert(ap.key.Kept(d.at, d.id), row)
+	ap.w.Insert(ap.key.Retained(d.at, d.id), row)
 	ap.shard.countKey(d.st.key, keyUseChange{retained: 1})
 }
 
@@ -46,7 +46,7 @@ func (ap *applier) discardRetained(e *event.Discarded) Result {
 	}
 	// Delete a range, or the next scan would have to skip one tombstone per row.
 	last := list[len(list)-1]
-	ap.w.DeleteRange([]byte{keys.Kept}, keys.After(ap.key.Kept(last.Ended, last.ID)))
+	ap.w.DeleteRange([]byte{keys.Retained}, keys.After(ap.key.Retained(last.Ended, last.ID)))
 	return Applied
 }
 
@@ -62,20 +62,20 @@ type RetainedContent struct {
 // EachRetained calls f for the retained content of messages that completed before a time, oldest first. The zero
 // time means no limit.
 func EachRetained(r Reader, before time.Time, f func(RetainedContent) bool) {
-	hi := []byte{keys.Kept + 1}
+	hi := []byte{keys.Retained + 1}
 	if !before.IsZero() {
-		hi = new(keys.Buffer).Kept(before, "")
+		hi = new(keys.Buffer).Retained(before, "")
 	}
-	scanKept(r, []byte{keys.Kept}, hi, f)
+	scanRetained(r, []byte{keys.Retained}, hi, f)
 }
 
 // EachRetainedAfter continues an unlimited EachRetained after the given element. The zero value starts at the beginning.
 func EachRetainedAfter(r Reader, after RetainedContent, f func(RetainedContent) bool) {
-	scanKept(r, keys.After(new(keys.Buffer).Kept(after.Ended, after.ID)), []byte{keys.Kept + 1}, f)
+	scanRetained(r, keys.After(new(keys.Buffer).Retained(after.Ended, after.ID)), []byte{keys.Retained + 1}, f)
 }
 
-// scanKept calls f for the rows of retained content with keys in [lo, hi).
-func scanKept(r Reader, lo, hi []byte, f func(RetainedContent) bool) {
+// scanRetained calls f for the rows of retained content with keys in [lo, hi).
+func scanRetained(r Reader, lo, hi []byte, f func(RetainedContent) bool) {
 	r.Scan(lo, hi, func(k, row []byte) bool {
 		ended, id := keys.ParseDue(k)
 		kept := RetainedContent{ID: id, Ended: ended, Parts: binary.BigEndian.Uint32(row)}

@@ -225,7 +225,7 @@ func (s *script) set(e reflect.Value, key, value string) {
 		}
 		return
 	case "holds": // a hold by a rule
-		a, t := e.Addr().Interface().(*event.Accepted), event.Treatment{Rule: "r", Hold: true}
+		a, t := e.Addr().Interface().(*event.Accepted), event.PolicyAction{Rule: "r", Hold: true}
 		if value != "all" {
 			s.setValue(reflect.ValueOf(&t).Elem().FieldByName("Recipients"), value)
 		}

@@ -9,28 +9,28 @@ import (
 	"quorumta/queue/state/roster"
 )
 
-// Free holds what the leader needs to know to claim recipients of a message.
-type Free struct {
+// Claimable holds what the leader needs to know to claim recipients of a message.
+type Claimable struct {
 	// Attempts is the number of claims so far.
 	Attempts uint32
 	// More is true if other recipients are also pending.
 	More bool
 }
 
-// ToClaim reports whether the recipients can be claimed: all of them are pending, and the message is neither
+// LoadClaimable reports whether the recipients can be claimed: all of them are pending, and the message is neither
 // held nor suspended. It reads only their rows, because a message can have very many recipients.
-func ToClaim(r Reader, id mail.MessageID, recipients []uint32) (Free, bool) {
+func LoadClaimable(r Reader, id mail.MessageID, recipients []uint32) (Claimable, bool) {
 	st, s, ok := loadStatus(r, id)
 	if !ok || st.held || len(recipients) == 0 || s.suspends(st.exemptEra) {
-		return Free{}, false
+		return Claimable{}, false
 	}
 	for _, n := range recipients {
 		if p, ok := st.roster.At(n); !ok || p.Phase != Pending {
-			return Free{}, false
+			return Claimable{}, false
 		}
 	}
 	all := st.roster.Summarize()
-	return Free{Attempts: st.attempts, More: int(all.Open-all.Flying-all.Held) > len(recipients)}, true
+	return Claimable{Attempts: st.attempts, More: int(all.Open-all.Flying-all.Held) > len(recipients)}, true
 }
 
 // IsUnchanged reports whether a message that was loaded earlier is still up to date for delivery to the given

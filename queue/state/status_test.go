@@ -42,7 +42,7 @@ func TestSmallMessagesAreServedFromCache(t *testing.T) {
 		}
 		m, _ := Load(s, id)
 		memory := &counting{mapStore: s}
-		free, ok := ToClaim(memory, id, []uint32{0})
+		free, ok := LoadClaimable(memory, id, []uint32{0})
 		phase, open := PhaseOf(memory, id, 0)
 		if !ok || free.More != (recipients > 1) || !open || phase != Pending || !IsUnchanged(memory, m, []uint32{0}) {
 			t.Errorf("%d recipients: ToClaim() = %+v, %v, PhaseOf() = %v, %v, want a claimable, pending and unchanged recipient", recipients, free, ok, phase, open)

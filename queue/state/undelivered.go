@@ -114,8 +114,8 @@ func OwedBounces(r Reader, id mail.MessageID) []OwedBounce {
 	return list
 }
 
-// EachStored calls f once for each completed message that still has content, for whichever reason.
-func EachStored(r Reader, f func(RetainedContent) bool) {
+// eachStored calls f once for each completed message that still has content, for whichever reason.
+func eachStored(r Reader, f func(RetainedContent) bool) {
 	more := true
 	EachRetained(r, time.Time{}, func(k RetainedContent) bool {
 		more = f(k)

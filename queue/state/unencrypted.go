@@ -7,7 +7,7 @@ func CountUnencrypted(r Reader) (messages, rows uint64) {
 	for _, use := range KeysInUse(r) {
 		messages -= use.Queued
 	}
-	EachStored(r, func(k RetainedContent) bool {
+	eachStored(r, func(k RetainedContent) bool {
 		rows++
 		if k.Key == 0 {
 			messages++

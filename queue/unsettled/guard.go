@@ -10,9 +10,9 @@ import (
 // guardInterval is how often Guard checks for a process pause.
 const guardInterval = 100 * time.Millisecond
 
-// Guard repeats Recall after each long pause of this process, until ctx ends. A paused process can remain
+// Guard repeats CollectUnconfirmed after each long pause of this process, until ctx ends. A paused process can remain
 // leader if a quorum was paused with it, while clients of other nodes have timed out. The shard's mail is
-// withheld until Recall returns.
+// withheld until CollectUnconfirmed returns.
 func (l *List) Guard(ctx context.Context, shard uint16) {
 	for last := l.now(); clock.Pause(ctx, guardInterval); last = l.now() {
 		if l.now().Sub(last) < max(l.o.Wait/2, time.Second) {
@@ -20,7 +20,7 @@ func (l *List) Guard(ctx context.Context, shard uint16) {
 		}
 		l.o.Log.Warn("this process was paused; checking whether other nodes replied 451 to queued messages in the meantime", "shard", shard)
 		l.withholdShard(shard, true)
-		l.Recall(ctx, shard)
+		l.CollectUnconfirmed(ctx, shard)
 		l.withholdShard(shard, false)
 		l.o.Freed(shard, nil)
 	}

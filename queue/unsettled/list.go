@@ -186,7 +186,7 @@ func (l *List) withdraw(ctx context.Context, id mail.MessageID) bool {
 	switch {
 	case !v.Definite():
 		return v.NotProposed() && l.o.Gone(id)
-	case v.Result == state.Stale && time.Since(id.Time()) >= state.KeyTime:
+	case v.Result == state.Stale && time.Since(id.Time()) >= state.DeduplicationTTL:
 		l.watchUntilCompleted(id)
 		return true
 	}

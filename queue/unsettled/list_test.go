@@ -30,7 +30,7 @@ func (p proposals) Propose(ctx context.Context, _ uint16, g event.Group) batch.V
 func (proposals) RoundTrip(uint16) time.Duration { return 0 }
 
 func (proposals) Commit(context.Context, uint16, uint64, []byte) ([]state.Result, error) {
-	return nil, batch.ErrNoOffice
+	return nil, batch.ErrNoLeader
 }
 
 // members simulates the other nodes, whose RPCs are handled by call.
@@ -99,7 +99,7 @@ func TestRecall(t *testing.T) {
 			Log: slog.New(slog.DiscardHandler),
 		})
 		start := time.Now()
-		near.Recall(t.Context(), 1)
+		near.CollectUnconfirmed(t.Context(), 1)
 		if elapsed := time.Since(start); elapsed > downNodeTimeout {
 			t.Errorf("Recall() took %v, want at most recallTime", elapsed)
 		}
@@ -162,7 +162,7 @@ func TestRecallBlocksMessagesUntilRemoved(t *testing.T) {
 			Log: slog.New(slog.DiscardHandler),
 		})
 		start := time.Now()
-		near.Recall(t.Context(), 1)
+		near.CollectUnconfirmed(t.Context(), 1)
 		if elapsed := time.Since(start); elapsed > downNodeTimeout {
 			t.Errorf("Recall() took %v, want at most recallTime", elapsed)
 		}
@@ -251,7 +251,7 @@ func TestUnresponsiveNodeDoesNotBlockMessagesForever(t *testing.T) {
 			},
 			Log: slog.New(slog.DiscardHandler),
 		})
-		l.Recall(ctx, 1)
+		l.CollectUnconfirmed(ctx, 1)
 		time.Sleep(time.Minute)
 		if !l.Has(id) {
 			t.Error("Has() = false while the client is waiting")

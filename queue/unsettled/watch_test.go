@@ -20,7 +20,7 @@ import (
 // doubt. Until then it stays in the file, for a restart.
 func TestOld451IsEventuallyRecordedAsInDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		id := mail.NewMessageID(time.Now().Add(-state.KeyTime), 1, [5]byte{1})
+		id := mail.NewMessageID(time.Now().Add(-state.DeduplicationTTL), 1, [5]byte{1})
 		ends := time.Now().Add(3 * time.Hour)
 		inDoubt := 0
 		ctx, end := context.WithCancel(t.Context())

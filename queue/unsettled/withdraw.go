@@ -68,10 +68,10 @@ func (l *List) idsInShard(list map[mail.MessageID]struct{}, shard uint16) []mail
 	return ids
 }
 
-// Recall asks all nodes for a shard's unconfirmed messages and removes them, and withholds those whose clients
-// are still waiting. Unresponsive nodes are skipped, so that they do not delay a failover. Messages not
+// CollectUnconfirmed asks all nodes for a shard's unconfirmed messages and removes them, and withholds those whose
+// clients are still waiting. Unresponsive nodes are skipped, so that they do not delay a failover. Messages not
 // removed in time stay withheld.
-func (l *List) Recall(ctx context.Context, shard uint16) {
+func (l *List) CollectUnconfirmed(ctx context.Context, shard uint16) {
 	var queries sync.WaitGroup
 	for _, node := range append(l.o.Members.Others(), localNode) {
 		limit := downNodeTimeout

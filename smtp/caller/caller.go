@@ -68,8 +68,8 @@ func VerifyCertificate(s *tls.ConnectionState, roots *x509.CertPool, now time.Ti
 	return strings.ToLower(cmp.Or(append(names, own.Subject.CommonName)...)), nil
 }
 
-// Known is an in-process connection whose client acts for an account.
-type Known struct {
+// AuthenticatedConn is an in-process connection whose client acts for an account.
+type AuthenticatedConn struct {
 	*net.UnixConn
 	Account string
 	// Addr is the real client address, or the zero Addr for a local program.
@@ -101,14 +101,14 @@ func (a *Application) Event() event.Application {
 
 // ApplicationOf returns the API application behind conn, or nil.
 func ApplicationOf(conn net.Conn) *Application {
-	inside, _ := conn.(Known)
+	inside, _ := conn.(AuthenticatedConn)
 	return inside.Application
 }
 
-// Account returns the account of a Known connection, or the Name of the peer's account on a Unix socket. It
+// Account returns the account of an AuthenticatedConn, or the Name of the peer's account on a Unix socket. It
 // returns "" for other connections.
 func Account(conn net.Conn) string {
-	if inside, ok := conn.(Known); ok {
+	if inside, ok := conn.(AuthenticatedConn); ok {
 		return inside.Account
 	}
 	if uid, ok := peercred.UID(conn); ok {
@@ -129,7 +129,7 @@ func Name(number uint32) string {
 
 // Addr returns the client's IP address, or the zero Addr if it has none.
 func Addr(conn net.Conn) netip.Addr {
-	if inside, ok := conn.(Known); ok {
+	if inside, ok := conn.(AuthenticatedConn); ok {
 		return inside.Addr
 	}
 	tcp, ok := conn.RemoteAddr().(*net.TCPAddr)

@@ -10,7 +10,7 @@ import (
 // Counts is the former name of HasLimit.
 //
 // Deprecated: Use [Table.HasLimit].
-func (t *Table) Counts(unit What) bool { return t.HasLimit(unit) }
+func (t *Table) Counts(unit Quantity) bool { return t.HasLimit(unit) }
 
 // Leave is the former name of Release.
 //
@@ -20,14 +20,14 @@ func (t *Table) Leave(r Receipt) { t.Release(r) }
 // Message is the former name of CountMessage.
 //
 // Deprecated: Use [Table.CountMessage].
-func (t *Table) Message(ctx context.Context, size int64, f *policy.Facts) (d policy.Decision, receipt Receipt, notes []rules.Note, err error) {
+func (t *Table) Message(ctx context.Context, size int64, f *policy.Facts) (d policy.Decision, receipt Receipt, notes []rules.LogEntry, err error) {
 	return t.CountMessage(ctx, size, f)
 }
 
 // Note is the former name of Record.
 //
 // Deprecated: Use [Table.Record].
-func (t *Table) Note(ctx context.Context, unit What, n int64, f *policy.Facts) error {
+func (t *Table) Note(ctx context.Context, unit Quantity, n int64, f *policy.Facts) error {
 	return t.Record(ctx, unit, n, f)
 }
 
@@ -49,3 +49,18 @@ func (t *Table) Settle(ctx context.Context, r Receipt, n int64) { t.Correct(ctx,
 func (t *Table) Taken(ctx context.Context, r Receipt, accepted bool, size int64) {
 	t.CorrectSize(ctx, r, accepted, size)
 }
+
+// What is the former name of Quantity.
+//
+// Deprecated: Use [Quantity].
+type What = Quantity
+
+// Open is the former name of ConnectionCounter.
+//
+// Deprecated: Use [ConnectionCounter].
+type Open = ConnectionCounter
+
+// Set is the former name of CounterSetName.
+//
+// Deprecated: Use [CounterSetName].
+func Set(rate string, unit Quantity) string { return CounterSetName(rate, unit) }

@@ -15,7 +15,7 @@ func (t *Table) CountOutcome(ctx context.Context, failed bool, f *policy.Facts) 
 		r := &t.Rates[i]
 		x, ok, err := r.limitFor(Failures, f)
 		if err == nil && ok {
-			_, err = t.add(ctx, counted{Set(r.Name, Tried), x.key, 1, x.Per}, -1)
+			_, err = t.add(ctx, counted{CounterSetName(r.Name, Tried), x.key, 1, x.Per}, -1)
 		}
 		if err == nil && ok && failed {
 			_, err = t.add(ctx, counted{x.set, x.key, 1, x.Per}, -1)
@@ -37,6 +37,6 @@ func (t *Table) failureRateExceeded(ctx context.Context, r *Rate, x limit) (bool
 	if err != nil || failed.Used == 0 || failed.Used*100 <= x.Most*x.Least {
 		return false, err
 	}
-	tried, err := t.add(ctx, counted{Set(r.Name, Tried), x.key, 0, x.Per}, -1)
+	tried, err := t.add(ctx, counted{CounterSetName(r.Name, Tried), x.key, 0, x.Per}, -1)
 	return err == nil && tried.Used >= x.Least && failed.Used*100 > x.Most*tried.Used, err
 }

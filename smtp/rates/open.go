@@ -5,15 +5,16 @@ import (
 	"sync"
 )
 
-// Open counts this node's open connections. The zero value is ready to use, and it is safe for concurrent use.
-type Open struct {
+// ConnectionCounter counts this node's open connections. The zero value is ready to use, and it is safe for
+// concurrent use.
+type ConnectionCounter struct {
 	mu sync.Mutex
 	by map[string]int64
 }
 
 // add adds n to a key's count unless that would exceed maximum. A negative maximum means no limit, and a negative n
 // decrements.
-func (o *Open) add(set, key string, n, maximum int64) Count {
+func (o *ConnectionCounter) add(set, key string, n, maximum int64) Count {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.by == nil {

@@ -12,20 +12,20 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// What is a quantity that a rate can limit.
-type What string
+// Quantity is a quantity that a rate can limit.
+type Quantity string
 
 // The quantities.
 const (
-	Messages     What = "messages"
-	Recipients   What = "recipients"
-	Bytes        What = "bytes"
-	Connections  What = "connections"
-	FailedLogins What = "failed_logins"
+	Messages     Quantity = "messages"
+	Recipients   Quantity = "recipients"
+	Bytes        Quantity = "bytes"
+	Connections  Quantity = "connections"
+	FailedLogins Quantity = "failed_logins"
 	// Failures counts recipients that next hops reject. Its limit is a percentage of Tried, which is counted
 	// alongside it and has no limit.
-	Failures What = "failures"
-	Tried    What = "recipients_tried"
+	Failures Quantity = "failures"
+	Tried    Quantity = "recipients_tried"
 )
 
 // Rate is one entry of the rates section of the configuration.
@@ -47,7 +47,7 @@ type Rate struct {
 
 // Limit limits one quantity. The bound may depend on the mail.
 type Limit struct {
-	What What
+	What Quantity
 	Of   func(*policy.Facts) (Bound, error)
 }
 
@@ -78,11 +78,11 @@ type Table struct {
 	Rates    []Rate
 	Counters Counters
 	// Open is shared across reloads, since connections outlive the table.
-	Open *Open
+	Open *ConnectionCounter
 }
 
-// Set returns the name of the counter set for a rate and a quantity.
-func Set(rate string, unit What) string { return rate + "." + string(unit) }
+// CounterSetName returns the name of the counter set for a rate and a quantity.
+func CounterSetName(rate string, unit Quantity) string { return rate + "." + string(unit) }
 
 // Receipt lists the increments made, so that Correct can correct them.
 type Receipt []counted
@@ -95,22 +95,22 @@ type counted struct {
 
 // Count adds n of what to every matching rate. If a limit is exceeded, it rolls back and returns that rate's
 // decision. An error is a temporary failure.
-func (t *Table) Count(ctx context.Context, unit What, n int64, f *policy.Facts) (policy.Decision, Receipt, []rules.Note, error) {
+func (t *Table) Count(ctx context.Context, unit Quantity, n int64, f *policy.Facts) (policy.Decision, Receipt, []rules.LogEntry, error) {
 	var done Receipt
-	var notes []rules.Note
+	var notes []rules.LogEntry
 	for i := range t.rates() {
 		r := &t.Rates[i]
 		d, x, err := t.countRate(ctx, r, unit, n, f)
 		switch {
 		case err != nil && r.Skip && !policy.IsNotRecorded(err):
-			notes = append(notes, rules.Note{Rule: r.Name, Err: err})
+			notes = append(notes, rules.LogEntry{Rule: r.Name, Err: err})
 		case err != nil:
 			t.Correct(ctx, done, 0)
 			return d, nil, notes, fmt.Errorf("rate limit %s: %w", r.Name, err)
 		case d.Do == "":
 			done = append(done, x...)
 		case r.Try:
-			notes = append(notes, rules.Note{Rule: r.Name, Would: d})
+			notes = append(notes, rules.LogEntry{Rule: r.Name, Would: d})
 		default:
 			t.Correct(ctx, done, 0)
 			return d, nil, notes, nil
@@ -121,13 +121,13 @@ func (t *Table) Count(ctx context.Context, unit What, n int64, f *policy.Facts) 
 
 // CountMessage checks the failure limits, then counts one message and its size. The receipt covers the size and is
 // for CorrectSize.
-func (t *Table) CountMessage(ctx context.Context, size int64, f *policy.Facts) (d policy.Decision, receipt Receipt, notes []rules.Note, err error) {
+func (t *Table) CountMessage(ctx context.Context, size int64, f *policy.Facts) (d policy.Decision, receipt Receipt, notes []rules.LogEntry, err error) {
 	for _, x := range []struct {
-		What
+		Quantity
 		n int64
 	}{{Failures, 0}, {Messages, 1}, {Bytes, size}} {
-		var more []rules.Note
-		d, receipt, more, err = t.Count(ctx, x.What, x.n, f)
+		var more []rules.LogEntry
+		d, receipt, more, err = t.Count(ctx, x.Quantity, x.n, f)
 		notes = append(notes, more...)
 		if err != nil || d.Do != "" {
 			return d, nil, notes, err
@@ -145,7 +145,7 @@ func (t *Table) CorrectSize(ctx context.Context, r Receipt, accepted bool, size 
 }
 
 // HasLimit reports whether any rate limits unit.
-func (t *Table) HasLimit(unit What) bool {
+func (t *Table) HasLimit(unit Quantity) bool {
 	return slices.ContainsFunc(t.rates(), func(r Rate) bool {
 		return slices.ContainsFunc(r.Limits, func(l Limit) bool { return l.What == unit })
 	})
@@ -166,7 +166,7 @@ type limit struct {
 }
 
 // limitFor returns the rate's limit on what for the mail in f. ok is false if none applies.
-func (r *Rate) limitFor(unit What, f *policy.Facts) (x limit, ok bool, err error) {
+func (r *Rate) limitFor(unit Quantity, f *policy.Facts) (x limit, ok bool, err error) {
 	for _, l := range r.Limits {
 		if l.What != unit || f.Resubmitted {
 			continue
@@ -175,7 +175,7 @@ func (r *Rate) limitFor(unit What, f *policy.Facts) (x limit, ok bool, err error
 			return x, false, err
 		}
 		f = rules.NormalizeForCounting(f)
-		x.set = Set(r.Name, unit)
+		x.set = CounterSetName(r.Name, unit)
 		x.key, err = r.Per.Eval(f)
 		if err != nil || (x.key == "" && r.Per != nil) {
 			return x, false, err
@@ -190,7 +190,7 @@ func (r *Rate) limitFor(unit What, f *policy.Facts) (x limit, ok bool, err error
 }
 
 // countRate counts against a single rate and returns its decision.
-func (t *Table) countRate(ctx context.Context, r *Rate, unit What, n int64, f *policy.Facts) (policy.Decision, Receipt, error) {
+func (t *Table) countRate(ctx context.Context, r *Rate, unit Quantity, n int64, f *policy.Facts) (policy.Decision, Receipt, error) {
 	x, ok, err := r.limitFor(unit, f)
 	if err != nil || !ok {
 		return policy.Decision{}, nil, err
@@ -212,7 +212,7 @@ func (t *Table) countRate(ctx context.Context, r *Rate, unit What, n int64, f *p
 }
 
 // exceededDecision returns the decision for mail that exceeds the rate's limit.
-func (r *Rate) exceededDecision(unit What, f *policy.Facts) (d policy.Decision, err error) {
+func (r *Rate) exceededDecision(unit Quantity, f *policy.Facts) (d policy.Decision, err error) {
 	d = policy.Decision{Rule: r.Name, Do: r.Do, Reply: r.Reply, Limited: true}
 	if d.Do == "" {
 		d.Do = policy.Defer
@@ -230,8 +230,8 @@ func (r *Rate) exceededDecision(unit What, f *policy.Facts) (d policy.Decision, 
 }
 
 // defaultReply returns the reply for an exceeded limit if the rate configures none.
-func defaultReply(do policy.Verdict, unit What) mail.Reply {
-	text := map[What]string{
+func defaultReply(do policy.Verdict, unit Quantity) mail.Reply {
+	text := map[Quantity]string{
 		Messages: "Message rate limit exceeded", Recipients: "Recipient rate limit exceeded", Bytes: "Data rate limit exceeded",
 		Connections: "Connection rate limit exceeded", FailedLogins: "Too many failed login attempts",
 		Failures: "Too many of your recent messages have failed",
@@ -246,7 +246,7 @@ func defaultReply(do policy.Verdict, unit What) mail.Reply {
 }
 
 // Record adds n of what to every matching rate without enforcing limits.
-func (t *Table) Record(ctx context.Context, unit What, n int64, f *policy.Facts) error {
+func (t *Table) Record(ctx context.Context, unit Quantity, n int64, f *policy.Facts) error {
 	var errs []error
 	for i := range t.rates() {
 		r := &t.Rates[i]

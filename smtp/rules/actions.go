@@ -7,7 +7,7 @@ import (
 
 // RecipientActions collects the per-recipient policy actions of a transaction, to be stored with the message.
 type RecipientActions struct {
-	List []event.Treatment
+	List []event.PolicyAction
 	// indexes maps a rule and its actions to an index in List, since most recipients share the same actions.
 	indexes map[string]int
 }
@@ -16,16 +16,16 @@ type RecipientActions struct {
 func (t *RecipientActions) Add(n uint32, o *Outcome) {
 	for _, effects := range o.Said {
 		if !effects.Handling.IsZero() {
-			t.addAction(n, event.Treatment{Rule: effects.Rule, Handling: effects.Handling})
+			t.addAction(n, event.PolicyAction{Rule: effects.Rule, Handling: effects.Handling})
 		}
 	}
 	if o.Do == policy.Hold {
-		t.addAction(n, event.Treatment{Rule: o.Rule, Hold: true})
+		t.addAction(n, event.PolicyAction{Rule: o.Rule, Hold: true})
 	}
 }
 
 // addAction applies x to recipient n, reusing an identical entry of List if there is one.
-func (t *RecipientActions) addAction(n uint32, x event.Treatment) {
+func (t *RecipientActions) addAction(n uint32, x event.PolicyAction) {
 	key := x.Rule + "\x00" + x.Handling.Key()
 	if x.Hold {
 		key += "\x00"

@@ -22,8 +22,8 @@ func to(names ...string) []mail.Recipient {
 	return list
 }
 
-// formatRecipients formats the recipients of a message with their treatments.
-func formatRecipients(l Letter) string {
+// formatRecipients formats the recipients of a message with their policy actions.
+func formatRecipients(l Message) string {
 	var list []string
 	for i, r := range l.Recipients {
 		text := r.Address.Local
@@ -71,10 +71,10 @@ func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 		{"spam", "free old", "", "free folder=junk, new folder=junk, older folder=junk, archive", "move"},
 		{"ham", "old archive nobody", "", "new, older, archive", "move drop"},
 	} {
-		l := Letter{Recipients: to(strings.Fields(test.to)...)}
+		l := Message{Recipients: to(strings.Fields(test.to)...)}
 		for i, r := range l.Recipients {
 			if r.Address.Local == "nobody" {
-				l.Treatments = []event.Treatment{{Rule: "rcpt", Recipients: []uint32{uint32(i)}, Handling: mail.Handling{Vars: mail.Vars{{Name: "want", Text: "nothing"}}}}}
+				l.Treatments = []event.PolicyAction{{Rule: "rcpt", Recipients: []uint32{uint32(i)}, Handling: mail.Handling{Vars: mail.Vars{{Name: "want", Text: "nothing"}}}}}
 			}
 		}
 		before := slices.Clone(l.Treatments)
@@ -96,7 +96,7 @@ func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 func TestContentRulesRedirectAndCopy(t *testing.T) {
 	b := newFixture(t)
 	rules := []Rule{{Name: "move", Effects: Effects{To: b.template("new@example.org"), Copy: b.template("${rcpt.local}@archive.example")}}}
-	l := Letter{Recipients: []mail.Recipient{{Address: mail.Address{Local: "a@b,c", Domain: "example.org"}, Notify: mail.NotifySuccess}}}
+	l := Message{Recipients: []mail.Recipient{{Address: mail.Address{Local: "a@b,c", Domain: "example.org"}, Notify: mail.NotifySuccess}}}
 	j, err := EvaluateContent(t.Context(), rules, &policy.Facts{}, l, nil)
 	want := []mail.Recipient{
 		{Address: mail.Address{Local: "new", Domain: "example.org"}, Notify: mail.NotifySuccess, Original: `rfc822;"a@b,c"@example.org`},
@@ -120,7 +120,7 @@ func TestRecipientIndependentRulesRunOnce(t *testing.T) {
 		{Name: "vars", If: b.condition(`vars.x == "1"`), Do: policy.Accept},
 	}
 	queried := map[string]int{}
-	j, err := EvaluateContent(t.Context(), rules, &policy.Facts{Helo: "x"}, Letter{Recipients: to("a", "b", "c", "d")}, func(s Step) { queried[fmt.Sprint(s.Rule, s.Rcpt.Local)]++ })
+	j, err := EvaluateContent(t.Context(), rules, &policy.Facts{Helo: "x"}, Message{Recipients: to("a", "b", "c", "d")}, func(s Step) { queried[fmt.Sprint(s.Rule, s.Rcpt.Local)]++ })
 	want := map[string]int{"all": 1, "eacha": 1, "eachb": 1, "eachc": 1, "eachd": 1, "vars": 2}
 	if err != nil || !reflect.DeepEqual(queried, want) || len(j.Notes) != 1 {
 		t.Errorf("evaluations = %v with notes %v, %v; want %v with one note", queried, j.Notes, errors.Unwrap(err), want)

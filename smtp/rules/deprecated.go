@@ -35,18 +35,38 @@ func Counted(f *policy.Facts) *policy.Facts { return NormalizeForCounting(f) }
 // Judge is the former name of EvaluateContent.
 //
 // Deprecated: Use [EvaluateContent].
-func Judge(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, explain func(Step)) (Judgement, error) {
-	return EvaluateContent(ctx, rules, f, l, explain)
+func Judge(ctx context.Context, rules []Rule, f *policy.Facts, m Message, explain func(Step)) (ContentResult, error) {
+	return EvaluateContent(ctx, rules, f, m, explain)
 }
 
 // Changed is the former name of WithRecipientChanges.
 //
-// Deprecated: Use [Letter.WithRecipientChanges].
-func (l Letter) Changed(removed []mail.Address, added []mail.Recipient) Letter {
-	return l.WithRecipientChanges(removed, added)
+// Deprecated: Use [Message.WithRecipientChanges].
+func (m Message) Changed(removed []mail.Address, added []mail.Recipient) Message {
+	return m.WithRecipientChanges(removed, added)
 }
 
 // Led is the former name of WithRedirects.
 //
-// Deprecated: Use [Letter.WithRedirects].
-func (l Letter) Led(effects [][]Said) Letter { return l.WithRedirects(effects) }
+// Deprecated: Use [Message.WithRedirects].
+func (m Message) Led(effects [][]EvaluatedEffects) Message { return m.WithRedirects(effects) }
+
+// Letter is the former name of Message.
+//
+// Deprecated: Use [Message].
+type Letter = Message
+
+// Said is the former name of EvaluatedEffects.
+//
+// Deprecated: Use [EvaluatedEffects].
+type Said = EvaluatedEffects
+
+// Judgement is the former name of ContentResult.
+//
+// Deprecated: Use [ContentResult].
+type Judgement = ContentResult
+
+// Note is the former name of LogEntry.
+//
+// Deprecated: Use [LogEntry].
+type Note = LogEntry

@@ -46,7 +46,7 @@ type Field struct {
 }
 
 // eval evaluates the effects for the mail in f.
-func (e *Effects) eval(f *policy.Facts) (effects Said, delay time.Duration, err error) {
+func (e *Effects) eval(f *policy.Facts) (effects EvaluatedEffects, delay time.Duration, err error) {
 	h := &effects.Handling
 	for _, s := range e.Set {
 		text, err := s.To.Marked(f)

@@ -25,7 +25,7 @@ type evaluator struct {
 // ruleResult is the result of evaluating one rule.
 type ruleResult struct {
 	matched  bool
-	effects  Said
+	effects  EvaluatedEffects
 	delay    time.Duration
 	decision policy.Decision
 	// ifAccepted and ifRejected are as in Outcome.
@@ -59,11 +59,11 @@ func (e *evaluator) decide(f *policy.Facts) (Outcome, error) {
 		case a.err != nil && !r.skipsOnError(a.err):
 			return Outcome{}, fmt.Errorf("rule %s: %w", r.Name, a.err)
 		case !again && a.err != nil:
-			o.Notes = append(o.Notes, Note{Rule: r.Name, Err: a.err})
+			o.Notes = append(o.Notes, LogEntry{Rule: r.Name, Err: a.err})
 		case !again && a.matched && r.Try:
-			o.Notes = append(o.Notes, Note{Rule: r.Name, Would: a.displayDecision()})
+			o.Notes = append(o.Notes, LogEntry{Rule: r.Name, Would: a.displayDecision()})
 		case !again && a.note != "":
-			o.Notes = append(o.Notes, Note{Rule: r.Name, Text: a.note, Warn: a.warn})
+			o.Notes = append(o.Notes, LogEntry{Rule: r.Name, Text: a.note, Warn: a.warn})
 		}
 		if a.err != nil || !a.matched || r.Try {
 			continue // such a rule has no effects
@@ -153,7 +153,7 @@ func (e *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult
 	return a, false
 }
 
-// cacheKey returns the cache key for the facts that rules can change: the application and the variables.
+// cacheKey returns the cache key for the policy variables that rules can change: the application and the variables.
 func (e *evaluator) cacheKey(f *policy.Facts) string {
 	if e.cache == nil || (len(f.Vars) == 0 && !f.Assigned) {
 		return ""

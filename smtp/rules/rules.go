@@ -46,17 +46,17 @@ type Outcome struct {
 	// makes that decision itself.
 	IfTaken, IfRefused policy.Decision
 	// Said holds the effects of the matching rules, in order.
-	Said []Said
+	Said []EvaluatedEffects
 	// Vars holds the variables after the last rule.
 	Vars mail.Vars
 	// Delay is the reply delay.
 	Delay time.Duration
 	// Notes holds the entries to log.
-	Notes []Note
+	Notes []LogEntry
 }
 
-// Said holds the evaluated effects of one matching rule.
-type Said struct {
+// EvaluatedEffects holds the evaluated effects of one matching rule.
+type EvaluatedEffects struct {
 	Rule     string
 	Handling mail.Handling
 	// To, if not empty, replaces the recipient. Copies receive the mail in addition.
@@ -68,7 +68,7 @@ type Said struct {
 }
 
 // FirstApplication returns the first application name among the effects, or "".
-func FirstApplication(effects []Said) string {
+func FirstApplication(effects []EvaluatedEffects) string {
 	for i := range effects {
 		if name := effects[i].Application; name != "" {
 			return name
@@ -77,13 +77,13 @@ func FirstApplication(effects []Said) string {
 	return ""
 }
 
-// isZero reports whether s has no effects.
-func (s *Said) isZero() bool {
-	return s.Handling.IsZero() && len(s.To)+len(s.Copies)+len(s.Archives) == 0 && s.Application == ""
+// isZero reports whether e has no effects.
+func (e *EvaluatedEffects) isZero() bool {
+	return e.Handling.IsZero() && len(e.To)+len(e.Copies)+len(e.Archives) == 0 && e.Application == ""
 }
 
-// Note is a log entry about a rule.
-type Note struct {
+// LogEntry is a log entry about a rule.
+type LogEntry struct {
 	Rule string
 	// Would is the decision that a trial rule would have made.
 	Would policy.Decision

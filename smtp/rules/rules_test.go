@@ -102,7 +102,7 @@ func TestFirstVerdictWins(t *testing.T) {
 		}
 	}
 	got := b.decide(rules, policy.Facts{Helo: "worse", ClientIP: netip.MustParseAddr("192.0.2.1")})
-	want := []Said{{Rule: "mark", Handling: mail.Handling{Vars: mail.Vars{{Name: "helo", Text: "is worse"}}, Add: []string{"X-Helo: worse", "X-Worse: yes"}, Remove: []string{"X-Old"}}}}
+	want := []EvaluatedEffects{{Rule: "mark", Handling: mail.Handling{Vars: mail.Vars{{Name: "helo", Text: "is worse"}}, Add: []string{"X-Helo: worse", "X-Worse: yes"}, Remove: []string{"X-Old"}}}}
 	if !reflect.DeepEqual(got.Said, want) {
 		t.Errorf("effects = %+v, want %+v", got.Said, want)
 	}

@@ -75,12 +75,12 @@ type hello struct {
 
 // transaction is the protocol state of the mail transaction.
 type transaction struct {
-	open         bool             // MAIL was accepted
-	utf8         bool             // MAIL had SMTPUTF8
-	recipients   int              // accepted
-	declaredSize int64            // SIZE, even if MAIL was rejected
-	params       parameter.Wishes // from the latest MAIL
-	offers       parameter.Offers // extensions offered at that time
+	open         bool                       // MAIL was accepted
+	utf8         bool                       // MAIL had SMTPUTF8
+	recipients   int                        // accepted
+	declaredSize int64                      // SIZE, even if MAIL was rejected
+	params       parameter.ExtraMailOptions // from the latest MAIL
+	offers       parameter.Offers           // extensions offered at that time
 }
 
 // readWait describes the current wait for input, from which read deadlines are computed.
@@ -117,7 +117,7 @@ func NewReplayConn(ctx context.Context, login string) *Conn {
 }
 
 // ExtraMailOptions returns the MAIL parameters that MailOptions lacks. They are set before the session's Mail is called.
-func (c *Conn) ExtraMailOptions() parameter.Wishes { return c.tx.params }
+func (c *Conn) ExtraMailOptions() parameter.ExtraMailOptions { return c.tx.params }
 
 // Context returns a context that ends when the server aborts the connection.
 func (c *Conn) Context() context.Context { return c.ctx }

@@ -31,4 +31,4 @@ func (c *Conn) Mend() { c.AllowBareLF() }
 // Wishes is the former name of ExtraMailOptions.
 //
 // Deprecated: Use [Conn.ExtraMailOptions].
-func (c *Conn) Wishes() parameter.Wishes { return c.ExtraMailOptions() }
+func (c *Conn) Wishes() parameter.ExtraMailOptions { return c.ExtraMailOptions() }

@@ -42,8 +42,8 @@ type View interface {
 	Close()
 }
 
-// In returns the checkpoint that a log entry carries, if any.
-func In(l *raft.Log) (checkpoint []byte, ok bool) {
+// FromEntry returns the checkpoint that a log entry carries, if any.
+func FromEntry(l *raft.Log) (checkpoint []byte, ok bool) {
 	if l.Type != raft.LogCommand || len(l.Extensions) != length {
 		return nil, false
 	}
@@ -77,9 +77,9 @@ type record struct {
 // New returns an empty Digests.
 func New() *Digests { return &Digests{changed: make(chan struct{})} }
 
-// Note records the applied index and running digest at a checkpoint. For a deep checkpoint it also calls open
+// Record records the applied index and running digest at a checkpoint. For a deep checkpoint it also calls open
 // to pin a view. It must be called between two updates of the state.
-func (ds *Digests) Note(checkpoint []byte, index uint64, chain [32]byte, open func() View) {
+func (ds *Digests) Record(checkpoint []byte, index uint64, chain [32]byte, open func() View) {
 	n := &record{checkpoint: bytes.Clone(checkpoint), digest: Digest{Applied: index, Chain: hex.EncodeToString(chain[:])}}
 	ds.mu.Lock()
 	defer ds.mu.Unlock()

@@ -160,9 +160,9 @@ type manifestBody struct {
 	size int64
 }
 
-var _ transport.Standing = manifestBody{}
+var _ transport.SnapshotPlaceholder = manifestBody{}
 
-// StandsFor implements transport.Standing.
+// StandsFor implements transport.SnapshotPlaceholder.
 func (b manifestBody) StandsFor() int64 { return b.size }
 
 // awaitFetch tells the follower to fetch the snapshot, and polls it until it has finished. It gives up if this

@@ -43,7 +43,7 @@ func (a *Agent) callSource(ctx context.Context, peer string, request []byte) ([]
 	if size == 0 {
 		return chunk, nil
 	}
-	return zones.Packer().Unpack(chunk, size)
+	return zones.Packer().Decompress(chunk, size)
 }
 
 // servePackedChunk handles a kindCompressedChunk request.
@@ -53,7 +53,7 @@ func (a *Agent) servePackedChunk(from string, request []byte) ([]byte, error) {
 		return nil, err
 	}
 	if zones := a.zonesIfRemote(from); zones != nil {
-		if resp, ok := zones.Packer().Pack(binary.BigEndian.AppendUint32(nil, uint32(len(chunk))), chunk); ok {
+		if resp, ok := zones.Packer().Compress(binary.BigEndian.AppendUint32(nil, uint32(len(chunk))), chunk); ok {
 			return resp, nil
 		}
 	}

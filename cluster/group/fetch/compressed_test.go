@@ -12,14 +12,14 @@ import (
 // testLayer connects two agents, and records the size of the last response.
 type testLayer struct {
 	zone     string
-	packer   *pack.Packer
+	packer   *pack.Compressor
 	other    *Agent
 	answered int
 }
 
-func (*testLayer) Serve(wire.Handler)     {}
-func (w *testLayer) Zone(string) string   { return w.zone }
-func (w *testLayer) Packer() *pack.Packer { return w.packer }
+func (*testLayer) Serve(wire.Handler)         {}
+func (w *testLayer) Zone(string) string       { return w.zone }
+func (w *testLayer) Packer() *pack.Compressor { return w.packer }
 func (w *testLayer) Call(_ context.Context, _ string, request []byte) ([]byte, error) {
 	resp, err := w.other.Handle("n2/i", request)
 	w.answered = len(resp)

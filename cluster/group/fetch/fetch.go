@@ -264,8 +264,8 @@ func (f *Fetcher) Discard(after time.Duration, remove func() error) error {
 	return remove()
 }
 
-// Taken returns how many downloaded snapshots have been installed.
-func (f *Fetcher) Taken() int {
+// InstalledCount returns how many downloaded snapshots have been installed.
+func (f *Fetcher) InstalledCount() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.taken

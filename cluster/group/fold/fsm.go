@@ -173,11 +173,11 @@ func (f *FSM) applyLogs(logs []*raft.Log, responses []any) (err error) {
 		applied = l.Index
 		term = l.Term
 		pending = true
-		switch place, isCheckpoint := checkpoint.In(l); {
+		switch place, isCheckpoint := checkpoint.FromEntry(l); {
 		case f.o.Machine == nil:
 		case isCheckpoint:
 			f.commit(u, applied, term, chain)
-			f.Digests.Note(place, applied, chain, func() checkpoint.View { return f.o.State.View() })
+			f.Digests.Record(place, applied, chain, func() checkpoint.View { return f.o.State.View() })
 			u = f.o.State.Update()
 			pending = false
 		case l.Type == raft.LogCommand:

@@ -30,7 +30,7 @@ func (p Position) Later(q Position) Position {
 }
 
 // MarkOf returns the position of a high-water mark.
-func MarkOf(m Mark) Position {
+func MarkOf(m HighWaterMark) Position {
 	term, index := m.Value()
 	return Position{Term: term, Index: index}
 }
@@ -45,8 +45,8 @@ type Log interface {
 	Tail() (index, term uint64)
 }
 
-// Mark is the shard's high-water mark (PROTOCOL 7).
-type Mark interface {
+// HighWaterMark is the shard's high-water mark (PROTOCOL 7).
+type HighWaterMark interface {
 	// Raise records asynchronously that the log has been synced up to the position.
 	Raise(term, index uint64)
 	// Lower durably moves the mark back to an earlier position.
@@ -55,8 +55,8 @@ type Mark interface {
 	Value() (term, index uint64)
 }
 
-// Labels provides the position of the newest snapshot.
-type Labels interface {
+// SnapshotMetadata provides the position of the newest snapshot.
+type SnapshotMetadata interface {
 	Label() (index, term uint64)
 }
 
@@ -64,8 +64,8 @@ type Labels interface {
 // snapshot's index, which shows at the next start that the log continues from the snapshot.
 type LogStore struct {
 	Log
-	Mark  Mark
-	Snaps Labels
+	Mark  HighWaterMark
+	Snaps SnapshotMetadata
 	// Begin is called before entries are stored.
 	Begin func() error
 	// Installed is called when a snapshot was installed over a log that extended beyond it or had a different
@@ -92,9 +92,9 @@ type LogStore struct {
 
 var _ raft.MonotonicLogStore = (*LogStore)(nil)
 
-// ErrRests means that the replica accepts no entries until its disk has free space. It falls behind as if it
+// ErrLowDiskSpace means that the replica accepts no entries until its disk has free space. It falls behind as if it
 // were down, and catches up later.
-var ErrRests = errors.New("the disk is nearly full, so this replica has stopped storing new Raft log entries; free some disk space on its node")
+var ErrLowDiskSpace = errors.New("the disk is nearly full, so this replica has stopped storing new Raft log entries; free some disk space on its node")
 
 // StoreLog implements raft.LogStore.
 func (j *LogStore) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log{log}) }
@@ -112,7 +112,7 @@ func (j *LogStore) StoreLogs(logs []*raft.Log) error {
 	}
 	isLeader := j.Leads()
 	if !isLeader && !j.replaces && j.pausedForSpace() {
-		return ErrRests
+		return ErrLowDiskSpace
 	}
 	tail := logs[len(logs)-1]
 	synced := func() { j.Mark.Raise(tail.Term, tail.Index) }
@@ -153,7 +153,7 @@ func (j *LogStore) DeleteRange(lo, hi uint64) error {
 	}
 	if lo > label { // a leader's entries will replace these
 		if j.pausedForSpace() {
-			return ErrRests
+			return ErrLowDiskSpace
 		}
 		j.replaces = true
 	}

@@ -47,7 +47,7 @@ type Options struct {
 	Absent []string
 	// Addresses maps member names to cluster addresses.
 	Addresses map[string]string
-	// Replication and Shards are passed to control.Found.
+	// Replication and Shards are passed to control.Bootstrap.
 	Replication, Shards int
 	// Restore returns this directory's restore ID, if it has one, and the agreed list.
 	Restore func() (id, list string)
@@ -142,7 +142,7 @@ func (a *Agreement) Round(ctx context.Context) (Result, error) {
 			return Result{}, errors.New("waiting for the other initial members to reach each other")
 		}
 	}
-	return Result{control.Found(members, a.o.Replication, a.o.Shards), a.list}, nil
+	return Result{control.Bootstrap(members, a.o.Replication, a.o.Shards), a.list}, nil
 }
 
 // poll calls all other initial members concurrently. Absent ones are included, because they may

@@ -70,9 +70,9 @@ func (b *Ballast) hasSpace() bool {
 	return err != nil || usage.AvailBytes >= 2*uint64(b.o.Bytes)
 }
 
-// Lacking reports whether the ballast is missing because the disk was full. It also tries to recreate the
+// IsMissing reports whether the ballast is missing because the disk was full. It also tries to recreate the
 // file, at most every refillEvery.
-func (b *Ballast) Lacking() bool {
+func (b *Ballast) IsMissing() bool {
 	if !b.missing.Load() || !b.mu.TryLock() {
 		return b.missing.Load()
 	}

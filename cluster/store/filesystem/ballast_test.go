@@ -76,12 +76,12 @@ func fillUp(t *testing.T, cause error) {
 		t.Fatal(err)
 	}
 	time.Sleep(refillEvery)
-	if !b.Lacking() || size(mem) != -1 {
+	if !b.IsMissing() || size(mem) != -1 {
 		t.Error("the ballast was recreated while the disk was full")
 	}
 	armed.Store(false)
 	time.Sleep(refillEvery)
-	if b.Lacking() || size(mem) != 1<<20 {
+	if b.IsMissing() || size(mem) != 1<<20 {
 		t.Errorf("with free space the ballast has %d bytes, want 1 MiB and Lacking() false", size(mem))
 	}
 }

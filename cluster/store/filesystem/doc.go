@@ -6,7 +6,7 @@
 //   - Ballast.FS deletes a reserved file when the disk is full, and retries.
 //   - TimeReads detects hung reads.
 //   - ReportBlobs reports a failed blob file write, and keeps Pebble from panicking.
-//   - ForgetBlobs evicts rarely read files from the page cache (log only).
+//   - EvictBlobs evicts rarely read files from the page cache (log only).
 //   - TimeSyncs measures WAL syncs (log only).
 //   - WriteAhead makes WAL syncs cheaper (log only).
 //   - WALs deletes obsolete WALs instead of recycling them (log only).

@@ -11,8 +11,8 @@ import (
 // fileNumber matches the file number in Pebble's error for an unreadable block.
 var fileNumber = regexp.MustCompile(`file (\d{6,})\b`)
 
-// Named adds the damaged file's path to an error from the database in dir, if the error identifies one.
-func Named(fs vfs.FS, dir string, err error) error {
+// WithDamagedPath adds the damaged file's path to an error from the database in dir, if the error identifies one.
+func WithDamagedPath(fs vfs.FS, dir string, err error) error {
 	if info := pebble.ExtractDataCorruptionInfo(err); info != nil {
 		return fmt.Errorf("%s is damaged: %w", info.Path, err)
 	}

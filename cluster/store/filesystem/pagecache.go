@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ForgetBlobs returns a file system that evicts each blob file from the page cache once it is written. Only a
+// EvictBlobs returns a file system that evicts each blob file from the page cache once it is written. Only a
 // replica that is far behind reads log entries again. Cached, they would displace more useful pages, and a
 // fresh page costs more than a recently freed one.
-func ForgetBlobs(fs vfs.FS) vfs.FS { return evictingFS{fs} }
+func EvictBlobs(fs vfs.FS) vfs.FS { return evictingFS{fs} }
 
 type evictingFS struct{ vfs.FS }
 

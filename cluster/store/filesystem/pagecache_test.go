@@ -20,7 +20,7 @@ func TestBlobFilesLeaveThePageCache(t *testing.T) {
 	for name, want := range map[string]bool{"000001.blob": false, "000002.sst": true} {
 		path := filepath.Join(dir, name)
 		content := bytes.Repeat([]byte("0123456789abcdef"), 1<<16)
-		f, err := ForgetBlobs(vfs.Default).Create(path, vfs.WriteCategoryUnspecified)
+		f, err := EvictBlobs(vfs.Default).Create(path, vfs.WriteCategoryUnspecified)
 		if err != nil {
 			t.Fatal(err)
 		}

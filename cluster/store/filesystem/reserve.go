@@ -29,8 +29,8 @@ const (
 	openFilesDivisor = 16
 )
 
-// KeptOpen returns the maximum size of each of the storage's caches of open files.
-func KeptOpen() int {
+// MaxCachedFiles returns the maximum size of each of the storage's caches of open files.
+func MaxCachedFiles() int {
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
 		return maxOpenFiles

@@ -34,9 +34,9 @@ func (l *Log) loadCommitted() error {
 	return err
 }
 
-// NoteCommitted records that an entry is committed. The note becomes durable with the next append, or with
+// RecordCommitted records that an entry is committed. The note becomes durable with the next append, or with
 // SaveCommitted.
-func (l *Log) NoteCommitted(index, term uint64) {
+func (l *Log) RecordCommitted(index, term uint64) {
 	n := &l.committed
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -46,7 +46,7 @@ func (l *Log) NoteCommitted(index, term uint64) {
 	}
 }
 
-// Committed returns the last entry passed to NoteCommitted, or zeros. After a crash it may be an earlier one.
+// Committed returns the last entry passed to RecordCommitted, or zeros. After a crash it may be an earlier one.
 func (l *Log) Committed() (index, term uint64) {
 	n := &l.committed
 	n.mu.Lock()

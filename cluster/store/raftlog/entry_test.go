@@ -29,7 +29,7 @@ func TestRecentKeepsTheNewestBytes(t *testing.T) {
 	if e, ok := r.Get(100); !ok || e.Index != 100 {
 		t.Error("the newest entry is not cached")
 	}
-	r.Cut(95, 98)
+	r.Trim(95, 98)
 	if _, ok := r.Get(99); ok {
 		t.Error("entry 99 is cached after Cut(95, 98)")
 	}
@@ -44,7 +44,7 @@ func TestRecentKeepsTheNewestBytes(t *testing.T) {
 	if _, ok := r.Get(99); ok {
 		t.Error("entry 99 is still cached after an append with a gap")
 	}
-	r.Cut(300, 400)
+	r.Trim(300, 400)
 	if r.bytes != 0 || len(r.entries) != 0 {
 		t.Errorf("%d bytes in %d entries remain, want an empty cache", r.bytes, len(r.entries))
 	}

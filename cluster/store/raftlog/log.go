@@ -101,7 +101,7 @@ func (l *Log) load() error {
 	if err != nil {
 		return err
 	}
-	l.sizes.Cut(l.first, l.last)
+	l.sizes.Trim(l.first, l.last)
 	l.sizes.Total, err = l.totalSizeAt(l.sizes.Last(), l.last)
 	return err
 }
@@ -207,7 +207,7 @@ func (l *Log) GetLog(index uint64, log *raft.Log) error {
 func (l *Log) Uncache(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.recent.Cut(index+1, l.last)
+	l.recent.Trim(index+1, l.last)
 }
 
 // contains reports whether index is within the log.
@@ -409,8 +409,8 @@ func (l *Log) truncateHead(lo, hi uint64) error {
 		return nil
 	}
 	l.first = max(l.first, hi+1)
-	l.recent.Cut(l.first, l.last)
-	l.sizes.Cut(l.first, l.last)
+	l.recent.Trim(l.first, l.last)
+	l.sizes.Trim(l.first, l.last)
 	l.mu.Unlock()
 	return l.delete(lo, hi, pebble.NoSync)
 }
@@ -425,8 +425,8 @@ func (l *Log) truncateTail(lo, hi uint64) error {
 	l.last = tail.Index
 	l.lastTerm = tail.Term
 	l.oldestRef = oldest{invalidations: l.oldestRef.invalidations + 1}
-	l.recent.Cut(l.first, l.last)
-	l.sizes.Cut(l.first, l.last)
+	l.recent.Trim(l.first, l.last)
+	l.sizes.Trim(l.first, l.last)
 	point := l.sizes.Last()
 	l.mu.Unlock()
 	if err := l.delete(lo, hi, pebble.Sync); err != nil {

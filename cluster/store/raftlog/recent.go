@@ -35,8 +35,8 @@ func (r *recent) Get(index uint64) (raft.Log, bool) {
 	return r.entries[at], true
 }
 
-// Cut evicts the entries outside [first, last].
-func (r *recent) Cut(first, last uint64) {
+// Trim evicts the entries outside [first, last].
+func (r *recent) Trim(first, last uint64) {
 	for len(r.entries) > 0 && r.entries[0].Index < first {
 		r.evictOldest()
 	}

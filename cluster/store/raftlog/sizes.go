@@ -29,9 +29,9 @@ func (s *sizes) Last() sizePoint {
 	return s.points[len(s.points)-1]
 }
 
-// Cut discards the points outside [first, last], except for one before first, which is needed to estimate the
+// Trim discards the points outside [first, last], except for one before first, which is needed to estimate the
 // total at first.
-func (s *sizes) Cut(first, last uint64) {
+func (s *sizes) Trim(first, last uint64) {
 	n := sort.Search(len(s.points), func(i int) bool { return s.points[i].Index >= first })
 	s.points = s.points[max(n-1, 0):]
 	n = sort.Search(len(s.points), func(i int) bool { return s.points[i].Index > last })

@@ -15,7 +15,7 @@ import (
 // grow in memory until leadership moved.
 const unsyncedLimit = 256 << 10
 
-// ErrStopped means that Settle was canceled.
+// ErrStopped means that AwaitAllSynced was canceled.
 var ErrStopped = errors.New("stopped waiting for the Raft log to be written to disk")
 
 // StoreSoon appends entries without waiting for their sync. They are readable when it returns. Another
@@ -59,8 +59,8 @@ func (l *Log) Await(index uint64) error {
 	return l.unsynced.await(nil, func(inFlight []span) bool { return len(inFlight) == 0 || inFlight[0].first > index })
 }
 
-// Settle waits until all entries are synced. It returns ErrStopped if stop is closed first.
-func (l *Log) Settle(stop <-chan struct{}) error {
+// AwaitAllSynced waits until all entries are synced. It returns ErrStopped if stop is closed first.
+func (l *Log) AwaitAllSynced(stop <-chan struct{}) error {
 	return l.unsynced.await(stop, func(inFlight []span) bool { return len(inFlight) == 0 })
 }
 

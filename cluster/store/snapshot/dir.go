@@ -65,7 +65,7 @@ func (d *dir) load() error {
 	}
 	keep := map[string]bool{incomingName: true}
 	if id != "" {
-		newest, err := d.readLabel(id)
+		newest, err := d.readMetadata(id)
 		if err != nil {
 			return fmt.Errorf("%s: %w", d.file(id+metadataSuffix), err)
 		}
@@ -88,8 +88,8 @@ func (d *dir) load() error {
 // file returns the path of a file in the directory.
 func (d *dir) file(name string) string { return d.fs.PathJoin(d.path, name) }
 
-// readLabel reads the label with the given ID and checks that it matches its file name.
-func (d *dir) readLabel(id string) (*Metadata, error) {
+// readMetadata reads the label with the given ID and checks that it matches its file name.
+func (d *dir) readMetadata(id string) (*Metadata, error) {
 	f, err := d.fs.Open(d.file(id + metadataSuffix))
 	if err != nil {
 		return nil, err
@@ -121,10 +121,10 @@ func (d *dir) Next() uint64 {
 	return d.seq
 }
 
-// Keep durably makes l the newest label and then deletes the previous snapshot. left is any error from that
+// Save durably makes l the newest label and then deletes the previous snapshot. left is any error from that
 // deletion, which openDir will repeat.
-func (d *dir) Keep(l *Metadata) (left, err error) {
-	if err := d.writeLabel(l); err != nil {
+func (d *dir) Save(l *Metadata) (left, err error) {
+	if err := d.writeMetadata(l); err != nil {
 		return nil, fmt.Errorf("cannot write the snapshot metadata: %w", err)
 	}
 	old := d.newest.Swap(l)
@@ -140,8 +140,8 @@ func (d *dir) Keep(l *Metadata) (left, err error) {
 	return left, nil
 }
 
-// writeLabel atomically and durably writes a label's file.
-func (d *dir) writeLabel(l *Metadata) error {
+// writeMetadata atomically and durably writes a label's file.
+func (d *dir) writeMetadata(l *Metadata) error {
 	path := d.file(l.ID() + metadataSuffix)
 	f, err := d.fs.Create(path+tempSuffix, vfs.WriteCategoryUnspecified)
 	if err != nil {

@@ -83,7 +83,7 @@ func (s *sink) Close() error {
 		return errors.Join(err, s.Cancel())
 	}
 	s.closed = true
-	return s.snapshots.saveLabel(s.metadata)
+	return s.snapshots.saveMetadata(s.metadata)
 }
 
 // closeMarker checks that the state is durable up to the marker's index, and stores the marker.
@@ -93,7 +93,7 @@ func (s *sink) closeMarker() error {
 		return fmt.Errorf("shard %d: cannot take a snapshot at log entry %d: the data has been written to disk only up to entry %d", s.snapshots.o.Shard, s.metadata.Index, durable)
 	}
 	s.metadata.Lineage = state.Lineage()
-	return s.snapshots.saveLabel(s.metadata)
+	return s.snapshots.saveMetadata(s.metadata)
 }
 
 // closeReceived checks the received data, makes it durable, and updates the label.

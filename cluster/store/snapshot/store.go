@@ -98,7 +98,7 @@ func (s *Store) Resume() (resumed bool, err error) {
 func (s *Store) Bootstrap(index, term uint64, members raft.Configuration, lineage [16]byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.saveLabelLocked(&Metadata{
+	return s.saveMetadataLocked(&Metadata{
 		Seq:         s.dir.Next(),
 		Kind:        Marker,
 		Version:     raft.SnapshotVersionMax,
@@ -215,7 +215,7 @@ func (s *Store) Restored(id string) error {
 	m := *l
 	m.Kind = Marker
 	m.Size = 0
-	return s.saveLabelLocked(&m)
+	return s.saveMetadataLocked(&m)
 }
 
 // Label returns the index and term of the newest snapshot, or zeros if there is none.
@@ -227,21 +227,21 @@ func (s *Store) Label() (index, term uint64) {
 	return l.Index, l.Term
 }
 
-// saveLabel durably makes l the newest label. It ignores a marker if the newest snapshot has a higher index or
+// saveMetadata durably makes l the newest label. It ignores a marker if the newest snapshot has a higher index or
 // awaits restore, which happens when one is received while the marker is being created.
-func (s *Store) saveLabel(l *Metadata) error {
+func (s *Store) saveMetadata(l *Metadata) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.dir.Newest()
 	if old != nil && l.Kind == Marker && (old.Index > l.Index || s.awaitsRestore(old)) {
 		return nil
 	}
-	return s.saveLabelLocked(l)
+	return s.saveMetadataLocked(l)
 }
 
-// saveLabelLocked durably makes l the newest label. A failure to delete the old snapshot is only logged.
-func (s *Store) saveLabelLocked(l *Metadata) error {
-	left, err := s.dir.Keep(l)
+// saveMetadataLocked durably makes l the newest label. A failure to delete the old snapshot is only logged.
+func (s *Store) saveMetadataLocked(l *Metadata) error {
+	left, err := s.dir.Save(l)
 	if err != nil {
 		return s.o.Fail(err)
 	}

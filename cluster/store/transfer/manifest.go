@@ -35,8 +35,8 @@ const (
 	// maxChunk is the largest chunk that a receiver accepts. It allows for a full chunk plus the largest
 	// frame.
 	maxChunk = 80 << 20
-	// ManifestMost is the maximum size of a manifest in bytes, enough for about 400 GB of state.
-	ManifestMost = 16 << 20
+	// MaxManifestBytes is the maximum size of a manifest in bytes, enough for about 400 GB of state.
+	MaxManifestBytes = 16 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -77,7 +77,7 @@ func (m *Manifest) Encode() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(m.Chunks) > (ManifestMost-fixed-len(header)-8)/chunkHead {
+	if len(m.Chunks) > (MaxManifestBytes-fixed-len(header)-8)/chunkHead {
 		return nil, fmt.Errorf("the shard's data is too large to transfer as a snapshot (%d chunks)", len(m.Chunks))
 	}
 	b := binary.BigEndian.AppendUint16([]byte(magic), version)
@@ -99,7 +99,7 @@ func IsManifest(b []byte) bool { return bytes.HasPrefix(b, []byte(magic)) }
 func Decode(b []byte) (*Manifest, error) {
 	n := len(b) - sumSize
 	switch {
-	case n < fixed || len(b) > ManifestMost || !IsManifest(b):
+	case n < fixed || len(b) > MaxManifestBytes || !IsManifest(b):
 		return nil, fmt.Errorf("%w: the data (%d bytes) is not a snapshot manifest", ErrBad, len(b))
 	case binary.BigEndian.Uint32(b[n:]) != crc32.Checksum(b[:n], castagnoli):
 		return nil, fmt.Errorf("%w: the manifest (list of chunks) does not match its checksum", ErrBad)

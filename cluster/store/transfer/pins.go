@@ -18,10 +18,10 @@ import (
 var ErrReleased = errors.New("the sending node no longer has this snapshot, so the transfer must start over")
 
 const (
-	// Idle is how long a view stays pinned without a chunk request.
-	Idle = 2 * time.Minute
-	// Life is the longest time that a view stays pinned, since it keeps deleted data on disk.
-	Life = 2 * time.Hour
+	// PinIdleTimeout is how long a view stays pinned without a chunk request.
+	PinIdleTimeout = 2 * time.Minute
+	// MaxPinAge is the longest time that a view stays pinned, since it keeps deleted data on disk.
+	MaxPinAge = 2 * time.Hour
 )
 
 // View is a consistent snapshot of a state, such as store.View. It may be read concurrently.
@@ -63,8 +63,8 @@ func NewPins() *Pins { return &Pins{pins: map[uint16]*pin{}} }
 
 // Pin returns the manifest of a view of the shard. It reuses the pinned view if that has applied at least
 // index, so that an interrupted transfer can resume. Otherwise it calls open and reads the new view once, at
-// rate bytes per second (0 means unlimited). A view keeps deleted data on disk, so it is released after Idle
-// without a chunk request, and at the latest after Life.
+// rate bytes per second (0 means unlimited). A view keeps deleted data on disk, so it is released after PinIdleTimeout
+// without a chunk request, and at the latest after MaxPinAge.
 func (p *Pins) Pin(ctx context.Context, shard uint16, index uint64, rate int64, open func() View) (*Manifest, error) {
 	for {
 		p.mu.Lock()
@@ -98,7 +98,7 @@ func (p *Pins) reuseOrRelease(n *pin, index uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n.err == nil && !n.released && n.manifest.Header.Applied >= index {
-		n.idle.Reset(Idle)
+		n.idle.Reset(PinIdleTimeout)
 		return true
 	}
 	p.releaseLocked(n)
@@ -130,8 +130,8 @@ func (p *Pins) buildManifest(ctx context.Context, n *pin, rate int64, open func(
 		n.err = ErrReleased
 	default:
 		n.manifest = m
-		n.idle = time.AfterFunc(Idle, func() { p.expire(n) })
-		n.expiry = time.AfterFunc(Life, func() { p.expire(n) })
+		n.idle = time.AfterFunc(PinIdleTimeout, func() { p.expire(n) })
+		n.expiry = time.AfterFunc(MaxPinAge, func() { p.expire(n) })
 	}
 	return n.manifest, n.err
 }
@@ -165,7 +165,7 @@ func (p *Pins) Chunk(shard uint16, id ID, i int) ([]byte, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !n.released {
-		n.idle.Reset(Idle)
+		n.idle.Reset(PinIdleTimeout)
 	}
 	p.leaveLocked(n)
 	return b, err

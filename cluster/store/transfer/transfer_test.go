@@ -209,17 +209,17 @@ func TestPinsExpire(t *testing.T) {
 		st := state(t, s, 5, 1, 2, 3)
 		m := pin(t, p, st, 5)
 		for range 5 {
-			time.Sleep(transfer.Idle - time.Second)
+			time.Sleep(transfer.PinIdleTimeout - time.Second)
 			if _, err := p.Chunk(1, m.ID, 0); err != nil {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(transfer.Idle + time.Second)
+		time.Sleep(transfer.PinIdleTimeout + time.Second)
 		if _, err := p.Chunk(1, m.ID, 0); !errors.Is(err, transfer.ErrReleased) {
 			t.Errorf("Chunk after Idle = %v, want ErrReleased", err)
 		}
 		m = pin(t, p, st, 5)
-		end := time.Now().Add(transfer.Life + time.Second)
+		end := time.Now().Add(transfer.MaxPinAge + time.Second)
 		var err error
 		for err == nil && time.Now().Before(end) {
 			time.Sleep(time.Minute)

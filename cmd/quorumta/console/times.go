@@ -10,14 +10,14 @@ import (
 // Between parses the --since and --until flags. It returns nil for a flag that is empty.
 func Between(since, until string, now time.Time) (from, to *api.Time, err error) {
 	if since != "" {
-		t, _, err := words.Moment(since, now)
+		t, _, err := words.ParseTime(since, now)
 		if err != nil {
 			return nil, nil, UsageError{Text: "--since: " + err.Error()}
 		}
 		from = &api.Time{Time: t}
 	}
 	if until != "" {
-		_, t, err := words.Moment(until, now)
+		_, t, err := words.ParseTime(until, now)
 		if err != nil {
 			return nil, nil, UsageError{Text: "--until: " + err.Error()}
 		}
@@ -31,7 +31,7 @@ func At(text string, now time.Time) (*api.Time, error) {
 	if text == "" {
 		return nil, nil
 	}
-	t, _, err := words.Moment(text, now)
+	t, _, err := words.ParseTime(text, now)
 	if err != nil {
 		return nil, UsageError{Text: "--at: " + err.Error()}
 	}

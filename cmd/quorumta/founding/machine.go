@@ -170,7 +170,7 @@ func joinLocalNode(ctx context.Context, n setup.Newcomer) (*setup.Admission, err
 		}
 	}
 	a.Config = filepath.Join(settingsDir, "quorumta.yaml")
-	return a, errors.Join(os.RemoveAll(dir), user.Take(settingsDir), user.TakeIn(settingsDir, names...))
+	return a, errors.Join(os.RemoveAll(dir), user.Chown(settingsDir), user.ChownEntries(settingsDir, names...))
 }
 
 // chownNodeFiles makes the service account the owner of the node's generated files. The administrator's
@@ -180,7 +180,7 @@ func chownNodeFiles(m setup.Machine) error {
 	if err != nil {
 		return err
 	}
-	if err := user.Take(m.Dir); err != nil {
+	if err := user.Chown(m.Dir); err != nil {
 		return err
 	}
 	n := m.Nodes[0].Name
@@ -189,7 +189,7 @@ func chownNodeFiles(m setup.Machine) error {
 		top, _, _ := strings.Cut(name, "/")
 		files = append(files, top)
 	}
-	return user.TakeIn(m.Dir, files...)
+	return user.ChownEntries(m.Dir, files...)
 }
 
 // localHostname returns this machine's fully qualified name. A short name gets --domain if that is given, and otherwise

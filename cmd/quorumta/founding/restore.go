@@ -350,7 +350,7 @@ func (r *restoration) commit() error {
 			if e.Name() == "admin" || strings.HasPrefix(e.Name(), "client.") {
 				continue
 			}
-			if err := user.TakeIn(r.machine.Dir, e.Name()); err != nil {
+			if err := user.ChownEntries(r.machine.Dir, e.Name()); err != nil {
 				return fmt.Errorf("cannot make user %s the owner of %s: %w", account, e.Name(), err)
 			}
 		}

@@ -162,7 +162,7 @@ routers: [{name: internet, mx: {}}]
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := rules.Dead(f); len(got) != 1 {
+	if got := rules.TableWarnings(f); len(got) != 1 {
 		t.Errorf("Dead() = %q, want one warning", got)
 	}
 }

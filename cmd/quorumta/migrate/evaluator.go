@@ -152,7 +152,7 @@ func (e *evaluator) policySources() policy.Sources {
 
 // close releases the lookup tables and the resolver.
 func (e *evaluator) close() {
-	e.opened.Drop()
+	e.opened.Discard()
 	e.resolver.Close()
 }
 
@@ -258,7 +258,7 @@ func (e *evaluator) applyPolicy(f *policy.Facts, out *result) ([]mail.Recipient,
 		return nil, nil
 	}
 	o, err := decide.Decide(e.connect, &policy.Facts{ClientIP: f.ClientIP, ClientName: f.ClientName, Listener: f.Listener, Fields: policy.Fields{Queries: f.Queries}}, nil)
-	decisions := [][]decide.Said{o.Said}
+	decisions := [][]decide.EvaluatedEffects{o.Said}
 	if err == nil && o.Do != policy.Reject && o.Do != policy.Defer {
 		f.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.SMTP)
 		f.Vars = o.Vars
@@ -283,7 +283,7 @@ func (e *evaluator) applyPolicy(f *policy.Facts, out *result) ([]mail.Recipient,
 	case policy.Discard:
 		return nil, nil
 	}
-	to := decide.Letter{Recipients: []mail.Recipient{{Address: e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)}}}
+	to := decide.Message{Recipients: []mail.Recipient{{Address: e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)}}}
 	return to.WithRedirects(decisions).Recipients, nil
 }
 

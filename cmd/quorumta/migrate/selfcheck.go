@@ -141,7 +141,7 @@ func (s *scratch) mayBeOpenRelay(text string) bool {
 	if err != nil {
 		return true
 	}
-	defer opened.Drop()
+	defer opened.Discard()
 	stage, err := rules.Stage(f, f.Policy.RCPT)
 	return err != nil || len(rules.Open(f, stage)) > 0
 }

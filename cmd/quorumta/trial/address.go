@@ -60,7 +60,7 @@ func (m *messageFlags) facts(to mail.Address) (*policy.Facts, error) {
 		}
 		text.WriteString(field + "\r\n")
 	}
-	f.Header = func() (map[string]string, error) { return header.Texts([]byte(text.String())), nil }
+	f.Header = func() (map[string]string, error) { return header.ValuesByName([]byte(text.String())), nil }
 	var err error
 	if m.Client != "" {
 		if f.ClientIP, err = netip.ParseAddr(m.Client); err != nil {

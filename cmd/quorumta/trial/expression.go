@@ -36,7 +36,7 @@ func (c *expressionCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	defer opened.Drop()
+	defer opened.Discard()
 	var result any
 	condition, compileErr := f.Env().Condition(c.Expression, config.RouterConditions()...)
 	if compileErr == nil {

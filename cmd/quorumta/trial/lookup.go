@@ -46,7 +46,7 @@ func (c *lookupCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	defer opened.Drop()
+	defer opened.Discard()
 	t := opened.Tables[c.Name]
 	if t == nil {
 		return console.UsageError{Text: "no lookup named " + c.Name + " is defined in " + c.Config}

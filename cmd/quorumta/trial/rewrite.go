@@ -56,7 +56,7 @@ func (c *rewriteCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	defer opened.Drop()
+	defer opened.Discard()
 	all, err := rules.Rewrites(f)
 	if err != nil {
 		return err

@@ -267,7 +267,7 @@ func TestErrorsAreReportedOnce(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{"aliases": "a: b c@\nx\n"})
 	reported := 0
-	f.Told = func(_ string, errs []Fault) { reported += len(errs) }
+	f.Told = func(_ string, errs []LineProblem) { reported += len(errs) }
 	for range 3 {
 		if _, _, ok, err := f.Lookup(filepath.Join(dir, "aliases"), "a"); !ok || err != nil {
 			t.Errorf("Lookup() = %v, %v, want the entry", ok, err)
@@ -335,7 +335,7 @@ func TestNotesDescribeDifferencesFromPostfixAndExim(t *testing.T) {
 	for owned, want := range map[bool]string{
 		false: "2: bounces for a go to the sender; Postfix and Sendmail, unlike Exim, send them to owner-a (likewise for 1 more). ", true: "4: x: this alias contains :fail: or :defer:",
 	} {
-		warnings := table.Notes(owned)
+		warnings := table.Warnings(owned)
 		if len(warnings) == 0 || !strings.HasPrefix(warnings[0].String(), want) || len(warnings) != map[bool]int{false: 2, true: 1}[owned] {
 			t.Errorf("Notes(%v) = %v, want the first to start with %q", owned, warnings, want)
 		}
@@ -377,7 +377,7 @@ func TestLargeFileUsesLittleMemoryAndReloadsInBackground(t *testing.T) {
 	}
 	write(t, c, path, write200k("b"), 2*time.Minute)
 	reading := make(chan struct{})
-	f.Told = func(string, []Fault) { <-reading }
+	f.Told = func(string, []LineProblem) { <-reading }
 	write(t, c, path, write200k("b")+"odd\n", 3*time.Minute)
 	go func() { _, _, _, _ = f.Lookup(path, "user0") }()
 	for busy := false; !busy; {

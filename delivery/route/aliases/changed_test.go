@@ -20,7 +20,7 @@ func TestLookupUsesOldTableDuringReload(t *testing.T) {
 	write("info: anna\n")
 	synctest.Test(t, func(t *testing.T) {
 		reading, done := make(chan struct{}), make(chan struct{})
-		files := &Files{Now: time.Now, Told: func(string, []Fault) { // keeps the reload from finishing
+		files := &Files{Now: time.Now, Told: func(string, []LineProblem) { // keeps the reload from finishing
 			close(reading)
 			<-done
 		}}
@@ -58,8 +58,8 @@ func TestAheadPreloadsFile(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		read := 0
-		files := &Files{Now: time.Now, Told: func(string, []Fault) { read++ }}
-		files.Ahead(path)
+		files := &Files{Now: time.Now, Told: func(string, []LineProblem) { read++ }}
+		files.Preload(path)
 		synctest.Wait()
 		if read != 1 {
 			t.Errorf("Ahead() read the file %d times, want 1", read)
@@ -67,6 +67,6 @@ func TestAheadPreloadsFile(t *testing.T) {
 		if _, _, ok, err := files.Lookup(path, "info"); !ok || err != nil || read != 1 {
 			t.Errorf("Lookup() = %v, %v after %d reads, want the entry and 1 read", ok, err, read)
 		}
-		files.Ahead(path + ".none") // the error is left for Lookup to report
+		files.Preload(path + ".none") // the error is left for Lookup to report
 	})
 }

@@ -36,7 +36,7 @@ type Files struct {
 	// Now is the wall clock.
 	Now func() time.Time
 	// Told, if set, receives the problems found when a file is loaded.
-	Told func(path string, errs []Fault)
+	Told func(path string, errs []LineProblem)
 
 	mu    sync.Mutex
 	known map[fileKey]*file
@@ -75,11 +75,11 @@ func (f *Files) Lookup(path string, keys ...string) (key string, e Entry, ok boo
 	return "", Entry{}, false, nil
 }
 
-// Ahead starts loading a file in the background. Any error is reported by later lookups.
-func (f *Files) Ahead(path string) { _, _, _ = f.refresh(fileKey{path: path}) }
+// Preload starts loading a file in the background. Any error is reported by later lookups.
+func (f *Files) Preload(path string) { _, _, _ = f.refresh(fileKey{path: path}) }
 
-// Forget evicts an alias file from the cache.
-func (f *Files) Forget(path string) {
+// Evict evicts an alias file from the cache.
+func (f *Files) Evict(path string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.known, fileKey{path: path})
@@ -155,7 +155,7 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 		if err == nil && in.items > maxItems {
 			err = errTooMany
 		}
-		var syntaxErr *Mistake
+		var syntaxErr *SyntaxError
 		if errors.As(err, &syntaxErr) { // omit the item's text, because the error may appear in replies
 			return nil, fmt.Errorf("%s:%d: %w", item.Text, syntaxErr.Line, syntaxErr.Err)
 		}
@@ -293,7 +293,7 @@ func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 	text = textfile.NormalizeSpaces(text)
 	errs := encodingErrors(text)
 	x := &file{stamp: filestamp.Of(info)}
-	var more []Fault
+	var more []LineProblem
 	if u.list {
 		x.text = string(text)
 		_, more, _ = ParseFile(x.text) // Include reports the error when the list is used
@@ -311,10 +311,10 @@ func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 }
 
 // encodingErrors returns a fault for lines that are not UTF-8, since their entries can never match.
-func encodingErrors(text []byte) []Fault {
-	var errs []Fault
+func encodingErrors(text []byte) []LineProblem {
+	var errs []LineProblem
 	for _, f := range textfile.EncodingErrors(text, "#") {
-		errs = append(errs, Fault{f.Line, f.Message})
+		errs = append(errs, LineProblem{f.Line, f.Message})
 	}
 	return errs
 }

@@ -45,8 +45,8 @@ type Item struct {
 	Here bool
 }
 
-// Mistake is a syntax error in an item.
-type Mistake struct {
+// SyntaxError is a syntax error in an item.
+type SyntaxError struct {
 	// Line is the line within the list, starting at 1.
 	Line int
 	Item string
@@ -54,10 +54,12 @@ type Mistake struct {
 }
 
 // Error returns the offending item and the cause.
-func (m *Mistake) Error() string { return fmt.Sprintf("%q: %v", shorten(policy.Plain(m.Item)), m.Err) }
+func (m *SyntaxError) Error() string {
+	return fmt.Sprintf("%q: %v", shorten(policy.Plain(m.Item)), m.Err)
+}
 
 // Unwrap returns the cause.
-func (m *Mistake) Unwrap() error { return m.Err }
+func (m *SyntaxError) Unwrap() error { return m.Err }
 
 // directives lists the items that start with a keyword between colons.
 var directives = []struct {
@@ -71,7 +73,7 @@ var directives = []struct {
 var errTooMany = fmt.Errorf("the alias has more than %d items", maxItems)
 
 // Parse parses a list of items. Text with taint markers (policy.Text) can never be more than part of one item.
-// The error is a *Mistake or reports too many items.
+// The error is a *SyntaxError or reports too many items.
 func Parse(list string) ([]Item, error) {
 	var r listParser
 	if err := r.parse(list, 1); err != nil {
@@ -87,7 +89,7 @@ type listParser struct {
 	// override holds the item that overrides all others, if one was found.
 	override []Item
 	// skip, if set, reports whether an invalid item should be skipped.
-	skip func(m *Mistake) bool
+	skip func(m *SyntaxError) bool
 }
 
 // result returns the parsed items, applying the rules for overriding items and :unknown:.
@@ -122,7 +124,7 @@ func (p *listParser) parse(list string, line int) error {
 			found, err = parseItem(text)
 		}
 		if err != nil {
-			if m := (&Mistake{Line: line, Item: text, Err: err}); p.skip == nil || !p.skip(m) {
+			if m := (&SyntaxError{Line: line, Item: text, Err: err}); p.skip == nil || !p.skip(m) {
 				return m
 			}
 			found = nil

@@ -8,19 +8,19 @@ const maxErrors = 20
 // ParseFile parses an included list. Invalid items are skipped and returned as faults, so the other members
 // still get mail. An unclosed quote affects only its own line.
 //
-// It returns a *Mistake if almost no item is valid, or for an invalid directive, which might have applied to
+// It returns a *SyntaxError if almost no item is valid, or for an invalid directive, which might have applied to
 // the whole list.
-func ParseFile(list string) ([]Item, []Fault, error) {
-	var first *Mistake
-	var errs []Fault
+func ParseFile(list string) ([]Item, []LineProblem, error) {
+	var first *SyntaxError
+	var errs []LineProblem
 	reportInvalid := 0
-	r := listParser{skip: func(m *Mistake) bool {
+	r := listParser{skip: func(m *SyntaxError) bool {
 		reportInvalid++
 		if first == nil {
 			first = m
 		}
 		if reportInvalid <= maxErrors {
-			errs = append(errs, Fault{m.Line, m.Error() + "; this entry is skipped, and the other list members still receive mail"})
+			errs = append(errs, LineProblem{m.Line, m.Error() + "; this entry is skipped, and the other list members still receive mail"})
 		}
 		return !strings.HasPrefix(strings.TrimLeft(m.Item, `"`), ":")
 	}}

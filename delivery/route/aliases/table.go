@@ -35,20 +35,20 @@ type indexEntry struct {
 	at, line uint32
 }
 
-// Fault is a problem on one line of a file.
-type Fault struct {
+// LineProblem is a problem on one line of a file.
+type LineProblem struct {
 	Line int
 	What string
 }
 
 // String formats the fault as "line: what".
-func (f Fault) String() string { return fmt.Sprintf("%d: %s", f.Line, f.What) }
+func (f LineProblem) String() string { return fmt.Sprintf("%d: %s", f.Line, f.What) }
 
 // ParseTable parses an alias file. Invalid lines are skipped and returned as faults.
-func ParseTable(text string) (*Table, []Fault) {
+func ParseTable(text string) (*Table, []LineProblem) {
 	t := &Table{text: text, seed: maphash.MakeSeed()}
-	var errs []Fault
-	report := func(line int, msg string) { errs = append(errs, Fault{line, msg}) }
+	var errs []LineProblem
+	report := func(line int, msg string) { errs = append(errs, LineProblem{line, msg}) }
 	reportInvalid := func(line int, msg string) {
 		t.invalidLines++
 		report(line, msg)

@@ -7,19 +7,19 @@ import (
 	"strings"
 )
 
-// Notes returns warnings about entries that Postfix or Exim would handle differently. owned is set if the
+// Warnings returns warnings about entries that Postfix or Exim would handle differently. owned is set if the
 // router itself sets the error address for lists.
-func (t *Table) Notes(owned bool) []Fault {
-	var warnings []Fault
-	var owners []Fault
+func (t *Table) Warnings(owned bool) []LineProblem {
+	var warnings []LineProblem
+	var owners []LineProblem
 	for key, e := range t.All {
 		if list, ok := strings.CutPrefix(key, "owner-"); ok && !owned {
 			if _, ok := t.Find(list); ok {
-				owners = append(owners, Fault{e.Line, list})
+				owners = append(owners, LineProblem{e.Line, list})
 			}
 		}
 		if items, err := Parse(e.Items); err == nil && len(items) == 1 && (items[0].Kind == Fail || items[0].Kind == Defer) && !strings.HasPrefix(strings.TrimLeft(e.Items, ` "`), ":") {
-			warnings = append(warnings, Fault{e.Line, fmt.Sprintf("%s: this alias contains :fail: or :defer:, so its other addresses receive no mail; Exim would deliver to those listed before the directive", key)})
+			warnings = append(warnings, LineProblem{e.Line, fmt.Sprintf("%s: this alias contains :fail: or :defer:, so its other addresses receive no mail; Exim would deliver to those listed before the directive", key)})
 		}
 	}
 	sortByLine(owners)
@@ -28,12 +28,12 @@ func (t *Table) Notes(owned bool) []Fault {
 		if n := len(owners) - 1; n > 0 {
 			msg += fmt.Sprintf(" (likewise for %d more)", n)
 		}
-		warnings = append(warnings, Fault{owners[0].Line, msg + `. To do the same, add a separate router for lists with errors_to: '"owner-" + rcpt.local + "@" + rcpt.domain'`})
+		warnings = append(warnings, LineProblem{owners[0].Line, msg + `. To do the same, add a separate router for lists with errors_to: '"owner-" + rcpt.local + "@" + rcpt.domain'`})
 	}
 	sortByLine(warnings)
 	return warnings
 }
 
-func sortByLine(errs []Fault) {
-	slices.SortStableFunc(errs, func(a, b Fault) int { return cmp.Compare(a.Line, b.Line) })
+func sortByLine(errs []LineProblem) {
+	slices.SortStableFunc(errs, func(a, b LineProblem) int { return cmp.Compare(a.Line, b.Line) })
 }

@@ -9,13 +9,13 @@ import (
 	"syscall"
 )
 
-// Take recursively changes the owner of a root-owned directory and of root's files in it. It skips directories
+// Chown recursively changes the owner of a root-owned directory and of root's files in it. It skips directories
 // that belong to another user or that others can write to, since they may contain links to anything.
-func (o Owner) Take(dir string) error { return o.TakeIn(dir, ".") }
+func (o Owner) Chown(dir string) error { return o.ChownEntries(dir, ".") }
 
-// TakeIn is like Take for the named entries of dir. dir may belong to another user; nothing outside it is
+// ChownEntries is like Chown for the named entries of dir. dir may belong to another user; nothing outside it is
 // changed.
-func (o Owner) TakeIn(dir string, names ...string) error {
+func (o Owner) ChownEntries(dir string, names ...string) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func Of(path string) (Owner, error) {
 	return Owner{uid: int(s.Uid), gid: int(s.Gid), groups: []int{int(s.Gid)}}, nil
 }
 
-// chownTree changes the owner of name and its contents, under the conditions described at Take.
+// chownTree changes the owner of name and its contents, under the conditions described at Chown.
 func (o Owner) chownTree(root *os.Root, name string) error {
 	const others = 0o022
 	info, err := root.Lstat(name)

@@ -54,18 +54,18 @@ func (r *Refusal) matchesTerm(t *words.Term) bool {
 		}
 		address = mail.Fold(address)
 		at := strings.LastIndexByte(address, '@')
-		return address == t.Text || at > 0 && !strings.Contains(t.Text, "@") && (words.Below(address[at+1:], t.Text) || address[:at] == t.Text)
+		return address == t.Text || at > 0 && !strings.Contains(t.Text, "@") && (words.IsInDomain(address[at+1:], t.Text) || address[:at] == t.Text)
 	}
 	called := func() bool {
-		return r.Client == t.Text || words.Below(mail.Fold(r.Name), t.Text) || words.Below(mail.Fold(r.Helo), t.Text)
+		return r.Client == t.Text || words.IsInDomain(mail.Fold(r.Name), t.Text) || words.IsInDomain(mail.Fold(r.Helo), t.Text)
 	}
 	switch t.Kind {
 	case words.Accepted:
 		return !r.At.Before(t.From) && (t.Until.IsZero() || r.At.Before(t.Until))
 	case words.Address:
-		return names(r.From) || slices.ContainsFunc(r.To, names) || words.NamesLogin(r.Login, t.Text)
+		return names(r.From) || slices.ContainsFunc(r.To, names) || words.MatchesLogin(r.Login, t.Text)
 	case words.Place:
-		return names(r.From) || slices.ContainsFunc(r.To, names) || called() || words.NamesLogin(r.Login, t.Text)
+		return names(r.From) || slices.ContainsFunc(r.To, names) || called() || words.MatchesLogin(r.Login, t.Text)
 	case words.From:
 		return names(r.From)
 	case words.To:
@@ -73,15 +73,15 @@ func (r *Refusal) matchesTerm(t *words.Term) bool {
 	case words.Client:
 		return called()
 	case words.Login:
-		return words.NamesLogin(r.Login, t.Text)
+		return words.MatchesLogin(r.Login, t.Text)
 	case words.App:
 		return mail.Fold(r.App) == t.Text || r.Assigned == t.Text
 	case words.Application:
 		return r.Owner().String() == t.Text
 	case words.Reply:
-		return words.Within(words.Plain(r.Reply), t.Text)
+		return words.ContainsWords(words.Plain(r.Reply), t.Text)
 	case words.Text:
-		return words.Within(words.Plain(r.Reply), t.Text) || words.Within(words.Plain(r.Rule), t.Text) ||
+		return words.ContainsWords(words.Plain(r.Reply), t.Text) || words.ContainsWords(words.Plain(r.Rule), t.Text) ||
 			t.Word != "" && r.matchesTerm(&words.Term{Kind: words.Address, Text: t.Word})
 	case words.Is:
 		return t.Text == words.Refused

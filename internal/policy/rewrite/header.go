@@ -140,7 +140,7 @@ func (e *editor) supplyAuthor(f header.Field) (header.Field, error) {
 	if author.IsNull() {
 		return f, nil
 	}
-	return header.Make(f.Name(), header.Named(name, author)).Folded(), nil
+	return header.Make(f.Name(), header.FormatMailbox(name, author)).Folded(), nil
 }
 
 // maxLine is the line length limit without CRLF (RFC 5322, section 2.1.1).

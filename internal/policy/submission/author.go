@@ -50,7 +50,7 @@ func (r *Rules) repairAuthor(f header.Field, o Origin) header.Field {
 	if !o.UTF8 && !author.ASCII() {
 		return f
 	}
-	return header.Make(f.Name(), header.Named(header.DisplayName(name), author)).Folded()
+	return header.Make(f.Name(), header.FormatMailbox(header.DisplayName(name), author)).Folded()
 }
 
 // hasValidAuthors reports whether value is a list of authors that lacks at most their domains.

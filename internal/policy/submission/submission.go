@@ -67,12 +67,12 @@ func isValidAddress(address string) bool {
 // Header returns a copy of h with fields removed, From repaired, addresses qualified and missing fields added.
 func (r *Rules) Header(h header.Header, o Origin) header.Header {
 	if r.EnvelopeOnly {
-		return slices.DeleteFunc(slices.Clone(h), func(f header.Field) bool { return f.Among(r.Remove) })
+		return slices.DeleteFunc(slices.Clone(h), func(f header.Field) bool { return f.HasAnyName(r.Remove) })
 	}
 	var out header.Header
 	prefix := ""
 	for _, f := range h {
-		if f.Among(r.Remove) {
+		if f.HasAnyName(r.Remove) {
 			continue
 		}
 		if strings.HasPrefix(strings.ToLower(f.Name()), "resent-") {
@@ -91,7 +91,7 @@ func (r *Rules) Header(h header.Header, o Origin) header.Header {
 func (r *Rules) missingFields(h header.Header, prefix string, o Origin) []header.Field {
 	var add []header.Field
 	if h.Get(prefix+"From") == "" {
-		add = append(add, header.Make(prefix+"From", header.Named(o.Name, r.defaultAuthor(o))))
+		add = append(add, header.Make(prefix+"From", header.FormatMailbox(o.Name, r.defaultAuthor(o))))
 	}
 	if h.Get(prefix+"Date") == "" {
 		add = append(add, header.Make(prefix+"Date", o.At.Format("Mon, 2 Jan 2006 15:04:05 -0700")))

@@ -95,7 +95,7 @@ func parseContent(text string) {
 
 // parseFields runs the address and text parsers on every field of h.
 func parseFields(h header.Header) {
-	header.Texts(h.Bytes())
+	header.ValuesByName(h.Bytes())
 	for _, f := range h {
 		value := f.Value()
 		for domain := range header.Domains(value) {

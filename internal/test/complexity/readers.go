@@ -89,7 +89,7 @@ func parseAddress(s string) {
 	_, _ = policy.ParseAddress(s)
 	mail.OriginalText("rfc822;" + s)
 	mail.Fold(s)
-	mail.Misspelt(s)
+	mail.SyntaxProblem(s)
 	mail.Printable(s)
 	mail.UTF8XText(mail.XText(strings.ToValidUTF8(s, "?")))
 }

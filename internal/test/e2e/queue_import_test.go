@@ -38,7 +38,7 @@ func TestMailOfOtherNodesIsImportedAfterRecovery(t *testing.T) {
 		err = id.Set(identity.Damaged, 0, 1)
 	}
 	if err == nil {
-		err = id.Set(identity.Wrong, 2)
+		err = id.Set(identity.Diverged, 2)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -179,11 +179,11 @@ func (g *mailGraph) drawScript(i int) func(context.Context, *queue.Queue) error 
 	switch i % 4 {
 	case 1: // scheduled, then retried and edited
 		s.Release = time.Now().Add(between(g.random, 5*time.Second, 20*time.Second))
-		add := queue.Wish{Add: []mail.Address{parse("graph-added" + graphDomain)}}
+		add := queue.EditRequest{Add: []mail.Address{parse("graph-added" + graphDomain)}}
 		return func(ctx context.Context, q *queue.Queue) error {
 			id, err := submitGraphMessage(q, s)
 			if err == nil {
-				err = q.Operate(ctx, queue.ActRetry, id, "op", "")
+				err = q.Operate(ctx, queue.ActionRetry, id, "op", "")
 			}
 			if err == nil {
 				err = q.Edit(ctx, id, add, "op", "")

@@ -163,7 +163,7 @@ func (a *keyAdmin) healthyProcess(c *Cluster) *process {
 // storeSecret makes one attempt to store the secret, unless the cluster has it.
 func (a *keyAdmin) storeSecret(c *Cluster) {
 	p := a.healthyProcess(c)
-	if p == nil || p.node.Map().MayKeep() != nil || p.node.Map().Newest(secretName).Number != 0 || !p.gate.enter() {
+	if p == nil || p.node.Map().CheckItemsSupported() != nil || p.node.Map().Newest(secretName).Number != 0 || !p.gate.enter() {
 		return
 	}
 	go func() {

@@ -214,7 +214,7 @@ func (s *load) submitDirect(l *testMessage) {
 		l.result, l.queued = acknowledged, id
 	case errors.Is(err, queue.ErrUnavailable), errors.Is(err, queue.ErrDiskFull):
 		l.result, l.reply = refused, err.Error()
-	case errors.Is(err, queue.ErrUnsettled):
+	case errors.Is(err, queue.ErrCommitUnknown):
 		l.result, l.reply = unsettled, err.Error()
 	default:
 		l.result, l.reply = unknown, err.Error()

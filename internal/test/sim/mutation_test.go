@@ -234,7 +234,7 @@ var mutations = []mutation{
 		violation: "waiting for: the replica has what the others have",
 		plant: []edit{{
 			"cluster/group/journal/journal.go",
-			"		if j.pausedForSpace() {\n			return ErrRests\n		}\n		j.replaces = true\n",
+			"		if j.pausedForSpace() {\n			return ErrLowDiskSpace\n		}\n		j.replaces = true\n",
 			"",
 		}},
 		room: "cluster/group",

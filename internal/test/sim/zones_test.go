@@ -111,7 +111,7 @@ func collectAccepted(s *store.Store, shard cluster.ShardID, has map[mail.Message
 	defer view.Close()
 	note := func(id mail.MessageID) bool { has[id] = true; return true }
 	state.EachQueued(view, "", note)
-	state.Closed(view, note)
+	state.EachClosedHistory(view, note)
 	log, err := s.Log(shard)
 	if err != nil {
 		return err

@@ -36,7 +36,7 @@ type Backup struct {
 	Keys *encryption.Ring
 
 	file    *os.File
-	querier *query.Asker
+	querier *query.Client
 	digests content.Digests
 }
 
@@ -92,7 +92,7 @@ func (b *Backup) Count(ctx context.Context, q api.CountRequest) (*api.Totals, er
 	if err != nil {
 		return nil, err
 	}
-	c, err := b.querier.CountChosen(ctx, selected, q.By)
+	c, err := b.querier.CountSelected(ctx, selected, q.By)
 	if err != nil {
 		return nil, err
 	}
@@ -272,7 +272,7 @@ func (b *Backup) Summary(ctx context.Context) (*Summary, error) {
 				unencrypted, _ := state.CountUnencrypted(r)
 				out.Unencrypted += unencrypted
 			}
-			state.Closed(r, func(mail.MessageID) bool { shard.Ended++; return ctx.Err() == nil })
+			state.EachClosedHistory(r, func(mail.MessageID) bool { shard.Ended++; return ctx.Err() == nil })
 		})
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return nil, err

@@ -15,7 +15,7 @@ func restoreAll(t *testing.T, m control.Map, all []savedItem) (stored []string) 
 	t.Helper()
 	for index := uint64(100); m.Newest(marker).Number == 0; index++ {
 		x, content, before, retain := nextItem(m, all)
-		events, err := m.Keep(x, content, before, retain, time.Unix(1_800_000_000, 0))
+		events, err := m.StoreItem(x, content, before, retain, time.Unix(1_800_000_000, 0))
 		if err == nil {
 			m, err = m.Apply(index, control.Change{Base: m.Version, Events: events})
 		}
@@ -34,7 +34,7 @@ func TestItemsAreRestoredInOrder(t *testing.T) {
 	held := map[uint64][]byte{}
 	for i, text := range []string{"configuration 1", "acme/account a", "configuration 2", "configuration 3"} {
 		name, label, _ := strings.Cut(text, " ")
-		events, err := first.Keep(control.Item{Name: name, Label: label}, []byte(text), first.Newest(name).Number, 10, time.Unix(1_700_000_000, 0))
+		events, err := first.StoreItem(control.Item{Name: name, Label: label}, []byte(text), first.Newest(name).Number, 10, time.Unix(1_700_000_000, 0))
 		if err == nil {
 			first, err = first.Apply(uint64(i+10), control.Change{Base: first.Version, Events: events})
 		}

@@ -33,7 +33,7 @@ type shardSeed struct {
 
 // bootstrapShard creates a shard from a state stream, and suspends its mail if b.hold is set.
 func (db *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Reader) error {
-	err := db.store.Found(b.shard.ID, storeFounding(cluster, b), stream)
+	err := db.store.Bootstrap(b.shard.ID, storeFounding(cluster, b), stream)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func initialRaftConfig(s control.Shard) raft.Configuration {
 // initialClusterMap returns the first cluster map for the given shards, identical on every initial member. It
 // allows the newest format version, since no older binary is a member.
 func initialClusterMap(members []control.Member, replication int, shards []uint16) control.Map {
-	m := control.Found(members, replication, len(shards))
+	m := control.Bootstrap(members, replication, len(shards))
 	m.WantShards, m.Level, m.Next = 0, event.Newest, 1
 	for i, id := range shards {
 		m.Shards[i].ID = id

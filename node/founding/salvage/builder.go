@@ -110,7 +110,7 @@ func installData(f *config.File) error {
 	if err != nil {
 		return err
 	}
-	if err := user.TakeIn(data, ".", buildDir); err != nil {
+	if err := user.ChownEntries(data, ".", buildDir); err != nil {
 		return fmt.Errorf("cannot make the node's user the owner of the new data: %w", err)
 	}
 	if _, err := os.Lstat(filepath.Join(built, oldDataMovedFile)); errors.Is(err, fs.ErrNotExist) {
@@ -122,7 +122,7 @@ func installData(f *config.File) error {
 		if err := moveDurably(data, old, names); err != nil {
 			return fmt.Errorf("cannot move the old data aside: %w", err)
 		}
-		if err := user.TakeIn(data, oldDataDir); err != nil {
+		if err := user.ChownEntries(data, oldDataDir); err != nil {
 			return fmt.Errorf("cannot make the node's user the owner of the old data: %w", err)
 		}
 		if err := atomicfile.Create(filepath.Join(built, oldDataMovedFile), nil); err != nil {
@@ -196,11 +196,11 @@ func (db *dataBuilder) writeIdentity(m control.Map) error {
 	if err != nil {
 		return err
 	}
-	if err := p.KeepMap(m.Encode()); err != nil {
+	if err := p.SaveMap(m.Encode()); err != nil {
 		return err
 	}
 	if slices.Contains(m.Control.Founders, p.RaftID()) {
-		if err := p.Set(identity.Founding, 0); err != nil {
+		if err := p.Set(identity.Bootstrapping, 0); err != nil {
 			return err
 		}
 	}

@@ -229,12 +229,12 @@ func heldShards(p *identity.Identity) []uint16 {
 // hasData reports whether a replica at the stage has been complete at some time. A damaged or diverged one may
 // still hold the only copy of a message.
 func hasData(stage identity.Stage) bool {
-	return !slices.Contains([]identity.Stage{identity.None, identity.Founding, identity.Blank, identity.Dropping, identity.Gone}, stage)
+	return !slices.Contains([]identity.Stage{identity.None, identity.Bootstrapping, identity.Blank, identity.Dropping, identity.Gone}, stage)
 }
 
 // conditionOf returns the Shard.Condition for a stage.
 func conditionOf(stage identity.Stage) string {
-	return map[identity.Stage]string{identity.Damaged: "damaged", identity.Wrong: "diverged"}[stage]
+	return map[identity.Stage]string{identity.Damaged: "damaged", identity.Diverged: "diverged"}[stage]
 }
 
 // readOldMap returns the old cluster map, and fills in r.Absent, r.Lost and r.Keys.

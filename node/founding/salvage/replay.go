@@ -128,7 +128,7 @@ func applyEntry(u *store.Update, shard uint16, l *raft.Log, m *control.Map) (err
 		}
 	}()
 	if shard == 0 {
-		controller.Fold(u, u, l.Index, l.Data)
+		controller.Apply(u, u, l.Index, l.Data)
 		return nil
 	}
 	if m.Skipped(shard, l.Index) {

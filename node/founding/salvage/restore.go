@@ -284,6 +284,6 @@ func (db *dataBuilder) restoreShards(file io.Reader, m control.Map, sections []b
 }
 
 // storeFounding converts a shardSeed for the store.
-func storeFounding(cluster string, b shardSeed) store.Founding {
-	return store.Founding{Cluster: cluster, Configuration: initialRaftConfig(b.shard), Lineage: b.lineage}
+func storeFounding(cluster string, b shardSeed) store.BootstrapOptions {
+	return store.BootstrapOptions{Cluster: cluster, Configuration: initialRaftConfig(b.shard), Lineage: b.lineage}
 }

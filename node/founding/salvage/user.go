@@ -35,5 +35,5 @@ func dataOwner(f *config.File) (user owner.Owner, err error) {
 	if err != nil || !missing {
 		return user, err
 	}
-	return user, user.Take(f.Data)
+	return user, user.Chown(f.Data)
 }

@@ -115,7 +115,7 @@ func chownToNode(f *config.File, path string) error {
 		account, err = owner.Lookup(f.User)
 	}
 	if err == nil {
-		err = account.TakeIn(filepath.Dir(path), filepath.Base(path))
+		err = account.ChownEntries(filepath.Dir(path), filepath.Base(path))
 	}
 	if err != nil {
 		return fmt.Errorf("cannot make the node's user the owner of %s: %w", path, err)

@@ -47,7 +47,7 @@ type Sender struct {
 // addresses that have accepted the message, and the errors of the others.
 func (s *Sender) Send(ctx context.Context, from, to mail.Address, content []byte) (accepted int, err error) {
 	facts := &policy.Facts{ClientIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), Sender: from, Rcpt: to, Size: int64(len(content)), Recipients: 1}
-	facts.Header = func() (map[string]string, error) { return header.Texts(content), nil }
+	facts.Header = func() (map[string]string, error) { return header.ValuesByName(content), nil }
 	err = errors.Join(s.rewriteAddress(facts, &facts.Sender, rewrite.EnvelopeFrom), s.rewriteAddress(facts, &facts.Rcpt, rewrite.EnvelopeTo))
 	if err != nil {
 		return 0, err

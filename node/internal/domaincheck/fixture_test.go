@@ -187,7 +187,7 @@ dns: {servers: ["%s"]}
 		f.check(err)
 		out, err := rules.Outgoing(file, rules.Keys(n.o.Log), nil)
 		f.check(err)
-		bounces, err := rules.Reports(file, n.o.Log)
+		bounces, err := rules.CompileDSN(file, n.o.Log)
 		f.check(err)
 		bounces.Signs = out.SignsReport
 		n.Set(Settings{File: file, Outgoing: out, BounceAuthor: bounces.Author})

@@ -119,7 +119,7 @@ func (m *message) rewriteEnvelope(rules rewrite.Rules) error {
 		address *mail.Address
 		in      rewrite.Place
 	}{{&e.From, rewrite.SMTP}, {to, rewrite.SMTP}, {to, rewrite.EnvelopeTo}, {&e.From, rewrite.EnvelopeFrom}} {
-		facts := recipient.Facts(m.Message, 0)
+		facts := recipient.PolicyVariables(m.Message, 0)
 		facts.Rcpt = mail.Address{}
 		steps, err := rules.Rewrite(facts, *x.address, x.in, e.UTF8)
 		if failed, ok := errors.AsType[*rewrite.Error](err); ok { // its cause may quote a table
@@ -139,7 +139,7 @@ func (c *Checker) send(ctx context.Context, s *Settings, m *message) *api.TestMe
 	switch {
 	case err == nil:
 		return &api.TestMessage{ID: id, Result: api.TestUnknown}
-	case errors.Is(err, queue.ErrUnsettled) || ctx.Err() != nil:
+	case errors.Is(err, queue.ErrCommitUnknown) || ctx.Err() != nil:
 		return &api.TestMessage{Result: api.TestUnknown, Error: "the test message may or may not have been queued: " + err.Error()}
 	}
 	return &api.TestMessage{Result: api.TestFailed, Error: "the test message was not queued: " + err.Error()}

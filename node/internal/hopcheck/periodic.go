@@ -112,7 +112,7 @@ func (r *run) checkHop(ctx context.Context, configured route.ConfiguredHop) []*h
 	h.suspended = r.o.Suspensions.IsSuspended(r.o.Sites.NewTrial(*h.target))
 	if w := h.target.Way; w != nil && slices.ContainsFunc(w.Logins, r.dependsOnMail) {
 		// The sample was not routed here, so the credentials that it selects may belong to another server.
-		h.target.Way = &egress.Way{Settings: w.Settings, Name: w.Name, From4: w.From4, From6: w.From6, Pooled: w.Pooled}
+		h.target.Way = &egress.Config{Settings: w.Settings, Name: w.Name, From4: w.From4, From6: w.From6, Pooled: w.Pooled}
 	}
 	r.tryHop(ctx, h)
 	return []*hop{h}

@@ -210,7 +210,7 @@ func (r *run) resolveHop(ctx context.Context, configured route.ConfiguredHop, m 
 		return h.failWith(api.StageDNS, "the host does not exist, or has only ignored addresses")
 	}
 	h.Hop = cmp.Or(h.Hop, "transport "+h.Transport)
-	t, err := r.o.Sites.WithEgress(d.Target, recipient.Facts(m.Message, n), m.Accepted.ID)
+	t, err := r.o.Sites.WithEgress(d.Target, recipient.PolicyVariables(m.Message, n), m.Accepted.ID)
 	switch {
 	case errors.Is(err, egress.ErrNoAddress):
 		return h.failWith(api.StageConnection, err.Error())

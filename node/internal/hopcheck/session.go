@@ -191,7 +191,7 @@ func (r *run) offerEnvelope(ctx context.Context, h *hop, t *site.Trial, conn tra
 // prepare rewrites and signs the message for peer. It returns the closed form and the rewritten recipient.
 func (r *run) prepare(ctx context.Context, h *hop, peer transport.Peer) (outgoing.Prepared, mail.Address, error) {
 	a := &h.m.Accepted
-	facts := recipient.Facts(h.m.Message, h.n)
+	facts := recipient.PolicyVariables(h.m.Message, h.n)
 	facts.Data = h.handling.Data
 	facts = r.Router.VariablesFor(h.Router, facts)
 	form, err := r.Outgoing.Prepare(ctx, outgoing.Input{

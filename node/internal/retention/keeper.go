@@ -199,7 +199,7 @@ func (k *Keeper) store(ctx context.Context, next record, number uint64, changes 
 		return err
 	}
 	if _, newest := k.read(); newest != number {
-		return cluster.ErrOvertaken
+		return cluster.ErrVersionConflict
 	}
 	for _, change := range changes {
 		k.o.Log.Warn(change.Action, "key", change.Key, "details", change.Details)

@@ -320,7 +320,7 @@ func (k *Keeper) reconcile(ctx context.Context, wanted *config.ACME) (fetchFaile
 	}
 	for _, x := range wanted.Certificates {
 		if err := k.fetchFromCluster(ctx, x.Name); err != nil {
-			if !errors.Is(err, cluster.ErrOvertaken) { // the next map lists a newer certificate
+			if !errors.Is(err, cluster.ErrVersionConflict) { // the next map lists a newer certificate
 				k.o.Log.Warn("failed to fetch an ACME certificate that another node ordered", "name", x.Name, "error", err)
 			}
 			fetchFailed = true
@@ -338,7 +338,7 @@ func (k *Keeper) reconcile(ctx context.Context, wanted *config.ACME) (fetchFaile
 func (k *Keeper) mayOrder(m control.Map) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.notReady = m.MayKeep()
+	k.notReady = m.CheckItemsSupported()
 	return k.notReady == nil
 }
 

@@ -98,12 +98,12 @@ func (c *client) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed, start := c.o.Cluster.MapChanged(), time.Now()
 		wait, err := c.step(ctx, work)
-		if errors.Is(err, cluster.ErrOvertaken) {
+		if errors.Is(err, cluster.ErrVersionConflict) {
 			err = nil // another node was faster
 		}
 		c.updateStatus(func(s *status) { s.lastErr = err })
 		switch {
-		case err == nil, errors.Is(err, control.ErrFounding):
+		case err == nil, errors.Is(err, control.ErrBootstrapping):
 			failingSince, logged = time.Time{}, false
 		case failingSince.IsZero():
 			failingSince = start
@@ -237,7 +237,7 @@ func (c *client) untilDue(r *record, retry bool) time.Duration {
 
 // acquireLease tries to write this node's turn into the record. The next step sees whether it won.
 func (c *client) acquireLease(ctx context.Context, r record) error {
-	if err := c.o.Cluster.Map().MayKeep(); err != nil {
+	if err := c.o.Cluster.Map().CheckItemsSupported(); err != nil {
 		return err
 	}
 	// The last requested turn may be committed but not yet visible in the map.

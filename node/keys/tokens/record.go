@@ -106,7 +106,7 @@ func (s *store) read(ctx context.Context) error {
 	return nil
 }
 
-// write replaces the record that was last read. It fails with cluster.ErrOvertaken if another node wrote
+// write replaces the record that was last read. It fails with cluster.ErrVersionConflict if another node wrote
 // first.
 func (s *store) write(ctx context.Context, r record) error {
 	text, err := json.Marshal(r)

@@ -44,7 +44,7 @@ type Recipient struct {
 const noOrigin = 1<<32 - 1
 
 // Failed reports whether the recipient failed, expired or was bounced.
-func (r *Recipient) Failed() bool { return words.IsIn(r.Outcome.State, words.Failed) }
+func (r *Recipient) Failed() bool { return words.MatchesState(r.Outcome.State, words.Failed) }
 
 // ReturnedByOperator reports whether an operator has bounced the recipient.
 func (r *Recipient) ReturnedByOperator() bool {
@@ -91,7 +91,7 @@ func Parse(history []state.Record, outcomes []Outcome) *Original {
 type Plan struct {
 	Envelope []mail.Recipient
 	// Treatments are the policy actions of the original, without its holds.
-	Treatments []event.Treatment
+	Treatments []event.PolicyAction
 	// Expansions restrict aliases to some of their members. They follow the copy's Accepted event.
 	Expansions []event.Event
 	// Covered lists the recipients of the original that the copy goes to.
@@ -132,7 +132,7 @@ func (o *Original) PlanAddresses(to []mail.Address) Plan {
 	}
 	slices.Sort(p.Covered)
 	p.Covered = slices.Compact(p.Covered)
-	p.Treatments = o.treatments(origins)
+	p.Treatments = o.policyActions(origins)
 	return p
 }
 
@@ -175,16 +175,16 @@ func (o *Original) PlanRecipients(selected []uint32) Plan {
 		}
 		p.Expansions = append(p.Expansions, e)
 	}
-	p.Treatments = o.treatments(origins)
+	p.Treatments = o.policyActions(origins)
 	return p
 }
 
-// treatments returns the policy actions for an envelope whose recipients have the given origins.
-func (o *Original) treatments(origins []uint32) []event.Treatment {
-	var list []event.Treatment
+// policyActions returns the policy actions for an envelope whose recipients have the given origins.
+func (o *Original) policyActions(origins []uint32) []event.PolicyAction {
+	var list []event.PolicyAction
 	for i := range o.Accepted.Treatments {
 		original := &o.Accepted.Treatments[i]
-		t := event.Treatment{Handling: original.Handling, Rule: original.Rule}
+		t := event.PolicyAction{Handling: original.Handling, Rule: original.Rule}
 		for n, origin := range origins {
 			if original.AppliesTo(origin) {
 				t.Recipients = append(t.Recipients, uint32(n))

@@ -259,13 +259,13 @@ func stateClause(t *words.Term) []Clause {
 	var m termHasher
 	c := Clause{}
 	for _, name := range words.States() {
-		if words.IsIn(name, t.Text) == t.Not {
+		if words.MatchesState(name, t.Text) == t.Not {
 			continue
 		}
 		switch {
 		case name == words.Delivered:
 			return nil // nearly all messages match
-		case words.IsIn(name, words.Open):
+		case words.MatchesState(name, words.Open):
 			c.Open = true
 		default:
 			m.add(ofState, name)

@@ -409,7 +409,7 @@ func (b *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32
 			b.day = day
 			b.lastID = ""
 		}
-		state.EachCompleted(r, day, b.lastID+"\x00", "~", func(e state.Past) bool {
+		state.EachCompleted(r, day, b.lastID+"\x00", "~", func(e state.CompletedMessage) bool {
 			more = !b.admit(e.ID)
 			if more {
 				return false

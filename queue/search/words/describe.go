@@ -55,8 +55,8 @@ func formatRange(from, until time.Time) string {
 	return "from " + from.Format(minute) + " to " + end
 }
 
-// Says returns a description of how each term was interpreted.
-func (q Query) Says() []string {
+// Describe returns a description of how each term was interpreted.
+func (q Query) Describe() []string {
 	description := make([]string, 0, len(q.Terms))
 	for _, t := range q.Terms {
 		text := strings.TrimSpace(t.String())

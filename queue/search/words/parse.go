@@ -159,7 +159,7 @@ func parseKeyed(w word, now time.Time) (Term, error) {
 	case Is:
 		return stateTerm(w.text)
 	}
-	from, until, err := Moment(w.text, now)
+	from, until, err := ParseTime(w.text, now)
 	if err != nil {
 		return Term{}, syntaxErrorf("%s: %w", w.key, err)
 	}
@@ -211,7 +211,7 @@ func addressTerm(kind Kind, text string) (Term, error) {
 	if kind == From && text == "<>" {
 		return Term{Kind: From, Text: "<>"}, nil
 	}
-	if problem := mail.Misspelt(text); problem != "" {
+	if problem := mail.SyntaxProblem(text); problem != "" {
 		return Term{}, syntaxErrorf("%q is not a valid address or domain: %s", text, problem)
 	}
 	return Term{Kind: kind, Text: mail.Fold(text)}, nil
@@ -284,7 +284,7 @@ func parseUnkeyed(w word) (Term, error) {
 func isDomain(text string) bool {
 	text = strings.TrimSuffix(text, ".")
 	last := strings.LastIndexByte(text, '.')
-	return last > 0 && strings.ContainsFunc(text[last:], unicode.IsLetter) && mail.Misspelt(text) == "" &&
+	return last > 0 && strings.ContainsFunc(text[last:], unicode.IsLetter) && mail.SyntaxProblem(text) == "" &&
 		!strings.ContainsFunc(text, func(r rune) bool {
 			return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !unicode.IsMark(r) && r != '.' && r != '-' && r != '_'
 		})

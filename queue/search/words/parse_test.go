@@ -78,7 +78,7 @@ func TestParseInfersTermKindFromForm(t *testing.T) {
 		"9:30 maria@campus.example":  "accepted from 2026-12-21 09:15 to 09:45; sender or recipient maria@campus.example",
 	} {
 		q, err := Parse(typed, noon())
-		if got := strings.Join(q.Says(), "; "); err != nil || got != want {
+		if got := strings.Join(q.Describe(), "; "); err != nil || got != want {
 			t.Errorf("Parse(%s):\n\tgot  %s, %v\n\twant %s", typed, got, err, want)
 		}
 	}
@@ -118,11 +118,11 @@ func TestOnlyWholeWordsMatch(t *testing.T) {
 		"mailbox is over": true, "4.2.2": true, "452": true, "4xyz": true, "4xyz 1": true, "user s": true,
 		"box": false, "mail": false, "4.2": false, "is full": false, "over quota 4xyz 1 x": false,
 	} {
-		if Within(text, words) != want {
+		if ContainsWords(text, words) != want {
 			t.Errorf("Within(%q, %q) = %t, want %t", text, words, !want, want)
 		}
 	}
-	if !Below("mx1.campus.example", "campus.example") || Below("oncampus.example", "campus.example") || Below("x", "") {
+	if !IsInDomain("mx1.campus.example", "campus.example") || IsInDomain("oncampus.example", "campus.example") || IsInDomain("x", "") {
 		t.Error("Below() must match subdomains, but neither mere suffixes nor an empty domain")
 	}
 }
@@ -133,7 +133,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, typed string) {
 		q, err := Parse(typed, noon())
 		if err == nil {
-			q.Says()
+			q.Describe()
 		}
 	})
 }

@@ -116,8 +116,8 @@ func displayForm(plain string) string {
 	return b.String()
 }
 
-// Within reports whether text contains words as a sequence of whole words. Both must be in Plain form.
-func Within(text, words string) bool {
+// ContainsWords reports whether text contains words as a sequence of whole words. Both must be in Plain form.
+func ContainsWords(text, words string) bool {
 	for at := 0; ; {
 		i := strings.Index(text[at:], words)
 		if i < 0 {
@@ -132,25 +132,25 @@ func Within(text, words string) bool {
 	}
 }
 
-// Below reports whether name equals domain or is a subdomain of it. Both must be folded. A domain without a
+// IsInDomain reports whether name equals domain or is a subdomain of it. Both must be folded. A domain without a
 // dot matches only itself.
-func Below(name, domain string) bool {
+func IsInDomain(name, domain string) bool {
 	if name == domain {
 		return domain != ""
 	}
 	return strings.Contains(domain, ".") && strings.HasSuffix(name, "."+domain)
 }
 
-// Names reports whether text matches a: its full address, its domain, a parent domain or its local-part. "<>"
+// MatchesAddress reports whether text matches a: its full address, its domain, a parent domain or its local-part. "<>"
 // matches the null sender.
-func Names(a mail.Address, text string) bool {
+func MatchesAddress(a mail.Address, text string) bool {
 	if a.IsNull() {
 		return text == "<>"
 	}
 	if strings.Contains(text, "@") {
 		return mail.Fold(a.String()) == text
 	}
-	return Below(mail.Fold(a.Domain), text) || strings.ToLower(a.Local) == text
+	return IsInDomain(mail.Fold(a.Domain), text) || strings.ToLower(a.Local) == text
 }
 
 // PlainID normalizes a Message-ID for comparison, to lowercase without angle brackets.
@@ -163,8 +163,8 @@ func TagTexts(tag mail.Var) [2]string {
 	return [2]string{strings.ToLower(tag.Name), strings.ToLower(tag.Name + "=" + tag.Text)}
 }
 
-// NamesLogin reports whether text is the login, or the part of it before an "@".
-func NamesLogin(login, text string) bool {
+// MatchesLogin reports whether text is the login, or the part of it before an "@".
+func MatchesLogin(login, text string) bool {
 	login = mail.Fold(login)
 	user, _, _ := strings.Cut(login, "@")
 	return text != "" && (login == text || user == text)

@@ -15,7 +15,7 @@ func TestMatchingIgnoresCaseWidthAndAccents(t *testing.T) {
 		{"청구서를 보냅니다", "청구서", true}, {"ใบแจ้งหนี้เดือนนี้", "แจ้งหนี้", true}, {"आपका बिल", "बिल", true}, {"आपका बिल", "बल", false},
 		{"שָׁלוֹם לך", "שלום", true}, {"فَاتُورَة جديدة", "فاتورة", true}, {"❤️Sale", "sale", true},
 	} {
-		if got := Within(Plain(x.written), Plain(x.typed)); got != x.found {
+		if got := ContainsWords(Plain(x.written), Plain(x.typed)); got != x.found {
 			t.Errorf("%q matches %q = %v, want %v (normalized: %q in %q)", x.typed, x.written, got, x.found, Plain(x.typed), Plain(x.written))
 		}
 	}

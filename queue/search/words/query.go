@@ -93,10 +93,10 @@ func (q Query) ByID() mail.MessageID {
 	return ""
 }
 
-// OnlyOpen reports whether only queued messages can match.
-func (q Query) OnlyOpen() bool {
+// OnlyQueued reports whether only queued messages can match.
+func (q Query) OnlyQueued() bool {
 	return slices.ContainsFunc(q.Terms, func(t Term) bool {
-		return t.Kind == Is && !slices.ContainsFunc(States(), func(name string) bool { return !IsIn(name, Open) && IsIn(name, t.Text) != t.Not })
+		return t.Kind == Is && !slices.ContainsFunc(States(), func(name string) bool { return !MatchesState(name, Open) && MatchesState(name, t.Text) != t.Not })
 	})
 }
 
@@ -133,9 +133,9 @@ func (q Query) OnlyRefused() bool {
 	return slices.Contains(q.Terms, Term{Kind: Is, Text: Refused})
 }
 
-// IsIn reports whether state matches text, which is a state, Open or Ended. Failed and Bounced each match all
+// MatchesState reports whether state matches text, which is a state, Open or Ended. Failed and Bounced each match all
 // states in which mail is returned to its sender, because users and statistics do not tell them apart.
-func IsIn(state, text string) bool {
+func MatchesState(state, text string) bool {
 	switch open := slices.Contains([]string{Due, Deferred, Sending, InDoubt, HeldBack}, state); text {
 	case Open:
 		return open

@@ -121,9 +121,9 @@ func parseAge(s string) (time.Duration, bool) {
 	return age, age > 0
 }
 
-// Moment parses the value of "since:" or "until:": an age such as "2d", a day, a time of day, or a day and a
+// ParseTime parses the value of "since:" or "until:": an age such as "2d", a day, a time of day, or a day and a
 // time. It returns the start and the exclusive end of that period, which differ only for a day.
-func Moment(text string, now time.Time) (from, until time.Time, err error) {
+func ParseTime(text string, now time.Time) (from, until time.Time, err error) {
 	if strings.EqualFold(text, "now") {
 		return now, now, nil
 	}

@@ -42,26 +42,26 @@ import (
 //
 // The meaning and layout of a key must never change. Package state defines the values.
 const (
-	shard   = 'a'
-	Usage   = 'b'
-	Content = 'c'
-	Due     = 'd'
-	Free    = 'e'
-	History = 'h'
-	Charged = 'i'
-	Audit   = 'j'
-	Claim   = 'k'
-	AuditAt = 'l'
-	Message = 'm'
-	Note    = 'n'
-	Again   = 'o'
-	Section = 'q'
-	Chunk   = 'r'
-	Status  = 's'
-	Upload  = 'u'
-	Told    = 'w'
-	Closed  = 'x'
-	Kept    = 'y'
+	shard            = 'a'
+	Usage            = 'b'
+	Content          = 'c'
+	Due              = 'd'
+	Free             = 'e'
+	History          = 'h'
+	Charged          = 'i'
+	Audit            = 'j'
+	Claim            = 'k'
+	AuditAt          = 'l'
+	Message          = 'm'
+	Note             = 'n'
+	Deduplication    = 'o'
+	Section          = 'q'
+	Chunk            = 'r'
+	Status           = 's'
+	Upload           = 'u'
+	ApplicationEvent = 'w'
+	Closed           = 'x'
+	Retained         = 'y'
 
 	Undelivered = 'f'
 	Owed        = 'v'
@@ -121,20 +121,20 @@ func (k *Buffer) Closed(day uint32, id mail.MessageID) []byte {
 	return append(b, id...)
 }
 
-// Kept returns a completed message's key in the index of retained content.
-func (k *Buffer) Kept(ended time.Time, id mail.MessageID) []byte {
-	return append(binary.BigEndian.AppendUint64(append(k.b[:0], Kept), uint64(max(ended.UnixMilli(), 0))), id...)
+// Retained returns a completed message's key in the index of retained content.
+func (k *Buffer) Retained(ended time.Time, id mail.MessageID) []byte {
+	return append(binary.BigEndian.AppendUint64(append(k.b[:0], Retained), uint64(max(ended.UnixMilli(), 0))), id...)
 }
 
-// Again returns the storage key for a deduplication key. It is short enough that package recent does not
+// Deduplication returns the storage key for a deduplication key. It is short enough that package recent does not
 // mistake its end for a message ID.
-func (k *Buffer) Again(generation byte, key [16]byte) []byte {
-	return append(append(k.b[:0], Again, generation), key[:]...)
+func (k *Buffer) Deduplication(generation byte, key [16]byte) []byte {
+	return append(append(k.b[:0], Deduplication, generation), key[:]...)
 }
 
 // ApplicationEvent returns the index key of the n-th application event in a log entry.
 func (k *Buffer) ApplicationEvent(day uint32, application, index uint64, n uint32) []byte {
-	b := binary.BigEndian.AppendUint32(append(k.b[:0], Told), day)
+	b := binary.BigEndian.AppendUint32(append(k.b[:0], ApplicationEvent), day)
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, application), index)
 	return binary.BigEndian.AppendUint32(b, n)
 }
@@ -189,11 +189,13 @@ func DueKey(era uint32, due time.Time, id mail.MessageID) []byte {
 // ClosedKey returns a newly allocated key for the history of a message that completed on the day.
 func ClosedKey(day uint32, id mail.MessageID) []byte { return new(Buffer).Closed(day, id) }
 
-// AgainKey returns a newly allocated storage key for a deduplication key.
-func AgainKey(generation byte, key [16]byte) []byte { return new(Buffer).Again(generation, key) }
+// DeduplicationKey returns a newly allocated storage key for a deduplication key.
+func DeduplicationKey(generation byte, key [16]byte) []byte {
+	return new(Buffer).Deduplication(generation, key)
+}
 
-// ToldKey returns a newly allocated key in the application event index.
-func ToldKey(day uint32, application, index uint64, n uint32) []byte {
+// ApplicationEventKey returns a newly allocated key in the application event index.
+func ApplicationEventKey(day uint32, application, index uint64, n uint32) []byte {
 	return new(Buffer).ApplicationEvent(day, application, index, n)
 }
 

@@ -32,8 +32,8 @@ type Offers struct {
 	Private string
 }
 
-// Wishes holds the MAIL parameters that go-smtp's MailOptions lacks.
-type Wishes struct {
+// ExtraMailOptions holds the MAIL parameters that go-smtp's MailOptions lacks.
+type ExtraMailOptions struct {
 	// Release is the release time (RFC 4865); zero means immediately.
 	Release time.Time
 	// QueueOnly is the private parameter XQUEUEONLY, which "sendmail -odq" sends: a queue run
@@ -82,8 +82,8 @@ func (o Offers) Extensions(now time.Time) []string {
 	return list
 }
 
-// parseOptional stores in w a parameter of an extension that depends on the client.
-func (o Offers) parseOptional(w *Wishes, p parameter, now time.Time) *gosmtp.SMTPError {
+// parseOptional stores in extra a parameter of an extension that depends on the client.
+func (o Offers) parseOptional(extra *ExtraMailOptions, p parameter, now time.Time) *gosmtp.SMTPError {
 	switch {
 	case p.keyword == "AUTH" && o.Auth:
 		// The value is passed to filters but not trusted. Section 5 leaves that to servers that trust the
@@ -93,7 +93,7 @@ func (o Offers) parseOptional(w *Wishes, p parameter, now time.Time) *gosmtp.SMT
 			return badAuth.reply()
 		}
 		if identity != "<>" {
-			w.Author = identity
+			extra.Author = identity
 		}
 		return nil
 	case p.keyword == "HOLDFOR" && o.Hold > 0:
@@ -101,52 +101,52 @@ func (o Offers) parseOptional(w *Wishes, p parameter, now time.Time) *gosmtp.SMT
 		if err != nil || len(p.value) > 9 || seconds == 0 {
 			return badHoldFor.reply()
 		}
-		return o.setRelease(w, now.Add(time.Duration(seconds)*time.Second), now)
+		return o.setRelease(extra, now.Add(time.Duration(seconds)*time.Second), now)
 	case p.keyword == "HOLDUNTIL" && o.Hold > 0:
 		until, err := time.Parse(time.RFC3339, p.value)
 		if err != nil {
 			return badHoldUntil.reply()
 		}
-		return o.setRelease(w, until.UTC(), now)
+		return o.setRelease(extra, until.UTC(), now)
 	case p.keyword == "XQUEUEONLY" && o.Hold > 0 && p.value == "":
-		w.QueueOnly = true
+		extra.QueueOnly = true
 		return nil
 	case p.keyword == "MT-PRIORITY" && o.Priority:
 		n, err := strconv.Atoi(p.value)
 		if err != nil || n < int(mail.LowestPriority) || n > int(mail.HighestPriority) || strings.HasPrefix(p.value, "+") {
 			return badPriority.reply()
 		}
-		w.Priority = mail.Priority(n)
+		extra.Priority = mail.Priority(n)
 		return nil
 	case p.keyword == "BY" && o.DeliverBy:
-		return o.parseDeliverBy(w, p.value, now)
+		return o.parseDeliverBy(extra, p.value, now)
 	}
 	return Unknown()
 }
 
 // setRelease validates and stores a release time. A time in the past is allowed, since clocks differ and the
 // message may have been delayed.
-func (o Offers) setRelease(w *Wishes, until, now time.Time) *gosmtp.SMTPError {
+func (o Offers) setRelease(extra *ExtraMailOptions, until, now time.Time) *gosmtp.SMTPError {
 	switch {
-	case !w.Release.IsZero():
+	case !extra.Release.IsZero():
 		return duplicate.reply() // RFC 4865, section 4: only one of HOLDFOR and HOLDUNTIL
 	case until.Sub(now) > o.Hold:
 		return tooFar.reply()
 	}
-	w.Release = until
+	extra.Release = until
 	return nil
 }
 
 // parseDeliverBy parses BY: up to nine digits of seconds from now, and a mode (RFC 2852, section 4). In notify
 // mode the deadline may already have passed.
-func (o Offers) parseDeliverBy(w *Wishes, value string, now time.Time) *gosmtp.SMTPError {
+func (o Offers) parseDeliverBy(extra *ExtraMailOptions, value string, now time.Time) *gosmtp.SMTPError {
 	digits, mode, _ := strings.Cut(strings.ToUpper(value), ";")
 	seconds, err := strconv.ParseInt(digits, 10, 64)
 	mode, trace := strings.CutSuffix(mode, "T")
 	if err != nil || len(strings.TrimLeft(digits, "+-")) > 9 || (mode != "N" && mode != "R") {
 		return badBy.reply()
 	}
-	w.DeliverBy = mail.DeliverBy{At: now.Add(time.Duration(seconds) * time.Second).UTC(), Return: mode == "R", Trace: trace}
+	extra.DeliverBy = mail.DeliverBy{At: now.Add(time.Duration(seconds) * time.Second).UTC(), Return: mode == "R", Trace: trace}
 	switch {
 	case mode == "R" && seconds <= 0:
 		return badBy.reply()
@@ -158,8 +158,8 @@ func (o Offers) parseDeliverBy(w *Wishes, value string, now time.Time) *gosmtp.S
 
 // validate rejects a future release time that is not before the delivery deadline, in either mode (RFC 4865,
 // section 5.2.2).
-func (w *Wishes) validate(now time.Time) *gosmtp.SMTPError {
-	if !w.DeliverBy.IsZero() && w.Release.After(now) && !w.Release.Before(w.DeliverBy.At) {
+func (extra *ExtraMailOptions) validate(now time.Time) *gosmtp.SMTPError {
+	if !extra.DeliverBy.IsZero() && extra.Release.After(now) && !extra.Release.Before(extra.DeliverBy.At) {
 		return deadlineBeforeRelease.reply()
 	}
 	return nil

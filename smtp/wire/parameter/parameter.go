@@ -57,8 +57,8 @@ func isKeyword(s string) bool {
 
 // Mail parses the parameters of MAIL for a client with the given offers. Relative times start at now. An error
 // is the reply to send.
-func Mail(s string, offers Offers, now time.Time) (*gosmtp.MailOptions, Wishes, *gosmtp.SMTPError) {
-	var params Wishes
+func Mail(s string, offers Offers, now time.Time) (*gosmtp.MailOptions, ExtraMailOptions, *gosmtp.SMTPError) {
+	var params ExtraMailOptions
 	list, refused := parse(s)
 	if refused != nil {
 		return nil, params, refused

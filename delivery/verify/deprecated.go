@@ -1,0 +1,6 @@
+package verify
+
+// Memory is the former name of SharedCache.
+//
+// Deprecated: Use [SharedCache].
+type Memory = SharedCache

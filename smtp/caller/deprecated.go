@@ -1,0 +1,6 @@
+package caller
+
+// Known is the former name of AuthenticatedConn.
+//
+// Deprecated: Use [AuthenticatedConn].
+type Known = AuthenticatedConn

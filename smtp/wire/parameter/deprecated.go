@@ -1,0 +1,6 @@
+package parameter
+
+// Wishes is the former name of ExtraMailOptions.
+//
+// Deprecated: Use [ExtraMailOptions].
+type Wishes = ExtraMailOptions
