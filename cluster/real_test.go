@@ -3,59 +3,26 @@ package cluster_test
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"sync"
 	"testing"
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/test/certs"
 	"quorumta/internal/test/testenv"
 )
 
 // certificates returns a TLS configuration for each name, all issued by one CA.
 func certificates(t *testing.T, names []string) map[string]*tls.Config {
 	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	caKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(err)
-	from, to := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	ca := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "CA"}, NotBefore: from, NotAfter: to,
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, ca, ca, &caKey.PublicKey, caKey)
-	must(err)
-	signer, err := x509.ParseCertificate(der)
-	must(err)
-	pool := x509.NewCertPool()
-	pool.AddCert(signer)
+	ca := certs.NewCA(t)
 	configs := map[string]*tls.Config{}
 	for _, name := range names {
-		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		must(err)
-		leaf := &x509.Certificate{
-			SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, NotBefore: from, NotAfter: to,
-			KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		}
-		der, err := x509.CreateCertificate(rand.Reader, leaf, signer, &key.PublicKey, caKey)
-		must(err)
-		configs[name] = &tls.Config{
-			Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, RootCAs: pool, ClientCAs: pool,
-		}
+		configs[name] = &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, name).TLS()}, RootCAs: ca.Pool(), ClientCAs: ca.Pool()}
 	}
 	return configs
 }

@@ -3,17 +3,12 @@ package delivery
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"fmt"
 	"io"
 	"log/slog"
-	"math/big"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -32,62 +27,24 @@ import (
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/internal/security/tlspolicy/mtasts"
 	"quorumta/internal/security/tlspolicy/tlsrpt"
+	"quorumta/internal/test/certs"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
 
-// issuer signs certificates.
-type issuer struct {
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
+// chainOf returns what a server presents: leaf followed by the CAs, whether or not they signed it.
+func chainOf(leaf *certs.Cert, cas ...*certs.Cert) *tls.Certificate {
+	chain := leaf.TLS()
+	for _, ca := range cas {
+		chain.Certificate = append(chain.Certificate, ca.Leaf.Raw)
+	}
+	return &chain
 }
 
-func newIssuer(t *testing.T) *issuer {
-	t.Helper()
-	return new(issuer).issue(t, "an authority", time.Now().Add(time.Hour))
-}
-
-// issue returns a certificate signed by the receiver, or a self-signed CA if the receiver is empty.
-func (by *issuer) issue(t *testing.T, name string, until time.Time) *issuer {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: name},
-		NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: until, BasicConstraintsValid: true,
-	}
-	parent, signer := template, key
-	if by.cert != nil {
-		template.DNSNames = []string{name}
-		parent, signer = by.cert, by.key
-	} else {
-		template.IsCA, template.KeyUsage = true, x509.KeyUsageCertSign
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &issuer{cert, key}
-}
-
-func (by *issuer) pair(chain ...*issuer) tls.Certificate {
-	out := tls.Certificate{Certificate: [][]byte{by.cert.Raw}, PrivateKey: by.key}
-	for _, c := range chain {
-		out.Certificate = append(out.Certificate, c.cert.Raw)
-	}
-	return out
-}
-
-// tlsa returns a record for the certificate's key. usage is 2 for a CA and 3 for a server.
-func (by *issuer) tlsa(usage uint8) []dns.TLSA {
-	sum := sha256.Sum256(by.cert.RawSubjectPublicKeyInfo)
+// tlsaFor returns a record for the certificate's key. usage is 2 for a CA and 3 for a server.
+func tlsaFor(cert *certs.Cert, usage uint8) []dns.TLSA {
+	sum := sha256.Sum256(cert.Leaf.RawSubjectPublicKeyInfo)
 	return []dns.TLSA{{Usage: usage, Selector: 1, Matching: 1, Data: sum[:]}}
 }
 
@@ -260,7 +217,7 @@ func (p *tlsCase) Reset()        {}
 func (p *tlsCase) Logout() error { return nil }
 
 // start starts the mail host of each case and the policy server.
-func (n *tlsNet) start(ca *issuer) {
+func (n *tlsNet) start(ca *certs.Cert) {
 	for name, p := range n.places {
 		n.order = append(n.order, name)
 		server := gosmtp.NewServer(p)
@@ -295,8 +252,7 @@ func (n *tlsNet) start(ca *issuer) {
 		if other := n.place(strings.TrimPrefix(name, "mta-sts.")).stsCert; other != "" {
 			name = other
 		}
-		pair := ca.issue(n.T, name, time.Now().Add(time.Hour)).pair()
-		return &pair, nil
+		return chainOf(ca.Issue(n.T, name)), nil
 	}}
 	web.StartTLS()
 	n.Cleanup(web.Close)
@@ -321,20 +277,15 @@ func sts(mode, mx string) string {
 
 // tlsCases returns the cases from RFC 7672 (sections 2.1.3, 2.2, 3.1), RFC 8461 (sections 3.3, 4, 5) and RFC
 // 8689 (section 4.2).
-func tlsCases(t *testing.T, ca *issuer) map[string]*tlsCase {
-	later, past := time.Now().Add(time.Hour), time.Now().Add(-time.Hour)
-	other := newIssuer(t) // an untrusted CA
-	good := func(name string) *tls.Certificate { p := ca.issue(t, "mx."+name+".example", later).pair(ca); return &p }
-	of := func(i *issuer, chain ...*issuer) *tls.Certificate { p := i.pair(chain...); return &p }
-	untrusted := other.issue(t, "mx.strange.example", later)
-	expired := func(by *issuer, name string) *tls.Certificate {
-		p := by.issue(t, "mx."+name+".example", past).pair(by)
-		return &p
+func tlsCases(t *testing.T, ca *certs.Cert) map[string]*tlsCase {
+	other := certs.NewCA(t) // an untrusted CA
+	good := func(name string) *tls.Certificate { return chainOf(ca.Issue(t, "mx."+name+".example"), ca) }
+	untrusted := other.Issue(t, "mx.strange.example")
+	expired := func(by *certs.Cert, name string) *tls.Certificate {
+		host := "mx." + name + ".example"
+		return chainOf(certs.New(t, certs.Spec{Issuer: by, CommonName: host, Names: []string{host}, NotAfter: time.Now().Add(-time.Hour)}), by)
 	}
-	foreign := func(by *issuer) *tls.Certificate {
-		p := by.issue(t, "elsewhere.example", later).pair(by)
-		return &p
-	}
+	foreign := func(by *certs.Cert) *tls.Certificate { return chainOf(by.Issue(t, "elsewhere.example"), by) }
 	enforce := func(name string) string { return sts("enforce", "mx."+name+".example") }
 	requireTLS := func(s *queue.Submission) { s.Envelope.RequireTLS = true }
 	report := func(s *queue.Submission) { s.Envelope.RequireTLS, s.Envelope.From = true, mail.Address{} }
@@ -343,28 +294,28 @@ func tlsCases(t *testing.T, ca *issuer) map[string]*tlsCase {
 	const deferred, failed, delivered = "deferred", "failed", "delivered"
 	return map[string]*tlsCase{
 		// DANE.
-		"dane-other-key":   {secure: true, tlsa: other.tlsa(3), cert: good("dane-other-key"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
-		"dane-other-ta":    {secure: true, tlsa: other.tlsa(2), cert: good("dane-other-ta"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
-		"dane-broken-ta":   {secure: true, tlsa: other.tlsa(2), cert: of(ca.issue(t, "mx.dane-broken-ta.example", later), other), outcome: deferred, wantText: "does not lead", counted: []string{"tlsa certificate-not-trusted"}},
-		"dane-ta-name":     {secure: true, tlsa: other.tlsa(2), cert: foreign(other), outcome: deferred, wantText: "not valid for", counted: []string{"tlsa certificate-host-mismatch"}},
-		"dane-ta-expired":  {secure: true, tlsa: other.tlsa(2), cert: expired(other, "dane-ta-expired"), outcome: deferred, wantText: "expired or not yet valid", counted: []string{"tlsa certificate-expired"}},
+		"dane-other-key":   {secure: true, tlsa: tlsaFor(other, 3), cert: good("dane-other-key"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
+		"dane-other-ta":    {secure: true, tlsa: tlsaFor(other, 2), cert: good("dane-other-ta"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
+		"dane-broken-ta":   {secure: true, tlsa: tlsaFor(other, 2), cert: chainOf(ca.Issue(t, "mx.dane-broken-ta.example"), other), outcome: deferred, wantText: "does not lead", counted: []string{"tlsa certificate-not-trusted"}},
+		"dane-ta-name":     {secure: true, tlsa: tlsaFor(other, 2), cert: foreign(other), outcome: deferred, wantText: "not valid for", counted: []string{"tlsa certificate-host-mismatch"}},
+		"dane-ta-expired":  {secure: true, tlsa: tlsaFor(other, 2), cert: expired(other, "dane-ta-expired"), outcome: deferred, wantText: "expired or not yet valid", counted: []string{"tlsa certificate-expired"}},
 		"dane-dns-fails":   {secure: true, tlsaFails: true, cert: good("dane-dns-fails"), outcome: deferred, wantText: "TLSA lookup for", counted: []string{"tlsa dnssec-invalid"}},
 		"dane-bogus-mx":    {bogus: true, cert: good("dane-bogus-mx"), outcome: deferred, wantText: "DNSSEC validation failed", counted: []string{"tlsa dnssec-invalid"}},
-		"dane-no-starttls": {secure: true, tlsa: untrusted.tlsa(3), outcome: deferred, wantText: "STARTTLS", counted: []string{"tlsa starttls-not-supported"}},
+		"dane-no-starttls": {secure: true, tlsa: tlsaFor(untrusted, 3), outcome: deferred, wantText: "STARTTLS", counted: []string{"tlsa starttls-not-supported"}},
 		"dane-unusable":    {secure: true, tlsa: pkix, outcome: deferred, wantText: "STARTTLS", counted: []string{"tlsa starttls-not-supported"}},
-		"dane-too-old":     {secure: true, tlsa: untrusted.tlsa(3), cert: of(untrusted), tooOld: true, outcome: deferred, wantText: "TLS", counted: []string{"tlsa validation-failure"}},
+		"dane-too-old":     {secure: true, tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted), tooOld: true, outcome: deferred, wantText: "TLS", counted: []string{"tlsa validation-failure"}},
 		"dane-required":    {router: "require", secure: true, cert: good("dane-required"), outcome: deferred, wantText: "DANE is required", counted: []string{"tlsa dane-required"}},
-		"dane-insecure-mx": {router: "require", tlsa: untrusted.tlsa(3), cert: of(untrusted), outcome: deferred, wantText: "not secured", counted: []string{"tlsa dane-required"}},
-		"dane-ok":          {secure: true, tlsa: untrusted.tlsa(3), cert: of(untrusted), outcome: delivered, counted: []string{"tlsa ok"}},
-		"dane-ta-ok":       {secure: true, tlsa: other.tlsa(2), cert: of(other.issue(t, "mx.dane-ta-ok.example", later), other), outcome: delivered, counted: []string{"tlsa ok"}},
+		"dane-insecure-mx": {router: "require", tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted), outcome: deferred, wantText: "not secured", counted: []string{"tlsa dane-required"}},
+		"dane-ok":          {secure: true, tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted), outcome: delivered, counted: []string{"tlsa ok"}},
+		"dane-ta-ok":       {secure: true, tlsa: tlsaFor(other, 2), cert: chainOf(other.Issue(t, "mx.dane-ta-ok.example"), other), outcome: delivered, counted: []string{"tlsa ok"}},
 		"dane-encrypts":    {secure: true, tlsa: pkix, cert: foreign(other), outcome: delivered, counted: []string{"tlsa ok"}},
-		"dane-off":         {router: "off", secure: true, tlsa: other.tlsa(3), outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
+		"dane-off":         {router: "off", secure: true, tlsa: tlsaFor(other, 3), outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
 		// MTA-STS.
 		"sts-other-host":  {sts: sts("enforce", "*.sts-other-host.example.net"), cert: good("sts-other-host"), outcome: deferred, wantText: "does not allow", counted: []string{"sts validation-failure"}},
 		"sts-no-starttls": {sts: enforce("sts-no-starttls"), outcome: deferred, wantText: "STARTTLS", counted: []string{"sts starttls-not-supported"}},
 		"sts-other-name":  {sts: enforce("sts-other-name"), cert: foreign(ca), outcome: deferred, wantText: "certificate", counted: []string{"sts certificate-host-mismatch"}},
 		"sts-expired":     {sts: enforce("sts-expired"), cert: expired(ca, "sts-expired"), outcome: deferred, wantText: "certificate", counted: []string{"sts certificate-expired"}},
-		"sts-untrusted":   {sts: enforce("sts-untrusted"), cert: of(other.issue(t, "mx.sts-untrusted.example", later), other), outcome: deferred, wantText: "certificate", counted: []string{"sts certificate-not-trusted"}},
+		"sts-untrusted":   {sts: enforce("sts-untrusted"), cert: chainOf(other.Issue(t, "mx.sts-untrusted.example"), other), outcome: deferred, wantText: "certificate", counted: []string{"sts certificate-not-trusted"}},
 		"sts-too-old":     {sts: enforce("sts-too-old"), cert: good("sts-too-old"), tooOld: true, outcome: deferred, wantText: "TLS", counted: []string{"sts validation-failure"}},
 		"sts-ok":          {sts: enforce("sts-ok"), cert: good("sts-ok"), outcome: delivered, counted: []string{"sts ok"}},
 		"sts-testing":     {sts: sts("testing", "other.example"), cert: foreign(other), outcome: delivered, counted: []string{"sts validation-failure"}},
@@ -377,15 +328,15 @@ func tlsCases(t *testing.T, ca *issuer) map[string]*tlsCase {
 		"sts-off":         {router: "off", sts: enforce("sts-off"), outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
 		// Both: MTA-STS does not override a DANE failure (RFC 8461, section 2), and a DANE match needs no
 		// other verification.
-		"both-dane-refuses": {secure: true, tlsa: other.tlsa(3), sts: enforce("both-dane-refuses"), cert: good("both-dane-refuses"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
-		"both-dane-wins":    {secure: true, tlsa: untrusted.tlsa(3), sts: enforce("strange"), cert: of(untrusted), outcome: delivered, counted: []string{"tlsa ok", "sts validation-failure"}},
+		"both-dane-refuses": {secure: true, tlsa: tlsaFor(other, 3), sts: enforce("both-dane-refuses"), cert: good("both-dane-refuses"), outcome: deferred, wantText: "no TLSA record", counted: []string{"tlsa tlsa-invalid"}},
+		"both-dane-wins":    {secure: true, tlsa: tlsaFor(untrusted, 3), sts: enforce("strange"), cert: chainOf(untrusted), outcome: delivered, counted: []string{"tlsa ok", "sts validation-failure"}},
 		"both-unusable":     {secure: true, tlsa: pkix, sts: enforce("both-unusable"), cert: foreign(ca), outcome: deferred, wantText: "certificate", counted: []string{"tlsa certificate-host-mismatch", "sts certificate-host-mismatch"}},
 		// Router settings.
 		"verify-name":  {router: "verify", cert: foreign(ca), outcome: deferred, wantText: "certificate", counted: []string{"no-policy-found certificate-host-mismatch"}},
 		"verify-clear": {router: "verify", outcome: deferred, wantText: "STARTTLS", counted: []string{"no-policy-found starttls-not-supported"}},
 		// Sender requirements (RFC 8689).
 		"req-ok":          {change: requireTLS, secure: true, cert: good("req-ok"), requireTLS: true, outcome: delivered, counted: []string{"no-policy-found ok"}},
-		"req-dane":        {change: requireTLS, secure: true, tlsa: untrusted.tlsa(3), cert: of(untrusted), requireTLS: true, outcome: delivered, counted: []string{"tlsa ok"}},
+		"req-dane":        {change: requireTLS, secure: true, tlsa: tlsaFor(untrusted, 3), cert: chainOf(untrusted), requireTLS: true, outcome: delivered, counted: []string{"tlsa ok"}},
 		"req-sts":         {change: requireTLS, sts: enforce("req-sts"), cert: good("req-sts"), requireTLS: true, outcome: delivered, counted: []string{"sts ok"}},
 		"req-not-offered": {change: requireTLS, secure: true, cert: good("req-not-offered"), outcome: failed, wantText: "5.7.30", counted: []string{"no-policy-found ok"}},
 		"req-no-starttls": {change: requireTLS, secure: true, outcome: failed, wantText: "5.7.10", counted: []string{"no-policy-found starttls-not-supported"}},
@@ -393,7 +344,7 @@ func tlsCases(t *testing.T, ca *issuer) map[string]*tlsCase {
 		"req-insecure-mx": {change: requireTLS, cert: good("req-insecure-mx"), requireTLS: true, outcome: failed, wantText: "5.7.10"},
 		"req-too-old":     {change: requireTLS, secure: true, cert: good("req-too-old"), requireTLS: true, tooOld: true, outcome: deferred, wantText: "4.7.5", counted: []string{"no-policy-found validation-failure"}},
 		"req-report":      {change: report, outcome: delivered, counted: []string{"no-policy-found starttls-not-supported"}},
-		"optional-dane":   {change: optional, secure: true, tlsa: other.tlsa(3), outcome: delivered},
+		"optional-dane":   {change: optional, secure: true, tlsa: tlsaFor(other, 3), outcome: delivered},
 		"optional-sts":    {change: optional, sts: enforce("elsewhere"), outcome: delivered},
 	}
 }
@@ -401,9 +352,8 @@ func tlsCases(t *testing.T, ca *issuer) map[string]*tlsCase {
 // If a TLS requirement cannot be met, mail is deferred, or bounced under REQUIRETLS. Neither envelope nor
 // content is sent in plaintext, and the failure is counted for TLS reports.
 func TestTLSRequirementsAreEnforced(t *testing.T) {
-	ca := newIssuer(t)
-	n := &tlsNet{T: t, places: tlsCases(t, ca), ports: map[string]string{}, counted: map[string][]string{}, roots: x509.NewCertPool()}
-	n.roots.AddCert(ca.cert)
+	ca := certs.NewCA(t)
+	n := &tlsNet{T: t, places: tlsCases(t, ca), ports: map[string]string{}, counted: map[string][]string{}, roots: ca.Pool()}
 	n.start(ca)
 	h := openLogged(t, slog.New(slog.DiscardHandler), func(o *Options) {
 		o.Rules.TLS = n.checker()

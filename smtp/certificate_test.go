@@ -6,13 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"quorumta/internal/test/certs"
 	"quorumta/smtp"
 )
 
 func TestServerAuthClientCertificate(t *testing.T) {
-	ours := newAuthority(t)
+	ours := certs.NewCA(t)
 	for _, x := range []struct {
-		by            authority
+		by            *certs.Cert
 		purpose       x509.ExtKeyUsage
 		allow         bool
 		reply, reason string
@@ -20,16 +21,16 @@ func TestServerAuthClientCertificate(t *testing.T) {
 		{ours, x509.ExtKeyUsageServerAuth, true, "250", ""},
 		{ours, x509.ExtKeyUsageServerAuth, false, "550", "set tls.allow_server_auth"},
 		{ours, x509.ExtKeyUsageCodeSigning, true, "550", "incompatible key usage"},
-		{newAuthority(t), x509.ExtKeyUsageServerAuth, true, "550", "unknown authority"},
+		{certs.NewCA(t), x509.ExtKeyUsageServerAuth, true, "550", "unknown authority"},
 	} {
 		h := open(t, func(o *smtp.Options) {
 			o.TLS = serverTLS(t)
-			o.TLS.ClientAuth, o.TLS.ClientCAs = tls.RequestClientCert, x509.NewCertPool()
-			o.TLS.ClientCAs.AddCert(ours.cert)
+			o.TLS.ClientAuth = tls.RequestClientCert
+			o.TLS.ClientCAs = ours.Pool()
 			o.Listeners = append(o.Listeners, smtp.Listener{Name: "tls", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, AllowServerAuth: x.allow})
 			o.Policy.Rcpt = certified{}
 		})
-		presented := x.by.sign(t, &x509.Certificate{DNSNames: []string{"mx.example"}, ExtKeyUsage: []x509.ExtKeyUsage{x.purpose}})
+		presented := clientCert(t, x.by, &x509.Certificate{DNSNames: []string{"mx.example"}, ExtKeyUsage: []x509.ExtKeyUsage{x.purpose}})
 		c := h.dialTLS(&tls.Config{Certificates: []tls.Certificate{presented}})
 		c.command("EHLO x", "250")
 		c.command("EHLO x", "250")

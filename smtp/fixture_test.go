@@ -3,15 +3,10 @@ package smtp_test
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
 	"log/slog"
-	"math/big"
 	"net"
 	"net/netip"
 	"strings"
@@ -23,6 +18,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/policy"
+	"quorumta/internal/test/certs"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -298,15 +294,6 @@ func idOf(t testing.TB, reply string) mail.MessageID {
 // serverTLS returns a configuration with a new certificate.
 func serverTLS(t *testing.T) *tls.Config {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"relay1.example.com"}, NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	certificate := &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
-	return &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return certificate, nil }}
+	certificate := certs.SelfSigned(t, "relay1.example.com").TLS()
+	return &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &certificate, nil }}
 }

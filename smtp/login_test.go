@@ -2,15 +2,11 @@ package smtp_test
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
 	"errors"
-	"math/big"
 	"net"
 	"os/user"
 	"path/filepath"
@@ -20,6 +16,7 @@ import (
 	"time"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/test/certs"
 	"quorumta/mail"
 	"quorumta/smtp"
 )
@@ -201,45 +198,14 @@ func TestSlowLoginBlocksNeitherOthersNorShutdown(t *testing.T) {
 	}
 }
 
-// authority signs client certificates.
-type authority struct {
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-}
-
-func newAuthority(t *testing.T) authority {
+// clientCert returns a certificate with the fields of template that is valid for as long as ca.
+func clientCert(t *testing.T, ca *certs.Cert, template *x509.Certificate) tls.Certificate {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "CA"}, IsCA: true, BasicConstraintsValid: true,
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return authority{cert, key}
-}
-
-func (a authority) sign(t *testing.T, template *x509.Certificate) tls.Certificate {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template.SerialNumber, template.NotBefore, template.NotAfter = big.NewInt(2), a.cert.NotBefore, a.cert.NotAfter
-	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, &key.PublicKey, a.key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
+	return certs.New(t, certs.Spec{Issuer: ca, Edit: func(c *x509.Certificate) {
+		*c = *template
+		c.NotBefore = ca.Leaf.NotBefore
+		c.NotAfter = ca.Leaf.NotAfter
+	}}).TLS()
 }
 
 // certified accepts mail based on the name in the client certificate.
@@ -253,16 +219,16 @@ func (certified) Decide(_ context.Context, m *smtp.Mail) (smtp.Decision, error) 
 }
 
 func TestClientCertificates(t *testing.T) {
-	ours, foreign := newAuthority(t), newAuthority(t)
+	ours, foreign := certs.NewCA(t), certs.NewCA(t)
 	h := open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
-		o.TLS.ClientAuth, o.TLS.ClientCAs = tls.RequestClientCert, x509.NewCertPool()
-		o.TLS.ClientCAs.AddCert(ours.cert)
+		o.TLS.ClientAuth = tls.RequestClientCert
+		o.TLS.ClientCAs = ours.Pool()
 		o.Listeners = append(o.Listeners, smtp.Listener{Name: "tls", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit})
 		o.Policy.Rcpt = certified{}
 	})
 	for name, x := range map[string]struct {
-		by       authority
+		by       *certs.Cert
 		template x509.Certificate
 		want     string
 	}{
@@ -273,7 +239,7 @@ func TestClientCertificates(t *testing.T) {
 		"of a server":    {ours, x509.Certificate{DNSNames: []string{"laptop.example"}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			config := &tls.Config{Certificates: []tls.Certificate{x.by.sign(t, &x.template)}, ClientSessionCache: tls.NewLRUClientSessionCache(1), ServerName: "relay1.example.com"}
+			config := &tls.Config{Certificates: []tls.Certificate{clientCert(t, x.by, &x.template)}, ClientSessionCache: tls.NewLRUClientSessionCache(1), ServerName: "relay1.example.com"}
 			for resumed := range 2 {
 				c := h.dialTLS(config)
 				if got := c.conn.(*tls.Conn).ConnectionState().DidResume; got != (resumed == 1) {
@@ -296,11 +262,11 @@ func TestClientCertificates(t *testing.T) {
 }
 
 func TestClientCertificateAuthenticates(t *testing.T) {
-	ours, config := newAuthority(t), serverTLS(t)
-	config.ClientAuth, config.ClientCAs = tls.RequestClientCert, x509.NewCertPool()
-	config.ClientCAs.AddCert(ours.cert)
+	ours, config := certs.NewCA(t), serverTLS(t)
+	config.ClientAuth = tls.RequestClientCert
+	config.ClientCAs = ours.Pool()
 	h := withLoginsOver(t, fakeLogins{}, config)
-	presented := []tls.Certificate{ours.sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}
+	presented := []tls.Certificate{clientCert(t, ours, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}
 	c := h.dialTLS(&tls.Config{Certificates: presented})
 	if output := c.command("EHLO x", "250"); !strings.Contains(output, "AUTH PLAIN LOGIN EXTERNAL\r\n") {
 		t.Errorf("EHLO reply = %q, want AUTH PLAIN LOGIN EXTERNAL", output)
@@ -316,7 +282,7 @@ func TestClientCertificateAuthenticates(t *testing.T) {
 	if a := h.accepted(idOf(t, c.command("x\r\n.", "250"))); a.Client.Login != "ann@example.net" || a.Client.Protocol != "ESMTPSA" {
 		t.Errorf("Client = %+v, want ann@example.net with ESMTPSA", a.Client)
 	}
-	for _, other := range []*tls.Config{{}, {Certificates: []tls.Certificate{newAuthority(t).sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}}} {
+	for _, other := range []*tls.Config{{}, {Certificates: []tls.Certificate{clientCert(t, certs.NewCA(t), &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}}} {
 		c := h.dialTLS(other)
 		if output := c.command("EHLO x", "250"); strings.Contains(output, "EXTERNAL") {
 			t.Errorf("EHLO reply = %q, want no EXTERNAL", output)

@@ -25,7 +25,7 @@ func runJoinPort(t *testing.T, n *sim.Network, ca *authority, f func(context.Con
 	t.Helper()
 	p, err := New(Options{
 		Self: "a/i", Cluster: "c", Listen: "a:1", Members: map[string]string{"a": "a:1", "b": "b:1"},
-		TLS: ca.config("a"), Join: f, CA: ca.cert.Raw,
+		TLS: ca.config("a"), Join: f, CA: ca.Leaf.Raw,
 		Network: n.Host("a"), Log: slog.New(slog.DiscardHandler), Meter: noop.NewMeterProvider().Meter(""),
 	})
 	if err != nil {
@@ -56,7 +56,7 @@ func TestJoinVerifiesPinnedCAAndToken(t *testing.T) {
 			}
 			return []byte("welcome"), nil
 		})
-		pin := sha256.Sum256(ca.cert.Raw)
+		pin := sha256.Sum256(ca.Leaf.Raw)
 		host := n.Host("new")
 		resp, err := Join(t.Context(), host, "a:1", pin, []byte("secret"))
 		if err != nil || string(resp) != "welcome" {
@@ -71,7 +71,7 @@ func TestJoinVerifiesPinnedCAAndToken(t *testing.T) {
 			t.Errorf("a wrong token was rejected after %v, want at least joinDelay", elapsed)
 		}
 		queried.Store(0)
-		other := sha256.Sum256(newAuthority(t).cert.Raw)
+		other := sha256.Sum256(newAuthority(t).Leaf.Raw)
 		if _, err := Join(t.Context(), host, "a:1", other, []byte("secret")); err == nil || !strings.Contains(err.Error(), "another cluster") {
 			t.Errorf("Join() with another CA's digest = %v, want an error about another cluster", err)
 		}
@@ -92,7 +92,7 @@ func TestOnlyEnabledJoinsSkipClientCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		open(t, n, "b", "c", ca.config("b"))
-		if _, err := Join(t.Context(), n.Host("new"), "b:1", sha256.Sum256(ca.cert.Raw), []byte("secret")); err == nil {
+		if _, err := Join(t.Context(), n.Host("new"), "b:1", sha256.Sum256(ca.Leaf.Raw), []byte("secret")); err == nil {
 			t.Error("Join() at a port without Options.Join succeeded, want an error")
 		}
 		runJoinPort(t, n, ca, func(context.Context, []byte) ([]byte, error) { return nil, nil })
@@ -122,7 +122,7 @@ func TestJoiningIsBounded(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
-		pin := sha256.Sum256(ca.cert.Raw)
+		pin := sha256.Sum256(ca.Leaf.Raw)
 		dial := func() net.Conn {
 			conn, err := n.Host("new").Dial(t.Context(), "a:1")
 			if err != nil {

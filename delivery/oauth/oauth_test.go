@@ -14,7 +14,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"math/big"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -28,6 +27,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"quorumta/delivery/oauth/oauthtest"
+	"quorumta/internal/test/certs"
 )
 
 func file(t *testing.T, content string) string {
@@ -84,8 +84,7 @@ var guid = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 func TestRequestsMatchProviderDocumentation(t *testing.T) {
 	private, curve := must(rsa.GenerateKey(rand.Reader, 2048)), must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	keyText := inPEM("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(private)))
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
-	der := must(x509.CreateCertificate(rand.Reader, template, template, private.Public(), private))
+	der := certs.New(t, certs.Spec{Key: private}).Leaf.Raw
 	thumb := sha256.Sum256(der)
 	account := file(t, "\ufeff"+string(must(json.Marshal(map[string]string{"type": "service_account", "client_email": "id", "private_key": keyText, "private_key_id": "k1"}))))
 	secret, refresh := file(t, "s3cret \r\n"), file(t, "first\n")

@@ -20,10 +20,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/smtpc"
+	"quorumta/internal/test/certs"
 	"quorumta/queue/event"
 )
 
@@ -41,14 +41,8 @@ func authority(t *testing.T, name string) (*tls.Config, *x509.CertPool) {
 func certified(t *testing.T, name string, key crypto.Signer, negative bool) (*tls.Config, *x509.CertPool) {
 	t.Helper()
 	serial := []byte("serial")
-	template := &x509.Certificate{
-		SerialNumber: new(big.Int).SetBytes(serial), DNSNames: []string{name}, IsCA: true, BasicConstraintsValid: true,
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	setSerial := func(c *x509.Certificate) { c.SerialNumber = new(big.Int).SetBytes(serial) }
+	der := certs.New(t, certs.Spec{Names: []string{name}, CA: true, Key: key, Edit: setSerial}).Leaf.Raw
 	if negative { // a root's signature is not verified
 		der = bytes.Replace(der, serial, []byte("\xf3erial"), 1)
 	}

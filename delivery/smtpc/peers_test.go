@@ -2,23 +2,19 @@ package smtpc
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"io"
-	"math/big"
 	"net"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/emersion/go-smtp"
 
 	"quorumta/delivery/transport"
+	"quorumta/internal/test/certs"
 )
 
 // sink is a go-smtp backend that stores the messages that it receives.
@@ -71,12 +67,12 @@ func (s *sinkSession) Logout() error { return nil }
 
 func startSink(t *testing.T) (*sink, string, *x509.CertPool) {
 	t.Helper()
-	cert, pool := certificate(t, "them.example")
+	cert := certs.SelfSigned(t, "them.example")
 	b := &sink{}
 	server := smtp.NewServer(b)
 	server.Domain = "them.example"
 	server.EnableSMTPUTF8, server.EnableDSN = true, true
-	server.TLSConfig = &tls.Config{Certificates: []tls.Certificate{cert}}
+	server.TLSConfig = cert.Config()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -90,30 +86,7 @@ func startSink(t *testing.T) (*sink, string, *x509.CertPool) {
 		_ = server.Close()
 		<-done
 	})
-	return b, l.Addr().String(), pool
-}
-
-func certificate(t *testing.T, name string) (tls.Certificate, *x509.CertPool) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), DNSNames: []string{name}, IsCA: true, BasicConstraintsValid: true,
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	parsed, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pool := x509.NewCertPool()
-	pool.AddCert(parsed)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pool
+	return b, l.Addr().String(), cert.Pool()
 }
 
 func dial(t *testing.T, addr string) *Conn {

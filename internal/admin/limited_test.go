@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -216,7 +215,7 @@ func checkExercised(t *testing.T, methods []string, responses map[string]string)
 func TestLimitedToken(t *testing.T) {
 	h := open(t)
 	address, ca := serveTLS(t, h, &lines{})
-	admin := api.DialTLS(address, &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{ca.issue("admin", net.IPv4(127, 0, 0, 1))}})
+	admin := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool(), Certificates: []tls.Certificate{loopbackCert(t, ca, "admin")}})
 	defer admin.Close()
 	wait(t, func() bool { _, err := admin.Count(t.Context(), api.CountRequest{}); return err == nil })
 	for _, q := range []api.AccessRequest{{Role: "viewer", Applications: []string{}}, {Role: "viewer", Applications: []string{""}}, {Role: "admin", Applications: []string{"shop"}}} {
@@ -232,7 +231,7 @@ func TestLimitedToken(t *testing.T) {
 	if list, err := admin.AccessList(t.Context()); err != nil || len(list.Access) != 1 || list.Access[0].Role != "look" || !slices.Equal(list.Access[0].Applications, []string{"client:192.0.2.1", "shop"}) {
 		t.Errorf("AccessList() = %+v, %v, want one viewer with both applications", list, err)
 	}
-	ann := api.DialTLS(address, &tls.Config{RootCAs: ca.pool})
+	ann := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool()})
 	ann.Bearer(a.Token)
 	defer ann.Close()
 	if _, err := ann.Show(t.Context(), api.ShowRequest{ID: h.submit(t, "to.example")}); err != nil {

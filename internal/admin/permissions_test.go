@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"log/slog"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/token"
+	"quorumta/internal/test/certs"
 	"quorumta/internal/test/testenv"
 )
 
@@ -48,16 +48,16 @@ func (l *lines) has(all ...string) bool {
 }
 
 // serveTLS serves the admin port until the test ends, and returns its address and the CA that it trusts.
-func serveTLS(t *testing.T, h *testNode, log *lines) (address string, ca *authority) {
+func serveTLS(t *testing.T, h *testNode, log *lines) (address string, ca *certs.Cert) {
 	t.Helper()
-	ca = newAuthority(t)
+	ca = certs.NewCA(t)
 	address = testenv.Address(t).String()
 	s := &Server{node: h.node, queue: h.queue}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() {
 		ended <- s.Serve(ctx, Options{Listen: address, Log: slog.New(slog.NewTextHandler(log, nil)), TLS: &tls.Config{
-			Certificates: []tls.Certificate{ca.issue("n1", net.IPv4(127, 0, 0, 1))}, ClientCAs: ca.pool, ClientAuth: tls.RequireAndVerifyClientCert,
+			Certificates: []tls.Certificate{loopbackCert(t, ca, "n1")}, ClientCAs: ca.Pool(), ClientAuth: tls.RequireAndVerifyClientCert,
 		}})
 	}()
 	t.Cleanup(func() {
@@ -95,7 +95,7 @@ func TestEveryProcedureNeedsARole(t *testing.T) {
 func TestRoleNames(t *testing.T) {
 	h := open(t)
 	address, ca := serveTLS(t, h, &lines{})
-	client := api.DialTLS(address, &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{ca.issue("admin", net.IPv4(127, 0, 0, 1))}})
+	client := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool(), Certificates: []tls.Certificate{loopbackCert(t, ca, "admin")}})
 	defer client.Close()
 	wait(t, func() bool { _, err := client.Count(t.Context(), api.CountRequest{}); return err == nil })
 	for name, stored := range map[string]cluster.Role{"viewer": cluster.RoleViewer, "operator": cluster.RoleOperator, "admin": cluster.RoleAdmin} {
@@ -119,7 +119,7 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 	h := open(t)
 	log := &lines{}
 	address, ca := serveTLS(t, h, log)
-	first := api.DialTLS(address, &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{ca.issue("admin", net.IPv4(127, 0, 0, 1))}})
+	first := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool(), Certificates: []tls.Certificate{loopbackCert(t, ca, "admin")}})
 	defer first.Close()
 	wait(t, func() bool { _, err := first.Count(t.Context(), api.CountRequest{}); return err == nil })
 	with := func(role string) *api.Client {
@@ -128,7 +128,7 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := api.DialTLS(address, &tls.Config{RootCAs: ca.pool})
+		c := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool()})
 		c.Bearer(a.Token)
 		t.Cleanup(c.Close)
 		wait(t, h.node.HasTokens)

@@ -1,39 +1,27 @@
 package sasl
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/xdg-go/scram"
+
+	"quorumta/internal/test/certs"
 )
 
 // session performs a TLS handshake and returns the state of both ends.
 func session(t *testing.T, version uint16) (client, server tls.ConnectionState) {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"them.example"}, NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	leaf, _ := x509.ParseCertificate(der)
+	cert := certs.SelfSigned(t, "them.example")
 	a, b := net.Pipe()
 	defer func() { _, _ = a.Close(), b.Close() }()
 	cc := tls.Client(a, &tls.Config{InsecureSkipVerify: true, MaxVersion: version})
-	sc := tls.Server(b, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}}})
+	sc := tls.Server(b, cert.Config())
 	done := make(chan error, 1)
 	go func() { done <- sc.Handshake() }()
 	if err := cc.Handshake(); err != nil {
@@ -43,7 +31,7 @@ func session(t *testing.T, version uint16) (client, server tls.ConnectionState) 
 		t.Fatal(err)
 	}
 	client, server = cc.ConnectionState(), sc.ConnectionState()
-	server.PeerCertificates = []*x509.Certificate{leaf} // the binding uses the server's own certificate
+	server.PeerCertificates = []*x509.Certificate{cert.Leaf} // the binding uses the server's own certificate
 	return client, server
 }
 

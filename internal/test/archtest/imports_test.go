@@ -13,7 +13,7 @@ import (
 var allowedImports = map[string][]string{
 	"cmd":                           {"*"},
 	"node":                          {"*"},
-	"smtp":                          {"queue", "queue/event", "queue/state", "mail", "mail/", "internal/policy", "internal/policy/rewrite", "internal/dns", "internal/security/mailauth", "internal/security/mailauth/", "internal/policy/submission", "internal/policy/filter", "internal/test/testenv"},
+	"smtp":                          {"queue", "queue/event", "queue/state", "mail", "mail/", "internal/policy", "internal/policy/rewrite", "internal/dns", "internal/security/mailauth", "internal/security/mailauth/", "internal/policy/submission", "internal/policy/filter", "internal/test/certs", "internal/test/testenv"},
 	"delivery":                      {"delivery/", "internal/policy/providers", "queue", "queue/event", "queue/permits", "queue/state", "mail", "internal/policy", "internal/policy/rewrite", "internal/dns", "internal/security/tlspolicy", "internal/security/mailauth", "internal/security/mailauth/", "mail/header", "mail/encoded"},
 	"queue":                         {"queue/", "cluster", "cluster/pack", "mail", "mail/header", "mail/feedback", "mail/encoded"},
 	"queue/state":                   {"queue/event", "queue/event/codec", "mail"},

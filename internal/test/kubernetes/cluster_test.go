@@ -3,14 +3,11 @@ package kubernetes
 import (
 	"context"
 	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -19,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"quorumta/internal/test/certs"
 )
 
 // cluster is the control plane and the simulated parts of Kubernetes, which all scenarios share.
@@ -143,15 +142,8 @@ func pause(ctx context.Context, d time.Duration) bool {
 
 // selfSigned returns a certificate for the names and for the API server's address, and its key.
 func selfSigned(t *testing.T, names ...string) (certPEM, keyPEM []byte) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	cert := certs.New(t, certs.Spec{CommonName: names[0], Names: append([]string{apiAddress}, names...), CA: true, NotAfter: time.Now().AddDate(1, 0, 0)})
+	der, err := x509.MarshalECPrivateKey(cert.Key.(*ecdsa.PrivateKey))
 	must(t, err)
-	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: names[0]}, DNSNames: names, IPAddresses: []net.IP{net.ParseIP(apiAddress)},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0), IsCA: true, BasicConstraintsValid: true,
-	}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	must(t, err)
-	der, err := x509.MarshalECPrivateKey(key)
-	must(t, err)
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})
+	return cert.CertPEM, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})
 }

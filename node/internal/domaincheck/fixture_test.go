@@ -3,8 +3,6 @@ package domaincheck
 import (
 	"cmp"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/tls"
@@ -12,7 +10,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"log/slog"
-	"math/big"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -24,7 +21,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"go.opentelemetry.io/otel/metric/noop"
 
@@ -35,6 +31,7 @@ import (
 	"quorumta/internal/dns"
 	"quorumta/internal/dns/dnstest"
 	"quorumta/internal/security/mailauth/dkim"
+	"quorumta/internal/test/certs"
 	"quorumta/node/rules"
 )
 
@@ -101,14 +98,8 @@ func (n *testNode) Call(ctx context.Context, node, _ string, request []byte) ([]
 
 // newCertificate returns a self-signed certificate.
 func newCertificate(t *testing.T, names ...string) *tls.Certificate {
-	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), DNSNames: names}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	leaf, _ := x509.ParseCertificate(der)
-	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
+	pair := certs.New(t, certs.Spec{Names: names}).TLS()
+	return &pair
 }
 
 // presenting returns the TLS settings of a listener with one certificate.

@@ -1,13 +1,12 @@
 package domaincheck
 
 import (
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"fmt"
 	"testing"
+
+	"quorumta/internal/test/certs"
 )
 
 // TLSA records for an ACME certificate pass only if they will match its successor.
@@ -19,8 +18,7 @@ func TestTLSARecordsMustSurviveRenewal(t *testing.T) {
 	f.repair(f.expect("error tlsa"))
 	f.expect("error tlsa")
 
-	der, err := x509.CreateCertificate(rand.Reader, temporary.Leaf, &x509.Certificate{Subject: pkix.Name{CommonName: "CA"}}, temporary.Leaf.PublicKey, temporary.PrivateKey)
-	f.check(err)
+	der := certs.New(t, certs.Spec{Issuer: certs.NewCA(t), Names: temporary.Leaf.DNSNames, PublicKey: temporary.Leaf.PublicKey}).Leaf.Raw
 	f.nodes[0].listener.TLS = presenting(&tls.Certificate{Certificate: [][]byte{der}})
 	f.plant(mistake{add: fmt.Sprintf("_25._tcp.n1.corp.example. TLSA 3 0 1 %x", sha256.Sum256(der))})
 	f.repair(f.expect("warning tlsa renewal"))

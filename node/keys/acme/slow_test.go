@@ -2,14 +2,10 @@ package acme
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/rand"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
-	"encoding/pem"
 	"fmt"
-	"math/big"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -18,12 +14,13 @@ import (
 
 	"golang.org/x/crypto/acme"
 
+	"quorumta/internal/test/certs"
 	"quorumta/node/keys/authority"
 )
 
 // slowCA is a CA in memory that takes delay to validate and again to issue, and says so in every response.
 type slowCA struct {
-	key                 *ecdsa.PrivateKey
+	root                *certs.Cert
 	delay               time.Duration
 	orders              int
 	accepted, finalized time.Time
@@ -52,11 +49,13 @@ func (ca *slowCA) issue(r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: csr.DNSNames}
-	der, err = x509.CreateCertificate(rand.Reader, template, template, csr.PublicKey, ca.key)
-	ca.chain = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	cert, err := certs.Spec{Issuer: ca.root, Names: csr.DNSNames, PublicKey: csr.PublicKey}.Build()
+	if err != nil {
+		return err
+	}
+	ca.chain = cert.CertPEM
 	ca.finalized = time.Now()
-	return err
+	return nil
 }
 
 // RoundTrip implements http.RoundTripper. One document has the fields of all kinds of object.
@@ -97,7 +96,7 @@ func TestSlowCAIssuesWithOneOrder(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			ca := &slowCA{key: key, delay: delay}
+			ca := &slowCA{root: certs.NewCA(t), delay: delay}
 			client := &acme.Client{Key: key, KID: "/account", DirectoryURL: "/directory", HTTPClient: &http.Client{Transport: boundedWaitTransport{ca}}}
 			o := order{client: client, kind: http01, publish: func(context.Context, []challenge) error { return nil }}
 			for range attempts {

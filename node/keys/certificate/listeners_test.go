@@ -12,7 +12,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"math/big"
 	"net"
 	"os"
 	"os/exec"
@@ -23,6 +22,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
+	"quorumta/internal/test/certs"
 	"quorumta/internal/test/testenv"
 )
 
@@ -38,21 +38,9 @@ func selfSigned(t *testing.T, dir, file string, names ...string) (cert, key stri
 
 func signedBy(t *testing.T, private crypto.Signer, dir, file string, names ...string) (cert, key string) {
 	t.Helper()
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: names, NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	secret, err := x509.MarshalPKCS8PrivateKey(private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, key = filepath.Join(dir, file+".pem"), filepath.Join(dir, file+".key")
-	for name, block := range map[string]*pem.Block{cert: {Type: "CERTIFICATE", Bytes: der}, key: {Type: "PRIVATE KEY", Bytes: secret}} {
-		if err := os.WriteFile(name, pem.EncodeToMemory(block), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	cert = filepath.Join(dir, file+".pem")
+	key = filepath.Join(dir, file+".key")
+	certs.New(t, certs.Spec{Names: names, Key: private}).Write(t, cert, key)
 	return cert, key
 }
 

@@ -2,14 +2,9 @@ package ldapdir
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
-	"math/big"
 	"net"
 	"net/url"
 	"os"
@@ -22,6 +17,7 @@ import (
 
 	"github.com/go-ldap/ldap/v3"
 
+	"quorumta/internal/test/certs"
 	"quorumta/internal/test/testenv"
 )
 
@@ -76,32 +72,9 @@ directory %[1]s/data
 
 // certificate writes a new self-signed certificate.
 func (d *directory) certificate() {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	c := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, c, c, &key.PublicKey, key)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	d.roots = x509.NewCertPool()
-	for name, block := range map[string]*pem.Block{"cert.pem": {Type: "CERTIFICATE", Bytes: der}, "key.pem": {Type: "PRIVATE KEY", Bytes: private}} {
-		text := pem.EncodeToMemory(block)
-		if name == "cert.pem" {
-			d.roots.AppendCertsFromPEM(text)
-		}
-		if err := os.WriteFile(filepath.Join(d.dir, name), text, 0o600); err != nil {
-			d.t.Fatal(err)
-		}
-	}
+	cert := certs.SelfSigned(d.t, "127.0.0.1")
+	cert.Write(d.t, filepath.Join(d.dir, "cert.pem"), filepath.Join(d.dir, "key.pem"))
+	d.roots = cert.Pool()
 }
 
 func (d *directory) start() {

@@ -1,75 +1,48 @@
 package dane
 
 import (
-	"crypto"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/sha512"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"quorumta/internal/dns"
+	"quorumta/internal/test/certs"
 )
-
-// issued is a certificate with its key.
-type issued struct {
-	cert *x509.Certificate
-	key  crypto.Signer
-}
 
 var day = time.Now()
 
 // issue returns a certificate that is valid for a month around day. change may modify it. Without an issuer it
 // is self-signed.
-func issue(t *testing.T, by *issued, name string, change func(*x509.Certificate)) *issued {
+func issue(t *testing.T, by *certs.Cert, name string, change func(*x509.Certificate)) *certs.Cert {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
+	spec := certs.Spec{Issuer: by, CommonName: "test of " + name, NotBefore: day.AddDate(0, 0, -15), NotAfter: day.AddDate(0, 0, 15)}
+	spec.Edit = func(c *x509.Certificate) {
+		if strings.Contains(name, ".") {
+			c.DNSNames = []string{name}
+			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+		} else {
+			c.IsCA = true
+			c.KeyUsage = x509.KeyUsageCertSign
+		}
+		if change != nil {
+			change(c)
+		}
 	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: "test of " + name},
-		NotBefore: day.AddDate(0, 0, -15), NotAfter: day.AddDate(0, 0, 15),
-		BasicConstraintsValid: true, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	}
-	if strings.Contains(name, ".") {
-		template.DNSNames = []string{name}
-	} else {
-		template.IsCA, template.KeyUsage, template.ExtKeyUsage = true, x509.KeyUsageCertSign, nil
-	}
-	if change != nil {
-		change(template)
-	}
-	parent, signer := template, crypto.Signer(key)
-	if by != nil {
-		parent, signer = by.cert, by.key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &issued{cert, key}
+	return certs.New(t, spec)
 }
 
 // tlsa returns a record that matches the certificate.
-func tlsa(usage, selector, matching uint8, c *issued) dns.TLSA {
-	data := c.cert.Raw
+func tlsa(usage, selector, matching uint8, c *certs.Cert) dns.TLSA {
+	data := c.Leaf.Raw
 	if selector == selectKey {
-		data = c.cert.RawSubjectPublicKeyInfo
+		data = c.Leaf.RawSubjectPublicKeyInfo
 	}
 	switch matching {
 	case matchSHA256:
@@ -83,12 +56,12 @@ func tlsa(usage, selector, matching uint8, c *issued) dns.TLSA {
 }
 
 // verdict verifies a chain and returns "depth N" or the result type of the failure.
-func verdict(p Policy, chain ...*issued) string {
-	var certs []*x509.Certificate
+func verdict(p Policy, chain ...*certs.Cert) string {
+	var presented []*x509.Certificate
 	for _, c := range chain {
-		certs = append(certs, c.cert)
+		presented = append(presented, c.Leaf)
 	}
-	m, err := p.Verify(certs, day)
+	m, err := p.Verify(presented, day)
 	var e *Error
 	if errors.As(err, &e) {
 		return e.Result
@@ -113,45 +86,45 @@ func TestVerify(t *testing.T) {
 	client := issue(t, middle, "mx.example", func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth} })
 	fake := issue(t, leaf, "mx.example", nil) // signed by a certificate that is not a CA
 	worse := issue(t, nil, "else.example", late)
-	ee := func(c *issued) []dns.TLSA { return []dns.TLSA{tlsa(3, 1, 1, c)} }
-	ta := func(c *issued) []dns.TLSA { return []dns.TLSA{tlsa(2, 0, 1, c)} }
+	ee := func(c *certs.Cert) []dns.TLSA { return []dns.TLSA{tlsa(3, 1, 1, c)} }
+	ta := func(c *certs.Cert) []dns.TLSA { return []dns.TLSA{tlsa(2, 0, 1, c)} }
 	for _, test := range []struct {
 		name    string
 		records []dns.TLSA
-		chain   []*issued
+		chain   []*certs.Cert
 		want    string
 	}{
-		{"EE key", ee(leaf), []*issued{leaf, middle}, "depth 0"},
-		{"EE certificate", []dns.TLSA{tlsa(3, 0, 2, leaf)}, []*issued{leaf}, "depth 0"},
-		{"EE in full", []dns.TLSA{tlsa(3, 0, 0, leaf)}, []*issued{leaf}, "depth 0"},
-		{"EE key in full", []dns.TLSA{tlsa(3, 1, 0, leaf)}, []*issued{leaf}, "depth 0"},
-		{"EE: neither name nor date", ee(worse), []*issued{worse}, "depth 0"},
-		{"EE: another key", ee(other), []*issued{leaf, middle}, ResultTLSA},
-		{"EE is not for what stands above", ee(middle), []*issued{leaf, middle, root}, ResultTLSA},
-		{"EE: one of several", append(ee(other), ee(leaf)...), []*issued{leaf}, "depth 0"},
-		{"TA of the middle", ta(middle), []*issued{leaf, middle}, "depth 1"},
-		{"TA of the root", ta(root), []*issued{leaf, middle, root}, "depth 2"},
-		{"TA by its key", []dns.TLSA{tlsa(2, 1, 2, root)}, []*issued{leaf, middle, root}, "depth 2"},
-		{"TA that is not shown", ta(root), []*issued{leaf, middle}, ResultTLSA},
-		{"TA in full that is not shown", []dns.TLSA{tlsa(2, 0, 0, root)}, []*issued{leaf, middle}, "depth -1"},
-		{"TA key in full", []dns.TLSA{tlsa(2, 1, 0, root)}, []*issued{leaf, middle}, "depth -1"},
-		{"TA key in full of the issuer", []dns.TLSA{tlsa(2, 1, 0, middle)}, []*issued{leaf}, "depth -1"},
-		{"TA key in full of another", []dns.TLSA{tlsa(2, 1, 0, otherRoot)}, []*issued{leaf, middle}, ResultTLSA},
-		{"TA key in full, expired", []dns.TLSA{tlsa(2, 1, 0, middle)}, []*issued{expired}, ResultExpired},
-		{"TA in full of another", []dns.TLSA{tlsa(2, 0, 0, otherRoot)}, []*issued{leaf, middle}, ResultTrust},
-		{"TA beside the chain", ta(otherRoot), []*issued{leaf, otherRoot}, ResultTrust},
-		{"TA: what lies between is missing", ta(root), []*issued{leaf, root}, ResultTrust},
-		{"TA: expired", ta(middle), []*issued{expired, middle}, ResultExpired},
-		{"TA: another name", ta(middle), []*issued{unrelated, middle}, ResultName},
-		{"TA: wildcard", ta(middle), []*issued{wildcard, middle}, "depth 1"},
-		{"TA: wildcard for what is below", ta(middle), []*issued{deep, middle}, ResultName},
-		{"TA: the next hop's name", ta(middle), []*issued{domain, middle}, "depth 1"},
-		{"TA: common name", ta(middle), []*issued{common, middle}, "depth 1"},
-		{"TA: common name beside DNS names", ta(middle), []*issued{hidden, middle}, ResultName},
-		{"TA: for clients only", ta(middle), []*issued{client, middle}, ResultTrust},
-		{"TA: a server as authority", ta(leaf), []*issued{fake, leaf, middle}, ResultTrust},
-		{"TA is not for the server's own", ta(leaf), []*issued{leaf, middle}, ResultTLSA},
-		{"TA or EE", append(ta(otherRoot), ee(leaf)...), []*issued{leaf}, "depth 0"},
+		{"EE key", ee(leaf), []*certs.Cert{leaf, middle}, "depth 0"},
+		{"EE certificate", []dns.TLSA{tlsa(3, 0, 2, leaf)}, []*certs.Cert{leaf}, "depth 0"},
+		{"EE in full", []dns.TLSA{tlsa(3, 0, 0, leaf)}, []*certs.Cert{leaf}, "depth 0"},
+		{"EE key in full", []dns.TLSA{tlsa(3, 1, 0, leaf)}, []*certs.Cert{leaf}, "depth 0"},
+		{"EE: neither name nor date", ee(worse), []*certs.Cert{worse}, "depth 0"},
+		{"EE: another key", ee(other), []*certs.Cert{leaf, middle}, ResultTLSA},
+		{"EE is not for what stands above", ee(middle), []*certs.Cert{leaf, middle, root}, ResultTLSA},
+		{"EE: one of several", append(ee(other), ee(leaf)...), []*certs.Cert{leaf}, "depth 0"},
+		{"TA of the middle", ta(middle), []*certs.Cert{leaf, middle}, "depth 1"},
+		{"TA of the root", ta(root), []*certs.Cert{leaf, middle, root}, "depth 2"},
+		{"TA by its key", []dns.TLSA{tlsa(2, 1, 2, root)}, []*certs.Cert{leaf, middle, root}, "depth 2"},
+		{"TA that is not shown", ta(root), []*certs.Cert{leaf, middle}, ResultTLSA},
+		{"TA in full that is not shown", []dns.TLSA{tlsa(2, 0, 0, root)}, []*certs.Cert{leaf, middle}, "depth -1"},
+		{"TA key in full", []dns.TLSA{tlsa(2, 1, 0, root)}, []*certs.Cert{leaf, middle}, "depth -1"},
+		{"TA key in full of the issuer", []dns.TLSA{tlsa(2, 1, 0, middle)}, []*certs.Cert{leaf}, "depth -1"},
+		{"TA key in full of another", []dns.TLSA{tlsa(2, 1, 0, otherRoot)}, []*certs.Cert{leaf, middle}, ResultTLSA},
+		{"TA key in full, expired", []dns.TLSA{tlsa(2, 1, 0, middle)}, []*certs.Cert{expired}, ResultExpired},
+		{"TA in full of another", []dns.TLSA{tlsa(2, 0, 0, otherRoot)}, []*certs.Cert{leaf, middle}, ResultTrust},
+		{"TA beside the chain", ta(otherRoot), []*certs.Cert{leaf, otherRoot}, ResultTrust},
+		{"TA: what lies between is missing", ta(root), []*certs.Cert{leaf, root}, ResultTrust},
+		{"TA: expired", ta(middle), []*certs.Cert{expired, middle}, ResultExpired},
+		{"TA: another name", ta(middle), []*certs.Cert{unrelated, middle}, ResultName},
+		{"TA: wildcard", ta(middle), []*certs.Cert{wildcard, middle}, "depth 1"},
+		{"TA: wildcard for what is below", ta(middle), []*certs.Cert{deep, middle}, ResultName},
+		{"TA: the next hop's name", ta(middle), []*certs.Cert{domain, middle}, "depth 1"},
+		{"TA: common name", ta(middle), []*certs.Cert{common, middle}, "depth 1"},
+		{"TA: common name beside DNS names", ta(middle), []*certs.Cert{hidden, middle}, ResultName},
+		{"TA: for clients only", ta(middle), []*certs.Cert{client, middle}, ResultTrust},
+		{"TA: a server as authority", ta(leaf), []*certs.Cert{fake, leaf, middle}, ResultTrust},
+		{"TA is not for the server's own", ta(leaf), []*certs.Cert{leaf, middle}, ResultTLSA},
+		{"TA or EE", append(ta(otherRoot), ee(leaf)...), []*certs.Cert{leaf}, "depth 0"},
 		{"no certificate", ee(leaf), nil, ResultTLSA},
 	} {
 		p := New("mx.example", 25, test.records, "corp.example")
@@ -216,7 +189,7 @@ func TestStrongestDigestWins(t *testing.T) {
 // The policy is enforced in handshakes, including sessions resumed under another policy.
 func TestConfig(t *testing.T) {
 	leaf, other := issue(t, nil, "mx.example", nil), issue(t, nil, "mx.example", nil)
-	server := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{leaf.cert.Raw}, PrivateKey: leaf.key}}}
+	server := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{leaf.Leaf.Raw}, PrivateKey: leaf.Key}}}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -20,7 +20,7 @@ func FuzzVerify(f *testing.F) {
 		if (p.Kind == Authenticate) != (len(p.Records) == 1) || p.Reason == "" {
 			t.Fatalf("New() = %+v, want a reason and a kind consistent with its records", p)
 		}
-		if m, err := p.Verify([]*x509.Certificate{leaf.cert, root.cert}, time.Now()); err == nil {
+		if m, err := p.Verify([]*x509.Certificate{leaf.Leaf, root.Leaf}, time.Now()); err == nil {
 			t.Fatalf("%s, although the certificates were just generated", m)
 		}
 	})

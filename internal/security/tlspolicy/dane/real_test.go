@@ -17,6 +17,7 @@ import (
 
 	"quorumta/internal/dns"
 	"quorumta/internal/dns/dnstest"
+	"quorumta/internal/test/certs"
 	"quorumta/internal/test/testenv"
 )
 
@@ -62,10 +63,10 @@ func newExchange(t *testing.T) *exchange {
 }
 
 // setChain sets the certificate chain that host presents.
-func (e *exchange) setChain(host string, chain ...*issued) {
-	c := tls.Certificate{PrivateKey: chain[0].key}
+func (e *exchange) setChain(host string, chain ...*certs.Cert) {
+	c := tls.Certificate{PrivateKey: chain[0].Key}
 	for _, link := range chain {
-		c.Certificate = append(c.Certificate, link.cert.Raw)
+		c.Certificate = append(c.Certificate, link.Leaf.Raw)
 	}
 	e.hosts[host] = c
 }
@@ -83,18 +84,18 @@ func (e *exchange) tlsaLines(host string, records ...dns.TLSA) string {
 type scene struct {
 	*exchange
 	zone string
-	root *issued
-	leaf *issued // belongs to no test host
+	root *certs.Cert
+	leaf *certs.Cert // belongs to no test host
 }
 
 // domain adds NAME.good.example, whose mail host mx.NAME presents chain.
-func (s *scene) domain(name string, chain []*issued, records ...dns.TLSA) {
+func (s *scene) domain(name string, chain []*certs.Cert, records ...dns.TLSA) {
 	s.zone += name + " MX 10 mx." + name + "\n" + "mx." + name + " A 127.0.0.1\n" + s.tlsaLines("mx."+name, records...)
 	s.setChain("mx."+name+".good.example", chain...)
 }
 
-func (s *scene) cert(t *testing.T, host string, change func(*x509.Certificate)) []*issued {
-	return []*issued{issue(t, s.root, host+".good.example", change), s.root}
+func (s *scene) cert(t *testing.T, host string, change func(*x509.Certificate)) []*certs.Cert {
+	return []*certs.Cert{issue(t, s.root, host+".good.example", change), s.root}
 }
 
 func build(t *testing.T) (*scene, []dnstest.Zone) {
@@ -103,7 +104,7 @@ func build(t *testing.T) (*scene, []dnstest.Zone) {
 	s.leaf = issue(t, nil, "nobody.example", nil)
 	s.setChain("other", s.leaf)
 	late := func(c *x509.Certificate) { c.NotBefore, c.NotAfter = day.AddDate(-1, 0, 0), day.AddDate(0, 0, -1) }
-	plain := func(name string, records ...dns.TLSA) []*issued {
+	plain := func(name string, records ...dns.TLSA) []*certs.Cert {
 		chain := s.cert(t, "mx."+name, nil)
 		s.domain(name, chain, records...)
 		return chain
