@@ -2,9 +2,8 @@ package delivery
 
 import (
 	"fmt"
-	"io"
 	"maps"
-	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,10 +12,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/delivery/route"
 	"quorumta/internal/policy"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 	"quorumta/queue"
 )
@@ -134,70 +132,30 @@ func ourErrorRouting(t *testing.T, local string) errorRouting {
 	return out
 }
 
-// sink is Exim's next hop. It rejects recipients in a.example.
-type sink struct {
-	mu  sync.Mutex
-	got errorRouting
-}
-
-// NewSession implements gosmtp.Backend.
-func (s *sink) NewSession(*gosmtp.Conn) (gosmtp.Session, error) { return &sinking{sink: s}, nil }
-
-type sinking struct {
-	*sink
-	from string
-}
-
-func (s *sinking) Reset()        {}
-func (s *sinking) Logout() error { return nil }
-func (s *sinking) Mail(from string, _ *gosmtp.MailOptions) error {
-	s.from = from
-	return nil
-}
-
-func (s *sinking) Rcpt(to string, _ *gosmtp.RcptOptions) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if strings.HasSuffix(to, "@a.example") {
-		s.got.path = s.from
-		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "unknown"}
-	}
-	s.got.report += to
-	return nil
-}
-
-func (s *sinking) Data(r io.Reader) error {
-	_, err := io.Copy(io.Discard, r)
-	return err
-}
-
 // eximFailures is like ourErrorRouting, but runs Exim for each local-part.
 func eximFailures(t *testing.T, locals []string) map[string]errorRouting {
 	t.Helper()
 	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
 	testenv.Root(t, "Exim delivers")
-	var next sink
-	server := gosmtp.NewServer(&next)
-	server.Domain = "next.example"
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = server.Serve(l)
-	}()
-	defer func() {
-		_ = server.Close()
-		<-done
-	}()
+	var mu sync.Mutex // guards got
+	var got errorRouting
+	hop := &nexthop.Server{OnRcpt: func(m nexthop.Message, to string) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if strings.HasSuffix(to, "@a.example") {
+			got.path = m.From
+			return nexthop.Reply("550 5.1.1 unknown")
+		}
+		got.report += to
+		return nil
+	}}
+	port := netip.MustParseAddrPort(hop.Start(t)).Port()
 	dir := t.TempDir()
 	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil { // Exim drops its privileges
 		t.Fatal(err)
 	}
 	conf := filepath.Join(dir, "exim.conf")
-	if err := os.WriteFile(conf, fmt.Appendf(nil, eximErrors, exim, filepath.Join(dir, "spool"), l.Addr().(*net.TCPAddr).Port), 0o644); err != nil {
+	if err := os.WriteFile(conf, fmt.Appendf(nil, eximErrors, exim, filepath.Join(dir, "spool"), port), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	all := map[string]errorRouting{}
@@ -211,9 +169,10 @@ func eximFailures(t *testing.T, locals []string) map[string]errorRouting {
 		if out, err := exec.CommandContext(t.Context(), exim, "-C", conf, "-qf").CombinedOutput(); err != nil {
 			t.Fatalf("Exim's queue run failed for %s: %v\n%s", local, err, out)
 		}
-		next.mu.Lock()
-		all[local], next.got = next.got, errorRouting{}
-		next.mu.Unlock()
+		mu.Lock()
+		all[local] = got
+		got = errorRouting{}
+		mu.Unlock()
 	}
 	return all
 }

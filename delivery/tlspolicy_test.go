@@ -28,6 +28,7 @@ import (
 	"quorumta/internal/security/tlspolicy/mtasts"
 	"quorumta/internal/security/tlspolicy/tlsrpt"
 	"quorumta/internal/test/certs"
+	"quorumta/internal/test/nexthop"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -71,15 +72,10 @@ type tlsCase struct {
 	outcome, wantText string
 	counted           []string
 
-	raw     bytes.Buffer // the bytes that the host received on the wire
-	rawLock sync.Mutex
-	envelope
-}
-
-// envelope holds the MAIL options and content that the host accepted.
-type envelope struct {
-	options *gosmtp.MailOptions
-	content string
+	hop     *nexthop.Server
+	rawLock sync.Mutex          // guards raw and options
+	raw     bytes.Buffer        // the bytes that the host received on the wire
+	options *gosmtp.MailOptions // nil until the host receives MAIL
 }
 
 // tlsNet provides DNS, mail hosts and policy hosts for all cases.
@@ -197,36 +193,22 @@ func (l recordingListener) Accept() (net.Conn, error) {
 	return recorded{c, l.to}, nil
 }
 
-// NewSession and the methods below make a tlsCase a go-smtp backend.
-func (p *tlsCase) NewSession(*gosmtp.Conn) (gosmtp.Session, error) { return p, nil }
-func (p *tlsCase) Mail(_ string, o *gosmtp.MailOptions) error {
+func (p *tlsCase) recordMailOptions(m nexthop.Message) error {
 	p.rawLock.Lock()
 	defer p.rawLock.Unlock()
-	p.options = o
+	p.options = &m.MailOptions
 	return nil
 }
-func (p *tlsCase) Rcpt(string, *gosmtp.RcptOptions) error { return nil }
-func (p *tlsCase) Data(r io.Reader) error {
-	b, err := io.ReadAll(r)
-	p.rawLock.Lock()
-	defer p.rawLock.Unlock()
-	p.content = string(b)
-	return err
-}
-func (p *tlsCase) Reset()        {}
-func (p *tlsCase) Logout() error { return nil }
 
 // start starts the mail host of each case and the policy server.
 func (n *tlsNet) start(ca *certs.Cert) {
 	for name, p := range n.places {
 		n.order = append(n.order, name)
-		server := gosmtp.NewServer(p)
-		server.Domain, server.EnableREQUIRETLS = "mx."+name+".example", p.requireTLS
-		server.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+		p.hop = &nexthop.Server{Domain: "mx." + name + ".example", RequireTLS: p.requireTLS, OnMail: p.recordMailOptions}
 		if p.cert != nil {
-			server.TLSConfig = &tls.Config{Certificates: []tls.Certificate{*p.cert}}
+			p.hop.TLS = &tls.Config{Certificates: []tls.Certificate{*p.cert}}
 			if p.tooOld {
-				server.TLSConfig.MinVersion, server.TLSConfig.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
+				p.hop.TLS.MinVersion, p.hop.TLS.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
 			}
 		}
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -234,8 +216,7 @@ func (n *tlsNet) start(ca *certs.Cert) {
 			n.Fatal(err)
 		}
 		n.ports[name] = l.Addr().String()
-		go func() { _ = server.Serve(recordingListener{l, p}) }()
-		n.Cleanup(func() { _ = server.Close() })
+		p.hop.Serve(n.T, recordingListener{l, p})
 	}
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p := n.place(strings.TrimPrefix(r.Host, "mta-sts."))
@@ -427,8 +408,8 @@ func (p *tlsCase) checkOutcome(h *testNode, n *tlsNet, name string, id mail.Mess
 	if got != "delivered" && (inClear || p.options != nil) {
 		n.Errorf("%s: the host was told of the message: %q, %v", name, wire, p.options)
 	}
-	if secret := attempt.TLS != ""; got == "delivered" && (secret == inClear || !strings.Contains(p.content, "Subject: test")) {
-		n.Errorf("%s: delivered with TLS %q, in the clear %t, content %q", name, attempt.TLS, inClear, p.content)
+	if secret := attempt.TLS != ""; got == "delivered" && (secret == inClear || len(p.hop.WithSubject("test")) == 0) {
+		n.Errorf("%s: delivered with TLS %q, in the clear %t, messages %+v", name, attempt.TLS, inClear, p.hop.Messages())
 	}
 	if strings.HasPrefix(name, "req-") && got == "delivered" && p.options.RequireTLS != p.requireTLS {
 		n.Errorf("%s: REQUIRETLS is %t", name, p.options.RequireTLS)

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -12,30 +11,17 @@ import (
 	"syscall"
 	"testing"
 
-	gosmtp "github.com/emersion/go-smtp"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/delivery/site"
 	"quorumta/internal/config"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/sim"
 	"quorumta/mail"
 	"quorumta/node/internal/directmail"
 	"quorumta/node/rules"
 )
-
-// recordingSession reports the envelope and the first header name of each message.
-type recordingSession struct {
-	smarthostSession
-	received chan<- string
-}
-
-func (s *recordingSession) Data(r io.Reader) error {
-	text, err := io.ReadAll(r)
-	first, _, _ := strings.Cut(string(text), ":")
-	s.received <- s.from + " " + s.to + " " + first
-	return err
-}
 
 func TestAlertMailFollowsTheConfiguration(t *testing.T) {
 	host := sim.NewNetwork().Host("hop")
@@ -43,12 +29,8 @@ func TestAlertMailFollowsTheConfiguration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	received := make(chan string, 10)
-	server := gosmtp.NewServer(gosmtp.BackendFunc(func(*gosmtp.Conn) (gosmtp.Session, error) {
-		return &recordingSession{smarthostSession{stage: &stage{}, loggedIn: true}, received}, nil
-	}))
-	go func() { _ = server.Serve(l) }()
-	defer server.Close()
+	server := &nexthop.Server{OnRcpt: nexthop.RejectPrefix("unknown", "550 5.1.1 User unknown")}
+	server.Serve(t, l)
 	files := newPreviewFixture(t)
 	files.writeKeys(t, "a.key")
 	const hop = `{name: hop, hosts: [192.0.2.25]}`
@@ -77,12 +59,14 @@ func TestAlertMailFollowsTheConfiguration(t *testing.T) {
 		sender := directmail.Sender{Router: r.Router, Transports: r.Transports, Outgoing: r.Outgoing, Sites: site.Options{SMTP: rules.SMTPClientOptions(f), Dial: dial}}
 		from := mail.Address{Local: "q", Domain: "x.example"}
 		accepted, err := sender.Send(t.Context(), from, mail.Address{Local: "ops", Domain: "x.example"}, []byte("From: q@x.example\r\n\r\nhello\r\n"))
+		received := server.Take()
 		if accepted != len(received) || (err == nil) != (c.failure == "") || !strings.Contains(fmt.Sprint(err), c.failure) {
 			t.Errorf("%s: Send() = %d, %v; want %d, %q", c.settings, accepted, err, len(received), c.failure)
 		}
 		var got string
-		for len(received) > 0 {
-			got += <-received
+		for _, m := range received {
+			firstHeader, _, _ := strings.Cut(m.Content, ":")
+			got += m.From + " " + strings.Join(m.To, " ") + " " + firstHeader
 		}
 		if got != c.received {
 			t.Errorf("%s: received %q, want %q", c.settings, got, c.received)

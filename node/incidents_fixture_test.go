@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log"
 	"maps"
 	"mime/quotedprintable"
 	"net"
@@ -19,10 +18,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/emersion/go-sasl"
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/internal/config"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/sim"
 	"quorumta/node/founding/setup"
 )
@@ -202,14 +201,12 @@ func (s *stage) startServers() {
 	s.must(err)
 	webPort, err := s.network.Host("outside").Listen("192.0.2.80:80")
 	s.must(err)
-	hop := gosmtp.NewServer(gosmtp.BackendFunc(func(*gosmtp.Conn) (gosmtp.Session, error) { return &smarthostSession{stage: s}, nil }))
-	hop.AllowInsecureAuth = true
-	hop.ErrorLog = log.New(io.Discard, "", 0)
+	hop := &nexthop.Server{InsecureAuth: true, RequireAuth: true, OnLogin: s.checkLogin, OnRcpt: s.checkRecipient, OnData: s.recordMail, Discard: true}
+	stopHop := hop.Serve(s.t, mailPort)
 	web := &http.Server{Handler: s}
-	go func() { _ = hop.Serve(mailPort) }()
 	go func() { _ = web.Serve(webPort) }()
 	s.t.Cleanup(func() {
-		_ = hop.Close()
+		stopHop()
 		_ = web.Close()
 		time.Sleep(2 * time.Minute) // lets the timers of closed connections expire
 	})
@@ -234,55 +231,39 @@ func (s *stage) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// smarthostSession requires a login, and knows all recipients except those that start with "unknown".
-type smarthostSession struct {
-	*stage
-	loggedIn bool
-	from, to string
-}
-
-func (*smarthostSession) Reset()                   {}
-func (*smarthostSession) Logout() error            { return nil }
-func (*smarthostSession) AuthMechanisms() []string { return []string{sasl.Plain} }
-
-func (s *smarthostSession) Auth(string) (sasl.Server, error) {
-	return sasl.NewPlainServer(func(_, _, password string) (err error) {
-		s.loggedIn = password == stageSecret
-		s.locked(func() { err = s.loginReply })
-		return err
-	}), nil
-}
-
-func (s *smarthostSession) Mail(from string, _ *gosmtp.MailOptions) error {
-	s.from = from
-	if !s.loggedIn {
-		return gosmtp.ErrAuthRequired
+// checkLogin returns the smarthost's reply to AUTH.
+func (s *stage) checkLogin(_, password string) error {
+	if password != stageSecret {
+		return gosmtp.ErrAuthFailed
 	}
-	return nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.loginReply
 }
 
-func (s *smarthostSession) Rcpt(to string, _ *gosmtp.RcptOptions) (err error) {
-	s.to = to
+// checkRecipient returns the smarthost's reply to RCPT.
+func (s *stage) checkRecipient(_ nexthop.Message, to string) error {
 	if strings.HasPrefix(to, "unknown") {
-		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "User unknown"}
+		return nexthop.Reply("550 5.1.1 User unknown")
 	}
-	s.locked(func() { err = s.rcptReply })
-	return err
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.rcptReply
 }
 
-func (s *smarthostSession) Data(r io.Reader) error {
-	text, err := io.ReadAll(r)
-	_, encoded, _ := strings.Cut(string(text), "\r\n\r\n")
+// recordMail counts the bounces and stores the notifications that reach the smarthost.
+func (s *stage) recordMail(m nexthop.Message) error {
+	_, encoded, _ := strings.Cut(m.Content, "\r\n\r\n")
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.from == "":
+	case m.From == "":
 		s.bounces++
-	case s.from == "relay@corp.example" && s.to == "ops@corp.example":
+	case m.From == "relay@corp.example" && slices.Contains(m.To, "ops@corp.example"):
 		body, _ := io.ReadAll(quotedprintable.NewReader(strings.NewReader(encoded)))
 		s.mails = append(s.mails, string(body))
 	}
-	return err
+	return nil
 }
 
 // stageHost is a node's access to the simulated network.

@@ -11,10 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/sim"
 )
 
@@ -37,13 +36,13 @@ type incident struct {
 
 var incidents = []incident{
 	{name: "ExpiredPassword", alert: "QuorumtaNextHopRefuses", cause: "has expired", blocksMail: true, begin: func(s *stage) func() {
-		return s.setReply(&s.loginReply, 535, gosmtp.EnhancedCode{5, 7, 8}, "The password "+stageSecret+" has expired")
+		return s.setReply(&s.loginReply, "535 5.7.8 The password "+stageSecret+" has expired")
 	}},
 	{name: "SmarthostRejects", alert: "QuorumtaNextHopRefuses", cause: "Relay access denied", blocksMail: true, begin: func(s *stage) func() {
-		return s.setReply(&s.rcptReply, 554, gosmtp.EnhancedCode{5, 7, 1}, "Relay access denied")
+		return s.setReply(&s.rcptReply, "554 5.7.1 Relay access denied")
 	}},
 	{name: "SmarthostDefers", alert: "QuorumtaNextHopDefers", cause: "Lookup failure", blocksMail: true, begin: func(s *stage) func() {
-		return s.setReply(&s.rcptReply, 451, gosmtp.EnhancedCode{4, 3, 0}, "Lookup failure")
+		return s.setReply(&s.rcptReply, "451 4.3.0 Lookup failure")
 	}},
 	{name: "FirewalledNode", alert: "QuorumtaNodeCannotDeliver", cause: "n1 cannot deliver", begin: func(s *stage) func() {
 		s.network.Partition("n1", "outside") // n1 is also the first to send notifications
@@ -210,8 +209,8 @@ func (s *stage) wasMailed(label, cause string) bool {
 }
 
 // setReply changes one of the smarthost's replies until the returned function is called.
-func (s *stage) setReply(reply *error, code int, enhanced gosmtp.EnhancedCode, text string) func() {
-	s.locked(func() { *reply = &gosmtp.SMTPError{Code: code, EnhancedCode: enhanced, Message: text} })
+func (s *stage) setReply(reply *error, line string) func() {
+	s.locked(func() { *reply = nexthop.Reply(line) })
 	return func() { s.locked(func() { *reply = nil }) }
 }
 

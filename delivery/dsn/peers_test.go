@@ -1,13 +1,13 @@
 package dsn
 
 import (
-	"net"
 	"net/smtp"
-	"net/textproto"
 	"strings"
 	"testing"
 	"time"
 
+	"quorumta/internal/test/nexthop"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/smtp/smtptest"
@@ -16,66 +16,15 @@ import (
 // refusal is the next hop's reply for nobody@far.example.
 const refusal = "5.1.1 <nobody@far.example>: no such user here"
 
-// nextHop starts an SMTP server that rejects nobody@far.example, and sends the content of all other mail to
-// the returned channel.
-func nextHop(t *testing.T) (address string, received <-chan string) {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
-	messages := make(chan string, 10)
-	go func() {
-		for {
-			nc, err := l.Accept()
-			if err != nil {
-				return
-			}
-			go serveSession(nc, messages)
-		}
-	}()
-	return l.Addr().String(), messages
-}
-
-// serveSession runs one SMTP session until the connection closes.
-func serveSession(nc net.Conn, messages chan<- string) {
-	c := textproto.NewConn(nc)
-	defer func() { _ = c.Close() }()
-	err := c.PrintfLine("220 hop.example ESMTP")
-	for err == nil {
-		var line string
-		if line, err = c.ReadLine(); err != nil {
-			return
-		}
-		switch verb := strings.ToUpper(line); {
-		case strings.HasPrefix(verb, "EHLO"):
-			err = c.PrintfLine("250-hop.example\r\n250 ENHANCEDSTATUSCODES")
-		case strings.HasPrefix(verb, "RCPT TO:<NOBODY@FAR.EXAMPLE>"):
-			err = c.PrintfLine("550 %s", refusal)
-		case verb == "DATA":
-			if err = c.PrintfLine("354 go"); err != nil {
-				return
-			}
-			text, bad := c.ReadDotBytes()
-			if bad != nil {
-				return
-			}
-			messages <- string(text)
-			err = c.PrintfLine("250 2.0.0 taken")
-		case verb == "QUIT":
-			_ = c.PrintfLine("221 bye")
-			return
-		default:
-			err = c.PrintfLine("250 2.0.0 ok")
-		}
-	}
+// rejectingHop returns a next hop that rejects nobody@far.example.
+func rejectingHop() *nexthop.Server {
+	return &nexthop.Server{OnRcpt: nexthop.RejectPrefix("nobody@far.example", "550 "+refusal)}
 }
 
 const wanted = "From: <s@corp.example>\r\nTo: <nobody@far.example>\r\nSubject: Invoice 7\r\nMessage-ID: <1@corp.example>\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\n\r\nHello\r\n"
 
 // bounced submits an undeliverable message to server and returns its parsed DSN.
-func bounced(t *testing.T, server *smtptest.Server, received <-chan string) reading {
+func bounced(t *testing.T, server *smtptest.Server, hop *nexthop.Server) reading {
 	t.Helper()
 	c, err := smtp.Dial(server.Address)
 	if err != nil {
@@ -103,13 +52,8 @@ func bounced(t *testing.T, server *smtptest.Server, received <-chan string) read
 			t.Fatalf("%.20s: %v", step.line, err)
 		}
 	}
-	select {
-	case report := <-received:
-		return readBy(t, []byte(strings.ReplaceAll(report, "\n", "\r\n")))
-	case <-time.After(time.Minute):
-		t.Fatal("no DSN arrived within a minute")
-	}
-	return reading{}
+	testenv.WaitFor(t, time.Minute, "the DSN arrives", func() bool { return len(hop.Messages()) > 0 })
+	return readBy(t, []byte(hop.Messages()[0].Content))
 }
 
 // ourDSN returns our parsed DSN for the same rejection.
@@ -130,14 +74,14 @@ func ourDSN(t *testing.T, host string) reading {
 
 // Our DSN must have the same fields as a real server's DSN for the same rejection.
 func TestDSNMatchesPostfix(t *testing.T) {
-	relay, received := nextHop(t)
-	theirs := bounced(t, smtptest.Postfix(t, relay), received)
+	hop := rejectingHop()
+	theirs := bounced(t, smtptest.Postfix(t, hop.Start(t)), hop)
 	compare(t, theirs, ourDSN(t, strings.TrimPrefix(theirs.Recipients[0]["remote-mta"], "dns; ")), map[string]bool{"status": true, "diagnostic-code": true})
 }
 
 func TestDSNMatchesExim(t *testing.T) {
-	relay, received := nextHop(t)
-	theirs := bounced(t, smtptest.Exim(t, relay), received)
+	hop := rejectingHop()
+	theirs := bounced(t, smtptest.Exim(t, hop.Start(t)), hop)
 	// Exim reports status 5.0.0 regardless of the reply.
 	compare(t, theirs, ourDSN(t, strings.TrimPrefix(theirs.Recipients[0]["remote-mta"], "dns; ")), map[string]bool{})
 }

@@ -5,88 +5,23 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"io"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/emersion/go-smtp"
 
 	"quorumta/delivery/transport"
 	"quorumta/internal/test/certs"
+	"quorumta/internal/test/nexthop"
 )
 
-// sink is a go-smtp backend that stores the messages that it receives.
-type sink struct {
-	mu  sync.Mutex
-	got []letter
-}
-
-type letter struct {
-	from    string
-	options smtp.MailOptions
-	to      []string
-	content string
-}
-
-func (s *sink) NewSession(*smtp.Conn) (smtp.Session, error) { return &sinkSession{sink: s}, nil }
-
-type sinkSession struct {
-	sink *sink
-	l    letter
-}
-
-func (s *sinkSession) Mail(from string, o *smtp.MailOptions) error {
-	s.l.from, s.l.options = from, *o
-	return nil
-}
-
-func (s *sinkSession) Rcpt(to string, _ *smtp.RcptOptions) error {
-	if strings.HasPrefix(to, "no") {
-		return &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "nobody"}
-	}
-	s.l.to = append(s.l.to, to)
-	return nil
-}
-
-func (s *sinkSession) Data(r io.Reader) error {
-	b, err := io.ReadAll(r)
-	if err != nil {
-		return err
-	}
-	s.l.content = string(b)
-	s.sink.mu.Lock()
-	defer s.sink.mu.Unlock()
-	s.sink.got = append(s.sink.got, s.l)
-	return nil
-}
-
-func (s *sinkSession) Reset()        { s.l = letter{} }
-func (s *sinkSession) Logout() error { return nil }
-
-func startSink(t *testing.T) (*sink, string, *x509.CertPool) {
+// startHop starts a next hop that offers STARTTLS and rejects recipients that start with "no".
+func startHop(t *testing.T) (hop *nexthop.Server, address string, roots *x509.CertPool) {
 	t.Helper()
 	cert := certs.SelfSigned(t, "them.example")
-	b := &sink{}
-	server := smtp.NewServer(b)
-	server.Domain = "them.example"
-	server.EnableSMTPUTF8, server.EnableDSN = true, true
-	server.TLSConfig = cert.Config()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = server.Serve(l)
-	}()
-	t.Cleanup(func() {
-		_ = server.Close()
-		<-done
-	})
-	return b, l.Addr().String(), cert.Pool()
+	hop = &nexthop.Server{Domain: "them.example", SMTPUTF8: true, DSN: true, TLS: cert.Config(), OnRcpt: nexthop.RejectPrefix("no", "550 5.1.1 nobody")}
+	return hop, hop.Start(t), cert.Pool()
 }
 
 func dial(t *testing.T, addr string) *Conn {
@@ -103,7 +38,7 @@ func dial(t *testing.T, addr string) *Conn {
 }
 
 func TestSendToGoSMTP(t *testing.T) {
-	b, addr, pool := startSink(t)
+	hop, addr, pool := startHop(t)
 	c := dial(t, addr)
 	ctx := context.Background()
 	if err := c.StartTLS(ctx, &tls.Config{RootCAs: pool, ServerName: "them.example"}); err != nil {
@@ -130,26 +65,25 @@ func TestSendToGoSMTP(t *testing.T) {
 		t.Fatalf("Send() after a rejection = %+v, %v, want success", res, err)
 	}
 	c.Quit(ctx)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.got) != 4 {
-		t.Fatalf("%d messages arrived, want 4", len(b.got))
+	got := hop.Messages()
+	if len(got) != 4 {
+		t.Fatalf("%d messages arrived, want 4", len(got))
 	}
 	for i, content := range contents {
 		if content != "" && !strings.HasSuffix(content, "\r\n") {
 			content += "\r\n"
 		}
-		if b.got[i].content != content {
-			t.Errorf("message %d arrived as %d bytes, not %d", i, len(b.got[i].content), len(content))
+		if got[i].Content != content {
+			t.Errorf("message %d arrived as %d bytes, not %d", i, len(got[i].Content), len(content))
 		}
 	}
-	if b.got[0].options.Body != smtp.Body8BitMIME || b.got[0].from != "me@us.example" {
-		t.Errorf("MAIL options = %+v, want BODY=8BITMIME from me@us.example", b.got[0].options)
+	if got[0].MailOptions.Body != smtp.Body8BitMIME || got[0].From != "me@us.example" {
+		t.Errorf("MAIL options = %+v, want BODY=8BITMIME from me@us.example", got[0].MailOptions)
 	}
 }
 
 func TestStartTLSFailsOnBadCertificateOrNoOffer(t *testing.T) {
-	_, addr, pool := startSink(t)
+	_, addr, pool := startHop(t)
 	for name, cfg := range map[string]*tls.Config{
 		"wrong name":   {RootCAs: pool, ServerName: "other.example"},
 		"unknown root": {RootCAs: x509.NewCertPool(), ServerName: "them.example"},

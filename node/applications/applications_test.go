@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -22,9 +21,8 @@ import (
 	"testing"
 	"time"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 )
 
@@ -49,64 +47,30 @@ func TestMain(m *testing.M) {
 }
 
 // mailbox is a next hop that stores the messages it receives. It rejects "nobody" and defers "later".
-type mailbox struct {
-	mu  sync.Mutex
-	got []string
-}
-
-// NewSession implements gosmtp.Backend.
-func (m *mailbox) NewSession(*gosmtp.Conn) (gosmtp.Session, error) { return delivery{m}, nil }
-
-type delivery struct{ *mailbox }
-
-func (delivery) Reset()                                 {}
-func (delivery) Logout() error                          { return nil }
-func (delivery) Mail(string, *gosmtp.MailOptions) error { return nil }
-func (delivery) Rcpt(to string, _ *gosmtp.RcptOptions) error {
-	switch {
-	case strings.HasPrefix(to, "nobody"):
-		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "no such mailbox"}
-	case strings.HasPrefix(to, "later"):
-		return &gosmtp.SMTPError{Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 2, 0}, Message: "busy"}
-	}
-	return nil
-}
-
-func (d delivery) Data(r io.Reader) error {
-	text, err := io.ReadAll(r)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.got = append(d.got, string(text))
-	return err
-}
+type mailbox struct{ server nexthop.Server }
 
 // countOccurrences returns how often text occurs in the received messages.
 func (m *mailbox) countOccurrences(text string) int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	n := 0
-	for _, got := range m.got {
-		n += strings.Count(got, text)
+	for _, got := range m.server.Messages() {
+		n += strings.Count(got.Content, text)
 	}
 	return n
 }
 
 func (m *mailbox) run(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	m.server.Domain = "last.example"
+	m.server.OnRcpt = func(_ nexthop.Message, to string) error {
+		switch {
+		case strings.HasPrefix(to, "nobody"):
+			return nexthop.Reply("550 5.1.1 no such mailbox")
+		case strings.HasPrefix(to, "later"):
+			return nexthop.Reply("451 4.2.0 busy")
+		}
+		return nil
 	}
-	s := gosmtp.NewServer(m)
-	s.Domain = "last.example"
-	ended := make(chan error, 1)
-	go func() { ended <- s.Serve(l) }()
-	t.Cleanup(func() {
-		_ = s.Close()
-		_ = l.Close() // Close misses it if Serve has not started yet
-		<-ended
-	})
-	return l.Addr().String()
+	return m.server.Start(t)
 }
 
 // apiCluster is a running cluster with the HTTP API and two applications.
@@ -264,7 +228,7 @@ func TestApplicationSendsAndTracksMail(t *testing.T) {
 	}
 	waitFor(t, "both are delivered", func() bool { return h.countOccurrences("Subject: Invoice 2217\r\n") == 2 })
 	if h.countOccurrences("Content-Disposition: attachment; filename=a.pdf") != 2 {
-		t.Errorf("delivered %q, want two messages with the attachment", h.got)
+		t.Errorf("delivered %+v, want two messages with the attachment", h.server.Messages())
 	}
 	h.checkEvents(first.ID)
 	h.checkShowAndSearch(first.ID)
@@ -379,9 +343,8 @@ func (h *apiCluster) checkRawMessage() {
 	raw, _ := json.Marshal([]byte("From: a@x.example\nTo: b@y.example\nBcc: c@y.example\nSubject: as it is\n\n.dots\n..\n"))
 	must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["b@y.example"],"bcc":["c@y.example"],"raw":`+string(raw)+`}`)
 	waitFor(h.t, "raw mail arrives", func() bool { return h.countOccurrences("Subject: as it is\r\n") > 0 })
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	text := h.got[len(h.got)-1]
+	messages := h.server.Messages()
+	text := messages[len(messages)-1].Content
 	if strings.Contains(text, "Bcc") || !strings.Contains(text, "\r\nMessage-ID: <") || !strings.Contains(text, "\r\n\r\n.dots\r\n..\r\n") {
 		h.t.Errorf("delivered text = %q, want no Bcc, a Message-ID and intact dots", text)
 	}

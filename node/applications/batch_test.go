@@ -38,7 +38,7 @@ func TestBatchAndScheduledSending(t *testing.T) {
 		return string(h.expectStatus("shop", "MessageCount", `{"query":"tag:campaign=spring","by_tag":"variant"}`, http.StatusOK).body) == want
 	})
 	if h.countOccurrences("Subject: For Ann <b>\r\n") != 1 || h.countOccurrences("Dear Ann &lt;b&gt;") != 1 || h.countOccurrences("To: <ann@y.example>\r\n") != 1 || h.countOccurrences("max@") != 0 {
-		t.Errorf("delivered %q, want one personalized message for Ann and none for max", h.got)
+		t.Errorf("delivered %+v, want one personalized message for Ann and none for max", h.server.Messages())
 	}
 	h.expectStatus("crm", "MessageCount", `{}`, http.StatusOK, `"groups":[]`)
 	h.expectStatus("shop", "MessageCancel", `{"id":"`+first.Results[0].ID+`"}`, http.StatusBadRequest, "has already left the queue")

@@ -63,9 +63,7 @@ func TestFeedbackSuppressesRecipients(t *testing.T) {
 
 // first returns the first message received.
 func (m *mailbox) first() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.got[0]
+	return m.server.Messages()[0].Content
 }
 
 // sendWithNullSender sends a message with the null sender and closes the session.

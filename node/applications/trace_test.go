@@ -144,7 +144,7 @@ func TestTraceOfAnAPICallEndToEnd(t *testing.T) {
 	}
 	attempt := fmt.Sprintf("%s-%x-", traceID, receiver.parent("smtp.data").GetSpanId())
 	if want := "b3: " + attempt + "1\r\ntraceparent: 00-" + attempt + "01\r\ntracestate: " + state + "\r\n"; hop.countOccurrences(want) != 1 {
-		t.Errorf("the next hop got %q, want the fields %q", hop.got, want)
+		t.Errorf("the next hop got %+v, want the fields %q", hop.server.Messages(), want)
 	}
 	for _, name := range []string{"smtp_transaction_duration", "queue_submit_duration", "raft_commit", "delivery_attempt_duration"} {
 		exemplar := regexp.MustCompile(`quorumta_` + name + `\w*_bucket.* # \{.*trace_id="` + traceID)

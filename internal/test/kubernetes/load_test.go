@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/emersion/go-smtp"
+
+	"quorumta/internal/test/nexthop"
 )
 
 // Mail for heldDomain stays in the queue until the scenario ends, so that it is exposed to every disruption.
@@ -54,17 +56,9 @@ func newLoad(r *release) *load {
 	listener, err := net.Listen("tcp", gatewayAddress+":0")
 	must(r.t, err)
 	l.nextHop = listener.Addr().String()
-	server := smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) { return sinkSession{l}, nil }))
-	server.Domain = "hop.example"
-	var serving sync.WaitGroup
-	t := r.t
-	serving.Go(func() { reportUnlessDone(t, "serve SMTP", server.Serve(listener)) })
-	r.t.Cleanup(func() {
-		l.stop()
-		listener.Close()
-		server.Close()
-		serving.Wait()
-	})
+	hop := &nexthop.Server{OnData: l.recordDelivery, Discard: true}
+	hop.Serve(r.t, listener)
+	r.t.Cleanup(func() { l.stop() })
 	return l
 }
 
@@ -217,16 +211,9 @@ func (l *load) checkDelivered() error {
 	return nil
 }
 
-// sinkSession is a session of the next hop, which accepts all mail.
-type sinkSession struct{ load *load }
-
-func (sinkSession) Reset()                               {}
-func (sinkSession) Logout() error                        { return nil }
-func (sinkSession) Mail(string, *smtp.MailOptions) error { return nil }
-func (sinkSession) Rcpt(string, *smtp.RcptOptions) error { return nil }
-
-func (s sinkSession) Data(r io.Reader) error {
-	message, err := mail.ReadMessage(r)
+// recordDelivery records the arrival of a message at the next hop.
+func (l *load) recordDelivery(m nexthop.Message) error {
+	message, err := mail.ReadMessage(strings.NewReader(m.Content))
 	if err != nil {
 		return err
 	}
@@ -234,9 +221,9 @@ func (s sinkSession) Data(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	l := s.load
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.delivered[message.Header.Get("Subject")], l.deliveries = sha256.Sum256(body), append(l.deliveries, time.Now())
+	l.delivered[message.Header.Get("Subject")] = sha256.Sum256(body)
+	l.deliveries = append(l.deliveries, time.Now())
 	return nil
 }

@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/signal"
@@ -13,8 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/emersion/go-smtp"
-
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 )
 
@@ -103,33 +101,16 @@ func (c *cluster) startFileSink(dir string) {
 	must(c.t, os.MkdirAll(dir, 0o755))
 	listener, err := net.Listen("tcp", sinkAddress)
 	must(c.t, err)
-	server := smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) { return &fileSession{dir: dir}, nil }))
-	server.Domain, server.EnableSMTPUTF8 = "hop.example", true
-	c.tasks.Go(func() { reportUnlessDone(c.t, "serve SMTP", server.Serve(listener)) })
-	c.t.Cleanup(func() { listener.Close() })
+	hop := &nexthop.Server{SMTPUTF8: true, Discard: true, OnData: func(m nexthop.Message) error { return saveMessage(dir, m) }}
+	hop.Serve(c.t, listener)
 }
 
-// fileSession writes each message to a file, with its envelope as the first header fields.
-type fileSession struct{ dir, envelope string }
-
-func (s *fileSession) Reset()        { s.envelope = "" }
-func (s *fileSession) Logout() error { return nil }
-
-func (s *fileSession) Mail(from string, _ *smtp.MailOptions) error {
-	s.envelope = "Return-Path: <" + from + ">\r\n"
-	return nil
-}
-
-func (s *fileSession) Rcpt(to string, _ *smtp.RcptOptions) error {
-	s.envelope += "Envelope-To: <" + to + ">\r\n"
-	return nil
-}
-
-func (s *fileSession) Data(r io.Reader) error {
-	message, err := io.ReadAll(r)
-	if err != nil {
-		return err
+// saveMessage writes m to a new file in dir, with its envelope as the first header fields.
+func saveMessage(dir string, m nexthop.Message) error {
+	envelope := "Return-Path: <" + m.From + ">\r\n"
+	for _, to := range m.To {
+		envelope += "Envelope-To: <" + to + ">\r\n"
 	}
 	name := time.Now().Format("20060102T150405.000000000") + ".eml"
-	return os.WriteFile(filepath.Join(s.dir, name), append([]byte(s.envelope), message...), 0o644)
+	return os.WriteFile(filepath.Join(dir, name), []byte(envelope+m.Content), 0o644)
 }

@@ -24,11 +24,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/emersion/go-sasl"
-	"github.com/emersion/go-smtp"
-
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/test/nexthop"
 )
 
 // markup is a reply with text that mail, Slack, Teams or a shell could interpret.
@@ -162,52 +160,30 @@ func TestCommandChannel(t *testing.T) {
 	}
 }
 
-// mailbox is an SMTP session that repeats a wrong password in its reply.
-type mailbox chan string
-
-func (mailbox) Reset()                               {}
-func (mailbox) Logout() error                        { return nil }
-func (mailbox) Mail(string, *smtp.MailOptions) error { return nil }
-func (mailbox) Rcpt(string, *smtp.RcptOptions) error { return nil }
-func (mailbox) AuthMechanisms() []string             { return []string{sasl.Plain} }
-
-func (mailbox) Auth(string) (sasl.Server, error) {
-	return sasl.NewPlainServer(func(_, _, password string) error {
-		if password != "sesame" {
-			return &smtp.SMTPError{Code: 535, Message: password + " is wrong"}
-		}
-		return nil
-	}), nil
-}
-
-func (m mailbox) Data(r io.Reader) error {
-	text, err := io.ReadAll(r)
-	m <- string(text)
-	return err
-}
-
-// serve starts a server with the given kind of TLS, and returns its address.
-func (m mailbox) serve(t *testing.T, mode string, tlsConfig *tls.Config) string {
+// startHop starts a next hop with the given kind of TLS. It repeats a wrong password in its reply.
+func startHop(t *testing.T, mode string, tlsConfig *tls.Config) (hop *nexthop.Server, address string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) { return m, nil }))
-	server.AllowInsecureAuth = true
+	hop = &nexthop.Server{InsecureAuth: true, OnLogin: func(_, password string) error {
+		if password != "sesame" {
+			return nexthop.Reply("535 5.0.0 " + password + " is wrong")
+		}
+		return nil
+	}}
 	switch mode {
 	case "verify":
-		server.TLSConfig = tlsConfig
+		hop.TLS = tlsConfig
 	case "implicit":
 		l = tls.NewListener(l, tlsConfig)
 	}
-	go func() { _ = server.Serve(l) }()
-	t.Cleanup(func() { _ = server.Close() })
-	return l.Addr().String()
+	hop.Serve(t, l)
+	return hop, l.Addr().String()
 }
 
 func TestMailToAHost(t *testing.T) {
 	web, ca := newHTTPSServer(t, nil)
-	box := make(mailbox, 10)
 	for _, c := range []struct {
 		server, client, ca, password, want string
 		own                                bool
@@ -220,7 +196,8 @@ func TestMailToAHost(t *testing.T) {
 		{server: "verify", ca: ca, password: "s3cret", want: "… is wrong"},
 		{server: "off", client: "off", own: true, want: "listener of n2"},
 	} {
-		settings := &config.AlertMail{To: []config.Address{{Local: "ops", Domain: "corp.example"}}, Host: box.serve(t, c.server, web.TLS), TLS: c.client, CA: c.ca}
+		hop, address := startHop(t, c.server, web.TLS)
+		settings := &config.AlertMail{To: []config.Address{{Local: "ops", Domain: "corp.example"}}, Host: address, TLS: c.client, CA: c.ca}
 		if c.password != "" {
 			settings.User = "relay"
 			settings.PasswordFile = privateFile(t, c.password)
@@ -233,7 +210,11 @@ func TestMailToAHost(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		m, err := netmail.ReadMessage(strings.NewReader(<-box))
+		received := hop.Messages()
+		if len(received) != 1 {
+			t.Fatalf("%+v: %d messages arrived, want 1", c, len(received))
+		}
+		m, err := netmail.ReadMessage(strings.NewReader(received[0].Content))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,18 +6,16 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"net/smtp"
 	"strings"
 	"testing"
 	"time"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/internal/dns"
 	"quorumta/internal/dns/dnstest"
 	"quorumta/internal/test/certs"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 )
 
@@ -27,38 +25,18 @@ type exchange struct {
 	hosts map[string]tls.Certificate
 }
 
-// quiet is a session that never receives mail.
-type quiet struct{ gosmtp.Session }
-
-func (quiet) Reset()        {}
-func (quiet) Logout() error { return nil }
-
 func newExchange(t *testing.T) *exchange {
 	t.Helper()
 	e := &exchange{hosts: map[string]tls.Certificate{}}
-	server := gosmtp.NewServer(gosmtp.BackendFunc(func(*gosmtp.Conn) (gosmtp.Session, error) { return quiet{}, nil }))
-	server.Domain = "exchange.example"
-	server.TLSConfig = &tls.Config{GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	hop := &nexthop.Server{Domain: "exchange.example"}
+	hop.TLS = &tls.Config{GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		c, ok := e.hosts[hello.ServerName]
 		if !ok {
 			c = e.hosts["other"]
 		}
 		return &c, nil
 	}}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	e.port = netip.MustParseAddrPort(l.Addr().String()).Port()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = server.Serve(l)
-	}()
-	t.Cleanup(func() {
-		_ = server.Close()
-		<-done
-	})
+	e.port = netip.MustParseAddrPort(hop.Start(t)).Port()
 	return e
 }
 
