@@ -303,15 +303,6 @@ func serveZones(t *testing.T, all []*destination) {
 	})
 }
 
-// awaitRound polls until done returns true.
-func awaitRound(t *testing.T, who string, done func() bool) {
-	for late := time.Now().Add(3 * time.Minute); !done(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(late) {
-			t.Fatalf("%s has not tried every recipient", who)
-		}
-	}
-}
-
 // postfixMTA is Postfix with its default delivery settings, except that it tries IPv6 first as we do.
 type postfixMTA struct {
 	*testing.T
@@ -345,7 +336,7 @@ func (p *postfixMTA) attempt(round int, begin func()) map[string]bool {
 		}
 	}
 	completed := map[string]bool{}
-	awaitRound(p.T, "Postfix", func() bool {
+	testenv.PollEvery(p.T, 50*time.Millisecond, 3*time.Minute, "Postfix to try every recipient", func() bool {
 		log, _ := os.ReadFile(filepath.Join(p.dir, "log"))
 		tries := map[string]int{}
 		for _, m := range postfixStatus.FindAllStringSubmatch(string(log), -1) {
@@ -479,7 +470,7 @@ func (r *relayMTA) attempt(round int, begin func()) map[string]bool {
 		r.restart()
 	}
 	completed := map[string]bool{}
-	awaitRound(r.t.(*testing.T), "the relay", func() bool {
+	testenv.PollEvery(r.t, 50*time.Millisecond, 3*time.Minute, "the relay to try every recipient", func() bool {
 		done, now := true, r.deferrals()
 		for _, d := range r.all {
 			for _, to := range d.recipients {

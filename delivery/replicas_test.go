@@ -16,6 +16,7 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/smtpc"
 	"quorumta/internal/test/sim"
+	"quorumta/internal/test/testenv"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -120,11 +121,7 @@ func openReplicas(t *testing.T, change func(*Options)) *replicas {
 // within fails the test unless f returns true within limit.
 func (c *replicas) within(limit time.Duration, what string, f func() bool) {
 	c.leader.t.Helper()
-	for end := time.Now().Add(limit); !f(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			c.leader.t.Fatalf("not within %s: %s", limit, what)
-		}
-	}
+	testenv.PollEvery(c.leader.t, 50*time.Millisecond, limit, what, f)
 }
 
 // drained fails the test unless the queue is empty within limit.

@@ -23,14 +23,7 @@ import (
 // eventually waits until the condition holds.
 func eventually(t *testing.T, desc string, condition func() bool) {
 	t.Helper()
-	late := time.After(time.Minute)
-	for !condition() {
-		select {
-		case <-time.After(2 * time.Millisecond):
-		case <-late:
-			t.Fatal("timed out waiting for: " + desc)
-		}
-	}
+	testenv.PollEvery(t, 2*time.Millisecond, time.Minute, desc, condition)
 }
 
 // phase returns the state of recipient n of a queued message.

@@ -17,6 +17,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/test/sim"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -197,12 +198,7 @@ func (w *world) transfer(from *member, shard uint16, to string) {
 func (w *world) within(d time.Duration, desc string, condition func() bool) time.Duration {
 	w.t.Helper()
 	start := time.Now()
-	for !condition() {
-		if time.Since(start) > d {
-			w.t.Fatalf("timed out after %s waiting for: %s", d, desc)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+	testenv.PollEvery(w.t, 5*time.Millisecond, d, desc, condition)
 	return time.Since(start)
 }
 

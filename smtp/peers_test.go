@@ -93,16 +93,7 @@ func repliesTo(t *testing.T, reader metric.Reader, command string) (n int64) {
 // await waits until n messages are queued and returns their ids.
 func (h *testServer) await(n int) []mail.MessageID {
 	h.t.Helper()
-	deadline := time.After(time.Minute)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for h.count() < uint64(n) {
-		select {
-		case <-deadline:
-			h.t.Fatalf("%d of %d messages arrived", h.count(), n)
-		case <-tick.C:
-		}
-	}
+	testenv.WaitFor(h.t, time.Minute, "the messages to be queued", func() bool { return h.count() >= uint64(n) })
 	page, err := h.queue.List(h.t.Context(), queue.Selection{}, "", 100)
 	if err != nil || len(page.Messages) != n {
 		h.t.Fatalf("listed %d messages, %v; want %d", len(page.Messages), err, n)

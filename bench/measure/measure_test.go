@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"quorumta/internal/test/testenv"
 )
 
 // An exited grandchild's usage is counted, and Close leaves no processes or cgroup.
@@ -17,7 +19,7 @@ func TestGroupCountsDescendants(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, func() bool { return exists(file + ".done") })
+	testenv.WaitFor(t, 30*time.Second, "the marker file", func() bool { return exists(file + ".done") })
 	u, err := g.Usage()
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +49,7 @@ func TestGroupWithoutControlGroup(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, func() bool { return len(g.PIDs()) == 3 })
+	testenv.WaitFor(t, 30*time.Second, "three processes", func() bool { return len(g.PIDs()) == 3 })
 	defer func() { _ = cmd.Wait() }() // until then it is a zombie, for which Close must not wait
 	if err := g.Close(); err != nil {
 		t.Fatal(err)
@@ -57,14 +59,5 @@ func TestGroupWithoutControlGroup(t *testing.T) {
 func TestReadStatOfOwnProcess(t *testing.T) {
 	if _, err := readStat(os.Getpid()); err != nil {
 		t.Fatal(err)
-	}
-}
-
-func waitFor(t *testing.T, yes func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !yes(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("timed out waiting for the condition")
-		}
 	}
 }

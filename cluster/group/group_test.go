@@ -231,11 +231,7 @@ func (b *testReplica) end() {
 
 func wait(t *testing.T, help string, condition func() bool) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); !condition(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out after a minute waiting for: %s", help)
-		}
-	}
+	testenv.PollEvery(t, 5*time.Millisecond, time.Minute, help, condition)
 }
 
 // leader waits for an active leader and returns it.

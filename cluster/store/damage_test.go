@@ -262,14 +262,7 @@ func shardOf(t testing.TB, b []byte, shard uint16) []byte {
 // settle waits until the marks are on disk, about 100 ms after the last write.
 func settle(t testing.TB, s *Store) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
-		if s.logWatermarks.Written() && s.fileWatermarks.Written() {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("timed out waiting for the marks to be written")
-		}
-	}
+	testenv.WaitFor(t, time.Minute, "the marks to be written", func() bool { return s.logWatermarks.Written() && s.fileWatermarks.Written() })
 }
 
 // damage describes a corruption of a file.

@@ -24,6 +24,7 @@ import (
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/admin/stats"
 	"quorumta/internal/test/sim"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -137,13 +138,7 @@ func openNode(t *testing.T, withRecords bool) *testNode {
 // wait polls a condition until it is true, and fails the test after a minute.
 func wait(t *testing.T, yes func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for !yes() {
-		if time.Now().After(deadline) {
-			t.Fatal("the condition was still false after a minute")
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+	testenv.WaitFor(t, time.Minute, "the condition", yes)
 }
 
 // submit queues a message for two recipients.

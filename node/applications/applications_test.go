@@ -191,11 +191,7 @@ func (h *apiCluster) expectStatus(application, method, body string, status int, 
 // waitFor polls until the condition is true, and fails the test after two minutes.
 func waitFor(t *testing.T, desc string, so func() bool) {
 	t.Helper()
-	for until := time.Now().Add(2 * time.Minute); !so(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(until) {
-			t.Fatal("timed out waiting until " + desc)
-		}
-	}
+	testenv.PollEvery(t, 50*time.Millisecond, 2*time.Minute, desc, so)
 }
 
 type sent struct {

@@ -13,6 +13,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/test/sim"
+	"quorumta/internal/test/testenv"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -91,11 +92,7 @@ func (c *testCluster) startTrail(n *testNode) {
 // await waits for a condition, for up to two virtual minutes.
 func (c *testCluster) await(what string, condition func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !condition(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			c.t.Fatal("timed out waiting for ", what)
-		}
-	}
+	testenv.PollEvery(c.t, 100*time.Millisecond, 2*time.Minute, what, condition)
 }
 
 // leader waits for a node that leads the audit log's shard.

@@ -1,5 +1,5 @@
-// Package testenv checks for the programs, users and privileges that a test needs, and allocates ports for
-// tests and benchmarks.
+// Package testenv checks for the programs, users and privileges that a test needs, allocates ports for
+// tests and benchmarks, and waits for conditions.
 //
 // If something is missing, the test is skipped with the name of the Debian package that provides it. If CI is
 // "true", the test fails instead, because CI installs everything.

@@ -13,12 +13,24 @@ const maxPollInterval = 50 * time.Millisecond
 // bubble, it uses virtual time.
 func WaitFor(t testing.TB, timeout time.Duration, description string, condition func() bool) {
 	t.Helper()
+	pause := func(elapsed time.Duration) time.Duration { return min(time.Millisecond+elapsed/10, maxPollInterval) }
+	poll(t, pause, timeout, description, condition)
+}
+
+// PollEvery is like WaitFor with a fixed interval, for tests that measure the wait or must see a brief state.
+func PollEvery(t testing.TB, interval, timeout time.Duration, description string, condition func() bool) {
+	t.Helper()
+	poll(t, func(time.Duration) time.Duration { return interval }, timeout, description, condition)
+}
+
+func poll(t testing.TB, pause func(elapsed time.Duration) time.Duration, timeout time.Duration, description string, condition func() bool) {
+	t.Helper()
 	start := time.Now()
 	for !condition() {
 		elapsed := time.Since(start)
 		if elapsed > timeout {
-			t.Fatal("timed out after " + timeout.String() + ": " + description)
+			t.Fatal("timed out after " + timeout.String() + " waiting for: " + description)
 		}
-		time.Sleep(min(time.Millisecond+elapsed/10, maxPollInterval))
+		time.Sleep(pause(elapsed))
 	}
 }

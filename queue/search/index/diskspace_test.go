@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/internal/test/testenv"
 )
 
 // nearlyFullFS is a disk with an adjustable amount of free space.
@@ -25,12 +27,8 @@ func TestIndexIsDeletedWhenDiskIsNearlyFull(t *testing.T) {
 	disk.left.Store(minFreeToRebuild)
 	x, _ := startIndex(t, disk)
 	disk.left.Store(minFreeToKeep - 1)
-	for until := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Millisecond) {
-		if _, err := os.Stat(x.o.Dir); os.IsNotExist(err) {
-			return
-		}
-		if time.Now().After(until) {
-			t.Fatal("the index was not deleted from a nearly full disk")
-		}
-	}
+	testenv.WaitFor(t, 2*time.Minute, "the index to be deleted from a nearly full disk", func() bool {
+		_, err := os.Stat(x.o.Dir)
+		return os.IsNotExist(err)
+	})
 }

@@ -41,14 +41,10 @@ var noMatches = []Clause{{Marks: [][]uint64{{1 << 20}}}}
 
 func ready(t *testing.T, x *Index) {
 	t.Helper()
-	for until := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Millisecond) {
-		if _, err := x.Find(1, noMatches, 0, time.Time{}, "~"); err == nil {
-			return
-		}
-		if time.Now().After(until) {
-			t.Fatal("timed out waiting for the index")
-		}
-	}
+	testenv.WaitFor(t, 2*time.Minute, "the index", func() bool {
+		_, err := x.Find(1, noMatches, 0, time.Time{}, "~")
+		return err == nil
+	})
 }
 
 // acceptedRecord returns the Accepted record of the n-th message, with the given number of recipients.

@@ -16,6 +16,8 @@ import (
 
 	ber "github.com/go-asn1-ber/asn1-ber"
 	"github.com/go-ldap/ldap/v3"
+
+	"quorumta/internal/test/testenv"
 )
 
 // accept serves connections until the test ends, and returns the address.
@@ -70,24 +72,9 @@ func TestSilentServerTimesOut(t *testing.T) {
 				t.Errorf("six queries with a 50 ms deadline took %v, want at most 20s", elapsed)
 			}
 			for _, server := range s.servers {
-				wait(t, "connections to be given back", func() bool { return len(server.slots) == 0 })
+				testenv.WaitFor(t, time.Minute, "connections to be given back", func() bool { return len(server.slots) == 0 })
 			}
 		})
-	}
-}
-
-func wait(t *testing.T, operation string, done func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !done() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatal("timed out waiting for " + operation)
-		}
 	}
 }
 
