@@ -55,9 +55,22 @@ type goAPI map[string]*types.Package
 func brokenPromises(old, newest, current goAPI) []string {
 	superseded := incompatibleChanges(old, newest)
 	return slices.DeleteFunc(incompatibleChanges(old, current), func(change string) bool {
-		return slices.Contains(superseded, change) && !strings.HasSuffix(change, " removed") ||
+		return (slices.Contains(superseded, change) && !strings.HasSuffix(change, " removed")) ||
+			isRespelled(change, superseded, newest, current) ||
 			strings.HasPrefix(change, "quorumta/queue/event: Newest: value changed")
 	})
+}
+
+// isRespelled reports whether change is one of the superseded type changes, printed with another name for the
+// same type. That requires its whole package to be compatible with the newest release.
+func isRespelled(change string, superseded []string, newest, current goAPI) bool {
+	name, _, ok := strings.Cut(change, ": changed from ")
+	sameName := func(other string) bool { return strings.HasPrefix(other, name+": changed from ") }
+	if !ok || !slices.ContainsFunc(superseded, sameName) {
+		return false
+	}
+	path, _, _ := strings.Cut(name, ": ")
+	return len(incompatibleChanges(goAPI{path: newest[path]}, current)) == 0
 }
 
 // The comparison reports removed and changed names, but neither additions nor changes to internal packages.

@@ -75,3 +75,20 @@ func TestRenamedTypesAreCompared(t *testing.T) {
 		}
 	}
 }
+
+// A signature that the newest release has changed may use a type's new name, but may not change again.
+func TestSupersededSignaturesAreCompared(t *testing.T) {
+	load := func(parameters string) goAPI {
+		return exampleModule(t, map[string]string{
+			"p/p.go":          "package p\ntype New int\nfunc Use(" + parameters + ") {}\n",
+			"p/deprecated.go": "package p\ntype Old = New\n",
+		}).public
+	}
+	old := load("Old")
+	newest := load("Old, bool")
+	for parameters, want := range map[string]int{"New, bool": 0, "int, bool": 1, "New, string": 1} {
+		if got := brokenPromises(old, newest, load(parameters)); len(got) != want {
+			t.Errorf("Use(%s): changes = %q, want %d", parameters, got, want)
+		}
+	}
+}
