@@ -12,10 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/test/testenv"
-
 	"quorumta/bench/proc"
 	"quorumta/bench/sink"
+	"quorumta/internal/test/testenv"
 )
 
 // site is two full nodes, a witness, and the sink that they deliver to.
@@ -75,15 +74,12 @@ func (s *site) start(n *proc.Node) {
 // until repeats try until it succeeds, and fails the test after two minutes.
 func (s *site) until(warning string, try func() error) {
 	s.Helper()
-	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(proc.QueryEvery) {
-		err := try()
-		if err == nil {
-			return
+	testenv.Retry(s.T, 2*time.Minute, proc.QueryEvery, func() error {
+		if err := try(); err != nil {
+			return fmt.Errorf("%s: %w", warning, err)
 		}
-		if time.Now().After(end) {
-			s.Fatalf("%s: %v", warning, err)
-		}
-	}
+		return nil
+	})
 }
 
 // awaitPlacement waits until both shards have replicas on all three nodes.

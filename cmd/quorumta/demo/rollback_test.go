@@ -14,8 +14,8 @@ import (
 // A configuration on trial that stops deliveries is rolled back early, and the audit log says so.
 func TestUndeliverableTrialIsRolledBack(t *testing.T) {
 	t.Parallel()
-	isp, dir := startNextHop(t), t.TempDir()
-	isp.requireLogin("relay", "right")
+	isp := startSmarthost(t, "relay", "right")
+	dir := t.TempDir()
 	o := operate(t, filepath.Join(dir, "nodes"), 1, withRouters("transports: [{name: isp, smtp: {auth: {user: relay, password: right, over: clear}}}]\n",
 		routeTo("isp", isp.address, ", transport: isp")))
 	good, err := os.ReadFile(o.node.Config)

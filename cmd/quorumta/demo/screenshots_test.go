@@ -3,6 +3,7 @@ package demo
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"image"
 	"image/color"
 	"image/draw"
@@ -18,6 +19,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"quorumta/cmd/quorumta/demo/scene"
+	"quorumta/internal/test/testenv"
 )
 
 var updateScreenshots = flag.Bool("screenshots", false, "write the screenshots of the web UI to docs/images")
@@ -51,27 +53,22 @@ func TestScreenshots(t *testing.T) {
 	// The statistics are cached. Wait for their next update, so that they agree with the queue size.
 	var asOf string
 	b.do(chromedp.Evaluate(`document.body.innerText.match(/Data as of [\d:]+/)[0]`, &asOf))
-	for deadline := time.Now().Add(browserTimeout); b.hasText(asOf); time.Sleep(200 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the overview still shows %q", asOf)
-		}
-	}
+	testenv.WaitFor(t, browserTimeout, "the overview replaces "+asOf, func() bool { return !b.hasText(asOf) })
 	b.screenshot(filepath.Join(dir, "web-overview.png"))
 }
 
 // reloadUntil loads a page repeatedly until it contains all of the texts.
 func (b *browser) reloadUntil(url string, texts ...string) {
 	b.t.Helper()
-	for deadline := time.Now().Add(2 * browserTimeout); ; time.Sleep(time.Second) {
+	testenv.Retry(b.t, 2*browserTimeout, time.Second, func() error {
 		b.do(chromedp.Navigate(url))
-		missing := slices.IndexFunc(texts, func(text string) bool { return !b.hasText(text) })
-		if missing < 0 {
-			return
+		for _, text := range texts {
+			if !b.hasText(text) {
+				return fmt.Errorf("%s does not contain %q", url, text)
+			}
 		}
-		if time.Now().After(deadline) {
-			b.t.Fatalf("%s does not contain %q", url, texts[missing])
-		}
-	}
+		return nil
+	})
 }
 
 // screenshot writes the whole page to a PNG file.

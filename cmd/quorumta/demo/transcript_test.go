@@ -42,8 +42,7 @@ func TestTranscripts(t *testing.T) {
 	t.Parallel()
 	axe := axeSource(t)
 	dir := t.TempDir()
-	isp := startNextHop(t)
-	isp.requireLogin("relay", "right")
+	isp := startSmarthost(t, "relay", "right")
 	key, keyLine, err := keys.New("shop", "test")
 	if err != nil {
 		t.Fatal(err)

@@ -92,16 +92,14 @@ func (o *operator) reconfigure(old, replacement string) {
 // await waits until the text that read returns contains all of want and none of unwanted.
 func (o *operator) await(description string, read func() string, want []string, unwanted ...string) {
 	o.t.Helper()
-	for deadline := time.Now().Add(browserTimeout); ; time.Sleep(250 * time.Millisecond) {
+	testenv.Retry(o.t, browserTimeout, 250*time.Millisecond, func() error {
 		text := read()
 		has := func(s string) bool { return strings.Contains(text, s) }
-		if !slices.ContainsFunc(want, func(s string) bool { return !has(s) }) && !slices.ContainsFunc(unwanted, has) {
-			return
+		if slices.ContainsFunc(want, func(s string) bool { return !has(s) }) || slices.ContainsFunc(unwanted, has) {
+			return fmt.Errorf("%s should contain %q and not %q:\n%s", description, want, unwanted, text)
 		}
-		if time.Now().After(deadline) {
-			o.t.Fatalf("%s should contain %q and not %q:\n%s", description, want, unwanted, text)
-		}
-	}
+		return nil
+	})
 }
 
 // text returns the text of the open page, which updates itself.
@@ -191,21 +189,21 @@ func TestOverviewReportsReplies(t *testing.T) {
 		}
 	}
 	o.endure(trouble{
-		name: "host rejects everything", cause: func() { big.reply("RCPT", blocked); three("") },
+		name: "host rejects everything", cause: func() { big.setRcptReply(blocked); three("") },
 		overview: []string{big.address + " (next hop for big.example) is rejecting mail", blocked, "suspend or reroute the destination"},
 		command:  "site list", want: "rejecting mail: 127.0.0.1: " + blocked,
 		inspect: func() {
 			o.awaitPage("/site/big.example", []string{"Recent mail to big.example failed", blocked})
 			o.awaitPage("/sites", []string{big.address + "\tRejecting mail"})
 		},
-		repair: func() { big.reply("RCPT", ""); o.mail(sender, "user@big.example") },
+		repair: func() { big.setRcptReply(""); o.mail(sender, "user@big.example") },
 	}, trouble{
-		name: "host defers everything", cause: func() { big.reply("RCPT", busy); three(sender) },
+		name: "host defers everything", cause: func() { big.setRcptReply(busy); three(sender) },
 		overview: []string{"is deferring mail", "Mail for 3 recipients is queued", busy, "contact the host’s administrator"},
 		command:  "site list", want: "deferring mail: 127.0.0.1: " + busy,
-		repair: func() { big.reply("RCPT", ""); o.run("queue retry --all") },
+		repair: func() { big.setRcptReply(""); o.run("queue retry --all") },
 	}, trouble{
-		name: "partly delivered message", cause: func() { campus.reply("RCPT", full); o.mail(sender, "pay@bank.example", "maria@campus.example") },
+		name: "partly delivered message", cause: func() { campus.setRcptReply(full); o.mail(sender, "pay@bank.example", "maria@campus.example") },
 		overview: []string{"Mail to campus.example is deferred: the mailbox is full", "1 recipient is waiting", "Ask the recipient to free up space"},
 		command:  "queue list", want: full,
 		inspect: func() {
@@ -216,7 +214,7 @@ func TestOverviewReportsReplies(t *testing.T) {
 			o.awaitPage("/sites", []string{bank.address + "\tWorks", campus.address + "\tDeferring mail"})
 			o.capture("destinations")
 		},
-		repair: func() { campus.reply("RCPT", ""); o.run("queue retry --all") },
+		repair: func() { campus.setRcptReply(""); o.run("queue retry --all") },
 	}, trouble{
 		name: "forgotten suspension", cause: func() { o.run("site suspend --domain bank.example --reason audit") },
 		overview: []string{"Mail to bank.example has been suspended", "stays queued until it is resumed"},
@@ -227,8 +225,9 @@ func TestOverviewReportsReplies(t *testing.T) {
 
 func TestOverviewReportsConfigurationErrors(t *testing.T) {
 	t.Parallel()
-	isp, plain, dir := startNextHop(t), startNextHop(t), t.TempDir()
-	isp.requireLogin("relay", "right")
+	isp := startSmarthost(t, "relay", "right")
+	plain := startNextHop(t)
+	dir := t.TempDir()
 	invalid, key := testenv.Address(t).String(), filepath.Join(dir, "shop.example.key")
 	o := operate(t, filepath.Join(dir, "nodes"), 1, withRouters(fmt.Sprintf(`transports: [{name: isp, smtp: {auth: {user: relay, password: outdated, over: clear}}}]
 dkim: [{name: news, if: sender.local == "news", selector: '"s1"', key: '"%s/" + from.domain + ".key"'}]

@@ -171,16 +171,9 @@ func follow(selector string) chromedp.ActionFunc {
 // send submits a message to a node, retrying while the node is too busy.
 func (b *browser) send(s *Stage, l scene.Letter) {
 	b.t.Helper()
-	for deadline := time.Now().Add(browserTimeout); ; {
-		err := scene.Send(b.t.Context(), s.Cluster.Nodes[0].SMTP, l)
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			b.t.Fatal(err)
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+	testenv.Retry(b.t, browserTimeout, 100*time.Millisecond, func() error {
+		return scene.Send(b.t.Context(), s.Cluster.Nodes[0].SMTP, l)
+	})
 }
 
 // deliver sends a message and returns the URL of its page once a search finds it.

@@ -12,12 +12,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
-	"quorumta/cluster/control"
 	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/test/certs"
 	"quorumta/internal/test/testenv"
-	"quorumta/node/keys/authority"
 )
 
 // hopKind is a next hop with its own security. It is NAME.hop.example, to which NAME.alias.example leads through
@@ -54,16 +52,9 @@ const hopCA = "/mnt/ca.pem"
 
 // secureHops writes hopCA, and returns the security of hopKinds by address.
 func secureHops(t *testing.T) map[string]hopSecurity {
-	check := func(err error) {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	dir := t.TempDir()
-	trusted, err := authority.New(time.Now())
-	check(err)
-	check(trusted.Save(dir))
-	runScript(t, "install -m 644 "+dir+"/ca.pem "+hopCA)
+	trusted := certs.NewCA(t)
+	caFile, _ := trusted.Files(t)
+	runScript(t, "install -m 644 "+caFile+" "+hopCA)
 	all := map[string]hopSecurity{}
 	for i, kind := range hopKinds {
 		s := hopSecurity{needsLogin: kind.needsLogin}
@@ -73,14 +64,10 @@ func secureHops(t *testing.T) map[string]hopSecurity {
 		}
 		ca := trusted
 		if kind.untrusted {
-			ca, err = authority.New(time.Now())
-			check(err)
+			ca = certs.New(t, certs.Spec{CommonName: "untrusted CA", CA: true})
 		}
 		if names != nil {
-			check(ca.Issue(dir, control.Certificate{Name: kind.name}, names, time.Now()))
-			pair, err := tls.LoadX509KeyPair(filepath.Join(dir, kind.name+".pem"), filepath.Join(dir, kind.name+".key"))
-			check(err)
-			s.tls = &tls.Config{Certificates: []tls.Certificate{pair}}
+			s.tls = certs.New(t, certs.Spec{CommonName: kind.name, Names: names, Issuer: ca}).Config()
 		}
 		all[hopAddress(i).String()+":25"] = s
 	}

@@ -102,21 +102,17 @@ func awaitComparison(t *testing.T, config, log string, n int) string {
 	start := fmt.Sprintf("of %d recipients, ", n)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		var out bytes.Buffer
+	var out bytes.Buffer
+	testenv.Retry(t, time.Minute, 100*time.Millisecond, func() error {
+		out.Reset()
 		c := compareCmd{Config: config, Logs: []string{log}}
 		err := c.Run(ctx, console.Streams{Out: &out, Err: &out})
-		if strings.HasPrefix(out.String(), start) && (err == nil || errors.Is(err, exitDiffers)) {
-			return out.String()
+		if !strings.HasPrefix(out.String(), start) || (err != nil && !errors.Is(err, exitDiffers)) {
+			return fmt.Errorf("got error %v, want a comparison of %d recipients:\n%s", err, n, out.String())
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("Run() = %v, want a comparison of %d recipients:\n%s", err, n, out.String())
-		}
-	}
+		return nil
+	})
+	return out.String()
 }
 
 // differences returns the groups in a comparison's output, without their log lines.

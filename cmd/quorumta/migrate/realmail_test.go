@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -256,13 +257,10 @@ func awaitIdleNode(t *testing.T, config string) {
 // await waits until a condition is true.
 func await(t *testing.T, what string, is func() bool) {
 	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(time.Minute); !is(); {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal("timed out waiting until " + what)
+	testenv.Retry(t, time.Minute, 50*time.Millisecond, func() error {
+		if !is() {
+			return errors.New("still waiting until " + what)
 		}
-	}
+		return nil
+	})
 }

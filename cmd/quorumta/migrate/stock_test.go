@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -133,19 +134,12 @@ func runScript(t *testing.T, script string) {
 // awaitScript repeats a shell script until it succeeds.
 func awaitScript(t *testing.T, script string) {
 	t.Helper()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(time.Minute); ; {
-		out, err := shell(t, script).CombinedOutput()
-		if err == nil {
-			return
+	testenv.Retry(t, time.Minute, 100*time.Millisecond, func() error {
+		if out, err := shell(t, script).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s\n%w: %s", script, err, out)
 		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("%s\n%v: %s", script, err, out)
-		}
-	}
+		return nil
+	})
 }
 
 // startProcess runs a program until the test ends, and logs its output if the test has failed.

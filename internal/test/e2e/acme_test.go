@@ -6,21 +6,17 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/smtp"
 	"os"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
-
-	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/test/certs"
+	"quorumta/internal/test/nexthop"
 	"quorumta/node/keys/acme/acmetest"
-	"quorumta/node/keys/authority"
 )
 
 // presentedCertificate returns the certificate that a listener presents, or an empty one if the connection
@@ -137,37 +133,12 @@ func TestCertificateThroughDNS(t *testing.T) {
 // hopThatRequestsCertificates starts an SMTP server, and returns its address and the last client certificate.
 func hopThatRequestsCertificates(t *testing.T) (string, *atomic.Pointer[x509.Certificate]) {
 	t.Helper()
-	key, err := authority.NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	own, err := authority.Unsigned(key, []string{"hop.example"}, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	presented := new(atomic.Pointer[x509.Certificate])
-	s := gosmtp.NewServer(gosmtp.BackendFunc(func(*gosmtp.Conn) (gosmtp.Session, error) { return discardingSession{}, nil }))
-	s.TLSConfig = &tls.Config{Certificates: []tls.Certificate{*own}, ClientAuth: tls.RequireAnyClientCert, VerifyConnection: func(c tls.ConnectionState) error {
+	hop := &nexthop.Server{TLS: certs.SelfSigned(t, "hop.example").Config()}
+	hop.TLS.ClientAuth = tls.RequireAnyClientCert
+	hop.TLS.VerifyConnection = func(c tls.ConnectionState) error {
 		presented.Store(c.PeerCertificates[0])
 		return nil
-	}}
-	go func() { _ = s.Serve(l) }()
-	t.Cleanup(func() { _ = s.Close() })
-	return l.Addr().String(), presented
-}
-
-// discardingSession accepts and discards all mail.
-type discardingSession struct{}
-
-func (discardingSession) Reset()                                 {}
-func (discardingSession) Logout() error                          { return nil }
-func (discardingSession) Mail(string, *gosmtp.MailOptions) error { return nil }
-func (discardingSession) Rcpt(string, *gosmtp.RcptOptions) error { return nil }
-func (discardingSession) Data(r io.Reader) error {
-	_, err := io.Copy(io.Discard, r)
-	return err
+	}
+	return hop.Start(t), presented
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
 
 // replaceIn replaces text in a file, as an administrator's editor would.
@@ -24,8 +25,8 @@ func replaceIn(t *testing.T, file, old, text string) {
 // Edits on any node reach all nodes, and changes that would undo others or stop mail are refused.
 func TestApplyFromAnyNode(t *testing.T) {
 	t.Parallel()
-	out, dir := &smarthost{}, t.TempDir()
-	o := proc.Options{Nodes: 3, Smarthost: runSmarthost(t, out, nil), Edit: func(_ string, text []byte) []byte {
+	out, dir := &nexthop.Server{}, t.TempDir()
+	o := proc.Options{Nodes: 3, Smarthost: out.Start(t), Edit: func(_ string, text []byte) []byte {
 		text = bytes.Replace(text, []byte("tls: offer"), []byte("tls: offer, logins: [users]"), 1)
 		return append(text, "logins: [{name: users, password: '\"\"'}]\n"...)
 	}}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 )
 
@@ -69,7 +70,7 @@ func fakeClamd(t *testing.T) string {
 // The border example scans untrusted mail before accepting it, and relays good mail to the internal servers.
 func TestBorderExample(t *testing.T) {
 	t.Parallel()
-	var mail smarthost
+	var mail nexthop.Server
 	behind := startMailertableHop(t, &mail)
 	address := testenv.Address(t).String()
 	spamd, clamd := fakeSpamd(t), fakeClamd(t)
@@ -107,12 +108,12 @@ func TestBorderExample(t *testing.T) {
 			t.Errorf("%s: send = %v, want rejection %q", x.name, err, x.refused)
 		}
 		waitEmpty(t, c)
-		got := mail.arrived(x.name)
+		got := mail.WithSubject(x.name)
 		switch {
 		case (x.refused == "") != (len(got) == 1):
 			t.Errorf("%s: arrived %d times, want once if accepted and never if rejected", x.name, len(got))
-		case len(got) == 1 && (!strings.Contains(got[0].text, x.has) || strings.Contains(got[0].text, "X-Junk: no")):
-			t.Errorf("%s: %q is missing in\n%s", x.name, x.has, got[0].text)
+		case len(got) == 1 && (!strings.Contains(got[0].Content, x.has) || strings.Contains(got[0].Content, "X-Junk: no")):
+			t.Errorf("%s: %q is missing in\n%s", x.name, x.has, got[0].Content)
 		}
 	}
 }

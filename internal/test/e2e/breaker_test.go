@@ -2,12 +2,7 @@ package e2e
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -16,6 +11,7 @@ import (
 	"time"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/test/certs"
 	"quorumta/smtp/smtptest"
 )
 
@@ -95,24 +91,14 @@ sites: [{name: short, messages_per_connection: 3}]
 func TestExpiredClientCertificateDefersMail(t *testing.T) {
 	t.Parallel()
 	hop := smtptest.Postfix(t, "")
-	certFile, keyFile := smtptest.Pair(t, "relay.example")
-	if err := os.Chmod(keyFile, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	original := certs.SelfSigned(t, "relay.example")
+	certFile, keyFile := original.Files(t)
 	reissue := func(firstDay, lastDay int) {
-		pair.Leaf.NotBefore = time.Now().AddDate(0, 0, firstDay)
-		pair.Leaf.NotAfter = time.Now().AddDate(0, 0, lastDay)
-		der, err := x509.CreateCertificate(rand.Reader, pair.Leaf, pair.Leaf, pair.Leaf.PublicKey, pair.PrivateKey)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		renewed := certs.New(t, certs.Spec{
+			CommonName: "relay.example", Names: original.Leaf.DNSNames, Key: original.Key,
+			NotBefore: time.Now().AddDate(0, 0, firstDay), NotAfter: time.Now().AddDate(0, 0, lastDay),
+		})
+		writeSecret(t, certFile, string(renewed.CertPEM))
 	}
 	reissue(-90, -1)
 	c := startCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {

@@ -11,34 +11,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
-
-// selectiveHop is a next hop that accepts only ann's mail and counts RCPT commands.
-type selectiveHop struct {
-	contentHop
-	requested atomic.Int64
-}
-
-// NewSession implements gosmtp.Backend.
-func (p *selectiveHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
-	return selectiveSession{contentSession{&p.contentHop}, p}, nil
-}
-
-type selectiveSession struct {
-	contentSession
-	of *selectiveHop
-}
-
-func (p selectiveSession) Rcpt(to string, _ *gosmtp.RcptOptions) error {
-	p.of.requested.Add(1)
-	if !strings.HasPrefix(to, "ann@") {
-		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "Not here"}
-	}
-	return nil
-}
 
 // startPolicyService runs a policy service that defers clients whose HELO name starts with "new", and returns
 // its address.
@@ -77,14 +52,19 @@ func startPolicyService(t *testing.T) string {
 // Policy rules query the next hop and a policy service, both on a node and in "test session".
 func TestPolicyQueriesNextHopAndPolicyService(t *testing.T) {
 	t.Parallel()
-	hop := &selectiveHop{}
-	server := gosmtp.NewServer(hop)
-	server.Domain = "last.example"
+	var requested atomic.Int64
+	hop := &nexthop.Server{OnRcpt: func(_ nexthop.Message, to string) error {
+		requested.Add(1)
+		if !strings.HasPrefix(to, "ann@") {
+			return nexthop.Reply("550 5.1.1 Not here")
+		}
+		return nil
+	}}
 	rows := fmt.Sprintf(`    - {name: away, if: '!rcpt.verified', do: reject, reply: "550 5.1.1 ${rcpt} is not there"}
     - {name: forged, if: '!sender.verified', do: reject, reply: "550 5.1.8 ${sender} is not there"}
     - {name: grey, verdict: 'policy_service("%s")'}
     - {name: loopback,`, startPolicyService(t))
-	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: listen(t, server), Edit: func(_ string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: hop.Start(t), Edit: func(_ string, config []byte) []byte {
 		return bytes.Replace(config, []byte("    - {name: loopback,"), []byte(rows), 1)
 	}})
 	for range 2 {
@@ -106,7 +86,7 @@ func TestPolicyQueriesNextHopAndPolicyService(t *testing.T) {
 			t.Errorf("RCPT reply = %q, want the policy service's text", text)
 		}
 	}
-	if n := hop.requested.Load(); n != 4 {
+	if n := requested.Load(); n != 4 {
 		t.Errorf("the next hop received %d callouts, want 4: one for each address", n)
 	}
 	script := filepath.Join(t.TempDir(), "dialogue")

@@ -18,6 +18,8 @@ import (
 
 	"quorumta/bench/proc"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/test/certs"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 )
 
@@ -104,19 +106,16 @@ routers: [{name: all, hosts: ["%[3]s"]}]
 func startTrustingRelay(t *testing.T) (c *proc.Cluster, server string, machine *tls.Certificate) {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts a node")
-	cert, key := pemPair(t, "press.corp.example")
-	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
-	if err != nil {
-		t.Fatal(err)
-	}
+	cert := certs.SelfSigned(t, "press.corp.example", "127.0.0.1")
+	pair := cert.TLS()
 	server = testenv.Address(t).String()
-	config := fmt.Sprintf(trustingRelay, server, testenv.Address(t), runSmarthost(t, &smarthost{}, nil))
+	config := fmt.Sprintf(trustingRelay, server, testenv.Address(t), new(nexthop.Server).Start(t))
 	c = startPreparedCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, created []byte) []byte {
 		return []byte("node: n1\n" + strings.TrimSuffix(nodeSettings.FindString(string(created)), "tls:") + config)
 	}}, func(t *testing.T, dir string) {
 		const soa = "@ 60 IN SOA ns.example. hostmaster.example. 1 60 60 60 60\n"
 		for name, text := range map[string]string{
-			"machines.pem": cert, "passwords": "* {PLAIN}sesame\n",
+			"machines.pem": string(cert.CertPEM), "passwords": "* {PLAIN}sesame\n",
 			"reverse.zone": soa + "1.0.1 60 IN PTR scanner.corp.example.\n", "forward.zone": soa + "scanner.corp 60 IN A 127.1.0.1\n",
 		} {
 			writeSecret(t, filepath.Join(dir, "n1", name), text)

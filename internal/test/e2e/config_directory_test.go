@@ -20,6 +20,7 @@ import (
 	"github.com/emersion/go-msgauth/dkim"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
 
 // directoryConfig signs, routes and authenticates with three files. It takes the smarthost's address.
@@ -74,14 +75,14 @@ func submitAsAnn(address, password, subject string) error {
 }
 
 // expect checks that the node at address authenticates, routes and signs with the files of v.
-func (v directoryVersion) expect(t *testing.T, out *smarthost, subject, address string) {
+func (v directoryVersion) expect(t *testing.T, out *nexthop.Server, subject, address string) {
 	t.Helper()
 	waitFor(t, "the node to accept the message "+subject, func(context.Context) bool { return submitAsAnn(address, v.password, subject) == nil })
-	waitFor(t, "the delivery of "+subject, func(context.Context) bool { return len(out.arrived(subject)) > 0 })
-	got := out.arrived(subject)[0]
+	waitFor(t, "the delivery of "+subject, func(context.Context) bool { return len(out.WithSubject(subject)) > 0 })
+	got := out.WithSubject(subject)[0]
 	record := "v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(v.key.Public().(ed25519.PublicKey))
-	signatures, err := dkim.VerifyWithOptions(strings.NewReader(got.text), &dkim.VerifyOptions{LookupTXT: func(string) ([]string, error) { return []string{record}, nil }})
-	if err != nil || len(signatures) != 1 || signatures[0].Err != nil || got.to[0] != v.target {
+	signatures, err := dkim.VerifyWithOptions(strings.NewReader(got.Content), &dkim.VerifyOptions{LookupTXT: func(string) ([]string, error) { return []string{record}, nil }})
+	if err != nil || len(signatures) != 1 || signatures[0].Err != nil || got.To[0] != v.target {
 		t.Errorf("%s: %+v (%v), want it signed with the pushed key and sent to %s", subject, got, err, v.target)
 	}
 }
@@ -89,8 +90,8 @@ func (v directoryVersion) expect(t *testing.T, out *smarthost, subject, address 
 // Nobody copies a file: a push, a join, a damaged node, a rollback and a restore all get the files from the cluster.
 func TestPushedDirectoryReachesEveryNode(t *testing.T) {
 	t.Parallel()
-	out, dir := &smarthost{}, t.TempDir()
-	o := proc.Options{Nodes: 1, Smarthost: runSmarthost(t, out, nil), Edit: func(_ string, config []byte) []byte {
+	out, dir := &nexthop.Server{}, t.TempDir()
+	o := proc.Options{Nodes: 1, Smarthost: out.Start(t), Edit: func(_ string, config []byte) []byte {
 		config = bytes.Replace(config, []byte("tls: offer"), []byte("tls: offer, logins: [users]"), 1)
 		return append(config, "logins: [{name: users, password: '\"\"'}]\n"...)
 	}}

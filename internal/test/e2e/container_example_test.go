@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"quorumta/internal/test/certs"
 	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )
@@ -16,13 +17,10 @@ import (
 // In the container example, environment variables set the allowed clients, their sender domains and the
 // provider.
 func TestContainerExample(t *testing.T) {
-	cert, key := smtptest.Pair(t, "out.provider.example")
-	pair, err := tls.LoadX509KeyPair(cert, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	hop := &smarthost{logins: map[string]string{"fair": "tombola"}}
-	_, port, err := net.SplitHostPort(runSmarthost(t, hop, &tls.Config{Certificates: []tls.Certificate{pair}}))
+	cert := certs.SelfSigned(t, "out.provider.example")
+	certFile, _ := cert.Files(t)
+	hop := newSmarthost(cert, "fair", "tombola")
+	_, port, err := net.SplitHostPort(hop.Start(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +32,7 @@ func TestContainerExample(t *testing.T) {
 	} {
 		t.Setenv("RELAY_"+name, value)
 	}
-	t.Setenv("SSL_CERT_FILE", cert)
+	t.Setenv("SSL_CERT_FILE", certFile)
 	inside, logins := testenv.Address(t).String(), testenv.Address(t).String()
 	zone := "$ORIGIN example.\n@ 60 IN SOA ns. ops. 1 60 60 60 60\nout.provider 60 IN A 127.0.0.1\n" + strings.TrimSuffix(smtptest.Domain, ".example") + " 60 IN A 192.0.2.1\n"
 	c := exampleNode(t, "container", map[string]string{"example.zone": zone}, func(config string) string {
@@ -57,12 +55,12 @@ func TestContainerExample(t *testing.T) {
 	dialSMTP(t, inside).sendMessage("cron", "box@"+smtptest.Domain, "", "Received: from pod4\r\nSubject: a network\r\n\r\nx")
 	waitEmpty(t, c)
 	for _, s := range append(cases, submissionCase{name: "a network", from: "cron@relay.fair.example"}) {
-		got := hop.arrived(s.name)
+		got := hop.WithSubject(s.name)
 		if (s.code == 0) != (len(got) == 1) {
 			t.Errorf("%s: arrived %d times, want once if accepted and never if rejected", s.name, len(got))
 		}
 		for _, a := range got {
-			if a.from != s.from || a.login != "fair" || !a.tls || strings.Contains(a.text, "127.0.0.1") || strings.Contains(a.text, "from pod4") {
+			if a.From != s.from || a.Login != "fair" || !a.TLS || strings.Contains(a.Content, "127.0.0.1") || strings.Contains(a.Content, "from pod4") {
 				t.Errorf("%s: arrived as %+v, want the same sender, login fair, TLS and no client details", s.name, a)
 			}
 		}

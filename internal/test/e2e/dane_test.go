@@ -3,17 +3,11 @@ package e2e
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
-	"math/big"
 	"net"
 	"net/netip"
 	"slices"
@@ -22,10 +16,10 @@ import (
 	"testing"
 	"time"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
 	"quorumta/internal/dns/dnstest"
+	"quorumta/internal/test/certs"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 )
 
@@ -35,30 +29,12 @@ type exchanger struct {
 	got map[string]bool
 }
 
-// NewSession implements gosmtp.Backend.
-func (e *exchanger) NewSession(c *gosmtp.Conn) (gosmtp.Session, error) {
-	_, secret := c.TLSConnectionState()
-	return incoming{e, secret}, nil
-}
-
-type incoming struct {
-	*exchanger
-	secret bool
-}
-
-func (incoming) Reset()                                 {}
-func (incoming) Logout() error                          { return nil }
-func (incoming) Mail(string, *gosmtp.MailOptions) error { return nil }
-func (i incoming) Rcpt(to string, _ *gosmtp.RcptOptions) error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.got[to] = i.secret
+// recordRecipient records at RCPT, because even an address must not reach a host that DANE forbids.
+func (e *exchanger) recordRecipient(m nexthop.Message, to string) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.got[to] = m.TLS
 	return nil
-}
-
-func (incoming) Data(r io.Reader) error {
-	_, err := io.Copy(io.Discard, r)
-	return err
 }
 
 // listen25 accepts mail on port 25 of addr until the test ends.
@@ -68,15 +44,8 @@ func (e *exchanger) listen25(t *testing.T, addr netip.Addr, config *tls.Config) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := gosmtp.NewServer(e)
-	server.Domain, server.TLSConfig = "mx.example", config
-	ended := make(chan error, 1)
-	go func() { ended <- server.Serve(listener) }()
-	t.Cleanup(func() {
-		_ = server.Close()
-		_ = listener.Close() // Close misses it if Serve has not started yet
-		<-ended
-	})
+	server := &nexthop.Server{TLS: config, OnRcpt: e.recordRecipient}
+	server.Serve(t, listener)
 }
 
 // startDANEZones serves test domains, each named after what is right or wrong with its DANE setup.
@@ -84,8 +53,9 @@ func startDANEZones(t *testing.T, e *exchanger) *dnstest.Servers {
 	t.Helper()
 	testenv.Root(t, "MX records lead to port 25")
 	secret, clear := dnstest.Address(), dnstest.Address()
-	cert, digest := daneCertificate(t)
-	e.listen25(t, secret, &tls.Config{Certificates: []tls.Certificate{cert}})
+	cert := certs.New(t, certs.Spec{NotAfter: time.Now().Add(-time.Hour)}) // DANE-EE ignores names and expiry
+	digest := fmt.Sprintf("%x", sha256.Sum256(cert.Leaf.RawSubjectPublicKeyInfo))
+	e.listen25(t, secret, cert.Config())
 	e.listen25(t, clear, nil)
 	right, wrong := "TLSA 3 1 1 "+digest, "TLSA 3 1 1 "+strings.Repeat("0", 64)
 	unusable := "TLSA 1 1 1 " + digest
@@ -107,25 +77,6 @@ func startDANEZones(t *testing.T, e *exchanger) *dnstest.Servers {
 		dnstest.Zone{Name: "expired", State: dnstest.Expired, Records: mail},
 		dnstest.Zone{Name: "broken", State: dnstest.Broken, Records: mail},
 	)
-}
-
-// daneCertificate returns an expired certificate without names, and the digest for its TLSA 3 1 1 record.
-func daneCertificate(t *testing.T) (tls.Certificate, string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(-time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	spki, err := x509.MarshalPKIXPublicKey(key.Public())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, fmt.Sprintf("%x", sha256.Sum256(spki))
 }
 
 // A real node sends to domains in signed zones. Mail that DANE forbids is deferred, and none of it is sent in

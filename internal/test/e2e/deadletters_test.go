@@ -5,43 +5,27 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
-
-	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/bench/proc"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/test/nexthop"
 	"quorumta/queue/event"
 )
-
-// forgetfulHop is a next hop that does not know the "lost" recipients until open is set.
-type forgetfulHop struct{ deferringHop }
-
-// NewSession implements gosmtp.Backend.
-func (h *forgetfulHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
-	return &forgetfulSession{recordingSession{recordingHop: &h.recordingHop}, h}, nil
-}
-
-type forgetfulSession struct {
-	recordingSession
-	hop *forgetfulHop
-}
-
-func (s *forgetfulSession) Rcpt(to string, o *gosmtp.RcptOptions) error {
-	if strings.HasPrefix(to, "lost") && !s.hop.open.Load() {
-		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "User unknown"}
-	}
-	return s.recordingSession.Rcpt(to, o)
-}
 
 // With the default configuration, mail whose bounce fails raises an alert and survives the loss of a node. One
 // command then delivers it to the failed recipients, once.
 func TestDeadLettersAreResentOnce(t *testing.T) {
 	t.Parallel()
-	hop := new(forgetfulHop)
-	server := gosmtp.NewServer(hop)
-	server.Domain = "next.example"
-	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: listen(t, server)})
+	var repaired atomic.Bool
+	hop := &nexthop.Server{OnRcpt: func(_ nexthop.Message, to string) error {
+		if strings.HasPrefix(to, "lost") && !repaired.Load() {
+			return nexthop.Reply("550 5.1.1 User unknown")
+		}
+		return nil
+	}}
+	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: hop.Start(t)})
 	second, third := c.Nodes[1], c.Nodes[2]
 	var ids []string
 	for _, n := range c.Nodes {
@@ -73,7 +57,7 @@ func TestDeadLettersAreResentOnce(t *testing.T) {
 	eventually(t, second, "queue", "dismiss", ids[2])
 	mustFail(t, 2, "ID is empty", "queue", "resend", "", "--failed", "--config", second.Config)
 	c.Nodes[0].Kill()
-	hop.open.Store(true)
+	repaired.Store(true)
 	if got := eventually(t, second, "queue", "resend", "--failed", "--sender", "lost@us.example", "--dry-run"); !strings.Contains(got, "would change 2 messages") {
 		t.Errorf("the dry run printed %s, want 2 messages", got)
 	}
@@ -82,11 +66,9 @@ func TestDeadLettersAreResentOnce(t *testing.T) {
 	eventually(t, third, "queue", "resend", "--failed", "--sender", "lost@us.example")
 	awaitDeadLetters(0)
 	waitEmpty(t, c)
-	hop.mu.Lock()
-	defer hop.mu.Unlock()
 	var got []string
-	for _, m := range hop.got {
-		if name, ok := strings.CutSuffix(strings.TrimSpace(m.to), "@x.example"); ok {
+	for _, m := range hop.Messages() {
+		if name, ok := strings.CutSuffix(strings.Join(m.To, " "), "@x.example"); ok {
 			got = append(got, name)
 		}
 	}

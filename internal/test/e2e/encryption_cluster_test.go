@@ -14,6 +14,7 @@ import (
 	"quorumta/bench/proc"
 	"quorumta/bench/subject"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/test/nexthop"
 )
 
 // keyFileOf returns the path of a node's key file.
@@ -77,8 +78,8 @@ drain_grace: 1s
 // Encryption is turned on in a cluster whose witness has a pushed password. Then a node gets a wrong key.
 func TestEncryptionKeysInARunningCluster(t *testing.T) {
 	t.Parallel()
-	hop := new(deferringHop)
-	o := proc.Options{Nodes: 2, Smarthost: serveHop(t, hop)}
+	hop := newDeferringHop()
+	o := proc.Options{Nodes: 2, Smarthost: hop.Start(t)}
 	c, key, pushed := startCluster(t, o), generateKey(t), filepath.Join(t.TempDir(), "pushed.yaml")
 	witness, err := c.Join(t.Context(), "n3", "", "--witness")
 	if err == nil {
@@ -158,7 +159,7 @@ func TestEncryptionKeysInARunningCluster(t *testing.T) {
 	must(t, "cluster", "config", "push", pushed, "--config", second.Config)
 	hop.open.Store(true)
 	eventually(t, second, "queue", "retry", "--all")
-	waitFor(t, "the delivery", func(context.Context) bool { return len(hop.all()) == 1 })
+	waitFor(t, "the delivery", func(context.Context) bool { return len(hop.Messages()) == 1 })
 
 	late, err := c.Join(t.Context(), "n4", "", "--witness")
 	if err != nil {
@@ -195,8 +196,8 @@ func checkEncryptionIsReported(t *testing.T, full, witness *proc.Node, keyID str
 // A cluster that starts with a key stores nothing unencrypted, and its backup is useless without the key.
 func TestRestoreChecksEncryptionKeys(t *testing.T) {
 	t.Parallel()
-	out, dir, backup, key := &smarthost{}, t.TempDir(), filepath.Join(t.TempDir(), "backup"), generateKey(t)
-	o := proc.Options{Nodes: 1, Smarthost: runSmarthost(t, out, nil), Edit: func(_ string, config []byte) []byte {
+	out, dir, backup, key := &nexthop.Server{}, t.TempDir(), filepath.Join(t.TempDir(), "backup"), generateKey(t)
+	o := proc.Options{Nodes: 1, Smarthost: out.Start(t), Edit: func(_ string, config []byte) []byte {
 		config = bytes.Replace(config, []byte("tls: offer"), []byte("tls: offer, logins: [users]"), 1)
 		return subject.Configure(config, `logins: [{name: users, password: '""'}]`)
 	}}

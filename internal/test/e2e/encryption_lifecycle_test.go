@@ -36,8 +36,8 @@ func checkDigestIsPrivate(t *testing.T, full, witness *proc.Node) {
 
 func TestLifeCycleOfEncryptionKeys(t *testing.T) {
 	t.Parallel()
-	hop := new(deferringHop)
-	o := proc.Options{Nodes: 1, Smarthost: serveHop(t, hop), Edit: func(_ string, config []byte) []byte {
+	hop := newDeferringHop()
+	o := proc.Options{Nodes: 1, Smarthost: hop.Start(t), Edit: func(_ string, config []byte) []byte {
 		return []byte(replaceOnce(t, string(config), "keep: {", "keep: {content: 1d, "))
 	}}
 	n := startCluster(t, o).Nodes[0]
@@ -59,7 +59,7 @@ func TestLifeCycleOfEncryptionKeys(t *testing.T) {
 	// Retained and queued mail from before encryption is counted.
 	send("now@x.example")
 	send("later@x.example")
-	waitFor(t, "the delivery", func(context.Context) bool { return len(hop.all()) == 1 })
+	waitFor(t, "the delivery", func(context.Context) bool { return len(hop.Messages()) == 1 })
 	load(old.Key)
 	awaitActiveKey(t, old.ID, n)
 	waitFor(t, "two unencrypted messages", func(context.Context) bool { return status(t, n.Config).Encryption.UnencryptedMessages == 2 })

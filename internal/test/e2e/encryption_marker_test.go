@@ -158,7 +158,7 @@ func decompressedStreams(text []byte) (streams [][]byte) {
 
 // startMarkerCluster starts two nodes in different zones, which makes them compress content, and a witness.
 func startMarkerCluster(t *testing.T, hop *deferringHop) *proc.Cluster {
-	c := startCluster(t, proc.Options{Nodes: 2, Smarthost: serveHop(t, hop), Edit: func(name string, config []byte) []byte {
+	c := startCluster(t, proc.Options{Nodes: 2, Smarthost: hop.Start(t), Edit: func(name string, config []byte) []byte {
 		if name == "n3" { // a joining node inherits the shared settings
 			return config
 		}
@@ -188,7 +188,7 @@ func startMarkerCluster(t *testing.T, hop *deferringHop) *proc.Cluster {
 // it must find none of the later mail, nor the key.
 func TestEncryptedMailLeavesNoTrace(t *testing.T) {
 	t.Parallel()
-	hop := new(deferringHop)
+	hop := newDeferringHop()
 	c := startMarkerCluster(t, hop)
 	first, keyFile, backup := c.Nodes[0], filepath.Join(t.TempDir(), "keys"), filepath.Join(t.TempDir(), "backup")
 	const queued = 6 // four messages, a bounce and a journal report
@@ -220,8 +220,8 @@ func TestEncryptedMailLeavesNoTrace(t *testing.T) {
 	eventually(t, first, "queue", "retry", "--all")
 	waitEmpty(t, c)
 	var delivered []byte
-	for _, m := range hop.all() {
-		delivered = append(delivered, m.content...)
+	for _, m := range hop.Messages() {
+		delivered = append(delivered, m.Content...)
 	}
 	for _, m := range []markedMail{plain, encrypted} {
 		if got := m.foundIn([][]byte{delivered}); len(got) != len(m) || !bytes.Contains(delivered, []byte("Subject: [TAG] "+m["edited"])) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/smtp/smtptest"
+	"quorumta/internal/test/certs"
 )
 
 // A configuration that uses every key, keyword and function of an earlier release still validates.
@@ -30,10 +30,7 @@ func TestOfferedWords(t *testing.T) {
 	}
 	dir := t.TempDir()
 	config := replaceOnce(t, string(text), "/etc/aliases.db", filepath.Join(dir, "aliases.db"))
-	cert, key := smtptest.Pair(t, "relay1.example.com")
-	for name, from := range map[string]string{"cert.pem": cert, "key.pem": key} {
-		err = errors.Join(err, os.Rename(from, filepath.Join(dir, name)))
-	}
+	certs.SelfSigned(t, "relay1.example.com").Write(t, filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
 	for name, text := range map[string]string{
 		"quorumta.yaml": config, "aliases.db": "", "secrets": strings.Repeat("0123456789abcdef", 2) + "\n", "aliases": "a: b@corp.example\n",
 		"postgres.dsn": "postgres://relay:x@db.example/mail\n", "mysql.dsn": "relay:x@tcp(db.example:3306)/mail\n",
@@ -42,7 +39,7 @@ func TestOfferedWords(t *testing.T) {
 	} {
 		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	err = errors.Join(err, os.Chmod(filepath.Join(dir, "key.pem"), 0o600), os.Mkdir(filepath.Join(dir, "reports"), 0o700))
+	err = errors.Join(err, os.Mkdir(filepath.Join(dir, "reports"), 0o700))
 	if err != nil {
 		t.Fatal(err)
 	}

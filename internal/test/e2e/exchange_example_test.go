@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"flag"
 	"os"
 	"os/exec"
@@ -16,8 +15,9 @@ import (
 	"github.com/go-ldap/ldap/v3"
 	"golang.org/x/text/encoding/unicode"
 
+	"quorumta/internal/test/certs"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
-	"quorumta/smtp/smtptest"
 )
 
 var runSamba = flag.Bool("samba", false, "test the Exchange example against Samba's domain controller")
@@ -43,35 +43,14 @@ func inPrivateNetwork(t *testing.T) bool {
 	return false
 }
 
-// pemPair returns a self-signed certificate for a name and for 127.0.0.1, and its key.
-func pemPair(t *testing.T, name string) (cert, key string) {
-	t.Helper()
-	read := func(path string) string {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(text)
-	}
-	certFile, keyFile := smtptest.Pair(t, name)
-	return read(certFile), read(keyFile)
-}
-
-// certPool returns a pool with one certificate.
-func certPool(cert string) *x509.CertPool {
-	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM([]byte(cert))
-	return pool
-}
-
 // startDomainController provisions the domain corp.example and serves it at ldaps://127.0.0.1. It returns the
 // server's certificate, and a function that stops the server.
-func startDomainController(t *testing.T) (cert string, stop func()) {
+func startDomainController(t *testing.T) (certPEM string, stop func()) {
 	t.Helper()
 	dir := t.TempDir()
-	cert, key := pemPair(t, "dc1.corp.example")
-	writeSecret(t, dir+"/dc.pem", cert)
-	writeSecret(t, dir+"/dc.key", key)
+	cert := certs.SelfSigned(t, "dc1.corp.example", "127.0.0.1")
+	writeSecret(t, dir+"/dc.pem", string(cert.CertPEM))
+	writeSecret(t, dir+"/dc.key", string(cert.KeyPEM))
 	writeSecret(t, dir+"/empty.conf", "") // instead of the machine's configuration
 	provision := exec.CommandContext(t.Context(), testenv.Program(t, "samba-ad-provision", "samba-tool"), "domain", "provision",
 		"--configfile="+dir+"/empty.conf", "--targetdir="+dir, "--realm=CORP.EXAMPLE", "--domain=CORP", "--host-name=dc1", "--host-ip=127.0.0.1",
@@ -100,12 +79,12 @@ func startDomainController(t *testing.T) (cert string, stop func()) {
 	var c *ldap.Conn
 	waitFor(t, "the domain controller", func(context.Context) bool {
 		var err error
-		c, err = ldap.DialURL("ldaps://127.0.0.1", ldap.DialWithTLSConfig(&tls.Config{RootCAs: certPool(cert)}))
+		c, err = ldap.DialURL("ldaps://127.0.0.1", ldap.DialWithTLSConfig(&tls.Config{RootCAs: cert.Pool()}))
 		return err == nil
 	})
 	defer func() { _ = c.Close() }()
 	populateDomain(t, c)
-	return cert, stop
+	return string(cert.CertPEM), stop
 }
 
 // populateDomain adds the relay's account, two users, a disabled user and a distribution group.
@@ -213,15 +192,16 @@ func TestExchangeExample(t *testing.T) {
 		return
 	}
 	domainCA, stopDomainController := startDomainController(t)
-	cert, key := pemPair(t, "relay.corp.example")
-	hopCert, hopKey := pemPair(t, "mail.protection.outlook.com")
-	pair, err := tls.X509KeyPair([]byte(hopCert), []byte(hopKey))
-	if err != nil {
-		t.Fatal(err)
+	cert := certs.SelfSigned(t, "relay.corp.example", "127.0.0.1")
+	hopCert := certs.SelfSigned(t, "mail.protection.outlook.com", "127.0.0.1")
+	hop := &nexthop.Server{TLS: hopCert.Config()}
+	hop.TLS.ClientAuth = tls.RequireAndVerifyClientCert
+	hop.TLS.ClientCAs = cert.Pool()
+	next := hop.Start(t)
+	files := map[string]string{
+		"ad-ca.pem": domainCA, "ad.password": domainPassword + "\n",
+		"connector.pem": string(cert.CertPEM), "connector.key": string(cert.KeyPEM), "microsoft.pem": string(hopCert.CertPEM),
 	}
-	hop := &smarthost{}
-	next := runSmarthost(t, hop, &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: certPool(cert)})
-	files := map[string]string{"ad-ca.pem": domainCA, "ad.password": domainPassword + "\n", "connector.pem": cert, "connector.key": key, "microsoft.pem": hopCert}
 	c := exampleNode(t, "exchange", files, func(config string) string {
 		config = strings.NewReplacer("dc1.corp.example", "127.0.0.2", "dc2.corp.example", "127.0.0.1").Replace(config) // the first is down
 		config = replaceOnce(t, config, "smtp: {tls: {", "smtp: {tls: {ca: microsoft.pem, ")
@@ -234,8 +214,8 @@ func TestExchangeExample(t *testing.T) {
 	}
 	waitEmpty(t, c)
 	for name, x := range exchangeCases() {
-		got := hop.arrived(name)
-		if x.code != 0 && len(got) > 0 || x.code == 0 && (len(got) != 1 || !got[0].tls || !slices.Equal(got[0].to, []string{x.delivered})) {
+		got := hop.WithSubject(name)
+		if x.code != 0 && len(got) > 0 || x.code == 0 && (len(got) != 1 || !got[0].TLS || !slices.Equal(got[0].To, []string{x.delivered})) {
 			t.Errorf("%s: arrived as %+v, want the recipient %q", name, got, x.delivered)
 		}
 	}
@@ -261,10 +241,10 @@ func TestExchangeExamplePassesCheck(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, key := pemPair(t, "relay.corp.example")
+	cert := certs.SelfSigned(t, "relay.corp.example", "127.0.0.1")
 	for name, text := range map[string]string{
 		"quorumta.yaml": replaceOnce(t, string(text), "user: quorumta\n", "data: data\n"),
-		"ad-ca.pem":     cert, "ad.password": "x\n", "connector.pem": cert, "connector.key": key,
+		"ad-ca.pem":     string(cert.CertPEM), "ad.password": "x\n", "connector.pem": string(cert.CertPEM), "connector.key": string(cert.KeyPEM),
 	} {
 		writeSecret(t, filepath.Join(dir, name), text)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 	"quorumta/smtp/smtptest"
 )
 
@@ -26,7 +27,7 @@ func TestBouncesOfRealServers(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	n, origin := c.Nodes[0], new(recordingHop)
+	n, origin := c.Nodes[0], new(nexthop.Server)
 	// Our node is also their next hop.
 	postfix, exim := smtptest.Postfix(t, n.SMTP), smtptest.Exim(t, n.SMTP)
 	config, err := os.ReadFile(n.Config)
@@ -39,7 +40,7 @@ func TestBouncesOfRealServers(t *testing.T) {
   - {name: postfix, if: 'rcpt.domain == "postfix.example"', hosts: [%[2]q]}
   - {name: exim, hosts: [%[3]q]}
 batv: {if: 'sender.local == "signed"', keys: {1: %[4]s}, key: 1, with_id: true}
-`, serveHop(t, origin), postfix.Address, exim.Address, key))
+`, origin.Start(t), postfix.Address, exim.Address, key))
 	config = []byte(replaceOnce(t, string(config), "    - {name: loopback,",
 		"    - {name: gone, if: 'client.helo == \"them.example\" && rcpt.domain != \"us.example\"', do: reject, reply: 550 5.1.1 nobody of that name}\n    - {name: loopback,"))
 	if err := os.WriteFile(n.Config, config, 0o600); err != nil {
@@ -55,7 +56,7 @@ batv: {if: 'sender.local == "signed"', keys: {1: %[4]s}, key: 1, with_id: true}
 	}
 	// Without our Received header, only the return path identifies the message.
 	want[dialSMTP(t, n.SMTP).sendMessage("signed@us.example", "hidden-ann@postfix.example", "", "Subject: signed\r\n\r\nx")] = "hidden-ann@postfix.example"
-	waitFor(t, "the bounces to reach their senders", func(context.Context) bool { return len(origin.all()) == len(want) })
+	waitFor(t, "the bounces to reach their senders", func(context.Context) bool { return len(origin.Messages()) == len(want) })
 	for id, to := range want {
 		var got []string
 		for line := range strings.Lines(must(t, "events", "--id", id, "--config", n.Config)) {
@@ -69,6 +70,6 @@ batv: {if: 'sender.local == "signed"', keys: {1: %[4]s}, key: 1, with_id: true}
 		}
 	}
 	if t.Failed() {
-		t.Log(origin.all())
+		t.Log(origin.Messages())
 	}
 }

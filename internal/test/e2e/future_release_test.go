@@ -6,20 +6,17 @@ import (
 	"testing"
 	"time"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
 
 // A message with a future release time (RFC 4865) waits until then and shows that reason. Another node
 // releases it if the accepting node dies.
 func TestFutureReleaseSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
-	var next recordingHop
-	server := gosmtp.NewServer(&next)
-	server.Domain = "last.example"
+	var next nexthop.Server
 	c := startCluster(t, proc.Options{
-		Nodes: 3, Smarthost: listen(t, server),
+		Nodes: 3, Smarthost: next.Start(t),
 		Edit: func(_ string, config []byte) []byte {
 			return []byte(strings.Replace(string(config), "tls: offer", "tls: offer, future_release: {from: loopback, max: 1d}", 1))
 		},
@@ -37,12 +34,7 @@ func TestFutureReleaseSurvivesNodeFailure(t *testing.T) {
 		return status == 0 && strings.Contains(out, "waits for the release time that the sender requested")
 	})
 	c.Nodes[0].Kill()
-	got := func() int {
-		next.mu.Lock()
-		defer next.mu.Unlock()
-		return len(next.got)
-	}
-	waitFor(t, "the message to be delivered", func(context.Context) bool { return got() == 1 })
+	waitFor(t, "the message to be delivered", func(context.Context) bool { return len(next.Messages()) == 1 })
 	if early := hold - time.Since(start); early > 0 {
 		t.Errorf("the message was released %v early", early)
 	}

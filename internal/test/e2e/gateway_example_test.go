@@ -10,6 +10,7 @@ import (
 
 	"quorumta/bench/proc"
 	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 )
 
@@ -61,7 +62,7 @@ func TestGatewayExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var servers, barges, books, outside smarthost
+	var servers, barges, books, outside nexthop.Server
 	routes := strings.NewReplacer("[mail.canal.example]", startMailertableHop(t, &servers), "[barges.canal.example]", startMailertableHop(t, &barges),
 		"[books.canal.example]:2525", startMailertableHop(t, &books)).Replace(string(table))
 	address := testenv.Address(t).String()
@@ -74,7 +75,7 @@ func TestGatewayExample(t *testing.T) {
 	const inside, known, untrusted = "10.8.0.7", "203.0.113.40", "198.51.100.200"
 	for _, x := range []struct {
 		name, client, from, to, refused string
-		at                              *smarthost
+		at                              *nexthop.Server
 	}{
 		{"in", known, "eve@buyer.example", "ann@canal.example", "", &servers},
 		{"to a server of its own", known, "eve@buyer.example", "tolls@canal.example", "", &books},
@@ -95,7 +96,7 @@ func TestGatewayExample(t *testing.T) {
 		if x.at == nil {
 			continue
 		}
-		if got := x.at.arrived(x.name); len(got) != 1 || !strings.Contains(got[0].text, "\r\nX-Looked-At: yes\r\n") {
+		if got := x.at.WithSubject(x.name); len(got) != 1 || !strings.Contains(got[0].Content, "\r\nX-Looked-At: yes\r\n") {
 			t.Errorf("%s: arrived as %+v, want one message with the milter's header", x.name, got)
 		}
 	}
@@ -107,7 +108,7 @@ func TestGatewayExample(t *testing.T) {
 		return c.Query(ctx, &page, "queue", "list", "--state", "held") == nil && len(page.Messages) == 1 && releaseMessage(ctx, c, page.Messages[0].ID)
 	})
 	waitEmpty(t, c)
-	if got := servers.arrived("held"); len(got) != 1 {
+	if got := servers.WithSubject("held"); len(got) != 1 {
 		t.Errorf("the released message arrived %d times, want 1", len(got))
 	}
 }

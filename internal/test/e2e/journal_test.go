@@ -12,26 +12,11 @@ import (
 	"testing"
 	"time"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
 
 var journalKills = flag.Int("journal.kills", 1, "how often TestJournalWhileNodesDie kills a node")
-
-// serveHop runs a next hop until the test ends and returns its address.
-func serveHop(t *testing.T, hop gosmtp.Backend) string {
-	server := gosmtp.NewServer(hop)
-	server.Domain = "next.example"
-	return listen(t, server)
-}
-
-// all returns the messages received so far.
-func (o *recordingHop) all() []receivedMessage {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return slices.Clone(o.got)
-}
 
 // queueID matches the IDs in our Received headers. A journal report has its own ID first, then that of the
 // journaled message.
@@ -41,9 +26,9 @@ var queueID = regexp.MustCompile(`\sid\s+([0-9a-z]{20})\b`)
 // journal report that contains all of it. The report is sent once, unless it is recorded as in doubt.
 func TestJournalWhileNodesDie(t *testing.T) {
 	t.Parallel()
-	hop, archive := new(recordingHop), new(recordingHop)
+	hop, archive := new(nexthop.Server), new(nexthop.Server)
 	rows := fmt.Sprintf("routers:\n  - {name: archive, if: 'rcpt.domain == \"archive.example\"', hosts: [%q]}\n  - {name: out, hosts: [%q], journal: all@archive.example}\n",
-		serveHop(t, archive), serveHop(t, hop))
+		archive.Start(t), hop.Start(t))
 	c := startCluster(t, proc.Options{Nodes: 3, Edit: func(name string, config []byte) []byte {
 		return quickRetry(name, routing.ReplaceAllLiteral(config, []byte(rows)))
 	}})
@@ -56,27 +41,27 @@ func TestJournalWhileNodesDie(t *testing.T) {
 			doubts[e.ID]++
 		}
 	}
-	copies, reports, twice := map[string]int{}, map[string]receivedMessage{}, 0
-	for _, r := range archive.all() {
-		ids := queueID.FindAllStringSubmatch(r.content, 2)
+	copies, reports, twice := map[string]int{}, map[string]nexthop.Message{}, 0
+	for _, r := range archive.Messages() {
+		ids := queueID.FindAllStringSubmatch(r.Content, 2)
 		report, message := ids[0][1], ids[1][1]
 		if copies[message]++; copies[message] > 1+doubts[report] {
 			t.Errorf("%s has %d journal reports, but only %d are recorded as in doubt", message, copies[message], doubts[report])
 		}
 		reports[message], twice = r, twice+min(copies[message]-1, 1)
 	}
-	for _, m := range hop.all() {
-		id := queueID.FindStringSubmatch(m.content)[1]
-		if r := reports[id].content; !strings.Contains(r, m.content) || !strings.Contains(r, "\r\nRecipient: ann@x.example\r\n") {
-			t.Errorf("%s was delivered with %d bytes, but its journal report (%d bytes) lacks the content or recipient", id, len(m.content), len(r))
+	for _, m := range hop.Messages() {
+		id := queueID.FindStringSubmatch(m.Content)[1]
+		if r := reports[id].Content; !strings.Contains(r, m.Content) || !strings.Contains(r, "\r\nRecipient: ann@x.example\r\n") {
+			t.Errorf("%s was delivered with %d bytes, but its journal report (%d bytes) lacks the content or recipient", id, len(m.Content), len(r))
 		}
-		subject, _, _ := strings.Cut(m.content[strings.Index(m.content, "Subject: "):], "\r\n")
+		subject, _, _ := strings.Cut(m.Content[strings.Index(m.Content, "Subject: "):], "\r\n")
 		delete(accepted, subject)
 	}
 	if len(accepted) > 0 {
 		t.Errorf("accepted and not delivered: %v", accepted)
 	}
-	t.Logf("%d kills, %d deliveries, %d messages with a report, %d second reports, all in doubt", *journalKills, len(hop.all()), len(reports), twice)
+	t.Logf("%d kills, %d deliveries, %d messages with a report, %d second reports, all in doubt", *journalKills, len(hop.Messages()), len(reports), twice)
 }
 
 // killUnderLoad sends mail while it kills and restarts nodes in turn. It returns the Subject headers of the
@@ -131,8 +116,8 @@ func killUnderLoad(t *testing.T, c *proc.Cluster, kills int) map[string]bool {
 // receives it once it is fixed.
 func TestRejectedJournalReportStaysQueued(t *testing.T) {
 	t.Parallel()
-	hop := new(deferringHop)
-	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: serveHop(t, hop), Edit: func(_ string, config []byte) []byte {
+	hop := newDeferringHop()
+	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: hop.Start(t), Edit: func(_ string, config []byte) []byte {
 		text := replaceOnce(t, string(config), "F 2h 15m, G 16h 1h 1.5, F 4d 6h", "F 1s 1s")
 		text = replaceOnce(t, text, "    - {name: loopback,", "    - {name: all, journal: later@archive.example}\n    - {name: loopback,")
 		return []byte(replaceOnce(t, text, "\nrouters:", "\nrouters:\n  - {name: watched, if: 'header[\"Subject\"] == \"secret\"', journal: bad@archive.example}\n#"))
@@ -143,13 +128,13 @@ func TestRejectedJournalReportStaysQueued(t *testing.T) {
 	}
 	rejections := regexp.MustCompile(`(?m)^quorumta_delivery_journal_refused_total(\{.*\})? 2$`)
 	waitFor(t, "one archive to reject the report, and its retries to expire at the other", func(context.Context) bool { return rejections.MatchString(metricsOf(t, n)) })
-	if events := eventually(t, n, "events"); strings.Contains(events, `"failed"`) || strings.Contains(events, `"expired"`) || len(hop.all()) != 1 {
+	if events := eventually(t, n, "events"); strings.Contains(events, `"failed"`) || strings.Contains(events, `"expired"`) || len(hop.Messages()) != 1 {
 		t.Errorf("the journal report was discarded, or a bounce was sent:\n%s", events)
 	}
 	hop.open.Store(true)
 	eventually(t, n, "queue", "retry", "--all")
-	waitFor(t, "the report to reach the archive that takes it", func(context.Context) bool { return len(hop.all()) == 2 })
-	if r := hop.all()[1]; r.to != "later@archive.example" || !strings.Contains(r.content, "X-MS-Journal-Report:") {
+	waitFor(t, "the report to reach the archive that takes it", func(context.Context) bool { return len(hop.Messages()) == 2 })
+	if r := hop.Messages()[1]; !slices.Equal(r.To, []string{"later@archive.example"}) || !strings.Contains(r.Content, "X-MS-Journal-Report:") {
 		t.Errorf("the archive received %+v, want the journal report", r)
 	}
 	var count proc.Count

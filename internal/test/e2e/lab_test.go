@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -117,23 +118,10 @@ func TestSystemdByHand(t *testing.T) {
 The packages are in /packages/new, and all machines share /backup. smtp.isp.example:587 accepts relay@corp.example
 with the password sesame, and news@shop.example with open. mail.corp.example and else.example need no login.
 `, os.Getpid(), l.pid, scripts)
-	printed := map[string]int{}
 	for ctx.Err() == nil {
 		time.Sleep(time.Second)
-		l.printNewMail(printed)
-	}
-}
-
-// printNewMail prints the messages that have arrived since the last call. printed counts them by subject.
-func (l lab) printNewMail(printed map[string]int) {
-	for _, server := range []*smarthost{l.mail, l.provider} { // they share their messages
-		server.mu.Lock()
-		defer server.mu.Unlock()
-	}
-	for subject, messages := range l.mail.got {
-		for _, m := range messages[printed[subject]:] {
-			fmt.Printf("--- from %v to %v, login %s\n%s\n", m.from, m.to, cmp.Or(m.login, "none"), m.text)
+		for _, m := range slices.Concat(l.mail.Take(), l.provider.Take()) {
+			fmt.Printf("--- from %v to %v, login %s\n%s\n", m.From, m.To, cmp.Or(m.Login, "none"), m.Content)
 		}
-		printed[subject] = len(messages)
 	}
 }

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	gosmtp "github.com/emersion/go-smtp"
 	_ "modernc.org/sqlite" // the driver sqlite
 
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
 
 const directories = `
@@ -43,11 +43,9 @@ func TestAliasesFromADatabase(t *testing.T) {
 	run("create table alias (address text, goto text)")
 	run("insert into alias values ('info@corp.example', 'ann@else.example'), ('info@corp.example', 'bob@else.example, carl@else.example')")
 	run("insert into alias values ('@catch.corp.example', 'all@else.example'), ('gone@corp.example', ':fail: 550 5.1.6 moved')")
-	var next recordingHop
-	server := gosmtp.NewServer(&next)
-	server.Domain = "last.example"
+	var next nexthop.Server
 	c := startCluster(t, proc.Options{
-		Nodes: 1, Smarthost: listen(t, server),
+		Nodes: 1, Smarthost: next.Start(t),
 		Edit: func(name string, config []byte) []byte {
 			text := strings.Replace(string(quickRetry(name, config)), "  - {name: smarthost", directoryRouters+"  - {name: smarthost", 1)
 			return append([]byte(text), fmt.Sprintf(directories, path)...)
@@ -55,11 +53,9 @@ func TestAliasesFromADatabase(t *testing.T) {
 	})
 	node := c.Nodes[0]
 	got := func() map[string]int {
-		next.mu.Lock()
-		defer next.mu.Unlock()
 		all := map[string]int{}
-		for _, m := range next.got {
-			for _, to := range strings.Fields(m.to) {
+		for _, m := range next.Messages() {
+			for _, to := range m.To {
 				all[to]++
 			}
 		}

@@ -14,6 +14,7 @@ import (
 
 	"quorumta/bench/proc"
 	"quorumta/internal/dns/dnstest"
+	"quorumta/internal/test/certs"
 	"quorumta/smtp/smtptest"
 )
 
@@ -28,16 +29,9 @@ func startSTSDomains(t *testing.T, at netip.Addr, other string, domains map[stri
 	}
 	var presented []tls.Certificate
 	for name := range domains {
-		cert, key := smtptest.Pair(t, "mta-sts."+name+".sts.example")
-		pair, err := tls.LoadX509KeyPair(cert, key)
-		if err != nil {
-			t.Fatal(err)
-		}
-		text, err := os.ReadFile(cert)
-		if err != nil {
-			t.Fatal(err)
-		}
-		presented, trusted = append(presented, pair), append(trusted, text...)
+		cert := certs.SelfSigned(t, "mta-sts."+name+".sts.example")
+		presented = append(presented, cert.TLS())
+		trusted = append(trusted, cert.CertPEM...)
 	}
 	web := dnstest.Web(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		policy := domains[strings.Split(r.Host, ".")[1]]

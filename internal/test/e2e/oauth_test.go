@@ -24,38 +24,13 @@ import (
 	"testing"
 	"time"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/netns"
 	"quorumta/bench/proc"
 	"quorumta/delivery/oauth/oauthtest"
+	"quorumta/internal/test/nexthop"
 )
 
 var fullOAuth = flag.Bool("oauth-full", false, "TestTokensUnderFaults sends 1,000 messages over ten renewals, and waits for the alarm")
-
-// xoauth2 is the server side of XOAUTH2. Like Google, it sends a challenge before it rejects a token.
-type xoauth2 struct {
-	session *smarthostSession
-	refused bool
-}
-
-var xoauth2Response = regexp.MustCompile("^user=([^\x01]+)\x01auth=Bearer ([^\x01]+)\x01\x01$")
-
-// Next implements sasl.Server.
-func (x *xoauth2) Next(response []byte) (challenge []byte, done bool, err error) {
-	m := xoauth2Response.FindSubmatch(response)
-	switch {
-	case x.refused:
-		return nil, false, gosmtp.ErrAuthFailed
-	case response == nil:
-		return nil, false, nil
-	case m == nil || !x.session.tokens(string(m[2])):
-		x.refused = true
-		return []byte(`{"status":"401"}`), false, nil
-	}
-	x.session.now.login = string(m[1])
-	return nil, true, nil
-}
 
 func privatePEM(t *testing.T, key any) string {
 	t.Helper()
@@ -132,7 +107,7 @@ type tokenTrial struct {
 	*proc.Cluster
 	t      *testing.T
 	server *oauthtest.Server
-	hop    *smarthost
+	hop    *nexthop.Server
 	// rejected counts logins with an invalid token, and sent counts the messages.
 	rejected atomic.Int64
 	sent     int
@@ -152,16 +127,16 @@ func startTokenTrial(t *testing.T, lifetime time.Duration) *tokenTrial {
 	writeSecret(t, filepath.Join(dir, "ca"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})))
 	writeSecret(t, filepath.Join(dir, "key"), privatePEM(t, key))
 	writeSecret(t, filepath.Join(dir, "refresh"), x.server.Refresh)
-	x.hop = &smarthost{logins: map[string]string{}, got: map[string][]arrival{}, tokens: func(token string) bool {
+	x.hop = &nexthop.Server{RequireAuth: true, InsecureAuth: true, MaxLineLength: 1 << 16}
+	x.hop.OnLogin = func(_, _ string) error { return loginReply(false) } // offered, but the node must not choose it
+	x.hop.OnToken = func(_, token string) error {
 		valid := x.server.Valid(token)
 		if !valid {
 			x.rejected.Add(1)
 		}
-		return valid
-	}}
-	hop := gosmtp.NewServer(x.hop)
-	hop.AllowInsecureAuth, hop.MaxLineLength = true, 1<<16
-	address := listen(t, hop)
+		return loginReply(valid)
+	}
+	address := x.hop.Start(t)
 	x.Cluster = startCluster(t, proc.Options{Nodes: 3, Edit: func(name string, config []byte) []byte {
 		config = routing.ReplaceAllLiteral(config, fmt.Appendf(nil, tokenLogin, web.URL, name, dir, address))
 		return quickRetry(name, []byte(strings.Replace(string(config), "transport: provider}\n", "transport: provider}\nsites: [{name: all, messages_per_connection: 3}]\n", 1)))
@@ -254,8 +229,8 @@ func (x *tokenTrial) checkAllArrived() {
 	x.t.Helper()
 	copies := 0
 	for i := range x.sent {
-		waitFor(x.t, fmt.Sprint("message ", i), func(context.Context) bool { return len(x.hop.arrived(fmt.Sprint(i))) > 0 })
-		copies += len(x.hop.arrived(fmt.Sprint(i)))
+		waitFor(x.t, fmt.Sprint("message ", i), func(context.Context) bool { return len(x.hop.WithSubject(fmt.Sprint(i))) > 0 })
+		copies += len(x.hop.WithSubject(fmt.Sprint(i)))
 	}
 	var events []byte
 	count := func(kind string) int { return strings.Count(string(events), `"event":"`+kind+`"`) }
@@ -285,7 +260,6 @@ func (x *tokenTrial) checkFailureIsShown() {
 	shows := func(text string, args ...string) {
 		waitFor(x.t, text, func(context.Context) bool {
 			out, errs, status := command(x.t, append(args, "--config", node.Config)...)
-			time.Sleep(200 * time.Millisecond)
 			return status == 0 && strings.Contains(out+errs, text)
 		})
 	}

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/bench/proc"
 	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )
@@ -233,31 +232,4 @@ func greets(ctx context.Context, address string) bool {
 	line := make([]byte, 3)
 	_, err = c.Read(line)
 	return err == nil && string(line) == "220"
-}
-
-// waitEmpty waits until the leaders of all shards report an empty queue. A node that has just started may have
-// stale counts.
-func waitEmpty(t *testing.T, c *proc.Cluster) {
-	t.Helper()
-	waitFor(t, "the queue to be empty", func(ctx context.Context) bool {
-		var count proc.Count
-		return c.Query(ctx, &count, "queue", "count") == nil && len(count.Stale) == 0 && count.Total == 0
-	})
-}
-
-// waitFor polls until the condition is true, and fails the test after waitTimeout.
-func waitFor(t *testing.T, desc string, yes func(context.Context) bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	for start := time.Now(); !yes(ctx); start = time.Now() {
-		// Pause in proportion to the cost of the poll, so that polls that start a process do not starve the
-		// nodes.
-		pause := min(max(3*time.Since(start), 20*time.Millisecond), 250*time.Millisecond)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			t.Fatalf("timed out waiting for %s", desc)
-		}
-	}
 }

@@ -2,48 +2,14 @@ package e2e
 
 import (
 	"context"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
-
-// blockingHop is a next hop that withholds its reply to DATA until open is closed, and records the subjects in
-// order.
-type blockingHop struct {
-	mu   sync.Mutex
-	got  []string
-	open chan struct{} // closed to let messages complete
-}
-
-// NewSession implements gosmtp.Backend.
-func (s *blockingHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
-	return blockingSession{s}, nil
-}
-
-type blockingSession struct{ *blockingHop }
-
-func (s blockingSession) Reset()                                 {}
-func (s blockingSession) Logout() error                          { return nil }
-func (s blockingSession) Mail(string, *gosmtp.MailOptions) error { return nil }
-func (s blockingSession) Rcpt(string, *gosmtp.RcptOptions) error { return nil }
-
-func (s blockingSession) Data(r io.Reader) error {
-	text, err := io.ReadAll(r)
-	_, subject, _ := strings.Cut(string(text), "\r\nSubject: ")
-	subject, _, _ = strings.Cut(subject, "\r\n")
-	<-s.open
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.got = append(s.got, subject)
-	return err
-}
 
 const priorities = `
 sites:
@@ -56,11 +22,13 @@ priorities:
 // starved.
 func TestUrgentMailGoesFirst(t *testing.T) {
 	t.Parallel()
-	next := blockingHop{open: make(chan struct{})}
-	server := gosmtp.NewServer(&next)
-	server.Domain = "last.example"
+	release := make(chan struct{})
+	next := &nexthop.Server{OnData: func(nexthop.Message) error {
+		<-release
+		return nil
+	}}
 	c := startCluster(t, proc.Options{
-		Nodes: 1, Smarthost: listen(t, server),
+		Nodes: 1, Smarthost: next.Start(t),
 		Edit: func(_ string, config []byte) []byte {
 			text := strings.Replace(string(config), "tls: offer", "tls: offer, priority: loopback", 1)
 			return append([]byte(text), priorities...)
@@ -91,14 +59,12 @@ func TestUrgentMailGoesFirst(t *testing.T) {
 		t.Errorf("queue show printed %s, want priority 6", out)
 	}
 	waitFor(t, "the message to wait for the only connection", shows(id, "waits for a connection"))
-	close(next.open)
-	got := func() []string {
-		next.mu.Lock()
-		defer next.mu.Unlock()
-		return slices.Clone(next.got)
+	close(release)
+	waitFor(t, "all 27 messages to arrive", func(context.Context) bool { return len(next.Messages()) == 27 })
+	var all []string
+	for _, m := range next.Messages() {
+		all = append(all, m.Subject())
 	}
-	waitFor(t, "all 27 messages to arrive", func(context.Context) bool { return len(got()) == 27 })
-	all := got()
 	at := func(desc string) int {
 		return slices.IndexFunc(all, func(s string) bool { return strings.HasPrefix(s, desc) })
 	}

@@ -52,16 +52,17 @@ func (w *world) runOn(machine, script string) string {
 // awaitOutput repeats a script on mx1 until its output matches pattern, and returns the submatches.
 func (w *world) awaitOutput(script, pattern string) []string {
 	w.t.Helper()
-	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(proc.QueryEvery) {
+	var match []string
+	testenv.Retry(w.t, 2*time.Minute, proc.QueryEvery, func() error {
 		out, err := w.run(script)
-		if m := regexp.MustCompile(pattern).FindStringSubmatch(out); m != nil {
-			w.t.Logf("mx1$ %s\n%s", script, out)
-			return m
+		match = regexp.MustCompile(pattern).FindStringSubmatch(out)
+		if match == nil {
+			return fmt.Errorf("%s\nprinted (%v)\n%s\nwhich does not match %s", script, err, out, pattern)
 		}
-		if time.Now().After(end) {
-			w.t.Fatalf("%s\nprinted (%v)\n%s\nwhich does not match %s", script, err, out, pattern)
-		}
-	}
+		w.t.Logf("mx1$ %s\n%s", script, out)
+		return nil
+	})
+	return match
 }
 
 // awaitNodes waits until all three nodes are ready for mail and mx1 sees them alive.

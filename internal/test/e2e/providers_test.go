@@ -3,8 +3,8 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,10 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/test/nexthop"
 )
 
 // providerHop is a next hop that counts messages by source address and can defer them as Gmail does.
@@ -31,40 +30,23 @@ func (b *providerHop) count(address string) int {
 	return b.from[address]
 }
 
-type providerSession struct {
-	*providerHop
-	client string
-}
-
-func (providerSession) Mail(string, *smtp.MailOptions) error { return nil }
-func (providerSession) Rcpt(string, *smtp.RcptOptions) error { return nil }
-func (providerSession) Reset()                               {}
-func (providerSession) Logout() error                        { return nil }
-
-func (s providerSession) Data(r io.Reader) error {
-	_, err := io.Copy(io.Discard, r)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.from[s.client]++
-	if s.refuses {
-		return &smtp.SMTPError{Code: 421, EnhancedCode: smtp.EnhancedCode{4, 7, 28}, Message: "an unusual rate of mail from your IP address"}
+// receive counts a delivery attempt and returns the reply to it.
+func (b *providerHop) receive(m nexthop.Message) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.from[m.Remote.(*net.TCPAddr).IP.String()]++
+	if b.refuses {
+		return nexthop.Reply("421 4.7.28 an unusual rate of mail from your IP address")
 	}
-	return err
+	return nil
 }
 
 // startProviderCluster starts three nodes that apply the Gmail profile to host, which serves big.test.
 func startProviderCluster(t *testing.T, host *providerHop, more string) *proc.Cluster {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := smtp.NewServer(smtp.BackendFunc(func(c *smtp.Conn) (smtp.Session, error) {
-		return providerSession{host, c.Conn().RemoteAddr().(*net.TCPAddr).IP.String()}, nil
-	}))
-	go func() { _ = server.Serve(l) }()
-	t.Cleanup(func() { _ = server.Close() })
+	server := &nexthop.Server{OnData: host.receive}
+	address := netip.MustParseAddrPort(server.Start(t))
 	zone := filepath.Join(t.TempDir(), "zone")
-	records := fmt.Sprintf("$TTL 60\n@ SOA ns a 1 1 1 1 1\n_smtp._tcp SRV 0 0 %d mx\nmx A 127.0.0.1\n", l.Addr().(*net.TCPAddr).Port)
+	records := fmt.Sprintf("$TTL 60\n@ SOA ns a 1 1 1 1 1\n_smtp._tcp SRV 0 0 %d mx\nmx A 127.0.0.1\n", address.Port())
 	if err := os.WriteFile(zone, []byte(records), 0o644); err != nil {
 		t.Fatal(err)
 	}

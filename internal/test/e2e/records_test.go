@@ -9,10 +9,9 @@ import (
 	"testing"
 	"time"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/test/nexthop"
 	"quorumta/queue/event"
 )
 
@@ -20,10 +19,8 @@ import (
 // "bad" recipients and defers "later" ones.
 func startRetainingCluster(t *testing.T) (*proc.Cluster, *deferringHop) {
 	t.Helper()
-	hop := new(deferringHop)
-	server := gosmtp.NewServer(hop)
-	server.Domain = "next.example"
-	return startCluster(t, proc.Options{Nodes: 3, Smarthost: listen(t, server), Edit: func(_ string, config []byte) []byte {
+	hop := newDeferringHop()
+	return startCluster(t, proc.Options{Nodes: 3, Smarthost: hop.Start(t), Edit: func(_ string, config []byte) []byte {
 		text := replaceOnce(t, string(config), "history: 7d", "history: 7d, content: 1h")
 		return []byte(replaceOnce(t, text, "\n  rcpt:", "\n  rcpt:\n    - {name: strangers, if: sender.domain == \"partner.example\", do: reject}\n#"))
 	}}), hop
@@ -154,9 +151,9 @@ func checkResend(t *testing.T, at, other *proc.Node, hop *deferringHop) {
 		t.Errorf("first event of the resent message = %+v, %+v; want the original ID, the reason and the new recipient", accepted, accepted.Acceptance)
 	}
 	var copies []string
-	for _, text := range hop.texts() {
-		if strings.HasSuffix(text, "the end\r\n") {
-			copies = append(copies, text)
+	for _, m := range hop.Messages() {
+		if strings.HasSuffix(m.Content, "the end\r\n") {
+			copies = append(copies, m.Content)
 		}
 	}
 	if len(copies) != 2 || copies[0] != copies[1] {
@@ -171,11 +168,9 @@ func checkResend(t *testing.T, at, other *proc.Node, hop *deferringHop) {
 // accepts later.
 func checkDomainReroute(t *testing.T, at, other *proc.Node) {
 	t.Helper()
-	elsewhere := new(deferringHop)
-	server := gosmtp.NewServer(elsewhere)
-	server.Domain = "elsewhere.example"
+	elsewhere := new(nexthop.Server)
 	mustFail(t, 1, "a:b:c", "site", "reroute", "new.example", "--host", "a:b:c", "--config", at.Config)
-	must(t, "site", "reroute", "New.example.", "--host", listen(t, server), "--why", "they move", "--config", at.Config)
+	must(t, "site", "reroute", "New.example.", "--host", elsewhere.Start(t), "--why", "they move", "--config", at.Config)
 	known := func(rerouted bool) {
 		waitFor(t, "the other node to see the routing change", func(context.Context) bool {
 			// Ignore the column widths, which depend on the destinations listed.
@@ -189,17 +184,7 @@ func checkDomainReroute(t *testing.T, at, other *proc.Node) {
 	must(t, "site", "reroute", "new.example", "--clear", "--config", other.Config)
 	known(false)
 	awaitCompleted(t, other, submitTo(t, other, "me@us.example", "Subject: back\r\n\r\nx", "ann@new.example"))
-	if got := elsewhere.texts(); len(got) != 1 || !strings.Contains(got[0], "Subject: rerouted") {
-		t.Errorf("the other host received %q, want only the rerouted message", got)
+	if got := elsewhere.Messages(); len(got) != 1 || !strings.Contains(got[0].Content, "Subject: rerouted") {
+		t.Errorf("the other host received %+v, want only the rerouted message", got)
 	}
-}
-
-// texts returns the content of each message received.
-func (o *recordingHop) texts() (all []string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, p := range o.got {
-		all = append(all, p.content)
-	}
-	return all
 }

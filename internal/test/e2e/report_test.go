@@ -9,37 +9,19 @@ import (
 	"testing"
 	"time"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/totals"
+	"quorumta/internal/test/nexthop"
 )
 
-// unknownUserHop records mail, and rejects the user "unknown".
-type unknownUserHop struct{ recordingHop }
-
-// NewSession implements gosmtp.Backend.
-func (h *unknownUserHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
-	return &unknownUserSession{recordingSession{recordingHop: &h.recordingHop}}, nil
-}
-
-type unknownUserSession struct{ recordingSession }
-
-func (s *unknownUserSession) Rcpt(to string, o *gosmtp.RcptOptions) error {
-	if strings.HasPrefix(to, "unknown@") {
-		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "User unknown"}
-	}
-	return s.recordingSession.Rcpt(to, o)
-}
-
 // recipientsFrom counts the recipients that have a message from a sender. A duplicate counts once.
-func (h *unknownUserHop) recipientsFrom(sender string) int64 {
+func recipientsFrom(hop *nexthop.Server, sender string) int64 {
 	distinct := map[string]bool{}
-	for _, m := range h.all() {
-		for to := range strings.FieldsSeq(m.to) {
-			if m.from == sender {
-				distinct[to+m.content] = true
+	for _, m := range hop.Messages() {
+		for _, to := range m.To {
+			if m.From == sender {
+				distinct[to+m.Content] = true
 			}
 		}
 	}
@@ -47,10 +29,10 @@ func (h *unknownUserHop) recipientsFrom(sender string) int64 {
 }
 
 // startReportedCluster starts three nodes, and gives the application shop two delivered recipients and a failed one.
-func startReportedCluster(t *testing.T) (*proc.Cluster, *unknownUserHop) {
+func startReportedCluster(t *testing.T) (*proc.Cluster, *nexthop.Server) {
 	t.Helper()
-	hop := new(unknownUserHop)
-	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: serveHop(t, hop), Edit: func(node string, config []byte) []byte {
+	hop := &nexthop.Server{OnRcpt: nexthop.RejectPrefix("unknown@", "550 5.1.1 User unknown")}
+	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: hop.Start(t), Edit: func(node string, config []byte) []byte {
 		rule := "\n  rcpt:\n    - {name: shop, if: sender.domain == \"shop.example\", application: shop}\n#"
 		return quickRetry(node, []byte(replaceOnce(t, string(config), "\n  rcpt:", rule)))
 	}})
@@ -90,14 +72,14 @@ func TestReportMatchesTheNextHopAcrossAFailover(t *testing.T) {
 	})
 	acknowledged := int64(len(killUnderLoad(t, c, 1)))
 	waitEmpty(t, c)
-	arrived := hop.recipientsFrom("me@us.example")
+	arrived := recipientsFrom(hop, "me@us.example")
 	if arrived < acknowledged {
 		t.Fatalf("%d messages have arrived, want at least %d", arrived, acknowledged)
 	}
 	for _, n := range c.Nodes {
 		got, missing := reportedTotals(t, n)
 		for name, want := range map[string][3]int64{
-			"client:127.0.0.1": {arrived, arrived, 0}, "shop": {3, hop.recipientsFrom("a@shop.example"), 1}, "system:relay": {1, hop.recipientsFrom(""), 0},
+			"client:127.0.0.1": {arrived, arrived, 0}, "shop": {3, recipientsFrom(hop, "a@shop.example"), 1}, "system:relay": {1, recipientsFrom(hop, ""), 0},
 		} {
 			if r := got[name]; [3]int64{r.Accepted, r.Delivered, r.Failed} != want || r.Within1h != r.Delivered || missing != "" {
 				t.Errorf("%s reports %+v for %s (%s), want accepted, delivered and failed to be %v", n.Name, r, name, missing, want)
@@ -134,7 +116,7 @@ func TestReportSurvivesABackupAndRestore(t *testing.T) {
 	check := func(n *proc.Node) {
 		t.Helper()
 		got, missing := reportedTotals(t, n)
-		if got["shop"] != before["shop"] || got["shop"].Delivered != hop.recipientsFrom("a@shop.example") || got["system:relay"].Delivered != 1 {
+		if got["shop"] != before["shop"] || got["shop"].Delivered != recipientsFrom(hop, "a@shop.example") || got["system:relay"].Delivered != 1 {
 			t.Errorf("totals = %+v, want %+v", got, before)
 		}
 		if !strings.Contains(missing, "restored or recovered") || strings.Contains(missing, "not counted") {

@@ -9,17 +9,18 @@ import (
 	"testing"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
 
 // A node that has never stored a configuration is restored with its settings, and passes them on to a joining node.
 func TestRestoreWithOneCommand(t *testing.T) {
 	t.Parallel()
-	hop := &smarthost{}
+	hop := &nexthop.Server{}
 	settings := `transports:
   - {name: a, smtp: {auth: {user: a, password_file: relay.password, hosts: ["127.0.0.1:587"]}}}
 routers:
   - {name: teams, if: rcpt.domain == "corp.example", redirect: {files: [teams]}}
-  - {name: rest, hosts: ["` + runSmarthost(t, hop, nil) + `"]}
+  - {name: rest, hosts: ["` + hop.Start(t) + `"]}
 `
 	write := func(path, text string) {
 		t.Helper()
@@ -71,8 +72,8 @@ routers:
 	if err := submit(old.SMTP, "me@client.example", "team@corp.example", "Subject: restored\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the message", func(context.Context) bool { return len(hop.arrived("restored")) > 0 })
-	if to := hop.arrived("restored")[0].to; to[0] != "carol@else.example" {
+	waitFor(t, "the message", func(context.Context) bool { return len(hop.WithSubject("restored")) > 0 })
+	if to := hop.WithSubject("restored")[0].To; to[0] != "carol@else.example" {
 		t.Errorf("the message went to %v, want the alias's target", to)
 	}
 	join(t, restored, dir, port+2)

@@ -9,60 +9,17 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	msgauth "github.com/emersion/go-msgauth/dkim"
-	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
-
-// recordingHop is a next hop that stores messages with their envelopes.
-type recordingHop struct {
-	mu  sync.Mutex
-	got []receivedMessage
-}
-
-type receivedMessage struct{ from, to, orcpt, content string }
-
-// NewSession implements gosmtp.Backend.
-func (o *recordingHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
-	return &recordingSession{recordingHop: o}, nil
-}
-
-type recordingSession struct {
-	*recordingHop
-	receivedMessage
-}
-
-func (p *recordingSession) Reset()        { p.receivedMessage = receivedMessage{} }
-func (p *recordingSession) Logout() error { return nil }
-func (p *recordingSession) Mail(from string, _ *gosmtp.MailOptions) error {
-	p.from = from
-	return nil
-}
-
-func (p *recordingSession) Rcpt(to string, o *gosmtp.RcptOptions) error {
-	p.to, p.orcpt = strings.TrimSpace(p.to+" "+to), o.OriginalRecipient
-	return nil
-}
-
-func (p *recordingSession) Data(r io.Reader) error {
-	text, err := io.ReadAll(r)
-	if err != nil {
-		return err // a message without its final dot was not received
-	}
-	p.content = string(text)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.recordingHop.got = append(p.recordingHop.got, p.receivedMessage)
-	return nil
-}
 
 const rewrites = `
 rewrites:
@@ -88,11 +45,9 @@ func TestRewritesEnvelopeAndHeader(t *testing.T) {
 	if err := os.WriteFile(key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var next recordingHop
-	server := gosmtp.NewServer(&next)
-	server.Domain, server.EnableDSN = "last.example", true
+	next := &nexthop.Server{DSN: true}
 	c := startCluster(t, proc.Options{
-		Nodes: 1, Smarthost: listen(t, server),
+		Nodes: 1, Smarthost: next.Start(t),
 		Edit: func(name string, config []byte) []byte {
 			return append(quickRetry(name, config), fmt.Sprintf(rewrites, key)...)
 		},
@@ -109,24 +64,21 @@ func TestRewritesEnvelopeAndHeader(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	waitFor(t, "two messages", func(context.Context) bool {
-		next.mu.Lock()
-		defer next.mu.Unlock()
-		return len(next.got) == 2
-	})
+	waitFor(t, "two messages", func(context.Context) bool { return len(next.Messages()) == 2 })
 	want := strings.NewReplacer("ann@OLD.example", "ann@new.example", "To: team: bob@old.example", "To: team: bob@new.example").Replace(header)
-	for _, m := range next.got {
-		if m.from == "dora@else.example" {
-			if !strings.HasSuffix(m.content, other) || strings.Contains(m.content, "DKIM-Signature") {
-				t.Errorf("a message that matches no rule was changed:\n%s", m.content)
+	for _, m := range next.Messages() {
+		if m.From == "dora@else.example" {
+			if !strings.HasSuffix(m.Content, other) || strings.Contains(m.Content, "DKIM-Signature") {
+				t.Errorf("a message that matches no rule was changed:\n%s", m.Content)
 			}
 			continue
 		}
-		if m.from != "ann@new.example" || m.to != "bob@new.example" || m.orcpt != "bob@old.example" || !strings.HasSuffix(m.content, want+"Hello.\r\n") {
+		if m.From != "ann@new.example" || !slices.Equal(m.To, []string{"bob@new.example"}) ||
+			m.RcptOptions[0].OriginalRecipient != "bob@old.example" || !strings.HasSuffix(m.Content, want+"Hello.\r\n") {
 			t.Errorf("received %+v, want rewritten addresses and the original ORCPT", m)
 		}
 		record := "v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(public)
-		found, err := msgauth.VerifyWithOptions(bytes.NewReader([]byte(m.content)), &msgauth.VerifyOptions{
+		found, err := msgauth.VerifyWithOptions(bytes.NewReader([]byte(m.Content)), &msgauth.VerifyOptions{
 			LookupTXT: func(string) ([]string, error) { return []string{record}, nil },
 		})
 		if err != nil || len(found) != 1 || found[0].Err != nil || found[0].Domain != "new.example" {

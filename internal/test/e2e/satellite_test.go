@@ -2,17 +2,16 @@ package e2e
 
 import (
 	"context"
-	"crypto/tls"
 	"net"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
+	"quorumta/internal/test/certs"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
-	"quorumta/smtp/smtptest"
 )
 
 const millZone = `$ORIGIN mill.example.
@@ -25,24 +24,16 @@ out2 60 IN A 127.0.0.1
 // the tables.
 func TestSatelliteExample(t *testing.T) {
 	t.Parallel()
-	cert, key := smtptest.Pair(t, "out2.mill.example")
-	pair, err := tls.LoadX509KeyPair(cert, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	root, err := os.ReadFile(cert)
-	if err != nil {
-		t.Fatal(err)
-	}
-	hop := &smarthost{logins: map[string]string{"loom4": "a thread"}}
-	_, port, err := net.SplitHostPort(runSmarthost(t, hop, &tls.Config{Certificates: []tls.Certificate{pair}}))
+	cert := certs.SelfSigned(t, "out2.mill.example")
+	hop := newSmarthost(cert, "loom4", "a thread")
+	_, port, err := net.SplitHostPort(hop.Start(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	in := testenv.Port(t)
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(in))
 	c := exampleNode(t, "satellite", map[string]string{
-		"smarthost.secret": "a thread\n", "mill.zone": millZone, "root.pem": string(root),
+		"smarthost.secret": "a thread\n", "mill.zone": millZone, "root.pem": string(cert.CertPEM),
 	}, func(config string) string {
 		config = replaceOnce(t, config, "127.0.0.1:25", address)
 		config = replaceOnce(t, config, "auth: {user", "tls: {ca: root.pem}, auth: {user")
@@ -70,13 +61,13 @@ func TestSatelliteExample(t *testing.T) {
 			id := dialSMTP(t, address).sendMessage(x.from, x.to, "", strings.TrimPrefix(x.fields+"\r\n", "\r\n")+"Subject: "+x.name+"\r\n\r\n..\r\nx")
 			var to []string
 			waitEmpty(t, c)
-			for _, a := range hop.arrived(x.name) {
-				to = append(to, a.to...)
-				if a.from != x.sender || a.login != "loom4" || !a.tls || !strings.HasSuffix(a.text, "\r\n\r\n.\r\nx\r\n") {
+			for _, a := range hop.WithSubject(x.name) {
+				to = append(to, a.To...)
+				if a.From != x.sender || a.Login != "loom4" || !a.TLS || !strings.HasSuffix(a.Content, "\r\n\r\n.\r\nx\r\n") {
 					t.Errorf("%s: arrived as %+v, want the mapped sender, login loom4, TLS and an unchanged body", id, a)
 				}
-				if !regexp.MustCompile(x.has).MatchString(a.text) || x.missing != "" && strings.Contains(a.text, x.missing) {
-					t.Errorf("%s: wanted %s, and no %q, in\n%s", id, x.has, x.missing, a.text)
+				if !regexp.MustCompile(x.has).MatchString(a.Content) || x.missing != "" && strings.Contains(a.Content, x.missing) {
+					t.Errorf("%s: wanted %s, and no %q, in\n%s", id, x.has, x.missing, a.Content)
 				}
 			}
 			slices.Sort(to)
@@ -88,16 +79,9 @@ func TestSatelliteExample(t *testing.T) {
 	t.Run("what is refused comes back to the administrators", func(t *testing.T) {
 		dialSMTP(t, address).sendMessage("dyer", "gone@silk.example", "", "Subject: lost\r\n\r\nx")
 		waitFor(t, "the report", func(context.Context) bool {
-			hop.mu.Lock()
-			defer hop.mu.Unlock()
-			for _, list := range hop.got {
-				for _, a := range list {
-					if a.from == "" && slices.Equal(a.to, []string{"admins@mill.example"}) && strings.Contains(a.text, "gone@silk.example") {
-						return true
-					}
-				}
-			}
-			return false
+			return slices.ContainsFunc(hop.Messages(), func(m nexthop.Message) bool {
+				return m.From == "" && slices.Equal(m.To, []string{"admins@mill.example"}) && strings.Contains(m.Content, "gone@silk.example")
+			})
 		})
 	})
 	dialSMTP(t, address).command("MAIL FROM:<dyer> SIZE=20000001", 552)

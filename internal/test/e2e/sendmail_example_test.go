@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 )
 
@@ -64,7 +65,7 @@ func TestSendmailExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var mail, docks smarthost
+	var mail, docks nexthop.Server
 	routes := strings.NewReplacer("[mail.quay.example]", startMailertableHop(t, &mail), "[docks.quay.example]", startMailertableHop(t, &docks)).Replace(string(table))
 	address := testenv.Address(t).String()
 	c := exampleNode(t, "sendmail", map[string]string{
@@ -102,9 +103,9 @@ func TestSendmailExample(t *testing.T) {
 		}
 		waitEmpty(t, c)
 		got := ""
-		for _, a := range append(mail.arrived(x.name), docks.arrived(x.name)...) {
-			slices.Sort(a.to)
-			got = a.from + " to " + strings.Join(a.to, " ")
+		for _, a := range append(mail.WithSubject(x.name), docks.WithSubject(x.name)...) {
+			slices.Sort(a.To)
+			got = a.From + " to " + strings.Join(a.To, " ")
 		}
 		if got != x.arrives {
 			t.Errorf("%s: arrived: %q, want %q", x.name, got, x.arrives)
@@ -113,7 +114,7 @@ func TestSendmailExample(t *testing.T) {
 }
 
 // startMailertableHop runs a next hop and returns its address in mailertable syntax.
-func startMailertableHop(t *testing.T, s *smarthost) string {
-	host, port, _ := net.SplitHostPort(runSmarthost(t, s, nil))
+func startMailertableHop(t *testing.T, s *nexthop.Server) string {
+	host, port, _ := net.SplitHostPort(s.Start(t))
 	return "[" + host + "]:" + port
 }

@@ -90,9 +90,9 @@ func (w *world) expectNoWarnings(name string) {
 func (w *world) expectSigned(send, subject string, signatures int) {
 	w.t.Helper()
 	w.awaitOutput(send+" --header 'Subject: "+subject+"'", "queued as")
-	waitFor(w.t, "the message "+subject, func(context.Context) bool { return len(w.provider.arrived(subject)) > 0 })
-	m := w.provider.arrived(subject)[0]
-	if !m.tls || m.login != "relay@corp.example" || strings.Count(m.text, "DKIM-Signature:") != signatures {
+	waitFor(w.t, "the message "+subject, func(context.Context) bool { return len(w.arrived(subject)) > 0 })
+	m := w.arrived(subject)[0]
+	if !m.TLS || m.Login != "relay@corp.example" || strings.Count(m.Content, "DKIM-Signature:") != signatures {
 		w.t.Errorf("the smarthost received %+v, want TLS, a login and %d signatures", m, signatures)
 	}
 }

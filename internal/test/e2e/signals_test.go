@@ -15,9 +15,8 @@ import (
 	"testing"
 	"time"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
 
 // A node starts even if it receives SIGHUP continuously from its first moments.
@@ -76,10 +75,8 @@ func TestBlockedLogDoesNotStopMail(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer r.Close()
-			var next recordingHop
-			server := gosmtp.NewServer(&next)
-			server.Domain = "last.example"
-			c := startCluster(t, proc.Options{Nodes: 1, Smarthost: listen(t, server),
+			var next nexthop.Server
+			c := startCluster(t, proc.Options{Nodes: 1, Smarthost: next.Start(t),
 				Edit: func(name string, config []byte) []byte {
 					return bytes.Replace(quickRetry(name, config), []byte("log: {"), []byte("log: {level: debug, "), 1)
 				},
@@ -100,11 +97,9 @@ func TestBlockedLogDoesNotStopMail(t *testing.T) {
 				}
 			}
 			waitEmpty(t, c)
-			next.mu.Lock()
-			if len(next.got) != count {
-				t.Errorf("%d messages were delivered, want %d", len(next.got), count)
+			if got := len(next.Messages()); got != count {
+				t.Errorf("%d messages were delivered, want %d", got, count)
 			}
-			next.mu.Unlock()
 			if name == "has ended" {
 				if page := metricsOf(t, c.Nodes[0]); !strings.Contains(page, "quorumta_log_dropped_lines_total") || strings.Contains(page, "quorumta_log_dropped_lines_total 0\n") {
 					t.Error("quorumta_log_dropped_lines_total is missing or 0, want dropped lines")

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"quorumta/bench/proc"
 	"quorumta/internal/sendmail/maildrop"
 	handin "quorumta/internal/sendmail/submit"
+	"quorumta/internal/test/testenv"
 )
 
 // Mail that the sendmail command spooled while no node was running is accepted once, as sent by its local
@@ -40,13 +42,16 @@ func TestSpooledMailIsSent(t *testing.T) {
 		config = listeners.ReplaceAll(config, []byte("  - {name: local, address: "+dir+"/smtp, submission: {domain: web1.example, drop: "+string(subdir)+"}}\nlimits:"))
 		return rules.ReplaceAll(config, []byte("  rcpt:\n    - {name: accounts, if: client.login == \"root\" && client.listener == \"local\", do: accept}\n"))
 	}})
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		if names, err := subdir.Names(); err != nil || time.Now().After(deadline) {
-			t.Fatalf("spool still contains %v (error %v), want it empty", names, err)
-		} else if len(names) == 0 {
-			break
+	testenv.Retry(t, time.Minute, 100*time.Millisecond, func() error {
+		names, err := subdir.Names()
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		if len(names) > 0 {
+			return fmt.Errorf("spool still contains %v, want it empty", names)
+		}
+		return nil
+	})
 	if out := must(t, "events", "--config", c.Nodes[0].Config); strings.Count(out, `"from":"root@web1.example"`) != 3 {
 		t.Errorf("events printed\n%s\nwant 3 messages from root@web1.example", out)
 	}

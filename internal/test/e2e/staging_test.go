@@ -5,24 +5,21 @@ import (
 	"testing"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
 
 // A relay that rewrites all outside recipients sends no bounce to an outside sender.
 func TestRecipientRewritesCoverBounces(t *testing.T) {
 	t.Parallel()
 	const rule = `rewrites: [{name: catch, if: 'address.domain != "corp.example"', to: '"qa@corp.example"', in: [envelope_to]}]` + "\n"
-	hop := &smarthost{}
-	o := proc.Options{Nodes: 1, Smarthost: runSmarthost(t, hop, nil), Edit: func(_ string, config []byte) []byte { return append(config, rule...) }}
+	hop := &nexthop.Server{OnRcpt: rejectGone}
+	o := proc.Options{Nodes: 1, Smarthost: hop.Start(t), Edit: func(_ string, config []byte) []byte { return append(config, rule...) }}
 	c := startPreparedCluster(t, o, func(*testing.T, string) {})
 	dialSMTP(t, c.Nodes[0].SMTP).sendMessage("customer@else.example", "gone@corp.example", "", "Subject: order\r\n\r\nx")
 	waitEmpty(t, c)
-	hop.mu.Lock()
-	defer hop.mu.Unlock()
 	var recipients []string
-	for _, arrivals := range hop.got {
-		for _, a := range arrivals {
-			recipients = append(recipients, a.to...)
-		}
+	for _, m := range hop.Messages() {
+		recipients = append(recipients, m.To...)
 	}
 	if !slices.Equal(recipients, []string{"qa@corp.example"}) {
 		t.Errorf("the bounce went to %q, want qa@corp.example", recipients)

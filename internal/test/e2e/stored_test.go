@@ -14,10 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
-
-	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/bench/proc"
 	"quorumta/cmd/quorumta/compat"
@@ -62,32 +59,6 @@ func eachRelease(t *testing.T, test func(*testing.T, release)) {
 	}
 }
 
-// deferringHop is a next hop that rejects "bad" recipients, and defers "later" ones until open is set.
-type deferringHop struct {
-	recordingHop
-	open atomic.Bool
-}
-
-// NewSession implements gosmtp.Backend.
-func (c *deferringHop) NewSession(*gosmtp.Conn) (gosmtp.Session, error) {
-	return &deferringSession{recordingSession{recordingHop: &c.recordingHop}, c}, nil
-}
-
-type deferringSession struct {
-	recordingSession
-	customs *deferringHop
-}
-
-func (c *deferringSession) Rcpt(to string, o *gosmtp.RcptOptions) error {
-	switch {
-	case strings.HasPrefix(to, "bad"):
-		return &gosmtp.SMTPError{Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 1, 1}, Message: "nobody here"}
-	case strings.HasPrefix(to, "later") && !c.customs.open.Load():
-		return &gosmtp.SMTPError{Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 2, 0}, Message: "not now"}
-	}
-	return c.recordingSession.Rcpt(to, o)
-}
-
 // neverExpire returns an edit under which neither queued mail nor history expires. It also adds an alias for
 // two recipients.
 func neverExpire(t *testing.T) func(string, []byte) []byte {
@@ -108,29 +79,12 @@ func neverExpire(t *testing.T) func(string, []byte) []byte {
 // largeBody is the body of a message that is large enough to be stored separately.
 var largeBody = strings.Repeat(strings.Repeat("0123456789", 7)+"\r\n", 12_000)
 
-// eventually repeats a command on a node until it succeeds, and returns its output.
-func eventually(t *testing.T, n *proc.Node, args ...string) string {
-	t.Helper()
-	var out []byte
-	waitFor(t, strings.Join(args, " "), func(ctx context.Context) (ok bool) {
-		var err error
-		out, err = n.Command(ctx, args...)
-		if err != nil {
-			t.Log(err)
-		}
-		return err == nil
-	})
-	return string(out)
-}
-
 // writeStores has program store mail in every state, kills it, and archives its data.
 func writeStores(t *testing.T, r release, program string) {
 	t.Helper()
-	hop := new(deferringHop)
-	server := gosmtp.NewServer(hop)
-	server.Domain = "next.example"
+	hop := newDeferringHop()
 	dir := filepath.Join(t.TempDir(), "release")
-	c, err := newCluster(t, proc.Options{Binary: program, Dir: dir, Nodes: 3, Smarthost: listen(t, server), Edit: neverExpire(t)})
+	c, err := newCluster(t, proc.Options{Binary: program, Dir: dir, Nodes: 3, Smarthost: hop.Start(t), Edit: neverExpire(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -302,13 +256,11 @@ func (c *deferringHop) deliverOutstanding(t *testing.T, cluster *proc.Cluster) {
 	eventually(t, n, "site", "resume", "x.example", "--domain")
 	eventually(t, n, "queue", "retry", "--all")
 	waitEmpty(t, cluster)
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	var got []string
-	for _, m := range c.got {
-		_, rest, _ := strings.Cut(m.content, "Subject: ")
+	for _, m := range c.Messages() {
+		_, rest, _ := strings.Cut(m.Content, "Subject: ")
 		subject, body, _ := strings.Cut(rest, "\r\n\r\n")
-		for _, to := range strings.Fields(m.to) {
+		for _, to := range m.To {
 			got = append(got, subject+": "+to)
 		}
 		if subject == "great" && body != largeBody {
@@ -324,12 +276,10 @@ func (c *deferringHop) deliverOutstanding(t *testing.T, cluster *proc.Cluster) {
 // newClusterWithOpenHop creates a cluster, not yet started, whose next hop accepts "later" recipients.
 func newClusterWithOpenHop(t *testing.T, program string, nodes int) (*deferringHop, *proc.Cluster) {
 	t.Helper()
-	hop := new(deferringHop)
+	hop := newDeferringHop()
 	hop.open.Store(true)
-	server := gosmtp.NewServer(hop)
-	server.Domain = "next.example"
 	c, err := newCluster(t, proc.Options{
-		Binary: program, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: nodes, Smarthost: listen(t, server), Edit: neverExpire(t),
+		Binary: program, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: nodes, Smarthost: hop.Start(t), Edit: neverExpire(t),
 	})
 	if err != nil {
 		t.Fatal(err)

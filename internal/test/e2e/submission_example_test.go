@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )
@@ -136,8 +137,8 @@ func TestSubmissionExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hop := &smarthost{}
-	next := runSmarthost(t, hop, nil)
+	hop := &nexthop.Server{}
+	next := hop.Start(t)
 	starttls, implicit := testenv.Address(t).String(), testenv.Address(t).String()
 	c := exampleNode(t, "submission", map[string]string{"logins": millLogins, "machines.pem": string(root)}, func(config string) string {
 		config = replaceOnce(t, config, `":587"`, `"`+starttls+`"`)
@@ -148,13 +149,13 @@ func TestSubmissionExample(t *testing.T) {
 	runSubmissionCases(t, implicit, machine, true, true)
 	waitEmpty(t, c)
 	for _, s := range submissionCases() {
-		got := hop.arrived(s.name)
+		got := hop.WithSubject(s.name)
 		if want := 2; s.code == 0 && len(got) != want || s.code != 0 && len(got) > 0 {
 			t.Errorf("%s: arrived %d times, want twice if accepted and never if rejected", s.name, len(got))
 		}
 		for _, a := range got {
-			if !strings.Contains(a.text, "Received: by send.mill.example") || strings.Contains(a.text, "127.0.0.1") || !strings.Contains(a.text, "\r\nMessage-ID: <") {
-				t.Errorf("%s: want a Message-ID and a Received header without the client's address:\n%s", s.name, a.text)
+			if !strings.Contains(a.Content, "Received: by send.mill.example") || strings.Contains(a.Content, "127.0.0.1") || !strings.Contains(a.Content, "\r\nMessage-ID: <") {
+				t.Errorf("%s: want a Message-ID and a Received header without the client's address:\n%s", s.name, a.Content)
 			}
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"quorumta/internal/test/nexthop"
 )
 
 // setUpThreeNodes follows the installation page.
@@ -35,24 +37,24 @@ func (l lab) expectMail(step string, port int, to, want string) {
 		l.runOn("mx1", fmt.Sprintf("swaks -S --server %s.corp.example:%d --tls --auth-user ann@corp.example --auth-password secret "+
 			"--from ann@corp.example --to %s --header 'Subject: %s'", name, port, to, subject))
 		m := l.awaitMessage(subject)
-		if m.login != "relay@corp.example" || !strings.Contains(m.text, "DKIM-Signature:") || !strings.Contains(fmt.Sprint(m.to), want) {
+		if m.Login != "relay@corp.example" || !strings.Contains(m.Content, "DKIM-Signature:") || !strings.Contains(fmt.Sprint(m.To), want) {
 			l.t.Fatalf("the smarthost received %+v, want a login, a signature and the recipient %s", m, want)
 		}
 	}
 }
 
 // awaitMessage returns the first message with the subject that leaves the machines.
-func (l lab) awaitMessage(subject string) arrival {
+func (l lab) awaitMessage(subject string) nexthop.Message {
 	l.t.Helper()
-	waitFor(l.t, "the message "+subject, func(context.Context) bool { return len(l.provider.arrived(subject)) > 0 })
-	return l.provider.arrived(subject)[0]
+	waitFor(l.t, "the message "+subject, func(context.Context) bool { return len(l.arrived(subject)) > 0 })
+	return l.arrived(subject)[0]
 }
 
 // changeSmarthostPassword makes the provider reject the relay's earlier password.
 func (l lab) changeSmarthostPassword(password string) {
-	l.provider.mu.Lock()
-	defer l.provider.mu.Unlock()
-	l.provider.logins["relay@corp.example"] = password
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.passwords["relay@corp.example"] = password
 }
 
 // TestSystemdManual operates the three nodes of the installation page, and sends mail through each after every step.
@@ -96,7 +98,7 @@ func TestSystemdManual(t *testing.T) {
 	l.runOn("mx1", codeBlocks(t, "backup.md", "Restore a backup")[0])
 	l.join("mx2", "mx3")
 	l.expectMail("restore", 2587, team, carol)
-	if len(l.provider.arrived("queued")) > 0 {
+	if len(l.arrived("queued")) > 0 {
 		t.Error("the held message has left before its release")
 	}
 	l.control("crash", labMachines...)
@@ -228,7 +230,7 @@ func (l lab) extendImportedRelay() {
 		for to, want := range map[string]string{"ops": "carol@else.example", "team@corp.example": "dave@else.example"} {
 			subject := "for " + to + " through " + name
 			l.runOn(name, "echo 'Subject: "+subject+"' | sendmail "+to)
-			if m := l.awaitMessage(subject); !strings.Contains(fmt.Sprint(m.to), want) || !strings.Contains(m.text, "by "+name+".corp.example") {
+			if m := l.awaitMessage(subject); !strings.Contains(fmt.Sprint(m.To), want) || !strings.Contains(m.Content, "by "+name+".corp.example") {
 				l.t.Errorf("the next hop received %+v, want a message for %s that %s has accepted", m, want, name)
 			}
 		}

@@ -8,22 +8,16 @@ import (
 	"regexp"
 	"testing"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
-	"quorumta/smtp/smtptest"
+	"quorumta/internal/test/certs"
+	"quorumta/internal/test/nexthop"
 )
 
 // The cluster port requires TLS 1.3. It and outbound SMTP use a post-quantum key exchange, which the log names.
 func TestEncryptionInTransit(t *testing.T) {
 	t.Parallel()
-	hopCertificate, err := tls.LoadX509KeyPair(smtptest.Pair(t, "hop.example"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	hop := gosmtp.NewServer(new(contentHop))
-	hop.TLSConfig = &tls.Config{Certificates: []tls.Certificate{hopCertificate}}
-	n := startCluster(t, proc.Options{Nodes: 1, Smarthost: listen(t, hop)}).Nodes[0]
+	hop := &nexthop.Server{TLS: certs.SelfSigned(t, "hop.example", "127.0.0.1").Config()}
+	n := startCluster(t, proc.Options{Nodes: 1, Smarthost: hop.Start(t)}).Nodes[0]
 
 	files := filepath.Join(filepath.Dir(n.Config), n.Name)
 	member, err := tls.LoadX509KeyPair(files+".pem", files+".key")

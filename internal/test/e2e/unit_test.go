@@ -8,13 +8,13 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
-	gosmtp "github.com/emersion/go-smtp"
-
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 )
 
@@ -138,10 +138,9 @@ routers:
   - {name: command, if: rcpt.domain == "command.example", accept: command}
   - {name: rest, hosts: ["%[3]s"]}
 `
-			var boxes, next recordingHop
-			mailboxes, relay := gosmtp.NewServer(&boxes), gosmtp.NewServer(&next)
-			mailboxes.LMTP, mailboxes.Domain, relay.Domain = true, "boxes.example", "last.example"
-			edit = fmt.Sprintf(edit, dir, listen(t, mailboxes), listen(t, relay))
+			boxes := &nexthop.Server{LMTP: true}
+			next := new(nexthop.Server)
+			edit = fmt.Sprintf(edit, dir, boxes.Start(t), next.Start(t))
 			o.Edit = func(_ string, config []byte) []byte {
 				text := string(routing.ReplaceAllLiteral(config, []byte(edit)))
 				if keyed {
@@ -175,12 +174,10 @@ routers:
 			if messages, _ := filepath.Glob(filepath.Join(dir, "b", "new", "*")); len(messages) != 1 {
 				t.Errorf("the Maildir contains %v, want one message", messages)
 			}
-			for to, at := range map[string]*recordingHop{"a@lmtp.example": &boxes, "d@rest.example": &next} {
-				at.mu.Lock()
-				if len(at.got) != 1 || !strings.Contains(at.got[0].to, to) {
-					t.Errorf("messages for %s = %+v, want one", to, at.got)
+			for to, at := range map[string]*nexthop.Server{"a@lmtp.example": boxes, "d@rest.example": next} {
+				if got := at.Messages(); len(got) != 1 || !slices.Contains(got[0].To, to) {
+					t.Errorf("messages for %s = %+v, want one", to, got)
 				}
-				at.mu.Unlock()
 			}
 		})
 	}

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"quorumta/bench/proc"
+	"quorumta/internal/test/nexthop"
 )
 
 const silentRules = `    - {name: staff, if: 'rcpt.domain == "staff.example" && !(rcpt in lookups.people)', do: reject}
@@ -50,8 +51,8 @@ func TestUnresponsiveServersDelayOnlyTheirClients(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "auth")
 	listenSilently(t, "unix", socket)
 	people := listenSilently(t, "tcp", "127.0.0.1:0").(*net.TCPAddr).Port
-	var next smarthost
-	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: runSmarthost(t, &next, nil), Edit: func(_ string, config []byte) []byte {
+	var next nexthop.Server
+	c := startCluster(t, proc.Options{Nodes: 1, Smarthost: next.Start(t), Edit: func(_ string, config []byte) []byte {
 		text := replaceOnce(t, string(config), "    - {name: loopback", silentRules+"    - {name: loopback")
 		text = replaceOnce(t, text, "tls: offer", "tls: offer, logins: [boxes]")
 		text = replaceOnce(t, text, "  - {name: smarthost", "  - {name: aliases, if: 'rcpt.domain == \"alias.example\"', redirect: {lookups: [people]}}\n  - {name: smarthost")
@@ -95,7 +96,7 @@ func TestUnresponsiveServersDelayOnlyTheirClients(t *testing.T) {
 			t.Errorf("send to %s = %v, want success", to, err)
 		}
 	}
-	waitFor(t, "the mail that needs no lookup", func(context.Context) bool { return len(next.arrived("ann@else.example")) == 1 })
+	waitFor(t, "the mail that needs no lookup", func(context.Context) bool { return len(next.WithSubject("ann@else.example")) == 1 })
 	waitFor(t, "the queue to say why the other waits", func(context.Context) bool {
 		out, _, _ := command(t, "queue", "list", "--config", node.Config, "--json")
 		return strings.Contains(out, "lookup people")

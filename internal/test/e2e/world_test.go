@@ -21,12 +21,12 @@ import (
 	"testing"
 	"time"
 
-	gosmtp "github.com/emersion/go-smtp"
 	"github.com/miekg/dns"
 
 	"quorumta/bench/netns"
 	"quorumta/cluster/control"
 	"quorumta/delivery/oauth/oauthtest"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 	"quorumta/node/keys/authority"
 )
@@ -39,12 +39,13 @@ type world struct {
 	// timeout limits each command.
 	timeout time.Duration
 	// mail listens on port 25, and provider on port 587.
-	mail, provider *smarthost
+	mail, provider *nexthop.Server
 	// tokenServers holds the providers' OAuth servers by host name.
 	tokenServers map[string]*oauthtest.Server
 
 	mu        sync.Mutex
 	published map[string]string // TXT records that a command has printed, by name
+	passwords map[string]string // the provider's passwords, by user
 	ownMX     string            // the MX host of corp.example
 }
 
@@ -58,7 +59,7 @@ func newWorld(t *testing.T) *world {
 func startWorld(t *testing.T, scripts string, args ...string) *world {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
-	w := &world{t: t, timeout: time.Minute, dir: filepath.Join(t.TempDir(), "world"), mail: &smarthost{got: map[string][]arrival{}}, published: map[string]string{}}
+	w := &world{t: t, timeout: time.Minute, dir: filepath.Join(t.TempDir(), "world"), published: map[string]string{}}
 	w.setOwnMX("mx1.corp.example")
 	w.tokenServers = map[string]*oauthtest.Server{"login.microsoftonline.com": {}, "oauth2.googleapis.com": {}}
 	scripts, err := filepath.Abs(scripts)
@@ -142,20 +143,22 @@ var hostsOutside = map[string]string{
 func (w *world) serve(certificate tls.Certificate) {
 	w.t.Helper()
 	config := &tls.Config{Certificates: []tls.Certificate{certificate}}
-	submission := &smarthost{got: w.mail.got, logins: map[string]string{"relay@corp.example": "sesame", "news@shop.example": "open"}}
-	w.provider = submission
-	submission.tokens = func(token string) bool {
-		return slices.ContainsFunc(slices.Collect(maps.Values(w.tokenServers)), func(s *oauthtest.Server) bool { return s.Valid(token) })
+	w.passwords = map[string]string{"relay@corp.example": "sesame", "news@shop.example": "open"}
+	newServer := func() *nexthop.Server {
+		return &nexthop.Server{Domain: "outside.example", TLS: config, MaxLineLength: 1 << 20, OnRcpt: checkOutsideRecipient}
 	}
+	w.mail = newServer()
+	w.provider = newServer()
+	w.provider.RequireAuth = true
+	w.provider.OnLogin = w.checkPassword
+	w.provider.OnToken = w.checkToken
 	err := netns.Within(fmt.Sprintf("/proc/%d/ns/net", w.pid), func() error {
-		for port, s := range map[string]*smarthost{"25": w.mail, "587": submission} {
+		for port, s := range map[string]*nexthop.Server{"25": w.mail, "587": w.provider} {
 			l, err := net.Listen("tcp", ":"+port)
 			if err != nil {
 				return err
 			}
-			server := gosmtp.NewServer(s)
-			server.Domain, server.TLSConfig, server.MaxLineLength = "outside.example", config, 1<<20
-			w.runUntilCleanup(func() { _ = server.Serve(l) }, func() { _ = server.Close() })
+			s.Serve(w.t, l)
 		}
 		l, err := net.ListenPacket("udp", "10.0.0.254:53")
 		if err != nil {
@@ -174,6 +177,36 @@ func (w *world) serve(certificate tls.Certificate) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+}
+
+// checkOutsideRecipient rejects the user "gone", and defers all other mail to mx.slow.example.
+func checkOutsideRecipient(m nexthop.Message, to string) error {
+	if err := rejectGone(m, to); err != nil {
+		return err
+	}
+	if strings.HasPrefix(m.Local.String(), hostsOutside["mx.slow.example"]+":") {
+		return nexthop.Reply("451 4.3.2 Our disk is full")
+	}
+	return nil
+}
+
+// checkPassword returns the provider's reply to a password.
+func (w *world) checkPassword(user, password string) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	want, known := w.passwords[user]
+	return loginReply(known && password == want)
+}
+
+// checkToken returns the provider's reply to an OAuth token.
+func (w *world) checkToken(_, token string) error {
+	servers := slices.Collect(maps.Values(w.tokenServers))
+	return loginReply(slices.ContainsFunc(servers, func(s *oauthtest.Server) bool { return s.Valid(token) }))
+}
+
+// arrived returns the messages with the subject that have left the machines, first those sent without a login.
+func (w *world) arrived(subject string) []nexthop.Message {
+	return slices.Concat(w.mail.WithSubject(subject), w.provider.WithSubject(subject))
 }
 
 // runUntilCleanup calls run in a goroutine. When the test ends, it calls end and waits for run to return.

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/base64"
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
 	"net/textproto"
@@ -15,6 +16,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"quorumta/internal/test/testenv"
 )
 
 // waitTimeout limits every wait.
@@ -23,11 +26,12 @@ const waitTimeout = time.Minute
 // waitFor polls a condition until it is true.
 func waitFor(t *testing.T, description string, condition func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); !condition(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", description)
+	testenv.Retry(t, waitTimeout, 20*time.Millisecond, func() error {
+		if !condition() {
+			return errors.New("still waiting for " + description)
 		}
-	}
+		return nil
+	})
 }
 
 // serve runs a TCP server until the test ends, and returns its address. Its clients must have stopped by then.
