@@ -64,6 +64,7 @@ func reportedTotals(t *testing.T, n *proc.Node) (map[string]totals.Counts, strin
 }
 
 func TestReportMatchesTheNextHopAcrossAFailover(t *testing.T) {
+	t.Parallel()
 	c, hop := startReportedCluster(t)
 	shop := regexp.MustCompile(`(?m)^shop +1 +3 +\d+ +0 +2 +0 +1 +0 +0 +\d+-\d+m?s$`)
 	waitFor(t, "top to count the bounce apart from the application's mail", func(ctx context.Context) bool {
@@ -102,6 +103,7 @@ func TestReportMatchesTheNextHopAcrossAFailover(t *testing.T) {
 }
 
 func TestReportSurvivesABackupAndRestore(t *testing.T) {
+	t.Parallel()
 	c, hop := startReportedCluster(t)
 	for _, n := range c.Nodes {
 		submitTo(t, n, "a@shop.example", "Subject: more\r\n\r\nx", "ann@x.example")
