@@ -177,14 +177,14 @@ func (k *Key) readDocumentation() {
 		k.invalid("the doc tag is missing")
 	}
 	if rule := k.describeRange("`"); rule != "" {
-		subject := "It "
+		subject := "The value "
 		if k.field.Type.Kind() == reflect.Slice {
-			subject = "Each "
+			subject = "Each entry "
 		}
-		text, reference, found := strings.Cut(strings.TrimSuffix(k.Description, "."), ". See ")
-		k.Description = text + ". " + subject + rule
+		first, rest, found := strings.Cut(strings.TrimSuffix(k.Description, "."), ". ")
+		k.Description = first + ". " + subject + rule
 		if found {
-			k.Description += ". See " + reference
+			k.Description += ". " + rest
 		}
 	}
 }

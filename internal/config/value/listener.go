@@ -110,5 +110,5 @@ type Limits struct {
 	Recipients  int  `yaml:"recipients" default:"1000" min:"100" subject:"the recipient limit" preview:"evaluated" doc:"Maximum number of recipients per message" hint:"this is the minimum required by RFC 5321, section 4.5.3.1.8"`
 	Connections int  `yaml:"connections" default:"2000" min:"1" doc:"Maximum number of concurrent inbound SMTP connections per node"`
 	PerClient   int  `yaml:"per_client" default:"50" min:"1" doc:"Maximum number of concurrent connections from one client (an IPv4 address or an IPv6 /64 network)"`
-	Received    int  `yaml:"received" default:"50" min:"1" doc:"Maximum number of ~Received~ headers. A message with more is rejected as a mail loop"`
+	Received    int  `yaml:"received" default:"50" min:"1" doc:"Maximum number of ~Received~ headers. A message above the limit is rejected as a mail loop"`
 }
