@@ -53,9 +53,18 @@ func pushConfiguration(ctx context.Context, r *round) error {
 	return r.runCommand(ctx, "cluster", "config", "push", file)
 }
 
-// rotateCA replaces the cluster's CA and all node certificates.
+// rotateCA replaces the cluster's CA and all node certificates. It then installs the certificates, without which a
+// node that loses its data in a later round cannot rejoin.
 func rotateCA(ctx context.Context, r *round) error {
-	return r.runCommand(ctx, "cluster", "certificate", "exchange")
+	if err := r.runCommand(ctx, "cluster", "certificate", "exchange"); err != nil {
+		return err
+	}
+	for _, m := range r.members {
+		if _, err := m.Command(ctx, "cluster", "certificate", "install"); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // backUp writes a backup and verifies it.
