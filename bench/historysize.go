@@ -17,7 +17,7 @@ import (
 // A node has finished indexing and compacting when it uses less than idleCPU within idlePeriod.
 const (
 	idlePeriod = 3 * time.Second
-	idleCPU    = idlePeriod / 20
+	idleCPU    = idlePeriod / 10
 )
 
 // historySizeCmd implements "bench history-size".
@@ -71,11 +71,11 @@ func (c *historySizeCmd) buildDataDir(ctx context.Context, dir string) (string, 
 		return "", err
 	}
 	defer t.Close()
-	if err := lookup.Ready(ctx, t.Cluster.Nodes); err != nil {
-		return "", err
-	}
 	node := t.Cluster.Nodes[0]
 	if err := waitIdle(ctx, node); err != nil {
+		return "", err
+	}
+	if err := lookup.Ready(ctx, t.Cluster.Nodes); err != nil {
 		return "", err
 	}
 	return filepath.Join(filepath.Dir(node.Config), "data"), node.Stop(ctx)

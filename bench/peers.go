@@ -55,6 +55,9 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	if os.Geteuid() != 0 {
 		return errors.New("installing the other servers in their sandboxes requires root")
 	}
+	if err := c.recordProvenance(ctx, c.Binary); err != nil {
+		return err
+	}
 	installRoot, err := peers.InstallDir(c.Rooms)
 	if err != nil {
 		return err
