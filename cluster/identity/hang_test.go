@@ -2,6 +2,7 @@ package identity
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -37,4 +38,28 @@ func TestReadersDoNotWaitForTheDisk(t *testing.T) {
 	if s := p.Stage(1); s != Held {
 		t.Errorf("Stage() after Set() = %q, want Held", s)
 	}
+}
+
+// A second writer waits for the first without stalling virtual time, and then sees its change.
+func TestWritersQueueBehindAStalledDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		mustOpen(t, owner(mem))
+		disk := blockingFS{mem, make(chan struct{}, 2), make(chan struct{})}
+		p := mustOpen(t, owner(disk))
+		marked := make(chan error)
+		for _, cause := range []Cause{Removed, Cloned} {
+			go func() { marked <- p.MarkObsolete(Obsolescence{Cause: cause}) }()
+			synctest.Wait()
+		}
+		close(disk.let)
+		for range 2 {
+			if err := <-marked; err != nil {
+				t.Error(err)
+			}
+		}
+		if got := p.Obsolete().Cause; got != Removed {
+			t.Errorf("the recorded cause is %q, want the first one", got)
+		}
+	})
 }

@@ -80,8 +80,8 @@ type Identity struct {
 	old   bool
 
 	// files is held while the files are accessed. It is separate from mu so that readers of id do not wait for
-	// a stalled disk.
-	files sync.Mutex
+	// a stalled disk. It is a channel, because virtual time stops while a goroutine waits for a mutex.
+	files chan struct{}
 	mu    sync.Mutex // guards id; writers also hold files
 	id    record
 }
@@ -89,7 +89,7 @@ type Identity struct {
 // Open reads the identity and checks it against o. In an empty directory it creates one, if o provides enough
 // information.
 func Open(o Owner) (*Identity, error) {
-	i := &Identity{owner: o}
+	i := newIdentity(o)
 	text, sealed, err := i.readFile("id")
 	if err == nil {
 		if err := json.Unmarshal(text, &i.id); err != nil {
@@ -273,11 +273,19 @@ func (i *Identity) Incarnation() string { return i.id.Incarnation }
 // RaftID returns the node's ID in Raft configurations, name/incarnation.
 func (i *Identity) RaftID() string { return i.id.Node + "/" + i.id.Incarnation }
 
+// newIdentity returns an Identity whose record has not been read.
+func newIdentity(o Owner) *Identity { return &Identity{owner: o, files: make(chan struct{}, 1)} }
+
+// lockFiles locks i.files and returns the function that unlocks it.
+func (i *Identity) lockFiles() (unlock func()) {
+	i.files <- struct{}{}
+	return func() { <-i.files }
+}
+
 // update applies f to a copy of the record. If f reports a change, the copy is written to disk before readers
 // can see it.
 func (i *Identity) update(f func(*record) bool) error {
-	i.files.Lock()
-	defer i.files.Unlock()
+	defer i.lockFiles()()
 	i.mu.Lock()
 	id := i.id
 	i.mu.Unlock()
@@ -319,8 +327,7 @@ func (i *Identity) SetFS(fs vfs.FS) { i.owner.FS = fs }
 
 // Map returns the encoded cluster map that SaveMap stored last, or nil if there is none.
 func (i *Identity) Map() ([]byte, error) {
-	i.files.Lock()
-	defer i.files.Unlock()
+	defer i.lockFiles()()
 	text, sealed, err := i.readFile("map")
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -333,8 +340,7 @@ func (i *Identity) Map() ([]byte, error) {
 
 // SaveMap durably stores an encoded cluster map.
 func (i *Identity) SaveMap(text []byte) error {
-	i.files.Lock()
-	defer i.files.Unlock()
+	defer i.lockFiles()()
 	if err := i.replaceFile("map", text); err != nil {
 		return fmt.Errorf("cannot write the cluster map (membership and shard placement) to disk: %w", err)
 	}
