@@ -217,6 +217,29 @@ func TestBulkFilesAreUsedOnlyWhenAllowed(t *testing.T) {
 	}
 }
 
+// With enough memory, a batch of a few ordinary messages needs only the WAL. Entries that were written with a
+// lower threshold stay readable.
+func TestBulkThresholdFollowsMemory(t *testing.T) {
+	o := options(t, vfs.NewMem())
+	s := openWith(t, o)
+	store(t, logOf(t, s), newEntry(1, 1, 40_000))
+	mustClose(t, s)
+	o.MemoryBytes = 192 << 20
+	s = openWith(t, o)
+	defer mustClose(t, s)
+	l := logOf(t, s)
+	store(t, l, newEntry(2, 1, 40_000), newEntry(3, 1, 64<<10))
+	for index, want := range map[uint64]bool{1: true, 2: false, 3: true} {
+		var e raft.Log
+		if err := l.GetLog(index, &e); err != nil {
+			t.Fatal(err)
+		}
+		if _, inBulk := l.RefOf(&e); inBulk != want {
+			t.Errorf("entry %d of %d bytes is in a bulk file: %v, want %v", index, len(e.Data), inBulk, want)
+		}
+	}
+}
+
 // Verification reports a damaged bulk value as damage to the shard, without failing the store.
 func TestVerifyDetectsDamagedBulkValue(t *testing.T) {
 	fs := vfs.NewMem()

@@ -314,6 +314,8 @@ func (s *Store) Log(shard uint16) (*Log, error) {
 		Recent: func() int64 { return s.recentBytes() / max(s.logCount.Load(), 1) },
 		Bulk:   s.rows.Files,
 		Apart:  s.o.Apart,
+
+		MinBulkBytes: s.minBulkBytes(),
 	})
 	if err != nil {
 		return nil, err

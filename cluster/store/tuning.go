@@ -52,6 +52,12 @@ const (
 	maxManifest = 4 << 20
 )
 
+// minBulkBytes returns the size from which an entry's data goes to a bulk file. That saves writing it twice, but
+// takes a second sync and, while the file grows, a journal commit: up to four disk writes instead of one. Below
+// 64 KiB, those cost more on a disk with a write limit. A store with little memory uses a lower threshold,
+// because inline data fills its memtables.
+func (s *Store) minBulkBytes() int { return int(min(s.o.MemoryBytes/2048, 64<<10)) }
+
 // commonOptions returns the options shared by both databases. what is "log" or "state".
 func (s *Store) commonOptions(name string, blobs *blobRewrites) *pebble.Options {
 	failed := func(err error) {

@@ -29,7 +29,7 @@ const (
 	refSize = 4 + len(Ref{})
 )
 
-// Data of at least minExternalBytes bytes goes to a bulk file, unless the extension is long, so the row of such an
+// Data of at least minExternalBytes bytes may go to a bulk file, unless the extension is long, so the row of such an
 // entry is always short.
 const (
 	minExternalBytes = 16 << 10

@@ -44,7 +44,7 @@ func (l *Log) storeLarge(logs []*raft.Log, again bool) (pending, error) {
 	isExternal := l.o.Apart()
 	for _, e := range logs {
 		r.bytes += 2 * (prefixLen + 16)
-		if !isExternal || !isLarge(e) {
+		if !isExternal || !isLarge(e) || len(e.Data) < l.o.MinBulkBytes {
 			r.bytes += encodedSize(e)
 			continue
 		}

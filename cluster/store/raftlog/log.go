@@ -31,6 +31,8 @@ type Options struct {
 	// read such a log.
 	Bulk  Bulk
 	Apart func() bool
+	// MinBulkBytes is the data size from which new entries use Bulk. Values below 16 KiB count as 16 KiB.
+	MinBulkBytes int
 }
 
 // Log is one shard's raft.LogStore, raft.StableStore and raft.MonotonicLogStore. StoreLogs, Set and SetUint64
