@@ -14,8 +14,8 @@ const (
 	refillPauseFactor = 4
 )
 
-// startRefill routes, in the background, mail that did not fit into the active queue and whose sender is running
-// out of jobs. It does nothing while the previous refill is running.
+// startRefill tops up the active queue in the background: for senders with few jobs left in it, it routes
+// mail that did not fit earlier. It does nothing while the previous refill is running.
 func (d *Deliverer) startRefill(ctx context.Context) {
 	if d.refilling.Load() {
 		return

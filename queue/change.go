@@ -142,15 +142,16 @@ func (c Change) effectOf(e Effect, changed bool, err error) Effect {
 	return e
 }
 
-// ChangeOne applies a change to one message. The effect is valid even with an error, which is one of Operate's.
+// ChangeOne applies a change to one message. It returns the same errors as Operate. The effect is valid even
+// with an error.
 func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID) (Effect, error) {
 	e := Effect{ID: id}
 	events, err := c.events()
 	if err == nil {
 		err = errors.Join(q.checkShardExists(id), q.checkFormatVersion(event.Group{ID: id, Events: events}))
 	}
-	// The state machine decides whether a hold, removal or resumption has an effect. It records the others even
-	// if they have none.
+	// The state machine ignores a hold, removal or resumption that changes nothing, but records every other
+	// action. For those actions and for dry runs, check here whether to skip the message.
 	if err == nil && (c.DryRun || (c.Act != ActionHold && c.Act != ActionRemove && c.Act != ActionResume)) {
 		e.Message, err = q.Queued(ctx, id)
 		if err == nil {

@@ -43,22 +43,22 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w EditRequest, by, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
-	since := 0 // the recipient count before a proposal that may have been committed
+	countBefore := 0 // the recipient count before a proposal that may have been committed
 	var tried *event.Edited
 	start := q.clock.Now()
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		m, _, err := q.Show(ctx, id)
 		switch {
 		case err != nil:
-			return markUnknown(err, since > 0)
-		case m == nil && since > 0:
+			return markUnknown(err, countBefore > 0)
+		case m == nil && countBefore > 0:
 			return q.confirmFromHistory(ctx, id, tried, start)
 		case m == nil:
 			return fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
 		}
-		edited, err := edit.Plan(m, &w, since)
+		edited, err := edit.Plan(m, &w, countBefore)
 		if err != nil || edited == nil {
-			return markUnknown(err, since > 0)
+			return markUnknown(err, countBefore > 0)
 		}
 		edited.By = by
 		edited.Why = reason
@@ -68,16 +68,17 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w EditRequest, by, 
 			return nil
 		case v.Definite() && v.Result != state.Stale && v.Result != state.Unknown:
 			return fmt.Errorf("cannot edit %s: the queue did not apply the change (result %q); check the message with quorumta queue show, then try again", id, v.Result)
-		case !v.Definite() && !v.NotProposed() && since == 0:
-			since = len(m.Recipients)
+		case !v.Definite() && !v.NotProposed() && countBefore == 0:
+			countBefore = len(m.Recipients)
 			tried = edited
 		}
-		// The recipients changed concurrently, or the outcome is unknown: read them again.
+		// The recipients changed (Stale), the message left the queue (Unknown), or there was no definite
+		// verdict: read the message again.
 		if !clock.Pause(ctx, wait) {
-			return markUnknown(fmt.Errorf("%w: shard %d is not responding: %w", ErrUnavailable, id.Shard(), v.Error()), since > 0)
+			return markUnknown(fmt.Errorf("%w: shard %d is not responding: %w", ErrUnavailable, id.Shard(), v.Error()), countBefore > 0)
 		}
 		if err := q.awaitLeader(ctx, id.Shard()); err != nil {
-			return markUnknown(err, since > 0)
+			return markUnknown(err, countBefore > 0)
 		}
 	}
 }

@@ -174,7 +174,9 @@ func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replic
 	return all
 }
 
-// assessLeader probes the leader and returns this replica's assessment.
+// assessLeader probes the leader and agrees that it is dead if it refuses connections. Only a follower that
+// votes and knows no other leader can agree; otherwise the result is zero. Wait lasts until both the leader's
+// lease and the period in which this replica withholds its vote have ended.
 func (r *replica) assessLeader(ctx context.Context, leader raft.ServerID) LeaderAssessment {
 	_, known := r.raft.LeaderWithID()
 	if r.raft.State() == raft.Leader || !slices.Contains(r.voters(), r.g.o.Self) || (known != leader && known != "") {

@@ -85,7 +85,8 @@ func (g *Group) checkAppend(req *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// MayVote implements transport.Guard. A candidate that lacks a committed entry can win only with the vote of a
+// MayVote implements transport.Guard. It refuses a candidate whose history conflicts with ours, or whose log
+// ends before the last entry known to be committed. The latter can win only with the vote of a
 // replica that has been rolled back, so refusing it never delays a legitimate election.
 func (d guard) MayVote(candidate raft.ServerID, index, term uint64) bool {
 	g := d.r.g

@@ -203,7 +203,7 @@ func commitOf(r *raft.Raft) uint64 {
 }
 
 // campaignIfSoleVoter makes the only voter of a group elect itself without waiting for the election timeout.
-// It does so by shortening the timeouts, which makes Raft check its timers.
+// Raft checks its timers whenever a timeout shrinks, so it raises the timeouts and then restores them.
 func (r *replica) campaignIfSoleVoter() {
 	if r.raft.State() == raft.Follower && r.isSoleVoter() {
 		r.setTimeouts(func(d time.Duration) time.Duration { return d + time.Millisecond })

@@ -29,6 +29,8 @@ func (g *Group) newStableStore(connections io.Closer) *stableStore {
 }
 
 // SetUint64 implements raft.StableStore. Raft also uses it for the first step of saving a vote.
+// If the term cannot be saved, it disconnects the replica and returns nil, because Raft would panic. Later
+// votes fail with that error.
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	isTerm := string(key) == termKey
 	if failure := s.failure.Load(); failure != nil && !isTerm {

@@ -18,11 +18,11 @@ const MaxHeartbeatTimeout = patience.MaxTimeout
 func unscaled(d time.Duration) time.Duration { return d }
 
 // setTimeouts sets Raft's election and heartbeat timeouts to this replica's promised timeout, transformed by
-// of. Raft checks its timers immediately when they become shorter. A leader sends heartbeats often enough for
+// adjust. Raft checks its timers immediately when they become shorter. A leader sends heartbeats often enough for
 // a follower with the minimum timeout.
-func (r *replica) setTimeouts(of func(timeout time.Duration) time.Duration) {
+func (r *replica) setTimeouts(adjust func(timeout time.Duration) time.Duration) {
 	r.reloadConfig(func(c *raft.ReloadableConfig) {
-		c.ElectionTimeout = of(r.g.promise.Timeout())
+		c.ElectionTimeout = adjust(r.g.promise.Timeout())
 		c.HeartbeatTimeout = c.ElectionTimeout
 		if r.raft.State() == raft.Leader {
 			c.HeartbeatTimeout = min(r.g.o.Heartbeat, c.ElectionTimeout)

@@ -172,7 +172,8 @@ func (s *Store) touchBottomLevel(db *pebble.DB, keys pebble.KeyRange) error {
 	return s.touchTables(db, keys, levels[len(levels)-1])
 }
 
-// touchTables deletes an unused key of the range inside each of the tables.
+// touchTables makes the next manual compaction rewrite each table. It writes a tombstone for a nonexistent key
+// where the table overlaps keys.
 func (s *Store) touchTables(db *pebble.DB, keys pebble.KeyRange, tables []pebble.SSTableInfo) error {
 	for _, table := range tables {
 		key := slices.MaxFunc([][]byte{keys.Start, table.Smallest.UserKey}, bytes.Compare)

@@ -23,7 +23,7 @@ func (t *Transport) pauseIfNotNeeded(id raft.ServerID, args *raft.AppendEntriesR
 	if n == 0 || n >= batchEntries || size >= batchBytes || t.o.Committed() < args.Entries[n-1].Index {
 		return
 	}
-	if t.zoneOf(string(id)) != "" { // new mail may wait for another zone even after the commit
+	if t.remoteZoneOf(string(id)) != "" { // new mail may wait for another zone even after the commit
 		return
 	}
 	select {

@@ -142,7 +142,7 @@ func (t *Transport) serveEntries(l *link, f fieldReader) error {
 	if err := f.finish(); err != nil {
 		return err
 	}
-	t.remote.startFallback(t.zoneOf(string(from)), time.Now())
+	t.remote.startFallback(t.remoteZoneOf(string(from)), time.Now())
 	end := time.NewTimer(min(time.Duration(min(timeout, uint64(maxEntryWait/time.Millisecond)))*time.Millisecond, maxEntryWait))
 	defer end.Stop()
 	var data net.Buffers

@@ -60,7 +60,7 @@ func (w *sendWindows) recordReply(peer raft.ServerID, bytes int, latency, limit 
 
 // responseLimit returns how long the follower may take to respond before its send window shrinks.
 func (t *Transport) responseLimit(peer raft.ServerID) time.Duration {
-	if t.zoneOf(string(peer)) == "" {
+	if t.remoteZoneOf(string(peer)) == "" {
 		return t.rtts.minRTT(peer) + maxLocalDelay
 	}
 	return t.rtts.minRTT(peer) + maxRemoteDelay

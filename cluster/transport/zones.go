@@ -113,7 +113,7 @@ type frameEncoder struct {
 // encode returns an append as an extended frame, valid until the next call. It returns nil if a plain frame
 // should be used: within a zone, or if nothing would be saved.
 func (f *frameEncoder) encode(r *raft.AppendEntriesRequest) []byte {
-	zone := f.t.zoneOf(string(f.peer))
+	zone := f.t.remoteZoneOf(string(f.peer))
 	if zone == "" || len(r.Entries) == 0 {
 		return nil
 	}
@@ -213,8 +213,8 @@ func (l *link) classifyTraffic(heartbeatsOnly bool) {
 	}
 }
 
-// zoneOf returns the peer's zone if it differs from this node's, and "" otherwise.
-func (t *Transport) zoneOf(peer string) string {
+// remoteZoneOf returns the peer's zone if it differs from this node's, and "" otherwise.
+func (t *Transport) remoteZoneOf(peer string) string {
 	if t.o.Zones == nil {
 		return ""
 	}

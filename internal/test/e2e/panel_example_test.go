@@ -34,7 +34,7 @@ func TestPanelExample(t *testing.T) {
 	}
 	config := regexp.MustCompile(`(?m)^policy:\n(?: .*\n)*`).ReplaceAllString(string(text), "")
 	config = replaceOnce(t, config, "tls: offer,", "tls: offer, logins: [boxes],") +
-		"logins: [{name: boxes, password: \"'{PLAIN}x'\", plain: true}]\n" + strings.NewReplacer("/etc/quorumta/", "", "192.0.2.1", "127.0.0.1").Replace(blocks[0][1])
+		"logins: [{name: boxes, password: \"'{PLAIN}x'\", plain: true}]\n" + strings.ReplaceAll(blocks[0][1], "192.0.2.1", "127.0.0.1")
 	files := map[string]string{
 		"quorumta.yaml": config, "accounts": blocks[1][1], "quotas": "news@shop.example 5000\n", "addresses": "shop.example shop\n",
 		"client": "MAIL FROM:<bob@shop.example>\r\nRCPT TO:<a@x.example>\r\nQUIT\r\n",
