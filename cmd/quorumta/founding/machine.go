@@ -138,6 +138,9 @@ func joinLocalNode(ctx context.Context, n setup.Newcomer) (*setup.Admission, err
 			return nil, err
 		}
 	}
+	if err := os.MkdirAll(settingsDir, 0o755); err != nil { // without the package, nothing has created it
+		return nil, err
+	}
 	dir, err := os.MkdirTemp(settingsDir, "joins")
 	if err != nil {
 		return nil, err

@@ -76,6 +76,10 @@ func TestThreeNodesFromTheManual(t *testing.T) {
 	}
 	w.awaitOutput("quorumta cluster status --admin 127.0.0.1:9125 2>&1", "plain HTTP")
 	w.awaitOutput("quorumta cluster token | ssh mx4 quorumta init --join 10.0.0.1:7980 2>&1", "not its admin or SMTP port")
+	// A machine that has the user but no /etc/quorumta gets as far.
+	const emptyEtc = `unshare --mount sh -c 'users=$(cat /etc/passwd); mount -t tmpfs none /etc && mount -t tmpfs none /var/lib && ` +
+		`echo "$users" >/etc/passwd && quorumta init --join 10.0.0.1:7980'`
+	w.awaitOutput("quorumta cluster token | "+emptyEtc+" 2>&1", "not its admin or SMTP port")
 }
 
 // expectNoWarnings runs check on a machine.
