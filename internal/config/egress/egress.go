@@ -29,7 +29,7 @@ type SMTP struct {
 	Proxy       Proxy    `yaml:"proxy"`
 	Timeouts    Timeouts `yaml:"timeouts"`
 	Messages    int      `yaml:"connection_max_messages" default:"100" min:"1" zero:"unset" doc:"Maximum number of messages sent over one connection"`
-	Recipients  int      `yaml:"max_rcpt" default:"100" min:"1" subject:"max_rcpt" zero:"unset" doc:"Maximum number of recipients per SMTP transaction, up to 100"`
+	Recipients  int      `yaml:"max_rcpt" default:"100" min:"1" subject:"max_rcpt" zero:"unset" doc:"Maximum number of recipients per SMTP transaction. A value above 100 counts as 100"`
 	MultiDomain *bool    `yaml:"multi_domain" default:"true" zero:"unset" doc:"Allows recipients in different domains to share one SMTP transaction"`
 	EightBit    string   `yaml:"eight_bit" choices:"convert try leave refuse" default:"convert" zero:"unset" doc:"How 8-bit content is handled if the server lacks 8BITMIME: convert it or bounce, convert it if possible, send it unchanged, or bounce. See [Conversions](delivery.md#conversions)"`
 	LongLines   string   `yaml:"long_lines" type:"keyword" choices:"leave repair refuse" unset:"~repair~ for unsigned mail from [trusted clients](delivery.md#conversions), otherwise ~leave~" doc:"How lines longer than 998 bytes are handled: ~leave~ sends them unchanged, ~repair~ folds or re-encodes them, and ~refuse~ bounces the message"`

@@ -180,6 +180,8 @@ func (k *Key) readDocumentation() {
 		subject := "The value "
 		if k.field.Type.Kind() == reflect.Slice {
 			subject = "Each entry "
+		} else if k.zeroIsUnset && !k.inRange(0) {
+			rule += " (0 means unset)"
 		}
 		first, rest, found := strings.Cut(strings.TrimSuffix(k.Description, "."), ". ")
 		k.Description = first + ". " + subject + rule
