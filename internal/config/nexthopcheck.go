@@ -7,7 +7,7 @@ import (
 
 // NextHopCheck configures the periodic check of next hops.
 type NextHopCheck struct {
-	Interval   Duration  `yaml:"interval" unset:"no checks; ~init~ writes ~15m~" min:"1m" zero:"unset" preview:"irrelevant" doc:"How often each node connects and logs in to the hosts that routers name, without sending mail. ~0s~ means never. See [Checking next hops](delivery.md#checking-next-hops)" hint:"use 15m, or 0s to turn the checks off"`
+	Interval   Duration  `yaml:"interval" unset:"no checks; ~init~ writes ~15m~" min:"1m" zero:"unset" preview:"irrelevant" doc:"How often each node connects and logs in to the hosts that routers name, without sending mail. See [Checking next hops](delivery.md#checking-next-hops)" hint:"use 15m, or 0s to turn the checks off"`
 	Except     []string  `yaml:"except" type:"list of router names" show:"shown" preview:"irrelevant" doc:"Routers whose hosts are not checked"`
 	Recipients []Address `yaml:"recipients" type:"list of addresses" show:"shown" preview:"irrelevant" doc:"Addresses for which each check also repeats ~quorumta test delivery~. This covers the next hop's permission to relay, and hosts and credentials that depend on the mail"`
 	Sender     Address   `yaml:"sender" unset:"~postmaster~" show:"shown" preview:"irrelevant" doc:"Envelope sender for the checks, and the default for ~quorumta test delivery~"`
