@@ -20,7 +20,7 @@ type diskImage struct {
 
 // drawSnapshots returns a schedule that takes a snapshot of every disk at a random moment among the faults.
 func drawSnapshots(r *rand.Rand, lasts time.Duration) schedule {
-	return schedule{{at: between(r, time.Second, lasts), name: "take snapshots of all disks", begin: func(c *Cluster, _ *sink) func() {
+	return schedule{{at: between(r, min(time.Second, lasts/2), lasts), name: "take snapshots of all disks", begin: func(c *Cluster, _ *sink) func() {
 		for _, name := range c.names {
 			c.machines[name].earlier = diskImage{c.snapshot(name), c.machines[name].diskID}
 		}
