@@ -219,7 +219,10 @@ func TestExchangeExample(t *testing.T) {
 			t.Errorf("%s: arrived as %+v, want the recipient %q", name, got, x.delivered)
 		}
 	}
-	if out := must(t, "clients", "--listener", "client", "--config", c.Nodes[0].Config); strings.Count(out, "bob.stone@corp.example") != 1 || strings.Contains(out, "bstone") {
+	out := must(t, "clients", "--listener", "client", "--config", c.Nodes[0].Config)
+	logins := strings.Count(out, " bob.stone@corp.example ")
+	applications := strings.Count(out, " login:bob.stone@corp.example ")
+	if logins != 1 || applications != 1 || strings.Contains(out, "bstone") {
 		t.Errorf("want all of a user's logins to count as the user principal name:\n%s", out)
 	}
 
