@@ -35,7 +35,8 @@ func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
 		s := spanOf(logs)
 		l.unsynced.add(s)
 		err := l.o.Soon("append to the Raft log", b, func(err error) {
-			err = errors.Join(err, data())
+			// The WAL's sync does not cover the bulk data of earlier entries, so wait for them too.
+			err = errors.Join(err, data(), l.Await(s.first-1))
 			stop()
 			if err == nil {
 				done()
@@ -110,7 +111,7 @@ func (u *unsynced) add(s span) {
 }
 
 // finish records the result of s's sync and wakes the waiters. Success also covers all earlier spans, because
-// the WAL and the bulk files are synced in order.
+// each append waits for the earlier ones before it finishes.
 func (u *unsynced) finish(s span, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
