@@ -268,7 +268,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 	defer l.writes.Start()()
 	return l.appendEntries(logs, false, func(b *pebble.Batch, data func() error) error {
 		// Entries from StoreSoon may still be waiting for the sync of their bulk data.
-		return errors.Join(l.commit("append to the Raft log", b, pebble.Sync), data(), l.Settle(nil))
+		return errors.Join(l.commit("append to the Raft log", b, pebble.Sync), data(), l.AwaitAllSynced(nil))
 	})
 }
 
