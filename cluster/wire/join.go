@@ -37,6 +37,9 @@ const (
 	refused byte = 1
 )
 
+// ErrCAMismatch means that Join reached a server whose CA is not the pinned one.
+var ErrCAMismatch = errors.New("the server's CA does not match the token: the token belongs to another cluster, or the connection was intercepted")
+
 // JoinError is the other node's reason for rejecting a join request.
 type JoinError struct {
 	Text string
@@ -170,7 +173,7 @@ func verifyPinnedChain(chain [][]byte, pin [32]byte) error {
 		return errors.New("the server's CA does not match the token, because it presented none; use a member's cluster port (7900 by default), not its admin or SMTP port")
 	}
 	if sha256.Sum256(chain[1]) != pin {
-		return errors.New("the server's CA does not match the token: the token belongs to another cluster, or the connection was intercepted")
+		return ErrCAMismatch
 	}
 	ca, err := x509.ParseCertificate(chain[1])
 	if err != nil {

@@ -80,7 +80,12 @@ func (a *Applicant) sendOnce(ctx context.Context, address string, preflight bool
 	if err != nil {
 		return nil, err
 	}
-	if body, err = wire.Join(ctx, network{}, address, a.CA, body); err != nil {
+	body, err = wire.Join(ctx, network{}, address, a.CA, body)
+	if errors.Is(err, wire.ErrCAMismatch) && len(a.Certificate) > 0 {
+		return nil, fmt.Errorf("the CA of %s does not match cluster.tls.ca: check that this address is a member of the node's cluster. "+
+			"If the CA has been rotated, move the node's configuration directory aside and run quorumta init --join with a new token", address)
+	}
+	if err != nil {
 		return nil, err
 	}
 	var resp Answer

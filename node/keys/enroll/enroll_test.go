@@ -243,6 +243,18 @@ func TestInvalidJoinRequestsAreRejected(t *testing.T) {
 	}
 }
 
+// A node that rejoins with its certificate has no token, so a CA mismatch must not blame one.
+func TestRejoinWithOutdatedCANamesTheRemedy(t *testing.T) {
+	c := newFakeCluster(t)
+	a := c.applicant("n3")
+	a.Certificate = []byte("never sent")
+	a.CA[0]++
+	_, err := c.apply(a)
+	if err == nil || !strings.Contains(err.Error(), "cluster.tls.ca") || !strings.Contains(err.Error(), "init --join") {
+		t.Errorf("apply() = %v, want an error that names cluster.tls.ca and init --join", err)
+	}
+}
+
 func TestWipedNodeRejoinsWithCertificate(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	c := newFakeCluster(t)
