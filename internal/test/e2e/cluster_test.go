@@ -112,6 +112,19 @@ func awaitVerdict(t *testing.T, tr *trial.Trial) verdict.Verdict {
 	return v
 }
 
+// assignLeaders makes the first node the leader of shard 1, the second of shard 2, and so on. A node that has
+// just started may not lead yet, so the command is repeated.
+func assignLeaders(t *testing.T, leaders ...*proc.Node) {
+	t.Helper()
+	for i, n := range leaders {
+		shard := fmt.Sprint(i + 1)
+		waitFor(t, n.Name+" to lead shard "+shard, func(ctx context.Context) bool {
+			_, err := n.Command(ctx, "cluster", "transfer", shard, n.Name)
+			return err == nil
+		})
+	}
+}
+
 func TestKillNineLosesNothing(t *testing.T) {
 	t.Parallel()
 	tr := startTrial(t, trial.Options{Nodes: 3})

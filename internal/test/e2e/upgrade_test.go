@@ -20,6 +20,10 @@ import (
 // format versions, so that the test also covers finishing an upgrade.
 var previousReleases = []string{"70ec1b09", "20a3c18e"}
 
+// electionWaitVersion is the format version of a2020328, the first release that holds mail while no shard has a
+// leader. Earlier releases reply 451 at once, so docs/upgrading.md has their leaders spread before each restart.
+const electionWaitVersion = 9
+
 // buildRelease builds the binary of a commit.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
@@ -120,8 +124,12 @@ func upgradeUnderLoad(t *testing.T, old string) {
 		before := l.Report().Acknowledged
 		waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > before+50 })
 	}
+	spreadLeaders := level < electionWaitVersion
 	// switchTo restarts a node with another binary, and lets it store mail with that binary.
 	switchTo := func(n *proc.Node, program, version string, level int) {
+		if spreadLeaders {
+			assignLeaders(t, tr.Cluster.Nodes...)
+		}
 		restartWith(t, n, program)
 		waitFor(t, n.Name+" to report version "+version, func(context.Context) bool { return state().reports(n.Name, version, level) })
 		awaitMail()
@@ -155,8 +163,11 @@ func upgradeUnderLoad(t *testing.T, old string) {
 	})
 	stop()
 	report := <-loaded
-	if before.Level > level || report.Transient+report.Permanent+report.Unknown > 0 {
-		t.Errorf("status before finishing = %+v, want the old format version; %d deferred, %d rejected, %d unknown, want none: %v", before, report.Transient, report.Permanent, report.Unknown, report.Refusals)
+	if before.Level > level {
+		t.Errorf("status before finishing = %+v, want the old format version", before)
+	}
+	if report.Transient+report.Permanent+report.Unknown > 0 {
+		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
 	}
 	if v := awaitVerdict(t, tr); !v.OK() || v.SecondCopies > 0 {
 		t.Errorf("verdict after the upgrade = %+v, want no loss or duplicates", v)
