@@ -41,7 +41,13 @@ var expectations = map[string]expectation{
 	"disk-slow":       {alerts: []string{"QuorumtaDiskSlower", "QuorumtaDiskSlow", "QuorumtaDiskHung", "QuorumtaReplicaBehind"}},
 	"disk-hangs":      {alerts: []string{"QuorumtaDiskHung", "QuorumtaDiskSlow", "QuorumtaDiskSlower", "QuorumtaNodeDown"}},
 	outage:            {alerts: []string{"QuorumtaNextHostAway"}},
-	"recovered":       {alerts: []string{"QuorumtaNodeDown", "QuorumtaShardWithoutLeader", "QuorumtaUnsettled"}, noQuorum: true},
+	// A restore or recovery records a gap in the audit log. The round may end before the alert fires.
+	"restored": {tolerated: []string{"QuorumtaAuditRecordsLost"}},
+	"recovered": {
+		alerts:    []string{"QuorumtaNodeDown", "QuorumtaShardWithoutLeader", "QuorumtaUnsettled"},
+		tolerated: []string{"QuorumtaAuditRecordsLost"},
+		noQuorum:  true,
+	},
 }
 
 // monthSequence returns the faults of the month scenario: the upgrade first, the disaster recoveries last, and
