@@ -36,7 +36,8 @@ func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 	x = m.stripUnsupported(x)
 	for _, other := range m.Members {
 		if other.Name != x.Name && other.Address == x.Address {
-			return nil, fmt.Errorf("node %s cannot join: %s already has the address %s", x.Name, other.Name, x.Address)
+			return nil, fmt.Errorf("node %s cannot join: %s already has the address %s; to replace that node, run quorumta init --join with --name %s",
+				x.Name, other.Name, x.Address, other.Name)
 		}
 	}
 	old, has := m.Member(x.Name)

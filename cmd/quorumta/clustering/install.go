@@ -14,7 +14,7 @@ import (
 )
 
 type installCmd struct {
-	Config string `help:"Configuration file of the local node." required:"" type:"existingfile"`
+	Config string `help:"Configuration file of the local node." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 type joinCmd struct {
-	Config string        `help:"Configuration file of the node that is rejoining." required:"" type:"existingfile"`
+	Config string        `help:"Configuration file of the node that is rejoining." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Wait   time.Duration `help:"Maximum time to wait for the cluster to admit the node." default:"30s"`
 	console.Repeatable
 	JSON               bool `help:"Print the output as JSON." name:"json"`

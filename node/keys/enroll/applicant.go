@@ -83,7 +83,9 @@ func (a *Applicant) sendOnce(ctx context.Context, address string, preflight bool
 	body, err = wire.Join(ctx, network{}, address, a.CA, body)
 	if errors.Is(err, wire.ErrCAMismatch) && len(a.Certificate) > 0 {
 		return nil, fmt.Errorf("the CA of %s does not match cluster.tls.ca: check that this address is a member of the node's cluster. "+
-			"If the CA has been rotated, move the node's configuration directory aside and run quorumta init --join with a new token", address)
+			"If the CA has been rotated, run quorumta cluster token on a member, move this node's configuration directory aside, "+
+			"and run quorumta init --join %s --token TOKEN --name %s. Then restore the node's own settings and SMTP certificate",
+			address, address, a.Member.Name)
 	}
 	if err != nil {
 		return nil, err

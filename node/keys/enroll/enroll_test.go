@@ -250,8 +250,8 @@ func TestRejoinWithOutdatedCANamesTheRemedy(t *testing.T) {
 	a.Certificate = []byte("never sent")
 	a.CA[0]++
 	_, err := c.apply(a)
-	if err == nil || !strings.Contains(err.Error(), "cluster.tls.ca") || !strings.Contains(err.Error(), "init --join") {
-		t.Errorf("apply() = %v, want an error that names cluster.tls.ca and init --join", err)
+	if err == nil || !strings.Contains(err.Error(), "cluster.tls.ca") || !strings.Contains(err.Error(), "--token TOKEN --name n3") {
+		t.Errorf("apply() = %v, want an error that names cluster.tls.ca and how to join as n3", err)
 	}
 }
 
