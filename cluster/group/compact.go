@@ -41,6 +41,10 @@ func (g *Group) CompactLog() {
 		if label, _ := g.o.Snapshots.Label(); applied > label && !r.hasPendingSnapshot() {
 			r.snapshot()
 		}
+		if g.o.Low == nil || !g.o.Low() {
+			// This follows the snapshot, during which Raft may have opened the previous one for a follower.
+			needed = min(needed, r.agent.OldestOpen())
+		}
 	case errors.Is(err, ErrStopped) && !g.isWitness():
 		needed = math.MaxUint64 // a stopped replica serves no other
 	default:

@@ -96,6 +96,64 @@ func TestLargeStateIsFetched(t *testing.T) {
 	}
 }
 
+// The log after a snapshot is retained from when Raft opens the snapshot until it closes it. Otherwise the
+// follower would install it and need another one at once (PROTOCOL 9).
+func TestOpenSnapshotRetainsLog(t *testing.T) {
+	for _, when := range []string{"manifest", "running snapshot", "slow restore"} {
+		t.Run(when, func(t *testing.T) { compactWithOpenSnapshot(t, when) })
+	}
+}
+
+func compactWithOpenSnapshot(t *testing.T, when string) {
+	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
+		b := all[0]
+		b.o.TrailingBytes = 1
+		var err error
+		if b.g, err = New(b.o); err != nil {
+			t.Fatal(err)
+		}
+		b.run()
+		leader(t, all).load(0, 100)
+		r := b.g.mustReplica(t)
+		r.snapshot()
+		labels, err := b.o.Snapshots.List()
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.load(100, 103)
+		var data io.ReadCloser
+		opened := make(chan struct{})
+		go func() {
+			defer close(opened)
+			_, data, err = r.agent.Store().Open(labels[0].ID)
+		}()
+		synctest.Wait() // the manifest's rate limit blocks Open
+		switch when {
+		case "manifest":
+			r.snapshot()
+		case "running snapshot": // it has chosen its trailing entries before Open
+			if err := r.raft.Snapshot().Error(); err != nil {
+				t.Error(err)
+			}
+		case "slow restore":
+			time.Sleep(2 * transferGap)
+			b.g.CompactLog()
+		}
+		<-opened
+		if err != nil {
+			t.Fatal(err)
+		}
+		if first, _ := b.g.LogBounds(); first > labels[0].Index {
+			t.Errorf("the log starts at %d, after the open snapshot at %d", first, labels[0].Index)
+		}
+		_ = data.Close()
+		b.g.CompactLog()
+		if first, _ := b.g.LogBounds(); first <= labels[0].Index {
+			t.Errorf("the log still starts at %d after the snapshot was closed", first)
+		}
+	})
+}
+
 // A snapshot may arrive after the replica has moved on, from a leader that missed the response or from a stale
 // goroutine. Installing it would discard later entries.
 func TestOutdatedSnapshotIsNotInstalled(t *testing.T) {

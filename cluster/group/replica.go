@@ -111,6 +111,7 @@ func (g *Group) open() (*replica, error) {
 	r.agent = fetch.NewAgent(fetch.Options{
 		Shard: g.o.Shard, Snapshots: snapshots, Chunks: chunked, Fetcher: g.fetcher, Begin: begin,
 		Leads: r.isRaftLeader, Member: r.isMember, Outdated: g.mustRejectSnapshot, Log: g.o.Log,
+		Retain: r.updateTrailingLogs,
 		Unread: func() { r.requestReopen("a snapshot was received and cannot be opened") },
 	}, stream)
 	r.timeoutRequests = patience.NewLeader(r.lease, r.agent.Call, transport.Timeout)
@@ -277,9 +278,7 @@ func (r *replica) snapshot() {
 		return
 	}
 	defer r.futures.Done()
-	r.reloadConfig(func(c *raft.ReloadableConfig) {
-		c.TrailingLogs = max(r.g.trailingEntries(), r.agent.Trailing(r.raft.LastIndex()), 1)
-	})
+	r.updateTrailingLogs()
 	err := r.raft.Snapshot().Error()
 	// Another snapshot was installed meanwhile, but Raft considers this one the newest and would reject the
 	// entries that follow the other.
@@ -289,6 +288,13 @@ func (r *replica) snapshot() {
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && !errors.Is(err, raft.ErrRaftShutdown) {
 		r.g.o.Log.Warn("cannot take a snapshot", "shard", r.g.o.Shard, "err", err)
 	}
+}
+
+// updateTrailingLogs sets how many entries Raft retains when it finishes a snapshot.
+func (r *replica) updateTrailingLogs() {
+	r.reloadConfig(func(c *raft.ReloadableConfig) {
+		c.TrailingLogs = max(r.g.trailingEntries(), r.agent.Trailing(r.raft.LastIndex()), 1)
+	})
 }
 
 // hasPendingSnapshot reports whether a received snapshot has not been restored yet.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,7 +46,7 @@ type Snapshots interface {
 	HasData(id string) bool
 }
 
-// Options configures an Agent. Every field is required.
+// Options configures an Agent. Every field but Retain is required.
 type Options struct {
 	Shard     uint16
 	Snapshots Snapshots
@@ -62,6 +64,8 @@ type Options struct {
 	// Unread is called when a received snapshot cannot be opened. Raft then continues without it, although the
 	// replica is assumed to have it.
 	Unread func()
+	// Retain is called when a snapshot is opened for sending, which can raise the result of Agent.Trailing.
+	Retain func()
 	Log    *slog.Logger
 }
 
@@ -78,6 +82,7 @@ type Agent struct {
 	mu    sync.Mutex // guards the rest
 	index uint64     // the oldest snapshot being fetched
 	until time.Time
+	open  []uint64 // the indexes of the snapshots that are open for sending
 }
 
 // NewAgent returns an agent that sends its RPCs over stream. The caller must pass incoming requests to Handle,
@@ -212,13 +217,43 @@ func (a *Agent) retainLog(index uint64) {
 	a.until = now.Add(retainAfterPoll)
 }
 
+// holdLog retains the log from index on until release is called. release may be called more than once.
+func (a *Agent) holdLog(index uint64) (release func()) {
+	a.mu.Lock()
+	a.open = append(a.open, index)
+	a.mu.Unlock()
+	if a.o.Retain != nil {
+		a.o.Retain()
+	}
+	return sync.OnceFunc(func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		i := slices.Index(a.open, index)
+		a.open = slices.Delete(a.open, i, i+1)
+	})
+}
+
+// OldestOpen returns the index of the oldest snapshot that is open for sending, or math.MaxUint64 if none is.
+func (a *Agent) OldestOpen() uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.open) == 0 {
+		return math.MaxUint64
+	}
+	return slices.Min(a.open)
+}
+
 // Trailing returns how many entries a log that ends at last must retain for followers that are fetching a
 // snapshot.
 func (a *Agent) Trailing(last uint64) uint64 {
+	oldest := a.OldestOpen()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if time.Now().After(a.until) || last < a.index {
+	if !time.Now().After(a.until) {
+		oldest = min(oldest, a.index)
+	}
+	if last < oldest {
 		return 0
 	}
-	return last - a.index + retainSlack
+	return last - oldest + retainSlack
 }

@@ -28,11 +28,15 @@ type manifestReader struct {
 	*bytes.Reader
 	id       string // the snapshot's ID
 	manifest []byte
-	size     int64 // the size of the snapshot's data
+	size     int64  // the size of the snapshot's data
+	release  func() // ends the retention of the log after the snapshot
 }
 
 // Close implements io.Closer.
-func (*manifestReader) Close() error { return nil }
+func (m *manifestReader) Close() error {
+	m.release()
+	return nil
+}
 
 // Open implements raft.SnapshotStore. It pauses before returning an error, because during a leadership
 // transfer to a follower that needs the snapshot, Raft retries immediately and logs each failure.
@@ -54,20 +58,39 @@ func (s snapshots) open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		}
 		return meta, r, err
 	}
-	labels, err := s.List()
-	if err != nil || len(labels) == 0 || labels[0].ID != id {
-		return nil, nil, fmt.Errorf("shard %d has no snapshot %s: %w", s.agent.o.Shard, id, err)
-	}
-	meta := labels[0]
-	manifest, size, err := s.agent.o.Chunks.Pin(s.agent.ctx, meta.Index)
+	meta, err := s.newest(id)
 	if err != nil {
 		return nil, nil, err
 	}
+	release := s.agent.holdLog(meta.Index)
+	// Compaction stores a newer snapshot before it deletes entries. So either it sees the hold, or this fails.
+	if _, err := s.newest(id); err != nil {
+		release()
+		return nil, nil, err
+	}
+	manifest, size, err := s.agent.o.Chunks.Pin(s.agent.ctx, meta.Index)
+	if err != nil {
+		release()
+		return nil, nil, err
+	}
 	if size <= MaxUnchunked {
+		release() // cheap to send again
 		return s.openStream(id)
 	}
 	meta.Size = int64(len(manifest))
-	return meta, &manifestReader{bytes.NewReader(manifest), id, manifest, size}, nil
+	return meta, &manifestReader{bytes.NewReader(manifest), id, manifest, size, release}, nil
+}
+
+// newest returns the metadata of the newest snapshot. It fails unless that snapshot has the given ID.
+func (s snapshots) newest(id string) (*raft.SnapshotMeta, error) {
+	labels, err := s.List()
+	if err != nil {
+		return nil, fmt.Errorf("list the snapshots of shard %d: %w", s.agent.o.Shard, err)
+	}
+	if len(labels) == 0 || labels[0].ID != id {
+		return nil, fmt.Errorf("shard %d has no snapshot %s", s.agent.o.Shard, id)
+	}
+	return labels[0], nil
 }
 
 // openStream opens a snapshot's full data as a stream.
