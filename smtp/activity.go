@@ -37,9 +37,16 @@ func (s *session) reportLimited(d *policy.Decision, assigned string) {
 	s.server.o.Activity.Limited(application, s.client, d.Rule, reply)
 }
 
-// reportAccepted reports a finished transaction if its message was accepted within the rate limits.
+// reportAccepted reports a finished transaction if its message was accepted. Activity gets only those within the
+// rate limits.
 func (s *session) reportAccepted(t *transaction) {
-	if t.accepted && !t.limited && s.server.o.Activity != nil {
+	if !t.accepted {
+		return
+	}
+	if to := t.recorded.givenRecipients; len(to) > 0 && s.server.o.Accepted != nil {
+		s.server.o.Accepted(s.client, t.originalSender, to[0])
+	}
+	if !t.limited && s.server.o.Activity != nil {
 		s.server.o.Activity.Accepted(s.owner(t), s.client, s.state.app != nil)
 	}
 }

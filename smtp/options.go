@@ -25,6 +25,7 @@ import (
 	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/event"
 	"quorumta/smtp/rates"
 	"quorumta/smtp/rules"
 )
@@ -65,6 +66,9 @@ type Options struct {
 	// AwaitPolicy, if not nil, is called before each transaction once the store is ready, and may wait for a pending
 	// SetPolicy. If it returns false, MAIL fails temporarily. It is called concurrently.
 	AwaitPolicy func() bool
+	// Accepted, if not nil, is called for each accepted message, with the sender and the first recipient as the
+	// client gave them. It is called concurrently and must not block.
+	Accepted func(client event.Client, from, to mail.Address)
 	// Refused, if not nil, is called for each rejection. It is called concurrently and must not block.
 	Refused func(Refusal)
 	// Failed is like Refused for a session that ended without its message, although no rejection explains that. The
