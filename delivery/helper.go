@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -44,7 +45,7 @@ func (d *Deliverer) deliverDelegated(s *delegation.Session) (last delegation.Act
 	key := window.Key{Office: window.Leadership{Shard: task.ID.Shard(), Term: task.Term}, ID: task.ID}
 	p := preparation{Deliverer: d, key: key, leader: s.Replica, m: s.Message, read: d.o.Now(), due: task.Recipients, session: s}
 	places := p.routeTraced(ctx)
-	if !matchesLeader(ctx, task, &places) {
+	if !d.matchesLeader(ctx, task, &places) {
 		return delegation.Unsuitable
 	}
 	p.reportUnrouted(places.Ended)
@@ -82,11 +83,11 @@ func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
 	return false
 }
 
-// matchesLeader reports whether this node's routes are acceptable to a leader that has a route of its own. A
-// difference in configuration or DNS must not redirect or bounce the mail, or send it with less protection.
-func matchesLeader(ctx context.Context, task *delegation.Task, places *sorting.Result) bool {
+// matchesLeader reports whether this node's routes are acceptable to the leader. A difference in configuration or DNS
+// must not redirect or bounce the mail, or send it with less protection.
+func (d *Deliverer) matchesLeader(ctx context.Context, task *delegation.Task, places *sorting.Result) bool {
 	if task.Router == "" {
-		return true
+		return task.Digests == nil || usesSameRouters(places, d.rules.Load().Router.Digests(), task.Digests)
 	}
 	for _, e := range places.Ended {
 		if slices.ContainsFunc(e.List, func(x sorting.RoutedRecipient) bool { return !x.Decision.DependsOnNode() }) {
@@ -94,11 +95,14 @@ func matchesLeader(ctx context.Context, task *delegation.Task, places *sorting.R
 		}
 	}
 	for _, g := range places.Groups {
-		if g.Router != task.Router {
+		if g.Router != task.Router || (task.NextHops != "" && g.NextHops != task.NextHops) {
 			return false
 		}
 		for _, t := range g.Targets() {
 			for _, h := range t.Hosts {
+				if _, known := task.TLS[h.Name]; !known && t.Named && task.NextHops == "" {
+					return false
+				}
 				if !task.TLS.Allows(ctx, h.Policy(t.Policy), h.Name, h.Port) {
 					return false
 				}
@@ -106,6 +110,25 @@ func matchesLeader(ctx context.Context, task *delegation.Task, places *sorting.R
 		}
 	}
 	return len(places.Expanded) == 0
+}
+
+// usesSameRouters reports whether each router that has made a decision has the same digest on both nodes.
+func usesSameRouters(places *sorting.Result, own, leader map[string]string) bool {
+	differs := func(x sorting.RoutedRecipient) bool {
+		router := x.Decision.Router
+		return own[router] != leader[router] || (router == "" && !maps.Equal(own, leader))
+	}
+	for _, e := range places.Ended {
+		if slices.ContainsFunc(e.List, differs) {
+			return false
+		}
+	}
+	for _, g := range places.Groups {
+		if own[g.Router] != leader[g.Router] {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(places.Expanded, differs)
 }
 
 // reportUnrouted passes the recipients that routing has failed or deferred to the leader.

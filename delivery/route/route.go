@@ -38,6 +38,8 @@ type Decision struct {
 	Target Target
 	// WaysOut is set if the router has upstreams. Target is then the first of them.
 	WaysOut *Upstreams
+	// NextHops lists the hosts or the transport that the router names, whatever their DNS lookups have returned.
+	NextHops string
 	// Reply is set for Fail and Defer. It is generated locally.
 	Reply mail.Reply
 	// Into lists the new recipients for Expand. If it is empty, the mail is discarded.
@@ -50,7 +52,7 @@ type Decision struct {
 	// Steps lists each router's verdict if Request.Explain was set.
 	Steps []Step
 
-	// explicit is set if the administrator has asked for the Fail or Defer.
+	// explicit is set if the Fail or Defer follows from the configuration alone.
 	explicit bool
 }
 

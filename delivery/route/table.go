@@ -126,6 +126,8 @@ type router struct {
 	upstreams        []router
 	// key is the destination key of the configured hosts.
 	key string
+	// nextHops is the result of describeNextHops.
+	nextHops string
 	// next is the index of the router to run after a pass, and first the index at which the results of an
 	// expansion start.
 	next, first int
@@ -260,6 +262,7 @@ func newRouter(r Router) (router, error) {
 		return router{}, err
 	}
 	checked.key = siteKey(&r, checked.groups)
+	checked.nextHops = checked.describeNextHops()
 	return checked, nil
 }
 

@@ -83,6 +83,7 @@ func (w *walk) evalHostTemplates(ctx context.Context, r *router, f *policy.Facts
 	case s.decision != nil:
 		return nil, *s.decision
 	}
+	resolved.nextHops = resolved.describeNextHops()
 	return &resolved, Decision{}
 }
 

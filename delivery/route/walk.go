@@ -18,6 +18,8 @@ type walk struct {
 	steps []Step
 	// preview is nil when routing for delivery.
 	preview *preview
+	// lookedUp is set once DNS, a lookup or a file may have influenced the result.
+	lookedUp bool
 }
 
 // Route returns the decision of the first router that does not decline the recipient. If q.Explain is set,
@@ -84,7 +86,9 @@ func (w *walk) route(ctx context.Context) Decision {
 			i++
 		}
 	}
-	return failed("", 550, "5.1.2", "no route to this address")
+	d := failed("", 550, "5.1.2", "no route to this address")
+	d.explicit = !w.lookedUp
+	return d
 }
 
 // firstRouter returns the index of the router at which routing starts.
@@ -110,6 +114,7 @@ func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
 		return Decision{Kind: decline}
 	}
 	matches, err := r.If.Eval(facts)
+	w.lookedUp = w.lookedUp || matches || r.If.UsesLookups()
 	if err != nil {
 		// Continuing could bypass a router that is meant to keep the mail internal.
 		return deferred(r.Name, "4.3.5", "the condition of router "+r.Name+" failed")
@@ -170,12 +175,19 @@ func (w *walk) routeOnlyWith(ctx context.Context, r *router) Decision {
 	return d
 }
 
-// decide runs the router's action: accept, redirect, upstreams, MX or hosts.
+// decide evaluates the router's host templates and runs its action.
 func (w *walk) decide(ctx context.Context, r *router, facts *policy.Facts) Decision {
 	r, d := w.evalHostTemplates(ctx, r, facts)
 	if r == nil {
 		return d
 	}
+	d = w.runAction(ctx, r, facts)
+	d.NextHops = r.nextHops
+	return d
+}
+
+// runAction runs the router's action: accept, redirect, upstreams, MX or hosts.
+func (w *walk) runAction(ctx context.Context, r *router, facts *policy.Facts) Decision {
 	switch {
 	case r.Accept != "":
 		return Decision{Kind: Deliver, Router: r.Name, Target: localTarget(r.Accept)}

@@ -27,7 +27,9 @@ type Result struct {
 
 // Group is a set of recipients with the same router, destination and handling.
 type Group struct {
-	Target route.Target
+	// NextHops is as in route.Decision.
+	NextHops string
+	Target   route.Target
 	// WaysOut, unless nil, lists all upstreams in the order for this message. Target is one of them.
 	WaysOut    *route.Upstreams
 	Router     string
@@ -94,7 +96,7 @@ func (r *Rules) Sort(ctx context.Context, opener recipient.Opener, m *state.Mess
 		handling := m.Handling(n).Merge(decision.Handling)
 		switch decision.Kind {
 		case route.Deliver:
-			g := Group{WaysOut: decision.WaysOut, Target: decision.Target, Router: decision.Router, Handling: handling}
+			g := Group{WaysOut: decision.WaysOut, Target: decision.Target, Router: decision.Router, NextHops: decision.NextHops, Handling: handling}
 			key := r.prepareGroup(ctx, &g, &m.Accepted.Envelope, q.Facts.Rcpt.Domain)
 			key.forwarded = r.Forwards && Forwarded(m, n)
 			i, ok := groups[key]

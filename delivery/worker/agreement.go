@@ -8,6 +8,7 @@ import (
 	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/mail"
+	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
@@ -35,13 +36,37 @@ func (r *nodeResult) Disputes(reply mail.Reply) bool {
 
 // wasRefusedWith reports whether the node's circuit breaker has deferred a reply with the same codes.
 func (r *nodeResult) wasRefusedWith(reply mail.Reply) bool {
-	own := r.Verdict.Reply
-	return r.Verdict.HopRefused && own.Code == reply.Code && own.Enhanced == reply.Enhanced
+	return r.Verdict.HopRefused && sameCodes(r.Verdict.Reply, reply)
 }
 
-// confirms reports whether r agrees with a permanent failure on another node.
+// rejectsContent reports whether v is a 5xx reply to the content that does not claim to be about this node. Each
+// repetition costs a transmission, which a gateway may quarantine or report.
+func rejectsContent(v *outcome.Verdict) bool {
+	return v.Kind == event.ErrorContent && v.Reply.Permanent() && breaker.Classify(v.Kind, v.Class, v.Reply) != breaker.Access
+}
+
+// sameCodes reports whether two replies have the same basic and enhanced codes.
+func sameCodes(a, b mail.Reply) bool { return a.Code == b.Code && a.Enhanced == b.Enhanced }
+
+// hasSecondOpinion reports whether two nodes have had the content rejected in the same way.
+func hasSecondOpinion(results []nodeResult) bool {
+	for i := range results {
+		v := &results[i].Verdict
+		same := func(other nodeResult) bool {
+			return other.Verdict.Kind == v.Kind && sameCodes(other.Verdict.Reply, v.Reply)
+		}
+		if rejectsContent(v) && slices.ContainsFunc(results[:i], same) {
+			return true
+		}
+	}
+	return false
+}
+
+// confirms reports whether r lets a permanent failure on another node stand. A node that has not reached the next hop
+// has no vote on its replies.
 func (r *nodeResult) confirms(failed *nodeResult) bool {
-	if r.Verdict.What == outcome.Failed {
+	unheard := r.Stage < delegation.Transaction || r.Verdict.Reply.Code == 0
+	if r.Verdict.What == outcome.Failed || (unheard && failed.Stage == delegation.Transaction) {
 		return true
 	}
 	// A node defers a refusal until it has evidence that other mail is accepted, which the other node has.
@@ -70,15 +95,15 @@ func chooseResult(results []nodeResult, complete bool, r *state.Recipient, now t
 		return i, results[i].Verdict
 	}
 	v := failed.Verdict
-	if complete && !slices.ContainsFunc(results, func(other nodeResult) bool { return !other.confirms(failed) }) {
+	unanimous := complete && !slices.ContainsFunc(results, func(other nodeResult) bool { return !other.confirms(failed) })
+	if unanimous || hasSecondOpinion(results) {
 		return chosen, v
 	}
 	var waited time.Duration
 	if !r.FirstFailed.IsZero() {
 		waited = now.Sub(r.FirstFailed)
 	}
-	repeated := r.Reply.Code == v.Reply.Code && r.Reply.Enhanced == v.Reply.Enhanced
-	if repeated && waited >= maxConfirmWait {
+	if sameCodes(r.Reply, v.Reply) && waited >= maxConfirmWait {
 		return chosen, v
 	}
 	delay := min(waited, maxConfirmRetry)

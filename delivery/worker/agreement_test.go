@@ -33,7 +33,7 @@ func TestWhenAFailureBecomesPermanent(t *testing.T) {
 		{"all agree", []nodeResult{noDomain, noDomain, noDomain}, true, 0},
 		{"the helpers are down", []nodeResult{noDomain}, false, maxConfirmWait},
 		{"one resolver fails", []nodeResult{noAnswer, noDomain, noDomain}, true, maxConfirmWait},
-		{"one node cannot connect", []nodeResult{rejected, noConnection, rejected}, true, maxConfirmWait},
+		{"one node cannot connect", []nodeResult{rejected, noConnection, rejected}, true, 0},
 		{"one node finds the domain", []nodeResult{noDomain, noDomain, noConnection}, true, never},
 		{"the hop rejects everybody", []nodeResult{breakerOpen, rejected, rejected}, true, never},
 		{"one node gets another reply for everybody", []nodeResult{result(delegation.Transaction, outcome.Failed, 554), breakerOpen}, true, maxConfirmWait},

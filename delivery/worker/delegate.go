@@ -144,6 +144,7 @@ func (d *delegatedJob) run() {
 // must be routed again.
 func (d *delegatedJob) describeRoute() bool {
 	if d.ticket.Stage == delegation.Routing {
+		d.task.Digests = d.rules.Load().Router.Digests()
 		return true
 	}
 	places := d.o.Delegation.Route(d.workCtx, d.leader, d.m, d.open)
@@ -153,6 +154,7 @@ func (d *delegatedJob) describeRoute() bool {
 	g := &places.Groups[0]
 	d.targets = g.Targets()
 	d.task.Router = g.Router
+	d.task.NextHops = g.NextHops
 	d.task.TLS = tlspolicy.Floor{}
 	for _, t := range d.targets {
 		for _, h := range t.Hosts {
@@ -195,11 +197,19 @@ func (d *delegatedJob) tryHelper(helper string) bool {
 	return true
 }
 
-// untriedBy returns the open recipients for which a node has no result.
+// untriedBy returns the open recipients for which a node has no result, and for which one is still needed.
 func (d *delegatedJob) untriedBy(node string) []uint32 {
 	return slices.DeleteFunc(slices.Clone(d.open), func(n uint32) bool {
-		return slices.ContainsFunc(d.failures[n], func(f nodeFailure) bool { return f.node == node })
+		return hasSecondOpinion(d.results(n)) || slices.ContainsFunc(d.failures[n], func(f nodeFailure) bool { return f.node == node })
 	})
+}
+
+// results returns the results of the nodes that have tried recipient n.
+func (d *delegatedJob) results(n uint32) (results []nodeResult) {
+	for _, f := range d.failures[n] {
+		results = append(results, f.nodeResult)
+	}
+	return results
 }
 
 // isWanted reports whether the open recipients should still be delivered now, under this leadership.
@@ -246,13 +256,9 @@ func (d *delegatedJob) recordFailures() {
 			d.dueAt(now)
 			continue
 		}
-		results := make([]nodeResult, len(failures))
-		for i := range failures {
-			results[i] = failures[i].nodeResult
-		}
 		alone := len(failures) == 1 && d.unreachable
-		complete := d.ticket.verdicts != nil && !d.undecided && !alone
-		i, v := chooseResult(results, complete, &d.m.Recipients[n], now)
+		complete := (d.ticket.verdicts != nil || d.ticket.Stage != delegation.Routing) && !d.undecided && !alone
+		i, v := chooseResult(d.results(n), complete, &d.m.Recipients[n], now)
 		if v.What == outcome.Deferred && (lost || d.undecided || failures[i].node != d.o.Process.Node) {
 			v.Soon = true // nothing on this node would notice the recovery
 		}

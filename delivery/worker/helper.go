@@ -80,7 +80,7 @@ func (a *Attempt) reportToLeader(verdicts []outcome.Verdict) {
 	}
 	for i := range verdicts {
 		v := &verdicts[i]
-		report.Verdicts = append(report.Verdicts, EncodeVerdict(v, a.site != nil && p.dependsOnNode(a.site, a.stage, v)))
+		report.Verdicts = append(report.Verdicts, EncodeVerdict(v, a.needsOtherNode(v)))
 	}
 	recorded := make(chan struct{})
 	late := time.AfterFunc(deliveredWait, func() {

@@ -48,6 +48,16 @@ func (p *Pool) dependsOnNode(s *site.Site, stage delegation.Stage, v *outcome.Ve
 	return isNodeFailure(v, stage, hopOf(s)) && !p.isBlockedAt(s)
 }
 
+// needsOtherNode reports whether another node should try the recipient of a verdict. Rejected content gets only one
+// second opinion, unless a helper is known to do better at the destination.
+func (a *Attempt) needsOtherNode(v *outcome.Verdict) bool {
+	if a.site == nil || !a.pool.dependsOnNode(a.site, a.stage, v) {
+		return false
+	}
+	repeated := rejectsContent(v) && sameCodes(a.Message.Recipients[v.Recipient].Reply, v.Reply)
+	return !repeated || a.pool.o.Delegation.Causes.Delegated(a.site.Key())
+}
+
 // isUnusable reports whether a destination is down for a reason that may depend on this node.
 func (p *Pool) isUnusable(s *site.Site) bool {
 	if s.Readiness() != site.Down {
@@ -88,7 +98,7 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 	var failed []*outcome.Verdict
 	for i := range verdicts {
 		v := &verdicts[i]
-		if w.dependsOnNode(a.site, a.stage, v) {
+		if a.needsOtherNode(v) {
 			failed = append(failed, v)
 		} else if v.What == outcome.Delivered && !w.o.Delegation.Causes.Empty() {
 			causes := causesAt(a.site, a.Message.Accepted.Envelope.From, a.Message.Recipients[v.Recipient].Address)

@@ -47,10 +47,14 @@ type Task struct {
 	Recipients []uint32       `json:"recipients"`
 	// Hosts is the message's routing override, which the helper's replica must have applied.
 	Hosts []string `json:"hosts,omitempty"`
-	// Router and TLS are empty if the leader has no route. Otherwise the helper must use the same router, and
-	// require at least the same of each host.
-	Router string          `json:"router,omitempty"`
-	TLS    tlspolicy.Floor `json:"tls,omitempty"`
+	// Router, NextHops and TLS describe the leader's route. The helper must use the same router and next hops, and
+	// require at least the same of each host. Older leaders omit NextHops.
+	Router   string          `json:"router,omitempty"`
+	NextHops string          `json:"next_hops,omitempty"`
+	TLS      tlspolicy.Floor `json:"tls,omitempty"`
+	// Digests is set instead if the leader has no route. The helper may use a router only if it has the same digest.
+	// Older leaders omit it.
+	Digests map[string]string `json:"digests,omitzero"`
 	// Rejected holds the reply codes of the recipients whose permanent failure the helper is to confirm.
 	Rejected map[uint32]mail.Reply `json:"rejected,omitempty"`
 	// Trace is the leader's span for the delegation.
@@ -78,7 +82,7 @@ const (
 	Suspended Action = "suspended"
 	// Unavailable means that the helper cannot work on the task at the moment.
 	Unavailable Action = "unavailable"
-	// Unsuitable means that the helper would use another router or weaker TLS than the leader.
+	// Unsuitable means that the helper would use another router, another next hop or weaker TLS than the leader.
 	Unsuitable Action = "unsuitable"
 )
 
