@@ -98,10 +98,21 @@ func (d *Deliverer) findCauses(ctx context.Context, q *queue.Leader, learn bool)
 	})
 }
 
-// probeCauses probes the registered causes as they become due, until ctx is canceled.
+// Schedule adds a task to the node's probe scheduler, as waiting.List.Schedule does. Tasks run only during Run.
+func (d *Deliverer) Schedule(name string, after time.Duration, run func(context.Context) (again time.Duration)) {
+	d.failures.waiting.Schedule(name, d.o.Now().Add(after), run)
+}
+
+// probeCauses runs the tasks and probes the registered causes as they become due, until ctx is canceled.
 func (d *Deliverer) probeCauses(ctx context.Context) {
 	slots := make(chan struct{}, maxConcurrentProbes)
 	for ctx.Err() == nil {
+		for _, run := range d.failures.waiting.TakeTasks(d.o.Now) {
+			d.recorders.Go(func() {
+				defer func() { _ = panics.Report(d.o.Log, "probing a next hop", recover()) }()
+				run(ctx)
+			})
+		}
 		for _, due := range d.failures.waiting.TakeDue(maxConcurrentProbes-len(slots), d.o.Now()) {
 			slots <- struct{}{}
 			d.recorders.Go(func() {

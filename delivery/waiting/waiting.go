@@ -1,6 +1,5 @@
-// Package waiting tracks what deferred mail is blocked on: unreachable hosts, and domains that temporarily
-// have no route. For each cause it keeps one sample recipient with which to check for recovery, and it
-// schedules these checks.
+// Package waiting schedules all probes of next hops. For each unreachable host, and each domain that temporarily
+// has no route, it keeps one sample recipient with which to check for recovery. Other probes are named tasks.
 //
 // This is soft state of one process, for the shards that it leads. A List is safe for concurrent use.
 package waiting
@@ -54,10 +53,13 @@ type List struct {
 
 	mu     sync.Mutex
 	causes map[Cause]*cause
+	tasks  map[string]*task
 }
 
 // New returns an empty List.
-func New() *List { return &List{wake: make(chan struct{}, 1), causes: map[Cause]*cause{}} }
+func New() *List {
+	return &List{wake: make(chan struct{}, 1), causes: map[Cause]*cause{}, tasks: map[string]*task{}}
+}
 
 // Rescheduled returns a channel that signals when a check may be due earlier than UntilNextCheck reported. It must have only
 // one reader.
@@ -79,6 +81,11 @@ func (l *List) UntilNextCheck(now time.Time) time.Duration {
 	for _, x := range l.causes {
 		if !x.busy && x.resolvedAt.IsZero() {
 			pause = min(pause, max(0, x.next.Sub(now)))
+		}
+	}
+	for _, t := range l.tasks {
+		if !t.busy {
+			pause = min(pause, max(0, t.next.Sub(now)))
 		}
 	}
 	return pause

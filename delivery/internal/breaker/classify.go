@@ -77,6 +77,13 @@ func Classify(kind event.ErrorKind, class providers.Class, r mail.Reply) Categor
 	return Unrecognized
 }
 
+// IsOrdinary reports whether working hosts give replies of class c every day: greylisting, or an unknown, full or
+// busy mailbox. Judge replaces such a class if the hop gives the reply to everybody.
+func IsOrdinary(c providers.Class) bool {
+	mailbox := c.Meaning == providers.NoSuchAddress || c.Meaning == providers.MailboxFull || c.Meaning == providers.MailboxBusy
+	return c.RejectsRecipient() || c.Meaning == "greylisted" || (mailbox && c.Scope == providers.ScopeMessage)
+}
+
 // isThrottling reports whether a reply of class c asks us to send less, or later.
 func isThrottling(c providers.Class) bool {
 	switch c.Meaning {
