@@ -1,0 +1,127 @@
+package outage
+
+import (
+	"cmp"
+	"io"
+	"net"
+	"net/textproto"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Arrival is the transmission of a message for one recipient.
+type Arrival struct {
+	Mail
+	At      time.Time
+	Content string
+	// Accepted is false if the final dot got a negative reply, or none.
+	Accepted bool
+}
+
+// Hop is an SMTP server that can fail at every step. The zero value accepts all mail. It is safe for concurrent use.
+type Hop struct {
+	// Everyday, unless nil, returns the negative reply to a step that the failure does not affect, or "".
+	Everyday func(Step, Mail) string
+
+	mu       sync.Mutex // guards all below
+	failure  Failure
+	arrivals []Arrival
+}
+
+// Set makes the hop fail.
+func (h *Hop) Set(f Failure) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.failure = f
+}
+
+// Repair ends the failure. Sessions that have stalled stay stalled.
+func (h *Hop) Repair() { h.Set(Failure{}) }
+
+// Arrivals returns the transmissions so far.
+func (h *Hop) Arrivals() []Arrival {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.arrivals)
+}
+
+// Serve runs a session with the given node until either side closes conn.
+func (h *Hop) Serve(conn net.Conn, node string) {
+	s := session{hop: h, conn: textproto.NewConn(conn), mail: Mail{Node: node}}
+	defer func() { _ = conn.Close() }()
+	if !s.reply(Greeting, "220 hop") {
+		return
+	}
+	for line, err := s.conn.ReadLine(); err == nil; line, err = s.conn.ReadLine() {
+		s.handle(line)
+	}
+}
+
+// session is the state of one connection.
+type session struct {
+	hop        *Hop
+	conn       *textproto.Conn
+	mail       Mail
+	recipients []string
+}
+
+// handle answers a command.
+func (s *session) handle(line string) {
+	_, path, _ := strings.Cut(line, "<")
+	path, _, _ = strings.Cut(path, ">")
+	switch verb, _, _ := strings.Cut(line, " "); verb {
+	case "EHLO", "HELO":
+		s.reply(Hello, "250-hop\r\n250 8BITMIME")
+	case "MAIL":
+		s.mail = Mail{Node: s.mail.Node, From: path}
+		s.recipients = nil
+		s.reply(MailFrom, "250 ok")
+	case "RCPT":
+		s.mail.To = path
+		if s.reply(RcptTo, "250 ok") {
+			s.recipients = append(s.recipients, path)
+		}
+	case "DATA":
+		if s.reply(Data, "354 go on") {
+			s.receive()
+		}
+	default:
+		_ = s.conn.PrintfLine("250 ok") // an error shows at the next read
+	}
+}
+
+// receive reads and records the content of a message.
+func (s *session) receive() {
+	content, err := s.conn.ReadDotBytes()
+	if err != nil {
+		return
+	}
+	a := Arrival{Mail: s.mail, At: time.Now(), Content: string(content)}
+	a.Accepted = s.reply(Dot, "250 ok")
+	s.hop.mu.Lock()
+	defer s.hop.mu.Unlock()
+	for _, a.To = range s.recipients {
+		s.hop.arrivals = append(s.hop.arrivals, a)
+	}
+}
+
+// reply answers a step, and reports whether the client got the positive reply.
+func (s *session) reply(step Step, positive string) bool {
+	s.hop.mu.Lock()
+	negative := s.hop.failure.ReplyTo(step, s.mail)
+	s.hop.mu.Unlock()
+	if negative == "" && s.hop.Everyday != nil {
+		negative = s.hop.Everyday(step, s.mail)
+	}
+	if negative == Stall {
+		_, _ = io.Copy(io.Discard, s.conn.R)
+		return false
+	}
+	err := s.conn.PrintfLine("%s", cmp.Or(negative, positive))
+	if strings.HasPrefix(negative, "421") {
+		_ = s.conn.Close()
+	}
+	return err == nil && negative == ""
+}
