@@ -1,6 +1,7 @@
 package node
 
 import (
+	"net/netip"
 	"strings"
 	"time"
 
@@ -20,9 +21,6 @@ func (r activityRecorder) LoggedIn(user string) {
 
 // Accepted implements smtp.Activity.
 func (r activityRecorder) Accepted(application mail.Application, client event.Client, viaAPI bool) {
-	if !r.isOurs(application) {
-		return
-	}
 	var credential alert.Credential
 	switch {
 	case viaAPI:
@@ -32,16 +30,17 @@ func (r activityRecorder) Accepted(application mail.Application, client event.Cl
 	}
 	r.n.activity.Accepted(application.String(), credential, client.IP)
 	// A rate limit that applies before a rule has named the application knows it by its login or address.
-	if unnamed := client.Owner(); unnamed != application && !viaAPI && r.isOurs(unnamed) {
+	unnamed := client.Owner()
+	if unnamed == application || viaAPI {
+		return
+	}
+	if client.Login != "" || r.n.isOwnAddress(client.IP) || r.n.expectedApplications()[unnamed.String()] > 0 {
 		r.n.activity.Accepted(unnamed.String(), "", client.IP)
 	}
 }
 
 // Limited implements smtp.Activity.
 func (r activityRecorder) Limited(application mail.Application, client event.Client, rate string, reply mail.Reply) {
-	if !r.isOurs(application) {
-		return
-	}
 	f := alert.Failure{Client: client.IP, Rate: rate, LoggedIn: client.Login != ""}
 	if reply.Code != 0 {
 		f.Reply = reply.String()
@@ -49,9 +48,10 @@ func (r activityRecorder) Limited(application mail.Application, client event.Cli
 	r.n.activity.Limited(application.String(), f)
 }
 
-// isOurs reports whether an application is more than an unknown client, which must not be able to raise alerts.
-func (r activityRecorder) isOurs(a mail.Application) bool {
-	return a.Kind != mail.KindClient || r.n.env.Load().InAnyNet(a.Name) || r.n.expectedApplications()[a.String()] > 0
+// isOwnAddress reports whether the client at an address is ours without logging in.
+func (n *node) isOwnAddress(ip string) bool {
+	addr, err := netip.ParseAddr(ip)
+	return err == nil && n.smtp != nil && n.smtp.Clients().IsOwnAddress(addr)
 }
 
 // expectedApplications returns the current expect_mail settings.
@@ -63,7 +63,7 @@ func (n *node) expectedApplications() map[string]time.Duration {
 func (n *node) recordFailedLogin(r *smtp.Refusal) {
 	if r.User != "" && strings.HasPrefix(r.Reply, "5") {
 		f := alert.Failure{Client: r.Client.IP, Reply: r.Reply}
-		n.activity.LoginFailed(alert.Login(mail.FoldLogin(r.User)), f, n.env.Load().InAnyNet(f.Client))
+		n.activity.LoginFailed(alert.Login(mail.FoldLogin(r.User)), f, r.OwnClient || n.isOwnAddress(f.Client))
 	}
 }
 

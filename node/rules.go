@@ -21,6 +21,7 @@ import (
 	"quorumta/node/counting"
 	"quorumta/node/internal/domaincheck"
 	"quorumta/node/internal/hostnames"
+	"quorumta/node/internal/relaycheck"
 	"quorumta/node/rules"
 	"quorumta/smtp"
 )
@@ -238,6 +239,8 @@ func compilePolicy(f *config.File) (smtp.Policy, error) {
 	if len(content) > 0 {
 		p.Content = smtp.ContentRules(content)
 	}
+	p.Clients = relaycheck.NewClients(f, connect, rcpt, content)
+	p.Expected = f.ExpectedApplications()
 	return p, err
 }
 

@@ -19,6 +19,12 @@ type Activity interface {
 	Limited(application mail.Application, client event.Client, rate string, reply mail.Reply)
 }
 
+// isWatched reports whether Activity is told about a transaction. Unknown clients must not be able to raise alerts.
+func (s *session) isWatched(t *transaction, application mail.Application) bool {
+	expected := t.policy.Expected
+	return t.policy.Clients == nil || s.IsOwnClient() || expected[application.String()] > 0 || expected[s.client.Owner().String()] > 0
+}
+
 // reportLimited reports a decision if it is that of a rate limit. assigned is the application that the same stage has
 // named, if any.
 func (s *session) reportLimited(d *policy.Decision, assigned string) {
@@ -29,6 +35,9 @@ func (s *session) reportLimited(d *policy.Decision, assigned string) {
 	application := s.owner(s.tx)
 	if name := cmp.Or(s.tx.application, assigned); name != "" {
 		application = mail.NamedApplication(name)
+	}
+	if !s.isWatched(s.tx, application) {
+		return
 	}
 	var reply mail.Reply
 	if d.Do != policy.Hold && d.Do != policy.Discard {
@@ -46,7 +55,7 @@ func (s *session) reportAccepted(t *transaction) {
 	if to := t.recorded.givenRecipients; len(to) > 0 && s.server.o.Accepted != nil {
 		s.server.o.Accepted(s.client, t.originalSender, to[0])
 	}
-	if !t.limited && s.server.o.Activity != nil {
+	if !t.limited && s.server.o.Activity != nil && s.isWatched(t, s.owner(t)) {
 		s.server.o.Activity.Accepted(s.owner(t), s.client, s.state.app != nil)
 	}
 }

@@ -40,6 +40,9 @@ type connState struct {
 	failure error
 	// inputs holds the inputs of the connect stage.
 	inputs policy.Inputs
+	// lookups holds the lookups of the connect stage, or is nil.
+	lookups *policy.QueryCache
+	class   classification
 	// onClose holds the functions to call when the connection closes.
 	onClose []func()
 }

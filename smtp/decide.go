@@ -70,6 +70,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *reject
 		return Decision{}, s.stageFailure(name, err)
 	}
 	s.server.metrics.Decided(ctx, name, d.Do)
+	s.classifyMail(name, m.Facts, &d)
 	s.countLimitedLogin(ctx, &d.Decision)
 	s.reportLimited(&d.Decision, d.assignedName())
 	s.logNotes(ctx, name, d.Notes)

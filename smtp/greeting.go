@@ -50,6 +50,8 @@ func (s *session) runConnectStage() (time.Duration, *rejection) {
 	if s.nameResolved {
 		v.inputs = v.inputs.With(inName, s.client.Name)
 	}
+	v.lookups = s.tx.lookups
+	v.class = classification{} // the lookups may change it
 	v.effects = d.Said
 	v.vars = d.Vars
 	v.connectDecision = d.Decision

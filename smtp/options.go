@@ -82,7 +82,7 @@ type Options struct {
 	// Suppressed, if not nil, reports whether an application that a rule has named has suppressed a recipient.
 	// It is called concurrently and must not block.
 	Suppressed func(application string, to mail.Address) bool
-	// Activity, if not nil, is told what applications do.
+	// Activity, if not nil, is told what our own clients do, or all clients if Policy.Clients is nil.
 	Activity Activity
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
@@ -105,6 +105,10 @@ type Policy struct {
 	Rcpt Stage
 	// Content, if not nil, runs for each fully received message before it is acknowledged.
 	Content Stage
+	// Clients tells which clients are ours. If it is nil, only those that have logged in are.
+	Clients *rules.Clients
+	// Expected has the names of the applications that Options.Activity is told about even if they are not ours.
+	Expected map[string]time.Duration
 	// Looks configures the inspection of messages outside the stages.
 	Looks Inspection
 	// Explain, if not nil, receives the result of each rule before the client gets its reply.

@@ -20,6 +20,8 @@ type Refusal struct {
 	// Stage is connect, ehlo, auth, mail, rcpt or data.
 	Stage  string
 	Client event.Client
+	// OwnClient is set if the client is ours, as rules.Clients defines it.
+	OwnClient bool
 	// App is the API application that sent the message, or "" for an SMTP client.
 	App string
 	// Assigned is the application name that rules had assigned by then, or "".
@@ -72,6 +74,7 @@ func (p *port) describeRejection(c *wire.Conn, rejected wire.Refusal) Refusal {
 		s = newSession(p, c, v)
 	}
 	r.Client = s.client
+	r.OwnClient = s.IsOwnClient()
 	r.Reply = s.redactSubject(r.Reply)
 	r.Client.Login = c.Login()
 	r.Inputs = s.refusedInputs(&rejected, r.Rule)
@@ -99,6 +102,7 @@ func (p *port) reportRejectedConnection(conn net.Conn, code gosmtp.EnhancedCode,
 	if addr := caller.Addr(conn); addr.IsValid() {
 		r.Client.IP = addr.String()
 	}
+	r.OwnClient = p.isOwnConnection(&connState{addr: caller.Addr(conn), account: caller.Account(conn)}, "")
 	p.openTranscript(caller.Addr(conn)).Add(transcript.Server, r.Reply)
 	p.server.o.Refused(r)
 }

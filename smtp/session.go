@@ -40,6 +40,8 @@ type session struct {
 	nameResolved bool
 	// submission completes the client's messages. It is nil for relayed mail.
 	submission *submission.Rules
+	// sentOwnMail is set once a transaction has shown that the client is ours.
+	sentOwnMail bool
 	// nameErr is the reverse DNS failure in this transaction, if any.
 	nameErr error
 	tx      *transaction // nil between transactions

@@ -56,6 +56,8 @@ type QueryCache struct {
 	timedOut  map[query]error
 	completed []CompletedQuery
 	id        string
+	// offline is nil unless NewOfflineCache has created the cache.
+	offline *offlineSources
 }
 
 // CompletedQuery describes a completed slow query, for traces.
@@ -115,6 +117,10 @@ var errCircular = errors.New("circular dependency: a router's expression depends
 func (qc *QueryCache) resolve(q query, a *resolver) {
 	if qc.results == nil { // most transactions make no slow query
 		qc.results, qc.timedOut = map[query]queryResult{}, map[query]error{}
+	}
+	if qc.offline != nil {
+		qc.results[q] = qc.offlineResult(q)
+		return
 	}
 	sourceKey := query{kind: q.kind, source: q.source}
 	if err := qc.timedOut[sourceKey]; err != nil {

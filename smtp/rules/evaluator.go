@@ -20,6 +20,8 @@ type evaluator struct {
 	cache []map[string]*ruleResult
 	// last holds the latest result, to avoid an allocation per rule.
 	last ruleResult
+	// hypothetical skips greylisting, which would record the mail.
+	hypothetical bool
 }
 
 // ruleResult is the result of evaluating one rule.
@@ -99,6 +101,9 @@ func (o *Outcome) Final(d policy.Decision) policy.Decision {
 	return d
 }
 
+// accepts reports whether the decision lets mail into the queue.
+func (o *Outcome) accepts() bool { return o.Do == policy.Accept || o.Do == policy.Hold }
+
 // merge adds a rule's effects and verdicts to o.
 func (o *Outcome) merge(a *ruleResult) {
 	o.Vars = o.Vars.Merge(a.effects.Handling.Vars)
@@ -121,6 +126,9 @@ func (o *Outcome) merge(a *ruleResult) {
 // does not match, and is valid until the next call.
 func (e *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult, again bool) {
 	r := &e.rules[i]
+	if e.hypothetical && r.Greylist != nil {
+		return nil, false
+	}
 	once := e.cache != nil && !r.Own
 	if once {
 		a, again = e.cache[i][seen]

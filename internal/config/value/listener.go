@@ -25,6 +25,7 @@ type Listener struct {
 	Deduplicate   string            `yaml:"deduplicate" legacy:"once" type:"network name or ~off~" unset:"authenticated clients only" show:"shown" doc:"Additional clients whose messages are queued only once if they [resubmit](configuration.md#listeners) them after a lost reply. ~off~ disables deduplication for all clients"`
 	Limits        ListenerLimits    `yaml:"limits"`
 	Proxy         string            `yaml:"proxy" type:"network name" show:"shown" doc:"Trusted load balancers. Their connections must start with a PROXY protocol header, which supplies the real client address. TLS that a version 2 header reports counts as TLS"`
+	OpenRelay     bool              `yaml:"open_relay" doc:"Declares that the policy is meant to let every client of this listener relay, which turns off the warning and the alert about an [open relay](security.md#open-relays). It grants no access"`
 	Certificate   string            `yaml:"certificate" type:"name" unset:"~tls.cert~" show:"shown" doc:"Name of the entry in ~certificates~ or ~acme.certificates~ that this listener presents by default"`
 	FutureRelease *FutureRelease    `yaml:"future_release" doc:"Enables the FUTURERELEASE extension (RFC 4865), which lets clients schedule a message for later delivery"`
 	Priority      string            `yaml:"priority" type:"network name" show:"shown" doc:"Clients that may set a message's priority with the MT-PRIORITY extension (RFC 6710)"`

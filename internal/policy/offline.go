@@ -1,0 +1,75 @@
+package policy
+
+import (
+	"context"
+
+	"cel.dev/cel-go/common/types"
+)
+
+// NewOfflineCache returns a QueryCache for evaluating rules on hypothetical mail. It contacts no server and counts
+// nothing. A slow query gets its result from the known caches, which may be nil. Otherwise the key is assumed to be in
+// no table and on no blocklist, and to pass every verification.
+func NewOfflineCache(known ...*QueryCache) *QueryCache {
+	return &QueryCache{ctx: context.Background(), offline: &offlineSources{known: known}}
+}
+
+// offlineSources answers the queries of an offline cache.
+type offlineSources struct {
+	known []*QueryCache
+	// unroutable makes recipients fail their verification.
+	unroutable bool
+	// guessed is set once an assumed result could have been all that denies relaying.
+	guessed bool
+}
+
+// AssumeUnroutable makes an offline cache, and those derived from it, assume that no router accepts the recipient.
+func (qc *QueryCache) AssumeUnroutable() { qc.offline.unroutable = true }
+
+// Guessed reports whether an offline cache has assumed the answer of a table, a policy service or the routers.
+func (qc *QueryCache) Guessed() bool { return qc.offline.guessed }
+
+// knownResult returns the result of q if it need not be guessed.
+func (qc *QueryCache) knownResult(q query) (queryResult, bool) {
+	switch {
+	case qc == nil:
+		return queryResult{}, false
+	case qc.offline == nil:
+		x, ok := qc.results[q]
+		return x, ok && x.err == nil
+	case qc.offline.unroutable && (q.kind == queryRcptRejection || q.kind == queryRcptVerified):
+		return queryResult{text: "550 5.1.1 No route", value: types.False}, true
+	}
+	for _, known := range qc.offline.known {
+		if x, ok := known.knownResult(q); ok {
+			return x, true
+		}
+	}
+	return queryResult{}, false
+}
+
+// offlineResult returns the known or assumed result of q.
+func (qc *QueryCache) offlineResult(q query) queryResult {
+	if x, ok := qc.knownResult(q); ok {
+		return x
+	}
+	switch q.kind {
+	case queryFind, queryGet, queryRcptRejection:
+		qc.offline.guessed = true
+		return queryResult{}
+	case queryRcptVerified:
+		qc.offline.guessed = true
+		return queryResult{value: types.True}
+	case queryPolicyService:
+		qc.offline.guessed = true
+		return queryResult{value: types.String("DUNNO")}
+	case queryClientName, querySenderKnown, queryDNSBL:
+		return queryResult{}
+	case queryAcceptsMail, querySenderVerified:
+		return queryResult{yes: true, value: types.True}
+	case querySPF:
+		return queryResult{value: types.String("pass")}
+	case queryRateUsed:
+		return queryResult{value: types.IntZero}
+	}
+	return queryResult{err: errNoSource}
+}

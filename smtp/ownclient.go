@@ -1,0 +1,53 @@
+package smtp
+
+import (
+	"quorumta/internal/policy"
+	"quorumta/smtp/rules"
+)
+
+// Clients returns the current Policy.Clients.
+func (s *Server) Clients() *rules.Clients { return s.policy.Load().Clients }
+
+// classification caches the result of rules.Clients.IsOwn for a connection, with the inputs that can change.
+type classification struct {
+	clients     *rules.Clients
+	certificate string
+	own         bool
+}
+
+// isOwnConnection reports whether a client is ours before it has logged in or sent any mail.
+func (p *port) isOwnConnection(v *connState, certificate string) bool {
+	clients := p.policy().Clients
+	if v.app != nil || v.account != "" {
+		return true
+	}
+	if clients == nil || v.replayed {
+		return false
+	}
+	if v.class.clients != clients || v.class.certificate != certificate {
+		f := &policy.Facts{ClientIP: v.addr, Listener: p.Name, Fields: policy.Fields{Certificate: certificate, Queries: v.lookups}}
+		v.class = classification{clients, certificate, clients.IsOwn(f)}
+	}
+	return v.class.own
+}
+
+// IsOwnClient reports whether the client is ours, as rules.Clients defines it.
+func (s *session) IsOwnClient() bool {
+	return s.conn.Login() != "" || s.sentOwnMail || s.port.isOwnConnection(s.state, s.certificate)
+}
+
+// classifyMail records whether the mail that a stage has just decided on shows that the client is ours.
+func (s *session) classifyMail(stage string, f *policy.Facts, d *Decision) {
+	clients := s.tx.policy.Clients
+	informative := stage == stageRcpt || (stage == stageContent && d.assignedName() != "")
+	if !informative || clients == nil || s.state.replayed || s.IsOwnClient() {
+		return
+	}
+	x := *f
+	x.ClientName = s.client.Name
+	x.Queries = policy.NewOfflineCache(f.Queries, s.state.lookups)
+	if stage == stageContent && len(s.tx.envelope.Recipients) > 0 {
+		x.Rcpt = s.tx.envelope.Recipients[0].Address
+	}
+	s.sentOwnMail = clients.IsOwnMail(&x)
+}

@@ -1,0 +1,165 @@
+package rules
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"quorumta/internal/policy"
+	"quorumta/mail"
+)
+
+// Clients tells our own clients from the others. A client is ours if
+//
+//   - it has logged in,
+//   - the policy lets it relay, to any domain or to a recipient that an unknown client cannot reach, or
+//   - a rule gives its application a name that an unknown client would not get for the same mail.
+//
+// The answers come from evaluating the rules on hypothetical mail, without I/O or side effects, so it does not matter
+// how a rule is written or what a network is called. Clients is safe for concurrent use.
+type Clients struct {
+	Connect, Rcpt, Content []Rule
+	// Listeners maps the name of each network listener to whether it is an open relay on purpose.
+	Listeners map[string]bool
+	// Samples are addresses that the rules mention. They stand in for senders and recipients that are not known.
+	Samples []mail.Address
+}
+
+// maxSamples limits the samples that are tried for a connection.
+const maxSamples = 8
+
+// unknownHost is the name of a hypothetical client.
+const unknownHost = "mail.stranger.invalid"
+
+// Addresses that no configuration knows.
+var (
+	unknownSender    = mail.Address{Local: "somebody", Domain: "stranger.invalid"}
+	unknownRecipient = mail.Address{Local: "anybody", Domain: "elsewhere.invalid"}
+)
+
+// unknownClients has scattered public addresses of each family, which are only compared and never contacted.
+// Documentation addresses would not do, because examples trust them and lists of bogons reject them.
+var unknownClients = [][]netip.Addr{
+	{
+		netip.MustParseAddr("28.77.3.77"), netip.MustParseAddr("215.77.3.77"), netip.MustParseAddr("55.77.3.77"),
+		netip.MustParseAddr("133.77.3.77"), netip.MustParseAddr("196.77.3.77"),
+	},
+	{netip.MustParseAddr("2477:77::77"), netip.MustParseAddr("2877:77::77"), netip.MustParseAddr("2c77:77::77")},
+}
+
+// IsOwn reports whether the client in f is ours, whatever mail it sends. f.Queries supplies the results of slow lookups.
+func (c *Clients) IsOwn(f *policy.Facts) bool {
+	if f.Login != "" {
+		return true
+	}
+	x := hypotheticalMail(f.ClientIP, f.Listener, f.Queries)
+	x.ClientName = f.ClientName
+	x.Certificate = f.Certificate
+	return c.mayRelayAnywhere(x) || c.isPrivilegedForSamples(x)
+}
+
+// IsOwnMail reports whether the mail in f shows that its client is ours. It finds the rights that depend on a sender,
+// a recipient or a lookup which IsOwn could not know.
+func (c *Clients) IsOwnMail(f *policy.Facts) bool {
+	x := *f
+	x.Vars = nil // the rules set them again
+	return c.mayRelayAnywhere(x) || c.isPrivileged(x)
+}
+
+// IsOwnAddress is like IsOwn for a client of which only the address is known. A listener that is open to everyone
+// counts only if all are.
+func (c *Clients) IsOwnAddress(addr netip.Addr) bool {
+	everywhere := len(c.Listeners) > 0
+	for listener := range c.Listeners {
+		x := hypotheticalMail(addr, listener, nil)
+		if c.isPrivilegedForSamples(x) {
+			return true
+		}
+		everywhere = everywhere && c.mayRelayAnywhere(x)
+	}
+	return everywhere
+}
+
+// hypotheticalMail returns the variables for a message between unknown addresses.
+func hypotheticalMail(client netip.Addr, listener string, known *policy.QueryCache) policy.Facts {
+	return policy.Facts{
+		ClientIP: client, Listener: listener, Helo: unknownHost, TLS: true,
+		Sender: unknownSender, Rcpt: unknownRecipient, Fields: policy.Fields{Queries: known},
+	}
+}
+
+// mayRelayAnywhere reports whether the client may send the mail in f to an unknown domain. An acceptance that rests on
+// a guess counts only if that guess does not let everyone relay.
+func (c *Clients) mayRelayAnywhere(f policy.Facts) bool {
+	f.Rcpt = unknownRecipient
+	s := c.simulate(f)
+	return s.accepted && (!s.guessed || c.Listeners[f.Listener] || c.isPrivileged(f))
+}
+
+// isPrivilegedForSamples is like isPrivileged, and also tries the samples as sender and recipient.
+func (c *Clients) isPrivilegedForSamples(f policy.Facts) bool {
+	return c.isPrivileged(f) || slices.ContainsFunc(c.Samples[:min(len(c.Samples), maxSamples)], func(sample mail.Address) bool {
+		outbound := f
+		outbound.Sender = sample
+		inbound := f
+		inbound.Rcpt = sample
+		return c.isPrivileged(outbound) || c.isPrivileged(inbound)
+	})
+}
+
+// isPrivileged reports whether the rules accept the mail in f, or name its application, because of who its client is.
+func (c *Clients) isPrivileged(f policy.Facts) bool {
+	own := c.simulate(f)
+	if !own.accepted && own.application == "" {
+		return false
+	}
+	f.ClientName = ""
+	f.Certificate = ""
+	f.Login = ""
+	f.Logins = nil
+	for _, addr := range unknownClients[0][:2] { // one of them might be blocked
+		f.ClientIP = addr
+		other := c.simulate(f)
+		if (other.accepted || !own.accepted) && (own.application == "" || own.application == other.application) {
+			return false
+		}
+	}
+	return true
+}
+
+// simulation is what the rules do with hypothetical mail.
+type simulation struct {
+	accepted bool
+	// rule has decided, and application is the name that the rules have assigned.
+	rule, application string
+	// guessed is the result of policy.QueryCache.Guessed.
+	guessed bool
+}
+
+// simulate evaluates the rules offline. Content rules only name the application, and only if f has content.
+func (c *Clients) simulate(f policy.Facts) simulation {
+	f.Queries = policy.NewOfflineCache(f.Queries)
+	f.ClientName = cmp.Or(f.ClientName, unknownHost)
+	if f.Assigned {
+		f.Assigned = false
+		f.Application = mail.Application{}
+	}
+	o, err := decideHypothetically(c.Connect, &f)
+	if err != nil || (o.Do != "" && !o.accepts()) {
+		return simulation{}
+	}
+	o, err = decideHypothetically(c.Rcpt, &f)
+	s := simulation{accepted: err == nil && o.accepts(), rule: o.Rule, guessed: f.Queries.Guessed()}
+	if f.Content != nil {
+		_, _ = decideHypothetically(c.Content, &f) // a rule that fails assigns no name
+	}
+	if f.Assigned {
+		s.application = f.Application.Name
+	}
+	return s
+}
+
+// decideHypothetically evaluates rules for mail that is not being sent, as if it had passed greylisting.
+func decideHypothetically(rules []Rule, f *policy.Facts) (Outcome, error) {
+	return (&evaluator{rules: rules, hypothetical: true}).decide(f)
+}
