@@ -66,7 +66,8 @@ func (k Kind) String() string {
 //   - 11 adds assigned applications, budgets for shared entries and idempotency keys, the DKIM signatures of a
 //     delivery, encrypted content, and the numbered audit log.
 //   - 12 adds dead letters and daily totals, and records bounces and resends in the history of the original message.
-const Newest = 12
+//   - 13 adds the retention of all failed mail of our own clients, and shows resent mail to its application.
+const Newest = 13
 
 // ApplicationsVersion is the first format version that stores Accepted.Assigned, Application.Budgeted,
 // Noted.Budget and Delivered.DKIM. Before it, Downgrade removes them.
