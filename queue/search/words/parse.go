@@ -58,6 +58,8 @@ func Parse(text string, now time.Time) (Query, error) {
 func parseTerm(list []word, now time.Time) (Term, int, error) {
 	w := list[0]
 	switch {
+	case w.key == "since", w.key == "until":
+		return parseTimeLimit(list, now)
 	case w.key != "":
 		t, err := parseKeyed(w, now)
 		return t, 1, err

@@ -1,6 +1,7 @@
 package words
 
 import (
+	"regexp"
 	"strings"
 	"time"
 )
@@ -62,6 +63,52 @@ func parseTimeTerm(list []word, now time.Time) (t Term, used int, err error) {
 		return t, used, syntaxErrorf("the time range ends before it begins")
 	}
 	return t, used, nil
+}
+
+var (
+	// clockLike matches a word that is meant as a time of day, whether or not it is a valid one.
+	clockLike = regexp.MustCompile(`(?i)^\d{1,2}(:\d[^@]*|[.h]\d\d|[ap]m)$`)
+	// clockSuffix matches a word that changes the meaning of the time of day before it.
+	clockSuffix = regexp.MustCompile(`(?i)^([ap]m|z|utc|gmt|[cew]es?t|[ecmp][sd]t|\+\d\d:?\d\d)$`)
+)
+
+// parseTimeLimit parses a "since:" or "until:" term, and returns it with the number of words consumed. Words that
+// continue the time belong to it even if they make it invalid, because as terms they would silently narrow the search.
+func parseTimeLimit(list []word, now time.Time) (t Term, used int, err error) {
+	limit := list[0]
+	for used = 1; used < len(list) && continuesTime(limit.text, list[used], now); used++ {
+		limit.text += " " + list[used].text
+	}
+	t, err = parseKeyed(limit, now)
+	return t, used, err
+}
+
+// continuesTime reports whether next is meant as a part of the day or time of day in text.
+func continuesTime(text string, next word, now time.Time) bool {
+	m, ok := parseDayAndTime(text, now)
+	if !ok || next.not || next.quoted || next.key != "" {
+		return false
+	}
+	if !m.timed() {
+		return clockLike.MatchString(next.text)
+	}
+	_, isDay := parseDay(next.text, now)
+	return (isDay && !m.dated()) || clockSuffix.MatchString(next.text)
+}
+
+// parseDayAndTime parses a day, a time of day, or both in either order.
+func parseDayAndTime(text string, now time.Time) (timeSpec, bool) {
+	parts := strings.Fields(text)
+	if m, ok := parseMoment(strings.Join(parts, "T"), now); ok { // RFC 3339, section 5.6, allows a space
+		return m, true
+	}
+	var r timeRange
+	for _, part := range parts {
+		if !r.add(part, now) {
+			return timeSpec{}, false
+		}
+	}
+	return r.ends[0], len(parts) > 0 && !r.ranged
 }
 
 // window returns the acceptance times that m matches on its own: the whole day, or timeTolerance around a time

@@ -2,6 +2,7 @@ package words
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -115,6 +116,9 @@ func parseAge(s string) (time.Duration, bool) {
 		if err != nil || n > 100_000 || digits == len(s) || units[s[digits]] == 0 {
 			return 0, false
 		}
+		if time.Duration(n) > (math.MaxInt64-age)/units[s[digits]] {
+			return 0, false
+		}
 		age += time.Duration(n) * units[s[digits]]
 		s = s[digits+1:]
 	}
@@ -130,19 +134,12 @@ func ParseTime(text string, now time.Time) (from, until time.Time, err error) {
 	if age, ok := parseAge(text); ok {
 		return now.Add(-age), now.Add(-age), nil
 	}
-	var m timeSpec
-	for _, word := range strings.Fields(text) {
-		next, ok := parseMoment(word, now)
-		if !ok || m.timed() || (m.dated() && next.dated()) {
-			return from, until, syntaxErrorf("invalid time %q: use an age (2d, 90m), a time of day (9:30), a day (wed, 12-16, 2026-12-16), or a day and time (2026-12-16T9:30)", text)
-		}
-		if m.dated() {
-			next.day = m.day
-		}
-		m = next
-	}
-	if m.unit == 0 {
+	if strings.TrimSpace(text) == "" {
 		return from, until, syntaxErrorf("a time is missing: use an age (2d), a time of day (9:30) or a day (wed)")
+	}
+	m, ok := parseDayAndTime(text, now)
+	if !ok {
+		return from, until, syntaxErrorf("invalid time %q: use an age (2d, 90m), a time of day (9:30), a day (wed, 12-16, 2026-12-16), or a day and time (2026-12-16T9:30)", text)
 	}
 	day := today(now)
 	if !m.dated() && m.on(day).After(now) {
