@@ -104,10 +104,20 @@ func (n *Node) Accepting(shard ShardID) error {
 	if err := cmp.Or(n.checkLeaderReachable(shard), n.checkSecondZone(shard)); err != nil || n.o.FreeDisk == 0 {
 		return err
 	}
-	if withSpace, full := n.countReplicasWithSpace(s); withSpace <= len(s.Replicas)/2 && len(full) > 0 {
+	if withSpace, full := n.countReplicasWithSpace(s, n.o.FreeDisk); withSpace <= len(s.Replicas)/2 && len(full) > 0 {
 		return fmt.Errorf("%w (%s)", ErrDiskFull, strings.Join(full, " and "))
 	}
 	return nil
+}
+
+// NearlyFull reports whether Accepting would return ErrDiskFull if the minimum free space were a quarter higher.
+func (n *Node) NearlyFull(shard ShardID) bool {
+	s, ok := n.clusterMap.Current().Shard(shard)
+	if !ok {
+		return false
+	}
+	withSpace, full := n.countReplicasWithSpace(s, n.o.FreeDisk+n.o.FreeDisk/4)
+	return withSpace <= len(s.Replicas)/2 && len(full) > 0
 }
 
 // ineligibleToLead reports whether this node should not lead: its disk is too full, or too slow compared with the
@@ -117,14 +127,14 @@ func (n *Node) ineligibleToLead() bool { return n.disk.Low() || n.disk.Slower() 
 // lowOnDisk reports whether free space is below the configured minimum.
 func (n *Node) lowOnDisk() bool { return n.o.FreeDisk > 0 && n.disk.Low() }
 
-// countReplicasWithSpace returns how many of the shard's replicas are on live nodes with enough free space,
+// countReplicasWithSpace returns how many of the shard's replicas are on live nodes with minFree bytes of space,
 // and the names of the live nodes that lack it.
-func (n *Node) countReplicasWithSpace(s control.Shard) (withSpace int, full []string) {
+func (n *Node) countReplicasWithSpace(s control.Shard, minFree uint64) (withSpace int, full []string) {
 	for _, id := range s.Replicas {
 		name := control.NameOf(id)
 		free := n.disk.Free()
 		alive := true
-		low := func() bool { return free < n.o.FreeDisk }
+		low := func() bool { return free < minFree }
 		if name != n.o.Name {
 			var o peers.Peer
 			o, alive = n.peers.Get(name)
@@ -154,7 +164,7 @@ func (n *Node) pausedForSpace(shard ShardID) bool {
 	if !ok {
 		return false
 	}
-	withSpace, _ := n.countReplicasWithSpace(s)
+	withSpace, _ := n.countReplicasWithSpace(s, n.o.FreeDisk)
 	return withSpace > len(s.Replicas)/2
 }
 

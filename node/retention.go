@@ -47,6 +47,7 @@ func (n *node) queueRetention() queue.Retention {
 		History:     n.retention.Period(retention.History),
 		Content:     n.retention.Period(retention.Content),
 		Undelivered: n.retention.Period(retention.Undelivered),
+		Failed:      n.retention.Period(retention.Failed),
 	}
 }
 

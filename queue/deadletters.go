@@ -33,9 +33,10 @@ const (
 // free disk space.
 func (q *Queue) deadLetterRetention() time.Duration { return q.retention().Undelivered }
 
-// linkReports records the IDs of a group's DSNs in its events, and retains a failed message for its bounces.
+// linkReports records the IDs of a group's DSNs in its events, and whether a failed message is retained.
 func (q *Queue) linkReports(g event.Group) event.Group {
-	return event.LinkReports(g, q.deadLetterRetention() > 0)
+	periods := q.retention()
+	return event.WithKeepFailed(event.LinkReports(g, periods.Undelivered > 0), periods.Failed > 0)
 }
 
 // newLeaderTask returns the background work of a shard's active leader.
@@ -52,6 +53,7 @@ func (q *Queue) newLeaderTask() func(context.Context, *Leader) {
 		var sweeping sync.WaitGroup
 		sweeping.Go(func() { sweeper.Run(ctx, l) })
 		sweeping.Go(func() { q.archiveTotalsLoop(ctx, l.Shard()) })
+		sweeping.Go(func() { q.discardFailedLoop(ctx, l) })
 		l.Run(ctx)
 		sweeping.Wait()
 	}

@@ -77,7 +77,9 @@ type Options struct {
 	// KeepUndelivered is the retention of a failed message whose bounce has failed too. Unless it is 0, every
 	// failed message is retained until its bounce has ended.
 	KeepUndelivered time.Duration
-	// Retention, unless it is nil, replaces these three periods by ones that can change.
+	// KeepFailed is the retention of all failed mail of our own clients, whatever became of its bounces; 0 means none.
+	KeepFailed time.Duration
+	// Retention, unless it is nil, replaces these four periods by ones that can change.
 	Retention func() Retention
 	// TrustedClient reports whether the relay knows the address of a client that has not authenticated. The failed
 	// mail of other clients is evicted first. nil trusts all clients.

@@ -34,19 +34,26 @@ func (q *Queue) contentRetention(shard uint16) time.Duration {
 // the zero time if the content is not retained.
 func (q *Queue) RetainedUntil(history []state.Record) time.Time {
 	var ended time.Time
-	for i, r := range history {
+	var period time.Duration
+	ownClient := false
+	periods := q.retention()
+	for _, r := range history {
 		switch e := r.Event.(type) {
 		case *event.Accepted:
-			if i == 0 && !e.Keep {
-				return time.Time{}
+			ownClient = e.OwnClient
+			if e.Keep {
+				period = periods.Content
 			}
 		case *event.Removed, *event.Abandoned:
 			return time.Time{}
 		case *event.Delivered, *event.Failed, *event.Expired, *event.Bounced, *event.Expanded, *event.Edited:
 			ended = r.At
 		}
+		if notice, _ := event.NoticeOf(r.Event); notice.KeepFailed && ownClient {
+			period = max(periods.Content, periods.Failed)
+		}
 	}
-	if until := ended.Add(q.retention().Content); !ended.IsZero() && until.After(q.clock.Now()) {
+	if until := ended.Add(period); period > 0 && !ended.IsZero() && until.After(q.clock.Now()) {
 		return until
 	}
 	return time.Time{}
@@ -88,7 +95,7 @@ func (q *Queue) loadResendable(ctx context.Context, id mail.MessageID) (*resend.
 			return nil, err
 		}
 		if undelivered == nil {
-			return nil, fmt.Errorf("%w: the content of %s was not retained; set keep.content to retain the content of future messages", ErrNotResent, id)
+			return nil, fmt.Errorf("%w: the content of %s was not retained; set keep.content to retain the content of future messages, or keep.failed for only those that fail", ErrNotResent, id)
 		}
 	}
 	return query.ParseOriginal(history), nil
@@ -172,7 +179,7 @@ func (q *Queue) eachPart(ctx context.Context, a *event.Accepted, f func(n uint32
 	for n := range max(a.Parts, 1) {
 		part, err := q.readPart(ctx, a, n)
 		if err != nil {
-			return fmt.Errorf("%w: no reachable node has the content of %s; retained content is deleted early when disks are full (%v)", ErrNotResent, a.ID, err)
+			return fmt.Errorf("%w: no reachable node has the content of %s; retained content is deleted early when it is dismissed or disks are full (%v)", ErrNotResent, a.ID, err)
 		}
 		hash.Write(part)
 		if err := f(n, part); err != nil {

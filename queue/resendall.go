@@ -10,6 +10,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/query"
+	"quorumta/queue/state"
 )
 
 // maxConcurrentResends is the number of messages that ResendAll copies at a time.
@@ -18,6 +19,7 @@ const maxConcurrentResends = 16
 // Reasons for which ResendAll skips a message.
 const (
 	skippedResent   = "already resent"
+	skippedOptedOut = "the recipient has unsubscribed or complained"
 	skippedHeld     = "on hold"
 	skippedReturned = "bounced by an operator; resend it on its own, by its ID and without --failed or --dead-letters"
 )
@@ -27,6 +29,17 @@ type BulkResend struct {
 	Query      RetainedQuery
 	By, Reason string
 	DryRun     bool
+	// OptOuts, unless it is nil, returns a test for the recipients that must not get a copy of the message with the
+	// given history. It is called concurrently.
+	OptOuts func(history []state.Record) (func(mail.Recipient) bool, error)
+}
+
+// optOutsOf calls OptOuts, or returns a test that excludes nobody.
+func (r *BulkResend) optOutsOf(history []state.Record) (func(mail.Recipient) bool, error) {
+	if r.OptOuts == nil {
+		return func(mail.Recipient) bool { return false }, nil
+	}
+	return r.OptOuts(history)
 }
 
 // ResendEffect is the result of a BulkResend for one message. Effect.Message is nil.
@@ -36,6 +49,8 @@ type ResendEffect struct {
 	Original Retained
 	// Copy is the new message, if there is one.
 	Copy mail.MessageID
+	// OptedOut lists the selected recipients that BulkResend.OptOuts has excluded.
+	OptedOut []mail.Address
 }
 
 // ResendAll resends the selected messages, and calls report for each, one call at a time. It skips recipients that
@@ -83,6 +98,11 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, m Retained) (R
 	original := query.ParseOriginal(m.History.Records)
 	e := ResendEffect{Effect: Effect{ID: original.Accepted.ID}, Original: m}
 	e.Original.Recipients = nil
+	optedOut, err := r.optOutsOf(m.History.Records)
+	if err != nil {
+		e.Skipped = SkippedFailed
+		return e, err
+	}
 	reason := skippedResent
 	for _, n := range m.Recipients {
 		switch to := &original.Recipients[n]; {
@@ -91,6 +111,9 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, m Retained) (R
 			reason = skippedHeld
 		case to.ReturnedByOperator(): // it may have been in quarantine, or stopped on purpose
 			reason = skippedReturned
+		case slices.ContainsFunc(original.WithAliases(n), optedOut):
+			reason = skippedOptedOut
+			e.OptedOut = append(e.OptedOut, to.Address)
 		default:
 			e.Original.Recipients = append(e.Original.Recipients, n)
 		}
@@ -99,7 +122,6 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, m Retained) (R
 		e.Skipped = reason
 		return e, nil
 	}
-	var err error
 	if r.DryRun {
 		err = q.checkContent(ctx, original.Accepted)
 	} else {

@@ -2,9 +2,9 @@ package queue
 
 import "time"
 
-// Retention holds the periods that Options.History, Options.KeepContent and Options.KeepUndelivered describe.
+// Retention holds the periods that Options.History, KeepContent, KeepUndelivered and KeepFailed describe.
 type Retention struct {
-	History, Content, Undelivered time.Duration
+	History, Content, Undelivered, Failed time.Duration
 	// Provisional means that the cluster's periods may be longer, so nothing may expire yet.
 	Provisional bool
 }
@@ -15,7 +15,7 @@ const indefinitely = 25 * 365 * 24 * time.Hour
 // retention returns the current periods.
 func (q *Queue) retention() Retention {
 	if q.o.Retention == nil {
-		return Retention{History: q.o.History, Content: q.o.KeepContent, Undelivered: q.o.KeepUndelivered}
+		return Retention{History: q.o.History, Content: q.o.KeepContent, Undelivered: q.o.KeepUndelivered, Failed: q.o.KeepFailed}
 	}
 	r := q.o.Retention()
 	r.History = max(r.History, time.Hour)
@@ -27,7 +27,7 @@ func (q *Queue) expiry() Retention {
 	if r := q.retention(); !r.Provisional {
 		return r
 	}
-	return Retention{History: indefinitely, Content: indefinitely, Undelivered: indefinitely}
+	return Retention{History: indefinitely, Content: indefinitely, Undelivered: indefinitely, Failed: indefinitely}
 }
 
 // HistoryPeriod returns how long the history of a completed message is currently retained.

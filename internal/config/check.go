@@ -276,6 +276,9 @@ func (c *checker) checkRetention() {
 	if keep.Content > keep.History {
 		c.errorAt("keep.content", "keep.content cannot be longer than keep.history", "increase keep.history or reduce keep.content")
 	}
+	if keep.Failed > keep.History {
+		c.errorAt("keep.failed", "keep.failed cannot be longer than keep.history", "increase keep.history or reduce keep.failed")
+	}
 	_, hasContent := c.Positions["keep.content"]
 	_, hasUndelivered := c.Positions["keep.undelivered"]
 	if !hasUndelivered && (!hasContent || keep.Content > 0) {

@@ -31,7 +31,7 @@ func isDSNID(id string) bool {
 }
 
 // Derive completes draft as a message generated from a. It is the only constructor of derived
-// messages (PROTOCOL 58): it records the origin and passes on REQUIRETLS (RFC 8689, section 5). A DSN
+// messages (PROTOCOL 58): it records the origin and passes on the trace and REQUIRETLS (RFC 8689, section 5). A DSN
 // or resent message belongs to the application of a. A journal report belongs to the relay, so that an
 // application's operators can neither see nor remove it.
 //
@@ -41,6 +41,7 @@ func isDSNID(id string) bool {
 // HeaderID into the Message-ID header of a DSN.
 func (a *Accepted) Derive(derivation Derivation, draft Accepted) *Accepted {
 	draft.Envelope.RequireTLS = a.Envelope.RequireTLS
+	draft.Trace = a.Trace
 	switch derivation {
 	case AsDSN:
 		if a.IsDoubleBounce() {
@@ -50,14 +51,15 @@ func (a *Accepted) Derive(derivation Derivation, draft Accepted) *Accepted {
 			draft.HeaderID = doubleBounceID + strings.TrimPrefix(draft.HeaderID, "<")
 		}
 		draft.Cause = a.ID
-		draft.Trace = a.Trace
 		draft.Assigned = a.Owner()
 	case AsJournal:
 		draft.Cause = a.ID
-		draft.Trace = a.Trace
 		draft.Journal = true
 	case AsResend:
 		draft.Resent.Of = a.ID
+		draft.Resent.Named = a.AssignedName() != ""
+		draft.Application = Application{Name: a.Application.Name, Tags: a.Application.Tags}
+		draft.OwnClient = a.OwnClient
 		draft.Due = a.NotBefore()
 		draft.Assigned = a.Owner()
 	}

@@ -155,7 +155,7 @@ func TestVersion11FieldsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := full(k)
-		if !reflect.DeepEqual(Downgrade(ApplicationsVersion, e.Groups[0]), full(k).Groups[0]) {
+		if !reflect.DeepEqual(Downgrade(ApplicationsVersion, e.Groups[0]), Downgrade(DeadLettersVersion, full(k).Groups[0])) {
 			t.Errorf("Downgrade(11) changes %s", k)
 		}
 		downgraded := Downgrade(ApplicationsVersion-1, e.Groups[0])
@@ -194,5 +194,26 @@ func TestVersion12FieldsAreRemoved(t *testing.T) {
 		if !reflect.DeepEqual(e, full(k)) {
 			t.Errorf("Downgrade() modified %s", k)
 		}
+	}
+}
+
+// Until the upgrade to format version 13 is finished, events are written exactly as version 12 wrote them.
+func TestVersion13FieldsAreRemoved(t *testing.T) {
+	for _, k := range []Kind{KindAccepted, KindFailed, KindExpired, KindBounced} {
+		text, err := os.ReadFile("testdata/older/" + k.String() + "_12.hex")
+		if err != nil {
+			t.Fatal(err)
+		}
+		e := full(k)
+		old := Encode(Entry{Term: e.Term, Groups: []Group{Downgrade(12, e.Groups[0])}})
+		if got, want := hex.EncodeToString(old), strings.TrimSpace(string(text)); got != want {
+			t.Errorf("%s at format version 12:\n got %s\nwant %s", k, got, want)
+		}
+		if !reflect.DeepEqual(Downgrade(13, e.Groups[0]), full(k).Groups[0]) {
+			t.Errorf("Downgrade() modified %s, or removed a field at format version 13", k)
+		}
+	}
+	if got := RequiredVersion(&Discarded{Failed: true}); got != 13 {
+		t.Errorf("RequiredVersion() of discarding failed mail = %d, want 13", got)
 	}
 }

@@ -47,7 +47,8 @@ func fill(v reflect.Value, n *uint64) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if v.Type().Field(i).Name == "Budgeted" { // counting it would change the values in older golden files
+			// Counting these would change the values in older golden files.
+			if name := v.Type().Field(i).Name; name == "Budgeted" || name == "Named" {
 				v.Field(i).SetBool(true)
 				continue
 			}
@@ -163,6 +164,8 @@ func TestOlderEncodings(t *testing.T) {
 			limit = 10
 		} else if strings.HasSuffix(file, "_11.hex") {
 			limit = 11
+		} else if strings.HasSuffix(file, "_12.hex") {
+			limit = 12
 		}
 		if limit == 10 && !reflect.DeepEqual(Downgrade(limit, e.Groups[0]), e.Groups[0]) {
 			t.Errorf("%s: Downgrade(10) changes an entry of that version", file)

@@ -180,12 +180,17 @@ type Accepted struct {
 	Assigned mail.Application
 	// Encryption is set by the leader, as the event enters the log. (Level 11.)
 	Encryption Encryption `json:",omitzero"`
+	// OwnClient is set if the client has logged in, the policy lets it relay, or a rule names its application by
+	// more than a sender address. A resent message inherits it. (Level 13.)
+	OwnClient bool `json:",omitzero"`
 }
 
 // Resent records the original of a resent message, the operator and the reason.
 type Resent struct {
 	Of      mail.MessageID
 	By, Why string
+	// Named is set if the original has an AssignedName, which the copy then has too. (Level 13.)
+	Named bool `json:",omitzero"`
 }
 
 // Application describes the API client that submitted a message, and its metadata.
@@ -459,6 +464,8 @@ type Pruned struct {
 // time. (Level 9.)
 type Discarded struct {
 	Before time.Time
+	// Failed selects the messages that Notice.KeepFailed retains, instead of the others. (Level 13.)
+	Failed bool
 }
 
 // MaxDiscarded must never change, or replicas would diverge.

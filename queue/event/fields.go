@@ -46,6 +46,7 @@ func (e *Accepted) fields(f *codec.Fields) {
 	codec.String(f, 24, &e.Inputs)
 	codec.Message(f, 25, &e.Assigned, describeOwner)
 	codec.Message(f, 26, &e.Encryption, describeEncryption)
+	f.Bool(27, &e.OwnClient)
 }
 
 // describeOwner encodes or decodes the identity of an application.
@@ -59,6 +60,7 @@ func describeResent(f *codec.Fields, r *Resent) {
 	describeMessageID(f, 1, &r.Of)
 	codec.String(f, 2, &r.By)
 	codec.String(f, 3, &r.Why)
+	f.Bool(4, &r.Named)
 }
 
 // fields encodes or decodes the event.
@@ -187,7 +189,10 @@ func (e *Rerouted) fields(f *codec.Fields) {
 func (e *Pruned) fields(f *codec.Fields) { f.Uint32(1, &e.Day) }
 
 // fields encodes or decodes the event.
-func (e *Discarded) fields(f *codec.Fields) { f.Time(1, &e.Before) }
+func (e *Discarded) fields(f *codec.Fields) {
+	f.Time(1, &e.Before)
+	f.Bool(2, &e.Failed)
+}
 
 // fields encodes or decodes the event.
 func (e *Swept) fields(f *codec.Fields) { describeMessageIDs(f, 1, &e.IDs) }

@@ -131,6 +131,9 @@ func RequiredVersion(e Event) int {
 	if n, ok := e.(*Noted); ok && n.Replaces != "" {
 		return rewriteVersion
 	}
+	if d, ok := e.(*Discarded); ok && d.Failed {
+		return failedMailVersion
+	}
 	if r, ok := e.(*Rerouted); ok && r.Why != "" {
 		return 3
 	}

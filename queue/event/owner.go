@@ -41,10 +41,10 @@ func (c *Client) Owner() mail.Application {
 	return mail.RelayApplication()
 }
 
-// AssignedName returns the name that a policy rule gave to the message, or "". DSNs and resent messages only
-// inherit their owner, and have none.
+// AssignedName returns the name that a policy rule gave to the message or to the original of a resent one, or "".
+// DSNs only inherit their owner, and have none.
 func (a *Accepted) AssignedName() string {
-	if a.Assigned.Kind != mail.KindNamed || a.Cause != "" || a.Resent.Of != "" {
+	if a.Assigned.Kind != mail.KindNamed || a.Cause != "" || (a.Resent.Of != "" && !a.Resent.Named) {
 		return ""
 	}
 	return a.Assigned.Name

@@ -26,8 +26,9 @@ func TestOwner(t *testing.T) {
 			t.Errorf("Owner() of %+v = %s, want %s", c.a, got, c.want)
 		}
 		for how, want := range map[Derivation]string{AsDSN: c.want, AsResend: c.want, AsJournal: "system:relay"} {
-			if d := c.a.Derive(how, Accepted{}); d.Owner().String() != want || d.VisibleTo(want) {
-				t.Errorf("derivation %d of a message of %s belongs to %s, want %s and no events for API keys", how, c.want, d.Owner(), want)
+			visible := how == AsResend && c.a.VisibleTo(want)
+			if d := c.a.Derive(how, Accepted{}); d.Owner().String() != want || d.VisibleTo(want) != visible {
+				t.Errorf("derivation %d of a message of %s belongs to %s, want %s and visible to API keys: %t", how, c.want, d.Owner(), want, visible)
 			}
 		}
 	}

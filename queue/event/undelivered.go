@@ -12,12 +12,15 @@ import (
 // a Notice and Removed.MergedInto. Before it, Downgrade removes those two.
 const DeadLettersVersion = 12
 
-// Notice links a failure to the bounces that report it, whose Accepted events are in the same group. It is zero
-// if there are none.
+// Notice links a failure to the bounces that report it, whose Accepted events are in the same group, and says
+// whether the message is retained.
 type Notice struct {
 	Bounces IDList
 	// Retain keeps the message's content until the bounces have reached the sender.
 	Retain bool
+	// KeepFailed keeps the content until Discarded, with or without bounces, if the message has
+	// Accepted.OwnClient. (Level 13.)
+	KeepFailed bool `json:",omitzero"`
 }
 
 // IDList is a comparable list of message IDs: their concatenation.
@@ -95,20 +98,8 @@ func LinkReports(g Group, retain bool) Group {
 func withLinks(g Group, notice Notice, mergedInto mail.MessageID) Group {
 	g.Events = slices.Clone(g.Events)
 	for i, ev := range g.Events {
-		switch e := ev.(type) {
-		case *Failed:
-			linked := *e
-			linked.Notice = notice
-			g.Events[i] = &linked
-		case *Expired:
-			linked := *e
-			linked.Notice = notice
-			g.Events[i] = &linked
-		case *Bounced:
-			linked := *e
-			linked.Notice = notice
-			g.Events[i] = &linked
-		case *Removed:
+		g.Events[i] = withNotice(ev, notice)
+		if e, ok := ev.(*Removed); ok {
 			linked := *e
 			linked.MergedInto = mergedInto
 			g.Events[i] = &linked
@@ -117,10 +108,30 @@ func withLinks(g Group, notice Notice, mergedInto mail.MessageID) Group {
 	return g
 }
 
+// withNotice returns a copy of a failure event with its Notice replaced. It returns other events unchanged.
+func withNotice(ev Event, notice Notice) Event {
+	switch e := ev.(type) {
+	case *Failed:
+		linked := *e
+		linked.Notice = notice
+		return &linked
+	case *Expired:
+		linked := *e
+		linked.Notice = notice
+		return &linked
+	case *Bounced:
+		linked := *e
+		linked.Notice = notice
+		return &linked
+	}
+	return ev
+}
+
 // describeNotice encodes or decodes a Notice.
 func describeNotice(f *codec.Fields, n *Notice) {
 	codec.String(f, 1, &n.Bounces)
 	f.Bool(2, &n.Retain)
+	f.Bool(3, &n.KeepFailed)
 	if !f.Reading() {
 		return
 	}

@@ -47,6 +47,8 @@ type Submission struct {
 	// Assigned is the application that a rule named or that a resent message inherits, recorded if the format
 	// version allows it.
 	Assigned mail.Application
+	// OwnClient is event.Accepted.OwnClient, recorded if the format version allows it.
+	OwnClient bool
 }
 
 // buildAccepted returns the Accepted event for the upload. Without a release time, the message is due at the
@@ -72,6 +74,7 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 	a.Application = s.Application
 	a.Resent = s.Resent
 	a.Assigned = s.Assigned
+	a.OwnClient = s.OwnClient
 	if u.intake.o.Level() >= event.RetainedContentVersion {
 		a.Keep = u.intake.o.KeepContent
 		a.Inputs = s.Inputs

@@ -68,10 +68,11 @@ type Retained struct {
 }
 
 // RetainedCursor is a position in a shard's retained messages. They are read from the index of retained content,
-// and then from the undelivered messages. The zero value is the start.
+// from that of failed mail, and then from the undelivered messages. The zero value is the start.
 type RetainedCursor struct {
 	Ended       time.Time      `json:"ended,omitzero"`
 	ID          mail.MessageID `json:"id,omitempty"`
+	Failed      bool           `json:"failed,omitempty"`
 	Undelivered bool           `json:"undelivered,omitempty"`
 }
 
@@ -139,9 +140,18 @@ func (s *retainedScan) run(r state.Reader, after RetainedCursor) {
 		return s.page.Next == nil
 	}
 	withKept := s.query.Only != DeadLetterRecipients
-	if withKept && !after.Undelivered {
+	if withKept && !after.Failed && !after.Undelivered {
 		state.EachRetainedAfter(r, state.RetainedContent{ID: after.ID, Ended: after.Ended}, func(k state.RetainedContent) bool {
 			return visit(RetainedCursor{Ended: k.Ended, ID: k.ID})
+		})
+		if s.page.Next != nil {
+			return
+		}
+		after = RetainedCursor{Failed: true}
+	}
+	if after.Failed {
+		state.EachFailedAfter(r, state.RetainedContent{ID: after.ID, Ended: after.Ended}, func(k state.RetainedContent) bool {
+			return visit(RetainedCursor{Ended: k.Ended, ID: k.ID, Failed: true})
 		})
 		if s.page.Next != nil {
 			return
@@ -149,8 +159,8 @@ func (s *retainedScan) run(r state.Reader, after RetainedCursor) {
 		after.ID = ""
 	}
 	state.EachUndelivered(r, after.ID, func(u state.Undelivered) bool {
-		if _, queued := state.PhaseOf(r, u.ID, 0); withKept && !u.SoleHolder && !queued {
-			return true // it is in the index of retained content
+		if withKept && u.IsListedAsRetained(r) {
+			return true
 		}
 		return visit(RetainedCursor{ID: u.ID, Undelivered: true})
 	})

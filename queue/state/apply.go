@@ -197,7 +197,7 @@ func (ap *applier) dispatch(g event.Group, at time.Time) Result {
 		}
 	case *event.Dismissed:
 		if single {
-			return ap.dismiss(g.ID)
+			return ap.applyDismissed(g.ID, e, at)
 		}
 	case *event.BounceReceived, *event.ComplaintReceived:
 		return ap.applyFeedback(g, at)
@@ -258,6 +258,9 @@ func (ap *applier) applyMessageGroup(g event.Group, at time.Time) Result {
 		ap.commit(report)
 	}
 	ap.retainForBounces(d, drafts)
+	if effects.keepFailed {
+		ap.indexFailure(d)
+	}
 	ap.commit(d)
 	ap.withdrawJournalReport(d.withdrawn, at)
 	return Applied
@@ -312,6 +315,8 @@ type groupEffects struct {
 	// anyApplied means that an event took effect. hasFailure means that an event calls for a bounce or delay
 	// warning, and failureApplied that such an event took effect.
 	anyApplied, hasFailure, failureApplied bool
+	// keepFailed means that a failure with Notice.KeepFailed took effect.
+	keepFailed bool
 }
 
 // add records an event and whether it took effect.
@@ -321,6 +326,8 @@ func (g *groupEffects) add(e event.Event, applied bool) {
 	case event.KindFailed, event.KindExpired, event.KindWarned, event.KindBounced:
 		g.hasFailure = true
 		g.failureApplied = g.failureApplied || applied
+		notice, _ := event.NoticeOf(e)
+		g.keepFailed = g.keepFailed || (applied && notice.KeepFailed)
 	}
 }
 

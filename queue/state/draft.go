@@ -259,9 +259,14 @@ func (ap *applier) closeMessage(d *draft) {
 	if d.removed && d.st.bounced {
 		ap.dismiss(d.id)
 	}
+	if d.st.keepFailed {
+		ap.unindexFailure(d.id)
+	}
 	switch {
+	case d.st.keepFailed && !d.removed:
+		ap.retainFailed(d)
 	case d.st.keep:
-		ap.retainContent(d)
+		ap.retainContent(keys.Retained, d)
 	case d.st.bounced && ap.handOverContent(d.id):
 		ap.shard.countKey(d.st.key, keyUseChange{retained: 1})
 	default:

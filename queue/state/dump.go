@@ -47,6 +47,10 @@ func Dump(r Reader) string {
 		fmt.Fprintf(&b, "kept %s since %s, parts %d\n", k.ID, formatTime(k.Ended), k.Parts)
 		return true
 	})
+	EachFailedAfter(r, RetainedContent{}, func(k RetainedContent) bool {
+		fmt.Fprintf(&b, "failed %s since %s, parts %d\n", k.ID, formatTime(k.Ended), k.Parts)
+		return true
+	})
 	EachUndelivered(r, "", func(u Undelivered) bool {
 		fmt.Fprintf(&b, "undelivered %s since %s, sole holder %t, bounces %v\n", u.ID, formatTime(u.Since), u.SoleHolder, OwedBounces(r, u.ID))
 		return true

@@ -327,7 +327,7 @@ func Count(r Reader) Counts {
 // content, and no daily totals that exist only here.
 func Empty(r Reader) bool {
 	s := readShard(r)
-	if s.totals.Archived != s.totals.Version {
+	if s.totals.Archived != s.totals.Version || !OldestFailed(r).IsZero() {
 		return false
 	}
 	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !hasSharedNotes(r) && !HasRetained(r, time.Time{}) && ReadAuditLog(r).Last == 0

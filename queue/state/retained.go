@@ -10,14 +10,19 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// retainContent adds a completed message to the index of retained content, where Discarded finds it.
-func (ap *applier) retainContent(d *draft) {
-	row := binary.BigEndian.AppendUint32(nil, d.st.parts)
-	if d.st.key != 0 {
-		row = binary.BigEndian.AppendUint64(row, uint64(d.st.key))
-	}
-	ap.w.Insert(ap.key.Retained(d.at, d.id), row)
+// retainContent adds a completed message to the index of retained content or of failed mail, where Discarded finds it.
+func (ap *applier) retainContent(index byte, d *draft) {
+	ap.w.Insert(ap.key.Timed(index, d.at, d.id), d.st.retainedRow())
 	ap.shard.countKey(d.st.key, keyUseChange{retained: 1})
+}
+
+// retainedRow returns the message's value in the index of retained content or of failed mail.
+func (s *status) retainedRow() []byte {
+	row := binary.BigEndian.AppendUint32(nil, s.parts)
+	if s.key != 0 {
+		row = binary.BigEndian.AppendUint64(row, uint64(s.key))
+	}
+	return row
 }
 
 // deleteContent deletes all parts of a message's content.
@@ -29,8 +34,16 @@ func (ap *applier) deleteContent(id mail.MessageID, parts uint32) {
 
 // discardRetained applies a Discarded event: it deletes the oldest retained content.
 func (ap *applier) discardRetained(e *event.Discarded) Result {
+	first := []byte{keys.Retained}
+	if e.Failed {
+		if e.Before.UnixMilli() <= 0 { // the range would end before it begins
+			return Stale
+		}
+		first = firstCompletedFailure()
+	}
+	index := first[0]
 	var list []RetainedContent
-	EachRetained(ap.r, e.Before, func(k RetainedContent) bool {
+	scanRetained(ap.r, first, new(keys.Buffer).Timed(index, e.Before, ""), func(k RetainedContent) bool {
 		list = append(list, k)
 		return len(list) < event.MaxDiscarded
 	})
@@ -46,7 +59,7 @@ func (ap *applier) discardRetained(e *event.Discarded) Result {
 	}
 	// Delete a range, or the next scan would have to skip one tombstone per row.
 	last := list[len(list)-1]
-	ap.w.DeleteRange([]byte{keys.Retained}, keys.After(ap.key.Retained(last.Ended, last.ID)))
+	ap.w.DeleteRange(first, keys.After(ap.key.Timed(index, last.Ended, last.ID)))
 	return Applied
 }
 

@@ -95,6 +95,8 @@ type status struct {
 	// bounced is set once the message has had an Undelivered row. It spares other messages the lookup.
 	bounced bool
 	totals  totalsLink
+	// keepFailed is set while the message is in the index of failed mail.
+	keepFailed bool
 }
 
 // describeStatus encodes or decodes a status row. Field 11 must not be reused, because old states contain it.
@@ -116,6 +118,7 @@ func describeStatus(f *codec.Fields, s *status) {
 	event.DescribeKeyID(f, 17, &s.key)
 	f.Bool(18, &s.bounced) // format version 12
 	codec.Message(f, 19, &s.totals, describeTotalsLink)
+	f.Bool(20, &s.keepFailed) // format version 13
 }
 
 // describeRecord encodes or decodes a history record, without its ID.

@@ -15,18 +15,21 @@ import (
 // Its content and history are retained. It is a dead letter if one of its bounces has failed.
 type Undelivered struct {
 	ID mail.MessageID
-	// Owner is the message's application. Client is the address of its client, unless that has authenticated.
+	// Owner is the message's application. Client is the address of its client, unless that has authenticated
+	// or is recorded as our own.
 	Owner, Client string
 	Size          int64
 	// Waiting counts the bounces whose result is not recorded yet, and Failed those that did not arrive.
 	Waiting, Failed uint32
 	// Since is when a bounce last failed or, before that, when the first recipient did.
 	Since time.Time
-	// SoleHolder is set once neither the queue nor the index of retained content needs the content.
+	// SoleHolder is set once neither the queue nor an index of retained messages needs the content.
 	SoleHolder bool
 
 	parts uint32
 	key   encryption.KeyID
+	// indexedAt is the time in the completed message's key in the index of failed mail, if releaseFailed may delete it.
+	indexedAt time.Time
 }
 
 // IsDeadLetter reports whether a bounce of the message has failed.
@@ -43,6 +46,7 @@ func describeUndelivered(f *codec.Fields, u *Undelivered) {
 	f.Bool(7, &u.SoleHolder)
 	f.Uint32(8, &u.parts)
 	event.DescribeKeyID(f, 9, &u.key)
+	f.Time(10, &u.indexedAt) // format version 13
 }
 
 // OwedBounce is a bounce of an undelivered message that has not reached the sender.
@@ -117,10 +121,12 @@ func OwedBounces(r Reader, id mail.MessageID) []OwedBounce {
 // eachStored calls f once for each completed message that still has content, for whichever reason.
 func eachStored(r Reader, f func(RetainedContent) bool) {
 	more := true
-	EachRetained(r, time.Time{}, func(k RetainedContent) bool {
-		more = f(k)
+	visit := func(k RetainedContent) bool {
+		more = more && f(k)
 		return more
-	})
+	}
+	EachRetained(r, time.Time{}, visit)
+	eachCompletedFailure(r, visit)
 	if !more {
 		return
 	}
@@ -163,15 +169,12 @@ func (ap *applier) retainForBounces(d *draft, bounces []*draft) {
 	}
 	u := readUndelivered(ap.r, d.id)
 	if u == nil {
-		a := d.accepted
-		if a == nil {
-			a = decodeRow([]byte(d.id), ap.recordRow(d.id, 0), describeRecord).Event.(*event.Accepted)
-		}
+		a := ap.acceptedOf(d)
 		if a.Envelope.From.IsNull() {
 			return
 		}
 		u = &Undelivered{ID: d.id, Owner: a.Owner().String(), Size: d.st.size, Since: d.at, parts: d.st.parts, key: d.st.key}
-		if a.Client.Login == "" {
+		if a.Client.Login == "" && !a.OwnClient {
 			u.Client = a.Client.IP
 		}
 		ap.shard.undelivered.Messages++
@@ -257,6 +260,14 @@ func (ap *applier) endBounce(id mail.MessageID, e *event.BounceEnded, at time.Ti
 	ap.putOwedBounce(u, *b)
 	ap.putUndelivered(u)
 	return Applied
+}
+
+// applyDismissed applies a Dismissed event.
+func (ap *applier) applyDismissed(id mail.MessageID, e *event.Dismissed, at time.Time) Result {
+	if e.By != "" {
+		ap.releaseFailed(id, at)
+	}
+	return ap.dismiss(id)
 }
 
 // dismiss ends the retention of an undelivered message.

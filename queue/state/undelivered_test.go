@@ -12,7 +12,7 @@ import (
 	"quorumta/queue/state/recent"
 )
 
-// However failures, resends and the three retention periods interleave, an undelivered message keeps its content
+// However failures, resends and the retention periods interleave, an undelivered message keeps its content
 // and history, no content is orphaned, and replicas agree.
 func TestRandomFailures(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -20,7 +20,7 @@ func TestRandomFailures(t *testing.T) {
 		var steps []step
 		for n := range 60 {
 			h.now = h.now.Add(time.Duration(rapid.IntRange(0, 12).Draw(t, "hours")) * time.Hour)
-			st := step{decided: 1, term: 1, group: h.failureGroup(n)}
+			st := step{decided: 1, term: 1, group: event.WithKeepFailed(h.failureGroup(n), h.chance(60, "keep failed"))}
 			st.group.At = h.now
 			steps = append(steps, st)
 			h.apply(st)
@@ -40,6 +40,7 @@ func (h *historian) failureGroup(n int) event.Group {
 	if n < messages {
 		a.ID = messageOf(n)
 		a.Keep = h.chance(50, "keep")
+		a.OwnClient = h.chance(70, "own")
 		return event.Group{ID: a.ID, Events: []event.Event{a}}
 	}
 	id := messageOf(rapid.IntRange(0, messages-1).Draw(h.t, "message"))
@@ -49,6 +50,9 @@ func (h *historian) failureGroup(n int) event.Group {
 		event.LinkReports(event.Group{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}, a}}, true),
 		event.LinkReports(event.Group{ID: id, Events: []event.Event{&event.Bounced{}, a}}, true),
 		{Events: []event.Event{&event.Discarded{Before: h.now}}},
+		{Events: []event.Event{&event.Discarded{Before: h.now, Failed: true}}},
+		{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}}},
+		{ID: id, Events: []event.Event{&event.Dismissed{By: "op"}}},
 		{ID: a.ID, Events: []event.Event{&event.Requeued{Of: id, As: a.ID, Recipients: recipients, Once: true}, a}},
 		{ID: id, Events: []event.Event{&event.Removed{}}},
 		{ID: id, Events: []event.Event{&event.Dismissed{}}},
@@ -80,6 +84,12 @@ func checkUndelivered(t failer, s mapStore) {
 		_, hasHistory := History(s, u.ID)
 		if !hasContent || !hasHistory || len(bounces) == 0 || bounces[true] != u.Failed || bounces[false] != u.Waiting {
 			t.Fatalf("%+v has content: %t, history: %t, bounces by failure: %v", u, hasContent, hasHistory, bounces)
+		}
+		return true
+	})
+	EachFailedAfter(s, RetainedContent{}, func(k RetainedContent) bool {
+		if _, queued := Load(s, k.ID); queued != (k.Ended.UnixMilli() == 0) {
+			t.Fatalf("the index of failed mail lists %+v; queued: %t", k, queued)
 		}
 		return true
 	})

@@ -22,6 +22,7 @@ const (
 	History     Key = "keep.history"
 	Content     Key = "keep.content"
 	Undelivered Key = "keep.undelivered"
+	Failed      Key = "keep.failed"
 	Refused     Key = "keep.refused"
 	Audit       Key = "keep.audit"
 	AuditSize   Key = "keep.audit_size"
@@ -52,6 +53,7 @@ func Configured(f *config.File) Limits {
 		History:     int64(f.Keep.History),
 		Content:     int64(f.Keep.Content),
 		Undelivered: int64(f.Keep.Undelivered),
+		Failed:      int64(f.Keep.Failed),
 		Refused:     int64(f.Keep.Refused),
 		Audit:       int64(f.Keep.Audit),
 		AuditSize:   int64(f.Keep.AuditSize),

@@ -68,6 +68,11 @@ func trim(all []state.Undelivered, limit int64, cost func(*state.Undelivered) in
 	return kept, evicted
 }
 
+// isUntrusted reports whether a message is not from one of our own clients.
+func isUntrusted(u *state.Undelivered, trusted func(ip string) bool) bool {
+	return u.Client != "" && !trusted(u.Client)
+}
+
 // groupByAccount returns the accounts of the messages. An account first loses the mail whose bounces may still
 // arrive, and then its dead letters, each oldest first.
 func groupByAccount(all []state.Undelivered, cost func(*state.Undelivered) int64, trusted func(string) bool) []*account {
@@ -81,7 +86,7 @@ func groupByAccount(all []state.Undelivered, cost func(*state.Undelivered) int64
 	var accounts []*account
 	byKey := map[key]*account{}
 	for _, u := range sorted {
-		k := key{u.Owner, u.Client != "" && !trusted(u.Client)}
+		k := key{u.Owner, isUntrusted(&u, trusted)}
 		a := byKey[k]
 		if a == nil {
 			a = &account{untrusted: k.untrusted}

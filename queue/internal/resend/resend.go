@@ -38,6 +38,8 @@ type Recipient struct {
 	fromAlias bool
 	expansion *event.Expanded
 	members   []uint32
+	// alias is the recipient that expanded to this one, if fromAlias is set.
+	alias uint32
 }
 
 // noOrigin is the origin of a new address, which only the policy actions for all recipients apply to.
@@ -65,7 +67,7 @@ func Parse(history []state.Record, outcomes []Outcome) *Original {
 				alias := &o.Recipients[e.Recipient]
 				alias.expansion = e
 				alias.members = append(alias.members, uint32(len(o.Recipients)))
-				o.Recipients = append(o.Recipients, Recipient{Child: child, origin: alias.origin, fromAlias: true})
+				o.Recipients = append(o.Recipients, Recipient{Child: child, origin: alias.origin, fromAlias: true, alias: e.Recipient})
 			}
 		case *event.Edited:
 			for _, added := range e.Add {
@@ -85,6 +87,17 @@ func Parse(history []state.Record, outcomes []Outcome) *Original {
 		_, o.Recipients[n].Resent = slices.BinarySearch(resent, uint32(n))
 	}
 	return o
+}
+
+// WithAliases returns recipient n, followed by the aliases that led to it.
+func (o *Original) WithAliases(n uint32) []mail.Recipient {
+	r := &o.Recipients[n]
+	chain := []mail.Recipient{r.Recipient}
+	for r.fromAlias {
+		r = &o.Recipients[r.alias]
+		chain = append(chain, r.Recipient)
+	}
+	return chain
 }
 
 // Plan describes a copy.

@@ -18,6 +18,7 @@ import (
 //	d due-ms(8) id           due index, no value
 //	e era(4) due-ms(8) id    due index of the messages that are free in the era
 //	f id                     undelivered message: one that is retained until its sender is told
+//	g ended-ms(8) id         like y, for failed mail of our own clients; ended-ms is 0 while it is queued
 //	h id record(4)           history of a queued message, from record 1
 //	i generation(1) application(8)  number of idempotency keys within the application's budget
 //	j                        summary of the audit log
@@ -65,6 +66,7 @@ const (
 
 	Undelivered = 'f'
 	Owed        = 'v'
+	Failed      = 'g'
 	Totals      = 't'
 )
 
@@ -123,7 +125,12 @@ func (k *Buffer) Closed(day uint32, id mail.MessageID) []byte {
 
 // Retained returns a completed message's key in the index of retained content.
 func (k *Buffer) Retained(ended time.Time, id mail.MessageID) []byte {
-	return append(binary.BigEndian.AppendUint64(append(k.b[:0], Retained), uint64(max(ended.UnixMilli(), 0))), id...)
+	return k.Timed(Retained, ended, id)
+}
+
+// Timed returns the key that consists of a prefix, a time and a message ID.
+func (k *Buffer) Timed(prefix byte, at time.Time, id mail.MessageID) []byte {
+	return append(binary.BigEndian.AppendUint64(append(k.b[:0], prefix), uint64(max(at.UnixMilli(), 0))), id...)
 }
 
 // Deduplication returns the storage key for a deduplication key. It is short enough that package recent does not

@@ -1,0 +1,99 @@
+package state
+
+import (
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state/keys"
+)
+
+// The index of failed mail lists the messages that Notice.KeepFailed retains: first those that are still queued for
+// other recipients, and then the completed ones, oldest first. A message in it is not in the index of retained content.
+
+// firstCompletedFailure returns the key at which the completed messages start.
+func firstCompletedFailure() []byte {
+	return new(keys.Buffer).Timed(keys.Failed, time.UnixMilli(1), "")
+}
+
+// EachFailedAfter calls f for the messages in the index of failed mail after the given element. The zero value starts
+// at the beginning. Ended is the Unix epoch for a queued message.
+func EachFailedAfter(r Reader, after RetainedContent, f func(RetainedContent) bool) {
+	scanRetained(r, keys.After(new(keys.Buffer).Timed(keys.Failed, after.Ended, after.ID)), []byte{keys.Failed + 1}, f)
+}
+
+// eachCompletedFailure calls f for the completed messages in the index of failed mail, oldest first.
+func eachCompletedFailure(r Reader, f func(RetainedContent) bool) {
+	scanRetained(r, firstCompletedFailure(), []byte{keys.Failed + 1}, f)
+}
+
+// OldestFailed returns the timestamp at which the oldest message in the index of failed mail completed, or the zero
+// time if none has.
+func OldestFailed(r Reader) (ended time.Time) {
+	eachCompletedFailure(r, func(k RetainedContent) bool {
+		ended = k.Ended
+		return false
+	})
+	return ended
+}
+
+// acceptedOf returns the Accepted event of a draft's message.
+func (ap *applier) acceptedOf(d *draft) *event.Accepted {
+	if d.isNew() {
+		return d.accepted
+	}
+	return decodeRow([]byte(d.id), ap.recordRow(d.id, 0), describeRecord).Event.(*event.Accepted)
+}
+
+// indexFailure adds a queued message to the index of failed mail, if one of our own clients sent it.
+func (ap *applier) indexFailure(d *draft) {
+	if !d.st.keepFailed && ap.acceptedOf(d).OwnClient {
+		d.st.keepFailed = true
+		ap.w.Set(ap.key.Timed(keys.Failed, time.Time{}, d.id), d.st.retainedRow())
+	}
+}
+
+// unindexFailure deletes the row that indexFailure has added.
+func (ap *applier) unindexFailure(id mail.MessageID) {
+	ap.w.Delete(ap.key.Timed(keys.Failed, time.Time{}, id))
+}
+
+// retainFailed adds a completed message to the index of failed mail.
+func (ap *applier) retainFailed(d *draft) {
+	ap.retainContent(keys.Failed, d)
+	if !d.st.bounced || d.st.keep {
+		return
+	}
+	if u := readUndelivered(ap.r, d.id); u != nil {
+		u.indexedAt = d.at
+		ap.putUndelivered(u)
+	}
+}
+
+// releaseFailed removes an undelivered message from the index of failed mail, so that an operator who dismisses it
+// deletes its content. A message with Accepted.Keep stays.
+func (ap *applier) releaseFailed(id mail.MessageID, at time.Time) {
+	u := readUndelivered(ap.r, id)
+	if u == nil || u.SoleHolder {
+		return
+	}
+	if !u.indexedAt.IsZero() {
+		ap.w.Delete(ap.key.Timed(keys.Failed, u.indexedAt, id))
+		ap.handOverContent(id)
+		return
+	}
+	if d, queued := ap.loadDraft(id, at); queued && d.st.keepFailed && !d.st.keep {
+		d.st.keepFailed = false
+		ap.unindexFailure(id)
+		ap.commit(d)
+	}
+}
+
+// IsListedAsRetained reports whether the message is also in the index of retained content or of failed mail.
+func (u *Undelivered) IsListedAsRetained(r Reader) bool {
+	if _, queued := PhaseOf(r, u.ID, 0); !queued {
+		return !u.SoleHolder
+	}
+	_, listed := r.Get(new(keys.Buffer).Timed(keys.Failed, time.Time{}, u.ID))
+	return listed
+}
