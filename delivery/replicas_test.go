@@ -53,6 +53,12 @@ func (c *replicas) useSmarthost() {
 // openReplicas starts the cluster. change, if non-nil, modifies the options of each node.
 func openReplicas(t *testing.T, change func(*Options)) *replicas {
 	t.Helper()
+	return openReplicatedQueues(t, queue.Options{Log: slog.New(slog.NewTextHandler(t.Output(), nil))}, change)
+}
+
+// openReplicatedQueues is like openReplicas, but starts from the given options for the queues.
+func openReplicatedQueues(t *testing.T, queueOptions queue.Options, change func(*Options)) *replicas {
+	t.Helper()
 	c := &replicas{network: sim.NewNetwork()}
 	names := []string{"n1", "n2", "n3"}
 	members := map[string]string{"n1": "n1:7900", "n2": "n2:7900", "n3": "n3:7900"}
@@ -69,10 +75,12 @@ func openReplicas(t *testing.T, change func(*Options)) *replicas {
 		if err != nil {
 			t.Fatal(err)
 		}
-		log := slog.New(slog.NewTextHandler(t.Output(), nil)).With("node", name)
+		log := queueOptions.Log.With("node", name)
 		h := &testNode{t: t, testNet: &testNet{remotes: map[string]*remote{}}}
 		h.remote("sender.example")
-		h.Queue = queue.New(node, queue.Options{Log: log, SpoolDir: t.TempDir()})
+		own := queueOptions
+		own.Log, own.SpoolDir = log, t.TempDir()
+		h.Queue = queue.New(node, own)
 		o := Options{
 			Process: h.Process(), Queue: h.Queue, Peers: node, Log: log,
 			Sites: site.Options{SMTP: smtpc.Options{Hostname: name + ".example"}, Dial: h.dial},

@@ -55,6 +55,7 @@ var allowedImports = map[string][]string{
 	"internal/test/kubernetes":      {"internal/test/testenv"},
 	"internal/test/models":          {"internal/test/testenv"},
 	"internal/test/nexthop":         {},
+	"internal/test/outage":          {},
 	"internal/test/archtest":        {},
 
 	"internal/policy/submission":    {"mail", "mail/header"},
