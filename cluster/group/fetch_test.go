@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -150,6 +151,45 @@ func compactWithOpenSnapshot(t *testing.T, when string) {
 		b.g.CompactLog()
 		if first, _ := b.g.LogBounds(); first <= labels[0].Index {
 			t.Errorf("the log still starts at %d after the snapshot was closed", first)
+		}
+	})
+}
+
+// On a low disk, free space comes before a follower's open snapshot.
+func TestLowDiskCompactsPastOpenSnapshot(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
+		b := all[0]
+		var low atomic.Bool
+		b.o.Low = low.Load
+		var err error
+		b.g, err = New(b.o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.run()
+		leader(t, all).load(0, 100)
+		r := b.g.mustReplica(t)
+		r.snapshot()
+		labels, err := b.o.Snapshots.List()
+		if err != nil {
+			t.Fatal(err)
+		}
+		snapshot, data, err := r.agent.Store().Open(labels[0].ID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer data.Close()
+		b.load(100, 103)
+		for _, isLow := range []bool{false, true} {
+			low.Store(isLow)
+			b.g.CompactLog()
+			first, _ := b.g.LogBounds()
+			if compacted := first > snapshot.Index; compacted != isLow {
+				t.Errorf("low disk %v: the log starts at %d, and the open snapshot is at %d", isLow, first, snapshot.Index)
+			}
+		}
+		if !b.loaded(0) || !b.loaded(102) {
+			t.Error("the state lacks entries that were compacted")
 		}
 	})
 }

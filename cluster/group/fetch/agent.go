@@ -25,6 +25,9 @@ const (
 	firstPoll   = 20 * time.Millisecond
 	sendPoll    = 500 * time.Millisecond
 	sendTimeout = 5 * time.Second
+	// stallTimeout is how long a follower may answer polls without storing a chunk. It allows for the final sync of
+	// a large download.
+	stallTimeout = 10 * time.Minute
 	// retainAfterPoll is how long after the last poll the log that follows a snapshot is retained. retainSlack
 	// allows for entries appended during compaction.
 	retainAfterPoll = 5 * time.Minute
@@ -79,16 +82,21 @@ type Agent struct {
 
 	// The log after a snapshot must be retained until the follower has fetched it, or the follower would
 	// immediately need another one.
-	mu    sync.Mutex // guards the rest
-	index uint64     // the oldest snapshot being fetched
+	mu       sync.Mutex                  // guards the rest
+	retained map[raft.ServerID]retention // the snapshot that each follower was last told to fetch
+	open     []uint64                    // the indexes of the snapshots that are open for sending
+}
+
+// retention retains the log after a snapshot's index until a deadline.
+type retention struct {
+	index uint64
 	until time.Time
-	open  []uint64 // the indexes of the snapshots that are open for sending
 }
 
 // NewAgent returns an agent that sends its RPCs over stream. The caller must pass incoming requests to Handle,
 // and call Close.
 func NewAgent(o Options, stream raft.StreamLayer) *Agent {
-	a := &Agent{o: o}
+	a := &Agent{o: o, retained: map[raft.ServerID]retention{}}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	if layer, ok := stream.(Caller); ok {
 		a.layer = layer
@@ -171,15 +179,18 @@ var _ transport.SnapshotPlaceholder = manifestBody{}
 func (b manifestBody) StandsFor() int64 { return b.size }
 
 // awaitFetch tells the follower to fetch the snapshot, and polls it until it has finished. It gives up if this
-// node loses leadership or the follower is removed.
+// node loses leadership, or if the follower is removed or stalls. Raft then retries with its newest snapshot, which
+// releases the log before that.
 func (a *Agent) awaitFetch(peer raft.ServerID, args *raft.InstallSnapshotRequest, manifest []byte) error {
 	call := func(ctx context.Context, request []byte) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 		defer cancel()
 		return a.Call(ctx, string(peer), request)
 	}
+	chunks := 0
+	progressed := time.Now()
 	for pause := firstPoll; ; pause = min(2*pause, sendPoll) {
-		a.retainLog(args.LastLogIndex)
+		a.retainLog(peer, args.LastLogIndex)
 		at, err := pollFetch(a.ctx, call, manifest)
 		switch {
 		case err != nil:
@@ -192,6 +203,10 @@ func (a *Agent) awaitFetch(peer raft.ServerID, args *raft.InstallSnapshotRequest
 		case pause == firstPoll:
 			a.o.Log.Info("a follower is fetching a snapshot", "shard", a.o.Shard, "follower", peer)
 		}
+		if at.Have > chunks {
+			chunks = at.Have
+			progressed = time.Now()
+		}
 		select {
 		case <-time.After(pause):
 		case <-a.ctx.Done():
@@ -200,21 +215,19 @@ func (a *Agent) awaitFetch(peer raft.ServerID, args *raft.InstallSnapshotRequest
 		switch {
 		case !a.o.Leads(args.Term):
 			return errors.New("the transfer was canceled because this node is no longer the shard's leader")
+		case time.Since(progressed) > stallTimeout:
+			return fmt.Errorf("the transfer was canceled because it has made no progress for %v", stallTimeout)
 		case !a.o.Member(peer):
 			return fmt.Errorf("the transfer was canceled because %s is no longer a member of the shard", peer)
 		}
 	}
 }
 
-// retainLog retains the log after index for retainAfterPoll.
-func (a *Agent) retainLog(index uint64) {
+// retainLog retains the log after index for retainAfterPoll, in place of the peer's earlier snapshot.
+func (a *Agent) retainLog(peer raft.ServerID, index uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	now := time.Now()
-	if now.After(a.until) || index < a.index {
-		a.index = index
-	}
-	a.until = now.Add(retainAfterPoll)
+	a.retained[peer] = retention{index, time.Now().Add(retainAfterPoll)}
 }
 
 // holdLog retains the log from index on until release is called. release may be called more than once.
@@ -249,8 +262,12 @@ func (a *Agent) Trailing(last uint64) uint64 {
 	oldest := a.OldestOpen()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !time.Now().After(a.until) {
-		oldest = min(oldest, a.index)
+	for peer, r := range a.retained {
+		if time.Now().After(r.until) {
+			delete(a.retained, peer)
+			continue
+		}
+		oldest = min(oldest, r.index)
 	}
 	if last < oldest {
 		return 0
