@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -68,6 +69,8 @@ type file struct {
 	unsynced int       // unsynced counts appends awaiting a sync; guarded by Files.mu
 	sealed   time.Time // when it stopped being the newest; guarded by Files.mu
 	syncs    sharedSync
+	// inherited is set for a file of an earlier process until this one has synced it.
+	inherited atomic.Bool
 
 	use sync.RWMutex // read-locked while the file is in use
 	vfs.File
@@ -108,6 +111,7 @@ func OpenFiles(fs vfs.FS, dir string, memory int64, maxOpen int) (*Files, error)
 			continue
 		}
 		f.files[number] = &file{number: number, size: info.Size(), sealed: time.Now()}
+		f.files[number].inherited.Store(true)
 		f.last = max(f.last, number)
 	}
 	return f, nil
@@ -286,13 +290,35 @@ func (f *Files) Stored(r Ref) ([]byte, error) {
 	return b, verifyChecksum(r, b)
 }
 
-// Whole reports whether a value is intact on disk. An error is an I/O error.
+// Whole reports whether a value is intact on disk. If an earlier process wrote it, it is then also durable. An error
+// is an I/O error.
 func (f *Files) Whole(r Ref) (bool, error) {
 	_, err := f.Stored(r)
 	if errors.Is(err, ErrDamaged) {
 		return false, nil
 	}
+	if err == nil {
+		err = f.syncInherited(FileOf(r))
+	}
 	return err == nil, err
+}
+
+// syncInherited syncs a file that an earlier process wrote. If that process crashed, the file's last values may be
+// readable but not yet durable.
+func (f *Files) syncInherited(number uint64) error {
+	from, err := f.acquire(number)
+	if err != nil {
+		return err
+	}
+	defer from.use.RUnlock()
+	if !from.inherited.Load() {
+		return nil
+	}
+	if err := from.SyncData(); err != nil {
+		return fmt.Errorf("cannot flush a message data file to disk: %w", err)
+	}
+	from.inherited.Store(false)
+	return nil
 }
 
 // acquire returns the file, open for reading and with its use lock read-locked. The caller must unlock it.

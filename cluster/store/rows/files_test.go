@@ -447,3 +447,24 @@ func sealedNumbers(f *Files) (numbers []uint64) {
 	}
 	return numbers
 }
+
+// After a process crash, unsynced data is readable from the page cache. The log keeps the entries whose data is whole,
+// so that data must survive a later power failure.
+func TestWholeValueSurvivesPowerFailure(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	crashed := open(t, fs)
+	values := [][]byte{bytes.Repeat([]byte("x"), 100_000)}
+	to, at, err := crashed.write(values, false)
+	if err = errors.Join(err, crashed.Close()); err != nil {
+		t.Fatal(err)
+	}
+	ref := makeRef(to.number, uint32(at[0]), uint32(len(values[0])), sumsOf(values)[0])
+	for _, failure := range []string{"process crash", "power failure"} {
+		f := open(t, fs)
+		whole, err := f.Whole(ref)
+		if err = errors.Join(err, f.Close()); err != nil || !whole {
+			t.Errorf("after the %s: Whole() = %v, %v; want true", failure, whole, err)
+		}
+		fs = fs.CrashClone(vfs.CrashCloneCfg{})
+	}
+}
