@@ -36,10 +36,11 @@ func ParseKey(text []byte) (*Key, error) {
 		}
 		return newKey(key)
 	}
-	for {
+	for rest := text; ; {
 		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
-			return nil, errors.New("no PEM private key found")
+		block, rest = pem.Decode(rest)
+		if block == nil || block.Headers["DEK-Info"] != "" {
+			return nil, explainUnusableKey(text)
 		}
 		switch block.Type {
 		case "RSA PRIVATE KEY":
@@ -56,6 +57,22 @@ func ParseKey(text []byte) (*Key, error) {
 			return newKey(key)
 		}
 	}
+}
+
+// explainUnusableKey returns the reason why text has no private key that ParseKey can decode.
+func explainUnusableKey(text []byte) error {
+	has := func(s string) bool { return bytes.Contains(text, []byte(s)) }
+	switch {
+	case !has("PRIVATE KEY-----"):
+		return errors.New("no PEM private key found")
+	case has("ENCRYPTED"):
+		return errors.New("the key is encrypted; remove its passphrase with openssl pkey -in FILE -out NEW")
+	case !has("BEGIN PRIVATE KEY") && !has("BEGIN RSA PRIVATE KEY"):
+		return errors.New("a DKIM key must be RSA or Ed25519, in PKCS #1 or PKCS #8 format; create one with quorumta dkim create")
+	case !has("-----END"):
+		return errors.New("the key is truncated: it has no END line")
+	}
+	return errors.New("the key is not valid PEM: BEGIN and END must be on lines of their own, without indentation, and enclose only base64")
 }
 
 // newKey validates a private key and selects its signing algorithm.
