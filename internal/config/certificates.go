@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/system/textfile"
 )
 
@@ -42,7 +43,7 @@ func (c *checker) checkCertificates() {
 // file that other users can access.
 func (c *checker) checkFile(path, name string) {
 	if info, err := os.Stat(name); err != nil {
-		c.errorAt(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+		c.errorAt(path, "cannot read "+name, diagnostic.PathHint(err))
 	} else if strings.HasSuffix(strings.TrimSuffix(path, "_file"), "key") && textfile.IsExposed(info) {
 		hint := "restrict it with chmod 600"
 		if c.file.User != "" { // the node must still be able to read it

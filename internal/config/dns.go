@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/strict"
 )
 
@@ -35,7 +36,7 @@ func (c *checker) checkDNS() {
 		if z.File == "" {
 			c.errorAt(strict.Join(path, "file"), "DNS zone "+name+" has no file", "write "+name+": {file: "+name+".zone}")
 		} else if _, err := os.Stat(z.File); err != nil {
-			c.errorAt(strict.Join(path, "file"), "cannot read "+z.File, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.errorAt(strict.Join(path, "file"), "cannot read "+z.File, diagnostic.PathHint(err))
 		}
 	}
 }

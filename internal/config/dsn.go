@@ -3,6 +3,8 @@ package config
 import (
 	"os"
 	"strconv"
+
+	"quorumta/internal/config/diagnostic"
 )
 
 // shippedLanguages are the DSN languages that have built-in templates.
@@ -17,7 +19,7 @@ func (c *checker) checkDSN() {
 	if d.Templates != "" {
 		entries, err := os.ReadDir(d.Templates)
 		if err != nil {
-			c.errorAt("dsn.templates", "cannot read the directory "+d.Templates, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.errorAt("dsn.templates", "cannot read the directory "+d.Templates, diagnostic.PathHint(err))
 		}
 		for _, e := range entries {
 			languages = append(languages[:len(languages):len(languages)], e.Name())

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/value"
 )
 
@@ -159,7 +160,7 @@ func (c *checker) checkRedirect(path string, r *Router) {
 	c.checkReferences(path+".lookups", "lookup", x.Lookups, c.file.hasLookup)
 	for j, file := range x.Files {
 		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-			c.errorAt(path+".files["+strconv.Itoa(j)+"]", "cannot read "+file, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.errorAt(path+".files["+strconv.Itoa(j)+"]", "cannot read "+file, diagnostic.PathHint(err))
 		}
 	}
 	if x.Data != "" {

@@ -3,7 +3,9 @@ package diagnostic
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 )
@@ -46,4 +48,12 @@ func (fs Faults) Sorted() Faults {
 		return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line, a.Column-b.Column)
 	})
 	return fs
+}
+
+// PathHint returns the hint for a path that cannot be used. err is the error of accessing it, or nil.
+func PathHint(err error) string {
+	if errors.Is(err, os.ErrPermission) {
+		return "permission denied: the node's user must be able to read it and to enter the directories above it"
+	}
+	return "check that the path exists (relative paths start at the main configuration file's directory)"
 }

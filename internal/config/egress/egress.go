@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/config/value"
 	"quorumta/internal/system/hostpattern"
@@ -216,7 +217,7 @@ func checkSecretFile(c Checker, path, name string) {
 	info, err := os.Stat(name)
 	switch {
 	case err != nil:
-		c.AddError(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+		c.AddError(path, "cannot read "+name, diagnostic.PathHint(err))
 	case textfile.IsExposed(info):
 		c.AddError(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}
@@ -236,7 +237,7 @@ func (t *TLS) check(c Checker) {
 			continue
 		}
 		if _, err := os.Stat(name); err != nil {
-			c.AddError(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.AddError(path, "cannot read "+name, diagnostic.PathHint(err))
 		}
 	}
 	t.CheckClientMinimum(c)

@@ -4,6 +4,8 @@ import (
 	"net/url"
 	"os"
 	"strings"
+
+	"quorumta/internal/config/diagnostic"
 )
 
 // OAuth configures how the relay obtains access tokens for SMTP AUTH.
@@ -74,7 +76,7 @@ func (o *OAuth) check(c Checker, path string, l *Login) {
 	checkSecretFile(c, path+".key_file", o.KeyFile)
 	for key, name := range map[string]string{".cert_file": o.CertFile, ".ca": o.CA} {
 		if _, err := os.Stat(name); name != "" && err != nil {
-			c.AddError(path+key, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.AddError(path+key, "cannot read "+name, diagnostic.PathHint(err))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/config/value"
 	"quorumta/internal/system/textfile"
@@ -131,7 +132,7 @@ func (l *LDAP) check(c Checker) {
 	checkSecretFile(c, "ldap.password_file", l.PasswordFile)
 	if l.CA != "" {
 		if _, err := os.Stat(l.CA); err != nil {
-			c.AddError("ldap.ca", "cannot read "+l.CA, "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.AddError("ldap.ca", "cannot read "+l.CA, diagnostic.PathHint(err))
 		}
 	}
 	if !strings.Contains(l.Filter, "%") {
@@ -161,7 +162,7 @@ func checkSecretFile(c Checker, path, name string) {
 	info, err := os.Stat(name)
 	switch {
 	case err != nil:
-		c.AddError(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+		c.AddError(path, "cannot read "+name, diagnostic.PathHint(err))
 	case textfile.IsExposed(info):
 		c.AddError(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/value"
 )
 
@@ -74,7 +75,7 @@ func checkTableFile(c Checker, path, name string) {
 	case err != nil && strings.Contains(name, "${"):
 		c.AddError(path, "cannot read "+name, "the only variable allowed in this path is ${domain}")
 	case err != nil:
-		c.AddError(path, "cannot read "+name, "check that the path exists (relative paths start at the main configuration file's directory)")
+		c.AddError(path, "cannot read "+name, diagnostic.PathHint(err))
 	case !info.Mode().IsRegular():
 		c.AddError(path, name+" is not a regular file", "")
 	case compiledSuffix.MatchString(name) && isBinaryFile(name):

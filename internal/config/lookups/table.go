@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"quorumta/internal/config/diagnostic"
 )
 
 // domainPlaceholder in a file path is replaced by the domain of the lookup key.
@@ -37,12 +39,12 @@ func (l *Lookup) checkTable(c Checker) {
 	switch {
 	case l.Dir != "":
 		if info, err := os.Stat(l.Dir); err != nil || !info.IsDir() {
-			c.AddError("folder", "cannot read "+l.Dir+": it is missing or not a directory", "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.AddError("folder", "cannot read "+l.Dir+": it is missing or not a directory", diagnostic.PathHint(err))
 		}
 	case l.PerDomain():
 		dir := filepath.Dir(l.File[:strings.Index(l.File, domainPlaceholder)] + "x")
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-			c.AddError("file", "cannot read "+dir+": it is missing or not a directory", "check that the path exists (relative paths start at the main configuration file's directory)")
+			c.AddError("file", "cannot read "+dir+": it is missing or not a directory", diagnostic.PathHint(err))
 		}
 	case l.File != "" && !l.Optional:
 		checkTableFile(c, "file", l.File)
