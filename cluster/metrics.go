@@ -1,20 +1,22 @@
 package cluster
 
-// publishMetrics exports the metrics for storage and differing settings until stop is called. Failures are
-// only logged, because a missing metric must not stop mail.
+// publishMetrics exports the metrics for storage, differing settings and redundancy until stop is called. Failures
+// are only logged, because a missing metric must not stop mail.
 func (n *Node) publishMetrics() (stop func()) {
-	unregister, err := localOf(n).store.PublishMetrics(n.o.Meter)
-	if err != nil {
-		n.o.Log.Warn("failed to register storage metrics", "err", err)
-		return func() {}
+	var registered []func() error
+	keep := func(unregister func() error, err error) {
+		if err != nil {
+			n.o.Log.Warn("failed to register a metric", "err", err)
+			return
+		}
+		registered = append(registered, unregister)
 	}
-	unregisterToo, err := n.publishDifferences()
-	if err != nil {
-		n.o.Log.Warn("failed to register the metric for differing settings", "err", err)
-		unregisterToo = func() error { return nil }
-	}
+	keep(localOf(n).store.PublishMetrics(n.o.Meter))
+	keep(n.publishDifferences())
+	keep(n.publishSingleCopyShards())
 	return func() {
-		_ = unregister()
-		_ = unregisterToo()
-	} // they fail only if the meter has shut down
+		for _, unregister := range registered {
+			_ = unregister() // it fails only if the meter has shut down
+		}
+	}
 }

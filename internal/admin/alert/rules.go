@@ -72,6 +72,13 @@ var Rules = []Rule{
 		DocAnchor: "a-certificate-is-expiring",
 	},
 	{
+		Name: "QuorumtaSingleCopy", Shared: true, For: 15 * time.Second,
+		When:      Condition{Metric: "quorumta_raft_single_copy_shards", Comparison: Above},
+		Summary:   "The cluster keeps only one copy of some mail: losing one disk loses that mail",
+		Action:    "Bring the cluster to three running nodes, of which one may be a witness. If it already has three, run quorumta cluster replicas 3.",
+		DocAnchor: "mail-has-only-one-copy",
+	},
+	{
 		Name: "QuorumtaOneZone", Shared: true, Critical: true, For: 10 * time.Second,
 		When:      Condition{Metric: "quorumta_raft_one_zone", Comparison: Above},
 		Summary:   "New mail is being deferred: no replica in another zone is up to date",
