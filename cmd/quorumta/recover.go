@@ -13,7 +13,7 @@ import (
 
 // recoverCmd implements "quorumta recover", which turns a surviving node into a new single-node cluster.
 type recoverCmd struct {
-	Config            string `help:"Configuration file of the surviving node. The node must be stopped." required:"" type:"existingfile"`
+	Config            string `help:"Configuration file of the surviving node. The node must be stopped." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Sure              bool   `help:"Confirm that the other nodes are permanently lost, or that most nodes were rolled back and all are stopped. Mail that only they stored is missing unless you import it. Without this flag, the command only reports what this node has stored." name:"i-know-what-may-be-lost"`
 	Deliver           bool   `help:"Resume delivery immediately. Mail that the lost nodes delivered just before they failed may be sent twice. By default, delivery is paused until you run \"queue release --restored\"."`
 	SkipUnreadable    bool   `help:"Let a shard start empty if its data is too damaged to be recovered. Afterward, \"queue import\" adds the messages that are still readable."`
