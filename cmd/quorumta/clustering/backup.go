@@ -29,6 +29,7 @@ type backupCmd struct {
 	console.Target
 	File        string `arg:"" help:"Output file. It must not already exist. Use - to write to standard output."`
 	Rate        string `help:"Maximum amount of data to transfer per second, such as 512KB or 20MB. Default: unlimited." placeholder:"SIZE"`
+	Quiet       bool   `help:"Print only warnings and errors, for scheduled backups."`
 	WithSecrets bool   `help:"Also include the passwords and private keys of this node that no stored configuration has. The keys of the cluster and for encryption at rest are never included."`
 }
 
@@ -84,7 +85,7 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 		return fmt.Errorf("cannot create the backup file: %w", err)
 	}
 	defer func() { _ = os.Remove(partial) }()
-	omitted, err := client.Backup(ctx, f, api.BackupRequest{Rate: int64(rate), Secrets: c.WithSecrets}, progressPrinter(s.Err))
+	omitted, err := client.Backup(ctx, f, api.BackupRequest{Rate: int64(rate), Secrets: c.WithSecrets}, progressPrinter(c.unlessQuiet(s.Err)))
 	if err = errors.Join(err, f.Sync()); err != nil {
 		return errors.Join(fmt.Errorf("backup failed: %w", err), f.Close())
 	}
@@ -95,7 +96,7 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 	if err := commitFile(partial, c.File); err != nil {
 		return fmt.Errorf("cannot rename the finished backup to its final name: %w", err)
 	}
-	done.noteOmitted(s.Err, omitted)
+	done.noteOmitted(c.unlessQuiet(s.Err), omitted)
 	return c.printSummary(s.Out, done)
 }
 
@@ -118,14 +119,22 @@ func (c *backupCmd) stream(ctx context.Context, s console.Streams, rate int64) e
 		done, verifyErr = verifyBackup(r, c.File)
 		_ = r.CloseWithError(verifyErr)
 	})
-	omitted, err := client.Backup(ctx, io.MultiWriter(s.Binary, w), api.BackupRequest{Rate: rate, Secrets: c.WithSecrets}, progressPrinter(s.Err))
+	omitted, err := client.Backup(ctx, io.MultiWriter(s.Binary, w), api.BackupRequest{Rate: rate, Secrets: c.WithSecrets}, progressPrinter(c.unlessQuiet(s.Err)))
 	_ = w.Close()
 	verifying.Wait()
 	if err = cmp.Or(err, verifyErr); err != nil {
 		return fmt.Errorf("backup failed; discard the output: %w", err)
 	}
-	done.noteOmitted(s.Err, omitted)
+	done.noteOmitted(c.unlessQuiet(s.Err), omitted)
 	return c.printSummary(s.Err, done)
+}
+
+// unlessQuiet returns w, or with --quiet a writer that discards its input.
+func (c *backupCmd) unlessQuiet(w io.Writer) io.Writer {
+	if c.Quiet {
+		return io.Discard
+	}
+	return w
 }
 
 // noteOmitted records and prints what the backup leaves out.
@@ -148,6 +157,7 @@ func (c *backupCmd) printSummary(w io.Writer, done *backupSummary) error {
 	if c.JSON {
 		return console.PrintJSON(w, done)
 	}
+	w = c.unlessQuiet(w)
 	_, err := fmt.Fprintf(w, "%s: %d shards, %d bytes, verified\n", c.File, len(done.Shards), done.Bytes)
 	if err == nil && len(done.Keys) > 0 {
 		_, err = fmt.Fprintf(w, "a restore needs the encryption keys %s\n", backup.ListKeys(done.Keys))
