@@ -194,6 +194,9 @@ func (w *world) prepare(title string) {
 		must("until curl -s -o /dev/null http://127.0.0.1:11333/ping; do sleep 0.1; done")
 	case "Work around a failing destination", "Stop an account that sends spam", "Back up and restore a single node":
 		must("echo hello | sendmail ann@slow.example")
+	case "Use a certificate from certbot":
+		testenv.Program(w.t, "certbot", "certbot")
+		w.startACME()
 	case "Set up three nodes with Let's Encrypt":
 		w.startACME()
 	}

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,6 +58,46 @@ func (l lab) changeSmarthostPassword(password string) {
 	l.passwords["relay@corp.example"] = password
 }
 
+// leaveRejectedEdits makes a different invalid edit on each node, which apply must reject.
+func (l lab) leaveRejectedEdits() {
+	l.t.Helper()
+	edits := []string{"echo 'limitz: {}' >>quorumta.yaml", ": >teams", "echo 'invalid: [' >>quorumta.yaml"}
+	for i, name := range labMachines {
+		l.runOn(name, "cd /etc/quorumta; "+edits[i])
+		l.expectFailure(name, "quorumta apply")
+	}
+}
+
+// rebootUnattended runs the recipe's cron job on mx2, first while the cluster cannot spare that node.
+func (l lab) rebootUnattended() {
+	l.t.Helper()
+	all := recipes(l.t)
+	recipe := all[slices.IndexFunc(all, func(r *recipe) bool { return r.title == "Reboot unattended" })]
+	l.runOn("mx2", recipe.steps[0].command+"; touch /run/reboot-required")
+	job := strings.TrimSpace(l.runOn("mx2", "cut -d ' ' -f 7- /etc/cron.d/quorumta-reboot; rm /etc/cron.d/quorumta-reboot"))
+	l.runOn("mx3", "systemctl stop quorumta")
+	l.expectFailure("mx2", strings.Replace(job, "--spare", "--spare --wait 3s", 1))
+	l.runOn("mx3", "systemctl start quorumta")
+	out, _ := l.execute("on", "mx2", "sh", "-c", job) // the shutdown may end the command
+	if _, err := l.execute("flock", "--timeout", "120", "/run/lab/mx2/running", "true"); err != nil {
+		l.t.Fatalf("the job did not shut down mx2: %s", out)
+	}
+	l.control("boot", "mx2")
+	l.runOn("mx2", "quorumta cluster wait")
+}
+
+// replaceNode destroys a machine, and joins a new one through a survivor with the manual's two commands.
+func (l lab) replaceNode(dead, survivor int) {
+	l.t.Helper()
+	machine := labMachines[dead-1]
+	member := labMachines[survivor-1]
+	l.provision("new", machine)
+	l.runOn(member, fmt.Sprintf(`timeout 60 sh -c 'until quorumta cluster status | grep -E "10.0.0.%d:7900 +no"; do sleep 1; done'`, dead))
+	token, join, _ := strings.Cut(codeBlocks(l.t, "high-availability.md", "Replace a dead node")[0], "\n")
+	values := strings.NewReplacer("TOKEN", strings.TrimSpace(l.runOn(member, token)), "NAME", fmt.Sprint("n", dead), "10.0.0.1", fmt.Sprint("10.0.0.", survivor))
+	l.runOn(machine, values.Replace(join))
+}
+
 // TestSystemdManual operates the three nodes of the installation page, and sends mail through each after every step.
 func TestSystemdManual(t *testing.T) {
 	const bob, team, carol = "bob@else.example", "team@corp.example", "carol@else.example"
@@ -82,13 +123,17 @@ func TestSystemdManual(t *testing.T) {
 	l.runOn("mx2", "grep carol /etc/quorumta/teams")
 	l.expectMail("rollback", 2587, team, carol)
 
+	l.rebootUnattended()
+	l.leaveRejectedEdits()
 	l.control("reboot", labMachines...)
-	l.expectMail("reboot", 2587, team, carol)
+	l.expectMail("reboot with rejected edits", 2587, team, carol)
+	for _, name := range labMachines {
+		l.runOn(name, "quorumta apply --discard; quorumta check; grep carol /etc/quorumta/teams")
+	}
 
-	l.provision("new", "mx3")
-	l.awaitOutput("quorumta cluster status", `10\.0\.0\.3:7900 +no`)
-	token, join, _ := strings.Cut(codeBlocks(t, "high-availability.md", "Replace a dead node")[0], "\n")
-	l.runOn("mx3", strings.NewReplacer("TOKEN", strings.TrimSpace(l.runOn("mx1", token)), "NAME", "n3").Replace(join))
+	l.replaceNode(1, 2)
+	l.expectMail("replacement of the first node", 2587, team, carol)
+	l.replaceNode(3, 1)
 	l.expectMail("replacement", 2587, team, carol)
 
 	l.runOn("mx2", `sed -i '/^  rcpt:/a\    - {name: later, if: rcpt.local == "later", do: hold}' /etc/quorumta/quorumta.yaml; quorumta apply`)
