@@ -22,7 +22,7 @@ func advertisedHosts(f *config.File) (hosts []string) {
 	return hosts
 }
 
-// resolveTimeout limits the lookups in hostsOverlap.
+// resolveTimeout limits the lookups of the node's own names.
 const resolveTimeout = 2 * time.Second
 
 // listenAddressWarnings warns if cluster.listen differs from the address that other nodes connect to.
@@ -30,12 +30,30 @@ const resolveTimeout = 2 * time.Second
 func listenAddressWarnings(f *config.File) []string {
 	listen, advertised := f.Cluster.Listen, f.Cluster.Members[f.Node]
 	host, port, err := net.SplitHostPort(listen)
+	if resolvesToOwnLoopback(host) {
+		return []string{fmt.Sprintf("%s resolves to %s on this machine (see /etc/hosts), where other nodes cannot reach it; set cluster.listen to %q, and remove the name from admin.listen too",
+			host, debianHostAddress, ":"+port)}
+	}
 	other, second, splitErr := net.SplitHostPort(advertised)
 	if err != nil || splitErr != nil || port == second && hostsOverlap(host, other) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the node listens on %s (cluster.listen), but other nodes connect to %s (cluster.members.%s) and cannot reach it without port forwarding; use the same address in both, or remove cluster.listen",
 		listen, advertised, f.Node)}
+}
+
+// debianHostAddress is the address that Debian and Ubuntu give a machine's own name in /etc/hosts.
+const debianHostAddress = "127.0.1.1"
+
+// resolvesToOwnLoopback reports whether host is a name for debianHostAddress.
+func resolvesToOwnLoopback(host string) bool {
+	if _, err := netip.ParseAddr(host); err == nil || host == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
+	defer cancel()
+	addresses, _ := net.DefaultResolver.LookupHost(ctx, host) // listening reports a failure
+	return slices.Contains(addresses, debianHostAddress)
 }
 
 // hostsOverlap reports whether a socket bound to listen may be reachable at the host other.

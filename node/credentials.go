@@ -72,7 +72,7 @@ func (n *node) newRegistrar(c clusterTLS) *enroll.Registrar {
 			return c.mutual.ClientCAs
 		},
 		Pattern: n.patternForJoin, Prepare: n.prepareJoin, Log: n.log, Now: n.agreedTime,
-		HasToken: n.hasToken, Files: n.neededFiles, Restrict: n.restrictPattern, Joined: n.auditJoin,
+		HasToken: n.hasToken, Files: n.neededFiles, Restrict: n.restrictPattern, Joined: n.auditJoin, SingleCopy: n.keepsSingleCopy,
 	}
 }
 
@@ -85,6 +85,6 @@ func (n *node) wireAuthority(c clusterTLS) error {
 		metric.WithDescription("Attempts to renew this node's cluster certificate; by result"))
 	e.Handle()
 	n.authority = e
-	n.adminOptions.Authority = admin.Authority{Sign: e.Sign, CA: e.CA, Rotate: e.Run, Renew: e.Renew}
+	n.adminOptions.Authority = admin.Authority{Sign: e.Sign, CA: e.CA, Rotate: e.Run, Renew: e.Renew, Signers: e.Signers}
 	return err
 }

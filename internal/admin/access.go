@@ -33,6 +33,8 @@ type Authority struct {
 	Rotate func(ctx context.Context) (*api.Exchanged, error)
 	// Renew issues a new certificate to a member, or to all members if node is "".
 	Renew func(ctx context.Context, node string) (*api.Renewed, error)
+	// Signers returns the responsive members that have the CA key. It may be nil.
+	Signers func(ctx context.Context) []string
 }
 
 // grant gives a user access to the admin port. It issues a certificate if the request has a public key, and a

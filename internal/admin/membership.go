@@ -45,7 +45,8 @@ func (s *Server) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api
 	if copy(t.Secret[:], secret) != len(t.Secret) {
 		return nil, fmt.Errorf("cannot create a token: internal error: the generated secret has an unexpected length (%d bytes)", len(secret))
 	}
-	return &api.Token{Token: t.String(), Expires: api.Time{Time: expires}}, nil
+	noSigner := s.authority.Signers != nil && len(s.authority.Signers(ctx)) == 0
+	return &api.Token{Token: t.String(), Expires: api.Time{Time: expires}, NoSigner: noSigner}, nil
 }
 
 // removeMember starts the removal of a member. A live node remains a member until it has finished its

@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"quorumta/cmd/quorumta/console"
@@ -42,6 +44,9 @@ func (c *installCmd) Run(s console.Streams) error {
 		if err := errors.Join(setup.ChangeOwner(f.Data, sha256.Sum256(ca)), keyring.Lend(f.Data, setup.OwnerFile)); err != nil {
 			return err
 		}
+	}
+	if caKey := filepath.Join(filepath.Dir(own.Key), "ca.key"); own.CAKey == "" && slices.Contains(written, caKey) {
+		fmt.Fprintf(s.Err, "back up %s, set cluster.tls.ca_key to it and restart this node; until then, the node cannot admit others\n", caKey)
 	}
 	effect := console.EffectOn(len(written))
 	if len(written) == 0 {

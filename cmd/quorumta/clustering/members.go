@@ -45,6 +45,9 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 	generate := func(client *api.Client, ctx context.Context) (created, error) {
 		t, err := client.Token(ctx, lifetime)
 		if err == nil {
+			if t.NoSigner {
+				fmt.Fprintln(s.Err, `warning: no running member has the CA key, so none can admit a node; see "Replace a dead node" in docs/high-availability.md`)
+			}
 			if status, err := client.Status(ctx); err == nil { // the token is valid regardless
 				warnAboutLoopback(s.Err, status.Nodes)
 			}

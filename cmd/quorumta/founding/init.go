@@ -53,6 +53,7 @@ type Joining struct {
 	Token              string `help:"With --join: the join token printed by \"quorumta cluster token\". Default: prompt for it, or read a line from standard input, which hides it from other users." placeholder:"TOKEN"`
 	Name               string `help:"With --join or --restore: name of the new node. Default: a name chosen by the cluster."`
 	Witness            bool   `help:"With --join: join as a witness, which counts toward quorum but holds no queue and never delivers mail. Its disk still stores recent log entries, including message content."`
+	WithoutCAKey       bool   `help:"With --join: do not copy the key of the cluster's CA to this node, which then cannot admit other nodes." name:"without-ca-key"`
 	IgnoreMissingFiles bool   `help:"With --join or --restore: continue even if this machine lacks keys, tables or other files that the configuration needs."`
 }
 
@@ -113,6 +114,8 @@ func (c *Command) checkCombinations() error {
 		text = "--encryption-key-file requires --restore"
 	case c.Restore != "" && (c.Join+c.Token+c.Smarthost+c.Postmaster != "" || len(c.Node)+len(c.DKIM)+len(c.Trust) > 0 || c.Submission || c.Web):
 		text = "--restore sets up one node with the settings in the backup, so it cannot be combined with --join, --node or flags that configure mail"
+	case c.WithoutCAKey && c.Join == "":
+		text = "--without-ca-key requires --join"
 	case c.Witness && c.Join == "" && c.Token == "":
 		text = "--witness is for a node that joins a running cluster; add --join HOST:PORT"
 	case c.Postmaster != "" && !isPlainAddress(c.Postmaster):

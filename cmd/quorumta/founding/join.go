@@ -47,7 +47,7 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 	bounded, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	n := setup.Newcomer{
-		Cluster: c.Join, Token: t, Dir: c.Dir, Name: c.Name, Host: c.Host, Port: c.Port, Zone: zone, Witness: c.Witness,
+		Cluster: c.Join, Token: t, Dir: c.Dir, Name: c.Name, Host: c.Host, Port: c.Port, Zone: zone, Witness: c.Witness, WantsCAKey: !c.WithoutCAKey,
 		Version: console.Version(), Level: event.Newest, Now: time.Now(), RequireFiles: !c.IgnoreMissingFiles, Certificate: certificate,
 	}
 	a, joined, err := c.joinOnce(bounded, n)
@@ -64,6 +64,7 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 	}
 	if joined && !c.JSON {
 		fmt.Fprintf(s.Out, "%s is a member of cluster %s now; it has %d members\n", a.Node, a.Cluster, len(a.Members))
+		admission.WarnOfSingleCopy(s.Err, a)
 	}
 	changed, err := c.startService(ctx, s, a.Config, joined)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"os/user"
@@ -121,6 +122,7 @@ func (c *Command) startService(ctx context.Context, s console.Streams, config st
 		return true, err
 	}
 	if out, err := systemctl("enable", "--now", unit).CombinedOutput(); err != nil {
+		printStartProblems(ctx, s.Err, config)
 		return true, fmt.Errorf("%s, but the node failed to start: %w: %s (see journalctl -u quorumta)", done, err, mail.Printable(strings.TrimSpace(string(out))))
 	}
 	// The node now forwards the mail spooled on this host. Restart the client service so that it notices that
@@ -128,6 +130,18 @@ func (c *Command) startService(ctx context.Context, s console.Streams, config st
 	_ = systemctl("try-restart", "quorumta-client.service").Run()
 	_, err = fmt.Fprintf(s.Out, "%s and started the node; check it with quorumta cluster status\n", done)
 	return true, err
+}
+
+// printStartProblems prints the findings of "quorumta check" if it fails. Unlike systemd's error, they name the
+// cause, such as a key that only root can read.
+func printStartProblems(ctx context.Context, w io.Writer, config string) {
+	self, err := os.Executable()
+	if err != nil {
+		return
+	}
+	if out, err := exec.CommandContext(ctx, self, "check", "--config", config).CombinedOutput(); err != nil {
+		_, _ = w.Write(out)
+	}
 }
 
 // joinLocalNode asks the cluster to admit this machine's node, moves the generated files to /etc/quorumta and

@@ -84,6 +84,8 @@ type TokenRequest struct {
 type Token struct {
 	Token   string `json:"token"`
 	Expires Time   `json:"expires"`
+	// NoSigner means that no responsive member has the CA key, without which the token cannot be used.
+	NoSigner bool `json:"no_signer,omitempty"`
 }
 
 // RemoveRequest removes a member. Force does so even if a majority of the others is not alive.

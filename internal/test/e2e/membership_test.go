@@ -93,13 +93,14 @@ func serve(t *testing.T, config string) *joinedNode {
 }
 
 // join adds a new node to the cluster through member, and runs it.
-func join(t *testing.T, member *proc.Node, dir string, port int) *joinedNode {
+func join(t *testing.T, member *proc.Node, dir string, port int, flags ...string) *joinedNode {
 	t.Helper()
 	token := strings.TrimSpace(must(t, "cluster", "token", "--config", member.Config))
 	var admitted struct {
 		Config string `json:"config"`
 	}
-	decode(t, must(t, "init", "--join", clusterAddress(t, member), "--token", token, "--dir", dir, "--port", strconv.Itoa(port), "--json"), &admitted)
+	args := []string{"init", "--join", clusterAddress(t, member), "--token", token, "--dir", dir, "--port", strconv.Itoa(port), "--json"}
+	decode(t, must(t, append(args, flags...)...), &admitted)
 	return serve(t, admitted.Config)
 }
 

@@ -177,7 +177,8 @@ func TestClusterThatLostItsCAKeyCanGrowAgain(t *testing.T) {
 	t.Parallel()
 	n1 := startCluster(t, proc.Options{Nodes: 1, Edit: shortDrain}).Nodes[0]
 	dir, port := t.TempDir(), basePort(t, n1)
-	n2, n3 := join(t, n1, dir, port+2), join(t, n1, dir, port+3)
+	n2 := join(t, n1, dir, port+2, "--without-ca-key")
+	n3 := join(t, n1, dir, port+3, "--without-ca-key")
 	awaitMembership(t, n1.Config, 3, 3, 3)
 	member := &proc.Node{Config: n2.config}
 	apply := func() []string {
@@ -188,9 +189,15 @@ func TestClusterThatLostItsCAKeyCanGrowAgain(t *testing.T) {
 	n1.Kill()
 	must(t, "cluster", "remove", "n1", "--config", n2.config)
 	mustFail(t, 1, "quorumta cluster certificate rotate", apply()...)
+	if _, warnings, _ := command(t, "cluster", "token", "--config", n2.config); !strings.Contains(warnings, "no running member has the CA key") {
+		t.Errorf("cluster token printed %q, want a warning that the token is unusable", warnings)
+	}
 	must(t, "cluster", "certificate", "exchange", "--config", n2.config)
 	join(t, member, t.TempDir(), port+4)
 	awaitMembership(t, n2.config, 3, 3, 3)
+	if out := must(t, "cluster", "certificate", "install", "--config", n2.config); !strings.Contains(out, "ca.key") {
+		t.Errorf("certificate install printed %q, want the new CA's key among the files", out)
+	}
 	if out := must(t, "cluster", "remove", "n3", "--config", n3.config); !strings.Contains(out, "n3 has left") {
 		t.Errorf("cluster remove on the leaving node printed %q, want that it has left", out)
 	}

@@ -18,6 +18,7 @@ import (
 
 	"quorumta/internal/admin/token"
 	"quorumta/internal/config"
+	"quorumta/internal/system/atomicfile"
 	"quorumta/node/keys/authority"
 	"quorumta/node/keys/enroll"
 )
@@ -40,6 +41,8 @@ type Newcomer struct {
 	Zone string
 	// Witness makes the node a witness, which votes but holds no queue.
 	Witness bool
+	// WantsCAKey requests the CA key, with which the node can admit others. A witness never gets it.
+	WantsCAKey bool
 	// Home holds the directories of a packaged installation. If it is zero, data and sockets go next to the
 	// configuration.
 	Home Home
@@ -74,7 +77,7 @@ func (n Newcomer) Join(ctx context.Context) (*Admission, error) {
 			Name: n.Name, Incarnation: NewIncarnation(), Address: net.JoinHostPort(n.Host, strconv.Itoa(n.Port)),
 			Version: n.Version, Level: n.Level, Zone: n.Zone, Witness: n.Witness,
 		},
-		Key: key, CA: n.Token.CA, Secret: n.Token.Secret[:],
+		Key: key, CA: n.Token.CA, Secret: n.Token.Secret[:], WantsCAKey: n.WantsCAKey,
 	}
 	if n.RequireFiles {
 		a.CheckFiles = n.checkFiles
@@ -94,7 +97,7 @@ func (n Newcomer) Join(ctx context.Context) (*Admission, error) {
 		_ = FetchPushedFiles(ctx, f) // lets check pass before the first start, which fetches whatever is still missing
 	}
 	return &Admission{
-		Node: resp.Name, Incarnation: a.Member.Incarnation, Cluster: resp.Cluster, Config: path, Members: resp.Members,
+		Node: resp.Name, Incarnation: a.Member.Incarnation, Cluster: resp.Cluster, Config: path, Members: resp.Members, SingleCopy: resp.SingleCopy,
 	}, nil
 }
 
@@ -106,6 +109,8 @@ type Admission struct {
 	// Config is the path of the node's configuration.
 	Config  string            `json:"config"`
 	Members map[string]string `json:"members"`
+	// SingleCopy means that even with this node, the cluster stores some mail on only one node.
+	SingleCopy bool `json:"single_copy,omitempty"`
 }
 
 // joined is a node that a running cluster has admitted.
@@ -149,6 +154,11 @@ func (j joined) write() (config string, err error) {
 	}
 	if err := authority.WriteKey(filepath.Join(dir, n.Name+".key"), j.Key); err != nil {
 		return "", err
+	}
+	if j.Answer.CAKey != "" {
+		if err := atomicfile.Replace(filepath.Join(dir, "ca.key"), []byte(j.Answer.CAKey)); err != nil {
+			return "", fmt.Errorf("cannot write ca.key: %w", err)
+		}
 	}
 	hostname := cmp.Or(j.Hostname, n.Name)
 	if domain := j.Answer.Pattern.Domain; domain != "" && !strings.Contains(hostname, ".") {
@@ -222,8 +232,8 @@ func (j joined) planNode() (Node, error) {
 func (j joined) writeConfig(n Node, hostname, path string) error {
 	p := j.Answer.Pattern
 	page := nodeSettings{
-		Name: n.Name, Hostname: hostname, Listen: j.Address, Zone: j.Zone, Acknowledge: p.Acknowledge, ManagedBy: p.ManagedBy, Heartbeat: p.Heartbeat, LogKeep: p.LogKeep,
-		Admin: net.JoinHostPort(n.Host, strconv.Itoa(n.Admin)), Metrics: n.Metrics, Guest: true, Witness: j.Witness,
+		Name: n.Name, Hostname: hostname, Listen: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Cluster)), Zone: j.Zone, Acknowledge: p.Acknowledge, ManagedBy: p.ManagedBy, Heartbeat: p.Heartbeat, LogKeep: p.LogKeep,
+		Admin: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Admin)), Metrics: n.Metrics, Guest: j.Answer.CAKey == "", Witness: j.Witness,
 	}
 	page.ACME = !j.Witness && !isLoopback(n.Host) && strings.Contains("\n"+p.Shared, "\nacme:")
 	j.Home.setPaths(&page)
@@ -266,5 +276,5 @@ func (n Node) listenerAddress(address string, i int) string {
 	case err != nil || host == "" || isLoopback(host) || host == "systemd" || host == "0.0.0.0" || host == "::":
 		return address
 	}
-	return net.JoinHostPort(n.Host, port)
+	return net.JoinHostPort(n.bindHost(), port)
 }

@@ -198,3 +198,26 @@ func TestOversizedConfigurationIsReportedMissing(t *testing.T) {
 		t.Errorf("Load() = %v, want an error that postmaster is missing", err)
 	}
 }
+
+// On Debian, a port that is bound to the machine's own name is reachable only at 127.0.1.1.
+func TestNamedHostListensOnAllAddresses(t *testing.T) {
+	p := plan(t)
+	p.Nodes[0].Host = "mx1.corp.example"
+	if err := Write(p); err != nil {
+		t.Fatal(err)
+	}
+	joinedConfig, err := admitted(t, p, "mx4.corp.example:7900").write()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{filepath.Join(p.Dir, "n1", configFile), joinedConfig} {
+		f, err := config.Load(path, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		advertised := f.Cluster.Members[f.Node]
+		if !strings.HasPrefix(f.Cluster.Listen, ":") || !strings.HasPrefix(f.Admin.Listen, ":") || !strings.HasPrefix(advertised, "mx") {
+			t.Errorf("%s listens on %s and %s as %s, want all addresses and its name", f.Node, f.Cluster.Listen, f.Admin.Listen, advertised)
+		}
+	}
+}

@@ -82,7 +82,7 @@ func rejoin(ctx context.Context, f *config.File, version string, level int, requ
 		return nil, fmt.Errorf("the cluster has readmitted %s, but first-start.json could not be set up; try again: %w", f.Node, err)
 	}
 	return &Admission{
-		Node: f.Node, Incarnation: a.Member.Incarnation, Cluster: resp.Cluster, Config: f.Path(), Members: resp.Members,
+		Node: f.Node, Incarnation: a.Member.Incarnation, Cluster: resp.Cluster, Config: f.Path(), Members: resp.Members, SingleCopy: resp.SingleCopy,
 	}, nil
 }
 

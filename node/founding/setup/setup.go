@@ -228,8 +228,8 @@ func (p Plan) lookups(mailboxes bool) (entries []string) {
 // nodeSettings returns the template data that is specific to node n.
 func (p Plan) nodeSettings(n Node) nodeSettings {
 	page := nodeSettings{
-		Name: n.Name, Hostname: p.hostname(n), Listen: n.Address(), Zone: n.Zone,
-		Admin: net.JoinHostPort(n.Host, strconv.Itoa(n.Admin)), Metrics: n.Metrics,
+		Name: n.Name, Hostname: p.hostname(n), Listen: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Cluster)), Zone: n.Zone,
+		Admin: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Admin)), Metrics: n.Metrics,
 	}
 	for _, m := range p.Nodes {
 		page.Members = append(page.Members, member{m.Name, m.Address()})
@@ -318,6 +318,15 @@ func (n Node) listenAddress(port int) string {
 		return net.JoinHostPort(n.Host, strconv.Itoa(port))
 	}
 	return ":" + strconv.Itoa(port)
+}
+
+// bindHost returns the host to which the cluster and admin ports are bound. For a host name it is "", which means all
+// addresses, because Debian and Ubuntu resolve a machine's own name to 127.0.1.1.
+func (n Node) bindHost() string {
+	if _, err := netip.ParseAddr(n.Host); err == nil || isLoopback(n.Host) {
+		return n.Host
+	}
+	return ""
 }
 
 // webSection returns the settings of the node's web UI. On loopback it uses plain HTTP, which spares the browser an

@@ -27,6 +27,8 @@ type Applicant struct {
 	Certificate []byte
 	// Renew requests a certificate for the new incarnation.
 	Renew bool
+	// WantsCAKey requests the CA key, with which the node can admit others.
+	WantsCAKey bool
 	// CheckFiles, if not nil, is called before the node is admitted, with its name and Answer.Files. An error
 	// cancels the application. A member of an older version admits the node without it.
 	CheckFiles func(name string, files []string) error
@@ -71,7 +73,7 @@ func (a *Applicant) send(ctx context.Context, address string, preflight bool) (*
 
 // sendOnce sends one request to the member at address.
 func (a *Applicant) sendOnce(ctx context.Context, address string, preflight bool) (*Answer, error) {
-	request := Request{Version: requestVersion, Member: a.Member, Secret: a.Secret, Certificate: a.Certificate, Renew: a.Renew, Preflight: preflight, Polls: true}
+	request := Request{Version: requestVersion, Member: a.Member, Secret: a.Secret, Certificate: a.Certificate, Renew: a.Renew, Preflight: preflight, Polls: true, WantsCAKey: a.WantsCAKey}
 	var err error
 	if request.Proof, err = signProof(a.Key, a.Member.Incarnation); err != nil {
 		return nil, err

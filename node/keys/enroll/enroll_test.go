@@ -315,3 +315,30 @@ func TestTokenIsKeptIfMemberCannotSign(t *testing.T) {
 		t.Errorf("apply() = %v with token spent: %v; want an error and an unused token", err, c.spent)
 	}
 }
+
+func TestOnlyFullNodeWithTokenGetsCAKey(t *testing.T) {
+	for _, x := range []struct{ asks, witness, want bool }{{true, false, true}, {true, true, false}, {false, false, false}} {
+		c := newFakeCluster(t)
+		a := c.applicant("n2")
+		a.WantsCAKey = x.asks
+		a.Member.Witness = x.witness
+		resp, err := c.apply(a)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := authority.Parse([]byte(resp.CA), []byte(resp.CAKey)); (err == nil) != x.want {
+			t.Errorf("%+v: parsing the CA key returned %v", x, err)
+		}
+		a.WantsCAKey = true
+		a.Member.Witness = false
+		if _, err := c.apply(a); err == nil {
+			t.Errorf("%+v: a used token got an answer", x)
+		}
+		block, _ := pem.Decode([]byte(resp.Certificate))
+		a.Certificate = block.Bytes
+		a.Renew = true
+		if resp, err := c.apply(a); err != nil || resp.CAKey != "" {
+			t.Errorf("%+v: rejoining with a certificate failed or returned the CA key: %v", x, err)
+		}
+	}
+}

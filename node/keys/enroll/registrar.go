@@ -57,6 +57,8 @@ type Registrar struct {
 	// Prepare, if set, is called for a new node with a valid token, before Files and Pattern. Its work must continue
 	// after the context has ended.
 	Prepare func(context.Context) error
+	// SingleCopy, if set, returns Answer.SingleCopy for a node that has been admitted.
+	SingleCopy func(Member) bool
 	// Joined, if set, is told of each node that is admitted, and of the credential that it has presented.
 	Joined func(m Member, credential string)
 	Log    *slog.Logger
@@ -144,6 +146,7 @@ func (reg *Registrar) processRequest(ctx context.Context, body []byte) (*Answer,
 		}
 		reg.Joined(r.Member, credential)
 	}
+	resp.SingleCopy = reg.SingleCopy != nil && reg.SingleCopy(r.Member)
 	resp.Members = maps.Clone(reg.Roster.Members())
 	resp.Members[r.Member.Name] = r.Member.Address
 	reg.Log.Info("a node has joined", "member", r.Member.Name, "incarnation", r.Member.Incarnation, "address", r.Member.Address)
@@ -262,6 +265,13 @@ func (reg *Registrar) signAndAdmit(ctx context.Context, r Request, key crypto.Pu
 	resp.Certificate, resp.CA = string(cert), string(ca.PEM())
 	if len(r.Certificate) > 0 {
 		return asJoinError(reg.Roster.Join(ctx, r.Member))
+	}
+	if r.WantsCAKey && !r.Member.Witness {
+		caKey, err := ca.KeyPEM()
+		if err != nil {
+			return err
+		}
+		resp.CAKey = string(caKey) // the answer is sent only if the token is valid
 	}
 	return asJoinError(reg.Roster.Redeem(ctx, r.Secret, r.Member))
 }

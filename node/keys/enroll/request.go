@@ -47,6 +47,8 @@ type Request struct {
 	Preflight bool `json:"preflight,omitempty"`
 	// Polls means that the node understands Answer.Pending.
 	Polls bool `json:"polls,omitempty"`
+	// WantsCAKey requests Answer.CAKey. Older versions ignore it.
+	WantsCAKey bool `json:"wants_ca_key,omitempty"`
 	// Proof is a certificate request in DER, signed with the node's key, with the incarnation as its subject's
 	// serial number.
 	Proof []byte `json:"proof"`
@@ -63,6 +65,10 @@ type Answer struct {
 	// CA and Certificate are PEM. They are empty if the node had a certificate and did not request renewal.
 	CA          string `json:"ca,omitempty"`
 	Certificate string `json:"certificate,omitempty"`
+	// CAKey is the CA's private key in PEM. Only a full node that has presented a token gets it.
+	CAKey string `json:"ca_key,omitempty"`
+	// SingleCopy means that even with the new node, the cluster stores some mail on only one node.
+	SingleCopy bool `json:"single_copy,omitempty"`
 	// Members maps all members, including the new one, to their addresses.
 	Members map[string]string `json:"members,omitempty"`
 	// Pattern is the template for the node's configuration.

@@ -208,12 +208,12 @@ func (e *Exchange) reissueAll(ctx context.Context, ca *authority.Authority, memb
 		if responses[i], err = e.beginOnMember(ctx, x.Name, ca.DER()); err != nil {
 			return nil, fmt.Errorf("%s failed to start the rotation: %w", x.Name, err)
 		}
-		if responses[i].Signs && !e.Node.Map().Restricted(x.Name) {
+		if responses[i].Signs && !x.Witness {
 			out.Signers = append(out.Signers, x.Name)
 		}
 	}
 	if len(out.Signers) == 0 { // the old key was kept offline, but some node must hold the new one
-		out.Signers = []string{e.Node.Name()}
+		out.Signers = []string{e.chooseFullNode(members)}
 	}
 	for i, x := range members {
 		public, err := x509.ParsePKIXPublicKey(responses[i].Key)
@@ -234,6 +234,15 @@ func (e *Exchange) reissueAll(ctx context.Context, ca *authority.Authority, memb
 		out.Members = append(out.Members, x.Name)
 	}
 	return out, nil
+}
+
+// chooseFullNode returns the name of this node or, if it is a witness, of the first full node.
+func (e *Exchange) chooseFullNode(members []control.Member) string {
+	first := slices.IndexFunc(members, func(x control.Member) bool { return !x.Witness })
+	if first < 0 || !e.Node.Map().Witness(e.Node.Name()) {
+		return e.Node.Name()
+	}
+	return members[first].Name
 }
 
 // checkNoNewMembers fails if a member joined during the rotation, since its certificate may be from the old

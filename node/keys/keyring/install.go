@@ -1,10 +1,12 @@
 package keyring
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"quorumta/internal/system/atomicfile"
@@ -29,8 +31,10 @@ func (r *Ring) Install(certFile, keyFile string) (written []string, err error) {
 	if g.CA == "" {
 		files = files[1:]
 	}
-	if g.CAKey != "" && r.keyFile != "" {
-		files = append(files, file{r.keyFile, g.CAKey, 0o600})
+	if g.CAKey != "" {
+		// A node that has no such file configured may have the only copy of the key.
+		path := cmp.Or(r.keyFile, filepath.Join(filepath.Dir(keyFile), "ca.key"))
+		files = append(files, file{path, g.CAKey, 0o600})
 	}
 	files = slices.DeleteFunc(files, func(f file) bool {
 		text, _ := os.ReadFile(f.path) // an unreadable file differs
@@ -40,7 +44,10 @@ func (r *Ring) Install(certFile, keyFile string) (written []string, err error) {
 	// Stage all files first. If one is read-only, as in a Kubernetes Secret, none is changed.
 	var ready []atomicfile.Staged
 	for _, f := range files {
-		owner, _ := os.Stat(f.path) // nil for a new file
+		owner, err := os.Stat(f.path)
+		if err != nil {
+			owner, _ = os.Stat(keyFile) // nil if that is new too
+		}
 		staged, err := atomicfile.Stage(atomicfile.Resolve(f.path), []byte(f.text), f.mode, owner)
 		if err != nil {
 			return nil, fmt.Errorf("cannot install the new certificate files; run the command again: %w", err)

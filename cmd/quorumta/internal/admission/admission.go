@@ -3,6 +3,7 @@ package admission
 
 import (
 	"fmt"
+	"io"
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/node/founding/setup"
@@ -10,6 +11,7 @@ import (
 
 // Print reports that a node has joined the cluster, or had joined before, and prints the command that starts it.
 func Print(s console.Streams, a *setup.Admission, joined, json bool) error {
+	WarnOfSingleCopy(s.Err, a)
 	if json {
 		return console.PrintJSON(s.Out, struct {
 			*setup.Admission
@@ -23,4 +25,16 @@ func Print(s console.Streams, a *setup.Admission, joined, json bool) error {
 	}
 	_, err := fmt.Fprintf(s.Out, "quorumta serve --config %s\n", a.Config)
 	return err
+}
+
+// WarnOfSingleCopy prints a warning if the cluster is not redundant even with the new node.
+func WarnOfSingleCopy(w io.Writer, a *setup.Admission) {
+	if !a.SingleCopy {
+		return
+	}
+	advice := "add a third node"
+	if len(a.Members) > 2 {
+		advice = "it needs two full nodes and three replicas (quorumta cluster replicas 3)"
+	}
+	fmt.Fprintln(w, "warning: the cluster keeps only one copy of each message, so losing one disk loses mail;", advice)
 }
