@@ -2,10 +2,22 @@ package node
 
 import (
 	"context"
+	"log/slog"
+	"slices"
+	"strings"
 
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"quorumta/delivery/verify"
+	"quorumta/internal/config"
+	"quorumta/internal/dns"
 	"quorumta/internal/policy"
 	"quorumta/internal/system/dependency"
+	"quorumta/mail"
 	"quorumta/node/internal/withdrawal"
+	"quorumta/node/rules"
+	"quorumta/queue/event"
+	"quorumta/smtp"
 )
 
 // wireWithdrawal creates the monitor of the services that this node needs to accept mail.
@@ -17,6 +29,7 @@ func (n *node) wireWithdrawal() {
 		Serves:   n.servesClients,
 		Required: n.requiredFilters,
 		Probe:    n.probeDependency,
+		Try:      n.trySample,
 		Log:      n.log,
 	})
 	n.logins.Unavailable = n.withdrawal.Report
@@ -70,6 +83,79 @@ func (n *node) probeDependency(ctx context.Context, id dependency.ID) error {
 		return n.callouts.services.Probe(ctx, id.Name)
 	}
 	return dependency.ErrNotConfigured
+}
+
+// newSample returns a sample of a client's transaction.
+func newSample(c event.Client, from, to string) withdrawal.Sample {
+	return withdrawal.Sample{Listener: c.Listener, IP: c.IP, Helo: c.Helo, Login: c.Login, TLS: c.TLS != "", From: from, To: to}
+}
+
+// sampleAccepted implements smtp.Options.Accepted.
+func (n *node) sampleAccepted(c event.Client, from, to mail.Address) {
+	n.withdrawal.Observe(newSample(c, from.String(), to.String()))
+}
+
+// sampleDeferred passes a rejection on to the withdrawal monitor if it is temporary.
+func (n *node) sampleDeferred(r *smtp.Refusal) {
+	if !strings.HasPrefix(r.Reply, "4") || r.Stage == "auth" || r.App != "" {
+		return
+	}
+	s := newSample(r.Client, strings.TrimPrefix(r.From, "<>"), "")
+	s.Reply = r.Reply
+	if len(r.To) > 0 {
+		s.To = r.To[0]
+	}
+	n.withdrawal.Observe(s)
+}
+
+// trySample runs a sample through the running configuration. It bypasses the caches of DNS answers and recipient
+// callouts, which would hide a failure.
+func (n *node) trySample(ctx context.Context, s withdrawal.Sample) withdrawal.Outcome {
+	f := n.running.Load()
+	i := slices.IndexFunc(f.Listeners, func(l config.Listener) bool { return l.Name == s.Listener })
+	if i < 0 {
+		return withdrawal.Unknown
+	}
+	settings, err := rules.DNS(f)
+	if err != nil {
+		return withdrawal.Unknown
+	}
+	resolver, err := dns.New(settings, 0, noop.Meter{})
+	if err != nil {
+		return withdrawal.Unknown
+	}
+	defer resolver.Close()
+	log := slog.New(slog.DiscardHandler)
+	p, err := n.buildSamplePolicy(f, resolver, log)
+	if err != nil {
+		return withdrawal.Unknown
+	}
+	l := toSMTPListener(f, &f.Listeners[i])
+	return withdrawal.RunSession(ctx, smtp.Options{
+		Hostname: n.file.Hostname, Postmaster: mail.Address(n.file.Postmaster), Limits: smtpLimits(f), Policy: p,
+		Listeners: []smtp.Listener{{Name: l.Name, TLS: smtp.TLSOff, Submission: l.Submission, Own: l.Own}},
+		Reverse:   resolver.LookupAddr, Log: log,
+	}, f.ProviderProfiles(), s)
+}
+
+// buildSamplePolicy is like buildInboundPolicy, but leaves out rate limits and greylisting.
+func (n *node) buildSamplePolicy(f *config.File, resolver *dns.Resolver, log *slog.Logger) (smtp.Policy, error) {
+	p, err := compilePolicy(f)
+	if err != nil {
+		return p, err
+	}
+	p.Looks, err = buildInspection(f, resolver, n.queue.Time, log)
+	if err != nil {
+		return p, err
+	}
+	p.Looks.Filters = n.filters.Chain()
+	p.Looks.Routers = func() smtp.Routers { return n.routers.Load() }
+	p.ClientNames = rules.UsesClientName(f)
+	clients := &callouts{hops: verify.NewHops(n.delivery.Hops()), services: n.callouts.services}
+	p.Sources = newPolicySources(resolver, p.Rewrites, n.routers.Load, clients, log)
+	p.Sources.SenderVerified = n.callouts.hops.Sender // the cache spares other organizations' servers
+	p.Sources.Used = func(context.Context, string, *policy.Facts) (int64, error) { return 0, nil }
+	return p, nil
 }
 
 // blameRouterLookups wraps a query that runs the routers, so that its error names the lookup that failed. Routers

@@ -88,6 +88,7 @@ func (n *node) recordFailedSession(r smtp.Refusal) {
 // recordRejection adds a rejection to the rejection log and the statistics.
 func (n *node) recordRejection(r smtp.Refusal) {
 	n.recordFailedLogin(&r)
+	n.sampleDeferred(&r)
 	c := &r.Client
 	record := rejectlog.Refusal{
 		Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply, Inputs: string(r.Inputs),

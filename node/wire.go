@@ -252,6 +252,7 @@ func (n *node) wireSMTP() error {
 		Crowded:      n.files.Overloaded,
 		Unready:      n.rejectsConnections,
 		AwaitPolicy:  n.awaitPolicy,
+		Accepted:     n.sampleAccepted,
 		Refused:      n.recordRejection,
 		Failed:       n.recordFailedSession,
 		Transcripts:  n.admin.Transcripts(),

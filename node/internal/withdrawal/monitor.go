@@ -1,11 +1,15 @@
-// Package withdrawal takes a node out of the load balancer while a service that it needs to accept mail fails on
-// this node but works on another.
+// Package withdrawal takes a node out of the load balancer while a failure of its own defers mail that another node
+// would accept.
 //
 // Decisions rest on probes, because a withdrawn node gets no mail that could show its recovery, and an idle peer has
 // had none that shows its health. Required filters are always probed. Any other service is probed once it has caused
 // a client to be deferred, which leaves out those that only delivery uses or whose errors a rule skips.
 //
-// A node withdraws only while a substitute exists: a ready peer that has just probed the same services, and has no
+// If all services respond, but the node has deferred a client and accepted nothing since, it compares outcomes. It
+// repeats that envelope, and some that it used to accept, in test sessions. It has failed if it defers them all,
+// whatever the cause.
+//
+// A node withdraws only while a substitute exists: a ready peer that has just passed the same probes, and has no
 // failure of its own. A node records its failures before it asks, so two nodes never rely on each other.
 package withdrawal
 
@@ -51,12 +55,15 @@ type Options struct {
 	Required func() []dependency.ID
 	// Probe checks a service, and returns when ctx ends. The error may be dependency.ErrNotConfigured.
 	Probe func(context.Context, dependency.ID) error
-	Log   *slog.Logger
+	// Try runs a sample through the current policy, and returns when ctx ends.
+	Try func(context.Context, Sample) Outcome
+	Log *slog.Logger
 }
 
 // Monitor decides whether this node withdraws. It is safe for concurrent use.
 type Monitor struct {
-	o Options
+	o       Options
+	samples samples
 
 	mu sync.Mutex // guards the rest
 	// suspects holds the time at which each service last deferred a client or kept the node withdrawn.
@@ -67,10 +74,11 @@ type Monitor struct {
 	substitutes []string
 }
 
-// New returns a Monitor and registers its RPC handler.
+// New returns a Monitor and registers its RPC handlers.
 func New(o Options) *Monitor {
 	m := &Monitor{o: o, suspects: map[dependency.ID]time.Time{}}
 	methodSubstitute.Handle(o.Registry, m.serveSubstitute)
+	methodAccepts.Handle(o.Registry, m.serveAccepts)
 	return m
 }
 
@@ -134,25 +142,31 @@ func (m *Monitor) runRound(ctx context.Context) time.Duration {
 	failures := m.probeAll(ctx, watched)
 	maps.DeleteFunc(failures, func(_ dependency.ID, err error) bool { return errors.Is(err, dependency.ErrNotConfigured) })
 	if len(failures) == 0 {
-		m.setSubstitutes(nil)
-	}
-	failedBefore := m.setFailures(watched, failures)
-	switch {
-	case len(failures) == 0:
+		substitutes := m.compareOutcomes(ctx)
+		m.setSubstitutes(substitutes)
+		if len(substitutes) == 0 {
+			m.setFailures(watched, nil)
+		}
 		return interval
-	case !failedBefore:
+	}
+	if failedBefore := m.setFailures(watched, failures); !failedBefore {
 		return confirmDelay
 	}
-	var substitutes []string
-	for _, r := range methodSubstitute.CallAll(ctx, m.o.Call, m.o.Peers(), callTimeout, slices.Collect(maps.Keys(failures))) {
-		if r.Response {
-			substitutes = append(substitutes, r.Node)
-		}
-	}
+	substitutes := findSubstitutes(ctx, m, methodSubstitute, slices.Collect(maps.Keys(failures)))
 	if ctx.Err() == nil {
 		m.setSubstitutes(substitutes)
 	}
 	return interval
+}
+
+// findSubstitutes returns the peers that answer a request with true.
+func findSubstitutes[T any](ctx context.Context, m *Monitor, method rpc.Method[T, bool], request T) (names []string) {
+	for _, r := range method.CallAll(ctx, m.o.Call, m.o.Peers(), callTimeout, request) {
+		if r.Response {
+			names = append(names, r.Node)
+		}
+	}
+	return names
 }
 
 // watched returns the required and the suspected services.

@@ -31,6 +31,9 @@ const (
 	notServing
 	oldVersion
 	dead
+	defersAll
+	defersOneSender
+	rejectsAll
 )
 
 type testNode struct {
@@ -53,7 +56,24 @@ func (n *testNode) probe(ctx context.Context, id dependency.ID) error {
 	return ctx.Err()
 }
 
+func (n *testNode) try(_ context.Context, s Sample) Outcome {
+	switch {
+	case n.has(defersAll), n.has(defersOneSender) && s.From == deferredSender:
+		return Deferred
+	case n.has(rejectsAll):
+		return Rejected
+	}
+	return Passed
+}
+
+const deferredSender = "ann@client.example"
+
 func (n *testNode) deferClient() {
+	n.Observe(Sample{IP: "192.0.2.1", From: "bob@other.example"})
+	for range 2 * maxControls { // one client cannot displace the other controls
+		n.Observe(Sample{IP: "192.0.2.2", From: deferredSender})
+	}
+	n.Observe(Sample{IP: "192.0.2.2", From: deferredSender, Reply: "451 4.3.0 Try again later"})
 	n.Report(dependency.Blame(context.Background(), directory, context.DeadlineExceeded))
 }
 
@@ -81,6 +101,7 @@ func startNodes(t *testing.T, stagger time.Duration) []*testNode {
 			},
 			Serves:   func() bool { return !n.has(notServing) },
 			Required: func() []dependency.ID { return []dependency.ID{milter} },
+			Try:      n.try,
 			Probe:    n.probe,
 			Log:      slog.New(slog.DiscardHandler),
 		})
@@ -105,6 +126,12 @@ func TestNodeWithdrawsOnlyWithASubstitute(t *testing.T) {
 		"one healthy peer":           {[3]fault{milterDown, milterDown}, false, true},
 		"shared outage, idle peers":  {[3]fault{directoryHangs, directoryHangs, directoryHangs}, true, false},
 		"peers have other faults":    {[3]fault{directoryHangs, milterDown, noDirectory}, true, false},
+		"defers every client":        {[3]fault{defersAll}, true, true},
+		"two defer every client":     {[3]fault{defersAll, defersAll}, true, true},
+		"all defer every client":     {[3]fault{defersAll, defersAll, defersAll}, true, false},
+		"defers one sender":          {[3]fault{defersOneSender}, true, false},
+		"last sender fails anywhere": {[3]fault{defersAll, defersOneSender, defersOneSender}, true, true},
+		"peers reject or are old":    {[3]fault{defersAll, rejectsAll, oldVersion}, true, false},
 		"peers are old or not ready": {[3]fault{milterDown, oldVersion, notServing}, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -140,7 +167,7 @@ func TestSomeNodeAlwaysStaysReady(t *testing.T) {
 			nodes := startNodes(t, time.Duration(seed%3)*time.Second)
 			for range 1000 {
 				if n := nodes[random.IntN(3)]; random.IntN(5) == 0 {
-					n.faults.Store([]fault{0, milterDown, directoryHangs}[random.IntN(3)])
+					n.faults.Store([]fault{0, milterDown, directoryHangs, defersAll}[random.IntN(4)])
 					n.deferClient()
 				}
 				time.Sleep(time.Second)
