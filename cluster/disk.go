@@ -11,7 +11,6 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/disk"
 	"quorumta/cluster/group"
-	"quorumta/cluster/peers"
 	"quorumta/cluster/store"
 )
 
@@ -132,22 +131,17 @@ func (n *Node) lowOnDisk() bool { return n.o.FreeDisk > 0 && n.disk.Low() }
 func (n *Node) countReplicasWithSpace(s control.Shard, minFree uint64) (withSpace int, full []string) {
 	for _, id := range s.Replicas {
 		name := control.NameOf(id)
-		free := n.disk.Free()
-		alive := true
-		low := func() bool { return free < minFree }
+		low := n.disk.Low()
 		if name != n.o.Name {
-			var o peers.Peer
-			o, alive = n.peers.Get(name)
-			free = o.Report.Free
-			if o.Report.Witness {
-				low = func() bool { return o.Report.Low }
+			peer, alive := n.peers.Get(name)
+			if !alive {
+				continue
 			}
+			low = peer.Report.Low // each node has its own minimum
 		}
-		switch {
-		case !alive:
-		case low():
+		if low {
 			full = append(full, name)
-		default:
+		} else {
 			withSpace++
 		}
 	}

@@ -401,6 +401,23 @@ func inLowSpaceWorld(t *testing.T, f func(w *world, free func(name string, bytes
 	})
 }
 
+func TestEachNodeIsJudgedByItsOwnMinimumFreeSpace(t *testing.T) {
+	tune := func(name string, o *cluster.Options) {
+		o.FreeDisk = 1 << 20
+		if name == "n1" {
+			o.FreeDisk = 8 << 20
+		}
+	}
+	inTunedWorld(t, 3, 1, tune, func(w *world) {
+		for _, name := range []string{"n2", "n3"} {
+			w.nodes[name].fs.usage.Store(&vfs.DiskUsage{AvailBytes: 5 << 20})
+		}
+		w.put(1, "a=1")
+		time.Sleep(3 * time.Second) // virtual time, until all have exchanged reports
+		w.within(10*time.Second, "all accept", func() bool { return w.allAccepting(nil) })
+	})
+}
+
 // allAccepting reports whether Accepting(1) matches want on every node.
 func (w *world) allAccepting(want error) bool {
 	for _, name := range w.names {

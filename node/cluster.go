@@ -61,7 +61,7 @@ func (n *node) wireCluster() error {
 		Join:          registrar.Handle,
 		CA:            own.ca,
 		Heartbeat:     time.Duration(f.Cluster.Heartbeat),
-		FreeDisk:      uint64(f.Keep.FreeDisk),
+		FreeDisk:      n.minFreeDiskBytes(),
 		TrailingBytes: int64(f.Cluster.LogKeep),
 		MemoryBytes:   storeMemoryLimit(f),
 		Version:       n.version,

@@ -87,7 +87,7 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 	to := trial.Options{Binary: o.Binary, Dir: filepath.Join(o.Dir, "cluster"), Nodes: 3, Launch: site.launch,
 		Hosts: site.hosts(), Trust: site.lab.Network.String(), SinkListen: netip.AddrPortFrom(site.lab.Gateway, 25).String(),
 		Sink: o.sinkMode(), Edit: func(node string, config []byte) []byte {
-			for from, to := range map[string]string{"F 2h 15m": "F 2h 1s", "free_disk: 5GB": "free_disk: 100MB", "per_client: 50,": "per_client: 4000,"} {
+			for from, to := range map[string]string{"F 2h 15m": "F 2h 1s", ": 7d}": ": 7d, free_disk: 100MB}", "per_client: 50,": "per_client: 4000,"} {
 				config = bytes.Replace(config, []byte(from), []byte(to), 1)
 			}
 			if o.Witness && node == site.lab.Hosts[2].Name { // a joining node inherits the other settings

@@ -172,7 +172,8 @@ func (tb *testbed) configure(node string, config []byte) []byte {
 	m := tb.member(node)
 	config = proc.KeepLog(config, logKeep)
 	for from, to := range map[string]string{
-		"free_disk: 5GB":  "free_disk: 100MB",
+		"free_disk: 5GB":  "free_disk: 100MB", // from an older init
+		": 7d}":           ": 7d, free_disk: 100MB}",
 		"per_client: 50,": "per_client: 4000,",
 	} {
 		config = bytes.Replace(config, []byte(from), []byte(to), 1)

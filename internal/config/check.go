@@ -272,6 +272,7 @@ const defaultUndelivered = Duration(7 * 24 * time.Hour)
 
 // checkRetention validates the keep section, and fills in the default that depends on its other keys.
 func (c *checker) checkRetention() {
+	_, c.file.setsFreeDisk = c.Positions["keep.free_disk"]
 	keep := &c.file.Keep
 	if keep.Content > keep.History {
 		c.errorAt("keep.content", "keep.content cannot be longer than keep.history", "increase keep.history or reduce keep.content")

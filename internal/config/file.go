@@ -71,6 +71,8 @@ type File struct {
 	path string
 	sources
 	env *policy.Env
+	// setsFreeDisk is false if keep.free_disk has its default.
+	setsFreeDisk bool
 }
 
 // Path returns the path of the main configuration file, which may include others.

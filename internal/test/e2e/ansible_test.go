@@ -51,7 +51,7 @@ func newPlaybook(t *testing.T, relay string, hosts ...string) *playbook {
 	}
 	p.write("files/keys/password", playbookPassword+"\n")
 	p.edit("{name: internet, mx: {}, ignore_target_hosts: [private]}", `{name: relay, hosts: ["`+relay+`"]}`)
-	p.edit("free_disk: 5GB}", "free_disk: 50MB}\ndrain_grace: 200ms\n"+
+	p.edit(": 7d}", ": 7d, free_disk: 50MB}\ndrain_grace: 200ms\n"+
 		`transports: [{name: other, smtp: {auth: {hosts: ["127.0.0.1:1"], user: ann, password_file: keys/password}}}]`)
 	return p
 }
@@ -182,7 +182,8 @@ func TestAnsiblePlaybook(t *testing.T) {
 	p.write("files/encryption.keys", oldKey.Key+"\n"+newKey.Key+"\n")
 	port := testenv.Port(t)
 	p.edit("listeners:\n", fmt.Sprintf("listeners:\n  - {name: more, address: \"{{ quorumta_address }}:%d\"}\n", port))
-	p.edit("history: 7d, free_disk: 50MB", "history: 8d, free_disk: 40MB") // needs a restart
+	p.edit("history: 7d", "history: 8d")
+	p.edit("free_disk: 50MB", "free_disk: 40MB") // needs a restart
 	p.run(true)
 	if got, want := p.read("restarts"), "stop mx1\nstart mx1\nstop mx2\nstart mx2\nstop mx3\nstart mx3\n"; got != want || !answersSMTP(fmt.Sprint("127.0.71.3:", port)) {
 		t.Errorf("the rollout did not take effect one node at a time; restarts:\n%s", got)

@@ -101,7 +101,7 @@ func startBalancedCluster(t *testing.T) *balancedCluster {
 		Edit: func(_ string, config []byte) []byte {
 			return []byte(strings.NewReplacer(
 				"nets:\n", "nets:\n  balancers: ["+balancer.Address.String()+"]\n", "tls: offer", "tls: offer, proxy: balancers",
-				"free_disk: 5GB", "free_disk: 100MB", "per_client: 50,", "per_client: 4000,", "F 2h 15m", "F 2h 1s",
+				"free_disk: 5GB", "free_disk: 100MB", ": 7d}", ": 7d, free_disk: 100MB}", "per_client: 50,", "per_client: 4000,", "F 2h 15m", "F 2h 1s",
 			).Replace(string(config)) + "drain_grace: 2s\n")
 		},
 	}
