@@ -1,10 +1,11 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"quorumta/bench/netns"
 	"quorumta/bench/proc"
 	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )
@@ -124,21 +126,55 @@ func (w *world) follow(r *recipe) {
 	}
 }
 
-// configure replaces the configuration's sections with the given ones of the same name.
-func (w *world) configure(sections string) {
+// expectOrdinaryMail checks that the mail of a trusted host, and mail for root, still leave as in the initial setup.
+func (w *world) expectOrdinaryMail(step string) {
 	w.t.Helper()
-	path := filepath.Join(w.dir, "mx1/etc/quorumta/quorumta.yaml")
-	text, err := os.ReadFile(path)
-	if err != nil {
-		w.t.Fatal(err)
+	const to = "ordinary@else.example"
+	subject := "after " + step
+	w.runOn("mx1", "quorumta cluster wait")
+	w.runOn("mx2", fmt.Sprintf("swaks -S --server 10.0.0.1 --from app@corp.example --to %s --header 'Subject: %s'", to, subject))
+	var m nexthop.Message
+	waitFor(w.t, "the message "+subject, func(context.Context) bool {
+		return slices.ContainsFunc(w.arrived(subject), func(arrived nexthop.Message) bool {
+			m = arrived
+			return strings.Contains(fmt.Sprint(m.To), to)
+		})
+	})
+	if !strings.HasPrefix(m.Local.String(), hostsOutside["smtp.isp.example"]+":") {
+		w.t.Errorf("after %s, ordinary mail went to %s instead of the smarthost", step, m.Local)
 	}
-	whole := string(text)
-	for _, section := range regexp.MustCompile(`(?m)^([a-z_]+):`).FindAllStringSubmatch(sections, -1) {
-		whole = regexp.MustCompile(`(?m)^`+section[1]+`:.*\n(?:[ #].*\n)*`).ReplaceAllString(whole, "")
+	w.runOn("mx1", "quorumta test address root@mx1.corp.example | grep ops@corp.example")
+}
+
+// All recipes that edit the configuration work together, except that Dovecot and the internal server both claim
+// corp.example.
+func TestRecipesAddUp(t *testing.T) {
+	t.Parallel()
+	requireNamespaces(t)
+	testenv.Program(t, "swaks", "swaks")
+	w := newWorld(t)
+	all := recipes(t)
+	w.follow(all[0])
+	var checks recipe
+	for _, r := range all[1:] {
+		applied := slices.IndexFunc(r.steps, func(s step) bool {
+			return s.command == "quorumta apply" || strings.HasPrefix(s.command, "quorumta dkim create")
+		})
+		if applied < 0 || r.continues || r.title == "Deliver to Dovecot" {
+			continue
+		}
+		w.follow(&recipe{steps: r.steps[:applied+1]})
+		w.expectOrdinaryMail(r.title)
+		for _, s := range r.steps[applied+1:] {
+			if strings.Contains(s.command, "quorumta test ") || strings.Contains(s.command, "--auth-user") {
+				checks.steps = append(checks.steps, s)
+			}
+		}
 	}
-	if err := os.WriteFile(path, []byte(whole+sections), 0o640); err != nil {
-		w.t.Fatal(err)
+	if len(checks.steps) < 5 {
+		t.Errorf("the recipes have only %d commands that check their effect", len(checks.steps))
 	}
+	w.follow(&checks)
 }
 
 // TestRecipes runs docs/recipes.md verbatim on machines with their own names and addresses.
@@ -164,6 +200,9 @@ func TestRecipes(t *testing.T) {
 				if r.lines > 15 {
 					t.Errorf("%s has %d lines, want at most 15", r.title, r.lines)
 				}
+			}
+			if !chain[0].bare && chain[0].title != "Import a Postfix configuration" { // these replace the initial setup
+				w.expectOrdinaryMail(chain[0].title)
 			}
 		})
 	}
@@ -193,7 +232,8 @@ func (w *world) prepare(title string) {
 		}
 		must("until curl -s -o /dev/null http://127.0.0.1:11333/ping; do sleep 0.1; done")
 	case "Work around a failing destination", "Stop an account that sends spam", "Back up and restore a single node":
-		must("echo hello | sendmail ann@slow.example")
+		w.configure(`routers: [{name: branch, if: rcpt.domain == "slow.example", mx: {}, ignore_target_hosts: [private]}]`)
+		must("quorumta apply && echo hello | sendmail ann@slow.example")
 	case "Use a certificate from certbot":
 		testenv.Program(w.t, "certbot", "certbot")
 		w.startACME()
