@@ -5,7 +5,7 @@ SHELL := bash
 .ONESHELL:
 .SILENT:
 .NOTPARALLEL:
-.PHONY: build test test-short lint race race-build race-node mutations models incidents ansible active-directory real-mail systemd lab kubernetes fuzz long package smoke reproducible fips container cross fault-results release-check
+.PHONY: build check test test-short lint race race-build race-node mutations models incidents ansible active-directory real-mail systemd lab kubernetes fuzz long package smoke reproducible fips container cross fault-results release-check
 
 # The tag drops Pebble's C zstd library, which no store uses and which is slow to compile.
 # Release builds set it too.
@@ -44,6 +44,11 @@ build:
 test:
 	$(call binary)
 	$(TEST) $(PACKAGES) $(TESTFLAGS)
+
+# The core packages and one simulated failover. Linking the tests of every package alone takes minutes.
+check:
+	go test -tags $(TAGS) -vet=off -short ./mail ./smtp ./smtp/wire ./queue ./queue/state ./cluster ./delivery
+	go test -tags $(TAGS) -vet=off -run '^TestSurvivingNodesKeepAcceptingMail$$' ./internal/test/sim
 
 test-short:
 	go test -tags $(TAGS) -short $(PACKAGES) $(TESTFLAGS)
