@@ -47,6 +47,10 @@ func (c *controlMachine) CountKeys(view View) KeyCounts {
 // SecretPrefix implements KeyUser.
 func (c *controlMachine) SecretPrefix() []byte { return []byte(controller.ContentPrefix) }
 
+// ReportKeys sets a function that returns the keys of the data that this node stores outside its replicas, so that
+// they stay needed. It must be called before Run.
+func (n *Node) ReportKeys(inUse func() []encryption.KeyID) { n.otherKeys = inUse }
+
 // keyUseSample is the result of one check.
 type keyUseSample struct {
 	peers.KeyUse
@@ -64,7 +68,7 @@ func (n *Node) recentKeyUse() *peers.KeyUse {
 // keyWatch finds out which keys a node's data uses (PROTOCOL 67). It is owned by one goroutine.
 type keyWatch struct {
 	node *Node
-	// lastActive holds the time at which each key was last seen to be active.
+	// lastActive holds the time at which each key was last seen to be active, or in use outside the replicas.
 	lastActive map[encryption.KeyID]time.Time
 	replicas   map[ShardID]*replicaKeys
 }
@@ -102,6 +106,11 @@ func (n *Node) watchKeyUse(ctx context.Context) {
 // sample checks all replicas of the node.
 func (w *keyWatch) sample(m control.Map, now time.Time) peers.KeyUse {
 	w.lastActive[m.ActiveKey] = now
+	if w.node.otherKeys != nil {
+		for _, id := range w.node.otherKeys() {
+			w.lastActive[id] = now
+		}
+	}
 	maps.DeleteFunc(w.lastActive, func(_ encryption.KeyID, at time.Time) bool { return now.Sub(at) > writingPeriod })
 	use := peers.KeyUse{Map: m.Version, Writing: slices.Sorted(maps.Keys(w.lastActive)), Led: map[ShardID]KeyCounts{}}
 	before := w.replicas

@@ -24,6 +24,7 @@ import (
 	"quorumta/cluster/replicas"
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/encryption"
 	"quorumta/internal/system/rpc"
 )
 
@@ -44,6 +45,8 @@ type Node struct {
 	health      health
 	first       firstStart
 	keyUse      atomic.Pointer[keyUseSample] // written by watchKeyUse
+	// otherKeys is the function from ReportKeys, or nil.
+	otherKeys func() []encryption.KeyID
 
 	// These fields record whether this process accepts mail (see OnLeaving).
 	stopServing func(context.Context) error // set by OnLeaving

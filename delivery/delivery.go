@@ -73,6 +73,8 @@ type Options struct {
 	// May reports whether this node may deliver a shard's mail in a term: its store is healthy and its lease
 	// is valid. It is called often and concurrently. If nil, delivery is always allowed.
 	May func(shard uint16, term uint64) bool
+	// Configured, unless it is nil, delays all delivery except DeliverFallback until it is closed.
+	Configured <-chan struct{}
 	// Pressed reports memory pressure, under which delivery opens fewer connections. It is called often and
 	// concurrently, and may be nil.
 	Pressed func() bool
@@ -211,6 +213,8 @@ type Deliverer struct {
 	// helping runs the tasks of other leaders, and helpedShards holds the time.Time of each shard's last one.
 	helping      *delegation.Server
 	helpedShards sync.Map
+	// fallbackRuns admits the calls of DeliverFallback.
+	fallbackRuns *semaphore.Weighted
 	// refilling is set while a refill is running.
 	refilling atomic.Bool
 
@@ -239,6 +243,8 @@ func New(o Options) (*Deliverer, error) {
 		}, o.Now),
 		routingLimits: routingLimits{routing: semaphore.NewWeighted(int64(o.Limits.Routing)), gate: newGate(max(1, o.Limits.Routing/16), max(1, o.Limits.Routing*3/4))},
 	}
+	d.fallbackRuns = semaphore.NewWeighted(maxFallbackRuns)
+	d.stopFallback()
 	delegating := d.setUpDelegation()
 	if err := meters.ObserveNodeFaults(o.Meter, o.Process.Node, d.nodeFaults); err != nil {
 		return nil, err
@@ -331,6 +337,7 @@ func (d *Deliverer) Run(ctx context.Context) error {
 	background.Go(func() { d.flushRecovered(backgroundCtx) })
 	background.Go(func() { d.runBreakers(backgroundCtx) })
 	background.Go(func() { d.probeCauses(backgroundCtx) })
+	d.startFallback(ctx)
 	background.Go(func() { d.suspensions.Run(backgroundCtx) })
 	background.Go(func() { d.o.Sites.WarmUp.Run(backgroundCtx) })
 	background.Go(func() { d.checkDelegated(backgroundCtx) })
@@ -344,6 +351,7 @@ func (d *Deliverer) Run(ctx context.Context) error {
 	background.Wait()
 	late := time.AfterFunc(recordTimeout, d.cancelRecords)
 	d.helping.Wait()
+	d.stopFallback()
 	d.recorders.Wait()
 	d.workers.Close() // the last routing task may have started a worker, which exits at once
 	late.Stop()

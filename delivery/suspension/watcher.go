@@ -50,6 +50,7 @@ type Options struct {
 type Watcher struct {
 	o          Options
 	known      List
+	entries    []Note   // from which known was built
 	publishing sync.Map // keys of the throttles being written
 	loaded     chan struct{}
 }
@@ -82,26 +83,12 @@ const initialLoadTimeout = 5 * time.Second
 
 // Run keeps the Watcher's list current until ctx is canceled.
 func (w *Watcher) Run(ctx context.Context) {
-	var known []Note
 	start := w.o.Now()
 	loaded := false
 	for ctx.Err() == nil {
 		changed := w.o.Notes.NotesChanged()
 		complete := w.o.Notes.NotesKnown() || w.o.Now().Sub(start) > initialLoadTimeout
-		var entries []Note
-		for _, prefix := range []string{Suspensions, ThrottlePrefix, Reroutes} {
-			w.o.Notes.EachNote(prefix, func(key, value string, until time.Time) {
-				entries = append(entries, Note{Key: key, Value: value, Until: until})
-			})
-		}
-		var ends time.Time
-		if !slices.Equal(entries, known) {
-			known = entries
-			ends = w.known.Set(entries)
-			w.o.Changes()
-		} else if len(entries) > 0 {
-			ends = w.known.Set(entries)
-		}
+		ends := w.Refresh()
 		wait := time.Hour
 		if complete && !loaded {
 			loaded = true
@@ -116,6 +103,24 @@ func (w *Watcher) Run(ctx context.Context) {
 		sleepOrChange(ctx, minReloadInterval, nil)
 		sleepOrChange(ctx, wait, changed)
 	}
+}
+
+// Refresh reads the entries once, and returns their earliest expiry, if any. It must not be called during Run.
+func (w *Watcher) Refresh() (ends time.Time) {
+	var entries []Note
+	for _, prefix := range []string{Suspensions, ThrottlePrefix, Reroutes} {
+		w.o.Notes.EachNote(prefix, func(key, value string, until time.Time) {
+			entries = append(entries, Note{Key: key, Value: value, Until: until})
+		})
+	}
+	if !slices.Equal(entries, w.entries) {
+		w.entries = entries
+		ends = w.known.Set(entries)
+		w.o.Changes()
+	} else if len(entries) > 0 {
+		ends = w.known.Set(entries)
+	}
+	return ends
 }
 
 // sleepOrChange waits until d has passed, changed is closed or ctx is canceled.

@@ -185,6 +185,9 @@ func (a *Attempt) Facts(i int) *policy.Facts {
 // beginClaim proposes the claim without waiting for it, so that the commit overlaps with the SMTP dialogue.
 func (a *Attempt) beginClaim() {
 	a.proposed = true
+	if a.isFallback() {
+		return // see claimFallback
+	}
 	if a.session != nil {
 		a.claimErr = a.requestClaim()
 		return
@@ -227,6 +230,9 @@ func (unhealthyStoreError) Unwrap() error { return queue.ErrLeadershipLost }
 func (a *Attempt) fencingCheck() error {
 	if err := a.awaitClaim(); err != nil {
 		return err
+	}
+	if a.isFallback() {
+		return a.claimFallback()
 	}
 	if a.session != nil {
 		return a.requestPermit()

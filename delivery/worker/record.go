@@ -21,6 +21,10 @@ import (
 // Record commits the verdicts and waits for the commit. It returns the time at which a recipient is next due,
 // or the zero time if none is.
 func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
+	if a.isFallback() {
+		a.recordFallback(verdicts)
+		return time.Time{}
+	}
 	if a.session != nil {
 		a.reportToLeader(verdicts)
 		return time.Time{}

@@ -34,7 +34,13 @@ func (t *Telemetry) Handler(ready func() error) http.Handler {
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		writePlainText(w, http.StatusOK, "ok")
 	})
-	mux.Handle("GET /readyz", probe(ready, "ready"))
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		check := ready
+		if t.fallbackReady != nil && r.URL.Query().Has("fallback") {
+			check = t.fallbackReady
+		}
+		probe(check, "ready")(w, r)
+	})
 	if t.caughtUp != nil {
 		mux.Handle("GET /caughtupz", probe(t.caughtUp, "caught up"))
 	}
@@ -44,6 +50,9 @@ func (t *Telemetry) Handler(ready func() error) http.Handler {
 // SetCaughtUp adds the endpoint /caughtupz, which is like /readyz for another condition. It must be called before
 // Handler and Serve.
 func (t *Telemetry) SetCaughtUp(check func() error) { t.caughtUp = check }
+
+// SetFallbackReady sets the condition of /readyz?fallback. It must be called before Handler and Serve.
+func (t *Telemetry) SetFallbackReady(check func() error) { t.fallbackReady = check }
 
 // probe returns a handler that responds with 200 and success if check returns nil, and otherwise with 503.
 func probe(check func() error, success string) http.HandlerFunc {

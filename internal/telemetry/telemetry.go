@@ -53,13 +53,14 @@ type Options struct {
 
 // Telemetry holds the process's logger and its trace and metric providers.
 type Telemetry struct {
-	log      *slog.Logger
-	lines    *lineWriter // writes the log
-	traces   *sdktrace.TracerProvider
-	metrics  meterProvider
-	registry *prometheus.Registry
-	exports  exports
-	caughtUp func() error // nil if /caughtupz is not served
+	log           *slog.Logger
+	lines         *lineWriter // writes the log
+	traces        *sdktrace.TracerProvider
+	metrics       meterProvider
+	registry      *prometheus.Registry
+	exports       exports
+	caughtUp      func() error // nil if /caughtupz is not served
+	fallbackReady func() error // nil if /readyz ignores the parameter "fallback"
 	// propagator reads and writes the trace context of API requests and messages.
 	propagator propagation.TextMapPropagator
 }

@@ -59,6 +59,8 @@ type Store struct {
 	own     map[string]*localWrite
 	pending map[state.NoteAccount]int // the number of writes in own
 	changed chan struct{}             // closed by each change
+	// restored holds the entries from Restore that are still in effect.
+	restored map[string]Note
 }
 
 // shardCache holds the entries of one shard.
@@ -105,6 +107,11 @@ func (b *Store) List(prefix string) []Note {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	found := map[string]Note{}
+	for key, n := range b.restored {
+		if strings.HasPrefix(key, prefix) {
+			found[key] = n
+		}
+	}
 	for _, s := range b.shards {
 		s.each(prefix, func(n Note) {
 			n = s.timeline.Note(n)
@@ -130,6 +137,10 @@ func (b *Store) Get(key string) (Note, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	n, ok := b.newestCommittedLocked(key)
+	if saved, exists := b.restored[key]; exists && (!ok || saved.At.After(n.At)) {
+		n = saved
+		ok = true
+	}
 	if o := b.own[key]; o != nil {
 		n = o.Note
 		ok = !o.deletes

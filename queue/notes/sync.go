@@ -173,6 +173,7 @@ func (b *Store) refresh(ctx context.Context) {
 	queries.Wait()
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.dropRestoredLocked(shards)
 	if len(shards) > 0 {
 		maps.DeleteFunc(b.shards, func(shard uint16, _ *shardCache) bool { return !known[shard] })
 	}

@@ -114,9 +114,14 @@ func (z *zoneWaitList) decide(id mail.MessageID, accept bool) (confirmed bool) {
 	return f.accepted
 }
 
-// isNewMessage reports whether the group submits a new message, for which a client is waiting.
+// isNewMessage reports whether the group submits a new message, for which a client is waiting. Mail from a fallback
+// queue has already been acknowledged, so it must never be withdrawn.
 func isNewMessage(g event.Group) bool {
-	return len(g.Events) > 0 && g.Events[0].Kind() == event.KindAccepted
+	if len(g.Events) == 0 {
+		return false
+	}
+	a, ok := g.Events[0].(*event.Accepted)
+	return ok && !slices.Contains(a.Rules, event.FallbackQueue)
 }
 
 // zoneWaiter is a committed group that is waiting for a second zone.

@@ -25,6 +25,8 @@ type Session struct {
 	// of the session is created.
 	Replica *queue.Leader
 	Message *state.Message
+	// Fallback is set if the message is in this node's fallback queue.
+	Fallback FallbackLog
 
 	ctx      context.Context
 	cancel   context.CancelFunc

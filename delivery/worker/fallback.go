@@ -1,0 +1,54 @@
+package worker
+
+import (
+	"quorumta/delivery/outcome"
+	"quorumta/internal/system/panics"
+	"quorumta/queue"
+)
+
+// isFallback reports whether the attempt is for a message in this node's fallback queue.
+func (a *Attempt) isFallback() bool { return a.session != nil && a.session.Fallback != nil }
+
+// claimFallback is the fencing check of such an attempt. It also makes the claim, so that a failure before the final
+// dot writes nothing.
+func (a *Attempt) claimFallback() error {
+	suspensions := a.pool.o.Suspensions
+	if suspensions.IsSuspended(a.site) || len(suspensions.Unsuspended(a.Message, a.recipients)) < len(a.recipients) {
+		return queue.ErrStale
+	}
+	return a.session.Fallback.Claim(a.recipients)
+}
+
+// recordFallback passes the verdicts to the fallback queue. Only the cluster fails or expires a recipient.
+func (a *Attempt) recordFallback(verdicts []outcome.Verdict) {
+	p := a.pool
+	id := a.Message.Accepted.ID
+	defer func() { _ = panics.Report(p.o.Log, "recording the outcome of "+string(id), recover()) }()
+	rules := p.rules.Load()
+	a.Took = p.o.Now().Sub(a.startedAt)
+	a.recordFailures(verdicts, rules.Retry)
+	var delivered []outcome.Verdict
+	var unsent, rejected []uint32
+	for i := range verdicts {
+		v := &verdicts[i]
+		if v.What == outcome.Failed {
+			rejected = append(rejected, v.Recipient)
+			v.What = outcome.Deferred
+		}
+		switch v.What {
+		case outcome.Delivered:
+			delivered = append(delivered, *v)
+		case outcome.Deferred, outcome.Returned:
+			unsent = append(unsent, v.Recipient)
+		}
+	}
+	now := a.leader.Now()
+	groups, _ := rules.Events(&a.Attempt, 0, delivered, now) // only a bounce can fail
+	for _, g := range groups {
+		if err := a.session.Fallback.Record(g.Events, g.Report); err != nil {
+			p.o.Log.ErrorContext(p.o.Records, "failed to record a delivery in the fallback queue; it stays in doubt", "id", id, "error", err)
+		}
+	}
+	a.session.Fallback.Finish(recipientsOf(verdicts), unsent, rejected)
+	a.logOutcome(verdicts, now)
+}

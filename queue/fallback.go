@@ -1,0 +1,63 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+
+	"quorumta/cluster"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/office"
+)
+
+// SubmitTo builds the event groups of a new message as Begin and Commit do, but passes them to store instead of a
+// shard. It needs no quorum. The calls of store do not overlap, and must not retain the content.
+func (q *Queue) SubmitTo(ctx context.Context, store func(event.Group) error, prefix func(mail.MessageID) []byte, content io.Reader, s Submission) error {
+	shards := slices.DeleteFunc(slices.Clone(q.members.Shards()), func(shard uint16) bool { return !q.mayImportTo(shard, false) })
+	if len(shards) == 0 {
+		return ErrNoMap
+	}
+	return q.intake.SubmitTo(ctx, store, shards[rand.N(len(shards))], prefix, content, s)
+}
+
+// FollowerOf is like Follower, but reads from view instead of a replica. view must be safe for concurrent use.
+func (q *Queue) FollowerOf(shard uint16, view office.View) *Leader {
+	o := *q.leaderOptions
+	o.View = func(uint16) office.View { return view }
+	return office.NewFollower(q.shards.ctx, &o, shard, 0)
+}
+
+// RestoreNotes puts shared entries that an earlier process knew into effect on this node, each until it is superseded
+// or its shard's leader has been reached.
+func (q *Queue) RestoreNotes(saved []Note) { q.notes.Restore(saved) }
+
+// HandoverID is like ImportID, but also fails if the shard would not accept the message now.
+func (q *Queue) HandoverID(ctx context.Context, original mail.MessageID) (mail.MessageID, error) {
+	id, err := q.ImportID(ctx, original)
+	if id == "" {
+		return "", err
+	}
+	if err := q.members.Accepting(id.Shard()); err != nil && !errors.Is(err, cluster.ErrShardRetiring) {
+		return "", err
+	}
+	return id, nil
+}
+
+// HandOver commits a group with the plaintext acceptance of a message and its outcomes so far. It is like Import, but
+// does not suspend the message. It may modify the events.
+func (q *Queue) HandOver(ctx context.Context, g event.Group) error {
+	for _, e := range g.Events {
+		if doubted, ok := e.(*event.Doubted); ok {
+			doubted.Hold = q.o.HoldDoubts
+		}
+	}
+	result, err := q.proposeImport(ctx, g)
+	if err == nil && !result.OK() {
+		err = fmt.Errorf("%w: the queue did not accept %s (result %q)", ErrRefused, g.ID, result)
+	}
+	return err
+}
