@@ -25,7 +25,7 @@ func Sources(path string) (dirs []string, err error) {
 	if _, err := os.Stat(path); err != nil {
 		return nil, err
 	}
-	if datadir.Is(path) {
+	if datadir.Is(path) || datadir.HasFallbackMail(path) {
 		dirs = append(dirs, path)
 	}
 	for _, parent := range []string{path, filepath.Join(path, store.AsideDir)} {

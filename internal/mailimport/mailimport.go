@@ -159,6 +159,11 @@ func (b *importRun) importMissing(ctx context.Context) error {
 			}
 		}
 	}
+	for _, im := range b.importers {
+		if err := im.importFallback(ctx); err != nil {
+			return fmt.Errorf("%s: %w", im.result.Directory, err)
+		}
+	}
 	return nil
 }
 

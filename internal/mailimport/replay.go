@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"quorumta/internal/fallback"
 	"quorumta/internal/mailimport/datadir"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -20,6 +21,8 @@ type replica struct {
 	shard *datadir.Shard
 	// logOnly ignores the stored state.
 	logOnly bool
+	// file has the content if the replica was built from the fallback queue, and is otherwise nil.
+	file *fallback.File
 
 	// changed holds the rows that the log has written. hidden and hiddenRanges mask stored rows.
 	changed      memory.Rows
@@ -36,14 +39,19 @@ type replica struct {
 	orphans map[mail.MessageID][]state.Record
 }
 
-// replay applies a shard's log to its stored state or, with logOnly, to an empty one. It includes entries that
-// may not have been committed, since their clients may have been acknowledged.
-func replay(shard *datadir.Shard, logOnly bool) *replica {
-	r := &replica{
+// newReplica returns a replica to which nothing has been applied.
+func newReplica(shard *datadir.Shard, logOnly bool) *replica {
+	return &replica{
 		shard: shard, logOnly: logOnly,
 		hidden: map[string]bool{}, contentAt: map[string]uint64{}, partial: map[mail.MessageID]bool{},
 		orphans: map[mail.MessageID][]state.Record{},
 	}
+}
+
+// replay applies a shard's log to its stored state or, with logOnly, to an empty one. It includes entries that
+// may not have been committed, since their clients may have been acknowledged.
+func replay(shard *datadir.Shard, logOnly bool) *replica {
+	r := newReplica(shard, logOnly)
 	var applied uint64
 	if !logOnly {
 		applied = shard.Applied()
@@ -206,6 +214,9 @@ func (r *replica) status(id mail.MessageID) (m *state.Message, err error) {
 
 // part returns part n of a message's content.
 func (r *replica) part(id mail.MessageID, n uint32) ([]byte, error) {
+	if r.file != nil {
+		return r.file.Part(id, n)
+	}
 	key := keys.NumberedKey(keys.Content, id, n)
 	if index, ok := r.contentAt[string(key)]; ok {
 		return r.partInLog(index, id, n)

@@ -28,6 +28,7 @@ import (
 	"quorumta/cluster/store/mark"
 	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/rows"
+	"quorumta/internal/fallback"
 )
 
 const (
@@ -84,7 +85,7 @@ func Open(path string) (*Dir, error) {
 	var logErr, stateErr error
 	d.log, logErr = d.openDatabase("log", 0)
 	d.state, stateErr = d.openDatabase("state", 1)
-	if logErr != nil && stateErr != nil {
+	if logErr != nil && stateErr != nil && !HasFallbackMail(path) {
 		return nil, errors.Join(logErr, stateErr)
 	}
 	d.report(errors.Join(logErr, stateErr))
@@ -150,6 +151,15 @@ func (d *Dir) manifestLength(slot uint16) (l filesystem.Length) {
 	}
 	return l
 }
+
+// HasFallbackMail reports whether the fallback queue in a data directory may hold mail.
+func HasFallbackMail(path string) bool {
+	files, err := fallback.Paths(vfs.Default, path)
+	return len(files) > 0 || err != nil
+}
+
+// Shard returns a shard, which is empty if the directory has no replica of it.
+func (d *Dir) Shard(id uint16) *Shard { return &Shard{d, id} }
 
 // noteWALKey records a key that was found in a WAL.
 func (d *Dir) noteWALKey(key []byte) {

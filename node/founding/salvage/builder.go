@@ -15,6 +15,7 @@ import (
 	"quorumta/cluster/identity"
 	"quorumta/cluster/store"
 	"quorumta/internal/config"
+	"quorumta/internal/fallback"
 	"quorumta/internal/system/atomicfile"
 	"quorumta/node/founding/inherited"
 	"quorumta/node/founding/setup"
@@ -103,7 +104,7 @@ func (db *dataBuilder) copyUnsettled() error {
 
 // installData moves the old data aside and the new data into place, resuming an interrupted call. The "id"
 // file leaves first and arrives last, so no node can start in between. The node's user owns all new files
-// before any is in place.
+// before any is in place. The fallback queue stays, so that the node hands it to the new cluster.
 func installData(f *config.File) error {
 	data, built, old := f.Data, filepath.Join(f.Data, buildDir), filepath.Join(f.Data, oldDataDir)
 	user, err := dataOwner(f)
@@ -114,7 +115,7 @@ func installData(f *config.File) error {
 		return fmt.Errorf("cannot make the node's user the owner of the new data: %w", err)
 	}
 	if _, err := os.Lstat(filepath.Join(built, oldDataMovedFile)); errors.Is(err, fs.ErrNotExist) {
-		names, err := listEntries(data, buildDir, copyDir, oldDataDir, setup.OwnerFile, keyring.File)
+		names, err := listEntries(data, buildDir, copyDir, oldDataDir, setup.OwnerFile, keyring.File, fallback.Dir)
 		if err != nil {
 			return err
 		}
