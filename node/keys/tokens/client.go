@@ -78,6 +78,11 @@ type client struct {
 	digest string
 	testAt time.Time
 
+	// own is the token from ownToken, which is renewed at ownDue. ownLock guards both.
+	own     record
+	ownDue  time.Time
+	ownLock chan struct{}
+
 	statusMu sync.Mutex // guards the rest
 	status   status
 	updated  chan struct{} // closed and replaced on each update
@@ -85,7 +90,7 @@ type client struct {
 
 // newClient returns a client for one token. It does nothing until run is called.
 func newClient(k *Keeper, name string, settings oauth.Client) *client {
-	return &client{Keeper: k, name: name, settings: settings, wake: make(chan struct{}, 1), updated: make(chan struct{})}
+	return &client{Keeper: k, name: name, settings: settings, wake: make(chan struct{}, 1), updated: make(chan struct{}), ownLock: make(chan struct{}, 1)}
 }
 
 // run renews the token as needed until ctx ends.
@@ -147,7 +152,7 @@ func (c *client) step(ctx, work context.Context) (wait time.Duration, err error)
 	c.scheduleTest(credentials.Digest())
 	if (c.lease != lease{}) && c.lease == c.store.committed.Turn && time.Since(c.leaseAt) < leaseStartWindow {
 		c.lease = lease{}
-		result := c.requestToken(work, credentials)
+		result := c.requestToken(work, credentials, c.store.committed)
 		c.finishTest(result.Error)
 		c.store.stageResult(result)
 		c.publish()
@@ -249,12 +254,12 @@ func (c *client) acquireLease(ctx context.Context, r record) error {
 	return c.store.write(ctx, r)
 }
 
-// requestToken requests a token and returns the resulting record, with a backoff if it failed.
-func (c *client) requestToken(ctx context.Context, credentials *oauth.Credentials) record {
+// requestToken requests a token and returns the record that follows r, with a backoff if it failed.
+func (c *client) requestToken(ctx context.Context, credentials *oauth.Credentials, r record) record {
 	if c.o.Transport != nil {
 		credentials.Transport = c.o.Transport
 	}
-	r, now := c.store.committed, c.o.Now()
+	now := c.o.Now()
 	token, err := credentials.Request(ctx, r.Refresh, now)
 	result := "granted"
 	if err != nil {
@@ -265,7 +270,7 @@ func (c *client) requestToken(ctx context.Context, credentials *oauth.Credential
 		c.o.Log.Info("OAuth token renewed", "token", c.name, "expires", now.Add(token.Life), "rejected", r.Rejected)
 		return record{
 			Serial: r.Serial + 1, Access: token.Access, Refresh: token.Refresh, Requested: now, Expires: now.Add(token.Life),
-			Credentials: c.digest, Replacement: r.Rejected,
+			Credentials: credentials.Digest(), Replacement: r.Rejected,
 		}
 	}
 	if r.Refresh != token.Refresh {

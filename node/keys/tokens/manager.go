@@ -34,6 +34,8 @@ type Options struct {
 	// Name is this node's name. Alive reports whether another node is responsive.
 	Name  string
 	Alive func(node string) bool
+	// Isolated, unless it is nil, reports whether this node delivers mail without a quorum.
+	Isolated func() bool
 	// Dir holds refresh tokens until the cluster has stored them.
 	Dir string
 	// Now returns the cluster's time.
@@ -132,6 +134,9 @@ func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
 	c := k.currentClients()[name]
 	if c == nil {
 		return "", errors.New("the OAuth credentials have been removed from the configuration")
+	}
+	if c.needsOwnToken() {
+		return c.ownToken(ctx)
 	}
 	s := c.awaitStatus(ctx, func(s *status) bool {
 		// A nearly expired token may be expired by the server's clock, and its successor is pending.
