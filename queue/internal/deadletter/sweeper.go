@@ -31,12 +31,6 @@ const (
 	reasonEvicted = "evicted"
 )
 
-// The kinds of clients whose messages a sweep deletes.
-const (
-	clientOwn       = "own"
-	clientUntrusted = "untrusted"
-)
-
 // Replicas reads this node's replicas; see query.Replicas.
 type Replicas interface {
 	View(shard uint16, f func(state.Reader)) error
@@ -60,6 +54,7 @@ type Sweeper struct {
 	o           Options
 	deadLetters metric.Int64UpDownCounter
 	deleted     metric.Int64Counter
+	ownEvicted  metric.Int64Counter
 }
 
 // NewSweeper returns a Sweeper and registers its metrics.
@@ -67,23 +62,24 @@ func NewSweeper(o Options) *Sweeper {
 	deadLetters, err1 := o.Meter.Int64UpDownCounter("quorumta_queue_dead_letters",
 		metric.WithDescription("Failed messages that are retained because their bounces failed too"))
 	deleted, err2 := o.Meter.Int64Counter("quorumta_queue_undelivered_deleted",
-		metric.WithDescription("Failed messages that were deleted although their senders had not been told; by reason (expired or evicted) and client (own or untrusted)"))
-	if err := errors.Join(err1, err2); err != nil {
+		metric.WithDescription("Failed messages that were deleted although their senders had not been told; by reason (expired or evicted)"))
+	ownEvicted, err3 := o.Meter.Int64Counter("quorumta_queue_own_undelivered_evicted",
+		metric.WithDescription("Failed messages of the relay's own clients that were evicted from the store of dead letters"))
+	if err := errors.Join(err1, err2, err3); err != nil {
 		o.Log.Warn("failed to register the metrics of dead letters", "error", err)
 	}
-	s := &Sweeper{o: o, deadLetters: deadLetters, deleted: deleted}
+	s := &Sweeper{o: o, deadLetters: deadLetters, deleted: deleted, ownEvicted: ownEvicted}
 	// Export 0, so that the first event shows as an increase.
 	s.deadLetters.Add(context.Background(), 0)
-	for _, client := range []string{clientOwn, clientUntrusted} {
-		s.countDeleted(reasonExpired, client, 0)
-		s.countDeleted(reasonEvicted, client, 0)
-	}
+	s.ownEvicted.Add(context.Background(), 0)
+	s.countDeleted(reasonExpired, 0)
+	s.countDeleted(reasonEvicted, 0)
 	return s
 }
 
 // countDeleted adds n to the counter of deleted messages.
-func (s *Sweeper) countDeleted(reason, client string, n int64) {
-	s.deleted.Add(context.Background(), n, metric.WithAttributes(attribute.String("reason", reason), attribute.String("client", client)))
+func (s *Sweeper) countDeleted(reason string, n int64) {
+	s.deleted.Add(context.Background(), n, metric.WithAttributes(attribute.String("reason", reason)))
 }
 
 // Leader is the leader of the shard that is swept.
@@ -214,11 +210,10 @@ func (s *Sweeper) findExcess(l Leader) (decisions []decision) {
 // dismiss returns the decision that ends the retention of a message whose sender has not been told.
 func (s *Sweeper) dismiss(u state.Undelivered, reason string) decision {
 	return decision{id: u.ID, event: &event.Dismissed{}, report: func() {
-		client := clientOwn
-		if isUntrusted(&u, s.o.Trusted) {
-			client = clientUntrusted
+		s.countDeleted(reason, 1)
+		if reason == reasonEvicted && !isUntrusted(&u, s.o.Trusted) {
+			s.ownEvicted.Add(context.Background(), 1)
 		}
-		s.countDeleted(reason, client, 1)
 		s.o.Log.Warn("a failed message is no longer retained, although its sender has not been told",
 			"id", u.ID, "reason", reason, "application", u.Owner, "size", u.Size, "dead_letter", u.IsDeadLetter())
 	}}
