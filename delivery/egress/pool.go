@@ -60,6 +60,8 @@ type Choice struct {
 	// Hosts lists the destination's hosts, for logins that name theirs. If it is nil, only the host names in
 	// the policy variables are known.
 	Hosts []hostpattern.Host
+	// Unlisted is set if the configuration does not route mail to the hosts. Only logins that name them apply.
+	Unlisted bool
 }
 
 // pick is like choose, but skips addresses that are in c.Avoid or have used up their warm-up quota. If none

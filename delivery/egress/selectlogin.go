@@ -22,10 +22,10 @@ var errMixedTokens = errors.New("the hosts of one router cannot use OAuth togeth
 
 // selectLogins sets the logins of cfg for the hosts and extends cfg.Key. If all hosts use the same login, the key
 // omits the host names, so that the destination stays the same when its hosts change.
-func (s *Settings) selectLogins(cfg *Config, f *policy.Facts, hosts []hostpattern.Host) error {
+func (s *Settings) selectLogins(cfg *Config, f *policy.Facts, hosts []hostpattern.Host, unlisted bool) error {
 	perHost := slices.ContainsFunc(s.Logins, func(l Login) bool { return l.PerHost })
 	if !slices.ContainsFunc(s.Logins, func(l Login) bool { return len(l.Hosts) > 0 }) && (!perHost || len(f.Hosts) < 2) {
-		login, key, err := s.matchLogin(f, hostpattern.Host{})
+		login, key, err := s.matchLogin(f, hostpattern.Host{}, unlisted)
 		cfg.Login = login
 		cfg.Key += key
 		return err
@@ -46,7 +46,7 @@ func (s *Settings) selectLogins(cfg *Config, f *policy.Facts, hosts []hostpatter
 		if perHost {
 			facts.Hosts = []string{h.Name}
 		}
-		l, key, err := s.matchLogin(&facts, h)
+		l, key, err := s.matchLogin(&facts, h, unlisted)
 		if err != nil {
 			return err
 		}
@@ -79,10 +79,10 @@ func joinLoginKeys(keys map[hostPort]string) (joined string) {
 }
 
 // matchLogin returns the first login that applies to f at host h, and its contribution to Config.Key. The login is
-// nil if no authentication applies.
-func (s *Settings) matchLogin(f *policy.Facts, h hostpattern.Host) (*Login, string, error) {
+// nil if no authentication applies. unlisted is Choice.Unlisted.
+func (s *Settings) matchLogin(f *policy.Facts, h hostpattern.Host, unlisted bool) (*Login, string, error) {
 	for i := range s.Logins {
-		if own := s.Logins[i].Hosts; len(own) > 0 && !hostpattern.Match(own, h) {
+		if own := s.Logins[i].Hosts; (len(own) > 0 || unlisted) && !hostpattern.Match(own, h) {
 			continue
 		}
 		takes, err := s.Logins[i].If.Eval(f)

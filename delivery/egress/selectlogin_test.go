@@ -52,3 +52,20 @@ func TestAdviceDoesNotLeakCredentials(t *testing.T) {
 		}
 	}
 }
+
+func TestUnlistedHostGetsOnlyCredentialsThatNameIt(t *testing.T) {
+	named := Login{Hosts: []string{"standby.example"}, User: "named"}
+	for _, logins := range [][]Login{{{User: "any"}}, {{User: "any"}, named}} {
+		for _, host := range []string{"standby.example", "other.example"} {
+			s := Settings{Logins: logins}
+			cfg, err := s.Evaluate(from("corp.example"), "m1", Choice{Hosts: []hostpattern.Host{{Name: host, Port: 25}}, Unlisted: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			want := len(logins) == 2 && host == "standby.example"
+			if got := cfg.LoginFor(host, 25); (got != nil) != want || (want && got.User != "named") {
+				t.Errorf("of %d logins, %s gets %+v", len(logins), host, got)
+			}
+		}
+	}
+}

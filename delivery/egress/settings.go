@@ -97,7 +97,7 @@ func (s *Settings) Evaluate(f *policy.Facts, id mail.MessageID, c Choice) (*Conf
 		cfg.Name = helo
 		cfg.Key += " helo=" + helo
 	}
-	if err := s.selectLogins(cfg, f, c.Hosts); err != nil {
+	if err := s.selectLogins(cfg, f, c.Hosts, c.Unlisted); err != nil {
 		return nil, fmt.Errorf("cannot select the relay credentials: %w", err)
 	}
 	return cfg, nil

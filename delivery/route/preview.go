@@ -23,6 +23,8 @@ type preview struct {
 	end func(Request, Decision)
 	// inherited holds the settings of the expansions that led to the current recipient.
 	inherited mail.Handling
+	// decider is the last router whose action did not decline or pass, with its host templates evaluated.
+	decider *router
 }
 
 // Journals reports whether any router specifies a journal archive.

@@ -84,7 +84,7 @@ type Step struct {
 type Request struct {
 	// Facts are the variables for conditions and expressions.
 	Facts *policy.Facts
-	// Hosts is an operator's routing override. It takes precedence over all routers.
+	// Hosts is an operator's routing override. It replaces the hosts of all routers.
 	Hosts []string
 	// Ancestors is the chain of aliases that led to the recipient, nearest first.
 	Ancestors []Ancestor
@@ -127,6 +127,12 @@ type Target struct {
 	Trace bool
 	// Weight is the weight of the upstream.
 	Weight int
+	// Unlisted is set if an operator has rerouted mail to a host that no router lists with this transport. It
+	// receives only the credentials that name it.
+	Unlisted bool
+
+	// replaced holds the MX destinations of rerouted mail, whose DANE and MTA-STS policies may raise TLS.
+	replaced []Target
 }
 
 // Host is one address of a host.
@@ -186,10 +192,4 @@ func (d Decision) markBogus(domain string, err error) Decision {
 // failed returns a Fail decision with the given reply.
 func failed(router string, code int, enhanced, text string) Decision {
 	return Decision{Kind: Fail, Router: router, Reply: mail.Reply{Code: code, Enhanced: enhanced, Text: text}}
-}
-
-// CheckHost validates the syntax of a host given by an operator.
-func CheckHost(host string) error {
-	_, err := New(Options{Routers: []Router{{Name: "rerouted", Hosts: [][]string{{host}}}}})
-	return err
 }

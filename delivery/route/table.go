@@ -266,18 +266,5 @@ func newRouter(r Router) (router, error) {
 	return checked, nil
 }
 
-// routeOverride routes to the hosts of an operator's routing override, in the given order.
-func (t *Table) routeOverride(ctx context.Context, hosts []string) Decision {
-	var groups [][]string
-	for _, host := range hosts {
-		groups = append(groups, []string{host})
-	}
-	r, err := newRouter(Router{Name: "rerouted", Hosts: groups})
-	if err != nil {
-		return deferred("rerouted", "4.3.5", "the hosts given to reroute are invalid; reroute the message again")
-	}
-	return t.routeByHosts(ctx, &r)
-}
-
 // canonicalHost returns a host name in lowercase and without a trailing dot.
 func canonicalHost(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }

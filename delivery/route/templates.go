@@ -24,6 +24,8 @@ type HostTemplates struct {
 type TransportInfo struct {
 	// Hosts is set if the transport connects to the router's hosts, and LMTP if it speaks LMTP.
 	Hosts, LMTP bool
+	// ImplicitTLS is set if it starts TLS before the greeting on every port.
+	ImplicitTLS bool
 }
 
 // defaultPort returns 24 for LMTP and 25 for SMTP.

@@ -53,7 +53,7 @@ func (w *walk) route(ctx context.Context) Decision {
 	}
 	switch {
 	case len(w.Hosts) > 0:
-		d := w.routeOverride(ctx, w.Hosts)
+		d := w.routeOverride(ctx)
 		w.addStep(d.Router, d.Kind, "rerouted by an operator")
 		return d
 	case len(w.Ancestors) > maxDepth:
@@ -183,6 +183,9 @@ func (w *walk) decide(ctx context.Context, r *router, facts *policy.Facts) Decis
 	}
 	d = w.runAction(ctx, r, facts)
 	d.NextHops = r.nextHops
+	if w.preview != nil && d.Kind != decline && d.Kind != pass {
+		w.preview.decider = r
+	}
 	return d
 }
 

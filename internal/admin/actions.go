@@ -128,7 +128,9 @@ func (s *Server) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*a
 	if err != nil {
 		return nil, err
 	}
-	return s.change(ctx, c, to)
+	done, err := s.change(ctx, c, to)
+	s.warnOfOlderNodes(done, q.Hosts)
+	return done, err
 }
 
 // resumeRestored releases all messages that are suspended because they were restored from a backup. Shards are

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/reroute"
 	"quorumta/mail"
 	"quorumta/queue"
 )
@@ -21,6 +22,9 @@ func (s *Server) reroutes(domain string) (list []api.Reroute) {
 
 // checkHosts returns an error if any of the hosts is not a usable next hop.
 func (s *Server) checkHosts(hosts []string) error {
+	if _, _, err := reroute.CutTLS(hosts); err != nil {
+		return invalid("%v", err)
+	}
 	for _, host := range hosts {
 		if len(strings.Fields(host)) != 1 {
 			return invalid("%q is not a valid host; use name, name:port, [address]:port or name/mx", host)
@@ -33,6 +37,16 @@ func (s *Server) checkHosts(hosts []string) error {
 		}
 	}
 	return nil
+}
+
+// protectedRerouteLevel is the format version from which on all nodes keep the protections of rerouted mail.
+const protectedRerouteLevel = 13
+
+// warnOfOlderNodes adds a warning to the result of a reroute, which may be nil, during an upgrade.
+func (s *Server) warnOfOlderNodes(done *api.Done, hosts []string) {
+	if level := s.node.Map().Level; done != nil && len(hosts) > 0 && level > 0 && level < protectedRerouteLevel {
+		done.Warn("the upgrade is not finished; nodes that run an older version reroute without requiring TLS, and defer the mail if you give a TLS mode")
+	}
 }
 
 // rerouteDomain sets a domain's routing override, or removes it if the request has no hosts.
@@ -52,7 +66,9 @@ func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Done, 
 	}
 	n := queue.Note{Key: s.sites.ReroutePrefix + domain, Value: strings.Join(q.Hosts, " "), By: by, Why: q.Reason, Until: timeOrZero(q.Until)}
 	if len(q.Hosts) > 0 {
-		return s.setEntry(ctx, n)
+		done, err := s.setEntry(ctx, n)
+		s.warnOfOlderNodes(done, q.Hosts)
+		return done, err
 	}
 	done, err := s.removeEntry(ctx, n.Key, by, q.Reason)
 	if err == nil && done.Changed == 0 {

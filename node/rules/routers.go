@@ -90,7 +90,7 @@ func (c *compiler) compileHosts(f *config.File, r *config.Router) route.HostTemp
 	}
 	for i := range f.Transports {
 		t := &f.Transports[i]
-		texts.Transports[t.Name] = route.TransportInfo{Hosts: t.NeedsHosts(), LMTP: t.LMTP != nil}
+		texts.Transports[t.Name] = route.TransportInfo{Hosts: t.NeedsHosts(), LMTP: t.LMTP != nil, ImplicitTLS: t.SMTP != nil && t.SMTP.TLS.Implicit}
 	}
 	return texts
 }

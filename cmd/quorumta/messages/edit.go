@@ -8,13 +8,15 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/delivery/route"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/reroute"
 	"quorumta/mail"
 )
 
 type rerouteCmd struct {
 	actionArgs
 	Host  []string `help:"Next hop to use: HOST, HOST:PORT, [IP]:PORT, or DOMAIN/mx to use the MX hosts of a domain. Repeat the flag to add fallback hosts." placeholder:"HOST"`
-	Clear bool     `help:"Undo an earlier reroute and return to normal routing."`
+	TLS   string   `name:"tls" help:"TLS mode for these hosts: off, try, require or verify. Default: what the normal route requires, so that mail waits if the hosts do not meet it." enum:",off,try,require,verify" default:"" placeholder:"MODE" xor:"tls"`
+	Clear bool     `help:"Undo an earlier reroute and return to normal routing." xor:"tls"`
 }
 
 // Run sets or clears the next-hop override of the selected messages.
@@ -28,7 +30,7 @@ func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 	}
 	return c.run(s, "reroute", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Done, error) {
-		return client.Reroute(ctx, api.RerouteRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, Hosts: c.Host, By: console.Whoami(), Reason: c.Why})
+		return client.Reroute(ctx, api.RerouteRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, Hosts: reroute.WithTLS(c.Host, c.TLS), By: console.Whoami(), Reason: c.Why})
 	})
 }
 

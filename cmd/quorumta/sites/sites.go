@@ -16,6 +16,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/value"
+	"quorumta/internal/system/reroute"
 )
 
 // Commands holds the subcommands of "quorumta site".
@@ -236,7 +237,8 @@ type rerouteCmd struct {
 	console.Target
 	Domain string   `arg:"" help:"Recipient domain whose mail to reroute."`
 	Host   []string `help:"Next hop to use: HOST, HOST:PORT, [IP]:PORT, or DOMAIN/mx to use the MX hosts of a domain. Repeat the flag to add fallback hosts." placeholder:"HOST"`
-	Clear  bool     `help:"Undo an earlier reroute and return to normal routing."`
+	TLS    string   `name:"tls" help:"TLS mode for these hosts: off, try, require or verify. Default: what the normal route requires, so that mail waits if the hosts do not meet it." enum:",off,try,require,verify" default:"" placeholder:"MODE" xor:"tls"`
+	Clear  bool     `help:"Undo an earlier reroute and return to normal routing." xor:"tls"`
 	For    string   `help:"How long to reroute the mail, such as 30m, 4h or 7d. Default: until removed with --clear." placeholder:"DURATION"`
 	Why    string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
@@ -256,7 +258,7 @@ func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 	text := fmt.Sprintf("domain %s: mail now goes %s; queued mail follows at its next attempt (to retry now: quorumta queue retry --domain %[1]s)", c.Domain, destination)
 	return console.Change(ctx, &c.Target, s, text, func(client *api.Client, ctx context.Context) (api.Done, error) {
-		return client.RerouteDomain(ctx, api.Reroute{Domain: c.Domain, Hosts: c.Host, Until: end, By: console.Whoami(), Reason: c.Why})
+		return client.RerouteDomain(ctx, api.Reroute{Domain: c.Domain, Hosts: reroute.WithTLS(c.Host, c.TLS), Until: end, By: console.Whoami(), Reason: c.Why})
 	})
 }
 

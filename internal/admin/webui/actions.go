@@ -49,7 +49,7 @@ var messageActions = map[string]messageAction{
 		},
 	},
 	"reroute": {
-		verb: "Reroute", done: "Rerouted", effect: "All remaining recipients are delivered through the hosts that you enter, regardless of the configured routers.", needsReason: true, hint: "Other operators can read this later.",
+		verb: "Reroute", done: "Rerouted", effect: "All remaining recipients are delivered through the hosts that you enter, regardless of the configured routers." + rerouteTLSNote, needsReason: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
 			done, err := c.Reroute(ctx, api.RerouteRequest{ID: id, Hosts: strings.Fields(strings.ReplaceAll(f.Get("hosts"), ",", " ")), Reason: f.Get("why")})
 			if err == nil && len(done.Skipped) == 0 {

@@ -9,6 +9,9 @@ import (
 	"quorumta/internal/admin/webui/presenter"
 )
 
+// rerouteTLSNote ends the description of a reroute.
+const rerouteTLSNote = " Mail keeps the TLS requirements of its normal route; to lower them, add /tls=require or /tls=try to each host."
+
 // currentReroute returns the routing override of the domain in the request path, or nil if there is none.
 func currentReroute(v *visit) (*api.Reroute, error) {
 	sites, err := v.api.Sites(v.Context(), v.PathValue("name"))
@@ -31,7 +34,7 @@ func (s *Server) previewReroute(v *visit) (page, error) {
 	}
 	f := form{
 		Question: presenter.Of("Reroute mail to ", presenter.Untrusted(name), "?"), To: v.URL.EscapedPath(), Back: presenter.SiteURL(name), CancelLabel: "Cancel", Button: "Reroute mail",
-		Effect: "All mail for this domain is sent through the hosts that you enter, regardless of routers and aliases. This applies to new mail, and to queued mail from its next attempt.",
+		Effect: "All mail for this domain is sent through the hosts that you enter, regardless of routers and aliases. This applies to new mail, and to queued mail from its next attempt." + rerouteTLSNote,
 		Fields: []field{hosts, {Name: "for", Label: "Duration", Choices: durationChoices}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Required: true}},
 		Hidden: []field{seen}, AuditNote: auditNotice(v),
 	}

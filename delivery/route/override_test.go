@@ -1,0 +1,108 @@
+package route
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"quorumta/internal/dns"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
+)
+
+func TestRerouteKeepsTheProtectionsOfTheNormalRoute(t *testing.T) {
+	transports := HostTemplates{Transports: map[string]TransportInfo{"wrapped": {ImplicitTLS: true}, "lmtp": {LMTP: true}}}
+	named := func(name, host string, r Router) Router {
+		r.Name = name
+		r.If = condition(t, fmt.Sprintf("rcpt.local == %q", name))
+		r.Find.Texts = transports
+		if host != "" {
+			r.Hosts = [][]string{{host}}
+		}
+		return r
+	}
+	routers := table(t,
+		named("bank", "nowhere.example", Router{TLS: TLSVerify, Transport: "bank", Say: RecipientSettings{Remove: []string{"X-Secret"}}}),
+		named("alias", "", Router{Redirect: &Redirect{Data: text(t, `"ann@x.example, bank@x.example"`)}}),
+		named("mx", "", Router{MX: true, TLS: TLSRequire, Demand: tlspolicy.Demand{DANE: tlspolicy.DANERequire}}),
+		named("smtps", "192.0.2.1:465", Router{}),
+		named("wrapped", "192.0.2.2", Router{Transport: "wrapped"}),
+		named("lmtp", "192.0.2.3", Router{Transport: "lmtp", TLS: TLSOff}),
+		named("box", "", Router{Accept: "maildir"}),
+		named("two", "", Router{Find: HostOptions{WaysOut: []Upstream{
+			{Hosts: [][]string{{"192.0.2.4"}}, Transport: "first", TLS: TLSRequire},
+			{Hosts: [][]string{{"192.0.2.5"}}, Transport: "second"},
+		}}}),
+		Router{Name: "broken", If: condition(t, `rcpt.local == "broken" && int(rcpt.domain) > 0`), Hosts: [][]string{{"192.0.2.6"}}},
+		Router{Name: "rest", Hosts: [][]string{{"192.0.2.7"}}},
+	)
+	for request, want := range map[string]string{
+		"bank 192.0.2.9":                   "verify bank unlisted X-Secret",
+		"bank 192.0.2.9/tls=try":           "try bank unlisted X-Secret",
+		"bank 192.0.2.7":                   "verify smtp X-Secret",
+		"alias 192.0.2.9":                  "verify smtp unlisted",
+		"mx 192.0.2.9":                     "require smtp unlisted dane",
+		"mx 192.0.2.9/tls=off":             "off smtp unlisted",
+		"smtps 192.0.2.9":                  "require smtp unlisted",
+		"wrapped 192.0.2.9":                "require smtp unlisted",
+		"lmtp 192.0.2.9":                   "try smtp unlisted",
+		"box 192.0.2.9":                    "try smtp unlisted",
+		"two 192.0.2.5":                    "require second",
+		"broken 192.0.2.9":                 "verify smtp unlisted dane",
+		"ann 192.0.2.5":                    "try smtp unlisted",
+		"ann 192.0.2.7":                    "try smtp",
+		"ann 192.0.2.7:2525":               "try smtp unlisted",
+		"ann 192.0.2.7 192.0.2.9":          "try smtp unlisted",
+		"bank 192.0.2.9/tls=none":          "deferred",
+		"bank 192.0.2.9/tls=off 192.0.2.8": "deferred",
+	} {
+		words := strings.Fields(request)
+		d := routers.Route(t.Context(), Request{Facts: facts(words[0] + "@slow.example"), Hosts: words[1:]})
+		got := []string{string(d.Target.TLS), d.Target.Transport}
+		if d.Kind == Defer {
+			got = []string{"deferred"}
+		}
+		if d.Target.Unlisted {
+			got = append(got, "unlisted")
+		}
+		if d.Target.Demand.DANE == tlspolicy.DANERequire {
+			got = append(got, "dane")
+		}
+		if got := strings.Join(append(got, d.Handling.Remove...), " "); got != want {
+			t.Errorf("%s: got %q, want %q", request, got, want)
+		}
+	}
+}
+
+// signedZone is a dane.Resolver in which every host has a TLSA record.
+type signedZone struct{}
+
+func (signedZone) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Origin, error) {
+	return nil, dns.Origin{Name: dns.Canonical(name), Secure: true}, nil
+}
+
+func (signedZone) LookupCNAME(context.Context, string) (dns.Origin, error) {
+	return dns.Origin{}, dns.ErrNoData
+}
+
+func (signedZone) LookupTLSA(context.Context, string, uint16) ([]dns.TLSA, dns.Origin, error) {
+	return []dns.TLSA{{Usage: 3, Selector: 1, Matching: 1, Data: make([]byte, 32)}}, dns.Origin{Secure: true}, nil
+}
+
+func TestRerouteHonorsThePublishedTLSPolicy(t *testing.T) {
+	routers := table(t, Router{Name: "mx", MX: true, Demand: tlspolicy.Demand{DANE: tlspolicy.DANEOn}})
+	for request, want := range map[string]TLSMode{
+		"a@bare.example 192.0.2.9":         TLSVerify,
+		"a@bare.example 192.0.2.9/tls=try": TLSTry,
+		"a@two.example 192.0.2.9":          TLSTry, // its MX records are not signed
+	} {
+		words := strings.Fields(request)
+		target := routers.Route(t.Context(), Request{Facts: facts(words[0]), Hosts: words[1:]}).Target
+		target.LookupTLSPolicy(t.Context(), &tlspolicy.Checker{Resolver: signedZone{}}, &mail.Envelope{})
+		if TLSMode(target.Policy.Mode) != want || !strings.HasSuffix(target.Key, string(want)) {
+			t.Errorf("%s: the mode is %s and the key %q, want %s in both", request, target.Policy.Mode, target.Key, want)
+		}
+	}
+}
