@@ -122,7 +122,7 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 // resendAll resends one retained message or the selected ones. A limited caller needs no privilege for it, because
 // it sends only to recipients that have already had a delivery attempt.
 func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.Done, error) {
-	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
+	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, OptOuts: s.optOuts}
 	to, err := s.parseTarget(ctx, r.By, q.ID, q.Selection, q.All)
 	if err != nil {
 		return nil, err
@@ -132,13 +132,16 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.D
 		return nil, err
 	}
 	t := newTally(q.DryRun)
+	var optedOut optOutList
 	err = s.queue.ResendAll(ctx, r, func(e queue.ResendEffect) {
+		optedOut.add(e.OptedOut...)
 		if e.Unknown || e.Skipped != "" {
 			t.add(e.Effect)
 		} else {
 			t.addRetained(&e.Original)
 		}
 	})
+	optedOut.report(t.Done)
 	switch {
 	case err != nil || t.Matched > 0:
 		return partialResult(t.Done, err)
@@ -146,7 +149,7 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.D
 		t.Warn("no dead letters match; any that were already resent or dismissed have left the list")
 		return t.Done, nil
 	case to.id == "":
-		t.Warn("no retained message matches; only keep.content retains mail that was delivered, or whose sender was notified")
+		t.Warn("no retained message matches; check the selection, and that keep.failed (for failed mail) or keep.content (for all mail) was set at the time")
 		return t.Done, nil
 	}
 	_, history, err := s.queue.Show(ctx, to.id)

@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
@@ -23,6 +25,9 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.D
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkNewRecipients(ctx, id, w); err != nil {
+		return nil, err
+	}
 	if !q.DryRun {
 		return changedOne(s.queue.Edit(ctx, id, w, by, q.Reason))
 	}
@@ -33,6 +38,22 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.D
 	t := newTally(true)
 	t.add(queue.Effect{ID: id, Message: m})
 	return s.explained(ctx, t), nil
+}
+
+// checkNewRecipients returns an error if an edit adds a recipient that has opted out.
+func (s *Server) checkNewRecipients(ctx context.Context, id mail.MessageID, w queue.EditRequest) error {
+	to := slices.Clone(w.Add)
+	for _, r := range w.Replace {
+		to = append(to, r.New)
+	}
+	if len(to) == 0 {
+		return nil
+	}
+	_, skipped, err := s.splitOptOuts(ctx, id, to)
+	if skipped.count > 0 {
+		return fmt.Errorf("%w: it adds %s", queue.ErrRefused, skipped.describe())
+	}
+	return err
 }
 
 // parseEdit parses the addresses in an edit request and returns the first error.
@@ -93,17 +114,28 @@ func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.Resent,
 	if err != nil {
 		return nil, err
 	}
-	if q.DryRun {
-		return s.previewResend(ctx, id, to)
+	to, skipped, err := s.splitOptOuts(ctx, id, to)
+	if err != nil {
+		return nil, err
 	}
-	resent, err := s.queue.Resend(ctx, id, to, by, q.Reason)
-	return &api.Resent{ID: resent, Done: *api.Changed(1)}, err
+	if len(to) == 0 {
+		return nil, fmt.Errorf("%w to %s", queue.ErrNotResent, skipped.describe())
+	}
+	out := &api.Resent{Done: *api.Changed(1)}
+	out.DryRun = q.DryRun
+	skipped.report(&out.Done)
+	if q.DryRun {
+		out.To, err = s.previewResend(ctx, id, to)
+	} else {
+		out.ID, err = s.queue.Resend(ctx, id, to, by, q.Reason)
+	}
+	return out, err
 }
 
 // parseResendRecipients parses the addresses in a resend request.
 func parseResendRecipients(texts []string) (to []mail.Address, err error) {
 	for _, text := range texts {
-		a, err := mail.ParseAddress(text)
+		a, err := mail.ParseAddress(TrimInvisible(text))
 		if err != nil || a.Domain == "" {
 			return nil, invalid("%q is not a valid email address; use the form user@domain", text)
 		}
@@ -112,16 +144,11 @@ func parseResendRecipients(texts []string) (to []mail.Address, err error) {
 	return to, nil
 }
 
-// previewResend returns the result of a dry run of resend.
-func (s *Server) previewResend(ctx context.Context, id mail.MessageID, to []mail.Address) (*api.Resent, error) {
+// previewResend returns the recipients for a dry run of resend.
+func (s *Server) previewResend(ctx context.Context, id mail.MessageID, to []mail.Address) (addresses []string, err error) {
 	recipients, err := s.queue.CheckResend(ctx, id, to)
-	if err != nil {
-		return nil, err
-	}
-	out := &api.Resent{Done: *api.Changed(1)}
-	out.DryRun = true
 	for _, r := range recipients {
-		out.To = append(out.To, r.Address.String())
+		addresses = append(addresses, r.Address.String())
 	}
-	return out, nil
+	return addresses, err
 }

@@ -3,8 +3,11 @@ package admin
 import (
 	"context"
 	"slices"
+	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
+	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -22,8 +25,12 @@ func (s *Server) addNotification(ctx context.Context, out *api.Show, history []s
 		n.Bounces = append(n.Bounces, api.Bounce{ID: b.ID, To: b.To.String(), State: api.BounceState(b.State), Reply: formatReply(b.Reply)})
 	}
 	u, err := s.queue.Undelivered(ctx, history[0].ID)
-	if u == nil {
+	if err != nil {
 		return err
+	}
+	if u == nil {
+		s.confirmRetention(ctx, out, history[0].ID)
+		return nil
 	}
 	n.Retained = true
 	n.DeadLetter = u.IsDeadLetter()
@@ -31,4 +38,20 @@ func (s *Server) addNotification(ctx context.Context, out *api.Show, history []s
 		out.RetainedUntil = optionalTime(until)
 	}
 	return nil
+}
+
+// confirmRetention clears out.RetainedUntil if a failed message has been dismissed or evicted, which its history does
+// not record.
+func (s *Server) confirmRetention(ctx context.Context, out *api.Show, id mail.MessageID) {
+	if out.RetainedUntil == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the history is shown even without a leader
+	defer cancel()
+	_ = s.queue.EachRetained(ctx, queue.RetainedQuery{ID: id}, func(page []queue.Retained) error {
+		if len(page) == 0 {
+			out.RetainedUntil = nil
+		}
+		return nil
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
@@ -22,6 +23,15 @@ type SuppressionValue struct {
 	EventID string `json:"event_id,omitempty"`
 }
 
+// errSuppressionsUnknown means that this node cannot tell whether an address is suppressed.
+var errSuppressionsUnknown = fmt.Errorf("%w: this node has not loaded the suppressions of all shards yet", queue.ErrUnavailable)
+
+// TrimInvisible removes spaces and invisible characters from both ends of an address, such as the byte-order mark
+// in the first row of a CSV file.
+func TrimInvisible(address string) string {
+	return strings.TrimFunc(address, func(r rune) bool { return r == ' ' || unicode.Is(unicode.Cf, r) })
+}
+
 // splitSuppressionKey returns the application and the normalized address in a key.
 func splitSuppressionKey(key string) (application, address string) {
 	application, address, _ = strings.Cut(strings.TrimPrefix(key, SuppressionKeys), "/")
@@ -35,7 +45,7 @@ func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]queue.Note, error
 		return nil, err
 	}
 	if !s.queue.NotesKnown() {
-		return nil, fmt.Errorf("%w: this node has not loaded the suppressions of all shards yet", queue.ErrUnavailable)
+		return nil, errSuppressionsUnknown
 	}
 	named := map[string]bool{}
 	for _, a := range addresses {
@@ -45,7 +55,7 @@ func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]queue.Note, error
 	return slices.DeleteFunc(slices.Clone(s.queue.Notes(SuppressionKeys)), func(n queue.Note) bool {
 		application, address := splitSuppressionKey(n.Key)
 		return (f.App != "" && !strings.EqualFold(application, f.App)) ||
-			(len(named) > 0 && !named[address]) ||
+			(len(named) > 0 && !named[TrimInvisible(address)]) ||
 			(f.Domain != "" && mail.Fold(address[strings.LastIndexByte(address, '@')+1:]) != domain) ||
 			(f.Since != nil && n.At.Before(f.Since.Time)) ||
 			(f.Until != nil && !n.At.Before(f.Until.Time))

@@ -138,12 +138,14 @@ func toEvents(t *queue.ApplicationEvent) []Event {
 // record's position is unknown. to lists the message's recipients.
 func recordEvents(id string, r state.Record, history []state.Record, to []string) []Event {
 	var tags map[string]string
+	var original mail.MessageID
 	if a, ok := history[0].Event.(*event.Accepted); ok {
 		tags = admin.Tags(a)
+		original = a.Resent.Of
 	}
 	var out []Event
 	for k, e := range admin.Events(r, to) {
-		one := Event{EventID: id, Tags: tags, Event: e}
+		one := Event{EventID: id, Tags: tags, ResentOf: original, Event: e}
 		if k > 0 && id != "" {
 			one.EventID += "." + strconv.Itoa(k)
 		}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/admin"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
@@ -253,12 +254,13 @@ func (s *Server) autoSuppress(ctx context.Context, application string, t *queue.
 		if err != nil || a.IsNull() || isAboutSender(t.History[0].Event, t.Event().Event, a) {
 			continue
 		}
-		if IsSuppressed(s.o.Queue, application, a) {
+		// A complaint replaces the entry that a bounce has caused, which a resend would ignore.
+		if old, ok := s.o.Queue.LookupNote(suppressionKey(application, a)); ok && (e.FeedbackType == "" || admin.IsOptOut(old)) {
 			continue
 		}
 		reason := e.Reply
 		if e.FeedbackType != "" {
-			reason = "complaint: " + e.FeedbackType
+			reason = admin.ComplaintReason + e.FeedbackType
 		}
 		n := queue.Note{Why: strings.ToValidUTF8(reason[:min(len(reason), maxReasonLen)], ""), Until: t.Event().At.Add(s.o.Suppress)}
 		if !n.Until.After(s.now()) {

@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/internal/admin"
 	"quorumta/internal/api/compose"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -322,14 +323,14 @@ func parseMailbox(path, text string) (mailbox, error) {
 	if len(text) > maxAddressBytes {
 		return mailbox{}, invalid("%s: the address is too long (%d bytes); the limit is %d", path, len(text), maxAddressBytes)
 	}
-	parsed, err := netmail.ParseAddress(text)
+	parsed, err := netmail.ParseAddress(admin.TrimInvisible(text))
 	if err != nil {
 		if !strings.Contains(text, "@") {
 			return mailbox{}, invalid("%s: the address has no domain", path)
 		}
 		return mailbox{}, invalid("%s: invalid address; use the form maria@campus.example or Maria <maria@campus.example>", path)
 	}
-	address, err := mail.ParseAddress(parsed.Address)
+	address, err := mail.ParseAddress(admin.TrimInvisible(parsed.Address))
 	if err == nil && address.Domain == "" {
 		err = errors.New("the address has no domain")
 	}

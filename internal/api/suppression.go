@@ -135,6 +135,10 @@ func (s *Server) suppressionEnd(ctx context.Context, q *SuppressionEnd) (*Done, 
 
 // EndSuppression removes an application's suppression of an address, and records who did so.
 func EndSuppression(ctx context.Context, q *queue.Queue, application, address, by string) error {
+	// Older versions stored an address with the invisible characters that parseMailbox removes.
+	if exact, err := mail.ParseAddress(address); err == nil && IsSuppressed(q, application, exact) {
+		return q.Unnote(ctx, suppressionKey(application, exact), by, "")
+	}
 	mailbox, err := parseMailbox("address", address)
 	if err != nil {
 		return err

@@ -59,3 +59,11 @@ func TestReplyAboutTheSenderSuppressesNobody(t *testing.T) {
 		}
 	}
 }
+
+func TestInvisibleCharactersAreNotPartOfAnAddress(t *testing.T) {
+	for _, text := range []string{"\ufeffann@far.example", "ann@far.example\u200b", "Ann <\ufeffann@far.example>"} {
+		if got, err := parseMailbox("address", text); err != nil || got.Address.Key() != "ann@far.example" {
+			t.Errorf("parseMailbox(%q) = %q, %v", text, got.Address, err)
+		}
+	}
+}

@@ -197,6 +197,8 @@ type Event struct {
 	EventID string `json:"event_id"`
 	// Tags are the tags that the message was sent with.
 	Tags map[string]string `json:"tags,omitempty"`
+	// ResentOf is the original message, in every event of a copy that an operator has resent.
+	ResentOf mail.MessageID `json:"resent_of,omitempty"`
 	admin.Event
 }
 

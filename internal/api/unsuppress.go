@@ -2,9 +2,9 @@ package api
 
 import (
 	"context"
-	"strings"
 	"time"
 
+	"quorumta/internal/admin"
 	"quorumta/mail"
 	"quorumta/queue"
 )
@@ -14,7 +14,7 @@ import (
 func EndMistakenSuppression(ctx context.Context, q *queue.Queue, application string, a mail.Address, age time.Duration) error {
 	const clockTolerance = 5 * time.Second
 	n, ok := q.LookupNote(suppressionKey(application, a))
-	if !ok || suppressionOf(n).EventID == "" || strings.HasPrefix(n.Why, "complaint: ") || q.Time().Sub(n.At) > age+clockTolerance {
+	if !ok || admin.IsOptOut(n) || q.Time().Sub(n.At) > age+clockTolerance {
 		return nil
 	}
 	return q.Unnote(ctx, n.Key, "circuit breaker", "the next hop was rejecting every recipient")

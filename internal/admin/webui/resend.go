@@ -80,5 +80,8 @@ func (s *Server) submitResend(v *visit) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
+	if len(resent.Warnings) > 0 {
+		return problem(http.StatusOK, "Resent as "+string(resent.ID)+", but not to all recipients", resent.Warnings...), nil
+	}
 	return page{to: presenter.MessageURL(string(resent.ID))}, nil
 }
