@@ -37,10 +37,19 @@ func open(t *testing.T, shards int, o Options) *testQueue {
 // openOn is like open, but uses the given file system.
 func openOn(t *testing.T, fs vfs.FS, shards int, o Options) *testQueue {
 	t.Helper()
+	return openWith(t, cluster.Options{Shards: shards, FS: fs}, o)
+}
+
+// openWith is like open, but takes the settings of the node.
+func openWith(t *testing.T, c cluster.Options, o Options) *testQueue {
+	t.Helper()
 	if o.Log == nil {
 		o.Log = slog.New(slog.NewTextHandler(t.Output(), nil))
 	}
-	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: shards, Dir: "data", FS: fs, Log: o.Log})
+	c.Name = "n1"
+	c.Dir = "data"
+	c.Log = o.Log
+	node, err := cluster.Open(c)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,4 +23,4 @@ routers:
   - {name: smarthost, if: env.MAIL_SMARTHOST != "", hosts: ["${env.MAIL_SMARTHOST:-localhost}"]}
   - {name: internet, mx: {}, ignore_target_hosts: [private]}
 next_hop_check: {interval: 15m}
-keep: {free_disk: 500MB}
+keep: {failed: 7d, free_disk: 500MB}

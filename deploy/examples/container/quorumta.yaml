@@ -19,6 +19,7 @@ tls: {cert: n1/mx.pem, key: n1/mx.key}
 hostname: "${env.RELAY_NAME}"
 postmaster: "${env.RELAY_ADMIN}"
 next_hop_check: {interval: 15m}
+keep: {failed: 7d}
 nets: {apps: "${env.RELAY_NETS}"}
 lists: {senders: "${env.RELAY_SENDERS}"}
 lookups: [{name: apps, pairs: "${env.RELAY_LOGINS:-}"}]

@@ -210,6 +210,7 @@ func (r *release) createMissing(ctx context.Context, in installation, f *config.
 	}
 	if in.state == nil && in.oldFirst == "" && state[keyBootstrap] == bootstrapAllowed {
 		state[keyNextHopCheck] = nextHopCheckInterval
+		state[keyKeepFailed] = keepFailedPeriod
 	}
 	if in.oldFirst != "" {
 		trusts, err := r.keepOldConfig(ctx)

@@ -85,6 +85,9 @@ func TestOnlyNewReleasesCheckNextHops(t *testing.T) {
 		if got := f.state()[keyNextHopCheck]; (got != "") != (name == "new") {
 			t.Errorf("%s release: the interval is %q", name, got)
 		}
+		if got := f.state()[keyKeepFailed]; (got != "") != (name == "new") {
+			t.Errorf("%s release: keep.failed is %q", name, got)
+		}
 	}
 }
 
