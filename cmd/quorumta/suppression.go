@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -10,7 +11,6 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
-	"quorumta/queue/search/words"
 )
 
 // suppressionCommands holds the subcommands of "quorumta suppression".
@@ -26,7 +26,7 @@ type suppressionFlags struct {
 	App       string   `help:"Select the suppressions of this application." aliases:"application" placeholder:"NAME"`
 	Domain    string   `help:"Select the addresses in this domain."`
 	Since     string   `help:"Select the addresses that were suppressed since this time, such as 2h (two hours ago), 14:03 or 2026-12-03T14:03." placeholder:"TIME"`
-	Until     string   `help:"Select the addresses that were suppressed before this time." placeholder:"TIME"`
+	Until     string   `help:"Select the addresses that were suppressed before this time, or up to the end of this day." placeholder:"TIME"`
 }
 
 // Validate rejects empty flags, which would select more than intended. kong calls it after parsing.
@@ -36,11 +36,7 @@ func (*suppressionFlags) Validate(k *kong.Context) error {
 
 // parseFilter converts the flags into a filter.
 func (c *suppressionFlags) parseFilter() (api.SuppressionFilter, error) {
-	since, err := parseMomentFlag("since", c.Since)
-	if err != nil {
-		return api.SuppressionFilter{}, err
-	}
-	until, err := parseMomentFlag("until", c.Until)
+	since, until, err := console.Between(c.Since, c.Until, time.Now())
 	return api.SuppressionFilter{App: c.App, Addresses: c.Addresses, Domain: c.Domain, Since: since, Until: until}, err
 }
 
@@ -101,6 +97,7 @@ func (c *suppressionRemoveCmd) Run(ctx context.Context, s console.Streams) error
 		return err
 	}
 	defer client.Close()
+	console.PrintSelection(s, "suppressions", describeSuppressionFilter(filter))
 	done, err := client.RemoveSuppressions(ctx, api.SuppressionRemoveRequest{
 		SuppressionFilter: filter, All: c.All, DryRun: c.DryRun, By: console.Whoami(), Reason: c.Why,
 	})
@@ -114,14 +111,23 @@ func (c *suppressionRemoveCmd) Run(ctx context.Context, s console.Streams) error
 	return console.PrintResult(s, c.JSON, done, text, err)
 }
 
-// parseMomentFlag parses a flag that names a past time. It returns nil if the flag is empty.
-func parseMomentFlag(name, text string) (*api.Time, error) {
-	if text == "" {
-		return nil, nil
+// describeSuppressionFilter returns how each part of a filter is interpreted.
+func describeSuppressionFilter(f api.SuppressionFilter) (filters []string) {
+	const layout = "2006-01-02 15:04 MST"
+	if len(f.Addresses) > 0 {
+		filters = append(filters, "address "+strings.Join(f.Addresses, " or "))
 	}
-	t, _, err := words.ParseTime(text, time.Now())
-	if err != nil {
-		return nil, console.UsageError{Text: "--" + name + ": " + err.Error()}
+	if f.App != "" {
+		filters = append(filters, "application "+f.App)
 	}
-	return &api.Time{Time: t}, nil
+	if f.Domain != "" {
+		filters = append(filters, "domain "+f.Domain)
+	}
+	if f.Since != nil {
+		filters = append(filters, "added since "+f.Since.Format(layout))
+	}
+	if f.Until != nil {
+		filters = append(filters, "added before "+f.Until.Format(layout))
+	}
+	return filters
 }

@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,9 @@ type actionArgs struct {
 	All    bool     `help:"Apply to every message in the queue. Required unless you select messages by ID or with flags such as --sender."`
 	DryRun bool     `help:"Show which messages would change and which would be skipped, without changing anything. In JSON output, \"changed\" then counts the messages that would change."`
 	Why    string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+
+	// among names the mail from which the command selects, unless that is all queued mail.
+	among string
 }
 
 // request sends a queue command for one message or, if id is "", for the selection.
@@ -71,6 +75,7 @@ func (c *actionArgs) run(s console.Streams, name string, send request) error {
 	defer client.Close()
 	var total api.Done
 	if len(ids) == 0 {
+		console.PrintSelection(s, cmp.Or(c.among, "queued messages"), c.describe(sel, time.Now()))
 		total, err = send(client, "", sel)
 	}
 	for _, id := range ids {
@@ -143,7 +148,9 @@ func (c *releaseCmd) Run(ctx context.Context, s console.Streams) error {
 	if !c.Restored {
 		return c.apply(ctx, s, api.ActionRelease)
 	}
+	c.among = "restored messages"
 	if len(c.IDs) == 0 && c.selection == (selection{}) && !c.DryRun {
+		console.PrintSelection(s, c.among, nil)
 		return console.Change(ctx, &c.Target, s, "delivery of restored mail has resumed", func(client *api.Client, ctx context.Context) (api.Done, error) {
 			return client.Resume(ctx, api.ResumeRequest{By: console.Whoami(), Reason: c.Why})
 		})

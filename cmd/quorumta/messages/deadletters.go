@@ -62,6 +62,7 @@ func (c *dismissCmd) Help() string {
 
 // Run deletes the selected dead letters.
 func (c *dismissCmd) Run(ctx context.Context, s console.Streams) error {
+	c.among = "dead letters"
 	return c.run(s, "dismiss", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Done, error) {
 		return client.Dismiss(ctx, api.DismissRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, By: console.Whoami(), Reason: c.Why})
 	})

@@ -44,6 +44,8 @@ func printNotification(s console.Streams, show *api.Show) {
 		fmt.Fprintln(s.Out, "dead letter: it can be resent until", show.RetainedUntil.Format(time.RFC3339))
 	case n.DeadLetter:
 		fmt.Fprintln(s.Out, "dead letter: it can be resent")
+	case show.RetainedUntil != nil:
+		fmt.Fprintln(s.Out, "retained: it can be resent until", show.RetainedUntil.Format(time.RFC3339))
 	}
 }
 

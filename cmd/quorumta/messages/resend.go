@@ -31,7 +31,8 @@ type resendCmd struct {
 func (c *resendCmd) Help() string {
 	return "The selection flags select retained messages instead of queued ones. --domain and --search also restrict the recipients. " +
 		"Recipients that have been resent before are skipped, so it is safe to repeat the command. " +
-		"The exception is a single message ID without --failed or --dead-letters, which is always sent."
+		"The exception is a single message ID without --failed or --dead-letters, which is sent again. " +
+		"Recipients that have unsubscribed or complained are always skipped."
 }
 
 // Validate rejects an empty ID, as an unset shell variable produces, because --failed would then select all
@@ -50,11 +51,14 @@ func (c *resendCmd) Run(ctx context.Context, s console.Streams) error {
 		args.IDs = append([]string{c.ID}, c.More...)
 	}
 	only := ""
+	args.among = "retained messages"
 	switch {
 	case c.Failed:
 		only = api.OnlyFailed
+		args.among = "failed recipients of retained messages"
 	case c.DeadLetters:
 		only = api.OnlyDeadLetters
+		args.among = "dead letters"
 	case len(args.IDs) == 1:
 		return c.resendOne(ctx, s, args)
 	case len(c.To) > 0:
@@ -82,7 +86,16 @@ func (c *resendCmd) resendOne(ctx context.Context, s console.Streams, args *acti
 		}
 	}
 	q := api.ResendRequest{ID: ids[0], To: c.To, DryRun: c.DryRun, By: console.Whoami(), Reason: c.Why}
-	resend := func(client *api.Client, ctx context.Context) (*api.Resent, error) { return client.Resend(ctx, q) }
+	resend := func(client *api.Client, ctx context.Context) (*api.Resent, error) {
+		resent, err := client.Resend(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		for _, line := range resent.Notes() {
+			fmt.Fprintln(s.Err, console.OneLine(line))
+		}
+		return resent, nil
+	}
 	return console.Query(ctx, &c.Target, s, resend, func(resent *api.Resent) error {
 		if c.DryRun {
 			_, err := fmt.Fprintf(s.Out, "resend would queue %s again for %s (dry run)\n", q.ID, console.OneLine(strings.Join(resent.To, ", ")))

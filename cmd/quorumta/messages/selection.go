@@ -1,9 +1,11 @@
 package messages
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/alecthomas/kong"
 
@@ -11,6 +13,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/value"
 	"quorumta/queue/query"
+	"quorumta/queue/search/words"
 )
 
 // selection holds the flags that select messages. A message must match all of them.
@@ -63,4 +66,30 @@ func (c *selection) parseSelection() (api.Selection, error) {
 		s.OlderThan = age
 	}
 	return s, nil
+}
+
+// describe returns how each filter is interpreted. parsed is the result of parseSelection.
+func (c *selection) describe(parsed api.Selection, now time.Time) []string {
+	search, err := words.Parse(c.Search, now)
+	if err != nil { // the node reports it
+		return []string{"an invalid search"}
+	}
+	if c.Age != "" {
+		search.Terms = append(search.Terms, words.Term{Kind: words.Accepted, Until: now.Add(-parsed.OlderThan)})
+	}
+	filters := search.Describe()
+	for i, t := range search.Terms {
+		if t.Kind == words.Accepted {
+			filters[i] += cmp.Or(t.Until, t.From).Format(" MST")
+		}
+	}
+	for _, flag := range []struct{ meaning, value string }{
+		{"application", c.App}, {"login", c.Login}, {"sender", c.Sender}, {"recipient domain", parsed.Domain},
+		{"state", c.State}, {"encryption key", c.Key}, {"condition", c.If},
+	} {
+		if flag.value != "" {
+			filters = append(filters, flag.meaning+" "+flag.value)
+		}
+	}
+	return filters
 }
