@@ -219,6 +219,7 @@ func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *wa
 		Above:    above,
 
 		Treatments: t.actions.List, Application: s.state.app.Event(), Assigned: t.assigned(), Inputs: string(s.acceptedInputs(t, withSubject)),
+		OwnClient: s.IsOwnClient(),
 	}
 	submission.Journal, err = s.buildJournalReport(t, &submission, upload, edits)
 	if err != nil {
