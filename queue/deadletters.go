@@ -59,6 +59,12 @@ func (q *Queue) newLeaderTask() func(context.Context, *Leader) {
 	}
 }
 
+// IsOwnMail reports whether a message comes from one of our clients or from the relay itself. Older format versions do
+// not record that, so the client's address counts too.
+func (q *Queue) IsOwnMail(a *event.Accepted) bool {
+	return a.OwnClient || a.Client.Login != "" || a.Client.IP == "" || q.o.TrustedClient == nil || q.o.TrustedClient(a.Client.IP)
+}
+
 // DeadLetterExpiry returns when a dead letter is deleted, or the zero time while one of its bounces is queued.
 func (q *Queue) DeadLetterExpiry(u *state.Undelivered) time.Time {
 	if u.Waiting > 0 {

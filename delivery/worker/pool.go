@@ -22,6 +22,7 @@ import (
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/suspension"
 	"quorumta/delivery/window"
+	"quorumta/internal/mailflow"
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -44,7 +45,7 @@ type Dispatcher interface {
 	PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool)
 }
 
-// Options configures a Pool. All fields except Propagator and Delegation are required.
+// Options configures a Pool. All fields except Flow, Propagator and Delegation are required.
 type Options struct {
 	Dispatcher Dispatcher
 	// Process identifies this run of the node in claims.
@@ -55,6 +56,7 @@ type Options struct {
 	Suspensions *suspension.Watcher
 	Failures    *failures.Table
 	Meters      *meters.Meters
+	Flow        *mailflow.Record
 	// Recorders commits outcomes in the background. Records is canceled when uncommitted outcomes must be
 	// abandoned.
 	Recorders *crew.Pool

@@ -203,6 +203,7 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 	ctx := trace.ContextWithSpanContext(a.pool.o.Records, a.spanContext)
 	accepted := &a.Message.Accepted
 	a.pool.o.Meters.Duration.Record(ctx, a.Took.Seconds())
+	a.recordFlow(verdicts)
 	lines := a.pool.o.Log.Enabled(ctx, slog.LevelInfo)
 	for i := range verdicts {
 		v := &verdicts[i]

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/system/dependency"
 	"quorumta/mail"
 )
 
@@ -89,7 +90,7 @@ func (c Chain) callRcptFilters(ctx context.Context, m *Mail, facts *policy.Facts
 		}
 		switch {
 		case err != nil && !n.FailOpen:
-			return none, fmt.Errorf("filter %s: %w", n.Name, err)
+			return none, blame(ctx, n.Name, err)
 		case err == nil && (d.Do == policy.Reject || d.Do == policy.Defer):
 			d.Rule = n.Name
 			n.meter.count(outcomeRcptRefused)
@@ -148,4 +149,9 @@ func (m *Mail) withoutRecipients(skipped []mail.Address) *Mail {
 	subset := *m
 	subset.Envelope.Recipients = slices.DeleteFunc(slices.Clone(m.Envelope.Recipients), func(r mail.Recipient) bool { return slices.Contains(skipped, r.Address) })
 	return &subset
+}
+
+// blame returns err as a failure of the named filter.
+func blame(ctx context.Context, name string, err error) error {
+	return dependency.Blame(ctx, dependency.ID{Kind: dependency.Filter, Name: name}, fmt.Errorf("filter %s: %w", name, err))
 }

@@ -3,7 +3,6 @@ package filter
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"sync"
@@ -131,7 +130,7 @@ func (s *Scans) Finish(ctx context.Context, content func() (io.Reader, error)) (
 		case x.err != nil && x.FailOpen:
 			out.Skipped[x.Name] = x.err
 		case x.err != nil && !decided:
-			return nil, fmt.Errorf("filter %s: %w", x.Name, x.err)
+			return nil, blame(ctx, x.Name, x.err)
 		}
 	}
 	return out, nil

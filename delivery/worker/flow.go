@@ -1,0 +1,115 @@
+package worker
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/outcome"
+	"quorumta/delivery/site"
+	"quorumta/internal/mailflow"
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+// RecordWaiting reports recipients as deferred if they have to wait, untried, for MX hosts that are failing.
+func (a *Attempt) RecordWaiting(s *site.Site, recipients []uint32, cause site.Failure) {
+	a.site = s
+	a.setHost(cause)
+	a.recordFlow(siteVerdicts(s, recipients, outcome.Deferred, cause))
+}
+
+// recordFlow adds verdicts to the totals from which alerts are derived. It leaves out everyday failures, and the mail
+// that the relay has generated itself.
+func (a *Attempt) recordFlow(verdicts []outcome.Verdict) {
+	flow := a.pool.o.Flow
+	accepted := &a.Message.Accepted
+	if flow == nil || accepted.Originator() == mail.RelayApplication() {
+		return
+	}
+	from := accepted.Envelope.From
+	shared := mailflow.Mail{Untrusted: !a.pool.o.Queue.IsOwnMail(accepted), Application: accepted.Owner().String(), Sender: mail.Fold(from.String())}
+	for i := range verdicts {
+		v := &verdicts[i]
+		if v.What == outcome.Returned || (!v.HopRefused && mailflow.IsEveryday(v.Reply, v.Class)) {
+			continue
+		}
+		to := &a.Message.Recipients[v.Recipient]
+		x := mailflow.Result{Mail: shared, Message: string(accepted.ID), To: to.Address, FirstTried: to.FirstFailed}
+		x.Router = cmp.Or(v.Router, a.Router)
+		x.Domain = mail.Fold(to.Address.Domain)
+		x.Outside = !isRelatedDomain(x.Domain, mail.Fold(from.Domain))
+		x.Provider = a.provider()
+		if v.What != outcome.Delivered {
+			x.Failure = a.flowFailure(v, &x.Mail)
+		}
+		flow.Add(x, time.Now())
+	}
+}
+
+// isRelatedDomain reports whether two domains are equal, or one is a subdomain of the other.
+func isRelatedDomain(a, b string) bool {
+	return a == b || strings.HasSuffix(a, "."+b) || strings.HasSuffix(b, "."+a)
+}
+
+// provider returns the name of the operator of the attempt's MX hosts, or "" if the next hop is configured.
+func (a *Attempt) provider() string {
+	switch {
+	case a.site == nil && a.MX:
+		return a.Host
+	case a.site == nil || a.site.HasConfiguredHosts() || len(a.hosts) == 0:
+		return ""
+	}
+	first := a.hosts[0].Name // hosts of equal preference are shuffled
+	for i := range a.hosts {
+		first = min(first, a.hosts[i].Name)
+	}
+	return cmp.Or(a.site.Provider(), first)
+}
+
+// flowFailure returns the cause of a negative verdict. It sets the provider of m if routing has failed for the
+// recipient's domain.
+func (a *Attempt) flowFailure(v *outcome.Verdict, m *mailflow.Mail) *mailflow.Failure {
+	f := &mailflow.Failure{Error: v.Kind.String(), Queued: v.What != outcome.Failed && !v.Expired}
+	f.UnknownDomain = mailflow.IsUnknownDomain(v.Reply) && m.Router != "" && !v.HopRefused
+	f.Reply = breaker.Quote(v.Reply)
+	if a.mayQuoteMessage(v) {
+		f.Reply = breaker.Quote(mailflow.WithoutSubject(v.Reply, a.Message.Accepted.Subject))
+	}
+	switch {
+	case v.Kind == event.ErrorInternal:
+		f.Local = true
+		m.Provider = ""
+	case v.Kind == event.ErrorRouting:
+		f.Source = strings.TrimSpace("router " + m.Router)
+		if v.Reply.Enhanced == "4.4.3" {
+			f.Source = "DNS resolver"
+		}
+		if strings.Contains(v.Reply.Text, " "+m.Domain) {
+			m.Provider = m.Domain
+		}
+		f.Local = f.Queued && m.Provider == "" && !f.UnknownDomain
+	case a.Host == "":
+		f.Source = "transport " + a.Transport
+	default:
+		f.Source = "next hop " + a.Host
+	}
+	if a.site != nil && m.Provider == "" && !f.Local {
+		f.Site = a.site.Key()
+	}
+	return f
+}
+
+// mayQuoteMessage reports whether the author of a verdict's reply may have seen the message.
+func (a *Attempt) mayQuoteMessage(v *outcome.Verdict) bool {
+	switch v.Kind {
+	case event.ErrorRouting:
+		return v.Reply.Enhanced == "4.3.5" // the error of an expression
+	case event.ErrorRecipient:
+		return len(a.hosts) == 0 || a.repliesAfterContent
+	case event.ErrorLost:
+		return v.Reply.Code != 0
+	}
+	return v.Kind == event.ErrorContent || v.Kind == event.ErrorQuota
+}

@@ -1,0 +1,294 @@
+package mailflow
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+const (
+	// An incident needs minFailures distinct recipients in minMessages messages, or massFailures in any number.
+	minFailures  = 5
+	minMessages  = 3
+	massFailures = 20
+	// recoveryRun is the number of successes in a row that outdate the failures before them.
+	recoveryRun = 3
+	// recentPeriod is how long failures count nevertheless, so that luck does not end a partial outage.
+	recentPeriod = time.Minute
+	// failureTTL is how long a failure counts if no mail follows. A nightly job tries again within it.
+	failureTTL = 25 * time.Hour
+	// A domain or provider matters if it gets majorPercent of all mail, or minorPercent if it has begun to refuse it.
+	majorPercent = 25
+	minorPercent = 10
+	// coverPercent is the share of an incident's failures that a scope must contain to describe it.
+	coverPercent = 90
+)
+
+// Incident is a scope in which most recent mail does not get through.
+type Incident struct {
+	Scope
+	// Failed of the scope's Total results since the time Since are failures.
+	Failed, Total int
+	Since         time.Time
+	// Failure is the latest of the commonest kind, and Example its mail.
+	Failure Failure
+	Example Mail
+	// NewSender is set if all failures are those of one sender whose mail has never got through.
+	NewSender bool
+}
+
+// Context is what the caller of Incidents knows. Its functions must not use the Record.
+type Context struct {
+	Now time.Time
+	// IsOpen reports whether a scope has an alert.
+	IsOpen func(Scope) bool
+	// Sites has the keys of the next hops that are known to be failing, and whether each has an alert yet.
+	Sites map[string]bool
+	// IsQueued reports whether mail for a domain may still be queued.
+	IsQueued func(domain string) bool
+}
+
+// Incidents returns the open incidents that continue, followed by new ones for the failures that those do not
+// explain. Failures that an alert covers never start another incident, even after that alert has ended.
+func (r *Record) Incidents(c Context) []Incident {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	j := judge{Context: c, record: r}
+	var troubled, candidates []*window
+	for _, kind := range kinds {
+		first := len(troubled)
+		for _, w := range r.windows[kind] {
+			w.expire(c.Now)
+			if w.failures > 0 {
+				troubled = append(troubled, w)
+			}
+		}
+		slices.SortFunc(troubled[first:], func(a, b *window) int { return cmp.Compare(a.scope.String(), b.scope.String()) })
+	}
+	for _, w := range troubled {
+		if w.failures < minFailures {
+			continue
+		}
+		if !c.IsOpen(w.scope) {
+			candidates = append(candidates, w)
+		} else if episode := j.findEpisode(j.currentSamples(w)); episode != nil {
+			j.report(w, episode)
+		}
+	}
+	for _, w := range troubled {
+		j.markReported(w)
+	}
+	for _, w := range candidates {
+		if episode := j.findNewEpisode(w); episode != nil {
+			j.report(j.narrow(w, episode))
+		}
+	}
+	return j.found
+}
+
+// judge is one call of Incidents, which holds the record's mutex.
+type judge struct {
+	Context
+	record *Record
+	found  []Incident
+}
+
+// isExplained reports whether a failure belongs to one of the incidents found so far.
+func (j *judge) isExplained(f *failed) bool {
+	return slices.ContainsFunc(j.found, func(in Incident) bool { return f.isIn(in.Scope) })
+}
+
+// markReported marks the failures that an alert covers.
+func (j *judge) markReported(w *window) {
+	for i := range w.samples {
+		s := &w.samples[i]
+		if s.isSuccess() || s.Reported {
+			continue
+		}
+		if j.Sites[s.Failed.Site] || j.isExplained(s.Failed) {
+			j.record.version++
+			s.Reported = true
+			s.version = j.record.version
+			w.version = j.record.version
+		}
+	}
+}
+
+// currentSamples returns a window's samples without the deferrals of mail that has left the queue by another way,
+// and without the refusals of an untrusted client since which the real sender has succeeded.
+func (j *judge) currentSamples(w *window) []sample {
+	var lastSuccess int64
+	for _, s := range w.samples {
+		if s.isSuccess() {
+			lastSuccess = s.AtMicros
+		}
+	}
+	return without(w.samples, func(s sample) bool {
+		f := s.Failed
+		if f == nil {
+			return false
+		}
+		gone := f.Queued && j.Now.Sub(f.Seen) > recentPeriod && !j.IsQueued(f.Domain)
+		return gone || (f.Untrusted && !f.Local && s.AtMicros < lastSuccess)
+	})
+}
+
+// findEpisode returns the latest samples if most of them have failed, and otherwise nil.
+func (j *judge) findEpisode(samples []sample) []sample {
+	if episode := j.sinceRecovery(samples); isMostlyFailing(episode) {
+		return episode
+	}
+	if recent := without(samples, func(s sample) bool { return j.Now.Sub(s.at()) > recentPeriod }); isMostlyFailing(recent) {
+		return recent
+	}
+	return nil
+}
+
+// sinceRecovery returns the samples from the first failure after the last recovery. That is a run of successes or,
+// if mail is rare, a single success on a path that was failing.
+func (j *judge) sinceRecovery(samples []sample) []sample {
+	start := 0
+	run := 0
+	for i, s := range samples {
+		if !s.isSuccess() {
+			run = 0
+			continue
+		}
+		run++
+		next := j.Now
+		if i+1 < len(samples) {
+			next = samples[i+1].at()
+		}
+		wasFailing := func(old sample) bool { return !old.isSuccess() && old.Path == s.Path }
+		repaired := next.Sub(s.at()) >= recentPeriod && slices.ContainsFunc(samples[start:i], wasFailing)
+		outweighed := 2*countFailures(samples[start:i]) < i+1-start
+		if run >= recoveryRun || repaired || outweighed {
+			start = i + 1
+		}
+	}
+	return samples[start:]
+}
+
+// isMostlyFailing reports whether more than half of the samples have failed, for enough recipients.
+func isMostlyFailing(samples []sample) bool {
+	if 2*countFailures(samples) <= len(samples) {
+		return false
+	}
+	recipients := countDistinct(samples, func(f *failed) uint32 { return f.Recipient })
+	messages := countDistinct(samples, func(f *failed) uint32 { return f.Message })
+	return recipients >= massFailures || (recipients >= minFailures && messages >= minMessages)
+}
+
+// countDistinct returns the number of values that an attribute has among the failures.
+func countDistinct[T comparable](samples []sample, attribute func(*failed) T) int {
+	values := map[T]bool{}
+	for _, s := range samples {
+		if !s.isSuccess() {
+			values[attribute(s.Failed)] = true
+		}
+	}
+	return len(values)
+}
+
+// findNewEpisode is findEpisode for a scope without an alert. It ignores the failures that are already explained.
+func (j *judge) findNewEpisode(w *window) []sample {
+	samples := without(j.currentSamples(w), func(s sample) bool {
+		if s.isSuccess() {
+			return false
+		}
+		_, atFailingSite := j.Sites[s.Failed.Site]
+		return s.Reported || atFailingSite || j.isExplained(s.Failed)
+	})
+	episode := j.findEpisode(samples)
+	if episode == nil || !j.matters(w, samples, episode) {
+		return nil
+	}
+	return episode
+}
+
+// matters reports whether an episode, which ends the given samples of w, is worth a new incident.
+func (j *judge) matters(w *window, samples, episode []sample) bool {
+	f := commonestFailure(episode)
+	switch kind := w.scope.Kind; {
+	case f.Local && f.Inbound && kind != All && f.Seen.Sub(episode[0].at()) < recentPeriod/2:
+		return false // a brief failure that other clients have outlived
+	case kind == Sender && !w.worked:
+		return false
+	case kind == Domain || kind == Provider:
+		all := j.record.windowLocked(Scope{Kind: All}).samples
+		percent := 100 * countShared(all, w.samples) / max(1, len(all))
+		refuses := w.worked && ReplyCodes(f.Reply) != ""
+		return percent >= majorPercent || (refuses && percent >= minorPercent)
+	case f.Provider != "" && countDistinct(episode, func(f *failed) string { return f.Provider }) == 1:
+		return isMostlyFailing(samples) // a few messages in a row for one third party say little about other mail
+	}
+	return true
+}
+
+// countShared returns the number of samples in a that are also in b.
+func countShared(a, b []sample) (n int) {
+	for _, s := range a {
+		if slices.ContainsFunc(b, func(other sample) bool { return other.ID == s.ID }) {
+			n++
+		}
+	}
+	return n
+}
+
+// narrow returns the failing scope that best describes an episode of w, and its own episode. That scope has nearly all
+// of the failures, and the fewest of the successes.
+func (j *judge) narrow(w *window, episode []sample) (best *window, bestEpisode []sample) {
+	best = w
+	bestEpisode = episode
+	example := commonestFailure(episode)
+	failures := without(episode, sample.isSuccess)
+	if example.Local && len(failures) == len(episode) {
+		return best, bestEpisode
+	}
+	successes := without(w.samples, func(s sample) bool { return !s.isSuccess() })
+	fewest := len(successes)
+	for _, kind := range kinds {
+		scope, _ := example.scope(kind)
+		other := j.record.windows[kind][scope]
+		covered := without(failures, func(s sample) bool { return !s.Failed.isIn(scope) })
+		if other == nil || 100*len(covered) < coverPercent*len(failures) {
+			continue
+		}
+		shared := countShared(successes, other.samples)
+		if found := j.findNewEpisode(other); found != nil && shared < fewest {
+			best = other
+			bestEpisode = found
+			fewest = shared
+		}
+	}
+	return best, bestEpisode
+}
+
+// commonestFailure returns the latest failure with the commonest reply codes. The samples must include a failure.
+func commonestFailure(samples []sample) (commonest *failed) {
+	counts := map[string]int{}
+	most := 0
+	for _, s := range samples {
+		if s.isSuccess() {
+			continue
+		}
+		key := s.Failed.Error + ReplyCodes(s.Failed.Reply)
+		counts[key]++
+		if counts[key] >= most {
+			most = counts[key]
+			commonest = s.Failed
+		}
+	}
+	return commonest
+}
+
+// report adds the incident for an episode of w.
+func (j *judge) report(w *window, episode []sample) {
+	f := commonestFailure(episode)
+	episode = episode[slices.IndexFunc(episode, func(s sample) bool { return !s.isSuccess() }):]
+	oneSender := countDistinct(episode, func(f *failed) string { return f.Sender }) == 1 && f.Sender != ""
+	j.found = append(j.found, Incident{
+		Scope: w.scope, Failed: countFailures(episode), Total: len(episode), Since: episode[0].at(), Failure: f.Failure, Example: f.Mail,
+		NewSender: oneSender && !f.Local && !j.record.hasWorkedLocked(&f.Mail, Sender),
+	})
+}

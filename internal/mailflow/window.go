@@ -1,0 +1,160 @@
+package mailflow
+
+import (
+	"cmp"
+	"hash/crc32"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/mail"
+)
+
+// windowSize is the number of results that a scope retains.
+const windowSize = 50
+
+// sample is the latest result of one message for one recipient domain.
+type sample struct {
+	// ID is a hash of the message and the domain, and Path one of the sender and the domain.
+	ID   uint32 `json:"id"`
+	Path uint32 `json:"path"`
+	// AtMicros is the Unix time of the first attempt.
+	AtMicros int64 `json:"at"`
+	// Failed is nil for a success. It is never modified.
+	Failed *failed `json:"failed,omitempty"`
+	// Reported is set once an alert has covered the failure.
+	Reported bool `json:"reported,omitempty"`
+
+	// version is that of the Record after the last change.
+	version int64
+}
+
+// failed describes the last attempt of a sample that has not succeeded.
+type failed struct {
+	Failure
+	Mail
+	// Message and Recipient are hashes.
+	Message   uint32    `json:"message"`
+	Recipient uint32    `json:"recipient"`
+	Seen      time.Time `json:"seen"`
+}
+
+// hash returns a checksum of two strings that is the same on all nodes.
+func hash(a, b string) uint32 { return crc32.ChecksumIEEE([]byte(a + "\x00" + b)) }
+
+// newSample converts a result.
+func newSample(x *Result, now time.Time) sample {
+	s := sample{ID: hash(x.Message, x.Domain), Path: hash(x.Sender, x.Domain)}
+	s.AtMicros = min(cmp.Or(x.FirstTried, now).UnixMicro(), now.UnixMicro())
+	if x.Failure == nil {
+		return s
+	}
+	f := &failed{Failure: *x.Failure, Mail: x.Mail, Message: hash(x.Message, ""), Seen: now.Round(0)}
+	f.Recipient = hash(mail.Fold(x.To.String()), "")
+	if f.Local || x.To.IsNull() { // the failure cannot be about the recipient
+		f.Recipient = f.Message
+	}
+	for _, text := range []*string{&f.Application, &f.Sender, &f.Domain, &f.Provider} {
+		*text = strings.Clone(*text) // it may point into a message
+	}
+	s.Failed = f
+	return s
+}
+
+// at returns the time of the first attempt.
+func (s sample) at() time.Time { return time.UnixMicro(s.AtMicros) }
+
+// isSuccess reports whether the mail got through.
+func (s sample) isSuccess() bool { return s.Failed == nil }
+
+// supersedes reports whether s has news about the same mail as old. A success is final.
+func (s sample) supersedes(old sample) bool {
+	switch {
+	case old.isSuccess():
+		return false
+	case s.isSuccess():
+		return true
+	case s.Failed.Seen.Equal(old.Failed.Seen):
+		return s.Reported && !old.Reported
+	}
+	return s.Failed.Seen.After(old.Failed.Seen)
+}
+
+// window holds the latest results of a scope. The Record's mutex guards it.
+type window struct {
+	scope Scope
+	// samples is in the order of first attempts, and failures counts those that have not succeeded.
+	samples  []sample
+	failures int
+	// worked is set if the scope has ever had a success.
+	worked bool
+	// version is that of the Record after the last change, and cleanVersion after the last that found no failures.
+	version, cleanVersion int64
+}
+
+// add inserts or updates a sample, unless it is outdated.
+func (w *window) add(s sample, version int64) {
+	w.worked = w.worked || s.isSuccess()
+	if i := slices.IndexFunc(w.samples, func(old sample) bool { return old.ID == s.ID }); i >= 0 {
+		if !s.supersedes(w.samples[i]) {
+			return
+		}
+		s.AtMicros = min(s.AtMicros, w.samples[i].AtMicros)
+		w.samples = slices.Delete(w.samples, i, i+1)
+	}
+	i, _ := slices.BinarySearchFunc(w.samples, s, func(a, b sample) int {
+		return cmp.Or(cmp.Compare(a.AtMicros, b.AtMicros), cmp.Compare(a.ID, b.ID))
+	})
+	if len(w.samples) == windowSize {
+		if i == 0 {
+			return
+		}
+		w.samples = slices.Delete(w.samples, 0, 1)
+		i--
+	}
+	s.version = version
+	w.samples = slices.Insert(w.samples, i, s)
+	w.version = version
+	if w.failures == 0 {
+		w.cleanVersion = version
+	}
+	w.failures = countFailures(w.samples)
+}
+
+// changes returns the samples that another node needs, given its cursor.
+func (w *window) changes(cursor int64) []sample {
+	if w.failures > 0 && w.cleanVersion > cursor {
+		return slices.Clone(w.samples) // including the successes that were left out below
+	}
+	changed := without(w.samples, func(s sample) bool { return s.version <= cursor })
+	if w.failures == 0 && w.cleanVersion == w.version {
+		return changed[max(0, len(changed)-recoveryRun):]
+	}
+	return changed
+}
+
+// expire removes the failures that nothing has confirmed for failureTTL, and the results from a clock that was ahead.
+func (w *window) expire(now time.Time) {
+	if n := len(w.samples); n == 0 || (w.failures == 0 && w.samples[n-1].at().Before(now)) {
+		return
+	}
+	w.samples = slices.DeleteFunc(w.samples, func(s sample) bool {
+		return s.at().Sub(now) > recentPeriod || (!s.isSuccess() && now.Sub(s.Failed.Seen) > failureTTL)
+	})
+	w.failures = countFailures(w.samples)
+}
+
+// countFailures returns the number of samples that have not succeeded.
+func countFailures(samples []sample) (n int) {
+	for i := range samples {
+		if !samples[i].isSuccess() {
+			n++
+		}
+	}
+	return n
+}
+
+// without returns a copy of the samples that lacks those that match.
+func without(samples []sample, match func(sample) bool) []sample {
+	return slices.DeleteFunc(slices.Clone(samples), match)
+}
