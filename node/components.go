@@ -19,6 +19,7 @@ import (
 	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/mailflow"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/filter"
 	"quorumta/internal/security/login/lockout"
@@ -97,6 +98,8 @@ type node struct {
 	records      admin.Records
 	// activity records what applications do, for the alerts about them.
 	activity *alert.Activity
+	// flow holds the recent results of mail.
+	flow *mailflow.Record
 	// retention holds the cluster's limits on how long data is retained.
 	retention *retention.Keeper
 	// archive serves backups.

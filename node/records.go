@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/admin/audit"
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/admin/stats"
+	"quorumta/internal/mailflow"
 	"quorumta/internal/policy"
 	"quorumta/internal/system/rpc"
 	"quorumta/node/keys/enroll"
@@ -38,6 +39,7 @@ func (n *node) wireRecords() {
 	rpc.Register(n.cluster, n.records.Stats.Handlers(), n.records.Rejections.Handlers(), n.records.Audit.Handlers())
 	n.admin.SetRecords(n.records)
 	n.activity = alert.NewActivity()
+	n.flow = mailflow.NewRecord()
 }
 
 // auditJoin records that this node has admitted another. credential is what the other has presented.

@@ -237,18 +237,14 @@ func writeColumns(b *strings.Builder) {
 func writeAlarms(b *strings.Builder) {
 	b.WriteString("\n## Alerts\n\nThe nodes evaluate these [alerts](monitoring.md#alerts) themselves. " +
 		"`deploy/prometheus/alerts.yml` contains the same rules for Prometheus, plus three that detect unreachable nodes. " +
-		"In Prometheus, critical alerts have the severity `page` and warnings have `ticket`.\n\n| Alert | Summary | Severity | Condition |\n| --- | --- | --- | --- |\n")
+		"In Prometheus, critical alerts have the severity `page`, warnings have `ticket`, and notices have `info`.\n\n| Alert | Summary | Severity | Condition |\n| --- | --- | --- | --- |\n")
 	for _, r := range slices.Concat(alert.Rules, alert.SecondaryRules) {
-		severity := "warning"
-		if r.Critical {
-			severity = "critical"
-		}
 		desc := regexp.MustCompile(`\{(\w+)\}`).ReplaceAllStringFunc(r.Summary, func(label string) string { return strings.ToUpper(strings.Trim(label, "{}")) })
 		condition := r.When.Describe()
 		if r.For > 0 {
 			condition += fmt.Sprintf(" for %s", regexp.MustCompile(`(\D)0s$`).ReplaceAllString(r.For.String(), "$1"))
 		}
-		fmt.Fprintf(b, "| `%s` | [%s](troubleshooting.md#%s) | %s | %s |\n", r.Name, desc, r.DocAnchor, severity, cell(condition))
+		fmt.Fprintf(b, "| `%s` | [%s](troubleshooting.md#%s) | %s | %s |\n", r.Name, desc, r.DocAnchor, r.Severity(), cell(condition))
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"quorumta/cluster"
@@ -28,7 +27,7 @@ func newAlertWatcher(o Options) *alert.Watcher {
 	down := downSince{}
 	w := alert.New(alert.Options{
 		Node: c.Name(), Gather: o.Gather, Log: o.Log, File: filepath.Join(o.File.Data, "problems.json"),
-		Activity: o.Activity, Expected: o.Expected, Backlog: o.Admin.Backlog,
+		Activity: o.Activity, Expected: o.Expected, Backlog: o.Admin.Backlog, Flow: o.Flow, DeadLetters: o.DeadLetters,
 		Cluster: func() alert.Cluster { return observeCluster(c, down) },
 		Sites:   func() []api.Site { return o.Admin.LocalSites("").Sites },
 		Fetch: func(ctx context.Context, node string, q alert.Request) (alert.Report, error) {
@@ -76,6 +75,7 @@ func fetchReport(ctx context.Context, c *cluster.Node, node string, q alert.Requ
 	member, _ := c.Map().Member(node)
 	if member.Witness {
 		q.Sites = nil
+		q.FlowCursor = nil
 	}
 	report, err := callProblems.Call(ctx, c.Call, node, q)
 	if member.Witness {
@@ -95,6 +95,9 @@ func fetchReport(ctx context.Context, c *cluster.Node, node string, q alert.Requ
 // restartGrace is how long a node that drained, or has not yet been seen, may be down without an alert. It is
 // probably restarting or starting.
 const restartGrace = 5 * time.Minute
+
+// startAdvice is the next step for a member that does not respond.
+const startAdvice = "Start the node or, if it is running, check the network and firewall."
 
 // downSince records when each member went down. Only the alert watcher uses it.
 type downSince map[string]time.Time
@@ -123,19 +126,19 @@ func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 		a := api.Alert{Name: "QuorumtaNodeDown", Summary: "Node " + name + " is gone", Subject: name, DocAnchor: "a-node-is-down"}
 		switch spare := len(alive) - need; {
 		case spare < 0 && slices.ContainsFunc(shards, hasLiveLeader):
-			a.Critical, a.Action = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one, and restart the node."
+			a.Critical, a.Action = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one. "+startAdvice
 		case spare < 0:
-			a.Critical, a.Action = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx). Restart the node."
+			a.Critical, a.Action = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx). "+startAdvice
 		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return !slices.Contains(alive, s.Leader) }):
-			a.Action = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which, and restart their nodes."
+			a.Action = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which. " + startAdvice
 		case leaving[name]:
-			a.Action = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", joinNames(alive))
+			a.Action = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", api.JoinNames(alive))
 		case spare == 0:
-			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. Restart the node.", joinNames(alive))
+			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. %s", api.JoinNames(alive), startAdvice)
 		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return hasNoSpareVoter(s, alive) }):
-			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, some shards may lose quorum and stop delivering their mail. Restart the node.", joinNames(alive))
+			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, some shards may lose quorum and stop delivering their mail. %s", api.JoinNames(alive), startAdvice)
 		default:
-			a.Action = fmt.Sprintf("Its work has moved to %s. Restart the node.", joinNames(alive))
+			a.Action = fmt.Sprintf("Its work has moved to %s. %s", api.JoinNames(alive), startAdvice)
 		}
 		a.Notice = expected[name] && !a.Critical
 		all = append(all, a)
@@ -155,12 +158,4 @@ func hasNoSpareVoter(s cluster.ShardStatus, alive []string) bool {
 		}
 	}
 	return up == voters/2+1
-}
-
-// joinNames joins names as "a, b and c".
-func joinNames(names []string) string {
-	if len(names) < 2 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
 }

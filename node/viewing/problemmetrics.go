@@ -20,7 +20,7 @@ import (
 func registerProblemMetrics(m metric.Meter, c *cluster.Node, w *alert.Watcher) error {
 	gauge := &problemGauge{node: c.Name(), watcher: w}
 	_, err1 := m.Float64ObservableGauge("quorumta_problem", metric.WithUnit("s"), metric.WithFloat64Callback(gauge.observe),
-		metric.WithDescription("How long a problem of this node or the cluster has lasted. The severity is critical, warning or, after a repair, notice; by alert, severity, subject, site, reply"))
+		metric.WithDescription("How long a problem of this node or the cluster has lasted. The severity is critical, warning or notice; by alert, severity, subject, site, reply"))
 	_, err2 := m.Int64ObservableGauge("quorumta_raft_voting",
 		metric.WithDescription("1 while this node has a running replica that counts toward the quorum; by shard"),
 		metric.WithInt64Callback(func(_ context.Context, to metric.Int64Observer) error {
@@ -47,13 +47,14 @@ type problemGauge struct {
 	firstReplies map[string]string
 }
 
-// observe implements metric.Float64Callback. It omits the cluster's notices, since there can be one per domain.
+// observe implements metric.Float64Callback. It omits most of the cluster's notices, since there can be one per domain.
 func (g *problemGauge) observe(_ context.Context, to metric.Float64Observer) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	replies := map[string]string{}
 	for _, a := range g.watcher.List() {
-		if a.Node != g.node && (a.Node != "" || a.Notice) {
+		exported := !a.Notice || alert.IsNoticeRule(a.Name)
+		if a.Node != g.node && (a.Node != "" || !exported) {
 			continue
 		}
 		key := a.Name + "/" + a.Key()

@@ -31,6 +31,7 @@ import (
 	"quorumta/internal/admin/webui"
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/config"
+	"quorumta/internal/mailflow"
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/security/login"
 	"quorumta/internal/security/login/lockout"
@@ -54,10 +55,12 @@ type Options struct {
 	Ports clientlimit.Guard
 	// Gather reads the node's metrics.
 	Gather func() ([]*dto.MetricFamily, error)
-	// Activity, Expected and Meter are optional. The first two are those of alert.Options.
-	Activity *alert.Activity
-	Expected func() map[string]time.Duration
-	Meter    metric.Meter
+	// These fields are optional. All but Meter are those of alert.Options.
+	Flow        *mailflow.Record
+	DeadLetters func(context.Context) ([]alert.DeadLetter, error)
+	Activity    *alert.Activity
+	Expected    func() map[string]time.Duration
+	Meter       metric.Meter
 	// Applications returns the API applications, or nil if the node has no API port.
 	Applications func() []api.Application
 	// Unsuppress removes an address from an application's suppression list.

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// loneFailureDelay is how long fewer than minLoginFailures must go without a success to raise an alert. A nightly
-	// job tries only once.
+	// loneFailureDelay is how long fewer than minLoginFailures must go without a success to raise an alert for a
+	// named application. A nightly job tries only once.
 	loneFailureDelay = 15 * time.Minute
-	// maxFailingRecords limits the applications and credentials that raise alerts. The oldest failures come first.
+	// maxFailingRecords limits the applications and credentials that raise new alerts at once, newest first.
 	maxFailingRecords = 100
 )
 
@@ -39,13 +39,15 @@ func (a *Activity) problems(r *round, expected map[string]time.Duration) (found 
 	}
 	a.mu.Unlock()
 
-	slices.SortFunc(failing, func(x, y keyed) int { return cmp.Or(x.Since.Compare(y.Since), cmp.Compare(x.key, y.key)) })
-	for _, x := range failing[:min(len(failing), maxFailingRecords)] {
+	slices.SortFunc(failing, func(x, y keyed) int { return cmp.Or(y.Since.Compare(x.Since), cmp.Compare(x.key, y.key)) })
+	for i, x := range failing {
+		var alerts []api.Alert
 		if application, ok := strings.CutPrefix(x.key, applicationKey); ok {
-			found = append(found, quotaAlerts(application, &x.record)...)
+			alerts = quotaAlerts(application, &x.record)
 		} else {
-			found = append(found, r.loginAlerts(x.key, &x.record)...)
+			alerts = r.loginAlerts(x.key, &x.record)
 		}
+		found = append(found, filter(alerts, func(a api.Alert) bool { return i < maxFailingRecords || r.open.has(a.ID) })...)
 	}
 	return found
 }
@@ -68,6 +70,9 @@ func (r *round) loginAlerts(key string, x *record) []api.Alert {
 	delay := loneFailureDelay
 	if len(x.Failures) >= minLoginFailures && x.Worked.Before(x.Failures[0]) {
 		delay = quietPeriod
+	}
+	if !r.open.has(id) && !isNamed(x.Application) && delay == loneFailureDelay {
+		return nil
 	}
 	if !r.open.has(id) && (x.Worked.After(x.failed()) || r.now.Sub(x.Since) < delay) {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/mailflow"
 )
 
 // The backlog is a scan of the queue. It is read every backlogInterval while it is needed, and every
@@ -21,7 +22,7 @@ const (
 func (w *Watcher) fetchBacklog(ctx context.Context) {
 	e := &w.evidence
 	needed := e.queued.Deferred > 0 || slices.ContainsFunc(w.list, func(a api.Alert) bool {
-		return a.Name == mailBlocked || (a.Unconfirmed && isSiteAlert(a))
+		return a.Name == mailFails || (a.Unconfirmed && isSiteAlert(a))
 	})
 	if !needed || w.o.Backlog == nil {
 		e.backlog = nil
@@ -43,7 +44,7 @@ func (w *Watcher) fetchBacklog(ctx context.Context) {
 	}
 }
 
-// backlogProblems returns the entries for mail that is deferred before it reaches any destination.
+// backlogProblems returns the notices for mail that is deferred before it reaches any destination.
 func (r *round) backlogProblems() (found []api.Alert) {
 	if r.backlog == nil {
 		return nil
@@ -54,7 +55,7 @@ func (r *round) backlogProblems() (found []api.Alert) {
 		switch {
 		case d.Deferred == 0:
 			continue
-		case d.Error == "internal" && replyCodes.MatchString(d.Reply):
+		case d.Error == "internal" && mailflow.ReplyCodes(d.Reply) != "":
 			step = "message preparation"
 			reply = d.Reply
 		case d.Error != "routing":
@@ -66,9 +67,8 @@ func (r *round) backlogProblems() (found []api.Alert) {
 		}
 		held := r.heldFor(id)
 		a := newDerived(mailBlocked, id, step, reply, r.now.Add(-held))
-		a.Notice = held < outageDelay && !r.open.has(id)
 		if d.Error == "routing" { // any third party's DNS can cause that
-			a.Notice = true
+			a.Name = "QuorumtaRoutingTrouble"
 			a.Summary = "Mail to " + d.Domain + " is deferred because it cannot be routed"
 			a.Action = api.AdviceFor(d.Error)
 		}
@@ -77,11 +77,21 @@ func (r *round) backlogProblems() (found []api.Alert) {
 	return found
 }
 
+// mayHaveMailTo reports whether mail to a domain may still be queued.
+func (r *round) mayHaveMailTo(domain string) bool {
+	if r.backlog == nil {
+		return r.queued.Due+r.queued.Deferred > 0 || !r.settled
+	}
+	return r.backlog.Count > len(r.backlog.Domains) || slices.ContainsFunc(r.backlog.Domains, func(d api.DomainBacklog) bool {
+		return strings.EqualFold(d.Domain, domain)
+	})
+}
+
 // mayHaveMailFor reports whether mail may still be deferred because of a destination's problem.
 func (r *round) mayHaveMailFor(a api.Alert) bool {
 	return r.backlog == nil || slices.ContainsFunc(r.backlog.Domains, func(d api.DomainBacklog) bool {
 		sameHost := strings.Contains(strings.ToLower(a.Subject), strings.ToLower(d.Host))
 		atSite := d.Error != "routing" && d.Error != "internal"
-		return d.Deferred > 0 && atSite && sameHost && replyCodes.FindString(d.Reply) == replyCodes.FindString(a.Reply)
+		return d.Deferred > 0 && atSite && sameHost && mailflow.ReplyCodes(d.Reply) == mailflow.ReplyCodes(a.Reply)
 	})
 }

@@ -1,9 +1,9 @@
 // Package alert maintains the list of problems that the overview, "cluster status", the log, the metrics and
 // notifications all use. A problem is an alert, or a notice if nobody needs to be told.
 //
-// Each node evaluates the rules (rules.go) against its own metrics (metrics.go), and exchanges a Report with the
-// other nodes. From all reports, it derives the problems of destinations (sites.go), queued mail (backlog.go) and
-// applications (applications.go). No quorum is needed.
+// Each node evaluates the rules (rules*.go) against its own metrics (metrics.go), and exchanges a Report with the
+// other nodes. From all reports, it derives the problems of next hops (sites.go), of other mail that does not get
+// through (flow.go) and of applications (applications.go). Only dead letters (deadletters.go) need a quorum.
 //
 // An alert ends on evidence, and not because the node that observed it has restarted, is down or has lost a
 // leadership (retain.go).

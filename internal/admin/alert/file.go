@@ -10,16 +10,18 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/mailflow"
 	"quorumta/internal/system/atomicfile"
 )
 
-// saveInterval is how often the file is written if only the activity has changed.
+// saveInterval is how often the file is written if only the activity or the flow has changed.
 const saveInterval = 15 * time.Second
 
 // saved is the content of Options.File.
 type saved struct {
 	Alerts   []api.Alert       `json:"alerts"`
 	Activity map[string]record `json:"activity"`
+	Flow     []mailflow.Update `json:"flow,omitempty"`
 }
 
 // restore loads the file, if there is one.
@@ -40,6 +42,7 @@ func (w *Watcher) restore() {
 		s.Alerts[i].Unconfirmed = true
 	}
 	w.o.Activity.merge(s.Activity)
+	w.o.Flow.Merge(s.Flow)
 	w.list = filter(s.Alerts, w.isOwn)
 	w.report.Observed = w.list
 	w.restored = filter(s.Alerts, func(a api.Alert) bool { return !w.isOwn(a) })
@@ -50,7 +53,8 @@ func (w *Watcher) keepSaved(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	var open openSince
-	var version int64
+	var version cursors
+	var revisions int
 	var written time.Time
 	for done := w.o.File == ""; !done; {
 		select {
@@ -63,30 +67,40 @@ func (w *Watcher) keepSaved(ctx context.Context) {
 		}
 		s := saved{Alerts: w.All()}
 		due := done || time.Since(written) >= saveInterval
-		changed := !maps.EqualFunc(open, startsOf(s.Alerts), time.Time.Equal) || (due && w.o.Activity.cursor() != version)
-		if !changed {
+		current := cursors{w.o.Activity.cursor(), w.o.Flow.Cursor()}
+		sameAlerts := maps.EqualFunc(open, startsOf(s.Alerts), time.Time.Equal) && revisions == sumRevisions(s.Alerts)
+		if sameAlerts && (!due || current == version) {
 			continue
 		}
-		var cursor int64
-		s.Activity, cursor = w.o.Activity.changes(0)
+		s.Activity, _ = w.o.Activity.changes(0)
+		s.Flow, _ = w.o.Flow.Changes(0)
 		if err := s.write(w.o.File); err != nil { // a full or failing disk has its own alert
 			w.o.Log.Debug("failed to save the alerts", "error", err)
 			continue
 		}
 		open = startsOf(s.Alerts)
-		version = cursor
+		revisions = sumRevisions(s.Alerts)
+		version = current
 		written = time.Now()
 	}
 }
 
+// sumRevisions returns a number that changes when one of the alerts is revised.
+func sumRevisions(alerts []api.Alert) (total int) {
+	for _, a := range alerts {
+		total += a.Revision
+	}
+	return total
+}
+
 // write replaces the file, or removes it if there is nothing to save.
 func (s *saved) write(path string) error {
-	if len(s.Alerts)+len(s.Activity) == 0 {
+	if len(s.Alerts)+len(s.Activity)+len(s.Flow) == 0 {
 		return os.RemoveAll(path)
 	}
 	text, err := json.Marshal(s)
 	if err != nil {
 		return err
 	}
-	return atomicfile.ReplaceUnsynced(path, text)
+	return atomicfile.Replace(path, text)
 }

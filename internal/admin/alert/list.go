@@ -31,6 +31,9 @@ func mergeBy(all []api.Alert, key func(api.Alert) string) (merged []api.Alert) {
 		m := &merged[i]
 		nodes := strings.Fields(m.Node + " " + a.Node)
 		slices.Sort(nodes)
+		if a.Revision > m.Revision && isAlert(a) {
+			*m = a
+		}
 		m.Node = strings.Join(slices.Compact(nodes), " ")
 		m.Unconfirmed = m.Unconfirmed && a.Unconfirmed
 	}
@@ -111,7 +114,7 @@ func newDerived(name, id, subject, reply string, since time.Time) api.Alert {
 		return subject
 	})
 	return api.Alert{
-		ID: id, Name: name, Critical: r.Critical, Since: api.Time{Time: since},
+		ID: id, Name: name, Critical: r.Critical, Notice: r.Notice, Since: api.Time{Time: since},
 		Summary: summary, Action: r.Action, DocAnchor: r.DocAnchor, Subject: subject, Reply: reply,
 	}
 }
@@ -123,7 +126,6 @@ var (
 	mailAddress = regexp.MustCompile(`[^\s<>]+@[^\s<>]+`)
 	maskedLogin = regexp.MustCompile(`login as @:? `)
 	unprintable = regexp.MustCompile(`[^ -~]`)
-	replyCodes  = regexp.MustCompile(`^[2-5]\d\d\b(?:[- ][245]\.\d+\.\d+)?`)
 )
 
 // quoteReply returns a reply on one line, in printable ASCII and without mail addresses.

@@ -58,7 +58,7 @@ func (e *evaluator) evaluate(families map[string]*dto.MetricFamily, open openSin
 				a.Summary = fillPlaceholders(r.Repair.Summary, s.label)
 				a.Action = "No action is needed."
 				a.Critical = false
-				a.Notice = now.Sub(since) >= minAlertTime
+				a.Notice = r.Notice || now.Sub(since) >= minAlertTime
 			}
 			found = append(found, a)
 		}
@@ -87,11 +87,14 @@ func (e *evaluator) describe(r *Rule, s series, since, now time.Time) api.Alert 
 		since = now.Add(-time.Duration(s.value * float64(time.Second)))
 	}
 	a := api.Alert{
-		Name: r.Name, Critical: r.Critical, Since: api.Time{Time: since}, Reply: s.label("reply"),
+		Name: r.Name, Critical: r.Critical, Notice: r.Notice, Since: api.Time{Time: since}, Reply: s.label("reply"),
 		Summary: fillPlaceholders(r.Summary, s.label), Action: r.Action, DocAnchor: r.DocAnchor,
 	}
 	if strings.Contains(r.Summary, "{reason}") {
 		a.Reply = cmp.Or(a.Reply, s.label("reason"))
+	}
+	if r.Counts {
+		a.Revision = int(s.value)
 	}
 	if !r.ClusterWide {
 		a.Node = e.node

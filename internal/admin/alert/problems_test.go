@@ -19,6 +19,14 @@ func hopAfter(kind, reply string) []api.Site {
 	}}}
 }
 
+// failingHop is like hopAfter for a smarthost that delivery has found to be failing.
+func failingHop(kind, reply string) []api.Site {
+	sites := hopAfter(kind, reply)
+	sites[0].Failing = sites[0].Recent.Since
+	sites[0].Reason = "hop.example: " + reply
+	return sites
+}
+
 // workingHop returns a smarthost that has just accepted a message.
 func workingHop() []api.Site {
 	return []api.Site{{Key: hopKey, Hosts: []string{"hop.example"}, Recent: &api.SiteOutcomes{Configured: true, Delivered: &api.Time{Time: time.Now()}}}}
@@ -36,12 +44,8 @@ func TestOnlyADeliveryEndsAnOutage(t *testing.T) {
 		} {
 			inCluster(t, nodes, func(c *testCluster) {
 				start := time.Now()
-				sites := hopAfter(x.kind, x.reply)
-				if x.name != nextHopDefers {
-					sites[0].Failing = &api.Time{Time: start}
-					sites[0].Reason = "hop.example: " + x.reply
-					sites[0].Recent.Refusing = x.name == nextHopRefuses
-				}
+				sites := failingHop(x.kind, x.reply)
+				sites[0].Recent.Refusing = x.name != nextHostAway
 				c.running["n1"].sites = sites
 				c.backlog = []api.DomainBacklog{{Deferred: 3, Host: "hop.example", Error: x.kind, Reply: x.reply}}
 				c.stays(15*time.Second, "")
@@ -85,7 +89,7 @@ func TestRepairedRefusalDoesNotReturn(t *testing.T) {
 // A node that was down meanwhile must not bring the alert back.
 func TestOutageEndsWhenItsMailIsGone(t *testing.T) {
 	inCluster(t, "n1 n2 n3", func(c *testCluster) {
-		c.running["n2"].sites = hopAfter("recipient", "451 No")
+		c.running["n2"].sites = failingHop("recipient", "451 No")
 		c.becomes(70*time.Second, nextHopDefers)
 		c.stop("n3")
 		c.running["n2"].sites = nil
@@ -113,7 +117,7 @@ func TestOrdinaryFailuresAreNotices(t *testing.T) {
 func TestNextHopAlertCountsQueuedMessages(t *testing.T) {
 	inCluster(t, "n1 n2", func(c *testCluster) {
 		for _, n := range c.running {
-			n.sites = hopAfter("refused", "connection refused")
+			n.sites = failingHop("refused", "connection refused")
 			n.page = gauge("quorumta_queue_messages", `{state="due"}`) + "quorumta_queue_messages{state=\"deferred\"} 20\nquorumta_queue_messages{state=\"held\"} 7\n"
 		}
 		c.becomes(70*time.Second, nextHostAway)
@@ -123,21 +127,21 @@ func TestNextHopAlertCountsQueuedMessages(t *testing.T) {
 	})
 }
 
-func TestMailThatCannotBeSignedRaisesAnAlert(t *testing.T) {
+func TestMailThatCannotBeSignedIsListed(t *testing.T) {
 	inCluster(t, "n1 n2", func(c *testCluster) {
 		c.running["n2"].page = gauge("quorumta_queue_messages", `{state="deferred"}`)
 		c.backlog = []api.DomainBacklog{{Deferred: 1, Error: "routing"}, {Deferred: 1, Error: "internal", Reply: "451 4.3.0 the signing key is missing"}}
-		c.becomes(90*time.Second, mailBlocked)
-		c.restartAll(mailBlocked)
-		c.backlog = nil
-		c.becomes(20*time.Second, "")
+		c.stays(90*time.Second, "")
+		if a := c.first(); a.Name != mailBlocked || !strings.Contains(a.Reply, "signing key") {
+			c.t.Errorf("problem = %+v", a)
+		}
 	})
 }
 
 func TestQueueAlertSurvivesAFailover(t *testing.T) {
 	inCluster(t, "n1 n2 n3", func(c *testCluster) {
-		const name = "QuorumtaDeadLetters"
-		page := gauge("quorumta_queue_dead_letters", "")
+		const name = "QuorumtaMessageQuarantined"
+		page := gauge("quorumta_queue_quarantined", "")
 		c.running["n1"].page = page
 		c.becomes(20*time.Second, name)
 		before := c.first()
@@ -237,11 +241,11 @@ func TestSilenceIsMeasuredAcrossNodesAndRestarts(t *testing.T) {
 }
 
 func TestRepairedProblemAsksForNoAction(t *testing.T) {
-	const lookups = "# TYPE quorumta_lookup_questions_total counter\nquorumta_lookup_questions_total"
+	const logins = "# TYPE quorumta_login_attempts_total counter\nquorumta_login_attempts_total"
 	for broken, repair := range map[string]string{
 		gauge("quorumta_raft_rolled_back", `{shard="2"}`) + gauge("quorumta_raft_voting", `{shard="1"}`): `quorumta_raft_voting{shard="2"} 1`,
 		gauge("quorumta_raft_disk_full_total", "") + gauge("quorumta_raft_disk_reserve_bytes", ""):       "# TYPE quorumta_raft_disk_free_bytes gauge\nquorumta_raft_disk_free_bytes 9",
-		lookups + "{lookup=\"users\",result=\"error\"} 1\n":                                              `quorumta_lookup_questions_total{lookup="users",result="found"} 1`,
+		logins + "{login=\"users\",result=\"error\"} 1\n":                                                `quorumta_login_attempts_total{login="users",result="accepted"} 1`,
 	} {
 		w := watch(t)
 		w.after(0, "")

@@ -7,14 +7,16 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/mailflow"
 )
 
 // Request asks a node for its Report.
 type Request struct {
 	// Sites lists the keys of the destinations at which some node has failed.
 	Sites []string `json:"sites,omitempty"`
-	// Cursor is that of the node's previous report.
-	Cursor int64 `json:"cursor,omitempty"`
+	// Cursor and FlowCursor are those of the node's previous report. Older versions want no flow, and omit the latter.
+	Cursor     int64  `json:"cursor,omitempty"`
+	FlowCursor *int64 `json:"flow_cursor,omitempty"`
 }
 
 // Report is what one node contributes to the list of problems.
@@ -30,15 +32,19 @@ type Report struct {
 	// Activity holds the records that have changed since the request's cursor.
 	Activity map[string]record `json:"activity,omitempty"`
 	Cursor   int64             `json:"cursor,omitempty"`
+	// Flow holds the results of mail since the request's FlowCursor.
+	Flow       []mailflow.Update `json:"flow,omitempty"`
+	FlowCursor int64             `json:"flow_cursor,omitempty"`
 
 	// older is set if the node's version reports only alerts.
 	older bool
 }
 
-// Queued counts the messages that are waiting for delivery.
+// Queued counts the messages that are waiting for delivery or for an operator.
 type Queued struct {
-	Due      uint64 `json:"due,omitempty"`
-	Deferred uint64 `json:"deferred,omitempty"`
+	Due         uint64 `json:"due,omitempty"`
+	Deferred    uint64 `json:"deferred,omitempty"`
+	DeadLetters uint64 `json:"dead_letters,omitempty"`
 }
 
 // OlderReport returns the report of a node whose version has only alerts without IDs, and destinations.
@@ -61,8 +67,14 @@ func (w *Watcher) Report(q Request) Report {
 	w.mu.Unlock()
 	report.Sites = selectSites(w.o.Sites(), q.Sites)
 	report.Activity, report.Cursor = w.o.Activity.changes(q.Cursor)
+	if q.FlowCursor != nil {
+		report.Flow, report.FlowCursor = w.o.Flow.Changes(*q.FlowCursor)
+	}
 	return report
 }
+
+// cursors holds the positions that a peer has last reported.
+type cursors struct{ activity, flow int64 }
 
 // evidence is the result of a fetch.
 type evidence struct {
@@ -92,9 +104,12 @@ func (w *Watcher) fetch(ctx context.Context) {
 		byNode[node] = &api.Sites{Sites: report.Sites}
 		e.queued.Due += report.Queued.Due
 		e.queued.Deferred += report.Queued.Deferred
+		e.queued.DeadLetters += report.Queued.DeadLetters
 		w.o.Activity.merge(report.Activity)
-		w.cursors[node] = report.Cursor
+		w.o.Flow.Merge(report.Flow)
+		w.cursors[node] = cursors{report.Cursor, report.FlowCursor}
 	}
+	w.deadLetterCount.Store(e.queued.DeadLetters)
 	w.o.Activity.prune(w.o.Expected())
 	e.troubled = troubledKeys(byNode, w.list)
 	// A node that was not asked about a third party may have delivered there.
@@ -117,7 +132,8 @@ func (w *Watcher) fetchReports(ctx context.Context, sites []string) (reports map
 			continue
 		}
 		calls.Go(func() {
-			report, err := w.o.Fetch(ctx, node, Request{Sites: sites, Cursor: w.cursors[node]})
+			last := w.cursors[node]
+			report, err := w.o.Fetch(ctx, node, Request{Sites: sites, Cursor: last.activity, FlowCursor: &last.flow})
 			mu.Lock()
 			defer mu.Unlock()
 			complete = complete && err == nil && !report.older

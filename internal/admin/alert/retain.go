@@ -64,6 +64,8 @@ func (k *retainer) isSettled(now time.Time) bool { return now.Sub(k.stableSince)
 // hasEnded reports whether an alert is over that nobody has observed for the given time.
 func (k *retainer) hasEnded(r *round, a api.Alert, missing time.Duration) bool {
 	switch {
+	case IsNoticeRule(a.Name): // an older version has raised it
+		return true
 	case !isShared(a) && a.Node == k.node:
 		return !a.Unconfirmed || r.hasEndedWithRestart(a)
 	case !isShared(a):
@@ -75,8 +77,10 @@ func (k *retainer) hasEnded(r *round, a api.Alert, missing time.Duration) bool {
 		return k.isSettled(r.now) || missing >= 2*fetchInterval
 	case isSiteAlert(a):
 		return k.isSettled(r.now) && missing >= quietPeriod && !r.mayHaveMailFor(a)
-	case a.Name == mailBlocked:
-		return r.backlog != nil
+	case a.Name == mailFails:
+		return missing >= 2*fetchInterval // another node may know of later failures
+	case a.Name == deadLetters:
+		return r.deadLetters != nil && r.deadLetters.complete
 	case a.Name == shardWithoutLeader:
 		for shard, leader := range r.cluster.Leaders {
 			if a.Subject == fmt.Sprint(shardSubject, shard) {

@@ -5,14 +5,20 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"quorumta/internal/admin/api"
 )
 
 // Rule defines an alert.
 type Rule struct {
 	// Name identifies the alert in Prometheus and in the log.
 	Name string
-	// Critical marks a critical alert. All others are warnings.
-	Critical bool
+	// Critical marks a critical alert, and Notice a rule that notifies nobody. All others are warnings.
+	Critical, Notice bool
+	// Counts marks a rule whose metric counts separate problems, so that an increase is announced again.
+	Counts bool
+	// FollowsFrom optionally names an alert. While the same node has that one, this one is only a notice.
+	FollowsFrom string
 	// ClusterWide marks an alert about the whole cluster, which is shown once instead of per node.
 	ClusterWide bool
 	// Shared marks an alert that is one problem, whichever nodes report it.
@@ -49,9 +55,20 @@ func listed(name, maxBy string) Condition {
 	return Condition{Metric: problemMetric, Where: where, Comparison: Above, MaxBy: maxBy}
 }
 
+// noticed returns the condition that the list of problems contains the named notice.
+func noticed(name, maxBy string) Condition {
+	return Condition{Metric: problemMetric, Where: []Match{{Label: "alert", Values: []string{name}}}, Comparison: Above, MaxBy: maxBy}
+}
+
+// Severity returns Critical, Warning or Notice.
+func (r Rule) Severity() string { return Severity(api.Alert{Critical: r.Critical, Notice: r.Notice}) }
+
+// IsNoticeRule reports whether the named rule exists and notifies nobody.
+func IsNoticeRule(name string) bool { return ruleNamed(name).Notice }
+
 // Query returns the rule's PromQL expression.
 func (r Rule) Query() string {
-	if r.Repair == nil {
+	if r.Repair == nil || r.Notice {
 		return r.When.Query()
 	}
 	return fmt.Sprintf("(%s) unless on (job, instance) (%s{alert=%q} unless on (job, instance) %s)",

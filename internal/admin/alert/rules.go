@@ -12,6 +12,10 @@ const (
 	nextHopDefers          = "QuorumtaNextHopDefers"
 	siteFails              = "QuorumtaSiteFails"
 	mailBlocked            = "QuorumtaMailBlocked"
+	mailFails              = "QuorumtaMailFails"
+	deadLetters            = "QuorumtaDeadLetters"
+	nextHopCheckFails      = "QuorumtaNextHopCheckFails"
+	editRejected           = "QuorumtaEditRejected"
 	loginLimited           = "QuorumtaLoginLimited"
 	applicationOverQuota   = "QuorumtaApplicationOverQuota"
 	applicationCannotLogIn = "QuorumtaApplicationCannotLogIn"
@@ -94,7 +98,7 @@ var Rules = []Rule{
 		DocAnchor: "the-queue-is-growing",
 	},
 	{
-		Name: "QuorumtaMailIsOld", Shared: true,
+		Name: "QuorumtaMailIsOld", Notice: true, Shared: true,
 		When:      Condition{Metric: "quorumta_queue_oldest_message_age_seconds", Comparison: Above, Limit: 86400},
 		Summary:   "A message has been queued for more than a day",
 		Action:    "Run quorumta queue list --age 1d to see why. The message may need to be released, rerouted or bounced.",
@@ -115,15 +119,15 @@ var Rules = []Rule{
 		DocAnchor: "internal-errors",
 	},
 	{
-		Name: "QuorumtaDeadLetters", Shared: true,
-		When:      Condition{Metric: "quorumta_queue_dead_letters", Comparison: Above},
-		Summary:   "Mail has failed and its bounces did not reach the senders; it is retained as dead letters",
-		Action:    "Run quorumta queue dead-letters to see why. Fix the cause, then run quorumta queue resend --dead-letters before keep.undelivered has passed.",
+		Name: deadLetters, Shared: true, Derived: true,
+		When:      listed(deadLetters, "subject"),
+		Summary:   "Application {subject} has dead letters",
+		Action:    "This mail has failed, and its senders were not told. Run quorumta queue dead-letters to see why. Fix the cause and run quorumta queue resend --dead-letters, or delete mail for wrong addresses with quorumta queue dismiss.",
 		DocAnchor: "there-are-dead-letters",
 	},
 	{
 		Name: "QuorumtaDeadLettersEvicted", Critical: true,
-		When:      Condition{Metric: "quorumta_queue_undelivered_deleted_total", Where: []Match{{Label: "reason", Values: []string{"evicted"}}}, Comparison: Increased},
+		When:      Condition{Metric: "quorumta_queue_own_undelivered_evicted_total", Comparison: Increased},
 		Summary:   "The store of dead letters is full, and failed mail was evicted before its sender was told",
 		Action:    "The log names each evicted message and its application. Stop the source of the failing mail, and run quorumta queue dead-letters to review the rest.",
 		DocAnchor: "there-are-dead-letters",
@@ -147,7 +151,7 @@ var Rules = []Rule{
 		DocAnchor: "a-disk-is-full",
 	},
 	{
-		Name: "QuorumtaDiskFills", For: time.Minute,
+		Name: "QuorumtaDiskFills", FollowsFrom: "QuorumtaDiskNearlyFull", For: time.Minute,
 		When:      Condition{Metric: "quorumta_raft_disk_free_bytes", Divisor: "quorumta_raft_disk_reserve_bytes", Comparison: Below, Limit: 2},
 		Summary:   "The disk is filling up",
 		Action:    "Free space is less than twice keep.free_disk. Free up space on the data disk before it runs out.",
@@ -168,7 +172,7 @@ var Rules = []Rule{
 		DocAnchor: "audit-records-were-lost",
 	},
 	{
-		Name:      "QuorumtaDiskSlow",
+		Name: "QuorumtaDiskSlow", For: 30 * time.Second,
 		When:      Condition{Metric: "quorumta_raft_slow_disk", Comparison: Above},
 		Summary:   "The disk holding {dir} is slow: a write is taking more than a second",
 		Action:    "Check the disk and any other processes that use it. If it is failing, replace it; the other nodes will take over.",
@@ -235,7 +239,7 @@ var Rules = []Rule{
 		DocAnchor: "no-quorum",
 	},
 	{
-		Name: "QuorumtaReplicaSetAside", For: time.Minute,
+		Name: "QuorumtaReplicaSetAside", Counts: true, For: time.Minute,
 		When:      Condition{Metric: "quorumta_raft_replicas_set_aside", Comparison: Above},
 		Summary:   "A replica that was set aside may hold mail that the cluster lacks",
 		Action:    "On this node, run quorumta queue import on the subdirectory set-aside of the data directory.",
@@ -291,7 +295,7 @@ var Rules = []Rule{
 		DocAnchor: "clients-are-rejected",
 	},
 	{
-		Name: "QuorumtaClientsToldToWait", Critical: true, For: 5 * time.Minute,
+		Name: "QuorumtaClientsToldToWait", Notice: true, For: 5 * time.Minute,
 		When: Condition{
 			Metric: "quorumta_smtp_replies_total", Where: []Match{{Label: "class", Values: []string{"4yz"}}},
 			Divisor: "quorumta_smtp_replies_total", Comparison: Ratio, Limit: 0.05,
@@ -313,236 +317,5 @@ var Rules = []Rule{
 		Summary:   "Delivery is paused because the node's storage is unhealthy",
 		Action:    "Check the disk. Run quorumta cluster drain to move this node's shards to other nodes.",
 		DocAnchor: "a-disk-is-slow-or-failing",
-	},
-}
-
-// SecondaryRules are the alerts about the node's configuration and the services it depends on.
-var SecondaryRules = []Rule{
-	{
-		Name: loginLimited, Derived: true,
-		When:      Condition{Metric: "quorumta_smtp_logins_limited_total", Comparison: Increased},
-		Summary:   "An authenticated user has exceeded the rate limit {rate}",
-		Action:    "Run quorumta rate list to identify the account. If this volume is unusual for it, change its password, which may have been stolen.",
-		DocAnchor: "clients-are-rejected",
-	},
-	{
-		Name:      "QuorumtaJournalRefused",
-		When:      Condition{Metric: "quorumta_delivery_journal_refused_total", Comparison: Increased},
-		Summary:   "The archive is rejecting journal reports",
-		Action:    "The reports stay in the queue, and the log has the reply. Fix the archive or its route, then run quorumta queue retry.",
-		DocAnchor: "why-a-message-is-deferred",
-	},
-	{
-		Name:      nodeCannotDeliver,
-		When:      Condition{Metric: "quorumta_delivery_delegated_seconds", Comparison: Above},
-		Summary:   "Node {leader} cannot deliver, and {helper} delivers in its place: {cause}: {reason}",
-		Action:    "Compare the two nodes' firewall rules, resolvers, CA certificates, keys and sockets, and check the next hop's allow list. The node resumes by itself once it is repaired.",
-		DocAnchor: "one-node-cannot-deliver",
-	},
-	{
-		Name: nextHostAway, Critical: true, Shared: true, Derived: true,
-		When:      listed(nextHostAway, "site"),
-		Summary:   "Next hop {site} has been failing for more than a minute",
-		Action:    "Check that the host is running and reachable; quorumta site list shows the error. Delivery resumes automatically when the host recovers; quorumta queue retry --all retries now.",
-		DocAnchor: "the-queue-is-growing",
-	},
-	{
-		Name: nextHopRefuses, Critical: true, Shared: true, Derived: true,
-		When:      listed(nextHopRefuses, "site, reply"),
-		Summary:   "Next hop {site} is refusing our mail: {reply}",
-		Action:    "Fix the cause that the reply names, such as the hop's allow list or our account or certificate. Queued mail is then delivered automatically.",
-		DocAnchor: "a-next-hop-refuses-mail",
-	},
-	{
-		Name: nextHopDefers, Critical: true, Shared: true, Derived: true,
-		When:      listed(nextHopDefers, "site, reply"),
-		Summary:   "Next hop {site} is deferring all mail: {reply}",
-		Action:    "Fix the cause that the reply names, or contact the host's administrator. The mail stays queued; after the repair, quorumta queue retry --all sends it at once.",
-		DocAnchor: "a-next-hop-defers-all-mail",
-	},
-	{
-		Name: siteFails, Shared: true, Derived: true,
-		When:      listed(siteFails, "site"),
-		Summary:   "Destination {site} has been failing for more than an hour",
-		Action:    "Run quorumta site list to see the error. Its mail stays queued and is delivered when the destination recovers.",
-		DocAnchor: "the-queue-is-growing",
-	},
-	{
-		Name: mailBlocked, Shared: true, Derived: true,
-		When:      listed(mailBlocked, "subject"),
-		Summary:   "Mail is deferred because {subject} fails on this relay",
-		Action:    "Run quorumta queue list --state deferred to see the error. Fix the file or setting that the node's log names, then retry the queued mail.",
-		DocAnchor: "why-a-message-is-deferred",
-	},
-	{
-		Name: applicationOverQuota, Shared: true, Derived: true,
-		When:      listed(applicationOverQuota, "subject"),
-		Summary:   "Application {subject} is over its quota",
-		Action:    "Run quorumta rate list to see its usage. If the volume is legitimate, raise the limit under rates and run quorumta apply. Otherwise stop the application and change its password or key.",
-		DocAnchor: "an-application-is-over-its-quota",
-	},
-	{
-		Name: applicationCannotLogIn, Shared: true, Derived: true,
-		When:      listed(applicationCannotLogIn, "subject"),
-		Summary:   "Application {subject} cannot log in",
-		Action:    "Give the application its current password or API key, or restore its account. quorumta search is:refused lists the attempts.",
-		DocAnchor: "an-application-cannot-log-in",
-	},
-	{
-		Name: applicationSilent, Shared: true, Derived: true,
-		When:      listed(applicationSilent, "subject"),
-		Summary:   "Application {subject} has fallen silent",
-		Action:    "Check that it is running and can reach the relay; quorumta search is:refused shows whether it was rejected. If it has been retired, remove it from expect_mail.",
-		DocAnchor: "an-application-is-silent",
-	},
-	{
-		Name:      "QuorumtaProgramsWait",
-		When:      Condition{Metric: "quorumta_smtp_folder_waiting_seconds", Comparison: Above, Limit: 300},
-		Summary:   "Mail from local programs is waiting in {folder} and is not yet replicated",
-		Action:    "Check the log to see why the node is not accepting it.",
-		DocAnchor: "clients-are-rejected",
-	},
-	{
-		Name:      "QuorumtaNextHopCheckFails",
-		When:      Condition{Metric: "quorumta_delivery_check_failing_seconds", Comparison: Above},
-		For:       75 * time.Second,
-		Summary:   "This node's check of next hop {site} fails: {reply}",
-		Action:    "Run quorumta test delivery with an address that uses this hop to compare the nodes. Fix the firewall rule, DNS record, certificate or login that it shows, and run it again.",
-		DocAnchor: "a-next-hop-check-fails",
-	},
-	{
-		Name:      "QuorumtaReloadRefused",
-		When:      Condition{Metric: "quorumta_config_last_reload_successful", Comparison: Below, Limit: 1},
-		Summary:   "The configuration reload failed: the previous configuration is still active",
-		Action:    "Run quorumta check to locate the error.",
-		DocAnchor: "a-configuration-change-has-no-effect",
-	},
-	{
-		Name: "QuorumtaConfigurationDiffers", For: 10 * time.Minute,
-		When:      Condition{Metric: "quorumta_config_differs", Comparison: Above},
-		Summary:   "The node is not running the most recently pushed configuration",
-		Action:    "Run quorumta cluster status to see why. If the node has edits, run quorumta apply or quorumta apply --discard there.",
-		DocAnchor: "settings-differ-between-nodes",
-	},
-	{
-		Name: "QuorumtaFileDrift", For: 5 * time.Minute,
-		When:      Condition{Metric: "quorumta_config_file_drift", Comparison: Above},
-		Summary:   "The file {file} is {problem} on this node",
-		Action:    "Run quorumta cluster status to compare the nodes. Run quorumta apply on the node with the right file or, if its path is absolute, install it on all of them.",
-		DocAnchor: "settings-differ-between-nodes",
-	},
-	{
-		Name: "QuorumtaSettingsDiffer", ClusterWide: true, For: 10 * time.Minute,
-		When:      Condition{Metric: "quorumta_raft_settings_differ", Comparison: Above, MaxBy: "setting, values"},
-		Summary:   "{setting} must be the same on all nodes but differs: {values}",
-		Action:    "Set the same value in every node's configuration, and restart the nodes that you changed.",
-		DocAnchor: "settings-differ-between-nodes",
-	},
-	{
-		Name:      "QuorumtaNoCertificateSigned",
-		When:      Condition{Metric: "quorumta_smtp_certificate_orders_total", Where: []Match{{Label: "result", Values: []string{"failed"}}}, Comparison: Increased},
-		Summary:   "An ACME certificate request failed",
-		Action:    "Run quorumta cluster status to see the error. The current certificate stays in use until it expires.",
-		DocAnchor: "a-certificate-is-expiring",
-	},
-	{
-		// A token is renewed halfway through its lifetime, which is an hour at the large providers.
-		Name: "QuorumtaTokenNotRenewed", Critical: true, ClusterWide: true, For: 2 * time.Minute,
-		When:      Condition{Metric: "quorumta_delivery_oauth_failing", Comparison: Above, MaxBy: "token"},
-		Summary:   "The OAuth token of {token} is not renewed",
-		Action:    "Run quorumta cluster status to see the error and when the current token expires. After that, mail that needs the token is deferred or uses another upstream.",
-		DocAnchor: "an-oauth-token-is-not-renewed",
-	},
-	{
-		Name: "QuorumtaNameServersFail", For: 5 * time.Minute,
-		When: Condition{
-			Metric: "quorumta_dns_lookup_duration_seconds_count", Where: []Match{{Label: "result", Values: []string{"temporary", "bogus"}}},
-			Divisor: "quorumta_dns_lookup_duration_seconds_count", Comparison: Ratio, Limit: 0.2,
-		},
-		Summary:   "More than 20% of DNS lookups are timing out, failing or not passing DNSSEC validation",
-		Action:    "Test the resolver, for example with dig. If only one domain fails, the problem is on its side.",
-		DocAnchor: "the-queue-is-growing",
-	},
-	{
-		Name: "QuorumtaDomainRecordsWrong", ClusterWide: true,
-		When:      Condition{Metric: "quorumta_domain_check_errors", Comparison: Above, MaxBy: "domain, check"},
-		Summary:   "The {check} check of {domain} fails: its mail may be rejected",
-		Action:    "Run quorumta test domain with this domain, and publish the records that it prints.",
-		DocAnchor: "a-domain-check-fails",
-	},
-	{
-		Name: "QuorumtaDomainNotChecked", For: 3 * time.Hour,
-		When:      Condition{Metric: "quorumta_domain_check_incomplete", Comparison: Above},
-		Summary:   "The DNS records of {domain} could not be checked completely for three hours",
-		Action:    "Run quorumta test domain with this domain to see which node or lookup fails.",
-		DocAnchor: "a-domain-check-fails",
-	},
-	{
-		Name:      "QuorumtaLookupFails",
-		When:      Condition{Metric: "quorumta_lookup_questions_total", Where: []Match{{Label: "result", Values: []string{"error", "resting"}}}, Comparison: Increased},
-		Summary:   "The database or directory for lookup {lookup} is not responding",
-		Action:    "Check that the server is running and reachable. Mail that needs this lookup is deferred.",
-		DocAnchor: "clients-are-rejected",
-		Repair: &Repair{
-			When: Condition{Metric: "quorumta_lookup_questions_total", Where: []Match{{Label: "result", Values: []string{"found", "none"}}}, Comparison: Increased}, On: "lookup",
-			Summary: "The database or directory for lookup {lookup} is responding again",
-		},
-	},
-	{
-		Name:      "QuorumtaLoginServerFails",
-		When:      Condition{Metric: "quorumta_login_attempts_total", Where: []Match{{Label: "result", Values: []string{"error"}}}, Comparison: Increased},
-		Summary:   "The authentication backend {login} is not responding",
-		Action:    "Check that the server is running and reachable. Clients cannot authenticate until it is.",
-		DocAnchor: "clients-are-rejected",
-		Repair: &Repair{
-			When: Condition{Metric: "quorumta_login_attempts_total", Where: []Match{{Label: "result", Values: []string{"accepted", "refused"}}}, Comparison: Increased}, On: "login",
-			Summary: "The authentication backend {login} is responding again",
-		},
-	},
-	{
-		Name:      "QuorumtaTableStale",
-		When:      Condition{Metric: "quorumta_table_stale", Comparison: Above},
-		Summary:   "Table {table} is invalid or empty: its previous contents are still in use",
-		Action:    "Check the log for the error, and correct the file.",
-		DocAnchor: "a-table-is-invalid",
-	},
-	{
-		Name:      "QuorumtaTableRefusesLess",
-		When:      Condition{Metric: "quorumta_table_refusals_skipped", Comparison: Above},
-		Summary:   "Table {table} has invalid reject entries: mail they should block may be accepted",
-		Action:    "Check the log for the line numbers, and correct the file.",
-		DocAnchor: "a-table-is-invalid",
-	},
-	{
-		Name: "QuorumtaTLSNotAsDemanded",
-		When: Condition{
-			Metric: "quorumta_delivery_tls_sessions_total", Comparison: Increased,
-			Where: []Match{{Label: "policy", Values: []string{"tlsa", "sts"}}, {Label: "result", Values: []string{"ok"}, Not: true}},
-		},
-		Summary:   "A remote host failed its domain's DANE or MTA-STS policy: {result}",
-		Action:    "If only one domain is affected, it is misconfigured. If many are, check this machine's DNS resolver, clock and CA certificates.",
-		DocAnchor: "the-queue-is-growing",
-	},
-	{
-		Name:      "QuorumtaStrangerAtClusterPort",
-		When:      Condition{Metric: "quorumta_raft_refused_connections_total", Where: []Match{{Label: "reason", Values: []string{"no member", "tls"}}}, Comparison: Increased},
-		Summary:   "A host that is not a member connects to the cluster port",
-		Action:    "Check the log for its address, and restrict the port to cluster members in your firewall.",
-		DocAnchor: "an-unknown-host-connects-to-the-cluster-port",
-	},
-	{
-		Name:      "QuorumtaLogLost",
-		When:      Condition{Metric: "quorumta_log_dropped_lines_total", Comparison: Increased},
-		Summary:   "Log lines are being dropped because the log destination is too slow",
-		Action:    "Check the syslog daemon, journal or disk that receives the log.",
-		DocAnchor: "log-lines-are-dropped",
-	},
-	{
-		// The delay gives the other nodes their turns.
-		Name: "QuorumtaAlertChannelFails", Shared: true, For: 3 * time.Minute,
-		When:      Condition{Metric: "quorumta_alert_channel_failing", Comparison: Above, MaxBy: "channel"},
-		Summary:   "Notifications to the alert channel {channel} are failing",
-		Action:    "Run quorumta test alert --all-nodes to see the error on each node. The notifications are retried until the channel accepts them.",
-		DocAnchor: "an-alert-channel-fails",
 	},
 }

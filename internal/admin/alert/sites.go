@@ -8,17 +8,18 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/mailflow"
 )
 
 const (
 	// A configured next hop raises an alert once it has refused us for refusalDelay, or has otherwise accepted
-	// nothing for outageDelay. Any destination does after failing for longOutage.
+	// nothing for outageDelay. The failure of any destination is exported after longOutage.
 	refusalDelay = 20 * time.Second
 	outageDelay  = time.Minute
 	longOutage   = time.Hour
 	// maxReportedSites limits both the configured and the other destinations that a node reports unasked.
 	maxReportedSites = 100
-	// maxThirdPartyAlerts limits the new alerts about other destinations, since there can be one per domain.
+	// maxThirdPartyAlerts limits the exported notices about other destinations, since there can be one per domain.
 	maxThirdPartyAlerts = 10
 )
 
@@ -97,7 +98,7 @@ func (r *round) siteProblems() (found []api.Alert) {
 		names := r.alertNames(o)
 		if len(names) > 0 && !isConfigured(&x) {
 			thirdParties++
-			if thirdParties > maxThirdPartyAlerts && !r.open.has(o.id) {
+			if thirdParties > maxThirdPartyAlerts {
 				names = nil
 			}
 		}
@@ -144,31 +145,28 @@ func (r *round) newOutage(x *api.Site) *outage {
 	return o
 }
 
-// alertNames returns the alerts that an outage raises, the most specific one first.
+// alertNames returns the rules that an outage matches, the most specific one first. Delivery decides whether the
+// destination as a whole is failing.
 func (r *round) alertNames(o *outage) (names []string) {
 	x := o.site
+	if x.State() != api.SiteFailing {
+		return nil
+	}
 	age := r.now.Sub(o.since)
-	failing := x.State() == api.SiteFailing
-	switch {
-	case !isConfigured(x):
-	case failing && o.isContradicted() && !r.open.has(o.id) && r.heldFor(o.id) < outageDelay:
-	case failing:
-		if x.Recent != nil && x.Recent.Refusing && age >= refusalDelay {
+	doubtful := o.isContradicted() && !r.open.has(o.id) && r.heldFor(o.id) < outageDelay
+	if isConfigured(x) && !doubtful {
+		defers := isTransactionError(o.last.Error) && strings.HasPrefix(o.last.Reply, "4")
+		if defers && age >= outageDelay {
+			names = append(names, nextHopDefers)
+		}
+		if !defers && x.Recent != nil && x.Recent.Refusing && age >= refusalDelay {
 			names = append(names, nextHopRefuses)
 		}
 		if age >= outageDelay {
 			names = append(names, nextHostAway)
 		}
-	case o.last.Summary == "": // an older version does not say whether the failure is ordinary
-	case !r.open.has(o.id) && (o.last.Ordinary || r.heldFor(o.id) < outageDelay):
-	case o.last.Permanent:
-		names = append(names, nextHopRefuses)
-	case isTransactionError(o.last.Error):
-		names = append(names, nextHopDefers)
-	default:
-		names = append(names, nextHostAway)
 	}
-	if failing && age >= longOutage {
+	if age >= longOutage {
 		names = append(names, siteFails)
 	}
 	return names
@@ -196,7 +194,7 @@ func (o *outage) reply() string {
 	case o.last.Summary != "":
 		return o.last.Summary
 	case o.last.Error == "content", o.last.Error == "":
-		return replyCodes.FindString(o.last.Reply)
+		return mailflow.ReplyCodes(o.last.Reply)
 	}
 	return o.last.Reply
 }
@@ -205,6 +203,12 @@ func (o *outage) reply() string {
 func (o *outage) alert(name string, queued Queued) api.Alert {
 	a := newDerived(name, o.id, o.displayName(), o.reply(), o.since)
 	a.Subject = o.site.Key
+	if name == nextHostAway && mailflow.ReplyCodes(a.Reply) != "" { // the host is running
+		a.Action = ruleNamed(nextHopDefers).Action
+	}
+	if isConfigured(o.site) && o.site.State() == api.SiteFailing {
+		a.Impact = "Mail is being accepted, but not delivered to " + o.displayName()
+	}
 	a.Action = cmp.Or(api.AdviceFor(o.last.Error), a.Action)
 	if o.site.State() == api.SiteRejecting {
 		a.Action = "These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it."
@@ -222,7 +226,6 @@ func (o *outage) alert(name string, queued Queued) api.Alert {
 func (o *outage) notice() api.Alert {
 	a := o.alert(siteFails, Queued{})
 	a.Name = "QuorumtaSiteTrouble"
-	a.Notice = true
 	a.Summary = "Destination " + o.displayName() + " is " + string(o.site.State())
 	return a
 }

@@ -13,6 +13,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/mailflow"
 )
 
 // Options configures a Watcher. Node, Gather and Log are required.
@@ -31,7 +32,11 @@ type Options struct {
 	// Activity is what applications have done, and Expected maps some of them to their longest normal silence.
 	Activity *Activity
 	Expected func() map[string]time.Duration
-	// File keeps the alerts and the activity across restarts.
+	// Flow holds the recent results of mail.
+	Flow *mailflow.Record
+	// DeadLetters returns the cluster's dead letters or, with an error, some of them. It must return when ctx is done.
+	DeadLetters func(ctx context.Context) ([]DeadLetter, error)
+	// File keeps the alerts, the activity and the flow across restarts.
 	File string
 	Log  *slog.Logger
 }
@@ -60,6 +65,9 @@ type Watcher struct {
 	o Options
 	// watched is set if somebody has asked for the list since the last fetch.
 	watched atomic.Bool
+	// deadLetterCount is the number of dead letters that the leaders report, and deadLetters the last scan, or nil.
+	deadLetterCount atomic.Uint64
+	deadLetters     atomic.Pointer[deadLetterScan]
 
 	// The goroutine in Run owns these fields.
 	started   time.Time
@@ -68,8 +76,7 @@ type Watcher struct {
 	measured []api.Alert
 	queued   Queued
 	evidence evidence
-	// cursors holds the last Report.Cursor of each peer.
-	cursors map[string]int64
+	cursors  map[string]cursors
 	// pending records since when the conditions have held that must last before they are alerts.
 	pending  map[string]time.Time
 	retainer retainer
@@ -99,8 +106,14 @@ func New(o Options) *Watcher {
 	if o.Activity == nil {
 		o.Activity = NewActivity()
 	}
+	if o.Flow == nil {
+		o.Flow = mailflow.NewRecord()
+	}
+	if o.DeadLetters == nil {
+		o.DeadLetters = func(context.Context) ([]DeadLetter, error) { return nil, nil }
+	}
 	w := &Watcher{
-		o: o, cursors: map[string]int64{},
+		o: o, cursors: map[string]cursors{},
 		evaluator: evaluator{node: o.Node, readings: map[string][]reading{}, increasedAt: map[string]time.Time{}},
 		retainer:  retainer{node: o.Node},
 	}
@@ -110,9 +123,10 @@ func New(o Options) *Watcher {
 
 // Run keeps the list current until ctx is done.
 func (w *Watcher) Run(ctx context.Context) error {
-	var saver sync.WaitGroup
-	defer saver.Wait()
-	saver.Go(func() { w.keepSaved(ctx) }) // a hung disk must not stop the alerts
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { w.scanDeadLetters(ctx) })
+	background.Go(func() { w.keepSaved(ctx) }) // a hung disk must not stop the alerts
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	var fetched, evaluated time.Time
@@ -193,6 +207,7 @@ func (w *Watcher) Evaluate(now time.Time) {
 		return uint64(sum(findSeries(byName, "quorumta_queue_messages", []Match{{Label: "state", Values: []string{state}}})))
 	}
 	w.queued = Queued{Due: count("due"), Deferred: count("deferred")}
+	w.queued.DeadLetters = uint64(sum(findSeries(byName, "quorumta_queue_dead_letters", nil)))
 	w.update(now)
 }
 
@@ -202,6 +217,9 @@ type round struct {
 	now     time.Time
 	uptime  time.Duration
 	cluster Cluster
+	// settled means that the leaders have had time to report their queues.
+	settled     bool
+	deadLetters *deadLetterScan
 	// open holds the alerts of the last round.
 	open openSince
 	// pending replaces wasPending as Watcher.pending.
@@ -244,19 +262,23 @@ func (w *Watcher) update(now time.Time) {
 	w.started = cmp.Or(w.started, now)
 	r := &round{
 		evidence: &w.evidence, now: now, uptime: now.Sub(w.started), cluster: w.o.Cluster(),
+		settled: now.Sub(w.started) >= settleTime && w.retainer.isSettled(now), deadLetters: w.deadLetters.Load(),
 		wasPending: w.pending, pending: map[string]time.Time{},
 	}
 	inherited, ready := w.inherit(r)
 	before := slices.Concat(w.list, inherited)
 	r.open = startsOf(before)
 
-	observed := slices.Concat(w.measured, r.memberProblems())
+	sites := r.siteProblems()
+	observed := slices.Concat(demoteConsequences(w.measured, before, r.open), r.memberProblems())
 	if ready { // the saved activity may be out of date
 		observed = append(observed, w.o.Activity.problems(r, w.o.Expected())...)
+		observed = append(observed, r.flowProblems(w.o.Flow, w.o.Node, slices.Concat(sites, before))...)
+		observed = append(observed, r.deadLetterProblems(before)...)
 	}
-	list := slices.Concat(observed, r.siteProblems(), r.backlogProblems())
+	list := slices.Concat(observed, sites, r.backlogProblems())
 	for _, node := range slices.Sorted(maps.Keys(r.reports)) {
-		list = append(list, r.reports[node].Observed...)
+		list = append(list, filter(r.reports[node].Observed, isAdopted)...)
 	}
 	list = append(list, w.retainer.retain(r, before, list)...)
 	starts := startsOf(slices.Concat(before, list))
@@ -277,6 +299,10 @@ func (w *Watcher) update(now time.Time) {
 	w.mu.Unlock()
 	w.logChanges()
 }
+
+// isAdopted reports whether a problem that another node observes belongs in this node's list. Each node has its own
+// view of the incidents that are not alerts yet.
+func isAdopted(a api.Alert) bool { return a.Name != mailFails || isAlert(a) }
 
 // isOwn reports whether a is a problem of this node.
 func (w *Watcher) isOwn(a api.Alert) bool { return a.Node == w.o.Node && !isShared(a) }

@@ -104,18 +104,19 @@ func TestNewCounterFiresOnFirstEvent(t *testing.T) {
 	}
 }
 
-func TestRatioAlertFiresAndResolves(t *testing.T) {
+func TestRatioNoticeAppearsAndEnds(t *testing.T) {
 	w := watch(t)
 	page := func(succeeded, later string) string {
 		return "# TYPE quorumta_smtp_replies_total counter\nquorumta_smtp_replies_total{class=\"2yz\"} " + succeeded + "\nquorumta_smtp_replies_total{class=\"4yz\"} " + later + "\n"
 	}
 	w.after(0, page("1000", "0"))
 	w.after(time.Minute, page("1900", "100"))
-	if got := w.after(5*time.Minute, page("2800", "200")); !strings.HasPrefix(got, "More than 5%") {
-		t.Errorf("alerts with 10%% 4xx replies = %q, want the one about 4xx replies", got)
+	if got := w.after(5*time.Minute, page("2800", "200")); got != "" || len(w.List()) != 1 {
+		t.Errorf("alerts with 10%% 4xx replies = %q in %v, want only a notice", got, w.List())
 	}
-	if got := w.after(6*time.Minute, page("9000", "200")); got != "" {
-		t.Errorf("alerts after the 4xx replies stopped = %q, want none", got)
+	w.after(6*time.Minute, page("9000", "200"))
+	if got := w.List(); len(got) > 0 {
+		t.Errorf("problems after the 4xx replies stopped = %v, want none", got)
 	}
 }
 

@@ -20,8 +20,14 @@ type Alert struct {
 	Subject string `json:"subject,omitempty"`
 	// Reply is the last reply or error, if there is one. It is untrusted text.
 	Reply string `json:"reply,omitempty"`
-	// Count is the number mentioned in Action, if any: the messages queued on the node.
+	// Count is the number of queued or failed messages that Summary or Action mentions, if any.
 	Count uint64 `json:"count,omitempty"`
+	// Impact, unless empty, is a sentence that says which mail the problem stops.
+	Impact string `json:"impact,omitempty"`
+	// Revision grows when an open alert has become worse and must be announced again. Revised is when it last did,
+	// if that is recorded.
+	Revision int   `json:"revision,omitempty"`
+	Revised  *Time `json:"revised,omitempty"`
 	// Unconfirmed means that no node currently observes the problem, but nothing has shown that it is over.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }

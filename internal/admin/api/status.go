@@ -16,6 +16,8 @@ type Status struct {
 	Problems []Alert `json:"problems,omitempty"`
 	// ProblemsUnknown means that the responding node lacks the problems of a running node.
 	ProblemsUnknown bool `json:"problems_unknown,omitempty"`
+	// Restored counts the messages from a backup that await release, in the shards that the responding node has.
+	Restored uint64 `json:"restored,omitempty"`
 	// Configurations lists the retained pushed configurations, newest last.
 	Configurations []Pushed `json:"configurations,omitempty"`
 	// Unconfirmed is the push that awaits confirmation, or the last push if it was rolled back.

@@ -14,7 +14,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// With the default configuration, mail whose bounce fails raises an alert and survives the loss of a node. One
+// With the default configuration, mail whose bounce fails is listed as a problem and survives the loss of a node. One
 // command then delivers it to the failed recipients, once.
 func TestDeadLettersAreResentOnce(t *testing.T) {
 	t.Parallel()
@@ -45,7 +45,7 @@ func TestDeadLettersAreResentOnce(t *testing.T) {
 		})
 	}
 	awaitDeadLetters(3)
-	waitFor(t, "the alert", func(context.Context) bool {
+	waitFor(t, "the listed problem", func(context.Context) bool {
 		return strings.Contains(eventually(t, second, "cluster", "status", "--json"), "QuorumtaDeadLetters")
 	})
 	waitEmpty(t, c)

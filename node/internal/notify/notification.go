@@ -58,6 +58,8 @@ type item struct {
 	Nodes    []string  `json:"nodes,omitempty"`
 	Summary  string    `json:"summary"`
 	Reply    string    `json:"reply,omitempty"`
+	Count    uint64    `json:"count,omitempty"`
+	Revision int       `json:"revision,omitempty"`
 	Action   string    `json:"action"`
 	Manual   string    `json:"manual,omitempty"`
 	Started  time.Time `json:"started"`
@@ -92,6 +94,7 @@ func newItem(c change) item {
 	it := item{
 		ID: a.Key(), Name: a.Name, Status: statusFiring, Severity: "warning", Nodes: strings.Fields(plainLine(a.Node)), Started: wholeSeconds(a.Since.Time),
 		Subject: plainLine(a.Subject), Summary: plainLine(a.Summary), Reply: plainLine(a.Reply), Action: plainLine(a.Action),
+		Count: a.Count, Revision: a.Revision,
 	}
 	if a.Critical {
 		it.Severity = "critical"

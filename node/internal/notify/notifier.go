@@ -178,7 +178,7 @@ func (n *Notifier) poll(ctx context.Context) []job {
 		return nil
 	}
 	for _, a := range active {
-		if known, exists := v.active[a.Key()]; !exists || (a.Critical && !known.Critical) {
+		if known, exists := v.active[a.Key()]; !exists || isWorse(a, known) {
 			v.active[a.Key()] = a
 		}
 	}

@@ -91,7 +91,7 @@ func (t *tracker) pending(now time.Time) []change {
 		e := t.ledger[key]
 		switch {
 		case o.last.Equal(now) && !o.inherited:
-			if e.Firing == nil || (o.alert.Critical && !e.Firing.Critical) {
+			if e.Firing == nil || isWorse(o.alert, *e.Firing) {
 				changes = append(changes, change{alert: o.alert})
 			}
 		case e.Firing == nil && e.Version != o.version: // its end has been announced
@@ -115,6 +115,11 @@ func (t *tracker) pending(now time.Time) []change {
 	}
 	slices.SortFunc(changes, compareChanges)
 	return changes[:min(len(changes), maxChanges)]
+}
+
+// isWorse reports whether an alert has become critical or has been revised, compared with an earlier state.
+func isWorse(a, earlier api.Alert) bool {
+	return (a.Critical && !earlier.Critical) || a.Revision > earlier.Revision
 }
 
 // compareChanges orders active alerts before ended ones, critical ones before warnings, and then by their start,

@@ -1,0 +1,101 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Flowing is the verdict on a cluster whose mail gets through.
+const Flowing = "Mail is flowing"
+
+// Verdict says in one sentence, without a final period, whether mail is getting through. It can contain untrusted
+// text. s is nil if the cluster has not responded.
+func (s *Status) Verdict() string {
+	if s == nil {
+		return "Mail status is unknown: the cluster is not responding"
+	}
+	if outage := s.clusterOutage(); outage != "" {
+		return outage
+	}
+	for _, a := range s.Problems {
+		if a.Impact != "" {
+			return a.Impact
+		}
+	}
+	switch {
+	case slices.ContainsFunc(s.Alerts, func(a Alert) bool { return a.Name == "QuorumtaMailDoesNotMove" }):
+		return "Mail is being accepted, but delivery is stalled"
+	case slices.ContainsFunc(s.Alerts, func(a Alert) bool { return a.Critical && a.ID == SiteProblemID(a.Subject) }):
+		return "Mail is being accepted, but a next hop is failing" // an older version gives no impact
+	case s.ProblemsUnknown:
+		return "Mail status is unknown: this node lacks the reports of other nodes"
+	}
+	return Flowing
+}
+
+// clusterOutage says how the state of the nodes and shards stops mail, or returns "" if it does not.
+func (s *Status) clusterOutage() string {
+	var leaderless []string
+	oneZone := 0
+	for _, shard := range s.Shards {
+		if shard.Leader == "" {
+			leaderless = append(leaderless, fmt.Sprint(shard.ID))
+		}
+		if shard.OneZone {
+			oneZone++
+		}
+	}
+	switch {
+	case len(leaderless) == len(s.Shards):
+		return "The cluster is not accepting mail" + s.downNodesClause()
+	case len(leaderless) == 1:
+		return "Mail in shard " + leaderless[0] + " is delayed" + s.downNodesClause()
+	case len(leaderless) > 1:
+		return "Mail in shards " + JoinNames(leaderless) + " is delayed" + s.downNodesClause()
+	case oneZone == len(s.Shards):
+		return "The cluster is not accepting new mail: it cannot replicate to a second zone"
+	case s.commonRejection() != "":
+		return "The cluster is not accepting new mail: " + s.commonRejection()
+	}
+	return ""
+}
+
+// commonRejection returns one node's reason for rejecting mail if all live nodes reject it, and otherwise "".
+func (s *Status) commonRejection() (reason string) {
+	for _, n := range s.Nodes {
+		if !n.Alive || n.Witness {
+			continue
+		}
+		if !n.NotReady.RejectsMail() {
+			return ""
+		}
+		reason = n.NotReady.Detail
+	}
+	return reason
+}
+
+// downNodesClause returns a clause such as ": n1 is down", or "" if no node is.
+func (s *Status) downNodesClause() string {
+	var down []string
+	for _, n := range s.Nodes {
+		if !n.Alive {
+			down = append(down, n.Name)
+		}
+	}
+	switch len(down) {
+	case 0:
+		return ""
+	case 1:
+		return ": " + down[0] + " is down"
+	}
+	return ": " + JoinNames(down) + " are down"
+}
+
+// JoinNames joins names as "a, b and c".
+func JoinNames(names []string) string {
+	if len(names) < 2 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
+}

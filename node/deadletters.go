@@ -1,0 +1,55 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"quorumta/delivery/site"
+	"quorumta/internal/admin/alert"
+	"quorumta/internal/mailflow"
+	"quorumta/internal/policy/providers"
+	"quorumta/queue"
+	"quorumta/queue/event"
+	"quorumta/queue/search"
+)
+
+// listDeadLetters implements alert.Options.DeadLetters.
+func (n *node) listDeadLetters(ctx context.Context) (letters []alert.DeadLetter, err error) {
+	if n.cluster.Restricted() { // it may learn nothing about mail
+		return nil, nil
+	}
+	err = n.queue.EachRetained(ctx, queue.RetainedQuery{Only: queue.DeadLetterRecipients}, func(page []queue.Retained) error {
+		for i := range page {
+			letters = append(letters, n.describeDeadLetter(&page[i]))
+		}
+		return nil
+	})
+	if errors.Is(err, queue.ErrTooNew) { // this format version has no dead letters
+		return nil, nil
+	}
+	return letters, err
+}
+
+// describeDeadLetter summarizes a dead letter. Of its replies, it prefers one that is not about a wrong address.
+func (n *node) describeDeadLetter(m *queue.Retained) alert.DeadLetter {
+	accepted := m.History.Accepted()
+	d := alert.DeadLetter{Since: m.Undelivered.Since, Expires: n.queue.DeadLetterExpiry(m.Undelivered)}
+	if n.queue.IsOwnMail(accepted) {
+		d.Application = accepted.Owner().String()
+	}
+	recipients := search.Recipients(m.History.Records, nil, time.Time{})
+	for _, i := range m.Recipients {
+		r := &recipients[i]
+		class := providers.Default().Classify(providers.Source{Stage: site.StageOf(r.Error)}, r.Last.Reply)
+		d.Everyday = mailflow.IsEveryday(r.Last.Reply, class) || mailflow.IsUnknownDomain(r.Last.Reply)
+		d.Reply = r.Last.Reply.String()
+		if r.Error != event.ErrorSender && (r.Error != event.ErrorRecipient || !d.Everyday) {
+			d.Reply = mailflow.WithoutSubject(r.Last.Reply, accepted.Subject).String()
+		}
+		if !d.Everyday {
+			break
+		}
+	}
+	return d
+}
