@@ -79,6 +79,9 @@ type infoCommands struct {
 	ShowVersion kong.VersionFlag   `name:"version" help:"Print the version."`
 }
 
+// exitNagiosUnknown is the exit status of a Nagios plugin that could not make its check.
+const exitNagiosUnknown = 3
+
 // streams holds a command's standard output and standard error.
 type streams = console.Streams
 
@@ -117,6 +120,10 @@ func run(ctx context.Context, args []string, s streams) int {
 	k, err := parser.Parse(messages.Typed(args))
 	if err != nil {
 		manual.ExplainUsage(s.Err, err)
+		if slices.Contains(args, "--nagios") { // to Nagios, the usual status means CRITICAL
+			fmt.Fprintln(s.Out, "QUORUMTA UNKNOWN - the command line is invalid")
+			return exitNagiosUnknown
+		}
 		return console.ExitUsage
 	}
 	if err := k.Run(); err != nil {

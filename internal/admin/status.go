@@ -57,6 +57,8 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 			out.Shards[i].QueuedUnknown = true
 		} else if view, done, err := s.node.View(sh.ID); err == nil {
 			out.Shards[i].Queued = state.Count(view).Messages
+			_, restored := state.CountHeld(view)
+			out.Restored += restored
 			done()
 		} else {
 			remote = append(remote, i)

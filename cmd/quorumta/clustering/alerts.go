@@ -29,6 +29,18 @@ func problemsOf(status *api.Status) []api.Alert {
 	return alert.Group(status.Problems)
 }
 
+// printVerdict prints whether mail is getting through, as the overview does, and what else awaits the operator.
+func printVerdict(w io.Writer, status *api.Status) {
+	fmt.Fprintf(w, "%s.", console.OneLine(status.Verdict()))
+	if len(status.Alerts) > 0 {
+		fmt.Fprint(w, " See the alerts below.")
+	}
+	if status.Restored > 0 {
+		fmt.Fprintf(w, "\nMessages from a backup are on hold: %d. Review them, then run quorumta queue release --restored.", status.Restored)
+	}
+	fmt.Fprint(w, "\n\n")
+}
+
 // printProblems prints each problem with its last reply and its advice, under a heading for its severity.
 func printProblems(w io.Writer, problems []api.Alert) {
 	printed := map[string]int{}

@@ -71,9 +71,10 @@ func (c *statusCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Query(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error { return printStatus(s, status) })
 }
 
-// printStatus prints the node and shard tables, followed by warnings and alerts. It returns an error that
+// printStatus prints the verdict, the node and shard tables, and the problems. It returns an error that
 // wraps api.ErrNoMajority if no shard has a leader.
 func printStatus(s console.Streams, status *api.Status) error {
+	printVerdict(s.Out, status)
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	printNodes(w, status, time.Now())
 	fmt.Fprintln(w, "\nSHARD\tLEADER\tTERM\tCOMMIT\tAPPLIED\tQUEUED\tREPLICAS\tHEARTBEAT")

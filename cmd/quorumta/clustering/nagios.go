@@ -2,6 +2,7 @@ package clustering
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -36,6 +37,10 @@ func (c *statusCmd) runCheck(ctx context.Context, w io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	status, err := client.Status(ctx)
+	if err != nil && (errors.Is(err, api.ErrUnreachable) || ctx.Err() != nil) {
+		fmt.Fprintln(w, "QUORUMTA CRITICAL -", escapePipes(console.OneLine(err.Error())))
+		return checkCritical
+	}
 	if err != nil {
 		return printUnknown(w, err.Error())
 	}

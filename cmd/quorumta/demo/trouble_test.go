@@ -303,12 +303,12 @@ func TestOverviewReportsNodeFailures(t *testing.T) {
 	o.endure(trouble{
 		name:     "node down",
 		cause:    func() { o.watchFailover(others[1].Kill) },
-		overview: []string{"Node n3 is gone", "Restart the node."},
+		overview: []string{"Node n3 is gone", "Start the node or"},
 		command:  "cluster status", want: "Node n3 is gone",
 		repair: func() {
 			o.endure(trouble{
 				name: "lost quorum", cause: others[0].Kill, repair: restart,
-				overview: []string{"The cluster is not accepting mail", "The remaining nodes have no quorum", "Restart the node."},
+				overview: []string{"The cluster is not accepting mail", "The remaining nodes have no quorum", "Start the node or"},
 				command:  "cluster status", want: "The remaining nodes have no quorum",
 			})
 		},

@@ -26,7 +26,9 @@ type Chart struct {
 	// Midnights is the SVG path of the day separators, and LeaderChanges that of the steps in which a shard got
 	// a new leader.
 	Midnights, LeaderChanges string
-	// Names holds the legend for the bars and the line.
+	// Failed and Deferred are the SVG paths of stacked bars in front of the others.
+	Failed, Deferred string
+	// Names holds the legend for the bars, the line, and any deferred and failed recipients.
 	Names []string
 	Steps []Step
 }
@@ -185,7 +187,8 @@ func (f *frame) format(t time.Time, otherwise func(time.Time) string) string {
 	return otherwise(t)
 }
 
-// draw builds a chart with the first series as bars and the second, if any, as a line.
+// draw builds a chart with the first series as bars and the second, if any, as a line. Further series must be
+// deferrals and failures.
 func (f *frame) draw(title string, scaled func(lowest, highest uint64) scale, all ...series) *Chart {
 	var lowest, highest uint64
 	chart := &Chart{Title: title, Axis: f.axis(), Days: f.days, Width: f.slots * stepWidth}
@@ -199,7 +202,14 @@ func (f *frame) draw(title string, scaled func(lowest, highest uint64) scale, al
 			}
 		}
 	}
+	stacked := len(all) > 2
+	for i := 0; stacked && i < len(f.points); i++ {
+		highest = max(highest, f.points[i].Failed+f.points[i].Deferred)
+	}
 	sc := scaled(lowest, highest)
+	if stacked {
+		chart.Failed, chart.Deferred = f.drawUndelivered(sc)
+	}
 	chart.Scale = sc.marks
 	var bars, line strings.Builder
 	for i, drawing := 0, false; i < len(f.points); i++ {
@@ -242,6 +252,23 @@ func (f *frame) draw(title string, scaled func(lowest, highest uint64) scale, al
 	}
 	slices.Reverse(chart.Steps)
 	return chart
+}
+
+// drawUndelivered returns the paths of the bars for failed recipients, and for deferred ones on top of them.
+func (f *frame) drawUndelivered(sc scale) (failed, deferred string) {
+	var paths [2]strings.Builder
+	for i := range f.points {
+		bottom := 100.0
+		for k, n := range []uint64{f.points[i].Failed, f.points[i].Deferred} {
+			if n == 0 {
+				continue
+			}
+			top := bottom - max(1, 100*sc.height(n))
+			fmt.Fprintf(&paths[k], "M%d %.1fV%.1fh%dV%.1fz", i*stepWidth+1, bottom, top, stepWidth-2, bottom)
+			bottom = top
+		}
+	}
+	return paths[0].String(), paths[1].String()
 }
 
 // sum returns the total of a series, its peak value and the time of the peak.

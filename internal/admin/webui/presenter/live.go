@@ -35,14 +35,15 @@ func liveFrames(c Clock, data *api.Chart) (whole, zoom frame) {
 	return frame{clock: c, points: steps, step: liveStep * time.Second, slots: len(steps)}, frame{clock: c, points: last, step: time.Second, slots: len(last)}
 }
 
-// liveFlowCharts builds the charts of accepted and delivered recipients for the last 15 and 2 minutes. It
+// liveFlowCharts builds the charts of accepted recipients and their outcomes for the last 15 and 2 minutes. It
 // returns nil if there is no data.
 func liveFlowCharts(c Clock, data *api.Chart) []*Chart {
 	if data == nil || len(data.Points) == 0 {
 		return nil
 	}
 	whole, zoom := liveFrames(c, data)
-	all := []*Chart{whole.flowChart(""), zoom.flowChart("")}
+	shown := []series{acceptedSeries, deliveredSeries, deferrals, failures}
+	all := []*Chart{whole.countChart("Recipients", shown...), zoom.countChart("Recipients", shown...)}
 	all[0].Sentence += whole.describeLeaderChanges()
 	all[1].Sentence += zoom.describeLeaderChanges()
 	all[1].Title += ", last 2 minutes"

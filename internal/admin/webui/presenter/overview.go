@@ -26,7 +26,8 @@ type OverviewInput struct {
 // Overview is the data of the overview page.
 type Overview struct {
 	Headline Line
-	Issues   []Issue
+	// Issues need attention, and Notices do not.
+	Issues, Notices []Issue
 	// Notes say which data is missing.
 	Notes   []Line
 	Figures []Figure
@@ -66,11 +67,15 @@ const maxShownSites = 5
 func OverviewOf(c Clock, k *OverviewInput) Overview {
 	sites := k.Sites.merged()
 	blocked, retried := backlogIssues(c, sites.Sites, k)
-	o := Overview{Issues: issues(c, k, sites, blocked), Live: liveFlowCharts(c, k.Live)}
-	if o.Headline = outageHeadline(k); o.Headline == nil {
-		o.Headline = flowHeadline(isDeliveryStopped(sites.Sites, k), len(o.Issues), len(retried) > 0)
+	o := Overview{Live: liveFlowCharts(c, k.Live)}
+	for _, t := range slices.Concat(issues(c, k, sites, blocked), retried) {
+		if t.Class == noticeClass {
+			o.Notices = append(o.Notices, t)
+		} else {
+			o.Issues = append(o.Issues, t)
+		}
 	}
-	o.Issues = append(o.Issues, retried...)
+	o.Headline = overviewHeadline(k.Status.Verdict(), len(o.Issues), len(retried) > 0)
 	if k.Status != nil {
 		o.Nodes = NodesOf(c, k.Status)
 		o.Stop = Of(ClusterOf(c, k.Status, false).Headline, ". ", TextLink("/cluster", "View cluster"))
@@ -150,89 +155,23 @@ func replyLine(reply string) Line {
 	return Of(replyText("", reply))
 }
 
-// outageHeadline says why the cluster is not accepting or delivering mail. It returns nil if every shard has a
-// leader, some shard accepts mail and no mail has been due for long.
-func outageHeadline(k *OverviewInput) Line {
-	if k.Status == nil {
-		return Of("Mail status is unknown: the cluster is not responding")
-	}
-	var stuck, down []Piece
-	withLeader, noRedundancy := 0, 0
-	for _, s := range k.Status.Shards {
-		if s.Leader == "" {
-			stuck = append(stuck, Piece{Text: fmt.Sprint(s.ID)})
-		} else {
-			withLeader++
-		}
-		if s.OneZone {
-			noRedundancy++
-		}
-	}
-	for _, n := range k.Status.Nodes {
-		if !n.Alive {
-			down = append(down, Piece{Text: n.Name})
-		}
-	}
-	late := slices.ContainsFunc(k.Status.Alerts, func(a api.Alert) bool { return a.Name == "QuorumtaMailDoesNotMove" })
+// overviewHeadline returns the verdict. If mail is flowing, it adds the number of issues, or whether remote hosts have
+// deferred some.
+func overviewHeadline(verdict string, issues int, deferrals bool) Line {
 	switch {
-	case withLeader == 0:
-		return Of("The cluster is not accepting mail", downNodesSuffix(down))
-	case len(stuck) == 1:
-		return Of("Mail in shard ", stuck[0], " is delayed", downNodesSuffix(down))
-	case len(stuck) > 1:
-		return Of("Mail in shards ", joinList(9, stuck), " is delayed", downNodesSuffix(down))
-	case noRedundancy == withLeader:
-		return Of("The cluster is not accepting new mail: it cannot replicate to a second zone")
-	case commonRejection(k.Status.Nodes) != "":
-		return Of("The cluster is not accepting new mail: ", Visible(commonRejection(k.Status.Nodes)))
-	case late:
-		return Of("Mail is being accepted, but delivery is stalled")
-	}
-	return nil
-}
-
-// flowHeadline returns the headline for a cluster that accepts mail. stopped is whether problems keep all mail
-// from being delivered, and deferrals whether remote hosts have deferred some.
-func flowHeadline(stopped bool, issues int, deferrals bool) Line {
-	switch {
-	case stopped && issues > 0:
-		return Of("Mail is being accepted, but not delivered. ", needAttention(issues), ".")
+	case verdict != api.Flowing:
+		return Of(Visible(verdict))
 	case issues > 0:
-		return Of("Mail is flowing. ", needAttention(issues), ".")
+		return Of(verdict, ". ", needAttention(issues), ".")
 	case deferrals:
-		return Of("Mail is flowing. Some recipients are deferred.")
+		return Of(verdict, ". Some recipients are deferred.")
 	}
-	return Of("Mail is flowing.")
+	return Of(verdict, ".")
 }
 
 // needAttention words a number of issues as "2 issues need attention".
 func needAttention(n int) string {
 	return Plural(uint64(n), "issue needs", "issues need") + " attention"
-}
-
-// commonRejection returns one node's reason for rejecting mail if all live nodes reject it, and otherwise "".
-func commonRejection(nodes []api.Node) (reason string) {
-	for _, n := range nodes {
-		switch {
-		case !n.Alive || n.Witness:
-		case n.NotReady.RejectsMail():
-			reason = n.NotReady.Detail
-		default:
-			return ""
-		}
-	}
-	return reason
-}
-
-// downNodesSuffix returns a clause such as ": n1 is down", or nil if no node is.
-func downNodesSuffix(down []Piece) Line {
-	switch len(down) {
-	case 0:
-		return nil
-	case 1:
-		return Of(": ", down[0], " is down")
-	}
-	return Of(": ", joinList(9, down), " are down")
 }
 
 // issues lists what needs attention: the cluster's problems, the given issues of the backlog,

@@ -9,7 +9,10 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// problemIssues presents the cluster's list of problems. It leaves out those that have been repaired.
+// noticeClass is the Class of an entry that needs no attention.
+const noticeClass = "plain"
+
+// problemIssues presents the cluster's list of problems.
 func problemIssues(c Clock, k *OverviewInput, known []api.Site) (all []Issue) {
 	if k.Status == nil {
 		return nil
@@ -27,13 +30,16 @@ func problemIssues(c Clock, k *OverviewInput, known []api.Site) (all []Issue) {
 			if i := slices.IndexFunc(known, func(x api.Site) bool { return x.Key == a.Subject && x.IsProblem() }); i >= 0 {
 				t = listedSiteIssue(c, &a, &known[i], known, k)
 			}
-		case a.Notice, a.Name == "QuorumtaMailBlocked" && k.Backlog != nil: // backlogIssues has the details
+		case strings.HasPrefix(a.ID, "QuorumtaMailBlocked/") && k.Backlog != nil: // backlogIssues has the details
 			continue
+		}
+		if a.Notice && a.Impact == "" {
+			t.Class = noticeClass
 		}
 		all = append(all, t)
 	}
 	if sites > maxShownSites {
-		all = append(all, Issue{Class: "deferred", Title: Of(Count(uint64(sites)), " destinations have problems in all"), Text: Of("."), Link: Of(TextLink("/sites", "View destinations"))})
+		all = append(all, Issue{Class: noticeClass, Title: Of(Count(uint64(sites)), " destinations have problems in all"), Text: Of("."), Link: Of(TextLink("/sites", "View destinations"))})
 	}
 	return all
 }
@@ -45,7 +51,9 @@ func problemLink(a *api.Alert) Piece {
 		return TextLink("/sites", "View destinations")
 	case a.Name == "QuorumtaDeadLetters", a.Name == "QuorumtaDeadLettersEvicted":
 		return TextLink(DeadLettersURL(""), "View dead letters")
-	case strings.HasPrefix(a.Name, "QuorumtaApplication"):
+	case strings.HasPrefix(a.ID, "QuorumtaMailFails/delivery/"):
+		return TextLink("/messages", "View messages")
+	case strings.HasPrefix(a.Name, "QuorumtaApplication"), a.Name == "QuorumtaMailFails":
 		return TextLink(SearchURL("is:refused"), "View rejected mail")
 	}
 	return TextLink("/cluster", "View cluster")
@@ -246,6 +254,7 @@ func backlogIssue(c Clock, reason backlogReason, group []api.DomainBacklog, canO
 		t.Text = Of(t.Text, "Next attempt ", c.In(next.Time), ". ")
 	}
 	if isRemoteKind(first.Error) {
+		t.Class = noticeClass
 		t.Text = Of(t.Text, "Last reply: ", Quoted(first.Reply))
 	} else {
 		t.Text = Of(t.Text, "Last error: ", Quoted(first.Reply))
@@ -262,30 +271,4 @@ func backlogIssue(c Clock, reason backlogReason, group []api.DomainBacklog, canO
 		}
 	}
 	return t
-}
-
-// isDeliveryStopped reports whether nothing has been delivered since the start of a problem that can affect
-// all mail: one at a configured next hop, at several MX hosts, or on this relay.
-func isDeliveryStopped(sites []api.Site, k *OverviewInput) bool {
-	b := k.Backlog
-	var start, delivered *api.Time
-	problems := len(problemSites(sites))
-	for i := range sites {
-		x := &sites[i]
-		if x.Recent == nil {
-			return false // an older version does not report deliveries
-		}
-		if d := x.Recent.Delivered; d != nil && (delivered == nil || d.After(delivered.Time)) {
-			delivered = d
-		}
-		if x.IsProblem() && (x.Recent.Configured || problems >= api.ProblemRun) {
-			start = earlier(start, &api.Time{Time: problemStart(x)})
-		}
-	}
-	for i := 0; b != nil && i < len(b.Domains); i++ {
-		if w := &b.Domains[i]; w.Deferred > 0 && w.Error == "internal" && rolledBackConfig(k.Status, w.Error, w.Replied) == 0 {
-			start = earlier(start, &w.Oldest)
-		}
-	}
-	return start != nil && (delivered == nil || delivered.Before(start.Time))
 }

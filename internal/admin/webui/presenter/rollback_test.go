@@ -41,9 +41,8 @@ func TestOverviewAfterRollback(t *testing.T) {
 				t.Errorf("%s: next step = %q, want a retry: %v", x.name, do, x.retry)
 			}
 		}
-		headline, link := unsigned.Headline.String(), unsigned.Issues[0].Link[0].To
-		if strings.Contains(headline, "not delivered") == x.retry || strings.HasPrefix(link, "/act/retry") != x.retry {
-			t.Errorf("%s: headline = %q, link = %s, want a retry: %v", x.name, headline, link, x.retry)
+		if link := unsigned.Issues[0].Link[0].To; strings.HasPrefix(link, "/act/retry") != x.retry {
+			t.Errorf("%s: link = %s, want a retry: %v", x.name, link, x.retry)
 		}
 	}
 }
