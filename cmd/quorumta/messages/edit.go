@@ -15,14 +15,17 @@ import (
 type rerouteCmd struct {
 	actionArgs
 	Host  []string `help:"Next hop to use: HOST, HOST:PORT, [IP]:PORT, or DOMAIN/mx to use the MX hosts of a domain. Repeat the flag to add fallback hosts." placeholder:"HOST"`
-	TLS   string   `name:"tls" help:"TLS mode for these hosts: off, try, require or verify. Default: what the normal route requires, so that mail waits if the hosts do not meet it." enum:",off,try,require,verify" default:"" placeholder:"MODE" xor:"tls"`
-	Clear bool     `help:"Undo an earlier reroute and return to normal routing." xor:"tls"`
+	TLS   string   `name:"tls" help:"TLS mode for these hosts: off, try, require or verify. Default: what the normal route requires, so that mail waits if the hosts do not meet it." enum:",off,try,require,verify" default:"" placeholder:"MODE"`
+	Clear bool     `help:"Undo an earlier reroute and return to normal routing."`
 }
 
 // Run sets or clears the next-hop override of the selected messages.
 func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 	if (len(c.Host) > 0) == c.Clear {
 		return console.UsageError{Text: "specify either --host or --clear, but not both"}
+	}
+	if c.Clear && c.TLS != "" {
+		return console.UsageError{Text: "--tls requires --host"}
 	}
 	for _, h := range c.Host {
 		if err := route.CheckHost(h); err != nil {

@@ -237,8 +237,8 @@ type rerouteCmd struct {
 	console.Target
 	Domain string   `arg:"" help:"Recipient domain whose mail to reroute."`
 	Host   []string `help:"Next hop to use: HOST, HOST:PORT, [IP]:PORT, or DOMAIN/mx to use the MX hosts of a domain. Repeat the flag to add fallback hosts." placeholder:"HOST"`
-	TLS    string   `name:"tls" help:"TLS mode for these hosts: off, try, require or verify. Default: what the normal route requires, so that mail waits if the hosts do not meet it." enum:",off,try,require,verify" default:"" placeholder:"MODE" xor:"tls"`
-	Clear  bool     `help:"Undo an earlier reroute and return to normal routing." xor:"tls"`
+	TLS    string   `name:"tls" help:"TLS mode for these hosts: off, try, require or verify. Default: what the normal route requires, so that mail waits if the hosts do not meet it." enum:",off,try,require,verify" default:"" placeholder:"MODE"`
+	Clear  bool     `help:"Undo an earlier reroute and return to normal routing."`
 	For    string   `help:"How long to reroute the mail, such as 30m, 4h or 7d. Default: until removed with --clear." placeholder:"DURATION"`
 	Why    string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
@@ -248,6 +248,9 @@ func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 	if (len(c.Host) > 0) == c.Clear {
 		return console.UsageError{Text: "specify either --host or --clear, but not both"}
 	}
+	if c.Clear && c.TLS != "" {
+		return console.UsageError{Text: "--tls requires --host"}
+	}
 	end, err := parseEndTime(c.For)
 	if err != nil {
 		return err
@@ -255,6 +258,8 @@ func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 	destination := "to " + strings.Join(c.Host, ", ")
 	if c.Clear {
 		destination = "by its normal route"
+	} else if c.TLS == "" {
+		destination += ", with the TLS requirements of its normal route"
 	}
 	text := fmt.Sprintf("domain %s: mail now goes %s; queued mail follows at its next attempt (to retry now: quorumta queue retry --domain %[1]s)", c.Domain, destination)
 	return console.Change(ctx, &c.Target, s, text, func(client *api.Client, ctx context.Context) (api.Done, error) {
