@@ -64,6 +64,11 @@ func TestDeadLettersAreResentOnce(t *testing.T) {
 	awaitDeadLetters(2)
 	eventually(t, second, "queue", "resend", "--dead-letters")
 	eventually(t, third, "queue", "resend", "--failed", "--sender", "lost@us.example")
+	// The message whose bounce has arrived is retained too.
+	waitFor(t, "the resend of all failed mail", func(context.Context) bool {
+		_, errs, status := command(t, "queue", "resend", "--failed", "--search", "since:yesterday 0:00", "--config", third.Config)
+		return status == 0 && strings.Contains(errs, "selecting failed recipients of retained messages: accepted since ")
+	})
 	awaitDeadLetters(0)
 	waitEmpty(t, c)
 	var got []string
@@ -73,7 +78,7 @@ func TestDeadLettersAreResentOnce(t *testing.T) {
 		}
 	}
 	slices.Sort(got)
-	if want := []string{"lost0", "lost1", "ok0", "ok1", "ok2"}; !slices.Equal(got, want) {
+	if want := []string{"lost", "lost0", "lost1", "ok0", "ok1", "ok2"}; !slices.Equal(got, want) {
 		t.Errorf("mail arrived for %v, want %v", got, want)
 	}
 }
