@@ -197,7 +197,7 @@ func smtpLimits(f *config.File) smtp.Limits {
 	l := f.Limits
 	return smtp.Limits{
 		Message: int64(l.Message), Recipients: l.Recipients,
-		Connections: l.Connections, PerClient: l.PerClient, Received: l.Received,
+		Connections: l.Connections, PerClient: l.PerClient, PerOwnClient: f.PerOwnClient(), Received: l.Received,
 	}
 }
 

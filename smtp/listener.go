@@ -161,17 +161,11 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 		return nil, nil
 	}
 	addr := caller.Addr(conn)
-	client := caller.Caller{Net: caller.Net(addr), Account: caller.Account(conn)}
-	limit := p.server.limits.Load().PerClient
-	if p.Own.PerClient > 0 {
-		client.Port = p.Name
-		limit = p.Own.PerClient
-	}
 	stream := conn
 	if p.TLS == TLSImplicit {
 		stream = wire.Secure(conn, p.Config)
 	}
-	v := &connState{addr: addr, app: caller.ApplicationOf(conn), account: client.Account}
+	v := &connState{addr: addr, app: caller.ApplicationOf(conn), account: caller.Account(conn)}
 	if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
 		v.port = uint16(tcp.Port)
 	}
@@ -180,7 +174,7 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 	}
 	ctx := transcript.NewContext(withConnState(p.server.abortCtx, v), p.openTranscript(addr))
 	c = wire.NewConn(ctx, stream, p.wire.Load())
-	c.Identify(client.Account)
+	c.Identify(v.account)
 	if state := caller.BalancerTLS(conn); state != nil {
 		c.AssumeTLS(state)
 	}
@@ -200,7 +194,8 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 	if c.Tolerant() && v.app == nil { // the API rejects content rather than alter it
 		c.RepairContent()
 	}
-	if err := p.server.registerClient(c, client, limit); err != nil {
+	client, err := p.admitClient(c, v)
+	if err != nil {
 		p.rejectConnection(conn, err, true)
 		return nil, nil
 	}
@@ -211,6 +206,21 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 		p.server.unregisterClient(c, client)
 		v.close()
 	}
+}
+
+// admitClient counts a connection against the limit for its client, and returns the key for unregisterClient.
+func (p *port) admitClient(c *wire.Conn, v *connState) (caller.Caller, error) {
+	client := caller.Caller{Net: caller.Net(v.addr), Account: v.account}
+	if p.Own.PerClient > 0 {
+		client.Port = p.Name
+		return client, p.server.registerClient(c, client, p.Own.PerClient)
+	}
+	limits := p.server.limits.Load()
+	err := p.server.registerClient(c, client, limits.PerClient)
+	if err == errPerClient && limits.PerOwnClient > limits.PerClient && p.isOwnConnection(v, "") {
+		err = p.server.registerClient(c, client, limits.PerOwnClient)
+	}
+	return client, err
 }
 
 // isInNetwork reports whether a client is in the named network. No client is in the network "".

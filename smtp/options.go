@@ -243,6 +243,8 @@ type Limits struct {
 	Connections int
 	// PerClient is the maximum number of open connections per IPv4 address or IPv6 /64 (default 50).
 	PerClient int
+	// PerOwnClient replaces PerClient for our own clients, if it is higher and the listener has no limit of its own.
+	PerOwnClient int
 	// Received is the maximum number of Received headers (default 50).
 	Received int
 	// CommandLine is the maximum length of a command in bytes (default 2048).

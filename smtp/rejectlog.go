@@ -52,7 +52,7 @@ func (p *port) reportFailure(c *wire.Conn, failure wire.Refusal) {
 
 // reportMissingProxyHeader reports a connection from the load balancers' network that lacks a valid PROXY header.
 func (p *port) reportMissingProxyHeader(conn net.Conn) {
-	const cause = "No valid PROXY header, which this listener requires from the client's network"
+	cause := "No valid PROXY header, which listeners[].proxy requires from the clients in nets." + p.Proxy
 	addr := caller.Addr(conn)
 	p.openTranscript(addr).Add(transcript.Note, "connection closed: "+cause)
 	if p.server.o.Failed != nil {

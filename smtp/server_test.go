@@ -347,7 +347,8 @@ func TestProxyProtocol(t *testing.T) {
 	defer conn.Close()
 	c = &client{t: t, conn: conn}
 	c.expectReply("220")
-	c.command("PROXY TCP4 198.51.100.7 127.0.0.1 4321 25", "500 5.5.2")
+	c.command("PROXY TCP4 198.51.100.7 127.0.0.1 4321 25", "421 4.3.5")
+	c.expectClose()
 }
 
 func TestConnectionLimits(t *testing.T) {

@@ -72,6 +72,7 @@ func load(text []byte, path string, o Options, validate bool) (*File, error) {
 		f.path = absolute
 		f.normalizeWildcardAddresses()
 		f.stripHostBrackets()
+		_, f.setsPerClient = errs.Positions["limits.per_client"]
 		f.resolvePaths(o)
 		if o.StandIns != nil {
 			f.useStandIns(o.StandIns)

@@ -23,6 +23,16 @@ type sources struct {
 	bases     map[string]string
 	stored    storedFiles
 	unchecked []Unchecked
+	// setsPerClient is set if limits.per_client does not come from its default.
+	setsPerClient bool
+}
+
+// PerOwnClient returns the number of connections that one of our own clients may open.
+func (f *File) PerOwnClient() int {
+	if f.setsPerClient {
+		return f.Limits.PerClient
+	}
+	return max(f.Limits.PerClient, f.Limits.Connections/2)
 }
 
 // Files returns the absolute paths of all files that were read, starting with the main file. Paths in the

@@ -179,7 +179,7 @@ func (r *chunkReader) discardRest() error {
 	if r.err != nil {
 		return r.err
 	}
-	if r.validator.violation != noError && r.left > 2*r.validator.max+largeBuffer {
+	if r.validator.violation != noError && r.left > r.c.discardLimit() {
 		return errExcessData
 	}
 	if r.left == 0 {

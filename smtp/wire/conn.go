@@ -204,6 +204,8 @@ func (c *Conn) readCommand() (command, error) {
 			return cmd, nil
 		case errTooLong, errBareLF, errBareCR, errNUL, errControl, errNotUTF8:
 			c.rejectLine(err)
+		case errProxyHeader:
+			c.rejectProxyHeader()
 		default:
 			return command{}, err
 		}
@@ -216,6 +218,9 @@ func (c *Conn) readCommand() (command, error) {
 // its frame is not on the stack of an idle connection, which would then need a stack of twice the size.
 func (c *Conn) parseLine(line []byte, err error) (command, error) {
 	c.in.detectClientHello()
+	if c.isProxyHeader(line) {
+		return command{}, errProxyHeader
+	}
 	doubledCR := bytes.HasSuffix(line, []byte("\r"))
 	line, err = c.trimLine(line, err)
 	if err != nil {

@@ -9,6 +9,22 @@ import (
 // errExcessData means that a rejected message continues far beyond the size limit. The connection is closed.
 var errExcessData = errors.New("the client keeps sending data for a message that has been rejected")
 
+// ownClientExcess is how many more bytes of a rejected message are read from one of our own clients.
+const ownClientExcess = 1 << 30
+
+// classifiedSession is a session that knows whether its client is one of ours.
+type classifiedSession interface{ IsOwnClient() bool }
+
+// discardLimit returns how much of a rejected message is read. A client sees the reply only after it has sent the whole
+// message, so a scanner that is cut off reports a network error instead of the size limit.
+func (c *Conn) discardLimit() int64 {
+	limit := 2*c.o.MaxMessage + largeBuffer
+	if s, ok := c.session.(classifiedSession); ok && s.IsOwnClient() {
+		limit += ownClientExcess
+	}
+	return limit
+}
+
 // lineStart says whether the scan is at the start of a line, and how the previous line ended.
 type lineStart uint8
 
@@ -163,10 +179,9 @@ func (v *contentValidator) fail(f protocolError) {
 	}
 }
 
-// discard reads and drops content up to its end. It returns errExcessData if the client continues far beyond the
-// size limit.
-func (v *contentValidator) discard(next func([]byte) (int, error)) error {
-	limit := 2*v.max + largeBuffer
+// discard reads and drops content up to its end. It returns errExcessData if the client continues beyond
+// limit bytes.
+func (v *contentValidator) discard(next func([]byte) (int, error), limit int64) error {
 	scratch := make([]byte, 4<<10)
 	for {
 		_, err := next(scratch)
@@ -210,12 +225,12 @@ func (d *dotReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// discardRest reads and drops the rest of the content. After an error the connection is unusable.
-func (d *dotReader) discardRest() error {
+// discardRest reads and drops the content up to a total of limit bytes. After an error the connection is unusable.
+func (d *dotReader) discardRest(limit int64) error {
 	if d.done {
 		return nil
 	}
-	return d.validator.discard(d.decode)
+	return d.validator.discard(d.decode, limit)
 }
 
 // decode decodes the buffered input into p. It blocks only for the first byte.

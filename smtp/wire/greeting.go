@@ -34,6 +34,10 @@ func (c *Conn) sendGreeting() {
 		c.reply(code, enhancedCode(g.Refuse), g.Refuse.Message)
 		c.closing = true
 	case g.Silence > 0 && !c.awaitSilence(g.Silence):
+		if startsProxyHeader(c.in.firstBytes()) {
+			c.rejectProxyHeader()
+			return
+		}
 		c.reply(554, gosmtp.EnhancedCode{5, 5, 0}, "Protocol error: command sent before the greeting")
 		c.closing = true
 	default:

@@ -60,6 +60,8 @@ func (c *Conn) explainHandshakeError(err error) string {
 		return "the client and this listener have no TLS version in common"
 	case isAlert(err, alertHandshakeFailure, alertInsufficientSecurity), mentions("supported by both"), mentions("signature algorithms"):
 		return "the client supports none of this listener's ciphers, or not the certificate's key type; old devices often need an RSA certificate"
+	case notTLS && implicit && startsProxyHeader(record.RecordHeader[:]):
+		return errProxyHeader.Error() + "; " + proxyAdvice
 	case notTLS && implicit:
 		return "the client sent plaintext, but " + useImplicitTLS
 	case notTLS:

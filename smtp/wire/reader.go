@@ -219,9 +219,17 @@ func (r *reader) readLine(limit int) ([]byte, error) {
 
 // detectClientHello sets clientHello, if the buffer still has the start of the input (RFC 8446, section 5.1).
 func (r *reader) detectClientHello() {
-	if r.total == int64(r.w) {
-		r.clientHello = bytes.HasPrefix(r.buf[:r.w], []byte{22, 3})
+	if b := r.firstBytes(); len(b) > 0 {
+		r.clientHello = bytes.HasPrefix(b, []byte{22, 3})
 	}
+}
+
+// firstBytes returns the start of the input, or nil if the buffer no longer has it.
+func (r *reader) firstBytes() []byte {
+	if r.total != int64(r.w) {
+		return nil
+	}
+	return r.buf[:r.w]
 }
 
 // lineLimit returns the maximum length of a line that starts with b. AUTH lines may be longer than limit.

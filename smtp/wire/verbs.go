@@ -263,7 +263,7 @@ func (c *Conn) data(cmd command) {
 	d := newDotReader(&c.in, c.o.MaxMessage, c.o.MaxLine)
 	d.doubledCR = cmd.doubledCR && c.repairs
 	err := requireFullRead(c.session.Data(c.contentForSession(d, &d.validator)), d.done)
-	if broken := d.discardRest(); broken != nil {
+	if broken := d.discardRest(c.discardLimit()); broken != nil {
 		c.abortContent(broken, d.validator.violation)
 		return
 	}
