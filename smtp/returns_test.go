@@ -35,6 +35,8 @@ func TestMailToOurReturnPathsIsReversed(t *testing.T) {
 	c.command("RCPT TO:<"+strings.Replace(tagged.String(), "ann", "bob", 1)+">", "550 5.7.1")
 	c.command("RCPT TO:<ann@example.org>", "550 5.7.1")
 	c.command("RCPT TO:<joe@elsewhere.example>", "550 5.7.1")
+	embedded, _ := rewriter.Forward(mail.Address{Local: "joe%elsewhere.example", Domain: "example.org"}, time.Now())
+	c.command("RCPT TO:<"+embedded.String()+">", "550 5.7.1 Relaying denied: the local part")
 	c.command("DATA", "354")
 	e := h.accepted(idOf(t, c.command("x\r\n.", "250")))
 	got := e.Envelope.Recipients

@@ -300,7 +300,8 @@ func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 		*r = r.WithAddress(to)
 		facts.Rcpt = to
 	}
-	if !accepted {
+	// Any sender can have its address signed, so a signature does not vouch for a destination within it.
+	if !accepted || rules.HasEmbeddedDestination(facts.Rcpt) {
 		d, err = s.runRcptStage(facts)
 		if err == nil {
 			err = s.checkSuppressed(&d, r.Address)

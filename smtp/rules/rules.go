@@ -107,8 +107,12 @@ type Step struct {
 }
 
 // Decide evaluates rules until one ends the stage, updating f.Vars and f.Application as it goes. explain, if not
-// nil, receives the result of each rule. An error names the failing rule.
+// nil, receives the result of each rule. An error names the failing rule. A recipient that embeds another destination
+// is accepted only if the rules accept that destination too.
 func Decide(rules []Rule, f *policy.Facts, explain func(Step)) (Outcome, error) {
+	if HasEmbeddedDestination(f.Rcpt) {
+		return decideEmbedded(rules, f, explain)
+	}
 	return (&evaluator{rules: rules, explain: explain}).decide(f)
 }
 

@@ -142,7 +142,7 @@ func (claims table) explains(rows []string, d difference) bool {
 }
 
 // Every shipped configuration treats a trusted device as Postfix does, except as the manual says. None is an open
-// relay or lets a message be smuggled.
+// relay, even through a Postfix that trusts it, or lets a message be smuggled.
 func TestShippedConfigurations(t *testing.T) {
 	testenv.Program(t, "postfix", "postfix")
 	program := testenv.Binary(t)
@@ -159,14 +159,17 @@ func TestShippedConfigurations(t *testing.T) {
 		}
 	}
 	claims := readTable(t)
+	internal := startInternalServer(t)
+	checkRecipes(t, program, internal)
 	compared := 0
 	for _, c := range configurations {
 		t.Run(strings.ReplaceAll(c.name, "/", " "), func(t *testing.T) {
-			r := c.start(t, program)
+			r := c.start(t, program, internal)
 			if !c.strict {
 				c.checkDifferences(t, claims, sessions, theirs, playAll(t, r.device, r.hop, sessions))
 			}
 			c.checkSafety(t, r)
+			c.checkClosedBehind(t, r, internal)
 			compared++
 		})
 	}

@@ -175,7 +175,7 @@ func (c configuration) inboundSections(t *testing.T, program, dir string) string
 	return strings.ReplaceAll(text, "/run/clamav/clamd.ctl", `"`+serve(t, scanNothing)+`"`)
 }
 
-// relay is a running node that sends all mail to its own hop.
+// relay is a running node that sends all mail to its own hop, except that of viaPostfix.
 type relay struct {
 	*hop
 	program, dir string
@@ -184,7 +184,7 @@ type relay struct {
 }
 
 // start runs a node with the inbound sections of c.
-func (c configuration) start(t *testing.T, program string) *relay {
+func (c configuration) start(t *testing.T, program string, internal *internalServer) *relay {
 	r := &relay{hop: startHop(t), program: program, dir: initNode(t, program, "--nodes=1"), lastID: 1_000_000}
 	r.device = client{source: cmp.Or(c.device, deviceAddress), server: "127.0.0.1:" + cmp.Or(c.port, "25"), domain: "else.example", tls: c.login, login: c.login}
 	const soa = "@ 60 IN SOA ns. ops. 1 60 60 60 60\n"
@@ -193,10 +193,10 @@ func (c configuration) start(t *testing.T, program string) *relay {
 	text := sectionsOf(read(t, r.dir+"/quorumta.yaml"), "node|data|cluster|admin|tls|postmaster")
 	text += c.inboundSections(t, program, r.dir)
 	text += fmt.Sprintf(`hostname: %s
-routers: [{name: hop, hosts: [%q]}]
+routers: [{name: internal, if: sender == %q, hosts: [%q]}, {name: hop, hosts: [%q]}]
 dns: {servers: ["127.0.0.1:53"], zones: {example: {file: example.zone}, 203.in-addr.arpa: {file: untrusted.zone}}}
 keep: {free_disk: 10MB}
-`, hostname, r.address)
+`, hostname, viaPostfix, internal.Address, r.address)
 	write(t, r.dir+"/quorumta.yaml", text)
 	var log strings.Builder
 	node := exec.Command(program, "serve", "--config", r.dir+"/quorumta.yaml")

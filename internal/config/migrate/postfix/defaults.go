@@ -185,6 +185,7 @@ var onlyIf = map[string]struct {
 	outcome migrate.Outcome
 	reason  string
 }{
+	"allow_untrusted_routing":         {[]string{"no"}, migrate.Stricter, "user%site@domain is accepted only from clients that may send to user@site"},
 	"allow_percent_hack":              {[]string{"no"}, migrate.Rerouted, "user%site is never rewritten"},
 	"append_at_myorigin":              {[]string{"yes"}, migrate.Changed, "addresses without a domain are always qualified or rejected"},
 	"append_dot_mydomain":             {[]string{"no"}, migrate.Rerouted, "mydomain is never appended"},

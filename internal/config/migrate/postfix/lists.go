@@ -236,17 +236,6 @@ func (c *conversion) inAcceptedDomains(p *parameters) migrate.Expression {
 	return is
 }
 
-// isAuthDestination is like inAcceptedDomains, but excludes sender-specified routing such as
-// ann%far.example@ours.example unless allow_untrusted_routing is set. A next hop that trusts this server might
-// relay such mail.
-func (c *conversion) isAuthDestination(p *parameters) migrate.Expression {
-	if isEnabled(p, "allow_untrusted_routing") {
-		c.note(p, "allow_untrusted_routing", migrate.Converted, "local parts may contain @, % and !")
-		return c.inAcceptedDomains(p)
-	}
-	return migrate.And(c.inAcceptedDomains(p), migrate.Not(migrate.Member("rcpt.local").Call("matches", migrate.Text("[@%!]"))))
-}
-
 // isFinalDestination returns a condition that the domain subject is a local or virtual domain.
 func (c *conversion) isFinalDestination(p *parameters, subject string) migrate.Expression {
 	is := migrate.Never()

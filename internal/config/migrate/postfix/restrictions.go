@@ -156,15 +156,15 @@ func (c *conversion) convertRestriction(p *parameters, word, argument string, de
 	case "permit_tls_all_clientcerts":
 		return accept("certificates", nonEmpty("client.certificate"))
 	case "permit_auth_destination":
-		return accept("ours", c.isAuthDestination(p))
+		return accept("ours", c.inAcceptedDomains(p))
 	case "reject":
 		return []migrate.Step{{Name: "reject", Action: "reject", Reply: "554 5.7.1 Access denied"}}, nil
 	case "defer":
 		return []migrate.Step{{Name: "defer", Action: "defer", Reply: "450 4.7.1 Try again later"}}, nil
 	case "reject_unauth_destination":
-		return reject("relay", migrate.Not(c.isAuthDestination(p)), c.buildReply(p, "relay_domains_reject_code", ".7.1", "Relay access denied")), nil
+		return reject("relay", migrate.Not(c.inAcceptedDomains(p)), c.buildReply(p, "relay_domains_reject_code", ".7.1", "Relay access denied")), nil
 	case "defer_unauth_destination":
-		return reject("relay", migrate.Not(c.isAuthDestination(p)), "454 4.7.1 Relay access denied"), nil
+		return reject("relay", migrate.Not(c.inAcceptedDomains(p)), "454 4.7.1 Relay access denied"), nil
 	case "reject_unlisted_recipient":
 		return c.unlistedRecipientSteps(p), nil
 	case "sleep":

@@ -202,6 +202,7 @@ func (c *conversion) reportDefaults() {
 	if isEnabled(m, "append_dot_mydomain") {
 		c.note(m, "append_dot_mydomain", migrate.Rerouted, "mydomain is not appended to domains without a dot, as in root@web1; if your clients use such addresses, add a rule to rewrites")
 	}
+	_, hasConnectionLimit := m.find("smtpd_client_connection_count_limit")
 	for _, d := range []struct {
 		name    string
 		differs bool
@@ -214,7 +215,7 @@ func (c *conversion) reportDefaults() {
 		{"swap_bangpath", isEnabled(m, "swap_bangpath"), migrate.Rerouted, "a local part of the form site!user is not rewritten to user@site"},
 		{"resolve_dequoted_address", m.value("resolve_dequoted_address") != "no", migrate.Rerouted, `a quoted local part such as "user@site" is not treated as an address`},
 		{"mailbox_size_limit", c.hasTransport("accounts") && m.value("mailbox_size_limit") != "0", migrate.MorePermissive, onlyIf["mailbox_size_limit"].reason},
-		{"smtpd_client_event_limit_exceptions", m.value("smtpd_client_connection_count_limit") != "0", migrate.Partial, "limits.per_client also applies to the clients in mynetworks"},
+		{"smtpd_client_event_limit_exceptions", hasConnectionLimit && m.value("smtpd_client_connection_count_limit") != "0", migrate.Partial, "limits.per_client also applies to the clients in mynetworks"},
 	} {
 		if d.differs {
 			c.noteDefault(m, d.name, d.outcome, d.reason)

@@ -202,8 +202,6 @@ func (c *conversion) checkRecipient(untrusted migrate.Expression) {
 		relay.words = append(relay.words, domain)
 	}
 	allowed := migrate.Or(migrate.Or(c.contains(c.local, "rcpt.domain"), c.covers(relay, "rcpt.domain")), is(c.findAccess("destinations", "To:", byDomain, "rcpt.domain"), "RELAY"))
-	// A next hop that trusts this server might relay ann%far.example@ours.example.
-	allowed = migrate.And(allowed, migrate.Not(migrate.Member("rcpt.local").Call("matches", migrate.Text("[@%!]"))))
 	for _, e := range []migrate.Expression{
 		c.covers(relay, "client.ip"), is(c.findAccess("clients", "Connect:", byDomain, "client.ip"), "RELAY"), c.isLocalClient(),
 		c.covers(relay, "client.name"), is(c.findAccess("clients", "Connect:", byDomain, "client.name"), "RELAY"),

@@ -82,7 +82,7 @@ func TestFrequentSettingsNeedNoDecision(t *testing.T) {
 		"define(`confMAX_HEADERS_LENGTH', `32768')":                                                        ".size() > 32768",
 		"define(`confNO_RCPT_ACTION', `add-to-undisclosed')":                                               "To: undisclosed-recipients:;",
 		"LOCAL_DOMAIN(`corp.example')":                                                                     "unqualified_for: [corp.example, localhost, relay.corp.example]",
-		"RELAY_DOMAIN(`corp.example')":                                                                     `rcpt.local.matches("[@%!]")`,
+		"RELAY_DOMAIN(`corp.example')":                                                                     "name: relay",
 		"define(`confTO_QUEUEWARN', `0')":                                                                  "warn_after: []",
 		"define(`confTO_QUEUERETURN', `2w')":                                                               "F 14d 30m",
 		"define(`confDOUBLE_BOUNCE_ADDRESS', `')":                                                          "double_bounce: discard",

@@ -49,7 +49,7 @@ policy:
       reply: "550 5.1.8 Sender domain ${sender.domain} does not exist or does not accept mail"
     - {name: sender (smtp), if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks)', verdict: lookups.senders.find(sender), final: false}
     - name: relay (smtp)
-      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && client.login == "" && !((rcpt.domain in lists.virtual_alias_domains || rcpt.domain in lists.relay_domains) && !rcpt.local.matches("[@%!]"))'
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && client.login == "" && !(rcpt.domain in lists.virtual_alias_domains || rcpt.domain in lists.relay_domains)'
       do: defer
       reply: 454 4.7.1 Relay access denied
     - name: client without a name (smtp)

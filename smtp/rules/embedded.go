@@ -1,0 +1,100 @@
+package rules
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/internal/policy"
+	"quorumta/mail"
+)
+
+// embeddedRule stands in for a rule name when a recipient is rejected for a destination in its local part.
+const embeddedRule = "(embedded destination)"
+
+// routingCharacters make a next hop forward user%host@ours, "user@host"@ours and host!user@ours to user@host.
+const routingCharacters = "%@!"
+
+// maxEmbedded limits the destinations that are evaluated for one recipient.
+const maxEmbedded = 4
+
+// HasEmbeddedDestination reports whether a next hop may find another destination in the local part of a.
+func HasEmbeddedDestination(a mail.Address) bool {
+	return strings.ContainsAny(a.Local, routingCharacters)
+}
+
+// decideEmbedded is Decide for a recipient with an embedded destination. A next hop that trusts us would forward such
+// mail, so the rules must accept that destination too.
+func decideEmbedded(rules []Rule, f *policy.Facts, explain func(Step)) (Outcome, error) {
+	before := *f
+	o, err := (&evaluator{rules: rules, explain: explain}).decide(f)
+	if err != nil || !o.accepts() {
+		return o, err
+	}
+	refusal, err := checkEmbedded(rules, before)
+	if err != nil {
+		return Outcome{}, err
+	}
+	if refusal.Do == "" {
+		return o, nil
+	}
+	if explain != nil {
+		explain(Step{Rule: embeddedRule, Holds: true, Decision: refusal})
+	}
+	o.Decision = refusal
+	return o, nil
+}
+
+// checkEmbedded returns the refusal of a destination in the local part of f.Rcpt, or the zero Decision if the client
+// may send to all of them.
+func checkEmbedded(rules []Rule, f policy.Facts) (policy.Decision, error) {
+	denied := policy.Decision{Rule: embeddedRule, Do: policy.Reject, Reply: mail.Reply{
+		Code: 550, Enhanced: "5.7.1", Text: "Relaying denied: the local part names another destination with %, ! or @",
+	}}
+	destinations := embeddedDestinations(f.Rcpt.Local)
+	trusted := (&Clients{Rcpt: rules}).mayRelayAnywhere(f)
+	if !trusted && len(destinations) == 0 {
+		return denied, nil
+	}
+	if trusted {
+		// The text may not be meant as an address, as in list-ann%40example.com, so it need not exist.
+		f.Queries = policy.NewOfflineCache(f.Queries)
+		destinations = slices.DeleteFunc(destinations, func(a mail.Address) bool { return !strings.Contains(a.Domain, ".") })
+	}
+	for _, to := range destinations {
+		x := f
+		x.Rcpt = to
+		o, err := decideHypothetically(rules, &x)
+		switch {
+		case err != nil:
+			return policy.Decision{}, err
+		case o.Do == policy.Defer:
+			return o.Decision, nil
+		case !o.accepts():
+			return denied, nil
+		}
+	}
+	return policy.Decision{}, nil
+}
+
+// embeddedDestinations returns the addresses to which successive hops may forward mail for a local part. It returns nil
+// if they are unpredictable, because the local part is malformed, mixes notations or has too many hops.
+func embeddedDestinations(local string) (list []mail.Address) {
+	separator := string(local[strings.IndexAny(local, routingCharacters)])
+	if strings.Count(local, separator) > maxEmbedded || strings.ContainsAny(strings.ReplaceAll(local, separator, ""), routingCharacters) {
+		return nil
+	}
+	for strings.Contains(local, separator) {
+		last := strings.LastIndex(local, separator)
+		next := mail.Address{Local: local[:last], Domain: local[last+1:]}
+		if separator == "!" {
+			next.Domain, next.Local, _ = strings.Cut(local, separator)
+		}
+		a, err := mail.ParseAddress(next.String())
+		if err != nil || a.Domain == "" {
+			return nil
+		}
+		list = append(list, a)
+		local = next.Local
+	}
+	return list
+}
