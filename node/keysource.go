@@ -11,6 +11,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/system/encryption/keysource"
+	"quorumta/node/internal/runas"
 )
 
 // wireKeySource loads the encryption keys. A failure does not stop the node, which must stay available for
@@ -18,7 +19,7 @@ import (
 func (n *node) wireKeySource() {
 	n.keySource = keysource.NewLoader(n.log)
 	n.keySource.Needed = func() []encryption.KeyID { return indispensableKeys(n.cluster.Map()) }
-	_ = n.keySource.Reload(context.Background(), n.file.Encryption.Source()) // logged and retried
+	_ = n.keySource.Reload(context.Background(), runas.KeySource(n.file)) // logged and retried
 }
 
 // indispensableKeys returns the needed keys that have not been declared lost.
@@ -36,7 +37,7 @@ func (n *node) hasKeyOnlyInMemory() bool {
 // fail the reload, or an outage of the key manager would block all changes to the configuration.
 func (n *node) reloadKeys(f *config.File, result *api.Reloaded) {
 	before := n.keySource.Ring().IDs()
-	if err := n.keySource.Reload(context.Background(), f.Encryption.Source()); err != nil {
+	if err := n.keySource.Reload(context.Background(), runas.KeySource(f)); err != nil {
 		result.EncryptionError = err.Error()
 	}
 	after := n.keySource.Ring().IDs()
@@ -50,9 +51,9 @@ func (n *node) reloadKeys(f *config.File, result *api.Reloaded) {
 }
 
 // checkEncryptionKeys loads the keys as a node would. A failing command is only a warning, because it may depend on
-// the node's user and environment.
+// the node's environment.
 func checkEncryptionKeys(ctx context.Context, f *config.File) (faults config.Faults, warnings []string) {
-	ring, err := f.Encryption.Source().Load(ctx)
+	ring, err := runas.KeySource(f).Load(ctx)
 	switch {
 	case err == nil:
 		return nil, missingKeyWarnings(f, ring)

@@ -69,6 +69,12 @@ func Lookup(name string) (Owner, error) {
 	return o, nil
 }
 
+// Current returns this process's user with the groups that it has now, including any that systemd has added.
+func Current() Owner {
+	groups, _ := unix.Getgroups()
+	return Owner{uid: os.Geteuid(), gid: os.Getegid(), groups: groups}
+}
+
 // Permitted returns an error with advice if this process cannot act as the owner.
 func (o Owner) Permitted() error {
 	if o.Self() || canSwitchUser() {

@@ -22,6 +22,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
 	"quorumta/node/founding/setup"
+	"quorumta/node/internal/runas"
 )
 
 // checkTimeout limits the validation. Tables can be large.
@@ -130,8 +131,14 @@ func nodeUser(f *config.File) (runAs owner.Owner, name string, ok bool) {
 	return runAs, name, true
 }
 
-// runCheckAs runs this binary's check command as runAs and returns its standard error.
+// runCheckAs runs this binary's check command as runAs and returns its standard error. That runs the key command, so
+// it does nothing if that command must not get the rights of runAs.
 func runCheckAs(ctx context.Context, f *config.File, runAs owner.Owner) (output string, err error) {
+	if line := f.Encryption.KeyCommand; len(line) > 0 {
+		if allowed, err := runas.Account(f, line); err != nil || !allowed.Is(runAs) {
+			return "", nil
+		}
+	}
 	program, err := os.Executable()
 	if err != nil {
 		return "", err

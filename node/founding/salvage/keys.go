@@ -9,6 +9,7 @@ import (
 	"quorumta/cluster/store/backup"
 	"quorumta/internal/config"
 	"quorumta/internal/system/encryption"
+	"quorumta/node/internal/runas"
 )
 
 // loadKeys returns the node's encryption keys. Unless ignoreMissing is set, it fails if they lack any that the
@@ -17,7 +18,7 @@ func loadKeys(f *config.File, needed []encryption.KeyID, what string, ignoreMiss
 	if len(needed) == 0 {
 		return nil, nil
 	}
-	ring, err := f.Encryption.Source().Load(context.Background()) // a key command has its own timeout
+	ring, err := runas.KeySource(f).Load(context.Background()) // a key command has its own timeout
 	missing := slices.DeleteFunc(slices.Clone(needed), func(id encryption.KeyID) bool { return slices.Contains(ring.IDs(), id) })
 	if len(missing) == 0 || ignoreMissing {
 		return ring, nil

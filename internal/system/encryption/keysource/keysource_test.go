@@ -3,8 +3,10 @@ package keysource
 import (
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,7 +31,11 @@ func TestLoad(t *testing.T) {
 	file := func(name, text string, mode os.FileMode) Source {
 		return Source{File: writeFile(t, filepath.Join(dir, name), text, mode)}
 	}
-	script := func(text string) Source { return Source{Command: []string{"/bin/sh", "-c", text}} }
+	start := func(cmd *exec.Cmd) error {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+		return cmd.Start()
+	}
+	script := func(text string) Source { return Source{Command: []string{"/bin/sh", "-c", text}, Start: start} }
 	for _, c := range []struct {
 		source  Source
 		problem string

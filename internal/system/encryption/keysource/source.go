@@ -26,12 +26,14 @@ const (
 // FileHeader starts a generated key file. A configuration push recognizes it, and leaves such a file out.
 const FileHeader = "# quorumta encryption keys, newest last. Mail cannot be recovered without its key.\n"
 
-// Source says where keys come from. At most one field is set, and the zero value has no keys.
+// Source says where keys come from. At most one of File and Command is set, and the zero value has no keys.
 type Source struct {
 	File string
 	// Command is a program and its arguments. It inherits the environment, where key managers expect their
 	// address and credentials.
 	Command []string
+	// Start starts Command as the proper account, in a process group of its own. Without it, no command is run.
+	Start func(*exec.Cmd) error
 }
 
 // Enabled reports whether the source names a file or a command.
@@ -48,7 +50,7 @@ func (s Source) Load(ctx context.Context) (*encryption.Ring, error) {
 		text, err = readFile(s.File)
 	case len(s.Command) > 0:
 		origin = "the output of " + s.Command[0]
-		text, err = runCommand(ctx, s.Command)
+		text, err = s.runCommand(ctx)
 	default:
 		return nil, nil
 	}
@@ -84,15 +86,20 @@ func readFile(path string) ([]byte, error) {
 
 // runCommand returns the standard output of a key command. Its standard error is discarded, because a script
 // that traces its commands would print the keys there.
-func runCommand(ctx context.Context, line []string) ([]byte, error) {
+func (s Source) runCommand(ctx context.Context) ([]byte, error) {
+	if s.Start == nil {
+		return nil, errors.New("internal error: no account was chosen for the command")
+	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	var out limitedBuffer
-	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
+	cmd := exec.CommandContext(ctx, s.Command[0], s.Command[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.WaitDelay = "/", &out, time.Second
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	switch err := cmd.Run(); {
+	if err := s.Start(cmd); err != nil {
+		return nil, err
+	}
+	switch err := cmd.Wait(); {
 	case out.exceeded:
 		return nil, errTooLarge
 	case err == nil, errors.Is(err, exec.ErrWaitDelay): // an agent that the command started may keep its output open
