@@ -1,0 +1,93 @@
+package rules
+
+import (
+	"net/netip"
+	"slices"
+
+	"quorumta/internal/policy"
+	"quorumta/mail"
+)
+
+// Opening describes how unknown clients get mail accepted.
+type Opening struct {
+	// Rule accepts the mail.
+	Rule string
+	// Claim is what a client has to state, as in "the sender <ann@example.com>", or "" if any mail is accepted.
+	Claim string
+}
+
+// Probe describes the mail that FindOpening tries.
+type Probe struct {
+	Listener, Domain string
+	// Unroutable is set if no router accepts mail for Domain.
+	Unroutable bool
+	// IsBalancer, if not nil, reports whether a client may state its address in a PROXY header. Forged lists the
+	// addresses that it tries.
+	IsBalancer func(netip.Addr) bool
+	Forged     []netip.Addr
+}
+
+// FindOpening reports whether unknown clients can send mail to a domain. They choose their sender, their HELO name and
+// whether to use TLS, and pass every verification.
+func (c *Clients) FindOpening(p Probe) (Opening, bool) {
+	plain := hypotheticalMail(netip.Addr{}, p.Listener, policy.NewOfflineCache())
+	plain.Rcpt.Domain = p.Domain
+	if p.Unroutable {
+		plain.Queries.AssumeUnroutable()
+	}
+	for _, a := range c.attempts(plain, p) {
+		found := Opening{Claim: a.claim}
+		open := holdsForUnknownClients(func(addr netip.Addr) bool {
+			f := a.facts
+			if !f.ClientIP.IsValid() {
+				f.ClientIP = addr
+			}
+			s := c.simulate(f)
+			found.Rule = s.rule
+			return s.accepted
+		})
+		if open {
+			return found, true
+		}
+	}
+	return Opening{}, false
+}
+
+// attempt is mail that an unknown client can send, and its Opening.Claim.
+type attempt struct {
+	facts policy.Facts
+	claim string
+}
+
+// attempts returns plain and its variations. They have a client address only if it is forged.
+func (c *Clients) attempts(plain policy.Facts, p Probe) []attempt {
+	cleartext := plain
+	cleartext.TLS = false
+	bounce := plain
+	bounce.Sender = mail.Address{}
+	list := []attempt{{plain, ""}, {cleartext, ""}, {bounce, "the sender <>"}}
+	for _, sample := range c.Samples {
+		f := plain
+		f.Sender = sample
+		list = append(list, attempt{f, "the sender <" + sample.String() + ">"})
+		f.Helo = sample.Domain
+		list = append(list, attempt{f, "the HELO name " + sample.Domain})
+	}
+	if p.IsBalancer != nil && holdsForUnknownClients(p.IsBalancer) {
+		for _, addr := range p.Forged {
+			f := plain
+			f.ClientIP = addr
+			list = append(list, attempt{f, "the address " + addr.String() + " in a PROXY header"})
+		}
+	}
+	return list
+}
+
+// holdsForUnknownClients reports whether two of the unknown clients of one address family pass a test, and stops at the
+// second. A single one might be in a trusted network by chance.
+func holdsForUnknownClients(test func(netip.Addr) bool) bool {
+	return slices.ContainsFunc(unknownClients, func(family []netip.Addr) bool {
+		first := slices.IndexFunc(family, test)
+		return first >= 0 && slices.ContainsFunc(family[first+1:], test)
+	})
+}
