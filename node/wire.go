@@ -60,7 +60,7 @@ func (n *node) wire() error {
 	n.queue = queue.New(n.cluster, queue.Options{
 		SubmitWait:    time.Duration(n.file.SubmitWait),
 		Retention:     n.queueRetention,
-		TrustedClient: func(ip string) bool { return n.env.Load().InAnyNet(ip) },
+		TrustedClient: n.isOwnAddress,
 		SpoolDir:      spool,
 		Unsettled:     filepath.Join(n.file.Data, unsettled.File),
 		IndexDir:      indexDir(n.file),
@@ -273,6 +273,9 @@ func (n *node) wireSMTP() error {
 	}
 	o.Listeners = n.smtpListeners(f, listeners)
 	if n.smtp, err = smtp.New(o); err != nil {
+		return err
+	}
+	if err := n.registerOpenRelayMetric(); err != nil {
 		return err
 	}
 	n.applications, err = applications.Open(applications.Options{
