@@ -71,7 +71,7 @@ func (r *Record) Incidents(c Context) []Incident {
 		}
 		if !c.IsOpen(w.scope) {
 			candidates = append(candidates, w)
-		} else if episode := j.findEpisode(j.currentSamples(w)); episode != nil {
+		} else if episode := j.findEpisode(j.currentSamples(w), isStillFailing); episode != nil {
 			j.report(w, episode)
 		}
 	}
@@ -133,12 +133,12 @@ func (j *judge) currentSamples(w *window) []sample {
 	})
 }
 
-// findEpisode returns the latest samples if most of them have failed, and otherwise nil.
-func (j *judge) findEpisode(samples []sample) []sample {
-	if episode := j.sinceRecovery(samples); isMostlyFailing(episode) {
+// findEpisode returns the latest samples if they satisfy isFailing, and otherwise nil.
+func (j *judge) findEpisode(samples []sample, isFailing func([]sample) bool) []sample {
+	if episode := j.sinceRecovery(samples); isFailing(episode) {
 		return episode
 	}
-	if recent := without(samples, func(s sample) bool { return j.Now.Sub(s.at()) > recentPeriod }); isMostlyFailing(recent) {
+	if recent := without(samples, func(s sample) bool { return j.Now.Sub(s.at()) > recentPeriod }); isFailing(recent) {
 		return recent
 	}
 	return nil
@@ -169,9 +169,16 @@ func (j *judge) sinceRecovery(samples []sample) []sample {
 	return samples[start:]
 }
 
-// isMostlyFailing reports whether more than half of the samples have failed, for enough recipients.
+// isStillFailing is a weaker form of isMostlyFailing, which keeps an alert from flapping.
+func isStillFailing(samples []sample) bool {
+	failures := countFailures(samples)
+	return failures >= minFailures && 3*failures > len(samples)
+}
+
+// isMostlyFailing reports whether the failures outnumber the successes by more than chance, and have enough recipients.
 func isMostlyFailing(samples []sample) bool {
-	if 2*countFailures(samples) <= len(samples) {
+	failures := countFailures(samples)
+	if successes := len(samples) - failures; failures < successes+minFailures {
 		return false
 	}
 	recipients := countDistinct(samples, func(f *failed) uint32 { return f.Recipient })
@@ -199,7 +206,7 @@ func (j *judge) findNewEpisode(w *window) []sample {
 		_, atFailingSite := j.Sites[s.Failed.Site]
 		return s.Reported || atFailingSite || j.isExplained(s.Failed)
 	})
-	episode := j.findEpisode(samples)
+	episode := j.findEpisode(samples, isMostlyFailing)
 	if episode == nil || !j.matters(w, samples, episode) {
 		return nil
 	}
@@ -255,7 +262,9 @@ func (j *judge) narrow(w *window, episode []sample) (best *window, bestEpisode [
 			continue
 		}
 		shared := countShared(successes, other.samples)
-		if found := j.findNewEpisode(other); found != nil && shared < fewest {
+		// People know a domain better than its MX hosts.
+		better := shared < fewest || (kind == Domain && best.scope.Kind == Provider)
+		if found := j.findNewEpisode(other); found != nil && better {
 			best = other
 			bestEpisode = found
 			fewest = shared

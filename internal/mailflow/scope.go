@@ -16,7 +16,7 @@ const (
 )
 
 // kinds orders the kinds by preference, for incidents that several scopes describe equally well.
-var kinds = []Kind{All, Outside, Router, Application, Client, Sender, Domain, Provider}
+var kinds = []Kind{All, Outside, Router, Application, Client, Sender, Provider, Domain}
 
 // Scope is a part of the mail, either at submission (Inbound) or at delivery.
 type Scope struct {

@@ -25,11 +25,12 @@ type testCluster struct {
 	dir   string
 	names []string
 
-	mu       sync.Mutex // guards all below; the test holds it except while it waits
-	running  map[string]*testNode
-	crashed  map[string]bool
-	backlog  []api.DomainBacklog
-	expected map[string]time.Duration
+	mu          sync.Mutex // guards all below; the test holds it except while it waits
+	running     map[string]*testNode
+	crashed     map[string]bool
+	backlog     []api.DomainBacklog
+	deadLetters []DeadLetter
+	expected    map[string]time.Duration
 }
 
 // testNode is one process of a node.
@@ -78,6 +79,9 @@ func (c *testCluster) start(name string) {
 		},
 		Backlog: func(context.Context) (*api.Backlog, error) {
 			return locked(c, func() *api.Backlog { return &api.Backlog{Domains: c.backlog} }), nil
+		},
+		DeadLetters: func(context.Context) ([]DeadLetter, error) {
+			return locked(c, func() []DeadLetter { return c.deadLetters }), nil
 		},
 		Fetch: func(ctx context.Context, node string, q Request) (Report, error) {
 			return rpc.Method[Request, Report]("report").Call(ctx, c.send, node, q)

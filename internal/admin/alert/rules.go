@@ -41,6 +41,13 @@ var Rules = []Rule{
 		DocAnchor: "no-quorum",
 	},
 	{
+		Name: "QuorumtaFallbackQueueInUse", For: 30 * time.Second,
+		When:      Condition{Metric: "quorumta_queue_fallback_messages", Comparison: Above},
+		Summary:   "The node holds mail in its fallback queue that the cluster lacks",
+		Action:    "Restore quorum or free disk space, and keep this node's data directory. The node then hands the mail over by itself.",
+		DocAnchor: "no-quorum",
+	},
+	{
 		Name: "QuorumtaNodeDependencyFailing", For: 30 * time.Second,
 		When:      Condition{Metric: "quorumta_not_ready", Where: []Match{{Label: "reason", Values: []string{"dependency"}}}, Comparison: Above},
 		Summary:   "A filter, lookup or login server fails on this node but works on another",

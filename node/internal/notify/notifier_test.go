@@ -272,6 +272,20 @@ func TestPartialPartitionDoesNotFlap(t *testing.T) {
 	})
 }
 
+func TestRevisedAlertIsAnnouncedAgain(t *testing.T) {
+	inCluster(t, func(c *testCluster) {
+		a := warning("a")
+		for range 2 {
+			a.Revision++
+			c.setAlerts(a)
+			c.expect("n1 WARNING: a")
+			a.Count++
+			c.setAlerts(a)
+			c.expect()
+		}
+	})
+}
+
 func TestCriticalChannel(t *testing.T) {
 	inCluster(t, func(c *testCluster) {
 		c.stop(testNodes...)

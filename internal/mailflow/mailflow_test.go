@@ -1,0 +1,191 @@
+package mailflow
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"quorumta/mail"
+)
+
+// relay feeds a Record, and opens an alert for each incident that lasts for 30 seconds.
+type relay struct {
+	*Record
+	random   *rand.Rand
+	now      time.Time
+	messages int
+	open     map[Scope]bool
+	// found holds when each incident was first found.
+	found map[Scope]time.Time
+	// log lists the scopes of the alerts that have started.
+	log []string
+}
+
+func newRelay(seed uint64) *relay {
+	return &relay{Record: NewRecord(), random: rand.New(rand.NewPCG(seed, 0)), now: time.Unix(1_800_000_000, 0)}
+}
+
+// newResult returns the success of a random message. A quarter of all mail goes to the provider "big".
+func (r *relay) newResult() Result {
+	r.messages++
+	x := Result{Message: fmt.Sprint(r.messages)}
+	x.Application = []string{"billing", "shop", "staff"}[r.random.IntN(3)]
+	x.Sender = fmt.Sprint(x.Application, r.random.IntN(2), "@corp.example")
+	x.Domain = "corp.example"
+	x.Router = "internal"
+	if n := r.random.IntN(40); n >= 12 {
+		x.Domain = fmt.Sprint("customer", n)
+		x.Router = "internet"
+		x.Outside = true
+		x.Provider = x.Domain
+		if n >= 30 {
+			x.Provider = "big"
+		}
+	}
+	x.To = mail.Address{Local: fmt.Sprint("user", r.random.IntN(1000)), Domain: x.Domain}
+	return x
+}
+
+// send adds results at an interval. change may modify each.
+func (r *relay) send(count int, interval time.Duration, change func(*Result)) {
+	for range count {
+		x := r.newResult()
+		change(&x)
+		r.Add(x, r.now)
+		r.wait(interval)
+	}
+}
+
+// wait advances the clock and updates the alerts.
+func (r *relay) wait(d time.Duration) {
+	r.now = r.now.Add(d)
+	open := map[Scope]bool{}
+	found := map[Scope]time.Time{}
+	for _, in := range r.Incidents(Context{Now: r.now, IsOpen: func(s Scope) bool { return r.open[s] }, IsQueued: func(string) bool { return true }}) {
+		found[in.Scope] = cmp.Or(r.found[in.Scope], r.now.Add(-d))
+		if r.now.Sub(found[in.Scope]) < 30*time.Second {
+			continue
+		}
+		if !r.open[in.Scope] {
+			r.log = append(r.log, in.String())
+		}
+		open[in.Scope] = true
+	}
+	r.open = open
+	r.found = found
+}
+
+// restart replaces the record with what its file would hold.
+func (r *relay) restart(t *testing.T) {
+	updates, _ := r.Changes(0)
+	text, err := json.Marshal(updates)
+	updates = nil
+	if err != nil || json.Unmarshal(text, &updates) != nil {
+		t.Fatalf("cannot save and load %s: %v", text, err)
+	}
+	r.Record = NewRecord()
+	r.Merge(updates)
+}
+
+// failing returns a change that fails the mail in some scopes, and one other message in fifty.
+func (r *relay) failing(scopes ...Scope) func(*Result) {
+	return func(x *Result) {
+		if slices.ContainsFunc(scopes, x.isIn) {
+			x.Failure = &Failure{Reply: "554 5.7.1 No"}
+		} else if r.random.IntN(50) == 0 {
+			x.Failure = &Failure{Reply: "552 Too large"}
+		}
+	}
+}
+
+func TestNormalWeekHasNoIncident(t *testing.T) {
+	for seed, interval := range []time.Duration{2 * time.Minute, 20 * time.Minute, 3 * time.Hour} {
+		r := newRelay(uint64(seed))
+		r.send(int(7*24*time.Hour/interval), interval, r.failing(Scope{Kind: Domain, Name: "customer12"}))
+		if len(r.log) > 0 {
+			t.Errorf("a message every %v: alerts for %v", interval, r.log)
+		}
+	}
+}
+
+func TestOutageIsOneIncidentInItsScope(t *testing.T) {
+	for _, scope := range []Scope{
+		{Kind: All}, {Kind: Outside}, {Kind: Router, Name: "internal"}, {Kind: Application, Name: "billing"},
+		{Kind: Sender, Name: "shop1@corp.example"}, {Kind: Provider, Name: "big"},
+	} {
+		for seed := range uint64(5) {
+			r := newRelay(seed)
+			r.send(100, 2*time.Second, r.failing())
+			r.send(100, 2*time.Second, r.failing(scope))
+			r.restart(t)
+			r.send(30, 2*time.Second, r.failing(scope))
+			r.send(100, 2*time.Second, r.failing())
+			if !slices.Equal(r.log, []string{scope.String()}) || len(r.open) > 0 {
+				t.Errorf("%v, seed %d: alerts for %v, of which %v remain", scope, seed, r.log, r.open)
+			}
+		}
+	}
+}
+
+func TestOpenIncidentHidesNoOther(t *testing.T) {
+	r := newRelay(1)
+	scopes := []Scope{{Kind: Application, Name: "billing"}, {Kind: Provider, Name: "big"}, {Kind: All}}
+	for i := range len(scopes) + 1 {
+		r.send(150, 2*time.Second, r.failing(scopes[:i]...))
+	}
+	if fmt.Sprint(r.log) != fmt.Sprint(scopes) {
+		t.Errorf("alerts for %v, want %v", r.log, scopes)
+	}
+}
+
+func TestWhichFailuresCount(t *testing.T) {
+	refusedFrom := func(client, sender string) func(*Result) {
+		return func(x *Result) { x.Mail = Mail{Inbound: true, Untrusted: true, Client: client, Sender: sender} }
+	}
+	for _, c := range []struct {
+		name    string
+		failure Failure
+		change  func(*Result)
+		want    bool
+	}{
+		{"one message", Failure{}, func(x *Result) { x.Message = "one" }, false},
+		{"one recipient", Failure{}, func(x *Result) { x.To = mail.Address{Local: "ops"} }, false},
+		{"one recipient, our fault", Failure{Local: true}, func(x *Result) { x.To = mail.Address{Local: "ops"} }, true},
+		{"retries of old mail", Failure{}, func(x *Result) { x.FirstTried = time.Unix(1, 0) }, false},
+		{"mistyped domains", Failure{UnknownDomain: true}, func(x *Result) { x.Domain += "x" }, false},
+		{"known domains are not found", Failure{UnknownDomain: true}, func(*Result) {}, true},
+		{"untrusted mail", Failure{}, func(x *Result) { x.Untrusted = true }, false},
+		{"untrusted mail, our fault", Failure{Local: true}, refusedFrom("203.0.113.1", "x@y.example"), true},
+		{"forged sender", Failure{}, refusedFrom("203.0.113.1", "erp@corp.example"), false},
+		{"unknown sender", Failure{}, refusedFrom("10.9.9.9", "x@corp.example"), false},
+		{"moved application", Failure{}, refusedFrom("10.9.9.9", "erp@corp.example"), true},
+		{"client that lost its permission", Failure{}, refusedFrom("192.0.2.1", ""), true},
+	} {
+		r := newRelay(1)
+		r.Add(Result{Mail: Mail{Inbound: true, Client: "192.0.2.1", Sender: "erp@corp.example"}}, r.now)
+		r.send(200, time.Second, func(*Result) {})
+		r.restart(t)
+		r.send(15, 10*time.Second, func(x *Result) {
+			x.Failure = &c.failure
+			c.change(x)
+		})
+		if (len(r.log) > 0) != c.want {
+			t.Errorf("%s: alerts for %v, want any: %t", c.name, r.log, c.want)
+		}
+	}
+}
+
+func TestReturnPathsDoNotEvictKnownSenders(t *testing.T) {
+	r := newRelay(1)
+	r.send(100, time.Second, func(*Result) {})
+	for i := range 5 * maxScopes {
+		r.Add(Result{Message: fmt.Sprint("v", i), Mail: Mail{Sender: fmt.Sprint("bounce", i)}}, r.now)
+	}
+	if n := len(r.windows[Sender]); n > maxScopes || !r.hasWorkedLocked(&Mail{Sender: "shop1@corp.example"}, Sender) {
+		t.Errorf("%d senders are known, want the regular ones among at most %d", n, maxScopes)
+	}
+}
