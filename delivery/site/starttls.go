@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"os"
 	"time"
 
 	"go.opentelemetry.io/otel/codes"
@@ -93,7 +94,7 @@ func (n *negotiation) reportTLSResult(ctx context.Context, state *tls.Connection
 // requirement fails permanently; an interrupted handshake is temporary.
 func (n *negotiation) toFailure(err error) *Failure {
 	f := sessionFailure(n.host.Name, n.host.Addr.String(), err)
-	n.timedOut = n.timedOut || errors.Is(err, context.DeadlineExceeded)
+	n.timedOut = n.timedOut || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 	if tlspolicy.Untrusted(err) || f.Kind == event.ErrorTLSRequired {
 		policyErr := policyFailure(n.host, n.rule.Failed(f.Reply.Text))
 		f.Reply = policyErr.Reply

@@ -115,8 +115,12 @@ func Handshake(ctx context.Context, nc net.Conn, cfg *tls.Config, limit time.Dur
 	if err := nc.SetDeadline(time.Time{}); err != nil {
 		return nil, err
 	}
-	tc := tls.Client(newSocket(nc), cfg)
+	s := newSocket(nc)
+	tc := tls.Client(s, cfg)
 	if err := tc.HandshakeContext(ctx); err != nil {
+		if s.stalled.Load() {
+			err = errStalled
+		}
 		return nil, fmt.Errorf("TLS handshake failed: %w", err)
 	}
 	return tc, nil
@@ -265,6 +269,8 @@ func (c *Conn) fail(phase transport.Phase, reply mail.Reply, err error) *transpo
 	case errors.As(err, &source):
 		e.Err = source.err
 		e.Ours = true
+	case err != nil && c.socket.stalled.Load():
+		e.Err = errStalled
 	}
 	c.transcript.failure(e)
 	c.Close()

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -20,6 +21,8 @@ type socket struct {
 	raw syscall.RawConn
 	// nonblocking makes Read return immediately if no data is available.
 	nonblocking bool
+	// stalled is set if the connection has been aborted because of a stall.
+	stalled atomic.Bool
 }
 
 // newSocket wraps nc, unless it is already a socket.
@@ -31,6 +34,7 @@ func newSocket(nc net.Conn) *socket {
 	if system, ok := nc.(syscall.Conn); ok {
 		s.raw, _ = system.SyscallConn() // without it, polling uses a short deadline
 	}
+	s.watchStalls(stallTimeout)
 	return s
 }
 

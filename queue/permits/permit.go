@@ -18,6 +18,9 @@ const (
 	demandTTL, graceCalls = 600 * time.Millisecond, 3
 	// idleTimeout is how long an unused permit continues to be renewed.
 	idleTimeout = 10 * time.Second
+	// stallTimeout is how long a node may have all connections of a limit without finishing a message. One of them then
+	// stops counting against the limit. Closing it instead could cause a duplicate.
+	stallTimeout = 45 * time.Second
 )
 
 // Grant is a node's part of a limit.
@@ -49,6 +52,8 @@ type Permit struct {
 	// call to Rates or Connection.
 	active, wanted     int
 	denied, used, seen time.Time
+	// progressed is when a connection was last opened, closed or between two messages.
+	progressed time.Time
 	// demand describes the mail that is waiting, and hasDemand is set once SetDemand has been called.
 	demand    Demand
 	hasDemand bool
@@ -78,6 +83,7 @@ func (p *Permit) Connection(active, wanted int) bool {
 	allowed := active < p.grantLocked(now).Connections
 	if allowed {
 		p.active++
+		p.progressed = now
 	} else {
 		p.wanted = max(p.wanted, wanted, active+1)
 		p.denied = now
@@ -95,6 +101,9 @@ func (p *Permit) Connection(active, wanted int) bool {
 func (p *Permit) Ended(active int, satisfied bool) {
 	p.mu.Lock()
 	awaited := p.limit > 0 && active < p.active && (active >= p.held.Connections || p.held.Contended)
+	if active < p.active {
+		p.progressed = p.node.o.Now()
+	}
 	p.active = active
 	if satisfied {
 		p.denied = time.Time{}
@@ -128,11 +137,12 @@ func (p *Permit) Contended() bool {
 	return p.held.Contended
 }
 
-// Keeps reports whether the current grant covers active connections.
+// Keeps reports whether the current grant covers active connections. Connections call it between messages.
 func (p *Permit) Keeps(active int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.limit == 0 || active <= p.grantLocked(p.node.o.Now()).Connections
+	p.progressed = p.node.o.Now()
+	return p.limit == 0 || active <= p.grantLocked(p.progressed).Connections
 }
 
 // Rates returns this node's share of all rates and the maximum number of nodes that share them. A node
@@ -211,6 +221,10 @@ func (p *Permit) report(now time.Time) (report, bool) {
 	}
 	if r.Rates && p.limit > 0 { // sending under a rate needs a connection
 		r.Wanted = max(r.Wanted, p.active+1)
+	}
+	if p.limit > 0 && p.active >= p.limit && now.Sub(p.progressed) >= stallTimeout {
+		r.Active--
+		r.Wanted = r.Active
 	}
 	if !r.Rates {
 		p.held.Share = 0 // released: other nodes may have it once this report arrives

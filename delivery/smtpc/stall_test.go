@@ -1,0 +1,60 @@
+package smtpc
+
+import (
+	"errors"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"quorumta/internal/test/testenv"
+)
+
+// watchedPair returns both ends of a TCP connection whose client has a short stall timeout.
+func watchedPair(t *testing.T) (client, server *socket) {
+	testenv.SkipIfShort(t, "waits for the kernel's retransmissions")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	dialed, err := net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = dialed.Close() })
+	accepted, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = accepted.Close() })
+	client = newSocket(dialed)
+	client.watchStalls(time.Second)
+	return client, newSocket(accepted)
+}
+
+func TestLostPacketsAbortTheSession(t *testing.T) {
+	client, server := watchedPair(t)
+	_, err := server.Write([]byte("220 hello\r\n"))
+	var filterErr error
+	controlErr := server.raw.Control(func(fd uintptr) {
+		dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
+		filterErr = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
+	})
+	if err := errors.Join(err, controlErr, filterErr); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Greet(t.Context(), client, Options{Hostname: "us.example", Timeouts: Timeouts{Hello: time.Minute}}); !errors.Is(err, errStalled) {
+		t.Errorf("the session has ended with %v", err)
+	}
+}
+
+func TestClosedWindowIsNoStall(t *testing.T) {
+	client, _ := watchedPair(t)
+	_ = client.SetDeadline(time.Now().Add(2500 * time.Millisecond))
+	if _, err := client.Write(make([]byte, 64<<20)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the write has ended with %v", err)
+	}
+}
