@@ -112,6 +112,8 @@ func TestRepliesThatAreNeverDelegated(t *testing.T) {
 		{"hop.example", "550 5.1.1 No such user"},
 		{"hop.example", "450 4.7.1 Greylisted, try again later"},
 		{"hop.example", "554 5.7.1 Client host blocked using zen.spamhaus.org"},
+		{"hop.example", "452 4.2.2 Mailbox full"},
+		{"x.example", "450 4.7.1 Not now"},
 		{"x.example", "554 5.7.1 Relay access denied"},
 		{"x.example", "421 4.7.28 Too much mail from your IP address"},
 	} {

@@ -177,7 +177,11 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 	job.WaysOut = upstreams
 	if p.leader != nil && p.session == nil {
 		first := &p.m.Recipients[g.Recipients[0]]
-		if ticket := p.workers.KnownFailure(&job, s, p.m.Accepted.Envelope.From, first.Address, first.Tries > 0); ticket != nil {
+		ticket := p.workers.KnownFailure(&job, s, p.m.Accepted.Envelope.From, first.Address, first.Tries > 0)
+		if ticket == nil {
+			ticket = p.workers.TicketAfterDoubt(s, p.m, g.Recipients[0])
+		}
+		if ticket != nil {
 			p.delegateAll(g.Recipients, ticket)
 			return
 		}

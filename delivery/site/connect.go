@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 	"syscall"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 
@@ -15,6 +16,13 @@ import (
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
 	"quorumta/queue/event"
+)
+
+// After one timeout, this node's path may be at fault. If another node can take over, the remaining hosts get only these
+// timeouts. Skipping them instead would blame this node for a host that is down for everybody.
+const (
+	hurriedConnectTimeout  = 2 * time.Second
+	hurriedGreetingTimeout = 15 * time.Second
 )
 
 // connector holds the state of one call of Connect.
@@ -110,7 +118,7 @@ func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.
 			return conn, nil
 		case failure.Kind == event.ErrorRouting: // a problem of this node
 			return nil, failure
-		case failure.Kind == event.ErrorAuth && c.set.trial != nil: // further attempts could lock the account
+		case failure.Kind == event.ErrorAuth && c.set.trial != nil: // the trial must describe this session
 			return nil, failure
 		case c.isThrottling(failure):
 			throttled = append(throttled, at)
@@ -119,6 +127,7 @@ func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.
 		case len(throttled) == 0 && hosts[0].tier == best:
 			last = failure
 		}
+		c.history.TimedOut = c.history.TimedOut || failure.Kind == event.ErrorConnectTimeout || failure.Kind == event.ErrorTimeout
 		c.history.Halted = ctx.Err() != nil
 		step = failover.Next(c.history)
 	}
@@ -153,6 +162,9 @@ func (c *connector) tryRace(ctx context.Context, race []route.Host) (*session, r
 	}
 	return conn, race[i], failure
 }
+
+// isHurried reports whether the short timeouts apply.
+func (c *connector) isHurried() bool { return c.history.Delegable && c.history.TimedOut }
 
 // isThrottling reports whether f is a reply that asks us to slow down.
 func (c *connector) isThrottling(f *Failure) bool {

@@ -36,6 +36,9 @@ func (c *connector) dial(ctx context.Context, h route.Host) (net.Conn, error) {
 	if ctx.Value(probeKey{}) != nil {
 		limit = min(limit, probeConnectTimeout)
 	}
+	if c.isHurried() {
+		limit = min(limit, hurriedConnectTimeout)
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("connect to %s %w", addr, errTimedOut))
 	defer cancel()
 	nc, err := egressSettings.Dial(ctx, addr, c.set.o.Dial)

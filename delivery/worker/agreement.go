@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -87,7 +88,11 @@ func chooseResult(results []nodeResult, complete bool, r *state.Recipient, now t
 		}
 	}
 	if chosen < 0 {
-		return 0, results[0].Verdict
+		furthest := slices.MaxFunc(results, func(a, b nodeResult) int { return cmp.Compare(a.Stage, b.Stage) })
+		if !furthest.Verdict.HopRefused {
+			return 0, results[0].Verdict
+		}
+		return slices.Index(results, furthest), furthest.Verdict // the next attempt is compared with the stored reply
 	}
 	failed := &results[chosen]
 	contradicts := func(other nodeResult) bool { return other.Stage > failed.Stage || other.Disputes(failed.Verdict.Reply) }

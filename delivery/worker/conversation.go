@@ -222,6 +222,9 @@ func (c *conversation) record(step *delegation.Step) bool {
 		switch {
 		case v.What == outcome.Returned:
 			v.Kind = event.ErrorNone // the helper's internal error must not delay the next helper
+		case v.What == outcome.Doubted:
+			v.Soon = a.isFirstDoubt(v)
+			c.markDecided(v.Recipient)
 		case report.Verdicts[i].DependsOnNode || c.isDisputed(v):
 			result := nodeResult{Stage: report.Stage, Verdict: *v}
 			if report.Stage < c.ticket.Stage { // this node has got past that stage

@@ -132,6 +132,8 @@ func (d *delegatedJob) run() {
 	if i := slices.Index(helpers, d.o.Delegation.Causes.Helper(d.ticket.Cause)); i > 0 {
 		helpers = slices.Concat(helpers[i:], helpers[:i])
 	}
+	doubts, _ := d.countDoubts(d.m, d.open[0])
+	slices.SortStableFunc(helpers, func(a, b string) int { return doubts[a] - doubts[b] })
 	for _, helper := range helpers {
 		if !d.tryHelper(helper) || len(d.open) == 0 {
 			return
@@ -264,7 +266,7 @@ func (d *delegatedJob) recordFailures() {
 		}
 		chosen[failures[i].record] = append(chosen[failures[i].record], v)
 	}
-	if lost {
+	if lost && d.ticket.Variant != inDoubtVariant { // only a pause returns such a retry to this node
 		d.o.Delegation.Causes.HelperLost(d.ticket.Cause)
 	} else if d.failedAlike() {
 		d.o.Delegation.Causes.FailedEverywhere(d.ticket.Failure)

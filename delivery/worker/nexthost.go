@@ -37,6 +37,11 @@ func (w *worker) halt() failover.Step {
 func (w *worker) openSession(ctx context.Context, a *Attempt, step failover.Step) *site.Failure {
 	w.history.Age = a.leader.Now().Sub(a.Message.At)
 	w.history.Urgent = a.leader.WasRetried(a.Message.Accepted.ID)
+	// A retry gets the full timeouts, in case all nodes need them.
+	w.history.Delegable = a.Message.Recipients[a.recipients[0]].Tries == 0 && w.canDelegate(a)
+	if upstreams := w.job.WaysOut; upstreams != nil && slices.ContainsFunc(upstreams.Sites, w.isOtherSilentSite) {
+		w.history.TimedOut = true
+	}
 	conn, failure := w.destQueue.Site.Continue(ctx, a.policy, &w.history, step)
 	if failure != nil {
 		return failure
@@ -46,6 +51,12 @@ func (w *worker) openSession(ctx context.Context, a *Attempt, step failover.Step
 	w.sentOnConn = 0
 	a.singleUse = a.singleUse || site.TryOn(conn).Level == failover.Plaintext
 	return nil
+}
+
+// isOtherSilentSite reports whether s is another destination, whose last connection has timed out.
+func (w *worker) isOtherSilentSite(s *site.Site) bool {
+	cause, failing := s.Failing()
+	return s != w.destQueue.Site && failing && cause.Kind == event.ErrorConnectTimeout
 }
 
 // tryOtherAddress connects to another address for the recipients that x deferred, and records the outcome of

@@ -8,13 +8,11 @@ import (
 	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/internal/policy/providers"
+	"quorumta/queue/event"
 )
 
-// misconfigured is the status code for "system incorrectly configured" (RFC 3463).
-const misconfigured = "4.3.5"
-
-// isNodeFailure reports whether the verdict of a delivery attempt is a failure that another node might not have.
-// It never does so for a reply that rates our address or our volume, since another node would only evade it.
+// isNodeFailure reports whether the verdict of a delivery attempt is a failure that another node might not have. That
+// is assumed of every temporary failure, unless it would be the same everywhere or another node would only evade it.
 func isNodeFailure(v *outcome.Verdict, stage delegation.Stage, hop delegation.Hop) bool {
 	switch {
 	case v.What != outcome.Deferred && v.What != outcome.Failed:
@@ -23,24 +21,38 @@ func isNodeFailure(v *outcome.Verdict, stage delegation.Stage, hop delegation.Ho
 		return v.What == outcome.Deferred // a permanent failure is a property of the message
 	case v.Reply.Code == 0:
 		return true
+	case mustWait(v, hop):
+		return false
 	case hop == delegation.Public:
-		return false
-	case v.Class.Meaning == providers.Reputation || v.Class.Meaning == providers.Listed:
-		return false
-	}
-	category := breaker.Classify(v.Kind, v.Class, v.Reply)
-	switch {
-	case category == breaker.Throttling:
-		return false
+		// Any other reply of a third party may be its policy, whatever the wording (RFC 3463, section 2).
+		systemError := strings.HasPrefix(v.Reply.Enhanced, "4.3.") || strings.HasPrefix(v.Reply.Enhanced, "4.4.")
+		return systemError && !delegation.IsBlock(v.Kind, v.Class)
 	case stage == delegation.Connecting || v.HopRefused:
 		return true
+	case v.Reply.Transient():
+		return !v.Class.Custom
 	case hop == delegation.Mailbox:
-		// An HTTP server's allow list may lack this node, or a command may not be installed on it.
-		return !v.Class.Custom && (strings.HasPrefix(v.Reply.Text, "HTTP 403") || v.Reply.Enhanced == misconfigured)
-	case category == breaker.Unrecognized:
-		return v.Reply.Permanent()
+		return !v.Class.Custom && strings.HasPrefix(v.Reply.Text, "HTTP 403") // the allow list may lack this node
 	}
-	return category == breaker.Access
+	category := breaker.Classify(v.Kind, v.Class, v.Reply)
+	return category == breaker.Access || category == breaker.Unrecognized
+}
+
+// mustWait reports whether a reply is throttling, greylisting, a verdict on our reputation or a mailbox's limit.
+func mustWait(v *outcome.Verdict, hop delegation.Hop) bool {
+	switch v.Class.Meaning {
+	case providers.Reputation, providers.Listed, providers.MailboxFull, providers.MailboxBusy, providers.TooManyRecipients:
+		return true
+	case providers.Later, "busy":
+		if hop != delegation.Mailbox { // each node has its own local server
+			return true
+		}
+	default:
+		if breaker.Classify(v.Kind, v.Class, v.Reply) == breaker.Throttling {
+			return true
+		}
+	}
+	return v.Kind == event.ErrorQuota || strings.HasPrefix(v.Reply.Text, "HTTP 429")
 }
 
 // Ticket marks a job of the leader that helpers are to carry out.

@@ -15,7 +15,6 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
 	"quorumta/mail"
-	"quorumta/queue/event"
 )
 
 // hopOf returns the kind of next hop that a destination is.
@@ -79,6 +78,11 @@ func (w *worker) recordBlocks(verdicts []outcome.Verdict) {
 	}
 }
 
+// canDelegate reports whether a helper could take over after a timeout of the attempt.
+func (p *Pool) canDelegate(a *Attempt) bool {
+	return p.o.Delegation.Send != nil && a.session == nil && !p.isBlockedAt(a.site) && p.HasHelper(a.leader.Shard())
+}
+
 // causesAt returns the causes that can affect mail from a sender to a recipient at a destination.
 func causesAt(s *site.Site, sender, recipient mail.Address) [3]delegation.Cause {
 	return [...]delegation.Cause{
@@ -100,6 +104,8 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 		v := &verdicts[i]
 		if a.needsOtherNode(v) {
 			failed = append(failed, v)
+		} else if a.isFirstDoubt(v) {
+			v.Soon = w.canDelegate(a)
 		} else if v.What == outcome.Delivered && !w.o.Delegation.Causes.Empty() {
 			causes := causesAt(a.site, a.Message.Accepted.Envelope.From, a.Message.Recipients[v.Recipient].Address)
 			w.o.Delegation.Causes.Worked(causes[:]...)
@@ -143,6 +149,7 @@ func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 	f := delegation.Failure{
 		Cause: delegation.Cause{Key: s.Key()}, Stage: a.stage, Subject: "transport " + a.Transport, Reason: replyText(v.Reply),
 		Summary: a.quoteReply(v), Variant: sender.String(), Public: hopOf(s) == delegation.Public, Sticky: v.What == outcome.Deferred,
+		Sporadic: a.stage == delegation.Transaction && v.Reply.Transient() && !v.HopRefused,
 	}
 	if len(a.hosts) > 0 {
 		f.Subject = "next hop " + a.hosts[0].Name
@@ -156,7 +163,7 @@ func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 		f.Variant = ""
 		if !f.Public {
 			f.Check = a.pool.newConnectionCheck(s)
-			f.CheckOften = v.Kind != event.ErrorAuth // failed logins can lock the account
+			f.CheckOften = true
 		}
 	case retry.ClassOf(v.Kind) != retry.Host: // a hop that refuses to relay still accepts its own domains
 		f.Cause.Domain = strings.Clone(a.Message.Recipients[v.Recipient].Address.Domain)
@@ -286,7 +293,7 @@ func (p *Pool) ticketIfDown(j *window.Job, s *site.Site) *Ticket {
 	return nil
 }
 
-// DelegateBacklog passes the jobs that wait for a destination that is down to the helper that delivers there.
+// DelegateBacklog passes the jobs that wait for a destination that is down or stalls to the helper that delivers there.
 func (p *Pool) DelegateBacklog() {
 	if p.o.Delegation.Causes.Empty() {
 		return
@@ -296,8 +303,9 @@ func (p *Pool) DelegateBacklog() {
 		helped[shard] = p.HasHelper(shard)
 	}
 	for _, dq := range p.o.Window.Backlogged() {
-		f, _, active := p.o.Delegation.Causes.Active(delegation.Cause{Key: dq.Site.Key()})
-		if !active || !p.isUnusable(dq.Site) {
+		f, held, active := p.o.Delegation.Causes.Active(delegation.Cause{Key: dq.Site.Key()})
+		stalls := held && f.Stage == delegation.Transaction && !p.isBlockedAt(dq.Site)
+		if !active || (!stalls && !p.isUnusable(dq.Site)) {
 			continue
 		}
 		stuck := func(j *window.Job) bool {

@@ -65,6 +65,8 @@ type Failure struct {
 	Variant string
 	// Public is set if a third party may be at fault, whose servers can fail at random.
 	Public bool
+	// Sporadic is set if the failure also occurs by chance, so that a single one says nothing about this node.
+	Sporadic bool
 	// Sticky is set if new mail should go to the helper without a local attempt for a while.
 	Sticky bool
 	// Check, unless nil, reports whether the failure has ended, without sending mail.

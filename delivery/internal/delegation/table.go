@@ -45,6 +45,8 @@ type entry struct {
 	holdUntil time.Time
 	// checked is when DueChecks last returned the entry.
 	checked time.Time
+	// helpedAgain is set if a helper has overcome the failure more than once, without a local success in between.
+	helpedAgain bool
 	// repeated is set if this node has failed again after a hold.
 	repeated bool
 	// Failures of pausedVariant are not delegated before pausedUntil.
@@ -52,6 +54,9 @@ type entry struct {
 	pausedUntil   time.Time
 	pausedVariant string
 }
+
+// isConfirmed reports whether a helper is delivering for a failure that was not mere chance.
+func (e *entry) isConfirmed() bool { return e.active && (!e.Sporadic || e.helpedAgain) }
 
 // Table holds the causes for which this node has asked helpers. It is soft state: a lost entry costs one more failed
 // attempt. While it is empty, a query costs one atomic load. It is safe for concurrent use.
@@ -113,11 +118,13 @@ func (t *Table) Paused(f Failure) bool {
 }
 
 // Helped records that a helper got further than this node. It reports whether that starts a delegation.
-func (t *Table) Helped(f Failure, helper string) (started bool) {
+func (t *Table) Helped(f Failure, helper string) bool {
 	t.mu.Lock()
 	e := t.entryLocked(f)
-	started = !e.active
+	started := !e.active
+	wasConfirmed := e.isConfirmed()
 	e.helper = helper
+	e.helpedAgain = !started
 	if started {
 		e.Failure = f
 		e.firstSummary = f.Summary
@@ -129,11 +136,12 @@ func (t *Table) Helped(f Failure, helper string) (started bool) {
 		e.pause = 0
 		e.pausedUntil = time.Time{}
 	}
+	confirmed := e.isConfirmed()
 	t.mu.Unlock()
-	if started {
+	if confirmed && !wasConfirmed {
 		t.log.Warn("this node cannot deliver; another node takes over", "cause", f.Subject, "domain", f.Cause.Domain, "reason", f.Reason, "helper", helper)
 	}
-	return started
+	return confirmed && !wasConfirmed
 }
 
 // FailedEverywhere records that no helper got further than this node, and pauses delegation for the failure.
@@ -210,21 +218,22 @@ func (t *Table) Worked(causes ...Cause) {
 	}
 }
 
-// end forgets a cause unless it is in its hold, and returns its entry if it was active. The repair probably covers
+// end forgets a cause unless it is in its hold, and returns its entry if it was confirmed. The repair probably covers
 // other domains too, whose mail may never return to show that.
 func (t *Table) end(c Cause) *entry {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.entries[c]
-	if e == nil || (e.active && t.now().Before(e.holdUntil)) {
+	if e == nil || (e.isConfirmed() && t.now().Before(e.holdUntil)) {
 		return nil
 	}
 	delete(t.entries, c)
 	t.size.Store(int64(len(t.entries)))
-	if !e.active {
+	confirmed := e.isConfirmed()
+	t.deactivateLocked(e)
+	if !confirmed {
 		return nil
 	}
-	t.deactivateLocked(e)
 	t.deleteLocked(func(other *entry) bool {
 		return other.Cause.Key == c.Key && other.Subject == e.Subject && (other.Check == nil || other.Stage == Transaction)
 	})
@@ -253,7 +262,7 @@ func (t *Table) Active(c Cause) (f Failure, held, ok bool) {
 	}
 	f = e.Failure
 	f.Reason = f.Summary // the reply was about another message
-	return f, e.Sticky && t.now().Before(e.holdUntil), true
+	return f, e.Sticky && e.isConfirmed() && t.now().Before(e.holdUntil), true
 }
 
 // Helper returns the node that last helped with a cause, or "". Asking it first keeps greylisted mail at one address.
@@ -396,7 +405,7 @@ func (t *Table) Faults() []Fault {
 	defer t.mu.Unlock()
 	var active []*entry
 	for _, e := range t.entries {
-		if e.active {
+		if e.isConfirmed() {
 			active = append(active, e)
 		}
 	}

@@ -135,6 +135,8 @@ type History struct {
 	Doubts int
 	// Upstreams is set if the route has other upstreams.
 	Upstreams bool
+	// Delegable is set if another node can take over. Once a host has TimedOut, the others then get little time.
+	Delegable, TimedOut bool
 	// Halted is set if the attempt cannot open another session.
 	Halted bool
 }
