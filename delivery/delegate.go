@@ -158,7 +158,7 @@ func (d *Deliverer) retryDeferredFor(f delegation.Failure, targets []route.Targe
 	case f.Stage == delegation.Routing:
 		d.markRecovered(waiting.Cause{Domain: f.Cause.Domain})
 	case f.Stage == delegation.Transaction && f.Cause.Domain != "":
-		d.retryRefused.Store(true)
+		d.Schedule("retrying refused mail", checkInterval, d.retryRefused)
 	case f.Stage != delegation.Signing:
 		for _, t := range targets {
 			for _, h := range t.Hosts {
@@ -193,29 +193,29 @@ func (d *Deliverer) matchSites(hosts map[string]bool) map[string]bool {
 	return keys
 }
 
-// checkDelegated ends the delegation of causes that work again on this node, until ctx is canceled.
-func (d *Deliverer) checkDelegated(ctx context.Context) {
-	var retried time.Time
-	for ; ctx.Err() == nil; pause(ctx, checkInterval, nil) {
-		if d.o.Now().Sub(retried) >= flushPause && d.retryRefused.Swap(false) {
-			retried = d.o.Now()
-			for _, q := range d.leaders.all() {
-				d.adoptRefused(ctx, q)
-			}
-		}
-		var checks sync.WaitGroup
-		for _, f := range d.causes.DueChecks(maxConcurrentChecks) {
-			checks.Go(func() {
-				defer func() { _ = panics.Report(d.o.Log, "checking "+f.Subject, recover()) }()
-				if f.Check(ctx) {
-					d.causes.Worked(f.Cause)
-				} else {
-					d.causes.Failed(f)
-				}
-			})
-		}
-		checks.Wait()
+// retryRefused is a task that retries the mail that next hops have refused.
+func (d *Deliverer) retryRefused(ctx context.Context) (again time.Duration) {
+	for _, q := range d.leaders.all() {
+		d.adoptRefused(ctx, q)
 	}
+	return 0
+}
+
+// checkDelegated is a task that ends the delegation of causes that work again on this node.
+func (d *Deliverer) checkDelegated(ctx context.Context) (again time.Duration) {
+	var checks sync.WaitGroup
+	for _, f := range d.causes.DueChecks(maxConcurrentChecks) {
+		checks.Go(func() {
+			defer func() { _ = panics.Report(d.o.Log, "checking "+f.Subject, recover()) }()
+			if f.Check(ctx) {
+				d.causes.Worked(f.Cause)
+			} else {
+				d.causes.Failed(f)
+			}
+		})
+	}
+	checks.Wait()
+	return checkInterval
 }
 
 // nodeFaults returns the oldest failures for which other nodes deliver this node's mail, for the metrics.

@@ -206,10 +206,8 @@ type Deliverer struct {
 	leaders     leaderSet
 	suspensions *suspension.Watcher
 	routingLimits
-	// causes holds the failures for which this node asks helpers. retryRefused is set when a helper has overcome a
-	// refusal for which other mail may be waiting.
-	causes       *delegation.Table
-	retryRefused atomic.Bool
+	// causes holds the failures for which this node asks helpers.
+	causes *delegation.Table
 	// helping runs the tasks of other leaders, and helpedShards holds the time.Time of each shard's last one.
 	helping      *delegation.Server
 	helpedShards sync.Map
@@ -318,6 +316,7 @@ func (d *Deliverer) SetRules(r Rules) {
 	d.workers.SetRules(worker.Rules{Router: r.Router, Outgoing: r.Outgoing, Known: r.Known, Rules: r.outcomes()})
 	d.meters.Expect(slices.Collect(maps.Keys(r.Transports))...)
 	d.failures.SetTTL(r.Retry.Options().Remember)
+	d.retryCredentials()
 }
 
 // recordTimeout is how long shutdown waits for outcomes to be committed.
@@ -340,7 +339,7 @@ func (d *Deliverer) Run(ctx context.Context) error {
 	d.startFallback(ctx)
 	background.Go(func() { d.suspensions.Run(backgroundCtx) })
 	background.Go(func() { d.o.Sites.WarmUp.Run(backgroundCtx) })
-	background.Go(func() { d.checkDelegated(backgroundCtx) })
+	d.Schedule("checking delegated causes", checkInterval, d.checkDelegated)
 	d.helping.Open()
 	err := d.o.Queue.RunLeaders(ctx, d.serveShard)
 

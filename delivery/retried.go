@@ -2,11 +2,15 @@ package delivery
 
 import (
 	"context"
+	"maps"
+	"net"
 	"strings"
 
+	"quorumta/delivery/site"
 	"quorumta/delivery/window"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/event"
 )
 
 // handleOperatorRetries clears, on all nodes, the backoff of the hosts that operator-retried messages are
@@ -30,10 +34,7 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Leader) 
 func (d *Deliverer) collectHosts(hosts map[string]bool, q *queue.Leader, id mail.MessageID) {
 	jobs, _ := d.window.Locate(window.Key{Office: window.Leadership{Shard: q.Shard(), Term: q.Term()}, ID: id})
 	for _, j := range jobs {
-		_, names := j.Lane.Site.Names()
-		for _, name := range names {
-			hosts[strings.ToLower(name)] = true
-		}
+		addHostNames(hosts, j.Lane.Site)
 	}
 	m, ok := q.Message(id)
 	if !ok {
@@ -55,8 +56,46 @@ func (d *Deliverer) Retry(hosts map[string]bool) {
 	}
 }
 
-// retryLocally clears this node's backoff for the hosts and probes them now.
+// retryLocally carries out an operator's retry on this node.
 func (d *Deliverer) retryLocally(hosts map[string]bool) {
+	names := maps.Clone(hosts)
+	for _, s := range d.sites.All() {
+		if hosts[strings.ToLower(s.Key())] {
+			addHostNames(names, s)
+		}
+	}
+	d.sites.Logins().Resume(func(hostPort string) bool {
+		name, _, _ := net.SplitHostPort(hostPort)
+		return names[name]
+	})
+	d.endBackoff(hosts)
+}
+
+// retryCredentials ends the backoff of the destinations whose login or TLS has failed, since a reload may bring a new
+// password or CA. The login budget withholds a rejected password that has not changed.
+func (d *Deliverer) retryCredentials() {
+	hosts := map[string]bool{}
+	for _, s := range d.sites.All() {
+		cause, failing := s.Failing()
+		if failing && s.HasConfiguredHosts() && (cause.Kind == event.ErrorAuth || cause.Kind == event.ErrorTLS) {
+			addHostNames(hosts, s)
+		}
+	}
+	if len(hosts) > 0 {
+		d.endBackoff(hosts)
+	}
+}
+
+// addHostNames adds the lowercase host names of a destination to hosts.
+func addHostNames(hosts map[string]bool, s *site.Site) {
+	_, names := s.Names()
+	for _, name := range names {
+		hosts[strings.ToLower(name)] = true
+	}
+}
+
+// endBackoff clears this node's backoff for the hosts and probes them now.
+func (d *Deliverer) endBackoff(hosts map[string]bool) {
 	d.sites.Resume(hosts)
 	d.causes.Resume(d.matchSites(hosts))
 	d.failures.waiting.CheckNow(hosts, d.o.Now())

@@ -46,10 +46,10 @@ func (n *node) notifierPeers() (peers []notify.Peer) {
 // configureNotifier applies the alerts section of f. r holds the delivery rules of f.
 func (n *node) configureNotifier(f *config.File, r delivery.Rules) {
 	sender := &directmail.Sender{
-		Router: r.Router, Transports: r.Transports, TLS: r.TLS, Outgoing: r.Outgoing,
+		Router: r.Router, Transports: r.Transports, TLS: r.TLS, Outgoing: r.Outgoing, Logins: n.loginBudget,
 		Sites: site.Options{SMTP: rules.SMTPClientOptions(n.file), Tokens: n.tokens, Dial: n.machine.nextHopDialer()},
 	}
-	env := notify.Environment{Route: sender.Send, MemberAt: n.loopGuard.MemberAt, Start: n.startCommand}
+	env := notify.Environment{Route: sender.Send, Submit: sender.Submit, MemberAt: n.loopGuard.MemberAt, Start: n.startCommand}
 	if n.machine.network != nil {
 		env.Dial = n.machine.network.Dial
 	}

@@ -5,6 +5,7 @@ import (
 	"quorumta/internal/admin"
 	"quorumta/internal/config"
 	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/node/internal/hopcheck"
 	"quorumta/node/rules"
 )
@@ -15,9 +16,11 @@ func (n *node) wireHopCheck(first delivery.Rules) error {
 	if err != nil {
 		return err
 	}
+	n.loginBudget().Share(n.cluster, n.cluster.Call, n.deliveringPeers)
 	_, _, suspensions := n.delivery.Sites()
 	n.hopCheck, err = hopcheck.New(hopcheck.Options{
-		Node: n.cluster, Queue: n.queue, Sites: n.delivery.Hops().Sites, Suspensions: suspensions, Log: n.log, Meter: n.telemetry.Meter("delivery"),
+		Node: n.cluster, Queue: n.queue, Sites: n.delivery.Hops().Sites, Suspensions: suspensions, Schedule: n.delivery.Schedule,
+		Log: n.log, Meter: n.telemetry.Meter("delivery"),
 	})
 	if err != nil {
 		return err
@@ -30,4 +33,17 @@ func (n *node) wireHopCheck(first delivery.Rules) error {
 // setHopCheckRules makes tests and checks use the rules that the node applies to mail.
 func (n *node) setHopCheckRules(f *config.File, r delivery.Rules, rewrites rewrite.Rules) {
 	n.hopCheck.Set(hopcheck.Settings{File: f, Router: r.Router, TLS: r.TLS, Outgoing: r.Outgoing, Rewrites: rewrites})
+}
+
+// loginBudget returns the budget of failed logins that delivery, checks and alert mail share.
+func (n *node) loginBudget() *loginbudget.Budget { return n.delivery.Hops().Sites.Logins() }
+
+// deliveringPeers returns the names of the other running members that are not witnesses.
+func (n *node) deliveringPeers() (names []string) {
+	for _, m := range n.cluster.Nodes() {
+		if m.Name != n.file.Node && m.Alive && !m.Witness {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }

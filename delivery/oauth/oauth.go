@@ -90,7 +90,9 @@ func (c Client) Load() (*Credentials, error) {
 		return nil, fmt.Errorf("client_id is missing, and %s is not the JSON key of a service account", c.KeyFile)
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}}
-	if c.CAFile != "" {
+	if c.CAFile == "" {
+		transport.TLSClientConfig.RootCAs = textfile.SystemRoots()
+	} else {
 		transport.TLSClientConfig.RootCAs, err = textfile.Roots(c.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the CA certificates for the OAuth provider: %w", err)

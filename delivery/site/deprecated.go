@@ -224,3 +224,19 @@ func (s *Site) GrowsTo() int { return s.MaxGrowthFactor() }
 //
 // Deprecated: Use [RateLimited].
 const UsedUp = RateLimited
+
+// LastLogin returns when a host of t last accepted its credentials, or the zero time.
+//
+// Deprecated: Use [Set.Logins].
+func (s *Set) LastLogin(t route.Target) (last time.Time) {
+	for _, h := range t.Hosts {
+		login := t.Way.LoginFor(h.Name, h.Port)
+		if login == nil {
+			continue
+		}
+		if at := s.o.Logins.LastAccepted(login.User, hostPort(h)); at.After(last) {
+			last = at
+		}
+	}
+	return last
+}

@@ -24,8 +24,6 @@ type addrHealth struct {
 	// level is the TLS level that the endpoint has needed. It is forgotten at the time fresh.
 	level          failover.Level
 	downgradeUntil time.Time
-	// loggedIn is when the endpoint last accepted our credentials.
-	loggedIn time.Time
 }
 
 // maxHealthEntries limits the size of the health table.
@@ -83,18 +81,6 @@ func (h *health) markDowngraded(at endpoint, s failover.Level) {
 		n.level = s
 		n.downgradeUntil = h.o.Now().Add(downgradeTTL)
 	})
-}
-
-// markLoggedIn records a successful login.
-func (h *health) markLoggedIn(at endpoint) {
-	h.update(at, func(n *addrHealth) { n.loggedIn = h.o.Now() })
-}
-
-// lastLogin returns the time of the endpoint's last successful login, or the zero time.
-func (h *health) lastLogin(at endpoint) time.Time {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.entries[at].loggedIn
 }
 
 // markWorking clears the endpoint's failures and backoff.

@@ -12,6 +12,7 @@ import (
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
 	"quorumta/internal/security/tlspolicy"
+	"quorumta/internal/system/textfile"
 	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -140,6 +141,9 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 		nc = tc
 	}
 	o := n.settings.SMTP
+	if n.isHurried() && (o.Timeouts.Greeting == 0 || o.Timeouts.Greeting > hurriedGreetingTimeout) {
+		o.Timeouts.Greeting = hurriedGreetingTimeout
+	}
 	egressSettings := n.target.Way
 	if egressSettings != nil {
 		o.Hostname = cmp.Or(egressSettings.Name, o.Hostname)
@@ -225,6 +229,9 @@ func (c *connector) transportTLSConfig() (*tls.Config, error) {
 		if err := egressSettings.TLS.Apply(cfg); err != nil {
 			return nil, err
 		}
+	}
+	if cfg.RootCAs == nil && c.target.TLS != route.TLSOff {
+		cfg.RootCAs = textfile.SystemRoots()
 	}
 	return cfg, nil
 }

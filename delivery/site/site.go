@@ -18,6 +18,7 @@ import (
 	"quorumta/delivery/transport"
 	"quorumta/delivery/warmup"
 	"quorumta/internal/policy/providers"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -50,6 +51,8 @@ type Options struct {
 	Permit func(key string, connections int) Permit
 	// Tokens supplies OAuth tokens for authentication. It may be nil.
 	Tokens Tokens
+	// Logins limits failed logins. All sets of a process should share it. It defaults to a new budget.
+	Logins *loginbudget.Budget
 	// WarmUp limits the volume of IP addresses being warmed up. If nil, they are not limited.
 	WarmUp *warmup.Tracker
 	// Transcripts, if not nil, receives the dialogues that operators capture.
@@ -82,6 +85,9 @@ func (o Options) withDefaults() Options {
 	set(&o.Suspend, 5*time.Second)
 	set(&o.SuspendMost, 5*time.Minute)
 	set(&o.PlaintextAfter, 5*time.Minute)
+	if o.Logins == nil {
+		o.Logins = loginbudget.New()
+	}
 	if o.Dial == nil {
 		o.Dial = dialTCP
 	}

@@ -2,9 +2,6 @@ package site
 
 import (
 	"context"
-	"net"
-	"strconv"
-	"time"
 
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/internal/failover"
@@ -17,8 +14,7 @@ import (
 )
 
 // Trial is a private copy of a destination, for diagnosis. It sets up a session with the code and the settings of a
-// delivery, but shares no backoff, limit or circuit breaker with the destination, so it cannot affect mail. It is
-// used by one goroutine.
+// delivery, but shares only the budget of failed logins with the destination. It is used by one goroutine.
 type Trial struct {
 	*Site
 	// Login makes a login attempt by calling send, or returns an error without calling it.
@@ -36,6 +32,8 @@ type Trial struct {
 	// LoggedIn is set if the host has accepted the credentials of User.
 	LoggedIn bool
 	User     string
+	// Withheld is set if the credentials were not sent, because another host has rejected them.
+	Withheld bool
 }
 
 // NewTrial returns a Trial for t.
@@ -94,42 +92,6 @@ func (t *Trial) recordTLS(n *negotiation, conn *smtpc.Conn) {
 		t.Downgraded = n.level > failover.Best
 		t.TLS = describeTLS(conn.TLS(), n.rule)
 	}
-}
-
-// authenticate sends the credentials, unless a trial withholds them. If it fails, conn is closed.
-func (n *negotiation) authenticate(ctx context.Context, conn *smtpc.Conn, credentials sasl.Login) error {
-	sent := false
-	send := func() error {
-		sent = true
-		err := conn.Auth(ctx, credentials, net.JoinHostPort(n.host.Name, strconv.Itoa(int(n.host.Port))))
-		if err == nil {
-			n.set.health.markLoggedIn(n.endpointOf(n.host))
-		}
-		return err
-	}
-	t := n.set.trial
-	if t == nil {
-		return send()
-	}
-	err := t.Login(credentials, send)
-	if !sent {
-		conn.Quit(ctx)
-		return &transport.Error{Phase: transport.PhaseAuth, Err: err}
-	}
-	t.LoggedIn = err == nil
-	t.User = credentials.User
-	return err
-}
-
-// LastLogin returns when a host of t last accepted its credentials outside a trial, or the zero time.
-func (s *Set) LastLogin(t route.Target) (last time.Time) {
-	c := connector{target: t}
-	for _, h := range t.Hosts {
-		if at := s.health.lastLogin(c.endpointOf(h)); at.After(last) {
-			last = at
-		}
-	}
-	return last
 }
 
 // Quote formats the failure for a metric label.

@@ -1,6 +1,7 @@
 // Package directmail delivers a small message that the node has written, without the queue. It uses the configured
 // routers, credentials, TLS policies and signing keys, but makes only one attempt and records nothing. Its
 // connections are separate from those of queued mail, so they neither wait for a backoff nor affect a circuit breaker.
+// Only the budget of failed logins is shared.
 package directmail
 
 import (
@@ -21,6 +22,7 @@ import (
 	"quorumta/delivery/transport/discard"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
 	"quorumta/mail/header"
@@ -38,7 +40,8 @@ type Sender struct {
 	Router     *route.Table
 	Transports map[string]site.Transport
 	Sites      site.Options
-	// TLS and Outgoing may be nil.
+	// Logins, TLS and Outgoing may be nil. Logins returns the budget of queued mail.
+	Logins   func() *loginbudget.Budget
 	TLS      *tlspolicy.Checker
 	Outgoing *outgoing.Rules
 }
@@ -52,7 +55,7 @@ func (s *Sender) Send(ctx context.Context, from, to mail.Address, content []byte
 	if err != nil {
 		return 0, err
 	}
-	options := s.Sites
+	options := s.siteOptions()
 	options.ConnectTimeout = connectTimeout
 	sites := site.New(options)
 	sites.SetTransports(s.Transports)
@@ -80,6 +83,15 @@ func (s *Sender) Send(ctx context.Context, from, to mail.Address, content []byte
 		return 0, errDiscarded
 	}
 	return accepted, err
+}
+
+// siteOptions returns the options for the connections of one message.
+func (s *Sender) siteOptions() site.Options {
+	options := s.Sites
+	if s.Logins != nil {
+		options.Logins = s.Logins()
+	}
+	return options
 }
 
 // rewriteAddress applies the rewrite rules that queued mail passes when it is accepted.
@@ -164,19 +176,32 @@ func (a *attempt) sendTo(ctx context.Context, target route.Target) error {
 		ID: a.id, From: a.form.From, Recipients: []mail.Recipient{{Address: a.address}},
 		Size: a.form.Size, Content: a.form.Content, Again: a, Plain: true,
 	}
-	m.UTF8 = slices.ContainsFunc(a.content, func(b byte) bool { return b > 127 }) // an address in the header
+	m.UTF8 = needsUTF8(a.content)
 	m.EightBit = m.UTF8
 	if err := a.Outgoing.RewriteRecipients(target.Transport, m.Recipients, a.Facts, m.UTF8); err != nil {
 		return err
 	}
-	result, err := conn.Send(ctx, &m)
+	if err := transact(ctx, conn, &m); err != nil {
+		return fmt.Errorf("router %s: %w", a.decision.Router, err)
+	}
+	return nil
+}
+
+// needsUTF8 reports whether a notification has an internationalized address in its header.
+func needsUTF8(content []byte) bool {
+	return slices.ContainsFunc(content, func(b byte) bool { return b > 127 })
+}
+
+// transact sends m, and returns an error unless it was accepted.
+func transact(ctx context.Context, conn transport.Conn, m *transport.Message) error {
+	result, err := conn.Send(ctx, m)
 	if result.AnyDelivered() {
 		return nil
 	}
 	if err == nil {
-		err = errors.New(firstRejection(result))
+		return errors.New(firstRejection(result))
 	}
-	return fmt.Errorf("router %s: %w", a.decision.Router, err)
+	return err
 }
 
 // rewrites returns the rewrite rules, if there are any.

@@ -25,6 +25,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/internal/system/rpc"
 	"quorumta/queue"
@@ -56,8 +57,10 @@ type Options struct {
 	// Sites and Suspensions are those of delivery.
 	Sites       *site.Set
 	Suspensions *suspension.Watcher
-	Log         *slog.Logger
-	Meter       metric.Meter
+	// Schedule runs a task in the scheduler of delivery.
+	Schedule func(name string, after time.Duration, run func(context.Context) time.Duration)
+	Log      *slog.Logger
+	Meter    metric.Meter
 }
 
 // Settings are the running configuration and the rules compiled from it.
@@ -72,11 +75,13 @@ type Settings struct {
 
 // Checker runs tests on request and checks periodically. It is safe for concurrent use.
 type Checker struct {
-	o        Options
-	settings atomic.Pointer[Settings]
-	logins   *loginGuard
-	// running holds a value for each test in progress. wake signals new settings or a finished test.
-	running, wake chan struct{}
+	o Options
+	// checked holds the settings of the last finished round.
+	settings, checked atomic.Pointer[Settings]
+	// recheck is set if the next round should repeat the failed checks.
+	recheck atomic.Bool
+	// running holds a value for each test in progress.
+	running chan struct{}
 
 	mu sync.Mutex // guards checks
 	// checks holds the state of the periodic checks by key.
@@ -85,7 +90,7 @@ type Checker struct {
 
 // New returns a Checker, and registers its RPC and its metric. Set must be called before the node runs.
 func New(o Options) (*Checker, error) {
-	c := &Checker{o: o, logins: newLoginGuard(), running: make(chan struct{}, maxTests), wake: make(chan struct{}, 1), checks: map[string]checkState{}}
+	c := &Checker{o: o, running: make(chan struct{}, maxTests), checks: map[string]checkState{}}
 	methodTest.Handle(rpc.On(o.Node), c.testHere)
 	_, err := o.Meter.Float64ObservableGauge("quorumta_delivery_check_failing", metric.WithUnit("s"),
 		metric.WithDescription("How long this node's periodic check of a next hop has been failing; by site, reply"),
@@ -96,15 +101,7 @@ func New(o Options) (*Checker, error) {
 // Set applies new settings. After a reload, all hops are checked at once.
 func (c *Checker) Set(s Settings) {
 	if c.settings.Swap(&s) != nil {
-		c.signal()
-	}
-}
-
-// signal wakes Run without blocking.
-func (c *Checker) signal() {
-	select {
-	case c.wake <- struct{}{}:
-	default: // already signaled
+		c.o.Schedule(roundTask, 0, c.checkDue)
 	}
 }
 
@@ -155,12 +152,12 @@ func (c *Checker) testHere(ctx context.Context, q api.DeliveryTestRequest) (api.
 	default:
 		return api.NodeTest{}, errors.New("too many delivery tests are running on this node; try again in a minute")
 	}
-	r := run{Checker: c, Settings: c.settings.Load(), requested: time.Now()}
+	r := run{Checker: c, Settings: c.settings.Load(), requested: true}
 	m, err := r.newMessage(q)
 	if err != nil {
 		return api.NodeTest{}, err
 	}
-	hops, complete := r.testMessage(ctx, m)
+	hops, complete := r.testMessage(loginbudget.ForOperator(ctx), m)
 	out := api.NodeTest{Hops: []api.HopTest{}}
 	if !complete {
 		out.Result = api.TestUnknown
@@ -171,7 +168,8 @@ func (c *Checker) testHere(ctx context.Context, q api.DeliveryTestRequest) (api.
 		out.Result = out.Result.And(h.Result)
 	}
 	if len(c.failures()) > 0 {
-		c.signal()
+		c.recheck.Store(true)
+		c.o.Schedule(roundTask, 0, c.checkDue)
 	}
 	return out, nil
 }

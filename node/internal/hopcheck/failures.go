@@ -15,7 +15,7 @@ import (
 )
 
 // refusedPause is the delay before a check is repeated if the hop has answered it with an error, which tools such as
-// fail2ban count. Logins have their own guard, and all other failures are checked again in the next round.
+// fail2ban count. Logins have their own budget, and all other failures are checked again in the next round.
 const refusedPause = 3 * time.Minute
 
 // checkState is the result of a periodic check. It is replaced, never modified.
@@ -99,6 +99,18 @@ func (c *Checker) failures() map[string]failure {
 		}
 	}
 	return all
+}
+
+// Results returns the stage and reply of each failing hop, by name. pending is true if checks are configured but have
+// not finished with the current settings.
+func (c *Checker) Results() (failing map[string]string, pending bool) {
+	s := c.settings.Load()
+	pending = s.wantsChecks() && s != c.checked.Load()
+	failing = map[string]string{}
+	for name, f := range c.failures() {
+		failing[name] = f.reply
+	}
+	return failing, pending
 }
 
 // observeFailures reports how long each hop has been failing.

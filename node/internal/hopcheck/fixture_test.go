@@ -23,6 +23,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/suspension"
+	"quorumta/delivery/waiting"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/dns"
@@ -66,14 +67,25 @@ func withFixture(t *testing.T, name, settings string, test func(*fixture)) {
 			for _, file := range []string{"ca.pem", "node.pem", "node.key", "password"} {
 				f.write(file, "sesame\n")
 			}
+			tasks := waiting.New()
 			var err error
 			f.Checker, err = New(Options{
 				Node: f, Sites: site.New(site.Options{Dial: f.dial}), Suspensions: suspension.NewWatcher(suspension.Options{Now: time.Now}),
 				Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Meter: noop.Meter{},
+				Schedule: func(name string, after time.Duration, run func(context.Context) time.Duration) {
+					tasks.Schedule(name, time.Now().Add(after), run)
+				},
 			})
 			f.must(err)
 			f.configure(settings)
 			var running sync.WaitGroup
+			running.Go(func() {
+				for ; t.Context().Err() == nil; time.Sleep(500 * time.Millisecond) {
+					for _, run := range tasks.TakeTasks(time.Now) {
+						run(t.Context())
+					}
+				}
+			})
 			running.Go(func() { _ = f.Run(t.Context()) })
 			t.Cleanup(running.Wait)
 			test(f)

@@ -10,6 +10,7 @@ import (
 
 	"quorumta/delivery/egress"
 	"quorumta/delivery/route"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 )
@@ -19,6 +20,8 @@ const (
 	startDelay = 20 * time.Second
 	// roundInterval is the pause between two rounds. Each runs the checks that are due.
 	roundInterval = 30 * time.Second
+	// roundTask is the name of the rounds in the scheduler.
+	roundTask = "checking next hops"
 	// maxChecks limits concurrent checks. Further ones wait.
 	maxChecks = 16
 )
@@ -26,24 +29,28 @@ const (
 // check tests one configured hop, or the hops of one recipient.
 type check func(context.Context) []*hop
 
-// Run checks the next hops until ctx ends, while the configuration asks for it.
+// Run schedules the first round, and waits until ctx ends. The rounds end with the scheduler.
 func (c *Checker) Run(ctx context.Context) error {
-	var previous *Settings
-	for wait := startDelay; ; wait = roundInterval {
-		woken := false
-		select {
-		case <-time.After(wait):
-		case <-c.wake:
-			woken = true
-		case <-ctx.Done():
-			return nil
-		}
-		r := run{Checker: c, Settings: c.settings.Load()}
-		r.runRound(ctx, func(s checkState) bool {
-			return r.Settings != previous || !time.Now().Before(s.next) || (woken && len(s.failing) > 0)
-		})
-		previous = r.Settings
-	}
+	c.o.Schedule(roundTask, startDelay, c.checkDue)
+	<-ctx.Done()
+	return nil
+}
+
+// checkDue is a task that runs one round.
+func (c *Checker) checkDue(ctx context.Context) (again time.Duration) {
+	r := run{Checker: c, Settings: c.settings.Load()}
+	reloaded := r.Settings != c.checked.Load()
+	recheck := c.recheck.Swap(false)
+	r.runRound(loginbudget.ForCheck(ctx), func(s checkState) bool {
+		return reloaded || !time.Now().Before(s.next) || (recheck && len(s.failing) > 0)
+	})
+	c.checked.Store(r.Settings)
+	return roundInterval
+}
+
+// wantsChecks reports whether this node checks its next hops periodically.
+func (s *Settings) wantsChecks() bool {
+	return s.File.NextHopCheck.Interval != 0 && !s.File.Cluster.Witness
 }
 
 // runRound runs the checks that are due, and forgets those that are not configured.
@@ -76,7 +83,7 @@ func (r *run) runRound(ctx context.Context, due func(checkState) bool) {
 // listChecks returns the configured checks by a key that survives a reload.
 func (r *run) listChecks(ctx context.Context) map[string]check {
 	wanted := &r.File.NextHopCheck
-	if wanted.Interval == 0 || r.File.Cluster.Witness {
+	if !r.wantsChecks() {
 		return nil
 	}
 	checks := map[string]check{}

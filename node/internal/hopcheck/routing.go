@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"quorumta/delivery/egress"
 	"quorumta/delivery/expand"
@@ -39,8 +38,8 @@ const (
 type run struct {
 	*Checker
 	*Settings
-	// requested is when an operator asked for the test. It is zero for periodic checks.
-	requested time.Time
+	// requested is set if an operator has asked for the test.
+	requested bool
 }
 
 // testMessage routes m and tries all of its next hops concurrently. It reports whether it has covered them all.

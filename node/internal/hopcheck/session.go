@@ -13,7 +13,6 @@ import (
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/delivery/smtpc/sasl"
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/transport"
 	"quorumta/internal/admin/api"
@@ -28,7 +27,7 @@ var errNoResponse = fmt.Errorf("no response within the test's limit of %s", sess
 // tryHop opens a session with h, offers its recipient, and records the steps.
 func (r *run) tryHop(ctx context.Context, h *hop) {
 	r.addRouteSteps(h)
-	if h.suspended && r.requested.IsZero() {
+	if h.suspended && !r.requested {
 		return
 	}
 	if !r.o.Sites.Verifies(*h.target) {
@@ -38,16 +37,9 @@ func (r *run) tryHop(ctx context.Context, h *hop) {
 	ctx, cancel := context.WithTimeoutCause(ctx, sessionTimeout, errNoResponse)
 	defer cancel()
 	trial := r.o.Sites.NewTrial(*h.target)
-	var withheld *rejection
-	trial.Login = func(credentials sasl.Login, send func() error) error {
-		attempt := loginAttempt{credentials: credentials, hop: h.Hop, requested: r.requested, worked: r.o.Sites.LastLogin(*h.target)}
-		err := r.logins.try(attempt, send)
-		withheld, _ = errors.AsType[*rejection](err)
-		return err
-	}
 	conn, failure := trial.Connect(ctx, nil)
 	if failure != nil {
-		h.addSetupFailure(trial, failure, withheld)
+		h.addSetupFailure(trial, failure)
 		return
 	}
 	defer conn.Leave(ctx)
@@ -121,9 +113,8 @@ func (h *hop) addLogin(t *site.Trial) {
 	}
 }
 
-// addSetupFailure records the steps of a session that could not be set up. withheld is the earlier rejection that has
-// kept us from sending the credentials, or nil.
-func (h *hop) addSetupFailure(t *site.Trial, f *site.Failure, withheld *rejection) {
+// addSetupFailure records the steps of a session that could not be set up.
+func (h *hop) addSetupFailure(t *site.Trial, f *site.Failure) {
 	stage := stageOf(f)
 	if stage != api.StageConnection && t.Host.Addr.String() == f.IP {
 		h.addConnection(t)
@@ -131,13 +122,10 @@ func (h *hop) addSetupFailure(t *site.Trial, f *site.Failure, withheld *rejectio
 	if stage == api.StageLogin && t.Negotiated {
 		h.addTLS(t)
 	}
-	switch {
-	case withheld == nil:
+	if t.Withheld {
+		h.add(stage, api.TestUnknown, f.Reply.Text)
+	} else {
 		h.addFailure(t, stage, f)
-	case withheld.hop == h.Hop:
-		h.addFailure(t, stage, &withheld.failure)
-	default:
-		h.add(stage, api.TestUnknown, withheld.Error())
 	}
 }
 

@@ -24,9 +24,12 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/delivery/site"
+	"quorumta/delivery/smtpc"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/test/nexthop"
+	"quorumta/node/internal/directmail"
 )
 
 // markup is a reply with text that mail, Slack, Teams or a shell could interpret.
@@ -202,7 +205,8 @@ func TestMailToAHost(t *testing.T) {
 			settings.User = "relay"
 			settings.PasswordFile = privateFile(t, c.password)
 		}
-		env := Environment{MemberAt: func(netip.AddrPort) (string, bool) { return "n2", c.own }}
+		sender := directmail.Sender{Sites: site.Options{SMTP: smtpc.Options{Hostname: "n1.corp.example"}}}
+		env := Environment{Submit: sender.Submit, MemberAt: func(netip.AddrPort) (string, bool) { return "n2", c.own }}
 		err := sendMarkup(t.Context(), env, config.AlertChannel{Mail: settings})
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Fatalf("%+v: %v", c, err)

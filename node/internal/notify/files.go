@@ -54,7 +54,9 @@ func readURL(path string) (string, error) {
 // clientTLS returns TLS settings that trust the certificates in the file ca, or the system's for "".
 func clientTLS(ca string) (c *tls.Config, err error) {
 	c = &tls.Config{MinVersion: tls.VersionTLS12}
-	if ca != "" {
+	if ca == "" {
+		c.RootCAs = textfile.SystemRoots()
+	} else {
 		c.RootCAs, err = textfile.Roots(ca)
 	}
 	return c, err

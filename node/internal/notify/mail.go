@@ -4,21 +4,14 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"crypto/tls"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"mime"
 	"mime/quotedprintable"
-	"net"
 	"net/netip"
 	"strings"
 	"time"
 
-	"github.com/emersion/go-sasl"
-	"github.com/emersion/go-smtp"
-
-	"quorumta/delivery/egress"
 	"quorumta/internal/config"
 	"quorumta/mail"
 )
@@ -83,69 +76,10 @@ func (s mailer) submit(ctx context.Context, m *notification) error {
 		return err
 	}
 	defer conn.Close()
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	defer stop()
 	if address, err := netip.ParseAddrPort(conn.RemoteAddr().String()); err == nil {
 		if member, own := s.env.MemberAt(address); own {
 			return fmt.Errorf(`this is a listener of %s, so alerts would depend on the queue; remove "host" or name another server`, member)
 		}
 	}
-	client, err := s.newClient(conn)
-	if err != nil {
-		return err
-	}
-	if err := client.Hello(m.Host); err != nil {
-		return err
-	}
-	if err := s.logIn(client); err != nil {
-		return err
-	}
-	if err := client.SendMail(s.from.String(), []string{s.to.String()}, bytes.NewReader(s.compose(m))); err != nil {
-		return err
-	}
-	_ = client.Quit() // the message has been accepted
-	return nil
-}
-
-// newClient starts a session with the configured kind of TLS.
-func (s mailer) newClient(conn net.Conn) (*smtp.Client, error) {
-	if s.settings.TLS == "off" {
-		return smtp.NewClient(conn), nil
-	}
-	tlsConfig, err := clientTLS(s.settings.CA)
-	if err != nil {
-		return nil, err
-	}
-	host, port, _ := net.SplitHostPort(s.settings.Host) // already validated
-	tlsConfig.ServerName = host
-	if s.settings.TLS == "implicit" || (s.settings.TLS == "" && port == "465") {
-		return smtp.NewClient(tls.Client(conn, tlsConfig)), nil
-	}
-	return smtp.NewClientStartTLS(conn, tlsConfig)
-}
-
-// logIn authenticates if a user is configured. It removes the credentials from a reply that repeats them.
-func (s mailer) logIn(client *smtp.Client) error {
-	user := s.settings.User
-	if user == "" {
-		return nil
-	}
-	password, err := egress.ReadSecret(s.settings.PasswordFile)
-	if err != nil {
-		return err
-	}
-	switch {
-	case client.SupportsAuth(sasl.Plain):
-		err = client.Auth(sasl.NewPlainClient("", user, password))
-	case client.SupportsAuth(sasl.Login):
-		err = client.Auth(sasl.NewLoginClient(user, password))
-	default:
-		return errors.New("the server offers neither AUTH PLAIN nor AUTH LOGIN")
-	}
-	if err == nil {
-		return nil
-	}
-	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
-	redactor := strings.NewReplacer(encode("\x00"+user+"\x00"+password), "…", encode(password), "…", password, "…")
-	return errors.New("the login failed: " + redactor.Replace(err.Error()))
+	return s.env.Submit(ctx, conn, s.settings, s.from, s.to, s.compose(m))
 }

@@ -29,6 +29,8 @@ type Environment struct {
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Route delivers a message as the routers say, and returns the number of addresses that have accepted it.
 	Route func(ctx context.Context, from, to mail.Address, content []byte) (int, error)
+	// Submit delivers a message over a new connection to a channel's own host.
+	Submit func(ctx context.Context, conn net.Conn, channel config.AlertMail, from, to mail.Address, content []byte) error
 	// MemberAt returns the member that accepts mail at an address.
 	MemberAt func(netip.AddrPort) (string, bool)
 	// Start starts a command as the node's user, in its own process group.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/security/loginbudget"
 	"quorumta/internal/system/rpc"
 )
 
@@ -48,6 +49,7 @@ func (n *Notifier) testLocally(ctx context.Context, channel string) []api.AlertT
 	}
 	m := newTestNotification(settings.origin, time.Now())
 	results := make([]api.AlertTestResult, len(selected))
+	ctx = loginbudget.ForOperator(ctx)
 	var sending sync.WaitGroup
 	for i, d := range selected {
 		sending.Go(func() {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"syscall"
 	"time"
@@ -61,7 +62,7 @@ func (w webhook) request(ctx context.Context, method string, body []byte) error 
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			Proxy: http.ProxyFromEnvironment, DialContext: w.env.dial, DisableKeepAlives: true,
-			TLSClientConfig: tlsConfig, TLSHandshakeTimeout: connectTimeout,
+			TLSClientConfig: tlsConfig, TLSHandshakeTimeout: connectTimeout, OnProxyConnectResponse: checkProxyResponse,
 		},
 	}
 	defer client.CloseIdleConnections()
@@ -103,9 +104,32 @@ func (w webhook) newRequest(ctx context.Context, method string, body []byte) (_ 
 	return request, nil
 }
 
+// proxyError is the HTTP status with which a proxy has refused a tunnel.
+type proxyError int
+
+// Error implements error.
+func (e proxyError) Error() string {
+	advice := "check that it allows the server"
+	if e == http.StatusProxyAuthRequired {
+		advice = "check the user name and password in HTTPS_PROXY"
+	}
+	return fmt.Sprintf("the proxy responded with HTTP status %d %s; %s", int(e), http.StatusText(int(e)), advice)
+}
+
+// checkProxyResponse returns a proxyError unless the proxy has opened the tunnel.
+func checkProxyResponse(_ context.Context, _ *url.URL, _ *http.Request, response *http.Response) error {
+	if response.StatusCode != http.StatusOK {
+		return proxyError(response.StatusCode)
+	}
+	return nil
+}
+
 // withoutURL replaces the error of a request with a fixed text for its cause. The original can quote any part of
 // the URL, and some services put the secret in the host name.
 func withoutURL(err error) error {
+	if refusal, ok := errors.AsType[proxyError](err); ok {
+		return refusal
+	}
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok {
 		if lookup.IsNotFound {
 			return errors.New("the server's host name does not exist")

@@ -11,6 +11,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"quorumta/internal/system/textfile"
 )
 
 // fetchTimeout is the limit suggested by RFC 8461, section 3.3.
@@ -24,16 +26,22 @@ var (
 	ErrWebPKI = errors.New("the certificate of the MTA-STS policy host is not valid")
 )
 
-// fetcher downloads policy files.
-type fetcher struct{ client *http.Client }
+// fetcher downloads policy files. Either field may be nil for the system default.
+type fetcher struct {
+	dial  func(ctx context.Context, network, address string) (net.Conn, error)
+	roots *x509.CertPool
+}
 
-// newFetcher returns a fetcher that connects with dial and trusts roots. Either may be nil for the system
-// default.
-func newFetcher(dial func(ctx context.Context, network, address string) (net.Conn, error), roots *x509.CertPool) fetcher {
-	return fetcher{&http.Client{
+// newClient returns the client for one download.
+func (f fetcher) newClient() *http.Client {
+	roots := f.roots
+	if roots == nil {
+		roots = textfile.SystemRoots()
+	}
+	return &http.Client{
 		Timeout: fetchTimeout,
 		Transport: &http.Transport{
-			DialContext:            dial,
+			DialContext:            f.dial,
 			TLSClientConfig:        &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
 			TLSHandshakeTimeout:    fetchTimeout,
 			MaxResponseHeaderBytes: 32 << 10,
@@ -42,7 +50,7 @@ func newFetcher(dial func(ctx context.Context, network, address string) (net.Con
 		},
 		// RFC 8461, section 3.3: redirects are not followed; only 200 counts.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}}
+	}
 }
 
 // fetch downloads and parses a domain's policy from mta-sts.DOMAIN, verifying the certificate for that name.
@@ -53,7 +61,7 @@ func (f fetcher) fetch(ctx context.Context, domain string) (Policy, error) {
 	if err != nil {
 		return Policy{}, fmt.Errorf("%w: %w", ErrFetch, err)
 	}
-	resp, err := f.client.Do(req)
+	resp, err := f.newClient().Do(req)
 	if err != nil {
 		kind := ErrFetch
 		if errors.As(err, new(*tls.CertificateVerificationError)) {

@@ -1,0 +1,168 @@
+package loginbudget
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+)
+
+const (
+	// While mail waits, a rejected password is retried after firstPause and then every mailPause. Checks wait for
+	// checkPause, which outlasts the usual window of an account lockout.
+	firstPause = time.Minute
+	mailPause  = 15 * time.Minute
+	checkPause = time.Hour
+	// headStart shortens a pause for the hosts and nodes that have not had the last try, so that they take turns.
+	headStart = time.Minute
+	// trustPeriod is how long after a success the credentials may be sent on several connections at once.
+	trustPeriod = 5 * time.Second
+)
+
+// account is the state of one set of credentials.
+type account struct {
+	user string
+	// turn holds a value during a login whose result others should wait for.
+	turn chan struct{}
+	// used, accepted and failed are the times of the last request, success and failure.
+	used, accepted, failed time.Time
+
+	// rejections holds the rejection of each host. newest is that of the host that was added last, at the time added.
+	rejections map[string]*Failure
+	newest     *Failure
+	added      time.Time
+	// tried is when any node last sent the rejected password. triedHost is its host, or "" for another node.
+	tried     time.Time
+	triedHost string
+	// vouched is a host at which another node has logged in, and that this node has yet to try.
+	vouched string
+	// retried is set once the try after firstPause has been spent, and resumed if the next one need not wait.
+	retried, resumed bool
+
+	// outages holds the failures that are not rejections. They say nothing about other servers.
+	outages map[server]outage
+}
+
+// server is one address of a host.
+type server struct{ host, ip string }
+
+// outage is a series of temporary failures.
+type outage struct {
+	*Failure
+	first, last time.Time
+}
+
+func newAccount(user string) *account {
+	return &account{user: user, turn: make(chan struct{}, 1), rejections: map[string]*Failure{}, outages: map[server]outage{}}
+}
+
+// awaitTurn waits until no other login has the turn, and returns an idempotent function that passes it on.
+func (a *account) awaitTurn(ctx context.Context) (end func()) {
+	ctx, cancel := context.WithTimeout(ctx, maxTurnWait)
+	defer cancel()
+	select {
+	case a.turn <- struct{}{}:
+		return sync.OnceFunc(func() { <-a.turn })
+	case <-ctx.Done():
+		return func() {}
+	}
+}
+
+// admit returns the failure that forbids a login, or nil. retry is set if the login is charged to the budget.
+// peerTried is when another node has last retried the user without success.
+func (a *account) admit(l Login, why purpose, peerTried, now time.Time) (earlier *Failure, retry bool) {
+	requested := why.requested.After(a.failed)
+	if o, ok := a.outages[server{l.Host, l.IP}]; ok && !requested && now.Sub(o.last) < o.pause(why) {
+		return o.Failure, false
+	}
+	earlier = a.rejections[l.Host]
+	if l.Host == a.vouched {
+		a.vouched = ""
+		return nil, false
+	}
+	if earlier == nil {
+		if len(a.rejections) == 0 || a.accepted.After(a.added) {
+			return nil, false
+		}
+		// The first host may be at fault, so waiting mail may fail over to one more.
+		if !why.check && len(a.rejections) == 1 && now.Sub(peerTried) >= mailPause {
+			return nil, true
+		}
+		earlier = a.newest
+	}
+	due := now.Sub(a.tried) >= a.pause(l.Host, why)
+	if !due && !requested && !a.resumed {
+		return earlier, false
+	}
+	a.retried = a.retried || due
+	a.resumed = false
+	a.tried = now
+	a.triedHost = l.Host
+	return nil, true
+}
+
+// pause returns how long after the last try a rejected password may be sent to a host.
+func (a *account) pause(host string, why purpose) time.Duration {
+	pause := mailPause
+	if why.check {
+		pause = checkPause
+	} else if !a.retried {
+		return firstPause
+	}
+	if host != a.triedHost {
+		pause -= headStart
+	}
+	if a.rejections[host] == nil {
+		pause -= headStart
+	}
+	return pause
+}
+
+// pause returns how long the next login waits. For mail, it doubles up to firstPause.
+func (o outage) pause(why purpose) time.Duration {
+	if why.check {
+		return mailPause
+	}
+	return min(o.last.Sub(o.first), firstPause)
+}
+
+// recordFailure records a failed login.
+func (a *account) recordFailure(l Login, f *Failure, now time.Time) {
+	a.failed = now
+	at := server{l.Host, l.IP}
+	if !f.Rejected {
+		first := now
+		if o, ok := a.outages[at]; ok {
+			first = o.first
+		}
+		a.outages[at] = outage{f, first, now}
+		return
+	}
+	delete(a.outages, at)
+	if a.rejections[l.Host] == nil {
+		a.newest = f
+		a.added = now
+		a.tried = now
+		a.triedHost = l.Host
+	}
+	a.rejections[l.Host] = f
+}
+
+// recordSuccess records a successful login. If the host had rejected the password, the account has been repaired.
+func (a *account) recordSuccess(l Login, now time.Time) {
+	a.accepted = now
+	delete(a.outages, server{l.Host, l.IP})
+	if a.rejections[l.Host] != nil {
+		clear(a.rejections)
+		a.retried = false
+		a.resumed = false
+	}
+}
+
+// resume ends the pauses that failures at matching hosts have caused.
+func (a *account) resume(matches func(host string) bool) {
+	for host := range a.rejections {
+		a.resumed = a.resumed || matches(host)
+	}
+	maps.DeleteFunc(a.outages, func(s server, _ outage) bool { return matches(s.host) })
+}

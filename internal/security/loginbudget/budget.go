@@ -1,0 +1,170 @@
+// Package loginbudget limits the failed logins at next hops, so that the relay does not lock its own account. Delivery,
+// next hop checks and alert mail share one Budget.
+//
+// Each node may have a password rejected once, because nodes can have different passwords. All later tries are
+// announced to the other nodes and count for the whole cluster (peers.go). The state is in memory and is keyed by the
+// credentials, so changed ones are tried at once.
+package loginbudget
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+)
+
+const (
+	// maxTurnWait is how long a login waits for the result of another one, which may be hanging at another host.
+	maxTurnWait = 15 * time.Second
+	// idleTTL is how long unused credentials are remembered.
+	idleTTL = 2 * checkPause
+)
+
+// Login describes one attempt to log in.
+type Login struct {
+	User string
+	// Secrets holds everything else whose change makes a new attempt worthwhile.
+	Secrets []string
+	// Host is the server's name and port, and IP its address.
+	Host, IP string
+}
+
+// Failure is a failed login.
+type Failure struct {
+	Err error
+	// Rejected is set if the server has permanently rejected a password.
+	Rejected bool
+	// Host is set by Try to the Login.Host at which the failure occurred.
+	Host string
+}
+
+// purpose says why logins are made. The zero value stands for mail that is waiting.
+type purpose struct {
+	check     bool
+	requested time.Time
+}
+
+// purposeKey is the context key of a purpose.
+type purposeKey struct{}
+
+// ForCheck returns a context for logins that no mail is waiting for, which are repeated less often.
+func ForCheck(ctx context.Context) context.Context {
+	return context.WithValue(ctx, purposeKey{}, purpose{check: true})
+}
+
+// ForOperator returns a context for a command of an operator, which may add one failure per set of credentials.
+func ForOperator(ctx context.Context) context.Context {
+	return context.WithValue(ctx, purposeKey{}, purpose{check: true, requested: time.Now()})
+}
+
+// Budget holds the failed logins of a process. It is safe for concurrent use.
+type Budget struct {
+	// announce sends a notice to the other nodes.
+	announce func(context.Context, notice)
+
+	mu       sync.Mutex // guards the fields below, and all accounts
+	accounts map[[sha256.Size]byte]*account
+	// peerTries holds the time of another node's last unsuccessful retry, by user.
+	peerTries map[string]time.Time
+	// accepted holds the times of this node's last successes.
+	accepted map[userAt]time.Time
+	sweptAt  time.Time
+}
+
+// userAt is a user name at a host.
+type userAt struct{ user, host string }
+
+// New returns a Budget without failures.
+func New() *Budget {
+	return &Budget{
+		announce: func(context.Context, notice) {}, accounts: map[[sha256.Size]byte]*account{},
+		peerTries: map[string]time.Time{}, accepted: map[userAt]time.Time{},
+	}
+}
+
+// Try calls send and returns its result, which is nil for a success. If the budget is spent, it returns an earlier
+// failure of the same credentials instead.
+func (b *Budget) Try(ctx context.Context, l Login, send func() *Failure) *Failure {
+	why, _ := ctx.Value(purposeKey{}).(purpose)
+	a := b.accountOf(l)
+	endTurn := a.awaitTurn(ctx)
+	defer endTurn()
+
+	b.mu.Lock()
+	now := time.Now()
+	earlier, retry := a.admit(l, why, b.peerTries[l.User], now)
+	trusted := !retry && now.Sub(a.accepted) < trustPeriod
+	b.mu.Unlock()
+	switch {
+	case earlier != nil:
+		return earlier
+	case trusted:
+		endTurn()
+	case retry:
+		b.announce(ctx, notice{User: l.User, Host: l.Host})
+	}
+
+	failure := send()
+	b.record(a, l, failure)
+	if retry && failure == nil {
+		b.announce(ctx, notice{User: l.User, Host: l.Host, Accepted: true})
+	}
+	return failure
+}
+
+// Resume allows one more try with the credentials that have failed at a matching Login.Host.
+func (b *Budget) Resume(matches func(host string) bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, a := range b.accounts {
+		a.resume(matches)
+	}
+}
+
+// LastAccepted returns when a host has last accepted a user, or the zero time.
+func (b *Budget) LastAccepted(user, host string) time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.accepted[userAt{user, host}]
+}
+
+// record stores the result of a login.
+func (b *Budget) record(a *account, l Login, failure *Failure) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	if failure != nil {
+		failure.Host = l.Host
+		a.recordFailure(l, failure, now)
+		return
+	}
+	a.recordSuccess(l, now)
+	b.accepted[userAt{l.User, l.Host}] = now
+}
+
+// accountOf returns the state of a login's credentials.
+func (b *Budget) accountOf(l Login) *account {
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q", l.User, l.Secrets))
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	b.sweepLocked(now)
+	if b.accounts[key] == nil {
+		b.accounts[key] = newAccount(l.User)
+	}
+	b.accounts[key].used = now
+	return b.accounts[key]
+}
+
+// sweepLocked deletes the state that has not been used for idleTTL.
+func (b *Budget) sweepLocked(now time.Time) {
+	if now.Sub(b.sweptAt) < checkPause {
+		return
+	}
+	b.sweptAt = now
+	maps.DeleteFunc(b.accounts, func(_ [sha256.Size]byte, a *account) bool { return now.Sub(a.used) > idleTTL })
+	maps.DeleteFunc(b.peerTries, func(_ string, at time.Time) bool { return now.Sub(at) > idleTTL })
+	maps.DeleteFunc(b.accepted, func(_ userAt, at time.Time) bool { return now.Sub(at) > idleTTL })
+}

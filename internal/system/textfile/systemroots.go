@@ -1,0 +1,78 @@
+package textfile
+
+import (
+	"crypto/x509"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"quorumta/internal/system/filestamp"
+)
+
+// bundleFiles and certificateDirs are the places where package x509 looks for the system's CAs on Linux.
+var (
+	bundleFiles = []string{
+		"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem",
+		"/etc/pki/tls/cacert.pem", "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "/etc/ssl/cert.pem",
+	}
+	certificateDirs = []string{"/etc/ssl/certs", "/etc/pki/tls/certs"}
+)
+
+// systemRoots caches the result of SystemRoots for one version of the files and directories.
+var systemRoots struct {
+	sync.Mutex
+	stamps []filestamp.Stamp
+	pool   *x509.CertPool
+}
+
+// SystemRoots returns the system's CA certificates, which must not be modified. Package x509 reads them only once per
+// process, whereas this function reads them again when they have changed. It honors SSL_CERT_FILE and SSL_CERT_DIR.
+// If it finds none, it returns nil, which makes package x509 use its own.
+func SystemRoots() *x509.CertPool {
+	files, dirs := bundleFiles, certificateDirs
+	if file := os.Getenv("SSL_CERT_FILE"); file != "" {
+		files = []string{file}
+	}
+	if list := os.Getenv("SSL_CERT_DIR"); list != "" {
+		dirs = filepath.SplitList(list)
+	}
+	var stamps []filestamp.Stamp
+	for _, path := range slices.Concat(files, dirs) {
+		stamp, _ := filestamp.Stat(path) // most of them do not exist
+		stamps = append(stamps, stamp)
+	}
+	systemRoots.Lock() // concurrent callers need the same result
+	defer systemRoots.Unlock()
+	if systemRoots.pool == nil || !slices.Equal(stamps, systemRoots.stamps) {
+		systemRoots.pool = readRoots(files, dirs)
+		systemRoots.stamps = stamps
+	}
+	return systemRoots.pool
+}
+
+// readRoots returns the certificates in the first usable file and in all directories, or nil if there are none.
+func readRoots(files, dirs []string) *x509.CertPool {
+	pool := x509.NewCertPool()
+	seen := map[filestamp.Stamp]bool{} // the directories hold several links to each file
+	add := func(path string) bool {
+		stamp, err := filestamp.Stat(path)
+		if err != nil || seen[stamp] {
+			return false
+		}
+		seen[stamp] = true
+		text, err := os.ReadFile(path)
+		return err == nil && pool.AppendCertsFromPEM(text)
+	}
+	found := slices.ContainsFunc(files, add)
+	for _, dir := range dirs {
+		entries, _ := os.ReadDir(dir) // it need not exist
+		for _, entry := range entries {
+			found = add(filepath.Join(dir, entry.Name())) || found
+		}
+	}
+	if !found {
+		return nil
+	}
+	return pool
+}
