@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/miekg/dns"
 	_ "modernc.org/sqlite"
 
 	"quorumta/bench/proc"
@@ -134,6 +135,56 @@ func (s *nodeServices) awaitReadyz(t *testing.T, want string) {
 		last = body
 		return strings.HasPrefix(body, want) && (status == http.StatusOK) == (want == "ready")
 	})
+}
+
+// startBreakableResolver serves an address for every name, or SERVFAIL while broken is set.
+func startBreakableResolver(t *testing.T, broken *atomic.Bool) (address string) {
+	conn, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	answer := func(w dns.ResponseWriter, q *dns.Msg) {
+		m := new(dns.Msg).SetReply(q)
+		m.RecursionAvailable = true
+		if broken.Load() {
+			m.Rcode = dns.RcodeServerFailure
+		} else if q.Question[0].Qtype == dns.TypeA {
+			header := dns.RR_Header{Name: q.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 3600}
+			m.Answer = []dns.RR{&dns.A{Hdr: header, A: net.IPv4(192, 0, 2, 1)}}
+		}
+		_ = w.WriteMsg(m)
+	}
+	go func() { _ = dns.ActivateAndServe(nil, conn, dns.HandlerFunc(answer)) }()
+	return conn.LocalAddr().String()
+}
+
+func TestNodeThatDefersEveryClientIsNotReady(t *testing.T) {
+	t.Parallel()
+	broken := map[string]*atomic.Bool{"n1": {}, "n2": {}, "n3": {}}
+	edit := func(name string, config []byte) []byte {
+		text := replaceOnce(t, string(config), "    - {name: loopback,", "    - {name: sender, if: '!dns.takes_mail(sender.domain)', do: reject}\n    - {name: loopback,")
+		return shortDrain(name, fmt.Appendf(nil, "%sdns: {servers: [%q]}\n", text, startBreakableResolver(t, broken[name])))
+	}
+	c, err := newCluster(t, proc.Options{Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: 3, Smarthost: startSink(t).Address(), Edit: edit})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	if err := c.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	first := &nodeServices{Node: c.Nodes[0]}
+	if err := submit(first.SMTP, "a@cached.example", "b@else.example", "\r\nhello\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	broken["n1"].Store(true)
+	if err := submit(first.SMTP, "a@client.example", "b@else.example", "\r\nhello\r\n"); err == nil {
+		t.Fatal("the node accepted mail without its resolver")
+	}
+	first.awaitReadyz(t, "inbound policy: ")
+	broken["n1"].Store(false)
+	first.awaitReadyz(t, "ready")
 }
 
 func TestNodeWithFailingServicesIsNotReady(t *testing.T) {

@@ -76,7 +76,7 @@ func TestOutcomeOfASession(t *testing.T) {
 	} {
 		for _, login := range []string{"", "ann"} {
 			synctest.Test(t, func(t *testing.T) {
-				p := smtp.Policy{Connect: tt.connect, Rcpt: tt.rcpt}
+				p := smtp.Policy{Env: new(policy.Env), Connect: tt.connect, Rcpt: tt.rcpt}
 				p.Looks.Filters = filter.Chain{{Name: "scan", Modifies: true, Filter: tt.milter}}
 				o := smtp.Options{Hostname: "mx.example", Policy: p, Listeners: []smtp.Listener{{Name: "mx", TLS: smtp.TLSOff}}, Log: slog.New(slog.DiscardHandler)}
 				ctx, cancel := context.WithTimeout(t.Context(), probeTimeout)
