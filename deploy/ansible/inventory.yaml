@@ -11,6 +11,10 @@ quorumta:
     quorumta_postmaster: ops@corp.example
     # Networks that may relay, such as [10.20.0.0/16].
     quorumta_trusted: []
+    # An unused address in the nodes' subnet, which keepalived keeps on a node that accepts mail,
+    # and a number from 1 to 255 that no other VRRP group in that subnet uses.
+    # quorumta_floating_address: 10.0.0.10
+    # quorumta_router_id: 25
     # Each node tries the hosts that routers name at this interval, without sending mail.
     quorumta_next_hop_check: {interval: 15m}
     # Tables, DKIM keys and password files in files/ that the configuration refers to, such as

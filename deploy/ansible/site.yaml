@@ -122,3 +122,14 @@
     - name: Wait until the node accepts mail and has caught up
       ansible.builtin.command: "{{ quorumta }} cluster wait {{ quorumta_node }} {{ config }}"
       changed_when: false
+
+- name: Set up the floating address, one node at a time
+  hosts: quorumta
+  gather_facts: false
+  serial: 1
+  any_errors_fatal: true
+  tags: keepalived
+  tasks:
+    - name: Configure keepalived
+      ansible.builtin.include_tasks: tasks/keepalived.yaml
+      when: quorumta_floating_address | default('') != ''

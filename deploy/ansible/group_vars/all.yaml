@@ -5,6 +5,7 @@ quorumta_user: quorumta
 quorumta_dir: /etc/quorumta
 quorumta_data: /var/lib/quorumta/data
 quorumta_run: /run/quorumta
+quorumta_share: /usr/share/quorumta
 
 # The node's name in the cluster, which cannot change later, and its name in SMTP.
 quorumta_node: "{{ inventory_hostname_short }}"

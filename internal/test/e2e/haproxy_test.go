@@ -38,11 +38,12 @@ func shippedFile(t *testing.T, name string) string {
 // The manual and the Compose file must use the configuration that TestFailoverBehindHAProxy tests.
 func TestHAProxyConfigurationsAgree(t *testing.T) {
 	t.Parallel()
+	const unprivileged = "global\n    chroot /var/lib/haproxy\n    user haproxy\n    group haproxy\n"
 	comments := regexp.MustCompile(`(?m)^ *#.*\n`)
 	want := comments.ReplaceAllString(shippedFile(t, "haproxy/haproxy.cfg"), "")
 	for name, got := range map[string]string{
 		"the manual":     codeBlocks(t, "high-availability.md", "HAProxy")[1],
-		"deploy/compose": strings.NewReplacer(":2525", ":25", "172.30.25.1", "10.0.0.").Replace(shippedFile(t, "compose/haproxy.cfg")),
+		"deploy/compose": strings.NewReplacer(":2525", ":25", "172.30.25.1", "10.0.0.", "global\n", unprivileged).Replace(shippedFile(t, "compose/haproxy.cfg")),
 	} {
 		if got = comments.ReplaceAllString(got, ""); got != want {
 			t.Errorf("%s has\n%s\nwant\n%s", name, got, want)
@@ -105,10 +106,10 @@ func startBalancedCluster(t *testing.T) *balancedCluster {
 			).Replace(string(config)) + "drain_grace: 2s\n")
 		},
 	}
-	config := "global\n    maxconn 1000\n    stats socket " + c.socket + "\n" + shippedFile(t, "haproxy/haproxy.cfg")
+	config := "global\n    stats socket " + c.socket + "\n" + shippedFile(t, "haproxy/haproxy.cfg")
 	for i, h := range lab.Hosts[:3] {
 		o.Hosts = append(o.Hosts, h.Address.String())
-		config = replaceOnce(t, config, fmt.Sprintf("10.0.0.%d:", i+1), h.Address.String()+":")
+		config = strings.ReplaceAll(config, fmt.Sprintf(" 10.0.0.%d", i+1), " "+h.Address.String())
 	}
 	c.Trial = startTrialWith(t, cmp.Or(os.Getenv("COMPAT_PROGRAM"), binary), o)
 	if err := os.WriteFile(filepath.Join(dir, "haproxy.cfg"), []byte(config), 0o600); err != nil {

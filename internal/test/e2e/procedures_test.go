@@ -144,11 +144,11 @@ func TestManualProcedures(t *testing.T) {
 	balancer := codeBlocks(t, "high-availability.md", "HAProxy")
 	_, environment, _ := strings.Cut(codeBlocks(t, "monitoring.md", "Tracing")[0], "Environment=")
 	for _, name := range nodes {
-		w.mergeConfig(name, balancer[0])
+		w.mergeConfig(name, replaceOnce(t, balancer[0], "10.20.0.0/16", "10.0.0.0/30")) // the nodes are the clients here
 		w.runOn(name, "quorumta check; export "+environment+"systemctl restart quorumta")
 		w.awaitNodes()
 	}
-	w.runOn("mx4", "cat >haproxy.cfg <<EOF\n"+balancer[1]+"EOF\n"+haproxy+" -D -f haproxy.cfg")
+	w.runOn("mx4", "mkdir /var/lib/haproxy; cat >haproxy.cfg <<EOF\n"+balancer[1]+"EOF\n"+haproxy+" -D -f haproxy.cfg")
 	id := send("ann@slow.example")
 	w.awaitOutput("quorumta search client:10.0.0.1", id) // the client's address, not HAProxy's
 
