@@ -101,6 +101,9 @@ func (n *node) recordRejection(r smtp.Refusal) {
 	if r.Stage == "data" && n.cluster.Map().Encrypted() { // the rejection log is not, and these come from the body
 		record.Inputs = string(r.Inputs.Without(policy.PartsInput, policy.AttachedFieldsInput))
 	}
+	if r.Service != "" {
+		record.Reply += " (" + r.Service + " failed)"
+	}
 	n.records.Rejections.Add(record)
 	names := []stats.Name{stats.NameOf(stats.Client, c.IP), stats.NameOf(stats.Login, c.Login), stats.NameOf(stats.Sender, r.From), stats.NameOf(stats.App, r.App)}
 	names = append(names, stats.NameOf(stats.Owner, record.Owner().String()))

@@ -258,6 +258,7 @@ func (n *node) wireSMTP() error {
 		Transcripts:  n.admin.Transcripts(),
 		PolicyFailed: n.withdrawal.Report,
 		Activity:     activityRecorder{n},
+		Flow:         n.flow,
 		Suppressed:   applications.Suppressed(n.queue),
 		Now:          n.queue.Time,
 		Log:          n.log,

@@ -28,6 +28,7 @@ func (s *session) isWatched(t *transaction, application mail.Application) bool {
 // reportLimited reports a decision if it is that of a rate limit. assigned is the application that the same stage has
 // named, if any.
 func (s *session) reportLimited(d *policy.Decision, assigned string) {
+	s.state.rejectedByLimit = d.Limited && (d.Do == policy.Reject || d.Do == policy.Defer)
 	if !d.Limited || s.tx == nil || s.server.o.Activity == nil {
 		return
 	}
@@ -52,6 +53,7 @@ func (s *session) reportAccepted(t *transaction) {
 	if !t.accepted {
 		return
 	}
+	s.recordAcceptance(t)
 	if to := t.recorded.givenRecipients; len(to) > 0 && s.server.o.Accepted != nil {
 		s.server.o.Accepted(s.client, t.originalSender, to[0])
 	}

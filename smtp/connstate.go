@@ -32,6 +32,8 @@ type connState struct {
 	// rejectedBy is the rule behind the rejection that is about to be sent, and rejectedAs the application name
 	// that its stage assigned.
 	rejectedBy, rejectedAs string
+	// rejectedByLimit is set if that rule is a rate limit.
+	rejectedByLimit bool
 	// certificateIgnored is set once an invalid client certificate has been logged.
 	certificateIgnored bool
 	// optionalNameFailed is set once a reverse DNS lookup for filters has failed.

@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
+	"quorumta/internal/mailflow"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/filter"
 	"quorumta/internal/policy/rewrite"
@@ -84,6 +85,8 @@ type Options struct {
 	Suppressed func(application string, to mail.Address) bool
 	// Activity, if not nil, is told what our own clients do, or all clients if Policy.Clients is nil.
 	Activity Activity
+	// Flow, if not nil, receives the results from which alerts are derived.
+	Flow *mailflow.Record
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
 	// Log defaults to slog.Default.

@@ -34,13 +34,28 @@ type Refusal struct {
 	// Rule is the rule that decided, if any.
 	Rule  string
 	Reply string
+	// Service names the filter, lookup or policy service whose failure has caused the reply, if any.
+	Service string
 	// Inputs is the data that rules saw. It is empty if no configuration could change the reply.
 	Inputs policy.Inputs
 }
 
 // reportRejection passes a rejection to Options.Refused.
 func (p *port) reportRejection(c *wire.Conn, rejected wire.Refusal) {
-	p.server.o.Refused(p.describeRejection(c, rejected))
+	s := p.sessionOf(c)
+	r := p.describeRejection(c, rejected)
+	r.Service = s.failedService(&r)
+	s.recordRefusal(&r)
+	s.state.rejectedByLimit = false
+	p.server.o.Refused(r)
+}
+
+// sessionOf returns the session of a connection, or an empty one before EHLO.
+func (p *port) sessionOf(c *wire.Conn) *session {
+	if s, ok := c.Session().(*session); ok {
+		return s
+	}
+	return newSession(p, c, connStateFrom(c.Context()))
 }
 
 // reportFailure passes a failed session to Options.Failed.
@@ -69,10 +84,7 @@ func (p *port) describeRejection(c *wire.Conn, rejected wire.Refusal) Refusal {
 		v.rejectedBy = ""
 		v.rejectedAs = ""
 	}()
-	s, ok := c.Session().(*session)
-	if !ok {
-		s = newSession(p, c, v)
-	}
+	s := p.sessionOf(c)
 	r.Client = s.client
 	r.OwnClient = s.IsOwnClient()
 	r.Reply = s.redactSubject(r.Reply)

@@ -1,0 +1,92 @@
+package smtp
+
+import (
+	"cmp"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"quorumta/internal/mailflow"
+	"quorumta/internal/system/dependency"
+	"quorumta/mail"
+)
+
+var (
+	// everydayRefusal matches the replies for an unknown or malformed recipient, a full mailbox and an oversized message.
+	everydayRefusal = regexp.MustCompile(`^\d+ [45]\.(1\.([1236]|10)|2\.[123]|3\.4) `)
+	// greylisting matches a reply or a rule name. Filters and policy services greylist too.
+	greylisting = regexp.MustCompile(`(?i)gr[ae]y.?list`)
+)
+
+// newFlowResult returns a success for a transaction, which is nil if the client has not started one.
+func (s *session) newFlowResult(t *transaction, application mail.Application, sender string) mailflow.Result {
+	started := time.Now()
+	if t != nil {
+		started = t.startedAt
+	}
+	return mailflow.Result{
+		Mail:    mailflow.Mail{Inbound: true, Untrusted: !s.IsOwnClient(), Application: application.String(), Client: s.client.IP, Sender: mail.Fold(sender)},
+		Message: s.client.IP + sender + strconv.FormatInt(started.UnixNano(), 36),
+	}
+}
+
+// recordAcceptance adds an accepted message to Options.Flow. That outweighs any of its recipients that were refused.
+func (s *session) recordAcceptance(t *transaction) {
+	if flow := s.server.o.Flow; flow != nil {
+		flow.Add(s.newFlowResult(t, s.owner(t), t.originalSender.String()), time.Now())
+	}
+}
+
+// recordRefusal adds a refusal to Options.Flow, unless it is an everyday event or has its own alert.
+func (s *session) recordRefusal(r *Refusal) {
+	flow := s.server.o.Flow
+	if flow == nil || !s.isUnexpected(r) {
+		return
+	}
+	application := r.Client.Owner()
+	if name := cmp.Or(r.Assigned, r.App); name != "" {
+		application = mail.NamedApplication(name)
+	}
+	x := s.newFlowResult(s.tx, application, r.From)
+	if len(r.To) > 0 {
+		x.To = mail.Address{Local: r.To[0]} // as the client wrote it
+	}
+	x.Failure = &mailflow.Failure{Reply: r.Reply, Local: isPolicyFailure(r), Source: r.Service}
+	if r.Rule != "" && !x.Failure.Local {
+		x.Failure.Source = "rule " + r.Rule
+		if r.Stage == "data" { // the text can quote the message
+			x.Failure.Reply = mailflow.ReplyCodes(r.Reply)
+		}
+	}
+	flow.Add(x, time.Now())
+}
+
+// isUnexpected reports whether a refusal may be a sign that mail cannot be submitted. Logins, rate limits and an
+// unavailable queue have their own alerts.
+func (s *session) isUnexpected(r *Refusal) bool {
+	switch {
+	case r.Stage == "auth" || s.state.rejectedByLimit || everydayRefusal.MatchString(r.Reply):
+		return false
+	case isPolicyFailure(r):
+		return true
+	case r.From == "": // a health check gets this far too
+		return r.Rule != "" && !s.IsOwnClient()
+	case strings.HasPrefix(r.Reply, "4"):
+		return r.Rule != "" && !greylisting.MatchString(r.Rule+" "+r.Reply)
+	}
+	return true
+}
+
+// isPolicyFailure reports whether a client was deferred because a rule or filter could not decide.
+func isPolicyFailure(r *Refusal) bool {
+	return strings.HasSuffix(r.Reply, policyFailed.reply().Message)
+}
+
+// failedService returns the filter, lookup or policy service whose failure has caused a refusal, or "".
+func (s *session) failedService(r *Refusal) string {
+	if id, ok := dependency.Cause(s.state.failure); ok && isPolicyFailure(r) {
+		return id.String()
+	}
+	return ""
+}
