@@ -35,6 +35,7 @@ import (
 	"quorumta/delivery/warmup"
 	"quorumta/delivery/window"
 	"quorumta/delivery/worker"
+	"quorumta/internal/mailflow"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/security/tlspolicy"
@@ -60,6 +61,8 @@ type Options struct {
 	// Failures is the cluster-wide table of failing hosts. Run exchanges it with other nodes. If nil, a
 	// node-local table is used.
 	Failures *failures.Table
+	// Flow receives the results from which alerts are derived. It may be nil.
+	Flow *mailflow.Record
 	// Peers lets other replicas deliver the mail that fails on this node, and the reverse. It may be nil.
 	Peers Peers
 	// Sites holds the EHLO name, TLS roots, timeouts and limits for destinations. Its clock defaults to Now.
@@ -271,7 +274,7 @@ func New(o Options) (*Deliverer, error) {
 	})
 	d.workers = worker.New(worker.Options{
 		Dispatcher: d, Process: o.Process, Queue: o.Queue, Window: d.window,
-		Suspensions: d.suspensions, Failures: o.Failures, Meters: d.meters,
+		Suspensions: d.suspensions, Failures: o.Failures, Meters: d.meters, Flow: o.Flow,
 		Recorders: &d.recorders, Records: d.records,
 		Idle: o.Limits.Idle, Messages: o.Limits.Messages,
 		Now: o.Now, Log: o.Log, Tracer: o.Tracer, Propagator: o.Propagator, Delegation: delegating,

@@ -187,6 +187,7 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 		}
 		if upstreams == nil {
 			g.Recipients = p.deferIfHostsFailing(*g)
+			p.recordIfWaiting(g, s)
 		}
 	}
 	if len(p.m.Recipients) <= p.o.Limits.Recipients { // waiting jobs must not keep large messages in memory
@@ -210,6 +211,16 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 		if p.window.Add(&j, s) {
 			p.workers.Start(j.Lane)
 		}
+	}
+}
+
+// recordIfWaiting reports the recipients of g as deferred if their MX hosts are failing. They may not be tried for a
+// long time.
+func (p *preparation) recordIfWaiting(g *sorting.Group, s *site.Site) {
+	if cause, failing := s.Failing(); failing && !g.Target.Named {
+		a := p.newAttempt()
+		a.SetRoute(g.Router, g.Target, nil)
+		a.RecordWaiting(s, g.Recipients, cause)
 	}
 }
 

@@ -158,6 +158,7 @@ func (n *node) wireDelivery() error {
 		Peers:      n.cluster,
 		LoopGuard:  n.loopGuard,
 		Failures:   failures,
+		Flow:       n.flow,
 		Sites:      site.Options{SMTP: rules.SMTPClientOptions(f), Permit: n.permit, Tokens: n.tokens, Transcripts: n.admin.Transcripts(), Dial: n.machine.nextHopDialer()},
 		Unsuppress: n.endMistakenSuppression,
 		Reserve:    n.counters.Reserve,
