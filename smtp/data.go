@@ -232,7 +232,7 @@ func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *wa
 func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fingerprint) (*inboundStream, error) {
 	at := s.server.o.Now()
 	a := &inboundStream{Begin: func() (Upload, error) {
-		return s.server.o.Store.Begin(t.trace.ctx, fingerprint, func(id mail.MessageID) []byte {
+		return s.beginStoring(t.trace.ctx, fingerprint, func(id mail.MessageID) []byte {
 			return s.hideClient(receivedField(s.server.o.Hostname, s.client, &t.envelope, s.cipher, id, at))
 		})
 	}}

@@ -18,7 +18,7 @@ import (
 // A node that cannot accept mail replies 421 (RFC 5321, section 3.8), so that load balancers and mail servers
 // move on. Local programs and the API have no other node to try, and get the error in reply to MAIL.
 func (p *port) chooseGreeting(c *wire.Conn) wire.Greeting {
-	if overNetwork := connStateFrom(c.Context()).server.IsValid(); overNetwork && p.server.o.Unready() {
+	if p.refusesConnection(connStateFrom(c.Context())) {
 		p.server.metrics.Refused(c.Context(), "unavailable")
 		return wire.Greeting{Refuse: &gosmtp.SMTPError{
 			Code: 421, EnhancedCode: gosmtp.EnhancedCode{4, 3, 2}, Message: p.server.o.Hostname + " cannot accept mail now, try another server",

@@ -36,6 +36,8 @@ type Options struct {
 	// Queue stores the messages, unless Store is set.
 	Queue *queue.Queue
 	Store Store
+	// Fallback is nil if there is no fallback queue.
+	Fallback Fallback
 	// Hostname appears in the greeting, the EHLO reply and the Received header.
 	Hostname string
 	// Listeners are the sockets to serve.
@@ -213,6 +215,8 @@ type ListenerOptions struct {
 	Strict string
 	// PlaintextLogins names the network whose clients may authenticate without TLS.
 	PlaintextLogins string
+	// FallbackQueue names the network whose clients use Options.Fallback.
+	FallbackQueue string
 	// NoReverseDNS treats all clients as having no name.
 	NoReverseDNS bool
 	// Once names the network whose resubmitted messages are deduplicated. Mail from authenticated clients is

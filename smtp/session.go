@@ -150,13 +150,9 @@ func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
 
 // beginTransaction starts a transaction, and validates, authorizes and rewrites its sender.
 func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pending *tracing.Pending) error {
-	if err := s.server.o.Store.Await(tracing.With(s.conn.Context(), pending)); err != nil {
+	if err := s.awaitStore(tracing.With(s.conn.Context(), pending)); err != nil {
 		s.server.metrics.Refused(s.conn.Context(), "unavailable")
 		return queueReply(err)
-	}
-	if await := s.server.o.AwaitPolicy; await != nil && !await() {
-		s.server.metrics.Refused(s.conn.Context(), "unavailable")
-		return unavailable.reply()
 	}
 	sender, err := mail.ParseAddress(s.qualifySender(from))
 	if err != nil || (!sender.IsNull() && sender.Domain == "") {

@@ -1,0 +1,56 @@
+package smtp
+
+import (
+	"context"
+	"errors"
+
+	"quorumta/mail"
+	"quorumta/queue"
+)
+
+// Fallback accepts the mail of the clients in ListenerOptions.FallbackQueue even if the Store cannot.
+type Fallback interface {
+	// Ready returns nil if a message could be accepted without the Store. It does not block.
+	Ready() error
+	// Begin replaces Store.Begin for these clients.
+	Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error)
+}
+
+// mayFallBack reports whether a client is entitled to the fallback queue.
+func (p *port) mayFallBack(v *connState) bool {
+	return p.server.o.Fallback != nil && p.isInNetwork(v.addr, p.Own.FallbackQueue)
+}
+
+// refusesConnection reports whether a network client gets 421 because this node cannot accept its mail. A full fallback
+// queue gets the more specific reply 452 later.
+func (p *port) refusesConnection(v *connState) bool {
+	o := &p.server.o
+	if !v.server.IsValid() || !o.Unready() {
+		return false
+	}
+	return !p.mayFallBack(v) || errors.Is(o.Fallback.Ready(), queue.ErrUnavailable)
+}
+
+// awaitStore waits briefly until the client's mail can be accepted, and fails if it cannot.
+func (s *session) awaitStore(ctx context.Context) error {
+	o := &s.server.o
+	err := o.Store.Await(ctx)
+	if err == nil && o.AwaitPolicy != nil && !o.AwaitPolicy() {
+		err = queue.ErrUnavailable
+	}
+	if err == nil || !s.port.mayFallBack(s.state) {
+		return err
+	}
+	if refusal := o.Fallback.Ready(); refusal != nil {
+		return errors.Join(err, refusal)
+	}
+	return nil
+}
+
+// beginStoring starts the upload of a message of this client.
+func (s *session) beginStoring(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error) {
+	if s.port.mayFallBack(s.state) {
+		return s.server.o.Fallback.Begin(ctx, f, received)
+	}
+	return s.server.o.Store.Begin(ctx, f, received)
+}
