@@ -25,20 +25,36 @@ func TestAnotherNodeTriesAfterATemporaryFailure(t *testing.T) {
 				inReplicas(t, func(t *testing.T, c *replicas) {
 					c.useSmarthost()
 					c.leader.remote("hop.example").reply = always(command, reply)
-					for wantFaults := range 2 { // one failure may be chance
+					for i, wait := range []time.Duration{0, 0, 61 * time.Second} { // a brief failure may be chance
+						time.Sleep(wait)
 						c.leader.submit(nil, "a@x.example")
 						c.drained(5 * time.Second)
-						if faults := c.leader.delivery.nodeFaults(); len(faults) != wantFaults {
-							t.Errorf("after message %d, the faults are %+v", wantFaults+1, faults)
+						if faults := c.leader.delivery.nodeFaults(); len(faults) != i/2 {
+							t.Errorf("after message %d, the faults are %+v", i+1, faults)
 						}
 					}
-					if got := c.received("hop.example"); got[1] != 2 || got[2] != 0 {
+					if got := c.received("hop.example"); got[1] != 3 || got[2] != 0 {
 						t.Errorf("the helpers have delivered %v", got[1:])
 					}
 				})
 			})
 		}
 	}
+}
+
+func TestEverydayDeferralsDoNotStopDelegation(t *testing.T) {
+	inReplicas(t, func(t *testing.T, c *replicas) {
+		c.useSmarthost()
+		c.leader.remote("hop.example").reply = always("RCPT", "451 4.3.0 Lookup failure")
+		for _, h := range c.all()[1:] {
+			h.remote("hop.example").reply = always("RCPT TO:<odd", "451 4.3.0 Lookup failure")
+		}
+		for i := range 10 {
+			c.leader.submit(nil, []string{"odd@x.example", "a@x.example"}[i%2])
+			time.Sleep(1013 * time.Millisecond)
+		}
+		expectReceived(t, c, "hop.example", [3]int{0, 5, 0})
+	})
 }
 
 // breakOffAtDot makes the nodes get no reply to the final dot, and counts the dots of each node.

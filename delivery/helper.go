@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/window"
@@ -34,9 +32,7 @@ func (d *Deliverer) deliverDelegated(s *delegation.Session) (last delegation.Act
 			last = delegation.Unavailable
 		}
 	}()
-	ctx := trace.ContextWithRemoteSpanContext(s.Context(), trace.NewSpanContext(trace.SpanContextConfig{
-		TraceID: task.Trace.TraceID, SpanID: task.Trace.SpanID, TraceFlags: trace.TraceFlags(task.Trace.Flags),
-	}))
+	ctx := task.WithSpan(s.Context())
 	d.suspensions.Wait(ctx)
 	if !d.loadDelegated(s) {
 		return delegation.Unavailable

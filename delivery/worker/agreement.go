@@ -89,7 +89,7 @@ func chooseResult(results []nodeResult, complete bool, r *state.Recipient, now t
 	}
 	if chosen < 0 {
 		furthest := slices.MaxFunc(results, func(a, b nodeResult) int { return cmp.Compare(a.Stage, b.Stage) })
-		if !furthest.Verdict.HopRefused {
+		if furthest.Stage != delegation.Transaction || furthest.Verdict.Reply.Code == 0 {
 			return 0, results[0].Verdict
 		}
 		return slices.Index(results, furthest), furthest.Verdict // the next attempt is compared with the stored reply

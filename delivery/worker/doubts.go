@@ -65,6 +65,9 @@ func (p *Pool) TicketAfterDoubt(s *site.Site, m *state.Message, n uint32) *Ticke
 	if last == "" || !slices.ContainsFunc(helpers, hasTurn) || p.o.Delegation.Causes.Paused(f) {
 		return nil
 	}
+	if last == self {
+		p.o.Delegation.Causes.Failed(f)
+	}
 	return &Ticket{Failure: f}
 }
 

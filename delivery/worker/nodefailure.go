@@ -211,7 +211,9 @@ func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *T
 	}
 	p.o.Delegation.Causes.Failed(f)
 	permanent := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.What == outcome.Failed })
-	if !permanent && p.o.Delegation.Causes.Paused(f) && !a.leader.WasRetried(a.Message.Accepted.ID) {
+	// A deferral that all nodes have had may have been about another recipient.
+	untested := f.Sporadic && a.Message.Recipients[verdicts[0].Recipient].Tries == 0
+	if !permanent && !untested && p.o.Delegation.Causes.Paused(f) && !a.leader.WasRetried(a.Message.Accepted.ID) {
 		return nil
 	}
 	ready, missing := p.o.Queue.Helpers(a.leader.Shard())

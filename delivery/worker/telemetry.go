@@ -38,6 +38,11 @@ func (a *Attempt) continueJobTrace(j *window.Job) {
 
 // startMessageSpan starts a span at the top level of the work on the message.
 func (a *Attempt) startMessageSpan(ctx context.Context, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
+	if a.session != nil && a.session.Task.Trace != (event.Trace{}) {
+		ctx, span := a.pool.o.Tracer.Start(a.session.Task.WithSpan(ctx), name, options...)
+		a.leader.DescribeSpan(span, a.Message)
+		return ctx, span
+	}
 	if a.routeSpan.IsValid() && !a.leader.InTrace(a.Message) {
 		ctx = trace.ContextWithSpanContext(ctx, a.routeSpan)
 	}

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
 	"quorumta/internal/policy/providers"
@@ -59,6 +61,13 @@ type Task struct {
 	Rejected map[uint32]mail.Reply `json:"rejected,omitempty"`
 	// Trace is the leader's span for the delegation.
 	Trace event.Trace `json:"trace,omitzero"`
+}
+
+// WithSpan returns a context whose current span is the leader's.
+func (t *Task) WithSpan(ctx context.Context) context.Context {
+	return trace.ContextWithRemoteSpanContext(ctx, trace.NewSpanContext(trace.SpanContextConfig{
+		TraceID: t.Trace.TraceID, SpanID: t.Trace.SpanID, TraceFlags: trace.TraceFlags(t.Trace.Flags),
+	}))
 }
 
 // Action is what a Step asks of the leader.

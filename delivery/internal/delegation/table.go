@@ -45,8 +45,8 @@ type entry struct {
 	holdUntil time.Time
 	// checked is when DueChecks last returned the entry.
 	checked time.Time
-	// helpedAgain is set if a helper has overcome the failure more than once, without a local success in between.
-	helpedAgain bool
+	// suspected is set once a helper has overcome a sporadic failure. Only the next one makes the entry active.
+	suspected bool
 	// repeated is set if this node has failed again after a hold.
 	repeated bool
 	// Failures of pausedVariant are not delegated before pausedUntil.
@@ -54,9 +54,6 @@ type entry struct {
 	pausedUntil   time.Time
 	pausedVariant string
 }
-
-// isConfirmed reports whether a helper is delivering for a failure that was not mere chance.
-func (e *entry) isConfirmed() bool { return e.active && (!e.Sporadic || e.helpedAgain) }
 
 // Table holds the causes for which this node has asked helpers. It is soft state: a lost entry costs one more failed
 // attempt. While it is empty, a query costs one atomic load. It is safe for concurrent use.
@@ -118,13 +115,12 @@ func (t *Table) Paused(f Failure) bool {
 }
 
 // Helped records that a helper got further than this node. It reports whether that starts a delegation.
-func (t *Table) Helped(f Failure, helper string) bool {
+func (t *Table) Helped(f Failure, helper string) (started bool) {
 	t.mu.Lock()
 	e := t.entryLocked(f)
-	started := !e.active
-	wasConfirmed := e.isConfirmed()
+	started = !e.active && (!f.Sporadic || e.suspected)
+	e.suspected = true
 	e.helper = helper
-	e.helpedAgain = !started
 	if started {
 		e.Failure = f
 		e.firstSummary = f.Summary
@@ -136,12 +132,11 @@ func (t *Table) Helped(f Failure, helper string) bool {
 		e.pause = 0
 		e.pausedUntil = time.Time{}
 	}
-	confirmed := e.isConfirmed()
 	t.mu.Unlock()
-	if confirmed && !wasConfirmed {
+	if started {
 		t.log.Warn("this node cannot deliver; another node takes over", "cause", f.Subject, "domain", f.Cause.Domain, "reason", f.Reason, "helper", helper)
 	}
-	return confirmed && !wasConfirmed
+	return started
 }
 
 // FailedEverywhere records that no helper got further than this node, and pauses delegation for the failure.
@@ -150,7 +145,11 @@ func (t *Table) FailedEverywhere(f Failure) {
 	defer t.mu.Unlock()
 	e := t.entryLocked(f)
 	t.deactivateLocked(e)
+	if !f.Sporadic && t.active[f.Cause.Key] > 0 {
+		t.deleteLocked(func(other *entry) bool { return other.active && other.Sporadic && other.Cause.Key == f.Cause.Key })
+	}
 	e.repeated = false
+	e.suspected = false
 	e.pausedVariant = f.Variant
 	if !e.used.Before(e.pausedUntil) {
 		e.pause = min(max(2*e.pause, minPause), maxPause)
@@ -218,22 +217,21 @@ func (t *Table) Worked(causes ...Cause) {
 	}
 }
 
-// end forgets a cause unless it is in its hold, and returns its entry if it was confirmed. The repair probably covers
+// end forgets a cause unless it is in its hold, and returns its entry if it was active. The repair probably covers
 // other domains too, whose mail may never return to show that.
 func (t *Table) end(c Cause) *entry {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.entries[c]
-	if e == nil || (e.isConfirmed() && t.now().Before(e.holdUntil)) {
+	if e == nil || (e.active && t.now().Before(e.holdUntil)) {
 		return nil
 	}
 	delete(t.entries, c)
 	t.size.Store(int64(len(t.entries)))
-	confirmed := e.isConfirmed()
-	t.deactivateLocked(e)
-	if !confirmed {
+	if !e.active {
 		return nil
 	}
+	t.deactivateLocked(e)
 	t.deleteLocked(func(other *entry) bool {
 		return other.Cause.Key == c.Key && other.Subject == e.Subject && (other.Check == nil || other.Stage == Transaction)
 	})
@@ -262,7 +260,7 @@ func (t *Table) Active(c Cause) (f Failure, held, ok bool) {
 	}
 	f = e.Failure
 	f.Reason = f.Summary // the reply was about another message
-	return f, e.Sticky && e.isConfirmed() && t.now().Before(e.holdUntil), true
+	return f, e.Sticky && t.now().Before(e.holdUntil), true
 }
 
 // Helper returns the node that last helped with a cause, or "". Asking it first keeps greylisted mail at one address.
@@ -326,6 +324,9 @@ func (t *Table) DueChecks(n int) (due []Failure) {
 	defer t.mu.Unlock()
 	now := t.now()
 	t.deleteLocked(func(e *entry) bool {
+		if e.active && e.Sporadic && !e.repeated { // it must not hide an outage of the hop
+			return now.Sub(e.used) > maxHold
+		}
 		if e.active && e.Check != nil && !e.Public {
 			return now.Sub(e.used) > checkedTTL
 		}
@@ -399,13 +400,13 @@ type Fault struct {
 }
 
 // Faults returns the failures for which this node is to blame, one per subject and oldest first. A single failure at
-// a third party is left out.
+// a third party is left out, and so is a sporadic one that has not outlasted a hold.
 func (t *Table) Faults() []Fault {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var active []*entry
 	for _, e := range t.entries {
-		if e.isConfirmed() {
+		if e.active && (!e.Sporadic || e.repeated) {
 			active = append(active, e)
 		}
 	}
