@@ -102,12 +102,12 @@ func (l *Leader) crashedProcesses(id mail.MessageID) map[event.Process]bool {
 	var history []state.Record
 	l.view(func(r state.Reader) { history, _ = state.History(r, id) })
 	crashed := map[event.Process]bool{}
-	for _, record := range history {
+	for i, record := range history {
 		switch e := record.Event.(type) {
 		case *event.Claimed:
 			delete(crashed, e.By)
 		case *event.Doubted:
-			if e.Number != 0 && record.Term > e.Term { // within its own term, a doubt is a broken connection
+			if e.Number != 0 && record.Term > e.Term && !isOwnReport(history[i:]) { // within its own term, a doubt is a broken connection
 				crashed[e.By] = true
 			}
 		case *event.Deferred:
@@ -118,6 +118,16 @@ func (l *Leader) crashedProcesses(id mail.MessageID) map[event.Process]bool {
 	}
 	delete(crashed, l.opt.Self)
 	return crashed
+}
+
+// isOwnReport reports whether the Doubted event at the start of history comes from the process that made the attempt,
+// as in a clean shutdown. Only that process commits the attempt's details with it.
+func isOwnReport(history []state.Record) bool {
+	if len(history) < 2 || !history[1].At.Equal(history[0].At) {
+		return false
+	}
+	deferred, ok := history[1].Event.(*event.Deferred)
+	return ok && deferred.Attempt.Transport != ""
 }
 
 // parseCrash returns the process that an event from CrashEvents names. It returns false for other deferrals.

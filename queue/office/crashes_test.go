@@ -89,3 +89,18 @@ func TestBrokenConnectionsAreNotCrashes(t *testing.T) {
 		t.Error("the message is suspected of causing crashes")
 	}
 }
+
+func TestCleanRestartsAreNotCrashes(t *testing.T) {
+	s := newShard(t)
+	id := s.accept("x")
+	for n := uint32(1); n <= quarantineAfter; n++ {
+		by := event.Process{Node: "n2", Boot: uint64(n)}
+		s.do(id, &event.Claimed{Number: n, Recipients: []uint32{0}, By: by})
+		s.failOver()
+		s.do(id, &event.Doubted{Number: n, Recipients: []uint32{0}, By: by, Term: s.term - 1},
+			&event.Deferred{Recipients: []uint32{0}, Attempt: event.Attempt{Node: "n2", Transport: "smtp"}, Due: s.leader.Now()})
+	}
+	if s.crash(id, 10).Held {
+		t.Error("one crash has quarantined the message")
+	}
+}
