@@ -10,6 +10,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // handoverTimeout is how long "cluster cordon" waits for other nodes to take over the node's shards.
@@ -20,12 +21,18 @@ type cordonCmd struct {
 	Node string `arg:"" help:"Name of the node."`
 }
 
-// Run cordons the node, and warns if it keeps any shards.
+// Run cordons the node, and warns if it keeps any shards or if other nodes may depend on it.
 func (c *cordonCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Change(ctx, &c.Target, s, c.Node+" is cordoned", func(client *api.Client, ctx context.Context) (api.Done, error) {
+		before, statusErr := client.Status(ctx) // the cordon ends the alerts about delegation to this node
 		done, err := client.Cordon(ctx, c.Node)
 		if err != nil {
 			return done, err
+		}
+		if statusErr != nil {
+			fmt.Fprintf(s.Err, "warning: cannot check whether other nodes need %s to deliver: %v\n", c.Node, statusErr)
+		} else {
+			c.warnOfFaultyNodes(s.Err, before.Alerts)
 		}
 		switch kept, err := c.awaitHandover(ctx, client); {
 		case err != nil:
@@ -35,6 +42,17 @@ func (c *cordonCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 		return done, nil
 	})
+}
+
+// warnOfFaultyNodes prints a warning for each other node that is known to be unable to deliver some mail.
+func (c *cordonCmd) warnOfFaultyNodes(w io.Writer, alerts []api.Alert) {
+	for _, a := range alerts {
+		cannotDeliver := a.Name == "QuorumtaNodeCannotDeliver" || a.Name == "QuorumtaNextHopCheckFails"
+		if cannotDeliver && a.Node != c.Node {
+			fmt.Fprintf(w, "warning: mail that only %s can deliver now waits and may expire; check the other nodes with quorumta test delivery. %s reports: %s\n",
+				c.Node, a.Node, mail.Printable(a.Summary))
+		}
+	}
 }
 
 // awaitHandover waits up to handoverTimeout until the node leads no shard, and returns those that it still leads.

@@ -118,6 +118,8 @@ func waitReason(m *api.Message, r *api.Recipient, now time.Time) string {
 	switch {
 	case state == "held" && r.State == "held":
 		reason = "held by a policy rule until released"
+	case state == "held" && m.HeldBy == "":
+		reason = strings.TrimSuffix("put on hold: "+m.HeldReason, ": ")
 	case state == "held":
 		reason = strings.TrimSuffix("put on hold by "+m.HeldBy+": "+m.HeldReason, ": ")
 	case state == "restored":

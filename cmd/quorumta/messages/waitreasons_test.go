@@ -49,6 +49,7 @@ func TestListShowsWaitReason(t *testing.T) {
 		m api.Message
 		r api.Recipient
 	}{
+		"put on hold: in doubt":                              {m: api.Message{Held: true, HeldReason: "in doubt"}, r: api.Recipient{State: "pending"}},
 		"put on hold by lena: looks odd":                     {m: api.Message{Held: true, HeldBy: "lena", HeldReason: "looks odd"}, r: api.Recipient{State: "pending"}},
 		"held by a policy rule until released":               {r: api.Recipient{State: "held"}},
 		"waits for its next attempt at ":                     {r: api.Recipient{State: "pending", Due: later}},
