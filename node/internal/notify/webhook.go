@@ -60,10 +60,7 @@ func (w webhook) request(ctx context.Context, method string, body []byte) error 
 	client := http.Client{
 		Timeout:       requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, DialContext: w.env.dial, DisableKeepAlives: true,
-			TLSClientConfig: tlsConfig, TLSHandshakeTimeout: connectTimeout, OnProxyConnectResponse: checkProxyResponse,
-		},
+		Transport:     w.newTransport(tlsConfig),
 	}
 	defer client.CloseIdleConnections()
 	response, err := client.Do(request)
@@ -75,6 +72,14 @@ func (w webhook) request(ctx context.Context, method string, body []byte) error 
 		return fmt.Errorf("the server responded with HTTP status %d %s", response.StatusCode, http.StatusText(response.StatusCode))
 	}
 	return nil
+}
+
+// newTransport returns the transport for one request.
+func (w webhook) newTransport(tlsConfig *tls.Config) *http.Transport {
+	return &http.Transport{
+		Proxy: http.ProxyFromEnvironment, OnProxyConnectResponse: checkProxyResponse, DialContext: w.env.dial, DisableKeepAlives: true,
+		TLSClientConfig: tlsConfig, TLSHandshakeTimeout: connectTimeout,
+	}
 }
 
 // newRequest reads the secrets and returns the request.
