@@ -6,8 +6,11 @@ import (
 	"io/fs"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"go.yaml.in/yaml/v3"
 
 	"quorumta/smtp/smtptest"
 )
@@ -86,7 +89,7 @@ func (c configuration) checkClosedBehind(t *testing.T, r *relay, s *internalServ
 // recipeDomain is the company's domain in the manual.
 const recipeDomain = "corp.example"
 
-// recipes returns the manual's examples that accept recipients, each on top of the configuration of init.
+// recipes returns the manual's examples that have recipient rules, each on top of the configuration of init.
 func recipes(t *testing.T) (all []configuration) {
 	// The untrusted client has passed greylisting and is on no blocklist.
 	standIns := strings.NewReplacer("greylist: 5m", "delay: 1ms", "delay: 3s", "delay: 1ms", "zen.spamhaus.org", "list.203.in-addr.arpa")
@@ -94,23 +97,43 @@ func recipes(t *testing.T) (all []configuration) {
 	for _, page := range []string{"recipes.md", "policy.md"} {
 		for section := range strings.SplitSeq(read(t, root+"docs/"+page), "\n##") {
 			m := block.FindStringSubmatch(section)
-			if m == nil || !strings.Contains(m[1], "rcpt:") || !strings.Contains(m[1], "do: accept") {
+			if m == nil || !strings.Contains(m[1], "rcpt:") || (page == "policy.md" && !strings.Contains(m[1], "do: accept")) {
 				continue
 			}
 			title, _, _ := strings.Cut(strings.TrimLeft(section, "# "), "\n")
 			c := configuration{name: page + " " + title, generate: func(t *testing.T, program string) string {
-				return sectionsOf(initMachine(t, program), "listeners|nets") + sectionsOf(standIns.Replace(m[1]), "lists|lookups|rates|filters|policy")
+				base := initMachine(t, program)
+				added := standIns.Replace(m[1])
+				policy := sectionsOf(added, "policy")
+				if page == "recipes.md" {
+					policy = addRecipientRules(t, sectionsOf(base, "policy"), policy)
+				}
+				return sectionsOf(base, "listeners|nets") + sectionsOf(added, "lists|lookups|rates|filters") + policy
 			}}
-			if !strings.Contains(m[1], "nets.trusted") {
-				c.device = "127.0.0.1"
-			}
-			if strings.Contains(m[1], "{name: rest, do: accept}") {
+			if strings.Contains(m[1], recipeDomain) && strings.Contains(m[1], "do: accept") {
 				c.inbound = recipeDomain
 			}
 			all = append(all, c)
 		}
 	}
 	return all
+}
+
+// addRecipientRules returns a policy section with the recipient rules of both, in the order that the recipe asks for.
+func addRecipientRules(t *testing.T, existing, recipe string) string {
+	texts := []string{existing, recipe}
+	if strings.Contains(recipe, "above your existing") {
+		slices.Reverse(texts)
+	}
+	var merged struct{ Policy struct{ Rcpt []any } }
+	for _, text := range texts {
+		earlier := merged.Policy.Rcpt
+		must(t, yaml.Unmarshal([]byte(text), &merged))
+		merged.Policy.Rcpt = slices.Concat(earlier, merged.Policy.Rcpt)
+	}
+	text, err := yaml.Marshal(merged)
+	must(t, err)
+	return string(text)
 }
 
 // checkRecipes checks that no recipe is an open relay, directly or through the internal server.
