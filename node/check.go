@@ -68,7 +68,7 @@ func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (r CheckResult,
 		}
 		*count += len(lines)
 	}
-	found := dryRun(f)
+	found := dryRun(f, nil)
 	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.Aliases(f), rules.Included(f), rules.TableWarnings(f), rules.PasswordHashWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
 	switch {
 	case o.NoSecrets:

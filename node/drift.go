@@ -12,7 +12,7 @@ import (
 
 // wireDrift sets up the comparison of local files between the nodes.
 func (n *node) wireDrift() (err error) {
-	n.drift, err = drift.New(drift.Options{Node: n.cluster, Config: n.running.Load, Needs: rules.Needs, Pushed: n.pushes.Prescribed, Meter: n.telemetry.Meter("config")})
+	n.drift, err = drift.New(drift.Options{Node: n.cluster, Config: n.running.Load, Needs: originalNeeds, Pushed: n.pushes.Prescribed, Meter: n.telemetry.Meter("config")})
 	n.admin.SetDrift(func(ctx context.Context) *api.Drift {
 		if n.cluster.Restricted() { // the full nodes would refuse to answer
 			return nil
@@ -23,7 +23,16 @@ func (n *node) wireDrift() (err error) {
 }
 
 // listFiles returns the inventory of a configuration.
-func listFiles(f *config.File) drift.Inventory { return drift.List(f, rules.Needs(f)) }
+func listFiles(f *config.File) drift.Inventory { return drift.List(f, originalNeeds(f)) }
+
+// originalNeeds is like rules.Needs, but names the rejected files instead of their last good copies.
+func originalNeeds(f *config.File) []config.Need {
+	needs := rules.Needs(f)
+	for i := range needs {
+		needs[i].Path = config.OriginalPath(needs[i].Path)
+	}
+	return needs
+}
 
 // listPushedFiles returns the inventory of the configuration at path, which is being pushed. A file that the
 // running configuration already lacks does not count as required, so that it cannot block an unrelated change.

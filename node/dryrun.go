@@ -31,13 +31,15 @@ type findings struct {
 	deferred config.Faults
 	// emptyFiles has warnings about empty files, and openRelay about an open relay.
 	emptyFiles, openRelay []string
+	// openListeners has the latter by the name of the listener.
+	openListeners map[string]string
 }
 
 // dryRun builds from f what a node would build, with the same functions, and discards it. It opens no listener
-// and contacts no server.
-func dryRun(f *config.File) findings {
-	x := findings{}
-	x.checkRules(f)
+// and contacts no server. tables, which may be nil, supplies the tables that are already loaded.
+func dryRun(f *config.File, tables *rules.Directories) findings {
+	x := findings{openListeners: map[string]string{}}
+	x.checkRules(f, tables)
 	x.checkClusterTLS(f)
 	x.checkKeyPair(f, "tls", f.TLS.Cert, f.TLS.Key)
 	for i, c := range f.Certificates {
@@ -49,8 +51,8 @@ func dryRun(f *config.File) findings {
 }
 
 // checkRules compiles the delivery rules and the policy, and checks for an open relay.
-func (fd *findings) checkRules(f *config.File) {
-	var m ruleBuilder
+func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
+	m := ruleBuilder{directories: tables}
 	env := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
 	built, err := m.build(f, env)
 	if err == nil {
@@ -58,7 +60,7 @@ func (fd *findings) checkRules(f *config.File) {
 		var p smtp.Policy
 		if p, err = compilePolicy(f); err == nil {
 			all, _ := p.Rcpt.(smtp.Rules)
-			fd.openRelay = rules.Open(f, all)
+			fd.checkOpenRelay(f, all)
 		}
 	}
 	if err != nil {
@@ -66,6 +68,18 @@ func (fd *findings) checkRules(f *config.File) {
 	}
 	if m.resolver != nil {
 		m.resolver.Close()
+	}
+}
+
+// checkOpenRelay records the listeners that are open relays under the rules of policy.rcpt.
+func (fd *findings) checkOpenRelay(f *config.File, rcpt smtp.Rules) {
+	for i, l := range f.Listeners {
+		single := *f
+		single.Listeners = f.Listeners[i : i+1]
+		for _, warning := range rules.Open(&single, rcpt) {
+			fd.openRelay = append(fd.openRelay, warning)
+			fd.openListeners[l.Name] = warning
+		}
 	}
 }
 

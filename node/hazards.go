@@ -13,37 +13,14 @@ import (
 	"quorumta/node/rollout"
 )
 
-// findHazards implements rollout.Options.Hazards.
-func (n *node) findHazards(previous *config.File, path string) []string {
-	next, err := config.Load(path, n.file.Node)
-	if err != nil {
-		return []string{err.Error()}
-	}
-	keys := n.pushes.signingKeys.Load()
-	if previous != nil {
-		keys = hazard.ReadSigningKeys(previous)
-	}
-	return append(hazard.Listeners(n.running.Load(), next), hazard.ReadSigningKeys(next).LostSince(keys)...)
-}
-
-// recordSigningKeys remembers which keys are usable when f is loaded. Without a stored version, nothing else shows
-// later that an edit has broken one.
-func (n *node) recordSigningKeys(f *config.File) {
-	keys := &hazard.SigningKeys{}
-	if f.PushedFiles == "" && rollout.Mode(f.Cluster.ManagedBy) != rollout.ByFiles {
-		keys = hazard.ReadSigningKeys(f)
-	}
-	n.pushes.signingKeys.Store(keys)
-}
-
-// checkSharedAddresses returns an error if the node could not open the shared ports of the configuration at path.
-func (n *node) checkSharedAddresses(path string) error {
+// checkHost returns an error if this machine lacks the user or the shared ports of the configuration at path.
+func (n *node) checkHost(path string) error {
 	next, err := config.Load(path, n.file.Node)
 	if err != nil {
 		return err
 	}
 	open := &config.File{Listeners: n.listeners.Load().all(), Web: n.file.Web, API: n.file.API}
-	return errors.Join(hazard.Unavailable(next, open)...)
+	return errors.Join(append(hazard.Unavailable(next, open), checkUserExists(next))...)
 }
 
 // directoryWarnings returns the warnings of the check command about signing keys and local edits.

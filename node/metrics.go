@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/internal/admin/api"
+	"quorumta/node/internal/gate"
 	"quorumta/node/keys/acme"
 )
 
@@ -73,8 +74,11 @@ func (n *node) registerMetrics() error {
 }
 
 // reloadAndRecord reloads the configuration and records the result in the metrics.
-func (n *node) reloadAndRecord(pushed bool) error {
-	err := n.reload(pushed)
+func (n *node) reloadAndRecord(q reloadRequest) error {
+	if q.route == gate.Polled {
+		return n.switchCopies()
+	}
+	err := n.reload(q.route, q.text)
 	n.reloads.recordReload(err == nil)
 	return err
 }

@@ -17,6 +17,7 @@ import (
 	"quorumta/internal/system/fips"
 	"quorumta/mail"
 	"quorumta/node/founding/inherited"
+	"quorumta/node/internal/gate"
 	"quorumta/node/readiness"
 	"quorumta/queue"
 	"quorumta/queue/state"
@@ -148,6 +149,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	hopCheck := startComponent(ctx, broken, "next hop check", n.hopCheck.Run)
 	secure := startComponent(ctx, broken, "tls policies", n.security.Run)
 	tables := startComponent(ctx, broken, "tables", func(ctx context.Context) error { return n.directories.Watch(ctx, n.log) })
+	edits := startComponent(ctx, broken, "edits", n.watchFiles)
 	inherit := inherited.New(n.cluster, n.file.Data, n.log)
 	take := startComponent(ctx, broken, "inherited", inherit.Run)
 	issue := startComponent(ctx, broken, "acme", inherit.Then(n.acmeCerts.Run))
@@ -185,7 +187,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	serve.stop()
 	receive.stop()
 	deliver.stop()
-	for _, c := range []*component{catchUp, secure, tables, renew, domains, compare, retain, joins, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
+	for _, c := range []*component{catchUp, secure, edits, tables, renew, domains, compare, retain, joins, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
 		c.stop()
 	}
 	n.resolver.Close()
@@ -239,10 +241,10 @@ func (n *node) waitForShutdown(ctx context.Context, broken <-chan error, reload 
 			return err
 		case <-reload:
 			n.logOutput.Reopen()
-			_ = n.reloadAndRecord(false) // already logged
+			_ = n.reloadAndRecord(reloadRequest{route: gate.Reloaded}) // already logged
 		case q := <-n.pushes.reloadRequests:
 			n.logOutput.Reopen()
-			q.done <- n.reloadAndRecord(q.pushed)
+			q.done <- n.reloadAndRecord(q)
 		}
 	}
 }

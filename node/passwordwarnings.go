@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/textfile"
 )
 
 // passwordFileKey matches the keys of files that hold a secret on their first line.
@@ -23,6 +25,9 @@ func passwordWarnings(f *config.File) (out []string) {
 		}
 	}
 	for _, n := range f.Needs() {
+		if (passwordFileKey.MatchString(n.Key) || strings.HasSuffix(n.Key, ".url_file")) && hasSeveralLines(n.Path) {
+			out = append(out, f.ErrorAt(n.Key, n.Key+": "+n.Written+" has more than one line, but must have only the secret, on its first line; remove comments, old values and line breaks").Error())
+		}
 		if !passwordFileKey.MatchString(n.Key) {
 			continue
 		}
@@ -45,4 +50,14 @@ func passwordWarnings(f *config.File) (out []string) {
 		}
 	}
 	return out
+}
+
+// hasSeveralLines reports whether a regular file has any text after its first line.
+func hasSeveralLines(path string) bool {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	text, _ := textfile.Read(path) // other checks report the error
+	_, rest, _ := strings.Cut(string(text), "\n")
+	return strings.TrimSpace(rest) != ""
 }

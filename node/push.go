@@ -10,7 +10,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,7 +23,7 @@ import (
 	"quorumta/internal/config/schema"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/founding/setup"
-	"quorumta/node/internal/hazard"
+	"quorumta/node/internal/gate"
 	"quorumta/node/rollout"
 	"quorumta/node/rules"
 	"quorumta/queue/event"
@@ -38,18 +37,21 @@ type pushes struct {
 	// previewing is held during an operator's impact preview.
 	previewing sync.Mutex
 	joins      joinPreparation
-	// signingKeys is set by recordSigningKeys.
-	signingKeys atomic.Pointer[hazard.SigningKeys]
+	// gate validates every change. selection is its choice at the start, or nil if the node was given a loaded file.
+	gate      *gate.Gate
+	selection *gate.Selection
 }
 
 // wirePushes sets up sending and receiving configuration pushes.
 func (n *node) wirePushes() (err error) {
 	n.pushes.reloadRequests = make(chan reloadRequest)
 	n.pushes.joins = joinPreparation{requests: make(chan struct{}), results: make(chan error)}
-	n.recordSigningKeys(n.file)
+	if err := n.wireGate(); err != nil {
+		return err
+	}
 	n.pushes.Rollout, err = rollout.Open(rollout.Options{
-		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.checkPushedFile, Hazards: n.findHazards, Log: n.log,
-		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, true) },
+		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.checkPushedFile, Hazards: n.pushes.gate.Hazards, Gate: rolloutGate{n.pushes.gate, n}, Log: n.log,
+		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, gate.Pushed, nil) },
 		Now:    n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
 		Blocked: n.countBlocked, Unreachable: n.countUnreachable, Inventory: n.listPushedFiles, Witness: n.file.Cluster.Witness,
 		Mode: func() rollout.Mode { return rollout.Mode(n.running.Load().Cluster.ManagedBy) },
@@ -77,7 +79,7 @@ func (n *node) wirePushes() (err error) {
 }
 
 // fetchFilesAtStart fetches the pushed files that a starting node lacks. It leaves errors in the configuration to
-// loadAtStart.
+// selectConfiguration.
 func fetchFilesAtStart(ctx context.Context, path, name string) error {
 	text, err := rollout.LastGood(path)
 	if text == nil && err == nil {
@@ -94,29 +96,6 @@ func fetchFilesAtStart(ctx context.Context, path, name string) error {
 		return fmt.Errorf("%w. The node cannot start without the files that %s names in %s: start another full node, or, if the cluster has dropped that configuration, copy the cluster-wide settings from another node's file", err, config.PushedFilesKey, path)
 	}
 	return nil
-}
-
-// loadAtStart loads the configuration with which a node starts: the file at path or, if that holds an
-// unconfirmed push, the last known good configuration.
-func loadAtStart(path, name string) (*config.File, error) {
-	text, err := rollout.LastGood(path)
-	if err != nil {
-		return nil, err
-	}
-	if text == nil {
-		return Load(path, name)
-	}
-	if f, err := Load(path, name); err == nil && rollout.Mode(f.Cluster.ManagedBy) == rollout.ByFiles {
-		return f, nil
-	}
-	f, err := config.LoadWith(text, path, config.Options{Node: name, Stored: true})
-	if err == nil {
-		err = rules.Check(f)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s holds an unconfirmed configuration, and the last known good one cannot be loaded. To start with the unconfirmed configuration, delete %s. The error was: %s", path, path+rollout.FallbackSuffix, err.Error())
-	}
-	return f, nil
 }
 
 // countBlocked implements rollout.Options.Blocked.
@@ -180,7 +159,7 @@ func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Finding
 	var out bytes.Buffer
 	err := Check(ctx, path, n.file.Node, true, &out)
 	if err == nil {
-		err = n.checkSharedAddresses(path)
+		err = n.checkHost(path)
 	}
 	if err != nil && !errors.Is(err, ErrPrinted) {
 		fmt.Fprintln(&out, err)
@@ -205,17 +184,18 @@ func noMailReason(path, node string) string {
 	return rules.NoMailReason(f)
 }
 
-// reloadRequest asks for a reload. pushed is set if the rollout has written the file, and done receives the result.
+// reloadRequest asks for a reload. text, if not nil, replaces the file, and done receives the result.
 type reloadRequest struct {
-	pushed bool
-	done   chan error
+	route gate.Route
+	text  []byte
+	done  chan error
 }
 
 // reloadNow has the main goroutine reload the configuration, and returns the result.
-func (n *node) reloadNow(ctx context.Context, pushed bool) error {
+func (n *node) reloadNow(ctx context.Context, route gate.Route, text []byte) error {
 	done := make(chan error, 1)
 	select {
-	case n.pushes.reloadRequests <- reloadRequest{pushed, done}:
+	case n.pushes.reloadRequests <- reloadRequest{route, text, done}:
 		return <-done
 	case <-ctx.Done():
 		return ctx.Err()

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
+	"quorumta/node/internal/gate"
 	"quorumta/node/internal/retention"
 	"quorumta/node/rules"
 )
@@ -22,27 +24,32 @@ func isReloadable(key string) bool {
 }
 
 // reload loads the configuration again and applies the reloadable keys without interrupting sessions or
-// deliveries. An invalid file changes nothing. Changed keys that need a restart are logged. pushed is set
-// if the rollout has written the file.
-func (n *node) reload(pushed bool) error {
-	var reloadable, fixed []string
-	f, err := config.Load(n.file.Path(), n.file.Node)
-	if err == nil && !pushed {
-		err = n.checkManualReload(f)
-	}
-	if err == nil {
-		err = n.pushes.VerifyFiles(f)
-	}
-	if err == nil {
-		reloadable, _ = splitReloadable(changedKeys(n.loaded, f))
-		_, fixed = splitReloadable(changedKeys(n.file, f)) // since the start, not since the last reload
-		fixed = slices.DeleteFunc(fixed, func(key string) bool { return switchesFile(key, n.file, f) })
-		err = n.applyConfig(f)
+// deliveries. An invalid file changes nothing. Changed keys that need a restart are logged. text, if not nil,
+// replaces the file.
+func (n *node) reload(route gate.Route, text []byte) error {
+	previous := n.loaded
+	err := n.pushes.gate.Reload(route, text, func(f *config.File) error {
+		if route != gate.Pushed {
+			if err := n.checkManualReload(f); err != nil {
+				return err
+			}
+		}
+		if err := n.pushes.VerifyFiles(f); err != nil {
+			return err
+		}
+		return n.applyConfig(f)
+	})
+	if gate.NeedsForce(err) {
+		err = fmt.Errorf("%w; to proceed anyway, use --force", err)
 	}
 	if err != nil {
 		n.log.Error("configuration reload failed; keeping the previous configuration", "error", err)
 		return err
 	}
+	f := n.loaded
+	reloadable, _ := splitReloadable(changedKeys(previous, f))
+	_, fixed := splitReloadable(changedKeys(n.file, f)) // since the start, not since the last reload
+	fixed = slices.DeleteFunc(fixed, func(key string) bool { return switchesFile(key, n.file, f) })
 	if n.listeners.Load().postponed {
 		reloadable, fixed = slices.DeleteFunc(reloadable, func(key string) bool { return key == "listeners" }), append(fixed, "listeners")
 	}
@@ -60,14 +67,27 @@ func (n *node) reload(pushed bool) error {
 	n.log.Info("configuration reloaded", "changed", strings.Join(result.Keys, " "))
 	n.lastReload.Store(result)
 	n.running.Store(f)
-	n.recordSigningKeys(f)
 	n.pushes.Runs(f.Digest(), fixed)
 	return nil
 }
 
+// switchCopies makes the running settings read the last good copies of the rejected files, and of no others.
+func (n *node) switchCopies() error {
+	if err := n.pushes.gate.Reload(gate.Polled, nil, n.applyConfig); err != nil {
+		n.log.Error("failed to switch between an edited file and its last good copy; retrying", "error", err)
+		return err
+	}
+	n.running.Store(n.loaded)
+	return nil
+}
+
 // reloadAndReport reloads the configuration for an operator.
-func (n *node) reloadAndReport(ctx context.Context) (*api.Reloaded, error) {
-	if err := n.reloadNow(ctx, false); err != nil {
+func (n *node) reloadAndReport(ctx context.Context, q api.ReloadRequest) (*api.Reloaded, error) {
+	route := gate.Reloaded
+	if q.Force {
+		route = gate.Forced
+	}
+	if err := n.reloadNow(ctx, route, nil); err != nil {
 		return nil, err
 	}
 	result := *n.lastReload.Load()

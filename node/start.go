@@ -11,7 +11,6 @@ import (
 
 	"quorumta/internal/system/pressure"
 	"quorumta/node/launch"
-	"quorumta/node/rules"
 )
 
 // Serve runs the node configured at path until ctx ends or a drain is requested, and then drains it. Each
@@ -20,20 +19,12 @@ func Serve(ctx context.Context, path, name, version string, reload <-chan os.Sig
 	if err := fetchFilesAtStart(ctx, path, name); err != nil {
 		return printErrors(w, err)
 	}
-	f, err := loadAtStart(path, name)
-	if err != nil {
+	n := &node{version: version}
+	if err := n.selectConfiguration(path, name); err != nil {
 		return printErrors(w, err)
 	}
-	if err := switchUser(f); err != nil {
-		return err
-	}
-	found := dryRun(f)
-	found.fatal = append(found.fatal, rules.CheckTransportUsers(f, permissionDeniedText)...)
-	if len(found.fatal) > 0 {
-		return printErrors(w, found.fatal.Sorted())
-	}
 	tuneMemory()
-	err = runNode(ctx, &node{file: f, version: version}, reload)
+	err := runNode(ctx, n, reload)
 	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
 		return fmt.Errorf("%w; the node runs as UID %d, which must own the configuration directory, the key files and the data directory (use chown -R)", err, os.Geteuid())
 	}

@@ -7,16 +7,16 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/delivery/site"
-	"quorumta/delivery/transport/owner"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/node/internal/runas"
 	"quorumta/node/keys/acme"
 )
 
 // localStatus returns this node's readiness, certificates, tokens and configuration state for the cluster status.
 func (n *node) localStatus() api.LocalStatus {
 	inside := api.Certificate{Name: api.ClusterCertificate, Expires: api.Time{Time: n.clusterCert.Expires()}, Error: n.authority.Failed()}
-	out := api.LocalStatus{Certificates: []api.Certificate{inside}, Tokens: n.tokens.List(), Configuration: n.pushes.Own()}
+	out := api.LocalStatus{Certificates: []api.Certificate{inside}, Tokens: n.tokens.List(), Configuration: n.configurationStatus()}
 	out.Certificates = append(out.Certificates, n.mailCertificates()...)
 	if p := n.readiness.Check(); p != nil {
 		out.NotReady = &api.NotReady{Reason: string(p.Reason), Detail: p.Detail}
@@ -37,7 +37,7 @@ func (n *node) wireACME() error {
 
 // startCommand starts cmd as the node's user, without its privileges.
 func (n *node) startCommand(cmd *exec.Cmd) error {
-	account, err := owner.Lookup(n.file.User)
+	account, err := runas.Account(n.running.Load(), cmd.Args)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 // LocalNode gives the server access to the node that it runs in. Set all of its fields or none.
 type LocalNode struct {
 	// Reload reloads the node's configuration.
-	Reload func(context.Context) (*api.Reloaded, error)
+	Reload func(context.Context, api.ReloadRequest) (*api.Reloaded, error)
 	// SyncMap waits until the node's cluster map includes every change that was committed before the call.
 	SyncMap func(context.Context) error
 }
@@ -23,11 +23,11 @@ type LocalNode struct {
 func (s *Server) SetLocalNode(n LocalNode) { s.local = n }
 
 // reload reloads this node's configuration.
-func (s *Server) reload(ctx context.Context, _ *struct{}) (*api.Reloaded, error) {
+func (s *Server) reload(ctx context.Context, q *api.ReloadRequest) (*api.Reloaded, error) {
 	if s.local.Reload == nil {
 		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this node cannot reload its configuration"))
 	}
-	result, err := s.local.Reload(ctx)
+	result, err := s.local.Reload(ctx, *q)
 	if err != nil && ctx.Err() == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the reload failed, and the node keeps its previous configuration: %w", err))
 	}
@@ -52,4 +52,29 @@ func (s *Server) hasCurrentMap(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, briefSync)
 	defer cancel()
 	return s.syncMap(ctx) == nil
+}
+
+// startCheckWait limits the wait of statusAfterStartCheck, and startCheckPause separates its attempts.
+const (
+	startCheckWait  = 20 * time.Second
+	startCheckPause = 100 * time.Millisecond
+)
+
+// statusAfterStartCheck returns the cluster's status once the named node knows whether it could start again, or
+// after startCheckWait.
+func (s *Server) statusAfterStartCheck(ctx context.Context, name string) (*api.Status, error) {
+	for deadline := time.Now().Add(startCheckWait); ; {
+		status, err := s.status(ctx, nil)
+		if err != nil {
+			return nil, err
+		}
+		if _, pending := status.RestartObstacle(name); !pending || time.Now().After(deadline) {
+			return status, nil
+		}
+		select {
+		case <-time.After(startCheckPause):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 }

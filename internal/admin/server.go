@@ -177,14 +177,17 @@ func (s *Server) drainNode(ctx context.Context, q *api.DrainRequest) (*api.Done,
 }
 
 // checkSafeToStop returns an error if stopping the named node would delay mail. The only node of a cluster may
-// stop unless that would lose an encryption key.
+// stop unless that would lose an encryption key, or it would not start again.
 func (s *Server) checkSafeToStop(ctx context.Context, name string) error {
-	status, err := s.status(ctx, nil)
+	status, err := s.statusAfterStartCheck(ctx, name)
 	if err != nil {
 		return err
 	}
 	if reason := status.KeyLoss(name); reason != "" {
 		return refused("cannot stop %s, because %s; %s", name, reason, api.KeyAdvice)
+	}
+	if reason, _ := status.RestartObstacle(name); reason != "" {
+		return refused("cannot stop %s, because %s; to stop it anyway, use --force", name, reason)
 	}
 	if len(status.Nodes) == 1 {
 		return nil

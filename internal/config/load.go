@@ -42,6 +42,9 @@ type Options struct {
 	StandIns *StandIns
 	// Stored reads the versioned files from the store, for a version other than the one in the directory.
 	Stored bool
+	// Replaced lists the absolute paths of the files and directories that are read from below the directory Copies.
+	Replaced []string
+	Copies   string
 }
 
 // LoadWith is like LoadText, with options.

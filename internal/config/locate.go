@@ -21,11 +21,27 @@ type Location struct {
 
 // Locate reads only node and admin.socket from a configuration, so that no other error in it blocks administration.
 // It never guesses the socket, because the default may be that of another node.
+// If the file is unreadable, empty or beyond repair, it uses the node's last good settings.
 func Locate(path string) (Location, error) {
+	var found Location
 	text, err := textfile.Read(path)
 	if err != nil {
-		return Location{}, fmt.Errorf("cannot read the configuration: %w", err)
+		err = fmt.Errorf("cannot read the configuration: %w", err)
+	} else {
+		found, err = locate(text, path)
 	}
+	if err == nil && len(bytes.TrimSpace(text)) > 0 {
+		return found, nil
+	}
+	name, _ := LastGoodPaths(path, "")
+	if lastGood, failure := textfile.Read(name); failure == nil {
+		return locate(lastGood, path)
+	}
+	return found, err
+}
+
+// locate implements Locate for the content of the file.
+func locate(text []byte, path string) (Location, error) {
 	f, err := Inspect(text, path, "")
 	if err != nil {
 		text = salvageLocation(text, path)

@@ -39,6 +39,8 @@ type Need struct {
 	Pushed bool
 	// Via is the file that names this one, or "" if the configuration does.
 	Via string
+	// perNode marks a client certificate or its key that is also the node's own server certificate.
+	perNode bool
 }
 
 // Needs returns everything that the configuration refers to by path, except the main file and mailboxes. It
@@ -128,6 +130,7 @@ func (f *File) resolvePaths(o Options) {
 	f.bases = map[string]string{}
 	f.stored = f.selectStoredFiles(o)
 	secretTables := f.secretTables()
+	perNode := f.reusedServerCertificates()
 	schema.Rewrite(Schema(), f, func(v schema.Value) string {
 		if !v.IsPath() {
 			return v.Text
@@ -137,11 +140,17 @@ func (f *File) resolvePaths(o Options) {
 			n := newNeed(v, shape)
 			n.Secret = n.Secret || slices.Contains(secretTables, v.Path[:max(strings.LastIndexByte(v.Path, '.'), 0)])
 			n.Local = n.Local && !f.sharesKey(v.Path)
+			n.perNode = slices.Contains(perNode, v.Path)
 			needs = append(needs, n)
 		}
 		base := f.baseOf(needs, o)
+		root := o.copyRoot(base, needs)
+		base = filepath.Join(root, base)
 		for _, n := range needs {
 			n.Path = filepath.Clean(n.Written)
+			if v.Key.Form != strict.Expression {
+				n.Path = filepath.Join(root, n.Path)
+			}
 			if !filepath.IsAbs(n.Written) {
 				n.Path = filepath.Join(base, n.Written)
 				n.Pushed = f.isInSet(n, f.PushedFiles) && (f.stored.all || f.Cluster.ManagedBy != "files")

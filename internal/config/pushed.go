@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -33,8 +34,25 @@ var overridableKeys = []string{"api.keys", "web.passwords"}
 
 // Pushable reports whether pushing a directory includes the file or directory.
 func (n Need) Pushable() bool {
-	return (n.Kind == schema.File || n.Kind == schema.Directory) && n.Key != "include" && !filepath.IsAbs(n.Written) &&
+	return (n.Kind == schema.File || n.Kind == schema.Directory) && n.Key != "include" && !filepath.IsAbs(n.Written) && !n.perNode &&
 		(!n.Local || slices.Contains(overridableKeys, n.Key))
+}
+
+// reusedServerCertificates returns the key paths of the transports' certificates and keys that are also those of a
+// node-specific server certificate. Each node has its own.
+func (f *File) reusedServerCertificates() (paths []string) {
+	own := []string{filepath.Clean(f.TLS.Key)}
+	for _, c := range f.Certificates {
+		if !f.Shares("certificates") {
+			own = append(own, filepath.Clean(c.Key))
+		}
+	}
+	for i, t := range f.Transports {
+		if t.SMTP != nil && t.SMTP.TLS.Key != "" && slices.Contains(own, filepath.Clean(t.SMTP.TLS.Key)) {
+			paths = append(paths, fmt.Sprintf("transports[%d].smtp.tls.cert", i), fmt.Sprintf("transports[%d].smtp.tls.key", i))
+		}
+	}
+	return paths
 }
 
 // checkPushedFiles validates the ID of the pushed files, and that no path leads out of them.

@@ -108,7 +108,9 @@ func (c *checker) checkRouterHosts(path string, r *Router) {
 			if n := len(h) - len("/mx"); n > 0 && strings.EqualFold(h[n:], "/mx") {
 				name = h[:n]
 			}
-			if err := value.CheckHost(name); err != nil {
+			if strings.ContainsAny(h, "“”„‘’") {
+				c.errorAt(at, strconv.Quote(h)+" is not a valid host", `replace the typographic quotes with plain ones (")`)
+			} else if err := value.CheckHost(name); err != nil {
 				c.errorAt(at, strconv.Quote(h)+" is not a valid host", err.Error())
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/config/workingcopy"
+	"quorumta/internal/system/atomicfile"
 )
 
 // checkLocally stores the files of a shared configuration, and validates it merged with this node's own settings.
@@ -30,6 +31,9 @@ func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	node, current, err := scope.Read(r.o.File)
+	if c.Author != r.o.Node.Name() {
+		node, current, err = r.readAccepted()
+	}
 	if err != nil {
 		return out, fmt.Errorf("cannot read this node's configuration file: %w", err)
 	}
@@ -67,11 +71,7 @@ func (r *Rollout) pushedPath() string { return config.CandidatePath(r.o.File) }
 
 // checkReplaceable returns an error if no file can be created next to path, after following symlinks.
 func checkReplaceable(path string) error {
-	real, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(filepath.Dir(real), ".pushed")
+	f, err := os.CreateTemp(filepath.Dir(atomicfile.Resolve(path)), ".pushed")
 	if err != nil {
 		return err
 	}

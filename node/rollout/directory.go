@@ -27,6 +27,13 @@ func (r *Rollout) installLocked(ctx context.Context, v workingcopy.Version) erro
 	defer r.switching.Store(false)
 	v.SettingsOnly = !r.unpacks()
 	v.Running = r.runningDigest()
+	r.keptEdits.Store(v.KeepEdits)
+	if v.KeepEdits {
+		return r.installFilesLocked(ctx, v)
+	}
+	if r.isRejected() {
+		return r.installOverRejectedLocked(ctx, v)
+	}
 	v.Reload = func() error { return r.o.Reload(ctx) }
 	return r.directory.Install(v)
 }
@@ -50,30 +57,36 @@ func (r *Rollout) resumeSwitch(ctx context.Context) error {
 	return r.installLocked(ctx, v)
 }
 
-// discardEdits returns this node's directory to the version that it has applied last.
+// discardEdits returns this node's directory to the version that it has applied last. Without a version, it undoes
+// only the rejected edits.
 func (r *Rollout) discardEdits(ctx context.Context) (*api.PushAnswer, error) {
+	restored, err := r.discardRejected(ctx)
+	if err != nil {
+		return nil, err
+	}
+	node := api.PushedNode{Name: r.o.Node.Name(), Active: true}
 	last := r.lastApplied()
 	x, err := r.history().find(last.Number)
 	if err != nil || last.Number == 0 {
+		if restored {
+			return &api.PushAnswer{Nodes: []api.PushedNode{node}}, nil
+		}
 		return nil, errors.New("this node has no stored configuration to return to; undo the edits by hand, or share them with quorumta apply")
 	}
 	shared, err := r.loadComplete(ctx, x)
 	if err != nil {
 		return nil, err
 	}
-	r.mu.Lock()
-	own := r.loadedOwn
-	r.mu.Unlock()
+	own, _ := r.loadedParts()
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	if !r.lastApplied().is(x) {
 		return nil, errConcurrentPush
 	}
-	unchanged := len(r.Edits().Unapplied()) == 0 && r.runningDigest() == shared.Digest && !r.fileDiffersFromRunning()
+	unchanged := !restored && len(r.Edits().Unapplied()) == 0 && r.runningDigest() == shared.Digest && !r.fileDiffersFromRunning()
 	if err := r.installLocked(ctx, workingcopy.Version{Shared: shared, Source: provenance(x), Applied: last.Digest, Discard: true, Own: own}); err != nil {
 		return nil, err
 	}
-	node := api.PushedNode{Name: r.o.Node.Name(), Active: true}
 	return &api.PushAnswer{Pushed: toAPIPushed(x), Unchanged: unchanged, Nodes: []api.PushedNode{node}}, nil
 }
 

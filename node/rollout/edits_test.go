@@ -46,6 +46,9 @@ func (s *scenario) administer() {
 
 // edit appends a line that starts with prefix to a file of n.
 func (s *scenario) edit(n *fakeNode, file, prefix string) {
+	if n.isDamaged(file) {
+		return
+	}
 	e := edit{n, file, fmt.Sprintln(prefix+editMark, len(s.steps))}
 	s.steps = append(s.steps, "edit "+file+" on "+n.name)
 	s.edits = append(s.edits, e)
@@ -77,6 +80,9 @@ func (s *scenario) checkEdits(n *fakeNode) {
 	files := readTree(filepath.Dir(n.file))
 	status := n.Own()
 	for name, want := range filesOf(s.model.current()) {
+		if n.isDamaged(name) {
+			continue
+		}
 		got, _, edited := strings.Cut(files[name], editMark)
 		if got != want || edited != slices.Contains(status.Unapplied, name) {
 			s.t.Fatalf("%s has %q in %s, want %q; it reports %+v after %q", n.name, files[name], name, want, status, s.steps)

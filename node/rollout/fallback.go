@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/config/scope"
 	"quorumta/internal/config/workingcopy"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/internal/system/textfile"
 )
 
 // Before a node writes a configuration on trial to its file, it saves the last known good one next to it, in
@@ -57,15 +58,21 @@ func readFallback(path string) (*fallback, error) {
 // LastGood returns the text that a starting node must load instead of the file at path, because that file holds
 // an unconfirmed configuration. It returns nil if the file is to be loaded, and changes nothing.
 func LastGood(path string) ([]byte, error) {
+	text, _ := textfile.Read(path) // loading the file reports the error
+	return BeforeTrial(path, text)
+}
+
+// BeforeTrial is like LastGood, but takes the content of the file from text.
+func BeforeTrial(path string, text []byte) ([]byte, error) {
 	f, err := readFallback(path)
 	if f == nil {
 		return nil, err
 	}
-	node, shared, err := scope.Read(path)
+	node, shared, err := scope.SplitFile(path, text)
 	if err != nil || shared.Digest != f.trialDigest {
 		return nil, nil // an administrator has edited the file; loading it reports any error
 	}
-	text, _ := scope.Merge(node, f.lastGood, fallbackProvenance)
+	text, _ = scope.Merge(node, f.lastGood, fallbackProvenance)
 	return text, nil
 }
 
@@ -95,7 +102,7 @@ func (r *Rollout) removeFallback() error {
 }
 
 // leaveTrial returns to the configuration in the fallback file, if there is one. It keeps a manually edited
-// file. The fallback file is deleted last, so that the steps are repeated after a crash.
+// file unless that is rejected. The fallback file is deleted last, so that the steps are repeated after a crash.
 func (r *Rollout) leaveTrial(ctx context.Context) error {
 	f, err := readFallback(r.o.File)
 	if f == nil {
@@ -103,7 +110,7 @@ func (r *Rollout) leaveTrial(ctx context.Context) error {
 	}
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	_, shared, err := scope.Read(r.o.File)
+	_, shared, err := r.readAccepted()
 	if err != nil {
 		return err
 	}

@@ -83,6 +83,11 @@ func (n *fakeNode) expectFiles(text []byte, stored bool, c int) {
 		n.c.t.Error(err)
 		return
 	}
+	n.expectNeeds(f, c)
+}
+
+// expectNeeds is like expectFiles for a decoded configuration.
+func (n *fakeNode) expectNeeds(f *config.File, c int) {
 	got := map[string]string{}
 	for _, need := range f.Needs() {
 		if content, err := os.ReadFile(need.Path); err == nil && need.Pushable() {

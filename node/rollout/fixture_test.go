@@ -20,15 +20,19 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/system/rpc"
+	"quorumta/node/internal/gate"
 )
 
 // fakeCluster runs Rollouts with real files on a real cluster map, without Raft. It needs a synctest bubble.
 type fakeCluster struct {
 	t     *testing.T
 	nodes []*fakeNode
+	// gated makes the nodes validate their files.
+	gated bool
 
 	mu       sync.Mutex // guards the rest, and the state of the nodes
 	m        control.Map
@@ -59,6 +63,9 @@ type fakeNode struct {
 	log bytes.Buffer
 	// mode holds the node's Mode, or nothing.
 	mode atomic.Value
+	// gate is set in a gated cluster, and installed is the configuration that it has chosen.
+	gate      *gate.Gate
+	installed atomic.Pointer[config.File]
 }
 
 // sharedText returns the shared part of the configuration with the number c.
@@ -69,11 +76,16 @@ func nodeText(name string) string {
 	return "node: " + name + "\ncluster: {zone: a}\nlisteners: [{name: mx, tls: offer}]\n"
 }
 
-func newFakeCluster(t *testing.T, size int) *fakeCluster {
-	c := &fakeCluster{t: t, m: control.Map{Version: 1, Level: workingCopyLevel}, contents: map[uint64][]byte{}}
+func newFakeCluster(t *testing.T, size int) *fakeCluster { return startFakeCluster(t, size, false) }
+
+func startFakeCluster(t *testing.T, size int, gated bool) *fakeCluster {
+	c := &fakeCluster{t: t, gated: gated, m: control.Map{Version: 1, Level: workingCopyLevel}, contents: map[uint64][]byte{}}
 	for i := range size {
 		n := &fakeNode{c: c, name: fmt.Sprint("n", i+1), file: filepath.Join(t.TempDir(), "quorumta.yaml"), m: c.m, changed: make(chan struct{})}
 		n.writeFile(nodeText(n.name) + sharedText(0))
+		if gated {
+			n.writeFile(n.ownText() + sharedText(0))
+		}
 		c.nodes = append(c.nodes, n)
 	}
 	for _, n := range c.nodes {
@@ -138,6 +150,7 @@ func (n *fakeNode) offerLocked(m control.Map) {
 }
 
 func (n *fakeNode) writeFile(text string) {
+	_ = os.Remove(n.file) // it may be unreadable
 	if err := os.WriteFile(n.file, []byte(text), 0o600); err != nil {
 		n.c.t.Fatal(err)
 	}
@@ -163,7 +176,10 @@ func (n *fakeNode) load(text []byte) (string, error) {
 	return shared.Digest, err
 }
 
-func (n *fakeNode) reload(context.Context) error {
+func (n *fakeNode) reload(ctx context.Context) error {
+	if n.c.gated {
+		return gatedNode{n.gate, n}.Load(ctx, nil)
+	}
 	n.step()
 	digest, err := n.load(nil)
 	n.Runs(digest, nil)
@@ -185,11 +201,10 @@ func (n *fakeNode) isUp() bool {
 // start starts the node as Serve does. It runs alone with its stored map before it reaches the others.
 func (n *fakeNode) start() {
 	n.loaded, n.handlers = nil, map[string]cluster.Handler{}
-	text, err := LastGood(n.file)
-	digest, also := n.load(text)
-	if err = errors.Join(err, also); err == nil {
+	g, digest, err := n.loadAtStart()
+	if err == nil {
 		n.Rollout, err = Open(Options{
-			Node: n, Witness: n.witness, File: n.file, Data: filepath.Dir(n.file), Reload: n.reload, Now: n.c.now,
+			Gate: g, Node: n, Witness: n.witness, File: n.file, Data: filepath.Dir(n.file), Reload: n.reload, Now: n.c.now,
 			Log:        slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{Level: slog.LevelError})),
 			Mode:       func() Mode { m, _ := n.mode.Load().(Mode); return m },
 			Check:      func(context.Context, string) Findings { n.step(); return Findings{} },
@@ -208,11 +223,32 @@ func (n *fakeNode) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = n.Run(ctx) })
+	if n.c.gated {
+		running.Go(func() {
+			n.gate.Watch(ctx, func(context.Context) error { return n.gate.Reload(gate.Polled, nil, n.install) })
+		})
+	}
 	synctest.Wait()
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	n.stop = func() { cancel(); running.Wait() }
 	n.c.publishLocked()
+}
+
+// loadAtStart loads the configuration with which the node starts. The gate is nil unless the cluster is gated.
+func (n *fakeNode) loadAtStart() (g Gate, digest string, err error) {
+	if !n.c.gated {
+		text, err := LastGood(n.file)
+		digest, also := n.load(text)
+		return nil, digest, errors.Join(err, also)
+	}
+	n.gate = n.newGate()
+	s, err := n.gate.Select()
+	if err != nil {
+		return nil, "", fmt.Errorf("%s does not start: %w", n.name, err)
+	}
+	n.gate.Started(s, slog.New(slog.DiscardHandler))
+	return gatedNode{n.gate, n}, s.File.Digest(), n.install(s.File)
 }
 
 // crash stops the node if it is running.

@@ -35,6 +35,9 @@ func (r *Rollout) guard(ctx context.Context, h *history, q *api.PushRequest, sha
 	if q.Own && q.ConfirmSeconds > 0 && r.runningFiles() == "" {
 		out.Notes = append(out.Notes, "No earlier version of the files is stored, so a rollback cannot undo the edits of keys and tables on "+r.o.Node.Name()+".")
 	}
+	if q.Own && !q.Partial && q.ConfirmSeconds == 0 && h.onTrial() && shared.Digest != h.newest.Label {
+		out.Notes = append(out.Notes, fmt.Sprintf("This change ends the trial of configuration %d. The settings of that trial that are still in the files become permanent.", h.newest.Number))
+	}
 	if len(out.Nodes) > 0 {
 		self := slices.IndexFunc(out.Nodes, func(n api.PushedNode) bool { return n.Name == r.o.Node.Name() })
 		refuse(&out.Nodes[max(self, 0)], reasons, q.Force)
@@ -122,9 +125,6 @@ func (r *Rollout) findHazards(out *checkResponse, own, current, shared scope.Par
 		if previous, err = r.inspect(version); err != nil {
 			return err
 		}
-	}
-	if previous != nil && strict {
-		out.Hazards = append(out.Hazards, truncatedTables(previous, next)...)
 	}
 	if r.o.Hazards != nil {
 		out.Hazards = append(out.Hazards, r.o.Hazards(previous, r.pushedPath())...)

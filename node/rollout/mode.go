@@ -178,7 +178,9 @@ func (s stateResponse) replaced(x cluster.Item) bool {
 func (r *Rollout) serveState(context.Context, struct{}) (stateResponse, error) {
 	last, h := r.lastApplied(), r.history() // before the digest, which a push changes first
 	s := r.state()
+	s.KeptEdits = r.keptEdits.Load() // before Switching, which a switch sets first
 	s.Switching = r.switching.Load()
+	s.Applied = last.Digest
 	if !s.Switching && r.isUnfinished() {
 		s.Stuck = s.Error != ""
 		s.Switching = !s.Stuck

@@ -16,7 +16,6 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
-	"quorumta/internal/config/scope"
 	"quorumta/internal/test/testenv"
 )
 
@@ -100,6 +99,9 @@ func (m *model) rollback() bool {
 // of the mode leave every node on the configuration that the model predicts. Whenever a node loads a configuration,
 // it has exactly the files that were pushed with it (see expectFiles). A restarting node never runs a configuration that was on trial unless the trial is
 // still open or was confirmed. No edit is lost or goes unreported (see checkEdits).
+//
+// Files also become invalid, empty or unreadable, and a node may restart after any step. It then starts with what it
+// had accepted, unless it has said beforehand that it would not start (see disturb).
 func TestHistoryMatchesModel(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(16) {
@@ -108,13 +110,19 @@ func TestHistoryMatchesModel(t *testing.T) {
 				testenv.SkipIfShort(t, "each seed takes about a second")
 			}
 			synctest.Test(t, func(t *testing.T) {
-				s := &scenario{fakeCluster: newFakeCluster(t, 3), random: rand.New(rand.NewPCG(seed, 0)), model: model{trial: none, previous: none}, confirmed: map[int]bool{0: true}}
+				s := &scenario{fakeCluster: startFakeCluster(t, 3, true), lastGood: map[*fakeNode]string{}, random: rand.New(rand.NewPCG(seed, 0)), model: model{trial: none, previous: none}, confirmed: map[int]bool{0: true}}
 				s.mode = []Mode{Unchosen, ByPush}[seed%2]
 				s.setMode(s.mode)
+				defer func() {
+					if t.Failed() {
+						t.Logf("steps: %q", s.steps)
+					}
+				}()
 				for range 40 {
 					s.administer()
 					s.step()
 					s.check()
+					s.disturb()
 				}
 				s.startAll()
 				s.check()
@@ -138,6 +146,8 @@ type scenario struct {
 	// edits lists the local edits. export is the digest of the configuration that a second administrator is editing.
 	edits  []edit
 	export string
+	// lastGood holds each node's table as it was before its latest damage.
+	lastGood map[*fakeNode]string
 }
 
 // trialSeconds is the confirmation timeout. It exceeds any run, so that only the timeout step reaches it.
@@ -270,9 +280,10 @@ func (s *scenario) replace(n *fakeNode) {
 	s.edits = slices.DeleteFunc(s.edits, func(e edit) bool { return e.node == n })
 	member, dir := s.other(n), filepath.Dir(n.file)
 	n.crash()
-	_, shared, err := scope.Read(member.file)
-	if err = errors.Join(err, os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err == nil {
-		n.writeFile(nodeText(n.name) + string(shared.Text))
+	_, shared := member.loadedParts()
+	err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700))
+	if err == nil {
+		n.writeFile(n.ownText() + string(shared.Text))
 		err = fileset.NewStore(config.PushedFilesDir(n.file)).Fetch(s.t.Context(), shared.Files, fileset.Peers{Names: []string{member.name}, Call: member.Call})
 	}
 	if err != nil {
@@ -296,7 +307,7 @@ func (s *scenario) manageByFiles(n *fakeNode) {
 	const local = 9999 // has no pushed files
 	s.setMode(ByFiles)
 	for _, x := range s.nodes {
-		x.writeFile(nodeText(x.name) + sharedText(local))
+		x.writeFile(x.ownText() + sharedText(local))
 		s.expect(x.reload(s.t.Context()), true)
 	}
 	_, err := n.Push(s.t.Context(), api.PushRequest{Text: n.prepare(1), By: "ann"})
@@ -332,9 +343,10 @@ func (s *scenario) check() {
 			continue
 		}
 		s.checkEdits(n)
+		s.checkDamage(n)
 		file, _ := os.ReadFile(n.file)
 		_, err := os.Stat(n.file + FallbackSuffix)
-		if !strings.Contains(string(file), sharedText(want)) || (err == nil) != (s.model.trial != none) || !n.CaughtUp() {
+		if (!strings.Contains(string(file), sharedText(want)) && !n.isDamaged(fileset.MainFile)) || (err == nil) != (s.model.trial != none) || !n.CaughtUp() {
 			s.t.Fatalf("%s: fallback error %v, caught up %v, file:\n%s\nmodel %+v after %q", n.name, err, n.CaughtUp(), file, s.model, s.steps)
 		}
 		if got := len(n.List()); got != min(s.model.stored, retainedConfigs) {

@@ -29,6 +29,8 @@ type (
 		Text []byte `json:"text"`
 		// Strict adds the checks that deployments have never had to pass.
 		Strict bool `json:"strict,omitempty"`
+		// Author names the node from whose directory Text comes, if any. The others leave out their rejected edits.
+		Author string `json:"author,omitempty"`
 	}
 	checkResponse struct {
 		Said  []string `json:"said"`
@@ -48,6 +50,9 @@ type (
 		// Switching means that the node is still updating its directory, and Stuck that Error prevents this.
 		Switching bool `json:"switching,omitempty"`
 		Stuck     bool `json:"stuck,omitempty"`
+		// Applied is the digest of the last version installed, and KeptEdits is set if that has left edited settings.
+		Applied   string `json:"applied,omitempty"`
+		KeptEdits bool   `json:"kept_edits,omitempty"`
 	}
 )
 
@@ -108,7 +113,11 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 		return nil, err
 	}
 	isApply := q.Own && q.Interactive
-	out := &api.PushAnswer{Nodes: r.checkOnMembers(ctx, checkRequest{shared.Text, isApply}, q.Force)}
+	request := checkRequest{Text: shared.Text, Strict: isApply}
+	if q.Own && !q.Partial {
+		request.Author = r.o.Node.Name()
+	}
+	out := &api.PushAnswer{Nodes: r.checkOnMembers(ctx, request, q.Force)}
 	if out.Notes, err = r.omissions(node, shared, pushKind{reloads: isApply, trial: q.ConfirmSeconds > 0}); err != nil {
 		return nil, err
 	}
@@ -124,7 +133,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 	} else if err != nil {
 		return nil, err
 	}
-	r.awaitApplied(ctx, out)
+	r.awaitApplied(ctx, out, q.Partial)
 	if u := r.Unconfirmed(); u != nil && u.Number == out.Pushed.Number {
 		out.Unconfirmed = u
 	}
@@ -168,14 +177,14 @@ func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest,
 	case h.newest.Number != before:
 		return cluster.ErrVersionConflict
 	case !h.onTrial(), open && x.Label == h.newest.Label:
-	case open && q.ConfirmSeconds > 0:
+	case open && q.ConfirmSeconds > 0, q.Partial: // a partial change is built on the configuration on trial
 		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", before)
 	default:
 		if h, err = r.endTrial(ctx, h, q.By+" replaced it"); err != nil {
 			return err
 		}
 	}
-	if x.Label == h.newest.Label && !h.outdated && (r.reapplyOnMembers(ctx, x.Label, out.Nodes) || h.onTrial()) {
+	if x.Label == h.newest.Label && (q.Partial || (!h.outdated && (r.reapplyOnMembers(ctx, x.Label, out.Nodes) || h.onTrial()))) {
 		out.Pushed, out.Unchanged = toAPIPushed(h.newest), h.newest.Number == before
 		return nil
 	}
@@ -263,12 +272,14 @@ func (r *Rollout) checkOnMembers(ctx context.Context, q checkRequest, force bool
 }
 
 // awaitApplied waits until the responsive members run the configuration out.Pushed. A later push or
-// applyTimeout ends the wait.
-func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer) {
+// applyTimeout ends the wait. Unless the push is partial, it makes the members replace the edited settings
+// that they have kept.
+func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer, partial bool) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
+	asked := map[string]bool{}
 	for {
 		waits := false
 		for i := range out.Nodes {
@@ -277,7 +288,12 @@ func (r *Rollout) awaitApplied(ctx context.Context, out *api.PushAnswer) {
 				continue
 			}
 			s, err := methodState.Call(ctx, r.o.Node.Call, n.Name, struct{}{})
-			n.Active = err == nil && s.Digest == out.Pushed.Digest && !s.Switching
+			installed := s.Applied == out.Pushed.Digest
+			n.Active = err == nil && !s.Switching && ((s.Digest == out.Pushed.Digest && !s.KeptEdits) || (partial && installed))
+			if installed && s.KeptEdits && !partial && !asked[n.Name] {
+				_, err := methodReapply.Call(ctx, r.o.Node.Call, n.Name, struct{}{})
+				asked[n.Name] = err == nil
+			}
 			n.Error = s.Error
 			if n.Active && !s.Stuck {
 				n.Error = ""

@@ -51,7 +51,7 @@ const (
 	startupPeriod = 30 * time.Second
 )
 
-// Options configures a Rollout. All fields are required, except Inventory, Hazards, Mode, Blocked, Unreachable and the last two.
+// Options configures a Rollout. All fields are required, except Gate, Inventory, Hazards, Mode, Blocked, Unreachable and the last two.
 type Options struct {
 	Node Cluster
 	// File is the configuration file, and Data the data directory.
@@ -67,6 +67,8 @@ type Options struct {
 	Hazards func(previous *config.File, path string) []string
 	// Reload reloads the file. After an error the node keeps the old configuration.
 	Reload func(ctx context.Context) error
+	// Gate is the node's validation of its own files.
+	Gate Gate
 	// Mode returns the mode in the configuration that the node has loaded last.
 	Mode func() Mode
 	// Reloadable reports whether a reload applies a change to a key.
@@ -114,6 +116,8 @@ type Rollout struct {
 	// directory is changed only with writing held. switching is set meanwhile.
 	directory *workingcopy.Copy
 	switching atomic.Bool
+	// keptEdits is set if the latest switch has left edited settings in the file.
+	keptEdits atomic.Bool
 	// reapply asks Run to apply the newest configuration even if it has done so before.
 	reapply  chan struct{}
 	caughtUp atomic.Bool
@@ -149,7 +153,7 @@ func Open(o Options, digest string) (*Rollout, error) {
 // readStarted reads the configuration with which the node has started. After an error, only its digest is known.
 func (r *Rollout) readStarted(digest string) error {
 	r.running = scope.Part{Digest: digest}
-	node, shared, err := scope.Read(r.o.File)
+	node, shared, err := r.readLoaded()
 	if err != nil {
 		return err
 	}
@@ -176,7 +180,7 @@ func (r *Rollout) register() {
 // Runs records the digest of the configuration that has just been loaded from the file, and the changed keys
 // that need a restart.
 func (r *Rollout) Runs(digest string, restart []string) {
-	node, shared, err := scope.Read(r.o.File)
+	node, shared, err := r.readLoaded()
 	if err != nil || shared.Digest != digest {
 		shared = scope.Part{Digest: digest}
 	}
@@ -320,7 +324,7 @@ func (r *Rollout) reconcile(ctx context.Context, h *history, synced, open, force
 		due, err = r.shouldApply(ctx, h, last, synced)
 	}
 	if due && err == nil {
-		err = r.apply(ctx, h.newest, last)
+		err = r.apply(ctx, h.newest, last, force || stuck || h.onTrial())
 	}
 	if err != nil {
 		return err
@@ -339,8 +343,8 @@ type appliedRecord struct {
 	Digest string `json:"digest"`
 }
 
-// apply writes and loads the configuration x.
-func (r *Rollout) apply(ctx context.Context, x cluster.Item, last appliedRecord) error {
+// apply writes and loads the configuration x. overwrite replaces edited settings even if x changes only files.
+func (r *Rollout) apply(ctx context.Context, x cluster.Item, last appliedRecord, overwrite bool) error {
 	shared, err := r.loadComplete(ctx, x)
 	if err != nil {
 		return err
@@ -348,7 +352,8 @@ func (r *Rollout) apply(ctx context.Context, x cluster.Item, last appliedRecord)
 	r.summarize(ctx, r.history(), x)
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	err = r.installLocked(ctx, workingcopy.Version{Shared: shared, Source: provenance(x), Applied: last.Digest})
+	keep := !overwrite && shared.Digest != last.Digest && r.canKeepEdits(shared)
+	err = r.installLocked(ctx, workingcopy.Version{Shared: shared, Source: provenance(x), Applied: last.Digest, KeepEdits: keep})
 	if err == nil {
 		err = r.recordApplied(appliedRecord{x.Number, x.Hash, shared.Digest})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
 	"quorumta/node/internal/credential"
@@ -97,14 +98,34 @@ func (r *Rollout) guardUsers(ctx context.Context, h *history, q *api.PushRequest
 	})
 	if len(revived) > 0 {
 		reasons = append(reasons, "this configuration restores the revoked credentials of "+credential.Names(revived)+"; --keep-users keeps the current ones")
-		if q.Own && !q.Force && r.unpacks() && r.mode() != ByPush {
-			notes = append(notes, fmt.Sprintf("%s already uses the edited file, so %s CAN LOG IN on this node until you run quorumta apply --discard.", r.o.Node.Name(), credential.Names(revived)))
-		}
 	}
 	if q.Own && !r.unpacks() && r.runningFiles() != "" && len(c.before.Accounts().Without(c.after.Accounts())) > 0 {
 		reasons = append(reasons, "the node's directory lacks users that the cluster has, and may be out of date; --keep-users keeps them")
 	}
-	return append(credential.Describe(c.before, c.after), notes...), reasons
+	return credential.Describe(c.before, c.after), reasons
+}
+
+// RevokedUsers returns the users whose credentials in the files of f have been revoked, as far as this node knows.
+func (r *Rollout) RevokedUsers(f *config.File) (users []string) {
+	item := r.o.Node.Map().Newest(revokedItem)
+	if item.Number == 0 || r.o.Witness || f.PushedFiles == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), surveyTimeout)
+	defer cancel()
+	content, err := r.o.Node.Content(ctx, item)
+	files, also := credential.Read(f)
+	if err != nil || also != nil {
+		return nil // holding the files back would also hold back the removal of a user
+	}
+	revoked := slices.Sorted(strings.FieldsSeq(string(content)))
+	key := r.files.Key(f.PushedFiles)
+	for _, x := range files.Without(nil) {
+		if _, found := slices.BinarySearch(revoked, x.Fingerprint(key)); found {
+			users = append(users, x.User)
+		}
+	}
+	return users
 }
 
 // recordRevocations stores the credentials that a version removes from its files, together with all earlier ones of

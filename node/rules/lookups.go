@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/delivery/route"
 	"quorumta/internal/config"
@@ -37,6 +38,9 @@ type Directories struct {
 	changes      tableChanges
 	// active holds the lookups of the running configuration, by name.
 	active atomic.Pointer[map[string]*Table]
+	// admit and rejected are set by Guard.
+	admit    func(path string) error
+	rejected func(table string) bool
 }
 
 type directory struct {
@@ -64,6 +68,28 @@ func NewDirectories(meter metric.Meter) (*Directories, error) {
 	opens, third := meter.Int64Gauge("quorumta_table_refusals_skipped",
 		metric.WithDescription("1 if a table has invalid lines that appear to be reject or exclusion entries; by table"))
 	return &Directories{queries: queries, stale: stale, opens: opens, open: map[string]directory{}}, errors.Join(err, more, third)
+}
+
+// Guard leaves the decision about changed table files to the node's validation. admit returns an error if a file must
+// not be loaded, and rejected reports this for a table such as "nets.trusted". It must precede Open.
+func (d *Directories) Guard(admit func(path string) error, rejected func(table string) bool) {
+	d.admit = admit
+	d.rejected = rejected
+}
+
+// isRejected reports whether the file of a table has a rejected edit.
+func (d *Directories) isRejected(name string) bool { return d.rejected != nil && d.rejected(name) }
+
+// ForDryRun returns Directories that reuse the unchanged table files of d, which can be large. What they open must be
+// discarded.
+func (d *Directories) ForDryRun() *Directories {
+	shared := map[string]directory{}
+	for name, x := range d.open {
+		if _, isFile := x.table.Here.(*table.File); isFile {
+			shared[name] = x
+		}
+	}
+	return &Directories{queries: noop.Int64Counter{}, open: shared}
 }
 
 // Probe checks the server of the named SQL or LDAP lookup. A local table always passes.
@@ -207,10 +233,10 @@ func (d *Directories) openTable(key string, l lookups.Lookup, single bool) (dire
 	x := directory{settings: l}
 	old, open := d.open[key]
 	if l.Local() {
-		if open && reflect.DeepEqual(old.settings, l) && old.table.Here.Fresh() {
+		if open && reflect.DeepEqual(old.settings, l) && (old.table.Here.Fresh() || d.isRejected(key)) {
 			return old, nil
 		}
-		t, err := openLocalTable(&l, single)
+		t, err := openGuardedTable(&l, single, d.admit)
 		if err != nil {
 			return x, err
 		}

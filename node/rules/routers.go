@@ -2,6 +2,7 @@ package rules
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -191,7 +192,26 @@ func aliasWarnings(f *config.File, owners bool) []string {
 			for _, warning := range table.Warnings(!owners || r.ErrorsTo != nil) {
 				out = append(out, path+":"+warning.String())
 			}
+			if key, line := firstForeignAlias(f, &r, table); owners && key != "" {
+				out = append(out, fmt.Sprintf("%s:%d: router %s uses %s only if its domain is the host name of a node; other domains need their own redirect router", path, line, r.Name, key))
+			}
 		}
 	}
 	return withoutRepeats(out)
+}
+
+// firstForeignAlias returns the first entry for another domain than this node's host name, if r handles only the
+// nodes' host names. Otherwise key is "".
+func firstForeignAlias(f *config.File, r *config.Router, table *aliases.Table) (key string, line int) {
+	if strings.TrimSpace(r.If) != "rcpt.domain in hostnames" || r.Redirect.Key != "" {
+		return "", 0
+	}
+	for name, e := range table.All {
+		_, domain, qualified := strings.Cut(name, "@")
+		if qualified && domain != "localhost" && !strings.EqualFold(domain, f.Hostname) && (key == "" || e.Line < line) {
+			key = name
+			line = e.Line
+		}
+	}
+	return key, line
 }

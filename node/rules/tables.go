@@ -119,13 +119,12 @@ func toAliasSyntax(text string) string {
 // openLocalTable opens a table in a file, a directory or inline pairs. With single, each line of the file is
 // an entry.
 func openLocalTable(l *lookups.Lookup, single bool) (table.Table, error) {
-	o := table.Options{Tag: l.Tag, Subdomains: l.Subdomains, Find: l.Find, Single: single}
-	switch l.Form {
-	case "nets":
-		o.Form = table.Nets
-	case "patterns":
-		o.Form = table.Patterns
-	}
+	return openGuardedTable(l, single, nil)
+}
+
+// openGuardedTable is like openLocalTable, with a value for table.Options.Admit.
+func openGuardedTable(l *lookups.Lookup, single bool, admit func(path string) error) (table.Table, error) {
+	o := table.Options{Form: table.FormNamed(l.Form), Tag: l.Tag, Subdomains: l.Subdomains, Find: l.Find, Single: single, Admit: admit}
 	switch {
 	case l.Dir != "":
 		return table.OpenDir(l.Dir)
@@ -280,6 +279,18 @@ func (d *Directories) Watch(ctx context.Context, log *slog.Logger) error {
 				}
 				d.pollTable(ctx, w, seen[w.name], log)
 			}
+			d.forgetRemoved(ctx, seen, *list)
+		}
+	}
+}
+
+// forgetRemoved ends the alert about each rejected table that the configuration no longer has.
+func (d *Directories) forgetRemoved(ctx context.Context, seen map[string]*tableStatus, watched []namedTable) {
+	for name, last := range seen {
+		if last.stale && !slices.ContainsFunc(watched, func(w namedTable) bool { return w.name == name }) {
+			last.stale = false
+			d.changes.rejected.Delete(name)
+			d.stale.Record(ctx, 0, metric.WithAttributes(attribute.String("table", name)))
 		}
 	}
 }
@@ -300,9 +311,12 @@ func (d *Directories) pollTable(ctx context.Context, w namedTable, last *tableSt
 		defer func() { d.changes.markChanged(time.Now()) }() // loading takes time
 	}
 	if err := w.table.Poll(); err != nil {
-		log.ErrorContext(ctx, "changed table file failed validation; using the previous version until the file is fixed or SIGHUP forces a reload", "table", w.name, "error", err)
+		log.ErrorContext(ctx, "changed table file failed validation; using the previous version until the file is fixed", "table", w.name, "error", err)
 		last.stale = true
 		d.changes.rejected.Store(w.name, true)
+		d.stale.Record(ctx, 1, name)
+	} else if d.isRejected(w.name) { // the table may read the last good copy of its file
+		last.stale = true
 		d.stale.Record(ctx, 1, name)
 	} else if last.stale && w.table.Fresh() {
 		log.InfoContext(ctx, "table reloaded and up to date again", "table", w.name)

@@ -26,7 +26,7 @@ type ApplyCommand struct {
 	Check     bool     `help:"Show the changes and validate them on all nodes, but apply nothing." xor:"action"`
 	Since     string   `help:"Apply nothing, but replay the mail received since this time, such as 24h, and report what would be handled differently." placeholder:"TIME" xor:"action"`
 	Confirm   string   `help:"Roll back automatically if mail starts to fail, or unless you run \"cluster config confirm\" within this time, such as 10m." placeholder:"DURATION" xor:"action"`
-	Discard   bool     `help:"Move this node's edits to the directory saved-edits, and return to the cluster's configuration." xor:"action"`
+	Discard   bool     `help:"Move this node's edits to the directory saved-edits, and return to the cluster's configuration. This also works while the node is down." xor:"action"`
 	KeepUsers bool     `help:"Keep the cluster's current password files and API keys."`
 	Force     bool     `help:"Proceed even if a safety check objects, for example because the change undoes a newer one, restores a removed user or removes a signing key."`
 	JSON      bool     `help:"Print the output as JSON." name:"json"`
@@ -64,7 +64,7 @@ func (c *ApplyCommand) Run(ctx context.Context, s console.Streams) error {
 	standalone = standalone && c.Confirm == "" // a trial needs a stored version
 	var shared scope.Part
 	if standalone {
-		q.Text, shared, err = readConfig(main)
+		shared, err = c.readStandalone(main, &q)
 	} else {
 		shared, err = c.upload(ctx, client, s, main, &q)
 	}
@@ -81,13 +81,23 @@ func (c *ApplyCommand) Run(ctx context.Context, s console.Streams) error {
 		}
 		fmt.Fprint(s.Out, d.Diff)
 	}
+	current := hasGate(ctx, client, main)
+	reload := api.ReloadRequest{Force: c.Force && current}
+	q.Partial = current && len(c.Files) > 0 && !standalone
 	if standalone && !c.Check {
-		return validateAndReload(ctx, t, s, q, shared)
+		err = validateAndReload(ctx, client, &settings.ReloadCommand{Target: *t, Force: reload.Force}, s, q, shared)
+	} else if _, err = push(ctx, t, s, q, shared); err == nil && !c.Check && len(c.Files) == 0 {
+		err = reloadOwn(ctx, client, s, reload)
 	}
-	if _, err := push(ctx, t, s, q, shared); err != nil || c.Check || len(c.Files) > 0 {
-		return err
+	if err == nil && !c.Check && !c.JSON && len(c.Files) == 0 && hasQueuedMail(ctx, client) {
+		fmt.Fprintln(s.Out, "deferred mail keeps its retry schedule; if this change repairs its route, see quorumta queue retry")
 	}
-	reloaded, err := client.Reload(ctx) // for the node-specific settings
+	return err
+}
+
+// reloadOwn applies the node-specific settings after a push.
+func reloadOwn(ctx context.Context, client *api.Client, s console.Streams, q api.ReloadRequest) error {
+	reloaded, err := client.ReloadWith(ctx, q)
 	if err == nil && reloaded.EncryptionError != "" {
 		err = errors.New(reloaded.EncryptionError)
 	}
@@ -130,6 +140,9 @@ func (c *ApplyCommand) upload(ctx context.Context, client *api.Client, s console
 	}
 	q.Bases = base.Digests
 	q.Text, shared, err = uploadDirectory(ctx, client, s, main, func(dir *fileset.Directory) error {
+		if len(c.Files) == 0 {
+			dir.Notes = append(dir.Notes, unsharedNotes(dir.Config())...)
+		}
 		if err := settings.PrepareOwn(ctx, client, dir, !c.Check && c.Since == ""); err != nil || len(c.Files) == 0 {
 			return err
 		}
@@ -173,20 +186,36 @@ func (c *ApplyCommand) restrict(dir *fileset.Directory, state *config.DirectoryS
 	return dir.Restrict(stored, names)
 }
 
-// discard implements --discard.
-func (c *ApplyCommand) discard(ctx context.Context, t *console.Target, s console.Streams) error {
-	if len(c.Files) > 0 {
-		return console.UsageError{Text: "--discard sets all edits aside, and takes no file names"}
+// gateLevel is the first format version whose nodes accept forced reloads and partial pushes.
+const gateLevel = 13
+
+// hasGate reports whether the node with the configuration file main supports gateLevel. After a package upgrade, it may
+// be older than this command.
+func hasGate(ctx context.Context, client *api.Client, main string) bool {
+	u, err := client.Upgrade(ctx)
+	if err != nil {
+		return true // an older node then refuses the request
 	}
-	_, err := push(ctx, t, s, api.PushRequest{Discard: true, By: console.Whoami()}, scope.Part{})
-	return err
+	local, _ := config.Locate(main) // without a name, all members must support it
+	return u.Ready >= gateLevel || slices.ContainsFunc(u.Members, func(m api.Release) bool { return m.Node == local.Node && m.Level >= gateLevel })
+}
+
+// readStandalone reads the configuration file of a node that keeps no versions, and completes q.
+func (c *ApplyCommand) readStandalone(main string, q *api.PushRequest) (shared scope.Part, err error) {
+	if !c.Check && c.Since == "" {
+		if err := fileset.GiveReferencedToNode(main); err != nil {
+			return shared, err
+		}
+	}
+	q.Text, shared, err = readConfig(main)
+	return shared, err
 }
 
 // validateAndReload applies the files of a node that keeps no versions, after the checks of the push q.
-func validateAndReload(ctx context.Context, t *console.Target, s console.Streams, q api.PushRequest, shared scope.Part) error {
+func validateAndReload(ctx context.Context, client *api.Client, reload *settings.ReloadCommand, s console.Streams, q api.PushRequest, shared scope.Part) error {
 	var verdict bytes.Buffer
 	q.Check = true
-	done, err := push(ctx, t, console.Streams{Out: &verdict, Err: s.Err}, q, shared)
+	done, err := push(ctx, &reload.Target, console.Streams{Out: &verdict, Err: s.Err}, q, shared)
 	if err != nil {
 		_, _ = verdict.WriteTo(s.Out) // err matters more
 		return err
@@ -194,5 +223,12 @@ func validateAndReload(ctx context.Context, t *console.Target, s console.Streams
 	if !q.Force && slices.ContainsFunc(done.Nodes, func(n api.PushedNode) bool { return n.StopsMail != "" }) {
 		return errors.New(stopsMailText)
 	}
-	return (&settings.ReloadCommand{Target: *t}).Run(ctx, s)
+	before, _ := client.Status(ctx) // without it, every failure counts as new
+	if err := reload.Run(ctx, s); err != nil {
+		return err
+	}
+	for _, note := range hopNotes(ctx, client, before, false) {
+		fmt.Fprintln(s.Err, console.OneLine(note))
+	}
+	return nil
 }

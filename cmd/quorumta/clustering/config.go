@@ -183,12 +183,15 @@ func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushR
 	var response *api.PushAnswer
 	whole := true
 	request := func(client *api.Client, ctx context.Context) (*pushResult, error) {
-		before, _ := client.Status(ctx) // only for the count; the push reports errors
+		before, _ := client.Status(ctx) // only for comparison; the push reports errors
 		done, err := client.Push(ctx, q)
 		if err != nil {
 			return nil, err
 		}
 		response = done
+		if done.Pushed.Number != 0 && !done.Unchanged && !q.Discard {
+			done.Notes = append(done.Notes, hopNotes(ctx, client, before, q.Partial)...)
+		}
 		addEdits(ctx, client, done)
 		for i, n := range done.Nodes {
 			for j, line := range n.Output {
@@ -241,6 +244,8 @@ func pushEffect(before *api.Status, done *api.PushAnswer, q api.PushRequest) con
 		return console.Skipped("the configuration is invalid")
 	case q.Check:
 		return console.Skipped("the configuration was only validated")
+	case q.Discard && !done.Unchanged:
+		return console.EffectIf(true)
 	case done.Pushed.Number == 0 && !done.Unchanged:
 		return console.Skipped("the configuration was rejected")
 	}
@@ -285,7 +290,7 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 	}
 	switch {
 	case invalid && q.Interactive:
-		fmt.Fprintln(s.Err, "nothing was applied because of the errors above; this node may already be using edited keys and tables, so correct them or run quorumta apply --discard")
+		fmt.Fprintln(s.Err, "nothing was applied because of the errors above; correct them or run quorumta apply --discard")
 		return nil
 	case invalid:
 		fmt.Fprintln(s.Err, "the push was rejected because of the errors above; all nodes keep their current configuration")
@@ -313,6 +318,8 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 		switch {
 		case n.Down && done.Unchanged:
 			fmt.Fprintf(s.Err, "%s is not responding; if its file was edited locally, repeat this command when it returns\n", n.Name)
+		case n.Active && done.Pushed.Number == 0:
+			fmt.Fprintf(s.Out, "%s has set its rejected edits aside\n", n.Name)
 		case n.Active:
 			fmt.Fprintf(s.Out, "%s runs configuration %d\n", n.Name, done.Pushed.Number)
 		case n.Down:

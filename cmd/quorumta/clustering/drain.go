@@ -3,13 +3,9 @@ package clustering
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"net"
 	"slices"
-	"syscall"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
@@ -20,7 +16,7 @@ import (
 type drainCmd struct {
 	console.Target
 	Node   string        `arg:"" help:"Name of the node to shut down gracefully."`
-	Force  bool          `help:"Shut down the node even if the remaining nodes would be unable to accept or deliver some mail."`
+	Force  bool          `help:"Shut down the node even if the remaining nodes would be unable to accept or deliver some mail, or if it would not start again."`
 	Wait   time.Duration `help:"Maximum time to wait for the node to exit; 0 returns immediately." default:"2m"`
 	Ensure bool          `help:"Succeed without a change if the node is already draining, or if it is down."`
 }
@@ -100,14 +96,7 @@ func (c *drainCmd) isStoppedLocalNode(ctx context.Context) bool {
 		return false
 	}
 	f, err := config.Locate(cmp.Or(c.Config, console.DefaultConfig))
-	if err != nil || f.Node != c.Node {
-		return false
-	}
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", f.Socket)
-	if err == nil {
-		_ = conn.Close()
-	}
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)
+	return err == nil && f.Node == c.Node && isStopped(ctx, f)
 }
 
 // awaitExit waits up to --wait for the draining node to exit.

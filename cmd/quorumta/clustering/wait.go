@@ -16,7 +16,7 @@ type waitCmd struct {
 	console.Target
 	Node  string        `arg:"" optional:"" help:"Name of the node. Default: all nodes."`
 	Local bool          `help:"Wait only for the node that the configuration file belongs to."`
-	Spare bool          `help:"Also wait until the node can be stopped without delaying mail. The only node of a cluster can be stopped unless it has an encryption key only in memory."`
+	Spare bool          `help:"Also wait until the node can be stopped without delaying mail, and would start again with its files and keys. For the only node of a cluster, only the latter counts."`
 	Wait  time.Duration `help:"Maximum time to wait. Afterward, the command exits with status 75." default:"5m"`
 }
 
@@ -115,6 +115,9 @@ func (c *waitCmd) obstacle(status *api.Status, goal api.CatchUpGoal) string {
 		}
 		if loss := status.KeyLoss(n.Name); c.Spare && loss != "" {
 			return n.Name + " cannot be stopped, because " + loss + "; " + api.KeyAdvice
+		}
+		if reason, _ := status.RestartObstacle(n.Name); c.Spare && reason != "" {
+			return n.Name + " cannot be stopped, because " + reason
 		}
 		if impact := status.StopImpact(n.Name); c.Spare && impact != "" && len(status.Nodes) > 1 {
 			return n.Name + " cannot be stopped, because " + impact

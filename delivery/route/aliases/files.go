@@ -37,6 +37,9 @@ type Files struct {
 	Now func() time.Time
 	// Told, if set, receives the problems found when a file is loaded.
 	Told func(path string, errs []LineProblem)
+	// Admit, if set, returns an error if a changed alias file must not replace its loaded version. Alias files then
+	// stay cached until Evict is called.
+	Admit func(path string) error
 
 	mu    sync.Mutex
 	known map[fileKey]*file
@@ -58,6 +61,8 @@ type file struct {
 	text     string // content of an included file
 	// replaced is when this version replaced an older one, or zero.
 	replaced time.Time
+	// rejected is the stamp of a later version that was not admitted. Files.mu guards it.
+	rejected filestamp.Stamp
 }
 
 // Lookup returns the entry for the first of keys that the file contains. The keys must be normalized with
@@ -98,16 +103,16 @@ func (f *Files) Table(path string) (*Table, error) {
 // disk or has been reloaded since then.
 func (f *Files) Changing(since time.Time) bool {
 	f.mu.Lock()
-	used := map[string]*file{}
+	used := map[string]file{}
 	for u, x := range f.known {
 		if !u.list && !x.lastUsed.Before(since) {
-			used[u.path] = x
+			used[u.path] = *x
 		}
 	}
 	f.mu.Unlock()
 	for path, x := range used {
 		stamp, err := filestamp.Stat(path)
-		if (!x.replaced.IsZero() && !x.replaced.Before(since)) || (err == nil && stamp != x.stamp) {
+		if (!x.replaced.IsZero() && !x.replaced.Before(since)) || (err == nil && stamp != x.stamp && stamp != x.rejected) {
 			return true
 		}
 	}
@@ -267,7 +272,7 @@ func (f *Files) storeLocked(u fileKey, x *file) {
 		x.replaced = now
 	}
 	for other, known := range f.known {
-		if now.Sub(known.lastUsed) > unusedTTL {
+		if now.Sub(known.lastUsed) > unusedTTL && (other.list || f.Admit == nil) {
 			delete(f.known, other)
 		}
 	}
@@ -276,6 +281,12 @@ func (f *Files) storeLocked(u fileKey, x *file) {
 
 // read loads and parses a file. before is the previous version, or nil.
 func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
+	if before != nil && !u.list && f.Admit != nil && f.Admit(u.path) != nil {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		before.rejected = filestamp.Of(info)
+		return before, nil
+	}
 	text, err := os.ReadFile(u.path)
 	if err != nil {
 		return nil, err

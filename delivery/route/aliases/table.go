@@ -27,6 +27,8 @@ type Table struct {
 	index []indexEntry
 	// invalidLines counts the invalid lines.
 	invalidLines int
+	// unparsable holds the line of each entry whose items are invalid, by its key.
+	unparsable map[string]int
 }
 
 // indexEntry is an index entry: the hash of a key and the entry's offset and line.
@@ -46,7 +48,7 @@ func (f LineProblem) String() string { return fmt.Sprintf("%d: %s", f.Line, f.Wh
 
 // ParseTable parses an alias file. Invalid lines are skipped and returned as faults.
 func ParseTable(text string) (*Table, []LineProblem) {
-	t := &Table{text: text, seed: maphash.MakeSeed()}
+	t := &Table{text: text, seed: maphash.MakeSeed(), unparsable: map[string]int{}}
 	var errs []LineProblem
 	report := func(line int, msg string) { errs = append(errs, LineProblem{line, msg}) }
 	reportInvalid := func(line int, msg string) {
@@ -67,6 +69,7 @@ func ParseTable(text string) (*Table, []LineProblem) {
 		t.index = append(t.index, indexEntry{maphash.String(t.seed, key), uint32(at), uint32(line)})
 		if parsed, err := Parse(items); err != nil {
 			report(line, err.Error()) // mail to this alias is deferred
+			t.unparsable[strings.Clone(key)] = line
 		} else if slices.ContainsFunc(parsed, isQuotedList) {
 			report(line, "a quoted list of addresses counts as one address; remove the quotes")
 		}
@@ -85,6 +88,12 @@ func ParseTable(text string) (*Table, []LineProblem) {
 	}
 	sortByLine(errs)
 	return t, errs
+}
+
+// Census returns the number of entries and of skipped lines, and the line of each alias whose mail is deferred because
+// its items are invalid. The caller must not change the map.
+func (t *Table) Census() (entries, skipped int, deferred map[string]int) {
+	return len(t.index), t.invalidLines, t.unparsable
 }
 
 // isQuotedList reports whether an item looks like several addresses that a spreadsheet has quoted as one cell.

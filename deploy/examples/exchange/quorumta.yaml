@@ -4,7 +4,7 @@
 #   ad-ca.pem      the CA that issued the domain controllers' certificates
 #   ad.password    the password of an ordinary domain account (mode 0600)
 #   connector.pem  a certificate from a public CA that the Microsoft 365 connector names
-#   connector.key  its private key (mode 0600)
+#   connector.key  its private key (mode 0600); in a cluster, install and renew both on every node
 #
 # To generate the keys, run:
 # quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta

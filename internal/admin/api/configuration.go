@@ -24,6 +24,10 @@ type Configuration struct {
 	ManagedBy string `json:"managed_by,omitempty"`
 	// NoPushes means that the node is a witness that gets no pushes, because encryption is on.
 	NoPushes bool `json:"no_pushes,omitempty"`
+	// FailingHops holds the error of each next hop whose check fails. CheckingHops means that the check with the
+	// running configuration has not finished.
+	FailingHops  map[string]string `json:"failing_hops,omitempty"`
+	CheckingHops bool              `json:"checking_hops,omitempty"`
 	Edits
 }
 
@@ -66,6 +70,8 @@ type PushRequest struct {
 	Own bool `json:"own,omitempty"`
 	// Interactive marks a single change, as opposed to a deployment. The credentials that it removes are revoked.
 	Interactive bool `json:"interactive,omitempty"`
+	// Partial marks a change of single files, which must neither end a trial nor replace edits of other files.
+	Partial bool `json:"partial,omitempty"`
 	// KeepUsers keeps the current content of the files with passwords and API keys.
 	KeepUsers bool `json:"keep_users,omitempty"`
 	// Discard pushes nothing, and sets the edits in the receiving node's directory aside.

@@ -12,6 +12,17 @@ type Edits struct {
 	SavedEdits []string `json:"saved_edits,omitempty"`
 	// Ignored explains which files have no effect, one sentence each.
 	Ignored []string `json:"ignored,omitempty"`
+	// Rejected lists the first of the edits that have failed validation. The node uses their last good versions.
+	Rejected []RejectedEdit `json:"rejected,omitempty"`
+	// StartError is why the node would not start again. StartUnchecked means that files have changed since that check.
+	StartError     string `json:"start_error,omitempty"`
+	StartUnchecked bool   `json:"start_unchecked,omitempty"`
+}
+
+// RejectedEdit is an edit that is not in effect.
+type RejectedEdit struct {
+	File   string `json:"file"`
+	Reason string `json:"reason"`
 }
 
 // maxEdits limits Edits.Unapplied.
@@ -19,11 +30,17 @@ const maxEdits = 50
 
 // NewEdits returns Edits of a limited size.
 func NewEdits(unapplied, saved, ignored []string) Edits {
-	return Edits{unapplied[:min(len(unapplied), maxEdits)], saved, ignored}
+	return Edits{Unapplied: unapplied[:min(len(unapplied), maxEdits)], SavedEdits: saved, Ignored: ignored}
 }
 
 // Warnings describes the edits and what to do about them.
 func (e Edits) Warnings() (lines []string) {
+	if e.StartError != "" {
+		lines = append(lines, "it WOULD NOT START again: "+e.StartError)
+	}
+	for _, x := range e.Rejected {
+		lines = append(lines, "an edit was rejected, and the node uses the last good version of "+x.File+": "+x.Reason)
+	}
 	if len(e.Unapplied) > 0 {
 		lines = append(lines, "edits not applied to the cluster: "+strings.Join(e.Unapplied, ", ")+"; run quorumta apply on this node, or quorumta apply --discard")
 	}
@@ -31,4 +48,21 @@ func (e Edits) Warnings() (lines []string) {
 		lines = append(lines, "replaced edits were saved as "+strings.Join(e.SavedEdits, ", ")+"; review and delete them")
 	}
 	return append(lines, e.Ignored...)
+}
+
+// RestartObstacle returns why the named node might not start again, or "". pending means that its check is still running.
+func (s *Status) RestartObstacle(node string) (reason string, pending bool) {
+	for _, n := range s.Nodes {
+		c := n.Configuration
+		if n.Name != node || c == nil || n.Draining {
+			continue
+		}
+		if c.StartUnchecked {
+			return "it is still checking whether it could start with its changed files", true
+		}
+		if c.StartError != "" {
+			return "it would not start again: " + c.StartError, false
+		}
+	}
+	return "", false
 }

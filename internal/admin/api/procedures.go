@@ -68,7 +68,7 @@ const (
 	ProcClusterUpgradeFinish Procedure[struct{}, UpgradeFinished]   = "ClusterUpgradeFinish"
 	ProcClusterSkip          Procedure[SkipRequest, Done]           = "ClusterSkip"
 	ProcEncryptionKeyAbandon Procedure[AbandonKeyRequest, Done]     = "EncryptionKeyAbandon"
-	ProcNodeReload           Procedure[struct{}, Reloaded]          = "NodeReload"
+	ProcNodeReload           Procedure[ReloadRequest, Reloaded]     = "NodeReload"
 	ProcAccessGrant          Procedure[AccessRequest, Access]       = "AccessGrant"
 	ProcAccessRevoke         Procedure[RevokeRequest, Done]         = "AccessRevoke"
 	ProcAccessAllow          Procedure[AllowRequest, Done]          = "AccessAllow"

@@ -14,7 +14,18 @@ type Reloaded struct {
 	Edits
 }
 
+// ReloadRequest asks a node to reload its configuration.
+type ReloadRequest struct {
+	// Force loads a valid configuration even if a safety check objects.
+	Force bool `json:"force,omitempty"`
+}
+
 // Reload makes the node that the client is connected to reload its configuration.
 func (c *Client) Reload(ctx context.Context) (*Reloaded, error) {
-	return call(ctx, c, ProcNodeReload, &struct{}{})
+	return c.ReloadWith(ctx, ReloadRequest{})
+}
+
+// ReloadWith is like Reload, with options.
+func (c *Client) ReloadWith(ctx context.Context, q ReloadRequest) (*Reloaded, error) {
+	return call(ctx, c, ProcNodeReload, &q)
 }

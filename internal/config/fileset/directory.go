@@ -155,7 +155,11 @@ const localAdvice = "use an absolute path for a file that is installed on each n
 func (d *Directory) addNeed(n config.Need) error {
 	if !n.Pushable() {
 		if !n.Local && n.Key != "include" && (n.Kind == schema.File || n.Kind == schema.Directory) && strings.HasPrefix(n.Path, d.path+"/") {
-			d.note("%s is not pushed, because %s names it by an absolute path.", n.Path, n.Key)
+			reason := n.Key + " names it by an absolute path"
+			if !filepath.IsAbs(n.Written) {
+				reason = "it belongs to this node's own certificate, which you must renew on each node"
+			}
+			d.note("%s is not pushed, because %s.", n.Path, reason)
 		}
 		return nil
 	}

@@ -95,5 +95,8 @@ func WithID(text, id string) string {
 	return text + line + "\n"
 }
 
+// HasID reports whether the text of a configuration, which may be invalid, names its pushed files.
+func HasID(text []byte) bool { return idLine.Match(text) }
+
 // idLine matches the line that names the pushed files.
 var idLine = regexp.MustCompile(`(?m)^["']?` + config.PushedFilesKey + `["']?:.*$`)

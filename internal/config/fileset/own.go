@@ -14,6 +14,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/internal/system/textfile"
 )
 
 // SavedEditsDir, next to a node's configuration file, holds the edited files that other versions have replaced.
@@ -28,7 +29,7 @@ func IsReserved(main, name string) bool {
 	main = filepath.Base(main)
 	top, _, _ := strings.Cut(name, "/")
 	return top == config.PushedFilesDir(main) || top == SavedEditsDir || top == BaseFile || top == config.CandidatePath(main) ||
-		top == main || top == main+".new" || strings.HasPrefix(top, main+".before")
+		top == config.LastGoodDir || top == main || top == main+".new" || strings.HasPrefix(top, main+".before")
 }
 
 // Referenced returns the relative paths of the files in the directory of f that its cluster-wide settings refer to.
@@ -114,6 +115,27 @@ func (d *Directory) GiveToNode() error {
 		}
 	}
 	return nil
+}
+
+// GiveReferencedToNode is like Directory.GiveToNode for the files around the configuration file main, which need not be
+// suitable for a push.
+func GiveReferencedToNode(main string) error {
+	text, err := textfile.Read(main)
+	if err != nil {
+		return err
+	}
+	f, err := config.Inspect(text, main, "")
+	if err != nil {
+		return err
+	}
+	d := &Directory{files: map[string]File{}}
+	if d.root, err = os.OpenRoot(filepath.Dir(main)); err != nil {
+		return err
+	}
+	for _, name := range Referenced(f) {
+		d.files[name] = File{Path: name}
+	}
+	return errors.Join(d.GiveToNode(), d.Close())
 }
 
 // isPrivateToRoot reports whether info describes a directory of root, or a file that only root can read. A file

@@ -86,6 +86,12 @@ func parseRoot(text []byte) *yaml.Node {
 	return doc.Content[0]
 }
 
+// HasIncludes reports whether the text of a configuration includes other files.
+func HasIncludes(text []byte) bool {
+	root := parseRoot(text)
+	return yamledit.Value(root, "include") != nil || hasListInclude(root)
+}
+
 // includesFiles reports whether the named top-level entry includes other files.
 func includesFiles(root *yaml.Node, name string) bool {
 	return name == "include" || hasListInclude(yamledit.Value(root, name))

@@ -168,7 +168,7 @@ var sourceLine = regexp.MustCompile(`(?m)^` + portable.MergeCommentPrefix + `([^
 // Source returns the source that was passed to Merge for a file's text, or "".
 func Source(text []byte) string {
 	if m := sourceLine.FindSubmatch(text); m != nil {
-		return string(m[1])
+		return strings.TrimSpace(string(m[1]))
 	}
 	return ""
 }

@@ -93,7 +93,9 @@ func Capture(source Source) (*Snapshot, error) {
 }
 
 // relative returns path relative to the node's directory if it is below that, and otherwise unchanged.
+// A last good copy has the name of its original.
 func (c *capture) relative(path string) string {
+	path = config.OriginalPath(path)
 	if name, err := filepath.Rel(filepath.Dir(c.File.Path()), path); err == nil && filepath.IsLocal(name) {
 		return name
 	}

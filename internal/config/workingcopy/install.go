@@ -32,6 +32,9 @@ type Version struct {
 	Running, Applied string
 	// Own replaces the node-specific part of a file that cannot be parsed, if Discard is set.
 	Own scope.Part
+	// KeepEdits changes only the ID of the files in an edited configuration file, which may be invalid. It needs Own,
+	// and a Reload that does not read the file.
+	KeepEdits bool
 }
 
 // maxSources limits DirectoryState.Sources.
@@ -88,7 +91,7 @@ func (c *Copy) Install(v Version) error {
 		return err
 	}
 	if err := in.commit(); err != nil {
-		if !in.refused || v.Discard || in.set == "" || len(c.Report().Edited) == 0 {
+		if !in.refused || v.Discard || v.KeepEdits || in.set == "" || len(c.Report().Edited) == 0 {
 			return err
 		}
 		v.Discard = true // an unfinished edit on one node must not keep a valid version from it

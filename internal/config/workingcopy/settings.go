@@ -23,6 +23,9 @@ func (in *installation) planSettings() (err error) {
 		return fmt.Errorf("cannot read the configuration file: %w", err)
 	}
 	text := textfile.Decode(in.before)
+	if in.KeepEdits {
+		return in.planNewID(text)
+	}
 	own, current, err := scope.SplitFile(in.path, text)
 	if err != nil {
 		if !in.Discard || len(in.Own.Text) == 0 {
@@ -47,9 +50,23 @@ func (in *installation) planSettings() (err error) {
 	return err
 }
 
+// planNewID is planSettings for KeepEdits. text is the decoded file.
+func (in *installation) planNewID(text []byte) (err error) {
+	in.after = []byte(fileset.WithID(string(text), in.Shared.Files))
+	if in.previous != nil && slices.Contains(in.previous.Sources, scope.Source(text)) { // an outdated file must stay recognizable
+		in.after = scope.WithSource(in.after, in.Source)
+	}
+	version, _ := scope.Merge(in.Own, in.Shared, in.Source)
+	in.next, err = config.Inspect(version, in.path, "")
+	return err
+}
+
 // saveSettings saves the configuration file if the version replaces an edit in it. It returns the path of the copy
 // among the saved edits, or "".
 func (in *installation) saveSettings() (saved string, err error) {
+	if in.KeepEdits {
+		return "", nil
+	}
 	known := in.current.Digest != "" && slices.Contains([]string{in.Shared.Digest, in.Applied, in.incoming.Digest}, in.current.Digest)
 	if !known {
 		if err := WriteLike(in.path, in.path+PreviousSuffix, in.before); err != nil {
@@ -104,6 +121,9 @@ func (c *Copy) replaceSettings(old, text []byte) error {
 // restoreIncludes makes the configuration file include other files again, as the version's author or this node had
 // it. It returns the merged include files, which exist but are not read.
 func (in *installation) restoreIncludes() (merged []string, err error) {
+	if in.KeepEdits {
+		return in.incoming.Merged, nil
+	}
 	text := scope.Refold(in.path, in.after, []byte(in.manifest.Layout))
 	text = scope.Refold(in.path, text, textfile.Decode(in.before))
 	f := in.next
@@ -129,7 +149,7 @@ func unread(f *config.File, paths []string) []string {
 }
 
 // WriteLike atomically writes path, following symbolic links. The file gets the mode of reference and, when run as
-// root, its owner.
+// root, its owner. If reference is gone, the file is private.
 func WriteLike(reference, path string, text []byte) error {
 	staged, err := stageLike(reference, path, text)
 	if err != nil {
@@ -142,7 +162,7 @@ func WriteLike(reference, path string, text []byte) error {
 func stageLike(reference, path string, text []byte) (atomicfile.Staged, error) {
 	info, err := os.Stat(reference)
 	if err != nil {
-		return atomicfile.Staged{}, err
+		return atomicfile.Stage(atomicfile.Resolve(path), text, privateMode, nil)
 	}
 	owner := info
 	if os.Geteuid() != 0 {

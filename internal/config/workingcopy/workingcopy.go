@@ -87,6 +87,11 @@ func (c *Copy) writeState(s *config.DirectoryState) error {
 		if s == nil {
 			return t.RemoveAll(name)
 		}
+		if ignore := filepath.Join(filepath.Dir(name), ".gitignore"); !t.exists(ignore) { // for etckeeper
+			if err := t.write(ignore, bytes.NewReader([]byte("*\n")), privateMode); err != nil {
+				return err
+			}
+		}
 		text, err := json.Marshal(s)
 		if err != nil {
 			return err

@@ -65,7 +65,7 @@ func TestReloadAcceptsValidChangesOnly(t *testing.T) {
 	write(t, dir, "table", "ann odd\n\"bob\n")
 	expect("one odd line", "odd", "")
 	write(t, dir, "table", "ann nearly\n"+strings.Repeat("<p>\n", 20))
-	expect("nearly nothing", "odd", "table: most of the file is invalid: 1 valid entries and 20 invalid lines")
+	expect("nearly nothing", "odd", "table: the file is mostly invalid: 1 valid entries and 20 invalid lines")
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -25,18 +26,17 @@ type File struct {
 	// for rounds more polls. rejected is the stamp of a rejected version.
 	pending, rejected filestamp.Stamp
 	rounds            int
+	// held is set if Options.Admit has rejected that version, and so may still admit it.
+	held bool
 }
 
 // version is one loaded version of a file.
 type version struct {
 	content
-	stamp filestamp.Stamp
-	// terminated reports that the file is empty or ends in a newline.
-	terminated bool
-	// skipped lists invalid lines and dead lists ineffective ones. invalidLines is the total number of invalid
-	// lines.
+	stamp   filestamp.Stamp
+	summary Summary
+	// skipped lists the invalid lines.
 	skipped, ineffective LineErrors
-	invalidLines         int
 }
 
 // Open loads a table from a file. Errors in the file are a LineError or LineErrors.
@@ -61,6 +61,9 @@ func (f *File) Skipped() LineErrors { return f.current.Load().skipped }
 
 // Size returns the number of entries.
 func (f *File) Size() int { return f.current.Load().size() }
+
+// Summary describes the loaded version.
+func (f *File) Summary() Summary { return f.current.Load().summary }
 
 // Lookup implements Table.
 func (f *File) Lookup(q Query) (Result, bool, error) {
@@ -92,7 +95,7 @@ func (f *File) Poll() error {
 	case s == now.stamp:
 		f.pending, f.rejected = filestamp.Stamp{}, filestamp.Stamp{}
 		return nil
-	case s == f.rejected:
+	case s == f.rejected && (!f.held || f.o.Admit(f.path) != nil):
 		return nil
 	case s != f.pending:
 		f.pending, f.rounds = s, 1
@@ -104,8 +107,9 @@ func (f *File) Poll() error {
 	if f.rounds--; f.rounds > 0 {
 		return nil
 	}
+	f.held = false
 	if err == nil {
-		err = f.reload(now)
+		err = f.reload(now, s)
 	}
 	if errors.Is(err, errChanging) {
 		f.pending = filestamp.Stamp{}
@@ -117,19 +121,23 @@ func (f *File) Poll() error {
 	return err
 }
 
-// reload loads the file and replaces the current version, unless the new one is empty, mostly invalid or
-// appears truncated.
-func (f *File) reload(now *version) error {
+// reload replaces the current version with the one that has the stamp s, unless that is rejected.
+func (f *File) reload(now *version, s filestamp.Stamp) error {
+	if f.o.Admit != nil {
+		if err := f.o.Admit(f.path); err != nil {
+			f.held = true
+			return LineError{File: f.path, Message: err.Error()}
+		}
+	}
 	v, err := f.read()
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case v.size() == 0 && now.size() > 0:
-		return LineError{File: f.path, Message: fmt.Sprintf("the file is now empty, but the loaded version has %d entries", now.size())}
-	case v.invalidLines > v.size() && v.size()*10 < max(v.invalidLines, now.size()):
-		return append(LineErrors{{File: f.path, Message: fmt.Sprintf("most of the file is invalid: %d valid entries and %d invalid lines (the loaded version has %d entries)", v.size(), v.invalidLines, now.size())}}, v.skipped...)
-	case now.terminated && !v.terminated:
-		return LineError{File: f.path, Message: "the last line has no newline, so the file may be only partly written"}
+	}
+	if v.stamp != s {
+		return errChanging
+	}
+	if reason := cmp.Or(v.summary.Damage(now.summary), v.summary.Unfinished(now.summary)); reason != "" && f.o.Admit == nil {
+		return LineError{File: f.path, Message: "the file " + reason}
 	}
 	f.current.Store(v)
 	f.rejected = filestamp.Stamp{}
@@ -166,8 +174,8 @@ func (f *File) read() (*version, error) {
 		}
 	}
 	return &version{
-		content: c, stamp: s, terminated: len(text) == 0 || text[len(text)-1] == '\n',
-		skipped: errs.forFile(f.path), invalidLines: errs.count(), ineffective: warnings.forFile(f.path),
+		content: c, stamp: s, summary: Summarize(text, c.size(), errs.count()),
+		skipped: errs.forFile(f.path), ineffective: warnings.forFile(f.path),
 	}, nil
 }
 

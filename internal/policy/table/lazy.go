@@ -15,7 +15,7 @@ type Lazy struct {
 // OpenLazy returns a Lazy, and loads the file if it exists. Errors are as for Open.
 func OpenLazy(path string, o Options) (*Lazy, error) {
 	l := &Lazy{path: path, o: o}
-	return l, l.Poll()
+	return l, l.open(nil)
 }
 
 // Lookup implements Table.
@@ -31,8 +31,18 @@ func (l *Lazy) Poll() error {
 	if f := l.file.Load(); f != nil {
 		return f.Poll()
 	}
+	return l.open(l.o.Admit)
+}
+
+// open loads the file if it exists, unless admit, which may be nil, rejects it.
+func (l *Lazy) open(admit func(path string) error) error {
 	if _, err := os.Stat(l.path); isAbsent(err) {
 		return nil
+	}
+	if admit != nil {
+		if err := admit(l.path); err != nil {
+			return LineError{File: l.path, Message: err.Error()}
+		}
 	}
 	f, err := Open(l.path, l.o)
 	if err == nil {

@@ -14,6 +14,11 @@ const (
 	Patterns
 )
 
+// FormNamed returns the form that has this name in the configuration. The default is Keys.
+func FormNamed(name string) Form {
+	return map[string]Form{"nets": Nets, "patterns": Patterns}[name]
+}
+
 // Options configures how a table is parsed and queried.
 type Options struct {
 	Form Form
@@ -27,6 +32,9 @@ type Options struct {
 	Locals bool
 	// Single makes each line an entry, even if it starts with white space.
 	Single bool
+	// Admit returns an error if Poll must not load the changed file at path. If it is nil, Poll compares the Summary
+	// with that of the loaded version.
+	Admit func(path string) error
 }
 
 // content is the parsed form of a file.

@@ -102,20 +102,29 @@ func (k *SigningKeys) Warnings() (lines []string) {
 	return lines
 }
 
-// LostSince names the keys that are unusable, unless they already were, and those that are gone although a rule can
-// still select them.
-func (k *SigningKeys) LostSince(previous *SigningKeys) (found []string) {
+// Usable says for each key whether it can sign.
+func (k *SigningKeys) Usable() map[string]bool {
+	usable := map[string]bool{}
 	for name, key := range k.byName {
-		switch old, known := previous.byName[name]; {
-		case key.err == nil, known && old.err != nil:
+		usable[name] = key.err == nil
+	}
+	return usable
+}
+
+// LostSince names the keys that are unusable, unless they already were, and those that are gone although a rule can
+// still select them. previous is a result of Usable.
+func (k *SigningKeys) LostSince(previous map[string]bool) (found []string) {
+	for name, key := range k.byName {
+		switch wasUsable, known := previous[name]; {
+		case key.err == nil, known && !wasUsable:
 		case errors.Is(key.err, fs.ErrNotExist):
 			found = append(found, "there is no signing key "+name+", so mail that needs it would be deferred")
 		default:
 			found = append(found, "the signing key "+name+" is unusable, so mail that needs it would be deferred")
 		}
 	}
-	for name, old := range previous.byName {
-		if _, exists := k.byName[name]; old.err == nil && !exists && k.canSelect(name) {
+	for name, wasUsable := range previous {
+		if _, exists := k.byName[name]; wasUsable && !exists && k.canSelect(name) {
 			found = append(found, "the signing key "+name+" would be removed, although a rule still selects it")
 		}
 	}

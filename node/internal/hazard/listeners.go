@@ -47,29 +47,52 @@ func Unavailable(next, open *config.File) (errs []error) {
 	own := slices.Concat(addresses(open, "listeners"), addresses(open, "web"), addresses(open, "api"))
 	for _, section := range next.SharedSections {
 		for _, address := range addresses(next, section) {
-			host, _, err := net.SplitHostPort(address)
-			if err != nil || strings.HasPrefix(address, config.BySystemd) || strings.HasPrefix(address, "/") || slices.Contains(own, address) {
-				continue
-			}
-			probe := address
-			if slices.ContainsFunc(own, func(used string) bool { return hasSamePort(used, address) }) {
-				probe = net.JoinHostPort(host, "0")
-			}
-			l, err := net.Listen("tcp", probe)
+			err := probe(address, own)
 			advice := `omit the host from a shared address, choose a free port, or restrict a listener with "nodes"`
 			switch {
 			case err == nil:
-				_ = l.Close() // nothing was accepted
 				continue
 			case errors.Is(err, syscall.EACCES) && section != "listeners": // the port is opened at the next start
 				continue
 			case errors.Is(err, syscall.EACCES):
 				advice = "a node can open ports below 1024 only if it starts with one, so add the listener to its file and restart it first"
 			}
-			errs = append(errs, fmt.Errorf("%s: cannot listen on %s: %w; %s", section, address, errors.Unwrap(err), advice))
+			errs = append(errs, fmt.Errorf("%s: cannot listen on %s: %w; %s", section, address, err, advice))
 		}
 	}
 	return errs
+}
+
+// Unusable returns an error if a node that starts with f could not listen on one of its addresses. It skips the
+// known ones, which a running node may occupy.
+func Unusable(f *config.File, known []string) error {
+	for _, address := range Addresses(f) {
+		if err := probe(address, known); err != nil && !errors.Is(err, syscall.EACCES) { // a starting node may have more privileges
+			return fmt.Errorf("%s: cannot listen on %s: %w", f.Path(), address, err)
+		}
+	}
+	return nil
+}
+
+// probe returns an error if a TCP address that is not among this process's own cannot be opened.
+func probe(address string, own []string) error {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil || strings.HasPrefix(address, config.BySystemd) || strings.HasPrefix(address, "/") || slices.Contains(own, address) {
+		return nil
+	}
+	if slices.ContainsFunc(own, func(used string) bool { return hasSamePort(used, address) }) {
+		address = net.JoinHostPort(host, "0")
+	}
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return errors.Unwrap(err)
+	}
+	return l.Close()
+}
+
+// Addresses returns the listen addresses of f. Some may be "".
+func Addresses(f *config.File) []string {
+	return append(addresses(f, "listeners"), f.Web.Listen, f.API.Listen, f.Admin.Listen, f.Admin.Metrics, f.Cluster.Listen)
 }
 
 // addresses returns the listen addresses in a top-level section.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
+	"unicode"
 
 	"quorumta/delivery/egress"
 	"quorumta/internal/config"
@@ -44,11 +45,20 @@ func readURL(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	line = strings.TrimSpace(line)
+	line = strings.TrimSpace(strings.Map(dropInvisible, line))
 	if err := config.CheckSecretURL(line); err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	return line, nil
+}
+
+// dropInvisible is a mapping that removes the format characters, such as zero-width spaces, that chat programs insert
+// into long URLs.
+func dropInvisible(r rune) rune {
+	if unicode.Is(unicode.Cf, r) {
+		return -1
+	}
+	return r
 }
 
 // clientTLS returns TLS settings that trust the certificates in the file ca, or the system's for "".

@@ -12,6 +12,7 @@ import (
 // ReloadCommand implements "quorumta reload", which unlike SIGHUP reports the result.
 type ReloadCommand struct {
 	console.Target
+	Force bool `help:"Proceed even if a safety check objects, for example because a table is empty or the change opens the relay."`
 }
 
 // Run makes one node reload its configuration, and prints the keys that have changed.
@@ -21,7 +22,7 @@ func (c *ReloadCommand) Run(ctx context.Context, s console.Streams) error {
 		console.Effect
 	}
 	reload := func(client *api.Client, ctx context.Context) (result, error) {
-		r, err := client.Reload(ctx)
+		r, err := client.ReloadWith(ctx, api.ReloadRequest{Force: c.Force})
 		if err != nil {
 			return result{}, err
 		}

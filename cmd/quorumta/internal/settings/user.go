@@ -283,6 +283,9 @@ func (c *userRemoveCmd) Run(ctx context.Context, s console.Streams) error {
 	switch {
 	case u.exists:
 		u.secrets[u.file] = table.Replace(u.table, name, "")
+		if strings.TrimSpace(string(u.secrets[u.file])) == "" { // nodes take an empty table for the result of a failed job
+			u.secrets[u.file] = []byte("# There are no users. Add one with quorumta user add.\n")
+		}
 		err = u.commit(ctx, s.Err)
 	case c.Ensure:
 		text = console.Unchanged + " there is no user " + name

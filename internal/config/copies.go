@@ -1,0 +1,42 @@
+package config
+
+import (
+	"path/filepath"
+	"regexp"
+	"slices"
+)
+
+// LastGoodDir, next to a node's configuration file, holds a copy of its last good configuration. Package lastgood
+// writes it.
+const LastGoodDir = ".last-good"
+
+// LastGoodPaths returns the file with the last good settings of the configuration at path, and the directory below
+// which the copies of its files have their absolute paths. node is the name given on the command line, or "".
+func LastGoodPaths(path, node string) (settings, copies string) {
+	name := filepath.Base(path)
+	if node != "" {
+		name += "." + node
+	}
+	dir := filepath.Join(filepath.Dir(path), LastGoodDir, name)
+	return filepath.Join(dir, "settings"), filepath.Join(dir, "files")
+}
+
+// copyPrefix matches the directory of copies at the start of a path.
+var copyPrefix = regexp.MustCompile(`^.*/` + regexp.QuoteMeta(LastGoodDir) + `/[^/]+/files/`)
+
+// OriginalPath returns the path of the file of which path is the last good copy, or else path.
+func OriginalPath(path string) string { return copyPrefix.ReplaceAllLiteralString(path, "/") }
+
+// copyRoot returns o.Copies if a value with these needs, which start at base, is read from there, and otherwise "".
+func (o Options) copyRoot(base string, needs []Need) string {
+	for _, n := range needs {
+		path := filepath.Clean(n.Written)
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(base, path)
+		}
+		if slices.Contains(o.Replaced, path) && (!n.Local || n.Pushable()) {
+			return o.Copies
+		}
+	}
+	return ""
+}

@@ -1,0 +1,205 @@
+// Package gate decides which settings and files take effect on a node. A start, a reload, a changed file and a new
+// version of the cluster's configuration all pass the same validation.
+//
+// The validation has two steps. Each changed file is compared with its accepted version. Then the whole configuration
+// is built, and what it would do is compared with what the accepted one does. Only changes are judged, so a
+// configuration that has been accepted or forced is never rejected for the same reason later.
+//
+// The gate copies everything that it accepts to a lastgood.Store, and makes the node read the copy of whatever it
+// rejects. A copy that cannot be updated is deleted, because an outdated one could restore revoked access. Without a
+// copy, the node keeps the accepted version only in memory, and the gate reports that it would not start.
+package gate
+
+import (
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/lastgood"
+)
+
+// Options configures a Gate.
+type Options struct {
+	// Path is the configuration file, and Node the name given on the command line, or "".
+	Path, Node string
+	// Build loads a configuration and builds from it what a node would, without running it. Calls do not overlap with
+	// each other or with the function passed to Reload.
+	Build func(text []byte, path string, o config.Options) (*config.File, Findings, error)
+	// BeforeTrial returns the text with which a node must start instead of an unconfirmed one, and otherwise nil.
+	BeforeTrial func(text []byte) ([]byte, error)
+}
+
+// Findings describe a configuration that could be loaded.
+type Findings struct {
+	// Fatal errors keep a node from starting, and Deferred errors make some mail fail.
+	Fatal, Deferred config.Faults
+	// Open describes the unintended open relays, by the name of the listener.
+	Open map[string]string
+	// NoMail says why no mail would be accepted, or is "".
+	NoMail string
+	// Revoked names the users whose revoked credentials would work.
+	Revoked []string
+}
+
+// Route is the way in which a configuration reaches a node.
+type Route int
+
+const (
+	// Reloaded is an operator's request. It fails if anything is rejected.
+	Reloaded Route = iota
+	// Forced is like Reloaded, but rejects only what cannot be loaded.
+	Forced
+	// Pushed loads settings that the cluster has validated, without this node's rejected files.
+	Pushed
+	// Polled keeps the running settings, and loads the changed files that are not rejected.
+	Polled
+	// started is the start of a node.
+	started
+)
+
+// Rejection is an edit that is not in effect.
+type Rejection struct {
+	// Path is the absolute path of the file, and Reason a sentence that names it.
+	Path, Reason string
+	// Tables names the lookups, nets and lists that read the file, such as "nets.trusted".
+	Tables []string
+
+	// stamp identifies the rejected version, and broken is set if not even force could load it.
+	stamp  string
+	broken bool
+}
+
+// Gate is the validation of one node. It is safe for concurrent use.
+type Gate struct {
+	o     Options
+	path  string // absolute
+	store lastgood.Store
+	// wake asks Watch to run the start check.
+	wake chan struct{}
+	// rejected and check are replaced with mu held, and can be read during a validation.
+	rejected atomic.Pointer[[]Rejection]
+	check    atomic.Pointer[startCheck]
+	// substitute holds the loaded settings if they are not those of the file.
+	substitute atomic.Pointer[[]byte]
+
+	mu  sync.Mutex // held during a validation, and guards the rest
+	log *slog.Logger
+	// first is the configuration with which the node has started, and running the one that it has loaded last.
+	first, running *config.File
+	// current is the latest review of the running settings, and accepted its record.
+	current  *review
+	accepted record
+	// installed lists the paths that the running configuration reads from their copies.
+	installed []string
+	// seen holds the stamps of the files at the previous poll, by path.
+	seen map[string]string
+	// saveError is the latest error in storing the accepted configuration, or "".
+	saveError string
+}
+
+// New returns a gate that has accepted nothing yet.
+func New(o Options) *Gate {
+	path, err := filepath.Abs(o.Path)
+	if err != nil {
+		path = o.Path // loading reports the error
+	}
+	g := &Gate{o: o, path: path, store: lastgood.Open(path, o.Node), wake: make(chan struct{}, 1), log: slog.New(slog.DiscardHandler)}
+	g.rejected.Store(new([]Rejection))
+	g.substitute.Store(new([]byte))
+	return g
+}
+
+// Reload validates text, or the file if text is nil, and calls install with the configuration to run. After an error,
+// nothing has been accepted.
+func (g *Gate) Reload(route Route, text []byte, install func(*config.File) error) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	defer g.expireCheck()
+	s, err := g.settingsFor(route, text)
+	if err != nil {
+		return err
+	}
+	r := g.newReview(route, s)
+	if err := r.run(); err != nil {
+		return err
+	}
+	f := r.outcome.file
+	before := g.rejected.Swap(&r.rejected)
+	err = install(f)
+	g.rejected.Store(before)
+	if err != nil {
+		return err
+	}
+	g.running = f
+	g.installed = r.replaced
+	if route != Polled {
+		g.substitute.Store(&text)
+	}
+	g.acceptLocked(r)
+	return nil
+}
+
+// settingsFor returns the settings that Reload validates.
+func (g *Gate) settingsFor(route Route, text []byte) (settings, error) {
+	switch {
+	case route == Polled:
+		return g.current.settings.withoutIncludes(), nil
+	case text != nil:
+		return parseSettings(g.o.Path, text)
+	}
+	return readSettings(g.o.Path)
+}
+
+// Substitute returns the settings that the node has loaded in place of its file, or nil.
+func (g *Gate) Substitute() []byte { return *g.substitute.Load() }
+
+// RejectsTable reports whether an edit of the named table is not in effect.
+func (g *Gate) RejectsTable(name string) bool {
+	return slices.ContainsFunc(*g.rejected.Load(), func(x Rejection) bool { return slices.Contains(x.Tables, name) })
+}
+
+// Hazards returns the reasons why the valid version at path needs force. previous is the node's current version with
+// its stored files, or nil if it has none.
+func (g *Gate) Hazards(previous *config.File, path string) []string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s, err := readSettings(path)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	r := g.newReview(Reloaded, s)
+	r.path = path
+	return r.compareVersion(previous)
+}
+
+// Discard replaces each rejected file with its accepted version by calling restore, which reports whether it has
+// changed the file. Discard reports whether any has changed.
+func (g *Gate) Discard(restore func(path string, content []byte) (bool, error)) (changed bool, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.current == nil {
+		return false, nil
+	}
+	g.checkLocked()
+	for _, x := range g.Status().Rejected {
+		content := g.current.settings.complete
+		if x.Path != g.path {
+			if content, err = g.store.File(x.Path); err != nil {
+				continue // the file is new or has no copy, and stays rejected
+			}
+		}
+		restored, err := restore(x.Path, content)
+		if err != nil {
+			return changed, err
+		}
+		changed = changed || restored
+	}
+	return changed, nil
+}
+
+// Name returns path relative to the configuration's directory if it is below that, and otherwise unchanged.
+func (g *Gate) Name(path string) string { return strings.TrimPrefix(path, filepath.Dir(g.path)+"/") }

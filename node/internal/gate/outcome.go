@@ -1,0 +1,102 @@
+package gate
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config"
+	"quorumta/node/internal/hazard"
+)
+
+// profile holds the properties of a configuration that the guards compare. It has no secrets.
+type profile struct {
+	Listeners []listener `json:"listeners,omitempty"`
+	// Addresses lists all addresses that the node listens on.
+	Addresses []string `json:"addresses,omitempty"`
+	NoMail    bool     `json:"no_mail,omitempty"`
+	// Keys says for each signing key whether it is usable.
+	Keys    map[string]bool `json:"keys,omitempty"`
+	Revoked []string        `json:"revoked,omitempty"`
+}
+
+// listener is the part of a profile that describes one listener.
+type listener struct {
+	Name    string `json:"name"`
+	Address string `json:"address"`
+	Proxy   string `json:"proxy,omitempty"`
+	Open    bool   `json:"open,omitempty"`
+}
+
+// outcome is the result of building a configuration.
+type outcome struct {
+	// file is nil if err has kept it from being loaded.
+	file *config.File
+	err  error
+	Findings
+	keys *hazard.SigningKeys
+}
+
+// startError returns the error that would keep a node from starting, or nil.
+func (o *outcome) startError() error {
+	if o.err == nil && len(o.Fatal) > 0 {
+		return o.Fatal.Sorted()
+	}
+	return o.err
+}
+
+// profile returns the profile of a configuration that has been loaded.
+func (o *outcome) profile() *profile {
+	p := &profile{Addresses: hazard.Addresses(o.file), NoMail: o.NoMail != "", Keys: o.keys.Usable(), Revoked: o.Revoked}
+	for _, l := range o.file.Listeners {
+		p.Listeners = append(p.Listeners, listener{l.Name, l.Address, l.Proxy, o.Open[l.Name] != ""})
+	}
+	return p
+}
+
+// openedRelays describes the listeners that were closed or absent, and are now open relays.
+func (o *outcome) openedRelays(previous *profile) (found []string) {
+	if o.file == nil || previous == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Open)) {
+		if !slices.ContainsFunc(previous.Listeners, func(l listener) bool { return l.Name == name && l.Open }) {
+			found = append(found, strings.TrimPrefix(o.Open[name], o.file.Path()+": "))
+		}
+	}
+	return found
+}
+
+// losses describes the protections, listeners and keys that a loaded configuration lacks.
+func (o *outcome) losses(previous *profile) (found []string) {
+	old := &config.File{}
+	for _, l := range previous.Listeners {
+		old.Listeners = append(old.Listeners, config.Listener{Name: l.Name, Address: l.Address, Proxy: l.Proxy})
+	}
+	found = slices.Concat(hazard.Listeners(old, o.file), o.keys.LostSince(previous.Keys))
+	if o.NoMail != "" && !previous.NoMail {
+		found = append(found, "this configuration would stop all mail: "+o.NoMail)
+	}
+	for _, user := range without(o.Revoked, previous.Revoked) {
+		found = append(found, "this configuration restores the revoked credentials of "+user)
+	}
+	return found
+}
+
+// messages returns the errors in err without their positions, which an unrelated edit would change.
+func messages(err error) (all []string) {
+	faults, ok := errors.AsType[config.Faults](err)
+	if !ok && err != nil {
+		return []string{err.Error()}
+	}
+	for _, fault := range faults {
+		all = append(all, fault.Message)
+	}
+	return all
+}
+
+// without returns the elements of list that others lacks.
+func without(list, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(x string) bool { return slices.Contains(others, x) })
+}

@@ -1,0 +1,147 @@
+package gate
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"quorumta/internal/system/atomicfile"
+)
+
+// recordFile, in the data directory, holds the record. A node that has lost its data therefore ignores the copies.
+const recordFile = "accepted.json"
+
+// record describes the accepted configuration, without any secrets. The zero value has accepted nothing.
+type record struct {
+	// Settings is the digest of the settings.
+	Settings string   `json:"settings"`
+	Profile  *profile `json:"profile,omitempty"`
+	// Files and Rejected are keyed by absolute path.
+	Files    map[string]version         `json:"files,omitempty"`
+	Rejected map[string]rejectedVersion `json:"rejected,omitempty"`
+}
+
+// rejectedVersion is the stored form of a Rejection.
+type rejectedVersion struct {
+	Stamp  string `json:"stamp"`
+	Reason string `json:"reason"`
+}
+
+// readRecord returns the record in a data directory, or the zero value if it is missing or damaged.
+func readRecord(data string) (r record) {
+	text, err := os.ReadFile(filepath.Join(data, recordFile))
+	if err != nil || json.Unmarshal(text, &r) != nil {
+		return record{}
+	}
+	return r
+}
+
+// acceptLocked makes the result of a review the accepted configuration.
+func (g *Gate) acceptLocked(r *review) {
+	next := record{Settings: r.settings.digest, Profile: r.previous.Profile, Files: r.files, Rejected: map[string]rejectedVersion{}}
+	if r.outcome.file != nil && len(r.unreplaced()) == 0 && !r.incomplete { // otherwise the node runs something else
+		next.Profile = r.outcome.profile()
+	}
+	for _, x := range r.rejected {
+		if !x.broken { // a start finds that by itself
+			next.Rejected[x.Path] = rejectedVersion{x.stamp, x.Reason}
+		}
+		if old, ok := find(*g.rejected.Load(), x.Path); !ok || old.Reason != x.Reason {
+			g.log.Error("an edited file was rejected; keeping its last good version", "file", x.Path, "error", x.Reason)
+		}
+	}
+	r.outcome = nil // it holds every table in memory
+	g.current = r
+	g.accepted = next
+	g.rejected.Store(&r.rejected)
+	err := errors.Join(g.copyFiles(r), g.saveSettings(r), g.saveRecord())
+	if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) { // a read-only directory is a choice
+		g.saveError = ""
+		return
+	}
+	if err.Error() != g.saveError {
+		g.log.Warn("cannot store the last good configuration; until that succeeds, an invalid edit would keep the node from starting", "error", err)
+	}
+	g.saveError = err.Error()
+}
+
+// copyFiles brings the copies up to date, and marks those that are in r.files.
+func (g *Gate) copyFiles(r *review) (failure error) {
+	wanted := map[string]bool{}
+	for _, in := range r.inputs {
+		for path, v := range r.files {
+			if v.Input != in.home {
+				continue
+			}
+			switch {
+			case isDeployed(r.declared) || !in.mayCopy() || v.Unusable:
+				v.Copied = false
+			case v.Stamp == missing:
+				v.Copied = true
+			case !v.Copied || !g.store.Has(path):
+				err := g.copyFile(in.source(path), path, v.Stamp)
+				v.Copied = err == nil
+				if err != nil && !errors.Is(err, errChanged) {
+					failure = err
+				}
+			}
+			r.files[path] = v
+			wanted[path] = v.Copied && v.Stamp != missing
+		}
+	}
+	for _, path := range g.store.Paths() {
+		if !wanted[path] {
+			failure = errors.Join(failure, g.store.RemoveFile(path))
+		}
+	}
+	return failure
+}
+
+var errChanged = errors.New("the file has changed since it was validated")
+
+// copyFile stores the content of source as that of path, if source still has this stamp.
+func (g *Gate) copyFile(source, path, stamp string) error {
+	if stampOf(source) != stamp {
+		return errChanged
+	}
+	content, err := os.ReadFile(source)
+	if err != nil {
+		return err
+	}
+	if stampOf(source) != stamp {
+		return errChanged
+	}
+	return g.store.SaveFile(path, content)
+}
+
+// saveSettings stores the accepted settings, or else deletes the outdated ones.
+func (g *Gate) saveSettings(r *review) error {
+	if isDeployed(r.declared) {
+		return g.store.RemoveSettings()
+	}
+	if err := g.store.SaveSettings(r.settings.complete); err != nil {
+		return errors.Join(err, g.store.RemoveSettings())
+	}
+	return nil
+}
+
+// saveRecord writes the record, or else deletes the outdated one.
+func (g *Gate) saveRecord() error {
+	if g.first == nil {
+		return nil
+	}
+	name := filepath.Join(g.first.Data, recordFile)
+	text, err := json.Marshal(g.accepted)
+	if err == nil {
+		err = atomicfile.Replace(name, text)
+	}
+	if err != nil {
+		_ = os.Remove(name) // err matters more
+		return fmt.Errorf("cannot write %s: %w", name, err)
+	}
+	return nil
+}

@@ -1,0 +1,339 @@
+package gate
+
+import (
+	"errors"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/schema"
+	"quorumta/node/internal/hazard"
+)
+
+// review is one validation of some settings and their files. It changes nothing.
+type review struct {
+	g        *Gate
+	route    Route
+	settings settings
+	// path and node are the file name and the node name with which the settings are loaded.
+	path, node string
+	// previous is what has been accepted, and previousText its settings, or nil if they are unknown.
+	previous     record
+	previousText []byte
+	// unsettled, if set, recognizes the files that are still being written. They are left to a later review.
+	unsettled func(path, stamp string) bool
+
+	// The other fields are results. declared is decoded from the settings, without validation.
+	declared *config.File
+	inputs   []*input
+	// stamps holds the files that were examined, and files their accepted versions, by path.
+	stamps map[string]string
+	files  map[string]version
+	// changed lists the files that are accepted in a new version.
+	changed  map[*input][]string
+	rejected []Rejection
+	// replaced lists the inputs to read from their copies, and postponed those with unsettled files.
+	replaced, postponed []string
+	// incomplete is set if any file was unsettled.
+	incomplete bool
+	outcome    *outcome
+}
+
+// newReview returns a review against the configuration that the node runs.
+func (g *Gate) newReview(route Route, s settings) *review {
+	r := &review{g: g, route: route, settings: s, path: g.o.Path, node: g.o.Node, previous: g.accepted}
+	if g.current != nil {
+		r.previousText = g.current.settings.complete
+	}
+	if g.first != nil && route != started {
+		r.node = g.first.Node
+	}
+	return r
+}
+
+// run validates the files and then the settings. It returns an error if the settings must not be loaded.
+func (r *review) run() (err error) {
+	if r.declared, err = config.Inspect(r.settings.text, r.path, r.node); err != nil {
+		return err
+	}
+	r.inputs = inputsOf(r.declared)
+	r.stamps = map[string]string{}
+	r.files = map[string]version{}
+	r.changed = map[*input][]string{}
+	for _, in := range r.inputs {
+		r.compareFiles(in)
+	}
+	r.outcome = r.build(r.settings.text, r.postponed)
+	if r.route != Forced && len(r.problems(r.outcome)) > 0 {
+		r.blameFiles()
+		r.blameUncopiedTables()
+	}
+	slices.Sort(r.replaced)
+	return r.verdict()
+}
+
+// compareFiles compares each changed file of an input with its accepted version.
+func (r *review) compareFiles(in *input) {
+	stamps := in.stamps()
+	for path, old := range r.previous.Files {
+		if _, listed := stamps[path]; !listed && old.Input == in.home && old.Stamp != missing && stampOf(in.source(path)) == missing {
+			stamps[path] = missing
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(stamps)) {
+		stamp := stamps[path]
+		old, known := r.previous.Files[path]
+		if known {
+			r.files[path] = old
+		}
+		if stamp != old.Stamp && r.unsettled != nil && r.unsettled(path, stamp) {
+			r.postpone(in, path)
+			continue
+		}
+		r.stamps[path] = stamp
+		if known && stamp == old.Stamp && !old.Unusable {
+			continue
+		}
+		v, err := in.inspect(path, stamp)
+		// Deleting a file of credentials revokes them.
+		exempt := in.isStored() || (stamp == missing && (in.Key == "api.keys" || in.Key == "web.passwords"))
+		if reason := r.objection(in, path, v, err); reason != "" && !exempt {
+			r.reject(in, Rejection{Path: path, Reason: reason, stamp: stamp, broken: err != nil})
+			continue
+		}
+		r.files[path] = v
+		if !exempt {
+			r.changed[in] = append(r.changed[in], path)
+		}
+	}
+}
+
+// postpone leaves a file as it is, accepted or rejected.
+func (r *review) postpone(in *input, path string) {
+	r.incomplete = true
+	if x, ok := find(r.g.current.rejected, path); ok {
+		r.reject(in, x)
+	} else if r.hasCopy(in) {
+		r.postponed = append(r.postponed, in.home)
+	}
+}
+
+// objection returns why a changed file is rejected by itself, or "". v and err are the results of inspecting it.
+func (r *review) objection(in *input, path string, v version, err error) string {
+	old, known := r.previous.Files[path]
+	switch {
+	case !known || old.Unusable:
+		return ""
+	case err != nil:
+		return err.Error()
+	case r.route == Forced:
+		return ""
+	}
+	if reason := v.damage(old); reason != "" {
+		return r.g.Name(path) + " " + reason
+	}
+	if r.route == started { // some guards need a running node
+		if x, ok := r.previous.Rejected[path]; ok && x.Stamp == v.Stamp && r.hasCopy(in) && r.settings.digest == r.previous.Settings {
+			return x.Reason
+		}
+		return ""
+	}
+	reason := v.Table.Unfinished(old.Table)
+	if reason == "" || r.route == Reloaded || len(in.tables) == 0 || v.Stamp == missing || old.Stamp == missing {
+		return ""
+	}
+	return r.g.Name(path) + " " + reason + "; if it is complete, run quorumta apply or quorumta reload"
+}
+
+// reject keeps the accepted version of a file.
+func (r *review) reject(in *input, x Rejection) {
+	x.Tables = slices.Sorted(maps.Keys(in.tables))
+	if _, repeated := find(r.rejected, x.Path); !repeated {
+		r.rejected = append(r.rejected, x)
+	}
+	delete(r.files, x.Path)
+	if old, known := r.previous.Files[x.Path]; known {
+		r.files[x.Path] = old
+	}
+	if r.hasCopy(in) && !slices.Contains(r.replaced, in.home) {
+		r.replaced = append(r.replaced, in.home)
+	}
+}
+
+// rejectChanges rejects all changed files of an input.
+func (r *review) rejectChanges(in *input, reasons []string) {
+	for _, path := range r.changed[in] {
+		r.reject(in, Rejection{Path: path, Reason: r.g.Name(path) + ": " + strings.Join(reasons, "; "), stamp: r.stamps[path]})
+	}
+	delete(r.changed, in)
+}
+
+// hasCopy reports whether the store has the accepted version of all files of an input.
+func (r *review) hasCopy(in *input) bool {
+	if isDeployed(r.declared) {
+		return false
+	}
+	if in.Kind == schema.File {
+		old := r.previous.Files[in.home]
+		return old.Copied && (old.Stamp == missing || r.g.store.Has(in.home))
+	}
+	for _, old := range r.previous.Files {
+		if old.Input == in.home && !old.Copied {
+			return false
+		}
+	}
+	return r.g.store.Has(in.home)
+}
+
+// isDeployed reports whether another tool owns the files of f.
+func isDeployed(f *config.File) bool { return f.Cluster.ManagedBy == "files" }
+
+// build builds text with the copies of the rejected inputs and of some more.
+func (r *review) build(text []byte, more []string) *outcome {
+	o := &outcome{}
+	o.file, o.Findings, o.err = r.g.o.Build(text, r.path, config.Options{Node: r.node, Copies: r.g.store.Root(), Replaced: slices.Concat(r.replaced, more)})
+	if o.err != nil {
+		return &outcome{err: o.err}
+	}
+	o.keys = hazard.ReadSigningKeys(o.file)
+	return o
+}
+
+// problems lists the errors of an outcome, and the ways in which it is worse than the accepted configuration.
+func (r *review) problems(o *outcome) []string {
+	all := append(messages(o.startError()), o.openedRelays(r.previous.Profile)...)
+	// The other findings can be intended, and neither a deployment nor a start without a fallback can use force.
+	if o.file != nil && r.previous.Profile != nil && r.previousText != nil && !isDeployed(r.declared) {
+		all = slices.Concat(all, messages(o.Deferred), o.losses(r.previous.Profile))
+	}
+	for i := range all {
+		all[i] = strings.ReplaceAll(all[i], r.g.store.Root(), "")
+	}
+	return all
+}
+
+// pairedKey matches the end of the keys of a certificate and its private key, which are valid only together.
+var pairedKey = regexp.MustCompile(`\.(cert|key)(_file)?$`)
+
+// blameFiles rejects the changed files that cause problems. It starts from their accepted versions, and adds the
+// changes one at a time.
+func (r *review) blameFiles() {
+	groups := map[string][]*input{}
+	var withheld []string
+	for _, in := range r.inputs {
+		if len(r.changed[in]) > 0 && r.hasCopy(in) {
+			name := pairedKey.ReplaceAllString(in.Key, "")
+			groups[name] = append(groups[name], in)
+			withheld = append(withheld, in.home)
+		}
+	}
+	if len(groups) == 0 {
+		return
+	}
+	all := r.problems(r.outcome)
+	base := r.build(r.settings.text, slices.Concat(withheld, r.postponed))
+	if len(without(all, r.problems(base))) == 0 || (base.err != nil && r.outcome.err == nil) {
+		return
+	}
+	r.outcome = base
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		for _, in := range groups[name] {
+			withheld = without(withheld, []string{in.home})
+		}
+		next := r.build(r.settings.text, slices.Concat(withheld, r.postponed))
+		caused := without(r.problems(next), r.problems(r.outcome))
+		if len(caused) == 0 {
+			r.outcome = next
+			continue
+		}
+		for _, in := range groups[name] {
+			r.rejectChanges(in, caused)
+		}
+	}
+}
+
+// blameUncopiedTables rejects the changed tables that have no copy, if the same settings now open the relay. If one of
+// them has been rejected before, the others are not blamed.
+func (r *review) blameUncopiedTables() {
+	opened := r.outcome.openedRelays(r.previous.Profile)
+	if len(opened) == 0 {
+		return
+	}
+	var suspects, repeated []*input
+	for _, in := range r.inputs {
+		if len(r.changed[in]) == 0 || len(in.tables) == 0 || r.hasCopy(in) {
+			continue
+		}
+		suspects = append(suspects, in)
+		if x, ok := r.previous.Rejected[r.changed[in][0]]; ok && x.Stamp == r.stamps[r.changed[in][0]] {
+			repeated = append(repeated, in)
+		}
+	}
+	if len(repeated) > 0 || r.settings.digest != r.previous.Settings {
+		suspects = repeated
+	}
+	for _, in := range suspects {
+		r.rejectChanges(in, opened)
+	}
+}
+
+// unreplaced returns the rejected files that the configuration would read nevertheless.
+func (r *review) unreplaced() []Rejection {
+	return slices.DeleteFunc(slices.Clone(r.rejected), func(x Rejection) bool {
+		return slices.ContainsFunc(r.replaced, func(home string) bool { return x.Path == home || strings.HasPrefix(x.Path, home+"/") })
+	})
+}
+
+// guardError objects to a valid configuration.
+type guardError []string
+
+// Error implements error.
+func (e guardError) Error() string { return strings.Join(e, "\n") }
+
+// NeedsForce reports whether Forced would overcome an error of Reload.
+func NeedsForce(err error) bool {
+	_, ok := errors.AsType[guardError](err)
+	return ok
+}
+
+// verdict returns an error if the settings must not be loaded by the review's route.
+func (r *review) verdict() error {
+	if r.route == Pushed || r.route == Polled || r.outcome.err != nil {
+		return r.outcome.err
+	}
+	if err := r.outcome.startError(); err != nil && r.route != Forced {
+		return err
+	}
+	obstacles := r.rejected
+	if r.route == started {
+		obstacles = r.unreplaced()
+	}
+	var reasons guardError
+	for _, x := range obstacles {
+		if x.broken {
+			return errors.New(x.Reason)
+		}
+		reasons = append(reasons, x.Reason)
+	}
+	if r.route != Forced && r.settings.digest != r.previous.Settings {
+		found := r.problems(r.outcome)
+		if len(found) > 0 && r.previousText != nil { // a certificate can expire without any change
+			found = without(found, r.problems(r.build(r.previousText, nil)))
+		}
+		reasons = append(reasons, found...)
+	}
+	if len(reasons) > 0 {
+		return reasons
+	}
+	return nil
+}
+
+// find returns the rejection of the file at path.
+func find(all []Rejection, path string) (Rejection, bool) {
+	if i := slices.IndexFunc(all, func(x Rejection) bool { return x.Path == path }); i >= 0 {
+		return all[i], true
+	}
+	return Rejection{}, false
+}

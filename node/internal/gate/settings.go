@@ -1,0 +1,50 @@
+package gate
+
+import (
+	"cmp"
+	"fmt"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/scope"
+	"quorumta/internal/system/textfile"
+)
+
+// settings is the YAML of a configuration.
+type settings struct {
+	// text may include other files, and complete does not.
+	text, complete []byte
+	// digest covers both the node-specific and the shared part.
+	digest string
+}
+
+// readSettings reads the configuration file at path.
+func readSettings(path string) (settings, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return settings{}, fmt.Errorf("cannot read the configuration: %w", err)
+	}
+	return parseSettings(path, text)
+}
+
+// parseSettings parses text as the content of the file at path. It validates only the syntax.
+func parseSettings(path string, text []byte) (settings, error) {
+	_, err := config.Inspect(text, path, "") // reports errors as loading does
+	if err != nil {
+		return settings{}, err
+	}
+	own, shared, err := scope.SplitFile(path, text)
+	if err != nil {
+		return settings{}, err
+	}
+	s := settings{text: text, complete: text, digest: own.Digest + shared.Digest}
+	if scope.HasIncludes(text) {
+		s.complete, _ = scope.Merge(own, shared, cmp.Or(scope.Source(text), "the last good configuration"))
+	}
+	return s, nil
+}
+
+// withoutIncludes returns the same settings in a form that later edits of included files do not change.
+func (s settings) withoutIncludes() settings {
+	s.text = s.complete
+	return s
+}

@@ -1,0 +1,136 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	"quorumta/internal/config/fileset"
+	"quorumta/internal/config/scope"
+	"quorumta/internal/config/workingcopy"
+	"quorumta/internal/system/textfile"
+)
+
+// A node's file can have an edit that is rejected or unfinished. The node then takes part in pushes with the settings
+// that it has loaded, so that the edit neither takes effect nor keeps a new version from the node.
+
+// Gate is the validation that decides which of a node's files take effect.
+type Gate interface {
+	// RejectsSettings reports whether the configuration file has an edit that must not take effect.
+	RejectsSettings() bool
+	// Load is like Options.Reload, but loads text in place of the file.
+	Load(ctx context.Context, text []byte) error
+	// Substitute returns the text that the node has loaded in place of its file, or nil.
+	Substitute() []byte
+	// Discard calls restore with the last good content of each rejected file, and reports whether it changed any.
+	Discard(restore func(path string, content []byte) (changed bool, err error)) (bool, error)
+}
+
+// isRejected reports whether the configuration file has an edit that must not take effect.
+func (r *Rollout) isRejected() bool { return r.o.Gate != nil && r.o.Gate.RejectsSettings() }
+
+// readLoaded returns the parts of the configuration that the node has just loaded.
+func (r *Rollout) readLoaded() (own, shared scope.Part, err error) {
+	if r.o.Gate != nil {
+		if text := r.o.Gate.Substitute(); text != nil {
+			return scope.SplitFile(r.o.File, text)
+		}
+	}
+	return scope.Read(r.o.File)
+}
+
+// loadedParts returns the parts of the running configuration.
+func (r *Rollout) loadedParts() (own, shared scope.Part) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.loadedOwn, r.running
+}
+
+// readAccepted returns the parts of the file or, if that is rejected, those of the running configuration.
+func (r *Rollout) readAccepted() (own, shared scope.Part, err error) {
+	if !r.isRejected() {
+		return scope.Read(r.o.File)
+	}
+	own, shared = r.loadedParts()
+	return own, shared, nil
+}
+
+// canKeepEdits reports whether the file has edited settings that can stay, because a version changes only other files.
+func (r *Rollout) canKeepEdits(version scope.Part) bool {
+	state := r.directory.State()
+	_, running := r.loadedParts()
+	if r.o.Gate == nil || state == nil || state.Settings != version.Settings || version.Files == "" || running.Files == "" {
+		return false
+	}
+	text, err := textfile.Read(r.o.File)
+	if err != nil || !fileset.HasID(text) {
+		return false
+	}
+	_, edited, err := scope.SplitFile(r.o.File, text)
+	return err != nil || edited.Settings != version.Settings
+}
+
+// installFilesLocked installs a version with KeepEdits. The node goes on with its running settings.
+func (r *Rollout) installFilesLocked(ctx context.Context, v workingcopy.Version) error {
+	own, running := r.loadedParts()
+	shared, err := scope.Parse([]byte(fileset.WithID(string(running.Text), v.Shared.Files)))
+	if err != nil {
+		return err
+	}
+	if shared.Digest == v.Shared.Digest {
+		shared = v.Shared
+	}
+	text, _ := scope.Merge(own, shared, v.Source)
+	v.Own = own
+	v.Reload = func() error { return r.o.Gate.Load(ctx, text) }
+	return r.directory.Install(v)
+}
+
+// installOverRejectedLocked installs a version on a node whose file is rejected. Edits of node-specific settings stay
+// in the file, because a forced reload may follow, but are loaded only if the version needs them.
+func (r *Rollout) installOverRejectedLocked(ctx context.Context, v workingcopy.Version) error {
+	own, running := r.loadedParts()
+	edited, _, err := scope.Read(r.o.File)
+	if err != nil || len(edited.Text) == 0 {
+		loaded, _ := scope.Merge(own, running, fallbackProvenance)
+		path, err := filepath.Abs(r.o.File)
+		if err != nil {
+			return err
+		}
+		if _, err := r.directory.Restore(path, loaded); err != nil {
+			return err
+		}
+		edited = own
+	}
+	text, _ := scope.Merge(own, v.Shared, v.Source)
+	reloaded := false
+	v.Reload = func() error {
+		reloaded = true
+		if edited.Beside(v.Shared).Digest == own.Beside(v.Shared).Digest {
+			return r.o.Reload(ctx)
+		}
+		err := r.o.Gate.Load(ctx, text)
+		if err != nil && r.o.Reload(ctx) == nil {
+			return nil
+		}
+		return err
+	}
+	if err := r.directory.Install(v); err != nil || reloaded {
+		return err
+	}
+	return v.Reload()
+}
+
+// discardRejected replaces the rejected files with their last good versions, and reports whether there were any.
+func (r *Rollout) discardRejected(ctx context.Context) (bool, error) {
+	if r.o.Gate == nil {
+		return false, nil
+	}
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	changed, err := r.o.Gate.Discard(r.directory.Restore)
+	if changed && !r.fileDiffersFromRunning() {
+		err = errors.Join(err, r.o.Reload(ctx))
+	}
+	return changed, err
+}
