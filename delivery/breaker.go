@@ -3,13 +3,13 @@ package delivery
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/meters"
+	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/system/panics"
@@ -18,40 +18,42 @@ import (
 	"quorumta/queue/state"
 )
 
-// breakerPollInterval is how often active circuit breakers are polled.
+// breakerPollInterval is how often the record of a next hop is polled while it holds failures.
 const breakerPollInterval = time.Second
 
-// runBreakers retries the mail that waits for circuit breakers, until ctx is canceled.
+// runBreakers passes the records of failing next hops to the probe scheduler, until ctx is canceled.
 func (d *Deliverer) runBreakers(ctx context.Context) {
-	wasOpen := map[*site.Site]bool{}
-	for ctx.Err() == nil {
-		active := false
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.sites.BreakerOpened():
+		}
 		for _, s := range d.sites.All() {
-			if s.Breaker().Active() || wasOpen[s] {
-				active = true
-				d.pollBreaker(ctx, s)
-				d.logBreaker(s, wasOpen)
+			if s.Breaker().Active() {
+				d.watchHop(s)
 			}
 		}
-		if !active {
-			select {
-			case <-ctx.Done():
-			case <-d.sites.BreakerOpened():
-			}
-		}
-		pause(ctx, breakerPollInterval, nil)
 	}
 }
 
-// logBreaker logs a change in the state of a destination's breaker, and updates wasOpen.
-func (d *Deliverer) logBreaker(s *site.Site, wasOpen map[*site.Site]bool) {
-	switch r, open := s.Breaker().Refusal(); {
-	case open && !wasOpen[s]:
+// watchHop schedules the retries of the mail that waits for a configured next hop.
+func (d *Deliverer) watchHop(s *site.Site) {
+	d.Schedule("samples for "+s.Key(), breakerPollInterval, func(ctx context.Context) time.Duration {
+		d.pollBreaker(ctx, s)
+		if !s.Breaker().Active() {
+			return 0
+		}
+		return breakerPollInterval
+	})
+}
+
+// logBreaker logs the state of a destination's breaker.
+func (d *Deliverer) logBreaker(s *site.Site) {
+	if r, open := s.Breaker().Refusal(); open {
 		d.o.Log.Warn("circuit breaker opened: the next hop refuses this node's mail, which stays queued", "site", s.Key(), "host", r.Host, "reply", r.Reply.String())
-		wasOpen[s] = true
-	case !open && wasOpen[s]:
+	} else {
 		d.o.Log.Info("circuit breaker closed", "site", s.Key())
-		delete(wasOpen, s)
 	}
 }
 
@@ -59,24 +61,28 @@ func (d *Deliverer) logBreaker(s *site.Site, wasOpen map[*site.Site]bool) {
 func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 	var q *queue.Leader
 	var m *state.Message
-	_, open := s.Breaker().Refusal()
-	work := s.Breaker().Poll(func(k breaker.Key) breaker.State {
+	work := s.Breaker().Poll(func(k breaker.Key) (breaker.State, mail.Reply) {
 		if m == nil || m.Accepted.ID != k.ID {
 			q, m = d.findMessage(k.ID)
 			if q == nil {
 				m = d.findDelegated(k.ID)
 			}
 		}
-		switch {
-		case m == nil || m.Held || int(k.N) >= len(m.Recipients) || !m.Recipients[k.N].Phase.IsQueued():
-			return breaker.Gone
-		case open && q != nil && q.Now().Sub(m.Recipients[k.N].LastFailed).Abs() < 2*breakerPollInterval:
-			return breaker.Busy // the breaker of another upstream may have just retried it
-		case q != nil && m.Recipients[k.N].Phase == state.Pending && m.Recipients[k.N].Due.After(q.Now()):
-			return breaker.Deferred
+		if m == nil || m.Held || int(k.N) >= len(m.Recipients) || !m.Recipients[k.N].Phase.IsQueued() || !s.UsesBreaker() {
+			return breaker.Gone, mail.Reply{}
 		}
-		return breaker.Busy
+		r := &m.Recipients[k.N]
+		if q != nil && r.Tries > 1 && q.Now().Sub(r.LastFailed).Abs() < 2*breakerPollInterval {
+			return breaker.Busy, r.Reply // the record of another upstream may have just retried it
+		}
+		if q != nil && r.Phase == state.Pending && r.Due.After(q.Now()) {
+			return breaker.Deferred, r.Reply
+		}
+		return breaker.Busy, r.Reply
 	})
+	if work.Changed {
+		d.logBreaker(s)
+	}
 	byMessage := map[mail.MessageID][]uint32{}
 	for _, k := range work.Retry {
 		byMessage[k.ID] = append(byMessage[k.ID], k.N)
@@ -108,39 +114,62 @@ func (d *Deliverer) retryNow(ctx context.Context, byMessage map[mail.MessageID][
 	}
 }
 
-// adoptRefused retries the mail that was waiting for a circuit breaker of the shard's previous leader. If the hop
-// refuses this node too, the mail then waits for this node's breaker.
+// adoptRefused adds the shard's deferred mail to the records of its next hops.
 func (d *Deliverer) adoptRefused(ctx context.Context, q *queue.Leader) {
 	defer func() { _ = panics.Report(d.o.Log, "routing of mail that a next hop had refused", recover()) }()
-	known := d.sites.ProviderProfiles()
-	if !known.CircuitBreaker() {
+	public := map[string]bool{}
+	forEachDeferred(ctx, q, func(m *state.Message) { d.adoptMessage(ctx, q, m, public) })
+}
+
+// adoptDelegated schedules adoptMessage for a message that a helper has deferred.
+func (d *Deliverer) adoptDelegated(deferred *state.Message) {
+	id := deferred.Accepted.ID
+	d.Schedule("adoption of "+string(id), 0, func(ctx context.Context) time.Duration {
+		if q, m := d.findMessage(id); m != nil {
+			d.adoptMessage(ctx, q, m, map[string]bool{})
+		}
+		return 0
+	})
+}
+
+// adoptMessage adds the recipients of m that a configured next hop has deferred to its record. public collects the
+// hosts that turn out not to be configured, whose mail need not be routed.
+func (d *Deliverer) adoptMessage(ctx context.Context, q *queue.Leader, m *state.Message, public map[string]bool) {
+	var deferred []uint32
+	for i := range m.Recipients {
+		r := &m.Recipients[i]
+		if r.Phase == state.Pending && site.StageOf(r.Error) != providers.AtSession && !public[r.Host] {
+			deferred = append(deferred, uint32(i))
+		}
+	}
+	if len(deferred) == 0 || !d.sites.ProviderProfiles().CircuitBreaker() {
 		return
 	}
-	byMessage := map[mail.MessageID][]uint32{}
-	forEachDeferred(ctx, q, func(m *state.Message) {
-		var refused []uint32
-		for i := range m.Recipients {
-			r := &m.Recipients[i]
-			stage := site.StageOf(r.Error)
-			if r.Phase != state.Pending || stage == providers.AtSession {
-				continue
-			}
-			class := known.Classify(providers.Source{Provider: known.ProviderOf(r.Host).Name, Relay: true, Stage: stage}, r.Reply)
-			if breaker.WasRefused(r.Error, class, r.Reply) {
-				refused = append(refused, uint32(i))
+	for _, g := range d.routeAll(ctx, q, m, deferred).Groups {
+		targets := g.Targets()
+		t := breaker.Transaction{Host: m.Recipients[g.Recipients[0]].Host, Application: m.Accepted.Owner(), Upstreams: len(targets) > 1}
+		replied := slices.IndexFunc(targets, func(x route.Target) bool {
+			return slices.ContainsFunc(x.Hosts, func(h route.Host) bool { return h.Name == t.Host })
+		})
+		g.Target = targets[max(replied, 0)]
+		if !g.Target.Named {
+			public[t.Host] = replied >= 0
+			continue
+		}
+		s := d.siteOf(g, m)
+		for _, n := range g.Recipients {
+			stored := &m.Recipients[n]
+			r := breaker.NewResult(m, n, d.o.Now().Add(stored.FirstFailed.Sub(q.Now())))
+			r.Kind = stored.Error
+			r.Reply = breaker.WithoutAnnotation(stored.Reply)
+			r.Class = s.Classify(r.Kind, r.Reply)
+			r.Rejected = r.Reply.Permanent() && !r.Class.Temporary
+			if pattern, _ := s.MatchPattern(r.Reply); pattern == nil || r.Rejected {
+				t.Results = append(t.Results, r)
 			}
 		}
-		if len(refused) == 0 {
-			return
-		}
-		for _, g := range d.routeAll(ctx, q, m, refused).Groups {
-			if g.Target.Named {
-				id := mail.MessageID(strings.Clone(string(m.Accepted.ID)))
-				byMessage[id] = append(byMessage[id], g.Recipients...)
-			}
-		}
-	})
-	d.retryNow(ctx, byMessage)
+		s.Breaker().Adopt(&t)
+	}
 }
 
 // refusingSites returns the configured next hops that refuse this node, for the metrics.
@@ -153,16 +182,17 @@ func (d *Deliverer) refusingSites() (list []meters.Refusing) {
 	return list
 }
 
-// refusedRecipients returns the recipients of m that wait for an open circuit breaker.
+// refusedRecipients returns the recipients of m that are retried early, and whether the breaker of their hop is open.
 func (d *Deliverer) refusedRecipients(m *state.Message) map[uint32]bool {
 	refused := map[uint32]bool{}
 	for _, s := range d.sites.All() {
 		if !s.Breaker().Active() {
 			continue
 		}
+		_, open := s.Breaker().Refusal()
 		for n := range uint32(len(m.Recipients)) {
 			if s.Breaker().HasWaiter(breaker.Key{ID: m.Accepted.ID, N: n}) {
-				refused[n] = true
+				refused[n] = refused[n] || open
 			}
 		}
 	}

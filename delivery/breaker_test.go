@@ -209,6 +209,7 @@ func TestBreakerStaysClosed(t *testing.T) {
 			h.set(c.policy)
 			h.send(25, "news", c.to)
 			h.send(1, "app", "other@else.example")
+			time.Sleep(2 * time.Second) // doubtful content is tried again after that delivery
 			h.expect(9, 25, false)
 		})
 	}
@@ -237,14 +238,14 @@ func TestRefusedSenderBouncesWhenOthersGetThrough(t *testing.T) {
 }
 
 // A node that has delivered nothing needs a streak, and then lifts the suppressions that the streak caused.
-func TestBreakerOpensAfterAStreak(t *testing.T) {
+func TestUnknownUsersWaitAfterAStreak(t *testing.T) {
 	withSmarthost(t, "RCPT", func(t *testing.T, h *smarthost) {
 		h.set(rejecting("RCPT", "", userUnknown))
 		h.send(12, "ann", "ann#@else.example")
-		h.expect(0, 0, false)
+		h.send(1, "bob", "bob#@else.example")
 		h.send(5, "eve", "eve#@else.example")
 		time.Sleep(2 * time.Second)
-		h.expect(0, 0, true)
+		h.expect(0, 0, false)
 		h.set(nil)
 		time.Sleep(10 * time.Second)
 		h.expect(5, 0, false)

@@ -45,7 +45,7 @@ func (d *Deliverer) setUpDelegation() worker.DelegationOptions {
 	d.causes = delegation.NewTable(d.o.Now, d.o.Log)
 	d.helping = delegation.NewServer(d.deliverDelegated)
 	o := worker.DelegationOptions{
-		Causes: d.causes, Expand: d.expandAll, Started: d.retryDeferredFor,
+		Causes: d.causes, Expand: d.expandAll, Started: d.retryDeferredFor, Adopt: d.adoptDelegated,
 		Route: func(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32) sorting.Result {
 			return d.routeAll(ctx, q, m, recipients)
 		},
@@ -158,7 +158,11 @@ func (d *Deliverer) retryDeferredFor(f delegation.Failure, targets []route.Targe
 	case f.Stage == delegation.Routing:
 		d.markRecovered(waiting.Cause{Domain: f.Cause.Domain})
 	case f.Stage == delegation.Transaction && f.Cause.Domain != "":
-		d.Schedule("retrying refused mail", checkInterval, d.retryRefused)
+		for _, s := range d.sites.All() {
+			if s.Key() == f.Cause.Key {
+				s.Breaker().TrySoon()
+			}
+		}
 	case f.Stage != delegation.Signing:
 		for _, t := range targets {
 			for _, h := range t.Hosts {
@@ -191,14 +195,6 @@ func (d *Deliverer) matchSites(hosts map[string]bool) map[string]bool {
 		keys[key] = hosts[strings.ToLower(key)] || slices.ContainsFunc(names, func(name string) bool { return hosts[strings.ToLower(name)] })
 	}
 	return keys
-}
-
-// retryRefused is a task that retries the mail that next hops have refused.
-func (d *Deliverer) retryRefused(ctx context.Context) (again time.Duration) {
-	for _, q := range d.leaders.all() {
-		d.adoptRefused(ctx, q)
-	}
-	return 0
 }
 
 // checkDelegated is a task that ends the delegation of causes that work again on this node.

@@ -159,6 +159,8 @@ func TestFailureIsPermanentOnceTheNodesAgree(t *testing.T) {
 		for _, h := range c.all() {
 			h.remote("hop.example").reply = always("RCPT TO:<a@", "550 go away")
 		}
+		c.leader.submit(nil, "control@x.example")
+		c.drained(5 * time.Second)
 		id = c.leader.submit(nil, "a@x.example")
 		c.drained(5 * time.Second)
 		if got := c.leader.history(id); strings.Count(got, "claimed") != 3 || strings.Count(got, "failed") != 1 {

@@ -36,8 +36,7 @@ type probeFailure uint8
 const (
 	// hostDown is an unreachable host that the operator has configured. All mail may depend on it.
 	hostDown probeFailure = iota
-	// hostRejects is a host that replied with an error. It is probed less often, because repeated failed
-	// logins may lock the account.
+	// hostRejects is a host that replied with an error. The login budget limits failed logins separately.
 	hostRejects
 	noRoute
 	// hostThirdParty is a third-party host, for which only DNS is checked.
@@ -47,7 +46,7 @@ const (
 // probeIntervals holds the initial and the maximum probe interval for each reason.
 var probeIntervals = map[probeFailure][2]time.Duration{
 	hostDown:       {2 * time.Second, 2 * time.Second},
-	hostRejects:    {30 * time.Second, 15 * time.Minute},
+	hostRejects:    {10 * time.Second, 30 * time.Second},
 	noRoute:        {2 * time.Second, time.Minute},
 	hostThirdParty: {time.Minute, time.Hour},
 }
@@ -69,9 +68,7 @@ func (d *Deliverer) surveyLoop(ctx context.Context, q *queue.Leader) {
 	for first := true; ctx.Err() == nil; first = false {
 		start := d.o.Now()
 		d.findCauses(ctx, q, first)
-		if first {
-			d.adoptRefused(ctx, q)
-		}
+		d.adoptRefused(ctx, q)
 		pause(ctx, max(minSurveyPause, surveyPauseFactor*d.o.Now().Sub(start)), nil)
 		select {
 		case <-ctx.Done():

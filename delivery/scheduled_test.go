@@ -140,8 +140,10 @@ func checkUpstreams(t *testing.T, states ...string) {
 	if all := strings.Join(states, ""); strings.Contains(all, "421") || strings.Contains(all, "down") {
 		limit *= 4 // a probe that any upstream answers causes a retry, once in flushPause
 	}
-	if slices.Contains(states, relayDenied) {
-		limit += 6 // one trial by the circuit breaker, and two probes after each attempt
+	if slices.Contains(states, relayDenied) || slices.Contains(states, "550 5.7.1 spam") {
+		limit += 6 // one sample by the circuit breaker, and two probes after each attempt
+	} else if slices.Contains(states, "451 4.3.0 later") {
+		limit += 2 // one sample
 	}
 	if story := h.history(id); offers.Load() > limit || deliverable > 0 && strings.Contains(story, "failed") {
 		t.Errorf("%d offers, want at most %d and no failure while an upstream is suspended; history: %s", offers.Load(), limit, story)

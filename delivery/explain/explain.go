@@ -60,7 +60,8 @@ type Case struct {
 	Routing bool
 	// LacksKey is set if the node cannot decrypt the message.
 	LacksKey bool
-	// Refused holds the recipients that wait for an open circuit breaker.
+	// Refused holds the recipients that are retried ahead of their schedule. The value is set if the circuit breaker
+	// of their next hop is open.
 	Refused map[uint32]bool
 	// Parked is the suspended destination that the message is waiting for, or nil.
 	Parked      *site.Site
@@ -135,6 +136,9 @@ func (c *Case) explainRecipient(n uint32) Waiting {
 	case r.Due.After(now):
 		w.For = ForTime
 		w.Until = r.Due
+		if _, early := c.Refused[n]; early {
+			w.Why = "it is retried earlier to find out whether the next hop still fails"
+		}
 		c.explainFailingHost(&w, r)
 	case c.Routing:
 		w.For = ForRouting
@@ -227,6 +231,11 @@ func (c *Case) explainDestination(w *Waiting, s *site.Site) {
 	}
 	w.For = ForTurn
 	w.Why = "other mail is ahead of it, or the connection limit has been reached"
+	for _, u := range s.Status().Used {
+		if u.Wait > 0 || u.None {
+			w.Why = "the rate limit of the site rule " + u.Rule.Name + " has been reached"
+		}
+	}
 }
 
 // explainFailingHost updates w if the recipient's last host is known to be failing.

@@ -23,7 +23,8 @@ func (s *Site) UsesBreaker() bool {
 	return m.relay && m.table.CircuitBreaker()
 }
 
-// BreakerOpened returns a channel that signals when a circuit breaker has opened. It must have only one reader.
+// BreakerOpened returns a channel that signals when the record of a next hop has a new group of failures, so that
+// its circuit breaker may open. It must have only one reader.
 func (s *Set) BreakerOpened() <-chan struct{} { return s.breakerOpened }
 
 // signalBreakerOpened signals the BreakerOpened channel without blocking.

@@ -237,6 +237,8 @@ type Site struct {
 	// limit is the current connection limit, active the number of slots granted by AcquireSlot and not yet returned
 	// by ReleaseSlot, and open the number of established connections.
 	limit, active, open int
+	// stalled counts the transactions that have lasted longer than stalledAfter.
+	stalled atomic.Int32
 	// lastGrant is when AcquireSlot last granted a slot.
 	lastGrant time.Time
 	// growAfter is the earliest time at which limit may grow.
@@ -356,6 +358,8 @@ func (s *Site) begin(probe bool) bool {
 		if now.Sub(s.lastGrant) >= probeWait {
 			limit = min(s.active+1, s.set.o.Initial) // it is hanging, so allow one more
 		}
+	} else if s.rejectedAtConns == 0 && !now.Before(s.growAfter) {
+		limit = max(limit, min(limit+int(s.stalled.Load()), s.maxConcurrencyLocked()))
 	}
 	allow := s.limiters.Load()
 	if allow != nil {

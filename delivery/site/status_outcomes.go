@@ -49,19 +49,15 @@ const (
 	maxTimes   = 8
 	maxReplies = 4
 	maxWaiters = 32
-	// suspiciousRun is the number of new recipients in a row whose failure is not ordinary, unless they are unknown.
-	suspiciousRun = 10
 	// failureTTL is how long a failure that left no mail waiting is still reported.
 	failureTTL = time.Hour
 )
 
-// history is the record behind a destination's Outcomes. The Site's mutex guards it.
+// history holds the counters behind a destination's Outcomes, which are only displayed. The Site's mutex guards it.
 type history struct {
 	Outcomes
 	// address is the last undelivered recipient.
 	address mail.Address
-	// run counts the recipients since the last delivery toward suspiciousRun.
-	run int
 	// superseded is set if an operator has changed the routing or resumed the destination since the last
 	// failure.
 	superseded bool
@@ -98,12 +94,12 @@ func (s *Site) RecordDelivery() {
 	h.Since = time.Time{}
 	h.Domains = nil
 	h.Times = nil
-	h.run = 0
 }
 
 // RecordFailure records that the destination has deferred or rejected recipient n of m. It fills in the time
 // and count of u.
 func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
+	_, open := s.Breaker().Refusal()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := &s.history
@@ -111,11 +107,8 @@ func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 	u.At = s.set.o.Now()
 	u.Count = 1
 	unknownUser := u.Permanent && u.Mailbox
-	if u.First && !unknownUser {
-		h.run++
-	}
 	common := u.Permanent || u.Mailbox || u.Greylisted
-	u.Ordinary = unknownUser || (common && h.run < suspiciousRun)
+	u.Ordinary = unknownUser || (common && !open)
 	if h.Undelivered == 0 {
 		h.Since = u.At
 	}

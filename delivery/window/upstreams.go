@@ -15,6 +15,8 @@ type Upstreams struct {
 	Moves int
 	// MayTakeLater is set if an upstream missing from Sites has not rejected the job permanently.
 	MayTakeLater bool
+	// Rejected is set if an upstream has rejected the job permanently.
+	Rejected bool
 }
 
 const (

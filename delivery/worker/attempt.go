@@ -84,6 +84,8 @@ type Attempt struct {
 	damaged bool
 	// unsent is set if the message could not be prepared, so that the host has not seen it.
 	unsent bool
+	// withheld is set if its sender is paused, so that the verdicts repeat the reply to another message.
+	withheld bool
 
 	// spanContext is the attempt's span, and routeSpan that of the routing which led to it. Each is invalid if
 	// there is none.

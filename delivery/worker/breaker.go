@@ -2,48 +2,101 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/internal/failover"
 	"quorumta/delivery/outcome"
+	"quorumta/delivery/site"
+	"quorumta/delivery/window"
+	"quorumta/queue/event"
 )
 
-// applyBreaker reports the transaction that began at the given time to the destination's circuit breaker, and
-// defers the recipients whose rejection is the next hop's fault.
+// describeTransaction returns the attempt's recipients in the form that the record of a next hop takes.
+func (w *worker) describeTransaction(a *Attempt) breaker.Transaction {
+	t := breaker.Transaction{
+		Host: a.Host, Application: a.Message.Accepted.Owner(), Upstreams: w.history.Upstreams, Delegated: a.session != nil,
+		Results: make([]breaker.Result, len(a.recipients)),
+	}
+	for i, n := range a.recipients {
+		t.Results[i] = breaker.NewResult(a.Message, n, w.toLocalTime(a.leader, a.Message.Recipients[n].FirstFailed))
+		if a.session != nil {
+			t.Results[i].Elsewhere = a.session.Task.Rejected[n]
+		}
+	}
+	return t
+}
+
+// applyBreaker adds the transaction that began at the given time to the record of a configured next hop, and applies
+// its decisions to the verdicts.
 func (w *worker) applyBreaker(ctx context.Context, a *Attempt, x *transaction, began time.Time) {
-	if a.unsent || isLocalError(x.err) || !w.destQueue.Site.UsesBreaker() {
+	s := w.destQueue.Site
+	if a.unsent || isLocalError(x.err) || !s.UsesBreaker() {
 		return
 	}
-	t := breaker.Transaction{
-		Host: a.Host, Began: began, Application: a.Message.Accepted.Owner(), Upstreams: w.history.Upstreams,
-		Results: make([]breaker.Result, len(x.verdicts)),
-	}
+	t := w.describeTransaction(a)
+	t.Began = began
 	for i := range x.verdicts {
 		v := &x.verdicts[i]
-		queued := &a.Message.Recipients[v.Recipient]
-		t.Results[i] = breaker.Result{
-			Key:      breaker.Key{ID: a.Message.Accepted.ID, N: v.Recipient},
-			Envelope: breaker.Envelope{From: w.message.From, To: w.message.Recipients[i].Address},
-			Queued:   queued.Address, Previous: queued.Reply, PreviousAt: w.toLocalTime(a.leader, queued.LastFailed),
+		r := &t.Results[i]
+		r.Envelope = breaker.Envelope{From: w.message.From, To: w.message.Recipients[i].Address}
+		r.Reply = v.Reply
+		r.Class = v.Class
+		r.Rejected = v.What == outcome.Failed
+		if r.Rejected || (v.What == outcome.Deferred && !matchesPattern(s, v)) {
+			r.Kind = v.Kind
 		}
-		if a.session != nil {
-			t.Results[i].Elsewhere = a.session.Task.Rejected[v.Recipient]
+		if r.Kind == event.ErrorRecipient && x.result.Rcpts[i].Positive() {
+			r.Kind = event.ErrorContent // an LMTP reply to the content, which no probe gets
 		}
-		if v.What == outcome.Delivered || v.Class.Scope != "" {
-			t.Results[i].Reply = v.Reply
-			t.Results[i].Kind = v.Kind
-			t.Results[i].Class = v.Class
+		if u := w.job.WaysOut; u != nil && u.Rejected {
+			r.Elsewhere = v.Reply
 		}
 	}
-	w.destQueue.Site.Judge(ctx, w.conn, &t)
+	s.Judge(ctx, w.conn, &t)
 	a.judged = t.Results
 	for i := range t.Results {
-		if r := &t.Results[i]; r.Wait {
-			v := &x.verdicts[i]
+		r := &t.Results[i]
+		v := &x.verdicts[i]
+		v.Soon = v.Soon && r.Class.Limit()
+		v.Reply = r.Reply
+		v.Class = r.Class
+		if r.Wait {
 			v.What = outcome.Deferred
 			v.HopRefused = true
-			v.Reply = r.Reply
-			v.Class = r.Class
 		}
+		x.partial = x.partial || r.Partial
 	}
+	x.loneContent = slices.ContainsFunc(t.Results, func(r breaker.Result) bool { return r.Lone && r.Kind == event.ErrorContent })
+}
+
+// matchesPattern reports whether the administrator has declared the reply of v to be throttling.
+func matchesPattern(s *site.Site, v *outcome.Verdict) bool {
+	pattern, _ := s.MatchPattern(v.Reply)
+	return pattern != nil
+}
+
+// deferIfSenderPaused defers a job without an attempt if its sender has met a limit of the next hop, and reports
+// whether it did.
+func (w *worker) deferIfSenderPaused(ctx context.Context, a *Attempt, j *window.Job) bool {
+	s := a.site
+	if !s.UsesBreaker() || !s.Breaker().Active() || a.session != nil || j.WaysOut != nil || a.leader.WasRetried(j.ID) {
+		return false
+	}
+	t := w.describeTransaction(a)
+	if !s.Breaker().Withhold(&t) {
+		return false
+	}
+	verdicts := make([]outcome.Verdict, len(t.Results))
+	for i, r := range t.Results {
+		verdicts[i] = outcome.Verdict{Recipient: r.N, What: outcome.Deferred, Kind: r.Kind, Reply: r.Reply, Class: r.Class}
+	}
+	a.Host = t.Host
+	a.stage = delegation.Transaction
+	a.withheld = true
+	a.traceOutcome(ctx, verdicts)
+	w.waitForRecord(w.recordAsync(a, j, verdicts, failover.Defer))
+	return true
 }

@@ -31,6 +31,8 @@ type DelegationOptions struct {
 	// Started is called when a helper begins to deliver for a cause, with the local destinations of the first
 	// message. Other mail may have been deferred for that cause.
 	Started func(f delegation.Failure, targets []route.Target)
+	// Adopt, unless nil, is called after a configured next hop has deferred a message that a helper sent.
+	Adopt func(*state.Message)
 }
 
 // Delegate queues a copy of j for the helpers. If the ticket has verdicts, the copy has only their recipients. The
@@ -261,7 +263,7 @@ func (d *delegatedJob) recordFailures() {
 		alone := len(failures) == 1 && d.unreachable
 		complete := (d.ticket.verdicts != nil || d.ticket.Stage != delegation.Routing) && !d.undecided && !alone
 		i, v := chooseResult(d.results(n), complete, &d.m.Recipients[n], now)
-		if v.What == outcome.Deferred && (lost || d.undecided || failures[i].node != d.o.Process.Node) {
+		if v.What == outcome.Deferred && !rejectsContent(&v) && (lost || d.undecided || failures[i].node != d.o.Process.Node) {
 			v.Soon = true // nothing on this node would notice the recovery
 		}
 		chosen[failures[i].record] = append(chosen[failures[i].record], v)

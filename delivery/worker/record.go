@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/retry"
@@ -71,6 +72,10 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 		if v := &verdicts[i]; v.What == outcome.Deferred && !v.Expired {
 			a.pool.o.Dispatcher.PutOff(a.Message, v.Recipient, v.Kind, a.Host, v.Wait.IsZero())
 		}
+	}
+	deferred := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.What == outcome.Deferred })
+	if deferred && !a.MX && a.By.Node != a.pool.o.Process.Node && a.pool.o.Delegation.Adopt != nil {
+		a.pool.o.Delegation.Adopt(a.Message)
 	}
 	a.logOutcome(verdicts, now)
 	if rules.Tried != nil {
@@ -158,7 +163,7 @@ func (a *Attempt) wasRejected(known *providers.Table, n uint32) bool {
 	if a.egressSettings != nil && a.egressSettings.Login != nil {
 		from.Login = a.egressSettings.Login.User
 	}
-	return known.Classify(from, r.Reply).FaultsSubmitter()
+	return !breaker.IsAnnotated(r.Reply) && known.Classify(from, r.Reply).FaultsSubmitter()
 }
 
 // isRejectionKind reports whether errors of this kind concern a message or an address, as opposed to a host.

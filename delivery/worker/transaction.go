@@ -23,6 +23,9 @@ type transaction struct {
 	widest outcome.Verdict
 	// try is the summary from which the next step is decided.
 	try failover.Try
+	// partial is set if a configured hop accepts other mail amid such failures. loneContent is set if it has rejected
+	// the content of only this message, which its other addresses then do not receive.
+	partial, loneContent bool
 }
 
 // transact sends the message over the worker's connection and evaluates the replies. reused says whether the
@@ -31,7 +34,9 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	s := w.destQueue.Site
 	maxOpen := s.CountOpen()
 	began := w.o.Now()
+	done := s.WatchTransaction()
 	x.result, x.err = w.send(ctx, a)
+	done()
 	if x.err != nil {
 		x.failure = site.SessionFailure(w.conn.Peer(), x.err)
 	}
@@ -51,6 +56,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	x.try = site.TryOn(w.conn)
 	x.try.Class = x.widest.Class
 	x.try.Transaction = summarize(s, x.verdicts)
+	x.try.Matched = x.try.Matched || x.loneContent
 	x.try.Dot = x.result.Dot
 	x.try.Reused = reused
 	x.try.Carried = w.sentOnConn > 0
@@ -103,7 +109,7 @@ func summarize(s *site.Site, verdicts []outcome.Verdict) failover.Transaction {
 			}
 		case outcome.Deferred:
 			t.Deferred++
-			if pattern, _ := s.MatchPattern(v.Reply); pattern != nil {
+			if matchesPattern(s, v) {
 				t.Matched = true
 			}
 			if v.Class.Action.SparesOtherHosts() && !isWide(t.Sparing) {

@@ -57,6 +57,7 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 		return h
 	}
 	upstreams := *j.WaysOut
+	upstreams.Rejected = upstreams.Rejected || final
 	others := slices.DeleteFunc(slices.Clone(upstreams.Sites), func(s *site.Site) bool { return s.Key() == j.Lane.Site.Key() })
 	next := p.FirstUsable(others)
 	if final && next < 0 {

@@ -227,6 +227,9 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 	w.job = j
 	a.site = w.destQueue.Site
 	w.beginHistory(a, j.WaysOut != nil)
+	if w.deferIfSenderPaused(ctx, a, j) {
+		return true
+	}
 	for reused := w.conn != nil; ; reused = false {
 		if w.conn == nil && !w.connect(ctx, a, j) {
 			return false
@@ -459,7 +462,7 @@ func (w *worker) claim(ctx context.Context, a *Attempt) error {
 // if it cannot be reused.
 func (w *worker) updateSiteHealth(x *transaction) {
 	err := x.err
-	atFault := x.try.Fault == failover.Dropped
+	atFault := x.try.Fault == failover.Dropped && !x.partial
 	if !isLocalError(err) {
 		w.destQueue.Site.SetBroken(atFault && w.sentOnConn == 0)
 	}
@@ -485,7 +488,7 @@ func (w *worker) updateSiteHealth(x *transaction) {
 // finished. last is the attempt's last step.
 func (w *worker) recordAsync(a *Attempt, j *window.Job, verdicts []outcome.Verdict, last failover.Action) (recorded <-chan struct{}) {
 	done := make(chan struct{})
-	if !a.unsent {
+	if !a.unsent && !a.withheld {
 		w.observeReplies(verdicts)
 		w.updateSiteStatus(a, j, verdicts)
 		w.hastenIfYielding(verdicts)

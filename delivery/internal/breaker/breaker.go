@@ -2,25 +2,22 @@ package breaker
 
 import (
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/state"
 )
 
 const (
-	// Without controls, the breaker opens after identical rejections of this many recipients and senders.
-	streakRecipients = 10
-	streakSenders    = 3
-	// maxStreak limits the rejections that are remembered.
-	maxStreak = 1000
-	// A working hop is probed after probeBurst rejections at once, and then after one per probeInterval or per
-	// streakRecipients in a row. A refusing hop is probed once per probeInterval.
-	probeBurst    = 5
-	probeInterval = 5 * time.Second
+	// maxGroups limits the groups of a hop. Further replies are grouped without their codes.
+	maxGroups = 32
+	// lastingLimit is how long a rate limit pauses the whole hop before it pauses only the senders that meet it.
+	lastingLimit = 4 * time.Second
+	// pausedDomains is the number of refused domains from which a sender is paused for all outside domains.
+	pausedDomains = 3
 )
 
 // Key identifies a queued recipient.
@@ -29,281 +26,284 @@ type Key struct {
 	N  uint32
 }
 
-// clone returns a copy of k that does not keep its message in memory.
-func (k Key) clone() Key { return Key{mail.MessageID(strings.Clone(string(k.ID))), k.N} }
-
 // Transaction is a mail transaction with the hop.
 type Transaction struct {
 	Host  string
 	Began time.Time
 	// Application owns the message.
 	Application mail.Application
-	// Upstreams is set if refused recipients can go to another upstream.
-	Upstreams bool
-	Results   []Result
+	// Upstreams is set if refused recipients can go to another upstream, and Delegated if another node leads the shard.
+	Upstreams, Delegated bool
+	Results              []Result
 }
 
 // Result is the hop's response for one recipient.
 type Result struct {
 	Key
+	// Envelope is what the hop saw, and Queued the same before the transport rewrote it.
 	Envelope
-	// Queued is the recipient's address before the transport rewrote it.
-	Queued mail.Address
-	// Reply is positive if the recipient was delivered. Otherwise Kind and Class describe it.
-	Reply mail.Reply
-	Kind  event.ErrorKind
-	Class providers.Class
-	// Previous is the reply that last deferred the recipient, at the local time PreviousAt.
-	Previous   mail.Reply
-	PreviousAt time.Time
-	// Elsewhere is the reply with which the recipient has just failed permanently on another node, if any.
+	Queued Envelope
+	// Reply is positive if the recipient was delivered. Otherwise Kind and Class describe it, and Rejected is set if
+	// it would bounce the recipient. A failure without a Kind is ignored.
+	Reply    mail.Reply
+	Kind     event.ErrorKind
+	Class    providers.Class
+	Rejected bool
+	// Previous is the reply that last deferred the recipient, and FirstFailed the local time of its first failure.
+	Previous    mail.Reply
+	FirstFailed time.Time
+	// Tries counts its deferrals so far.
+	Tries int
+	// Elsewhere is the reply with which the recipient has just failed permanently on another node or upstream.
 	Elsewhere mail.Reply
-	// Wait is set by Judge if the recipient must be deferred. Judge may then change Reply and Class too.
-	Wait bool
+
+	// Judge sets the remaining fields, and may change Reply and Class.
+	//
+	// Wait is set if the hop has refused the recipient, which must be deferred. Lone is set if nothing suggests yet
+	// that it refuses other mail too.
+	Wait, Lone bool
+	// Partial is set if the hop has been accepting other mail amid failures like this one.
+	Partial bool
 }
 
-// rejection is a Result that may be the hop's fault.
-type rejection struct {
-	*Result
-	domain string
-	access bool
+// NewResult returns the Result for recipient n of m, without a response.
+func NewResult(m *state.Message, n uint32, firstFailed time.Time) Result {
+	r := &m.Recipients[n]
+	return Result{
+		Key: Key{m.Accepted.ID, n}, Queued: Envelope{m.Accepted.Envelope.From, r.Address},
+		Previous: r.Reply, FirstFailed: firstFailed, Tries: int(r.Tries),
+	}
 }
 
-// signature is what identical rejections have in common.
-type signature struct {
-	kind     event.ErrorKind
-	code     int
-	enhanced string
+// Refusal describes the failures that are blamed on a hop.
+type Refusal struct {
+	// Since is when the hop began to fail in this way.
+	Since time.Time
+	Host  string
+	Kind  event.ErrorKind
+	Reply mail.Reply
 }
 
-// signature returns the stage and codes of the reply.
-func (r *Result) signature() signature { return signature{r.Kind, r.Reply.Code, r.Reply.Enhanced} }
-
-// isConfirmation reports whether the reply repeats another node's permanent failure. A helper is asked about such
-// mail but not about the deliveries in between, so only its probes can show that the hop is at fault.
-func (r *Result) isConfirmation() bool { return sameCodes(r.Elsewhere, r.Reply) }
-
-// Bounce is a recipient that failed without evidence that the hop was working.
-type Bounce struct {
-	Application mail.Application
-	Address     mail.Address
-	At          time.Time
-
-	sender    mail.Address
-	signature signature
-}
-
-// Breaker is the circuit breaker for one next hop and login. It is safe for concurrent use.
+// Breaker is the record of one next hop and login. It is safe for concurrent use.
 type Breaker struct {
 	now    func() time.Time
 	notify func()
 
 	mu       sync.Mutex // guards all below, and is not held during probes
 	controls controls
-	// streak lists the bounces since the last evidence that the hop works.
-	streak []Bounce
-	// probeDebt is when the probes so far would have been sent at one per probeInterval.
+	groups   []*group
+	// probeDebt is when the probes for unknown users would have been sent at one per probeInterval.
 	probeDebt time.Time
-	// outage is nil while the breaker is closed.
-	outage *outage
-	// released holds the recipients of past outages that have yet to be made due, and lastRelease is when Poll
-	// last returned any.
-	released    map[Key]waiter
-	lastRelease time.Time
-	// mistakes lists the bounces that turned out to be the start of an outage, as found at mistakesFound.
-	mistakes      []Bounce
-	mistakesFound time.Time
+	// wasOpen is the state that Poll last reported.
+	wasOpen bool
 }
 
-// New returns a closed breaker. notify is called when Poll has work to do, and must not block.
-func New(now func() time.Time, notify func()) *Breaker {
-	return &Breaker{now: now, notify: notify, released: map[Key]waiter{}}
-}
+// New returns an empty record. notify is called when Poll has work to do, and must not block.
+func New(now func() time.Time, notify func()) *Breaker { return &Breaker{now: now, notify: notify} }
 
-// Judge learns from a transaction and sets Wait in the results that are the hop's fault.
+// Judge records a transaction, and decides what happens to the recipients that were not delivered.
 func (b *Breaker) Judge(t *Transaction, probe Probe) {
-	var rejections []rejection
+	for i := range t.Results {
+		if r := &t.Results[i]; r.Reply.Positive() {
+			b.recordDelivery(r, t.Began)
+		}
+	}
+	p := prober{probe: probe}
 	for i := range t.Results {
 		r := &t.Results[i]
-		if r.Reply.Positive() {
-			b.recordDelivery(r, t.Began)
+		if r.Reply.Positive() || r.Kind == event.ErrorNone {
 			continue
 		}
-		category := Classify(r.Kind, r.Class, r.Reply)
-		doubtful := category == Unrecognized || (r.Class.RejectsRecipient() && !r.Class.Custom)
-		if inTransaction(r.Kind) && (category == Access || (doubtful && !r.Class.Temporary)) {
-			rejections = append(rejections, rejection{r, domainOf(r.To), category == Access})
-		} else {
-			b.recordOther(r)
+		if h := hintOf(r); h != hintFinal {
+			b.recordFailure(t, r, h, b.investigate(t, r, h, &p))
 		}
-	}
-	if len(rejections) == 0 {
-		return
-	}
-	p := prober{probe: probe, replies: map[Envelope]mail.Reply{}}
-	type group struct {
-		signature
-		domain string
-		access bool
-	}
-	findings := map[group]finding{}
-	for i := range rejections {
-		r := &rejections[i]
-		g := group{r.signature(), r.domain, r.access}
-		if findings[g] == inconclusive {
-			findings[g] = b.investigate(t, r, &p)
-		}
-		b.decide(t, r, findings[g])
 	}
 }
 
-// investigate returns whose fault a rejection is, and probes the hop if that is necessary and allowed.
-func (b *Breaker) investigate(t *Transaction, r *rejection, p *prober) finding {
-	neighborDelivered := slices.ContainsFunc(t.Results, func(x Result) bool {
-		return x.Reply.Positive() && domainOf(x.To) == r.domain && !(r.access && isExempt(x.Envelope))
-	})
-	if neighborDelivered || (r.access && r.isConfirmation()) { // the other node has seen the hop relay
-		return mailAtFault
-	}
-	b.mu.Lock()
-	if f, ok := b.findWithoutProbeLocked(r); ok {
-		b.mu.Unlock()
-		return f
-	}
-	selected := b.controls.selectFor(r.Envelope)
-	suspected := b.suspectsLocked(r)
-	b.mu.Unlock()
-
-	f := p.examine(r, selected, suspected)
-
+// Adopt records deferrals that another process has judged, unless they are known already.
+func (b *Breaker) Adopt(t *Transaction) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now := b.now()
-	switch {
-	case f == hopAtFault:
-		b.openLocked(t, r)
-		b.outage.confirmed = now
-	case f == mailAtFault && !r.access:
-		debt := max(0, b.probeDebt.Sub(now)) + probeInterval
-		b.probeDebt = now.Add(min(debt, probeBurst*probeInterval))
-	}
-	return f
-}
-
-// findWithoutProbeLocked returns the finding for r, or false if the hop should be probed.
-func (b *Breaker) findWithoutProbeLocked(r *rejection) (finding, bool) {
-	now := b.now()
-	switch o := b.outage; {
-	case r.Kind == event.ErrorContent:
-		// No probe gets that far. The message is at fault if the hop accepted others between two rejections.
-		domain := ""
-		if r.access {
-			domain = r.domain
-		}
-		if sameCodes(r.Previous, r.Reply) && b.controls.deliveredSince(domain, r.PreviousAt) {
-			return mailAtFault, true
-		}
-		return inconclusive, true
-	case o != nil && o.signatures[r.signature()]:
-		recent := now.Sub(o.confirmed) < probeInterval
-		return hopAtFault, recent && o.domains[r.domain]
-	case r.access || b.suspectsLocked(r) || (len(b.streak)+1)%streakRecipients == 0:
-		return inconclusive, false
-	}
-	return inconclusive, b.probeDebt.Sub(now) > (probeBurst-1)*probeInterval
-}
-
-// suspectsLocked reports whether this node or an earlier leader has blamed the hop for rejections like r.
-func (b *Breaker) suspectsLocked(r *rejection) bool {
-	if r.isConfirmation() {
-		return false
-	}
-	if IsAnnotated(r.Previous) && sameCodes(r.Previous, r.Reply) {
-		return true
-	}
-	return b.outage != nil && b.outage.signatures[r.signature()]
-}
-
-// decide lets a rejection stand, or makes its recipient wait.
-func (b *Breaker) decide(t *Transaction, r *rejection, f finding) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	delete(b.released, r.Key)
-	switch {
-	case f == mailAtFault:
-		b.streak = nil
-		if r.Class.RejectsRecipient() {
-			b.controls.remove(r.To)
-		}
-		if b.outage.has(r.Key) {
-			delete(b.outage.waiters, r.Key)
-			b.closeLocked() // the others may be waiting for no reason, too
-		}
-	case f == inconclusive && r.isConfirmation():
-	case f == hopAtFault || r.access || b.suspectsLocked(r) || b.extendStreakLocked(t, r):
-		b.openLocked(t, r)
-		b.outage.add(t, r, b.now())
-		r.Wait = true
-		if !r.access {
-			r.Reply = annotate(r.Reply)
-		}
-		if r.Class.Scope.Narrow() { // it must count against neither the address nor the submitter
-			r.Class = providers.Class{Meaning: providers.Trouble, Scope: providers.ScopeAccount, Action: providers.Retry, Temporary: true}
-		}
-	}
-}
-
-// extendStreakLocked adds r to the streak, and reports whether that is now reason enough to open the breaker.
-func (b *Breaker) extendStreakLocked(t *Transaction, r *rejection) bool {
-	if len(b.streak) == maxStreak {
-		b.streak = slices.Delete(b.streak, 0, maxStreak/2)
-	}
-	b.streak = append(b.streak, Bounce{
-		Application: t.Application, Address: cloneAddress(r.Queued), At: b.now(),
-		sender: cloneAddress(r.From), signature: r.signature(),
-	})
-	var recipients, senders, notified []mail.Address
-	for _, x := range b.streak {
-		if x.signature != r.signature() {
+	for i := range t.Results {
+		r := &t.Results[i]
+		h := hintOf(r)
+		known := slices.ContainsFunc(b.groups, func(g *group) bool { return g.waiters[r.Key] != nil && !g.waiters[r.Key].delegated })
+		if h == hintFinal || known {
 			continue
 		}
-		if len(recipients) < streakRecipients && !slices.Contains(recipients, x.Address) {
-			recipients = append(recipients, x.Address)
-		}
-		known := slices.ContainsFunc(senders, func(a mail.Address) bool { return sameSender(a, x.sender) })
-		if len(senders) < streakSenders && !known && !x.sender.IsNull() {
-			senders = append(senders, x.sender)
-		}
-		// A stale list does not explain why the bounces to its sender and the postmaster are rejected too.
-		if len(notified) < streakSenders && x.sender.IsNull() && r.Kind == event.ErrorRecipient && !slices.Contains(notified, x.Address) {
-			notified = append(notified, x.Address)
-		}
+		f := b.groupLocked(r, h).add(t, r, b.now())
+		f.tries = max(f.tries, r.Tries)
 	}
-	return len(recipients) == streakRecipients && len(senders)+len(notified) >= streakSenders
 }
 
-// recordDelivery remembers a delivery as a control, and closes the breaker if the hop had refused its domain.
+// recordDelivery records a delivery in a transaction that began at the given time.
 func (b *Breaker) recordDelivery(r *Result, began time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.controls.add(r.Envelope, began)
-	o := b.outage
-	if o == nil {
-		b.streak = nil
-		return
+	if !isExempt(r.Envelope) {
+		b.controls.add(r, began)
 	}
-	// A transaction that was under way when the outage began proves nothing.
-	relays := o.domains[domainOf(r.To)] && began.After(o.opened) && !isExempt(r.Envelope)
-	if relays || o.has(r.Key) {
-		b.closeLocked()
+	for _, g := range b.groups {
+		delete(g.limited, senderOf(r.Queued.From))
+		f := g.waiters[r.Key]
+		if f != nil {
+			g.remove(f)
+			g.credit += releaseFactor
+			g.Since = b.now()
+		}
+		if f != nil || g.hint.blamesMail() {
+			g.evidence = slices.DeleteFunc(g.evidence, func(f *failure) bool { return f.bounced })
+		}
 	}
 }
 
-// recordOther ends the wait of a recipient to which the hop has given a reply of its own, such as greylisting.
-func (b *Breaker) recordOther(r *Result) {
+// groupLocked returns the group for failures like r, and creates it if necessary.
+func (b *Breaker) groupLocked(r *Result, h hint) *group {
+	s := signature{r.Kind, h, r.Rejected, r.Reply.Code, r.Reply.Enhanced}
+	matches := func(g *group) bool { return g.signature == s }
+	if len(b.groups) >= maxGroups && !slices.ContainsFunc(b.groups, matches) {
+		s = signature{kind: r.Kind, hint: h, rejected: r.Rejected}
+	}
+	if i := slices.IndexFunc(b.groups, matches); i >= 0 {
+		return b.groups[i]
+	}
+	g := newGroup(s, b.now())
+	b.groups = append(b.groups, g)
+	b.notify()
+	return g
+}
+
+// recordFailure adds a failure to its group, and decides whether the recipient waits.
+func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if inTransaction(r.Kind) && b.outage != nil {
-		delete(b.outage.waiters, r.Key)
+	now := b.now()
+	g := b.groupLocked(r, h)
+	f := g.add(t, r, now)
+	f.confirmed = f.confirmed || found == hopAtFault
+	if found == mailAtFault {
+		g.dismiss(f)
+		if h == hintMailbox {
+			b.controls.remove(f.domain, r.To)
+		}
+		return
+	}
+	a := g.assess(&b.controls, now)
+	if r.Rejected && !g.mustWait(f, a, now) {
+		g.bounce(f, now)
+		return
+	}
+	r.Partial = b.controls.latest.After(g.Since) && now.Sub(b.controls.latest) < maxSampleInterval
+	r.Wait = r.Rejected || (h == hintAccess && inTransaction(r.Kind))
+	r.Lone = r.Wait && !a.shared && !f.confirmed
+	if h == hintLimit && !t.Upstreams && !t.Delegated {
+		g.limitSender(f, r, now)
+	}
+	if !r.Wait || r.Lone {
+		return
+	}
+	g.retractBounces(now)
+	if h != hintAccess {
+		r.Reply = annotate(r.Reply)
+	}
+	if r.Class.Scope.Narrow() { // it must count against neither the address nor the submitter
+		r.Class = providers.Class{Meaning: providers.Trouble, Scope: providers.ScopeAccount, Action: providers.Retry, Temporary: true}
+	}
+}
+
+// senderLimit describes a sender that has met a limit, and has had no mail accepted since.
+type senderLimit struct {
+	since time.Time
+	// domains lists the recipient domains for which the sender is paused, because of reply.
+	domains []string
+	reply   mail.Reply
+	class   providers.Class
+}
+
+// limitSender narrows a quota or a lasting rate limit to the sender that has met it. If the limit is that of our
+// account, each sender is paused in turn.
+func (g *group) limitSender(f *failure, r *Result, now time.Time) {
+	l := g.limited[f.sender]
+	if l == nil && len(g.limited) >= maxEvidence {
+		return
+	}
+	if l == nil {
+		l = &senderLimit{since: now}
+		g.limited[f.sender] = l
+	}
+	if r.Class.Meaning != providers.Quota && now.Sub(l.since) < lastingLimit {
+		return
+	}
+	r.Class.Scope = providers.ScopeSender
+	r.Class.Action = providers.Wait
+	l.reply = r.Reply
+	l.class = r.Class
+	if !slices.Contains(l.domains, f.domain) {
+		l.domains = prepend(l.domains, f.domain, maxDomains)
+	}
+}
+
+// Withhold reports whether t must not be attempted because its sender is paused. If so, it fills in the reply that
+// caused the pause, and the recipients wait like those that got it.
+func (b *Breaker) Withhold(t *Transaction) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, g := range b.groups {
+		l := g.limited[senderOf(t.Results[0].Queued.From)]
+		mayPass := func(r Result) bool {
+			domain := domainOf(r.Queued.To)
+			paused := slices.Contains(l.domains, domain) || (len(l.domains) >= pausedDomains && !b.controls.isInside(domain))
+			f := g.waiters[r.Key]
+			return !paused || (f != nil && f.due)
+		}
+		if l == nil || slices.ContainsFunc(t.Results, mayPass) {
+			continue
+		}
+		t.Host = g.Host
+		for i := range t.Results {
+			r := &t.Results[i]
+			r.Kind = g.kind
+			r.Reply = l.reply
+			r.Class = l.class
+			g.add(t, r, b.now())
+		}
+		return true
+	}
+	return false
+}
+
+// Refusal returns the oldest failures that are blamed on the hop, or false if the breaker is closed. b may be nil.
+func (b *Breaker) Refusal() (oldest Refusal, open bool) {
+	b.eachGroup(func(g *group) {
+		if a := g.assess(&b.controls, b.now()); a.outage && (!open || a.since.Before(oldest.Since)) {
+			oldest = g.Refusal
+			oldest.Since = a.since
+			open = true
+		}
+	})
+	return oldest, open
+}
+
+// HasWaiter reports whether the recipient is retried as soon as the hop recovers. b may be nil.
+func (b *Breaker) HasWaiter(k Key) (found bool) {
+	b.eachGroup(func(g *group) { found = found || (g.sampled && g.waiters[k] != nil) })
+	return found
+}
+
+// Active reports whether Poll must still be called. b may be nil.
+func (b *Breaker) Active() (active bool) {
+	b.eachGroup(func(*group) { active = true })
+	return active
+}
+
+// eachGroup calls f for each group with the lock held. b may be nil.
+func (b *Breaker) eachGroup(f func(*group)) {
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, g := range b.groups {
+		f(g)
 	}
 }

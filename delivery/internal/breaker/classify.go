@@ -36,6 +36,9 @@ var (
 	// message that the hop cannot meet.
 	aboutContent = regexp.MustCompile(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)` +
 		`|\b(spam|virus|malware|infected|phishing|content|attachments?|headers?|urls?|size|spf|dkim|dmarc)\b`)
+	// clearlyContent matches those of them that cannot be meant for all mail of an account, as "spam" can.
+	clearlyContent = regexp.MustCompile(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)` +
+		`|[ (](virus|malware|infected|content|attachments?|size)\b`)
 	// namesClient matches a reply that mentions the connecting host.
 	namesClient = regexp.MustCompile(`(?i)\b(ip|client|host)\b`)
 	// secondHand matches a reply in which the hop quotes the recipient's own server.
@@ -77,9 +80,50 @@ func Classify(kind event.ErrorKind, class providers.Class, r mail.Reply) Categor
 	return Unrecognized
 }
 
-// IsOrdinary reports whether working hosts give replies of class c every day: greylisting, or an unknown, full or
-// busy mailbox. Judge replaces such a class if the hop gives the reply to everybody.
-func IsOrdinary(c providers.Class) bool {
+// hint is what the wording of a reply suggests. Evidence overrules all hints except hintFinal.
+type hint uint8
+
+const (
+	hintNone hint = iota
+	// hintFinal is for the replies that an administrator's rule or a limit of the session handles.
+	hintFinal
+	hintAccess
+	hintSender
+	hintLimit
+	hintMailbox
+	hintContent
+	hintGreylisting
+)
+
+// blamesMail reports whether the reply is taken at its word unless there is evidence against it.
+func (h hint) blamesMail() bool { return h == hintMailbox || h == hintContent || h == hintGreylisting }
+
+// hintOf returns the hint for a failure.
+func hintOf(r *Result) hint {
+	c := r.Class
+	line := providers.Normalize(r.Reply)
+	switch {
+	case Classify(r.Kind, c, r.Reply) == Access:
+		return hintAccess
+	case c.Custom, c.Meaning == providers.TooManyRecipients, c.Action == providers.NewConnection:
+		return hintFinal
+	case c.Temporary && (c.Action.Slows() || c.Meaning == providers.Quota):
+		return hintLimit
+	case c.Meaning == "greylisted" && !r.Rejected:
+		return hintGreylisting
+	case isOrdinary(c), secondHand.MatchString(line):
+		return hintMailbox
+	case c.Scope == providers.ScopeSender:
+		return hintSender
+	case r.Rejected && clearlyContent.MatchString(line):
+		return hintContent
+	}
+	return hintNone
+}
+
+// isOrdinary reports whether working hosts give replies of class c every day: greylisting, or an unknown, full or
+// busy mailbox.
+func isOrdinary(c providers.Class) bool {
 	mailbox := c.Meaning == providers.NoSuchAddress || c.Meaning == providers.MailboxFull || c.Meaning == providers.MailboxBusy
 	return c.RejectsRecipient() || c.Meaning == "greylisted" || (mailbox && c.Scope == providers.ScopeMessage)
 }
@@ -107,6 +151,12 @@ func annotate(r mail.Reply) mail.Reply {
 	return r
 }
 
+// WithoutAnnotation returns a stored reply as the hop gave it.
+func WithoutAnnotation(r mail.Reply) mail.Reply {
+	r.Text = strings.TrimSuffix(r.Text, annotation)
+	return r
+}
+
 // IsAnnotated reports whether a breaker has deferred r only because the hop rejects other mail too.
 func IsAnnotated(r mail.Reply) bool { return strings.HasSuffix(r.Text, annotation) }
 
@@ -114,11 +164,6 @@ func IsAnnotated(r mail.Reply) bool { return strings.HasSuffix(r.Text, annotatio
 // are host failures, which never bounce mail.
 func inTransaction(kind event.ErrorKind) bool {
 	return kind == event.ErrorSender || kind == event.ErrorRecipient || kind == event.ErrorContent
-}
-
-// WasRefused reports whether the stored reply of a deferred recipient is one for which a breaker makes mail wait.
-func WasRefused(kind event.ErrorKind, class providers.Class, r mail.Reply) bool {
-	return inTransaction(kind) && (IsAnnotated(r) || Classify(kind, class, r) == Access)
 }
 
 // maxQuotedBytes limits the result of Quote.

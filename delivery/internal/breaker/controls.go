@@ -12,12 +12,12 @@ import (
 const (
 	// Limits on the remembered domains and senders, on a domain's controls, and on one sender's part of those.
 	maxDomains   = 32
-	maxSenders   = 8
+	maxSenders   = 32
 	maxPerDomain = 4
 	maxPerSender = 2
 	// A rejection is compared with this many controls in its own domain, and in other domains.
 	nearControls = 2
-	farControls  = 3
+	farControls  = 4
 )
 
 // Envelope is a sender and a recipient, as the hop sees them.
@@ -25,9 +25,11 @@ type Envelope struct{ From, To mail.Address }
 
 // controls remembers what the hop has accepted. The Breaker's mutex guards it.
 type controls struct {
-	// domains and senders are in the order of their last delivery, newest first. The null sender is left out.
+	// domains and senders are in the order of their last delivery, newest first.
 	domains []*domainControls
-	senders []mail.Address
+	senders []acceptedSender
+	// latest is when the last successful transaction began.
+	latest time.Time
 }
 
 // domainControls holds the controls for one recipient domain, newest first.
@@ -38,20 +40,26 @@ type domainControls struct {
 	delivered time.Time
 }
 
+// acceptedSender holds the result of senderOf for a queued sender, and the return path that the hop saw.
+type acceptedSender struct {
+	name string
+	path mail.Address
+}
+
 // add records a delivery in a transaction that began at the given time.
-func (c *controls) add(e Envelope, began time.Time) {
-	e = Envelope{cloneAddress(e.From), cloneAddress(e.To)}
-	if !e.From.IsNull() {
-		c.senders = slices.DeleteFunc(c.senders, func(a mail.Address) bool { return sameSender(a, e.From) })
-		c.senders = prepend(c.senders, e.From, maxSenders)
-	}
-	d := c.find(domainOf(e.To))
+func (c *controls) add(r *Result, began time.Time) {
+	e := Envelope{cloneAddress(r.From), cloneAddress(r.To)}
+	sender := acceptedSender{senderOf(r.Queued.From), e.From}
+	c.senders = slices.DeleteFunc(c.senders, func(s acceptedSender) bool { return s.name == sender.name })
+	c.senders = prepend(c.senders, sender, maxSenders)
+	d := c.find(domainOf(r.Queued.To))
 	if d == nil {
-		d = &domainControls{name: domainOf(e.To)}
+		d = &domainControls{name: strings.Clone(domainOf(r.Queued.To))}
 	}
 	c.domains = slices.DeleteFunc(c.domains, func(x *domainControls) bool { return x == d })
 	c.domains = prepend(c.domains, d, maxDomains)
-	d.delivered = began
+	d.delivered = later(d.delivered, began)
+	c.latest = later(c.latest, began)
 	fromSender := 1
 	d.envelopes = slices.DeleteFunc(d.envelopes, func(old Envelope) bool {
 		if old.To == e.To {
@@ -67,8 +75,8 @@ func (c *controls) add(e Envelope, began time.Time) {
 }
 
 // remove forgets the controls for a recipient.
-func (c *controls) remove(to mail.Address) {
-	if d := c.find(domainOf(to)); d != nil {
+func (c *controls) remove(domain string, to mail.Address) {
+	if d := c.find(domain); d != nil {
 		d.envelopes = slices.DeleteFunc(d.envelopes, func(e Envelope) bool { return e.To == to })
 	}
 }
@@ -83,51 +91,85 @@ func (c *controls) find(domain string) *domainControls {
 	return nil
 }
 
-// deliveredSince reports whether a transaction that began after t has delivered mail for the domain, or for any
-// domain if that is "".
-func (c *controls) deliveredSince(domain string, t time.Time) bool {
-	return slices.ContainsFunc(c.domains, func(d *domainControls) bool {
-		return (domain == "" || d.name == domain) && d.delivered.After(t)
+// deliveredTo returns when the last successful transaction for a domain began, or the zero time.
+func (c *controls) deliveredTo(domain string) time.Time {
+	if d := c.find(domain); d != nil {
+		return d.delivered
+	}
+	return time.Time{}
+}
+
+// knowsSender reports whether the hop has recently accepted mail from a sender.
+func (c *controls) knowsSender(name string) bool {
+	return slices.ContainsFunc(c.senders, func(s acceptedSender) bool { return s.name == name })
+}
+
+// isInside reports whether our senders use a domain, one of its subdomains or its parent. The hop probably accepts
+// such a domain from anybody.
+func (c *controls) isInside(domain string) bool {
+	within := func(name, parent string) bool {
+		rest, found := strings.CutSuffix(name, parent)
+		return found && (rest == "" || strings.HasSuffix(rest, "."))
+	}
+	return slices.ContainsFunc(c.senders, func(s acceptedSender) bool {
+		own := domainOf(s.path)
+		return within(own, domain) || within(domain, own)
 	})
+}
+
+// contrast returns a function that reports whether transactions that began after a failure have delivered mail for the
+// same domain, or for the needed number of outside domains.
+func (c *controls) contrast(needed int) func(domain string, failed time.Time) bool {
+	var times []time.Time
+	for _, d := range c.domains {
+		if len(times) < needed && !c.isInside(d.name) {
+			times = append(times, d.delivered)
+		}
+	}
+	var relayed time.Time
+	if len(times) == needed {
+		relayed = slices.MinFunc(times, time.Time.Compare)
+	}
+	return func(domain string, failed time.Time) bool {
+		return c.latest.After(failed) && (relayed.After(failed) || c.deliveredTo(domain).After(failed))
+	}
 }
 
 // selection holds the controls with which one rejection is compared.
 type selection struct {
-	// near are in the rejected recipient's domain.
-	near []Envelope
-	// foreign and home have one control per domain. Our senders use the domains of home, so those are probably
-	// the hop's own.
-	foreign, home []Envelope
+	// near are in the rejected recipient's domain. outside and inside have one control for each of the other domains.
+	near, outside, inside []Envelope
 	// otherSender has the rejected recipient with another sender, if one is known.
 	otherSender []Envelope
 }
 
-// selectFor returns the controls for the rejection of e, preferring those of other senders.
-func (c *controls) selectFor(e Envelope) (s selection) {
+// selectFor returns the controls for a rejection, preferring those of other senders.
+func (c *controls) selectFor(r *Result) (s selection) {
 	ownLast := func(x Envelope) int {
-		if sameSender(x.From, e.From) {
+		if sameSender(x.From, r.From) {
 			return 1
 		}
 		return 0
 	}
 	for _, d := range c.domains {
-		usable := slices.DeleteFunc(slices.Clone(d.envelopes), func(x Envelope) bool { return x.To == e.To })
+		usable := slices.DeleteFunc(slices.Clone(d.envelopes), func(x Envelope) bool { return x.To == r.To })
+		if len(usable) == 0 {
+			continue
+		}
 		slices.SortStableFunc(usable, func(a, b Envelope) int { return cmp.Compare(ownLast(a), ownLast(b)) })
-		inDomain := func(a mail.Address) bool { return domainOf(a) == d.name }
 		switch {
-		case len(usable) == 0:
-		case inDomain(e.To):
+		case d.name == domainOf(r.Queued.To):
 			s.near = usable[:min(len(usable), nearControls)]
-		case inDomain(e.From) || slices.ContainsFunc(c.senders, inDomain):
-			s.home = append(s.home, usable[0])
+		case d.name == domainOf(r.From) || c.isInside(d.name):
+			s.inside = append(s.inside, usable[0])
 		default:
-			s.foreign = append(s.foreign, usable[0])
+			s.outside = append(s.outside, usable[0])
 		}
 	}
-	s.foreign = s.foreign[:min(len(s.foreign), farControls)]
-	s.home = s.home[:min(len(s.home), farControls-len(s.foreign))]
-	if i := slices.IndexFunc(c.senders, func(a mail.Address) bool { return !sameSender(a, e.From) }); i >= 0 {
-		s.otherSender = []Envelope{{c.senders[i], e.To}}
+	s.outside = s.outside[:min(len(s.outside), farControls)]
+	s.inside = s.inside[:min(len(s.inside), farControls-len(s.outside))]
+	if i := slices.IndexFunc(c.senders, func(x acceptedSender) bool { return !sameSender(x.path, r.From) }); i >= 0 {
+		s.otherSender = []Envelope{{c.senders[i].path, r.To}}
 	}
 	return s
 }
@@ -137,17 +179,20 @@ func isExempt(e Envelope) bool {
 	return e.From.IsNull() || strings.EqualFold(e.To.Local, "postmaster") || strings.EqualFold(e.To.Local, "abuse")
 }
 
-// sameSender reports whether two return paths are equal except for a part that varies by recipient (VERP).
-func sameSender(a, b mail.Address) bool {
-	stem := func(local string) string {
-		local, _, _ = strings.Cut(local, "+")
-		if strings.Contains(local, "=") {
-			return "="
-		}
-		return local
+// senderOf returns a return path without the part that varies by recipient (VERP), or "" for the null sender.
+func senderOf(a mail.Address) string {
+	if a.IsNull() {
+		return ""
 	}
-	return strings.EqualFold(a.Domain, b.Domain) && strings.EqualFold(stem(a.Local), stem(b.Local))
+	local, _, _ := strings.Cut(a.Local, "+")
+	if strings.Contains(local, "=") {
+		local = "="
+	}
+	return strings.ToLower(local + "@" + a.Domain)
 }
+
+// sameSender reports whether two return paths belong to the same sender.
+func sameSender(a, b mail.Address) bool { return a == b || senderOf(a) == senderOf(b) }
 
 // domainOf returns the domain of a in the form in which domains are compared.
 func domainOf(a mail.Address) string { return mail.Fold(a.Domain) }

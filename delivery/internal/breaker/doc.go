@@ -1,14 +1,13 @@
-// Package breaker is the circuit breaker of a configured next hop. It decides whether a rejection is about the
-// mail, which then bounces, or shows that the hop refuses this node, in which case the mail waits.
+// Package breaker keeps a node's record of a configured next hop. It decides whether a failure is about the mail,
+// which then bounces, or about the hop, in which case the mail waits. It also chooses the waiting mail to retry.
 //
-// A reply alone cannot always tell. A mailing to a stale list and a hop that has lost its directory both get
-// "550 5.1.1". The breaker therefore remembers envelopes that the hop has accepted, called controls, and offers
-// them again without DATA. A working hop still accepts them.
+// The record holds recent deliveries, and failures grouped by stage and codes. A failure is blamed on the mail if it
+// has a contrast: the hop has since accepted mail for the same domain, or for several other outside domains. For a
+// reply to MAIL or RCPT, probes can supply the contrast at once. They offer envelopes that the hop has accepted before,
+// called controls, without DATA. A reply's wording is only a hint, which decides what happens without such evidence.
 //
-// An open breaker blocks nothing, because a hop that does not relay still accepts its own domains. Every message
-// gets one attempt. The breaker then retries one waiting recipient at a time, and all of them once the hop has
-// accepted a message for a domain that it had refused.
+// The breaker is open while the failures of a group are blamed on the hop. That blocks nothing, because a hop that does
+// not relay still accepts its own domains. Our own bounces are never evidence.
 //
-// The state belongs to one process. A new leader rebuilds it by retrying the recipients for which WasRefused
-// is true.
+// The record belongs to one process. A new leader rebuilds it from the stored replies with Adopt.
 package breaker

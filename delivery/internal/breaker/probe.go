@@ -2,13 +2,20 @@ package breaker
 
 import (
 	"slices"
+	"time"
 
-	"quorumta/internal/policy/providers"
 	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
-// maxProbes limits the probes after one transaction. Servers disconnect clients that cause many errors.
-const maxProbes = 8
+const (
+	// maxProbes limits the probes after one transaction. Servers disconnect clients that cause many errors.
+	maxProbes = 8
+	// A working hop is probed after probeBurst unknown users at once, and then after one per probeInterval or per
+	// streakRecipients in a row. A refusing hop is probed once per probeInterval.
+	probeBurst    = 5
+	probeInterval = 5 * time.Second
+)
 
 // Probe offers an envelope to the hop without DATA. It returns the reply to MAIL if that is negative, and
 // otherwise the reply to RCPT. It returns the zero Reply if there is none.
@@ -23,6 +30,62 @@ const (
 	hopAtFault
 )
 
+// investigate looks for evidence about a rejection, and probes the hop if that is necessary and allowed.
+func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) finding {
+	if !r.Rejected {
+		return inconclusive
+	}
+	// A helper or a second upstream sees rejected mail but not the deliveries in between, so only its probes can
+	// contradict the first rejection.
+	fallback := inconclusive
+	if sameCodes(r.Elsewhere, r.Reply) {
+		fallback = mailAtFault
+	}
+	neighborDelivered := slices.ContainsFunc(t.Results, func(x Result) bool {
+		return x.Reply.Positive() && domainOf(x.To) == domainOf(r.To) && (h == hintMailbox || !isExempt(x.Envelope))
+	})
+	b.mu.Lock()
+	now := b.now()
+	g := b.groupLocked(r, h)
+	waiter := g.waiters[r.Key]
+	suspected := len(g.waiters) > 0 || IsAnnotated(r.Previous)
+	if !r.Queued.From.IsNull() {
+		g.addDomain(domainOf(cloneAddress(r.Queued.To)), now)
+	}
+	needed := g.neededDomains()
+	contrast := waiter != nil && b.controls.contrast(needed)(waiter.domain, waiter.last)
+	recent := now.Sub(g.probed) < probeInterval
+	rationed := h == hintMailbox && !suspected && (len(g.evidence)+1)%streakRecipients != 0 &&
+		b.probeDebt.Sub(now) > (probeBurst-1)*probeInterval
+	selected := b.controls.selectFor(r)
+	b.mu.Unlock()
+	switch {
+	case neighborDelivered || contrast:
+		return mailAtFault
+	case r.Kind == event.ErrorContent || h == hintContent || rationed:
+		return fallback
+	case recent:
+		return hopAtFault
+	}
+
+	found := p.compare(r, h, selected, needed)
+	if found == mailAtFault && (h == hintAccess || suspected) && p.acceptsAny([]Envelope{r.Envelope}) {
+		return hopAtFault // it was repaired between the rejection and the probes
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case found == inconclusive:
+		return fallback
+	case found == hopAtFault:
+		g.probed = now
+	case h == hintMailbox:
+		debt := max(0, b.probeDebt.Sub(now)) + probeInterval
+		b.probeDebt = now.Add(min(debt, probeBurst*probeInterval))
+	}
+	return found
+}
+
 // prober sends the probes for one transaction, each at most once.
 type prober struct {
 	probe   Probe
@@ -31,6 +94,9 @@ type prober struct {
 
 // offer returns how many envelopes the hop accepts, and how many it refuses with the codes of like.
 func (p *prober) offer(like mail.Reply, envelopes ...Envelope) (accepted, refused int) {
+	if p.replies == nil {
+		p.replies = map[Envelope]mail.Reply{}
+	}
 	for _, e := range envelopes {
 		reply, known := p.replies[e]
 		if !known && len(p.replies) < maxProbes {
@@ -55,49 +121,25 @@ func (p *prober) acceptsAny(envelopes []Envelope) bool {
 	})
 }
 
-// examine compares a rejection of MAIL or RCPT with the controls. suspected says whether the hop was already
-// believed to be at fault.
-func (p *prober) examine(r *rejection, s selection, suspected bool) finding {
-	f := hopAtFault
-	if !r.access {
-		f = p.compare(r, s, suspected)
-	} else if p.acceptsAny(slices.DeleteFunc(slices.Concat(s.otherSender, s.near), isExempt)) {
-		f = mailAtFault // only mail for the same domain shows that the hop relays for us
-	}
-	if f == mailAtFault && (r.access || suspected) {
-		// The hop may have been repaired between the rejection and the probes.
-		if _, refused := p.offer(r.Reply, r.Envelope); refused == 0 {
-			return hopAtFault
-		}
-	}
-	return f
-}
-
-// compare weighs the controls for a rejection that does not say that it is about us.
-func (p *prober) compare(r *rejection, s selection, suspected bool) finding {
-	if p.acceptsAny(s.near) {
+// compare weighs the controls for a rejection of MAIL or RCPT. needed is the number of outside domains that make a
+// contrast.
+func (p *prober) compare(r *Result, h hint, s selection, needed int) finding {
+	if p.acceptsAny(s.near) || (h != hintMailbox && p.acceptsAny(s.otherSender)) {
 		return mailAtFault
 	}
 	_, nearRefused := p.offer(r.Reply, s.near...)
-	foreign, foreignRefused := p.offer(r.Reply, s.foreign...)
-	home, homeRefused := p.offer(r.Reply, s.home...)
-	mailbox := r.Class.RejectsRecipient()
-	refusedDomains := foreignRefused + homeRefused
-	// A new leader has controls only for the hop's own domains, which must not outweigh what was known before.
-	if nearRefused > 0 || (suspected && !mailbox && r.Class.Meaning == providers.Policy) {
-		refusedDomains++
-	}
+	outside, outsideRefused := p.offer(r.Reply, s.outside...)
+	inside, insideRefused := p.offer(r.Reply, s.inside...)
+	refused := min(nearRefused, 1) + outsideRefused + insideRefused
 	switch {
-	case foreign+home+refusedDomains == 0:
-		return inconclusive
-	case refusedDomains == 0, foreign > refusedDomains:
+	case outside >= needed && outside > refused:
 		return mailAtFault
-	case mailbox && foreign+min(home, 1) >= refusedDomains:
-		return mailAtFault // all mailboxes of a domain can be closed at once
-	case !mailbox && p.acceptsAny(s.otherSender):
+	case h == hintMailbox && outside+min(inside, 1) >= max(refused, 1): // all mailboxes of a domain can be closed at once
 		return mailAtFault
+	case refused > 0:
+		return hopAtFault
 	}
-	return hopAtFault
+	return inconclusive
 }
 
 // sameCodes reports whether two replies have the same basic and enhanced codes.

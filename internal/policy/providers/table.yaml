@@ -242,7 +242,7 @@ replies:
     scope: sender
   - name: login-or-relay
     match: '^53[0458] (5\.7\.\d+ |\D)|^... .\.7\.8 |auth\w* (is )?(required|needed)|(must|please|need to) (be |first )?(authenticat|log ?in)|client.{0,20}not authenticated|\brelay(ing)?( access| is| mail)? (denied|not (permitted|allowed)|prohibited)|(unable to|not (permitted|allowed) to|do not|don.t|cannot|can.t|no) relay|rcpthosts|\byour account\b.{0,40}(disabled|suspended|locked|blocked|inactive)'
-    unless: 'dmarc|\bspf\b|dkim'
+    unless: 'dmarc|\bspf\b|dkim|resolver\.rst\.'
     means: policy
     scope: account
     note: The host requires a login, or does not relay our mail.

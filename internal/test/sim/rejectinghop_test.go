@@ -212,7 +212,7 @@ func playRejectingHop(t *testing.T, seed uint64, log *runLog) {
 	for _, f := range drawHopFaults(random, steps[2:], "550 5.1.1 No such user", "554 5.7.1 Access denied", "550 No") {
 		c.playHopFault(hop, f, in)
 	}
-	c.playHopFault(hop, hopFault{step: "dot", reply: "554 5.7.1 Rejected as spam"}, in) // never opens the breaker
+	c.playHopFault(hop, hopFault{step: "dot", reply: "554 5.7.1 Virus found"}, in) // the first messages bounce
 	if log.failed() {
 		return
 	}

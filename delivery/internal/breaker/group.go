@@ -1,0 +1,288 @@
+package breaker
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+const (
+	// maxWaiters limits the recipients that a group retries early. Others follow their retry schedule.
+	maxWaiters = 50_000
+	// maxEvidence limits the failures from which a group's scope is judged.
+	maxEvidence = 512
+	// maxDoubt is how long a rejection waits for evidence. senderDoubt applies instead if the reply blames a sender
+	// that the hop is not known to have accepted.
+	maxDoubt    = 15 * time.Minute
+	senderDoubt = 15 * time.Second
+	// Without probes, it takes this many recipients and senders to overrule a hint that blames the mail.
+	streakRecipients = 10
+	streakSenders    = 3
+	// sampledRecipients is the number of recipients from which even ordinary deferrals are retried early.
+	sampledRecipients = 3
+	// outageMessages is the number of failed messages that show an outage if nothing else does.
+	outageMessages = 5
+	// A failure remains evidence for evidenceTTL after a bounce, and for passedOnTTL if it has other upstreams.
+	evidenceTTL = 2 * time.Hour
+	passedOnTTL = 15 * time.Minute
+	// mistakeTTL is how long Poll repeats mistaken bounces, because their suppressions are written with a delay.
+	mistakeTTL = 2 * time.Minute
+)
+
+// signature is what the failures of a group have in common.
+type signature struct {
+	kind     event.ErrorKind
+	hint     hint
+	rejected bool
+	code     int
+	enhanced string
+}
+
+// Bounce identifies the suppression that a failure may have caused.
+type Bounce struct {
+	Application mail.Application
+	Address     mail.Address
+	// At is the time of the first failure.
+	At time.Time
+}
+
+// failure is a recipient that the hop has not accepted.
+type failure struct {
+	Key
+	Bounce
+	sender, domain string
+	// last is when the latest of its tries failed, and chosen when Poll last chose it for another.
+	last, chosen time.Time
+	tries        int
+	// rank is the sort key of sortForRetry.
+	rank [3]int64
+	// due is set from the time that Poll makes it due until it fails again.
+	due bool
+	// confirmed is set if probes or an earlier leader have found that other mail fails too.
+	confirmed bool
+	// delegated is set if another node decides when it is retried.
+	delegated bool
+	// bounced is set if it has failed permanently without a contrast, and retracted if that was a mistake.
+	bounced, retracted bool
+	// expires is the time until which it is evidence even if it has stopped waiting.
+	expires time.Time
+}
+
+// group holds the failures with one signature. The Breaker's mutex guards it.
+type group struct {
+	signature
+	// Refusal has the latest reply. Its time restarts whenever a waiter is delivered.
+	Refusal
+	waiters map[Key]*failure
+	// evidence lists failures without a contrast, and domains holds the last failure of each recipient domain.
+	evidence []*failure
+	domains  map[string]time.Time
+	limited  map[string]*senderLimit
+	// probed is when probes last blamed the hop.
+	probed time.Time
+	// mistakes lists the bounces that turned out to be the start of an outage, as found at mistakesFound.
+	mistakes      []Bounce
+	mistakesFound time.Time
+
+	// sampled is set if waiters are retried ahead of their schedule, and upstreams if retries reach other hops too.
+	sampled, upstreams bool
+	// grown is the first failure of the newest waiter.
+	grown, lastSample time.Time
+	// credit is the number of waiters that the next Poll retries, and watched lists the latest ones it has retried.
+	credit  int
+	watched []*failure
+}
+
+// newGroup returns an empty group.
+func newGroup(s signature, now time.Time) *group {
+	return &group{
+		signature: s, Refusal: Refusal{Since: now, Kind: s.kind}, lastSample: now,
+		sampled: s.rejected || !s.hint.blamesMail(),
+		waiters: map[Key]*failure{}, domains: map[string]time.Time{}, limited: map[string]*senderLimit{},
+	}
+}
+
+// add records a failure of the recipient of r, which is then a waiter.
+func (g *group) add(t *Transaction, r *Result, now time.Time) *failure {
+	f := g.waiters[r.Key]
+	if f == nil {
+		f = &failure{
+			Key:    Key{mail.MessageID(strings.Clone(string(r.ID))), r.N},
+			Bounce: Bounce{t.Application, cloneAddress(r.Queued.To), now},
+			sender: senderOf(r.Queued.From), domain: strings.Clone(domainOf(r.Queued.To)),
+		}
+		if sameCodes(r.Previous, r.Reply) && r.FirstFailed.Before(now) {
+			f.At = r.FirstFailed
+			f.confirmed = IsAnnotated(r.Previous)
+		}
+	}
+	if len(g.waiters) == 0 {
+		g.lastSample = now
+	}
+	if len(g.waiters) < maxWaiters {
+		g.waiters[f.Key] = f
+	}
+	f.last = now
+	f.tries++
+	f.due = false
+	f.delegated = t.Delegated
+	if t.Upstreams {
+		f.expires = now.Add(passedOnTTL)
+	}
+	g.upstreams = t.Upstreams
+	g.grown = later(g.grown, f.At)
+	g.Host = t.Host
+	if f.sender == "" {
+		return f
+	}
+	g.Reply = r.Reply
+	g.addDomain(f.domain, now)
+	if len(g.evidence) == maxEvidence {
+		g.evidence = slices.Delete(g.evidence, maxEvidence/2, maxEvidence/2+1) // the oldest show when the outage began
+	}
+	if !slices.Contains(g.evidence, f) {
+		g.evidence = append(g.evidence, f)
+	}
+	return f
+}
+
+// addDomain records that mail for a domain has failed.
+func (g *group) addDomain(domain string, now time.Time) {
+	if _, known := g.domains[domain]; known || len(g.domains) < maxDomains {
+		g.domains[domain] = now
+	}
+}
+
+// remove forgets a failure.
+func (g *group) remove(f *failure) {
+	delete(g.waiters, f.Key)
+	f.expires = time.Time{}
+}
+
+// dismiss forgets a failure that evidence has blamed on the mail. The other waiters may then have such evidence too.
+func (g *group) dismiss(f *failure) {
+	g.remove(f)
+	if f.tries > 1 && g.kind != event.ErrorContent {
+		g.credit += releaseFactor
+	}
+	if g.hint != hintAccess { // each domain that the hop does not relay to makes an outage more likely
+		delete(g.domains, f.domain)
+	}
+	g.evidence = slices.DeleteFunc(g.evidence, func(x *failure) bool { return x == f || x.bounced })
+}
+
+// bounce records that a recipient fails without a contrast.
+func (g *group) bounce(f *failure, now time.Time) {
+	delete(g.waiters, f.Key)
+	f.bounced = true
+	f.expires = now.Add(evidenceTTL)
+}
+
+// retractBounces records that the bounces without a contrast were mistakes.
+func (g *group) retractBounces(now time.Time) {
+	for _, f := range g.evidence {
+		if f.bounced && !f.retracted && len(g.mistakes) < maxEvidence {
+			f.retracted = true
+			g.mistakes = append(g.mistakes, f.Bounce)
+			g.mistakesFound = now
+		}
+	}
+}
+
+// neededDomains returns how many other outside domains must work to make a contrast: more than are failing. One is
+// never enough, because it may be a domain of the hop itself.
+func (g *group) neededDomains() int { return min(max(len(g.domains), 1)+1, farControls) }
+
+// assessment is what the failures without a contrast say about the scope of a group.
+type assessment struct {
+	// shared is set if the failure is probably not about one message, and outage if it is blamed on the hop.
+	shared, outage bool
+	// since is when the oldest of the failures began, not counting bounces.
+	since time.Time
+	// patience is how long a rejected recipient waits for evidence, or 0 if it waits until it expires.
+	patience time.Duration
+}
+
+// assess discards the evidence that is obsolete, and evaluates the rest.
+func (g *group) assess(c *controls, now time.Time) (a assessment) {
+	maps.DeleteFunc(g.domains, func(domain string, at time.Time) bool {
+		return now.Sub(at) > evidenceTTL || c.deliveredTo(domain).After(at)
+	})
+	hasContrast := c.contrast(g.neededDomains())
+	g.evidence = slices.DeleteFunc(g.evidence, func(f *failure) bool {
+		return (g.waiters[f.Key] != f && !now.Before(f.expires)) || hasContrast(f.domain, f.At)
+	})
+	var messages []mail.MessageID
+	var recipients []mail.Address
+	var senders []string
+	confirmed := false
+	for _, f := range g.evidence {
+		messages = addDistinct(messages, f.ID)
+		recipients = addDistinct(recipients, f.Address)
+		senders = addDistinct(senders, f.sender)
+		confirmed = confirmed || f.confirmed
+		if !f.bounced && (a.since.IsZero() || f.At.Before(a.since)) {
+			a.since = f.At
+		}
+	}
+	// Relayed mail for a single domain is no contrast, but it is enough to limit the wait of a few messages.
+	doubtful := len(messages) < outageMessages && !a.since.IsZero() && c.contrast(1)("", a.since)
+	several := len(messages) > 1 && !doubtful
+	// A single sender that the hop has never accepted is more likely to be at fault than the hop.
+	stranger := len(senders) == 1 && !c.knowsSender(senders[0])
+	switch {
+	case g.hint.blamesMail() && g.rejected:
+		a.shared = (confirmed && several) || (len(recipients) >= streakRecipients && len(senders) >= streakSenders)
+		a.outage = confirmed && len(messages) >= outageMessages
+	case g.hint.blamesMail():
+		g.sampled = g.sampled || len(recipients) >= sampledRecipients
+		a.outage = g.hint != hintGreylisting && len(recipients) >= streakRecipients
+	default:
+		access := g.hint == hintAccess && !doubtful
+		a.shared = access || confirmed || several
+		a.outage = access || confirmed || (len(messages) >= outageMessages && !(stranger && len(c.senders) > 0))
+	}
+	a.outage = a.outage && !a.since.IsZero()
+	switch {
+	case g.hint == hintSender && stranger && !a.shared:
+		a.patience = senderDoubt
+	case !a.shared || (g.hint.blamesMail() && !confirmed):
+		a.patience = maxDoubt
+	}
+	return a
+}
+
+// mustWait reports whether a rejected recipient without a contrast stays queued. One that is new to the record has not
+// run out of time, because a new leader may not have adopted the other failures yet.
+func (g *group) mustWait(f *failure, a assessment, now time.Time) bool {
+	onlyBounces := len(g.evidence) == 0 && f.sender == ""
+	if (g.hint.blamesMail() || onlyBounces) && !a.shared && !f.confirmed {
+		return false
+	}
+	return f.tries == 1 || !a.isOverdue(f, now)
+}
+
+// isOverdue reports whether a rejected recipient has waited long enough for evidence.
+func (a assessment) isOverdue(f *failure, now time.Time) bool {
+	return a.patience > 0 && now.Sub(f.At) >= a.patience
+}
+
+// addDistinct appends x to list, unless it is there already or the list has reached the highest threshold.
+func addDistinct[T comparable](list []T, x T) []T {
+	if len(list) >= streakRecipients || slices.Contains(list, x) {
+		return list
+	}
+	return append(list, x)
+}
+
+// later returns the later of two times.
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
