@@ -8,11 +8,12 @@ import (
 )
 
 const (
-	// While mail waits, a rejected password is retried after firstPause and then every mailPause. Checks wait for
-	// checkPause, which outlasts the usual window of an account lockout.
-	firstPause = time.Minute
-	mailPause  = 15 * time.Minute
-	checkPause = time.Hour
+	// While mail waits, a rejected password is retried after firstPause, after secondPause and then every mailPause.
+	// Checks wait for checkPause, which outlasts the usual window of an account lockout.
+	firstPause  = time.Minute
+	secondPause = 4 * time.Minute
+	mailPause   = 15 * time.Minute
+	checkPause  = time.Hour
 	// headStart shortens a pause for the hosts and nodes that have not had the last try, so that they take turns.
 	headStart = time.Minute
 	// trustPeriod is how long after a success the credentials may be sent on several connections at once.
@@ -36,8 +37,9 @@ type account struct {
 	triedHost string
 	// vouched is a host at which another node has logged in, and that this node has yet to try.
 	vouched string
-	// retried is set once the try after firstPause has been spent, and resumed if the next one need not wait.
-	retried, resumed bool
+	// retries counts the tries that have followed a pause. resumed is set if the next one need not wait.
+	retries int
+	resumed bool
 
 	// outages holds the failures that are not rejections. They say nothing about other servers.
 	outages map[server]outage
@@ -94,7 +96,9 @@ func (a *account) admit(l Login, why purpose, peerTried, now time.Time) (earlier
 	if !due && !requested && !a.resumed {
 		return earlier, false
 	}
-	a.retried = a.retried || due
+	if due {
+		a.retries++
+	}
 	a.resumed = false
 	a.tried = now
 	a.triedHost = l.Host
@@ -104,10 +108,13 @@ func (a *account) admit(l Login, why purpose, peerTried, now time.Time) (earlier
 // pause returns how long after the last try a rejected password may be sent to a host.
 func (a *account) pause(host string, why purpose) time.Duration {
 	pause := mailPause
-	if why.check {
+	switch {
+	case why.check:
 		pause = checkPause
-	} else if !a.retried {
+	case a.retries == 0:
 		return firstPause
+	case a.retries == 1:
+		return secondPause
 	}
 	if host != a.triedHost {
 		pause -= headStart
@@ -154,7 +161,7 @@ func (a *account) recordSuccess(l Login, now time.Time) {
 	delete(a.outages, server{l.Host, l.IP})
 	if a.rejections[l.Host] != nil {
 		clear(a.rejections)
-		a.retried = false
+		a.retries = 0
 		a.resumed = false
 	}
 }

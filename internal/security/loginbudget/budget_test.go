@@ -50,7 +50,7 @@ func (c *testCluster) logIn(ctx context.Context, password string, hosts int) (no
 			connections.Go(func() {
 				for i := 0; i < hosts && !accepted.Load(); i++ {
 					l := Login{User: "relay", Secrets: []string{password}, Host: fmt.Sprint("h", i)}
-					if b.Try(ctx, l, func() *Failure { return c.answer(l) }) == nil {
+					if b.Try(ctx, l, func() *Failure { return c.authenticate(l) }) == nil {
 						accepted.Store(true)
 					}
 				}
@@ -64,7 +64,7 @@ func (c *testCluster) logIn(ctx context.Context, password string, hosts int) (no
 	return nodes
 }
 
-func (c *testCluster) answer(l Login) *Failure {
+func (c *testCluster) authenticate(l Login) *Failure {
 	time.Sleep(100 * time.Millisecond)
 	if c.accepts(l.Host, l.Secrets[0]) {
 		return nil
@@ -90,10 +90,11 @@ func TestFailedLoginsOfACluster(t *testing.T) {
 		want   int64
 	}{
 		{mail, 1, 50 * time.Second, 3},
-		{mail, 1, 14 * time.Minute, 4},
+		{mail, 1, 4 * time.Minute, 4},
+		{mail, 1, 18 * time.Minute, 5},
 		{mail, 1, time.Hour, 8},
-		{mail, 2, 12 * time.Minute, 5},
-		{mail, 5, 12 * time.Minute, 5},
+		{mail, 2, 12 * time.Minute, 6},
+		{mail, 5, 12 * time.Minute, 6},
 		{ForCheck(mail), 5, 55 * time.Minute, 3},
 		{ForCheck(mail), 1, 150 * time.Minute, 5},
 		{ForCheck(mail), 5, 150 * time.Minute, 5},

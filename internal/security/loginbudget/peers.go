@@ -45,7 +45,9 @@ func (b *Budget) receive(_ context.Context, n notice) (struct{}, error) {
 			a.vouched = n.Host
 			continue
 		}
-		a.retried = true
+		if now.Sub(a.tried) >= firstPause/2 { // not a failover, or one command that runs on all nodes
+			a.retries++
+		}
 		a.tried = now
 		a.triedHost = ""
 	}
