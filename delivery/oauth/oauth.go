@@ -91,7 +91,7 @@ func (c Client) Load() (*Credentials, error) {
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}}
 	if c.CAFile == "" {
-		transport.TLSClientConfig.RootCAs = textfile.SystemRoots()
+		transport.TLSClientConfig.RootCAs = textfile.ReadSystemRoots()
 	} else {
 		transport.TLSClientConfig.RootCAs, err = textfile.Roots(c.CAFile)
 		if err != nil {

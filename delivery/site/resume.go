@@ -27,6 +27,9 @@ func (c sessionCache) Put(host string, s *tls.ClientSessionState) { c.all.Put(c.
 // clientTLSConfig returns the TLS configuration for the host. Resumption is disabled if the transport has its
 // own certificate or roots, because those are reloaded for every session.
 func (n *negotiation) clientTLSConfig() *tls.Config {
+	if n.baseTLS.RootCAs == nil { // loaded only now, since many sessions need none
+		n.baseTLS.RootCAs = n.set.systemRoots.Pool()
+	}
 	cfg := n.rule.Config(n.baseTLS)
 	egressSettings := n.target.Way
 	switch {

@@ -12,7 +12,6 @@ import (
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
 	"quorumta/internal/security/tlspolicy"
-	"quorumta/internal/system/textfile"
 	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -229,9 +228,6 @@ func (c *connector) transportTLSConfig() (*tls.Config, error) {
 		if err := egressSettings.TLS.Apply(cfg); err != nil {
 			return nil, err
 		}
-	}
-	if cfg.RootCAs == nil && c.target.TLS != route.TLSOff {
-		cfg.RootCAs = textfile.SystemRoots()
 	}
 	return cfg, nil
 }

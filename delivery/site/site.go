@@ -19,6 +19,7 @@ import (
 	"quorumta/delivery/warmup"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/security/loginbudget"
+	"quorumta/internal/system/textfile"
 	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -120,6 +121,8 @@ type Set struct {
 	health *health
 	// sessions is the TLS session cache for all destinations.
 	sessions tls.ClientSessionCache
+	// systemRoots is shared with the sets of trials.
+	systemRoots *textfile.SystemRoots
 	// transports holds the configured transports by name.
 	transports atomic.Pointer[map[string]Transport]
 	rules      atomic.Pointer[rules]
@@ -144,7 +147,7 @@ func New(o Options) *Set { return newWithProfiles(o, providers.Default()) }
 func newWithProfiles(o Options, known *providers.Table) *Set {
 	o = o.withDefaults()
 	s := &Set{
-		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(maxTLSSessions),
+		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(maxTLSSessions), systemRoots: new(textfile.SystemRoots),
 		sites: map[string]*Site{}, limiters: map[string]*limiter{}, startedAt: o.Now(), breakerOpened: make(chan struct{}, 1),
 	}
 	s.SetTransports(nil)

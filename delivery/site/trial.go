@@ -41,6 +41,7 @@ func (s *Set) NewTrial(t route.Target) *Trial {
 	o := s.o
 	o.Permit = nil
 	private := newWithProfiles(o, s.ProviderProfiles())
+	private.systemRoots = s.systemRoots
 	private.SetTransports(*s.transports.Load())
 	private.trial = &Trial{Site: private.Site(t), Login: func(_ sasl.Login, send func() error) error { return send() }}
 	return private.trial

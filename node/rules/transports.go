@@ -278,7 +278,7 @@ func webhookTransport(f *config.File, path string, h *config.HTTP) (transport.Op
 		}
 		o.TLS = &tls.Config{RootCAs: roots}
 	} else {
-		o.TLS = &tls.Config{RootCAs: textfile.SystemRoots()}
+		o.TLS = &tls.Config{RootCAs: textfile.ReadSystemRoots()}
 	}
 	return webhook.New(o), nil
 }

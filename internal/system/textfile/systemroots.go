@@ -19,17 +19,20 @@ var (
 	certificateDirs = []string{"/etc/ssl/certs", "/etc/pki/tls/certs"}
 )
 
-// systemRoots caches the result of SystemRoots for one version of the files and directories.
-var systemRoots struct {
-	sync.Mutex
+// SystemRoots caches the system's CA certificates. Package x509 reads them only once per process, whereas this type
+// reads them again when they have changed. The zero value is ready for use, and it is safe for concurrent use.
+type SystemRoots struct {
+	mu     sync.Mutex
 	stamps []filestamp.Stamp
 	pool   *x509.CertPool
 }
 
-// SystemRoots returns the system's CA certificates, which must not be modified. Package x509 reads them only once per
-// process, whereas this function reads them again when they have changed. It honors SSL_CERT_FILE and SSL_CERT_DIR.
-// If it finds none, it returns nil, which makes package x509 use its own.
-func SystemRoots() *x509.CertPool {
+// ReadSystemRoots is like SystemRoots.Pool without a cache, for occasional connections.
+func ReadSystemRoots() *x509.CertPool { return new(SystemRoots).Pool() }
+
+// Pool returns the current certificates, which must not be modified. It honors SSL_CERT_FILE and SSL_CERT_DIR. If it
+// finds none, it returns nil, which makes package x509 use its own.
+func (r *SystemRoots) Pool() *x509.CertPool {
 	files, dirs := bundleFiles, certificateDirs
 	if file := os.Getenv("SSL_CERT_FILE"); file != "" {
 		files = []string{file}
@@ -42,13 +45,13 @@ func SystemRoots() *x509.CertPool {
 		stamp, _ := filestamp.Stat(path) // most of them do not exist
 		stamps = append(stamps, stamp)
 	}
-	systemRoots.Lock() // concurrent callers need the same result
-	defer systemRoots.Unlock()
-	if systemRoots.pool == nil || !slices.Equal(stamps, systemRoots.stamps) {
-		systemRoots.pool = readRoots(files, dirs)
-		systemRoots.stamps = stamps
+	r.mu.Lock() // concurrent callers need the same result
+	defer r.mu.Unlock()
+	if r.pool == nil || !slices.Equal(stamps, r.stamps) {
+		r.pool = readRoots(files, dirs)
+		r.stamps = stamps
 	}
-	return systemRoots.pool
+	return r.pool
 }
 
 // readRoots returns the certificates in the first usable file and in all directories, or nil if there are none.

@@ -15,7 +15,8 @@ func TestSystemRootsFollowTheBundle(t *testing.T) {
 	bundle := filepath.Join(dir, "bundle.pem")
 	t.Setenv("SSL_CERT_FILE", bundle)
 	t.Setenv("SSL_CERT_DIR", filepath.Join(dir, "missing"))
-	if textfile.SystemRoots() != nil {
+	var roots textfile.SystemRoots
+	if roots.Pool() != nil {
 		t.Error("there are roots without a bundle")
 	}
 	authorities := []*certs.Cert{certs.NewCA(t), certs.NewCA(t)}
@@ -25,7 +26,7 @@ func TestSystemRootsFollowTheBundle(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, ca := range authorities {
-			_, err := ca.Issue(t, "hop.example").Leaf.Verify(x509.VerifyOptions{Roots: textfile.SystemRoots()})
+			_, err := ca.Issue(t, "hop.example").Leaf.Verify(x509.VerifyOptions{Roots: roots.Pool()})
 			if (err == nil) != (ca == installed) {
 				t.Errorf("CA %d is installed: %t, but verification returns %v", i, ca == installed, err)
 			}

@@ -65,7 +65,7 @@ func dropInvisible(r rune) rune {
 func clientTLS(ca string) (c *tls.Config, err error) {
 	c = &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca == "" {
-		c.RootCAs = textfile.SystemRoots()
+		c.RootCAs = textfile.ReadSystemRoots()
 	} else {
 		c.RootCAs, err = textfile.Roots(ca)
 	}

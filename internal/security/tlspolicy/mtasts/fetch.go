@@ -26,17 +26,18 @@ var (
 	ErrWebPKI = errors.New("the certificate of the MTA-STS policy host is not valid")
 )
 
-// fetcher downloads policy files. Either field may be nil for the system default.
+// fetcher downloads policy files. dial and roots may be nil for the system default.
 type fetcher struct {
-	dial  func(ctx context.Context, network, address string) (net.Conn, error)
-	roots *x509.CertPool
+	dial   func(ctx context.Context, network, address string) (net.Conn, error)
+	roots  *x509.CertPool
+	system textfile.SystemRoots
 }
 
 // newClient returns the client for one download.
-func (f fetcher) newClient() *http.Client {
+func (f *fetcher) newClient() *http.Client {
 	roots := f.roots
 	if roots == nil {
-		roots = textfile.SystemRoots()
+		roots = f.system.Pool()
 	}
 	return &http.Client{
 		Timeout: fetchTimeout,
@@ -55,7 +56,7 @@ func (f fetcher) newClient() *http.Client {
 
 // fetch downloads and parses a domain's policy from mta-sts.DOMAIN, verifying the certificate for that name.
 // It uses no HTTP cache (RFC 8461, section 3.3).
-func (f fetcher) fetch(ctx context.Context, domain string) (Policy, error) {
+func (f *fetcher) fetch(ctx context.Context, domain string) (Policy, error) {
 	url := "https://mta-sts." + domain + "/.well-known/mta-sts.txt"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

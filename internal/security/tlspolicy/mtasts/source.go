@@ -81,7 +81,7 @@ func New(o Options) *Source {
 	if o.Log == nil {
 		o.Log = slog.Default()
 	}
-	return &Source{o: o, fetcher: fetcher{o.Dial, o.Roots}, failures: map[string]failure{}, flights: map[string]*flight{}}
+	return &Source{o: o, fetcher: fetcher{dial: o.Dial, roots: o.Roots}, failures: map[string]failure{}, flights: map[string]*flight{}}
 }
 
 // Result is the result of a policy lookup.
