@@ -54,6 +54,7 @@ func (n *Node) report() peers.Report {
 		Free:        n.disk.Free(),
 		Slow:        n.disk.Slow(),
 		Low:         n.disk.Low(),
+		NearlyLow:   n.nearlyLowOnDisk(),
 		SyncMicros:  n.disk.Sync().Microseconds(),
 		Slower:      n.disk.Slower(),
 		Draining:    n.leaderMover.Draining(),

@@ -103,7 +103,7 @@ func (n *Node) Accepting(shard ShardID) error {
 	if err := cmp.Or(n.checkLeaderReachable(shard), n.checkSecondZone(shard)); err != nil || n.o.FreeDisk == 0 {
 		return err
 	}
-	if withSpace, full := n.countReplicasWithSpace(s, n.o.FreeDisk); withSpace <= len(s.Replicas)/2 && len(full) > 0 {
+	if withSpace, full := n.countReplicasWithSpace(s, false); withSpace <= len(s.Replicas)/2 && len(full) > 0 {
 		return fmt.Errorf("%w (%s)", ErrDiskFull, strings.Join(full, " and "))
 	}
 	return nil
@@ -115,7 +115,7 @@ func (n *Node) NearlyFull(shard ShardID) bool {
 	if !ok {
 		return false
 	}
-	withSpace, full := n.countReplicasWithSpace(s, n.o.FreeDisk+n.o.FreeDisk/4)
+	withSpace, full := n.countReplicasWithSpace(s, true)
 	return withSpace <= len(s.Replicas)/2 && len(full) > 0
 }
 
@@ -126,18 +126,21 @@ func (n *Node) ineligibleToLead() bool { return n.disk.Low() || n.disk.Slower() 
 // lowOnDisk reports whether free space is below the configured minimum.
 func (n *Node) lowOnDisk() bool { return n.o.FreeDisk > 0 && n.disk.Low() }
 
-// countReplicasWithSpace returns how many of the shard's replicas are on live nodes with minFree bytes of space,
-// and the names of the live nodes that lack it.
-func (n *Node) countReplicasWithSpace(s control.Shard, minFree uint64) (withSpace int, full []string) {
+// nearlyLowOnDisk reports whether free space is less than a quarter above the configured minimum.
+func (n *Node) nearlyLowOnDisk() bool { return n.disk.Free() < n.o.FreeDisk+n.o.FreeDisk/4 }
+
+// countReplicasWithSpace returns how many of the shard's replicas are on live nodes with enough free space,
+// and the names of the live nodes that lack it. withMargin also requires the margin of nearlyLowOnDisk.
+func (n *Node) countReplicasWithSpace(s control.Shard, withMargin bool) (withSpace int, full []string) {
 	for _, id := range s.Replicas {
 		name := control.NameOf(id)
-		low := n.disk.Low()
+		low := n.disk.Low() || (withMargin && n.nearlyLowOnDisk())
 		if name != n.o.Name {
 			peer, alive := n.peers.Get(name)
 			if !alive {
 				continue
 			}
-			low = peer.Report.Low // each node has its own minimum
+			low = peer.Report.Low || (withMargin && peer.Report.NearlyLow) // each node has its own minimum
 		}
 		if low {
 			full = append(full, name)
@@ -158,7 +161,7 @@ func (n *Node) pausedForSpace(shard ShardID) bool {
 	if !ok {
 		return false
 	}
-	withSpace, _ := n.countReplicasWithSpace(s, n.o.FreeDisk)
+	withSpace, _ := n.countReplicasWithSpace(s, false)
 	return withSpace > len(s.Replicas)/2
 }
 

@@ -17,6 +17,8 @@ type Report struct {
 	Slow        bool   `json:"slow"`
 	// Low is set if the node has less than its minimum free space, and so avoids leadership.
 	Low bool `json:"low,omitempty"`
+	// NearlyLow is set if its free space is less than a quarter above that minimum.
+	NearlyLow bool `json:"nearly_low,omitempty"`
 	// SyncMicros is the fsync latency of its log in microseconds, or 0 if unknown. Slower is set if that is
 	// much higher than on other nodes, in which case it avoids leadership.
 	SyncMicros int64 `json:"sync_us,omitempty"`
