@@ -1,9 +1,10 @@
 package words
 
 import (
-	"regexp"
+	"slices"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // timeRange holds the moments before and after the ".." of a range.
@@ -65,12 +66,27 @@ func parseTimeTerm(list []word, now time.Time) (t Term, used int, err error) {
 	return t, used, nil
 }
 
-var (
-	// clockLike matches a word that is meant as a time of day, whether or not it is a valid one.
-	clockLike = regexp.MustCompile(`(?i)^\d{1,2}(:\d[^@]*|[.h]\d\d|[ap]m)$`)
-	// clockSuffix matches a word that changes the meaning of the time of day before it.
-	clockSuffix = regexp.MustCompile(`(?i)^([ap]m|z|utc|gmt|[cew]es?t|[ecmp][sd]t|\+\d\d:?\d\d)$`)
-)
+// clockSuffixes lists the words that change the meaning of the time of day before them, in the form of shapeOf.
+var clockSuffixes = []string{
+	"am", "pm", "z", "utc", "gmt", "cet", "cest", "eet", "eest", "est", "edt", "cst", "cdt", "mst", "mdt", "pst", "pdt", "+00:00", "+0000",
+}
+
+// shapeOf returns text in lowercase, with each digit replaced by 0.
+func shapeOf(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsDigit(r) {
+			return '0'
+		}
+		return unicode.ToLower(r)
+	}, text)
+}
+
+// looksLikeClock reports whether a word is meant as a time of day, whether or not it is a valid one.
+func looksLikeClock(text string) bool {
+	rest, hasHour := strings.CutPrefix(shapeOf(text), "0")
+	rest = strings.TrimPrefix(rest, "0")
+	return hasHour && (strings.HasPrefix(rest, ":0") || slices.Contains([]string{".00", "h00", "am", "pm"}, rest))
+}
 
 // parseTimeLimit parses a "since:" or "until:" term, and returns it with the number of words consumed. Words that
 // continue the time belong to it even if they make it invalid, because as terms they would silently narrow the search.
@@ -90,10 +106,10 @@ func continuesTime(text string, next word, now time.Time) bool {
 		return false
 	}
 	if !m.timed() {
-		return clockLike.MatchString(next.text)
+		return looksLikeClock(next.text)
 	}
 	_, isDay := parseDay(next.text, now)
-	return (isDay && !m.dated()) || clockSuffix.MatchString(next.text)
+	return (isDay && !m.dated()) || slices.Contains(clockSuffixes, shapeOf(next.text))
 }
 
 // parseDayAndTime parses a day, a time of day, or both in either order.

@@ -2,7 +2,6 @@ package words
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -107,6 +106,9 @@ func parseMoment(s string, now time.Time) (timeSpec, bool) {
 // units maps the suffixes of an age to their durations.
 var units = map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}
 
+// maxAge is the longest time.Duration.
+const maxAge time.Duration = 1<<63 - 1
+
 // parseAge parses an age such as "2d" or "1h30m".
 func parseAge(s string) (time.Duration, bool) {
 	var age time.Duration
@@ -116,7 +118,7 @@ func parseAge(s string) (time.Duration, bool) {
 		if err != nil || n > 100_000 || digits == len(s) || units[s[digits]] == 0 {
 			return 0, false
 		}
-		if time.Duration(n) > (math.MaxInt64-age)/units[s[digits]] {
+		if time.Duration(n) > (maxAge-age)/units[s[digits]] {
 			return 0, false
 		}
 		age += time.Duration(n) * units[s[digits]]
