@@ -122,7 +122,8 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 // resendAll resends one retained message or the selected ones. A limited caller needs no privilege for it, because
 // it sends only to recipients that have already had a delivery attempt.
 func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.Done, error) {
-	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, OptOuts: s.optOuts}
+	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
+	r.OptOuts = func(history []state.Record) (func(mail.Recipient) bool, error) { return s.optOuts(ctx, history) }
 	to, err := s.parseTarget(ctx, r.By, q.ID, q.Selection, q.All)
 	if err != nil {
 		return nil, err

@@ -23,7 +23,7 @@ func (s *Server) testDelivery(ctx context.Context, q *api.DeliveryTestRequest) (
 	if err := s.deliveryTests.Validate(*q); err != nil {
 		return nil, invalid("%v", err)
 	}
-	if err := s.checkTestRecipient(q); err != nil {
+	if err := s.checkTestRecipient(ctx, q); err != nil {
 		return nil, err
 	}
 	return s.deliveryTests.Run(ctx, *q)

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -29,12 +29,12 @@ func IsOptOut(n queue.Note) bool {
 
 // optOuts returns a test for the recipients to whom no operator may send the message with the given history: those
 // that have opted out of its application's mail, or have complained about the message itself.
-func (s *Server) optOuts(history []state.Record) (func(mail.Recipient) bool, error) {
+func (s *Server) optOuts(ctx context.Context, history []state.Record) (func(mail.Recipient) bool, error) {
 	accepted := history[0].Event.(*event.Accepted)
 	var applications []string
 	if owner := accepted.Originator(); owner.Kind == mail.KindNamed { // only these have suppressions
-		if !s.queue.NotesKnown() {
-			return nil, errSuppressionsUnknown
+		if err := s.awaitSuppressions(ctx); err != nil {
+			return nil, err
 		}
 		applications = []string{owner.Name, accepted.Application.Name}
 	}
@@ -49,6 +49,20 @@ func (s *Server) optOuts(history []state.Record) (func(mail.Recipient) bool, err
 		given, rewritten := r.OriginalAddress()
 		return hasOptedOut(r.Address) || (rewritten && hasOptedOut(given))
 	}, nil
+}
+
+// awaitSuppressions waits briefly for a node that has just started to load the suppressions.
+func (s *Server) awaitSuppressions(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for !s.queue.NotesKnown() {
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-ctx.Done():
+			return errSuppressionsUnknown
+		}
+	}
+	return nil
 }
 
 // complainants returns the keys of the addresses that have complained about a message.
@@ -79,11 +93,11 @@ func (s *Server) splitOptOuts(ctx context.Context, id mail.MessageID, to []mail.
 	if len(history) == 0 || history[0].Event.Kind() != event.KindAccepted {
 		return nil, skipped, fmt.Errorf("%w: %s", queue.ErrNotFound, id)
 	}
-	optedOut, err := s.optOuts(history)
+	optedOut, err := s.optOuts(ctx, history)
 	if err != nil {
 		return nil, skipped, err
 	}
-	for _, r := range query.ParseOriginal(history).PlanAddresses(to).Envelope {
+	for _, r := range asRecipients(history[0].Event.(*event.Accepted).Envelope.Recipients, to) {
 		if optedOut(r) {
 			skipped.add(r.Address)
 		} else {
@@ -93,9 +107,27 @@ func (s *Server) splitOptOuts(ctx context.Context, id mail.MessageID, to []mail.
 	return allowed, skipped, nil
 }
 
+// asRecipients returns addresses with the parameters that they have in an envelope or, without any, the envelope.
+func asRecipients(envelope []mail.Recipient, addresses []mail.Address) []mail.Recipient {
+	if len(addresses) == 0 {
+		return envelope
+	}
+	known := map[mail.Address]mail.Recipient{}
+	for _, r := range envelope {
+		known[r.Address] = r
+	}
+	var list []mail.Recipient
+	for _, a := range addresses {
+		r := known[a]
+		r.Address = a
+		list = append(list, r)
+	}
+	return list
+}
+
 // checkTestRecipient returns an error if a valid delivery test would send an application's message to a recipient that
 // has opted out.
-func (s *Server) checkTestRecipient(q *api.DeliveryTestRequest) error {
+func (s *Server) checkTestRecipient(ctx context.Context, q *api.DeliveryTestRequest) error {
 	if !q.Send || q.Application == "" {
 		return nil
 	}
@@ -104,7 +136,7 @@ func (s *Server) checkTestRecipient(q *api.DeliveryTestRequest) error {
 	if err := errors.Join(err1, err2); err != nil {
 		return invalid("%v", err)
 	}
-	optedOut, err := s.optOuts([]state.Record{{Event: &event.Accepted{Assigned: application}}})
+	optedOut, err := s.optOuts(ctx, []state.Record{{Event: &event.Accepted{Assigned: application}}})
 	if err == nil && optedOut(mail.Recipient{Address: to}) {
 		return refused("%s has unsubscribed from the mail of %s or has complained; send the test to another address", to, application)
 	}

@@ -49,7 +49,7 @@ func TestOperatorsDoNotReachRecipientsWhoHaveOptedOut(t *testing.T) {
 			}
 		}
 		named := strings.ToUpper(c.left)
-		errs := map[string]error{"test": h.server.checkTestRecipient(&api.DeliveryTestRequest{Address: named, Application: application, Send: true})}
+		errs := map[string]error{"test": h.server.checkTestRecipient(t.Context(), &api.DeliveryTestRequest{Address: named, Application: application, Send: true})}
 		_, errs["resend --to"] = h.client.Resend(t.Context(), api.ResendRequest{ID: single, To: []string{named}, By: "ann"})
 		_, errs["edit --add"] = h.client.Edit(t.Context(), api.EditRequest{ID: resent.ID, Add: []string{named}, By: "ann"})
 		_, errs["edit --replace"] = h.client.Edit(t.Context(), api.EditRequest{ID: resent.ID, Replace: []api.Replacement{{Old: c.gets, New: named}}, By: "ann"})
