@@ -17,6 +17,8 @@ quorumta:
     # quorumta_router_id: 25
     # Each node tries the hosts that routers name at this interval, without sending mail.
     quorumta_next_hop_check: {interval: 15m}
+    # How long the failed mail of your own clients can be resent.
+    quorumta_keep_failed: 7d
     # Tables, DKIM keys and password files in files/ that the configuration refers to, such as
     # [aliases, dkim/corp.example.key]. They may be encrypted with ansible-vault.
     quorumta_files: []
