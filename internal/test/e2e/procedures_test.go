@@ -192,7 +192,9 @@ func TestGettingStarted(t *testing.T) {
 	const failedOver = "until ./quorumta cluster status --config /tmp/q/n2/quorumta.yaml | grep '^n1 .* no ' && " +
 		"./quorumta queue count --config /tmp/q/n2/quorumta.yaml; do sleep 0.2; done"
 	start, send, kill := codeBlocks(t, page, "Start a cluster"), codeBlocks(t, page, "Send a message"), codeBlocks(t, page, "Kill a node")
-	deliver := strings.ReplaceAll(codeBlocks(t, page, "Deliver the message")[0], "sleep 1", "until ls /tmp/mailbox/new/* 2>/dev/null; do sleep 0.2; done")
+	change := codeBlocks(t, page, "Deliver the message")
+	edit := "sed -i '/^routers:/,+1d' /tmp/q/n2/quorumta.yaml\ncat >>/tmp/q/n2/quorumta.yaml <<'END'\n" + change[0] + "END\n"
+	deliver := edit + strings.ReplaceAll(change[1], "sleep 1", "until ls /tmp/mailbox/new/* 2>/dev/null; do sleep 0.2; done")
 	browse := "curl -fsSL -b '' \"$(" + strings.TrimSpace(codeBlocks(t, page, "Open the web UI")[0]) + ")\"\n"
 	script := "ln -s /run/world/bin/quorumta .\n" + start[1] + // in place of go build
 		"until ./quorumta queue count --config /tmp/q/n1/quorumta.yaml; do sleep 0.2; done\n" + start[2] + send[0] +
