@@ -52,7 +52,7 @@ type round struct {
 	ended  time.Time // when the fault was reverted
 	victim []string
 	note   string // becomes Result.Note
-	// delegatedAfter is how long another node took to deliver for a victim that kept its shards, or 0.
+	// delegatedAfter is how long another node took to deliver new mail for a victim that kept running, or 0.
 	delegatedAfter time.Duration
 	// endLoad stops the clients and waits for them. It is idempotent.
 	endLoad func()

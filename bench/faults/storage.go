@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"quorumta/bench/inject"
+	"quorumta/bench/proc"
+	"quorumta/bench/takeover"
+	"quorumta/bench/trial"
 )
 
 // withDiskFault applies do to a leader's disk, waits for the hold time, and applies undo.
@@ -38,9 +41,35 @@ func diskHangs(ctx context.Context, r *round) error {
 	return withDiskFault(ctx, r, (*inject.Disk).Freeze, (*inject.Disk).Thaw)
 }
 
-// diskSlow throttles a leader's disk to 20 writes per second.
+// diskSlow throttles a leader's disk to 20 writes per second. A node tolerates that for ten seconds or more, so the
+// hold time begins only when it has given up its shards.
 func diskSlow(ctx context.Context, r *round) error {
-	return withDiskFault(ctx, r, func(d *inject.Disk) error { return d.Slow(20) }, (*inject.Disk).Quick)
+	v, err := r.pickLeader(ctx)
+	if err != nil {
+		return err
+	}
+	err = r.injectFault(ctx, func() error { return v.disk.Slow(20) }, v)
+	if err == nil {
+		err = r.awaitFailover(ctx, v)
+	}
+	if err == nil {
+		err = r.hold(ctx)
+	}
+	return errors.Join(err, v.disk.Quick())
+}
+
+// awaitFailover waits until other nodes lead the victim's shards and deliver their mail. The failover is timed by
+// new mail, since the victim has delivered its backlog by then.
+func (r *round) awaitFailover(ctx context.Context, v *member) error {
+	return trial.Wait(ctx, v.Name+" to give up its shards", proc.QueryEvery, func() (bool, error) {
+		first, _ := r.deliveredByOthers(r.fault, r.fault.At, time.Now())
+		if first.IsZero() {
+			return false, nil
+		}
+		r.delegatedAfter = first.Sub(r.fault.At)
+		led, err := takeover.Of(ctx, r.trial, v.Node)
+		return len(led.Shards) == 0, err
+	})
 }
 
 // diskFails makes a leader's disk fail and checks that the node exits by itself.

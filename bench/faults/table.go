@@ -25,6 +25,8 @@ type fault struct {
 	oldBinary bool
 	// replacesCluster marks a fault that bootstraps a new cluster. It needs its own testbed.
 	replacesCluster bool
+	// lingers marks a fault after which its victim leads no shard for a minute. It needs its own testbed.
+	lingers bool
 	// prepare, unless nil, changes the options of the fault's own testbed.
 	prepare func(*Options)
 	// expect holds the expectations of the month scenario.
@@ -33,7 +35,7 @@ type fault struct {
 
 // needsOwnTestbed reports whether the fault cannot share a testbed with others.
 func (f fault) needsOwnTestbed() bool {
-	return f.large || f.resubmits || f.oldBinary || f.replacesCluster || f.prepare != nil
+	return f.large || f.resubmits || f.oldBinary || f.replacesCluster || f.lingers || f.prepare != nil
 }
 
 // requirement is a capability that a fault needs from the machine.
@@ -88,7 +90,7 @@ func allFaults() []fault {
 		{name: "disk-low", description: "a leader's free disk space is below the minimum", needs: disks, inject: diskLow},
 		{name: "disk-fails", description: "a leader's writes and syncs fail", needs: disks, inject: diskFails},
 		{name: "disk-hangs", description: "a leader's writes and syncs hang", needs: disks, inject: diskHangs},
-		{name: "disk-slow", description: "a leader's disk is limited to 20 writes per second", needs: throttle, inject: diskSlow},
+		{name: "disk-slow", description: "a leader's disk is limited to 20 writes per second", needs: throttle, inject: diskSlow, lingers: true},
 		{name: "power-one", description: "a leader loses power, and its unsynced data is lost", needs: disks, inject: powerOne},
 		{name: "power-majority", description: "a majority of the nodes lose power", needs: disks, inject: powerMajority},
 		{name: "power-all", description: "all nodes lose power", needs: disks, inject: powerAll},
