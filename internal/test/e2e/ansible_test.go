@@ -51,7 +51,8 @@ func newPlaybook(t *testing.T, relay string, hosts ...string) *playbook {
 	}
 	p.write("files/keys/password", playbookPassword+"\n")
 	p.edit("{name: internet, mx: {}, ignore_target_hosts: [private]}", `{name: relay, hosts: ["`+relay+`"]}`)
-	p.edit(": 7d}", ": 7d, free_disk: 50MB}\ndrain_grace: 200ms\n"+
+	p.edit("keep: {", "keep: {free_disk: 50MB, ")
+	p.edit("log: {format: json}", "log: {format: json}\ndrain_grace: 200ms\n"+
 		`transports: [{name: other, smtp: {auth: {hosts: ["127.0.0.1:1"], user: ann, password_file: keys/password}}}]`)
 	return p
 }
