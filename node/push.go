@@ -158,7 +158,7 @@ func explainDenied(w io.Writer, path string) {
 func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Findings {
 	var out bytes.Buffer
 	err := Check(ctx, path, n.file.Node, true, &out)
-	if err == nil {
+	if err == nil || n.pushes.gate.HasOnlyOldErrors(path) {
 		err = n.checkHost(path)
 	}
 	if err != nil && !errors.Is(err, ErrPrinted) {

@@ -167,6 +167,7 @@ func TestUnchangedFilesAreNotSentAgain(t *testing.T) {
 func (n *fakeNode) storedVersions() map[string]string {
 	files := readTree(config.PushedFilesDir(n.file))
 	delete(files, filepath.Base(config.DirectoryStatePath(n.file)))
+	delete(files, ".gitignore")
 	delete(files, n.directory.State().OriginalFiles+".json")
 	return files
 }

@@ -169,11 +169,14 @@ func TestTableJobChangesNothingElse(t *testing.T) {
 	replaceIn(t, reloaded.Config, "drain_grace: 1s", "drain_grace: 2s")
 	must(t, reloaded.args("reload")...)
 	replaceIn(t, broken.Config, "routers: [", "routers: [[")
+	key := reloaded.read("mx.key")
+	writeSecret(t, reloaded.path("mx.key"), "not renewed\n")
 	v.target = "generated@example.org"
 	writeSecret(t, job.path("tables/aliases"), "sales@corp.example: "+v.target+"\n")
 	for range 2 { // the second run changes nothing
 		must(t, job.args("apply tables/aliases")...)
 	}
+	writeSecret(t, reloaded.path("mx.key"), key)
 	broken.restart()
 	for n, edit := range map[editedNode]string{reloaded: "drain_grace: 2s", broken: "routers: [["} {
 		v.expect(t, out, "through "+n.Name, n.SMTP)
@@ -217,6 +220,25 @@ func TestNodeThatCannotRestartRefusesToStop(t *testing.T) {
 	n.Kill()
 	writeSecret(t, n.path("devices"), "")
 	mustFail(t, 1, "devices is now empty", n.args("serve")...)
+}
+
+// apply names the everyday mistakes in a directory, and is not confused by harmless ones.
+func TestApplyNamesEverydayMistakes(t *testing.T) {
+	t.Parallel()
+	nodes, _ := startEditedCluster(t, 1, &nexthop.Server{})
+	n := nodes[0]
+	good := n.read("quorumta.yaml")
+	writeSecret(t, n.Config, good+"user: no-such-account\n")
+	mustFail(t, 1, "no-such-account", n.args("apply --check")...)
+	writeSecret(t, n.Config, regexp.MustCompile(`hosts: \["(.*?)"`).ReplaceAllString(good, "hosts: [“${1}”"))
+	mustFail(t, 1, "typographic quotes", n.args("apply --check")...)
+
+	text := regexp.MustCompile(`pushed on .*`).ReplaceAllString(good, "$0  ")
+	writeSecret(t, n.Config, text+"transports: [{name: isp, smtp: {auth: {hosts: [isp.example], user: relay, password_file: isp.password}}}]\n")
+	writeSecret(t, n.path("isp.password"), "# changed in May\nsesame\n")
+	replaceIn(t, n.Config, "{name: aliases,", "{name: aliases, if: 'rcpt.domain in hostnames',")
+	writeSecret(t, n.path("mx.pem"), n.read("mx.pem"))
+	n.prints("apply", "isp.password has more than one line", "uses sales@corp.example only if", "mx.pem has changed on this node only")
 }
 
 // Every shipped example can be changed with apply on three nodes.

@@ -65,8 +65,8 @@ func TestThreeNodesFromTheManual(t *testing.T) {
 		t.Errorf("user remove does not report the replaced edit:\n%s", out)
 	}
 	w.runOn("mx2", "grep -rq unfinished /etc/quorumta/saved-edits")
-	if out := w.runOn("mx2", "cd /etc/quorumta; cp passwords.old passwords; ! quorumta apply 2>&1"); !strings.Contains(out, "CAN LOG IN") {
-		t.Errorf("apply does not warn of the revived user:\n%s", out)
+	if out := w.runOn("mx2", "cd /etc/quorumta; cp passwords.old passwords; ! quorumta apply 2>&1 && ! quorumta reload 2>&1"); strings.Count(out, "restores the revoked credentials") < 2 {
+		t.Errorf("apply and reload do not both refuse the revived user:\n%s", out)
 	}
 	w.runOn("mx2", "quorumta apply --discard")
 	w.awaitOutput(typing(generated, send)+" 2>&1", `535 5\.7\.8`)

@@ -11,6 +11,24 @@ import (
 	"quorumta/node/internal/hazard"
 )
 
+// HasOnlyOldErrors reports whether the version at path can be loaded, and has errors that the running settings have
+// too, such as an unreadable key of this node. They must not keep changes from the whole cluster.
+func (g *Gate) HasOnlyOldErrors(path string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s, err := readSettings(path)
+	if err != nil || g.current == nil {
+		return false
+	}
+	r := g.newReview(Pushed, s)
+	r.replaced = g.installed
+	running := r.build(r.previousText, nil)
+	r.path = path
+	r.replaced = nil
+	o := r.build(s.text, nil)
+	return len(o.Fatal) > 0 && len(o.Deferred) == 0 && len(without(messages(o.Fatal), messages(running.Fatal))) == 0
+}
+
 // compareVersion implements Gate.Hazards. It leaves this node's unapplied edits out of the comparison.
 func (r *review) compareVersion(previous *config.File) (found []string) {
 	if previous != nil {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 
+	"quorumta/delivery/transport/owner"
 	"quorumta/internal/config"
 	"quorumta/node/internal/hazard"
 )
@@ -167,10 +168,18 @@ func (g *Gate) lateFailure(f *config.File) error {
 		return fmt.Errorf("%s does not exist", g.path)
 	}
 	switch {
+	case f.User != g.first.User && !canBecome(f.User):
+		return fmt.Errorf("the configuration names the user %s, but the node runs as another, who owns its files", f.User)
 	case f.Node != g.first.Node:
 		return fmt.Errorf("the configuration names the node %s, but its data belongs to %s", f.Node, g.first.Node)
 	case f.Data != g.first.Data && readRecord(f.Data).Settings == "":
 		return fmt.Errorf("the configuration names the data directory %s, but the node's data is in %s", f.Data, g.first.Data)
 	}
 	return hazard.Unusable(f, g.openAddresses())
+}
+
+// canBecome reports whether this process is root or the named account, which may be "".
+func canBecome(name string) bool {
+	account, err := owner.Lookup(name)
+	return name == "" || os.Geteuid() == 0 || (err == nil && account.Self())
 }
