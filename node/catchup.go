@@ -30,14 +30,13 @@ func (n *node) watchCatchUp(ctx context.Context) error {
 	return nil
 }
 
-// afterConfiguration wraps a component that routes mail so that it starts once n.configured is closed.
-func (n *node) afterConfiguration(run func(context.Context) error) func(context.Context) error {
-	return func(ctx context.Context) error {
-		select {
-		case <-n.configured:
-		case <-ctx.Done():
-		}
-		return run(ctx)
+// isConfigured reports whether n.configured is closed.
+func (n *node) isConfigured() bool {
+	select {
+	case <-n.configured:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -75,10 +75,10 @@ func runNode(ctx context.Context, n *node, reload <-chan os.Signal) error {
 		if n.cluster != nil {
 			err = errors.Join(err, n.cluster.Close())
 		}
-		return err
+		return n.mentionFallbackMail(err)
 	}
-	n.cluster.OnLeaving(n.stopAcceptingMail)
-	err = n.run(ctx, reload)
+	n.cluster.OnLeaving(n.prepareToLeave)
+	err = n.mentionFallbackMail(n.run(ctx, reload))
 	n.archive.Close()
 	return errors.Join(err, n.cluster.Close())
 }
@@ -145,7 +145,8 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	auditLog := startComponent(ctx, broken, "audit", n.runAudit)
 	count := startComponent(ctx, broken, "counters", n.counters.Run)
 	catchUp := startComponent(ctx, broken, "catch-up", n.watchCatchUp)
-	deliver := startComponent(ctx, broken, "delivery", n.afterConfiguration(n.delivery.Run))
+	deliver := startComponent(ctx, broken, "delivery", n.delivery.Run)
+	fallback := startComponent(ctx, broken, "fallback queue", n.fallback.Run)
 	hopCheck := startComponent(ctx, broken, "next hop check", n.hopCheck.Run)
 	secure := startComponent(ctx, broken, "tls policies", n.security.Run)
 	tables := startComponent(ctx, broken, "tables", func(ctx context.Context) error { return n.directories.Watch(ctx, n.log) })
@@ -187,7 +188,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	serve.stop()
 	receive.stop()
 	deliver.stop()
-	for _, c := range []*component{catchUp, secure, edits, tables, renew, domains, compare, retain, joins, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
+	for _, c := range []*component{fallback, catchUp, secure, edits, tables, renew, domains, compare, retain, joins, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
 		c.stop()
 	}
 	n.resolver.Close()
@@ -232,7 +233,7 @@ func (n *node) waitForShutdown(ctx context.Context, broken <-chan error, reload 
 		case <-n.drain:
 			return nil
 		case err := <-broken:
-			if errors.Is(err, cluster.ErrRemoved) && n.inboundStopped.Load() {
+			if errors.Is(err, cluster.ErrRemoved) && n.inboundStopped.Load() && n.fallback.Len() == 0 {
 				n.log.Info("this node has been removed from the cluster; shutting down", "reason", err)
 				time.Sleep(removalLinger)
 				return nil
@@ -278,12 +279,13 @@ func (n *node) shutDownGracefully(ctx context.Context, deliver *component) {
 	n.draining.Store(true)
 	n.transferLeadership(ctx)
 	var delivering sync.WaitGroup
-	if !n.leadsAnyShard() {
+	if needsFallback := n.usesFallback() && n.queue.Ready() != nil; !n.leadsAnyShard() && !needsFallback {
 		delivering.Go(deliver.stop)
 	}
 	if err := n.stopAcceptingMail(ctx); err != nil {
 		n.log.Warn("closed SMTP sessions that did not finish before shutdown", "error", err)
 	}
+	n.lingerForFallback(ctx)
 	delivering.Wait()
 	deliver.stop()
 	n.transferLeadership(ctx) // shards that no other node could take earlier

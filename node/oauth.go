@@ -21,7 +21,8 @@ func (n *node) wireTokens() (err error) {
 		Alive: func(name string) bool {
 			return slices.ContainsFunc(n.cluster.Nodes(), func(x cluster.NodeStatus) bool { return x.Name == name && x.Alive })
 		},
-		Dir: filepath.Join(n.file.Data, "oauth"), Now: n.queue.Time, Log: n.log, Meter: n.telemetry.Meter("delivery"),
+		Isolated: func() bool { return n.fallback.Len() > 0 && !n.reachesQuorum() },
+		Dir:      filepath.Join(n.file.Data, "oauth"), Now: n.queue.Time, Log: n.log, Meter: n.telemetry.Meter("delivery"),
 	})
 	return err
 }

@@ -18,6 +18,7 @@ func (n *node) localStatus() api.LocalStatus {
 	inside := api.Certificate{Name: api.ClusterCertificate, Expires: api.Time{Time: n.clusterCert.Expires()}, Error: n.authority.Failed()}
 	out := api.LocalStatus{Certificates: []api.Certificate{inside}, Tokens: n.tokens.List(), Configuration: n.configurationStatus()}
 	out.Certificates = append(out.Certificates, n.mailCertificates()...)
+	out.FallbackMessages = n.fallback.Len()
 	if p := n.readiness.Check(); p != nil {
 		out.NotReady = &api.NotReady{Reason: string(p.Reason), Detail: p.Detail}
 	}

@@ -86,7 +86,7 @@ func (n *node) wire() error {
 	if err := errors.Join(n.wirePushes(), n.wireCounters(), n.wireDomainCheck(), n.registerEncryptionMetrics()); err != nil {
 		return err
 	}
-	if err := errors.Join(n.wireDrift(), n.wireNotifier(), n.wireDelivery()); err != nil {
+	if err := errors.Join(n.wireDrift(), n.wireNotifier(), n.wireDelivery(), n.wireFallback()); err != nil {
 		return err
 	}
 	n.logins.Failed = n.pushes.LoginFailed
@@ -163,6 +163,7 @@ func (n *node) wireDelivery() error {
 		Unsuppress: n.endMistakenSuppression,
 		Reserve:    n.counters.Reserve,
 		May:        n.mayDeliver,
+		Configured: n.configured,
 		Pressed:    func() bool { return n.memory.Low() || n.files.Low() },
 		Log:        n.log,
 		Tracer:     n.telemetry.Tracer("delivery"),
@@ -242,6 +243,7 @@ func (n *node) wireSMTP() error {
 	rules.Logins = n.installLoginGuard(rules.Rates)
 	n.admin.SetNameResolver(n.resolver.LookupAddr)
 	o := smtp.Options{
+		Fallback:     fallbackStore{n.fallback},
 		Queue:        n.queue,
 		Hostname:     f.Hostname,
 		Limits:       smtpLimits(f),

@@ -41,6 +41,7 @@ func (c *checker) checkListener(path string, l *Listener) {
 		c.checkNetName(path+".strict", l.Strict, "set strict to the name of a network defined under \"nets\"")
 	}
 	c.checkPlaintextLogins(path+".plaintext_logins", l)
+	c.checkFallbackQueue(path+".fallback_queue", l)
 	if l.Deduplicate != "" && l.Deduplicate != "off" {
 		c.checkNetName(path+".deduplicate", l.Deduplicate, "use \"off\" or the name of a network defined under \"nets\"")
 	}

@@ -34,6 +34,7 @@ func (f *File) Warnings() []string {
 	out = append(out, f.replyWarnings()...)
 	out = append(out, f.weakTLSWarnings()...)
 	out = append(out, f.plaintextLoginWarnings()...)
+	out = append(out, f.fallbackQueueWarnings()...)
 	out = append(out, f.ignoredWarnings()...)
 	out = append(out, f.credentialWarnings()...)
 	out = append(out, f.blindCopyWarnings()...)

@@ -1,7 +1,7 @@
 // Package fallback is a node's local queue for clients that never retry. It stores their mail while the cluster cannot
 // commit, delivers what it can, and then hands each message to the cluster with its outcomes.
 //
-// Its invariants are:
+// Its invariants are (PROTOCOL 69):
 //
 //   - The cluster is tried first. A message is acknowledged once its file and the directory are synced.
 //   - A claim is synced before the final dot. A claim without an outcome is handed over as in doubt.

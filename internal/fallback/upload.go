@@ -20,7 +20,7 @@ import (
 
 // clusterTimeout is how long the cluster may stall an upload that could fall back, since devices do not wait long.
 // A submission that is given up is withdrawn or recorded as in doubt (PROTOCOL 19).
-const clusterTimeout = 5 * time.Second
+const clusterTimeout = 3 * time.Second
 
 // Upload is a message that is being received. It goes to the cluster if possible, and otherwise to the fallback queue.
 // It is not safe for concurrent use.

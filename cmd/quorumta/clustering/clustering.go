@@ -175,6 +175,9 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 		if n.NotReady.RejectsMail() {
 			all = append(all, n.Name+": not ready: "+console.OneLine(n.NotReady.Detail))
 		}
+		if n.FallbackMessages > 0 {
+			all = append(all, describeFallbackMail(n))
+		}
 		if len(n.StoppedShards) > 0 {
 			all = append(all, fmt.Sprintf("%s: STOPPED replicas of shards %s, which do not count toward a quorum; run quorumta cluster status on %[1]s for the reason, and keep the other nodes running",
 				n.Name, strings.Trim(fmt.Sprint(n.StoppedShards), "[]")))

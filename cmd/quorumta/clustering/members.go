@@ -120,6 +120,9 @@ func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer client.Close()
+	if status, err := client.Status(ctx); err == nil {
+		warnOfFallbackMail(s.Err, status, c.Node)
+	}
 	done, err := client.Remove(ctx, api.RemoveRequest{Node: c.Node, Force: c.Force, Ensure: c.Ensure})
 	if err != nil {
 		return err

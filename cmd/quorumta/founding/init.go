@@ -34,6 +34,7 @@ type Command struct {
 	DKIM                  []string `help:"Create a DKIM key for this domain, sign its mail, and print the DNS record to publish. Can be repeated." name:"dkim" placeholder:"DOMAIN"`
 	Web                   bool     `help:"Enable the web UI on port 8443. Log in with the link that \"quorumta web\" prints."`
 	Trust                 []string `help:"Allow clients in this network to relay, and repair their mail, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
+	FallbackQueue         bool     `help:"Accept mail from the --trust networks even without a quorum, for devices that never retry. Such mail depends on one disk until it is delivered or quorum returns."`
 	Domain                string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
 	Postmaster            string   `help:"Send alerts and mail for local accounts, such as cron output for root, to this address. Default: no alerts are sent, and a standalone node installed from the package delivers local mail to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
 	Signed                bool     `help:"Obtain the SMTP server's TLS certificate from Let's Encrypt, and accept their terms of service. Port 80 must be reachable at each node's host name. With --join: add this node's host name to that certificate." name:"letsencrypt"`
@@ -114,6 +115,8 @@ func (c *Command) checkCombinations() error {
 		text = "--encryption-key-file requires --restore"
 	case c.Restore != "" && (c.Join+c.Token+c.Smarthost+c.Postmaster != "" || len(c.Node)+len(c.DKIM)+len(c.Trust) > 0 || c.Submission || c.Web):
 		text = "--restore sets up one node with the settings in the backup, so it cannot be combined with --join, --node or flags that configure mail"
+	case c.FallbackQueue && (len(c.Trust) == 0 || c.Join != ""):
+		text = "--fallback-queue requires --trust, and cannot be combined with --join, because a joining node copies the cluster's listeners"
 	case c.WithoutCAKey && c.Join == "":
 		text = "--without-ca-key requires --join"
 	case c.Witness && c.Join == "" && c.Token == "":

@@ -16,6 +16,8 @@ type LocalStatus struct {
 	Configuration *Configuration `json:"configuration,omitempty"`
 	// NotReady is nil if the member is ready for mail, or runs a version that does not report this.
 	NotReady *NotReady `json:"not_ready,omitempty"`
+	// FallbackMessages counts the messages in the member's fallback queue.
+	FallbackMessages int `json:"fallback_messages,omitempty"`
 }
 
 // NotReady describes why a member's /readyz fails.

@@ -21,6 +21,7 @@ type Listener struct {
 	PlaintextAuth string            `yaml:"plaintext_logins" type:"network name" show:"shown" doc:"Clients that may [log in without TLS](devices.md#logins-without-tls). Anyone who can read their traffic learns their passwords"`
 	BareLF        string            `yaml:"bare_lf" type:"network name" show:"shown" doc:"Clients that may end lines with a bare LF instead of CRLF, and send [malformed commands](configuration.md#what-listeners-tolerate)"`
 	Strict        string            `yaml:"strict" type:"network name" show:"shown" doc:"Clients to which ~bare_lf~ and ~submission~ never apply, such as [servers that forward internet mail](devices.md#servers-that-forward-internet-mail)"`
+	FallbackQueue string            `yaml:"fallback_queue" type:"network name" show:"shown" doc:"Clients that never retry. While the cluster cannot commit, this node accepts their mail into its [fallback queue](devices.md#fallback-queue), where it depends on one disk"`
 	ReverseDNS    *bool             `yaml:"reverse_dns" default:"true" zero:"unset" doc:"Looks up a client's name if a rule or filter [needs it](devices.md#slow-reverse-dns). With ~false~, ~client.name~ is always empty"`
 	Deduplicate   string            `yaml:"deduplicate" legacy:"once" type:"network name or ~off~" unset:"authenticated clients only" show:"shown" doc:"Additional clients whose messages are queued only once if they [resubmit](configuration.md#listeners) them after a lost reply. ~off~ disables deduplication for all clients"`
 	Limits        ListenerLimits    `yaml:"limits"`

@@ -45,6 +45,8 @@ type Plan struct {
 	Aliases string
 	// Trust lists the networks that may relay. Loopback is added if the nodes run on loopback.
 	Trust []netip.Prefix
+	// FallbackQueue lets these networks use the fallback queue.
+	FallbackQueue bool
 	// Signed obtains the SMTP certificate from Let's Encrypt.
 	Signed bool
 	// Certificate is the SMTP certificate of all nodes. If it is nil, one is generated for each.

@@ -12,10 +12,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"quorumta/cluster/identity"
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/kube"
 	"quorumta/internal/config"
+	"quorumta/internal/fallback"
 	"quorumta/internal/system/atomicfile"
 	"quorumta/node/founding/salvage"
 	"quorumta/node/founding/setup"
@@ -165,6 +168,9 @@ func (p *preparation) setAsideUnusableData() error {
 		!slices.Equal(slices.Sorted(maps.Keys(first.Incarnations)), slices.Sorted(slices.Values(p.podNames())))
 	if id.Obsolete().Cause != identity.Removed && !isResized && !isSuperseded(p.file, p.state) {
 		return nil
+	}
+	if files, _ := fallback.Paths(vfs.Default, p.file.Data); len(files) > 0 {
+		p.logf("warning: the old data has mail in its fallback queue that the cluster lacks (messages: %d); run quorumta queue import on the directory named below", len(files))
 	}
 	return p.setAside(p.file.Data)
 }

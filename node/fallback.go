@@ -1,0 +1,135 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/cluster"
+	"quorumta/delivery/suspension"
+	"quorumta/internal/config"
+	"quorumta/internal/fallback"
+	"quorumta/mail"
+	"quorumta/queue"
+	"quorumta/smtp"
+)
+
+// fallbackLinger is how long a stopping node gives its last messages to leave the fallback queue.
+const fallbackLinger = 2 * time.Second
+
+// wireFallback opens the fallback queue. A node has one even if no listener uses it, since it may hold earlier mail.
+func (n *node) wireFallback() (err error) {
+	n.fallback, err = fallback.Open(fallback.Options{
+		FS:           n.dataFS(),
+		Data:         n.file.Data,
+		SpoolDir:     filepath.Join(n.file.Data, "spool"),
+		MinFreeBytes: n.minFreeDiskBytes() / 10,
+		Cluster:      n.queue,
+		Keys:         n.cluster.Keys(),
+		Enabled:      n.usesFallback,
+		Eligible:     n.checkFallbackEligible,
+		InContact:    n.reachesQuorum,
+		NotePrefixes: []string{suspension.Suspensions, suspension.ThrottlePrefix, suspension.Reroutes},
+		Deliver: func(ctx context.Context, r *fallback.Run) bool {
+			return n.delivery.DeliverFallback(ctx, r.Replica, r.Message, r.Recipients, r)
+		},
+		Log:   n.log,
+		Meter: n.telemetry.Meter("queue"),
+	})
+	if err != nil {
+		return err
+	}
+	n.cluster.ReportKeys(n.fallback.KeysInUse)
+	n.telemetry.SetFallbackReady(n.checkFallbackReady)
+	return nil
+}
+
+// dataFS returns the file system of the data directory.
+func (n *node) dataFS() vfs.FS {
+	if n.machine.disk == nil {
+		return vfs.Default
+	}
+	return n.machine.disk
+}
+
+// usesFallback reports whether any listener sets fallback_queue.
+func (n *node) usesFallback() bool {
+	return slices.ContainsFunc(n.listeners.Load().configured, func(l config.Listener) bool { return l.FallbackQueue != "" })
+}
+
+// checkFallbackEligible returns why this node must not handle mail on its own, or nil.
+func (n *node) checkFallbackEligible() error {
+	if err := n.cluster.Waiting(); err != nil {
+		return err
+	}
+	switch {
+	case n.cluster.Map().Version == 0:
+		return errors.New("this node has never reached a quorum")
+	case n.formatVersion() < fallback.FormatVersion:
+		return errors.New("the cluster's format version does not support it yet; run quorumta cluster upgrade finish")
+	case !n.isConfigured() && n.pushes.RunsUnconfirmed():
+		return errors.New("this node has started with an unconfirmed configuration")
+	}
+	return nil
+}
+
+// reachesQuorum reports whether this node has the cluster's configuration, and would learn of changes.
+func (n *node) reachesQuorum() bool {
+	reachable, members := n.cluster.Reachable()
+	return n.isConfigured() && (n.queue.Ready() == nil || reachable > members/2)
+}
+
+// checkFallbackReady implements /readyz?fallback.
+func (n *node) checkFallbackReady() error {
+	err := n.readiness.Err()
+	if err == nil || n.draining.Load() || !n.usesFallback() {
+		return err
+	}
+	return cmp.Or(n.withdrawal.Err(), n.fallback.Ready())
+}
+
+// prepareToLeave stops accepting mail, and delays the node's removal until its fallback queue is empty.
+func (n *node) prepareToLeave(ctx context.Context) error {
+	err := n.stopAcceptingMail(ctx)
+	if count := n.fallback.Len(); count > 0 {
+		n.log.Warn("this node leaves the cluster once it has handed over its fallback queue", "messages", count)
+		n.fallback.AwaitEmpty(ctx)
+	}
+	return err
+}
+
+// lingerForFallback gives the fallback queue of a stopping node a moment to deliver or hand over its mail.
+func (n *node) lingerForFallback(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, fallbackLinger)
+	defer cancel()
+	if !n.fallback.AwaitEmpty(ctx) {
+		n.log.Warn("the fallback queue holds mail that the cluster lacks; keep the data directory and start this node again", "messages", n.fallback.Len())
+	}
+}
+
+// mentionFallbackMail adds the mail in the fallback queue to an error that says that this node can never run again.
+func (n *node) mentionFallbackMail(err error) error {
+	if !errors.Is(err, cluster.ErrObsolete) {
+		return err
+	}
+	paths, listErr := fallback.Paths(n.dataFS(), n.file.Data)
+	if len(paths) == 0 {
+		return errors.Join(err, listErr)
+	}
+	return fmt.Errorf("run quorumta queue import on %s before you delete it, because its fallback queue holds mail that the cluster lacks (messages: %d): %w",
+		n.file.Data, len(paths), err)
+}
+
+// fallbackStore adapts the fallback queue to smtp.Fallback.
+type fallbackStore struct{ *fallback.Queue }
+
+// Begin implements smtp.Fallback.
+func (s fallbackStore) Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (smtp.Upload, error) {
+	return s.Queue.Begin(ctx, f, received), nil
+}
