@@ -55,6 +55,8 @@ type stage struct {
 	disks   map[string]*sim.Disk
 	nodes   map[string]*node
 	stops   map[string]func()
+	// edits are pairs of old and new text for the configuration.
+	edits []string
 
 	mu sync.Mutex // guards all below
 	// loginReply and rcptReply are the smarthost's replies, or nil if it works.
@@ -66,21 +68,23 @@ type stage struct {
 	lastHeartbeat time.Time
 }
 
+const emptyZone = "@ 60 SOA ns. root. 1 60 60 60 60\n"
+
+// newEmptyStage returns a stage without a configuration.
+func newEmptyStage(t *testing.T) *stage {
+	return &stage{t: t, dir: t.TempDir(), network: sim.NewNetwork(), disks: map[string]*sim.Disk{}, nodes: map[string]*node{}, stops: map[string]func(){}}
+}
+
 func newStage(t *testing.T, stalls *sim.Stalls) *stage {
-	s := &stage{t: t, dir: t.TempDir(), network: sim.NewNetwork(), disks: map[string]*sim.Disk{}, nodes: map[string]*node{}, stops: map[string]func(){}}
+	s := newEmptyStage(t)
+	s.edits = stageEdits
 	names := slices.Sorted(maps.Keys(stageHosts))
 	s.must(setup.Write(setup.Plan{
 		Dir: s.dir, Nodes: setup.OnHosts(stageHosts, names, 7900), Domain: "corp.example", Postmaster: "ops@corp.example", Now: time.Now(),
 		Smarthost: "192.0.2.25:587", Login: &setup.Login{User: "relay@corp.example", Password: []byte(stageSecret)},
 		Trust: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
 	}))
-	s.must(os.WriteFile(filepath.Join(s.dir, "empty.zone"), []byte("@ 60 SOA ns. root. 1 60 60 60 60\n"), 0o600))
-	s.startServers()
-	t.Cleanup(s.close)
-	for _, name := range names {
-		s.disks[name] = stalls.NewDisk()
-		s.start(name)
-	}
+	s.startAll(stalls, names)
 	var sending sync.WaitGroup
 	t.Cleanup(sending.Wait)
 	sending.Go(func() {
@@ -90,6 +94,17 @@ func newStage(t *testing.T, stalls *sim.Stalls) *stage {
 		}
 	})
 	return s
+}
+
+// startAll starts the servers and the named nodes.
+func (s *stage) startAll(stalls *sim.Stalls, names []string) {
+	s.must(os.WriteFile(filepath.Join(s.dir, "empty.zone"), []byte(emptyZone), 0o600))
+	s.startServers()
+	s.t.Cleanup(s.close)
+	for _, name := range names {
+		s.disks[name] = stalls.NewDisk()
+		s.start(name)
+	}
 }
 
 func (s *stage) must(err error) {
@@ -115,7 +130,7 @@ func (s *stage) start(name string) {
 	text, err := os.ReadFile(path)
 	s.must(err)
 	if !strings.Contains(string(text), stageSecret) {
-		s.must(os.WriteFile(path, []byte(strings.NewReplacer(stageEdits...).Replace(string(text))), 0o600))
+		s.must(os.WriteFile(path, []byte(strings.NewReplacer(s.edits...).Replace(string(text))), 0o600))
 	}
 	f, err := config.Load(path, "")
 	s.must(err)
@@ -179,9 +194,14 @@ func (s *stage) close() {
 
 // submit sends a message through a node.
 func (s *stage) submit(node, from string, to ...string) error {
+	return s.submitFrom(officeDesktop, node, from, to...)
+}
+
+// submitFrom is submit for a client with the given IP address.
+func (s *stage) submitFrom(ip, node, from string, to ...string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	conn, err := s.network.Host("client").Dial(ctx, stageHosts[node]+":25")
+	conn, err := s.network.Host(ip).Dial(ctx, stageHosts[node]+":25")
 	if err != nil {
 		return err
 	}
@@ -243,7 +263,7 @@ func (s *stage) checkLogin(_, password string) error {
 
 // checkRecipient returns the smarthost's reply to RCPT.
 func (s *stage) checkRecipient(_ nexthop.Message, to string) error {
-	if strings.HasPrefix(to, "unknown") {
+	if strings.Contains(to, "unknown") {
 		return nexthop.Reply("550 5.1.1 User unknown")
 	}
 	s.mu.Lock()
@@ -276,21 +296,21 @@ func (h stageHost) Listen(address string) (net.Listener, error) {
 	_, port, _ := net.SplitHostPort(address)
 	l, err := h.Host.Listen(net.JoinHostPort(h.ip, port))
 	if port == "25" {
-		return trustedClients{l}, err
+		return addressedClients{l}, err
 	}
 	return l, err
 }
 
-// trustedClients makes connections appear to come from the trusted network.
-type trustedClients struct{ net.Listener }
+// addressedClients takes the name of a simulated client for its IP address.
+type addressedClients struct{ net.Listener }
 
-func (l trustedClients) Accept() (net.Conn, error) {
+func (l addressedClients) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	return trustedClient{conn}, err
+	return addressedClient{conn}, err
 }
 
-type trustedClient struct{ net.Conn }
+type addressedClient struct{ net.Conn }
 
-func (trustedClient) RemoteAddr() net.Addr {
-	return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 9), Port: 40000}
+func (c addressedClient) RemoteAddr() net.Addr {
+	return &net.TCPAddr{IP: net.ParseIP(peerName(c.Conn)), Port: 40000}
 }

@@ -20,7 +20,11 @@ import (
 var allIncidents = flag.Bool("incidents", false, "stage all incidents, instead of those in stagedByDefault")
 
 // stagedByDefault lists the tests that run without the flag. Each takes about ten seconds.
-var stagedByDefault = []string{"TestIncidentsAreNotified/ExpiredPassword", "TestIncidentsAreNotified/LostQuorum", "TestRoutineEventsAreNotNotified"}
+var stagedByDefault = []string{
+	"TestIncidentsAreNotified/ExpiredPassword", "TestIncidentsAreNotified/LostQuorum", "TestRoutineEventsAreNotNotified",
+	"TestOfficeMistakesAreNotNotified/BusySmarthost", "TestOfficeMistakesAreNotNotified/BusyMX",
+	"TestOfficeOutagesAreNotified/BusySmarthost0", "TestOfficeOutagesAreNotified/BusyMX0",
+}
 
 // incident is a failure that must cause a notification.
 type incident struct {
@@ -64,7 +68,7 @@ var incidents = []incident{
 		return s.disks["n1"].Empty
 	}},
 	{name: "DeadLetter", alert: "QuorumtaDeadLetters", cause: "dead letter", begin: func(s *stage) func() {
-		s.must(s.submit("n2", "unknown-sender@corp.example", "unknown@else.example"))
+		s.must(s.submit("n2", "shop@unknown.example", "unknown@else.example"))
 		return func() {
 			_, err := s.operator().Dismiss(s.t.Context(), api.DismissRequest{All: true, By: "ann"})
 			s.must(err)
@@ -81,17 +85,22 @@ var incidents = []incident{
 
 // onStage runs test with a cluster that has been delivering mail for a while.
 func onStage(t *testing.T, test func(*stage)) {
+	inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+		s := newStage(t, stalls)
+		time.Sleep(22 * time.Second)
+		test(s)
+	})
+}
+
+// inVirtualTime runs a test that can start whole nodes.
+func inVirtualTime(t *testing.T, test func(*testing.T, *sim.Stalls)) {
 	if !*allIncidents && !slices.Contains(stagedByDefault, t.Name()) {
 		t.Skip("run make incidents")
 	}
 	var stalls sim.Stalls
 	stalls.InSubprocess(t, func() {
 		t.Setenv("NO_PROXY", "*")
-		synctest.Test(t, func(t *testing.T) {
-			s := newStage(t, &stalls)
-			time.Sleep(22 * time.Second)
-			test(s)
-		})
+		synctest.Test(t, func(t *testing.T) { test(t, &stalls) })
 	})
 }
 
