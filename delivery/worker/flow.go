@@ -2,6 +2,7 @@ package worker
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,11 +14,31 @@ import (
 	"quorumta/queue/event"
 )
 
-// RecordWaiting reports recipients as deferred if they have to wait, untried, for MX hosts that are failing.
+// An attempt counts as failing after maxSilence, plus the time that its content takes at slowBytesPerSecond.
+const (
+	maxSilence         = 40 * time.Second
+	slowBytesPerSecond = 20_000
+)
+
+// RecordWaiting reports recipients to the alerts as deferred, although they have no verdict yet.
 func (a *Attempt) RecordWaiting(s *site.Site, recipients []uint32, cause site.Failure) {
 	a.site = s
 	a.setHost(cause)
 	a.recordFlow(siteVerdicts(s, recipients, outcome.Deferred, cause))
+}
+
+// watchSilence reports the recipients as deferred if done is not called in time. SMTP timeouts take up to ten minutes,
+// which is too late for an alert. The attempt continues, and its result replaces that report.
+func (a *Attempt) watchSilence(kind event.ErrorKind) (done func() bool) {
+	if a.session != nil || len(a.hosts) == 0 {
+		return func() bool { return false }
+	}
+	silent := &Attempt{Attempt: a.Attempt, pool: a.pool, site: a.site, hosts: a.hosts, recipients: slices.Clone(a.recipients)}
+	limit := maxSilence + time.Duration(a.Message.Accepted.Size/slowBytesPerSecond)*time.Second
+	return time.AfterFunc(limit, func() {
+		cause := site.Failure{Kind: kind, Host: silent.hosts[0].Name, Reply: mail.Reply{Text: "the host is not responding"}}
+		silent.RecordWaiting(silent.site, silent.recipients, cause)
+	}).Stop
 }
 
 // recordFlow adds verdicts to the totals from which alerts are derived. It leaves out everyday failures, and the mail
@@ -36,11 +57,14 @@ func (a *Attempt) recordFlow(verdicts []outcome.Verdict) {
 			continue
 		}
 		to := &a.Message.Recipients[v.Recipient]
-		x := mailflow.Result{Mail: shared, Message: string(accepted.ID), To: to.Address, FirstTried: to.FirstFailed}
+		x := mailflow.Result{Mail: shared, Message: string(accepted.ID), To: to.Address, FirstTried: cmp.Or(to.FirstFailed, a.startedAt)}
 		x.Router = cmp.Or(v.Router, a.Router)
 		x.Domain = mail.Fold(to.Address.Domain)
 		x.Outside = !isRelatedDomain(x.Domain, mail.Fold(from.Domain))
 		x.Provider = a.provider()
+		if x.Provider != "" {
+			x.Node = a.pool.o.Process.Node
+		}
 		if v.What != outcome.Delivered {
 			x.Failure = a.flowFailure(v, &x.Mail)
 		}

@@ -304,7 +304,9 @@ func localCause(err error) outcome.Cause {
 // connect opens a connection and reports success. On failure it ends the attempt: the job keeps waiting if the
 // destination only refused an additional connection, and otherwise its recipients are deferred or failed.
 func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
+	done := a.watchSilence(event.ErrorConnectTimeout)
 	failure := w.openSession(ctx, a, failover.Step{})
+	done()
 	if failure == nil {
 		peer := w.conn.Peer()
 		hostKeys := failures.Hosts(a.hosts)
@@ -409,6 +411,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	if err := a.pool.rules.Load().Outgoing.RewriteRecipients(a.Transport, w.message.Recipients, a.Facts, e.UTF8); err != nil {
 		return w.prepareFailureResult(ctx, a, err)
 	}
+	defer a.watchSilence(event.ErrorTimeout)()
 	res, err = w.conn.Send(ctx, &w.message)
 	w.sent = err == nil || res.Dot || !isLocalError(err)
 	traceReplies(span, &res)

@@ -224,7 +224,7 @@ func (j *judge) matters(w *window, samples, episode []sample) bool {
 	case kind == Domain || kind == Provider:
 		all := j.record.windowLocked(Scope{Kind: All}).samples
 		percent := 100 * countShared(all, w.samples) / max(1, len(all))
-		refuses := w.worked && ReplyCodes(f.Reply) != ""
+		refuses := w.worked && (ReplyCodes(f.Reply) != "" || f.Error == "timeout") // as opposed to being unreachable
 		return percent >= majorPercent || (refuses && percent >= minorPercent)
 	case f.Provider != "" && countDistinct(episode, func(f *failed) string { return f.Provider }) == 1:
 		return isMostlyFailing(samples) // a few messages in a row for one third party say little about other mail
@@ -281,7 +281,7 @@ func commonestFailure(samples []sample) (commonest *failed) {
 		if s.isSuccess() {
 			continue
 		}
-		key := s.Failed.Error + ReplyCodes(s.Failed.Reply)
+		key := s.Failed.cause()
 		counts[key]++
 		if counts[key] >= most {
 			most = counts[key]

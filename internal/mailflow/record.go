@@ -22,7 +22,7 @@ type Result struct {
 	Message string
 	// To is zero if a client was refused before it named a recipient.
 	To mail.Address
-	// FirstTried is zero for a first attempt.
+	// FirstTried is when the first attempt began. Zero means now.
 	FirstTried time.Time
 	// Failure is nil for a success.
 	Failure *Failure

@@ -13,10 +13,11 @@ const (
 	Sender      Kind = "sender"
 	Domain      Kind = "domain"
 	Provider    Kind = "provider"
+	Node        Kind = "node"
 )
 
 // kinds orders the kinds by preference, for incidents that several scopes describe equally well.
-var kinds = []Kind{All, Outside, Router, Application, Client, Sender, Provider, Domain}
+var kinds = []Kind{All, Outside, Router, Application, Client, Sender, Provider, Domain, Node}
 
 // Scope is a part of the mail, either at submission (Inbound) or at delivery.
 type Scope struct {
@@ -51,6 +52,8 @@ type Mail struct {
 	Domain  string `json:"domain,omitempty"`
 	// Provider names the operator of the domain's MX hosts. It is empty for a configured next hop.
 	Provider string `json:"provider,omitempty"`
+	// Node is the node whose address MX hosts have seen. If a configured next hop refuses one, another takes over.
+	Node string `json:"node,omitempty"`
 }
 
 // scope returns the mail's scope of a kind, if it has one.
@@ -73,6 +76,8 @@ func (m *Mail) scope(kind Kind) (Scope, bool) {
 		s.Name = m.Domain
 	case Provider:
 		s.Name = m.Provider
+	case Node:
+		s.Name = m.Node
 	}
 	return s, s.Name != ""
 }

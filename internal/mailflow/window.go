@@ -39,6 +39,9 @@ type failed struct {
 	Seen      time.Time `json:"seen"`
 }
 
+// cause returns a text that is equal for similar failures.
+func (f *failed) cause() string { return f.Error + ReplyCodes(f.Reply) }
+
 // hash returns a checksum of two strings that is the same on all nodes.
 func hash(a, b string) uint32 { return crc32.ChecksumIEEE([]byte(a + "\x00" + b)) }
 
@@ -98,6 +101,9 @@ func (w *window) add(s sample, version int64) {
 	if i := slices.IndexFunc(w.samples, func(old sample) bool { return old.ID == s.ID }); i >= 0 {
 		if !s.supersedes(w.samples[i]) {
 			return
+		}
+		if old := w.samples[i]; old.Reported && !s.isSuccess() && s.Failed.cause() == old.Failed.cause() {
+			s.Reported = true
 		}
 		s.AtMicros = min(s.AtMicros, w.samples[i].AtMicros)
 		w.samples = slices.Delete(w.samples, i, i+1)

@@ -3,7 +3,6 @@ package alert
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -89,32 +88,10 @@ func describeScope(s mailflow.Scope) string {
 		return "mail through router " + s.Name
 	case mailflow.Application:
 		return "mail of application " + s.Name
+	case mailflow.Node:
+		return "mail sent by node " + s.Name
 	case mailflow.Client, mailflow.Sender:
 		return "mail from " + s.Name
 	}
 	return "mail to " + s.Name
-}
-
-// demoteConsequences returns the problems of this node, in which those that only repeat another alert are notices.
-// before is the last list. A check runs rarely, so its failure remains a notice after the outage has ended.
-func demoteConsequences(measured, before []api.Alert, open openSince) []api.Alert {
-	measured = slices.Clone(measured)
-	for i, a := range measured {
-		if open.has(a.ID) {
-			continue
-		}
-		isCause := func(b api.Alert) bool {
-			return b.Node == a.Node && b.Name == ruleNamed(a.Name).FollowsFrom
-		}
-		stopsHop := func(b api.Alert) bool {
-			host, _, _ := strings.Cut(a.Subject, ":")
-			wide := b.ID == flowID(mailflow.Scope{Kind: mailflow.All}) || b.ID == flowID(mailflow.Scope{Kind: mailflow.Outside})
-			sameHop := (isSiteAlert(b) || (b.Name == nodeCannotDeliver && b.Node == a.Node)) && strings.Contains(b.Subject, host)
-			return b.ID == a.ID || (isAlert(b) && (wide || sameHop))
-		}
-		if slices.ContainsFunc(measured, isCause) || (a.Name == nextHopCheckFails && slices.ContainsFunc(before, stopsHop)) {
-			measured[i].Notice = true
-		}
-	}
-	return measured
 }

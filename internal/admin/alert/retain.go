@@ -95,7 +95,7 @@ func (k *retainer) hasEnded(r *round, a api.Alert, missing time.Duration) bool {
 
 // hasEndedWithRestart reports whether an alert is over that this node had before it restarted.
 func (r *round) hasEndedWithRestart(a api.Alert) bool {
-	host, atHop := strings.CutPrefix(a.Subject, "next hop ")
+	host, atHop := strings.CutPrefix(a.Subject, hopSubject)
 	switch {
 	case r.uptime < restartTime:
 		return false

@@ -80,6 +80,8 @@ type Watcher struct {
 	// pending records since when the conditions have held that must last before they are alerts.
 	pending  map[string]time.Time
 	retainer retainer
+	// outageAt is when the list last had an alert about mail that does not get through.
+	outageAt time.Time
 	// restored holds the other nodes' and the cluster's alerts from File until the watcher is ready.
 	restored []api.Alert
 	// logged holds the alerts whose start has been logged, but not their end.
@@ -268,9 +270,12 @@ func (w *Watcher) update(now time.Time) {
 	inherited, ready := w.inherit(r)
 	before := slices.Concat(w.list, inherited)
 	r.open = startsOf(before)
+	if slices.ContainsFunc(before, func(a api.Alert) bool { return isAlert(a) && a.Impact != "" }) {
+		w.outageAt = now
+	}
 
 	sites := r.siteProblems()
-	observed := slices.Concat(demoteConsequences(w.measured, before, r.open), r.memberProblems())
+	observed := slices.Concat(r.foldConsequences(w.measured, before, w.outageAt), r.memberProblems())
 	if ready { // the saved activity may be out of date
 		observed = append(observed, w.o.Activity.problems(r, w.o.Expected())...)
 		observed = append(observed, r.flowProblems(w.o.Flow, w.o.Node, slices.Concat(sites, before))...)

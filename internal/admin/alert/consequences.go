@@ -1,0 +1,65 @@
+package alert
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/mailflow"
+)
+
+const (
+	// For aftermath after an outage, sessions that it has stalled can still time out. Another node then delivers their
+	// mail, so a node that cannot deliver raises an alert only after aftermathDelay.
+	aftermath      = 15 * time.Minute
+	aftermathDelay = 3 * time.Minute
+	// hopSubject precedes the host in the subject of a node that cannot deliver.
+	hopSubject = "next hop "
+)
+
+// foldConsequences returns the problems that this node's metrics show, arranged so that one incident is one alert.
+// before is the last list, and outageAt when a list last had an alert about mail that does not get through.
+func (r *round) foldConsequences(measured, before []api.Alert, outageAt time.Time) []api.Alert {
+	folded := slices.Clone(measured)
+	for i := range folded {
+		a := &folded[i]
+		host, atHop := strings.CutPrefix(a.Subject, hopSubject)
+		atHop = atHop && a.Name == nodeCannotDeliver
+		if atHop && !r.isConfiguredHost(host) { // there can be one for each domain
+			a.ID = nodeCannotDeliver + "/" + a.Node + "/MX hosts"
+		}
+		if a.Notice || r.open.has(a.ID) {
+			continue
+		}
+		switch {
+		case atHop:
+			a.Notice = r.now.Sub(outageAt) < aftermath && r.now.Sub(a.Since.Time) < aftermathDelay
+		case a.Name == nextHopCheckFails:
+			a.Notice = slices.ContainsFunc(before, func(b api.Alert) bool { return explainsCheck(b, *a) })
+		default:
+			cause := ruleNamed(a.Name).FollowsFrom
+			a.Notice = slices.ContainsFunc(measured, func(b api.Alert) bool { return b.Name == cause })
+		}
+	}
+	return folded
+}
+
+// isConfiguredHost reports whether a host belongs to one of the configured next hops that this node has used.
+func (r *round) isConfiguredHost(host string) bool {
+	return slices.ContainsFunc(r.localSites, func(x api.Site) bool {
+		return isConfigured(&x) && (slices.Contains(x.Hosts, host) || strings.Contains(x.Key, host))
+	})
+}
+
+// explainsCheck reports whether a problem explains a failing check of a next hop. Checks are rare, so one that was
+// explained remains so after the outage has ended.
+func explainsCheck(a, check api.Alert) bool {
+	if a.Notice {
+		return a.ID == check.ID
+	}
+	host, _, _ := strings.Cut(check.Subject, ":")
+	aboutHop := isSiteAlert(a) || (a.Name == nodeCannotDeliver && a.Node == check.Node)
+	wide := a.ID == flowID(mailflow.Scope{Kind: mailflow.All}) || a.ID == flowID(mailflow.Scope{Kind: mailflow.Outside})
+	return wide || (aboutHop && strings.Contains(a.Subject, host))
+}
