@@ -28,10 +28,11 @@ type account struct {
 	// used, accepted and failed are the times of the last request, success and failure.
 	used, accepted, failed time.Time
 
-	// rejections holds the rejection of each host. newest is that of the host that was added last, at the time added.
+	// rejections holds the rejection of each host. newest is that of the host that was added last.
 	rejections map[string]*Failure
 	newest     *Failure
-	added      time.Time
+	// workingHost has accepted the password since the first rejection, which proves it right. It may be "".
+	workingHost string
 	// tried is when any node last sent the rejected password. triedHost is its host, or "" for another node.
 	tried     time.Time
 	triedHost string
@@ -83,7 +84,7 @@ func (a *account) admit(l Login, why purpose, peerTried, now time.Time) (earlier
 		return nil, false
 	}
 	if earlier == nil {
-		if len(a.rejections) == 0 || a.accepted.After(a.added) {
+		if len(a.rejections) == 0 || a.workingHost != "" {
 			return nil, false
 		}
 		// The first host may be at fault, so waiting mail may fail over to one more.
@@ -146,9 +147,11 @@ func (a *account) recordFailure(l Login, f *Failure, now time.Time) {
 		return
 	}
 	delete(a.outages, at)
+	if len(a.rejections) == 0 || l.Host == a.workingHost {
+		a.workingHost = ""
+	}
 	if a.rejections[l.Host] == nil {
 		a.newest = f
-		a.added = now
 		a.tried = now
 		a.triedHost = l.Host
 	}
@@ -158,6 +161,7 @@ func (a *account) recordFailure(l Login, f *Failure, now time.Time) {
 // recordSuccess records a successful login. If the host had rejected the password, the account has been repaired.
 func (a *account) recordSuccess(l Login, now time.Time) {
 	a.accepted = now
+	a.workingHost = l.Host
 	delete(a.outages, server{l.Host, l.IP})
 	if a.rejections[l.Host] != nil {
 		clear(a.rejections)
