@@ -7,7 +7,7 @@ const (
 	minInterval = 30 * time.Second
 	// After a failure, a node backs off for minBackoff. That doubles with each further failure, up to maxBackoff.
 	minBackoff = 30 * time.Second
-	maxBackoff = 5 * time.Minute
+	maxBackoff = 2 * time.Minute
 	// takeoverAfter is how long a node waits for each other node whose turn it is. It exceeds sendTimeout.
 	takeoverAfter = 70 * time.Second
 )
