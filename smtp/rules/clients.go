@@ -31,11 +31,10 @@ const maxSamples = 8
 // unknownHost is the name of a hypothetical client.
 const unknownHost = "mail.stranger.invalid"
 
-// Addresses that no configuration knows.
-var (
-	unknownSender    = mail.Address{Local: "somebody", Domain: "stranger.invalid"}
-	unknownRecipient = mail.Address{Local: "anybody", Domain: "elsewhere.invalid"}
-)
+// unknownRecipient returns an address in a domain that no configuration knows.
+func unknownRecipient() mail.Address {
+	return mail.Address{Local: "anybody", Domain: "elsewhere.invalid"}
+}
 
 // unknownClients has scattered public addresses of each family, which are only compared and never contacted.
 // Documentation addresses would not do, because examples trust them and lists of bogons reject them.
@@ -84,14 +83,15 @@ func (c *Clients) IsOwnAddress(addr netip.Addr) bool {
 func hypotheticalMail(client netip.Addr, listener string, known *policy.QueryCache) policy.Facts {
 	return policy.Facts{
 		ClientIP: client, Listener: listener, Helo: unknownHost, TLS: true,
-		Sender: unknownSender, Rcpt: unknownRecipient, Fields: policy.Fields{Queries: known},
+		Sender: mail.Address{Local: "somebody", Domain: "stranger.invalid"}, Rcpt: unknownRecipient(),
+		Fields: policy.Fields{Queries: known},
 	}
 }
 
 // mayRelayAnywhere reports whether the client may send the mail in f to an unknown domain. An acceptance that rests on
 // a guess counts only if that guess does not let everyone relay.
 func (c *Clients) mayRelayAnywhere(f policy.Facts) bool {
-	f.Rcpt = unknownRecipient
+	f.Rcpt = unknownRecipient()
 	s := c.simulate(f)
 	return s.accepted && (!s.guessed || c.Listeners[f.Listener] || c.isPrivileged(f))
 }
