@@ -1,0 +1,47 @@
+package e2e
+
+import (
+	"context"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"testing"
+
+	"quorumta/bench/proc"
+)
+
+// A node that starts as an open relay raises an alert until the listener declares it. A search explains why a load
+// balancer that is not listed gets no session.
+func TestRelayMistakesAreReported(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
+		return []byte(replaceOnce(t, string(config), "loopback: [", "loopback: [0.0.0.0/0, "))
+	}}).Nodes[0]
+	awaitOutput := func(text string, want bool, args ...string) {
+		t.Helper()
+		waitFor(t, "a change of "+text, func(context.Context) bool {
+			out, _, _ := command(t, append(args, "--config", n.Config)...)
+			return out != "" && strings.Contains(out, text) == want
+		})
+	}
+
+	balancer, err := net.Dial("tcp", n.SMTP)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer balancer.Close()
+	if _, err := io.WriteString(balancer, "PROXY TCP4 203.0.113.9 127.0.0.1 4000 25\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	awaitOutput("listeners[].proxy", true, "search", "is:refused", "client:127.0.0.1")
+
+	awaitOutput("Listener mx is an open relay", true, "cluster", "status")
+	config, err := os.ReadFile(n.Config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeSecret(t, n.Config, replaceOnce(t, string(config), "{name: mx,", "{name: mx, open_relay: true,"))
+	eventually(t, n, "apply")
+	awaitOutput("Listener mx is an open relay", false, "cluster", "status")
+}
