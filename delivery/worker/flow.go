@@ -2,6 +2,8 @@ package worker
 
 import (
 	"cmp"
+	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -119,8 +121,13 @@ func (a *Attempt) flowFailure(v *outcome.Verdict, m *mailflow.Mail) *mailflow.Fa
 	default:
 		f.Source = "next hop " + a.Host
 	}
-	if a.site != nil && m.Provider == "" && !f.Local {
+	if m.Provider != "" || f.Local {
+		return f
+	}
+	if a.site != nil {
 		f.Site = a.site.Key()
+	} else if len(a.hosts) > 0 {
+		f.Site = net.JoinHostPort(a.hosts[0].Name, fmt.Sprint(a.hosts[0].Port))
 	}
 	return f
 }

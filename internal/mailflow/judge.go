@@ -22,6 +22,10 @@ const (
 	minorPercent = 10
 	// coverPercent is the share of an incident's failures that a scope must contain to describe it.
 	coverPercent = 90
+	// The scope of an incident is undecided for as long as patienceMessages other messages usually take to arrive, but
+	// at most for maxPatience.
+	patienceMessages = 8
+	maxPatience      = 15 * time.Minute
 )
 
 // Incident is a scope in which most recent mail does not get through.
@@ -35,6 +39,9 @@ type Incident struct {
 	Example Mail
 	// NewSender is set if all failures are those of one sender whose mail has never got through.
 	NewSender bool
+	// Isolated is set if other mail of the same router has got through meanwhile. Undecided is set if the scope is
+	// still a guess, which further mail will soon confirm or correct.
+	Isolated, Undecided bool
 }
 
 // Context is what the caller of Incidents knows. Its functions must not use the Record.
@@ -42,7 +49,7 @@ type Context struct {
 	Now time.Time
 	// IsOpen reports whether a scope has an alert.
 	IsOpen func(Scope) bool
-	// Sites has the keys of the next hops that are known to be failing, and whether each has an alert yet.
+	// Sites holds the next hops that have an alert, in the forms of Failure.Site.
 	Sites map[string]bool
 	// IsQueued reports whether mail for a domain may still be queued.
 	IsQueued func(domain string) bool
@@ -200,11 +207,7 @@ func countDistinct[T comparable](samples []sample, attribute func(*failed) T) in
 // findNewEpisode is findEpisode for a scope without an alert. It ignores the failures that are already explained.
 func (j *judge) findNewEpisode(w *window) []sample {
 	samples := without(j.currentSamples(w), func(s sample) bool {
-		if s.isSuccess() {
-			return false
-		}
-		_, atFailingSite := j.Sites[s.Failed.Site]
-		return s.Reported || atFailingSite || j.isExplained(s.Failed)
+		return !s.isSuccess() && (s.Reported || j.isExplained(s.Failed))
 	})
 	episode := j.findEpisode(samples, isMostlyFailing)
 	if episode == nil || !j.matters(w, samples, episode) {
@@ -296,8 +299,32 @@ func (j *judge) report(w *window, episode []sample) {
 	f := commonestFailure(episode)
 	episode = episode[slices.IndexFunc(episode, func(s sample) bool { return !s.isSuccess() }):]
 	oneSender := countDistinct(episode, func(f *failed) string { return f.Sender }) == 1 && f.Sender != ""
-	j.found = append(j.found, Incident{
+	in := Incident{
 		Scope: w.scope, Failed: countFailures(episode), Total: len(episode), Since: episode[0].at(), Failure: f.Failure, Example: f.Mail,
 		NewSender: oneSender && !f.Local && !j.record.hasWorkedLocked(&f.Mail, Sender),
-	})
+	}
+	if !f.Inbound && !f.Local && slices.Contains([]Kind{Application, Sender, Provider, Domain}, in.Kind) {
+		j.compare(&in, w, episode)
+	}
+	j.found = append(j.found, in)
+}
+
+// compare sets the fields of an incident in w that follow from the other mail of its router.
+func (j *judge) compare(in *Incident, w *window, episode []sample) {
+	router := j.record.windows[Router][Scope{Kind: Router, Name: in.Example.Router}]
+	if router == nil {
+		return
+	}
+	others := without(router.samples, func(s sample) bool { return !s.isSuccess() || countShared([]sample{s}, w.samples) > 0 })
+	if len(others) == 0 {
+		return
+	}
+	last := others[len(others)-1].at()
+	in.Isolated = last.After(in.Since)
+	senders := countDistinct(episode, func(f *failed) string { return f.Sender })
+	domains := countDistinct(episode, func(f *failed) string { return f.Domain })
+	if !in.Isolated || (senders == 1 && domains == 1) {
+		interval := last.Sub(others[0].at()) / time.Duration(len(others))
+		in.Undecided = j.Now.Sub(in.Since) < min(patienceMessages*interval, maxPatience)
+	}
 }

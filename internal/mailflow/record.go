@@ -33,7 +33,8 @@ type Failure struct {
 	// Reply must not quote the message. Error is the kind of a delivery error.
 	Reply string `json:"reply"`
 	Error string `json:"error,omitempty"`
-	// Source names the filter, rule, resolver or host behind the reply. Site is the key of a configured next hop.
+	// Source names the filter, rule, resolver or host behind the reply. Site is the key of a configured next hop
+	// or, if no attempt was made there, its host and port.
 	Source string `json:"source,omitempty"`
 	Site   string `json:"site,omitempty"`
 	// Queued is set if the relay will try again.

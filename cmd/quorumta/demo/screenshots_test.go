@@ -57,6 +57,38 @@ func TestScreenshots(t *testing.T) {
 	b.screenshot(filepath.Join(dir, "web-overview.png"))
 }
 
+// TestScreenshotsOfAnOutage checks and captures the overview while a next hop accepts no mail.
+func TestScreenshotsOfAnOutage(t *testing.T) {
+	t.Parallel()
+	hop := startNextHop(t)
+	o := operate(t, t.TempDir(), 1, withRouters("", routeTo("customers", hop.address, "")))
+	o.do(emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
+		{Name: "prefers-color-scheme", Value: "light"}, {Name: "prefers-reduced-motion", Value: "reduce"},
+	}))
+	seconds := 3
+	if *updateScreenshots { // enough to fill the chart
+		seconds = 65
+	}
+	for phase, reply := range []string{"", "451 4.3.0 Our database is down"} {
+		hop.setRcptReply(reply)
+		for i := range 2 * seconds {
+			o.mail(sender, fmt.Sprint("user", phase, "-", i, "@customers.example"), "staff@shop.example")
+			time.Sleep(time.Duration(250*(1+i%3)) * time.Millisecond)
+		}
+	}
+	verdict := []string{"Mail is being accepted, but not delivered to " + hop.address}
+	o.awaitCommand("cluster status", verdict, "Mail is flowing")
+	o.await("the overview", o.text, verdict, "Mail is flowing")
+	var bars string
+	o.do(chromedp.Evaluate(`document.querySelector("svg .waits").getAttribute("d")`, &bars))
+	if bars == "" {
+		t.Error("the live chart shows no deferred mail")
+	}
+	if *updateScreenshots {
+		o.screenshot("../../../docs/images/web-outage.png")
+	}
+}
+
 // reloadUntil loads a page repeatedly until it contains all of the texts.
 func (b *browser) reloadUntil(url string, texts ...string) {
 	b.t.Helper()

@@ -3,6 +3,7 @@ package alert
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,14 +18,51 @@ const turnDelay = 2 * fetchInterval
 // flowID returns the ID of a scope's problem.
 func flowID(s mailflow.Scope) string { return mailFails + "/" + s.String() }
 
-// flowProblems returns an entry for each scope whose mail mostly fails, unless a next hop's problem explains that.
-// known holds the problems of destinations.
-func (r *round) flowProblems(record *mailflow.Record, node string, known []api.Alert) (found []api.Alert) {
-	sites := map[string]bool{}
-	for _, a := range known {
-		if a.Impact != "" && a.ID == api.SiteProblemID(a.Subject) {
-			sites[a.Subject] = sites[a.Subject] || isAlert(a)
+// flowProblems returns an entry for each scope whose mail mostly fails, and the entries of sites that remain. Where
+// both describe one incident, only the better description is kept. before is the last list.
+func (r *round) flowProblems(record *mailflow.Record, node string, sites, before []api.Alert) (found, remaining []api.Alert) {
+	c := mailflow.Context{Now: r.now, Sites: map[string]bool{}, IsQueued: r.mayHaveMailTo}
+	c.IsOpen = func(s mailflow.Scope) bool { return r.open.has(flowID(s)) }
+	for _, a := range filter(before, isAlert) {
+		for _, name := range failingSiteNames(a) {
+			c.Sites[name] = true
 		}
+	}
+	// replaced records whether the flow describes the problem of a next hop better, by its ID.
+	replaced := map[string]bool{}
+	for _, in := range record.Incidents(c) {
+		i := slices.IndexFunc(sites, func(a api.Alert) bool { return slices.Contains(failingSiteNames(a), in.Failure.Site) })
+		if i >= 0 {
+			hop := sites[i]
+			if !c.IsOpen(in.Scope) && !in.Isolated && !in.Undecided {
+				replaced[hop.ID] = false
+				continue
+			}
+			_, decided := replaced[hop.ID]
+			if !decided && mailflow.ReplyCodes(hop.Reply) == mailflow.ReplyCodes(in.Failure.Reply) {
+				replaced[hop.ID] = true
+			}
+		}
+		a := flowAlert(&in)
+		a.Notice = !c.IsOpen(in.Scope) && !r.hasLasted(&in, node)
+		found = append(found, a)
+	}
+	return found, filter(sites, func(a api.Alert) bool { return !replaced[a.ID] || r.open.has(a.ID) })
+}
+
+// failingSiteNames returns the values of mailflow.Failure.Site that a problem covers, if it is that of a failing next hop.
+func failingSiteNames(a api.Alert) []string {
+	if a.Impact == "" || a.ID != api.SiteProblemID(a.Subject) {
+		return nil
+	}
+	hosts, _, _ := strings.Cut(a.Subject, " ")
+	return append(strings.FieldsFunc(hosts, func(c rune) bool { return c == ',' || c == '|' }), a.Subject)
+}
+
+// hasLasted reports whether a new incident has lasted long enough for a node to raise its alert.
+func (r *round) hasLasted(in *mailflow.Incident, node string) bool {
+	if in.Undecided {
+		return false
 	}
 	var turn time.Duration
 	for peer := range r.reports {
@@ -32,19 +70,10 @@ func (r *round) flowProblems(record *mailflow.Record, node string, known []api.A
 			turn += turnDelay
 		}
 	}
-	isOpen := func(s mailflow.Scope) bool { return r.open.has(flowID(s)) }
-	for _, in := range record.Incidents(mailflow.Context{Now: r.now, IsOpen: isOpen, Sites: sites, IsQueued: r.mayHaveMailTo}) {
-		a := flowAlert(&in)
-		if !r.open.has(a.ID) {
-			// The scope can change as results arrive, so the delay belongs to the reply.
-			held := r.heldFor(mailFails+"/"+in.Failure.Error+mailflow.ReplyCodes(a.Reply)) - turn
-			held = max(held, r.heldFor(a.ID)-turn)
-			lasted := max(held, r.now.Sub(in.Since)-turn)
-			a.Notice = held < quietPeriod || lasted < outageDelay
-		}
-		found = append(found, a)
-	}
-	return found
+	// Either the scope or the commonest reply can change as results arrive.
+	cause := mailFails + "/" + in.Failure.Error + mailflow.ReplyCodes(in.Failure.Reply)
+	held := max(r.heldFor(flowID(in.Scope)), r.heldFor(cause))
+	return held >= quietPeriod+turn && max(held, r.now.Sub(in.Since)) >= outageDelay+turn
 }
 
 // flowAlert returns the alert for an incident.

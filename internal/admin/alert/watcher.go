@@ -278,8 +278,9 @@ func (w *Watcher) update(now time.Time) {
 	observed := slices.Concat(r.foldConsequences(w.measured, before, w.outageAt), r.memberProblems())
 	if ready { // the saved activity may be out of date
 		observed = append(observed, w.o.Activity.problems(r, w.o.Expected())...)
-		observed = append(observed, r.flowProblems(w.o.Flow, w.o.Node, slices.Concat(sites, before))...)
-		observed = append(observed, r.deadLetterProblems(before)...)
+		var flow []api.Alert
+		flow, sites = r.flowProblems(w.o.Flow, w.o.Node, sites, before)
+		observed = slices.Concat(observed, flow, r.deadLetterProblems(before))
 	}
 	list := slices.Concat(observed, sites, r.backlogProblems())
 	for _, node := range slices.Sorted(maps.Keys(r.reports)) {
