@@ -51,8 +51,13 @@ func buildMinimal(text []byte, path string, o config.Options) (*config.File, gat
 	return f, found, err
 }
 
-// ownText is nodeText for a node with a gate.
-func (n *fakeNode) ownText() string { return nodeText(n.name) + "data: .\ntls: {key: mx.key}\n" }
+// ownText is nodeText with the settings that a gate needs, if the node has one.
+func (n *fakeNode) ownText() string {
+	if !n.c.gated {
+		return nodeText(n.name)
+	}
+	return nodeText(n.name) + "data: .\ntls: {key: mx.key}\n"
+}
 
 func (n *fakeNode) newGate() *gate.Gate {
 	return gate.New(gate.Options{Path: n.file, Build: buildMinimal, BeforeTrial: func(text []byte) ([]byte, error) { return BeforeTrial(n.file, text) }})
@@ -76,11 +81,14 @@ const damageMark = "damaged"
 // isDamaged reports whether a file of n is in one of the states that damage leaves.
 func (n *fakeNode) isDamaged(name string) bool {
 	text, err := os.ReadFile(n.path(name))
-	return (name == "aliases" || name == fileset.MainFile) && (err != nil || len(text) == 0 || strings.Contains(string(text), damageMark))
+	return n.c.gated && (name == "aliases" || name == fileset.MainFile) && (err != nil || len(text) == 0 || strings.Contains(string(text), damageMark))
 }
 
 // disturb sometimes damages or repairs a node's files, and sometimes restarts a node.
 func (s *scenario) disturb() {
+	if !s.gated {
+		return
+	}
 	n := s.nodes[s.random.IntN(len(s.nodes))]
 	if !n.isUp() || !s.hasQuorum() {
 		return

@@ -82,10 +82,7 @@ func startFakeCluster(t *testing.T, size int, gated bool) *fakeCluster {
 	c := &fakeCluster{t: t, gated: gated, m: control.Map{Version: 1, Level: workingCopyLevel}, contents: map[uint64][]byte{}}
 	for i := range size {
 		n := &fakeNode{c: c, name: fmt.Sprint("n", i+1), file: filepath.Join(t.TempDir(), "quorumta.yaml"), m: c.m, changed: make(chan struct{})}
-		n.writeFile(nodeText(n.name) + sharedText(0))
-		if gated {
-			n.writeFile(n.ownText() + sharedText(0))
-		}
+		n.writeFile(n.ownText() + sharedText(0))
 		c.nodes = append(c.nodes, n)
 	}
 	for _, n := range c.nodes {

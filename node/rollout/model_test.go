@@ -100,17 +100,18 @@ func (m *model) rollback() bool {
 // it has exactly the files that were pushed with it (see expectFiles). A restarting node never runs a configuration that was on trial unless the trial is
 // still open or was confirmed. No edit is lost or goes unreported (see checkEdits).
 //
-// Files also become invalid, empty or unreadable, and a node may restart after any step. It then starts with what it
+// In the last runs, files also become invalid, empty or unreadable, and a node may restart after any step. It then starts with what it
 // had accepted, unless it has said beforehand that it would not start (see disturb).
 func TestHistoryMatchesModel(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(16) {
+	for seed := range uint64(20) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			damaged := seed >= 16
 			if seed >= 4 {
-				testenv.SkipIfShort(t, "each seed takes about a second")
+				testenv.SkipIfShort(t, "each seed takes about a second, or five with damaged files")
 			}
 			synctest.Test(t, func(t *testing.T) {
-				s := &scenario{fakeCluster: startFakeCluster(t, 3, true), lastGood: map[*fakeNode]string{}, random: rand.New(rand.NewPCG(seed, 0)), model: model{trial: none, previous: none}, confirmed: map[int]bool{0: true}}
+				s := &scenario{fakeCluster: startFakeCluster(t, 3, damaged), lastGood: map[*fakeNode]string{}, random: rand.New(rand.NewPCG(seed, 0)), model: model{trial: none, previous: none}, confirmed: map[int]bool{0: true}}
 				s.mode = []Mode{Unchosen, ByPush}[seed%2]
 				s.setMode(s.mode)
 				defer func() {
@@ -343,7 +344,9 @@ func (s *scenario) check() {
 			continue
 		}
 		s.checkEdits(n)
-		s.checkDamage(n)
+		if s.gated {
+			s.checkDamage(n)
+		}
 		file, _ := os.ReadFile(n.file)
 		_, err := os.Stat(n.file + FallbackSuffix)
 		if (!strings.Contains(string(file), sharedText(want)) && !n.isDamaged(fileset.MainFile)) || (err == nil) != (s.model.trial != none) || !n.CaughtUp() {

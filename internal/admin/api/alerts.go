@@ -12,6 +12,8 @@ type Alert struct {
 	Critical bool `json:"urgent"`
 	Notice   bool `json:"notice,omitempty"`
 	Since    Time `json:"since"`
+	// Severity is critical, warning or notice, as in notifications and metrics. It is set only in Status.Problems.
+	Severity string `json:"severity,omitempty"`
 	// Summary is the summary, Action the suggested action, and DocAnchor an anchor in docs/troubleshooting.md.
 	Summary   string `json:"what"`
 	Action    string `json:"do"`

@@ -185,11 +185,16 @@ func (g *Gate) reviewRunningLocked(unsettled func(path, stamp string) bool) {
 	}
 }
 
-// expireCheck marks the result of the start check as out of date.
+// expireCheck marks the result of the start check as out of date, and drops the rejections that have been overruled.
 func (g *Gate) expireCheck() {
-	if c := g.check.Load(); c != nil {
-		g.check.Store(&startCheck{at: c.at, rejected: c.rejected, err: c.err})
+	c := g.check.Load()
+	if c == nil {
+		return
 	}
+	rejected := slices.DeleteFunc(slices.Clone(c.rejected), func(x Rejection) bool {
+		return x.Path != g.path || !g.hasEditedSettings()
+	})
+	g.check.Store(&startCheck{at: c.at, rejected: rejected, err: c.err})
 }
 
 // checkIf runs the start check if its latest result, which may be nil, is due.
