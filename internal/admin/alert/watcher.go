@@ -185,6 +185,9 @@ func (w *Watcher) FillStatus(s *api.Status) {
 	defer w.mu.Unlock()
 	s.Alerts = append(s.Alerts, filter(w.list, isAlert)...)
 	s.Problems = Merge(w.list)
+	for i, a := range s.Problems {
+		s.Problems[i].Severity = Severity(a)
+	}
 	s.ProblemsUnknown = !w.report.Ready || w.partial
 }
 
