@@ -64,6 +64,7 @@ func TestLoneRejectionOnANewNode(t *testing.T) {
 	}{
 		"554 5.7.1 Virus found": {0, 1}, "552 5.3.4 No": {0, 1}, userUnknown: {0, 1},
 		"554 5.2.252 SendAsDenied": {15 * time.Second, 2}, "554 5.7.1 Spam": {15 * time.Minute, 3},
+		"554 5.7.1 This account has sent malware": {15 * time.Minute, 3},
 	} {
 		withSmarthost(t, reply, func(t *testing.T, h *smarthost) {
 			h.set(rejecting(".", "bad@", reply))
@@ -142,6 +143,24 @@ func TestMailThatAHelperDeferredLeavesAfterTheRepair(t *testing.T) {
 			eachOnce(t, 6, c.first.remote("hop.example"), c.second.remote("hop.example"))
 		})
 	}
+}
+
+func TestIdleHelperDoesNotBlameTheHop(t *testing.T) {
+	inReplicas(t, func(t *testing.T, c *replicas) {
+		c.useSmarthost()
+		for _, h := range c.all() {
+			h.remote("hop.example").reply = always("RCPT TO:<bad", "454 4.7.1 Relay access denied")
+		}
+		c.leader.submit(nil, "bad@x.example")
+		time.Sleep(time.Second)
+		c.leader.submit(nil, "good@x.example")
+		time.Sleep(10 * time.Second)
+		for _, h := range c.all() {
+			if refusing := h.delivery.refusingSites(); len(refusing) > 0 {
+				t.Errorf("%s reports %+v", h.Process().Node, refusing)
+			}
+		}
+	})
 }
 
 func TestWaitReasonNamesARateLimit(t *testing.T) {

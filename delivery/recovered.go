@@ -26,8 +26,6 @@ type knownFailures struct {
 type recovered struct {
 	mu    sync.Mutex
 	sites [][]string
-	// later holds the destinations scheduled by addLater, keyed by their first host.
-	later map[string]bool
 	// nonEmpty is signaled when a destination is added.
 	nonEmpty chan struct{}
 }
@@ -41,25 +39,6 @@ func (r *recovered) add(hosts []string) {
 	case r.nonEmpty <- struct{}{}:
 	default:
 	}
-}
-
-// addLater calls add after a delay, unless such a call is already scheduled for the destination.
-func (r *recovered) addLater(hosts []string, after time.Duration) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.later == nil {
-		r.later = map[string]bool{}
-	}
-	if r.later[hosts[0]] {
-		return
-	}
-	r.later[hosts[0]] = true
-	time.AfterFunc(after, func() {
-		r.mu.Lock()
-		delete(r.later, hosts[0])
-		r.mu.Unlock()
-		r.add(hosts)
-	})
 }
 
 // take removes and returns all queued destinations.
@@ -119,7 +98,10 @@ func (d *Deliverer) flush(ctx context.Context, sites [][]string) {
 			now.Add(hosts)
 		} else {
 			later.Add(hosts) // no further notification may arrive
-			d.failures.recovered.addLater(hosts, flushPause)
+			d.Schedule("flush of "+hosts[0], flushPause, func(context.Context) time.Duration {
+				d.failures.recovered.add(hosts)
+				return 0
+			})
 		}
 	}
 	d.sites.Wake(later, d.o.Now().Add(flushPause))

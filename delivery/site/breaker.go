@@ -95,7 +95,7 @@ func offerEnvelope(ctx context.Context, conn transport.Conn, e breaker.Envelope)
 	return res.Rcpts[0]
 }
 
-// Refusal returns the reply with which a configured next hop began to refuse this node, in a transaction or while
+// Refusal returns the reply with which a configured next hop refuses this node, in a transaction or while
 // the session was set up. It returns false if the hop is not doing so.
 func (s *Site) Refusal() (breaker.Refusal, bool) {
 	if r, open := s.Breaker().Refusal(); open {
@@ -103,15 +103,12 @@ func (s *Site) Refusal() (breaker.Refusal, bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.sessionRefusal, !s.sessionRefusal.Since.IsZero()
-}
-
-// recordSessionRefusalLocked remembers f if it is the first of a configured hop's refusals to set up a session.
-func (s *Site) recordSessionRefusalLocked(f Failure) {
+	f := s.last
 	tlsAlert := f.Reply.Code == 0 && f.Kind != event.ErrorRouting &&
 		strings.Contains(f.Reply.Text, "remote error: tls:") && strings.Contains(f.Reply.Text, "certificate") // crypto/tls has no type for these
 	refused := tlsAlert || breaker.Classify(f.Kind, s.Classify(f.Kind, f.Reply), f.Reply) == breaker.Access
-	if refused && s.target.Named && s.sessionRefusal.Since.IsZero() {
-		s.sessionRefusal = breaker.Refusal{Since: s.set.o.Now(), Host: f.Host, Kind: f.Kind, Reply: f.Reply}
+	if !refused || !s.target.Named || !s.inOutageLocked() {
+		return breaker.Refusal{}, false
 	}
+	return breaker.Refusal{Since: s.since, Host: f.Host, Kind: f.Kind, Reply: f.Reply}, true
 }

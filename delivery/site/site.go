@@ -265,8 +265,6 @@ type Site struct {
 	// resumed is set if an operator has cleared the failures and no connection has succeeded since. The outage
 	// that began at the time since then continues.
 	resumed bool
-	// sessionRefusal is the first refusal of this node since the last successful connection, or zero.
-	sessionRefusal breaker.Refusal
 	// breaker is set once, when a router names the hosts.
 	breaker atomic.Pointer[breaker.Breaker]
 
@@ -425,7 +423,6 @@ func (s *Site) markConnected() {
 	s.until = time.Time{}
 	s.reached = true
 	s.resumed = false
-	s.sessionRefusal = breaker.Refusal{}
 }
 
 // Reached reports whether the last connection succeeded. If not, or if there was none, the next one may hang
@@ -471,7 +468,6 @@ func (s *Site) RecordConnectionFailure(f Failure) (suspended bool) {
 	if now.Before(s.until) { // one of several connections that started together
 		return true
 	}
-	s.recordSessionRefusalLocked(f)
 	if !s.inOutageLocked() {
 		s.since = now
 	}

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"quorumta/delivery/internal/breaker"
@@ -68,8 +67,8 @@ func (w *worker) applyBreaker(ctx context.Context, a *Attempt, x *transaction, b
 			v.HopRefused = true
 		}
 		x.partial = x.partial || r.Partial
+		x.doubtful = x.doubtful || r.Doubtful
 	}
-	x.loneContent = slices.ContainsFunc(t.Results, func(r breaker.Result) bool { return r.Lone && r.Kind == event.ErrorContent })
 }
 
 // matchesPattern reports whether the administrator has declared the reply of v to be throttling.

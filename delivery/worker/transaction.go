@@ -23,9 +23,9 @@ type transaction struct {
 	widest outcome.Verdict
 	// try is the summary from which the next step is decided.
 	try failover.Try
-	// partial is set if a configured hop accepts other mail amid such failures. loneContent is set if it has rejected
-	// the content of only this message, which its other addresses then do not receive.
-	partial, loneContent bool
+	// partial is set if a configured hop accepts other mail amid such failures. doubtful is set if it may have
+	// rejected the mail on purpose, which its other hosts then must not receive.
+	partial, doubtful bool
 }
 
 // transact sends the message over the worker's connection and evaluates the replies. reused says whether the
@@ -56,7 +56,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	x.try = site.TryOn(w.conn)
 	x.try.Class = x.widest.Class
 	x.try.Transaction = summarize(s, x.verdicts)
-	x.try.Matched = x.try.Matched || x.loneContent
+	x.try.Matched = x.try.Matched || x.doubtful
 	x.try.Dot = x.result.Dot
 	x.try.Reused = reused
 	x.try.Carried = w.sentOnConn > 0

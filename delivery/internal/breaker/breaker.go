@@ -59,9 +59,9 @@ type Result struct {
 
 	// Judge sets the remaining fields, and may change Reply and Class.
 	//
-	// Wait is set if the hop has refused the recipient, which must be deferred. Lone is set if nothing suggests yet
-	// that it refuses other mail too.
-	Wait, Lone bool
+	// Wait is set if the hop has refused the recipient, which must be deferred. Doubtful is set if neither the
+	// wording nor probes rule out that the hop objects to the mail itself.
+	Wait, Doubtful bool
 	// Partial is set if the hop has been accepting other mail amid failures like this one.
 	Partial bool
 }
@@ -195,11 +195,11 @@ func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding
 	}
 	r.Partial = b.controls.latest.After(g.Since) && now.Sub(b.controls.latest) < maxSampleInterval
 	r.Wait = r.Rejected || (h == hintAccess && inTransaction(r.Kind))
-	r.Lone = r.Wait && !a.shared && !f.confirmed
+	r.Doubtful = r.Wait && h != hintAccess && !f.confirmed
 	if h == hintLimit && !t.Upstreams && !t.Delegated {
 		g.limitSender(f, r, now)
 	}
-	if !r.Wait || r.Lone {
+	if !r.Wait || (!a.shared && !f.confirmed) {
 		return
 	}
 	g.retractBounces(now)

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"quorumta/internal/mailflow"
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -36,9 +37,10 @@ var (
 	// message that the hop cannot meet.
 	aboutContent = regexp.MustCompile(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)` +
 		`|\b(spam|virus|malware|infected|phishing|content|attachments?|headers?|urls?|size|spf|dkim|dmarc)\b`)
-	// clearlyContent matches those of them that cannot be meant for all mail of an account, as "spam" can.
-	clearlyContent = regexp.MustCompile(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)` +
-		`|[ (](virus|malware|infected|content|attachments?|size)\b`)
+	// aboutForm and aboutPayload match those of them that are not meant for all mail of an account, as "spam" can be.
+	aboutForm    = regexp.MustCompile(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)| size\b`)
+	aboutPayload = regexp.MustCompile(`(?i)[ (](virus|malware|infected|content|attachments?)\b`)
+	namesAccount = regexp.MustCompile(`(?i)\baccount\b`)
 	// namesClient matches a reply that mentions the connecting host.
 	namesClient = regexp.MustCompile(`(?i)\b(ip|client|host)\b`)
 	// secondHand matches a reply in which the hop quotes the recipient's own server.
@@ -111,21 +113,16 @@ func hintOf(r *Result) hint {
 		return hintLimit
 	case c.Meaning == "greylisted" && !r.Rejected:
 		return hintGreylisting
-	case isOrdinary(c), secondHand.MatchString(line):
+	case mailflow.IsEveryday(r.Reply, c), !r.Rejected && c.RejectsRecipient(), secondHand.MatchString(line):
 		return hintMailbox
 	case c.Scope == providers.ScopeSender:
 		return hintSender
-	case r.Rejected && clearlyContent.MatchString(line):
+	case !r.Rejected || namesAccount.MatchString(line):
+		return hintNone
+	case aboutForm.MatchString(line), r.Kind == event.ErrorContent && aboutPayload.MatchString(line):
 		return hintContent
 	}
 	return hintNone
-}
-
-// isOrdinary reports whether working hosts give replies of class c every day: greylisting, or an unknown, full or
-// busy mailbox.
-func isOrdinary(c providers.Class) bool {
-	mailbox := c.Meaning == providers.NoSuchAddress || c.Meaning == providers.MailboxFull || c.Meaning == providers.MailboxBusy
-	return c.RejectsRecipient() || c.Meaning == "greylisted" || (mailbox && c.Scope == providers.ScopeMessage)
 }
 
 // isThrottling reports whether a reply of class c asks us to send less, or later.

@@ -219,12 +219,13 @@ func (g *group) assess(c *controls, now time.Time) (a assessment) {
 	var messages []mail.MessageID
 	var recipients []mail.Address
 	var senders []string
-	confirmed := false
+	var confirmed, own bool
 	for _, f := range g.evidence {
 		messages = addDistinct(messages, f.ID)
 		recipients = addDistinct(recipients, f.Address)
 		senders = addDistinct(senders, f.sender)
 		confirmed = confirmed || f.confirmed
+		own = own || (!f.bounced && !f.delegated)
 		if !f.bounced && (a.since.IsZero() || f.At.Before(a.since)) {
 			a.since = f.At
 		}
@@ -246,7 +247,7 @@ func (g *group) assess(c *controls, now time.Time) (a assessment) {
 		a.shared = access || confirmed || several
 		a.outage = access || confirmed || (len(messages) >= outageMessages && !(stranger && len(c.senders) > 0))
 	}
-	a.outage = a.outage && !a.since.IsZero()
+	a.outage = a.outage && own // a helper does not see what the hop accepts from the leader
 	switch {
 	case g.hint == hintSender && stranger && !a.shared:
 		a.patience = senderDoubt
