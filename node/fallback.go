@@ -81,8 +81,11 @@ func (n *node) checkFallbackEligible() error {
 
 // reachesQuorum reports whether this node has the cluster's configuration, and would learn of changes.
 func (n *node) reachesQuorum() bool {
+	if n.queue.Ready() == nil {
+		return n.isConfigured()
+	}
 	reachable, members := n.cluster.Reachable()
-	return n.isConfigured() && (n.queue.Ready() == nil || reachable > members/2)
+	return n.isConfigured() && reachable > members/2
 }
 
 // checkFallbackReady implements /readyz?fallback.

@@ -74,6 +74,8 @@ type deviceSim struct {
 	crashAt func(step string) bool
 	// skipsMarkSync plants a bug: the handover mark is not synced before the commit.
 	skipsMarkSync bool
+	// failsMark makes it impossible to write the handover mark.
+	failsMark bool
 	// defers makes the smarthost defer the recipient "slow".
 	defers       bool
 	acknowledged []mailCopy
@@ -432,7 +434,12 @@ func (d *steppedDisk) OpenDir(path string) (vfs.File, error) {
 func (d *steppedDisk) Rename(from, to string) error {
 	d.step("rename", to)
 	if strings.HasSuffix(to, ".handover") {
-		d.sim.locked(func() { d.marked = true })
+		d.sim.mu.Lock()
+		defer d.sim.mu.Unlock()
+		if d.sim.failsMark {
+			return os.ErrPermission
+		}
+		d.marked = true
 	}
 	return d.Disk.Rename(from, to)
 }

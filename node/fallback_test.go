@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -119,6 +120,56 @@ func TestFallbackQueueWithFlappingQuorum(t *testing.T) {
 		if found := s.violations(); len(found) > 0 {
 			s.t.Error(found)
 		}
+	})
+}
+
+// The partition begins at each step of a transaction, so the other nodes may commit and deliver a message that n1 then
+// stores and delivers itself.
+func TestFallbackDuringACommitRecordsTheDuplicate(t *testing.T) {
+	simulateDevices(t, func(s *deviceSim) {
+		var sending sync.WaitGroup
+		for i := range 40 {
+			sending.Go(func() {
+				if err := s.send("n1", fmt.Sprint("message", i), 1+i%4/3*50_000, "pager"); err != nil {
+					s.t.Errorf("message %d: %v", i, err)
+				}
+			})
+			time.Sleep(deviceLatency / 2)
+		}
+		s.network.PartitionOneWay("n2", "n1")
+		s.network.PartitionOneWay("n3", "n1")
+		sending.Wait()
+		time.Sleep(5 * time.Second)
+		if found := s.violations(); len(found) > 0 {
+			s.t.Error(found)
+		}
+		s.locked(func() {
+			if !slices.Contains(slices.Collect(maps.Values(s.arrived)), 2) {
+				s.t.Error("the partition has caused no duplicate")
+			}
+		})
+	})
+}
+
+func TestRemovalWaitsForTheHandover(t *testing.T) {
+	simulateDevices(t, func(s *deviceSim) {
+		n1, others := s.nodes["n1"], s.nodes["n2"].cluster
+		s.loseQuorum()
+		s.must(s.send("n1", "last", 1, "held", "audited"))
+		s.locked(func() { s.failsMark = true })
+		s.network.Heal()
+		s.await("the quorum", func() bool { return n1.queue.Ready() == nil })
+		s.must(others.Remove(s.t.Context(), "n1", false))
+		time.Sleep(30 * time.Second)
+		if len(others.Map().Members) != 3 {
+			s.t.Fatal("n1 has left with mail in its fallback queue")
+		}
+		s.locked(func() { s.failsMark = false })
+		s.await("the removal", func() bool { return len(others.Map().Members) == 2 })
+		n1.stop()
+		delete(s.nodes, "n1")
+		s.drain()
+		s.expectReceivers("last", "archive audited held")
 	})
 }
 

@@ -37,7 +37,7 @@ func (q *Queue) RestoreNotes(saved []Note) { q.notes.Restore(saved) }
 
 // HandoverID is like ImportID, but also fails if the shard would not accept the message now.
 func (q *Queue) HandoverID(ctx context.Context, original mail.MessageID) (mail.MessageID, error) {
-	id, err := q.ImportID(ctx, original)
+	id, err := q.chooseHandoverID(ctx, original)
 	if id == "" {
 		return "", err
 	}
@@ -45,6 +45,20 @@ func (q *Queue) HandoverID(ctx context.Context, original mail.MessageID) (mail.M
 		return "", err
 	}
 	return id, nil
+}
+
+// chooseHandoverID is ImportID, except that a message whose own shard can take it does not depend on the other shards.
+func (q *Queue) chooseHandoverID(ctx context.Context, original mail.MessageID) (mail.MessageID, error) {
+	if q.mayImportTo(original.Shard(), true) {
+		history, err := q.committedHistory(ctx, original)
+		if err != nil {
+			return "", err
+		}
+		if len(history) == 0 {
+			return original, nil
+		}
+	}
+	return q.ImportID(ctx, original)
 }
 
 // HandOver commits a group with the plaintext acceptance of a message and its outcomes so far. It is like Import, but
