@@ -11,6 +11,9 @@ quorumta:
     quorumta_postmaster: ops@corp.example
     # Networks that may relay, such as [10.20.0.0/16].
     quorumta_trusted: []
+    # The name of a network whose clients can send even without quorum. Such mail depends on
+    # one disk until it is delivered (docs/devices.md).
+    # quorumta_fallback_queue: trusted
     # An unused address in the nodes' subnet, which keepalived keeps on a node that accepts mail,
     # and a number from 1 to 255 that no other VRRP group in that subnet uses.
     # quorumta_floating_address: 10.0.0.10

@@ -21,11 +21,11 @@ contents:
   - {src: "../quorumta.service", dst: /usr/lib/systemd/system/quorumta.service, expand: true, file_info: {mode: 0644}}
   - {src: "../quorumta-smtp.socket", dst: /usr/lib/systemd/system/quorumta-smtp.socket, expand: true, file_info: {mode: 0644}}
   - {src: "../logrotate", dst: /etc/logrotate.d/quorumta, type: "config|noreplace", expand: true, file_info: {mode: 0644}}
+  - {src: "${STAGE}/share", dst: /usr/share, type: tree, expand: true}
   - {dst: /usr/share/quorumta, type: dir, file_info: {mode: 0755}}
   - {dst: /usr/share/quorumta/keepalived, type: dir, file_info: {mode: 0755}}
   - {src: "../keepalived/keepalived.conf", dst: /usr/share/quorumta/keepalived/keepalived.conf, file_info: {mode: 0644}}
   - {src: "../keepalived/quorumta-check", dst: /usr/share/quorumta/keepalived/quorumta-check, file_info: {mode: 0755}}
-  - {src: "${STAGE}/share", dst: /usr/share, type: tree, expand: true}
   - {src: "${STAGE}/doc/quorumta", dst: /usr/share/doc/quorumta, type: tree, expand: true}
   - {src: "${STAGE}/zsh/_quorumta", dst: /usr/share/zsh/vendor-completions/_quorumta, expand: true, packager: deb}
   - {src: "${STAGE}/quorumta.deb.copyright", dst: /usr/share/doc/quorumta/copyright, expand: true, packager: deb}

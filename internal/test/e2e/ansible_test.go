@@ -68,7 +68,7 @@ func (p *playbook) addHost(host, address string) {
   ansible_python_interpreter: "{{ ansible_playbook_python }}", quorumta_user: "%d", quorumta_binary: %[3]q, quorumta_local_binary: %[3]q,
   quorumta_service: %s, quorumta_dir: %[5]s/etc, quorumta_data: %[5]s/data, quorumta_run: %[5]s,
   quorumta_cluster_port: %s, quorumta_smtp: %q, quorumta_metrics: %q, quorumta_trusted: [127.0.0.0/8], quorumta_files: [keys/password],
-  quorumta_encryption_keys: encryption.keys}`,
+  quorumta_fallback_queue: trusted, quorumta_encryption_keys: encryption.keys}`,
 		address, os.Getuid(), binary, name, filepath.Join(p.root, name), p.clusterPort, smtp, testenv.Address(p.t)))
 	p.t.Cleanup(func() { p.stop(name) })
 }
