@@ -51,6 +51,8 @@ type cli struct {
 	Soak     soak.Command     `cmd:"" help:"Send a steady load of mixed sizes for an hour while nodes are killed and restarted."`
 	Large    large.Command    `cmd:"" help:"Test one node with long lists, large messages, many domains after an outage and many aliases, alongside other mail."`
 
+	Availability availabilityCmd `cmd:"" help:"Compare refused and lost mail with a Postfix pair during failures, both behind keepalived."`
+
 	Zones far.Command `cmd:"" help:"Test distant zones while one fails or is partitioned, or while their links are degraded."`
 
 	// These commands measure speed and cost.

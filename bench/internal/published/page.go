@@ -24,7 +24,7 @@ func (r *Reports) Render(page string) (string, error) {
 	if len(generated.FindAllString(page, -1)) != strings.Count(page, openingMarker) {
 		return "", fmt.Errorf("a marker is malformed or lacks its %s", closingMarker)
 	}
-	if err := r.checkWorkloads(); err != nil {
+	if err := errors.Join(r.checkWorkloads(), r.availability.checkEvents()); err != nil {
 		return "", err
 	}
 	texts := r.texts()
@@ -47,20 +47,22 @@ func (r *Reports) Render(page string) (string, error) {
 // texts returns all generated texts by name.
 func (r *Reports) texts() map[string]string {
 	return map[string]string{
-		"throughput-headline": r.throughputHeadline(),
-		"faults-headline":     r.faultsHeadline(),
-		"chart":               r.chart(),
-		"cpu-plain":           r.cpuPerNode(plainRelay),
-		"cpu-checked":         r.cpuPerNode(allChecks),
-		"capacity":            r.capacityTable(),
-		"throughput":          r.throughput.section(),
-		"disks":               r.disks.section(),
-		"faults":              r.faultsSection(),
-		"fault-times":         r.faultTable(),
-		"failover":            r.failoverSection(),
-		"one-node":            r.oneNodeTable(),
-		"history":             r.history.section(),
-		"history-bytes":       r.history.perMessage(r.history.HistoryBytes + r.history.IndexBytes),
+		"throughput-headline":   r.throughputHeadline(),
+		"faults-headline":       r.faultsHeadline(),
+		"availability-headline": r.availability.headline(),
+		"availability":          r.availability.section(),
+		"chart":                 r.chart(),
+		"cpu-plain":             r.cpuPerNode(plainRelay),
+		"cpu-checked":           r.cpuPerNode(allChecks),
+		"capacity":              r.capacityTable(),
+		"throughput":            r.throughput.section(),
+		"disks":                 r.disks.section(),
+		"faults":                r.faultsSection(),
+		"fault-times":           r.faultTable(),
+		"failover":              r.failoverSection(),
+		"one-node":              r.oneNodeTable(),
+		"history":               r.history.section(),
+		"history-bytes":         r.history.perMessage(r.history.HistoryBytes + r.history.IndexBytes),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/bench/faults"
+	"quorumta/bench/internal/availability"
 	"quorumta/bench/internal/provenance"
 	"quorumta/bench/measure"
 	"quorumta/bench/work"
@@ -47,14 +48,39 @@ func exampleComparison(cells ...work.Cell) Comparison {
 	return c
 }
 
+// exampleAvailability returns a run in which the cluster refuses more than the pair in the last two events.
+func exampleAvailability() Availability {
+	a := Availability{Provenance: exampleRecord(0), OutageSeconds: 15}
+	for i, name := range availability.Events() {
+		a.Results = append(a.Results, availability.Result{Event: name, Description: name, Load: float64(i),
+			Cluster: availability.Tally{Sent: 100, Refused: i, DelaySeconds: 2}, Postfix: availability.Tally{Sent: 100, Refused: 4, Lost: 1, DelaySeconds: 3}})
+	}
+	return a
+}
+
+func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
+	r := exampleReports(t)
+	const page = "<!-- measured: availability -->\n<!-- end -->"
+	text, err := r.Render(page)
+	for _, want := range []string{"| power | **6 / 4** | 0 / 1 | 0 / 0 | 2.0 / 3.0 |", "0.0 to 6.0", "refused 21 and lost 0", "refused 28 and lost 7", "in 2 of 7 events"} {
+		if err != nil || !strings.Contains(text, want) {
+			t.Errorf("the section lacks %q: %v\n%s", want, err, text)
+		}
+	}
+	r.availability.Results = r.availability.Results[:6]
+	_, err = r.Render(page)
+	wantError(t, err, "lacks the event power")
+}
+
 // exampleFiles returns a complete set of reports in their stored form.
 func exampleFiles(t *testing.T) fstest.MapFS {
 	t.Helper()
 	reports := map[string]any{
 		"all.json": exampleComparison(workload(50, plainRelay), workload(50, withPolicy), workload(50, allChecks),
 			workload(1, plainRelay), workload(10, plainRelay), workload(200, plainRelay), workload(1000, plainRelay)),
-		"disks.json":   exampleComparison(workload(10, "500 writes/s")),
-		"history.json": HistorySize{Provenance: exampleRecord(0), Messages: 1000, HistoryBytes: 200_000, IndexBytes: 50_000},
+		"disks.json":        exampleComparison(workload(10, "500 writes/s")),
+		"availability.json": exampleAvailability(),
+		"history.json":      HistorySize{Provenance: exampleRecord(0), Messages: 1000, HistoryBytes: 200_000, IndexBytes: 50_000},
 	}
 	for seed := 1; seed <= 3; seed++ {
 		run := exampleFaultRun(seed)

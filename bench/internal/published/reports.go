@@ -41,6 +41,7 @@ type HistorySize struct {
 type Reports struct {
 	throughput, disks Comparison
 	history           HistorySize
+	availability      Availability
 	faults, failover  []FaultRun
 }
 
@@ -51,6 +52,7 @@ func Load(dir fs.FS) (*Reports, error) {
 		readReport(dir, "all.json", &r.throughput),
 		readReport(dir, "disks.json", &r.disks),
 		readReport(dir, "history.json", &r.history),
+		readReport(dir, "availability.json", &r.availability),
 		readFaultRuns(dir, "faults-*.json", &r.faults),
 		readFaultRuns(dir, "failover-*.json", &r.failover),
 	)

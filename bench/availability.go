@@ -1,0 +1,60 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"quorumta/bench/internal/availability"
+	"quorumta/bench/internal/provenance"
+	"quorumta/bench/internal/published"
+)
+
+// availabilityCmd implements "bench availability".
+type availabilityCmd struct {
+	Binary     string        `help:"The quorumta binary." required:"" type:"existingfile"`
+	Keepalived string        `help:"Directory with the shipped keepalived files." default:"deploy/keepalived" type:"path"`
+	Event      []string      `help:"Events to run: restart, kill, freeze, disk, first-site, second-site, power. The default is all."`
+	Fallback   bool          `help:"Enable the cluster's fallback queue." default:"true" negatable:""`
+	Outage     time.Duration `help:"Time from a failure to its repair." default:"20s"`
+	Settle     time.Duration `help:"Time after the last submission at which missing mail counts as lost." default:"90s"`
+	Dir        string        `help:"New directory in which to keep the logs. All users must be able to enter it." type:"path"`
+	Out        string        `help:"Path prefix for the JSON report: NAME.json." placeholder:"NAME" type:"path"`
+}
+
+// Run puts a cluster and a Postfix pair through each event, and prints what became of their mail.
+func (c *availabilityCmd) Run(ctx context.Context) error {
+	if c.Outage < time.Second {
+		return fmt.Errorf("--outage is %v, but must be at least 1s", c.Outage)
+	}
+	if err := availability.Available(); err != nil {
+		return err
+	}
+	record, err := provenance.Begin(ctx, c.Binary)
+	if err != nil {
+		return err
+	}
+	o := availability.Options{Binary: c.Binary, Keepalived: c.Keepalived, Dir: c.Dir, Fallback: c.Fallback, Outage: c.Outage, Settle: c.Settle}
+	if o.Dir == "" {
+		dir, remove, err := makeWorkDir("")
+		if err != nil {
+			return err
+		}
+		defer remove()
+		o.Dir = dir
+	}
+	if len(c.Event) == 0 {
+		c.Event = availability.Events()
+	}
+	report := published.Availability{Provenance: record, OutageSeconds: c.Outage.Seconds()}
+	for _, name := range c.Event {
+		r, err := availability.Run(ctx, o, name)
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		fmt.Printf("%s (load %.1f)\n  quorumta: %v\n  Postfix:  %v\n", r.Description, r.Load, r.Cluster, r.Postfix)
+		report.Results = append(report.Results, r)
+	}
+	report.Provenance.Finish()
+	return writeReport(c.Out, report)
+}

@@ -1,0 +1,54 @@
+package availability
+
+import (
+	"fmt"
+
+	"quorumta/bench/sink"
+)
+
+// Result compares the relays in one event.
+type Result struct {
+	Event       string `json:"event"`
+	Description string `json:"description"`
+	// Load is the host's one-minute load average after the event.
+	Load    float64 `json:"load"`
+	Cluster Tally   `json:"cluster"`
+	Postfix Tally   `json:"postfix"`
+}
+
+// Tally counts what became of the messages that were sent to one relay.
+type Tally struct {
+	Sent int `json:"sent"`
+	// Refused counts the messages without a 250 reply, and Lost those with one that did not arrive.
+	Refused int `json:"refused"`
+	Lost    int `json:"lost"`
+	// Duplicated counts the messages that arrived more than once.
+	Duplicated int `json:"duplicated"`
+	// DelaySeconds is the longest time from a client's connection attempt to the arrival of its message.
+	DelaySeconds float64 `json:"delay_seconds"`
+}
+
+// String implements fmt.Stringer.
+func (t Tally) String() string {
+	return fmt.Sprintf("%d sent, %d refused, %d lost, %d duplicated, longest delay %.1f s", t.Sent, t.Refused, t.Lost, t.Duplicated, t.DelaySeconds)
+}
+
+// newTally matches submissions with arrivals, which are keyed by ID.
+func newTally(sent []submission, arrived map[string]sink.Seen) Tally {
+	t := Tally{Sent: len(sent)}
+	for _, s := range sent {
+		seen, ok := arrived[s.id]
+		if s.err != nil {
+			t.Refused++
+		} else if !ok {
+			t.Lost++
+		}
+		if seen.Copies > 1 {
+			t.Duplicated++
+		}
+		if ok {
+			t.DelaySeconds = max(t.DelaySeconds, seen.First.Sub(s.started).Seconds())
+		}
+	}
+	return t
+}
