@@ -153,6 +153,8 @@ func (t *Table) routeByHosts(ctx context.Context, r *router) Decision {
 		return r.Find.Self.override(deferred(r.Name, "4.4.6", "router "+r.Name+" would send the message back to this relay ("+loop+"); fix its configuration"))
 	case ignored:
 		return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
+	case r.Name == overrideName:
+		return deferred(r.Name, "4.3.5", "the host to which this mail was rerouted does not exist; reroute it again, or undo the reroute with --clear")
 	}
 	return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "no host of router "+r.Name+" exists; fix its configuration"))
 }

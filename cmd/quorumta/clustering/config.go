@@ -226,7 +226,7 @@ func addEdits(ctx context.Context, client *api.Client, done *api.PushAnswer) {
 }
 
 // replacedEditsText follows the list of a node's saved edits.
-const replacedEditsText = "an edit that was replaced is NOT IN EFFECT until you repeat it in the current file and run quorumta apply"
+const replacedEditsText = "saved edits are NOT IN EFFECT; if you still want one, repeat it in the current file and run quorumta apply"
 
 // stopsMailText explains the refusal of a configuration that accepts no mail.
 const stopsMailText = "nothing was changed because this configuration would stop all mail; use --force to apply it anyway"

@@ -62,7 +62,7 @@ func (c *ApplyCommand) discardOffline(main string, s console.Streams) error {
 	case changed:
 		_, err = fmt.Fprintln(s.Out, "the node is not running; its edits were moved to", filepath.Join(filepath.Dir(main), fileset.SavedEditsDir))
 	default:
-		_, err = fmt.Fprintln(s.Out, console.Unchanged, "the node is not running, and has no edits to discard")
+		_, err = fmt.Fprintln(s.Out, console.Unchanged, "the node is not running, and has no edits to discard; if it does not start, run quorumta check")
 	}
 	return err
 }

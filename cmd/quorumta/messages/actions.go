@@ -49,7 +49,7 @@ func (c *actionArgs) parseTarget() (ids []mail.MessageID, sel api.Selection, err
 	case len(c.IDs) == 0 && sel.Empty() && !c.All:
 		return nil, sel, console.UsageError{Text: "no messages selected; give message IDs, selection flags such as --search or --domain, or --all"}
 	case len(c.IDs) > 0 && (!sel.Empty() || c.All):
-		return nil, sel, console.UsageError{Text: "message IDs cannot be combined with selection flags or --all"}
+		return nil, sel, console.UsageError{Text: "message IDs cannot be combined with selection flags or --all; put quotes around a value that has spaces"}
 	}
 	for _, text := range c.IDs {
 		id, err := mail.ParseMessageID(text)

@@ -97,6 +97,8 @@ func (k *retainer) hasEnded(r *round, a api.Alert, missing time.Duration) bool {
 func (r *round) hasEndedWithRestart(a api.Alert) bool {
 	host, atHop := strings.CutPrefix(a.Subject, hopSubject)
 	switch {
+	case a.Name == cannotRestart: // the restart has disproved it
+		return true
 	case r.uptime < restartTime:
 		return false
 	case a.Name != nodeCannotDeliver || !atHop || r.uptime >= idleFaultTime:

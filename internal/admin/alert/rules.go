@@ -4,6 +4,7 @@ import "time"
 
 // The names of the alerts that code refers to.
 const (
+	cannotRestart          = "QuorumtaCannotRestart"
 	nodeDown               = "QuorumtaNodeDown"
 	shardWithoutLeader     = "QuorumtaShardWithoutLeader"
 	nodeCannotDeliver      = "QuorumtaNodeCannotDeliver"
@@ -83,7 +84,7 @@ var Rules = []Rule{
 		DocAnchor: "a-certificate-is-expiring",
 	},
 	{
-		Name: "QuorumtaSingleCopy", Shared: true, For: 15 * time.Second,
+		Name: "QuorumtaSingleCopy", Shared: true,
 		When:      Condition{Metric: "quorumta_raft_single_copy_shards", Comparison: Above},
 		Summary:   "The cluster keeps only one copy of some mail: losing one disk loses that mail",
 		Action:    "Bring the cluster to three running nodes, of which one may be a witness. If it already has three, run quorumta cluster replicas 3.",

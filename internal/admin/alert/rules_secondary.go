@@ -118,7 +118,7 @@ var SecondaryRules = []Rule{
 		DocAnchor: "a-configuration-change-has-no-effect",
 	},
 	{
-		Name: "QuorumtaCannotRestart", For: 20 * time.Second,
+		Name: cannotRestart, For: 20 * time.Second,
 		When:      Condition{Metric: "quorumta_config_start_blocked", Comparison: Above},
 		Summary:   "The node would not start again",
 		Action:    "Do not restart it. Run quorumta cluster status to see why, and correct the file.",

@@ -122,7 +122,7 @@ func (a *Applicant) completeAddress(ctx context.Context, cluster string) error {
 	}
 	a.Member.Address = net.JoinHostPort(host, port)
 	if a.Member.Address == cluster {
-		return fmt.Errorf("this node cannot use the address %s, which belongs to the member named in --join: choose another --port for this node", cluster)
+		return fmt.Errorf("this node cannot use the address %s, which belongs to the member named in --join: name a running member on another machine, or choose another --port for a second node on this one", cluster)
 	}
 	return nil
 }
