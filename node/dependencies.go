@@ -131,7 +131,7 @@ func (n *node) trySample(ctx context.Context, s withdrawal.Sample) withdrawal.Ou
 		return withdrawal.Unknown
 	}
 	l := toSMTPListener(f, &f.Listeners[i])
-	return withdrawal.RunSession(ctx, smtp.Options{
+	return runSampleSession(ctx, smtp.Options{
 		Hostname: n.file.Hostname, Postmaster: mail.Address(n.file.Postmaster), Limits: smtpLimits(f), Policy: p,
 		Listeners: []smtp.Listener{{Name: l.Name, TLS: smtp.TLSOff, Submission: l.Submission, Own: l.Own}},
 		Reverse:   resolver.LookupAddr, Log: log,

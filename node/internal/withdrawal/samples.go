@@ -17,9 +17,6 @@ const methodAccepts rpc.Method[[]Sample, bool] = "readiness.accepts"
 // maxControls is the number of clients whose latest accepted envelope is kept.
 const maxControls = 3
 
-// inboundPolicy stands for whatever defers the samples, when no service has failed its own probe.
-var inboundPolicy = dependency.ID{Kind: "inbound", Name: "policy"}
-
 // Sample is the envelope of a client's transaction. Nodes exchange samples.
 type Sample struct {
 	Listener string `json:"listener"`
@@ -114,6 +111,7 @@ func (m *Monitor) compareOutcomes(ctx context.Context) (substitutes []string) {
 		m.samples.dismiss(all[0])
 		return nil
 	}
+	inboundPolicy := dependency.ID{Kind: "inbound", Name: "policy"} // no service has failed its own probe
 	m.setFailures(nil, map[dependency.ID]error{inboundPolicy: errors.New(all[0].Reply)})
 	substitutes = findSubstitutes(ctx, m, methodAccepts, all)
 	if len(substitutes) == 0 && !withdrawn {

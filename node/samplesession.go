@@ -1,4 +1,4 @@
-package withdrawal
+package node
 
 import (
 	"bufio"
@@ -16,6 +16,7 @@ import (
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
 	"quorumta/node/dialogue"
+	"quorumta/node/internal/withdrawal"
 	"quorumta/smtp"
 )
 
@@ -25,50 +26,49 @@ const (
 	probeUser   = "quorumta-probe"
 	probeDomain = "probe.invalid"
 	probeHost   = "localhost"
+	probeIP     = "127.0.0.1"
 )
-
-var probeIP = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 
 // replyLine matches a reply in the transcript of a test session, and captures it.
 var replyLine = regexp.MustCompile(`(?m)^< (\d{3}.*)$`)
 
-// RunSession tries a sample in a test session, which stores nothing. o must have one listener, and neither rate
+// runSampleSession tries a sample in a test session, which stores nothing. o must have one listener, and neither rate
 // limits nor greylisting. replies recognizes those of filters and policy services.
-func RunSession(ctx context.Context, o smtp.Options, replies *providers.Table, s Sample) Outcome {
+func runSampleSession(ctx context.Context, o smtp.Options, replies *providers.Table, s withdrawal.Sample) withdrawal.Outcome {
 	addr, err := netip.ParseAddr(s.IP)
 	if err != nil {
-		return Unknown
+		return withdrawal.Unknown
 	}
 	if isThrottling(replies, s.Reply) {
-		return Passed
+		return withdrawal.Passed
 	}
 	hideClient(&o.Policy)
 	client := dialogue.Client{Addr: addr, TLS: s.TLS || s.Login != "", Login: s.Login, Written: true}
 	var transcript strings.Builder
-	_ = dialogue.Play(ctx, o, client, bufio.NewReader(strings.NewReader(s.script())), &transcript) // the replies so far decide
+	_ = dialogue.Play(ctx, o, client, bufio.NewReader(strings.NewReader(sampleScript(s))), &transcript) // the replies so far decide
 	inContent := false
 	for _, match := range replyLine.FindAllStringSubmatch(transcript.String(), -1) {
 		reply := match[1]
 		switch {
 		case reply[0] == '4' && isThrottling(replies, reply):
-			return Passed
+			return withdrawal.Passed
 		case reply[0] == '4':
-			return Deferred
+			return withdrawal.Deferred
 		case inContent: // rules may well reject content that is not the client's
-			return Passed
+			return withdrawal.Passed
 		case reply[0] == '5':
-			return Rejected
+			return withdrawal.Rejected
 		}
 		inContent = reply[0] == '3'
 	}
 	if ctx.Err() != nil {
-		return Deferred
+		return withdrawal.Deferred
 	}
-	return Unknown
+	return withdrawal.Unknown
 }
 
-// script returns the commands and the message of a test session.
-func (s Sample) script() string {
+// sampleScript returns the commands and the message of a test session.
+func sampleScript(s withdrawal.Sample) string {
 	domain := probeDomain
 	if from, err := mail.ParseAddress(s.From); err == nil {
 		domain = cmp.Or(from.Domain, domain)
@@ -113,7 +113,7 @@ func hideClient(p *smtp.Policy) {
 	p.Looks.Filters = chain
 	query := p.Sources.PolicyService
 	p.Sources.PolicyService = func(ctx context.Context, address string, f *policy.Facts) (string, error) {
-		probe := policy.Facts{ClientIP: probeIP, ClientName: probeHost, Helo: probeHost, Sender: newProbeSender(), Recipients: f.Recipients}
+		probe := policy.Facts{ClientIP: netip.MustParseAddr(probeIP), ClientName: probeHost, Helo: probeHost, Sender: newProbeSender(), Recipients: f.Recipients}
 		probe.Queries = f.Queries
 		probe.Content = f.Content
 		if !f.Rcpt.IsNull() {
@@ -130,7 +130,7 @@ type anonymousFilter struct{ next filter.Filter }
 func (f anonymousFilter) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error) {
 	to := mail.Recipient{Address: mail.Address{Local: probeUser, Domain: probeDomain}}
 	return f.next.Begin(ctx, &filter.Mail{
-		Client:   filter.Client{IP: probeIP, Name: probeHost, Helo: probeHost, Listener: m.Client.Listener, Hostname: m.Client.Hostname},
+		Client:   filter.Client{IP: netip.MustParseAddr(probeIP), Name: probeHost, Helo: probeHost, Listener: m.Client.Listener, Hostname: m.Client.Hostname},
 		Envelope: mail.Envelope{From: newProbeSender(), Recipients: []mail.Recipient{to}},
 		ID:       m.ID,
 		Size:     m.Size,
