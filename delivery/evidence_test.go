@@ -82,6 +82,19 @@ func TestLoneRejectionOnANewNode(t *testing.T) {
 	}
 }
 
+func TestDoubtfulRejectionIsRepeatedNeitherPerRecipientNorAtABackupHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := open(t, nil)
+		first, second := h.twoHosts()
+		first.reply = always(".", "550 5.7.1 not you")
+		id := h.submit(nil, "1@there.example", "2@there.example", "3@there.example")
+		time.Sleep(10 * time.Minute)
+		if len(first.got()) != 2 || len(second.got()) != 0 {
+			t.Errorf("%d and %d transmissions, want 2 and 0: %s", len(first.got()), len(second.got()), h.history(id))
+		}
+	})
+}
+
 func TestLongOutageSurvivesARestart(t *testing.T) {
 	withSmarthost(t, "dot", func(t *testing.T, h *smarthost) {
 		h.set(rejecting(".", "", "554 No"))

@@ -19,6 +19,8 @@ const (
 	// releaseFactor is the number of waiters that are retried for each one that leaves. A repair thus releases a group
 	// within seconds, while a hop that accepts only a trickle of mail is not flooded.
 	releaseFactor = 16
+	// maxSampleRecipients is the usual size of a transaction.
+	maxSampleRecipients = 100
 	// Limits on the waiters of a group that one Poll retries, keeps watching, and checks at random.
 	maxRetries = 2048
 	maxWatched = 128
@@ -164,6 +166,11 @@ func (g *group) choose(c *controls, now time.Time) (chosen []*failure) {
 	if len(others) > 0 {
 		g.sortForRetry(others)
 		chosen = append(chosen, others[:min(count, len(others))]...)
+		if count == 1 && g.kind != event.ErrorRecipient { // the reply was for the whole message, which is sent only once
+			id := others[0].ID
+			siblings := slices.DeleteFunc(others[1:], func(f *failure) bool { return f.ID != id })
+			chosen = append(chosen, siblings[:min(len(siblings), maxSampleRecipients-1)]...)
+		}
 		g.lastSample = now
 		g.probed = time.Time{}
 	}
