@@ -55,7 +55,7 @@ func (a Availability) headline() string {
 			worse++
 		}
 	}
-	return fmt.Sprintf("Of %s messages from a client that never retries, the cluster refused %d and lost %d, while a Postfix pair refused %d and lost %d. "+
+	return fmt.Sprintf("Of %s messages sent once during restarts and failures, the cluster refused %d and lost %d, while a Postfix pair refused %d and lost %d. "+
 		"The cluster refused or lost more than the pair in %d of %d events.", integer(c.Sent), c.Refused, c.Lost, p.Refused, p.Lost, worse, len(a.Results))
 }
 

@@ -51,6 +51,7 @@ func (r *Reports) texts() map[string]string {
 		"faults-headline":       r.faultsHeadline(),
 		"availability-headline": r.availability.headline(),
 		"availability":          r.availability.section(),
+		"failover-headline":     r.failoverHeadline(),
 		"chart":                 r.chart(),
 		"cpu-plain":             r.cpuPerNode(plainRelay),
 		"cpu-checked":           r.cpuPerNode(allChecks),
