@@ -136,6 +136,10 @@ func TestOfferedNames(t *testing.T) {
 				if s, _ := stringLiteral(args[0]); whole.MatchString(s) {
 					names = append(names, "name "+s+"_seconds")
 				}
+			case strings.HasSuffix(name, "Counter") && !strings.Contains(name, "UpDown"): // and _total to a counter's
+				if s, _ := stringLiteral(args[0]); whole.MatchString(s) {
+					names = append(names, "name "+s+"_total")
+				}
 			case of == "attribute":
 				add("attribute", args[0])
 			case of == "slog" && len(args) == 2:
