@@ -94,7 +94,8 @@ func (r *round) deadLetterProblems(before []api.Alert) (found []api.Alert) {
 		a.Revised = last.Revised
 		if last.Revised == nil || hasGrown(letters, last.Revised.Time) || r.needsExpiryWarning(letters, last.Revised.Time) {
 			a.Revision++
-			a.Revised = &api.Time{Time: r.now.Round(0)}
+			newest := slices.MaxFunc(letters, func(a, b DeadLetter) int { return a.Since.Compare(b.Since) })
+			a.Revised = &api.Time{Time: r.now.Round(0).Add(max(0, newest.Since.Sub(r.now)))} // its shard's clock may be ahead
 		}
 		found = append(found, a)
 	}
