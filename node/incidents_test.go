@@ -74,6 +74,18 @@ var incidents = []incident{
 			s.must(err)
 		}
 	}},
+	{name: "MovedApplication", alert: "QuorumtaMailFails", cause: "client 192.168.7.7): 550 5.7.1 Relaying denied", begin: func(s *stage) func() {
+		s.must(s.submit("n1", "erp@corp.example", "first@else.example"))
+		time.Sleep(10 * time.Second)
+		send := func(client string) {
+			for i := range 6 {
+				_ = s.submitFrom(client, fmt.Sprint("n", 1+i%3), "erp@corp.example", fmt.Sprintf("user%d@else.example", i)) // it may be refused
+				time.Sleep(time.Second)
+			}
+		}
+		send("192.168.7.7")
+		return func() { send(officeDesktop) }
+	}},
 	{name: "OverQuota", alert: "QuorumtaApplicationOverQuota", cause: "shop", begin: func(s *stage) func() {
 		stopFlood := s.sendAsShop(time.Second)
 		return func() {

@@ -1,6 +1,8 @@
 package clustering
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -31,5 +33,12 @@ func TestNagiosCheck(t *testing.T) {
 	unreachable := statusCmd{Target: console.Target{Config: t.TempDir()}}
 	if exit := console.Status(unreachable.runCheck(t.Context(), &out)); exit != 3 {
 		t.Errorf("without a node: exit status %d and output %q, want 3", exit, out.String())
+	}
+	stopped := statusCmd{Target: console.Target{Config: filepath.Join(t.TempDir(), "quorumta.yaml")}}
+	if err := os.WriteFile(stopped.Config, []byte("node: n1\ndata: data\nadmin: {socket: admin.sock}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if exit := console.Status(stopped.runCheck(t.Context(), &out)); exit != 2 {
+		t.Errorf("with a stopped node: exit status %d and output %q, want 2", exit, out.String())
 	}
 }
