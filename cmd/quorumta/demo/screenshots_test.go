@@ -50,43 +50,49 @@ func TestScreenshots(t *testing.T) {
 	b.screenshot(filepath.Join(dir, "web-message.png"))
 
 	b.reloadUntil(s.URL(s.firstRunningNode())+"/", "is refusing connections", scene.Full, "median latency")
-	// The statistics are cached. Wait for their next update, so that they agree with the queue size.
-	var asOf string
-	b.do(chromedp.Evaluate(`document.body.innerText.match(/Data as of [\d:]+/)[0]`, &asOf))
-	testenv.WaitFor(t, browserTimeout, "the overview replaces "+asOf, func() bool { return !b.hasText(asOf) })
-	b.screenshot(filepath.Join(dir, "web-overview.png"))
 }
 
-// TestScreenshotsOfAnOutage checks and captures the overview while a next hop accepts no mail.
-func TestScreenshotsOfAnOutage(t *testing.T) {
+// TestScreenshotsOfTheOverview checks and captures the overview on a normal day, and while a next hop accepts no mail.
+func TestScreenshotsOfTheOverview(t *testing.T) {
 	t.Parallel()
 	hop := startNextHop(t)
-	o := operate(t, t.TempDir(), 1, withRouters("", routeTo("customers", hop.address, "")))
+	o := operate(t, t.TempDir(), 3, withRouters("", routeTo("customers", hop.address, "")))
 	o.do(emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
 		{Name: "prefers-color-scheme", Value: "light"}, {Name: "prefers-reduced-motion", Value: "reduce"},
 	}))
-	seconds := 3
+	messages := 18
+	pause := time.Duration(0)
 	if *updateScreenshots { // enough to fill the chart
-		seconds = 65
+		messages = 140
+		pause = 250 * time.Millisecond
 	}
-	for phase, reply := range []string{"", "451 4.3.0 Our database is down"} {
-		hop.setRcptReply(reply)
-		for i := range 2 * seconds {
-			o.mail(sender, fmt.Sprint("user", phase, "-", i, "@customers.example"), "staff@shop.example")
-			time.Sleep(time.Duration(250*(1+i%3)) * time.Millisecond)
+	send := func() {
+		for i := range messages {
+			o.mail(sender, fmt.Sprint("user", i, "@customers.example"))
+			time.Sleep(time.Duration(1+i%3) * pause)
 		}
 	}
+	capture := func(name string) {
+		if *updateScreenshots {
+			o.screenshot("../../../docs/images/" + name)
+		}
+	}
+	send()
+	o.awaitCommand("cluster status", []string{"Mail is flowing."})
+	o.await("the overview", o.text, []string{"Mail is flowing."})
+	capture("web-overview.png")
+
+	hop.setRcptReply("451 4.3.0 Our database is down")
+	send()
 	verdict := []string{"Mail is being accepted, but not delivered to " + hop.address}
 	o.awaitCommand("cluster status", verdict, "Mail is flowing")
 	o.await("the overview", o.text, verdict, "Mail is flowing")
-	var bars string
-	o.do(chromedp.Evaluate(`document.querySelector("svg .waits").getAttribute("d")`, &bars))
-	if bars == "" {
-		t.Error("the live chart shows no deferred mail")
-	}
-	if *updateScreenshots {
-		o.screenshot("../../../docs/images/web-outage.png")
-	}
+	testenv.WaitFor(t, browserTimeout, "the live chart shows deferred mail", func() bool {
+		var bars string
+		o.do(chromedp.Evaluate(`document.querySelector("svg .waits").getAttribute("d")`, &bars))
+		return bars != ""
+	})
+	capture("web-outage.png")
 }
 
 // reloadUntil loads a page repeatedly until it contains all of the texts.

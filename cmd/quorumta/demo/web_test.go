@@ -193,6 +193,9 @@ func (b *browser) deliver(s *Stage, l scene.Letter) (page string) {
 	return ""
 }
 
+// sceneVerdict starts the overview while all shards work. One next hop of the scene is always down.
+const sceneVerdict = "Mail is being accepted, but not delivered to"
+
 func TestPagesRenderAndAreAccessible(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.logIn(s)
@@ -200,7 +203,7 @@ func TestPagesRenderAndAreAccessible(t *testing.T) {
 	base := s.URL(s.firstRunningNode())
 	axe := axeSource(t)
 	for _, page := range []struct{ at, want string }{
-		{base + "/", "Mail is flowing."},
+		{base + "/", sceneVerdict},
 		{base + "/messages", "Search examples"},
 		{base + "/messages?q=" + scene.Full, "452 4.2.2 Mailbox is full"},
 		{message, "Deferred for maria@campus.example: the mailbox is full"},
@@ -430,7 +433,7 @@ func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.logIn(s)
 	victim := s.firstRunningNode()
-	b.awaitText("Mail is flowing.")
+	b.awaitText(sceneVerdict)
 	// The node learns the other nodes' web addresses only after serving its first page.
 	b.do(chromedp.ActionFunc(func(ctx context.Context) error {
 		for links := 0; links < 2; {
@@ -454,7 +457,7 @@ func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 	})
 	b.awaitText(victim.Name + " is not responding")
 	b.awaitText("Node " + victim.Name + " is gone")
-	b.awaitText("Mail is flowing.")
+	b.awaitText(sceneVerdict)
 }
 
 // An administrator's certificate logs in without a session. A client without a certificate gets the login
