@@ -259,15 +259,21 @@ func (n *node) stopAcceptingMail(ctx context.Context) error {
 		return nil
 	}
 	n.draining.Store(true)
-	grace := time.NewTimer(time.Duration(n.grace.Load()))
-	defer grace.Stop()
-	<-grace.C
+	if !n.isSoleSurvivor() {
+		time.Sleep(time.Duration(n.grace.Load()))
+	}
 
 	sessions, cancel := context.WithTimeout(ctx, sessionDrainTimeout)
 	defer cancel()
 	err := n.smtp.Drain(sessions)
 	n.inboundStopped.Store(true)
 	return err
+}
+
+// isSoleSurvivor reports whether this node depends on its fallback queue, and no peer can take its clients. A grace
+// period would then only prolong the outage.
+func (n *node) isSoleSurvivor() bool {
+	return n.usesFallback() && len(n.servingPeers()) == 0 && errors.Is(n.queue.Ready(), queue.ErrUnavailable)
 }
 
 // shutDownGracefully transfers leadership, then lets sessions and deliveries finish. Leadership goes first, so
