@@ -64,6 +64,8 @@ type item struct {
 	Manual   string    `json:"manual,omitempty"`
 	Started  time.Time `json:"started"`
 	Ended    time.Time `json:"ended,omitzero"`
+
+	missed bool
 }
 
 // newNotification returns the notification about one or more changes.
@@ -104,6 +106,7 @@ func newItem(c change) item {
 	}
 	if !c.ended.IsZero() {
 		it.Status = statusResolved
+		it.missed = c.missed
 		it.Ended = wholeSeconds(c.ended)
 	}
 	return it
@@ -163,6 +166,9 @@ func (a item) lines() []string {
 		lines = append(lines, "Nodes: "+strings.Join(a.Nodes, ", "))
 	}
 	lines = append(lines, "Started: "+a.Started.Format(layout))
+	if a.missed {
+		lines = append(lines, "This problem ended before it could be announced.")
+	}
 	if a.Status == statusResolved {
 		return append(lines, "Ended: "+a.Ended.Format(layout))
 	}

@@ -62,6 +62,8 @@ type Notifier struct {
 type state struct {
 	tracker
 	schedule
+	// upToDate is set if the last poll found no change to send.
+	upToDate bool
 }
 
 // report is what a node shares with the others.
@@ -70,6 +72,8 @@ type report struct {
 	// Ledgers and Phases are indexed by destination. Phases is empty while the node sends nothing.
 	Ledgers map[string]ledger `json:"ledgers,omitempty"`
 	Phases  map[string]phase  `json:"phases,omitempty"`
+	// UpToDate lists the destinations for which the node knows of no change.
+	UpToDate []string `json:"up_to_date,omitempty"`
 }
 
 // callReport is the RPC that returns a node's report.
@@ -141,6 +145,9 @@ func (n *Notifier) report() report {
 	defer n.mu.Unlock()
 	for id, s := range n.states {
 		r.Ledgers[id] = maps.Clone(s.ledger)
+		if s.upToDate {
+			r.UpToDate = append(r.UpToDate, id)
+		}
 		if ok || s.sending {
 			r.Phases[id] = s.phase(time.Now())
 		}
@@ -205,14 +212,15 @@ func (n *Notifier) startJobs(v view, reports map[string]report) (jobs []job) {
 		s := n.states[d.id()]
 		s.observe(v, d.wants)
 		changes := s.pending(v.now)
-		if len(changes) == 0 {
+		s.upToDate = len(changes) == 0
+		if s.upToDate {
 			s.dueAt = time.Time{}
 			if len(s.observed) == 0 {
 				s.failure = "" // nothing is waiting for the destination
 			}
 			continue
 		}
-		if !s.isDue(v.now, n.nodesAhead(d, reports)) {
+		if !s.isDue(v.now, n.nodesAhead(d, changes, reports)) {
 			continue
 		}
 		active := 0
@@ -227,9 +235,14 @@ func (n *Notifier) startJobs(v view, reports map[string]report) (jobs []job) {
 	return jobs
 }
 
-// nodesAhead returns the number of nodes that are sending to d, or whose turn comes before this node's.
-func (n *Notifier) nodesAhead(d destination, reports map[string]report) (count int) {
+// nodesAhead returns the number of nodes that are sending to d, or whose turn comes before this node's. A node
+// that was down during an alert never learns of it, so it has no turn to report that one.
+func (n *Notifier) nodesAhead(d destination, changes []change, reports map[string]report) (count int) {
+	onlyMissed := !slices.ContainsFunc(changes, func(c change) bool { return !c.missed })
 	for name, r := range reports {
+		if onlyMissed && slices.Contains(r.UpToDate, d.id()) {
+			continue
+		}
 		if p := r.Phases[d.id()]; p == phaseSending || (p == phaseIdle && name < n.o.Node) {
 			count++
 		}

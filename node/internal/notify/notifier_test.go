@@ -286,6 +286,17 @@ func TestRevisedAlertIsAnnouncedAgain(t *testing.T) {
 	})
 }
 
+func TestNodeThatMissedAnAlertHasNoTurn(t *testing.T) {
+	n := &Notifier{o: Options{Node: "n3"}}
+	idle := map[string]phase{"chat": phaseIdle}
+	reports := map[string]report{"n1": {Phases: idle, UpToDate: []string{"chat"}}, "n2": {Phases: idle}}
+	for missed, want := range map[bool]int{true: 1, false: 2} {
+		if got := n.nodesAhead(destination{channel: "chat"}, []change{{missed: missed}}, reports); got != want {
+			t.Errorf("missed = %t: %d nodes are ahead, want %d", missed, got, want)
+		}
+	}
+}
+
 func TestCriticalChannel(t *testing.T) {
 	inCluster(t, func(c *testCluster) {
 		c.stop(testNodes...)

@@ -25,6 +25,8 @@ type change struct {
 	alert api.Alert
 	// ended is when the alert was last active, or zero if it still is.
 	ended time.Time
+	// missed is set if it has ended before its start was announced.
+	missed bool
 }
 
 // observation is what this process has seen of an alert.
@@ -102,7 +104,7 @@ func (t *tracker) pending(now time.Time) []change {
 		case o.inherited || o.last.Sub(o.first) < groupWait:
 			delete(t.observed, key)
 		default:
-			missed = append(missed, change{alert: o.alert, ended: o.last})
+			missed = append(missed, change{alert: o.alert, ended: o.last, missed: true})
 		}
 	}
 	slices.SortFunc(missed, compareChanges)
