@@ -21,6 +21,7 @@ func (n *node) localStatus() api.LocalStatus {
 	out.FallbackMessages = n.fallback.Len()
 	if p := n.readiness.Check(); p != nil {
 		out.NotReady = &api.NotReady{Reason: string(p.Reason), Detail: p.Detail}
+		out.FallbackReady = n.usesFallback() && n.checkFallbackReady() == nil
 	}
 	return out
 }

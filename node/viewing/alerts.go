@@ -128,7 +128,7 @@ func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 		case spare < 0 && slices.ContainsFunc(shards, hasLiveLeader):
 			a.Critical, a.Action = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one. "+startAdvice
 		case spare < 0:
-			a.Critical, a.Action = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx). "+startAdvice
+			a.Critical, a.Action = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx) unless they may use a fallback queue. "+startAdvice
 		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return !slices.Contains(alive, s.Leader) }):
 			a.Action = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which. " + startAdvice
 		case leaving[name]:

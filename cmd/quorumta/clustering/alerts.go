@@ -41,6 +41,14 @@ func printVerdict(w io.Writer, status *api.Status) {
 	fmt.Fprint(w, "\n\n")
 }
 
+// describeNoQuorum says what happens to mail while no shard has a leader.
+func describeNoQuorum(status *api.Status) string {
+	if status.UsesFallback() {
+		return "only the fallback queue accepts and delivers mail"
+	}
+	return "no mail is being accepted or delivered"
+}
+
 // printProblems prints each problem with its last reply and its advice, under a heading for its severity.
 func printProblems(w io.Writer, problems []api.Alert) {
 	printed := map[string]int{}

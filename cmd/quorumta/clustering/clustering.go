@@ -117,10 +117,13 @@ func printStatus(s console.Streams, status *api.Status) error {
 		return nil
 	}
 	advice := "start the nodes that are down"
+	if status.Starting {
+		advice = "it has just started, so try again, and then start the nodes that are down"
+	}
 	if slices.ContainsFunc(status.Nodes, func(n api.Node) bool { return len(n.StoppedShards) > 0 }) {
 		advice = "some replicas have stopped. Start any node that is down, with its old data; if the shards still have no leader, see \"Disaster recovery\" in docs/backup.md"
 	}
-	return fmt.Errorf("%w: this node sees no leader for any shard, so no mail is being accepted or delivered; %s", api.ErrNoQuorum, advice)
+	return fmt.Errorf("%w: this node sees no leader for any shard, so %s; %s", api.ErrNoQuorum, describeNoQuorum(status), advice)
 }
 
 // formatCounts formats a shard's term, commit index, applied index and queue size, with "-" for those that are

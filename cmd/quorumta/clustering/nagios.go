@@ -65,7 +65,7 @@ func printCheck(w io.Writer, status *api.Status) (exit error) {
 	line := fmt.Sprintf("OK - no alerts, %d of %d nodes up", up, len(status.Nodes))
 	switch {
 	case len(leaderlessShards(status.Shards)) == len(status.Shards):
-		line = "CRITICAL - no quorum: no mail is being accepted or delivered"
+		line = "CRITICAL - no quorum: " + describeNoQuorum(status)
 		exit = checkCritical
 	case count[alert.Critical] > 0:
 		line = "CRITICAL - " + problemTitle(alerts[0])

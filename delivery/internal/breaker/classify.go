@@ -166,11 +166,15 @@ func inTransaction(kind event.ErrorKind) bool {
 // maxQuotedBytes limits the result of Quote.
 const maxQuotedBytes = 200
 
+// maskedLogin matches what remains of a login name that is an address.
+var maskedLogin = regexp.MustCompile(`login as @:? `)
+
 // Quote formats a reply for a metric label: on one line, in printable ASCII and without mail addresses.
 func Quote(r mail.Reply) string {
 	line := r.Text
 	if r.Code != 0 {
 		line = strings.ReplaceAll(providers.Normalize(r), "<@>: ", "")
+		line = maskedLogin.ReplaceAllString(line, "")
 	}
 	return strings.Map(func(c rune) rune {
 		if c < ' ' || c > '~' {

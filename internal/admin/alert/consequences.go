@@ -34,7 +34,9 @@ func (r *round) foldConsequences(measured, before []api.Alert, outageAt time.Tim
 		}
 		switch {
 		case atHop:
-			a.Notice = r.now.Sub(outageAt) < aftermath && r.now.Sub(a.Since.Time) < aftermathDelay
+			calm := r.now.Sub(outageAt)
+			mayBeLeftOver := calm < quietPeriod || (calm < aftermath && mailflow.ReplyCodes(a.Reply) == "")
+			a.Notice = mayBeLeftOver && r.now.Sub(a.Since.Time) < aftermathDelay
 		case a.Name == nextHopCheckFails:
 			a.Notice = slices.ContainsFunc(before, func(b api.Alert) bool { return explainsCheck(b, *a) })
 		default:

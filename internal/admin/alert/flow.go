@@ -89,7 +89,8 @@ func flowAlert(in *mailflow.Incident) api.Alert {
 	case in.Failure.Queued:
 		a.Action = cmp.Or(api.AdviceFor(in.Failure.Error), "Fix the cause that the reply names. The mail stays queued; after the repair, quorumta queue retry --all sends it at once.")
 	default:
-		a.Action = "This mail bounces. To keep further mail queued, run quorumta site suspend. Fix the cause that the reply names, then run quorumta queue resend --failed."
+		a.Action = "This mail bounces. Fix the cause that the reply names, then run quorumta queue resend --failed --app NAME for each affected application. " +
+			"Meanwhile, quorumta site suspend --application NAME keeps an application's mail queued."
 	}
 	a.Impact = strings.ToUpper(a.Subject[:1]) + a.Subject[1:] + " " + state
 	details := []string{fmt.Sprintf("%d of the last %d", in.Failed, in.Total)}

@@ -62,7 +62,8 @@ const (
 
 // Watcher maintains the list of problems. Except for Run and Evaluate, its methods are safe for concurrent use.
 type Watcher struct {
-	o Options
+	o       Options
+	created time.Time
 	// watched is set if somebody has asked for the list since the last fetch.
 	watched atomic.Bool
 	// deadLetterCount is the number of dead letters that the leaders report, and deadLetters the last scan, or nil.
@@ -115,7 +116,7 @@ func New(o Options) *Watcher {
 		o.DeadLetters = func(context.Context) ([]DeadLetter, error) { return nil, nil }
 	}
 	w := &Watcher{
-		o: o, cursors: map[string]cursors{},
+		o: o, created: time.Now(), cursors: map[string]cursors{},
 		evaluator: evaluator{node: o.Node, readings: map[string][]reading{}, increasedAt: map[string]time.Time{}},
 		retainer:  retainer{node: o.Node},
 	}
@@ -188,6 +189,7 @@ func (w *Watcher) FillStatus(s *api.Status) {
 	for i, a := range s.Problems {
 		s.Problems[i].Severity = Severity(a)
 	}
+	s.Starting = time.Since(w.created) < evalInterval
 	s.ProblemsUnknown = !w.report.Ready || w.partial
 }
 

@@ -18,6 +18,8 @@ type LocalStatus struct {
 	NotReady *NotReady `json:"not_ready,omitempty"`
 	// FallbackMessages counts the messages in the member's fallback queue.
 	FallbackMessages int `json:"fallback_messages,omitempty"`
+	// FallbackReady means that the member is not ready, but accepts mail into its fallback queue.
+	FallbackReady bool `json:"fallback_ready,omitempty"`
 }
 
 // NotReady describes why a member's /readyz fails.

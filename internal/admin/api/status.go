@@ -16,6 +16,8 @@ type Status struct {
 	Problems []Alert `json:"problems,omitempty"`
 	// ProblemsUnknown means that the responding node lacks the problems of a running node.
 	ProblemsUnknown bool `json:"problems_unknown,omitempty"`
+	// Starting means that the responding node may not have reached the others yet.
+	Starting bool `json:"starting,omitempty"`
 	// Restored counts the messages from a backup that await release, in the shards that the responding node has.
 	Restored uint64 `json:"restored,omitempty"`
 	// Configurations lists the retained pushed configurations, newest last.

@@ -15,7 +15,12 @@ func (s *Status) Verdict() string {
 	if s == nil {
 		return "Mail status is unknown: the cluster is not responding"
 	}
-	if outage := s.clusterOutage(); outage != "" {
+	switch outage := s.clusterOutage(); {
+	case outage != "" && s.Starting:
+		return "Mail status is unknown: this node has just started"
+	case outage != "" && s.UsesFallback():
+		return "The cluster accepts mail only through its fallback queue" + s.downNodesClause()
+	case outage != "":
 		return outage
 	}
 	for _, a := range s.Problems {
@@ -32,6 +37,11 @@ func (s *Status) Verdict() string {
 		return "Mail status is unknown: this node lacks the reports of other nodes"
 	}
 	return Flowing
+}
+
+// UsesFallback reports whether a node that rejects other mail accepts that of some clients into its fallback queue.
+func (s *Status) UsesFallback() bool {
+	return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.FallbackReady && n.NotReady.RejectsMail() })
 }
 
 // clusterOutage says how the state of the nodes and shards stops mail, or returns "" if it does not.

@@ -63,7 +63,12 @@ func TestOverviewHeadlineReportsMailFlow(t *testing.T) {
 	for i := range full.Nodes {
 		full.Nodes[i].NotReady = &api.NotReady{Reason: "disk_full", Detail: "the disks are full"}
 	}
+	fallback := &api.Status{Nodes: []api.Node{{Name: "n1", Alive: true}, {Name: "n2"}}}
+	fallback.Nodes[0].NotReady = &api.NotReady{Reason: "no_quorum"}
+	fallback.Nodes[0].FallbackReady = true
 	for want, s := range map[string]*api.Status{
+		"The cluster accepts mail only through its fallback queue: n2 is down":        fallback,
+		"Mail status is unknown: this node has just started":                          {Starting: true},
 		"The cluster is not accepting new mail: the disks are full":                   full,
 		"The cluster is not accepting new mail: it cannot replicate to a second zone": singleReplica,
 		"Mail is flowing.": cluster("", ""), "The cluster is not accepting mail: n2 and n3 are down": headless, "Mail in shard 2 is delayed: n2 is down": one,
