@@ -15,7 +15,7 @@ import (
 	"quorumta/bench/trial"
 )
 
-// The terms of the bound in docs/operations.md, "Disk usage".
+// The terms of the bound in docs/retention.md, "Disk usage".
 const (
 	megabyte       = 1_000_000
 	defaultLogKeep = 1000 * megabyte

@@ -16,7 +16,7 @@ type Pair struct {
 // Admin configures the endpoints for commands and monitoring.
 type Admin struct {
 	Socket  string `yaml:"socket" default:"/run/quorumta/admin.sock" path:"output" doc:"Unix socket through which ~quorumta~ commands reach the node, created with mode 0660. The path is limited to 107 bytes"`
-	Listen  string `yaml:"listen" type:"host:port" show:"shown" doc:"TCP address of the admin API, for [remote administration](operations.md#access-control) with a client certificate or token"`
+	Listen  string `yaml:"listen" type:"host:port" show:"shown" doc:"TCP address of the admin API, for [remote administration](access-control.md#access-control) with a client certificate or token"`
 	Metrics string `yaml:"metrics" type:"host:port" show:"shown" doc:"Address that serves ~/metrics~, ~/healthz~, ~/readyz~ and ~/caughtupz~ over plain HTTP"`
 	Queue   string `yaml:"queue" path:"output" doc:"Unix socket that lets every local user list the queue with [~mailq~](sendmail.md#queue-commands)"`
 }
@@ -24,12 +24,12 @@ type Admin struct {
 // Retention configures retention times and the reserve of free disk space.
 type Retention struct {
 	History     Duration `yaml:"history" apply:"reload" default:"7d" preview:"irrelevant" doc:"How long the delivery history of a message is retained after it leaves the queue"`
-	Content     Duration `yaml:"content" apply:"reload" preview:"irrelevant" default:"0s" doc:"How long the content of a message is retained after it leaves the queue, so that it can be [resent](operations.md#resend-a-message). It cannot exceed ~keep.history~"`
-	Undelivered Duration `yaml:"undelivered" apply:"reload" unset:"~7d~, or ~keep.history~ if that is shorter; ~0s~ if ~keep.content~ is set to ~0s~" preview:"irrelevant" doc:"How long a failed message is retained as a [dead letter](operations.md#dead-letters) after its bounce has failed too. ~0s~ also stops retaining failed mail while its bounce is queued. It cannot exceed ~keep.history~"`
-	Failed      Duration `yaml:"failed" apply:"reload" default:"0s" preview:"irrelevant" doc:"How long all [failed mail](operations.md#failed-mail) of your own clients is retained for resending, even if its sender was notified. ~quorumta init~ sets ~7d~. It cannot exceed ~keep.history~"`
-	Subjects    string   `yaml:"subjects" type:"condition" unset:"always" apply:"reload" preview:"irrelevant" doc:"Selects the mail whose [subject is recorded](operations.md#keep-subjects-out-of-the-history). It must be true for every recipient. Variables: ~client~, ~sender~, ~rcpt~, ~message~, ~header~"`
-	Refused     Duration `yaml:"refused" apply:"reload" default:"7d" preview:"irrelevant" doc:"How long each node retains its [record of rejected mail](operations.md#rejected-mail), up to 90 MB. ~0s~ disables the record"`
-	Audit       Duration `yaml:"audit" default:"400d" apply:"reload" min:"1h" preview:"irrelevant" doc:"How long records of the [audit log](operations.md#audit-log) are retained. A [reduction](operations.md#change-retention) takes effect after a day" hint:"the audit log cannot be turned off"`
+	Content     Duration `yaml:"content" apply:"reload" preview:"irrelevant" default:"0s" doc:"How long the content of a message is retained after it leaves the queue, so that it can be [resent](queue.md#resend-a-message). It cannot exceed ~keep.history~"`
+	Undelivered Duration `yaml:"undelivered" apply:"reload" unset:"~7d~, or ~keep.history~ if that is shorter; ~0s~ if ~keep.content~ is set to ~0s~" preview:"irrelevant" doc:"How long a failed message is retained as a [dead letter](queue.md#dead-letters) after its bounce has failed too. ~0s~ also stops retaining failed mail while its bounce is queued. It cannot exceed ~keep.history~"`
+	Failed      Duration `yaml:"failed" apply:"reload" default:"0s" preview:"irrelevant" doc:"How long all [failed mail](queue.md#failed-mail) of your own clients is retained for resending, even if its sender was notified. ~quorumta init~ sets ~7d~. It cannot exceed ~keep.history~"`
+	Subjects    string   `yaml:"subjects" type:"condition" unset:"always" apply:"reload" preview:"irrelevant" doc:"Selects the mail whose [subject is recorded](retention.md#keep-subjects-out-of-the-history). It must be true for every recipient. Variables: ~client~, ~sender~, ~rcpt~, ~message~, ~header~"`
+	Refused     Duration `yaml:"refused" apply:"reload" default:"7d" preview:"irrelevant" doc:"How long each node retains its [record of rejected mail](queue.md#rejected-mail), up to 90 MB. ~0s~ disables the record"`
+	Audit       Duration `yaml:"audit" default:"400d" apply:"reload" min:"1h" preview:"irrelevant" doc:"How long records of the [audit log](access-control.md#audit-log) are retained. A [reduction](retention.md#change-retention) takes effect after a day" hint:"the audit log cannot be turned off"`
 	AuditSize   Size     `yaml:"audit_size" default:"64MB" apply:"reload" min:"64KB" preview:"irrelevant" doc:"Maximum size of each class of audit records. A record takes about 300 bytes. Above it, the class's oldest records are deleted and an alert is raised" hint:"for example: audit_size: 64MB"`
 	FreeDisk    Size     `yaml:"free_disk" default:"5GB" doc:"Minimum free disk space. On a file system smaller than 100 GB, the default is 5% of its size, but at least 500 MB. If a majority of a shard's replicas have less, the shard defers new mail. See [Data and disk](configuration.md#data-and-disk)"`
 }

@@ -18,7 +18,7 @@ type Rule struct {
 	HeadersRemove []string          `yaml:"headers_remove" type:"list of names" show:"shown" preview:"evaluated" doc:"Headers to remove: a name, a prefix such as ~X-*~, or a regular expression such as ~\"/^Received:.*inside/\"~"`
 	Redirect      string            `yaml:"redirect" type:"template" show:"result" preview:"evaluated" doc:"Addresses that receive the message instead of the recipient. Allowed only in ~policy.content~"`
 	Copy          string            `yaml:"copy" type:"template" show:"result" preview:"evaluated" doc:"Addresses that receive a blind copy of the message. Allowed only in ~policy.content~"`
-	Journal       string            `yaml:"journal" type:"template" show:"result" preview:"evaluated" doc:"Archive addresses that receive a [journal report](providers.md#journaling) for the message"`
+	Journal       string            `yaml:"journal" type:"template" show:"result" preview:"evaluated" doc:"Archive addresses that receive a [journal report](policy.md#journaling) for the message"`
 	Application   string            `yaml:"application" type:"template" show:"result" preview:"evaluated" doc:"Name of the [application](policy.md#applications) that the message belongs to. The first name assigned applies, and an empty result assigns none. Names are stored from format version 11"`
 	DryRun        bool              `yaml:"dry_run" preview:"evaluated" doc:"Logs what the rule would do without applying it"`
 	OnError       string            `yaml:"on_error" choices:"defer skip" default:"defer" zero:"unset" preview:"evaluated" doc:"Action if the condition cannot be evaluated: ~defer~ replies 451, and ~skip~ continues with the next rule"`

@@ -21,7 +21,7 @@ type Web struct {
 	Logins      []string   `yaml:"logins" type:"list of names" show:"shown" doc:"Authentication backends from ~logins~ that check web UI passwords"`
 	OpenID      *WebOpenID `yaml:"openid" doc:"Enables single sign-on with OpenID Connect. See [Logging in](web-ui.md#logging-in)"`
 	Roles       WebRoles   `yaml:"roles"`
-	Teams       []WebTeam  `yaml:"teams" doc:"Users and groups that have a role only for the mail of some applications. See [Limit access to applications](operations.md#limit-access-to-applications)"`
+	Teams       []WebTeam  `yaml:"teams" doc:"Users and groups that have a role only for the mail of some applications. See [Limit access to applications](access-control.md#limit-access-to-applications)"`
 }
 
 // WebOpenID configures web UI login through an OpenID Connect provider.
