@@ -40,10 +40,10 @@ func TestFeaturesNameTests(t *testing.T) {
 			}
 		}
 		cells := strings.Split(line, "|")
-		if len(cells) < 6 || strings.HasPrefix(strings.TrimSpace(cells[2]), "-") || strings.TrimSpace(cells[2]) == "priority" {
+		if len(cells) < 5 || strings.HasPrefix(strings.TrimSpace(cells[2]), "---") || strings.TrimSpace(cells[2]) == "state" {
 			continue
 		}
-		row, state := strings.TrimSpace(cells[1]), strings.TrimSpace(cells[3])
+		row, state := strings.TrimSpace(cells[1]), strings.TrimSpace(cells[2])
 		if state != "–" && len(names) == 0 {
 			t.Errorf("docs/internals/features.md:%d: %s has the state %q but names no test", n+1, row, state)
 		}
