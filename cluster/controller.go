@@ -7,6 +7,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
+	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/rpc"
 )
 
@@ -93,7 +94,7 @@ func (n *Node) newController() *controller.Controller {
 		Sight: n.observe(),
 		Ask: func(ctx context.Context, leader string, o controller.Command) error {
 			if n.Map().Restricted(leader) { // a command can contain secrets
-				return fmt.Errorf("the witness %s is still handing over the control group%.0w", leader, ErrNotLeader)
+				return errmark.With(fmt.Errorf("the witness %s is still handing over the control group", leader), ErrNotLeader)
 			}
 			_, err := methodCommand.Call(ctx, n.Call, leader, o)
 			return err

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"quorumta/cluster/disk"
 	"quorumta/cluster/group"
 	"quorumta/cluster/store"
+	"quorumta/internal/system/errmark"
 )
 
 // newDiskWatch creates the monitor for the latency and free space of this node's disk.
@@ -96,9 +98,9 @@ func (n *Node) Accepting(shard ShardID) error {
 	case s.Retiring:
 		return fmt.Errorf("shard %d: %w", shard, ErrShardRetiring)
 	case n.failure() != nil || n.Waiting() != nil:
-		return fmt.Errorf("%w%.0w", cmp.Or(n.failure(), n.Waiting(), ErrStarting), ErrNotLeader)
+		return errmark.With(cmp.Or(n.failure(), n.Waiting(), ErrStarting), ErrNotLeader)
 	case n.disk.Slow() && n.Leader(shard) == n.o.Name: // other shards need not wait for this disk
-		return fmt.Errorf("this node's disk is too slow to accept mail for the shard%.0w", ErrNotLeader)
+		return errmark.With(errors.New("this node's disk is too slow to accept mail for the shard"), ErrNotLeader)
 	}
 	if err := cmp.Or(n.checkLeaderReachable(shard), n.checkSecondZone(shard)); err != nil || n.o.FreeDisk == 0 {
 		return err
@@ -172,12 +174,12 @@ func (n *Node) checkLeaderReachable(shard ShardID) error {
 	if leader := n.Leader(shard); leader != n.o.Name {
 		// A replica that has just started suspects its leader late or not at all, so silence counts too.
 		if !n.isResponsive(leader) || (open && (r.LeaderFailed() || (r.Silent(time.Second) && n.peers.Overdue(leader)))) {
-			return fmt.Errorf("the shard has no reachable leader%.0w", ErrNotLeader)
+			return errmark.With(errors.New("the shard has no reachable leader"), ErrNotLeader)
 		}
 		return nil
 	}
 	if !open || !r.MayPropose() {
-		return fmt.Errorf("this node leads the shard, but is still taking over or has lost contact with a quorum%.0w", ErrNotLeader)
+		return errmark.With(errors.New("this node leads the shard, but is still taking over or has lost contact with a quorum"), ErrNotLeader)
 	}
 	return nil
 }

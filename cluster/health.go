@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"go.opentelemetry.io/otel/metric"
+
+	"quorumta/internal/system/errmark"
 )
 
 // health records whether the node has failed, and why.
@@ -54,7 +56,7 @@ func (n *Node) shutDown(err error) {
 // failure returns an error wrapping ErrStopped once fatal or shutDown has been called, and nil before.
 func (n *Node) failure() error {
 	if err := n.health.failed.Load(); err != nil {
-		return fmt.Errorf("this node has stopped: %w%.0w", *err, ErrStopped)
+		return errmark.With(fmt.Errorf("this node has stopped: %w", *err), ErrStopped)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/rpc"
 )
 
@@ -42,7 +43,7 @@ func (n *Node) Keep(ctx context.Context, x Item, content []byte, before uint64, 
 // at any time after the caller has read the map. MapChanged then announces the newer version.
 func (n *Node) Content(ctx context.Context, x Item) (content []byte, err error) {
 	if x.Unreadable() { // MapChanged announces the item again once it is readable
-		return nil, fmt.Errorf("cannot fetch %s version %d: %w%.0w", x.Name, x.Number, &encryption.MissingKeyError{ID: x.Key}, ErrNoContent)
+		return nil, errmark.With(fmt.Errorf("cannot fetch %s version %d: %w", x.Name, x.Number, &encryption.MissingKeyError{ID: x.Key}), ErrNoContent)
 	}
 	err = n.fetchItem(x, func(from string) (err error) {
 		content, err = methodContent.Call(ctx, n.Call, from, x.Number)
@@ -101,9 +102,9 @@ func (n *Node) fetchItem(x Item, fetch func(from string) error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, ErrVersionConflict):
-		err = fmt.Errorf("%w%.0w", ErrVersionConflict, ErrNoContent)
+		err = errmark.With(ErrVersionConflict, ErrNoContent)
 	case errors.Is(own, encryption.ErrNoKey):
-		err = fmt.Errorf("%w%.0w", own, ErrNoContent)
+		err = errmark.With(own, ErrNoContent)
 	case !errors.Is(err, ErrNoContent):
 		err = errors.Join(ErrNoContent, err)
 	}

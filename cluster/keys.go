@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"quorumta/cluster/controller"
 	"quorumta/cluster/survey"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 )
 
 // KeySource supplies a full node's encryption keys. Its methods must not block, and are called concurrently.
@@ -27,7 +29,7 @@ type retainingKeySource interface {
 }
 
 // errAwaitingKey keeps a new cluster from storing its first mail unencrypted.
-var errAwaitingKey = fmt.Errorf("waiting until every full node has the same encryption key; quorumta cluster status shows the keys%.0w", encryption.ErrNoKey)
+var errAwaitingKey = errmark.With(errors.New("waiting until every full node has the same encryption key; quorumta cluster status shows the keys"), encryption.ErrNoKey)
 
 // activeKeys implements encryption.Keys with a node's ring and its cluster map.
 type activeKeys struct{ node *Node }
@@ -89,7 +91,7 @@ func (n *Node) checkKeys(c *mapSnapshot) error {
 	}
 	ring := n.ring()
 	if ring == nil && ((c.Encrypted() && n.wantsKeys()) || n.awaitsKey(c)) {
-		return fmt.Errorf("no encryption key is loaded: %w%.0w", n.o.Keys.Err(), encryption.ErrNoKey)
+		return errmark.With(fmt.Errorf("no encryption key is loaded: %w", n.o.Keys.Err()), encryption.ErrNoKey)
 	}
 	for _, id := range c.neededKeys {
 		if _, err := ring.Key(id); err != nil {

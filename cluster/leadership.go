@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/lead"
+	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/rpc"
 )
 
@@ -68,7 +69,7 @@ func leadershipStatus(r *replica) lead.Group {
 func (n *Node) Transfer(ctx context.Context, shard ShardID, to string) error {
 	leader := n.Leader(shard)
 	if leader == "" {
-		return fmt.Errorf("cannot transfer the leadership of shard %d: the shard has no leader%.0w", shard, ErrNotLeader)
+		return errmark.With(fmt.Errorf("cannot transfer the leadership of shard %d: the shard has no leader", shard), ErrNotLeader)
 	}
 	if leader == to {
 		return nil

@@ -3,12 +3,12 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/group"
 	"quorumta/cluster/wire"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 )
 
 // ShardID identifies a shard. IDs range from 1 to 4095 and are never reused. ID 0 is the control group, which
@@ -84,7 +84,7 @@ var (
 	// ErrDiskFull means that too few of the shard's replicas have the minimum free space.
 	ErrDiskFull = errors.New("the disk is full on too many of the shard's nodes; free some disk space")
 	// ErrShardRetiring means that the shard accepts no new mail and will be deleted. It wraps ErrNotLeader.
-	ErrShardRetiring = fmt.Errorf("the shard accepts no new mail because it is being emptied for removal%.0w", ErrNotLeader)
+	ErrShardRetiring = errmark.With(errors.New("the shard accepts no new mail because it is being emptied for removal"), ErrNotLeader)
 )
 
 // remoteErrors lists the errors that still match with errors.Is after a handler on another node has returned

@@ -25,6 +25,7 @@ import (
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/rpc"
 )
 
@@ -323,10 +324,10 @@ func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []b
 		return nil, err
 	}
 	if err := n.failure(); err != nil {
-		return nil, fmt.Errorf("%w%.0w", err, ErrNotLeader)
+		return nil, errmark.With(err, ErrNotLeader)
 	}
 	if s, ok := n.clusterMap.Current().Shard(shard); ok && s.Sealed != 0 {
-		return nil, fmt.Errorf("shard %d has been emptied and removed%.0w", shard, ErrNotLeader)
+		return nil, errmark.With(fmt.Errorf("shard %d has been emptied and removed", shard), ErrNotLeader)
 	}
 	if above := trace.SpanContextFromContext(ctx); !above.IsValid() || above.IsRemote() {
 		return g.Propose(ctx, term, data) // no local parent span, as for a batch: a new span would be an orphan

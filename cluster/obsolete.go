@@ -12,6 +12,7 @@ import (
 	"quorumta/cluster/group"
 	"quorumta/cluster/identity"
 	"quorumta/cluster/peers"
+	"quorumta/internal/system/errmark"
 )
 
 // ErrObsolete is returned by Run when the node learns that its data directory must not be used again, and by
@@ -56,7 +57,7 @@ func (n *Node) obsoleteError(o identity.Obsolescence) error {
 	default:
 		text = fmt.Sprintf("a newer version has marked %s as obsolete (%s). %s", dir, o.Cause, rejoin)
 	}
-	return fmt.Errorf("%w: %s%.0w", kind, text, ErrObsolete)
+	return errmark.With(fmt.Errorf("%w: %s", kind, text), ErrObsolete)
 }
 
 // checkMap compares a map from another node with this node's history, and stops this node if the map shows that

@@ -15,6 +15,7 @@ import (
 	"quorumta/cluster/replicas"
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/errmark"
 )
 
 // replica is this node's open replica of a shard.
@@ -104,7 +105,7 @@ func (n *local) addReplica(spec group.Options, sealed uint64) error {
 }
 
 // asDiverged returns an error with the text of why that matches group.ErrDiverged.
-func asDiverged(reason error) error { return fmt.Errorf("%w%.0w", reason, group.ErrDiverged) }
+func asDiverged(reason error) error { return errmark.With(reason, group.ErrDiverged) }
 
 // recordDisqualified durably records that a replica must not start again. One that has diverged keeps its data
 // for the operator, and one that was only rolled back is rebuilt.

@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/errmark"
 )
 
 // A member can be in two situations in which it has a quorum, but must not accept mail yet. If it needs no other
@@ -139,9 +140,9 @@ func (n *Node) checkCallers() error {
 	if !last.isRecent() {
 		return nil
 	}
-	return fmt.Errorf("an unknown node (%s) is calling %s as a member of its cluster, so this node may be starting a second cluster. "+
+	return errmark.With(fmt.Errorf("an unknown node (%s) is calling %s as a member of its cluster, so this node may be starting a second cluster. "+
 		"If that cluster is in use, stop this node, move its data directory aside, join with a token from quorumta cluster token, "+
-		"and run quorumta queue import on the old directory. Otherwise, stop the other node%.0w", last.address, n.o.Name, ErrStarting)
+		"and run quorumta queue import on the old directory. Otherwise, stop the other node", last.address, n.o.Name), ErrStarting)
 }
 
 // queryUnknownSeeds checks the maps of the configured members that this node's map lacks, if this node is the

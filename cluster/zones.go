@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -10,11 +11,12 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/cluster/survey"
+	"quorumta/internal/system/errmark"
 )
 
 // ErrOneZone means that new mail must be stored in two zones, but no replica in another zone is keeping up
 // with the leader. It wraps ErrNotLeader.
-var ErrOneZone = fmt.Errorf("new mail must be stored in two zones, but no replica in another zone is up to date%.0w", ErrNotLeader)
+var ErrOneZone = errmark.With(errors.New("new mail must be stored in two zones, but no replica in another zone is up to date"), ErrNotLeader)
 
 // AcrossZones reports whether new mail is acknowledged only after replicas in two zones have stored it.
 func (n *Node) AcrossZones() bool { return n.o.AcrossZones }

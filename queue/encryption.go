@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 	"quorumta/mail"
 	"quorumta/queue/content"
 	"quorumta/queue/event"
@@ -62,7 +63,7 @@ func (q *Queue) contentKey(a *event.Accepted) (*encryption.Key, error) {
 	key, err := q.o.Keys.Ring().Key(a.Encryption.Key)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("cannot decrypt message %s on node %s: %w%.0w", a.ID, q.self.Node, err, ErrRefused)
+		return nil, errmark.With(fmt.Errorf("cannot decrypt message %s on node %s: %w", a.ID, q.self.Node, err), ErrRefused)
 	case a.Concealed():
 		return nil, fmt.Errorf("cannot decrypt message %s: %w", a.ID, ErrDamaged)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/system/errmark"
 	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/clock"
@@ -222,7 +223,7 @@ func markUnknown(err error, unknown bool) error {
 	if err == nil || !unknown {
 		return err
 	}
-	return fmt.Errorf("%w%.0w", err, cluster.ErrUnknownOutcome)
+	return errmark.With(err, cluster.ErrUnknownOutcome)
 }
 
 // proposeUntilDefinite calls propose, with backoff, until it returns a definite result, operationTimeout

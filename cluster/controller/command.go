@@ -9,6 +9,7 @@ import (
 
 	"quorumta/cluster/control"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 )
 
 // Values of Command.Act. They may change only with the cluster's format version.
@@ -145,7 +146,7 @@ func (c *Controller) Submit(ctx context.Context, o Command) error {
 			}
 			last = err
 			if unknown != nil {
-				last = fmt.Errorf("%w%.0w", err, unknown)
+				last = errmark.With(err, unknown)
 			}
 			if !c.o.Again(err) {
 				return last
@@ -157,7 +158,7 @@ func (c *Controller) Submit(ctx context.Context, o Command) error {
 		select {
 		case <-time.After(commandRetryDelay):
 		case <-ctx.Done():
-			return fmt.Errorf("cannot change the cluster's membership or settings: the control group has no quorum; a majority of its members must be running (last error: %w)%.0w", last, c.o.NotLeader)
+			return errmark.With(fmt.Errorf("cannot change the cluster's membership or settings: the control group has no quorum; a majority of its members must be running (last error: %w)", last), c.o.NotLeader)
 		}
 	}
 }

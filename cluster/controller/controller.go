@@ -7,12 +7,14 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
 
 	"quorumta/cluster/control"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 )
 
 const (
@@ -104,7 +106,7 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 	for {
 		term, ok := c.o.Group.Term()
 		if !ok {
-			return fmt.Errorf("cannot change the cluster's membership or settings: this node is not the leader of the control group%.0w", c.o.NotLeader)
+			return errmark.With(errors.New("cannot change the cluster's membership or settings: this node is not the leader of the control group"), c.o.NotLeader)
 		}
 		m := c.o.Group.Map()
 		first := c.o.First()

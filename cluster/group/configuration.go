@@ -10,6 +10,7 @@ import (
 
 	"quorumta/cluster/group/fold"
 	"quorumta/cluster/group/journal"
+	"quorumta/internal/system/errmark"
 )
 
 // splitVoters separates voters from non-voters.
@@ -136,14 +137,14 @@ func (g *Group) reconfigure(ctx context.Context, next func([]raft.Server) ([]raf
 	}
 	servers, base, settled := g.Configuration()
 	if !settled {
-		return fmt.Errorf("another change to the replicas of shard %d is in progress%.0w", g.o.Shard, ErrNotLeader)
+		return errmark.With(fmt.Errorf("another change to the replicas of shard %d is in progress", g.o.Shard), ErrNotLeader)
 	}
 	target, err := next(slices.Clone(servers))
 	if err != nil || slices.Equal(target, servers) {
 		return err
 	}
 	if !r.change.begin(r, target) {
-		return fmt.Errorf("another change to the replicas of shard %d is in progress%.0w", g.o.Shard, ErrNotLeader)
+		return errmark.With(fmt.Errorf("another change to the replicas of shard %d is in progress", g.o.Shard), ErrNotLeader)
 	}
 	g.o.Log.Info("changing the shard's configuration", "shard", g.o.Shard, "from", formatServers(servers), "to", formatServers(target))
 	_, err = r.awaitThen(ctx, func() { r.change.end(r) }, func() raft.Future { return make(r.raft, base) })

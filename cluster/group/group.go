@@ -22,6 +22,7 @@ import (
 	"quorumta/cluster/group/patience"
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/errmark"
 )
 
 const (
@@ -277,7 +278,7 @@ func (g *Group) replica() (*replica, error) {
 	case g.stopped != nil:
 		return nil, fmt.Errorf("%w: %w", ErrStopped, g.stopped)
 	case g.current == nil:
-		return nil, fmt.Errorf("this node's replica of the shard is not running%.0w", ErrNotLeader)
+		return nil, errmark.With(errors.New("this node's replica of the shard is not running"), ErrNotLeader)
 	}
 	return g.current, nil
 }

@@ -35,7 +35,7 @@ type Machine interface {
 // Errors returned by the methods of Group.
 var (
 	// ErrNotLeader means that nothing was proposed. Retry at the leader, or use another shard. Errors
-	// with another cause wrap it with %.0w, which keeps the match for errors.Is but omits its text.
+	// with another cause add it with errmark.With, which keeps the match for errors.Is but omits its text.
 	ErrNotLeader = errors.New("the node is not the leader of the shard")
 	// ErrUnknownOutcome means that the entry may or may not commit. Query the same shard until the outcome is
 	// known (PROTOCOL 19).

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/fold"
+	"quorumta/internal/system/errmark"
 )
 
 // enqueueTimeout limits how long a proposal waits for Raft's main loop.
@@ -25,7 +26,7 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 	release := func() {}
 	if n := int64(len(data)); n >= largeEntry {
 		if err := g.inFlight.Acquire(ctx, n); err != nil {
-			return nil, fmt.Errorf("too many writes are waiting to be committed: %w%.0w", err, ErrNotLeader)
+			return nil, errmark.With(fmt.Errorf("too many writes are waiting to be committed: %w", err), ErrNotLeader)
 		}
 		release = func() { g.inFlight.Release(n) }
 	}

@@ -2,13 +2,14 @@ package group
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/patience"
+	"quorumta/internal/system/errmark"
 )
 
 // MaxHeartbeatTimeout is the longest heartbeat timeout that a leader requests by default.
@@ -108,7 +109,7 @@ func (f follower) Term() (uint64, error) {
 	// A closing replica must not promise anything for its successor, which has already started with other
 	// timeouts.
 	if now, err := f.g.replica(); err != nil || now != f.replica {
-		return 0, fmt.Errorf("this node's replica of the shard is shutting down%.0w", ErrNotLeader)
+		return 0, errmark.With(errors.New("this node's replica of the shard is shutting down"), ErrNotLeader)
 	}
 	return f.raft.CurrentTerm(), nil
 }

@@ -2,13 +2,14 @@ package transport
 
 import (
 	"errors"
-	"fmt"
 	"math"
 	"net"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"quorumta/internal/system/errmark"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 
 var (
 	errPipelineEnded = errors.New("an earlier attempt to replicate log entries failed")
-	errLowLatency    = fmt.Errorf("pipelined replication is no longer needed because the latency to the follower is now low%.0w", net.ErrClosed) // wraps net.ErrClosed so that it is logged as routine
+	errLowLatency    = errmark.With(errors.New("pipelined replication is no longer needed because the latency to the follower is now low"), net.ErrClosed) // wraps net.ErrClosed so that it is logged as routine
 )
 
 // pipeline sends appends to a distant follower without waiting for earlier responses. The follower processes

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"quorumta/cluster/control"
+	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/rpc"
 )
 
@@ -315,9 +316,9 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 		if errors.As(err, &e) && e.Meta().Get(rejectionHeader) != "" && p.o.Refused != nil {
 			p.o.Refused(e.Meta().Get(rejectionHeader))
 		}
-		return nil, fmt.Errorf("%w: %w%.0w", ErrForeign, err, ErrUnreachable)
+		return nil, errmark.With(fmt.Errorf("%w: %w", ErrForeign, err), ErrUnreachable)
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		return nil, fmt.Errorf("%w (%w)%.0w", ErrNoMethod, err, ErrUnreachable)
+		return nil, errmark.With(fmt.Errorf("%w (%w)", ErrNoMethod, err), ErrUnreachable)
 	}
 	return nil, fmt.Errorf("%w: the %q request to %s failed: %w", ErrUnreachable, method, node, err)
 }
@@ -328,7 +329,7 @@ func (e *rpcEndpoint) callLocal(ctx context.Context, method string, request []by
 	h := e.handlers[method]
 	e.mu.Unlock()
 	if h == nil {
-		return nil, fmt.Errorf("%w (method %q)%.0w", ErrNoMethod, method, ErrUnreachable)
+		return nil, errmark.With(fmt.Errorf("%w (method %q)", ErrNoMethod, method), ErrUnreachable)
 	}
 	self := caller{name: nameOf(e.port.o.Self), id: e.port.o.Self}
 	resp, err := h(context.WithValue(ctx, callerKey{}, self), self.name, request)

@@ -12,6 +12,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/audit"
+	"quorumta/internal/system/errmark"
 	"quorumta/mail"
 )
 
@@ -75,7 +76,7 @@ func (s *Server) storeRevocation(ctx context.Context, r revocation, by string) e
 			return asPreconditionError(err)
 		}
 		if err := s.syncMap(ctx); err != nil {
-			return fmt.Errorf("%w%.0w", err, cluster.ErrUnknownOutcome)
+			return errmark.With(err, cluster.ErrUnknownOutcome)
 		}
 		// Keep cannot tell a concurrent update by the same administrator from a retry, so check the result.
 		if at, blocked := s.WebRevocation(r.Name); !at.Before(r.At) && blocked != r.Allowed {

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 	"quorumta/queue"
 	"quorumta/queue/clock"
 	"quorumta/queue/content"
@@ -211,15 +212,15 @@ func (q *Queue) checkUsable() error {
 // reserve counts a new message against the limits. The errors are those of Ready.
 func (q *Queue) reserve(size int64) error {
 	if err := q.checkUsable(); err != nil {
-		return fmt.Errorf("the fallback queue is unavailable: %w%.0w", err, queue.ErrUnavailable)
+		return errmark.With(fmt.Errorf("the fallback queue is unavailable: %w", err), queue.ErrUnavailable)
 	}
 	if usage, err := q.o.FS.GetDiskUsage(q.o.Data); err == nil && usage.AvailBytes < q.o.MinFreeBytes+uint64(size) {
-		return fmt.Errorf("the disk has no space for the fallback queue%.0w", queue.ErrDiskFull)
+		return errmark.With(errors.New("the disk has no space for the fallback queue"), queue.ErrDiskFull)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.reserved >= maxMessages || q.reservedBytes+size >= maxBytes {
-		return fmt.Errorf("the fallback queue is full%.0w", queue.ErrDiskFull)
+		return errmark.With(errors.New("the fallback queue is full"), queue.ErrDiskFull)
 	}
 	q.reserved++
 	q.reservedBytes += size

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -128,7 +129,7 @@ func (u *Upload) store(s queue.Submission) (mail.MessageID, error) {
 	if err := u.writeFile(f, s); err != nil {
 		q.unreserve(u.size)
 		if errors.Is(err, syscall.ENOSPC) {
-			err = fmt.Errorf("%w%.0w", err, queue.ErrDiskFull)
+			err = errmark.With(err, queue.ErrDiskFull)
 		}
 		return "", fmt.Errorf("cannot write to the fallback queue: %w", errors.Join(err, removeDurably(f.fs, f.path)))
 	}

@@ -3,7 +3,6 @@ package counting
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"quorumta/cluster/counters"
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/rpc"
 	"quorumta/smtp/rates"
 )
@@ -139,7 +139,7 @@ func (s Shared) resetCounts(ctx context.Context, rate, key string) (*api.Done, e
 		}
 	}
 	if err = errors.Join(err, unconfirmed); err != nil {
-		err = fmt.Errorf("%w%.0w", err, cluster.ErrUnknownOutcome)
+		err = errmark.With(err, cluster.ErrUnknownOutcome)
 	}
 	return done, err
 }

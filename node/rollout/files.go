@@ -14,6 +14,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/rpc"
 )
 
@@ -59,7 +60,7 @@ func (r *Rollout) fetchFiles(ctx context.Context, id string) error {
 	}
 	err := r.files.Fetch(ctx, id, peers)
 	if errors.Is(err, fileset.ErrIncomplete) {
-		return fmt.Errorf("%w%.0w", err, cluster.ErrNoContent)
+		return errmark.With(err, cluster.ErrNoContent)
 	}
 	return err
 }

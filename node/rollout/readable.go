@@ -6,6 +6,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 )
 
 // checkReadable returns an error if the digests in h are still encrypted. A full node that lacks their key gets them
@@ -13,7 +14,7 @@ import (
 func (r *Rollout) checkReadable(h *history) error {
 	for _, x := range []cluster.Item{h.newest, h.trial.item, r.o.Node.Map().Newest(outdatedItem)} {
 		if x.Unreadable() && !r.restricted() {
-			return fmt.Errorf("cannot read the stored configurations: %w%.0w", &encryption.MissingKeyError{ID: x.Key}, cluster.ErrNoContent)
+			return errmark.With(fmt.Errorf("cannot read the stored configurations: %w", &encryption.MissingKeyError{ID: x.Key}), cluster.ErrNoContent)
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/errmark"
 	"quorumta/internal/system/tracing"
 	"quorumta/mail"
 	"quorumta/queue/batch"
@@ -398,7 +399,7 @@ func (u *Upload) commit(s Submission) error {
 // finalError returns the error for a message that no shard accepted.
 func (u *Upload) finalError(err error) error {
 	if errors.Is(err, errAbandoned) {
-		return fmt.Errorf("the submission was aborted because its commit could not be confirmed%.0w", ErrCommitUnknown)
+		return errmark.With(errors.New("the submission was aborted because its commit could not be confirmed"), ErrCommitUnknown)
 	}
 	if _, now := u.intake.o.Place(nil); now != nil {
 		return now

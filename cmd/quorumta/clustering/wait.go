@@ -10,6 +10,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/system/errmark"
 )
 
 type waitCmd struct {
@@ -65,7 +66,7 @@ func (c *waitCmd) Run(ctx context.Context, s console.Streams) error {
 		select {
 		case <-time.After(waitInterval):
 		case <-ctx.Done():
-			return fmt.Errorf("stopped waiting: %s%.0w", reason, api.ErrNoQuorum)
+			return errmark.With(fmt.Errorf("stopped waiting: %s", reason), api.ErrNoQuorum)
 		}
 	}
 }

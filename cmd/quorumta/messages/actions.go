@@ -10,6 +10,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/errmark"
 	"quorumta/mail"
 )
 
@@ -104,7 +105,7 @@ func (c *actionArgs) run(s console.Streams, name string, send request) error {
 // withID returns err with the message ID in front, instead of at the start or end, where a node may have put it.
 func withID(id mail.MessageID, err error) error {
 	text := strings.TrimSuffix(strings.TrimPrefix(err.Error(), string(id)+": "), ": "+string(id))
-	return fmt.Errorf("%s: %s%.0w", id, text, err)
+	return errmark.With(fmt.Errorf("%s: %s", id, text), err)
 }
 
 // formatResult returns the text output of a queue command. A dry run starts with the messages that would change.

@@ -10,6 +10,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/errmark"
 	"quorumta/mail"
 )
 
@@ -57,7 +58,7 @@ func (c *deliveryCmd) Run(ctx context.Context, s console.Streams) error {
 		Address: c.Address, Sender: c.Sender, Client: c.Client, Login: c.Login, Listener: c.Listener, Application: c.App, Send: c.Send, By: console.Whoami(),
 	})
 	if errors.Is(err, api.ErrUnreachable) {
-		return fmt.Errorf("%w%.0w", err, api.ErrNoQuorum)
+		return errmark.With(err, api.ErrNoQuorum)
 	}
 	if err != nil {
 		return err

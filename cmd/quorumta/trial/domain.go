@@ -10,6 +10,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/system/errmark"
 )
 
 // domainCmd implements "quorumta test domain". It needs a running node, because only the nodes know their
@@ -32,7 +33,7 @@ func (c *domainCmd) Run(ctx context.Context, s console.Streams) error {
 	}, func(r *api.DomainReport) error { return printDomainReport(s.Out, r) })
 	switch {
 	case errors.Is(err, api.ErrUnreachable):
-		return fmt.Errorf("%w%.0w", err, api.ErrNoQuorum)
+		return errmark.With(err, api.ErrNoQuorum)
 	case err != nil:
 		return err
 	case report.Errors > 0:

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"connectrpc.com/connect"
+
+	"quorumta/internal/system/errmark"
 )
 
 // AuditRequest queries the audit log.
@@ -131,7 +133,7 @@ func (c *Client) FollowAudit(ctx context.Context, q AuditFollowRequest) (*AuditF
 	if slices.Contains(permanent, connect.CodeOf(err)) && (connect.IsWireError(err) || connect.CodeOf(err) == connect.CodeUnimplemented) {
 		return nil, explainError(err)
 	}
-	return nil, fmt.Errorf("%w%.0w", explainError(err), ErrTransient)
+	return nil, errmark.With(explainError(err), ErrTransient)
 }
 
 // WebLogin describes a login to the web UI, or a logout, for the audit log.

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+
+	"quorumta/internal/system/errmark"
 )
 
 // Client calls the admin API of a running node.
@@ -240,7 +242,7 @@ func call[Q, A any](ctx context.Context, c *Client, p Procedure[Q, A], q *Q) (*A
 func (c *Client) call(ctx context.Context, method string, q any) (rawResponse, error) {
 	a, err := procedureClient(c, method).CallUnary(ctx, connect.NewRequest(&q))
 	if err != nil && ctx.Err() != nil && !connect.IsWireError(err) {
-		return nil, fmt.Errorf("stopped waiting for the node (%w); any requested change may or may not have been applied%.0w", ctx.Err(), ErrOutcomeUnknown)
+		return nil, errmark.With(fmt.Errorf("stopped waiting for the node (%w); any requested change may or may not have been applied", ctx.Err()), ErrOutcomeUnknown)
 	}
 	if err != nil {
 		return nil, withResult(explainError(err), err)
@@ -276,18 +278,18 @@ func explainError(err error) error {
 	if !errors.As(err, &remote) {
 		return err
 	}
-	const interrupted = "the node closed the connection (%s); it may have stopped, and any requested change may or may not have been applied%.0w"
+	const interrupted = "the node closed the connection (%s); it may have stopped, and any requested change may or may not have been applied"
 	var op *net.OpError
 	closed := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
 	switch {
 	case remote.Meta().Get(OutcomeHeader) == OutcomeUnknown:
-		return fmt.Errorf("%s%.0w%.0w", remote.Message(), ErrOutcomeUnknown, ErrNoQuorum)
+		return errmark.With(errmark.With(errors.New(remote.Message()), ErrOutcomeUnknown), ErrNoQuorum)
 	case errors.Is(err, io.ErrUnexpectedEOF), closed && errors.As(err, &op) && op.Net == "unix":
-		return fmt.Errorf(interrupted, remote.Message(), ErrOutcomeUnknown)
+		return errmark.With(fmt.Errorf(interrupted, remote.Message()), ErrOutcomeUnknown)
 	case closed:
-		return fmt.Errorf(interrupted+"; if it is still running, your certificate does not grant access, so ask a cluster administrator for a new one", remote.Message(), ErrOutcomeUnknown)
+		return errmark.With(fmt.Errorf(interrupted+"; if it is still running, your certificate does not grant access, so ask a cluster administrator for a new one", remote.Message()), ErrOutcomeUnknown)
 	case remote.Code() == connect.CodeNotFound:
-		return fmt.Errorf("%s%.0w", remote.Message(), ErrNotFound)
+		return errmark.With(errors.New(remote.Message()), ErrNotFound)
 	case remote.Code() == connect.CodeUnimplemented && !connect.IsWireError(err):
 		return fmt.Errorf("the node does not support this request (%s); upgrade it, or send the request to an upgraded node", remote.Message())
 	case remote.Code() != connect.CodeUnavailable:

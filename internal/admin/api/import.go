@@ -3,9 +3,9 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 	"quorumta/mail"
 )
 
@@ -57,7 +57,7 @@ var ErrPartRejected = errors.New("the part was rejected")
 func (c *Client) ImportPart(ctx context.Context, q ImportRequest) error {
 	done, err := call(ctx, c, ProcQueueImportPart, &q)
 	if err == nil && len(done.Left) > 0 {
-		return fmt.Errorf("%s%.0w", done.Left[0], ErrPartRejected)
+		return errmark.With(errors.New(done.Left[0]), ErrPartRejected)
 	}
 	return err
 }

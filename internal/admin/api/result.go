@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"quorumta/internal/system/errmark"
 	"quorumta/mail"
 )
 
@@ -118,7 +119,7 @@ func (d *Done) Notes() (lines []string) {
 func (d *Done) Err() error {
 	switch {
 	case d.Unknown:
-		return fmt.Errorf("for the rest, %w (%s)%.0w", ErrOutcomeUnknown, d.Error, ErrNoQuorum)
+		return errmark.With(fmt.Errorf("for the rest, %w (%s)", ErrOutcomeUnknown, d.Error), ErrNoQuorum)
 	case d.Error != "":
 		return fmt.Errorf("%w (%s)", ErrNoQuorum, d.Error)
 	}

@@ -29,6 +29,7 @@ import (
 	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/rows"
 	"quorumta/internal/fallback"
+	"quorumta/internal/system/errmark"
 )
 
 const (
@@ -79,7 +80,7 @@ func Open(path string) (*Dir, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel() // do not wait for the owner
 	if err := store.AwaitOwner(ctx, path, slog.New(slog.DiscardHandler)); err != nil {
-		return nil, fmt.Errorf("%w%.0w", err, ErrInUse)
+		return nil, errmark.With(err, ErrInUse)
 	}
 	d := &Dir{path: path, inWAL: map[uint16]span{}}
 	var logErr, stateErr error

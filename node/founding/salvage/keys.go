@@ -9,6 +9,7 @@ import (
 	"quorumta/cluster/store/backup"
 	"quorumta/internal/config"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/errmark"
 	"quorumta/node/internal/runas"
 )
 
@@ -23,7 +24,7 @@ func loadKeys(f *config.File, needed []encryption.KeyID, what string, ignoreMiss
 	if len(missing) == 0 || ignoreMissing {
 		return ring, nil
 	}
-	return nil, errors.Join(fmt.Errorf("nothing was changed, because %s needs encryption keys that this node lacks: %s. "+
-		"Provide them through encryption.key_file or encryption.key_command in %s. If they are lost, add --ignore-missing-keys; the mail that they encrypt cannot be delivered%.0w",
-		what, backup.ListKeys(missing), f.Path(), encryption.ErrNoKey), err)
+	return nil, errors.Join(errmark.With(fmt.Errorf("nothing was changed, because %s needs encryption keys that this node lacks: %s. "+
+		"Provide them through encryption.key_file or encryption.key_command in %s. If they are lost, add --ignore-missing-keys; the mail that they encrypt cannot be delivered",
+		what, backup.ListKeys(missing), f.Path()), encryption.ErrNoKey), err)
 }

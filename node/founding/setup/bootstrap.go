@@ -17,6 +17,7 @@ import (
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/config"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/internal/system/errmark"
 )
 
 // Bootstrap permits a node to bootstrap a new cluster at its next start, in the two situations in which
@@ -65,7 +66,7 @@ func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, err
 			err := fmt.Errorf("%s already belongs to a cluster: start the node with quorumta serve", f.Data)
 			if first, _ := ReadFirstStart(f.Data, f.Node); first.Cluster != "" && !first.Joining && id.Obsolete().Cause == "" {
 				if first.Absent = absent; len(absent) == 0 || first.checkAbsent() == nil {
-					err = fmt.Errorf("%w%.0w", err, ErrBootstrapped)
+					err = errmark.With(err, ErrBootstrapped)
 				}
 			}
 			return FirstStart{}, err
