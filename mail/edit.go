@@ -24,11 +24,12 @@ func (e HeaderEdit) Lines() []string {
 		lines = append(lines, "-"+e.Was)
 	}
 	for line := range strings.SplitSeq(strings.TrimSuffix(e.Put, "\r\n"), "\r\n") {
-		switch {
-		case line == "":
-		case line[0] == '\t' || line[0] == ' ':
+		if line == "" {
+			continue
+		}
+		if line[0] == '\t' || line[0] == ' ' {
 			lines[len(lines)-1] += " " + strings.TrimLeft(line, " \t")
-		default:
+		} else {
 			lines = append(lines, "+"+line)
 		}
 	}

@@ -88,8 +88,10 @@ func (n *node) prepareListeners(f *config.File, set *listenerSet) (*smtp.Listene
 	open := n.listenerOpener(set)
 	return n.smtp.PrepareListeners(n.smtpListeners(f, set), func(address string, closing []net.Listener) (net.Listener, error) {
 		l, err := open(address)
+		if err == nil || strings.HasPrefix(address, "/") {
+			return l, err
+		}
 		switch {
-		case err == nil || strings.HasPrefix(address, "/"):
 		case errors.Is(err, syscall.EADDRINUSE) && slices.ContainsFunc(closing, func(own net.Listener) bool { return hasSamePort(own.Addr().String(), address) }):
 			return sockets.ListenOver(address, closing)
 		case errors.Is(err, syscall.EACCES):

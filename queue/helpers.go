@@ -14,11 +14,12 @@ func (q *Queue) Helpers(shard uint16) (ready []string, missing bool) {
 		return nil, false
 	}
 	for _, n := range q.node.Nodes() {
-		switch {
-		case n.Witness || q.node.Map().Cordoned(n.Name) || !slices.Contains(holders, n.Name):
-		case !n.Alive || n.Draining || slices.Contains(n.Stopped, shard):
+		if n.Witness || q.node.Map().Cordoned(n.Name) || !slices.Contains(holders, n.Name) {
+			continue
+		}
+		if !n.Alive || n.Draining || slices.Contains(n.Stopped, shard) {
 			missing = true
-		default:
+		} else {
 			ready = append(ready, n.Name)
 		}
 	}

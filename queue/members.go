@@ -28,11 +28,12 @@ type members struct {
 func (m *members) Others() []string {
 	var alive, unresponsive []string
 	for _, n := range m.node.Nodes() {
-		switch {
-		case n.Name == m.node.Name():
-		case n.Alive:
+		if n.Name == m.node.Name() {
+			continue
+		}
+		if n.Alive {
 			alive = append(alive, n.Name)
-		default:
+		} else {
 			unresponsive = append(unresponsive, n.Name)
 		}
 	}

@@ -110,11 +110,12 @@ func (s Status) Behind(earlier Status, node string) string {
 func (s Status) Votes(node string) (votes, waits int) {
 	for _, shard := range s.Shards {
 		for _, r := range shard.Replicas {
-			switch {
-			case r.Node != node:
-			case r.Voter:
+			if r.Node != node {
+				continue
+			}
+			if r.Voter {
 				votes++
-			default:
+			} else {
 				waits++
 			}
 		}
@@ -170,11 +171,12 @@ func (d Digest) Differences() int {
 	for _, s := range d.Shards {
 		first := -1
 		for i, r := range s.Replicas {
-			switch {
-			case r.Error != "":
-			case first < 0:
+			if r.Error != "" {
+				continue
+			}
+			if first < 0 {
 				first = i
-			default:
+			} else {
 				f := s.Replicas[first]
 				if r.Applied != f.Applied || r.Chain != f.Chain || r.SHA256 != f.SHA256 {
 					n++

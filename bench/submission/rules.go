@@ -58,8 +58,10 @@ func (s *Site) writeTables() error {
 		for k, table := range shape.tables {
 			var b strings.Builder
 			for i := range entries {
+				if strings.HasPrefix(table, "nets") && i >= networks {
+					continue
+				}
 				switch {
-				case strings.HasPrefix(table, "nets") && i >= networks:
 				case strings.HasPrefix(table, "nets"):
 					fmt.Fprintf(&b, "198.%d.%d.0/24 REJECT\n", 18+k, i)
 				case strings.HasPrefix(table, "hosts") || i%2 == 0:

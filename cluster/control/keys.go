@@ -96,8 +96,10 @@ func (m Map) checkActivation(next encryption.KeyID, held map[string][]encryption
 		ids, alive := held[x.Name]
 		// A node whose only key is a wrong one must not be able to replace the right one.
 		lacks := slices.IndexFunc(m.Keys, func(k Key) bool { return k.State == KeyNeeded && !slices.Contains(ids, k.ID) })
+		if !alive && (x.Leaving || x.Incarnation == PlaceholderIncarnation) {
+			continue
+		}
 		switch {
-		case !alive && (x.Leaving || x.Incarnation == PlaceholderIncarnation):
 		case !alive:
 			obstacles = append(obstacles, x.Name+" is down")
 		case !slices.Contains(ids, next):

@@ -125,11 +125,12 @@ func (c *Counters) backOffMember(node string, err error) {
 	c.backoffs[node] = x
 	c.mu.Unlock()
 	c.refreshView()
-	switch {
-	case !shouldLog:
-	case old:
+	if !shouldLog {
+		return
+	}
+	if old {
 		c.o.Log.Info("a member runs an older version; inbound rate limits are counted without it", "member", node)
-	default:
+	} else {
 		c.o.Log.Warn("a member is not responding; inbound rate limits are counted without it", "member", node, "error", err)
 	}
 }

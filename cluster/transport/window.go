@@ -44,8 +44,10 @@ func (w *sendWindows) recordReply(peer raft.ServerID, bytes int, latency, limit 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	window, narrow := w.peers[peer]
+	if latency > limit && bytes <= minWindow { // too little data to be the cause of the delay
+		return
+	}
 	switch {
-	case latency > limit && bytes <= minWindow: // too little data to be the cause of the delay
 	case latency > limit:
 		w.shrinkLocked(peer, int(float64(bytes)*limit.Seconds()/latency.Seconds()))
 	case narrow && bytes > window/2:

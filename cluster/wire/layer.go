@@ -63,13 +63,14 @@ func (p *Port) Open(shard uint16, lost func(peer string)) *Layer {
 // addInbound hands an accepted connection to Accept or AcceptAppends, according to its hello.
 func (l *Layer) addInbound(conn net.Conn, underlying *memberConn, h hello) {
 	s := l.track(&stream{Conn: conn, conn: underlying, layer: l, peer: h.From, inbound: true})
-	switch {
-	case s == nil:
-	case h.Appends:
+	if s == nil {
+		return
+	}
+	if h.Appends {
 		s.framed = true
 		s.Beats(false)
 		l.appends.put(s)
-	default:
+	} else {
 		l.conns.put(s)
 	}
 }

@@ -61,8 +61,10 @@ var (
 // CheckSecurity returns an error if Over forbids sending the credentials on a connection that is encrypted and verified
 // as given.
 func (l *Login) CheckSecurity(encrypted, verified bool) error {
+	if l.Over == OverClear {
+		return nil
+	}
 	switch {
-	case l.Over == OverClear:
 	case !encrypted:
 		return l.withRemedy(errCleartext)
 	case l.Over != OverTLS && !verified:

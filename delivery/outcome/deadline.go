@@ -15,8 +15,10 @@ import (
 // section 4.1). In return mode, it expires the recipient once the deadline has passed.
 func (a *Attempt) applyDeliverBy(v *Verdict, now time.Time) {
 	by := a.Message.Accepted.Envelope.DeliverBy
+	if by.IsZero() {
+		return
+	}
 	switch {
-	case by.IsZero():
 	case by.Passed(now) && by.Return:
 		v.Expired = true
 		v.Overdue = true

@@ -101,8 +101,10 @@ func (s *Site) RecordSuccess() {
 		s.failures = 0
 		s.reached = true
 	}
+	if s.limit >= s.maxConcurrencyLocked() || now.Before(s.growAfter) {
+		return
+	}
 	switch {
-	case s.limit >= s.maxConcurrencyLocked() || now.Before(s.growAfter):
 	case s.rejectedAtConns == 0 || s.limit+1 < s.rejectedAtConns:
 		s.limit++
 	case !now.Before(s.retryLimitAt):

@@ -77,8 +77,10 @@ func (t *transcriber) reply(code int, lines []string) {
 
 // failure records the error that ends the session. Protocol and SASL errors can quote the server.
 func (t *transcriber) failure(e *transport.Error) {
+	if e.Err == nil || !t.Active() {
+		return
+	}
 	switch {
-	case e.Err == nil || !t.Active():
 	case errors.Is(e.Err, io.EOF):
 		t.Add(transcript.Note, "the server closed the connection")
 	case e.Timeout():

@@ -254,25 +254,26 @@ func (ls *List) Application(a mail.Application, now time.Time) (key string) {
 
 // Mail returns the key of a suspension of the sender, login or recipient domain, or "" if there is none.
 func (ls *List) Mail(sender mail.Address, login, domain string, now time.Time) (key string) {
-	o := ls.current.Load()
-	if o == nil {
+	current := ls.current.Load()
+	if current == nil {
 		return ""
 	}
 	if login != "" {
-		if name := ls.suspendedLogin(o, login, now); name != "" {
+		if name := ls.suspendedLogin(current, login, now); name != "" {
 			return Key(OfLogin, name)
 		}
 	}
 	switch {
-	case o.suspends(OfDomain, domain, now):
-		key = Key(OfDomain, domain)
+	case current.suspends(OfDomain, domain, now):
+		return Key(OfDomain, domain)
 	case sender.Domain == "":
-	case o.suspends(OfSender, sender.String(), now):
-		key = Key(OfSender, sender.String())
-	case o.suspends(OfSender, sender.Domain, now):
-		key = Key(OfSender, sender.Domain)
+		return ""
+	case current.suspends(OfSender, sender.String(), now):
+		return Key(OfSender, sender.String())
+	case current.suspends(OfSender, sender.Domain, now):
+		return Key(OfSender, sender.Domain)
 	}
-	return key
+	return ""
 }
 
 // suspendedLogin returns the name under which login is suspended, checking its equivalent names too, or "".

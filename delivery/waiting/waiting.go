@@ -97,8 +97,10 @@ func (l *List) Add(c Cause, x Example, tried bool, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	known := l.causes[c]
+	if known == nil && len(l.causes) >= maxCauses {
+		return
+	}
 	switch {
-	case known == nil && len(l.causes) >= maxCauses:
 	case known == nil:
 		l.causes[c] = &cause{Example: x, next: now.Add(firstCheckDelay)}
 		l.notify()

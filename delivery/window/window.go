@@ -157,8 +157,11 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 		return false
 	}
 	start = w.acquireWorkerLocked(dq)
-	if !start && (dq.queue.len() >= w.limits.Jobs/4 || w.waiting >= w.limits.Jobs) && !w.makeSpaceLocked(j) {
-		return false
+	if !start {
+		full := dq.queue.len() >= w.limits.Jobs/4 || w.waiting >= w.limits.Jobs
+		if full && !w.makeSpaceLocked(j) {
+			return false
+		}
 	}
 	if w.waiting >= maxPlans {
 		j.Plan = nil

@@ -241,7 +241,7 @@ func (c *conversation) record(step *delegation.Step) bool {
 			c.markHelped(c.helper.Node, v.Recipient)
 		}
 	}
-	c.dueAt(a.Record(verdicts))
+	c.recordDueTime(a.Record(verdicts))
 	return true
 }
 
@@ -311,7 +311,7 @@ func (c *conversation) expand(expansions []delegation.Expansion) bool {
 	for _, e := range expansions {
 		c.markHelped(c.helper.Node, e.Recipient)
 	}
-	c.dueAt(c.leader.Now())
+	c.recordDueTime(c.leader.Now())
 	return true
 }
 

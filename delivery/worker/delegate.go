@@ -126,7 +126,7 @@ func (p *Pool) runDelegated(j *window.Job) {
 // run asks the helpers until all recipients have an outcome, and otherwise records the best of their failures.
 func (d *delegatedJob) run() {
 	if !d.describeRoute() {
-		d.dueAt(d.leader.Now().Add(time.Second))
+		d.recordDueTime(d.leader.Now().Add(time.Second))
 		return
 	}
 	helpers, missing := d.o.Queue.Helpers(d.leader.Shard())
@@ -190,7 +190,7 @@ func (d *delegatedJob) tryHelper(helper string) bool {
 			d.o.Window.Park(d.job.Key, nil, d.job.Deadline)
 			return false
 		case jobInterrupted:
-			d.dueAt(d.leader.Now().Add(time.Second))
+			d.recordDueTime(d.leader.Now().Add(time.Second))
 			return false
 		}
 		if len(d.untriedBy(helper)) == len(untried) {
@@ -224,8 +224,8 @@ func (d *delegatedJob) isWanted() bool {
 	return len(d.o.Suspensions.Unsuspended(d.m, d.open)) == len(d.open)
 }
 
-// dueAt records that a recipient is due at t, unless that is zero.
-func (d *delegatedJob) dueAt(t time.Time) {
+// recordDueTime records that a recipient is due at t, keeping the earliest such time. It ignores the zero time.
+func (d *delegatedJob) recordDueTime(t time.Time) {
 	if !t.IsZero() && (d.again.IsZero() || t.Before(d.again)) {
 		d.again = t
 	}
@@ -257,7 +257,7 @@ func (d *delegatedJob) recordFailures() {
 	for _, n := range d.open {
 		failures := d.failures[n]
 		if len(failures) == 0 { // the delegation ends below, so the next attempt is a local one
-			d.dueAt(now)
+			d.recordDueTime(now)
 			continue
 		}
 		alone := len(failures) == 1 && d.unreachable
@@ -274,7 +274,7 @@ func (d *delegatedJob) recordFailures() {
 		d.o.Delegation.Causes.FailedEverywhere(d.ticket.Failure)
 	}
 	for record, verdicts := range chosen {
-		d.dueAt((*record)(verdicts))
+		d.recordDueTime((*record)(verdicts))
 	}
 }
 

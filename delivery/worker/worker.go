@@ -469,9 +469,10 @@ func (w *worker) updateSiteHealth(x *transaction) {
 	if !isLocalError(err) {
 		w.destQueue.Site.SetBroken(atFault && w.sentOnConn == 0)
 	}
-	switch {
-	case err == nil && w.conn == nil: // tryOtherAddress disconnected and reached no other host
-	case err == nil:
+	if err == nil && w.conn == nil { // tryOtherAddress disconnected and reached no other host
+		return
+	}
+	if err == nil {
 		if x.result.AnyDelivered() {
 			w.sentOnConn++
 			w.destQueue.Site.RecordSuccess()
@@ -479,7 +480,7 @@ func (w *worker) updateSiteHealth(x *transaction) {
 		if w.conn.Closed() || w.sentOnConn >= w.destQueue.Site.MaxMessages(cmp.Or(w.conn.Peer().Messages, w.o.Messages)) {
 			w.disconnect()
 		}
-	default:
+	} else {
 		w.disconnect()
 		if w.sentOnConn == 0 && atFault {
 			w.destQueue.Site.RecordConnectionFailure(x.failure)

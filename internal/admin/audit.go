@@ -162,11 +162,12 @@ func (s *Server) RecordDenial(ctx context.Context, user, command, target, role s
 // Audit adds a record to the audit log, if there is one. The request need not have come through this API. A read does
 // not wait for the other nodes.
 func (s *Server) Audit(ctx context.Context, a audit.Record) {
-	switch {
-	case s.records.Audit == nil:
-	case a.Class == audit.Read:
+	if s.records.Audit == nil {
+		return
+	}
+	if a.Class == audit.Read {
 		s.records.Audit.Submit(a)
-	default:
+	} else {
 		s.records.Audit.Add(ctx, a)
 	}
 }

@@ -60,8 +60,10 @@ func (s *Server) checkNewRecipients(ctx context.Context, id mail.MessageID, w qu
 func parseEdit(q *api.EditRequest) (w queue.EditRequest, err error) {
 	read := func(text string) mail.Address {
 		a, parseErr := mail.ParseAddress(text)
+		if err != nil {
+			return a
+		}
 		switch {
-		case err != nil:
 		case parseErr != nil:
 			err = invalid("%q: %v", text, parseErr)
 		case a.IsNull():

@@ -51,11 +51,12 @@ func (s *Server) warnOfUnknownNames(ctx context.Context, request any, done *api.
 		}
 	}
 	for _, term := range applicationTerms(selection) {
-		switch {
-		case term.Not:
-		case s.scope(ctx).Has(term.Text):
+		if term.Not {
+			continue
+		}
+		if s.scope(ctx).Has(term.Text) {
 			check(term)
-		default: // the same whether or not the application exists
+		} else { // the same whether or not the application exists
 			done.Warn(term.Text + " is not one of the applications whose mail you may change")
 		}
 	}

@@ -43,11 +43,12 @@ func (f *follower) processDue(ctx context.Context) {
 		if l.refused {
 			refused++
 		}
-		switch {
-		case l.next.After(now):
-		case l.backoff == 0:
+		if l.next.After(now) {
+			continue
+		}
+		if l.backoff == 0 {
 			fresh = append(fresh, l)
-		default:
+		} else {
 			retries = append(retries, l)
 		}
 	}

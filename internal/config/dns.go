@@ -49,11 +49,12 @@ func (f *File) resolverWarnings() []string {
 	var loopback, remote []string
 	for _, s := range f.DNS.Servers {
 		server, err := ParseServer(s)
-		switch {
-		case err != nil:
-		case server.Addr().Unmap().IsLoopback():
+		if err != nil {
+			continue
+		}
+		if server.Addr().Unmap().IsLoopback() {
 			loopback = append(loopback, s)
-		default:
+		} else {
 			remote = append(remote, s)
 		}
 	}

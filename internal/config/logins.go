@@ -24,11 +24,12 @@ func (c *checker) checkListenerLogins(path string, l *Listener) {
 		known = append(known, login.Name)
 	}
 	for i, name := range l.Logins {
-		switch {
-		case slices.Contains(known, name):
-		case known == nil:
+		if slices.Contains(known, name) {
+			continue
+		}
+		if known == nil {
 			c.errorAt(path+".logins["+strconv.Itoa(i)+"]", "unknown authentication backend "+name, "define it in the top-level logins section")
-		default:
+		} else {
 			c.errorAt(path+".logins["+strconv.Itoa(i)+"]", "unknown authentication backend "+name, suggest(name, known))
 		}
 	}

@@ -174,8 +174,10 @@ func (l *Lists) recordResult(zone string, err error) {
 		l.failing[zone] = listFailures{count: times, until: l.now().Add(listBackoff)}
 	}
 	l.mu.Unlock()
+	if l.Log == nil || times < maxListFailures {
+		return
+	}
 	switch {
-	case l.Log == nil || times < maxListFailures:
 	case err == nil || isNegative(err):
 		l.Log.Info("DNSBL is responding again", "list", zone)
 	case times == maxListFailures:

@@ -32,12 +32,14 @@ const unknownPassword = "the client's password, which the changed authentication
 // authenticate prepares the login of m for the replay. It returns nil if the login works or there is none, and
 // otherwise the outcome for all recipients.
 func (s *side) authenticate(ctx context.Context, m *recorded) *smtp.ReplayedRecipient {
-	name, backends := m.Client.Login, s.backends[m.Client.Listener]
+	name := m.Client.Login
+	backends := s.backends[m.Client.Listener]
 	if name == "" || len(backends) == 0 {
 		return nil
 	}
 	if s.handled {
-		if m.login.origin = login.Origin(m.LoginOrigin()); m.login.origin == "" {
+		m.login.origin = login.Origin(m.LoginOrigin())
+		if m.login.origin == "" {
 			m.login.origin = s.inferOrigin(ctx, name, backends)
 		}
 	}
@@ -49,16 +51,20 @@ func (s *side) authenticate(ctx context.Context, m *recorded) *smtp.ReplayedReci
 	if s.handled {
 		m.login.password = password
 	}
+	removed := known && password == ""
+	changed := password != m.login.password
 	switch {
 	case err != nil:
 		return &smtp.ReplayedRecipient{Unknown: "the stored password, and backend " + source + " cannot look it up now"}
-	case known && password == "" && len(s.possibleBackends(ctx, name, backends)) == 0:
+	case removed && len(s.possibleBackends(ctx, name, backends)) == 0:
 		failed := &smtp.ReplayedRecipient{Decision: policy.Decision{Do: policy.Reject, Rule: "logins." + source}}
-		failed.Reply.Code, failed.Reply.Enhanced, failed.Reply.Text = 535, "5.7.8", "Authentication failed"
+		failed.Reply.Code = 535
+		failed.Reply.Enhanced = "5.7.8"
+		failed.Reply.Text = "Authentication failed"
 		return failed
-	case s.assumesNewPasswords && password != "" && password != m.login.password && !s.backendChanged(source):
+	case s.assumesNewPasswords && password != "" && changed && !s.backendChanged(source):
 		m.login.assumed = true
-	case known && password == "", password != m.login.password, !s.handled && s.backendChanged(source):
+	case removed, changed, !s.handled && s.backendChanged(source):
 		return &smtp.ReplayedRecipient{Unknown: unknownPassword}
 	}
 	s.config.Logins.Assume(name, m.login.origin)

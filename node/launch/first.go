@@ -44,8 +44,10 @@ func reap(child int) (status int, ended bool) {
 	for {
 		var s syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &s, syscall.WNOHANG, nil)
+		if err == syscall.EINTR {
+			continue
+		}
 		switch {
-		case err == syscall.EINTR:
 		case err != nil || pid <= 0:
 			return status, ended
 		case pid == child && s.Signaled():

@@ -23,14 +23,14 @@ func (r *Rollout) LoadedText(digest string) ([]byte, error) {
 }
 
 // TextForJoin returns the cluster-wide settings with which a joining node starts: the last known good version or,
-// if the files decide, what this node runs. It never has edits that have not been loaded.
+// if no stored version is in effect, this node's running configuration. Edits that have not been loaded are left out.
 func (r *Rollout) TextForJoin(ctx context.Context) ([]byte, error) {
 	h := r.history()
-	x := r.current(h)
-	if x.Number != 0 && h.onTrial() {
-		x = h.trial.item
+	version := r.current(h)
+	if version.Number != 0 && h.onTrial() { // the current version may still be rolled back
+		version = h.trial.item
 	}
-	return r.textOf(ctx, x)
+	return r.textOf(ctx, version)
 }
 
 // StoreForJoin stores the settings and files of a standalone node as a version, so that a joining node receives them.

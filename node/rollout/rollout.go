@@ -280,11 +280,12 @@ func (r *Rollout) recordFailure(number uint64, err error) {
 	repeated := r.failed != nil && err != nil && r.failed.Error() == err.Error()
 	r.failed = err
 	r.mu.Unlock()
-	switch {
-	case err == nil || repeated:
-	case r.restricted():
+	if err == nil || repeated {
+		return
+	}
+	if r.restricted() {
 		r.o.Log.Error("failed to remove the secrets from this witness's configuration file; retrying", "error", err)
-	default:
+	} else {
 		r.o.Log.Error("failed to apply the pushed configuration; keeping the current one and retrying", "number", number, "error", err)
 	}
 }

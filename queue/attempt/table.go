@@ -93,11 +93,12 @@ func (t *Table) MarkLost(k Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.open[k]
-	switch {
-	case e == nil:
-	case e.dots > 0:
+	if e == nil {
+		return
+	}
+	if e.dots > 0 {
 		e.lost = true
-	default:
+	} else {
 		delete(t.open, k)
 	}
 }

@@ -88,8 +88,10 @@ func (b *Store) commitWrite(ctx context.Context, o *localWrite) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	o.proposing = false
+	if b.own[o.Key] != o { // already applied, or superseded
+		return err
+	}
 	switch {
-	case b.own[o.Key] != o: // already applied, or superseded
 	case err == nil:
 		o.committedAt = b.o.Clock.Now()
 	case errors.Is(err, ErrFull):

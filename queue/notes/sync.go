@@ -266,8 +266,10 @@ func (b *Store) retryLocalWrites(ctx context.Context) {
 	for key, o := range b.own {
 		o.followClock(now)
 		newer, known := b.newestCommittedLocked(key)
+		if o.proposing {
+			continue
+		}
 		switch {
-		case o.proposing:
 		case o.Expired(now), known && newer.At.After(o.At), !o.committedAt.IsZero() && now.Sub(o.committedAt) > cleanupInterval:
 			b.dropLocalLocked(key)
 			b.signalChangeLocked()
@@ -315,8 +317,10 @@ func (b *Store) cleanUp(ctx context.Context) {
 		for _, stored := range s.entries {
 			n := s.timeline.Note(stored)
 			at, _ := ownerShard(shards, n.Key)
+			if len(expired)+len(misplaced) >= maxCleanupBatch {
+				continue
+			}
 			switch {
-			case len(expired)+len(misplaced) >= maxCleanupBatch:
 			case n.Expired(now):
 				if stored.Expired(s.timeline.Stamp(now)) { // the state checks this, by its timestamps
 					expired = append(expired, stored)

@@ -52,8 +52,10 @@ func (d Demand) Plus(other Demand) Demand {
 	}
 	ours := d.backlogs()
 	theirs := other.backlogs()
+	if len(theirs) == 0 {
+		return d
+	}
 	switch {
-	case len(theirs) == 0:
 	case len(ours) == 0 || other.BacklogPriority > d.BacklogPriority:
 		d.Backlogs = other.Backlogs
 		d.BacklogPriority = other.BacklogPriority

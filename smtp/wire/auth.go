@@ -111,12 +111,13 @@ func (c *Conn) authExternal(initial string) {
 		return
 	}
 	as, ok := c.readSASLResponse(initial, "")
-	switch {
-	case !ok:
-	case as != "" && !strings.EqualFold(as, login): // acting as another user is not supported
+	if !ok {
+		return
+	}
+	if as != "" && !strings.EqualFold(as, login) { // acting as another user is not supported
 		c.claimed = login
 		c.rejectLogin()
-	default:
+	} else {
 		c.login = login
 		c.replyStatus(235, 2, 7, 0, "Authentication successful")
 	}

@@ -37,8 +37,9 @@ func Shards(db *pebble.DB, f func(shard uint16) error) error {
 	return errors.Join(err, it.Close())
 }
 
-// Inline moves the state's values from the bulk files up to the given one into their rows,
-// and returns the bytes moved. If move is false, it fails with ErrInUse at the first live value.
+// Inline copies a shard's live values from the bulk files numbered up to file into their database rows, so that the
+// files can be deleted, and returns the bytes moved. If move is false, it only checks, and returns ErrInUse at the
+// first live value. Any other error is also passed to state.Fail.
 func (r *Rows) Inline(shard uint16, state State, file uint64, move bool) (int64, error) {
 	moved, err := r.inline(shard, state, file, move)
 	if err != nil && !errors.Is(err, ErrInUse) {

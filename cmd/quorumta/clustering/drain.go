@@ -79,8 +79,10 @@ func (c *drainCmd) earlierDrain(ctx context.Context, client *api.Client) (string
 		return "", err
 	}
 	i := slices.IndexFunc(status.Nodes, func(n api.Node) bool { return n.Name == c.Node })
+	if i < 0 { // the request reports this
+		return "", nil
+	}
 	switch {
-	case i < 0: // the request reports this
 	case status.Nodes[i].Alive && status.Nodes[i].Draining:
 		return nodeDraining, nil
 	case !status.Nodes[i].Alive && status.Control.Leader != "": // without a quorum, the queried node may be the isolated one

@@ -46,8 +46,10 @@ func (l *timeline) findHelper(ctx context.Context) string {
 	delegated := map[mail.MessageID]string{}
 	for line := range bytes.Lines(lines) {
 		var e api.Event
+		if json.Unmarshal(line, &e) != nil {
+			continue
+		}
 		switch {
-		case json.Unmarshal(line, &e) != nil:
 		case e.Helper != "":
 			delegated[e.ID] = e.Helper
 		case e.Event == "delivered" && e.Node == delegated[e.ID]:

@@ -158,8 +158,10 @@ func scanEntries(text string, yield func(at, line int, entry string) bool, repor
 		offset += len(line)
 		line = strings.TrimRight(line, "\r\n")
 		trimmed := strings.TrimLeft(line, " \t")
+		if trimmed == "" || trimmed[0] == '#' {
+			continue
+		}
 		switch {
-		case trimmed == "" || trimmed[0] == '#':
 		case trimmed == line:
 			if !end() {
 				return

@@ -103,8 +103,10 @@ func (d *Decision) Describe(kind string) string {
 	if d.Recipient != "" {
 		text += " to <" + d.Recipient + ">"
 	}
+	if d.After == nil {
+		return text
+	}
 	switch {
-	case d.After == nil:
 	case kind == "verdict" && d.After.Reply != "":
 		text += ": " + d.After.Reply
 	case kind == "sender":

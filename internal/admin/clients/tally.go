@@ -108,8 +108,10 @@ func (t *Tally) addSender(c *client, sender string) {
 	}
 	d.Messages++
 	key := mail.Fold(sender)
+	if d.senders == nil {
+		return
+	}
 	switch {
-	case d.senders == nil:
 	case d.senders[key] != nil:
 		d.senders[key].Messages++
 	case len(d.senders) < t.sendersPerDomain:

@@ -81,8 +81,10 @@ func get(n *yaml.Node, path []string) *yaml.Node {
 func set(mapping *yaml.Node, path []string, value *yaml.Node) {
 	old := yamledit.Value(mapping, path[0])
 	i := slices.Index(mapping.Content, old)
+	if old == nil && value == nil {
+		return
+	}
 	switch {
-	case old == nil && value == nil:
 	case old == nil:
 		at := min(2, len(mapping.Content)) // early, among the node-specific keys
 		mapping.Content = slices.Insert(mapping.Content, at, scalar(path[0]), &yaml.Node{})

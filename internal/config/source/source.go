@@ -325,11 +325,12 @@ func (r *reader) matchingFiles(n *yaml.Node, f *file) []string {
 func (r *reader) explainNoMatch(n *yaml.Node, dir string) {
 	dir = strings.NewReplacer(`\\`, `\`, `\`, "").Replace(dir)
 	_, err := os.ReadDir(dir)
-	switch {
-	case err == nil || strings.ContainsAny(dir, "*?["):
-	case errors.Is(err, os.ErrNotExist):
+	if err == nil || strings.ContainsAny(dir, "*?[") {
+		return
+	}
+	if errors.Is(err, os.ErrNotExist) {
 		r.tree.Warnings = append(r.tree.Warnings, fmt.Sprintf("%s: the include pattern %s matches no files because the directory %s does not exist", r.location(n), n.Value, dir))
-	default:
+	} else {
 		r.AddError(r.At(n), "cannot read the directory "+dir, errorWithoutPath(err))
 	}
 }

@@ -36,18 +36,25 @@ func (in *installation) planSettings() (err error) {
 	in.current = current
 	in.old, _ = config.Inspect(text, in.path, "") // nil if the file is invalid
 	in.after, _ = scope.Merge(own, in.Shared, in.Source)
+	if current.Settings == in.Shared.Settings {
+		in.keepFormatting(text)
+	}
+	in.next, err = config.Inspect(textfile.Decode(in.after), in.path, "")
+	return err
+}
+
+// keepFormatting makes the replacement a patched copy of the current file, whose decoded content is text, if that
+// yields the same configuration.
+func (in *installation) keepFormatting(text []byte) {
 	switch {
-	case current.Settings != in.Shared.Settings:
-	case current.Digest == in.Shared.Digest && (in.SettingsOnly || current.Files == ""):
+	case in.current.Digest == in.Shared.Digest && (in.SettingsOnly || in.current.Files == ""):
 		in.after = scope.WithSource(in.before, in.Source)
-	case scope.Source(text) != "" && in.old != nil && len(in.old.Files()) == 1: // keep the formatting
+	case scope.Source(text) != "" && in.old != nil && len(in.old.Files()) == 1:
 		patched := scope.WithSource([]byte(fileset.WithID(string(text), in.Shared.Files)), in.Source)
 		if shared, err := scope.Parse(patched); err == nil && shared.Digest == in.Shared.Digest {
 			in.after = patched
 		}
 	}
-	in.next, err = config.Inspect(textfile.Decode(in.after), in.path, "")
-	return err
 }
 
 // planNewID is planSettings for KeepEdits. text is the decoded file.

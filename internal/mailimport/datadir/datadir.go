@@ -75,7 +75,8 @@ func Is(path string) bool {
 // ErrInUse means that a node is running on the directory.
 var ErrInUse = errors.New("the data directory is in use")
 
-// Open opens a data directory. It fails if a node is using it, or if neither database can be read.
+// Open opens a data directory. It fails if a node is using it, or if neither database can be read and there is no
+// mail in the fallback queue.
 func Open(path string) (*Dir, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel() // do not wait for the owner
@@ -90,7 +91,13 @@ func Open(path string) (*Dir, error) {
 		return nil, errors.Join(logErr, stateErr)
 	}
 	d.report(errors.Join(logErr, stateErr))
-	files, err := rows.OpenFiles(vfs.Default, filepath.Join(path, "bulk"), cacheBytes, maxOpenFiles)
+	d.openRows()
+	return d, nil
+}
+
+// openRows sets d.rows from whatever is readable of the state database and the bulk files, and reports the rest.
+func (d *Dir) openRows() {
+	files, err := rows.OpenFiles(vfs.Default, filepath.Join(d.path, "bulk"), cacheBytes, maxOpenFiles)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) { // older versions have no bulk files
 			d.report(err)
@@ -99,7 +106,7 @@ func Open(path string) (*Dir, error) {
 	}
 	d.rows = &rows.Rows{DB: d.state, Files: files}
 	if d.state == nil {
-		return d, nil
+		return
 	}
 	// A state that has never been flushed has no tag yet, and cannot be given one here.
 	if r, err := rows.Open(d.state, files); err == nil {
@@ -107,7 +114,6 @@ func Open(path string) (*Dir, error) {
 	} else if !errors.Is(err, pebble.ErrReadOnly) {
 		d.report(err)
 	}
-	return d, nil
 }
 
 // openDatabase opens a database read-only. slot is the number of the mark that has its MANIFEST's length.

@@ -113,8 +113,10 @@ func (s *Shard) Entries(after uint64) iter.Seq[raft.Log] {
 		}
 		for index := max(all.first, after+1); index <= all.last; index++ {
 			entry, err := raftlog.ReadEntry(s.dir.log, s.dir.rows.Files, s.ID, index)
+			if errors.Is(err, raft.ErrLogNotFound) { // compacted, or in a damaged WAL, which has been reported
+				continue
+			}
 			switch {
-			case errors.Is(err, raft.ErrLogNotFound): // compacted, or in a damaged WAL, which has been reported
 			case err != nil:
 				s.Report(fmt.Errorf("cannot read log entry %d: %w", index, err))
 			case entry.Type == raft.LogCommand && len(entry.Data) > 0 && !yield(entry):

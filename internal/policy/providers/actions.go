@@ -111,8 +111,10 @@ func defaultScope(m Meaning) Scope {
 // other mail alone.
 func defaultAction(m Meaning, s Scope) Action {
 	for _, x := range Meanings {
+		if x.Name != m {
+			continue
+		}
 		switch {
-		case x.Name != m:
 		case !s.Narrow() || x.Scope.Narrow():
 			return x.Action
 		case x.Action.SparesOtherHosts():

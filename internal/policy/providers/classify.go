@@ -129,8 +129,10 @@ func (t *Table) findRow(from Source, r mail.Reply) *compiledRow {
 	for i := range t.rows {
 		c := &t.rows[i]
 		// At a host where we have no account, a quota is the recipient's.
+		if (c.Provider != "" && c.Provider != from.Provider) || (c.Meaning == Quota && !from.Relay) || c.match == missed {
+			continue
+		}
 		switch {
-		case c.Provider != "" && c.Provider != from.Provider, c.Meaning == Quota && !from.Relay, c.match == missed:
 		case !c.match.MatchString(line):
 			missed = c.match
 		case (c.also == nil || c.also.MatchString(line)) && (c.unless == nil || !c.unless.MatchString(line)):

@@ -163,8 +163,10 @@ func EncodingErrors(text []byte, comment string) []EncodingError {
 	number, more := 0, 0
 	for line := range bytes.Lines(text) {
 		number++
+		if comment != "" && bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte(comment)) {
+			continue
+		}
 		switch {
-		case comment != "" && bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte(comment)):
 		case len(errs) == maxErrors:
 			if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {
 				more++

@@ -45,8 +45,10 @@ func MergeGaps(gaps []Gap, month, now time.Time) []Gap {
 	var merged []Gap
 	for _, g := range gaps {
 		last := len(merged) - 1
+		if g.Until.Before(month) || !g.From.Before(month.AddDate(0, 1, 0)) {
+			continue
+		}
 		switch {
-		case g.Until.Before(month) || !g.From.Before(month.AddDate(0, 1, 0)):
 		case last < 0 || merged[last].Cause != g.Cause || merged[last].Until.Before(g.From):
 			merged = append(merged, g)
 		case merged[last].Until.Before(g.Until):

@@ -13,18 +13,19 @@ import (
 	"quorumta/node/internal/runas"
 )
 
-// loadKeys returns the node's encryption keys. Unless ignoreMissing is set, it fails if they lack any that the
-// data, which what names, needs.
-func loadKeys(f *config.File, needed []encryption.KeyID, what string, ignoreMissing bool) (*encryption.Ring, error) {
+// loadKeys returns the node's encryption keys. Unless ignoreMissing is set, it fails if a needed key is missing.
+// dataName describes the encrypted data in that error. A failure to load keys matters only if one is missing.
+func loadKeys(f *config.File, needed []encryption.KeyID, dataName string, ignoreMissing bool) (*encryption.Ring, error) {
 	if len(needed) == 0 {
 		return nil, nil
 	}
-	ring, err := runas.KeySource(f).Load(context.Background()) // a key command has its own timeout
+	ring, loadErr := runas.KeySource(f).Load(context.Background()) // a key command has its own timeout
 	missing := slices.DeleteFunc(slices.Clone(needed), func(id encryption.KeyID) bool { return slices.Contains(ring.IDs(), id) })
 	if len(missing) == 0 || ignoreMissing {
 		return ring, nil
 	}
-	return nil, errors.Join(errmark.With(fmt.Errorf("nothing was changed, because %s needs encryption keys that this node lacks: %s. "+
+	err := fmt.Errorf("nothing was changed, because %s needs encryption keys that this node lacks: %s. "+
 		"Provide them through encryption.key_file or encryption.key_command in %s. If they are lost, add --ignore-missing-keys; the mail that they encrypt cannot be delivered",
-		what, backup.ListKeys(missing), f.Path()), encryption.ErrNoKey), err)
+		dataName, backup.ListKeys(missing), f.Path())
+	return nil, errors.Join(errmark.With(err, encryption.ErrNoKey), loadErr)
 }

@@ -120,8 +120,10 @@ func (p *profiler) refusesDomain(listener string) bool {
 	}
 	for _, r := range p.File.Policy.RCPT {
 		canMatch, canFail := s.Condition(r.If)
+		if !canMatch || r.DryRun || r.Verdict == "rcpt.refusal" {
+			continue
+		}
 		switch {
-		case !canMatch || r.DryRun || r.Verdict == "rcpt.refusal":
 		case r.Verdict != "" || r.Do == "accept" || r.Do == "hold" || r.Do == "discard":
 			return false
 		case !canFail && (r.Do == "reject" || r.Do == "defer"):

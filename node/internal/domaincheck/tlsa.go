@@ -50,12 +50,14 @@ func (c *checker) checkTLSA(ctx context.Context, x *exchanger, mx mxRecords) {
 	c.add(passed(checkTLSA, "%s has no TLSA records, which are optional.", x.name))
 }
 
-// matchTLSA checks one chain against the records at owner. The existing records stay, as other servers may need them.
+// matchTLSA checks a certificate chain against the TLSA records at the DNS name owner. It may advise adding a record,
+// but never removing one, because other servers may need it.
 func (c *checker) matchTLSA(x *exchanger, policy dane.Policy, records []dns.TLSA, chain []*x509.Certificate, owner string) finding {
-	issued := c.acmeSettings(chain[0])
-	keyChange := c.keyChange(issued, chain[0])
+	acmeCert := c.acmeSettings(chain[0])
+	keyChangeAdvice := c.keyChange(acmeCert, chain[0])
+	_, err := policy.Verify(chain, time.Now())
 	var f finding
-	switch _, err := policy.Verify(chain, time.Now()); {
+	switch {
 	case policy.Kind != dane.Authenticate:
 		f = warning(checkTLSA, "None of the TLSA records of %s is usable for SMTP, so senders do not authenticate the host.", policy.Base).
 			advise("Add the records of all servers with this name at the same time.")
@@ -64,13 +66,13 @@ func (c *checker) matchTLSA(x *exchanger, policy dane.Policy, records []dns.TLSA
 		}
 	case err != nil:
 		f = failed(checkTLSA, "Senders that use DANE cannot deliver to %s: %v.", policy.Base, err)
-	case issued != nil && (keyChange != "" || !pinsKey(policy.Base, records, chain)):
-		f = warning(checkTLSA, "The TLSA records of %s match the ACME certificate %s, but may not match after its renewal, which can also change the issuer.", policy.Base, issued.Name)
+	case acmeCert != nil && (keyChangeAdvice != "" || !pinsKey(policy.Base, records, chain)):
+		f = warning(checkTLSA, "The TLSA records of %s match the ACME certificate %s, but may not match after its renewal, which can also change the issuer.", policy.Base, acmeCert.Name)
 	default:
 		return passed(checkTLSA, "The TLSA records of %s match our certificate.", policy.Base)
 	}
-	if keyChange != "" {
-		return f.advise(keyChange)
+	if keyChangeAdvice != "" {
+		return f.advise(keyChangeAdvice)
 	}
 	return f.advise("This record is for the certificate's key, and must change whenever the key does.").replace(nil, tlsaRecord(owner, chain[0]))
 }

@@ -53,10 +53,13 @@ func (c *checker) inherited(ctx context.Context, name string) (inheritance, erro
 	return find()
 }
 
-// findInheritance makes the lookups for inherited.
+// findInheritance looks up the alias and records that name gets from a DNS wildcard. The result is empty if no
+// wildcard covers the name.
 func (c *checker) findInheritance(ctx context.Context, name string) (h inheritance, err error) {
-	covered, err := wildcard.Covers(name, func(other string) (string, error) {
-		switch alias, err := c.resolver.LookupCNAME(ctx, other); {
+	// describe returns the records of a name as comparable text, and saves the target of a CNAME in h.
+	describe := func(other string) (string, error) {
+		alias, err := c.resolver.LookupCNAME(ctx, other)
+		switch {
 		case err == nil:
 			h.alias = alias.Name
 			return "CNAME " + alias.Name, nil
@@ -67,7 +70,8 @@ func (c *checker) findInheritance(ctx context.Context, name string) (h inheritan
 		}
 		records, err := c.lookUpAll(ctx, other)
 		return strings.Join(slices.Sorted(slices.Values(values(records))), "\n"), err
-	})
+	}
+	covered, err := wildcard.Covers(name, describe)
 	if !covered {
 		return inheritance{}, err
 	}

@@ -158,11 +158,12 @@ func stateOf(path string) State {
 // Absent returns the paths of the files that f, which has these needs, requires but this machine lacks.
 func Absent(f *config.File, needs []config.Need) (paths []string) {
 	for _, x := range List(f, needs) {
-		switch {
-		case x.versioned || !x.Required || x.State != Missing:
-		case x.NoMatch:
+		if x.versioned || !x.Required || x.State != Missing {
+			continue
+		}
+		if x.NoMatch {
 			paths = append(paths, missing.Resolve(filepath.Dir(f.Path()), x.Name))
-		default:
+		} else {
 			paths = append(paths, x.path)
 		}
 	}

@@ -48,11 +48,12 @@ func (s *Service) copySettings(f *config.File, section *yaml.Node) {
 		needsLocalFile := slices.ContainsFunc(f.Needs(), func(n config.Need) bool {
 			return !n.Pushed && strings.HasPrefix(n.Key+".", key+".")
 		})
-		switch {
-		case name == "listen":
-		case needsLocalFile, name == "url", name == "openid", name == "certificate" && !f.ACME.HasCertificate(value.Value):
+		if name == "listen" {
+			continue
+		}
+		if needsLocalFile || name == "url" || name == "openid" || (name == "certificate" && !f.ACME.HasCertificate(value.Value)) {
 			s.Omitted = append(s.Omitted, key)
-		default:
+		} else {
 			s.More[name] = toJSON(value)
 		}
 	}

@@ -76,11 +76,12 @@ func (f *Fields) Fixed64(n Number, v *uint64) {
 func (f *Fields) Time(n Number, v *time.Time) {
 	ms := uint64(min(max(v.UnixMilli(), 0), maxMillis))
 	ms = f.varint(n, ms)
-	switch {
-	case !f.reading || ms == 0:
-	case ms > maxMillis:
+	if !f.reading || ms == 0 {
+		return
+	}
+	if ms > maxMillis {
 		f.failMalformed(n, "has a time that is out of range")
-	default:
+	} else {
 		*v = time.UnixMilli(int64(ms)).UTC()
 	}
 }

@@ -105,8 +105,10 @@ func hasDefaultEntry(lookupType string) bool {
 
 // withDefaultKey appends "*" to a key that may be an IP address, for which lookups[].find does not try that entry.
 func withDefaultKey(lookupType string, key migrate.Expression) migrate.Expression {
+	if !hasDefaultEntry(lookupType) {
+		return key
+	}
 	switch {
-	case !hasDefaultEntry(lookupType):
 	case key.Text == nextHopHosts, strings.HasSuffix(key.Text, " + "+nextHopHosts+")"):
 		return migrate.Member("(" + key.Text + ` + ["*"])`)
 	case key.Text == "client.ip":

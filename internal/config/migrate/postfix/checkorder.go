@@ -84,8 +84,10 @@ var milterHeaders = []string{"authentication-results:", "x-spam", "x-virus-", "x
 // than Postfix does.
 func (c *conversion) reportLateEdits(rows []headerCheck) {
 	for _, h := range rows {
+		if !h.edits() {
+			continue
+		}
 		switch {
-		case !h.edits():
 		case h.removesGeneratedHeader():
 			c.noteCheck(h, migrate.Changed, "the header is removed, but no new one is added, as Postfix does for local clients")
 		case strings.Contains(strings.ToLower(h.expr), "content-") && !h.skipsMIME():

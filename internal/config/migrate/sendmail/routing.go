@@ -150,8 +150,10 @@ func (c *conversion) reportMailerPorts(mailertable []entry) {
 	for _, mailer := range []string{"smtp", "esmtp", "smtp8", "relay"} {
 		arguments, call := c.define(strings.ToUpper(mailer) + "_MAILER_ARGS")
 		m := mailerArguments.FindStringSubmatch(arguments)
+		if m == nil {
+			continue
+		}
 		switch {
-		case m == nil:
 		case m[1] != "" && m[1] != "25" && (smart == "" && mailer == "esmtp" || slices.ContainsFunc(mailertable, func(e entry) bool { return strings.HasPrefix(e.value, mailer+":") })):
 			c.note(call, migrate.Rerouted, "the routers mailertable and internet use port 25 instead; add the port to their hosts")
 		case !c.reported[call]:

@@ -115,8 +115,10 @@ func (a *amender) merge(text string, several bool) {
 		name, target, _ := strings.Cut(field, "=")
 		isRedirect := strings.EqualFold(name, "redirect")
 		include, _ := parseDirective("include:" + target)
+		if !modifier.MatchString(field) {
+			continue
+		}
 		switch {
-		case !modifier.MatchString(field):
 		case isRedirect && all != "": // section 6.1
 			a.Cautions = append(a.Cautions, fmt.Sprintf("The term %q has no effect in a record with %s.", field, all))
 		case isRedirect && several:

@@ -210,8 +210,10 @@ func (r *Reporter) sendDue(ctx context.Context, o Options) {
 			continue
 		}
 		err := o.send(ctx, &p.Report)
+		if errors.Is(err, ErrNoRecord) {
+			continue
+		}
 		switch {
-		case errors.Is(err, ErrNoRecord):
 		case err == nil:
 			o.Log.Info("TLS report sent", "domain", p.Domain, "report", p.ID)
 		case o.Now().After(p.until):

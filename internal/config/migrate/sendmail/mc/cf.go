@@ -67,8 +67,10 @@ func parseCF(path, text string) []Call {
 	calls := []Call{{Name: "FEATURE", Args: []string{"no_default_msa"}, Text: "O DaemonPortOptions", File: path, Line: 1}}
 	hasRules := false
 	for i, line := range strings.Split(text, "\n") {
+		if !isSetting(line) || line[0] == ' ' || line[0] == '\t' { // a continuation is reported with its first line
+			continue
+		}
 		switch {
-		case !isSetting(line) || line[0] == ' ' || line[0] == '\t': // a continuation is reported with its first line
 		case line[0] != 'R' && line[0] != 'S':
 			calls = append(calls, parseLine(strings.TrimSpace(line), path, i+1, false))
 		case !hasRules:
