@@ -106,7 +106,7 @@ func TestEncryptedContent(t *testing.T) {
 			t.Errorf("the leader sees the header edits %+v", m.Accepted.Header)
 		}
 		if text, _, err := h.ContentPrefix(t.Context(), resent, 1000); err != nil || !bytes.Contains(text, []byte("X-Rule: secret\r\nSubject: x")) {
-			t.Errorf("Text() = %q, %v, want the edited message", text, err)
+			t.Errorf("ContentPrefix() = %q, %v, want the edited message", text, err)
 		}
 		h.expectKeysInUse(state.KeyUse{Key: key, Queued: 4, Retained: 2}) // two resent, a journal report and a DSN
 		time.Sleep(2 * time.Minute)                                       // virtual time
@@ -180,7 +180,7 @@ func TestWrongKeyIsATemporaryFailure(t *testing.T) {
 
 		_, commitErr := started.Commit(submission("a@b.example"))
 		if _, _, err := h.ContentPrefix(t.Context(), id, 100); !errors.Is(err, encryption.ErrNoKey) {
-			t.Errorf("Text() = %v, want ErrNoKey", err)
+			t.Errorf("ContentPrefix() = %v, want ErrNoKey", err)
 		}
 		for what, err := range map[string]error{"Ready": h.Ready(), "Commit": commitErr} {
 			if !errors.Is(err, ErrUnavailable) {

@@ -64,7 +64,7 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 			listed, records = append(listed, h.Records[0].ID), records+len(h.Records)
 			for i := range h.Records {
 				if n := got[fmt.Sprint(h.Records[0].ID, i)]; n != 1 {
-					t.Errorf("News() returned record %d of %s %d times, want once", i, h.Records[0].ID, n)
+					t.Errorf("RecordsAfter() returned record %d of %s %d times, want once", i, h.Records[0].ID, n)
 				}
 			}
 			return nil
@@ -72,7 +72,7 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 		slices.Sort(ids)
 		missing := slices.DeleteFunc(ids, func(id mail.MessageID) bool { _, present := slices.BinarySearch(listed, id); return present })
 		if err != nil || len(stale)+len(missing) > 0 || !slices.IsSorted(listed) || records != len(got) || records < len(listed)+6 {
-			t.Errorf("News() returned %d records, Histories() %d in %d histories; missing %v, stale %v, error %v; want equal, complete and sorted results", len(got), records, len(listed), missing, stale, err)
+			t.Errorf("RecordsAfter() returned %d records, Histories() %d in %d histories; missing %v, stale %v, error %v; want equal, complete and sorted results", len(got), records, len(listed), missing, stale, err)
 		}
 	})
 }

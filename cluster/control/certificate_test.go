@@ -90,11 +90,11 @@ func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 		t.Fatalf("Join() at format version 6 = %s, %v, want no certificate fields", text, err)
 	}
 	if m.NeedsAnnouncement(own) {
-		t.Error("Says() = true for details that the format version cannot record, want false")
+		t.Error("NeedsAnnouncement() = true for details that the format version cannot record, want false")
 	}
 	m = applyDecision(t, m, []control.Event{{Kind: control.Upgraded, Count: 7}}, nil)
 	if !m.NeedsAnnouncement(own) || !m.Admits(control.Certificate{Name: "n3", Issued: 300}) {
-		t.Error("after the upgrade, want Says() and Admits() to be true until the certificate is recorded")
+		t.Error("after the upgrade, want NeedsAnnouncement() and Admits() to be true until the certificate is recorded")
 	}
 	events, err = m.Announce(own)
 	m = applyDecision(t, m, events, err)
@@ -115,7 +115,7 @@ func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 	}
 	back.Certified, back.Issued = "second", 800
 	if !m.NeedsAnnouncement(back) {
-		t.Error("Says() = false for a renewed certificate, want true")
+		t.Error("NeedsAnnouncement() = false for a renewed certificate, want true")
 	}
 	events, err = m.Announce(back)
 	m = applyDecision(t, m, events, err)

@@ -329,11 +329,11 @@ func (h *history) rest() {
 			h.t.Errorf("%s has not left", x.Name)
 		}
 		if x.Witness && leaderships[x.Name] > 0 {
-			h.t.Errorf("Leads() prefers the witness %s", x.Name)
+			h.t.Errorf("PreferredLeaders() prefers the witness %s", x.Name)
 		}
 	}
 	if len(h.m.PreferredLeaders()) != len(h.m.Shards) {
-		h.t.Errorf("Leads() = %v, want an entry for each of %d shards", h.m.PreferredLeaders(), len(h.m.Shards))
+		h.t.Errorf("PreferredLeaders() = %v, want an entry for each of %d shards", h.m.PreferredLeaders(), len(h.m.Shards))
 	}
 	for desc, count := range map[string]map[string]int{"replicas": load, "leads": leaderships} {
 		highest, lowest := 0, 1<<30

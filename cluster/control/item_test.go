@@ -28,19 +28,19 @@ func TestItemsAreVersionedAndRetained(t *testing.T) {
 		t.Errorf("Newest() = %+v, want a numbered item by anna with the current time", first)
 	}
 	if err := keep(0, "b", "bob"); !errors.Is(err, control.ErrVersionConflict) {
-		t.Errorf("Keep() with an outdated predecessor = %v, want ErrOvertaken", err)
+		t.Errorf("StoreItem() with an outdated predecessor = %v, want ErrOvertaken", err)
 	}
 	if err := errors.Join(keep(first.Number, "b", "bob"), keep(first.Number, "b", "bob")); err != nil || len(m.Items) != 2 {
-		t.Errorf("repeated Keep() = %v with items %+v, want nil and two items", err, m.Items)
+		t.Errorf("repeated StoreItem() = %v with items %+v, want nil and two items", err, m.Items)
 	}
 	if err := keep(m.Newest("configuration").Number, "c", "anna"); err != nil || len(m.Items) != 2 || m.Items[0].By != "bob" {
-		t.Errorf("third Keep() = %v with items %+v, want the newest two", err, m.Items)
+		t.Errorf("third StoreItem() = %v with items %+v, want the newest two", err, m.Items)
 	}
 	if err := keep(m.Newest("configuration").Number, strings.Repeat("x", control.MaxItemBytes+1), "anna"); err == nil {
-		t.Error("Keep() of oversized content succeeded, want an error")
+		t.Error("StoreItem() of oversized content succeeded, want an error")
 	}
 	if _, err := threeMemberMap(t, 6).StoreItem(control.Item{Name: "x"}, nil, 0, 1, now); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
-		t.Errorf("Keep() at format version 6 = %v, want advice to finish the upgrade", err)
+		t.Errorf("StoreItem() at format version 6 = %v, want advice to finish the upgrade", err)
 	}
 	events, _ := m.StoreItem(control.Item{Name: "x"}, []byte("secret"), 0, 1, now)
 	if redacted := (control.Change{Events: events}).Redacted(); strings.Contains(redacted, "c2VjcmV0") || !strings.Contains(redacted, `"kept"`) {

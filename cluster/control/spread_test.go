@@ -77,7 +77,7 @@ func TestReplicasAreSpreadOverZones(t *testing.T) {
 		}
 		for _, s := range m.Groups() {
 			if got, best := m.ZoneImbalance(s.Replicas), leastCrowded(m, len(s.Replicas)); got != best {
-				t.Errorf("seed %d: group %d is on %v with Crowded() = %d, want %d; members: %+v", seed, s.ID, s.Replicas, got, best, m.Members)
+				t.Errorf("seed %d: group %d is on %v with ZoneImbalance() = %d, want %d; members: %+v", seed, s.ID, s.Replicas, got, best, m.Members)
 			}
 		}
 	}

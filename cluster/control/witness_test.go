@@ -79,7 +79,7 @@ func TestWitnessIsPlacedOnlyWhereNeeded(t *testing.T) {
 				t.Errorf("%s, %d replicas: shard %d is on %v in the zones %q, want %q", c.members, c.replication, s.ID, s.Replicas, got, c.want)
 			}
 			if leader := m.PreferredLeaders()[s.ID]; leader == "" || leader >= "v" {
-				t.Errorf("%s: Leads()[%d] = %q, want a full member", c.members, s.ID, leader)
+				t.Errorf("%s: PreferredLeaders()[%d] = %q, want a full member", c.members, s.ID, leader)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ func TestMapTracksMemberZones(t *testing.T) {
 	m := threeMemberMap(t, 7)
 	for _, zone := range []string{"fra", "ber", ""} {
 		if self.Zone = zone; !m.NeedsAnnouncement(self) {
-			t.Fatalf("Says() = false for the new zone %q, want true", zone)
+			t.Fatalf("NeedsAnnouncement() = false for the new zone %q, want true", zone)
 		}
 		events, err := m.Announce(self)
 		m = applyDecision(t, m, events, err)
@@ -24,10 +24,10 @@ func TestMapTracksMemberZones(t *testing.T) {
 	self.Zone, self.Level = "fra", 6
 	old := threeMemberMap(t, 6)
 	if old.NeedsAnnouncement(self) {
-		t.Error("Says() = true for a zone at format version 6, want false")
+		t.Error("NeedsAnnouncement() = true for a zone at format version 6, want false")
 	}
 	first := control.Bootstrap([]control.Member{self, {Name: "n2", Level: 6}}, 3, 2)
 	if text := string(first.Encode()); strings.Contains(text, "fra") {
-		t.Errorf("Found() at format version 6 = %s, want no zone", text)
+		t.Errorf("Bootstrap() at format version 6 = %s, want no zone", text)
 	}
 }

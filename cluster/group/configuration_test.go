@@ -197,7 +197,7 @@ func TestRemovedReplicaCausesNoElection(t *testing.T) {
 			t.Error("the removed replica considers itself the leader")
 		}
 		if s := gone.g.AssessLeader(ctx, first.o.Self); s.Agrees {
-			t.Error("Standing() of the removed replica agrees that the leader is dead")
+			t.Error("AssessLeader() of the removed replica agrees that the leader is dead")
 		}
 	})
 }

@@ -84,7 +84,7 @@ func TestLargeStateIsFetched(t *testing.T) {
 				t.Errorf("%s: the snapshot took %v, want at most 10s", failure, elapsed)
 			}
 			if n := joiner.g.fetcher.InstalledCount(); n != 1 {
-				t.Errorf("%s: Taken() = %d, want 1", failure, n)
+				t.Errorf("%s: InstalledCount() = %d, want 1", failure, n)
 			}
 			if names, err := joiner.fs.List("d/snapshots/1"); err != nil || len(names) != 1 {
 				t.Errorf("%s: snapshot files after the restore = %q, %v, want one", failure, names, err)

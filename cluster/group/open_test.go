@@ -206,7 +206,7 @@ func TestClosedGroupReturnsErrNotLeader(t *testing.T) {
 			t.Error("Term() or Leader() reports a leader in a closed group")
 		}
 		if s := b.g.AssessLeader(context.Background(), "n1/i"); s.Agrees {
-			t.Error("Standing() agrees in a closed group")
+			t.Error("AssessLeader() agrees in a closed group")
 		}
 	})
 }

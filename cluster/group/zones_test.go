@@ -32,14 +32,14 @@ func TestAfarWaitsForEverythingInTheState(t *testing.T) {
 			return is
 		}
 		if !have() {
-			t.Error("Afar() = false for committed entries, want true")
+			t.Error("AwaitReplication() = false for committed entries, want true")
 		}
 		applied, term := l.o.State.Applied()
 		if err := l.o.State.RaiseApplied(max(applied, l.g.Status().Commit)+1, term); err != nil {
 			t.Fatal(err)
 		}
 		if have() {
-			t.Error("Afar() = true for an entry that only the leader's state has, want false")
+			t.Error("AwaitReplication() = true for an entry that only the leader's state has, want false")
 		}
 	})
 }

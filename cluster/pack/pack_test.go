@@ -31,11 +31,11 @@ func TestMailShrinks(t *testing.T) {
 		b := all[desc]
 		packed, ok := p.Compress([]byte("before"), b)
 		if !ok || !bytes.HasPrefix(packed, []byte("before")) || float64(len(packed)) > maxRatio*float64(len(b)) {
-			t.Errorf("%s: Pack() returned %d bytes for %d, ok %v, want a smaller result after the prefix", desc, len(packed), len(b), ok)
+			t.Errorf("%s: Compress() returned %d bytes for %d, ok %v, want a smaller result after the prefix", desc, len(packed), len(b), ok)
 			continue
 		}
 		if back, err := p.Decompress(packed[len("before"):], len(b)); err != nil || !bytes.Equal(back, b) {
-			t.Errorf("%s: Unpack() returned %d bytes, %v, want the original", desc, len(back), err)
+			t.Errorf("%s: Decompress() returned %d bytes, %v, want the original", desc, len(back), err)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func TestIncompressibleDataIsNotPacked(t *testing.T) {
 	p := New()
 	for desc, b := range map[string][]byte{"noise": samples()["noise"], "little": bytes.Repeat([]byte("x"), minSize-1), "nothing": nil} {
 		if packed, ok := p.Compress([]byte("before"), b); ok || string(packed) != "before" {
-			t.Errorf("%s: Pack() returned %d bytes, want only the prefix and false", desc, len(packed))
+			t.Errorf("%s: Compress() returned %d bytes, want only the prefix and false", desc, len(packed))
 		}
 	}
 }
@@ -54,15 +54,15 @@ func TestUnpackNeverExceedsGivenSize(t *testing.T) {
 	p := New()
 	bomb, ok := p.Compress(nil, make([]byte, 64<<20))
 	if !ok {
-		t.Fatal("Pack() of 64 MB of zeros returned false")
+		t.Fatal("Compress() of 64 MB of zeros returned false")
 	}
 	for _, size := range []int{0, 1000, 64<<20 - 1} {
 		if _, err := p.Decompress(bomb, size); !errors.Is(err, ErrMalformed) {
-			t.Errorf("Unpack() of 64 MB with size %d = %v, want ErrMalformed", size, err)
+			t.Errorf("Decompress() of 64 MB with size %d = %v, want ErrMalformed", size, err)
 		}
 	}
 	if got := testing.AllocsPerRun(1, func() { _, _ = p.Decompress(bomb, 1000) }); got > 100 {
-		t.Errorf("a rejected Unpack() made %v allocations, want at most 100", got)
+		t.Errorf("a rejected Decompress() made %v allocations, want at most 100", got)
 	}
 }
 
@@ -75,7 +75,7 @@ func FuzzUnpack(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte, size int) {
 		size &= 1<<20 - 1
 		if out, err := p.Decompress(b, size); err == nil && len(out) != size || err != nil && !errors.Is(err, ErrMalformed) {
-			t.Errorf("Unpack() returned %d bytes for size %d, %v, want that size or ErrMalformed", len(out), size, err)
+			t.Errorf("Decompress() returned %d bytes for size %d, %v, want that size or ErrMalformed", len(out), size, err)
 		}
 	})
 }

@@ -71,7 +71,7 @@ func TestResignEndsLeaseAndStopsSending(t *testing.T) {
 	withPair(t, func(from, _ *Transport) {
 		from.o.Lease.confirm(5, "n2/i", time.Now())
 		if !from.o.Lease.IsValid(5, time.Now()) {
-			t.Fatal("the lease is invalid before Resign()")
+			t.Fatal("the lease is invalid before StepDown()")
 		}
 		from.StepDown(5)
 		from.StepDown(4)

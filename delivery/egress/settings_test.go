@@ -97,7 +97,7 @@ func TestWayEvaluatesSettings(t *testing.T) {
 			}
 		}
 		if w.Key != c.key || w.Name != c.name || strings.Join(sources, " ") != c.from || (w.Login != nil) != c.login {
-			t.Errorf("%s: Way() has key %q, name %q, sources %v, login %v, want %+v", domain, w.Key, w.Name, sources, w.Login, c)
+			t.Errorf("%s: Evaluate() has key %q, name %q, sources %v, login %v, want %+v", domain, w.Key, w.Name, sources, w.Login, c)
 		}
 	}
 }

@@ -50,6 +50,6 @@ func TestLoginExpressionsSeparateDestinations(t *testing.T) {
 		t.Errorf("got keys %v, want 4 distinct ones", keys)
 	}
 	if _, err := resolve("ann", ""); err == nil || !strings.Contains(err.Error(), "user ann: no password") {
-		t.Errorf("Way() with an empty password = %v, want an error about the missing password", err)
+		t.Errorf("Evaluate() with an empty password = %v, want an error about the missing password", err)
 	}
 }

@@ -33,10 +33,10 @@ close`)
 	}{{"ann", 250}, {"nobody", 550}} {
 		res, err := c.ProbeRecipient(t.Context(), mail.Address{Local: test.local, Domain: "example.com"})
 		if err != nil || res.Rcpts[0].Code != test.code || c.Closed() {
-			t.Errorf("Takes(%s) = %+v, %v, want %d and an open connection", test.local, res, err, test.code)
+			t.Errorf("ProbeRecipient(%s) = %+v, %v, want %d and an open connection", test.local, res, err, test.code)
 		}
 	}
 	if res, err := c.ProbeRecipient(t.Context(), mail.Address{Local: "x", Domain: "example.com"}); err == nil || !c.Closed() {
-		t.Errorf("Takes() after 421 = %+v, want an error and a closed connection", res)
+		t.Errorf("ProbeRecipient() after 421 = %+v, want an error and a closed connection", res)
 	}
 }

@@ -218,7 +218,7 @@ func TestQueue(t *testing.T) {
 	}
 	n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionHold, Selection: api.Selection{Domain: "two.example"}, By: "somebody", Reason: "a test"})
 	if err != nil || n.Count != 1 {
-		t.Fatalf("Act(hold) = %+v, %v, want 1", n, err)
+		t.Fatalf("ApplyAction(hold) = %+v, %v, want 1", n, err)
 	}
 	show, err := h.client.Show(ctx, api.ShowRequest{ID: two})
 	if err != nil || show.Message == nil || show.Message.State != "held" || len(show.History) != 2 {
@@ -233,7 +233,7 @@ func TestQueue(t *testing.T) {
 		t.Fatalf("event = %+v, want a hold with the reason, the claimed name and the real user", held)
 	}
 	if n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, ID: one, By: me.Username}); err != nil || n.Count != 1 {
-		t.Fatalf("Act(remove) = %+v, %v, want 1", n, err)
+		t.Fatalf("ApplyAction(remove) = %+v, %v, want 1", n, err)
 	}
 	show, err = h.client.Show(ctx, api.ShowRequest{ID: one})
 	if err != nil || show.Message != nil || show.History[1].By != me.Username {
@@ -269,10 +269,10 @@ func TestInvalidRequestsAreRejected(t *testing.T) {
 		t.Error("Show(malformed ID) succeeded, want an error")
 	}
 	if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, By: "me"}); err == nil {
-		t.Error("Act(remove) without a selection succeeded, want an error")
+		t.Error("ApplyAction(remove) without a selection succeeded, want an error")
 	}
 	if _, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: "explode", ID: unknown, By: "me"}); err == nil {
-		t.Error("Act(unknown action) succeeded, want an error")
+		t.Error("ApplyAction(unknown action) succeeded, want an error")
 	}
 	if err := h.client.Drain(ctx, "n9", false); err == nil || errors.Is(err, api.ErrNoQuorum) {
 		t.Errorf("Drain(unknown node) = %v, want an error other than ErrNoMajority", err)

@@ -21,7 +21,7 @@ func TestEventsAreChronologicalAndFiltered(t *testing.T) {
 	second := h.submit(t, "two.example")
 	wait(t, func() bool { return time.Now().After(second.Time().Add(2 * time.Millisecond)) })
 	h.deliver(t, first) // its history now surrounds that of the second message
-	connectErr := func(q api.EventsRequest) []string {
+	listEvents := func(q api.EventsRequest) []string {
 		t.Helper()
 		var lines []string
 		if err := h.client.Events(ctx, q, func(e *api.Event) error {
@@ -33,6 +33,7 @@ func TestEventsAreChronologicalAndFiltered(t *testing.T) {
 		return lines
 	}
 	at := func(d time.Duration) *api.Time { return &api.Time{Time: time.Now().Add(d)} }
+	afterSecondID := &api.Time{Time: second.Time().Add(time.Millisecond)}
 	ofFirst := []string{"claimed r1@one.example", "claimed r2@one.example", "delivered r1@one.example", "deferred r2@one.example"}
 	for i, x := range []struct {
 		query api.EventsRequest
@@ -41,14 +42,14 @@ func TestEventsAreChronologicalAndFiltered(t *testing.T) {
 		{api.EventsRequest{Since: at(-time.Hour)}, slices.Concat([]string{"accepted", "accepted"}, ofFirst)},
 		{api.EventsRequest{Until: at(-time.Hour)}, nil},
 		{api.EventsRequest{Since: at(time.Hour)}, nil},
-		{api.EventsRequest{Since: &api.Time{Time: second.Time().Add(time.Millisecond)}, Sender: "a@from.example"}, ofFirst},
+		{api.EventsRequest{Since: afterSecondID, Sender: "a@from.example"}, ofFirst},
 		{api.EventsRequest{Recipient: "R2@one.example"}, []string{"accepted", "claimed r2@one.example", "deferred r2@one.example"}},
 		{api.EventsRequest{Recipient: "two.example"}, []string{"accepted"}},
 		{api.EventsRequest{Sender: "<>"}, nil},
 		{api.EventsRequest{ID: first, Until: at(0)}, slices.Concat([]string{"accepted"}, ofFirst)},
 	} {
-		got := connectErr(x.query)
-		if i == 3 && len(got) == len(x.want)+1 { // accepted slightly after its ID was generated
+		got := listEvents(x.query)
+		if x.query.Since == afterSecondID && len(got) == len(x.want)+1 { // the second message was accepted slightly after its ID was generated
 			got = got[1:]
 		}
 		if !slices.Equal(got, x.want) {

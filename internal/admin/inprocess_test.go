@@ -19,7 +19,7 @@ func TestInProcessClientsAreAuthorized(t *testing.T) {
 		t.Errorf("Count() = %+v, %v, want a total of 1", totals, err)
 	}
 	if _, err := viewer.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id}); err == nil || !strings.Contains(err.Error(), "permission denied for ann") {
-		t.Errorf("Act(hold) as a viewer = %v, want permission denied", err)
+		t.Errorf("ApplyAction(hold) as a viewer = %v, want permission denied", err)
 	}
 	if _, err := operator.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id, Reason: "wrong list"}); err != nil {
 		t.Fatal(err)

@@ -34,7 +34,7 @@ func TestUnknownOutcomeReachesClientAndLog(t *testing.T) {
 			t.Errorf("%v: Remove() = %v, logged %s; want unknown = %v", cause, err, log.String(), unknown)
 		}
 		if n, err := client.ApplyAction(t.Context(), api.ActionRequest{}); n.Count != 1 || errors.Is(err, api.ErrOutcomeUnknown) != unknown {
-			t.Errorf("%v: Act() = %+v, %v; want 1 and unknown = %v", cause, n, err, unknown)
+			t.Errorf("%v: ApplyAction() = %+v, %v; want 1 and unknown = %v", cause, n, err, unknown)
 		}
 		if _, err := client.Status(t.Context()); errors.Is(err, api.ErrOutcomeUnknown) {
 			t.Errorf("%v: Status() = %v, although it changes nothing", cause, err)

@@ -36,7 +36,7 @@ func TestPartialBulkActionReportsItsCount(t *testing.T) {
 		client := api.DialSocket(socket)
 		got, err := client.ApplyAction(t.Context(), api.ActionRequest{Action: "remove", All: true})
 		if got.Count != n || !errors.Is(err, api.ErrNoQuorum) || !strings.Contains(err.Error(), queue.ErrUnavailable.Error()) {
-			t.Errorf("Act() = %+v, %v, want %d and ErrNoMajority with the cause", got, err, n)
+			t.Errorf("ApplyAction() = %+v, %v, want %d and ErrNoMajority with the cause", got, err, n)
 		}
 		client.Close()
 		_ = s.Close()

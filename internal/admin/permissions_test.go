@@ -140,10 +140,10 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 		t.Errorf("Show() as a viewer = %v, want success", err)
 	}
 	if _, err := looker.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id}); err == nil || !strings.Contains(err.Error(), `"operator"`) {
-		t.Errorf("Act(hold) as a viewer = %v, want an error that names the operator role", err)
+		t.Errorf("ApplyAction(hold) as a viewer = %v, want an error that names the operator role", err)
 	}
 	if _, err := operator.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id}); err != nil {
-		t.Errorf("Act(hold) as an operator = %v, want success", err)
+		t.Errorf("ApplyAction(hold) as an operator = %v, want success", err)
 	}
 	if _, err := operator.Token(t.Context(), time.Hour); err == nil || !strings.Contains(err.Error(), `"admin"`) {
 		t.Errorf("Token() as an operator = %v, want an error that names the admin role", err)

@@ -40,7 +40,7 @@ func TestPublicSocketOnlyListsTheQueue(t *testing.T) {
 		}
 	}
 	if _, err := client.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionRemove, All: true, By: "me"}); err == nil {
-		t.Error("Act(remove) succeeded on the public socket")
+		t.Error("ApplyAction(remove) succeeded on the public socket")
 	}
 	if _, err := client.Show(t.Context(), api.ShowRequest{ID: list.Messages[0].ID}); err == nil {
 		t.Error("Show succeeded on the public socket")

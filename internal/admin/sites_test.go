@@ -37,14 +37,14 @@ func TestResumeRetriesTheDestination(t *testing.T) {
 		tried = nil
 		n, err := h.client.Suspend(t.Context(), api.SuspendRequest{Subject: x.subject, Name: x.name, Resume: true, By: "ann"})
 		if err != nil || n.Count != x.count {
-			t.Errorf("Order(resume %s %s) = %+v, %v, want %d", x.subject, x.name, n, err, x.count)
+			t.Errorf("Suspend(resume %s %s) = %+v, %v, want %d", x.subject, x.name, n, err, x.count)
 		}
 		want := map[string]bool{}
 		for _, name := range x.want {
 			want[name] = true
 		}
 		if !maps.Equal(tried, want) {
-			t.Errorf("Order(resume %s %s) retried %v, want %v", x.subject, x.name, tried, x.want)
+			t.Errorf("Suspend(resume %s %s) retried %v, want %v", x.subject, x.name, tried, x.want)
 		}
 	}
 }

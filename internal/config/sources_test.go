@@ -163,7 +163,7 @@ func TestFileFaultNamesIncludedFile(t *testing.T) {
 	}
 	for at, want := range map[string]string{"freeze.auto_thaw": "dsn.more:1:21: odd", "sites[0].connections": "sites.more:2:26: odd", "log.level": "quorumta.yaml:31:28: odd"} {
 		if got := f.ErrorAt(at, "odd").Error(); !strings.HasSuffix(got, want) {
-			t.Errorf("Fault(%s) = %s, want suffix %s", at, got, want)
+			t.Errorf("ErrorAt(%s) = %s, want suffix %s", at, got, want)
 		}
 		if holder := filepath.Base(f.FileContaining(at)); !strings.HasPrefix(want, holder+":") {
 			t.Errorf("file containing %s = %s, want the file in %s", at, holder, want)

@@ -85,7 +85,7 @@ func TestContentIsReadOnceAndOnDemand(t *testing.T) {
 	}
 	for _, want := range []string{"rcpt.verified of Info@example.com: true", "rates.accounts.used: 8", `policy_service("127.0.0.1:1"): DEFER 127.0.0.1:1`, "dkim.domains: corp.example, list.example", "parts: 2"} {
 		if !slices.Contains(completed, want) {
-			t.Errorf("Asked() lacks %s: got %q", want, completed)
+			t.Errorf("Completed() lacks %s: got %q", want, completed)
 		}
 	}
 }

@@ -264,6 +264,6 @@ func TestInquiryTracesQueries(t *testing.T) {
 		`dnsbl("bad", "10.20.30.40"):  dnsbl("bad", "10.20.30.40"): no answer`,
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("Asked() =\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+		t.Errorf("Completed() =\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }

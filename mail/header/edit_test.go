@@ -107,7 +107,7 @@ func TestNames(t *testing.T) {
 	} {
 		got := FormatMailbox(name, mail.Address{Local: "a", Domain: "x.example"})
 		if boxes := Mailboxes(got); got != want || len(boxes) != 1 || boxes[0].Address(got) != "a@x.example" {
-			t.Errorf("Named(%q) = %s, want %s", name, got, want)
+			t.Errorf("FormatMailbox(%q) = %s, want %s", name, got, want)
 		}
 	}
 	f, ok := Parse(`Reply-To: "Müller, Jörg" <a@x.example>, b@x.example`, false)

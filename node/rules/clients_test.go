@@ -11,7 +11,7 @@ func TestClientNameIsResolvedIfNeededAfterSession(t *testing.T) {
 		"transports: [{name: out, smtp: {helo: 'client.name != \"\" ? client.name : \"a\"'}}]\n": true,
 	} {
 		if got := UsesClientName(load(t, t.TempDir(), more)); got != want {
-			t.Errorf("NameClients(%s) = %t, want %t", more, got, want)
+			t.Errorf("UsesClientName(%s) = %t, want %t", more, got, want)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestInvalidCredentialLinesAreReported(t *testing.T) {
 	}
 	f := &config.File{}
 	if got := CredentialFileWarnings(f); got != nil {
-		t.Errorf("Unread() without files = %q, want nil", got)
+		t.Errorf("CredentialFileWarnings() without files = %q, want nil", got)
 	}
 	f.API.Keys, f.Web.Passwords = write("keys", "shop\n"), write("people", "lena:$6$x\ntom\nann\n")
 	want := []string{
@@ -29,6 +29,6 @@ func TestInvalidCredentialLinesAreReported(t *testing.T) {
 		f.Web.Passwords + ": line 3: expected NAME:HASH; generate a hash with openssl passwd -6",
 	}
 	if got := CredentialFileWarnings(f); !slices.Equal(got, want) {
-		t.Errorf("Unread() = %q, want %q", got, want)
+		t.Errorf("CredentialFileWarnings() = %q, want %q", got, want)
 	}
 }

@@ -12,6 +12,6 @@ func TestImpossibleNextHopIsReported(t *testing.T) {
 		"virtual": "a.example [192.0.2.1]:2525\nb.example [192.0.2.1] 2525\nc.example error:5.1.1 Closed in 2020\n",
 	})
 	if got := TableWarnings(f); len(got) != 1 || !strings.Contains(got[0], "virtual:2") || !strings.Contains(got[0], "a number is not a host") {
-		t.Errorf("Dead() = %q, want one warning about the number on line 2", got)
+		t.Errorf("TableWarnings() = %q, want one warning about the number on line 2", got)
 	}
 }

@@ -28,10 +28,10 @@ func TestConfigurationThatAcceptsNoMailIsDetected(t *testing.T) {
 		f := &config.File{Routers: []config.Router{{Name: "internet"}}}
 		f.Policy.Connect, f.Policy.RCPT, f.Policy.Content = c.connect, c.rcpt, c.content
 		if reason := NoMailReason(f); !strings.Contains(reason, c.want) || c.want == "" && reason != "" {
-			t.Errorf("%s: Shut() = %q, want %q", name, reason, c.want)
+			t.Errorf("%s: NoMailReason() = %q, want %q", name, reason, c.want)
 		}
 	}
 	if reason := NoMailReason(&config.File{}); !strings.Contains(reason, "router") {
-		t.Errorf("Shut() without routers = %q, want a reason that mentions routers", reason)
+		t.Errorf("NoMailReason() without routers = %q, want a reason that mentions routers", reason)
 	}
 }

@@ -26,11 +26,11 @@ func TestTransportsForOtherUsersRequireRoot(t *testing.T) {
 	found := CheckTransportUsers(f, owner.Owner.String)
 	if os.Geteuid() == 0 {
 		if len(found) > 0 {
-			t.Errorf("Foreign() as root = %v, want none", found)
+			t.Errorf("CheckTransportUsers() as root = %v, want none", found)
 		}
 		return
 	}
 	if len(found) != 2 || !strings.Contains(found.Error(), "user "+other) {
-		t.Errorf("Foreign() without root = %v, want 2 errors about user %s", found, other)
+		t.Errorf("CheckTransportUsers() without root = %v, want 2 errors about user %s", found, other)
 	}
 }

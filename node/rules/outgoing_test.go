@@ -81,11 +81,11 @@ func TestSRSAndBATVSecretsAreLoaded(t *testing.T) {
 			old += "}"
 		}
 		if _, err := CompileReturnPaths(load(t, dir, strings.Replace(text, old, change, 1))); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("Returns() with %s = %v, want an error with %q", change, err, want)
+			t.Errorf("CompileReturnPaths() with %s = %v, want an error with %q", change, err, want)
 		}
 	}
 	if r, err := CompileReturnPaths(load(t, dir, "")); r != nil || err != nil {
-		t.Errorf("Returns() without srs or batv = %v, %v; want nil, nil", r, err)
+		t.Errorf("CompileReturnPaths() without srs or batv = %v, %v; want nil, nil", r, err)
 	}
 }
 

@@ -222,7 +222,7 @@ rates:
 	got := TableWarnings(f)
 	want := []string{"pair 2: duplicate key", "later:2: duplicate key", `"1.000"`, "virtual:2: ", "virtual:3: ", "shapes:1: ", "pair 3: "}
 	if !slices.EqualFunc(got, want, strings.Contains) {
-		t.Errorf("Dead() = %q, want %q", got, want)
+		t.Errorf("TableWarnings() = %q, want %q", got, want)
 	}
 	limits, err := Rates(f, nil, nil)
 	if err != nil {

@@ -47,7 +47,7 @@ func TestPlannedAbsenceRaisesNoAlert(t *testing.T) {
 func TestAlertForLeavingNodeSuggestsNoRestart(t *testing.T) {
 	nodes := []cluster.NodeStatus{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}, {Name: "n3", Boot: 1, Leaving: true}}
 	if all := (downSince{}).alerts(nodes, nil, time.Now()); len(all) != 1 || strings.Contains(all[0].Action, "Restart") {
-		t.Errorf("alarms() = %+v, want one alert that does not suggest a restart", all)
+		t.Errorf("alerts() = %+v, want one alert that does not suggest a restart", all)
 	}
 }
 
@@ -57,7 +57,7 @@ func TestAlertDoesNotClaimAFailoverForLeaderlessShards(t *testing.T) {
 	for leader, want := range map[string]string{"": "no leader", "n1": "no leader", "n3": "has moved"} {
 		all := downSince{}.alerts(nodes, []cluster.ShardStatus{{ID: 1, Leader: leader}}, time.Now())
 		if len(all) != 2 || !strings.Contains(all[0].Action, want) {
-			t.Errorf("leader %q: alarms() = %+v, want two alerts that say %q", leader, all, want)
+			t.Errorf("leader %q: alerts() = %+v, want two alerts that say %q", leader, all, want)
 		}
 	}
 }
@@ -71,7 +71,7 @@ func TestAlertWarnsOfAShardWithoutASpareVoter(t *testing.T) {
 		}
 		all := downSince{}.alerts(nodes, []cluster.ShardStatus{shard}, time.Now())
 		if len(all) != 1 || strings.Contains(all[0].Action, "one more node") != want {
-			t.Errorf("%d replicas: alarms() = %+v, want a warning about the next failure: %t", replicas, all, want)
+			t.Errorf("%d replicas: alerts() = %+v, want a warning about the next failure: %t", replicas, all, want)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func TestAlertClaimsAnOutageOnlyIfNoShardHasALeader(t *testing.T) {
 	for leader, want := range map[string]bool{"": true, "n1": true, "n4": false} {
 		all := downSince{}.alerts(nodes, []cluster.ShardStatus{{ID: 1}, {ID: 2, Leader: leader}}, time.Now())
 		if len(all) != 3 || !all[0].Critical || strings.Contains(all[0].Action, "4xx") != want {
-			t.Errorf("leader %q: alarms() = %+v, want three critical alerts that mention 4xx: %t", leader, all, want)
+			t.Errorf("leader %q: alerts() = %+v, want three critical alerts that mention 4xx: %t", leader, all, want)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func TestNewErrorKindsAreDowngraded(t *testing.T) {
 			}
 		}
 		if group.Events[0].(*Deferred).Error != kind {
-			t.Error("AtLevel() modified its argument")
+			t.Error("Downgrade() modified its argument")
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestTaintMarkersAreStrippedForOlderVersions(t *testing.T) {
 		}
 	}
 	if group.Events[0].(*Expanded).Handling.Data != marked {
-		t.Error("AtLevel() modified its argument")
+		t.Error("Downgrade() modified its argument")
 	}
 }
 
@@ -174,7 +174,7 @@ func TestVersion11FieldsAreRemoved(t *testing.T) {
 			t.Errorf("%s at format version 10:\n got %s\nwant %s", k, got, want)
 		}
 		if !reflect.DeepEqual(e, full(k)) {
-			t.Errorf("AtLevel() modified %s", k)
+			t.Errorf("Downgrade() modified %s", k)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func TestTreatmentsAreCompacted(t *testing.T) {
 	} {
 		got, err := compactActions(test.actions, test.removed, 4)
 		if err != nil || !reflect.DeepEqual(got, test.want) {
-			t.Errorf("%s: compactTreatments() = %+v, %v, want %+v", name, got, err, test.want)
+			t.Errorf("%s: compactActions() = %+v, %v, want %+v", name, got, err, test.want)
 		}
 	}
 }

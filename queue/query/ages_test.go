@@ -28,7 +28,7 @@ func TestMessagesAreCountedByAge(t *testing.T) {
 		for name, querier := range map[string]*Client{"with a replica": n.a, "without one": n.b} {
 			all, err := querier.CountSelected(t.Context(), Selection{}, ByDomain)
 			if err != nil || all.Total != 3 || all.Due != 3 || len(all.Groups) != 2 {
-				t.Fatalf("%s: CountChosen() = %+v, %v, want 3 due messages in 2 groups", name, all, err)
+				t.Fatalf("%s: CountSelected() = %+v, %v, want 3 due messages in 2 groups", name, all, err)
 			}
 			if g := all.Groups[0]; g.Name != "new.example" || g.Ages != (Ages{1, 1, 9: 1}) {
 				t.Errorf("%s: first group = %+v, want new.example with one recipient each in buckets 0, 1 and 9", name, g)
@@ -36,14 +36,14 @@ func TestMessagesAreCountedByAge(t *testing.T) {
 		}
 		owners, err := n.b.CountSelected(t.Context(), Selection{}, byApplication)
 		if err != nil || len(owners.Groups) != 2 || owners.Groups[0].Name != "login:shop.example" || owners.Groups[0].Ages.Sum() != 3 {
-			t.Errorf("CountChosen() by application = %+v, %v, want 3 recipients of login:shop.example first", owners, err)
+			t.Errorf("CountSelected() by application = %+v, %v, want 3 recipients of login:shop.example first", owners, err)
 		}
 		subset, err := n.a.CountSelected(t.Context(), Selection{Domain: "new.example", Sender: "shop.example", OlderThan: time.Hour}, BySender)
 		if err != nil || subset.Total != 1 || len(subset.Groups) != 1 || subset.Groups[0].Name != "a@shop.example" || subset.Groups[0].Ages != (Ages{9: 1}) {
-			t.Errorf("CountChosen() for one domain = %+v, %v, want one old recipient under a@shop.example", subset, err)
+			t.Errorf("CountSelected() for one domain = %+v, %v, want one old recipient under a@shop.example", subset, err)
 		}
 		if _, err := n.a.CountSelected(t.Context(), Selection{}, "colour"); err == nil {
-			t.Error("CountChosen() with an unknown grouping succeeded, want an error")
+			t.Error("CountSelected() with an unknown grouping succeeded, want an error")
 		}
 	})
 }
@@ -58,7 +58,7 @@ func TestManyMessagesAreCountedInParts(t *testing.T) {
 			t.Errorf("serveAges() = %+v, %v, want maxCounted messages and More", part, err)
 		}
 		if all, err := n.a.CountSelected(t.Context(), Selection{}, ByHost); err != nil || all.Total != maxCounted+1 || all.Groups[0].Ages[0] != maxCounted+1 {
-			t.Errorf("CountChosen() = %+v, %v, want maxCounted+1 messages", all, err)
+			t.Errorf("CountSelected() = %+v, %v, want maxCounted+1 messages", all, err)
 		}
 	})
 }
@@ -79,7 +79,7 @@ func TestBusyLeaderIsNotReportedStale(t *testing.T) {
 		n.a.o.Filter, n.b.o.Filter = slow, slow
 		all, err := n.b.CountSelected(t.Context(), Selection{If: "slow"}, ByDomain)
 		if err != nil || all.Total != messages || len(all.Stale) > 0 {
-			t.Errorf("CountChosen() = %d messages, stale %v, %v, want 100 and no stale shards", all.Total, all.Stale, err)
+			t.Errorf("CountSelected() = %d messages, stale %v, %v, want 100 and no stale shards", all.Total, all.Stale, err)
 		}
 		page, err := n.b.List(t.Context(), Selection{If: "slow"}, "", maxListed)
 		if err != nil || len(page.Messages) != messages || len(page.Stale) > 0 {

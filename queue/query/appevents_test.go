@@ -48,7 +48,7 @@ func TestToldEndSkipsExistingEvents(t *testing.T) {
 		r := missingShard{replica{nodes: n, name: "n1"}}
 		more := New(Options{Node: "n1", Members: r, Leaders: r, Replicas: r, Now: time.Now, Spawn: n.spawn})
 		if at, err := more.LatestApplicationCursors(t.Context(), "shop"); !errors.Is(err, errNone) {
-			t.Errorf("ToldEnd() with an unreachable shard = %+v, %v, want errNone", at, err)
+			t.Errorf("LatestApplicationCursors() with an unreachable shard = %+v, %v, want errNone", at, err)
 		}
 	})
 }

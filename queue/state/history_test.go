@@ -129,7 +129,7 @@ func checkMemory(t *rapid.T, s mapStore, rows *recent.Rows) {
 		}
 		free, claimable := LoadClaimable(s, id, []uint32{0})
 		if f, ok := LoadClaimable(cachedStore{s, rows}, id, []uint32{0}); ok != claimable || f != free {
-			t.Fatalf("ToClaim(%s) = %v %+v from the store, but %v %+v from the cache", id, claimable, free, ok, f)
+			t.Fatalf("LoadClaimable(%s) = %v %+v from the store, but %v %+v from the cache", id, claimable, free, ok, f)
 		}
 		if cached && !IsUnchanged(cachedStore{s, rows}, known, []uint32{0}) {
 			t.Fatalf("IsUnchanged(%s) = false for an unchanged message", id)

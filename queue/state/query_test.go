@@ -164,7 +164,7 @@ func TestOpenAndClosed(t *testing.T) {
 	var closed []mail.MessageID
 	EachClosedHistory(s, func(id mail.MessageID) bool { closed = append(closed, id); return true })
 	if !reflect.DeepEqual(closed, ids[4:5]) {
-		t.Errorf("Closed() = %v, want %v", closed, ids[4:5])
+		t.Errorf("EachClosedHistory() = %v, want %v", closed, ids[4:5])
 	}
 	if days := Days(s); !reflect.DeepEqual(days, []uint32{keys.DayOf(epoch)}) {
 		t.Errorf("Days() = %v, want only the epoch's day", days)

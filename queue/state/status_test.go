@@ -45,7 +45,7 @@ func TestSmallMessagesAreServedFromCache(t *testing.T) {
 		free, ok := LoadClaimable(memory, id, []uint32{0})
 		phase, open := PhaseOf(memory, id, 0)
 		if !ok || free.More != (recipients > 1) || !open || phase != Pending || !IsUnchanged(memory, m, []uint32{0}) {
-			t.Errorf("%d recipients: ToClaim() = %+v, %v, PhaseOf() = %v, %v, want a claimable, pending and unchanged recipient", recipients, free, ok, phase, open)
+			t.Errorf("%d recipients: LoadClaimable() = %+v, %v, PhaseOf() = %v, %v, want a claimable, pending and unchanged recipient", recipients, free, ok, phase, open)
 		}
 		if (memory.read > 0) != read {
 			t.Errorf("%d recipients: the store was read %d times, want reads only above 16 recipients", recipients, memory.read)

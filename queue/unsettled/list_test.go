@@ -101,7 +101,7 @@ func TestRecall(t *testing.T) {
 		start := time.Now()
 		near.CollectUnconfirmed(t.Context(), 1)
 		if elapsed := time.Since(start); elapsed > downNodeTimeout {
-			t.Errorf("Recall() took %v, want at most recallTime", elapsed)
+			t.Errorf("CollectUnconfirmed() took %v, want at most recallTime", elapsed)
 		}
 		slices.Sort(removed)
 		if want := append(own, old); !slices.Equal(removed, want) {
@@ -164,7 +164,7 @@ func TestRecallBlocksMessagesUntilRemoved(t *testing.T) {
 		start := time.Now()
 		near.CollectUnconfirmed(t.Context(), 1)
 		if elapsed := time.Since(start); elapsed > downNodeTimeout {
-			t.Errorf("Recall() took %v, want at most recallTime", elapsed)
+			t.Errorf("CollectUnconfirmed() took %v, want at most recallTime", elapsed)
 		}
 		if !near.Has(id) {
 			t.Error("Has() = false, so a message that got 451 could be claimed")

@@ -82,7 +82,7 @@ func fillUp(t *testing.T, cause error) {
 	armed.Store(false)
 	time.Sleep(refillEvery)
 	if b.IsMissing() || size(mem) != 1<<20 {
-		t.Errorf("with free space the ballast has %d bytes, want 1 MiB and Lacking() false", size(mem))
+		t.Errorf("with free space the ballast has %d bytes, want 1 MiB and IsMissing() false", size(mem))
 	}
 }
 

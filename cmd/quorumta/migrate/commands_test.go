@@ -163,7 +163,7 @@ routers: [{name: internet, mx: {}}]
 		t.Fatal(err)
 	}
 	if got := rules.TableWarnings(f); len(got) != 1 {
-		t.Errorf("Dead() = %q, want one warning", got)
+		t.Errorf("TableWarnings() = %q, want one warning", got)
 	}
 }
 

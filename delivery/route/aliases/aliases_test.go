@@ -337,7 +337,7 @@ func TestNotesDescribeDifferencesFromPostfixAndExim(t *testing.T) {
 	} {
 		warnings := table.Warnings(owned)
 		if len(warnings) == 0 || !strings.HasPrefix(warnings[0].String(), want) || len(warnings) != map[bool]int{false: 2, true: 1}[owned] {
-			t.Errorf("Notes(%v) = %v, want the first to start with %q", owned, warnings, want)
+			t.Errorf("Warnings(%v) = %v, want the first to start with %q", owned, warnings, want)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func TestAheadPreloadsFile(t *testing.T) {
 		files.Preload(path)
 		synctest.Wait()
 		if read != 1 {
-			t.Errorf("Ahead() read the file %d times, want 1", read)
+			t.Errorf("Preload() read the file %d times, want 1", read)
 		}
 		if _, _, ok, err := files.Lookup(path, "info"); !ok || err != nil || read != 1 {
 			t.Errorf("Lookup() = %v, %v after %d reads, want the entry and 1 read", ok, err, read)

@@ -258,11 +258,13 @@ func TestCorruptBucketIsCopiedAgain(t *testing.T) {
 }
 
 // Rows by application survive storage, in a form that versions without that kind can read.
-func TestOwnerRowsUseAReleasedKind(t *testing.T) {
+func TestOlderVersionsCanReadOwnerRows(t *testing.T) {
 	var one bucket
 	name := NameOf(Owner, "LOGIN:Ann")
-	one.row(Name{})[Messages], one.row(name)[Messages] = 3, 2
+	one.row(Name{})[Messages] = 3
+	one.row(name)[Messages] = 2
 	data := one.encode(maxNamesPerMinute)
+	// A name follows its kind and length, one byte each. App is the last kind that older versions know.
 	if at := bytes.Index(data, []byte("login:ann")); at < 2 || Kind(data[at-2]) > App {
 		t.Errorf("encode() = %q, want the name with a kind up to App", data)
 	}

@@ -48,7 +48,7 @@ func TestFindMistakeLocatesSyntaxErrors(t *testing.T) {
 			}
 			m := FindSyntaxError([]byte(text), err)
 			if got := fmt.Sprintf("%d:%d: %s; %s", m.Line, m.Column, m.Message, m.Hint); !strings.HasPrefix(got, x.want) {
-				t.Errorf("FindMistake() = %s\nwant prefix %s\nlibrary error: %v", got, x.want, err)
+				t.Errorf("FindSyntaxError() = %s\nwant prefix %s\nlibrary error: %v", got, x.want, err)
 			}
 		})
 	}

@@ -60,7 +60,7 @@ func TestLargeMessagesAreStreamed(t *testing.T) {
 	if err != nil || found.By["spam"].Score != 1 || <-seen < size || <-seen < size {
 		t.Fatalf("Finish() = %+v, %v; want score 1, with the whole message sent to both servers", found, err)
 	}
-	if elapsed := after.TotalAlloc - before.TotalAlloc; elapsed > 6<<20 {
-		t.Errorf("the scans allocated %d bytes, want at most 6 MiB", elapsed)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 6<<20 {
+		t.Errorf("the scans allocated %d bytes, want at most 6 MiB", allocated)
 	}
 }

@@ -34,7 +34,7 @@ func TestReloadAcceptsValidChangesOnly(t *testing.T) {
 			t.Errorf("%s: got error %v, want %s", step, err, problem)
 		}
 		if again := poll(f); again != nil {
-			t.Errorf("%s: Look() reported %v again, want it only once", step, again)
+			t.Errorf("%s: Poll() reported %v again, want it only once", step, again)
 		}
 		if got := lookupText(t, f, "ann", false); got != want {
 			t.Errorf("%s: got %s, want %s", step, got, want)
@@ -85,12 +85,12 @@ func TestGrowingFileIsNotReloaded(t *testing.T) {
 		text += "x y\n"
 		write(t, dir, "table", text)
 		if err := f.Poll(); err != nil || lookupText(t, f, "ann", false) != "old" {
-			t.Fatalf("Look() = %v, want nil and the old entry while the file is changing", err)
+			t.Fatalf("Poll() = %v, want nil and the old entry while the file is changing", err)
 		}
 	}
 	write(t, dir, "table", text+"ann new\n")
 	if err := poll(f); err != nil || lookupText(t, f, "ann", false) != "new" {
-		t.Errorf("Look() = %v, want nil and the new entry", err)
+		t.Errorf("Poll() = %v, want nil and the new entry", err)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestKubernetesVolumeUpdateIsReloaded(t *testing.T) {
 	}
 	link("..2", "..data")
 	if err := poll(f); err != nil || lookupText(t, f, "ann", false) != "two" {
-		t.Errorf("Look() = %v, want nil and the new entry", err)
+		t.Errorf("Poll() = %v, want nil and the new entry", err)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestFolder(t *testing.T) {
 		t.Errorf("Lookup() followed a link out of the directory: %s", got)
 	}
 	if _, err := OpenDir(filepath.Join(dir, "none")); err == nil {
-		t.Error("OpenFolder() of a missing directory succeeded, want an error")
+		t.Error("OpenDir() of a missing directory succeeded, want an error")
 	}
 }
 
@@ -176,7 +176,7 @@ func TestDomains(t *testing.T) {
 	s(map[string]string{"ann@far.example": "d", "ann@corp.example": "new", "bob@corp.example": "-"})
 	write(t, dir, "people/corp.example", "")
 	if err := poll(d); err == nil || !strings.Contains(err.Error(), "people/corp.example: the file is now empty") {
-		t.Errorf("Look() = %v, want an error about the empty file", err)
+		t.Errorf("Poll() = %v, want an error about the empty file", err)
 	}
 	if err := os.Remove(filepath.Join(dir, "people/far.example")); err != nil {
 		t.Fatal(err)
@@ -189,7 +189,7 @@ func TestDomains(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := poll(d); err == nil || !strings.Contains(err.Error(), "all per-domain files have disappeared") {
-		t.Errorf("Look() = %v, want an error that all files have disappeared", err)
+		t.Errorf("Poll() = %v, want an error that all files have disappeared", err)
 	}
 	s(map[string]string{"ann@corp.example": "new", "ann@other.example": "error: " + errLost(d.path).Error()})
 }
@@ -213,7 +213,7 @@ func TestBrokenFileAffectsOnlyItsDomain(t *testing.T) {
 	}
 	write(t, dir, "b.example", "bob y\n")
 	if err := poll(d); err != nil || strings.Contains(d.Skipped().Error(), "b.example") || lookupText(t, d, "bob@b.example", false) != "y" {
-		t.Errorf("after the fix, Look() = %v and Skipped() = %v; want b.example loaded without errors", err, d.Skipped())
+		t.Errorf("after the fix, Poll() = %v and Skipped() = %v; want b.example loaded without errors", err, d.Skipped())
 	}
 }
 

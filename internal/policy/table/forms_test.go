@@ -20,7 +20,7 @@ func TestFallbackKeysFollowForms(t *testing.T) {
 		{"ann@[192.0.2.7]", "domain parents", "[192.0.2.7]"},
 	} {
 		if got := strings.Join(slices.Collect(FallbackKeys(c.key, strings.Fields(c.forms))), " "); got != c.want {
-			t.Errorf("Stands(%s, %s) = %s, want %s", c.key, c.forms, got, c.want)
+			t.Errorf("FallbackKeys(%s, %s) = %s, want %s", c.key, c.forms, got, c.want)
 		}
 	}
 }

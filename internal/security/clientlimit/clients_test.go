@@ -19,25 +19,25 @@ func TestLimitAppliesPerClient(t *testing.T) {
 	at := func(a string) string { return AddrKey(netip.MustParseAddr(a)) }
 	first, ok := c.Acquire(at("2001:db8::1"))
 	if _, second := c.Acquire(at("2001:db8::2")); !ok || !second {
-		t.Fatal("Enter() refused a client within its limit")
+		t.Fatal("Acquire() refused a client within its limit")
 	}
 	if _, third := c.Acquire(at("2001:db8::3")); third {
-		t.Error("Enter() admitted a third address of the same /64")
+		t.Error("Acquire() admitted a third address of the same /64")
 	}
 	if _, other := c.Acquire(at("2001:db8:0:1::1")); !other {
-		t.Error("Enter() refused a different client")
+		t.Error("Acquire() refused a different client")
 	}
 	first()
 	first()
 	if _, again := c.Acquire(at("2001:db8::1")); !again {
-		t.Error("Enter() refused a client after leave")
+		t.Error("Acquire() refused a client after leave")
 	}
 	if _, more := c.Acquire(at("2001:db8::1")); more {
 		t.Error("calling leave twice freed two slots")
 	}
 	c.Set(3)
 	if _, more := c.Acquire(at("2001:db8::1")); !more {
-		t.Error("Enter() ignored the raised limit")
+		t.Error("Acquire() ignored the raised limit")
 	}
 }
 

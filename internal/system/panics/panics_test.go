@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestCaught(t *testing.T) {
+func TestReport(t *testing.T) {
 	var output bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&output, nil))
 	work := func(f func()) (err error) {
@@ -17,13 +17,13 @@ func TestCaught(t *testing.T) {
 		return nil
 	}
 	if err := work(func() {}); err != nil || output.Len() > 0 {
-		t.Errorf("Caught() without a panic = %v with log %s, want nil and no log", err, &output)
+		t.Errorf("Report() without a panic = %v with log %s, want nil and no log", err, &output)
 	}
 	var e *Error
 	if err := work(func() { panic("bad") }); !errors.As(err, &e) || e.Panic != "bad" {
-		t.Errorf("Caught() = %v, want an *Error with the panic value", err)
+		t.Errorf("Report() = %v, want an *Error with the panic value", err)
 	}
-	if s := output.String(); !strings.Contains(s, "a test") || !strings.Contains(s, "TestCaught") {
+	if s := output.String(); !strings.Contains(s, "a test") || !strings.Contains(s, "TestReport") {
 		t.Errorf("the log lacks the operation or the stack:\n%s", s)
 	}
 }

@@ -26,7 +26,7 @@ func TestFileShortageHasHysteresis(t *testing.T) {
 			open = step.open
 			time.Sleep(freshness) // virtual
 			if f.Low() != step.short {
-				t.Errorf("Short() with %d open files = %v, want %v", step.open, f.Low(), step.short)
+				t.Errorf("Low() with %d open files = %v, want %v", step.open, f.Low(), step.short)
 			}
 		}
 	})
@@ -75,10 +75,10 @@ func TestCrowdedDetectsShortageImmediately(t *testing.T) {
 	}
 	defer conn.Close()
 	if f.Overloaded(conn) {
-		t.Errorf("Crowded() = true with %d open files, want false", f.open.Load())
+		t.Errorf("Overloaded() = true with %d open files, want false", f.open.Load())
 	}
 	f.limit = 4 // below the connection's descriptor number
 	if !f.Overloaded(conn) || !f.Low() {
-		t.Error("Crowded() or Short() = false above the limit, want true")
+		t.Error("Overloaded() or Low() = false above the limit, want true")
 	}
 }

@@ -23,7 +23,7 @@ func TestMemoryShortageHasHysteresis(t *testing.T) {
 			used.Store(step.used)
 			time.Sleep(freshness) // virtual
 			if g.Low() != step.short || g.Usage() != float64(step.used)/1000 {
-				t.Errorf("at %d bytes Short(), Share() = %v, %v; want %v and the used fraction", step.used, g.Low(), g.Usage(), step.short)
+				t.Errorf("at %d bytes Low(), Share() = %v, %v; want %v and the used fraction", step.used, g.Low(), g.Usage(), step.short)
 			}
 		}
 	})

@@ -223,10 +223,14 @@ func TestMalformedInputIsRejected(t *testing.T) {
 	}
 }
 
-// A description can peek at the next field to choose what to read.
-func TestADescriptionMayLookAhead(t *testing.T) {
+// A function that describes a type's fields can peek at the next field to choose what to read.
+func TestNextPeeksAtFieldNumber(t *testing.T) {
 	choose := func(f *Fields, v *inner) {
-		if f.Reading() && f.Next() == 1 || !f.Reading() && v.Name != "" {
+		hasName := v.Name != ""
+		if f.Reading() {
+			hasName = f.Next() == 1
+		}
+		if hasName {
 			String(f, 1, &v.Name)
 			return
 		}

@@ -119,11 +119,11 @@ func TestOnlyWholeWordsMatch(t *testing.T) {
 		"box": false, "mail": false, "4.2": false, "is full": false, "over quota 4xyz 1 x": false,
 	} {
 		if ContainsWords(text, words) != want {
-			t.Errorf("Within(%q, %q) = %t, want %t", text, words, !want, want)
+			t.Errorf("ContainsWords(%q, %q) = %t, want %t", text, words, !want, want)
 		}
 	}
 	if !IsInDomain("mx1.campus.example", "campus.example") || IsInDomain("oncampus.example", "campus.example") || IsInDomain("x", "") {
-		t.Error("Below() must match subdomains, but neither mere suffixes nor an empty domain")
+		t.Error("IsInDomain() must match subdomains, but neither mere suffixes nor an empty domain")
 	}
 }
 

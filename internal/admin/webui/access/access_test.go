@@ -95,7 +95,7 @@ func TestPasswordLogin(t *testing.T) {
 	}
 	write("lena:" + other + "\nunfinished\n")
 	if user := d.Authenticate(lena.request()); user.Role != "" {
-		t.Errorf("Who() after a password change = %+v, want no role", user)
+		t.Errorf("Authenticate() after a password change = %+v, want no role", user)
 	}
 	for range lockout.MaxFailures {
 		_, _ = login("tom", "wrong")
@@ -240,20 +240,20 @@ func TestSessionsAreValidOnOtherNodes(t *testing.T) {
 	}
 	v.keep(w)
 	if user := b.Authenticate(v.request()); user.Role != Admin || user.Name != "root" {
-		t.Errorf("Who() on another node = %+v, want root as admin", user)
+		t.Errorf("Authenticate() on another node = %+v, want root as admin", user)
 	}
 	first = nil
 	if user := b.Authenticate(v.request()); user.Role != Admin {
-		t.Errorf("Who() after the first node failed = %+v, want an admin", user)
+		t.Errorf("Authenticate() after the first node failed = %+v, want an admin", user)
 	}
 	v.jar[0].Value = v.jar[0].Value[:len(v.jar[0].Value)-4] + "AAAA"
 	if user := b.Authenticate(v.request()); user.Role != "" {
-		t.Errorf("Who() with a forged signature = %+v, want no role", user)
+		t.Errorf("Authenticate() with a forged signature = %+v, want no role", user)
 	}
 	// A link's token is not valid as a session.
 	v.jar[0].Value = r.URL.Query().Get("key")
 	if user := b.Authenticate(v.request()); user.Role != "" {
-		t.Errorf("Who() with a link's token as cookie = %+v, want no role", user)
+		t.Errorf("Authenticate() with a link's token as cookie = %+v, want no role", user)
 	}
 }
 
@@ -284,7 +284,7 @@ func TestSessionsOfRemovedMembersAreRejected(t *testing.T) {
 	}
 	before := begin(n2)
 	if user := n1.Authenticate(before.request()); user.Role != Admin {
-		t.Fatalf("Who() with a member's session = %+v, want an admin", user)
+		t.Fatalf("Authenticate() with a member's session = %+v, want an admin", user)
 	}
 	for _, key := range all["n1"].Merge(nil) {
 		text, err := json.Marshal(key)
@@ -296,7 +296,7 @@ func TestSessionsOfRemovedMembersAreRejected(t *testing.T) {
 	all["n1"].exchange(t.Context())
 	for _, v := range []*visitor{before, begin(n2)} {
 		if user := n1.Authenticate(v.request()); user.Role != "" {
-			t.Errorf("Who() after the node was removed = %+v, want no role", user)
+			t.Errorf("Authenticate() after the node was removed = %+v, want no role", user)
 		}
 	}
 }
@@ -311,7 +311,7 @@ func TestLogoutEndsSessionOnAllNodes(t *testing.T) {
 		n1.startSession(w, v.request(), ticket{Name: "lena"}, "password")
 		v.keep(w)
 		if user := n2.Authenticate(v.request()); user.Role != Viewer {
-			t.Fatalf("Who() = %+v, want a viewer", user)
+			t.Fatalf("Authenticate() = %+v, want a viewer", user)
 		}
 		sessions = append(sessions, v)
 	}
@@ -323,10 +323,10 @@ func TestLogoutEndsSessionOnAllNodes(t *testing.T) {
 	n3 := all.add("n3")
 	for name, d := range map[string]*Authenticator{"n1": n1, "n2": n2, "n3, which has come later": n3} {
 		if user := d.Authenticate(sessions[0].request()); user.Role != "" {
-			t.Errorf("%s: Who() after logout = %+v, want no role", name, user)
+			t.Errorf("%s: Authenticate() after logout = %+v, want no role", name, user)
 		}
 		if user := d.Authenticate(sessions[1].request()); user.Role != Viewer {
-			t.Errorf("%s: Who() for another session = %+v, want a viewer", name, user)
+			t.Errorf("%s: Authenticate() for another session = %+v, want a viewer", name, user)
 		}
 	}
 }

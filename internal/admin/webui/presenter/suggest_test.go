@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAlike(t *testing.T) {
+func TestSuggest(t *testing.T) {
 	names := []string{"maria@campus.example", "Maria@campus.example", "marie@campus.example", "ann@campus.example", "maira@campus.example"}
 	for typed, want := range map[string][]string{
 		"maira@campus.example":                  {"maria@campus.example", "marie@campus.example"}, // the input itself is not suggested
@@ -21,7 +21,7 @@ func TestAlike(t *testing.T) {
 			slices.Sort(got)
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("Alike(%s) = %q, want %q", typed, got, want)
+			t.Errorf("Suggest(%s) = %q, want %q", typed, got, want)
 		}
 	}
 }

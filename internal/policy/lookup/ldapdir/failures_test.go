@@ -313,8 +313,12 @@ func TestMatchAttribute(t *testing.T) {
 func TestRenewedCAAppliesToNewConnections(t *testing.T) {
 	d := open(t)
 	o := d.options()
-	o.Servers, o.TLS, o.CA = []string{d.secure}, nil, filepath.Join(t.TempDir(), "ca.pem")
-	renew := func() {
+	o.Servers = []string{d.secure}
+	o.TLS = nil
+	o.CA = filepath.Join(t.TempDir(), "ca.pem")
+	// trustServer copies the server's current certificate to the CA file. Padding varies the size of the file, so
+	// that the change is detected even with coarse modification times.
+	trustServer := func() {
 		t.Helper()
 		text, err := os.ReadFile(filepath.Join(d.dir, "cert.pem"))
 		if err == nil {
@@ -324,7 +328,7 @@ func TestRenewedCAAppliesToNewConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	renew()
+	trustServer()
 	s := source(t, o)
 	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
 		t.Fatalf("Lookup() = %q, %v; want 2 values", got, err)
@@ -335,7 +339,7 @@ func TestRenewedCAAppliesToNewConnections(t *testing.T) {
 	if _, err := lookUp(t, s, "ann@corp.example"); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("Lookup() with an unknown CA: error = %v, want a certificate error", err)
 	}
-	renew()
+	trustServer()
 	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
 		t.Errorf("Lookup() with the new CA = %q, %v; want 2 values", got, err)
 	}
