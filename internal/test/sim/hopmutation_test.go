@@ -7,7 +7,7 @@ func init() {
 	mutations = append(mutations, mutation{
 		name:      "dead letters are not kept",
 		violation: "VANISHED: ",
-		plant:     []edit{{"queue/deadletters.go", "event.LinkReports(g, q.deadLetterRetention() > 0)", "event.LinkReports(g, false)"}},
+		plant:     []edit{{"queue/deadletters.go", "event.LinkReports(g, periods.Undelivered > 0)", "event.LinkReports(g, false)"}},
 		run:       "^TestRejectingHop$",
 	}, mutation{
 		name:      "the circuit breaker never retries its mail",
