@@ -36,6 +36,34 @@ func (h *testQueue) submitAndBounce(s Submission) mail.MessageID {
 	return id
 }
 
+// awaitSweep waits until the leader has run a whole sweep. It abandons one upload after another: the sweep that
+// deletes the first has ended by the time that the next sweep proposes a deletion.
+func (h *testQueue) awaitSweep() {
+	h.t.Helper()
+	deletions := func() (n int) {
+		h.faults.set(func() {
+			for _, e := range h.faults.entries {
+				if has(e, event.KindSwept) {
+					n++
+				}
+			}
+		})
+		return n
+	}
+	for range 2 {
+		before := deletions()
+		u, err := h.Begin(h.t.Context(), received)
+		if err == nil {
+			_, err = u.Write(make([]byte, event.MaxPart))
+		}
+		if err != nil {
+			h.t.Fatal(err)
+		}
+		eventually(h.t, "the abandoned upload to be swept", func() bool { return deletions() > before })
+		u.Abort()
+	}
+}
+
 // PROTOCOL 55.
 func TestRetainedContentExpires(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
@@ -63,7 +91,7 @@ func TestResend(t *testing.T) {
 	s := treatedSubmission()
 	s.Header = []mail.HeaderEdit{{Put: "X-Rule: yes\r\n"}}
 	id := h.submitAndBounce(s)
-	time.Sleep(300 * time.Millisecond) // let the sweep run, which must keep the content
+	h.awaitSweep() // which must keep the content
 	for want, to := range map[string][]mail.Address{
 		"a@b.example [{folder junk}] false;b@b.example [] false;": nil,
 		"c@b.example [] false;a@b.example [{folder junk}] false;": {{Local: "c", Domain: "b.example"}, {Local: "a", Domain: "b.example"}},
