@@ -29,17 +29,15 @@ type BulkResend struct {
 	Query      RetainedQuery
 	By, Reason string
 	DryRun     bool
-	// OptOuts, unless it is nil, returns a test for the recipients that must not get a copy of the message with the
-	// given history. It is called concurrently.
-	OptOuts func(history []state.Record) (func(mail.Recipient) bool, error)
 }
 
-// optOutsOf calls OptOuts, or returns a test that excludes nobody.
-func (r *BulkResend) optOutsOf(history []state.Record) (func(mail.Recipient) bool, error) {
-	if r.OptOuts == nil {
-		return func(mail.Recipient) bool { return false }, nil
-	}
-	return r.OptOuts(history)
+// OptOuts returns a test for the recipients that must not get a copy of the message with the given history. It is
+// called concurrently.
+type OptOuts func(history []state.Record) (func(mail.Recipient) bool, error)
+
+// noOptOuts is the OptOuts that excludes nobody.
+func noOptOuts([]state.Record) (func(mail.Recipient) bool, error) {
+	return func(mail.Recipient) bool { return false }, nil
 }
 
 // ResendEffect is the result of a BulkResend for one message. Effect.Message is nil.
@@ -49,7 +47,7 @@ type ResendEffect struct {
 	Original Retained
 	// Copy is the new message, if there is one.
 	Copy mail.MessageID
-	// OptedOut lists the selected recipients that BulkResend.OptOuts has excluded.
+	// OptedOut lists the selected recipients that ResendAllExcept has excluded.
 	OptedOut []mail.Address
 }
 
@@ -57,6 +55,11 @@ type ResendEffect struct {
 // have been resent before, so it can be repeated, even concurrently. A message or shard that fails does not stop
 // the others; the error is one of Resend's.
 func (q *Queue) ResendAll(ctx context.Context, r BulkResend, report func(ResendEffect)) error {
+	return q.ResendAllExcept(ctx, r, noOptOuts, report)
+}
+
+// ResendAllExcept is like ResendAll, but also skips the recipients who have opted out.
+func (q *Queue) ResendAllExcept(ctx context.Context, r BulkResend, optOuts OptOuts, report func(ResendEffect)) error {
 	start := FirstID(q.clock.Now())
 	var unreadable error
 	err := q.EachRetained(ctx, r.Query, func(page []Retained) error {
@@ -70,7 +73,7 @@ func (q *Queue) ResendAll(ctx context.Context, r BulkResend, report func(ResendE
 			errs := make([]error, len(messages))
 			var copying panics.Group
 			for i := range messages {
-				copying.Go(func() { effects[i], errs[i] = q.resendSelected(ctx, r, messages[i]) })
+				copying.Go(func() { effects[i], errs[i] = q.resendSelected(ctx, r, optOuts, messages[i]) })
 			}
 			copying.Wait()
 			var failed error
@@ -93,12 +96,12 @@ func (q *Queue) ResendAll(ctx context.Context, r BulkResend, report func(ResendE
 }
 
 // resendSelected resends one message of a BulkResend.
-func (q *Queue) resendSelected(ctx context.Context, r BulkResend, m Retained) (ResendEffect, error) {
+func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOuts, m Retained) (ResendEffect, error) {
 	q.reveal(nil, m.History.Records)
 	original := query.ParseOriginal(m.History.Records)
 	e := ResendEffect{Effect: Effect{ID: original.Accepted.ID}, Original: m}
 	e.Original.Recipients = nil
-	optedOut, err := r.optOutsOf(m.History.Records)
+	optedOut, err := optOuts(m.History.Records)
 	if err != nil {
 		e.Skipped = SkippedFailed
 		return e, err

@@ -123,7 +123,7 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 // it sends only to recipients that have already had a delivery attempt.
 func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.Done, error) {
 	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
-	r.OptOuts = func(history []state.Record) (func(mail.Recipient) bool, error) { return s.optOuts(ctx, history) }
+	optOuts := func(history []state.Record) (func(mail.Recipient) bool, error) { return s.optOuts(ctx, history) }
 	to, err := s.parseTarget(ctx, r.By, q.ID, q.Selection, q.All)
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.D
 	}
 	t := newTally(q.DryRun)
 	var optedOut optOutList
-	err = s.queue.ResendAll(ctx, r, func(e queue.ResendEffect) {
+	err = s.queue.ResendAllExcept(ctx, r, optOuts, func(e queue.ResendEffect) {
 		optedOut.add(e.OptedOut...)
 		if e.Unknown || e.Skipped != "" {
 			t.add(e.Effect)
