@@ -102,7 +102,7 @@ func TestMissingDataIsReported(t *testing.T) {
 	}
 	f := SearchPageOf(noon(), "a@x.example", &api.Search{Missing: []string{"shard 2: no answer"}}, false)
 	if got := f.Headline.String() + " " + f.Completeness.String(); !strings.Contains(got, "some shards did not respond") || !strings.Contains(got, "shard 2: no answer") {
-		t.Errorf("FoundOf() says %q, want the missing shard named", got)
+		t.Errorf("SearchPageOf() says %q, want the missing shard named", got)
 	}
 	site := SiteOf(noon(), &SiteInput{Name: "x.example", Open: &api.Search{Missing: []string{"shard 2: no answer"}}}, false)
 	if got := site.Detail.String(); strings.Contains(got, "No message") || !strings.Contains(got, "shard 2: no answer") {
