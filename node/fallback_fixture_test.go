@@ -239,7 +239,7 @@ func (s *deviceSim) heal() {
 
 // send makes one attempt to submit a message to users at else.example. The user "tracked" requests a success DSN.
 func (s *deviceSim) send(node, subject string, lines int, users ...string) error {
-	conn, err := s.network.Host("device").Dial(s.t.Context(), stageHosts[node]+":25")
+	conn, err := s.network.Host("10.0.9.9").Dial(s.t.Context(), stageHosts[node]+":25")
 	if err != nil {
 		return err
 	}
