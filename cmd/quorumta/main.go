@@ -66,7 +66,7 @@ type setupCommands struct {
 	Check  checkCmd                `cmd:"" help:"Validate a configuration file and report the location of errors." example:"quorumta check --config quorumta.yaml --no-secrets"`
 	Serve  serveCmd                `cmd:"" help:"Run a node in the foreground." example:"quorumta serve --config /etc/quorumta/quorumta.yaml"`
 	Apply  clustering.ApplyCommand `cmd:"" help:"Check this node's edited files and apply them to all nodes." example:"quorumta apply\nquorumta apply --confirm 10m\nquorumta apply /etc/quorumta/aliases"`
-	Reload settings.ReloadCommand  `cmd:"" help:"Make only this node reload its files, and report the result."`
+	Reload settings.ReloadCommand  `cmd:"" help:"Make only this node reload its files, and report the result." example:"quorumta reload --config quorumta.yaml"`
 }
 
 // infoCommands holds the commands that describe the program itself.
