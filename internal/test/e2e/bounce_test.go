@@ -83,6 +83,7 @@ const reports = `dsn:
   language: [{name: all, if: 'true', use: ours}]
   copy_to: boss@them.example
   suppress: [{name: spam, if: '"x-spam-flag" in header'}]
+known_sites: {circuit_breaker: off} # Postfix refuses every message of this test, which would count as an outage
 `
 
 // Postfix rejects a recipient and then receives the DSNs. They use the custom template, reference the original

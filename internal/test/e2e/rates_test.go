@@ -77,7 +77,7 @@ func TestRateLimitsApplyAcrossNodes(t *testing.T) {
 func TestFailingSenderIsStopped(t *testing.T) {
 	t.Parallel()
 	const count = 30
-	tr := startTrialWith(t, binary, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Reject}, Edit: func(_ string, config []byte) []byte {
+	tr := startTrialWith(t, binary, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Reject, Stage: sink.AtRcpt}, Edit: func(_ string, config []byte) []byte {
 		return append(config, "\nrates:\n  - {name: bouncing, per: sender, failures: 30% of 20/1h}\n"...)
 	}})
 	send := func(from string, n int64) load.Report {
