@@ -244,7 +244,9 @@ func (g *group) assess(c *controls, now time.Time) (a assessment) {
 		a.outage = g.hint != hintGreylisting && len(recipients) >= streakRecipients
 	default:
 		access := g.hint == hintAccess && !doubtful
-		a.shared = access || confirmed || several
+		// A reply to RCPT may be about the address, however many messages are sent to it.
+		oneAddress := g.kind == event.ErrorRecipient && len(recipients) == 1
+		a.shared = access || confirmed || (several && !oneAddress)
 		a.outage = access || confirmed || (len(messages) >= outageMessages && !(stranger && len(c.senders) > 0))
 	}
 	a.outage = a.outage && own // a helper does not see what the hop accepts from the leader
