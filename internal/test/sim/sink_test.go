@@ -169,7 +169,7 @@ func (s *sink) rcpt(to string) string {
 	case strings.HasPrefix(to, "nobody"):
 		return "550 5.1.1 no such user"
 	case strings.HasPrefix(to, "blocked"):
-		return "550 5.7.1 rejected as spam"
+		return "554 5.6.0 content rejected" // after a vague reply, mail for a configured hop would wait
 	case strings.HasPrefix(to, "denied"):
 		return "554 5.7.1 Relay access denied"
 	case strings.HasPrefix(to, "greylisted"):
