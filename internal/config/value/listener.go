@@ -111,6 +111,6 @@ type Limits struct {
 	Message     Size `yaml:"message" default:"50MB" min:"1" preview:"evaluated" doc:"Maximum message size"`
 	Recipients  int  `yaml:"recipients" default:"1000" min:"100" subject:"the recipient limit" preview:"evaluated" doc:"Maximum number of recipients per message" hint:"this is the minimum required by RFC 5321, section 4.5.3.1.8"`
 	Connections int  `yaml:"connections" default:"2000" min:"1" doc:"Maximum number of concurrent inbound SMTP connections per node"`
-	PerClient   int  `yaml:"per_client" default:"50" min:"1" doc:"Maximum number of concurrent connections from one client (an IPv4 address or an IPv6 /64 network). Unless it is set, [your own clients](policy.md#your-own-clients) may open half of ~limits.connections~"`
+	PerClient   int  `yaml:"per_client" default:"50" min:"1" doc:"Maximum concurrent connections from one client (an IPv4 address or IPv6 /64). If it is unset, [your own clients](policy.md#your-own-clients) may open half of ~limits.connections~"`
 	Received    int  `yaml:"received" default:"50" min:"1" doc:"Maximum number of ~Received~ headers. A message above the limit is rejected as a mail loop"`
 }

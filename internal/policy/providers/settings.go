@@ -26,7 +26,7 @@ type Settings struct {
 	Providers []Provider `yaml:"providers" json:"providers" doc:"Adds a provider profile, or overrides individual settings of the built-in profile with the same name"`
 	Replies   []Row      `yaml:"replies" json:"replies" doc:"Adds a reply rule ahead of the [built-in rules](#reply-rules), or overrides individual settings of the built-in rule with the same name"`
 
-	CircuitBreaker string `yaml:"circuit_breaker" json:"circuit_breaker,omitempty" type:"keyword" default:"on" zero:"unset" show:"shown" doc:"With ~on~, mail waits if a next hop that a router names [refuses this node](delivery.md#circuit-breaker) or rejects every recipient. With ~off~, such 5xx replies bounce the mail, and mail with a 4xx reply is not retried early"`
+	CircuitBreaker string `yaml:"circuit_breaker" json:"circuit_breaker,omitempty" type:"keyword" default:"on" zero:"unset" show:"shown" doc:"With ~on~, mail waits if a next hop that a router names [refuses this node](delivery.md#circuit-breaker) or rejects every recipient. With ~off~, such 5xx replies bounce the mail, and deferrals are not retried early"`
 }
 
 // SettingsError is an error in Settings.
