@@ -16,6 +16,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/delivery/suspension"
+	"quorumta/internal/admin/api"
 	"quorumta/internal/fallback"
 	"quorumta/internal/system/totals"
 	"quorumta/queue"
@@ -258,6 +259,10 @@ func TestLoneNodeKeepsSuspensionsAndLimits(t *testing.T) {
 			s.t.Fatalf("resuming returned %v", err)
 		}
 		s.expectReceivers("suspended", "pager")
+		s.await("the alert about the fallback queue", func() bool {
+			alerts, _ := s.nodes["n1"].webUI.Alerts()
+			return slices.ContainsFunc(alerts, func(a api.Alert) bool { return a.Name == "QuorumtaFallbackQueueInUse" })
+		})
 
 		s.disks["n1"].Fill(1e6)
 		s.expectRefusal(452)
