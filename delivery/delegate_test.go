@@ -314,3 +314,21 @@ func TestHistoryAndTraceShowBothNodes(t *testing.T) {
 		}
 	})
 }
+
+func TestStoppingHelperReturnsItsWaitingMail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openReplicas(t, func(o *Options) {
+			o.Sites.Initial = 1
+			o.Sites.Concurrency = 1
+		})
+		_, _, resume := pauseHelperAt(c, "DATA")
+		for i := range 8 {
+			c.leader.submit(nil, fmt.Sprintf("r%d@x.example", i))
+		}
+		c.within(time.Minute, "mail waits for the helper's connection", func() bool { return c.first.delivery.window.Load().Waiting > 0 })
+		time.AfterFunc(time.Second, resume)
+		c.first.delivery.Drain(t.Context())
+		c.drained(10 * time.Second)
+		expectReceived(t, c, "hop.example", [3]int{0, 1, 8})
+	})
+}

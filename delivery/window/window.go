@@ -428,7 +428,7 @@ func (w *Window) RemoveLeadership(leadership Leadership) {
 	maps.DeleteFunc(w.parked, func(k Key, _ parking) bool { return k.Office == leadership })
 }
 
-// Close drops all waiting jobs, so that workers exit after their current one.
+// Close drops all waiting jobs, so that workers exit after their current one and delegated sessions end.
 func (w *Window) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -438,7 +438,10 @@ func (w *Window) Close() {
 			handoff <- nil
 		}
 		dq.idle = nil
-		dq.queue = priorityQueue{}
+		dq.queue.filter(func(j *Job) bool {
+			w.doneLocked(j)
+			return false
+		})
 	}
 	w.waiting = 0
 }
