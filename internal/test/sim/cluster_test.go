@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"runtime/pprof"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -304,6 +305,7 @@ func (c *Cluster) stopAndWait(name string, r *component) bool {
 	}
 	if disk := c.machines[name].disk; !disk.Hangs() && !disk.Filled() {
 		c.log.complain("%s of %s does not stop", r.name, name)
+		_ = pprof.Lookup("goroutine").WriteTo(c.log, 1) // the log does not fail
 	}
 	return false
 }

@@ -103,8 +103,8 @@ func (d *runLog) failed() bool {
 	return len(d.complaints) > 0
 }
 
-// report fails the test if there were violations. It prints the relevant log lines first and the violations
-// last.
+// report fails the test if there were violations. It prints them before the relevant log lines, because long
+// output may be truncated.
 func (d *runLog) report(t *testing.T) {
 	if !d.failed() {
 		return
@@ -115,7 +115,6 @@ func (d *runLog) report(t *testing.T) {
 	if d.copy != nil {
 		hint = "all of it is in " + d.copy.Name()
 	}
-	t.Logf("of the log (%s):\n%s", hint, excerpt(d.text.String(), d.complaints))
 	for i, c := range d.complaints {
 		if i == maxComplaints {
 			t.Errorf("and %d more", len(d.complaints)-i)
@@ -123,6 +122,7 @@ func (d *runLog) report(t *testing.T) {
 		}
 		t.Error(c)
 	}
+	t.Logf("of the log (%s):\n%s", hint, excerpt(d.text.String(), d.complaints))
 }
 
 var (
