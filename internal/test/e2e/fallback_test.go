@@ -30,6 +30,7 @@ func TestNoCommandDiscardsFallbackMail(t *testing.T) {
 		return bytes.Replace(config, []byte("{name: mx, "), []byte("{name: mx, fallback_queue: loopback, "), 1)
 	}})
 	recovered, other, removed := tr.Cluster.Nodes[0], tr.Cluster.Nodes[1], tr.Cluster.Nodes[2]
+	awaitNewestFormat(t, tr.Cluster)
 	checkReplicasEqual(t, "--config", recovered.Config)
 	sendAlone := func(n *proc.Node) {
 		waitFor(t, "the loss of quorum", func(context.Context) bool { return probeStatus(n, "/readyz") == http.StatusServiceUnavailable })
