@@ -11,6 +11,7 @@ import (
 	"quorumta/bench/proc"
 	"quorumta/bench/sink"
 	"quorumta/bench/trial"
+	"quorumta/internal/admin/api"
 )
 
 // probeStatus returns the HTTP status of one of a node's probes, or 0.
@@ -30,7 +31,12 @@ func TestNoCommandDiscardsFallbackMail(t *testing.T) {
 		return bytes.Replace(config, []byte("{name: mx, "), []byte("{name: mx, fallback_queue: loopback, "), 1)
 	}})
 	recovered, other, removed := tr.Cluster.Nodes[0], tr.Cluster.Nodes[1], tr.Cluster.Nodes[2]
-	awaitNewestFormat(t, tr.Cluster)
+	for _, n := range tr.Cluster.Nodes { // a new cluster accepts mail before it has committed its membership
+		waitFor(t, "the first committed cluster map", func(ctx context.Context) bool {
+			var status api.Status
+			return n.Query(ctx, &status, "cluster", "status") == nil && status.Map > 0
+		})
+	}
 	checkReplicasEqual(t, "--config", recovered.Config)
 	sendAlone := func(n *proc.Node) {
 		waitFor(t, "the loss of quorum", func(context.Context) bool { return probeStatus(n, "/readyz") == http.StatusServiceUnavailable })
