@@ -18,7 +18,7 @@ import (
 // administration and for its quorums.
 func (n *node) wireKeySource() {
 	n.keySource = keysource.NewLoader(n.log)
-	n.keySource.Needed = func() []encryption.KeyID { return indispensableKeys(n.cluster.Map()) }
+	n.keySource.Needed = n.neededKeys
 	_ = n.keySource.Reload(context.Background(), runas.KeySource(n.file)) // logged and retried
 }
 
@@ -27,9 +27,21 @@ func indispensableKeys(m control.Map) []encryption.KeyID {
 	return slices.DeleteFunc(m.NeededKeys(), m.Abandoned)
 }
 
-// hasKeyOnlyInMemory reports whether a restart would leave this node without a key that the cluster needs.
+// neededKeys returns the keys that this node must not drop. The cluster map may not count those of the fallback queue
+// as needed if the node has been unreachable.
+func (n *node) neededKeys() []encryption.KeyID {
+	ids := indispensableKeys(n.cluster.Map())
+	for _, id := range n.fallback.KeysInUse() {
+		if !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// hasKeyOnlyInMemory reports whether a restart would leave this node without a key that it needs.
 func (n *node) hasKeyOnlyInMemory() bool {
-	needed := indispensableKeys(n.cluster.Map())
+	needed := n.neededKeys()
 	return slices.ContainsFunc(n.keySource.MemoryOnly(), func(id encryption.KeyID) bool { return slices.Contains(needed, id) })
 }
 
