@@ -13,9 +13,11 @@ import (
 	"quorumta/node/rules"
 )
 
-// refuse adds the reasons for which a configuration needs force to a node's result.
+// refuse adds the reasons for which a configuration needs force to a node's result. They replace the warnings
+// that say the same.
 func refuse(n *api.PushedNode, reasons []string, force bool) {
 	for _, reason := range reasons[:min(len(reasons), maxMissingLines)] {
+		n.Output = slices.DeleteFunc(n.Output, func(warning string) bool { return strings.HasSuffix(warning, ": "+reason) })
 		if !force {
 			n.Invalid = true
 			reason += "; to proceed anyway, use --force"

@@ -44,4 +44,10 @@ func TestRelayMistakesAreReported(t *testing.T) {
 	writeSecret(t, n.Config, replaceOnce(t, string(config), "{name: mx,", "{name: mx, open_relay: true,"))
 	eventually(t, n, "apply")
 	awaitOutput("Listener mx is an open relay", false, "cluster", "status")
+
+	writeSecret(t, n.Config, string(config))
+	out, errs, status := command(t, "apply", "--config", n.Config)
+	if status != 1 || strings.Count(out+errs, "is an open relay") != 1 {
+		t.Errorf("apply exited with %d, want 1 and one error about the open relay:\n%s%s", status, out, errs)
+	}
 }
