@@ -149,6 +149,7 @@ func TestOneFileForAllNodes(t *testing.T) {
 func TestInvalidValuesAreReported(t *testing.T) {
 	for _, c := range []struct{ name, old, new, want string }{
 		{"unknown key", "hostname:", "hostnam:", `2:1: unknown key "hostnam"; did you mean hostname?`},
+		{"two close keys", "hostname:", "limts: {}\nhostname:", `2:1: unknown key "limts"; did you mean limits or lists?`},
 		{"unknown inner key", "max_body: 50KB", "maxbody: 50KB", `28:42: unknown key "maxbody"; did you mean max_body?`},
 		{"size", "50MB", "50 megs", `17:19: "50 megs" is not a valid value; expected a size such as`},
 		{"duration", "7d", "a week", `29:17: "a week" is not a valid value; expected a duration such as`},

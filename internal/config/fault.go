@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 
 	"quorumta/internal/config/diagnostic"
@@ -13,17 +14,22 @@ type (
 	Faults = diagnostic.Faults
 )
 
-// suggest returns a hint for an unknown word: the closest known word if there is a close one, and otherwise
+// maxTypos is the largest spelling distance of a suggestion.
+const maxTypos = 2
+
+// suggest returns a hint for an unknown word: the closest known words if they are close, and otherwise
 // all known words.
 func suggest(word string, known []string) string {
-	best, minDistance := "", 3
+	byDistance := map[int][]string{}
 	for _, k := range known {
-		if d := spelling.Distance(word, k); d < minDistance {
-			best, minDistance = k, d
-		}
+		d := spelling.Distance(word, k)
+		byDistance[d] = append(byDistance[d], k)
 	}
-	if best != "" {
-		return "did you mean " + best + "?"
+	for d := range maxTypos + 1 {
+		if closest := byDistance[d]; len(closest) > 0 {
+			slices.Sort(closest)
+			return "did you mean " + strings.Join(slices.Compact(closest), " or ") + "?"
+		}
 	}
 	return "expected one of: " + strings.Join(known, ", ")
 }
