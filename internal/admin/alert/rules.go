@@ -162,7 +162,7 @@ var Rules = []Rule{
 		Name: "QuorumtaDiskFills", FollowsFrom: "QuorumtaDiskNearlyFull", For: time.Minute,
 		When:      Condition{Metric: "quorumta_raft_disk_free_bytes", Divisor: "quorumta_raft_disk_reserve_bytes", Comparison: Below, Limit: 2},
 		Summary:   "The disk is filling up",
-		Action:    "Free space is less than twice keep.free_disk. Free up space on the data disk before it runs out.",
+		Action:    "Free space is less than twice what the node needs to record delivery results. Free up space on the data disk before it runs out.",
 		DocAnchor: "a-disk-is-full",
 	},
 	{

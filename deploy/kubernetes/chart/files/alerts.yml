@@ -167,7 +167,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The disk is filling up"
-          description: "Free space is less than twice keep.free_disk. Free up space on the data disk before it runs out."
+          description: "Free space is less than twice what the node needs to record delivery results. Free up space on the data disk before it runs out."
           see: "docs/troubleshooting.md#a-disk-is-full"
       - alert: QuorumtaBudgetNearlyUsed
         expr: max by (job, budget) (quorumta_queue_budget_used) > 0.9
