@@ -34,11 +34,11 @@ func (*Search) Help() string {
   '2026-12-16 14:00..15:00'  range of acceptance times
   '"mailbox is full"'        phrase in the subject or in an SMTP reply
 
-To search one field, write KEY:VALUE. The keys are to, from, subject, host, reply, client, login, app, application, tag, is, since and until. Put a minus sign before a term to exclude its matches:
+To search one field, write KEY:VALUE. The keys are to, from, subject, host, reply, client, login, api-key, application, tag, is, since and until. Put a minus sign before a term to exclude its matches:
 
   quorumta search from:shop.example -is:delivered since:2d
 
-application:NAME finds all of an application's mail. app:NAME finds the mail that API keys with that name can see, which excludes bounces and resent copies.
+application:NAME finds all of an application's mail. api-key:NAME (also app:NAME) finds the mail that API keys with that name can see, which excludes bounces and resent copies.
 
 is:STATE finds a message if one of its recipients is in that state. is:failed and is:bounced both find all mail that was rejected, has expired or was bounced.
 

@@ -14,7 +14,7 @@ import (
 // Top implements "quorumta top", which ranks senders or destinations.
 type Top struct {
 	console.Target
-	By    string `help:"Group by sender (envelope address), application (the name from a rule or API key, or else the login or client), login (authenticated user), client (IP address), app (API key name; only mail from the HTTP API), domain (of the recipient) or host (next hop)." enum:"sender,application,login,client,app,domain,host" default:"sender"`
+	By    string `help:"Group by sender (envelope address), application (the name from a rule or API key, or else the login or client), login (authenticated user), client (IP address), api-key (also app; only mail from the HTTP API), domain (of the recipient) or host (next hop)." enum:"sender,application,login,client,api-key,app,domain,host" default:"sender"`
 	Last  string `help:"Period to report on: the last hour, day or week." enum:"hour,day,week" default:"hour"`
 	Order string `help:"Rank the rows by this column: recipients, messages, bytes, refused, deferred, failed, bounces, complaints or time (delivery time)." enum:"recipients,messages,bytes,refused,deferred,failed,bounces,complaints,time" default:"recipients"`
 	Limit int    `help:"Maximum number of rows." default:"20"`
@@ -27,7 +27,11 @@ func (c *Top) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer client.Close()
-	top, err := client.Top(ctx, api.TopRequest{By: c.By, Last: c.Last, Order: c.Order, Limit: c.Limit})
+	by := c.By
+	if by == "api-key" {
+		by = "app" // its name in the admin API
+	}
+	top, err := client.Top(ctx, api.TopRequest{By: by, Last: c.Last, Order: c.Order, Limit: c.Limit})
 	if err != nil {
 		return err
 	}

@@ -117,6 +117,9 @@ func cutKey(s string) (key, text string) {
 	if _, err := netip.ParseAddr(s); err == nil || !ok || key == "" {
 		return "", s
 	}
+	if strings.EqualFold(key, apiKey) { // any other word with a hyphen is text, such as the name of a header
+		return apiKey, text
+	}
 	for _, r := range key {
 		if !unicode.IsLetter(r) && r != '_' {
 			return "", s
@@ -125,8 +128,11 @@ func cutKey(s string) (key, text string) {
 	return strings.ToLower(key), text
 }
 
+// apiKey is the standard name of the search key "app".
+const apiKey = "api-key"
+
 // keys lists the valid search keys, in the order shown in errors.
-var keys = []string{"to", "from", "subject", "host", "reply", "client", "login", "app", "application", "tag", "is", "since", "until"}
+var keys = []string{"to", "from", "subject", "host", "reply", "client", "login", apiKey, "app", "application", "tag", "is", "since", "until"}
 
 // keySynonyms maps other programs' search keys to ours, for hints.
 var keySynonyms = map[string]string{
@@ -146,7 +152,11 @@ func parseKeyed(w word, now time.Time) (Term, error) {
 	if strings.TrimSpace(w.text) == "" {
 		return Term{}, syntaxErrorf("the search key %q needs a value directly after the colon, as in %s", w.key, examples[w.key])
 	}
-	switch kind := Kind(w.key); kind {
+	kind := Kind(w.key)
+	if w.key == apiKey {
+		kind = App
+	}
+	switch kind {
 	case To, From, Host, Client:
 		return addressTerm(kind, w.text)
 	case Subject, Reply:
@@ -189,7 +199,7 @@ func hintOrPeriod(hint string) string {
 var examples = map[string]string{
 	"to": "to:maria@campus.example", "from": "from:shop.example", "subject": `subject:"Invoice 2217"`, "host": "host:mx1.campus.example",
 	"reply": `reply:"mailbox is full"`, "client": "client:192.0.2.14", "login": "login:lena", "app": "app:shop", "tag": "tag:order=77", "is": "is:deferred",
-	"application": "application:login:lena", "since": "since:2d", "until": "until:12-16",
+	apiKey: "api-key:shop", "application": "application:login:lena", "since": "since:2d", "until": "until:12-16",
 }
 
 // nearestKey returns the valid key that typed is probably a synonym or misspelling of, or "".

@@ -59,6 +59,7 @@ func TestParseInfersTermKindFromForm(t *testing.T) {
 		"host:mx1.campus.example.":   "host mx1.campus.example",
 		"client:192.0.2.14":          "client 192.0.2.14",
 		"login:Lena":                 "login lena",
+		"API-key:Shop":               "app shop",
 		"app:shop":                   "app shop",
 		"-is:delivered":              "not delivered",
 		"app:Login:Ann":              "application login:ann",

@@ -18,7 +18,7 @@ var kinds = map[string]kind{
 
 // prepositions maps search keys to their wording in a headline. Keys with no wording are shown elsewhere on
 // the page.
-var prepositions = map[string]string{"to": " to ", "from": " from ", "login": " from user ", "app": " from application ", "since": "", "until": ""}
+var prepositions = map[string]string{"to": " to ", "from": " from ", "login": " from user ", "api-key": " from API key ", "app": " from application ", "since": "", "until": ""}
 
 var clock = regexp.MustCompile(`^\d{1,2}:\d\d$`)
 

@@ -60,7 +60,7 @@ var hints = []Hint{
 	{"9:30", "", "Mail accepted around that time; other forms are “wed” and “12-16 14:00..15:00”"},
 	{`"mailbox is full"`, "", "Words in the subject or in a server’s reply"},
 	{"partner.example is:refused", "", "Mail that was rejected during the SMTP session, with the reason"},
-	{"from:shop.example -is:delivered since:2d", "", "Filters: to, from, subject, host, reply, client, login, app, tag, is, since, until. A leading “-” excludes matches"},
+	{"from:shop.example -is:delivered since:2d", "", "Filters: to, from, subject, host, reply, client, login, application, api-key, tag, is, since, until. A leading “-” excludes matches"},
 }
 
 // searchStates lists the states by their names in queries and in results, in the order of the filters.
@@ -123,7 +123,7 @@ func SearchPageOf(c Clock, query string, s *api.Search, canOperate bool) SearchP
 // sender in the query.
 func suspendButtons(query string) (actions []Button) {
 	for _, word := range strings.Fields(query) {
-		for key, subject := range map[string]string{"login:": "login", "app:": "application", "application:": "application", "from:": "sender"} {
+		for key, subject := range map[string]string{"login:": "login", "api-key:": "application", "app:": "application", "application:": "application", "from:": "sender"} {
 			name, ok := strings.CutPrefix(word, key)
 			if ok && subject == "sender" {
 				ok = strings.ContainsAny(name, "@.") // the null sender and bare local parts cannot be suspended
