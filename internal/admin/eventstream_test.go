@@ -16,10 +16,16 @@ import (
 func TestEventsAreChronologicalAndFiltered(t *testing.T) {
 	h := open(t)
 	ctx := t.Context()
+	// nextInstant returns a time between the earlier and the later events, whose times are whole milliseconds.
+	nextInstant := func() *api.Time {
+		instant := time.Now().Add(2 * time.Millisecond)
+		wait(t, func() bool { return time.Since(instant) > 2*time.Millisecond })
+		return &api.Time{Time: instant}
+	}
 	first := h.submit(t, "one.example")
-	wait(t, func() bool { return time.Now().After(first.Time().Add(2 * time.Millisecond)) })
-	second := h.submit(t, "two.example")
-	wait(t, func() bool { return time.Now().After(second.Time().Add(2 * time.Millisecond)) })
+	nextInstant()
+	h.submit(t, "two.example")
+	afterAcceptance := nextInstant()
 	h.deliver(t, first) // its history now surrounds that of the second message
 	listEvents := func(q api.EventsRequest) []string {
 		t.Helper()
@@ -33,7 +39,6 @@ func TestEventsAreChronologicalAndFiltered(t *testing.T) {
 		return lines
 	}
 	at := func(d time.Duration) *api.Time { return &api.Time{Time: time.Now().Add(d)} }
-	afterSecondID := &api.Time{Time: second.Time().Add(time.Millisecond)}
 	ofFirst := []string{"claimed r1@one.example", "claimed r2@one.example", "delivered r1@one.example", "deferred r2@one.example"}
 	for i, x := range []struct {
 		query api.EventsRequest
@@ -42,16 +47,13 @@ func TestEventsAreChronologicalAndFiltered(t *testing.T) {
 		{api.EventsRequest{Since: at(-time.Hour)}, slices.Concat([]string{"accepted", "accepted"}, ofFirst)},
 		{api.EventsRequest{Until: at(-time.Hour)}, nil},
 		{api.EventsRequest{Since: at(time.Hour)}, nil},
-		{api.EventsRequest{Since: afterSecondID, Sender: "a@from.example"}, ofFirst},
+		{api.EventsRequest{Since: afterAcceptance, Sender: "a@from.example"}, ofFirst},
 		{api.EventsRequest{Recipient: "R2@one.example"}, []string{"accepted", "claimed r2@one.example", "deferred r2@one.example"}},
 		{api.EventsRequest{Recipient: "two.example"}, []string{"accepted"}},
 		{api.EventsRequest{Sender: "<>"}, nil},
 		{api.EventsRequest{ID: first, Until: at(0)}, slices.Concat([]string{"accepted"}, ofFirst)},
 	} {
 		got := listEvents(x.query)
-		if x.query.Since == afterSecondID && len(got) == len(x.want)+1 { // the second message was accepted slightly after its ID was generated
-			got = got[1:]
-		}
 		if !slices.Equal(got, x.want) {
 			t.Errorf("case %d: Events() = %q, want %q", i, got, x.want)
 		}

@@ -133,7 +133,7 @@ func TestConcurrentRequestsAreLimitedPerClient(t *testing.T) {
 	under := map[string]int{}
 	enter := func(client string) (func(), bool) {
 		if client != "192.0.2.1" && client != "application shop" { // httptest's client address
-			t.Errorf("Enter() called for the unexpected client %s", client)
+			t.Errorf("Acquire() called for the unexpected client %s", client)
 		}
 		under[client]++
 		return func() { under[client]-- }, under[client] < 2

@@ -314,12 +314,19 @@ func TestMarkupStaysText(t *testing.T) {
 func TestQueueActionsInWebUI(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.logIn(s)
+	b.checkMessageActions(s)
+	b.checkBulkRemoval(s)
+	b.checkSuspensions(s)
+}
+
+// checkMessageActions retries, holds, releases, edits, reroutes and bounces one message.
+func (b *browser) checkMessageActions(s *Stage) {
 	page := b.deliver(s, scene.Letter{From: "acts@" + scene.Well, To: []string{"maria@" + scene.Full}, Subject: "Offer"})
 	b.do(chromedp.Navigate(page))
 	b.click(`form[action="/act/retry"] button`)
 	b.awaitText("Retried")
 	action := func(name, reason string, more ...chromedp.Action) {
-		t.Helper()
+		b.t.Helper()
 		b.do(chromedp.Navigate(page), follow(`a[href^="/act/`+name+`"]`), chromedp.WaitVisible("form.panel", chromedp.ByQuery))
 		b.do(more...)
 		if reason != "" {
@@ -338,7 +345,10 @@ func TestQueueActionsInWebUI(t *testing.T) {
 	b.awaitText("Rerouted")
 	action("bounce", "closed until January")
 	b.awaitText("Bounced by root")
+}
 
+// checkBulkRemoval removes the results of a search.
+func (b *browser) checkBulkRemoval(s *Stage) {
 	const others = "many@" + scene.Well
 	for range 3 {
 		b.deliver(s, scene.Letter{From: others, To: []string{"maria@" + scene.Full}, Subject: "Many"})
@@ -354,7 +364,28 @@ func TestQueueActionsInWebUI(t *testing.T) {
 	b.awaitText("Removed: 3 messages")
 	b.do(chromedp.Navigate(s.URL(s.firstRunningNode()) + "/messages?q=from:" + others + "+is:open"))
 	b.awaitText("Later")
+}
 
+// sendUntilSuspended returns the page of the first copy of a message that a new suspension stops. Delivery learns of a
+// suspension slightly later than the web UI.
+func (b *browser) sendUntilSuspended(s *Stage, l scene.Letter) string {
+	b.t.Helper()
+	page := b.deliver(s, l)
+	testenv.Retry(b.t, browserTimeout, 100*time.Millisecond, func() error {
+		b.do(chromedp.Navigate(page))
+		if b.hasText("delivery is suspended") {
+			return nil
+		}
+		if b.hasText("Delivered to ") {
+			page = b.deliver(s, l)
+		}
+		return fmt.Errorf("no mail from %s to %s is suspended", l.From, l.To)
+	})
+	return page
+}
+
+// checkSuspensions suspends and resumes destinations and a sender.
+func (b *browser) checkSuspensions(s *Stage) {
 	site := s.URL(s.firstRunningNode()) + "/site/" + scene.Away
 	b.do(chromedp.Navigate(site), follow(`a[href$="/suspend"]`), chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
 	b.awaitText("is suspended")
@@ -382,10 +413,7 @@ func TestQueueActionsInWebUI(t *testing.T) {
 				b.awaitText("by root since")
 			}
 		}
-		time.Sleep(time.Second) // delivery polls suspensions ten times a second
-		page := b.deliver(s, x.to)
-		b.do(chromedp.Navigate(page))
-		b.awaitText("delivery is suspended")
+		page := b.sendUntilSuspended(s, x.to)
 		b.do(chromedp.Navigate(at + "/resume"))
 		b.awaitText("Resume " + x.mail + "?")
 		b.click("form.panel button")
