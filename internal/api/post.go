@@ -25,6 +25,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/internal/system/httproots"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -80,11 +81,11 @@ func (o *WebhookOptions) client() *http.Client {
 	return &http.Client{
 		Timeout:       postTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{
+		Transport: httproots.Follow(&http.Transport{
 			DialContext: dialer.DialContext, TLSHandshakeTimeout: 5 * time.Second, ForceAttemptHTTP2: true,
 			TLSClientConfig: &tls.Config{RootCAs: o.Roots, MinVersion: tls.VersionTLS12}, MaxIdleConnsPerHost: maxParallelLanes, IdleConnTimeout: time.Minute,
 			MaxResponseHeaderBytes: 64 << 10,
-		},
+		}),
 	}
 }
 

@@ -277,8 +277,6 @@ func webhookTransport(f *config.File, path string, h *config.HTTP) (transport.Op
 			return nil, f.ErrorAt(path+".ca", err.Error())
 		}
 		o.TLS = &tls.Config{RootCAs: roots}
-	} else {
-		o.TLS = &tls.Config{RootCAs: textfile.ReadSystemRoots()}
 	}
 	return webhook.New(o), nil
 }

@@ -35,6 +35,7 @@ import (
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/security/login"
 	"quorumta/internal/security/login/lockout"
+	"quorumta/internal/system/httproots"
 	"quorumta/internal/system/rpc"
 	"quorumta/internal/system/textfile"
 )
@@ -299,7 +300,7 @@ func newOpenIDProvider(f *config.Web) (*access.OpenID, error) {
 		}
 		p.Secret = strings.TrimSpace(string(text))
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: time.Minute}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: time.Minute}
 	if f.OpenID.CA != "" {
 		roots, err := textfile.Roots(f.OpenID.CA)
 		if err != nil {
@@ -307,7 +308,7 @@ func newOpenIDProvider(f *config.Web) (*access.OpenID, error) {
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
-	p.Client = &http.Client{Transport: transport, Timeout: 10 * time.Second}
+	p.Client = &http.Client{Transport: httproots.Follow(transport), Timeout: 10 * time.Second}
 	return p, nil
 }
 

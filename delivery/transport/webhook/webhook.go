@@ -17,6 +17,7 @@ import (
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/local"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/httproots"
 	"quorumta/mail"
 )
 
@@ -62,7 +63,7 @@ func New(o Options) *Transport {
 		o.Now = time.Now
 	}
 	return &Transport{o: o, client: &http.Client{
-		Transport: &http.Transport{
+		Transport: httproots.Follow(&http.Transport{
 			DialContext:           (&net.Dialer{Timeout: o.Timeout}).DialContext,
 			TLSClientConfig:       o.TLS,
 			TLSHandshakeTimeout:   o.Timeout,
@@ -70,7 +71,7 @@ func New(o Options) *Transport {
 			ForceAttemptHTTP2:     true,
 			MaxIdleConnsPerHost:   60,
 			IdleConnTimeout:       90 * time.Second,
-		},
+		}),
 		// A redirect would turn the POST into a GET. The operator must configure the final URL.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}

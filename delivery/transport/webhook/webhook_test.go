@@ -17,6 +17,7 @@ import (
 
 	"quorumta/delivery/transport"
 	"quorumta/internal/policy"
+	"quorumta/internal/test/certs"
 	"quorumta/mail"
 )
 
@@ -283,6 +284,20 @@ func TestUntrustedCertificateIsRejected(t *testing.T) {
 	var unknown x509.UnknownAuthorityError
 	if !errors.As(err, &unknown) || res.Dot {
 		t.Errorf("Send() = %+v, %v, want UnknownAuthorityError before the dot", res, err)
+	}
+}
+
+func TestRepairedSystemBundleNeedsNoReload(t *testing.T) {
+	s := serve(t, true, func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) })
+	install := certs.SystemBundle(t)
+	install(certs.NewCA(t).Leaf)
+	x := New(Options{URL: template(t, s.URL)})
+	if _, err := send(t, x, message("x\r\n", "a")); err == nil {
+		t.Error("Send() trusts a server whose CA is not in the bundle")
+	}
+	install(s.Certificate())
+	if _, err := send(t, x, message("x\r\n", "a")); err != nil {
+		t.Errorf("Send() after the repair: %v", err)
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"quorumta/internal/system/textfile"
 )
 
 const (
@@ -53,8 +55,9 @@ type ServersOptions struct {
 // delays only the messages that discover the failure. It is then probed in the background while there is mail
 // for it.
 type Servers struct {
-	o   ServersOptions
-	all []*server
+	o           ServersOptions
+	all         []*server
+	systemRoots textfile.SystemRoots
 }
 
 // server holds the health state of one address.
@@ -157,6 +160,9 @@ func (s *server) dial(ctx context.Context) (*Conn, error) {
 	if err == nil && s.owner.o.TLS != nil {
 		settings := s.owner.o.TLS.Clone()
 		settings.ServerName, _, _ = net.SplitHostPort(s.address)
+		if settings.RootCAs == nil {
+			settings.RootCAs = s.owner.systemRoots.Pool()
+		}
 		secure := tls.Client(conn, settings)
 		if err = secure.HandshakeContext(dialCtx); err != nil {
 			_ = conn.Close()

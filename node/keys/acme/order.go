@@ -82,6 +82,8 @@ func newTransport(a *config.ACME) (*http.Transport, error) {
 			return nil, err
 		}
 		transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
+	} else {
+		transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: textfile.ReadSystemRoots()}
 	}
 	return transport, nil
 }

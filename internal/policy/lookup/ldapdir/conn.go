@@ -80,6 +80,9 @@ func (s *Source) dial(ctx context.Context, server, name string) (*conn, error) {
 		_ = raw.Close()
 		return nil, err
 	}
+	if config.RootCAs == nil && (scheme == "ldaps" || s.o.StartTLS) {
+		config.RootCAs = s.roots.system.Pool()
+	}
 	c := &conn{raw: raw}
 	if scheme == "ldaps" {
 		secure := tls.Client(raw, config)

@@ -17,6 +17,7 @@ import (
 	ber "github.com/go-asn1-ber/asn1-ber"
 	"github.com/go-ldap/ldap/v3"
 
+	"quorumta/internal/test/certs"
 	"quorumta/internal/test/testenv"
 )
 
@@ -312,36 +313,46 @@ func TestMatchAttribute(t *testing.T) {
 
 func TestRenewedCAAppliesToNewConnections(t *testing.T) {
 	d := open(t)
-	o := d.options()
-	o.Servers = []string{d.secure}
-	o.TLS = nil
-	o.CA = filepath.Join(t.TempDir(), "ca.pem")
-	// trustServer copies the server's current certificate to the CA file. Padding varies the size of the file, so
-	// that the change is detected even with coarse modification times.
+	install := certs.SystemBundle(t)
 	trustServer := func() {
 		t.Helper()
-		text, err := os.ReadFile(filepath.Join(d.dir, "cert.pem"))
-		if err == nil {
-			err = os.WriteFile(o.CA, append(text, strings.Repeat("\n", time.Now().Nanosecond()%1000)...), 0o600)
-		}
+		pair, err := tls.LoadX509KeyPair(filepath.Join(d.dir, "cert.pem"), filepath.Join(d.dir, "key.pem"))
 		if err != nil {
 			t.Fatal(err)
 		}
+		install(pair.Leaf)
 	}
 	trustServer()
-	s := source(t, o)
-	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
-		t.Fatalf("Lookup() = %q, %v; want 2 values", got, err)
+	o := d.options()
+	o.Servers = []string{d.secure}
+	o.TLS = nil
+	sources := map[string]*Source{"system bundle": source(t, o)}
+	o.CA = os.Getenv("SSL_CERT_FILE")
+	sources["CA file"] = source(t, o)
+	expectSuccess := func() {
+		t.Helper()
+		for name, s := range sources {
+			if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
+				t.Fatalf("%s: Lookup() = %q, %v; want 2 values", name, got, err)
+			}
+		}
 	}
+	expectSuccess()
+
 	d.stop()
-	d.certificate()
+	d.certificate() // generates a new one
 	d.start()
-	if _, err := lookUp(t, s, "ann@corp.example"); err == nil || !strings.Contains(err.Error(), "certificate") {
-		t.Errorf("Lookup() with an unknown CA: error = %v, want a certificate error", err)
+	for name, s := range sources {
+		if _, err := lookUp(t, s, "ann@corp.example"); err == nil || !strings.Contains(err.Error(), "certificate") {
+			t.Errorf("%s: Lookup() with an unknown CA: error = %v, want a certificate error", name, err)
+		}
 	}
 	trustServer()
-	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
-		t.Errorf("Lookup() with the new CA = %q, %v; want 2 values", got, err)
+	expectSuccess()
+
+	t.Setenv("SSL_CERT_FILE", os.DevNull)
+	if _, err := lookUp(t, source(t, o), "ann@corp.example"); err != nil {
+		t.Errorf("Lookup() with only the CA file: %v", err)
 	}
 	o.CA = filepath.Join(d.dir, "slapd.conf")
 	if _, err := Open(o); err == nil {

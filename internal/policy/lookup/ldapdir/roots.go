@@ -13,6 +13,8 @@ import (
 // without a restart.
 type roots struct {
 	path string // "" for none
+	// system supplies the certificates if none are configured.
+	system textfile.SystemRoots
 
 	mu    sync.Mutex
 	pool  *x509.CertPool

@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"quorumta/internal/system/httproots"
 )
 
 const (
@@ -72,7 +74,7 @@ func (o Options) withDefaults() Options {
 	if o.Client == nil {
 		o.Client = &http.Client{
 			Timeout:   postTimeout,
-			Transport: &http.Transport{DialContext: o.Dial, DisableKeepAlives: true},
+			Transport: httproots.Follow(&http.Transport{DialContext: o.Dial, DisableKeepAlives: true}),
 			CheckRedirect: func(*http.Request, []*http.Request) error {
 				return http.ErrUseLastResponse
 			},
