@@ -143,8 +143,11 @@ func (c *checker) checkContentStageKeys(path string, r *Rule, content bool) {
 		c.errorAt(path+".greylist", "\"greylist\" cannot be used in policy.content", "move the rule to policy.rcpt")
 	}
 	for key, text := range map[string]string{"redirect": r.Redirect, "copy": r.Copy} {
-		switch at := path + "." + key; {
-		case text == "":
+		at := path + "." + key
+		if text == "" {
+			continue
+		}
+		switch {
 		case !content:
 			c.errorAt(at, strconv.Quote(key)+" is allowed only in policy.content", "move the rule there, or use the \"rewrites\" section to change recipients")
 		case strings.Contains(text, "${"):

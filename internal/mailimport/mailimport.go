@@ -210,8 +210,11 @@ func (im *importer) finish() {
 	slices.Sort(r.Completed)
 	slices.Sort(r.Updated)
 	for _, id := range slices.Sorted(maps.Keys(im.incomplete)) {
-		switch err := im.incomplete[id]; {
-		case im.settled[id]:
+		err := im.incomplete[id]
+		if im.settled[id] {
+			continue
+		}
+		switch {
 		case im.added[id]: // from another directory
 			r.Skipped++
 		case errors.Is(err, errUnfinished) && len(r.Problems) == 0:

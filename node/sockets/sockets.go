@@ -95,13 +95,13 @@ func systemdListener(name string) (net.Listener, error) {
 	found := 0
 	for i := range min(count, len(names)) {
 		syscall.CloseOnExec(firstFD + i) // do not leak it to transport commands
-		switch {
-		case names[i] != name:
-		case found != 0:
-			return nil, fmt.Errorf("systemd passed several sockets named %s; give each its own socket unit with a unique FileDescriptorName=", name)
-		default:
-			found = firstFD + i
+		if names[i] != name {
+			continue
 		}
+		if found != 0 {
+			return nil, fmt.Errorf("systemd passed several sockets named %s; give each its own socket unit with a unique FileDescriptorName=", name)
+		}
+		found = firstFD + i
 	}
 	if found == 0 {
 		return nil, fmt.Errorf("systemd passed no socket named %s (found: %s); check FileDescriptorName= in the socket unit", name, strings.Join(names, ", "))

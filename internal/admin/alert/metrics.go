@@ -74,11 +74,13 @@ var detailLabels = []string{"reply", "reason", "result", "helper", "leader", "va
 func (e *evaluator) describe(r *Rule, s series, since, now time.Time) api.Alert {
 	var names []string
 	for _, l := range s.labels {
-		switch name := l.GetName(); {
-		case slices.Contains(detailLabels, name), strings.HasPrefix(name, "otel_"):
-		case name == "shard":
+		name := l.GetName()
+		if slices.Contains(detailLabels, name) || strings.HasPrefix(name, "otel_") {
+			continue
+		}
+		if name == "shard" {
 			names = append(names, shardSubject+l.GetValue())
-		default:
+		} else {
 			names = append(names, l.GetValue())
 		}
 	}

@@ -133,13 +133,15 @@ func (c *Collector) eachMinute(first int64, count int, wanted func(Kind, []byte)
 	for minute := first - carryMinutes; minute < end; minute++ {
 		var sum bucket
 		for _, id := range ids[minute] {
-			switch s := c.store.read(id, wanted); {
-			case s == nil:
-			case strings.HasPrefix(string(id), sourceQueue):
+			s := c.store.read(id, wanted)
+			if s == nil {
+				continue
+			}
+			if strings.HasPrefix(string(id), sourceQueue) {
 				source, _ := id.parts()
 				queues[source] = sample{s, minute}
 				sum.weight++
-			default:
+			} else {
 				sum.add(s, (*Row).Add)
 				sum.weight += s.weight
 			}

@@ -53,11 +53,13 @@ func (r *Result) Forwards(name string, cond Expression, domain string, path func
 	var plain, waiting []string
 	var files []Expression
 	for _, a := range Accounts() {
-		switch text, err := textfile.Read(path(a)); {
-		case !FileMayExist(path(a)) || err == nil && strings.TrimSpace(string(text)) == "":
-		case err != nil || filterOrCommand.Match(text):
+		text, err := textfile.Read(path(a))
+		if !FileMayExist(path(a)) || err == nil && strings.TrimSpace(string(text)) == "" {
+			continue
+		}
+		if err != nil || filterOrCommand.Match(text) {
 			waiting = append(waiting, a.Name)
-		default:
+		} else {
 			plain, files = append(plain, a.Name), append(files, Member(Text(a.Name).Text+": "+Text(":include:"+path(a)).Text))
 		}
 	}

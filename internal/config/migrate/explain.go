@@ -53,8 +53,10 @@ func (r *Result) Explain() {
 		row, own := namedRow.FindStringSubmatch(l.Reason), rules[Line{File: l.File, Line: l.Line}]
 		section, key, _ := strings.Cut(l.Reason, "[].")
 		owners := named["the "+strings.TrimSuffix(section, "s")+" "+l.Parent]
+		if l.Outcome != Converted {
+			continue
+		}
 		switch {
-		case l.Outcome != Converted:
 		case row != nil:
 			l.Reason = describeRows(row[1], named[l.Reason])
 		case !keyPath.MatchString(l.Reason):

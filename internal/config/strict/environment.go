@@ -276,9 +276,10 @@ func (e *Environment) redact(p Position, text string) string {
 	known := slices.Clone(e.substitutions)
 	slices.SortStableFunc(known, func(a, b substitution) int { return len(b.value) - len(a.value) })
 	for _, f := range known {
-		switch {
-		case f.value == f.written:
-		case f.value != "" && (f.at == p || len(f.value) >= minRedactLength):
+		if f.value == f.written {
+			continue
+		}
+		if f.value != "" && (f.at == p || len(f.value) >= minRedactLength) {
 			text = replaceWord(text, f.value, f.written)
 			if escaped := strconv.Quote(f.value); escaped[1:len(escaped)-1] != f.value {
 				text = replaceWord(text, escaped[1:len(escaped)-1], f.written)

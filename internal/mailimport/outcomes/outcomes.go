@@ -54,8 +54,11 @@ func Merge(m *state.Message, events []event.Event) []event.Event {
 	}
 	var drop []uint32
 	for n := 0; n < len(m.Recipients); n++ { // expansions append recipients
-		switch counterpart := x.matches[n]; {
-		case !m.Recipients[n].Phase.IsQueued():
+		counterpart := x.matches[n]
+		if !m.Recipients[n].Phase.IsQueued() {
+			continue
+		}
+		switch {
 		case other.removed, counterpart != nil && counterpart.complete():
 			m.Recipients[n].Close(state.Removed)
 			drop = append(drop, uint32(n))

@@ -215,8 +215,11 @@ func nextItem(m control.Map, all []savedItem) (x cluster.Item, content []byte, b
 		name := p.Item.Name
 		i := count[name]
 		count[name]++
-		switch stored := has[name]; {
-		case other[name]:
+		stored := has[name]
+		if other[name] {
+			continue
+		}
+		switch {
 		case i < len(stored):
 			other[name] = !p.Item.Unreadable() && string(stored[i].Hash) != string(p.Item.Hash)
 		case x.Name == "":

@@ -140,8 +140,11 @@ func (p *profiler) note(f finding) { p.Findings = append(p.Findings, f) }
 func mxListeners(all []Listener) []Listener {
 	var standard, forwarded []Listener
 	for _, l := range all {
-		switch s := &l.Settings; {
-		case s.Local() || s.TLSMode() == "implicit":
+		s := &l.Settings
+		if s.Local() || s.TLSMode() == "implicit" {
+			continue
+		}
+		switch {
 		case strings.HasSuffix(s.Address, ":25"):
 			standard = append(standard, l)
 		case len(s.Logins) == 0 && (s.Submission == nil || s.Submission.From != "") && !strings.HasSuffix(s.Address, ":587"):

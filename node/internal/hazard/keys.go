@@ -115,11 +115,13 @@ func (k *SigningKeys) Usable() map[string]bool {
 // still select them. previous is a result of Usable.
 func (k *SigningKeys) LostSince(previous map[string]bool) (found []string) {
 	for name, key := range k.byName {
-		switch wasUsable, known := previous[name]; {
-		case key.err == nil, known && !wasUsable:
-		case errors.Is(key.err, fs.ErrNotExist):
+		wasUsable, known := previous[name]
+		if key.err == nil || (known && !wasUsable) {
+			continue
+		}
+		if errors.Is(key.err, fs.ErrNotExist) {
 			found = append(found, "there is no signing key "+name+", so mail that needs it would be deferred")
-		default:
+		} else {
 			found = append(found, "the signing key "+name+" is unusable, so mail that needs it would be deferred")
 		}
 	}

@@ -203,8 +203,11 @@ func (m *Monitor) setFailures(probed []dependency.ID, failures map[dependency.ID
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, id := range probed {
-		switch last, suspected := m.suspects[id]; {
-		case !suspected:
+		last, suspected := m.suspects[id]
+		if !suspected {
+			continue
+		}
+		switch {
 		case failures[id] == nil, time.Since(last) > suspectTTL:
 			delete(m.suspects, id)
 		case len(m.substitutes) > 0:

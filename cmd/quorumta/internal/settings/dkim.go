@@ -41,11 +41,13 @@ type signingRule struct {
 func (d *draft) signingRules(domain string) (constant []signingRule, computed []string) {
 	for i, x := range d.file.DKIM {
 		r := signingRule{Rule: x.Name, Domain: constantOf(x.Domain), Selector: constantOf(x.Selector), Staged: x.Staged}
-		switch r.file, _ = d.fileOf(fmt.Sprintf("dkim[%d].key", i)); {
-		case r.Domain != "" && domain != "" && r.Domain != domain:
-		case r.Domain == "" || r.Selector == "" || r.file == "":
+		r.file, _ = d.fileOf(fmt.Sprintf("dkim[%d].key", i))
+		if r.Domain != "" && domain != "" && r.Domain != domain {
+			continue
+		}
+		if r.Domain == "" || r.Selector == "" || r.file == "" {
 			computed = append(computed, x.Name)
-		default:
+		} else {
 			constant = append(constant, r)
 		}
 	}

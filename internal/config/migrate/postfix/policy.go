@@ -289,11 +289,13 @@ func (c *conversion) routedToError() migrate.Expression {
 	is, _ := c.inAnyTable(c.main.value("relocated_maps"), "rcpt") // convertRouting reports the error
 	is = migrate.Or(is, c.tableSelects("error"))
 	for _, class := range [][2]string{{"default_transport", ""}, {"relay_transport", "relay_domains"}, {"virtual_transport", "virtual_mailbox_domains"}} {
-		switch transport, _, _ := strings.Cut(c.main.value(class[0]), ":"); {
-		case c.transportKind(transport) != "error":
-		case class[1] == "":
+		transport, _, _ := strings.Cut(c.main.value(class[0]), ":")
+		if c.transportKind(transport) != "error" {
+			continue
+		}
+		if class[1] == "" {
 			is = migrate.Or(is, migrate.Not(c.inAcceptedDomains(c.main)))
-		default:
+		} else {
 			is = migrate.Or(is, c.inAddressClass(c.main, class[1], "rcpt.domain"))
 		}
 	}
