@@ -21,29 +21,18 @@ import (
 // breakerPollInterval is how often the record of a next hop is polled while it holds failures.
 const breakerPollInterval = time.Second
 
-// runBreakers passes the records of failing next hops to the probe scheduler, until ctx is canceled.
-func (d *Deliverer) runBreakers(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-d.sites.BreakerOpened():
-		}
-		for _, s := range d.sites.All() {
-			if s.Breaker().Active() {
-				d.watchHop(s)
-			}
-		}
-	}
-}
-
-// watchHop schedules the retries of the mail that waits for a configured next hop.
+// watchHop polls the record of a next hop in the probe scheduler, for as long as it holds failures. That retries the
+// mail that waits for the hop, and ends the delegations that are not needed any more.
 func (d *Deliverer) watchHop(s *site.Site) {
-	d.Schedule("samples for "+s.Key(), breakerPollInterval, func(ctx context.Context) time.Duration {
-		d.pollBreaker(ctx, s)
-		if !s.Breaker().Active() {
-			return 0
+	d.Schedule("record of "+s.Key(), breakerPollInterval, func(ctx context.Context) time.Duration {
+		checks, again := s.PollCauses()
+		for _, check := range checks {
+			d.startProbe(ctx, check)
 		}
+		if !s.Breaker().Active() {
+			return again
+		}
+		d.pollBreaker(ctx, s)
 		return breakerPollInterval
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"quorumta/delivery/internal/breaker"
@@ -16,7 +15,6 @@ import (
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/waiting"
 	"quorumta/delivery/worker"
-	"quorumta/internal/system/panics"
 	"quorumta/internal/system/rpc"
 	"quorumta/queue"
 	"quorumta/queue/state"
@@ -30,19 +28,16 @@ type Peers interface {
 }
 
 const (
-	// checkInterval is how often this node looks for delegated causes that may have been repaired.
-	checkInterval = 5 * time.Second
 	// slowRouting is the duration of a failed routing from which later mail skips routing on this node.
 	slowRouting = time.Second
-	// maxConcurrentChecks limits the causes that are checked at once.
-	maxConcurrentChecks = 100
 	// maxFaults limits the faults in the metrics.
 	maxFaults = 10
 )
 
 // setUpDelegation prepares the Deliverer for both sides of a delegation, and returns the options for its workers.
 func (d *Deliverer) setUpDelegation() worker.DelegationOptions {
-	d.causes = delegation.NewTable(d.o.Now, d.o.Log)
+	d.causes = d.sites.Delegations()
+	d.causes.Log = d.o.Log
 	d.helping = delegation.NewServer(d.deliverDelegated)
 	o := worker.DelegationOptions{
 		Causes: d.causes, Expand: d.expandAll, Started: d.retryDeferredFor, Adopt: d.adoptDelegated,
@@ -124,14 +119,14 @@ func (p *preparation) delegateSlowRoutes(recipients []uint32) (rest []uint32) {
 	slow := map[delegation.Cause][]uint32{}
 	for _, n := range recipients {
 		cause := routingCause(p.m, n)
-		if _, held, _ := p.causes.Active(cause); held && p.m.Recipients[n].Tries == 0 {
+		if _, held, _ := p.causes.At(cause.Key).Active(cause.Domain); held && p.m.Recipients[n].Tries == 0 {
 			slow[cause] = append(slow[cause], n)
 		} else {
 			rest = append(rest, n)
 		}
 	}
 	for cause, list := range slow {
-		f, _, active := p.causes.Active(cause)
+		f, _, active := p.causes.At(cause.Key).Active(cause.Domain)
 		if !active || !p.workers.HasHelper(p.key.Office.Shard) {
 			rest = append(rest, list...)
 			continue
@@ -175,43 +170,12 @@ func (d *Deliverer) retryDeferredFor(f delegation.Failure, targets []route.Targe
 // retryWithHelpers makes a deferred recipient due if it is time to ask the helpers about its cause again. This node's
 // probes cannot notice that only another node has recovered.
 func (d *Deliverer) retryWithHelpers(ctx context.Context, q *queue.Leader, due waiting.Due, cause delegation.Cause) {
-	if d.o.Peers == nil || !d.workers.HasHelper(q.Shard()) || !d.causes.TakeRetry(cause) {
+	if d.o.Peers == nil || !d.workers.HasHelper(q.Shard()) || !d.causes.At(cause.Key).TakeRetry(cause) {
 		return
 	}
 	if err := d.makeDue(ctx, q, due.ID, []uint32{due.Recipient}); err != nil {
 		d.o.Log.DebugContext(ctx, "failed to reschedule a recipient; it follows its retry schedule", "id", due.ID, "error", err)
 	}
-}
-
-// matchSites returns the keys of the destinations that have one of the lowercase host names or keys, if any cause is
-// known.
-func (d *Deliverer) matchSites(hosts map[string]bool) map[string]bool {
-	if d.causes.Empty() {
-		return nil
-	}
-	keys := map[string]bool{}
-	for _, s := range d.sites.All() {
-		key, names := s.Names()
-		keys[key] = hosts[strings.ToLower(key)] || slices.ContainsFunc(names, func(name string) bool { return hosts[strings.ToLower(name)] })
-	}
-	return keys
-}
-
-// checkDelegated is a task that ends the delegation of causes that work again on this node.
-func (d *Deliverer) checkDelegated(ctx context.Context) (again time.Duration) {
-	var checks sync.WaitGroup
-	for _, f := range d.causes.DueChecks(maxConcurrentChecks) {
-		checks.Go(func() {
-			defer func() { _ = panics.Report(d.o.Log, "checking "+f.Subject, recover()) }()
-			if f.Check(ctx) {
-				d.causes.Worked(f.Cause)
-			} else {
-				d.causes.Failed(f)
-			}
-		})
-	}
-	checks.Wait()
-	return checkInterval
 }
 
 // nodeFaults returns the oldest failures for which other nodes deliver this node's mail, for the metrics.

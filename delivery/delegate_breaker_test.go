@@ -108,12 +108,14 @@ func TestBlockedHelperThatCannotConnectDoesNotTakeOver(t *testing.T) {
 		c.leader.submit(nil, "a@x.example")
 		time.Sleep(10 * time.Second)
 		host.change(func(r *remote) { r.refuse = true })
-		c.leader.delivery.causes.Clear()
+		for _, causes := range c.leader.delivery.causes.All() {
+			causes.Clear()
+		}
 		id := c.leader.submit(nil, "b@x.example")
 		c.within(2*time.Minute, "deferral", func() bool { return strings.Contains(c.leader.history(id), "deferred") })
 		expectReceived(t, c, "x.example", [3]int{})
 		for _, s := range c.leader.delivery.sites.All() {
-			if c.leader.delivery.causes.Delegated(s.Key()) {
+			if c.leader.delivery.causes.At(s.Key()).Delegated() {
 				t.Errorf("the leader is blamed for %s", s.Key())
 			}
 		}

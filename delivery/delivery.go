@@ -209,7 +209,7 @@ type Deliverer struct {
 	leaders     leaderSet
 	suspensions *suspension.Watcher
 	routingLimits
-	// causes holds the failures for which this node asks helpers.
+	// causes finds, in the records of sites, the failures for which this node asks helpers.
 	causes *delegation.Table
 	// helping runs the tasks of other leaders, and helpedShards holds the time.Time of each shard's last one.
 	helping      *delegation.Server
@@ -255,6 +255,7 @@ func New(o Options) (*Deliverer, error) {
 	d.failures.Table = o.Failures
 	d.failures.recovered.nonEmpty = make(chan struct{}, 1)
 	d.failures.waiting = waiting.New()
+	d.sites.Watch(d.watchHop)
 	d.failures.OnRecovery(d.onHostsRecovered)
 	d.failures.OnRetry(d.retryLocally)
 	d.records, d.cancelRecords = context.WithCancel(context.Background())
@@ -313,9 +314,10 @@ func (d *Deliverer) SetRules(r Rules) {
 	}
 	if old := d.rules.Swap(&r); old != nil && !r.Router.SameNextHops(old.Router) {
 		d.sites.Supersede()
-		d.causes.Clear()
 	}
-	d.causes.Resume(nil)
+	for _, c := range d.causes.All() {
+		c.Resume()
+	}
 	d.workers.SetRules(worker.Rules{Router: r.Router, Outgoing: r.Outgoing, Known: r.Known, Rules: r.outcomes()})
 	d.meters.Expect(slices.Collect(maps.Keys(r.Transports))...)
 	d.failures.SetTTL(r.Retry.Options().Remember)
@@ -337,12 +339,10 @@ func (d *Deliverer) Run(ctx context.Context) error {
 	}
 	background.Go(func() { d.failures.Run(backgroundCtx) })
 	background.Go(func() { d.flushRecovered(backgroundCtx) })
-	background.Go(func() { d.runBreakers(backgroundCtx) })
 	background.Go(func() { d.probeCauses(backgroundCtx) })
 	d.startFallback(ctx)
 	background.Go(func() { d.suspensions.Run(backgroundCtx) })
 	background.Go(func() { d.o.Sites.WarmUp.Run(backgroundCtx) })
-	d.Schedule("checking delegated causes", checkInterval, d.checkDelegated)
 	d.helping.Open()
 	err := d.o.Queue.RunLeaders(ctx, d.serveShard)
 

@@ -105,10 +105,7 @@ func (d *Deliverer) probeCauses(ctx context.Context) {
 	slots := make(chan struct{}, maxConcurrentProbes)
 	for ctx.Err() == nil {
 		for _, run := range d.failures.waiting.TakeTasks(d.o.Now) {
-			d.recorders.Go(func() {
-				defer func() { _ = panics.Report(d.o.Log, "probing a next hop", recover()) }()
-				run(ctx)
-			})
+			d.startProbe(ctx, run)
 		}
 		for _, due := range d.failures.waiting.TakeDue(maxConcurrentProbes-len(slots), d.o.Now()) {
 			slots <- struct{}{}
@@ -127,6 +124,14 @@ func (d *Deliverer) probeCauses(ctx context.Context) {
 			pause(ctx, d.failures.waiting.UntilNextCheck(d.o.Now()), d.failures.waiting.Rescheduled())
 		}
 	}
+}
+
+// startProbe runs a probe in the background.
+func (d *Deliverer) startProbe(ctx context.Context, run func(context.Context)) {
+	d.recorders.Go(func() {
+		defer func() { _ = panics.Report(d.o.Log, "probing a next hop", recover()) }()
+		run(ctx)
+	})
 }
 
 // pause sleeps for d, or until wake receives a value or ctx is canceled.

@@ -109,7 +109,6 @@ func (d *Deliverer) flush(ctx context.Context, sites [][]string) {
 		return
 	}
 	d.sites.Wake(now, d.o.Now())
-	d.causes.Unpause(d.matchSites(now))
 	d.flushLatest(ctx, now)
 	for _, q := range d.leaders.all() {
 		n, err := d.flushShard(ctx, q, now)

@@ -97,6 +97,5 @@ func addHostNames(hosts map[string]bool, s *site.Site) {
 // endBackoff clears this node's backoff for the hosts and probes them now.
 func (d *Deliverer) endBackoff(hosts map[string]bool) {
 	d.sites.Resume(hosts)
-	d.causes.Resume(d.matchSites(hosts))
 	d.failures.waiting.CheckNow(hosts, d.o.Now())
 }

@@ -19,7 +19,7 @@ func (d *Deliverer) currentLoad() meters.Load {
 // Stale reports whether a destination's last failure is irrelevant to the mail that this node delivers. That
 // includes a failure for which this node is to blame, because another one delivers there.
 func (d *Deliverer) Stale(s *site.Site) bool {
-	return d.causes.Delegated(s.Key()) || s.Stale(func(id mail.MessageID) *state.Message {
+	return s.Stale(func(id mail.MessageID) *state.Message {
 		q, m := d.findMessage(id)
 		if q == nil {
 			return d.findDelegated(id)

@@ -2,13 +2,11 @@ package site
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/transport"
 	"quorumta/mail"
-	"quorumta/queue/event"
 )
 
 // envelopeProbeTimeout limits all probes after one transaction, whose outcome is not recorded until they end.
@@ -23,12 +21,8 @@ func (s *Site) UsesBreaker() bool {
 	return m.relay && m.table.CircuitBreaker()
 }
 
-// BreakerOpened returns a channel that signals when the record of a next hop has a new group of failures, so that
-// its circuit breaker may open. It must have only one reader.
-func (s *Set) BreakerOpened() <-chan struct{} { return s.breakerOpened }
-
 // signalBreakerOpened signals the BreakerOpened channel without blocking.
-func (s *Set) signalBreakerOpened() {
+func (s *Set) signalBreakerOpened(*Site) {
 	select {
 	case s.breakerOpened <- struct{}{}:
 	default:
@@ -93,22 +87,4 @@ func offerEnvelope(ctx context.Context, conn transport.Conn, e breaker.Envelope)
 		return res.Mail
 	}
 	return res.Rcpts[0]
-}
-
-// Refusal returns the reply with which a configured next hop refuses this node, in a transaction or while
-// the session was set up. It returns false if the hop is not doing so.
-func (s *Site) Refusal() (breaker.Refusal, bool) {
-	if r, open := s.Breaker().Refusal(); open {
-		return r, true
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	f := s.last
-	tlsAlert := f.Reply.Code == 0 && f.Kind != event.ErrorRouting &&
-		strings.Contains(f.Reply.Text, "remote error: tls:") && strings.Contains(f.Reply.Text, "certificate") // crypto/tls has no type for these
-	refused := tlsAlert || breaker.Classify(f.Kind, s.Classify(f.Kind, f.Reply), f.Reply) == breaker.Access
-	if !refused || !s.target.Named || !s.inOutageLocked() {
-		return breaker.Refusal{}, false
-	}
-	return breaker.Refusal{Since: s.since, Host: f.Host, Kind: f.Kind, Reply: f.Reply}, true
 }

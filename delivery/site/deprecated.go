@@ -240,3 +240,9 @@ func (s *Set) LastLogin(t route.Target) (last time.Time) {
 	}
 	return last
 }
+
+// BreakerOpened returns a channel that signals when the record of a next hop has new failures, unless Watch has been
+// called. It must have only one reader.
+//
+// Deprecated: Use [Set.Watch].
+func (s *Set) BreakerOpened() <-chan struct{} { return s.breakerOpened }

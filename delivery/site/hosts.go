@@ -37,7 +37,11 @@ func (s *Set) Wake(hosts map[string]bool, at time.Time) {
 func (s *Site) wake(hosts map[string]bool, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.until.After(at) && s.matchesLocked(hosts) {
+	if !s.matchesLocked(hosts) {
+		return
+	}
+	s.causes.Wake(at)
+	if s.until.After(at) {
 		s.until = at
 	}
 }

@@ -49,6 +49,7 @@ func (s *Site) resume(hosts map[string]bool) {
 	}
 	s.resumed = s.resumed || s.failures > 0
 	s.Breaker().TrySoon()
+	s.causes.Resume()
 	s.failures = 0
 	s.throttleReplies = 0
 	s.history.superseded = true

@@ -22,7 +22,7 @@ func (s *Site) Readiness() Readiness {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
-	if s.failures+s.throttleReplies > 0 {
+	if s.isFailingLocked() {
 		if s.active > 0 || now.Before(s.backoffEndLocked()) {
 			return Down
 		}

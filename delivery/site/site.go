@@ -2,9 +2,8 @@ package site
 
 import (
 	"crypto/tls"
-	"maps"
+	"log/slog"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +12,7 @@ import (
 
 	"quorumta/delivery/egress"
 	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/route"
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
@@ -134,6 +134,9 @@ type Set struct {
 	startedAt time.Time
 	// backoffs maps the AddressKey of an address being warmed up to the *Site at which it last backed off.
 	backoffs sync.Map
+	// delegations finds the causes in the records. watch is the function that Watch has set.
+	delegations *delegation.Table
+	watch       func(*Site)
 	// breakerOpened is the channel that BreakerOpened returns.
 	breakerOpened chan struct{}
 	// trial is set if this is the private set of a Trial.
@@ -150,6 +153,8 @@ func newWithProfiles(o Options, known *providers.Table) *Set {
 		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(maxTLSSessions), systemRoots: new(textfile.SystemRoots),
 		sites: map[string]*Site{}, limiters: map[string]*limiter{}, startedAt: o.Now(), breakerOpened: make(chan struct{}, 1),
 	}
+	s.delegations = &delegation.Table{Now: o.Now, Log: slog.Default(), At: s.causesAt, All: s.allCauses}
+	s.watch = s.signalBreakerOpened
 	s.SetTransports(nil)
 	s.rules.Store(&rules{known: known})
 	return s
@@ -194,25 +199,44 @@ func (s *Set) Site(t route.Target) *Site { return s.SiteFrom(t, Origin{}) }
 func (s *Set) SiteFrom(t route.Target, origin Origin) *Site {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	found := s.sites[t.Key]
-	if found == nil {
-		s.evictLocked()
-		found = &Site{set: s, key: t.Key, limit: s.o.Initial, recoveredAt: s.startedAt}
-		s.sites[t.Key] = found
-	}
+	found := s.findLocked(t.Key)
+	found.routed = true
 	found.update(t, origin)
 	return found
 }
 
-// All returns the known destinations in no particular order.
+// findLocked returns the destination with a key, creating it if necessary.
+func (s *Set) findLocked(key string) *Site {
+	found := s.sites[key]
+	if found == nil {
+		s.evictLocked()
+		found = &Site{set: s, key: key, limit: s.o.Initial}
+		found.recoveredAt = s.startedAt
+		found.causes = s.delegations.NewCauses(found.requestPoll)
+		s.sites[key] = found
+	}
+	return found
+}
+
+// All returns the destinations to which mail has been routed, in no particular order.
 func (s *Set) All() []*Site {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Values(s.sites))
+	var list []*Site
+	for _, one := range s.sites {
+		if one.routed {
+			list = append(list, one)
+		}
+	}
+	return list
 }
 
-// maxSites is the number of destinations above which idle, healthy ones are evicted.
-const maxSites = 4096
+const (
+	// maxSites is the number of destinations above which idle, healthy ones are evicted.
+	maxSites = 4096
+	// maxSpared limits the idle destinations that are kept because of a block or a delegation.
+	maxSpared = 10_000
+)
 
 // evictLocked removes evictable destinations if the set has grown large enough.
 func (s *Set) evictLocked() {
@@ -220,22 +244,33 @@ func (s *Set) evictLocked() {
 		return
 	}
 	now := s.o.Now()
+	spared := 0
 	for key, x := range s.sites {
-		if x.isEvictable(now) {
-			delete(s.sites, key)
-			delete(s.limiters, providerKey(key))
-			s.backoffs.CompareAndDelete(AddressKey(key), x)
+		if len(x.checks) > 0 || !x.isEvictable(now) {
+			continue
 		}
+		if spared < maxSpared && (x.causes.Delegated() || x.causes.Blocked()) {
+			spared++
+			continue
+		}
+		x.causes.Clear()
+		delete(s.sites, key)
+		delete(s.limiters, providerKey(key))
+		s.backoffs.CompareAndDelete(AddressKey(key), x)
 	}
 	s.evictAt = 2 * len(s.sites) // avoids a full scan per new destination when few can be evicted
 }
 
-// Site is one destination: its hosts, limits and failure state. It is safe for concurrent use.
+// Site is one destination: its hosts, its limits and this node's record of it. It is safe for concurrent use.
 type Site struct {
 	set *Set
 	key string
 
-	mu     sync.Mutex
+	// routed is set once mail has been routed here. Until then only the record is in use. Set.mu guards it.
+	routed bool
+
+	mu sync.Mutex
+	record
 	target route.Target
 	// limit is the current connection limit, active the number of slots granted by AcquireSlot and not yet returned
 	// by ReleaseSlot, and open the number of established connections.
@@ -247,44 +282,12 @@ type Site struct {
 	// growAfter is the earliest time at which limit may grow.
 	growAfter time.Time
 
-	// These fields hold the failure state of a destination.
-	//
-	// failures counts consecutive connection failures. No connection is made before the time until.
-	failures int
-	since    time.Time // time of the first failure
-	until    time.Time
-	last     Failure
-	// unreachable is set if the last attempt reached no host. recoveredAt is when a connection next succeeded, and
-	// initially the start of the process.
-	unreachable bool
-	recoveredAt time.Time
-	// reached is set if a connection has succeeded and none has failed since.
-	reached bool
-	// history is used only to report the destination's state.
-	history history
-	// resumed is set if an operator has cleared the failures and no connection has succeeded since. The outage
-	// that began at the time since then continues.
-	resumed bool
-	// breaker is set once, when a router names the hosts.
-	breaker atomic.Pointer[breaker.Breaker]
-
-	// These fields record how a destination has throttled us.
-	//
-	// throttleReplies counts throttling replies since the last accepted message. Nothing is sent before pausedUntil.
-	throttleReplies int
-	pausedUntil     time.Time
-	// throttled is set from a throttling reply until a message is accepted, even if an operator ends the pause.
-	throttled bool
 	// rejectedAtConns is the connection count at which the destination refused one, or 0. That count may be tried
 	// again at the time retryLimitAt.
 	rejectedAtConns int
 	retryLimitAt    time.Time
 	// opened counts all connections ever established.
 	opened uint64
-	// accepted is when the destination last accepted a message. broken is set if the last transaction ended with
-	// a timeout or a lost connection.
-	accepted time.Time
-	broken   bool
 	// maxRecipients is the learned limit on recipients per transaction, which applies until maxRecipientsUntil.
 	maxRecipients      int
 	maxRecipientsUntil time.Time
@@ -317,7 +320,7 @@ func (s *Site) update(t route.Target, origin Origin) {
 	defer s.mu.Unlock()
 	s.target = t
 	if t.Named && s.Breaker() == nil {
-		s.breaker.Store(breaker.New(s.set.o.Now, s.set.signalBreakerOpened))
+		s.breaker.Store(breaker.New(s.set.o.Now, s.requestPoll))
 	}
 	s.resolveLimitsLocked(origin)
 }
@@ -354,7 +357,7 @@ func (s *Site) begin(probe bool) bool {
 	limit := s.limit
 	if probe {
 		limit = 2
-	} else if s.failures+s.throttleReplies > 0 {
+	} else if s.isFailingLocked() {
 		limit = 1 // a single connection tests the destination
 		if now.Sub(s.lastGrant) >= probeWait {
 			limit = min(s.active+1, s.set.o.Initial) // it is hanging, so allow one more
@@ -452,7 +455,7 @@ func (s *Site) RecordConnectionFailure(f Failure) (suspended bool) {
 	now := s.set.o.Now()
 	s.last = f
 	// When a firewall starts to drop packets, the open connections hang until their SMTP timeouts.
-	silenced := f.Kind == event.ErrorConnectTimeout && now.Sub(s.accepted) >= s.set.o.ConnectTimeout/2
+	silenced := f.Kind == event.ErrorConnectTimeout && now.Sub(s.history.Delivered) >= s.set.o.ConnectTimeout/2
 	if s.open > 0 && !silenced {
 		s.reduceLimitLocked(s.open + 1)
 		return false
@@ -491,35 +494,6 @@ func (s *Site) ShortenBackoff(next time.Time) {
 		s.until = next
 	}
 }
-
-// Backoff returns the end of the backoff, the last failure, and whether the backoff is still in effect.
-func (s *Site) Backoff() (until time.Time, cause Failure, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	until = s.backoffEndLocked()
-	return until, s.last, s.set.o.Now().Before(until)
-}
-
-// Failing returns the last failure and reports whether the destination is unreachable or throttling us, so
-// that it is backing off or being probed.
-func (s *Site) Failing() (cause Failure, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.last, s.failures+s.throttleReplies > 0
-}
-
-// FailingSince returns when the destination started failing, or false if it is not failing.
-func (s *Site) FailingSince() (time.Time, bool) {
-	if r, open := s.Breaker().Refusal(); open {
-		return r.Since, true
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.since, s.inOutageLocked()
-}
-
-// inOutageLocked reports whether the outage that began at s.since continues. Only a success ends it.
-func (s *Site) inOutageLocked() bool { return s.failures > 0 || s.throttled || s.resumed }
 
 // backoff returns first doubled n times and capped at upper, with 10% jitter so that nodes do not retry in
 // step.

@@ -68,7 +68,7 @@ func (s *Site) Status() Status {
 	if until := s.backoffEndLocked(); s.set.o.Now().Before(until) {
 		x.Suspended = until
 	}
-	if !x.Suspended.IsZero() || s.failures+s.throttleReplies > 0 {
+	if !x.Suspended.IsZero() || s.isFailingLocked() {
 		x.Why = s.last
 		x.Since = s.since
 	} else if r, open := s.Breaker().Refusal(); open {

@@ -53,7 +53,7 @@ const (
 	failureTTL = time.Hour
 )
 
-// history holds the counters behind a destination's Outcomes, which are only displayed. The Site's mutex guards it.
+// history holds the counters behind a destination's Outcomes. The Site's mutex guards it.
 type history struct {
 	Outcomes
 	// address is the last undelivered recipient.
@@ -140,7 +140,7 @@ func (u Undelivered) resembles(o Undelivered) bool {
 func (s *Site) RecordWaiting(m *state.Message, n uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failures+s.throttleReplies > 0 {
+	if s.isFailingLocked() {
 		s.history.addWaiter(m, n, s.last.Reply)
 	}
 }
@@ -166,18 +166,24 @@ func (s *Set) Supersede() {
 		one.mu.Unlock()
 		one.Breaker().RetryAll()
 	}
+	for _, c := range s.allCauses() {
+		c.Clear()
+	}
 }
 
-// Stale reports whether the destination's last attempt failed but no longer matters, because no mail is
-// waiting for it. A failure that leaves no mail behind, such as a rejection, matters for failureTTL unless it
-// is superseded. find returns a queued message, or nil; it is called without locks.
+// Stale reports whether the destination's last attempt failed but no longer matters, because another node delivers
+// there or no mail is waiting for it. A failure that leaves no mail behind, such as a rejection, matters for failureTTL
+// unless it is superseded. find returns a queued message, or nil; it is called without locks.
 func (s *Site) Stale(find func(mail.MessageID) *state.Message) bool {
+	if s.causes.Delegated() {
+		return true
+	}
 	if _, open := s.Breaker().Refusal(); open {
 		return false // the breaker closes when no mail is left
 	}
 	s.mu.Lock()
 	h := &s.history
-	significant := s.failures+s.throttleReplies+h.Undelivered == 0 && !s.resumed && !s.throttled
+	significant := h.Undelivered == 0 && !s.inOutageLocked()
 	if h.Undelivered > 0 && !h.superseded {
 		last := &h.Replies[0]
 		significant = (last.Permanent || last.PassedOn) && s.set.o.Now().Sub(last.At) < failureTTL

@@ -33,7 +33,7 @@ func (s *Site) RecordThrottling(f Failure) {
 	}
 	s.throttled = true
 	wait := backoff(s.throttleReplies, s.set.o.Suspend, s.set.o.SuspendMost)
-	if c.Limit() && c.Meaning != providers.Quota && s.throttleReplies == 0 && now.Sub(s.accepted) < s.set.o.Suspend {
+	if c.Limit() && c.Meaning != providers.Quota && s.throttleReplies == 0 && now.Sub(s.history.Delivered) < s.set.o.Suspend {
 		wait = min(wait, ratePause)
 	}
 	s.pausedUntil = now.Add(wait)
@@ -95,7 +95,7 @@ func (s *Site) RecordSuccess() {
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
 	s.throttleReplies = 0
-	s.accepted = now
+	s.history.Delivered = now
 	s.throttled = false
 	if s.open > 0 { // the connection was only slow
 		s.failures = 0
@@ -126,7 +126,7 @@ func (s *Site) SetBroken(broken bool) {
 func (s *Site) StuckSince(t time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return (s.failures+s.throttleReplies > 0 || s.broken) && s.accepted.Before(t)
+	return (s.isFailingLocked() || s.broken) && s.history.Delivered.Before(t)
 }
 
 // LimitRecipients records that the destination should get at most n recipients per transaction.

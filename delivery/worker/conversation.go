@@ -235,7 +235,7 @@ func (c *conversation) record(step *delegation.Step) bool {
 		case c.isInconclusive(v, report.Stage):
 			c.markDecided(v.Recipient)
 		case v.What == outcome.Delivered:
-			c.o.Delegation.Causes.RecordDelivery(c.ticket.Cause.Key)
+			c.causes(c.ticket.Cause.Key).RecordDelivery()
 			c.markHelped(c.helper.Node, v.Recipient)
 		default:
 			c.markHelped(c.helper.Node, v.Recipient)

@@ -114,7 +114,7 @@ func (p *Pool) runDelegated(j *window.Job) {
 		Pool: p, job: j, ticket: j.Ticket.(*Ticket), leader: a.leader, m: a.Message, open: a.recipients, failures: map[uint32][]nodeFailure{},
 		task: delegation.Task{ID: j.ID, Term: j.Office.Term, Hosts: a.Message.Hosts},
 	}
-	nodeRefused := p.o.Delegation.Causes.DeliveredLately(d.ticket.Cause.Key)
+	nodeRefused := p.causes(d.ticket.Cause.Key).DeliveredLately()
 	for _, v := range d.ticket.verdicts {
 		result := nodeResult{Stage: d.ticket.Stage, Verdict: v, NodeRefused: nodeRefused}
 		d.failures[v.Recipient] = []nodeFailure{{nodeResult: result, node: p.o.Process.Node, record: &d.ticket.record}}
@@ -131,7 +131,7 @@ func (d *delegatedJob) run() {
 	}
 	helpers, missing := d.o.Queue.Helpers(d.leader.Shard())
 	d.unreachable = missing
-	if i := slices.Index(helpers, d.o.Delegation.Causes.Helper(d.ticket.Cause)); i > 0 {
+	if i := slices.Index(helpers, d.causes(d.ticket.Cause.Key).Helper(d.ticket.Cause.Domain)); i > 0 {
 		helpers = slices.Concat(helpers[i:], helpers[:i])
 	}
 	doubts, _ := d.countDoubts(d.m, d.open[0])
@@ -243,7 +243,7 @@ func (d *delegatedJob) markHelped(helper string, recipient uint32) {
 		return
 	}
 	d.helped = true
-	if f := d.ticket.Failure; d.o.Delegation.Causes.Helped(f, helper) {
+	if f := d.ticket.Failure; d.causes(f.Cause.Key).Helped(f, helper) {
 		d.o.Delegation.Started(f, d.targets)
 	}
 }
@@ -251,7 +251,7 @@ func (d *delegatedJob) markHelped(helper string, recipient uint32) {
 // recordFailures records an outcome for each recipient that no node has delivered.
 func (d *delegatedJob) recordFailures() {
 	now := d.leader.Now()
-	usual := d.o.Delegation.Causes.Helper(d.ticket.Cause)
+	usual := d.causes(d.ticket.Cause.Key).Helper(d.ticket.Cause.Domain)
 	lost := usual != "" && d.unreachable && len(d.untriedBy(usual)) > 0
 	chosen := map[*Recorder][]outcome.Verdict{}
 	for _, n := range d.open {
@@ -269,9 +269,9 @@ func (d *delegatedJob) recordFailures() {
 		chosen[failures[i].record] = append(chosen[failures[i].record], v)
 	}
 	if lost && d.ticket.Variant != inDoubtVariant { // only a pause returns such a retry to this node
-		d.o.Delegation.Causes.HelperLost(d.ticket.Cause)
+		d.causes(d.ticket.Cause.Key).HelperLost(d.ticket.Cause.Domain)
 	} else if d.failedAlike() {
-		d.o.Delegation.Causes.FailedEverywhere(d.ticket.Failure)
+		d.causes(d.ticket.Cause.Key).FailedEverywhere(d.ticket.Failure)
 	}
 	for record, verdicts := range chosen {
 		d.recordDueTime((*record)(verdicts))

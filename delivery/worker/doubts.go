@@ -62,11 +62,11 @@ func (p *Pool) TicketAfterDoubt(s *site.Site, m *state.Message, n uint32) *Ticke
 		Reason: breaker.Quote(r.Reply), Summary: breaker.Quote(r.Reply), Variant: inDoubtVariant,
 		Public: hopOf(s) == delegation.Public, Sticky: true, Sporadic: true,
 	}
-	if last == "" || !slices.ContainsFunc(helpers, hasTurn) || p.o.Delegation.Causes.Paused(f) {
+	if last == "" || !slices.ContainsFunc(helpers, hasTurn) || p.causes(f.Cause.Key).Paused(f) {
 		return nil
 	}
 	if last == self {
-		p.o.Delegation.Causes.Failed(f)
+		p.causes(f.Cause.Key).Failed(f)
 	}
 	return &Ticket{Failure: f}
 }

@@ -31,9 +31,12 @@ func hopOf(s *site.Site) delegation.Hop {
 // operatorOf returns the name under which blocks by a public destination are recorded.
 func operatorOf(s *site.Site) string { return cmp.Or(s.Provider(), s.BaseKey()) }
 
+// causes returns the causes in the record with the given key.
+func (p *Pool) causes(key string) *delegation.Causes { return p.o.Delegation.Causes.At(key) }
+
 // isBlockedAt reports whether s is a public destination that has recently blocked or throttled this node.
 func (p *Pool) isBlockedAt(s *site.Site) bool {
-	return hopOf(s) == delegation.Public && p.o.Delegation.Causes.Blocked(operatorOf(s))
+	return hopOf(s) == delegation.Public && p.causes(operatorOf(s)).Blocked()
 }
 
 // dependsOnNode reports whether another node might do better than a verdict at the destination s.
@@ -54,7 +57,7 @@ func (a *Attempt) needsOtherNode(v *outcome.Verdict) bool {
 		return false
 	}
 	repeated := rejectsContent(v) && sameCodes(a.Message.Recipients[v.Recipient].Reply, v.Reply)
-	return !repeated || a.pool.o.Delegation.Causes.Delegated(a.site.Key())
+	return !repeated || a.pool.causes(a.site.Key()).Delegated()
 }
 
 // isUnusable reports whether a destination is down for a reason that may depend on this node.
@@ -74,7 +77,7 @@ func (w *worker) recordBlocks(verdicts []outcome.Verdict) {
 		return
 	}
 	if s := w.destQueue.Site; hopOf(s) == delegation.Public {
-		w.o.Delegation.Causes.RecordBlock(operatorOf(s))
+		w.causes(operatorOf(s)).RecordBlock()
 	}
 }
 
@@ -107,8 +110,9 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 		} else if a.isFirstDoubt(v) {
 			v.Soon = w.canDelegate(a)
 		} else if v.What == outcome.Delivered && !w.o.Delegation.Causes.Empty() {
-			causes := causesAt(a.site, a.Message.Accepted.Envelope.From, a.Message.Recipients[v.Recipient].Address)
-			w.o.Delegation.Causes.Worked(causes[:]...)
+			for _, c := range causesAt(a.site, a.Message.Accepted.Envelope.From, a.Message.Recipients[v.Recipient].Address) {
+				w.causes(c.Key).Worked(c.Domain)
+			}
 		}
 	}
 	if len(failed) == 0 {
@@ -209,16 +213,16 @@ func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *T
 	if p.o.Delegation.Send == nil {
 		return nil
 	}
-	p.o.Delegation.Causes.Failed(f)
+	p.causes(f.Cause.Key).Failed(f)
 	permanent := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.What == outcome.Failed })
 	// A deferral that all nodes have had may have been about another recipient.
 	untested := f.Sporadic && a.Message.Recipients[verdicts[0].Recipient].Tries == 0
-	if !permanent && !untested && p.o.Delegation.Causes.Paused(f) && !a.leader.WasRetried(a.Message.Accepted.ID) {
+	if !permanent && !untested && p.causes(f.Cause.Key).Paused(f) && !a.leader.WasRetried(a.Message.Accepted.ID) {
 		return nil
 	}
 	ready, missing := p.o.Queue.Helpers(a.leader.Shard())
 	if len(ready) == 0 && (!permanent || !missing) {
-		p.o.Delegation.Causes.HelperLost(f.Cause)
+		p.causes(f.Cause.Key).HelperLost(f.Cause.Domain)
 		return nil
 	}
 	return &Ticket{Failure: f, verdicts: verdicts, record: a.newLateRecorder()}
@@ -256,14 +260,13 @@ func (a *Attempt) shortenBackoff(verdicts []outcome.Verdict, again time.Time) {
 // KnownFailure returns a ticket if mail for s should go to a helper without a local attempt, and otherwise nil.
 // Mail that has been deferred before gets its own attempt, unless the destination is down.
 func (p *Pool) KnownFailure(j *window.Job, s *site.Site, sender, recipient mail.Address, deferred bool) *Ticket {
-	causes := p.o.Delegation.Causes
-	if causes.Empty() {
+	if p.o.Delegation.Causes.Empty() {
 		return nil
 	}
 	ticket := p.ticketIfDown(j, s)
 	if ticket == nil && !deferred && j.WaysOut == nil && !p.isBlockedAt(s) {
 		for _, c := range causesAt(s, sender, recipient) {
-			if f, held, _ := causes.Active(c); held {
+			if f, held, _ := p.causes(c.Key).Active(c.Domain); held {
 				ticket = &Ticket{Failure: f}
 			}
 		}
@@ -287,7 +290,7 @@ func (p *Pool) ticketIfDown(j *window.Job, s *site.Site) *Ticket {
 		sites = j.WaysOut.Sites
 	}
 	for _, one := range sites {
-		f, _, active := p.o.Delegation.Causes.Active(delegation.Cause{Key: one.Key()})
+		f, _, active := p.causes(one.Key()).Active("")
 		if active && p.FirstUsable(sites) < 0 && p.isUnusable(one) {
 			return &Ticket{Failure: f}
 		}
@@ -305,7 +308,7 @@ func (p *Pool) DelegateBacklog() {
 		helped[shard] = p.HasHelper(shard)
 	}
 	for _, dq := range p.o.Window.Backlogged() {
-		f, held, active := p.o.Delegation.Causes.Active(delegation.Cause{Key: dq.Site.Key()})
+		f, held, active := p.causes(dq.Site.Key()).Active("")
 		stalls := held && f.Stage == delegation.Transaction && !p.isBlockedAt(dq.Site)
 		if !active || (!stalls && !p.isUnusable(dq.Site)) {
 			continue

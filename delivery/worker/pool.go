@@ -13,7 +13,6 @@ import (
 
 	"quorumta/delivery/crew"
 	"quorumta/delivery/failures"
-	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/meters"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
@@ -104,7 +103,7 @@ type Pool struct {
 // New returns a pool without workers. Call SetRules before starting any.
 func New(o Options) *Pool {
 	if o.Delegation.Causes == nil {
-		o.Delegation.Causes = delegation.NewTable(o.Now, o.Log)
+		o.Delegation.Causes = site.New(site.Options{Now: o.Now}).Delegations()
 	}
 	p := &Pool{o: o}
 	p.delegationQueues = site.New(site.Options{Initial: delegatorsPerCause, Concurrency: delegatorsPerCause, Now: o.Now})

@@ -83,14 +83,14 @@ type Checker struct {
 	// running holds a value for each test in progress.
 	running chan struct{}
 
-	mu sync.Mutex // guards checks
-	// checks holds the state of the periodic checks by key.
-	checks map[string]checkState
+	mu sync.Mutex // guards next
+	// next holds the time at which each periodic check is due. The results are in the records of the hops.
+	next map[string]time.Time
 }
 
 // New returns a Checker, and registers its RPC and its metric. Set must be called before the node runs.
 func New(o Options) (*Checker, error) {
-	c := &Checker{o: o, running: make(chan struct{}, maxTests), checks: map[string]checkState{}}
+	c := &Checker{o: o, running: make(chan struct{}, maxTests), next: map[string]time.Time{}}
 	methodTest.Handle(rpc.On(o.Node), c.testHere)
 	_, err := o.Meter.Float64ObservableGauge("quorumta_delivery_check_failing", metric.WithUnit("s"),
 		metric.WithDescription("How long this node's periodic check of a next hop has been failing; by site, reply"),

@@ -233,7 +233,7 @@ func (f *fixture) expectFailures(after time.Duration, parts ...string) {
 	synctest.Wait()
 	var got []string
 	for name, x := range f.failures() {
-		got = append(got, name+" "+x.reply)
+		got = append(got, name+" "+describeFailure(x))
 	}
 	slices.Sort(got)
 	if !slices.EqualFunc(got, parts, strings.Contains) {

@@ -41,8 +41,8 @@ func (c *Checker) checkDue(ctx context.Context) (again time.Duration) {
 	r := run{Checker: c, Settings: c.settings.Load()}
 	reloaded := r.Settings != c.checked.Load()
 	recheck := c.recheck.Swap(false)
-	r.runRound(loginbudget.ForCheck(ctx), func(s checkState) bool {
-		return reloaded || !time.Now().Before(s.next) || (recheck && len(s.failing) > 0)
+	r.runRound(loginbudget.ForCheck(ctx), func(key string, next time.Time) bool {
+		return reloaded || !time.Now().Before(next) || (recheck && len(c.failuresOf(key)) > 0)
 	})
 	c.checked.Store(r.Settings)
 	return roundInterval
@@ -54,16 +54,21 @@ func (s *Settings) wantsChecks() bool {
 }
 
 // runRound runs the checks that are due, and forgets those that are not configured.
-func (r *run) runRound(ctx context.Context, due func(checkState) bool) {
+func (r *run) runRound(ctx context.Context, due func(key string, next time.Time) bool) {
 	checks := r.listChecks(ctx)
 	r.mu.Lock()
-	maps.DeleteFunc(r.checks, func(key string, _ checkState) bool { return checks[key] == nil })
-	states := maps.Clone(r.checks)
+	for key := range r.next {
+		if checks[key] == nil {
+			delete(r.next, key)
+			r.o.Sites.SetCheckFailures(key, nil)
+		}
+	}
+	next := maps.Clone(r.next)
 	r.mu.Unlock()
 	slots := make(chan struct{}, maxChecks)
 	var running sync.WaitGroup
 	for key, test := range checks {
-		if !due(states[key]) {
+		if !due(key, next[key]) {
 			continue
 		}
 		slots <- struct{}{}
@@ -73,7 +78,7 @@ func (r *run) runRound(ctx context.Context, due func(checkState) bool) {
 				<-slots
 			}()
 			if hops := test(ctx); ctx.Err() == nil {
-				r.record(key, states[key], hops)
+				r.record(key, hops)
 			}
 		})
 	}

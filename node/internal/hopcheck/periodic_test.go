@@ -24,10 +24,10 @@ func TestChecksFindAndClearFailures(t *testing.T) {
 	withFixture(t, "firewalled backup", checking+twoHosts, func(f *fixture) {
 		f.reply("b.example DIAL", "hang")
 		f.expectFailures(time.Minute, "b.example:25 connection: connect to")
-		since := f.failures()["b.example:25"].since
+		since := f.failures()["b.example:25"].Since
 		f.configure(checking + twoHosts)
 		f.expectFailures(5*time.Minute, "b.example:25")
-		if got := f.failures()["b.example:25"].since; !got.Equal(since) {
+		if got := f.failures()["b.example:25"].Since; !got.Equal(since) {
 			f.t.Errorf("the start has moved from %s to %s", since, got)
 		}
 		f.reply("b.example DIAL", "")

@@ -1,0 +1,383 @@
+package delegation
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+const (
+	// After a local failure, mail stays with its helper for minHold. That time doubles, up to maxHold, whenever
+	// the next local attempt fails too, except with Failure.CheckOften.
+	minHold = time.Minute
+	maxHold = 10 * time.Minute
+	// After all nodes have failed, the helpers are not asked for minPause, which doubles up to maxPause.
+	minPause = 30 * time.Second
+	maxPause = 15 * time.Minute
+	// A cause that no mail has met is forgotten after idleTTL. If checks show that it persists, it is kept for
+	// checkedTTL.
+	idleTTL    = time.Hour
+	checkedTTL = 24 * time.Hour
+	// blockTTL is how long connection failures at a public destination are attributed to its block.
+	blockTTL = time.Hour
+	// maxEntries limits the causes of one record, and maxChecks those that are checked at once.
+	maxEntries = 10_000
+	maxChecks  = 100
+	// checkInterval is how often causes are polled if one of them can be checked.
+	checkInterval = 5 * time.Second
+)
+
+// entry is what the leader knows about one cause.
+type entry struct {
+	Failure
+	// helper is the last node that got further than this one. active is false if all nodes have failed since.
+	helper string
+	active bool
+	// since is when the entry became active, and used when mail last met it.
+	since, used time.Time
+	// firstSummary is the Summary at that start, so that a fault is one time series.
+	firstSummary string
+	// hold is the length of the period that ends at holdUntil.
+	hold      time.Duration
+	holdUntil time.Time
+	// checking is set while its check runs.
+	checking bool
+	// suspected is set once a helper has overcome a sporadic failure. Only the next one makes the entry active.
+	suspected bool
+	// repeated is set if this node has failed again after a hold.
+	repeated bool
+	// Failures of pausedVariant are not delegated before pausedUntil.
+	pause         time.Duration
+	pausedUntil   time.Time
+	pausedVariant string
+}
+
+// extendHold starts a longer hold if the last one has ended.
+func (e *entry) extendHold(now time.Time) {
+	if !e.active || now.Before(e.holdUntil) {
+		return
+	}
+	e.repeated = true
+	if !e.CheckOften {
+		e.hold = min(2*e.hold, maxHold)
+	}
+	e.holdUntil = now.Add(e.hold)
+}
+
+// ttl returns how long the entry is kept if no mail meets it.
+func (e *entry) ttl() time.Duration {
+	switch {
+	case e.active && e.Sporadic && !e.repeated: // it must not hide an outage of the hop
+		return maxHold
+	case e.active && e.Check != nil && !e.Public:
+		return checkedTTL
+	}
+	return idleTTL
+}
+
+// Causes is the part of a next hop's record that says how other nodes have fared where this one failed. A lost entry
+// costs one more failed attempt. It is safe for concurrent use.
+type Causes struct {
+	table  *Table
+	notify func()
+
+	mu sync.Mutex // guards all below
+	// entries is indexed by Cause.Domain. active and checking count the entries with those flags.
+	entries          map[string]*entry
+	active, checking int
+	// These are the times of the last block, the last delivery by a helper, and the last check with an envelope.
+	blocked, delivered, offered time.Time
+}
+
+// Failed records a failure on this node.
+func (c *Causes) Failed(f Failure) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entries[f.Cause.Domain]; e != nil {
+		e.Failure = f
+		e.extendHold(c.table.Now())
+	}
+}
+
+// Paused reports whether all nodes have recently had this failure, so that the helpers need not be asked.
+func (c *Causes) Paused(f Failure) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[f.Cause.Domain]
+	return e != nil && e.pausedVariant == f.Variant && c.table.Now().Before(e.pausedUntil)
+}
+
+// Helped records that a helper got further than this node. It reports whether that starts a delegation.
+func (c *Causes) Helped(f Failure, helper string) (started bool) {
+	c.mu.Lock()
+	e := c.entryLocked(f)
+	started = !e.active && (!f.Sporadic || e.suspected)
+	e.suspected = true
+	e.helper = helper
+	if started {
+		e.Failure = f
+		e.firstSummary = f.Summary
+		e.active = true
+		c.active++
+		e.since = e.used
+		e.hold = minHold
+		e.holdUntil = e.used.Add(minHold)
+		e.pause = 0
+		e.pausedUntil = time.Time{}
+	}
+	c.mu.Unlock()
+	if started {
+		c.notify()
+		c.table.Log.Warn("this node cannot deliver; another node takes over", "cause", f.Subject, "domain", f.Cause.Domain, "reason", f.Reason, "helper", helper)
+	}
+	return started
+}
+
+// FailedEverywhere records that no helper got further than this node, and pauses delegation for the failure.
+func (c *Causes) FailedEverywhere(f Failure) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entryLocked(f)
+	c.deactivateLocked(e)
+	if !f.Sporadic && c.active > 0 {
+		c.deleteMatchingLocked(func(other *entry) bool { return other.active && other.Sporadic })
+	}
+	e.repeated = false
+	e.suspected = false
+	e.pausedVariant = f.Variant
+	if !e.used.Before(e.pausedUntil) {
+		e.pause = min(max(2*e.pause, minPause), maxPause)
+		e.pausedUntil = e.used.Add(e.pause)
+	}
+}
+
+// HelperLost ends the delegation of a cause whose helper is down. It starts no pause, since that node may only be
+// restarting.
+func (c *Causes) HelperLost(domain string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entries[domain]; e != nil {
+		c.deactivateLocked(e)
+	}
+}
+
+// entryLocked returns the entry for a failure, and marks it as used. At the limit, a new entry replaces a random one.
+func (c *Causes) entryLocked(f Failure) *entry {
+	e := c.entries[f.Cause.Domain]
+	if e == nil {
+		for _, other := range c.entries {
+			if len(c.entries) < maxEntries {
+				break
+			}
+			c.deleteLocked(other)
+		}
+		e = &entry{Failure: f}
+		c.entries[f.Cause.Domain] = e
+		c.table.size.Add(1)
+		c.notify()
+	}
+	e.used = c.table.Now()
+	return e
+}
+
+// deactivateLocked marks an entry as not active.
+func (c *Causes) deactivateLocked(e *entry) {
+	if e.active {
+		e.active = false
+		c.active--
+	}
+}
+
+// deleteLocked deletes an entry.
+func (c *Causes) deleteLocked(e *entry) {
+	c.deactivateLocked(e)
+	delete(c.entries, e.Cause.Domain)
+	c.table.size.Add(-1)
+}
+
+// deleteMatchingLocked deletes the matching entries.
+func (c *Causes) deleteMatchingLocked(match func(*entry) bool) {
+	for _, e := range c.entries {
+		if match(e) {
+			c.deleteLocked(e)
+		}
+	}
+}
+
+// Worked records that this node got past a cause. A success during the hold does not count, so that an
+// intermittent fault does not make delegation flap.
+func (c *Causes) Worked(domain string) {
+	if ended := c.end(domain); ended != nil {
+		c.table.Log.Info("this node delivers again", "cause", ended.Subject, "helper", ended.helper)
+	}
+}
+
+// end forgets a cause unless it is in its hold, and returns its entry if it was active. The repair probably covers
+// other domains too, whose mail may never return to show that.
+func (c *Causes) end(domain string) *entry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[domain]
+	if e == nil || (e.active && c.table.Now().Before(e.holdUntil)) {
+		return nil
+	}
+	wasActive := e.active
+	c.deleteLocked(e)
+	if !wasActive {
+		return nil
+	}
+	c.deleteMatchingLocked(func(other *entry) bool {
+		return other.Subject == e.Subject && (other.Check == nil || other.Stage == Transaction)
+	})
+	return e
+}
+
+// Active returns the failure for which a helper is delivering, if there is one. held is true if new mail should not
+// be tried on this node first.
+func (c *Causes) Active(domain string) (f Failure, held, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[domain]
+	if e == nil || !e.active {
+		return Failure{}, false, false
+	}
+	f = e.Failure
+	f.Reason = f.Summary // the reply was about another message
+	return f, e.Sticky && c.table.Now().Before(e.holdUntil), true
+}
+
+// Helper returns the node that last helped with a cause, or "". Asking it first keeps greylisted mail at one address.
+func (c *Causes) Helper(domain string) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entries[domain]; e != nil {
+		return e.helper
+	}
+	return ""
+}
+
+// TakeRetry reports whether the helpers should be asked about a cause, although no mail is due. It does so at most
+// once per minPause.
+func (c *Causes) TakeRetry(cause Cause) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := c.table.Now()
+	if e := c.entries[cause.Domain]; e != nil && (now.Before(e.pausedUntil) || now.Sub(e.used) < minPause) {
+		return false
+	}
+	c.entryLocked(Failure{Cause: cause})
+	return true
+}
+
+// Wake ends the pauses no later than at, because some node has reached the destination.
+func (c *Causes) Wake(at time.Time) {
+	c.each(func(e *entry) {
+		if e.pausedUntil.After(at) {
+			e.pausedUntil = at
+		}
+	})
+}
+
+// Resume ends the pauses and holds, because an operator may have repaired the causes.
+func (c *Causes) Resume() {
+	c.each(func(e *entry) {
+		e.pausedUntil = time.Time{}
+		e.holdUntil = time.Time{}
+	})
+}
+
+// Clear forgets all causes.
+func (c *Causes) Clear() { c.each(c.deleteLocked) }
+
+// each calls f for each entry with the lock held.
+func (c *Causes) each(f func(*entry)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, e := range c.entries {
+		f(e)
+	}
+}
+
+// Poll deletes the expired causes, and returns the checks of those whose hold has ended. The caller must run them all,
+// and call Poll again after the returned delay unless that is 0.
+func (c *Causes) Poll() (checks []func(context.Context), again time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := c.table.Now()
+	c.deleteMatchingLocked(func(e *entry) bool { return now.Sub(e.used) > e.ttl() })
+	if len(c.entries) == 0 {
+		return nil, 0
+	}
+	again = minHold
+	for _, e := range c.entries {
+		if !e.active || e.Check == nil {
+			continue
+		}
+		again = checkInterval
+		// A hop that refuses this node has an entry for each domain, and one envelope stands for them all.
+		covered := e.Stage == Transaction && now.Sub(c.offered) < minPause
+		if covered || e.checking || now.Before(e.holdUntil) || c.checking == maxChecks {
+			continue
+		}
+		if e.Stage == Transaction {
+			c.offered = now
+		}
+		checks = append(checks, c.startCheckLocked(e))
+	}
+	return checks, again
+}
+
+// startCheckLocked returns a function that checks a cause and records the result.
+func (c *Causes) startCheckLocked(e *entry) func(context.Context) {
+	f := e.Failure
+	e.checking = true
+	c.checking++
+	return func(ctx context.Context) {
+		defer func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			e.checking = false
+			c.checking--
+		}()
+		if f.Check(ctx) {
+			c.Worked(f.Cause.Domain)
+		} else {
+			c.Failed(f)
+		}
+	}
+}
+
+// RecordBlock records that a provider or public host has blocked or throttled this node.
+func (c *Causes) RecordBlock() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.blocked = c.table.Now()
+}
+
+// Blocked reports whether RecordBlock was called within blockTTL.
+func (c *Causes) Blocked() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.table.Now().Sub(c.blocked) < blockTTL
+}
+
+// RecordDelivery records that a helper has delivered mail.
+func (c *Causes) RecordDelivery() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.delivered = c.table.Now()
+}
+
+// DeliveredLately reports whether mail is still delegated, and RecordDelivery was called within maxHold.
+func (c *Causes) DeliveredLately() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.active > 0 && c.table.Now().Sub(c.delivered) < maxHold
+}
+
+// Delegated reports whether a helper is delivering mail.
+func (c *Causes) Delegated() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.active > 0
+}
