@@ -37,7 +37,7 @@ func (r *nodeResult) Disputes(reply mail.Reply) bool {
 
 // wasRefusedWith reports whether the node's circuit breaker has deferred a reply with the same codes.
 func (r *nodeResult) wasRefusedWith(reply mail.Reply) bool {
-	return r.Verdict.HopRefused && sameCodes(r.Verdict.Reply, reply)
+	return r.Verdict.HopRefused && breaker.SameCodes(r.Verdict.Reply, reply)
 }
 
 // rejectsContent reports whether v is a 5xx reply to the content that does not claim to be about this node. Each
@@ -46,15 +46,12 @@ func rejectsContent(v *outcome.Verdict) bool {
 	return v.Kind == event.ErrorContent && v.Reply.Permanent() && breaker.Classify(v.Kind, v.Class, v.Reply) != breaker.Access
 }
 
-// sameCodes reports whether two replies have the same basic and enhanced codes.
-func sameCodes(a, b mail.Reply) bool { return a.Code == b.Code && a.Enhanced == b.Enhanced }
-
 // hasSecondOpinion reports whether two nodes have had the content rejected in the same way.
 func hasSecondOpinion(results []nodeResult) bool {
 	for i := range results {
 		v := &results[i].Verdict
 		same := func(other nodeResult) bool {
-			return other.Verdict.Kind == v.Kind && sameCodes(other.Verdict.Reply, v.Reply)
+			return other.Verdict.Kind == v.Kind && breaker.SameCodes(other.Verdict.Reply, v.Reply)
 		}
 		if rejectsContent(v) && slices.ContainsFunc(results[:i], same) {
 			return true
@@ -108,7 +105,7 @@ func chooseResult(results []nodeResult, complete bool, r *state.Recipient, now t
 	if !r.FirstFailed.IsZero() {
 		waited = now.Sub(r.FirstFailed)
 	}
-	if sameCodes(r.Reply, v.Reply) && waited >= maxConfirmWait {
+	if breaker.SameCodes(r.Reply, v.Reply) && waited >= maxConfirmWait {
 		return chosen, v
 	}
 	delay := min(waited, maxConfirmRetry)

@@ -37,6 +37,7 @@ func (w *worker) applyBreaker(ctx context.Context, a *Attempt, x *transaction, b
 	}
 	t := w.describeTransaction(a)
 	t.Began = began
+	t.Recall = a.recallOutcomes
 	for i := range x.verdicts {
 		v := &x.verdicts[i]
 		r := &t.Results[i]

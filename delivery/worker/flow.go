@@ -62,7 +62,7 @@ func (a *Attempt) recordFlow(verdicts []outcome.Verdict) {
 		x := mailflow.Result{Mail: shared, Message: string(accepted.ID), To: to.Address, FirstTried: cmp.Or(to.FirstFailed, a.startedAt)}
 		x.Router = cmp.Or(v.Router, a.Router)
 		x.Domain = mail.Fold(to.Address.Domain)
-		x.Outside = !isRelatedDomain(x.Domain, mail.Fold(from.Domain))
+		x.Outside = !breaker.AreRelated(x.Domain, mail.Fold(from.Domain))
 		x.Provider = a.provider()
 		if x.Provider != "" {
 			x.Node = a.pool.o.Process.Node
@@ -72,11 +72,6 @@ func (a *Attempt) recordFlow(verdicts []outcome.Verdict) {
 		}
 		flow.Add(x, time.Now())
 	}
-}
-
-// isRelatedDomain reports whether two domains are equal, or one is a subdomain of the other.
-func isRelatedDomain(a, b string) bool {
-	return a == b || strings.HasSuffix(a, "."+b) || strings.HasSuffix(b, "."+a)
 }
 
 // provider returns the name of the operator of the attempt's MX hosts, or "" if the next hop is configured.

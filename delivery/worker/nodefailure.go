@@ -56,7 +56,7 @@ func (a *Attempt) needsOtherNode(v *outcome.Verdict) bool {
 	if a.site == nil || !a.pool.dependsOnNode(a.site, a.stage, v) {
 		return false
 	}
-	repeated := rejectsContent(v) && sameCodes(a.Message.Recipients[v.Recipient].Reply, v.Reply)
+	repeated := rejectsContent(v) && breaker.SameCodes(a.Message.Recipients[v.Recipient].Reply, v.Reply)
 	return !repeated || a.pool.causes(a.site.Key()).Delegated()
 }
 
@@ -186,10 +186,7 @@ func (a *Attempt) newEnvelopeCheck(v *outcome.Verdict) func(context.Context) boo
 	if i < 0 || !a.isEnvelopeReply(v) {
 		return nil
 	}
-	clone := func(x mail.Address) mail.Address {
-		return mail.Address{Local: strings.Clone(x.Local), Domain: strings.Clone(x.Domain)}
-	}
-	e := breaker.Envelope{From: clone(a.judged[i].From), To: clone(a.judged[i].To)}
+	e := a.judged[i].Envelope.Clone()
 	s := a.site
 	suspensions := a.pool.o.Suspensions
 	return func(ctx context.Context) bool { return !suspensions.IsSuspended(s) && s.Accepts(ctx, e) }

@@ -146,24 +146,33 @@ func (a *Attempt) reportTried(tried func(context.Context, *policy.Facts, bool), 
 	for i := range verdicts {
 		v := &verdicts[i]
 		failed := (v.What == outcome.Failed || v.What == outcome.Deferred) && isRejectionKind(v.Kind) && v.Class.FaultsSubmitter()
-		if (failed || v.What == outcome.Delivered) && !a.wasRejected(known, v.Recipient) {
+		if v.What == outcome.Deferred && known != nil && breaker.IsAnnotated(v.Reply) {
+			failed = a.faultsSubmitter(known, v.Kind, a.Host, v.Reply)
+		}
+		before := &a.Message.Recipients[v.Recipient]
+		if (failed || v.What == outcome.Delivered) && !a.faultsSubmitter(known, before.Error, before.Host, before.Reply) {
 			tried(a.pool.o.Records, recipient.PolicyVariables(a.Message, v.Recipient), failed)
 		}
 	}
 }
 
-// wasRejected reports whether the previous attempt for recipient n counted as a failure in reportTried. known
-// may be nil.
-func (a *Attempt) wasRejected(known *providers.Table, n uint32) bool {
-	r := &a.Message.Recipients[n]
-	if !isRejectionKind(r.Error) || known == nil {
-		return isRejectionKind(r.Error)
+// faultsSubmitter reports whether a stored reply counts as a failure in reportTried. While the hop rejects other mail
+// too, only a reply that names the sender or the content does: all of that mail may be spam from one account. known may
+// be nil.
+func (a *Attempt) faultsSubmitter(known *providers.Table, kind event.ErrorKind, host string, stored mail.Reply) bool {
+	if !isRejectionKind(kind) || known == nil {
+		return isRejectionKind(kind)
 	}
-	from := providers.Source{Provider: known.ProviderOf(r.Host).Name, Relay: !a.MX, Stage: site.StageOf(r.Error)}
+	from := providers.Source{Provider: known.ProviderOf(host).Name, Relay: !a.MX, Stage: site.StageOf(kind)}
 	if a.egressSettings != nil && a.egressSettings.Login != nil {
 		from.Login = a.egressSettings.Login.User
 	}
-	return !breaker.IsAnnotated(r.Reply) && known.Classify(from, r.Reply).FaultsSubmitter()
+	reply := breaker.WithoutAnnotation(stored)
+	class := known.Classify(from, reply)
+	if breaker.IsAnnotated(stored) && (class.RejectsRecipient() || breaker.Classify(kind, class, reply) != breaker.Rejection) {
+		return false
+	}
+	return class.FaultsSubmitter()
 }
 
 // isRejectionKind reports whether errors of this kind concern a message or an address, as opposed to a host.

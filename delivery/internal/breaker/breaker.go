@@ -35,6 +35,8 @@ type Transaction struct {
 	// Upstreams is set if refused recipients can go to another upstream, and Delegated if another node leads the shard.
 	Upstreams, Delegated bool
 	Results              []Result
+	// Recall, unless nil, returns some of the hop's latest outcomes from the message history.
+	Recall func() []Past
 }
 
 // Result is the hop's response for one recipient.
@@ -84,14 +86,18 @@ type Refusal struct {
 	Reply mail.Reply
 }
 
-// Breaker is the record of one next hop and login. It is safe for concurrent use.
+// Breaker holds the transactions in the record of one next hop and login. It is safe for concurrent use.
 type Breaker struct {
-	now    func() time.Time
-	notify func()
+	now      func() time.Time
+	notify   func()
+	created  time.Time
+	recalled sync.Once
 
 	mu       sync.Mutex // guards all below, and is not held during probes
 	controls controls
 	groups   []*group
+	// past holds the recalled outcomes, oldest first.
+	past []Past
 	// probeDebt is when the probes for unknown users would have been sent at one per probeInterval.
 	probeDebt time.Time
 	// wasOpen is the state that Poll last reported.
@@ -99,7 +105,9 @@ type Breaker struct {
 }
 
 // New returns an empty record. notify is called when Poll has work to do, and must not block.
-func New(now func() time.Time, notify func()) *Breaker { return &Breaker{now: now, notify: notify} }
+func New(now func() time.Time, notify func()) *Breaker {
+	return &Breaker{now: now, notify: notify, created: now()}
+}
 
 // Judge records a transaction, and decides what happens to the recipients that were not delivered.
 func (b *Breaker) Judge(t *Transaction, probe Probe) {

@@ -23,6 +23,9 @@ const (
 // Envelope is a sender and a recipient, as the hop sees them.
 type Envelope struct{ From, To mail.Address }
 
+// Clone returns a copy of e that does not keep its message in memory.
+func (e Envelope) Clone() Envelope { return Envelope{cloneAddress(e.From), cloneAddress(e.To)} }
+
 // controls remembers what the hop has accepted. The Breaker's mutex guards it.
 type controls struct {
 	// domains and senders are in the order of their last delivery, newest first.
@@ -48,7 +51,7 @@ type acceptedSender struct {
 
 // add records a delivery in a transaction that began at the given time.
 func (c *controls) add(r *Result, began time.Time) {
-	e := Envelope{cloneAddress(r.From), cloneAddress(r.To)}
+	e := r.Envelope.Clone()
 	sender := acceptedSender{senderOf(r.Queued.From), e.From}
 	c.senders = slices.DeleteFunc(c.senders, func(s acceptedSender) bool { return s.name == sender.name })
 	c.senders = prepend(c.senders, sender, maxSenders)
@@ -107,14 +110,16 @@ func (c *controls) knowsSender(name string) bool {
 // isInside reports whether our senders use a domain, one of its subdomains or its parent. The hop probably accepts
 // such a domain from anybody.
 func (c *controls) isInside(domain string) bool {
+	return slices.ContainsFunc(c.senders, func(s acceptedSender) bool { return AreRelated(domainOf(s.path), domain) })
+}
+
+// AreRelated reports whether two domains are equal, or one is a subdomain of the other.
+func AreRelated(a, b string) bool {
 	within := func(name, parent string) bool {
 		rest, found := strings.CutSuffix(name, parent)
 		return found && (rest == "" || strings.HasSuffix(rest, "."))
 	}
-	return slices.ContainsFunc(c.senders, func(s acceptedSender) bool {
-		own := domainOf(s.path)
-		return within(own, domain) || within(domain, own)
-	})
+	return within(a, b) || within(b, a)
 }
 
 // contrast returns a function that reports whether transactions that began after a failure have delivered mail for the

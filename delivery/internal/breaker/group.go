@@ -115,7 +115,7 @@ func (g *group) add(t *Transaction, r *Result, now time.Time) *failure {
 			Bounce: Bounce{t.Application, cloneAddress(r.Queued.To), now},
 			sender: senderOf(r.Queued.From), domain: strings.Clone(domainOf(r.Queued.To)),
 		}
-		if sameCodes(r.Previous, r.Reply) && r.FirstFailed.Before(now) {
+		if SameCodes(r.Previous, r.Reply) && r.FirstFailed.Before(now) {
 			f.At = r.FirstFailed
 			f.confirmed = IsAnnotated(r.Previous)
 		}

@@ -38,15 +38,17 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	// A helper or a second upstream sees rejected mail but not the deliveries in between, so only its probes can
 	// contradict the first rejection.
 	fallback := inconclusive
-	if sameCodes(r.Elsewhere, r.Reply) {
+	if SameCodes(r.Elsewhere, r.Reply) {
 		fallback = mailAtFault
 	}
 	neighborDelivered := slices.ContainsFunc(t.Results, func(x Result) bool {
 		return x.Reply.Positive() && domainOf(x.To) == domainOf(r.To) && (h == hintMailbox || !isExempt(x.Envelope))
 	})
+	b.recall(t)
 	b.mu.Lock()
 	now := b.now()
 	g := b.groupLocked(r, h)
+	b.restoreBouncesLocked(g, r)
 	waiter := g.waiters[r.Key]
 	suspected := len(g.waiters) > 0 || IsAnnotated(r.Previous)
 	if !r.Queued.From.IsNull() {
@@ -57,7 +59,7 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	recent := now.Sub(g.probed) < probeInterval
 	rationed := h == hintMailbox && !suspected && (len(g.evidence)+1)%streakRecipients != 0 &&
 		b.probeDebt.Sub(now) > (probeBurst-1)*probeInterval
-	selected := b.controls.selectFor(r)
+	selected := b.selectLocked(t, r, h)
 	b.mu.Unlock()
 	switch {
 	case neighborDelivered || contrast:
@@ -106,7 +108,7 @@ func (p *prober) offer(like mail.Reply, envelopes ...Envelope) (accepted, refuse
 		switch {
 		case reply.Positive():
 			accepted++
-		case sameCodes(reply, like):
+		case SameCodes(reply, like):
 			refused++
 		}
 	}
@@ -142,5 +144,5 @@ func (p *prober) compare(r *Result, h hint, s selection, needed int) finding {
 	return inconclusive
 }
 
-// sameCodes reports whether two replies have the same basic and enhanced codes.
-func sameCodes(a, b mail.Reply) bool { return a.Code == b.Code && a.Enhanced == b.Enhanced }
+// SameCodes reports whether two replies have the same basic and enhanced codes.
+func SameCodes(a, b mail.Reply) bool { return a.Code == b.Code && a.Enhanced == b.Enhanced }
