@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/window"
 	"quorumta/delivery/worker"
@@ -130,7 +131,7 @@ func usesSameRouters(places *sorting.Result, own, leader map[string]string) bool
 // reportUnrouted passes the recipients that routing has failed or deferred to the leader.
 func (p *preparation) reportUnrouted(ended []sorting.Unrouted) {
 	for _, e := range ended {
-		report := delegation.Report{By: p.o.Process, Stage: delegation.Routing, Handling: e.Handling}
+		report := delegation.Report{By: p.o.Process, Stage: nodefault.Routing, Handling: e.Handling}
 		for i, v := range unroutedVerdicts(e.List) {
 			report.Verdicts = append(report.Verdicts, worker.EncodeVerdict(&v, e.List[i].Decision.DependsOnNode()))
 		}

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/route"
 	"quorumta/delivery/sorting"
@@ -85,7 +86,7 @@ func (c *conversation) rejections(recipients []uint32) map[uint32]mail.Reply {
 	rejected := map[uint32]mail.Reply{}
 	for _, n := range recipients {
 		for _, f := range c.failures[n] {
-			if v := &f.Verdict; f.Stage == delegation.Transaction && v.What == outcome.Failed && !c.isDisputed(v) {
+			if v := &f.Verdict; f.Stage == nodefault.Transaction && v.What == outcome.Failed && !c.isDisputed(v) {
 				rejected[n] = mail.Reply{Code: v.Reply.Code, Enhanced: v.Reply.Enhanced}
 			}
 		}
@@ -287,7 +288,7 @@ func (c *conversation) isDisputed(v *outcome.Verdict) bool {
 
 // isInconclusive reports whether a helper's verdict is a deferral that does not show this node to be at fault: the
 // helper has got no reply either, or has been throttled by a next hop that rejects everybody.
-func (c *conversation) isInconclusive(v *outcome.Verdict, stage delegation.Stage) bool {
+func (c *conversation) isInconclusive(v *outcome.Verdict, stage nodefault.Stage) bool {
 	if v.What != outcome.Deferred || stage > c.ticket.Stage {
 		return false
 	}

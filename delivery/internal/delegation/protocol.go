@@ -7,6 +7,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
 	"quorumta/internal/policy/providers"
@@ -114,16 +115,16 @@ type Answer struct {
 
 // Report holds the details of a helper's attempt that the leader records. See outcome.Attempt.
 type Report struct {
-	By        event.Process  `json:"by"`
-	Stage     Stage          `json:"stage"`
-	Router    string         `json:"router,omitempty"`
-	Transport string         `json:"transport,omitempty"`
-	Handling  mail.Handling  `json:"handling,omitzero"`
-	Peer      transport.Peer `json:"peer,omitzero"`
-	MX        bool           `json:"mx,omitempty"`
-	DKIM      string         `json:"dkim,omitempty"`
-	Took      time.Duration  `json:"took"`
-	Verdicts  []Verdict      `json:"verdicts"`
+	By        event.Process   `json:"by"`
+	Stage     nodefault.Stage `json:"stage"`
+	Router    string          `json:"router,omitempty"`
+	Transport string          `json:"transport,omitempty"`
+	Handling  mail.Handling   `json:"handling,omitzero"`
+	Peer      transport.Peer  `json:"peer,omitzero"`
+	MX        bool            `json:"mx,omitempty"`
+	DKIM      string          `json:"dkim,omitempty"`
+	Took      time.Duration   `json:"took"`
+	Verdicts  []Verdict       `json:"verdicts"`
 }
 
 // Verdict is an outcome.Verdict before the retry rules are applied.
