@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
+	"quorumta/internal/system/sockio"
 	"quorumta/mail"
 )
 
@@ -31,6 +32,9 @@ func newSocket(nc net.Conn) *socket {
 		return s
 	}
 	s := &socket{Conn: nc}
+	if tcp, ok := nc.(*net.TCPConn); ok {
+		s.Conn = sockio.Wrap(tcp)
+	}
 	if system, ok := nc.(syscall.Conn); ok {
 		s.raw, _ = system.SyscallConn() // without it, polling uses a short deadline
 	}
@@ -46,13 +50,13 @@ func (s *socket) Read(p []byte) (int, error) {
 	var n int
 	var err error
 	if e := s.raw.Read(func(fd uintptr) bool {
-		n, err = syscall.Read(int(fd), p)
+		n, err = sockio.TryRead(fd, p)
 		return true
 	}); e != nil {
 		return 0, e
 	}
 	switch {
-	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.EINTR):
+	case errors.Is(err, syscall.EAGAIN):
 		return 0, os.ErrDeadlineExceeded // TLS treats a timeout as recoverable
 	case err != nil:
 		return 0, err

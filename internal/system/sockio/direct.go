@@ -1,0 +1,20 @@
+//go:build linux && !race
+
+package sockio
+
+import (
+	"syscall"
+	"unsafe"
+)
+
+func read(fd uintptr, b []byte) (int, error)  { return call(syscall.SYS_READ, fd, b) }
+func write(fd uintptr, b []byte) (int, error) { return call(syscall.SYS_WRITE, fd, b) }
+
+// call makes a system call that takes a descriptor and a buffer, and does not block.
+func call(number, fd uintptr, b []byte) (int, error) {
+	n, _, errno := syscall.RawSyscall(number, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)))
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(n), nil
+}
