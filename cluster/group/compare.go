@@ -194,7 +194,7 @@ func (g *Group) setCatchingUp(is bool) error {
 // growing, until ctx is done. While it grows, the appends do that.
 func (r *replica) saveCommittedLoop(ctx context.Context) {
 	log := r.g.o.Entries
-	for size := log.Size(); pause(ctx, watchInterval); size = log.Size() {
+	for size := log.Size(); pause(ctx, untilTick(watchInterval)); size = log.Size() {
 		if log.Size() == size && !r.g.pausedForSpace() {
 			_ = log.SaveCommitted() // an error fails the store
 		}

@@ -239,8 +239,6 @@ func (r *replica) run(ctx context.Context) error {
 	r.helpers.Go(func() { r.negotiateTimeoutLoop(ctx) })
 	r.helpers.Go(func() { r.compareLoop(ctx) })
 	r.helpers.Go(func() { r.saveCommittedLoop(ctx) })
-	tick := time.NewTicker(watchInterval)
-	defer tick.Stop()
 	size := r.g.o.Entries.Size()
 	for {
 		select {
@@ -252,7 +250,7 @@ func (r *replica) run(ctx context.Context) error {
 			return err
 		case <-r.g.halted:
 			return r.g.halt
-		case <-tick.C:
+		case <-time.After(untilTick(watchInterval)):
 			r.runPeriodicChecks()
 			if now := r.g.o.Entries.Size(); now-size >= r.g.o.SnapshotBytes {
 				size = now

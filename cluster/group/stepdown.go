@@ -45,15 +45,8 @@ func (r *replica) registerHandler(stream raft.StreamLayer) {
 // watchDisk gives up leadership, at most once per term, if this replica is the leader and its disk stalls
 // (PROTOCOL 30).
 func (r *replica) watchDisk(ctx context.Context) {
-	tick := time.NewTicker(diskInterval)
-	defer tick.Stop()
 	var steppedDownTerm uint64
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for pause(ctx, untilTick(diskInterval)) {
 		if term := r.raft.CurrentTerm(); term != steppedDownTerm && r.isRaftLeader(term) && r.g.mustStepDown() && r.stepDown(ctx, term) {
 			steppedDownTerm = term
 		}
