@@ -88,11 +88,13 @@ func loadStatus(r Reader, id mail.MessageID) (*status, *shard, bool) {
 	if rows[0] == nil {
 		return nil, nil, false
 	}
-	st := decodeRow(key, rows[0], describeStatus)
+	st := new(status) // decodeRow would allocate it twice
+	mustRead(key, codec.Decode(rows[0], st, describeStatus))
 	if _, ok := r.(RowCache); ok && st.roster.Chunked() { // the other rows must come from the same snapshot
 		return loadStatus(struct{ Reader }{r}, id)
 	}
 	st.roster.Bind(id, roster.Source{Rows: r, In: new(codec.Fields)})
-	s := decodeRow(keys.ShardKey(), rows[1], describeShard)
-	return &st, &s, true
+	s := new(shard)
+	mustRead(keys.ShardKey(), codec.Decode(rows[1], s, describeShard))
+	return st, s, true
 }

@@ -144,6 +144,15 @@ func (f *Fields) consumeTag(n Number, want protowire.Type) bool {
 	if f.err != nil || len(f.b) == 0 {
 		return false
 	}
+	if tag := f.b[0]; tag < 0x80 { // fields 1 to 15 have a tag of one byte
+		if Number(tag>>3) != n {
+			return false
+		}
+		if protowire.Type(tag&7) == want {
+			f.b = f.b[1:]
+			return true
+		}
+	}
 	got, kind, size := protowire.ConsumeTag(f.b)
 	if size < 0 || got != n {
 		return false
