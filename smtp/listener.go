@@ -12,6 +12,7 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
+	"quorumta/internal/system/stack"
 	"quorumta/internal/system/transcript"
 	"quorumta/smtp/caller"
 	"quorumta/smtp/wire"
@@ -74,6 +75,7 @@ func (p *port) applyLimits(l *Limits) {
 
 // serve runs a connection that acquireSlot has admitted.
 func (p *port) serve(conn net.Conn) {
+	stack.Reserve()
 	defer p.server.releaseSlot()
 	if c, done := p.openConnection(conn); c != nil {
 		defer done()

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"quorumta/internal/system/stack"
 )
 
 const (
@@ -167,6 +169,7 @@ type heartbeatResult struct {
 
 // exchangeHeartbeat sends one heartbeat that heartbeats.begin has registered, and delivers its result.
 func (t *Transport) exchangeHeartbeat(id raft.ServerID, target raft.ServerAddress, args raft.AppendEntriesRequest, responses chan<- heartbeatResult) {
+	stack.Reserve()
 	var a heartbeatResult
 	sent := time.Now()
 	a.err = t.exchange(&t.heartbeats.links, id, target, &args, &a.resp)

@@ -17,6 +17,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/internal/system/stack"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -223,6 +224,7 @@ func (w *Writer) onTimer() {
 
 // writeLoop commits entries until no group is ready.
 func (w *Writer) writeLoop() {
+	stack.Reserve()
 	for {
 		batch := w.nextBatch()
 		if len(batch) == 0 {
