@@ -21,13 +21,18 @@ const maxDirectBytes = 128 << 10
 // Conn is a TCP connection whose Read and Write behave like those of net.TCPConn. It is safe for concurrent use.
 type Conn struct {
 	*net.TCPConn
-	raw syscall.RawConn // nil if the connection is invalid
+	raw     syscall.RawConn // nil if the connection is invalid
+	in, out *transfer
 }
 
 // Wrap returns c as a Conn. The socket must stay in nonblocking mode.
 func Wrap(c *net.TCPConn) Conn {
 	raw, _ := c.SyscallConn() // Read and Write report an invalid connection
-	return Conn{TCPConn: c, raw: raw}
+	in := new(transfer)
+	in.step = in.read
+	out := new(transfer)
+	out.step = out.write
+	return Conn{TCPConn: c, raw: raw, in: in, out: out}
 }
 
 // Read implements net.Conn.
@@ -35,9 +40,10 @@ func (c Conn) Read(b []byte) (int, error) {
 	if !c.isDirect(b) {
 		return c.TCPConn.Read(b)
 	}
-	t := newTransfer(b)
-	defer t.release()
-	if err := c.raw.Read(t.readFunc); err != nil {
+	t := c.in
+	t.begin(b)
+	defer t.end()
+	if err := c.raw.Read(t.step); err != nil {
 		return 0, c.opError("read", errors.Unwrap(err))
 	}
 	if t.err != nil {
@@ -54,9 +60,10 @@ func (c Conn) Write(b []byte) (int, error) {
 	if !c.isDirect(b) {
 		return c.TCPConn.Write(b)
 	}
-	t := newTransfer(b)
-	defer t.release()
-	if err := c.raw.Write(t.writeFunc); err != nil {
+	t := c.out
+	t.begin(b)
+	defer t.end()
+	if err := c.raw.Write(t.step); err != nil {
 		return t.done, c.opError("write", errors.Unwrap(err))
 	}
 	if t.err != nil {
@@ -83,33 +90,29 @@ func TryRead(fd uintptr, b []byte) (int, error) {
 	}
 }
 
-// transfer is the state of one Read or Write.
+// transfer is the state of one direction of a connection.
 type transfer struct {
+	// step is the method read or write, bound once so that a call allocates nothing.
+	step func(fd uintptr) bool
+
+	mu   sync.Mutex // guards the rest; calls in one direction take turns, as in package net
 	buf  []byte
 	done int // bytes transferred
 	err  error
-	// readFunc and writeFunc are the methods read and write, bound once so that a call allocates nothing.
-	readFunc, writeFunc func(fd uintptr) bool
 }
 
-var transfers = sync.Pool{New: func() any {
-	t := new(transfer)
-	t.readFunc = t.read
-	t.writeFunc = t.write
-	return t
-}}
-
-// newTransfer returns a transfer of b. The caller must release it.
-func newTransfer(b []byte) *transfer {
-	t := transfers.Get().(*transfer)
+// begin waits for the previous call to end, and starts the transfer of b.
+func (t *transfer) begin(b []byte) {
+	t.mu.Lock()
 	t.buf = b
-	return t
+	t.done = 0
+	t.err = nil
 }
 
-// release returns t to the pool.
-func (t *transfer) release() {
-	*t = transfer{readFunc: t.readFunc, writeFunc: t.writeFunc}
-	transfers.Put(t)
+// end releases the caller's buffer and admits the next call.
+func (t *transfer) end() {
+	t.buf = nil
+	t.mu.Unlock()
 }
 
 // read reads once. It returns false if it must wait for data.
