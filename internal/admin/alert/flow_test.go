@@ -133,3 +133,14 @@ func TestManyQuotaAlertsHideNoNewOne(t *testing.T) {
 		}
 	})
 }
+
+func TestSingleCopyAlertEndsWhileTheClusterChanges(t *testing.T) {
+	inCluster(t, "n1 n2 n3", func(c *testCluster) {
+		c.running["n2"].page = gauge("quorumta_raft_single_copy_shards", "")
+		c.becomes(time.Minute, singleCopy)
+		c.running["n2"].page = ""
+		c.stop("n3")
+		c.start("n3")
+		c.becomes(30*time.Second, "")
+	})
+}

@@ -79,6 +79,8 @@ func (k *retainer) hasEnded(r *round, a api.Alert, missing time.Duration) bool {
 		return k.isSettled(r.now) && missing >= quietPeriod && !r.mayHaveMailFor(a)
 	case a.Name == mailFails:
 		return missing >= 2*fetchInterval // another node may know of later failures
+	case a.Name == singleCopy:
+		return missing >= fetchInterval // every node observes it, whichever nodes lead
 	case a.Name == deadLetters:
 		return r.deadLetters != nil && r.deadLetters.complete
 	case a.Name == shardWithoutLeader:

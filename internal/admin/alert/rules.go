@@ -4,6 +4,7 @@ import "time"
 
 // The names of the alerts that code refers to.
 const (
+	singleCopy             = "QuorumtaSingleCopy"
 	cannotRestart          = "QuorumtaCannotRestart"
 	nodeDown               = "QuorumtaNodeDown"
 	shardWithoutLeader     = "QuorumtaShardWithoutLeader"
@@ -84,7 +85,7 @@ var Rules = []Rule{
 		DocAnchor: "a-certificate-is-expiring",
 	},
 	{
-		Name: "QuorumtaSingleCopy", Shared: true,
+		Name: singleCopy, Shared: true,
 		When:      Condition{Metric: "quorumta_raft_single_copy_shards", Comparison: Above},
 		Summary:   "The cluster keeps only one copy of some mail: losing one disk loses that mail",
 		Action:    "Bring the cluster to three running nodes, of which one may be a witness. If it already has three, run quorumta cluster replicas 3.",
