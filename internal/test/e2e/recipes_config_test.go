@@ -64,6 +64,9 @@ func addEntries(list, key *yaml.Node, entries []*yaml.Node) {
 		position = 0
 	case key.Value == "routers":
 		position--
+		if bySender := yamledit.Entry(list, "relays"); bySender != nil {
+			position = slices.Index(list.Content, bySender)
+		}
 	}
 	for _, entry := range entries {
 		if name := yamledit.Value(entry, "name"); name != nil {
