@@ -36,7 +36,7 @@ func printVerdict(w io.Writer, status *api.Status) {
 		fmt.Fprint(w, " See the alerts below.")
 	}
 	if status.Restored > 0 {
-		fmt.Fprintf(w, "\nMessages from a backup are on hold: %d. Review them, then run quorumta queue release --restored.", status.Restored)
+		fmt.Fprintf(w, "\nMessages that wait after a restore, recovery or import: %d. Review them, then run quorumta queue release --restored.", status.Restored)
 	}
 	fmt.Fprint(w, "\n\n")
 }

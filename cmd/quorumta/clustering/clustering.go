@@ -116,7 +116,7 @@ func printStatus(s console.Streams, status *api.Status) error {
 		fmt.Fprintf(s.Out, "\nno leader for shards %s: their queued mail is delayed, and the other shards accept new mail\n", shards)
 		return nil
 	}
-	advice := "start the nodes that are down"
+	advice := "start the nodes that are down, or see \"Disaster recovery\" in docs/backup.md if they are permanently lost"
 	if status.Starting {
 		advice = "it has just started, so try again, and then start the nodes that are down"
 	}
