@@ -280,7 +280,9 @@ func diskDamaged(ctx context.Context, r *round) error {
 		return err
 	}
 	if r.becomesReady(ctx, v) {
-		// Corruption may be detected only when the data is read.
+		// Corruption may be detected only when the data is read. The command fails if that stops the node, and
+		// the comparison at the end of the round reports any other problem.
+		_, _ = v.Command(ctx, "cluster", "digest", "--deep")
 		if err := r.hold(ctx); err != nil {
 			return err
 		}
