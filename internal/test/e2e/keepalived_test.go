@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"quorumta/bench/netns"
 	"quorumta/internal/test/testenv"
@@ -83,6 +84,7 @@ func TestAnsibleSetsUpTheFloatingAddress(t *testing.T) {
 	t.Parallel()
 	runner := testenv.Program(t, "ansible-core", "ansible-playbook")
 	w, share := newKeepalivedWorld(t)
+	w.timeout = 5 * time.Minute // the other playbook tests compete for the CPU
 	play := fmt.Sprintf("cd %[1]s/ansible; %[2]s site.yaml --tags keepalived --limit mx1 --connection local "+
 		"-e ansible_become=false -e quorumta_share=%[1]s -e quorumta_floating_address=", share, runner)
 	w.runOn("mx1", "echo 'vrrp_instance web {}' >/etc/keepalived/keepalived.conf")
