@@ -9,7 +9,6 @@ import (
 
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/meters"
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
@@ -54,8 +53,8 @@ func (d *Deliverer) setUpDelegation() worker.DelegationOptions {
 }
 
 // routingCause returns the cause for routing failures of recipient n.
-func routingCause(m *state.Message, n uint32) nodefault.Cause {
-	return nodefault.Cause{Key: nodefault.RoutingKey, Domain: strings.Clone(m.Recipients[n].Address.Domain)}
+func routingCause(m *state.Message, n uint32) delegation.Cause {
+	return delegation.Cause{Key: delegation.RoutingKey, Domain: strings.Clone(m.Recipients[n].Address.Domain)}
 }
 
 // delegateUnrouted asks the helpers about recipients for which routing has failed in a way that may depend on this
@@ -83,14 +82,14 @@ func (p *preparation) delegateUnrouted(a *worker.Attempt, list []sorting.RoutedR
 }
 
 // describeUnrouted returns the failure behind the first of the listed routing decisions.
-func (p *preparation) describeUnrouted(list []sorting.RoutedRecipient) nodefault.Failure {
+func (p *preparation) describeUnrouted(list []sorting.RoutedRecipient) delegation.Failure {
 	decision := &list[0].Decision
 	kind := decision.Kind
 	request := recipient.Request(p.m, list[0].N, func() (map[string]string, error) { return nil, nil })
 	id := p.key.ID
 	d := p.Deliverer
-	f := nodefault.Failure{
-		Cause: routingCause(p.m, list[0].N), Stage: nodefault.Routing,
+	f := delegation.Failure{
+		Cause: routingCause(p.m, list[0].N), Stage: delegation.Routing,
 		Subject: "router " + cmp.Or(decision.Router, "selection"), Reason: decision.Reply.Text, Summary: breaker.Quote(decision.Reply),
 		Public: d.rules.Load().Router.UsesMX(decision.Router),
 		Sticky: kind == route.Defer && p.o.Now().Sub(p.read) >= slowRouting,
@@ -117,7 +116,7 @@ func (p *preparation) delegateSlowRoutes(recipients []uint32) (rest []uint32) {
 	if p.causes.Empty() {
 		return recipients
 	}
-	slow := map[nodefault.Cause][]uint32{}
+	slow := map[delegation.Cause][]uint32{}
 	for _, n := range recipients {
 		cause := routingCause(p.m, n)
 		if _, held, _ := p.causes.At(cause.Key).Active(cause.Domain); held && p.m.Recipients[n].Tries == 0 {
@@ -149,17 +148,17 @@ func (p *preparation) delegateAll(recipients []uint32, ticket *worker.Ticket) {
 }
 
 // retryDeferredFor schedules a retry of the mail that was deferred for a failure which a helper has just overcome.
-func (d *Deliverer) retryDeferredFor(f nodefault.Failure, targets []route.Target) {
+func (d *Deliverer) retryDeferredFor(f delegation.Failure, targets []route.Target) {
 	switch {
-	case f.Stage == nodefault.Routing:
+	case f.Stage == delegation.Routing:
 		d.markRecovered(waiting.Cause{Domain: f.Cause.Domain})
-	case f.Stage == nodefault.Transaction && f.Cause.Domain != "":
+	case f.Stage == delegation.Transaction && f.Cause.Domain != "":
 		for _, s := range d.sites.All() {
 			if s.Key() == f.Cause.Key {
 				s.Breaker().TrySoon()
 			}
 		}
-	case f.Stage != nodefault.Signing:
+	case f.Stage != delegation.Signing:
 		for _, t := range targets {
 			for _, h := range t.Hosts {
 				d.markRecovered(waiting.Cause{Host: strings.ToLower(h.Name)})
@@ -170,7 +169,7 @@ func (d *Deliverer) retryDeferredFor(f nodefault.Failure, targets []route.Target
 
 // retryWithHelpers makes a deferred recipient due if it is time to ask the helpers about its cause again. This node's
 // probes cannot notice that only another node has recovered.
-func (d *Deliverer) retryWithHelpers(ctx context.Context, q *queue.Leader, due waiting.Due, cause nodefault.Cause) {
+func (d *Deliverer) retryWithHelpers(ctx context.Context, q *queue.Leader, due waiting.Due, cause delegation.Cause) {
 	if d.o.Peers == nil || !d.workers.HasHelper(q.Shard()) || !d.causes.At(cause.Key).TakeRetry(cause) {
 		return
 	}

@@ -21,7 +21,6 @@ import (
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/failures"
 	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/loopguard"
 	"quorumta/delivery/meters"
@@ -211,7 +210,7 @@ type Deliverer struct {
 	suspensions *suspension.Watcher
 	routingLimits
 	// causes finds, in the records of sites, the failures for which this node asks helpers.
-	causes *nodefault.Table
+	causes *delegation.Table
 	// helping runs the tasks of other leaders, and helpedShards holds the time.Time of each shard's last one.
 	helping      *delegation.Server
 	helpedShards sync.Map

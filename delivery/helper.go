@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/window"
 	"quorumta/delivery/worker"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
+	"quorumta/queue"
 	"quorumta/queue/state"
 )
 
@@ -40,7 +40,7 @@ func (d *Deliverer) deliverDelegated(s *delegation.Session) (last delegation.Act
 	}
 	d.helpedShards.Store(task.ID.Shard(), d.o.Now())
 	key := window.Key{Office: window.Leadership{Shard: task.ID.Shard(), Term: task.Term}, ID: task.ID}
-	p := preparation{Deliverer: d, key: key, leader: s.Replica, m: s.Message, read: d.o.Now(), due: task.Recipients, session: s}
+	p := preparation{Deliverer: d, key: key, leader: s.Replica.(*queue.Leader), m: s.Message, read: d.o.Now(), due: task.Recipients, session: s}
 	places := p.routeTraced(ctx)
 	if !d.matchesLeader(ctx, task, &places) {
 		return delegation.Unsuitable
@@ -61,18 +61,19 @@ func (d *Deliverer) deliverDelegated(s *delegation.Session) (last delegation.Act
 // the recipients may lag, since only the leader's claim decides whether they are sent.
 func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
 	task := s.Task
-	s.Replica = d.o.Queue.Follower(task.ID.Shard(), task.Term)
-	if s.Replica == nil || len(task.Recipients) == 0 {
+	replica := d.o.Queue.Follower(task.ID.Shard(), task.Term)
+	if replica == nil || len(task.Recipients) == 0 {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(s.Context(), catchUpTimeout)
 	defer cancel()
 	for ; ctx.Err() == nil; pause(ctx, catchUpInterval, nil) {
-		if _, known := s.Replica.Phase(task.ID, slices.Max(task.Recipients)); !known {
+		if _, known := replica.Phase(task.ID, slices.Max(task.Recipients)); !known {
 			continue
 		}
-		m, ok := d.workers.Read(s.Replica, task.ID, task.Recipients)
+		m, ok := d.workers.Read(replica, task.ID, task.Recipients)
 		if ok && slices.Equal(m.Hosts, task.Hosts) {
+			s.Replica = replica
 			s.Message = m
 			return !s.Replica.LacksKey(&m.Accepted)
 		}
@@ -131,7 +132,7 @@ func usesSameRouters(places *sorting.Result, own, leader map[string]string) bool
 // reportUnrouted passes the recipients that routing has failed or deferred to the leader.
 func (p *preparation) reportUnrouted(ended []sorting.Unrouted) {
 	for _, e := range ended {
-		report := delegation.Report{By: p.o.Process, Stage: nodefault.Routing, Handling: e.Handling}
+		report := delegation.Report{By: p.o.Process, Stage: delegation.Routing, Handling: e.Handling}
 		for i, v := range unroutedVerdicts(e.List) {
 			report.Verdicts = append(report.Verdicts, worker.EncodeVerdict(&v, e.List[i].Decision.DependsOnNode()))
 		}
@@ -144,7 +145,11 @@ func (p *preparation) reportExpansions(list []sorting.RoutedRecipient) {
 	step := delegation.Step{Action: delegation.Expand}
 	for _, x := range list {
 		d := &x.Decision
-		step.Expansions = append(step.Expansions, delegation.Expansion{Recipient: x.N, Router: d.Router, Reply: d.Reply, Into: d.Into, Handling: d.Handling})
+		e := delegation.Expansion{Recipient: x.N, Router: d.Router, Reply: d.Reply, Handling: d.Handling}
+		for _, child := range d.Into {
+			e.Into = append(e.Into, delegation.Child(child))
+		}
+		step.Expansions = append(step.Expansions, e)
 	}
 	if len(list) > 0 {
 		p.session.Request(step)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/delivery/failures"
-	"quorumta/delivery/internal/nodefault"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/sorting"
@@ -177,7 +177,7 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 	}
 	d.probeSites(ctx, due, g, m)
 	if _, failing := d.siteOf(g, m).Failing(); failing {
-		d.retryWithHelpers(ctx, q, due, nodefault.Cause{Key: g.Target.Key})
+		d.retryWithHelpers(ctx, q, due, delegation.Cause{Key: g.Target.Key})
 	}
 }
 

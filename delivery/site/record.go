@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/nodefault"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/queue/event"
 )
 
@@ -38,7 +38,7 @@ type record struct {
 	// breaker compares the replies in transactions, and is set when a router names the hosts. causes compares this
 	// node with the others. Both have their own locks, because they scan many entries.
 	breaker atomic.Pointer[breaker.Breaker]
-	causes  *nodefault.Causes
+	causes  *delegation.Causes
 	// checks lists the failing periodic checks, which never affect mail. Set.mu guards it.
 	checks []CheckFailure
 }
@@ -50,21 +50,21 @@ func (s *Set) Watch(f func(*Site)) { s.watch = f }
 // requestPoll passes the destination to the function that Watch has set.
 func (s *Site) requestPoll() { s.set.watch(s) }
 
-// PollCauses polls the causes in the destination's record, as nodefault.Causes.Poll does.
+// PollCauses polls the causes in the destination's record, as delegation.Causes.Poll does.
 func (s *Site) PollCauses() ([]func(context.Context), time.Duration) { return s.causes.Poll() }
 
 // Delegations returns the index of the causes for which this node asks helpers.
-func (s *Set) Delegations() *nodefault.Table { return s.delegations }
+func (s *Set) Delegations() *delegation.Table { return s.delegations }
 
-// causesAt implements nodefault.Table.At.
-func (s *Set) causesAt(key string) *nodefault.Causes {
+// causesAt implements delegation.Table.At.
+func (s *Set) causesAt(key string) *delegation.Causes {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.findLocked(key).causes
 }
 
-// allCauses implements nodefault.Table.All.
-func (s *Set) allCauses() (list []*nodefault.Causes) {
+// allCauses implements delegation.Table.All.
+func (s *Set) allCauses() (list []*delegation.Causes) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, one := range s.sites {

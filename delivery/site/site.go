@@ -12,7 +12,7 @@ import (
 
 	"quorumta/delivery/egress"
 	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/nodefault"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/route"
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
@@ -135,7 +135,7 @@ type Set struct {
 	// backoffs maps the AddressKey of an address being warmed up to the *Site at which it last backed off.
 	backoffs sync.Map
 	// delegations finds the causes in the records. watch is the function that Watch has set.
-	delegations *nodefault.Table
+	delegations *delegation.Table
 	watch       func(*Site)
 	// breakerOpened is the channel that BreakerOpened returns.
 	breakerOpened chan struct{}
@@ -153,7 +153,7 @@ func newWithProfiles(o Options, known *providers.Table) *Set {
 		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(maxTLSSessions), systemRoots: new(textfile.SystemRoots),
 		sites: map[string]*Site{}, limiters: map[string]*limiter{}, startedAt: o.Now(), breakerOpened: make(chan struct{}, 1),
 	}
-	s.delegations = &nodefault.Table{Now: o.Now, Log: slog.Default(), At: s.causesAt, All: s.allCauses}
+	s.delegations = &delegation.Table{Now: o.Now, Log: slog.Default(), At: s.causesAt, All: s.allCauses}
 	s.watch = s.signalBreakerOpened
 	s.SetTransports(nil)
 	s.rules.Store(&rules{known: known})

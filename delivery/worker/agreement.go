@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/nodefault"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -23,7 +23,7 @@ const (
 
 // nodeResult is one node's failure for one recipient, which has not been recorded yet.
 type nodeResult struct {
-	Stage   nodefault.Stage
+	Stage   delegation.Stage
 	Verdict outcome.Verdict
 	// NodeRefused is set if the next hop is known to accept from a helper what it refuses from this node.
 	NodeRefused bool
@@ -63,8 +63,8 @@ func hasSecondOpinion(results []nodeResult) bool {
 // confirms reports whether r lets a permanent failure on another node stand. A node that has not reached the next hop
 // has no vote on its replies.
 func (r *nodeResult) confirms(failed *nodeResult) bool {
-	unheard := r.Stage < nodefault.Transaction || r.Verdict.Reply.Code == 0
-	if r.Verdict.What == outcome.Failed || (unheard && failed.Stage == nodefault.Transaction) {
+	unheard := r.Stage < delegation.Transaction || r.Verdict.Reply.Code == 0
+	if r.Verdict.What == outcome.Failed || (unheard && failed.Stage == delegation.Transaction) {
 		return true
 	}
 	// A node defers a refusal until it has evidence that other mail is accepted, which the other node has.
@@ -86,7 +86,7 @@ func chooseResult(results []nodeResult, complete bool, r *state.Recipient, now t
 	}
 	if chosen < 0 {
 		furthest := slices.MaxFunc(results, func(a, b nodeResult) int { return cmp.Compare(a.Stage, b.Stage) })
-		if furthest.Stage != nodefault.Transaction || furthest.Verdict.Reply.Code == 0 {
+		if furthest.Stage != delegation.Transaction || furthest.Verdict.Reply.Code == 0 {
 			return 0, results[0].Verdict
 		}
 		return slices.Index(results, furthest), furthest.Verdict // the next attempt is compared with the stored reply

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/delivery/internal/nodefault"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -13,14 +13,14 @@ import (
 
 // Each case repeats the same results at the times that chooseResult asks for.
 func TestWhenAFailureBecomesPermanent(t *testing.T) {
-	result := func(stage nodefault.Stage, what outcome.Result, code int) nodeResult {
+	result := func(stage delegation.Stage, what outcome.Result, code int) nodeResult {
 		return nodeResult{Stage: stage, Verdict: outcome.Verdict{What: what, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: code, Text: "no"}}}
 	}
-	noDomain := result(nodefault.Routing, outcome.Failed, 550)
-	noAnswer := result(nodefault.Routing, outcome.Deferred, 451)
-	noConnection := result(nodefault.Connecting, outcome.Deferred, 0)
-	rejected := result(nodefault.Transaction, outcome.Failed, 550)
-	breakerOpen := result(nodefault.Transaction, outcome.Deferred, 550)
+	noDomain := result(delegation.Routing, outcome.Failed, 550)
+	noAnswer := result(delegation.Routing, outcome.Deferred, 451)
+	noConnection := result(delegation.Connecting, outcome.Deferred, 0)
+	rejected := result(delegation.Transaction, outcome.Failed, 550)
+	breakerOpen := result(delegation.Transaction, outcome.Deferred, 550)
 	breakerOpen.Verdict.HopRefused = true
 	breakerOpen.Verdict.Reply.Text += " (the next hop is rejecting other recipients too)"
 	const never = 24 * time.Hour
@@ -36,7 +36,7 @@ func TestWhenAFailureBecomesPermanent(t *testing.T) {
 		{"one node cannot connect", []nodeResult{rejected, noConnection, rejected}, true, 0},
 		{"one node finds the domain", []nodeResult{noDomain, noDomain, noConnection}, true, never},
 		{"the hop rejects everybody", []nodeResult{breakerOpen, rejected, rejected}, true, never},
-		{"one node gets another reply for everybody", []nodeResult{result(nodefault.Transaction, outcome.Failed, 554), breakerOpen}, true, maxConfirmWait},
+		{"one node gets another reply for everybody", []nodeResult{result(delegation.Transaction, outcome.Failed, 554), breakerOpen}, true, maxConfirmWait},
 		{"all are temporary", []nodeResult{noAnswer, noConnection}, true, never},
 	} {
 		start := time.Unix(1e9, 0)

@@ -13,7 +13,6 @@ import (
 	"quorumta/delivery/failures"
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/recipient"
@@ -61,7 +60,7 @@ type Attempt struct {
 	singleUse bool
 	// site is the destination, or nil if routing found none, and stage is how far the attempt has got there.
 	site  *site.Site
-	stage nodefault.Stage
+	stage delegation.Stage
 	// judged holds the envelopes of the last transaction, if the destination has a circuit breaker.
 	judged []breaker.Result
 	// repliesAfterContent is set if the host has replied for each recipient after the content, as in LMTP.

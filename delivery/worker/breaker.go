@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/internal/failover"
-	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
@@ -94,7 +94,7 @@ func (w *worker) deferIfSenderPaused(ctx context.Context, a *Attempt, j *window.
 		verdicts[i] = outcome.Verdict{Recipient: r.N, What: outcome.Deferred, Kind: r.Kind, Reply: r.Reply, Class: r.Class}
 	}
 	a.Host = t.Host
-	a.stage = nodefault.Transaction
+	a.stage = delegation.Transaction
 	a.withheld = true
 	a.traceOutcome(ctx, verdicts)
 	w.waitForRecord(w.recordAsync(a, j, verdicts, failover.Defer))

@@ -11,7 +11,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/route"
 	"quorumta/delivery/sorting"
@@ -86,7 +85,7 @@ func (c *conversation) rejections(recipients []uint32) map[uint32]mail.Reply {
 	rejected := map[uint32]mail.Reply{}
 	for _, n := range recipients {
 		for _, f := range c.failures[n] {
-			if v := &f.Verdict; f.Stage == nodefault.Transaction && v.What == outcome.Failed && !c.isDisputed(v) {
+			if v := &f.Verdict; f.Stage == delegation.Transaction && v.What == outcome.Failed && !c.isDisputed(v) {
 				rejected[n] = mail.Reply{Code: v.Reply.Code, Enhanced: v.Reply.Enhanced}
 			}
 		}
@@ -288,7 +287,7 @@ func (c *conversation) isDisputed(v *outcome.Verdict) bool {
 
 // isInconclusive reports whether a helper's verdict is a deferral that does not show this node to be at fault: the
 // helper has got no reply either, or has been throttled by a next hop that rejects everybody.
-func (c *conversation) isInconclusive(v *outcome.Verdict, stage nodefault.Stage) bool {
+func (c *conversation) isInconclusive(v *outcome.Verdict, stage delegation.Stage) bool {
 	if v.What != outcome.Deferred || stage > c.ticket.Stage {
 		return false
 	}
@@ -303,7 +302,10 @@ func (c *conversation) expand(expansions []delegation.Expansion) bool {
 		if !slices.Contains(c.open, e.Recipient) {
 			return false
 		}
-		decision := route.Decision{Kind: route.Expand, Router: e.Router, Reply: e.Reply, Into: e.Into, Handling: e.Handling}
+		decision := route.Decision{Kind: route.Expand, Router: e.Router, Reply: e.Reply, Handling: e.Handling}
+		for _, child := range e.Into {
+			decision.Into = append(decision.Into, route.Child(child))
+		}
 		list = append(list, sorting.RoutedRecipient{N: e.Recipient, Decision: decision})
 	}
 	if m, queued := c.leader.Message(c.job.ID); queued { // other jobs may have added recipients

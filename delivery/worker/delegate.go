@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/route"
 	"quorumta/delivery/sorting"
@@ -24,14 +23,14 @@ const delegatorsPerCause = 64
 // DelegationOptions connects a Pool to the other nodes. If Send is nil, nothing is delegated.
 type DelegationOptions struct {
 	Send   rpc.Transport
-	Causes *nodefault.Table
+	Causes *delegation.Table
 	// Route routes recipients on this node.
 	Route func(ctx context.Context, q *queue.Leader, m *state.Message, recipients []uint32) sorting.Result
 	// Expand commits the alias expansions of a helper.
 	Expand func(q *queue.Leader, m *state.Message, list []sorting.RoutedRecipient) (again bool)
 	// Started is called when a helper begins to deliver for a cause, with the local destinations of the first
 	// message. Other mail may have been deferred for that cause.
-	Started func(f nodefault.Failure, targets []route.Target)
+	Started func(f delegation.Failure, targets []route.Target)
 	// Adopt, unless nil, is called after a configured next hop has deferred a message that a helper sent.
 	Adopt func(*state.Message)
 }
@@ -148,7 +147,7 @@ func (d *delegatedJob) run() {
 // describeRoute adds this node's router and TLS requirements to the task. It returns false if the job's recipients
 // must be routed again.
 func (d *delegatedJob) describeRoute() bool {
-	if d.ticket.Stage == nodefault.Routing {
+	if d.ticket.Stage == delegation.Routing {
 		d.task.Digests = d.rules.Load().Router.Digests()
 		return true
 	}
@@ -262,7 +261,7 @@ func (d *delegatedJob) recordFailures() {
 			continue
 		}
 		alone := len(failures) == 1 && d.unreachable
-		complete := (d.ticket.verdicts != nil || d.ticket.Stage != nodefault.Routing) && !d.undecided && !alone
+		complete := (d.ticket.verdicts != nil || d.ticket.Stage != delegation.Routing) && !d.undecided && !alone
 		i, v := chooseResult(d.results(n), complete, &d.m.Recipients[n], now)
 		if v.What == outcome.Deferred && !rejectsContent(&v) && (lost || d.undecided || failures[i].node != d.o.Process.Node) {
 			v.Soon = true // nothing on this node would notice the recovery

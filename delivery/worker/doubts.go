@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/nodefault"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
 	"quorumta/queue/event"
@@ -57,10 +57,10 @@ func (p *Pool) TicketAfterDoubt(s *site.Site, m *state.Message, n uint32) *Ticke
 	helpers, _ := p.o.Queue.Helpers(m.Accepted.ID.Shard())
 	self := p.o.Process.Node
 	hasTurn := func(helper string) bool { return last == self || counts[helper] < counts[self] }
-	f := nodefault.Failure{
-		Cause: nodefault.Cause{Key: s.Key()}, Stage: nodefault.Transaction, Subject: "next hop " + r.Host,
+	f := delegation.Failure{
+		Cause: delegation.Cause{Key: s.Key()}, Stage: delegation.Transaction, Subject: "next hop " + r.Host,
 		Reason: breaker.Quote(r.Reply), Summary: breaker.Quote(r.Reply), Variant: inDoubtVariant,
-		Public: hopOf(s) == nodefault.Public, Sticky: true, Sporadic: true,
+		Public: hopOf(s) == delegation.Public, Sticky: true, Sporadic: true,
 	}
 	if last == "" || !slices.ContainsFunc(helpers, hasTurn) || p.causes(f.Cause.Key).Paused(f) {
 		return nil

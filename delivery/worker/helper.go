@@ -29,7 +29,7 @@ func (p *Pool) newHelperAttempt(j *window.Job) *Attempt {
 	if s.Context().Err() != nil {
 		return nil
 	}
-	a := p.NewAttempt(s.Replica, s.Message, j.Recipients)
+	a := p.NewAttempt(s.Replica.(*queue.Leader), s.Message, j.Recipients)
 	a.session = s
 	return a
 }

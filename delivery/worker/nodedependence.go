@@ -6,7 +6,6 @@ import (
 
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/internal/delegation"
-	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/outcome"
 	"quorumta/internal/policy/providers"
 	"quorumta/queue/event"
@@ -14,25 +13,25 @@ import (
 
 // isNodeFailure reports whether the verdict of a delivery attempt is a failure that another node might not have. That
 // is assumed of every temporary failure, unless it would be the same everywhere or another node would only evade it.
-func isNodeFailure(v *outcome.Verdict, stage nodefault.Stage, hop nodefault.Hop) bool {
+func isNodeFailure(v *outcome.Verdict, stage delegation.Stage, hop delegation.Hop) bool {
 	switch {
 	case v.What != outcome.Deferred && v.What != outcome.Failed:
 		return false
-	case stage == nodefault.Signing:
+	case stage == delegation.Signing:
 		return v.What == outcome.Deferred // a permanent failure is a property of the message
 	case v.Reply.Code == 0:
 		return true
 	case mustWait(v, hop):
 		return false
-	case hop == nodefault.Public:
+	case hop == delegation.Public:
 		// Any other reply of a third party may be its policy, whatever the wording (RFC 3463, section 2).
 		systemError := strings.HasPrefix(v.Reply.Enhanced, "4.3.") || strings.HasPrefix(v.Reply.Enhanced, "4.4.")
-		return systemError && !nodefault.IsBlock(v.Kind, v.Class)
-	case stage == nodefault.Connecting || v.HopRefused:
+		return systemError && !delegation.IsBlock(v.Kind, v.Class)
+	case stage == delegation.Connecting || v.HopRefused:
 		return true
 	case v.Reply.Transient():
 		return !v.Class.Custom
-	case hop == nodefault.Mailbox:
+	case hop == delegation.Mailbox:
 		return !v.Class.Custom && strings.HasPrefix(v.Reply.Text, "HTTP 403") // the allow list may lack this node
 	}
 	category := breaker.Classify(v.Kind, v.Class, v.Reply)
@@ -40,12 +39,12 @@ func isNodeFailure(v *outcome.Verdict, stage nodefault.Stage, hop nodefault.Hop)
 }
 
 // mustWait reports whether a reply is throttling, greylisting, a verdict on our reputation or a mailbox's limit.
-func mustWait(v *outcome.Verdict, hop nodefault.Hop) bool {
+func mustWait(v *outcome.Verdict, hop delegation.Hop) bool {
 	switch v.Class.Meaning {
 	case providers.Reputation, providers.Listed, providers.MailboxFull, providers.MailboxBusy, providers.TooManyRecipients:
 		return true
 	case providers.Later, "busy":
-		if hop != nodefault.Mailbox { // each node has its own local server
+		if hop != delegation.Mailbox { // each node has its own local server
 			return true
 		}
 	default:
@@ -58,7 +57,7 @@ func mustWait(v *outcome.Verdict, hop nodefault.Hop) bool {
 
 // Ticket marks a job of the leader that helpers are to carry out.
 type Ticket struct {
-	nodefault.Failure
+	delegation.Failure
 	// verdicts holds the results of the leader's own attempt, and record commits them if no helper does better.
 	// Both are nil if the leader made no attempt, because the failure was already known.
 	verdicts []outcome.Verdict

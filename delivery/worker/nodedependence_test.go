@@ -3,7 +3,7 @@ package worker
 import (
 	"testing"
 
-	"quorumta/delivery/internal/nodefault"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/internal/policy/providers"
 	"quorumta/mail"
@@ -27,7 +27,7 @@ func TestRepliesOfTransportsWithoutHosts(t *testing.T) {
 		if reply.Permanent() {
 			v.What = outcome.Failed
 		}
-		if got := isNodeFailure(&v, nodefault.Transaction, nodefault.Mailbox); got != want {
+		if got := isNodeFailure(&v, delegation.Transaction, delegation.Mailbox); got != want {
 			t.Errorf("%s depends on the node: %t, want %t", reply, got, want)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/internal/failover"
-	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/site"
@@ -18,29 +18,29 @@ import (
 )
 
 // hopOf returns the kind of next hop that a destination is.
-func hopOf(s *site.Site) nodefault.Hop {
+func hopOf(s *site.Site) delegation.Hop {
 	switch {
 	case len(s.Hosts()) == 0:
-		return nodefault.Mailbox
+		return delegation.Mailbox
 	case s.HasConfiguredHosts():
-		return nodefault.Configured
+		return delegation.Configured
 	}
-	return nodefault.Public
+	return delegation.Public
 }
 
 // operatorOf returns the name under which blocks by a public destination are recorded.
 func operatorOf(s *site.Site) string { return cmp.Or(s.Provider(), s.BaseKey()) }
 
 // causes returns the causes in the record with the given key.
-func (p *Pool) causes(key string) *nodefault.Causes { return p.o.Delegation.Causes.At(key) }
+func (p *Pool) causes(key string) *delegation.Causes { return p.o.Delegation.Causes.At(key) }
 
 // isBlockedAt reports whether s is a public destination that has recently blocked or throttled this node.
 func (p *Pool) isBlockedAt(s *site.Site) bool {
-	return hopOf(s) == nodefault.Public && p.causes(operatorOf(s)).Blocked()
+	return hopOf(s) == delegation.Public && p.causes(operatorOf(s)).Blocked()
 }
 
 // dependsOnNode reports whether another node might do better than a verdict at the destination s.
-func (p *Pool) dependsOnNode(s *site.Site, stage nodefault.Stage, v *outcome.Verdict) bool {
+func (p *Pool) dependsOnNode(s *site.Site, stage delegation.Stage, v *outcome.Verdict) bool {
 	if v.What == outcome.Delivered {
 		return false
 	}
@@ -66,17 +66,17 @@ func (p *Pool) isUnusable(s *site.Site) bool {
 		return false
 	}
 	cause, _ := s.Failing()
-	return p.dependsOnNode(s, nodefault.Connecting, &siteVerdicts(s, []uint32{0}, outcome.Deferred, cause)[0])
+	return p.dependsOnNode(s, delegation.Connecting, &siteVerdicts(s, []uint32{0}, outcome.Deferred, cause)[0])
 }
 
 // recordBlocks remembers if any host of a public destination has objected to this node during the attempt.
 func (w *worker) recordBlocks(verdicts []outcome.Verdict) {
 	refusesSession := func(t failover.Try) bool { return t.Fault == failover.NoSession && t.Class.Scope != "" }
-	blocks := func(v outcome.Verdict) bool { return nodefault.IsBlock(v.Kind, v.Class) }
+	blocks := func(v outcome.Verdict) bool { return delegation.IsBlock(v.Kind, v.Class) }
 	if !slices.ContainsFunc(verdicts, blocks) && !slices.ContainsFunc(w.history.Tries, refusesSession) {
 		return
 	}
-	if s := w.destQueue.Site; hopOf(s) == nodefault.Public {
+	if s := w.destQueue.Site; hopOf(s) == delegation.Public {
 		w.causes(operatorOf(s)).RecordBlock()
 	}
 }
@@ -87,11 +87,11 @@ func (p *Pool) canDelegate(a *Attempt) bool {
 }
 
 // causesAt returns the causes that can affect mail from a sender to a recipient at a destination.
-func causesAt(s *site.Site, sender, recipient mail.Address) [3]nodefault.Cause {
-	return [...]nodefault.Cause{
+func causesAt(s *site.Site, sender, recipient mail.Address) [3]delegation.Cause {
+	return [...]delegation.Cause{
 		{Key: s.Key()},
 		{Key: s.Key(), Domain: recipient.Domain},
-		{Key: nodefault.SigningKey, Domain: sender.Domain},
+		{Key: delegation.SigningKey, Domain: sender.Domain},
 	}
 }
 
@@ -147,23 +147,23 @@ func replyText(r mail.Reply) string {
 }
 
 // describeFailure returns the failure behind a verdict of a delivery attempt. It shares no memory with the message.
-func (a *Attempt) describeFailure(v *outcome.Verdict) nodefault.Failure {
+func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 	s := a.site
 	sender := a.Message.Accepted.Envelope.From
-	f := nodefault.Failure{
-		Cause: nodefault.Cause{Key: s.Key()}, Stage: a.stage, Subject: "transport " + a.Transport, Reason: replyText(v.Reply),
-		Summary: a.quoteReply(v), Variant: sender.String(), Public: hopOf(s) == nodefault.Public, Sticky: v.What == outcome.Deferred,
-		Sporadic: a.stage == nodefault.Transaction && v.Reply.Transient() && !v.HopRefused,
+	f := delegation.Failure{
+		Cause: delegation.Cause{Key: s.Key()}, Stage: a.stage, Subject: "transport " + a.Transport, Reason: replyText(v.Reply),
+		Summary: a.quoteReply(v), Variant: sender.String(), Public: hopOf(s) == delegation.Public, Sticky: v.What == outcome.Deferred,
+		Sporadic: a.stage == delegation.Transaction && v.Reply.Transient() && !v.HopRefused,
 	}
 	if len(a.hosts) > 0 {
 		f.Subject = "next hop " + a.hosts[0].Name
 	}
 	switch {
-	case a.stage == nodefault.Signing:
-		f.Cause = nodefault.Cause{Key: nodefault.SigningKey, Domain: strings.Clone(sender.Domain)}
+	case a.stage == delegation.Signing:
+		f.Cause = delegation.Cause{Key: delegation.SigningKey, Domain: strings.Clone(sender.Domain)}
 		f.Subject = "signing"
 		f.Public = false
-	case a.stage == nodefault.Connecting:
+	case a.stage == delegation.Connecting:
 		f.Variant = ""
 		if !f.Public {
 			f.Check = a.pool.newConnectionCheck(s)
@@ -205,7 +205,7 @@ func (p *Pool) newConnectionCheck(s *site.Site) func(context.Context) bool {
 
 // NewTicket returns the ticket with which other nodes are asked about failures of the attempt. It returns nil if the
 // verdicts should be recorded as they are.
-func (a *Attempt) NewTicket(f nodefault.Failure, verdicts []outcome.Verdict) *Ticket {
+func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *Ticket {
 	p := a.pool
 	if p.o.Delegation.Send == nil {
 		return nil
@@ -306,7 +306,7 @@ func (p *Pool) DelegateBacklog() {
 	}
 	for _, dq := range p.o.Window.Backlogged() {
 		f, held, active := p.causes(dq.Site.Key()).Active("")
-		stalls := held && f.Stage == nodefault.Transaction && !p.isBlockedAt(dq.Site)
+		stalls := held && f.Stage == delegation.Transaction && !p.isBlockedAt(dq.Site)
 		if !active || (!stalls && !p.isUnusable(dq.Site)) {
 			continue
 		}

@@ -3,7 +3,7 @@ package worker
 import (
 	"time"
 
-	"quorumta/delivery/internal/nodefault"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/window"
 )
@@ -21,7 +21,7 @@ func (p *Pool) Postpone(j *window.Job) {
 	}
 	a.setHost(cause)
 	a.site = j.Lane.Site
-	a.stage = nodefault.Connecting
+	a.stage = delegation.Connecting
 	j.Lane.Site.RecordWaiting(a.Message, a.recipients[0])
 	a.continueJobTrace(j)
 	a.hosts = j.Lane.Site.Hosts()

@@ -2,7 +2,7 @@ package worker
 
 import (
 	"quorumta/delivery/internal/breaker"
-	"quorumta/delivery/internal/nodefault"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/internal/mailflow"
 	"quorumta/queue/event"
@@ -12,7 +12,7 @@ import (
 func (a *Attempt) quoteReply(v *outcome.Verdict) string {
 	// A transport without hosts gives its verdict on a recipient after it has read the message.
 	cannotQuote := len(a.hosts) > 0 && (v.Reply.Code == 0 || a.isEnvelopeReply(v))
-	if a.stage != nodefault.Transaction || cannotQuote {
+	if a.stage != delegation.Transaction || cannotQuote {
 		return breaker.Quote(v.Reply)
 	}
 	return breaker.Quote(mailflow.WithoutSubject(v.Reply, a.Message.Accepted.Subject))

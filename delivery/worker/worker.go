@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"quorumta/delivery/failures"
+	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/internal/failover"
-	"quorumta/delivery/internal/nodefault"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/recipient"
@@ -235,9 +235,9 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 			return false
 		}
 		x := w.transact(ctx, a, reused)
-		a.stage = nodefault.Transaction
+		a.stage = delegation.Transaction
 		if a.unsent {
-			a.stage = nodefault.Signing
+			a.stage = delegation.Signing
 		}
 		step := w.decide(x.try)
 		if step.Do == failover.Reconnect {
@@ -332,7 +332,7 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 		}
 	}
 	a.setHost(*failure)
-	a.stage = nodefault.Connecting
+	a.stage = delegation.Connecting
 	a.failed = a.failedHostKeys(failure)
 	trace.SpanFromContext(ctx).SetStatus(codes.Error, failure.Reply.Text)
 	if kind == outcome.Returned && !a.proposed {

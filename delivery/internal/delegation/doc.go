@@ -1,6 +1,7 @@
 // Package delegation lets another replica of a shard, the helper, route, sign and send a message that the shard's
-// leader cannot deliver. It implements the RPC between the two nodes. Package worker runs both sides and combines the
-// results of several nodes, and package nodefault remembers them.
+// leader cannot deliver. It describes the failures that depend on the node (failure.go), remembers them per cause
+// (causes.go), and implements the RPC between the two nodes (protocol.go, session.go). Package worker runs both
+// sides and combines the results of several nodes.
 //
 // Invariants (PROTOCOL 14 to 16, 33):
 //

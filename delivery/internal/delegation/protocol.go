@@ -7,8 +7,6 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/delivery/internal/nodefault"
-	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/security/tlspolicy"
@@ -115,16 +113,16 @@ type Answer struct {
 
 // Report holds the details of a helper's attempt that the leader records. See outcome.Attempt.
 type Report struct {
-	By        event.Process   `json:"by"`
-	Stage     nodefault.Stage `json:"stage"`
-	Router    string          `json:"router,omitempty"`
-	Transport string          `json:"transport,omitempty"`
-	Handling  mail.Handling   `json:"handling,omitzero"`
-	Peer      transport.Peer  `json:"peer,omitzero"`
-	MX        bool            `json:"mx,omitempty"`
-	DKIM      string          `json:"dkim,omitempty"`
-	Took      time.Duration   `json:"took"`
-	Verdicts  []Verdict       `json:"verdicts"`
+	By        event.Process  `json:"by"`
+	Stage     Stage          `json:"stage"`
+	Router    string         `json:"router,omitempty"`
+	Transport string         `json:"transport,omitempty"`
+	Handling  mail.Handling  `json:"handling,omitzero"`
+	Peer      transport.Peer `json:"peer,omitzero"`
+	MX        bool           `json:"mx,omitempty"`
+	DKIM      string         `json:"dkim,omitempty"`
+	Took      time.Duration  `json:"took"`
+	Verdicts  []Verdict      `json:"verdicts"`
 }
 
 // Verdict is an outcome.Verdict before the retry rules are applied.
@@ -147,8 +145,15 @@ type Expansion struct {
 	Recipient uint32        `json:"recipient"`
 	Router    string        `json:"router"`
 	Reply     mail.Reply    `json:"reply"`
-	Into      []route.Child `json:"into"`
+	Into      []Child       `json:"into"`
 	Handling  mail.Handling `json:"handling,omitzero"`
+}
+
+// Child is a route.Child as the nodes exchange it.
+type Child struct {
+	Address mail.Address
+	Item    string
+	Self    bool
 }
 
 // Client is the leader's end of one delegation. It is not safe for concurrent use.

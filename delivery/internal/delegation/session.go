@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorumta/internal/system/rpc"
-	"quorumta/queue"
+	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
@@ -18,12 +18,18 @@ const maxSessions = 4096
 // errUnknownSession means that the helper has restarted, or has given up waiting for the leader.
 var errUnknownSession = errors.New("the delegated delivery has already ended on this node")
 
+// Replica is a *queue.Leader. Package site imports this package, which therefore must not depend on the queue.
+type Replica interface {
+	// LacksKey reports whether this node cannot decrypt the message.
+	LacksKey(*event.Accepted) bool
+}
+
 // Session is the helper's end of one delegation. Its methods are safe for concurrent use.
 type Session struct {
 	Task *Task
 	// Replica reads this node's replica of the shard, which has supplied Message. Both are set before the first job
 	// of the session is created.
-	Replica *queue.Leader
+	Replica Replica
 	Message *state.Message
 	// Fallback is set if the message is in this node's fallback queue.
 	Fallback FallbackLog

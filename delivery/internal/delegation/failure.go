@@ -1,6 +1,4 @@
-// Package nodefault describes the failures that may depend on the node, and remembers for each next hop which of them
-// another node has overcome. This is soft state, which package site stores and evicts with the record of the hop.
-package nodefault
+package delegation
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package nodefault
+package delegation
 
 import (
 	"context"
