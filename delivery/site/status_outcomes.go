@@ -171,7 +171,7 @@ func (s *Set) Supersede() {
 	}
 }
 
-// Stale reports whether the destination's last attempt failed but no longer matters, because another node delivers
+// Stale reports whether the destination's last failure is irrelevant, because another node delivers
 // there or no mail is waiting for it. A failure that leaves no mail behind, such as a rejection, matters for failureTTL
 // unless it is superseded. find returns a queued message, or nil; it is called without locks.
 func (s *Site) Stale(find func(mail.MessageID) *state.Message) bool {
