@@ -42,18 +42,20 @@ type pingResponse struct {
 // ping requests another member's report. It stops this node if that member considers it a clone.
 func (n *Node) ping(ctx context.Context, name string) (peers.Report, error) {
 	r, err := methodPing.Call(ctx, n.Call, name, pingRequest{Boot: n.boot, New: n.isNew(), Address: n.o.Members[n.o.Name]})
-	switch {
-	case errors.Is(err, wire.ErrForeign):
+	if errors.Is(err, wire.ErrForeign) {
 		n.pushMap(ctx, name)
-	case err != nil:
-	case r.Clone:
+	}
+	if err != nil {
+		return r.Report, err
+	}
+	if r.Clone {
 		err = fmt.Errorf("%w: %s", ErrClone, cloneText(name, n.o.Name))
 		if n.isNew() {
 			n.shutDown(err) // an empty directory may still replace the member later
 		} else {
 			n.stopAsObsolete(identity.Cloned, name)
 		}
-	default:
+	} else {
 		n.addresses.RecordRelayed(name, r.Moved, time.Now())
 	}
 	return r.Report, err

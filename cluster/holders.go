@@ -11,14 +11,19 @@ func (n *Node) Holders(shard ShardID) []string {
 	for _, m := range n.members() {
 		peer, alive := n.peers.Get(m.Name)
 		_, reported := peer.Report.Shards[shard]
-		switch {
-		case m.Name == n.o.Name:
-		case m.Name == leader:
+		if m.Name == n.o.Name {
+			continue
+		}
+		if m.Name == leader {
 			responsive = slices.Insert(responsive, 0, m.Name)
-		case !reported && !slices.Contains(s.Replicas, m.Name+"/"+m.Incarnation):
-		case alive:
+			continue
+		}
+		if !reported && !slices.Contains(s.Replicas, m.Name+"/"+m.Incarnation) {
+			continue
+		}
+		if alive {
 			responsive = append(responsive, m.Name)
-		default:
+		} else {
 			unresponsive = append(unresponsive, m.Name)
 		}
 	}

@@ -41,10 +41,12 @@ func (k activeKeys) Ring() *encryption.Ring { return k.node.ring() }
 func (k activeKeys) Active() (*encryption.Key, error) {
 	n := k.node
 	c := n.clusterMap.Current()
-	switch err := n.checkKeys(c); {
-	case err != nil:
+	if err := n.checkKeys(c); err != nil {
 		return nil, err
+	}
+	switch {
 	case n.o.Witness:
+		return nil, nil
 	case c.Encrypted():
 		return n.ring().Key(c.ActiveKey)
 	case n.awaitsKey(c):

@@ -102,8 +102,11 @@ func (n *Node) trustsMapOf(name string) bool {
 // adopt makes another node's map this node's, unless it is older or belongs to a cluster that was
 // bootstrapped separately from the same files.
 func (n *Node) adopt(m control.Map) {
-	switch own := n.Map(); {
-	case n.isUnconfirmedRestore():
+	own := n.Map()
+	if n.isUnconfirmedRestore() {
+		return
+	}
+	switch {
 	case own.Current(n.identity.RaftID()) && !sameCluster(own, m):
 		n.o.Log.Error("ignoring the map of a second cluster that was bootstrapped from the same files; stop one of the two clusters",
 			"initial_members", m.Control.Founders)

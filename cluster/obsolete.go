@@ -65,6 +65,7 @@ func (n *Node) obsoleteError(o identity.Obsolescence) error {
 func (n *Node) checkMap(ctx context.Context, from string, m control.Map) (adoptable bool) {
 	switch own := n.Map(); {
 	case !own.Current(n.identity.RaftID()):
+		return true
 	case !sameCluster(own, m):
 		grown := slices.ContainsFunc(m.Members, func(x control.Member) bool { _, known := own.Member(x.Name); return !known })
 		if grown && (len(own.Members) == 1 || !n.hasSeenMembershipChange()) {

@@ -78,13 +78,12 @@ func (n *local) prepareGroup(s control.Shard) (spec group.Options, err error) {
 // map that sealed the shard, or 0. A shard that is reopened keeps its machine.
 func (n *local) addReplica(spec group.Options, sealed uint64) error {
 	machine := n.machines[spec.Shard]
-	switch {
-	case machine != nil:
-	case spec.Shard == 0:
-		machine = &controlMachine{node: n.Node}
-	case n.selfIsWitness(spec.Shard): // a witness applies nothing
-	default:
-		machine = n.machine(spec.Shard)
+	if machine == nil {
+		if spec.Shard == 0 {
+			machine = &controlMachine{node: n.Node}
+		} else if !n.selfIsWitness(spec.Shard) { // a witness applies nothing
+			machine = n.machine(spec.Shard)
+		}
 	}
 	if machine != nil {
 		n.machines[spec.Shard] = machine

@@ -113,9 +113,11 @@ func (n *Node) hasMoved() bool {
 func (n *Node) noteUnrecognizedCall(c wire.UnrecognizedCall) {
 	m := n.Map()
 	who := c.Certificate
+	if n.Waiting() == nil || who.Person {
+		return
+	}
 	var counts bool
 	switch {
-	case n.Waiting() == nil || who.Person:
 	case c.SameCluster:
 		counts = !n.identity.HasLeft(who.Name+"/"+who.Incarnation) && (who.Incarnation == "" || m.MayHaveJoinedLater(who))
 	case len(m.Members) > 1 || n.identity.Recovered(): // recover starts a second cluster on purpose

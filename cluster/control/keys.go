@@ -147,7 +147,7 @@ func (m Map) NextKeys(f KeyReports) []Event {
 		switch {
 		case inUse && k.State == KeyLogged, inUse && m.allHave(k.ID, f.Held):
 			k.State = KeyNeeded
-		case inUse || !f.ShardsKnown || slices.Contains(f.Writing, k.ID):
+		case inUse || !f.ShardsKnown || slices.Contains(f.Writing, k.ID): // the key may still be in use, so it keeps its state
 		case k.State == KeyNeeded:
 			k.State = KeyLogged
 		case f.MembersKnown && !slices.Contains(f.Logged, k.ID):

@@ -164,10 +164,10 @@ func (p *plan) closeShards() {
 		switch {
 		case lostReplica && s.Sealed != 0:
 			p.emit(Event{Kind: Unsealed, Shard: s.ID})
-		case lostReplica:
+		case lostReplica: // stays unsealed until the replica is replaced
 		case s.Sealed == 0 && r.Empty:
 			p.emit(Event{Kind: Sealed, Shard: s.ID})
-		case s.Sealed == 0 || r.Seen < s.Sealed:
+		case s.Sealed == 0 || r.Seen < s.Sealed: // wait until the shard is empty and its replicas know of the seal
 		case !r.Empty:
 			p.emit(Event{Kind: Unsealed, Shard: s.ID})
 		case r.Settled && r.Ended == s.Sealed:

@@ -62,16 +62,17 @@ func (c *Controller) storeItem(m control.Map, o Command) ([]control.Event, error
 			content = plain
 		}
 	}
-	switch {
-	case x.Key != 0 || len(content) == 0:
-	case m.AwaitsKey && ring != nil:
-		return nil, fmt.Errorf("no encryption key is active yet: %w", control.ErrBootstrapping)
-	case m.Encrypted():
-		key, err := ring.Key(m.ActiveKey)
-		if err != nil {
-			return nil, err
+	if x.Key == 0 && len(content) > 0 {
+		switch {
+		case m.AwaitsKey && ring != nil:
+			return nil, fmt.Errorf("no encryption key is active yet: %w", control.ErrBootstrapping)
+		case m.Encrypted():
+			key, err := ring.Key(m.ActiveKey)
+			if err != nil {
+				return nil, err
+			}
+			x, content = m.EncryptItem(x, key, content)
 		}
-		x, content = m.EncryptItem(x, key, content)
 	}
 	return m.Reveal(ring).StoreItem(x, content, o.Index, o.Count, c.o.Now())
 }

@@ -123,9 +123,11 @@ func (r *roster) setMembers(members map[string]string, roots *x509.CertPool) []*
 	var toClose []*memberConn
 	for h := range r.open {
 		address, ok := members[h.name]
-		switch {
-		case h.name == "":
-		case !ok, h.dialed != "" && h.dialed != address, h.cert != nil && !(r.admitsLocked(h.identity) && signedBy(h.cert, roots)):
+		if h.name == "" {
+			continue
+		}
+		moved := h.dialed != "" && h.dialed != address
+		if !ok || moved || (h.cert != nil && !(r.admitsLocked(h.identity) && signedBy(h.cert, roots))) {
 			toClose = append(toClose, h)
 		}
 	}

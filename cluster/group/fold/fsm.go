@@ -173,8 +173,11 @@ func (f *FSM) applyLogs(logs []*raft.Log, responses []any) (err error) {
 		applied = l.Index
 		term = l.Term
 		pending = true
-		switch place, isCheckpoint := checkpoint.FromEntry(l); {
-		case f.o.Machine == nil:
+		place, isCheckpoint := checkpoint.FromEntry(l)
+		if f.o.Machine == nil {
+			continue
+		}
+		switch {
 		case isCheckpoint:
 			f.commit(u, applied, term, chain)
 			f.Digests.Record(place, applied, chain, func() checkpoint.View { return f.o.State.View() })

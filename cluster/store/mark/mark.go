@@ -204,7 +204,7 @@ func decode(b []byte, shard uint16) (seq uint64, v value, ok bool) {
 	switch binary.BigEndian.Uint16(b[4:]) {
 	case 1:
 		length = sizeV1
-	case version:
+	case version: // the current format has the full size
 	default:
 		return 0, value{}, false
 	}

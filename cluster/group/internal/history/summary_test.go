@@ -22,11 +22,13 @@ func summarize(log []Entry, committed int) Summary {
 	s := Summary{Committed: log[committed-1]}
 	s.Committed.Stamp = 0 // as after compaction
 	for i := 1; i < len(log); i++ {
-		switch start := (Start{log[i], log[i-1].Term}); {
-		case start.Term == start.Previous:
-		case i < committed:
+		start := Start{log[i], log[i-1].Term}
+		if start.Term == start.Previous {
+			continue
+		}
+		if i < committed {
 			s.Starts = append(s.Starts, start)
-		default:
+		} else {
 			s.Pending = append(s.Pending, start)
 		}
 	}
