@@ -168,8 +168,10 @@ func TestConversions(t *testing.T) {
 			if !errors.Is(err, c.is) {
 				t.Fatalf("conversion error = %v, want %v", err, c.is)
 			}
+			if err != nil {
+				return
+			}
 			switch {
-			case err != nil:
 			case c.contains && !strings.Contains(got, crlf(c.out)), !c.contains && got != crlf(c.out):
 				t.Errorf("got\n%s\nwant\n%s", got, crlf(c.out))
 			case changed == (c.in == c.out) && !c.same:

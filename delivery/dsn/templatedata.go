@@ -52,12 +52,13 @@ func (r *report) templateData(d detail) *templateData {
 			break
 		}
 		list := &w.Recipients
-		switch kind := s.Action.kind(); {
-		case kind == r.kind:
-		case kind == Success:
-			list = &w.Done
-		case kind == Delay:
-			list = &w.Waiting
+		if kind := s.Action.kind(); kind != r.kind {
+			switch kind {
+			case Success:
+				list = &w.Done
+			case Delay:
+				list = &w.Waiting
+			}
 		}
 		*list = append(*list, r.recipientData(s, d))
 	}

@@ -59,13 +59,13 @@ func (w *writer) field(name, value string) {
 // (returned content, and the status part of RFC 6533) stay 8-bit, so the DSN then requires 8BITMIME.
 func (w *writer) part(parts mimeparts.Writer, contentType, description string, content []byte) {
 	fields := []string{"Content-Description: " + description}
-	switch {
-	case isASCII(content):
-	case strings.HasPrefix(contentType, "text/plain"):
-		fields = append(fields, "Content-Transfer-Encoding: quoted-printable")
-		content = encodeQuotedPrintable(content)
-	default:
-		fields = append(fields, "Content-Transfer-Encoding: 8bit")
+	if !isASCII(content) {
+		if strings.HasPrefix(contentType, "text/plain") {
+			fields = append(fields, "Content-Transfer-Encoding: quoted-printable")
+			content = encodeQuotedPrintable(content)
+		} else {
+			fields = append(fields, "Content-Transfer-Encoding: 8bit")
+		}
 	}
 	parts.Part(contentType, fields...)
 	w.Write(content)

@@ -121,7 +121,7 @@ func (c *Case) explainRecipient(n uint32) Waiting {
 		w.Why = "restored from a backup"
 	case r.Phase == state.InFlight:
 		w.For = ForReply
-	case c.explainSuspension(&w, job):
+	case c.explainSuspension(&w, job): // the call has filled in w
 	case job >= 0 && c.Jobs[job].Delegated != "":
 		w.For = ForTurn
 		w.Why = "another node is trying it, after this failure on the shard's leader: " + c.Jobs[job].Delegated

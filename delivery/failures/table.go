@@ -281,8 +281,11 @@ func (t *Table) FindByReply(host string, reply mail.Reply) (f Failure, address s
 			continue
 		}
 		e, failing := t.getLocked(key, now)
-		switch r := rank(e); {
-		case !failing || r == 0 || r < bestRank:
+		r := rank(e)
+		if !failing || r == 0 || r < bestRank {
+			continue
+		}
+		switch {
 		case r > bestRank:
 			best = e
 			bestRank = r

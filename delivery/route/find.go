@@ -75,7 +75,7 @@ const (
 func (f *HostOptions) validate() error {
 	for _, a := range []Action{f.NotFound, f.Timeout, f.Self} {
 		switch a {
-		case "", ActFail, ActDefer, ActPass, ActDecline:
+		case "", ActFail, ActDefer, ActPass, ActDecline: // valid
 		default:
 			return fmt.Errorf(`invalid router action %q; expected "fail", "defer", "pass" or "decline"`, a)
 		}

@@ -97,19 +97,20 @@ func (t *Table) lookupMailHosts(ctx context.Context, r *router, domain string) (
 	f := &r.Find
 	list, origin, err := t.resolver.LookupMX(ctx, domain)
 	implicit := errors.Is(err, dns.ErrNoData) || (errors.Is(err, dns.ErrTemporary) && matchesDomain(f.MXFail, domain))
-	switch {
-	case err == nil:
-	case implicit && matchesDomain(f.MXDomains, domain):
-		return nil, f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has no MX record"))
-	case implicit:
-		list = []dns.MX{{Host: canonicalHost(domain)}}
-	case errors.Is(err, dns.ErrNullMX):
-		// RFC 7505, section 4.
-		return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (null MX)")
-	case errors.Is(err, dns.ErrNotFound):
-		return nil, f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" does not exist"))
-	default:
-		return nil, f.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the MX of "+domain)).markBogus(domain, err)
+	if err != nil {
+		switch {
+		case implicit && matchesDomain(f.MXDomains, domain):
+			return nil, f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has no MX record"))
+		case implicit:
+			list = []dns.MX{{Host: canonicalHost(domain)}}
+		case errors.Is(err, dns.ErrNullMX):
+			// RFC 7505, section 4.
+			return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (null MX)")
+		case errors.Is(err, dns.ErrNotFound):
+			return nil, f.domainNotFound(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" does not exist"))
+		default:
+			return nil, f.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the MX of "+domain)).markBogus(domain, err)
+		}
 	}
 	before := t.preferredOverOwnName(list)
 	return &mailHosts{

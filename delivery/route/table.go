@@ -225,7 +225,7 @@ func newRouter(r Router) (router, error) {
 		r.Transport = "smtp"
 	}
 	switch r.TLS {
-	case TLSOff, TLSTry, TLSRequire, TLSVerify:
+	case TLSOff, TLSTry, TLSRequire, TLSVerify: // valid
 	default:
 		return router{}, fmt.Errorf(`invalid TLS mode %q; expected "off", "try", "require" or "verify"`, r.TLS)
 	}

@@ -192,6 +192,7 @@ func TestRejectedChunkFailsMessageAndKeepsConnection(t *testing.T) {
 		s.respond = func(n, _ int, _ bool) string {
 			switch {
 			case next.Load():
+				return "250 ok"
 			case n == at:
 				return "552 5.3.4 too much"
 			case n > at:

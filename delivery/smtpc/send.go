@@ -55,6 +55,7 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		c.Close()
 		return res, nil
 	case !res.Mail.Positive():
+		return res, c.abortTransaction(&res, first)
 	case chunked && res.Accepted():
 		return res, c.sendBDAT(m, content, &res)
 	case res.Data.Code == 354 && res.Accepted():

@@ -52,11 +52,10 @@ func resolveRecipient(ctx context.Context, table *route.Table, facts *policy.Fac
 		if usedContent {
 			break
 		}
-		switch d.Kind {
-		case route.Defer:
+		if d.Kind == route.Defer {
 			return route.Decision{}, nil, fmt.Errorf("the routing of <%s> was deferred: %s", f.Rcpt, d.Reply)
-		case route.Expand:
-		default:
+		}
+		if d.Kind != route.Expand {
 			return d, &f, nil
 		}
 		next := singleTarget(d.Into)

@@ -101,13 +101,13 @@ func (q *applicationQueue) turnsOfCurrent() int {
 // pop removes and returns the next job. The queue must not be empty.
 func (q *applicationQueue) pop() *Job {
 	r := &q.current
-	switch {
-	case q.backlogged.jobs == 0:
-	case q.current.jobs == 0 || q.passed >= q.turnsOfCurrent():
-		r = &q.backlogged
-		q.passed = 0
-	default:
-		q.passed++
+	if q.backlogged.jobs != 0 {
+		if q.current.jobs == 0 || q.passed >= q.turnsOfCurrent() {
+			r = &q.backlogged
+			q.passed = 0
+		} else {
+			q.passed++
+		}
 	}
 	m := r.takeTurn()
 	j := m.queue.pop()

@@ -91,7 +91,7 @@ type move struct {
 func (d *diversion) takeFrom(dq *DestinationQueue) {
 	before := d.w.now()
 	switch state := dq.Site.Readiness(); {
-	case d.suspended(dq.Site) || state == site.Down || state == site.Recovering:
+	case d.suspended(dq.Site) || state == site.Down || state == site.Recovering: // divert without waiting for shareWait
 	case state == site.Ready:
 		return
 	default:
@@ -118,12 +118,13 @@ func (d *diversion) capacityAt(s *site.Site) int {
 	if known {
 		return capacity
 	}
-	switch state := s.Readiness(); {
-	case d.suspended(s):
-	case state == site.Ready || state == site.NoShare:
-		capacity = maxDiverted
-	case state == site.Recovering:
-		capacity = 1
+	if state := s.Readiness(); !d.suspended(s) {
+		switch state {
+		case site.Ready, site.NoShare:
+			capacity = maxDiverted
+		case site.Recovering:
+			capacity = 1
+		}
 	}
 	if dq := d.w.destQueues[s.Key()]; dq != nil {
 		capacity -= dq.queue.len()

@@ -177,7 +177,7 @@ func (d *delegatedJob) tryHelper(helper string) bool {
 			return true
 		}
 		switch d.converse(helper, untried) {
-		case helperFinished:
+		case helperFinished: // its progress is checked below
 		case helperUnsuitable:
 			return true
 		case helperUnreachable:

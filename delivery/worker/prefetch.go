@@ -175,11 +175,13 @@ func (p *Pool) prefetchClaims(x *prefetchQueue, j *window.Job) {
 	if t.attempt != nil && len(t.attempt.recipients) == 1 {
 		t.attempt.beginClaim()
 	}
-	switch ok := x.add(t); {
-	case t.job == nil:
-	case ok:
+	ok := x.add(t)
+	if t.job == nil {
+		return
+	}
+	if ok {
 		p.o.Window.Wake(j.Lane)
-	default:
+	} else {
 		p.requeue(t)
 	}
 }

@@ -64,7 +64,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	switch {
 	case a.unsent || isLocalError(x.err):
 		x.try.Fault = failover.Local
-	case explained || (all && x.widest.Class.Action.SparesOtherHosts()):
+	case explained || (all && x.widest.Class.Action.SparesOtherHosts()): // not a failure of this host
 	case x.err != nil && blamesHost(s.Classify(cause.Kind, cause.Reply)):
 		x.try.Fault = failover.Dropped
 	}

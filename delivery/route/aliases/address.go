@@ -52,7 +52,7 @@ func addrSpec(s string) string {
 			continue
 		case c == '"' && depth == 0:
 			quoted = !quoted
-		case quoted:
+		case quoted: // parentheses and brackets are literal inside quotes
 		case c == '(':
 			depth++
 		case c == ')' && depth > 0:

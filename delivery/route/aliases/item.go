@@ -196,10 +196,10 @@ func itemEnd(s string) (int, error) {
 			i++
 		case c == '"' && depth == 0:
 			quoted = !quoted
-		case quoted:
+		case quoted: // skip quoted text
 		case !plain && open != '<' && (c == '(' || (c == ')' && depth > 0)):
 			depth += map[byte]int{'(': 1, ')': -1}[c]
-		case depth > 0:
+		case depth > 0: // skip comments
 		case !plain && (c == '<' || c == '['):
 			open = c
 		case open == '<' && c == '>', open == '[' && c == ']':

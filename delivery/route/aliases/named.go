@@ -27,7 +27,7 @@ func splitNamed(s string) (words []string) {
 			i++
 		case c == '"' && depth == 0:
 			quoted = !quoted
-		case quoted:
+		case quoted: // quoted text stays in the current word
 		case angle:
 			angle = c != '>'
 			if !angle {
@@ -41,7 +41,7 @@ func splitNamed(s string) (words []string) {
 		case c == ')' && depth > 0:
 			depth--
 			start = i + 1
-		case depth > 0:
+		case depth > 0: // skip comments
 		case c == '<':
 			cut(i, i)
 			angle = true

@@ -24,7 +24,7 @@ func (c *conn) responseReply(resp *http.Response, respBody string) mail.Reply {
 		later.Text = "HTTP " + resp.Status + " to " + redactTarget(resp.Header.Get("Location"), resp.Request.URL) + ": redirects are not followed; fix the transport's \"url\" setting"
 	case status == http.StatusUnauthorized, status == http.StatusProxyAuthRequired:
 		later.Enhanced = "4.7.8"
-	case status == http.StatusRequestTimeout, status == http.StatusTooEarly:
+	case status == http.StatusRequestTimeout, status == http.StatusTooEarly: // temporary, unlike most 4xx statuses
 	case status == http.StatusTooManyRequests:
 		c.applyRetryAfter(resp)
 	case status == http.StatusRequestEntityTooLarge:
