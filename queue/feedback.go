@@ -163,8 +163,11 @@ func feedbackEvents(r *feedback.Report, source event.FeedbackSource, x recipient
 		return []event.Event{&event.ComplaintReceived{Recipients: x.onlyCandidate(r), Type: r.Complaint, Source: source}}
 	}
 	for _, to := range r.Recipients {
-		switch n, forwarded, ok := x.find(to); {
-		case !ok:
+		n, forwarded, ok := x.find(to)
+		if !ok {
+			continue
+		}
+		switch {
 		case r.Complaint != "":
 			events = append(events, &event.ComplaintReceived{Recipients: []uint32{n}, Type: r.Complaint, Source: source})
 		case forwarded:

@@ -40,13 +40,13 @@ func (q *Queue) ImportID(ctx context.Context, original mail.MessageID) (mail.Mes
 				free = id
 			}
 		}
-		switch {
-		case round == 0 || canceled:
-		case free == "":
-			return "", fmt.Errorf("%w: no shard is accepting mail", ErrUnavailable)
-		default:
-			return free, nil
+		if round == 0 || canceled {
+			continue
 		}
+		if free == "" {
+			return "", fmt.Errorf("%w: no shard is accepting mail", ErrUnavailable)
+		}
+		return free, nil
 	}
 }
 

@@ -108,8 +108,11 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOut
 	}
 	reason := skippedResent
 	for _, n := range m.Recipients {
-		switch to := &original.Recipients[n]; {
-		case to.Resent:
+		to := &original.Recipients[n]
+		if to.Resent {
+			continue
+		}
+		switch {
 		case m.Held:
 			reason = skippedHeld
 		case to.ReturnedByOperator(): // it may have been in quarantine, or stopped on purpose

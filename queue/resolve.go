@@ -155,7 +155,7 @@ func (q *Queue) withoutTimedEvents(outcome Outcome) Outcome {
 				continue
 			}
 			events = append(events, wait(ev.Recipients, ev.Attempt, ev.Error))
-		case *event.Warned:
+		case *event.Warned: // delay warnings are dropped
 		default:
 			events = append(events, ev)
 		}

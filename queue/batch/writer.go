@@ -292,7 +292,7 @@ func (w *Writer) Close() {
 func mayWait(g event.Group) bool {
 	for _, ev := range g.Events {
 		switch ev.Kind() {
-		case event.KindClaimed, event.KindDelivered, event.KindDeferred, event.KindFailed:
+		case event.KindClaimed, event.KindDelivered, event.KindDeferred, event.KindFailed: // only delivery waits for these
 		default:
 			return false
 		}

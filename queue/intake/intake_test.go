@@ -572,7 +572,7 @@ func TestResubmissionStaysWithItsShard(t *testing.T) {
 				switch {
 				case shard != 1:
 					t.Errorf("the message was proposed to shard %d, want only shard 1", shard)
-				case vouches && time.Since(start) > 3*time.Second:
+				case vouches && time.Since(start) > 3*time.Second: // the shard confirms the message
 				case ev.Kind() == event.KindAccepted:
 					return batch.Verdict{Err: batch.ErrDuplicatePending}
 				}

@@ -182,7 +182,7 @@ func sampledSpans(groups []batch.PendingGroup) []trace.SpanContext {
 			continue
 		}
 		switch w.Group.Events[0].Kind() {
-		case event.KindBodyPart:
+		case event.KindBodyPart: // not traced
 		case event.KindAccepted:
 			messages = append(messages, w.Span)
 		default:
@@ -199,7 +199,7 @@ func (l *Leader) announceArrivals(g event.Group, at time.Time) (others bool) {
 		switch ev := ev.(type) {
 		case *event.BodyPart, *event.Renewed, *event.Claimed, *event.Delivered,
 			*event.Held, *event.Removed, *event.Pruned, *event.Swept, *event.Abandoned, *event.Suspended,
-			*event.Noted, *event.Unnoted, *event.Audited, *event.BounceReceived, *event.ComplaintReceived:
+			*event.Noted, *event.Unnoted, *event.Audited, *event.BounceReceived, *event.ComplaintReceived: // these add no rows to the due index
 		case *event.Accepted:
 			// Clone the ID, which shares memory with the rest of the decoded entry.
 			id := mail.MessageID(strings.Clone(string(cmp.Or(ev.ID, g.ID))))

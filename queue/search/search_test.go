@@ -226,7 +226,7 @@ func (w *world) counts() (indexed, recorded map[string]int) {
 			switch r.Event.(type) {
 			case *event.Delivered:
 				n = 1
-			case *event.Failed, *event.Deferred:
+			case *event.Failed, *event.Deferred: // counted with the default weight
 			default:
 				continue
 			}

@@ -24,8 +24,11 @@ func (m *message) selectRecipients(q words.Query) selection {
 	var names, hosts []string
 	byState := false
 	for i := range q.Terms {
-		switch t := &q.Terms[i]; {
-		case t.Not:
+		t := &q.Terms[i]
+		if t.Not {
+			continue
+		}
+		switch {
 		case t.Kind == words.Is:
 			byState = true
 		case t.Kind == words.Host:
@@ -36,7 +39,7 @@ func (m *message) selectRecipients(q words.Query) selection {
 			if m.matchesRecipient(t.Word) && !m.matchesAuthor(t.Word) && !words.ContainsWords(words.Plain(m.subject()), t.Text) {
 				names = append(names, t.Word)
 			}
-		case t.Kind != words.Address && t.Kind != words.Place, m.matchesAuthor(t.Text):
+		case t.Kind != words.Address && t.Kind != words.Place, m.matchesAuthor(t.Text): // the term does not select recipients
 		case m.matchesRecipient(t.Text):
 			names = append(names, t.Text)
 		case t.Kind == words.Place && !matchesClient(&m.accepted.Client, t.Text):

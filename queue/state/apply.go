@@ -347,7 +347,7 @@ func (ap *applier) acceptReports(cause mail.MessageID, reports []*event.Accepted
 		switch result {
 		case Applied:
 			drafts = append(drafts, d)
-		case Duplicate:
+		case Duplicate: // already accepted
 		default:
 			return nil, result
 		}

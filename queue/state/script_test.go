@@ -81,7 +81,7 @@ func (s *script) run(text string) string {
 		out.WriteString(line + "\n")
 		s.line = line
 		switch {
-		case line == "" || strings.HasPrefix(line, "#"):
+		case line == "" || strings.HasPrefix(line, "#"): // blank lines and comments are only echoed
 		case line == "state":
 			for l := range strings.Lines(s.names(Dump(s.store))) {
 				out.WriteString("> " + l)

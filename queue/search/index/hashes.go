@@ -89,8 +89,8 @@ func (m *termHasher) addAddress(of byte, a mail.Address) {
 func isSimpleLocal(local string) bool {
 	for i := range len(local) {
 		switch c := local[i]; {
-		case c >= 'a' && c <= 'z', c >= '0' && c <= '9', c == '-', c == '_', c == '+', c == '=':
-		case c == '.' && i > 0 && i < len(local)-1 && local[i-1] != '.':
+		case c >= 'a' && c <= 'z', c >= '0' && c <= '9', c == '-', c == '_', c == '+', c == '=': // allowed in any position
+		case c == '.' && i > 0 && i < len(local)-1 && local[i-1] != '.': // a single dot is allowed between other characters
 		default:
 			return false
 		}
@@ -201,7 +201,7 @@ func Clauses(q words.Query) []Clause {
 		switch hashes := termHashes(t); {
 		case t.Kind == words.Is:
 			all = append(all, stateClause(t)...)
-		case t.Not || len(hashes) == 0:
+		case t.Not || len(hashes) == 0: // the index cannot narrow the search by this term
 		case slices.Contains(acceptedKinds, t.Kind):
 			accepted = append(accepted, hashes...)
 		default:
