@@ -70,13 +70,13 @@ func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (r CheckResult,
 	}
 	found := dryRun(f, nil)
 	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.Aliases(f), rules.Included(f), rules.TableWarnings(f), rules.PasswordHashWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
-	switch {
-	case o.NoSecrets:
-	case os.Geteuid() == 0:
-		found.fatal = append(found.fatal, rules.CheckTransportUsers(f, permissionDeniedText)...)
-	default:
-		for _, fault := range rules.CheckTransportUsers(f, permissionUncheckedText) {
-			write(&r.Warnings, fault.String())
+	if !o.NoSecrets {
+		if os.Geteuid() == 0 {
+			found.fatal = append(found.fatal, rules.CheckTransportUsers(f, permissionDeniedText)...)
+		} else {
+			for _, fault := range rules.CheckTransportUsers(f, permissionUncheckedText) {
+				write(&r.Warnings, fault.String())
+			}
 		}
 	}
 	if reason := rules.NoMailReason(f); reason != "" {

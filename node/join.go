@@ -49,12 +49,12 @@ func (n *node) runJoinPreparation(ctx context.Context) error {
 // the running settings, and the join names the files that it lacks.
 func (n *node) storeForJoin(ctx context.Context) error {
 	err := n.pushes.StoreForJoin(ctx)
-	switch {
-	case err == nil:
-	case n.running.Load().PushedFiles != "":
-		return fmt.Errorf("%s cannot pass on its configuration: %w; run quorumta apply there", n.file.Node, err)
-	default:
-		n.log.Warn("cannot store this node's files for a joining node", "error", err)
+	if err == nil {
+		return nil
 	}
+	if n.running.Load().PushedFiles != "" {
+		return fmt.Errorf("%s cannot pass on its configuration: %w; run quorumta apply there", n.file.Node, err)
+	}
+	n.log.Warn("cannot store this node's files for a joining node", "error", err)
 	return nil
 }

@@ -20,12 +20,12 @@ func keyChangeRecords(before, after control.Map) (list []audit.Record) {
 	add := func(action string, id encryption.KeyID, details string) {
 		list = append(list, audit.Record{By: audit.System, Action: action, Arguments: details, Affected: []string{id.String()}, Count: 1})
 	}
-	switch {
-	case after.ActiveKey == before.ActiveKey:
-	case before.Encrypted():
-		add("encryption key activated", after.ActiveKey, "replaces "+before.ActiveKey.String())
-	default:
-		add("encryption key activated", after.ActiveKey, "encryption enabled")
+	if after.ActiveKey != before.ActiveKey {
+		if before.Encrypted() {
+			add("encryption key activated", after.ActiveKey, "replaces "+before.ActiveKey.String())
+		} else {
+			add("encryption key activated", after.ActiveKey, "encryption enabled")
+		}
 	}
 	for _, old := range before.Keys {
 		if !slices.ContainsFunc(after.Keys, func(k control.Key) bool { return k.ID == old.ID }) {

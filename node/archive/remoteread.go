@@ -154,7 +154,7 @@ func (l *export) readAt(offset int64) ([]byte, error) {
 		if len(l.last) > 0 {
 			return l.last, nil // the response was lost
 		}
-	case l.offset:
+	case l.offset: // the next chunk is read below
 	default:
 		return nil, fmt.Errorf("internal error: another node requested backup data out of order (offset %d instead of %d)", offset, l.offset)
 	}

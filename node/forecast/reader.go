@@ -88,9 +88,10 @@ func fromHistory(ctx context.Context, q History, h *queue.History) *recorded {
 		m.To[i] = a.Envelope.Recipients[i].Address.String()
 	}
 	switch {
-	case a.Inputs != "" && q.HasContent(h):
-		m.Content = func(size int64) (io.Reader, error) { return q.Sent(ctx, h, size) }
 	case a.Inputs != "":
+		if q.HasContent(h) {
+			m.Content = func(size int64) (io.Reader, error) { return q.Sent(ctx, h, size) }
+		}
 	case a.Client.Listener == "":
 		m.report = a
 	default:

@@ -78,7 +78,7 @@ func (c *CatchUp) checkLocked(status *api.Status, shard api.Shard) error {
 	case reason == "", caughtUp && shard.ReplicaOn(shard.Leader).Applied == 0: // without a leader, nothing is written
 		c.current[shard.ID], c.held[shard.ID] = time.Now(), true
 	case c.settled && !c.held[shard.ID]: // a new assignment, which all nodes get at once when a cluster shrinks
-	case caughtUp && time.Since(last) < lagGrace:
+	case caughtUp && time.Since(last) < lagGrace: // a brief lag is tolerated
 	case !isFullyReplicatedWithout(status, shard, c.node):
 		return errors.New(reason)
 	}

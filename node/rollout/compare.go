@@ -44,7 +44,7 @@ func (r *Rollout) omissions(node, shared scope.Part, kind pushKind) (caveats []s
 	next, _ := r.inspect(shared) // validation reports the error
 	local = slices.DeleteFunc(local, func(s rules.Setting) bool { return next != nil && next.Shares(s.Section()) })
 	switch {
-	case len(local) == 0, kind.reloads && len(r.fullNodes()) == 1:
+	case len(local) == 0, kind.reloads && len(r.fullNodes()) == 1: // no node misses a setting
 	case kind.reloads:
 		caveats = append(caveats, fmt.Sprintf("These settings are node-specific, so they change only on %s: %s. The key \"shared\" can make listeners, web, api and certificates cluster-wide.",
 			r.o.Node.Name(), strings.Join(rules.Places(local), ", ")))

@@ -262,11 +262,12 @@ func (n *fakeNode) crash() {
 // rollback does what the rollback command does without a number.
 func (n *fakeNode) rollback() error {
 	number, reject, err := api.PlanRollback(n.List(), n.Unconfirmed())
-	switch {
-	case err != nil:
-	case reject:
+	if err != nil {
+		return err
+	}
+	if reject {
 		_, err = n.Confirm(n.c.t.Context(), api.ConfirmRequest{Number: number, Rollback: true, By: "ann"})
-	default:
+	} else {
 		_, err = n.Push(n.c.t.Context(), api.PushRequest{Number: number, By: "ann"})
 	}
 	return err

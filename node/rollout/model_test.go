@@ -187,11 +187,11 @@ func (s *scenario) step() {
 		s.steps = append(s.steps, "timeout")
 		s.skip(trialSeconds * time.Second)
 		s.model.endTrial()
-	case !n.isUp():
+	case !n.isUp(): // the remaining steps need a running node
 	case k > 8:
 		s.steps = append(s.steps, "crash "+n.name)
 		n.crash()
-	case !s.hasQuorum():
+	case !s.hasQuorum(): // the remaining steps need a quorum
 	case k < 5:
 		s.push(n)
 	case k == 5:

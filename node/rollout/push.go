@@ -176,7 +176,7 @@ func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest,
 	switch open := h.awaitsConfirmation(r.o.Now()); {
 	case h.newest.Number != before:
 		return cluster.ErrVersionConflict
-	case !h.onTrial(), open && x.Label == h.newest.Label:
+	case !h.onTrial(), open && x.Label == h.newest.Label: // there is no trial, or this push repeats the configuration on trial
 	case open && q.ConfirmSeconds > 0, q.Partial: // a partial change is built on the configuration on trial
 		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", before)
 	default:

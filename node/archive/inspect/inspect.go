@@ -197,7 +197,7 @@ func (r replicas) View(shard uint16, f func(state.Reader)) (err error) {
 	}
 	defer func() {
 		switch p := recover().(type) {
-		case nil:
+		case nil: // no panic
 		case error:
 			if errors.Is(p, stream.ErrBad) {
 				err = fmt.Errorf("cannot read shard %d (%w): %w", shard, p, backup.ErrBad)

@@ -148,6 +148,7 @@ func (s Sandbox) obstacle(path, dir string) string {
 	case s.covers("InaccessiblePaths", "/", path):
 		return "is hidden from the systemd service by InaccessiblePaths; use another path"
 	case s.covers("BindPaths", "/", path) || !write && s.covers("BindReadOnlyPaths", "/", path):
+		return ""
 	case inHome && home != "" && home != "read-only" && write:
 		return "is hidden from the systemd service" + remedy + "ProtectHome=no and " + allow
 	case inHome && home != "" && home != "read-only":

@@ -63,14 +63,15 @@ func (c *checker) fetchPolicy(ctx context.Context, valid dns.Record, records []d
 		Roots: c.host.roots, Log: slog.New(slog.DiscardHandler),
 	}).Policy(ctx, c.domain)
 	_, unreachable := errors.AsType[*url.Error](found.Err)
-	switch {
-	case found.Policy != nil:
-	case unreachable && !errors.Is(found.Err, mtasts.ErrWebPKI), ctx.Err() != nil: // our own firewall may be the cause
+	if found.Policy != nil {
+		return found.Policy
+	}
+	if (unreachable && !errors.Is(found.Err, mtasts.ErrWebPKI)) || ctx.Err() != nil { // our own firewall may be the cause
 		c.add(temporary(checkSTS, "The policy was not checked: %v.", found.Err))
-	default:
+	} else {
 		c.add(failed(checkSTS, "Senders cannot use the policy: %v.", found.Err).advise("Serve it at https://" + host + "/.well-known/mta-sts.txt."))
 	}
-	return found.Policy
+	return nil
 }
 
 // checkSTSPolicy reports whether the policy lists every MX host, and our certificates are valid for them.

@@ -197,16 +197,17 @@ func (r *run) resolveHop(ctx context.Context, configured route.ConfiguredHop, m 
 	h.Hop = configured.Name
 	h.Transport = configured.Transport
 	d := configured.Route(ctx)
-	switch {
-	case d.Kind == route.Deliver:
-	case d.Reply.Enhanced == statusLoop:
-		return nil
-	case configured.Name == "":
-		return h.failWith(api.StageRoute, d.Reply.Text)
-	case d.Reply.Enhanced == statusDNSFailure:
-		return h.failWith(api.StageDNS, d.Reply.Text)
-	default:
-		return h.failWith(api.StageDNS, "the host does not exist, or has only ignored addresses")
+	if d.Kind != route.Deliver {
+		switch {
+		case d.Reply.Enhanced == statusLoop:
+			return nil
+		case configured.Name == "":
+			return h.failWith(api.StageRoute, d.Reply.Text)
+		case d.Reply.Enhanced == statusDNSFailure:
+			return h.failWith(api.StageDNS, d.Reply.Text)
+		default:
+			return h.failWith(api.StageDNS, "the host does not exist, or has only ignored addresses")
+		}
 	}
 	h.Hop = cmp.Or(h.Hop, "transport "+h.Transport)
 	t, err := r.o.Sites.WithEgress(d.Target, recipient.PolicyVariables(m.Message, n), m.Accepted.ID)

@@ -98,7 +98,7 @@ func (t *tracker) pending(now time.Time) []change {
 			}
 		case e.Firing == nil && e.Version != o.version: // its end has been announced
 			delete(t.observed, key)
-		case now.Sub(o.last) < endWait:
+		case now.Sub(o.last) < endWait: // too early to consider the alert resolved
 		case e.Firing != nil:
 			changes = append(changes, change{alert: *e.Firing, ended: o.last})
 		case o.inherited || o.last.Sub(o.first) < groupWait:

@@ -117,14 +117,15 @@ func (reg *Registrar) processRequest(ctx context.Context, body []byte) (*Answer,
 	if len(r.Certificate) == 0 && reg.Prepare != nil && reg.HasToken(ctx, r.Secret) {
 		waiting, cancel := context.WithTimeout(ctx, prepareWait)
 		defer cancel()
-		switch err := reg.Prepare(waiting); {
-		case err == nil:
-		case waiting.Err() != nil && r.Polls:
-			return &Answer{Pending: true}, nil
-		case waiting.Err() != nil:
-			return nil, refuse("this member is still storing its configuration; try again; the token is still valid")
-		default:
-			return nil, refuse("%v; the token is still valid", err)
+		if err := reg.Prepare(waiting); err != nil {
+			switch {
+			case waiting.Err() != nil && r.Polls:
+				return &Answer{Pending: true}, nil
+			case waiting.Err() != nil:
+				return nil, refuse("this member is still storing its configuration; try again; the token is still valid")
+			default:
+				return nil, refuse("%v; the token is still valid", err)
+			}
 		}
 	}
 	if isNew := len(r.Certificate) == 0; r.Preflight && reg.Files != nil && (!isNew || reg.HasToken(ctx, r.Secret)) {
