@@ -40,8 +40,8 @@ func trimBrackets(text string) string {
 func isFolded(text string) bool {
 	for i := range len(text) {
 		switch c := text[i]; {
-		case c >= 'a' && c <= 'z', c >= '0' && c <= '9', c == '-', c == '_', c == '+', c == '=':
-		case c == '.' && i < len(text)-1, c == '@' && i > 0 && i < len(text)-1:
+		case c >= 'a' && c <= 'z', c >= '0' && c <= '9', c == '-', c == '_', c == '+', c == '=': // unchanged in any position
+		case c == '.' && i < len(text)-1, c == '@' && i > 0 && i < len(text)-1: // unchanged in this position
 		default:
 			return false
 		}

@@ -161,7 +161,7 @@ func normalizeDecision(name string, d *policy.Decision) error {
 	switch d.Do {
 	case "", policy.Accept, policy.Discard, policy.Hold:
 		return nil
-	case policy.Reject, policy.Defer:
+	case policy.Reject, policy.Defer: // the reply is checked below
 	default:
 		return fmt.Errorf("rule %s: %q is not a valid verdict", d.Rule, d.Do)
 	}

@@ -167,18 +167,21 @@ func (s *session) refusedInputs(rejected *wire.Refusal, rule string) policy.Inpu
 		lookups = rejectionLookups
 	}
 	in := s.collectInputs(lookups).WithAll(inTLS, strconv.FormatBool(s.client.TLS != ""))
-	switch {
-	case t == nil && rejected.Size > 0:
-		in = in.WithAll(inAnnounced, strconv.FormatInt(rejected.Size, 10))
-	case t == nil:
-	case rejected.Stage == "rcpt":
+	if t == nil {
+		if rejected.Size > 0 {
+			in = in.WithAll(inAnnounced, strconv.FormatInt(rejected.Size, 10))
+		}
+		return in
+	}
+	switch rejected.Stage {
+	case "rcpt":
 		if n := len(t.recorded.givenRecipients); n > 0 {
 			in = in.WithAll(inAccepted, strconv.Itoa(n))
 		}
 		if n := t.recorded.rcptCommands - len(t.recorded.givenRecipients) - 1; n > 0 {
 			in = in.WithAll(inRejected, strconv.Itoa(n))
 		}
-	case rejected.Stage == "data":
+	case "data":
 		if !s.recordsSubject(t) {
 			in = in.Without(subjectInputs...)
 		}

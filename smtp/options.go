@@ -291,7 +291,7 @@ func setDefault[T comparable](v *T, d T) {
 func (l *Listener) normalize(fallback *tls.Config) error {
 	setDefault(&l.TLS, TLSOff)
 	switch l.TLS {
-	case TLSOff:
+	case TLSOff: // needs no certificate
 	case TLSOffer, TLSRequire, TLSImplicit:
 		setDefault(&l.Config, fallback)
 		if l.Config == nil {

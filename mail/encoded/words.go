@@ -65,7 +65,7 @@ func cutWord(s string) (w word, rest string, ok bool) {
 	switch s[end+1] {
 	case 'b', 'B':
 		w.base64 = true
-	case 'q', 'Q':
+	case 'q', 'Q': // Q encoding, so base64 stays false
 	default:
 		return w, s, false
 	}

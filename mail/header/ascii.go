@@ -64,7 +64,7 @@ func textASCII(value string, width int) string {
 		word := value[:n]
 		address, ok := addressASCII(strings.Trim(word, "<>(),;."))
 		switch {
-		case word == "":
+		case word == "": // the value starts with white space
 		case isASCII(word) && n < maxLineLen-preferredLineLen:
 			end()
 			b.WriteString(between + word)

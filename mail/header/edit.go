@@ -101,12 +101,12 @@ func (d *difference) cut() {
 // offset.
 func (d *difference) flushInsert() {
 	last := len(d.edits) - 1
-	switch {
-	case d.pending.Len() == 0:
-	case last >= 0 && d.edits[last].At+d.edits[last].Cut == d.at:
-		d.edits[last].Put = d.pending.String()
-	default:
-		d.edits = append(d.edits, mail.HeaderEdit{At: d.at, Put: d.pending.String()})
+	if d.pending.Len() > 0 {
+		if last >= 0 && d.edits[last].At+d.edits[last].Cut == d.at {
+			d.edits[last].Put = d.pending.String()
+		} else {
+			d.edits = append(d.edits, mail.HeaderEdit{At: d.at, Put: d.pending.String()})
+		}
 	}
 	d.pending.Reset()
 }

@@ -103,7 +103,7 @@ func Exact(name, value string) Field {
 	b.WriteString(name + ":")
 	for i, line := range strings.Split(strings.NewReplacer("\x00", "", "\r\n", "\n", "\r", "\n").Replace(value), "\n") {
 		switch {
-		case i == 0:
+		case i == 0: // the first line follows the colon directly
 		case line == "":
 			continue
 		case line[0] != ' ' && line[0] != '\t':

@@ -76,8 +76,11 @@ func parseSegment(p Parameter) segment {
 // findSegments returns the occurrences of the named parameter in the forms name=, name*= and name*1=.
 func findSegments(list []Parameter, name string) (plain, extended, numbered []segment) {
 	for _, p := range list {
-		switch s := parseSegment(p); {
-		case s.name != name:
+		s := parseSegment(p)
+		if s.name != name {
+			continue
+		}
+		switch {
 		case s.number >= 0:
 			numbered = append(numbered, s)
 		case s.extended:

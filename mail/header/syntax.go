@@ -37,7 +37,7 @@ func addressTokens(value string) string {
 	var tokens []byte
 	for i := 0; i < len(value); i++ {
 		switch c := value[i]; c {
-		case ' ', '\t', '\r', '\n':
+		case ' ', '\t', '\r', '\n': // white space is not a token
 		case '(':
 			i = closingIndex(value, i, '(', ')')
 		case '"', '[':

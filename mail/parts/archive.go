@@ -69,14 +69,15 @@ func (a *archive) addFiles(s *Summary) error {
 		return nil
 	}
 	r, err := zip.NewReader(a, a.size)
-	switch {
-	case err == nil, errors.Is(err, zip.ErrInsecurePath):
-	case errors.Is(err, errDirectoryTooLarge):
-		return malformed("an archive has too many files")
-	case a.isZip:
-		return malformed("an archive is damaged")
-	default:
-		return nil // not an archive, despite its name
+	if err != nil && !errors.Is(err, zip.ErrInsecurePath) {
+		switch {
+		case errors.Is(err, errDirectoryTooLarge):
+			return malformed("an archive has too many files")
+		case a.isZip:
+			return malformed("an archive is damaged")
+		default:
+			return nil // not an archive, despite its name
+		}
 	}
 	for _, f := range r.File {
 		if strings.HasSuffix(f.Name, "/") {

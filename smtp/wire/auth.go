@@ -70,7 +70,7 @@ func (c *Conn) auth(arg string) {
 		c.replyStatus(538, 5, 7, 11, "Authentication requires TLS")
 	case !c.hello.extended && !c.tolerant:
 		c.replyStatus(503, 5, 5, 1, "Send EHLO first")
-	case !c.ensureSession():
+	case !c.ensureSession(): // ensureSession has replied
 	case c.login != "":
 		c.replyStatus(503, 5, 5, 1, "Already authenticated")
 	case c.tx.open:
@@ -161,7 +161,7 @@ func (c *Conn) readSASLResponse(initial, challenge string) (string, bool) {
 		c.startTimeout(false)
 		line, err := c.trimLine(c.in.readLine(maxAuthLine))
 		switch err {
-		case nil:
+		case nil: // the line is decoded below
 		case errTooLong:
 			c.replyStatus(500, 5, 5, 6, "Authentication line is too long")
 			return "", false

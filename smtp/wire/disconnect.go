@@ -35,13 +35,14 @@ func (c *Conn) WatchDisconnect(ctx context.Context) (watchCtx context.Context, s
 	timer = time.AfterFunc(disconnectPollInterval, func() {
 		mu.Lock()
 		defer mu.Unlock()
-		switch {
-		case done:
-		case pollSocket && c.in.socket.peerClosed(secure), time.Now().After(until):
-			cancel(ErrGone)
-		default:
-			timer.Reset(disconnectPollInterval)
+		if done {
+			return
 		}
+		if (pollSocket && c.in.socket.peerClosed(secure)) || time.Now().After(until) {
+			cancel(ErrGone)
+			return
+		}
+		timer.Reset(disconnectPollInterval)
 	})
 	return ctx, func() {
 		timer.Stop()

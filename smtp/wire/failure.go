@@ -64,7 +64,7 @@ func (c *Conn) trackReply(code int, enhanced gosmtp.EnhancedCode, text string) {
 		p.accepted = true
 		p.reported = false
 		p.firstError = ""
-	case code < 400, p.firstError != "":
+	case code < 400, p.firstError != "": // only the first error is recorded
 	case p.accepted && stages[c.current.verb] == "": // some devices send an empty line after the dot
 	case c.transcript.foreignReply: // a filter may quote an unknown command
 		p.firstError = formatReply(code, enhanced, transcript.KnownWords(text))

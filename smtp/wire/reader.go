@@ -157,12 +157,12 @@ func (r *reader) swapBuffer(pool *sync.Pool, size int) {
 
 // release returns the buffer to its pool and drops any unread bytes.
 func (r *reader) release() {
-	switch {
-	case r.held == nil:
-	case r.large:
-		r.pools.large.Put(r.held)
-	default:
-		r.pools.small.Put(r.held)
+	if r.held != nil {
+		if r.large {
+			r.pools.large.Put(r.held)
+		} else {
+			r.pools.small.Put(r.held)
+		}
 	}
 	r.held = nil
 	r.buf = nil
@@ -181,8 +181,10 @@ func (r *reader) useLargeBuffer() {
 
 // releaseLargeBuffer returns the large buffer to its pool if the unread bytes fit in a small one.
 func (r *reader) releaseLargeBuffer() {
+	if !r.large {
+		return
+	}
 	switch unread := r.w - r.r; {
-	case !r.large:
 	case unread == 0:
 		r.release()
 	case unread <= r.smallSize:

@@ -62,7 +62,7 @@ func (r *contentRepairer) repair(p []byte) {
 	for len(p) > 0 {
 		n := 1
 		switch p[0] {
-		case 0:
+		case 0: // NUL is dropped
 		case '\r':
 			r.crs = min(r.crs+1, maxSpaces)
 		case '\n':

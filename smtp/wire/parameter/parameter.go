@@ -91,7 +91,7 @@ func setMailOption(opts *gosmtp.MailOptions, p parameter) *gosmtp.SMTPError {
 	case "BODY":
 		opts.Body = gosmtp.BodyType(strings.ToUpper(p.value))
 		switch opts.Body {
-		case gosmtp.Body7Bit, gosmtp.Body8BitMIME:
+		case gosmtp.Body7Bit, gosmtp.Body8BitMIME: // supported
 		case gosmtp.BodyBinaryMIME:
 			return Unknown()
 		default:
@@ -162,7 +162,7 @@ func parseNotify(s string) ([]gosmtp.DSNNotify, bool) {
 	for word := range strings.SplitSeq(strings.ToUpper(s), ",") {
 		n := gosmtp.DSNNotify(word)
 		switch n {
-		case gosmtp.DSNNotifySuccess, gosmtp.DSNNotifyFailure, gosmtp.DSNNotifyDelayed, gosmtp.DSNNotifyNever:
+		case gosmtp.DSNNotifySuccess, gosmtp.DSNNotifyFailure, gosmtp.DSNNotifyDelayed, gosmtp.DSNNotifyNever: // valid
 		default:
 			return nil, false
 		}
