@@ -205,6 +205,7 @@ func (s *Server) bounceSelected(ctx context.Context, m *state.Message, by string
 	}
 	switch err = s.bounce(ctx, e.ID, by, q.Reason); {
 	case err == nil:
+		return e, "", nil
 	case errors.Is(err, queue.ErrRefused):
 		e.Skipped = strings.ReplaceAll(err.Error(), " "+string(e.ID), "") // so that equal reasons are counted together
 		return e, err.Error(), nil

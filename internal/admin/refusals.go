@@ -30,13 +30,16 @@ func (s *Server) recordFailedHandshake(conn *tls.Conn) {
 		network    net.Error
 	)
 	peer := conn.RemoteAddr().String()
-	switch err := conn.Handshake(); { // the result of the earlier handshake
-	case err == nil:
+	err := conn.Handshake() // the result of the earlier handshake
+	if err == nil {
+		return
+	}
+	switch {
 	case errors.As(err, &noAccess):
 		s.recordRefusal("certificate "+noAccess.name, peer, "", err.Error())
 	case errors.As(err, &unverified):
 		s.recordRefusal("an invalid certificate", peer, fmt.Sprintf("; %.200s", unverified.Err), invalidCredentials)
-	case errors.As(err, &network), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+	case errors.As(err, &network), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // the client gave up
 	case conn.ConnectionState().CipherSuite != 0:
 		s.recordRefusal("nobody", peer, "", invalidCredentials)
 	}

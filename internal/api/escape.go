@@ -42,6 +42,7 @@ func (e escaping) length(value string) int {
 	n := len(value)
 	switch e {
 	case verbatim:
+		return n
 	case inHTML: // as html.EscapeString does
 		n += 3*(strings.Count(value, "<")+strings.Count(value, ">")) +
 			4*(strings.Count(value, "&")+strings.Count(value, "'")+strings.Count(value, `"`))

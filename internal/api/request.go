@@ -97,7 +97,7 @@ func (c *checker) value(t reflect.Type) error {
 	case first == 'n': // null is valid for every type
 		c.scalar()
 		return nil
-	case strings.IndexByte(starts, first) < 0:
+	case strings.IndexByte(starts, first) < 0: // the wrong type, which is reported below
 	case first == '[':
 		return c.list(t.Elem())
 	case first == '{':

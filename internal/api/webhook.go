@@ -68,7 +68,7 @@ func eventKinds() []string {
 	var all []string
 	for k := event.KindAccepted; k <= event.KindComplaintReceived; k++ {
 		switch k {
-		case event.KindAbandoned, event.KindPruned, event.KindSwept, event.KindRenewed, event.KindSuspended, event.KindNoted, event.KindUnnoted:
+		case event.KindAbandoned, event.KindPruned, event.KindSwept, event.KindRenewed, event.KindSuspended, event.KindNoted, event.KindUnnoted: // not about an individual queued message
 		default:
 			all = append(all, k.String())
 		}

@@ -88,8 +88,11 @@ func (c *checker) checkListenerTLS(path string, l *Listener) {
 
 // checkPlaintextLogins validates the network whose clients may log in without TLS.
 func (c *checker) checkPlaintextLogins(path string, l *Listener) {
-	switch mode := l.TLSMode(); {
-	case l.PlaintextAuth == "":
+	mode := l.TLSMode()
+	if l.PlaintextAuth == "" {
+		return
+	}
+	switch {
 	case len(l.Logins) == 0:
 		c.errorAt(path, `"plaintext_logins" has no effect without "logins"`, "name the listener's authentication backends in logins")
 	case mode == "require" || mode == "implicit":

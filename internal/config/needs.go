@@ -63,7 +63,7 @@ func (n Need) Files() ([]string, error) {
 	switch dir := os.DirFS(n.Path); {
 	case n.Kind == schema.File:
 		names = []string{"."}
-	case n.Kind != schema.Directory:
+	case n.Kind != schema.Directory: // other kinds have no files
 	case n.Pattern != "":
 		if _, err = os.ReadDir(n.Path); err == nil { // Glob ignores errors
 			names, err = fs.Glob(dir, n.Pattern)

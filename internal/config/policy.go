@@ -76,7 +76,7 @@ func (c *checker) checkRuleVerdict(path string, r *Rule) {
 	switch {
 	case r.Do != "" && r.Verdict != "":
 		c.errorAt(path+".verdict", "\"do\" and \"verdict\" cannot both be set", "use \"do\" for a fixed action, or \"verdict\" to take the action from a table")
-	case r.Greylist != 0:
+	case r.Greylist != 0: // greylisting is the rule's action
 	case r.Do != "":
 		c.checkChoice(path+".do", r.Do, verdicts...)
 	case r.Verdict == "" && len(r.Set) == 0 && len(r.HeadersAdd) == 0 && len(r.HeadersRemove) == 0 && r.Delay+r.Redirect+r.Copy+r.Journal+r.Application == "":

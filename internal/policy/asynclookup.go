@@ -139,12 +139,13 @@ func (qc *QueryCache) resolve(q query, a *resolver) {
 	if x.err != nil && sourceKey.source != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		qc.timedOut[sourceKey] = x.err
 	}
-	switch {
-	case x.err != nil:
-	case q.kind == queryAcceptsMail:
-		completed.Result = strconv.FormatBool(x.yes)
-	case x.value != nil:
-		completed.Result = formatForTrace(x.value)
+	if x.err == nil {
+		switch {
+		case q.kind == queryAcceptsMail:
+			completed.Result = strconv.FormatBool(x.yes)
+		case x.value != nil:
+			completed.Result = formatForTrace(x.value)
+		}
 	}
 	qc.completed = append(qc.completed, completed)
 }

@@ -126,6 +126,7 @@ func (p Partial) isKnown(e ast.Expr) bool {
 	var parts []ast.Expr
 	switch e.Kind() {
 	case ast.LiteralKind:
+		return true
 	case ast.IdentKind:
 		return slices.Contains(configuredNames, e.AsIdent()) || slices.Contains(p.Known, e.AsIdent())
 	case ast.SelectKind:

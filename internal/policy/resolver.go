@@ -183,7 +183,7 @@ func (r *resolver) ResolveName(name string) (any, bool) {
 		if table := r.env.lookups[name[len("lookups."):]]; table != nil {
 			return &tableValue{opaque{name[len("lookups."):], r.env.lookupType}, table, r}, true
 		}
-	case r.facts == nil:
+	case r.facts == nil: // the remaining cases need the policy variables
 	case name == queryClientName && r.facts.ClientName == "" && (r.facts.Name != nil || r.queries != nil && r.queries.sources.Name != nil):
 		return r.value(query{kind: queryClientName}, resultText), true
 	case name == queryRcptKnown:

@@ -67,7 +67,7 @@ func (s scope) compilePrintable(expr string, groups []string) (textPrograms, err
 		return textPrograms{}, err
 	}
 	switch t := checked.OutputType(); t.Kind() {
-	case types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind, types.DurationKind, types.TimestampKind, types.ListKind, types.DynKind:
+	case types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind, types.DurationKind, types.TimestampKind, types.ListKind, types.DynKind: // printable
 	default:
 		if !t.IsExactType(ext.IPType) {
 			return textPrograms{}, CompileErrors{{Line: 1, Column: 1, Message: fmt.Sprintf("a value of type %s cannot be inserted into a string", cel.FormatCELType(t))}}

@@ -173,9 +173,8 @@ func (c *Call) setOption(option byte, value string) error {
 	case 'N':
 		return c.setNotify(value)
 	case 'R':
-		switch c.Return = strings.ToUpper(value); c.Return {
-		case "FULL", "HDRS":
-		default:
+		c.Return = strings.ToUpper(value)
+		if c.Return != "FULL" && c.Return != "HDRS" {
 			return Fail(Usage, "invalid -R value %q: use full or hdrs", value)
 		}
 	case 'V':
@@ -189,7 +188,7 @@ func (c *Call) setNotify(value string) error {
 	c.Notify = strings.ToUpper(strings.ReplaceAll(value, " ", ""))
 	for word := range strings.SplitSeq(c.Notify, ",") {
 		switch word {
-		case "SUCCESS", "FAILURE", "DELAY":
+		case "SUCCESS", "FAILURE", "DELAY": // valid in any combination
 		case "NEVER":
 			if c.Notify == word {
 				continue

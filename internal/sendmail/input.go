@@ -60,9 +60,10 @@ func (in *input) readHeader() (header.Header, error) {
 			return end(), nil
 		case line == "." && !in.ignoreDots:
 			in.done = true
-		case folded && strings.TrimSpace(line) == "":
 		case folded:
-			last.WriteString(line + "\r\n")
+			if strings.TrimSpace(line) != "" {
+				last.WriteString(line + "\r\n")
+			}
 		case field:
 			h = append(end(), "")
 			last.WriteString(line + "\r\n")

@@ -51,7 +51,7 @@ func (s envSettings) readExports() exports {
 	switch v := s.keyword("OTEL_SDK_DISABLED"); v {
 	case "true":
 		return exports{}
-	case "", "false":
+	case "", "false": // the SDK is enabled
 	default:
 		s.warn("OTEL_SDK_DISABLED=" + v + ": expected true or false; using false")
 	}
@@ -126,7 +126,7 @@ func (s envSettings) signalProtocol(signal string) protocol {
 	wanted, none := false, false
 	for word := range strings.SplitSeq(s.keyword("OTEL_"+signal+"_EXPORTER"), ",") {
 		switch word = strings.TrimSpace(word); word {
-		case "":
+		case "": // unset, or an empty list item
 		case "otlp":
 			wanted = true
 		case "none":
@@ -156,6 +156,7 @@ func (s envSettings) signalProtocol(signal string) protocol {
 		s.warn(name + "=http/json: expected grpc or http/protobuf; using http/protobuf")
 		return exportHTTP
 	case "":
+		return defaultProtocol
 	default:
 		s.warn(fmt.Sprintf("%s=%s: expected grpc or http/protobuf; using %s", name, p, defaultProtocol))
 	}

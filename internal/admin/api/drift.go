@@ -36,12 +36,12 @@ func (d FileDrift) Problem() string {
 	if len(d.Unreadable) > 0 {
 		parts = append(parts, "cannot be read on "+strings.Join(d.Unreadable, ", "))
 	}
-	switch differing := strings.Join(d.Differing, ", "); {
-	case differing == "":
-	case len(d.Agreeing) == 0:
-		parts = append(parts, "differs between "+differing)
-	default:
-		parts = append(parts, "differs on "+differing+" from the copy that most nodes have")
+	if differing := strings.Join(d.Differing, ", "); differing != "" {
+		if len(d.Agreeing) == 0 {
+			parts = append(parts, "differs between "+differing)
+		} else {
+			parts = append(parts, "differs on "+differing+" from the copy that most nodes have")
+		}
 	}
 	return strings.Join(parts, " and ")
 }

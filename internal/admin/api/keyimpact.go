@@ -40,10 +40,14 @@ func (s *Status) keyImpact(node string, remaining map[string]bool) string {
 	for _, shard := range s.Shards {
 		var hasReplica, hasKeyless, hasSuccessor bool
 		for _, r := range shard.Replicas {
-			switch {
-			case r.Node == node:
+			if r.Node == node {
 				hasReplica = true
-			case !r.Voter || !remaining[r.Node]:
+				continue
+			}
+			if !r.Voter || !remaining[r.Node] {
+				continue
+			}
+			switch {
 			case s.lacksNeededKey(r.Node):
 				hasKeyless = true
 			case s.hasNeededKeys(r.Node) && r.Follows(&shard):

@@ -83,7 +83,7 @@ func (s *Server) auditPage(v *visit) (page, error) {
 	y, m, d := v.clock.Now.In(v.clock.Zone).Date()
 	midnight := func(days int) *api.Time { return &api.Time{Time: time.Date(y, m, d+days, 0, 0, 0, 0, v.clock.Zone)} }
 	switch day {
-	case "":
+	case "": // all days
 	case "today":
 		q.Since = midnight(0)
 	case "yesterday":

@@ -225,12 +225,13 @@ func (d *Directory) matchingFiles(n config.Need, dir string) (names []string, er
 		name := strings.TrimPrefix(file, strings.TrimSuffix(d.path, "/")+"/")
 		parts := strings.Split(name, "/")
 		matches, _ := path.Match(flat.Replace(pattern), flat.Replace(strings.TrimPrefix(file, n.Path+"/")))
-		switch {
-		case pattern != "" && !matches, IsReserved(d.config.Path(), name), slices.Contains(parts, ".git"):
-		case n.Secret && pattern == "*" && dir == "." && !d.isKey(name): // the setting does not narrow the choice
-		default:
-			names = append(names, name)
+		if (pattern != "" && !matches) || IsReserved(d.config.Path(), name) || slices.Contains(parts, ".git") {
+			continue
 		}
+		if n.Secret && pattern == "*" && dir == "." && !d.isKey(name) { // the setting does not narrow the choice
+			continue
+		}
+		names = append(names, name)
 	}
 	return names, err
 }

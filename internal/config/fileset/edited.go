@@ -68,7 +68,7 @@ func (d *Directory) preferPushed(n config.Need, name string) {
 		return
 	}
 	switch local, err := d.root.Stat(name); {
-	case errors.Is(err, fs.ErrNotExist) && !n.Optional:
+	case errors.Is(err, fs.ErrNotExist) && !n.Optional: // there is no local file to compare with
 	case err == nil && local.Mode().IsRegular() && local.ModTime().Before(pushed.ModTime()):
 		if local.Size() != pushed.Size() || !d.sameContent(name, stored) {
 			d.note("%s is older than the pushed version, which stays. To edit that version, run quorumta cluster config export DIRECTORY.", name)

@@ -56,10 +56,14 @@ func (r *Result) Explain() {
 		if l.Outcome != Converted {
 			continue
 		}
-		switch {
-		case row != nil:
+		if row != nil {
 			l.Reason = describeRows(row[1], named[l.Reason])
-		case !keyPath.MatchString(l.Reason):
+			continue
+		}
+		if !keyPath.MatchString(l.Reason) {
+			continue
+		}
+		switch {
 		case strings.HasPrefix(l.Reason, "policy.") && len(own) > 0:
 			l.Reason = describeRows("rule", own)
 		case l.Parent != "" && len(owners) > 0:

@@ -52,12 +52,12 @@ func Rules(steps []Step, scopeCond Expression, last bool) []Mapping {
 			if canAct(s.Verdict) {
 				rows = append(rows, append(row.With("verdict", s.Verdict.Text), s.Effects...))
 			}
-			switch ok := And(s.If, verdictIsOK(s.Verdict)); {
-			case !s.OK || ok.IsNever():
-			case last:
-				rows = append(rows, Mapping{{"name", s.Name + " OK"}, {"", s.From}}.withIf(And(scopeCond, And(open, ok))).With("do", "accept"))
-			default:
-				open = And(open, Not(ok))
+			if ok := And(s.If, verdictIsOK(s.Verdict)); s.OK && !ok.IsNever() {
+				if last {
+					rows = append(rows, Mapping{{"name", s.Name + " OK"}, {"", s.From}}.withIf(And(scopeCond, And(open, ok))).With("do", "accept"))
+				} else {
+					open = And(open, Not(ok))
+				}
 			}
 		case s.Action == "accept" && !last:
 			if len(s.Effects) > 0 {

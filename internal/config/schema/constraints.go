@@ -62,6 +62,7 @@ func (k *Key) checkValue(x reflect.Value, section string) (all []Violation) {
 	case !k.hasRange():
 		return k.checkSections(x, path)
 	case k.zeroIsUnset && x.IsZero():
+		return nil
 	case x.Kind() == reflect.Slice:
 		for i := range x.Len() {
 			if !k.inRange(toFloat(x.Index(i))) {

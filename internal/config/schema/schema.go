@@ -156,16 +156,17 @@ func (k *Key) readTreatment() {
 func (k *Key) readDocumentation() {
 	markdown := func(tag string) string { return strings.ReplaceAll(k.tag(tag), "~", "`") }
 	k.Description, k.Type, k.Default = markdown("doc"), cmp.Or(markdown("type"), k.impliedType()), markdown("unset")
-	switch {
-	case k.Default != "":
-	case k.required:
-		k.Default = "required"
-	case k.tag("default") != "":
-		k.Default = "`" + strings.Trim(k.tag("default"), "'") + "`"
-	case k.field.Type.Kind() == reflect.Bool:
-		k.Default = "`false`"
-	default:
-		k.Default = "none"
+	if k.Default == "" {
+		switch {
+		case k.required:
+			k.Default = "required"
+		case k.tag("default") != "":
+			k.Default = "`" + strings.Trim(k.tag("default"), "'") + "`"
+		case k.field.Type.Kind() == reflect.Bool:
+			k.Default = "`false`"
+		default:
+			k.Default = "none"
+		}
 	}
 	switch strings.TrimSuffix(strings.TrimPrefix(k.Type, "list of "), "s") {
 	case "condition", "expression":

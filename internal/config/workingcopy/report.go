@@ -47,7 +47,7 @@ func (c *Copy) Report() (r Report) {
 		switch {
 		case state == nil && f != nil:
 			r.Ignored = c.ignoredCopies(t, f)
-		case state == nil, f != nil && f.Cluster.ManagedBy == "files":
+		case state == nil, f != nil && f.Cluster.ManagedBy == "files": // no pushed version governs the directory
 		case f != nil && state.Incoming[f.PushedFiles] != "": // the switch reports its own failure
 		default:
 			r.Edited = c.differences(t, f, state.Files)

@@ -119,8 +119,10 @@ func (in *installation) unpack(t tree) error {
 	for _, name := range in.incoming.Changed {
 		var err error
 		file, listed := in.manifest.Find(name)
+		if listed && in.isCurrent(t, in.manifest, file) {
+			continue
+		}
 		switch {
-		case listed && in.isCurrent(t, in.manifest, file):
 		case listed && belongsToNode(in.next, name):
 			err = errBelongsToNode
 		case listed:

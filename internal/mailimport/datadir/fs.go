@@ -113,7 +113,7 @@ func intactRecords(raw []byte, number uint32) (records [][]byte, whole bool) {
 			records, pending = append(records, payload), nil
 		case position == firstChunk:
 			pending = append([]byte{}, payload...)
-		case pending == nil:
+		case pending == nil: // the start of this record was lost
 		case position == lastChunk:
 			records, pending = append(records, append(pending, payload...)), nil
 		default:

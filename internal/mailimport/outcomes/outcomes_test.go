@@ -61,8 +61,10 @@ func advance(t *testing.T, random *rand.Rand, rows *memory.Rows, edits bool) {
 		count := uint32(len(m.Recipients))
 		n := random.Uint32N(count)
 		name := m.Recipients[n].Address.Local
+		if !m.Recipients[n].Phase.IsQueued() {
+			continue
+		}
 		switch {
-		case !m.Recipients[n].Phase.IsQueued():
 		case random.IntN(60) == 0:
 			apply(t, rows, &event.Removed{By: "op"})
 		case edits && random.IntN(4) == 0:

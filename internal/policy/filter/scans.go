@@ -126,7 +126,7 @@ func (s *Scans) Finish(ctx context.Context, content func() (io.Reader, error)) (
 		switch {
 		case x.err == nil && x.scan != nil:
 			out.By[x.Name] = found[i]
-		case decided && errors.Is(x.err, context.Canceled):
+		case decided && errors.Is(x.err, context.Canceled): // canceled above, so not a failure
 		case x.err != nil && x.FailOpen:
 			out.Skipped[x.Name] = x.err
 		case x.err != nil && !decided:

@@ -222,7 +222,7 @@ func (c Class) adjustTo(from Source) Class {
 		c.Scope = ScopeIP
 	case from.Stage == AtSession && (c.Scope == ScopeMessage || c.Scope == ScopeRecipient && c.Meaning != MailboxBusy && c.Meaning != MailboxFull):
 		c.Scope = ScopeConnection
-	case c.Scope != ScopeRecipient:
+	case c.Scope != ScopeRecipient: // the remaining corrections apply only to ScopeRecipient
 	case from.Stage == AtMail && c.Meaning != "": // the only address that the host has seen is the sender's
 		c.Scope = ScopeSender
 	case from.Stage == AtMail || from.Stage == AtData: // the reply does not say which recipient

@@ -78,8 +78,8 @@ func (s *separator) examineLine() {
 	switch {
 	case len(line) == 0, string(line) == "\r\n":
 		s.inBody = true
-	case s.started && (line[0] == ' ' || line[0] == '\t'):
-	case startsField(line):
+	case s.started && (line[0] == ' ' || line[0] == '\t'): // a continuation line stays in the header
+	case startsField(line): // a new field needs no separator
 	case first && s.isMboxLine(line):
 		s.first = true
 		s.insert = "X-Mailbox-Line: "

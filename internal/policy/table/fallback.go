@@ -15,7 +15,7 @@ func (e *entries) tryFallbacks(key []byte, s *search) bool {
 	}
 	at := bytes.LastIndexByte(key, '@')
 	switch {
-	case string(key) == nullKey:
+	case string(key) == nullKey: // its only fallback is *
 	case at < 0 && isIPAddress(key):
 		if tryIPPrefixes(key, s) {
 			return true

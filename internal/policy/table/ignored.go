@@ -34,6 +34,7 @@ func ignoredPart(key, value []byte, o Options) string {
 	case o.Single && urlScheme.Match(key) && bytes.HasPrefix(value, []byte("//")):
 		return fmt.Sprintf("only %s is listed: write the host name instead of a URL", abbreviateKey(key))
 	case len(value) == 0, !o.Single && o.Form != Nets && !isIPAddress(key):
+		return ""
 	case (o.Form == Nets || isIPAddress(key)) && restOfNetwork.Match(value):
 		return fmt.Sprintf("only %s is the key, and the netmask or range after it does not apply: write a network as one word, such as 192.0.2.0/24", abbreviateKey(key))
 	case o.Single && !isComment(value) && !placeholder.Match(value):

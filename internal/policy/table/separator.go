@@ -14,18 +14,19 @@ var (
 // checkSeparator returns an error if an entry appears to have columns separated by commas or semicolons. key and
 // value are the results of splitEntry.
 func checkSeparator(entry, key, value []byte, o Options) error {
-	switch {
-	case o.Form == Nets && o.Single:
+	if o.Form == Nets && o.Single {
 		if hasSecondNetwork(entry) {
 			return errSeveral
 		}
-	case !hasColumns(entry, key, value, o):
-	case o.Single:
-		return errSeveral
-	default:
-		return errColumns
+		return nil
 	}
-	return nil
+	if !hasColumns(entry, key, value, o) {
+		return nil
+	}
+	if o.Single {
+		return errSeveral
+	}
+	return errColumns
 }
 
 // hasColumns reports whether a comma or semicolon is in or directly after the key of an entry.

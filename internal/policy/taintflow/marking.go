@@ -50,7 +50,7 @@ type walk struct {
 // macros, whose values are already marked.
 func (w walk) markValue(e ast.Expr, local []string) {
 	switch e.Kind() {
-	case ast.LiteralKind:
+	case ast.LiteralKind: // written by the administrator, so trusted
 	case ast.IdentKind:
 		w.markVariable(e, local)
 	case ast.ListKind:
@@ -95,7 +95,7 @@ func IsVars(e ast.Expr, local []string) bool {
 func (w walk) markVariable(e ast.Expr, local []string) {
 	name := e.AsIdent()
 	switch {
-	case slices.Contains(local, name):
+	case slices.Contains(local, name): // already marked
 	case name == "hostname" || name == "zone" || strings.HasPrefix(name, "env."): // set by the administrator
 	case name == "rcpt.data":
 		e.SetKindCase(w.ctx.NewIdent(Data))

@@ -93,11 +93,10 @@ func hasEightBit(r io.Reader) (bool, error) {
 				return true, nil
 			}
 		}
-		switch err {
-		case nil:
-		case io.EOF:
+		if err == io.EOF {
 			return false, nil
-		default:
+		}
+		if err != nil {
 			return false, fmt.Errorf("cannot read the content of the message: %w", err)
 		}
 	}

@@ -134,8 +134,10 @@ func checkHasPrivateKey(text []byte) error {
 
 // errorWithPEMHint returns why as an error. If it has no hint yet, one is added for damaged or binary files.
 func errorWithPEMHint(text []byte, cause string) error {
+	if strings.Contains(cause, ":") {
+		return errors.New(cause)
+	}
 	switch {
-	case strings.Contains(cause, ":"):
 	case bytes.Contains(text, []byte("-----BEGIN ")):
 		cause += ": a BEGIN line has no matching END line, or the data between them is corrupt"
 	case len(text) > 0 && text[0] == 0x30 && len(EncodingErrors(text, "")) > 0: // ASN.1

@@ -94,16 +94,16 @@ func (p postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
 func (p postfixFormat) arrival(e *event.Accepted) []logLine {
 	id, c := e.ID.Hex(), &e.Client
 	var list []logLine
-	switch {
-	case e.Cause != "":
-	case c.IP == "":
-		list = append(list, logLine{"postfix/pickup", fmt.Sprintf("%s: uid=%s from=<%s>", id, p.uid(c.Login), escapeWord(cmp.Or(c.Login, ownProgram)))})
-	default:
-		login := ""
-		if c.Login != "" {
-			login = ", sasl_method=LOGIN, sasl_username=" + escapeWord(c.Login)
+	if e.Cause == "" {
+		if c.IP == "" {
+			list = append(list, logLine{"postfix/pickup", fmt.Sprintf("%s: uid=%s from=<%s>", id, p.uid(c.Login), escapeWord(cmp.Or(c.Login, ownProgram)))})
+		} else {
+			login := ""
+			if c.Login != "" {
+				login = ", sasl_method=LOGIN, sasl_username=" + escapeWord(c.Login)
+			}
+			list = append(list, logLine{"postfix/smtpd", fmt.Sprintf("%s: client=%s[%s]%s", id, cmp.Or(escapeHost(strings.TrimSuffix(c.Name, ".")), "unknown"), escapeWord(c.IP), login)})
 		}
-		list = append(list, logLine{"postfix/smtpd", fmt.Sprintf("%s: client=%s[%s]%s", id, cmp.Or(escapeHost(strings.TrimSuffix(c.Name, ".")), "unknown"), escapeWord(c.IP), login)})
 	}
 	list = append(list, logLine{"postfix/cleanup", fmt.Sprintf("%s: message-id=<%s>", id, escapeWord(strings.Trim(e.HeaderID, "<> ")))})
 	if e.Cause != "" && !e.Journal {

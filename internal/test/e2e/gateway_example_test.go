@@ -44,7 +44,7 @@ func fakeMilter(t *testing.T) string {
 				send("hX-Looked-At\x00yes\x00")
 				send("c")
 				body = ""
-			case 'D', 'A':
+			case 'D', 'A': // macros and aborts get no response
 			case 'Q':
 				return
 			default:

@@ -108,12 +108,13 @@ func runSubmissionCases(t *testing.T, address string, machine tls.Certificate, i
 		}
 		err := s.submit(address, machine, implicit)
 		var reply *textproto.Error
-		switch {
-		case s.code == 0 && err == nil:
-		case s.code > 0 && errors.As(err, &reply) && (reply.Code == s.code || reply.Code/100 == s.code):
-		default:
-			t.Errorf("%s: submit = %v, want code %d", s.name, err, s.code)
+		if s.code == 0 && err == nil {
+			continue
 		}
+		if s.code > 0 && errors.As(err, &reply) && (reply.Code == s.code || reply.Code/100 == s.code) {
+			continue
+		}
+		t.Errorf("%s: submit = %v, want code %d", s.name, err, s.code)
 	}
 }
 

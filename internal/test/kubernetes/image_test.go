@@ -40,7 +40,7 @@ func buildImage(t *testing.T, root, source, binary string) *image {
 		instruction, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
 		args := strings.Fields(rest)
 		switch instruction {
-		case "", "#", "FROM", "VOLUME", "EXPOSE", "STOPSIGNAL", "HEALTHCHECK", "LABEL":
+		case "", "#", "FROM", "VOLUME", "EXPOSE", "STOPSIGNAL", "HEALTHCHECK", "LABEL": // no effect on the simulated image
 		case "COPY":
 			if args[0] != "--from=build" {
 				for _, name := range args[:len(args)-1] {

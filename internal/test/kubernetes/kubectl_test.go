@@ -90,7 +90,7 @@ func kubectlExec(kubectl string, options, command []string) error {
 		switch name, value, hasValue := strings.Cut(options[i], "="); name {
 		case "-i", "-it", "-ti", "--stdin":
 			stdin = os.Stdin
-		case "-t", "--tty", "-q", "--quiet":
+		case "-t", "--tty", "-q", "--quiet": // no effect on the simulation
 		case "-c", "--container":
 			if containerName = value; !hasValue && i+1 < len(options) {
 				i++

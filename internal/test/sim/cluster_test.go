@@ -385,8 +385,11 @@ func (c *Cluster) Resume(name string) {
 // names of the former.
 func (c *Cluster) Reap() (names []string) {
 	for _, name := range c.names {
-		switch p := c.process(name); {
-		case p == nil:
+		p := c.process(name)
+		if p == nil {
+			continue
+		}
+		switch {
 		case p.fatal.Load() != nil:
 			c.Crash(name)
 			names = append(names, name)

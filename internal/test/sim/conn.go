@@ -153,7 +153,7 @@ func (c *conn) Read(p []byte) (int, error) {
 			return 0, syscall.ECONNRESET
 		case c.readBy.passed():
 			return 0, os.ErrDeadlineExceeded
-		case n.stoppedLocked(in):
+		case n.stoppedLocked(in): // wait until traffic resumes
 		case len(in.data) > 0:
 			k := copy(p, in.data)
 			in.data = in.data[k:]

@@ -77,14 +77,16 @@ func (d *Disk) Filled() bool {
 func (d *Disk) consumeSpace(bytes int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch {
-	case d.free < 0:
-	case d.free < bytes && d.unblockedAt.Equal(time.Now()):
-	case d.free < bytes:
-		return fmt.Errorf("write %d bytes: %w", bytes, syscall.ENOSPC)
-	default:
-		d.free -= bytes
+	if d.free < 0 {
+		return nil
 	}
+	if d.free < bytes {
+		if d.unblockedAt.Equal(time.Now()) {
+			return nil
+		}
+		return fmt.Errorf("write %d bytes: %w", bytes, syscall.ENOSPC)
+	}
+	d.free -= bytes
 	return nil
 }
 

@@ -13,7 +13,7 @@ func suspensionIssues(c Clock, s *api.Sites, canOperate bool) (all []Issue) {
 		t := Issue{Class: "held", Title: Of(cmp.Or(subjectLabels[o.Subject].description, "Mail to destination "), Untrusted(o.Name), " has been suspended"), Text: Of(" by ", Untrusted(o.By), " ", c.Since(o.At.Time), "."), Link: Of(TextLink(SiteURL(o.Name), "View destination"))}
 		t.Advice = Of("Its mail stays queued until it is resumed.")
 		switch {
-		case o.Subject == "site" || o.Subject == "domain" && !canOperate:
+		case o.Subject == "site" || o.Subject == "domain" && !canOperate: // keep the link to the destination
 		case canOperate:
 			t.Link = Of(TextLink(SuspensionURL(o.Subject, o.Name, "resume"), "Resume…"))
 		default:

@@ -210,7 +210,7 @@ func (b *stepBuilder) convertRateLimit(o settings.Option) (migrate.Expression, e
 	counts, per := "messages", migrate.Member("string(client.ip)")
 	for _, part := range parts[2:] {
 		switch part = strings.TrimSpace(part); part {
-		case "strict", "leaky", "per_mail", "readonly", "noupdate":
+		case "strict", "leaky", "per_mail", "readonly", "noupdate": // these do not affect the converted rate limit
 		case "per_rcpt":
 			counts = "recipients"
 		case "per_conn":

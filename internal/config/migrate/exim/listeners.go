@@ -120,12 +120,13 @@ func (c *conversion) convertListeners() {
 	}
 	for _, e := range c.endpoints() {
 		row := migrate.Mapping{}.With("name", e.name).With("address", e.host+":"+e.port)
-		switch {
-		case !hasCertificate:
-		case slices.ContainsFunc(implicit, func(port string) bool { return cmp.Or(ports[port], port) == e.port }):
-			row = row.With("tls", "implicit")
-		case wanted:
-			row = row.With("tls", "offer")
+		if hasCertificate {
+			switch {
+			case slices.ContainsFunc(implicit, func(port string) bool { return cmp.Or(ports[port], port) == e.port }):
+				row = row.With("tls", "implicit")
+			case wanted:
+				row = row.With("tls", "offer")
+			}
 		}
 		if o, set := settings.Get(c.file.Main, "smtputf8_advertise_hosts"); set && o.Value == "" {
 			row = row.With("extensions", migrate.Mapping{}.With("SMTPUTF8", strings.TrimPrefix(c.result.Net("nobody", []string{}).Text, "nets.")))

@@ -206,7 +206,7 @@ func (s scope) convertPasswordCheck(c *expansion.Condition) (migrate.Mapping, st
 		return s.convertCredentialList(c)
 	case "eq":
 		plain = true
-	case "crypteq":
+	case "crypteq": // compares with a hash, so plain stays false
 	default:
 		return nil, ""
 	}

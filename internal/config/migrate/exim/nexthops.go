@@ -119,12 +119,12 @@ func (c *conversion) convertRelayAuth(d settings.Driver) migrate.Mapping {
 	required, _ := settings.Get(d.Options, "hosts_require_tls")
 	verified, _ := settings.Get(d.Options, "tls_verify_hosts")
 	minSecurity := "clear"
-	switch {
-	case !secured && required.Value == "":
-	case c.verifiesAnyHost(verified):
-		minSecurity = ""
-	default:
-		minSecurity = "tls"
+	if secured || required.Value != "" {
+		if c.verifiesAnyHost(verified) {
+			minSecurity = ""
+		} else {
+			minSecurity = "tls"
+		}
 	}
 	// Without hosts_require_auth, Exim sends mail unauthenticated if it cannot authenticate.
 	optional := options[0].Name == "hosts_try_auth"

@@ -308,7 +308,7 @@ func narrowRouter(row migrate.Mapping, is migrate.Expression, i int) migrate.Map
 				before = migrate.Condition(text)
 			}
 			one = one.Condition(migrate.And(before, is))
-		case "if":
+		case "if": // merged into the condition that follows the name
 		default:
 			one = append(one, k)
 		}
@@ -390,7 +390,7 @@ func (c *conversion) convertRoute(text string) ([]string, error) {
 	}
 	for _, option := range strings.Fields(after) {
 		switch option {
-		case "byname", "bydns", "no_randomize":
+		case "byname", "bydns", "no_randomize": // these need no setting
 		case "randomize", "ipv4_only", "ipv4_prefer":
 			c.caveat(migrate.Partial, "the option "+option+" is not converted")
 		default:

@@ -159,6 +159,7 @@ func (r *reader) parseLine(line string) error {
 func (r *reader) dispatch(name, text, line string) error {
 	switch dir, last := splitProgram(name); {
 	case dir == ProbeSyslogName:
+		return nil
 	case dir != "":
 		return r.parsePostfix(dir, last, text, line)
 	case strings.HasPrefix(name, "exim"):

@@ -24,9 +24,13 @@ func (c *conversion) reportCompletedHeaders(rows []headerCheck) {
 		if h.action == "REJECT" {
 			c.result.NoteGeneral(c.Main, "sendmail command", "if a content rule rejects its message, it exits with status 69, whereas Postfix sends a bounce")
 		}
+		if slices.Contains([]string{"WARN", "INFO", "DUNNO", "OK"}, h.action) || h.removesGeneratedHeader() {
+			continue
+		}
+		if !h.dependsOnCompletion(users, c.main.value("myorigin")) {
+			continue
+		}
 		switch {
-		case slices.Contains([]string{"WARN", "INFO", "DUNNO", "OK"}, h.action), h.removesGeneratedHeader():
-		case !h.dependsOnCompletion(users, c.main.value("myorigin")):
 		case h.edits():
 			c.noteCheck(h, migrate.Changed, reason)
 		case h.endsMessage() || h.action == "HOLD":

@@ -139,7 +139,7 @@ func (c *conversion) rewrittenClients(p *parameters) migrate.Expression {
 			is = migrate.Or(is, nonEmpty("client.login"))
 		case "permit_tls_all_clientcerts":
 			is = migrate.Or(is, nonEmpty("client.certificate"))
-		case "check_address_map":
+		case "check_address_map": // an optional keyword before a table
 		default:
 			if t, err := c.convertTable(word); err == nil {
 				is = migrate.Or(is, isFound(t(c.accessKey("client.ip"), emptyString())))

@@ -253,10 +253,10 @@ func (c *conversion) scanTransportTables(name string) {
 				c.addTransport(migrate.Mapping{}.With("name", transport).With("lmtp", lmtp))
 			}
 			switch {
-			case text == ":" || text == "DUNNO" && name != "transport_maps":
+			case text == ":" || text == "DUNNO" && name != "transport_maps": // the entry does not change the route
 			case transport == "":
 				line.Outcome, line.Reason = migrate.Rerouted, "an entry without a transport uses smtp, not the transport of the recipient's address class"
-			case name == "transport_maps" && (transport == "local" || transport == "virtual"):
+			case name == "transport_maps" && (transport == "local" || transport == "virtual"): // the routers handle local delivery
 			case builtIn[transport] == "" && !c.hasTransport(transport) || kind == "local" || kind == "virtual":
 				line.Outcome, line.Reason = migrate.Stricter, "the transport "+transport+" is not available; mail that matches such an entry is deferred until you define it in transports or change the entry"
 			case kind == "smtp" && !c.isValidNextHop(next):

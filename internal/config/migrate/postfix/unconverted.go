@@ -103,10 +103,10 @@ func (c *conversion) reportParameters(p *parameters, program string, referenced 
 		switch {
 		case !p.isValid(name):
 			c.note(p, name, migrate.Stricter, "this is not a valid value, so its intent is unknown; correct it and import again")
-		case c.reported[p.set[name]]:
+		case c.reported[p.set[name]]: // already in the report
 		case known:
 			c.note(p, name, migrate.Converted, migrate.NotNeeded+reason)
-		case c.noteHarmless(p, name):
+		case c.noteHarmless(p, name): // the call has reported it
 		case unused != "" && !(referenced[name] && p.isCustom(name)):
 			c.note(p, name, migrate.Converted, migrate.NotNeeded+unused)
 		case conditional && slices.Contains(differs.values, strings.ToLower(value)):

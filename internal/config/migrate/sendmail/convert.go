@@ -103,8 +103,7 @@ func (c *conversion) addImpliedCalls() {
 				{"define", "ALIAS_FILE", ""}, {"define", "MAIL_HUB", hub}, {"define", "SMART_HOST", hub}, {"define", "confFORWARD_PATH", ""},
 				{"define", "MASQUERADE_NAME", hub}, {"FEATURE", "allmasquerade"}, {"FEATURE", "masquerade_envelope"}, {"MAILER", "smtp"},
 			}
-		case c.Expanded:
-		case call.Name == "DOMAIN" && first == "generic":
+		case !c.Expanded && call.Name == "DOMAIN" && first == "generic":
 			implied = [][]string{{"FEATURE", "redirect"}, {"FEATURE", "use_cw_file"}, {"EXPOSED_USER", "root"}}
 		}
 		for _, words := range implied {

@@ -178,7 +178,7 @@ func (c *conversion) addMilter(call *mc.Call) {
 				host = map[string]string{"inet": "127.0.0.1", "inet6": "::1"}[kind]
 			}
 			address = net.JoinHostPort(strings.Trim(host, "[]"), port)
-		case f[0] == "S" || f[0] == "F" && f[1] == "":
+		case f[0] == "S" || f[0] == "F" && f[1] == "": // an unknown socket type sets no address, and an empty F= is the default
 		case f[0] == "F":
 			if onError = ""; f[1] != "T" {
 				c.note(call, migrate.Partial, "mail is deferred while the milter is down")

@@ -236,7 +236,7 @@ func (c *conversion) checkAccessEntries(usesSpam bool) {
 			c.noteEntry(e, migrate.Changed, "not converted, so this mail may be sent in plaintext or to an unverified host; add a router with a tls setting for it")
 		case m == nil:
 			c.noteEntry(e, migrate.MorePermissive, "this tag or form of key is not converted, so the entry has no effect")
-		case strings.EqualFold(m[1], "Spam") && (!usesSpam || strings.EqualFold(e.value, "FRIEND") || strings.EqualFold(e.value, "HATER")):
+		case strings.EqualFold(m[1], "Spam") && (!usesSpam || strings.EqualFold(e.value, "FRIEND") || strings.EqualFold(e.value, "HATER")): // converted, or unused by Sendmail too
 		case !accessValue.MatchString(e.value):
 			c.noteEntry(e, migrate.MorePermissive, "this value is not converted, so mail that the entry matches may be deferred or accepted; use OK, RELAY, REJECT, DISCARD or a reply such as 550 text")
 		}

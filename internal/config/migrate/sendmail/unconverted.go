@@ -171,7 +171,7 @@ var cipherLine = regexp.MustCompile(`^O (CipherList|\w+SSLOptions)\b`)
 func filtersLocalMail(call *mc.Call) bool {
 	agent := filepath.Base(call.Arg(1))
 	switch {
-	case call.Name == "FEATURE" && call.Arg(0) == "local_procmail" && (call.Arg(1) == "" || agent == "procmail"):
+	case call.Name == "FEATURE" && call.Arg(0) == "local_procmail" && (call.Arg(1) == "" || agent == "procmail"): // depends on the procmailrc files
 	case call.Name == "FEATURE" && call.Arg(0) == "local_lmtp":
 		return call.Arg(1) != "" && agent != "mail.local"
 	case call.Arg(0) != "local_procmail" && call.Arg(0) != "LOCAL_MAILER_PATH":

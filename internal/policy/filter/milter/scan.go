@@ -261,7 +261,7 @@ func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte
 	case respQuarantine:
 		f.Found, f.Decision = mail.Printable(args[0]), policy.Decision{Do: policy.Hold}
 		return true, nil
-	case respSender, respAddRcpt, respAddRcptArgs, respDelRcpt:
+	case respSender, respAddRcpt, respAddRcptArgs, respDelRcpt: // envelope changes are handled below
 	default:
 		return false, nil
 	}

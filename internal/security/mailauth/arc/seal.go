@@ -91,7 +91,7 @@ func splitResults(s string) []string {
 			i++
 		case c == '"' && depth == 0:
 			quoted = !quoted
-		case quoted:
+		case quoted: // skip quoted text
 		case c == '(':
 			depth++
 		case c == ')' && depth > 0:

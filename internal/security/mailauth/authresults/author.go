@@ -29,15 +29,17 @@ func fromDomains(h header.Header) (domains []string, problem string, hidden bool
 		found := false
 		for domain := range header.Domains(f.Value()) {
 			found = true
-			switch {
-			case domain == "":
+			if domain == "" {
 				problem, hidden = "invalid domain in the From header", true
-			case slices.Contains(domains, domain):
-			case len(domains) == maxFromDomains:
-				return domains, fmt.Sprintf("From has more than %d domains", maxFromDomains), true
-			default:
-				domains = append(domains, domain)
+				continue
 			}
+			if slices.Contains(domains, domain) {
+				continue
+			}
+			if len(domains) == maxFromDomains {
+				return domains, fmt.Sprintf("From has more than %d domains", maxFromDomains), true
+			}
+			domains = append(domains, domain)
 		}
 		if !found {
 			problem = "the From header has no address"

@@ -162,7 +162,7 @@ read:
 			depth++
 		case c == ')' && depth > 0:
 			depth--
-		case depth > 0:
+		case depth > 0: // skip comments
 		case c == ';':
 			break read
 		case c == '\t':

@@ -136,8 +136,11 @@ func (b *Body) literalPrefixLen(p []byte) int {
 		return len(p)
 	}
 	for i := 1; i < len(p); i++ {
-		switch c := p[i]; {
-		case c > ' ':
+		c := p[i]
+		if c > ' ' {
+			continue
+		}
+		switch {
 		case c == '\r' || c == '\t':
 			return i
 		case c == ' ' && (i+1 == len(p) || p[i+1] <= ' '):

@@ -75,12 +75,12 @@ func WithTag(text, name, value string) string {
 			tags = append(tags, tag)
 		}
 	}
-	switch {
-	case found:
-	case name == "p":
-		tags = slices.Insert(tags, 1, name+"="+value)
-	default:
-		tags = append(tags, name+"="+value)
+	if !found {
+		if name == "p" {
+			tags = slices.Insert(tags, 1, name+"="+value)
+		} else {
+			tags = append(tags, name+"="+value)
+		}
 	}
 	return strings.Join(tags, "; ")
 }

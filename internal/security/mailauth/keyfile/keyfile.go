@@ -73,7 +73,7 @@ func (s *Store[T]) refresh(path string, now time.Time) (T, error) {
 		value = f.value
 	case err == nil:
 		s.files[path] = &file[T]{value, stamp, now}
-	case f == nil:
+	case f == nil: // no cached value to evict or fall back on
 	case errors.Is(err, fs.ErrNotExist):
 		delete(s.files, path) // the file was removed
 	default:

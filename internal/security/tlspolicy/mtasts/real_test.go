@@ -119,7 +119,7 @@ func publish(t *testing.T) (zone string, trusted []byte) {
 			}
 		}
 		switch d.name {
-		case "misnamed", "expired", "unvouched":
+		case "misnamed", "expired", "unvouched": // the valid certificate must not cover these
 		case "sub.wild":
 			names = append(names, "*.sub.wild.sts.example")
 		default:

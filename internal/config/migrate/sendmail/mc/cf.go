@@ -43,6 +43,7 @@ func parseLine(text, file string, line int, inMC bool) Call {
 			c.Name += "_FILE"
 		}
 	case inMC && !strings.HasPrefix(text, "Dj"):
+		return c
 	case definition != nil && definitions[definition[1]+definition[2]] != "":
 		c.Name, c.Args = "define", []string{definitions[definition[1]+definition[2]], definition[3]}
 	case definition != nil && definition[2] == "O DaemonPortOptions":
