@@ -67,7 +67,7 @@ func (d *Duration) UnmarshalText(b []byte) error {
 // validate returns an error if a field of m is out of range.
 func (m Mode) validate() error {
 	switch m.Action {
-	case "", Accept, Defer, Reject, Close, Silent, Refuse:
+	case "", Accept, Defer, Reject, Close, Silent, Refuse: // valid
 	default:
 		return fmt.Errorf("invalid action %q: expected accept, defer, reject, close, silent or refuse", m.Action)
 	}

@@ -164,11 +164,14 @@ func (j *Judge) checkRecipient(r load.Record, to string, wanted bool, a *arrival
 	if acknowledged {
 		j.v.Acknowledged++
 	}
+	if a == nil {
+		if acknowledged {
+			j.v.Lost++
+			j.addExample("lost: %s (%s) to %s, acknowledged by %s at %s", r.ID, r.QueueID, to, r.Target, r.At.UTC().Format(time.RFC3339Nano))
+		}
+		return
+	}
 	switch {
-	case a == nil && acknowledged:
-		j.v.Lost++
-		j.addExample("lost: %s (%s) to %s, acknowledged by %s at %s", r.ID, r.QueueID, to, r.Target, r.At.UTC().Format(time.RFC3339Nano))
-	case a == nil:
 	case acknowledged:
 		j.v.Delivered++
 		// It may arrive before the client has read the 250.

@@ -43,8 +43,10 @@ func (c *apiKeyCmd) Run(s console.Streams) error {
 	}
 	result, text := apiKeyResult{Name: c.Name, Key: key, Line: line}, key
 	exists, err := c.hasKey()
+	if err != nil {
+		return err
+	}
 	switch {
-	case err != nil:
 	case c.Add == "":
 		text += "\n" + line
 	case exists:

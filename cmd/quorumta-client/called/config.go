@@ -67,7 +67,7 @@ func readConfig() (*config, error) {
 		text, err = textfile.Read(path)
 	}
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && os.Getenv(configVariable) == "":
+	case errors.Is(err, fs.ErrNotExist) && os.Getenv(configVariable) == "": // the default file is optional
 	case err != nil && hasOnlyComments(path): // the packaged file, after a chown of the whole directory
 	case err != nil:
 		return nil, err

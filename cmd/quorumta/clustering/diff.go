@@ -129,7 +129,7 @@ func (c *diffCmd) previewImpact(ctx context.Context, s console.Streams, text str
 		err = errors.New(mapPositions(err.Error(), shared))
 	case err == nil && result == nil:
 		err = errors.New("the node stopped before the replay finished; run the command again")
-	case err != nil:
+	case err != nil: // returned below, after the output is flushed
 	case c.Details:
 		for _, note := range result.Notes {
 			fmt.Fprintln(s.Err, console.OneLine(note))

@@ -42,12 +42,12 @@ func (c *drainCmd) Run(ctx context.Context, s console.Streams) error {
 	} else if err == nil {
 		done, err = client.StartDrain(ctx, c.Node, c.Force)
 	}
-	switch {
-	case err != nil:
-	case c.Ensure && len(done.Skipped) > 0:
-		fmt.Fprintln(progress, console.Unchanged, c.Node, "is", done.Skipped[0].Reason)
-	default:
-		fmt.Fprintln(progress, c.Node, "is draining")
+	if err == nil {
+		if c.Ensure && len(done.Skipped) > 0 {
+			fmt.Fprintln(progress, console.Unchanged, c.Node, "is", done.Skipped[0].Reason)
+		} else {
+			fmt.Fprintln(progress, c.Node, "is draining")
+		}
 	}
 	if !c.JSON { // PrintResult prints them
 		for _, warning := range done.Warnings {

@@ -53,9 +53,10 @@ func (c *waitCmd) Run(ctx context.Context, s console.Streams) error {
 	for {
 		status, err := client.Status(ctx)
 		switch {
-		case err != nil && ctx.Err() == nil:
-			reason = err.Error()
 		case err != nil:
+			if ctx.Err() == nil {
+				reason = err.Error()
+			}
 		case c.Node != "" && status.Control.Leader != "" && len(status.Shards) > 0 && !isMember(status, c.Node):
 			return fmt.Errorf("%q is not a member of the cluster; run quorumta cluster status to list the nodes", c.Node)
 		default:

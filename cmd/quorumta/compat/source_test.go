@@ -121,9 +121,10 @@ func TestOfferedNames(t *testing.T) {
 				}
 			}
 			of, name, args := splitCall(n)
+			if len(args) == 0 || of == "http" { // http.Error writes a response, not a log record
+				return true
+			}
 			switch {
-			case len(args) == 0:
-			case of == "http": // http.Error writes a response, not a log record
 			case slices.Contains([]string{"Debug", "Info", "Warn", "Error"}, name):
 				for i := 1; i < len(args); i += 2 {
 					add("log key", args[i])

@@ -154,11 +154,14 @@ func (c *Command) printNextSteps(w, out io.Writer, records []string) {
 func (c *Command) certifyJoinedNode(ctx context.Context, w io.Writer, path string) (changed bool, err error) {
 	text, _ := textfile.Read(path) // starting the node reports errors
 	f, _ := config.Inspect(text, path, "")
+	if f == nil {
+		return false, nil
+	}
 	switch {
-	case f == nil:
 	case f.ACME == nil && c.Signed:
 		fmt.Fprintln(w, "--letsencrypt has no effect, because the cluster's configuration has no acme section")
 	case len(settings.UncoveredCertificates(f)) == 0:
+		return false, nil
 	case c.Signed && c.Dir == "" && hasSystemd():
 		if err := c.checkPublicHostnames([]string{f.Hostname}); err != nil {
 			return false, err

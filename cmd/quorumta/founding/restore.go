@@ -286,7 +286,7 @@ func (r *restoration) installSettings(f *config.File, kept string) error {
 	}
 	stored, err := rollout.InstallRestored(f, items, contents)
 	switch {
-	case err != nil:
+	case err != nil: // returned below, after the cleanup
 	case r.saved.Text == "" && !stored:
 		err = errors.New("the backup contains no current configuration; set up a node with quorumta init --dir, copy your settings to it, and run quorumta cluster restore")
 		return errors.Join(err, r.dir.RemoveAll("admin"), r.dir.Remove("ca.key"), r.dir.Remove(pendingFile))
@@ -385,6 +385,7 @@ func (r *restoration) start(ctx context.Context, s console.Streams, written bool
 		}
 		return changed, err
 	case r.JSON:
+		return written, nil
 	case written:
 		_, err = fmt.Fprintln(s.Out, "quorumta serve --config", path)
 	default:

@@ -128,7 +128,7 @@ func finalResult(recipients []api.RecipientState) api.TestResult {
 		switch r.State {
 		case "delivered":
 			result = api.TestOK
-		case "expanded":
+		case "expanded": // the alias's targets decide the result
 		default:
 			return api.TestFailed
 		}

@@ -45,9 +45,10 @@ func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
 	}
 	outcome := "push or deploy them to apply the change"
 	switch {
-	case d.client == nil && d.file.Cluster.ManagedBy != "files" && config.ReadDirectoryState(d.file.Path()) != nil:
-		outcome = "run quorumta apply"
 	case d.client == nil:
+		if d.file.Cluster.ManagedBy != "files" && config.ReadDirectoryState(d.file.Path()) != nil {
+			outcome = "run quorumta apply"
+		}
 	case d.status.Nodes[0].Configuration.ReloadPending:
 		outcome = "the configuration has other changes too, so run quorumta apply"
 	default:

@@ -101,16 +101,20 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 	}
 	replaces := policy == replaceEdits && digest != "" && u.Level >= workingCopyLevel
 	for _, n := range status.Nodes {
-		switch c := n.Configuration; {
-		case c == nil || !n.Alive || n.Witness:
-		case replaces && isEditedPeer(f, n, digest):
-		case c.ReloadPending:
-			return fmt.Errorf("the configuration file of %s has changes that are not applied yet; undo them or, %s", n.Name, advice)
-		case digest != "" && c.Digest != digest:
-			return fmt.Errorf("%s runs a different configuration than the rest of the cluster; %s", n.Name, advice)
-		default:
-			digest = c.Digest
+		c := n.Configuration
+		if c == nil || !n.Alive || n.Witness {
+			continue
 		}
+		if replaces && isEditedPeer(f, n, digest) {
+			continue
+		}
+		if c.ReloadPending {
+			return fmt.Errorf("the configuration file of %s has changes that are not applied yet; undo them or, %s", n.Name, advice)
+		}
+		if digest != "" && c.Digest != digest {
+			return fmt.Errorf("%s runs a different configuration than the rest of the cluster; %s", n.Name, advice)
+		}
+		digest = c.Digest
 	}
 	if u.Level < filesLevel {
 		return fmt.Errorf("the cluster needs format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or use --dir", filesLevel)
