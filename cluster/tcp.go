@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"quorumta/internal/system/sockio"
 )
 
 // tcp is the real network. Connections use CUBIC congestion control (RFC 9438) if the system allows it. BBR,
@@ -65,7 +63,7 @@ func (l listener) Accept() (net.Conn, error) { return monitorLoss(l.Listener.Acc
 
 // lossAwareConn is a TCP connection that switches to BBR when it detects packet loss.
 type lossAwareConn struct {
-	sockio.Conn
+	*net.TCPConn
 	unchecked atomic.Int64 // bytes written since the last check
 	switched  atomic.Bool  // BBR has been requested, though the system may lack it
 }
@@ -73,14 +71,14 @@ type lossAwareConn struct {
 // monitorLoss wraps a successfully established TCP connection in a lossAwareConn.
 func monitorLoss(c net.Conn, err error) (net.Conn, error) {
 	if t, ok := c.(*net.TCPConn); ok && err == nil {
-		return &lossAwareConn{Conn: sockio.Wrap(t)}, nil
+		return &lossAwareConn{TCPConn: t}, nil
 	}
 	return c, err
 }
 
 // Write implements net.Conn.
 func (l *lossAwareConn) Write(b []byte) (int, error) {
-	n, err := l.Conn.Write(b)
+	n, err := l.TCPConn.Write(b)
 	if l.unchecked.Add(int64(n)) >= lossCheckBytes && !l.switched.Load() {
 		l.unchecked.Store(0)
 		l.switchIfLossy()

@@ -2,12 +2,11 @@ package smtpc
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"quorumta/internal/system/sockio"
 )
 
 // A path that loses packets would occupy a connection until its SMTP timeout, which can be ten minutes. A session is
@@ -33,7 +32,7 @@ type stallWatch struct {
 
 // watchStalls checks a TCP socket for stalls until it is closed.
 func (s *socket) watchStalls(timeout time.Duration) {
-	if _, isTCP := s.Conn.(sockio.Conn); isTCP && s.raw != nil {
+	if _, isTCP := s.Conn.(*net.TCPConn); isTCP && s.raw != nil {
 		w := &stallWatch{socket: s, interval: timeout / stallChecks}
 		time.AfterFunc(w.interval, w.check)
 	}
@@ -57,6 +56,6 @@ func (w *stallWatch) check() {
 		return
 	}
 	w.stalled.Store(true)
-	_ = w.Conn.(sockio.Conn).SetLinger(0) // the rest of the message must not arrive after its retry
+	_ = w.Conn.(*net.TCPConn).SetLinger(0) // the rest of the message must not arrive after its retry
 	_ = w.Close()
 }

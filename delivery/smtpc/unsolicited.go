@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/system/sockio"
 	"quorumta/mail"
 )
 
@@ -32,9 +31,6 @@ func newSocket(nc net.Conn) *socket {
 		return s
 	}
 	s := &socket{Conn: nc}
-	if tcp, ok := nc.(*net.TCPConn); ok {
-		s.Conn = sockio.Wrap(tcp)
-	}
 	if system, ok := nc.(syscall.Conn); ok {
 		s.raw, _ = system.SyscallConn() // without it, polling uses a short deadline
 	}
@@ -47,16 +43,21 @@ func (s *socket) Read(p []byte) (int, error) {
 	if !s.nonblocking {
 		return s.Conn.Read(p)
 	}
+	return s.readAvailable(p)
+}
+
+// readAvailable reads without waiting, and reports a timeout if there is no data.
+func (s *socket) readAvailable(p []byte) (int, error) {
 	var n int
 	var err error
 	if e := s.raw.Read(func(fd uintptr) bool {
-		n, err = sockio.TryRead(fd, p)
+		n, err = syscall.Read(int(fd), p)
 		return true
 	}); e != nil {
 		return 0, e
 	}
 	switch {
-	case errors.Is(err, syscall.EAGAIN):
+	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.EINTR):
 		return 0, os.ErrDeadlineExceeded // TLS treats a timeout as recoverable
 	case err != nil:
 		return 0, err
@@ -79,8 +80,8 @@ func (c *Conn) hasUnread() bool {
 		c.setTimeout(time.Microsecond)
 	}
 	_, err := c.r.Peek(1)
-	var ne net.Error
-	return err == nil || !errors.As(err, &ne) || !ne.Timeout()
+	ne, ok := errors.AsType[net.Error](err)
+	return !ok || !ne.Timeout()
 }
 
 // readUnsolicited reads a reply that arrived before the next command. Anything but 421 is a protocol error, so

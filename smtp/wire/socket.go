@@ -5,8 +5,6 @@ import (
 	"io"
 	"net"
 	"syscall"
-
-	"quorumta/internal/system/sockio"
 )
 
 // noFD is the value of socket.fd while reads block.
@@ -15,7 +13,7 @@ const noFD = -1
 // socket is a TCP connection whose reads are nonblocking while fd is set. They then return syscall.EAGAIN,
 // which a *tls.Conn on top treats as temporary.
 type socket struct {
-	sockio.Conn
+	*net.TCPConn
 	raw syscall.RawConn
 	fd  int // set during raw.Read, otherwise noFD
 }
@@ -35,7 +33,7 @@ func wrapSocket(conn net.Conn) (net.Conn, *socket) {
 		if err != nil {
 			return conn, nil
 		}
-		s := &socket{Conn: sockio.Wrap(conn), raw: raw, fd: noFD}
+		s := &socket{TCPConn: conn, raw: raw, fd: noFD}
 		return s, s
 	case *tls.Conn:
 		s, _ := conn.NetConn().(*socket)
@@ -47,9 +45,12 @@ func wrapSocket(conn net.Conn) (net.Conn, *socket) {
 // Read implements io.Reader. It does not block while s.fd is set.
 func (s *socket) Read(b []byte) (int, error) {
 	if s.fd == noFD {
-		return s.Conn.Read(b)
+		return s.TCPConn.Read(b)
 	}
-	n, err := sockio.TryRead(uintptr(s.fd), b)
+	n, err := syscall.Read(s.fd, b)
+	for err == syscall.EINTR {
+		n, err = syscall.Read(s.fd, b)
+	}
 	switch {
 	case err != nil:
 		return 0, err
