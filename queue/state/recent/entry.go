@@ -1,6 +1,10 @@
 package recent
 
-import "bytes"
+import (
+	"bytes"
+
+	"quorumta/queue/state/keys"
+)
 
 // Reader and Writer mirror the interfaces of package state.
 type (
@@ -77,8 +81,11 @@ func (e *Entry) Get(key []byte) ([]byte, bool) {
 // recordMiss counts a store miss, and occasionally checks whether the key can be the floor of its prefix: a
 // key above which all rows are cached.
 func (e *Entry) recordMiss(key []byte) {
-	e.misses++
 	p := prefix(key)
+	if _, ok := e.rows.floors[string(p)]; ok && isClosedHistory(key) {
+		return // these rows are never cached, so their floor cannot fall
+	}
+	e.misses++
 	if len(p) == 0 || e.misses%floorSearchInterval != 1 {
 		return
 	}
@@ -130,9 +137,9 @@ func (e *Entry) Insert(key, value []byte) {
 	e.recordWrite(key, value)
 }
 
-// recordWrite schedules a written row for caching, or for invalidation if it is empty or too large.
+// recordWrite schedules a written row for caching, or else for invalidation.
 func (e *Entry) recordWrite(key, value []byte) {
-	if len(value) > 0 && len(value) <= e.longest {
+	if e.isWorthCaching(key, value) {
 		e.written[string(key)] = change{row: bytes.Clone(value)}
 		return
 	}
@@ -143,6 +150,15 @@ func (e *Entry) recordWrite(key, value []byte) {
 		e.written[string(key)] = change{}
 	}
 }
+
+// isWorthCaching reports whether a row is cached. The histories of completed messages are rarely read again, and
+// would soon outnumber the rows of queued mail.
+func (e *Entry) isWorthCaching(key, value []byte) bool {
+	return len(value) > 0 && len(value) <= e.longest && !isClosedHistory(key)
+}
+
+// isClosedHistory reports whether key belongs to the history of a completed message.
+func isClosedHistory(key []byte) bool { return len(key) > 0 && key[0] == keys.Closed }
 
 // Delete implements state.Writer.
 func (e *Entry) Delete(key []byte) {

@@ -19,7 +19,7 @@ func TestCachedReadsMatchStore(t *testing.T) {
 		rows := &Rows{Most: rapid.IntRange(1, 3000).Draw(t, "most")}
 		store := &memory.Rows{}
 		key := rapid.Custom(func(t *rapid.T) []byte {
-			return keyOf(rapid.SampledFrom([]string{"s", "x1", "x2"}).Draw(t, "prefix"), rapid.IntRange(1, 12).Draw(t, "n"))
+			return keyOf(rapid.SampledFrom([]string{"m", "s", "x1", "x2"}).Draw(t, "prefix"), rapid.IntRange(1, 12).Draw(t, "n"))
 		})
 		for index := uint64(1); index < 40; index++ {
 			before := store.Clone()
@@ -35,6 +35,7 @@ func TestCachedReadsMatchStore(t *testing.T) {
 			case 1: // restored at a later entry
 				e.End()
 				store.Set(keyOf("s", 5), []byte("restored"))
+				store.Delete(keyOf("m", 3))
 				store.Delete(keyOf("x1", 3))
 				index++
 				continue
@@ -50,7 +51,7 @@ func mutate(t *rapid.T, e *Entry, store *memory.Rows, key []byte) {
 	size := rapid.SampledFrom([]int{0, 1, 200, maxRowBytes, maxRowBytes + 1}).Draw(t, "size")
 	switch rapid.IntRange(0, 12).Draw(t, "what") {
 	case 0:
-		e.DeleteRange(keyOf("x1", 0), keyOf("x2", 0))
+		e.DeleteRange(keyOf("s", 6), keyOf("x2", 0))
 	case 1, 2, 3:
 		e.Delete(key)
 	case 4, 5, 6, 7, 8:
@@ -64,7 +65,7 @@ func mutate(t *rapid.T, e *Entry, store *memory.Rows, key []byte) {
 
 // check compares every cached row with the store.
 func check(t *rapid.T, rows *Rows, store *memory.Rows) {
-	for _, prefix := range []string{"s", "x1", "x2"} {
+	for _, prefix := range []string{"m", "s", "x1", "x2"} {
 		for n := range 14 {
 			k := keyOf(prefix, n)
 			known, ok := rows.Recall(k)
@@ -78,7 +79,7 @@ func check(t *rapid.T, rows *Rows, store *memory.Rows) {
 // countingStore counts the reads of a store.
 type countingStore struct {
 	memory.Rows
-	gets int
+	gets, scans int
 }
 
 func (a *countingStore) Get(key []byte) ([]byte, bool) {
@@ -145,5 +146,34 @@ func TestDecodedValuesAreEvictedWithTheirRows(t *testing.T) {
 	}
 	if len(rows.decoded) != 0 {
 		t.Error("a decoded value outlived its row's generation")
+	}
+}
+
+func (a *countingStore) Scan(lo, hi []byte, f func(key, value []byte) bool) {
+	a.scans++
+	a.Rows.Scan(lo, hi, f)
+}
+
+// Completed messages take no space. A new ID still needs no read of the store, and one that a completed message
+// has overtaken needs one read and no scan.
+func TestClosedHistoriesAreNotCached(t *testing.T) {
+	const messages = 100
+	rows, store := &Rows{}, &countingStore{}
+	first := rows.Entry(1, store, store, false)
+	first.Get(keyOf("x-01", 0))
+	first.End()
+	store.gets = 0
+	store.scans = 0
+	for n := 1; n <= messages; n++ {
+		e := rows.Entry(uint64(2*n), store, store, false)
+		e.Get(keyOf("x-01", 2*n))
+		e.Set(keyOf("x-01", 2*n), []byte("history"))
+		e.End()
+		e = rows.Entry(uint64(2*n+1), store, store, false)
+		e.Get(keyOf("x-01", 2*n-1))
+		e.End()
+	}
+	if rows.size != 0 || store.gets != messages || store.scans != 0 {
+		t.Errorf("got %d cached bytes, %d reads and %d scans, want 0, %d and 0", rows.size, store.gets, store.scans, messages)
 	}
 }
