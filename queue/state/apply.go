@@ -61,6 +61,7 @@ func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) [
 	for i := range e.Groups {
 		f.out.Clear()
 		results[i] = f.applyGroup(&e.Groups[i])
+		f.firstDraft.reset()
 	}
 	if slices.Contains(results, Applied) {
 		f.finishTotals(previous)
@@ -94,6 +95,8 @@ type applier struct {
 	bare    event.Accepted
 	claim   Claim
 	closed  records
+	// firstDraft is the current group's first draft. Most groups need no other.
+	firstDraft draft
 
 	// These fields hold reusable lists.
 	inFlight []uint32

@@ -58,11 +58,24 @@ func (ap *applier) loadDraft(id mail.MessageID, at time.Time) (*draft, bool) {
 	return d, true
 }
 
-// newDraft returns an empty draft for a message.
+// newDraft returns an empty draft for a message, which is valid until the end of the group.
 func (ap *applier) newDraft(id mail.MessageID, at time.Time) *draft {
-	d := &draft{f: ap, id: id, at: at}
+	d := &ap.firstDraft
+	if d.f != nil { // the group changes several messages
+		d = new(draft)
+	}
+	d.f = ap
+	d.id = id
+	d.at = at
 	d.st.roster.Bind(id, roster.Source{Rows: ap.r, In: &ap.in})
 	return d
+}
+
+// reset empties the draft for the next group.
+func (d *draft) reset() {
+	clear(d.claims)
+	clear(d.records)
+	*d = draft{claims: d.claims[:0], records: d.records[:0]}
 }
 
 // accept validates an Accepted event and returns the draft of the new message.

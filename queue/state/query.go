@@ -57,20 +57,22 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 	if rows[0] == nil {
 		return nil, false
 	}
-	s := decodeRow(keys.ShardKey(), rows[2], describeShard)
-	memory, ok := r.(RowCache)
-	if !ok {
-		return assemble(r, id, rows).message(&s), true
+	s := decodeShard(r, rows[2])
+	memory, cached := r.(RowCache)
+	if cached {
+		if known, ok := memory.Noted(key, rows[0]).(*loaded); ok {
+			return known.message(s), true
+		}
 	}
-	if known, ok := memory.Noted(key, rows[0]).(*loaded); ok {
-		return known.message(&s), true
-	}
-	if st := decodeRow(key, rows[0], describeStatus); st.roster.Chunked() { // the other rows must come from the same snapshot
+	st := decodeRow(key, rows[0], describeStatus)
+	if cached && st.roster.Chunked() { // the other rows must come from the same snapshot
 		return load(struct{ Reader }{r}, id)
 	}
-	l := assemble(r, id, rows)
-	memory.Note(key, rows[0], l)
-	return l.message(&s), true
+	l := assemble(r, id, &st, rows[1])
+	if cached {
+		memory.Note(key, rows[0], l)
+	}
+	return l.message(s), true
 }
 
 // loaded is a decoded message and the era in which it is free.
@@ -87,13 +89,12 @@ func (l *loaded) message(s *shard) *Message {
 	return &m
 }
 
-// assemble decodes a message from its status row and its Accepted record.
-func assemble(r Reader, id mail.MessageID, rows [][]byte) *loaded {
-	st := decodeRow(keys.IDKey(keys.Status, id), rows[0], describeStatus)
-	if rows[1] == nil {
+// assemble builds a message from its status and its encoded Accepted record.
+func assemble(r Reader, id mail.MessageID, st *status, record []byte) *loaded {
+	if record == nil {
 		panic("internal error: the envelope of message " + string(id) + " is missing from the queue's database")
 	}
-	accepted := decodeRow(keys.IDKey(keys.Message, id), rows[1], describeRecord)
+	accepted := decodeRow(keys.IDKey(keys.Message, id), record, describeRecord)
 	l := &loaded{exemptEra: st.exemptEra, Message: Message{
 		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: make([]Recipient, st.roster.Count()),
 		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HeldWhy: st.heldReason, Hosts: st.hosts,

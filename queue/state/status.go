@@ -88,13 +88,30 @@ func loadStatus(r Reader, id mail.MessageID) (*status, *shard, bool) {
 	if rows[0] == nil {
 		return nil, nil, false
 	}
+	in := new(codec.Fields)
 	st := new(status) // decodeRow would allocate it twice
-	mustRead(key, codec.Decode(rows[0], st, describeStatus))
+	mustRead(key, codec.Get(in, rows[0], st, describeStatus))
 	if _, ok := r.(RowCache); ok && st.roster.Chunked() { // the other rows must come from the same snapshot
 		return loadStatus(struct{ Reader }{r}, id)
 	}
-	st.roster.Bind(id, roster.Source{Rows: r, In: new(codec.Fields)})
+	st.roster.Bind(id, roster.Source{Rows: r, In: in})
+	return st, decodeShard(r, rows[1]), true
+}
+
+// decodeShard returns the decoded form of the shard's row, which is shared and must not be modified. The row
+// changes once per entry, but is read several times for each message.
+func decodeShard(r Reader, row []byte) *shard {
+	key := keys.ShardKey()
+	cache, cached := r.(RowCache)
+	if cached {
+		if s, ok := cache.Noted(key, row).(*shard); ok {
+			return s
+		}
+	}
 	s := new(shard)
-	mustRead(keys.ShardKey(), codec.Decode(rows[1], s, describeShard))
-	return st, s, true
+	mustRead(key, codec.Decode(row, s, describeShard))
+	if cached {
+		cache.Note(key, row, s)
+	}
+	return s
 }

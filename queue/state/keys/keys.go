@@ -152,7 +152,7 @@ func (k *Buffer) Totals(day uint32, application uint64) []byte {
 }
 
 // ShardKey returns a newly allocated key for the shard's own row.
-func ShardKey() []byte { return new(Buffer).Shard() }
+func ShardKey() []byte { return []byte{shard} }
 
 // UsageKey returns the key of an application's usage within a class of shared entries.
 func UsageKey(class byte, application uint64) []byte {
