@@ -141,17 +141,13 @@ func (f *Fields) checkEnd() {
 
 // consumeTag consumes the tag of field n and returns true if that field comes next.
 func (f *Fields) consumeTag(n Number, want protowire.Type) bool {
-	if f.err != nil || len(f.b) == 0 {
+	// Most fields are absent, which the first byte of the next tag shows: it has the low four bits of the number.
+	if len(f.b) == 0 || Number(f.b[0]>>3)&15 != n&15 || f.err != nil {
 		return false
 	}
-	if tag := f.b[0]; tag < 0x80 { // fields 1 to 15 have a tag of one byte
-		if Number(tag>>3) != n {
-			return false
-		}
-		if protowire.Type(tag&7) == want {
-			f.b = f.b[1:]
-			return true
-		}
+	if n < 16 && f.b[0] == byte(protowire.EncodeTag(n, want)) {
+		f.b = f.b[1:]
+		return true
 	}
 	got, kind, size := protowire.ConsumeTag(f.b)
 	if size < 0 || got != n {
@@ -186,6 +182,10 @@ func (f *Fields) varint(n Number, v uint64) uint64 {
 
 // readVarint consumes a varint, which must have its shortest form.
 func (f *Fields) readVarint(n Number) uint64 {
+	if b := f.b; len(b) > 0 && b[0] < 0x80 {
+		f.b = b[1:]
+		return uint64(b[0])
+	}
 	v, size := protowire.ConsumeVarint(f.b)
 	if size < 0 || size != protowire.SizeVarint(v) {
 		f.failMalformed(n, "contains an invalid number")
@@ -222,9 +222,11 @@ func (f *Fields) sharedString(part []byte) string {
 	return f.text[at-f.from : end-f.from]
 }
 
-// beginField starts a field of unknown length and returns its offset for endField.
+// beginField starts a field of unknown length and returns the offset of its value for endField. It reserves one
+// byte for the length, which is usually enough.
 func (f *Fields) beginField(n Number) int {
 	f.b = protowire.AppendTag(f.b, n, protowire.BytesType)
+	f.b = append(f.b, 0)
 	return len(f.b)
 }
 
@@ -238,10 +240,15 @@ func (f *Fields) endField(start int) {
 		long += len(f.long[inside-1].value)
 	}
 	prefix := protowire.AppendVarint(length[:0], uint64(size+long))
-	for i := inside; i < len(f.long); i++ {
-		f.long[i].at += len(prefix)
+	f.b[start-1] = prefix[0]
+	rest := prefix[1:]
+	if len(rest) == 0 {
+		return
 	}
-	f.b = append(f.b, prefix...)
-	copy(f.b[start+len(prefix):], f.b[start:start+size])
-	copy(f.b[start:], prefix)
+	for i := inside; i < len(f.long); i++ {
+		f.long[i].at += len(rest)
+	}
+	f.b = append(f.b, rest...)
+	copy(f.b[start+len(rest):], f.b[start:start+size])
+	copy(f.b[start:], rest)
 }
