@@ -75,9 +75,14 @@ func alignedPages(n int) []byte {
 // writeDirect writes values at the offsets at with direct I/O. Small values are first copied into a buffer
 // from stages.
 func writeDirect(to *os.File, values [][]byte, at []int64, stages *sync.Pool) error {
+	stage, ok := stages.Get().(*[]byte)
+	if !ok {
+		stage = new(alignedPages(maxStaged / page))
+	}
+	defer stages.Put(stage)
 	if !fitsStagingBuffer(values) {
 		for i, v := range values {
-			if err := writeInPlace(to, v, at[i]); err != nil {
+			if err := writeInPlace(to, v, at[i], *stage); err != nil {
 				return err
 			}
 		}
@@ -85,11 +90,6 @@ func writeDirect(to *os.File, values [][]byte, at []int64, stages *sync.Pool) er
 	}
 	last := len(values) - 1
 	end := at[last] + int64(len(values[last])) - at[0]
-	stage, ok := stages.Get().(*[]byte)
-	if !ok {
-		stage = new(alignedPages(maxStaged / page))
-	}
-	defer stages.Put(stage)
 	all := (*stage)[:pageUp(end)]
 	for i, v := range values {
 		copy(all[at[i]-at[0]:], v)
@@ -98,12 +98,13 @@ func writeDirect(to *os.File, values [][]byte, at []int64, stages *sync.Pool) er
 	return writePages(to, at[0], all)
 }
 
-// writeInPlace writes a value with direct I/O, copying only its partial first and last pages.
-func writeInPlace(to *os.File, v []byte, at int64) error {
+// writeInPlace writes a value with direct I/O, copying only its partial first and last pages to stage.
+func writeInPlace(to *os.File, v []byte, at int64, stage []byte) error {
 	if len(v) == 0 {
 		return nil
 	}
-	ends := alignedPages(2)
+	ends := stage[:2*page]
+	clear(ends) // keep data of an earlier write out of this file
 	first := ends[:page]
 	last := ends[page:]
 	var parts [][]byte
