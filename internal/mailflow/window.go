@@ -70,6 +70,11 @@ func (s sample) at() time.Time { return time.UnixMicro(s.AtMicros) }
 // isSuccess reports whether the mail got through.
 func (s sample) isSuccess() bool { return s.Failed == nil }
 
+// precedes reports whether s sorts before other.
+func (s sample) precedes(other sample) bool {
+	return s.AtMicros < other.AtMicros || (s.AtMicros == other.AtMicros && s.ID < other.ID)
+}
+
 // supersedes reports whether s has news about the same mail as old. A success is final.
 func (s sample) supersedes(old sample) bool {
 	switch {
@@ -108,9 +113,10 @@ func (w *window) add(s sample, version int64) {
 		s.AtMicros = min(s.AtMicros, w.samples[i].AtMicros)
 		w.samples = slices.Delete(w.samples, i, i+1)
 	}
-	i, _ := slices.BinarySearchFunc(w.samples, s, func(a, b sample) int {
-		return cmp.Or(cmp.Compare(a.AtMicros, b.AtMicros), cmp.Compare(a.ID, b.ID))
-	})
+	i := len(w.samples)
+	for i > 0 && s.precedes(w.samples[i-1]) { // most samples belong at the end
+		i--
+	}
 	if len(w.samples) == windowSize {
 		if i == 0 {
 			return
@@ -124,7 +130,9 @@ func (w *window) add(s sample, version int64) {
 	if w.failures == 0 {
 		w.cleanVersion = version
 	}
-	w.failures = countFailures(w.samples)
+	if w.failures > 0 || !s.isSuccess() {
+		w.failures = countFailures(w.samples)
+	}
 }
 
 // changes returns the samples that another node needs, given its cursor.
