@@ -111,12 +111,18 @@ func cutQuoted(s string) (local, rest string, err error) {
 // isDotString reports whether s is atoms joined by dots (RFC 5321, section
 // 4.1.2, with the letters of RFC 6531, section 3.3).
 func isDotString(s string) bool {
-	for atom := range strings.SplitSeq(s, ".") {
-		if atom == "" || strings.ContainsFunc(atom, func(r rune) bool { return !isAtext(r) }) {
+	inAtom := false
+	for i := range len(s) {
+		switch c := s[i]; {
+		case c == '.' && inAtom:
+			inAtom = false
+		case isAtext(rune(c)): // every byte of a non-ASCII character qualifies
+			inAtom = true
+		default:
 			return false
 		}
 	}
-	return true
+	return inAtom
 }
 
 // isAtext reports whether r may appear in an unquoted atom, including non-ASCII characters.

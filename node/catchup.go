@@ -71,6 +71,11 @@ func (n *node) rejectsConnections() bool {
 // awaitPolicy waits up to catchUpTimeout for n.configured, and reports whether it is closed.
 func (n *node) awaitPolicy() bool {
 	select {
+	case <-n.configured: // the usual case needs no timer
+		return true
+	default:
+	}
+	select {
 	case <-n.configured:
 		return true
 	case <-time.After(catchUpTimeout):

@@ -296,7 +296,7 @@ func (s *session) recordAccepted(t *transaction, id mail.MessageID) {
 	if span := t.trace.span; span.IsRecording() {
 		span.SetAttributes(attribute.String("quorumta.application", s.owner(t).String()))
 	}
-	attrs := []slog.Attr{
+	attrs := append(make([]slog.Attr, 0, 16), // with spare capacity, the list stays on the stack
 		slog.String("id", string(id)),
 		slog.String("from", t.envelope.From.String()),
 		slog.String("to", formatRecipients(t.envelope.Recipients)),
@@ -308,7 +308,7 @@ func (s *session) recordAccepted(t *transaction, id mail.MessageID) {
 		slog.Int64("size", t.size),
 		slog.Int("shard", int(id.Shard())),
 		slog.String("rule", strings.Join(event.RuleNames(t.rules), ",")),
-	}
+	)
 	if state := s.conn.TLS(); state != nil && state.CurveID != 0 {
 		attrs = append(attrs, slog.String("key_exchange", state.CurveID.String()))
 	}

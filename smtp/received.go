@@ -25,6 +25,7 @@ import (
 // SMTPUTF8.
 func receivedField(hostname string, c event.Client, e *mail.Envelope, cipher string, id mail.MessageID, at time.Time) []byte {
 	var b strings.Builder
+	b.Grow(256)
 	b.WriteString("Received: from " + asciiHelo(c.Helo) + " (")
 	if c.Name != "" {
 		b.WriteString(c.Name + " ")

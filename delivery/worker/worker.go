@@ -287,8 +287,8 @@ func (w *worker) finish(ctx context.Context, a *Attempt, j *window.Job, x *trans
 
 // isLocalError reports whether err was caused by this node and not by the remote host.
 func isLocalError(err error) bool {
-	var e *transport.Error
-	return errors.As(err, &e) && e.Ours
+	e, ok := errors.AsType[*transport.Error](err)
+	return ok && e.Ours
 }
 
 // localCause converts a local error into a Cause. Its kind is ErrorNone if the claim or leadership was lost, the

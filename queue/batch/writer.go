@@ -266,7 +266,7 @@ func (w *Writer) nextBatch() []PendingGroup {
 	}
 	batch := w.waiting[:n:n]
 	w.lastStart = time.Now()
-	w.waiting = w.waiting[n:]
+	w.waiting = slices.Grow(w.waiting[n:], n) // the next batch is likely to be as large
 	w.since = w.lastStart
 	return batch
 }

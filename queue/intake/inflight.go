@@ -23,9 +23,10 @@ type inFlightLimiter struct {
 	shards map[uint16]*semaphore.Weighted
 }
 
-// acquire waits for capacity to send bytes to the shard, and returns the function that releases it.
-func (l *inFlightLimiter) acquire(ctx context.Context, shard uint16, bytes int) (release func(), err error) {
+// capacity returns the shard's semaphore, which it creates if necessary.
+func (l *inFlightLimiter) capacity(shard uint16) *semaphore.Weighted {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.shards == nil {
 		l.shards = map[uint16]*semaphore.Weighted{}
 	}
@@ -34,7 +35,12 @@ func (l *inFlightLimiter) acquire(ctx context.Context, shard uint16, bytes int) 
 		sem = semaphore.NewWeighted(maxInFlightBytes)
 		l.shards[shard] = sem
 	}
-	l.mu.Unlock()
+	return sem
+}
+
+// acquire waits for capacity to send bytes to the shard, and returns the function that releases it.
+func (l *inFlightLimiter) acquire(ctx context.Context, shard uint16, bytes int) (release func(), err error) {
+	sem := l.capacity(shard)
 	if err := sem.Acquire(ctx, int64(bytes)); err != nil {
 		return nil, err
 	}
@@ -45,6 +51,9 @@ func (l *inFlightLimiter) acquire(ctx context.Context, shard uint16, bytes int) 
 func (l *inFlightLimiter) acquireWithin(ctx context.Context, shard uint16, bytes int, timeout time.Duration) (release func(), err error) {
 	if bytes == 0 {
 		return func() {}, nil // its parts were already accounted for
+	}
+	if sem := l.capacity(shard); ctx.Err() == nil && sem.TryAcquire(int64(bytes)) { // the usual case needs no timer
+		return func() { sem.Release(int64(bytes)) }, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

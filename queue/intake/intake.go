@@ -102,11 +102,13 @@ func New(o Options) *Intake {
 type meters struct {
 	accepted, repeated, moved, unconfirmed metric.Int64Counter
 	duration                               metric.Float64Histogram
+	// acceptedLabel is the usual verdict of duration, built once.
+	acceptedLabel []metric.RecordOption
 }
 
 // newMeters creates the metric instruments. A failure is logged and does not stop mail.
 func newMeters(o Options) meters {
-	var x meters
+	x := meters{acceptedLabel: []metric.RecordOption{metric.WithAttributes(attribute.String("verdict", "accepted"))}}
 	var errs [5]error
 	x.accepted, errs[0] = o.Meter.Int64Counter("quorumta_queue_accepted",
 		metric.WithDescription("Messages accepted by this node"))
@@ -130,10 +132,12 @@ func newMeters(o Options) meters {
 
 // observeSubmission records the duration and result of an upload.
 func (m *meters) observeSubmission(ctx context.Context, elapsed time.Duration, err error) {
+	if err == nil {
+		m.duration.Record(ctx, elapsed.Seconds(), m.acceptedLabel...)
+		return
+	}
 	verdict := "failed"
 	switch {
-	case err == nil:
-		verdict = "accepted"
 	case errors.Is(err, context.Canceled):
 		verdict = "aborted"
 	case errors.Is(err, ErrCommitUnknown):
