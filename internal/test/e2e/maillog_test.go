@@ -51,7 +51,12 @@ func runMixedTraffic(t *testing.T, format string, messages int64) (log string, s
 	for _, m := range []struct {
 		sink.Mode
 		share int64
-	}{{sink.Mode{}, 2}, {sink.Mode{Action: sink.Defer, Percent: 30, Stage: sink.AtRcpt}, 1}, {sink.Mode{Action: sink.Reject, Percent: 50}, 1}} {
+	}{
+		{sink.Mode{}, 2},
+		{sink.Mode{Action: sink.Defer, Percent: 30, Stage: sink.AtRcpt}, 1},
+		// Unknown users bounce at once. Randomly rejected content is retried, and all of it may get through.
+		{sink.Mode{Action: sink.Reject, Percent: 50, Stage: sink.AtRcpt}, 1},
+	} {
 		if err := tr.Sink.SetMode(m.Mode); err != nil {
 			t.Fatal(err)
 		}
