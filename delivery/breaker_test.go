@@ -157,6 +157,28 @@ func TestBreakerKeepsMailUntilTheHopIsRepaired(t *testing.T) {
 	}
 }
 
+// A session keeps the settings with which it began, and no probe can show that for a reply to the content.
+func TestSessionThatRefusesContentIsNotReused(t *testing.T) {
+	withSmarthost(t, "steady mail", func(t *testing.T, h *smarthost) {
+		const refusal = "550 5.7.64 TenantAttribution"
+		h.send(1, "app", "old@else.example")
+		h.set(rejecting(".", "", refusal))
+		h.send(3, "app", "waiting#@else.example")
+		outdated := true
+		h.set(func(verb, _, _ string) string {
+			outdated = outdated && verb != "EHLO"
+			if outdated && verb == "." {
+				return refusal
+			}
+			return ""
+		})
+		for i := range 20 {
+			h.send(1, "app", fmt.Sprintf("new%d@else.example", i))
+		}
+		h.expect(24, 0, false)
+	})
+}
+
 // Mail for the hop's own domain neither waits nor closes the breaker, and its unknown users still bounce.
 func TestOwnDomainsAreNoEvidenceOfRelaying(t *testing.T) {
 	for _, reply := range []string{relayDenied, accessDenied} {

@@ -2,11 +2,13 @@ package site
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/transport"
 	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
 // envelopeProbeTimeout limits all probes after one transaction, whose outcome is not recorded until they end.
@@ -50,7 +52,13 @@ func (s *Site) Judge(ctx context.Context, conn transport.Conn, t *breaker.Transa
 		defer fresh.Leave(ctx)
 		return offerEnvelope(ctx, fresh, e)
 	})
+	if c, ok := conn.(*session); ok && slices.ContainsFunc(t.Results, hasRefusedContent) {
+		c.retired = true
+	}
 }
+
+// hasRefusedContent reports whether a recipient waits because of the reply to its content.
+func hasRefusedContent(r breaker.Result) bool { return r.Wait && r.Kind == event.ErrorContent }
 
 // Accepts reports whether the destination accepts an envelope from this node. It sends no message.
 func (s *Site) Accepts(ctx context.Context, e breaker.Envelope) bool {

@@ -29,6 +29,9 @@ type session struct {
 	// messages and domains track usage against the server's LIMITS (RFC 9422, section 4).
 	messages int
 	domains  map[string]bool
+	// retired is set if the session must not be reused. A hop that has refused content may go on doing so in that
+	// session after a repair, and the deliveries of other sessions would then put the blame on the mail.
+	retired bool
 	// hasToken is set if the session authenticated with a token from Tokens.
 	hasToken bool
 	// level is the session's TLS level. onDelivery, unless nil, is called when it has delivered a message.
@@ -69,10 +72,11 @@ func (s *session) Send(ctx context.Context, m *transport.Message) (transport.Res
 	return res, err
 }
 
-// Closed implements transport.Conn. It also returns true once the session has reached the server's limits.
+// Closed implements transport.Conn. It also returns true once the session is retired or has reached the server's
+// limits.
 func (s *session) Closed() bool {
 	offers := s.Extensions()
-	return s.Conn.Closed() || (offers.Messages > 0 && s.messages >= offers.Messages) ||
+	return s.Conn.Closed() || s.retired || (offers.Messages > 0 && s.messages >= offers.Messages) ||
 		(offers.Domains > 0 && len(s.domains) >= offers.Domains)
 }
 

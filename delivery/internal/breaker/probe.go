@@ -61,12 +61,17 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 		b.probeDebt.Sub(now) > (probeBurst-1)*probeInterval
 	selected := b.selectLocked(t, r, h)
 	b.mu.Unlock()
+	// A delivery may have used another session, while this one still has the hop's settings from before a repair.
+	// Probes show that, so they overrule the contrast.
+	if contrast {
+		fallback = mailAtFault
+	}
 	switch {
-	case neighborDelivered || contrast:
+	case neighborDelivered:
 		return mailAtFault
 	case r.Kind == event.ErrorContent || h == hintContent || rationed:
 		return fallback
-	case recent:
+	case recent && !contrast:
 		return hopAtFault
 	}
 
