@@ -52,6 +52,7 @@ func survives(t *testing.T, n int64) bool {
 	ready(t, x)
 	s := x.shard(1)
 	for i := range 8 {
+		x.mu.RLock()
 		s.mu.Lock()
 		if x.db != nil && s.loaded {
 			for m := range 20 {
@@ -60,6 +61,7 @@ func survives(t *testing.T, n int64) bool {
 			x.fail(s.write(&s.live))
 		}
 		s.mu.Unlock()
+		x.mu.RUnlock()
 		ready(t, x)
 	}
 	old := refused()
