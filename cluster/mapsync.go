@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"quorumta/cluster/control"
+	"quorumta/cluster/controller"
 	"quorumta/cluster/identity"
 	"quorumta/cluster/peers"
 	"quorumta/cluster/wire"
@@ -23,6 +25,9 @@ const (
 	mapTimeout = time.Second
 	// pushDelay is how long other members get to fetch a new map before it is pushed to them.
 	pushDelay = 2 * time.Second
+	// propagationTimeout limits the wait of submitAndPropagate, and propagationPoll separates its checks of a member.
+	propagationTimeout = 3 * time.Second
+	propagationPoll    = 20 * time.Millisecond
 )
 
 // handleReport is called with each member's response to a ping.
@@ -40,6 +45,39 @@ func (n *Node) syncMap(ctx context.Context, name string, r peers.Report) {
 		}
 	case r.Map < c.Version && (r.Map == 0 || time.Since(c.received) > pushDelay):
 		n.pushMap(ctx, name)
+	}
+}
+
+// submitAndPropagate commits a command, and waits until the live members have the resulting map. A member that takes
+// longer than propagationTimeout is not an error, because the change is committed and reaches it later.
+func (n *Node) submitAndPropagate(ctx context.Context, command controller.Command) error {
+	if err := n.controller.Submit(ctx, command); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
+	defer cancel()
+	version := n.awaitMapVersion(ctx, n.Leader(0), 0)
+	var members sync.WaitGroup
+	for _, name := range append(n.LivePeers(), n.o.Name) {
+		members.Go(func() { n.awaitMapVersion(ctx, name, version) })
+	}
+	members.Wait()
+	return nil
+}
+
+// awaitMapVersion polls a member until its map has at least the given version, and returns the version that it has.
+// It returns 0 if ctx is done first.
+func (n *Node) awaitMapVersion(ctx context.Context, name string, minimum uint64) uint64 {
+	for {
+		r, err := methodPing.Call(ctx, n.Call, name, pingRequest{})
+		if err == nil && r.Map >= minimum {
+			return r.Map
+		}
+		select {
+		case <-time.After(propagationPoll):
+		case <-ctx.Done():
+			return 0
+		}
 	}
 }
 

@@ -1,0 +1,43 @@
+package cluster_test
+
+import (
+	"crypto/sha256"
+	"testing"
+	"time"
+
+	"quorumta/cluster"
+)
+
+// A script uses new credentials at once, and a load balancer may send it to any node.
+func TestAccessChangesApplyOnEveryRunningNodeAtOnce(t *testing.T) {
+	inWorld(t, 3, 1, func(w *world) {
+		running := []string{"n1", "n2", "n3"}
+		expectRole := func(secret []byte, want cluster.Role) {
+			for _, name := range running {
+				if role, _ := w.node(name).RoleOfToken(secret); role != want {
+					w.t.Errorf("on %s, the token %q has the role %q, want %q", name, secret, role, want)
+				}
+			}
+		}
+		grantAndRevoke := func(via string, secret []byte) {
+			hash := sha256.Sum256(secret)
+			access := cluster.Access{Name: "ann", Role: cluster.RoleViewer, Hash: hash[:], Token: true, Expires: time.Now().Add(time.Hour).Unix()}
+			if err := w.node(via).Grant(w.t.Context(), access); err != nil {
+				w.t.Fatal(err)
+			}
+			expectRole(secret, cluster.RoleViewer)
+			if err := w.node(via).Revoke(w.t.Context(), "ann", "root"); err != nil {
+				w.t.Fatal(err)
+			}
+			expectRole(secret, "")
+		}
+		for _, via := range running {
+			grantAndRevoke(via, []byte("issued by "+via))
+		}
+
+		w.net.Pause("n3")
+		defer w.net.Resume("n3")
+		running = running[:2]
+		grantAndRevoke("n1", []byte("issued while n3 hangs"))
+	})
+}
