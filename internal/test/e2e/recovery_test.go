@@ -27,7 +27,10 @@ import (
 // startWithDeferredMail starts a cluster whose next hop defers everything, and queues count messages.
 func startWithDeferredMail(t *testing.T, count int) *trial.Trial {
 	t.Helper()
-	tr := startTrial(t, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Defer}})
+	withoutEarlyRetries := func(_ string, config []byte) []byte {
+		return append(config, "known_sites: {circuit_breaker: off}\n"...)
+	}
+	tr := startTrial(t, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Defer}, Edit: withoutEarlyRetries})
 	if _, err := tr.Load(t.Context(), load.Options{Sessions: 10, Count: int64(count)}); err != nil {
 		t.Fatal(err)
 	}
@@ -85,16 +88,9 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	if output := must(t, "cluster", "inspect", file); !strings.Contains(output, "200 queued messages") || !strings.Contains(output, "configuration ") {
 		t.Errorf("cluster inspect printed %s, want 200 queued messages and a configuration", output)
 	}
-	inState := func(state string) int {
-		var c restoredCounts
-		decode(t, must(t, "queue", "count", "--state", state, "--backup", file, "--json"), &c)
-		return c.Total
-	}
-	// Each node keeps retrying a sample of the mail that waits for a failing hop.
-	deferred := inState("deferred")
-	samples := inState("due") + inState("in_flight")
-	if deferred+samples != count || samples > len(tr.Cluster.Nodes) {
-		t.Errorf("the backup has %d deferred messages and %d retries, want %d in total and at most one retry per node", deferred, samples, count)
+	var deferred restoredCounts
+	if decode(t, must(t, "queue", "count", "--state", "deferred", "--backup", file, "--json"), &deferred); deferred.Total != count {
+		t.Errorf("deferred messages in the backup = %+v, want all of them", deferred)
 	}
 
 	dir := filepath.Join(t.TempDir(), "cluster")
