@@ -27,10 +27,13 @@ import (
 // startWithDeferredMail starts a cluster whose next hop defers everything, and queues count messages.
 func startWithDeferredMail(t *testing.T, count int) *trial.Trial {
 	t.Helper()
-	withoutEarlyRetries := func(_ string, config []byte) []byte {
-		return append(config, "known_sites: {circuit_breaker: off}\n"...)
-	}
-	tr := startTrial(t, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Defer}, Edit: withoutEarlyRetries})
+	return startEditedWithDeferredMail(t, count, nil)
+}
+
+// startEditedWithDeferredMail is like startWithDeferredMail. edit, unless nil, changes each node's configuration.
+func startEditedWithDeferredMail(t *testing.T, count int, edit func(node string, config []byte) []byte) *trial.Trial {
+	t.Helper()
+	tr := startTrial(t, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Defer}, Edit: edit})
 	if _, err := tr.Load(t.Context(), load.Options{Sessions: 10, Count: int64(count)}); err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +77,10 @@ func awaitArrivals(t *testing.T, s *sink.Sink, count int) {
 func TestBackupIsRestoredAndWaits(t *testing.T) {
 	t.Parallel()
 	const count = 200
-	tr := startWithDeferredMail(t, count)
+	withoutEarlyRetries := func(_ string, config []byte) []byte {
+		return append(config, "known_sites: {circuit_breaker: off}\n"...)
+	}
+	tr := startEditedWithDeferredMail(t, count, withoutEarlyRetries)
 	file := filepath.Join(t.TempDir(), "backup")
 	first := tr.Cluster.Nodes[0]
 	pushWarning(t, first.Config)
