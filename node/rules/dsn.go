@@ -17,7 +17,7 @@ func CompileDSN(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 	d := f.DSN
 	b := &dsn.Builder{
 		Hostname: f.Hostname, Postmaster: mail.Address(f.Postmaster), MaxBody: int64(d.MaxBody), Return: mail.ReturnHeaders,
-		Copy: mail.Address(d.CopyTo), DoubleBounces: d.DoubleBounce == "postmaster", Log: log,
+		Copy: mail.Address(d.CopyTo), DoubleBounces: d.DoubleBounce == "postmaster" || d.DoubleBounce == "alert", Log: log,
 	}
 	if d.Return == "full" {
 		b.Return = mail.ReturnFull
