@@ -33,6 +33,9 @@ type Options struct {
 	// Otherwise there is one probe per interval for all messages (Exim's delay_after_cutoff, also the default
 	// there).
 	TryAfterCutoff bool
+	// PerMessage counts the retry time of a recipient from its own first failure. Earlier failures of its host or
+	// address then only select the interval.
+	PerMessage bool
 	// Remember is how long a failure is kept without an update. The default is 7 days.
 	Remember time.Duration
 	// IntervalMost caps the retry interval. The default is 24 hours.
@@ -141,7 +144,7 @@ func (r *Rules) ShortestCutoff() time.Duration {
 // Plan returns when the recipient is due again, or that it has expired.
 //
 // The steps count from e.Since. A recipient whose own failures have lasted beyond the last cutoff expires too;
-// otherwise it would be retried forever at a host that works for others.
+// otherwise it would be retried forever at a host that works for others. With PerMessage, no other recipient expires.
 func (r *Rules) Plan(e Error) Plan {
 	rule := r.findRule(&e)
 	p := Plan{Rule: rule.Name, Steps: rule.Steps, Warnings: rule.Warnings}
@@ -155,6 +158,10 @@ func (r *Rules) Plan(e Error) Plan {
 	last := rule.Steps[len(rule.Steps)-1].Cutoff
 	p.Until = earlier(since, own).Add(last)
 	elapsed := max(e.Now.Sub(since), 0)
+	if r.o.PerMessage {
+		p.Until = own.Add(last)
+		elapsed = min(elapsed, last-1) // the last step continues
+	}
 	p.Past = elapsed >= last
 	var stepStart time.Duration
 	for p.Step = 0; p.Step < len(rule.Steps) && elapsed >= rule.Steps[p.Step].Cutoff; p.Step++ {

@@ -54,7 +54,7 @@ func Retry(f *config.File) (*retry.Rules, error) {
 	l := f.RetryLimits
 	return retry.New(rules, retry.Options{
 		IntervalMost: time.Duration(l.Interval), Remember: time.Duration(l.Retention),
-		AnySender: !l.PerSender, TryAfterCutoff: !l.DelayAfterCutoff,
+		AnySender: !l.PerSender, TryAfterCutoff: !l.DelayAfterCutoff, PerMessage: l.PerMessage,
 	})
 }
 

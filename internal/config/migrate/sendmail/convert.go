@@ -218,6 +218,7 @@ func (c *conversion) convertGeneral() {
 	r = r.With("limits", limits)
 	lifetime := c.timeout("confTO_QUEUERETURN", "5d", "retry")
 	r = r.With("retry", []migrate.Mapping{migrate.Mapping{}.With("name", "default").With("steps", []string{"F " + lifetime + " 30m"})})
+	r = r.With("retry_limits", migrate.Mapping{}.With("per_message", true))
 	c.result.Sections = r.With("dsn", c.convertBounces())
 }
 
