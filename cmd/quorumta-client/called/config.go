@@ -90,6 +90,15 @@ func readConfig() (*config, error) {
 	return c, nil
 }
 
+// expectsLocalNode reports whether this host is set up to run a node. On other hosts, the drop directory is the
+// whole queue.
+func (c *config) expectsLocalNode() bool {
+	dir := filepath.Dir(cmp.Or(os.Getenv(configVariable), configFile))
+	_, err := os.Stat(cmp.Or(os.Getenv(nodeVariable), filepath.Join(dir, "quorumta.yaml")))
+	isSocket := func(node string) bool { return strings.Contains(node, "/") }
+	return err == nil || c.Queue != queueSocket || slices.ContainsFunc(c.Nodes, isSocket)
+}
+
 // checkOwnership returns an error if the file is world-writable or is owned by anyone but root or the current
 // user. The file names the spool directory, which is written with the current user's permissions.
 func checkOwnership(path string) error {

@@ -113,7 +113,10 @@ func (p *program) listQueue(ctx context.Context, c *sendmail.Call) error {
 		}
 	}
 	queryErr := p.forEachQueued(ctx, show)
-	if err := p.forEachSpooled(show); queryErr != nil && err != nil {
+	if err := p.forEachSpooled(show); queryErr != nil && (err != nil || p.conf.expectsLocalNode()) {
+		if c.Detail != "c" { // print no total, which monitoring would take for the size of the queue
+			_, _ = b.WriteTo(p.out)
+		}
 		return &sendmail.Failure{Status: sendmail.Unavailable, Err: fmt.Errorf("cannot reach a node at %s; check that it is running and that admin.queue is set in its configuration: %w", p.conf.Queue, queryErr)}
 	}
 	if queryErr != nil {

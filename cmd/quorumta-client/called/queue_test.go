@@ -43,9 +43,6 @@ const queued = `{"messages":[
 func TestMailqAndEximQueueOptions(t *testing.T) {
 	h := newHost(t)
 	h.configure("nodes: [none]\ndrop: drop\nqueue: queue\nadmin: admin\n")
-	if status, out, response := h.call("mailq", ""); status != 0 || out != "Mail queue is empty\n" || !strings.Contains(response, "cannot reach a node") {
-		t.Errorf("mailq without a node: exit %d, stdout %q, stderr %q; want an empty queue and a warning", status, out, response)
-	}
 	h.serveAPI("queue", map[string]string{"/v1/QueueList": queued})
 	queryErr := h.serveAPI("admin", map[string]string{"/v1/QueueAct": `{"count":1}`, "/v1/QueueShow": `{"history":[
 		{"event":"accepted","at":"2026-12-21T08:00:00Z","from":"ann@x.example","size":10},{"event":"deferred","at":"2026-12-21T08:00:01Z","recipient":"bob@x.example","reply":"451 later"}]}`,
@@ -82,5 +79,25 @@ func TestMailqAndEximQueueOptions(t *testing.T) {
 	}
 	if status, _, response := h.call("exim -Mg "+id[1], ""); status != 75 || !strings.Contains(response, "you may not") {
 		t.Errorf("exim -Mg without permission: exit %d, stderr %q; want 75 and the node's error", status, response)
+	}
+}
+
+func TestMailqFailsWhileTheLocalNodeIsDown(t *testing.T) {
+	h := newHost(t)
+	h.configure("nodes: [none]\ndrop: drop\nqueue: queue\n")
+	for _, line := range []string{"mailq", "sendmail -bp", "exim -bp", "exim -bpc"} {
+		if status, out, response := h.call(line, ""); status != 69 || out != "" || !strings.Contains(response, "cannot reach a node") {
+			t.Errorf("%s: exit %d, stdout %q, stderr %q; want 69 and only an error", line, status, out, response)
+		}
+	}
+	h.call("sendmail bob@x.example", "Subject: spooled\n\ntext\n")
+	if status, out, _ := h.call("mailq", ""); status != 69 || !strings.Contains(out, "bob@x.example") || strings.Contains(out, "Request") {
+		t.Errorf("mailq: exit %d, stdout %q; want 69 and the spooled message without a total", status, out)
+	}
+	for node, want := range map[string]bool{"relay.example:25": false, submitSocket: true} {
+		c := config{Nodes: []string{node}, Queue: queueSocket}
+		if got := c.expectsLocalNode(); got != want {
+			t.Errorf("expectsLocalNode() with the node %s = %t, want %t", node, got, want)
+		}
 	}
 }
