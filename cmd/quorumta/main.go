@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/alecthomas/kong"
 
@@ -108,6 +109,7 @@ func run(ctx context.Context, args []string, s streams) int {
 		kong.Description("A highly available SMTP relay with a replicated mail queue."),
 		manual.HelpFormat(),
 		kong.Vars{"version": "quorumta " + version()},
+		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(decodeDuration)),
 		kong.Writers(s.Out, s.Err),
 		kong.BindTo(ctx, (*context.Context)(nil)),
 		kong.Bind(s, migrate.Checker(passesCheck), pod.Checker(passesCheckWith)),
@@ -117,7 +119,7 @@ func run(ctx context.Context, args []string, s streams) int {
 		fmt.Fprintln(s.Err, "quorumta:", err)
 		return console.ExitFailed
 	}
-	k, err := parser.Parse(messages.Typed(args))
+	k, err := parseArgs(parser, messages.Typed(args))
 	if err != nil {
 		manual.ExplainUsage(s.Err, err)
 		if slices.Contains(args, "--nagios") { // to Nagios, the usual status means CRITICAL

@@ -2,8 +2,6 @@ package messages
 
 import (
 	"cmp"
-	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -11,7 +9,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/config/value"
+	"quorumta/internal/system/duration"
 	"quorumta/queue/query"
 	"quorumta/queue/search/words"
 )
@@ -29,18 +27,8 @@ type selection struct {
 	If     string `help:"Select messages that match this CEL expression. Variables: sender, recipients, domains, size, age, state, tries, subject." placeholder:"EXPR"`
 }
 
-// Validate rejects command lines that would select more mail than intended: a flag with an empty value, or a
-// repeated one of which only the last value would count. kong calls it after parsing.
+// Validate rejects empty flags, which would select more mail than intended. kong calls it after parsing.
 func (*selection) Validate(k *kong.Context) error {
-	seen := map[string]bool{}
-	for _, p := range k.Path {
-		if p.Flag != nil && slices.Contains([]string{"search", "app", "login", "encryption-key"}, p.Flag.Name) {
-			if seen[p.Flag.Name] {
-				return fmt.Errorf("--%s can be given only once", p.Flag.Name)
-			}
-			seen[p.Flag.Name] = true
-		}
-	}
 	return console.RejectEmpty(k, "search", "app", "login", "state", "domain", "sender", "age", "encryption-key", "if", "recipient")
 }
 
@@ -59,7 +47,7 @@ func (c *selection) parseSelection() (api.Selection, error) {
 		s.State, s.If = "", query.PendingIf(c.If)
 	}
 	if c.Age != "" {
-		age, err := value.ParseDuration(c.Age)
+		age, err := duration.Parse(c.Age)
 		if err != nil {
 			return s, console.UsageError{Text: "--age " + c.Age + ": " + err.Error()}
 		}

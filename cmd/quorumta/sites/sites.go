@@ -15,7 +15,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/config/value"
+	"quorumta/internal/system/duration"
 	"quorumta/internal/system/reroute"
 )
 
@@ -219,7 +219,7 @@ func parseEndTime(text string) (*api.Time, error) {
 	if text == "" {
 		return nil, nil
 	}
-	d, err := value.ParseDuration(text)
+	d, err := duration.Parse(text)
 	if err != nil {
 		return nil, console.UsageError{Text: "--for " + text + ": " + err.Error()}
 	}

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"io"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"quorumta/cmd/quorumta/console"
+)
+
+// A valid command line gets as far as the missing credentials.
+func TestFlagValuesAreUsedOrRefused(t *testing.T) {
+	const valid = "no-such-directory"
+	for line, want := range map[string]string{
+		"queue remove --sender a.example --sender b.example": "--sender can be given only once",
+		"queue remove --domain=a.example --domain=b.example": "--domain can be given only once",
+		"queue hold --app a --application b":                 "--app can be given only once",
+		"events --since 1h --json --since 2h":                "--since can be given only once",
+		"init --smarthost a.example --smarthost b.example":   "--smarthost can be given only once",
+		"queue list --domain a.example --domain=a.example":   valid,
+		"audit --class mail --class admin --json --json":     valid,
+		"queue list --age 1w":                                valid,
+		"site suspend a.example --for 1w":                    valid,
+		"cluster drain n1 --wait 1d":                         valid,
+		"cluster drain n1 --wait 5":                          "expected a duration such as",
+	} {
+		target := " --admin 127.0.0.1:1 --credentials"
+		if strings.HasPrefix(line, "init") {
+			target = " --dir"
+		}
+		var stderr strings.Builder
+		status := run(t.Context(), append(strings.Fields(line+target), filepath.Join(t.TempDir(), valid)), streams{Out: io.Discard, Err: &stderr})
+		if !strings.Contains(stderr.String(), want) || (status == console.ExitUsage) == (want == valid) {
+			t.Errorf("%s: exit %d, %q, want %q", line, status, &stderr, want)
+		}
+	}
+}
