@@ -14,6 +14,8 @@ TAGS := pebblegozstd
 TEST := go test -tags $(TAGS) -count=1 -p 2 -timeout 60m
 
 PACKAGES := ./...
+# The packages of "make race". "make race-node" covers the rest of the product.
+CORE := ./cluster/... ./delivery/... ./queue/... ./smtp/...
 TESTFLAGS :=
 FUZZ := Fuzz
 FUZZTIME := 30s
@@ -21,6 +23,8 @@ SEEDS := 100
 SEED := $(shell date +%s)
 PGO := cmd/quorumta/release.pgo
 KUBERNETES_BIN ?=
+# A directory with quorumta and quorumta-client, which "make container" uses instead of building them.
+BINARIES ?=
 # The commit whose packages "make systemd" upgrades.
 OLDER := 70ec1b09
 
@@ -62,7 +66,7 @@ lint:
 # The detector slows the long simulations down by a factor of 15 or more; TESTFLAGS=-short=false includes them.
 # Tests that use synctest run on one CPU, because the detector can crash if two timers of one bubble fire in
 # parallel (see https://go.dev/issue/78156). It finds unsynchronized accesses on one CPU as well.
-race race-build: PACKAGES := ./cluster/... ./delivery/... ./queue/... ./smtp/...
+race race-build: PACKAGES := $(CORE)
 race:
 	export GORACE="$${GORACE:-} atexit_sleep_ms=0"
 	status=0
@@ -82,8 +86,10 @@ race-node:
 	$(call binary,-race)
 	mkdir -m 1777 "$$dir/races"
 	export GORACE="log_path=$$dir/races/report atexit_sleep_ms=0"
+	excluded=$$(go list -tags $(TAGS) $(CORE) ./bench/... ./deploy/... ./internal/test/...)
+	packages=$$(go list -tags $(TAGS) ./... | grep -vxF "$$excluded" | xargs)
 	status=0
-	make race PACKAGES=./node/... || status=1
+	make race PACKAGES="$$packages" || status=1
 	go run -tags $(TAGS) ./bench faults --binary "$$QUORUMTA_BIN" --plain --fault kill-leader || status=1
 	[ -z "$$(ls "$$dir/races")" ] || { cat "$$dir"/races/*; status=1; }
 	exit $$status
@@ -178,7 +184,15 @@ fips:
 	deploy/package/smoke "$$dir"
 
 container:
-	deploy/container/try
+	$(scratch)
+ifeq ($(BINARIES),)
+	CGO_ENABLED=0 PGO=$(PGO) deploy/build "$$dir" 0.0.0-test
+	for program in quorumta quorumta-client; do
+		! ldd "$$dir/$$program" &>/dev/null || { echo "$$program is not static" >&2; exit 1; }
+		[[ $$("$$dir/$$program" version) = *' 0.0.0-test'* ]] || { echo "$$program reports another version" >&2; exit 1; }
+	done
+endif
+	$(TEST) -v -exec "$(CURDIR)/internal/test/container/engine $(or $(abspath $(BINARIES)),$$dir)" ./internal/test/container $(TESTFLAGS)
 
 cross:
 	$(scratch)

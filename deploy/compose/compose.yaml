@@ -36,7 +36,7 @@ services:
         cd /var/lib/quorumta
         [ ! -e q ] || exit 0
         rm -rf new
-        quorumta init --dir new --node mx1=172.30.25.11 --node mx2=172.30.25.12 --node mx3=172.30.25.13 >/dev/null
+        quorumta init --dir new --json --node mx1=172.30.25.11 --node mx2=172.30.25.12 --node mx3=172.30.25.13 >/dev/null
         mv new q
     network_mode: none
     volumes: ["keys:/var/lib/quorumta"]
@@ -45,19 +45,19 @@ services:
     <<: *node
     environment: {<<: *environment, QUORUMTA_NODE: mx1, QUORUMTA_KEYS: /keys/q/mx1}
     networks: {mail: {ipv4_address: 172.30.25.11}}
-    volumes: ["mx1:/var/lib/quorumta", "keys:/keys:ro", "./quorumta.yaml:/config/quorumta.yaml:ro"]
+    volumes: ["mx1:/var/lib/quorumta", "keys:/keys:ro", ".:/config:ro"]
 
   mx2:
     <<: *node
     environment: {<<: *environment, QUORUMTA_NODE: mx2, QUORUMTA_KEYS: /keys/q/mx2}
     networks: {mail: {ipv4_address: 172.30.25.12}}
-    volumes: ["mx2:/var/lib/quorumta", "keys:/keys:ro", "./quorumta.yaml:/config/quorumta.yaml:ro"]
+    volumes: ["mx2:/var/lib/quorumta", "keys:/keys:ro", ".:/config:ro"]
 
   mx3:
     <<: *node
     environment: {<<: *environment, QUORUMTA_NODE: mx3, QUORUMTA_KEYS: /keys/q/mx3}
     networks: {mail: {ipv4_address: 172.30.25.13}}
-    volumes: ["mx3:/var/lib/quorumta", "keys:/keys:ro", "./quorumta.yaml:/config/quorumta.yaml:ro"]
+    volumes: ["mx3:/var/lib/quorumta", "keys:/keys:ro", ".:/config:ro"]
 
   haproxy:
     image: haproxy:3.0-alpine

@@ -1,10 +1,11 @@
-# The configuration of all three nodes in compose.yaml. At startup it is copied next to the node's
-# keys, so relative paths refer to them.
+# The configuration of all three nodes in compose.yaml. After an edit, run "quorumta reload" on each.
+# Relative paths refer to the node's keys, and to the other files in this directory.
 node: "${env.QUORUMTA_NODE}"
 hostname: "${env.QUORUMTA_NODE}.localdomain"
 postmaster: postmaster@localhost.localdomain
 data: /var/lib/quorumta/data
 cluster:
+  managed_by: files
   listen: ":7900"
   members: {mx1: "172.30.25.11:7900", mx2: "172.30.25.12:7900", mx3: "172.30.25.13:7900"}
   tls: {ca: ca.pem, cert: "${env.QUORUMTA_NODE}.pem", key: "${env.QUORUMTA_NODE}.key", ca_key: ca.key}
@@ -23,4 +24,5 @@ routers:
   - {name: smarthost, if: env.MAIL_SMARTHOST != "", hosts: ["${env.MAIL_SMARTHOST:-localhost}"]}
   - {name: internet, mx: {}, ignore_target_hosts: [private]}
 next_hop_check: {interval: 15m}
+retry_limits: {per_message: true}   # each message gets the whole retry time
 keep: {failed: 7d, free_disk: 500MB}

@@ -1,11 +1,5 @@
-# The container's default configuration. It uses these environment variables:
-#   MAIL_NAME        host name (required)
-#   MAIL_NETS        networks that may relay, in addition to loopback; exclude gateways and load balancers
-#   MAIL_SMARTHOST   smarthost, as host:port; the default is to deliver by MX records
-#   MAIL_POSTMASTER  postmaster address
-#   MAIL_SIZE        maximum message size (default 50MB)
-#   MAIL_CHECK       time between checks of the smarthost, or 0s for none (default 15m for a new volume)
-# At startup this file is copied next to the keys, so relative paths refer to them.
+# The container's default configuration. docs/containers.md describes its environment variables.
+# Relative paths refer to the node's keys, and to the other files in /config.
 node: n1
 hostname: "${env.MAIL_NAME}"
 postmaster: "${env.MAIL_POSTMASTER:-postmaster@localhost.localdomain}"
@@ -21,8 +15,17 @@ nets:
 listeners: [{name: mx, address: ":2525", tls: offer, bare_lf: trusted, submission: {from: trusted}}]
 limits: {message: "${env.MAIL_SIZE:-50MB}"}
 policy: {rcpt: [{name: trusted, if: client.ip in nets.trusted, do: accept}]}
+transports:
+  - name: authenticated
+    smtp:
+      auth:
+        hosts: ["${env.MAIL_SMARTHOST:-localhost}"]
+        user: "${env.MAIL_SMARTHOST_USER:-}"
+        password: "${env.MAIL_SMARTHOST_PASSWORD:-}"
 routers:
+  - {name: authenticated, if: env.MAIL_SMARTHOST_USER != "", hosts: ["${env.MAIL_SMARTHOST:-localhost}"], transport: authenticated, tls: verify}
   - {name: smarthost, if: env.MAIL_SMARTHOST != "", hosts: ["${env.MAIL_SMARTHOST:-localhost}"]}
   - {name: internet, mx: {}, ignore_target_hosts: [private]}
 next_hop_check: {interval: "${env.MAIL_CHECK:-0s}"}
+retry_limits: {per_message: true}   # each message gets the whole retry time
 keep: {failed: 7d, free_disk: 500MB}

@@ -1,24 +1,23 @@
 # A relay for containerized applications, configured by environment variables:
 #   RELAY_NAME      host name
 #   RELAY_ADMIN     postmaster address
-#   RELAY_NETS      networks that may relay
+#   RELAY_NETS      networks that may relay, without the gateway and the container's own address
 #   RELAY_LOGINS    users who may relay, as "shop=password till=password"
 #   RELAY_SENDERS   permitted sender domains
 #   RELAY_PROVIDER  smarthost, as host:port
 #   RELAY_USER      user name at the smarthost
-#   RELAY_SECRET    file with the smarthost password, mode 0600
+#   RELAY_SECRET    file with the smarthost password, with mode 0600 and the owner 7900
 #   RELAY_SIZE      maximum message size (default 20MB)
-# Mount /etc/quorumta as a volume.
-#
-# To generate the keys, run:
-# quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
+# Mount this directory as /config in the image (docs/containers.md), which generates the keys.
+# For ports 25 and 587, Podman needs --sysctl net.ipv4.ip_unprivileged_port_start=0.
 node: n1
-user: quorumta
-cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}
-tls: {cert: n1/mx.pem, key: n1/mx.key}
+cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: ca.pem, cert: n1.pem, key: n1.key}}
+tls: {cert: mx.pem, key: mx.key}
+admin: {metrics: "127.0.0.1:9125"}   # for the health check of the image
 hostname: "${env.RELAY_NAME}"
 postmaster: "${env.RELAY_ADMIN}"
 next_hop_check: {interval: 15m}
+retry_limits: {per_message: true}   # each message gets the whole retry time
 keep: {failed: 7d}
 nets: {apps: "${env.RELAY_NETS}"}
 lists: {senders: "${env.RELAY_SENDERS}"}

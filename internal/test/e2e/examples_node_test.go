@@ -14,7 +14,7 @@ var (
 	// nodeSettings matches the generated settings for a test node's data directory and ports.
 	nodeSettings = regexp.MustCompile(`(?ms)^data: .*?^tls:`)
 	// exampleNodeSettings matches the lines of an example that nodeSettings replaces.
-	exampleNodeSettings = regexp.MustCompile(`(?m)^(node|user|cluster): .*\n`)
+	exampleNodeSettings = regexp.MustCompile(`(?m)^(node|user|cluster|admin): .*\n`)
 )
 
 // exampleNode runs a node with a configuration from deploy/examples. edit replaces what a test lacks, such as
