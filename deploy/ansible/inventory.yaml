@@ -20,6 +20,8 @@ quorumta:
     # quorumta_router_id: 25
     # Each node tries the hosts that routers name at this interval, without sending mail.
     quorumta_next_hop_check: {interval: 15m}
+    # Each message gets the whole retry time. In an existing cluster, upgrade all nodes before you add this.
+    quorumta_retry_limits: {per_message: true}
     # How long the failed mail of your own clients can be resent.
     quorumta_keep_failed: 7d
     # Tables, DKIM keys and password files in files/ that the configuration refers to, such as

@@ -11,6 +11,7 @@ cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem,
 hostname: gate.orchard.example
 postmaster: cellar@orchard.example
 next_hop_check: {interval: 15m}
+retry_limits: {per_message: true}   # each message gets the whole retry time
 keep: {failed: 7d}
 tls: {cert: n1/mx.pem, key: n1/mx.key}
 # Mail from devices is repaired. List the servers that forward internet mail in nets.forwarders.

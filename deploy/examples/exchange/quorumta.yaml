@@ -15,6 +15,7 @@ hostname: relay.corp.example
 postmaster: postmaster@corp.example
 next_hop_check: {interval: 15m}
 tls: {cert: connector.pem, key: connector.key}
+retry_limits: {per_message: true}   # each message gets the whole retry time
 keep: {history: 35d, failed: 7d}     # long enough for "quorumta clients" to see monthly jobs
 
 # The bindings of the receive connectors.

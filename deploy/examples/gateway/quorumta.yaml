@@ -11,6 +11,7 @@ cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem,
 hostname: lock.canal.example
 postmaster: harbour@canal.example
 next_hop_check: {interval: 15m}
+retry_limits: {per_message: true}   # each message gets the whole retry time
 keep: {failed: 7d}
 nets: {servers: {file: servers}, forwarders: [10.8.0.25]}
 lists: {ours: {file: ours}}

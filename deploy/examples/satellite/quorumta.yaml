@@ -11,6 +11,7 @@ cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem,
 hostname: loom4.mill.example
 postmaster: admins@mill.example
 next_hop_check: {interval: 15m}
+retry_limits: {per_message: true}   # each message gets the whole retry time
 keep: {failed: 7d}
 nets: {host: [127.0.0.0/8, "::1"]}
 listeners: [{name: host, address: "127.0.0.1:25", bare_lf: host, submission: {from: host, headers_remove: [Bcc, Resent-Bcc, X-PHP-*]}}]

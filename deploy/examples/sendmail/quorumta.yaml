@@ -10,6 +10,7 @@ cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem,
 hostname: hub.quay.example
 postmaster: noc@quay.example
 next_hop_check: {interval: 15m}
+retry_limits: {per_message: true}   # each message gets the whole retry time
 keep: {failed: 7d}
 # Mail from nets.devices is repaired. List the networks that "access" lets relay there, except
 # servers that forward internet mail.

@@ -31,6 +31,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- $_ := set $base "admin" (dict "socket" "/run/quorumta/admin.sock" "queue" "/run/quorumta/queue" "listen" ":7980" "metrics" ":9125") }}
 {{- $_ = set $base "tls" (empty .Values.tlsSecret | ternary (dict "cert" "mx.pem" "key" "mx.key") (dict "cert" "/tls/tls.crt" "key" "/tls/tls.key")) }}
 {{- $_ = set $base "next_hop_check" (dict "interval" "${env.QUORUMTA_NEXT_HOP_CHECK:-0s}") }}
+{{- $_ = set $base "retry_limits" (dict "per_message" true) }}
 {{- /* Settings that ask for a shorter retention turn the default off. */}}
 {{- if not (regexMatch `history: *["']?([0-6]d|[0-9.]+[hms])|(content|undelivered): *["']?0` (print (toYaml $own.keep) .Values.configText)) }}
   {{- $_ = set $base "keep" (dict "failed" "${env.QUORUMTA_KEEP_FAILED:-0s}") }}
