@@ -25,7 +25,11 @@ contents:
   - {src: ../sbin/sendmail, dst: /usr/lib/sendmail, type: symlink, packager: deb}
   - {src: quorumta-client, dst: /usr/bin/mailq, type: symlink, packager: deb}
   - {src: quorumta-client, dst: /usr/bin/newaliases, type: symlink, packager: deb}
-  - {src: "${STAGE}/quorumta-client.rpm.copyright", dst: /usr/share/doc/quorumta-client/copyright, expand: true, packager: rpm}
+  - {src: "${STAGE}/quorumta-client.rpm.copyright", dst: /usr/share/doc/quorumta-client/copyright, type: license, expand: true, packager: rpm}
+  # Every user can leave mail in the spool, but only its owner can list it.
+  - {dst: /var/spool/quorumta, type: dir, file_info: {mode: 03733, owner: quorumta, group: quorumta}, packager: rpm}
+  # A ghost directory, because it belongs to root unless the server is installed.
+  - {dst: /etc/quorumta, type: ghost, file_info: {mode: 040755}, packager: rpm}
 rpm: {buildhost: localhost} # the real host name would make builds differ
 overrides:
   deb:
@@ -38,5 +42,5 @@ overrides:
   rpm:
     depends: [shadow-utils, /usr/sbin/alternatives, "${LIBC}"]
     recommends: [ca-certificates]
-    provides: [MTA, smtpdaemon]
+    provides: [MTA, smtpdaemon, /usr/sbin/sendmail]
     scripts: {preinstall: rpm/client.pre, postinstall: rpm/client.post, preremove: rpm/client.preun, postremove: rpm/client.postun}

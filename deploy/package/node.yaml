@@ -13,7 +13,7 @@ description: |
   A mail transport agent that replicates its queue with Raft. It acknowledges
   a message only after a quorum of nodes has stored it, and delivery fails
   over automatically when a node is lost.
-  .
+
   Run "quorumta init" to set up a node on this machine.
 suggests: [keepalived, curl]
 contents:
@@ -25,12 +25,18 @@ contents:
   - {dst: /usr/share/quorumta, type: dir, file_info: {mode: 0755}}
   - {dst: /usr/share/quorumta/keepalived, type: dir, file_info: {mode: 0755}}
   - {src: "../keepalived/keepalived.conf", dst: /usr/share/quorumta/keepalived/keepalived.conf, file_info: {mode: 0644}}
+  # SELinux lets keepalived's scripts connect to the node only from this directory.
+  - {dst: /usr/libexec/keepalived, type: dir, file_info: {mode: 0755}}
+  - {src: "../keepalived/quorumta-check", dst: /usr/libexec/keepalived/quorumta-check, file_info: {mode: 0755}}
+  # Playbooks of earlier releases copy this file.
   - {src: "../keepalived/quorumta-check", dst: /usr/share/quorumta/keepalived/quorumta-check, file_info: {mode: 0755}}
   - {src: "${STAGE}/doc/quorumta", dst: /usr/share/doc/quorumta, type: tree, expand: true}
   - {src: "${STAGE}/zsh/_quorumta", dst: /usr/share/zsh/vendor-completions/_quorumta, expand: true, packager: deb}
   - {src: "${STAGE}/quorumta.deb.copyright", dst: /usr/share/doc/quorumta/copyright, expand: true, packager: deb}
   - {src: "${STAGE}/zsh/_quorumta", dst: /usr/share/zsh/site-functions/_quorumta, expand: true, packager: rpm}
-  - {src: "${STAGE}/quorumta.rpm.copyright", dst: /usr/share/doc/quorumta/copyright, expand: true, packager: rpm}
+  - {src: "${STAGE}/quorumta.rpm.copyright", dst: /usr/share/doc/quorumta/copyright, type: license, expand: true, packager: rpm}
+  - {dst: /etc/quorumta, type: dir, file_info: {mode: 0755, owner: quorumta, group: quorumta}, packager: rpm}
+  - {dst: /var/lib/quorumta, type: dir, file_info: {mode: 0750, owner: quorumta, group: quorumta}, packager: rpm}
 rpm: {buildhost: localhost} # the real host name would make builds differ
 overrides:
   deb:

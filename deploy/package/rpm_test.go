@@ -12,7 +12,6 @@ import (
 const rpmMachine = `
 PATH=/nonexistent
 selected=postfix
-install() { :; }
 find() { :; }
 head() { :; }
 alternatives() {

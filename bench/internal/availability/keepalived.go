@@ -26,7 +26,7 @@ func (m *machine) configureKeepalived(shipped string, check []byte) error {
 	if err != nil {
 		return err
 	}
-	config := strings.ReplaceAll(string(text), "/etc/keepalived", m.dir)
+	config := strings.ReplaceAll(string(text), "/usr/libexec/keepalived", m.dir)
 	for name, value := range map[string]any{"ADDRESS": m.floating, "ROUTER_ID": m.floating.As4()[3]} {
 		config = regexp.MustCompile(`(?m)^\$`+name+`=.*`).ReplaceAllLiteralString(config, fmt.Sprintf("$%s=%v", name, value))
 	}

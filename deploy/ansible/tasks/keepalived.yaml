@@ -37,12 +37,13 @@
   ansible.builtin.fail: {msg: "{{ quorumta_floating_address }} is in no subnet of {{ inventory_hostname }}."}
   when: routes.stdout | from_json | length == 0
 
-- name: Install the health check
-  ansible.builtin.copy: {src: "{{ quorumta_share }}/keepalived/quorumta-check", dest: "/etc/keepalived/", remote_src: true, mode: "0755"}
-
 - name: Read the shipped configuration
   ansible.builtin.slurp: {src: "{{ quorumta_share }}/keepalived/keepalived.conf"}
   register: shipped
+
+- name: Install the health check of an older package
+  ansible.builtin.copy: {src: "{{ quorumta_share }}/keepalived/quorumta-check", dest: "/etc/keepalived/", remote_src: true, mode: "0755"}
+  when: "'/etc/keepalived/quorumta-check' in shipped.content | b64decode"
 
 # It cannot be validated, because "keepalived --config-test" of version 2.2.7 kills itself.
 - name: Install the configuration

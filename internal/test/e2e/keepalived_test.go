@@ -27,8 +27,10 @@ func newKeepalivedWorld(t *testing.T) (w *world, share string) {
 	if err := os.CopyFS(share, os.DirFS("../../../deploy")); err != nil {
 		t.Fatal(err)
 	}
+	// The machines share /usr with the host, so the health check is installed elsewhere.
+	w.runOn("mx1", "cd "+share+"/keepalived; install quorumta-check /run/world/bin; sed -i s,/usr/libexec/keepalived,/run/world/bin, keepalived.conf")
 	install := codeBlocks(t, "installation.md", "Generate all nodes at once")
-	w.runOn("mx1", install[0])
+	w.runOn("mx1", "echo http://10.0.0.254:8065/hook | "+install[0])
 	for _, name := range []string{"mx1", "mx2", "mx3"} {
 		w.runOn("mx1", strings.ReplaceAll(install[1], "mx1", name))
 	}
