@@ -87,7 +87,7 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 	case *event.Doubted:
 		base.Node, base.Attempt, base.Term, base.Due = e.By.Node, e.Number, e.Term, optionalTime(e.Due)
 		if e.Recalled {
-			base.Term, base.Reason = r.Term, "the client was told to send the message again"
+			base.Term, base.Reason = r.Term, "the commit could not be confirmed in time, so the message may have been submitted again"
 		}
 		return perRecipient(base, e.Recipients, to)
 	case *event.Delivered:

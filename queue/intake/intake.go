@@ -77,7 +77,7 @@ type Options struct {
 type Clients interface {
 	// Await is called before a message is proposed. Call decided once the reply is known.
 	Await(id mail.MessageID) (decided func())
-	// Keep is called, before decided, if the client gets 451 while the commit outcome is unknown.
+	// Keep is called, before decided, if the submission is given up while the commit outcome is unknown.
 	Keep(a *event.Accepted)
 }
 
@@ -115,7 +115,7 @@ func newMeters(o Options) meters {
 	x.moved, errs[1] = o.Meter.Int64Counter("quorumta_queue_moved",
 		metric.WithDescription("Inbound messages that were moved to another shard before they were committed"))
 	x.unconfirmed, errs[2] = o.Meter.Int64Counter("quorumta_queue_unsettled",
-		metric.WithDescription("Messages that got a 451 reply although they may have been committed"))
+		metric.WithDescription("Messages whose commit could not be confirmed, so that they may be delivered twice"))
 	x.duration, errs[3] = o.Meter.Float64Histogram("quorumta_queue_submit_duration", metric.WithUnit("s"),
 		metric.WithDescription("Histogram: time from the start of a message until it is committed or rejected; by verdict"))
 	x.repeated, errs[4] = o.Meter.Int64Counter("quorumta_queue_repeated",

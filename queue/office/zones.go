@@ -20,9 +20,12 @@ const (
 	zoneTimeout = 5 * time.Second
 	// withdrawPause is the delay between attempts to withdraw a message that no other zone has.
 	withdrawPause = 20 * time.Millisecond
-	// withdrawnReason is recorded for such a message. Format version 6 has no Recalled field, so this text
-	// identifies the withdrawal.
-	withdrawnReason = "no other zone had it, and its client was told to send it again"
+	// withdrawnReason is recorded for such a message.
+	withdrawnReason = "no other zone stored it in time"
+	// recalledVersion is the first format version with the Recalled field.
+	recalledVersion = 7
+	// legacyWithdrawnReason identifies the withdrawal before that version.
+	legacyWithdrawnReason = "no other zone had it, and its client was told to send it again"
 )
 
 // Zones reports whether new mail has been replicated to a second zone (PROTOCOL 49).
@@ -194,11 +197,15 @@ func (l *Leader) notifySubmitter(w zoneWaiter, v batch.Verdict) {
 // withdraw removes messages that no other zone has, and reports them as Abandoned. A message stays if a
 // resubmission of it has been acknowledged; its outcome is then reported as unknown.
 func (l *Leader) withdraw(groups []zoneWaiter) {
+	reason := withdrawnReason
+	if l.opt.Level() < recalledVersion {
+		reason = legacyWithdrawnReason
+	}
 	for len(groups) > 0 {
 		removals := make([]event.Group, len(groups))
 		for i, w := range groups {
 			removals[i] = event.Group{ID: w.Group.ID, Events: []event.Event{&event.Removed{
-				By: "quorumta", Why: withdrawnReason, Recalled: true,
+				By: "quorumta", Why: reason, Recalled: true,
 			}}}
 		}
 		var left []zoneWaiter
@@ -223,7 +230,7 @@ func unknownVerdict(msg string, err error) batch.Verdict {
 	return batch.Verdict{Err: fmt.Errorf("%s: %v", msg, err)}
 }
 
-// wasWithdrawn reports whether the history shows that the message was withdrawn and its client told to retry.
+// wasWithdrawn reports whether the history shows that the message was withdrawn.
 func (l *Leader) wasWithdrawn(id mail.MessageID) (is bool) {
 	l.view(func(r state.Reader) { is = wasWithdrawn(r, id) })
 	return is
@@ -234,6 +241,6 @@ func wasWithdrawn(r state.Reader, id mail.MessageID) bool {
 	records, _ := state.History(r, id)
 	return slices.ContainsFunc(records, func(record state.Record) bool {
 		e, removed := record.Event.(*event.Removed)
-		return removed && (e.Recalled || (e.By == "quorumta" && e.Why == withdrawnReason))
+		return removed && (e.Recalled || (e.By == "quorumta" && e.Why == legacyWithdrawnReason))
 	})
 }

@@ -90,6 +90,6 @@ func (l *List) emptyFile() {
 		return
 	}
 	if err := os.Truncate(l.o.File, 0); err != nil {
-		l.o.Log.Warn("cannot clear the list of messages that got a 451 reply, although all of them are resolved", "file", l.o.File, "error", err)
+		l.o.Log.Warn("cannot clear the list of messages with an unconfirmed commit, although all of them are resolved", "file", l.o.File, "error", err)
 	}
 }

@@ -18,7 +18,7 @@ func (l *List) Guard(ctx context.Context, shard uint16) {
 		if l.now().Sub(last) < max(l.o.Wait/2, time.Second) {
 			continue
 		}
-		l.o.Log.Warn("this process was paused; checking whether other nodes replied 451 to queued messages in the meantime", "shard", shard)
+		l.o.Log.Warn("this process was paused; checking whether other nodes gave up on queued messages in the meantime", "shard", shard)
 		l.withholdShard(shard, true)
 		l.CollectUnconfirmed(ctx, shard)
 		l.withholdShard(shard, false)

@@ -1,7 +1,8 @@
-// Package unsettled withholds unconfirmed messages: those whose clients received 451 while the commit outcome
-// was unknown. Such a message may be committed after all, and the client's retry would then be a duplicate.
+// Package unsettled withholds unconfirmed messages: those that were given up while the commit outcome was unknown.
+// Such a message may be committed after all. The client's retry after a 451 reply, or the copy in the fallback queue,
+// would then be a duplicate.
 //
-// The process that replied 451 does not claim the message, and keeps trying to abandon or remove it.
+// The process that gave up does not claim the message, and keeps trying to abandon or remove it.
 // Recipients who already have it are recorded as in doubt. A new leader asks all nodes for such messages
 // before it delivers anything, and also withholds messages whose clients are still waiting.
 //
@@ -57,10 +58,10 @@ type List struct {
 	o Options
 
 	mu sync.Mutex
-	// ids are the messages whose clients received 451. awaited are those whose clients are waiting on this
+	// ids are the unconfirmed messages. awaited are those whose clients are waiting on this
 	// node. pending are those of locally led shards whose clients are waiting on any node.
 	ids, awaited, pending map[mail.MessageID]struct{}
-	// watched are messages that are delivered despite a 451.
+	// watched are unconfirmed messages that are delivered anyway.
 	watched    map[mail.MessageID]struct{}
 	withheld   map[uint16]struct{} // shards that are withheld entirely
 	overflowed bool                // some messages are only in the file
@@ -102,11 +103,11 @@ func (l *List) Len() int {
 }
 
 // Keep withholds a message, writes it to the file, and resolves it in the background. If the list is full,
-// that is left to the next process. Call it before replying 451.
+// that is left to the next process. Call it before replying to the client.
 func (l *List) Keep(a *event.Accepted) {
 	l.startResolving(a.ID, a.Submitter)
 	if err := l.appendToFile(a.ID, a.Submitter); err != nil {
-		l.o.Log.Error("cannot save the ID of a message that got a 451 reply; it may be delivered twice if this node restarts", "id", a.ID, "error", err)
+		l.o.Log.Error("cannot save the ID of a message with an unconfirmed commit; it may be delivered twice if this node restarts", "id", a.ID, "error", err)
 	}
 }
 
@@ -170,7 +171,7 @@ func (l *List) tryResolve(ctx context.Context, id mail.MessageID, submitter even
 	v := l.o.Shards.Propose(ctx, id.Shard(), abandoned)
 	switch {
 	case v.Definite() && (v.Result.OK() || v.Result == state.Conflict):
-		l.o.Log.Info("settled: the message that got a 451 reply was never committed", "id", id)
+		l.o.Log.Info("settled: the message with an unconfirmed commit was never committed", "id", id)
 		return true
 	case v.NotProposed() && l.o.Gone(id):
 		return true // a shard is removed only when empty
@@ -196,9 +197,9 @@ func (l *List) withdraw(ctx context.Context, id mail.MessageID) bool {
 // proposeRemoval proposes to remove a message. The result is Stale if it must be delivered.
 func (l *List) proposeRemoval(ctx context.Context, id mail.MessageID) batch.Verdict {
 	v := l.o.Shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{
-		&event.Removed{By: "quorumta", Why: "its client was told to send it again", Recalled: true}}})
+		&event.Removed{By: "quorumta", Why: "its commit could not be confirmed in time", Recalled: true}}})
 	if v.Definite() && v.Result.OK() {
-		l.o.Log.Warn("settled: the message that got a 451 reply had been committed and has been removed", "id", id)
+		l.o.Log.Warn("settled: the message with an unconfirmed commit had been committed and has been removed", "id", id)
 	}
 	return v
 }
@@ -208,7 +209,7 @@ func (l *List) proposeRemoval(ctx context.Context, id mail.MessageID) batch.Verd
 func (l *List) recordDoubt(ctx context.Context, id mail.MessageID) bool {
 	v := l.o.Shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{&event.Doubted{Recalled: true}}})
 	if v.Definite() && v.Result.OK() {
-		l.o.Log.Warn("settled: the message that got a 451 reply had already been sent and may arrive twice", "id", id)
+		l.o.Log.Warn("settled: the message with an unconfirmed commit had already been sent and may arrive twice", "id", id)
 	}
 	return (v.Definite() && v.Result != state.Late) || (v.NotProposed() && l.o.Gone(id))
 }

@@ -12,7 +12,7 @@ import (
 // maxWatchInterval is the longest interval between checks for completion. History is kept for at least an hour.
 const maxWatchInterval = 10 * time.Minute
 
-// watchUntilCompleted handles a message whose 451 is so old that a resubmission can no longer be ruled out.
+// watchUntilCompleted handles an unconfirmed message that is so old that a resubmission can no longer be ruled out.
 // The message is delivered, because a duplicate does less harm than a loss, and its recipients are then
 // recorded as in doubt.
 func (l *List) watchUntilCompleted(id mail.MessageID) {
@@ -27,7 +27,7 @@ func (l *List) watchUntilCompleted(id mail.MessageID) {
 	if known || full {
 		return
 	}
-	l.o.Log.Warn("delivering a message that got a 451 reply too long ago to be withdrawn; it may arrive twice", "id", id)
+	l.o.Log.Warn("delivering a message with an unconfirmed commit that is too old to be withdrawn; it may arrive twice", "id", id)
 	l.o.Spawn(func(ctx context.Context) {
 		for wait := time.Second; clock.Pause(ctx, wait); wait = min(2*wait, maxWatchInterval) {
 			v := l.proposeRemoval(ctx, id)

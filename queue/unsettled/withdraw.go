@@ -44,7 +44,7 @@ func (l *List) Await(id mail.MessageID) (decided func()) {
 	}
 }
 
-// Serve returns the shard's messages whose clients received 451.
+// Serve returns the shard's unconfirmed messages.
 func (l *List) Serve(_ context.Context, shard uint16) ([]mail.MessageID, error) {
 	return l.idsInShard(l.ids, shard), nil
 }
@@ -128,7 +128,7 @@ func (l *List) withdrawAll(ctx context.Context, ids []mail.MessageID) {
 	}
 }
 
-// followAwaited withholds messages until the node has replied to their clients. Those that get 451 are
+// followAwaited withholds messages until the node has replied to their clients. Unconfirmed ones are
 // removed, and the others released.
 func (l *List) followAwaited(node string, shard uint16, ids []mail.MessageID) {
 	ids = slices.DeleteFunc(ids, func(id mail.MessageID) bool { return !l.addPending(id) })
