@@ -26,9 +26,11 @@ func (u *Upload) commitTraced(s Submission) error {
 	return err
 }
 
-// commitAccepted runs proposeAccepted within the raft.commit span. A resubmission is not a failure.
+// commitAccepted runs proposeAccepted within the raft.commit span. A resubmission is not a failure. SubmitTo involves no
+// Raft log, so it has no such span.
 func (in *Intake) commitAccepted(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
-	if !trace.SpanFromContext(ctx).IsRecording() {
+	_, redirected := in.o.Shards.(*groupSink)
+	if redirected || !trace.SpanFromContext(ctx).IsRecording() {
 		return in.proposeAccepted(ctx, a, reports...)
 	}
 	ctx, span := in.o.Tracer.Start(ctx, "raft.commit", trace.WithAttributes(

@@ -1,12 +1,30 @@
 package intake
 
 import (
+	"strings"
 	"testing"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
 )
+
+func TestRedirectedMessageHasNoRaftSpan(t *testing.T) {
+	spans := tracetest.NewSpanRecorder()
+	o := (&shards{verdict: applied}).options(t)
+	o.Tracer = trace.NewTracerProvider(trace.WithSpanProcessor(spans)).Tracer("queue")
+	store := func(event.Group) error { return nil }
+	prefix := func(mail.MessageID) []byte { return nil }
+	if err := New(o).SubmitTo(t.Context(), store, 1, prefix, strings.NewReader("text"), Submission{}); err != nil {
+		t.Fatal(err)
+	}
+	if ended := spans.Ended(); len(ended) != 1 || ended[0].Name() != "queue.submit" {
+		t.Errorf("got %d spans, want only queue.submit", len(ended))
+	}
+}
 
 // One query finds all spans of a message, and the older attribute names remain.
 func TestSpansNameTheirMessage(t *testing.T) {
