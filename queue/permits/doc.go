@@ -15,8 +15,8 @@
 // grants until all earlier leases have expired. Nodes ignore responses from former leaders.
 //
 // A node that cannot reach a leader keeps its grant until it expires, waits as long again, and then uses the
-// limit divided by the number of members. A limit can therefore be exceeded, by a bounded amount, only while
-// some nodes can reach the leader and others cannot.
+// limit divided by the number of members, and at least one connection if it has no quorum. A limit can therefore be
+// exceeded, by a bounded amount, only while a node has no quorum, or cannot reach a leader that others can.
 //
 // Node and Permit are safe for concurrent use.
 package permits

@@ -1,6 +1,7 @@
 package permits
 
 import (
+	"maps"
 	"math"
 	"sync"
 	"time"
@@ -66,8 +67,27 @@ func (h *holder) share() float64 { return max(h.granted.Share, h.held.Share) }
 
 // ledgers holds the ledger of each shard that this node leads.
 type ledgers struct {
-	mu      sync.Mutex
-	byShard map[uint16]*ledger
+	mu        sync.Mutex
+	byShard   map[uint16]*ledger
+	evictedAt time.Time
+}
+
+// evictExpired deletes the expired holders and the keys that have no others, at most once per idleTimeout.
+func (ls *ledgers) evictExpired(now time.Time) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if now.Sub(ls.evictedAt) < idleTimeout {
+		return
+	}
+	ls.evictedAt = now
+	for _, l := range ls.byShard {
+		for key, holders := range l.keys {
+			maps.DeleteFunc(holders, func(_ string, h *holder) bool { return now.After(h.until) })
+			if len(holders) == 0 {
+				delete(l.keys, key)
+			}
+		}
+	}
 }
 
 // recordReport drops the key's expired holders, stores the node's report and returns its entry.

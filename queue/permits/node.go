@@ -24,7 +24,8 @@ const (
 	maxKeys = 2000
 )
 
-// Options holds the dependencies of a Node. All fields are required. The functions are called concurrently.
+// Options holds the dependencies of a Node. All fields but LacksQuorum are required. The functions are called
+// concurrently.
 type Options struct {
 	// Node is this node's name.
 	Node    string
@@ -32,6 +33,8 @@ type Options struct {
 	Leaders call.Leaders
 	// Now is a monotonic clock.
 	Now func() time.Time
+	// LacksQuorum reports whether this node can commit to no shard.
+	LacksQuorum func() bool
 }
 
 // Node holds this node's permits, and divides the limits whose owner shard this node leads. Its methods are
@@ -170,6 +173,7 @@ func (nd *Node) Run(ctx context.Context) {
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		nd.refresh(ctx)
+		nd.evictExpired(nd.o.Now())
 		nd.awaitRefresh(ctx, tick.C)
 	}
 }

@@ -193,7 +193,8 @@ func (p *Permit) grantLocked(now time.Time) Grant {
 }
 
 // fallbackGrant returns the equal share that a node uses when it cannot reach a leader. The shares of all
-// nodes add up to the limit.
+// nodes add up to the limit, except that a node without a quorum gets at least one connection, because it may be the
+// only one running.
 func (nd *Node) fallbackGrant(key string, limit int) Grant {
 	members := append(nd.o.Members.Others(), nd.o.Node)
 	slices.SortFunc(members, func(a, b string) int { return strings.Compare(rank(key, a), rank(key, b)) })
@@ -201,6 +202,9 @@ func (nd *Node) fallbackGrant(key string, limit int) Grant {
 	g := Grant{Connections: limit / n, Share: 1 / float64(n), Nodes: n}
 	if slices.Index(members, nd.o.Node) < limit%n {
 		g.Connections++
+	}
+	if limit > 0 && g.Connections == 0 && nd.o.LacksQuorum != nil && nd.o.LacksQuorum() {
+		g.Connections = 1
 	}
 	return g
 }

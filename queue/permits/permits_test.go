@@ -50,7 +50,7 @@ func inCluster(t *testing.T, n int, f func(*testCluster)) {
 
 func (w *testCluster) options(name string) Options {
 	n := nodeView{town: w, name: name}
-	return Options{Node: name, Members: n, Leaders: n, Now: time.Now}
+	return Options{Node: name, Members: n, Leaders: n, Now: time.Now, LacksQuorum: n.isCut}
 }
 
 // nodeView is the cluster as one node sees it.
@@ -63,6 +63,12 @@ type nodeView struct {
 
 func (s nodeView) Others() []string {
 	return slices.DeleteFunc(slices.Clone(s.town.names), func(n string) bool { return n == s.name })
+}
+
+func (s nodeView) isCut() bool {
+	s.town.mu.Lock()
+	defer s.town.mu.Unlock()
+	return s.town.cut[s.name]
 }
 
 func (s nodeView) Shards() []uint16 { return []uint16{1} }
@@ -414,6 +420,60 @@ func TestNodesSplitLimitEquallyWithoutLeader(t *testing.T) {
 		}
 		if all != 10 {
 			t.Errorf("the nodes hold %d connections in total, want 10", all)
+		}
+	})
+}
+
+// A limit below the number of members holds while only its owner shard lacks a leader.
+func TestOnlyNodesWithoutQuorumExceedASmallLimit(t *testing.T) {
+	inCluster(t, 5, func(w *testCluster) {
+		connections := func() (total int) {
+			for range 12 {
+				time.Sleep(time.Second)
+				total = 0
+				for _, nd := range w.nodes {
+					p := nd.Permit("site", 2)
+					for active := 0; p.Connection(active, 2); active++ {
+						total++
+					}
+				}
+			}
+			return total
+		}
+		w.lead("")
+		if got := connections(); got != 2 {
+			t.Errorf("nodes with a quorum have %d connections, want 2", got)
+		}
+		w.mu.Lock()
+		for _, name := range w.names {
+			w.cut[name] = true
+		}
+		w.mu.Unlock()
+		if got := connections(); got != 5 {
+			t.Errorf("five nodes without a quorum have %d connections, want one each", got)
+		}
+	})
+}
+
+func TestLedgerKeepsOnlyKeysInUse(t *testing.T) {
+	inCluster(t, 2, func(w *testCluster) {
+		leader := w.nodes["n1"]
+		keysAfter := func(seconds int) int {
+			for range seconds {
+				w.shares("busy", "n2")
+				time.Sleep(time.Second)
+			}
+			leader.mu.Lock()
+			defer leader.mu.Unlock()
+			return len(leader.byShard[1].keys)
+		}
+		w.shares("used once", "n2")
+		if before, after := keysAfter(2), keysAfter(30); before != 2 || after != 1 {
+			t.Errorf("the ledger has %d and then %d keys, want 2 and 1", before, after)
+		}
+		w.lead("n2")
+		if got := keysAfter(30); got != 0 {
+			t.Errorf("a former leader has %d keys", got)
 		}
 	})
 }
