@@ -138,9 +138,10 @@ type runView struct {
 	run *Run
 }
 
-// Get implements state.Reader.
+// Get implements state.Reader. An attempt that outlives the run finds the message completed, so that it does not report
+// the content as corrupt.
 func (v runView) Get(key []byte) ([]byte, bool) {
-	if key[0] != keys.Content {
+	if key[0] != keys.Content && key[0] != keys.Status {
 		return v.Reader.Get(key)
 	}
 	r := v.run
@@ -148,6 +149,9 @@ func (v runView) Get(key []byte) ([]byte, bool) {
 	defer r.mu.Unlock()
 	if r.stored == nil {
 		return nil, false
+	}
+	if key[0] == keys.Status {
+		return v.Reader.Get(key)
 	}
 	part, err := r.stored.Part(r.Message.Accepted.ID, binary.BigEndian.Uint32(key[len(key)-4:]))
 	return part, err == nil // the replica reports missing content
