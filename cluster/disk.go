@@ -70,6 +70,29 @@ func (n *Node) majorityHasSlowDisks() bool {
 	return slow > (len(n.peers.Names())+1)/2
 }
 
+// DisksStalled reports whether slow disks leave a shard without a quorum that can store entries. Its leader may stay in
+// office meanwhile (PROTOCOL 30), so Accepting can still succeed.
+func (n *Node) DisksStalled(shard ShardID) bool {
+	s, _ := n.clusterMap.Current().Shard(shard)
+	var fast, slow int
+	for _, id := range s.Replicas {
+		isSlow := n.disk.Slow()
+		if name := control.NameOf(id); name != n.o.Name {
+			peer, alive := n.peers.Get(name)
+			if !alive {
+				continue
+			}
+			isSlow = peer.Report.Slow
+		}
+		if isSlow {
+			slow++
+		} else {
+			fast++
+		}
+	}
+	return slow > 0 && fast <= len(s.Replicas)/2
+}
+
 // ballastSize returns how many bytes to reserve for use when the disk is full, given the configured minimum
 // free space.
 func ballastSize(floor uint64) int64 { return int64(min(floor/8, 256<<20)) }

@@ -16,6 +16,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/fallback"
 	"quorumta/mail"
+	"quorumta/node/readiness"
 	"quorumta/queue"
 	"quorumta/smtp"
 )
@@ -29,7 +30,7 @@ func (n *node) wireFallback() (err error) {
 		FS:           n.dataFS(),
 		Data:         n.file.Data,
 		SpoolDir:     filepath.Join(n.file.Data, "spool"),
-		MinFreeBytes: n.minFreeDiskBytes() / 10,
+		MinFreeBytes: n.minFreeDiskBytes(),
 		Cluster:      n.queue,
 		Keys:         n.cluster.Keys(),
 		Enabled:      n.usesFallback,
@@ -72,7 +73,7 @@ func (n *node) checkFallbackEligible() error {
 	case n.cluster.Map().Version == 0:
 		return errors.New("this node has never reached a quorum")
 	case n.formatVersion() < fallback.FormatVersion:
-		return errors.New("the cluster's format version does not support it yet; run quorumta cluster upgrade finish")
+		return errors.New("fallback_queue is not active yet; run quorumta cluster upgrade finish once all nodes are upgraded")
 	case !n.isConfigured() && n.pushes.RunsUnconfirmed():
 		return errors.New("this node has started with an unconfirmed configuration")
 	}
@@ -91,10 +92,23 @@ func (n *node) reachesQuorum() bool {
 // checkFallbackReady implements /readyz?fallback.
 func (n *node) checkFallbackReady() error {
 	err := n.readiness.Err()
-	if err == nil || n.draining.Load() || !n.usesFallback() {
+	problem, unready := errors.AsType[*readiness.Problem](err)
+	switch {
+	case n.draining.Load(), !n.usesFallback(), unready && problem.Reason == readiness.SlowDisk:
 		return err
+	case unready:
+		return cmp.Or(n.withdrawal.Err(), n.fallback.Ready(), n.fallback.CheckStorage())
 	}
-	return cmp.Or(n.withdrawal.Err(), n.fallback.Ready())
+	return n.fallback.CheckStorage() // a node stays ready while the disks of the others stall
+}
+
+// fallbackProblem returns why a configured fallback queue would not accept mail, or "".
+func (n *node) fallbackProblem() string {
+	err := cmp.Or(n.fallback.Ready(), n.fallback.CheckStorage())
+	if err == nil || !n.usesFallback() {
+		return ""
+	}
+	return err.Error()
 }
 
 // prepareToLeave stops accepting mail, and delays the node's removal until its fallback queue is empty.

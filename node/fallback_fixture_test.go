@@ -77,7 +77,9 @@ type deviceSim struct {
 	// failsMark makes it impossible to write the handover mark.
 	failsMark bool
 	// defers makes the smarthost defer the recipient "slow".
-	defers       bool
+	defers bool
+	// sentAt is when the device began to send each subject.
+	sentAt       map[string]time.Time
 	acknowledged []mailCopy
 	arrived      map[mailCopy]int
 }
@@ -88,7 +90,7 @@ func simulateDevices(t *testing.T, test func(*deviceSim)) {
 	stalls.InSubprocess(t, func() {
 		synctest.Test(t, func(t *testing.T) {
 			s := &deviceSim{
-				t: t, dir: t.TempDir(), network: sim.NewNetwork(),
+				t: t, dir: t.TempDir(), network: sim.NewNetwork(), sentAt: map[string]time.Time{},
 				nodes: map[string]*deviceProcess{}, disks: map[string]*sim.Disk{}, arrived: map[mailCopy]int{},
 			}
 			s.network.SetLatency(func(_, _ string) time.Duration { return deviceLatency })
@@ -239,6 +241,7 @@ func (s *deviceSim) heal() {
 
 // send makes one attempt to submit a message to users at else.example. The user "tracked" requests a success DSN.
 func (s *deviceSim) send(node, subject string, lines int, users ...string) error {
+	s.locked(func() { s.sentAt[subject] = time.Now() })
 	conn, err := s.network.Host("10.0.9.9").Dial(s.t.Context(), stageHosts[node]+":25")
 	if err != nil {
 		return err
@@ -373,6 +376,18 @@ func (s *deviceSim) violations() (found []string) {
 	for c, count := range s.arrived {
 		if count > 1+doubts[c] {
 			found = append(found, fmt.Sprintf("unrecorded duplicate: %v", c))
+		}
+	}
+	return found
+}
+
+// duplicates returns the copies that have arrived more than once.
+func (s *deviceSim) duplicates() (found []mailCopy) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c, count := range s.arrived {
+		if count > 1 {
+			found = append(found, c)
 		}
 	}
 	return found

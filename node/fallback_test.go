@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -94,6 +93,7 @@ func TestFallbackQueueWithFlappingQuorum(t *testing.T) {
 		random := rand.New(rand.NewPCG(*fallbackSeed, 0))
 		var sending sync.WaitGroup
 		defer sending.Wait()
+		faults := 0
 		for i := range 240 {
 			name := deviceNodes[random.IntN(3)]
 			lines := 1 + random.IntN(20)/19*15_000
@@ -106,12 +106,14 @@ func TestFallbackQueueWithFlappingQuorum(t *testing.T) {
 			time.Sleep(time.Duration(random.IntN(25)) * deviceLatency) // the fault may hit any step of the transaction
 			switch fault := random.IntN(40); {
 			case fault < 4:
+				faults++
 				s.isolate(name)
 			case fault < 7:
 				s.network.Heal()
 			case fault < 9:
 				s.locked(func() { s.defers = !s.defers })
 			case fault < 10:
+				faults++
 				s.nodes["n1"].cutPower(50 * random.IntN(3))
 				s.start("n1")
 			}
@@ -120,6 +122,10 @@ func TestFallbackQueueWithFlappingQuorum(t *testing.T) {
 		sending.Wait()
 		if found := s.violations(); len(found) > 0 {
 			s.t.Error(found)
+		}
+		// Few messages are in flight, so most faults interrupt none.
+		if found := s.duplicates(); len(found) > faults {
+			s.t.Errorf("%d faults have caused %d duplicates: %v", faults, len(found), found)
 		}
 	})
 }
@@ -144,11 +150,10 @@ func TestFallbackDuringACommitRecordsTheDuplicate(t *testing.T) {
 		if found := s.violations(); len(found) > 0 {
 			s.t.Error(found)
 		}
-		s.locked(func() {
-			if !slices.Contains(slices.Collect(maps.Values(s.arrived)), 2) {
-				s.t.Error("the partition has caused no duplicate")
-			}
-		})
+		if len(s.duplicates()) == 0 {
+			s.t.Error("the partition has caused no duplicate")
+		}
+		s.expectNoClaimOfARefusal()
 	})
 }
 

@@ -285,7 +285,7 @@ func (n *node) shutDownGracefully(ctx context.Context, deliver *component) {
 	n.draining.Store(true)
 	n.transferLeadership(ctx)
 	var delivering sync.WaitGroup
-	if needsFallback := n.usesFallback() && n.queue.Ready() != nil; !n.leadsAnyShard() && !needsFallback {
+	if needsFallback := n.usesFallback() && !n.queue.CanCommit(0); !n.leadsAnyShard() && !needsFallback {
 		delivering.Go(deliver.stop)
 	}
 	if err := n.stopAcceptingMail(ctx); err != nil {

@@ -21,7 +21,7 @@ func (n *node) wireTokens() (err error) {
 		Alive: func(name string) bool {
 			return slices.ContainsFunc(n.cluster.Nodes(), func(x cluster.NodeStatus) bool { return x.Name == name && x.Alive })
 		},
-		Isolated: func() bool { return n.fallback.Len() > 0 && !n.reachesQuorum() },
+		Isolated: func() bool { return n.fallback.Len() > 0 && (!n.reachesQuorum() || !n.queue.CanCommit(0)) },
 		Dir:      filepath.Join(n.file.Data, "oauth"), Now: n.queue.Time, Log: n.log, Meter: n.telemetry.Meter("delivery"),
 	})
 	return err

@@ -19,6 +19,7 @@ func (n *node) localStatus() api.LocalStatus {
 	out := api.LocalStatus{Certificates: []api.Certificate{inside}, Tokens: n.tokens.List(), Configuration: n.configurationStatus()}
 	out.Certificates = append(out.Certificates, n.mailCertificates()...)
 	out.FallbackMessages = n.fallback.Len()
+	out.FallbackError = n.fallbackProblem()
 	if p := n.readiness.Check(); p != nil {
 		out.NotReady = &api.NotReady{Reason: string(p.Reason), Detail: p.Detail}
 		out.FallbackReady = n.usesFallback() && n.checkFallbackReady() == nil

@@ -2,13 +2,11 @@ package queue
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
 
-	"quorumta/cluster"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/office"
@@ -17,6 +15,9 @@ import (
 // SubmitTo builds the event groups of a new message as Begin and Commit do, but passes them to store instead of a
 // shard. It needs no quorum. The calls of store do not overlap, and must not retain the content.
 func (q *Queue) SubmitTo(ctx context.Context, store func(event.Group) error, prefix func(mail.MessageID) []byte, content io.Reader, s Submission) error {
+	if shard, err := q.chooseShard(nil); err == nil {
+		return q.intake.SubmitTo(ctx, store, shard, prefix, content, s)
+	}
 	shards := slices.DeleteFunc(slices.Clone(q.members.Shards()), func(shard uint16) bool { return !q.mayImportTo(shard, false) })
 	if len(shards) == 0 {
 		return ErrNoMap
@@ -35,14 +36,14 @@ func (q *Queue) FollowerOf(shard uint16, view office.View) *Leader {
 // or its shard's leader has been reached.
 func (q *Queue) RestoreNotes(saved []Note) { q.notes.Restore(saved) }
 
-// HandoverID is like ImportID, but also fails if the shard would not accept the message now.
+// HandoverID is like ImportID, but also fails if the shard cannot commit the message now.
 func (q *Queue) HandoverID(ctx context.Context, original mail.MessageID) (mail.MessageID, error) {
 	id, err := q.chooseHandoverID(ctx, original)
 	if id == "" {
 		return "", err
 	}
-	if err := q.members.Accepting(id.Shard()); err != nil && !errors.Is(err, cluster.ErrShardRetiring) {
-		return "", err
+	if !q.CanCommit(id.Shard()) {
+		return "", fmt.Errorf("%w: shard %d cannot commit", ErrUnavailable, id.Shard())
 	}
 	return id, nil
 }

@@ -12,10 +12,11 @@ type Permit = permits.Permit
 // newPermits creates the manager of this node's shares of cluster-wide limits.
 func (q *Queue) newPermits() *permits.Node {
 	return permits.New(permits.Options{
-		Node:    q.self.Node,
-		Members: q.members,
-		Leaders: q.members,
-		Now:     time.Now,
+		Node:        q.self.Node,
+		Members:     q.members,
+		Leaders:     q.members,
+		Now:         time.Now,
+		LacksQuorum: q.lacksQuorum,
 	})
 }
 

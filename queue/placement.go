@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -8,14 +9,15 @@ import (
 )
 
 // chooseShard selects a shard for a new message. It prefers shards that this node leads, then those led in
-// this node's zone, then any with a reachable leader. Shards in avoid are a last resort. It returns
-// ErrUnavailable or ErrDiskFull if no shard accepts mail, or if this node lacks the active encryption key.
+// this node's zone, then any with a reachable leader. Shards in avoid come next, and stalled ones last. It
+// returns ErrUnavailable or ErrDiskFull if no shard accepts mail, or if this node lacks the active encryption key.
 func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 	if _, err := q.activeKey(); err != nil {
 		return 0, err
 	}
 	shards := q.members.Shards()
 	first := int(q.rotation.Add(1))
+	var lastResort uint16
 	full := 0
 	accepting := len(shards)
 	ranks := make([]int, len(shards))
@@ -35,16 +37,21 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 				continue
 			}
 			err := q.members.Accepting(id)
-			if err == nil {
-				return id, nil
-			}
+			_, stalled := q.stalled.age(id)
 			switch {
+			case err == nil && !stalled:
+				return id, nil
+			case err == nil:
+				lastResort = cmp.Or(lastResort, id)
 			case errors.Is(err, cluster.ErrDiskFull):
 				full++
 			case errors.Is(err, cluster.ErrShardRetiring):
 				accepting-- // regardless of its disk space
 			}
 		}
+	}
+	if lastResort != 0 {
+		return lastResort, nil
 	}
 	if full > 0 && full == accepting {
 		return 0, ErrDiskFull

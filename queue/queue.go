@@ -147,6 +147,7 @@ type Queue struct {
 	owners  ownerShards
 
 	unconfirmed *unsettled.List
+	stalled     stalledShards
 }
 
 // New creates the queue of a node. It must be called before the node's Run, because it registers the state
@@ -162,6 +163,7 @@ func newQueue(node *cluster.Node, w clusterTransport, o Options) *Queue {
 		self:     event.Process{Node: node.Name(), Boot: node.Boot()},
 		attempts: attempt.NewTable(),
 		crypter:  content.NewCrypter(),
+		stalled:  stalledShards{since: map[uint16]time.Time{}},
 	}
 	q.members = &members{clusterTransport: w, node: node, shards: &q.shards}
 	q.shards.open(q, w)
@@ -287,7 +289,7 @@ func (q *Queue) registerHandlers() {
 func (q *Queue) Run(ctx context.Context) error {
 	defer q.meters.close()
 	if err := q.unconfirmed.Resume(); err != nil {
-		q.o.Log.Error("cannot load the list of messages that got a 451 reply before the restart; they may be delivered twice", "error", err)
+		q.o.Log.Error("cannot load the list of messages whose commit was unconfirmed before the restart; they may be delivered twice", "error", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

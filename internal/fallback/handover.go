@@ -8,8 +8,13 @@ import (
 	"quorumta/queue/state"
 )
 
-// tryHandOver hands a message over, and reports whether that has succeeded.
-func (q *Queue) tryHandOver(ctx context.Context, m *message) bool {
+// tryHandOver hands a message over, and reports whether that has succeeded. The end of the period ends only the wait
+// for a turn: a large message can itself slow down the disks, and would otherwise never get through.
+func (q *Queue) tryHandOver(ctx context.Context, p *period, m *message) bool {
+	if m.shard.handovers.Acquire(p.ctx, 1) != nil {
+		return false
+	}
+	defer m.shard.handovers.Release(1)
 	err := q.handOver(ctx, m.File)
 	if err != nil && ctx.Err() == nil {
 		q.o.Log.Warn("cannot hand over a message from the fallback queue; retrying", "id", m.accepted.ID, "error", err)
@@ -20,10 +25,6 @@ func (q *Queue) tryHandOver(ctx context.Context, m *message) bool {
 // handOver commits a message and its reports, and then deletes their file. No attempt may be in progress. It can be
 // repeated after a failure at any step.
 func (q *Queue) handOver(ctx context.Context, f *File) error {
-	if err := q.handovers.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer q.handovers.Release(1)
 	for _, g := range f.Groups() {
 		if err := q.commitGroup(ctx, f, g); err != nil {
 			return err
@@ -35,7 +36,9 @@ func (q *Queue) handOver(ctx context.Context, f *File) error {
 // commitGroup marks the file and commits one of its groups, unless the cluster already has that. The mark ends local
 // delivery, so it comes as late as possible.
 func (q *Queue) commitGroup(ctx context.Context, f *File, g event.Group) error {
-	id, err := q.o.Cluster.HandoverID(ctx, g.ID)
+	query, cancel := context.WithTimeout(ctx, clusterTimeout)
+	defer cancel()
+	id, err := q.o.Cluster.HandoverID(query, g.ID)
 	if err != nil {
 		return err
 	}

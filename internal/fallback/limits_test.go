@@ -66,6 +66,32 @@ func TestQueueHoldsOneGigabyte(t *testing.T) {
 	}
 }
 
+// sizedDisk reports a fixed amount of free space.
+type sizedDisk struct {
+	vfs.FS
+	freeBytes uint64
+}
+
+func (d sizedDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: d.freeBytes}, nil
+}
+
+func TestCapacityGrowsWithTheDisk(t *testing.T) {
+	const size = 20e6
+	for freeBytes, want := range map[uint64]int{100e6: 0, 600e6: 20, 2e9: 49, 8e9: 100, 62e9: 1000} {
+		q, _ := openWithMessages(t, 0)
+		disk := &sizedDisk{q.o.FS, freeBytes}
+		q.o.FS = disk
+		q.o.MinFreeBytes = 2e9
+		for q.reserve(size) == nil {
+			disk.freeBytes -= size
+		}
+		if q.reserved != want {
+			t.Errorf("%d free bytes hold %d messages, want %d", freeBytes, q.reserved, want)
+		}
+	}
+}
+
 // readOnlyDisk cannot create files.
 type readOnlyDisk struct{ vfs.FS }
 

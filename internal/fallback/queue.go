@@ -29,8 +29,9 @@ const (
 	FormatVersion = 13
 
 	maxMessages = 10_000
-	maxBytes    = 1e9
-	// maxHandovers limits the concurrent handovers.
+	// baseBytes is how much the queue may hold even if that leaves the cluster too little disk space.
+	baseBytes = 1e9
+	// maxHandovers limits the concurrent handovers to one shard.
 	maxHandovers = 16
 	// pollInterval is how often the state of the cluster is checked.
 	pollInterval = 200 * time.Millisecond
@@ -44,7 +45,7 @@ type Options struct {
 	FS vfs.FS
 	// Data is the node's data directory, and SpoolDir buffers large messages while they are received.
 	Data, SpoolDir string
-	// MinFreeBytes is the disk space that new mail must leave free.
+	// MinFreeBytes is the free disk space that the cluster needs to accept mail. This queue may use nine tenths of it.
 	MinFreeBytes uint64
 	Cluster      *queue.Queue
 	Keys         encryption.Keys
@@ -64,14 +65,14 @@ type Options struct {
 
 // Queue is a node's fallback queue. It is safe for concurrent use.
 type Queue struct {
-	o         Options
-	dir       string
-	spool     *spool.Pool
-	crypter   *content.Crypter
-	handovers *semaphore.Weighted
+	o       Options
+	dir     string
+	spool   *spool.Pool
+	crypter *content.Crypter
 	// arrivals passes each message to Run. It has room for all of them.
 	arrivals chan *message
-	period   atomic.Pointer[period]
+	// shards has an entry for each shard that has had a message. Run owns the map.
+	shards map[uint16]*shard
 	// lastContact is when the node last reached a quorum. It is nil if that, and therefore the suspensions, are unknown.
 	lastContact atomic.Pointer[time.Time]
 	// saved is the content of the snapshot file, or nil. saveAfter delays the next write after a failure. Run owns both.
@@ -85,11 +86,21 @@ type Queue struct {
 	// reserved and reservedBytes cover the messages, including those that are being written.
 	reserved      int
 	reservedBytes int64
+	// storableAt is when updateStorage last succeeded, and storageErr is its latest result.
+	storableAt time.Time
+	storageErr error
+}
+
+// shard is the state of the messages that are destined for one shard, so that they do not wait for another.
+type shard struct {
+	period    atomic.Pointer[period]
+	handovers *semaphore.Weighted
 }
 
 // message is a stored message. One goroutine owns it, but the acceptance is immutable.
 type message struct {
 	*File
+	shard         *shard
 	reservedBytes int64
 	// rejected holds the recipients that have failed permanently in this process. The cluster tries them again.
 	rejected map[uint32]bool
@@ -114,8 +125,8 @@ func Open(o Options) (*Queue, error) {
 		return nil, err
 	}
 	q := &Queue{
-		o: o, dir: o.FS.PathJoin(o.Data, Dir), spool: spool.NewPool(o.SpoolDir), crypter: content.NewCrypter(),
-		handovers: semaphore.NewWeighted(maxHandovers), arrivals: make(chan *message, maxMessages+len(paths)), messages: map[*message]bool{},
+		o: o, dir: o.FS.PathJoin(o.Data, Dir), spool: spool.NewPool(o.SpoolDir), crypter: content.NewCrypter(), storableAt: time.Now(),
+		shards: map[uint16]*shard{}, arrivals: make(chan *message, maxMessages+len(paths)), messages: map[*message]bool{},
 	}
 	for _, path := range paths {
 		f, err := ReadFile(o.FS, path)
@@ -139,17 +150,23 @@ func (q *Queue) Run(ctx context.Context) error {
 	defer serving.Wait()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
+	storageTick := time.NewTicker(storageInterval)
+	defer storageTick.Stop()
 	for {
 		select {
 		case m := <-q.arrivals:
-			q.updatePeriod(ctx)
+			m.shard = q.updateShard(ctx, m.accepted.ID.Shard())
 			serving.Go(func() { q.serve(ctx, m) })
 		case <-tick.C:
 			q.updateSnapshot()
 			if q.Len() > 0 {
-				q.updatePeriod(ctx)
+				for id := range q.shards {
+					q.updateShard(ctx, id)
+				}
 				q.forgetRemoved()
 			}
+		case <-storageTick.C:
+			q.updateStorage()
 		case <-ctx.Done():
 			return nil
 		}
@@ -157,10 +174,13 @@ func (q *Queue) Run(ctx context.Context) error {
 }
 
 // Ready returns nil if a message could be stored now, and otherwise queue.ErrUnavailable or queue.ErrDiskFull.
-func (q *Queue) Ready() error {
-	err := q.reserve(0)
+func (q *Queue) Ready() error { return q.checkRoom(0) }
+
+// checkRoom is Ready for a message of the given size.
+func (q *Queue) checkRoom(size int64) error {
+	err := q.reserve(size)
 	if err == nil {
-		q.unreserve(0)
+		q.unreserve(size)
 	}
 	return err
 }
@@ -214,12 +234,16 @@ func (q *Queue) reserve(size int64) error {
 	if err := q.checkUsable(); err != nil {
 		return errmark.With(fmt.Errorf("the fallback queue is unavailable: %w", err), queue.ErrUnavailable)
 	}
-	if usage, err := q.o.FS.GetDiskUsage(q.o.Data); err == nil && usage.AvailBytes < q.o.MinFreeBytes+uint64(size) {
+	usage, err := q.o.FS.GetDiskUsage(q.o.Data)
+	if err == nil && usage.AvailBytes < q.o.MinFreeBytes/10+uint64(size) {
 		return errmark.With(errors.New("the disk has no space for the fallback queue"), queue.ErrDiskFull)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.reserved >= maxMessages || q.reservedBytes+size >= maxBytes {
+	total := q.reservedBytes + size
+	// The handover writes the mail to the Raft log and to the shard's state.
+	fitsHandover := err == nil && usage.AvailBytes >= q.o.MinFreeBytes+uint64(size+2*total)
+	if q.reserved >= maxMessages || (total >= baseBytes && !fitsHandover) {
 		return errmark.With(errors.New("the fallback queue is full"), queue.ErrDiskFull)
 	}
 	q.reserved++
@@ -253,25 +277,31 @@ func (q *Queue) remove(m *message) {
 	delete(q.messages, m)
 }
 
-// updatePeriod starts a new period if the conditions have changed.
-func (q *Queue) updatePeriod(ctx context.Context) {
-	now := conditions{mayHandOver: q.o.Cluster.Ready() == nil, maySend: q.lastContact.Load() != nil && q.checkUsable() == nil}
-	if current := q.period.Load(); current != nil && current.conditions == now {
-		return
+// updateShard returns the state of a shard, after starting a new period if its conditions have changed.
+func (q *Queue) updateShard(ctx context.Context, id uint16) *shard {
+	s := q.shards[id]
+	if s == nil {
+		s = &shard{handovers: semaphore.NewWeighted(maxHandovers)}
+		q.shards[id] = s
+	}
+	now := conditions{mayHandOver: q.o.Cluster.CanCommit(id), maySend: q.lastContact.Load() != nil && q.checkUsable() == nil}
+	if current := s.period.Load(); current != nil && current.conditions == now {
+		return s
 	}
 	next := &period{conditions: now}
 	next.ctx, next.end = context.WithCancel(ctx)
-	if previous := q.period.Swap(next); previous != nil {
+	if previous := s.period.Swap(next); previous != nil {
 		previous.end()
 	}
+	return s
 }
 
 // serve owns a message until it has been handed over or ctx ends.
 func (q *Queue) serve(ctx context.Context, m *message) {
 	for ctx.Err() == nil {
-		p := q.period.Load()
+		p := m.shard.period.Load()
 		for delay := minRetryDelay; p.ctx.Err() == nil; delay = min(2*delay, maxRetryDelay) {
-			if p.mayHandOver && q.tryHandOver(p.ctx, m) {
+			if p.mayHandOver && q.tryHandOver(ctx, p, m) {
 				q.remove(m)
 				return
 			}

@@ -98,19 +98,29 @@ func (u *Upload) Abort() {
 	_ = u.spool.Close() // the content is no longer needed
 }
 
-// tryCluster runs a step of the upload to the cluster, unless an earlier one has failed.
+// tryCluster runs a step of the upload to the cluster, unless an earlier one has failed. A stalled shard is not
+// tried if the message can fall back, because the shard would deliver a duplicate when it recovers.
 func (u *Upload) tryCluster(step func() error) {
 	if u.clusterErr != nil {
 		return
 	}
 	hasCopy := u.spoolErr == nil
+	if shard := u.cluster.Shard(); hasCopy && u.q.o.Cluster.StaysStalled(u.ctx, shard) && u.q.checkRoom(u.size) == nil {
+		u.clusterErr = fmt.Errorf("%w: shard %d has stalled", queue.ErrUnavailable, shard)
+		return
+	}
+	size := u.size
 	timer := time.AfterFunc(clusterTimeout, func() {
-		if hasCopy && u.q.Ready() == nil {
+		if hasCopy && u.q.checkRoom(size) == nil {
+			u.q.o.Cluster.SuspectStall()
 			u.cancel()
 		}
 	})
 	defer timer.Stop()
 	u.clusterErr = step()
+	if errors.Is(u.clusterErr, queue.ErrCommitUnknown) { // submit_wait may be shorter than clusterTimeout
+		u.q.o.Cluster.SuspectStall()
+	}
 }
 
 // isOutage reports whether err means that the cluster cannot commit, or was too slow.

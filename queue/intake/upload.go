@@ -154,6 +154,9 @@ func (u *Upload) Write(content []byte) (int, error) {
 	return len(content), nil
 }
 
+// Shard returns the shard that the message is currently destined for.
+func (u *Upload) Shard() uint16 { return u.placement.shard }
+
 // written returns the number of content bytes in the placement, excluding the prefix.
 func (u *Upload) written() int64 { return u.placement.size - u.placement.head }
 

@@ -20,6 +20,8 @@ type LocalStatus struct {
 	FallbackMessages int `json:"fallback_messages,omitempty"`
 	// FallbackReady means that the member is not ready, but accepts mail into its fallback queue.
 	FallbackReady bool `json:"fallback_ready,omitempty"`
+	// FallbackError is why the fallback queue would not accept mail, although a listener sets fallback_queue.
+	FallbackError string `json:"fallback_error,omitempty"`
 }
 
 // NotReady describes why a member's /readyz fails.
