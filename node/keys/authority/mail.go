@@ -27,7 +27,7 @@ func NewMailCertificate(hosts []string, now time.Time) (cert, key []byte, err er
 		SerialNumber:          randomSerial(),
 		Subject:               control.Certificate{Name: "mx"}.Subject(),
 		NotBefore:             now.Add(-control.Backdating),
-		NotAfter:              now.Add(certificateLifetime),
+		NotAfter:              now.Add(caLifetime), // nothing renews it, because clients may have pinned it
 		BasicConstraintsValid: true,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
