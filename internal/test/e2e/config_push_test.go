@@ -69,7 +69,7 @@ func TestConfigurationIsPushedUnderLoad(t *testing.T) {
 	flows()
 	must(t, "cluster", "certificate", "renew", "--config", first.Config)
 	secret := "dsn: {warn_after: [5h]}\nlookups: [{name: people, sql: {driver: postgres, dsn: 'postgres://relay:open-sesame@127.0.0.1:1/x', query: 'select 1 where $1 = $1'}}]"
-	pushed := changedConfig(t, first.Config, "dsn: {warn_after: [4h], return: headers, max_body: 50KB}", secret)
+	pushed := changedConfig(t, first.Config, "dsn: {warn_after: [4h], return: headers, max_body: 50KB, double_bounce: alert}", secret)
 	must(t, "cluster", "config", "push", pushed, "--config", first.Config)
 	flows()
 	if s := status(t, first.Config); nodesOnLatestConfig(s) != "n1 n2 n3 " {

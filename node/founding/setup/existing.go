@@ -111,8 +111,8 @@ func (p Plan) verifyNode(path string, n Node, hostname string) (ca []byte, err e
 	return ca, d.err(path)
 }
 
-// compareFeatures checks that f has the requested submission listener, web UI, signing domains and certificate. It
-// may have more, since commands add keys.
+// compareFeatures checks that f has the requested submission listener, web UI, alert webhook, signing domains and
+// certificate. It may have more, since commands add keys.
 func (p Plan) compareFeatures(d *differences, f *config.File) {
 	if p.Submission && !slices.ContainsFunc(f.Listeners, func(l config.Listener) bool { return len(l.Logins) > 0 }) {
 		*d = append(*d, errors.New("  no listener has logins, but submission was requested"))
@@ -120,12 +120,24 @@ func (p Plan) compareFeatures(d *differences, f *config.File) {
 	if p.Web && f.Web.Listen == "" {
 		*d = append(*d, errors.New("  web.listen is not set, but the web UI was requested"))
 	}
+	if p.AlertWebhookURL != "" && !slices.ContainsFunc(f.Alerts.Channels, p.isRequestedWebhook) {
+		*d = append(*d, errors.New("  no alert channel has the requested webhook URL and format"))
+	}
 	for _, k := range p.DKIM {
 		if !slices.ContainsFunc(f.DKIM, func(r config.DKIM) bool { return r.Domain == strconv.Quote(k.Domain) }) {
 			*d = append(*d, fmt.Errorf("  no dkim rule has the requested domain %s", k.Domain))
 		}
 	}
 	d.compareCertificate(f, p.Certificate)
+}
+
+// isRequestedWebhook reports whether c is the plan's alert webhook.
+func (p Plan) isRequestedWebhook(c config.AlertChannel) bool {
+	if c.Webhook == nil || c.Webhook.Format != p.AlertWebhookFormat {
+		return false
+	}
+	url, err := os.ReadFile(c.Webhook.URLFile)
+	return err == nil && string(bytes.TrimSpace(url)) == p.AlertWebhookURL
 }
 
 // compareCertificate records a difference if a certificate was requested and f has another.

@@ -61,6 +61,9 @@ func (p Plan) SecretFiles() map[string][]byte {
 	if p.Login != nil {
 		files[SmarthostPasswordFile] = p.Login.Password
 	}
+	if p.AlertWebhookURL != "" {
+		files[webhookFile] = []byte(p.AlertWebhookURL + "\n")
+	}
 	if p.Submission {
 		files[passwordsFile] = []byte(passwordsHeader)
 	}

@@ -115,6 +115,6 @@ func (m Machine) Write() (config string, err error) {
 	return config, render(config, "machine.yaml.tmpl", map[string]any{
 		"Head": page, "Machine": m, "Open": len(m.Trust) > 0 || !isLoopback(n.Host),
 		"Plan": m.Plan, "Submission": fmt.Sprint(":", submissionPort), "Relaying": []string{"loopback", "trusted"}, "Lookups": m.lookups(true),
-		"Trusted": withLoopback(m.Trust), "Repairs": true, "AlertMail": m.alertMail(),
+		"Trusted": withLoopback(m.Trust), "Repairs": true, "Channels": m.alertChannels(),
 	})
 }

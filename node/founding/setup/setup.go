@@ -39,6 +39,8 @@ type Plan struct {
 	// Postmaster receives alerts and mail for local accounts. Without it, a Machine delivers that mail to mailboxes and
 	// other nodes route it normally.
 	Postmaster string
+	// AlertWebhookURL, unless it is "", also receives alerts, in the format AlertWebhookFormat.
+	AlertWebhookURL, AlertWebhookFormat string
 	// Mailboxes makes a single node without a Postmaster use mailboxes, as a Machine does.
 	Mailboxes bool
 	// Aliases is the alias file for a Machine or for Mailboxes, or "".
@@ -51,7 +53,7 @@ type Plan struct {
 	Signed bool
 	// Certificate is the SMTP certificate of all nodes. If it is nil, one is generated for each.
 	Certificate *MailCertificate
-	// Submission adds a listener for authenticated users, and their password table.
+	// Submission adds a listener for authenticated users, their password table, and a limit on their failures.
 	Submission bool
 	// Web enables the web UI.
 	Web bool
@@ -197,7 +199,7 @@ func (p Plan) writeConfig(n Node, path string) error {
 	}
 	return render(path, "quorumta.yaml.tmpl", map[string]any{
 		"Head": page, "Plan": p, "Loopback": loopback, "SMTP": n.listenAddress(n.SMTP), "Submission": n.listenAddress(submission),
-		"Relaying": relaying, "Lookups": p.lookups(p.Mailboxes), "Trusted": trusted, "Repairs": usesTrusted, "AlertMail": p.alertMail(),
+		"Relaying": relaying, "Lookups": p.lookups(p.Mailboxes), "Trusted": trusted, "Repairs": usesTrusted, "Channels": p.alertChannels(),
 	})
 }
 
