@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/config"
+	"quorumta/internal/config/value"
 	"quorumta/mail"
 	"quorumta/node/founding/setup"
 )
@@ -33,15 +35,17 @@ type Command struct {
 	Submission            bool     `help:"Accept mail from authenticated users on port 587, over TLS. Add the users with \"quorumta user add\"."`
 	DKIM                  []string `help:"Create a DKIM key for this domain, sign its mail, and print the DNS record to publish. Can be repeated." name:"dkim" placeholder:"DOMAIN"`
 	Web                   bool     `help:"Enable the web UI on port 8443. Log in with the link that \"quorumta web\" prints."`
-	Trust                 []string `help:"Allow clients in this network to relay, and repair their mail, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
+	Trust                 []string `help:"Allow this network or IP address to relay, and repair its mail, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
 	FallbackQueue         bool     `help:"Accept mail from the --trust networks even without a quorum, for devices that never retry. Such mail depends on one disk until it is delivered or quorum returns."`
 	Domain                string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
-	Postmaster            string   `help:"Send alerts and mail for local accounts, such as cron output for root, to this address. Default: no alerts are sent, and a standalone node installed from the package delivers local mail to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
+	Postmaster            string   `help:"Send alerts and mail for local accounts, such as cron output for root, to this address. Default: no alerts are mailed, and a standalone node installed from the package delivers local mail to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
+	AlertWebhook          string   `help:"Also send alerts to a webhook, which works while mail cannot leave. The format is slack, teams or json. The URL is a secret, so the command prompts for it." placeholder:"FORMAT"`
+	AlertWebhookFile      string   `help:"With --alert-webhook: file that contains the URL. It is copied to each node's directory. Default: prompt for the URL, or read a line from standard input, after any smarthost password." placeholder:"FILE"`
 	Signed                bool     `help:"Obtain the SMTP server's TLS certificate from Let's Encrypt, and accept their terms of service. Port 80 must be reachable at each node's host name. With --join: add this node's host name to that certificate." name:"letsencrypt"`
 	TLSCert               string   `help:"Copy this certificate chain to mx.pem, for the SMTP server. To renew it, replace the copy. Default: a self-signed certificate." name:"tls-cert" placeholder:"FILE"`
 	TLSKey                string   `help:"With --tls-cert: private key of the certificate. It is copied to mx.key." name:"tls-key" placeholder:"FILE"`
 	TLSName               []string `help:"Add this host name or IP address, such as that of a load balancer, to the self-signed certificate. Can be repeated." name:"tls-name" placeholder:"NAME"`
-	Force                 bool     `help:"Allow an even number of nodes. An odd number is recommended: for example, a cluster of four nodes survives only one node failure, the same as a cluster of three."`
+	Force                 bool     `help:"Allow a --host or port that this machine cannot listen on yet, and an even number of nodes. An odd number is recommended: a cluster of four nodes survives only one node failure, the same as a cluster of three."`
 	Joining
 	Restoring
 	console.Repeatable
@@ -60,7 +64,7 @@ type Joining struct {
 
 // Run generates the files for a new cluster or node, and prints the next steps.
 func (c *Command) Run(ctx context.Context, s console.Streams) error {
-	switch err := c.checkCombinations(); {
+	switch err := cmp.Or(c.checkCombinations(), c.checkNames()); {
 	case err != nil:
 		return err
 	case c.Dir == "":
@@ -96,7 +100,7 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 	if err := c.checkPublicHostnames(p.Hostnames()); err != nil {
 		return err
 	}
-	err = setup.Write(p)
+	err = createCluster(ctx, s.Err, p)
 	written := err == nil
 	if c.Ensure && errors.Is(err, setup.ErrExists) {
 		err = p.Verify()
@@ -113,10 +117,14 @@ func (c *Command) checkCombinations() error {
 	switch {
 	case c.Restore == "" && c.EncryptionKeyFile != "":
 		text = "--encryption-key-file requires --restore"
-	case c.Restore != "" && (c.Join+c.Token+c.Smarthost+c.Postmaster != "" || len(c.Node)+len(c.DKIM)+len(c.Trust) > 0 || c.Submission || c.Web):
+	case c.Restore != "" && (c.Join+c.Token+c.Smarthost+c.Postmaster+c.AlertWebhook != "" || len(c.Node)+len(c.DKIM)+len(c.Trust) > 0 || c.Submission || c.Web):
 		text = "--restore sets up one node with the settings in the backup, so it cannot be combined with --join, --node or flags that configure mail"
 	case c.FallbackQueue && (len(c.Trust) == 0 || c.Join != ""):
 		text = "--fallback-queue requires --trust, and cannot be combined with --join, because a joining node copies the cluster's listeners"
+	case c.AlertWebhook+c.AlertWebhookFile != "" && !slices.Contains([]string{"slack", "teams", "json"}, c.AlertWebhook):
+		text = "use --alert-webhook slack, teams or json; the URL is a secret, so enter it at the prompt or use --alert-webhook-file"
+	case c.AlertWebhook != "" && c.Join != "":
+		text = "--alert-webhook cannot be combined with --join, because a joining node copies the cluster's alert channels"
 	case c.WithoutCAKey && c.Join == "":
 		text = "--without-ca-key requires --join"
 	case c.Witness && c.Join == "" && c.Token == "":
@@ -141,11 +149,43 @@ func (c *Command) checkCombinations() error {
 	return console.UsageError{Text: text}
 }
 
-// isPlainAddress reports whether text is an email address with a domain that can be quoted in a configuration
-// file without escaping.
+// checkNames returns an error for a --host, --domain or --name that the generated files would misread.
+func (c *Command) checkNames() error {
+	_, notIP := netip.ParseAddr(c.Host)
+	switch {
+	case c.Host != "" && notIP != nil && !isDNSName(c.Host):
+		return console.UsageError{Text: fmt.Sprintf("--host %s: use an IP address or host name without a port or prefix length, such as 10.0.0.1; --port sets the port", c.Host)}
+	case !isDNSName(c.Domain):
+		return console.UsageError{Text: fmt.Sprintf("--domain %q: use a domain such as corp.example", c.Domain)}
+	case c.Name != "":
+		return checkNodeName("--name", c.Name)
+	}
+	return nil
+}
+
+// isDNSName reports whether text can be looked up as a name, and is not a mistyped IP address. Unlike mail, resolvers
+// allow underscores.
+func isDNSName(text string) bool {
+	name := strings.ReplaceAll(strings.TrimSuffix(text, "."), "_", "-")
+	return value.IsHostName(name) && strings.Trim(name, "0123456789.") != ""
+}
+
+// checkNodeName returns an error if the name that a flag gives to a node is invalid.
+func checkNodeName(flag, name string) error {
+	switch {
+	case !config.IsNodeName(name):
+		return console.UsageError{Text: fmt.Sprintf("%s %q: the name may contain only letters, digits, - and _", flag, name)}
+	case slices.Contains([]string{"admin", "ca", "mx"}, name):
+		return console.UsageError{Text: fmt.Sprintf("%s %s: another certificate is stored in %[2]s.pem; use a name such as mx1", flag, name)}
+	}
+	return nil
+}
+
+// isPlainAddress reports whether text is an email address with a domain that has no special meaning in YAML
+// or in an alias.
 func isPlainAddress(text string) bool {
 	a, err := mail.ParseAddress(text)
-	return err == nil && a.Domain != "" && !strings.ContainsAny(text, `'"\`)
+	return err == nil && a.Domain != "" && !strings.ContainsAny(text, `'"\`) && !strings.ContainsAny(text[:1], "#&*!|/")
 }
 
 // describeFaultTolerance returns a line that says how many of the nodes can be down without stopping mail.
@@ -193,11 +233,14 @@ func (c *Command) planNodes() ([]setup.Node, error) {
 		if !ok || name == "" || strings.ContainsAny(name, "/. ") {
 			return nil, console.UsageError{Text: fmt.Sprintf("--node %s: expected NAME=ADDRESS, where NAME contains no dots, slashes or spaces", n)}
 		}
+		if err := checkNodeName("--node", name); err != nil {
+			return nil, err
+		}
 		if _, err := netip.ParseAddr(host); err != nil && !hostName.MatchString(host) {
 			return nil, console.UsageError{Text: fmt.Sprintf("--node %s: %q is not an IP address or a fully qualified host name", n, host)}
 		}
-		if slices.Contains(names, name) {
-			return nil, console.UsageError{Text: fmt.Sprintf("--node %s: this name is already used by another --node", n)}
+		if slices.ContainsFunc(names, func(other string) bool { return other == name || strings.EqualFold(hosts[other], host) }) {
+			return nil, console.UsageError{Text: fmt.Sprintf("--node %s: this name or address is already used by another --node", n)}
 		}
 		hosts[name] = host
 		names = append(names, name)

@@ -29,8 +29,11 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 	if _, _, err := net.SplitHostPort(c.Join); err != nil {
 		return console.UsageError{Text: fmt.Sprintf("--join %s: expected HOST:PORT, the cluster port of an existing member (7900 by default)", c.Join)}
 	}
-	if c.Port < 1 || c.Port > 65535 {
-		return console.UsageError{Text: "--port must be between 1 and 65535"}
+	if c.Port < 1 || c.Port+300 > 65535 {
+		return console.UsageError{Text: "--port must be between 1 and 65235, because the node's other ports follow it"}
+	}
+	if c.Smarthost+c.Postmaster != "" || len(c.Trust) > 0 {
+		fmt.Fprintln(s.Err, "warning: --smarthost, --postmaster and --trust have no effect with --join, because the node copies the cluster's settings")
 	}
 	zone, err := singleNodeZone(c.Zone)
 	if err != nil {
@@ -56,6 +59,9 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 	}
 	warnOfGeneratedCertificate(s.Err, a.Config)
 	warnOfMissingKeys(ctx, s.Err, a.Config)
+	if joined {
+		warnIfRejected(ctx, s.Err, a.Config)
+	}
 	if c.Dir != "" {
 		if _, err := c.certifyJoinedNode(ctx, s.Err, a.Config); err != nil {
 			return err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"os/user"
@@ -28,6 +27,8 @@ const (
 	stateDir    = setup.StateDir
 	runtimeDir  = setup.RunDir
 	aliasesFile = "/etc/aliases"
+	// failedStartFile exists if init has set up the node but could not start it. The next init then resumes.
+	failedStartFile = "/run/quorumta.init-failed"
 )
 
 // isPackageInstalled reports whether the package's user account exists.
@@ -56,6 +57,11 @@ func (c *Command) setUpLocalNode(ctx context.Context, s console.Streams) error {
 	if os.Geteuid() != 0 {
 		return console.UsageError{Text: "only root can set up a node in /etc/quorumta; use sudo, or use --dir to write the files elsewhere"}
 	}
+	if err := c.checkHostIsLocal(); err != nil {
+		return err
+	}
+	resumed := setup.Vacant(failedStartFile) != nil
+	c.Ensure = c.Ensure || resumed
 	if c.Restore != "" {
 		return c.restore(ctx, s)
 	}
@@ -66,15 +72,16 @@ func (c *Command) setUpLocalNode(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	config, err := m.Write()
+	config := filepath.Join(m.Dir, configFile)
+	err = c.createLocalNode(ctx, s.Err, m)
 	written := err == nil
 	if c.Ensure && errors.Is(err, setup.ErrExists) {
-		config, err = m.Verify()
+		_, err = m.Verify()
 	}
 	if err != nil {
 		return err
 	}
-	if setup.Vacant(filepath.Join(m.Dir, setup.FirstStartFile)) != nil { // the node has never started
+	if !written && setup.Vacant(filepath.Join(m.Dir, setup.FirstStartFile)) != nil { // the earlier run may have been interrupted
 		if err := chownNodeFiles(m); err != nil {
 			return fmt.Errorf("cannot make user %s the owner of the generated files: %w", account, err)
 		}
@@ -89,7 +96,7 @@ func (c *Command) setUpLocalNode(ctx context.Context, s console.Streams) error {
 		return err
 	case c.JSON:
 		return console.PrintJSON(s.Out, result{[]string{config}, records, console.EffectIf(changed)})
-	case written:
+	case written || resumed:
 		c.printNextSteps(s.Err, s.Out, records)
 	}
 	return nil
@@ -109,6 +116,7 @@ func (c *Command) startService(ctx context.Context, s console.Streams, config st
 	}
 	systemctl := func(args ...string) *exec.Cmd { return exec.CommandContext(ctx, "systemctl", args...) }
 	const unit = "quorumta.service"
+	_ = os.Remove(failedStartFile) // it usually does not exist
 	if !written && (!hasSystemd() || systemctl("is-enabled", unit).Run() == nil && systemctl("is-active", unit).Run() == nil) {
 		_, err = fmt.Fprintln(s.Out, console.Unchanged, config, "is already set up")
 		return false, err
@@ -122,26 +130,17 @@ func (c *Command) startService(ctx context.Context, s console.Streams, config st
 		return true, err
 	}
 	if out, err := systemctl("enable", "--now", unit).CombinedOutput(); err != nil {
-		printStartProblems(ctx, s.Err, config)
-		return true, fmt.Errorf("%s, but the node failed to start: %w: %s (see journalctl -u quorumta)", done, err, mail.Printable(strings.TrimSpace(string(out))))
+		if !written { // new files have just been checked
+			warnIfRejected(ctx, s.Err, config)
+		}
+		err = fmt.Errorf("%s, but the node failed to start: %w: %s; see journalctl -u quorumta, correct the cause and repeat the command", done, err, mail.Printable(strings.TrimSpace(string(out))))
+		return true, errors.Join(err, os.WriteFile(failedStartFile, nil, 0o600))
 	}
 	// The node now forwards the mail spooled on this host. Restart the client service so that it notices that
 	// it is not needed.
 	_ = systemctl("try-restart", "quorumta-client.service").Run()
 	_, err = fmt.Fprintf(s.Out, "%s and started the node; check it with quorumta cluster status\n", done)
 	return true, err
-}
-
-// printStartProblems prints the findings of "quorumta check" if it fails. Unlike systemd's error, they name the
-// cause, such as a key that only root can read.
-func printStartProblems(ctx context.Context, w io.Writer, config string) {
-	self, err := os.Executable()
-	if err != nil {
-		return
-	}
-	if out, err := exec.CommandContext(ctx, self, "check", "--config", config).CombinedOutput(); err != nil {
-		_, _ = w.Write(out)
-	}
 }
 
 // joinLocalNode asks the cluster to admit this machine's node, moves the generated files to /etc/quorumta and
@@ -200,13 +199,18 @@ func chownNodeFiles(m setup.Machine) error {
 	if err := user.Chown(m.Dir); err != nil {
 		return err
 	}
+	return user.ChownEntries(m.Dir, nodeFiles(m)...)
+}
+
+// nodeFiles returns the entries of m.Dir that init generates for the node.
+func nodeFiles(m setup.Machine) []string {
 	n := m.Nodes[0].Name
 	files := []string{"quorumta.yaml", setup.FirstStartFile, setup.SharedAliasesFile, "ca.pem", "ca.key", n + ".pem", n + ".key", "mx.pem", "mx.key"}
 	for name := range m.SecretFiles() {
 		top, _, _ := strings.Cut(name, "/")
 		files = append(files, top)
 	}
-	return user.ChownEntries(m.Dir, files...)
+	return files
 }
 
 // localHostname returns this machine's fully qualified name. A short name gets --domain if that is given, and otherwise

@@ -1,6 +1,7 @@
 package founding
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -16,10 +17,11 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 	"quorumta/internal/system/textfile"
+	"quorumta/internal/system/validity"
 	"quorumta/node/founding/setup"
 )
 
-// plan returns the settings that a new cluster has wherever its files are written. It may prompt for a password.
+// plan returns the settings that a new cluster has wherever its files are written. It may prompt for secrets.
 func (c *Command) plan(ctx context.Context, s console.Streams) (p setup.Plan, err error) {
 	p = setup.Plan{Dir: c.Dir, Domain: c.Domain, Postmaster: c.Postmaster, Signed: c.Signed, Submission: c.Submission, Web: c.Web, FallbackQueue: c.FallbackQueue, Now: time.Now()}
 	if p.Trust, err = c.parseTrustedNetworks(); err != nil {
@@ -32,6 +34,11 @@ func (c *Command) plan(ctx context.Context, s console.Streams) (p setup.Plan, er
 		return p, err
 	}
 	p.Login, err = c.smarthostLogin(ctx, s)
+	if err != nil {
+		return p, err
+	}
+	p.AlertWebhookFormat = c.AlertWebhook
+	p.AlertWebhookURL, err = c.alertWebhookURL(ctx, s)
 	if err != nil || p.Login == nil {
 		return p, err
 	}
@@ -84,6 +91,30 @@ func (c *Command) smarthostLogin(ctx context.Context, s console.Streams) (*setup
 	return &setup.Login{User: c.SmarthostUser, Password: password}, nil
 }
 
+// alertWebhookURL returns the URL for --alert-webhook, or "". Its errors never quote the URL.
+func (c *Command) alertWebhookURL(ctx context.Context, s console.Streams) (url string, err error) {
+	switch {
+	case c.AlertWebhook == "":
+		return "", nil
+	case strings.Contains(c.AlertWebhookFile, "://"):
+		return "", console.UsageError{Text: "--alert-webhook-file takes the path of a file, not the URL; omit it to enter the URL at a prompt"}
+	case c.AlertWebhookFile == "":
+		url, err = console.ReadSecret(ctx, s.Err, "URL of the alert webhook")
+	default:
+		var content []byte
+		content, err = os.ReadFile(c.AlertWebhookFile)
+		url = console.FirstLine(content)
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot read the URL of the alert webhook: %w", err)
+	}
+	url = strings.TrimSpace(url)
+	if err := config.CheckSecretURL(url); err != nil {
+		return "", console.UsageError{Text: "--alert-webhook: " + err.Error() + "; enter it at the prompt, or use --alert-webhook-file"}
+	}
+	return url, nil
+}
+
 // signingKeys generates a key for each --dkim.
 func (c *Command) signingKeys(now time.Time) (keys []setup.SigningKey, err error) {
 	for _, text := range c.DKIM {
@@ -112,8 +143,8 @@ func (c *Command) mailCertificate(w io.Writer, hostnames ...string) (*setup.Mail
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert: %w", err)
 	}
-	if time.Now().After(pair.Leaf.NotAfter) {
-		return nil, fmt.Errorf("--tls-cert: %s expired on %s", c.TLSCert, pair.Leaf.NotAfter.Format(time.DateOnly))
+	if err := validity.Check(pair.Leaf, time.Now()); err != nil {
+		return nil, fmt.Errorf("--tls-cert: %s: %w", c.TLSCert, err)
 	}
 	for _, name := range hostnames {
 		if name != "" && pair.Leaf.VerifyHostname(name) != nil {
@@ -135,10 +166,21 @@ func dkimRecords(p setup.Plan, written bool) (records []string, err error) {
 	return records, nil
 }
 
-// printNextSteps says what remains to be done for submission and DKIM. records go to out.
+// printNextSteps says what remains to be done for alerts, submission and DKIM. records go to out.
 func (c *Command) printNextSteps(w, out io.Writer, records []string) {
+	const addChannel = "add a webhook to alerts.channels (see docs/alerts.md, or init --alert-webhook), then run quorumta apply and quorumta test alert"
+	switch {
+	case c.AlertWebhook != "":
+		fmt.Fprintln(w, "once all nodes run, check that alerts arrive with quorumta test alert --all-nodes")
+	case c.Postmaster != "":
+		fmt.Fprintln(w, "alerts are sent only by mail, so nobody is told while mail cannot leave, as in a smarthost outage;", addChannel)
+	default:
+		fmt.Fprintln(w, "there is no alert channel, so nobody is told of an outage;", addChannel)
+	}
 	if c.Submission {
 		fmt.Fprintln(w, "add the users who may submit mail with quorumta user add NAME")
+		fmt.Fprintln(w, "a login is deferred if over 30% of at least 50 recipients fail within an hour, which suggests a stolen password; unblock it with quorumta rate reset NAME")
+		fmt.Fprintln(w, "the volume of a login's mail is not limited; to limit it, add a rule to rates (see docs/policy.md)")
 	}
 	if c.Submission && !c.Signed && c.TLSCert == "" {
 		fmt.Fprintln(w, "mail clients will not trust the generated certificate; to avoid their warnings, replace mx.pem and mx.key with a certificate from your CA")
@@ -146,6 +188,8 @@ func (c *Command) printNextSteps(w, out io.Writer, records []string) {
 	if len(records) > 0 {
 		fmt.Fprintln(w, "publish these DNS records, and check them with quorumta test domain DOMAIN:")
 		fmt.Fprintln(out, strings.Join(records, "\n"))
+	} else if len(c.DKIM) > 0 {
+		fmt.Fprintln(w, "publish the DNS records that quorumta dkim list prints")
 	}
 }
 
@@ -179,11 +223,11 @@ func (c *Command) certifyJoinedNode(ctx context.Context, w io.Writer, path strin
 // parseTrustedNetworks parses the --trust flags, which name the networks that may relay.
 func (c *Command) parseTrustedNetworks() (all []netip.Prefix, err error) {
 	for _, t := range c.Trust {
-		prefix, err := netip.ParsePrefix(t)
-		if err != nil {
-			return nil, console.UsageError{Text: fmt.Sprintf("--trust %s: not a valid network; use CIDR notation, such as 10.20.0.0/16", t)}
+		var prefix value.Prefix
+		if err := cmp.Or(prefix.Parse(t), prefix.CheckWhole(t)); err != nil {
+			return nil, console.UsageError{Text: fmt.Sprintf("--trust %s: %v", t, err)}
 		}
-		all = append(all, prefix)
+		all = append(all, netip.Prefix(prefix))
 	}
 	return all, nil
 }

@@ -372,6 +372,9 @@ func (r *restoration) start(ctx context.Context, s console.Streams, written bool
 		missing = append(missing, "the secrets that "+path+" marks with "+snapshot.Redacted)
 	}
 	warnOfGeneratedCertificate(r.log, path)
+	if written && len(missing) == 0 {
+		warnIfRejected(ctx, r.log, path)
+	}
 	switch {
 	case len(missing) > 0:
 		if r.Dir == "" && hasSystemd() {

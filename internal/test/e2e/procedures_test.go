@@ -128,6 +128,7 @@ func TestManualProcedures(t *testing.T) {
 	testenv.Program(t, "swaks", "swaks")
 	haproxy := testenv.Program(t, "haproxy", "haproxy")
 	w := newWorld(t)
+	w.setOwnMX("mail.corp.example") // this cluster only sends mail
 	collected, nodes := w.collectSpans(), []string{"mx1", "mx2", "mx3"}
 	const wipe = "kill -9 $(cat /run/quorumta/pid); while kill -0 $(cat /run/quorumta/pid); do sleep 0.1; done 2>/dev/null; find /etc/quorumta /var/lib/quorumta -mindepth 1 -delete"
 	send := func(to string) string {
@@ -135,11 +136,13 @@ func TestManualProcedures(t *testing.T) {
 	}
 
 	install := codeBlocks(t, "installation.md", "Generate all nodes at once")
-	w.runOn("mx1", install[0])
+	generate := "echo " + worldWebhook + " | " + install[0]
+	w.runOn("mx1", generate)
 	for _, name := range nodes {
 		w.runOn("mx1", strings.ReplaceAll(install[1], "mx1", name))
 	}
 	w.awaitNodes()
+	w.runOn("mx1", install[2])
 
 	balancer := codeBlocks(t, "high-availability.md", "HAProxy")
 	_, environment, _ := strings.Cut(codeBlocks(t, "monitoring.md", "Tracing")[0], "Environment=")
@@ -168,12 +171,13 @@ func TestManualProcedures(t *testing.T) {
 	token, join, _ := strings.Cut(codeBlocks(t, "high-availability.md", "Replace a dead node")[0], "\n")
 	w.runOn("mx3", strings.NewReplacer("TOKEN", strings.TrimSpace(w.runOn("mx1", token)), "NAME", "mx3").Replace(join))
 	w.awaitNodes()
+	w.runOn("mx3", "quorumta test alert webhook")
 
 	w.runOn("mx1", strings.ReplaceAll(codeBlocks(t, "backup.md", "Create a backup")[0], "/backup/", "/run/world/"))
 	for _, name := range nodes {
 		w.runOn(name, wipe)
 	}
-	w.runOn("mx1", "rm -r q; "+install[0])
+	w.runOn("mx1", "rm -r q; "+generate)
 	for _, name := range nodes {
 		w.runOn("mx1", strings.NewReplacer("mx1", name, " && systemctl enable --now quorumta", "").Replace(install[1]))
 		w.runOn(name, strings.ReplaceAll(codeBlocks(t, "backup.md", "Restore onto existing configurations")[0], "/backup/", "/run/world/"))

@@ -24,16 +24,20 @@ func TestThreeNodesFromTheManual(t *testing.T) {
 	if count := strings.Count(blocks[0]+blocks[1]+blocks[1]+blocks[2], "\n"); count > 12 {
 		t.Errorf("the setup takes %d commands, want at most 12", count)
 	}
-	typing := func(input, command string) string { return "echo " + input + " | " + command }
+	typing := func(input, command string) string { return `printf "%s\n" ` + input + " | " + command }
 	create, addUser, _ := strings.Cut(blocks[0], "\n")
-	w.runOn("mx1", typing("sesame", create))
+	w.runOn("mx1", typing("sesame "+worldWebhook, create))
 	w.expectNoWarnings("mx1")
 	w.runOn("mx1", typing("secret", addUser))
 	token, join, _ := strings.Cut(blocks[1], "\n")
 	for _, name := range []string{"mx2", "mx3"} {
 		w.runOn(name, typing(strings.TrimSpace(w.runOn("mx1", token)), join))
 	}
-	testDomain, send, _ := strings.Cut(strings.TrimSpace(blocks[2]), "\n")
+	testAlert, rest, _ := strings.Cut(strings.TrimSpace(blocks[2]), "\n")
+	testDomain, send, _ := strings.Cut(rest, "\n")
+	w.runOn("mx1", "quorumta cluster wait")
+	w.runOn("mx1", testAlert)
+	w.expectNotifiers("10.0.0.1", "10.0.0.2", "10.0.0.3")
 	w.runOn("mx1", testDomain)
 	w.expectSigned(typing("secret", send), "first", 1)
 	w.awaitOutput("openssl s_client -connect mx3.corp.example:587 -starttls smtp </dev/null 2>/dev/null | openssl x509 -noout -text", `(?s)Issuer: CN = Pebble.*DNS:mx3.corp.example`)
@@ -80,6 +84,39 @@ func TestThreeNodesFromTheManual(t *testing.T) {
 	const emptyEtc = `unshare --mount sh -c 'users=$(cat /etc/passwd); mount -t tmpfs none /etc && mount -t tmpfs none /var/lib && ` +
 		`echo "$users" >/etc/passwd && quorumta init --join 10.0.0.1:7980'`
 	w.awaitOutput("quorumta cluster token | "+emptyEtc+" 2>&1", "not its admin or SMTP port")
+}
+
+func TestFailedInitCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	requireNamespaces(t)
+	w := newWorld(t)
+	expect := func(machine, script, want string) {
+		t.Helper()
+		if out := w.runOn(machine, script+" 2>&1"); !strings.Contains(out, want) {
+			t.Fatalf("%s prints %s, want %q", script, out, want)
+		}
+	}
+	w.runOn("mx1", "echo ann:x >/etc/quorumta/passwords")
+	for flags, want := range map[string]string{
+		"--host 10.0.0.9": "not an address of this machine",
+		"--host 0.0.0.0":  "not an address of this machine",
+		"--port 587":      "already used",
+	} {
+		expect("mx1", "! quorumta init --submission --dkim corp.example "+flags, want)
+		expect("mx1", "echo [$(ls -A /etc/quorumta)]", "[passwords]")
+	}
+
+	const brokenService = "mkdir -p /root/bin; ln -sf /bin/false /root/bin/systemctl; ! PATH=/root/bin:$PATH "
+	const create = "quorumta init --host 10.0.0.1 --dkim corp.example"
+	expect("mx1", brokenService+create, "failed to start")
+	expect("mx1", create, "quorumta dkim list")
+	expect("mx1", "! "+create, "already exists")
+	expect("mx1", "unshare --mount sh -c 'mount -t tmpfs none /etc/quorumta; ! quorumta init && ! ls /etc/quorumta/*'", "address already in use")
+
+	join := "quorumta init --join 10.0.0.1:7900 --token " + strings.TrimSpace(w.runOn("mx1", "quorumta cluster token"))
+	expect("mx2", "! "+join+" --host 10.0.0.2:7900", "without a port")
+	expect("mx2", brokenService+join, "failed to start")
+	expect("mx2", join, "started the node")
 }
 
 // expectNoWarnings runs check on a machine.

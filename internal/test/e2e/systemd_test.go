@@ -14,7 +14,7 @@ import (
 func (l lab) setUpThreeNodes() {
 	l.t.Helper()
 	create, addUser, _ := strings.Cut(codeBlocks(l.t, "installation.md", "Set up three nodes")[0], "\n")
-	l.runOn("mx1", "echo sesame | "+create)
+	l.runOn("mx1", "(echo sesame; echo "+worldWebhook+") | "+create)
 	l.runOn("mx1", "echo secret | "+addUser)
 	l.join("mx2", "mx3")
 }

@@ -46,6 +46,7 @@ type world struct {
 	mu        sync.Mutex
 	published map[string]string // TXT records that a command has printed, by name
 	passwords map[string]string // the provider's passwords, by user
+	notifiers []string          // the address of the client of each webhook request
 	ownMX     string            // the MX host of corp.example
 }
 
@@ -139,7 +140,7 @@ var hostsOutside = map[string]string{
 	"smtp.office365.com":     "192.0.2.30", "smtp.gmail.com": "192.0.2.31", "login.microsoftonline.com": "192.0.2.32", "oauth2.googleapis.com": "192.0.2.32",
 }
 
-// serve starts the external servers: DNS, SMTP on port 25, and SMTP with authentication on port 587.
+// serve starts the external servers: DNS, a webhook, SMTP on port 25, and SMTP with authentication on port 587.
 func (w *world) serve(certificate tls.Certificate) {
 	w.t.Helper()
 	config := &tls.Config{Certificates: []tls.Certificate{certificate}}
@@ -160,6 +161,12 @@ func (w *world) serve(certificate tls.Certificate) {
 			}
 			s.Serve(w.t, l)
 		}
+		chat, err := net.Listen("tcp", "10.0.0.254:8065")
+		if err != nil {
+			return err
+		}
+		webhook := &http.Server{Handler: http.HandlerFunc(w.serveWebhook)}
+		w.runUntilCleanup(func() { _ = webhook.Serve(chat) }, func() { _ = webhook.Close() })
 		l, err := net.ListenPacket("udp", "10.0.0.254:53")
 		if err != nil {
 			return err
@@ -176,6 +183,27 @@ func (w *world) serve(certificate tls.Certificate) {
 	})
 	if err != nil {
 		w.t.Fatal(err)
+	}
+}
+
+// worldWebhook is the URL of the world's webhook.
+const worldWebhook = "http://10.0.0.254:8065/hook"
+
+// serveWebhook records who has sent a notification.
+func (w *world) serveWebhook(_ http.ResponseWriter, r *http.Request) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	host, _, _ := net.SplitHostPort(r.RemoteAddr) // the server has set it
+	w.notifiers = append(w.notifiers, host)
+}
+
+// expectNotifiers checks that the webhook has been called from these addresses.
+func (w *world) expectNotifiers(want ...string) {
+	w.t.Helper()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if got := slices.Compact(slices.Sorted(slices.Values(w.notifiers))); !slices.Equal(got, want) {
+		w.t.Errorf("the webhook was called from %q, want %q", got, want)
 	}
 }
 
