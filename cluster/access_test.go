@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"crypto/sha256"
+	"slices"
 	"testing"
 	"time"
 
@@ -19,16 +20,25 @@ func TestAccessChangesApplyOnEveryRunningNodeAtOnce(t *testing.T) {
 				}
 			}
 		}
+		var lagging []string
+		// confirm asks the leader, whose map has every committed change.
+		confirm := func(via string) {
+			if got := w.node(w.node(via).Leader(0)).ConfirmMap(w.t.Context()); !slices.Equal(got, lagging) {
+				w.t.Errorf("ConfirmMap() = %q, want %q", got, lagging)
+			}
+		}
 		grantAndRevoke := func(via string, secret []byte) {
 			hash := sha256.Sum256(secret)
 			access := cluster.Access{Name: "ann", Role: cluster.RoleViewer, Hash: hash[:], Token: true, Expires: time.Now().Add(time.Hour).Unix()}
 			if err := w.node(via).Grant(w.t.Context(), access); err != nil {
 				w.t.Fatal(err)
 			}
+			confirm(via)
 			expectRole(secret, cluster.RoleViewer)
 			if err := w.node(via).Revoke(w.t.Context(), "ann", "root"); err != nil {
 				w.t.Fatal(err)
 			}
+			confirm(via)
 			expectRole(secret, "")
 		}
 		for _, via := range running {
@@ -38,6 +48,7 @@ func TestAccessChangesApplyOnEveryRunningNodeAtOnce(t *testing.T) {
 		w.net.Pause("n3")
 		defer w.net.Resume("n3")
 		running = running[:2]
+		lagging = []string{"n3"}
 		grantAndRevoke("n1", []byte("issued while n3 hangs"))
 	})
 }

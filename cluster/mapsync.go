@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/controller"
 	"quorumta/cluster/identity"
 	"quorumta/cluster/peers"
 	"quorumta/cluster/wire"
@@ -25,7 +24,7 @@ const (
 	mapTimeout = time.Second
 	// pushDelay is how long other members get to fetch a new map before it is pushed to them.
 	pushDelay = 2 * time.Second
-	// propagationTimeout limits the wait of submitAndPropagate, and propagationPoll separates its checks of a member.
+	// propagationTimeout limits the wait of ConfirmMap, and propagationPoll separates its checks of a member.
 	propagationTimeout = 3 * time.Second
 	propagationPoll    = 20 * time.Millisecond
 )
@@ -48,35 +47,38 @@ func (n *Node) syncMap(ctx context.Context, name string, r peers.Report) {
 	}
 }
 
-// submitAndPropagate commits a command, and waits until the live members have the resulting map. A member that takes
-// longer than propagationTimeout is not an error, because the change is committed and reaches it later.
-func (n *Node) submitAndPropagate(ctx context.Context, command controller.Command) error {
-	if err := n.controller.Submit(ctx, command); err != nil {
-		return err
-	}
+// ConfirmMap waits briefly until every member's cluster map is at least as new as this node's. It returns the sorted
+// names of the members that are down or have not confirmed in time. They get the map when they catch up.
+func (n *Node) ConfirmMap(ctx context.Context) (unconfirmed []string) {
 	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
-	version := n.awaitMapVersion(ctx, n.Leader(0), 0)
-	var members sync.WaitGroup
-	for _, name := range append(n.LivePeers(), n.o.Name) {
-		members.Go(func() { n.awaitMapVersion(ctx, name, version) })
+	version := n.Map().Version
+	members := n.Nodes()
+	confirmed := make([]bool, len(members))
+	var polls sync.WaitGroup
+	for i, member := range members {
+		polls.Go(func() { confirmed[i] = member.Alive && n.awaitMapVersion(ctx, member.Name, version) })
 	}
-	members.Wait()
-	return nil
+	polls.Wait()
+	for i, member := range members {
+		if !confirmed[i] {
+			unconfirmed = append(unconfirmed, member.Name)
+		}
+	}
+	return unconfirmed
 }
 
-// awaitMapVersion polls a member until its map has at least the given version, and returns the version that it has.
-// It returns 0 if ctx is done first.
-func (n *Node) awaitMapVersion(ctx context.Context, name string, minimum uint64) uint64 {
+// awaitMapVersion polls a member until its map has at least the given version. It returns false if ctx is done first.
+func (n *Node) awaitMapVersion(ctx context.Context, name string, minimum uint64) bool {
 	for {
 		r, err := methodPing.Call(ctx, n.Call, name, pingRequest{})
 		if err == nil && r.Map >= minimum {
-			return r.Map
+			return true
 		}
 		select {
 		case <-time.After(propagationPoll):
 		case <-ctx.Done():
-			return 0
+			return false
 		}
 	}
 }

@@ -38,14 +38,14 @@ func (n *Node) RedeemToken(ctx context.Context, secret []byte, m control.Member)
 	return n.controller.Submit(ctx, controller.Command{Act: controller.Redeem, Secret: secret, Member: m})
 }
 
-// Grant gives an administrator access to the admin port, and waits briefly for the live members to apply it.
+// Grant gives an administrator access to the admin port. See ConfirmMap for when the members apply it.
 func (n *Node) Grant(ctx context.Context, a Access) error {
-	return n.submitAndPropagate(ctx, controller.Command{Act: controller.Grant, Access: &a})
+	return n.controller.Submit(ctx, controller.Command{Act: controller.Grant, Access: &a})
 }
 
-// Revoke revokes all access granted to an administrator so far, and waits as Grant does.
+// Revoke revokes all access granted to an administrator so far. See ConfirmMap for when the members apply it.
 func (n *Node) Revoke(ctx context.Context, name, by string) error {
-	return n.submitAndPropagate(ctx, controller.Command{Act: controller.Revoke, Name: name, By: by})
+	return n.controller.Submit(ctx, controller.Command{Act: controller.Revoke, Name: name, By: by})
 }
 
 // Trust replaces the set of CAs (DER certificates) that the members trust. It fails if the current set differs

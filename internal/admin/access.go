@@ -89,7 +89,11 @@ func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, 
 			return nil, err
 		}
 	}
-	return out, asPreconditionError(s.node.Grant(ctx, a))
+	if err := s.node.Grant(ctx, a); err != nil {
+		return nil, asPreconditionError(err)
+	}
+	s.confirmAccess(ctx) // a node that lags only refuses the new credentials for a while
+	return out, nil
 }
 
 // maxLimitedTo is the maximum number of applications in one grant.

@@ -138,10 +138,10 @@ func (s *Server) revoke(ctx context.Context, q *api.RevokeRequest) (*api.Done, e
 		if err := s.node.Revoke(ctx, q.Name, by); err != nil {
 			return nil, asPreconditionError(withRemaining(err, done.Remaining))
 		}
-		done.AddChanged(max(1, len(m.Access)-len(s.node.Map().Access)))
+		kept := slices.DeleteFunc(slices.Clone(m.Access), func(a cluster.Access) bool { return strings.EqualFold(a.Name, q.Name) })
+		done.AddChanged(max(1, len(m.Access)-len(kept)))
 	case !canBlock:
 		done.Add(*api.Unchanged("no certificate or token has this name"))
-		return done, nil
 	case user == PossibleWebUser:
 		done.Warn("no certificate, token, password file or recent login has the name " + q.Name + "; check its spelling")
 	}
@@ -151,8 +151,25 @@ func (s *Server) revoke(ctx context.Context, q *api.RevokeRequest) (*api.Done, e
 		}
 		done.AddChanged(1)
 	}
-	done.Remaining = append(done.Remaining, s.remainingAccess(q.Name)...)
+	for _, node := range s.confirmAccess(ctx) {
+		done.Remaining = append(done.Remaining, "access through "+node+", which has not confirmed the revocation and applies it when it catches up; to check again, repeat the command with --ensure")
+	}
+	if done.Changed > 0 {
+		done.Remaining = append(done.Remaining, s.remainingAccess(q.Name)...)
+	}
 	return done, nil
+}
+
+// confirmAccess waits briefly until all nodes enforce the grants, revocations and blocked names that have been committed
+// so far. It returns the nodes that have not confirmed this.
+func (s *Server) confirmAccess(ctx context.Context) (unconfirmed []string) {
+	if s.syncMap(ctx) == nil {
+		return s.node.ConfirmMap(ctx)
+	}
+	for _, n := range s.node.Nodes() { // this node's own map may lack the change
+		unconfirmed = append(unconfirmed, n.Name)
+	}
+	return unconfirmed
 }
 
 // withRemaining adds the access that remains to an error.
@@ -165,15 +182,7 @@ func withRemaining(err error, remaining []string) error {
 
 // remainingAccess describes what revoking a name does not end.
 func (s *Server) remainingAccess(name string) (list []string) {
-	var down, granted []string
-	for _, n := range s.node.Nodes() {
-		if !n.Alive {
-			down = append(down, n.Name)
-		}
-	}
-	if len(down) > 0 {
-		list = append(list, "access through "+strings.Join(down, ", ")+", until the cluster can reach that node again")
-	}
+	var granted []string
 	for _, a := range s.node.Map().Access {
 		if by := strings.ToLower(a.By); actsAs(by, strings.ToLower(name)) && !strings.EqualFold(a.Name, name) && !slices.Contains(granted, a.Name) {
 			granted = append(granted, a.Name)
@@ -199,7 +208,14 @@ func (s *Server) allow(ctx context.Context, q *api.AllowRequest) (*api.Done, err
 	at, blocked := s.WebRevocation(q.Name)
 	switch {
 	case blocked:
-		return changedOne(s.storeRevocation(ctx, revocation{Name: mail.FoldLogin(q.Name), At: at, Allowed: true}, actorName(ctx, q.By)))
+		done, err := changedOne(s.storeRevocation(ctx, revocation{Name: mail.FoldLogin(q.Name), At: at, Allowed: true}, actorName(ctx, q.By)))
+		if err != nil {
+			return done, err
+		}
+		for _, node := range s.confirmAccess(ctx) {
+			done.Warn(node + " has not confirmed the change, and may refuse the name until it catches up")
+		}
+		return done, nil
 	case q.Ensure:
 		return api.Unchanged("the name is not blocked"), nil
 	}
