@@ -11,7 +11,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/config/value"
+	"quorumta/internal/system/duration"
 )
 
 type accessCmd struct {
@@ -161,7 +161,7 @@ func describeGrant(a *api.Access, layout string) string {
 
 // parseLifetime parses the --for flag, which must be at least one second.
 func parseLifetime(text string) (time.Duration, error) {
-	lifetime, err := value.ParseDuration(text)
+	lifetime, err := duration.Parse(text)
 	if err != nil {
 		return 0, console.UsageError{Text: "--for " + text + ": " + err.Error()}
 	}
