@@ -2,6 +2,8 @@ package admin
 
 import (
 	"bytes"
+	"compress/gzip"
+	"io"
 	"testing"
 
 	"quorumta/internal/admin/api"
@@ -20,5 +22,25 @@ func TestProfile(t *testing.T) {
 	}
 	if !bytes.HasPrefix(p.CPU, []byte("\x1f\x8b")) { // pprof's files are compressed
 		t.Errorf("profile() returned %d bytes that are not in gzip format", len(p.CPU))
+	}
+}
+
+func TestSnapshotProfiles(t *testing.T) {
+	s := &Server{}
+	for kind, want := range map[string]string{"heap": "inuse_space", "goroutine": t.Name()} {
+		p, err := s.profile(t.Context(), &api.ProfileRequest{Type: kind})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := gzip.NewReader(bytes.NewReader(p.Snapshot))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if content, err := io.ReadAll(r); err != nil || !bytes.Contains(content, []byte(want)) {
+			t.Errorf("the %s profile lacks %q: %v", kind, want, err)
+		}
+	}
+	if _, err := s.profile(t.Context(), &api.ProfileRequest{Type: "memory", Seconds: 1}); err == nil {
+		t.Error("an unknown type was accepted")
 	}
 }

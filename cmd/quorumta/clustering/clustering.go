@@ -38,7 +38,7 @@ type Commands struct {
 	Upgrade   upgradeCmd   `cmd:"" help:"Check or finalize a rolling upgrade."`
 	Skip      skipCmd      `cmd:"" help:"Skip a Raft log entry that cannot be applied, and put the affected messages on hold." example:"quorumta cluster skip 2 48113"`
 	Access    accessCmd    `cmd:"" help:"List or revoke access to the admin port and the web UI."`
-	Profile   profileCmd   `cmd:"" help:"Record a CPU profile of a node for go tool pprof." example:"quorumta cluster profile cpu.pprof --for 30s"`
+	Profile   profileCmd   `cmd:"" help:"Record a CPU, heap or goroutine profile of a node for go tool pprof." example:"quorumta cluster profile cpu.pprof --for 30s\nquorumta cluster profile heap.pprof --type heap"`
 
 	Given   `embed:""`
 	Backups `embed:""`

@@ -13,10 +13,11 @@ import (
 type profileCmd struct {
 	console.Target
 	File string        `arg:"" help:"Output file. It must not already exist."`
-	For  time.Duration `help:"How long to record the profile, up to 5m." default:"30s"`
+	Type string        `help:"Type of profile: cpu, or a snapshot of the memory in use (heap) or of all stacks (goroutine)." enum:"cpu,heap,goroutine" default:"cpu"`
+	For  time.Duration `help:"How long to record a CPU profile, up to 5m." default:"30s"`
 }
 
-// Run records a CPU profile of the target node and writes it to a new file.
+// Run records a profile of the target node and writes it to a new file.
 func (c *profileCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.For < time.Second {
 		return console.UsageError{Text: "--for must be at least 1s"}
@@ -30,9 +31,9 @@ func (c *profileCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return fmt.Errorf("cannot create the profile file: %w", err)
 	}
-	p, err := client.Profile(ctx, api.ProfileRequest{Seconds: int(c.For.Seconds())})
+	profile, err := c.record(ctx, client)
 	if err == nil {
-		_, err = f.Write(p.CPU)
+		_, err = f.Write(profile)
 	}
 	if closed := f.Close(); err == nil {
 		err = closed
@@ -45,8 +46,24 @@ func (c *profileCmd) Run(ctx context.Context, s console.Streams) error {
 		return console.PrintJSON(s.Out, struct {
 			File  string `json:"file"`
 			Bytes int    `json:"bytes"`
-		}{c.File, len(p.CPU)})
+		}{c.File, len(profile)})
 	}
 	_, err = fmt.Fprintf(s.Out, "wrote %s; view it with go tool pprof -top %s\n", c.File, c.File)
 	return err
+}
+
+// record returns the content of the profile.
+func (c *profileCmd) record(ctx context.Context, client *api.Client) ([]byte, error) {
+	if c.Type == "cpu" {
+		p, err := client.Profile(ctx, api.ProfileRequest{Seconds: int(c.For.Seconds())})
+		if err != nil {
+			return nil, err
+		}
+		return p.CPU, nil
+	}
+	p, err := client.Profile(ctx, api.ProfileRequest{Type: c.Type}) // an older node refuses this, since it has no duration
+	if err != nil {
+		return nil, fmt.Errorf("cannot get a %s profile (older versions record only CPU profiles): %w", c.Type, err)
+	}
+	return p.Snapshot, nil
 }
