@@ -222,6 +222,19 @@ func lastOfEach(probes []probe) []probe {
 	return slices.CompactFunc(probes, func(a, b probe) bool { return a.who == b.who && a.p == b.p })
 }
 
+// auditSearchesFirst returns the probes that search the audit log, which does not record them, followed by the others.
+func auditSearchesFirst(probes []probe) []probe {
+	var searches, others []probe
+	for _, pr := range probes {
+		if pr.p.name == string(api.ProcAuditList) {
+			searches = append(searches, pr)
+		} else {
+			others = append(others, pr)
+		}
+	}
+	return append(searches, others...)
+}
+
 // jsonEscape matches an escape sequence, whose letters and digits are not part of the next word.
 var jsonEscape = regexp.MustCompile(`\\(u[0-9a-f]{4}|.)`)
 
@@ -264,15 +277,16 @@ func TestNoProcedureRevealsSecrets(t *testing.T) {
 			if i == 2 {
 				return
 			}
-			// Guesses come last, because the audit log repeats them.
+			// Guesses come last, because the audit log repeats them. It is searched before it has any: of a group of
+			// similar requests it keeps only the details of the first, and groups end by the clock.
 			wrong := []string{secondSecret, firstSecret}[i]
-			if got := control.confirmedGuesses(secret, wrong); len(got) != 2 {
-				t.Errorf("an admin can confirm %q, want both expressions", got)
-			}
-			for _, pr := range lastOfEach(probes) {
+			for _, pr := range auditSearchesFirst(lastOfEach(probes)) {
 				for _, guess := range pr.confirmedGuesses(secret, wrong) {
 					t.Errorf("%s confirms a guess by %s: %s", pr.p.name, pr.who, guess)
 				}
+			}
+			if got := control.confirmedGuesses(secret, wrong); len(got) != 2 {
+				t.Errorf("an admin can confirm %q, want both expressions", got)
 			}
 		})
 	}
