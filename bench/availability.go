@@ -46,7 +46,7 @@ func (c *availabilityCmd) Run(ctx context.Context) error {
 	if len(c.Event) == 0 {
 		c.Event = availability.Events()
 	}
-	report := published.Availability{Provenance: record, OutageSeconds: c.Outage.Seconds()}
+	report := published.Availability{Provenance: record, OutageSeconds: c.Outage.Seconds(), NoFallback: !c.Fallback}
 	for _, name := range c.Event {
 		r, err := availability.Run(ctx, o, name)
 		if err != nil {

@@ -62,7 +62,7 @@ func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 	r := exampleReports(t)
 	const page = "<!-- measured: availability -->\n<!-- end -->"
 	text, err := r.Render(page)
-	for _, want := range []string{"| power | **6 / 4** | 0 / 1 | 0 / 0 | 2.0 / 3.0 |", "0.0 to 6.0", "refused 21 and lost 0", "refused 28 and lost 7", "in 2 of 7 events"} {
+	for _, want := range []string{"| power | **6 / 4** | 0 / 1 | 0 / 0 | 2.0 / 3.0 |", "0.0 to 6.0", "refused 21 and lost 0", "refused 28 and lost 7", "in 2 of 7 events", "fallback queue on", "ran once"} {
 		if err != nil || !strings.Contains(text, want) {
 			t.Errorf("the section lacks %q: %v\n%s", want, err, text)
 		}
