@@ -21,7 +21,7 @@ import (
 )
 
 // releases are the commits whose Go API must remain, newest first.
-var releases = []string{"4e7bc863", "70ec1b09", "02484cf6", "a2020328"}
+var releases = []string{"69335cf9", "4e7bc863", "70ec1b09", "02484cf6", "a2020328"}
 
 // The packages outside internal directories are compatible with every release, according to apidiff. They
 // export nothing new unless it is listed, and do not use their own deprecated names.

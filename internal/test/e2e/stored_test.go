@@ -47,6 +47,7 @@ var releases = []release{
 	{"level 9", compatData + "stored-9.zip", compatData + "stored-9.txt", true},
 	{"level 11", compatData + "stored-11.zip", compatData + "stored-11.txt", true},
 	{"level 12", compatData + "stored-12.zip", compatData + "stored-12.txt", true},
+	{"level 13", compatData + "stored-13.zip", compatData + "stored-13.txt", true},
 }
 
 // eachRelease runs a test on the stored data of each release.

@@ -16,9 +16,9 @@ import (
 	"quorumta/queue/event"
 )
 
-// previousReleases are the commits from which TestRollingUpgradeUnderLoad upgrades, newest first. They have older
+// previousReleases are the commits from which TestRollingUpgradeUnderLoad upgrades, newest first. Some have older
 // format versions, so that the test also covers finishing an upgrade.
-var previousReleases = []string{"4e7bc863", "70ec1b09", "20a3c18e"}
+var previousReleases = []string{"69335cf9", "4e7bc863", "70ec1b09", "20a3c18e"}
 
 // electionWaitVersion is the format version of a2020328, the first release that holds mail while no shard has a
 // leader. Earlier releases reply 451 at once, so docs/upgrading.md has their leaders spread before each restart.

@@ -25,6 +25,8 @@ certificates:
 listeners:
   - {name: mx, address: ":25", tls: offer, proxy: balancers}
   - name: inside
+    open_relay: true
+    fallback_queue: balancers
     address: "10.0.0.1:587"
     tls: require
     certificate: partners
@@ -209,7 +211,7 @@ arc:
   - {name: forwarded, if: '!(from.domain in lists.ours)', domain: '"corp.example"', selector: '"arc"', key: '"signer.pem"', server: filter.corp.example, trust: [filter2.corp.example], headers: [From, Subject], optional: true}
 srs: {if: '!(sender.domain in lists.ours)', domain: srs.corp.example, secret: secrets, hash: sha1, length: 6, separator: "+", max_age: 14d}
 batv: {if: sender.domain in lists.ours, keys: {1: secrets}, key: 1, max_age: 6d, check: rcpt.domain in lists.ours}
-keep: {history: 8d, free_disk: 6GB}
+keep: {history: 8d, failed: 3d, free_disk: 6GB}
 dns:
   servers: [127.0.0.1, "127.0.0.1:5353"]
   trust_ad: true
