@@ -20,6 +20,7 @@ func TestFlagValuesAreUsedOrRefused(t *testing.T) {
 		"init --smarthost a.example --smarthost b.example":   "--smarthost can be given only once",
 		"queue list --domain a.example --domain=a.example":   valid,
 		"audit --class mail --class admin --json --json":     valid,
+		"events --since 2020-01-01T9:00 --until 10:00":       "write it like 2020-01-01T10:00:00",
 		"queue list --age 1w":                                valid,
 		"site suspend a.example --for 1w":                    valid,
 		"cluster drain n1 --wait 1d":                         valid,

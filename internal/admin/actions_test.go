@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
@@ -135,6 +136,8 @@ func TestSuspensionWithoutEffectIsReported(t *testing.T) {
 		{false, "sender", "<>", "could match no mail"},
 		{false, "domain", "r1@one.example", "could match no mail"},
 		{false, "domain", "*.example", "could match no mail"},
+		{false, "login", "shop*", "could match no mail"},
+		{false, "site", "10.0.0.0/24", "could match no mail"},
 		{false, "domain", ".example", "could match no mail"},
 		{true, "site", "mx.example", `site resume "mx.example:25"`},
 		{true, "site", "shpo", `site resume --login "shpo"`},
@@ -148,5 +151,17 @@ func TestSuspensionWithoutEffectIsReported(t *testing.T) {
 	}
 	if done, err := h.client.RerouteDomain(t.Context(), api.Reroute{Domain: "one.example", By: "ann"}); err != nil || done.Changed != 0 || len(done.Warnings) != 1 {
 		t.Errorf("clearing an override that does not exist = %+v, %v, want a warning", done, err)
+	}
+}
+
+func TestSelectionsRefusePatternsAndLists(t *testing.T) {
+	for q, valid := range map[api.Selection]bool{
+		{Sender: "*@corp.example"}: false, {Sender: "a@x.example b@x.example"}: false, {Domain: "a.example,b.example"}: false,
+		{Domain: ".a.example"}: false, {Domain: "ann@a.example"}: false, {Login: "ann,bob"}: false, {App: "login:*"}: false,
+		{Sender: "<>"}: true, {Sender: `"a, b"@x.example`}: true, {Domain: "@Bücher.example."}: true, {Login: "Ann Lee"}: true,
+	} {
+		if _, err := ParseSelection(q, time.Now()); (err == nil) != valid {
+			t.Errorf("ParseSelection(%+v) = %v, want valid = %t", q, err, valid)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"container/heap"
 	"context"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/literal"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -47,6 +49,9 @@ type eventStream struct {
 func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, req *api.EventsRequest, send func(*api.Event) error) error {
 	if req.Follow && req.Until != nil {
 		return invalid("cannot follow events when an end time (\"until\") is set; omit one of the two")
+	}
+	if err := cmp.Or(checkFilter("sender", req.Sender, literal.CheckName), checkFilter("recipient", req.Recipient, literal.CheckName)); err != nil {
+		return err
 	}
 	c := &eventStream{
 		server: s, request: req, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, started: time.Now(),

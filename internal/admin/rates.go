@@ -6,6 +6,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/literal"
 )
 
 // Rates gives the server access to the inbound rate limit counters. Both fields are required.
@@ -27,6 +28,9 @@ func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates,
 		q.Limit = 100
 	}
 	list, err := s.rates.List(ctx, *q)
+	if err == nil && len(list.Counts) == 0 {
+		err = checkUnknownRateKey(q.Key)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -59,5 +63,18 @@ func (s *Server) rateReset(ctx context.Context, q *api.RateResetRequest) (*api.D
 	if q.Key == "" {
 		return nil, invalid("specify which rate limit key to reset; run quorumta rate list to see the current keys")
 	}
-	return partialResult(s.rates.Reset(ctx, q.Rate, q.Key))
+	done, err := partialResult(s.rates.Reset(ctx, q.Rate, q.Key))
+	if err == nil && done.Changed == 0 {
+		err = checkUnknownRateKey(q.Key)
+	}
+	return done, err
+}
+
+// checkUnknownRateKey returns an error if a key without counters is meant as a pattern or list. A key that has
+// counters can be any text.
+func checkUnknownRateKey(key string) error {
+	if literal.CheckLogin(key) != nil {
+		return invalid("no rate limit has the key %q, and patterns and lists are not supported; give one key as quorumta rate list shows it", key)
+	}
+	return nil
 }

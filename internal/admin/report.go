@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/literal"
 	"quorumta/internal/system/totals"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -49,6 +50,9 @@ func (s *Server) reportedApplications(ctx context.Context, requested []string) (
 	}
 	var names []string
 	for _, text := range requested {
+		if err := checkFilter("application", text, literal.CheckApplication); err != nil {
+			return nil, err
+		}
 		application, err := mail.ParseApplication(text)
 		if err != nil {
 			return nil, invalid("%v", err)

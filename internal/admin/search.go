@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"slices"
 	"time"
 	_ "time/tzdata" // a machine or a container may have no zones
 
@@ -35,6 +36,7 @@ func parseSearch(q *api.SearchRequest) (words.Query, error) {
 	if q.Limit < 0 || q.Limit > maxLimit {
 		return query, invalid("the limit must be between 1 and %d", maxLimit)
 	}
+	query.Partial = q.Partial && slices.ContainsFunc(query.Terms, words.Term.MayBePartial)
 	return query, nil
 }
 
@@ -46,6 +48,9 @@ func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api
 	}
 	if query.OnlyRefused() {
 		return &api.Search{Messages: []api.Found{}, Interpretation: query.Describe(), OnlyRefused: true}, nil
+	}
+	if q.Partial && !query.Partial {
+		return &api.Search{Messages: []api.Found{}}, nil
 	}
 	if q.Cursor != "" {
 		if _, err := mail.ParseMessageID(q.Cursor); err != nil {

@@ -9,6 +9,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/literal"
 	"quorumta/queue"
 	"quorumta/queue/search/words"
 )
@@ -57,9 +58,23 @@ func mayReadSecrets(request any) bool {
 	return beyond
 }
 
+// checkFilter returns an invalid-argument error if check refuses the value of a filter.
+func checkFilter(filter, value string, check func(string) error) error {
+	if err := check(value); err != nil {
+		return invalid("cannot select the %s %q: %v", filter, value, err)
+	}
+	return nil
+}
+
 // ParseSelection validates a selection and converts it to the queue's. Times in its query are relative to now.
 func ParseSelection(q api.Selection, now time.Time) (queue.Selection, error) {
 	s := queue.Selection{State: q.State, Domain: q.Domain, Sender: q.Sender, OlderThan: q.OlderThan, Restored: q.Restored, If: q.If, Login: q.Login, EncryptionKey: q.EncryptionKey}
+	if err := cmp.Or(
+		checkFilter("domain", q.Domain, literal.CheckDomain), checkFilter("sender", q.Sender, literal.CheckName),
+		checkFilter("login", q.Login, literal.CheckLogin), checkFilter("application", q.App, literal.CheckApplication),
+	); err != nil {
+		return s, errors.New(errorText(err))
+	}
 	if q.Query != "" {
 		location, err := parseZone(q.Zone)
 		if err != nil {

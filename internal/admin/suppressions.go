@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"unicode"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/literal"
 	"quorumta/mail"
 	"quorumta/queue"
 )
@@ -41,6 +43,7 @@ func splitSuppressionKey(key string) (application, address string) {
 // findSuppressions returns the entries of the selected suppressions, sorted by key.
 func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]queue.Note, error) {
 	addresses, err := parseResendRecipients(f.Addresses)
+	err = cmp.Or(err, checkFilter("domain", f.Domain, literal.CheckDomain), checkFilter("application", f.App, literal.CheckApplication))
 	if err != nil {
 		return nil, err
 	}
@@ -50,6 +53,10 @@ func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]queue.Note, error
 	named := map[string]bool{}
 	for _, a := range addresses {
 		named[a.Key()] = true
+		isSuppressed := func(n queue.Note) bool { return strings.HasSuffix(n.Key, "/"+a.Key()) }
+		if literal.CheckName(a.String()) != nil && !slices.ContainsFunc(s.queue.Notes(SuppressionKeys), isSuppressed) {
+			return nil, invalid("%s is not suppressed, and patterns are not supported; give a whole address, or use --domain %s", a, a.Domain)
+		}
 	}
 	domain := mail.Fold(f.Domain)
 	return slices.DeleteFunc(slices.Clone(s.queue.Notes(SuppressionKeys)), func(n queue.Note) bool {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/literal"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -64,18 +65,28 @@ func (s *Server) checkApplicationSubject(q *api.SuspendRequest) error {
 
 // unmatchable returns why no mail can have the name, or "" if some may.
 func unmatchable(subject, name string) string {
-	problem := mail.SyntaxProblem(name)
-	switch folded := mail.Fold(name); {
-	case subject != "site" && subject != "sender" && subject != "domain":
+	check := literal.CheckLogin
+	switch subject {
+	case "application":
+		check = literal.CheckApplication
+	case "sender":
+		check = literal.CheckName
+	case "domain":
+		check = literal.CheckDomain
+	case "site": // the keys of destinations contain spaces and punctuation
+		check = literal.CheckNetwork
+		if strings.Contains(name, "*") {
+			return "patterns are not supported; give a name from quorumta site list"
+		}
+	}
+	if err := check(name); err != nil {
+		return err.Error()
+	}
+	if subject != "sender" && subject != "domain" {
 		return ""
-	case strings.HasPrefix(folded, "*") || strings.Contains(folded[strings.LastIndexByte(folded, '@')+1:], "*"):
-		return "patterns are not supported; give each name in full"
-	case subject == "site": // the keys of destinations contain spaces and punctuation
-		return ""
-	case problem != "":
+	}
+	if problem := mail.SyntaxProblem(name); problem != "" {
 		return problem + "; give only the address or domain"
-	case subject == "domain" && strings.Contains(folded, "@"):
-		return "it is an address; give only the domain, or use quorumta queue hold --search to:" + folded
 	}
 	if !strings.Contains(name, "@") || strings.HasPrefix(name, "@") {
 		name = "postmaster@" + mail.Fold(name)

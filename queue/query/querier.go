@@ -84,6 +84,7 @@ func (qc *Client) Handlers() map[string]call.Handler {
 	addLeaderQuery(handlers, callAges+withTerms, leaderOnly(qc, qc.serveAges), qc.serveAges)
 	addLeaderQuery(handlers, callSearch, qc.serveSearch, qc.serveSearch)
 	addLeaderQuery(handlers, callSearch+withTerms, qc.serveSearch, qc.serveSearch)
+	addLeaderQuery(handlers, callSearchPartial, qc.serveSearch, qc.serveSearch)
 	addLeaderQuery(handlers, callCount, leaderOnly(qc, qc.serveCount), qc.serveCount)
 	addLeaderQuery(handlers, callShow, leaderOnly(qc, qc.serveShow), qc.serveShow)
 	addLeaderQuery(handlers, callAppEvents, leaderOnly(qc, qc.serveAppEvents), qc.serveAppEvents)

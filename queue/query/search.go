@@ -19,6 +19,8 @@ import (
 
 const (
 	callSearch rpc.Method[searchRequest, search.Page] = "queue.search"
+	// callSearchPartial is served only by versions that know Query.Partial.
+	callSearchPartial = callSearch + ".partial" + withTerms
 	// maxSearches limits concurrent searches on this node, so that they do not starve mail processing.
 	maxSearches = 2
 	// A search returns partial results after searchTimeout. A shard does so after shardSearchTimeout, so that
@@ -95,6 +97,9 @@ func (qc *Client) Search(ctx context.Context, q words.Query, cursor string, limi
 // searchMethod returns the RPC method for q. An older version ignores a scope, and finds fewer messages for some
 // terms, and therefore more for their negation.
 func searchMethod(q words.Query) rpc.Method[searchRequest, search.Page] {
+	if q.Partial {
+		return callSearchPartial
+	}
 	differs := func(t words.Term) bool {
 		return t.Not || t.Word != "" || t.Kind == words.Is || t.Kind == words.Login || t.Kind == words.App || t.Kind == words.Application
 	}

@@ -42,10 +42,21 @@ func (m *message) isQueuedFor(q words.Query) bool {
 // match reports whether the message satisfies all terms of q, and returns the recipients that q is about.
 // Terms about delivery are tested on those recipients only.
 func (m *message) match(q words.Query, now time.Time) (selected selection, ok bool) {
+	return m.matchAmong(q, nil, now)
+}
+
+// matchAmong is like match, but selects only from the given recipients.
+func (m *message) matchAmong(q words.Query, among selection, now time.Time) (selected selection, ok bool) {
 	if !InScope(q.Scope, m.accepted) || m.last.Before(q.Touched) || m.fails(q, isAboutMessage, nil) {
 		return nil, false
 	}
 	selected = m.selectRecipients(q)
+	if among != nil {
+		selected, ok = m.filter(selected, func(n int) bool { return among[n] })
+		if !ok {
+			return nil, false
+		}
+	}
 	if selected != nil && !slices.Contains(selected, true) {
 		return nil, false
 	}

@@ -157,9 +157,17 @@ func (s *scan) page(walk Walk) (p Page) {
 		if s.finishIfFull(&p) {
 			break
 		}
+		if s.isOverBudget() {
+			p.Until = firstID(hi)
+			p.More = true
+			break
+		}
 	}
 	return p
 }
+
+// isOverBudget reports whether a search for parts of names has examined enough messages for one page.
+func (s *scan) isOverBudget() bool { return s.req.Query.Partial && s.done >= maxPartialScan }
 
 // finishIfFull reports whether p has reached the limit, and if so truncates it and sets its cursor.
 func (s *scan) finishIfFull(p *Page) bool {
@@ -184,7 +192,7 @@ func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
 		walk.Add(open)
 	}
 	for {
-		if s.ctx.Err() != nil {
+		if s.ctx.Err() != nil || s.isOverBudget() {
 			p.Until = s.req.Before
 			p.More = true
 			if p.Until == "" {
@@ -357,7 +365,14 @@ func (s *scan) checkHistory(history []state.Record, open *state.Message) {
 		return
 	}
 	m.queued = open
-	if selected, ok := m.match(s.req.Query, s.now); ok {
+	selected, ok := m.match(s.req.Query, s.now)
+	if s.req.Query.Partial {
+		if ok {
+			return
+		}
+		selected, ok = m.matchPartly(s.req.Query, s.now)
+	}
+	if ok {
 		s.found = append(s.found, m.result(s.req.Query, selected, s.now))
 	}
 }

@@ -48,7 +48,9 @@ func (m *message) selectRecipients(q words.Query) selection {
 	}
 	var selected selection
 	if len(names) > 0 {
-		selected = m.selectNamed(names)
+		selected = m.selectWithReplacements(func(p *recipient) bool {
+			return slices.ContainsFunc(names, func(name string) bool { return words.MatchesAddress(p.address, name) })
+		})
 	}
 	if len(hosts) > 0 {
 		selected = m.selectTriedAt(hosts, selected, byState)
@@ -107,13 +109,12 @@ func (m *message) matchState(t *words.Term, among selection, now time.Time) (sel
 	return matching, ok
 }
 
-// selectNamed returns the recipients that have one of the names, and those that replaced them.
-func (m *message) selectNamed(names []string) selection {
+// selectWithReplacements returns the recipients that match, and those that replaced them.
+func (m *message) selectWithReplacements(matches func(*recipient) bool) selection {
 	named := make(selection, len(m.recipients))
 	for i := range m.recipients {
 		p := &m.recipients[i]
-		named[i] = (p.parent > 0 && named.has(p.parent-1)) ||
-			slices.ContainsFunc(names, func(name string) bool { return words.MatchesAddress(p.address, name) })
+		named[i] = (p.parent > 0 && named.has(p.parent-1)) || matches(p)
 	}
 	return named
 }

@@ -23,6 +23,11 @@ func Between(since, until string, now time.Time) (from, to *api.Time, err error)
 		}
 		to = &api.Time{Time: t}
 	}
+	if from != nil && to != nil {
+		if _, err := words.Parse(`since:"`+since+`" until:"`+until+`"`, now); err != nil {
+			return nil, nil, UsageError{Text: "--until: " + err.Error()}
+		}
+	}
 	return from, to, nil
 }
 

@@ -17,6 +17,9 @@ type SearchRequest struct {
 	Limit int `json:"limit,omitempty"`
 	// Zone is the time zone for times in the query, such as "Europe/Berlin" or "+01:00". "" means UTC.
 	Zone string `json:"zone,omitempty"`
+	// Partial asks for the further messages that match if terms are taken as parts of names. The response has no
+	// Interpretation if no term can be one. A search of rejections returns both kinds of matches.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Search is a page of search results, newest first.

@@ -28,6 +28,9 @@ func longestLiteral(q words.Query) (longest string) {
 		if t.Not || t.Kind == words.Is || t.Kind == words.Application { // a line does not spell out its owner
 			continue
 		}
+		if q.Partial && t.MayBePartial() && (t.Kind == words.Text || !strings.ContainsAny(t.Text, ".@")) { // punctuation is ignored
+			continue
+		}
 		parts := []string{t.Text}
 		if t.Kind == words.Text || t.Kind == words.Reply {
 			parts = strings.Fields(t.Text)
@@ -43,7 +46,20 @@ func longestLiteral(q words.Query) (longest string) {
 
 // matches reports whether r is in the scope of q and satisfies all its terms.
 func (r *Refusal) matches(q words.Query) bool {
-	return q.Scope.Has(r.Owner().String()) && !slices.ContainsFunc(q.Terms, func(t words.Term) bool { return r.matchesTerm(&t) == t.Not })
+	return q.Scope.Has(r.Owner().String()) && !slices.ContainsFunc(q.Terms, func(t words.Term) bool {
+		return r.matchesTerm(&t) == t.Not && !(q.Partial && t.MayBePartial() && slices.ContainsFunc(r.names(t.Kind), t.IsPartOf))
+	})
+}
+
+// names returns the names in r that a term of a kind can be a part of.
+func (r *Refusal) names(kind words.Kind) []string {
+	switch kind {
+	case words.To:
+		return r.To
+	case words.From:
+		return []string{r.From}
+	}
+	return append([]string{r.From, r.Login, r.App, r.Name, r.Helo}, r.To...)
 }
 
 // matchesTerm reports whether r matches t, ignoring t.Not.

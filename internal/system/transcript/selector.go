@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"quorumta/internal/system/hostpattern"
+	"quorumta/internal/system/literal"
 )
 
 // Selector chooses the sessions of a capture. Exactly one field is set.
@@ -34,6 +35,8 @@ func (s Selector) Validate() error {
 		return fmt.Errorf("the name is longer than %d bytes", maxSelectorBytes)
 	case s.Client != "" && !s.network().IsValid():
 		return fmt.Errorf("%q is not an IP address or network; write it like 10.0.0.7 or 10.0.0.0/24", s.Client)
+	case literal.CheckLogin(s.Login) != nil:
+		return fmt.Errorf("%q is a pattern or list; give one whole user name, or capture the client's network", s.Login)
 	case s.NextHop != "" && !isHostPattern(s.NextHop):
 		return fmt.Errorf("%q is not a next hop; write it like smtp.isp.example, *.isp.example or 192.0.2.1:587", s.NextHop)
 	}

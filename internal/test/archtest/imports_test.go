@@ -167,7 +167,7 @@ var pure = map[string][]string{
 	"queue/event/codec":  {"bytes", "errors", "fmt", "math", "time", "google.golang.org/protobuf/encoding/protowire"},
 	"queue/state":        {"errors", "fmt", "math", "slices", "strings", "strconv", "time", "encoding/binary", "encoding/hex", "bytes", "cmp", "maps", "sort", "crypto/sha256", "google.golang.org/protobuf/encoding/protowire"},
 	"queue/state/roster": {"fmt", "time"},
-	"queue/search/words": {"fmt", "net/netip", "slices", "strconv", "strings", "time", "unicode", "unicode/utf8", "golang.org/x/text/cases", "golang.org/x/text/unicode/norm"},
+	"queue/search/words": {"fmt", "net/netip", "slices", "strconv", "strings", "time", "unicode", "unicode/utf8", "golang.org/x/net/idna", "golang.org/x/text/cases", "golang.org/x/text/unicode/norm"},
 
 	"delivery/internal/failover": {"net/netip", "slices", "time"},
 }

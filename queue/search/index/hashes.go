@@ -201,7 +201,7 @@ func Clauses(q words.Query) []Clause {
 		switch hashes := termHashes(t); {
 		case t.Kind == words.Is:
 			all = append(all, stateClause(t)...)
-		case t.Not || len(hashes) == 0: // the index cannot narrow the search by this term
+		case t.Not || len(hashes) == 0 || (q.Partial && t.MayBePartial()): // the index cannot narrow the search by this term
 		case slices.Contains(acceptedKinds, t.Kind):
 			accepted = append(accepted, hashes...)
 		default:

@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode"
 
+	"quorumta/internal/system/literal"
 	"quorumta/internal/system/spelling"
 	"quorumta/mail"
 )
@@ -25,6 +26,26 @@ type word struct {
 	quoted bool
 }
 
+// isBare reports whether w has neither a key nor quotation marks.
+func (w word) isBare() bool { return w.key == "" && !w.quoted }
+
+// signedText returns the text of w with its minus sign, which may belong to a time zone such as -03.
+func (w word) signedText() string {
+	if w.not {
+		return "-" + w.text
+	}
+	return w.text
+}
+
+// joinWords returns the value of a term that consists of one or more words.
+func joinWords(list []word) string {
+	text := list[0].text
+	for _, w := range list[1:] {
+		text += " " + w.signedText()
+	}
+	return text
+}
+
 // Parse parses a search string. Times are interpreted relative to now, in its location. Errors explain how to
 // correct the input.
 func Parse(text string, now time.Time) (Query, error) {
@@ -39,8 +60,12 @@ func Parse(text string, now time.Time) (Query, error) {
 	if len(list) > maxWords {
 		return q, syntaxErrorf("a search is limited to %d words; a phrase in quotation marks counts as one word", maxWords)
 	}
+	var typed []string // the text of each term
 	for len(list) > 0 {
 		t, used, err := parseTerm(list, now)
+		if err == nil {
+			err = checkLiteral(t, list)
+		}
 		if err != nil {
 			return q, err
 		}
@@ -49,7 +74,11 @@ func Parse(text string, now time.Time) (Query, error) {
 		}
 		t.Not = list[0].not
 		q.Terms = append(q.Terms, t)
+		typed = append(typed, joinWords(list[:used]))
 		list = list[used:]
+	}
+	if err := q.checkPeriod(typed, now); err != nil {
+		return Query{}, err
 	}
 	return q, nil
 }
@@ -111,10 +140,11 @@ func split(text string) ([]word, error) {
 	}
 }
 
-// cutKey splits a word into its lowercase key, if any, and its value. An IPv6 address has no key.
+// cutKey splits a word into its lowercase key, if any, and its value. An IPv6 address or network has no key.
 func cutKey(s string) (key, text string) {
 	key, text, ok := strings.Cut(s, ":")
-	if _, err := netip.ParseAddr(s); err == nil || !ok || key == "" {
+	address, _, _ := strings.Cut(s, "/")
+	if _, err := netip.ParseAddr(address); err == nil || !ok || key == "" {
 		return "", s
 	}
 	if strings.EqualFold(key, apiKey) { // any other word with a hyphen is text, such as the name of a header
@@ -223,6 +253,16 @@ func addressTerm(kind Kind, text string) (Term, error) {
 	if kind == From && text == "<>" {
 		return Term{Kind: From, Text: "<>"}, nil
 	}
+	if ip, err := netip.ParseAddr(text); err == nil {
+		return Term{Kind: kind, Text: ip.Unmap().String()}, nil
+	}
+	check := literal.CheckName
+	if kind == Host || kind == Client {
+		check = literal.CheckHost
+	}
+	if err := check(text); err != nil {
+		return Term{}, syntaxErrorf("cannot search for %q: %w", text, err)
+	}
 	if problem := mail.SyntaxProblem(text); problem != "" {
 		return Term{}, syntaxErrorf("%q is not a valid address or domain: %s", text, problem)
 	}
@@ -276,7 +316,7 @@ func parseUnkeyed(w word) (Term, error) {
 		return Term{Kind: ID, Text: string(id)}, nil
 	}
 	if _, err := netip.ParseAddr(text); err == nil {
-		return Term{Kind: Place, Text: mail.Fold(text)}, nil
+		return addressTerm(Place, text)
 	}
 	if at := strings.LastIndexByte(text, '@'); at > 0 {
 		return addressTerm(Address, text)

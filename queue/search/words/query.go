@@ -57,6 +57,9 @@ type Query struct {
 	// Scope restricts the query to the mail of some applications. It has no search syntax, so no term can
 	// widen it.
 	Scope *Scope `json:"scope,omitempty"`
+	// Partial asks for the messages that match only if terms are taken as parts of names; see Term.IsPartOf. It
+	// has no search syntax, so no command can select mail with it.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Scope is a set of applications. A nil Scope has all of them, and one without Apps has none.

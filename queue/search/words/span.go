@@ -47,12 +47,20 @@ func (r *timeRange) add(text string, now time.Time) bool {
 // parseTimeTerm parses a time or time range, which may span several words: "12-16 14:00..15:00". It returns
 // the number of words consumed, which is 0 if list does not start with a time.
 func parseTimeTerm(list []word, now time.Time) (t Term, used int, err error) {
-	var s timeRange
-	for used < len(list) && (used == 0 || !list[used].not) && !list[used].quoted && list[used].key == "" && s.add(list[used].text, now) {
-		used++
-	}
+	s, used := parseRange(list, now)
 	if s.ends[0].unit == 0 && s.ends[1].unit == 0 {
 		return t, 0, nil
+	}
+	local := now.Location()
+	if used < len(list) && list[used].isBare() && (s.ends[0].timed() || s.ends[1].timed()) {
+		suffix := list[used].signedText()
+		if zone := zoneNamed(suffix, now); zone != nil {
+			now = now.In(zone)
+			s, _ = parseRange(list, now)
+			used++
+		} else if !list[used].not && slices.Contains(clockSuffixes, shapeOf(suffix)) {
+			return t, used, syntaxErrorf("invalid time %q: use the 24-hour clock in your time zone or in UTC, as in 15:30 or 15:30 UTC", joinWords(list[:used+1]))
+		}
 	}
 	t.Kind = Accepted
 	if s.ranged {
@@ -63,12 +71,26 @@ func parseTimeTerm(list []word, now time.Time) (t Term, used int, err error) {
 	if !t.From.IsZero() && !t.Until.IsZero() && !t.From.Before(t.Until) {
 		return t, used, syntaxErrorf("the time range ends before it begins")
 	}
+	for _, end := range []*time.Time{&t.From, &t.Until} {
+		if !end.IsZero() {
+			*end = end.In(local)
+		}
+	}
 	return t, used, nil
+}
+
+// parseRange reads as many words as fit into a range, and returns their number.
+func parseRange(list []word, now time.Time) (r timeRange, used int) {
+	for used < len(list) && (used == 0 || !list[used].not) && list[used].isBare() && r.add(list[used].text, now) {
+		used++
+	}
+	return r, used
 }
 
 // clockSuffixes lists the words that change the meaning of the time of day before them, in the form of shapeOf.
 var clockSuffixes = []string{
-	"am", "pm", "z", "utc", "gmt", "cet", "cest", "eet", "eest", "est", "edt", "cst", "cdt", "mst", "mdt", "pst", "pdt", "+00:00", "+0000",
+	"am", "pm", "z", "utc", "gmt", "cet", "cest", "eet", "eest", "est", "edt", "cst", "cdt", "mst", "mdt", "pst", "pdt",
+	"bst", "ist", "jst", "kst", "msk", "aest", "aedt", "nzst", "nzdt", "+00", "+00:00", "+0000", "-00:00",
 }
 
 // shapeOf returns text in lowercase, with each digit replaced by 0.
@@ -92,29 +114,33 @@ func looksLikeClock(text string) bool {
 // continue the time belong to it even if they make it invalid, because as terms they would silently narrow the search.
 func parseTimeLimit(list []word, now time.Time) (t Term, used int, err error) {
 	limit := list[0]
-	for used = 1; used < len(list) && continuesTime(limit.text, list[used], now); used++ {
-		limit.text += " " + list[used].text
+	used = 1
+	for n := 1; limit.text != "" && n < len(list) && list[n].isBare(); n++ {
+		_, _, invalid := ParseTime(joinWords(list[:n+1]), now)
+		if invalid == nil || continuesTime(joinWords(list[:n]), list[n].signedText(), now) {
+			used = n + 1
+		}
 	}
+	limit.text = joinWords(list[:used])
 	t, err = parseKeyed(limit, now)
 	return t, used, err
 }
 
 // continuesTime reports whether next is meant as a part of the day or time of day in text.
-func continuesTime(text string, next word, now time.Time) bool {
+func continuesTime(text, next string, now time.Time) bool {
 	m, ok := parseDayAndTime(text, now)
-	if !ok || next.not || next.quoted || next.key != "" {
+	if !ok {
 		return false
 	}
 	if !m.timed() {
-		return looksLikeClock(next.text)
+		return looksLikeClock(next)
 	}
-	_, isDay := parseDay(next.text, now)
-	return (isDay && !m.dated()) || slices.Contains(clockSuffixes, shapeOf(next.text))
+	return slices.Contains(clockSuffixes, shapeOf(next))
 }
 
 // parseDayAndTime parses a day, a time of day, or both in either order.
 func parseDayAndTime(text string, now time.Time) (timeSpec, bool) {
-	parts := strings.Fields(text)
+	parts := replaceMonthName(strings.Fields(text))
 	if m, ok := parseMoment(strings.Join(parts, "T"), now); ok { // RFC 3339, section 5.6, allows a space
 		return m, true
 	}

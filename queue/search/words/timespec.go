@@ -2,9 +2,12 @@ package words
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"quorumta/internal/system/duration"
 )
 
 // timeTolerance is how far the acceptance time may be from a time of day given on its own.
@@ -19,6 +22,8 @@ type timeSpec struct {
 	clock time.Duration
 	// unit is the precision: a day, a minute or a second.
 	unit time.Duration
+	// instant replaces clock if a UTC offset is given. A time of day occurs twice when daylight saving time ends.
+	instant time.Time
 }
 
 // dated reports whether m includes a day, and timed whether it includes a time of day.
@@ -27,6 +32,9 @@ func (m timeSpec) timed() bool { return m.unit != 0 && m.unit < 24*time.Hour }
 
 // on returns the time of m, using day if m has no day of its own.
 func (m timeSpec) on(day time.Time) time.Time {
+	if !m.instant.IsZero() {
+		return m.instant
+	}
 	if m.dated() {
 		day = m.day
 	}
@@ -82,8 +90,7 @@ func parseDay(s string, now time.Time) (time.Time, bool) {
 func parseMoment(s string, now time.Time) (timeSpec, bool) {
 	if t, err := time.Parse(time.RFC3339, strings.ToUpper(s)); err == nil {
 		t = t.In(now.Location())
-		h, m, sec := t.Clock()
-		return timeSpec{today(t), time.Duration(h*3600+m*60+sec) * time.Second, time.Second}, true
+		return timeSpec{day: today(t), unit: time.Second, instant: t}, true
 	}
 	if day, clock, ok := strings.Cut(strings.ToUpper(s), "T"); ok && clock != "" {
 		d, known := parseDay(day, now)
@@ -103,28 +110,40 @@ func parseMoment(s string, now time.Time) (timeSpec, bool) {
 	return timeSpec{day: day, unit: 24 * time.Hour}, ok
 }
 
-// units maps the suffixes of an age to their durations.
-var units = map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}
-
-// maxAge is the longest time.Duration.
-const maxAge time.Duration = 1<<63 - 1
-
-// parseAge parses an age such as "2d" or "1h30m".
-func parseAge(s string) (time.Duration, bool) {
-	var age time.Duration
-	for s != "" {
-		digits := len(s) - len(strings.TrimLeft(s, "0123456789"))
-		n, err := strconv.Atoi(s[:digits])
-		if err != nil || n > 100_000 || digits == len(s) || units[s[digits]] == 0 {
-			return 0, false
+// replaceMonthName rewrites a leading date as mailq and the web UI print it, such as "Sat Jan 2" or "2 January 2027",
+// into the form of parseDay.
+func replaceMonthName(parts []string) []string {
+	for _, layout := range []string{"2 Jan 2006", "2 January 2006", "Mon Jan 2", "Jan 2", "2 Jan", "2 January"} {
+		n := min(len(strings.Fields(layout)), len(parts))
+		if t, err := time.Parse(layout, strings.Join(parts[:n], " ")); err == nil {
+			return slices.Concat([]string{strings.TrimPrefix(t.Format(time.DateOnly), "0000-")}, parts[n:])
 		}
-		if time.Duration(n) > (maxAge-age)/units[s[digits]] {
-			return 0, false
-		}
-		age += time.Duration(n) * units[s[digits]]
-		s = s[digits+1:]
 	}
-	return age, age > 0
+	return parts
+}
+
+// zoneNamed returns the zone for UTC or for an abbreviation that now's location uses during the year. It returns nil
+// for other names, because abbreviations are ambiguous.
+func zoneNamed(name string, now time.Time) *time.Location {
+	if slices.Contains([]string{"utc", "gmt", "z"}, strings.ToLower(name)) {
+		return time.UTC
+	}
+	for months := range 12 {
+		if abbreviation, offset := now.AddDate(0, -months, 0).Zone(); name != "" && name == abbreviation {
+			return time.FixedZone(abbreviation, offset)
+		}
+	}
+	return nil
+}
+
+// cutZone splits text into a time and the zone in its last word, which defaults to now's location.
+func cutZone(text string, now time.Time) (string, *time.Location) {
+	if space := strings.LastIndexByte(text, ' '); space > 0 {
+		if zone := zoneNamed(text[space+1:], now); zone != nil {
+			return text[:space], zone
+		}
+	}
+	return text, now.Location()
 }
 
 // ParseTime parses the value of "since:" or "until:": an age such as "2d", a day, a time of day, or a day and a
@@ -133,21 +152,24 @@ func ParseTime(text string, now time.Time) (from, until time.Time, err error) {
 	if strings.EqualFold(text, "now") {
 		return now, now, nil
 	}
-	if age, ok := parseAge(text); ok {
+	if age, err := duration.Parse(strings.TrimSuffix(text, " ago")); err == nil && text != "0" {
 		return now.Add(-age), now.Add(-age), nil
 	}
 	if strings.TrimSpace(text) == "" {
 		return from, until, syntaxErrorf("a time is missing: use an age (2d), a time of day (9:30) or a day (wed)")
 	}
-	m, ok := parseDayAndTime(text, now)
+	local := now.Location()
+	moment, zone := cutZone(text, now)
+	now = now.In(zone)
+	m, ok := parseDayAndTime(moment, now)
 	if !ok {
-		return from, until, syntaxErrorf("invalid time %q: use an age (2d, 90m), a time of day (9:30), a day (wed, 12-16, 2026-12-16), or a day and time (2026-12-16T9:30)", text)
+		return from, until, syntaxErrorf("invalid time %q: use an age (2d, 90m), a time of day (9:30), a day (wed, 12-16, 2026-12-16), or a day and time (2026-12-16T9:30, 2026-12-16 9:30 UTC)", text)
 	}
 	day := today(now)
 	if !m.dated() && m.on(day).After(now) {
 		day = day.AddDate(0, 0, -1)
 	}
-	return m.on(day), m.end(day), nil
+	return m.on(day).In(local), m.end(day).In(local), nil
 }
 
 // syntaxErrorf returns an error for invalid search input.
