@@ -38,10 +38,12 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 		return p, err
 	case err != nil:
 		p.status, main = http.StatusBadRequest, presenter.InvalidSearchPage(sentence(err.Error()))
+		main.AddSuggestions(presenter.SuggestTimes(query))
 	case query == "":
 		main = presenter.LatestMailPage(v.clock, found)
 		main.Actions = append(main.Actions, presenter.Button{Name: "Dead letters", To: presenter.DeadLettersURL("")})
 	case found.OnlyRefused:
+		req.Partial = true
 		refused, err := v.api.Rejections(v.Context(), req)
 		if err != nil {
 			return p, err
@@ -57,10 +59,18 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 	return p, nil
 }
 
-// searchResults presents the messages that a search has found, with matching rejections or spelling suggestions.
+// searchResults presents the messages that a search has found, with partial matches, rejections or suggestions.
 func (s *Server) searchResults(v *visit, req api.SearchRequest, found *api.Search) presenter.SearchPage {
 	operable := slices.ContainsFunc(found.Messages, func(m api.Found) bool { return v.canOperateOn(m.Owner) })
 	main := presenter.SearchPageOf(v.clock, req.Query, found, operable)
+	req.Partial = true
+	next := req
+	next.Cursor = v.FormValue("partial")
+	partial, err := v.api.Search(api.WithoutAudit(v.Context()), next) // the query has just been recorded
+	if err != nil {
+		partial = &api.Search{Missing: []string{err.Error()}}
+	}
+	main.AddPartial(v.clock, req.Query, partial)
 	if req.Limit = maxShownRejections; req.Cursor == "" {
 		refused, err := v.api.Rejections(v.Context(), req)
 		if err != nil {
@@ -68,7 +78,7 @@ func (s *Server) searchResults(v *visit, req api.SearchRequest, found *api.Searc
 		}
 		main.AddRejections(v.clock, req.Query, refused)
 	}
-	if len(found.Messages)+len(main.Refused.Rows) == 0 && found.Cursor == "" {
+	if len(found.Messages)+len(main.Partial.Rows)+len(main.Refused.Rows) == 0 && found.Cursor == "" {
 		main.AddSuggestions(s.suggestQueries(v, req.Query))
 	}
 	return main

@@ -17,9 +17,12 @@ const (
 	suggestDomains  = 1000
 )
 
-// suggestQueries returns variants of a query that found nothing, with its first address replaced by similar
-// addresses from the history.
+// suggestQueries returns variants of a query that found nothing, with its times in the search syntax, or with its
+// first address replaced by similar addresses from the history.
 func (s *Server) suggestQueries(v *visit, query string) (found []string) {
+	if found = presenter.SuggestTimes(query); found != nil {
+		return found
+	}
 	label := strings.Fields(query)
 	for i, word := range label {
 		key, typed := "", word

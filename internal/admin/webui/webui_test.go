@@ -280,3 +280,12 @@ func TestADomainWithoutMailHasAPage(t *testing.T) {
 		t.Errorf("Location = %q, want /site/campus.example", to)
 	}
 }
+
+func TestPartialMatchesOfferNoBulkAction(t *testing.T) {
+	page := opened(t, "/messages?q=harbour", &api.Search{}, &api.Search{Messages: one(), Cursor: string(one()[0].ID)}, &api.Search{}).Body.String()
+	for text, want := range map[string]bool{"1 partial match so far": true, "b@y.example": true, "searched only in mail accepted": true, "/act?": false} {
+		if strings.Contains(page, text) != want {
+			t.Errorf("the page contains %q = %t, want %t:\n%s", text, !want, want, page)
+		}
+	}
+}

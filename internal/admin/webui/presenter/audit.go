@@ -127,7 +127,7 @@ func auditRow(c Clock, a *api.AuditRecord) AuditRow {
 		row.Action = Of(row.Action, ": ", Quoted(a.Reason))
 	}
 	if detail := strings.Trim(a.Arguments+"; "+strings.Join(a.Notes(), "; "), "; "); detail != "" {
-		row.Detail = Of(Untrusted(detail))
+		row.Detail = Of(Untrusted(c.Localize(detail)))
 	}
 	if a.Error != "" {
 		row.Failed, row.Unknown = Of(Untrusted(a.Error)), a.Unknown

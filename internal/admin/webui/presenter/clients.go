@@ -2,6 +2,7 @@ package presenter
 
 import (
 	"cmp"
+	"time"
 
 	"quorumta/internal/admin/api"
 )
@@ -29,7 +30,10 @@ const (
 
 // ClientsOf builds the clients page.
 func ClientsOf(c Clock, list *api.ClientList) Clients {
-	out := Clients{Notes: list.Basis(c.Zone)}
+	var out Clients
+	for _, note := range list.Basis(time.UTC) {
+		out.Notes = append(out.Notes, c.Localize(note))
+	}
 	if len(list.Clients) > maxClientRows {
 		out.Notes = append(out.Notes, "Showing the busiest "+Count(maxClientRows)+" clients. The command quorumta clients lists all.")
 	}

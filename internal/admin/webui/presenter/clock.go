@@ -2,6 +2,7 @@ package presenter
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +16,27 @@ type Clock struct {
 
 // At formats t briefly: "9:31", "Wed 9:31" or "10 Dec 9:31".
 func (c Clock) At(t time.Time) string { return c.dayPrefix(t) + c.timeOfDay(t) }
+
+// timestamp matches a time in the text of an alert, note or audit record, with the word before it.
+var timestamp = regexp.MustCompile(`(\S+) (\d{4}-\d\d-\d\d[T ][\d:.]+(?:Z|[+-]\d\d:\d\d| UTC))`)
+
+// Localize replaces the timestamps in a node's text with the form of At. It leaves the values of flags alone.
+func (c Clock) Localize(text string) string {
+	return timestamp.ReplaceAllStringFunc(text, func(found string) string {
+		word, stamp, _ := strings.Cut(found, " ")
+		for _, layout := range []string{time.RFC3339, "2006-01-02 15:04 MST", "2006-01-02 15:04:05 MST"} {
+			t, err := time.Parse(layout, stamp)
+			switch {
+			case err != nil || strings.HasPrefix(word, "--"):
+				continue
+			case word == "at" || word == "on":
+				return c.In(t)
+			}
+			return word + " " + c.At(t)
+		}
+		return found
+	})
+}
 
 // In formats t for use in a sentence: "at 9:31" or "on Wednesday at 9:31".
 func (c Clock) In(t time.Time) string { return c.withDay(t, "at ") }

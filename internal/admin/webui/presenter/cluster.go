@@ -147,7 +147,7 @@ func ClusterOf(c Clock, s *api.Status, canOperate bool) Cluster {
 	default:
 		out.Headline = Of("No node is responding")
 	}
-	for _, a := range s.Problems {
+	for _, a := range mergeNodeNotices(s.Problems) {
 		if !a.Notice || a.Node != "" { // the overview has the notices about mail
 			out.Alerts = append(out.Alerts, alertTodo(c, s, &a))
 		}
@@ -163,7 +163,9 @@ func ClusterOf(c Clock, s *api.Status, canOperate bool) Cluster {
 
 // alertTodo converts an alert to an issue.
 func alertTodo(c Clock, s *api.Status, a *api.Alert) Issue {
-	t := Issue{Class: "deferred", Title: Of(Untrusted(siteKey.ReplaceAllString(a.Summary, "$1"))), Advice: Of(a.Action)}
+	own := strings.TrimSuffix(a.Summary, a.Reply) // a reply is quoted unchanged
+	summary := c.Localize(own) + a.Summary[len(own):]
+	t := Issue{Class: "deferred", Title: Of(Untrusted(siteKey.ReplaceAllString(summary, "$1"))), Advice: Of(c.Localize(a.Action))}
 	if a.Critical || a.Name == NodeDownAlert {
 		t.Class = "failed"
 	}

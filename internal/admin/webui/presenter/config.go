@@ -112,7 +112,10 @@ type DiffLine struct{ Class, Text string }
 
 // PreviewOf builds the page for a completed impact preview.
 func PreviewOf(c Clock, f *api.Forecast) Preview {
-	out := Preview{Summary: "Replayed the mail recorded " + c.Since(f.Since.Time) + ": " + f.Summary, Notes: f.Notes}
+	out := Preview{Summary: "Replayed the mail recorded " + c.Since(f.Since.Time) + ": " + f.Summary}
+	for _, note := range f.Notes {
+		out.Notes = append(out.Notes, c.Localize(note))
+	}
 	switch {
 	case f.Changed > 0:
 		out.Headline = Of(Plural(uint64(f.Changed), "decision", "decisions"), " would change")

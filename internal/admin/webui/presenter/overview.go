@@ -26,6 +26,8 @@ type OverviewInput struct {
 // Overview is the data of the overview page.
 type Overview struct {
 	Headline Line
+	// Class colors the headline unless mail is flowing.
+	Class string
 	// Issues need attention, and Notices do not.
 	Issues, Notices []Issue
 	// Notes say which data is missing.
@@ -76,6 +78,12 @@ func OverviewOf(c Clock, k *OverviewInput) Overview {
 		}
 	}
 	o.Headline = overviewHeadline(k.Status.Verdict(), len(o.Issues), len(retried) > 0)
+	if verdict := k.Status.Verdict(); verdict != api.Flowing {
+		o.Class = "failed"
+		if k.Status != nil && slices.ContainsFunc(k.Status.Problems, func(a api.Alert) bool { return a.Impact == verdict && !a.Critical }) {
+			o.Class = "deferred"
+		}
+	}
 	if k.Status != nil {
 		o.Nodes = NodesOf(c, k.Status)
 		o.Stop = Of(ClusterOf(c, k.Status, false).Headline, ". ", TextLink("/cluster", "View cluster"))

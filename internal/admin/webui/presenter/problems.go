@@ -18,7 +18,7 @@ func problemIssues(c Clock, k *OverviewInput, known []api.Site) (all []Issue) {
 		return nil
 	}
 	sites := 0
-	for _, a := range k.Status.Problems {
+	for _, a := range mergeNodeNotices(k.Status.Problems) {
 		t := alertTodo(c, k.Status, &a)
 		t.Link = Of(problemLink(&a))
 		switch {
@@ -44,6 +44,24 @@ func problemIssues(c Clock, k *OverviewInput, known []api.Site) (all []Issue) {
 	return all
 }
 
+// mergeNodeNotices lists a notice that several nodes report in the same words once, with all their names in Node.
+func mergeNodeNotices(problems []api.Alert) (merged []api.Alert) {
+	for _, a := range problems {
+		i := slices.IndexFunc(merged, func(b api.Alert) bool {
+			return b.Notice && b.Node != "" && b.Summary == a.Summary && b.Action == a.Action && b.Reply == a.Reply
+		})
+		if i < 0 || !a.Notice || a.Node == "" {
+			merged = append(merged, a)
+			continue
+		}
+		if !slices.Contains(strings.Split(merged[i].Node, ", "), a.Node) {
+			merged[i].Node += ", " + a.Node
+		}
+		merged[i].Since = *earlier(&merged[i].Since, &a.Since)
+	}
+	return merged
+}
+
 // problemLink returns a link to the page that shows more about a problem.
 func problemLink(a *api.Alert) Piece {
 	switch {
@@ -63,7 +81,7 @@ func problemLink(a *api.Alert) Piece {
 func listedSiteIssue(c Clock, a *api.Alert, x *api.Site, known []api.Site, k *OverviewInput) Issue {
 	t := siteIssue(c, x, a.Since.Time, known, k.Backlog)
 	if !a.Notice {
-		t.Advice = Of(a.Action)
+		t.Advice = Of(c.Localize(a.Action))
 	}
 	if a.Critical {
 		t.Class = "failed"

@@ -7,8 +7,8 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// RejectionList is the list of rejections in a search result.
-type RejectionList struct {
+// ResultList is a list of rejections or partial matches in a search result.
+type ResultList struct {
 	Rows      []SearchRow
 	PageLinks []Button
 	Note      Line
@@ -56,13 +56,13 @@ func (f *SearchPage) AddRejections(c Clock, query string, r *api.Rejections) {
 	if len(r.Rejections) > 0 && r.Rejections[0].Client != "" && strings.Contains(query, r.Rejections[0].Client) {
 		f.Refused.PageLinks = append(f.Refused.PageLinks, Button{Name: "Capture a transcript…", To: captureFormURL("client", r.Rejections[0].Client)})
 	}
-	if len(f.Rows) == 0 && len(r.Rejections) > 0 {
+	if len(f.Rows)+len(f.Partial.Rows) == 0 && len(r.Rejections) > 0 {
 		f.Headline = Of(f.Headline, ", but some mail was rejected")
 	}
 }
 
 // rejectionList formats rejections as rows, with a note if some nodes did not respond.
-func rejectionList(c Clock, r *api.Rejections) (out RejectionList) {
+func rejectionList(c Clock, r *api.Rejections) (out ResultList) {
 	for i := range r.Rejections {
 		out.Rows = append(out.Rows, rejectionRow(c, &r.Rejections[i]))
 	}

@@ -57,7 +57,7 @@ func ReportOf(c Clock, month time.Time, application string, report *api.MonthlyR
 		out.Months = append(out.Months, MonthOption{Value: m.Format(api.MonthLayout), Name: m.Format(monthName), Current: m.Equal(month)})
 	}
 	for _, reason := range report.Missing {
-		out.Issues = append(out.Issues, Issue{Class: "deferred", Title: Of("The report is incomplete"), Text: Of(": ", reason, ".")})
+		out.Issues = append(out.Issues, Issue{Class: "deferred", Title: Of("The report is incomplete"), Text: Of(": ", c.Localize(reason), ".")})
 	}
 	if len(rows) == 0 {
 		return out

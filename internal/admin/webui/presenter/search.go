@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorumta/internal/admin/api"
+	"quorumta/mail"
 )
 
 // SearchPage is the data of the search results page.
@@ -22,7 +23,9 @@ type SearchPage struct {
 	PageLinks    []Button
 	Completeness Line
 	Help         []Hint
-	Refused      RejectionList
+	Refused      ResultList
+	// Partial holds the messages that match only parts of names.
+	Partial ResultList
 }
 
 // Filter is a link that narrows a list. Here marks the active one.
@@ -54,6 +57,7 @@ type Hint struct{ Query, To, Description string }
 // hints are shown below the latest mail and with an invalid query.
 var hints = []Hint{
 	{"maria@campus.example", "", "Sender or recipient address, including the address before alias expansion"},
+	{"campus yesterday 12:00..18:00", "", "Part of a name, and a period"},
 	{"campus.example", "", "Domain or host name"},
 	{"192.0.2.14", "", "IP address of a client or next hop"},
 	{"<inv-2217@shop.example>", "", "Message-ID header; you can also enter a queue ID"},
@@ -119,6 +123,31 @@ func SearchPageOf(c Clock, query string, s *api.Search, canOperate bool) SearchP
 	return out
 }
 
+// AddPartial adds the messages that match only parts of names, and says how far that search went.
+func (f *SearchPage) AddPartial(c Clock, query string, s *api.Search) {
+	list := &f.Partial
+	for i := range s.Messages {
+		list.Rows = append(list.Rows, foundRow(c, &s.Messages[i]))
+	}
+	if len(s.Missing) > 0 {
+		list.Note = Of("The search for parts of names is incomplete: ", Untrusted(strings.Join(s.Missing, "; ")), ". ")
+	}
+	if s.Cursor != "" {
+		list.Note = Of(list.Note, "Parts of names were searched only in mail accepted ", c.Since(mail.MessageID(s.Cursor).Time()), ". Add a day to search its mail.")
+		list.PageLinks = []Button{{Name: "Search older mail for parts of names", To: SearchURL(query) + "&partial=" + escape(s.Cursor)}}
+	}
+	if n := uint64(len(list.Rows)); n > 0 {
+		count := Plural(n, "partial match", "partial matches")
+		if len(list.Note) > 0 {
+			count += " so far"
+		}
+		f.Headline = Of(f.Headline, ", and ", TextLink("#partial", count))
+		if len(f.Rows) == 0 {
+			f.Headline = Of(count, " for ", Untrusted(query))
+		}
+	}
+}
+
 // suspendButtons returns a button to suspend all mail, including future mail, of each login, application or
 // sender in the query.
 func suspendButtons(query string) (actions []Button) {
@@ -136,15 +165,16 @@ func suspendButtons(query string) (actions []Button) {
 	return actions
 }
 
-// AddSuggestions adds "Did you mean" links for the given queries.
+// AddSuggestions adds "Did you mean" links for the given queries, and the examples, to a page without results.
 func (f *SearchPage) AddSuggestions(queries []string) {
 	var all []Piece
 	for _, q := range queries {
 		all = append(all, NameLink(SearchURL(q), q))
 	}
 	if len(all) > 0 {
-		f.Error = Of("Did you mean ", joinList(len(all), all), "?")
+		f.Error = Of(f.Error, " Did you mean ", joinList(len(all), all), "?")
 	}
+	f.Help = searchExamples()
 }
 
 // LatestMailPage builds the search page for an empty query, from the results of that query.
@@ -258,7 +288,10 @@ func completenessNote(c Clock, s *api.Search) Line {
 	case s.Cursor != "":
 		l = Of("There may be more results. Choose “Show older” to continue the search.")
 	default:
-		l = Of("The search is complete: all shards responded.")
+		l = Of("All shards responded.")
+	}
+	if len(s.Interpretation) > 0 {
+		l = Of(l, " Display names, message bodies and attachments are not searched; subjects and replies match only whole words.")
 	}
 	if s.Since != nil && !s.Since.IsZero() {
 		l = Of(l, " The history goes back to ", s.Since.In(c.Zone).Format("2 January"), "; messages completed before then are no longer retained.")

@@ -37,7 +37,7 @@ func searchFields(applications []string) []SearchField {
 		app.Choices = append(app.Choices, Choice{name, name})
 	}
 	return []SearchField{
-		{Key: "from", Label: "Sender", Hint: "Address or domain"}, {Key: "to", Label: "Recipient", Hint: "Address or domain"}, app,
+		{Key: "from", Label: "Sender", Hint: "Address or part of it"}, {Key: "to", Label: "Recipient", Hint: "Address or part of it"}, app,
 		{Key: "is", Label: "State", Choices: append(states, Choice{"refused", "Rejected"})},
 		{Key: "since", Label: "Time", Choices: []Choice{{"", "Any time"}, {"15m", "Last 15 minutes"}, {"1h", "Last hour"}, {"1d", "Last 24 hours"}, {"7d", "Last 7 days"}}},
 	}
@@ -46,15 +46,23 @@ func searchFields(applications []string) []SearchField {
 // queryTerm matches one term of a query, including the spaces within quotation marks.
 var queryTerm = regexp.MustCompile(`(?:["“„«][^"“”»]*["“”»]|\S)+`)
 
+// keyedTerm matches a term that has a key, and nameWords a name without a domain, such as "harbour foods".
+var (
+	keyedTerm = regexp.MustCompile(`^-?[a-z-]+:`)
+	nameWords = regexp.MustCompile(`^[\pL\d'-]{2,}( +[\pL\d'-]+)+$`)
+)
+
 // SearchFormOf returns the form for a query. The first term with a field's key fills that field.
 func SearchFormOf(query string, applications []string) SearchForm {
 	fields := searchFields(applications)
 	var rest []string
-	for _, term := range queryTerm.FindAllString(query, -1) {
+	terms := queryTerm.FindAllString(query, -1)
+	for n, term := range terms {
 		key, value, _ := strings.Cut(term, ":")
 		value = strings.Trim(value, `"`)
 		i := slices.IndexFunc(fields, func(f SearchField) bool { return f.Key == key && f.Value == "" })
-		if i < 0 || value == "" || Term(key, value) != term { // the field must give the same term back
+		continues := key == "since" && n+1 < len(terms) && !keyedTerm.MatchString(terms[n+1]) // as in since:yesterday 14:00
+		if i < 0 || continues || value == "" || Term(key, value) != term {                    // the field must give the same term back
 			rest = append(rest, term)
 			continue
 		}
@@ -73,7 +81,11 @@ func FormQuery(parameters url.Values) (query string, submitted bool) {
 	terms := []string{parameters.Get("q")}
 	for _, f := range searchFields(nil) {
 		submitted = submitted || parameters.Has(f.Key)
-		if value := strings.TrimSpace(parameters.Get(f.Key)); value != "" {
+		value := strings.TrimSpace(parameters.Get(f.Key))
+		if (f.Key == "from" || f.Key == "to") && nameWords.MatchString(value) {
+			value = strings.Join(strings.Fields(value), "-") // a partial match ignores punctuation
+		}
+		if value != "" {
 			terms = append(terms, Term(f.Key, value))
 		}
 	}

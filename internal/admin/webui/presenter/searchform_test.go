@@ -8,7 +8,8 @@ import (
 // Submitting the form of a query unchanged gives the same terms.
 func TestSearchFormKeepsItsQuery(t *testing.T) {
 	for query, rest := range map[string]string{
-		"": "", "from:a@x.example to:y.example application:login:bob is:held since:1h": "", `from:"a b" since:wed`: "",
+		"since:yesterday 14:00 to:ann": "since:yesterday 14:00",
+		"":                             "", "from:a@x.example to:y.example application:login:bob is:held since:1h": "", `from:"a b" since:wed`: "",
 		`"mailbox to:x is full" -is:held to:y.example`: `"mailbox to:x is full" -is:held`, "to: TO:x to:“a b”": "to: TO:x to:“a b”",
 	} {
 		form := SearchFormOf(query, []string{"shop"})

@@ -2,8 +2,10 @@ package presenter
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"quorumta/internal/system/spelling"
@@ -44,4 +46,53 @@ func Suggest(typed string, names []string) []string {
 		return cmp.Or(cmp.Compare(distances[a], distances[b]), cmp.Compare(times[b], times[a]), strings.Compare(a, b))
 	})
 	return all[:min(len(all), maxSuggestions)]
+}
+
+// spokenTimes translates the ways in which callers give a time, in order.
+var spokenTimes = []struct {
+	phrase *regexp.Regexp
+	terms  string
+}{
+	{phrase(`(?:at |around |about )*(?:noon|lunch ?time|lunch)`), "11:00..14:00"},
+	{phrase(`(?:at |around |about )+(\d.*)`), "$1"},
+	{phrase(`(?:in the )?(?:last|past) (\d+) ?([mhdw])(?:inutes?|ins?|ours?|ays?|eeks?)?`), "since:$1$2"},
+	{phrase(`(?:in the )?(?:last|past) hour|just now|(?:a few|\d+) min(?:ute)?s? ago`), "since:2h"},
+	{phrase(`(?:about )?(?:an|a few|\d+) hours? ago`), "since:1d"},
+	{phrase(`(?:last|this) week|(?:a few|\d+) days ago`), "since:2w"},
+	{phrase(`last night|overnight`), "yesterday 18:00..6:00"},
+	{phrase(`(?:on|last|earlier) (\w+day)`), "$1"},
+	{phrase(`this (morning|afternoon|evening)`), "today $1"},
+	{phrase(`(?:morning|afternoon|evening) (\d+:\d\d)`), "$1"},
+	{phrase(`morning`), "0:00..12:00"},
+	{phrase(`afternoon`), "12:00..18:00"},
+	{phrase(`evening`), "17:00..0:00"},
+	{phrase(`(?:between )?(\d+:\d\d)(?:-| - | to | and )(\d+:\d\d)`), "$1..$2"},
+	{phrase(`(?:since|after) (\d+:\d\d|\w+day)`), "since:$1"},
+	{phrase(`(?:until|before) (\d+:\d\d)`), "until:$1"},
+}
+
+var twelveHourClock = phrase(`\d\d?(?::\d\d)? ?[ap]m`)
+
+// phrase compiles a pattern that matches whole words of a query with a space at each end.
+func phrase(pattern string) *regexp.Regexp { return regexp.MustCompile(`(?i) (?:` + pattern + `) `) }
+
+// SuggestTimes returns query with phrases such as "this morning" or "around 3pm" in the search syntax, or nil if it
+// has none. The syntax itself reads them as words of a subject.
+func SuggestTimes(query string) []string {
+	text := twelveHourClock.ReplaceAllStringFunc(" "+query+" ", func(typed string) string {
+		for _, layout := range []string{"3pm", "3:04pm"} {
+			if t, err := time.Parse(layout, strings.ToLower(strings.ReplaceAll(typed, " ", ""))); err == nil {
+				return t.Format(" 15:04 ")
+			}
+		}
+		return typed
+	})
+	for _, s := range spokenTimes {
+		text = s.phrase.ReplaceAllString(text, " "+s.terms+" ")
+	}
+	text = strings.TrimSpace(text)
+	if text == query {
+		return nil
+	}
+	return []string{text}
 }

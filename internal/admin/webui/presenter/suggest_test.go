@@ -25,3 +25,15 @@ func TestSuggest(t *testing.T) {
 		}
 	}
 }
+
+func TestSpokenTimesAreTranslated(t *testing.T) {
+	for query, want := range map[string]string{
+		"harbour this morning": "harbour today 0:00..12:00", "on Monday afternoon ann": "Monday 12:00..18:00 ann", "ann at about 3:30 PM": "ann 15:30",
+		"ann between 9am and 1pm": "ann 09:00..13:00", "ann in the last 2 hours": "ann since:2h", "ann 9:00-10:00": "ann 9:00..10:00",
+		"morning@news.example yesterday 9:30": "",
+	} {
+		if got := strings.Join(SuggestTimes(query), "; "); got != want {
+			t.Errorf("SuggestTimes(%q) = %q, want %q", query, got, want)
+		}
+	}
+}

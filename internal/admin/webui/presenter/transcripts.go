@@ -76,7 +76,7 @@ func TranscriptOf(c Clock, t *api.Transcript) Transcript {
 			out.Sessions = append(out.Sessions, sessions[key])
 			continue
 		}
-		row := TranscriptRow{At: line.At.In(c.Zone).Format("15:04:05.000"), Class: "by-" + string(line.Kind), Text: line.Marked()}
+		row := TranscriptRow{At: c.WithSeconds(line.At) + line.At.Format(".000"), Class: "by-" + string(line.Kind), Text: line.Marked()}
 		if line.Kind == transcript.Server && strings.IndexAny(line.Text, "45") == 0 {
 			row.Class = "negative"
 		}

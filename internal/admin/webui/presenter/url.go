@@ -22,7 +22,8 @@ func SearchURL(query string) string { return "/messages?q=" + url.QueryEscape(qu
 
 // Term formats a key:value search term, quoting the value if necessary.
 func Term(key, value string) string {
-	if strings.ContainsAny(value, " \t\"") {
+	special := map[string]string{"reply": "*,;|/", "login": "*?,;", "application": ",;"}[key] // refused unless quoted
+	if strings.ContainsAny(value, " \t\""+special) {
 		value = `"` + strings.ReplaceAll(value, `"`, "") + `"`
 	}
 	return key + ":" + value

@@ -89,7 +89,7 @@ func Open(may func(url string) bool) (*Set, error) {
 	}
 	common, err := template.New("frame.html").Funcs(template.FuncMap{
 		"line": func(l presenter.Line) template.HTML { return markup(l, may) }, "may": may,
-		"visible": presenter.Visible, "name": breakable,
+		"visible": presenter.Visible, "name": breakable, "advice": markCommands,
 		"asset": func(name string) string { return "/look/" + name + "?" + b.stamps[name] },
 		"stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 	}).ParseFS(files, "frame.html", "parts.html")
@@ -163,6 +163,9 @@ func markup(l presenter.Line, may func(url string) bool) template.HTML {
 		text := html.EscapeString(presenter.Visible(p.Text))
 		if p.Kind != presenter.Plain && p.Kind != presenter.Link && (p.Kind != presenter.Reply || !strings.Contains(p.Text, " ")) {
 			text = string(breakable(p.Text))
+		}
+		if p.Kind == presenter.Plain {
+			text = string(markCommands(p.Text))
 		}
 		text = tag[0] + text + tag[1]
 		if isLocalLink(p.To) && may(p.To) {

@@ -1,0 +1,37 @@
+package templates
+
+import (
+	"html"
+	"html/template"
+	"regexp"
+	"strings"
+
+	"quorumta/internal/admin/webui/presenter"
+)
+
+// Advice comes from nodes of any version as plain text, so commands are recognized by their form.
+const (
+	commandName = `(?:cluster (?:config|certificate|upgrade|access)|cluster|queue|site|test|rate|dkim|user|api|suppression|encryption) [a-z-]+` +
+		`|(?:apply|audit|check|clients|events|init|recover|reload|report|search|serve|transcript|web)\b`
+	// A value is quoted, or ends before the punctuation of its sentence.
+	flagValue = `(?:'[^']*'|"[^"]*"|[^\s“”()]*[\pL\d])`
+	flag      = `--(?:app|application|class|client|domain|login|sender|state|search) ` + flagValue + `|--[a-z-]+`
+	// An argument differs from the next word of the sentence by its digits, capitals or punctuation.
+	argument = `'[^']*'|"[^"]*"|[a-z-]*(?:[A-Z\d]|[.:@/]\w)(?:[\w.:@/-]*\w)?`
+)
+
+var command = regexp.MustCompile(`“?\b(quorumta (?:` + commandName + `)(?: (?:` + flag + `|` + argument + `))*)”?`)
+
+// markCommands escapes text as HTML, and sets the commands in it as code.
+func markCommands(text string) template.HTML {
+	text = presenter.Visible(text)
+	var b strings.Builder
+	end := 0
+	for _, m := range command.FindAllStringSubmatchIndex(text, -1) {
+		b.WriteString(html.EscapeString(text[end:m[0]]))
+		b.WriteString(`<code class="command">` + html.EscapeString(text[m[2]:m[3]]) + `</code>`)
+		end = m[1]
+	}
+	b.WriteString(html.EscapeString(text[end:]))
+	return template.HTML(b.String()) //nolint:gosec // escaped above
+}
