@@ -96,6 +96,8 @@ type Builder struct {
 	Copy mail.Address
 	// DoubleBounces notifies the postmaster when a message with a null sender fails.
 	DoubleBounces bool
+	// OmitOwnDoubleBounces exempts the relay's own DSNs from DoubleBounces, because alerts report dead letters.
+	OmitOwnDoubleBounces bool
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 	// Log receives failures of rules and templates; nil means slog.Default.

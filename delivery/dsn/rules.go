@@ -37,6 +37,10 @@ func (b *Builder) Addressee(kind Kind, m *state.Message, n int, handling mail.Ha
 	if !sender.IsNull() {
 		return handling.ReturnPath(sender)
 	}
+	isOwnDSN := m.Accepted.Cause != "" && !m.Accepted.Journal
+	if b.OmitOwnDoubleBounces && isOwnDSN && m.Recipients[n].Address != b.Copy {
+		return mail.Address{}
+	}
 	if kind == Failure && b.DoubleBounces && m.Recipients[n].Address != b.Postmaster {
 		return b.Postmaster
 	}

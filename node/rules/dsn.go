@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"slices"
 
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/recipient"
@@ -19,6 +20,8 @@ func CompileDSN(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 		Hostname: f.Hostname, Postmaster: mail.Address(f.Postmaster), MaxBody: int64(d.MaxBody), Return: mail.ReturnHeaders,
 		Copy: mail.Address(d.CopyTo), DoubleBounces: d.DoubleBounce == "postmaster" || d.DoubleBounce == "alert", Log: log,
 	}
+	getsWarnings := func(c config.AlertChannel) bool { return c.Severity != "critical" }
+	b.OmitOwnDoubleBounces = d.DoubleBounce == "alert" && f.Keep.Undelivered > 0 && slices.ContainsFunc(f.Alerts.Channels, getsWarnings)
 	if d.Return == "full" {
 		b.Return = mail.ReturnFull
 	}
