@@ -1,11 +1,16 @@
 package node
 
 import (
+	"fmt"
+	"hash/crc32"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
 	"quorumta/internal/admin/alert"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/smtp"
@@ -41,11 +46,35 @@ func (r activityRecorder) Accepted(application mail.Application, client event.Cl
 
 // Limited implements smtp.Activity.
 func (r activityRecorder) Limited(application mail.Application, client event.Client, rate string, reply mail.Reply) {
-	f := alert.Failure{Client: client.IP, Rate: rate, LoggedIn: client.Login != ""}
+	f := alert.Failure{Client: client.IP, Rate: rate, LoggedIn: client.Login != "", Login: mail.FoldLogin(client.Login)}
+	f.Settings = rateChecksum(r.n.running.Load(), rate)
 	if reply.Code != 0 {
 		f.Reply = reply.String()
 	}
 	r.n.activity.Limited(application.String(), f)
+}
+
+// rateChecksum returns a checksum of the settings of a rate limit, or 0 if f does not have it.
+func rateChecksum(f *config.File, name string) uint32 {
+	for i := range f.Rates {
+		if f.Rates[i].Name == name {
+			return crc32.ChecksumIEEE(fmt.Append(nil, f.Rates[i]))
+		}
+	}
+	return 0
+}
+
+// liftChangedQuotas ends the alerts about the rate limits that f changes or removes.
+func (n *node) liftChangedQuotas(f *config.File) {
+	n.activity.Lift(func(_ string, x alert.Failure) bool { return x.Settings != 0 && x.Settings != rateChecksum(f, x.Rate) })
+}
+
+// liftResetQuota ends the alerts about a counter that has been reset. Its key can be any expression, so one that names
+// no client ends them only if it was the last at its limit.
+func (n *node) liftResetQuota(counter api.RateCount, last bool) {
+	n.activity.Lift(func(application string, x alert.Failure) bool {
+		return x.Rate == counter.Rate && (last || slices.Contains([]string{application, x.Client, x.Login}, counter.Key))
+	})
 }
 
 // isOwnAddress reports whether the client at an address is ours without logging in.

@@ -21,6 +21,7 @@ func (n *node) wireNotifier() (err error) {
 			all, complete := n.webUI.Alerts()
 			return all, complete && !n.draining.Load()
 		},
+		Verdict:     n.admin.CriticalVerdict,
 		AcceptsMail: func() bool { return n.readiness.Err() == nil },
 		Peers:       n.notifierPeers,
 		Call:        n.cluster.Call,
@@ -30,6 +31,7 @@ func (n *node) wireNotifier() (err error) {
 		Meter:       n.telemetry.Meter("alert"),
 	})
 	n.admin.SetAlertTester(n.notifier.Test)
+	n.admin.OnRateReset(n.liftResetQuota)
 	return err
 }
 
@@ -43,7 +45,7 @@ func (n *node) notifierPeers() (peers []notify.Peer) {
 	return peers
 }
 
-// configureNotifier applies the alerts section of f. r holds the delivery rules of f.
+// configureNotifier applies f to alerts and their channels. r holds the delivery rules of f.
 func (n *node) configureNotifier(f *config.File, r delivery.Rules) {
 	sender := &directmail.Sender{
 		Router: r.Router, Transports: r.Transports, TLS: r.TLS, Outgoing: r.Outgoing, Logins: n.loginBudget,
@@ -60,4 +62,5 @@ func (n *node) configureNotifier(f *config.File, r delivery.Rules) {
 		n.log.Error("configuration problem; this node cannot send some alert notifications", "fault", fault.String())
 	}
 	n.notifier.Configure(notify.NewSettings(f, env))
+	n.liftChangedQuotas(f)
 }

@@ -57,15 +57,17 @@ type stage struct {
 	stops   map[string]func()
 	// edits are pairs of old and new text for the configuration.
 	edits []string
+	// pause follows the first start of each node.
+	pause time.Duration
 
 	mu sync.Mutex // guards all below
 	// loginReply and rcptReply are the smarthost's replies, or nil if it works.
 	loginReply, rcptReply error
-	// alerts and texts are what the webhook has received, and mails the bodies of the mail to the postmaster.
-	alerts        []stagedAlert
-	texts, mails  []string
-	bounces       int
-	lastHeartbeat time.Time
+	// alerts, titles and texts are what the webhook has received, and mails the bodies of the mail to the postmaster.
+	alerts               []stagedAlert
+	titles, texts, mails []string
+	bounces              int
+	lastHeartbeat        time.Time
 }
 
 const emptyZone = "@ 60 SOA ns. root. 1 60 60 60 60\n"
@@ -75,8 +77,10 @@ func newEmptyStage(t *testing.T) *stage {
 	return &stage{t: t, dir: t.TempDir(), network: sim.NewNetwork(), disks: map[string]*sim.Disk{}, nodes: map[string]*node{}, stops: map[string]func(){}}
 }
 
-func newStage(t *testing.T, stalls *sim.Stalls) *stage {
+// newStage starts the nodes, with a pause after each.
+func newStage(t *testing.T, stalls *sim.Stalls, pause time.Duration) *stage {
 	s := newEmptyStage(t)
+	s.pause = pause
 	s.edits = stageEdits
 	names := slices.Sorted(maps.Keys(stageHosts))
 	s.must(setup.Write(setup.Plan{
@@ -104,6 +108,7 @@ func (s *stage) startAll(stalls *sim.Stalls, names []string) {
 	for _, name := range names {
 		s.disks[name] = stalls.NewDisk()
 		s.start(name)
+		time.Sleep(s.pause)
 	}
 }
 
@@ -239,14 +244,15 @@ func (s *stage) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var m struct {
-		Text   string
-		Alerts []stagedAlert
+		Title, Text string
+		Alerts      []stagedAlert
 	}
 	if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
 		s.t.Errorf("cannot decode a notification: %v", err)
 	}
 	s.locked(func() {
 		s.alerts = append(s.alerts, m.Alerts...)
+		s.titles = append(s.titles, m.Title)
 		s.texts = append(s.texts, m.Text)
 	})
 }

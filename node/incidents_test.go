@@ -23,7 +23,7 @@ var allIncidents = flag.Bool("incidents", false, "stage all incidents, instead o
 var stagedByDefault = []string{
 	"TestIncidentsAreNotified/ExpiredPassword", "TestIncidentsAreNotified/LostQuorum", "TestRoutineEventsAreNotNotified",
 	"TestOfficeMistakesAreNotNotified/BusySmarthost", "TestOfficeMistakesAreNotNotified/BusyMX",
-	"TestOfficeOutagesAreNotified/BusySmarthost0", "TestOfficeOutagesAreNotified/BusyMX0",
+	"TestOfficeOutagesAreNotified/BusySmarthost0", "TestOfficeOutagesAreNotified/BusyMX0", "TestMailDeferredForADayIsNotified",
 }
 
 // incident is a failure that must cause a notification.
@@ -31,6 +31,8 @@ type incident struct {
 	name string
 	// alert is the name of the expected alert, and cause a part of its summary or reply.
 	alert, cause string
+	// verdict, unless empty, opens the title of the only notification before the repair.
+	verdict string
 	// blocksMail is set if the postmaster cannot be reached before the repair, and stopsHeartbeat if no node can
 	// accept mail.
 	blocksMail, stopsHeartbeat bool
@@ -39,13 +41,13 @@ type incident struct {
 }
 
 var incidents = []incident{
-	{name: "ExpiredPassword", alert: "QuorumtaNextHopRefuses", cause: "has expired", blocksMail: true, begin: func(s *stage) func() {
+	{name: "ExpiredPassword", alert: "QuorumtaNextHopRefuses", cause: "has expired", verdict: api.NotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
 		return s.setReply(&s.loginReply, "535 5.7.8 The password "+stageSecret+" has expired")
 	}},
-	{name: "SmarthostRejects", alert: "QuorumtaNextHopRefuses", cause: "Relay access denied", blocksMail: true, begin: func(s *stage) func() {
+	{name: "SmarthostRejects", alert: "QuorumtaNextHopRefuses", cause: "Relay access denied", verdict: api.NotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
 		return s.setReply(&s.rcptReply, "554 5.7.1 Relay access denied")
 	}},
-	{name: "SmarthostDefers", alert: "QuorumtaNextHopDefers", cause: "Lookup failure", blocksMail: true, begin: func(s *stage) func() {
+	{name: "SmarthostDefers", alert: "QuorumtaNextHopDefers", cause: "Lookup failure", verdict: api.NotDeliveredTo, blocksMail: true, begin: func(s *stage) func() {
 		return s.setReply(&s.rcptReply, "451 4.3.0 Lookup failure")
 	}},
 	{name: "FirewalledNode", alert: "QuorumtaNodeCannotDeliver", cause: "n1 cannot deliver", begin: func(s *stage) func() {
@@ -56,7 +58,7 @@ var incidents = []incident{
 		s.kill("n1")
 		return func() { s.start("n1") }
 	}},
-	{name: "LostQuorum", alert: "QuorumtaShardWithoutLeader", cause: "no leader", stopsHeartbeat: true, begin: func(s *stage) func() {
+	{name: "LostQuorum", alert: "QuorumtaShardWithoutLeader", cause: "no leader", verdict: "The cluster is not accepting mail: n1 and n2 are down", stopsHeartbeat: true, begin: func(s *stage) func() {
 		s.kill("n1", "n2")
 		return func() {
 			s.start("n1")
@@ -93,12 +95,21 @@ var incidents = []incident{
 			s.sendAsShop(15 * time.Second)
 		}
 	}},
+	{name: "ResetQuota", alert: "QuorumtaApplicationOverQuota", cause: "shop", begin: func(s *stage) func() {
+		stopFlood := s.sendAsShop(time.Second)
+		return func() {
+			stopFlood()
+			time.Sleep(2 * time.Second)
+			_, err := s.operator().ResetRate(s.t.Context(), api.RateResetRequest{Key: "shop", By: "ann"})
+			s.must(err)
+		}
+	}},
 }
 
 // onStage runs test with a cluster that has been delivering mail for a while.
 func onStage(t *testing.T, test func(*stage)) {
 	inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
-		s := newStage(t, stalls)
+		s := newStage(t, stalls, 0)
 		time.Sleep(22 * time.Second)
 		test(s)
 	})
@@ -135,6 +146,9 @@ func (in incident) run(s *stage) {
 	s.locked(func() {
 		if count("resolved") > 0 {
 			s.t.Error("the end was announced before the repair")
+		}
+		if in.verdict != "" && (len(s.titles) != 1 || !strings.Contains(s.titles[0], "CRITICAL: "+in.verdict)) {
+			s.t.Errorf("titles = %q, want one with %q", s.titles, in.verdict)
 		}
 		if silence := time.Since(s.lastHeartbeat); (silence > 15*time.Second) != in.stopsHeartbeat {
 			s.t.Errorf("the last heartbeat was %v ago", silence)
@@ -181,6 +195,17 @@ func TestRoutineEventsAreNotNotified(t *testing.T) {
 				s.t.Errorf("got %d mails and %v, want one test from each node", len(s.mails), s.alerts)
 			}
 		})
+	})
+}
+
+func TestInstallationIsNotNotified(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+		s := newStage(t, stalls, 3*time.Minute)
+		s.await("silence", time.Now(), 0, func() bool { return len(s.alerts) == 0 })
+		// A cluster that has worked gets no such time.
+		s.kill("n1", "n2", "n3")
+		s.start("n1")
+		s.await("the lost quorum", time.Now(), 2*time.Minute, func() bool { return len(s.alerts) > 0 })
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -51,6 +52,10 @@ type office struct {
 	hop outage.Hop
 	// greylisted holds the time.Time at which the hop first saw each greylisted recipient.
 	greylisted sync.Map
+	// ordersFailure, unless nil, affects the application "orders" in addition to the hop's own failure.
+	ordersFailure atomic.Pointer[outage.Failure]
+	// closed stops the traffic.
+	closed atomic.Bool
 }
 
 // newOffice starts the named nodes, the servers and the traffic.
@@ -67,7 +72,8 @@ func newOffice(t *testing.T, stalls *sim.Stalls, kind officeKind, names []string
 	o.must(setup.Write(plan))
 	o.edits = []string{
 		", ignore_target_hosts: [private]", "",
-		"    - {name: authenticated,", "    - {name: billing, if: sender.local == \"billing\", application: billing}\n    - {name: authenticated,",
+		"    - {name: authenticated,", "    - {name: billing, if: sender.local == \"billing\", application: billing}\n" +
+			"    - {name: orders, if: sender.local == \"orders\", application: orders}\n    - {name: authenticated,",
 		"\ndsn:", "\ndns: {zones: {example: {file: ../example.zone}, arpa: {file: ../empty.zone}}}\ndsn:",
 		"\nretry:", "\nalerts: {channels: [{name: hook, webhook: {url: \"http://192.0.2.80/" + stageSecret + "\"}}]}\nretry:",
 	}
@@ -101,6 +107,9 @@ func (o *office) serveHop(ip string) {
 
 // everydayReply returns the negative replies of a working hop.
 func (o *office) everydayReply(step outage.Step, m outage.Mail) string {
+	if f := o.ordersFailure.Load(); f != nil && f.Affects(m) {
+		return f.ReplyTo(step, m)
+	}
 	user, domain, _ := strings.Cut(m.To, "@")
 	switch user = strings.TrimRight(user, "0123456789"); {
 	case step == outage.Dot && user == "infected":
@@ -128,6 +137,10 @@ func (o *office) work(r *rand.Rand) {
 	domains := append([]string{"corp.example"}, officeTraffic.Domains...)
 	next := r.IntN(100)
 	for i := 0; o.t.Context().Err() == nil; i++ {
+		if o.closed.Load() {
+			time.Sleep(time.Second)
+			continue
+		}
 		node := o.names[r.IntN(len(o.names))]
 		from := officeTraffic.Senders[r.IntN(len(officeTraffic.Senders))]
 		domain := domains[r.IntN(len(domains))]

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"quorumta/internal/test/outage"
 	"quorumta/internal/test/sim"
+	"quorumta/queue"
 )
 
 var officeOutages = flag.Int("outages", 6, "the number of outages to generate for each kind of office")
@@ -26,8 +28,13 @@ func TestOfficeMistakesAreNotNotified(t *testing.T) {
 	for seed, kind := range officeKinds {
 		t.Run(kind.name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
-				o := newOffice(t, stalls, kind, []string{"n1"}, uint64(seed))
+				names := []string{"n1"}
+				if *allIncidents && kind.interval < time.Minute {
+					names = officeTraffic.Nodes
+				}
+				o := newOffice(t, stalls, kind, names, uint64(seed))
 				time.Sleep(max(7*time.Minute, 90*kind.interval))
+				o.restartAtNight()
 				o.locked(func() {
 					if arrived := len(o.hop.Arrivals()); len(o.alerts) > 0 || arrived < 80 {
 						t.Errorf("%d messages arrived, with the notifications %v", arrived, o.alerts)
@@ -41,6 +48,98 @@ func TestOfficeMistakesAreNotNotified(t *testing.T) {
 			})
 		})
 	}
+}
+
+// restartAtNight leaves the deferred part of a mailing in the queue, and restarts each node while no new mail arrives.
+// In a cluster, that causes elections.
+func (o *office) restartAtNight() {
+	o.closed.Store(true)
+	for i := range 12 {
+		for _, to := range []string{"user%d@typo.example", "full%d@bank.example", "user%d@big.example", "user%d@bank.example", "user%d@campus.example"} {
+			o.must(o.submit("n1", "ann@corp.example", fmt.Sprintf(to, i)))
+		}
+		time.Sleep(time.Second)
+	}
+	for _, name := range o.names {
+		o.start(name)
+		time.Sleep(20 * time.Second)
+	}
+	_, err := o.nodes["n1"].queue.OperateAll(o.t.Context(), queue.ActionRetry, queue.Selection{}, "ann", "")
+	o.must(err)
+	time.Sleep(3 * time.Minute)
+}
+
+// An application with one recipient fails, and then all mail does. The second incident outlasts a restart.
+func TestOverlappingOutagesAreNotified(t *testing.T) {
+	for seed := range *officeOutages {
+		kind := officeKinds[seed%2]
+		t.Run(fmt.Sprint(kind.name, seed), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+				r := rand.New(rand.NewPCG(uint64(seed), 2))
+				o := newOffice(t, stalls, kind, []string{"n1"}, uint64(seed))
+				o.endureBoth(generateFailure(r, outage.OneSender), generateFailure(r, outage.Everything))
+			})
+		})
+	}
+}
+
+// generateFailure returns a random failure with a reply in the given scope.
+func generateFailure(r *rand.Rand, scope outage.Scope) outage.Failure {
+	for {
+		if f := outage.Generate(r, officeTraffic); f.Scope == scope && f.Reply != outage.Stall {
+			return f
+		}
+	}
+}
+
+// endureBoth checks that a failure of the application "orders" and a later, wider one are both announced as critical.
+func (o *office) endureBoth(narrow, wide outage.Failure) {
+	narrow.Subject = "orders@corp.example"
+	o.t.Logf("failures: %+v, then %+v", narrow, wide)
+	for i := range 18 {
+		if i == 6 {
+			o.ordersFailure.Store(&narrow)
+		}
+		o.must(o.submit("n1", narrow.Subject, "intake@bank.example"))
+		time.Sleep(10 * time.Second)
+	}
+	hasTitle := func(verdicts string) func() bool {
+		return func() bool {
+			return slices.ContainsFunc(o.titles, regexp.MustCompile("CRITICAL: Mail ("+verdicts+")").MatchString)
+		}
+	}
+	o.await("the application", time.Now(), 0, hasTitle("of application orders"))
+	o.expectNotifications(1)
+	o.hop.Set(wide)
+	o.await("the outage", time.Now(), 2*time.Minute, hasTitle("is not|is being accepted|to outside"))
+	o.closed.Store(true)
+	time.Sleep(10 * time.Second)
+	o.start("n1")
+	time.Sleep(3 * time.Minute)
+	o.locked(func() {
+		// The application's queued mail now fails for a new cause, which may be announced.
+		others := slices.DeleteFunc(o.announced("firing"), func(a stagedAlert) bool { return strings.Contains(a.ID, "orders") })
+		if len(others) != 1 || len(o.announced("resolved")) > 0 {
+			o.t.Errorf("want one start of the outage and no end, got %v", o.alerts)
+		}
+	})
+}
+
+func TestMailDeferredForADayIsNotified(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+		o := newOffice(t, stalls, officeKinds[2], []string{"n1"}, 0)
+		o.closed.Store(true)
+		o.must(o.submit("n1", "billing@corp.example", "user@typo.example", "full@bank.example"))
+		o.must(o.submit("n1", "orders@corp.example", "user@parked.example"))
+		time.Sleep(time.Minute)
+		o.stops["n1"]()
+		time.Sleep(24*time.Hour - 5*time.Minute)
+		o.start("n1")
+		time.Sleep(2 * time.Minute)
+		o.expectNotifications(0)
+		o.await("the warning", time.Now(), 3*time.Minute, func() bool { return len(o.received("QuorumtaMailIsOld", "orders", "firing")) == 1 })
+		o.expectNotifications(1)
+	})
 }
 
 func TestOfficeOutagesAreNotified(t *testing.T) {

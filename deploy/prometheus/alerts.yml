@@ -91,6 +91,7 @@ groups:
           see: "docs/troubleshooting.md#a-certificate-is-expiring"
       - alert: QuorumtaSingleCopy
         expr: quorumta_raft_single_copy_shards > 0
+        for: 1800s
         labels: {severity: ticket}
         annotations:
           summary: "The cluster keeps only one copy of some mail: losing one disk loses that mail"
@@ -113,18 +114,18 @@ groups:
           description: "Run quorumta site list to find the backlog. If no destination is failing, mail is arriving faster than it can be delivered: check the delivery limits and the load."
           see: "docs/troubleshooting.md#the-queue-is-growing"
       - alert: QuorumtaMailIsOld
-        expr: quorumta_queue_oldest_message_age_seconds > 86400
-        labels: {severity: info}
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaMailIsOld", severity!="notice"}) > 0
+        labels: {severity: ticket}
         annotations:
-          summary: "A message has been queued for more than a day"
-          description: "Run quorumta queue list --age 1d to see why. The message may need to be released, rerouted or bounced."
+          summary: "Mail of application {{ $labels.subject }} has been deferred for more than a day"
+          description: "Run quorumta queue list --age 1d --app NAME to see why. Fix the cause, or reroute or bounce the mail."
           see: "docs/troubleshooting.md#why-a-message-is-deferred"
       - alert: QuorumtaMessageQuarantined
         expr: quorumta_queue_quarantined > 0
         labels: {severity: page}
         annotations:
           summary: "Message {{ $labels.id }} is quarantined: several nodes crashed while delivering it"
-          description: "Run quorumta queue show with its ID, and check why those nodes exited. Release the message once the cause is fixed."
+          description: "Run quorumta queue show {{ $labels.id }}, and check why those nodes exited. Release the message once the cause is fixed."
           see: "docs/troubleshooting.md#a-message-is-quarantined"
       - alert: QuorumtaPoisonSubmission
         expr: increase(quorumta_queue_poison_deferred_total[10m]) > 0 or (quorumta_queue_poison_deferred_total > 0 unless quorumta_queue_poison_deferred_total offset 10m)
@@ -138,7 +139,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Application {{ $labels.subject }} has dead letters"
-          description: "This mail has failed, and its senders were not told. Run quorumta queue dead-letters to see why. Fix the cause and run quorumta queue resend --dead-letters, or delete mail for wrong addresses with quorumta queue dismiss."
+          description: "This mail has failed, and its senders were not told. Run quorumta queue dead-letters to see why. Fix the cause and run quorumta queue resend --dead-letters --app NAME, or delete mail for wrong addresses with quorumta queue dismiss."
           see: "docs/troubleshooting.md#there-are-dead-letters"
       - alert: QuorumtaDeadLettersEvicted
         expr: increase(quorumta_queue_own_undelivered_evicted_total[10m]) > 0 or (quorumta_queue_own_undelivered_evicted_total > 0 unless quorumta_queue_own_undelivered_evicted_total offset 10m)
@@ -159,7 +160,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Free disk space is below keep.free_disk"
-          description: "Free up space on the data disk. The node will not lead any shard until then."
+          description: "Free up space on the data disk. Until then, the node leads no shard if another can, and new mail is refused if most nodes lack space."
           see: "docs/troubleshooting.md#a-disk-is-full"
       - alert: QuorumtaDiskFills
         expr: quorumta_raft_disk_free_bytes / quorumta_raft_disk_reserve_bytes < 2
@@ -270,7 +271,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The certificate {{ $labels.certificate }} expires soon or has expired"
-          description: "Renew it; the node reloads the file automatically. For an ACME certificate, run quorumta cluster status to see why renewal is failing."
+          description: "Replace the certificate and key files; the node reloads them automatically. For an ACME certificate, run quorumta cluster status to see why renewal is failing."
           see: "docs/troubleshooting.md#a-certificate-is-expiring"
       - alert: QuorumtaAuthorityExpires
         expr: quorumta_raft_authority_expiry_seconds < 1.5552e+07
@@ -320,21 +321,28 @@ groups:
           see: "docs/troubleshooting.md#clients-are-rejected"
       - alert: QuorumtaUnsettled
         expr: increase(quorumta_queue_unsettled_total[10m]) > 0 or (quorumta_queue_unsettled_total > 0 unless quorumta_queue_unsettled_total offset 10m)
-        labels: {severity: page}
+        labels: {severity: info}
         annotations:
-          summary: "A client got a 451 reply, but its message may still be delivered"
+          summary: "The commit of a message could not be confirmed: it may be delivered twice"
           description: "Find the message ID in the log and check whether the message was delivered twice."
-          see: "docs/troubleshooting.md#a-message-may-be-delivered-despite-a-451-reply"
+          see: "docs/troubleshooting.md#a-commit-could-not-be-confirmed"
       - alert: QuorumtaDeliveryPaused
         expr: quorumta_delivery_offices_paused > 0
         for: 60s
         labels: {severity: page}
         annotations:
           summary: "Delivery is paused because the node's storage is unhealthy"
-          description: "Check the disk. Run quorumta cluster drain to move this node's shards to other nodes."
+          description: "Check the disk. Run quorumta cluster drain on this node to move its shards to other nodes."
           see: "docs/troubleshooting.md#a-disk-is-slow-or-failing"
       - alert: QuorumtaMailFails
-        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaMailFails", severity!="notice"}) > 0
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaMailFails", severity="warning"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Most recent {{ $labels.subject }} is refused, deferred or bounced"
+          description: "Run quorumta cluster status, which quotes the commonest reply and names its source."
+          see: "docs/troubleshooting.md#mail-is-not-getting-through"
+      - alert: QuorumtaMailFails
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaMailFails", severity="critical"}) > 0
         labels: {severity: page}
         annotations:
           summary: "Most recent {{ $labels.subject }} is refused, deferred or bounced"
@@ -362,14 +370,28 @@ groups:
           description: "Compare the two nodes' firewall rules, resolvers, CA certificates, keys and sockets, and check the next hop's allow list. The node resumes by itself once it is repaired."
           see: "docs/troubleshooting.md#one-node-cannot-deliver"
       - alert: QuorumtaNextHostAway
-        expr: max by (job, site) (quorumta_problem_seconds{alert="QuorumtaNextHostAway", severity!="notice"}) > 0
+        expr: max by (job, site) (quorumta_problem_seconds{alert="QuorumtaNextHostAway", severity="warning"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Next hop {{ $labels.site }} has been failing for more than a minute"
+          description: "Check that the host is running and reachable; quorumta site list shows the error. Delivery resumes automatically when the host recovers; quorumta queue retry --all retries now."
+          see: "docs/troubleshooting.md#the-queue-is-growing"
+      - alert: QuorumtaNextHostAway
+        expr: max by (job, site) (quorumta_problem_seconds{alert="QuorumtaNextHostAway", severity="critical"}) > 0
         labels: {severity: page}
         annotations:
           summary: "Next hop {{ $labels.site }} has been failing for more than a minute"
           description: "Check that the host is running and reachable; quorumta site list shows the error. Delivery resumes automatically when the host recovers; quorumta queue retry --all retries now."
           see: "docs/troubleshooting.md#the-queue-is-growing"
       - alert: QuorumtaNextHopRefuses
-        expr: max by (job, site, reply) (quorumta_problem_seconds{alert="QuorumtaNextHopRefuses", severity!="notice"}) > 0
+        expr: max by (job, site, reply) (quorumta_problem_seconds{alert="QuorumtaNextHopRefuses", severity="warning"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Next hop {{ $labels.site }} is refusing our mail: {{ $labels.reply }}"
+          description: "Fix the cause that the reply names, such as the hop's allow list or our account or certificate. Queued mail is then delivered automatically."
+          see: "docs/troubleshooting.md#a-next-hop-refuses-mail"
+      - alert: QuorumtaNextHopRefuses
+        expr: max by (job, site, reply) (quorumta_problem_seconds{alert="QuorumtaNextHopRefuses", severity="critical"}) > 0
         labels: {severity: page}
         annotations:
           summary: "Next hop {{ $labels.site }} is refusing our mail: {{ $labels.reply }}"
@@ -441,7 +463,7 @@ groups:
           see: "docs/troubleshooting.md#a-listener-is-an-open-relay"
       - alert: QuorumtaEditRejected
         expr: quorumta_config_rejected > 0
-        for: 30s
+        for: 600s
         labels: {severity: ticket}
         annotations:
           summary: "The edit of {{ $labels.file }} was rejected and is not in effect"
@@ -449,7 +471,7 @@ groups:
           see: "docs/troubleshooting.md#a-configuration-change-has-no-effect"
       - alert: QuorumtaCannotRestart
         expr: quorumta_config_start_blocked > 0
-        for: 20s
+        for: 600s
         labels: {severity: ticket}
         annotations:
           summary: "The node would not start again"
@@ -457,7 +479,7 @@ groups:
           see: "docs/troubleshooting.md#a-configuration-change-has-no-effect"
       - alert: QuorumtaReloadRefused
         expr: quorumta_config_last_reload_successful < 1
-        for: 30s
+        for: 600s
         labels: {severity: ticket}
         annotations:
           summary: "The configuration reload failed: the previous configuration is still active"
@@ -473,7 +495,7 @@ groups:
           see: "docs/troubleshooting.md#settings-differ-between-nodes"
       - alert: QuorumtaFileDrift
         expr: quorumta_config_file_drift > 0
-        for: 300s
+        for: 600s
         labels: {severity: ticket}
         annotations:
           summary: "The file {{ $labels.file }} is {{ $labels.problem }} on this node"
@@ -515,7 +537,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The {{ $labels.check }} check of {{ $labels.domain }} fails: its mail may be rejected"
-          description: "Run quorumta test domain with this domain, and publish the records that it prints."
+          description: "Run quorumta test domain {{ $labels.domain }}, and publish the records that it prints."
           see: "docs/troubleshooting.md#a-domain-check-fails"
       - alert: QuorumtaDomainNotChecked
         expr: quorumta_domain_check_incomplete > 0
@@ -523,7 +545,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "The DNS records of {{ $labels.domain }} could not be checked completely for three hours"
-          description: "Run quorumta test domain with this domain to see which node or lookup fails."
+          description: "Run quorumta test domain {{ $labels.domain }} to see which node or lookup fails."
           see: "docs/troubleshooting.md#a-domain-check-fails"
       - alert: QuorumtaLookupFails
         expr: increase(quorumta_lookup_questions_total{result=~"error|resting"}[10m]) > 0 or (quorumta_lookup_questions_total{result=~"error|resting"} > 0 unless quorumta_lookup_questions_total{result=~"error|resting"} offset 10m)
@@ -541,7 +563,7 @@ groups:
           see: "docs/troubleshooting.md#clients-are-rejected"
       - alert: QuorumtaTableStale
         expr: quorumta_table_stale > 0
-        for: 30s
+        for: 600s
         labels: {severity: ticket}
         annotations:
           summary: "Table {{ $labels.table }} is invalid or empty: its previous contents are still in use"

@@ -3,6 +3,7 @@ package mailflow
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -11,12 +12,18 @@ const (
 	minFailures  = 5
 	minMessages  = 3
 	massFailures = 20
+	// With fewer recipients, it needs minFailures messages of a named application, or repeatedMessages others.
+	repeatedMessages = 10
+	// If mail is rare, minMessages in a row suffice once they span steadyPeriod.
+	steadyPeriod = time.Hour
 	// recoveryRun is the number of successes in a row that outdate the failures before them.
 	recoveryRun = 3
 	// recentPeriod is how long failures count nevertheless, so that luck does not end a partial outage.
 	recentPeriod = time.Minute
-	// failureTTL is how long a failure counts if no mail follows. A nightly job tries again within it.
-	failureTTL = 25 * time.Hour
+	// incidentTTL is how long an incident lasts if no mail follows. A nightly job tries again within it.
+	incidentTTL = 25 * time.Hour
+	// failureTTL is how long a failure adds to later ones. It covers three runs of a weekly job.
+	failureTTL = 15 * 24 * time.Hour
 	// A domain or provider matters if it gets majorPercent of all mail, or minorPercent if it has begun to refuse it.
 	majorPercent = 25
 	minorPercent = 10
@@ -31,14 +38,16 @@ const (
 // Incident is a scope in which most recent mail does not get through.
 type Incident struct {
 	Scope
-	// Failed of the scope's Total results since the time Since are failures.
+	// Failed of the scope's Total results since the time Since are failures. Last is the latest failed attempt.
 	Failed, Total int
-	Since         time.Time
+	Since, Last   time.Time
 	// Failure is the latest of the commonest kind, and Example its mail.
 	Failure Failure
 	Example Mail
-	// NewSender is set if all failures are those of one sender whose mail has never got through.
-	NewSender bool
+	// Application is set if all failures belong to one.
+	Application string
+	// Critical is set if more is affected than one person or one minor destination.
+	Critical bool
 	// Isolated is set if other mail of the same router has got through meanwhile. Undecided is set if the scope is
 	// still a guess, which further mail will soon confirm or correct.
 	Isolated, Undecided bool
@@ -66,14 +75,14 @@ func (r *Record) Incidents(c Context) []Incident {
 		first := len(troubled)
 		for _, w := range r.windows[kind] {
 			w.expire(c.Now)
-			if w.failures > 0 {
+			if w.failures > 0 && c.Now.Sub(lastFailure(w.samples)) <= incidentTTL {
 				troubled = append(troubled, w)
 			}
 		}
 		slices.SortFunc(troubled[first:], func(a, b *window) int { return cmp.Compare(a.scope.String(), b.scope.String()) })
 	}
 	for _, w := range troubled {
-		if w.failures < minFailures {
+		if w.failures < minMessages {
 			continue
 		}
 		if !c.IsOpen(w.scope) {
@@ -179,18 +188,44 @@ func (j *judge) sinceRecovery(samples []sample) []sample {
 // isStillFailing is a weaker form of isMostlyFailing, which keeps an alert from flapping.
 func isStillFailing(samples []sample) bool {
 	failures := countFailures(samples)
-	return failures >= minFailures && 3*failures > len(samples)
+	return (failures >= minFailures && 3*failures > len(samples)) || isSteady(samples)
 }
 
-// isMostlyFailing reports whether the failures outnumber the successes by more than chance, and have enough recipients.
+// isSteady reports whether the samples end with failures of several messages that were sent over a long time.
+func isSteady(samples []sample) bool {
+	start := len(samples)
+	for start > 0 && !samples[start-1].isSuccess() {
+		start--
+	}
+	run := samples[start:]
+	return countMessages(run) >= minMessages && run[len(run)-1].at().Sub(run[0].at()) >= steadyPeriod
+}
+
+// isMostlyFailing reports whether the failures are steady, or are numerous and outnumber the successes by more than chance.
 func isMostlyFailing(samples []sample) bool {
+	if isSteady(samples) {
+		return true
+	}
 	failures := countFailures(samples)
 	if successes := len(samples) - failures; failures < successes+minFailures {
 		return false
 	}
 	recipients := countDistinct(samples, func(f *failed) uint32 { return f.Recipient })
-	messages := countDistinct(samples, func(f *failed) uint32 { return f.Message })
-	return recipients >= massFailures || (recipients >= minFailures && messages >= minMessages)
+	messages := countMessages(samples)
+	switch f := commonestFailure(samples); {
+	case recipients >= minFailures:
+		return recipients >= massFailures || messages >= minMessages
+	case f.Inbound && strings.HasPrefix(f.Reply, "4"): // a client's retries look like new messages
+		return false
+	case IsNamed(f.Application):
+		return messages >= minFailures
+	}
+	return messages >= repeatedMessages
+}
+
+// countMessages returns the number of messages that have failed.
+func countMessages(samples []sample) int {
+	return countDistinct(samples, func(f *failed) uint32 { return f.Message })
 }
 
 // countDistinct returns the number of values that an attribute has among the failures.
@@ -222,17 +257,30 @@ func (j *judge) matters(w *window, samples, episode []sample) bool {
 	switch kind := w.scope.Kind; {
 	case f.Local && f.Inbound && kind != All && f.Seen.Sub(episode[0].at()) < recentPeriod/2:
 		return false // a brief failure that other clients have outlived
-	case kind == Sender && !w.worked:
-		return false
 	case kind == Domain || kind == Provider:
-		all := j.record.windowLocked(Scope{Kind: All}).samples
-		percent := 100 * countShared(all, w.samples) / max(1, len(all))
-		refuses := w.worked && (ReplyCodes(f.Reply) != "" || f.Error == "timeout") // as opposed to being unreachable
-		return percent >= majorPercent || (refuses && percent >= minorPercent)
+		return j.isMajor(w, f) || (w.worked && !f.Queued && isSteady(episode))
 	case f.Provider != "" && countDistinct(episode, func(f *failed) string { return f.Provider }) == 1:
-		return isMostlyFailing(samples) // a few messages in a row for one third party say little about other mail
+		// A few messages in a row for one third party say little about mail for others.
+		return !hasOtherPaths(samples) || (isMostlyFailing(samples) && 2*countFailures(samples) > len(samples))
 	}
 	return true
+}
+
+// hasOtherPaths reports whether mail has got through for a sender and domain that have no failure.
+func hasOtherPaths(samples []sample) bool {
+	failing := map[uint32]bool{}
+	for _, s := range samples {
+		failing[s.Path] = failing[s.Path] || !s.isSuccess()
+	}
+	return slices.ContainsFunc(samples, func(s sample) bool { return !failing[s.Path] })
+}
+
+// isMajor reports whether a domain or provider that fails with f gets a large share of all mail.
+func (j *judge) isMajor(w *window, f *failed) bool {
+	all := j.record.windowLocked(Scope{Kind: All}).samples
+	percent := 100 * countShared(all, w.samples) / max(1, len(all))
+	refuses := w.worked && (ReplyCodes(f.Reply) != "" || f.Error == "timeout") // as opposed to being unreachable
+	return percent >= majorPercent || (refuses && percent >= minorPercent)
 }
 
 // countShared returns the number of samples in a that are also in b.
@@ -298,10 +346,12 @@ func commonestFailure(samples []sample) (commonest *failed) {
 func (j *judge) report(w *window, episode []sample) {
 	f := commonestFailure(episode)
 	episode = episode[slices.IndexFunc(episode, func(s sample) bool { return !s.isSuccess() }):]
-	oneSender := countDistinct(episode, func(f *failed) string { return f.Sender }) == 1 && f.Sender != ""
 	in := Incident{
 		Scope: w.scope, Failed: countFailures(episode), Total: len(episode), Since: episode[0].at(), Failure: f.Failure, Example: f.Mail,
-		NewSender: oneSender && !f.Local && !j.record.hasWorkedLocked(&f.Mail, Sender),
+		Last: lastFailure(episode), Critical: j.isCritical(w, without(episode, sample.isSuccess)),
+	}
+	if countDistinct(episode, func(f *failed) string { return f.Application }) == 1 {
+		in.Application = f.Application
 	}
 	if !f.Inbound && !f.Local && slices.Contains([]Kind{Application, Sender, Provider, Domain}, in.Kind) {
 		j.compare(&in, w, episode)

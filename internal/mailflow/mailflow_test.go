@@ -23,6 +23,8 @@ type relay struct {
 	found map[Scope]time.Time
 	// log lists the scopes of the alerts that have started.
 	log []string
+	// critical is set once one of them has been critical.
+	critical bool
 }
 
 func newRelay(seed uint64) *relay {
@@ -74,6 +76,7 @@ func (r *relay) wait(d time.Duration) {
 			r.log = append(r.log, in.String())
 		}
 		open[in.Scope] = true
+		r.critical = r.critical || in.Critical
 	}
 	r.open = open
 	r.found = found
@@ -105,7 +108,23 @@ func (r *relay) failing(scopes ...Scope) func(*Result) {
 func TestNormalWeekHasNoIncident(t *testing.T) {
 	for seed, interval := range []time.Duration{2 * time.Minute, 20 * time.Minute, 3 * time.Hour} {
 		r := newRelay(uint64(seed))
-		r.send(int(7*24*time.Hour/interval), interval, r.failing(Scope{Kind: Domain, Name: "customer12"}))
+		var deferred []Result
+		for range 7 {
+			r.send(int(24*time.Hour/interval), interval, func(x *Result) {
+				r.failing()(x)
+				if x.Domain == "customer12" {
+					x.Failure = &Failure{Reply: "451 Later", Queued: true}
+					x.FirstTried = r.now
+					deferred = append(deferred, *x)
+				}
+			})
+			r.send(windowSize, time.Second, func(x *Result) { x.Mail = Mail{Domain: "corp.example"} })
+			r.restart(t)
+			for _, x := range deferred {
+				r.Add(x, r.now)
+			}
+			r.wait(time.Minute)
+		}
 		if len(r.log) > 0 {
 			t.Errorf("a message every %v: alerts for %v", interval, r.log)
 		}
@@ -153,7 +172,11 @@ func TestWhichFailuresCount(t *testing.T) {
 		want    bool
 	}{
 		{"one message", Failure{}, func(x *Result) { x.Message = "one" }, false},
-		{"one recipient", Failure{}, func(x *Result) { x.To = mail.Address{Local: "ops"} }, false},
+		{"one recipient", Failure{}, func(x *Result) { x.To = mail.Address{Local: "ops"} }, true},
+		{"a client's retries", Failure{Reply: "451 Later"}, func(x *Result) {
+			x.Inbound = true
+			x.To = mail.Address{Local: "ops"}
+		}, false},
 		{"one recipient, our fault", Failure{Local: true}, func(x *Result) { x.To = mail.Address{Local: "ops"} }, true},
 		{"retries of old mail", Failure{}, func(x *Result) { x.FirstTried = time.Unix(1, 0) }, false},
 		{"mistyped domains", Failure{UnknownDomain: true}, func(x *Result) { x.Domain += "x" }, false},
@@ -187,5 +210,73 @@ func TestReturnPathsDoNotEvictKnownSenders(t *testing.T) {
 	}
 	if n := len(r.windows[Sender]); n > maxScopes || !r.hasWorkedLocked(&Mail{Sender: "shop1@corp.example"}, Sender) {
 		t.Errorf("%d senders are known, want the regular ones among at most %d", n, maxScopes)
+	}
+}
+
+// sendAs returns a change that makes a result that of one sender, for one of some recipients in one domain.
+func (r *relay) sendAs(application, provider string, recipients int, failure *Failure) func(*Result) {
+	return func(x *Result) {
+		x.Mail = Mail{Application: application, Sender: "one@corp.example", Domain: "partner", Provider: provider, Router: "internet", Outside: true}
+		x.To = mail.Address{Local: fmt.Sprint(r.messages % recipients), Domain: x.Domain}
+		x.Failure = failure
+	}
+}
+
+func TestSteadyFailureToOneRecipient(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, application := range []string{"orders", "client:10.0.0.7"} {
+		for _, provider := range []string{"", "mx.partner"} {
+			for interval, count := range map[time.Duration]int{10 * time.Second: 10, 5 * time.Hour: 3, day: 3, 7 * day: 3} {
+				r := newRelay(1)
+				r.send(windowSize, time.Second, r.sendAs(application, provider, 1, nil))
+				r.send(windowSize, time.Second, func(*Result) {})
+				for range count {
+					r.send(12, interval/12, func(*Result) {})
+					r.restart(t)
+					r.send(1, 0, r.sendAs(application, provider, 1, &Failure{Reply: "554 5.7.1 No"}))
+				}
+				r.wait(time.Minute)
+				if len(r.log) != 1 || r.critical != IsNamed(application) {
+					t.Errorf("%s to %q every %v: alerts for %v, critical: %t", application, provider, interval, r.log, r.critical)
+				}
+				r.send(1, 2*time.Minute, r.sendAs(application, provider, 1, nil))
+				if len(r.open) > 0 {
+					t.Errorf("%s to %q every %v: %v remains after a success", application, provider, interval, r.open)
+				}
+			}
+		}
+	}
+}
+
+func TestOnePersonIsNotCritical(t *testing.T) {
+	for application, others := range map[string]int{"login:ann": 30, "client:10.0.0.7": 0, "staff": 30, "orders": 30} {
+		r := newRelay(1)
+		r.send(3, time.Second, r.sendAs(application, "", 9, nil))
+		r.send(others, time.Second, func(*Result) {})
+		r.send(6, time.Minute, r.sendAs(application, "", 9, &Failure{Reply: "554 5.7.1 Forbidden attachment", Error: "content"}))
+		if len(r.log) != 1 || r.critical != (application == "orders") {
+			t.Errorf("%s: alerts for %v, critical: %t", application, r.log, r.critical)
+		}
+		r.send(20, 5*time.Second, r.failing(Scope{Kind: All}))
+		if !r.critical {
+			t.Errorf("%s: the later outage is not critical", application)
+		}
+	}
+}
+
+func TestWithoutSubject(t *testing.T) {
+	const plain = "The service is on hold (the next hop is rejecting other recipients too)"
+	for _, c := range []struct{ subject, reply, want string }{
+		{"This is the shareholder workshop on customer service", plain, plain},
+		{"Your account is suspended", `Spam: "Your account is susp..."`, `Spam: "* * * *..."`},
+		{"Your HIV test", "The word HIV is blocked", "The word * is blocked"},
+		{"Password", "Blocked: PASSWORD", "Blocked: *"},
+		{"Layoffs 2031", "Blocked: Layo, ayoffs, 03", "Blocked: *, *, *"},
+		{"=?utf-8?q?K=C3=BCndigung_f=C3=BCr_Jo?=", "Blocked: K??ndigung f??r Jo", "Blocked: *??* *??* *"},
+		{"解雇通知", "Blocked: 解雇 =?utf-8?b?6Kej?=", "Blocked: * "},
+	} {
+		if got := WithoutSubject(mail.Reply{Text: c.reply}, c.subject).Text; got != c.want {
+			t.Errorf("subject %q: got %q, want %q", c.subject, got, c.want)
+		}
 	}
 }

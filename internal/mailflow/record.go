@@ -98,9 +98,14 @@ func (r *Record) countsLocked(x *Result, kind Kind) bool {
 
 // hasWorkedLocked reports whether the mail's scope of a kind has had a success.
 func (r *Record) hasWorkedLocked(m *Mail, kind Kind) bool {
-	scope, _ := m.scope(kind)
-	w := r.windows[kind][scope]
+	w := r.findLocked(m, kind)
 	return w != nil && w.worked
+}
+
+// findLocked returns the window of the mail's scope of a kind, or nil.
+func (r *Record) findLocked(m *Mail, kind Kind) *window {
+	scope, _ := m.scope(kind)
+	return r.windows[kind][scope]
 }
 
 // windowLocked returns the window of a scope, which it creates if necessary.
@@ -122,7 +127,7 @@ func (r *Record) windowLocked(s Scope) *window {
 // the least recently used, and last those with failures.
 func evict(windows map[Scope]*window) {
 	rank := func(w *window) int {
-		if w.failures >= minFailures {
+		if w.failures >= minMessages {
 			return 3
 		}
 		return min(len(w.samples), 2)

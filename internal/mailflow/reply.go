@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorumta/internal/policy/providers"
+	"quorumta/internal/system/transcript"
 	"quorumta/mail"
 	"quorumta/mail/encoded"
 )
@@ -14,6 +15,10 @@ var (
 	replyCodes = regexp.MustCompile(`^[2-5]\d\d\b(?:[- ][245]\.\d+\.\d+)?`)
 	// word matches a run of letters and digits.
 	word = regexp.MustCompile(`[\pL\pN]+`)
+	// asciiWord matches what remains of a word if a server replaces other characters.
+	asciiWord = regexp.MustCompile(`[a-z0-9]+`)
+	// shortWord matches the words that often occur inside others by chance.
+	shortWord = regexp.MustCompile(`^[a-z]{1,4}$`)
 )
 
 // ReplyCodes returns the code and the enhanced code at the start of a reply, or "".
@@ -41,20 +46,46 @@ func hasDetail(r mail.Reply, details ...string) bool {
 	return slices.Contains(details, detail)
 }
 
-// WithoutSubject masks the words of a reply that occur in a subject, even in part, since a server may truncate or
+// WithoutSubject masks the words of a reply that may quote a subject, even in part, since a server may truncate or
 // recode what it quotes. If the subject is not recorded, only the codes remain.
 func WithoutSubject(r mail.Reply, subject string) mail.Reply {
 	if subject == "" {
 		r.Text = "(quorumta search shows the text)"
 		return r
 	}
-	subject = strings.ToLower(subject + " " + encoded.Words(subject))
 	r.Text, _, _ = strings.Cut(r.Text, "=?") // an encoded word
+	var forms []string
+	for _, text := range []string{subject, encoded.Words(subject)} {
+		for _, pattern := range []*regexp.Regexp{word, asciiWord} {
+			forms = append(forms, " "+strings.Join(pattern.FindAllString(strings.ToLower(text), -1), " ")+" ")
+		}
+	}
+	words := word.FindAllString(r.Text, -1)
+	i := -1
 	r.Text = word.ReplaceAllStringFunc(r.Text, func(w string) string {
-		if strings.Contains(subject, strings.ToLower(w)) {
+		i++
+		if slices.ContainsFunc(forms, func(form string) bool { return isQuoted(words, i, form) }) {
 			return "*"
 		}
 		return w
 	})
 	return r
+}
+
+// isQuoted reports whether words[i] may come from a subject, given as lowercase words between spaces. A word that is
+// usual in replies does so only together with a neighbor, or if it is the whole subject.
+func isQuoted(words []string, i int, subject string) bool {
+	hasPair := func(first int) bool {
+		return first >= 0 && first+1 < len(words) && strings.Contains(subject, strings.ToLower(words[first]+" "+words[first+1]))
+	}
+	switch w := strings.ToLower(words[i]); {
+	case hasPair(i-1) || hasPair(i):
+		return true
+	case transcript.KnownWords(w) == w:
+		return subject == " "+w+" "
+	case shortWord.MatchString(w):
+		return strings.Contains(subject, " "+w)
+	default:
+		return strings.Contains(subject, w)
+	}
 }

@@ -137,7 +137,9 @@ func (w *window) add(s sample, version int64) {
 
 // changes returns the samples that another node needs, given its cursor.
 func (w *window) changes(cursor int64) []sample {
-	if w.failures > 0 && w.cleanVersion > cursor {
+	// Without the successes, a new process would take the retries of old mail for most of the traffic.
+	isBaseline := cursor == 0 && w.scope.Kind == All
+	if isBaseline || (w.failures > 0 && w.cleanVersion > cursor) {
 		return slices.Clone(w.samples) // including the successes that were left out below
 	}
 	changed := without(w.samples, func(s sample) bool { return s.version <= cursor })
@@ -166,6 +168,16 @@ func countFailures(samples []sample) (n int) {
 		}
 	}
 	return n
+}
+
+// lastFailure returns the time of the latest failed attempt.
+func lastFailure(samples []sample) (last time.Time) {
+	for _, s := range samples {
+		if !s.isSuccess() && s.Failed.Seen.After(last) {
+			last = s.Failed.Seen
+		}
+	}
+	return last
 }
 
 // without returns a copy of the samples that lacks those that match.

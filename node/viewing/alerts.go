@@ -27,7 +27,7 @@ func newAlertWatcher(o Options) *alert.Watcher {
 	down := downSince{}
 	w := alert.New(alert.Options{
 		Node: c.Name(), Gather: o.Gather, Log: o.Log, File: filepath.Join(o.File.Data, "problems.json"),
-		Activity: o.Activity, Expected: o.Expected, Backlog: o.Admin.Backlog, Flow: o.Flow, DeadLetters: o.DeadLetters,
+		Activity: o.Activity, Expected: o.Expected, Backlog: o.Admin.Backlog, Flow: o.Flow, DeadLetters: o.DeadLetters, OldMail: o.OldMail,
 		Cluster: func() alert.Cluster { return observeCluster(c, down) },
 		Sites:   func() []api.Site { return o.Admin.LocalSites("").Sites },
 		Fetch: func(ctx context.Context, node string, q alert.Request) (alert.Report, error) {
@@ -50,6 +50,7 @@ func observeCluster(c *cluster.Node, down downSince) alert.Cluster {
 	nodes := c.Nodes()
 	shards := c.Status()
 	view := alert.Cluster{Peers: map[string]bool{}, Leaders: map[uint16]string{}, Down: down.alerts(nodes, shards, time.Now())}
+	view.Bootstrapping = !slices.ContainsFunc(append(shards, c.ControlStatus()), func(s cluster.ShardStatus) bool { return s.Term > 1 || s.Leader != "" })
 	for _, n := range nodes {
 		if n.Name != c.Name() {
 			view.Peers[n.Name] = n.Alive

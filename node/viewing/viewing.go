@@ -59,6 +59,7 @@ type Options struct {
 	// These fields are optional. All but Meter are those of alert.Options.
 	Flow        *mailflow.Record
 	DeadLetters func(context.Context) ([]alert.DeadLetter, error)
+	OldMail     func(context.Context) []alert.OldMail
 	Activity    *alert.Activity
 	Expected    func() map[string]time.Duration
 	Meter       metric.Meter

@@ -40,6 +40,8 @@ type record struct {
 	Failures []time.Time `json:"failures,omitempty"`
 	Since    time.Time   `json:"since,omitzero"`
 	Failure  Failure     `json:"failure,omitzero"`
+	// Lifted is when an operator last reset or changed the rate limit that it had exceeded.
+	Lifted time.Time `json:"lifted,omitzero"`
 
 	// version is the value of Activity.version after the last change.
 	version int64
@@ -52,6 +54,9 @@ type Failure struct {
 	// Rate names the rate limit, and LoggedIn says whether the client that exceeded it had authenticated.
 	Rate     string `json:"rate,omitempty"`
 	LoggedIn bool   `json:"logged_in,omitempty"`
+	// Login is the client's user name, and Settings a checksum of the rate limit. Older versions omit both.
+	Login    string `json:"login,omitempty"`
+	Settings uint32 `json:"settings,omitempty"`
 }
 
 // failed returns the time of the last failure, or zero.
@@ -66,7 +71,7 @@ func (r *record) failed() time.Time {
 func (r *record) isFailing(now time.Time) bool {
 	quiet := now.Sub(r.failed())
 	repaired := r.Worked.After(r.failed()) && quiet >= quietPeriod
-	return !repaired && quiet < failureTTL
+	return !repaired && r.failed().After(r.Lifted) && quiet < failureTTL
 }
 
 // merge adds what o knows, and reports whether that has changed r.
@@ -82,10 +87,14 @@ func (r *record) merge(o record) bool {
 		}
 	}
 	r.Expected = cmp.Or(r.Expected, o.Expected)
+	if o.Lifted.After(r.Lifted) {
+		r.Lifted = o.Lifted
+	}
 	if len(o.Failures) > 0 {
 		r.mergeFailures(o)
 	}
-	return !r.Worked.Equal(old.Worked) || !r.Expected.Equal(old.Expected) || !slices.EqualFunc(r.Failures, old.Failures, time.Time.Equal)
+	return !r.Worked.Equal(old.Worked) || !r.Expected.Equal(old.Expected) || !r.Lifted.Equal(old.Lifted) ||
+		!slices.EqualFunc(r.Failures, old.Failures, time.Time.Equal)
 }
 
 // mergeFailures keeps the later of two runs of failures, and joins the earlier one to it unless that had ended.
@@ -98,6 +107,7 @@ func (r *record) mergeFailures(o record) {
 		r.Failure = o.Failure
 	}
 	earlier.Worked = r.Worked
+	earlier.Lifted = r.Lifted
 	if !earlier.isFailing(r.Since) {
 		return
 	}
@@ -161,6 +171,17 @@ func (a *Activity) Limited(application string, f Failure) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.failLocked(applicationKey+application, f)
+}
+
+// Lift ends the quota alerts that match, until their applications exceed a limit again. match must not use a.
+func (a *Activity) Lift(match func(application string, f Failure) bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for key, r := range a.records {
+		if application, ok := strings.CutPrefix(key, applicationKey); ok && len(r.Failures) > 0 && match(application, r.Failure) {
+			a.mergeLocked(key, record{Lifted: wallClock()})
+		}
+	}
 }
 
 // LoggedIn records a successful login with a credential that has sent mail before.

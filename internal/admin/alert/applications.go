@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/mailflow"
 )
 
 const (
@@ -71,7 +72,7 @@ func (r *round) loginAlerts(key string, x *record) []api.Alert {
 	if len(x.Failures) >= minLoginFailures && x.Worked.Before(x.Failures[0]) {
 		delay = quietPeriod
 	}
-	if !r.open.has(id) && !isNamed(x.Application) && delay == loneFailureDelay {
+	if !r.open.has(id) && !mailflow.IsNamed(x.Application) && delay == loneFailureDelay {
 		return nil
 	}
 	if !r.open.has(id) && (x.Worked.After(x.failed()) || r.now.Sub(x.Since) < delay) {

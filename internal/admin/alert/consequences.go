@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,9 +15,46 @@ const (
 	// mail, so a node that cannot deliver raises an alert only after aftermathDelay.
 	aftermath      = 15 * time.Minute
 	aftermathDelay = 3 * time.Minute
+	// failingMemory is how long past failures explain dead letters, which is their default retention.
+	failingMemory = 7 * 24 * time.Hour
 	// hopSubject precedes the host in the subject of a node that cannot deliver.
 	hopSubject = "next hop "
 )
+
+// recordFailingMail records which mail does not get through according to a list.
+func (w *Watcher) recordFailingMail(list []api.Alert, now time.Time) {
+	maps.DeleteFunc(w.failingAt, func(_ string, at time.Time) bool { return now.Sub(at) > failingMemory })
+	for _, a := range list {
+		if a.Impact == "" {
+			continue
+		}
+		w.failingAt[mailflow.ReplyCodes(a.Reply)] = now
+		if isAlert(a) {
+			w.outageAt = now
+		}
+	}
+}
+
+// isReported reports whether a dead letter belongs to failing mail that was listed, or may have been before a restart.
+func (w *Watcher) isReported(d DeadLetter) bool {
+	listedUntil := w.failingAt[mailflow.ReplyCodes(d.Reply)].Add(quietPeriod)
+	return !d.Everyday && (d.Since.Before(listedUntil) || d.Since.Before(w.started))
+}
+
+// excuseBootstrap turns the lack of a quorum into notices while the nodes of a new cluster are being installed.
+func (w *Watcher) excuseBootstrap(r *round, observed []api.Alert) {
+	if r.cluster.Bootstrapping && r.uptime < setupTime {
+		w.bootstrappingAt = r.now
+	}
+	if r.now.Sub(w.bootstrappingAt) >= settleTime {
+		return
+	}
+	for i, a := range observed {
+		if slices.Contains([]string{nodeDown, nodeNotReady, shardWithoutLeader}, a.Name) && !r.open.has(a.ID) {
+			observed[i].Notice = true
+		}
+	}
+}
 
 // foldConsequences returns the problems that this node's metrics show, arranged so that one incident is one alert.
 // before is the last list, and outageAt when a list last had an alert about mail that does not get through.

@@ -73,8 +73,9 @@ func (w *Watcher) scanDeadLetters(ctx context.Context) {
 	}
 }
 
-// deadLetterProblems returns an entry for each application that has dead letters. before is the last list.
-func (r *round) deadLetterProblems(before []api.Alert) (found []api.Alert) {
+// deadLetterProblems returns an entry for each application that has dead letters. before is the last list, and
+// isReported selects the dead letters that another alert covers.
+func (r *round) deadLetterProblems(before []api.Alert, isReported func(DeadLetter) bool) (found []api.Alert) {
 	if r.deadLetters == nil {
 		return nil
 	}
@@ -92,7 +93,7 @@ func (r *round) deadLetterProblems(before []api.Alert) (found []api.Alert) {
 		a := r.deadLetterAlert(id, application, letters)
 		a.Revision = last.Revision
 		a.Revised = last.Revised
-		if last.Revised == nil || hasGrown(letters, last.Revised.Time) || r.needsExpiryWarning(letters, last.Revised.Time) {
+		if last.Revised == nil || hasGrown(letters, last.Revised.Time, isReported) || r.needsExpiryWarning(letters, last.Revised.Time) {
 			a.Revision++
 			newest := slices.MaxFunc(letters, func(a, b DeadLetter) int { return a.Since.Compare(b.Since) })
 			a.Revised = &api.Time{Time: r.now.Round(0).Add(max(0, newest.Since.Sub(r.now)))} // its shard's clock may be ahead
@@ -127,29 +128,30 @@ func (r *round) deadLetterAlert(id, application string, letters []DeadLetter) ap
 	}
 	if application == untrustedClients {
 		a.Summary = "Untrusted clients have " + count
+		a.Action = strings.Replace(a.Action, " --app NAME", "", 1)
 		a.Notice = true
 		return a
 	}
 	a.Summary = "Application " + application + " has " + count
+	a.Action = fillApplication(a.Action, application)
 	if !expires.IsZero() {
 		a.Summary += "; the first expires at " + expires.UTC().Format(time.RFC3339)
 	}
-	a.Notice = !isNamed(application) && quoted.Everyday && len(letters) < manyDeadLetters
+	a.Notice = !mailflow.IsNamed(application) && quoted.Everyday && len(letters) < manyDeadLetters
 	return a
 }
 
-// isNamed reports whether a rule or an API key has named an application, as opposed to its login or address.
-func isNamed(application string) bool { return !strings.Contains(application, ":") }
-
 // hasGrown reports whether the dead letters have doubled since they were last announced, or have a new cause.
-func hasGrown(letters []DeadLetter, announced time.Time) bool {
+// Those that are reported otherwise do not count as growth.
+func hasGrown(letters []DeadLetter, announced time.Time, isReported func(DeadLetter) bool) bool {
 	var added []DeadLetter
 	for _, d := range letters {
 		if d.Since.After(announced) {
 			added = append(added, d)
 		}
 	}
-	if len(added) >= max(manyDeadLetters, len(letters)-len(added)) {
+	unreported := slices.DeleteFunc(slices.Clone(added), isReported)
+	if len(unreported) >= max(manyDeadLetters, len(letters)-len(added)) {
 		return true
 	}
 	causes := map[string]bool{}

@@ -32,7 +32,7 @@ func (r *round) flowProblems(record *mailflow.Record, node string, sites, before
 	replaced := map[string]bool{}
 	for _, in := range record.Incidents(c) {
 		i := slices.IndexFunc(sites, func(a api.Alert) bool { return slices.Contains(failingSiteNames(a), in.Failure.Site) })
-		if i >= 0 {
+		if i >= 0 && !in.Last.Before(sites[i].Since.Add(-outageDelay)) { // an earlier incident says nothing about this one
 			hop := sites[i]
 			if !c.IsOpen(in.Scope) && !in.Isolated && !in.Undecided {
 				replaced[hop.ID] = false
@@ -79,7 +79,7 @@ func (r *round) hasLasted(in *mailflow.Incident, node string) bool {
 // flowAlert returns the alert for an incident.
 func flowAlert(in *mailflow.Incident) api.Alert {
 	a := newDerived(mailFails, flowID(in.Scope), describeScope(in.Scope), in.Failure.Reply, in.Since)
-	a.Critical = !in.NewSender
+	a.Critical = in.Critical
 	a.Count = uint64(in.Failed)
 	state := "is not being delivered"
 	switch {
@@ -89,8 +89,11 @@ func flowAlert(in *mailflow.Incident) api.Alert {
 	case in.Failure.Queued:
 		a.Action = cmp.Or(api.AdviceFor(in.Failure.Error), "Fix the cause that the reply names. The mail stays queued; after the repair, quorumta queue retry --all sends it at once.")
 	default:
-		a.Action = "This mail bounces. Fix the cause that the reply names, then run quorumta queue resend --failed --app NAME for each affected application. " +
+		a.Action = "This mail bounces. Fix the cause that the reply names, then run quorumta queue resend --failed --app NAME to send it again. " +
 			"Meanwhile, quorumta site suspend --application NAME keeps an application's mail queued."
+	}
+	if in.Application != "" {
+		a.Action = fillApplication(a.Action, in.Application)
 	}
 	a.Impact = strings.ToUpper(a.Subject[:1]) + a.Subject[1:] + " " + state
 	details := []string{fmt.Sprintf("%d of the last %d", in.Failed, in.Total)}

@@ -144,3 +144,103 @@ func TestSingleCopyAlertEndsWhileTheClusterChanges(t *testing.T) {
 		c.becomes(30*time.Second, "")
 	})
 }
+
+// verdict returns that of n1.
+func (c *testCluster) verdict() string {
+	status := api.Status{Shards: []api.Shard{{Leader: "n1"}}}
+	c.running["n1"].FillStatus(&status)
+	return status.Verdict()
+}
+
+func TestLaterOutageTakesTheVerdict(t *testing.T) {
+	for application, advice := range map[string]string{"billing": "--app billing ", "login:o'hara": `--app 'login:o'\''hara' `} {
+		inCluster(t, "n1", func(c *testCluster) {
+			c.deliver(3, application, nil)
+			c.deliver(3, "shop", nil)
+			c.deliver(6, application, &mailflow.Failure{Reply: "554 5.7.1 Forbidden", Site: hopKey})
+			c.becomes(3*time.Minute, mailFails)
+			if a := c.first(); !strings.Contains(a.Action, advice) || a.Critical != (application == "billing") {
+				c.t.Errorf("problem = %+v", a)
+			}
+			sites := append(failingHop("recipient", "554 5.7.1 Relay access denied"), failingHop("refused", "refused")...)
+			sites[1].Key = "other.example:25"
+			c.running["n1"].sites = sites
+			c.wait(70 * time.Second)
+			if got, want := c.verdict(), api.NotDeliveredTo+hopKey+" and other.example:25"; got != want {
+				c.t.Errorf("verdict = %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestHopThatRefusesOnePersonsContentIsAWarning(t *testing.T) {
+	inCluster(t, "n1 n2", func(c *testCluster) {
+		failure := &mailflow.Failure{Reply: "554 No", Error: "content", Site: hopKey}
+		c.running["n2"].sites = failingHop(failure.Error, failure.Reply)
+		for i, person := range []string{"login:ann", "login:bob"} {
+			c.deliver(6, person, failure)
+			c.becomes(70*time.Second, nextHostAway)
+			if a := c.first(); a.Critical != (i > 0) {
+				c.t.Errorf("after the mail of %s, problem = %+v", person, a)
+			}
+		}
+	})
+}
+
+func TestBreakerThatClosesLateRaisesNoAlert(t *testing.T) {
+	inCluster(t, "n1 n2", func(c *testCluster) {
+		stale := failingHop("recipient", "454 4.7.1 Relay access denied")
+		c.wait(5 * time.Minute)
+		c.running["n1"].sites = stale
+		c.running["n2"].sites = workingHop()
+		c.stays(45*time.Second, "")
+		c.becomes(30*time.Second, nextHopDefers) // it has not closed after all
+	})
+}
+
+func TestDeadLettersOfFailingMailAreAnnouncedOnce(t *testing.T) {
+	inCluster(t, "n1 n2", func(c *testCluster) {
+		const reply = "554 5.7.1 Denied"
+		for range 4 {
+			c.deliver(10, "shop", &mailflow.Failure{Reply: reply})
+			c.addDeadLetters(10, "shop", reply)
+		}
+		c.deliver(3, "shop", nil)
+		c.becomes(2*time.Minute, deadLetters)
+		c.restartAll(deadLetters)
+		for revision := 1; revision <= 2; revision++ {
+			if a := c.first(); a.Revision != revision {
+				c.t.Errorf("problem = %+v, want revision %d", a, revision)
+			}
+			c.addDeadLetters(10, "shop", reply) // no other alert covers these
+		}
+	})
+}
+
+func TestOldMailIsAWarningUnlessExplained(t *testing.T) {
+	inCluster(t, "n1 n2", func(c *testCluster) {
+		c.running["n2"].sites = failingHop("recipient", "451 No")
+		c.becomes(70*time.Second, nextHopDefers)
+		old := []OldMail{{}, {Application: "shop", Host: "hop.example", Reply: "451 No"}, {Application: "erp", Host: "mx.example", Reply: "451 No"}}
+		c.running["n1"].oldMail = old
+		c.becomes(30*time.Second, nextHopDefers+" "+mailIsOld)
+		c.stop("n1")
+		c.stays(10*time.Second, nextHopDefers+" "+mailIsOld)
+		c.running["n2"].oldMail = old
+		c.stays(time.Minute, nextHopDefers+" "+mailIsOld)
+		c.running["n2"].oldMail = old[:2]
+		c.becomes(30*time.Second, nextHopDefers)
+	})
+}
+
+func TestLiftedQuotaAlertReturnsWithTheNextRefusal(t *testing.T) {
+	inCluster(t, "n1 n2", func(c *testCluster) {
+		for range 2 {
+			c.activity("n2").Limited("shop", Failure{Rate: "hourly"})
+			c.becomes(6*time.Second, applicationOverQuota)
+			c.activity("n1").Lift(func(application string, _ Failure) bool { return application == "shop" })
+			c.becomes(11*time.Second, "")
+			c.restartAll("")
+		}
+	})
+}

@@ -58,11 +58,11 @@ func Severity(a api.Alert) string {
 	return Warning
 }
 
-// sortAlerts sorts by severity, start and identity. The entries of one problem otherwise keep their order.
+// sortAlerts sorts by severity, reach, start and identity. The entries of one problem otherwise keep their order.
 func sortAlerts(all []api.Alert) {
 	rank := func(a api.Alert) int { return slices.Index([]string{Critical, Warning, Notice}, Severity(a)) }
 	slices.SortStableFunc(all, func(a, b api.Alert) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), a.Since.Compare(b.Since.Time), strings.Compare(a.Key(), b.Key()))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), CompareReach(a, b), a.Since.Compare(b.Since.Time), strings.Compare(a.Key(), b.Key()))
 	})
 }
 
@@ -117,6 +117,17 @@ func newDerived(name, id, subject, reply string, since time.Time) api.Alert {
 		ID: id, Name: name, Critical: r.Critical, Notice: r.Notice, Since: api.Time{Time: since},
 		Summary: summary, Action: r.Action, DocAnchor: r.DocAnchor, Subject: subject, Reply: reply,
 	}
+}
+
+// plainName matches a name that needs no quotes in a shell.
+var plainName = regexp.MustCompile(`^\w[\w:@.+-]*$`)
+
+// fillApplication replaces NAME in advice with an application, quoted for a shell if necessary.
+func fillApplication(advice, application string) string {
+	if !plainName.MatchString(application) {
+		return strings.ReplaceAll(advice, "NAME", "'"+strings.ReplaceAll(application, "'", `'\''`)+"'")
+	}
+	return strings.ReplaceAll(advice, "NAME", application)
 }
 
 // maxReplyBytes limits the result of quoteReply.

@@ -90,7 +90,7 @@ func (e *evaluator) describe(r *Rule, s series, since, now time.Time) api.Alert 
 	}
 	a := api.Alert{
 		Name: r.Name, Critical: r.Critical, Notice: r.Notice, Since: api.Time{Time: since}, Reply: s.label("reply"),
-		Summary: fillPlaceholders(r.Summary, s.label), Action: r.Action, DocAnchor: r.DocAnchor,
+		Summary: fillPlaceholders(r.Summary, s.label), Action: fillPlaceholders(r.Action, s.label), DocAnchor: r.DocAnchor,
 	}
 	if strings.Contains(r.Summary, "{reason}") {
 		a.Reply = cmp.Or(a.Reply, s.label("reason"))

@@ -89,7 +89,7 @@ func (k *retainer) hasEnded(r *round, a api.Alert, missing time.Duration) bool {
 				return leader != ""
 			}
 		}
-	case a.Name == nodeDown, ruleNamed(a.Name).Derived:
+	case a.Name == nodeDown, ruleNamed(a.Name).Derived && a.Name != mailIsOld:
 		return true // every node has the evidence for these
 	}
 	return k.isSettled(r.now)

@@ -28,7 +28,11 @@ type Rule struct {
 	When    Condition
 	// For is how long the condition must hold before the alert fires.
 	For time.Duration
-	// Summary is the summary and Action the suggested action. Placeholders such as {shard} in Summary
+	// NotifyAfter is how long the alert is only listed, because whoever has caused it is probably still at work.
+	NotifyAfter time.Duration
+	// SideEffect marks an alert that outages cause, and that gets no notification of its own during one.
+	SideEffect bool
+	// Summary is the summary and Action the suggested action. Placeholders such as {shard}
 	// are replaced with the metric's labels.
 	Summary, Action string
 	// DocAnchor is the anchor of the relevant section in docs/troubleshooting.md.

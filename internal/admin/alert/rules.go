@@ -6,6 +6,8 @@ import "time"
 const (
 	singleCopy             = "QuorumtaSingleCopy"
 	cannotRestart          = "QuorumtaCannotRestart"
+	nodeNotReady           = "QuorumtaNodeNotReady"
+	mailIsOld              = "QuorumtaMailIsOld"
 	nodeDown               = "QuorumtaNodeDown"
 	shardWithoutLeader     = "QuorumtaShardWithoutLeader"
 	nodeCannotDeliver      = "QuorumtaNodeCannotDeliver"
@@ -24,6 +26,12 @@ const (
 	applicationSilent      = "QuorumtaApplicationSilent"
 )
 
+// setupTime is how long it may take to install the nodes of a cluster, and editTime to correct a rejected edit.
+const (
+	setupTime = 30 * time.Minute
+	editTime  = 10 * time.Minute
+)
+
 // Rules are the alerts about the node itself and its replicas.
 var Rules = []Rule{
 	{
@@ -35,7 +43,7 @@ var Rules = []Rule{
 		DocAnchor: "no-quorum",
 	},
 	{
-		Name: "QuorumtaNodeNotReady", Critical: true, For: 30 * time.Second,
+		Name: nodeNotReady, Critical: true, FollowsFrom: shardWithoutLeader, For: 30 * time.Second,
 		// A drain is intended, and disks, keys and dependencies have their own alerts.
 		When:      Condition{Metric: "quorumta_not_ready", Where: []Match{{Label: "reason", Values: []string{"draining", "disk_full", "slow_disk", "missing_key", "dependency"}, Not: true}}, Comparison: Above},
 		Summary:   "The node is running but cannot accept mail: {reason}",
@@ -43,7 +51,7 @@ var Rules = []Rule{
 		DocAnchor: "no-quorum",
 	},
 	{
-		Name: "QuorumtaFallbackQueueInUse", For: 30 * time.Second,
+		Name: "QuorumtaFallbackQueueInUse", SideEffect: true, For: 30 * time.Second,
 		When:      Condition{Metric: "quorumta_queue_fallback_messages", Comparison: Above},
 		Summary:   "The node holds mail in its fallback queue that the cluster lacks",
 		Action:    "Restore quorum or free disk space, and keep this node's data directory. The node then hands the mail over by itself.",
@@ -85,7 +93,7 @@ var Rules = []Rule{
 		DocAnchor: "a-certificate-is-expiring",
 	},
 	{
-		Name: singleCopy, Shared: true,
+		Name: singleCopy, Shared: true, NotifyAfter: setupTime,
 		When:      Condition{Metric: "quorumta_raft_single_copy_shards", Comparison: Above},
 		Summary:   "The cluster keeps only one copy of some mail: losing one disk loses that mail",
 		Action:    "Bring the cluster to three running nodes, of which one may be a witness. If it already has three, run quorumta cluster replicas 3.",
@@ -107,17 +115,17 @@ var Rules = []Rule{
 		DocAnchor: "the-queue-is-growing",
 	},
 	{
-		Name: "QuorumtaMailIsOld", Notice: true, Shared: true,
-		When:      Condition{Metric: "quorumta_queue_oldest_message_age_seconds", Comparison: Above, Limit: 86400},
-		Summary:   "A message has been queued for more than a day",
-		Action:    "Run quorumta queue list --age 1d to see why. The message may need to be released, rerouted or bounced.",
+		Name: mailIsOld, Shared: true, Derived: true,
+		When:      listed(mailIsOld, "subject"),
+		Summary:   "Mail of application {subject} has been deferred for more than a day",
+		Action:    "Run quorumta queue list --age 1d --app NAME to see why. Fix the cause, or reroute or bounce the mail.",
 		DocAnchor: "why-a-message-is-deferred",
 	},
 	{
 		Name: "QuorumtaMessageQuarantined", Shared: true, Critical: true,
 		When:      Condition{Metric: "quorumta_queue_quarantined", Comparison: Above},
 		Summary:   "Message {id} is quarantined: several nodes crashed while delivering it",
-		Action:    "Run quorumta queue show with its ID, and check why those nodes exited. Release the message once the cause is fixed.",
+		Action:    "Run quorumta queue show {id}, and check why those nodes exited. Release the message once the cause is fixed.",
 		DocAnchor: "a-message-is-quarantined",
 	},
 	{
@@ -131,7 +139,7 @@ var Rules = []Rule{
 		Name: deadLetters, Shared: true, Derived: true,
 		When:      listed(deadLetters, "subject"),
 		Summary:   "Application {subject} has dead letters",
-		Action:    "This mail has failed, and its senders were not told. Run quorumta queue dead-letters to see why. Fix the cause and run quorumta queue resend --dead-letters, or delete mail for wrong addresses with quorumta queue dismiss.",
+		Action:    "This mail has failed, and its senders were not told. Run quorumta queue dead-letters to see why. Fix the cause and run quorumta queue resend --dead-letters --app NAME, or delete mail for wrong addresses with quorumta queue dismiss.",
 		DocAnchor: "there-are-dead-letters",
 	},
 	{
@@ -156,7 +164,7 @@ var Rules = []Rule{
 		Name: "QuorumtaDiskNearlyFull", Critical: true,
 		When:      Condition{Metric: "quorumta_raft_low_disk", Comparison: Above},
 		Summary:   "Free disk space is below keep.free_disk",
-		Action:    "Free up space on the data disk. The node will not lead any shard until then.",
+		Action:    "Free up space on the data disk. Until then, the node leads no shard if another can, and new mail is refused if most nodes lack space.",
 		DocAnchor: "a-disk-is-full",
 	},
 	{
@@ -265,7 +273,7 @@ var Rules = []Rule{
 		Name:      "QuorumtaListenerCertificateExpires",
 		When:      Condition{Metric: "quorumta_smtp_certificate_expiry_seconds", Divisor: "quorumta_smtp_certificate_warning_seconds", Comparison: Below, Limit: 1},
 		Summary:   "The certificate {certificate} expires soon or has expired",
-		Action:    "Renew it; the node reloads the file automatically. For an ACME certificate, run quorumta cluster status to see why renewal is failing.",
+		Action:    "Replace the certificate and key files; the node reloads them automatically. For an ACME certificate, run quorumta cluster status to see why renewal is failing.",
 		DocAnchor: "a-certificate-is-expiring",
 	},
 	{
@@ -314,17 +322,17 @@ var Rules = []Rule{
 		DocAnchor: "clients-are-rejected",
 	},
 	{
-		Name: "QuorumtaUnsettled", Critical: true,
+		Name: "QuorumtaUnsettled", Notice: true,
 		When:      Condition{Metric: "quorumta_queue_unsettled_total", Comparison: Increased},
-		Summary:   "A client got a 451 reply, but its message may still be delivered",
+		Summary:   "The commit of a message could not be confirmed: it may be delivered twice",
 		Action:    "Find the message ID in the log and check whether the message was delivered twice.",
-		DocAnchor: "a-message-may-be-delivered-despite-a-451-reply",
+		DocAnchor: "a-commit-could-not-be-confirmed",
 	},
 	{
 		Name: "QuorumtaDeliveryPaused", Critical: true, For: time.Minute,
 		When:      Condition{Metric: "quorumta_delivery_offices_paused", Comparison: Above},
 		Summary:   "Delivery is paused because the node's storage is unhealthy",
-		Action:    "Check the disk. Run quorumta cluster drain to move this node's shards to other nodes.",
+		Action:    "Check the disk. Run quorumta cluster drain on this node to move its shards to other nodes.",
 		DocAnchor: "a-disk-is-slow-or-failing",
 	},
 }

@@ -89,7 +89,7 @@ var SecondaryRules = []Rule{
 		DocAnchor: "an-application-is-silent",
 	},
 	{
-		Name:      "QuorumtaProgramsWait",
+		Name: "QuorumtaProgramsWait", SideEffect: true,
 		When:      Condition{Metric: "quorumta_smtp_folder_waiting_seconds", Comparison: Above, Limit: 300},
 		Summary:   "Mail from local programs is waiting in {folder} and is not yet replicated",
 		Action:    "Check the log to see why the node is not accepting it.",
@@ -111,21 +111,21 @@ var SecondaryRules = []Rule{
 		DocAnchor: "a-listener-is-an-open-relay",
 	},
 	{
-		Name: editRejected, For: 30 * time.Second,
+		Name: editRejected, NotifyAfter: editTime, For: 30 * time.Second,
 		When:      Condition{Metric: "quorumta_config_rejected", Comparison: Above},
 		Summary:   "The edit of {file} was rejected and is not in effect",
 		Action:    "Run quorumta cluster status to see why. Correct the file, or run quorumta apply --discard on that node.",
 		DocAnchor: "a-configuration-change-has-no-effect",
 	},
 	{
-		Name: cannotRestart, For: 20 * time.Second,
+		Name: cannotRestart, NotifyAfter: editTime, For: 20 * time.Second,
 		When:      Condition{Metric: "quorumta_config_start_blocked", Comparison: Above},
 		Summary:   "The node would not start again",
 		Action:    "Do not restart it. Run quorumta cluster status to see why, and correct the file.",
 		DocAnchor: "a-configuration-change-has-no-effect",
 	},
 	{
-		Name: "QuorumtaReloadRefused", For: 30 * time.Second, FollowsFrom: editRejected,
+		Name: "QuorumtaReloadRefused", NotifyAfter: editTime, For: 30 * time.Second, FollowsFrom: editRejected,
 		When:      Condition{Metric: "quorumta_config_last_reload_successful", Comparison: Below, Limit: 1},
 		Summary:   "The configuration reload failed: the previous configuration is still active",
 		Action:    "Run quorumta check to locate the error.",
@@ -139,7 +139,7 @@ var SecondaryRules = []Rule{
 		DocAnchor: "settings-differ-between-nodes",
 	},
 	{
-		Name: "QuorumtaFileDrift", For: 5 * time.Minute,
+		Name: "QuorumtaFileDrift", NotifyAfter: editTime, For: 5 * time.Minute,
 		When:      Condition{Metric: "quorumta_config_file_drift", Comparison: Above},
 		Summary:   "The file {file} is {problem} on this node",
 		Action:    "Run quorumta cluster status to compare the nodes. Run quorumta apply on the node with the right file or, if its path is absolute, install it on all of them.",
@@ -181,14 +181,14 @@ var SecondaryRules = []Rule{
 		Name: "QuorumtaDomainRecordsWrong", Counts: true, ClusterWide: true,
 		When:      Condition{Metric: "quorumta_domain_check_errors", Comparison: Above, MaxBy: "domain, check"},
 		Summary:   "The {check} check of {domain} fails: its mail may be rejected",
-		Action:    "Run quorumta test domain with this domain, and publish the records that it prints.",
+		Action:    "Run quorumta test domain {domain}, and publish the records that it prints.",
 		DocAnchor: "a-domain-check-fails",
 	},
 	{
 		Name: "QuorumtaDomainNotChecked", Notice: true, For: 3 * time.Hour,
 		When:      Condition{Metric: "quorumta_domain_check_incomplete", Comparison: Above},
 		Summary:   "The DNS records of {domain} could not be checked completely for three hours",
-		Action:    "Run quorumta test domain with this domain to see which node or lookup fails.",
+		Action:    "Run quorumta test domain {domain} to see which node or lookup fails.",
 		DocAnchor: "a-domain-check-fails",
 	},
 	{
@@ -214,7 +214,7 @@ var SecondaryRules = []Rule{
 		},
 	},
 	{
-		Name: "QuorumtaTableStale", For: 30 * time.Second,
+		Name: "QuorumtaTableStale", NotifyAfter: editTime, For: 30 * time.Second,
 		When:      Condition{Metric: "quorumta_table_stale", Comparison: Above},
 		Summary:   "Table {table} is invalid or empty: its previous contents are still in use",
 		Action:    "Check the log for the error, and correct the file.",
@@ -253,7 +253,7 @@ var SecondaryRules = []Rule{
 	},
 	{
 		// The delay gives the other nodes their turns.
-		Name: "QuorumtaAlertChannelFails", Shared: true, For: 3 * time.Minute,
+		Name: "QuorumtaAlertChannelFails", Shared: true, SideEffect: true, For: 3 * time.Minute,
 		When:      Condition{Metric: "quorumta_alert_channel_failing", Comparison: Above, MaxBy: "channel"},
 		Summary:   "Notifications to the alert channel {channel} are failing",
 		Action:    "Run quorumta test alert --all-nodes to see the error on each node. The notifications are retried until the channel accepts them.",

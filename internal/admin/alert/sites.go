@@ -86,7 +86,7 @@ func troubledKeys(byNode map[string]*api.Sites, list []api.Alert) (keys []string
 }
 
 // siteProblems returns the entries for the destinations that accept no mail.
-func (r *round) siteProblems() (found []api.Alert) {
+func (r *round) siteProblems(flow *mailflow.Record) (found []api.Alert) {
 	thirdParties := 0
 	for _, x := range r.sites {
 		suspended := x.MailSuspended
@@ -103,7 +103,9 @@ func (r *round) siteProblems() (found []api.Alert) {
 			}
 		}
 		for _, name := range names {
-			found = append(found, o.alert(name, r.queued))
+			a := o.alert(name, r.queued)
+			a.Critical = a.Critical && (o.last.Error != "content" || !flow.IsPersonal(failingSiteNames(a), o.since))
+			found = append(found, a)
 		}
 		if len(names) == 0 && !suspended {
 			found = append(found, o.notice())
@@ -134,10 +136,15 @@ func (r *round) newOutage(x *api.Site) *outage {
 		return o
 	}
 	_, reply, _ := strings.Cut(x.Reason, ": ")
+	isLater := func(s api.SiteReply) bool {
+		return isTransactionError(recent.Error) && !s.Ordinary && s.At.After(o.since)
+	}
 	i := slices.IndexFunc(recent.Replies, func(s api.SiteReply) bool {
-		later := isTransactionError(recent.Error) && !s.Ordinary && s.At.After(o.since)
-		return later || s.Reply == reply
+		return s.Reply == reply || (isLater(s) && mailflow.ReplyCodes(s.Reply) == mailflow.ReplyCodes(reply))
 	})
+	if i < 0 {
+		i = slices.IndexFunc(recent.Replies, isLater)
+	}
 	o.last = api.SiteReply{Error: recent.Error, Reply: reply}
 	if i >= 0 {
 		o.last = recent.Replies[i]
@@ -172,11 +179,11 @@ func (r *round) alertNames(o *outage) (names []string) {
 	return names
 }
 
-// isContradicted reports whether some node has delivered to the destination since another one failed to open a session.
+// isContradicted reports whether some node has delivered to the destination since another one began to fail.
 // That node may not have tried again since the repair.
 func (o *outage) isContradicted() bool {
 	recent := o.site.Recent
-	return recent != nil && recent.Delivered != nil && recent.Delivered.After(o.since) && !isTransactionError(recent.Error)
+	return recent != nil && recent.Delivered != nil && recent.Delivered.After(o.since)
 }
 
 // displayName returns the destination's hosts, without the settings that complete its key.
@@ -207,7 +214,7 @@ func (o *outage) alert(name string, queued Queued) api.Alert {
 		a.Action = ruleNamed(nextHopDefers).Action
 	}
 	if isConfigured(o.site) && o.site.State() == api.SiteFailing {
-		a.Impact = "Mail is being accepted, but not delivered to " + o.displayName()
+		a.Impact = api.NotDeliveredTo + o.displayName()
 	}
 	a.Action = cmp.Or(api.AdviceFor(o.last.Error), a.Action)
 	if o.site.State() == api.SiteRejecting {

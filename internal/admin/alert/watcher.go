@@ -36,6 +36,8 @@ type Options struct {
 	Flow *mailflow.Record
 	// DeadLetters returns the cluster's dead letters or, with an error, some of them. It must return when ctx is done.
 	DeadLetters func(ctx context.Context) ([]DeadLetter, error)
+	// OldMail returns the old mail of the shards that this node leads. It must return when ctx is done.
+	OldMail func(ctx context.Context) []OldMail
 	// File keeps the alerts, the activity and the flow across restarts.
 	File string
 	Log  *slog.Logger
@@ -49,6 +51,8 @@ type Cluster struct {
 	Leaders map[uint16]string
 	// Down has an alert for each member that is down, or a notice if its absence is planned.
 	Down []api.Alert
+	// Bootstrapping is set while a new cluster waits for its initial members.
+	Bootstrapping bool
 }
 
 const (
@@ -69,6 +73,8 @@ type Watcher struct {
 	// deadLetterCount is the number of dead letters that the leaders report, and deadLetters the last scan, or nil.
 	deadLetterCount atomic.Uint64
 	deadLetters     atomic.Pointer[deadLetterScan]
+	// oldMail is the last result of Options.OldMail, or nil.
+	oldMail atomic.Pointer[[]OldMail]
 
 	// The goroutine in Run owns these fields.
 	started   time.Time
@@ -83,6 +89,10 @@ type Watcher struct {
 	retainer retainer
 	// outageAt is when the list last had an alert about mail that does not get through.
 	outageAt time.Time
+	// failingAt is when the list last had any entry about such mail, by the codes of its reply.
+	failingAt map[string]time.Time
+	// bootstrappingAt is when the cluster was last waiting for its initial members.
+	bootstrappingAt time.Time
 	// restored holds the other nodes' and the cluster's alerts from File until the watcher is ready.
 	restored []api.Alert
 	// logged holds the alerts whose start has been logged, but not their end.
@@ -116,7 +126,7 @@ func New(o Options) *Watcher {
 		o.DeadLetters = func(context.Context) ([]DeadLetter, error) { return nil, nil }
 	}
 	w := &Watcher{
-		o: o, created: time.Now(), cursors: map[string]cursors{},
+		o: o, created: time.Now(), cursors: map[string]cursors{}, failingAt: map[string]time.Time{},
 		evaluator: evaluator{node: o.Node, readings: map[string][]reading{}, increasedAt: map[string]time.Time{}},
 		retainer:  retainer{node: o.Node},
 	}
@@ -129,6 +139,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() { w.scanDeadLetters(ctx) })
+	background.Go(func() { w.scanOldMail(ctx) })
 	background.Go(func() { w.keepSaved(ctx) }) // a hung disk must not stop the alerts
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -275,17 +286,19 @@ func (w *Watcher) update(now time.Time) {
 	inherited, ready := w.inherit(r)
 	before := slices.Concat(w.list, inherited)
 	r.open = startsOf(before)
-	if slices.ContainsFunc(before, func(a api.Alert) bool { return isAlert(a) && a.Impact != "" }) {
-		w.outageAt = now
-	}
+	w.recordFailingMail(before, now)
 
-	sites := r.siteProblems()
+	sites := r.siteProblems(w.o.Flow)
 	observed := slices.Concat(r.foldConsequences(w.measured, before, w.outageAt), r.memberProblems())
+	w.excuseBootstrap(r, observed)
+	if old := w.oldMail.Load(); old != nil {
+		observed = append(observed, r.oldMailProblems(*old, before)...)
+	}
 	if ready { // the saved activity may be out of date
 		observed = append(observed, w.o.Activity.problems(r, w.o.Expected())...)
 		var flow []api.Alert
 		flow, sites = r.flowProblems(w.o.Flow, w.o.Node, sites, before)
-		observed = slices.Concat(observed, flow, r.deadLetterProblems(before))
+		observed = slices.Concat(observed, flow, r.deadLetterProblems(before, w.isReported))
 	}
 	list := slices.Concat(observed, sites, r.backlogProblems())
 	for _, node := range slices.Sorted(maps.Keys(r.reports)) {

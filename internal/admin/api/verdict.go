@@ -9,6 +9,9 @@ import (
 // Flowing is the verdict on a cluster whose mail gets through.
 const Flowing = "Mail is flowing"
 
+// NotDeliveredTo precedes the hosts in the impact of a failing next hop.
+const NotDeliveredTo = "Mail is being accepted, but not delivered to "
+
 // Verdict says in one sentence, without a final period, whether mail is getting through. It can contain untrusted
 // text. s is nil if the cluster has not responded.
 func (s *Status) Verdict() string {
@@ -23,20 +26,40 @@ func (s *Status) Verdict() string {
 	case outage != "":
 		return outage
 	}
-	for _, a := range s.Problems {
-		if a.Impact != "" {
-			return a.Impact
-		}
-	}
+	impact, critical := s.widestImpact()
 	switch {
+	case critical:
+		return impact
 	case slices.ContainsFunc(s.Alerts, func(a Alert) bool { return a.Name == "QuorumtaMailDoesNotMove" }):
 		return "Mail is being accepted, but delivery is stalled"
+	case impact != "":
+		return impact
 	case slices.ContainsFunc(s.Alerts, func(a Alert) bool { return a.Critical && a.ID == SiteProblemID(a.Subject) }):
 		return "Mail is being accepted, but a next hop is failing" // an older version gives no impact
 	case s.ProblemsUnknown:
 		return "Mail status is unknown: this node lacks the reports of other nodes"
 	}
 	return Flowing
+}
+
+// widestImpact returns the first impact among the problems, which are sorted, and whether it is critical. If that is a
+// next hop's, it names all hops with a critical alert, since any of them may carry the most mail.
+func (s *Status) widestImpact() (impact string, critical bool) {
+	var hops []string
+	for _, a := range s.Problems {
+		critical = a.Critical && !a.Notice
+		hop, isHop := strings.CutPrefix(a.Impact, NotDeliveredTo)
+		if isHop && critical && !slices.Contains(hops, hop) {
+			hops = append(hops, hop)
+		}
+		if a.Impact != "" && len(hops) == 0 {
+			return a.Impact, critical
+		}
+	}
+	if len(hops) == 0 {
+		return "", false
+	}
+	return NotDeliveredTo + JoinNames(hops), true
 }
 
 // UsesFallback reports whether a node that rejects other mail accepts that of some clients into its fallback queue.

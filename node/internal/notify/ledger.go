@@ -1,10 +1,13 @@
 package notify
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 )
 
@@ -22,6 +25,20 @@ type entry struct {
 	Version int64 `json:"version"`
 	// Firing is the alert as it was announced, or nil if its end was announced. It is never modified.
 	Firing *api.Alert `json:"firing,omitempty"`
+	// Causes lists the causes that have been announced for Firing, separated by spaces. Older versions omit it.
+	Causes string `json:"causes,omitempty"`
+}
+
+// withCause returns the announced causes including the given one, and whether that is new.
+func (e entry) withCause(cause string) (causes string, isNew bool) {
+	if e.Firing == nil {
+		return cause, true
+	}
+	causes = cmp.Or(e.Causes, alert.Cause(*e.Firing))
+	if cause == "" || slices.Contains(strings.Fields(causes), cause) {
+		return causes, false
+	}
+	return causes + " " + cause, true
 }
 
 // merge adopts the newer entries of other, and reports whether there were any.
@@ -43,6 +60,7 @@ func (l ledger) record(changes []change, now time.Time) {
 		e := entry{Version: max(now.UnixMilli(), l[key].Version+1)}
 		if c.ended.IsZero() {
 			e.Firing = &c.alert
+			e.Causes = c.causes
 		}
 		l[key] = e
 	}

@@ -46,6 +46,9 @@ type notification struct {
 	// Active counts the active alerts, including those of earlier notifications.
 	Active int    `json:"active"`
 	Alerts []item `json:"alerts"`
+
+	// verdict, unless empty, says which mail is stopped.
+	verdict string
 }
 
 // item is one alert in a notification.
@@ -96,7 +99,7 @@ func newItem(c change) item {
 	it := item{
 		ID: a.Key(), Name: a.Name, Status: statusFiring, Severity: "warning", Nodes: strings.Fields(plainLine(a.Node)), Started: wholeSeconds(a.Since.Time),
 		Subject: plainLine(a.Subject), Summary: plainLine(a.Summary), Reply: plainLine(a.Reply), Action: plainLine(a.Action),
-		Count: a.Count, Revision: a.Revision,
+		Count: a.Count, Revision: a.Revision + strings.Count(c.causes, " "),
 	}
 	if a.Critical {
 		it.Severity = "critical"
@@ -112,11 +115,22 @@ func newItem(c change) item {
 	return it
 }
 
+// setVerdict opens the title and the text with a verdict, unless the first alert does so already.
+func (m *notification) setVerdict(verdict string) {
+	if verdict = plainLine(verdict); !strings.HasPrefix(m.Alerts[0].Summary, verdict) {
+		m.verdict = verdict
+		m.summarize()
+	}
+}
+
 // summarize sets the fields that follow from the alerts.
 func (m *notification) summarize() {
 	first := m.Alerts[0]
 	m.Status = first.Status
 	m.Severity = first.Severity
+	if m.verdict != "" {
+		first.Summary = m.verdict + ". " + first.Summary
+	}
 	m.Title = "[" + m.Cluster + "] " + truncate(first.headline(), maxHeadlineBytes)
 	if more := len(m.Alerts) - 1; more > 0 {
 		m.Title += fmt.Sprintf(" (and %d more)", more)
@@ -128,8 +142,11 @@ func (m *notification) summarize() {
 	m.Text = strings.Join(paragraphs, "\n")
 }
 
-// paragraphs returns the lines that describe each of the first limit alerts, followed by those of a footer.
+// paragraphs returns the lines of the verdict, of each of the first limit alerts, and of a footer.
 func (m *notification) paragraphs(limit int) (all [][]string) {
+	if m.verdict != "" {
+		all = append(all, []string{m.verdict + "."})
+	}
 	for _, a := range m.Alerts[:min(len(m.Alerts), limit)] {
 		all = append(all, a.lines())
 	}

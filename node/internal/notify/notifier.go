@@ -11,6 +11,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/rpc"
 )
@@ -20,6 +21,8 @@ const (
 	pollInterval = 5 * time.Second
 	// peerTimeout limits the wait for the other nodes' reports.
 	peerTimeout = 2 * time.Second
+	// verdictTimeout limits the wait for the verdict, which itself may wait for other nodes.
+	verdictTimeout = 3 * time.Second
 )
 
 // Options holds the dependencies of a Notifier. All fields are required.
@@ -27,6 +30,8 @@ type Options struct {
 	Node string
 	// Alerts returns the cluster's alerts, one for each key. ok is false while the node is starting or stopping.
 	Alerts func() (all []api.Alert, ok bool)
+	// Verdict says which mail critical problems stop, or returns "". It may block on a hung disk.
+	Verdict func(context.Context) string
 	// AcceptsMail reports whether the node is ready for mail.
 	AcceptsMail func() bool
 	// Peers returns the other members.
@@ -125,8 +130,25 @@ func (n *Notifier) Run(ctx context.Context) error {
 			continue
 		}
 		for _, j := range n.poll(ctx) {
-			running.Go(func() { n.deliver(ctx, j) })
+			running.Go(func() {
+				if first := j.changes[0]; first.alert.Critical && first.ended.IsZero() {
+					j.notification.setVerdict(n.fetchVerdict(ctx, &running))
+				}
+				n.deliver(ctx, j)
+			})
 		}
+	}
+}
+
+// fetchVerdict returns the verdict, or "" if that takes too long. The call then continues in running.
+func (n *Notifier) fetchVerdict(ctx context.Context, running *sync.WaitGroup) string {
+	result := make(chan string, 1)
+	running.Go(func() { result <- n.o.Verdict(ctx) })
+	select {
+	case verdict := <-result:
+		return verdict
+	case <-time.After(verdictTimeout):
+		return ""
 	}
 }
 
@@ -220,7 +242,11 @@ func (n *Notifier) startJobs(v view, reports map[string]report) (jobs []job) {
 			}
 			continue
 		}
-		if !s.isDue(v.now, n.nodesAhead(d, changes, reports)) {
+		wait := time.Duration(n.nodesAhead(d, changes, reports)) * takeoverAfter
+		if slices.ContainsFunc(changes, func(c change) bool { return alert.IsQuorumLoss(c.alert) }) {
+			wait += quorumWait
+		}
+		if !s.isDue(v.now, wait) {
 			continue
 		}
 		active := 0

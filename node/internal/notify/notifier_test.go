@@ -64,6 +64,10 @@ func (c *testCluster) start(names ...string) {
 				defer c.mu.Unlock()
 				return m.alerts, true
 			},
+			Verdict: func(ctx context.Context) string {
+				<-ctx.Done() // as on a hung disk
+				return ""
+			},
 			Peers: func() (all []Peer) {
 				for _, other := range testNodes {
 					if other != name {
@@ -352,5 +356,48 @@ func TestReloadsDelayNoNotification(t *testing.T) {
 		}
 		c.stop(testNodes...)
 		c.expect("n2 WARNING: a")
+	})
+}
+
+func TestEachLastingCauseIsAnnouncedOnce(t *testing.T) {
+	inCluster(t, func(c *testCluster) {
+		fail := func(reply string) { c.setAlerts(api.Alert{ID: "hop", Summary: reply, Reply: reply, Impact: "No mail"}) }
+		fail("timeout")
+		c.expect("timeout")
+		fail("421 Starting")
+		time.Sleep(20 * time.Second)
+		fail("535 5.7.8 Expired")
+		c.expect("Expired")
+		c.stop(testNodes...)
+		c.start(testNodes...)
+		for _, reply := range []string{"timeout", "535 5.7.8 Expired, session 2"} {
+			fail(reply)
+			c.expect()
+		}
+	})
+}
+
+func TestWorkInProgressIsAnnouncedOnlyIfItLasts(t *testing.T) {
+	for _, name := range []string{"QuorumtaEditRejected", "QuorumtaReloadRefused", "QuorumtaTableStale", "QuorumtaSingleCopy"} {
+		inCluster(t, func(c *testCluster) {
+			raise := func() { c.setAlerts(api.Alert{Name: name, Summary: "a", Since: api.Time{Time: time.Now()}}) }
+			raise()
+			time.Sleep(9 * time.Minute)
+			c.setAlerts()
+			c.expect()
+			raise()
+			time.Sleep(21 * time.Minute)
+			c.expect("WARNING: a")
+		})
+	}
+}
+
+func TestSideEffectIsAnnouncedOnlyIfItOutlastsTheOutage(t *testing.T) {
+	inCluster(t, func(c *testCluster) {
+		channel := api.Alert{Name: channelFailsAlert, Summary: "channel", Since: api.Time{Time: time.Now()}}
+		c.setAlerts(api.Alert{Summary: "hop", Critical: true, Impact: "No mail"}, channel)
+		c.expect("n1 CRITICAL: hop")
+		c.setAlerts(channel)
+		c.expect("n1 RESOLVED: hop", "n1 WARNING: channel")
 	})
 }

@@ -45,12 +45,12 @@ func (s *schedule) phase(now time.Time) phase {
 	return phaseIdle
 }
 
-// isDue reports whether this node should send the pending changes. ahead is the number of nodes whose turn comes first.
-func (s *schedule) isDue(now time.Time, ahead int) bool {
+// isDue reports whether this node should send the pending changes. It waits for the given time beyond their due time.
+func (s *schedule) isDue(now time.Time, wait time.Duration) bool {
 	if s.dueAt.IsZero() {
 		s.dueAt = now.Add(max(groupWait, s.notifiedAt.Add(minInterval).Sub(now)))
 	}
-	return s.phase(now) == phaseIdle && now.Sub(s.dueAt) >= time.Duration(ahead)*takeoverAfter
+	return s.phase(now) == phaseIdle && now.Sub(s.dueAt) >= wait
 }
 
 // recordSuccess notes that some node has notified the destination.

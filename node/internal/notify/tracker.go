@@ -6,12 +6,17 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 )
 
 const (
 	// groupWait is how long a change waits for others, so that one incident causes one notification.
 	groupWait = 10 * time.Second
+	// quorumWait is added for the loss or return of a quorum, which the alerts about shards follow with a delay.
+	quorumWait = 30 * time.Second
+	// causeWait is how long a new cause of an announced alert must last.
+	causeWait = 30 * time.Second
 	// endWait is how long an alert must be absent before it counts as ended.
 	endWait = 20 * time.Second
 	// maxChanges limits the alerts in one notification, and maxMissed those that are retained because they
@@ -27,12 +32,16 @@ type change struct {
 	ended time.Time
 	// missed is set if it has ended before its start was announced.
 	missed bool
+	// causes becomes entry.Causes.
+	causes string
 }
 
 // observation is what this process has seen of an alert.
 type observation struct {
 	alert       api.Alert
 	first, last time.Time
+	// causeSince is when the alert's cause last changed.
+	causeSince time.Time
 	// inherited is set if the alert is known only from the ledger.
 	inherited bool
 	// version is that of the ledger's entry when the alert was last active.
@@ -58,6 +67,8 @@ func (v view) lacksReporters(a api.Alert) bool {
 type tracker struct {
 	ledger   ledger
 	observed map[string]*observation
+	// outageAt is when an outage was last active.
+	outageAt time.Time
 }
 
 // observe records the active alerts that the destination wants or has been told of.
@@ -67,15 +78,25 @@ func (t *tracker) observe(v view, wants func(api.Alert) bool) {
 			t.observed[key] = &observation{alert: *e.Firing, first: v.now, last: v.now, inherited: true}
 		}
 	}
+	for _, a := range v.active {
+		if alert.IsOutage(a) {
+			t.outageAt = v.now
+		}
+	}
 	for key, a := range v.active {
-		if !wants(a) && t.ledger[key].Firing == nil {
+		old := t.observed[key]
+		due := old != nil || alert.IsDue(a, t.outageAt, v.now)
+		if (!wants(a) || !due) && t.ledger[key].Firing == nil {
 			continue
 		}
-		first := v.now
-		if o := t.observed[key]; o != nil {
-			first = o.first
+		o := &observation{alert: a, first: v.now, last: v.now, causeSince: v.now, version: t.ledger[key].Version}
+		if old != nil {
+			o.first = old.first
+			if !old.inherited && alert.Cause(old.alert) == alert.Cause(a) {
+				o.causeSince = old.causeSince
+			}
 		}
-		t.observed[key] = &observation{alert: a, first: first, last: v.now, version: t.ledger[key].Version}
+		t.observed[key] = o
 	}
 	for _, o := range t.observed {
 		// The list of alerts retains those of a node that is down, but only if it has ever had them.
@@ -93,14 +114,15 @@ func (t *tracker) pending(now time.Time) []change {
 		e := t.ledger[key]
 		switch {
 		case o.last.Equal(now) && !o.inherited:
-			if e.Firing == nil || isWorse(o.alert, *e.Firing) {
-				changes = append(changes, change{alert: o.alert})
+			causes, isNew := e.withCause(alert.Cause(o.alert))
+			if e.Firing == nil || isWorse(o.alert, *e.Firing) || (isNew && now.Sub(o.causeSince) >= causeWait) {
+				changes = append(changes, change{alert: o.alert, causes: causes})
 			}
 		case e.Firing == nil && e.Version != o.version: // its end has been announced
 			delete(t.observed, key)
 		case now.Sub(o.last) < endWait: // too early to consider the alert resolved
 		case e.Firing != nil:
-			changes = append(changes, change{alert: *e.Firing, ended: o.last})
+			changes = append(changes, change{alert: *e.Firing, ended: o.last, causes: e.Causes})
 		case o.inherited || o.last.Sub(o.first) < groupWait:
 			delete(t.observed, key)
 		default:
@@ -124,12 +146,13 @@ func isWorse(a, earlier api.Alert) bool {
 	return (a.Critical && !earlier.Critical) || a.Revision > earlier.Revision
 }
 
-// compareChanges orders active alerts before ended ones, critical ones before warnings, and then by their start,
-// since the earliest is the likeliest cause.
+// compareChanges orders active alerts before ended ones, critical ones before warnings, and then by their reach and
+// their start, since the earliest is the likeliest cause.
 func compareChanges(a, b change) int {
 	return cmp.Or(
 		trueFirst(a.ended.IsZero(), b.ended.IsZero()),
 		trueFirst(a.alert.Critical, b.alert.Critical),
+		alert.CompareReach(a.alert, b.alert),
 		a.alert.Since.Compare(b.alert.Since.Time),
 		strings.Compare(a.alert.Key(), b.alert.Key()),
 	)

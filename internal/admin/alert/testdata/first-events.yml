@@ -27,11 +27,11 @@ tests:
       - eval_time: 12m
         alertname: QuorumtaUnsettled
         exp_alerts:
-          - exp_labels: {severity: page, job: quorumta, instance: n1}
+          - exp_labels: {severity: info, job: quorumta, instance: n1}
             exp_annotations:
-              summary: A client got a 451 reply, but its message may still be delivered
+              summary: "The commit of a message could not be confirmed: it may be delivered twice"
               description: "Find the message ID in the log and check whether the message was delivered twice."
-              see: docs/troubleshooting.md#a-message-may-be-delivered-despite-a-451-reply
+              see: docs/troubleshooting.md#a-commit-could-not-be-confirmed
       - eval_time: 12m
         alertname: QuorumtaDiskFull
         exp_alerts:

@@ -1,0 +1,78 @@
+package mailflow
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// IsNamed reports whether a rule or an API key has named an application, as opposed to its login or address.
+func IsNamed(application string) bool {
+	return application != "" && !strings.Contains(application, ":")
+}
+
+// isCritical reports whether the failures of an incident in w need somebody to act at once.
+func (j *judge) isCritical(w *window, failures []sample) bool {
+	f := commonestFailure(failures)
+	switch kind := w.scope.Kind; {
+	case f.Local || j.stopsApplication(f):
+		return true
+	case len(failures) < minFailures:
+		return false
+	case kind == Domain || kind == Provider:
+		return hasSeveralSenders(failures) && j.isMajor(w, f)
+	case kind == Application || kind == Client || kind == Sender:
+		return hasSeveralSenders(failures)
+	}
+	// A relay may have only one sender. No mistake in a message makes several domains refuse it unseen.
+	unseen := !f.Inbound && f.Error != "content" && f.Error != "sender"
+	domains := countDistinct(failures, func(f *failed) string { return f.Domain })
+	return hasSeveralSenders(failures) || (unseen && domains >= minMessages && j.record.hasWorkedLocked(&f.Mail, Sender))
+}
+
+// hasSeveralSenders reports whether the failures are more than those of one sender and a stray one.
+func hasSeveralSenders(failures []sample) bool {
+	counts := map[string]int{}
+	most := 0
+	for _, s := range failures {
+		counts[s.Failed.Sender]++
+		most = max(most, counts[s.Failed.Sender])
+	}
+	return len(failures)-most > 1
+}
+
+// stopsApplication reports whether f belongs to a named application that used to work and now fails as a whole.
+// A rule can also name the mail of a group of people, so a few failures of one of several senders do not suffice.
+func (j *judge) stopsApplication(f *failed) bool {
+	application := j.record.findLocked(&f.Mail, Application)
+	if !IsNamed(f.Application) || application == nil || !application.worked {
+		return false
+	}
+	episode := j.findEpisode(j.currentSamples(application), isStillFailing)
+	if episode == nil {
+		return false
+	}
+	sender := j.record.findLocked(&f.Mail, Sender)
+	return sender == nil || countShared(application.samples, sender.samples) == len(application.samples) || countMessages(episode) >= massFailures
+}
+
+// IsPersonal reports whether all that a next hop has refused since a time is the content of a few messages of one
+// person. sites holds the hop's names, in the forms of Failure.Site.
+func (r *Record) IsPersonal(sites []string, since time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := r.findLocked(&Mail{}, All)
+	if all == nil {
+		return false
+	}
+	failures := without(all.samples, func(s sample) bool {
+		return s.isSuccess() || s.Failed.Seen.Before(since) || !slices.Contains(sites, s.Failed.Site)
+	})
+	for _, s := range failures {
+		f := s.Failed
+		if f.Sender != failures[0].Failed.Sender || IsNamed(f.Application) || f.Error != "content" || !strings.HasPrefix(f.Reply, "5") {
+			return false
+		}
+	}
+	return len(failures) > 0 && countMessages(failures) < massFailures
+}
