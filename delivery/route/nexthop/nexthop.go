@@ -9,12 +9,12 @@ package nexthop
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/system/services"
 	"quorumta/mail"
 )
 
@@ -174,7 +174,7 @@ func parsePort(text string) (uint16, error) {
 	n, err := strconv.ParseUint(text, 10, 16)
 	if err != nil && text != "" && !isDigits(text) && !policy.IsTainted(text) {
 		var named int
-		named, err = net.LookupPort("tcp", text)
+		named, err = services.LookupPort(text)
 		n = uint64(named)
 	}
 	if err != nil || n == 0 {

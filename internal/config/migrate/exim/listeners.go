@@ -10,6 +10,7 @@ import (
 	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/migrate/exim/expansion"
 	"quorumta/internal/config/migrate/exim/settings"
+	"quorumta/internal/system/services"
 )
 
 // withOwnPort matches an item of local_interfaces that includes a port: 192.0.2.1.587 or [192.0.2.1]:587.
@@ -43,7 +44,7 @@ func (c *conversion) endpoints() (all []endpoint) {
 	singular, _ := c.option("daemon_smtp_port") // an older name of the option
 	for _, port := range c.optionItems("daemon_smtp_ports", cmp.Or(singular, "smtp")) {
 		for _, host := range c.optionItems("local_interfaces", "0.0.0.0") {
-			e := endpoint{host: host, port: cmp.Or(ports[port], port)}
+			e := endpoint{host: host, port: cmp.Or(services.MailPort(port), port)}
 			if m := withOwnPort.FindStringSubmatch(host); m != nil {
 				e.host, e.port = m[1]+m[2], m[3]
 			}
@@ -122,7 +123,7 @@ func (c *conversion) convertListeners() {
 		row := migrate.Mapping{}.With("name", e.name).With("address", e.host+":"+e.port)
 		if hasCertificate {
 			switch {
-			case slices.ContainsFunc(implicit, func(port string) bool { return cmp.Or(ports[port], port) == e.port }):
+			case slices.ContainsFunc(implicit, func(port string) bool { return cmp.Or(services.MailPort(port), port) == e.port }):
 				row = row.With("tls", "implicit")
 			case wanted:
 				row = row.With("tls", "offer")

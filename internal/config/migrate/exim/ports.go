@@ -8,6 +8,7 @@ import (
 
 	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/migrate/exim/settings"
+	"quorumta/internal/system/services"
 )
 
 // withTransportPort returns the router row with the transport's port added to each host that has none.
@@ -21,8 +22,8 @@ func (c *conversion) withTransportPort(row migrate.Mapping, transport string) mi
 		o, ok = protocol, true
 		o.Value = "465"
 	}
-	if o.Value = strings.ToLower(o.Value); ports[o.Value] != "" {
-		o.Value = ports[o.Value]
+	if o.Value = strings.ToLower(o.Value); services.MailPort(o.Value) != "" {
+		o.Value = services.MailPort(o.Value)
 	}
 	if !ok || o.Value == "25" {
 		c.noteConverted(o, migrate.NotNeeded+"it is the default")
@@ -41,8 +42,6 @@ func (c *conversion) withTransportPort(row migrate.Mapping, transport string) mi
 }
 
 var (
-	// ports maps the service names used in Exim configurations to port numbers.
-	ports = map[string]string{"smtp": "25", "smtps": "465", "ssmtp": "465", "submissions": "465", "submission": "587", "lmtp": "24"}
 	// digits matches a port number.
 	digits = regexp.MustCompile(`^\d+$`)
 	// hostWithPort matches a host followed by a port.

@@ -18,6 +18,7 @@ import (
 	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/migrate/exim/settings"
 	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/system/services"
 	"quorumta/internal/system/textfile"
 )
 
@@ -400,7 +401,7 @@ func (s *Server) hop(address, router, transport string, host []string) string {
 		return probe.Local
 	}
 	port := cmp.Or(option("transports", transport, "port"), option("transports", transport, "protocol"), "25")
-	port = cmp.Or(ports[strings.ToLower(port)], port)
+	port = cmp.Or(services.MailPort(port), port)
 	if own := split(option("transports", transport, "hosts"), ':'); len(own) > 0 && (host == nil || isTrue(option("transports", transport, "hosts_override"))) {
 		name, ownPort, _ := strings.Cut(own[0], ":")
 		host = []string{"", name, "", ownPort}

@@ -7,10 +7,8 @@ import (
 	"strings"
 
 	"quorumta/internal/config/migrate"
+	"quorumta/internal/system/services"
 )
-
-// ports maps the service names used in master.cf to port numbers.
-var ports = map[string]string{"smtp": "25", "submission": "587", "smtps": "465", "submissions": "465", "urd": "465"}
 
 // convertListeners adds listeners for the smtpd and postscreen services of master.cf.
 func (c *conversion) convertListeners() {
@@ -69,7 +67,7 @@ func (c *conversion) postscreenParameters(screen service) *parameters {
 
 // listenerName returns a listener name for a master.cf service, whose own name may be an address and port.
 func listenerName(service string) string {
-	if ports[service] != "" {
+	if services.MailPort(service) != "" {
 		return service
 	}
 	return "port" + service[strings.LastIndexByte(service, ':')+1:]
@@ -84,8 +82,8 @@ func (c *conversion) listenAddresses(s service) []string {
 	if i := strings.LastIndexByte(s.name, ':'); i >= 0 {
 		host, port = s.name[:i], s.name[i+1:]
 	}
-	if ports[port] != "" {
-		port = ports[port]
+	if services.MailPort(port) != "" {
+		port = services.MailPort(port)
 	}
 	if !number.MatchString(port) || host != "" && !listenHost.MatchString(host) {
 		return nil

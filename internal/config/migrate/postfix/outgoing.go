@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config/migrate"
+	"quorumta/internal/system/services"
 )
 
 // tlsModes maps Postfix TLS security levels to values of routers[].tls.
@@ -244,7 +245,7 @@ func convertHost(hop string) string {
 	port := ""
 	if i := strings.LastIndexByte(hop, ':'); i > strings.LastIndexByte(hop, ']') && !strings.Contains(hop[:i], ":") {
 		hop, port = hop[:i], hop[i:]
-		if named := ports[port[1:]]; named != "" {
+		if named := services.MailPort(port[1:]); named != "" {
 			port = ":" + named
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/migrate/sendmail/mc"
+	"quorumta/internal/system/services"
 )
 
 // listener is a Sendmail daemon with its modifiers.
@@ -20,9 +21,6 @@ func (l listener) isPublic() bool {
 	addr, err := netip.ParseAddr(l.host)
 	return err != nil || !addr.IsLoopback()
 }
-
-// ports maps the service names in DAEMON_OPTIONS to port numbers.
-var ports = map[string]string{"": "25", "smtp": "25", "submission": "587", "smtps": "465", "ssmtp": "465", "submissions": "465"}
 
 // fields returns the comma-separated key=value pairs in args. As in Sendmail, the first letter identifies a key.
 func fields(args []string) (pairs [][2]string) {
@@ -54,7 +52,7 @@ func (c *conversion) parseDaemon(call *mc.Call) (l listener, ok bool) {
 			c.note(call, migrate.MorePermissive, "the modifier "+string(flag)+" is not converted")
 		}
 	}
-	l.port = cmp.Or(ports[l.port], l.port)
+	l.port = cmp.Or(services.MailPort(l.port), l.port, "25")
 	if l.host == "localhost" {
 		l.host = "127.0.0.1"
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/system/services"
 )
 
 // replyTimeout limits one SMTP session, and queueTimeout the wait for the queue to empty.
@@ -209,7 +210,7 @@ func (in *instance) hop(transport, recipient, status, reason string) string {
 	if err != nil {
 		host, port = strings.Trim(first, "[]"), map[string]string{"smtp": "25", "lmtp": "24"}[command]
 	}
-	if number, err := net.LookupPort("tcp", port); err == nil {
+	if number, err := services.LookupPort(port); err == nil {
 		port = fmt.Sprint(number)
 	}
 	host = strings.TrimPrefix(strings.ToLower(host), "ipv6:")
