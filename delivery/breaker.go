@@ -107,7 +107,7 @@ func (d *Deliverer) retryNow(ctx context.Context, byMessage map[mail.MessageID][
 func (d *Deliverer) adoptRefused(ctx context.Context, q *queue.Leader) {
 	defer func() { _ = panics.Report(d.o.Log, "routing of mail that a next hop had refused", recover()) }()
 	public := map[string]bool{}
-	forEachDeferred(ctx, q, func(m *state.Message) { d.adoptMessage(ctx, q, m, public) })
+	forEachDeferred(ctx, q, func(m *state.Message) { d.adoptMessage(ctx, q, m, public, false) })
 }
 
 // adoptDelegated schedules adoptMessage for a message that a helper has deferred.
@@ -115,15 +115,15 @@ func (d *Deliverer) adoptDelegated(deferred *state.Message) {
 	id := deferred.Accepted.ID
 	d.Schedule("adoption of "+string(id), 0, func(ctx context.Context) time.Duration {
 		if q, m := d.findMessage(id); m != nil {
-			d.adoptMessage(ctx, q, m, map[string]bool{})
+			d.adoptMessage(ctx, q, m, map[string]bool{}, true)
 		}
 		return 0
 	})
 }
 
 // adoptMessage adds the recipients of m that a configured next hop has deferred to its record. public collects the
-// hosts that turn out not to be configured, whose mail need not be routed.
-func (d *Deliverer) adoptMessage(ctx context.Context, q *queue.Leader, m *state.Message, public map[string]bool) {
+// hosts that turn out not to be configured, whose mail need not be routed. helped is set if a helper has just tried m.
+func (d *Deliverer) adoptMessage(ctx context.Context, q *queue.Leader, m *state.Message, public map[string]bool, helped bool) {
 	var deferred []uint32
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
@@ -136,7 +136,7 @@ func (d *Deliverer) adoptMessage(ctx context.Context, q *queue.Leader, m *state.
 	}
 	for _, g := range d.routeAll(ctx, q, m, deferred).Groups {
 		targets := g.Targets()
-		t := breaker.Transaction{Host: m.Recipients[g.Recipients[0]].Host, Application: m.Accepted.Owner(), Upstreams: len(targets) > 1}
+		t := breaker.Transaction{Host: m.Recipients[g.Recipients[0]].Host, Application: m.Accepted.Owner(), Upstreams: len(targets) > 1, Helped: helped}
 		replied := slices.IndexFunc(targets, func(x route.Target) bool {
 			return slices.ContainsFunc(x.Hosts, func(h route.Host) bool { return h.Name == t.Host })
 		})
@@ -174,16 +174,31 @@ func (d *Deliverer) refusingSites() (list []meters.Refusing) {
 // refusedRecipients returns the recipients of m that are retried early, and whether the breaker of their hop is open.
 func (d *Deliverer) refusedRecipients(m *state.Message) map[uint32]bool {
 	refused := map[uint32]bool{}
-	for _, s := range d.sites.All() {
-		if !s.Breaker().Active() {
-			continue
-		}
-		_, open := s.Breaker().Refusal()
+	for _, b := range d.activeBreakers() {
+		_, open := b.Refusal()
 		for n := range uint32(len(m.Recipients)) {
-			if s.Breaker().HasWaiter(breaker.Key{ID: m.Accepted.ID, N: n}) {
+			if b.HasWaiter(breaker.Key{ID: m.Accepted.ID, N: n}) {
 				refused[n] = refused[n] || open
 			}
 		}
 	}
 	return refused
+}
+
+// activeBreakers returns the breakers that hold failures.
+func (d *Deliverer) activeBreakers() (active []*breaker.Breaker) {
+	for _, s := range d.sites.All() {
+		if s.Breaker().Active() {
+			active = append(active, s.Breaker())
+		}
+	}
+	return active
+}
+
+// failsInTransaction reports whether the host failure of recipient n occurs after the session is set up, so that one
+// of the breakers decides when it is retried.
+func failsInTransaction(breakers []*breaker.Breaker, m *state.Message, n uint32) bool {
+	return slices.ContainsFunc(breakers, func(b *breaker.Breaker) bool {
+		return b.EndsSessionsOf(breaker.Key{ID: m.Accepted.ID, N: n}, m.Recipients[n].Error)
+	})
 }

@@ -41,7 +41,7 @@ func TestBounceIsEvidenceAfterARestart(t *testing.T) {
 	testenv.SkipIfShort(t, "simulates an hour")
 	for name, delivered := range map[string]int{"outage": 0, "two bad messages": 1} {
 		withSmarthost(t, name, func(t *testing.T, h *smarthost) {
-			h.set(rejecting(".", " u", "550 5.7.0 No"))
+			h.set(rejecting("RCPT", " u", "550 5.7.0 No"))
 			h.send(1, "app", "u1@else.example")
 			time.Sleep(loneBounce)
 			h.send(delivered, "app", "other@else.example")

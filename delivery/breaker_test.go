@@ -148,9 +148,9 @@ func TestBreakerKeepsMailUntilTheHopIsRepaired(t *testing.T) {
 				t.Errorf("reported as %+v", r)
 			}
 			h.set(nil)
-			time.Sleep(20 * time.Second)
+			time.Sleep(afterShortOutage)
 			h.expect(16, 0, false)
-			if h.offered > 70 {
+			if h.offered > 50 {
 				t.Errorf("%d transactions for 16 messages", h.offered)
 			}
 		})

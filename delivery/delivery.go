@@ -321,7 +321,7 @@ func (d *Deliverer) SetRules(r Rules) {
 	d.workers.SetRules(worker.Rules{Router: r.Router, Outgoing: r.Outgoing, Known: r.Known, Rules: r.outcomes()})
 	d.meters.Expect(slices.Collect(maps.Keys(r.Transports))...)
 	d.failures.SetTTL(r.Retry.Options().Remember)
-	d.retryCredentials()
+	d.retryAfterReload()
 }
 
 // recordTimeout is how long shutdown waits for outcomes to be committed.

@@ -123,6 +123,9 @@ func (d *Deliverer) retryPlan(q *queue.Leader, m *state.Message, n uint32) retry
 	v := outcome.Verdict{Recipient: n, What: outcome.Deferred, Kind: r.Error, Reply: r.Reply}
 	a := outcome.Attempt{Message: m}
 	a.Since = func(class retry.Class, n uint32) time.Time {
+		if m.Accepted.Resent.Of != "" {
+			return time.Time{}
+		}
 		var f failures.Failure
 		switch class {
 		case retry.Host:

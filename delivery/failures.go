@@ -19,16 +19,17 @@ import (
 //
 // A recipient whose retry time has run out gets a last attempt, unless the hosts are also past their cutoff;
 // then all mail shares one attempt per interval (Exim's delay_after_cutoff). A message that an operator has
-// retried is always tried.
+// retried or resent is always tried.
 func (d *Deliverer) splitByHostFailure(q *queue.Leader, m *state.Message, g sorting.Group) (wait []outcome.Verdict, try []uint32) {
-	if q.WasRetried(m.Accepted.ID) {
+	if q.WasRetried(m.Accepted.ID) || m.Accepted.Resent.Of != "" {
 		return nil, g.Recipients
 	}
 	f, ok := d.failures.CombinedFrom(g.Target.Way.Origin(), failures.Hosts(g.Target.Hosts))
 	now := q.Now()
 	f = f.Shifted(d.failures.ClockLag(now))
 	rules := d.rules.Load().Retry
-	if !ok || now.Sub(f.First) < d.o.Limits.Patience || !f.Next.After(now) || (f.Past && rules.Options().TryAfterCutoff) {
+	tryEach := rules.Options().TryAfterCutoff || f.Kind == event.ErrorAuth // the password file may have changed
+	if !ok || now.Sub(f.First) < d.o.Limits.Patience || !f.Next.After(now) || (f.Past && tryEach) {
 		return nil, g.Recipients
 	}
 	for _, n := range g.Recipients {

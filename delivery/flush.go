@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/waiting"
 	"quorumta/queue"
@@ -83,9 +84,10 @@ func (h hostNames) Any() string {
 func (d *Deliverer) flushShard(ctx context.Context, q *queue.Leader, hosts hostNames) (int, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(flushConcurrency)
+	breakers := d.activeBreakers()
 	flushed := 0
 	forEachDeferred(ctx, q, func(m *state.Message) {
-		if waiting := recipientsWaitingFor(q, m, hosts); len(waiting) > 0 {
+		if waiting := recipientsWaitingFor(q, m, hosts, breakers); len(waiting) > 0 {
 			flushed++
 			group.Go(func() error { return d.makeDue(ctx, q, m.Accepted.ID, waiting) })
 		}
@@ -100,12 +102,13 @@ func (d *Deliverer) flushShard(ctx context.Context, q *queue.Leader, hosts hostN
 func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
 	var group errgroup.Group
 	group.SetLimit(recentFlushConcurrency)
+	breakers := d.activeBreakers()
 	for _, a := range d.failures.recentArrivals.all(d.o.Now()) {
 		q, m := d.findMessage(a.id)
 		if m == nil || m.Held || m.Suspended {
 			continue
 		}
-		if waiting := recipientsWaitingFor(q, m, hosts); len(waiting) > 0 {
+		if waiting := recipientsWaitingFor(q, m, hosts, breakers); len(waiting) > 0 {
 			group.Go(func() error { return d.makeDue(ctx, q, a.id, waiting) })
 		}
 	}
@@ -131,13 +134,14 @@ func forEachDeferred(ctx context.Context, q *queue.Leader, f func(*state.Message
 	}
 }
 
-// recipientsWaitingFor returns the recipients of m that were deferred because of one of hosts.
-func recipientsWaitingFor(q *queue.Leader, m *state.Message, hosts hostNames) []uint32 {
+// recipientsWaitingFor returns the recipients of m that wait for a session with one of hosts.
+func recipientsWaitingFor(q *queue.Leader, m *state.Message, hosts hostNames, breakers []*breaker.Breaker) []uint32 {
 	var list []uint32
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
 		cause, ok := causeOf(r)
-		if ok && r.Due.After(q.Now()) && (hosts[cause.Host] || (cause.Domain != "" && hosts[domainKey(cause.Domain)])) {
+		matches := hosts[cause.Host] || (cause.Domain != "" && hosts[domainKey(cause.Domain)])
+		if ok && matches && r.Due.After(q.Now()) && !failsInTransaction(breakers, m, uint32(i)) {
 			list = append(list, uint32(i))
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	faults "quorumta/internal/test/outage"
 	"quorumta/internal/test/testenv"
@@ -34,7 +35,9 @@ const (
 	loneBounce = 16 * time.Minute
 	// afterRepair applies to the mail that has waited.
 	afterRepair = 90 * time.Second
-	// longWaitSample is added for a single deferred message, and after an hour without new failures.
+	// afterShortOutage applies if the hop has refused transactions for up to two minutes.
+	afterShortOutage = 35 * time.Second
+	// longWaitSample is added after a long outage.
 	longWaitSample = 5 * time.Minute
 	// stallTimeout is the longest SMTP timeout. It is added for mail that a stalled session may hold.
 	stallTimeout = 10 * time.Minute
@@ -50,6 +53,8 @@ type incident struct {
 	count    int
 	// restartAt is the number of the message before which the node restarts, or -1.
 	restartAt int
+	// retryInterval is that of the retry rule.
+	retryInterval time.Duration
 
 	hop  faults.Hop
 	node *testNode
@@ -66,7 +71,7 @@ type sentMessage struct {
 // generateIncident returns the incident for a seed. Every fourth one has three nodes.
 func generateIncident(seed int) *incident {
 	r := rand.New(rand.NewPCG(uint64(seed), 0))
-	x := &incident{random: r, interval: 3 * time.Second, count: 50, restartAt: -1}
+	x := &incident{random: r, interval: 3 * time.Second, count: 50, restartAt: -1, retryInterval: 15 * time.Minute}
 	x.traffic.Senders = []string{"app@corp.example", "billing@corp.example", "news@corp.example", "shop@corp.example"}[:1+3*r.IntN(2)]
 	for i := range 3 + r.IntN(6) {
 		x.traffic.Domains = append(x.traffic.Domains, fmt.Sprintf("customer%d.example", i))
@@ -100,10 +105,60 @@ func TestGeneratedFailures(t *testing.T) {
 				x.start(t)
 				t.Logf("%+v; %d senders, a message every %v, restart at %d", x.Failure, len(x.traffic.Senders), x.interval, x.restartAt)
 				x.play()
+				x.checkCost(t)
+				x.hop.Repair()
 				x.checkRecovery(t)
 				x.checkDelays(t)
 			})
 		})
+		if seed%16 == 1 {
+			t.Run(fmt.Sprint(seed, " for six days"), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { generateIncident(seed).checkLongOutage(t) })
+			})
+		}
+	}
+}
+
+// checkLongOutage lets the failure affect all mail for six days. Each message must get its own four days.
+func (x *incident) checkLongOutage(t *testing.T) {
+	const day = 24 * time.Hour
+	const messages = 8
+	step := retry.Step{Letter: 'F', Cutoff: 4 * day, Interval: 6 * time.Hour, Factor: 1}
+	x.Scope = faults.Everything
+	x.start(t)
+	t.Logf("%+v", x.Failure)
+	x.node.rules(func(r *Rules) { r.Retry = ruled(t, retry.Options{PerMessage: true}, step) })
+	x.hop.Set(x.Failure)
+	for i := range messages {
+		for j := range 5 {
+			x.send(fmt.Sprint("user", i, "-", j))
+		}
+		x.node.fastForward(6 * day / messages)
+	}
+	allowed := outageBudget(6*day) + len(x.sent)*int(1+step.Cutoff/step.Interval)
+	if cost := x.hop.Cost(); cost.Refusals > allowed || cost.Connections > allowed {
+		t.Errorf("COSTLY: %+v, want at most %d refusals and connections", cost, allowed)
+	}
+	x.hop.Repair()
+	time.Sleep(afterRepair + longWaitSample)
+	if x.Reply == faults.Stall {
+		x.node.fastForward(step.Interval + stallTimeout)
+	}
+	for i, m := range x.sent {
+		age := 6 * day / messages * time.Duration(messages-i/5)
+		if arrived, _, _ := x.fate(m); arrived.IsZero() && age < step.Cutoff {
+			t.Fatalf("EXPIRED: %s at the age of %v: %s", m.To, age, x.node.history(m.id))
+		}
+	}
+}
+
+// fastForward advances the node's clock by d, in steps that are too small to count as jumps. Simulating each heartbeat
+// of several days would take minutes.
+func (h *testNode) fastForward(d time.Duration) {
+	for end := h.now().Add(d); h.now().Before(end); {
+		h.jumped.Add(int64(55 * time.Second))
+		h.delivery.failures.ClockLag(h.now())
+		time.Sleep(time.Second)
 	}
 }
 
@@ -144,7 +199,7 @@ func (x *incident) send(user string) {
 	x.sent = append(x.sent, m)
 }
 
-// play sends mail before and during the failure, and then repairs the hop.
+// play sends mail before and during the failure.
 func (x *incident) play() {
 	for i := range 8 {
 		x.send(fmt.Sprint("earlier", i))
@@ -166,7 +221,53 @@ func (x *incident) play() {
 		}
 		time.Sleep(x.interval)
 	}
-	x.hop.Repair()
+}
+
+// outageBudget returns the extra attempts that one node may make in an outage of the given length.
+func outageBudget(lasted time.Duration) int {
+	return 20 + int(max(0, lasted-10*time.Minute).Hours()*40/3)
+}
+
+// checkCost checks the traffic that the hop has seen during the failure.
+func (x *incident) checkCost(t *testing.T) {
+	nodes := max(1, len(x.traffic.Nodes))
+	first := 1
+	extra := nodes * outageBudget(time.Since(x.sent[0].at))
+	if x.restartAt > 0 {
+		extra += outageBudget(0) / 2 // the interval starts to grow again
+	}
+	switch {
+	case x.isNarrow() && x.Permanent():
+		first = 2*nodes + 1 // all nodes try it before and after the contrast, and the leader checks for a repair
+	case x.isNarrow():
+		first = nodes
+	}
+	if x.Scope == faults.OneMessage && x.interval < promptly {
+		extra = 0
+		if x.Reply == faults.Stall || strings.HasPrefix(x.Reply, "421") {
+			extra = 2 // the session may have ended because it was idle, or because the hop was restarting
+		}
+	}
+	allowed := extra
+	for _, m := range x.sent {
+		if x.Affects(m.Mail) || x.Scope == faults.OneNode {
+			allowed += first + int(time.Since(m.at)/x.retryInterval)
+		}
+	}
+	cost := x.hop.Cost()
+	connections := allowed + 2*len(x.sent) // other mail and bounces
+	t.Logf("%+v of %d", cost, allowed)
+	if cost.Refusals > allowed || cost.Connections > connections {
+		t.Errorf("COSTLY: %+v, want at most %d refusals and %d connections", cost, allowed, connections)
+	}
+	if x.isNarrow() && x.Permanent() && x.interval < promptly && cost.Transmissions > 3*(allowed-extra)/first+extra {
+		t.Errorf("COSTLY: %d transmissions, want at most 3 for each rejected message", cost.Transmissions)
+	}
+}
+
+// isNarrow reports whether the hop accepts comparable mail during the failure.
+func (x *incident) isNarrow() bool {
+	return x.Scope == faults.OneMessage || x.Scope == faults.OneSender || x.Scope == faults.OneDomain
 }
 
 // fate returns when the hop accepted m and its bounce, or zero times, and how often it received the content of m.
@@ -197,10 +298,12 @@ func (x *incident) missing() []sentMessage {
 func (x *incident) checkRecovery(t *testing.T) {
 	repaired := time.Now()
 	limit := afterRepair
-	isRecent := func(m sentMessage) bool { return x.Affects(m.Mail) && time.Since(m.at) < time.Hour }
-	narrow := x.Scope == faults.OneMessage || x.Scope == faults.OneSender || x.Scope == faults.OneDomain
-	if x.interval > promptly && (narrow || !slices.ContainsFunc(x.sent, isRecent)) {
+	if x.interval > promptly {
 		limit += longWaitSample
+	}
+	affected := slices.DeleteFunc(slices.Clone(x.sent), func(m sentMessage) bool { return !x.Affects(m.Mail) })
+	if !x.Permanent() && (x.isNarrow() || len(affected) == 1) {
+		limit = afterRepair + x.retryInterval // isolated deferrals follow the retry rules
 	}
 	if x.Reply == faults.Stall {
 		limit += stallTimeout
@@ -215,8 +318,11 @@ func (x *incident) checkRecovery(t *testing.T) {
 	allowed := 0
 	if x.Permanent() && x.interval > loneBounce {
 		allowed = 1 // the first message looks like a bad one
+		if x.Step == faults.Data || x.Step == faults.Dot {
+			allowed = 4 // so few verdicts on the content are no outage
+		}
 	}
-	if failed := x.missing(); len(failed) > allowed && !(narrow && x.Permanent()) {
+	if failed := x.missing(); len(failed) > allowed && !(x.isNarrow() && x.Permanent()) {
 		t.Errorf("BOUNCED: %d messages, such as %s: %s", len(failed), failed[0].To, x.node.history(failed[0].id))
 	}
 	if x.Scope == faults.OneMessage && x.Permanent() {

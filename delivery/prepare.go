@@ -185,6 +185,9 @@ func (p *preparation) makeJobs(g *sorting.Group) {
 			p.delegateAll(g.Recipients, ticket)
 			return
 		}
+		if p.m.Accepted.Resent.Of != "" && first.Tries == 0 { // the operator expects that the hosts work again
+			s.ShortenBackoff(p.o.Now().Add(time.Second))
+		}
 		if upstreams == nil {
 			g.Recipients = p.deferIfHostsFailing(*g)
 			p.recordIfWaiting(g, s)

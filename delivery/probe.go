@@ -36,7 +36,8 @@ type probeFailure uint8
 const (
 	// hostDown is an unreachable host that the operator has configured. All mail may depend on it.
 	hostDown probeFailure = iota
-	// hostRejects is a host that replied with an error. The login budget limits failed logins separately.
+	// hostRejects is a host that replied with an error. Its breaker sets the interval instead, except for failed
+	// logins, which the login budget limits.
 	hostRejects
 	noRoute
 	// hostThirdParty is a third-party host, for which only DNS is checked.
@@ -185,6 +186,7 @@ func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.Group, m *state.Message) {
 	probed := false
 	cause := hostDown
+	var paced []time.Duration
 	for _, g.Target = range g.Targets() {
 		s := d.siteOf(g, m)
 		if d.suspensions.IsSuspended(s) {
@@ -193,23 +195,36 @@ func (d *Deliverer) probeSites(ctx context.Context, due waiting.Due, g sorting.G
 		probed = true
 		reachable, failure := s.Probe(ctx)
 		if reachable {
-			keys := failures.Hosts(g.Target.Hosts)
-			for _, key := range keys { // otherwise its mail would be deferred without an attempt
-				d.failures.RecordSuccess(key, keys)
-			}
+			d.RecordReachable(g.Target.Hosts)
 			d.markRecovered(due.Cause)
 			return
 		}
 		s.RecordWaiting(m, due.Recipient)
 		if failure != nil && (failure.Reply.Code != 0 || retry.ClassOf(failure.Kind) != retry.Host || failure.Kind == event.ErrorAuth) {
 			cause = hostRejects
+			if s.Breaker() != nil && failure.Kind != event.ErrorAuth {
+				paced = append(paced, s.Breaker().RecordRefusedSession())
+			}
 		}
 	}
 	if !probed {
 		d.failures.waiting.Postpone(due, suspendedPause, d.o.Now())
 		return
 	}
+	if len(paced) == len(g.Targets()) {
+		d.failures.waiting.MarkBlocked(due.Cause, slices.Min(paced), slices.Min(paced), d.o.Now())
+		return
+	}
 	d.scheduleProbe(due.Cause, cause)
+}
+
+// RecordReachable records that one of the hosts of a destination has accepted a session outside a delivery. Their mail
+// is then neither deferred nor bounced without an attempt.
+func (d *Deliverer) RecordReachable(hosts []route.Host) {
+	keys := failures.Hosts(hosts)
+	for _, key := range keys {
+		d.failures.RecordSuccess(key, keys)
+	}
 }
 
 // scheduleProbe schedules the next probe of a cause that persists.

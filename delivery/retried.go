@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net"
+	"slices"
 	"strings"
 
 	"quorumta/delivery/site"
@@ -27,6 +28,7 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Leader) 
 			d.collectHosts(hosts, q, id)
 		}
 		d.Retry(hosts)
+		d.window.Unpark()
 	}
 }
 
@@ -56,6 +58,15 @@ func (d *Deliverer) Retry(hosts map[string]bool) {
 	}
 }
 
+// RetryPastCutoff is Retry for the hosts whose mail bounces without an attempt. No queued mail may be left to name them.
+func (d *Deliverer) RetryPastCutoff() {
+	hosts := map[string]bool{}
+	for name := range d.failures.PastCutoff() {
+		hosts[name] = true
+	}
+	d.Retry(hosts)
+}
+
 // retryLocally carries out an operator's retry on this node.
 func (d *Deliverer) retryLocally(hosts map[string]bool) {
 	names := maps.Clone(hosts)
@@ -71,19 +82,28 @@ func (d *Deliverer) retryLocally(hosts map[string]bool) {
 	d.endBackoff(hosts)
 }
 
-// retryCredentials ends the backoff of the destinations whose login or TLS has failed, since a reload may bring a new
+// retryAfterReload lets the configured hosts that refuse sessions be tried again, since a reload may bring a new route,
 // password or CA. The login budget withholds a rejected password that has not changed.
-func (d *Deliverer) retryCredentials() {
+func (d *Deliverer) retryAfterReload() {
 	hosts := map[string]bool{}
 	for _, s := range d.sites.All() {
 		cause, failing := s.Failing()
-		if failing && s.HasConfiguredHosts() && (cause.Kind == event.ErrorAuth || cause.Kind == event.ErrorTLS) {
+		refused := slices.Contains([]event.ErrorKind{event.ErrorAuth, event.ErrorTLS, event.ErrorTLSRequired, event.ErrorGreeting}, cause.Kind)
+		if failing && refused && s.HasConfiguredHosts() {
 			addHostNames(hosts, s)
 		}
 	}
 	if len(hosts) > 0 {
 		d.endBackoff(hosts)
 	}
+	expired := map[string]bool{}
+	for name, kind := range d.failures.PastCutoff() {
+		if kind != event.ErrorAuth { // a retry would send the old password again
+			expired[name] = true
+		}
+	}
+	d.Retry(expired)
+	d.window.Unpark()
 }
 
 // addHostNames adds the lowercase host names of a destination to hosts.

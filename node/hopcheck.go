@@ -20,7 +20,7 @@ func (n *node) wireHopCheck(first delivery.Rules) error {
 	_, _, suspensions := n.delivery.Sites()
 	n.hopCheck, err = hopcheck.New(hopcheck.Options{
 		Node: n.cluster, Queue: n.queue, Sites: n.delivery.Hops().Sites, Suspensions: suspensions, Schedule: n.delivery.Schedule,
-		Log: n.log, Meter: n.telemetry.Meter("delivery"),
+		Reached: n.delivery.RecordReachable, Log: n.log, Meter: n.telemetry.Meter("delivery"),
 	})
 	if err != nil {
 		return err

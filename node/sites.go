@@ -32,7 +32,7 @@ func (n *node) wireSites() {
 		},
 		SuspensionPrefix: suspension.Suspensions, ThrottlePrefix: suspension.ThrottlePrefix,
 		ReroutePrefix: suspension.Reroutes, CheckHost: route.CheckHost,
-		All: n.listSites, WarmUps: n.listWarmUps, Retry: n.delivery.Retry,
+		All: n.listSites, WarmUps: n.listWarmUps, Retry: n.delivery.Retry, RetryPastCutoff: n.delivery.RetryPastCutoff,
 	})
 }
 

@@ -147,6 +147,21 @@ func (t *Table) Retry(hosts map[string]bool) {
 	}
 }
 
+// PastCutoff returns the lowercase names of the hosts that have been failing past their last cutoff, with their errors.
+func (t *Table) PastCutoff() map[string]event.ErrorKind {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.nowLocked()
+	hosts := map[string]event.ErrorKind{}
+	for key := range t.entries {
+		if e, failing := t.getLocked(key, now); failing && e.Past {
+			name, _ := key.HostName()
+			hosts[name] = e.Kind
+		}
+	}
+	return hosts
+}
+
 // Failed records a failure of key and queues it for broadcast.
 func (t *Table) Failed(key Key, kind event.ErrorKind, reply mail.Reply) {
 	t.FailedFrom("", key, kind, reply)

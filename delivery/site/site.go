@@ -421,6 +421,7 @@ func (s *Site) markConnected() {
 	if s.unreachable {
 		s.recoveredAt = s.set.o.Now()
 		s.unreachable = false
+		s.Breaker().RecordReconnection()
 	}
 	s.failures = 0
 	s.until = time.Time{}

@@ -67,6 +67,9 @@ func (w *worker) applyBreaker(ctx context.Context, a *Attempt, x *transaction, b
 			v.What = outcome.Deferred
 			v.HopRefused = true
 		}
+		if r.Pause > 0 {
+			v.Wait = a.leader.Now().Add(r.Pause)
+		}
 		x.partial = x.partial || r.Partial
 		x.doubtful = x.doubtful || r.Doubtful
 	}
@@ -78,25 +81,47 @@ func matchesPattern(s *site.Site, v *outcome.Verdict) bool {
 	return pattern != nil
 }
 
-// deferIfSenderPaused defers a job without an attempt if its sender has met a limit of the next hop, and reports
-// whether it did.
-func (w *worker) deferIfSenderPaused(ctx context.Context, a *Attempt, j *window.Job) bool {
+// declinesHelp reports whether a helper must spare the next hop its attempt. If so, t has the replies to report.
+func declinesHelp(a *Attempt, t *breaker.Transaction) bool {
+	for i := range t.Results {
+		r := &t.Results[i]
+		r.Reply = a.session.Task.Refused[r.N]
+		if r.Reply.Code == 0 {
+			return false
+		}
+		r.Reply.Text = "not tried, because the next hop has just given this reply for other mail"
+		r.Wait = r.Reply.Permanent()
+	}
+	return a.site.Breaker().DeclineHelp(t)
+}
+
+// deferIfWithheld defers a job without an attempt, and reports whether it did. That happens if its sender has met a
+// limit of the next hop, or if a helper is in the same outage as the leader.
+func (w *worker) deferIfWithheld(ctx context.Context, a *Attempt, j *window.Job) bool {
 	s := a.site
-	if !s.UsesBreaker() || !s.Breaker().Active() || a.session != nil || j.WaysOut != nil || a.leader.WasRetried(j.ID) {
+	if !s.UsesBreaker() || !s.Breaker().Active() {
 		return false
 	}
 	t := w.describeTransaction(a)
-	if !s.Breaker().Withhold(&t) {
+	if a.session != nil {
+		a.withheld = declinesHelp(a, &t)
+	} else {
+		a.withheld = j.WaysOut == nil && !a.leader.WasRetried(j.ID) && s.Breaker().Withhold(&t)
+	}
+	if !a.withheld {
 		return false
 	}
 	verdicts := make([]outcome.Verdict, len(t.Results))
 	for i, r := range t.Results {
-		verdicts[i] = outcome.Verdict{Recipient: r.N, What: outcome.Deferred, Kind: r.Kind, Reply: r.Reply, Class: r.Class}
+		verdicts[i] = outcome.Verdict{Recipient: r.N, What: outcome.Deferred, Kind: r.Kind, Reply: r.Reply, Class: r.Class, HopRefused: r.Wait}
 	}
 	a.Host = t.Host
 	a.stage = delegation.Transaction
-	a.withheld = true
 	a.traceOutcome(ctx, verdicts)
-	w.waitForRecord(w.recordAsync(a, j, verdicts, failover.Defer))
+	next := failover.Defer
+	if j.WaysOut != nil {
+		next = failover.OtherUpstream
+	}
+	w.waitForRecord(w.recordAsync(a, j, verdicts, next))
 	return true
 }

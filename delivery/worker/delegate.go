@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/route"
@@ -114,6 +115,7 @@ func (p *Pool) runDelegated(j *window.Job) {
 		Pool: p, job: j, ticket: j.Ticket.(*Ticket), leader: a.leader, m: a.Message, open: a.recipients, failures: map[uint32][]nodeFailure{},
 		task: delegation.Task{ID: j.ID, Term: j.Office.Term, Hosts: a.Message.Hosts},
 	}
+	d.task.Refused = d.ticket.refused
 	nodeRefused := p.causes(d.ticket.Cause.Key).DeliveredLately()
 	for _, v := range d.ticket.verdicts {
 		result := nodeResult{Stage: d.ticket.Stage, Verdict: v, NodeRefused: nodeRefused}
@@ -263,8 +265,13 @@ func (d *delegatedJob) recordFailures() {
 		alone := len(failures) == 1 && d.unreachable
 		complete := (d.ticket.verdicts != nil || d.ticket.Stage != delegation.Routing) && !d.undecided && !alone
 		i, v := chooseResult(d.results(n), complete, &d.m.Recipients[n], now)
-		if v.What == outcome.Deferred && !rejectsContent(&v) && (lost || d.undecided || failures[i].node != d.o.Process.Node) {
+		adopted := !d.ticket.Public && len(d.targets) > 0 && d.targets[0].Named && isRejectionKind(v.Kind)
+		unwatched := failures[i].node != d.o.Process.Node && !adopted
+		if v.What == outcome.Deferred && !rejectsContent(&v) && (lost || d.undecided || unwatched) {
 			v.Soon = true // nothing on this node would notice the recovery
+		}
+		if hasSecondOpinion(d.results(n)) || (len(failures) > 1 && !d.unreachable && !d.undecided) {
+			d.ticket.breaker.RecordTriedEverywhere(breaker.Key{ID: d.job.ID, N: n})
 		}
 		chosen[failures[i].record] = append(chosen[failures[i].record], v)
 	}

@@ -68,6 +68,9 @@ func (a *Attempt) recordFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 // message. That function returns the zero time if no failure is known.
 func (a *Attempt) firstFailure(r *retry.Rules) func(retry.Class, uint32) time.Time {
 	return func(class retry.Class, n uint32) time.Time {
+		if a.Message.Accepted.Resent.Of != "" { // otherwise it would expire like its original
+			return time.Time{}
+		}
 		var f failures.Failure
 		switch class {
 		case retry.Host:

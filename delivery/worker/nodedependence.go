@@ -8,6 +8,7 @@ import (
 	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/internal/policy/providers"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 
@@ -62,6 +63,9 @@ type Ticket struct {
 	// Both are nil if the leader made no attempt, because the failure was already known.
 	verdicts []outcome.Verdict
 	record   Recorder
+	// breaker is that of the next hop, or nil, and refused is the value for Task.Refused.
+	breaker *breaker.Breaker
+	refused map[uint32]mail.Reply
 }
 
 // Recorder commits verdicts, and returns when a recipient is next due or the zero time.

@@ -15,6 +15,7 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
 	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
 // hopOf returns the kind of next hop that a destination is.
@@ -50,14 +51,29 @@ func (p *Pool) dependsOnNode(s *site.Site, stage delegation.Stage, v *outcome.Ve
 	return isNodeFailure(v, stage, hopOf(s)) && !p.isBlockedAt(s)
 }
 
-// needsOtherNode reports whether another node should try the recipient of a verdict. Rejected content gets only one
-// second opinion, unless a helper is known to do better at the destination.
+// needsOtherNode reports whether another node should try the recipient of a verdict. Each node gets one try at an
+// isolated deferral, and rejected content only one second opinion, unless a helper is known to do better.
 func (a *Attempt) needsOtherNode(v *outcome.Verdict) bool {
+	if a.withheld && a.session != nil {
+		return true
+	}
 	if a.site == nil || !a.pool.dependsOnNode(a.site, a.stage, v) {
 		return false
 	}
 	repeated := rejectsContent(v) && breaker.SameCodes(a.Message.Recipients[v.Recipient].Reply, v.Reply)
+	if r := a.judgmentOf(v); r != nil && r.TriedEverywhere && a.session == nil {
+		repeated = repeated || !a.leader.WasRetried(a.Message.Accepted.ID)
+	}
 	return !repeated || a.pool.causes(a.site.Key()).Delegated()
+}
+
+// judgmentOf returns the circuit breaker's result for the recipient of a verdict, or nil.
+func (a *Attempt) judgmentOf(v *outcome.Verdict) *breaker.Result {
+	i := slices.IndexFunc(a.judged, func(r breaker.Result) bool { return r.N == v.Recipient })
+	if i < 0 {
+		return nil
+	}
+	return &a.judged[i]
 }
 
 // isUnusable reports whether a destination is down for a reason that may depend on this node.
@@ -126,7 +142,12 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 	if ticket == nil {
 		return nil
 	}
+	ticket.breaker = a.site.Breaker()
+	ticket.refused = map[uint32]mail.Reply{}
 	for _, v := range failed {
+		if r := a.judgmentOf(v); r != nil && r.Early && v.Reply.Code != 0 && !a.leader.WasRetried(r.ID) {
+			ticket.refused[v.Recipient] = mail.Reply{Code: v.Reply.Code, Enhanced: v.Reply.Enhanced}
+		}
 		*v = returnedAfter(a.By.Node, v)
 	}
 	return ticket
@@ -182,20 +203,24 @@ func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 // newEnvelopeCheck returns a function that reports whether a configured hop has begun to accept the envelope that it
 // refused with v. It returns nil if v is any other verdict.
 func (a *Attempt) newEnvelopeCheck(v *outcome.Verdict) func(context.Context) bool {
-	i := slices.IndexFunc(a.judged, func(r breaker.Result) bool { return r.N == v.Recipient })
-	if i < 0 || !a.isEnvelopeReply(v) {
+	r := a.judgmentOf(v)
+	if r == nil || !a.isEnvelopeReply(v) {
 		return nil
 	}
-	e := a.judged[i].Envelope.Clone()
+	e := r.Envelope.Clone()
 	s := a.site
 	suspensions := a.pool.o.Suspensions
-	return func(ctx context.Context) bool { return !suspensions.IsSuspended(s) && s.Accepts(ctx, e) }
+	return func(ctx context.Context) bool {
+		return !suspensions.IsSuspended(s) && s.Breaker().TakeAttempt() && s.Accepts(ctx, e)
+	}
 }
 
 // newConnectionCheck returns a function that reports whether this node can open a session with s.
 func (p *Pool) newConnectionCheck(s *site.Site) func(context.Context) bool {
 	return func(ctx context.Context) bool {
-		if p.o.Suspensions.IsSuspended(s) {
+		last, failing := s.Failing()
+		refused := failing && last.Kind == event.ErrorGreeting
+		if p.o.Suspensions.IsSuspended(s) || (refused && !s.Breaker().TakeAttempt()) {
 			return false
 		}
 		reachable, _ := s.Probe(ctx)

@@ -227,7 +227,7 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *window.Job) bool {
 	w.job = j
 	a.site = w.destQueue.Site
 	w.beginHistory(a, j.WaysOut != nil)
-	if w.deferIfSenderPaused(ctx, a, j) {
+	if w.deferIfWithheld(ctx, a, j) {
 		return true
 	}
 	for reused := w.conn != nil; ; reused = false {

@@ -111,6 +111,9 @@ func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Do
 	case err != nil:
 		return nil, err
 	case len(q.Recipients) == 0:
+		if c.Act == queue.ActionRetry && !c.DryRun && s.sites.RetryPastCutoff != nil {
+			s.sites.RetryPastCutoff()
+		}
 		return s.change(ctx, c, to)
 	case to.id == "":
 		return nil, invalid("a message ID is required when recipients are specified")

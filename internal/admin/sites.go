@@ -31,6 +31,8 @@ type Sites struct {
 	WarmUps func() []api.WarmUp
 	// Retry makes all nodes retry hosts immediately. The keys are lowercase host names or destination keys.
 	Retry func(hosts map[string]bool)
+	// RetryPastCutoff does that for the hosts whose mail bounces without an attempt. It may be nil.
+	RetryPastCutoff func()
 }
 
 // SetSites enables the procedures for destinations. Call it before Serve.

@@ -34,7 +34,9 @@ type Transaction struct {
 	Application mail.Application
 	// Upstreams is set if refused recipients can go to another upstream, and Delegated if another node leads the shard.
 	Upstreams, Delegated bool
-	Results              []Result
+	// Helped is set if a helper has just made the transaction for this node.
+	Helped  bool
+	Results []Result
 	// Recall, unless nil, returns some of the hop's latest outcomes from the message history.
 	Recall func() []Past
 }
@@ -66,7 +68,15 @@ type Result struct {
 	Wait, Doubtful bool
 	// Partial is set if the hop has been accepting other mail amid failures like this one.
 	Partial bool
+	// Early is set if the recipient is retried ahead of its schedule, and TriedEverywhere if the other nodes need not
+	// be asked about it again.
+	Early, TriedEverywhere bool
+	// Pause, unless 0, replaces the retry rules' interval, so that rejected content is not transmitted in between.
+	Pause time.Duration
 }
+
+// isRepeated reports whether the recipient was last deferred with the same codes.
+func (r *Result) isRepeated() bool { return r.Tries > 0 && SameCodes(r.Previous, r.Reply) }
 
 // NewResult returns the Result for recipient n of m, without a response.
 func NewResult(m *state.Message, n uint32, firstFailed time.Time) Result {
@@ -96,9 +106,10 @@ type Breaker struct {
 	mu       sync.Mutex // guards all below, and is not held during probes
 	controls controls
 	groups   []*group
+	budget   budget
 	// past holds the recalled outcomes, oldest first.
 	past []Past
-	// probeDebt is when the probes for unknown users would have been sent at one per probeInterval.
+	// probeDebt is when the probes for everyday failures would have been sent at one per probeInterval.
 	probeDebt time.Time
 	// wasOpen is the state that Poll last reported.
 	wasOpen bool
@@ -148,20 +159,26 @@ func (b *Breaker) Adopt(t *Transaction) {
 func (b *Breaker) recordDelivery(r *Result, began time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !isExempt(r.Envelope) {
-		b.controls.add(r, began)
-	}
 	for _, g := range b.groups {
 		delete(g.limited, senderOf(r.Queued.From))
 		f := g.waiters[r.Key]
 		if f != nil {
 			g.remove(f)
-			g.credit += releaseFactor
 			g.Since = b.now()
+		}
+		if f != nil && (f.early || g.rejected) {
+			g.release(b.now())
+			b.budget = budget{}
+			b.budget.spend(b.now())
+		} else if g.sampled && !isExempt(r.Envelope) {
+			g.prompt(&b.controls, domainOf(r.Queued.To), began)
 		}
 		if f != nil || g.hint.blamesMail() {
 			g.evidence = slices.DeleteFunc(g.evidence, func(f *failure) bool { return f.bounced })
 		}
+	}
+	if !isExempt(r.Envelope) {
+		b.controls.add(r, began)
 	}
 }
 
@@ -187,36 +204,94 @@ func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding
 	defer b.mu.Unlock()
 	now := b.now()
 	g := b.groupLocked(r, h)
+	g.endSampling(&b.controls, r.Key, now)
 	f := g.add(t, r, now)
-	f.confirmed = f.confirmed || found == hopAtFault
-	if found == mailAtFault {
+	f.confirmed = f.confirmed || (found == hopAtFault && r.Rejected)
+	f.isolated = f.isolated || found == mailAtFault
+	if found == mailAtFault && r.Rejected {
 		g.dismiss(f)
 		if h == hintMailbox {
 			b.controls.remove(f.domain, r.To)
 		}
 		return
 	}
+	if found == hopAtFault && g.probed.Before(f.At) && len(g.evidence) == 1 {
+		g.probed = now // the probes ran before the failure was recorded
+	}
 	a := g.assess(&b.controls, now)
 	if r.Rejected && !g.mustWait(f, a, now) {
 		g.bounce(f, now)
 		return
 	}
-	r.Partial = b.controls.latest.After(g.Since) && now.Sub(b.controls.latest) < maxSampleInterval
+	if a.suspected {
+		b.startSamplingLocked(g, now)
+		f.early = !f.isolated
+	}
+	r.Early = f.early
+	r.TriedEverywhere = !f.early && now.Sub(f.triedEverywhere) < evidenceTTL
+	r.Partial = b.controls.latest.After(g.Since) && now.Sub(b.controls.latest) < maxInterval
 	r.Wait = r.Rejected || (h == hintAccess && inTransaction(r.Kind))
 	r.Doubtful = r.Wait && h != hintAccess && !f.confirmed
+	if g.judgesContent() && !a.shared && !t.Upstreams {
+		r.Pause = max(a.patience-now.Sub(f.At), minSampleInterval)
+	}
 	if h == hintLimit && !t.Upstreams && !t.Delegated {
 		g.limitSender(f, r, now)
+	}
+	if g.needsAnnotation(f, a) {
+		r.Reply = annotate(r.Reply)
 	}
 	if !r.Wait || (!a.shared && !f.confirmed) {
 		return
 	}
 	g.retractBounces(now)
-	if h != hintAccess {
-		r.Reply = annotate(r.Reply)
-	}
 	if r.Class.Scope.Narrow() { // it must count against neither the address nor the submitter
 		r.Class = providers.Class{Meaning: providers.Trouble, Scope: providers.ScopeAccount, Action: providers.Retry, Temporary: true}
 	}
+}
+
+// needsAnnotation reports whether the stored reply must tell helpers and later leaders that other mail fails too.
+func (g *group) needsAnnotation(f *failure, a assessment) bool {
+	switch {
+	case g.hint == hintAccess || !inTransaction(g.kind):
+		return false // the reply itself says so
+	case g.rejected:
+		return f.confirmed || a.widespread || (a.shared && g.hint.blamesMail())
+	}
+	return a.outage && slices.Contains(g.evidence, f)
+}
+
+// RecordTriedEverywhere records that no other node could deliver a recipient either. b may be nil.
+func (b *Breaker) RecordTriedEverywhere(k Key) {
+	b.eachGroup(func(g *group) {
+		if f := g.waiters[k]; f != nil {
+			f.triedEverywhere = b.now()
+		}
+	})
+}
+
+// DeclineHelp reports whether this node should not repeat a leader's attempt, whose replies are in t. That is so if the
+// hop keeps giving this node the same replies, and the budget is spent.
+func (b *Breaker) DeclineHelp(t *Transaction) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := b.now()
+	for i := range t.Results {
+		r := &t.Results[i]
+		at := slices.IndexFunc(b.groups, func(g *group) bool {
+			if g.code != r.Reply.Code || g.enhanced != r.Reply.Enhanced || len(g.waiters) == 0 {
+				return false
+			}
+			works := b.controls.contrast(1)(domainOf(r.Queued.To), g.lastFailure)
+			return !works && (r.isRepeated() || g.trustsProbes(&b.controls, domainOf(r.Queued.To), now) || g.assess(&b.controls, now).widespread)
+		})
+		if at < 0 {
+			return false
+		}
+		r.Kind = b.groups[at].kind
+		t.Host = b.groups[at].Host
+	}
+	return !b.budget.take(now)
 }
 
 // senderLimit describes a sender that has met a limit, and has had no mail accepted since.
@@ -273,7 +348,7 @@ func (b *Breaker) Withhold(t *Transaction) bool {
 			r.Kind = g.kind
 			r.Reply = l.reply
 			r.Class = l.class
-			g.add(t, r, b.now())
+			g.add(t, r, b.now()).early = true
 		}
 		return true
 	}
@@ -294,7 +369,18 @@ func (b *Breaker) Refusal() (oldest Refusal, open bool) {
 
 // HasWaiter reports whether the recipient is retried as soon as the hop recovers. b may be nil.
 func (b *Breaker) HasWaiter(k Key) (found bool) {
-	b.eachGroup(func(g *group) { found = found || (g.sampled && g.waiters[k] != nil) })
+	b.eachGroup(func(g *group) { found = found || (g.waiters[k] != nil && (g.rejected || g.waiters[k].early)) })
+	return found
+}
+
+// EndsSessionsOf reports whether the hop has deferred a recipient by ending its transaction, with the given kind of
+// error. A new session then does not show a recovery. One lost connection may be chance. b may be nil.
+func (b *Breaker) EndsSessionsOf(k Key, kind event.ErrorKind) (found bool) {
+	b.eachGroup(func(g *group) {
+		if f := g.waiters[k]; f != nil && g.kind == kind && !f.delegated {
+			found = found || g.code != 0 || f.tries > 1
+		}
+	})
 	return found
 }
 

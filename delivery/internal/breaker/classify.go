@@ -90,6 +90,8 @@ const (
 	// hintFinal is for the replies that an administrator's rule or a limit of the session handles.
 	hintFinal
 	hintAccess
+	// hintAccount is for a rejection that mentions an account, which may be ours.
+	hintAccount
 	hintSender
 	hintLimit
 	hintMailbox
@@ -117,8 +119,10 @@ func hintOf(r *Result) hint {
 		return hintMailbox
 	case c.Scope == providers.ScopeSender:
 		return hintSender
-	case !r.Rejected || namesAccount.MatchString(line):
+	case !r.Rejected:
 		return hintNone
+	case namesAccount.MatchString(line):
+		return hintAccount
 	case aboutForm.MatchString(line), r.Kind == event.ErrorContent && aboutPayload.MatchString(line):
 		return hintContent
 	}
@@ -135,7 +139,7 @@ func isThrottling(c providers.Class) bool {
 }
 
 const (
-	// annotation follows a reply that was deferred only because the hop rejects other mail too. It is stored with
+	// annotation follows a reply that the hop gives for other mail too. It is stored with
 	// the recipient and read by later leaders, so it must not change.
 	annotation = " (the next hop is rejecting other recipients too)"
 	// maxAnnotatedBytes leaves space for the annotation in a stored reply.
@@ -154,7 +158,7 @@ func WithoutAnnotation(r mail.Reply) mail.Reply {
 	return r
 }
 
-// IsAnnotated reports whether a breaker has deferred r only because the hop rejects other mail too.
+// IsAnnotated reports whether a breaker has found that the hop gives r for other mail too.
 func IsAnnotated(r mail.Reply) bool { return strings.HasSuffix(r.Text, annotation) }
 
 // inTransaction reports whether errors of this kind are replies to MAIL, RCPT, DATA or the final dot. All others

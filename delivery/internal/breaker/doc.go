@@ -9,6 +9,9 @@
 // The breaker is open while the failures of a group are blamed on the hop. That blocks nothing, because a hop that does
 // not relay still accepts its own domains. Our own bounces are never evidence.
 //
+// Only mail that meets a suspected outage is retried ahead of its schedule. These samples, refused probes and attempts
+// as a helper share one budget (budget.go).
+//
 // A Breaker is part of one process's record of the hop. A new leader rebuilds it from the stored replies with Adopt,
 // and from the message history at the first rejection (recall.go).
 package breaker

@@ -22,8 +22,8 @@ const (
 	// Without probes, it takes this many recipients and senders to overrule a hint that blames the mail.
 	streakRecipients = 10
 	streakSenders    = 3
-	// sampledRecipients is the number of recipients from which even ordinary deferrals are retried early.
-	sampledRecipients = 3
+	// probedRecipients is the number of recipients from which even ordinary deferrals are investigated.
+	probedRecipients = 3
 	// outageMessages is the number of failed messages that show an outage if nothing else does.
 	outageMessages = 5
 	// A failure remains evidence for evidenceTTL after a bounce, and for passedOnTTL if it has other upstreams.
@@ -64,6 +64,14 @@ type failure struct {
 	due bool
 	// confirmed is set if probes or an earlier leader have found that other mail fails too.
 	confirmed bool
+	// early is set if it has met a suspected outage, and is therefore retried ahead of its schedule.
+	early bool
+	// isolated is set if it is a deferral for which probes have found a contrast.
+	isolated bool
+	// inherited is set if it first failed under an earlier leader, which may have seen a contrast.
+	inherited bool
+	// triedEverywhere is when the other nodes last failed to deliver it too.
+	triedEverywhere time.Time
 	// delegated is set if another node decides when it is retried.
 	delegated bool
 	// bounced is set if it has failed permanently without a contrast, and retracted if that was a mistake.
@@ -82,16 +90,24 @@ type group struct {
 	evidence []*failure
 	domains  map[string]time.Time
 	limited  map[string]*senderLimit
-	// probed is when probes last blamed the hop.
-	probed time.Time
+	// probed is when probes last blamed the hop. probing, unless nil, is closed when the running probes end.
+	probed  time.Time
+	probing chan struct{}
 	// mistakes lists the bounces that turned out to be the start of an outage, as found at mistakesFound.
 	mistakes      []Bounce
 	mistakesFound time.Time
 
-	// sampled is set if waiters are retried ahead of their schedule, and upstreams if retries reach other hops too.
+	// sampled is set while some waiters are early, and upstreams if retries reach other hops too.
 	sampled, upstreams bool
-	// grown is the first failure of the newest waiter.
-	grown, lastSample time.Time
+	// suspected is when sampled was last set, and calm when it was last cleared without a delivery.
+	suspected, calm time.Time
+	// lastFailure and lastSample are the times of the latest failure and early retry.
+	lastFailure, lastSample time.Time
+	// released is when an early waiter was last delivered, and prompts counts the samples that other mail has caused.
+	released time.Time
+	prompts  int
+	// rerouted is set if the next Poll retries all waiters.
+	rerouted bool
 	// credit is the number of waiters that the next Poll retries, and watched lists the latest ones it has retried.
 	credit  int
 	watched []*failure
@@ -101,7 +117,6 @@ type group struct {
 func newGroup(s signature, now time.Time) *group {
 	return &group{
 		signature: s, Refusal: Refusal{Since: now, Kind: s.kind}, lastSample: now,
-		sampled: s.rejected || !s.hint.blamesMail(),
 		waiters: map[Key]*failure{}, domains: map[string]time.Time{}, limited: map[string]*senderLimit{},
 	}
 }
@@ -115,10 +130,11 @@ func (g *group) add(t *Transaction, r *Result, now time.Time) *failure {
 			Bounce: Bounce{t.Application, cloneAddress(r.Queued.To), now},
 			sender: senderOf(r.Queued.From), domain: strings.Clone(domainOf(r.Queued.To)),
 		}
-		if SameCodes(r.Previous, r.Reply) && r.FirstFailed.Before(now) {
-			f.At = r.FirstFailed
-			f.confirmed = IsAnnotated(r.Previous)
-		}
+	}
+	if (f.tries == 0 || f.delegated) && r.isRepeated() && r.FirstFailed.Before(now) {
+		f.At = r.FirstFailed
+		f.confirmed = f.confirmed || IsAnnotated(r.Previous)
+		f.inherited = !t.Helped && (!t.Delegated || f.tries == 0 || f.inherited)
 	}
 	if len(g.waiters) == 0 {
 		g.lastSample = now
@@ -134,9 +150,9 @@ func (g *group) add(t *Transaction, r *Result, now time.Time) *failure {
 		f.expires = now.Add(passedOnTTL)
 	}
 	g.upstreams = t.Upstreams
-	g.grown = later(g.grown, f.At)
+	g.lastFailure = now
 	g.Host = t.Host
-	if f.sender == "" {
+	if f.sender == "" || f.isolated {
 		return f
 	}
 	g.Reply = r.Reply
@@ -201,62 +217,105 @@ func (g *group) neededDomains() int { return min(max(len(g.domains), 1)+1, farCo
 type assessment struct {
 	// shared is set if the failure is probably not about one message, and outage if it is blamed on the hop.
 	shared, outage bool
+	// widespread is like outage, but also set if all failures are those of other leaders' mail.
+	widespread bool
+	// suspected is set if the waiters without a contrast are worth retrying early.
+	suspected bool
 	// since is when the oldest of the failures began, not counting bounces.
 	since time.Time
 	// patience is how long a rejected recipient waits for evidence, or 0 if it waits until it expires.
 	patience time.Duration
 }
 
-// assess discards the evidence that is obsolete, and evaluates the rest.
-func (g *group) assess(c *controls, now time.Time) (a assessment) {
+// tally summarizes the evidence of a group. Its lists stop growing at the highest threshold.
+type tally struct {
+	// newMessages and newRecipients omit the inherited failures.
+	messages, newMessages     []mail.MessageID
+	recipients, newRecipients []mail.Address
+	senders                   []string
+	// own is set if this node leads a waiter, and recent if a failure is not both inherited and old.
+	confirmed, own, recent bool
+	since                  time.Time
+}
+
+// countEvidence discards the evidence that is obsolete, and summarizes the rest.
+func (g *group) countEvidence(c *controls, now time.Time) (t tally) {
 	maps.DeleteFunc(g.domains, func(domain string, at time.Time) bool {
 		return now.Sub(at) > evidenceTTL || c.deliveredTo(domain).After(at)
 	})
 	hasContrast := c.contrast(g.neededDomains())
 	g.evidence = slices.DeleteFunc(g.evidence, func(f *failure) bool {
-		return (g.waiters[f.Key] != f && !now.Before(f.expires)) || hasContrast(f.domain, f.At)
+		return (g.waiters[f.Key] != f && !now.Before(f.expires)) || f.isolated || hasContrast(f.domain, f.At)
 	})
-	var messages []mail.MessageID
-	var recipients []mail.Address
-	var senders []string
-	var confirmed, own bool
 	for _, f := range g.evidence {
-		messages = addDistinct(messages, f.ID)
-		recipients = addDistinct(recipients, f.Address)
-		senders = addDistinct(senders, f.sender)
-		confirmed = confirmed || f.confirmed
-		own = own || (!f.bounced && !f.delegated)
-		if !f.bounced && (a.since.IsZero() || f.At.Before(a.since)) {
-			a.since = f.At
+		t.messages = addDistinct(t.messages, f.ID)
+		t.recipients = addDistinct(t.recipients, f.Address)
+		t.senders = addDistinct(t.senders, f.sender)
+		if !f.inherited {
+			t.newMessages = addDistinct(t.newMessages, f.ID)
+			t.newRecipients = addDistinct(t.newRecipients, f.Address)
+		}
+		t.confirmed = t.confirmed || f.confirmed
+		t.own = t.own || (!f.bounced && !f.delegated)
+		t.recent = t.recent || !f.inherited || now.Sub(f.At) < maxDoubt
+		if !f.bounced && (t.since.IsZero() || f.At.Before(t.since)) {
+			t.since = f.At
 		}
 	}
+	return t
+}
+
+// assess evaluates the evidence.
+func (g *group) assess(c *controls, now time.Time) assessment {
+	t := g.countEvidence(c, now)
+	a := assessment{since: t.since}
+	many := len(t.messages) >= outageMessages
 	// Relayed mail for a single domain is no contrast, but it is enough to limit the wait of a few messages.
-	doubtful := len(messages) < outageMessages && !a.since.IsZero() && c.contrast(1)("", a.since)
-	several := len(messages) > 1 && !doubtful
+	doubtful := !many && !a.since.IsZero() && c.contrast(1)("", a.since)
+	several := len(t.messages) > 1 && !doubtful && (many || !g.judgesContent())
 	// A single sender that the hop has never accepted is more likely to be at fault than the hop.
-	stranger := len(senders) == 1 && !c.knowsSender(senders[0])
+	newSender := len(t.senders) == 1 && !c.knowsSender(t.senders[0])
 	switch {
 	case g.hint.blamesMail() && g.rejected:
-		a.shared = (confirmed && several) || (len(recipients) >= streakRecipients && len(senders) >= streakSenders)
-		a.outage = confirmed && len(messages) >= outageMessages
+		a.shared = (t.confirmed && several) || (len(t.recipients) >= streakRecipients && len(t.senders) >= streakSenders)
+		a.widespread = t.confirmed && many
 	case g.hint.blamesMail():
-		g.sampled = g.sampled || len(recipients) >= sampledRecipients
-		a.outage = g.hint != hintGreylisting && len(recipients) >= streakRecipients
+		a.shared = t.confirmed || len(t.newRecipients) >= streakRecipients
+		a.widespread = a.shared && g.hint != hintGreylisting
 	default:
-		access := g.hint == hintAccess && !doubtful
+		certain := t.confirmed || (g.hint == hintAccess && !doubtful && len(t.messages) > 0)
 		// A reply to RCPT may be about the address, however many messages are sent to it.
-		oneAddress := g.kind == event.ErrorRecipient && len(recipients) == 1
-		a.shared = access || confirmed || (several && !oneAddress)
-		a.outage = access || confirmed || (len(messages) >= outageMessages && !(stranger && len(c.senders) > 0))
+		oneAddress := g.kind == event.ErrorRecipient && len(t.recipients) == 1
+		a.shared = certain || (g.hint == hintAccess && !doubtful) || (several && !oneAddress)
+		// Unlike deferrals, inherited rejections had no contrast, or they would have bounced.
+		counted := len(t.newMessages) >= outageMessages || (many && g.rejected && len(t.senders) > 1)
+		probed := !g.probed.IsZero()
+		a.widespread = certain || (counted && !(newSender && len(c.senders) > 0) && (probed || !oneAddress))
 	}
-	a.outage = a.outage && own // a helper does not see what the hop accepts from the leader
+	a.outage = a.widespread && t.own // a helper does not see what the hop accepts from the leader
+	blamesSender := g.hint == hintSender && newSender
 	switch {
-	case g.hint == hintSender && stranger && !a.shared:
+	case g.hint == hintLimit || a.widespread || t.confirmed:
+		a.suspected = true
+	case g.rejected:
+		a.suspected = a.shared
+	case !a.since.IsZero() && !doubtful:
+		lasting := a.shared && t.recent && !blamesSender && now.Sub(a.since) >= doubtInterval
+		a.suspected = lasting || !g.probed.Before(a.since) || !inTransaction(g.kind)
+	}
+	switch {
+	case blamesSender && !a.shared && (len(t.messages) == 1 || !g.judgesContent()):
 		a.patience = senderDoubt
-	case !a.shared || (g.hint.blamesMail() && !confirmed):
+	case !a.shared || (g.hint.blamesMail() && !t.confirmed):
 		a.patience = maxDoubt
 	}
 	return a
+}
+
+// judgesContent reports whether the reply may be a verdict on a message's content. Each repetition costs a
+// transmission, which a gateway may quarantine or report.
+func (s signature) judgesContent() bool {
+	return s.rejected && s.kind == event.ErrorContent && s.hint != hintAccess && s.hint != hintAccount
 }
 
 // mustWait reports whether a rejected recipient without a contrast stays queued. One that is new to the record has not

@@ -11,8 +11,8 @@ import (
 const (
 	// maxProbes limits the probes after one transaction. Servers disconnect clients that cause many errors.
 	maxProbes = 8
-	// A working hop is probed after probeBurst unknown users at once, and then after one per probeInterval or per
-	// streakRecipients in a row. A refusing hop is probed once per probeInterval.
+	// A working hop is probed after probeBurst unknown users or deferrals at once, and then after one per probeInterval
+	// or per streakRecipients in a row.
 	probeBurst    = 5
 	probeInterval = 5 * time.Second
 )
@@ -30,21 +30,26 @@ const (
 	hopAtFault
 )
 
-// investigate looks for evidence about a rejection, and probes the hop if that is necessary and allowed.
+// investigate looks for evidence about a failure, and probes the hop if that is necessary and allowed.
 func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) finding {
-	if !r.Rejected {
+	envelopeReply := r.Kind == event.ErrorSender || r.Kind == event.ErrorRecipient
+	if !r.Rejected && (!envelopeReply || h == hintLimit || t.Delegated || r.isRepeated()) {
 		return inconclusive
 	}
 	// A helper or a second upstream sees rejected mail but not the deliveries in between, so only its probes can
 	// contradict the first rejection.
 	fallback := inconclusive
-	if SameCodes(r.Elsewhere, r.Reply) {
+	confirming := r.Rejected && SameCodes(r.Elsewhere, r.Reply)
+	if confirming {
 		fallback = mailAtFault
 	}
 	neighborDelivered := slices.ContainsFunc(t.Results, func(x Result) bool {
 		return x.Reply.Positive() && domainOf(x.To) == domainOf(r.To) && (h == hintMailbox || !isExempt(x.Envelope))
 	})
-	b.recall(t)
+	if r.Rejected {
+		b.recall(t)
+	}
+	defer b.awaitProbes(r, h)()
 	b.mu.Lock()
 	now := b.now()
 	g := b.groupLocked(r, h)
@@ -56,10 +61,14 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	}
 	needed := g.neededDomains()
 	contrast := waiter != nil && b.controls.contrast(needed)(waiter.domain, waiter.last)
-	recent := now.Sub(g.probed) < probeInterval
-	rationed := h == hintMailbox && !suspected && (len(g.evidence)+1)%streakRecipients != 0 &&
-		b.probeDebt.Sub(now) > (probeBurst-1)*probeInterval
+	recent := g.trustsProbes(&b.controls, domainOf(r.Queued.To), now)
+	everyday := !r.Rejected || (h == hintMailbox && !suspected)
+	rationed := everyday && (len(g.evidence)+1)%streakRecipients != 0 && b.probeDebt.Sub(now) > (probeBurst-1)*probeInterval
+	believed := !r.Rejected && h.blamesMail() && len(g.evidence)+1 < probedRecipients
 	selected := b.selectLocked(t, r, h)
+	if !r.Rejected && b.controls.knowsSender(senderOf(r.Queued.From)) {
+		selected.otherSender = nil // it would probably be one more refusal
+	}
 	b.mu.Unlock()
 	// A delivery may have used another session, while this one still has the hop's settings from before a repair.
 	// Probes show that, so they overrule the contrast.
@@ -69,28 +78,64 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	switch {
 	case neighborDelivered:
 		return mailAtFault
-	case r.Kind == event.ErrorContent || h == hintContent || rationed:
+	case r.Kind == event.ErrorContent || h == hintContent || rationed || believed:
 		return fallback
 	case recent && !contrast:
 		return hopAtFault
 	}
 
 	found := p.compare(r, h, selected, needed)
-	if found == mailAtFault && (h == hintAccess || suspected) && p.acceptsAny([]Envelope{r.Envelope}) {
+	bounces := found == mailAtFault && r.Rejected && !confirming
+	if bounces && (h == hintAccess || suspected) && p.acceptsAny([]Envelope{r.Envelope}) {
 		return hopAtFault // it was repaired between the rejection and the probes
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	switch {
-	case found == inconclusive:
-		return fallback
-	case found == hopAtFault:
+	if found == hopAtFault {
 		g.probed = now
-	case h == hintMailbox:
+		if !b.budget.isIdle(now) {
+			b.budget.take(now)
+		}
+	} else if !r.Rejected || (h == hintMailbox && found == mailAtFault) {
 		debt := max(0, b.probeDebt.Sub(now)) + probeInterval
 		b.probeDebt = now.Add(min(debt, probeBurst*probeInterval))
 	}
+	if found == inconclusive {
+		return fallback
+	}
 	return found
+}
+
+// awaitProbes waits for the probes that another session is sending for failures like r, so that all sessions share
+// the result at the start of an outage. Otherwise the others wait until the caller has called done.
+func (b *Breaker) awaitProbes(r *Result, h hint) (done func()) {
+	b.mu.Lock()
+	g := b.groupLocked(r, h)
+	running := g.probing
+	if running == nil {
+		g.probing = make(chan struct{})
+	}
+	b.mu.Unlock()
+	if running != nil {
+		<-running
+		return func() {}
+	}
+	return func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		close(g.probing)
+		g.probing = nil
+	}
+}
+
+// trustsProbes reports whether the last probes that blamed the hop still apply to mail for a domain. They are repeated
+// sooner if the hop has relayed other mail since.
+func (g *group) trustsProbes(c *controls, domain string, now time.Time) bool {
+	ttl := evidenceTTL
+	if c.contrast(1)("", g.probed) {
+		ttl = maxDoubt
+	}
+	return now.Sub(g.probed) < ttl && !c.contrast(g.neededDomains())(domain, g.probed)
 }
 
 // prober sends the probes for one transaction, each at most once.
@@ -128,20 +173,35 @@ func (p *prober) acceptsAny(envelopes []Envelope) bool {
 	})
 }
 
-// compare weighs the controls for a rejection of MAIL or RCPT. needed is the number of outside domains that make a
-// contrast.
+// compare weighs the controls for a reply to MAIL or RCPT. needed is the number of outside domains that make a
+// contrast. It sends no further probes once the mail cannot be at fault.
 func (p *prober) compare(r *Result, h hint, s selection, needed int) finding {
-	if p.acceptsAny(s.near) || (h != hintMailbox && p.acceptsAny(s.otherSender)) {
+	if p.acceptsAny(s.near) {
 		return mailAtFault
 	}
 	_, nearRefused := p.offer(r.Reply, s.near...)
-	outside, outsideRefused := p.offer(r.Reply, s.outside...)
-	inside, insideRefused := p.offer(r.Reply, s.inside...)
-	refused := min(nearRefused, 1) + outsideRefused + insideRefused
+	refused := min(nearRefused, 1)
+	// Controls count as accepted until they have been offered.
+	outside := len(s.outside)
+	inside := len(s.inside)
+	blamesMail := func() bool {
+		closed := h == hintMailbox && outside+min(inside, 1) >= max(refused, 1) // all mailboxes of a domain can be closed at once
+		return closed || (outside >= needed && outside > refused)
+	}
+	for i, e := range slices.Concat(s.outside, s.inside) {
+		if refused > 0 && !blamesMail() {
+			break
+		}
+		accepted, alike := p.offer(r.Reply, e)
+		refused += alike
+		if i < len(s.outside) {
+			outside -= 1 - accepted
+		} else {
+			inside -= 1 - accepted
+		}
+	}
 	switch {
-	case outside >= needed && outside > refused:
-		return mailAtFault
-	case h == hintMailbox && outside+min(inside, 1) >= max(refused, 1): // all mailboxes of a domain can be closed at once
+	case blamesMail() || (h != hintMailbox && p.acceptsAny(s.otherSender)):
 		return mailAtFault
 	case refused > 0:
 		return hopAtFault

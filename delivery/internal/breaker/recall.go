@@ -60,7 +60,7 @@ func (b *Breaker) restoreBouncesLocked(g *group, r *Result) {
 	matches := func(p Past) bool {
 		return p.Kind == r.Kind && SameCodes(p.Reply, r.Reply) && p.Ended.Sub(p.Accepted) >= maxDoubt && !p.Queued.From.IsNull()
 	}
-	if g.hint.blamesMail() || !slices.ContainsFunc(b.past, matches) {
+	if !g.rejected || g.hint.blamesMail() || !slices.ContainsFunc(b.past, matches) {
 		return
 	}
 	hasContrast := b.pastControlsLocked(r, func(*Past) bool { return true }).contrast(g.neededDomains())

@@ -10,12 +10,10 @@ import (
 )
 
 const (
-	// The interval between a group's samples grows from minSampleInterval to usualSampleInterval, and becomes
-	// maxSampleInterval once its newest waiter has reached longWait.
-	minSampleInterval   = 5 * time.Second
-	usualSampleInterval = 30 * time.Second
-	maxSampleInterval   = 5 * time.Minute
-	longWait            = time.Hour
+	// minSampleInterval is the shortest time between two retries of a recipient, and doubtInterval that between two
+	// samples if an outage is uncertain.
+	minSampleInterval = 5 * time.Second
+	doubtInterval     = 30 * time.Second
 	// releaseFactor is the number of waiters that are retried for each one that leaves. A repair thus releases a group
 	// within seconds, while a hop that accepts only a trickle of mail is not flooded.
 	releaseFactor = 16
@@ -51,8 +49,17 @@ type Work struct {
 
 // TrySoon makes the next Poll retry a sample of each group, and ends the pauses of senders. b may be nil.
 func (b *Breaker) TrySoon() {
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	if !b.budget.allows(b.now()) {
+		b.budget.next = b.now()
+	}
+	b.mu.Unlock()
 	b.eachGroup(func(g *group) {
 		g.credit++
+		g.probed = time.Time{}
 		clear(g.limited)
 	})
 }
@@ -60,7 +67,7 @@ func (b *Breaker) TrySoon() {
 // RetryAll makes Poll retry all waiting recipients, because they may have a new route. b may be nil.
 func (b *Breaker) RetryAll() {
 	b.eachGroup(func(g *group) {
-		g.credit = len(g.waiters)
+		g.rerouted = true
 		for _, f := range g.evidence {
 			f.expires = time.Time{}
 		}
@@ -70,14 +77,16 @@ func (b *Breaker) RetryAll() {
 // Poll returns what must be done now. One goroutine at a time must call it regularly while the breaker is Active.
 // stateOf returns the state and the stored reply of a recipient, and is called without locks.
 func (b *Breaker) Poll(stateOf func(Key) (State, mail.Reply)) (w Work) {
-	var groups []*group
-	b.eachGroup(func(g *group) { groups = append(groups, g) })
+	b.mu.Lock()
+	groups := slices.Clone(b.groups)
+	slices.SortStableFunc(groups, func(x, y *group) int { return x.lastSample.Compare(y.lastSample) }) // they take turns
+	b.mu.Unlock()
 	for _, g := range groups {
 		for removed := sweepSize; removed >= sweepSize/2; {
 			removed = b.sweep(g, stateOf)
 		}
 		b.mu.Lock()
-		chosen := g.choose(&b.controls, b.now())
+		chosen := b.chooseLocked(g, b.now())
 		b.mu.Unlock()
 		slices.SortFunc(chosen, func(x, y *failure) int { return cmp.Compare(x.ID, y.ID) }) // stateOf then reads a message once
 		for _, f := range chosen {
@@ -103,7 +112,8 @@ func (b *Breaker) Poll(stateOf func(Key) (State, mail.Reply)) (w Work) {
 		w.Mistakes = append(w.Mistakes, g.mistakes...)
 	}
 	b.groups = slices.DeleteFunc(b.groups, func(g *group) bool {
-		return len(g.waiters)+len(g.evidence)+len(g.mistakes) == 0 && (g.hint != hintAccess || len(g.domains) == 0)
+		probed := g.probing != nil || b.now().Sub(g.probed) < maxInterval
+		return len(g.waiters)+len(g.evidence)+len(g.mistakes) == 0 && !probed && (g.hint != hintAccess || len(g.domains) == 0)
 	})
 	return w
 }
@@ -129,7 +139,7 @@ func (b *Breaker) sweep(g *group, stateOf func(Key) (State, mail.Reply)) (remove
 		if g.waiters[f.Key] == f && (state == Gone || moved) {
 			delete(g.waiters, f.Key)
 			removed++
-			if state == Gone && !f.chosen.IsZero() { // another node or upstream may have delivered it
+			if state == Gone && (f.due || (!f.chosen.IsZero() && b.now().Sub(f.chosen) < doubtInterval)) { // another node or upstream may have delivered it
 				g.credit += releaseFactor
 			}
 		}
@@ -138,31 +148,81 @@ func (b *Breaker) sweep(g *group, stateOf func(Key) (State, mail.Reply)) (remove
 	return removed
 }
 
-// choose returns the waiters to retry now: those whose next rejection would be final, as many as the group has credit
-// for, and otherwise one sample per interval.
-func (g *group) choose(c *controls, now time.Time) (chosen []*failure) {
-	a := g.assess(c, now)
-	if !g.sampled {
+// startSamplingLocked marks the waiters without a contrast as early, unless the group is being sampled already.
+func (b *Breaker) startSamplingLocked(g *group, now time.Time) {
+	if g.sampled {
+		return
+	}
+	g.sampled = true
+	g.suspected = now
+	g.markEarly(&b.controls)
+	if now.Sub(g.calm) < maxInterval { // the last suspicion has just proved wrong
+		return
+	}
+	g.prompts = 0
+	if b.budget.isIdle(now) || b.controls.latest.After(b.budget.began) { // the hop has worked since the last outage began
+		b.budget = budget{}
+		b.budget.spend(now)
+	}
+}
+
+// markEarly marks the waiters whose last failure has no contrast.
+func (g *group) markEarly(c *controls) {
+	hasContrast := c.contrast(g.neededDomains())
+	for _, f := range g.waiters {
+		f.early = f.early || (!f.isolated && (g.hint == hintLimit || !hasContrast(f.domain, f.last)))
+	}
+}
+
+// endSampling returns a recipient to its retry rules if it has failed again despite a contrast, unless a backlog is
+// trickling out.
+func (g *group) endSampling(c *controls, k Key, now time.Time) {
+	f := g.waiters[k]
+	draining := now.Sub(g.released) < maxInterval && len(g.waiters) >= outageMessages
+	if f != nil && !draining && c.contrast(g.neededDomains())(f.domain, f.At) {
+		f.early = false
+	}
+}
+
+// release records that the hop has accepted a recipient that it had refused, so that the others follow.
+func (g *group) release(now time.Time) {
+	g.credit += releaseFactor
+	g.released = now
+	g.probed = time.Time{}
+	g.prompts = 0
+}
+
+// prompt asks for a sample if a transaction that began at the given time has delivered the first mail for a domain
+// since the outage began, or since that domain last failed.
+func (g *group) prompt(c *controls, domain string, began time.Time) {
+	failed := g.domains[domain]
+	since := later(g.suspected, failed)
+	isNews := began.After(since) && !c.deliveredTo(domain).After(since)
+	isComparable := !failed.IsZero() || !c.isInside(domain) || g.prompts == 0
+	if isNews && isComparable && g.prompts < farControls && g.credit == 0 && g.hint != hintLimit {
+		g.prompts++
+		g.credit = 1
+	}
+}
+
+// chooseLocked returns the waiters of g to retry now: those whose next rejection would be final, as many as the group
+// has credit for, and otherwise one sample if the budget allows it.
+func (b *Breaker) chooseLocked(g *group, now time.Time) (chosen []*failure) {
+	a := g.assess(&b.controls, now)
+	if a.suspected && len(g.waiters) > 0 {
+		b.startSamplingLocked(g, now)
+		g.markEarly(&b.controls)
+	}
+	if !g.sampled && !g.rejected && !g.rerouted {
+		g.credit = 0
 		return nil
 	}
 	count := min(g.credit, maxRetries)
-	sampling := count == 0 && now.Sub(g.lastSample) >= g.sampleInterval(now)
+	sampling := count == 0 && b.budget.allows(now) && now.Sub(g.lastSample) >= g.sampleSpacing(a, now)
 	if sampling {
 		count = 1
 	}
-	hasContrast := c.contrast(g.neededDomains())
-	var others []*failure
-	for _, f := range g.waiters {
-		if f.delegated || now.Sub(f.chosen) < minSampleInterval {
-			continue
-		}
-		overdue := a.isOverdue(f, now) && now.Sub(f.last) >= minSampleInterval
-		if g.rejected && !f.due && len(chosen) < maxRetries && (overdue || hasContrast(f.domain, f.last)) {
-			chosen = append(chosen, f)
-		} else if count > 0 && (!sampling || g.maySample(f, a, now)) {
-			others = append(others, f)
-		}
-	}
+	chosen, others := g.listCandidates(&b.controls, a, count > 0, now)
 	if len(others) > 0 {
 		g.sortForRetry(others)
 		chosen = append(chosen, others[:min(count, len(others))]...)
@@ -172,7 +232,9 @@ func (g *group) choose(c *controls, now time.Time) (chosen []*failure) {
 			chosen = append(chosen, siblings[:min(len(siblings), maxSampleRecipients-1)]...)
 		}
 		g.lastSample = now
-		g.probed = time.Time{}
+		if sampling {
+			b.budget.spend(now)
+		}
 	}
 	g.credit = max(0, min(g.credit, len(others))-count)
 	for _, f := range chosen {
@@ -181,32 +243,63 @@ func (g *group) choose(c *controls, now time.Time) (chosen []*failure) {
 	return chosen
 }
 
-// sampleInterval returns the time from one sample to the next.
-func (g *group) sampleInterval(now time.Time) time.Duration {
-	age := now.Sub(g.grown)
-	interval := min(age/8, usualSampleInterval)
-	switch {
-	case g.hint == hintLimit: // a limit passes with time, and attempts may count against it
-		lasted := g.lastSample.Sub(g.Since)
-		interval = max(min(lasted, usualSampleInterval), lasted/2)
-	case age >= longWait, len(g.waiters) == 1 && len(g.evidence) == 0:
-		interval = age / 4
+// listCandidates returns the waiters that must be retried now and, if wanted, those that may be. It ends the sampling
+// if no waiter is early.
+func (g *group) listCandidates(c *controls, a assessment, wanted bool, now time.Time) (must, may []*failure) {
+	hasContrast := c.contrast(g.neededDomains())
+	early := false
+	for _, f := range g.waiters {
+		early = early || f.early
+		if f.delegated {
+			continue
+		}
+		rested := now.Sub(f.chosen) >= minSampleInterval
+		overdue := a.isOverdue(f, now) && now.Sub(f.last) >= minSampleInterval
+		final := g.rejected && rested && !f.due && len(must) < maxRetries && (overdue || hasContrast(f.domain, f.last))
+		if final || g.rerouted {
+			must = append(must, f)
+		} else if wanted && (rested || (!f.due && c.latest.After(f.last))) && g.maySample(f, now) {
+			may = append(may, f)
+		}
 	}
-	if g.upstreams || (g.hint.blamesMail() && !g.rejected) {
-		interval = max(interval, usualSampleInterval)
+	if g.sampled && !early {
+		g.sampled = false
+		if g.lastFailure.After(g.released) && len(g.waiters) > 0 {
+			g.calm = now
+		}
 	}
-	return min(max(interval, minSampleInterval), maxSampleInterval)
+	g.rerouted = false
+	return must, may
 }
 
-// maySample limits how often rejected content is transmitted, since a gateway may quarantine or report it each time.
-func (g *group) maySample(f *failure, a assessment, now time.Time) bool {
-	switch {
-	case !g.rejected || g.kind != event.ErrorContent || g.hint == hintAccess:
-		return true
-	case !a.shared:
-		return f.tries == 1 && !f.due && now.Sub(f.last) >= usualSampleInterval
+// sampleSpacing returns the shortest time between two samples of the group. It grows with the group's age, which
+// leaves the budget to a newer outage.
+func (g *group) sampleSpacing(a assessment, now time.Time) time.Duration {
+	if !g.sampled {
+		return doubtInterval
 	}
-	return now.Sub(f.last) >= min(time.Duration(f.tries)*2*minSampleInterval, 2*usualSampleInterval)
+	spacing := now.Sub(later(g.suspected, g.released)) / 6
+	uncertain := !g.rejected && !a.widespread && g.probed.IsZero() && g.hint != hintLimit && inTransaction(g.kind)
+	if g.upstreams || uncertain || g.hint == hintGreylisting {
+		spacing = max(spacing, doubtInterval)
+	}
+	return min(spacing, maxInterval)
+}
+
+// maySample reports whether a waiter may be retried ahead of its schedule. A rejection that has no evidence either way
+// is repeated twice. For content, that happens only once, and not at all if another node has transmitted it too.
+func (g *group) maySample(f *failure, now time.Time) bool {
+	switch {
+	case f.early || !g.rejected:
+		return f.early
+	case g.released.After(f.last):
+		return true
+	case f.due || now.Sub(f.last) < time.Duration(f.tries*f.tries)*doubtInterval:
+		return false
+	case g.kind == event.ErrorContent:
+		return f.tries == 1 && f.triedEverywhere.IsZero() && !f.inherited
+	}
+	return f.tries <= 2
 }
 
 // sortForRetry puts the waiters first whose sender and domain were tried longest ago, so that a sender or domain that

@@ -71,7 +71,7 @@ type Failure struct {
 	Sticky bool
 	// Check, unless nil, reports whether the failure has ended, without sending mail.
 	Check func(context.Context) bool
-	// CheckOften is set if a failed check does no harm, so that the time between two checks need not grow.
+	// CheckOften is set if Check limits its own cost, so that the time between two calls need not grow.
 	CheckOften bool
 }
 

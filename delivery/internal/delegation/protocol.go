@@ -58,6 +58,9 @@ type Task struct {
 	Digests map[string]string `json:"digests,omitzero"`
 	// Rejected holds the reply codes of the recipients whose permanent failure the helper is to confirm.
 	Rejected map[uint32]mail.Reply `json:"rejected,omitempty"`
+	// Refused holds the reply codes of the recipients that the leader has deferred in an outage of their next hop. A
+	// helper that gets the same replies tries them only as often as its budget allows.
+	Refused map[uint32]mail.Reply `json:"refused,omitempty"`
 	// Trace is the leader's span for the delegation.
 	Trace event.Trace `json:"trace,omitzero"`
 }

@@ -28,6 +28,36 @@ type Hop struct {
 	mu       sync.Mutex // guards all below
 	failure  Failure
 	arrivals []Arrival
+	cost     Cost
+}
+
+// Cost is the traffic that a hop has seen during a failure.
+type Cost struct {
+	// Refusals counts the negative replies and stalls that the failure has caused, and Transmissions those of them that
+	// followed the content.
+	Refusals, Transmissions int
+	Connections             int
+}
+
+// Cost returns the traffic since the failure was set.
+func (h *Hop) Cost() Cost {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.cost
+}
+
+// add counts a step, to which the failure has given the negative reply or "".
+func (c *Cost) add(step Step, negative string) {
+	if step == Greeting {
+		c.Connections++
+	}
+	if negative == "" {
+		return
+	}
+	c.Refusals++
+	if step == Dot {
+		c.Transmissions++
+	}
 }
 
 // Set makes the hop fail.
@@ -35,6 +65,7 @@ func (h *Hop) Set(f Failure) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.failure = f
+	h.cost = Cost{}
 }
 
 // Repair ends the failure. Sessions that have stalled stay stalled.
@@ -65,6 +96,7 @@ type session struct {
 	conn       *textproto.Conn
 	mail       Mail
 	recipients []string
+	greeted    bool
 }
 
 // handle answers a command.
@@ -111,6 +143,10 @@ func (s *session) receive() {
 func (s *session) reply(step Step, positive string) bool {
 	s.hop.mu.Lock()
 	negative := s.hop.failure.ReplyTo(step, s.mail)
+	if step != Hello || !s.greeted { // HELO after a refused EHLO belongs to the same attempt
+		s.hop.cost.add(step, negative)
+	}
+	s.greeted = s.greeted || step == Hello
 	s.hop.mu.Unlock()
 	if negative == "" && s.hop.Everyday != nil {
 		negative = s.hop.Everyday(step, s.mail)

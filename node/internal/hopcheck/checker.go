@@ -59,8 +59,10 @@ type Options struct {
 	Suspensions *suspension.Watcher
 	// Schedule runs a task in the scheduler of delivery.
 	Schedule func(name string, after time.Duration, run func(context.Context) time.Duration)
-	Log      *slog.Logger
-	Meter    metric.Meter
+	// Reached is called after one of the hosts has accepted a session.
+	Reached func([]route.Host)
+	Log     *slog.Logger
+	Meter   metric.Meter
 }
 
 // Settings are the running configuration and the rules compiled from it.

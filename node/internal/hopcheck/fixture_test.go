@@ -70,7 +70,8 @@ func withFixture(t *testing.T, name, settings string, test func(*fixture)) {
 			tasks := waiting.New()
 			var err error
 			f.Checker, err = New(Options{
-				Node: f, Sites: site.New(site.Options{Dial: f.dial}), Suspensions: suspension.NewWatcher(suspension.Options{Now: time.Now}),
+				Reached: func([]route.Host) {},
+				Node:    f, Sites: site.New(site.Options{Dial: f.dial}), Suspensions: suspension.NewWatcher(suspension.Options{Now: time.Now}),
 				Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Meter: noop.Meter{},
 				Schedule: func(name string, after time.Duration, run func(context.Context) time.Duration) {
 					tasks.Schedule(name, time.Now().Add(after), run)

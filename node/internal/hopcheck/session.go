@@ -43,6 +43,7 @@ func (r *run) tryHop(ctx context.Context, h *hop) {
 		return
 	}
 	defer conn.Leave(ctx)
+	r.o.Reached(h.target.Hosts)
 	if len(h.target.Hosts) == 0 {
 		h.add(api.StageConnection, api.TestOK, conn.Peer().Host)
 	} else {
