@@ -93,6 +93,8 @@ type group struct {
 	// probed is when probes last blamed the hop. probing, unless nil, is closed when the running probes end.
 	probed  time.Time
 	probing chan struct{}
+	// otherSenderRefused is when a probe with another sender last failed to decide anything.
+	otherSenderRefused time.Time
 	// mistakes lists the bounces that turned out to be the start of an outage, as found at mistakesFound.
 	mistakes      []Bounce
 	mistakesFound time.Time

@@ -66,7 +66,8 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	rationed := everyday && (len(g.evidence)+1)%streakRecipients != 0 && b.probeDebt.Sub(now) > (probeBurst-1)*probeInterval
 	believed := !r.Rejected && h.blamesMail() && len(g.evidence)+1 < probedRecipients
 	selected := b.selectLocked(t, r, h)
-	if !r.Rejected && b.controls.knowsSender(senderOf(r.Queued.From)) {
+	futile := g.sampled && !contrast && now.Sub(g.otherSenderRefused) < evidenceTTL
+	if futile || (!r.Rejected && b.controls.knowsSender(senderOf(r.Queued.From))) {
 		selected.otherSender = nil // it would probably be one more refusal
 	}
 	b.mu.Unlock()
@@ -91,6 +92,9 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if found == inconclusive && len(selected.otherSender) > 0 {
+		g.otherSenderRefused = now
+	}
 	if found == hopAtFault {
 		g.probed = now
 		if !b.budget.isIdle(now) {
