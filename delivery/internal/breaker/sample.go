@@ -95,6 +95,8 @@ func (b *Breaker) Poll(stateOf func(Key) (State, mail.Reply)) (w Work) {
 			if state == Deferred {
 				f.due = true
 				w.Retry = append(w.Retry, f.Key)
+			} else if !f.due && g.limited[f.sender] != nil { // its scheduled retry is withheld, and so is no sample
+				g.credit = max(g.credit, 1)
 			}
 			g.watched = prepend(g.watched, f, maxWatched)
 			b.mu.Unlock()
