@@ -28,8 +28,6 @@ contents:
   - {src: "${STAGE}/quorumta-client.rpm.copyright", dst: /usr/share/doc/quorumta-client/copyright, type: license, expand: true, packager: rpm}
   # Every user can leave mail in the spool, but only its owner can list it.
   - {dst: /var/spool/quorumta, type: dir, file_info: {mode: 03733, owner: quorumta, group: quorumta}, packager: rpm}
-  # A ghost directory, because it belongs to root unless the server is installed.
-  - {dst: /etc/quorumta, type: ghost, file_info: {mode: 040755}, packager: rpm}
 rpm: {buildhost: localhost} # the real host name would make builds differ
 overrides:
   deb:
