@@ -55,6 +55,7 @@ var allowedImports = map[string][]string{
 	"internal/test/complexity":      {"*"},
 	"internal/test/e2e":             {},
 	"internal/test/sim":             {"*"},
+	"internal/test/container":       {},
 	"internal/test/kubernetes":      {"internal/test/testenv"},
 	"internal/test/models":          {"internal/test/testenv"},
 	"internal/test/nexthop":         {},
