@@ -16,14 +16,17 @@ func NewOfflineCache(known ...*QueryCache) *QueryCache {
 // offlineSources answers the queries of an offline cache.
 type offlineSources struct {
 	known []*QueryCache
-	// unroutable makes recipients fail their verification.
-	unroutable bool
+	// unroutable makes recipients fail their verification, and forged keeps the sender from passing SPF.
+	unroutable, forged bool
 	// guessed is set once an assumed result could have been all that denies relaying.
 	guessed bool
 }
 
 // AssumeUnroutable makes an offline cache, and those derived from it, assume that no router accepts the recipient.
 func (qc *QueryCache) AssumeUnroutable() { qc.offline.unroutable = true }
+
+// AssumeForgedSender makes an offline cache, and those derived from it, assume the SPF result "softfail".
+func (qc *QueryCache) AssumeForgedSender() { qc.offline.forged = true }
 
 // Guessed reports whether an offline cache has assumed the answer of a table, a policy service or the routers.
 func (qc *QueryCache) Guessed() bool { return qc.offline.guessed }
@@ -36,6 +39,8 @@ func (qc *QueryCache) knownResult(q query) (queryResult, bool) {
 	case qc.offline == nil:
 		x, ok := qc.results[q]
 		return x, ok && x.err == nil
+	case qc.offline.forged && q.kind == querySPF:
+		return queryResult{value: types.String("softfail")}, true
 	case qc.offline.unroutable && (q.kind == queryRcptRejection || q.kind == queryRcptVerified):
 		return queryResult{text: "550 5.1.1 No route", value: types.False}, true
 	}

@@ -31,7 +31,8 @@ func NoMailReason(f *config.File) string {
 		}
 		return false, ""
 	}
-	if open, by := accepted(f.Policy.RCPT); by != "" {
+	withoutHolds := slices.DeleteFunc(slices.Clone(f.Policy.RCPT), func(r config.Rule) bool { return r.Do == "hold" })
+	if open, by := accepted(withoutHolds); by != "" {
 		return "policy.rcpt accepts no recipients because of rule " + by
 	} else if !open {
 		return "no rule in policy.rcpt accepts any recipient"

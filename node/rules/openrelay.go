@@ -1,8 +1,6 @@
 package rules
 
 import (
-	"fmt"
-
 	"quorumta/internal/config"
 	"quorumta/node/internal/relaycheck"
 	decide "quorumta/smtp/rules"
@@ -13,17 +11,9 @@ import (
 func Open(f *config.File, rcpt []decide.Rule) (found []string) {
 	clients := newClients(f, rcpt)
 	for _, l := range f.Listeners {
-		opening, open := relaycheck.FindOpening(f, clients, &l)
-		if !open {
-			continue
+		if warning := relaycheck.Warning(f, clients, &l); warning != "" {
+			found = append(found, warning)
 		}
-		who := "any client"
-		if opening.Claim != "" {
-			who += " that gives " + opening.Claim
-		}
-		found = append(found, fmt.Sprintf("%s: listener %s is an open relay: policy rule %s lets %s send to any recipient; "+
-			"restrict the rule and its networks to your own clients, or set open_relay: true on the listener if a firewall keeps all others out",
-			f.Path(), l.Name, opening.Rule, who))
 	}
 	return found
 }

@@ -3,9 +3,11 @@ package rules
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,10 +33,12 @@ policy: {connect: [], rcpt: [RULES]}
 
 // Rules for relayPolicy.
 const (
-	acceptTrusted = `{name: trusted, if: client.ip in nets.trusted, do: accept},`
-	acceptOurs    = `{name: ours, if: rcpt.domain in lists.ours, do: accept},`
-	askRouters    = `{name: unknown, verdict: rcpt.refusal},`
-	acceptRest    = `{name: rest, do: accept}`
+	acceptTrusted  = `{name: trusted, if: client.ip in nets.trusted, do: accept},`
+	acceptOurs     = `{name: ours, if: rcpt.domain in lists.ours, do: accept},`
+	askRouters     = `{name: unknown, verdict: rcpt.refusal},`
+	holdAll        = `{name: held, do: hold},`
+	acceptFiltered = `{name: filtered, if: client.listener == "filtered", do: accept},`
+	acceptRest     = `{name: rest, do: accept}`
 )
 
 func acceptIf(condition string) string { return "{name: x, if: '" + condition + "', do: accept}," }
@@ -86,6 +90,19 @@ func TestOpenRelaysAreFoundByTheirOutcome(t *testing.T) {
 		{acceptIf(`sender == ""`), nil, true},
 		{acceptIf(`client.helo.endsWith(".corp.example")`), nil, true},
 		{acceptIf(`client.name.endsWith(".corp.example")`), nil, false},
+		{acceptIf(`sender.local == "scanner"`), nil, true},
+		{acceptIf(`client.helo == "scanner1"`), nil, true},
+		{acceptIf(`sender.domain in lists.ours && spf.result == "pass"`), nil, false},
+		{acceptIf(`sender.local == "scanner" && spf.result == "pass"`), nil, true},
+		{acceptIf(`spf.result == "pass"`), nil, true},
+		{holdAll + acceptTrusted, nil, false},
+		{holdAll + acceptRest, nil, true},
+		{acceptFiltered, []string{`":25"`, `":25"}, {name: filtered, address: "127.0.0.1:10025"`}, false},
+		{acceptFiltered, []string{`":25"`, `"127.0.0.1:25"}, {name: filtered, address: "[::1]:10025"`}, false},
+		{acceptFiltered, []string{`":25"`, `":25"}, {name: filtered, address: "127.0.0.1:10025", proxy: trusted`}, true},
+		{acceptFiltered, []string{`":25"`, `":25"}, {name: filtered, address: ":10025"`}, true},
+		{acceptRest, []string{`":25"`, `"127.0.0.1:25"}, {name: filtered, address: "127.0.0.1:10025"`}, true},
+		{acceptRest, []string{`":25"`, `"127.0.0.1:25"`}, true},
 		{acceptIf("client.tls"), nil, true},
 		{acceptIf("!client.tls"), nil, true},
 		{acceptRest, nil, true},
@@ -96,6 +113,71 @@ func TestOpenRelaysAreFoundByTheirOutcome(t *testing.T) {
 	} {
 		if found := Open(relayPolicy(t, test.rules, test.edits...)); (len(found) > 0) != test.open {
 			t.Errorf("%s with %q: Open() = %q, want an open relay: %v", test.rules, test.edits, found, test.open)
+		}
+	}
+}
+
+func TestOpeningIsFoundAnywhereInATable(t *testing.T) {
+	const byVerdict = `{name: x, verdict: lookups.access.find(sender)}`
+	path := filepath.Join(t.TempDir(), "access")
+	for _, c := range []struct{ rule, options, others, entry string }{
+		{byVerdict, "", "a%d.example REJECT", "corp.example RELAY"},
+		{byVerdict, "", "a%d.example OK", "z.example\n\trelay"},
+		{byVerdict, "", "10.1.1.%d RELAY", "scanner@ RELAY"},
+		{byVerdict, `tag: "Own:"`, "To:a%d.example RELAY", "Own:.corp.example RELAY"},
+		{byVerdict, "form: patterns", `/@a%d\.example$/ REJECT`, `/^(scan|fax)[0-9]+@[^.]+\.example$/ RELAY`},
+		{acceptIf(`lookups.access.find(sender) == "yes"`), "", "a%d.example no", "corp.example yes"},
+		{acceptIf(`client.helo in lookups.access`), "", "a%d@corp.example x", "scanner x"},
+	} {
+		var others []string
+		for i := range 2000 {
+			others = append(others, fmt.Sprintf(c.others, i))
+		}
+		for _, position := range []int{-1, 0, 3, 1000, 2000} {
+			lines := others
+			if position >= 0 {
+				lines = slices.Insert(slices.Clone(others), position, c.entry)
+			}
+			if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			lookup := fmt.Sprintf("lookups: [{name: access, file: %q, %s}]\nrouters:", path, c.options)
+			if found := Open(relayPolicy(t, c.rule, "routers:", lookup)); (len(found) > 0) != (position >= 0) {
+				t.Errorf("%q at position %d: Open() = %q", c.entry, position, found)
+			}
+		}
+	}
+}
+
+func TestHoldIsFinalButPermitsNoRelaying(t *testing.T) {
+	const (
+		rejectSender = `{name: sender, if: sender.local == "app", do: reject},`
+		denyRelaying = `{name: relaying, if: '!(rcpt.domain in lists.ours)', do: reject},`
+	)
+	sources := &policy.Sources{Rejection: func(_ context.Context, f *policy.Facts) (string, error) {
+		return map[string]string{"far.example": "550 5.1.1 No route"}[f.Rcpt.Domain], nil
+	}}
+	for _, hold := range []string{holdAll, `{name: held, if: sender.local == "app", verdict: '"HOLD"'},`} {
+		for _, later := range []string{
+			acceptTrusted + acceptOurs,
+			rejectSender + acceptTrusted + acceptOurs,
+			rejectSender + acceptTrusted + denyRelaying + acceptRest,
+			acceptTrusted + askRouters + acceptRest,
+			`{name: again, do: hold},` + acceptIf("client.ip in nets.trusted && sender.domain in lists.ours") + acceptOurs,
+		} {
+			_, rcpt := relayPolicy(t, hold+later)
+			for _, client := range []netip.Addr{insider, outsider} {
+				for _, to := range []string{"bob@corp.example", "bob@far.example", "bob%far.example@corp.example"} {
+					f := &policy.Facts{ClientIP: client, Sender: mail.Address{Local: "app", Domain: "corp.example"}}
+					f.Rcpt, _ = mail.ParseAddress(to)
+					f.Queries = policy.NewQueryCache(t.Context(), time.Minute, sources)
+					o, err := decide.Decide(rcpt, f, nil)
+					want := client == insider || to == "bob@corp.example"
+					if err != nil || o.Do == policy.Accept || (o.Do == policy.Hold) != want {
+						t.Errorf("%s: mail from %v to %s: %+v, %v; want a hold: %v", hold+later, client, to, o.Decision, err, want)
+					}
+				}
+			}
 		}
 	}
 }

@@ -113,18 +113,23 @@ func (c *Clients) isPrivileged(f policy.Facts) bool {
 	if !own.accepted && own.application == "" {
 		return false
 	}
-	f.ClientName = ""
-	f.Certificate = ""
-	f.Login = ""
-	f.Logins = nil
 	for _, addr := range unknownClients[0][:2] { // one of them might be blocked
-		f.ClientIP = addr
-		other := c.simulate(f)
+		other := c.simulate(fromUnknownClient(f, addr))
 		if (other.accepted || !own.accepted) && (own.application == "" || own.application == other.application) {
 			return false
 		}
 	}
 	return true
+}
+
+// fromUnknownClient returns the mail in f as a client at addr would send it, without any credentials.
+func fromUnknownClient(f policy.Facts, addr netip.Addr) policy.Facts {
+	f.ClientIP = addr
+	f.ClientName = ""
+	f.Certificate = ""
+	f.Login = ""
+	f.Logins = nil
+	return f
 }
 
 // simulation is what the rules do with hypothetical mail.
@@ -148,7 +153,7 @@ func (c *Clients) simulate(f policy.Facts) simulation {
 	if err != nil || (o.Do != "" && !o.accepts()) {
 		return simulation{}
 	}
-	o, err = decideHypothetically(c.Rcpt, &f)
+	o, err = decidePermission(c.Rcpt, &f)
 	s := simulation{accepted: err == nil && o.accepts(), rule: o.Rule, guessed: f.Queries.Guessed()}
 	if f.Content != nil {
 		_, _ = decideHypothetically(c.Content, &f) // a rule that fails assigns no name
@@ -162,4 +167,9 @@ func (c *Clients) simulate(f policy.Facts) simulation {
 // decideHypothetically evaluates rules for mail that is not being sent, as if it had passed greylisting.
 func decideHypothetically(rules []Rule, f *policy.Facts) (Outcome, error) {
 	return (&evaluator{rules: rules, hypothetical: true}).decide(f)
+}
+
+// decidePermission is like decideHypothetically for recipient rules. It skips holds, which permit nothing.
+func decidePermission(rules []Rule, f *policy.Facts) (Outcome, error) {
+	return (&evaluator{rules: rules, hypothetical: true, skipsHolds: true}).decide(f)
 }

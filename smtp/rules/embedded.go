@@ -26,7 +26,7 @@ func HasEmbeddedDestination(a mail.Address) bool {
 // mail, so the rules must accept that destination too.
 func decideEmbedded(rules []Rule, f *policy.Facts, explain func(Step)) (Outcome, error) {
 	before := *f
-	o, err := (&evaluator{rules: rules, explain: explain}).decide(f)
+	o, err := (&evaluator{rules: rules, explain: explain}).decideRecipient(f)
 	if err != nil || !o.accepts() {
 		return o, err
 	}
@@ -63,7 +63,7 @@ func checkEmbedded(rules []Rule, f policy.Facts) (policy.Decision, error) {
 	for _, to := range destinations {
 		x := f
 		x.Rcpt = to
-		o, err := decideHypothetically(rules, &x)
+		o, err := (&evaluator{rules: rules, hypothetical: true}).decideRecipient(&x)
 		switch {
 		case err != nil:
 			return policy.Decision{}, err

@@ -22,6 +22,8 @@ type evaluator struct {
 	last ruleResult
 	// hypothetical skips greylisting, which would record the mail.
 	hypothetical bool
+	// skipsHolds continues after a hold as if the rule had no verdict.
+	skipsHolds bool
 }
 
 // ruleResult is the result of evaluating one rule.
@@ -137,6 +139,10 @@ func (e *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult
 		}
 	}
 	a = r.evaluate(f, &e.last)
+	if e.skipsHolds && a != nil && a.displayDecision().Do == policy.Hold {
+		a.decision = policy.Decision{}
+		a.ifAccepted = policy.Decision{}
+	}
 	if once {
 		if a != nil {
 			a = new(*a)

@@ -3,6 +3,7 @@ package rules
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"quorumta/internal/policy"
 	"quorumta/mail"
@@ -27,8 +28,13 @@ type Probe struct {
 	Forged     []netip.Addr
 }
 
+// TrustsAnyBalancer reports whether unknown clients may state their address, so that Forged matters.
+func (p Probe) TrustsAnyBalancer() bool {
+	return p.IsBalancer != nil && holdsForUnknownClients(p.IsBalancer)
+}
+
 // FindOpening reports whether unknown clients can send mail to a domain. They choose their sender, their HELO name and
-// whether to use TLS, and pass every verification.
+// whether to use TLS, and pass every verification except SPF for a domain that the rules mention.
 func (c *Clients) FindOpening(p Probe) (Opening, bool) {
 	plain := hypotheticalMail(netip.Addr{}, p.Listener, policy.NewOfflineCache())
 	plain.Rcpt.Domain = p.Domain
@@ -66,14 +72,19 @@ func (c *Clients) attempts(plain policy.Facts, p Probe) []attempt {
 	bounce := plain
 	bounce.Sender = mail.Address{}
 	list := []attempt{{plain, ""}, {cleartext, ""}, {bounce, "the sender <>"}}
+	forged := policy.NewOfflineCache(plain.Queries)
+	forged.AssumeForgedSender()
 	for _, sample := range c.Samples {
 		f := plain
 		f.Sender = sample
+		if strings.Contains(sample.Domain, ".") && sample.Domain != plain.Sender.Domain {
+			f.Queries = forged
+		}
 		list = append(list, attempt{f, "the sender <" + sample.String() + ">"})
 		f.Helo = sample.Domain
 		list = append(list, attempt{f, "the HELO name " + sample.Domain})
 	}
-	if p.IsBalancer != nil && holdsForUnknownClients(p.IsBalancer) {
+	if p.TrustsAnyBalancer() {
 		for _, addr := range p.Forged {
 			f := plain
 			f.ClientIP = addr

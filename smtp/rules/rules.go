@@ -108,12 +108,15 @@ type Step struct {
 
 // Decide evaluates rules until one ends the stage, updating f.Vars and f.Application as it goes. explain, if not
 // nil, receives the result of each rule. An error names the failing rule. A recipient that embeds another destination
-// is accepted only if the rules accept that destination too.
+// is accepted only if the rules accept that destination too. A recipient is held only if the client may send to it.
 func Decide(rules []Rule, f *policy.Facts, explain func(Step)) (Outcome, error) {
 	if HasEmbeddedDestination(f.Rcpt) {
 		return decideEmbedded(rules, f, explain)
 	}
-	return (&evaluator{rules: rules, explain: explain}).decide(f)
+	if f.Rcpt.IsNull() {
+		return (&evaluator{rules: rules, explain: explain}).decide(f)
+	}
+	return (&evaluator{rules: rules, explain: explain}).decideRecipient(f)
 }
 
 // evaluate stores the rule's result in a and returns a, or returns nil if the rule does not match. It leaves f

@@ -34,3 +34,23 @@ func TestIgnoredPartOfALineIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreachableNetworkInAFileWithConditionsIsReported(t *testing.T) {
+	for _, c := range []struct {
+		text         string
+		inSet, inMap int
+	}{
+		{"10.0.0.0/24\n!10.0.0.7\n", 1, 0},
+		{"10.0.0.7\n!10.0.0.7\n", 1, 0},
+		{"!2001:db8::/32\n2001:db8::1\n", 1, 0},
+		{"!10.0.0.7\n10.0.0.0/24\n10.0.0.8\n", 0, 1},
+		{"!10.0.0.0/28\n10.0.0.0/24\n!10.0.0.7\n", 0, 0},
+		{"if 10.0.0.128/25\n10.0.0.0/24\nendif\n!10.0.0.7\n10.0.0.8\n", 0, 0},
+	} {
+		for single, want := range map[bool]int{true: c.inSet, false: c.inMap} {
+			if warnings := open(t, c.text, Options{Form: Nets, Single: single}).Warnings(); len(warnings) != want {
+				t.Errorf("%q as a set (%v) gives the warnings %v, want %d", c.text, single, warnings, want)
+			}
+		}
+	}
+}

@@ -32,6 +32,7 @@ func parseNets(text []byte, o Options, errs, warnings *errorCollector) content {
 				warnings.add(r.line, "%s", reason)
 			}
 		}
+		rs.reportShadowed(o.Single, warnings)
 		return rs
 	}
 	n := &nets{}
@@ -62,6 +63,36 @@ func parseNets(text []byte, o Options, errs, warnings *errorCollector) content {
 // maxShadowCheck is the largest table that is checked for shadowed networks.
 const maxShadowCheck = 100_000
 
+// shadowedFormat is the warning about a network, given the earlier one that contains it and its line.
+const shadowedFormat = "%s never matches because it is contained in %s on line %d: move it above that line"
+
+// reportShadowed adds a warning for each network that is contained in an earlier entry outside any if. In a set, that
+// matters only if exactly one of them is an exclusion.
+func (rs rules) reportShadowed(isSet bool, warnings *errorCollector) {
+	earlier := map[netip.Prefix]*rule{}
+	blockEnd := 0
+	for i := range rs[:min(len(rs), maxShadowCheck)] {
+		r := &rs[i]
+		blockEnd = max(blockEnd, r.end)
+		m, ok := r.matcher.(networkMatcher)
+		if !ok || r.end > 0 || (r.not && !isSet) {
+			continue
+		}
+		first := r
+		for bits := range m.net.Bits() + 1 {
+			if x := earlier[netip.PrefixFrom(m.net.Addr(), bits).Masked()]; x != nil && x.line < first.line {
+				first = x
+			}
+		}
+		if first != r && (!isSet || first.not != r.not) {
+			warnings.add(r.line, shadowedFormat, r.source, first.source, first.line)
+		}
+		if first == r && i >= blockEnd {
+			earlier[m.net] = r
+		}
+	}
+}
+
 // forEachNetwork calls f with the offset and the network of each entry, in no particular order.
 func (n *nets) forEachNetwork(f func(at int, p netip.Prefix)) {
 	for _, s := range n.slots {
@@ -87,7 +118,7 @@ func (n *nets) reportShadowed(warnings *errorCollector) {
 	}
 	n.forEachNetwork(func(at int, p netip.Prefix) {
 		if first, ok := n.find(p.Addr(), p.Bits()); ok && first < at {
-			warnings.add(lineAt(n.text, at), "%s never matches because it is contained in %s on line %d: move it above that line", n.keyAt(at), n.keyAt(first), lineAt(n.text, first))
+			warnings.add(lineAt(n.text, at), shadowedFormat, n.keyAt(at), n.keyAt(first), lineAt(n.text, first))
 		}
 	})
 }

@@ -13,6 +13,8 @@ type Summary struct {
 	// Blank means that the file has only white space, and Unterminated that its last line has no newline.
 	Blank        bool `json:"blank,omitempty"`
 	Unterminated bool `json:"unterminated,omitempty"`
+	// CutOff is the result of IsCutOff, if the previous version is available.
+	CutOff bool `json:"-"`
 }
 
 // Summarize returns the summary of a decoded file.
@@ -23,6 +25,20 @@ func Summarize(text []byte, entries, invalidLines int) Summary {
 	}
 }
 
+// IsCutOff reports whether text ends with only the beginning of a line of its previous version.
+func IsCutOff(text, previous []byte) bool {
+	last := bytes.TrimSpace(text[bytes.LastIndexByte(text, '\n')+1:])
+	found := false
+	for line := range bytes.Lines(previous) {
+		rest, ok := bytes.CutPrefix(bytes.TrimSpace(line), last)
+		if ok && len(rest) == 0 {
+			return false
+		}
+		found = found || ok
+	}
+	return found && len(last) > 0
+}
+
 // Damage returns why the file must not replace its previous version, or "". The text follows the file's name.
 func (s Summary) Damage(previous Summary) string {
 	switch {
@@ -30,8 +46,8 @@ func (s Summary) Damage(previous Summary) string {
 		return emptied(previous) + "; if that is intended, leave a comment in it"
 	case s.isMostlyInvalid(previous) && !previous.isMostlyInvalid(previous):
 		return fmt.Sprintf("is mostly invalid: %d valid entries and %d invalid lines (the loaded version has %d entries)", s.Entries, s.InvalidLines, previous.Entries)
-	case s.Unterminated && !previous.Unterminated && s.Bytes < previous.Bytes-len("\r\n"):
-		return "has shrunk and its last line has no newline, so it may be only partly written"
+	case s.Unterminated && s.Bytes < previous.Bytes && (s.CutOff || s.InvalidLines > previous.InvalidLines):
+		return "has shrunk and ends in the middle of a line, so it may be only partly written; if it is complete, end it with a newline"
 	}
 	return ""
 }

@@ -3,6 +3,8 @@ package table
 import (
 	"bytes"
 	"iter"
+
+	"quorumta/internal/system/textfile"
 )
 
 // Texts calls visit with the line number and the value of each entry that a lookup can return unchanged, until
@@ -70,6 +72,34 @@ func (e *entries) visitTexts(visit func(line int, text string) bool) {
 		}
 		if _, applies := e.indexKey(nil, key); applies && !visit(line, string(text)) {
 			return
+		}
+	}
+}
+
+// Scan calls visit with the key or pattern and the value of each entry in a file, without indexing it. It skips
+// whatever is unreadable or invalid, which Open reports.
+func Scan(path string, o Options, visit func(key, value string)) {
+	if _, err := (&File{path: path}).stat(); err != nil {
+		return
+	}
+	text, _ := textfile.Read(path)
+	text = textfile.NormalizeSpaces(text)
+	for at := 0; ; {
+		_, entry, after, ok := nextEntry(text, at, o.Single)
+		if !ok {
+			return
+		}
+		at = after
+		entry = bytes.TrimLeft(entry, " \t")
+		if o.Form == Patterns {
+			if pattern, _, value, err := cutPattern(string(entry)); err == nil {
+				visit(pattern, value)
+			}
+		} else if key, value, err := splitEntry(entry, o.Tag); err == nil {
+			if hasPrefixFold(key, o.Tag) {
+				key = key[len(o.Tag):]
+			}
+			visit(string(key), string(value))
 		}
 	}
 }

@@ -3,24 +3,24 @@
 package relaycheck
 
 import (
-	"io"
-	"os"
+	"maps"
 	"regexp"
+	"regexp/syntax"
 	"slices"
 	"strings"
-	"syscall"
 
 	"quorumta/internal/config"
+	"quorumta/internal/policy/table"
 	"quorumta/mail"
 	"quorumta/smtp/rules"
 )
 
 const (
-	// maxSamples limits the sample addresses of a configuration, and samplesPerTable those of one list or table.
-	maxSamples      = 200
-	samplesPerTable = 3
-	// headBytes is how much of a file is searched for samples.
-	headBytes = 16 << 10
+	// maxSamples limits the sample addresses that come from each group of texts.
+	maxSamples = 200
+	// samplesPerClass limits the samples of one entryClass in a table, and relaySamples those of a class that says RELAY.
+	samplesPerClass = 3
+	relaySamples    = 25
 )
 
 // reference matches a string literal, or the name of a list or table, in an expression.
@@ -40,9 +40,8 @@ func NewClients(f *config.File, connect, rcpt, content []rules.Rule) *rules.Clie
 	return c
 }
 
-// sampleAddresses returns addresses that the recipient rules mention, directly or in a list or table. Those of
-// accepting rules come first.
-func sampleAddresses(f *config.File) (samples []mail.Address) {
+// expressions returns those of the recipient rules. The conditions of accepting rules come first.
+func expressions(f *config.File) []string {
 	var accepting, others []string
 	for _, r := range f.Policy.RCPT {
 		if r.Do == "accept" {
@@ -54,68 +53,189 @@ func sampleAddresses(f *config.File) (samples []mail.Address) {
 			others = append(others, r.Set[name])
 		}
 	}
-	for _, expr := range slices.Concat(accepting, others) {
+	return slices.Concat(accepting, others)
+}
+
+// sampleAddresses returns addresses that the recipient rules mention, directly or in a list or table.
+func sampleAddresses(f *config.File) []mail.Address {
+	all := expressions(f)
+	actions := map[string]bool{"RELAY": true, "OK": true}
+	for _, m := range reference.FindAllStringSubmatch(strings.Join(all, "\n"), -1) {
+		actions[actionOf(m[1]+m[2])] = true
+	}
+	var domains, relaying, words []mail.Address
+	tables := map[string]map[entryClass][]string{}
+	for _, expr := range all {
+		forgeable := strings.Contains(expr, "sender") || strings.Contains(expr, "helo")
 		for _, m := range reference.FindAllStringSubmatch(expr, -1) {
-			texts := []string{m[1] + m[2]}
+			keys := map[entryClass][]string{{}: {m[1] + m[2]}}
 			if m[3] != "" {
-				texts = tableKeys(f, m[3], strings.Trim(m[4], "`"))
+				if tables[m[0]] == nil {
+					tables[m[0]] = sampleKeys(f, m[3], strings.Trim(m[4], "`"), actions)
+				}
+				keys = tables[m[0]]
 			}
-			for _, text := range texts[:min(len(texts), samplesPerTable)] {
-				a, ok := matchingAddress(text)
-				if ok && len(samples) < maxSamples && !slices.Contains(samples, a) {
-					samples = append(samples, a)
+			for _, class := range slices.SortedFunc(maps.Keys(keys), entryClass.compare) {
+				for i, key := range keys[class] {
+					a, hasDomain := matchingAddress(key)
+					switch {
+					case hasDomain && i < samplesPerClass && len(domains) < maxSamples:
+						domains = addSample(domains, a)
+					case forgeable && class.action == "RELAY":
+						relaying = addSample(relaying, a)
+					case forgeable && !hasDomain:
+						words = addSample(words, a)
+					}
 				}
 			}
 		}
 	}
+	return slices.Concat(domains, relaying, words)
+}
+
+// addSample appends a to the samples unless it is null, repeated or one too many.
+func addSample(samples []mail.Address, a mail.Address) []mail.Address {
+	if a.IsNull() || len(samples) >= maxSamples || slices.Contains(samples, a) {
+		return samples
+	}
+	return append(samples, a)
+}
+
+// matchingAddress returns an address that text matches, or the null address. hasDomain is false if text may be only a
+// local part or a host's short name.
+func matchingAddress(text string) (a mail.Address, hasDomain bool) {
+	text = strings.TrimPrefix(patternSyntax.Replace(text), "@")
+	hasDomain = strings.Contains(text[strings.LastIndexByte(text, '@')+1:], ".")
+	switch {
+	case isNumeric(text):
+		return mail.Address{}, false
+	case strings.HasPrefix(text, "."):
+		text = "somebody@any" + text
+	case strings.HasSuffix(text, "@"):
+		text += "stranger.invalid"
+	case strings.Contains(text, "@"):
+	case hasDomain:
+		text = "somebody@" + text
+	default:
+		text += "@" + text
+	}
+	a, err := mail.ParseAddress(text)
+	if err != nil {
+		return mail.Address{}, false
+	}
+	return a, hasDomain
+}
+
+// isNumeric reports whether a key is an IP address or a network.
+func isNumeric(key string) bool {
+	return strings.TrimLeft(key, "0123456789./*") == "" || strings.Contains(key, ":")
+}
+
+// entryClass groups the entries of a table that the rules probably treat alike.
+type entryClass struct {
+	// action is the first word of the value if the rules can recognize it, and shape the punctuation of the key.
+	action, shape string
+}
+
+func (c entryClass) compare(other entryClass) int {
+	return strings.Compare(c.action+c.shape, other.action+other.shape)
+}
+
+// actionOf returns the first word of a table's value, in capitals.
+func actionOf(value string) string {
+	if end := strings.IndexAny(value, " \t,"); end >= 0 {
+		value = value[:end]
+	}
+	return strings.ToUpper(value)
+}
+
+// shapeOf returns entryClass.shape for a key that is not empty.
+func shapeOf(key string) string {
+	switch at := strings.IndexByte(key, '@'); {
+	case at == 0, key[0] == '.', key[0] == '*':
+		return key[:1]
+	case at == len(key)-1:
+		return "x@"
+	case at > 0:
+		return "x@x"
+	case strings.Contains(key, "."):
+		return "x.x"
+	}
+	return "x"
+}
+
+// sampleKeys returns the alphabetically first keys of each class in a list or a local table, so that the order of its
+// lines does not matter. kind is "lists" or "lookups".
+func sampleKeys(f *config.File, kind, name string, actions map[string]bool) map[entryClass][]string {
+	samples := map[entryClass][]string{}
+	visitEntries(f, kind, name, func(key, value string) {
+		if isNumeric(key) {
+			return
+		}
+		class := entryClass{shape: shapeOf(key)}
+		if action := actionOf(value); actions[action] {
+			class.action = action
+		}
+		limit := samplesPerClass
+		if class.action == "RELAY" {
+			limit = relaySamples
+		}
+		if i, repeated := slices.BinarySearch(samples[class], key); i < limit && !repeated {
+			keys := slices.Insert(samples[class], i, key)
+			samples[class] = keys[:min(len(keys), limit)]
+		}
+	})
 	return samples
 }
 
-// matchingAddress returns an address that text matches, if text is an address, a domain or the end of one.
-func matchingAddress(text string) (mail.Address, bool) {
-	text = strings.TrimPrefix(patternSyntax.Replace(text), "@")
-	if strings.HasPrefix(text, ".") {
-		text = "any" + text
-	}
-	if !strings.Contains(text, "@") {
-		text = "somebody@" + text
-	}
-	a, err := mail.ParseAddress(text)
-	return a, err == nil && strings.Contains(strings.TrimRight(a.Domain, "0123456789."), ".")
-}
-
-// tableKeys returns the first keys of a list or a local table. kind is "lists" or "lookups".
-func tableKeys(f *config.File, kind, name string) (keys []string) {
+// visitEntries calls visit for each entry of a list or a local table. A pattern is replaced by a text that it matches.
+func visitEntries(f *config.File, kind, name string, visit func(key, value string)) {
 	if list := f.Lists[name]; kind == "lists" && list != nil {
-		return slices.Concat(list.List, fileKeys(list.File))
+		for _, key := range list.List {
+			visit(key, "")
+		}
+		table.Scan(list.File, table.Options{Single: true}, visit)
+		return
 	}
 	for _, l := range f.Lookups {
-		if l.Name != name {
-			continue
-		}
-		if l.Pairs == nil {
-			return fileKeys(l.File)
-		}
-		for pair := range strings.FieldsSeq(*l.Pairs) {
-			key, _, _ := strings.Cut(pair, "=")
-			keys = append(keys, key)
+		switch {
+		case l.Name != name, l.Form == "nets":
+		case l.Pairs != nil:
+			for pair := range strings.FieldsSeq(*l.Pairs) {
+				if i := strings.IndexAny(pair, "=:"); i > 0 {
+					visit(pair[:i], pair[i+1:])
+				}
+			}
+		case l.Form == "patterns":
+			table.Scan(l.File, table.Options{Form: table.Patterns}, func(pattern, value string) {
+				if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil {
+					visit(matchingText(parsed.Simplify()), value)
+				}
+			})
+		default:
+			table.Scan(l.File, table.Options{Tag: l.Tag}, visit)
 		}
 	}
-	return keys
 }
 
-// fileKeys returns the first word of each entry at the start of a file. Errors are reported when the table is loaded.
-func fileKeys(path string) (keys []string) {
-	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a FIFO must not block
-	if err != nil {
-		return nil
-	}
-	defer file.Close()
-	head, _ := io.ReadAll(io.NewSectionReader(file, 0, headBytes))
-	for line := range strings.Lines(string(head)) {
-		if words := strings.Fields(line); len(words) > 0 && words[0][0] != '#' {
-			keys = append(keys, strings.TrimSuffix(words[0], ":"))
+// matchingText returns a text that a simplified regular expression matches.
+func matchingText(re *syntax.Regexp) (text string) {
+	switch re.Op {
+	case syntax.OpLiteral:
+		return string(re.Rune)
+	case syntax.OpAnyChar, syntax.OpAnyCharNotNL:
+		return "a"
+	case syntax.OpCharClass:
+		for bounds := range slices.Chunk(re.Rune, 2) {
+			if bounds[0] <= 'z' {
+				text = string(min(bounds[1], 'z'))
+			}
 		}
+	case syntax.OpAlternate:
+		return matchingText(re.Sub[0])
 	}
-	return keys
+	for _, part := range re.Sub {
+		text += matchingText(part)
+	}
+	return text
 }

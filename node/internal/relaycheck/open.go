@@ -1,13 +1,16 @@
 package relaycheck
 
 import (
+	"fmt"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/table"
 	"quorumta/mail"
 	"quorumta/smtp/rules"
 )
@@ -15,16 +18,57 @@ import (
 // foreignDomain stands for the domains that a configuration does not know.
 const foreignDomain = "elsewhere.invalid"
 
+// Warning describes the result of FindOpening. It returns "" for a closed listener.
+func Warning(f *config.File, c *rules.Clients, l *config.Listener) string {
+	opening, open := FindOpening(f, c, l)
+	if !open {
+		return ""
+	}
+	who := "any client"
+	if opening.Claim != "" {
+		who += " that gives " + opening.Claim
+	}
+	return fmt.Sprintf("%s: listener %s is an open relay: policy rule %s lets %s send to any recipient; "+
+		"restrict the rule and its networks to your own clients, or set open_relay: true on the listener if a firewall keeps all others out",
+		f.Path(), l.Name, opening.Rule, who)
+}
+
 // FindOpening reports whether a listener is an open relay without declaring it. The tables of f must be bound, and c
 // must come from NewClients for f.
 func FindOpening(f *config.File, c *rules.Clients, l *config.Listener) (rules.Opening, bool) {
+	found, open := probeListener(f, c, l)
+	return found, open && !isSideListener(f, c, l)
+}
+
+// isSideListener reports whether an open listener serves only programs on this host, such as a content filter, while
+// the clients use another one. If all listeners are open and on loopback, something may forward clients to them.
+func isSideListener(f *config.File, c *rules.Clients, l *config.Listener) bool {
+	return isHostOnly(l) && slices.ContainsFunc(f.Listeners, func(other config.Listener) bool {
+		if !isHostOnly(&other) {
+			return !other.Local()
+		}
+		_, open := probeListener(f, c, &other)
+		return !open
+	})
+}
+
+// isHostOnly reports whether a listener has a loopback address and no load balancer.
+func isHostOnly(l *config.Listener) bool {
+	host, _, _ := net.SplitHostPort(l.Address) // "" on error
+	return l.Proxy == "" && (host == "localhost" || net.ParseIP(host).IsLoopback())
+}
+
+// probeListener is like FindOpening, but assumes that everyone can reach the listener.
+func probeListener(f *config.File, c *rules.Clients, l *config.Listener) (rules.Opening, bool) {
 	if l.OpenRelay || l.Local() {
 		return rules.Opening{}, false
 	}
 	p := rules.Probe{Listener: l.Name, Domain: foreignDomain}
 	if l.Proxy != "" {
 		p.IsBalancer = func(addr netip.Addr) bool { return f.Env().In(addr, l.Proxy) }
-		p.Forged = networkAddresses(f)
+		if p.TrustsAnyBalancer() { // reading the files is slow
+			p.Forged = networkAddresses(f)
+		}
 	}
 	found, open := c.FindOpening(p)
 	if !open || mayRouteForeignDomains(f) {
@@ -41,12 +85,15 @@ func networkAddresses(f *config.File) (list []netip.Addr) {
 		if len(n.List) > 0 {
 			list = append(list, netip.Prefix(n.List[0]).Addr())
 		}
-		for _, key := range fileKeys(n.File) {
+		var lowest netip.Addr
+		table.Scan(n.File, table.Options{Single: true}, func(key, _ string) {
 			text, _, _ := strings.Cut(key, "/")
-			if addr, err := netip.ParseAddr(text); err == nil {
-				list = append(list, addr)
-				break
+			if addr, err := netip.ParseAddr(text); err == nil && (!lowest.IsValid() || addr.Less(lowest)) {
+				lowest = addr
 			}
+		})
+		if lowest.IsValid() {
+			list = append(list, lowest)
 		}
 	}
 	return list
