@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // rotationCheckInterval is how often the file is checked for rotation.
@@ -20,13 +23,31 @@ type file struct {
 	lastCheck time.Time
 }
 
-// openFile returns an outlet that appends to the file at path.
-func openFile(path string) (*file, error) {
+// openFile returns an outlet that appends to the file at path or, until that can be opened, to standard error.
+func openFile(path string) *file {
 	f, err := openForAppend(path)
 	if err != nil {
-		return nil, err
+		f = os.Stderr
+		fmt.Fprintf(f, "%v; logging to standard error until it can be opened\n", err)
 	}
-	return &file{path: path, f: f, lastCheck: time.Now()}, nil
+	return &file{path: path, f: f, lastCheck: time.Now()}
+}
+
+// CheckWritable returns an error if a destination is a file that this process could not open. It creates nothing.
+func CheckWritable(to string) error {
+	if !filepath.IsAbs(to) {
+		return nil
+	}
+	err := unix.Access(to, unix.W_OK)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = unix.Access(filepath.Dir(to), unix.W_OK)
+	} else if info, _ := os.Stat(to); info != nil && info.IsDir() {
+		err = unix.EISDIR
+	}
+	if err != nil {
+		return fmt.Errorf("the log goes to standard error after a start, because the node cannot write %s: %w", to, err)
+	}
+	return nil
 }
 
 // newFileMode makes new log files group-readable regardless of the umask. Existing files keep their mode.
@@ -34,7 +55,7 @@ const newFileMode = 0o640
 
 // openForAppend opens a file for appending, and creates it with newFileMode if necessary.
 func openForAppend(path string) (*os.File, error) {
-	const flags = os.O_WRONLY | os.O_CREATE | os.O_APPEND
+	const flags = os.O_WRONLY | os.O_CREATE | os.O_APPEND | unix.O_NONBLOCK // a FIFO without a reader must not block
 	f, err := os.OpenFile(path, flags|os.O_EXCL, newFileMode)
 	switch {
 	case err == nil:
@@ -71,7 +92,9 @@ func (lf *file) reopenIfRotated() {
 		return
 	}
 	if f, err := openForAppend(lf.path); err == nil {
-		_ = lf.f.Close()
+		if lf.f != os.Stderr {
+			_ = lf.f.Close()
+		}
 		lf.f = f
 	}
 }

@@ -72,7 +72,7 @@ func Open(to string, o Options) (Sink, error) {
 	case found:
 		return &syslog{Options: o, network: network, address: address}, nil
 	}
-	return openFile(to)
+	return openFile(to), nil
 }
 
 // defaultProgram is the program name for lines without a tag.

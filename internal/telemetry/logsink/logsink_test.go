@@ -63,8 +63,32 @@ func TestFileIsReopenedAfterRotation(t *testing.T) {
 	if text := read(t, filepath.Join(dir+".away", "mail.log")); text != "c\nd\n" {
 		t.Errorf("after the directory was moved the old file contains %q, want c and d", text)
 	}
-	if _, err := Open(path, Options{}); err == nil {
-		t.Error("Open() in a missing directory succeeded, want an error")
+}
+
+func TestStandardErrorReplacesAFileUntilItCanBeOpened(t *testing.T) {
+	dir := t.TempDir()
+	stderr, err := os.Create(filepath.Join(dir, "stderr"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func(original *os.File) { os.Stderr = original }(os.Stderr)
+	os.Stderr = stderr
+	path := filepath.Join(dir, "later", "mail.log")
+	o, err := Open(path, Options{})
+	if err != nil || CheckWritable(path) == nil || CheckWritable(dir) == nil {
+		t.Fatalf("Open() = %v; want success, and errors from CheckWritable", err)
+	}
+	write(t, o, "a\n")
+	if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil || CheckWritable(path) != nil {
+		t.Fatal(err, CheckWritable(path))
+	}
+	o.Reopen()
+	write(t, o, "b\n")
+	if early, late := read(t, stderr.Name()), read(t, path); !strings.HasSuffix(early, "can be opened\na\n") || late != "b\n" {
+		t.Errorf("standard error has %q and the file %q", early, late)
+	}
+	if err := stderr.Close(); err != nil {
+		t.Error("standard error was closed:", err)
 	}
 }
 
