@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,12 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"quorumta/internal/config"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/founding/readable"
 	"quorumta/node/founding/setup"
+	"quorumta/node/internal/gate"
 	"quorumta/node/internal/standin"
 	"quorumta/node/rules"
 )
@@ -55,8 +58,33 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 	return err
 }
 
-// CheckWith is like Check, with options. It also writes a line for each thing that it could not check.
-func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (r CheckResult, err error) {
+// CheckWith is like Check, with options. It also writes a line for each thing that it could not check. If a node has run
+// with this file, it fails for the edits that a start would reject, and says what the node would run instead.
+func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error) {
+	var printed strings.Builder
+	r, err := checkFile(ctx, o, io.MultiWriter(w, &printed), func() *config.File { return nil })
+	if o.NoSecrets {
+		return r, err
+	}
+	p := newGate(o.Path, o.Node, func(f *config.File) gate.Findings { return examineOnHost(f, nil) }).Predict()
+	for _, reason := range p.Errors {
+		for line := range strings.SplitSeq(reason.Error(), "\n") {
+			if !strings.Contains(printed.String(), line) {
+				fmt.Fprintln(w, line)
+			}
+		}
+		err = cmp.Or(err, ErrPrinted)
+	}
+	if p.Outcome != "" {
+		fmt.Fprintln(w, o.Path+": "+p.Outcome)
+		r.Warnings++
+	}
+	return r, err
+}
+
+// checkFile validates a configuration by itself. Errors are only warnings if the result of running, which may be nil,
+// has them too.
+func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() *config.File) (r CheckResult, err error) {
 	f, cleanup, err := loadForCheck(o)
 	defer cleanup()
 	if err != nil {
@@ -94,14 +122,17 @@ func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (r CheckResult,
 		write(&r.Warnings, directoryWarnings(f)...)
 		write(&r.Warnings, rules.OAuthExpiryWarnings(f, time.Now())...)
 		write(&r.FailingTokens, failingTokens(ctx, f)...)
-		faults, warnings := checkEncryptionKeys(ctx, f)
-		write(&r.Warnings, warnings...)
-		found.deferred = append(found.deferred, faults...)
+		write(&r.Warnings, encryptionWarnings(ctx, f)...)
+		found.checkHostFiles(f)
 	}
-	if len(found.fatal)+len(found.deferred) > 0 {
-		return r, printErrors(w, slices.Compact(append(found.fatal, found.deferred...).Sorted())) // two checks may report the same error
+	faults := slices.Compact(append(found.fatal, found.deferred...).Sorted()) // two checks may report the same error
+	if len(faults) > 0 && !areOldErrors(faults, running()) {
+		return r, printErrors(w, faults)
 	}
-	if !o.NoSecrets {
+	for _, fault := range faults {
+		write(&r.Warnings, fault.String()+" (this error is not new, and does not block the change)")
+	}
+	if !o.NoSecrets && len(faults) == 0 {
 		closed, fatal := readable.Unusable(ctx, f, rules.Needs(f))
 		if write(&r.Warnings, closed...); fatal {
 			return r, ErrPrinted
@@ -111,6 +142,19 @@ func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (r CheckResult,
 		return r, fmt.Errorf("%s: a cluster of %d members tolerates no more node failures than a cluster of %d; use an odd number of members, or pass --force", o.Path, len(f.Cluster.Members), len(f.Cluster.Members)-1)
 	}
 	return r, nil
+}
+
+// areOldErrors reports whether the running configuration, which may be nil, has all of the faults too.
+func areOldErrors(faults config.Faults, running *config.File) bool {
+	if running == nil {
+		return false
+	}
+	found := examineOnHost(running, nil)
+	old := map[string]bool{}
+	for _, x := range slices.Concat(found.Fatal, found.Deferred) {
+		old[config.WithOriginalPaths(x.Message, running.Path())] = true
+	}
+	return !slices.ContainsFunc(faults, func(x config.Fault) bool { return !old[config.WithOriginalPaths(x.Message, running.Path())] })
 }
 
 // loadForCheck is like Load, but uses stand-ins if o asks for them. cleanup, which is never nil, removes them.
@@ -133,10 +177,17 @@ func loadForCheck(o CheckOptions) (f *config.File, cleanup func(), err error) {
 	if err != nil {
 		return nil, cleanup, fmt.Errorf("cannot create the temporary files that replace the secrets: %w", err)
 	}
-	if f, err = config.LoadWith(text, o.Path, config.Options{Node: o.Node, StandIns: standIns}); err != nil {
-		return nil, cleanup, err
+	f, err = loadText(text, o.Path, config.Options{Node: o.Node, StandIns: standIns})
+	return f, cleanup, err
+}
+
+// loadText is like Load, but takes the content of the file from text.
+func loadText(text []byte, path string, o config.Options) (*config.File, error) {
+	f, err := config.LoadWith(text, path, o)
+	if err != nil {
+		return nil, err
 	}
-	return f, cleanup, rules.Check(f)
+	return f, rules.Check(f)
 }
 
 // printErrors writes the config.Faults in err to w and returns ErrPrinted. It returns other errors unchanged.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -17,7 +18,10 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/system/textfile"
 	"quorumta/internal/system/validity"
+	"quorumta/node/founding/readable"
 	"quorumta/node/internal/notify"
+	"quorumta/node/internal/relaycheck"
+	"quorumta/node/internal/runas"
 	"quorumta/node/keys/authority"
 	"quorumta/node/rules"
 	"quorumta/smtp"
@@ -50,6 +54,19 @@ func dryRun(f *config.File, tables *rules.Directories) findings {
 	return x
 }
 
+// checkHostFiles adds the errors that show only on the node's host: an unusable file of encryption keys, and paths that
+// the systemd unit hides.
+func (fd *findings) checkHostFiles(f *config.File) {
+	if f.Encryption.KeyFile != "" {
+		if _, err := runas.KeySource(f).Load(context.Background()); err != nil {
+			fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt("encryption.key_file", err.Error()))...)
+		}
+	}
+	for _, b := range readable.Sandboxed(f, rules.Needs) {
+		fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt(b.Key, b.Path+" "+b.Reason))...)
+	}
+}
+
 // checkRules compiles the delivery rules and the policy, and checks for an open relay.
 func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
 	m := ruleBuilder{directories: tables}
@@ -59,8 +76,7 @@ func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
 		defer built.discard()
 		var p smtp.Policy
 		if p, err = compilePolicy(f); err == nil {
-			all, _ := p.Rcpt.(smtp.Rules)
-			fd.checkOpenRelay(f, all)
+			fd.checkOpenRelay(f, &p)
 		}
 	}
 	if err != nil {
@@ -71,12 +87,10 @@ func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
 	}
 }
 
-// checkOpenRelay records the listeners that are open relays under the rules of policy.rcpt.
-func (fd *findings) checkOpenRelay(f *config.File, rcpt smtp.Rules) {
-	for i, l := range f.Listeners {
-		single := *f
-		single.Listeners = f.Listeners[i : i+1]
-		for _, warning := range rules.Open(&single, rcpt) {
+// checkOpenRelay records the listeners that are open relays under the policy.
+func (fd *findings) checkOpenRelay(f *config.File, p *smtp.Policy) {
+	for _, l := range f.Listeners {
+		if warning := relaycheck.Warning(f, p.Clients, &l); warning != "" {
 			fd.openRelay = append(fd.openRelay, warning)
 			fd.openListeners[l.Name] = warning
 		}

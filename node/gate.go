@@ -14,22 +14,30 @@ import (
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/node/founding/setup"
 	"quorumta/node/internal/gate"
 	"quorumta/node/rollout"
 	"quorumta/node/rules"
 )
 
 // newGate returns the validation of the configuration at path. name overrides the node's name, or is "".
-func (n *node) newGate(path, name string) *gate.Gate {
-	return gate.New(gate.Options{Path: path, Node: name, Build: n.buildForGate, BeforeTrial: func(text []byte) ([]byte, error) {
+func newGate(path, name string, examine func(*config.File) gate.Findings) *gate.Gate {
+	build := func(text []byte, path string, o config.Options) (*config.File, gate.Findings, error) {
+		f, err := loadText(text, path, o)
+		if err != nil {
+			return nil, gate.Findings{}, err
+		}
+		return f, examine(f), nil
+	}
+	return gate.New(gate.Options{Path: path, Node: name, Build: build, BeforeTrial: func(text []byte) ([]byte, error) {
 		return rollout.BeforeTrial(path, text)
 	}})
 }
 
 // selectConfiguration switches to the configured user, and sets the configuration with which the node starts.
-func (n *node) selectConfiguration(path, name string) error {
-	g := n.newGate(path, name)
-	if err := switchToStartUser(g, path, name); err != nil {
+func (n *node) selectConfiguration(ctx context.Context, path, name string) error {
+	g := newGate(path, name, n.examine)
+	if err := prepareStart(ctx, g, path, name); err != nil {
 		return err
 	}
 	s, err := g.Select()
@@ -45,52 +53,62 @@ func (n *node) selectConfiguration(path, name string) error {
 	return switchUser(s.File)
 }
 
-// switchToStartUser switches to the user of the file or, if that fails, of the last good settings. The files are
-// validated afterward, with that user's permissions.
-func switchToStartUser(g *gate.Gate, path, name string) error {
-	f, err := Load(path, name)
-	if confirmed, _ := rollout.LastGood(path); confirmed != nil { // Select reports an error
-		f, err = config.LoadWith(confirmed, path, config.Options{Node: name, Stored: true})
-	}
-	var failure error
-	if err == nil {
-		if failure = switchUser(f); failure == nil {
-			return nil
+// prepareStart switches to the user of the configuration that the node will probably run, and fetches its pushed files.
+// The files are validated afterward, with that user's permissions.
+func prepareStart(ctx context.Context, g *gate.Gate, path, name string) error {
+	f := g.Preselect(func(source gate.Source, text []byte) (*config.File, error) {
+		o := config.Options{Node: name, Stored: source == gate.LastConfirmed}
+		f, err := config.Decode(text, path, o)
+		if err == nil && source == gate.File && !setup.LacksPushedFiles(f) {
+			f, err = loadText(text, path, o)
 		}
-	}
-	if lastGood := g.LastGood(); lastGood != nil {
-		if f, err := config.Decode(lastGood, path, config.Options{Node: name}); err == nil {
-			return switchUser(f)
+		if err != nil {
+			return nil, err
 		}
+		if faults := checkUserPermitted(f); len(faults) > 0 {
+			return nil, faults
+		}
+		return f, checkUserExists(f)
+	})
+	if f == nil {
+		return nil // Select reports why
 	}
-	return failure
-}
-
-// buildForGate implements gate.Options.Build.
-func (n *node) buildForGate(text []byte, path string, o config.Options) (*config.File, gate.Findings, error) {
-	f, err := config.LoadWith(text, path, o)
-	if err == nil {
-		err = rules.Check(f)
+	err := switchUser(f)
+	if !setup.LacksPushedFiles(f) {
+		return nil // the switch is repeated after Select, which may choose other settings
 	}
 	if err != nil {
-		return nil, gate.Findings{}, err
+		return err
 	}
-	starting := n.directories == nil
-	var tables *rules.Directories
-	if !starting {
-		tables = n.directories.ForDryRun()
+	if err := setup.FetchPushedFiles(ctx, f); err != nil {
+		return fmt.Errorf("%w. The node cannot start without the files that %s names in %s: start another full node, or, if the cluster has dropped that configuration, copy the cluster-wide settings from another node's file", err, config.PushedFilesKey, path)
 	}
+	return nil
+}
+
+// examineOnHost returns what any process on the node's host can find out about f. tables is as for dryRun.
+func examineOnHost(f *config.File, tables *rules.Directories) gate.Findings {
 	x := dryRun(f, tables)
+	x.checkHostFiles(f)
 	found := gate.Findings{Fatal: append(x.fatal, emptyCertificates(f)...), Deferred: x.deferred, Open: x.openListeners, NoMail: rules.NoMailReason(f)}
 	if err := checkUserExists(f); err != nil {
 		found.Fatal = append(found.Fatal, locateError(f, err)...)
-	} else if starting { // a running node has given up the privileges that it does not need
+	}
+	return found
+}
+
+// examine is like examineOnHost, and adds what only a starting or a running node knows.
+func (n *node) examine(f *config.File) gate.Findings {
+	if n.directories != nil { // a running node has given up the privileges that it does not need
+		found := examineOnHost(f, n.directories.ForDryRun())
+		found.Revoked = n.pushes.RevokedUsers(f)
+		return found
+	}
+	found := examineOnHost(f, nil)
+	if checkUserExists(f) == nil {
 		found.Fatal = slices.Concat(found.Fatal, checkUserPermitted(f), rules.CheckTransportUsers(f, permissionDeniedText))
 	}
-	if !starting {
-		found.Revoked = n.pushes.RevokedUsers(f)
-	}
-	return f, found, nil
+	return found
 }
 
 // emptyCertificates returns a fault for each empty file among the certificates and keys that a start needs.
@@ -129,7 +147,7 @@ func checkUserPermitted(f *config.File) config.Faults {
 // wireGate makes the node's tables and alias files pass the validation, and registers its metrics.
 func (n *node) wireGate() (err error) {
 	if n.pushes.selection == nil {
-		n.pushes.gate = n.newGate(n.file.Path(), n.file.Node)
+		n.pushes.gate = newGate(n.file.Path(), n.file.Node, n.examine)
 	} else {
 		n.pushes.gate.Started(n.pushes.selection, n.log)
 	}

@@ -62,17 +62,17 @@ func (n *node) reloadKeys(f *config.File, result *api.Reloaded) {
 	}
 }
 
-// checkEncryptionKeys loads the keys as a node would. A failing command is only a warning, because it may depend on
+// encryptionWarnings loads the keys as a node would. A failing command is only a warning, because it may depend on
 // the node's environment.
-func checkEncryptionKeys(ctx context.Context, f *config.File) (faults config.Faults, warnings []string) {
+func encryptionWarnings(ctx context.Context, f *config.File) []string {
 	ring, err := runas.KeySource(f).Load(ctx)
 	switch {
 	case err == nil:
-		return nil, missingKeyWarnings(f, ring)
+		return missingKeyWarnings(f, ring)
 	case f.Encryption.KeyFile != "":
-		return locateError(f, f.ErrorAt("encryption.key_file", err.Error())), nil
+		return nil // checkHostFiles reports the error
 	}
-	return nil, []string{f.ErrorAt("encryption.key_command", err.Error()).Error()}
+	return []string{f.ErrorAt("encryption.key_command", err.Error()).Error()}
 }
 
 // missingKeyWarnings names the keys that ring lacks although the cluster map in the data directory needs them.

@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/policy"
 	"quorumta/internal/system/pressure"
 	"quorumta/internal/telemetry"
+	"quorumta/internal/telemetry/logsink"
 	"quorumta/smtp"
 )
 
@@ -58,10 +59,13 @@ func isPrimaryNodeOfHost(f *config.File) bool {
 }
 
 // hostWarnings returns the warnings that depend on this host: privileges, file descriptor limits, addresses,
-// the trace exporter and local mail.
+// the trace exporter, the log file and local mail.
 func hostWarnings(f *config.File) []string {
 	warnings := slices.Concat(privilegeWarnings(f), descriptorLimitWarnings(f, pressure.FileLimit()), listenAddressWarnings(f),
 		telemetry.PlaintextWarnings(os.Getenv))
+	if err := logsink.CheckWritable(f.Log.To); err != nil {
+		warnings = append(warnings, err.Error())
+	}
 	if len(implicitLocalListener(f)) > 0 {
 		warnings = append(warnings, withoutListener)
 	}

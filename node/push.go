@@ -22,7 +22,6 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/system/textfile"
-	"quorumta/node/founding/setup"
 	"quorumta/node/internal/gate"
 	"quorumta/node/rollout"
 	"quorumta/node/rules"
@@ -76,26 +75,6 @@ func (n *node) wirePushes() (err error) {
 			return nil
 		}))
 	return err
-}
-
-// fetchFilesAtStart fetches the pushed files that a starting node lacks. It leaves errors in the configuration to
-// selectConfiguration.
-func fetchFilesAtStart(ctx context.Context, path, name string) error {
-	text, err := rollout.LastGood(path)
-	if text == nil && err == nil {
-		text, _ = textfile.Read(path)
-	}
-	f, _ := config.Inspect(text, path, name)
-	if f == nil || !setup.LacksPushedFiles(f) {
-		return nil
-	}
-	if err := switchUser(f); err != nil {
-		return err
-	}
-	if err := setup.FetchPushedFiles(ctx, f); err != nil {
-		return fmt.Errorf("%w. The node cannot start without the files that %s names in %s: start another full node, or, if the cluster has dropped that configuration, copy the cluster-wide settings from another node's file", err, config.PushedFilesKey, path)
-	}
-	return nil
 }
 
 // countBlocked implements rollout.Options.Blocked.
@@ -154,11 +133,12 @@ func explainDenied(w io.Writer, path string) {
 	}
 }
 
-// checkPushedFile validates a file as the check command does, and reports whether it would stop all mail.
+// checkPushedFile validates a file as the check command does, but tolerates the errors that the node already has. It
+// also reports whether the file would stop all mail.
 func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Findings {
 	var out bytes.Buffer
-	err := Check(ctx, path, n.file.Node, true, &out)
-	if err == nil || n.pushes.gate.HasOnlyOldErrors(path) {
+	_, err := checkFile(ctx, CheckOptions{Path: path, Node: n.file.Node, Force: true}, &out, n.pushes.gate.LoadRunning)
+	if err == nil {
 		err = n.checkHost(path)
 	}
 	if err != nil && !errors.Is(err, ErrPrinted) {

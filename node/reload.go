@@ -71,10 +71,10 @@ func (n *node) reload(route gate.Route, text []byte) error {
 	return nil
 }
 
-// switchCopies makes the running settings read the last good copies of the rejected files, and of no others.
+// switchCopies makes the running settings read the last accepted copies of the rejected files, and of no others.
 func (n *node) switchCopies() error {
 	if err := n.pushes.gate.Reload(gate.Polled, nil, n.applyConfig); err != nil {
-		n.log.Error("failed to switch between an edited file and its last good copy; retrying", "error", err)
+		n.log.Error("failed to switch between an edited file and its last accepted copy; retrying", "error", err)
 		return err
 	}
 	n.running.Store(n.loaded)

@@ -16,11 +16,8 @@ import (
 // Serve runs the node configured at path until ctx ends or a drain is requested, and then drains it. Each
 // value from reload reloads the file. Configuration errors are written to w, one per line.
 func Serve(ctx context.Context, path, name, version string, reload <-chan os.Signal, w io.Writer) error {
-	if err := fetchFilesAtStart(ctx, path, name); err != nil {
-		return printErrors(w, err)
-	}
 	n := &node{version: version}
-	if err := n.selectConfiguration(path, name); err != nil {
+	if err := n.selectConfiguration(ctx, path, name); err != nil {
 		return printErrors(w, err)
 	}
 	tuneMemory()

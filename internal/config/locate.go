@@ -21,7 +21,7 @@ type Location struct {
 
 // Locate reads only node and admin.socket from a configuration, so that no other error in it blocks administration.
 // It never guesses the socket, because the default may be that of another node.
-// If the file is unreadable, empty or beyond repair, it uses the node's last good settings.
+// If the file is unreadable, empty or beyond repair, it uses the node's last accepted settings.
 func Locate(path string) (Location, error) {
 	var found Location
 	text, err := textfile.Read(path)

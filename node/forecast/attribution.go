@@ -20,7 +20,7 @@ import (
 const historyTimeout = 5 * time.Second
 
 // Attribution determines whether the configuration on trial has caused a failure, by replaying it through that
-// configuration and the last known good one. It is safe for concurrent use.
+// configuration and the last confirmed one. It is safe for concurrent use.
 type Attribution struct {
 	// Pushed is the time of the push. It defaults to the time of NewAttribution, and must not change after first use.
 	Pushed time.Time
@@ -75,7 +75,7 @@ func (a *Attribution) replayLocked(ctx context.Context, m *recorded) (trial, las
 // accepts reports whether a fate is known and not a rejection.
 func accepts(f recipientOutcome) bool { return f.Action != "" && !isRejected(&f.RecipientOutcome) }
 
-// CausedRejection reports whether the last known good configuration would have accepted the rejected mail. An
+// CausedRejection reports whether the last confirmed configuration would have accepted the rejected mail. An
 // outsider's rejection counts only if the configuration on trial fails most of the baseline, or if it is an
 // internal failure and the client has had no more of them than it had recipients in the baseline.
 func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Refusal) bool {
@@ -103,7 +103,7 @@ func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Refusal)
 	return true
 }
 
-// CausedLoginFailure reports whether the last known good configuration accepts credentials that the named
+// CausedLoginFailure reports whether the last confirmed configuration accepts credentials that the named
 // backends did not. It asks only backends that have changed, so that the others see no additional failures.
 func (a *Attribution) CausedLoginFailure(ctx context.Context, backends []string, x login.Attempt) bool {
 	changed := slices.DeleteFunc(slices.Clone(backends), func(name string) bool { return !a.changes.touch("logins[" + name + "]") })
@@ -114,7 +114,7 @@ func (a *Attribution) CausedLoginFailure(ctx context.Context, backends []string,
 	return err == nil && account != ""
 }
 
-// CausedDeliveryFailure reports whether the last known good configuration would have delivered a message
+// CausedDeliveryFailure reports whether the last confirmed configuration would have delivered a message
 // differently, for which an attempt with the named router and transport has failed. An outsider's message counts
 // only if the host failed, the recipient had mail delivered in the baseline, or the configuration on trial fails
 // most of the baseline. Bounces do not count, since outsiders can choose their recipients.

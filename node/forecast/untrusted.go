@@ -55,7 +55,7 @@ func clientKey(ip string) string {
 }
 
 // isTrustedLocked reports whether the client of m is authenticated, local, in nets.trusted, or allowed to relay
-// by the last known good configuration.
+// by the last confirmed configuration.
 func (a *Attribution) isTrustedLocked(ctx context.Context, m *recorded) bool {
 	addr, err := netip.ParseAddr(m.Client.IP)
 	file := a.lastGood.config.File
@@ -161,7 +161,7 @@ func (a *Attribution) countLostLocked(ctx context.Context, m *recorded) (lost in
 }
 
 // replayAnonymouslyLocked returns the fates under the configuration on trial of a message like m from an unknown
-// sender and client. It keeps the client's address if the last known good configuration rejects other clients.
+// sender and client. It keeps the client's address if the last confirmed configuration rejects other clients.
 func (a *Attribution) replayAnonymouslyLocked(ctx context.Context, m *recorded) (trial []recipientOutcome, err error) {
 	for _, ip := range []string{"", m.Client.IP} {
 		a.probes++

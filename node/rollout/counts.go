@@ -163,7 +163,7 @@ type trialMonitor struct {
 
 	mu sync.Mutex // guards the rest
 	// failedHosts holds up to maxSuspects hosts at which the configuration has caused a failure. newHosts holds
-	// those of them to which the last known good configuration would not have sent the mail.
+	// those of them to which the last confirmed configuration would not have sent the mail.
 	failedHosts, newHosts []string
 	last                  [steps]struct {
 		step int64
@@ -213,7 +213,7 @@ func (r *Rollout) monitor(ctx context.Context, h *history, wanted bool) {
 		rejections: make(chan suspect, maxSuspects), logins: make(chan suspect, maxSuspects), deliveries: make(chan suspect, maxSuspects),
 	}
 	ctx, m.cancel = context.WithCancel(ctx)
-	good := r.trialLastGood
+	good := r.trialConfirmed
 	m.workers.Go(func() { r.attributeFailures(ctx, m, good) })
 	r.counts.current.Store(m)
 }
@@ -224,7 +224,7 @@ func (r *Rollout) attributeFailures(ctx context.Context, m *trialMonitor, good [
 	open := sync.OnceFunc(func() { // only when needed, since it loads the tables of both configurations
 		var err error
 		if a, err = r.o.Attribute(good); err != nil {
-			r.o.Log.Warn("cannot compare with the last known good configuration; the one on trial will be rolled back only at its deadline", "error", err)
+			r.o.Log.Warn("cannot compare with the last confirmed configuration; the one on trial will be rolled back only at its deadline", "error", err)
 		}
 	})
 	var all sync.WaitGroup

@@ -7,6 +7,7 @@ import (
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/config"
 	"quorumta/internal/security/login"
+	"quorumta/internal/system/textfile"
 	"quorumta/mail"
 )
 
@@ -67,4 +68,12 @@ func (r *Rollout) Refused() {
 	if m := r.counts.current.Load(); m != nil {
 		m.add(outcomes{Refused: 1})
 	}
+}
+
+// LastGood is like BeforeTrial, but reads the file.
+//
+// Deprecated: Use [BeforeTrial].
+func LastGood(path string) ([]byte, error) {
+	text, _ := textfile.Read(path) // loading the file reports the error
+	return BeforeTrial(path, text)
 }

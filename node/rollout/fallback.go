@@ -12,19 +12,18 @@ import (
 	"quorumta/internal/config/scope"
 	"quorumta/internal/config/workingcopy"
 	"quorumta/internal/system/atomicfile"
-	"quorumta/internal/system/textfile"
 )
 
-// Before a node writes a configuration on trial to its file, it saves the last known good one next to it, in
+// Before a node writes a configuration on trial to its file, it saves the last confirmed one next to it, in
 // the fallback file. With that, it can leave the trial without the cluster: when it starts, and at the deadline.
 
 const (
 	// FallbackSuffix turns the name of a configuration file into that of its fallback file.
 	FallbackSuffix = ".before-trial"
 	// fallbackHeader is the first line of the fallback file. It names the digest of the configuration on trial.
-	fallbackHeader = "# The last known good configuration, kept during the trial of %s\n"
+	fallbackHeader = "# The last confirmed configuration, kept during the trial of %s\n"
 	// fallbackProvenance describes the shared part of a file that was restored from the fallback file.
-	fallbackProvenance = "the last known good configuration"
+	fallbackProvenance = "the last confirmed configuration"
 )
 
 var fallbackDigest = regexp.MustCompile(`^#.* ([0-9a-f]{64})\n`)
@@ -32,7 +31,7 @@ var fallbackDigest = regexp.MustCompile(`^#.* ([0-9a-f]{64})\n`)
 // fallback is the content of the fallback file.
 type fallback struct {
 	trialDigest string
-	lastGood    scope.Part
+	confirmed   scope.Part
 }
 
 // readFallback returns the fallback of the configuration file at path, or nil if there is none.
@@ -42,27 +41,21 @@ func readFallback(path string) (*fallback, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the last known good configuration: %w", err)
+		return nil, fmt.Errorf("cannot read the last confirmed configuration: %w", err)
 	}
 	m := fallbackDigest.FindSubmatch(text)
 	if m == nil {
 		return nil, nil // an administrator's own file
 	}
-	lastGood, err := scope.Parse(text[len(m[0]):])
+	confirmed, err := scope.Parse(text[len(m[0]):])
 	if err != nil {
 		return nil, fmt.Errorf("%s is damaged (%w); delete it", path+FallbackSuffix, err)
 	}
-	return &fallback{string(m[1]), lastGood}, nil
+	return &fallback{string(m[1]), confirmed}, nil
 }
 
-// LastGood returns the text that a starting node must load instead of the file at path, because that file holds
-// an unconfirmed configuration. It returns nil if the file is to be loaded, and changes nothing.
-func LastGood(path string) ([]byte, error) {
-	text, _ := textfile.Read(path) // loading the file reports the error
-	return BeforeTrial(path, text)
-}
-
-// BeforeTrial is like LastGood, but takes the content of the file from text.
+// BeforeTrial returns the last confirmed configuration if text, the content of the file at path, is on trial, and
+// otherwise nil. It changes nothing.
 func BeforeTrial(path string, text []byte) ([]byte, error) {
 	f, err := readFallback(path)
 	if f == nil {
@@ -72,23 +65,23 @@ func BeforeTrial(path string, text []byte) ([]byte, error) {
 	if err != nil || shared.Digest != f.trialDigest {
 		return nil, nil // an administrator has edited the file; loading it reports any error
 	}
-	text, _ = scope.Merge(node, f.lastGood, fallbackProvenance)
+	text, _ = scope.Merge(node, f.confirmed, fallbackProvenance)
 	return text, nil
 }
 
 // saveFallback writes the fallback file for a trial.
 func (r *Rollout) saveFallback(ctx context.Context, t *trial) error {
-	lastGood, err := r.loadComplete(ctx, t.item)
+	confirmed, err := r.loadComplete(ctx, t.item)
 	if err != nil {
 		return err
 	}
 	if own, err := os.ReadFile(r.o.File + FallbackSuffix); err == nil && !fallbackDigest.Match(own) {
-		return fmt.Errorf("cannot save the last known good configuration because %s exists; rename that file", r.o.File+FallbackSuffix)
+		return fmt.Errorf("cannot save the last confirmed configuration because %s exists; rename that file", r.o.File+FallbackSuffix)
 	}
-	if err := workingcopy.WriteLike(r.o.File, r.o.File+FallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), lastGood.Text...)); err != nil {
-		return fmt.Errorf("cannot save the last known good configuration: %w", err)
+	if err := workingcopy.WriteLike(r.o.File, r.o.File+FallbackSuffix, append(fmt.Appendf(nil, fallbackHeader, t.Digest), confirmed.Text...)); err != nil {
+		return fmt.Errorf("cannot save the last confirmed configuration: %w", err)
 	}
-	r.trialNumber, r.trialLastGood = t.pushed.Number, lastGood.Text
+	r.trialNumber, r.trialConfirmed = t.pushed.Number, confirmed.Text
 	return nil
 }
 
@@ -97,7 +90,7 @@ func (r *Rollout) removeFallback() error {
 	if err := os.Remove(r.o.File + FallbackSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	r.trialNumber, r.trialLastGood = 0, nil
+	r.trialNumber, r.trialConfirmed = 0, nil
 	return atomicfile.SyncDir(filepath.Dir(r.o.File))
 }
 
@@ -114,16 +107,16 @@ func (r *Rollout) leaveTrial(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if shared.Digest != f.trialDigest && shared.Digest != f.lastGood.Digest {
+	if shared.Digest != f.trialDigest && shared.Digest != f.confirmed.Digest {
 		return r.removeFallback()
 	}
-	if err := r.installLocked(ctx, workingcopy.Version{Shared: f.lastGood, Source: fallbackProvenance, Applied: f.trialDigest}); err != nil {
-		return fmt.Errorf("cannot restore the last known good configuration: %w", err)
+	if err := r.installLocked(ctx, workingcopy.Version{Shared: f.confirmed, Source: fallbackProvenance, Applied: f.trialDigest}); err != nil {
+		return fmt.Errorf("cannot restore the last confirmed configuration: %w", err)
 	}
-	if shared.Digest != f.lastGood.Digest {
-		r.o.Log.Info("restored the last known good configuration in place of an unconfirmed one")
+	if shared.Digest != f.confirmed.Digest {
+		r.o.Log.Info("restored the last confirmed configuration in place of an unconfirmed one")
 	}
-	if err := r.recordApplied(appliedRecord{Digest: f.lastGood.Digest}); err != nil {
+	if err := r.recordApplied(appliedRecord{Digest: f.confirmed.Digest}); err != nil {
 		return err
 	}
 	return r.removeFallback()

@@ -235,7 +235,8 @@ func (n *fakeNode) start() {
 // loadAtStart loads the configuration with which the node starts. The gate is nil unless the cluster is gated.
 func (n *fakeNode) loadAtStart() (g Gate, digest string, err error) {
 	if !n.c.gated {
-		text, err := LastGood(n.file)
+		present, _ := os.ReadFile(n.file) // load reports the error
+		text, err := BeforeTrial(n.file, present)
 		digest, also := n.load(text)
 		return nil, digest, errors.Join(err, also)
 	}

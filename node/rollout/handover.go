@@ -22,7 +22,7 @@ func (r *Rollout) LoadedText(digest string) ([]byte, error) {
 	return text, nil
 }
 
-// TextForJoin returns the cluster-wide settings with which a joining node starts: the last known good version or,
+// TextForJoin returns the cluster-wide settings with which a joining node starts: the last confirmed version or,
 // if no stored version is in effect, this node's running configuration. Edits that have not been loaded are left out.
 func (r *Rollout) TextForJoin(ctx context.Context) ([]byte, error) {
 	h := r.history()

@@ -13,7 +13,7 @@ import (
 // The history consists of two cluster items, whose names and labels older versions also read and write.
 //
 //   - configItem has a version for each push and rollback. Its label is the configuration's digest.
-//   - trialItem describes the latest trial in its label, and has the last known good configuration as its
+//   - trialItem describes the latest trial in its label, and has the last confirmed configuration as its
 //     content. It is stored before the configuration that it describes. Confirming or rejecting the trial
 //     replaces it, which only one node can do.
 //

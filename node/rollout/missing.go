@@ -61,7 +61,7 @@ func planRestore(f *config.File, items []cluster.Item, contents [][]byte) (resto
 	h, mode := historyOf(control.Map{Items: items}), Mode(f.Cluster.ManagedBy)
 	x := h.newest
 	if h.onTrial() {
-		x = h.trial.item // the last known good configuration
+		x = h.trial.item // the last confirmed configuration
 	}
 	if x.Number == 0 || mode == ByFiles {
 		return restorePlan{}, nil

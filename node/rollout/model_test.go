@@ -39,7 +39,7 @@ func (m *model) current() int {
 	return m.good
 }
 
-// accept makes c the last known good configuration.
+// accept makes c the last confirmed configuration.
 func (m *model) accept(c int, first bool) {
 	if m.previous, m.good, m.trial = m.good, c, none; first {
 		m.previous = none // the nodes' own files are not in the history

@@ -22,7 +22,7 @@ type Gate interface {
 	Load(ctx context.Context, text []byte) error
 	// Substitute returns the text that the node has loaded in place of its file, or nil.
 	Substitute() []byte
-	// Discard calls restore with the last good content of each rejected file, and reports whether it changed any.
+	// Discard calls restore with the last accepted content of each rejected file, and reports whether it changed any.
 	Discard(restore func(path string, content []byte) (changed bool, err error)) (bool, error)
 }
 
@@ -121,7 +121,7 @@ func (r *Rollout) installOverRejectedLocked(ctx context.Context, v workingcopy.V
 	return v.Reload()
 }
 
-// discardRejected replaces the rejected files with their last good versions, and reports whether there were any.
+// discardRejected replaces the rejected files with their last accepted versions, and reports whether there were any.
 func (r *Rollout) discardRejected(ctx context.Context) (bool, error) {
 	if r.o.Gate == nil {
 		return false, nil

@@ -5,9 +5,9 @@
 // always shows what the node runs. The node's Mode decides whether a manual edit is kept until the next push,
 // is overwritten, or is the only way to change the configuration.
 //
-// The history has a last known good configuration and at most one on trial. A node runs the one on trial only
+// The history has a last confirmed configuration and at most one on trial. A node runs the one on trial only
 // before its deadline, and only if the control group's leader has shown since the node started that the trial
-// is still open. Otherwise it runs the last known good one.
+// is still open. Otherwise it runs the last confirmed one.
 package rollout
 
 import (
@@ -76,8 +76,8 @@ type Options struct {
 	// Preview replays recent mail through a shared configuration. newlyRejected is the share of the accepted
 	// recipients that it would reject.
 	Preview func(ctx context.Context, text []byte) (f *api.Forecast, newlyRejected float64, err error)
-	// Attribute compiles the running and the last known good configuration, to find the cause of failures.
-	Attribute func(lastGood []byte) (Attribution, error)
+	// Attribute compiles the running and the last confirmed configuration, to find the cause of failures.
+	Attribute func(confirmed []byte) (Attribution, error)
 	// Blocked returns how many deliveries on this node wait for those of the hosts that are reachable, but began
 	// to refuse sessions after the given time.
 	Blocked func(hosts []string, since time.Time) int
@@ -126,10 +126,10 @@ type Rollout struct {
 	// newestAtStart is the number of the newest configuration when the node first reached the cluster. Run owns it.
 	newestAtStart uint64
 
-	// trialNumber is the configuration for which this process wrote the fallback file, or 0, and trialLastGood the
+	// trialNumber is the configuration for which this process wrote the fallback file, or 0, and trialConfirmed the
 	// configuration in that file. Run owns both.
-	trialNumber   uint64
-	trialLastGood []byte
+	trialNumber    uint64
+	trialConfirmed []byte
 
 	mu        sync.Mutex // guards the rest
 	running   scope.Part // has only a digest if the file changed while it was loaded
@@ -159,8 +159,8 @@ func (r *Rollout) readStarted(digest string) error {
 	}
 	if r.started, r.loadedOwn = node, node; shared.Digest == digest {
 		r.running = shared
-	} else if f, _ := readFallback(r.o.File); f != nil && f.lastGood.Digest == digest { // Run reports an error
-		r.running = f.lastGood
+	} else if f, _ := readFallback(r.o.File); f != nil && f.confirmed.Digest == digest { // Run reports an error
+		r.running = f.confirmed
 	}
 	return nil
 }

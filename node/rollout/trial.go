@@ -13,7 +13,7 @@ import (
 )
 
 // A trial ends in two steps: one node records the decision, and any node that sees a rejection then pushes the
-// last known good configuration. No step depends on the node that started the trial.
+// last confirmed configuration. No step depends on the node that started the trial.
 
 const (
 	// watchInterval is how often a node checks whether a push must be rolled back.
@@ -40,9 +40,9 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 		// Replacing that trial would leave its configuration without a rollback.
 		return fmt.Errorf("another push with --confirm is in progress or has just failed; try again in %d seconds", maxTrialSetup)
 	}
-	lastGood, err := r.textOf(ctx, r.current(h))
+	confirmed, err := r.textOf(ctx, r.current(h))
 	if err == nil {
-		lastGood, err = compress(lastGood)
+		confirmed, err = compress(confirmed)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot save the current configuration for rollback: %w", err)
@@ -61,7 +61,7 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 			Undelivered: maxFailureRate(predicted.Before.Undelivered, predicted.After.Undelivered),
 		},
 	}
-	if err := r.storeTrial(ctx, l, q.By, lastGood, h.trial.item); err != nil {
+	if err := r.storeTrial(ctx, l, q.By, confirmed, h.trial.item); err != nil {
 		return err
 	}
 	if err := r.syncMap(ctx); err != nil {
@@ -114,21 +114,21 @@ const viaNode = " via "
 
 // rejectTrial records in the cluster that a trial must be rolled back. by ends with this node's name.
 func (r *Rollout) rejectTrial(ctx context.Context, t trial, by, reason string) error {
-	lastGood, err := r.o.Node.Content(ctx, t.item)
+	confirmed, err := r.o.Node.Content(ctx, t.item)
 	if err != nil {
 		return err
 	}
 	t.State, t.Why = stateRejected, reason
-	return r.storeTrial(ctx, t.trialLabel, api.RollbackAuthor(by, t.pushed.Number), lastGood, t.item)
+	return r.storeTrial(ctx, t.trialLabel, api.RollbackAuthor(by, t.pushed.Number), confirmed, t.item)
 }
 
 // pushLastGood completes the rollback of a rejected trial.
 func (r *Rollout) pushLastGood(ctx context.Context, t trial) error {
-	lastGood, err := r.loadItem(ctx, t.item)
+	confirmed, err := r.loadItem(ctx, t.item)
 	if err != nil {
 		return err
 	}
-	return r.storeConfig(ctx, cluster.Item{Name: configItem, Label: lastGood.Digest, By: t.item.By}, lastGood.Text, t.pushed.Number)
+	return r.storeConfig(ctx, cluster.Item{Name: configItem, Label: confirmed.Digest, By: t.item.By}, confirmed.Text, t.pushed.Number)
 }
 
 // endTrial rolls back the configuration on trial, and returns the resulting history.

@@ -117,7 +117,7 @@ func unsharedNotes(f *config.File) (notes []string) {
 			continue
 		}
 		if info, err := os.Stat(n.Path); err == nil && info.ModTime().After(since.ModTime()) {
-			notes = append(notes, fmt.Sprintf("%s has changed on this node only, because %s is node-specific; replace it on the other nodes too.", filepath.Clean(n.Written), n.Key))
+			notes = append(notes, fmt.Sprintf("%s has changed, but is not copied to other nodes because %s is node-specific; replace it on any that still need it.", filepath.Clean(n.Written), n.Key))
 		}
 	}
 	return notes

@@ -118,6 +118,9 @@ func (c *waitCmd) obstacle(status *api.Status, goal api.CatchUpGoal) string {
 		if loss := status.KeyLoss(n.Name); c.Spare && loss != "" {
 			return n.Name + " cannot be stopped, because " + loss + "; " + api.KeyAdvice
 		}
+		if lost := status.RestartWarnings(n.Name); c.Spare && len(lost) > 0 {
+			return n.Name + " cannot be stopped: " + lost[0]
+		}
 		if reason, _ := status.RestartObstacle(n.Name); c.Spare && reason != "" {
 			return n.Name + " cannot be stopped, because " + reason
 		}

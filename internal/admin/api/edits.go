@@ -12,7 +12,7 @@ type Edits struct {
 	SavedEdits []string `json:"saved_edits,omitempty"`
 	// Ignored explains which files have no effect, one sentence each.
 	Ignored []string `json:"ignored,omitempty"`
-	// Rejected lists the first of the edits that have failed validation. The node uses their last good versions.
+	// Rejected lists the first of the edits that have failed validation. The node uses their last accepted versions.
 	Rejected []RejectedEdit `json:"rejected,omitempty"`
 	// StartError is why the node would not start again. StartUnchecked means that files have changed since that check.
 	StartError     string `json:"start_error,omitempty"`
@@ -39,7 +39,7 @@ func (e Edits) Warnings() (lines []string) {
 		lines = append(lines, "it WOULD NOT START again: "+e.StartError)
 	}
 	for _, x := range e.Rejected {
-		lines = append(lines, "an edit was rejected, and the node uses the last good version of "+x.File+": "+x.Reason)
+		lines = append(lines, "an edit was rejected, and the node uses the last accepted version of "+x.File+": "+x.Reason)
 	}
 	if len(e.Unapplied) > 0 {
 		lines = append(lines, "edits not applied to the cluster: "+strings.Join(e.Unapplied, ", ")+"; run quorumta apply on this node, or quorumta apply --discard")

@@ -55,18 +55,21 @@ func (s Store) SaveSettings(text []byte) error {
 	return write(s.settings, text)
 }
 
+// Path returns where the copy of the file at path is stored.
+func (s Store) Path(path string) string { return filepath.Join(s.copies, path) }
+
 // File returns the stored content of the file at path.
-func (s Store) File(path string) ([]byte, error) { return os.ReadFile(filepath.Join(s.copies, path)) }
+func (s Store) File(path string) ([]byte, error) { return os.ReadFile(s.Path(path)) }
 
 // Has reports whether the file or directory at path has a copy.
 func (s Store) Has(path string) bool {
-	_, err := os.Stat(filepath.Join(s.copies, path))
+	_, err := os.Stat(s.Path(path))
 	return err == nil
 }
 
 // SaveFile stores the content of the file at path.
 func (s Store) SaveFile(path string, content []byte) error {
-	return write(filepath.Join(s.copies, path), content)
+	return write(s.Path(path), content)
 }
 
 // Paths returns the files that have a copy.
@@ -81,7 +84,7 @@ func (s Store) Paths() (paths []string) {
 }
 
 // RemoveFile deletes the copy of a file, if there is one.
-func (s Store) RemoveFile(path string) error { return remove(filepath.Join(s.copies, path)) }
+func (s Store) RemoveFile(path string) error { return remove(s.Path(path)) }
 
 // RemoveSettings deletes the stored settings, if there are any.
 func (s Store) RemoveSettings() error { return remove(s.settings) }

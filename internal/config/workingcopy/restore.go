@@ -47,7 +47,7 @@ func (c *Copy) Restore(path string, content []byte) (changed bool, err error) {
 }
 
 // DiscardOffline sets aside the edits of a node that is not running, and reports whether there were any. It returns
-// to the node's last good configuration, and from there to its version if it has one.
+// to the node's last accepted configuration, and from there to its version if it has one.
 func (c *Copy) DiscardOffline() (changed bool, err error) {
 	state := c.State()
 	hasVersion := state != nil && state.Text != ""
@@ -73,7 +73,7 @@ func (c *Copy) DiscardOffline() (changed bool, err error) {
 
 var errNoLastGood = errors.New("this node has no stored configuration to return to; undo the edits by hand")
 
-// restoreLastGood restores the settings and files that differ from the last good configuration.
+// restoreLastGood restores the settings and files that differ from the last accepted configuration.
 func (c *Copy) restoreLastGood() (changed bool, err error) {
 	store := lastgood.Open(c.path, "")
 	text, err := store.Settings()
@@ -85,7 +85,7 @@ func (c *Copy) restoreLastGood() (changed bool, err error) {
 	}
 	own, shared, err := scope.SplitFile(c.path, text)
 	if err != nil {
-		return false, fmt.Errorf("the last good copy of %s is damaged: %w", filepath.Base(c.path), err)
+		return false, fmt.Errorf("the last accepted copy of %s is damaged: %w", filepath.Base(c.path), err)
 	}
 	if presentOwn, present, err := scope.Read(c.path); err != nil || presentOwn.Digest != own.Digest || present.Digest != shared.Digest {
 		if changed, err = c.Restore(c.path, text); err != nil {

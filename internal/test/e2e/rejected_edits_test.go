@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"quorumta/bench/proc"
 	"quorumta/internal/test/certs"
@@ -128,11 +129,12 @@ func TestRejectedEditsNeverTakeEffect(t *testing.T) {
 	must(t, other.args("apply")...)
 	expectLastGood("another node's change")
 	replaceIn(t, n.Config, "drain_grace:", "drain_grase:")
+	mustFail(t, 1, "a start would use the last accepted", n.args("check")...)
 	must(t, n.args("cluster wait --local --spare")...)
 	n.restart()
 	expectLastGood("restarted")
 	n.awaitMetric(`quorumta_config_rejected\{.*quorumta.yaml.*\} 1`, true)
-	n.prints("cluster status", "last good version of quorumta.yaml", "drain_grase")
+	n.prints("cluster status", "last accepted version of quorumta.yaml", "drain_grase")
 
 	n.Kill()
 	n.prints("apply --discard", "saved-edits")
@@ -218,8 +220,40 @@ func TestNodeThatCannotRestartRefusesToStop(t *testing.T) {
 	expectRefusal("devices", "0.0.0.0/0\n::/0\n")
 	expectRefusal("quorumta.yaml", n.read("quorumta.yaml")+"limit: 1\n")
 	n.Kill()
+	writeSecret(t, n.path("devices"), "0.0.0.0/0\n")
+	mustFail(t, 1, "the node would not start", n.args("check")...)
+	mustFail(t, 1, "is an open relay", n.args("serve")...)
 	writeSecret(t, n.path("devices"), "")
-	mustFail(t, 1, "devices is now empty", n.args("serve")...)
+	must(t, n.args("check")...)
+	n.restart()
+}
+
+// A node's existing errors block neither a change nor its rollback, and excuse no new ones.
+func TestOldErrorsBlockNoChange(t *testing.T) {
+	t.Parallel()
+	nodes, v := startEditedCluster(t, 3, &nexthop.Server{})
+	n, other := nodes[0], nodes[1]
+	expired := certs.New(t, certs.Spec{Names: []string{"mx.example"}, NotAfter: time.Now().Add(-time.Minute)})
+	for _, x := range []editedNode{n, other} {
+		writeSecret(t, x.path("mx.pem"), string(expired.CertPEM))
+		writeSecret(t, x.path("mx.key"), string(expired.KeyPEM))
+	}
+	writeSecret(t, nodes[2].path("mx.key"), "not a key\n")
+	mustFail(t, 1, "expired", n.args("check")...)
+	writeSecret(t, n.path("users"), "# nobody")
+	n.prints("apply users", "expired")
+	for _, x := range nodes {
+		if submitAsAnn(x.SMTP, v.password, "revoked") == nil {
+			t.Errorf("%s accepts the revoked password", x.Name)
+		}
+	}
+	replaceIn(t, n.Config, "drain_grace: 1s", "drain_grace: 2s")
+	must(t, n.args("apply")...)
+	must(t, other.args("cluster config rollback")...)
+
+	writeSecret(t, n.path("new.pem"), string(expired.CertPEM))
+	replaceIn(t, n.Config, "mx.pem", "new.pem")
+	mustFail(t, 1, "new.pem", n.args("apply")...)
 }
 
 // apply names the everyday mistakes in a directory, and is not confused by harmless ones.
@@ -238,7 +272,7 @@ func TestApplyNamesEverydayMistakes(t *testing.T) {
 	writeSecret(t, n.path("isp.password"), "# changed in May\nsesame\n")
 	replaceIn(t, n.Config, "{name: aliases,", "{name: aliases, if: 'rcpt.domain in hostnames',")
 	writeSecret(t, n.path("mx.pem"), n.read("mx.pem"))
-	n.prints("apply", "isp.password has more than one line", "uses sales@corp.example only if", "mx.pem has changed on this node only")
+	n.prints("apply", "isp.password has more than one line", "uses sales@corp.example only if", "mx.pem has changed, but is not copied")
 }
 
 // Every shipped example can be changed with apply on three nodes.

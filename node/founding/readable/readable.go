@@ -42,12 +42,27 @@ func Unusable(ctx context.Context, f *config.File, needs []config.Need) (closed 
 	needs = slices.Concat(needs, f.IndirectNeeds())
 	closed, fatal = closedToUser(ctx, f, needs)
 	if sandbox, ok := installedSandbox(f.Path()); ok {
-		_, err := os.Stat("/run/systemd/system") // without systemd, the unit may never be used
 		for _, b := range sandbox.Blocked(needs) {
-			closed, fatal = append(closed, b.Path+" "+b.Reason), fatal || err == nil && (!b.Optional || b.Kind == schema.Socket)
+			closed = append(closed, b.Path+" "+b.Reason)
+			fatal = fatal || b.stopsMail()
 		}
 	}
 	return closed, fatal
+}
+
+// Sandboxed returns the fatal findings of Unusable that concern the systemd unit. It calls needs only if there is one.
+func Sandboxed(f *config.File, needs func(*config.File) []config.Need) []Blocked {
+	sandbox, ok := installedSandbox(f.Path())
+	if !ok {
+		return nil
+	}
+	return slices.DeleteFunc(sandbox.Blocked(slices.Concat(needs(f), f.IndirectNeeds())), func(b Blocked) bool { return !b.stopsMail() })
+}
+
+// stopsMail reports whether the node cannot do without the path.
+func (b Blocked) stopsMail() bool {
+	_, err := os.Stat("/run/systemd/system") // without systemd, the unit may never be used
+	return err == nil && b.Key != "log.to" && (!b.Optional || b.Kind == schema.Socket)
 }
 
 // Denied returns messages about the needs that the node's user lacks the permissions for. Unlike Unusable, it does not

@@ -11,22 +11,19 @@ import (
 	"quorumta/node/internal/hazard"
 )
 
-// HasOnlyOldErrors reports whether the version at path can be loaded, and has errors that the running settings have
-// too, such as an unreadable key of this node. They must not keep changes from the whole cluster.
-func (g *Gate) HasOnlyOldErrors(path string) bool {
+// LoadRunning loads the running settings again, without the edits of their files that are rejected. Its errors, such as an
+// expired certificate, are not the fault of a change. It returns nil if they cannot be loaded.
+func (g *Gate) LoadRunning() *config.File {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s, err := readSettings(path)
-	if err != nil || g.current == nil {
-		return false
+	if g.current == nil {
+		return nil
 	}
-	r := g.newReview(Pushed, s)
-	r.replaced = g.installed
-	running := r.build(r.previousText, nil)
-	r.path = path
-	r.replaced = nil
-	o := r.build(s.text, nil)
-	return len(o.Fatal) > 0 && len(o.Deferred) == 0 && len(without(messages(o.Fatal), messages(running.Fatal))) == 0
+	r := g.newReview(Polled, g.current.settings.withoutIncludes())
+	if r.run() != nil {
+		return nil
+	}
+	return r.outcome.file
 }
 
 // compareVersion implements Gate.Hazards. It leaves this node's unapplied edits out of the comparison.
@@ -53,7 +50,7 @@ func (r *review) compareVersion(previous *config.File) (found []string) {
 	}
 	o.NoMail = "" // a push reports these two for the whole cluster
 	o.Revoked = nil
-	return slices.Concat(found, o.openedRelays(&before), o.losses(&before))
+	return slices.Concat(found, o.openedRelays(&before), o.losses(&before), r.unusableSocket(o.file))
 }
 
 // compareStoredFiles describes the damage to the files of an input. previous is the same input in the current version,
@@ -62,15 +59,18 @@ func (r *review) compareStoredFiles(in, previous *input) (found []string) {
 	stamps := in.stamps()
 	for _, path := range slices.Sorted(maps.Keys(stamps)) {
 		old, known := r.previous.Files[path]
+		oldSource := r.g.store.Path(path)
 		if previous != nil {
-			if isSameFile(in.source(path), previous.source(path)) {
+			oldSource = previous.source(path)
+			if isSameFile(in.source(path), oldSource) {
 				continue
 			}
-			old, _ = previous.inspect(path, stampOf(previous.source(path))) // an error sets Unusable
+			old, _ = previous.inspect(path, stampOf(oldSource)) // an error sets Unusable
 		} else if !known || old.Stamp == stamps[path] {
 			continue
 		}
 		v, err := in.inspect(path, stamps[path])
+		v.compareEnd(in.source(path), oldSource)
 		if err != nil && !old.Unusable {
 			found = append(found, strings.ReplaceAll(err.Error(), in.source(path), r.g.Name(path)))
 		} else if reason := v.damage(old); reason != "" {

@@ -209,6 +209,15 @@ func (in *input) parse(path string, v *version) error {
 	return err
 }
 
+// compareEnd records whether v, the file at path, is cut off. previous is a file with its previous version, if that exists.
+func (v *version) compareEnd(path, previous string) {
+	if v.Table.Unterminated {
+		text, _ := textfile.Read(path) // a missing text shows nothing
+		old, _ := textfile.Read(previous)
+		v.Table.CutOff = table.IsCutOff(text, old)
+	}
+}
+
 // damage returns why a usable file must not replace its previous version, or "". The text follows the file's name.
 func (v version) damage(previous version) string {
 	if v.Stamp == missing || previous.Stamp == missing {

@@ -71,6 +71,8 @@ type Rejection struct {
 	// stamp identifies the rejected version, and broken is set if not even force could load it.
 	stamp  string
 	broken bool
+	// unfinished is set if a reload or a start would load it.
+	unfinished bool
 }
 
 // Gate is the validation of one node. It is safe for concurrent use.

@@ -61,7 +61,11 @@ func (o *outcome) openedRelays(previous *profile) (found []string) {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.Open)) {
-		if !slices.ContainsFunc(previous.Listeners, func(l listener) bool { return l.Name == name && l.Open }) {
+		wasOpen := func(old listener) bool {
+			renamed := slices.ContainsFunc(o.file.Listeners, func(l config.Listener) bool { return l.Name == name && l.Address == old.Address })
+			return old.Open && (old.Name == name || renamed)
+		}
+		if !slices.ContainsFunc(previous.Listeners, wasOpen) {
 			found = append(found, strings.TrimPrefix(o.Open[name], o.file.Path()+": "))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"quorumta/internal/config/lastgood"
 	"quorumta/internal/system/atomicfile"
 )
 
@@ -17,6 +18,9 @@ const recordFile = "accepted.json"
 
 // record describes the accepted configuration, without any secrets. The zero value has accepted nothing.
 type record struct {
+	// Path and Node are those of Options. Older versions omit them.
+	Path string `json:"path,omitempty"`
+	Node string `json:"node,omitempty"`
 	// Settings is the digest of the settings.
 	Settings string   `json:"settings"`
 	Profile  *profile `json:"profile,omitempty"`
@@ -40,18 +44,31 @@ func readRecord(data string) (r record) {
 	return r
 }
 
+// adoptRecord reports whether a node has run with this configuration file, and selects that node's copies.
+func (g *Gate) adoptRecord() bool {
+	if s, err := readSettings(g.o.Path); err == nil {
+		if r := readRecord(s.data); r.Path == g.path && (r.Node == "" || r.Node == g.o.Node) {
+			g.store = lastgood.Open(g.path, r.Node)
+			return true
+		}
+	}
+	_, ok := g.lastAccepted()
+	return ok
+}
+
 // acceptLocked makes the result of a review the accepted configuration.
 func (g *Gate) acceptLocked(r *review) {
-	next := record{Settings: r.settings.digest, Profile: r.previous.Profile, Files: r.files, Rejected: map[string]rejectedVersion{}}
+	next := record{Path: g.path, Node: g.o.Node, Settings: r.settings.digest, Profile: r.previous.Profile, Files: r.files, Rejected: map[string]rejectedVersion{}}
 	if r.outcome.file != nil && len(r.unreplaced()) == 0 && !r.incomplete { // otherwise the node runs something else
 		next.Profile = r.outcome.profile()
+		next.Profile.Addresses = append(next.Profile.Addresses, without(g.openAddresses(), next.Profile.Addresses)...)
 	}
 	for _, x := range r.rejected {
-		if !x.broken { // a start finds that by itself
+		if !x.broken && !x.unfinished { // a start judges those by itself
 			next.Rejected[x.Path] = rejectedVersion{x.stamp, x.Reason}
 		}
 		if old, ok := find(*g.rejected.Load(), x.Path); !ok || old.Reason != x.Reason {
-			g.log.Error("an edited file was rejected; keeping its last good version", "file", x.Path, "error", x.Reason)
+			g.log.Error("an edited file was rejected; keeping its last accepted version", "file", x.Path, "error", x.Reason)
 		}
 	}
 	r.outcome = nil // it holds every table in memory
@@ -64,7 +81,7 @@ func (g *Gate) acceptLocked(r *review) {
 		return
 	}
 	if err.Error() != g.saveError {
-		g.log.Warn("cannot store the last good configuration; until that succeeds, an invalid edit would keep the node from starting", "error", err)
+		g.log.Warn("cannot store the last accepted configuration; until that succeeds, an invalid edit would keep the node from starting", "error", err)
 	}
 	g.saveError = err.Error()
 }
@@ -78,7 +95,7 @@ func (g *Gate) copyFiles(r *review) (failure error) {
 				continue
 			}
 			switch {
-			case isDeployed(r.declared) || !in.mayCopy() || v.Unusable:
+			case r.settings.deployed || !in.mayCopy() || v.Unusable:
 				v.Copied = false
 			case v.Stamp == missing:
 				v.Copied = true
@@ -120,7 +137,7 @@ func (g *Gate) copyFile(source, path, stamp string) error {
 
 // saveSettings stores the accepted settings, or else deletes the outdated ones.
 func (g *Gate) saveSettings(r *review) error {
-	if isDeployed(r.declared) {
+	if r.settings.deployed {
 		return g.store.RemoveSettings()
 	}
 	if err := g.store.SaveSettings(r.settings.complete); err != nil {

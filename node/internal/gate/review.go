@@ -25,9 +25,8 @@ type review struct {
 	// unsettled, if set, recognizes the files that are still being written. They are left to a later review.
 	unsettled func(path, stamp string) bool
 
-	// The other fields are results. declared is decoded from the settings, without validation.
-	declared *config.File
-	inputs   []*input
+	// The other fields are results.
+	inputs []*input
 	// stamps holds the files that were examined, and files their accepted versions, by path.
 	stamps map[string]string
 	files  map[string]version
@@ -54,11 +53,12 @@ func (g *Gate) newReview(route Route, s settings) *review {
 }
 
 // run validates the files and then the settings. It returns an error if the settings must not be loaded.
-func (r *review) run() (err error) {
-	if r.declared, err = config.Inspect(r.settings.text, r.path, r.node); err != nil {
+func (r *review) run() error {
+	declared, err := config.Inspect(r.settings.text, r.path, r.node)
+	if err != nil {
 		return err
 	}
-	r.inputs = inputsOf(r.declared)
+	r.inputs = inputsOf(declared)
 	r.stamps = map[string]string{}
 	r.files = map[string]version{}
 	r.changed = map[*input][]string{}
@@ -103,6 +103,10 @@ func (r *review) compareFiles(in *input) {
 			r.reject(in, Rejection{Path: path, Reason: reason, stamp: stamp, broken: err != nil})
 			continue
 		}
+		if reason := r.unfinished(in, path, v); reason != "" && !exempt {
+			r.reject(in, Rejection{Path: path, Reason: reason, stamp: stamp, unfinished: true})
+			continue
+		}
 		r.files[path] = v
 		if !exempt {
 			r.changed[in] = append(r.changed[in], path)
@@ -128,20 +132,26 @@ func (r *review) objection(in *input, path string, v version, err error) string 
 		return ""
 	case err != nil:
 		return err.Error()
-	case r.route == Forced:
+	case r.route == Forced, r.route == started && r.settings.deployed && v.Table.Blank:
 		return ""
 	}
+	v.compareEnd(in.source(path), r.g.store.Path(path))
 	if reason := v.damage(old); reason != "" {
 		return r.g.Name(path) + " " + reason
 	}
-	if r.route == started { // some guards need a running node
-		if x, ok := r.previous.Rejected[path]; ok && x.Stamp == v.Stamp && r.hasCopy(in) && r.settings.digest == r.previous.Settings {
-			return x.Reason
-		}
-		return ""
+	x, ok := r.previous.Rejected[path]
+	if r.route == started && ok && x.Stamp == v.Stamp && r.hasCopy(in) && r.settings.digest == r.previous.Settings {
+		return x.Reason // some guards need a running node
 	}
+	return ""
+}
+
+// unfinished returns why a valid table has to wait for a reload or a start, or "".
+func (r *review) unfinished(in *input, path string, v version) string {
+	old := r.previous.Files[path]
 	reason := v.Table.Unfinished(old.Table)
-	if reason == "" || r.route == Reloaded || len(in.tables) == 0 || v.Stamp == missing || old.Stamp == missing {
+	requested := r.route != Polled && r.route != Pushed
+	if reason == "" || requested || len(in.tables) == 0 || v.Stamp == missing || old.Stamp == missing || old.Unusable {
 		return ""
 	}
 	return r.g.Name(path) + " " + reason + "; if it is complete, run quorumta apply or quorumta reload"
@@ -172,7 +182,7 @@ func (r *review) rejectChanges(in *input, reasons []string) {
 
 // hasCopy reports whether the store has the accepted version of all files of an input.
 func (r *review) hasCopy(in *input) bool {
-	if isDeployed(r.declared) {
+	if r.settings.deployed {
 		return false
 	}
 	if in.Kind == schema.File {
@@ -186,9 +196,6 @@ func (r *review) hasCopy(in *input) bool {
 	}
 	return r.g.store.Has(in.home)
 }
-
-// isDeployed reports whether another tool owns the files of f.
-func isDeployed(f *config.File) bool { return f.Cluster.ManagedBy == "files" }
 
 // build builds text with the copies of the rejected inputs and of some more.
 func (r *review) build(text []byte, more []string) *outcome {
@@ -205,11 +212,11 @@ func (r *review) build(text []byte, more []string) *outcome {
 func (r *review) problems(o *outcome) []string {
 	all := append(messages(o.startError()), o.openedRelays(r.previous.Profile)...)
 	// The other findings can be intended, and neither a deployment nor a start without a fallback can use force.
-	if o.file != nil && r.previous.Profile != nil && r.previousText != nil && !isDeployed(r.declared) {
+	if o.file != nil && r.previous.Profile != nil && r.previousText != nil && !r.settings.deployed {
 		all = slices.Concat(all, messages(o.Deferred), o.losses(r.previous.Profile))
 	}
 	for i := range all {
-		all[i] = strings.ReplaceAll(all[i], r.g.store.Root(), "")
+		all[i] = config.WithOriginalPaths(all[i], r.g.path)
 	}
 	return all
 }
@@ -303,7 +310,16 @@ func (r *review) verdict() error {
 	if r.route == Pushed || r.route == Polled || r.outcome.err != nil {
 		return r.outcome.err
 	}
-	if err := r.outcome.startError(); err != nil && r.route != Forced {
+	edited := r.route != Forced && r.settings.digest != r.previous.Settings
+	var caused []string
+	if edited {
+		caused = r.problems(r.outcome)
+	}
+	if len(caused) > 0 && r.previousText != nil { // a certificate can expire without any change
+		caused = without(caused, r.problems(r.build(r.previousText, nil)))
+	}
+	harmless := r.route == Reloaded && edited && len(caused) == 0
+	if err := r.outcome.startError(); err != nil && r.route != Forced && !harmless {
 		return err
 	}
 	obstacles := r.rejected
@@ -317,17 +333,22 @@ func (r *review) verdict() error {
 		}
 		reasons = append(reasons, x.Reason)
 	}
-	if r.route != Forced && r.settings.digest != r.previous.Settings {
-		found := r.problems(r.outcome)
-		if len(found) > 0 && r.previousText != nil { // a certificate can expire without any change
-			found = without(found, r.problems(r.build(r.previousText, nil)))
-		}
-		reasons = append(reasons, found...)
+	reasons = append(reasons, caused...)
+	if r.route == Reloaded {
+		reasons = append(reasons, r.unusableSocket(r.outcome.file)...)
 	}
 	if len(reasons) > 0 {
 		return reasons
 	}
 	return nil
+}
+
+// unusableSocket describes a new socket of f that the next start could not create.
+func (r *review) unusableSocket(f *config.File) []string {
+	if r.previous.Profile == nil {
+		return nil
+	}
+	return messages(hazard.UnusableSocket(f, r.previous.Profile.Addresses, false))
 }
 
 // find returns the rejection of the file at path.

@@ -15,6 +15,9 @@ type settings struct {
 	text, complete []byte
 	// digest covers both the node-specific and the shared part.
 	digest string
+	// data is the data directory, and deployed is set if another tool owns the files.
+	data     string
+	deployed bool
 }
 
 // readSettings reads the configuration file at path.
@@ -28,7 +31,7 @@ func readSettings(path string) (settings, error) {
 
 // parseSettings parses text as the content of the file at path. It validates only the syntax.
 func parseSettings(path string, text []byte) (settings, error) {
-	_, err := config.Inspect(text, path, "") // reports errors as loading does
+	f, err := config.Inspect(text, path, "") // reports errors as loading does
 	if err != nil {
 		return settings{}, err
 	}
@@ -36,9 +39,9 @@ func parseSettings(path string, text []byte) (settings, error) {
 	if err != nil {
 		return settings{}, err
 	}
-	s := settings{text: text, complete: text, digest: own.Digest + shared.Digest}
+	s := settings{text: text, complete: text, digest: own.Digest + shared.Digest, data: f.Data, deployed: f.Cluster.ManagedBy == "files"}
 	if scope.HasIncludes(text) {
-		s.complete, _ = scope.Merge(own, shared, cmp.Or(scope.Source(text), "the last good configuration"))
+		s.complete, _ = scope.Merge(own, shared, cmp.Or(scope.Source(text), "the last accepted configuration"))
 	}
 	return s, nil
 }

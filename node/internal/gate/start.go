@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net"
-	"net/netip"
 	"os"
 	"slices"
 
@@ -21,17 +19,15 @@ type Selection struct {
 	File *config.File
 	// review is nil if File replaces an unconfirmed configuration.
 	review *review
-	// substitute holds the settings if they are not those of the file, and refusal why the file was rejected.
-	substitute []byte
-	refusal    error
+	choice
 }
 
-// Select returns the configuration with which the node starts: its files, with the last good version of each that
+// Select returns the configuration with which the node starts: its files, with the last accepted version of each that
 // is rejected. It changes nothing on disk.
 func (g *Gate) Select() (*Selection, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s, err := g.selectLocked()
+	s, err := g.selectLocked(true)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +43,7 @@ func (g *Gate) Started(s *Selection, log *slog.Logger) {
 	g.first = s.File
 	g.running = s.File
 	if s.refusal != nil {
-		log.Error("the configuration file was rejected; starting with the last good configuration", "error", s.refusal)
+		log.Error("the configuration file was rejected; starting with the last accepted configuration", "error", s.refusal)
 	}
 	if s.review == nil {
 		g.accepted = readRecord(s.File.Data)
@@ -57,43 +53,24 @@ func (g *Gate) Started(s *Selection, log *slog.Logger) {
 	g.acceptLocked(s.review)
 }
 
-// selectLocked implements Select, also for a running node. It returns a Selection even with an error.
-func (g *Gate) selectLocked() (*Selection, error) {
-	s := &Selection{}
-	lastGood, hasLastGood := g.lastGood()
-	present, err := readSettings(g.o.Path)
-	if err == nil {
-		s.review, err = g.reviewStart(present, lastGood.text)
-	}
-	s.refusal = err
-	text := present.text
-	if err != nil && hasLastGood && lastGood.digest != present.digest && (s.review == nil || !isDeployed(s.review.declared)) {
-		r, failure := g.reviewStart(lastGood, lastGood.text)
-		if failure == nil && (NeedsForce(err) || !isStandalone(r.declared)) {
-			s.review = r
-			s.substitute = lastGood.text
-			text = lastGood.text
-			err = nil
+// selectLocked implements Select or, unless starting is set, predicts it. It returns a Selection even with an error.
+func (g *Gate) selectLocked(starting bool) (s *Selection, err error) {
+	s = &Selection{}
+	s.choice, err = g.choose(func(source Source, candidate settings) error {
+		if source == LastConfirmed {
+			return g.selectConfirmed(s, candidate.text)
 		}
-	}
-	if err == nil {
-		s.File = s.review.outcome.file
-	}
-	if text == nil || (s.review != nil && isDeployed(s.review.declared)) {
-		return s, err
-	}
-	confirmed, failure := g.o.BeforeTrial(text)
-	if confirmed == nil && failure == nil {
-		return s, err
-	}
-	if failure != nil {
-		return s, failure
-	}
-	return s, g.selectConfirmed(s, confirmed)
+		r, err := g.reviewStart(candidate, starting)
+		if err == nil || source == File {
+			s.review = r
+		}
+		if err == nil {
+			s.File = r.outcome.file
+		}
+		return err
+	})
+	return s, err
 }
-
-// ErrTrial means that the configuration from before a trial cannot be loaded.
-var ErrTrial = errors.New("the file holds an unconfirmed configuration, and the last known good one cannot be loaded")
 
 // selectConfirmed replaces a selection on trial with the stored version that has this text.
 func (g *Gate) selectConfirmed(s *Selection, text []byte) error {
@@ -104,27 +81,22 @@ func (g *Gate) selectConfirmed(s *Selection, text []byte) error {
 	o := &outcome{}
 	o.file, o.Findings, o.err = g.o.Build(text, g.o.Path, options)
 	if err := o.startError(); err != nil {
-		return fmt.Errorf("%w: %s", ErrTrial, err.Error())
+		return err
 	}
-	*s = Selection{File: o.file, substitute: text, refusal: s.refusal}
+	*s = Selection{File: o.file}
 	return nil
 }
 
-// reviewStart reviews settings against the record in their data directory. The review is nil if they cannot be decoded.
-func (g *Gate) reviewStart(s settings, lastGood []byte) (*review, error) {
-	f, err := config.Inspect(s.text, g.o.Path, g.o.Node)
-	if err != nil {
-		return nil, err
-	}
+// reviewStart reviews settings against the record in their data directory.
+func (g *Gate) reviewStart(s settings, starting bool) (*review, error) {
+	accepted, _ := g.lastAccepted()
 	r := g.newReview(started, s)
-	r.previous = readRecord(f.Data)
-	r.previousText = lastGood
-	if err := r.run(); r.declared == nil {
-		return nil, err
-	} else if err != nil || r.previous.Profile == nil {
+	r.previous = readRecord(s.data)
+	r.previousText = accepted.text
+	if err := r.run(); err != nil || r.previous.Profile == nil {
 		return r, err
 	}
-	return r, hazard.Unusable(r.outcome.file, slices.Concat(r.previous.Profile.Addresses, g.openAddresses()))
+	return r, hazard.Unusable(r.outcome.file, slices.Concat(r.previous.Profile.Addresses, g.openAddresses()), starting)
 }
 
 // openAddresses returns the addresses that this process listens on.
@@ -135,31 +107,17 @@ func (g *Gate) openAddresses() []string {
 	return append(hazard.Addresses(g.first), hazard.Addresses(&config.File{Listeners: g.running.Listeners})...)
 }
 
-// LastGood returns the settings with which the node starts if its file is rejected, or nil.
-func (g *Gate) LastGood() []byte {
-	s, _ := g.lastGood()
-	return s.text
-}
-
-// lastGood returns the stored settings if they are the ones that the node has accepted last.
-func (g *Gate) lastGood() (settings, bool) {
+// lastAccepted returns the stored settings if they are the ones that the node has accepted last.
+func (g *Gate) lastAccepted() (settings, bool) {
 	text, err := g.store.Settings()
 	if err != nil {
 		return settings{}, false
 	}
 	s, err := parseSettings(g.o.Path, text)
-	f, also := config.Inspect(text, g.o.Path, g.o.Node)
-	if err != nil || also != nil || readRecord(f.Data).Settings != s.digest {
+	if err != nil || readRecord(s.data).Settings != s.digest {
 		return settings{}, false
 	}
 	return s, true
-}
-
-// isStandalone reports whether no other node can reach the one with the configuration f.
-func isStandalone(f *config.File) bool {
-	host, _, _ := net.SplitHostPort(f.Cluster.Members[f.Node])
-	address, _ := netip.ParseAddr(host) // a name is no loopback address
-	return len(f.Cluster.Members) == 1 && f.PushedFiles == "" && (host == "localhost" || address.IsLoopback())
 }
 
 // lateFailure returns an error if this node would select f for its next start, and fail afterward.
@@ -175,7 +133,7 @@ func (g *Gate) lateFailure(f *config.File) error {
 	case f.Data != g.first.Data && readRecord(f.Data).Settings == "":
 		return fmt.Errorf("the configuration names the data directory %s, but the node's data is in %s", f.Data, g.first.Data)
 	}
-	return hazard.Unusable(f, g.openAddresses())
+	return hazard.Unusable(f, g.openAddresses(), false)
 }
 
 // canBecome reports whether this process is root or the named account, which may be "".

@@ -213,7 +213,7 @@ func (g *Gate) checkIf(due func(*startCheck) bool) {
 // checkLocked runs the start check, and logs a new error.
 func (g *Gate) checkLocked() {
 	c := &startCheck{at: time.Now(), stamps: g.dependencies()}
-	s, err := g.selectLocked()
+	s, err := g.selectLocked(false)
 	if err == nil {
 		err = g.lateFailure(s.File)
 	}
@@ -231,8 +231,8 @@ func (g *Gate) checkLocked() {
 
 // dependencies returns the stamps of the files that a start would read.
 func (g *Gate) dependencies() map[string]string {
-	lastGood, _ := config.LastGoodPaths(g.path, g.o.Node)
-	stamps := map[string]string{g.path: stampOf(g.path), lastGood: stampOf(lastGood)}
+	accepted, _ := config.LastGoodPaths(g.path, g.o.Node)
+	stamps := map[string]string{g.path: stampOf(g.path), accepted: stampOf(accepted)}
 	needs := g.running.Needs()
 	if s, err := readSettings(g.o.Path); err == nil {
 		if f, err := config.Inspect(s.text, g.o.Path, g.o.Node); err == nil {

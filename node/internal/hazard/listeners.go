@@ -17,7 +17,7 @@ import (
 func Listeners(running, next *config.File) (found []string) {
 	for _, old := range running.Listeners {
 		for _, l := range next.Listeners {
-			if old.Proxy != "" && l.Proxy == "" && replaces(l, old, running.Listeners) {
+			if old.Proxy != "" && l.Proxy == "" && replaces(l, old, running.Listeners, next.Listeners) {
 				found = append(found, fmt.Sprintf("listener %s loses its proxy setting, so all clients behind the load balancer would have its address, which can open the relay", l.Name))
 			}
 		}
@@ -29,9 +29,10 @@ func Listeners(running, next *config.File) (found []string) {
 }
 
 // replaces reports whether l would get the clients of old, one of the running listeners.
-func replaces(l, old config.Listener, running []config.Listener) bool {
+func replaces(l, old config.Listener, running, next []config.Listener) bool {
+	isGone := !slices.ContainsFunc(next, func(x config.Listener) bool { return x.Address == old.Address })
 	isNew := !slices.ContainsFunc(running, func(x config.Listener) bool { return x.Address == l.Address })
-	return l.Address == old.Address || (isNew && (l.Name == old.Name || hasSamePort(l.Address, old.Address)))
+	return l.Address == old.Address || (isNew && isGone && (l.Name == old.Name || hasSamePort(l.Address, old.Address)))
 }
 
 // hasSamePort reports whether two TCP addresses have the same port.
@@ -64,14 +65,14 @@ func Unavailable(next, open *config.File) (errs []error) {
 }
 
 // Unusable returns an error if a node that starts with f could not listen on one of its addresses. It skips the
-// known ones, which a running node may occupy.
-func Unusable(f *config.File, known []string) error {
+// known ones, which a running node may occupy. starting is as for UnusableSocket.
+func Unusable(f *config.File, known []string, starting bool) error {
 	for _, address := range Addresses(f) {
 		if err := probe(address, known); err != nil && !errors.Is(err, syscall.EACCES) { // a starting node may have more privileges
 			return fmt.Errorf("%s: cannot listen on %s: %w", f.Path(), address, err)
 		}
 	}
-	return nil
+	return UnusableSocket(f, known, starting)
 }
 
 // probe returns an error if a TCP address that is not among this process's own cannot be opened.
@@ -92,7 +93,7 @@ func probe(address string, own []string) error {
 
 // Addresses returns the listen addresses of f. Some may be "".
 func Addresses(f *config.File) []string {
-	return append(addresses(f, "listeners"), f.Web.Listen, f.API.Listen, f.Admin.Listen, f.Admin.Metrics, f.Cluster.Listen)
+	return append(addresses(f, "listeners"), f.Web.Listen, f.API.Listen, f.Admin.Listen, f.Admin.Metrics, f.Cluster.Listen, f.Admin.Socket, f.Admin.Queue)
 }
 
 // addresses returns the listen addresses in a top-level section.

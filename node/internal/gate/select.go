@@ -1,0 +1,117 @@
+package gate
+
+import (
+	"errors"
+	"fmt"
+
+	"quorumta/internal/config"
+)
+
+// Source is a configuration with which a node can start.
+type Source int
+
+const (
+	// File is the configuration file.
+	File Source = iota
+	// LastAccepted is the configuration that this node has loaded last. It replaces a rejected file.
+	LastAccepted
+	// LastConfirmed is the cluster's configuration from before a trial. It replaces the one on trial.
+	LastConfirmed
+)
+
+// ErrTrial means that the configuration from before a trial cannot be loaded.
+var ErrTrial = errors.New("the file holds an unconfirmed configuration, and the last confirmed one cannot be loaded")
+
+// choice is the result of choose.
+type choice struct {
+	source Source
+	// substitute holds the settings if they are not those of the file, and refusal why the file was rejected.
+	substitute []byte
+	refusal    error
+}
+
+// choose decides with which settings the node starts. try returns an error if some settings are unusable; unless choose
+// fails, the last ones that it has approved are chosen.
+func (g *Gate) choose(try func(Source, settings) error) (c choice, err error) {
+	s, err := readSettings(g.o.Path)
+	if err == nil {
+		err = try(File, s)
+	}
+	c.refusal = err
+	if s.deployed {
+		return c, err
+	}
+	if err != nil {
+		if accepted, ok := g.lastAccepted(); ok && accepted.digest != s.digest && try(LastAccepted, accepted) == nil {
+			c.source = LastAccepted
+			c.substitute = accepted.text
+			s = accepted
+			err = nil
+		}
+	}
+	if s.text == nil {
+		return c, err
+	}
+	confirmed, failure := g.o.BeforeTrial(s.text)
+	if failure != nil {
+		return c, failure
+	}
+	if confirmed == nil {
+		return c, err
+	}
+	if err := try(LastConfirmed, settings{text: confirmed}); err != nil {
+		return c, fmt.Errorf("%w: %s", ErrTrial, err.Error())
+	}
+	c.source = LastConfirmed
+	c.substitute = confirmed
+	return c, nil
+}
+
+// Preselect is like Select, but judges settings with load instead of validating them, for a node that has yet to switch
+// to its user. It returns nil if none are usable.
+func (g *Gate) Preselect(load func(Source, []byte) (*config.File, error)) *config.File {
+	var chosen *config.File
+	_, err := g.choose(func(source Source, s settings) (err error) {
+		chosen, err = load(source, s.text)
+		return err
+	})
+	if err != nil {
+		return nil
+	}
+	return chosen
+}
+
+// Prediction says how a start would depart from a node's files. It is zero if the node would run them.
+type Prediction struct {
+	// Errors has the reasons for rejecting files, and Outcome is a sentence about the consequence.
+	Errors  []error
+	Outcome string
+}
+
+// Predict runs Select for another process, such as the check command. It predicts nothing unless a node has started with
+// this file before. The gate must not be used afterward.
+func (g *Gate) Predict() (p Prediction) {
+	if !g.adoptRecord() {
+		return p
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s, err := g.selectLocked(false)
+	if err != nil {
+		return Prediction{[]error{err}, "the node would not start"}
+	}
+	if s.refusal != nil {
+		p.Errors = append(p.Errors, s.refusal)
+	}
+	if s.source == LastConfirmed {
+		p.Outcome = "a start would load the last confirmed configuration first, because a change is on trial"
+		return p
+	}
+	for _, x := range s.review.rejected {
+		p.Errors = append(p.Errors, errors.New(x.Reason))
+	}
+	if len(p.Errors) > 0 {
+		p.Outcome = "a start would use the last accepted version of each rejected file"
+	}
+	return p
+}
