@@ -19,7 +19,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
-	"quorumta/internal/config/value"
+	"quorumta/internal/system/duration"
 	"quorumta/node/rules"
 )
 
@@ -93,7 +93,7 @@ func parseConfirm(text string) (int64, error) {
 	if text == "" {
 		return 0, nil
 	}
-	timeout, err := value.ParseDuration(text)
+	timeout, err := duration.Parse(text)
 	if err != nil || timeout < time.Second {
 		return 0, console.UsageError{Text: "--confirm " + text + ": expected a duration of at least 1s, such as 10m"}
 	}
@@ -354,7 +354,7 @@ func printConfigurations(s console.Streams, status *api.Status) error {
 				nodes = append(nodes, n.Name)
 			}
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", p.Number, p.At.Format(time.DateTime), console.OneLine(p.By), strings.Join(nodes, " "), console.OneLine(p.Changes))
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", p.Number, p.At.Local().Format(time.DateTime), console.OneLine(p.By), strings.Join(nodes, " "), console.OneLine(p.Changes))
 	}
 	if status.Unconfirmed != nil {
 		fmt.Fprintln(w, "\n"+describeUnconfirmed(status.Unconfirmed))

@@ -10,7 +10,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/config/value"
+	"quorumta/internal/system/duration"
 )
 
 type tokenCmd struct {
@@ -25,7 +25,7 @@ type tokenCmd struct {
 
 // Run creates a join token and prints it. With --role, it creates an access token instead.
 func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
-	lifetime, err := value.ParseDuration(c.For)
+	lifetime, err := duration.Parse(c.For)
 	if err != nil {
 		return console.UsageError{Text: "--for " + c.For + ": " + err.Error()}
 	}

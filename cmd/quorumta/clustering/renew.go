@@ -66,7 +66,7 @@ const expiryWarningPeriod = 14 * 24 * time.Hour
 func certificateWarnings(own api.LocalStatus, now time.Time) (all []string) {
 	for _, c := range own.Certificates {
 		left := c.Expires.Sub(now)
-		warning := fmt.Sprintf("the certificate %s expires on %s", c.Name, c.Expires.Format(time.DateTime))
+		warning := fmt.Sprintf("the certificate %s expires on %s", c.Name, c.Expires.Local().Format(time.DateTime))
 		switch {
 		case left < 0:
 			warning = fmt.Sprintf("the certificate %s EXPIRED on %s", c.Name, c.Expires.Format(time.DateOnly))
