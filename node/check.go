@@ -123,6 +123,9 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 		write(&r.Warnings, rules.OAuthExpiryWarnings(f, time.Now())...)
 		write(&r.FailingTokens, failingTokens(ctx, f)...)
 		write(&r.Warnings, encryptionWarnings(ctx, f)...)
+		if err := checkUserExists(f); err != nil && !f.IsCandidate() { // it may be created before the first start
+			write(&r.Warnings, err.Error()+"; the node cannot start without that account")
+		}
 		found.checkHostFiles(f)
 	}
 	faults := slices.Compact(append(found.fatal, found.deferred...).Sorted()) // two checks may report the same error

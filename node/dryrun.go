@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -43,6 +44,7 @@ type findings struct {
 // and contacts no server. tables, which may be nil, supplies the tables that are already loaded.
 func dryRun(f *config.File, tables *rules.Directories) findings {
 	x := findings{openListeners: map[string]string{}}
+	x.fatal = slices.Clone(config.CertificateErrors(f))
 	x.checkRules(f, tables)
 	x.checkClusterTLS(f)
 	x.checkKeyPair(f, "tls", f.TLS.Cert, f.TLS.Key)

@@ -132,12 +132,13 @@ func (d *guardedDirectory) apply(edit string) {
 	}
 }
 
-// relaysFor reports whether an SMTP session from the address gets a foreign recipient accepted, or merely greylisted.
+// relaysFor reports whether an SMTP session from the address gets a foreign recipient accepted. It leaves out delays,
+// greylisting and policy services.
 func (d *guardedDirectory) relaysFor(address, path string) bool {
 	f, err := Load(path, "")
 	d.must(err)
 	f.Policy.Connect = slices.DeleteFunc(f.Policy.Connect, func(r config.Rule) bool { return r.Delay != "" })
-	f.Policy.RCPT = slices.DeleteFunc(f.Policy.RCPT, func(r config.Rule) bool { return r.Greylist != 0 })
+	f.Policy.RCPT = slices.DeleteFunc(f.Policy.RCPT, func(r config.Rule) bool { return r.Greylist != 0 || strings.Contains(r.Verdict, "policy_service") })
 	script := "EHLO apps.example\n"
 	for _, sender := range []string{"app@apps.example", "ann@corp.example"} {
 		script += "MAIL FROM:<" + sender + ">\nRCPT TO:<bob@far.example>\nDATA\n\nhello\n.\nRSET\n"

@@ -86,12 +86,17 @@ func (n *node) reloadAndReport(ctx context.Context, q api.ReloadRequest) (*api.R
 	route := gate.Reloaded
 	if q.Force {
 		route = gate.Forced
+	} else if q.Partial {
+		route = gate.Partial
 	}
 	if err := n.reloadNow(ctx, route, nil); err != nil {
 		return nil, err
 	}
 	result := *n.lastReload.Load()
 	result.Edits = n.pushes.Own().Edits
+	if q.Partial {
+		result.Rejected = n.configurationStatus().Rejected
+	}
 	return &result, nil
 }
 

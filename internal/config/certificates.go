@@ -28,8 +28,8 @@ func (c *checker) checkCertificates() {
 		if x.Cert == "" || x.Key == "" {
 			continue
 		}
-		c.checkFile(path+".cert", x.Cert)
-		c.checkFile(path+".key", x.Key)
+		c.checkCertificateFile(path+".cert", x.Cert)
+		c.checkCertificateFile(path+".key", x.Key)
 	}
 	c.checkACME(names)
 	for i, l := range c.file.Listeners {
@@ -58,3 +58,16 @@ func (c *checker) checkFile(path, name string) {
 func (f *File) hasCertificate(name string) bool {
 	return name == "" && f.TLS.Cert != "" || f.ACME.HasCertificate(name) || slices.ContainsFunc(f.Certificates, func(x Certificate) bool { return x.Name == name })
 }
+
+// checkCertificateFile is checkFile for a certificate or key that a running node has in memory.
+func (c *checker) checkCertificateFile(path, name string) {
+	before := len(c.Errors)
+	c.checkFile(path, name)
+	if c.running {
+		c.file.certificateErrors = append(c.file.certificateErrors, c.Errors[before:]...)
+		c.Errors = c.Errors[:before]
+	}
+}
+
+// CertificateErrors returns the errors that Options.Running has tolerated. They would keep the node from starting.
+func CertificateErrors(f *File) Faults { return f.certificateErrors }

@@ -23,6 +23,8 @@ type checker struct {
 	file *File
 	// reported holds the messages that errorAt has recorded, by key path.
 	reported map[string][]string
+	// running is as in Options.
+	running bool
 }
 
 var nodeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
@@ -160,7 +162,7 @@ func (c *checker) checkTLSFiles() {
 		if name == "" {
 			continue
 		}
-		c.checkFile(path, name)
+		c.checkCertificateFile(path, name)
 	}
 }
 

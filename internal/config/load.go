@@ -42,6 +42,8 @@ type Options struct {
 	StandIns *StandIns
 	// Stored reads the versioned files from the store, for a version other than the one in the directory.
 	Stored bool
+	// Running tolerates unusable certificate files, for a node that has loaded them before. A CandidatePath implies it.
+	Running bool
 	// Replaced lists the absolute paths of the files and directories that are read from below the directory Copies.
 	Replaced []string
 	Copies   string
@@ -81,7 +83,7 @@ func load(text []byte, path string, o Options, validate bool) (*File, error) {
 			f.useStandIns(o.StandIns)
 		}
 		if validate {
-			c := checker{Decoder: errs, file: f, reported: map[string][]string{}}
+			c := checker{Decoder: errs, file: f, reported: map[string][]string{}, running: o.Running || f.IsCandidate()}
 			c.checkAll()
 			c.checkSharedSections()
 			f.Listeners = slices.DeleteFunc(f.Listeners, f.skipsListener)

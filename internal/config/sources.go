@@ -25,6 +25,8 @@ type sources struct {
 	unchecked []Unchecked
 	// setsPerClient is set if limits.per_client does not come from its default.
 	setsPerClient bool
+	// certificateErrors is the result of CertificateErrors.
+	certificateErrors Faults
 }
 
 // PerOwnClient returns the number of connections that one of our own clients may open.

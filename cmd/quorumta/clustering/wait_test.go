@@ -42,4 +42,9 @@ func TestWaitEndsOnlyWhenTheNodeHasCaughtUp(t *testing.T) {
 	if c.Spare = true; !strings.Contains(c.obstacle(down, goal), "cannot be stopped") {
 		t.Error("--spare does not wait for the node that is down")
 	}
+	keyless := statusWith(9100, 9100, 9100)
+	keyless.Encryption = &api.Encryption{Keys: []api.EncryptionKey{{State: "needed", MemoryOnly: []string{"n1"}}}}
+	if got := c.obstacle(keyless, goal); !strings.Contains(got, "only in memory") {
+		t.Errorf("a restart would lose a key: obstacle = %q", got)
+	}
 }

@@ -18,6 +18,8 @@ type Reloaded struct {
 type ReloadRequest struct {
 	// Force loads a valid configuration even if a safety check objects.
 	Force bool `json:"force,omitempty"`
+	// Partial succeeds despite existing errors and rejected files, which the response lists.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Reload makes the node that the client is connected to reload its configuration.

@@ -238,7 +238,9 @@ func TestOldErrorsBlockNoChange(t *testing.T) {
 		writeSecret(t, x.path("mx.pem"), string(expired.CertPEM))
 		writeSecret(t, x.path("mx.key"), string(expired.KeyPEM))
 	}
-	writeSecret(t, nodes[2].path("mx.key"), "not a key\n")
+	if err := os.Remove(nodes[2].path("mx.key")); err != nil {
+		t.Fatal(err)
+	}
 	mustFail(t, 1, "expired", n.args("check")...)
 	writeSecret(t, n.path("users"), "# nobody")
 	n.prints("apply users", "expired")
@@ -254,6 +256,29 @@ func TestOldErrorsBlockNoChange(t *testing.T) {
 	writeSecret(t, n.path("new.pem"), string(expired.CertPEM))
 	replaceIn(t, n.Config, "mx.pem", "new.pem")
 	mustFail(t, 1, "new.pem", n.args("apply")...)
+}
+
+// A standalone node revokes a password despite a broken key and a rejected table.
+func TestOldErrorsBlockNoRevocationOnAStandaloneNode(t *testing.T) {
+	t.Parallel()
+	c := startPreparedCluster(t, proc.Options{Nodes: 1, Smarthost: (&nexthop.Server{}).Start(t), Edit: func(_ string, text []byte) []byte {
+		text = bytes.Replace(text, []byte("tls: offer"), []byte("tls: offer, logins: [users]"), 1)
+		return append(text, "lookups: [{name: users, file: users}, {name: access, file: access}]\nlogins: [{name: users, password: lookups.users.get(login), plain: true}]\n"...)
+	}}, func(t *testing.T, dir string) {
+		writeSecret(t, filepath.Join(dir, "n1", "users"), "ann sesame\n")
+		writeSecret(t, filepath.Join(dir, "n1", "access"), "spam.example REJECT\n")
+	})
+	n := editedNode{c.Nodes[0], t}
+	writeSecret(t, n.path("access"), "")
+	writeSecret(t, n.path("mx.key"), "not a key\n")
+	mustFail(t, 1, "mx.key", n.args("reload")...)
+	if err := submitAsAnn(n.SMTP, "sesame", "before"); err != nil {
+		t.Fatal(err)
+	}
+	n.prints("user remove ann", "has reloaded")
+	if submitAsAnn(n.SMTP, "sesame", "after") == nil {
+		t.Error("the revoked password works")
+	}
 }
 
 // apply names the everyday mistakes in a directory, and is not confused by harmless ones.

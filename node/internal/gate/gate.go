@@ -53,6 +53,8 @@ const (
 	Reloaded Route = iota
 	// Forced is like Reloaded, but rejects only what cannot be loaded.
 	Forced
+	// Partial is like Reloaded, but keeps the accepted versions of rejected files, and tolerates existing errors.
+	Partial
 	// Pushed loads settings that the cluster has validated, without this node's rejected files.
 	Pushed
 	// Polled keeps the running settings, and loads the changed files that are not rejected.

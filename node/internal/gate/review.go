@@ -200,7 +200,8 @@ func (r *review) hasCopy(in *input) bool {
 // build builds text with the copies of the rejected inputs and of some more.
 func (r *review) build(text []byte, more []string) *outcome {
 	o := &outcome{}
-	o.file, o.Findings, o.err = r.g.o.Build(text, r.path, config.Options{Node: r.node, Copies: r.g.store.Root(), Replaced: slices.Concat(r.replaced, more)})
+	options := config.Options{Node: r.node, Running: r.route != started, Copies: r.g.store.Root(), Replaced: slices.Concat(r.replaced, more)}
+	o.file, o.Findings, o.err = r.g.o.Build(text, r.path, options)
 	if o.err != nil {
 		return &outcome{err: o.err}
 	}
@@ -318,12 +319,12 @@ func (r *review) verdict() error {
 	if len(caused) > 0 && r.previousText != nil { // a certificate can expire without any change
 		caused = without(caused, r.problems(r.build(r.previousText, nil)))
 	}
-	harmless := r.route == Reloaded && edited && len(caused) == 0
+	harmless := len(caused) == 0 && (r.route == Partial || (r.route == Reloaded && edited))
 	if err := r.outcome.startError(); err != nil && r.route != Forced && !harmless {
 		return err
 	}
 	obstacles := r.rejected
-	if r.route == started {
+	if r.route == started || r.route == Partial {
 		obstacles = r.unreplaced()
 	}
 	var reasons guardError
@@ -334,7 +335,7 @@ func (r *review) verdict() error {
 		reasons = append(reasons, x.Reason)
 	}
 	reasons = append(reasons, caused...)
-	if r.route == Reloaded {
+	if edited && r.route != started {
 		reasons = append(reasons, r.unusableSocket(r.outcome.file)...)
 	}
 	if len(reasons) > 0 {

@@ -53,7 +53,7 @@ func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
 		outcome = "the configuration has other changes too, so run quorumta apply"
 	default:
 		outcome = "the node has reloaded them"
-		if _, err := d.client.Reload(ctx); errors.Is(err, api.ErrOutcomeUnknown) {
+		if err := d.reloadFiles(ctx, names); errors.Is(err, api.ErrOutcomeUnknown) {
 			return fmt.Errorf("the files were changed; run quorumta reload: %w", err)
 		} else if err != nil {
 			return fail(fmt.Errorf("the change was undone, because the node could not reload: %w", err))
@@ -66,6 +66,22 @@ func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
 	}
 	_, err := fmt.Fprintf(w, "changed the files in %s; %s\n", d.root.Name(), outcome)
 	return err
+}
+
+// reloadFiles makes the node load the named files, even if it has problems with others.
+func (d *draft) reloadFiles(ctx context.Context, names []string) error {
+	_, refusal := d.client.Reload(ctx) // older nodes know no partial reload
+	if refusal == nil || errors.Is(refusal, api.ErrOutcomeUnknown) {
+		return refusal
+	}
+	r, err := d.client.ReloadWith(ctx, api.ReloadRequest{Partial: true})
+	if errors.Is(err, api.ErrOutcomeUnknown) {
+		return err
+	}
+	if err != nil || slices.ContainsFunc(r.Rejected, func(x api.RejectedEdit) bool { return slices.Contains(names, x.File) }) {
+		return refusal
+	}
+	return nil
 }
 
 // replaceFile atomically replaces or creates a file, and returns a function that undoes this. An existing file keeps
