@@ -178,6 +178,9 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 		if n.NotReady.RejectsMail() {
 			all = append(all, n.Name+": not ready: "+console.OneLine(n.NotReady.Detail))
 		}
+		if n.FallbackError != "" {
+			all = append(all, n.Name+": "+console.OneLine(n.FallbackError))
+		}
 		if n.FallbackMessages > 0 {
 			all = append(all, describeFallbackMail(n))
 		}
