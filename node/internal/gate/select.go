@@ -97,6 +97,11 @@ func (g *Gate) Predict() (p Prediction) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s, err := g.selectLocked(false)
+	if accepted, ok := g.lastAccepted(); ok && err == nil {
+		if previous, failure := config.Decode(accepted.text, g.o.Path, config.Options{Node: g.o.Node}); failure == nil {
+			err = checkIdentity(s.File, previous)
+		}
+	}
 	if err != nil {
 		return Prediction{[]error{err}, "the node would not start"}
 	}

@@ -180,3 +180,14 @@ func TestSocketThatCannotBeCreatedIsRejected(t *testing.T) {
 		}
 	}
 }
+
+func TestStartWithAnotherIdentityIsPredictedToFail(t *testing.T) {
+	n := newTestNode(t, clustered)
+	n.run("old")
+	for old, edited := range map[string]string{"node: n1": "node: n2", "data: .": "data: elsewhere"} {
+		n.write("quorumta.yaml", strings.Replace(n.settings("old"), old, edited, 1))
+		if p := n.newGate().Predict(); len(p.Errors) == 0 {
+			t.Errorf("%s: the prediction is %+v", edited, p)
+		}
+	}
+}

@@ -125,15 +125,24 @@ func (g *Gate) lateFailure(f *config.File) error {
 	if _, err := os.Stat(g.path); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s does not exist", g.path)
 	}
-	switch {
-	case f.User != g.first.User && !canBecome(f.User):
+	if f.User != g.first.User && !canBecome(f.User) {
 		return fmt.Errorf("the configuration names the user %s, but the node runs as another, who owns its files", f.User)
-	case f.Node != g.first.Node:
-		return fmt.Errorf("the configuration names the node %s, but its data belongs to %s", f.Node, g.first.Node)
-	case f.Data != g.first.Data && readRecord(f.Data).Settings == "":
-		return fmt.Errorf("the configuration names the data directory %s, but the node's data is in %s", f.Data, g.first.Data)
+	}
+	if err := checkIdentity(f, g.first); err != nil {
+		return err
 	}
 	return hazard.Unusable(f, g.openAddresses(), false)
+}
+
+// checkIdentity returns an error if f does not fit the data of the node that has run with previous.
+func checkIdentity(f, previous *config.File) error {
+	switch {
+	case f.Node != previous.Node:
+		return fmt.Errorf("the configuration names the node %s, but its data belongs to %s", f.Node, previous.Node)
+	case f.Data != previous.Data && readRecord(f.Data).Settings == "":
+		return fmt.Errorf("the configuration names the data directory %s, but the node's data is in %s", f.Data, previous.Data)
+	}
+	return nil
 }
 
 // canBecome reports whether this process is root or the named account, which may be "".
