@@ -281,6 +281,9 @@ func (g *group) sampleSpacing(a assessment, now time.Time) time.Duration {
 		return doubtInterval
 	}
 	spacing := now.Sub(later(g.suspected, g.released)) / 6
+	if g.hint == hintLimit { // a limit passes with time, and attempts may count against it
+		spacing *= 2
+	}
 	uncertain := !g.rejected && !a.widespread && g.probed.IsZero() && g.hint != hintLimit && inTransaction(g.kind)
 	if g.upstreams || uncertain || g.hint == hintGreylisting {
 		spacing = max(spacing, doubtInterval)
