@@ -245,7 +245,11 @@ func (x *incident) checkCost(t *testing.T) {
 	if x.Scope == faults.OneMessage && x.interval < promptly {
 		extra = 0
 		if x.Reply == faults.Stall || strings.HasPrefix(x.Reply, "421") {
-			extra = 2 // the session may have ended because it was idle, or because the hop was restarting
+			// The hop may be restarting, so each process tries once more. An attempt in a reused session is repeated.
+			extra = nodes + 2
+			if x.restartAt > 0 {
+				extra += 4
+			}
 		}
 	}
 	allowed := extra

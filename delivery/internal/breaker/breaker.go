@@ -204,7 +204,6 @@ func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding
 	defer b.mu.Unlock()
 	now := b.now()
 	g := b.groupLocked(r, h)
-	g.endSampling(&b.controls, r.Key, now)
 	f := g.add(t, r, now)
 	f.confirmed = f.confirmed || (found == hopAtFault && r.Rejected)
 	f.isolated = f.isolated || found == mailAtFault
@@ -226,6 +225,8 @@ func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding
 	if a.suspected {
 		b.startSamplingLocked(g, now)
 		f.early = !f.isolated
+	} else if !g.isDraining(now) {
+		f.early = false
 	}
 	r.Early = f.early
 	r.TriedEverywhere = !f.early && now.Sub(f.triedEverywhere) < evidenceTTL
@@ -374,11 +375,12 @@ func (b *Breaker) HasWaiter(k Key) (found bool) {
 }
 
 // EndsSessionsOf reports whether the hop has deferred a recipient by ending its transaction, with the given kind of
-// error. A new session then does not show a recovery. One lost connection may be chance. b may be nil.
+// error. A new session then does not show a recovery. One lost connection may be chance, and timeouts limit their
+// own frequency. b may be nil.
 func (b *Breaker) EndsSessionsOf(k Key, kind event.ErrorKind) (found bool) {
 	b.eachGroup(func(g *group) {
-		if f := g.waiters[k]; f != nil && g.kind == kind && !f.delegated {
-			found = found || g.code != 0 || f.tries > 1
+		if f := g.waiters[k]; f != nil && g.kind == kind && !f.delegated && (f.early || f.sender != "") {
+			found = found || g.code != 0 || (f.tries > 1 && kind != event.ErrorTimeout)
 		}
 	})
 	return found

@@ -303,7 +303,8 @@ func (g *group) assess(c *controls, now time.Time) assessment {
 		a.suspected = a.shared
 	case !a.since.IsZero() && !doubtful:
 		lasting := a.shared && t.recent && !blamesSender && now.Sub(a.since) >= doubtInterval
-		a.suspected = lasting || !g.probed.Before(a.since) || !inTransaction(g.kind)
+		endsSessions := !inTransaction(g.kind) && !c.latest.After(a.since)
+		a.suspected = lasting || endsSessions || !g.probed.Before(a.since)
 	}
 	switch {
 	case blamesSender && !a.shared && (len(t.messages) == 1 || !g.judgesContent()):

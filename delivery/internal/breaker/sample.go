@@ -176,14 +176,9 @@ func (g *group) markEarly(c *controls) {
 	}
 }
 
-// endSampling returns a recipient to its retry rules if it has failed again despite a contrast, unless a backlog is
-// trickling out.
-func (g *group) endSampling(c *controls, k Key, now time.Time) {
-	f := g.waiters[k]
-	draining := now.Sub(g.released) < maxInterval && len(g.waiters) >= outageMessages
-	if f != nil && !draining && c.contrast(g.neededDomains())(f.domain, f.At) {
-		f.early = false
-	}
+// isDraining reports whether the hop is accepting a backlog bit by bit.
+func (g *group) isDraining(now time.Time) bool {
+	return now.Sub(g.released) < maxInterval && len(g.waiters) >= outageMessages
 }
 
 // release records that the hop has accepted a recipient that it had refused, so that the others follow.
