@@ -45,7 +45,7 @@ func TestPartsOfNamesAreFoundOnlyOnRequest(t *testing.T) {
 	const brien, harbour = "o'brien@xn--bcher-kva.example", "accounts@harbour-foods.example"
 	for text, first := range map[string]string{
 		"harbour": harbour, "Harbour Foods": harbour, "harbourfoods": harbour, "to:harbour invoice since:1h is:open": harbour, "accounts@harb": harbour,
-		"obrien": brien, "to:bücher": brien, "from:lopez": brien, "maria harbour": harbour,
+		`"harbour foods"`: harbour, "obrien": brien, "to:bücher": brien, "from:lopez": brien, "maria harbour": harbour,
 	} {
 		if got := w.findPage(text, true, "").Messages; len(got) != 1 || got[0].To[0] != first {
 			t.Errorf("%s partly matches %+v, want the message with %s first", text, got, first)

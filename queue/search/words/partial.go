@@ -7,10 +7,10 @@ import (
 	"golang.org/x/net/idna"
 )
 
-// MayBePartial reports whether t can be a part of a name. Exclusions, phrases, numbers and whole addresses cannot.
+// MayBePartial reports whether t can be a part of a name. Exclusions, numbers and whole addresses cannot.
 func (t Term) MayBePartial() bool {
 	_, domain, _ := strings.Cut(t.Text, "@")
-	isName := t.Word != "" || t.Kind == To || t.Kind == From || t.Kind == Address || t.Kind == Place
+	isName := t.Kind == Text || t.Kind == To || t.Kind == From || t.Kind == Address || t.Kind == Place
 	return isName && !t.Not && len(t.Text) > 1 && !strings.Contains(domain, ".") && strings.ContainsFunc(t.Text, unicode.IsLetter)
 }
 

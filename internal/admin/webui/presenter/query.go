@@ -1,8 +1,10 @@
 package presenter
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
+	"time"
 )
 
 // kind holds the words around "messages" that describe a state, as in "3 failed messages" or "3 messages in
@@ -66,4 +68,25 @@ func countPhrase(n uint64, query string) Line {
 		noun = "message"
 	}
 	return Of(number, " ", k.before, noun, k.after, subject)
+}
+
+// interpretedTime matches a time in the interpretation of a query. The end of a range omits the date of its start.
+var interpretedTime = regexp.MustCompile(`(\d{4}-\d\d-\d\d )?(\d\d:\d\d)`)
+
+// searchedFor says how a query was interpreted, with its times in the form of Clock.At.
+func searchedFor(c Clock, interpretation []string) Line {
+	var terms []string
+	for _, term := range interpretation {
+		date := ""
+		terms = append(terms, interpretedTime.ReplaceAllStringFunc(term, func(found string) string {
+			m := interpretedTime.FindStringSubmatch(found)
+			date = cmp.Or(m[1], date)
+			t, err := time.ParseInLocation("2006-01-02 15:04", date+m[2], c.Zone)
+			if err != nil {
+				return found
+			}
+			return c.At(t)
+		}))
+	}
+	return Of("Searched for: ", Untrusted(strings.Join(terms, "; ")))
 }

@@ -1,6 +1,9 @@
 package presenter
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 func TestQueriesAreWordedAsHeadlines(t *testing.T) {
 	for query, want := range map[string]string{
@@ -14,5 +17,13 @@ func TestQueriesAreWordedAsHeadlines(t *testing.T) {
 	}
 	if got := countPhrase(1, "is:failed").String() + "; " + countPhrase(2, "is:sending").String() + "; " + DescribeQuery("is:due").String(); got != "1 failed message; 2 messages being sent; the messages due now" {
 		t.Errorf("phrases = %q, want the correct singular, plural and definite forms", got)
+	}
+}
+
+func TestInterpretationUsesTheTimeFormatOfThePage(t *testing.T) {
+	c := Clock{Now: time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC), Zone: time.FixedZone("CET", 3600)}
+	const want = `Searched for: accepted from Fri 8:00 to Fri 9:00; subject with "09:30"`
+	if got := searchedFor(c, []string{"accepted from 2027-01-01 08:00 to 09:00", `subject with "09:30"`}).String(); got != want {
+		t.Errorf("searchedFor() = %q, want %q", got, want)
 	}
 }

@@ -22,7 +22,7 @@ var stages = map[string]string{
 
 // RejectionsOf builds the results page of a search for rejections only.
 func RejectionsOf(c Clock, query string, interpretation []string, r *api.Rejections) SearchPage {
-	out := SearchPage{Refused: rejectionList(c, r), Notes: []Line{Of("Searched for: ", Untrusted(strings.Join(interpretation, "; ")))}}
+	out := SearchPage{Refused: rejectionList(c, r), Notes: []Line{searchedFor(c, interpretation)}}
 	n := uint64(0)
 	for i := range r.Rejections {
 		n += uint64(r.Rejections[i].Count)

@@ -103,7 +103,7 @@ func SearchPageOf(c Clock, query string, s *api.Search, canOperate bool) SearchP
 		out.Rows = append(out.Rows, foundRow(c, m))
 	}
 	if len(s.Interpretation) > 0 {
-		out.Notes = append(out.Notes, Of("Searched for: ", Untrusted(strings.Join(s.Interpretation, "; "))))
+		out.Notes = append(out.Notes, searchedFor(c, s.Interpretation))
 	}
 	out.Filters = stateFilters(query, counts, int(n), s.Cursor != "")
 	if n > 0 {

@@ -71,7 +71,7 @@ var spokenTimes = []struct {
 	{phrase(`(?:until|before) (\d+:\d\d)`), "until:$1"},
 }
 
-var twelveHourClock = phrase(`\d\d?(?::\d\d)? ?[ap]m`)
+var twelveHourClock = regexp.MustCompile(`(?i) \d\d?(?::\d\d)? ?[ap]m `)
 
 // phrase compiles a pattern that matches whole words of a query with a space at each end.
 func phrase(pattern string) *regexp.Regexp { return regexp.MustCompile(`(?i) (?:` + pattern + `) `) }

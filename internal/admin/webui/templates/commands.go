@@ -22,14 +22,15 @@ const (
 
 var command = regexp.MustCompile(`“?\b(quorumta (?:` + commandName + `)(?: (?:` + flag + `|` + argument + `))*)”?`)
 
-// markCommands escapes text as HTML, and sets the commands in it as code.
+// markCommands escapes text as HTML, and sets the commands in it as code. They take the focus, because a long
+// one scrolls on a phone.
 func markCommands(text string) template.HTML {
 	text = presenter.Visible(text)
 	var b strings.Builder
 	end := 0
 	for _, m := range command.FindAllStringSubmatchIndex(text, -1) {
 		b.WriteString(html.EscapeString(text[end:m[0]]))
-		b.WriteString(`<code class="command">` + html.EscapeString(text[m[2]:m[3]]) + `</code>`)
+		b.WriteString(`<code class="command" tabindex="0">` + html.EscapeString(text[m[2]:m[3]]) + `</code>`)
 		end = m[1]
 	}
 	b.WriteString(html.EscapeString(text[end:]))

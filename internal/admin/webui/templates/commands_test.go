@@ -15,7 +15,7 @@ func TestCommandsAreSetAsCode(t *testing.T) {
 		"Remove it ([quorumta cluster remove NODE]). Run [quorumta cluster certificate rotate] on a full node.",
 		"Install the same <version> of quorumta on both nodes; quorumta checks it.",
 	} {
-		want := strings.NewReplacer("[", `<code class="command">`, "]", "</code>").Replace(html.EscapeString(marked))
+		want := strings.NewReplacer("[", `<code class="command" tabindex="0">`, "]", "</code>").Replace(html.EscapeString(marked))
 		if got := markCommands(strings.NewReplacer("[", "", "]", "").Replace(marked)); string(got) != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
