@@ -15,7 +15,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// sendSeries sends two messages per second to n1, and returns their subjects once all are acknowledged.
+// sendSeries sends two messages per second to n1, and returns their subjects once all are acknowledged. Only those of
+// the first seconds may wait for a commit to time out; later ones wait at most for an election.
 func (s *deviceSim) sendSeries(name string, duration time.Duration) (subjects []string) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
@@ -23,8 +24,10 @@ func (s *deviceSim) sendSeries(name string, duration time.Duration) (subjects []
 		subject := fmt.Sprint(name, len(subjects))
 		subjects = append(subjects, subject)
 		sending.Go(func() {
-			if err := s.send("n1", subject, 1, "pager"); err != nil {
-				s.t.Errorf("%s: %v", subject, err)
+			sent := time.Now()
+			err := s.send("n1", subject, 1, "pager")
+			if took := time.Since(sent); err != nil || (sent.Sub(start) >= 4*time.Second && took > 2*time.Second) {
+				s.t.Errorf("%s: the reply took %v; error: %v", subject, took, err)
 			}
 		})
 	}

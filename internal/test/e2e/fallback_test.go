@@ -3,8 +3,11 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,6 +15,7 @@ import (
 	"quorumta/bench/sink"
 	"quorumta/bench/trial"
 	"quorumta/internal/admin/api"
+	"quorumta/queue/event"
 )
 
 // probeStatus returns the HTTP status of one of a node's probes, or 0.
@@ -24,12 +28,49 @@ func probeStatus(n *proc.Node, path string) int {
 	return response.StatusCode
 }
 
+func withFallbackQueue(_ string, config []byte) []byte {
+	return bytes.Replace(config, []byte("{name: mx, "), []byte("{name: mx, fallback_queue: loopback, "), 1)
+}
+
+func TestStatusReportsAnInactiveFallbackQueue(t *testing.T) {
+	t.Parallel()
+	c, err := newCluster(t, proc.Options{
+		Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: 3, Smarthost: newDeferringHop().Start(t), Edit: withFallbackQueue,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	stored := unpack(t, release{files: compatData + "stored.zip"})
+	for _, n := range c.Nodes {
+		err = errors.Join(err,
+			os.Rename(filepath.Join(stored, n.Name), dataOf(n)),
+			os.Remove(filepath.Join(dataOf(n), "ca.sha256")),
+			os.Remove(filepath.Join(filepath.Dir(n.Config), "first-start.json")),
+		)
+	}
+	if err := errors.Join(err, c.Start(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	awaitWarnings := func(count int) {
+		waitFor(t, fmt.Sprint(count, " warnings"), func(context.Context) bool {
+			out, _, _ := command(t, "cluster", "status", "--config", c.Nodes[0].Config)
+			return out != "" && strings.Count(out, "fallback_queue is not active yet") == count
+		})
+	}
+	awaitWarnings(3)
+	waitFor(t, "the cluster map to record the new versions", func(ctx context.Context) bool {
+		var u api.Upgrade
+		return c.Nodes[0].Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.Ready == event.Newest
+	})
+	eventually(t, c.Nodes[0], "cluster", "upgrade", "finish")
+	awaitWarnings(0)
+}
+
 // Each node accepts mail while it is alone. One is then removed and imported, and the other one recovered.
 func TestNoCommandDiscardsFallbackMail(t *testing.T) {
 	t.Parallel()
-	tr := startTrial(t, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Defer}, Edit: func(_ string, config []byte) []byte {
-		return bytes.Replace(config, []byte("{name: mx, "), []byte("{name: mx, fallback_queue: loopback, "), 1)
-	}})
+	tr := startTrial(t, trial.Options{Nodes: 3, Sink: sink.Mode{Action: sink.Defer}, Edit: withFallbackQueue})
 	recovered, other, removed := tr.Cluster.Nodes[0], tr.Cluster.Nodes[1], tr.Cluster.Nodes[2]
 	for _, n := range tr.Cluster.Nodes { // a new cluster accepts mail before it has committed its membership
 		waitFor(t, "the first committed cluster map", func(ctx context.Context) bool {
