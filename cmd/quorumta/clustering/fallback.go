@@ -10,7 +10,7 @@ import (
 
 // describeFallbackMail returns the status line for a node with mail in its fallback queue.
 func describeFallbackMail(n api.Node) string {
-	return fmt.Sprintf("%s: its fallback queue holds mail that the cluster lacks (messages: %d); keep its data directory", n.Name, n.FallbackMessages)
+	return fmt.Sprintf("%s: its fallback queue holds mail that the cluster lacks (messages: %d); keep its data directory, although some of it may be delivered already", n.Name, n.FallbackMessages)
 }
 
 // warnOfFallbackMail prints a warning if a node that is to be removed has, or may have, mail in its fallback queue.

@@ -123,7 +123,7 @@ func RestoreWith(f *config.File, file string, o RestoreOptions) (*Restored, erro
 		return nil, err
 	}
 	if head.Kept != "" {
-		progress("the cluster's stored configurations and certificates will be restored once a leader has been elected")
+		progress("any configurations and certificates that the cluster had stored will be restored once a leader has been elected")
 	}
 	if err := r.leaveAuditRecords(out.auditRecords()...); err != nil {
 		return nil, err

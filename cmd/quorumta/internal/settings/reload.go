@@ -47,7 +47,7 @@ func (c *ReloadCommand) Run(ctx context.Context, s console.Streams) error {
 			return err
 		}
 		if r.Changed == 0 {
-			_, err := fmt.Fprintln(s.Out, console.Unchanged, "no reloadable key differs from the running configuration; keys and tables were read again")
+			_, err := fmt.Fprintln(s.Out, console.Unchanged, "the settings are the same; keys and tables were read again, including any edits")
 			return err
 		}
 		_, err := fmt.Fprintln(s.Out, "applied changes to", strings.Join(r.Keys, " "))
