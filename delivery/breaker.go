@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -84,6 +85,15 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 		if err := d.o.Unsuppress(ctx, b.Application, b.Address, d.o.Now().Sub(b.At)); err != nil {
 			d.o.Log.Warn("failed to remove a suppression that a broken next hop caused", "site", s.Key(), "error", err)
 			return
+		}
+	}
+}
+
+// sampleHost retries one of the messages that wait for a host, because it has accepted mail from another node.
+func (d *Deliverer) sampleHost(host string) {
+	for _, s := range d.sites.All() {
+		if slices.ContainsFunc(s.Hosts(), func(h route.Host) bool { return strings.EqualFold(h.Name, host) }) {
+			s.Breaker().Prompt()
 		}
 	}
 }

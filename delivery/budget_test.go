@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"quorumta/delivery/failures"
 	"quorumta/delivery/retry"
 	faults "quorumta/internal/test/outage"
 	"quorumta/internal/test/testenv"
@@ -58,6 +59,34 @@ func TestOutageBudgetDoesNotDependOnTheQueue(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDeliveryByAnotherNodeEndsTheWait(t *testing.T) {
+	testenv.SkipIfShort(t, "simulates two nodes")
+	synctest.Test(t, func(t *testing.T) {
+		var nodes [2]*testNode
+		var tables [2]*failures.Table
+		for i := range tables {
+			tables[i] = failures.New(failures.Options{
+				Name: fmt.Sprint(i), Others: func() []string { return []string{"other"} },
+				Tell: func(ctx context.Context, _ string, b failures.Batch) (failures.Batch, error) {
+					return tables[1-i].HandleBatch(ctx, b)
+				},
+			})
+		}
+		for i := range nodes {
+			nodes[i] = open(t, func(o *Options) { o.Failures = tables[i] })
+			nodes[i].smarthost().reply = always("RCPT", relayDenied)
+			nodes[i].submitTo(6, "else.example")
+		}
+		time.Sleep(6 * time.Minute)
+		for _, h := range nodes {
+			h.remote("smarthost.example").change(func(r *remote) { r.reply = nil })
+		}
+		nodes[0].submit(nil, "new@else.example")
+		time.Sleep(5 * time.Second)
+		eachOnce(t, 6, nodes[1].remote("smarthost.example"))
+	})
 }
 
 func TestIsolatedDeferralsOnAQuietHopAreTriedOncePerNode(t *testing.T) {

@@ -258,6 +258,7 @@ func New(o Options) (*Deliverer, error) {
 	d.sites.Watch(d.watchHop)
 	d.failures.OnRecovery(d.onHostsRecovered)
 	d.failures.OnRetry(d.retryLocally)
+	d.failures.OnAccept(d.sampleHost)
 	d.records, d.cancelRecords = context.WithCancel(context.Background())
 	err = errors.Join(err, meters.Observe(o.Meter, d.currentLoad), meters.ObserveFailing(o.Meter, d.failingSites), meters.ObserveRefusing(o.Meter, d.refusingSites))
 	if err != nil {

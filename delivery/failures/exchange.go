@@ -2,6 +2,7 @@ package failures
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 )
@@ -131,10 +132,10 @@ func (t *Table) HandleBatch(_ context.Context, batch Batch) (Batch, error) {
 	return resp, nil
 }
 
-// merge adopts the entries that are newer than the local ones, and calls the OnRetry and OnRecovery callbacks as
-// needed.
+// merge adopts the entries that are newer than the local ones, and calls the callbacks as needed.
 func (t *Table) merge(entries []Entry) {
 	var valid []Entry
+	var accepting []string
 	hosts := map[string]bool{}
 	t.mu.Lock()
 	now := t.nowLocked()
@@ -157,13 +158,20 @@ func (t *Table) merge(entries []Entry) {
 		if name, ok := e.Key.HostName(); ok && e.Retry {
 			hosts[name] = true
 		}
+		if host, ok := strings.CutPrefix(string(e.Key), acceptsPrefix); ok && t.onAccept != nil {
+			accepting = append(accepting, host)
+		}
 		t.setLocked(e, false)
 	}
+	accept := t.onAccept
 	back := t.onRecover
 	retry := t.onRetry
 	t.mu.Unlock()
 	if len(hosts) > 0 {
 		retry(hosts)
+	}
+	for _, host := range accepting {
+		accept(host)
 	}
 	for _, e := range valid {
 		back(e.With)

@@ -94,6 +94,8 @@ type Table struct {
 	expiry    time.Duration
 	onRecover func(keys []Key)
 	onRetry   func(hosts map[string]bool)
+	// onAccept, unless nil, is the function that OnAccept has set.
+	onAccept func(host string)
 }
 
 // New returns an empty Table.
@@ -128,6 +130,24 @@ func (t *Table) OnRetry(f func(hosts map[string]bool)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.onRetry = f
+}
+
+// acceptsPrefix starts the key of a tombstone that Announce broadcasts.
+const acceptsPrefix = "accepts "
+
+// Announce tells the other nodes that a host which was refusing transactions has accepted mail.
+func (t *Table) Announce(host string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	key := Key(acceptsPrefix + strings.ToLower(host))
+	t.setLocked(Entry{Key: key, Failure: Failure{Last: t.nowLocked(), Node: t.o.Name}, Gone: true}, true)
+}
+
+// OnAccept sets the function called with the lowercase name of a host that another node announces. f must not block.
+func (t *Table) OnAccept(f func(host string)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.onAccept = f
 }
 
 // Retry makes failing hosts due immediately on all nodes. The host names must be lowercase.

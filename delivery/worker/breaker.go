@@ -56,6 +56,9 @@ func (w *worker) applyBreaker(ctx context.Context, a *Attempt, x *transaction, b
 		}
 	}
 	s.Judge(ctx, w.conn, &t)
+	if t.Recovering {
+		w.o.Failures.Announce(a.Host)
+	}
 	a.judged = t.Results
 	for i := range t.Results {
 		r := &t.Results[i]

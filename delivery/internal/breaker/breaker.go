@@ -39,6 +39,8 @@ type Transaction struct {
 	Results []Result
 	// Recall, unless nil, returns some of the hop's latest outcomes from the message history.
 	Recall func() []Past
+	// Judge sets Recovering if a delivery suggests that an outage has ended.
+	Recovering bool
 }
 
 // Result is the hop's response for one recipient.
@@ -124,7 +126,7 @@ func New(now func() time.Time, notify func()) *Breaker {
 func (b *Breaker) Judge(t *Transaction, probe Probe) {
 	for i := range t.Results {
 		if r := &t.Results[i]; r.Reply.Positive() {
-			b.recordDelivery(r, t.Began)
+			b.recordDelivery(t, r)
 		}
 	}
 	p := prober{probe: probe}
@@ -155,8 +157,8 @@ func (b *Breaker) Adopt(t *Transaction) {
 	}
 }
 
-// recordDelivery records a delivery in a transaction that began at the given time.
-func (b *Breaker) recordDelivery(r *Result, began time.Time) {
+// recordDelivery records a delivery.
+func (b *Breaker) recordDelivery(t *Transaction, r *Result) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, g := range b.groups {
@@ -167,18 +169,19 @@ func (b *Breaker) recordDelivery(r *Result, began time.Time) {
 			g.Since = b.now()
 		}
 		if f != nil && (f.early || g.rejected) {
+			t.Recovering = t.Recovering || (f.early && g.hint != hintLimit && g.released.Before(g.suspected))
 			g.release(b.now())
 			b.budget = budget{}
 			b.budget.spend(b.now())
-		} else if g.sampled && !isExempt(r.Envelope) {
-			g.prompt(&b.controls, domainOf(r.Queued.To), began)
+		} else if g.sampled && !isExempt(r.Envelope) && g.isNews(&b.controls, domainOf(r.Queued.To), t.Began) && g.prompt() {
+			t.Recovering = true
 		}
 		if f != nil || g.hint.blamesMail() {
 			g.evidence = slices.DeleteFunc(g.evidence, func(f *failure) bool { return f.bounced })
 		}
 	}
 	if !isExempt(r.Envelope) {
-		b.controls.add(r, began)
+		b.controls.add(r, t.Began)
 	}
 }
 

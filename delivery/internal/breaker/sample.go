@@ -14,6 +14,8 @@ const (
 	// samples if an outage is uncertain.
 	minSampleInterval = 5 * time.Second
 	doubtInterval     = 30 * time.Second
+	// maxPrompts limits the samples that deliveries of other mail cause in one outage.
+	maxPrompts = 4
 	// releaseFactor is the number of waiters that are retried for each one that leaves. A repair thus releases a group
 	// within seconds, while a hop that accepts only a trickle of mail is not flooded.
 	releaseFactor = 16
@@ -189,18 +191,27 @@ func (g *group) release(now time.Time) {
 	g.prompts = 0
 }
 
-// prompt asks for a sample if a transaction that began at the given time has delivered the first mail for a domain
-// since the outage began, or since that domain last failed.
-func (g *group) prompt(c *controls, domain string, began time.Time) {
+// isNews reports whether a transaction that began at the given time has delivered the first comparable mail for a
+// domain since the outage began, or since that domain last failed.
+func (g *group) isNews(c *controls, domain string, began time.Time) bool {
 	failed := g.domains[domain]
 	since := later(g.suspected, failed)
-	isNews := began.After(since) && !c.deliveredTo(domain).After(since)
 	isComparable := !failed.IsZero() || !c.isInside(domain) || g.prompts == 0
-	if isNews && isComparable && g.prompts < farControls && g.credit == 0 && g.hint != hintLimit {
-		g.prompts++
-		g.credit = 1
-	}
+	return isComparable && began.After(since) && !c.deliveredTo(domain).After(since)
 }
+
+// prompt asks for a sample at once, and reports whether the outage still allows that.
+func (g *group) prompt() bool {
+	if !g.sampled || g.prompts >= maxPrompts || g.credit > 0 || g.hint == hintLimit {
+		return false
+	}
+	g.prompts++
+	g.credit = 1
+	return true
+}
+
+// Prompt asks for a sample of each group, because the hop has accepted mail from another node. b may be nil.
+func (b *Breaker) Prompt() { b.eachGroup(func(g *group) { g.prompt() }) }
 
 // chooseLocked returns the waiters of g to retry now: those whose next rejection would be final, as many as the group
 // has credit for, and otherwise one sample if the budget allows it.
