@@ -312,6 +312,10 @@ func (j *judge) narrow(w *window, episode []sample) (best *window, bestEpisode [
 		if other == nil || 100*len(covered) < coverPercent*len(failures) {
 			continue
 		}
+		missed := without(failures, func(s sample) bool { return s.Failed.isIn(scope) || s.Failed.cause() != example.cause() })
+		if kind == Outside && len(missed) > 0 && !slices.ContainsFunc(successes, missed[0].precedes) {
+			continue // internal mail fails in the same way, and is merely rare
+		}
 		shared := countShared(successes, other.samples)
 		// People know a domain better than its MX hosts.
 		better := shared < fewest || (kind == Domain && best.scope.Kind == Provider)
