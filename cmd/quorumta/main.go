@@ -103,6 +103,7 @@ func main() {
 // run runs one command line and returns its exit status.
 func run(ctx context.Context, args []string, s streams) int {
 	var c cli
+	c.Setup.Init.Check = passesCheckWith
 	s = s.ToTerminal()
 	parser, err := kong.New(&c,
 		kong.Name("quorumta"),

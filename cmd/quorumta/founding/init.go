@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -50,6 +51,10 @@ type Command struct {
 	Restoring
 	console.Repeatable
 	JSON bool `help:"Print the output as JSON." name:"json"`
+
+	// Check reports whether "quorumta check" accepts a file, and writes its findings to w. If it is nil, only the flags
+	// are validated.
+	Check func(ctx context.Context, path string, noSecrets bool, w io.Writer) bool `kong:"-"`
 }
 
 // Joining holds the flags of "init" for a node that joins a running cluster.
@@ -100,7 +105,7 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 	if err := c.checkPublicHostnames(p.Hostnames()); err != nil {
 		return err
 	}
-	err = createCluster(ctx, s.Err, p)
+	err = c.createCluster(ctx, s.Err, p)
 	written := err == nil
 	if c.Ensure && errors.Is(err, setup.ErrExists) {
 		err = p.Verify()

@@ -60,7 +60,7 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 	warnOfGeneratedCertificate(s.Err, a.Config)
 	warnOfMissingKeys(ctx, s.Err, a.Config)
 	if joined {
-		warnIfRejected(ctx, s.Err, a.Config)
+		c.warnIfRejected(ctx, s.Err, a.Config)
 	}
 	if c.Dir != "" {
 		if _, err := c.certifyJoinedNode(ctx, s.Err, a.Config); err != nil {

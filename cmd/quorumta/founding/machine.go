@@ -131,7 +131,7 @@ func (c *Command) startService(ctx context.Context, s console.Streams, config st
 	}
 	if out, err := systemctl("enable", "--now", unit).CombinedOutput(); err != nil {
 		if !written { // new files have just been checked
-			warnIfRejected(ctx, s.Err, config)
+			c.warnIfRejected(ctx, s.Err, config)
 		}
 		err = fmt.Errorf("%s, but the node failed to start: %w: %s; see journalctl -u quorumta, correct the cause and repeat the command", done, err, mail.Printable(strings.TrimSpace(string(out))))
 		return true, errors.Join(err, os.WriteFile(failedStartFile, nil, 0o600))

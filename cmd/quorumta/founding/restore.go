@@ -373,7 +373,7 @@ func (r *restoration) start(ctx context.Context, s console.Streams, written bool
 	}
 	warnOfGeneratedCertificate(r.log, path)
 	if written && len(missing) == 0 {
-		warnIfRejected(ctx, r.log, path)
+		r.warnIfRejected(ctx, r.log, path)
 	}
 	switch {
 	case len(missing) > 0:

@@ -13,7 +13,6 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
-	"quorumta/node"
 	"quorumta/node/founding/setup"
 )
 
@@ -41,7 +40,7 @@ func createOrUndo(dir string, names []string, create func() error) error {
 
 // createCluster writes the files of a new cluster, and keeps them only if "quorumta check" accepts every node. Its
 // findings go to w.
-func createCluster(ctx context.Context, w io.Writer, p setup.Plan) error {
+func (c *Command) createCluster(ctx context.Context, w io.Writer, p setup.Plan) error {
 	names := []string{"ca.pem", "ca.key", "admin"}
 	for _, n := range p.Nodes {
 		names = append(names, n.Name)
@@ -53,7 +52,7 @@ func createCluster(ctx context.Context, w io.Writer, p setup.Plan) error {
 		printed := map[string]bool{} // most findings apply to all nodes
 		for _, n := range p.Nodes {
 			var findings strings.Builder
-			err := checkConfig(ctx, &findings, node.CheckOptions{Path: filepath.Join(p.Dir, n.Name, configFile), NoSecrets: n.OwnHost})
+			err := c.checkConfig(ctx, &findings, filepath.Join(p.Dir, n.Name, configFile), n.OwnHost)
 			for line := range strings.Lines(findings.String()) {
 				_, text, _ := strings.Cut(line, " ")
 				if !printed[text] && !strings.Contains(line, ": not checked: ") {
@@ -80,7 +79,7 @@ func (c *Command) createLocalNode(ctx context.Context, w io.Writer, m setup.Mach
 		if err := chownNodeFiles(m); err != nil {
 			return err
 		}
-		if err := checkConfig(ctx, w, node.CheckOptions{Path: path}); err != nil {
+		if err := c.checkConfig(ctx, w, path, false); err != nil {
 			return err
 		}
 		if c.Force || !hasSystemd() {
@@ -91,20 +90,18 @@ func (c *Command) createLocalNode(ctx context.Context, w io.Writer, m setup.Mach
 }
 
 // checkConfig runs the validation of "quorumta check", and writes its findings to w.
-func checkConfig(ctx context.Context, w io.Writer, o node.CheckOptions) error {
-	o.Force = true // init has its own flag for an even number of nodes
-	_, err := node.CheckWith(ctx, o, w)
-	if errors.Is(err, node.ErrPrinted) {
+func (c *Command) checkConfig(ctx context.Context, w io.Writer, path string, forOtherHost bool) error {
+	if c.Check != nil && !c.Check(ctx, path, forOtherHost, w) {
 		return errors.New("quorumta check rejects the generated configuration")
 	}
-	return err
+	return nil
 }
 
 // warnIfRejected prints the findings of "quorumta check" if it fails. It is for a node whose files must be kept,
 // because it has joined a cluster or holds mail.
-func warnIfRejected(ctx context.Context, w io.Writer, path string) {
+func (c *Command) warnIfRejected(ctx context.Context, w io.Writer, path string) {
 	var findings strings.Builder
-	if err := checkConfig(ctx, &findings, node.CheckOptions{Path: path}); err != nil {
+	if err := c.checkConfig(ctx, &findings, path, false); err != nil {
 		fmt.Fprintf(w, "%swarning: %v\n", &findings, err)
 	}
 }

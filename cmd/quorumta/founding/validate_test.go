@@ -1,6 +1,8 @@
 package founding
 
 import (
+	"context"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -37,6 +39,12 @@ func workDir(t *testing.T) string {
 	return dir
 }
 
+// passesCheck implements Command.Check.
+func passesCheck(ctx context.Context, path string, noSecrets bool, w io.Writer) bool {
+	_, err := node.CheckWith(ctx, node.CheckOptions{Path: path, Force: true, NoSecrets: noSecrets}, w)
+	return err == nil
+}
+
 // runInit runs "init --dir" and returns its output. In flags, DIR stands for dir and ~ for a space.
 func runInit(t *testing.T, dir, flags string) (string, error) {
 	t.Helper()
@@ -44,7 +52,7 @@ func runInit(t *testing.T, dir, flags string) (string, error) {
 	for _, flag := range strings.Fields(flags) {
 		args = append(args, strings.NewReplacer("DIR", dir, "~", " ").Replace(flag))
 	}
-	var c Command
+	c := Command{Check: passesCheck}
 	if _, err := kong.Must(&c).Parse(args); err != nil {
 		t.Fatal(err)
 	}
