@@ -224,7 +224,7 @@ func TestGuardsRaiseNoFalseAlarms(t *testing.T) {
 	t.Setenv("RELAY_SENDERS", "corp.example")
 	block := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```")
 	inbound := regexp.MustCompile(`(?m)^(listeners|lookups|  rcpt):`)
-	for _, pattern := range []string{"docs/recipes.md", "deploy/examples/*/quorumta.yaml", "internal/config/migrate/postfix/testdata/*/quorumta.yaml", "internal/config/migrate/exim/testdata/*.yaml"} {
+	for _, pattern := range []string{"docs/recipes.md", "deploy/examples/*/quorumta.yaml", "internal/migrate/postfix/testdata/*/quorumta.yaml", "internal/migrate/exim/testdata/*.yaml"} {
 		paths, _ := filepath.Glob("../" + pattern) // the pattern is valid
 		if len(paths) == 0 {
 			t.Errorf("nothing matches %s", pattern)

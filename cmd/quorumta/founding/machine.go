@@ -14,8 +14,8 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/config"
-	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/value"
+	"quorumta/internal/migrate"
 	"quorumta/mail"
 	"quorumta/node/founding/setup"
 )

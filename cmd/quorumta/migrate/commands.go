@@ -15,10 +15,10 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/delivery/route/nexthop"
 	"quorumta/internal/config"
-	"quorumta/internal/config/migrate"
-	"quorumta/internal/config/migrate/exim"
-	"quorumta/internal/config/migrate/postfix"
-	"quorumta/internal/config/migrate/sendmail"
+	"quorumta/internal/migrate"
+	"quorumta/internal/migrate/exim"
+	"quorumta/internal/migrate/postfix"
+	"quorumta/internal/migrate/sendmail"
 )
 
 // Commands holds the subcommands of "quorumta import".

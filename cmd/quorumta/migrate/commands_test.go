@@ -12,7 +12,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
-	"quorumta/internal/config/migrate"
+	"quorumta/internal/migrate"
 	"quorumta/node"
 	"quorumta/node/rules"
 )

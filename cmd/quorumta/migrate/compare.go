@@ -13,7 +13,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
-	"quorumta/internal/config/migrate/logs"
+	"quorumta/internal/migrate/logs"
 	"quorumta/mail"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/config/migrate/logs"
-	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/migrate/logs"
+	"quorumta/internal/migrate/probe"
 )
 
 // postfixLog has some mail that the new configuration handles in the same way, and some that it does not.

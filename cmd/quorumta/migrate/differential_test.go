@@ -16,8 +16,8 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
-	"quorumta/internal/config/migrate"
-	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/migrate"
+	"quorumta/internal/migrate/probe"
 	"quorumta/internal/test/testenv"
 )
 

@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/migrate/probe"
 )
 
 // farNetworks lists the networks whose addresses all belong to the namespace "far". They include every client and next

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/migrate/probe"
 	"quorumta/internal/test/certs"
 	"quorumta/internal/test/testenv"
 )

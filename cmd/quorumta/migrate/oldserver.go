@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"quorumta/internal/config/migrate/logs"
+	"quorumta/internal/migrate/logs"
 )
 
 // queryTimeout limits one query to the old mail server.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/migrate/probe"
 	"quorumta/internal/test/testenv"
 )
 

@@ -15,11 +15,11 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
-	"quorumta/internal/config/migrate/exim"
-	"quorumta/internal/config/migrate/logs"
-	"quorumta/internal/config/migrate/postfix"
-	"quorumta/internal/config/migrate/probe"
-	"quorumta/internal/config/migrate/sendmail"
+	"quorumta/internal/migrate/exim"
+	"quorumta/internal/migrate/logs"
+	"quorumta/internal/migrate/postfix"
+	"quorumta/internal/migrate/probe"
+	"quorumta/internal/migrate/sendmail"
 	"quorumta/internal/system/textfile"
 	"quorumta/mail"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"quorumta/internal/config"
-	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/migrate/probe"
 )
 
 // The difference that every report lists for the postmaster is shown, but only other differences count.

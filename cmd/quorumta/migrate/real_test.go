@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/config/migrate/logs"
+	"quorumta/internal/migrate/logs"
 	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )

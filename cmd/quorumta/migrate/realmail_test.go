@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/migrate/probe"
 	"quorumta/internal/test/testenv"
 )
 

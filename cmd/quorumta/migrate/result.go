@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/config/migrate/logs"
-	"quorumta/internal/config/migrate/probe"
+	"quorumta/internal/migrate/logs"
+	"quorumta/internal/migrate/probe"
 	"quorumta/internal/policy"
 )
 

@@ -15,8 +15,8 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/internal/config"
-	"quorumta/internal/config/migrate"
 	"quorumta/internal/config/schema"
+	"quorumta/internal/migrate"
 	"quorumta/node/founding/readable"
 	"quorumta/node/rules"
 )

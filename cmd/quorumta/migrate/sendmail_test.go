@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/config/migrate/sendmail"
+	"quorumta/internal/migrate/sendmail"
 	"quorumta/internal/test/testenv"
 )
 

@@ -34,7 +34,7 @@ var allowedImports = map[string][]string{
 	"internal/policy/table":         {"mail", "internal/test/testenv"},
 	"internal/policy/providers":     {"mail"},
 	"internal/config":               {"internal/policy/providers", "mail", "mail/header", "internal/policy", "internal/policy/rewrite", "internal/telemetry/logsink"},
-	"internal/config/migrate":       {"mail"},
+	"internal/migrate":              {"mail"},
 	"internal/telemetry":            {"mail"},
 	"internal/telemetry/maillog":    {"mail", "queue/event", "queue/state", "internal/test/testenv"},
 	"internal/system":               {},
