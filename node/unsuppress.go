@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"quorumta/internal/api"
+	"quorumta/internal/sendapi"
 	"quorumta/mail"
 )
 
@@ -13,5 +13,5 @@ func (n *node) endMistakenSuppression(ctx context.Context, owner mail.Applicatio
 	if owner.Kind != mail.KindNamed { // only these have a suppression list
 		return nil
 	}
-	return api.EndMistakenSuppression(ctx, n.queue, owner.Name, a, age)
+	return sendapi.EndMistakenSuppression(ctx, n.queue, owner.Name, a, age)
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/api/keys"
 	"quorumta/internal/config"
+	"quorumta/internal/sendapi/keys"
 	"quorumta/internal/system/textfile"
 )
 

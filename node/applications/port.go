@@ -22,14 +22,14 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/admin"
 	adminapi "quorumta/internal/admin/api"
-	"quorumta/internal/api"
-	"quorumta/internal/api/keys"
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/providers"
 	"quorumta/internal/policy/submission"
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/security/login/lockout"
+	"quorumta/internal/sendapi"
+	"quorumta/internal/sendapi/keys"
 	"quorumta/internal/system/textfile"
 	"quorumta/mail"
 	"quorumta/node/rules"
@@ -67,7 +67,7 @@ type Options struct {
 // Port is the HTTP API listener. A nil Port is valid and means that the node has none.
 type Port struct {
 	o        Options
-	server   *api.Server
+	server   *sendapi.Server
 	keys     *keys.File
 	listener net.Listener
 	// requests limits a client's concurrent requests, and bounded the connections.
@@ -84,7 +84,7 @@ func Listener(f *config.File) []smtp.Listener {
 		return nil
 	}
 	l := smtp.Listener{
-		Name: f.API.Listener().Name, Address: sockets.Inside, TLS: smtp.TLSOff, Hold: api.MaxSendDelay,
+		Name: f.API.Listener().Name, Address: sockets.Inside, TLS: smtp.TLSOff, Hold: sendapi.MaxSendDelay,
 		Submission: &smtp.Submission{Rules: submission.Rules{Domain: f.Hostname, HideClient: true, Remove: submission.BlindCopyFields()}},
 		Own:        smtp.ListenerOptions{PerClient: math.MaxInt}, // the API port applies its own limits
 	}
@@ -111,7 +111,7 @@ func Open(o Options) (*Port, error) {
 			return nil, o.File.ErrorAt("api", "the API port needs a TLS certificate; configure one, or set api.tls to \"off\" if a proxy terminates TLS")
 		}
 	}
-	s := api.Options{
+	s := sendapi.Options{
 		Queue: o.Queue, Now: o.Queue.Time, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.scopedSearch(), DeliversWebhooks: (&election{node: o.Node}).shouldPost,
 		Hostname: o.File.Hostname, MaxMessage: int64(o.File.Limits.Message), History: o.Queue.HistoryPeriod, Suppress: time.Duration(a.Suppress),
 		ProviderProfiles: o.Known, FailedLogins: o.Guesses, Log: o.Log, Meter: o.Meter, Spool: filepath.Join(o.File.Data, "spool"),
@@ -127,7 +127,7 @@ func Open(o Options) (*Port, error) {
 			return nil, fmt.Errorf("api.webhooks.ca: %w", err)
 		}
 	}
-	if p.server, err = api.New(s); err != nil {
+	if p.server, err = sendapi.New(s); err != nil {
 		return nil, err
 	}
 	if p.listener, err = sockets.Opener(o.File)(a.Listen); err != nil {
@@ -181,18 +181,18 @@ func (p *Port) About() []adminapi.Application {
 // port.
 func Unsuppress(q *queue.Queue) func(ctx context.Context, application, address, by string) error {
 	return func(ctx context.Context, application, address, by string) error {
-		return api.EndSuppression(ctx, q, application, address, by)
+		return sendapi.EndSuppression(ctx, q, application, address, by)
 	}
 }
 
 // Suppressed returns a function that reports whether an application has suppressed an address. It works on
 // nodes without the API port.
 func Suppressed(q *queue.Queue) func(application string, a mail.Address) bool {
-	return func(application string, a mail.Address) bool { return api.IsSuppressed(q, application, a) }
+	return func(application string, a mail.Address) bool { return sendapi.IsSuppressed(q, application, a) }
 }
 
 // connect opens an in-process SMTP session for an application.
-func (p *Port) connect(c api.Client) (net.Conn, error) {
+func (p *Port) connect(c sendapi.Client) (net.Conn, error) {
 	if p.o.File.API.Senders != "" {
 		p.o.Logins.Certified([]string{rules.Applications}, c.Name)
 	}
@@ -209,7 +209,7 @@ func (p *Port) scopedSearch() func(context.Context, string, adminapi.SearchReque
 		q.Query = "app:" + application + " " + q.Query
 		found, err := client.Search(adminapi.WithoutAudit(ctx), q) // applications poll for their own mail
 		if err != nil && !errors.Is(err, adminapi.ErrNoQuorum) {
-			err = api.Invalid(err)
+			err = sendapi.Invalid(err)
 		}
 		return found, err
 	}

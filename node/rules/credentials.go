@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"quorumta/internal/admin/webui/access"
-	"quorumta/internal/api/keys"
 	"quorumta/internal/config"
+	"quorumta/internal/sendapi/keys"
 	"quorumta/internal/system/textfile"
 )
 

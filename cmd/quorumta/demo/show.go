@@ -23,7 +23,7 @@ import (
 	"quorumta/bench/proc"
 	"quorumta/bench/trial"
 	"quorumta/cmd/quorumta/demo/scene"
-	"quorumta/internal/api/keys"
+	"quorumta/internal/sendapi/keys"
 )
 
 // The offsets of a node's web UI port and HTTP API port from its SMTP port.

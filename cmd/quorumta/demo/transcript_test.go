@@ -17,8 +17,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/api/keys"
 	"quorumta/internal/security/login/hash"
+	"quorumta/internal/sendapi/keys"
 	"quorumta/internal/test/testenv"
 )
 

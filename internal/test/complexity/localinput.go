@@ -10,9 +10,6 @@ import (
 	"time"
 
 	"quorumta/delivery/route/aliases"
-	"quorumta/internal/api"
-	"quorumta/internal/api/compose"
-	"quorumta/internal/api/keys"
 	"quorumta/internal/config"
 	"quorumta/internal/migrate/exim"
 	"quorumta/internal/migrate/logs"
@@ -20,6 +17,9 @@ import (
 	sendmailconf "quorumta/internal/migrate/sendmail"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/table"
+	"quorumta/internal/sendapi"
+	"quorumta/internal/sendapi/compose"
+	"quorumta/internal/sendapi/keys"
 	"quorumta/internal/sendmail"
 	"quorumta/internal/system/textfile"
 )
@@ -135,4 +135,4 @@ func withTempDir(do func(dir string)) {
 const batchPrefix = `{"from": "a@a.example", "recipients": [{"to": "b@b.example", "values": {"a": "<"}}], `
 
 // checkBatch validates text as a batch send request.
-func checkBatch(text string) { _ = api.CheckBatch([]byte(text), "a.example", 1<<30) }
+func checkBatch(text string) { _ = sendapi.CheckBatch([]byte(text), "a.example", 1<<30) }

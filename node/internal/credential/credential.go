@@ -15,9 +15,9 @@ import (
 	"strings"
 
 	"quorumta/internal/admin/webui/access"
-	"quorumta/internal/api/keys"
 	"quorumta/internal/config"
 	"quorumta/internal/policy/table"
+	"quorumta/internal/sendapi/keys"
 	"quorumta/internal/system/textfile"
 )
 

@@ -1,0 +1,32 @@
+package sendapi
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	admin "quorumta/internal/admin/api"
+)
+
+// maxShownSuppressions limits the suppressions that DescribeApplication lists.
+const maxShownSuppressions = 100
+
+// DescribeApplication returns an application's webhooks and newest suppressions, for display to operators.
+func (s *Server) DescribeApplication(application string) admin.Application {
+	out := admin.Application{Name: application, Webhooks: []admin.ApplicationWebhook{}, Suppressions: []admin.Suppression{}}
+	for _, w := range s.webhooksOf(application) {
+		one := admin.ApplicationWebhook{Name: w.Name, Events: w.Events, LastResponse: w.Answered, At: w.At, Accepted: strings.HasPrefix(w.Answered, "2")}
+		if u, err := url.Parse(w.URL); err == nil {
+			one.Host = u.Host
+		}
+		out.Webhooks = append(out.Webhooks, one)
+	}
+	for _, n := range s.o.Queue.Notes(suppressionPrefix(application)) {
+		x := suppressionOf(n)
+		out.Suppressions = append(out.Suppressions, admin.Suppression{Address: x.Address, Reason: x.Why, Since: x.Since, Until: x.Until})
+	}
+	out.Suppressed = len(out.Suppressions)
+	slices.SortStableFunc(out.Suppressions, func(a, b admin.Suppression) int { return b.Since.Compare(a.Since.Time) })
+	out.Suppressions = out.Suppressions[:min(len(out.Suppressions), maxShownSuppressions)]
+	return out
+}

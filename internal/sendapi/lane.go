@@ -1,0 +1,154 @@
+package sendapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue"
+)
+
+// maxRefused limits the messages whose rejected events await a retry. They do not block the events of other
+// messages.
+const maxRefused = 100_000
+
+// errRefused means that the webhook endpoint responded but rejected the event.
+var errRefused = errors.New("the webhook endpoint rejected the event")
+
+// lane is the queue of one message's pending events.
+type lane struct {
+	id mail.MessageID
+	// events carry their History until the first of them is rejected.
+	events  []queue.ApplicationEvent
+	refused bool
+	// from is the position to resume from if the lane is lost. number is its sequence number.
+	from    positions
+	number  uint64
+	next    time.Time
+	backoff time.Duration
+}
+
+// processDue handles the lanes that are due, several at a time: first those without a failure, and then
+// retries for a limited time.
+func (f *follower) processDue(ctx context.Context) {
+	now, refused := time.Now(), 0
+	var fresh, retries []*lane
+	for _, l := range f.lanes {
+		if l.refused {
+			refused++
+		}
+		if l.next.After(now) {
+			continue
+		}
+		if l.backoff == 0 {
+			fresh = append(fresh, l)
+		} else {
+			retries = append(retries, l)
+		}
+	}
+	order := func(a, b *lane) int { return cmp.Compare(a.number, b.number) }
+	slices.SortFunc(fresh, order)
+	slices.SortFunc(retries, func(a, b *lane) int { return cmp.Or(a.next.Compare(b.next), order(a, b)) })
+	for batch := range slices.Chunk(fresh, maxParallelLanes) {
+		f.processLanes(ctx, batch, refused >= maxRefused)
+	}
+	for batch := range slices.Chunk(retries, maxParallelLanes) {
+		if time.Since(now) > webhookPollInterval {
+			break // go back to reading new events
+		}
+		f.processLanes(ctx, batch, refused >= maxRefused)
+	}
+	maps.DeleteFunc(f.lanes, func(_ mail.MessageID, l *lane) bool { return len(l.events) == 0 })
+}
+
+// processLanes handles lanes concurrently and records the latest response.
+func (f *follower) processLanes(ctx context.Context, lanes []*lane, full bool) {
+	var mu sync.Mutex
+	var working sync.WaitGroup
+	for _, l := range lanes {
+		working.Go(func() {
+			response := f.processLane(ctx, l, full)
+			mu.Lock()
+			defer mu.Unlock()
+			if response != "" {
+				f.LastResponse, f.At = response, time.Now().UTC().Truncate(time.Second)
+			}
+		})
+	}
+	working.Wait()
+}
+
+// processLane handles a lane's events until one fails, and then schedules a retry. It returns the last
+// response. If full is set, newly rejected events are dropped.
+func (f *follower) processLane(ctx context.Context, l *lane, full bool) (response string) {
+	for len(l.events) > 0 && ctx.Err() == nil {
+		t := &l.events[0]
+		lastResponse, err := "", f.reloadHistory(ctx, l)
+		if errors.Is(err, queue.ErrNotFound) { // expired from the history
+			l.events = nil
+			return response
+		}
+		if err == nil {
+			lastResponse, err = f.handle(ctx, t)
+		}
+		response = cmp.Or(lastResponse, response)
+		if err == nil {
+			l.events, l.backoff, l.refused = l.events[1:], 0, false
+			continue
+		}
+		if ctx.Err() != nil {
+			return response
+		}
+		refused := errors.Is(err, errRefused)
+		attrs := []any{"application", f.application, "webhook", f.name, "id", l.id, "error", err}
+		if full && refused && !l.refused {
+			f.s.o.Log.WarnContext(ctx, "dropping webhook event because too many rejected events are waiting to be retried", attrs...)
+			l.events = l.events[1:]
+			continue
+		}
+		if t.History != nil && f.s.now().Sub(t.Event().At) > f.s.o.History() {
+			f.s.o.Log.WarnContext(ctx, "dropping webhook event because it could not be delivered within the history retention period", attrs...)
+			l.events = l.events[1:]
+			continue
+		}
+		l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
+		l.next = time.Now().Add(l.backoff)
+		if l.refused = l.refused || refused; l.refused {
+			l.dropHistory()
+		}
+		f.s.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(attrs, "next", l.backoff.String())...)
+		return response
+	}
+	return response
+}
+
+// dropHistory frees the histories of the lane's events. reloadHistory restores them.
+func (l *lane) dropHistory() {
+	for i := range l.events {
+		l.events[i].History = nil
+	}
+}
+
+// reloadHistory reads the message's history again if dropHistory has freed it.
+func (f *follower) reloadHistory(ctx context.Context, l *lane) error {
+	if !slices.ContainsFunc(l.events, func(t queue.ApplicationEvent) bool { return t.History == nil }) {
+		return nil
+	}
+	_, history, err := f.show(ctx, l.id)
+	if err != nil {
+		return err
+	}
+	for i := range l.events {
+		if l.events[i].Record >= len(history) {
+			return fmt.Errorf("cannot call the webhook: the event is missing from the history of message %s (the history has only %d records)", l.id, len(history))
+		}
+		l.events[i].History = history
+	}
+	return nil
+}

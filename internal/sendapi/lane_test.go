@@ -1,0 +1,127 @@
+package sendapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// fakeHistory is a shard of messages with one event each.
+type fakeHistory struct {
+	mu  sync.Mutex
+	all []state.Record
+}
+
+func (s *fakeHistory) add(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all = append(s.all, state.Record{ID: mail.MessageID(id), At: time.Now(), Event: &event.Accepted{ID: mail.MessageID(id)}})
+}
+
+func (s *fakeHistory) events(_ context.Context, _ string, after map[uint16]queue.ApplicationCursor, _ time.Time, limit int) (events []queue.ApplicationEvent, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(events) < limit && int(after[1].Index) < len(s.all) {
+		record := s.all[after[1].Index]
+		after[1] = queue.ApplicationCursor{Index: after[1].Index + 1}
+		events = append(events, queue.ApplicationEvent{Shard: 1, Place: after[1], History: []state.Record{record}})
+	}
+	return events, nil
+}
+
+func (s *fakeHistory) show(_ context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.all {
+		if r.ID == id {
+			return nil, []state.Record{r}, nil
+		}
+	}
+	return nil, nil, queue.ErrNotFound
+}
+
+// Rejected events, however many, do not block other messages' events, and are retried later.
+func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const many = 3 * maxPending
+		var s fakeHistory
+		var mu sync.Mutex
+		accepted, rejecting := map[mail.MessageID]bool{}, true
+		f := &follower{
+			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: func() time.Duration { return 24 * time.Hour }}}, application: "shop", name: "orders",
+			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,
+			handle: func(_ context.Context, e *queue.ApplicationEvent) (string, error) {
+				time.Sleep(10 * time.Millisecond)
+				mu.Lock()
+				defer mu.Unlock()
+				if id := e.Event().ID; rejecting && strings.HasPrefix(string(id), "gone") {
+					return "404", errRefused
+				}
+				accepted[e.Event().ID] = true
+				return "204", nil
+			},
+		}
+		for i := range many {
+			s.add(fmt.Sprint("gone", i))
+		}
+		s.add("good")
+		until := func(limit time.Duration, description string, done func() bool) {
+			t.Helper()
+			for start := time.Now(); !done(); {
+				if time.Since(start) > limit {
+					t.Fatalf("%s was not delivered within %v", description, limit)
+				}
+				f.read(t.Context())
+				f.processDue(t.Context())
+				time.Sleep(webhookPollInterval)
+			}
+		}
+		until(time.Minute, "the event of another message", func() bool { return accepted["good"] })
+		s.add("next")
+		until(2*time.Second, "the next one", func() bool { return accepted["next"] })
+		if low := f.resumePosition(); low[1].Index != 0 {
+			t.Errorf("resumePosition() = %v, want the start, so that rejected events are not lost", low)
+		}
+		rejecting = false
+		until(10*time.Minute, "those that were refused", func() bool { return len(accepted) == many+2 })
+		if len(f.lanes) != 0 {
+			t.Errorf("%d lanes are left, want 0", len(f.lanes))
+		}
+	})
+}
+
+// If the endpoint does not respond, events wait and reading pauses.
+func TestReadingPausesWhileEndpointIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s fakeHistory
+		f := &follower{
+			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: func() time.Duration { return 24 * time.Hour }}}, application: "shop",
+			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,
+			handle: func(context.Context, *queue.ApplicationEvent) (string, error) {
+				return "", errors.New("connection refused")
+			},
+		}
+		for i := range 2 * maxPending {
+			s.add(fmt.Sprint(i))
+		}
+		for range 100 {
+			f.read(t.Context())
+			f.processDue(t.Context())
+			time.Sleep(webhookPollInterval)
+		}
+		if len(f.lanes) != maxPending {
+			t.Errorf("%d lanes are pending, want maxPending", len(f.lanes))
+		}
+	})
+}
