@@ -19,7 +19,7 @@ import (
 	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
-	"quorumta/internal/fallback"
+	"quorumta/internal/fallbackqueue"
 	"quorumta/internal/mailflow"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/filter"
@@ -58,7 +58,7 @@ type node struct {
 	// These fields hold the components that accept mail.
 	smtp *smtp.Server
 	// fallback holds the mail of clients that never retry while the cluster cannot commit.
-	fallback *fallback.Queue
+	fallback *fallbackqueue.Queue
 	// readiness decides whether the node should be given new mail.
 	readiness  *readiness.Monitor
 	withdrawal *withdrawal.Monitor

@@ -14,7 +14,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/config"
-	"quorumta/internal/fallback"
+	"quorumta/internal/fallbackqueue"
 	"quorumta/mail"
 	"quorumta/node/readiness"
 	"quorumta/queue"
@@ -26,7 +26,7 @@ const fallbackLinger = 2 * time.Second
 
 // wireFallback opens the fallback queue. A node has one even if no listener uses it, since it may hold earlier mail.
 func (n *node) wireFallback() (err error) {
-	n.fallback, err = fallback.Open(fallback.Options{
+	n.fallback, err = fallbackqueue.Open(fallbackqueue.Options{
 		FS:           n.dataFS(),
 		Data:         n.file.Data,
 		SpoolDir:     filepath.Join(n.file.Data, "spool"),
@@ -37,7 +37,7 @@ func (n *node) wireFallback() (err error) {
 		Eligible:     n.checkFallbackEligible,
 		InContact:    n.reachesQuorum,
 		NotePrefixes: []string{suspension.Suspensions, suspension.ThrottlePrefix, suspension.Reroutes},
-		Deliver: func(ctx context.Context, r *fallback.Run) bool {
+		Deliver: func(ctx context.Context, r *fallbackqueue.Run) bool {
 			return n.delivery.DeliverFallback(ctx, r.Replica, r.Message, r.Recipients, r)
 		},
 		Log:   n.log,
@@ -72,7 +72,7 @@ func (n *node) checkFallbackEligible() error {
 	switch {
 	case n.cluster.Map().Version == 0:
 		return errors.New("this node has never reached a quorum")
-	case n.formatVersion() < fallback.FormatVersion:
+	case n.formatVersion() < fallbackqueue.FormatVersion:
 		return errors.New("fallback_queue is not active yet; run quorumta cluster upgrade finish once all nodes are upgraded")
 	case !n.isConfigured() && n.pushes.RunsUnconfirmed():
 		return errors.New("this node has started with an unconfirmed configuration")
@@ -135,7 +135,7 @@ func (n *node) mentionFallbackMail(err error) error {
 	if !errors.Is(err, cluster.ErrObsolete) {
 		return err
 	}
-	paths, listErr := fallback.Paths(n.dataFS(), n.file.Data)
+	paths, listErr := fallbackqueue.Paths(n.dataFS(), n.file.Data)
 	if len(paths) == 0 {
 		return errors.Join(err, listErr)
 	}
@@ -144,7 +144,7 @@ func (n *node) mentionFallbackMail(err error) error {
 }
 
 // fallbackStore adapts the fallback queue to smtp.Fallback.
-type fallbackStore struct{ *fallback.Queue }
+type fallbackStore struct{ *fallbackqueue.Queue }
 
 // Begin implements smtp.Fallback.
 func (s fallbackStore) Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (smtp.Upload, error) {

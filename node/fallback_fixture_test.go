@@ -19,7 +19,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/internal/config"
-	"quorumta/internal/fallback"
+	"quorumta/internal/fallbackqueue"
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/sim"
@@ -420,7 +420,7 @@ func (d *steppedDisk) step(name, path string) {
 }
 
 func isFallbackPath(path string) bool {
-	return strings.Contains(path, "/data/"+fallback.Dir) && !strings.Contains(path, ".json")
+	return strings.Contains(path, "/data/"+fallbackqueue.Dir) && !strings.Contains(path, ".json")
 }
 
 func (d *steppedDisk) wrap(path string, f vfs.File, err error) (vfs.File, error) {
@@ -475,7 +475,7 @@ func (f steppedFile) Sync() error {
 	d.step("sync", f.path)
 	var syncsMark, skips bool
 	d.sim.locked(func() {
-		syncsMark = d.marked && filepath.Base(f.path) == fallback.Dir
+		syncsMark = d.marked && filepath.Base(f.path) == fallbackqueue.Dir
 		skips = syncsMark && d.sim.skipsMarkSync
 		d.marked = d.marked && !syncsMark
 	})

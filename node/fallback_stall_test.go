@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/fallback"
+	"quorumta/internal/fallbackqueue"
 	"quorumta/queue/event"
 )
 
@@ -162,13 +162,13 @@ func TestUnreachableShardDelaysNoOtherMail(t *testing.T) {
 		s.network.Partition("n1", "n3")
 		s.await("a reachable shard", func() bool { return n1.queue.Ready() == nil })
 		time.Sleep(2 * time.Second)
-		paths, err := fallback.Paths(n1.dataFS(), n1.file.Data)
+		paths, err := fallbackqueue.Paths(n1.dataFS(), n1.file.Data)
 		s.must(err)
 		if len(paths) == 0 || len(paths) == count {
 			s.t.Fatalf("%d of %d messages are left, want those of some shards", len(paths), count)
 		}
 		for _, path := range paths {
-			f, err := fallback.ReadFile(n1.dataFS(), path)
+			f, err := fallbackqueue.ReadFile(n1.dataFS(), path)
 			s.must(err)
 			if id := f.Groups()[0].ID; n1.cluster.Accepting(id.Shard()) == nil || filepath.Ext(path) != ".mail" {
 				s.t.Errorf("%s (%s) is neither handed over nor left to local delivery", id, filepath.Base(path))

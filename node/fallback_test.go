@@ -16,7 +16,7 @@ import (
 
 	"quorumta/delivery/suspension"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/fallback"
+	"quorumta/internal/fallbackqueue"
 	"quorumta/internal/system/totals"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -207,7 +207,7 @@ func TestFallbackMailBecomesOrdinaryMail(t *testing.T) {
 		s.must(s.send("n1", "mixed", 30_000, "audited", "held", "tracked", "unknown"))
 		s.expectReceivers("mixed", "audited tracked")
 
-		paths, err := fallback.Paths(n1.dataFS(), n1.file.Data)
+		paths, err := fallbackqueue.Paths(n1.dataFS(), n1.file.Data)
 		if err != nil || len(paths) != 2 || len(n1.fallback.KeysInUse()) != 1 {
 			s.t.Fatalf("got the files %q (%v) with the keys %v, want two with one key", paths, err, n1.fallback.KeysInUse())
 		}

@@ -6,14 +6,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"quorumta/internal/fallback"
+	"quorumta/internal/fallbackqueue"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
 
 // importFallback imports the undelivered mail in the directory's fallback queue.
 func (im *importer) importFallback(ctx context.Context) error {
-	paths, err := fallback.Paths(vfs.Default, im.source)
+	paths, err := fallbackqueue.Paths(vfs.Default, im.source)
 	if err != nil {
 		im.result.Problems = append(im.result.Problems, err.Error())
 	}
@@ -33,7 +33,7 @@ func (im *importer) importFallback(ctx context.Context) error {
 
 // replayFile returns a replica to which only the message in a file of the fallback queue has been handed over.
 func (im *importer) replayFile(path string) (*replica, error) {
-	f, err := fallback.ReadFile(vfs.Default, path)
+	f, err := fallbackqueue.ReadFile(vfs.Default, path)
 	if err != nil {
 		return nil, err
 	}

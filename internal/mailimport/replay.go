@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"quorumta/internal/fallback"
+	"quorumta/internal/fallbackqueue"
 	"quorumta/internal/mailimport/datadir"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -22,7 +22,7 @@ type replica struct {
 	// logOnly ignores the stored state.
 	logOnly bool
 	// file has the content if the replica was built from the fallback queue, and is otherwise nil.
-	file *fallback.File
+	file *fallbackqueue.File
 
 	// changed holds the rows that the log has written. hidden and hiddenRanges mask stored rows.
 	changed      memory.Rows

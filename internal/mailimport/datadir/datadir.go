@@ -28,7 +28,7 @@ import (
 	"quorumta/cluster/store/mark"
 	"quorumta/cluster/store/raftlog"
 	"quorumta/cluster/store/rows"
-	"quorumta/internal/fallback"
+	"quorumta/internal/fallbackqueue"
 	"quorumta/internal/system/errmark"
 )
 
@@ -161,7 +161,7 @@ func (d *Dir) manifestLength(slot uint16) (l filesystem.Length) {
 
 // HasFallbackMail reports whether the fallback queue in a data directory may hold mail.
 func HasFallbackMail(path string) bool {
-	files, err := fallback.Paths(vfs.Default, path)
+	files, err := fallbackqueue.Paths(vfs.Default, path)
 	return len(files) > 0 || err != nil
 }
 

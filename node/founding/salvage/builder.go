@@ -15,7 +15,7 @@ import (
 	"quorumta/cluster/identity"
 	"quorumta/cluster/store"
 	"quorumta/internal/config"
-	"quorumta/internal/fallback"
+	"quorumta/internal/fallbackqueue"
 	"quorumta/internal/system/atomicfile"
 	"quorumta/node/founding/inherited"
 	"quorumta/node/founding/setup"
@@ -115,7 +115,7 @@ func installData(f *config.File) error {
 		return fmt.Errorf("cannot make the node's user the owner of the new data: %w", err)
 	}
 	if _, err := os.Lstat(filepath.Join(built, oldDataMovedFile)); errors.Is(err, fs.ErrNotExist) {
-		names, err := listEntries(data, buildDir, copyDir, oldDataDir, setup.OwnerFile, keyring.File, fallback.Dir)
+		names, err := listEntries(data, buildDir, copyDir, oldDataDir, setup.OwnerFile, keyring.File, fallbackqueue.Dir)
 		if err != nil {
 			return err
 		}

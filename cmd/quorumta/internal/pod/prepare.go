@@ -18,7 +18,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/kube"
 	"quorumta/internal/config"
-	"quorumta/internal/fallback"
+	"quorumta/internal/fallbackqueue"
 	"quorumta/internal/system/atomicfile"
 	"quorumta/node/founding/salvage"
 	"quorumta/node/founding/setup"
@@ -169,7 +169,7 @@ func (p *preparation) setAsideUnusableData() error {
 	if id.Obsolete().Cause != identity.Removed && !isResized && !isSuperseded(p.file, p.state) {
 		return nil
 	}
-	if files, _ := fallback.Paths(vfs.Default, p.file.Data); len(files) > 0 {
+	if files, _ := fallbackqueue.Paths(vfs.Default, p.file.Data); len(files) > 0 {
 		p.logf("warning: the old data has mail in its fallback queue that the cluster lacks (messages: %d); run quorumta queue import on the directory named below", len(files))
 	}
 	return p.setAside(p.file.Data)
