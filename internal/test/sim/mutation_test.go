@@ -88,7 +88,7 @@ var mutations = []mutation{
 		name:      "a pushed map is ignored",
 		violation: "the operator cannot replace n1 while n3 is down",
 		plant: []edit{{
-			"cluster/mapsync.go",
+			"cluster/map.go",
 			"m) && n.trustsMapOf(from.Name) {",
 			"m) && member && n.trustsMapOf(from.Name) {",
 		}},
