@@ -14,6 +14,7 @@ import (
 	"quorumta/bench/load"
 	"quorumta/bench/proc"
 	"quorumta/bench/sink"
+	"quorumta/internal/system/ctxtime"
 )
 
 // memberJoins joins a new node, waits until it votes, and removes it again.
@@ -93,7 +94,7 @@ func (r *round) waitVoter(ctx context.Context, name string) error {
 		if err == nil && votes > 0 && waits == 0 {
 			return nil
 		}
-		if !sleep(ctx, 100*time.Millisecond) {
+		if !ctxtime.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("%s is a voter in %d shards and is still waiting in %d: %w", name, votes, waits, errors.Join(err, ctx.Err()))
 		}
 	}
@@ -165,7 +166,7 @@ func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
 		if err == nil && lag == "" {
 			break
 		}
-		if !sleep(ctx, 200*time.Millisecond) {
+		if !ctxtime.Sleep(ctx, 200*time.Millisecond) {
 			return 0, fmt.Errorf("%s is not catching up: %s: %w", m.Name, lag, errors.Join(err, ctx.Err()))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorumta/bench/netns"
+	"quorumta/internal/system/ctxtime"
 )
 
 // partitionLeader blocks the network paths that links selects for a random leader, waits for the hold time, and
@@ -66,9 +67,9 @@ func partitionFlapping(ctx context.Context, r *round) error {
 	r.victim = append(r.victim, v.Name)
 	for until := time.Now().Add(r.o.hold()); err == nil && time.Now().Before(until); {
 		err = r.lab.Cut(ctx, netns.Between(v.host, r.lab.Others(v.host)...)...)
-		sleep(ctx, r.randomDuration(200*time.Millisecond, 2*time.Second))
+		ctxtime.Sleep(ctx, r.randomDuration(200*time.Millisecond, 2*time.Second))
 		err = errors.Join(err, r.lab.Heal(context.WithoutCancel(ctx)))
-		sleep(ctx, r.randomDuration(200*time.Millisecond, 1500*time.Millisecond))
+		ctxtime.Sleep(ctx, r.randomDuration(200*time.Millisecond, 1500*time.Millisecond))
 	}
 	return errors.Join(err, ctx.Err())
 }

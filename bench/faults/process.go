@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"syscall"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 // kill kills the victims and waits for the hold time.
@@ -97,7 +99,7 @@ func pauseOften(ctx context.Context, r *round) error {
 			return err
 		}
 		r.victim = append(r.victim, v.Name)
-		sleep(ctx, r.randomDuration(400*time.Millisecond, 2500*time.Millisecond))
+		ctxtime.Sleep(ctx, r.randomDuration(400*time.Millisecond, 2500*time.Millisecond))
 		if err := v.Signal(syscall.SIGCONT); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"quorumta/bench/load"
+	"quorumta/internal/system/ctxtime"
 )
 
 // The number of clients that miss replies, and the minimum number of messages that they send in total.
@@ -96,7 +97,7 @@ func (r *round) submitRepeatedly(ctx context.Context, random *rand.Rand, id stri
 		reply, err := submit(ctx, nodes[at], text, shortTimeout)
 		switch {
 		case err != nil:
-			if !sleep(ctx, 20*time.Millisecond) {
+			if !ctxtime.Sleep(ctx, 20*time.Millisecond) {
 				return fmt.Errorf("%s was never accepted: %w", id, err)
 			}
 		case first == "":

@@ -14,6 +14,7 @@ import (
 	"quorumta/bench/proc"
 	"quorumta/bench/sink"
 	"quorumta/bench/takeover"
+	"quorumta/internal/system/ctxtime"
 )
 
 // The load has two kinds of client. Most time out after a second and try the next node. Patient clients wait
@@ -328,21 +329,9 @@ func (r *round) hold(ctx context.Context) error { return r.wait(ctx, r.o.hold())
 
 // wait sleeps for d and returns ctx.Err().
 func (r *round) wait(ctx context.Context, d time.Duration) error {
-	sleep(ctx, d)
+	ctxtime.Sleep(ctx, d)
 	return ctx.Err()
 }
 
 // setSinkMode sets the behavior of the next hop.
 func (r *round) setSinkMode(m sink.Mode) error { return r.trial.Sink.SetMode(m) }
-
-// sleep waits for d and reports whether it did so before ctx was done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

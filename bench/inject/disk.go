@@ -13,6 +13,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 // Disk is an ext4 image mounted through a loop device.
@@ -207,7 +209,7 @@ func (d *Disk) unmount(ctx context.Context) error {
 		if err == nil || errors.Is(err, unix.EINVAL) { // EINVAL: not mounted
 			return nil
 		}
-		if !errors.Is(err, unix.EBUSY) || !pause(ctx, 20*time.Millisecond) {
+		if !errors.Is(err, unix.EBUSY) || !ctxtime.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("unmount %s: %w", d.Dir, err)
 		}
 	}
@@ -249,16 +251,4 @@ func run(ctx context.Context, name string, args ...string) error {
 		return fmt.Errorf("%s: %w: %s", name, err, bytes.TrimSpace(out))
 	}
 	return nil
-}
-
-// pause waits for d and reports whether it did so before ctx was done.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

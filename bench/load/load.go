@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 // Load is one run of the generator.
@@ -89,20 +91,5 @@ func (l *Load) nextMessage(ctx context.Context) (n int64, ok bool) {
 		return n, true
 	}
 	due := l.started.Add(time.Duration(float64(n) / l.o.Rate * float64(time.Second)))
-	return n, sleep(ctx, time.Until(due))
-}
-
-// sleep waits for d and reports whether it did so before ctx was done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return n, ctxtime.Sleep(ctx, time.Until(due))
 }

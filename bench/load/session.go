@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 // session is one client with at most one connection. It belongs to one goroutine.
@@ -52,7 +54,7 @@ func (s *session) send(ctx context.Context, n int64) {
 			}
 			break
 		}
-		if !sleep(ctx, allDownPause) {
+		if !ctxtime.Sleep(ctx, allDownPause) {
 			rec.Class = Unsent
 			break
 		}

@@ -3,16 +3,9 @@ package proc
 import (
 	"context"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 // Sleep waits for d, or returns ctx.Err() if ctx is done first.
-func Sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
+func Sleep(ctx context.Context, d time.Duration) error { return ctxtime.Wait(ctx, d) }

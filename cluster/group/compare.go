@@ -13,6 +13,7 @@ import (
 	"quorumta/cluster/group/internal/history"
 	"quorumta/cluster/transport"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/ctxtime"
 )
 
 // Replicas compare their histories when they open, periodically, and before a leader resumes sending (PROTOCOL
@@ -53,7 +54,7 @@ func (r *replica) compareLoop(ctx context.Context) {
 				r.helpers.Go(func() { _ = r.compareWith(ctx, s.ID, false) }) // a peer that is down compares when it opens
 			}
 		}
-		if !pause(ctx, compareInterval) {
+		if !ctxtime.Sleep(ctx, compareInterval) {
 			return
 		}
 	}
@@ -194,7 +195,7 @@ func (g *Group) setCatchingUp(is bool) error {
 // growing, until ctx is done. While it grows, the appends do that.
 func (r *replica) saveCommittedLoop(ctx context.Context) {
 	log := r.g.o.Entries
-	for size := log.Size(); pause(ctx, untilTick(watchInterval)); size = log.Size() {
+	for size := log.Size(); ctxtime.Sleep(ctx, untilTick(watchInterval)); size = log.Size() {
 		if log.Size() == size && !r.g.pausedForSpace() {
 			_ = log.SaveCommitted() // an error fails the store
 		}

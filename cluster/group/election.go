@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/ctxtime"
 )
 
 // Followers that agree that their leader has failed elect another one at once, although its lease may still be
@@ -100,7 +101,7 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 			return nil
 		}
 	case r.refusesConnections(probeCtx, s.leader):
-		for time.Since(s.contact) < settleTime && pause(ctx, settleTime-time.Since(s.contact)) {
+		for time.Since(s.contact) < settleTime && ctxtime.Sleep(ctx, settleTime-time.Since(s.contact)) {
 			s.contact = r.raft.LastContact()
 		}
 		s.contact = r.raft.LastContact()
@@ -119,7 +120,7 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 func (r *replica) probeLeader(ctx context.Context, s *suspicion) ([]byte, error) {
 	for {
 		response, err := r.agent.Call(ctx, string(s.leader), successionRequest(queryLeader, s.term))
-		if !errors.Is(err, wire.ErrUnreachable) || errors.Is(err, syscall.ECONNREFUSED) || !pause(ctx, probePause) {
+		if !errors.Is(err, wire.ErrUnreachable) || errors.Is(err, syscall.ECONNREFUSED) || !ctxtime.Sleep(ctx, probePause) {
 			return response, err
 		}
 	}
@@ -159,7 +160,7 @@ func (r *replica) replaceLeader(ctx context.Context, s *suspicion) {
 			r.g.metrics.countFailover()
 			return
 		}
-		if !pause(ctx, pollPause) {
+		if !ctxtime.Sleep(ctx, pollPause) {
 			return
 		}
 	}
@@ -193,14 +194,4 @@ func (g *Group) Suspect() raft.ServerID {
 		return ""
 	}
 	return s.leader
-}
-
-// pause waits for d, and returns false if ctx is done first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"quorumta/cluster/transport"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/ctxtime"
 )
 
 // A leader can be elected while the lease of an earlier one is still valid. It commits entries at once, which
@@ -185,7 +186,7 @@ func (r *replica) awaitEarlierLeases(ctx context.Context, term uint64, voters []
 					case <-ctx.Done():
 					}
 				}
-				if (err == nil && p.Final) || !pause(ctx, promisesPause) {
+				if (err == nil && p.Final) || !ctxtime.Sleep(ctx, promisesPause) {
 					return
 				}
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/transport"
+	"quorumta/internal/system/ctxtime"
 )
 
 // Until every member supports early elections (election.go), a leader whose process has exited is replaced as
@@ -78,7 +79,7 @@ func (r *replica) runFailover(ctx context.Context, leader raft.ServerID) bool {
 		if !ok {
 			return false
 		}
-		if !pause(ctx, time.Until(o.at)) {
+		if !ctxtime.Sleep(ctx, time.Until(o.at)) {
 			return false
 		}
 		if _, now := r.raft.LeaderWithID(); now != leader && now != "" {
@@ -202,7 +203,7 @@ func (r *replica) refusesConnections(ctx context.Context, leader raft.ServerID) 
 		if r.g.o.Peers.Refused(ctx, leader) {
 			return true
 		}
-		if !pause(ctx, probePause) {
+		if !ctxtime.Sleep(ctx, probePause) {
 			return false
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"quorumta/cluster/group/fetch"
 	"quorumta/cluster/group/journal"
 	"quorumta/cluster/group/patience"
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -46,7 +47,7 @@ func (r *replica) registerHandler(stream raft.StreamLayer) {
 // (PROTOCOL 30).
 func (r *replica) watchDisk(ctx context.Context) {
 	var steppedDownTerm uint64
-	for pause(ctx, untilTick(diskInterval)) {
+	for ctxtime.Sleep(ctx, untilTick(diskInterval)) {
 		if term := r.raft.CurrentTerm(); term != steppedDownTerm && r.isRaftLeader(term) && r.g.mustStepDown() && r.stepDown(ctx, term) {
 			steppedDownTerm = term
 		}

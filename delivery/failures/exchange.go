@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 // Options configure a Table and its exchange with other nodes. Zero values have defaults only where noted.
@@ -54,7 +56,7 @@ func (t *Table) Run(ctx context.Context) {
 			return
 		case <-t.wake:
 		}
-		if !sleep(ctx, batchDelay) {
+		if !ctxtime.Sleep(ctx, batchDelay) {
 			return
 		}
 		for batch := t.nextBatch(); len(batch.Entries) > 0; batch = t.nextBatch() {
@@ -76,7 +78,7 @@ func (t *Table) fetchFromPeer(ctx context.Context) {
 				return
 			}
 		}
-		if !sleep(ctx, syncRetryDelay) {
+		if !ctxtime.Sleep(ctx, syncRetryDelay) {
 			return
 		}
 	}
@@ -175,17 +177,5 @@ func (t *Table) merge(entries []Entry) {
 	}
 	for _, e := range valid {
 		back(e.With)
-	}
-}
-
-// sleep waits for d, and returns false if ctx is canceled first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
@@ -58,12 +59,12 @@ type Options struct {
 
 // Run periodically thaws or expires the shard's frozen messages until ctx is canceled.
 func Run(ctx context.Context, o Options) {
-	for sleep(ctx, scanInterval) {
+	for ctxtime.Sleep(ctx, scanInterval) {
 		f := o.Rules()
 		if (f.ThawAfter == 0 && f.EndAfter == 0) || !o.Trusted() {
 			continue
 		}
-		for after, more := mail.MessageID(""), true; more; more = after != "" && sleep(ctx, pageDelay) {
+		for after, more := mail.MessageID(""), true; more; more = after != "" && ctxtime.Sleep(ctx, pageDelay) {
 			var held []state.HeldMessage
 			held, after = o.Office.Held(after, pageSize)
 			for _, h := range held {
@@ -83,17 +84,5 @@ func (o *Options) thawOrExpire(h state.HeldMessage, f Freeze) {
 		o.End(m)
 	case (frozen || m.HeldBy == Holder) && f.ThawAfter > 0 && !m.Accepted.Envelope.From.IsNull() && now.Sub(h.Since) >= f.ThawAfter:
 		o.Release(m.Accepted.ID)
-	}
-}
-
-// sleep waits for t, and returns false if ctx is canceled first.
-func sleep(ctx context.Context, t time.Duration) bool {
-	timer := time.NewTimer(t)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
 	}
 }

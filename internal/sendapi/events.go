@@ -12,6 +12,7 @@ import (
 
 	"quorumta/internal/admin"
 	adminapi "quorumta/internal/admin/api"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -104,19 +105,7 @@ func (s *Server) waitToPoll(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.open, cancel)()
-	return pause(ctx, eventPollInterval)
-}
-
-// pause sleeps for d. It returns false if ctx is canceled first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return ctxtime.Sleep(ctx, eventPollInterval)
 }
 
 // toEventList converts history records to API events.

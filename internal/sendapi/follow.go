@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
@@ -88,7 +89,7 @@ func (f *follower) run(ctx context.Context) {
 			}
 		}
 		if !hasEvents {
-			pause(ctx, idle)
+			ctxtime.Sleep(ctx, idle)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -35,7 +36,7 @@ func (s *Server) findOriginal(ctx context.Context, c *Client) (*event.Accepted, 
 		if err == nil {
 			return s.checkSameContent(ctx, c, id)
 		}
-		if time.Now().After(deadline) || s.o.Queue.Await(ctx) != nil || !pause(ctx, lookupPause) {
+		if time.Now().After(deadline) || s.o.Queue.Await(ctx) != nil || !ctxtime.Sleep(ctx, lookupPause) {
 			return nil, apiErrorf(connect.CodeUnavailable, "cannot look up the idempotency key (%w); retry the request", err)
 		}
 	}

@@ -3,16 +3,9 @@ package clock
 import (
 	"context"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 // Pause sleeps for d. It returns false if ctx ends first.
-func Pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func Pause(ctx context.Context, d time.Duration) bool { return ctxtime.Sleep(ctx, d) }

@@ -8,6 +8,8 @@ import (
 	"net/smtp"
 	"sync"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -31,7 +33,7 @@ func (r *relay) sendFor(ctx context.Context, duration time.Duration) []submissio
 	start := time.Now()
 	var clients sync.WaitGroup
 	for i := range all {
-		if sleep(ctx, time.Until(start.Add(time.Duration(i)*sendInterval))) != nil {
+		if ctxtime.Wait(ctx, time.Until(start.Add(time.Duration(i)*sendInterval))) != nil {
 			break
 		}
 		all[i] = submission{id: fmt.Sprint("device-", i+1), started: time.Now()}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"syscall"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 // bootTime is how long the first machine takes to return after a power cut.
@@ -35,7 +37,7 @@ func kill(ctx context.Context, r *relay) error {
 	if err := r.holder.processes.Kill(); err != nil {
 		return err
 	}
-	if err := sleep(ctx, r.o.Outage); err != nil {
+	if err := ctxtime.Wait(ctx, r.o.Outage); err != nil {
 		return err
 	}
 	return r.holder.server.start()
@@ -44,7 +46,7 @@ func kill(ctx context.Context, r *relay) error {
 func freeze(ctx context.Context, r *relay) error {
 	r.holder.signalServer(syscall.SIGSTOP)
 	defer r.holder.signalServer(syscall.SIGCONT)
-	return sleep(ctx, r.o.Outage)
+	return ctxtime.Wait(ctx, r.o.Outage)
 }
 
 // destroyDisk takes a machine away for good.
@@ -72,7 +74,7 @@ func interrupt(ctx context.Context, duration time.Duration, machines ...*machine
 	if err := powerOff(ctx, machines...); err != nil {
 		return err
 	}
-	if err := sleep(ctx, time.Until(end)); err != nil {
+	if err := ctxtime.Wait(ctx, time.Until(end)); err != nil {
 		return err
 	}
 	return concurrently(machines, func(m *machine) error { return m.powerOn(ctx) })

@@ -12,6 +12,7 @@ import (
 
 	"quorumta/bench/netns"
 	"quorumta/bench/sink"
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -69,7 +70,7 @@ func (r *relay) measure(ctx context.Context, e event) error {
 	// The event falls between two health checks and between two messages, at the same point for both relays.
 	start := r.checksBegan.Add(time.Since(r.checksBegan).Truncate(checkInterval) + checkInterval*3/2)
 	eventTime := start.Add(margin - sendInterval/2)
-	if err := sleep(ctx, time.Until(start)); err != nil {
+	if err := ctxtime.Wait(ctx, time.Until(start)); err != nil {
 		return err
 	}
 	var sent []submission
@@ -90,13 +91,13 @@ func (r *relay) measure(ctx context.Context, e event) error {
 
 // cause runs the event at the given time.
 func (r *relay) cause(ctx context.Context, e event, at time.Time) error {
-	if err := sleep(ctx, time.Until(at)-checkInterval); err != nil {
+	if err := ctxtime.Wait(ctx, time.Until(at)-checkInterval); err != nil {
 		return err
 	}
 	if !r.holder.holdsAddress(ctx) {
 		return fmt.Errorf("%s lost the address before the event; the host may be overloaded", r.holder.host.Name)
 	}
-	if err := sleep(ctx, time.Until(at)); err != nil {
+	if err := ctxtime.Wait(ctx, time.Until(at)); err != nil {
 		return err
 	}
 	return e.run(ctx, r)
@@ -104,13 +105,13 @@ func (r *relay) cause(ctx context.Context, e event, at time.Time) error {
 
 // interruptHop closes the next hop's port around the given time.
 func (r *relay) interruptHop(ctx context.Context, around time.Time) error {
-	if err := sleep(ctx, time.Until(around)-hopMargin); err != nil {
+	if err := ctxtime.Wait(ctx, time.Until(around)-hopMargin); err != nil {
 		return err
 	}
 	if err := r.hop.SetMode(sink.Mode{Action: sink.Refuse}); err != nil {
 		return err
 	}
-	if err := sleep(ctx, 2*hopMargin); err != nil {
+	if err := ctxtime.Wait(ctx, 2*hopMargin); err != nil {
 		return err
 	}
 	return r.hop.SetMode(sink.Mode{})
@@ -134,7 +135,7 @@ func (r *relay) settle(ctx context.Context, sent []submission) error {
 	for {
 		expired := time.Now().After(deadline)
 		done := (expired || r.tally.Lost == 0) && r.queuesAreEmpty(ctx)
-		if err := sleep(ctx, time.Second); err != nil {
+		if err := ctxtime.Wait(ctx, time.Second); err != nil {
 			return err
 		}
 		arrived := map[string]sink.Seen{}

@@ -148,13 +148,3 @@ func await(ctx context.Context, what string, done func() bool) error {
 	defer cancel()
 	return trial.Wait(ctx, what, 200*time.Millisecond, func() (bool, error) { return done(), nil })
 }
-
-// sleep waits for d, or fails when ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/panics"
 	"quorumta/queue/call"
 	"quorumta/queue/state"
@@ -105,7 +106,7 @@ func (c *Collector) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	for name, f := range map[string]func(context.Context){"sampling": c.sampleLoop, "copying": c.copyLoop, "saving": c.saveLoop, "counting": c.countLoop} {
 		all.Go(func() {
-			for panics.Try(c.o.Log, name+" chart statistics", func() { f(ctx) }) != nil && pause(ctx, time.Minute) {
+			for panics.Try(c.o.Log, name+" chart statistics", func() { f(ctx) }) != nil && ctxtime.Sleep(ctx, time.Minute) {
 			}
 		})
 	}
@@ -118,7 +119,7 @@ func (c *Collector) Run(ctx context.Context) error {
 
 // countLoop counts the queued records every countEvery until ctx is done.
 func (c *Collector) countLoop(ctx context.Context) {
-	for pause(ctx, countEvery) {
+	for ctxtime.Sleep(ctx, countEvery) {
 		c.countPending(false)
 	}
 }
@@ -173,7 +174,7 @@ func (c *Collector) flushRefused(now int64) {
 
 // saveLoop calls save every saveEvery until ctx is done. It logs only the first of consecutive failures.
 func (c *Collector) saveLoop(ctx context.Context) {
-	for failing := false; pause(ctx, saveEvery); {
+	for failing := false; ctxtime.Sleep(ctx, saveEvery); {
 		err := c.save()
 		if err != nil && !failing {
 			c.o.Log.Warn("failed to save chart statistics; they remain in memory and on other nodes", "error", err)
@@ -188,16 +189,4 @@ func (c *Collector) save() error {
 	c.countPending(true)
 	c.sumHours(hourOf(minuteOf(now)))
 	return c.store.save(func(id bucketID) bool { return id.expired(now) }, "")
-}
-
-// pause sleeps for d. It returns false if ctx is done first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 	"quorumta/queue/state"
 )
@@ -57,7 +58,7 @@ func (c *Collector) sampleLoop(ctx context.Context) {
 				delete(s.shards, shard)
 			}
 		}
-		if !pause(ctx, time.Second) {
+		if !ctxtime.Sleep(ctx, time.Second) {
 			return
 		}
 	}

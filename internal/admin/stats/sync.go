@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
 	"quorumta/queue/call"
 )
@@ -68,7 +69,7 @@ func (c *Collector) waitLoaded(ctx context.Context) error {
 // node that failed to respond in the previous round.
 func (c *Collector) copyLoop(ctx context.Context) {
 	var responded []string
-	for round, wait := 0, time.Second; pause(ctx, wait); round, wait = round+1, copyEvery {
+	for round, wait := 0, time.Second; ctxtime.Sleep(ctx, wait); round, wait = round+1, copyEvery {
 		if round%allEvery == 0 {
 			responded = nil
 		}

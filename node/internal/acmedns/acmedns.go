@@ -18,6 +18,7 @@ import (
 	"github.com/miekg/dns"
 
 	"quorumta/internal/config/value"
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -84,7 +85,7 @@ func (p Publisher) Publish(ctx context.Context, challenges []Challenge) (cleanup
 	if err := p.awaitRecords(ctx, added); err != nil {
 		return cleanup, err
 	}
-	return cleanup, sleep(ctx, time.Duration(p.Settings.Wait))
+	return cleanup, ctxtime.Wait(ctx, time.Duration(p.Settings.Wait))
 }
 
 // remove removes records, even if ctx has ended.
@@ -105,7 +106,7 @@ func (p Publisher) awaitRecords(ctx context.Context, records []record) error {
 	for _, server := range p.Settings.Check {
 		for _, r := range records {
 			for !serves(ctx, withPort(server), r) {
-				if err := sleep(ctx, pollInterval); err != nil {
+				if err := ctxtime.Wait(ctx, pollInterval); err != nil {
 					return fmt.Errorf("name server %s does not serve the TXT record at %s; check its zone transfers and acme.dns.check: %w", server, r.name, err)
 				}
 			}
@@ -134,16 +135,4 @@ func withPort(server string) string {
 		return server
 	}
 	return net.JoinHostPort(strings.Trim(server, "[]"), "53")
-}
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"quorumta/cmd/quorumta/internal/kube"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/keys/keyring"
 )
@@ -59,7 +60,7 @@ func (c *agentCmd) Run(ctx context.Context, s console.Streams) error {
 			last = err.Error()
 			r.logf("will retry: %v", err)
 		}
-		if !sleep(ctx, agentInterval) {
+		if !ctxtime.Sleep(ctx, agentInterval) {
 			return nil
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"quorumta/cmd/quorumta/internal/kube"
+	"quorumta/internal/system/ctxtime"
 )
 
 // Commands are the subcommands of "quorumta kubernetes".
@@ -141,18 +142,8 @@ func (r *release) retry(ctx context.Context, attempt func() error) error {
 			last = err
 			r.logf("waiting: %v", err)
 		}
-		if !sleep(ctx, pollInterval) {
+		if !ctxtime.Sleep(ctx, pollInterval) {
 			return last
 		}
-	}
-}
-
-// sleep waits for d, and reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

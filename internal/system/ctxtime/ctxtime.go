@@ -1,0 +1,25 @@
+// Package ctxtime provides a sleep that a context can cancel.
+package ctxtime
+
+import (
+	"context"
+	"time"
+)
+
+// Sleep waits for d. It returns false if ctx is done first.
+func Sleep(ctx context.Context, d time.Duration) bool { return Wait(ctx, d) == nil }
+
+// Wait is like Sleep, but returns the error of ctx.
+func Wait(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return ctx.Err()
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
