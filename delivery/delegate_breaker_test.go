@@ -52,6 +52,24 @@ func TestRefusedLeaderAcceptsTheBounceOfAWorkingHelper(t *testing.T) {
 	})
 }
 
+// Only the helper has the evidence to bounce the message.
+func TestRejectionOnAllNodesBlamesNoNode(t *testing.T) {
+	inReplicas(t, func(t *testing.T, c *replicas) {
+		c.useSmarthost()
+		c.leader.remote("hop.example").reply = always("RCPT", "451 No")
+		c.leader.submit(nil, "a@x.example")
+		c.drained(5 * time.Second)
+		for _, h := range c.all() {
+			h.remote("hop.example").change(func(r *remote) { r.reply = always("RCPT TO:<bad", "550 5.7.26 Fails the DMARC policy") })
+		}
+		c.leader.submit(nil, "bad@x.example")
+		c.drained(5 * time.Second)
+		if faults := c.leader.delivery.nodeFaults(); len(faults) > 0 {
+			t.Errorf("the leader is blamed: %+v", faults)
+		}
+	})
+}
+
 // Only the leader has seen enough mail to tell an outage from unknown recipients.
 func TestHopThatRefusesAllNodesLosesNoMail(t *testing.T) {
 	for _, reply := range []string{"554 5.7.1 Relay access denied", "550 5.1.1 No such user", "550 go away"} {

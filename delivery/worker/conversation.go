@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/internal/delegation"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/route"
@@ -232,7 +233,7 @@ func (c *conversation) record(step *delegation.Step) bool {
 			}
 			c.failures[v.Recipient] = append(c.failures[v.Recipient], nodeFailure{nodeResult: result, node: c.helper.Node, record: &late})
 			*v = returnedAfter(c.helper.Node, v)
-		case c.isInconclusive(v, report.Stage):
+		case c.isInconclusive(v, report.Stage) || c.repeatsLeader(v):
 			c.markDecided(v.Recipient)
 		case v.What == outcome.Delivered:
 			c.causes(c.ticket.Cause.Key).RecordDelivery()
@@ -282,6 +283,13 @@ func (a *Attempt) adoptReport(r *delegation.Report) {
 func (c *conversation) isDisputed(v *outcome.Verdict) bool {
 	return v.What == outcome.Failed && slices.ContainsFunc(c.failures[v.Recipient], func(f nodeFailure) bool {
 		return f.Disputes(v.Reply)
+	})
+}
+
+// repeatsLeader reports whether a helper has got the same reply as this node, which is then not at fault.
+func (c *conversation) repeatsLeader(v *outcome.Verdict) bool {
+	return v.Reply.Code != 0 && slices.ContainsFunc(c.ticket.verdicts, func(own outcome.Verdict) bool {
+		return own.Recipient == v.Recipient && own.Kind == v.Kind && breaker.SameCodes(own.Reply, v.Reply)
 	})
 }
 
