@@ -38,14 +38,23 @@ func (n *Node) RedeemToken(ctx context.Context, secret []byte, m control.Member)
 	return n.controller.Submit(ctx, controller.Command{Act: controller.Redeem, Secret: secret, Member: m})
 }
 
-// Grant gives an administrator access to the admin port. See ConfirmMap for when the members apply it.
+// Grant gives an administrator access to the admin port. It waits for the members as ConfirmMap does.
 func (n *Node) Grant(ctx context.Context, a Access) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.Grant, Access: &a})
+	return n.submitAndConfirm(ctx, controller.Command{Act: controller.Grant, Access: &a})
 }
 
-// Revoke revokes all access granted to an administrator so far. See ConfirmMap for when the members apply it.
+// Revoke revokes all access granted to an administrator so far. It waits for the members as ConfirmMap does.
 func (n *Node) Revoke(ctx context.Context, name, by string) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.Revoke, Name: name, By: by})
+	return n.submitAndConfirm(ctx, controller.Command{Act: controller.Revoke, Name: name, By: by})
+}
+
+// submitAndConfirm commits a command, and waits for the members as ConfirmMap does.
+func (n *Node) submitAndConfirm(ctx context.Context, c controller.Command) error {
+	if err := n.controller.Submit(ctx, c); err != nil {
+		return err
+	}
+	n.ConfirmMap(ctx)
+	return nil
 }
 
 // Trust replaces the set of CAs (DER certificates) that the members trust. It fails if the current set differs
