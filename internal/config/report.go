@@ -11,7 +11,7 @@ type DSN struct {
 	Templates    string     `yaml:"templates" path:"directory" doc:"Directory that contains custom DSN templates"`
 	Language     []Language `yaml:"language" doc:"Rules that select the language or template set of a DSN. The first matching rule applies"`
 	CopyTo       Address    `yaml:"copy_to" show:"shown" doc:"Address that receives a copy of every bounce"`
-	DoubleBounce string     `yaml:"double_bounce" type:"keyword" choices:"postmaster alert discard freeze" default:"postmaster" doc:"Action if mail with the null sender, such as a bounce, is undeliverable: send it to the ~postmaster~, ~discard~ it, or ~freeze~ (hold) it in the queue. ~alert~ is like ~postmaster~, but leaves [dead letters](monitoring.md#dead-letters) to the alert channels, if there are any"`
+	DoubleBounce string     `yaml:"double_bounce" type:"keyword" choices:"postmaster alert discard freeze" default:"postmaster" doc:"Action for undeliverable mail with the null sender: send it to the ~postmaster~, ~discard~ it, or ~freeze~ (hold) it. ~alert~ is like ~postmaster~, but leaves dead letters to the alert channels, if there are any"`
 	ReturnEdited bool       `yaml:"return_edited" doc:"Returns the message with the header changes that apply to all transports: those of policy rules, filters, ~header_edits~ and ~rewrites~. Otherwise it is returned as it was received"`
 	Suppress     []Suppress `yaml:"suppress" doc:"Rules that prevent DSNs from being sent, for example to avoid backscatter"`
 }

@@ -236,7 +236,7 @@ func TestDocsShortNamesFinds(t *testing.T) {
 	tr := load(t)
 	known := collectSymbols(tr)
 	for text, want := range map[string]int{
-		"`node` has `wire.go`\n`smtp/data.go: x`, `session.go`\n`doc.go`":  0,
+		"`node` has `assemble.go`\n`smtp/data.go: x`, `session.go`\n`doc.go`":  0,
 		"`node` has `data.go`\n`smtp/data.go: x`, `id.go`\n`no_such.go`":   3,
 		"Package `smtp`, package `maildrop` and package `outlet`":          1,
 		"`Accepted.Header` `queue.Upload` `metric.Meter` `localTransport`": 0,
