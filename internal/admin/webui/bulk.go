@@ -253,14 +253,14 @@ func (s *Server) progressPage(v *visit) (page, error) {
 	done := work.Tried
 	for _, reason := range reasons {
 		done -= work.Left[reason]
-		main.Left = append(main.Left, presenter.Of(presenter.Messages(uint64(work.Left[reason])), ": ", presenter.Untrusted(reason)))
+		main.Left = append(main.Left, presenter.Of(presenter.Messages(uint64(work.Left[reason])), ": ", presenter.Reported(reason)))
 	}
 	main.Headline = presenter.Of(d.done, ": ", presenter.Messages(uint64(done)))
 	if work.Unknown > 0 {
 		main.Headline = presenter.Of(main.Headline, "; outcome unknown for ", presenter.Messages(uint64(work.Unknown)))
 	}
 	if work.Error != "" {
-		main.Notes = []presenter.Line{presenter.Of("The action did not finish, and can be repeated: ", presenter.Untrusted(work.Error))}
+		main.Notes = []presenter.Line{presenter.Of("The action did not finish, and can be repeated: ", presenter.Reported(work.Error))}
 	}
 	if !work.Over {
 		main.Headline = presenter.Of(d.done, " so far: ", presenter.Count(uint64(done)), " of ", presenter.Messages(uint64(work.All)))

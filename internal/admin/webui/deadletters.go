@@ -104,7 +104,7 @@ func (s *Server) previewRetainedAction(v *visit) (page, error) {
 		f.Facts = append(f.Facts, presenter.Fact{Label: "Includes", Text: presenter.Of(link, " to ", presenter.Untrusted(m.Recipients[0].Address))})
 	}
 	for _, note := range done.Notes() {
-		f.Facts = append(f.Facts, presenter.Fact{Label: "Note", Text: presenter.Of(presenter.Untrusted(note))})
+		f.Facts = append(f.Facts, presenter.Fact{Label: "Note", Text: presenter.Of(presenter.Reported(note))})
 	}
 	return page{name: "act", title: a.verb, navEntry: "Messages", main: f}, nil
 }

@@ -156,7 +156,7 @@ func errorPage(v *visit, err error) page {
 func problem(status int, headline string, notes ...string) page {
 	main := notice{Headline: presenter.Of(headline), Actions: []presenter.Button{{Name: "Overview", To: "/"}, {Name: "Cluster", To: "/cluster"}}}
 	for _, n := range notes {
-		main.Notes = append(main.Notes, presenter.Of(presenter.Untrusted(n)))
+		main.Notes = append(main.Notes, presenter.Of(presenter.Reported(n)))
 	}
 	return page{name: "problem", title: headline, main: main, status: status}
 }

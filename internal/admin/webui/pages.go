@@ -33,12 +33,14 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 		req.Limit = 100
 	}
 	var main presenter.SearchPage
-	switch found, err := v.api.Search(v.Context(), req); {
+	found, err := v.api.Search(v.Context(), req)
+	switch {
 	case isUnavailable(v, err):
 		return p, err
 	case err != nil:
+		found = new(api.Search)
 		p.status, main = http.StatusBadRequest, presenter.InvalidSearchPage(sentence(err.Error()))
-		main.AddSuggestions(presenter.SuggestTimes(query))
+		main.AddSuggestions(presenter.SuggestCorrected(query))
 	case query == "":
 		main = presenter.LatestMailPage(v.clock, found)
 		main.Actions = append(main.Actions, presenter.Button{Name: "Dead letters", To: presenter.DeadLettersURL("")})
@@ -54,7 +56,7 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 	default:
 		main = s.searchResults(v, req, found)
 	}
-	main.Form = presenter.SearchFormOf(query, v.limit())
+	main.Form = presenter.SearchFormOf(query, found.Interpretation, v.limit())
 	p.main = main
 	return p, nil
 }
@@ -79,7 +81,7 @@ func (s *Server) searchResults(v *visit, req api.SearchRequest, found *api.Searc
 		main.AddRejections(v.clock, req.Query, refused)
 	}
 	if len(found.Messages)+len(main.Partial.Rows)+len(main.Refused.Rows) == 0 && found.Cursor == "" {
-		main.AddSuggestions(s.suggestQueries(v, req.Query))
+		main.AddSuggestions(s.suggestQueries(v, req.Query, found.Interpretation))
 	}
 	return main
 }

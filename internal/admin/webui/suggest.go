@@ -17,9 +17,9 @@ const (
 	suggestDomains  = 1000
 )
 
-// suggestQueries returns variants of a query that found nothing, with its times in the search syntax, or with its
-// first address replaced by similar addresses from the history.
-func (s *Server) suggestQueries(v *visit, query string) (found []string) {
+// suggestQueries returns variants of a query that found nothing, with its times in the search syntax, with its
+// first address replaced by similar addresses from the history, or with a word less.
+func (s *Server) suggestQueries(v *visit, query string, interpretation []string) (found []string) {
 	if found = presenter.SuggestTimes(query); found != nil {
 		return found
 	}
@@ -45,9 +45,9 @@ func (s *Server) suggestQueries(v *visit, query string) (found []string) {
 			label[i] = key + other
 			found = append(found, strings.Join(label, " "))
 		}
-		return found
+		break
 	}
-	return nil
+	return append(found, presenter.SuggestShorter(query, interpretation)...)
 }
 
 // suggestRecipients adds to m the addresses that resemble its unknown recipient and appear in delivered mail.

@@ -142,7 +142,7 @@ func resultPage(done *api.Done, next string) page {
 		main.Headline = presenter.Of("Nothing was changed")
 	}
 	for _, text := range done.Warnings {
-		main.Notes = append(main.Notes, presenter.Of(presenter.Untrusted(text)))
+		main.Notes = append(main.Notes, presenter.Of(presenter.Reported(text)))
 	}
 	return page{name: "done", title: main.Headline.String(), navEntry: "Destinations", main: main}
 }

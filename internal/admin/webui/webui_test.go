@@ -289,3 +289,13 @@ func TestPartialMatchesOfferNoBulkAction(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptySearchOffersShorterOnesAndShowsItsPeriod(t *testing.T) {
+	found := &api.Search{Interpretation: []string{"accepted on 2027-01-01", `subject or reply with "jose"`, `subject or reply with "garcia"`}}
+	page := opened(t, "/messages?q=yesterday+jose+garcia", found).Body.String()
+	for _, want := range []string{">yesterday garcia</bdi></a> or <a", "selected>yesterday<"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %s:\n%s", want, page)
+		}
+	}
+}

@@ -130,7 +130,7 @@ func auditRow(c Clock, a *api.AuditRecord) AuditRow {
 		row.Detail = Of(Untrusted(c.Localize(detail)))
 	}
 	if a.Error != "" {
-		row.Failed, row.Unknown = Of(Untrusted(a.Error)), a.Unknown
+		row.Failed, row.Unknown = Of(Reported(a.Error)), a.Unknown
 	}
 	return row
 }

@@ -48,7 +48,7 @@ func TestChartHasScaleAndValues(t *testing.T) {
 func TestWeekBeginsAtMidnight(t *testing.T) {
 	c := Clock{Now: time.Date(2026, 12, 17, 9, 30, 0, 0, time.UTC), Zone: time.FixedZone("", -5*3600)}
 	chart := ChartsOf(c, api.ChartRequest{Last: "week"}, steps(c, 168, time.Hour, func(int, *api.Point) {}), false).Charts[0]
-	if first := chart.Steps[len(chart.Steps)-1]; first.At != "Fri 00:00" || first.X != 0 || chart.Axis[0] != "Fri" || chart.Axis[6] != "Thu" {
+	if first := chart.Steps[len(chart.Steps)-1]; first.At != "Fri 0:00" || first.X != 0 || chart.Axis[0] != "Fri" || chart.Axis[6] != "Thu" {
 		t.Errorf("first step = %+v, axis = %q, want Friday midnight to Thursday", first, chart.Axis)
 	}
 }

@@ -51,7 +51,7 @@ func (c Clock) Since(t time.Time) string {
 	case day < 0 && day > -7:
 		return "since " + t.In(c.Zone).Format("Monday, ") + c.timeOfDay(t)
 	}
-	return "since " + t.In(c.Zone).Format("2 January, ") + c.timeOfDay(t)
+	return "since " + c.date(t) + ", " + c.timeOfDay(t)
 }
 
 // withDay formats t as its day, if that is not today, followed by the preposition at and the time.
@@ -66,7 +66,7 @@ func (c Clock) withDay(t time.Time, at string) string {
 	case day > -7 && day < 7:
 		return "on " + t.In(c.Zone).Format("Monday ") + at + c.timeOfDay(t)
 	}
-	return "on " + t.In(c.Zone).Format("2 January ") + at + c.timeOfDay(t)
+	return "on " + c.date(t) + " " + at + c.timeOfDay(t)
 }
 
 // WithSeconds formats the time of day with seconds.
@@ -76,10 +76,12 @@ func (c Clock) WithSeconds(t time.Time) string {
 
 // timeOfDay formats t as hours and minutes.
 func (c Clock) timeOfDay(t time.Time) string {
-	if t = t.In(c.Zone); t.Hour() == 0 {
-		return t.Format("15:04") // 0:09 would look like a duration
-	}
-	return strconv.Itoa(t.Hour()) + t.Format(":04")
+	return strings.TrimPrefix(t.In(c.Zone).Format("15:04"), "0")
+}
+
+// date formats the day of t as "2 Jan", with the year unless it is the current one.
+func (c Clock) date(t time.Time) string {
+	return strings.TrimSuffix(t.In(c.Zone).Format("2 Jan 2006"), c.Now.In(c.Zone).Format(" 2006"))
 }
 
 // dayPrefix returns the weekday or date of t followed by a space, or "" for today.
@@ -90,10 +92,8 @@ func (c Clock) dayPrefix(t time.Time) string {
 		return ""
 	case d > -7 && d < 7:
 		return local.Format("Mon ")
-	case local.Year() == c.Now.In(c.Zone).Year():
-		return local.Format("2 Jan ")
 	}
-	return local.Format("2 Jan 2006 ")
+	return c.date(t) + " "
 }
 
 // daysFromToday returns the number of calendar days from today to t, negative for the past.
@@ -105,16 +105,16 @@ func (c Clock) daysFromToday(t time.Time) int {
 	return int(midnight(t).Sub(midnight(c.Now)) / (24 * time.Hour))
 }
 
-// Day formats the date of t for a heading: "Today, 17 December".
+// Day formats the date of t for a heading: "Today, 17 Dec".
 func (c Clock) Day(t time.Time) string {
 	local := t.In(c.Zone)
 	switch c.daysFromToday(t) {
 	case 0:
-		return local.Format("Today, 2 January")
+		return local.Format("Today, 2 Jan")
 	case -1:
-		return local.Format("Yesterday, 2 January")
+		return local.Format("Yesterday, 2 Jan")
 	}
-	return local.Format("Monday, 2 January 2006")
+	return local.Format("Monday, 2 Jan 2006")
 }
 
 // ZoneNote returns a sentence that names the time zone: "Times are in Berlin time, UTC+1."

@@ -165,7 +165,7 @@ func ClusterOf(c Clock, s *api.Status, canOperate bool) Cluster {
 func alertTodo(c Clock, s *api.Status, a *api.Alert) Issue {
 	own := strings.TrimSuffix(a.Summary, a.Reply) // a reply is quoted unchanged
 	summary := c.Localize(own) + a.Summary[len(own):]
-	t := Issue{Class: "deferred", Title: Of(Untrusted(siteKey.ReplaceAllString(summary, "$1"))), Advice: Of(c.Localize(a.Action))}
+	t := Issue{Class: "deferred", Title: Of(Reported(siteKey.ReplaceAllString(summary, "$1"))), Advice: Of(c.Localize(a.Action))}
 	if a.Critical || a.Name == NodeDownAlert {
 		t.Class = "failed"
 	}

@@ -31,7 +31,7 @@ func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 	case status.Outdated:
 		out.Detail = Of("The latest pushed configuration is outdated: the nodes' files have replaced it.")
 	case u != nil && u.RollbackReason != "":
-		out.Headline, out.Detail = Of("Configuration ", u.Number, " was rolled back"), Of("Reason: ", Untrusted(u.RollbackReason), ".")
+		out.Headline, out.Detail = Of("Configuration ", u.Number, " was rolled back"), Of("Reason: ", Reported(u.RollbackReason), ".")
 	case u != nil:
 		out.Headline, out.Unconfirmed = Of("Configuration ", u.Number, " is awaiting confirmation"), u.Number
 		out.Detail = Of(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients and logins are rejected or more than %.0f%% of first delivery attempts fail.",
@@ -63,7 +63,7 @@ func driftOf(s *api.Status) (lines []Line) {
 		}
 		if n.Configuration != nil {
 			for _, text := range n.Configuration.Warnings() {
-				lines = append(lines, Of(n.Name, ": ", Untrusted(text), "."))
+				lines = append(lines, Of(n.Name, ": ", Reported(text), "."))
 			}
 		}
 	}

@@ -22,12 +22,13 @@ type Kind uint8
 
 // The kinds. Only Plain and Link hold our own text.
 const (
-	Plain  Kind = iota
-	Name        // an untrusted name, such as an address or host
-	Strong      // an untrusted name, emphasized
-	Reply       // quoted text from a server or a person
-	Link        // our own text as a link
-	Anchor      // an untrusted name as a link
+	Plain      Kind = iota
+	Name            // an untrusted name, such as an address or host
+	Strong          // an untrusted name, emphasized
+	Reply           // quoted text from a server or a person
+	Link            // our own text as a link
+	Anchor          // an untrusted name as a link
+	Diagnostic      // a node's error or note, which may contain untrusted names and commands
 )
 
 // Of concatenates strings, pieces and lines into a Line. Strings and other values count as trusted text.
@@ -50,6 +51,9 @@ func Of(parts ...any) Line {
 
 // Untrusted returns a piece for an untrusted name.
 func Untrusted(text string) Piece { return Piece{Text: text, Kind: Name} }
+
+// Reported returns a piece for a node's error or note.
+func Reported(text string) Piece { return Piece{Text: text, Kind: Diagnostic} }
 
 // Emphasized returns a piece for an untrusted name that is emphasized.
 func Emphasized(text string) Piece { return Piece{Text: text, Kind: Strong} }

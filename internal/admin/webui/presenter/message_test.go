@@ -104,7 +104,7 @@ Mon 9:31 Expiry If still undelivered, the message is returned to billing@shop.ex
 	if n := len(MessageOf(noon(), id, open(), true).Rows); n != 10 {
 		t.Errorf("each attempt: %d rows, want 10", n)
 	}
-	for _, part := range []string{"“Invoice 2217” from billing@shop.example on 17 December 2026 at 9:31", "maria@campus.example: not delivered yet, the mailbox is full. The receiving server replied on 17 December 2026 at 11:31: “452 4.2.2 Mailbox is full”. We will try again on 17 December 2026 at 12:31.", "Times are in Berlin time, UTC+1."} {
+	for _, part := range []string{"“Invoice 2217” from billing@shop.example on 17 Dec 2026 at 9:31", "maria@campus.example: not delivered yet, the mailbox is full. The receiving server replied on 17 Dec 2026 at 11:31: “452 4.2.2 Mailbox is full”. We will try again on 17 Dec 2026 at 12:31.", "Times are in Berlin time, UTC+1."} {
 		if !strings.Contains(m.StatusSummary, part) {
 			t.Errorf("the customer summary lacks %q:\n%s", part, m.StatusSummary)
 		}

@@ -3,8 +3,10 @@ package presenter
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // kind holds the words around "messages" that describe a state, as in "3 failed messages" or "3 messages in
@@ -73,10 +75,18 @@ func countPhrase(n uint64, query string) Line {
 // interpretedTime matches a time in the interpretation of a query. The end of a range omits the date of its start.
 var interpretedTime = regexp.MustCompile(`(\d{4}-\d\d-\d\d )?(\d\d:\d\d)`)
 
-// searchedFor says how a query was interpreted, with its times in the form of Clock.At.
+// searchedFor says how a query was interpreted, including partial matches, with its times in the form of Clock.At.
 func searchedFor(c Clock, interpretation []string) Line {
 	var terms []string
 	for _, term := range interpretation {
+		text, isText := strings.CutPrefix(strings.TrimPrefix(term, "local-part, login, "), "subject or reply with ")
+		if isText && len(text) > len(`"a"`) && strings.ContainsFunc(text, unicode.IsLetter) { // see words.Term.MayBePartial
+			term = "address, domain, login, application, client, subject or reply with " + text
+		}
+		before, after, _ := strings.Cut(" "+term, " on ")
+		if day, err := time.ParseInLocation("2006-01-02 15", after+" 12", c.Zone); err == nil { // some days have no midnight
+			term = strings.TrimSpace(before + " on " + c.date(day))
+		}
 		date := ""
 		terms = append(terms, interpretedTime.ReplaceAllStringFunc(term, func(found string) string {
 			m := interpretedTime.FindStringSubmatch(found)
@@ -89,4 +99,22 @@ func searchedFor(c Clock, interpretation []string) Line {
 		}))
 	}
 	return Of("Searched for: ", Untrusted(strings.Join(terms, "; ")))
+}
+
+// periodTerm matches the interpretation of a term that gives a time.
+var periodTerm = regexp.MustCompile(`^(not )?(accepted )?(since|before|on|from) \d{4}-`)
+
+// findPeriod returns the range of typed words from the first time to the last, which is empty if there is none. It
+// relies on every other term being one word.
+func findPeriod(typed, interpretation []string) (start, end int) {
+	start = slices.IndexFunc(interpretation, periodTerm.MatchString)
+	for i, term := range interpretation {
+		if periodTerm.MatchString(term) {
+			end = len(typed) - len(interpretation[i+1:])
+		}
+	}
+	if start < 0 || end <= start {
+		return 0, 0
+	}
+	return start, end
 }

@@ -27,3 +27,18 @@ func TestInterpretationUsesTheTimeFormatOfThePage(t *testing.T) {
 		t.Errorf("searchedFor() = %q, want %q", got, want)
 	}
 }
+
+func TestInterpretationNamesDaysAndPartialMatches(t *testing.T) {
+	c := Clock{Now: time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC), Zone: time.UTC}
+	const exact = "local-part, login, subject or reply with "
+	for term, want := range map[string]string{
+		"accepted on 2027-01-02": "accepted on 2 Jan", "on 2026-12-31": "on 31 Dec 2026",
+		"accepted from 2027-01-02 00:00 to 12:00": "accepted from 0:00 to 12:00",
+		exact + `"smith"`:                         `address, domain, login, application, client, subject or reply with "smith"`,
+		exact + `"550"`:                           exact + `"550"`, "not " + exact + `"smith"`: "not " + exact + `"smith"`,
+	} {
+		if got := searchedFor(c, []string{term}).String(); got != "Searched for: "+want {
+			t.Errorf("searchedFor(%q) = %q, want %q", term, got, want)
+		}
+	}
+}

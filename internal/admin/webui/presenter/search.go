@@ -167,12 +167,15 @@ func suspendButtons(query string) (actions []Button) {
 
 // AddSuggestions adds "Did you mean" links for the given queries, and the examples, to a page without results.
 func (f *SearchPage) AddSuggestions(queries []string) {
-	var all []Piece
-	for _, q := range queries {
+	var all Line
+	for i, q := range queries {
+		if i > 0 {
+			all = Of(all, " or ")
+		}
 		all = append(all, NameLink(SearchURL(q), q))
 	}
 	if len(all) > 0 {
-		f.Error = Of(f.Error, " Did you mean ", joinList(len(all), all), "?")
+		f.Error = Of(f.Error, " Did you mean ", all, "?")
 	}
 	f.Help = searchExamples()
 }
@@ -294,7 +297,7 @@ func completenessNote(c Clock, s *api.Search) Line {
 		l = Of(l, " Display names, message bodies and attachments are not searched; subjects and replies match only whole words.")
 	}
 	if s.Since != nil && !s.Since.IsZero() {
-		l = Of(l, " The history goes back to ", s.Since.In(c.Zone).Format("2 January"), "; messages completed before then are no longer retained.")
+		l = Of(l, " The history goes back to ", c.date(s.Since.Time), "; messages completed before then are no longer retained.")
 	}
 	return l
 }

@@ -52,11 +52,32 @@ var (
 	nameWords = regexp.MustCompile(`^[\pL\d'-]{2,}( +[\pL\d'-]+)+$`)
 )
 
+// verbatim starts a value of the Time field that holds whole terms, rather than the value of "since:".
+const verbatim = "="
+
+// takePeriod moves the words that give the period into the Time field f, and returns the others.
+func (f *SearchField) takePeriod(typed, interpretation []string) []string {
+	start, end := findPeriod(typed, interpretation)
+	period := strings.Join(typed[start:end], " ")
+	if period == "" || (end == start+1 && strings.HasPrefix(period, "since:")) {
+		return typed
+	}
+	rest := slices.Concat(typed[:start], typed[end:])
+	if len(rest) != len(slices.DeleteFunc(slices.Clone(interpretation), periodTerm.MatchString)) {
+		f.Choices[0].Name = "As in the search" // other terms stand between the times
+		return typed
+	}
+	f.Value = verbatim + period
+	f.Choices = append(f.Choices, Choice{f.Value, period})
+	return rest
+}
+
 // SearchFormOf returns the form for a query. The first term with a field's key fills that field.
-func SearchFormOf(query string, applications []string) SearchForm {
+func SearchFormOf(query string, interpretation, applications []string) SearchForm {
 	fields := searchFields(applications)
 	var rest []string
 	terms := queryTerm.FindAllString(query, -1)
+	terms = fields[len(fields)-1].takePeriod(terms, interpretation)
 	for n, term := range terms {
 		key, value, _ := strings.Cut(term, ":")
 		value = strings.Trim(value, `"`)
@@ -85,7 +106,9 @@ func FormQuery(parameters url.Values) (query string, submitted bool) {
 		if (f.Key == "from" || f.Key == "to") && nameWords.MatchString(value) {
 			value = strings.Join(strings.Fields(value), "-") // a partial match ignores punctuation
 		}
-		if value != "" {
+		if period, ok := strings.CutPrefix(value, verbatim); ok && f.Key == "since" {
+			terms = append(terms, period)
+		} else if value != "" {
 			terms = append(terms, Term(f.Key, value))
 		}
 	}

@@ -71,6 +71,7 @@ var spokenTimes = []struct {
 	{phrase(`(?:until|before) (\d+:\d\d)`), "until:$1"},
 }
 
+// twelveHourClock matches a time such as "3pm" or "3:30 PM".
 var twelveHourClock = regexp.MustCompile(`(?i) \d\d?(?::\d\d)? ?[ap]m `)
 
 // phrase compiles a pattern that matches whole words of a query with a space at each end.
@@ -82,7 +83,7 @@ func SuggestTimes(query string) []string {
 	text := twelveHourClock.ReplaceAllStringFunc(" "+query+" ", func(typed string) string {
 		for _, layout := range []string{"3pm", "3:04pm"} {
 			if t, err := time.Parse(layout, strings.ToLower(strings.ReplaceAll(typed, " ", ""))); err == nil {
-				return t.Format(" 15:04 ")
+				return " " + Clock{Zone: time.UTC}.timeOfDay(t) + " "
 			}
 		}
 		return typed
@@ -95,4 +96,39 @@ func SuggestTimes(query string) []string {
 		return nil
 	}
 	return []string{text}
+}
+
+// searchable matches a word that means something in a query: text, the null sender or the dots of a range.
+var searchable = regexp.MustCompile(`[\pL\pN]|<>|^\.\.$`)
+
+// SuggestCorrected returns an invalid query with its times translated and without words such as "&", or nil if it has
+// neither.
+func SuggestCorrected(query string) []string {
+	translated := SuggestTimes(query)
+	if translated != nil {
+		query = translated[0]
+	}
+	typed := queryTerm.FindAllString(query, -1)
+	kept := slices.DeleteFunc(slices.Clone(typed), func(word string) bool { return !searchable.MatchString(word) })
+	if len(kept) == 0 || len(kept) == len(typed) {
+		return translated
+	}
+	return []string{strings.Join(kept, " ")}
+}
+
+// SuggestShorter returns query without each of its free words in turn, if it has several. The period, exclusions and
+// terms with a key are kept.
+func SuggestShorter(query string, interpretation []string) (shorter []string) {
+	typed := queryTerm.FindAllString(query, -1)
+	start, end := findPeriod(typed, interpretation)
+	for i, word := range typed {
+		isFree := !keyedTerm.MatchString(strings.ToLower(word)) && strings.IndexAny(word, "-−–") != 0
+		if isFree && (i < start || i >= end) {
+			shorter = append(shorter, strings.Join(slices.Concat(typed[:i], typed[i+1:]), " "))
+		}
+	}
+	if len(shorter) < 2 {
+		return nil
+	}
+	return slices.Compact(shorter)
 }

@@ -29,11 +29,31 @@ func TestSuggest(t *testing.T) {
 func TestSpokenTimesAreTranslated(t *testing.T) {
 	for query, want := range map[string]string{
 		"harbour this morning": "harbour today 0:00..12:00", "on Monday afternoon ann": "Monday 12:00..18:00 ann", "ann at about 3:30 PM": "ann 15:30",
-		"ann between 9am and 1pm": "ann 09:00..13:00", "ann in the last 2 hours": "ann since:2h", "ann 9:00-10:00": "ann 9:00..10:00",
+		"ann between 9am and 1pm": "ann 9:00..13:00", "ann in the last 2 hours": "ann since:2h", "ann 9:00-10:00": "ann 9:00..10:00",
 		"morning@news.example yesterday 9:30": "",
 	} {
 		if got := strings.Join(SuggestTimes(query), "; "); got != want {
 			t.Errorf("SuggestTimes(%q) = %q, want %q", query, got, want)
+		}
+	}
+}
+
+func TestSuggestionsDropWords(t *testing.T) {
+	for _, x := range []struct{ query, kinds, want string }{
+		{"jose garcia yesterday 18:00..6:00", "w,w,T", "garcia yesterday 18:00..6:00; jose yesterday 18:00..6:00"},
+		{`"a b" x.example -c is:held`, "w,w,w,w", `x.example -c is:held; "a b" -c is:held`},
+		{"a 3:50 UTC b", "w,T,w", "3:50 UTC b; a 3:50 UTC"}, {"jose since:2 Jan", "w,T", ""}, {"jose to:ann", "w,w", ""},
+	} {
+		if got := strings.Join(SuggestShorter(x.query, interpreted(x.kinds)), "; "); got != x.want {
+			t.Errorf("SuggestShorter(%q) = %q, want %q", x.query, got, x.want)
+		}
+	}
+	for query, want := range map[string]string{
+		"Smith & Sons 3:50": "Smith Sons 3:50", "A + B at 4am": "A B 4:00", "ann 9:00 - 10:00": "ann 9:00..10:00",
+		`"a & b" / <> 9:00 .. 10:00`: `"a & b" <> 9:00 .. 10:00`, "&": "", "a  is:x": "",
+	} {
+		if got := strings.Join(SuggestCorrected(query), "; "); got != want {
+			t.Errorf("SuggestCorrected(%q) = %q, want %q", query, got, want)
 		}
 	}
 }

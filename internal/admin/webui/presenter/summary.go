@@ -71,9 +71,9 @@ func (f *recipientStates) partlyDelivered(one *recipientState, written string) b
 	})
 }
 
-// fullDate formats t as "on 2 January 2006 at 9:31".
+// fullDate formats t as "on 2 Jan 2006 at 9:31".
 func (c Clock) fullDate(t api.Time) string {
-	return "on " + t.In(c.Zone).Format("2 January 2006") + " at " + c.timeOfDay(t.Time)
+	return "on " + t.In(c.Zone).Format("2 Jan 2006") + " at " + c.timeOfDay(t.Time)
 }
 
 // describeRecipientState describes one recipient's delivery status for the customer summary.

@@ -24,15 +24,23 @@ var command = regexp.MustCompile(`“?\b(quorumta (?:` + commandName + `)(?: (?:
 
 // markCommands escapes text as HTML, and sets the commands in it as code. They take the focus, because a long
 // one scrolls on a phone.
-func markCommands(text string) template.HTML {
+func markCommands(text string) template.HTML { return markCommandsWith(text, html.EscapeString) }
+
+// markDiagnostic is like markCommands, but lets long names break.
+func markDiagnostic(text string) template.HTML {
+	return markCommandsWith(text, func(part string) string { return string(breakable(part)) })
+}
+
+// markCommandsWith sets the commands in text as code, and converts the rest to HTML with escape.
+func markCommandsWith(text string, escape func(string) string) template.HTML {
 	text = presenter.Visible(text)
 	var b strings.Builder
 	end := 0
 	for _, m := range command.FindAllStringSubmatchIndex(text, -1) {
-		b.WriteString(html.EscapeString(text[end:m[0]]))
+		b.WriteString(escape(text[end:m[0]]))
 		b.WriteString(`<code class="command" tabindex="0">` + html.EscapeString(text[m[2]:m[3]]) + `</code>`)
 		end = m[1]
 	}
-	b.WriteString(html.EscapeString(text[end:]))
+	b.WriteString(escape(text[end:]))
 	return template.HTML(b.String()) //nolint:gosec // escaped above
 }

@@ -4,6 +4,9 @@ import (
 	"html"
 	"strings"
 	"testing"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/presenter"
 )
 
 func TestCommandsAreSetAsCode(t *testing.T) {
@@ -19,5 +22,27 @@ func TestCommandsAreSetAsCode(t *testing.T) {
 		if got := markCommands(strings.NewReplacer("[", "", "]", "").Replace(marked)); string(got) != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
+	}
+}
+
+func TestCommandsFromNodesAreSetAsCode(t *testing.T) {
+	set, err := Open(func(string) bool { return true })
+	if err != nil {
+		t.Fatal(err)
+	}
+	var status api.Status
+	status.Nodes = []api.Node{{Name: "n1"}}
+	status.Nodes[0].Configuration = &api.Configuration{Edits: api.Edits{Unapplied: []string{"<file>"}}}
+	const text = "correct <file>, or run quorumta apply --discard"
+	for name, data := range map[string]any{
+		"cluster": presenter.ClusterOf(presenter.Clock{}, &status, false), "forecast": presenter.Preview{Notes: []string{text}},
+	} {
+		page, err := set.RenderMain(name, data)
+		if got := string(page); err != nil || !strings.Contains(got, ">quorumta apply --discard</code>") || !strings.Contains(got, "&lt;file&gt;") {
+			t.Errorf("page %s = %s, %v, want the command as code and the name escaped", name, got, err)
+		}
+	}
+	if got := markup(presenter.Of(presenter.Untrusted(text)), nil); strings.Contains(string(got), "<code") {
+		t.Errorf("a subject is set as %s, want no command", got)
 	}
 }

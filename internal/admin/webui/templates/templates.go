@@ -89,7 +89,7 @@ func Open(may func(url string) bool) (*Set, error) {
 	}
 	common, err := template.New("frame.html").Funcs(template.FuncMap{
 		"line": func(l presenter.Line) template.HTML { return markup(l, may) }, "may": may,
-		"visible": presenter.Visible, "name": breakable, "advice": markCommands,
+		"visible": presenter.Visible, "name": breakable, "advice": markCommands, "diagnostic": markDiagnostic,
 		"asset": func(name string) string { return "/look/" + name + "?" + b.stamps[name] },
 		"stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 	}).ParseFS(files, "frame.html", "parts.html")
@@ -153,6 +153,7 @@ func (s *Set) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // ours.
 var tags = map[presenter.Kind][2]string{
 	presenter.Name: {"<bdi>", "</bdi>"}, presenter.Strong: {"<b><bdi>", "</bdi></b>"}, presenter.Reply: {"<q><bdi>", "</bdi></q>"}, presenter.Anchor: {"<bdi>", "</bdi>"},
+	presenter.Diagnostic: {"<bdi>", "</bdi>"},
 }
 
 // markup renders a line as HTML, escaping all of its text. A link that may rejects becomes plain text.
@@ -164,8 +165,11 @@ func markup(l presenter.Line, may func(url string) bool) template.HTML {
 		if p.Kind != presenter.Plain && p.Kind != presenter.Link && (p.Kind != presenter.Reply || !strings.Contains(p.Text, " ")) {
 			text = string(breakable(p.Text))
 		}
-		if p.Kind == presenter.Plain {
+		switch p.Kind {
+		case presenter.Plain:
 			text = string(markCommands(p.Text))
+		case presenter.Diagnostic:
+			text = string(markDiagnostic(p.Text))
 		}
 		text = tag[0] + text + tag[1]
 		if isLocalLink(p.To) && may(p.To) {
