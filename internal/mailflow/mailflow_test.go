@@ -248,6 +248,17 @@ func TestSteadyFailureToOneRecipient(t *testing.T) {
 	}
 }
 
+func TestNewApplicationThatKeepsFailingIsCritical(t *testing.T) {
+	r := newRelay(1)
+	r.send(30, time.Second, func(*Result) {})
+	for _, want := range []bool{false, true} {
+		r.send(6, time.Minute, r.sendAs("orders", "", 9, &Failure{Reply: "550 5.7.1 No", Error: "content"}))
+		if len(r.log) != 1 || r.critical != want {
+			t.Errorf("alerts for %v, critical: %t, want %t", r.log, r.critical, want)
+		}
+	}
+}
+
 func TestOnePersonIsNotCritical(t *testing.T) {
 	for application, others := range map[string]int{"login:ann": 30, "client:10.0.0.7": 0, "staff": 30, "orders": 30} {
 		r := newRelay(1)

@@ -41,16 +41,19 @@ func hasSeveralSenders(failures []sample) bool {
 	return len(failures)-most > 1
 }
 
-// stopsApplication reports whether f belongs to a named application that used to work and now fails as a whole.
+// stopsApplication reports whether f belongs to a named application that fails as a whole.
 // A rule can also name the mail of a group of people, so a few failures of one of several senders do not suffice.
 func (j *judge) stopsApplication(f *failed) bool {
 	application := j.record.findLocked(&f.Mail, Application)
-	if !IsNamed(f.Application) || application == nil || !application.worked {
+	if !IsNamed(f.Application) || application == nil {
 		return false
 	}
 	episode := j.findEpisode(j.currentSamples(application), isStillFailing)
 	if episode == nil {
 		return false
+	}
+	if !application.worked { // a few failures are usual while it is being set up
+		return !f.Inbound && countMessages(episode) >= repeatedMessages
 	}
 	sender := j.record.findLocked(&f.Mail, Sender)
 	return sender == nil || countShared(application.samples, sender.samples) == len(application.samples) || countMessages(episode) >= massFailures
