@@ -7,6 +7,7 @@ limits: {message: 30000000}
 retry:
   - {name: reports, if: 'sender.address == ""', steps: [F 4000s 300s, F 5d 4000s]}
   - {name: default, steps: [F 4000s 300s, F 3d 4000s]}
+retry_limits: {per_message: true}
 dsn: {warn_after: [6h], return: full, warn_if: true, double_bounce: discard, return_edited: true}
 nets:
   mynetworks: [192.0.2.0/24, "2001:db8:7::/48"]

@@ -5,6 +5,7 @@ postmaster: postmaster@mail.office.example
 limits: {message: 10240000}
 retry:
   - {name: default, steps: [F 4000s 300s, F 5d 4000s]}
+retry_limits: {per_message: true}
 dsn: {warn_after: [], return: full, double_bounce: discard, return_edited: true}
 nets:
   nobody: []
