@@ -109,7 +109,8 @@ func TestNormalWeekHasNoIncident(t *testing.T) {
 	for seed, interval := range []time.Duration{2 * time.Minute, 20 * time.Minute, 3 * time.Hour} {
 		r := newRelay(uint64(seed))
 		var deferred []Result
-		for range 7 {
+		follower := NewRecord()
+		for day := range 7 {
 			r.send(int(24*time.Hour/interval), interval, func(x *Result) {
 				r.failing()(x)
 				if x.Domain == "customer12" {
@@ -118,8 +119,14 @@ func TestNormalWeekHasNoIncident(t *testing.T) {
 					deferred = append(deferred, *x)
 				}
 			})
+			updates, _ := r.Changes(0)
+			follower.Merge(updates)
 			r.send(windowSize, time.Second, func(x *Result) { x.Mail = Mail{Domain: "corp.example"} })
-			r.restart(t)
+			if day%2 == 0 {
+				r.restart(t)
+			} else { // an election, whose winner lacks the latest successes
+				r.Record, follower = follower, r.Record
+			}
 			for _, x := range deferred {
 				r.Add(x, r.now)
 			}
