@@ -236,13 +236,13 @@ func TestDocsShortNamesFinds(t *testing.T) {
 	tr := load(t)
 	known := collectSymbols(tr)
 	for text, want := range map[string]int{
-		"`node` has `assemble.go`\n`smtp/data.go: x`, `session.go`\n`doc.go`":  0,
-		"`node` has `data.go`\n`smtp/data.go: x`, `id.go`\n`no_such.go`":   3,
-		"Package `smtp`, package `maildrop` and package `outlet`":          1,
-		"`Accepted.Header` `queue.Upload` `metric.Meter` `localTransport`": 0,
-		"`Accepted.Commit` `queue.Stage` `kindsOfTransports`":              3,
-		"`Message.CheckFence` replaces the deprecated `Message.Look`":      1,
-		"`keep.content` `GOMEMLIMIT` `Retry-After` `README.md`":            0,
+		"`node` has `assemble.go`\n`smtp/data.go: x`, `session.go`\n`doc.go`": 0,
+		"`node` has `data.go`\n`smtp/data.go: x`, `id.go`\n`no_such.go`":      3,
+		"Package `smtp`, package `maildrop` and package `outlet`":             1,
+		"`Accepted.Header` `queue.Upload` `metric.Meter` `localTransport`":    0,
+		"`Accepted.Commit` `queue.Stage` `kindsOfTransports`":                 3,
+		"`Message.CheckFence` replaces the deprecated `Message.Look`":         1,
+		"`keep.content` `GOMEMLIMIT` `Retry-After` `README.md`":               0,
 	} {
 		findings := deadShortNames(newPage("docs/page.md", text), tr.names(), known)
 		if len(findings) != want {
