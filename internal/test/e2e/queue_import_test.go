@@ -79,6 +79,10 @@ func TestMailOfOtherNodesIsImportedAfterRecovery(t *testing.T) {
 	mustFail(t, 1, "--skip-unreadable", "recover", "--config", newer.Config, "--i-know-what-may-be-lost")
 	must(t, "recover", "--config", newer.Config, "--i-know-what-may-be-lost", "--skip-unreadable")
 	restart(t, newer)
+	waitFor(t, "every shard to respond", func(context.Context) bool { // one is enough for readiness
+		out, _, status := command(t, "queue", "count", "--config", newer.Config, "--json")
+		return status == 0 && !strings.Contains(out, "stale")
+	})
 	mustFail(t, 1, "could not be imported", "queue", "import", filepath.Join(dataOf(newer), "before-recover"), dataOf(tr.Cluster.Nodes[2]), "--config", newer.Config)
 	awaitRestored(t, newer.Config, common+later)
 }
