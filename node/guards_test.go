@@ -110,7 +110,7 @@ func newGuardedDirectory(t *testing.T, text, source string) *guardedDirectory {
 	return d
 }
 
-// apply loads the edited files. They may need force only if a stranger can then relay, or no mail is accepted at all.
+// apply loads the edited files. They may need force only if an untrusted client can then relay, or no mail is accepted.
 func (d *guardedDirectory) apply(edit string) {
 	d.Helper()
 	d.edits++

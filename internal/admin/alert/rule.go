@@ -28,7 +28,7 @@ type Rule struct {
 	When    Condition
 	// For is how long the condition must hold before the alert fires.
 	For time.Duration
-	// NotifyAfter is how long the alert is only listed, because whoever has caused it is probably still at work.
+	// NotifyAfter is how long the alert is only listed, because the operator who caused it is probably still at work.
 	NotifyAfter time.Duration
 	// SideEffect marks an alert that outages cause, and that gets no notification of its own during one.
 	SideEffect bool
