@@ -159,14 +159,32 @@ func (m Map) NextKeys(f KeyReports) []Event {
 		keys = append(keys, k)
 	}
 	for _, id := range append(stored, active) { // an import, or a node with an old map, can bring a key back
-		if id != 0 && !slices.ContainsFunc(keys, func(k Key) bool { return k.ID == id }) {
-			keys = append(keys, Key{id, KeyNeeded})
+		if id == 0 || slices.ContainsFunc(keys, func(k Key) bool { return k.ID == id }) {
+			continue
 		}
+		// After a rollback of disks, a shard can use a key whose activation the map has lost. Listing it before
+		// it is active again would make it a former key, and so undo the rotation.
+		if id != active && m.majorityPrefers(id, f.Held) {
+			continue
+		}
+		keys = append(keys, Key{id, KeyNeeded})
 	}
 	if active == m.ActiveKey && slices.Equal(keys, m.Keys) {
 		return nil
 	}
 	return []Event{{Kind: Keyed, ActiveKey: active, Keys: keys, RetiredKeys: retired}}
+}
+
+// majorityPrefers reports whether most full members want the key for new data.
+func (m Map) majorityPrefers(id encryption.KeyID, held map[string][]encryption.KeyID) bool {
+	members := fullMembers(m.Members)
+	count := 0
+	for _, x := range members {
+		if m.PreferredKey(held[x.Name]) == id {
+			count++
+		}
+	}
+	return count > len(members)/2
 }
 
 // allHave reports whether every full member is known to have the key, as when an abandoned one has been found.

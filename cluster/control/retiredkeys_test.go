@@ -42,6 +42,29 @@ func TestFormerKeyOnlyDecryptsUntilItIsReactivated(t *testing.T) {
 	}
 }
 
+// The map is from before the rotation to key 2, and a shard is from after it.
+func TestRotationResumesAfterDisksAreRolledBack(t *testing.T) {
+	both := keyIDs{1, 2}
+	for _, test := range []struct {
+		name       string
+		reports    control.KeyReports
+		wantActive uint64
+	}{
+		{"n3 lacks the old key", holding(both, both, keyIDs{2}), 2},
+		{"n3 lacks the new key", holding(both, both, keyIDs{1}), 2},
+		{"n3 has a wrong key", holding(both, both, keyIDs{3}), 2},
+		{"only n1 has the key, as for an import", holding(both, keyIDs{1}, keyIDs{1}), 1},
+		{"the key is listed as an old one", holding(keyIDs{2, 1}, keyIDs{2, 1}, keyIDs{2, 1}), 1},
+	} {
+		m := threeMemberMap(t, 12).WithKeys(keyIDs{1})
+		test.reports.Stored = both
+		m = applyDecision(t, m, m.NextKeys(test.reports), nil)
+		if got := settleKeys(t, m, both).ActiveKey; uint64(got) != test.wantActive {
+			t.Errorf("%s: key %d is active, want %d", test.name, got, test.wantActive)
+		}
+	}
+}
+
 func TestOlderFormatRecordsNoRetiredKeys(t *testing.T) {
 	m := settleKeys(t, threeMemberMap(t, 11).WithKeys(keyIDs{2, 1}), keyIDs{1, 2})
 	if len(m.Keys) != 1 || len(m.RetiredKeys) > 0 {
