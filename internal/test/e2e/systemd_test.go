@@ -10,10 +10,13 @@ import (
 	"quorumta/internal/test/nexthop"
 )
 
-// setUpThreeNodes follows the installation page.
-func (l lab) setUpThreeNodes() {
+// setUpThreeNodes follows the installation page, without the flags of init that older packages lack.
+func (l lab) setUpThreeNodes(unsupported ...string) {
 	l.t.Helper()
 	create, addUser, _ := strings.Cut(codeBlocks(l.t, "installation.md", "Set up three nodes")[0], "\n")
+	for _, flag := range unsupported {
+		create = strings.Replace(create, flag, "", 1)
+	}
 	l.runOn("mx1", "(echo sesame; echo "+worldWebhook+") | "+create)
 	l.runOn("mx1", "echo secret | "+addUser)
 	l.join("mx2", "mx3")
@@ -161,7 +164,7 @@ func TestSystemdUpgrade(t *testing.T) {
 	for _, name := range labMachines {
 		l.runOn(name, "hostname "+name+".corp.example") // these packages do not look up the domain
 	}
-	l.setUpThreeNodes()
+	l.setUpThreeNodes("--alert-webhook slack")
 	for _, name := range labMachines {
 		l.runOn(name, "echo stale >/etc/quorumta/smarthost.password; : >/etc/quorumta/passwords")
 	}
