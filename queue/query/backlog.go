@@ -92,6 +92,9 @@ func (s *backlogScan) fresh() bool {
 // serveBacklog returns the backlog of this node's replica. If the caller gives up, the scan continues so that
 // the next caller can use its result.
 func (qc *Client) serveBacklog(ctx context.Context, req countRequest) (backlogResponse, error) {
+	if err := ctx.Err(); err != nil { // otherwise every replica would repeat the slow scan of a leader
+		return backlogResponse{}, err
+	}
 	b := &qc.backlogs
 	b.mu.Lock()
 	g := b.shards[req.Shard]

@@ -45,6 +45,20 @@ func TestSlowBacklogScanOutlivesItsCaller(t *testing.T) {
 	})
 }
 
+// A caller that has timed out at the leader falls back to the local replica.
+func TestExpiredCallerStartsNoBacklogScan(t *testing.T) {
+	n := newNodes(t, t.Context())
+	n.a.o.Spawn = func(func(context.Context)) bool {
+		t.Error("a scan was started")
+		return false
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	if _, err := n.a.serveBacklog(ctx, countRequest{1}); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("serveBacklog() = %v, want a timeout", err)
+	}
+}
+
 // two simulates two shards with the same messages.
 type two struct{ replica }
 
