@@ -112,14 +112,19 @@ func (tb testbed) waitForQueueSize(ctx context.Context, c *subject.Cluster, minS
 
 const (
 	// idleCPU is the fraction of a core below which a node counts as idle; Raft heartbeats use 0.045.
-	// idleTimeout limits the wait for that.
-	idleCPU     = 0.07
-	idleTimeout = time.Minute
+	idleCPU = 0.07
+	// dueIdleTimeout limits the wait for that if all mail is due, and deferredIdleTimeout if it is deferred.
+	dueIdleTimeout      = time.Minute
+	deferredIdleTimeout = 30 * time.Minute
 )
 
-// waitUntilIdle waits until the nodes have compacted the restored data, as they would have done while a real
-// queue grew. If all mail is due the nodes may never become idle, and are then measured as they are.
+// waitUntilIdle waits until the nodes have compacted and indexed the restored data, as they would have done while a
+// real queue grew. If all mail is due the nodes may never become idle, and are then measured as they are.
 func (tb testbed) waitUntilIdle(ctx context.Context, c *subject.Cluster) error {
+	idleTimeout := dueIdleTimeout
+	if tb.Deferred {
+		idleTimeout = deferredIdleTimeout
+	}
 	start := time.Now()
 	before, err := totalCPU(c)
 	for err == nil && time.Since(start) < idleTimeout {
