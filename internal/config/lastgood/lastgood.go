@@ -8,6 +8,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -91,13 +92,33 @@ func (s Store) RemoveSettings() error { return remove(s.settings) }
 
 // write gives a private file this content, unless it has it already.
 func write(name string, content []byte) error {
-	if old, err := os.ReadFile(name); err == nil && bytes.Equal(old, content) {
+	if hasContent(name, content) {
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return err
 	}
 	return atomicfile.Replace(name, content)
+}
+
+// hasContent reports whether a file has this content, without holding a second copy of a large table in memory.
+func hasContent(name string, content []byte) bool {
+	f, err := os.Open(name)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	buffer := make([]byte, 64<<10)
+	for {
+		n, err := f.Read(buffer)
+		if !bytes.HasPrefix(content, buffer[:n]) {
+			return false
+		}
+		content = content[n:]
+		if err != nil {
+			return errors.Is(err, io.EOF) && len(content) == 0
+		}
+	}
 }
 
 // remove deletes a file durably.
