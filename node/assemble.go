@@ -144,7 +144,9 @@ func (n *node) wireDelivery() error {
 	if err != nil {
 		return err
 	}
-	if n.memory, err = pressure.New(pressure.Options{Log: n.log, Meter: n.telemetry.Meter("memory")}); err != nil {
+	n.memoryOptions.Log = n.log
+	n.memoryOptions.Meter = n.telemetry.Meter("memory")
+	if n.memory, err = pressure.New(n.memoryOptions); err != nil {
 		return err
 	}
 	if n.files, err = pressure.NewFiles(n.log, n.telemetry.Meter("files")); err != nil {

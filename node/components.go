@@ -151,6 +151,8 @@ type node struct {
 	// These fields report memory and file descriptor pressure.
 	memory *pressure.Gauge
 	files  *pressure.Files
+	// memoryOptions configures memory. Only a node that has its own process steers the collector.
+	memoryOptions pressure.Options
 
 	// These fields track the progress of a drain.
 	//

@@ -20,7 +20,7 @@ func Serve(ctx context.Context, path, name, version string, reload <-chan os.Sig
 	if err := n.selectConfiguration(ctx, path, name); err != nil {
 		return printErrors(w, err)
 	}
-	tuneMemory()
+	n.memoryOptions = tuneMemory()
 	err := runNode(ctx, n, reload)
 	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
 		return fmt.Errorf("%w; the node runs as UID %d, which must own the configuration directory, the key files and the data directory (use chown -R)", err, os.Geteuid())
@@ -32,13 +32,20 @@ func Serve(ctx context.Context, path, name, version string, reload <-chan os.Sig
 const gcPercent = 200
 
 // tuneMemory requests huge pages, and sets the memory limit and GC percentage unless GOMEMLIMIT or GOGC is
-// set.
-func tuneMemory() {
+// set. If neither is, the returned options let the memory gauge steer the collector.
+func tuneMemory() (o pressure.Options) {
 	_ = launch.Heap(pressure.WorkingSetBytes) // a kernel without huge pages is merely slower
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(pressure.DefaultLimit())
+	hasLimit := os.Getenv("GOMEMLIMIT") != ""
+	hasPercent := os.Getenv("GOGC") != ""
+	if !hasLimit {
+		o.Limit = pressure.DefaultLimit()
+		debug.SetMemoryLimit(o.Limit)
 	}
-	if os.Getenv("GOGC") == "" {
+	if !hasPercent {
 		debug.SetGCPercent(gcPercent)
 	}
+	if !hasLimit && !hasPercent {
+		o.SetTarget = debug.SetMemoryLimit
+	}
+	return o
 }

@@ -12,12 +12,16 @@ func TestEnvironmentOverridesTheMemoryLimit(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(chosen))
 	t.Setenv("GOGC", "100")
 	t.Setenv("GOMEMLIMIT", "12345MiB")
-	tuneMemory()
+	if tuneMemory().SetTarget != nil {
+		t.Error("the gauge overrides the environment")
+	}
 	if got := debug.SetMemoryLimit(-1); got != chosen {
 		t.Errorf("with GOMEMLIMIT, the limit is %d, want %d", got, chosen)
 	}
 	t.Setenv("GOMEMLIMIT", "")
-	tuneMemory()
+	if tuneMemory().SetTarget != nil {
+		t.Error("the gauge overrides the environment")
+	}
 	if got := debug.SetMemoryLimit(-1); got != pressure.DefaultLimit() {
 		t.Errorf("without GOMEMLIMIT, the limit is %d, want %d", got, pressure.DefaultLimit())
 	}

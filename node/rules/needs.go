@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"bytes"
 	"io"
 	"path/filepath"
 	"slices"
@@ -102,7 +103,7 @@ func tableValues(l *lookups.Lookup) (values []string, ok bool) {
 // are in seen.
 func appendIncluded(all []config.Need, from config.Need, seen map[string]bool) []config.Need {
 	text, err := textfile.Read(from.Path)
-	if err != nil || !strings.Contains(string(text), ":include:") {
+	if err != nil || !bytes.Contains(text, []byte(":include:")) {
 		return all
 	}
 	var items []aliases.Item

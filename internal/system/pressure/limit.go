@@ -28,3 +28,11 @@ func limitFor(sources ...memlimit.Provider) int64 {
 	}
 	return int64(max(available/2, min(WorkingSetBytes, available/4*3)))
 }
+
+// targetFor returns the collector's target for the given bytes of live memory: the working set, or about twice the
+// live memory if that is more. On a large machine, the limit alone would let garbage triple the heap. The target moves
+// in steps, because each change stops the world.
+func targetFor(used int64) int64 {
+	const step = 32 << 20
+	return max(WorkingSetBytes, 2*used/step*step)
+}

@@ -42,6 +42,9 @@ type Options struct {
 	Used func() int64
 	// Collect collects garbage; nil means runtime.GC.
 	Collect func()
+	// SetTarget, if not nil, receives the size in bytes at which the collector should keep the Go memory, whenever
+	// it changes. It has the signature of debug.SetMemoryLimit, and needs Low or Usage to be called regularly.
+	SetTarget func(int64) int64
 	// Log receives a record when a shortage begins or ends. The default is slog.Default.
 	Log *slog.Logger
 	// Meter receives the metrics. It may be nil.
@@ -60,11 +63,14 @@ type Gauge struct {
 	// usage is the last reading, as float64 bits. low is true during a shortage.
 	usage atomic.Uint64
 	low   atomic.Bool
+	// target is the value that setTarget has received last.
+	target    atomic.Int64
+	setTarget func(int64) int64
 }
 
 // New returns a memory gauge and registers its metrics.
 func New(o Options) (*Gauge, error) {
-	g := &Gauge{limit: o.Limit, used: o.Used, gc: o.Collect, log: o.Log, started: time.Now()}
+	g := &Gauge{limit: o.Limit, used: o.Used, gc: o.Collect, setTarget: o.SetTarget, log: o.Log, started: time.Now()}
 	if g.limit <= 0 {
 		g.limit = debug.SetMemoryLimit(-1) // a negative value only reads the limit
 	}
@@ -128,6 +134,10 @@ func (g *Gauge) refresh() {
 		g.gc()
 	}
 	used := g.used()
+	target := min(targetFor(used), g.limit)
+	if g.setTarget != nil && g.target.Swap(target) != target {
+		g.setTarget(target)
+	}
 	share := float64(used) / float64(g.limit)
 	g.usage.Store(math.Float64bits(share))
 	switch wasLow := g.low.Load(); {

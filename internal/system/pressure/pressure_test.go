@@ -3,6 +3,7 @@ package pressure
 import (
 	"log/slog"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -25,6 +26,29 @@ func TestMemoryShortageHasHysteresis(t *testing.T) {
 			if g.Low() != step.short || g.Usage() != float64(step.used)/1000 {
 				t.Errorf("at %d bytes Low(), Share() = %v, %v; want %v and the used fraction", step.used, g.Low(), g.Usage(), step.short)
 			}
+		}
+	})
+}
+
+func TestCollectorTargetFollowsLiveMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var megabytes int64
+		var targets []int64
+		g, err := New(Options{Limit: 4000 << 20, Used: func() int64 { return megabytes << 20 }, SetTarget: func(bytes int64) int64 {
+			targets = append(targets, bytes>>20)
+			return 0
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, megabytes = range []int64{0, 40, 225, 512, 513, 3000, 40} {
+			time.Sleep(freshness) // virtual
+			if g.Low() {
+				t.Errorf("memory is short at %d MiB, although only the limit may reject clients", megabytes)
+			}
+		}
+		if want := []int64{450, 1024, 4000, 450}; !slices.Equal(targets, want) {
+			t.Errorf("the targets were %v MiB, want %v", targets, want)
 		}
 	})
 }
