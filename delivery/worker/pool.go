@@ -98,6 +98,8 @@ type Pool struct {
 	workCtx context.Context
 	abort   context.CancelFunc
 	workers sync.WaitGroup
+	// yielding counts the workers that are pausing in favor of inbound mail.
+	yielding atomic.Int32
 }
 
 // New returns a pool without workers. Call SetRules before starting any.

@@ -28,13 +28,6 @@ import (
 	"quorumta/queue/event"
 )
 
-const (
-	// Delivery yields to inbound mail once commit latency exceeds yieldThreshold. A single pause never lasts
-	// longer than maxYield.
-	yieldThreshold = 25 * time.Millisecond
-	maxYield       = 100 * time.Millisecond
-)
-
 // worker runs the jobs of one destination queue over one connection at a time.
 type worker struct {
 	*Pool
@@ -115,10 +108,7 @@ func (w *worker) runTask(t task) (connected bool) {
 		t.attempt.startedAt = w.o.Now()
 	}
 	defer t.span.End()
-	if wait := yieldTime(w.o.Queue.Strain(), t.attempt.Message.At, w.destQueue.Site.RecoveredAt().Add(-window.RecoveryDetectionDelay)); wait > 0 {
-		w.pause(wait)
-		t.traceWait(wait)
-	}
+	w.yieldToInbound(t)
 	return w.deliver(trace.ContextWithSpan(w.workCtx, t.span), t.attempt, t.job)
 }
 
@@ -163,16 +153,6 @@ func (p *Pool) recoverJob(j *window.Job, cleanup func()) {
 		p.o.Window.Done(j, p.o.Now().Add(outcome.InternalErrorDelay))
 		cleanup()
 	}
-}
-
-// yieldTime returns how long a delivery pauses in favor of inbound mail, given the commit latency. Only
-// backlog, meaning mail accepted before the destination recovered at recoveredAt, yields, so that draining it does
-// not slow down new mail.
-func yieldTime(latency time.Duration, accepted, recoveredAt time.Time) time.Duration {
-	if !accepted.Before(recoveredAt) {
-		return 0
-	}
-	return max(0, min(2*(latency-yieldThreshold), maxYield))
 }
 
 // freshFor is how long a routing result is used without rereading and rerouting the message. The claim detects

@@ -25,8 +25,25 @@ func TestOnlyBacklogYieldsToInboundMail(t *testing.T) {
 		{time.Minute, recoveredAt.Add(-time.Hour), maxYield},
 		{time.Minute, recoveredAt.Add(time.Second), 0},
 	} {
-		if got := yieldTime(c.latency, c.accepted, recoveredAt); got != c.want {
+		if got := (congestion{latency: c.latency}).yieldTime(c.accepted, recoveredAt); got != c.want {
 			t.Errorf("yieldTime(latency %v, accepted %v) = %v, want %v", c.latency, c.accepted, got, c.want)
+		}
+	}
+}
+
+func TestOnlyManyConnectionsYieldForLong(t *testing.T) {
+	const ms = time.Millisecond
+	recoveredAt := time.UnixMilli(1e12)
+	for c, want := range map[congestion]time.Duration{
+		{latency: 400 * ms, pausing: 15}:                       100 * ms,
+		{latency: 400 * ms, pausing: 40}:                       500 * ms,
+		{latency: 400 * ms, pausing: 1000}:                     time.Second,
+		{latency: 20 * ms, pausing: 1000}:                      0,
+		{latency: 210 * ms, roundTrip: 100 * ms, pausing: 100}: 100 * ms,
+		{latency: 400 * ms, roundTrip: 100 * ms, pausing: 100}: time.Second,
+	} {
+		if got := c.yieldTime(recoveredAt.Add(-time.Hour), recoveredAt); got != want {
+			t.Errorf("%+v: the pause is %v, want %v", c, got, want)
 		}
 	}
 }

@@ -143,8 +143,11 @@ func (l *Leader) Shard() uint16 { return l.shard }
 // HasDistantReplicas reports whether the replicas are so far apart that a claim may take longer than a delivery. It does not
 // block.
 func (l *Leader) HasDistantReplicas() bool {
-	return l.opt.Shards.RoundTrip(l.shard) >= batch.PipelineRoundTrip
+	return l.RoundTrip() >= batch.PipelineRoundTrip
 }
+
+// RoundTrip returns the network's round-trip time to a quorum, or 0 if it is unknown. It does not block.
+func (l *Leader) RoundTrip() time.Duration { return l.opt.Shards.RoundTrip(l.shard) }
 
 // Term returns the Raft term of this leadership.
 func (l *Leader) Term() uint64 { return l.term }
