@@ -3,6 +3,7 @@ package admin
 import (
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,20 +12,20 @@ import (
 // flushCounter is a ResponseRecorder that counts flushes.
 type flushCounter struct {
 	*httptest.ResponseRecorder
-	times int
+	times atomic.Int64
 }
 
-func (f *flushCounter) Flush() { f.times++ }
+func (f *flushCounter) Flush() { f.times.Add(1) }
 
 // Messages sent together share a flush, the first is flushed immediately, a single one is flushed after the
 // delay, and nothing is flushed after the handler returns.
 func TestStreamFlushesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := &flushCounter{ResponseRecorder: httptest.NewRecorder()}
-		want := func(period string, times int) {
+		want := func(period string, times int64) {
 			t.Helper()
-			if out.times != times {
-				t.Errorf("%s: %d flushes, want %d", period, out.times, times)
+			if out.times.Load() != times {
+				t.Errorf("%s: %d flushes, want %d", period, out.times.Load(), times)
 			}
 		}
 		batchFlushes(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

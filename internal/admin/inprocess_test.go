@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"log/slog"
 	"strings"
 	"testing"
 
@@ -11,7 +10,6 @@ import (
 
 func TestInProcessClientsAreAuthorized(t *testing.T) {
 	h := open(t)
-	h.server.SetLogger(slog.New(slog.DiscardHandler))
 	id := h.submit(t, "b.example")
 	viewer, operator := h.server.ClientFor("ann", cluster.RoleViewer), h.server.ClientFor("lena", cluster.RoleOperator)
 	totals, err := viewer.Count(t.Context(), api.CountRequest{})

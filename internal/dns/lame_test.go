@@ -3,7 +3,7 @@ package dns
 import (
 	"errors"
 	"net/netip"
-	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -147,9 +147,11 @@ func TestCNAMETargetIsQueriedSeparately(t *testing.T) {
 // A server without EDNS0 may reject it only over TCP, or with a code other than FORMERR.
 func TestEDNSRejectionIsRetriedWithoutEDNS(t *testing.T) {
 	for _, code := range []int{dns.RcodeFormatError, dns.RcodeNotImplemented, dns.RcodeBadVers} {
-		var over []bool
+		var usedTCP atomic.Bool
 		r := newResolver(t, Options{Servers: []netip.AddrPort{serveHandler(t, oddServer(func(q, m *dns.Msg, overTCP bool) {
-			over = append(over, overTCP)
+			if overTCP {
+				usedTCP.Store(true)
+			}
 			switch {
 			case q.IsEdns0() != nil && code > 15:
 				m.SetEdns0(512, false)
@@ -162,8 +164,8 @@ func TestEDNSRejectionIsRetriedWithoutEDNS(t *testing.T) {
 				m.Answer = []dns.RR{record("two.example. 300 IN MX 10 mx.two.example.")}
 			}
 		}))}})
-		if mx, _, err := r.LookupMX(t.Context(), "two.example"); err != nil || len(mx) != 1 || !slices.Contains(over, true) {
-			t.Errorf("%s: LookupMX() = %v, %v, TCP use %v; want 1 record over TCP", dns.RcodeToString[code], mx, err, over)
+		if mx, _, err := r.LookupMX(t.Context(), "two.example"); err != nil || len(mx) != 1 || !usedTCP.Load() {
+			t.Errorf("%s: LookupMX() = %v, %v, TCP use %v; want 1 record over TCP", dns.RcodeToString[code], mx, err, usedTCP.Load())
 		}
 	}
 }

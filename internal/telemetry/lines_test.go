@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -14,11 +15,14 @@ import (
 
 // recordingWriter records the log's output and the number of writes.
 type recordingWriter struct {
+	mu sync.Mutex
 	bytes.Buffer
 	writes int
 }
 
 func (s *recordingWriter) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.writes++
 	return s.Buffer.Write(p)
 }
@@ -44,6 +48,8 @@ func TestLinesAreBatched(t *testing.T) {
 		expect := func(stage, want string, writes int) {
 			t.Helper()
 			synctest.Wait()
+			s.mu.Lock()
+			defer s.mu.Unlock()
 			if got := s.messages(); got != want || s.writes != writes {
 				t.Errorf("%s: got %q in %d writes, want %q in %d", stage, got, s.writes, want, writes)
 			}

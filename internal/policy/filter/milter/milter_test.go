@@ -46,6 +46,13 @@ func (s *script) record(line string) {
 	s.received = append(s.received, line)
 }
 
+// respond changes the responses to a command while the milter runs.
+func (s *script) respond(command byte, responses ...string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.responses[command] = responses
+}
+
 // take returns and clears the recorded commands.
 func (s *script) take() []string {
 	s.mu.Lock()
@@ -91,7 +98,9 @@ func (s *script) serve(c net.Conn) {
 		if strings.IndexByte("DA"+s.quiet, command) >= 0 {
 			continue
 		}
+		s.mu.Lock()
 		responses := s.responses[command]
+		s.mu.Unlock()
 		if responses == nil {
 			responses = []string{"c"}
 		}
@@ -420,11 +429,11 @@ func TestVisitReusesOneConnection(t *testing.T) {
 		return all
 	}
 	rcpt("a@corp.example")
-	s.responses['R'] = []string{"r"}
+	s.respond('R', "r")
 	if got := rcpt("b@corp.example"); got != policy.Reject {
 		t.Errorf("Rcpt() = %q, want reject", got)
 	}
-	delete(s.responses, 'R')
+	s.respond('R')
 	rcpt("c@corp.example")
 	show()
 	if got := commands(); got != "CHMRRRTLNE" {
@@ -439,12 +448,12 @@ func TestVisitReusesOneConnection(t *testing.T) {
 	if got := commands(); got != "MRAMRAMRTLNE" {
 		t.Errorf("commands for the next messages = %s, want MRAMRAMRTLNE", got)
 	}
-	s.responses['R'] = []string{"!"}
+	s.respond('R', "!")
 	m.ID, m.Envelope.Recipients = "tx4", nil
 	if _, err := f.Rcpt(t.Context(), m, mail.Recipient{Address: mail.Address{Local: "a", Domain: "b.example"}}); err == nil || s.conns != 2 {
 		t.Errorf("Rcpt() made %d connections with error %v, want 2 and an error", s.conns, err)
 	}
-	delete(s.responses, 'R')
+	s.respond('R')
 	show()
 	if d, err := chain.Unknown(t.Context(), m, &policy.Facts{}, "XYZ a"); err != nil || d.Do != "" || !slices.Contains(s.take(), "UXYZ a") {
 		t.Errorf("Unknown() = %v, %v; want the command passed on and no decision", d, err)

@@ -136,7 +136,9 @@ func TestMessage(t *testing.T) {
 
 // fakeRecipient provides the TLSRPT record and collects the reports.
 type fakeRecipient struct {
-	texts   []string
+	texts []string
+
+	mu      sync.Mutex
 	refuse  bool
 	mails   []string
 	lookups int
@@ -147,6 +149,8 @@ func (d *fakeRecipient) options() Options {
 		From: "reports@relay.example", Contact: "postmaster@relay.example", Submitter: "relay.example", Node: "n1",
 		Log: slog.New(slog.DiscardHandler),
 		TXT: func(_ context.Context, name string) ([]string, error) {
+			d.mu.Lock()
+			defer d.mu.Unlock()
 			d.lookups++
 			if name != "_smtp._tls.example.com" {
 				return nil, ErrNoRecord
@@ -154,6 +158,8 @@ func (d *fakeRecipient) options() Options {
 			return d.texts, nil
 		},
 		Submit: func(_ context.Context, from, to string, content []byte) error {
+			d.mu.Lock()
+			defer d.mu.Unlock()
 			if d.refuse {
 				return errors.New("no majority")
 			}
@@ -174,33 +180,40 @@ func TestReporterReportsEachDayOnce(t *testing.T) {
 		ended := make(chan struct{})
 		go func() { defer close(ended); _ = r.Run(ctx) }()
 		session := Session{Domain: "example.com", Policy: Policy{Type: NoPolicy, Domain: "example.com"}}
-		time.Sleep(time.Hour)
+		d.mu.Lock()
+		sleep := func(duration time.Duration) { // the reporter can use d only meanwhile
+			d.mu.Unlock()
+			time.Sleep(duration)
+			synctest.Wait()
+			d.mu.Lock()
+		}
+		sleep(time.Hour)
 		r.Count(session)
 		r.Count(Session{Domain: "other.example", Policy: session.Policy})
-		time.Sleep(11 * time.Hour) // midnight
+		sleep(11 * time.Hour) // midnight
 		if len(d.mails) != 0 {
 			t.Error("reported before the day was over")
 		}
-		time.Sleep(4*time.Hour + publishInterval)
+		sleep(4*time.Hour + publishInterval)
 		if len(d.mails) != 1 {
-			t.Fatalf("sent %d reports, want 1", len(d.mails))
+			t.Errorf("sent %d reports, want 1", len(d.mails))
 		}
 		lookups := d.lookups
-		time.Sleep(20 * time.Hour)
+		sleep(20 * time.Hour)
 		if len(d.mails) != 1 || d.lookups != lookups {
 			t.Errorf("reported again: %v", d.mails)
 		}
 		d.refuse = true
 		r.Count(session)
-		time.Sleep(28*time.Hour + publishInterval)
+		sleep(28*time.Hour + publishInterval)
 		d.refuse = false
-		time.Sleep(12 * time.Hour)
+		sleep(12 * time.Hour)
 		if len(d.mails) != 2 {
 			t.Errorf("reports after a retry = %v, want 2", d.mails)
 		}
 		d.refuse = true
 		r.Count(session)
-		time.Sleep(80 * time.Hour)
+		sleep(80 * time.Hour)
 		if len(r.pending) != 0 {
 			t.Error("a failing report was never dropped")
 		}
@@ -209,6 +222,7 @@ func TestReporterReportsEachDayOnce(t *testing.T) {
 		if len(r.tally.days) != 0 {
 			t.Error("a session was counted while reporting was disabled")
 		}
+		d.mu.Unlock()
 		cancel()
 		<-ended
 	})
@@ -311,6 +325,7 @@ func TestOneReportForTheCluster(t *testing.T) {
 			r.Count(Session{Domain: "example.com", Policy: Policy{Type: NoPolicy, Domain: "example.com"}})
 		}
 		time.Sleep(17 * time.Hour)
+		synctest.Wait()
 		if len(reports) != 1 || !strings.Contains(reports[0], `"total-successful-session-count":3`) ||
 			!strings.Contains(reports[0], `"report-id":"20261123.example.com.cluster@relay.example"`) {
 			t.Errorf("reports = %q, want one cluster report with 3 sessions", reports)
