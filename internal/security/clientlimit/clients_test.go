@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 )
 
@@ -129,10 +130,11 @@ func TestListenerEvictsBusiestClient(t *testing.T) {
 }
 
 func TestListenerClosesConnectionsWhenOutOfDescriptors(t *testing.T) {
-	overloaded := true
-	p := open(t, Options{MaxTotal: 4, Guard: Guard{Overloaded: func(net.Conn) bool { return overloaded }}})
+	var overloaded atomic.Bool
+	overloaded.Store(true)
+	p := open(t, Options{MaxTotal: 4, Guard: Guard{Overloaded: func(net.Conn) bool { return overloaded.Load() }}})
 	p.closed(p.dial("127.0.0.1"))
-	overloaded = false
+	overloaded.Store(false)
 	p.dial("127.0.0.1")
 	<-p.accepted
 }
