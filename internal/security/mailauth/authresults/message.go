@@ -113,7 +113,8 @@ func (m *message) hashBody(r io.Reader) error {
 			into = append(into, bodies[f])
 		}
 	}
-	for _, s := range m.signed {
+	for i := range m.signed {
+		s := &m.signed[i] // not a copy, because the key lookups are still writing their fields
 		if s.err == nil {
 			need(s.Body())
 		}
