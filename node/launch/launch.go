@@ -31,10 +31,13 @@ const (
 
 	// reexecEnv is the environment variable that holds the PID of a re-executed process.
 	reexecEnv = "QUORUMTA_BEGUN"
-	// tunables configures the C allocator, which provides the memtables. Huge pages avoid a page fault for
-	// every 4 KB of each new one.
-	tunables  = "GLIBC_TUNABLES"
+	// tunables configures the C allocator, which provides Pebble's memtables and block cache.
+	tunables = "GLIBC_TUNABLES"
+	// hugePages avoids a page fault for every 4 KB of a new memtable.
 	hugePages = "glibc.malloc.hugetlb"
+	// maxArenas limits the allocator's heaps, of which there are otherwise eight per core. Goroutines move
+	// between threads, so each heap would keep freed memtables and blocks that the others cannot reuse.
+	maxArenas = "glibc.malloc.arena_max"
 )
 
 // Again re-executes the program with the same arguments. It returns in the re-executed program, or in the
@@ -63,9 +66,7 @@ func reexec(exec func(program string) error) error {
 		return err
 	}
 	_ = os.Setenv(reexecEnv, strconv.Itoa(os.Getpid()))
-	if set := os.Getenv(tunables); !strings.Contains(set, hugePages) {
-		_ = os.Setenv(tunables, strings.TrimPrefix(set+":"+hugePages+"=1", ":"))
-	}
+	_ = os.Setenv(tunables, allocatorTunables())
 	runtime.LockOSThread() // this thread's slack is inherited, first by sysmon
 	defer runtime.UnlockOSThread()
 	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(monitorSlack), 0, 0, 0); err != nil {
@@ -74,6 +75,18 @@ func reexec(exec func(program string) error) error {
 	err = exec(program)
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0) // restore the default
 	return err
+}
+
+// allocatorTunables returns the environment's tunables, plus the node's defaults for those that it lacks.
+func allocatorTunables() string {
+	set := os.Getenv(tunables)
+	if !strings.Contains(set, hugePages) {
+		set += ":" + hugePages + "=1"
+	}
+	if !strings.Contains(set, maxArenas) && os.Getenv("MALLOC_ARENA_MAX") == "" {
+		set += ":" + maxArenas + "=1"
+	}
+	return strings.TrimPrefix(set, ":")
 }
 
 // startWorkerThreads creates enough threads with workerSlack up front. Threads that sysmon creates later would
