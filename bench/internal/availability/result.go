@@ -28,6 +28,15 @@ type Tally struct {
 	DelaySeconds float64 `json:"delay_seconds"`
 }
 
+// Add adds the counts of other to t, and keeps the longer delay.
+func (t *Tally) Add(other Tally) {
+	t.Sent += other.Sent
+	t.Refused += other.Refused
+	t.Lost += other.Lost
+	t.Duplicated += other.Duplicated
+	t.DelaySeconds = max(t.DelaySeconds, other.DelaySeconds)
+}
+
 // String implements fmt.Stringer.
 func (t Tally) String() string {
 	return fmt.Sprintf("%d sent, %d refused, %d lost, %d duplicated, longest delay %.1f s", t.Sent, t.Refused, t.Lost, t.Duplicated, t.DelaySeconds)

@@ -17,60 +17,91 @@ type Availability struct {
 	Results    []availability.Result `json:"results"`
 }
 
-// checkEvents returns an error unless the report has every event, so that no unfavorable row can be left out.
-func (a Availability) checkEvents() error {
-	for _, name := range availability.Events() {
-		if !slices.ContainsFunc(a.Results, func(r availability.Result) bool { return r.Event == name }) {
-			return fmt.Errorf("availability.json lacks the event %s", name)
+// availabilityRuns holds repeated runs of "bench availability".
+type availabilityRuns []Availability
+
+// bySetting separates the runs without the fallback queue from those with it.
+func (runs availabilityRuns) bySetting() (off, on availabilityRuns) {
+	for _, run := range runs {
+		if run.NoFallback {
+			off = append(off, run)
+		} else {
+			on = append(on, run)
+		}
+	}
+	return off, on
+}
+
+// check returns an error unless both settings ran equally often and every run has every event, so that no
+// unfavorable result can be left out.
+func (runs availabilityRuns) check() error {
+	off, on := runs.bySetting()
+	if len(off) != len(on) {
+		return fmt.Errorf("%d availability runs have the fallback queue and %d do not; measure both settings equally often", len(on), len(off))
+	}
+	for _, run := range runs {
+		for _, name := range availability.Events() {
+			if !slices.ContainsFunc(run.Results, func(r availability.Result) bool { return r.Event == name }) {
+				return fmt.Errorf("the run %q lacks the event %s", run.Provenance.Command, name)
+			}
 		}
 	}
 	return nil
 }
 
-// section describes the run and lists its results.
-func (a Availability) section() string {
-	t := newTable(1, "Event", "Refused", "Lost", "Duplicated", "Longest delay (s)")
-	for _, r := range a.Results {
-		c, p := r.Cluster, r.Postfix
+// total sums the results of the named events.
+func (runs availabilityRuns) total(events ...string) (cluster, pair availability.Tally) {
+	for _, run := range runs {
+		for _, r := range run.Results {
+			if slices.Contains(events, r.Event) {
+				cluster.Add(r.Cluster)
+				pair.Add(r.Postfix)
+			}
+		}
+	}
+	return cluster, pair
+}
+
+// section describes the runs and lists their results.
+func (runs availabilityRuns) section() string {
+	var records []provenance.Record
+	var loads []float64
+	for _, run := range runs {
+		records = append(records, run.Provenance)
+		for _, r := range run.Results {
+			loads = append(loads, r.Load)
+		}
+	}
+	off, on := runs.bySetting()
+	conditions := fmt.Sprintf("Each row sums %d runs of %d messages, in which failures lasted %g seconds. The machine's load average was %.1f to %.1f. "+
+		"Cells show quorumta / Postfix, and counts are bold where quorumta did worse.",
+		len(off), runs[0].Results[0].Cluster.Sent, runs[0].OutageSeconds, slices.Min(loads), slices.Max(loads))
+	return paragraphs(describeRuns(records...), conditions, off.table("Default settings"), on.table("With the fallback queue"))
+}
+
+// table lists the totals of each event.
+func (runs availabilityRuns) table(title string) string {
+	t := newTable(1, title, "Refused", "Lost", "Duplicated", "Longest delay (s)")
+	for _, r := range runs[0].Results {
+		c, p := runs.total(r.Event)
 		t.add(r.Description, compareCounts(c.Refused, p.Refused), compareCounts(c.Lost, p.Lost), compareCounts(c.Duplicated, p.Duplicated),
 			fmt.Sprintf("%.1f / %.1f", c.DelaySeconds, p.DelaySeconds))
 	}
-	conditions := fmt.Sprintf("Each relay was sent %d messages per event, and failures lasted %g seconds. The machine's load average was %s. "+
-		"Cells show quorumta / Postfix, and counts are bold where quorumta did worse.",
-		a.Results[0].Cluster.Sent, a.OutageSeconds, a.loadRange())
-	return paragraphs(describeRuns(a.Provenance), conditions, t.String(), a.headline())
+	return t.String()
 }
 
-// loadRange returns the lowest and highest load average of the events.
-func (a Availability) loadRange() string {
-	var loads []float64
-	for _, r := range a.Results {
-		loads = append(loads, r.Load)
-	}
-	return fmt.Sprintf("%.1f to %.1f", slices.Min(loads), slices.Max(loads))
+// headline sums up all events for both settings.
+func (runs availabilityRuns) headline() string {
+	off, on := runs.bySetting()
+	cluster, _ := off.total(availability.Events()...)
+	return fmt.Sprintf("A client that never retries sent %s messages during restarts and failures, including losses of quorum. "+
+		"With default settings, %s. With the optional fallback queue, %s.", integer(cluster.Sent), off.outcome(), on.outcome())
 }
 
-// headline sums up all events, and states their conditions.
-func (a Availability) headline() string {
-	var c, p availability.Tally
-	worse := 0
-	for _, r := range a.Results {
-		c.Sent += r.Cluster.Sent
-		c.Refused += r.Cluster.Refused
-		c.Lost += r.Cluster.Lost
-		p.Refused += r.Postfix.Refused
-		p.Lost += r.Postfix.Lost
-		if r.Cluster.Refused > r.Postfix.Refused || r.Cluster.Lost > r.Postfix.Lost {
-			worse++
-		}
-	}
-	setting := "With the fallback queue on, which is not the default"
-	if a.NoFallback {
-		setting = "With the fallback queue off, which is the default"
-	}
-	return fmt.Sprintf("%s, the cluster refused %d and lost %d of %s messages sent once during restarts and failures. "+
-		"A Postfix pair refused %d and lost %d, and did better in %d of %d events. Each event ran once, at a load average of %s, so small differences are noise.",
-		setting, c.Refused, c.Lost, integer(c.Sent), p.Refused, p.Lost, worse, len(a.Results), a.loadRange())
+// outcome compares the totals of all events in a clause.
+func (runs availabilityRuns) outcome() string {
+	c, p := runs.total(availability.Events()...)
+	return fmt.Sprintf("the cluster refused %d and lost %d, while a Postfix pair refused %d and lost %d", c.Refused, c.Lost, p.Refused, p.Lost)
 }
 
 // compareCounts formats two counts of failures.

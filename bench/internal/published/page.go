@@ -24,7 +24,7 @@ func (r *Reports) Render(page string) (string, error) {
 	if len(generated.FindAllString(page, -1)) != strings.Count(page, openingMarker) {
 		return "", fmt.Errorf("a marker is malformed or lacks its %s", closingMarker)
 	}
-	if err := errors.Join(r.checkWorkloads(), r.availability.checkEvents()); err != nil {
+	if err := errors.Join(r.checkWorkloads(), r.availability.check()); err != nil {
 		return "", err
 	}
 	texts := r.texts()

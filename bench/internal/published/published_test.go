@@ -60,16 +60,25 @@ func exampleAvailability() Availability {
 
 func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 	r := exampleReports(t)
-	const page = "<!-- measured: availability -->\n<!-- end -->"
+	const page = "<!-- measured: availability -->\n<!-- end --><!-- measured: availability-headline --><!-- end -->"
 	text, err := r.Render(page)
-	for _, want := range []string{"| power | **6 / 4** | 0 / 1 | 0 / 0 | 2.0 / 3.0 |", "0.0 to 6.0", "refused 21 and lost 0", "refused 28 and lost 7", "in 2 of 7 events", "fallback queue on", "ran once"} {
+	for _, want := range []string{
+		"| power | **150 / 12** | 0 / 3 | **3 / 0** | 9.0 / 3.0 |\n\n| With the fallback queue |",
+		"| power | **18 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |",
+		"3 runs of 100 messages", "0.0 to 6.0", "sent 2,100 messages",
+		"default settings, the cluster refused 195 and lost 0, while a Postfix pair refused 84 and lost 21",
+		"fallback queue, the cluster refused 63 and lost 0",
+	} {
 		if err != nil || !strings.Contains(text, want) {
 			t.Errorf("the section lacks %q: %v\n%s", want, err, text)
 		}
 	}
-	r.availability.Results = r.availability.Results[:6]
+	r.availability[1].Results = r.availability[1].Results[:6]
 	_, err = r.Render(page)
 	wantError(t, err, "lacks the event power")
+	r.availability = r.availability[3:]
+	_, err = r.Render(page)
+	wantError(t, err, "both settings equally often")
 }
 
 // exampleFiles returns a complete set of reports in their stored form.
@@ -78,9 +87,8 @@ func exampleFiles(t *testing.T) fstest.MapFS {
 	reports := map[string]any{
 		"all.json": exampleComparison(workload(50, plainRelay), workload(50, withPolicy), workload(50, allChecks),
 			workload(1, plainRelay), workload(10, plainRelay), workload(200, plainRelay), workload(1000, plainRelay)),
-		"disks.json":        exampleComparison(workload(10, "500 writes/s")),
-		"availability.json": exampleAvailability(),
-		"history.json":      HistorySize{Provenance: exampleRecord(0), Messages: 1000, HistoryBytes: 200_000, IndexBytes: 50_000},
+		"disks.json":   exampleComparison(workload(10, "500 writes/s")),
+		"history.json": HistorySize{Provenance: exampleRecord(0), Messages: 1000, HistoryBytes: 200_000, IndexBytes: 50_000},
 	}
 	for seed := 1; seed <= 3; seed++ {
 		run := exampleFaultRun(seed)
@@ -88,6 +96,11 @@ func exampleFiles(t *testing.T) fstest.MapFS {
 		run.Leads = 3
 		run.Login = seed == 2
 		reports[fmt.Sprintf("failover-%d.json", seed)] = run
+		reports[fmt.Sprintf("availability-fallback-%d.json", seed)] = exampleAvailability()
+		plain := exampleAvailability()
+		plain.NoFallback = true
+		plain.Results[6].Cluster = availability.Tally{Sent: 100, Refused: 50, Duplicated: 1, DelaySeconds: float64(10 - seed)}
+		reports[fmt.Sprintf("availability-default-%d.json", seed)] = plain
 	}
 	files := fstest.MapFS{}
 	for name, report := range reports {

@@ -41,7 +41,7 @@ type HistorySize struct {
 type Reports struct {
 	throughput, disks Comparison
 	history           HistorySize
-	availability      Availability
+	availability      availabilityRuns
 	faults, failover  []FaultRun
 }
 
@@ -52,9 +52,9 @@ func Load(dir fs.FS) (*Reports, error) {
 		readReport(dir, "all.json", &r.throughput),
 		readReport(dir, "disks.json", &r.disks),
 		readReport(dir, "history.json", &r.history),
-		readReport(dir, "availability.json", &r.availability),
-		readFaultRuns(dir, "faults-*.json", &r.faults),
-		readFaultRuns(dir, "failover-*.json", &r.failover),
+		readRuns(dir, "availability-*.json", &r.availability),
+		readRuns(dir, "faults-*.json", &r.faults),
+		readRuns(dir, "failover-*.json", &r.failover),
 	)
 	if err != nil {
 		return nil, err
@@ -62,8 +62,8 @@ func Load(dir fs.FS) (*Reports, error) {
 	return r, nil
 }
 
-// readFaultRuns appends the reports that match pattern to runs.
-func readFaultRuns(dir fs.FS, pattern string, runs *[]FaultRun) error {
+// readRuns appends the reports that match pattern to runs.
+func readRuns[Runs ~[]Run, Run FaultRun | Availability](dir fs.FS, pattern string, runs *Runs) error {
 	names, err := fs.Glob(dir, pattern)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func readFaultRuns(dir fs.FS, pattern string, runs *[]FaultRun) error {
 		return fmt.Errorf("no report matches %s", pattern)
 	}
 	for _, name := range names {
-		var run FaultRun
+		var run Run
 		if err := readReport(dir, name, &run); err != nil {
 			return err
 		}
