@@ -31,6 +31,23 @@ func parseArgs(parser *kong.Kong, args []string) (*kong.Context, error) {
 	return k, nil
 }
 
+// ignoredFlagWarning returns a warning if a flag was given that has no effect, or "" otherwise.
+func ignoredFlagWarning(k *kong.Context) string {
+	given := map[string]string{}
+	for _, p := range k.Path {
+		if p.Flag != nil {
+			given[p.Flag.Name] = p.Flag.Target.String()
+		}
+	}
+	switch {
+	case given["credentials"] != "" && given["admin"] == "":
+		return "--credentials has no effect without --admin; the command uses your access to the local admin socket"
+	case given["for"] != "" && (given["type"] == "heap" || given["type"] == "goroutine"):
+		return "--for has no effect on a " + given["type"] + " profile, which is a snapshot"
+	}
+	return ""
+}
+
 // decodeDuration parses the value of a flag of type time.Duration.
 func decodeDuration(ctx *kong.DecodeContext, target reflect.Value) error {
 	var text string

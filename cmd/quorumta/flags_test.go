@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -34,6 +35,28 @@ func TestFlagValuesAreUsedOrRefused(t *testing.T) {
 		status := run(t.Context(), append(strings.Fields(line+target), filepath.Join(t.TempDir(), valid)), streams{Out: io.Discard, Err: &stderr})
 		if !strings.Contains(stderr.String(), want) || (status == console.ExitUsage) == (want == valid) {
 			t.Errorf("%s: exit %d, %q, want %q", line, status, &stderr, want)
+		}
+	}
+}
+
+func TestIgnoredFlagsCauseWarning(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("empty.yaml", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]string{
+		"queue count --config empty.yaml --credentials anna":         "warning: --credentials has no effect",
+		"queue count --admin 127.0.0.1:1 --credentials anna":         "",
+		"queue count --config empty.yaml":                            "",
+		"cluster profile p --config empty.yaml --type heap --for 5s": "warning: --for has no effect",
+		"cluster profile p --config empty.yaml --type heap":          "",
+		"cluster profile p --config empty.yaml --type cpu --for 5s":  "",
+	} {
+		var stderr strings.Builder
+		run(t.Context(), strings.Fields(line), streams{Out: io.Discard, Err: &stderr})
+		warned := strings.Contains(stderr.String(), "warning:")
+		if warned != (want != "") || !strings.HasPrefix(stderr.String(), want) {
+			t.Errorf("%s printed %q, want the warning %q", line, &stderr, want)
 		}
 	}
 }

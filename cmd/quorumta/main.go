@@ -129,6 +129,9 @@ func run(ctx context.Context, args []string, s streams) int {
 		}
 		return console.ExitUsage
 	}
+	if warning := ignoredFlagWarning(k); warning != "" {
+		fmt.Fprintln(s.Err, "warning:", warning)
+	}
 	if err := k.Run(); err != nil {
 		if !errors.Is(err, errReported) {
 			fmt.Fprintln(s.Err, "quorumta:", err)

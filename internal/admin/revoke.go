@@ -141,7 +141,7 @@ func (s *Server) revoke(ctx context.Context, q *api.RevokeRequest) (*api.Done, e
 		kept := slices.DeleteFunc(slices.Clone(m.Access), func(a cluster.Access) bool { return strings.EqualFold(a.Name, q.Name) })
 		done.AddChanged(max(1, len(m.Access)-len(kept)))
 	case !canBlock:
-		done.Add(*api.Unchanged("no certificate or token has this name"))
+		done.Add(*api.Unchanged("no certificate or token has this name, or all are already revoked"))
 	case user == PossibleWebUser:
 		done.Warn("no certificate, token, password file or recent login has the name " + q.Name + "; check its spelling")
 	}

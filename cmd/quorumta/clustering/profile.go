@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
@@ -61,9 +62,12 @@ func (c *profileCmd) record(ctx context.Context, client *api.Client) ([]byte, er
 		}
 		return p.CPU, nil
 	}
-	p, err := client.Profile(ctx, api.ProfileRequest{Type: c.Type}) // an older node refuses this, since it has no duration
+	p, err := client.Profile(ctx, api.ProfileRequest{Type: c.Type})
+	if err != nil && strings.Contains(err.Error(), "duration") { // an older node ignores the type, and misses the duration
+		return nil, fmt.Errorf("cannot get a %s profile: the node records only CPU profiles until it is upgraded", c.Type)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot get a %s profile (older versions record only CPU profiles): %w", c.Type, err)
+		return nil, err
 	}
 	return p.Snapshot, nil
 }
