@@ -25,9 +25,12 @@ func advertisedHosts(f *config.File) (hosts []string) {
 // resolveTimeout limits the lookups of the node's own names.
 const resolveTimeout = 2 * time.Second
 
+// lookupFunc has the signature of net.Resolver.LookupNetIP.
+type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
+
 // listenAddressWarnings warns if cluster.listen differs from the address that other nodes connect to.
 // Unresolvable names are assumed to match.
-func listenAddressWarnings(f *config.File) []string {
+func listenAddressWarnings(f *config.File, lookup lookupFunc) []string {
 	listen, advertised := f.Cluster.Listen, f.Cluster.Members[f.Node]
 	host, port, err := net.SplitHostPort(listen)
 	if resolvesToOwnLoopback(host) {
@@ -35,7 +38,7 @@ func listenAddressWarnings(f *config.File) []string {
 			host, debianHostAddress, ":"+port)}
 	}
 	other, second, splitErr := net.SplitHostPort(advertised)
-	if err != nil || splitErr != nil || port == second && hostsOverlap(host, other) {
+	if err != nil || splitErr != nil || port == second && hostsOverlap(host, other, lookup) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the node listens on %s (cluster.listen), but other nodes connect to %s (cluster.members.%s) and cannot reach it without port forwarding; use the same address in both, or remove cluster.listen",
@@ -57,14 +60,14 @@ func resolvesToOwnLoopback(host string) bool {
 }
 
 // hostsOverlap reports whether a socket bound to listen may be reachable at the host other.
-func hostsOverlap(listen, other string) bool {
+func hostsOverlap(listen, other string, lookup lookupFunc) bool {
 	if ip, err := netip.ParseAddr(listen); listen == "" || listen == other || err == nil && ip.IsUnspecified() {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
-	listenAddrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", listen)
-	advertisedAddrs, unknown := net.DefaultResolver.LookupNetIP(ctx, "ip", other)
+	listenAddrs, err := lookup(ctx, "ip", listen)
+	advertisedAddrs, unknown := lookup(ctx, "ip", other)
 	return err != nil || unknown != nil ||
 		slices.ContainsFunc(listenAddrs, func(a netip.Addr) bool {
 			return slices.ContainsFunc(advertisedAddrs, func(b netip.Addr) bool { return a.Unmap() == b.Unmap() })

@@ -1,12 +1,23 @@
 package node
 
 import (
+	"context"
+	"net/netip"
 	"strings"
 	"testing"
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 )
+
+// lookupLocalhost resolves only addresses and localhost, which a machine without /etc/hosts may not know.
+func lookupLocalhost(_ context.Context, _, host string) ([]netip.Addr, error) {
+	if host == "localhost" {
+		host = "127.0.0.1"
+	}
+	address, err := netip.ParseAddr(host)
+	return []netip.Addr{address}, err
+}
 
 // TestListenAddressMismatchWarns checks that wildcard addresses and equivalent names do not count as a
 // mismatch.
@@ -21,12 +32,13 @@ func TestListenAddressMismatchWarns(t *testing.T) {
 		{":7900", "10.0.0.1:7900", false},
 		{"127.0.0.1:7900", "localhost:7900", false},
 		{"[::ffff:10.0.0.1]:7900", "10.0.0.1:7900", false},
+		{"10.0.0.1:7900", "unknown.example:7900", false},
 		{"10.0.0.1:7900", "10.0.0.9:7900", true},
 		{":7900", "10.0.0.1:7901", true},
 		{"10.0.0.1:7900", "localhost:7900", true},
 	} {
 		f := &config.File{Node: "n1", Cluster: value.Cluster{Listen: x.listen, Members: map[string]string{"n1": x.advertised, "n2": "10.0.0.2:7900"}}}
-		output := strings.Join(listenAddressWarnings(f), "")
+		output := strings.Join(listenAddressWarnings(f, lookupLocalhost), "")
 		if x.differ != (output != "") || x.differ && !(strings.Contains(output, x.listen) && strings.Contains(output, x.advertised)) {
 			t.Errorf("warnings for listen %s and member address %s = %q, want a warning: %t", x.listen, x.advertised, output, x.differ)
 		}

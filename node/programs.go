@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -61,7 +62,7 @@ func isPrimaryNodeOfHost(f *config.File) bool {
 // hostWarnings returns the warnings that depend on this host: privileges, file descriptor limits, addresses,
 // the trace exporter, the log file and local mail.
 func hostWarnings(f *config.File) []string {
-	warnings := slices.Concat(privilegeWarnings(f), descriptorLimitWarnings(f, pressure.FileLimit()), listenAddressWarnings(f),
+	warnings := slices.Concat(privilegeWarnings(f), descriptorLimitWarnings(f, pressure.FileLimit()), listenAddressWarnings(f, net.DefaultResolver.LookupNetIP),
 		telemetry.PlaintextWarnings(os.Getenv))
 	if err := logsink.CheckWritable(f.Log.To); err != nil {
 		warnings = append(warnings, err.Error())
