@@ -63,7 +63,8 @@ func (c *profileCmd) record(ctx context.Context, client *api.Client) ([]byte, er
 		return p.CPU, nil
 	}
 	p, err := client.Profile(ctx, api.ProfileRequest{Type: c.Type})
-	if err != nil && strings.Contains(err.Error(), "duration") { // an older node ignores the type, and misses the duration
+	// An older node ignores the type, and refuses a request without a duration.
+	if err != nil && strings.Contains(err.Error(), "the profile duration must be") {
 		return nil, fmt.Errorf("cannot get a %s profile: the node records only CPU profiles until it is upgraded", c.Type)
 	}
 	if err != nil {
