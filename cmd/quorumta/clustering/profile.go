@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
@@ -62,13 +61,13 @@ func (c *profileCmd) record(ctx context.Context, client *api.Client) ([]byte, er
 		}
 		return p.CPU, nil
 	}
-	p, err := client.Profile(ctx, api.ProfileRequest{Type: c.Type})
-	// An older node ignores the type, and refuses a request without a duration.
-	if err != nil && strings.Contains(err.Error(), "the profile duration must be") {
-		return nil, fmt.Errorf("cannot get a %s profile: the node records only CPU profiles until it is upgraded", c.Type)
-	}
+	// An older node ignores the type and records a CPU profile, for which it requires a duration.
+	p, err := client.Profile(ctx, api.ProfileRequest{Type: c.Type, Seconds: 1})
 	if err != nil {
 		return nil, err
+	}
+	if len(p.Snapshot) == 0 {
+		return nil, fmt.Errorf("cannot get a %s profile: the node records only CPU profiles until it is upgraded", c.Type)
 	}
 	return p.Snapshot, nil
 }
