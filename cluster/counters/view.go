@@ -44,13 +44,18 @@ func rendezvousHash(name string, bucket int) string {
 	return string(sum[:])
 }
 
-// newView computes the order of the members for every bucket.
+// newView computes the order of the members for every bucket. It must be cheap, because an overloaded cluster rebuilds
+// the view whenever a member responds late.
 func newView(all []Member, size int) *view {
 	v := &view{all: all, size: size}
+	hashes := make(map[string]string, len(all))
 	for i := range v.order {
+		for _, m := range all {
+			hashes[m.Name] = rendezvousHash(m.Name, i)
+		}
 		v.order[i] = slices.Clone(all)
 		slices.SortFunc(v.order[i], func(a, b Member) int {
-			return strings.Compare(rendezvousHash(a.Name, i), rendezvousHash(b.Name, i))
+			return strings.Compare(hashes[a.Name], hashes[b.Name])
 		})
 	}
 	return v

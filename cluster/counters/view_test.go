@@ -1,0 +1,34 @@
+package counters
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestViewOrdersMembersWithOneHashEach(t *testing.T) {
+	var members []Member
+	for i := range 30 {
+		members = append(members, Member{Name: fmt.Sprint("n", i)})
+	}
+	for bucket, got := range newView(members, len(members)).order {
+		want := slices.SortedFunc(slices.Values(members), func(a, b Member) int {
+			return strings.Compare(rendezvousHash(a.Name, bucket), rendezvousHash(b.Name, bucket))
+		})
+		if !slices.Equal(got, want) {
+			t.Fatalf("bucket %d has the order %v, want %v", bucket, got, want)
+		}
+	}
+	// Allocations stand in for the number of hashes. The margin covers the view itself.
+	hashing := testing.AllocsPerRun(1, func() {
+		for bucket := range buckets {
+			for _, m := range members {
+				rendezvousHash(m.Name, bucket)
+			}
+		}
+	})
+	if got := testing.AllocsPerRun(1, func() { newView(members, len(members)) }); got > 3*hashing {
+		t.Errorf("newView makes %v allocations; one hash per member and bucket makes %v", got, hashing)
+	}
+}
