@@ -45,7 +45,7 @@ func rendezvousHash(name string, bucket int) string {
 }
 
 // newView computes the order of the members for every bucket. It must be cheap, because an overloaded cluster rebuilds
-// the view whenever a member responds late.
+// its membership snapshot after RPC timeouts.
 func newView(all []Member, size int) *view {
 	v := &view{all: all, size: size}
 	hashes := make(map[string]string, len(all))

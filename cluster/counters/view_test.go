@@ -20,7 +20,7 @@ func TestViewOrdersMembersWithOneHashEach(t *testing.T) {
 			t.Fatalf("bucket %d has the order %v, want %v", bucket, got, want)
 		}
 	}
-	// Allocations stand in for the number of hashes. The margin covers the view itself.
+	// Each hash allocates, so allocations measure the number of hashes. The margin covers newView's own.
 	hashing := testing.AllocsPerRun(1, func() {
 		for bucket := range buckets {
 			for _, m := range members {
