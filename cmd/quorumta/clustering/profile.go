@@ -2,6 +2,7 @@ package clustering
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -61,13 +62,12 @@ func (c *profileCmd) record(ctx context.Context, client *api.Client) ([]byte, er
 		}
 		return p.CPU, nil
 	}
-	// An older node ignores the type and records a CPU profile, for which it requires a duration.
-	p, err := client.Profile(ctx, api.ProfileRequest{Type: c.Type, Seconds: 1})
+	p, err := client.Profile(ctx, api.ProfileRequest{Type: c.Type})
+	if errors.Is(err, api.ErrInvalidRequest) { // the type is valid, so the node does not know the field
+		return nil, fmt.Errorf("cannot get a %s profile: the node records only CPU profiles until it is upgraded", c.Type)
+	}
 	if err != nil {
 		return nil, err
-	}
-	if len(p.Snapshot) == 0 {
-		return nil, fmt.Errorf("cannot get a %s profile: the node records only CPU profiles until it is upgraded", c.Type)
 	}
 	return p.Snapshot, nil
 }

@@ -1,7 +1,6 @@
 package clustering
 
 import (
-	"encoding/json"
 	"io"
 	"net/http"
 	"strings"
@@ -10,23 +9,25 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-func TestCPUProfileOfOlderNodeIsNotTakenForHeapProfile(t *testing.T) {
-	recordWith := func(response string) ([]byte, error) {
-		node := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			var q api.ProfileRequest
-			if err := json.NewDecoder(r.Body).Decode(&q); err != nil || q.Seconds == 0 {
-				t.Errorf("request = %+v, %v; want a duration, which older nodes require", q, err)
-			}
+func TestHeapProfileAdvisesUpgradeOnlyForOlderNode(t *testing.T) {
+	recordWith := func(status int, response string) ([]byte, error) {
+		node := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(status)
 			_, _ = io.WriteString(w, response)
 		})
 		c := profileCmd{Type: "heap"}
 		return c.record(t.Context(), api.NewInProcessClient(node))
 	}
-	if got, err := recordWith(`{"cpu": "Y3B1"}`); err == nil || !strings.Contains(err.Error(), "until it is upgraded") {
-		t.Errorf("older node: got %q, %v; want the advice to upgrade", got, err)
+	_, err := recordWith(http.StatusBadRequest, `{"code": "invalid_argument", "message": "unknown field \"type\""}`)
+	if err == nil || !strings.Contains(err.Error(), "until it is upgraded") {
+		t.Errorf("older node: got %v, want the advice to upgrade", err)
 	}
-	if got, err := recordWith(`{"snapshot": "aGVhcA=="}`); err != nil || string(got) != "heap" {
+	_, err = recordWith(http.StatusForbidden, `{"code": "permission_denied", "message": "needs the admin role"}`)
+	if err == nil || err.Error() != "needs the admin role" {
+		t.Errorf("missing role: got %v, want the node's error", err)
+	}
+	if got, err := recordWith(http.StatusOK, `{"snapshot": "aGVhcA=="}`); err != nil || string(got) != "heap" {
 		t.Errorf("current node: got %q, %v; want its snapshot", got, err)
 	}
 }

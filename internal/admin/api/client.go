@@ -271,6 +271,9 @@ var ErrUnreachable = errors.New("cannot reach the node")
 // ErrNotFound matches the error of a request for something that does not exist, such as a message.
 var ErrNotFound = errors.New("not found")
 
+// ErrInvalidRequest means that the node rejected a value in the request, or a field that it does not know.
+var ErrInvalidRequest = errors.New("invalid request")
+
 // explainError converts a Connect error into a message for operators. It distinguishes an unreachable node
 // from a cluster without quorum.
 func explainError(err error) error {
@@ -290,6 +293,8 @@ func explainError(err error) error {
 		return errmark.With(fmt.Errorf(interrupted+"; if it is still running, your certificate does not grant access, so ask a cluster administrator for a new one", remote.Message()), ErrOutcomeUnknown)
 	case remote.Code() == connect.CodeNotFound:
 		return errmark.With(errors.New(remote.Message()), ErrNotFound)
+	case remote.Code() == connect.CodeInvalidArgument:
+		return errmark.With(errors.New(remote.Message()), ErrInvalidRequest)
 	case remote.Code() == connect.CodeUnimplemented && !connect.IsWireError(err):
 		return fmt.Errorf("the node does not support this request (%s); upgrade it, or send the request to an upgraded node", remote.Message())
 	case remote.Code() != connect.CodeUnavailable:
