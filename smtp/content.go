@@ -52,7 +52,9 @@ func (s *session) inspectContent(t *transaction, a *inboundStream) ([]mail.Heade
 // cancelOnDisconnect cancels all work on the message soon after the client disconnects, until end is called.
 func (s *session) cancelOnDisconnect(t *transaction) (end func()) {
 	ctx := t.trace.ctx
-	watchCtx, stop := s.conn.WatchDisconnect(ctx)
+	parent, cancel := context.WithCancel(ctx)
+	t.cancels = append(t.cancels, cancel)
+	watchCtx, stop := s.conn.WatchDisconnect(parent)
 	t.trace.ctx = watchCtx
 	before := t.lookups.SetContext(watchCtx)
 	return func() {

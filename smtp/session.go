@@ -2,6 +2,7 @@ package smtp
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"strings"
 	"time"
@@ -103,6 +104,9 @@ type transaction struct {
 	completed []mail.HeaderEdit
 	// topmost holds the fields that filters placed above our Received header.
 	topmost string
+	// cancels release the contexts of cancelOnDisconnect, which the server's context would otherwise retain. The
+	// commit may need work that began with them, so they are called only when the transaction ends.
+	cancels []context.CancelFunc
 }
 
 // newSession returns a session with the current HELO and TLS state of c.
@@ -382,6 +386,9 @@ func (s *session) Reset() {
 	elapsed := s.server.o.Now().Sub(t.startedAt)
 	s.server.metrics.Transaction(t.trace.ctx, elapsed, t.accepted, t.size)
 	t.trace.end()
+	for _, cancel := range t.cancels {
+		cancel()
+	}
 }
 
 // Logout implements go-smtp's Session.

@@ -20,10 +20,11 @@ const (
 var ErrGone = errors.New("the client disconnected or stopped waiting")
 
 // WatchDisconnect returns a context that is canceled with ErrGone soon after the waiting client disconnects, or after
-// clientTimeout. Once stop has returned, WatchDisconnect does not cancel it.
+// clientTimeout. Once stop has returned, WatchDisconnect does not cancel it. ctx retains it, so the caller must
+// cancel ctx when the message is finished.
 func (c *Conn) WatchDisconnect(ctx context.Context) (watchCtx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	var mu sync.Mutex // guards over
+	var mu sync.Mutex // guards done
 	done := false
 	until := time.Now().Add(clientTimeout)
 	// A client that has pipelined more input, such as QUIT, may have half-closed and still read our reply.
