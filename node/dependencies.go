@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -27,7 +28,7 @@ func (n *node) wireWithdrawal() {
 		Call:     n.cluster.Call,
 		Peers:    n.servingPeers,
 		Serves:   n.servesClients,
-		Required: n.requiredFilters,
+		Required: n.requiredDependencies,
 		Probe:    n.probeDependency,
 		Try:      n.trySample,
 		Log:      n.log,
@@ -46,18 +47,37 @@ func (n *node) servingPeers() []string {
 	return names
 }
 
-// servesClients reports whether this node has listeners and is ready.
+// servesClients reports whether this node has listeners, is ready and accepts connections.
 func (n *node) servesClients() bool {
 	self, _ := n.cluster.Map().Member(n.cluster.Name())
-	return !self.Quiet && n.readiness.Check() == nil
+	return !self.Quiet && n.readiness.Check() == nil && n.checkResources() == nil
 }
 
-// requiredFilters returns the filters whose failure defers mail.
-func (n *node) requiredFilters() []dependency.ID {
+// checkResources returns an error while this node refuses clients for lack of memory or file descriptors.
+func (n *node) checkResources() error {
+	if n.memory.Low() || n.files.Low() {
+		return errors.New("the node is refusing new clients")
+	}
+	return nil
+}
+
+// exhaustedResources returns the resources that this node has lacked for longer than a brief peak.
+func (n *node) exhaustedResources() (ids []dependency.ID) {
+	if n.memory.Exhausted() {
+		ids = append(ids, dependency.ID{Kind: dependency.Resource, Name: "memory"})
+	}
+	if n.files.Exhausted() {
+		ids = append(ids, dependency.ID{Kind: dependency.Resource, Name: "file descriptors"})
+	}
+	return ids
+}
+
+// requiredDependencies returns the exhausted resources, and the filters whose failure defers mail.
+func (n *node) requiredDependencies() []dependency.ID {
 	if self, _ := n.cluster.Map().Member(n.cluster.Name()); self.Quiet || self.Witness {
 		return nil
 	}
-	var ids []dependency.ID
+	ids := n.exhaustedResources()
 	for _, f := range n.filters.Chain() {
 		if !f.FailOpen {
 			ids = append(ids, dependency.ID{Kind: dependency.Filter, Name: f.Name})
@@ -75,6 +95,8 @@ func (n *node) probeDependency(ctx context.Context, id dependency.ID) error {
 				return f.Probe(ctx)
 			}
 		}
+	case dependency.Resource:
+		return n.checkResources()
 	case dependency.Lookup:
 		return n.directories.Probe(ctx, id.Name)
 	case dependency.Login:

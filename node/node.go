@@ -15,6 +15,7 @@ import (
 	"quorumta/cluster/store"
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/system/fips"
+	"quorumta/internal/system/pressure"
 	"quorumta/mail"
 	"quorumta/node/founding/inherited"
 	"quorumta/node/internal/gate"
@@ -365,7 +366,13 @@ func (n *node) listenMetrics() (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen for /metrics: %w", err)
 	}
-	return clientlimit.Listen(l, clientlimit.Options{Name: "metrics", MaxTotal: 200, MaxPerClient: 50, Guard: n.connectionGuard()}), nil
+	// Health checks must get a response while clients are refused, or a shortage on all nodes would remove them all
+	// from the load balancer. They may use a quarter of the reserved file descriptors.
+	guard := n.connectionGuard()
+	guard.Overloaded = nil
+	limit := pressure.FileLimit()
+	reserved := limit - pressure.ClientThreshold(limit)
+	return clientlimit.Listen(l, clientlimit.Options{Name: "metrics", MaxTotal: int(min(200, reserved/4)), MaxPerClient: 50, Guard: guard}), nil
 }
 
 // logLevel converts a configured level name. The default is info.

@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/node/internal/withdrawal"
 	"quorumta/queue"
 )
 
@@ -39,6 +40,7 @@ const (
 	SlowDisk   Reason = "slow_disk"
 	Draining   Reason = "draining"
 	Dependency Reason = "dependency" // a filter, lookup or login server fails here, but works on another node
+	Overloaded Reason = "overloaded" // the node lacks memory or file descriptors, but another node accepts clients
 )
 
 // Problem describes why a node is not ready.
@@ -57,7 +59,7 @@ type Observation struct {
 	Waiting error
 	// Keys is nil unless the node lacks an encryption key.
 	Keys error
-	// Dependency is nil unless a service that mail needs fails on this node and works on a ready peer.
+	// Dependency is nil unless a service or resource that mail needs fails on this node and works on a ready peer.
 	Dependency error
 	// Queue is nil if some shard accepts mail.
 	Queue error
@@ -85,7 +87,7 @@ func New(observe func() Observation, meter metric.Meter) (*Monitor, error) {
 	m := &Monitor{observe: observe}
 	m.unavailable.Store(true)
 	_, err := meter.Int64ObservableGauge("quorumta_not_ready",
-		metric.WithDescription("1 while the node is not ready for mail: starting, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining, dependency; by reason"),
+		metric.WithDescription("1 while the node is not ready for mail: starting, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining, dependency, overloaded; by reason"),
 		metric.WithInt64Callback(m.export))
 	return m, err
 }
@@ -117,6 +119,8 @@ func (m *Monitor) Check() *Problem {
 		return outage
 	case errors.Is(o.Queue, queue.ErrDiskFull):
 		return &Problem{DiskFull, o.Queue.Error()}
+	case errors.Is(o.Dependency, withdrawal.ErrOverloaded):
+		return &Problem{Overloaded, o.Dependency.Error()}
 	case slow:
 		return &Problem{SlowDisk, "the disk is slow or has failed"}
 	case o.Dependency != nil:
@@ -182,7 +186,7 @@ func (m *Monitor) export(_ context.Context, o metric.Int64Observer) error {
 		return nil
 	}
 	p := m.Check()
-	for _, reason := range []Reason{Starting, NoQuorum, NoShard, MissingKey, DiskFull, SlowDisk, Draining, Dependency} {
+	for _, reason := range []Reason{Starting, NoQuorum, NoShard, MissingKey, DiskFull, SlowDisk, Draining, Dependency, Overloaded} {
 		var value int64
 		if p != nil && p.Reason == reason {
 			value = 1

@@ -17,6 +17,8 @@ const (
 	Lookup        Kind = "lookup"
 	Login         Kind = "authentication backend"
 	PolicyService Kind = "policy service"
+	// Resource is memory or file descriptors, without which a node refuses every client.
+	Resource Kind = "resource"
 )
 
 // ID names a service as the configuration does. A policy service is named by its addresses.

@@ -53,7 +53,7 @@ type Files struct {
 	started   time.Time
 	lastCount atomic.Int64 // time of the last count, relative to began
 	open      atomic.Int64
-	low       atomic.Bool
+	shortage  shortage
 	count     func() (int64, error)
 }
 
@@ -80,8 +80,11 @@ func NewFiles(log *slog.Logger, m metric.Meter) (*Files, error) {
 // Low reports whether file descriptors are so scarce that new clients must be rejected.
 func (f *Files) Low() bool {
 	f.refresh()
-	return f.low.Load()
+	return f.shortage.isActive()
 }
+
+// Exhausted reports whether file descriptors have been low for longer than a brief peak.
+func (f *Files) Exhausted() bool { return f.Low() && f.shortage.isLasting() }
 
 // Overloaded is like Low, but also checks the descriptor of a newly accepted connection. The kernel assigns the
 // lowest free number, so at least that many are in use.
@@ -137,10 +140,10 @@ func (f *Files) recordCount(open int64) {
 	f.open.Store(open)
 	threshold := ClientThreshold(f.limit)
 	switch {
-	case open >= threshold && f.low.CompareAndSwap(false, true):
+	case open >= threshold && f.shortage.begin():
 		f.log.Warn("running out of file descriptors, rejecting new clients; if this persists, raise LimitNOFILE in the systemd unit or ulimit -n",
 			"open", open, "limit", f.limit)
-	case open < threshold-threshold/16 && f.low.CompareAndSwap(true, false):
+	case open < threshold-threshold/16 && f.shortage.end():
 		f.log.Info("file descriptor usage is back to normal, accepting new clients", "open", open, "limit", f.limit)
 	}
 }

@@ -1,6 +1,12 @@
 package pressure
 
-import "github.com/KimMachineGun/automemlimit/memlimit"
+import (
+	"math"
+	"os"
+	"runtime/debug"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+)
 
 // WorkingSetBytes is the Go memory that a busy node needs with a simple configuration.
 const WorkingSetBytes = 450 << 20
@@ -8,6 +14,15 @@ const WorkingSetBytes = 450 << 20
 // DefaultLimit returns the Go memory limit for this process, in bytes. It depends on the machine's memory and on
 // the lowest limit of the process's cgroup and its ancestors.
 func DefaultLimit() int64 { return limitFor(memlimit.FromSystem, memlimit.FromCgroup) }
+
+// Limit returns the value of GOMEMLIMIT in bytes, or DefaultLimit if that variable sets no limit.
+func Limit() int64 {
+	limit := debug.SetMemoryLimit(-1) // a negative value only reads the limit
+	if os.Getenv("GOMEMLIMIT") == "" || limit == math.MaxInt64 {
+		return DefaultLimit()
+	}
+	return limit
+}
 
 // limitFor returns half of the smallest amount that the sources report, which leaves the rest to the storage
 // engine and the file cache. If half is less than the working set, it returns up to three quarters. A source

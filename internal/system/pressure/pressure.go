@@ -60,9 +60,9 @@ type Gauge struct {
 	started time.Time
 	// The times of the last reading and the last forced collection, relative to began.
 	lastRead, collected atomic.Int64
-	// usage is the last reading, as float64 bits. low is true during a shortage.
-	usage atomic.Uint64
-	low   atomic.Bool
+	// usage is the last reading, as float64 bits.
+	usage    atomic.Uint64
+	shortage shortage
 	// target is the value that setTarget has received last.
 	target    atomic.Int64
 	setTarget func(int64) int64
@@ -111,8 +111,11 @@ func (g *Gauge) registerMetrics(m metric.Meter) error {
 // most ten times per second.
 func (g *Gauge) Low() bool {
 	g.refresh()
-	return g.low.Load()
+	return g.shortage.isActive()
 }
+
+// Exhausted reports whether memory has been low for longer than a brief peak.
+func (g *Gauge) Exhausted() bool { return g.Low() && g.shortage.isLasting() }
 
 // Usage returns live memory as a fraction of the limit, or 0 if there is no limit.
 func (g *Gauge) Usage() float64 {
@@ -129,7 +132,7 @@ func (g *Gauge) refresh() {
 	if g.limit == math.MaxInt64 {
 		return
 	}
-	if g.low.Load() && now-g.collected.Load() >= int64(collectEvery) {
+	if g.shortage.isActive() && now-g.collected.Load() >= int64(collectEvery) {
 		g.collected.Store(now)
 		g.gc()
 	}
@@ -140,14 +143,12 @@ func (g *Gauge) refresh() {
 	}
 	share := float64(used) / float64(g.limit)
 	g.usage.Store(math.Float64bits(share))
-	switch wasLow := g.low.Load(); {
-	case !wasLow && share >= highWatermark:
-		g.low.Store(true)
+	switch {
+	case share >= highWatermark && g.shortage.begin():
 		g.collected.Store(now)
 		g.log.Warn("running out of memory, rejecting new clients; if this persists, raise GOMEMLIMIT",
 			"used", used, "limit", g.limit)
-	case wasLow && share < lowWatermark:
-		g.low.Store(false)
+	case share < lowWatermark && g.shortage.end():
 		g.log.Info("memory usage is back to normal, accepting new clients", "used", used, "limit", g.limit)
 	}
 }

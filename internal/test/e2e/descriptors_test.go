@@ -3,7 +3,9 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"io"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"strings"
@@ -57,4 +59,53 @@ func TestNodeLimitsClientsToItsFileDescriptors(t *testing.T) {
 	if log, err := os.ReadFile(n.LogFile); err != nil || !bytes.Contains(log, []byte("the limit of 300 file descriptors")) {
 		t.Errorf("the log does not mention the file descriptor limit (read error: %v)", err)
 	}
+}
+
+// exhaustDescriptors connects to a node until it refuses a client. The connections stay open until release is called.
+func exhaustDescriptors(t *testing.T, n *proc.Node) (release func()) {
+	t.Helper()
+	ctx, release := context.WithCancel(t.Context())
+	for range 400 {
+		conn, err := net.Dial("tcp", n.SMTP)
+		if err != nil {
+			t.Fatal(err)
+		}
+		context.AfterFunc(ctx, func() { _ = conn.Close() })
+		code := make([]byte, 3)
+		if _, err := io.ReadFull(conn, code); err != nil || string(code) == "421" {
+			return release
+		}
+	}
+	t.Fatal(n.Name, "has refused no client")
+	return release
+}
+
+func TestNodeThatRefusesAllClientsGivesWayToAPeer(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, proc.Options{Nodes: 3, Launch: launchWithFewFiles})
+	awaitReadiness := func(n *proc.Node, status int, text string, short ...*proc.Node) (releases []func()) {
+		t.Helper()
+		for _, path := range []string{"/readyz", "/readyz?fallback"} {
+			waitFor(t, n.Name+path+" to report "+text, func(context.Context) bool {
+				for _, x := range short { // again, because the node may have closed some of its own descriptors
+					releases = append(releases, exhaustDescriptors(t, x))
+				}
+				http.DefaultClient.CloseIdleConnections() // a health check needs a new descriptor
+				got, body := fetchEndpoint(t, n, path)
+				return got == status && strings.Contains(body, text)
+			})
+		}
+		return releases
+	}
+	first, second := c.Nodes[0], c.Nodes[1]
+	releases := awaitReadiness(first, http.StatusServiceUnavailable, "for lack of file descriptors", first)
+	for _, n := range c.Nodes[1:] {
+		awaitReadiness(n, http.StatusOK, "ready", c.Nodes[1:]...)
+	}
+	awaitReadiness(first, http.StatusOK, "ready", c.Nodes[1:]...) // no peer can take its clients
+	for _, release := range releases {
+		release()
+	}
+	awaitReadiness(second, http.StatusServiceUnavailable, "mail is accepted on n1", second)
+	awaitReadiness(first, http.StatusOK, "ready")
 }

@@ -3,7 +3,8 @@
 //
 // Decisions rest on probes, because a withdrawn node gets no mail that could show its recovery, and an idle peer has
 // had none that shows its health. Required filters are always probed. Any other service is probed once it has caused
-// a client to be deferred, which leaves out those that only delivery uses or whose errors a rule skips.
+// a client to be deferred, which leaves out those that only delivery uses or whose errors a rule skips. Memory and
+// file descriptors count as required services once the node has lacked them for longer than a brief peak.
 //
 // If all services respond, but the node has deferred a client and accepted nothing since, it compares outcomes. It
 // repeats that envelope, and some that it used to accept, in test sessions. It has failed if it defers them all,
@@ -42,6 +43,9 @@ const (
 	// maxSuspects limits the reported services, since an expression can compute the address of a policy service.
 	maxSuspects = 64
 )
+
+// ErrOverloaded is wrapped by the error of a node that has withdrawn because it lacks a resource.
+var ErrOverloaded = errors.New("refusing all clients")
 
 // Options configures a Monitor. Every field is required, and the functions are called concurrently.
 type Options struct {
@@ -112,11 +116,18 @@ func (m *Monitor) Err() error {
 	if len(substitutes) == 0 {
 		return nil
 	}
-	var names []string
+	var names, resources []string
 	for id := range failures {
 		names = append(names, id.String())
+		if id.Kind == dependency.Resource {
+			resources = append(resources, id.Name)
+		}
 	}
 	slices.Sort(names)
+	slices.Sort(resources)
+	if len(resources) > 0 {
+		return fmt.Errorf("%w for lack of %s; mail is accepted on %s", ErrOverloaded, strings.Join(resources, " and "), strings.Join(substitutes, ", "))
+	}
 	return fmt.Errorf("%s: failing on this node, but working on %s", strings.Join(names, ", "), strings.Join(substitutes, ", "))
 }
 

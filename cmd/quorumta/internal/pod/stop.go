@@ -50,8 +50,8 @@ func (c *stopCmd) Run(ctx context.Context, s console.Streams) error {
 // stopImpact returns why the node should keep running, or "" if waiting gains nothing.
 func stopImpact(status *api.Status, node string) string {
 	isServing := slices.ContainsFunc(status.Nodes, func(n api.Node) bool {
-		// A node whose filter is down still votes and delivers.
-		return n.Name == node && (n.NotReady == nil || n.NotReady.Reason == "dependency")
+		// A node whose filter is down, or that refuses clients, still votes and delivers.
+		return n.Name == node && (n.NotReady == nil || n.NotReady.Reason == "dependency" || n.NotReady.Reason == "overloaded")
 	})
 	if !isServing || len(status.Nodes) == 1 {
 		return status.KeyLoss(node)
