@@ -6,6 +6,10 @@ import (
 	"fmt"
 	"runtime"
 	"sync/atomic"
+
+	"golang.org/x/sync/semaphore"
+
+	"quorumta/internal/system/pressure"
 )
 
 // errBusy means that too many password checks are waiting.
@@ -14,24 +18,43 @@ var errBusy = errors.New("too many password checks are pending")
 // HashLimiter limits concurrent password hashing. Hashes are slow by design, and untrusted clients control how many
 // are requested.
 type HashLimiter struct {
-	slots   chan struct{}
-	waiting atomic.Int64
+	slots chan struct{}
+	// memory counts the bytes that running hashes need, up to maxBytes.
+	memory   *semaphore.Weighted
+	maxBytes int64
+	waiting  atomic.Int64
 }
 
-// maxWaitingPerCPU is the queue length per CPU, a few seconds of work.
-const maxWaitingPerCPU = 64
+const (
+	// maxWaitingPerCPU is the queue length per CPU, a few seconds of work.
+	maxWaitingPerCPU = 64
+	// memoryDivisor gives hashing a quarter of the memory limit.
+	memoryDivisor = 4
+)
 
-// NewHashLimiter returns a Work that runs one hash per CPU at a time.
+// NewHashLimiter returns a HashLimiter that runs one hash per CPU at a time, as far as the memory limit allows.
 func NewHashLimiter() *HashLimiter {
-	return &HashLimiter{slots: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	return newHashLimiter(runtime.GOMAXPROCS(0), pressure.Limit()/memoryDivisor)
 }
 
-// Do calls f once a slot is free. It returns an error without calling f if the queue is full or ctx ends
-// first.
-func (l *HashLimiter) Do(ctx context.Context, f func()) error {
+// newHashLimiter returns a HashLimiter with the given limits.
+func newHashLimiter(slots int, maxBytes int64) *HashLimiter {
+	return &HashLimiter{slots: make(chan struct{}, slots), memory: semaphore.NewWeighted(maxBytes), maxBytes: maxBytes}
+}
+
+// Do calls f once a slot and memoryBytes are free. A hash that needs more than the limit waits for all of it. Do
+// returns an error without calling f if the queue is full or ctx ends first.
+func (l *HashLimiter) Do(ctx context.Context, memoryBytes int64, f func()) error {
 	defer l.waiting.Add(-1)
 	if l.waiting.Add(1) > int64(cap(l.slots)*(1+maxWaitingPerCPU)) {
 		return errBusy
+	}
+	// Memory comes first, so that hashes that wait for it do not delay those that need none.
+	if weight := min(memoryBytes, l.maxBytes); weight > 0 {
+		if err := l.memory.Acquire(ctx, weight); err != nil {
+			return fmt.Errorf("%w: %w", errBusy, err)
+		}
+		defer l.memory.Release(weight)
 	}
 	select {
 	case l.slots <- struct{}{}:

@@ -405,11 +405,11 @@ func TestRecentCacheExpiresAndIsBounded(t *testing.T) {
 // Work runs no more hashes than it has slots, and rejects callers at once when its queue is full.
 func TestWorkLimitsConcurrencyAndQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &HashLimiter{slots: make(chan struct{}, 2)}
+		w := newHashLimiter(2, 1)
 		var peak, at, done, busy atomic.Int64
 		for range 2*(1+maxWaitingPerCPU) + 5 {
 			go func() {
-				err := w.Do(t.Context(), func() {
+				err := w.Do(t.Context(), 0, func() {
 					if n := at.Add(1); n > peak.Load() {
 						peak.Store(n)
 					}
@@ -429,7 +429,7 @@ func TestWorkLimitsConcurrencyAndQueue(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		time.Sleep(2500 * time.Millisecond)
-		if err := w.Do(ctx, func() { t.Error("Do() ran f after its context ended") }); !errors.Is(err, errBusy) {
+		if err := w.Do(ctx, 0, func() { t.Error("Do() ran f after its context ended") }); !errors.Is(err, errBusy) {
 			t.Errorf("Do() error = %v, want errBusy", err)
 		}
 		time.Sleep(time.Hour)

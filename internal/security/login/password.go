@@ -64,7 +64,8 @@ func (p *Passwords) Check(ctx context.Context, a Attempt) (Result, error) {
 		return Result{}, fmt.Errorf("cannot verify the password: %w", parseErr)
 	}
 	if parseErr != nil {
-		if err := p.o.Limiter.Do(ctx, func() { p.decoy.Load().Matches(a.Password) }); err != nil {
+		decoy := p.decoy.Load()
+		if err := p.o.Limiter.Do(ctx, decoy.MemoryBytes(), func() { decoy.Matches(a.Password) }); err != nil {
 			return Result{}, err
 		}
 		return Result{Reason: parseErr.Error()}, nil
@@ -75,7 +76,9 @@ func (p *Passwords) Check(ctx context.Context, a Attempt) (Result, error) {
 	}
 	p.decoy.Store(&stored)
 	matches := false
-	if err := p.o.Limiter.Do(ctx, func() { matches = stored.Matches(a.Password) }); err != nil {
+	// Another connection of the same client may log in while this one waits.
+	verify := func() { matches = p.o.Cache.has(key) || stored.Matches(a.Password) }
+	if err := p.o.Limiter.Do(ctx, stored.MemoryBytes(), verify); err != nil {
 		return Result{}, err
 	}
 	if !matches {

@@ -134,7 +134,7 @@ func parseYescrypt(text string, parts []string) (Stored, error) {
 	if n > 18 {
 		return Stored{}, ErrCostly
 	}
-	return Stored{match: func(password string) bool {
+	return Stored{memoryBytes: scryptMemoryBytes(n, r), match: func(password string) bool {
 		got, err := yescrypt.Hash([]byte(password), []byte(text))
 		return err == nil && constantTimeEqual(got, []byte(text))
 	}}, nil
@@ -157,11 +157,14 @@ func parseScrypt(parts []string) (Stored, error) {
 	if n > 24 || r > 64 || p > 64 || (r<<n)/8 > maxMemoryKiB || p*(r<<n)/8 > 4*maxMemoryKiB {
 		return Stored{}, ErrCostly
 	}
-	return Stored{match: func(password string) bool {
+	return Stored{memoryBytes: scryptMemoryBytes(n, r), match: func(password string) bool {
 		key, err := scrypt.Key([]byte(password), salt, 1<<n, r, p, 32)
 		return err == nil && constantTimeEqual(yescrypt.Encode64(key), []byte(parts[1]))
 	}}, nil
 }
+
+// scryptMemoryBytes returns the memory that scrypt and yescrypt need: N blocks of 128 * r bytes (RFC 7914, section 5).
+func scryptMemoryBytes(log2N, r int) int64 { return int64(128*r) << log2N }
 
 // decodeCryptInt decodes a little-endian integer in the base64 alphabet of crypt(3).
 func decodeCryptInt(digits string) (n int, ok bool) {
@@ -198,7 +201,7 @@ func parseArgon2(kind string, parts []string) (Stored, error) {
 	if kind == "argon2i" {
 		key = argon2.Key
 	}
-	return Stored{match: func(password string) bool {
+	return Stored{memoryBytes: int64(memory) << 10, match: func(password string) bool {
 		return constantTimeEqual(key([]byte(password), salt, passes, memory, threads, uint32(len(want))), want)
 	}}, nil
 }

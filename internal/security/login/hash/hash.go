@@ -20,7 +20,12 @@ type Stored struct {
 	match func(password string) bool
 	// unapproved describes what FIPS 140-3 does not approve about the hash, or is "".
 	unapproved string
+	// memoryBytes is 0 unless the hash function is memory-hard.
+	memoryBytes int64
 }
+
+// MemoryBytes returns the memory that Matches needs, or 0 if that is negligible.
+func (s Stored) MemoryBytes() int64 { return s.memoryBytes }
 
 // Matches reports whether password matches the hash, computing the full hash either way. The empty password
 // never matches.
