@@ -8,6 +8,7 @@ package pack
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -20,6 +21,8 @@ const (
 	minSavingDivisor = 8
 	// window limits back references, and thus the memory that decompression needs in addition to its result.
 	window = 1 << 20
+	// maxEncoders limits concurrent compression, because each encoder retains about 2.6 MB.
+	maxEncoders = 4
 )
 
 // ErrMalformed means that the input is not the output of Compress, or has the wrong length.
@@ -37,6 +40,7 @@ func New() *Compressor {
 	return &Compressor{
 		encoder: sync.OnceValues(func() (*zstd.Encoder, error) {
 			return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(window),
+				zstd.WithEncoderConcurrency(min(runtime.GOMAXPROCS(0), maxEncoders)),
 				zstd.WithAllLitEntropyCompression(true), // otherwise base64 would not shrink
 				zstd.WithEncoderCRC(false))              // TLS already protects integrity
 		}),

@@ -50,6 +50,8 @@ const (
 	logTable = maxMemtable
 	// maxManifest is the size at which a MANIFEST is rotated. Every erase pass adds to it.
 	maxManifest = 4 << 20
+	// maxCompactions limits the concurrent compactions of a database, each of which has its own buffers.
+	maxCompactions = 8
 )
 
 // minBulkBytes returns the size from which an entry's data goes to a bulk file. That saves writing it twice, but
@@ -77,7 +79,7 @@ func (s *Store) commonOptions(name string, blobs *blobRewrites) *pebble.Options 
 		FlushDelayDeleteRange:       10 * time.Second,
 		MaxManifestFileSize:         maxManifest,
 		MaxOpenFiles:                filesystem.MaxCachedFiles(),
-		CompactionConcurrencyRange:  func() (int, int) { return 1, max(1, runtime.GOMAXPROCS(0)) },
+		CompactionConcurrencyRange:  func() (int, int) { return 1, min(runtime.GOMAXPROCS(0), maxCompactions) },
 		Logger:                      pebbleLog{store: s, name: name},
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) {

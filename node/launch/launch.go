@@ -35,6 +35,8 @@ const (
 	tunables = "GLIBC_TUNABLES"
 	// hugePages avoids a page fault for every 4 KB of a new memtable.
 	hugePages = "glibc.malloc.hugetlb"
+	// smallPageBytes is the page size with which huge pages have 2 MB. With 64 KB, they have 512 MB.
+	smallPageBytes = 4096
 	// maxArenas limits the allocator's heaps, of which there are otherwise eight per core. Goroutines move
 	// between threads, so each heap would keep freed memtables and blocks that the others cannot reuse.
 	maxArenas = "glibc.malloc.arena_max"
@@ -80,7 +82,7 @@ func reexec(exec func(program string) error) error {
 // allocatorTunables returns the environment's tunables, plus the node's defaults for those that it lacks.
 func allocatorTunables() string {
 	set := os.Getenv(tunables)
-	if !strings.Contains(set, hugePages) {
+	if !strings.Contains(set, hugePages) && os.Getpagesize() == smallPageBytes {
 		set += ":" + hugePages + "=1"
 	}
 	if !strings.Contains(set, maxArenas) && os.Getenv("MALLOC_ARENA_MAX") == "" {
