@@ -99,7 +99,8 @@ func (f *follower) processLane(ctx context.Context, l *lane, full bool) (respons
 		}
 		response = cmp.Or(lastResponse, response)
 		if err == nil {
-			l.events, l.backoff, l.refused = l.events[1:], 0, false
+			l.removeFirst()
+			l.backoff, l.refused = 0, false
 			continue
 		}
 		if ctx.Err() != nil {
@@ -109,12 +110,12 @@ func (f *follower) processLane(ctx context.Context, l *lane, full bool) (respons
 		attrs := []any{"application", f.application, "webhook", f.name, "id", l.id, "error", err}
 		if full && refused && !l.refused {
 			f.s.o.Log.WarnContext(ctx, "dropping webhook event because too many rejected events are waiting to be retried", attrs...)
-			l.events = l.events[1:]
+			l.removeFirst()
 			continue
 		}
 		if t.History != nil && f.s.now().Sub(t.Event().At) > f.s.o.History() {
 			f.s.o.Log.WarnContext(ctx, "dropping webhook event because it could not be delivered within the history retention period", attrs...)
-			l.events = l.events[1:]
+			l.removeFirst()
 			continue
 		}
 		l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
@@ -126,6 +127,12 @@ func (f *follower) processLane(ctx context.Context, l *lane, full bool) (respons
 		return response
 	}
 	return response
+}
+
+// removeFirst removes the oldest event. It clears the event, because the array would retain its history.
+func (l *lane) removeFirst() {
+	clear(l.events[:1])
+	l.events = l.events[1:]
 }
 
 // dropHistory frees the histories of the lane's events. reloadHistory restores them.
