@@ -101,7 +101,8 @@ func problemSites(all []api.Site) []api.Site {
 
 // siteIssue describes the problem of a destination, its effect and the next step.
 func siteIssue(c Clock, x *api.Site, since time.Time, known []api.Site, b *api.Backlog) Issue {
-	name, page := Of(Untrusted(siteName(x, known))), sitePage(x, known)
+	index := indexSites(known)
+	name, page := Of(Untrusted(index.name(x))), index.page(x)
 	if domain := soleDomain(x, known, b); domain != "" && x.Recent != nil && x.Recent.Configured {
 		name = Of(name, " (next hop for ", Untrusted(domain), ")")
 	} else if domain != "" { // users know the domain better than its MX hosts

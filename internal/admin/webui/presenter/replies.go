@@ -16,6 +16,7 @@ func rejectionRows(c Clock, k *SiteInput, sites []api.Site) (rows []Replies) {
 	if k.NameKind() == "domain" {
 		return groupReplies(c, k.Latest, k.Term+" since:1d", hasFailed, hasFailedState)
 	}
+	index := indexSites(sites)
 	for i := range sites {
 		if sites[i].Recent == nil {
 			continue
@@ -24,7 +25,7 @@ func rejectionRows(c Clock, k *SiteInput, sites []api.Site) (rows []Replies) {
 			if r.Permanent {
 				query := SearchURL(k.Term + " is:failed" + replyTerms(address.ReplaceAllString(r.Reply, "…@…")))
 				rows = append(rows, Replies{
-					State: hasFailed, Text: Of(replyText(r.Error, r.Reply)), Hosts: Of(Untrusted(siteName(&sites[i], sites))), Times: Of(TextLink(query, Count(uint64(r.Count)))), Last: c.At(r.At.Time),
+					State: hasFailed, Text: Of(replyText(r.Error, r.Reply)), Hosts: Of(Untrusted(index.name(&sites[i]))), Times: Of(TextLink(query, Count(uint64(r.Count)))), Last: c.At(r.At.Time),
 				})
 			}
 		}

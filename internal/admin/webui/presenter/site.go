@@ -81,7 +81,7 @@ func (k *SiteInput) UseHost(all SitesByNode) {
 				k.host = cmp.Or(last.Host, k.host)
 			}
 		}
-		if len(sites) == 1 && sharesHost(x, all.merged().Sites) {
+		if len(sites) == 1 && indexSites(all.merged().Sites).sharesHost(x) {
 			k.only = x
 		}
 	}
@@ -220,7 +220,7 @@ func SiteOf(c Clock, k *SiteInput, canOperate bool) Site {
 		out.Headline = Of("Mail to ", name, " is rerouted")
 	case problem != nil:
 		if k.NameKind() == "host" && len(all.Sites) > 1 {
-			name = Untrusted(siteName(problem, all.Sites))
+			name = Untrusted(indexSites(all.Sites).name(problem))
 		}
 		out.Headline = Of(name, " ", describeProblem(problem), " (", c.Since(problemStart(problem)), ")")
 	case n > 0 && len(deferrals) == 0:
@@ -243,11 +243,12 @@ func SiteOf(c Clock, k *SiteInput, canOperate bool) Site {
 // hostRows returns the hosts of a single destination, or a link to each of several, and a sentence about the
 // rules that limit them.
 func hostRows(c Clock, sites []api.Site) (rows []Host, rules Line) {
+	index := indexSites(sites)
 	for i := range sites {
 		x := &sites[i]
 		state, _ := siteState(c, x)
 		if len(sites) > 1 || len(x.Hosts) < 2 {
-			rows = append(rows, Host{Of(SiteLink(x, sites)), state})
+			rows = append(rows, Host{Of(index.link(x)), state})
 		} else {
 			for _, h := range x.Hosts {
 				rows = append(rows, Host{Of(Untrusted(h)), state})
@@ -262,6 +263,7 @@ func hostRows(c Clock, sites []api.Site) (rows []Host, rules Line) {
 
 // limitRows returns a row for each node that uses the destination or did not respond.
 func limitRows(nodes SitesByNode, all []api.Site) (rows []Limit) {
+	index := indexSites(all)
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		if nodes[node] == nil {
 			rows = append(rows, Limit{Node: node, Unavailable: "not responding"})
@@ -271,7 +273,7 @@ func limitRows(nodes SitesByNode, all []api.Site) (rows []Limit) {
 			x := &nodes[node].Sites[i]
 			row := Limit{Node: node, Connections: formatConnections(x), Waiting: Count(uint64(x.Waiting))}
 			if len(all) > 1 {
-				row.Site = Of(Untrusted(siteName(x, all)))
+				row.Site = Of(Untrusted(index.name(x)))
 			}
 			rows = append(rows, row)
 		}

@@ -8,6 +8,9 @@ import (
 	"quorumta/internal/admin/api"
 )
 
+// maxSiteRows limits the list of destinations, which an open page renders again every few seconds.
+const maxSiteRows = 500
+
 // Sites is the data of the destinations page.
 type Sites struct {
 	Headline Line
@@ -42,6 +45,11 @@ func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 		}
 		return cmp.Compare(b.Waiting, a.Waiting)
 	})
+	index := indexSites(sites)
+	if len(sites) > maxSiteRows {
+		out.Note = Of("Showing ", Count(maxSiteRows), " of ", Count(uint64(len(sites))), " active destinations, those with problems or queued mail first. Enter a name to open another. ")
+		sites = sites[:maxSiteRows]
+	}
 	for i := range sites {
 		x := &sites[i]
 		state, reason := siteState(c, x)
@@ -51,13 +59,13 @@ func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 		} else if x.Waiting > 1 { // a node counts only its active queue
 			waits = "at least " + waits
 		}
-		row := SiteRow{Name: Of(SiteLink(x, sites)), State: state, Reason: reason, Waiting: waits, Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", ")}
+		row := SiteRow{Name: Of(index.link(x)), State: state, Reason: reason, Waiting: waits, Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", ")}
 		if kind, reply := lastFailure(x); reply != "" && x.State() != api.SiteHealthy {
 			row.Reply = Of(replyText(kind, reply))
 		}
 		out.Rows = append(out.Rows, row)
 	}
-	out.Note = Of(all.unresponsiveNote(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Its state shows what happened to its latest recipients.", backlogAgeNote(c, b))
+	out.Note = Of(out.Note, all.unresponsiveNote(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Its state shows what happened to its latest recipients.", backlogAgeNote(c, b))
 	return out
 }
 

@@ -40,14 +40,37 @@ func isFailing(x *api.Site) bool {
 	return (x.Suspended != nil || x.Failing != nil) && (x.Recent == nil || !x.Recent.Stale)
 }
 
-// siteName returns a display name for a destination: its first two hosts, with their ports unless those are
-// 25. If one of the others has the same name, it returns the whole key.
-func siteName(x *api.Site, others []api.Site) string {
-	name := hostList(x)
-	for i := range others {
-		if others[i].Key != x.Key && hostList(&others[i]) == name {
-			return x.Key
+// siteIndex names destinations so that they can be told apart. The zero value knows no destination.
+type siteIndex struct {
+	// byName and byHost hold the keys of the destinations with each hostList and each host.
+	byName, byHost map[string][]string
+}
+
+// indexSites returns an index of the destinations.
+func indexSites(all []api.Site) siteIndex {
+	index := siteIndex{byName: map[string][]string{}, byHost: map[string][]string{}}
+	for i := range all {
+		x := &all[i]
+		name := hostList(x)
+		index.byName[name] = append(index.byName[name], x.Key)
+		for _, host := range x.Hosts {
+			index.byHost[host] = append(index.byHost[host], x.Key)
 		}
+	}
+	return index
+}
+
+// hasOtherKey reports whether keys includes a destination other than x.
+func hasOtherKey(keys []string, x *api.Site) bool {
+	return slices.ContainsFunc(keys, func(key string) bool { return key != x.Key })
+}
+
+// name returns a display name for a destination: its first two hosts, with their ports unless those are
+// 25. If another destination has the same name, it returns the whole key.
+func (index siteIndex) name(x *api.Site) string {
+	name := hostList(x)
+	if hasOtherKey(index.byName[name], x) {
+		return x.Key
 	}
 	return name
 }
@@ -68,26 +91,25 @@ func hostList(x *api.Site) string {
 	return strings.Join(hosts, ", ")
 }
 
-// sharesHost reports whether one of the others is a different destination with a host in common.
-func sharesHost(x *api.Site, others []api.Site) bool {
-	return slices.ContainsFunc(others, func(o api.Site) bool {
-		return o.Key != x.Key && slices.ContainsFunc(o.Hosts, func(h string) bool { return slices.Contains(x.Hosts, h) })
-	})
+// sharesHost reports whether another destination has a host in common with x.
+func (index siteIndex) sharesHost(x *api.Site) bool {
+	return slices.ContainsFunc(x.Hosts, func(host string) bool { return hasOtherKey(index.byHost[host], x) })
 }
 
-// sitePage returns the path of a destination's page. It is named after the first host if that identifies the
+// page returns the path of a destination's page. It is named after the first host if that identifies the
 // destination, and after the key if not.
-func sitePage(x *api.Site, others []api.Site) string {
-	if len(x.Hosts) > 0 && x.Hosts[0] != "" && !strings.Contains(hostList(x), ":") && !sharesHost(x, others) {
+func (index siteIndex) page(x *api.Site) string {
+	if len(x.Hosts) > 0 && x.Hosts[0] != "" && !strings.Contains(hostList(x), ":") && !index.sharesHost(x) {
 		return SiteURL(x.Hosts[0])
 	}
 	return SiteURL(x.Key)
 }
 
+// link returns a link to a destination's page.
+func (index siteIndex) link(x *api.Site) Piece { return NameLink(index.page(x), index.name(x)) }
+
 // SiteLink returns a link to a destination's page. others lists the destinations to distinguish it from.
-func SiteLink(x *api.Site, others []api.Site) Piece {
-	return NameLink(sitePage(x, others), siteName(x, others))
-}
+func SiteLink(x *api.Site, others []api.Site) Piece { return indexSites(others).link(x) }
 
 // queuedRecipients returns the number of queued recipients whose domain was last attempted at x. It returns 0
 // if that is unknown or less than x's active queue.
@@ -112,7 +134,12 @@ func waitingAt(x *api.Site, all []api.Site, b *api.Backlog) (domains []api.Domai
 		if !mayHaveDeferred(x, &w) {
 			continue
 		}
-		matching := slices.DeleteFunc(slices.Clone(all), func(s api.Site) bool { return !mayHaveDeferred(&s, &w) })
+		var matching []api.Site
+		for i := range all {
+			if mayHaveDeferred(&all[i], &w) {
+				matching = append(matching, all[i])
+			}
+		}
 		if len(matching) > 1 {
 			hasReply := slices.ContainsFunc(matching, func(s api.Site) bool { return hasFailedWith(&s, w.Reply) })
 			matching = slices.DeleteFunc(matching, func(s api.Site) bool { return hasReply && !hasFailedWith(&s, w.Reply) || !hasReply && isFailing(&s) })
@@ -133,10 +160,11 @@ var remotePort = regexp.MustCompile(`\btcp \S+:(\d+):`)
 // mayHaveDeferred reports whether a domain's last attempt may have been at x. The host alone does not show that:
 // the backlog has no ports, and after a restart no node may know the destination that was tried.
 func mayHaveDeferred(x *api.Site, w *api.DomainBacklog) bool {
+	if !slices.Contains(x.Hosts, w.Host) {
+		return false
+	}
 	replied := code.MatchString(w.Reply)
 	switch port := remotePort.FindStringSubmatch(w.Reply); {
-	case !slices.Contains(x.Hosts, w.Host):
-		return false
 	case hasFailedWith(x, w.Reply):
 		return true
 	case !replied && port != nil && !usesPort(x, port[1]):
