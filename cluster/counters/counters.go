@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
 )
 
@@ -136,14 +137,9 @@ func (c *Counters) Run(ctx context.Context) error {
 
 // runPeriodically calls f every maintenanceInterval until ctx is done.
 func runPeriodically(ctx context.Context, f func(context.Context)) {
-	tick := time.NewTicker(maintenanceInterval)
-	defer tick.Stop()
 	for ctx.Err() == nil {
 		f(ctx)
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-		}
+		ctxtime.Sleep(ctx, ctxtime.UntilTick(maintenanceInterval))
 	}
 }
 

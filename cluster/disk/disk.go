@@ -14,6 +14,8 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -141,15 +143,9 @@ func (w *Watch) CriticallyLow() bool { return w.Free() < w.o.Floor/2 }
 
 // Run monitors the disk until ctx is done.
 func (w *Watch) Run(ctx context.Context) {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for {
+	w.check(ctx)
+	for ctxtime.Sleep(ctx, ctxtime.UntilTick(interval)) {
 		w.check(ctx)
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 

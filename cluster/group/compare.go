@@ -195,7 +195,7 @@ func (g *Group) setCatchingUp(is bool) error {
 // growing, until ctx is done. While it grows, the appends do that.
 func (r *replica) saveCommittedLoop(ctx context.Context) {
 	log := r.g.o.Entries
-	for size := log.Size(); ctxtime.Sleep(ctx, untilTick(watchInterval)); size = log.Size() {
+	for size := log.Size(); ctxtime.Sleep(ctx, ctxtime.UntilTick(watchInterval)); size = log.Size() {
 		if log.Size() == size && !r.g.pausedForSpace() {
 			_ = log.SaveCommitted() // an error fails the store
 		}

@@ -17,6 +17,7 @@ import (
 	"quorumta/cluster/group/patience"
 	"quorumta/cluster/transport"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -250,7 +251,7 @@ func (r *replica) run(ctx context.Context) error {
 			return err
 		case <-r.g.halted:
 			return r.g.halt
-		case <-time.After(untilTick(watchInterval)):
+		case <-time.After(ctxtime.UntilTick(watchInterval)):
 			r.runPeriodicChecks()
 			if now := r.g.o.Entries.Size(); now-size >= r.g.o.SnapshotBytes {
 				size = now

@@ -47,11 +47,19 @@ func (r *replica) registerHandler(stream raft.StreamLayer) {
 // (PROTOCOL 30).
 func (r *replica) watchDisk(ctx context.Context) {
 	var steppedDownTerm uint64
-	for ctxtime.Sleep(ctx, untilTick(diskInterval)) {
+	for ctxtime.Sleep(ctx, ctxtime.UntilTick(r.diskCheckInterval())) {
 		if term := r.raft.CurrentTerm(); term != steppedDownTerm && r.isRaftLeader(term) && r.g.mustStepDown() && r.stepDown(ctx, term) {
 			steppedDownTerm = term
 		}
 	}
+}
+
+// diskCheckInterval returns diskInterval, or watchInterval if no pending work can reach SlowDisk within that time.
+func (r *replica) diskCheckInterval() time.Duration {
+	if max(r.g.DiskAge(), r.g.fsm.Age())+watchInterval < SlowDisk {
+		return watchInterval
+	}
+	return diskInterval
 }
 
 // stepDown offers leadership to another replica if enough healthy voters remain to elect one, and reports

@@ -48,7 +48,7 @@ func (r *replica) heartbeatTimeout() time.Duration {
 func (r *replica) negotiateTimeoutLoop(ctx context.Context) {
 	pace := patience.Estimator{Least: r.g.o.Heartbeat, Most: max(r.g.o.Heartbeat, r.g.o.MostHeartbeat)}
 	var ledTerm uint64
-	for ctxtime.Sleep(ctx, untilTick(watchInterval)) {
+	for ctxtime.Sleep(ctx, ctxtime.UntilTick(watchInterval)) {
 		term := r.activeTerm.Load()
 		// A follower that restarts knows only its latest timeout, so that must cover every valid lease.
 		if term == 0 || !r.isRaftLeader(term) || !r.isExclusive(term) || !r.g.o.Patient() {

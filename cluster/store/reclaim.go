@@ -5,6 +5,8 @@ import (
 	"errors"
 	"math"
 	"time"
+
+	"quorumta/internal/system/ctxtime"
 )
 
 const (
@@ -66,14 +68,7 @@ func (s *Store) Reclaim(ctx context.Context, o ReclaimOptions) {
 		store: s, o: o, pause: lowInterval,
 		erased: now, collected: growth{at: now}, burst: growth{at: now},
 	}
-	tick := time.NewTicker(reclaimTick)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for ctxtime.Sleep(ctx, ctxtime.UntilTick(reclaimTick)) {
 		err := r.runDuePass(ctx)
 		if err != nil && ctx.Err() == nil && s.Err() == nil && !errors.Is(err, ErrDropped) {
 			s.o.Log.Warn("failed to reclaim disk space; the next pass will retry", "err", err)

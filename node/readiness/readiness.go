@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/node/internal/withdrawal"
 	"quorumta/queue"
 )
@@ -96,16 +97,10 @@ func New(observe func() Observation, meter metric.Meter) (*Monitor, error) {
 func (m *Monitor) Run(ctx context.Context) error {
 	m.running.Store(true)
 	defer m.running.Store(false)
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			m.Check()
-		case <-ctx.Done():
-			return nil
-		}
+	for ctxtime.Sleep(ctx, ctxtime.UntilTick(pollInterval)) {
+		m.Check()
 	}
+	return nil
 }
 
 // Check returns why the node is not ready, or nil if it is.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/queue/clock"
 )
 
@@ -14,7 +15,7 @@ const guardInterval = 100 * time.Millisecond
 // leader if a quorum was paused with it, while clients of other nodes have timed out. The shard's mail is
 // withheld until CollectUnconfirmed returns.
 func (l *List) Guard(ctx context.Context, shard uint16) {
-	for last := l.now(); clock.Pause(ctx, guardInterval); last = l.now() {
+	for last := l.now(); clock.Pause(ctx, ctxtime.UntilTick(guardInterval)); last = l.now() {
 		if l.now().Sub(last) < max(l.o.Wait/2, time.Second) {
 			continue
 		}

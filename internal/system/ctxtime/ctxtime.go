@@ -23,3 +23,10 @@ func Wait(ctx context.Context, d time.Duration) error {
 		return ctx.Err()
 	}
 }
+
+// UntilTick returns the time until the clock next reaches a multiple of interval. Loops that wait this way
+// share one wakeup of the process.
+func UntilTick(interval time.Duration) time.Duration {
+	now := time.Now()
+	return interval - now.Sub(now.Truncate(interval))
+}

@@ -1,4 +1,4 @@
-package group
+package ctxtime
 
 import (
 	"testing"
@@ -7,12 +7,13 @@ import (
 )
 
 func TestLoopsThatStartApartTickTogether(t *testing.T) {
+	const interval = 250 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		for i, offset := range []time.Duration{0, 1, watchInterval / 3, watchInterval - 1} {
+		for i, offset := range []time.Duration{0, 1, interval / 3, interval - 1} {
 			time.Sleep(offset)
-			time.Sleep(untilTick(watchInterval))
-			if got, want := time.Since(start), time.Duration(i+1)*watchInterval; got != want {
+			time.Sleep(UntilTick(interval))
+			if got, want := time.Since(start), time.Duration(i+1)*interval; got != want {
 				t.Errorf("a wait that started %v after a tick ended at %v, want %v", offset, got, want)
 			}
 		}
