@@ -401,6 +401,29 @@ func TestResolvConf(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(resolvConfPoll, "127.0.0.1:53")
+
+	// Until a resolver service has started, the file is missing or a dangling link.
+	link := path + ".link"
+	if err := os.Symlink(path, link); err != nil {
+		t.Fatal(err)
+	}
+	for _, missing := range []string{path, link} {
+		s = servers{}
+		if err := s.open(Options{Config: missing}); err != nil {
+			t.Fatal(err)
+		}
+		now = s.checked
+		expect(resolvConfPoll, "127.0.0.1:53")
+		writeFile(t, path, "nameserver 192.0.2.53\n")
+		expect(resolvConfPoll, "192.0.2.53:53")
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+		expect(resolvConfPoll, "192.0.2.53:53")
+	}
+	if err := os.Symlink(link, path); err != nil { // a loop, which cannot be read
+		t.Fatal(err)
+	}
 	if _, err := Prepare(Options{Config: path}); err == nil || !strings.Contains(err.Error(), "dns.servers") {
 		t.Errorf("got %v, want a hint at dns.servers", err)
 	}

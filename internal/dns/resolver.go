@@ -36,8 +36,8 @@ type Settings struct {
 	order   serverOrder
 }
 
-// Prepare loads the files named in o and returns the resulting Settings. It fails if a zone file or a required
-// resolv.conf cannot be loaded.
+// Prepare loads the files named in o and returns the resulting Settings. It fails if a zone file cannot be
+// loaded, or if resolv.conf is needed and exists but cannot be loaded.
 func Prepare(o Options) (*Settings, error) {
 	s := &Settings{options: queryOptions{timeout: o.Timeout, tries: o.Tries}}
 	var err error

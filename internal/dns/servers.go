@@ -2,7 +2,9 @@ package dns
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -65,7 +67,7 @@ func (s *servers) open(o Options) error {
 		s.path = "/etc/resolv.conf"
 	}
 	stamp, err := filestamp.Stat(s.path)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("cannot find the system's DNS servers (%w); list them in dns.servers", err)
 	}
 	s.stamp, s.checked = stamp, time.Now()
@@ -133,10 +135,11 @@ const (
 	maxTries   = 5
 )
 
-// readServers returns the name servers and query options in the resolv.conf at path.
+// readServers returns the name servers and query options in the resolv.conf at path. A missing file counts as
+// empty, as in resolv.conf(5).
 func readServers(path string, trust Trust) ([]server, queryOptions, error) {
 	text, err := textfile.Read(path)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, queryOptions{}, fmt.Errorf("cannot read the list of DNS servers: %w", err)
 	}
 	config, err := dns.ClientConfigFromReader(bytes.NewReader(text))
