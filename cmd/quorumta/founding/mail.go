@@ -166,7 +166,7 @@ func dkimRecords(p setup.Plan, written bool) (records []string, err error) {
 	return records, nil
 }
 
-// printNextSteps says what remains to be done for alerts, submission and DKIM. records go to out.
+// printNextSteps says what remains to be done for alerts, devices, submission and DKIM. records go to out.
 func (c *Command) printNextSteps(w, out io.Writer, records []string) {
 	const addChannel = "add a webhook to alerts.channels (see docs/alerts.md, or init --alert-webhook), then run quorumta apply and quorumta test alert"
 	switch {
@@ -176,6 +176,13 @@ func (c *Command) printNextSteps(w, out io.Writer, records []string) {
 		fmt.Fprintln(w, "alerts are sent only by mail, so nobody is told while mail cannot leave, as in a smarthost outage;", addChannel)
 	default:
 		fmt.Fprintln(w, "there is no alert channel, so nobody is told of an outage;", addChannel)
+	}
+	switch {
+	case c.FallbackQueue:
+		fmt.Fprintln(w, "--fallback-queue accepts mail from devices that never retry even without a quorum; such mail depends on one disk until it is delivered or quorum returns")
+	case len(c.Trust) > 0:
+		fmt.Fprintln(w, "devices that never retry, such as scanners, need --fallback-queue to send while a cluster has no quorum, but such mail then depends on one disk; "+
+			`to enable it now, add "fallback_queue: trusted" to the listener mx and run quorumta apply`)
 	}
 	if c.Submission {
 		fmt.Fprintln(w, "add the users who may submit mail with quorumta user add NAME")

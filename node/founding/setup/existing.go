@@ -111,11 +111,14 @@ func (p Plan) verifyNode(path string, n Node, hostname string) (ca []byte, err e
 	return ca, d.err(path)
 }
 
-// compareFeatures checks that f has the requested submission listener, web UI, alert webhook, signing domains and
-// certificate. It may have more, since commands add keys.
+// compareFeatures checks that f has the requested submission listener, fallback queue, web UI, alert webhook, signing
+// domains and certificate. It may have more, since commands add keys.
 func (p Plan) compareFeatures(d *differences, f *config.File) {
 	if p.Submission && !slices.ContainsFunc(f.Listeners, func(l config.Listener) bool { return len(l.Logins) > 0 }) {
 		*d = append(*d, errors.New("  no listener has logins, but submission was requested"))
+	}
+	if p.FallbackQueue && !slices.ContainsFunc(f.Listeners, func(l config.Listener) bool { return l.FallbackQueue != "" }) {
+		*d = append(*d, errors.New("  no listener sets fallback_queue, but the fallback queue was requested"))
 	}
 	if p.Web && f.Web.Listen == "" {
 		*d = append(*d, errors.New("  web.listen is not set, but the web UI was requested"))
