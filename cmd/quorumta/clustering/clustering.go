@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/internal/floating"
 	"quorumta/internal/admin/api"
 )
 
@@ -39,6 +40,8 @@ type Commands struct {
 	Skip      skipCmd      `cmd:"" help:"Skip a Raft log entry that cannot be applied, and put the affected messages on hold." example:"quorumta cluster skip 2 48113"`
 	Access    accessCmd    `cmd:"" help:"List or revoke access to the admin port and the web UI."`
 	Profile   profileCmd   `cmd:"" help:"Record a CPU, heap or goroutine profile of a node for go tool pprof." example:"quorumta cluster profile cpu.pprof --for 30s\nquorumta cluster profile heap.pprof --type heap"`
+
+	FloatingAddress floating.Command `cmd:"" help:"Set up keepalived on this machine, so that its node can hold the cluster's floating address. Run this on each node." example:"quorumta cluster floating-address 10.0.0.10"`
 
 	Given   `embed:""`
 	Backups `embed:""`

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/internal/floating"
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 	"quorumta/mail"
@@ -38,6 +39,8 @@ type Command struct {
 	Web                   bool     `help:"Enable the web UI on port 8443. Log in with the link that \"quorumta web\" prints."`
 	Trust                 []string `help:"Allow this network or IP address to relay, and repair its mail, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
 	FallbackQueue         bool     `help:"Accept mail from the --trust networks even without a quorum, for devices that never retry. Such mail depends on one disk until it is delivered or quorum returns."`
+	FloatingAddress       string   `help:"Set up keepalived, which keeps this unused IPv4 address of the nodes' subnet on a node that accepts mail. Give the same address on every node." placeholder:"IP"`
+	RouterID              *int     `help:"With --floating-address: VRRP router ID, from 1 to 255. It must be the same on all nodes, and unique in the subnet. Default: derived from the address." name:"router-id" placeholder:"ID"`
 	Domain                string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
 	Postmaster            string   `help:"Send alerts and mail for local accounts, such as cron output for root, to this address. Default: no alerts are mailed, and a standalone node installed from the package delivers local mail to /var/mail, unless you use both --dir and --smarthost." placeholder:"ADDRESS"`
 	AlertWebhook          string   `help:"Also send alerts to a webhook, which works while mail cannot leave. The format is slack, teams or json. The URL is a secret, so the command prompts for it." placeholder:"FORMAT"`
@@ -46,7 +49,7 @@ type Command struct {
 	TLSCert               string   `help:"Copy this certificate chain to mx.pem, for the SMTP server. To renew it, replace the copy. Default: a self-signed certificate." name:"tls-cert" placeholder:"FILE"`
 	TLSKey                string   `help:"With --tls-cert: private key of the certificate. It is copied to mx.key." name:"tls-key" placeholder:"FILE"`
 	TLSName               []string `help:"Add this host name or IP address, such as that of a load balancer, to the self-signed certificate. Can be repeated." name:"tls-name" placeholder:"NAME"`
-	Force                 bool     `help:"Allow a --host or port that this machine cannot listen on yet, and an even number of nodes. An odd number is recommended: a cluster of four nodes survives only one node failure, the same as a cluster of three."`
+	Force                 bool     `help:"Allow a --host or port that this machine cannot listen on yet, a --floating-address at which another host responds, and an even number of nodes. An odd number is recommended: a cluster of four nodes survives only one node failure, the same as a cluster of three."`
 	Joining
 	Restoring
 	console.Repeatable
@@ -55,6 +58,8 @@ type Command struct {
 	// Check reports whether "quorumta check" accepts a file, and writes its findings to w. If it is nil, only the flags
 	// are validated.
 	Check func(ctx context.Context, path string, noSecrets bool, w io.Writer) bool `kong:"-"`
+
+	keepalived *floating.Setup // nil without --floating-address
 }
 
 // Joining holds the flags of "init" for a node that joins a running cluster.
@@ -69,7 +74,8 @@ type Joining struct {
 
 // Run generates the files for a new cluster or node, and prints the next steps.
 func (c *Command) Run(ctx context.Context, s console.Streams) error {
-	switch err := cmp.Or(c.checkCombinations(), c.checkNames()); {
+	c.Domain = cmp.Or(c.Domain, "localdomain") // a script may pass an empty variable
+	switch err := cmp.Or(c.checkCombinations(), c.checkNames(), c.checkFloatingFlags()); {
 	case err != nil:
 		return err
 	case c.Dir == "":
@@ -162,7 +168,7 @@ func (c *Command) checkNames() error {
 		return console.UsageError{Text: fmt.Sprintf("--host %s: use an IP address or host name without a port or prefix length, such as 10.0.0.1; --port sets the port", c.Host)}
 	case !isDNSName(c.Domain):
 		return console.UsageError{Text: fmt.Sprintf("--domain %q: use a domain such as corp.example", c.Domain)}
-	case c.Name != "":
+	case c.Name != "" && c.Join+c.Restore != "": // otherwise the name is unused
 		return checkNodeName("--name", c.Name)
 	}
 	return nil
@@ -230,6 +236,9 @@ func (c *Command) planNodes() ([]setup.Node, error) {
 			return nil, console.UsageError{Text: "--port is out of range: with --submission or --web, PORT + 1100 + the number of nodes must not exceed 65535"}
 		}
 		return setup.OnOneHost(c.Nodes, cmp.Or(c.Host, "127.0.0.1"), c.Port), nil
+	}
+	if c.Port < 1 {
+		return nil, console.UsageError{Text: "--port must be at least 1"}
 	}
 	hosts := map[string]string{}
 	var names []string

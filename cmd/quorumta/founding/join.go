@@ -53,6 +53,9 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 		Cluster: c.Join, Token: t, Dir: c.Dir, Name: c.Name, Host: c.Host, Port: c.Port, Zone: zone, Witness: c.Witness, WantsCAKey: !c.WithoutCAKey,
 		Version: console.Version(), Level: event.Newest, Now: time.Now(), RequireFiles: !c.IgnoreMissingFiles, Certificate: certificate,
 	}
+	if c.keepalived != nil {
+		n.Members = c.keepalived
+	}
 	a, joined, err := c.joinOnce(bounded, n)
 	if err != nil {
 		return explainJoinError(err)
@@ -72,7 +75,7 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 		fmt.Fprintf(s.Out, "%s is a member of cluster %s now; it has %d members\n", a.Node, a.Cluster, len(a.Members))
 		admission.WarnOfSingleCopy(s.Err, a)
 	}
-	changed, err := c.startService(ctx, s, a.Config, joined)
+	changed, err := c.startServices(ctx, s, a.Config, joined)
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ const (
 	stateDir    = setup.StateDir
 	runtimeDir  = setup.RunDir
 	aliasesFile = "/etc/aliases"
-	// failedStartFile exists if init has set up the node but could not start it. The next init then resumes.
+	// failedStartFile exists if init has set up the node but could not start it or keepalived. The next init then resumes.
 	failedStartFile = "/run/quorumta.init-failed"
 )
 
@@ -62,6 +62,9 @@ func (c *Command) setUpLocalNode(ctx context.Context, s console.Streams) error {
 	}
 	resumed := setup.Vacant(failedStartFile) != nil
 	c.Ensure = c.Ensure || resumed
+	if err := c.prepareFloatingAddress(ctx); err != nil {
+		return err
+	}
 	if c.Restore != "" {
 		return c.restore(ctx, s)
 	}
@@ -90,7 +93,7 @@ func (c *Command) setUpLocalNode(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	changed, err := c.startService(ctx, s, config, written)
+	changed, err := c.startServices(ctx, s, config, written)
 	switch {
 	case err != nil:
 		return err
@@ -111,9 +114,6 @@ func hasSystemd() bool {
 // startService enables and starts quorumta.service. Without systemd, it prints how to start the node instead.
 // written says whether config is new. The result says whether that or the service has changed.
 func (c *Command) startService(ctx context.Context, s console.Streams, config string, written bool) (changed bool, err error) {
-	if c.JSON {
-		s.Out = s.Err
-	}
 	systemctl := func(args ...string) *exec.Cmd { return exec.CommandContext(ctx, "systemctl", args...) }
 	const unit = "quorumta.service"
 	_ = os.Remove(failedStartFile) // it usually does not exist

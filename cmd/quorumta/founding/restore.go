@@ -382,7 +382,7 @@ func (r *restoration) start(ctx context.Context, s console.Streams, written bool
 		}
 		return written, errors.Join(fmt.Errorf("the mail is restored, but before you start the node you must supply %s", strings.Join(missing, ", ")), err)
 	case r.Dir == "":
-		changed, err = r.startService(ctx, s, path, written)
+		changed, err = r.startServices(ctx, s, path, written)
 		if err == nil {
 			_, err = r.certifyJoinedNode(ctx, r.log, path)
 		}

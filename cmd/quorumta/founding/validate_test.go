@@ -81,8 +81,8 @@ var flagChoices = map[string]struct{ valid, invalid []string }{
 		[]string{"--trust=10.0.0.7/24", "--trust=10.0.0.*", "--trust=fe80::1%eth0", "--trust=office", "--trust=10.0.0.0/255.0.0.0"},
 	},
 	"domain": {
-		[]string{"", "--domain=corp.example", "--domain=Corp.Example", "--domain=corp.example --letsencrypt"},
-		[]string{"--domain=", "--domain=@corp.example", "--domain=corp.example~#x", "--domain=.corp.example", "--domain=a_b.example"},
+		[]string{"", "--domain=", "--domain=corp.example", "--domain=Corp.Example", "--domain=corp.example --letsencrypt"},
+		[]string{"--domain=@corp.example", "--domain=corp.example~#x", "--domain=.corp.example", "--domain=a_b.example"},
 	},
 	"smarthost": {
 		[]string{"", "--smarthost=[smtp.isp.example]:587", "--smarthost=[2001:db8::1]:25", "--smarthost=isp.example/mx",
@@ -101,7 +101,7 @@ var flagChoices = map[string]struct{ valid, invalid []string }{
 	},
 	"features": {
 		[]string{"", "--submission", "--web --zone=fra", "--submission --web", "--zone=1", "--dkim=corp.example"},
-		[]string{"--dkim=@corp.example", "--zone=a~b", "--tls-name=a/b", "--tls-cert=DIR/empty --tls-key=DIR/empty"},
+		[]string{"--dkim=@corp.example", "--floating-address=10.0.0.10", "--router-id=7", "--zone=a~b", "--tls-name=a/b", "--tls-cert=DIR/empty --tls-key=DIR/empty"},
 	},
 }
 
@@ -157,6 +157,9 @@ func TestInitSaysWhatIsMissing(t *testing.T) {
 		{"--postmaster=ops@corp.example", "smarthost outage", "no alert channel"},
 		{"--postmaster=ops@corp.example" + webhook, "quorumta test alert", "nobody is told"},
 		{"--submission", "quorumta rate reset", "open relay"},
+		{"--nodes=1", "1 node", "fallback"},
+		{"--nodes=1 --trust=10.0.0.0/24", "need --fallback-queue", "open relay"},
+		{"--nodes=1 --trust=10.0.0.0/24 --fallback-queue", "depends on one disk", "to enable it"},
 		{"--submission", "is not limited", "open relay"},
 		{"--host=10.0.0.1 --trust=0.0.0.0/0", "is an open relay", "not checked"},
 		{"--node=a=10.0.0.1 --trust=0.0.0.0/1,128.0.0.0/1", "is an open relay", "not checked"},
@@ -195,4 +198,39 @@ func TestDefaultsOfANewInstallation(t *testing.T) {
 		t.Error("init accepts an existing cluster")
 	}
 	expectValidCluster(t, dir, "--nodes=1 --submission --ensure")
+}
+
+// Scripts pass these flags, and get the same node as without them.
+func TestFlagsWithoutEffectAreAccepted(t *testing.T) {
+	var want string
+	for _, flag := range []string{"", "--name=mx", "--name=mx1.corp.example", "--domain="} {
+		dir := workDir(t)
+		out, err := runInit(t, dir, "--nodes=1 "+flag)
+		text, _ := os.ReadFile(filepath.Join(dir, "n1", configFile))
+		got := strings.ReplaceAll(out, dir, "DIR") + string(text)
+		if flag == "" {
+			want = got
+		}
+		if err != nil || got != want || !strings.Contains(got, "quorumta serve --config DIR/n1/quorumta.yaml\n") {
+			t.Errorf("init %s: %v; it prints and writes\n%s\nwant\n%s", flag, err, got, want)
+		}
+	}
+}
+
+func TestNodeCertificateCannotReplaceTheMailCertificate(t *testing.T) {
+	for _, flags := range []string{"--name=mx --join=member.invalid:7900 --token=x", "--name=mx --restore=DIR/empty", "--node=mx=10.0.0.1"} {
+		out, err := runInit(t, workDir(t), flags)
+		if console.Status(err) != console.ExitUsage || !strings.Contains(out, "another certificate is stored in mx.pem") {
+			t.Errorf("init %s: status %d, want a refusal of the name: %s", flags, console.Status(err), out)
+		}
+	}
+}
+
+func TestEnsureReportsAMissingFallbackQueue(t *testing.T) {
+	dir := workDir(t)
+	expectValidCluster(t, dir, "--nodes=1 --trust=10.0.0.0/24")
+	out, err := runInit(t, dir, "--nodes=1 --trust=10.0.0.0/24 --fallback-queue --ensure")
+	if err == nil || !strings.Contains(out, "no listener sets fallback_queue") {
+		t.Errorf("got %v, want an error about fallback_queue: %s", err, out)
+	}
 }

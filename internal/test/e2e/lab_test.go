@@ -116,8 +116,9 @@ func TestSystemdByHand(t *testing.T) {
   lab on mx1 bash
   lab machine reboot mx2    # or crash, boot, new
 The packages are in /packages/new, and all machines share /backup. smtp.isp.example:587 accepts relay@corp.example
-with the password sesame, and news@shop.example with open. mail.corp.example and else.example need no login.
-`, os.Getpid(), l.pid, scripts)
+with the password sesame, and news@shop.example with open. mail.corp.example and else.example need no login,
+nor does smtp.isp.example:25. %s is a webhook, and apt can install keepalived.
+`, os.Getpid(), l.pid, scripts, worldWebhook)
 	for ctx.Err() == nil {
 		time.Sleep(time.Second)
 		for _, m := range slices.Concat(l.mail.Take(), l.provider.Take()) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"quorumta/bench/netns"
 	"quorumta/internal/test/nexthop"
 )
 
@@ -154,6 +155,73 @@ func TestSystemdManual(t *testing.T) {
 	l.expectMail("power failure", 2587, team, carol)
 	l.runOn("mx3", "quorumta queue release --restored; quorumta queue release --all")
 	l.awaitMessage("queued")
+}
+
+// TestSystemdREADME installs three machines with the README's commands. A device that never retries then sends to the
+// floating address while its holder is lost and, with the fallback queue, its next holder too.
+func TestSystemdREADME(t *testing.T) {
+	for _, c := range []struct {
+		name, flags string
+		losses      int
+	}{{"Default", "", 1}, {"FallbackQueue", " --fallback-queue", 2}} {
+		t.Run(c.name, func(t *testing.T) {
+			l := newLab(t)
+			readme := readREADMECommands(t)
+			l.control("new", labMachines...)
+			for _, name := range labMachines {
+				l.runOn(name, "cd /packages/new; "+readme.install+" >/dev/null")
+			}
+			l.runOn("mx1", readme.create+c.flags)
+			l.runOn("mx2", l.joinCommand(readme))
+			l.runOn("mx3", l.joinCommand(readme))
+			l.runOn("mx1", readme.testAlert)
+			l.expectNotifiers("10.0.0.1", "10.0.0.2", "10.0.0.3")
+
+			running := slices.Clone(labMachines)
+			holder := l.sendAsDevice("setup", running)
+			l.expectPrinted(holder, "quorumta cluster floating-address "+floatingAddress, "already set up")
+			var lost []string
+			for range c.losses {
+				l.control("crash", holder)
+				lost = append(lost, holder)
+				running = slices.DeleteFunc(running, func(name string) bool { return name == holder })
+				holder = l.sendAsDevice("loss of "+holder, running)
+			}
+
+			// The machines that return start keepalived by themselves, and take over when the holder undoes its setup.
+			l.control("boot", lost...)
+			l.runOn(holder, "quorumta cluster wait")
+			for _, name := range running {
+				l.runOn(name, codeBlocks(t, "high-availability.md", "A floating address")[1])
+			}
+			l.sendAsDevice("reboot", lost)
+		})
+	}
+}
+
+// sendAsDevice waits until exactly one of the machines has the floating address, and returns it. It then sends several
+// messages to the address without retrying, all of which must arrive.
+func (l lab) sendAsDevice(step string, machines []string) (holder string) {
+	l.t.Helper()
+	waitFor(l.t, "one machine to hold the address", func(context.Context) bool {
+		holders := slices.DeleteFunc(slices.Clone(machines), func(name string) bool {
+			out, _ := l.execute("on", name, "ip", "address", "show", "to", floatingAddress)
+			return out == ""
+		})
+		holder = strings.Join(holders, " ")
+		return len(holders) == 1
+	})
+	for i := range 10 {
+		subject := fmt.Sprintf("message %d after %s", i, step)
+		err := netns.Within(fmt.Sprintf("/proc/%d/ns/net", l.pid), func() error {
+			return submit(floatingAddress+":25", "scanner@corp.example", "bob@else.example", "Subject: "+subject+"\r\n\r\nscan\r\n")
+		})
+		if err != nil {
+			l.t.Fatalf("%s: %v", subject, err)
+		}
+		l.awaitMessage(subject)
+	}
+	return holder
 }
 
 // Earlier versions ignored the files in /etc/quorumta after a push. An upgrade must not bring them into use.

@@ -56,6 +56,10 @@ type Newcomer struct {
 	FilesDir     string
 	// Certificate is the SMTP certificate. If it is nil, one is generated.
 	Certificate *MailCertificate
+	// Members, if not nil, can cancel the join before the token is used, as enroll.Applicant.CheckMembers does.
+	Members interface {
+		CheckMembers(ctx context.Context, members map[string]string) error
+	}
 }
 
 // Join asks the cluster to admit the node, and writes the node's directory.
@@ -81,6 +85,9 @@ func (n Newcomer) Join(ctx context.Context) (*Admission, error) {
 	}
 	if n.RequireFiles {
 		a.CheckFiles = n.checkFiles
+	}
+	if n.Members != nil {
+		a.CheckMembers = n.Members.CheckMembers
 	}
 	resp, err := a.Apply(ctx, n.Cluster)
 	if err != nil {

@@ -32,6 +32,8 @@ type Applicant struct {
 	// CheckFiles, if not nil, is called before the node is admitted, with its name and Answer.Files. An error
 	// cancels the application. A member of an older version admits the node without it.
 	CheckFiles func(name string, files []string) error
+	// CheckMembers is like CheckFiles for Answer.Members, which a member of an older version leaves empty.
+	CheckMembers func(ctx context.Context, members map[string]string) error
 }
 
 // network is the dial-only wire.Network of an applicant.
@@ -51,12 +53,19 @@ func (a *Applicant) Apply(ctx context.Context, address string) (*Answer, error) 
 	if err := a.completeAddress(ctx, address); err != nil {
 		return nil, err
 	}
-	resp, err := a.send(ctx, address, a.CheckFiles != nil)
+	resp, err := a.send(ctx, address, a.CheckFiles != nil || a.CheckMembers != nil)
 	if err != nil || !resp.Preflight {
 		return resp, err
 	}
-	if err := a.CheckFiles(resp.Name, resp.Files); err != nil {
-		return nil, err
+	if a.CheckFiles != nil {
+		if err := a.CheckFiles(resp.Name, resp.Files); err != nil {
+			return nil, err
+		}
+	}
+	if a.CheckMembers != nil {
+		if err := a.CheckMembers(ctx, resp.Members); err != nil {
+			return nil, fmt.Errorf("%w; the token is still valid", err)
+		}
 	}
 	return a.send(ctx, address, false)
 }

@@ -129,7 +129,12 @@ func (reg *Registrar) processRequest(ctx context.Context, body []byte) (*Answer,
 		}
 	}
 	if isNew := len(r.Certificate) == 0; r.Preflight && reg.Files != nil && (!isNew || reg.HasToken(ctx, r.Secret)) {
-		return preflightAnswer(r.Member.Name, reg.Files(isNew, r.Member.Witness)), nil
+		resp := preflightAnswer(r.Member.Name, reg.Files(isNew, r.Member.Witness))
+		if isNew {
+			resp.Members = maps.Clone(reg.Roster.Members())
+			delete(resp.Members, r.Member.Name) // the node that the applicant replaces
+		}
+		return resp, nil
 	}
 	resp := &Answer{Cluster: reg.Roster.ClusterID(), Name: r.Member.Name, Witness: r.Member.Witness}
 	if len(r.Certificate) > 0 && !r.Renew {

@@ -73,7 +73,8 @@ type Answer struct {
 	Members map[string]string `json:"members,omitempty"`
 	// Pattern is the template for the node's configuration.
 	Pattern *Pattern `json:"pattern,omitempty"`
-	// Preflight means that the node has not been admitted. Only Name and Files are set then.
+	// Preflight means that the node has not been admitted. Only Name, Files and, for a token, the other Members are set
+	// then.
 	Preflight bool `json:"preflight,omitempty"`
 	// Pending means that the member is still preparing for the node, which must repeat its request.
 	Pending bool `json:"pending,omitempty"`
