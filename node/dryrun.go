@@ -38,6 +38,8 @@ type findings struct {
 	emptyFiles, openRelay []string
 	// openListeners has the latter by the name of the listener.
 	openListeners map[string]string
+	// refusedHolds has warnings about holds that end in a refusal.
+	refusedHolds []string
 }
 
 // dryRun builds from f what a node would build, with the same functions, and discards it. It opens no listener
@@ -79,6 +81,7 @@ func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
 		var p smtp.Policy
 		if p, err = compilePolicy(f); err == nil {
 			fd.checkOpenRelay(f, &p)
+			fd.refusedHolds = relaycheck.HoldWarnings(f, p.Clients)
 		}
 	}
 	if err != nil {

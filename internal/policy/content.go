@@ -181,10 +181,10 @@ func isLazyVariable(name string) bool {
 // variableQuery returns the query that resolves a lazy variable.
 func (r *resolver) variableQuery(name string) query {
 	if rate, ok := strings.CutPrefix(name, queryRateUsed+"."); ok {
-		return query{queryRateUsed, strings.TrimSuffix(rate, ".used"), r.recipientQuery().key}
+		return query{kind: queryRateUsed, source: strings.TrimSuffix(rate, ".used"), key: r.recipientQuery().key}
 	}
 	if name == queryRcptVerified {
-		return query{queryRcptVerified, r.facts.Rcpt.Domain, r.recipientQuery().key}
+		return query{kind: queryRcptVerified, source: r.facts.Rcpt.Domain, key: r.recipientQuery().key}
 	}
 	return query{kind: name}
 }
@@ -195,7 +195,7 @@ func (r *resolver) policyService(_ string, args ...ref.Val) ref.Val {
 	if r.facts == nil {
 		return types.WrapErr(errNoSource)
 	}
-	q := query{queryPolicyService, string(args[0].(types.String)), r.recipientQuery().key}
+	q := query{kind: queryPolicyService, source: string(args[0].(types.String)), key: r.recipientQuery().key}
 	if r.facts.Content != nil {
 		q.key += "\x00content"
 	}

@@ -11,3 +11,6 @@ type Decision struct {
 	// Limited reports that Rule is a rate limit that has been reached.
 	Limited bool
 }
+
+// RefusedHold follows the name of a holding rule in Decision.Rule if the mail is refused because no rule accepts it.
+const RefusedHold = "(a hold does not permit relaying)"

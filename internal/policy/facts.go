@@ -60,6 +60,8 @@ type Fields struct {
 	// Resubmitted says that the message was accepted before under its idempotency key. Rate limits
 	// counted it then, and ignore it now.
 	Resubmitted bool
+	// WithoutHolds makes lookups ignore the entries that say HOLD, so that a broader entry can match.
+	WithoutHolds bool
 	// Hosts lists the destination's host names, for site.hosts. Only transports set it.
 	Hosts []string
 	// Ancestors lists the addresses that routers expanded into Rcpt, nearest first, for rcpt.history.

@@ -173,6 +173,7 @@ func quickLookup(f *Facts, b *binding[Table], q query, key quickText) (x queryRe
 	if f.Queries != nil {
 		ctx = f.Queries.ctx
 	}
+	q.withoutHolds = f.WithoutHolds
 	x = queryTable(ctx, b, q)
 	return x, x.err == nil
 }

@@ -84,7 +84,8 @@ func (v *tableValue) find(kind string, key ref.Val) (x queryResult, unknown ref.
 		}
 		return x, unknown
 	}
-	q := query{kind, v.name, keyOf(key)}
+	facts := v.resolver.facts
+	q := query{kind: kind, source: v.name, key: keyOf(key), withoutHolds: facts != nil && facts.WithoutHolds}
 	if q.key == "" {
 		return queryResult{}, nil
 	}
@@ -104,7 +105,9 @@ func queryTable(ctx context.Context, b *binding[Table], q query) (x queryResult)
 	if table == nil {
 		return queryResult{err: errUnbound("lookups." + q.source)}
 	}
-	if q.kind == queryGet {
+	if q.withoutHolds {
+		x.text, x.yes, x.err = lookupWithoutHolds(ctx, *table, q)
+	} else if q.kind == queryGet {
 		x.text, x.yes, x.err = (*table).Get(ctx, q.key)
 	} else {
 		x.text, x.yes, x.err = (*table).Find(ctx, q.key)
@@ -113,6 +116,15 @@ func queryTable(ctx context.Context, b *binding[Table], q query) (x queryResult)
 		x.err = fmt.Errorf("%s: %w", q, x.err)
 	}
 	return x
+}
+
+// lookupWithoutHolds runs q as if t had no entries that say HOLD.
+func lookupWithoutHolds(ctx context.Context, t Table, q query) (text string, found bool, err error) {
+	skipping, ok := t.(SkippingTable)
+	if !ok {
+		return "", false, errNoSource
+	}
+	return skipping.LookupExcept(ctx, q.key, q.kind == queryFind, IsHold)
 }
 
 // Contains implements traits.Container, and with it the operator in.

@@ -37,6 +37,12 @@ type Table interface {
 	Waits() bool
 }
 
+// SkippingTable is a Table that supports Facts.WithoutHolds.
+type SkippingTable interface {
+	// LookupExcept is like Find, or like Get unless fallbacks is set. It ignores the entries whose value skip selects.
+	LookupExcept(ctx context.Context, key string, fallbacks bool, skip func(value string) bool) (text string, found bool, err error)
+}
+
 // NetSet implements nets.NAME. It must be safe for concurrent use.
 type NetSet interface{ Contains(netip.Addr) bool }
 

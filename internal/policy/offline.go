@@ -18,8 +18,10 @@ type offlineSources struct {
 	known []*QueryCache
 	// unroutable makes recipients fail their verification, and forged keeps the sender from passing SPF.
 	unroutable, forged bool
-	// guessed is set once an assumed result could have been all that denies relaying.
+	// guessed is set once an assumed answer of the routers could have been all that denies relaying.
 	guessed bool
+	// unanswered is set once a table or a policy service has been assumed to say nothing.
+	unanswered bool
 }
 
 // AssumeUnroutable makes an offline cache, and those derived from it, assume that no router accepts the recipient.
@@ -29,7 +31,10 @@ func (qc *QueryCache) AssumeUnroutable() { qc.offline.unroutable = true }
 func (qc *QueryCache) AssumeForgedSender() { qc.offline.forged = true }
 
 // Guessed reports whether an offline cache has assumed the answer of a table, a policy service or the routers.
-func (qc *QueryCache) Guessed() bool { return qc.offline.guessed }
+func (qc *QueryCache) Guessed() bool { return qc.offline.guessed || qc.offline.unanswered }
+
+// Unanswered is like Guessed, but omits the routers, whose assumed answer favors the mail.
+func (qc *QueryCache) Unanswered() bool { return qc.offline.unanswered }
 
 // knownResult returns the result of q if it need not be guessed.
 func (qc *QueryCache) knownResult(q query) (queryResult, bool) {
@@ -58,14 +63,17 @@ func (qc *QueryCache) offlineResult(q query) queryResult {
 		return x
 	}
 	switch q.kind {
-	case queryFind, queryGet, queryRcptRejection:
+	case queryFind, queryGet:
+		qc.offline.unanswered = true
+		return queryResult{}
+	case queryRcptRejection:
 		qc.offline.guessed = true
 		return queryResult{}
 	case queryRcptVerified:
 		qc.offline.guessed = true
 		return queryResult{value: types.True}
 	case queryPolicyService:
-		qc.offline.guessed = true
+		qc.offline.unanswered = true
 		return queryResult{value: types.String("DUNNO")}
 	case queryClientName, querySenderKnown, queryDNSBL:
 		return queryResult{}

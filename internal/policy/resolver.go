@@ -44,7 +44,11 @@ var (
 
 // query is the cache key of a result: the kind of query, the table, list or service that answers it, and the
 // key.
-type query struct{ kind, source, key string }
+type query struct {
+	kind, source, key string
+	// withoutHolds is Facts.WithoutHolds, for a table.
+	withoutHolds bool
+}
 
 // String formats the query in the syntax of expressions.
 func (q query) String() string {
@@ -240,7 +244,7 @@ func (r *resolver) dnsbl(_ string, args ...ref.Val) ref.Val {
 	if key == "" {
 		return types.String("")
 	}
-	return r.value(query{queryDNSBL, string(args[0].(types.String)), key}, resultText)
+	return r.value(query{kind: queryDNSBL, source: string(args[0].(types.String)), key: key}, resultText)
 }
 
 // keyOf converts a string or an IP address to a lookup key. It returns "" for any other value.

@@ -58,6 +58,12 @@ func ParseAction(text string) (Action, error) {
 	return a, err
 }
 
+// IsHold reports whether the value of a table's entry is the action HOLD.
+func IsHold(value string) bool {
+	a, err := ParseAction(value)
+	return err == nil && Verdict(a.Do) == Hold
+}
+
 // ParseVerdict is like ParseAction, but returns only the verdict and the reply. DEFER_IF_REJECT decides
 // nothing.
 func ParseVerdict(text string) (Verdict, mail.Reply, error) {

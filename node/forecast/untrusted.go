@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"quorumta/internal/config/value"
+	"quorumta/internal/policy"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -154,7 +156,8 @@ func (a *Attribution) countLostLocked(ctx context.Context, m *recorded) (lost in
 	for i := 0; err == nil && i < min(len(trial), len(other)); i++ {
 		limited := slices.ContainsFunc(a.trial.config.File.Rates, func(r value.Rate) bool { return r.Name == trial[i].Rule })
 		unchanged := fails(lastGood[i]) && lastGood[i].Rule == trial[i].Rule
-		unruled := other[i].Action == "" && trial[i].Rule == "" // unknown for another client, but no rule blocks this one
+		byDefault := trial[i].Rule == "" || strings.HasSuffix(trial[i].Rule, policy.RefusedHold)
+		unruled := other[i].Action == "" && byDefault // unknown for another client, but no rule blocks this one
 		lost += boolToInt(fails(trial[i]) && !unchanged && !limited && (fails(other[i]) || unruled))
 	}
 	return lost

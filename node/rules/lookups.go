@@ -139,7 +139,7 @@ func (d *Directories) Open(f *config.File) (*Opened, error) {
 	if env := f.Env(); env != nil {
 		named := map[string]policy.Table{}
 		for name, t := range o.Tables {
-			named[name] = t
+			named[name] = t.Table
 		}
 		env.Bind(o.nets, o.lists, named)
 	}

@@ -57,6 +57,27 @@ func (t remoteTable) Get(ctx context.Context, key string) (text string, found bo
 	return strings.Join(values, ", "), len(values) > 0, err
 }
 
+// LookupExcept implements policy.SkippingTable.
+func (t remoteTable) LookupExcept(ctx context.Context, key string, fallbacks bool, skip func(string) bool) (string, bool, error) {
+	if !fallbacks || t.forms == nil {
+		text, found, err := t.Get(ctx, key)
+		if found && skip(text) {
+			return "", false, nil
+		}
+		return text, found, err
+	}
+	for one := range table.FallbackKeys(key, t.forms) {
+		values, _, err := t.Table.Find(ctx, one)
+		if err != nil {
+			return "", false, err
+		}
+		if text := strings.Join(values, ", "); len(values) > 0 && !skip(text) {
+			return text, true, nil
+		}
+	}
+	return "", false, nil
+}
+
 // Waits implements policy.Table.
 func (remoteTable) Waits() bool { return true }
 
@@ -72,6 +93,12 @@ func (t localTable) Find(_ context.Context, key string) (string, bool, error) {
 // Get implements policy.Table.
 func (t localTable) Get(_ context.Context, key string) (string, bool, error) {
 	a, found, err := t.Lookup(table.Query{Key: key, Mark: policy.Mark})
+	return a.Text, found, err
+}
+
+// LookupExcept implements policy.SkippingTable.
+func (t localTable) LookupExcept(_ context.Context, key string, fallbacks bool, skip func(string) bool) (string, bool, error) {
+	a, found, err := t.Lookup(table.Query{Key: key, Fallbacks: fallbacks, Mark: policy.Mark, Skip: skip})
 	return a.Text, found, err
 }
 

@@ -23,6 +23,9 @@ type Clients struct {
 	Listeners map[string]bool
 	// Samples are addresses that the rules mention. They stand in for senders and recipients that are not known.
 	Samples []mail.Address
+
+	// keepsHeldEntries keeps decidePermission from looking past the entries of tables that say HOLD.
+	keepsHeldEntries bool
 }
 
 // maxSamples limits the samples that are tried for a connection.
@@ -153,7 +156,7 @@ func (c *Clients) simulate(f policy.Facts) simulation {
 	if err != nil || (o.Do != "" && !o.accepts()) {
 		return simulation{}
 	}
-	o, err = decidePermission(c.Rcpt, &f)
+	o, err = c.decidePermission(&f)
 	s := simulation{accepted: err == nil && o.accepts(), rule: o.Rule, guessed: f.Queries.Guessed()}
 	if f.Content != nil {
 		_, _ = decideHypothetically(c.Content, &f) // a rule that fails assigns no name
@@ -167,9 +170,4 @@ func (c *Clients) simulate(f policy.Facts) simulation {
 // decideHypothetically evaluates rules for mail that is not being sent, as if it had passed greylisting.
 func decideHypothetically(rules []Rule, f *policy.Facts) (Outcome, error) {
 	return (&evaluator{rules: rules, hypothetical: true}).decide(f)
-}
-
-// decidePermission is like decideHypothetically for recipient rules. It skips holds, which permit nothing.
-func decidePermission(rules []Rule, f *policy.Facts) (Outcome, error) {
-	return (&evaluator{rules: rules, hypothetical: true, skipsHolds: true}).decide(f)
 }

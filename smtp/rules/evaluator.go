@@ -22,8 +22,9 @@ type evaluator struct {
 	last ruleResult
 	// hypothetical skips greylisting, which would record the mail.
 	hypothetical bool
-	// skipsHolds continues after a hold as if the rule had no verdict.
+	// skipsHolds continues after a hold as if the rule had no verdict. skipped lists the rules whose hold was final.
 	skipsHolds bool
+	skipped    []int
 }
 
 // ruleResult is the result of evaluating one rule.
@@ -140,6 +141,9 @@ func (e *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult
 	}
 	a = r.evaluate(f, &e.last)
 	if e.skipsHolds && a != nil && a.displayDecision().Do == policy.Hold {
+		if a.decision.Do == policy.Hold && !r.Try {
+			e.skipped = append(e.skipped, i)
+		}
 		a.decision = policy.Decision{}
 		a.ifAccepted = policy.Decision{}
 	}

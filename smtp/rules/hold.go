@@ -1,9 +1,12 @@
 package rules
 
-import "quorumta/internal/policy"
+import (
+	"cmp"
+	"slices"
 
-// heldRelayRule stands in for a rule name when a held recipient is refused because the client may not relay.
-const heldRelayRule = "(a hold does not permit relaying)"
+	"quorumta/internal/policy"
+	"quorumta/mail"
+)
 
 // decideRecipient evaluates the rules for f.Rcpt. A hold is final, but releasing the mail would relay it. It therefore
 // applies only if the other rules permit that; otherwise their decision stands.
@@ -18,24 +21,60 @@ func (e *evaluator) decideRecipient(f *policy.Facts) (Outcome, error) {
 
 // checkHold returns held if the client may send the mail in f, and otherwise the outcome without any holds.
 func checkHold(rules []Rule, f policy.Facts, held Outcome, explain func(Step)) (Outcome, error) {
-	if (&Clients{Rcpt: rules}).mayReach(f) {
+	// mayReach tries other addresses, but a broader entry counts only for this very mail.
+	if (&Clients{Rcpt: rules, keepsHeldEntries: true}).mayReach(f) {
 		return held, nil
 	}
-	o, err := decidePermission(rules, &f)
+	o, err := (&Clients{Rcpt: rules}).decidePermission(&f)
 	if err != nil {
 		return Outcome{}, err
 	}
 	if o.accepts() {
 		return held, nil
 	}
+	o.Decision = nameHold(o, held.Rule)
 	if explain != nil {
-		refusal := o.Decision
-		if refusal.Do == "" {
-			refusal.Do = policy.Reject
-		}
-		explain(Step{Rule: heldRelayRule, Holds: true, Decision: refusal})
+		explain(Step{Rule: policy.RefusedHold, Holds: true, Decision: o.Decision})
 	}
 	return o, nil
+}
+
+// nameHold returns the decision of o, which replaces the hold of a rule. A refusal names that rule.
+func nameHold(o Outcome, rule string) policy.Decision {
+	d := o.Decision
+	if d.Do == "" {
+		d = o.IfRefused
+	}
+	switch d.Do {
+	case "":
+		return policy.Decision{Rule: rule + " " + policy.RefusedHold, Do: policy.Reject, Reply: mail.RelayingDenied()}
+	case policy.Reject, policy.Defer:
+		d.Rule += " (instead of the hold of rule " + rule + ")"
+	}
+	return d
+}
+
+// decidePermission is like decideHypothetically for the recipient rules, but skips holds, which permit nothing. Mail is
+// accepted if a later rule accepts it, or if it would be accepted without the entries of tables that hold it.
+func (c *Clients) decidePermission(f *policy.Facts) (Outcome, error) {
+	before := *f
+	first := evaluator{rules: c.Rcpt, hypothetical: true, skipsHolds: true}
+	o, err := first.decide(f)
+	if o.accepts() || len(first.skipped) == 0 || c.keepsHeldEntries {
+		return o, err
+	}
+	unheld := before
+	unheld.WithoutHolds = true
+	second := evaluator{rules: c.Rcpt, hypothetical: true, skipsHolds: true}
+	broader, broaderErr := second.decide(&unheld)
+	heldByEntry := slices.ContainsFunc(first.skipped, func(rule int) bool { return !slices.Contains(second.skipped, rule) })
+	switch {
+	case !heldByEntry: // the word HOLD means something else in these tables
+		return o, err
+	case broader.accepts(), broader.Do == policy.Defer:
+		return broader, nil
+	}
+	return o, cmp.Or(err, broaderErr)
 }
 
 // mayReach reports whether it is certain, without I/O, that the client in f may relay or that anyone may write to the

@@ -50,6 +50,9 @@ func (d *Dir) Lookup(q Query) (a Result, found bool, err error) {
 		if err != nil {
 			return a, false, (&File{path: filepath.Join(d.path, name)}).readError(err)
 		}
+		if q.skips(text) {
+			continue
+		}
 		a.Text = text
 		if q.Explain {
 			a.Key, a.File, a.Line = name, filepath.Join(d.path, name), 1

@@ -133,7 +133,7 @@ func validateKey(key []byte, form Form) error {
 	case len(bytes.TrimSpace(key)) == 0:
 		return errKey
 	case form == Nets:
-		_, err := parseNetwork(string(key))
+		_, err := ParseNetwork(string(key))
 		return err
 	case !utf8.Valid(key):
 		return errNotUTF8
@@ -159,7 +159,7 @@ func wrongFormHint(key []byte) string {
 // the entry does not apply, such as one with another tag.
 func (e *entries) indexKey(to, raw []byte) ([]byte, bool) {
 	if e.o.Form == Nets {
-		p, err := parseNetwork(string(raw))
+		p, err := ParseNetwork(string(raw))
 		return appendNetworkKey(to, p), err == nil
 	}
 	if e.o.Tag == "" {
@@ -219,6 +219,19 @@ func (e *entries) probe(key []byte, hash uint64, buf []byte) (i uint64, at int, 
 	return i, 0, false
 }
 
+// locate returns the offset of the entry for key, unless skip, which may be nil, selects its value.
+func (e *entries) locate(key, buf []byte, skip func(string) bool) (at int, found bool) {
+	_, at, found = e.probe(key, maphash.Bytes(e.seed, key), buf)
+	return at, found && (skip == nil || !skip(e.valueAt(at)))
+}
+
+// valueAt returns the value of the entry at the given offset.
+func (e *entries) valueAt(at int) string {
+	_, entry, _, _ := nextEntry(e.text, at, e.o.Single)
+	_, text, _ := splitEntry(bytes.TrimLeft(entry, " \t"), e.o.Tag)
+	return string(text)
+}
+
 // hasKind reports whether the table has a key of type k.
 func (e *entries) hasKind(k kinds) bool { return e.kinds&k != 0 }
 
@@ -228,6 +241,7 @@ func (e *entries) size() int { return e.count }
 // need no allocation: a policy may query hundreds of tables per recipient.
 type search struct {
 	table *entries
+	skip  func(string) bool
 	// at is the offset of the matching entry, and by is its key if explain is set.
 	at      int
 	explain bool
@@ -238,9 +252,10 @@ type search struct {
 func (s *search) try(key []byte) (found bool) {
 	var other, free [256]byte
 	e := s.table
-	if _, s.at, found = e.probe(key, maphash.Bytes(e.seed, key), other[:0]); !found && e.untagged {
+	s.at, found = e.locate(key, other[:0], s.skip)
+	if !found && e.untagged {
 		bare := append(append(free[:0], 0), key...)
-		_, s.at, found = e.probe(bare, maphash.Bytes(e.seed, bare), other[:0])
+		s.at, found = e.locate(bare, other[:0], s.skip)
 	}
 	if found && s.explain {
 		s.by = bytes.Clone(key)
@@ -251,7 +266,7 @@ func (s *search) try(key []byte) (found bool) {
 // lookUp implements content.
 func (e *entries) lookUp(q Query) (a Result, ok bool) {
 	var buf [256]byte
-	s := search{table: e, explain: q.Explain}
+	s := search{table: e, skip: q.Skip, explain: q.Explain}
 	key := normalizeKey(buf[:0], []byte(q.Key))
 	switch {
 	case q.Fallbacks && e.o.Find != nil:
@@ -268,9 +283,7 @@ func (e *entries) lookUp(q Query) (a Result, ok bool) {
 	if !ok {
 		return a, false
 	}
-	_, entry, _, _ := nextEntry(e.text, s.at, e.o.Single)
-	_, text, _ := splitEntry(bytes.TrimLeft(entry, " \t"), e.o.Tag)
-	a.Text = string(text)
+	a.Text = e.valueAt(s.at)
 	if strings.EqualFold(e.o.Tag, "From:") && strings.EqualFold(a.Text, "RELAY") {
 		a.Text = "OK" // senders can be forged, so Sendmail accepts the mail but does not permit relaying
 	}

@@ -3,7 +3,6 @@ package table
 import (
 	"bytes"
 	"fmt"
-	"hash/maphash"
 	"net"
 	"net/netip"
 	"strconv"
@@ -24,7 +23,7 @@ func parseNets(text []byte, o Options, errs, warnings *errorCollector) content {
 			if err := checkSeparator([]byte(pattern), []byte(pattern), nil, o); err != nil {
 				return nil, err
 			}
-			p, err := parseNetwork(pattern)
+			p, err := ParseNetwork(pattern)
 			return networkMatcher{p}, err
 		})
 		for _, r := range rs {
@@ -97,7 +96,7 @@ func (rs rules) reportShadowed(isSet bool, warnings *errorCollector) {
 func (n *nets) forEachNetwork(f func(at int, p netip.Prefix)) {
 	for _, s := range n.slots {
 		if s.at != 0 {
-			if p, err := parseNetwork(n.keyAt(int(s.at) - 1)); err == nil {
+			if p, err := ParseNetwork(n.keyAt(int(s.at) - 1)); err == nil {
 				f(int(s.at)-1, p)
 			}
 		}
@@ -117,14 +116,15 @@ func (n *nets) reportShadowed(warnings *errorCollector) {
 		return // order does not matter in a set
 	}
 	n.forEachNetwork(func(at int, p netip.Prefix) {
-		if first, ok := n.find(p.Addr(), p.Bits()); ok && first < at {
+		if first, ok := n.find(p.Addr(), p.Bits(), nil); ok && first < at {
 			warnings.add(lineAt(n.text, at), shadowedFormat, n.keyAt(at), n.keyAt(first), lineAt(n.text, first))
 		}
 	})
 }
 
-// find returns the offset of the first entry that contains a and has a prefix length of at most maxBits.
-func (n *nets) find(a netip.Addr, limit int) (first int, found bool) {
+// find returns the offset of the first entry that contains a and has a prefix length of at most limit. skip is
+// Query.Skip.
+func (n *nets) find(a netip.Addr, limit int, skip func(string) bool) (first int, found bool) {
 	a = a.Unmap().WithZone("")
 	lengths := n.lengths6
 	if a.Is4() {
@@ -137,7 +137,7 @@ func (n *nets) find(a netip.Addr, limit int) (first int, found bool) {
 		}
 		p, _ := a.Prefix(int(bits))
 		key := appendNetworkKey(buf[:0], p)
-		if _, at, ok := n.probe(key, maphash.Bytes(n.seed, key), other[:0]); ok && (!found || at < first) {
+		if at, ok := n.locate(key, other[:0], skip); ok && (!found || at < first) {
 			first, found = at, true
 		}
 	}
@@ -150,7 +150,7 @@ func (n *nets) lookUp(q Query) (Result, bool) {
 	if err != nil {
 		return Result{}, false
 	}
-	at, ok := n.find(a, 128)
+	at, ok := n.find(a, 128, q.Skip)
 	if !ok {
 		return Result{}, false
 	}
@@ -183,9 +183,9 @@ func appendNetworkKey(to []byte, p netip.Prefix) []byte {
 	return append(append(to, b[:]...), uint8(p.Bits()), uint8(p.Addr().BitLen()))
 }
 
-// parseNetwork parses 192.0.2.0/24, 192.0.2.0/255.255.255.0, a single address, or 192.0.2 or 192.0.2.* for
+// ParseNetwork parses 192.0.2.0/24, 192.0.2.0/255.255.255.0, a single address, or 192.0.2 or 192.0.2.* for
 // 192.0.2.0/24. It ignores further fields after a comma, as in providers' feeds (RFC 8805).
-func parseNetwork(text string) (netip.Prefix, error) {
+func ParseNetwork(text string) (netip.Prefix, error) {
 	bare, _, _ := strings.Cut(strings.NewReplacer("[", "", "]", "").Replace(text), ",")
 	if a, err := netip.ParseAddr(bare); err == nil {
 		a = a.Unmap().WithZone("")
@@ -206,7 +206,7 @@ func parseNetwork(text string) (netip.Prefix, error) {
 	if a, mask, ok := strings.Cut(bare, "/"); ok {
 		if m, err := netip.ParseAddr(mask); err == nil && m.Is4() {
 			if ones, all := net.IPMask(m.AsSlice()).Size(); all > 0 {
-				return parseNetwork(a + "/" + strconv.Itoa(ones))
+				return ParseNetwork(a + "/" + strconv.Itoa(ones))
 			}
 		}
 	}

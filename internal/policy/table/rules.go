@@ -222,6 +222,10 @@ func (rs rules) lookUp(q Query) (Result, bool) {
 			if r.text != nil {
 				a.Text = expandReplacement(r.text, groups, q.Mark)
 			}
+			if q.skips(a.Text) {
+				i++
+				continue
+			}
 			if q.Explain {
 				a.Key, a.Line = r.source, r.line
 			}

@@ -56,7 +56,7 @@ func hasSecondNetwork(entry []byte) bool {
 	if second = bytes.Trim(second, " \t\""); bytes.Count(second, []byte(".")) < 3 && bytes.IndexByte(second, ':') < 0 {
 		return false
 	}
-	_, err := parseNetwork(string(second))
+	_, err := ParseNetwork(string(second))
 	return err == nil && !bytes.ContainsAny(entry[:len(entry)-len(rest)], "#;")
 }
 

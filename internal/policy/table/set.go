@@ -9,7 +9,7 @@ type Set struct{ *File }
 func (s Set) Contains(a netip.Addr) bool {
 	switch c := s.current.Load().content.(type) {
 	case *nets:
-		_, found := c.find(a, 128)
+		_, found := c.find(a, 128, nil)
 		return found
 	case rules: // the file has conditions
 		return c.contains(a.Unmap().WithZone("").String())

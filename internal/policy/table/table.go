@@ -19,7 +19,12 @@ type Query struct {
 	// Mark, if not nil, is applied to the parts of the key that a pattern substitutes into its result, because
 	// they may contain special characters.
 	Mark func(string) string
+	// Skip, if not nil, selects entries by their value. The lookup continues as if they were absent.
+	Skip func(value string) bool
 }
+
+// skips reports whether the lookup ignores an entry with this value.
+func (q Query) skips(value string) bool { return q.Skip != nil && q.Skip(value) }
 
 // Result is the result of a successful lookup.
 type Result struct {

@@ -112,7 +112,7 @@ func matchingAddress(text string) (a mail.Address, hasDomain bool) {
 	case strings.HasPrefix(text, "."):
 		text = "somebody@any" + text
 	case strings.HasSuffix(text, "@"):
-		text += "stranger.invalid"
+		text += strangerDomain
 	case strings.Contains(text, "@"):
 	case hasDomain:
 		text = "somebody@" + text
@@ -168,6 +168,11 @@ func shapeOf(key string) string {
 // lines does not matter. kind is "lists" or "lookups".
 func sampleKeys(f *config.File, kind, name string, actions map[string]bool) map[entryClass][]string {
 	samples := map[entryClass][]string{}
+	for _, l := range f.Lookups {
+		if kind == "lookups" && l.Name == name && l.Form == "nets" {
+			return samples
+		}
+	}
 	visitEntries(f, kind, name, func(key, value string) {
 		if isNumeric(key) {
 			return
@@ -199,7 +204,7 @@ func visitEntries(f *config.File, kind, name string, visit func(key, value strin
 	}
 	for _, l := range f.Lookups {
 		switch {
-		case l.Name != name, l.Form == "nets":
+		case l.Name != name:
 		case l.Pairs != nil:
 			for pair := range strings.FieldsSeq(*l.Pairs) {
 				if i := strings.IndexAny(pair, "=:"); i > 0 {

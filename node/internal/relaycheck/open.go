@@ -15,8 +15,11 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// foreignDomain stands for the domains that a configuration does not know.
-const foreignDomain = "elsewhere.invalid"
+// foreignDomain and strangerDomain stand for the recipient and sender domains that a configuration does not know.
+const (
+	foreignDomain  = "elsewhere.invalid"
+	strangerDomain = "stranger.invalid"
+)
 
 // Warning describes the result of FindOpening. It returns "" for a closed listener.
 func Warning(f *config.File, c *rules.Clients, l *config.Listener) string {
@@ -101,11 +104,14 @@ func networkAddresses(f *config.File) (list []netip.Addr) {
 
 // mayRouteForeignDomains reports whether the condition of a delivering router can match an unknown domain.
 func mayRouteForeignDomains(f *config.File) bool {
+	return slices.ContainsFunc(f.Routers, func(r config.Router) bool { return r.Redirect == nil && mayRoute(f, &r, foreignDomain) })
+}
+
+// mayRoute reports whether the condition of a router can match a domain.
+func mayRoute(f *config.File, r *config.Router, domain string) bool {
 	p := policy.Partial{Env: f.Env(), Known: []string{"rcpt.domain"}, Facts: &policy.Facts{
-		Rcpt: mail.Address{Local: "anybody", Domain: foreignDomain}, Fields: policy.Fields{Queries: policy.NewOfflineCache()},
+		Rcpt: mail.Address{Local: "anybody", Domain: domain}, Fields: policy.Fields{Queries: policy.NewOfflineCache()},
 	}}
-	return slices.ContainsFunc(f.Routers, func(r config.Router) bool {
-		canMatch, _ := p.Condition(r.If)
-		return canMatch && r.Redirect == nil
-	})
+	canMatch, _ := p.Condition(r.If)
+	return canMatch
 }
