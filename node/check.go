@@ -38,7 +38,7 @@ func Load(path, name string) (*config.File, error) {
 type CheckOptions struct {
 	// Path is the configuration file, and Node overrides the node name in it.
 	Path, Node string
-	// Force allows an even number of members.
+	// Force allows an even number of members, and the edits that a forced reload would load unless they stop a start.
 	Force bool
 	// NoSecrets is for a machine that is not a node: secrets are not read, and the host is not examined.
 	NoSecrets bool
@@ -73,7 +73,9 @@ func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, e
 				fmt.Fprintln(w, line)
 			}
 		}
-		err = cmp.Or(err, ErrPrinted)
+		if !o.Force || !p.Forcible {
+			err = cmp.Or(err, ErrPrinted)
+		}
 	}
 	if p.Outcome != "" {
 		fmt.Fprintln(w, o.Path+": "+p.Outcome)

@@ -38,6 +38,8 @@ type findings struct {
 	emptyFiles, openRelay []string
 	// openListeners has the latter by the name of the listener.
 	openListeners map[string]string
+	// olderOpenings is gate.Findings.OlderOpenings.
+	olderOpenings map[string]map[relaycheck.Version]string
 	// refusedHolds has warnings about holds that end in a refusal.
 	refusedHolds []string
 }
@@ -45,7 +47,7 @@ type findings struct {
 // dryRun builds from f what a node would build, with the same functions, and discards it. It opens no listener
 // and contacts no server. tables, which may be nil, supplies the tables that are already loaded.
 func dryRun(f *config.File, tables *rules.Directories) findings {
-	x := findings{openListeners: map[string]string{}}
+	x := findings{openListeners: map[string]string{}, olderOpenings: map[string]map[relaycheck.Version]string{}}
 	x.fatal = slices.Clone(config.CertificateErrors(f))
 	x.checkRules(f, tables)
 	x.checkClusterTLS(f)
@@ -98,6 +100,7 @@ func (fd *findings) checkOpenRelay(f *config.File, p *smtp.Policy) {
 		if warning := relaycheck.Warning(f, p.Clients, &l); warning != "" {
 			fd.openRelay = append(fd.openRelay, warning)
 			fd.openListeners[l.Name] = warning
+			fd.olderOpenings[l.Name] = relaycheck.OlderWarnings(f, p.Clients, &l)
 		}
 	}
 }

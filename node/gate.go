@@ -90,7 +90,7 @@ func prepareStart(ctx context.Context, g *gate.Gate, path, name string) error {
 func examineOnHost(f *config.File, tables *rules.Directories) gate.Findings {
 	x := dryRun(f, tables)
 	x.checkHostFiles(f)
-	found := gate.Findings{Fatal: append(x.fatal, emptyCertificates(f)...), Deferred: x.deferred, Open: x.openListeners, NoMail: rules.NoMailReason(f)}
+	found := gate.Findings{Fatal: append(x.fatal, emptyCertificates(f)...), Deferred: x.deferred, Open: x.openListeners, OlderOpenings: x.olderOpenings, NoMail: rules.NoMailReason(f)}
 	if err := checkUserExists(f); err != nil {
 		found.Fatal = append(found.Fatal, locateError(f, err)...)
 	}

@@ -13,7 +13,7 @@ import (
 type checkCmd struct {
 	Config    string `help:"Configuration file to validate." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Node      string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting."`
-	Force     bool   `help:"Allow an even number of cluster members."`
+	Force     bool   `help:"Allow an even number of cluster members, and edits that need \"reload --force\" unless they would keep the node from starting."`
 	NoSecrets bool   `help:"Check on a machine that is not a node, such as in CI. Secrets are not read, and files outside the configuration's directory may be missing. Lists everything that was not checked."`
 }
 

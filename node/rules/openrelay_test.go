@@ -17,6 +17,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
 	"quorumta/mail"
+	"quorumta/node/internal/relaycheck"
 	decide "quorumta/smtp/rules"
 )
 
@@ -92,6 +93,13 @@ func TestOpenRelaysAreFoundByTheirOutcome(t *testing.T) {
 		{acceptIf(`client.name.endsWith(".corp.example")`), nil, false},
 		{acceptIf(`sender.local == "scanner"`), nil, true},
 		{acceptIf(`client.helo == "scanner1"`), nil, true},
+		{acceptIf(`sender.local.matches("^scanner[0-9]+$")`), nil, true},
+		{acceptIf(`sender.local.matches(r"^\d{4}$")`), nil, true},
+		{acceptIf(`sender.local.matches("^(scan|fax)\\.\\w+$")`), nil, true},
+		{acceptIf(`matches(sender.address, "(?i)^mfp\\d+@[a-z]+[.]example$")`), nil, true},
+		{acceptIf(`client.helo.matches("^printer[0-9]{2}[.]")`), nil, true},
+		{acceptIf(`client.name.matches("^printer[0-9]{2}[.]")`), nil, false},
+		{acceptIf(`sender.local.matches("^scanner[0-9]+$") && client.ip in nets.trusted`), nil, false},
 		{acceptIf(`sender.domain in lists.ours && spf.result == "pass"`), nil, false},
 		{acceptIf(`sender.local == "scanner" && spf.result == "pass"`), nil, true},
 		{acceptIf(`spf.result == "pass"`), nil, true},
@@ -144,6 +152,28 @@ func TestOpeningIsFoundAnywhereInATable(t *testing.T) {
 			lookup := fmt.Sprintf("lookups: [{name: access, file: %q, %s}]\nrouters:", path, c.options)
 			if found := Open(relayPolicy(t, c.rule, "routers:", lookup)); (len(found) > 0) != (position >= 0) {
 				t.Errorf("%q at position %d: Open() = %q", c.entry, position, found)
+			}
+		}
+	}
+}
+
+func TestOlderVersionsFindFewerOpenings(t *testing.T) {
+	for _, c := range []struct {
+		rules, entries string
+		since          relaycheck.Version
+	}{
+		{acceptRest, "", relaycheck.FirstEntries},
+		{acceptIf(`sender.local == "scanner" || sender.domain in lists.ours`), "", relaycheck.FirstEntries},
+		{bySender, "a.example OK, b.example OK, c.example RELAY", relaycheck.FirstEntries},
+		{bySender, "a.example OK, b.example OK, c.example OK, d.example RELAY", relaycheck.WholeTables},
+		{acceptIf(`sender.local == "scanner"`), "", relaycheck.WholeTables},
+		{acceptIf(`sender.local.matches("^scanner[0-9]+$")`), "", relaycheck.Current},
+	} {
+		f, rcpt := accessPolicy(t, c.rules, "", c.entries)
+		warnings := relaycheck.OlderWarnings(f, newClients(f, rcpt), &f.Listeners[0])
+		for v := relaycheck.FirstEntries; v < relaycheck.Current; v++ {
+			if (warnings[v] != "") != (v >= c.since) {
+				t.Errorf("%s with %s: version %d finds %q, want an opening since version %d", c.rules, c.entries, v, warnings[v], c.since)
 			}
 		}
 	}

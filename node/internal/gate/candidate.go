@@ -50,7 +50,7 @@ func (r *review) compareVersion(previous *config.File) (found []string) {
 	}
 	o.NoMail = "" // a push reports these two for the whole cluster
 	o.Revoked = nil
-	return slices.Concat(found, o.openedRelays(&before), o.losses(&before), r.unusableSocket(o.file))
+	return slices.Concat(found, o.openedRelays(&before, true), o.losses(&before), r.unusableSocket(o.file))
 }
 
 // compareStoredFiles describes the damage to the files of an input. previous is the same input in the current version,

@@ -20,6 +20,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/lastgood"
+	"quorumta/node/internal/relaycheck"
 )
 
 // Options configures a Gate.
@@ -39,6 +40,8 @@ type Findings struct {
 	Fatal, Deferred config.Faults
 	// Open describes the unintended open relays, by the name of the listener.
 	Open map[string]string
+	// OlderOpenings has the descriptions of the same listeners by earlier versions of the check, or "" if one finds nothing.
+	OlderOpenings map[string]map[relaycheck.Version]string
 	// NoMail says why no mail would be accepted, or is "".
 	NoMail string
 	// Revoked names the users whose revoked credentials would work.

@@ -8,11 +8,14 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/node/internal/hazard"
+	"quorumta/node/internal/relaycheck"
 )
 
 // profile holds the properties of a configuration that the guards compare. It has no secrets.
 type profile struct {
 	Listeners []listener `json:"listeners,omitempty"`
+	// RelayCheck has judged whether the listeners are open.
+	RelayCheck relaycheck.Version `json:"relay_check,omitempty"`
 	// Addresses lists all addresses that the node listens on.
 	Addresses []string `json:"addresses,omitempty"`
 	NoMail    bool     `json:"no_mail,omitempty"`
@@ -48,15 +51,16 @@ func (o *outcome) startError() error {
 
 // profile returns the profile of a configuration that has been loaded.
 func (o *outcome) profile() *profile {
-	p := &profile{Addresses: hazard.Addresses(o.file), NoMail: o.NoMail != "", Keys: o.keys.Usable(), Revoked: o.Revoked}
+	p := &profile{RelayCheck: relaycheck.Current, Addresses: hazard.Addresses(o.file), NoMail: o.NoMail != "", Keys: o.keys.Usable(), Revoked: o.Revoked}
 	for _, l := range o.file.Listeners {
 		p.Listeners = append(p.Listeners, listener{l.Name, l.Address, l.Proxy, o.Open[l.Name] != ""})
 	}
 	return p
 }
 
-// openedRelays describes the listeners that were closed or absent, and are now open relays.
-func (o *outcome) openedRelays(previous *profile) (found []string) {
+// openedRelays describes the listeners that were closed or absent, and are now open relays. Unless strict is set, it
+// omits the openings that the previous profile's check would not find, because they need not be new.
+func (o *outcome) openedRelays(previous *profile, strict bool) (found []string) {
 	if o.file == nil || previous == nil {
 		return nil
 	}
@@ -65,8 +69,12 @@ func (o *outcome) openedRelays(previous *profile) (found []string) {
 			renamed := slices.ContainsFunc(o.file.Listeners, func(l config.Listener) bool { return l.Name == name && l.Address == old.Address })
 			return old.Open && (old.Name == name || renamed)
 		}
-		if !slices.ContainsFunc(previous.Listeners, wasOpen) {
-			found = append(found, strings.TrimPrefix(o.Open[name], o.file.Path()+": "))
+		warning, upgraded := o.OlderOpenings[name][previous.RelayCheck]
+		if !upgraded || (strict && warning == "") {
+			warning = o.Open[name]
+		}
+		if warning != "" && !slices.ContainsFunc(previous.Listeners, wasOpen) {
+			found = append(found, strings.TrimPrefix(warning, o.file.Path()+": "))
 		}
 	}
 	return found

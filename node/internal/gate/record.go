@@ -11,6 +11,7 @@ import (
 
 	"quorumta/internal/config/lastgood"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/node/internal/relaycheck"
 )
 
 // recordFile, in the data directory, holds the record. A node that has lost its data therefore ignores the copies.
@@ -41,19 +42,44 @@ func readRecord(data string) (r record) {
 	if err != nil || json.Unmarshal(text, &r) != nil {
 		return record{}
 	}
+	if r.Profile != nil && r.Profile.RelayCheck == 0 { // older versions omit it
+		r.Profile.RelayCheck = relaycheck.WholeTables
+		if r.Path == "" {
+			r.Profile.RelayCheck = relaycheck.FirstEntries
+		}
+	}
 	return r
+}
+
+// standardPath is the configuration file of an installed node.
+const standardPath = "/etc/quorumta/quorumta.yaml"
+
+// describes reports whether the record is that of the configuration file at path, and not of the original of a staged
+// copy. A record without a Path is recognized by the standard location, or by the files next to it.
+func (r record) describes(path string) bool {
+	if r.Path != "" || r.Settings == "" {
+		return r.Path == path
+	}
+	for file := range r.Files {
+		if path == filepath.Join(filepath.Dir(file), filepath.Base(standardPath)) {
+			return true
+		}
+	}
+	return path == standardPath
 }
 
 // adoptRecord reports whether a node has run with this configuration file, and selects that node's copies.
 func (g *Gate) adoptRecord() bool {
+	if _, ok := g.lastAccepted(); ok {
+		return true
+	}
 	if s, err := readSettings(g.o.Path); err == nil {
-		if r := readRecord(s.data); r.Path == g.path && (r.Node == "" || r.Node == g.o.Node) {
+		if r := readRecord(s.data); r.describes(g.path) && (r.Node == "" || r.Node == g.o.Node) {
 			g.store = lastgood.Open(g.path, r.Node)
 			return true
 		}
 	}
-	_, ok := g.lastAccepted()
-	return ok
+	return false
 }
 
 // acceptLocked makes the result of a review the accepted configuration.

@@ -211,7 +211,8 @@ func (r *review) build(text []byte, more []string) *outcome {
 
 // problems lists the errors of an outcome, and the ways in which it is worse than the accepted configuration.
 func (r *review) problems(o *outcome) []string {
-	all := append(messages(o.startError()), o.openedRelays(r.previous.Profile)...)
+	// If the previous settings are known, building them shows which openings are new.
+	all := append(messages(o.startError()), o.openedRelays(r.previous.Profile, r.previousText != nil)...)
 	// The other findings can be intended, and neither a deployment nor a start without a fallback can use force.
 	if o.file != nil && r.previous.Profile != nil && r.previousText != nil && !r.settings.deployed {
 		all = slices.Concat(all, messages(o.Deferred), o.losses(r.previous.Profile))
@@ -265,7 +266,7 @@ func (r *review) blameFiles() {
 // blameUncopiedTables rejects the changed tables that have no copy, if the same settings now open the relay. If one of
 // them has been rejected before, the others are not blamed.
 func (r *review) blameUncopiedTables() {
-	opened := r.outcome.openedRelays(r.previous.Profile)
+	opened := r.outcome.openedRelays(r.previous.Profile, false)
 	if len(opened) == 0 {
 		return
 	}

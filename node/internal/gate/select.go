@@ -81,11 +81,13 @@ func (g *Gate) Preselect(load func(Source, []byte) (*config.File, error)) *confi
 	return chosen
 }
 
-// Prediction says how a start would depart from a node's files. It is zero if the node would run them.
+// Prediction says how a start would depart from a node's files. It has no Outcome if the node would run them.
 type Prediction struct {
 	// Errors has the reasons for rejecting files, and Outcome is a sentence about the consequence.
 	Errors  []error
 	Outcome string
+	// Forcible is set if the node would start, and a forced reload would load the rejected files.
+	Forcible bool
 }
 
 // Predict runs Select for another process, such as the check command. It predicts nothing unless a node has started with
@@ -103,7 +105,7 @@ func (g *Gate) Predict() (p Prediction) {
 		}
 	}
 	if err != nil {
-		return Prediction{[]error{err}, "the node would not start"}
+		return Prediction{Errors: []error{err}, Outcome: "the node would not start"}
 	}
 	if s.refusal != nil {
 		p.Errors = append(p.Errors, s.refusal)
@@ -112,7 +114,9 @@ func (g *Gate) Predict() (p Prediction) {
 		p.Outcome = "a start would load the last confirmed configuration first, because a change is on trial"
 		return p
 	}
+	p.Forcible = s.refusal == nil || NeedsForce(s.refusal)
 	for _, x := range s.review.rejected {
+		p.Forcible = p.Forcible && !x.broken
 		p.Errors = append(p.Errors, errors.New(x.Reason))
 	}
 	if len(p.Errors) > 0 {

@@ -1,18 +1,21 @@
 package gate
 
 import (
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
 	"quorumta/internal/config"
+	"quorumta/node/internal/relaycheck"
 )
 
 // testNode is a directory whose host name describes its settings: "fatal" and "open" have these faults, and one that
-// starts with "trial" is unconfirmed.
+// starts with "trial" is unconfirmed. "open2" has an opening that the check finds since its version 2.
 type testNode struct {
 	*testing.T
 	dir, cluster string
@@ -53,8 +56,14 @@ func buildByHostname(text []byte, path string, o config.Options) (*config.File, 
 	if err == nil && strings.HasSuffix(f.Hostname, "fatal") {
 		found.Fatal = config.Faults{{Message: "the key is invalid"}}
 	}
-	if err == nil && f.Hostname == "open" {
+	if err == nil && strings.HasPrefix(f.Hostname, "open") {
 		found.Open = map[string]string{"mx": "an open relay"}
+		older := map[relaycheck.Version]string{relaycheck.FirstEntries: "an obvious open relay", relaycheck.WholeTables: "an obvious open relay"}
+		since, _ := strconv.Atoi(strings.TrimPrefix(f.Hostname, "open"))
+		for v := range relaycheck.Version(since) {
+			older[v] = ""
+		}
+		found.OlderOpenings = map[string]map[relaycheck.Version]string{"mx": older}
 	}
 	return f, found, err
 }
@@ -188,6 +197,63 @@ func TestStartWithAnotherIdentityIsPredictedToFail(t *testing.T) {
 		n.write("quorumta.yaml", strings.Replace(n.settings("old"), old, edited, 1))
 		if p := n.newGate().Predict(); len(p.Errors) == 0 {
 			t.Errorf("%s: the prediction is %+v", edited, p)
+		}
+	}
+}
+
+// downgradeRecord rewrites the record as the release with this version of the check writes it.
+func (n *testNode) downgradeRecord(v relaycheck.Version) {
+	r := readRecord(n.dir)
+	if v < relaycheck.Current {
+		r.Profile.RelayCheck = 0
+	}
+	if v < relaycheck.WholeTables {
+		r.Path = ""
+	}
+	text, err := json.Marshal(r)
+	if err != nil {
+		n.Fatal(err)
+	}
+	n.write(recordFile, string(text))
+}
+
+// The test node has no listener, so its record never says that one was open.
+func TestFirstStartWithAStricterRelayCheck(t *testing.T) {
+	for _, c := range []struct {
+		cluster string
+		version relaycheck.Version
+		// want is the host name with which the node starts, or "-".
+		before, after, want string
+	}{
+		{deployed, relaycheck.FirstEntries, "open2", "open2", "open2"},
+		{deployed, relaycheck.FirstEntries, "open3", "open3", "open3"},
+		{deployed, relaycheck.FirstEntries, "open2", "open1", "-"},
+		{deployed, relaycheck.WholeTables, "open3", "open3", "open3"},
+		{deployed, relaycheck.WholeTables, "old", "open2", "-"},
+		{deployed, relaycheck.Current, "old", "open3", "-"},
+		{clustered, relaycheck.FirstEntries, "open2", "open2", "open2"},
+		{clustered, relaycheck.FirstEntries, "open2", "open1", "open2"},
+		{clustered, relaycheck.WholeTables, "old", "open3", "old"},
+	} {
+		for _, setting := range []string{"", "retry_limits: {per_message: true}\n"} {
+			n := newTestNode(t, c.cluster)
+			n.run(c.before)
+			n.downgradeRecord(c.version)
+			n.write("access", firstTable)
+			n.write("quorumta.yaml", n.settings(c.after)+setting)
+			got := "-"
+			if s, err := n.newGate().Select(); err == nil {
+				got = s.File.Hostname
+			}
+			if p := n.newGate().Predict(); got != c.want || (len(p.Errors) == 0) != (got == c.after) || (got == "-" && p.Forcible) {
+				t.Errorf("%+v with %q: the node starts with %q, and the prediction is %+v", c, setting, got, p)
+			}
+			n.write("staged.yaml", n.settings(c.after))
+			staged := n.newGate().o
+			staged.Path = filepath.Join(n.dir, "staged.yaml")
+			if p := New(staged).Predict(); p.Outcome != "" {
+				t.Errorf("%+v: the prediction for a staged copy is %+v", c, p)
+			}
 		}
 	}
 }

@@ -26,12 +26,15 @@ const (
 // reference matches a string literal, or the name of a list or table, in an expression.
 var reference = regexp.MustCompile(`"([^"]*)"|'([^']*)'|\b(lists|lookups)\.(\w+|` + "`[^`]+`)")
 
+// patternArgument matches a call of matches, and captures the prefix of a raw string and the regular expression.
+var patternArgument = regexp.MustCompile(`\bmatches\((?:[^,"']*,)?\s*([rR]?)(?:"([^"]*)"|'([^']*)')`)
+
 // patternSyntax reduces a simple regular expression or wildcard to a text that it matches.
 var patternSyntax = strings.NewReplacer(`\`, "", "(?i)", "", "^", "", "$", "", "[.]", ".", ".*", "any", ".+", "any", "*", "any")
 
 // NewClients returns the classifier for f, given its compiled policy stages.
 func NewClients(f *config.File, connect, rcpt, content []rules.Rule) *rules.Clients {
-	c := &rules.Clients{Connect: connect, Rcpt: rcpt, Content: content, Listeners: map[string]bool{}, Samples: sampleAddresses(f)}
+	c := &rules.Clients{Connect: connect, Rcpt: rcpt, Content: content, Listeners: map[string]bool{}, Samples: Current.samples(f)}
 	for _, l := range f.Listeners {
 		if !l.Local() {
 			c.Listeners[l.Name] = l.OpenRelay
@@ -66,7 +69,7 @@ func sampleAddresses(f *config.File) []mail.Address {
 	var domains, relaying, words []mail.Address
 	tables := map[string]map[entryClass][]string{}
 	for _, expr := range all {
-		forgeable := strings.Contains(expr, "sender") || strings.Contains(expr, "helo")
+		forgeable := isForgeable(expr)
 		for _, m := range reference.FindAllStringSubmatch(expr, -1) {
 			keys := map[entryClass][]string{{}: {m[1] + m[2]}}
 			if m[3] != "" {
@@ -91,6 +94,39 @@ func sampleAddresses(f *config.File) []mail.Address {
 		}
 	}
 	return slices.Concat(domains, relaying, words)
+}
+
+// samplePatterns returns addresses that match the regular expressions with which rules test senders and HELO names.
+func samplePatterns(f *config.File) (samples []mail.Address) {
+	for _, expr := range expressions(f) {
+		if !isForgeable(expr) {
+			continue
+		}
+		for _, m := range patternArgument.FindAllStringSubmatch(expr, -1) {
+			pattern := m[2] + m[3]
+			if m[1] == "" {
+				pattern = strings.ReplaceAll(pattern, `\\`, `\`)
+			}
+			parsed, err := syntax.Parse(pattern, syntax.Perl)
+			if err != nil {
+				continue
+			}
+			text := matchingText(parsed.Simplify())
+			for _, key := range []string{text, text + "a", "a" + text} { // a whole name, its start or its end
+				a, _ := matchingAddress(key)
+				samples = addSample(samples, a)
+			}
+			if a, err := mail.ParseAddress(text + "@" + strangerDomain); err == nil { // a local part with dots or only digits
+				samples = addSample(samples, a)
+			}
+		}
+	}
+	return samples
+}
+
+// isForgeable reports whether an expression may test what a client can choose freely.
+func isForgeable(expr string) bool {
+	return strings.Contains(expr, "sender") || strings.Contains(expr, "helo")
 }
 
 // addSample appends a to the samples unless it is null, repeated or one too many.
