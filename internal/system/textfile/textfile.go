@@ -61,7 +61,7 @@ func utf16Order(raw []byte) (order utf16.Endianness, ok bool) {
 		return order, false
 	case bytes.HasPrefix(raw, []byte{0xff, 0xfe}) || bytes.HasPrefix(raw, []byte{0xfe, 0xff}):
 		return utf16.LittleEndian, true // the decoder takes the actual order from the mark
-	case len(raw) < 4 || bytes.IndexByte(raw, 0) < 0:
+	case len(raw) < 4 || bytes.IndexByte(raw, 0) < 0 || startsWithSingleBytes(raw):
 		return order, false
 	}
 	var zeros [2]int
@@ -74,6 +74,17 @@ func utf16Order(raw []byte) (order utf16.Endianness, ok bool) {
 		return utf16.BigEndian, zeros[1] == 0 && zeros[0] > len(raw)/4
 	}
 	return utf16.LittleEndian, zeros[1] > len(raw)/4
+}
+
+// startsWithSingleBytes reports whether raw starts with UTF-8 text or a whole line before its first zero byte. That happens
+// if UTF-16 is appended to another encoding, and decoding it all would garble the start.
+func startsWithSingleBytes(raw []byte) bool {
+	start, _, _ := bytes.Cut(raw, []byte{0})
+	if len(start) < 2 {
+		return false
+	}
+	start = start[:len(start)&^1] // an odd byte pairs with the zero
+	return bytes.IndexByte(start, '\n') >= 0 || !bytes.ContainsFunc(start, func(r rune) bool { return r == utf8.RuneError || (r < ' ' && r != '\t') })
 }
 
 // spacePrefixes holds the UTF-8 prefixes of the characters that NormalizeSpaces changes.

@@ -102,3 +102,19 @@ func TestEncodingErrorsAreLocated(t *testing.T) {
 		t.Errorf("1000 bad lines gave %d faults ending in %s, want maxFaults and a summary", len(many), last)
 	}
 }
+
+func TestAppendedUTF16IsAnError(t *testing.T) {
+	for _, order := range []unicode.Endianness{unicode.LittleEndian, unicode.BigEndian} {
+		const lines = "почта.example REJECT\r\nspam.example REJECT\r\njunk.example REJECT\r\n"
+		encoder := unicode.UTF16(order, unicode.IgnoreBOM).NewEncoder()
+		if whole, _ := encoder.String(lines); string(Decode([]byte(whole))) != lines {
+			t.Errorf("Decode() = %q, want %q", Decode([]byte(whole)), lines)
+		}
+		appended, _ := encoder.String("a" + lines)
+		for _, start := range []string{"#\n", "a.example OK", "a.example OK\n", "a.example OK\r\n", "\uFEFFa.example OK\n", "\xfc.example OK\r\n"} {
+			if text := Decode([]byte(start + appended)); len(EncodingErrors(text, "")) == 0 {
+				t.Errorf("UTF-16 after %q is decoded as %q, without an error", start, text)
+			}
+		}
+	}
+}
