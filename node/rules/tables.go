@@ -311,13 +311,20 @@ func (d *Directories) Watch(ctx context.Context, log *slog.Logger) error {
 	}
 }
 
-// forgetRemoved ends the alert about each rejected table that the configuration no longer has.
+// forgetRemoved ends the alerts about the tables that the configuration no longer has.
 func (d *Directories) forgetRemoved(ctx context.Context, seen map[string]*tableStatus, watched []namedTable) {
 	for name, last := range seen {
-		if last.stale && !slices.ContainsFunc(watched, func(w namedTable) bool { return w.name == name }) {
-			last.stale = false
+		if slices.ContainsFunc(watched, func(w namedTable) bool { return w.name == name }) {
+			continue
+		}
+		delete(seen, name)
+		label := metric.WithAttributes(attribute.String("table", name))
+		if last.stale {
 			d.changes.rejected.Delete(name)
-			d.stale.Record(ctx, 0, metric.WithAttributes(attribute.String("table", name)))
+			d.stale.Record(ctx, 0, label)
+		}
+		if len(last.skipped) > 0 {
+			d.opens.Record(ctx, 0, label)
 		}
 	}
 }
