@@ -11,6 +11,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
+	"quorumta/queue/search/words"
 )
 
 // suppressionCommands holds the subcommands of "quorumta suppression".
@@ -88,6 +89,11 @@ func (c *suppressionRemoveCmd) Run(ctx context.Context, s console.Streams) error
 	filter, err := c.parseFilter()
 	if err != nil {
 		return err
+	}
+	if c.Since != "" && c.Until != "" {
+		if _, err := words.Parse(`since:"`+c.Since+`" until:"`+c.Until+`"`, time.Now()); err != nil {
+			return console.UsageError{Text: "--until: " + err.Error()}
+		}
 	}
 	if filter.Empty() && !c.All {
 		return console.UsageError{Text: "no suppressions selected; give addresses, selection flags such as --app or --since, or --all"}

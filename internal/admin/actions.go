@@ -21,8 +21,9 @@ type target struct {
 	selection queue.Selection
 }
 
-// parseTarget validates the parts that the requests of all queue commands share.
-func (s *Server) parseTarget(ctx context.Context, by string, id mail.MessageID, selection api.Selection, all bool) (t target, err error) {
+// parseTarget validates the parts that the requests of all queue commands share. visit reads the kind of mail
+// that the command changes.
+func (s *Server) parseTarget(ctx context.Context, by string, id mail.MessageID, selection api.Selection, all bool, visit mailVisitor) (t target, err error) {
 	switch {
 	case by == "":
 		return t, invalid("the request must name a user in its \"by\" field, for the audit log")
@@ -30,7 +31,10 @@ func (s *Server) parseTarget(ctx context.Context, by string, id mail.MessageID, 
 		return t, invalid("no messages selected; give a message ID or a selection, or set \"all\" to select every message")
 	case id == "":
 		t.selection, err = s.selection(ctx, selection)
-		return t, err
+		if err != nil || selection.Query == "" {
+			return t, err
+		}
+		return t, checkQueryForChange(ctx, selection, t.selection, visit)
 	case !selection.Empty():
 		return t, invalid("a message ID cannot be combined with a selection")
 	}
@@ -106,7 +110,7 @@ func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Do
 	if !slices.Contains([]queue.Action{queue.ActionHold, queue.ActionRelease, queue.ActionRetry, queue.ActionRemove, queue.ActionResume}, c.Act) {
 		return nil, invalid("unknown action %q; use hold, release, retry, remove or resume", q.Action)
 	}
-	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All)
+	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All, s.visitQueued)
 	switch {
 	case err != nil:
 		return nil, err
@@ -127,7 +131,7 @@ func (s *Server) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*a
 		return nil, err
 	}
 	c := queue.Change{Act: queue.ActionReroute, Hosts: q.Hosts, By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
-	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All)
+	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All, s.visitQueued)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +163,7 @@ func (s *Server) resumeRestored(ctx context.Context, q *api.ResumeRequest) (*api
 // bounceMessages returns one message, or the selected messages, to their senders.
 func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api.Done, error) {
 	by := actorName(ctx, q.By)
-	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All)
+	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All, s.visitQueued)
 	switch {
 	case err != nil:
 		return nil, err

@@ -90,7 +90,7 @@ func (s *Server) listDeadLetters(ctx context.Context, q *api.DeadLetterRequest) 
 // dismissDeadLetters deletes one dead letter or the selected ones.
 func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) (*api.Done, error) {
 	by := actorName(ctx, q.By)
-	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All)
+	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All, s.retainedVisitor(queue.DeadLetterRecipients))
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.Done, error) {
 	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
 	optOuts := func(history []state.Record) (func(mail.Recipient) bool, error) { return s.optOuts(ctx, history) }
-	to, err := s.parseTarget(ctx, r.By, q.ID, q.Selection, q.All)
+	to, err := s.parseTarget(ctx, r.By, q.ID, q.Selection, q.All, s.retainedVisitor(queue.RecipientFilter(q.Only)))
 	if err != nil {
 		return nil, err
 	}

@@ -29,7 +29,7 @@ func parseSearch(q *api.SearchRequest) (words.Query, error) {
 	if err != nil {
 		return words.Query{}, err
 	}
-	query, err := words.Parse(q.Query, time.Now().In(location))
+	query, err := words.ParseLenient(q.Query, time.Now().In(location))
 	if err != nil {
 		return query, invalid("%v", err)
 	}

@@ -80,7 +80,7 @@ func ParseSelection(q api.Selection, now time.Time) (queue.Selection, error) {
 		if err != nil {
 			return s, err
 		}
-		query, err := words.Parse(q.Query, now.In(location))
+		query, err := words.ParseLenient(q.Query, now.In(location))
 		if err != nil {
 			return s, err
 		}

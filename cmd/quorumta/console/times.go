@@ -24,7 +24,7 @@ func Between(since, until string, now time.Time) (from, to *api.Time, err error)
 		to = &api.Time{Time: t}
 	}
 	if from != nil && to != nil {
-		if _, err := words.Parse(`since:"`+since+`" until:"`+until+`"`, now); err != nil {
+		if _, err := words.ParseLenient(`since:"`+since+`" until:"`+until+`"`, now); err != nil {
 			return nil, nil, UsageError{Text: "--until: " + err.Error()}
 		}
 	}

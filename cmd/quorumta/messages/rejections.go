@@ -19,12 +19,12 @@ const maxExtraRejections = 10
 // them. Otherwise it returns a few to accompany the first page of messages, or nil if there are none or the
 // request fails, as it does on an older node.
 func (c *Search) findRejections(ctx context.Context, client *api.Client, onlyRejections bool) (*api.Rejections, error) {
-	q := api.SearchRequest{Query: c.queryText(), Cursor: c.Cursor, Zone: console.Zone(), Limit: min(c.Limit, maxExtraRejections), Partial: !c.JSON}
+	q := api.SearchRequest{Query: c.queryText(), Cursor: c.Cursor, Zone: console.Zone(), Limit: min(c.Limit, maxExtraRejections)}
 	if !onlyRejections {
 		if c.Cursor != "" {
 			return nil, nil
 		}
-		found, err := searchRejections(ctx, client, q)
+		found, err := client.Rejections(ctx, q)
 		if err != nil || len(found.Rejections)+len(found.Missing) == 0 {
 			return nil, nil
 		}
@@ -32,7 +32,7 @@ func (c *Search) findRejections(ctx context.Context, client *api.Client, onlyRej
 	}
 	for all := []api.Rejection{}; ; {
 		q.Limit = min(1000, c.Limit-len(all))
-		page, err := searchRejections(ctx, client, q)
+		page, err := client.Rejections(ctx, q)
 		if err != nil {
 			return nil, err
 		}
@@ -79,15 +79,4 @@ func printRejections(s console.Streams, found *api.Rejections, onlyRejections bo
 		fmt.Fprintln(s.Err, "no matching rejections found")
 	}
 	return nil
-}
-
-// searchRejections returns a page of rejections. It falls back to whole names, because an older node refuses a request
-// for their parts.
-func searchRejections(ctx context.Context, client *api.Client, q api.SearchRequest) (*api.Rejections, error) {
-	found, err := client.Rejections(ctx, q)
-	if err == nil || !q.Partial {
-		return found, err
-	}
-	q.Partial = false
-	return client.Rejections(ctx, q)
 }

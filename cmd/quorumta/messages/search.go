@@ -11,7 +11,6 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
-	"quorumta/mail"
 	"quorumta/queue/search/words"
 )
 
@@ -44,7 +43,7 @@ application:NAME finds all of an application's mail. api-key:NAME (also app:NAME
 
 is:STATE finds a message if one of its recipients is in that state. is:failed and is:bounced both find all mail that was rejected, has expired or was bounced.
 
-Mail that matches only part of a name, such as harbour in harbour-foods.example, is listed on standard error. Display names, message bodies and attachments are not searched.
+Mail that matches only part of a name, such as harbour in harbour-foods.example, is listed on standard error if the output is a terminal or nothing else matches. Display names, message bodies and attachments are not searched.
 
 The most recent matching rejections are listed too. Use is:refused to list only rejections.`
 }
@@ -73,7 +72,7 @@ func (c *Search) queryText() string {
 	}
 	var all []string
 	for _, arg := range c.Text {
-		q, err := words.Parse(arg, time.Now())
+		q, err := words.ParseLenient(arg, time.Now())
 		isTime := err == nil && len(q.Terms) == 1 && q.Terms[0].Kind == words.Accepted
 		if key, value, ok := strings.Cut(arg, ":"); !isTime && strings.ContainsAny(arg, " \t") && !strings.Contains(arg, `"`) {
 			if ok && !strings.ContainsAny(key, " \t") {
@@ -115,7 +114,6 @@ func (c *Search) Run(ctx context.Context, s console.Streams) error {
 			break
 		}
 	}
-	partial := c.findPartial(ctx, client, all)
 	refused, err := c.findRejections(ctx, client, all.OnlyRefused)
 	switch {
 	case err != nil:
@@ -125,53 +123,17 @@ func (c *Search) Run(ctx context.Context, s console.Streams) error {
 			*api.Search
 			Refused *api.Rejections `json:"refused,omitempty"`
 			Partial *api.Search     `json:"partial,omitempty"`
-		}{all, refused, partial})
-	case all.OnlyRefused:
-		return printRejections(s, refused, true, time.Now())
+		}{all, refused, c.findPartial(ctx, client, all)})
+	case !all.OnlyRefused:
+		err = printSearchResult(s, all, time.Now())
 	}
-	if err := printSearchResult(s, all, time.Now()); err != nil {
-		return err
+	if err == nil && refused != nil {
+		err = printRejections(s, refused, all.OnlyRefused, time.Now())
 	}
-	if err := printPartial(s.Err, partial, time.Now()); err != nil || refused == nil {
-		return err
-	}
-	return printRejections(s, refused, false, time.Now())
-}
-
-// findPartial returns the further messages that match parts of names, or nil if there is nothing to report. They
-// follow the last page of exact matches.
-func (c *Search) findPartial(ctx context.Context, client *api.Client, exact *api.Search) *api.Search {
-	q, _ := words.Parse(c.queryText(), time.Now()) // the node has accepted it
-	if exact.Cursor != "" || exact.OnlyRefused || !slices.ContainsFunc(q.Terms, words.Term.MayBePartial) {
-		return nil
-	}
-	found, err := client.Search(ctx, api.SearchRequest{Query: c.queryText(), Zone: console.Zone(), Limit: min(1000, c.Limit), Partial: true})
 	if err != nil {
-		return &api.Search{Messages: []api.Found{}, Missing: []string{err.Error()}}
+		return err
 	}
-	if len(found.Messages)+len(found.Missing) == 0 && found.Cursor == "" {
-		return nil
-	}
-	return found
-}
-
-// printPartial prints the result of findPartial. w is standard error, so that no pipeline acts on this mail.
-func printPartial(w io.Writer, found *api.Search, now time.Time) (err error) {
-	if found == nil {
-		return nil
-	}
-	if len(found.Messages) > 0 {
-		fmt.Fprintln(w, "these messages match part of a name; queue commands need the whole address or domain:")
-		err = printFound(w, found.Messages, now)
-	}
-	for _, reason := range found.Missing {
-		fmt.Fprintln(w, "the search for parts of names is incomplete:", reason)
-	}
-	if found.Cursor != "" {
-		reached := mail.MessageID(found.Cursor).Time().Add(time.Second).Local()
-		fmt.Fprintf(w, "older mail was not searched for parts of names; to do that, add until:%s\n", reached.Format(time.RFC3339))
-	}
-	return err
+	return c.showPartial(ctx, client, s, all, refused)
 }
 
 // needsNextPage reports whether to fetch another page, given the requested page size and the number of

@@ -58,7 +58,7 @@ func (c *selection) parseSelection() (api.Selection, error) {
 
 // describe returns how each filter is interpreted. parsed is the result of parseSelection.
 func (c *selection) describe(parsed api.Selection, now time.Time) []string {
-	search, err := words.Parse(c.Search, now)
+	search, err := words.ParseLenient(c.Search, now)
 	if err != nil { // the node reports it
 		return []string{"an invalid search"}
 	}

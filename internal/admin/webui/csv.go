@@ -41,7 +41,6 @@ func (s *Server) exportCSV(v *visit) {
 	out := csv.NewWriter(v.w)
 	defer out.Flush()
 	if found.OnlyRefused {
-		req.Partial = true // as on the page
 		exportRejections(v, out, req)
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"quorumta/internal/system/duration"
 	"quorumta/internal/system/literal"
@@ -11,7 +12,7 @@ import (
 
 // checkLiteral returns an error if t, which was parsed from the start of list, is a name or text that is meant as a
 // pattern, a list or an operator. Quoted text is always literal.
-func checkLiteral(t Term, list []word) (err error) {
+func checkLiteral(t Term, list []word, lenient bool) (err error) {
 	w := list[0]
 	if w.quoted {
 		return nil
@@ -26,9 +27,9 @@ func checkLiteral(t Term, list []word) (err error) {
 		}
 		err = literal.CheckLogin(name)
 	case Subject, Reply:
-		err = checkText(w.text)
+		err = checkText(trimWildcards(w, lenient))
 	case Text:
-		err = checkText(w.text)
+		err = checkText(trimWildcards(w, lenient))
 		key, _ := cutKey(strings.TrimLeft(w.text, "!(-+"))
 		joinsTerms := len(list) > 1 && (list[1].key != "" || isDomain(strings.Replace(list[1].text, "@", ".", 1)))
 		if slices.Contains(keys, key) || (joinsTerms && slices.Contains([]string{"and", "or", "not"}, t.Word)) {
@@ -39,6 +40,17 @@ func checkLiteral(t Term, list []word) (err error) {
 		return syntaxErrorf("cannot search for %q: %w", w.text, err)
 	}
 	return nil
+}
+
+// trimWildcards returns the text of w, without the asterisks around it if matching the whole word is acceptable. That
+// never matches more than *word* does. It can match more than word* or an exclusion does.
+func trimWildcards(w word, lenient bool) string {
+	inner := strings.Trim(w.text, "*")
+	isWord := w.key == string(Subject) || (strings.ContainsFunc(inner, unicode.IsLetter) && !strings.Contains(inner, ".")) // not a code or a domain
+	if isWord && !strings.Contains(inner, "*") && (lenient || (!w.not && w.text == "*"+inner+"*")) {
+		return inner
+	}
+	return w.text
 }
 
 // checkText returns an error if a word has punctuation that is meant to select, which matching would ignore.
@@ -61,12 +73,15 @@ func checkText(text string) error {
 }
 
 // checkPeriod returns an error if the times in q exclude each other, or if an end without a day does not fall within
-// 24 hours after the start, where its user may expect it. typed holds the text of each term.
-func (q Query) checkPeriod(typed []string, now time.Time) error {
+// 24 hours after the start, where its user may expect it. typed holds the text of each term. If lenient is set, the
+// end may be later if it is midnight, or if the start has no time of day.
+func (q Query) checkPeriod(typed []string, now time.Time, lenient bool) error {
 	var start time.Time
+	sinceDay := false
 	for i, t := range q.Terms {
 		if _, err := duration.Parse(strings.TrimSuffix(typed[i], " ago")); err != nil && !t.Not && t.From.After(start) {
 			start = t.From
+			sinceDay = t.Until.IsZero() && !strings.Contains(typed[i], ":")
 		}
 	}
 	for i, t := range q.Terms {
@@ -77,6 +92,9 @@ func (q Query) checkPeriod(typed []string, now time.Time) error {
 		text, zone := cutZone(strings.Trim(typed[i], ". "), now)
 		m, ok := parseDayAndTime(text, now)
 		if !ok || m.dated() || start.IsZero() || end.IsZero() || t.From.IsZero() == t.Until.IsZero() {
+			continue
+		}
+		if lenient && (sinceDay || end.In(zone).Format(time.TimeOnly) == "00:00:00") {
 			continue
 		}
 		next := m.on(start.In(zone))

@@ -38,3 +38,19 @@ func TestUnusualNamesAreAccepted(t *testing.T) {
 		t.Errorf("the client is %s, want its canonical form", q.Terms[0].Text)
 	}
 }
+
+func TestOnlyChangesRefuseWhatMayMatchMore(t *testing.T) {
+	// The values say whether a search and a change accept the text.
+	for text, want := range map[string][2]bool{
+		"subject:*sale*": {true, true}, "reply:*quota*": {true, true}, "subject:**a*b**": {true, true},
+		"subject:Invoice*": {true, false}, "invoice*": {true, false}, "-subject:*sale*": {true, false},
+		"since:wed until:00:00": {true, false}, "since:wed 8:00 until:0:00": {true, false}, "since:yesterday until:6:00": {true, false},
+		"subject:in*ce": {}, "reply:4*": {}, "*.bank.example": {}, "to:ann*": {}, "since:wed 9:00 until:10:00": {}, "yesterday until:10:00": {},
+	} {
+		_, searchErr := ParseLenient(text, noon())
+		_, changeErr := Parse(text, noon())
+		if got := [2]bool{searchErr == nil, changeErr == nil}; got != want {
+			t.Errorf("%s: ParseLenient() = %v, Parse() = %v; want success: %v", text, searchErr, changeErr, want)
+		}
+	}
+}

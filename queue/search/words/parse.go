@@ -47,8 +47,15 @@ func joinWords(list []word) string {
 }
 
 // Parse parses a search string. Times are interpreted relative to now, in its location. Errors explain how to
-// correct the input.
-func Parse(text string, now time.Time) (Query, error) {
+// correct the input. It refuses terms that could match more than was meant, so the result can select mail for a change.
+func Parse(text string, now time.Time) (Query, error) { return parse(text, now, false) }
+
+// ParseLenient is like Parse for a search that changes nothing. It ignores the asterisks around a word, as in
+// subject:Invoice*, and takes the end of "since:mon until:00:00" to be the latest such time.
+func ParseLenient(text string, now time.Time) (Query, error) { return parse(text, now, true) }
+
+// parse implements Parse and ParseLenient.
+func parse(text string, now time.Time, lenient bool) (Query, error) {
 	var q Query
 	if len(text) > maxQueryLen {
 		return q, syntaxErrorf("a search is limited to %d characters", maxQueryLen)
@@ -64,7 +71,7 @@ func Parse(text string, now time.Time) (Query, error) {
 	for len(list) > 0 {
 		t, used, err := parseTerm(list, now)
 		if err == nil {
-			err = checkLiteral(t, list)
+			err = checkLiteral(t, list, lenient)
 		}
 		if err != nil {
 			return q, err
@@ -77,7 +84,7 @@ func Parse(text string, now time.Time) (Query, error) {
 		typed = append(typed, joinWords(list[:used]))
 		list = list[used:]
 	}
-	if err := q.checkPeriod(typed, now); err != nil {
+	if err := q.checkPeriod(typed, now, lenient); err != nil {
 		return Query{}, err
 	}
 	return q, nil

@@ -1,0 +1,104 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/admin/api"
+	"quorumta/mail"
+	"quorumta/queue/search/words"
+)
+
+// showPartial lists the messages and rejections that match only parts of names, given the exact matches. It writes to
+// standard error, so that no pipeline acts on them, and writes nothing for a script that has found its mail.
+func (c *Search) showPartial(ctx context.Context, client *api.Client, s console.Streams, exact *api.Search, refused *api.Rejections) error {
+	refused = cmp.Or(refused, &api.Rejections{})
+	onTerminal := s.Binary == nil
+	if !onTerminal && (c.Cursor != "" || len(exact.Messages)+len(refused.Rejections) > 0) {
+		return nil
+	}
+	if err := printPartial(s.Err, c.findPartial(ctx, client, exact), time.Now()); err != nil {
+		return err
+	}
+	limit := c.Limit
+	if !exact.OnlyRefused {
+		limit = min(limit, maxExtraRejections)
+	}
+	found := c.findPartialRejections(ctx, client, refused, limit)
+	if len(found.Rejections) == 0 {
+		return nil
+	}
+	fmt.Fprintln(s.Err, "these rejections match part of a name:")
+	err := printRejections(s, &api.Rejections{Rejections: found.Rejections}, false, time.Now())
+	if found.Cursor != "" {
+		fmt.Fprintln(s.Err, "more rejections may match; search for the whole address or domain")
+	}
+	return err
+}
+
+// mayBePartial reports whether a term of the search can be a part of a name.
+func (c *Search) mayBePartial() bool {
+	q, _ := words.ParseLenient(c.queryText(), time.Now()) // the node has accepted it
+	return slices.ContainsFunc(q.Terms, words.Term.MayBePartial)
+}
+
+// findPartial returns the further messages that match parts of names, or nil if there is nothing to report. They
+// follow the last page of exact matches.
+func (c *Search) findPartial(ctx context.Context, client *api.Client, exact *api.Search) *api.Search {
+	if exact.Cursor != "" || exact.OnlyRefused || !c.mayBePartial() {
+		return nil
+	}
+	found, err := client.Search(ctx, api.SearchRequest{Query: c.queryText(), Zone: console.Zone(), Limit: min(1000, c.Limit), Partial: true})
+	switch {
+	case errors.Is(err, api.ErrInvalidRequest): // an older node matches only whole names
+		return nil
+	case err != nil:
+		return &api.Search{Messages: []api.Found{}, Missing: []string{err.Error()}}
+	case len(found.Messages)+len(found.Missing) == 0 && found.Cursor == "":
+		return nil
+	}
+	return found
+}
+
+// findPartialRejections returns about limit further rejections that match parts of names. It returns none if the exact
+// matches fill several pages, or if the request fails, as it does on an older node.
+func (c *Search) findPartialRejections(ctx context.Context, client *api.Client, exact *api.Rejections, limit int) api.Rejections {
+	if c.Cursor != "" || exact.Cursor != "" || !c.mayBePartial() {
+		return api.Rejections{}
+	}
+	found, err := client.Rejections(ctx, api.SearchRequest{Query: c.queryText(), Zone: console.Zone(), Limit: min(1000, limit+len(exact.Rejections)), Partial: true})
+	if err != nil {
+		return api.Rejections{}
+	}
+	found.Rejections = slices.DeleteFunc(found.Rejections, func(r api.Rejection) bool {
+		return slices.ContainsFunc(exact.Rejections, func(x api.Rejection) bool {
+			return x.RefusedClient == r.RefusedClient && x.From == r.From && slices.Equal(x.To, r.To) && x.Reply == r.Reply
+		})
+	})
+	return *found
+}
+
+// printPartial prints the result of findPartial.
+func printPartial(w io.Writer, found *api.Search, now time.Time) (err error) {
+	if found == nil {
+		return nil
+	}
+	if len(found.Messages) > 0 {
+		fmt.Fprintln(w, "these messages match part of a name; queue commands need the whole address or domain:")
+		err = printFound(w, found.Messages, now)
+	}
+	for _, reason := range found.Missing {
+		fmt.Fprintln(w, "the search for parts of names is incomplete:", reason)
+	}
+	if found.Cursor != "" {
+		reached := mail.MessageID(found.Cursor).Time().Add(time.Second).Local()
+		fmt.Fprintf(w, "older mail was not searched for parts of names; to do that, add until:%s\n", reached.Format(time.RFC3339))
+	}
+	return err
+}

@@ -1,0 +1,135 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"quorumta/internal/admin/api"
+	"quorumta/queue"
+	"quorumta/queue/event"
+	"quorumta/queue/search/words"
+	"quorumta/queue/state"
+)
+
+// checkQueryForChange returns an error if the query of q could select more mail than was meant. selected is the parsed
+// form of q.
+func checkQueryForChange(ctx context.Context, q api.Selection, selected queue.Selection, visit mailVisitor) error {
+	location, err := parseZone(q.Zone)
+	if err != nil {
+		return err
+	}
+	query, err := words.Parse(q.Query, time.Now().In(location))
+	if err != nil {
+		return invalid("%v", err)
+	}
+	for _, t := range query.Terms {
+		excluded := t
+		excluded.Not = false
+		if t.Not && excluded.MayBePartial() && (t.Kind != words.Text || t.Word != "") {
+			if err := checkExclusion(ctx, excluded, selected, visit); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkExclusion returns an error if excluding t spares no mail, although a search for t shows some of the selected mail
+// as partial matches.
+func checkExclusion(ctx context.Context, t words.Term, selected queue.Selection, visit mailVisitor) error {
+	exact := queue.Selection{Query: &words.Query{Terms: []words.Term{t}}, Scope: selected.Scope}
+	if spared, err := visit.find(ctx, exact, func(a *event.Accepted, _ []string) string { return string(a.ID) }); spared != "" || err != nil {
+		return err
+	}
+	name, err := visit.find(ctx, selected, func(a *event.Accepted, recipients []string) string {
+		names := namesFor(t.Kind, a, recipients)
+		if i := slices.IndexFunc(names, func(name string) bool { return mayAbbreviate(t, name) }); i >= 0 {
+			return names[i]
+		}
+		return ""
+	})
+	if name == "" {
+		return err
+	}
+	return invalid("nothing was changed: excluding %q spares no mail, because it is only a part of %q; exclude the whole address or domain, or omit the term", t.Text, name)
+}
+
+// namesFor returns the names of a message in which a search looks for parts that match a kind of term.
+func namesFor(kind words.Kind, a *event.Accepted, recipients []string) []string {
+	switch kind {
+	case words.To:
+		return recipients
+	case words.From:
+		return []string{a.Envelope.From.String()}
+	}
+	return append(recipients, a.Envelope.From.String(), a.Client.Login, a.Owner().Name, a.Client.Name, a.Client.Helo)
+}
+
+// mayAbbreviate reports whether t may be meant to match name. A domain that starts in the middle of a word is another
+// domain, as bank.example is for databank.example.
+func mayAbbreviate(t words.Term, name string) bool {
+	before, _, found := strings.Cut(strings.ToLower(name), t.Text)
+	if last, _ := utf8.DecodeLastRuneInString(before); found && strings.Contains(t.Text, ".") && unicode.IsLetter(last) {
+		return false
+	}
+	return t.IsPartOf(name)
+}
+
+// mailVisitor calls f, possibly concurrently, with each selected message and its recipients.
+type mailVisitor func(ctx context.Context, selected queue.Selection, f func(a *event.Accepted, recipients []string)) error
+
+// find returns a result of match that is not "", or "" if no selected message has one.
+func (visit mailVisitor) find(ctx context.Context, selected queue.Selection, match func(*event.Accepted, []string) string) (string, error) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var found atomic.Pointer[string]
+	err := visit(ctx, selected, func(a *event.Accepted, recipients []string) {
+		if result := match(a, recipients); result != "" {
+			found.Store(&result)
+			stop()
+		}
+	})
+	if result := found.Load(); result != nil {
+		return *result, nil
+	}
+	return "", err
+}
+
+// visitQueued is the mailVisitor for queued mail.
+func (s *Server) visitQueued(ctx context.Context, selected queue.Selection, f func(*event.Accepted, []string)) error {
+	return s.queue.EachSelected(ctx, selected, func(_ uint16, page []*state.Message) error {
+		for _, m := range page {
+			var recipients []string
+			for i := range m.Recipients {
+				recipients = append(recipients, m.Recipients[i].Address.String())
+			}
+			f(&m.Accepted, recipients)
+		}
+		return nil
+	})
+}
+
+// retainedVisitor returns the mailVisitor for the retained messages with some kind of recipients.
+func (s *Server) retainedVisitor(only queue.RecipientFilter) mailVisitor {
+	return func(ctx context.Context, selected queue.Selection, f func(*event.Accepted, []string)) error {
+		query, err := target{selection: selected}.retainedQuery(only)
+		if err != nil {
+			return err
+		}
+		return s.queue.EachRetained(ctx, query, func(page []queue.Retained) error {
+			for _, m := range page {
+				var recipients []string
+				for _, r := range RecipientStates(m.History.Records, nil, time.Time{}) {
+					recipients = append(recipients, r.Address)
+				}
+				f(m.History.Accepted(), recipients)
+			}
+			return nil
+		})
+	}
+}
