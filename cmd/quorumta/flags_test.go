@@ -14,18 +14,24 @@ import (
 func TestFlagValuesAreUsedOrRefused(t *testing.T) {
 	const valid = "no-such-directory"
 	for line, want := range map[string]string{
-		"queue remove --sender a.example --sender b.example": "--sender can be given only once",
-		"queue remove --domain=a.example --domain=b.example": "--domain can be given only once",
-		"queue hold --app a --application b":                 "--app can be given only once",
-		"events --since 1h --json --since 2h":                "--since can be given only once",
-		"init --smarthost a.example --smarthost b.example":   "--smarthost can be given only once",
-		"queue list --domain a.example --domain=a.example":   valid,
-		"audit --class mail --class admin --json --json":     valid,
-		"events --since 2020-01-01T9:00 --until 10:00":       "write it like 2020-01-01T10:00:00",
-		"queue list --age 1w":                                valid,
-		"site suspend a.example --for 1w":                    valid,
-		"cluster drain n1 --wait 1d":                         valid,
-		"cluster drain n1 --wait 5":                          "expected a duration such as",
+		"queue remove --sender a.example --sender b.example":  "--sender can be given only once",
+		"queue remove --domain=a.example --domain=b.example":  "--domain can be given only once",
+		"queue hold --app a --application b":                  "--app can be given only once",
+		"events --since 1h --json --since 2h":                 "--since can be given only once",
+		"init --smarthost a.example --smarthost b.example":    "--smarthost can be given only once",
+		"queue list --domain a.example --domain=a.example":    valid,
+		"audit --class mail --class admin --json --json":      valid,
+		"events --since 2020-01-01T9:00 --until 10:00":        "write it like 2020-01-01T10:00:00",
+		"queue list --limit 1 --limit 50":                     valid,
+		"queue hold --all --why cron --reason incident":       valid,
+		"rate reset key --rate a --rate b":                    "--rate can be given only once",
+		"events --since 2020-01-01 --until 00:00":             valid,
+		"suppression list --since 2020-01-01 --until 00:00":   valid,
+		"suppression remove --since 2020-01-01 --until 00:00": "needs a day",
+		"queue list --age 1w":                                 valid,
+		"site suspend a.example --for 1w":                     valid,
+		"cluster drain n1 --wait 1d":                          valid,
+		"cluster drain n1 --wait 5":                           "expected a duration such as",
 	} {
 		target := " --admin 127.0.0.1:1 --credentials"
 		if strings.HasPrefix(line, "init") {
@@ -45,7 +51,7 @@ func TestIgnoredFlagsCauseWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line, want := range map[string]string{
-		"queue count --config empty.yaml --credentials anna":         "warning: --credentials has no effect",
+		"queue count --config empty.yaml --credentials anna":         "",
 		"queue count --admin 127.0.0.1:1 --credentials anna":         "",
 		"queue count --config empty.yaml":                            "",
 		"cluster profile p --config empty.yaml --type heap --for 5s": "warning: --for has no effect",

@@ -129,7 +129,7 @@ func run(ctx context.Context, args []string, s streams) int {
 		}
 		return console.ExitUsage
 	}
-	if warning := ignoredFlagWarning(k); warning != "" {
+	if warning := ignoredFlagWarning(k, s.Binary == nil); warning != "" {
 		fmt.Fprintln(s.Err, "warning:", warning)
 	}
 	if err := k.Run(); err != nil {
