@@ -121,6 +121,7 @@ func (a *Attempt) flowFailure(v *outcome.Verdict, m *mailflow.Mail) *mailflow.Fa
 	}
 	if a.site != nil {
 		f.Site = a.site.Key()
+		f.AnySender = a.site.Breaker().RefusesOtherSenders(a.Message.Accepted.Envelope.From, v.Reply)
 	} else if len(a.hosts) > 0 {
 		f.Site = net.JoinHostPort(a.hosts[0].Name, fmt.Sprint(a.hosts[0].Port))
 	}

@@ -33,6 +33,8 @@ const (
 	// at most for maxPatience.
 	patienceMessages = 8
 	maxPatience      = 15 * time.Minute
+	// A pause of quietGap, such as a night, says nothing about how soon the next message arrives.
+	quietGap = 2 * maxPatience
 )
 
 // Incident is a scope in which most recent mail does not get through.
@@ -144,7 +146,9 @@ func (j *judge) currentSamples(w *window) []sample {
 		if f == nil {
 			return false
 		}
-		gone := f.Queued && j.Now.Sub(f.Seen) > recentPeriod && !j.IsQueued(f.Domain)
+		// Queued mail is retried within incidentTTL. After that, it is other mail that waits for the domain.
+		age := j.Now.Sub(f.Seen)
+		gone := f.Queued && age > recentPeriod && (age > incidentTTL || !j.IsQueued(f.Domain))
 		return gone || (f.Untrusted && !f.Local && s.AtMicros < lastSuccess)
 	})
 }
@@ -377,8 +381,22 @@ func (j *judge) compare(in *Incident, w *window, episode []sample) {
 	in.Isolated = last.After(in.Since)
 	senders := countDistinct(episode, func(f *failed) string { return f.Sender })
 	domains := countDistinct(episode, func(f *failed) string { return f.Domain })
-	if !in.Isolated || (senders == 1 && domains == 1) {
-		interval := last.Sub(others[0].at()) / time.Duration(len(others))
-		in.Undecided = j.Now.Sub(in.Since) < min(patienceMessages*interval, maxPatience)
+	probed := slices.ContainsFunc(episode, func(s sample) bool { return !s.isSuccess() && s.Failed.AnySender })
+	if probed && domains > 1 && in.Kind.isOrigin() {
+		return
 	}
+	if !in.Isolated || (senders == 1 && domains == 1) {
+		in.Undecided = j.Now.Sub(in.Since) < min(patienceMessages*usualInterval(others), maxPatience)
+	}
+}
+
+// usualInterval returns the mean time between samples, without the quiet periods. There must be a sample.
+func usualInterval(samples []sample) time.Duration {
+	var busy time.Duration
+	for i := 1; i < len(samples); i++ {
+		if gap := samples[i].at().Sub(samples[i-1].at()); gap < quietGap {
+			busy += gap
+		}
+	}
+	return busy / time.Duration(len(samples))
 }

@@ -298,3 +298,16 @@ func TestWithoutSubject(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedMailDoesNotAddToADeferralDaysLater(t *testing.T) {
+	for pause, want := range map[time.Duration]int{6 * time.Hour: 1, 5 * 24 * time.Hour: 0} {
+		r := newRelay(1)
+		deferred := r.sendAs("orders", "", 9, &Failure{Reply: "421 Restarting", Queued: true})
+		r.send(2, time.Second, deferred)
+		r.wait(pause)
+		r.send(1, time.Minute, deferred)
+		if len(r.log) != want {
+			t.Errorf("after %v: alerts for %v, want %d", pause, r.log, want)
+		}
+	}
+}

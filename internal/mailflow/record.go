@@ -41,6 +41,8 @@ type Failure struct {
 	Queued bool `json:"queued,omitempty"`
 	// Local is set if a service or setting of the relay has failed, whoever the client and the recipient are.
 	Local bool `json:"local,omitempty"`
+	// AnySender is set if the next hop has also refused a probe with a sender that it used to accept.
+	AnySender bool `json:"any_sender,omitempty"`
 	// UnknownDomain is set if the domain was not found. That is a typing error unless it has accepted mail before.
 	UnknownDomain bool `json:"-"`
 }

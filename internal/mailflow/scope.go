@@ -19,6 +19,9 @@ const (
 // kinds orders the kinds by preference, for incidents that several scopes describe equally well.
 var kinds = []Kind{All, Outside, Router, Application, Client, Sender, Provider, Domain, Node}
 
+// isOrigin reports whether the kind selects mail by who has sent it.
+func (k Kind) isOrigin() bool { return k == Application || k == Client || k == Sender }
+
 // Scope is a part of the mail, either at submission (Inbound) or at delivery.
 type Scope struct {
 	Inbound bool   `json:"inbound,omitempty"`

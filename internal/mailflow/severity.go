@@ -21,7 +21,7 @@ func (j *judge) isCritical(w *window, failures []sample) bool {
 		return false
 	case kind == Domain || kind == Provider:
 		return hasSeveralSenders(failures) && j.isMajor(w, f)
-	case kind == Application || kind == Client || kind == Sender:
+	case kind.isOrigin():
 		return hasSeveralSenders(failures)
 	}
 	// A relay may have only one sender. No mistake in a message makes several domains refuse it unseen.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"time"
@@ -111,7 +112,6 @@ func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 	for _, n := range nodes {
 		if n.Alive {
 			alive = append(alive, n.Name)
-			delete(d, n.Name)
 			continue
 		}
 		dead = append(dead, n.Name)
@@ -121,6 +121,7 @@ func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 		expected[n.Name] = (n.Draining || n.Boot == 0) && now.Sub(d[n.Name]) < restartGrace
 		leaving[n.Name] = n.Leaving
 	}
+	maps.DeleteFunc(d, func(name string, _ time.Time) bool { return !slices.Contains(dead, name) })
 	need := (len(dead)+len(alive))/2 + 1
 	hasLiveLeader := func(s cluster.ShardStatus) bool { return s.ID != 0 && slices.Contains(alive, s.Leader) }
 	for _, name := range dead {

@@ -34,7 +34,8 @@ func (r *round) flowProblems(record *mailflow.Record, node string, sites, before
 		i := slices.IndexFunc(sites, func(a api.Alert) bool { return slices.Contains(failingSiteNames(a), in.Failure.Site) })
 		if i >= 0 && !in.Last.Before(sites[i].Since.Add(-outageDelay)) { // an earlier incident says nothing about this one
 			hop := sites[i]
-			if !c.IsOpen(in.Scope) && !in.Isolated && !in.Undecided {
+			mayBeNarrower := in.Isolated || (in.Undecided && !isSessionError(in.Failure.Error))
+			if !c.IsOpen(in.Scope) && !mayBeNarrower {
 				replaced[hop.ID] = false
 				continue
 			}

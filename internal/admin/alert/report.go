@@ -2,6 +2,7 @@ package alert
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -109,6 +110,11 @@ func (w *Watcher) fetch(ctx context.Context) {
 		w.o.Flow.Merge(report.Flow)
 		w.cursors[node] = cursors{report.Cursor, report.FlowCursor}
 	}
+	peers := w.o.Cluster().Peers
+	maps.DeleteFunc(w.cursors, func(node string, _ cursors) bool {
+		_, member := peers[node]
+		return !member
+	})
 	w.deadLetterCount.Store(e.queued.DeadLetters)
 	w.o.Activity.prune(w.o.Expected())
 	e.troubled = troubledKeys(byNode, w.list)

@@ -43,6 +43,11 @@ func isTransactionError(kind string) bool {
 	return slices.Contains([]string{"sender", "recipient", "content", "quota"}, kind)
 }
 
+// isSessionError reports whether errors of a kind occur before the host has seen a sender.
+func isSessionError(kind string) bool {
+	return slices.Contains([]string{"connect", "refused", "timeout_connect", "greeting", "tls", "tls_required", "auth_failed"}, kind)
+}
+
 // selectSites returns the destinations for a report, worst first. It reorders all.
 func selectSites(all []api.Site, asked []string) (selected []api.Site) {
 	weight := func(x *api.Site) int {
