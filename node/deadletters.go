@@ -3,12 +3,16 @@ package node
 import (
 	"context"
 	"errors"
+	"hash/crc32"
+	"slices"
 	"time"
 
 	"quorumta/delivery/site"
+	"quorumta/internal/admin"
 	"quorumta/internal/admin/alert"
 	"quorumta/internal/mailflow"
 	"quorumta/internal/policy/providers"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/search"
@@ -39,6 +43,12 @@ func (n *node) describeDeadLetter(m *queue.Retained) alert.DeadLetter {
 		d.Application = accepted.Owner().String()
 	}
 	recipients := search.Recipients(m.History.Records, nil, time.Time{})
+	addresses := admin.Recipients(m.History.Records)
+	for _, i := range m.Recipients {
+		d.Recipients = append(d.Recipients, crc32.ChecksumIEEE([]byte(mail.Fold(addresses[i]))))
+	}
+	slices.Sort(d.Recipients)
+	d.Recipients = slices.Compact(d.Recipients)
 	for _, i := range m.Recipients {
 		r := &recipients[i]
 		class := providers.Default().Classify(providers.Source{Stage: site.StageOf(r.Error)}, r.Last.Reply)

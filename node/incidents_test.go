@@ -24,6 +24,7 @@ var stagedByDefault = []string{
 	"TestIncidentsAreNotified/ExpiredPassword", "TestIncidentsAreNotified/LostQuorum", "TestRoutineEventsAreNotNotified",
 	"TestOfficeMistakesAreNotNotified/BusySmarthost", "TestOfficeMistakesAreNotNotified/BusyMX",
 	"TestOfficeOutagesAreNotified/BusySmarthost0", "TestOfficeOutagesAreNotified/BusyMX0", "TestMailDeferredForADayIsNotified",
+	"TestDeviceThatKeepsFailingIsNotified",
 }
 
 // incident is a failure that must cause a notification.

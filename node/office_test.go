@@ -142,6 +142,36 @@ func TestMailDeferredForADayIsNotified(t *testing.T) {
 	})
 }
 
+// The printer's address has no mailbox. Neither its single message nor the mail of a sender who is warned is reported.
+func TestDeviceThatKeepsFailingIsNotified(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+		names := []string{"n1"}
+		if *allIncidents {
+			names = officeTraffic.Nodes
+		}
+		o := newOffice(t, stalls, officeKinds[2], names, 0)
+		o.closed.Store(true)
+		for i := range 2 {
+			node := names[i%len(names)]
+			o.must(o.submit(node, "ann@corp.example", "full@bank.example"))
+			o.must(o.submit(node, "printer@corp.example", fmt.Sprintf("full%d@bank.example", i)))
+			o.must(o.submitFrom(officePrinter, node, "printer@corp.example", "full@bank.example"))
+		}
+		o.must(o.submitFrom(officePrinter, "n1", "printer@corp.example", "gone@bank.example"))
+		time.Sleep(time.Minute)
+		o.kill(names...)
+		time.Sleep(25 * time.Hour)
+		for _, name := range names {
+			o.start(name)
+		}
+		for _, name := range []string{"QuorumtaMailIsOld", "QuorumtaDeadLetters"} {
+			o.await(name, time.Now(), 4*time.Minute, func() bool { return len(o.received(name, officePrinter, "firing")) == 1 })
+			o.must(o.submitFrom(officePrinter, "n1", "printer@corp.example", "gone@bank.example"))
+		}
+		o.expectNotifications(1)
+	})
+}
+
 func TestOfficeOutagesAreNotified(t *testing.T) {
 	for k, kind := range officeKinds {
 		for i := range *officeOutages {

@@ -63,8 +63,27 @@ func (q *Queue) Bounces(ctx context.Context, history []state.Record) (list []Bou
 	return list, complete && len(ids) <= maxBounces
 }
 
-// searchBounce returns the DSN that was committed with a failure, or "". Failures before format version 12 do not
-// name their bounces. certain is false if there may be one nevertheless.
+// DelayWarningFailed reports whether the first delay warning about a message is known to have failed. This node must
+// host the message's shard.
+func (q *Queue) DelayWarningFailed(ctx context.Context, id mail.MessageID) bool {
+	history := q.LocalHistory(id)
+	i := slices.IndexFunc(history, func(r state.Record) bool { return r.Event.Kind() == event.KindWarned })
+	if i < 0 {
+		return false
+	}
+	warning, _ := q.searchBounce(ctx, history[0].Event.(*event.Accepted), history[i].At)
+	if warning == "" {
+		return false
+	}
+	result := deadletter.Follow(warning, func(id mail.MessageID) []state.Record {
+		records, _, _ := q.queries.History(ctx, id) // an error makes the state unknown
+		return records
+	})
+	return result.State == deadletter.Failed
+}
+
+// searchBounce returns the DSN that was committed with an event, or "". Delay warnings, and failures before format
+// version 12, do not name their DSNs. certain is false if there may be one nevertheless.
 func (q *Queue) searchBounce(ctx context.Context, a *event.Accepted, at time.Time) (id mail.MessageID, certain bool) {
 	if a.Envelope.From.IsNull() {
 		return "", true

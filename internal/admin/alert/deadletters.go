@@ -15,6 +15,10 @@ import (
 const (
 	// manyDeadLetters is the number that is worth a notification whatever their cause, and the least substantial growth.
 	manyDeadLetters = 5
+	// A recipient keeps failing if it has repeatedDeadLetters, or two that are repeatInterval apart. People often try a
+	// mistyped address again at once.
+	repeatedDeadLetters = 3
+	repeatInterval      = time.Hour
 	// maxExpiryWarning is how long before their deletion dead letters are announced again.
 	maxExpiryWarning = 24 * time.Hour
 	// Dead letters are read when their number changes, and at least every slowBacklogInterval. A scan is followed by a
@@ -32,6 +36,8 @@ type DeadLetter struct {
 	// Reply is why it has failed, and must not quote the message. Everyday is set if only its addresses are at fault.
 	Reply    string
 	Everyday bool
+	// Recipients holds a hash of each failed address, without duplicates.
+	Recipients []uint32
 	// Since is when it became a dead letter. Expires is zero while one of its bounces is queued.
 	Since, Expires time.Time
 }
@@ -137,8 +143,23 @@ func (r *round) deadLetterAlert(id, application string, letters []DeadLetter) ap
 	if !expires.IsZero() {
 		a.Summary += "; the first expires at " + expires.UTC().Format(time.RFC3339)
 	}
-	a.Notice = !mailflow.IsNamed(application) && quoted.Everyday && len(letters) < manyDeadLetters
+	a.Notice = !mailflow.IsNamed(application) && quoted.Everyday && len(letters) < manyDeadLetters && !keepsFailing(letters)
 	return a
+}
+
+// keepsFailing reports whether the dead letters show that mail keeps failing for the same recipient.
+func keepsFailing(letters []DeadLetter) bool {
+	failures := map[uint32][]time.Time{}
+	for _, d := range letters {
+		for _, recipient := range d.Recipients {
+			failures[recipient] = append(failures[recipient], d.Since)
+			times := failures[recipient]
+			if len(times) >= repeatedDeadLetters || d.Since.Sub(times[0]).Abs() >= repeatInterval {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // hasGrown reports whether the dead letters have doubled since they were last announced, or have a new cause.

@@ -244,3 +244,25 @@ func TestLiftedQuotaAlertReturnsWithTheNextRefusal(t *testing.T) {
 		}
 	})
 }
+
+func TestFewDeadLettersMatterIfTheirRecipientKeepsFailing(t *testing.T) {
+	for _, x := range []struct {
+		recipients []uint32
+		interval   time.Duration
+		want       string
+	}{
+		{[]uint32{1, 2, 3, 4}, 24 * time.Hour, ""},
+		{[]uint32{1, 1}, time.Minute, ""},
+		{[]uint32{1, 1, 1}, time.Minute, deadLetters},
+		{[]uint32{1, 2, 1}, 24 * time.Hour, deadLetters},
+	} {
+		inCluster(t, "n1 n2", func(c *testCluster) {
+			for i, recipient := range x.recipients {
+				since := time.Now().Add(-time.Duration(i) * x.interval)
+				c.deadLetters = append(c.deadLetters, DeadLetter{Application: "client:10.0.0.7", Everyday: true, Recipients: []uint32{recipient}, Since: since})
+			}
+			c.addDeadLetters(0, "", "")
+			c.restartAll(x.want)
+		})
+	}
+}
