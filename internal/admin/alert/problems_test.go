@@ -273,3 +273,19 @@ func TestIdentityIgnoresRepliesButNotNodes(t *testing.T) {
 		t.Errorf("%+v is grouped as %+v", older, grouped)
 	}
 }
+
+func TestOutageQuotesTheNodeThatFailedLast(t *testing.T) {
+	inCluster(t, "n1 n2 n3", func(c *testCluster) {
+		const suspended = "554 5.7.1 Account suspended"
+		for _, n := range c.running {
+			n.sites = failingHop("recipient", "451 4.3.0 Temporary system problem")
+		}
+		c.becomes(70*time.Second, nextHopDefers)
+		before := c.first()
+		c.running["n2"].sites = failingHop("recipient", suspended)
+		c.wait(10 * time.Second)
+		if a := c.first(); a.Reply != suspended || a.ID != before.ID || !a.Since.Equal(before.Since.Time) {
+			c.t.Errorf("%+v has become %+v", before, a)
+		}
+	})
+}

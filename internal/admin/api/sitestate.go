@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -129,6 +130,7 @@ func mergeSite(views []Site) Site {
 	all := views[0]
 	all.Connections, all.Limit, all.Waiting = 0, 0, 0
 	all.Suspended, all.Failing, all.Reason, all.Recent = nil, nil, "", mergeOutcomes(views)
+	var reasonAt time.Time
 	for i := range views {
 		x := &views[i]
 		all.Connections, all.Limit, all.Waiting = all.Connections+x.Connections, all.Limit+x.Limit, all.Waiting+x.Waiting
@@ -144,8 +146,27 @@ func mergeSite(views []Site) Site {
 			all.Recent.Error = cmp.Or(all.Recent.Error, x.Recent.Error)
 			all.Recent.Refusing = all.Recent.Refusing || x.Recent.Refusing
 		}
+		if at := x.reasonTime(); at.After(reasonAt) { // an idle node does not notice that the reply has changed
+			reasonAt = at
+			all.Reason = x.Reason
+			all.Recent.Error = x.Recent.Error
+		}
 	}
 	return all
+}
+
+// reasonTime returns when a node last had the failure in x.Reason, or the zero time if that is unknown.
+func (x *Site) reasonTime() time.Time {
+	if x.Recent == nil {
+		return time.Time{}
+	}
+	_, reply, _ := strings.Cut(x.Reason, ": ")
+	for _, r := range x.Recent.Replies {
+		if SimilarReplies(r.Reply, reply) {
+			return r.At.Time
+		}
+	}
+	return time.Time{}
 }
 
 // isConnected reports whether a node has connections to a destination and does not consider it failing.
