@@ -24,7 +24,7 @@ var stagedByDefault = []string{
 	"TestIncidentsAreNotified/ExpiredPassword", "TestIncidentsAreNotified/LostQuorum", "TestRoutineEventsAreNotNotified",
 	"TestOfficeMistakesAreNotNotified/BusySmarthost", "TestOfficeMistakesAreNotNotified/BusyMX",
 	"TestOfficeOutagesAreNotified/BusySmarthost0", "TestOfficeOutagesAreNotified/BusyMX0", "TestMailDeferredForADayIsNotified",
-	"TestDeviceThatKeepsFailingIsNotified",
+	"TestDeviceThatKeepsFailingIsNotified", "TestUnspecificDeferralIsNotified/BusyMX",
 }
 
 // incident is a failure that must cause a notification.

@@ -172,6 +172,26 @@ func TestDeviceThatKeepsFailingIsNotified(t *testing.T) {
 	})
 }
 
+// A smarthost does not greylist its own clients, so only an MX host gets the benefit of the doubt.
+func TestUnspecificDeferralIsNotified(t *testing.T) {
+	for _, kind := range officeKinds[:2] {
+		t.Run(kind.name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+				o := newOffice(t, stalls, kind, []string{"n1"}, 0)
+				time.Sleep(time.Minute)
+				o.hop.Set(outage.Failure{Scope: outage.OneDomain, Subject: "big.example", Step: outage.Dot, Reply: "451 4.7.1 Try again later"})
+				if kind.mx {
+					time.Sleep(3 * time.Minute)
+					o.expectNotifications(0)
+					_, err := o.nodes["n1"].queue.OperateAll(t.Context(), queue.ActionRetry, queue.Selection{}, "ann", "")
+					o.must(err)
+				}
+				o.await("the alert", time.Now(), 2*time.Minute, func() bool { return len(o.received("", "Mail to big.example", "firing")) > 0 })
+			})
+		})
+	}
+}
+
 func TestOfficeOutagesAreNotified(t *testing.T) {
 	for k, kind := range officeKinds {
 		for i := range *officeOutages {

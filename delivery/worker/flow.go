@@ -43,8 +43,8 @@ func (a *Attempt) watchSilence(kind event.ErrorKind) (done func() bool) {
 	}).Stop
 }
 
-// recordFlow adds verdicts to the totals from which alerts are derived. It leaves out everyday failures, and the mail
-// that the relay has generated itself.
+// recordFlow adds verdicts to the totals from which alerts are derived. It leaves out everyday failures, an MX host's
+// first deferral if that may be greylisting, and the mail that the relay has generated itself.
 func (a *Attempt) recordFlow(verdicts []outcome.Verdict) {
 	flow := a.pool.o.Flow
 	accepted := &a.Message.Accepted
@@ -66,6 +66,14 @@ func (a *Attempt) recordFlow(verdicts []outcome.Verdict) {
 		x.Provider = a.provider()
 		if x.Provider != "" {
 			x.Node = a.pool.o.Process.Node
+		}
+		if x.Provider != "" && v.What == outcome.Deferred && !v.Expired && mailflow.MayBeGreylisting(v.Reply, v.Class) {
+			switch to.Tries {
+			case 0:
+				continue
+			case 1: // it counts from now, since newer mail may have displaced the results of its first attempt's time
+				x.FirstTried = a.startedAt
+			}
 		}
 		if v.What != outcome.Delivered {
 			x.Failure = a.flowFailure(v, &x.Mail)

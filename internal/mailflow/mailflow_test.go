@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/policy/providers"
 	"quorumta/mail"
 )
 
@@ -308,6 +309,25 @@ func TestRemovedMailDoesNotAddToADeferralDaysLater(t *testing.T) {
 		r.send(1, time.Minute, deferred)
 		if len(r.log) != want {
 			t.Errorf("after %v: alerts for %v, want %d", pause, r.log, want)
+		}
+	}
+}
+
+func TestMayBeGreylisting(t *testing.T) {
+	for reply, want := range map[mail.Reply]bool{
+		{Code: 451, Enhanced: "4.7.1", Text: "Try again later"}:                                            true,
+		{Code: 451, Enhanced: "4.7.1", Text: "Service unavailable - try again later"}:                      true,
+		{Code: 450, Enhanced: "4.2.0", Text: "<a@b.example>: Recipient address rejected: Try again later"}: true,
+		{Code: 451, Text: "Temporary failure, please try again later."}:                                    true,
+		{Code: 451, Enhanced: "4.3.0", Text: "Database down, try again later"}:                             false,
+		{Code: 421, Enhanced: "4.7.0", Text: "Try again later"}:                                            false,
+		{Code: 451, Enhanced: "4.7.1", Text: "Rate limit exceeded, try again later"}:                       false,
+		{Code: 451, Enhanced: "4.7.1", Text: "Listed by Spamhaus, try again later"}:                        false,
+		{Code: 451, Enhanced: "4.7.1", Text: "Poor reputation, try again later"}:                           false,
+		{Code: 550, Text: "Try again later"}:                                                               false,
+	} {
+		if got := MayBeGreylisting(reply, providers.Default().Classify(providers.Source{Stage: providers.AtRcpt}, reply)); got != want {
+			t.Errorf("MayBeGreylisting(%v) = %t", reply, got)
 		}
 	}
 }

@@ -19,6 +19,11 @@ var (
 	asciiWord = regexp.MustCompile(`[a-z0-9]+`)
 	// shortWord matches the words that often occur inside others by chance.
 	shortWord = regexp.MustCompile(`^[a-z]{1,4}$`)
+	// objection matches the words with which a deferral objects to us or to our mail.
+	objection = regexp.MustCompile(`(?i) (reputation|blocked|spam|unsolicited|complaints|spf|dkim|dmarc)\b`)
+	// bareDeferral matches a normalized reply that only asks for another attempt.
+	bareDeferral = regexp.MustCompile(`(?i)^45[01] (4\.\d\.[01] )?(<@>: recipient address rejected: )?` +
+		`(temporary (local )?(failure|problem)\W+)?(please\W+)?(try|retry|come back)( again)?( later)?\W*$`)
 )
 
 // ReplyCodes returns the code and the enhanced code at the start of a reply, or "".
@@ -35,6 +40,15 @@ func IsEveryday(r mail.Reply, c providers.Class) bool {
 	}
 	// RFC 3463: a bad mailbox, bad syntax, a mailbox that has moved, and one that is disabled.
 	return c.Scope == providers.ScopeRecipient && hasDetail(r, "1.1", "1.3", "1.6", "2.1")
+}
+
+// MayBeGreylisting reports whether a reply asks us to try again later without giving a reason.
+func MayBeGreylisting(r mail.Reply, c providers.Class) bool {
+	line := providers.Normalize(r)
+	if c.Meaning == providers.Later {
+		return !objection.MatchString(line)
+	}
+	return !c.Custom && !c.Action.Slows() && bareDeferral.MatchString(line)
 }
 
 // IsUnknownDomain reports whether a reply says that the recipient's domain has no mail service (RFC 3463, RFC 7505).
