@@ -109,11 +109,56 @@ type judge struct {
 	Context
 	record *Record
 	found  []Incident
+	// episodes holds the samples of each incident in found.
+	episodes [][]sample
 }
 
-// isExplained reports whether a failure belongs to one of the incidents found so far.
-func (j *judge) isExplained(f *failed) bool {
-	return slices.ContainsFunc(j.found, func(in Incident) bool { return f.isIn(in.Scope) })
+// isExplained reports whether a failure in w belongs to one of the incidents found so far.
+func (j *judge) isExplained(w *window, f *failed) bool {
+	for i := range j.found {
+		if f.isIn(j.found[i].Scope) && !failsSeparately(w.scope, f, j.episodes[i]) {
+			return true
+		}
+	}
+	return false
+}
+
+// isExplainedByHop reports whether a failure in w belongs to the alert about its next hop.
+func (j *judge) isExplainedByHop(w *window, f *failed) bool {
+	if !j.Sites[f.Site] {
+		return false
+	}
+	all := j.record.windowLocked(Scope{Kind: All}).samples
+	atHop := without(all, func(s sample) bool { return s.isSuccess() || s.Failed.Site != f.Site })
+	return len(atHop) == 0 || !failsSeparately(w.scope, f, atHop)
+}
+
+// failsSeparately reports whether f shows that an application, client or sender has a problem of its own amid an
+// episode: none of its mail has the episode's cause, and no other mail has that of f.
+func failsSeparately(scope Scope, f *failed, episode []sample) bool {
+	if !scope.Kind.isOrigin() {
+		return false
+	}
+	common := commonestFailure(episode).cause()
+	own := f.cause()
+	if own == common {
+		return false
+	}
+	sameProvider := false
+	senders := map[string]bool{}
+	for _, s := range without(episode, sample.isSuccess) {
+		cause := s.Failed.cause()
+		inScope := s.Failed.isIn(scope)
+		if (cause == common && inScope) || (cause == own && !inScope) {
+			return false
+		}
+		if cause == common {
+			sameProvider = sameProvider || s.Failed.Provider == f.Provider
+			senders[s.Failed.Sender] = true
+		}
+	}
+	// Each provider has its own reply to a fault that affects all senders, such as a blocked address.
+	return sameProvider || len(senders) == 1
 }
 
 // markReported marks the failures that an alert covers.
@@ -123,7 +168,7 @@ func (j *judge) markReported(w *window) {
 		if s.isSuccess() || s.Reported {
 			continue
 		}
-		if j.Sites[s.Failed.Site] || j.isExplained(s.Failed) {
+		if j.isExplainedByHop(w, s.Failed) || j.isExplained(w, s.Failed) {
 			j.record.version++
 			s.Reported = true
 			s.version = j.record.version
@@ -246,7 +291,7 @@ func countDistinct[T comparable](samples []sample, attribute func(*failed) T) in
 // findNewEpisode is findEpisode for a scope without an alert. It ignores the failures that are already explained.
 func (j *judge) findNewEpisode(w *window) []sample {
 	samples := without(j.currentSamples(w), func(s sample) bool {
-		return !s.isSuccess() && (s.Reported || j.isExplained(s.Failed))
+		return !s.isSuccess() && (s.Reported || j.isExplained(w, s.Failed))
 	})
 	episode := j.findEpisode(samples, isMostlyFailing)
 	if episode == nil || !j.matters(w, samples, episode) {
@@ -320,6 +365,9 @@ func (j *judge) narrow(w *window, episode []sample) (best *window, bestEpisode [
 		if kind == Outside && len(missed) > 0 && !slices.ContainsFunc(successes, missed[0].precedes) {
 			continue // internal mail fails in the same way, and is merely rare
 		}
+		if (kind == Domain || kind == Provider) && best.scope.Kind.isOrigin() && singlesOut(other, best, failures) {
+			continue
+		}
 		shared := countShared(successes, other.samples)
 		// People know a domain better than its MX hosts.
 		better := shared < fewest || (kind == Domain && best.scope.Kind == Provider)
@@ -330,6 +378,16 @@ func (j *judge) narrow(w *window, episode []sample) (best *window, bestEpisode [
 		}
 	}
 	return best, bestEpisode
+}
+
+// singlesOut reports whether a destination has had other mail since an origin's failures began, and none of it has
+// failed in the same way.
+func singlesOut(destination, origin *window, failures []sample) bool {
+	cause := commonestFailure(failures).cause()
+	failsAlike := func(s sample) bool { return !s.isSuccess() && s.Failed.cause() == cause }
+	first := failures[slices.IndexFunc(failures, failsAlike)]
+	others := without(destination.samples, func(s sample) bool { return s.precedes(first) || countShared([]sample{s}, origin.samples) > 0 })
+	return len(others) > 0 && !slices.ContainsFunc(others, failsAlike)
 }
 
 // commonestFailure returns the latest failure with the commonest reply codes. The samples must include a failure.
@@ -365,6 +423,7 @@ func (j *judge) report(w *window, episode []sample) {
 		j.compare(&in, w, episode)
 	}
 	j.found = append(j.found, in)
+	j.episodes = append(j.episodes, episode)
 }
 
 // compare sets the fields of an incident in w that follow from the other mail of its router.

@@ -331,3 +331,50 @@ func TestMayBeGreylisting(t *testing.T) {
 		}
 	}
 }
+
+// sendInternally adds rounds of normal outside mail, with internal mail of "erp" and, in every third, of "payroll".
+// replies maps those senders to their refusals. A sender without an entry sends nothing.
+func (r *relay) sendInternally(rounds int, replies map[string]string) {
+	for i := range rounds {
+		r.send(5, time.Second, func(x *Result) {
+			x.Mail = Mail{Sender: x.Sender, Router: "hop", Domain: "outside" + x.Domain, Outside: true}
+		})
+		for _, sender := range []string{"erp", "payroll"} {
+			reply, sends := replies[sender]
+			if !sends || (sender == "payroll" && i%3 != 0) {
+				continue
+			}
+			r.send(1, time.Second, func(x *Result) {
+				x.Mail = Mail{Application: "login:" + sender, Sender: sender, Router: "hop", Domain: "corp.example"}
+				x.To = mail.Address{Local: sender}
+				if reply != "" {
+					x.Failure = &Failure{Reply: reply}
+				}
+			})
+		}
+	}
+}
+
+func TestSecondApplicationWithAnotherCauseIsNamed(t *testing.T) {
+	const closed, denied = "550 5.7.133 Closed group", "550 5.7.60 Denied"
+	const erp, payroll, domain = "delivery/application/login:erp", "delivery/application/login:payroll", "delivery/domain/corp.example"
+	type replies = map[string]string
+	for _, c := range []struct {
+		first, second replies
+		want          []string
+	}{
+		{replies{"erp": closed, "payroll": ""}, replies{"erp": closed, "payroll": denied}, []string{erp, payroll}},
+		{replies{"erp": closed}, replies{"erp": closed, "payroll": denied}, []string{domain, payroll}},
+		{replies{"erp": closed}, replies{"erp": closed, "payroll": closed}, []string{domain}},
+		{replies{"erp": closed, "payroll": closed}, replies{"erp": denied, "payroll": denied}, []string{domain}},
+	} {
+		r := newRelay(1)
+		r.sendInternally(60, replies{"erp": "", "payroll": ""})
+		r.sendInternally(30, c.first)
+		r.restart(t)
+		r.sendInternally(60, c.second)
+		if !slices.Equal(r.log, c.want) {
+			t.Errorf("%v, then %v: alerts for %v, want %v", c.first, c.second, r.log, c.want)
+		}
+	}
+}
