@@ -104,6 +104,28 @@ func (r *Record) Incidents(c Context) []Incident {
 	return j.found
 }
 
+// Unrepaired returns the last result of each router and provider, if that is a failure that may still apply.
+func (r *Record) Unrepaired(c Context) (last []Result) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	j := judge{Context: c, record: r}
+	for _, kind := range []Kind{Router, Provider} {
+		for _, w := range r.windows[kind] {
+			if w.failures == 0 || w.scope.Inbound {
+				continue
+			}
+			samples := j.currentSamples(w)
+			if len(samples) == 0 {
+				continue
+			}
+			if f := samples[len(samples)-1].Failed; f != nil && (f.Queued || c.Now.Sub(f.Seen) <= recentPeriod) {
+				last = append(last, Result{Mail: f.Mail, Failure: new(f.Failure)})
+			}
+		}
+	}
+	return last
+}
+
 // judge is one call of Incidents, which holds the record's mutex.
 type judge struct {
 	Context

@@ -11,14 +11,15 @@ import (
 )
 
 const (
-	// For aftermath after an outage, sessions that it has stalled can still time out. Another node then delivers their
-	// mail, so a node that cannot deliver raises an alert only after aftermathDelay.
+	// For aftermath after an outage, sessions that it has stalled can still time out, and DNS errors can still be
+	// cached. Another node then delivers that mail, so a node that cannot deliver raises an alert only after aftermathDelay.
 	aftermath      = 15 * time.Minute
 	aftermathDelay = 3 * time.Minute
 	// failingMemory is how long past failures explain dead letters, which is their default retention.
 	failingMemory = 7 * 24 * time.Hour
-	// hopSubject precedes the host in the subject of a node that cannot deliver.
-	hopSubject = "next hop "
+	// hopSubject precedes a host, and routerSubject a router, in the subject of a node that cannot deliver.
+	hopSubject    = "next hop "
+	routerSubject = "router "
 )
 
 // recordFailingMail records which mail does not get through according to a list.
@@ -75,6 +76,8 @@ func (r *round) foldConsequences(measured, before []api.Alert, outageAt time.Tim
 			calm := r.now.Sub(outageAt)
 			mayBeLeftOver := calm < quietPeriod || (calm < aftermath && mailflow.ReplyCodes(a.Reply) == "")
 			a.Notice = mayBeLeftOver && r.now.Sub(a.Since.Time) < aftermathDelay
+		case a.Name == nodeCannotDeliver && strings.HasPrefix(a.Subject, routerSubject):
+			a.Notice = r.now.Sub(outageAt) < aftermath && r.now.Sub(a.Since.Time) < aftermathDelay
 		case a.Name == nextHopCheckFails:
 			a.Notice = slices.ContainsFunc(before, func(b api.Alert) bool { return explainsCheck(b, *a) })
 		default:
@@ -83,6 +86,30 @@ func (r *round) foldConsequences(measured, before []api.Alert, outageAt time.Tim
 		}
 	}
 	return folded
+}
+
+// failsEverywhere reports whether the mail that a node could not deliver now fails on its helpers too. That ends the
+// delegation behind the alert a, but repairs nothing. current holds the problems that are observed.
+func (r *round) failsEverywhere(a api.Alert, current []api.Alert) bool {
+	host, atHop := strings.CutPrefix(a.Subject, hopSubject)
+	router := mailflow.Scope{Kind: mailflow.Router, Name: strings.TrimPrefix(a.Subject, routerSubject)}
+	includesMail := func(b api.Alert) bool {
+		sameHop := atHop && len(failingSiteNames(b)) > 0 && strings.Contains(b.Subject, host)
+		return sameHop || b.ID == flowID(router) || isWideFailure(b)
+	}
+	// These results precede any entry in the list, and a few messages never get one.
+	failsAlike := func(x mailflow.Result) bool {
+		f := x.Failure
+		sameSource := f.Source == a.Subject || (f.Error == "routing" && x.Router == router.Name)
+		return sameSource && mailflow.ReplyCodes(f.Reply) == mailflow.ReplyCodes(a.Reply)
+	}
+	return slices.ContainsFunc(current, includesMail) ||
+		slices.ContainsFunc(r.flow.Unrepaired(mailflow.Context{Now: r.now, IsQueued: r.mayHaveMailTo}), failsAlike)
+}
+
+// isWideFailure reports whether a is about the delivery of all mail, or of all outside mail.
+func isWideFailure(a api.Alert) bool {
+	return a.ID == flowID(mailflow.Scope{Kind: mailflow.All}) || a.ID == flowID(mailflow.Scope{Kind: mailflow.Outside})
 }
 
 // isConfiguredHost reports whether a host belongs to one of the configured next hops that this node has used.
@@ -100,6 +127,5 @@ func explainsCheck(a, check api.Alert) bool {
 	}
 	host, _, _ := strings.Cut(check.Subject, ":")
 	aboutHop := isSiteAlert(a) || (a.Name == nodeCannotDeliver && a.Node == check.Node)
-	wide := a.ID == flowID(mailflow.Scope{Kind: mailflow.All}) || a.ID == flowID(mailflow.Scope{Kind: mailflow.Outside})
-	return wide || (aboutHop && strings.Contains(a.Subject, host))
+	return isWideFailure(a) || (aboutHop && strings.Contains(a.Subject, host))
 }

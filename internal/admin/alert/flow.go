@@ -20,7 +20,7 @@ func flowID(s mailflow.Scope) string { return mailFails + "/" + s.String() }
 
 // flowProblems returns an entry for each scope whose mail mostly fails, and the entries of sites that remain. Where
 // both describe one incident, only the better description is kept. before is the last list.
-func (r *round) flowProblems(record *mailflow.Record, node string, sites, before []api.Alert) (found, remaining []api.Alert) {
+func (r *round) flowProblems(node string, sites, before []api.Alert) (found, remaining []api.Alert) {
 	c := mailflow.Context{Now: r.now, Sites: map[string]bool{}, IsQueued: r.mayHaveMailTo}
 	c.IsOpen = func(s mailflow.Scope) bool { return r.open.has(flowID(s)) }
 	for _, a := range filter(before, isAlert) {
@@ -30,7 +30,7 @@ func (r *round) flowProblems(record *mailflow.Record, node string, sites, before
 	}
 	// replaced records whether the flow describes the problem of a next hop better, by its ID.
 	replaced := map[string]bool{}
-	for _, in := range record.Incidents(c) {
+	for _, in := range r.flow.Incidents(c) {
 		i := slices.IndexFunc(sites, func(a api.Alert) bool { return slices.Contains(failingSiteNames(a), in.Failure.Site) })
 		if i >= 0 && !in.Last.Before(sites[i].Since.Add(-outageDelay)) { // an earlier incident says nothing about this one
 			hop := sites[i]

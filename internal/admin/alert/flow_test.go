@@ -266,3 +266,29 @@ func TestFewDeadLettersMatterIfTheirRecipientKeepsFailing(t *testing.T) {
 		})
 	}
 }
+
+func TestFaultOfANodeDoesNotEndWhenAllNodesFail(t *testing.T) {
+	const reply = "451 4.4.3 No answer"
+	for cause, failure := range map[string]*mailflow.Failure{
+		"router smarthost":     {Error: "routing", Reply: reply, Source: "DNS resolver", Queued: true, Local: true},
+		"next hop hop.example": {Error: "greeting", Reply: reply, Source: "next hop hop.example", Queued: true},
+	} {
+		inCluster(t, "n1 n2 n3", func(c *testCluster) {
+			n := c.running["n2"]
+			n.page = gauge("quorumta_delivery_delegated_seconds", `{cause="`+cause+`",reason="`+reply+`"}`)
+			c.becomes(20*time.Second, nodeCannotDeliver)
+			n.page = gauge("quorumta_queue_messages", `{state="due"}`)
+			n.o.Flow.Add(mailflow.Result{Mail: mailflow.Mail{Router: "smarthost"}, Failure: failure}, time.Now())
+			c.stays(2*time.Minute, nodeCannotDeliver)
+			c.addResults("shop", time.Now(), time.Second, &mailflow.Failure{Reply: "451 4.3.0 No", Local: true})
+			c.becomes(70*time.Second, mailFails+" "+nodeCannotDeliver)
+			c.restartAll(mailFails + " " + nodeCannotDeliver)
+			c.addResults("shop", time.Now(), time.Second, nil)
+			c.running["n2"].sites = workingHop()
+			c.becomes(30*time.Second, "")
+			// One node is late to notice the repair.
+			c.running["n3"].page = gauge("quorumta_delivery_delegated_seconds", `{cause="`+cause+`"}`)
+			c.stays(time.Minute, "")
+		})
+	}
+}

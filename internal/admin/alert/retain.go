@@ -47,7 +47,7 @@ func (k *retainer) retain(r *round, before, current []api.Alert) (kept []api.Ale
 	missingSince := map[string]time.Time{}
 	for _, a := range before {
 		since := cmp.Or(k.missingSince[a.Key()], r.now)
-		if a.Notice || observed[a.Key()] || k.hasEnded(r, a, r.now.Sub(since)) {
+		if a.Notice || observed[a.Key()] || k.hasEnded(r, a, current, r.now.Sub(since)) {
 			continue
 		}
 		missingSince[a.Key()] = since
@@ -62,10 +62,15 @@ func (k *retainer) retain(r *round, before, current []api.Alert) (kept []api.Ale
 func (k *retainer) isSettled(now time.Time) bool { return now.Sub(k.stableSince) >= settleTime }
 
 // hasEnded reports whether an alert is over that nobody has observed for the given time.
-func (k *retainer) hasEnded(r *round, a api.Alert, missing time.Duration) bool {
+func (k *retainer) hasEnded(r *round, a api.Alert, current []api.Alert, missing time.Duration) bool {
 	switch {
 	case IsNoticeRule(a.Name): // an older version has raised it
 		return true
+	case a.Name == nodeCannotDeliver && a.Node == k.node && r.failsEverywhere(a, current):
+		return false
+	case a.Name == nodeCannotDeliver && a.Node == k.node && a.Unconfirmed && r.now.Sub(a.Since.Time) < r.uptime:
+		// The previous case has retained it, not a restart. Another node may know of later failures.
+		return r.heldFor("repaired/"+a.ID) >= 2*fetchInterval
 	case !isShared(a) && a.Node == k.node:
 		return !a.Unconfirmed || r.hasEndedWithRestart(a)
 	case !isShared(a):

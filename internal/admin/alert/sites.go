@@ -91,7 +91,7 @@ func troubledKeys(byNode map[string]*api.Sites, list []api.Alert) (keys []string
 }
 
 // siteProblems returns the entries for the destinations that accept no mail.
-func (r *round) siteProblems(flow *mailflow.Record) (found []api.Alert) {
+func (r *round) siteProblems() (found []api.Alert) {
 	thirdParties := 0
 	for _, x := range r.sites {
 		suspended := x.MailSuspended
@@ -109,7 +109,7 @@ func (r *round) siteProblems(flow *mailflow.Record) (found []api.Alert) {
 		}
 		for _, name := range names {
 			a := o.alert(name, r.queued)
-			a.Critical = a.Critical && (o.last.Error != "content" || !flow.IsPersonal(failingSiteNames(a), o.since))
+			a.Critical = a.Critical && (o.last.Error != "content" || !r.flow.IsPersonal(failingSiteNames(a), o.since))
 			found = append(found, a)
 		}
 		if len(names) == 0 && !suspended {

@@ -235,6 +235,7 @@ type round struct {
 	now     time.Time
 	uptime  time.Duration
 	cluster Cluster
+	flow    *mailflow.Record
 	// settled means that the leaders have had time to report their queues.
 	settled     bool
 	deadLetters *deadLetterScan
@@ -279,7 +280,7 @@ func (r *round) memberProblems() (found []api.Alert) {
 func (w *Watcher) update(now time.Time) {
 	w.started = cmp.Or(w.started, now)
 	r := &round{
-		evidence: &w.evidence, now: now, uptime: now.Sub(w.started), cluster: w.o.Cluster(),
+		evidence: &w.evidence, now: now, uptime: now.Sub(w.started), cluster: w.o.Cluster(), flow: w.o.Flow,
 		settled: now.Sub(w.started) >= settleTime && w.retainer.isSettled(now), deadLetters: w.deadLetters.Load(),
 		wasPending: w.pending, pending: map[string]time.Time{},
 	}
@@ -288,7 +289,7 @@ func (w *Watcher) update(now time.Time) {
 	r.open = startsOf(before)
 	w.recordFailingMail(before, now)
 
-	sites := r.siteProblems(w.o.Flow)
+	sites := r.siteProblems()
 	observed := slices.Concat(r.foldConsequences(w.measured, before, w.outageAt), r.memberProblems())
 	w.excuseBootstrap(r, observed)
 	if old := w.oldMail.Load(); old != nil {
@@ -297,7 +298,7 @@ func (w *Watcher) update(now time.Time) {
 	if ready { // the saved activity may be out of date
 		observed = append(observed, w.o.Activity.problems(r, w.o.Expected())...)
 		var flow []api.Alert
-		flow, sites = r.flowProblems(w.o.Flow, w.o.Node, sites, before)
+		flow, sites = r.flowProblems(w.o.Node, sites, before)
 		observed = slices.Concat(observed, flow, r.deadLetterProblems(before, w.isReported))
 	}
 	list := slices.Concat(observed, sites, r.backlogProblems())
