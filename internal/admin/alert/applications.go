@@ -60,6 +60,11 @@ func quotaAlerts(application string, x *record) []api.Alert {
 	if !x.Failure.LoggedIn {
 		return []api.Alert{a}
 	}
+	if !mailflow.IsNamed(application) {
+		a.Summary += ", and its password may have been stolen"
+	}
+	a.Action = "Run quorumta rate list to see its usage. If the volume is unusual, the password or key may have been stolen: change it, and review the queued mail. " +
+		"Otherwise run quorumta rate reset to let it send again, or raise the limit under rates."
 	login := newDerived(loginLimited, a.ID, x.Failure.Rate, x.Failure.Reply, x.Since)
 	login.Subject = application
 	return []api.Alert{a, login}

@@ -193,6 +193,9 @@ func TestQuotaAlertEndsWithMailOnAnyNode(t *testing.T) {
 		if a := c.first(); a.Subject != "billing" || !strings.Contains(a.Summary, "hourly") || a.Reply != "450 4.7.1 Too much" {
 			c.t.Errorf("problem = %+v", a)
 		}
+		if advice := c.first().Action; !strings.Contains(advice, "stolen") || !strings.Contains(advice, "rate reset") {
+			c.t.Errorf("advice = %q", advice)
+		}
 		c.activity("n3").Accepted("billing", "", "")
 		c.becomes(11*time.Second, "")
 	})

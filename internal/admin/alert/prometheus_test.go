@@ -46,7 +46,7 @@ const fromOutside = `groups:
         labels: {severity: page}
         annotations:
           summary: "The cluster has lost quorum: clients are getting temporary failures (4xx)"
-          description: "Start the nodes that are down, or repair the network between them. No mail is lost."
+          description: "Start the nodes that are down, or repair the network between them. No accepted mail is lost."
           see: "docs/troubleshooting.md#no-quorum"
 `
 

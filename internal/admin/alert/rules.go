@@ -39,7 +39,7 @@ var Rules = []Rule{
 		// Shard 0 is the control group, which has no mail.
 		When:      Condition{Metric: "quorumta_raft_has_leader", Where: []Match{{Label: "shard", Values: []string{"0"}, Not: true}}, Comparison: Below, Limit: 1, MaxBy: "shard"},
 		Summary:   "Shard {shard} has no leader: its mail is delayed",
-		Action:    "Restore quorum: start the nodes that are down, or repair the network between them. No mail is lost.",
+		Action:    "Restore quorum: start the nodes that are down, or repair the network between them. No accepted mail is lost.",
 		DocAnchor: "no-quorum",
 	},
 	{
@@ -68,7 +68,7 @@ var Rules = []Rule{
 		Name: "QuorumtaEncryptionKeyMissing", Critical: true,
 		When:      Condition{Metric: "quorumta_encryption_key_missing", Comparison: Above},
 		Summary:   "The node lacks an encryption key and accepts no mail",
-		Action:    "Run quorumta cluster status to see which key. Add it to the node's keys and reload. No mail is lost; nodes that have the key take over.",
+		Action:    "Run quorumta cluster status to see which key. Add it to the node's keys and reload. No accepted mail is lost; nodes that have the key take over.",
 		DocAnchor: "an-encryption-key-is-missing",
 	},
 	{

@@ -26,7 +26,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The cluster has lost quorum: clients are getting temporary failures (4xx)"
-          description: "Start the nodes that are down, or repair the network between them. No mail is lost."
+          description: "Start the nodes that are down, or repair the network between them. No accepted mail is lost."
           see: "docs/troubleshooting.md#no-quorum"
       - alert: QuorumtaShardWithoutLeader
         expr: max by (job, shard) (quorumta_raft_has_leader{shard!="0"}) < 1
@@ -34,7 +34,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Shard {{ $labels.shard }} has no leader: its mail is delayed"
-          description: "Restore quorum: start the nodes that are down, or repair the network between them. No mail is lost."
+          description: "Restore quorum: start the nodes that are down, or repair the network between them. No accepted mail is lost."
           see: "docs/troubleshooting.md#no-quorum"
       - alert: QuorumtaNodeNotReady
         expr: quorumta_not_ready{reason!~"draining|disk_full|slow_disk|missing_key|dependency"} > 0
@@ -65,7 +65,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The node lacks an encryption key and accepts no mail"
-          description: "Run quorumta cluster status to see which key. Add it to the node's keys and reload. No mail is lost; nodes that have the key take over."
+          description: "Run quorumta cluster status to see which key. Add it to the node's keys and reload. No accepted mail is lost; nodes that have the key take over."
           see: "docs/troubleshooting.md#an-encryption-key-is-missing"
       - alert: QuorumtaEncryptionKeyOnlyInMemory
         expr: quorumta_encryption_key_memory_only > 0
