@@ -166,6 +166,9 @@ func messageFacts(id mail.MessageID, e *api.Event) []Fact {
 	if b.HeaderID != "" {
 		all = append(all, Fact{"Message-ID", Of(Quoted(b.HeaderID))})
 	}
+	if b.Trace != "" {
+		all = append(all, Fact{"Trace ID", Of(Quoted(b.Trace))})
+	}
 	all = append(all, Fact{"Size", Of(Size(b.Size))})
 	if b.Client != "" {
 		l := describeClient(b)

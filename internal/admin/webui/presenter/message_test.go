@@ -205,3 +205,28 @@ func TestOnlyADeliveredBounceNotifies(t *testing.T) {
 		}
 	}
 }
+
+func TestMessageShowsItsTraceID(t *testing.T) {
+	for _, trace := range []string{"", "4bf92f3577b34da6a3ce929d0e0e4736"} {
+		show := open()
+		acceptedEvent(id, show).Trace = trace
+		shown := false
+		for _, f := range MessageOf(noon(), id, show, false).Facts {
+			shown = shown || (f.Label == "Trace ID" && strings.Contains(f.Text.String(), trace))
+		}
+		if shown != (trace != "") {
+			t.Errorf("the trace ID %q is shown: %t", trace, shown)
+		}
+	}
+}
+
+func TestSendingLimitIsNotABusyServer(t *testing.T) {
+	for reply, want := range map[string]string{
+		"550 5.4.5 Daily user sending limit exceeded": "a sending limit has been reached",
+		"451 4.4.5 Connection limit reached":          "the server is busy",
+	} {
+		if got := FailureReason("content", reply); got != want {
+			t.Errorf("FailureReason(%q) = %q, want %q", reply, got, want)
+		}
+	}
+}

@@ -78,9 +78,15 @@ var interpretedTime = regexp.MustCompile(`(\d{4}-\d\d-\d\d )?(\d\d:\d\d)`)
 // searchedFor says how a query was interpreted, including partial matches, with its times in the form of Clock.At.
 func searchedFor(c Clock, interpretation []string) Line {
 	var terms []string
+	words := -1 // the index of the term that lists the words that may match any field
 	for _, term := range interpretation {
 		text, isText := strings.CutPrefix(strings.TrimPrefix(term, "local-part, login, "), "subject or reply with ")
 		if isText && len(text) > len(`"a"`) && strings.ContainsFunc(text, unicode.IsLetter) { // see words.Term.MayBePartial
+			if words >= 0 {
+				terms[words] += " and " + text
+				continue
+			}
+			words = len(terms)
 			term = "address, domain, login, application, client, subject or reply with " + text
 		}
 		before, after, _ := strings.Cut(" "+term, " on ")

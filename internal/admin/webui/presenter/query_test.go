@@ -42,3 +42,11 @@ func TestInterpretationNamesDaysAndPartialMatches(t *testing.T) {
 		}
 	}
 }
+
+func TestInterpretationNamesTheFieldsOnce(t *testing.T) {
+	const exact = "local-part, login, subject or reply with "
+	const want = `Searched for: address, domain, login, application, client, subject or reply with "smith" and "invoice"; held`
+	if got := searchedFor(noon(), []string{exact + `"smith"`, "held", exact + `"invoice"`}).String(); got != want {
+		t.Errorf("searchedFor() = %q, want %q", got, want)
+	}
+}

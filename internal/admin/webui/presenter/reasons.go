@@ -29,6 +29,9 @@ var errorReasons = map[string]string{
 
 var enhanced = regexp.MustCompile(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
 
+// sendingLimit matches a reply that uses the status code for congestion to report a quota, as Gmail does.
+var sendingLimit = regexp.MustCompile(`(?i)\b(daily|hourly|sending|relay)\b.*\b(limit|quota)`)
+
 // FailureReason returns a short reason for a failure, given the API's error kind and the server's reply.
 func FailureReason(kind, reply string) string { return failureReasonAt("", kind, reply) }
 
@@ -49,6 +52,9 @@ func failureReasonAt(host, kind, reply string) string {
 		return "the server is greylisting the message"
 	}
 	if m := enhanced.FindStringSubmatch(reply); m != nil {
+		if m[1] == "4.5" && sendingLimit.MatchString(reply) {
+			return "a sending limit has been reached"
+		}
 		if reason := statusReasons[m[1]]; reason != "" {
 			return reason
 		}
