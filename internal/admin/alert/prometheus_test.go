@@ -100,23 +100,63 @@ func TestRulesForPrometheus(t *testing.T) {
 	}
 }
 
-// Every query of the dashboard's panels is valid PromQL.
-func TestDashboardQueriesAreValid(t *testing.T) {
+// panel is a panel of the dashboard.
+type panel struct {
+	Title, Type string
+	Targets     []struct {
+		Expr    string
+		Instant bool
+	}
+}
+
+// readPanels returns the panels of the dashboard.
+func readPanels(t *testing.T) []panel {
 	text, err := os.ReadFile(filepath.Join(deploy, "dashboard.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var board struct {
-		Panels []struct {
-			Title   string
-			Targets []struct{ Expr string }
-		}
-	}
+	var board struct{ Panels []panel }
 	if err := json.Unmarshal(text, &board); err != nil {
 		t.Fatal(err)
 	}
+	return board.Panels
+}
+
+// With a range query, a panel without a time axis would keep showing the last value of a series that has ended.
+func TestDashboardShowsCurrentValues(t *testing.T) {
+	for _, p := range readPanels(t) {
+		for _, q := range p.Targets {
+			if q.Instant == (p.Type == "timeseries") {
+				t.Errorf("the %s panel %q has instant = %t", p.Type, p.Title, q.Instant)
+			}
+		}
+	}
+}
+
+func TestDashboardWithoutQuorum(t *testing.T) {
+	text, err := os.ReadFile("testdata/dashboard.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	tests := string(text)
+	for _, p := range readPanels(t) {
+		if len(p.Targets) > 0 {
+			tests = strings.ReplaceAll(tests, "<"+p.Title+">", fmt.Sprintf("%q", strings.ReplaceAll(p.Targets[0].Expr, "$job", ".*")))
+		}
+	}
+	path := filepath.Join(t.TempDir(), "tests.yml")
+	if err := os.WriteFile(path, []byte(tests), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), testenv.Program(t, "prometheus", "promtool"), "test", "rules", path).CombinedOutput(); err != nil {
+		t.Errorf("promtool test rules: %v: %s", err, out)
+	}
+}
+
+// Every query of the dashboard's panels is valid PromQL.
+func TestDashboardQueriesAreValid(t *testing.T) {
 	rules := "groups:\n  - name: panels\n    rules:\n"
-	for i, p := range board.Panels {
+	for i, p := range readPanels(t) {
 		for j, q := range p.Targets {
 			rules += fmt.Sprintf("      - record: panel:%d_%d\n        expr: %q\n", i, j, strings.ReplaceAll(q.Expr, "$job", ".*"))
 		}

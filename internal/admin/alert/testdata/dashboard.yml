@@ -1,0 +1,23 @@
+# Input for promtool test rules. <Title> stands for the query of a panel. The quorum is lost after a minute.
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'quorumta_raft_has_leader{shard="0"}', values: 1 0}
+      - {series: 'quorumta_raft_has_leader{shard="1"}', values: 1 0}
+      - {series: 'quorumta_raft_leading{shard="1", instance="n1"}', values: 1 0}
+      - {series: 'quorumta_raft_leading{shard="1", instance="n2"}', values: 0 stale}
+      - {series: 'quorumta_queue_messages{state="due"}', values: 36 0}
+      - {series: 'quorumta_queue_oldest_due_age_seconds', values: 90 0}
+      - {series: 'quorumta_queue_oldest_message_age_seconds', values: 90 0}
+      - {series: 'ALERTS{alertname="QuorumtaSiteFails", alertstate="firing", severity="info"}', values: 1 1}
+      - {series: 'ALERTS{alertname="QuorumtaMajorityDown", alertstate="firing", severity="page"}', values: _ 1}
+    promql_expr_test:
+      - {expr: <Queued messages>, eval_time: 0m, exp_samples: [{labels: '{state="due"}', value: 36}]}
+      - {expr: <Queued messages>, eval_time: 1m, exp_samples: []}
+      - {expr: <Oldest due message>, eval_time: 0m, exp_samples: [{value: 90}]}
+      - {expr: <Oldest due message>, eval_time: 1m, exp_samples: []}
+      - {expr: <Oldest queued message>, eval_time: 1m, exp_samples: []}
+      - {expr: <Shards without a leader>, eval_time: 0m, exp_samples: [{value: 0}]}
+      - {expr: <Shards without a leader>, eval_time: 1m, exp_samples: [{value: 1}]}
+      - {expr: <Firing alerts>, eval_time: 0m, exp_samples: [{value: 0}]}
+      - {expr: <Firing alerts>, eval_time: 1m, exp_samples: [{value: 1}]}
