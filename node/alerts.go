@@ -5,6 +5,7 @@ import (
 
 	"quorumta/delivery"
 	"quorumta/delivery/site"
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/node/internal/directmail"
@@ -33,6 +34,19 @@ func (n *node) wireNotifier() (err error) {
 	n.admin.SetAlertTester(n.notifier.Test)
 	n.admin.OnRateReset(n.liftResetQuota)
 	return err
+}
+
+// shortage implements alert.Options.Shortage.
+func (n *node) shortage() alert.Shortage {
+	s := alert.Shortage{Memory: n.memory.Exhausted(), Files: n.files.Exhausted()}
+	if !s.Memory && !s.Files {
+		return s
+	}
+	if self, _ := n.cluster.Map().Member(n.cluster.Name()); self.Quiet || self.Witness { // it has no clients
+		return alert.Shortage{}
+	}
+	s.Withdrawn = n.readiness.Check() != nil
+	return s
 }
 
 // notifierPeers returns the other members.

@@ -60,6 +60,7 @@ type Options struct {
 	Flow        *mailflow.Record
 	DeadLetters func(context.Context) ([]alert.DeadLetter, error)
 	OldMail     func(context.Context) []alert.OldMail
+	Shortage    func() alert.Shortage
 	Activity    *alert.Activity
 	Expected    func() map[string]time.Duration
 	Meter       metric.Meter

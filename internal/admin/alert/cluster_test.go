@@ -36,10 +36,11 @@ type testCluster struct {
 // testNode is one process of a node.
 type testNode struct {
 	*Watcher
-	stop    func()
-	page    string
-	sites   []api.Site
-	oldMail []OldMail
+	stop     func()
+	page     string
+	sites    []api.Site
+	oldMail  []OldMail
+	shortage Shortage
 }
 
 // inCluster runs f in a cluster of the named nodes that has settled.
@@ -84,7 +85,8 @@ func (c *testCluster) start(name string) {
 		DeadLetters: func(context.Context) ([]DeadLetter, error) {
 			return locked(c, func() []DeadLetter { return c.deadLetters }), nil
 		},
-		OldMail: func(context.Context) []OldMail { return locked(c, func() []OldMail { return n.oldMail }) },
+		OldMail:  func(context.Context) []OldMail { return locked(c, func() []OldMail { return n.oldMail }) },
+		Shortage: func() Shortage { return locked(c, func() Shortage { return n.shortage }) },
 		Fetch: func(ctx context.Context, node string, q Request) (Report, error) {
 			return rpc.Method[Request, Report]("report").Call(ctx, c.send, node, q)
 		},

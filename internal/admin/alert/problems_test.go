@@ -292,3 +292,26 @@ func TestOutageQuotesTheNodeThatFailedLast(t *testing.T) {
 		}
 	})
 }
+
+func TestNodeThatRefusesClientsSaysSo(t *testing.T) {
+	for shortage, name := range map[Shortage]string{{Memory: true, Withdrawn: true}: memoryShort, {Files: true}: filesShort} {
+		inCluster(t, "n1 n2", func(c *testCluster) {
+			n := c.running["n2"]
+			n.shortage = shortage
+			n.page = gauge(ruleNamed(name).When.Metric, "")
+			if shortage.Withdrawn {
+				n.page += gauge("quorumta_not_ready", `{reason="overloaded"}`)
+			}
+			c.stays(10*time.Second, "")
+			verdict := c.verdict()
+			c.becomes(30*time.Second, name)
+			c.stays(3*time.Minute, name)
+			if a := c.first(); !strings.Contains(verdict, "n2 is refusing new clients") || a.Summary != verdict || a.Critical == shortage.Withdrawn {
+				c.t.Errorf("verdict = %q, problem = %+v", verdict, a)
+			}
+			n.shortage = Shortage{}
+			n.page = ""
+			c.becomes(25*time.Second, "")
+		})
+	}
+}

@@ -7,6 +7,8 @@ const (
 	singleCopy             = "QuorumtaSingleCopy"
 	cannotRestart          = "QuorumtaCannotRestart"
 	nodeNotReady           = "QuorumtaNodeNotReady"
+	memoryShort            = "QuorumtaMemoryShort"
+	filesShort             = "QuorumtaFilesShort"
 	mailIsOld              = "QuorumtaMailIsOld"
 	nodeDown               = "QuorumtaNodeDown"
 	shardWithoutLeader     = "QuorumtaShardWithoutLeader"
@@ -44,8 +46,8 @@ var Rules = []Rule{
 	},
 	{
 		Name: nodeNotReady, Critical: true, FollowsFrom: shardWithoutLeader, For: 30 * time.Second,
-		// A drain is intended, and disks, keys and dependencies have their own alerts.
-		When:      Condition{Metric: "quorumta_not_ready", Where: []Match{{Label: "reason", Values: []string{"draining", "disk_full", "slow_disk", "missing_key", "dependency"}, Not: true}}, Comparison: Above},
+		// A drain is intended, and disks, keys, dependencies and shortages have their own alerts.
+		When:      Condition{Metric: "quorumta_not_ready", Where: []Match{{Label: "reason", Values: []string{"draining", "disk_full", "slow_disk", "missing_key", "dependency", "overloaded"}, Not: true}}, Comparison: Above},
 		Summary:   "The node is running but cannot accept mail: {reason}",
 		Action:    "Its clients are told to try another node. Check that it can reach the other nodes on the cluster port; its /readyz gives the details.",
 		DocAnchor: "no-quorum",
@@ -298,16 +300,16 @@ var Rules = []Rule{
 		DocAnchor: "a-clock-is-wrong",
 	},
 	{
-		Name: "QuorumtaMemoryShort", For: 2 * time.Minute,
+		Name: memoryShort, For: 2 * time.Minute,
 		When:      Condition{Metric: "quorumta_memory_pressure_ratio", Comparison: Above, Limit: 0.85},
-		Summary:   "Memory is running low: the node will soon reject connections",
+		Summary:   "Memory is running low: the node is refusing new clients, or soon will",
 		Action:    "Give the node more memory and raise GOMEMLIMIT, or find out what is filling the queue.",
 		DocAnchor: "clients-are-rejected",
 	},
 	{
-		Name: "QuorumtaFilesShort", For: 2 * time.Minute,
+		Name: filesShort, For: 2 * time.Minute,
 		When:      Condition{Metric: "quorumta_open_files_pressure_ratio", Comparison: Above, Limit: 0.7},
-		Summary:   "File descriptors are running low: the node will soon reject connections",
+		Summary:   "File descriptors are running low: the node is refusing new clients, or soon will",
 		Action:    "Raise LimitNOFILE in the node's systemd unit.",
 		DocAnchor: "clients-are-rejected",
 	},

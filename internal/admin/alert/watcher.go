@@ -38,6 +38,8 @@ type Options struct {
 	DeadLetters func(ctx context.Context) ([]DeadLetter, error)
 	// OldMail returns the old mail of the shards that this node leads. It must return when ctx is done.
 	OldMail func(ctx context.Context) []OldMail
+	// Shortage returns the resources that this node has exhausted.
+	Shortage func() Shortage
 	// File keeps the alerts, the activity and the flow across restarts.
 	File string
 	Log  *slog.Logger
@@ -291,6 +293,9 @@ func (w *Watcher) update(now time.Time) {
 
 	sites := r.siteProblems()
 	observed := slices.Concat(r.foldConsequences(w.measured, before, w.outageAt), r.memberProblems())
+	if w.o.Shortage != nil {
+		observed = r.withShortage(observed, w.o.Node, w.o.Shortage())
+	}
 	w.excuseBootstrap(r, observed)
 	if old := w.oldMail.Load(); old != nil {
 		observed = append(observed, r.oldMailProblems(*old, before)...)

@@ -26,7 +26,7 @@ type LocalStatus struct {
 
 // NotReady describes why a member's /readyz fails.
 type NotReady struct {
-	// Reason is starting, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining or dependency.
+	// Reason is starting, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining, dependency or overloaded.
 	Reason string `json:"reason"`
 	Detail string `json:"detail"`
 }

@@ -37,7 +37,7 @@ groups:
           description: "Restore quorum: start the nodes that are down, or repair the network between them. No accepted mail is lost."
           see: "docs/troubleshooting.md#no-quorum"
       - alert: QuorumtaNodeNotReady
-        expr: quorumta_not_ready{reason!~"draining|disk_full|slow_disk|missing_key|dependency"} > 0
+        expr: quorumta_not_ready{reason!~"draining|disk_full|slow_disk|missing_key|dependency|overloaded"} > 0
         for: 30s
         labels: {severity: page}
         annotations:
@@ -300,7 +300,7 @@ groups:
         for: 120s
         labels: {severity: ticket}
         annotations:
-          summary: "Memory is running low: the node will soon reject connections"
+          summary: "Memory is running low: the node is refusing new clients, or soon will"
           description: "Give the node more memory and raise GOMEMLIMIT, or find out what is filling the queue."
           see: "docs/troubleshooting.md#clients-are-rejected"
       - alert: QuorumtaFilesShort
@@ -308,7 +308,7 @@ groups:
         for: 120s
         labels: {severity: ticket}
         annotations:
-          summary: "File descriptors are running low: the node will soon reject connections"
+          summary: "File descriptors are running low: the node is refusing new clients, or soon will"
           description: "Raise LimitNOFILE in the node's systemd unit."
           see: "docs/troubleshooting.md#clients-are-rejected"
       - alert: QuorumtaClientsToldToWait
