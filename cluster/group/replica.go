@@ -69,6 +69,8 @@ func raftConfig(o Options) *raft.Config {
 	c.HeartbeatTimeout = o.Heartbeat
 	c.ElectionTimeout = o.Heartbeat
 	c.LeaderLeaseTimeout = transport.LeaseOf(o.Heartbeat)
+	// CommitTimeout keeps its default. The empty appends that it causes also renew the lease between heartbeats, so
+	// with fewer of them, a shorter stall would cause an election (PROTOCOL 26).
 	c.MaxAppendEntries = 64
 	c.BatchApplyCh = true
 	c.ShutdownOnRemove = false
