@@ -14,7 +14,7 @@ import (
 type availabilityCmd struct {
 	Binary     string        `help:"The quorumta binary." required:"" type:"existingfile"`
 	Keepalived string        `help:"Directory with the shipped keepalived files." default:"deploy/keepalived" type:"path"`
-	Event      []string      `help:"Events to run: restart, kill, freeze, disk, first-site, second-site, power. The default is all."`
+	Event      []string      `help:"Events to run: restart, kill, freeze, disk, first-site, second-site, power, pause. The default is all."`
 	Fallback   bool          `help:"Enable the cluster's fallback queue." default:"true" negatable:""`
 	Outage     time.Duration `help:"Time from a failure to its repair." default:"20s"`
 	Settle     time.Duration `help:"Time after the last submission at which missing mail counts as lost." default:"90s"`

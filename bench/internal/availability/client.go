@@ -28,7 +28,7 @@ type submission struct {
 }
 
 // sendFor sends messages at a fixed rate, each on its own connection, and waits for their results.
-func (r *relay) sendFor(ctx context.Context, duration time.Duration) []submission {
+func (r *relay) sendFor(ctx context.Context, duration, timeout time.Duration) []submission {
 	all := make([]submission, duration/sendInterval)
 	start := time.Now()
 	var clients sync.WaitGroup
@@ -37,15 +37,15 @@ func (r *relay) sendFor(ctx context.Context, duration time.Duration) []submissio
 			break
 		}
 		all[i] = submission{id: fmt.Sprint("device-", i+1), started: time.Now()}
-		clients.Go(func() { all[i].err = r.send(ctx, all[i].id) })
+		clients.Go(func() { all[i].err = r.send(ctx, all[i].id, timeout) })
 	}
 	clients.Wait()
 	return all
 }
 
 // send submits one message to the floating address.
-func (r *relay) send(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
+func (r *relay) send(ctx context.Context, id string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var conn net.Conn
 	err := r.client.Do(func() (err error) {

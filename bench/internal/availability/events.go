@@ -17,6 +17,8 @@ type event struct {
 	name, description string
 	// secondSite puts the address on the last machine, which is alone in the second site, instead of the first.
 	secondSite bool
+	// patientClient lengthens the client's timeout by the outage.
+	patientClient bool
 	// run causes the event, and repairs what can be repaired.
 	run func(context.Context, *relay) error
 }
@@ -29,6 +31,7 @@ var events = []event{
 	{name: "first-site", description: "First site is lost", run: loseFirstSite},
 	{name: "second-site", description: "Second site is lost", run: loseSecondSite, secondSite: true},
 	{name: "power", description: "Power cut, one machine returns", run: cutPower},
+	{name: "pause", description: "All disks pause", run: pauseDisks, patientClient: true},
 }
 
 func restart(ctx context.Context, r *relay) error { return r.holder.server.restart(ctx) }
@@ -51,6 +54,15 @@ func freeze(ctx context.Context, r *relay) error {
 
 // destroyDisk takes a machine away for good.
 func destroyDisk(ctx context.Context, r *relay) error { return powerOff(ctx, r.holder) }
+
+// pauseDisks blocks writes on all machines, as shared storage does during a controller failover.
+func pauseDisks(ctx context.Context, r *relay) error {
+	err := concurrently(r.machines, func(m *machine) error { return m.disk.Freeze() })
+	if err == nil {
+		err = ctxtime.Wait(ctx, r.o.Outage)
+	}
+	return errors.Join(err, concurrently(r.machines, func(m *machine) error { return m.disk.Thaw() }))
+}
 
 func loseFirstSite(ctx context.Context, r *relay) error {
 	return interrupt(ctx, r.o.Outage, r.firstSite()...)

@@ -73,10 +73,14 @@ func (r *relay) measure(ctx context.Context, e event) error {
 	if err := ctxtime.Wait(ctx, time.Until(start)); err != nil {
 		return err
 	}
+	timeout := clientTimeout
+	if e.patientClient {
+		timeout += r.o.Outage
+	}
 	var sent []submission
 	var hopErr error
 	var background sync.WaitGroup
-	background.Go(func() { sent = r.sendFor(ctx, 2*margin+r.o.Outage) })
+	background.Go(func() { sent = r.sendFor(ctx, 2*margin+r.o.Outage, timeout) })
 	background.Go(func() { hopErr = r.interruptHop(ctx, eventTime) })
 	err := r.cause(ctx, e, eventTime)
 	background.Wait()

@@ -32,6 +32,9 @@ func (runs availabilityRuns) bySetting() (off, on availabilityRuns) {
 	return off, on
 }
 
+// commitWithoutPause identifies the stored runs that predate the event "pause".
+const commitWithoutPause = "c3efab84"
+
 // check returns an error unless both settings ran equally often and every run has every event, so that no
 // unfavorable result can be left out.
 func (runs availabilityRuns) check() error {
@@ -41,6 +44,9 @@ func (runs availabilityRuns) check() error {
 	}
 	for _, run := range runs {
 		for _, name := range availability.Events() {
+			if name == "pause" && run.Provenance.Commit == commitWithoutPause {
+				continue
+			}
 			if !slices.ContainsFunc(run.Results, func(r availability.Result) bool { return r.Event == name }) {
 				return fmt.Errorf("the run %q lacks the event %s", run.Provenance.Command, name)
 			}

@@ -48,7 +48,7 @@ func exampleComparison(cells ...work.Cell) Comparison {
 	return c
 }
 
-// exampleAvailability returns a run in which the cluster refuses more than the pair in the last two events.
+// exampleAvailability returns a run in which the cluster refuses more than the pair in the last three events.
 func exampleAvailability() Availability {
 	a := Availability{Provenance: exampleRecord(0), OutageSeconds: 15}
 	for i, name := range availability.Events() {
@@ -63,19 +63,19 @@ func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 	const page = "<!-- measured: availability -->\n<!-- end --><!-- measured: availability-headline --><!-- end -->"
 	text, err := r.Render(page)
 	for _, want := range []string{
-		"| power | **150 / 12** | 0 / 3 | **3 / 0** | 9.0 / 3.0 |\n\n| With the fallback queue |",
+		"| power | **150 / 12** | 0 / 3 | **3 / 0** | 9.0 / 3.0 |\n| pause | **21 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |\n\n| With the fallback queue |",
 		"| power | **18 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |",
-		"3 runs of 100 messages", "0.0 to 6.0", "sent 2,100 messages",
-		"default settings, the cluster refused 195 and lost 0, while a Postfix pair refused 84 and lost 21",
-		"fallback queue, the cluster refused 63 and lost 0",
+		"3 runs of 100 messages", "0.0 to 7.0", "sent 2,400 messages",
+		"default settings, the cluster refused 216 and lost 0, while a Postfix pair refused 96 and lost 24",
+		"fallback queue, the cluster refused 84 and lost 0",
 	} {
 		if err != nil || !strings.Contains(text, want) {
 			t.Errorf("the section lacks %q: %v\n%s", want, err, text)
 		}
 	}
-	r.availability[1].Results = r.availability[1].Results[:6]
+	r.availability[1].Results = r.availability[1].Results[:7]
 	_, err = r.Render(page)
-	wantError(t, err, "lacks the event power")
+	wantError(t, err, "lacks the event pause")
 	r.availability = r.availability[3:]
 	_, err = r.Render(page)
 	wantError(t, err, "both settings equally often")
