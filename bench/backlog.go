@@ -50,7 +50,7 @@ func (c *backlogCmd) Run(ctx context.Context) error {
 		return err
 	}
 	t, err := trial.Start(ctx, trial.Options{
-		Binary: c.Binary, Dir: dir, Nodes: 3, Sink: sink.Mode{Action: sink.Refuse},
+		Binary: c.Binary, Dir: dir, Nodes: 3, Trust: proc.Loopback, Sink: sink.Mode{Action: sink.Refuse},
 		Edit: func(_ string, config []byte) []byte {
 			config = bytes.Replace(config, []byte("F 2h 15m"), []byte("F 2h 1m"), 1)
 			config = subject.FirstRouter(config, fmt.Sprintf("{name: live, if: rcpt.domain == %q, hosts: [%q]}", liveDomain, live.Address()))

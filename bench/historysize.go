@@ -66,7 +66,7 @@ func (c *historySizeCmd) buildDataDir(ctx context.Context, dir string) (string, 
 	if err := backup.Run(ctx); err != nil {
 		return "", err
 	}
-	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Backup: backup.File})
+	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Trust: proc.Loopback, Backup: backup.File})
 	if err != nil {
 		return "", err
 	}

@@ -36,7 +36,6 @@ import (
 	"quorumta/bench/netns"
 	"quorumta/bench/refusals"
 	"quorumta/bench/replay"
-	"quorumta/bench/soak"
 )
 
 type cli struct {
@@ -48,7 +47,7 @@ type cli struct {
 
 	Fairness fairness.Command `cmd:"" help:"Check that a dead destination, a slow destination, a bulk mailing or another application does not delay other mail."`
 	Limits   limits.Command   `cmd:"" help:"Check that cluster-wide limits hold during leadership transfers."`
-	Soak     soak.Command     `cmd:"" help:"Send a steady load of mixed sizes for an hour while nodes are killed and restarted."`
+	Soak     soakCmd          `cmd:"" help:"Send a steady load of mixed sizes for an hour while nodes are killed and restarted, or check for leaks without restarts."`
 	Large    large.Command    `cmd:"" help:"Test one node with long lists, large messages, many domains after an outage and many aliases, alongside other mail."`
 
 	Availability availabilityCmd `cmd:"" help:"Compare refused and lost mail with a Postfix pair during failures, both behind keepalived."`

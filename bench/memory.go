@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"quorumta/bench/load"
+	"quorumta/bench/proc"
 	"quorumta/bench/trial"
 )
 
@@ -36,7 +37,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: 3, Edit: c.raiseConnectionLimits})
+	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: 3, Trust: proc.Loopback, Edit: c.raiseConnectionLimits})
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ func (c *searchCmd) Run(ctx context.Context) error {
 	}
 	defer remove()
 	start := time.Now()
-	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Backup: c.Backup})
+	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback, Backup: c.Backup})
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func (c *webUICmd) Run(ctx context.Context) error {
 	}
 	defer remove()
 	named := regexp.MustCompile(`name: mx, address: "([^"]+)"`)
-	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Edit: func(_ string, config []byte) []byte {
+	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback, Edit: func(_ string, config []byte) []byte {
 		found := named.FindSubmatch(config)
 		if found == nil {
 			return config // "quorumta view" will fail later

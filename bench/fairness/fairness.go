@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"quorumta/bench/load"
+	"quorumta/bench/proc"
 	"quorumta/bench/sink"
 	"quorumta/bench/subject"
 	"quorumta/bench/trial"
@@ -115,7 +116,7 @@ func (c *Command) measure(ctx context.Context) (r Report, err error) {
 		return r, err
 	}
 	t, err := trial.Start(ctx, trial.Options{
-		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, SinkListen: c.address(0),
+		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback, SinkListen: c.address(0),
 		Edit: func(_ string, config []byte) []byte {
 			config = fmt.Appendf(config, "\ndns: {servers: [127.0.0.1], zones: {%s: {file: %s}}}\n", zone, file)
 			return subject.FirstRouter(config, `{name: sites, if: 'rcpt.domain.endsWith(".`+zone+`")', mx: {}}`)

@@ -13,6 +13,7 @@ import (
 
 	"quorumta/bench/load"
 	"quorumta/bench/peers"
+	"quorumta/bench/proc"
 	"quorumta/bench/sink"
 	"quorumta/bench/subject"
 	"quorumta/bench/trial"
@@ -32,7 +33,7 @@ func (c *Command) measureCluster(ctx context.Context) (all []sharing, err error)
 	defer func() { _ = os.RemoveAll(dir) }()
 	limit := c.limits()[0]
 	t, err := trial.Start(ctx, trial.Options{
-		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Sink: sink.Mode{Delay: sink.Duration(c.Delay)},
+		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback, Sink: sink.Mode{Delay: sink.Duration(c.Delay)},
 		Edit: func(_ string, config []byte) []byte { return append(config, siteRule(limit)...) },
 	})
 	if err != nil {

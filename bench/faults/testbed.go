@@ -91,7 +91,7 @@ func (tb *testbed) start(ctx context.Context) error {
 	for i := 1; i <= tb.o.Nodes; i++ {
 		tb.members = append(tb.members, &member{name: "n" + strconv.Itoa(i)})
 	}
-	to := trial.Options{Binary: cmp.Or(tb.o.initialBinary, tb.o.Binary), Dir: filepath.Join(tb.dir, "cluster"), Nodes: tb.o.Nodes,
+	to := trial.Options{Binary: cmp.Or(tb.o.initialBinary, tb.o.Binary), Dir: filepath.Join(tb.dir, "cluster"), Nodes: tb.o.Nodes, Trust: proc.Loopback,
 		Sink: sink.Mode{Delay: sink.Duration(hopDelay)}, Edit: tb.configure, Smarthost: tb.o.Month || tb.o.smarthost}
 	if requirement(namespaces).missing(tb.o.Plain) == nil {
 		if err := tb.createNetwork(ctx, &to); err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorumta/bench/load"
+	"quorumta/bench/proc"
 	"quorumta/bench/sink"
 	"quorumta/bench/subject"
 	"quorumta/bench/trial"
@@ -71,7 +72,7 @@ func (c *Command) runScenario(ctx context.Context, w scenario) (row Row, err err
 	var prepared error
 	starting, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	b.Trial, err = trial.Start(starting, trial.Options{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Edit: func(_ string, config []byte) []byte {
+	b.Trial, err = trial.Start(starting, trial.Options{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Trust: proc.Loopback, Edit: func(_ string, config []byte) []byte {
 		config = subject.FirstRouter(config, fmt.Sprintf("{name: beside, if: rcpt.domain == %q, hosts: [%q]}", backgroundDomain, b.backgroundHop.Address()))
 		if w.prepare != nil {
 			config, prepared = w.prepare(b, config)

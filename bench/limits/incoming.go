@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorumta/bench/load"
+	"quorumta/bench/proc"
 	"quorumta/bench/trial"
 )
 
@@ -71,7 +72,7 @@ func (c *Command) measureWithKill(ctx context.Context, node int) (r Incoming, er
 	starting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	t, err := trial.Start(starting, trial.Options{
-		Binary: c.Binary, Dir: dir, Nodes: c.Nodes,
+		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback,
 		Edit: func(_ string, config []byte) []byte {
 			return fmt.Appendf(config, "\nrates:\n  - {name: all, per: sender, messages: %d/1h}\n", c.Incoming)
 		},

@@ -94,7 +94,7 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 	starting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	t, err := trial.Start(starting, trial.Options{
-		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Sink: sink.Mode{Delay: sink.Duration(c.Delay)}, Edit: c.addLimits,
+		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback, Sink: sink.Mode{Delay: sink.Duration(c.Delay)}, Edit: c.addLimits,
 	})
 	if err != nil {
 		return r, err

@@ -18,6 +18,10 @@ import (
 	"time"
 )
 
+// Loopback is the value of Options.Trust for benchmarks on loopback. Their clients could relay without it, but the
+// listener would not repair their mail, as that of an installed node does.
+const Loopback = "127.0.0.0/8"
+
 // Options configures a cluster.
 type Options struct {
 	// Binary is the quorumta binary.
@@ -26,9 +30,9 @@ type Options struct {
 	Dir string
 	// Nodes is the number of nodes.
 	Nodes int
-	// Hosts has one IP address per node, and Trust is the network allowed to relay. If Hosts is nil, all nodes
-	// use loopback.
+	// Hosts has one IP address per node. If it is nil, all nodes use loopback.
 	Hosts []string
+	// Trust is the network for "init --trust". It is required with Hosts.
 	Trust string
 	// Launch starts a node's process; nil means cmd.Start.
 	Launch func(node string, cmd *exec.Cmd) error
@@ -64,6 +68,9 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.Trust != "" {
+		args = append(args, "--trust", o.Trust)
+	}
 	if o.Smarthost != "" {
 		args = append(args, "--smarthost", o.Smarthost)
 	}
@@ -98,7 +105,7 @@ func Running(binary, dir string) (nodes []*Node, err error) {
 func plan(o Options) (c *Cluster, args []string, err error) {
 	c = &Cluster{o: o}
 	if o.Hosts != nil {
-		args = []string{"--port", strconv.Itoa(hostPort), "--trust", o.Trust}
+		args = []string{"--port", strconv.Itoa(hostPort)}
 		for i, host := range o.Hosts {
 			n := c.add("n"+strconv.Itoa(i+1), host)
 			args = append(args, "--node", n.Name+"="+host)

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"quorumta/bench/load"
+	"quorumta/bench/proc"
 	"quorumta/bench/trial"
 )
 
@@ -46,7 +47,7 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Edit: func(_ string, config []byte) []byte {
+	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback, Edit: func(_ string, config []byte) []byte {
 		return bytes.Replace(config, []byte("\n  rcpt:"), []byte("\n  rcpt:\n    - {name: unknown, if: 'rcpt.domain == \"us.example\"', do: reject}\n#"), 1)
 	}})
 	if err != nil {

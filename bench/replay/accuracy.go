@@ -71,7 +71,7 @@ func (f *Foretold) Measure(ctx context.Context, dir string, out io.Writer) (all 
 	}
 	defer b.hops.close()
 	b.base = baseRules(b.hops.addresses)
-	b.Trial, err = trial.Start(ctx, trial.Options{Binary: f.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: f.Nodes, Edit: func(_ string, config []byte) []byte {
+	b.Trial, err = trial.Start(ctx, trial.Options{Binary: f.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: f.Nodes, Trust: proc.Loopback, Edit: func(_ string, config []byte) []byte {
 		return withRules(config, b.base.String())
 	}})
 	if err != nil {

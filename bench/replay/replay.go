@@ -16,6 +16,7 @@ import (
 	"quorumta/bench/history"
 	"quorumta/bench/load"
 	"quorumta/bench/lookup"
+	"quorumta/bench/proc"
 	"quorumta/bench/trial"
 )
 
@@ -46,7 +47,7 @@ func (c *Command) Run(ctx context.Context) error {
 	if err := history.Write(ctx, backup, history.Options{Messages: c.Messages, Shards: c.Nodes, From: now.Add(-24 * time.Hour), Until: now}); err != nil {
 		return err
 	}
-	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: c.Nodes, Backup: backup, Edit: func(_ string, config []byte) []byte {
+	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: c.Nodes, Trust: proc.Loopback, Backup: backup, Edit: func(_ string, config []byte) []byte {
 		return withRules(config, fiftyRulesFor(smarthostOf(config)))
 	}})
 	if err != nil {

@@ -101,7 +101,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	}
 	starting, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	t, err := trial.Start(starting, trial.Options{Binary: o.Binary, Dir: o.Dir, Nodes: o.Nodes, Edit: o.editConfig})
+	t, err := trial.Start(starting, trial.Options{Binary: o.Binary, Dir: o.Dir, Nodes: o.Nodes, Trust: proc.Loopback, Edit: o.editConfig})
 	if err != nil {
 		return r, err
 	}

@@ -1,6 +1,7 @@
 package subject
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ type QuorumtaOptions struct {
 	Edit func(node string, config []byte) []byte
 	// Env is added to the nodes' environment.
 	Env []string
-	// Hosts, Trust and Launch place nodes on separate hosts; see proc.Options.
+	// Hosts, Trust and Launch place nodes on separate hosts; see proc.Options. Trust defaults to proc.Loopback.
 	Hosts  []string
 	Trust  string
 	Launch func(node string, cmd *exec.Cmd) error
@@ -50,7 +51,7 @@ func NewCluster(p Place, o QuorumtaOptions) (*Cluster, error) {
 	var err error
 	c.Cluster, err = proc.New(context.Background(), proc.Options{
 		Binary: o.Binary, Dir: p.Dir, Nodes: o.Nodes, Smarthost: p.Hop, Edit: o.Edit, Env: o.Env,
-		Hosts: o.Hosts, Trust: o.Trust, Launch: c.launch,
+		Hosts: o.Hosts, Trust: cmp.Or(o.Trust, proc.Loopback), Launch: c.launch,
 	})
 	return c, err
 }

@@ -28,7 +28,7 @@ type Options struct {
 	Dir    string
 	// Nodes is the number of nodes.
 	Nodes int
-	// Hosts, Trust and Launch place nodes on separate hosts; see proc.Options. SinkListen is the sink's
+	// Hosts, Trust and Launch are as in proc.Options. SinkListen is the sink's
 	// address. If it is "", the sink listens on loopback and is the nodes' smarthost.
 	Hosts      []string
 	Trust      string

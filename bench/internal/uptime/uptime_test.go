@@ -1,0 +1,69 @@
+package uptime
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/pprof/profile"
+)
+
+// exampleReport returns the report of a run that delivered all mail, with the given sample after each batch.
+func exampleReport(sample func(batch int64) Sample) Report {
+	s := Series{Node: "n1"}
+	for batch := range int64(batches) {
+		s.Samples = append(s.Samples, sample(batch))
+	}
+	return Report{Messages: batches * 10_000, Acknowledged: batches * 10_000, Nodes: []Series{s}}
+}
+
+func TestGrowthIsToldFromBoundedMemory(t *testing.T) {
+	for name, c := range map[string]struct {
+		sample func(batch int64) Sample
+		want   string
+	}{
+		"a cache fills":           {func(b int64) Sample { return Sample{LiveBytes: min(b, 4) * 30e6} }, ""},
+		"Pebble's cache fills":    {func(b int64) Sample { return Sample{CacheBytes: b * 10e6} }, ""},
+		"a buffer is reused":      {func(b int64) Sample { return Sample{LiveBytes: b % 3 * 30e6} }, ""},
+		"a leak":                  {func(b int64) Sample { return Sample{LiveBytes: 200e6 + b*4e6} }, "400 bytes per message"},
+		"a leak beside a buffer":  {func(b int64) Sample { return Sample{LiveBytes: b%3*30e6 + b*4e6} }, "live memory"},
+		"a leak that starts late": {func(b int64) Sample { return Sample{LiveBytes: max(b, 6) * 5e6} }, "live memory"},
+		"goroutines leak":         {func(b int64) Sample { return Sample{Goroutines: b * 20} }, "goroutines"},
+		"a leak outside of Go":    {func(b int64) Sample { return Sample{PeakResidentBytes: b * 100e6} }, "1 GB machine"},
+	} {
+		err := exampleReport(c.sample).Check()
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%s: Check() = %v, want %q", name, err, c.want)
+		}
+	}
+}
+
+func TestEveryMessageMustBeRelayed(t *testing.T) {
+	for name, spoil := range map[string]func(*Report){
+		"rejected":        func(r *Report) { r.Acknowledged-- },
+		"retried":         func(r *Report) { r.Refused++ },
+		"lost":            func(r *Report) { r.Verdict.Lost++ },
+		"replicas differ": func(r *Report) { r.Differences++ },
+	} {
+		r := exampleReport(func(int64) Sample { return Sample{} })
+		spoil(&r)
+		if r.Check() == nil {
+			t.Errorf("%s: the report passes", name)
+		}
+	}
+}
+
+func TestOnlyKnownCachesAreSetAside(t *testing.T) {
+	heap := &profile.Profile{SampleType: []*profile.ValueType{{Type: "alloc_space"}, {Type: "inuse_space"}}}
+	for function, size := range map[string]int64{
+		"github.com/cockroachdb/pebble/v2/internal/manual.New":  1,
+		"github.com/cockroachdb/pebble/v2/internal/cache.Alloc": 2,
+		"github.com/cockroachdb/pebble/v2.(*DB).NewSnapshot":    10,
+		"context.WithCancel": 20,
+	} {
+		location := &profile.Location{Line: []profile.Line{{Function: &profile.Function{Name: function}}}}
+		heap.Sample = append(heap.Sample, &profile.Sample{Location: []*profile.Location{location}, Value: []int64{1000, size}})
+	}
+	if got, err := sumHeap(heap); err != nil || got != (Sample{LiveBytes: 30, CacheBytes: 3}) {
+		t.Errorf("sumHeap = %#v, %v, want 30 live bytes and 3 of caches", got, err)
+	}
+}
