@@ -1,15 +1,14 @@
 // Package compat checks that everything offered by earlier releases still exists and has the same meaning.
 //
 // The baseline for commands, configuration keys, admin API routes and keys, JSON objects, metrics, and names in
-// traces and logs is commit 69335cf9, which offers everything that its predecessors did. Stored data goes back to
-// eccd228. Additions are checked only for the Go API, against testdata/goapi-additions.txt.
+// traces and logs is the newest of testenv.Releases, which offers everything that its predecessors did. Stored data
+// goes back to the oldest. Additions are checked only for the Go API, against testdata/goapi-additions.txt.
 //
 // Each baseline is a file in testdata with one "name: meaning" item per line. The tests that compare against
 // these files can also generate them from the code that they are compiled with:
 //
-//	git worktree add --detach /tmp/release 69335cf9
-//	cp -r cmd/quorumta/compat /tmp/release/cmd/quorumta/
-//	cp cmd/quorumta/offered_test.go /tmp/release/cmd/quorumta/
+//	git worktree add --detach /tmp/release COMMIT
+//	cp cmd/quorumta/compat/testdata/everything.yaml /tmp/release/cmd/quorumta/compat/testdata/
 //	cd /tmp/release && go build ./cmd/quorumta
 //	COMPAT_WRITE=1 go test ./cmd/quorumta/compat ./cmd/quorumta -run Offered
 //

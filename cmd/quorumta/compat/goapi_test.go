@@ -20,21 +20,24 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// releases are the commits whose Go API must remain, newest first.
-var releases = []string{"69335cf9", "4e7bc863", "70ec1b09", "02484cf6", "a2020328"}
+// firstAPIFormat is the format version of the first release whose Go API must remain.
+const firstAPIFormat = 9
 
 // The packages outside internal directories are compatible with every release, according to apidiff. They
 // export nothing new unless it is listed, and do not use their own deprecated names.
 func TestGoAPIIsCompatible(t *testing.T) {
 	testenv.SkipIfShort(t, "type-checks every release")
 	var released []goAPI
-	for _, release := range releases {
-		released = append(released, loadModule(t, testenv.Checkout(t, release)).public)
+	for _, release := range testenv.Releases {
+		if release.Format < firstAPIFormat {
+			break
+		}
+		released = append(released, loadModule(t, testenv.Checkout(t, release.Commit)).public)
 	}
 	current := loadModule(t, root)
-	for i, release := range releases {
-		for _, change := range brokenPromises(released[i], released[0], current.public) {
-			t.Errorf("since %s: %s", release, change)
+	for i, old := range released {
+		for _, change := range brokenPromises(old, released[0], current.public) {
+			t.Errorf("since %s: %s", testenv.Releases[i].Commit, change)
 		}
 	}
 	added := addedNames(released[0], current.public)
@@ -46,7 +49,7 @@ func TestGoAPIIsCompatible(t *testing.T) {
 	}
 }
 
-// goAPI holds the importable packages of a module by import path.
+// goAPI holds the importable packages of a module by their stablePath.
 type goAPI map[string]*types.Package
 
 // brokenPromises returns the incompatible changes from the old release to the current code. Where the newest
@@ -122,6 +125,15 @@ type listedPackage struct {
 	DepOnly               bool
 }
 
+// stablePath returns the package's import path under the module's original name, so that a published module can be
+// compared with earlier releases.
+func (p listedPackage) stablePath() string {
+	if dir, ok := strings.CutPrefix(p.ImportPath, testenv.Module()+"/"); ok {
+		return "quorumta/" + dir
+	}
+	return p.ImportPath
+}
+
 // module holds the type-checked declarations of a Go module, except for its commands.
 type module struct {
 	fset    *token.FileSet
@@ -176,8 +188,8 @@ func loadModule(t *testing.T, dir string) module {
 			continue
 		}
 		own = append(own, p)
-		if !slices.Contains(strings.Split(p.ImportPath, "/"), "internal") {
-			public[p.ImportPath] = checked[p.ImportPath]
+		if !slices.Contains(strings.Split(p.stablePath(), "/"), "internal") {
+			public[p.stablePath()] = checked[p.ImportPath]
 		}
 	}
 	if len(public) == 0 {
@@ -210,7 +222,7 @@ func (p listedPackage) check(fset *token.FileSet, checked map[string]*types.Pack
 		}
 		return checked[path]
 	})}
-	return config.Check(p.ImportPath, fset, files, nil)
+	return config.Check(p.stablePath(), fset, files, nil)
 }
 
 // importer adapts a function to types.Importer.

@@ -11,10 +11,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+
+	"quorumta/internal/test/testenv"
 )
 
-const module = "quorumta"
+var module = testenv.Module()
 
 // file is one source file that is neither a test nor generated.
 type file struct {
@@ -29,9 +32,20 @@ type tree struct {
 	packages map[string][]file
 }
 
-// load parses the module.
+// load returns the parsed module, which all tests share and must not modify.
 func load(t *testing.T) tree {
 	t.Helper()
+	out, err := parseModule()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(out.moduleImports("node")) == 0 {
+		t.Fatalf("found no imports of the module %s in package node", module)
+	}
+	return out
+}
+
+var parseModule = sync.OnceValues(func() (tree, error) {
 	root := filepath.Join("..", "..", "..")
 	out := tree{fset: token.NewFileSet(), packages: map[string][]file{}}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -69,14 +83,8 @@ func load(t *testing.T) tree {
 		})
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(out.packages) == 0 {
-		t.Fatal("no packages found")
-	}
-	return out
-}
+	return out, err
+})
 
 // names returns the package directories, sorted.
 func (tr tree) names() []string { return slices.Sorted(maps.Keys(tr.packages)) }

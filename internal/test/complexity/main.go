@@ -5,7 +5,7 @@
 // limit is rejected without being buffered. Counting statements requires a coverage build, which the test
 // creates:
 //
-//	go build -cover -covermode=atomic -coverpkg=quorumta/...,slices ./internal/test/complexity
+//	go build -cover -covermode=atomic -coverpkg=./...,slices ./internal/test/complexity
 //
 // With -length, it instead prints the CPU time of each parser's slowest shape, at a tenth of that length and
 // at the full length.

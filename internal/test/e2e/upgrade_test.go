@@ -2,9 +2,11 @@ package e2e
 
 import (
 	"context"
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,9 +18,18 @@ import (
 	"quorumta/queue/event"
 )
 
-// previousReleases are the commits from which TestRollingUpgradeUnderLoad upgrades, newest first. Some have older
-// format versions, so that the test also covers finishing an upgrade.
-var previousReleases = []string{"69335cf9", "4e7bc863", "70ec1b09", "20a3c18e"}
+var allReleases = flag.Bool("all-releases", false, "make TestRollingUpgradeUnderLoad upgrade from every release")
+
+// upgradeSources returns the releases to upgrade from. Each takes minutes to build, so by default they are the
+// newest one and one with an older format version, which covers finishing an upgrade.
+func upgradeSources() []testenv.Release {
+	if *allReleases {
+		return testenv.Releases
+	}
+	newest := testenv.Releases[0]
+	older := slices.IndexFunc(testenv.Releases, func(r testenv.Release) bool { return r.Format < newest.Format })
+	return []testenv.Release{newest, testenv.Releases[older]}
+}
 
 // electionWaitVersion is the format version of a2020328, the first release that holds mail while no shard has a
 // leader. Earlier releases reply 451 at once, so docs/upgrading.md has their leaders spread before each restart.
@@ -81,8 +92,8 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	if path := os.Getenv("COMPAT_PROGRAM"); path != "" {
 		programs["COMPAT_PROGRAM"] = path
 	} else {
-		for _, commit := range previousReleases {
-			programs[commit] = buildRelease(t, commit) // before t.Parallel, so that the compiler does not starve other tests
+		for _, r := range upgradeSources() {
+			programs[r.Commit] = buildRelease(t, r.Commit) // before t.Parallel, so that the compiler does not starve other tests
 		}
 	}
 	t.Parallel()

@@ -122,7 +122,7 @@ func runChild(t *testing.T) (string, error) {
 // diskLock matches a goroutine that is waiting for a mutex that may be held during a disk write: Pebble's,
 // including after a Cond.Wait, or one of ours that orders writes.
 var diskLock = regexp.MustCompile(`\n\s*sync\.\(\*Mutex\)\.Lock\(.*\n.*\n(\s*sync\.\(\*Cond\)\.Wait\(.*\n.*\n)?` +
-	`\s*(github\.com/cockroachdb/pebble/v2|quorumta/cluster/(store|group/fold))\b`)
+	`\s*(github\.com/cockroachdb/pebble/v2|\S+/cluster/(store|group/fold))\b`)
 
 // unexpectedLockWaiters returns the goroutines in a dump that wait for a mutex that must not be held while a
 // disk hangs. Virtual time advances only when all goroutines are durably blocked, and waiting for a mutex does

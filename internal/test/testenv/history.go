@@ -7,6 +7,24 @@ import (
 	"testing"
 )
 
+// Release is a released commit, with the newest format version that it supports.
+type Release struct {
+	Commit string
+	Format int
+}
+
+// Releases lists all releases, newest first.
+var Releases = []Release{
+	{"2c37cf28", 13},
+	{"69335cf9", 13},
+	{"4e7bc863", 12},
+	{"70ec1b09", 11},
+	{"02484cf6", 10},
+	{"a2020328", 9},
+	{"20a3c18e", 7},
+	{"eccd228", 6},
+}
+
 // Checkout extracts a commit of the project's Git history into a temporary directory and returns that
 // directory. It skips the test if the history lacks the commit, as a shallow clone or a source archive does.
 func Checkout(t testing.TB, commit string) string {

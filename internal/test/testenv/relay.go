@@ -5,10 +5,17 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"runtime/debug"
 	"strings"
 	"testing"
 )
+
+// Module returns the path of this module, which changes when the module is published.
+func Module() string {
+	type local struct{}
+	return strings.TrimSuffix(reflect.TypeFor[local]().PkgPath(), "/internal/test/testenv")
+}
 
 // Binary returns the path of the quorumta binary, as Relay does. Under -short it skips the test.
 func Binary(t testing.TB) string {
@@ -28,7 +35,7 @@ func Relay(dir string) (path string, err error) {
 		return path, nil
 	}
 	path = filepath.Join(dir, "quorumta")
-	if out, err := exec.Command("go", "build", TagsFlag(), "-o", path, "quorumta/cmd/quorumta").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", TagsFlag(), "-o", path, Module()+"/cmd/quorumta").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build quorumta: %w: %s", err, out)
 	}
 	return path, os.Chmod(dir, 0o755)

@@ -182,7 +182,7 @@ retry:
   - {name: reports, if: 'sender.address == ""', steps: [F 2h 30m, F 2d 6h], warn_after: []}
   - {name: random, errors: [timeout, refused], steps: [H 1d 1h 1.5, F 2d 6h], warn_after: [2h]}
   - {name: default, steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h]}
-retry_limits: {interval: 12h, remember: 5d, per_sender: false, delay_after_cutoff: false}
+retry_limits: {interval: 12h, remember: 5d, per_sender: false, per_message: true, delay_after_cutoff: false}
 dsn:
   warn_after: [4h, 8h, 1d]
   warn_if: '!message.bulk'
