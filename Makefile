@@ -5,7 +5,7 @@ SHELL := bash
 .ONESHELL:
 .SILENT:
 .NOTPARALLEL:
-.PHONY: build check test test-short lint race race-build race-node mutations models incidents ansible active-directory real-mail systemd lab kubernetes fuzz long package smoke reproducible fips container cross fault-results release-check
+.PHONY: build check test test-short lint race race-build race-node mutations models complexity upgrades soak incidents ansible active-directory real-mail systemd lab kubernetes fuzz long package smoke reproducible fips container cross fault-results release-check
 
 # The tag drops Pebble's C zstd library, which no store uses and which is slow to compile.
 # Release builds set it too.
@@ -19,6 +19,7 @@ CORE := ./cluster/... ./delivery/... ./queue/... ./smtp/...
 TESTFLAGS :=
 FUZZ := Fuzz
 FUZZTIME := 30s
+MESSAGES := 200000
 SEEDS := 100
 SEED := $(shell date +%s)
 PGO := cmd/quorumta/release.pgo
@@ -100,6 +101,17 @@ mutations:
 
 models:
 	go test -tags $(TAGS) -count=1 -timeout 60m ./internal/test/models -large $(TESTFLAGS)
+
+complexity:
+	$(TEST) ./internal/test/complexity $(TESTFLAGS)
+
+upgrades:
+	$(call binary)
+	$(TEST) -v -run '^TestRollingUpgradeUnderLoad$$' ./internal/test/e2e -all-releases $(TESTFLAGS)
+
+soak:
+	$(call binary)
+	go run -tags $(TAGS) ./bench soak --binary "$$QUORUMTA_BIN" --no-restarts --messages $(MESSAGES)
 
 ansible:
 	$(call binary)
@@ -210,5 +222,5 @@ release-check:
 	make --keep-going fault-results incidents real-mail systemd ansible active-directory kubernetes || status=1
 	wait $$! || status=1
 	cat "$$dir/builds"
-	make --keep-going race-node mutations models smoke fips container || status=1
+	make --keep-going upgrades soak race race-node mutations models complexity smoke fips container || status=1
 	exit $$status
