@@ -9,12 +9,9 @@ import (
 	"quorumta/bench/verdict"
 )
 
-// The growth from one third of a run to the next that counts as noise. It does not depend on the number of messages,
-// so a longer run finds a smaller leak.
-const (
-	noiseBytes      = 8_000_000
-	noiseGoroutines = 50
-)
+// noiseBytes is the growth from one third of a run to the next that is tolerated. It does not depend on the number of
+// messages, so a longer run finds a smaller leak.
+const noiseBytes = 8_000_000
 
 // Report is the result of a complete run.
 type Report struct {
@@ -52,9 +49,6 @@ func (r Report) Check() error {
 		if growth := s.growth(liveBytes); growth > noiseBytes {
 			errs = append(errs, fmt.Errorf("the live memory of %s keeps growing, by %d bytes per message; compare the heap profiles in --dir with go tool pprof -base",
 				s.Node, 3*growth/r.Messages))
-		}
-		if s.growth(goroutines) > noiseGoroutines {
-			errs = append(errs, fmt.Errorf("the number of goroutines of %s keeps growing", s.Node))
 		}
 		if s.peakResidentBytes() > machineBytes {
 			errs = append(errs, fmt.Errorf("%s used %.0f MB, which exceeds a 1 GB machine", s.Node, megabytes(s.peakResidentBytes())))

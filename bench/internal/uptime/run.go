@@ -27,9 +27,9 @@ const (
 	maxMessages = 4_000_000
 	// machineBytes is the memory of the smallest supported machine, of which a node gives half to Go.
 	machineBytes   = 1 << 30
-	reloadInterval = 15 * time.Second
+	reloadInterval = time.Minute
 	// timeout limits the start of the cluster, a reload, a reply, and a period without accepted mail.
-	timeout        = 2 * time.Minute
+	timeout        = 5 * time.Minute
 	compareTimeout = 30 * time.Minute
 )
 

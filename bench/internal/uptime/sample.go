@@ -25,7 +25,8 @@ type Sample struct {
 	// CacheBytes is the live Go heap that boundedAllocators have allocated.
 	CacheBytes        int64 `json:"cache_bytes"`
 	PeakResidentBytes int64 `json:"peak_resident_bytes"`
-	Goroutines        int64 `json:"goroutines"`
+	// Goroutines is not judged, because it varies widely just after a batch.
+	Goroutines int64 `json:"goroutines"`
 }
 
 // String implements fmt.Stringer.

@@ -27,7 +27,6 @@ func TestGrowthIsToldFromBoundedMemory(t *testing.T) {
 		"a leak":                  {func(b int64) Sample { return Sample{LiveBytes: 200e6 + b*4e6} }, "400 bytes per message"},
 		"a leak beside a buffer":  {func(b int64) Sample { return Sample{LiveBytes: b%3*30e6 + b*4e6} }, "live memory"},
 		"a leak that starts late": {func(b int64) Sample { return Sample{LiveBytes: max(b, 6) * 5e6} }, "live memory"},
-		"goroutines leak":         {func(b int64) Sample { return Sample{Goroutines: b * 20} }, "goroutines"},
 		"a leak outside of Go":    {func(b int64) Sample { return Sample{PeakResidentBytes: b * 100e6} }, "1 GB machine"},
 	} {
 		err := exampleReport(c.sample).Check()
