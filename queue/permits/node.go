@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync"
 	"time"
+	"weak"
 
 	"quorumta/internal/system/rpc"
 	"quorumta/queue/call"
@@ -47,49 +48,23 @@ type Node struct {
 	recalls chan string // sent to by recall
 	ledgers
 
-	permitsMu sync.Mutex // guards permits
-	permits   map[string]*Permit
+	permitsMu sync.Mutex // guards the fields below, and is acquired before Permit.mu
+	// permits finds each permit for as long as anybody holds it. The others are deleted at the size pruneAt.
+	permits map[string]weak.Pointer[Permit]
+	pruneAt int
+	// polled lists the permits that have been used lately.
+	polled []*Permit
+	// terms holds the newest leader term seen for each shard.
+	terms map[uint16]uint64
 }
 
 // New returns a Node. It sends no requests until Run is called.
 func New(o Options) *Node {
 	return &Node{
 		o: o, wakeup: make(chan struct{}, 1), hurried: make(chan struct{}, 1), granted: make(chan struct{}, 1),
-		recalls: make(chan string, maxRecalls), ledgers: ledgers{byShard: map[uint16]*ledger{}}, permits: map[string]*Permit{},
+		recalls: make(chan string, maxRecalls), ledgers: ledgers{byShard: map[uint16]*ledger{}},
+		permits: map[string]weak.Pointer[Permit]{}, terms: map[uint16]uint64{},
 	}
-}
-
-// Permit returns this node's permit for key, creating it if necessary. connections is the cluster-wide
-// connection limit, or 0 for none.
-func (nd *Node) Permit(key string, connections int) *Permit {
-	nd.permitsMu.Lock()
-	defer nd.permitsMu.Unlock()
-	p := nd.permits[key]
-	if p == nil {
-		now := nd.o.Now()
-		p = &Permit{key: key, node: nd, until: now, seen: now}
-		nd.permits[key] = p
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.limit = connections
-	return p
-}
-
-// livePermits evicts long-unused permits and returns the rest.
-func (nd *Node) livePermits() []*Permit {
-	nd.permitsMu.Lock()
-	defer nd.permitsMu.Unlock()
-	list := make([]*Permit, 0, len(nd.permits))
-	now := nd.o.Now()
-	for key, p := range nd.permits {
-		if p.evictable(now) {
-			delete(nd.permits, key)
-			continue
-		}
-		list = append(list, p)
-	}
-	return list
 }
 
 // wake triggers an early refresh.
@@ -207,8 +182,11 @@ func (nd *Node) refresh(ctx context.Context) {
 	byShard := map[uint16]*grantRequest{}
 	for _, p := range nd.livePermits() {
 		r, inUse := p.report(now)
+		if !inUse {
+			continue
+		}
 		shard, ok := ownerShard(shards, p.key)
-		if !inUse || !ok {
+		if !ok {
 			continue
 		}
 		q := byShard[shard]
@@ -228,8 +206,14 @@ func (nd *Node) refresh(ctx context.Context) {
 			if err != nil || len(a.Grants) != len(q.Reports) {
 				return
 			}
+			nd.permitsMu.Lock()
+			defer nd.permitsMu.Unlock()
+			if a.Term < nd.terms[q.Shard] {
+				return
+			}
+			nd.terms[q.Shard] = a.Term
 			for i, r := range q.Reports {
-				requested[r.Key].storeGrant(a.Grants[i], now, a.Term)
+				requested[r.Key].storeGrant(a.Grants[i], now)
 			}
 		})
 	}
@@ -310,6 +294,9 @@ func (nd *Node) ensureLedger(ctx context.Context, shard uint16, term uint64) {
 
 // serveHeld returns this node's current grants to a new leader, and fences off earlier terms.
 func (nd *Node) serveHeld(_ context.Context, q holdingsRequest) (holdings, error) {
+	nd.permitsMu.Lock()
+	nd.terms[q.Shard] = max(nd.terms[q.Shard], q.Term)
+	nd.permitsMu.Unlock()
 	var all holdings
 	now := nd.o.Now()
 	shards := nd.o.Leaders.Shards()
@@ -317,7 +304,6 @@ func (nd *Node) serveHeld(_ context.Context, q holdingsRequest) (holdings, error
 		if shard, _ := ownerShard(shards, p.key); shard != q.Shard {
 			continue
 		}
-		p.observeTerm(q.Term)
 		if r, inUse := p.report(now); inUse {
 			all.Reports = append(all.Reports, r)
 		}

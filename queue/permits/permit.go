@@ -63,10 +63,11 @@ type Permit struct {
 	// callInterval is the longest recent gap between two calls. grewAt is when the grant last grew.
 	callInterval time.Duration
 	grewAt       time.Time
-	// held is the latest grant, until is its expiry, and term is the newest leader term seen.
+	// held is the latest grant, and until is its expiry.
 	held  Grant
 	until time.Time
-	term  uint64
+	// dormant is set while the permit is missing from Node.polled.
+	dormant bool
 }
 
 // Connection reports whether the node may open another connection. active and wanted are its current and
@@ -77,7 +78,7 @@ func (p *Permit) Connection(active, wanted int) bool {
 	p.recordUseLocked(now)
 	p.active = active
 	if p.limit == 0 {
-		p.mu.Unlock()
+		p.unlockAfterUse()
 		return true
 	}
 	allowed := active < p.grantLocked(now).Connections
@@ -89,7 +90,7 @@ func (p *Permit) Connection(active, wanted int) bool {
 		p.denied = now
 	}
 	contended := p.held.Contended
-	p.mu.Unlock()
+	p.unlockAfterUse()
 	if !allowed || contended {
 		p.node.wake()
 	}
@@ -109,7 +110,7 @@ func (p *Permit) Ended(active int, satisfied bool) {
 		p.denied = time.Time{}
 		p.used = time.Time{}
 	}
-	p.mu.Unlock()
+	p.unlockAfterUse()
 	if awaited { // another node is waiting for this connection
 		p.node.refreshNow()
 	} else if satisfied {
@@ -154,7 +155,7 @@ func (p *Permit) Rates() (share float64, nodes int) {
 	p.recordUseLocked(now)
 	p.used = now
 	g := p.grantLocked(now)
-	p.mu.Unlock()
+	p.unlockAfterUse()
 	if fresh {
 		p.node.wake()
 	}
@@ -262,13 +263,12 @@ func (p *Permit) wantsLocked(requestedAt, now time.Time) bool {
 	return since <= demandTTL || (requestedAt.Before(p.grewAt) && since <= min(graceCalls*p.callInterval, leaseDuration))
 }
 
-// storeGrant stores a grant from a request sent at the time requestedAt, unless the grant has expired or comes from
-// an earlier term. The node times the lease from the request and the leader from the response, so it expires
-// on the node first.
-func (p *Permit) storeGrant(g Grant, requestedAt time.Time, term uint64) {
+// storeGrant stores a grant from a request sent at the time requestedAt, unless the grant has expired. The node
+// times the lease from the request and the leader from the response, so it expires on the node first.
+func (p *Permit) storeGrant(g Grant, requestedAt time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if term < p.term || p.node.o.Now().Sub(requestedAt) >= leaseDuration {
+	if p.node.o.Now().Sub(requestedAt) >= leaseDuration {
 		return
 	}
 	switch {
@@ -283,19 +283,4 @@ func (p *Permit) storeGrant(g Grant, requestedAt time.Time, term uint64) {
 	}
 	p.held = g
 	p.until = requestedAt.Add(leaseDuration)
-	p.term = term
-}
-
-// observeTerm records a new leader's term. Grants from earlier terms are ignored from then on.
-func (p *Permit) observeTerm(term uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.term = max(p.term, term)
-}
-
-// evictable reports whether the permit has no connections and has been unused for an hour.
-func (p *Permit) evictable(now time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.active == 0 && now.Sub(p.seen) > time.Hour
 }
