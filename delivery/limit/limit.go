@@ -128,6 +128,7 @@ func (p *RateLimiter) Reserve(r *Rule, part NodeShare, recipients int, now time.
 	}
 	for i := range rates {
 		rates[i].take(recipients)
+		rates[i].bucket.takenAt = now.Add(wait)
 	}
 	return wait, true
 }
@@ -142,10 +143,16 @@ func (p *RateLimiter) Release(r *Rule, recipients int) {
 }
 
 // Wait returns how long a message with one recipient would have to wait. ok is false if the node has no share
-// of the rates.
+// of the rates. It changes nothing.
 func (p *RateLimiter) Wait(r *Rule, part NodeShare, now time.Time) (wait time.Duration, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	snapshot := RateLimiter{minute: p.minute, hour: p.hour, perRecipient: p.perRecipient}
+	return snapshot.refillLocked(r, part, now)
+}
+
+// refillLocked refills the buckets, and returns the results of Wait.
+func (p *RateLimiter) refillLocked(r *Rule, part NodeShare, now time.Time) (wait time.Duration, ok bool) {
 	for _, rate := range p.ratesLocked(r) {
 		w, ok := rate.wait(part, 1, now)
 		if !ok {
@@ -158,7 +165,9 @@ func (p *RateLimiter) Wait(r *Rule, part NodeShare, now time.Time) (wait time.Du
 
 // Ready reports whether a message with one recipient could be sent within the given time.
 func (p *RateLimiter) Ready(r *Rule, part NodeShare, now time.Time, timeout time.Duration) bool {
-	wait, ok := p.Wait(r, part, now)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	wait, ok := p.refillLocked(r, part, now)
 	return ok && wait <= timeout
 }
 
@@ -187,10 +196,30 @@ func (p *RateLimiter) ratesLocked(r *Rule) []rate {
 	return active
 }
 
+// burstFraction is the part of a limit that may be sent at once.
+const burstFraction = 0.03
+
 // burst returns the cluster-wide burst size: 3% of the limit or one per node, but at most half the limit.
 func (r rate) burst(nodes int) float64 {
 	whole := float64(r.limit)
-	return min(max(whole*0.03, float64(nodes)), whole/2)
+	if r.isEvenlySpaced(nodes) {
+		return 1
+	}
+	return min(max(whole*burstFraction, float64(nodes)), whole/2)
+}
+
+// isEvenlySpaced reports whether a single node sends one message at a time. The interval between messages then
+// enforces the limit, and no message needs to be set aside for a burst.
+func (r rate) isEvenlySpaced(nodes int) bool {
+	return nodes == 1 && !r.perRecipient && float64(r.limit)*burstFraction < 1
+}
+
+// perSecond returns the cluster-wide rate at which tokens are added.
+func (r rate) perSecond(nodes int) float64 {
+	if r.isEvenlySpaced(nodes) {
+		return float64(r.limit) * (1 - burstFraction) / r.period.Seconds()
+	}
+	return (float64(r.limit) - r.burst(nodes)) / r.period.Seconds()
 }
 
 // reservedTokens returns how much of the burst each node may keep regardless of its share. This preserves the
@@ -204,7 +233,8 @@ func (r rate) wait(part NodeShare, recipients int, now time.Time) (time.Duration
 	own := r.reservedTokens(part.Nodes)
 	// A node that was idle for a whole period regains its reserve, even without a share. The exception is a
 	// recipient debt, since one message may have used the tokens of many periods.
-	if now.Sub(b.takenAt) >= r.period && (b.tokens >= 0 || !r.perRecipient) {
+	idle := now.Sub(b.takenAt).Seconds() >= r.period.Seconds()*(1+burstFraction) // allows for the time to connect
+	if idle && (b.tokens >= 0 || !r.perRecipient) {
 		b.tokens = max(b.tokens, own)
 	}
 	if part.Share <= 0 { // tokens beyond the reserve now belong to other nodes
@@ -213,7 +243,7 @@ func (r rate) wait(part NodeShare, recipients int, now time.Time) (time.Duration
 		return 0, false
 	}
 	burst := r.burst(part.Nodes)
-	perSecond := (float64(r.limit) - burst) * part.Share / r.period.Seconds()
+	perSecond := r.perSecond(part.Nodes) * part.Share
 	capacity := max(1, own+(burst-own*float64(part.Nodes))*part.Share)
 	if b.filledAt.IsZero() {
 		b.tokens = 1
@@ -234,9 +264,6 @@ func (r rate) wait(part NodeShare, recipients int, now time.Time) (time.Duration
 // take deducts the tokens for one message with the given number of recipients. A negative number refunds them.
 func (r rate) take(recipients int) {
 	b := r.bucket
-	if recipients > 0 {
-		b.takenAt = b.filledAt // the time of the preceding call to wait
-	}
 	switch {
 	case r.perRecipient:
 		b.tokens -= float64(recipients)

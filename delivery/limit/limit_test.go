@@ -167,3 +167,23 @@ func TestReturnRefundsCapacity(t *testing.T) {
 		t.Errorf("took %d after refunding 2, want 2", again)
 	}
 }
+
+func TestSingleNodeReachesASmallLimit(t *testing.T) {
+	for perMinute := 1; perMinute <= 40; perMinute++ {
+		all := sendTimes(&Rule{MessagesPerMinute: perMinute}, func(time.Duration) NodeShare { return NodeShare{1, 1} }, 1, 20*time.Minute)
+		if peak := maxInWindow(all, time.Minute); peak > perMinute || len(all) < 19*perMinute {
+			t.Errorf("limit %d: sent %d in one minute and %d in twenty", perMinute, peak, len(all))
+		}
+	}
+}
+
+func TestWaitChangesNothing(t *testing.T) {
+	var p RateLimiter
+	r, part, now := &Rule{MessagesPerMinute: 6}, NodeShare{1, 1}, time.Unix(1_700_000_000, 0)
+	p.Reserve(r, part, 1, now, 0)
+	now = now.Add(15 * time.Second)
+	p.Wait(r, NodeShare{0, 1}, now)
+	if !p.Ready(r, part, now, 0) {
+		t.Error("Wait() has discarded tokens")
+	}
+}
