@@ -72,6 +72,8 @@ type Tracker struct {
 type state struct {
 	// own holds this node's counters, and others the sum of the other nodes'.
 	own, others Day
+	// lastMail is the latest date on which any node has counted mail.
+	lastMail string
 	// unwritten is set if own has changed since it was last written.
 	unwritten bool
 	// assigned holds the hashes of the recipients that this process assigned today.
@@ -194,6 +196,10 @@ func (t *Tracker) todayLocked(s Share) (*state, Day) {
 	if t.inFuture(x.others) {
 		x.others = Day{}
 	}
+	if x.own.Date != today && t.isExpired(x.lastMail) {
+		x.own = Day{}
+		x.others = Day{}
+	}
 	day := x.own.merge(x.others).advanceTo(today, s.Plan)
 	if x.own.Date != day.Date {
 		x.own = Day{Date: day.Date}
@@ -210,6 +216,11 @@ func (t *Tracker) todayLocked(s Share) (*state, Day) {
 // caught up. A minute of skew around midnight is tolerated.
 func (t *Tracker) inFuture(d Day) bool {
 	return d.Date > t.o.Now().Add(time.Minute).UTC().Format(time.DateOnly)
+}
+
+// isExpired reports whether more than entryTTL has passed since the end of a date.
+func (t *Tracker) isExpired(date string) bool {
+	return date < t.o.Now().Add(-entryTTL).UTC().Format(time.DateOnly)
 }
 
 // stateLocked returns the state for a share key, creating it if necessary.
@@ -235,7 +246,14 @@ func (t *Tracker) refreshLocked() bool {
 		x.others = Day{}
 	}
 	t.eachEntry(func(share, node string, day Day) {
-		if x := t.stateLocked(share); node != t.o.Node && !t.inFuture(day) {
+		if t.isExpired(day.Date) {
+			return
+		}
+		x := t.stateLocked(share)
+		if !t.inFuture(day) {
+			x.lastMail = max(x.lastMail, day.Date)
+		}
+		if node != t.o.Node && !t.inFuture(day) {
 			x.others = x.others.merge(day)
 		} else if node == t.o.Node && x.own.Date == "" {
 			x.own = day
@@ -257,6 +275,7 @@ func (t *Tracker) eachEntry(f func(share, node string, day Day)) {
 // markDirtyLocked marks x as unwritten and wakes Run.
 func (t *Tracker) markDirtyLocked(x *state) {
 	x.unwritten = true
+	x.lastMail = x.own.Date
 	select {
 	case t.dirty <- struct{}{}:
 	default:

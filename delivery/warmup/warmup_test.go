@@ -192,3 +192,26 @@ func TestUncommittedRecipientIsNotAssigned(t *testing.T) {
 		t.Errorf("took %d once writes worked again, want 5", n)
 	}
 }
+
+func TestWarmUpStartsOverWithoutARestart(t *testing.T) {
+	for name, x := range map[string]struct {
+		days, otherNodeSendsOn, want int
+	}{
+		"29 days": {29, -1, 60}, "40 days": {40, -1, 30}, "mail from another node": {40, 20, 60},
+	} {
+		c := newCluster()
+		n1, n2 := c.start("n1"), c.start("n2")
+		offer(t, n1, "a", 30)
+		n1.flush(t.Context())
+		for day := range x.days {
+			n1.HasCapacity(share(), "a check is no mail")
+			if day == x.otherNodeSendsOn {
+				offer(t, n2, "b", 1)
+			}
+			c.now = c.now.Add(24 * time.Hour)
+		}
+		if got := offer(t, n1, "c", 100); got != x.want {
+			t.Errorf("%s: took %d recipients, want %d", name, got, x.want)
+		}
+	}
+}
