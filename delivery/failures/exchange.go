@@ -50,10 +50,14 @@ func (t *Table) Run(ctx context.Context) {
 	var queries sync.WaitGroup
 	defer queries.Wait()
 	queries.Go(func() { t.fetchFromPeer(ctx) })
+	purge := time.NewTicker(purgeInterval)
+	defer purge.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-purge.C:
+			t.purge()
 		case <-t.wake:
 		}
 		if !ctxtime.Sleep(ctx, batchDelay) {
@@ -150,10 +154,10 @@ func (t *Table) merge(entries []Entry) {
 			}
 			continue
 		}
-		if _, failing := t.getLocked(e.Key, now); failing {
+		if _, failed := t.retainedLocked(e.Key, now); failed {
 			if e.Gone {
 				valid = append(valid, e)
-			} else {
+			} else if !known.hasLapsed(now) {
 				e.combine(&known)
 			}
 		}

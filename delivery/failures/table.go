@@ -236,7 +236,7 @@ func (t *Table) SetNextRetry(keys []Key, next time.Time, expired bool) {
 func (t *Table) RecordSuccess(key Key, related []Key) (failed bool) {
 	t.mu.Lock()
 	now := t.nowLocked()
-	_, known := t.getLocked(key, now)
+	_, known := t.retainedLocked(key, now)
 	back := t.onRecover
 	if known {
 		t.setLocked(Entry{Key: key, Failure: Failure{Last: now, Node: t.o.Name}, Gone: true, With: related}, true)
@@ -253,7 +253,10 @@ func (t *Table) Get(key Key) (Failure, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e, ok := t.getLocked(key, t.nowLocked())
-	return e.Failure, ok
+	if !ok {
+		return Failure{}, false
+	}
+	return e.Failure, true
 }
 
 // Combined combines the failures of interchangeable keys, such as the hosts of a destination. ok is true only
@@ -350,23 +353,18 @@ func similarReplies(a, b mail.Reply) bool {
 	return x != nil && y != nil && x[1] == y[1]
 }
 
-// Len returns the number of failing host addresses and recipients, including expired entries not yet evicted.
+// Len returns the number of failing host addresses and recipients.
 func (t *Table) Len() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := 0
+	now := t.nowLocked()
 	for key, e := range t.entries {
-		if !e.Gone && !key.isNameOnly() {
+		if t.isRetainedLocked(&e, now) && !e.hasLapsed(now) && !key.isNameOnly() {
 			n++
 		}
 	}
 	return n
-}
-
-// getLocked returns the entry for key, and whether it is an unexpired failure.
-func (t *Table) getLocked(key Key, now time.Time) (Entry, bool) {
-	e, ok := t.entries[key]
-	return e, ok && !e.Gone && now.Sub(e.Last) < t.expiry
 }
 
 // setLocked stores e, evicting entries if the table is full, and optionally queues it for broadcast.

@@ -47,9 +47,14 @@ func (a *Attempt) recordFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 		if v.What != outcome.Deferred || !v.Wait.IsZero() {
 			continue
 		}
+		var deferredFor time.Duration
+		if first := a.Message.Recipients[v.Recipient].FirstFailed; !first.IsZero() {
+			deferredFor = a.leader.Now().Sub(first)
+		}
 		switch retry.ClassOf(v.Kind) {
 		case retry.Host:
 			for _, key := range a.failed {
+				known.RecordRetry(key, deferredFor)
 				known.FailedFrom(a.egressSettings.Origin(), key, v.Kind, v.Reply)
 				if name, ok := key.HostName(); ok {
 					known.Failed(failures.Name(name), v.Kind, v.Reply)
@@ -58,7 +63,9 @@ func (a *Attempt) recordFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 			a.failed = nil // record each host only once
 		case retry.Address:
 			if v.Kind != event.ErrorRouting && v.AboutAddress() { // a DNS failure is not specific to the address
-				known.Failed(failures.Recipient(r, a.Message, v.Recipient), v.Kind, v.Reply)
+				key := failures.Recipient(r, a.Message, v.Recipient)
+				known.RecordRetry(key, deferredFor)
+				known.Failed(key, v.Kind, v.Reply)
 			}
 		}
 	}
@@ -84,14 +91,22 @@ func (a *Attempt) firstFailure(r *retry.Rules) func(retry.Class, uint32) time.Ti
 	}
 }
 
-// recordNextTry stores the next retry time of failing hosts in the failure table.
-func (a *Attempt) recordNextTry(verdicts []outcome.Verdict) {
+// recordNextTry stores the next retry time of failing hosts and addresses in the failure table.
+func (a *Attempt) recordNextTry(verdicts []outcome.Verdict, r *retry.Rules) {
+	known := a.pool.o.Failures
+	hosts := a.hosts
 	for i := range verdicts {
 		v := &verdicts[i]
-		if v.What == outcome.Deferred && v.Wait.IsZero() && retry.ClassOf(v.Kind) == retry.Host && !v.Next.IsZero() {
-			known := a.pool.o.Failures
-			known.SetNextRetry(failures.Hosts(a.hosts), v.Next.Add(-known.ClockLag(a.leader.Now())), v.Past)
-			return
+		if v.What != outcome.Deferred || !v.Wait.IsZero() || v.Next.IsZero() {
+			continue
+		}
+		next := v.Next.Add(-known.ClockLag(a.leader.Now()))
+		switch retry.ClassOf(v.Kind) {
+		case retry.Host:
+			known.SetNextRetry(failures.Hosts(hosts), next, v.Past)
+			hosts = nil // the first verdict decides
+		case retry.Address:
+			known.SetNextRetry([]failures.Key{failures.Recipient(r, a.Message, v.Recipient)}, next, false)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	a.Since = a.firstFailure(rules.Retry)
 	a.Pause = a.pool.stalls.pause(&a.Attempt, verdicts)
 	again = rules.Schedule(&a.Attempt, verdicts, now)
-	a.recordNextTry(verdicts)
+	a.recordNextTry(verdicts, rules.Retry)
 	all, err := rules.Events(&a.Attempt, a.claim.Number, verdicts, now)
 	if err != nil {
 		log.ErrorContext(a.pool.o.Records, "failed to build a DSN; the recipients stay in the queue", "id", id, "error", err)

@@ -165,6 +165,9 @@ func (b *Budget) sweepLocked(now time.Time) {
 	}
 	b.sweptAt = now
 	maps.DeleteFunc(b.accounts, func(_ [sha256.Size]byte, a *account) bool { return now.Sub(a.used) > idleTTL })
+	for _, a := range b.accounts {
+		maps.DeleteFunc(a.outages, func(_ server, o outage) bool { return now.Sub(o.last) > idleTTL })
+	}
 	maps.DeleteFunc(b.peerTries, func(_ string, at time.Time) bool { return now.Sub(at) > idleTTL })
 	maps.DeleteFunc(b.accepted, func(_ userAt, at time.Time) bool { return now.Sub(at) > idleTTL })
 }
