@@ -6,6 +6,7 @@ import (
 	"quorumta/delivery/failures"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/retry"
+	"quorumta/delivery/route"
 	"quorumta/delivery/sorting"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -47,6 +48,12 @@ func (d *Deliverer) splitByHostFailure(q *queue.Leader, m *state.Message, g sort
 		})
 	}
 	return wait, try
+}
+
+// isRetryScheduled reports whether all hosts of t are failing, and their next attempt is yet to come.
+func (d *Deliverer) isRetryScheduled(t route.Target) bool {
+	f, failing := d.failures.CombinedFrom(t.Way.Origin(), failures.Hosts(t.Hosts))
+	return failing && d.failures.ClockLag(f.Next) > 0
 }
 
 // deferIfHostsFailing defers the recipients of g whose hosts are known to be failing, and returns the

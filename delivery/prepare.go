@@ -240,7 +240,13 @@ func (p *preparation) newJob() window.Job {
 	return job
 }
 
-// siteOf returns the destination of a group of recipients.
+// siteOf returns the destination of a group of recipients. New mail does not inherit an outage for which no mail has
+// been waiting.
 func (d *Deliverer) siteOf(g sorting.Group, m *state.Message) *site.Site {
-	return d.sites.SiteFrom(g.Target, site.Origin{Router: g.Router, Domain: m.Recipients[g.Recipients[0]].Address.Domain})
+	first := &m.Recipients[g.Recipients[0]]
+	s := d.sites.SiteFrom(g.Target, site.Origin{Router: g.Router, Domain: first.Address.Domain})
+	if first.Tries == 0 {
+		s.ExpireOutage(func() bool { return !d.isRetryScheduled(g.Target) && d.Stale(s) })
+	}
+	return s
 }

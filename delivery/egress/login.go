@@ -39,6 +39,17 @@ type Login struct {
 	password string
 }
 
+// withoutExpressions returns a copy of a selected login without the expressions that have yielded it. l may be nil.
+func (l *Login) withoutExpressions() *Login {
+	if l == nil {
+		return nil
+	}
+	plain := *l
+	plain.If = nil
+	plain.Texts = nil
+	return &plain
+}
+
 // Trust is a level of connection security.
 type Trust string
 

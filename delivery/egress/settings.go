@@ -3,6 +3,7 @@ package egress
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -69,6 +70,27 @@ type Config struct {
 	Login *Login
 	// byHost holds the login for each host, if logins are selected per host. Port 0 stands for any port.
 	byHost map[hostPort]*Login
+}
+
+// WithoutExpressions returns what a connection needs of cfg, which may be nil. Unlike cfg, the result does not keep the
+// lookup tables of a replaced configuration in memory.
+func (cfg *Config) WithoutExpressions() *Config {
+	if cfg == nil || cfg.Settings == nil || (cfg.Helo == nil && cfg.Source == nil && cfg.Pool == nil && cfg.Logins == nil) {
+		return cfg
+	}
+	settings := *cfg.Settings
+	settings.Helo = nil
+	settings.Source = nil
+	settings.Pool = nil
+	settings.Logins = nil
+	plain := *cfg
+	plain.Settings = &settings
+	plain.Login = cfg.Login.withoutExpressions()
+	plain.byHost = maps.Clone(cfg.byHost)
+	for at, login := range plain.byHost {
+		plain.byHost[at] = login.withoutExpressions()
+	}
+	return &plain
 }
 
 // PoolKey starts the part of Config.Key that names a pool address.

@@ -29,6 +29,7 @@ func (s *Site) SetDemand(d permits.Demand) {
 		s.demandFor.setDemand(s, permits.Demand{})
 	}
 	s.demand = d
+	s.hasJobs.Store(d.Waiting)
 	s.demandFor = l
 	if l != nil {
 		l.setDemand(s, d)

@@ -36,6 +36,8 @@ type rules struct {
 	find      limit.Rules
 	known     *providers.Table
 	throttles ThrottlingSource
+	// generation identifies the snapshot. A pointer to it would keep the lookup tables of its conditions in memory.
+	generation uint64
 }
 
 // ThrottlingSource returns the adaptive throttling state for a destination key or place key.
@@ -47,9 +49,14 @@ func (s *Set) SetRules(find limit.Rules) {
 	s.updateRules(func(r *rules) { r.find = find })
 }
 
-// SetProviderProfiles replaces the provider profiles. They take effect as for SetRules.
+// SetProviderProfiles replaces the provider profiles. Their limits take effect as for SetRules.
 func (s *Set) SetProviderProfiles(table *providers.Table) {
 	s.updateRules(func(r *rules) { r.known = table })
+	for _, one := range s.All() {
+		if old := one.matcher.Load(); old.table != table { // an idle destination must not keep the old table in memory
+			one.matcher.CompareAndSwap(old, &replyMatcher{table: table, provider: old.provider, relay: old.relay, scaled: old.scaled, login: old.login})
+		}
+	}
 }
 
 // ProviderProfiles returns the provider profiles.
@@ -67,6 +74,7 @@ func (s *Set) updateRules(f func(*rules)) {
 	defer s.mu.Unlock()
 	changed := *s.rules.Load()
 	f(&changed)
+	changed.generation++
 	s.rules.Store(&changed)
 }
 
@@ -88,6 +96,8 @@ type limiter struct {
 
 	mu     sync.Mutex
 	active int // open connections
+	// usedAt is when a connection was last closed.
+	usedAt time.Time
 	// demands holds the destinations that have mail waiting. contenders lists those in line for a connection.
 	demands    map[*Site]permits.Demand
 	contenders []contender
@@ -107,10 +117,10 @@ type limiters []*limiter
 // The caller must also hold the Set's lock.
 func (s *Site) resolveLimitsLocked(origin Origin) {
 	now := s.set.rules.Load()
-	if now == s.resolvedFrom {
+	if now.generation == s.resolvedFrom {
 		return
 	}
-	s.resolvedFrom = now
+	s.resolvedFrom = now.generation
 	dest := DestinationOf(s.target, origin)
 	var site, address *limit.Rule
 	if now.find != nil {
@@ -228,7 +238,7 @@ func (l limiters) acquireConnection(s *Site, wanted int, now time.Time) bool {
 	}
 	for i, a := range l {
 		if !a.acquireConnection(s, wanted, now) {
-			l[:i].releaseConnection()
+			l[:i].releaseConnection(now)
 			return false
 		}
 	}
@@ -269,10 +279,11 @@ func (l *limiter) takeSlotLocked(wanted int) bool {
 }
 
 // releaseConnection returns a connection slot to every limiter.
-func (l limiters) releaseConnection() {
+func (l limiters) releaseConnection(now time.Time) {
 	for _, a := range l {
 		a.mu.Lock()
 		a.active--
+		a.usedAt = now
 		if t := a.grant.Load(); t.permit != nil {
 			t.permit.Ended(a.active, false)
 		}

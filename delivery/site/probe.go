@@ -51,6 +51,7 @@ func (s *Site) resume(hosts map[string]bool) {
 	s.Breaker().TrySoon()
 	s.causes.Resume()
 	s.failures = 0
+	s.untested = false
 	s.throttleReplies = 0
 	s.history.superseded = true
 	s.until = time.Time{}

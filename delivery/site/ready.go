@@ -17,12 +17,12 @@ const (
 	Down
 )
 
-// Readiness returns the destination's current readiness.
+// Readiness returns the destination's current readiness, and asks for a share of its rate limits.
 func (s *Site) Readiness() Readiness {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
-	if s.isFailingLocked() {
+	if s.needsTestLocked() {
 		if s.active > 0 || now.Before(s.backoffEndLocked()) {
 			return Down
 		}
@@ -31,12 +31,18 @@ func (s *Site) Readiness() Readiness {
 	state := Ready
 	if l := s.limiters.Load(); l != nil {
 		for _, a := range *l {
-			switch u := a.usage(now); {
-			case u.Wait > 0:
-				return RateLimited
-			case u.None:
-				state = NoShare
+			t := a.grant.Load()
+			if !t.rule.HasRateLimit() {
+				continue
 			}
+			share := t.rateShare()
+			if a.pace.Ready(t.rule, share, now, 0) {
+				continue
+			}
+			if share.Share > 0 {
+				return RateLimited
+			}
+			state = NoShare
 		}
 	}
 	return state

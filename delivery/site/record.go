@@ -23,9 +23,11 @@ type record struct {
 	// throttleReplies counts throttling replies since the last accepted message. Nothing is sent before pausedUntil.
 	throttleReplies int
 	pausedUntil     time.Time
-	// An operator can reset those counts, but only a success ends the outage. resumed is set from such a reset until
+	// An operator can reset those counts, but that does not end the outage. resumed is set from such a reset until
 	// a connection succeeds, and throttled from a throttling reply until a message is accepted.
 	resumed, throttled bool
+	// untested is set from the expiry of an outage until a connection succeeds.
+	untested bool
 	// unreachable is set if the last attempt reached no host. recoveredAt is when a connection next succeeded, and
 	// initially the start of the process.
 	unreachable bool
@@ -89,11 +91,46 @@ func (s *Site) Failing() (cause Failure, ok bool) {
 	return s.last, s.isFailingLocked()
 }
 
-// inOutageLocked reports whether the outage that began at s.since continues. Only a success ends it.
+// inOutageLocked reports whether the outage that began at s.since continues. A success or ExpireOutage ends it.
 func (s *Site) inOutageLocked() bool { return s.failures > 0 || s.throttled || s.resumed }
 
 // isFailingLocked reports whether the destination is backing off or being probed.
 func (s *Site) isFailingLocked() bool { return s.failures > 0 || s.throttleReplies > 0 }
+
+// needsTestLocked reports whether a single connection must succeed before others are opened.
+func (s *Site) needsTestLocked() bool { return s.isFailingLocked() || s.untested }
+
+// ExpireOutage forgets an outage that no attempt has confirmed lately, so that the next failure starts a new one. It
+// does so only if isStale, which is called without locks, reports that no mail has been waiting for the destination.
+func (s *Site) ExpireOutage(isStale func() bool) {
+	s.mu.Lock()
+	quiet := s.hasQuietOutageLocked()
+	s.mu.Unlock()
+	if !quiet || s.causes.Delegated() || !isStale() {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.hasQuietOutageLocked() {
+		return
+	}
+	s.untested = s.failures > 0
+	s.failures = 0
+	s.throttleReplies = 0
+	s.resumed = false
+	s.throttled = false
+	s.broken = false
+	s.history = history{Outcomes: Outcomes{Delivered: s.history.Delivered}}
+}
+
+// hasQuietOutageLocked reports whether the destination is in an outage, and has been idle since well after its backoff.
+func (s *Site) hasQuietOutageLocked() bool {
+	if !s.inOutageLocked() || s.active > 0 || s.hasJobs.Load() {
+		return false
+	}
+	before := s.set.o.Now().Add(-2 * s.set.o.SuspendMost)
+	return s.lastGrant.Before(before) && s.backoffEndLocked().Before(before)
+}
 
 // outage is the verdict of a record, which the alerts about a hop report.
 type outage struct {

@@ -128,8 +128,9 @@ type Set struct {
 	rules      atomic.Pointer[rules]
 	mu         sync.Mutex
 	sites      map[string]*Site
-	// evictAt is the number of destinations at which the next eviction runs.
+	// evictAt is the number of destinations at which the next eviction runs, and evictedAt the time of the last.
 	evictAt   int
+	evictedAt time.Time
 	limiters  map[string]*limiter
 	startedAt time.Time
 	// backoffs maps the AddressKey of an address being warmed up to the *Site at which it last backed off.
@@ -139,8 +140,9 @@ type Set struct {
 	watch       func(*Site)
 	// breakerOpened is the channel that BreakerOpened returns.
 	breakerOpened chan struct{}
-	// trial is set if this is the private set of a Trial.
-	trial *Trial
+	// trial is set if this is the private set of a Trial, and parent is then the set that has made it.
+	trial  *Trial
+	parent *Set
 }
 
 // New returns an empty Set.
@@ -156,7 +158,7 @@ func newWithProfiles(o Options, known *providers.Table) *Set {
 	s.delegations = &delegation.Table{Now: o.Now, Log: slog.Default(), At: s.causesAt, All: s.allCauses}
 	s.watch = s.signalBreakerOpened
 	s.SetTransports(nil)
-	s.rules.Store(&rules{known: known})
+	s.rules.Store(&rules{known: known, generation: 1})
 	return s
 }
 
@@ -207,9 +209,9 @@ func (s *Set) SiteFrom(t route.Target, origin Origin) *Site {
 
 // findLocked returns the destination with a key, creating it if necessary.
 func (s *Set) findLocked(key string) *Site {
+	s.evictLocked(key)
 	found := s.sites[key]
 	if found == nil {
-		s.evictLocked()
 		found = &Site{set: s, key: key, limit: s.o.Initial}
 		found.recoveredAt = s.startedAt
 		found.causes = s.delegations.NewCauses(found.requestPoll)
@@ -229,36 +231,6 @@ func (s *Set) All() []*Site {
 		}
 	}
 	return list
-}
-
-const (
-	// maxSites is the number of destinations above which idle, healthy ones are evicted.
-	maxSites = 4096
-	// maxSpared limits the idle destinations that are kept because of a block or a delegation.
-	maxSpared = 10_000
-)
-
-// evictLocked removes evictable destinations if the set has grown large enough.
-func (s *Set) evictLocked() {
-	if len(s.sites) < max(maxSites, s.evictAt) {
-		return
-	}
-	now := s.o.Now()
-	spared := 0
-	for key, x := range s.sites {
-		if len(x.checks) > 0 || !x.isEvictable(now) {
-			continue
-		}
-		if spared < maxSpared && (x.causes.Delegated() || x.causes.Blocked()) {
-			spared++
-			continue
-		}
-		x.causes.Clear()
-		delete(s.sites, key)
-		delete(s.limiters, providerKey(key))
-		s.backoffs.CompareAndDelete(AddressKey(key), x)
-	}
-	s.evictAt = 2 * len(s.sites) // avoids a full scan per new destination when few can be evicted
 }
 
 // Site is one destination: its hosts, its limits and this node's record of it. It is safe for concurrent use.
@@ -300,15 +272,17 @@ type Site struct {
 	periodStart    time.Time
 	periodAccepted int
 
-	// limiters holds the limiters, or nil, as resolved from the rules snapshot resolvedFrom. charged holds the
+	// limiters holds the limiters, or nil, as resolved from generation resolvedFrom of the rules. charged holds the
 	// limiters charged for each slot, in the order of AcquireSlot.
 	limiters     atomic.Pointer[limiters]
-	resolvedFrom *rules
+	resolvedFrom uint64
 	charged      []*limiters
 
 	// demand is what the limiters in demandFor were last told. Only SetDemand uses these fields.
 	demand    permits.Demand
 	demandFor *limiters
+	// hasJobs is set while jobs wait in the active queue.
+	hasJobs atomic.Bool
 }
 
 // Key returns the key of the destination's target.
@@ -319,25 +293,11 @@ func (s *Site) update(t route.Target, origin Origin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.target = t
+	s.target.Way = t.Way.WithoutExpressions()
 	if t.Named && s.Breaker() == nil {
 		s.breaker.Store(breaker.New(s.set.o.Now, s.requestPoll))
 	}
 	s.resolveLimitsLocked(origin)
-}
-
-// busyGrowth is the growth of the connection limit that marks a destination as frequently used.
-const busyGrowth = 3
-
-// isEvictable reports whether the destination is idle and has not backed off recently. A frequently and
-// recently used destination is kept, because knowing that it is reachable matters while many others fail.
-func (s *Site) isEvictable(now time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.Breaker().Active() {
-		return false
-	}
-	before := now.Add(-s.set.o.SuspendMost)
-	return s.active == 0 && s.backoffEndLocked().Before(before) && (s.limit < s.set.o.Initial+busyGrowth || s.lastGrant.Before(before))
 }
 
 // probeWait is how long a connection to a failing destination may hang before another one is started, in case
@@ -357,7 +317,7 @@ func (s *Site) begin(probe bool) bool {
 	limit := s.limit
 	if probe {
 		limit = 2
-	} else if s.isFailingLocked() {
+	} else if s.needsTestLocked() {
 		limit = 1 // a single connection tests the destination
 		if now.Sub(s.lastGrant) >= probeWait {
 			limit = min(s.active+1, s.set.o.Initial) // it is hanging, so allow one more
@@ -392,7 +352,7 @@ func (s *Site) ReleaseSlot() {
 	defer s.mu.Unlock()
 	s.active--
 	if n := len(s.charged); n > 0 {
-		s.charged[n-1].releaseConnection()
+		s.charged[n-1].releaseConnection(s.set.o.Now())
 		s.charged = s.charged[:n-1]
 	}
 }
@@ -418,6 +378,12 @@ func (s *Site) markConnected() {
 	defer s.mu.Unlock()
 	s.open++
 	s.opened++
+	s.markReachableLocked()
+	s.reached = true
+}
+
+// markReachableLocked ends an outage in which sessions have failed.
+func (s *Site) markReachableLocked() {
 	if s.unreachable {
 		s.recoveredAt = s.set.o.Now()
 		s.unreachable = false
@@ -425,8 +391,8 @@ func (s *Site) markConnected() {
 	}
 	s.failures = 0
 	s.until = time.Time{}
-	s.reached = true
 	s.resumed = false
+	s.untested = false
 }
 
 // Reached reports whether the last connection succeeded. If not, or if there was none, the next one may hang

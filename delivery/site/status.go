@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorumta/delivery/limit"
+	"quorumta/queue/permits"
 )
 
 // Status is one node's view of a destination.
@@ -41,14 +42,29 @@ type Usage struct {
 	None bool
 }
 
-// usage returns the limiter's current connections and rate limit wait.
+// leasedPermit is a Permit whose grant can be read without asking for a share.
+type leasedPermit interface {
+	CurrentGrant() (permits.Grant, time.Time)
+}
+
+// currentShare is like rateShare, but does not ask for a share.
+func (t *limitGrant) currentShare() limit.NodeShare {
+	p, ok := t.permit.(leasedPermit)
+	if !ok {
+		return t.rateShare()
+	}
+	g, _ := p.CurrentGrant()
+	return limit.NodeShare{Share: g.Share, Nodes: max(g.Nodes, 1)}
+}
+
+// usage returns the limiter's current connections and rate limit wait. It records no demand.
 func (l *limiter) usage(now time.Time) Usage {
 	t := l.grant.Load()
 	l.mu.Lock()
 	u := Usage{Rule: *t.rule, Connections: l.active}
 	l.mu.Unlock()
 	if t.rule.HasRateLimit() {
-		wait, ok := l.pace.Wait(t.rule, t.rateShare(), now)
+		wait, ok := l.pace.Wait(t.rule, t.currentShare(), now)
 		u.Wait = wait
 		u.None = !ok
 	}
@@ -82,7 +98,7 @@ func (s *Site) Status() Status {
 			x.Used = append(x.Used, a.usage(s.set.o.Now()))
 			if t.permit != nil && t.rule.HasRateLimit() {
 				x.Shared = true
-				x.Share = t.rateShare().Share
+				x.Share = t.currentShare().Share
 			}
 		}
 	}

@@ -9,12 +9,14 @@ import (
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/smtpc/sasl"
 	"quorumta/delivery/transport"
+	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
 
 // Trial is a private copy of a destination, for diagnosis. It sets up a session with the code and the settings of a
-// delivery, but shares only the budget of failed logins with the destination. It is used by one goroutine.
+// delivery, but shares only the budget of failed logins and its successes with the destination. It is
+// used by one goroutine.
 type Trial struct {
 	*Site
 	// Login makes a login attempt by calling send, or returns an error without calling it.
@@ -41,10 +43,38 @@ func (s *Set) NewTrial(t route.Target) *Trial {
 	o := s.o
 	o.Permit = nil
 	private := newWithProfiles(o, s.ProviderProfiles())
+	private.parent = s
 	private.systemRoots = s.systemRoots
 	private.SetTransports(*s.transports.Load())
 	private.trial = &Trial{Site: private.Site(t), Login: func(_ sasl.Login, send func() error) error { return send() }}
 	return private.trial
+}
+
+// Connect is like Site.Connect. A session also ends the connection failures of the real destination, unless it has
+// needed a TLS downgrade, for which mail would wait.
+func (t *Trial) Connect(ctx context.Context, policy *tlspolicy.Policy) (transport.Conn, *Failure) {
+	conn, failure := t.Site.Connect(ctx, policy)
+	if failure == nil && !t.Downgraded {
+		t.set.parent.markReachable(t.key, t.LoggedIn)
+	}
+	return conn, failure
+}
+
+// markReachable records that a trial has opened a session with the destination that has the key, if there is one. A
+// trial that has omitted the destination's login proves nothing.
+func (s *Set) markReachable(key string, loggedIn bool) {
+	s.mu.Lock()
+	one := s.sites[key]
+	s.mu.Unlock()
+	if one == nil {
+		return
+	}
+	one.mu.Lock()
+	defer one.mu.Unlock()
+	hasLogin := one.target.Way != nil && one.target.Way.Login != nil
+	if !one.broken && (loggedIn || !hasLogin) {
+		one.markReachableLocked()
+	}
 }
 
 // envelopeProber is an SMTP or LMTP session.

@@ -13,10 +13,12 @@ const (
 	maxInspected = permits.MaxBacklogs
 )
 
-// publishDemand tells the queue's destination what is waiting, if other nodes or queues share its limits.
+// publishDemand tells the queue's destination whether jobs are waiting and, if others share its limits, which.
 func (dq *DestinationQueue) publishDemand() {
 	if dq.Site.SharesLimits() {
 		dq.Site.SetDemand(dq.queue.demand())
+	} else {
+		dq.Site.SetDemand(permits.Demand{Waiting: dq.queue.len() > 0})
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 	type site struct {
 		condition *policy.SiteCondition
-		rule      limit.Rule
+		rule      *limit.Rule // outlives a reload, so it must not share memory with the condition
 		address   bool
 	}
 	var all []site
@@ -25,7 +25,7 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 		if err != nil {
 			return nil, fmt.Errorf("site rule %s: %w", s.Name, err)
 		}
-		all = append(all, site{c, limit.Rule{
+		all = append(all, site{c, &limit.Rule{
 			Name: s.Name, Patterns: replyPatterns(s.Replies), Connections: s.Connections, PerNode: s.PerNode,
 			MessagesPerMinute: s.MessagesPerMinute, MessagesPerHour: s.MessagesPerHour, RecipientsPerMinute: s.RecipientsPerMinute,
 			MessagesPerConnection: s.MessagesPerConnection, RecipientsPerMessage: s.RecipientsPerMessage,
@@ -49,7 +49,7 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 				log.Error("failed to evaluate the condition of a site rule; applying the rule anyway", "rule", all[i].rule.Name, "site", dest.Key, "error", err)
 			}
 			if matches || err != nil {
-				*found = &all[i].rule
+				*found = all[i].rule
 			}
 		}
 		return rule, address

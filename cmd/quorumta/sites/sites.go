@@ -146,7 +146,7 @@ func formatRestrictions(x api.Site) string {
 	if len(x.Limits) > 0 {
 		text += " (" + strings.Join(x.Limits, ", ") + ")"
 	}
-	if x.Share != nil {
+	if x.Share != nil && x.Waiting > 0 { // a node without mail has no share
 		text += fmt.Sprintf(", throttled to %.0f%% of its rate limits", 100**x.Share)
 	}
 	if x.MailSuspended {
