@@ -25,6 +25,7 @@ func TestHostFailureAppliesToOthersOnlyOnceConfirmed(t *testing.T) {
 			}
 		}
 		failOn(0, "", [3]bool{true, false, false})
+		tables[0].SetNextRetry(keys, time.Now().Add(96*time.Hour), false)
 		time.Sleep(96 * time.Hour)
 		failOn(0, "", [3]bool{true, false, false})
 		tables[0].SetNextRetry(keys, time.Now().Add(time.Hour), true)
