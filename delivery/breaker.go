@@ -73,6 +73,11 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 	if work.Changed {
 		d.logBreaker(s)
 	}
+	for _, domain := range work.Repaired {
+		if hosts := s.Hosts(); len(hosts) > 0 {
+			d.failures.Announce(hosts[0].Name + " " + domain) // to older versions, this is an unknown host
+		}
+	}
 	byMessage := map[mail.MessageID][]uint32{}
 	for _, k := range work.Retry {
 		byMessage[k.ID] = append(byMessage[k.ID], k.N)
@@ -89,10 +94,17 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 	}
 }
 
-// sampleHost retries one of the messages that wait for a host, because it has accepted mail from another node.
-func (d *Deliverer) sampleHost(host string) {
+// sampleHost retries one of the messages that wait for a host, because it has accepted mail from another node. The
+// announcement is the host's name, followed by a space and a recipient domain if it concerns only that.
+func (d *Deliverer) sampleHost(announcement string) {
+	host, domain, oneDomain := strings.Cut(announcement, " ")
 	for _, s := range d.sites.All() {
-		if slices.ContainsFunc(s.Hosts(), func(h route.Host) bool { return strings.EqualFold(h.Name, host) }) {
+		if !slices.ContainsFunc(s.Hosts(), func(h route.Host) bool { return strings.EqualFold(h.Name, host) }) {
+			continue
+		}
+		if oneDomain {
+			s.Breaker().RecordRepair(domain)
+		} else {
 			s.Breaker().Prompt()
 		}
 	}

@@ -1,6 +1,7 @@
 package breaker
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -75,6 +76,10 @@ type Result struct {
 	Early, TriedEverywhere bool
 	// Pause, unless 0, replaces the retry rules' interval, so that rejected content is not transmitted in between.
 	Pause time.Duration
+
+	// domainAccepted is set if the hop has just accepted another envelope for the recipient's domain, and
+	// domainRefused if it has given one the same reply.
+	domainAccepted, domainRefused bool
 }
 
 // isRepeated reports whether the recipient was last deferred with the same codes.
@@ -167,6 +172,14 @@ func (b *Breaker) recordDelivery(t *Transaction, r *Result) {
 		if f != nil {
 			g.remove(f)
 			g.Since = b.now()
+			t.Recovering = t.Recovering || (f.retest && f.woken)
+		}
+		if f != nil && f.standing == following {
+			g.creditDomain(f.domain, releaseFactor)
+		}
+		if !isExempt(r.Envelope) {
+			g.endSilence(domainOf(r.Queued.To), b.controls.latest, t.Began)
+			g.recordAcceptance(domainOf(r.Queued.To), t.Began, false)
 		}
 		if f != nil && (f.early || g.rejected) {
 			t.Recovering = t.Recovering || (f.early && g.hint != hintLimit && g.released.Before(g.suspected))
@@ -221,6 +234,9 @@ func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding
 		g.probed = now // the probes ran before the failure was recorded
 	}
 	a := g.assess(&b.controls, now)
+	if a.outage && !f.isolated {
+		b.displaceOthersLocked(g, f)
+	}
 	if r.Rejected && !g.mustWait(f, a, now) {
 		g.bounce(f, now)
 		return
@@ -359,16 +375,44 @@ func (b *Breaker) Withhold(t *Transaction) bool {
 	return false
 }
 
-// Refusal returns the oldest failures that are blamed on the hop, or false if the breaker is closed. b may be nil.
-func (b *Breaker) Refusal() (oldest Refusal, open bool) {
-	b.eachGroup(func(g *group) {
-		if a := g.assess(&b.controls, b.now()); a.outage && (!open || a.since.Before(oldest.Since)) {
-			oldest = g.Refusal
-			oldest.Since = a.since
-			open = true
+// displaceOthersLocked counts a failure in the outage of g against the replies of the other groups. One of their own
+// waiters shows that the hop has changed its reply, while new mail may only have met a second fault.
+func (b *Breaker) displaceOthersLocked(g *group, f *failure) {
+	for _, other := range b.groups {
+		if other == g {
+			continue
 		}
+		if other.waiters[f.Key] != nil {
+			other.displaced += outageMessages
+		} else if f.tries == 1 {
+			other.displaced++
+		}
+	}
+}
+
+// Refusal returns the failures that are blamed on the hop, or false if the breaker is closed. It has the start of the
+// oldest ones, and the reply of the oldest ones that the hop still gives. b may be nil.
+func (b *Breaker) Refusal() (current Refusal, open bool) {
+	var start time.Time
+	var leastOutdated int
+	b.eachGroup(func(g *group) {
+		a := g.assess(&b.controls, b.now())
+		if !a.outage {
+			return
+		}
+		outdated := g.displaced / outageMessages
+		if !open || cmp.Or(cmp.Compare(outdated, leastOutdated), a.since.Compare(current.Since)) < 0 {
+			current = g.Refusal
+			current.Since = a.since
+			leastOutdated = outdated
+		}
+		if !open || a.since.Before(start) {
+			start = a.since
+		}
+		open = true
 	})
-	return oldest, open
+	current.Since = start
+	return current, open
 }
 
 // HasWaiter reports whether the recipient is retried as soon as the hop recovers. b may be nil.

@@ -10,7 +10,7 @@
 // not relay still accepts its own domains. Our own bounces are never evidence.
 //
 // Only mail that meets a suspected outage is retried ahead of its schedule. These samples, refused probes and attempts
-// as a helper share one budget (budget.go).
+// as a helper share one budget (budget.go). Other deferrals get one retest when their domain works again (repair.go).
 //
 // A Breaker is part of one process's record of the hop. A new leader rebuilds it from the stored replies with Adopt,
 // and from the message history at the first rejection (recall.go).

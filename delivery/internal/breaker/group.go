@@ -54,6 +54,7 @@ type Bounce struct {
 type failure struct {
 	Key
 	Bounce
+	repairState
 	sender, domain string
 	// last is when the latest of its tries failed, and chosen when Poll last chose it for another.
 	last, chosen time.Time
@@ -113,6 +114,14 @@ type group struct {
 	// credit is the number of waiters that the next Poll retries, and watched lists the latest ones it has retried.
 	credit  int
 	watched []*failure
+
+	// uncompared holds the domains that may have such waiters, repairs the news about domains, and retests the waiters
+	// that must therefore be retried.
+	uncompared map[string]bool
+	repairs    map[string]repair
+	retests    []*failure
+	// displaced counts the signs, since the group's last failure, that the hop now gives another reply.
+	displaced int
 }
 
 // newGroup returns an empty group.
@@ -120,6 +129,7 @@ func newGroup(s signature, now time.Time) *group {
 	return &group{
 		signature: s, Refusal: Refusal{Since: now, Kind: s.kind}, lastSample: now,
 		waiters: map[Key]*failure{}, domains: map[string]time.Time{}, limited: map[string]*senderLimit{},
+		uncompared: map[string]bool{}, repairs: map[string]repair{},
 	}
 }
 
@@ -144,6 +154,7 @@ func (g *group) add(t *Transaction, r *Result, now time.Time) *failure {
 	if len(g.waiters) < maxWaiters {
 		g.waiters[f.Key] = f
 	}
+	g.updateStanding(f, r, now)
 	f.last = now
 	f.tries++
 	f.due = false
@@ -158,6 +169,7 @@ func (g *group) add(t *Transaction, r *Result, now time.Time) *failure {
 		return f
 	}
 	g.Reply = r.Reply
+	g.displaced = 0
 	g.addDomain(f.domain, now)
 	if len(g.evidence) == maxEvidence {
 		g.evidence = slices.Delete(g.evidence, maxEvidence/2, maxEvidence/2+1) // the oldest show when the outage began

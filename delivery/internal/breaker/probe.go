@@ -46,6 +46,7 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	neighborDelivered := slices.ContainsFunc(t.Results, func(x Result) bool {
 		return x.Reply.Positive() && domainOf(x.To) == domainOf(r.To) && (h == hintMailbox || !isExempt(x.Envelope))
 	})
+	r.domainAccepted = neighborDelivered
 	if r.Rejected {
 		b.recall(t)
 	}
@@ -181,9 +182,11 @@ func (p *prober) acceptsAny(envelopes []Envelope) bool {
 // contrast. It sends no further probes once the mail cannot be at fault.
 func (p *prober) compare(r *Result, h hint, s selection, needed int) finding {
 	if p.acceptsAny(s.near) {
+		r.domainAccepted = true
 		return mailAtFault
 	}
 	_, nearRefused := p.offer(r.Reply, s.near...)
+	r.domainRefused = nearRefused > 0
 	refused := min(nearRefused, 1)
 	// Controls count as accepted until they have been offered.
 	outside := len(s.outside)
@@ -205,7 +208,10 @@ func (p *prober) compare(r *Result, h hint, s selection, needed int) finding {
 		}
 	}
 	switch {
-	case blamesMail() || (h != hintMailbox && p.acceptsAny(s.otherSender)):
+	case blamesMail():
+		return mailAtFault
+	case h != hintMailbox && p.acceptsAny(s.otherSender):
+		r.domainAccepted = true
 		return mailAtFault
 	case refused > 0:
 		return hopAtFault

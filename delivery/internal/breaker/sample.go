@@ -45,6 +45,8 @@ type Work struct {
 	Retry []Key
 	// Mistakes lists the bounces that must not suppress their recipients.
 	Mistakes []Bounce
+	// Repaired lists the recipient domains whose outage seems to have ended, for RecordRepair on the other nodes.
+	Repaired []string
 	// Changed is set if the breaker has opened or closed since the last Poll.
 	Changed bool
 }
@@ -88,7 +90,8 @@ func (b *Breaker) Poll(stateOf func(Key) (State, mail.Reply)) (w Work) {
 			removed = b.sweep(g, stateOf)
 		}
 		b.mu.Lock()
-		chosen := b.chooseLocked(g, b.now())
+		w.Repaired = append(w.Repaired, g.planRetests(b.now())...)
+		chosen := append(b.chooseLocked(g, b.now()), g.pendingRetests()...)
 		b.mu.Unlock()
 		slices.SortFunc(chosen, func(x, y *failure) int { return cmp.Compare(x.ID, y.ID) }) // stateOf then reads a message once
 		for _, f := range chosen {
@@ -143,6 +146,11 @@ func (b *Breaker) sweep(g *group, stateOf func(Key) (State, mail.Reply)) (remove
 		if g.waiters[f.Key] == f && (state == Gone || moved) {
 			delete(g.waiters, f.Key)
 			removed++
+			if f.retest && f.due && state == Gone {
+				g.creditDomain(f.domain, releaseFactor)
+			} else if f.retest { // it has shown nothing, so another waiter takes its place
+				g.creditDomain(f.domain, 1)
+			}
 			if state == Gone && (f.due || (!f.chosen.IsZero() && b.now().Sub(f.chosen) < doubtInterval)) { // another node or upstream may have delivered it
 				g.credit += releaseFactor
 			}
@@ -211,7 +219,12 @@ func (g *group) prompt() bool {
 }
 
 // Prompt asks for a sample of each group, because the hop has accepted mail from another node. b may be nil.
-func (b *Breaker) Prompt() { b.eachGroup(func(g *group) { g.prompt() }) }
+func (b *Breaker) Prompt() {
+	b.eachGroup(func(g *group) {
+		g.prompt()
+		g.endSilence("", b.controls.latest, b.now())
+	})
+}
 
 // chooseLocked returns the waiters of g to retry now: those whose next rejection would be final, as many as the group
 // has credit for, and otherwise one sample if the budget allows it.
