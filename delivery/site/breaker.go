@@ -62,18 +62,23 @@ func hasRefusedContent(r breaker.Result) bool { return r.Wait && r.Kind == event
 
 // Accepts reports whether the destination accepts an envelope from this node. It sends no message.
 func (s *Site) Accepts(ctx context.Context, e breaker.Envelope) bool {
+	return s.ReplyTo(ctx, e).Positive()
+}
+
+// ReplyTo returns the destination's reply to an envelope, or the zero Reply if there is none. It sends no message.
+func (s *Site) ReplyTo(ctx context.Context, e breaker.Envelope) mail.Reply {
 	if !s.begin(true) && !s.AcquireSlot() {
-		return false
+		return mail.Reply{}
 	}
 	defer s.ReleaseSlot()
 	ctx, cancel := context.WithTimeout(ctx, envelopeProbeTimeout)
 	defer cancel()
 	conn, failure := s.Connect(ctx, nil)
 	if failure != nil {
-		return false
+		return mail.Reply{}
 	}
 	defer conn.Leave(ctx)
-	return offerEnvelope(ctx, conn, e).Positive()
+	return offerEnvelope(ctx, conn, e)
 }
 
 // offerEnvelope implements breaker.Probe over conn. If there is no reply, conn is closed.

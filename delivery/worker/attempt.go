@@ -61,6 +61,10 @@ type Attempt struct {
 	// site is the destination, or nil if routing found none, and stage is how far the attempt has got there.
 	site  *site.Site
 	stage delegation.Stage
+	// stalledAt is when the last session setup or transaction began, if it has timed out before the content.
+	// stalledInEnvelope is set if that was at MAIL or RCPT.
+	stalledAt         time.Time
+	stalledInEnvelope bool
 	// judged holds the envelopes of the last transaction, if the destination has a circuit breaker.
 	judged []breaker.Result
 	// repliesAfterContent is set if the host has replied for each recipient after the content, as in LMTP.

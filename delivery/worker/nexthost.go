@@ -42,6 +42,7 @@ func (w *worker) openSession(ctx context.Context, a *Attempt, step failover.Step
 	if upstreams := w.job.WaysOut; upstreams != nil && slices.ContainsFunc(upstreams.Sites, w.isOtherSilentSite) {
 		w.history.TimedOut = true
 	}
+	w.dialedAt = w.o.Now()
 	conn, failure := w.destQueue.Site.Continue(ctx, a.policy, &w.history, step)
 	if failure != nil {
 		return failure

@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/site"
+	"quorumta/delivery/transport"
 	"quorumta/delivery/window"
 	"quorumta/mail"
 	"quorumta/queue/event"
@@ -97,6 +99,20 @@ func (w *worker) recordBlocks(verdicts []outcome.Verdict) {
 	}
 }
 
+// recordProgress records whether the transaction that began at the given time has delivered mail, or has stalled before
+// the content. A later timeout may depend on the message's size, so other deliveries say nothing about it.
+func (w *worker) recordProgress(a *Attempt, x *transaction, began time.Time) {
+	a.stalledAt = time.Time{}
+	a.stalledInEnvelope = false
+	if e, ok := errors.AsType[*transport.Error](x.err); ok && e.Timeout() && !e.Ours && e.Phase < transport.PhaseContent {
+		a.stalledAt = began
+		a.stalledInEnvelope = e.Phase == transport.PhaseMail || e.Phase == transport.PhaseRcpt
+	}
+	if w.o.Delegation.Send != nil && x.result.AnyDelivered() {
+		w.causes(a.site.Key()).RecordOwnDelivery(w.dialedAt, began)
+	}
+}
+
 // canDelegate reports whether a helper could take over after a timeout of the attempt.
 func (p *Pool) canDelegate(a *Attempt) bool {
 	return p.o.Delegation.Send != nil && a.session == nil && !p.isBlockedAt(a.site) && p.HasHelper(a.leader.Shard())
@@ -176,6 +192,9 @@ func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 		Summary: a.quoteReply(v), Variant: sender.String(), Public: hopOf(s) == delegation.Public, Sticky: v.What == outcome.Deferred,
 		Sporadic: a.stage == delegation.Transaction && v.Reply.Transient() && !v.HopRefused,
 	}
+	if v.Reply.Code == 0 {
+		f.Stalled = a.stalledAt
+	}
 	if len(a.hosts) > 0 {
 		f.Subject = "next hop " + a.hosts[0].Name
 	}
@@ -195,23 +214,30 @@ func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 	}
 	if check := a.newEnvelopeCheck(v); check != nil {
 		f.Check = check
-		f.CheckOften = true
+		f.CheckOften = !a.stalledInEnvelope // while a check stalls, new mail is tried here and stalls too
 	}
 	return f
 }
 
 // newEnvelopeCheck returns a function that reports whether a configured hop has begun to accept the envelope that it
-// refused with v. It returns nil if v is any other verdict.
+// refused with v, or to answer the one at which it stalled. It returns nil if v is any other verdict.
 func (a *Attempt) newEnvelopeCheck(v *outcome.Verdict) func(context.Context) bool {
 	r := a.judgmentOf(v)
-	if r == nil || !a.isEnvelopeReply(v) {
+	if r == nil || (!a.isEnvelopeReply(v) && !a.stalledInEnvelope) {
 		return nil
 	}
 	e := r.Envelope.Clone()
 	s := a.site
 	suspensions := a.pool.o.Suspensions
+	stalled := v.Reply.Code == 0 && a.stalledInEnvelope
 	return func(ctx context.Context) bool {
-		return !suspensions.IsSuspended(s) && s.Breaker().TakeAttempt() && s.Accepts(ctx, e)
+		if suspensions.IsSuspended(s) || !s.Breaker().TakeAttempt() {
+			return false
+		}
+		if stalled {
+			return s.ReplyTo(ctx, e).Code != 0 // the recipient may not exist
+		}
+		return s.Accepts(ctx, e)
 	}
 }
 

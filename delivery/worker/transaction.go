@@ -37,6 +37,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	done := s.WatchTransaction()
 	x.result, x.err = w.send(ctx, a)
 	done()
+	w.recordProgress(a, &x, began)
 	if x.err != nil {
 		x.failure = site.SessionFailure(w.conn.Peer(), x.err)
 	}

@@ -34,6 +34,8 @@ type worker struct {
 	destQueue *window.DestinationQueue
 	prefetch  *prefetchQueue
 	conn      transport.Conn
+	// dialedAt is when the setup of the last session began.
+	dialedAt time.Time
 	// sentOnConn counts the messages sent over conn.
 	sentOnConn int
 	// job and history are those of the current attempt.
@@ -313,6 +315,11 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 	}
 	a.setHost(*failure)
 	a.stage = delegation.Connecting
+	a.stalledAt = time.Time{}
+	a.stalledInEnvelope = false
+	if failure.Kind == event.ErrorTimeout || failure.Kind == event.ErrorConnectTimeout {
+		a.stalledAt = w.dialedAt
+	}
 	a.failed = a.failedHostKeys(failure)
 	trace.SpanFromContext(ctx).SetStatus(codes.Error, failure.Reply.Text)
 	if kind == outcome.Returned && !a.proposed {

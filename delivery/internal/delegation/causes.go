@@ -46,6 +46,8 @@ type entry struct {
 	suspected bool
 	// repeated is set if this node has failed again after a hold.
 	repeated bool
+	// onlyStalls is set if all failures since it became active were timeouts before the content.
+	onlyStalls bool
 	// Failures of pausedVariant are not delegated before pausedUntil.
 	pause         time.Duration
 	pausedUntil   time.Time
@@ -87,6 +89,10 @@ type Causes struct {
 	active, checking int
 	// These are the times of the last block, the last delivery by a helper, and the last check with an envelope.
 	blocked, delivered, offered time.Time
+	// ownSession and ownTransaction are the latest starts of those in which this node has delivered mail.
+	ownSession, ownTransaction time.Time
+	// excused is when a stall was last put down to chance.
+	excused time.Time
 }
 
 // Failed records a failure on this node.
@@ -95,6 +101,7 @@ func (c *Causes) Failed(f Failure) {
 	defer c.mu.Unlock()
 	if e := c.entries[f.Cause.Domain]; e != nil {
 		e.Failure = f
+		e.onlyStalls = e.onlyStalls && !f.Stalled.IsZero()
 		e.extendHold(c.table.Now())
 	}
 }
@@ -110,6 +117,10 @@ func (c *Causes) Paused(f Failure) bool {
 // Helped records that a helper got further than this node. It reports whether that starts a delegation.
 func (c *Causes) Helped(f Failure, helper string) (started bool) {
 	c.mu.Lock()
+	if c.excuseStallLocked(&f) {
+		c.mu.Unlock()
+		return false
+	}
 	e := c.entryLocked(f)
 	started = !e.active && (!f.Sporadic || e.suspected)
 	e.suspected = true
@@ -117,6 +128,7 @@ func (c *Causes) Helped(f Failure, helper string) (started bool) {
 	if started {
 		e.Failure = f
 		e.firstSummary = f.Summary
+		e.onlyStalls = !f.Stalled.IsZero()
 		e.active = true
 		c.active++
 		e.since = e.used

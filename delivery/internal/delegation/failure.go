@@ -2,6 +2,7 @@ package delegation
 
 import (
 	"context"
+	"time"
 
 	"quorumta/internal/policy/providers"
 	"quorumta/queue/event"
@@ -67,6 +68,8 @@ type Failure struct {
 	Public bool
 	// Sporadic is set if the failure also occurs by chance, so that a single one says nothing about this node.
 	Sporadic bool
+	// Stalled is when the session setup or transaction began, if it has timed out before the content.
+	Stalled time.Time
 	// Sticky is set if new mail should go to the helper without a local attempt for a while.
 	Sticky bool
 	// Check, unless nil, reports whether the failure has ended, without sending mail.
