@@ -21,6 +21,7 @@ import (
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/failures"
 	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/internal/waitreason"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/loopguard"
 	"quorumta/delivery/meters"
@@ -216,6 +217,8 @@ type Deliverer struct {
 	helpedShards sync.Map
 	// fallbackRuns admits the calls of DeliverFallback.
 	fallbackRuns *semaphore.Weighted
+	// tracedWaits holds the suspensions and missing keys that traced messages are waiting for.
+	tracedWaits waitreason.Pending
 	// refilling is set while a refill is running.
 	refilling atomic.Bool
 

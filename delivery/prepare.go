@@ -77,9 +77,9 @@ func (p *preparation) run(ctx context.Context) (again bool) {
 		return false
 	}
 	p.suspicion = p.leader.Suspicion(p.m)
-	dueCount := len(p.due)
+	allDue := p.due
 	p.due = p.suspensions.Unsuspended(p.m, p.due)
-	p.suspended = dueCount - len(p.due)
+	p.suspended = len(allDue) - len(p.due)
 
 	p.deadline = p.Deliverer.deadline(p.leader, p.m)
 	p.due = p.delegateSlowRoutes(p.due)
@@ -95,7 +95,8 @@ func (p *preparation) run(ctx context.Context) (again bool) {
 	for i := range places.Groups {
 		p.makeJobs(&places.Groups[i])
 	}
-	if p.suspended == dueCount {
+	p.traceSuspension(allDue)
+	if p.suspended == len(allDue) {
 		p.window.Park(p.key, p.by, p.deadline)
 	}
 	return again

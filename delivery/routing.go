@@ -72,7 +72,11 @@ func (d *Deliverer) readDue(key window.Key, busy []uint32) (*state.Message, []ui
 		return nil, nil
 	}
 	m, ok := q.Message(key.ID)
-	if !ok || m.Held || m.Suspended || q.WaitsForCause(m) || q.LacksKey(&m.Accepted) {
+	if !ok || m.Held || m.Suspended || q.WaitsForCause(m) {
+		return nil, nil
+	}
+	if q.LacksKey(&m.Accepted) {
+		d.traceMissingKey(m)
 		return nil, nil
 	}
 	d.workers.Share(m)

@@ -91,6 +91,8 @@ func (r *rules) throttleRule(key string) limit.Throttling {
 type limiter struct {
 	grant atomic.Pointer[limitGrant]
 	pace  limit.RateLimiter
+	// pacedAt is the Unix time, in nanoseconds, until which mail has last waited for the rates.
+	pacedAt atomic.Int64
 	// takesTurns is set if the limit is that of a destination, and not of a source address.
 	takesTurns bool
 
@@ -230,6 +232,7 @@ func (l limiters) signalDemand() {
 func (l limiters) acquireConnection(s *Site, wanted int, now time.Time) bool {
 	for _, a := range l {
 		if t := a.grant.Load(); t.rule.HasRateLimit() && !a.pace.Ready(t.rule, t.rateShare(), now, maxStartDelay) {
+			a.pacedAt.Store(now.UnixNano())
 			a.mu.Lock()
 			a.contendLocked(s, now)
 			a.mu.Unlock()
@@ -358,7 +361,11 @@ func (l *limiter) take(recipients int, now time.Time, timeout time.Duration) (ti
 	if !t.rule.HasRateLimit() {
 		return 0, true
 	}
-	return l.pace.Reserve(t.rule, t.rateShare(), recipients, now, timeout)
+	wait, ok := l.pace.Reserve(t.rule, t.rateShare(), recipients, now, timeout)
+	if !ok || wait > 0 {
+		l.pacedAt.Store(now.Add(wait).UnixNano())
+	}
+	return wait, ok
 }
 
 // AwaitRate calls ReserveRate and sleeps for the returned duration. It returns false, with nothing reserved, if ReserveRate does

@@ -17,6 +17,8 @@ type record struct {
 	// since is when sessions began to fail or to be throttled, and last is the latest such failure.
 	since time.Time
 	last  Failure
+	// failedUntil is when a success last ended such failures.
+	failedUntil time.Time
 	// failures counts consecutive connection failures. No connection is made before the time until.
 	failures int
 	until    time.Time

@@ -384,6 +384,9 @@ func (s *Site) markConnected() {
 
 // markReachableLocked ends an outage in which sessions have failed.
 func (s *Site) markReachableLocked() {
+	if s.inOutageLocked() {
+		s.failedUntil = s.set.o.Now()
+	}
 	if s.unreachable {
 		s.recoveredAt = s.set.o.Now()
 		s.unreachable = false

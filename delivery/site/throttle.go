@@ -94,6 +94,9 @@ func (s *Site) RecordSuccess() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
+	if s.inOutageLocked() {
+		s.failedUntil = now
+	}
 	s.throttleReplies = 0
 	s.history.Delivered = now
 	s.throttled = false

@@ -63,6 +63,11 @@ func (d *delegatedJob) converse(helper string, recipients []uint32) ending {
 	a.continueJobTrace(d.job)
 	_, c.span = a.startMessageSpan(d.workCtx, "delivery.delegate")
 	defer c.span.End()
+	if len(d.failures) == 0 && !d.waitTraced { // otherwise an attempt covers that time
+		d.waitTraced = true
+		a.spanContext = c.span.SpanContext()
+		a.traceJobWait(d.workCtx, d.job)
+	}
 	c.span.SetAttributes(
 		attribute.String("quorumta.leader", d.o.Process.Node), attribute.String("quorumta.helper", helper),
 		attribute.String("quorumta.delegation.reason", c.reason()), attribute.Int("quorumta.recipients", len(recipients)))

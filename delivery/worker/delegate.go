@@ -78,6 +78,8 @@ type delegatedJob struct {
 	again time.Time
 	// helped is set if a helper has decided the outcome of a recipient.
 	helped bool
+	// waitTraced is set once the time before the first helper has its span.
+	waitTraced bool
 	// unreachable is set if a helper is down, and undecided if one responded without a result.
 	unreachable, undecided bool
 }

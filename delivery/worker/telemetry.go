@@ -64,25 +64,6 @@ func (a *Attempt) startSpan(ctx context.Context, j *window.Job) (context.Context
 	return spanCtx, span
 }
 
-// minJobWait is the shortest wait for a destination that gets a span.
-const minJobWait = 5 * time.Millisecond
-
-// traceJobWait records the time that a job has spent in the active queue, waiting for a connection, a rate
-// limit or the end of a backoff. The attempt must have its span.
-func (a *Attempt) traceJobWait(ctx context.Context, j *window.Job) {
-	waited := time.Since(j.Routed.At)
-	if !a.spanContext.IsSampled() || j.Routed.At.IsZero() || waited < minJobWait {
-		return
-	}
-	if !a.routeSpan.IsValid() {
-		a.routeSpan = a.spanContext // the attempt may have started a new trace
-	}
-	_, span := a.startMessageSpan(ctx, "delivery.wait", trace.WithTimestamp(time.Now().Add(-min(waited, queue.TraceAge))))
-	span.SetAttributes(attribute.Float64("quorumta.wait.seconds", waited.Seconds()))
-	span.End()
-	j.Routed.At = time.Now() // the job may have to wait again
-}
-
 // traceUntried gives verdicts that were reached without a delivery, for example because routing failed or the
 // host is known to be down, a span in place of the attempt's.
 func (a *Attempt) traceUntried(verdicts []outcome.Verdict) {
@@ -249,13 +230,6 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 			slog.Uint64("shard", uint64(a.leader.Shard())),
 			slog.String("rule", v.Rule),
 		)
-	}
-}
-
-// traceWait records that a task has just waited for a connection, after its attempt began.
-func (t task) traceWait(waited time.Duration) {
-	if t.span.IsRecording() {
-		tracing.Waited(trace.ContextWithSpan(context.Background(), t.span), "delivery.wait", time.Now().Add(-waited))
 	}
 }
 

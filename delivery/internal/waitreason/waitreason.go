@@ -1,0 +1,38 @@
+// Package waitreason describes in a span why a message has waited. The span is written when the wait has ended, so the
+// reason is reconstructed, and only for a trace that is being recorded.
+package waitreason
+
+import (
+	"regexp"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+)
+
+// Wait describes a wait. Empty fields are omitted from the span.
+type Wait struct {
+	// Reason is a word for people, such as "outage". For is the constant of package explain that the queue has listed.
+	Reason, For string
+	Detail      string
+	// Host is the destination, and Error its last error, which must not quote a subject.
+	Host, Error string
+}
+
+// localPart matches the start of a mail address. A suspension or an error may be about other mail.
+var localPart = regexp.MustCompile(`("[^"]*"|[^\s<(]+)@`)
+
+// Describe sets the attributes of a span that covers the wait, or its end.
+func (w Wait) Describe(span trace.Span, waited time.Duration) {
+	span.SetAttributes(attribute.Float64("quorumta.wait.seconds", waited.Seconds()))
+	set := func(key, text string) {
+		if text != "" {
+			span.SetAttributes(attribute.String(key, localPart.ReplaceAllString(text, "@")))
+		}
+	}
+	set("quorumta.wait.reason", w.Reason)
+	set("quorumta.wait.for", w.For)
+	set("quorumta.wait.detail", w.Detail)
+	set("quorumta.wait.error", w.Error)
+	set("server.address", w.Host)
+}

@@ -1,0 +1,139 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"quorumta/delivery/explain"
+	"quorumta/delivery/internal/breaker"
+	"quorumta/delivery/internal/waitreason"
+	"quorumta/delivery/retry"
+	"quorumta/delivery/sorting"
+	"quorumta/delivery/suspension"
+	"quorumta/internal/mailflow"
+	"quorumta/queue"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// minTracedHold is the shortest wait for which the message's history is searched for a hold.
+const minTracedHold = 500 * time.Millisecond
+
+// traceQueueTime records how long the first due recipient has been in the queue between the last work on it and the
+// time end, and why. If this leader has taken the message over in that time, the span has a takeover event.
+func (p *preparation) traceQueueTime(ctx context.Context, end time.Time, groups []sorting.Group) {
+	if len(p.due) == 0 || p.session != nil {
+		return
+	}
+	n := p.due[0]
+	w, since := p.explainSchedule(n)
+	now := p.leader.Now().Add(-time.Since(end))
+	waited := max(now.Sub(since), 0)
+	if blocked, ok := p.tracedWaits.Take(p.key.ID); ok {
+		w.Reason = blocked.Reason
+		w.For = blocked.For
+		w.Detail = blocked.Detail
+	}
+	if waited >= minTracedHold {
+		p.explainHold(&w, n, since.Add(waited/2))
+	}
+	for i := range groups {
+		if g := &groups[i]; w.Host == "" && len(g.Target.Hosts) > 0 && slices.Contains(g.Recipients, n) {
+			w.Host = g.Target.Hosts[0].Name
+		}
+	}
+	reported := waited
+	if !p.leader.InTrace(p.m) { // hours of waiting would dwarf the rest of a new trace
+		reported = min(max(now.Sub(p.m.Recipients[n].Due), 0), waited, queue.TraceAge)
+	}
+	_, span := p.leader.StartSpan(ctx, p.o.Tracer, p.m, "queue.wait", trace.WithTimestamp(end.Add(-reported)))
+	defer span.End(trace.WithTimestamp(end))
+	w.Describe(span, waited)
+	if at, ok := p.leader.FailoverTime(p.m); ok && end.Sub(at) <= waited {
+		span.AddEvent("takeover", trace.WithTimestamp(at), trace.WithAttributes(attribute.Int64("quorumta.term", int64(p.leader.Term()))))
+	}
+}
+
+// explainSchedule returns why recipient n has waited according to its stored state, and since when.
+func (p *preparation) explainSchedule(n uint32) (w waitreason.Wait, since time.Time) {
+	r := &p.m.Recipients[n]
+	switch {
+	case !r.LastFailed.IsZero():
+		w = waitreason.Wait{Reason: "retry", For: explain.ForTime, Host: r.Host, Error: quoteLastError(p.m, r)}
+		if retry.ClassOf(r.Error) == retry.Host || breaker.IsAnnotated(r.Reply) || p.refusedRecipients(p.m)[n] {
+			w.For = explain.ForHost
+			w.Detail = "the next hop has been failing"
+		}
+		return w, r.LastFailed
+	case r.Attempt > 0 || r.Parent != 0:
+		return waitreason.Wait{Reason: "requeued", For: explain.ForSweep}, r.Due
+	case p.m.Accepted.NotBefore().After(p.m.At):
+		return waitreason.Wait{Reason: "scheduled", For: explain.ForDate}, p.m.At
+	}
+	return waitreason.Wait{Reason: "new", For: explain.ForSweep}, p.m.At
+}
+
+// quoteLastError returns the last error of a recipient of m, without addresses and the subject.
+func quoteLastError(m *state.Message, r *state.Recipient) string {
+	if r.Reply.Code == 0 || (r.Error != event.ErrorContent && m.Accepted.Subject == "") {
+		return breaker.Quote(r.Reply)
+	}
+	return breaker.Quote(mailflow.WithoutSubject(r.Reply, m.Accepted.Subject))
+}
+
+// explainHold updates w if a hold of recipient n has ended after the given time.
+func (p *preparation) explainHold(w *waitreason.Wait, n uint32, after time.Time) {
+	detail := p.m.HoldReason(n)
+	for _, record := range p.o.Queue.LocalHistory(p.key.ID) {
+		released := false
+		switch e := record.Event.(type) {
+		case *event.Held:
+			detail = "held: " + e.Why
+		case *event.Doubted:
+			detail = "held: the delivery is in doubt"
+		case *event.Released:
+			released = len(e.Recipients) == 0 || slices.Contains(e.Recipients, n)
+		case *event.Resumed:
+			detail = "restored from a backup"
+			released = true
+		}
+		if released && record.At.After(after) {
+			w.Reason = "held"
+			w.For = explain.ForRelease
+			w.Detail = detail
+		}
+	}
+}
+
+// traceSuspension remembers which suspension blocks one of the recipients, if the message is traced.
+func (p *preparation) traceSuspension(recipients []uint32) {
+	if p.suspended == 0 || !p.span.IsSampled() {
+		return
+	}
+	var destination suspension.Site
+	if p.by != nil {
+		destination = p.by
+	}
+	for _, n := range recipients {
+		if key := p.suspensions.SuspendedBy(p.m, n, destination); key != "" {
+			detail := "adaptive throttling has suspended the destination" // its reply may quote another message
+			if _, _, byOperator := suspension.Parse(key); byOperator {
+				detail = p.lookupSuspension(key).Describe(key)
+			}
+			p.tracedWaits.Put(p.key.ID, waitreason.Wait{Reason: "suspended", For: explain.ForSuspension, Detail: detail})
+			return
+		}
+	}
+}
+
+// traceMissingKey remembers that m waits for its encryption key, if it is traced.
+func (d *Deliverer) traceMissingKey(m *state.Message) {
+	if trace.TraceFlags(m.Accepted.Trace.Flags).IsSampled() {
+		detail := "the node lacked the encryption key " + m.Accepted.Encryption.Key.String()
+		d.tracedWaits.Put(m.Accepted.ID, waitreason.Wait{Reason: "missing_key", For: explain.ForKey, Detail: detail})
+	}
+}
