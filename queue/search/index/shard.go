@@ -321,7 +321,9 @@ func (s *shard) prune() error {
 			return err
 		}
 	}
-	return nil
+	// The space is freed only after a flush, and without new mail nothing else causes one.
+	_, err = dbOf(s.index).AsyncFlush()
+	return err
 }
 
 // backfill is the progress of indexing the stored history.
