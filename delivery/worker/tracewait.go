@@ -6,7 +6,6 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/delivery/explain"
 	"quorumta/delivery/internal/waitreason"
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
@@ -46,7 +45,7 @@ func (t task) traceWait(waited time.Duration) {
 // explainWait returns why a job has just waited in the active queue.
 func (p *Pool) explainWait(j *window.Job, waited time.Duration) waitreason.Wait {
 	if t, ok := j.Ticket.(*Ticket); ok {
-		return waitreason.Wait{Reason: "delegated", For: explain.ForTurn, Detail: t.Subject + " fails on the shard's leader", Error: t.Summary}
+		return waitreason.Wait{Reason: "delegated", For: waitreason.ForTurn, Detail: t.Subject + " fails on the shard's leader", Error: t.Summary}
 	}
 	w, specific := p.explainWaitAt(j.Lane.Site, waited)
 	if specific || j.WaysOut == nil {
@@ -73,11 +72,11 @@ func (p *Pool) explainWaitAt(s *site.Site, waited time.Duration) (w waitreason.W
 	now := p.o.Now()
 	w.Error, _ = s.DelaysSince(now.Add(-waited))
 	lateError, rule := s.DelaysSince(now.Add(-waited / 2))
-	w.For = explain.ForTurn
+	w.For = waitreason.ForTurn
 	switch {
 	case lateError != "":
 		w.Reason = "outage"
-		w.For = explain.ForSite
+		w.For = waitreason.ForSite
 		w.Detail = "the destination was backing off after failures"
 	case rule != "":
 		w.Reason = "rate_limit"

@@ -10,6 +10,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
+// These values of Wait.For equal the constants of package explain, which is in a layer above the workers.
+const (
+	ForSite = "site"
+	ForTurn = "connection"
+)
+
 // Wait describes a wait. Empty fields are omitted from the span.
 type Wait struct {
 	// Reason is a word for people, such as "outage". For is the constant of package explain that the queue has listed.
