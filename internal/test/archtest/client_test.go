@@ -20,6 +20,9 @@ func TestClientIsSmall(t *testing.T) {
 		seen[pkg] = true
 		todo = append(todo, tr.moduleImports(pkg)...)
 		for _, path := range tr.imports(pkg) {
+			if strings.HasPrefix(path, module+"/") {
+				continue
+			}
 			first, _, _ := strings.Cut(path, "/")
 			thirdParty := strings.Contains(first, ".") && first != "golang.org"
 			if thirdParty && !slices.Contains([]string{"go.yaml.in/yaml/v3"}, path) {
