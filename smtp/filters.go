@@ -16,8 +16,12 @@ import (
 
 // filterChain returns the filters that apply to the transaction. It caches the result in t.
 func (s *session) filterChain(t *transaction) (filter.Chain, error) {
-	if t.filters != nil || len(t.policy.Looks.Filters) == 0 {
+	if t.filters != nil {
 		return t.filters, nil
+	}
+	s.state.filters.Retain(t.policy.Looks.Filters)
+	if len(t.policy.Looks.Filters) == 0 {
+		return nil, nil
 	}
 	chosen := filter.Chain{}
 	facts := s.policyVariables(mail.Address{})

@@ -175,3 +175,46 @@ func TestFailingFilterDefersOrIsSkipped(t *testing.T) {
 		}
 	}
 }
+
+// fakeFilterConn counts how often it is closed.
+type fakeFilterConn struct{ closes *atomic.Int32 }
+
+func (c fakeFilterConn) Close() error {
+	c.closes.Add(1)
+	return nil
+}
+
+// A client that stays connected has one connection to a milter, however often the configuration is reloaded.
+func TestReloadClosesConnectionsOfReplacedFilters(t *testing.T) {
+	var p smtp.Policy
+	h := open(t, func(o *smtp.Options) { p = o.Policy })
+	c := h.dial()
+	c.expectReply("220")
+	c.command("EHLO x", "250")
+	var dials, closes atomic.Int32
+	const reloads = 3
+	for i := range int32(reloads) {
+		f := &fakeFilter{}
+		f.find = func(m *filter.Mail, _ string) (filter.Finding, error) {
+			if m.Session.Take(f) == nil {
+				dials.Add(1)
+			}
+			m.Session.Put(f, fakeFilterConn{&closes})
+			return filter.Finding{}, nil
+		}
+		p.Looks.Filters = filter.Chain{{Name: "milter", Modifies: true, Filter: f}}
+		h.server.SetPolicy(p)
+		for range 2 {
+			c.sendTo("Subject: x\r\n\r\ntext\r\n", "250", "b")
+		}
+		if dials.Load() != i+1 || closes.Load() != i {
+			t.Fatalf("%d filter connections were opened and %d closed, want %d and %d", dials.Load(), closes.Load(), i+1, i)
+		}
+	}
+	p.Looks.Filters = nil
+	h.server.SetPolicy(p)
+	c.sendTo("Subject: x\r\n\r\ntext\r\n", "250", "b")
+	if got := closes.Load(); got != reloads {
+		t.Errorf("%d connections were closed after the last filter was removed, want %d", got, reloads)
+	}
+}

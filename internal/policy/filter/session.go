@@ -3,6 +3,7 @@ package filter
 import (
 	"errors"
 	"io"
+	"slices"
 	"sync"
 )
 
@@ -39,6 +40,23 @@ func (s *Session) Put(key any, c io.Closer) {
 	s.mu.Unlock()
 	if old != nil {
 		_ = old.Close() // there is no caller to report to
+	}
+}
+
+// Retain closes the values of the filters that are not in chain. Each reload replaces all filters, and a client
+// connection can outlive any number of reloads.
+func (s *Session) Retain(chain Chain) {
+	var obsolete []io.Closer
+	s.mu.Lock()
+	for key, c := range s.values {
+		if !slices.ContainsFunc(chain, func(n Named) bool { return n.Filter == key }) {
+			obsolete = append(obsolete, c)
+			delete(s.values, key)
+		}
+	}
+	s.mu.Unlock()
+	for _, c := range obsolete {
+		_ = c.Close() // no message depends on it
 	}
 }
 
