@@ -26,6 +26,8 @@ const (
 	// messages are retried.
 	pollInterval = 2 * time.Second
 	maxBackoff   = time.Minute
+	// cleanupInterval is how often abandoned files are removed.
+	cleanupInterval = time.Hour
 	// maxConcurrent limits concurrent submissions in total, and maxPerAccount for each account.
 	maxConcurrent = 16
 	maxPerAccount = 4
@@ -86,9 +88,6 @@ type accountState struct {
 // Run forwards messages until ctx is canceled. It waits if the directory does not exist or another process is
 // forwarding from it.
 func (f *Forwarder) Run(ctx context.Context) {
-	if err := f.Dir.removeAbandoned(time.Now()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		f.Log.Warn("failed to remove incomplete files from the drop directory", "folder", f.Dir, "error", err)
-	}
 	defer func() {
 		if f.lock != nil {
 			_ = f.lock.Close()
@@ -100,7 +99,14 @@ func (f *Forwarder) Run(ctx context.Context) {
 	defer offering.Wait()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
+	var cleanedAt time.Time
 	for {
+		if time.Since(cleanedAt) >= cleanupInterval {
+			cleanedAt = time.Now()
+			if err := f.Dir.removeAbandoned(cleanedAt); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				f.Log.Warn("failed to remove incomplete files from the drop directory", "folder", f.Dir, "error", err)
+			}
+		}
 		waiting, err := f.scanIfLockHeld()
 		left := err != nil
 		for owner, names := range waiting {

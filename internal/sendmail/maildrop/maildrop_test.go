@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"quorumta/internal/sendmail/nodetest"
@@ -322,4 +323,29 @@ func TestEverybodysFolder(t *testing.T) {
 			t.Errorf("mode %v, want %v, %v", info.Mode(), want, err)
 		}
 	}
+}
+
+func TestAbandonedFilesAreRemovedWithoutRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		go forwarder(t, Dir(dir), nil).Run(t.Context())
+		synctest.Wait()
+		create := func(letter string, age time.Duration) string {
+			path := filepath.Join(dir, "."+strings.Repeat(letter, 26))
+			modified := time.Now().Add(-age)
+			if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Chtimes(path, modified, modified)); err != nil {
+				t.Fatal(err)
+			}
+			return path
+		}
+		abandoned := create("a", abandonedAge)
+		recent := create("b", 0)
+		time.Sleep(time.Hour + time.Minute)
+		if _, err := os.Stat(abandoned); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("Stat() of the abandoned file = %v, want ErrNotExist", err)
+		}
+		if _, err := os.Stat(recent); err != nil {
+			t.Errorf("a file that may still have a writer was removed: %v", err)
+		}
+	})
 }
