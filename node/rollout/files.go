@@ -157,7 +157,14 @@ func (r *Rollout) referencedFiles(ctx context.Context, h *history) (ids []string
 		items = append(items, h.trial.item)
 	}
 	current := len(items)
-	for i, x := range append(items, h.configs...) {
+	items = append(items, h.configs...)
+	for number := range r.filesOfItems.Range {
+		retained := slices.ContainsFunc(items, func(x cluster.Item) bool { return x.Number == number })
+		if !retained && number.(uint64) < h.newest.Number { // h may predate the latest push
+			r.filesOfItems.Delete(number)
+		}
+	}
+	for i, x := range items {
 		if x.Number == 0 {
 			continue
 		}
