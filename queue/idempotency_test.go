@@ -3,10 +3,13 @@ package queue
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"quorumta/cluster"
 	"quorumta/mail"
+	"quorumta/queue/event"
 )
 
 // A message with an idempotency key is accepted only by the key's owner shard, even while that is full. It
@@ -49,5 +52,43 @@ func TestIdempotencyKeyStaysWithOwnerShard(t *testing.T) {
 	}
 	if n := h.total(); n != 2 {
 		t.Errorf("the queue has %d messages, want 2", n)
+	}
+}
+
+// An idempotency key also expires in a former owner shard that gets no further mail.
+func TestIdempotencyKeyExpiresInFormerOwner(t *testing.T) {
+	const retention = 7 * 24 * time.Hour
+	var elapsed atomic.Int64
+	h := open(t, 2, Options{Now: func() time.Time { return time.Now().Add(time.Duration(elapsed.Load())) }})
+	h.awaitLeader()
+	h.awaitLeader()
+	sendAfter := func(d time.Duration) mail.MessageID {
+		for elapsed.Load() < int64(d) { // in steps that do not count as clock jumps
+			elapsed.Add(int64(10 * time.Second))
+			h.Time()
+		}
+		u, err := h.BeginDeduplicated(t.Context(), NamedFingerprint("shop", "reminder"), received)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := submission("a@b.example")
+		s.Application = event.Application{Name: "shop", Known: retention}
+		id, err := u.Commit(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	first := sendAfter(0)
+	h.faults.set(func() { h.faults.accepting = map[uint16]error{first.Shard(): cluster.ErrShardRetiring} })
+	if id := sendAfter(retention - time.Hour); id != first {
+		t.Errorf("a retry before the key expired got the ID %s, want %s", id, first)
+	}
+	second := sendAfter(retention + time.Hour)
+	if second == first {
+		t.Error("a message with an expired key was discarded as a duplicate")
+	}
+	if id := sendAfter(retention + 2*time.Hour); id != second {
+		t.Errorf("a retry of the second message got the ID %s, want %s", id, second)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/clock"
 	"quorumta/queue/event"
+	"quorumta/queue/state"
 )
 
 // ownerTimeout replaces moveTimeout for a message that only its owner shard may accept.
@@ -80,8 +81,9 @@ func (u *Upload) moveLimit() time.Duration {
 }
 
 // findInFormerOwners reports whether a former owner shard has a message with the same idempotency key, and if
-// so discards the upload.
-func (u *Upload) findInFormerOwners() (bool, error) {
+// so discards the upload. It ignores a key that is older than retention, as the owner does: a shard deletes its
+// expired keys only when it stores new ones.
+func (u *Upload) findInFormerOwners(retention time.Duration) (bool, error) {
 	if !u.fingerprint.IsIdempotencyKey() {
 		return false, nil
 	}
@@ -94,13 +96,14 @@ func (u *Upload) findInFormerOwners() (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("%w: cannot check whether the message was already submitted: %w", ErrUnavailable, err)
 	}
-	if first != "" {
-		u.discard()
-		u.originalID = first
-		u.fingerprint.duplicate = true
-		u.intake.meters.repeated.Add(u.ctx, 1)
+	if first == "" || u.placement.id.Time().Sub(first.Time()) >= max(retention, state.DeduplicationTTL) {
+		return false, nil
 	}
-	return first != "", nil
+	u.discard()
+	u.originalID = first
+	u.fingerprint.duplicate = true
+	u.intake.meters.repeated.Add(u.ctx, 1)
+	return true, nil
 }
 
 // resolveDuplicate looks up the original ID of a resubmitted message and discards the upload.

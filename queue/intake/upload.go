@@ -362,7 +362,7 @@ func (u *Upload) commit(s Submission) error {
 	if err != nil {
 		return err
 	}
-	if known, err := u.findInFormerOwners(); known || err != nil {
+	if known, err := u.findInFormerOwners(s.Application.Known); known || err != nil {
 		return err
 	}
 	started := time.Now()
