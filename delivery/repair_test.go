@@ -80,7 +80,7 @@ func TestMistakenRetestCostsOneRefusal(t *testing.T) {
 }
 
 func TestSmallOutageEndsOnAllNodes(t *testing.T) {
-	for domain, outage := range map[string]time.Duration{"else.example": 20 * time.Second, "other.example": 310 * time.Second} {
+	for _, outage := range []time.Duration{20 * time.Second, 310 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			var nodes [2]*testNode
 			var tables [2]*failures.Table
@@ -101,7 +101,7 @@ func TestSmallOutageEndsOnAllNodes(t *testing.T) {
 			for _, h := range nodes {
 				h.remote("smarthost.example").change(func(r *remote) { r.reply, r.received = nil, nil })
 			}
-			nodes[0].submit(nil, "new@"+domain)
+			nodes[0].submit(nil, "new@else.example")
 			time.Sleep(10 * time.Second)
 			eachOnce(t, 2, nodes[0].remote("smarthost.example"))
 			eachOnce(t, 1, nodes[1].remote("smarthost.example"))

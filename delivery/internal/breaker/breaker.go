@@ -172,13 +172,12 @@ func (b *Breaker) recordDelivery(t *Transaction, r *Result) {
 		if f != nil {
 			g.remove(f)
 			g.Since = b.now()
-			t.Recovering = t.Recovering || (f.retest && f.woken)
 		}
 		if f != nil && f.standing == following {
 			g.creditDomain(f.domain, releaseFactor)
 		}
 		if !isExempt(r.Envelope) {
-			g.endSilence(domainOf(r.Queued.To), b.controls.latest, t.Began)
+			g.endSilence(b.controls.latest, t.Began)
 			g.recordAcceptance(domainOf(r.Queued.To), t.Began, false)
 		}
 		if f != nil && (f.early || g.rejected) {

@@ -38,9 +38,8 @@ type repairState struct {
 	// domainRefused is set if probes or the reply have blamed the whole domain, and silence if the hop has accepted
 	// nothing for minSilence afterward.
 	domainRefused, silence bool
-	// retest is set from the decision to retry it until it fails again. woken is set once mail for another domain has
-	// caused that.
-	retest, woken bool
+	// retest is set from the decision to retry it until it fails again.
+	retest bool
 }
 
 // repair is the news about one domain since the last Poll.
@@ -97,25 +96,14 @@ func (g *group) creditDomain(domain string, n int) {
 	g.repairs[domain] = news
 }
 
-// endSilence records that the hop has accepted mail for a domain at the time end, and none since start. After a long
-// silence, it also retests a few waiters of other domains, which may get no new mail.
-func (g *group) endSilence(domain string, start, end time.Time) {
+// endSilence records that the hop has accepted mail at the time end, and none since start.
+func (g *group) endSilence(start, end time.Time) {
 	if end.Sub(start) < minSilence || !g.awaitsRepair() {
 		return
 	}
-	covered := []string{domain}
 	for _, f := range g.waiters {
-		if f.standing != uncompared || f.seen.Before(start) || end.Sub(f.seen) < minSilence {
-			continue
-		}
-		f.silence = true
-		if f.woken || f.early || f.isolated || f.delegated || g.hint.blamesMail() || end.Sub(f.seen) < maxInterval {
-			continue
-		}
-		f.woken = true
-		if len(covered) < outageMessages && !slices.Contains(covered, f.domain) {
-			covered = append(covered, f.domain)
-			g.startRetest(f)
+		if f.standing == uncompared && !f.seen.Before(start) && end.Sub(f.seen) >= minSilence {
+			f.silence = true
 		}
 	}
 }

@@ -222,7 +222,7 @@ func (g *group) prompt() bool {
 func (b *Breaker) Prompt() {
 	b.eachGroup(func(g *group) {
 		g.prompt()
-		g.endSilence("", b.controls.latest, b.now())
+		g.endSilence(b.controls.latest, b.now())
 	})
 }
 
