@@ -116,7 +116,8 @@ func (o *OpenedLogins) Activate() {
 	o.done = true
 	o.parent.Set(o.sources)
 	for name, old := range o.parent.open {
-		if o.next[name].Backend != old.Backend {
+		// A password backend has nothing to close, and the timer would retain all tables of its configuration.
+		if _, isTable := old.Backend.(*login.Passwords); !isTable && o.next[name].Backend != old.Backend {
 			time.AfterFunc(closeDelay, func() { _ = old.Close() })
 		}
 	}
