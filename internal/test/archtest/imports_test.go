@@ -54,6 +54,7 @@ var allowedImports = map[string][]string{
 	"internal/test/certs":           {},
 	"internal/test/complexity":      {"*"},
 	"internal/test/e2e":             {},
+	"internal/test/leak":            {},
 	"internal/test/sim":             {"*"},
 	"internal/test/container":       {},
 	"internal/test/kubernetes":      {"internal/test/testenv"},
