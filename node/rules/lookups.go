@@ -199,7 +199,7 @@ func (o *Opened) Activate() {
 	}
 	o.done = true
 	for name, old := range o.d.open {
-		if o.next[name].table != old.table {
+		if old.closer != nil && o.next[name].table != old.table { // the timer retains the table
 			time.AfterFunc(closeDelay, old.close)
 		}
 	}
