@@ -1,11 +1,13 @@
 package delivery
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"go.opentelemetry.io/otel/attribute"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
@@ -132,6 +134,28 @@ func TestTraceGivesTheReasonThatTheQueueHasListed(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTraceExplainsTheWaitAtAHelper(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		spans := tracetest.NewSpanRecorder()
+		c := openReplicas(t, func(o *Options) {
+			o.Tracer = sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("delivery")
+		})
+		c.useSmarthost()
+		c.leader.remote("hop.example").refuse = true
+		c.first.remote("hop.example").reply = func(string) string { time.Sleep(200 * time.Millisecond); return "" }
+		for range 100 {
+			c.leader.submit(sampled, "ann@a.example")
+		}
+		c.drained(2 * time.Minute)
+		isDelegated := func(s sdk.ReadOnlySpan) bool {
+			return slices.Contains(s.Attributes(), attribute.String("quorumta.wait.reason", "delegated"))
+		}
+		if !slices.ContainsFunc(spans.Ended(), isDelegated) {
+			t.Errorf("no wait has the reason delegated; the longest has %v", longestWait(spans))
+		}
+	})
 }
 
 // longestWait returns the attributes of the longest wait in the trace of the function sampled.
