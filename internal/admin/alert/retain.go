@@ -52,6 +52,9 @@ func (k *retainer) retain(r *round, before, current []api.Alert) (kept []api.Ale
 		}
 		missingSince[a.Key()] = since
 		a.Unconfirmed = true
+		if a.Node == k.node && (a.Name == memoryShort || a.Name == filesShort) {
+			a.Impact = "" // the node has restarted, and the verdict must not say that it still refuses clients
+		}
 		kept = append(kept, a)
 	}
 	k.missingSince = missingSince
