@@ -121,7 +121,7 @@ func (s *Setup) CheckUnused(ctx context.Context) error {
 	}
 	response := s.probe(ctx)
 	if response == refused || (response == connected && !s.hasPeers) {
-		return usageErrorf("another host already responds at %s (port %s); choose an unused address as the floating address, or add --force", s.address, s.port)
+		return usageErrorf("another host already responds at %s; choose an unused address as the floating address, or add --force", s.address)
 	}
 	return nil
 }

@@ -91,6 +91,9 @@ func (s *Setup) reportHolder(ctx context.Context, streams console.Streams, heldE
 	if !isActive(ctx) {
 		return fmt.Errorf("keepalived has exited; %s", repairAdvice)
 	}
+	if s.hasPeers && s.installed == "" && s.isLocal() {
+		fmt.Fprintf(streams.Err, "warning: no other node held %s; failover needs the same floating address on every node\n", s.address)
+	}
 	holder := "another node"
 	if s.isLocal() {
 		holder = "this node"
