@@ -171,6 +171,16 @@ func (in incident) run(s *stage) {
 	})
 }
 
+func TestChangedReplyIsNotified(t *testing.T) {
+	onStage(t, func(s *stage) {
+		for _, reply := range []string{"451 4.3.0 Temporary system problem", "554 5.7.1 Account suspended"} {
+			s.setReply(&s.rcptReply, reply)
+			s.await(reply, time.Now(), 2*time.Minute, func() bool { return len(s.received("QuorumtaNextHo", reply, "firing")) == 1 })
+		}
+		s.await("no other notification", time.Now(), 0, func() bool { return len(s.alerts) == 2 })
+	})
+}
+
 func TestRoutineEventsAreNotNotified(t *testing.T) {
 	onStage(t, func(s *stage) {
 		for i := range 60 {

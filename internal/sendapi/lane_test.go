@@ -125,3 +125,14 @@ func TestReadingPausesWhileEndpointIsDown(t *testing.T) {
 		}
 	})
 }
+
+func TestHandledEventReleasesItsHistory(t *testing.T) {
+	history := make([]state.Record, 2)
+	array := []queue.ApplicationEvent{{History: history}, {History: history, Record: 1}}
+	l := &lane{events: array}
+	l.removeFirst()
+	l.dropHistory()
+	if array[0].History != nil || len(l.events) != 1 || l.events[0].Record != 1 {
+		t.Errorf("the lane has %+v in the array %+v, want only the second event and no history", l.events, array)
+	}
+}
