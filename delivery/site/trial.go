@@ -69,6 +69,9 @@ func (s *Set) markReachable(key string, loggedIn bool) {
 	if one == nil {
 		return
 	}
+	if _, refusing := one.Refusal(); refusing { // only mail can show that a refusal has ended
+		return
+	}
 	one.mu.Lock()
 	defer one.mu.Unlock()
 	hasLogin := one.target.Way != nil && one.target.Way.Login != nil
