@@ -31,14 +31,14 @@ var localPart = regexp.MustCompile(`("[^"]*"|[^\s<(]+)@`)
 // Describe sets the attributes of a span that covers the wait, or its end.
 func (w Wait) Describe(span trace.Span, waited time.Duration) {
 	span.SetAttributes(attribute.Float64("quorumta.wait.seconds", waited.Seconds()))
-	set := func(key, text string) {
+	set := func(key attribute.Key, text string) {
 		if text != "" {
-			span.SetAttributes(attribute.String(key, localPart.ReplaceAllString(text, "@")))
+			span.SetAttributes(key.String(localPart.ReplaceAllString(text, "@")))
 		}
 	}
-	set("quorumta.wait.reason", w.Reason)
-	set("quorumta.wait.for", w.For)
-	set("quorumta.wait.detail", w.Detail)
-	set("quorumta.wait.error", w.Error)
-	set("server.address", w.Host)
+	set(attribute.Key("quorumta.wait.reason"), w.Reason)
+	set(attribute.Key("quorumta.wait.for"), w.For)
+	set(attribute.Key("quorumta.wait.detail"), w.Detail)
+	set(attribute.Key("quorumta.wait.error"), w.Error)
+	set(attribute.Key("server.address"), w.Host)
 }
