@@ -36,7 +36,11 @@ func (cn *crlfNormalizer) Read(p []byte) (int, error) {
 	var in [1]byte
 	n, err := cn.src.Read(in[:min(1, len(p))])
 	cn.pending = cn.appendNormalized(nil, in[:n])
-	return cn.readPending(p), err
+	n = cn.readPending(p)
+	if len(cn.pending) > 0 {
+		return n, nil // the connection returns its error again on the next read
+	}
+	return n, err
 }
 
 // readPending moves pending output to p and returns the number of bytes.

@@ -19,6 +19,7 @@ type chunkReader struct {
 	size      int64 // size of the current chunk
 	last      bool  // the current chunk is the last
 	err       error // connection error or errReset
+	appended  int   // bytes of a missing final CRLF that have been read
 }
 
 // bdat handles a BDAT command and the following ones up to LAST.
@@ -88,9 +89,6 @@ func (r *chunkReader) beginChunk(size int64, last bool) {
 
 // Read implements io.Reader.
 func (r *chunkReader) Read(p []byte) (int, error) {
-	if len(p) < 2 {
-		return 0, io.ErrShortBuffer // the final CRLF needs two bytes
-	}
 	for r.left == 0 && !r.last && r.err == nil && r.validator.violation == noError {
 		r.err = r.nextChunk()
 	}
@@ -116,11 +114,12 @@ func (r *chunkReader) readEnd(p []byte) (int, error) {
 	if r.validator.violation != noError {
 		return 0, r.validator.violation.reply()
 	}
-	if r.validator.col == 0 {
+	rest := "\r\n"[r.appended:]
+	if r.validator.col == 0 || rest == "" {
 		return 0, io.EOF
 	}
-	n := copy(p, "\r\n")
-	r.validator.col = 0
+	n := copy(p, rest)
+	r.appended += n
 	return n, nil
 }
 
