@@ -25,8 +25,8 @@ type inboundStream struct {
 	Upload
 	// Begin starts a new upload. Replace calls it again.
 	Begin func() (Upload, error)
-	// Looks are the running filters, or nil if there are none.
-	Looks *filter.Scans
+	// Filters are the running filters, or nil if there are none.
+	Filters *filter.Scans
 	// First, if not nil, is sent to the filters instead of the first chunk.
 	First []byte
 	// Late withholds the content from the filters until the header has been completed.
@@ -35,21 +35,21 @@ type inboundStream struct {
 
 // Write implements io.Writer.
 func (a *inboundStream) Write(p []byte) (int, error) {
-	if a.Looks != nil && !a.Late {
+	if a.Filters != nil && !a.Late {
 		seen := p
 		if a.First != nil {
 			seen = a.First
 			a.First = nil
 		}
-		_, _ = a.Looks.Write(seen) // never fails
+		_, _ = a.Filters.Write(seen) // never fails
 	}
 	return a.Upload.Write(p)
 }
 
-// Over stops the filters.
-func (a *inboundStream) Over() {
-	if a.Looks != nil {
-		_ = a.Looks.Close() // their results are known or no longer needed
+// stopFilters stops the filters.
+func (a *inboundStream) stopFilters() {
+	if a.Filters != nil {
+		_ = a.Filters.Close() // their results are known or no longer needed
 	}
 }
 

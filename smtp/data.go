@@ -142,8 +142,8 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuf
 	if err != nil {
 		return "", err
 	}
-	defer upload.Over()
-	for p := head; ; {
+	defer upload.stopFilters()
+	for p, last := head, false; ; {
 		if _, err := upload.Write(p); err != nil {
 			upload.Abort()
 			return "", err
@@ -152,28 +152,34 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuf
 		_, _ = fingerprint.Write(p)
 		// RFC 6152, section 3: the next hop must be told about 8-bit content, whatever the client declared.
 		t.envelope.EightBit = t.envelope.EightBit || hasEightBit(p)
+		if last {
+			break
+		}
 		s.server.throttle(t.trace.ctx)
 		n, err := r.Read(*buf.bytes)
-		p = (*buf.bytes)[:n]
-		h.Scan(p)
-		switch {
-		case err == nil && h.Received > s.server.limits.Load().Received:
-			err = looping.reply()
-		case err == io.EOF:
-			t.trace.endReceive()
-			buf.release() // filters and the commit may be slow
-			submission, err := s.prepareSubmission(t, upload, h)
-			if err != nil {
-				upload.Abort()
-				return "", err
-			}
-			return upload.Commit(submission)
+		last = err == io.EOF // a reader may return the last bytes together with io.EOF
+		if last && n == 0 {
+			break
 		}
-		if err != nil {
+		if err != nil && !last {
 			upload.Abort()
 			return "", wrapReadError(err)
 		}
+		p = (*buf.bytes)[:n]
+		h.Scan(p)
+		if h.Received > s.server.limits.Load().Received {
+			upload.Abort()
+			return "", looping.reply()
+		}
 	}
+	t.trace.endReceive()
+	buf.release() // filters and the commit may be slow
+	submission, err := s.prepareSubmission(t, upload, h)
+	if err != nil {
+		upload.Abort()
+		return "", err
+	}
+	return upload.Commit(submission)
 }
 
 // prepareSubmission runs every step between the last byte of a message and its commit, and returns the
@@ -238,7 +244,7 @@ func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fi
 	}}
 	chain, err := s.filterChain(t)
 	if err == nil && len(chain) > 0 {
-		a.Looks, err = chain.Begin(t.trace.receiveContext(), s.filterMail(t), s.policyVariables(mail.Address{}))
+		a.Filters, err = chain.Begin(t.trace.receiveContext(), s.filterMail(t), s.policyVariables(mail.Address{}))
 		a.First = t.withCompletedHeader(head)
 		a.Late = s.submission != nil && t.completed == nil
 	}
@@ -247,7 +253,7 @@ func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fi
 	}
 	a.Upload, err = a.Begin()
 	if err != nil {
-		a.Over()
+		a.stopFilters()
 	}
 	return a, err
 }

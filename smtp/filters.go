@@ -85,19 +85,19 @@ func (s *session) connectionInfo() policy.Connection {
 // finishFilters waits for the filters and applies their verdict and changes. It adds their results to the
 // policy variables for content rules.
 func (s *session) finishFilters(t *transaction, a *inboundStream, m *Mail) error {
-	if a.Looks == nil {
+	if a.Filters == nil {
 		return nil
 	}
 	if a.Late {
 		content, err := m.Content()
 		if err == nil {
-			_, err = io.Copy(a.Looks, struct{ io.Reader }{content})
+			_, err = io.Copy(a.Filters, struct{ io.Reader }{content})
 		}
 		if err != nil {
 			return s.stageFailure(stageFilters, err)
 		}
 	}
-	found, err := a.Looks.Finish(t.trace.ctx, m.Content)
+	found, err := a.Filters.Finish(t.trace.ctx, m.Content)
 	if err != nil {
 		return s.stageFailure(stageFilters, err)
 	}
