@@ -103,9 +103,13 @@ func (in *input) copyBody(w *bufio.Writer) error {
 		if err != nil {
 			return err
 		}
+		if begins && c == '.' && !in.ignoreDots {
+			in.done, err = in.atLineEnd()
+			if in.done || err != nil {
+				return err
+			}
+		}
 		switch {
-		case begins && c == '.' && !in.ignoreDots && in.atLineEnd():
-			in.done = true
 		case c == '\r' || c == '\n':
 			for c == '\r' {
 				if c, err = in.r.ReadByte(); err == nil && c != '\r' && c != '\n' {
@@ -132,8 +136,15 @@ func (in *input) copyBody(w *bufio.Writer) error {
 	return nil
 }
 
-// atLineEnd reports whether the next input is a line ending or the end of input.
-func (in *input) atLineEnd() bool {
-	next, _ := in.r.Peek(2)
-	return len(next) == 0 || next[0] == '\n' || string(next) == "\r\n"
+// atLineEnd reports whether the next input is a line ending or the end of input. It does not read beyond the line
+// ending, because a terminal or an open pipe would block.
+func (in *input) atLineEnd() (bool, error) {
+	next, err := in.r.Peek(1)
+	if string(next) == "\r" {
+		next, err = in.r.Peek(2)
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		return false, err
+	}
+	return len(next) == 0 || next[0] == '\n' || string(next) == "\r\n", nil
 }
