@@ -19,7 +19,7 @@ import (
 // converted returns text after conversion, and whether a conversion was needed.
 func converted(t *testing.T, text string, w Requirements) (string, bool, error) {
 	t.Helper()
-	s, err := Inspect(strings.NewReader(text))
+	s, err := Inspect(iotest.DataErrReader(strings.NewReader(text)))
 	if err != nil {
 		return "", false, err
 	}
@@ -27,7 +27,7 @@ func converted(t *testing.T, text string, w Requirements) (string, bool, error) 
 	if p == nil || err != nil {
 		return text, false, err
 	}
-	got, err := io.ReadAll(p.Reader(iotest.OneByteReader(strings.NewReader(text))))
+	got, err := io.ReadAll(p.Reader(iotest.DataErrReader(iotest.OneByteReader(strings.NewReader(text)))))
 	if err != nil {
 		t.Fatal(err)
 	}

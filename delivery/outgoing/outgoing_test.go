@@ -43,7 +43,7 @@ type store struct {
 
 func (s *store) open() (io.ReadCloser, error) {
 	s.opened++
-	return io.NopCloser(iotest.HalfReader(strings.NewReader(s.content))), nil
+	return io.NopCloser(iotest.DataErrReader(iotest.HalfReader(strings.NewReader(s.content)))), nil
 }
 
 func (s *store) letter() Input {

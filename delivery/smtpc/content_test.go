@@ -42,6 +42,7 @@ func TestStuffing(t *testing.T) {
 			"whole":    strings.NewReader(c.in),
 			"by bytes": iotest.OneByteReader(strings.NewReader(c.in)),
 			"halves":   iotest.HalfReader(strings.NewReader(c.in)),
+			"with EOF": iotest.DataErrReader(strings.NewReader(c.in)),
 		} {
 			if got := stuffed(t, r); got != c.want {
 				t.Errorf("dot-stuffing %q (%s) = %q, want %q", c.in, name, got, c.want)

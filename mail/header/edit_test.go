@@ -18,7 +18,7 @@ func edited(t interface {
 	Fatal(...any)
 }, content string, edits []mail.HeaderEdit) string {
 	t.Helper()
-	got, err := io.ReadAll(Edited(iotest.OneByteReader(strings.NewReader(content)), edits))
+	got, err := io.ReadAll(Edited(iotest.DataErrReader(iotest.OneByteReader(strings.NewReader(content))), edits))
 	if err != nil {
 		t.Fatal(err)
 	}

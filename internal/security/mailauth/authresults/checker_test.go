@@ -127,7 +127,7 @@ func TestSPF(t *testing.T) {
 func (c *Checker) evaluate(t testing.TB, sender, content string) *Results {
 	t.Helper()
 	spf := c.SPF(t.Context(), client, "helo.example", address(t, sender))
-	r, err := c.Message(t.Context(), iotest.OneByteReader(strings.NewReader(content)), spf)
+	r, err := c.Message(t.Context(), iotest.DataErrReader(iotest.OneByteReader(strings.NewReader(content))), spf)
 	if err != nil {
 		t.Fatal(err)
 	}
