@@ -114,12 +114,17 @@ func (m *Mail) Header() (fields.Header, error) {
 		if err != nil {
 			return nil, err
 		}
-		m.header, err = fields.Read(bufio.NewReader(content), maxHeaderBytes)
+		m.header, err = readHeader(content)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the header: %w", err)
 		}
 	}
 	return slices.Clone(m.header), nil
+}
+
+// readHeader parses the header at the start of content. Its buffer is small, because it is allocated for each message.
+func readHeader(content io.Reader) (fields.Header, error) {
+	return fields.Read(bufio.NewReaderSize(content, 512), maxHeaderBytes)
 }
 
 // setEdits replaces the header edits and clears the cached header.

@@ -1,7 +1,6 @@
 package smtp
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/rand"
 	"fmt"
@@ -137,7 +136,7 @@ func (s *session) completeHeaderEarly(t *transaction, head []byte, headerComplet
 	if s.submission == nil || !headerComplete {
 		return nil
 	}
-	h, err := fields.Read(bufio.NewReader(bytes.NewReader(head)), maxHeaderBytes)
+	h, err := readHeader(bytes.NewReader(head))
 	if err == nil {
 		err = s.computeSubmissionEdits(h)
 	}

@@ -1,6 +1,9 @@
 package wire
 
-import "io"
+import (
+	"bytes"
+	"io"
+)
 
 // crlfNormalizer converts bare LF to CRLF for clients that are allowed to send it. The client's first line
 // determines what ends the content:
@@ -52,27 +55,44 @@ func (cn *crlfNormalizer) readPending(p []byte) int {
 
 // appendNormalized appends in to out with its line endings normalized.
 func (cn *crlfNormalizer) appendNormalized(out, in []byte) []byte {
-	for _, c := range in {
-		bare := c == '\n' && !cn.cr
-		if c == '\n' && !cn.firstLineSeen {
-			cn.firstLineSeen = true
-			cn.strict = cn.cr
+	for len(in) > 0 {
+		if cn.atLineStart || cn.dot || in[0] == '\n' {
+			out = cn.appendByte(out, in[0])
+			in = in[1:]
+			continue
 		}
-		if cn.strict && cn.dot && (bare || (cn.bare && c == '\r')) {
-			out = append(out, '.')
+		// Nothing changes from here to the next LF.
+		n := bytes.IndexByte(in, '\n')
+		if n < 0 {
+			n = len(in)
 		}
-		if bare {
-			out = append(out, '\r')
-		}
-		out = append(out, c)
-		cn.dot = cn.atLineStart && c == '.'
-		cn.atLineStart = c == '\n'
-		cn.cr = c == '\r'
-		if cn.atLineStart {
-			cn.bare = bare
-		}
+		cn.cr = in[n-1] == '\r' // before the append, which may overwrite it
+		out = append(out, in[:n]...)
+		in = in[n:]
 	}
 	return out
+}
+
+// appendByte appends c to out, after the dot or CR that must precede it.
+func (cn *crlfNormalizer) appendByte(out []byte, c byte) []byte {
+	bare := c == '\n' && !cn.cr
+	if c == '\n' && !cn.firstLineSeen {
+		cn.firstLineSeen = true
+		cn.strict = cn.cr
+	}
+	if cn.strict && cn.dot && (bare || (cn.bare && c == '\r')) {
+		out = append(out, '.')
+	}
+	if bare {
+		out = append(out, '\r')
+	}
+	cn.dot = cn.atLineStart && c == '.'
+	cn.atLineStart = c == '\n'
+	cn.cr = c == '\r'
+	if cn.atLineStart {
+		cn.bare = bare
+	}
+	return append(out, c)
 }
 
 // AllowBareLF allows the client to end lines with a bare LF. It must be called before Serve.

@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"bytes"
+	"io"
 	"strings"
 	"testing"
 
@@ -38,6 +40,29 @@ func TestBareLFIsNormalized(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The normalizer copies the middle of a line at once, in place. That must not differ from taking each byte.
+func TestNormalizerAgreesWithBytewiseNormalization(t *testing.T) {
+	const alphabet = "\r\n.a"
+	const length = 8
+	for number := range 1 << (2 * length) {
+		var text, want []byte
+		var bytewise crlfNormalizer
+		for i := range length {
+			c := alphabet[number>>(2*i)&3]
+			text = append(text, c)
+			want = bytewise.appendByte(want, c)
+		}
+		for _, size := range []int{7, 2*length + 1} {
+			normalizer := &crlfNormalizer{src: bytes.NewReader(text)}
+			var got bytes.Buffer
+			_, err := io.CopyBuffer(struct{ io.Writer }{&got}, normalizer, make([]byte, size))
+			if err != nil || !bytes.Equal(got.Bytes(), want) {
+				t.Fatalf("with a buffer of %d bytes, %q became %q, %v; want %q", size, text, got.Bytes(), err, want)
+			}
+		}
 	}
 }
 
