@@ -1,0 +1,30 @@
+package archtest
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+
+	"quorumta/internal/test/testenv"
+)
+
+// The headings of the upgrade notes name every release, newest first.
+func TestDocsUpgradeNotesCoverReleases(t *testing.T) {
+	text, err := os.ReadFile("../../../docs/upgrading.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got, want []string
+	for _, heading := range regexp.MustCompile(`(?m)^## From .*`).FindAllString(string(text), -1) {
+		for _, m := range code.FindAllStringSubmatch(heading, -1) {
+			got = append(got, m[1])
+		}
+	}
+	for _, release := range testenv.Releases {
+		want = append(want, release.Commit)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the headings in docs/upgrading.md name %q, but testenv.Releases has %q", got, want)
+	}
+}
