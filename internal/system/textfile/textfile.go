@@ -57,7 +57,7 @@ func Decode(raw []byte) []byte {
 // for the alternating zero bytes of Latin text.
 func utf16Order(raw []byte) (order utf16.Endianness, ok bool) {
 	switch {
-	case len(raw) < 2 || len(raw)%2 != 0:
+	case len(raw) < 2 || len(raw)%2 != 0 || endsWithSingleBytes(raw):
 		return order, false
 	case bytes.HasPrefix(raw, []byte{0xff, 0xfe}) || bytes.HasPrefix(raw, []byte{0xfe, 0xff}):
 		return utf16.LittleEndian, true // the decoder takes the actual order from the mark
@@ -85,6 +85,17 @@ func startsWithSingleBytes(raw []byte) bool {
 	}
 	start = start[:len(start)&^1] // an odd byte pairs with the zero
 	return bytes.IndexByte(start, '\n') >= 0 || !bytes.ContainsFunc(start, func(r rune) bool { return r == utf8.RuneError || (r < ' ' && r != '\t') })
+}
+
+// endsWithSingleBytes reports whether whole lines of UTF-8 follow the last line of UTF-16. Decoding would garble them.
+func endsWithSingleBytes(raw []byte) bool {
+	zero := bytes.LastIndexByte(raw, 0)
+	end := raw[zero+1:]
+	if zero < 1 || len(end) <= 2 {
+		return false
+	}
+	followsLine := raw[zero-1] == '\n' || end[0] == '\n' // in either byte order
+	return followsLine && end[len(end)-1] == '\n' && utf8.Valid(end)
 }
 
 // spacePrefixes holds the UTF-8 prefixes of the characters that NormalizeSpaces changes.

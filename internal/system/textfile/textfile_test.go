@@ -118,3 +118,23 @@ func TestAppendedUTF16IsAnError(t *testing.T) {
 		}
 	}
 }
+
+func TestUTF8AppendedToUTF16IsAnError(t *testing.T) {
+	for _, order := range []unicode.Endianness{unicode.LittleEndian, unicode.BigEndian} {
+		for _, mark := range []unicode.BOMPolicy{unicode.UseBOM, unicode.IgnoreBOM} {
+			encoder := unicode.UTF16(order, mark).NewEncoder()
+			const lines = "spam.example REJECT\r\njunk.example REJECT\r\n"
+			for _, text := range []string{lines, lines + "# 東京支店", lines + "# 東京支店\n", lines + "# 線上\n", lines + "# 東上京支店\n", lines + "# 東京線上"} {
+				if whole, _ := encoder.String(text); string(Decode([]byte(whole))) != text {
+					t.Errorf("Decode() = %q, want %q", Decode([]byte(whole)), text)
+				}
+			}
+			start, _ := encoder.String(lines)
+			for _, appended := range []string{"a.example OK\n", "ab.example OK\n", "a.example OK\r\n", "a.example OK\nb.example OK\n"} {
+				if text := Decode([]byte(start + appended)); len(EncodingErrors(text, "")) == 0 {
+					t.Errorf("%q after UTF-16 is decoded as %q, without an error", appended, text)
+				}
+			}
+		}
+	}
+}
