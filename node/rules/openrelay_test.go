@@ -100,6 +100,11 @@ func TestOpenRelaysAreFoundByTheirOutcome(t *testing.T) {
 		{acceptIf(`client.helo.matches("^printer[0-9]{2}[.]")`), nil, true},
 		{acceptIf(`client.name.matches("^printer[0-9]{2}[.]")`), nil, false},
 		{acceptIf(`sender.local.matches("^scanner[0-9]+$") && client.ip in nets.trusted`), nil, false},
+		{acceptIf(`sender.local.matches("^scanner[0-9]+$") && sender.domain == "corp.example"`), nil, true},
+		{acceptIf(`sender.local.matches("^scanner[0-9]+$") && sender.domain.matches("^[a-z]+[.]example$")`), nil, true},
+		{acceptIf(`sender.local in ["scanner", "fax"] && sender.domain in lists.ours`), nil, true},
+		{acceptIf(`sender.local == "scanner" && sender.domain in lists.ours && spf.result == "pass"`), nil, false},
+		{acceptIf(`sender.local.endsWith("-mfp")`), nil, true},
 		{acceptIf(`sender.domain in lists.ours && spf.result == "pass"`), nil, false},
 		{acceptIf(`sender.local == "scanner" && spf.result == "pass"`), nil, true},
 		{acceptIf(`spf.result == "pass"`), nil, true},
@@ -168,6 +173,7 @@ func TestOlderVersionsFindFewerOpenings(t *testing.T) {
 		{bySender, "a.example OK, b.example OK, c.example OK, d.example RELAY", relaycheck.WholeTables},
 		{acceptIf(`sender.local == "scanner"`), "", relaycheck.WholeTables},
 		{acceptIf(`sender.local.matches("^scanner[0-9]+$")`), "", relaycheck.Current},
+		{acceptIf(`sender.local == "scanner" && sender.domain in lists.ours`), "", relaycheck.Current},
 	} {
 		f, rcpt := accessPolicy(t, c.rules, "", c.entries)
 		warnings := relaycheck.OlderWarnings(f, newClients(f, rcpt), &f.Listeners[0])

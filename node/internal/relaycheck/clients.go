@@ -102,22 +102,54 @@ func samplePatterns(f *config.File) (samples []mail.Address) {
 		if !isForgeable(expr) {
 			continue
 		}
-		for _, m := range patternArgument.FindAllStringSubmatch(expr, -1) {
-			pattern := m[2] + m[3]
-			if m[1] == "" {
-				pattern = strings.ReplaceAll(pattern, `\\`, `\`)
-			}
-			parsed, err := syntax.Parse(pattern, syntax.Perl)
-			if err != nil {
-				continue
-			}
-			text := matchingText(parsed.Simplify())
+		for _, text := range patternTexts(expr) {
 			for _, key := range []string{text, text + "a", "a" + text} { // a whole name, its start or its end
 				a, _ := matchingAddress(key)
 				samples = addSample(samples, a)
 			}
 			if a, err := mail.ParseAddress(text + "@" + strangerDomain); err == nil { // a local part with dots or only digits
 				samples = addSample(samples, a)
+			}
+		}
+	}
+	return samples
+}
+
+// patternTexts returns a text that matches each regular expression in an expression.
+func patternTexts(expr string) (texts []string) {
+	for _, m := range patternArgument.FindAllStringSubmatch(expr, -1) {
+		pattern := m[2] + m[3]
+		if m[1] == "" {
+			pattern = strings.ReplaceAll(pattern, `\\`, `\`)
+		}
+		if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil {
+			texts = append(texts, matchingText(parsed.Simplify()))
+		}
+	}
+	return texts
+}
+
+// sampleLocalParts returns the local parts that each rule may test, combined with the domains in the same rule.
+func sampleLocalParts(f *config.File) (samples []mail.Address) {
+	for _, expr := range expressions(f) {
+		if !strings.Contains(expr, "sender.local") {
+			continue
+		}
+		texts := patternTexts(expr)
+		domains := []string{strangerDomain}
+		for _, key := range slices.Concat(firstEntries(f, expr), texts) {
+			if a, hasDomain := matchingAddress(key); hasDomain && !slices.Contains(domains, a.Domain) {
+				domains = append(domains, a.Domain)
+			}
+		}
+		for _, m := range reference.FindAllStringSubmatch(expr, -1) {
+			texts = append(texts, m[1]+m[2])
+		}
+		for _, local := range texts {
+			for _, domain := range domains {
+				if a, err := mail.ParseAddress(local + "@" + domain); err == nil {
+					samples = addSample(samples, a)
+				}
 			}
 		}
 	}

@@ -21,7 +21,7 @@ const (
 	FirstEntries Version = iota + 1
 	// WholeTables samples each action throughout a table, and also tries local parts and short host names.
 	WholeTables
-	// Current tries both, and texts that match the regular expressions in the rules.
+	// Current tries both, texts that match the regular expressions in the rules, and each rule's local parts in its domains.
 	Current
 )
 
@@ -34,7 +34,7 @@ func (v Version) samples(f *config.File) []mail.Address {
 		return sampleAddresses(f)
 	}
 	all := sampleAddresses(f)
-	for _, a := range slices.Concat(sampleFirstEntries(f), samplePatterns(f)) {
+	for _, a := range slices.Concat(sampleFirstEntries(f), samplePatterns(f), sampleLocalParts(f)) {
 		if !slices.Contains(all, a) {
 			all = append(all, a)
 		}
@@ -56,19 +56,25 @@ func OlderWarnings(f *config.File, c *rules.Clients, l *config.Listener) map[Ver
 // sampleFirstEntries returns the samples of FirstEntries.
 func sampleFirstEntries(f *config.File) (samples []mail.Address) {
 	for _, expr := range expressions(f) {
-		for _, m := range reference.FindAllStringSubmatch(expr, -1) {
-			keys := []string{m[1] + m[2]}
-			if m[3] != "" {
-				keys = firstKeys(f, m[3], strings.Trim(m[4], "`"))
-			}
-			for _, key := range keys[:min(len(keys), samplesPerClass)] {
-				if a, hasDomain := matchingAddress(key); hasDomain {
-					samples = addSample(samples, a)
-				}
+		for _, key := range firstEntries(f, expr) {
+			if a, hasDomain := matchingAddress(key); hasDomain {
+				samples = addSample(samples, a)
 			}
 		}
 	}
 	return samples
+}
+
+// firstEntries returns the string literals in an expression, and the first keys of its lists and tables.
+func firstEntries(f *config.File, expr string) (all []string) {
+	for _, m := range reference.FindAllStringSubmatch(expr, -1) {
+		keys := []string{m[1] + m[2]}
+		if m[3] != "" {
+			keys = firstKeys(f, m[3], strings.Trim(m[4], "`"))
+		}
+		all = append(all, keys[:min(len(keys), samplesPerClass)]...)
+	}
+	return all
 }
 
 // firstKeys returns the first keys of a list or a local table. kind is "lists" or "lookups".
