@@ -23,7 +23,7 @@ func parseArgs(parser *kong.Kong, args []string) (*kong.Context, error) {
 		if p.Flag == nil || p.Resolved || p.Flag.IsCumulative() || p.Flag.IsBool() {
 			continue
 		}
-		value := strings.TrimPrefix(args[len(args)-len(p.Remainder())-1], "--"+p.Flag.Name+"=")
+		value := flagValue(p.Flag, args[len(args)-len(p.Remainder())-1])
 		previous, repeated := given[p.Flag]
 		given[p.Flag] = value
 		if !repeated || previous == value {
@@ -40,6 +40,16 @@ func parseArgs(parser *kong.Kong, args []string) (*kong.Context, error) {
 		}
 	}
 	return k, nil
+}
+
+// flagValue returns the value in the last argument that a flag has consumed.
+func flagValue(flag *kong.Flag, arg string) string {
+	for _, name := range append([]string{flag.Name}, flag.Aliases...) {
+		if value, ok := strings.CutPrefix(arg, "--"+name+"="); ok {
+			return value
+		}
+	}
+	return arg
 }
 
 // filterFlags are the single-value flags that select mail, events or sessions.

@@ -20,6 +20,7 @@ func TestFlagValuesAreUsedOrRefused(t *testing.T) {
 		"events --since 1h --json --since 2h":                 "--since can be given only once",
 		"init --smarthost a.example --smarthost b.example":    "--smarthost can be given only once",
 		"queue list --domain a.example --domain=a.example":    valid,
+		"queue list --app a --application=a":                  valid,
 		"audit --class mail --class admin --json --json":      valid,
 		"events --since 2020-01-01T9:00 --until 10:00":        "write it like 2020-01-01T10:00:00",
 		"queue list --limit 1 --limit 50":                     valid,
