@@ -57,7 +57,12 @@ func server(t *testing.T, found []*api.Search) *Server {
 // opened requests a page as an admin.
 func opened(t *testing.T, path string, found ...*api.Search) *httptest.ResponseRecorder {
 	t.Helper()
-	s, in := server(t, found), httptest.NewRecorder()
+	return getAsAdmin(server(t, found), path)
+}
+
+// getAsAdmin logs in to s and requests a page.
+func getAsAdmin(s *Server, path string) *httptest.ResponseRecorder {
+	in := httptest.NewRecorder()
 	s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", access.Admin), nil))
 	r, w := httptest.NewRequest(http.MethodGet, path, nil), httptest.NewRecorder()
 	for _, c := range in.Result().Cookies() {
@@ -99,6 +104,33 @@ func TestHSTSIsNotSent(t *testing.T) {
 	s.o.TLS = new(tls.Config)
 	if s.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/login", nil)); w.Header().Get("Strict-Transport-Security") != "" {
 		t.Errorf("headers = %v, want no Strict-Transport-Security", w.Header())
+	}
+}
+
+// The page adds partial matches, but a program may read the export.
+func TestCSVExportOfRejectionsIsExact(t *testing.T) {
+	rejections := func(w http.ResponseWriter, r *http.Request) {
+		var q api.SearchRequest
+		if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
+			t.Error(err)
+		}
+		found := api.Rejections{Rejections: []api.Rejection{{From: "news@bank.example"}}}
+		if q.Partial {
+			found.Rejections = append(found.Rejections, api.Rejection{From: "news@databank.example"})
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(found)
+	}
+	admin := http.NewServeMux()
+	admin.Handle("/", &node{[]*api.Search{{OnlyRefused: true}}})
+	admin.HandleFunc("/v1/RefusalSearch", rejections)
+	s := server(t, nil)
+	s.o.ClientFor = func(string, api.Permissions) *api.Client { return api.NewInProcessClient(admin) }
+	for path, wantPartial := range map[string]bool{"/messages": true, "/messages.csv": false} {
+		body := getAsAdmin(s, path+"?q=from:bank.example+is:refused").Body.String()
+		if !strings.Contains(body, "news@bank.example") || strings.Contains(body, "databank") != wantPartial {
+			t.Errorf("GET %s = %s, want the exact match, and the partial one: %t", path, body, wantPartial)
+		}
 	}
 }
 
