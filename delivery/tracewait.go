@@ -20,7 +20,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// minTracedHold is the shortest wait for which the message's history is searched for a hold.
+// minTracedHold is the shortest wait for which the message's history is searched for a hold, and its destination
+// checked for a suspension.
 const minTracedHold = 500 * time.Millisecond
 
 // traceQueueTime records how long the first due recipient has been in the queue between the last work on it and the
@@ -42,7 +43,17 @@ func (p *preparation) traceQueueTime(ctx context.Context, end time.Time, groups 
 		p.explainHold(&w, n, since.Add(waited/2))
 	}
 	for i := range groups {
-		if g := &groups[i]; w.Host == "" && len(g.Target.Hosts) > 0 && slices.Contains(g.Recipients, n) {
+		g := &groups[i]
+		if !slices.Contains(g.Recipients, n) {
+			continue
+		}
+		// A suspension returns the jobs of its destination from the active queue, and leaves no record of that.
+		if w.For == explain.ForSweep && waited >= minTracedHold && g.WaysOut == nil {
+			if suspended, ok := p.explainSuspension(n, p.siteOf(*g, p.m)); ok {
+				w = suspended
+			}
+		}
+		if w.Host == "" && len(g.Target.Hosts) > 0 {
 			w.Host = g.Target.Hosts[0].Name
 		}
 	}
@@ -119,15 +130,24 @@ func (p *preparation) traceSuspension(recipients []uint32) {
 		destination = p.by
 	}
 	for _, n := range recipients {
-		if key := p.suspensions.SuspendedBy(p.m, n, destination); key != "" {
-			detail := "adaptive throttling has suspended the destination" // its reply may quote another message
-			if _, _, byOperator := suspension.Parse(key); byOperator {
-				detail = p.lookupSuspension(key).Describe(key)
-			}
-			p.tracedWaits.Put(p.key.ID, waitreason.Wait{Reason: "suspended", For: explain.ForSuspension, Detail: detail})
+		if w, ok := p.explainSuspension(n, destination); ok {
+			p.tracedWaits.Put(p.key.ID, w)
 			return
 		}
 	}
+}
+
+// explainSuspension returns the wait for the suspension that blocks recipient n, if any. destination may be nil.
+func (p *preparation) explainSuspension(n uint32, destination suspension.Site) (waitreason.Wait, bool) {
+	key := p.suspensions.SuspendedBy(p.m, n, destination)
+	if key == "" {
+		return waitreason.Wait{}, false
+	}
+	detail := "adaptive throttling has suspended the destination" // its reply may quote another message
+	if _, _, byOperator := suspension.Parse(key); byOperator {
+		detail = p.lookupSuspension(key).Describe(key)
+	}
+	return waitreason.Wait{Reason: "suspended", For: explain.ForSuspension, Detail: detail}, true
 }
 
 // traceMissingKey remembers that m waits for its encryption key, if it is traced.

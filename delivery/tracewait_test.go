@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -11,11 +12,15 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"quorumta/delivery/explain"
 	"quorumta/delivery/limit"
+	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
+	"quorumta/internal/dns"
 	"quorumta/internal/system/encryption"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/event"
 )
 
 // delayedMail is a node on which one traced message is made to wait.
@@ -91,6 +96,13 @@ var tracedDelays = []struct {
 		x.operate(queue.ActionHold)
 		x.undo = func() { x.operate(queue.ActionRelease) }
 	}},
+	{"held", "rule review", func(x *delayedMail) {
+		x.id = x.submit(func(s *queue.Submission) {
+			sampled(s)
+			s.Treatments = []event.PolicyAction{{Recipients: []uint32{0}, Rule: "review", Hold: true}}
+		}, "ann@a.example")
+		x.undo = func() { x.operate(queue.ActionRelease) }
+	}},
 	{"missing_key", "encryption key", func(x *delayedMail) {
 		x.send(time.Second)
 		x.key.missing.Store(true)
@@ -134,6 +146,83 @@ func TestTraceGivesTheReasonThatTheQueueHasListed(t *testing.T) {
 			})
 		})
 	}
+}
+
+// slowMX is a resolver that takes 10 seconds for the MX records of slow.example.
+type slowMX struct{ *testNet }
+
+func (r slowMX) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Origin, error) {
+	if domain == "slow.example" {
+		time.Sleep(10 * time.Second)
+	}
+	return r.testNet.LookupMX(ctx, domain)
+}
+
+// Work in progress has a span of its own. A wait for the node's capacity has the reason that the queue has listed.
+func TestTraceExplainsDelaysOfABusyNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		limits       Limits
+		ahead        []string
+		to           string
+		listed, span string
+	}{
+		"slow reply":      {Limits{}, nil, "ann@a.example", explain.ForReply, "smtp.dot"},
+		"slow DNS":        {Limits{}, nil, "ann@slow.example", explain.ForRouting, "delivery.route"},
+		"no routing slot": {Limits{Routing: 1}, []string{"bob@slow.example"}, "ann@b.example", explain.ForSweep, "queue.wait"},
+		"full window":     {Limits{Window: 4}, slices.Repeat([]string{"bob@a.example"}, 8), "ann@a.example", explain.ForSweep, "queue.wait"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h, spans := openTraced(t, func(o *Options) { o.Limits = c.limits })
+				routers, err := route.New(route.Options{Hostname: "us.example", Resolver: slowMX{h.testNet}, Routers: []route.Router{{Name: "internet", MX: true}}})
+				if err != nil {
+					t.Fatal(err)
+				}
+				h.rules(func(r *Rules) { r.Router = routers })
+				h.remote("slow.example")
+				h.remote("b.example")
+				h.remote("a.example").reply = func(line string) string {
+					if line == "." {
+						time.Sleep(10 * time.Second)
+					}
+					return ""
+				}
+				for _, to := range c.ahead {
+					h.submit(nil, to)
+					time.Sleep(100 * time.Millisecond)
+				}
+				id := h.submit(sampled, c.to)
+				time.Sleep(3 * time.Second)
+				if listed, _ := h.delivery.Explain(id); len(listed) != 1 || listed[0].For != c.listed {
+					t.Errorf("the queue has listed %+v, want %s", listed, c.listed)
+				}
+				h.waitEmpty()
+				h.stop()
+				if steps := slowSteps(spans); !slices.Contains(steps, c.span) {
+					t.Errorf("the slow steps are %v, want %s", steps, c.span)
+				}
+				if got := longestWait(spans); c.span == "queue.wait" && got["quorumta.wait.for"] != c.listed {
+					t.Errorf("the trace has %v, want a wait for %s", got, c.listed)
+				}
+			})
+		})
+	}
+}
+
+func TestTraceExplainsASuspensionOfMailInTheActiveQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, spans := openTraced(t, nil)
+		x := &delayedMail{testNode: h}
+		x.hop = x.smarthost()
+		x.sendLimited(limit.Rule{Name: "gentle", MessagesPerMinute: 1})
+		time.Sleep(time.Second)
+		x.suspend(suspension.OfSite, "smarthost.example")
+		time.Sleep(90 * time.Second)
+		x.stop()
+		if got := longestWait(spans); got["quorumta.wait.reason"] != "suspended" {
+			t.Errorf("the trace has %v, want a suspension", got)
+		}
+	})
 }
 
 func TestTraceExplainsTheWaitAtAHelper(t *testing.T) {
