@@ -21,9 +21,11 @@ var (
 	shortWord = regexp.MustCompile(`^[a-z]{1,4}$`)
 	// objection matches the words with which a deferral objects to us or to our mail.
 	objection = regexp.MustCompile(`(?i) (reputation|blocked|spam|unsolicited|complaints|spf|dkim|dmarc)\b`)
-	// bareDeferral matches a normalized reply that only asks for another attempt.
-	bareDeferral = regexp.MustCompile(`(?i)^45[01] (4\.\d\.[01] )?(<@>: recipient address rejected: )?` +
-		`(temporary (local )?(failure|problem)\W+)?(please\W+)?(try|retry|come back)( again)?( later)?\W*$`)
+	// bareDeferral matches a normalized reply that only asks for another attempt. Postfix's postscreen defers a new
+	// client with "Service currently unavailable", and Exim's default for a deferral is "Temporary local problem".
+	bareDeferral = regexp.MustCompile(`(?i)^45[01] (4\.\d\.[01] |4\.3\.2 )?(<@>: recipient address rejected: )?` +
+		`(service currently unavailable|temporary local problem|(temporary (local )?(failure|problem)\W+)?(please\W+)?` +
+		`(try|retry|come back)( again)?( later| in \S+ (seconds|minutes))?)\W*$`)
 )
 
 // ReplyCodes returns the code and the enhanced code at the start of a reply, or "".
