@@ -189,6 +189,26 @@ func (s envSettings) addEndpointSchemes() {
 	}
 }
 
+// applyInsecure gives a signal's endpoint the scheme that its INSECURE variable asks for. The exporters ignore
+// that variable if the scheme is http or https, so they would drop TLS despite INSECURE=false.
+func (s envSettings) applyInsecure(signal string, p protocol) {
+	_, insecure := s.exporterSetting(signal, "INSECURE")
+	name, _ := s.exporterSetting(signal, "ENDPOINT")
+	u, err := url.Parse(strings.TrimSpace(s.getenv(name)))
+	if insecure == "" || err != nil || (u.Scheme != "http" && u.Scheme != "https") {
+		return
+	}
+	u.Scheme = "https"
+	if insecure == "true" {
+		u.Scheme = "http"
+	}
+	signalName := "OTEL_EXPORTER_OTLP_" + signal + "_ENDPOINT"
+	if p == exportHTTP && name != signalName { // the endpoint for all signals is a base URL
+		u = u.JoinPath("v1", strings.ToLower(signal))
+	}
+	_ = os.Setenv(signalName, u.String())
+}
+
 // defaultBatchDelay is how long spans are batched by default. It is short, so that a node that crashes soon
 // after accepting a message leaves no gap in its trace.
 const defaultBatchDelay = 250 * time.Millisecond

@@ -28,7 +28,7 @@ func PlaintextWarnings(getenv func(string) string) []string {
 	if isLocalHost(host) {
 		return nil
 	}
-	// These are the exporters' rules: INSECURE overrides the scheme, and gRPC uses TLS if it has a certificate.
+	// INSECURE overrides the scheme (see applyInsecure), and gRPC uses TLS if it has a certificate.
 	plaintext, advice := u.Scheme == "http", "use an https:// URL in "+name
 	if flag, value := s.exporterSetting("TRACES", "INSECURE"); value != "" {
 		if plaintext = value == "true"; u.Scheme == "http" {

@@ -99,6 +99,8 @@ func Start(ctx context.Context, o Options) (*Telemetry, error) {
 	environment.unsetInvalidNumbers()
 	environment.addEndpointSchemes()
 	t.exports, t.propagator = environment.readExports(), environment.propagator()
+	environment.applyInsecure("TRACES", t.exports.traces)
+	environment.applyInsecure("METRICS", t.exports.metrics)
 	res := newResource(ctx, o, log)
 	if err := t.startTraces(ctx, res, batchOptions(o.Getenv)); err != nil {
 		return nil, err
