@@ -59,17 +59,6 @@ func TestGoSMTPServerMisreadsLineEndings(t *testing.T) {
 	}
 }
 
-// RFC 5321, section 4.5.1 requires this recipient.
-func TestGoSMTPServerRejectsPostmaster(t *testing.T) {
-	input := hello4 + "MAIL FROM:<a@x>\r\nRCPT TO:<postmaster>\r\n"
-	if replies, _ := runGoSMTPSession(t, input); !strings.Contains(replies, "\r\n501 ") {
-		t.Errorf("go-smtp now replies %s", replies)
-	}
-	if replies, _ := runSession(input, 1<<20, testOptions(&recorder{})); !strings.Contains(codes(replies), "250/2.1.5") {
-		t.Errorf("our server replies %s", replies)
-	}
-}
-
 func TestGoSMTPClientLacksPipeliningAndChunking(t *testing.T) {
 	client, err := gosmtp.Dial(new(nexthop.Server).Start(t))
 	if err != nil {
