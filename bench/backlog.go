@@ -27,11 +27,15 @@ type backlogCmd struct {
 	Window   time.Duration `help:"Length of the periods at the start and end of the run whose rates are compared." default:"20s"`
 	Drain    time.Duration `help:"Timeout for draining the queue." default:"30m"`
 	Share    float64       `help:"Rate of new mail for a third host while the queue drains, as a fraction of the maximum relay rate." default:"0.25"`
+	Everyday float64       `help:"Messages per second at which the delay of new mail is measured while the queue drains." default:"50"`
 }
 
 // Run queues mail for a host that refuses connections and one that never responds, restarts a node, brings
 // both hosts back, and waits until all mail is delivered.
 func (c *backlogCmd) Run(ctx context.Context) error {
+	if c.Everyday <= 0 {
+		return fmt.Errorf("--everyday is %g, but must be above 0", c.Everyday)
+	}
 	dir, err := os.MkdirTemp("", "backlog-")
 	if err != nil {
 		return err
@@ -61,7 +65,7 @@ func (c *backlogCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer t.Close()
-	traffic := &liveTraffic{trial: t, hop: live, sessions: c.Sessions, size: c.Size}
+	traffic := &liveTraffic{trial: t, hop: live, sessions: c.Sessions, size: c.Size, everydayRate: c.Everyday}
 	if err := traffic.relayAlone(ctx, c.Window, c.Share); err != nil {
 		return err
 	}
@@ -159,7 +163,7 @@ func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, traffic *liveTra
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	drained := func() int64 { return t.Sink.Stats().Recipients + silentSink.Stats().Recipients }
-	if err := traffic.measureDrain(waiting, c.Window, drained); err != nil {
+	if err := traffic.measureDrain(waiting, c.Window, c.Count, drained); err != nil {
 		return err
 	}
 	for {

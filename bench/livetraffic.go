@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"quorumta/bench/load"
@@ -23,6 +25,8 @@ type liveTraffic struct {
 	// relayRate is the maximum relay rate, and offeredRate the rate sent while a backlog drains, in messages per
 	// second.
 	relayRate, offeredRate float64
+	// everydayRate is a rate far below saturation, at which the delay is measured.
+	everydayRate float64
 }
 
 // relayAlone measures the relay rate with an empty queue, first at full speed and then at the given fraction
@@ -51,9 +55,43 @@ func (l *liveTraffic) run(ctx context.Context, d time.Duration, rate float64) (f
 	return float64(l.hop.Stats().Recipients-before) / time.Since(start).Seconds(), r, err
 }
 
+// measureDelays sends mail at the everyday rate for the duration d, and waits until all of it has arrived. It returns
+// the times from the start of each submission to the arrival, in ascending order.
+func (l *liveTraffic) measureDelays(ctx context.Context, d time.Duration) ([]time.Duration, error) {
+	var mu sync.Mutex // guards began
+	began := map[string]time.Time{}
+	report, err := l.trial.Load(ctx, load.Options{
+		Sessions: l.sessions, Size: l.size, Rate: l.everydayRate, Duration: d, Domains: []string{liveDomain},
+		Record: func(r load.Record) {
+			mu.Lock()
+			defer mu.Unlock()
+			began[r.ID] = r.Began
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(began) == 0 || report.Acknowledged < int64(len(began)) {
+		return nil, fmt.Errorf("only %d of %d new messages were acknowledged", report.Acknowledged, len(began))
+	}
+	var delays []time.Duration
+	err = trial.Wait(ctx, "the new mail", time.Second, func() (bool, error) {
+		delays = delays[:0]
+		err := l.hop.Each(func(seen sink.Seen) error {
+			if at, ok := began[seen.ID]; ok {
+				delays = append(delays, seen.First.Sub(at).Round(time.Millisecond))
+			}
+			return nil
+		})
+		return len(delays) == len(began), err
+	})
+	slices.Sort(delays)
+	return delays, err
+}
+
 // measureDrain measures how fast a backlog drains, first alone and then alongside new mail. drained returns
-// the number of backlog messages delivered so far.
-func (l *liveTraffic) measureDrain(ctx context.Context, d time.Duration, drained func() int64) error {
+// the number of the backlog's total messages that have been delivered so far.
+func (l *liveTraffic) measureDrain(ctx context.Context, d time.Duration, total int64, drained func() int64) error {
 	const inFlight = 1000
 	for drained() < inFlight {
 		if err := proc.Sleep(ctx, 50*time.Millisecond); err != nil {
@@ -65,6 +103,12 @@ func (l *liveTraffic) measureDrain(ctx context.Context, d time.Duration, drained
 		return err
 	}
 	rateAlone := float64(drained()-before) / time.Since(start).Seconds()
+	delays, err := l.measureDelays(ctx, d)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("new mail at %.0f/s: all %d arrived, after p50 %v, p99 %v, max %v; backlog left: %d\n", l.everydayRate, len(delays),
+		delays[(len(delays)-1)/2], delays[(len(delays)*99-1)/100], delays[len(delays)-1], total-drained())
 	before, start = drained(), time.Now()
 	rate, r, err := l.run(ctx, d, l.offeredRate)
 	if err != nil {
