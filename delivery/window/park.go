@@ -1,6 +1,7 @@
 package window
 
 import (
+	"maps"
 	"time"
 
 	"quorumta/delivery/site"
@@ -9,6 +10,8 @@ import (
 const (
 	// parkTime is the longest time a message stays parked, since another of its recipients may become due.
 	parkTime = time.Minute
+	// parkRetention is how long an expired entry is kept, so that Parked can explain the wait until the next sweep.
+	parkRetention = 10 * time.Minute
 	// maxParked limits the number of parked messages. Others are checked on every sweep.
 	maxParked = 200_000
 )
@@ -55,6 +58,16 @@ func (w *Window) parkedLocked(k Key) bool {
 		return false
 	}
 	return ok
+}
+
+// pruneParkedLocked removes the entries that no sweep has renewed, usually because their messages have left the
+// queue. It scans at most once per parkTime.
+func (w *Window) pruneParkedLocked(now time.Time) {
+	if now.Sub(w.prunedAt) < parkTime {
+		return
+	}
+	w.prunedAt = now
+	maps.DeleteFunc(w.parked, func(_ Key, p parking) bool { return now.Sub(p.until) > parkRetention })
 }
 
 // Parked returns the destination that a parked message is waiting for, or nil.

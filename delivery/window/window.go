@@ -42,6 +42,7 @@ type Window struct {
 	entries    map[Key]*entry
 	destQueues map[string]*DestinationQueue
 	parked     map[Key]parking
+	prunedAt   time.Time // when parked was last pruned
 	// longest is the queue with the most jobs, as of the last job added or the last call of AcquireWorkers. It may be nil.
 	longest *DestinationQueue
 
@@ -353,6 +354,7 @@ func (w *Window) TakeDueForRouting() []Key {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
+	w.pruneParkedLocked(now)
 	var keys []Key
 	w.timers = slices.DeleteFunc(w.timers, func(a reminder) bool {
 		if a.at.After(now) {
