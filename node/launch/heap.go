@@ -1,10 +1,15 @@
 package launch
 
 import (
+	"runtime"
 	"runtime/debug"
 
 	"golang.org/x/sys/unix"
 )
+
+// chunkBytes is the size of the allocations that Heap makes. Go clears all of an allocation that begins in memory
+// that was used before, so a single one could make the whole size resident, even above the container's limit.
+const chunkBytes = 16 << 20
 
 // Heap requests huge pages for the first size bytes of the heap. Otherwise a growing heap takes a page fault
 // every 4 KB, ten or more per message, which costs up to a quarter of the CPU time until it stops growing.
@@ -17,8 +22,21 @@ func Heap(size int) error {
 	if err := unix.Munmap(probe); err != nil {
 		return err
 	}
-	buf := make([]byte, size) // never touched, so not yet backed by memory
-	err = unix.Madvise(buf, unix.MADV_HUGEPAGE)
+	err = adviseChunks(size)
 	debug.FreeOSMemory() // later allocations reuse this range
 	return err
+}
+
+// adviseChunks allocates size bytes, and requests huge pages for them. They are garbage when it returns.
+func adviseChunks(size int) error {
+	chunks := make([][]byte, 0, size/chunkBytes+1)
+	for left := size; left > 0; left -= chunkBytes {
+		chunk := make([]byte, min(left, chunkBytes)) // never touched, so not yet backed by memory
+		if err := unix.Madvise(chunk, unix.MADV_HUGEPAGE); err != nil {
+			return err
+		}
+		chunks = append(chunks, chunk)
+	}
+	runtime.KeepAlive(chunks) // or a chunk could reuse the memory of an earlier one
+	return nil
 }
