@@ -57,7 +57,10 @@ func (r *replica) watchLeader(ctx context.Context) {
 	for {
 		limit := r.shareOfTimeout(silencePercent)
 		wait := time.Until(r.raft.LastContact().Add(limit))
-		if wait <= 0 {
+		switch {
+		case isLeader(r.raft): // stepping down counts as contact, so no silence can reach the limit earlier
+			wait = min(limit, ctxtime.UntilTick(watchInterval))
+		case wait <= 0:
 			wait = limit / 4
 		}
 		var lost raft.ServerID

@@ -19,6 +19,7 @@ import (
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/lookup"
 	"quorumta/internal/policy/table"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/mail"
 )
 
@@ -290,15 +291,8 @@ type namedTable struct {
 // Watch reloads changed table files until ctx ends. A file that fails validation is logged, and the old table
 // stays until it is fixed or a reload forces it.
 func (d *Directories) Watch(ctx context.Context, log *slog.Logger) error {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
 	seen := map[string]*tableStatus{}
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for ctxtime.Sleep(ctx, ctxtime.UntilTick(pollInterval)) {
 		if list := d.watched.Load(); list != nil {
 			for _, w := range *list {
 				if seen[w.name] == nil {
@@ -309,6 +303,7 @@ func (d *Directories) Watch(ctx context.Context, log *slog.Logger) error {
 			d.forgetRemoved(ctx, seen, *list)
 		}
 	}
+	return nil
 }
 
 // forgetRemoved ends the alerts about the tables that the configuration no longer has.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
 	"quorumta/queue/call"
 	"quorumta/queue/clock"
@@ -112,8 +113,6 @@ func (b *Store) readReplica(shard uint16) (map[string]Note, error) {
 
 // Run keeps the board up to date until ctx ends.
 func (b *Store) Run(ctx context.Context) {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
 	var lastCleanup time.Time
 	for ctx.Err() == nil {
 		b.refresh(ctx)
@@ -129,7 +128,7 @@ func (b *Store) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-b.reload:
-		case <-tick.C:
+		case <-time.After(ctxtime.UntilTick(pollInterval)):
 		}
 	}
 }

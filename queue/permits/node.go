@@ -9,6 +9,7 @@ import (
 	"time"
 	"weak"
 
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
 	"quorumta/queue/call"
 )
@@ -155,6 +156,15 @@ func (nd *Node) Run(ctx context.Context) {
 
 // awaitRefresh waits until the next refresh is due or ctx is canceled.
 func (nd *Node) awaitRefresh(ctx context.Context, tick <-chan time.Time) {
+	if nd.isIdle() { // no request was sent, so no gap is needed
+		select {
+		case <-ctx.Done():
+		case <-nd.hurried:
+		case <-nd.wakeup:
+		case <-time.After(ctxtime.UntilTick(refreshInterval)):
+		}
+		return
+	}
 	select {
 	case <-ctx.Done():
 	case <-time.After(minHurriedGap):
@@ -171,6 +181,13 @@ func (nd *Node) awaitRefresh(ctx context.Context, tick <-chan time.Time) {
 	case <-nd.wakeup:
 	case <-tick:
 	}
+}
+
+// isIdle reports whether no permit has been used lately.
+func (nd *Node) isIdle() bool {
+	nd.permitsMu.Lock()
+	defer nd.permitsMu.Unlock()
+	return len(nd.polled) == 0
 }
 
 // refresh reports the permits in use to the leaders of their owner shards, concurrently, and stores the new

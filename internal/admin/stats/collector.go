@@ -119,7 +119,7 @@ func (c *Collector) Run(ctx context.Context) error {
 
 // countLoop counts the queued records every countEvery until ctx is done.
 func (c *Collector) countLoop(ctx context.Context) {
-	for ctxtime.Sleep(ctx, countEvery) {
+	for ctxtime.Sleep(ctx, ctxtime.UntilTick(countEvery)) {
 		c.countPending(false)
 	}
 }
