@@ -32,9 +32,6 @@ func (runs availabilityRuns) bySetting() (off, on availabilityRuns) {
 	return off, on
 }
 
-// commitWithoutPause identifies the stored runs that predate the event "pause".
-const commitWithoutPause = "c3efab84"
-
 // check returns an error unless both settings ran equally often and every run has every event, so that no
 // unfavorable result can be left out.
 func (runs availabilityRuns) check() error {
@@ -44,9 +41,6 @@ func (runs availabilityRuns) check() error {
 	}
 	for _, run := range runs {
 		for _, name := range availability.Events() {
-			if name == "pause" && run.Provenance.Commit == commitWithoutPause {
-				continue
-			}
 			if !slices.ContainsFunc(run.Results, func(r availability.Result) bool { return r.Event == name }) {
 				return fmt.Errorf("the run %q lacks the event %s", run.Provenance.Command, name)
 			}
@@ -94,20 +88,6 @@ func (runs availabilityRuns) table(title string) string {
 			fmt.Sprintf("%.1f / %.1f", c.DelaySeconds, p.DelaySeconds))
 	}
 	return t.String()
-}
-
-// headline sums up all events for both settings.
-func (runs availabilityRuns) headline() string {
-	off, on := runs.bySetting()
-	cluster, _ := off.total(availability.Events()...)
-	return fmt.Sprintf("A client that never retries sent %s messages during restarts and failures, including losses of quorum. "+
-		"With default settings, %s. With the optional fallback queue, %s.", integer(cluster.Sent), off.outcome(), on.outcome())
-}
-
-// outcome compares the totals of all events in a clause.
-func (runs availabilityRuns) outcome() string {
-	c, p := runs.total(availability.Events()...)
-	return fmt.Sprintf("the cluster refused %d and lost %d, while a Postfix pair refused %d and lost %d", c.Refused, c.Lost, p.Refused, p.Lost)
 }
 
 // compareCounts formats two counts of failures.

@@ -81,22 +81,6 @@ func describeLoss(sum summary.Row) string {
 	return fmt.Sprintf("none of the %s acknowledged messages was lost", integer(sum.Acknowledged))
 }
 
-func (r *Reports) faultsHeadline() string {
-	sum := sumRounds(r.faults)
-	return fmt.Sprintf("In %s test runs with injected faults, %s.", integer(sum.Rounds), describeLoss(sum))
-}
-
-// failoverHeadline states the worst times of all failover rounds.
-func (r *Reports) failoverHeadline() string {
-	var wait, resumed float64
-	for _, row := range rowsByFault(r.failover) {
-		wait = max(wait, row.Wait.Worst)
-		resumed = max(resumed, row.Takeover.Worst)
-	}
-	return fmt.Sprintf("In %s failovers, clients of the surviving nodes waited at most %.2f s, and delivery resumed within %.2f s.",
-		integer(sumRounds(r.failover).Rounds), wait, resumed)
-}
-
 // describeFaultRuns states how the runs were made, and whether the guarantees held.
 func describeFaultRuns(runs []FaultRun) string {
 	var records []provenance.Record

@@ -47,23 +47,21 @@ func (r *Reports) Render(page string) (string, error) {
 // texts returns all generated texts by name.
 func (r *Reports) texts() map[string]string {
 	return map[string]string{
-		"throughput-headline":   r.throughputHeadline(),
-		"faults-headline":       r.faultsHeadline(),
-		"availability-headline": r.availability.headline(),
-		"availability":          r.availability.section(),
-		"failover-headline":     r.failoverHeadline(),
-		"chart":                 r.chart(),
-		"cpu-plain":             r.cpuPerNode(plainRelay),
-		"cpu-checked":           r.cpuPerNode(allChecks),
-		"capacity":              r.capacityTable(),
-		"throughput":            r.throughput.section(),
-		"disks":                 r.disks.section(),
-		"faults":                r.faultsSection(),
-		"fault-times":           r.faultTable(),
-		"failover":              r.failoverSection(),
-		"one-node":              r.oneNodeTable(),
-		"history":               r.history.section(),
-		"history-bytes":         r.history.perMessage(r.history.HistoryBytes + r.history.IndexBytes),
+		"throughput-headline": r.throughputHeadline(),
+		"overview":            r.overview(),
+		"availability":        r.availability.section(),
+		"chart":               r.chart(),
+		"cpu-plain":           r.cpuPerNode(plainRelay),
+		"cpu-checked":         r.cpuPerNode(allChecks),
+		"capacity":            r.capacityTable(),
+		"throughput":          r.throughput.section(),
+		"disks":               r.disks.section(),
+		"faults":              r.faultsSection(),
+		"fault-times":         r.faultTable(),
+		"failover":            r.failoverSection(),
+		"one-node":            r.oneNodeTable(),
+		"history":             r.history.section(),
+		"history-bytes":       r.history.perMessage(r.history.HistoryBytes + r.history.IndexBytes),
 	}
 }
 

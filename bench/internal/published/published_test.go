@@ -60,14 +60,14 @@ func exampleAvailability() Availability {
 
 func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 	r := exampleReports(t)
-	const page = "<!-- measured: availability -->\n<!-- end --><!-- measured: availability-headline --><!-- end -->"
+	const page = "<!-- measured: availability -->\n<!-- end --><!-- measured: overview --><!-- end -->"
 	text, err := r.Render(page)
 	for _, want := range []string{
 		"| power | **150 / 12** | 0 / 3 | **3 / 0** | 9.0 / 3.0 |\n| pause | **21 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |\n\n| With the fallback queue |",
 		"| power | **18 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |",
-		"3 runs of 100 messages", "0.0 to 7.0", "sent 2,400 messages",
-		"default settings, the cluster refused 216 and lost 0, while a Postfix pair refused 96 and lost 24",
-		"fallback queue, the cluster refused 84 and lost 0",
+		"3 runs of 100 messages", "0.0 to 7.0",
+		"of 2,400 sent during failures | 0 | 24 |\n| Refused | 216 | 96 |\n| Refused, with the fallback queue | 84 | 96 |",
+		"Of the 216 refusals, 162 occurred", "and 21 while all disks paused",
 	} {
 		if err != nil || !strings.Contains(text, want) {
 			t.Errorf("the section lacks %q: %v\n%s", want, err, text)
@@ -136,24 +136,26 @@ func wantError(t *testing.T, err error, text string) {
 func TestFiguresFollowFromReports(t *testing.T) {
 	texts := exampleReports(t).texts()
 	rounds := 3 * len(faults.Names())
-	for name, want := range map[string]string{
-		"throughput-headline": "2 Example cores relay 2,000 messages per second (10 KB each, 50 sessions). That is 4.0 times",
-		"faults-headline":     fmt.Sprintf("In %d test runs with injected faults, none of the %d,000 acknowledged", rounds, rounds),
-		"chart":               "bar [40, 400, 2000, 8000, 40000]\n    line [10, 100, 500, 2000, 10000]",
-		"cpu-plain":           "0.5 ms",
-		"cpu-checked":         "1.5 ms",
-		"capacity":            "| 5 | 4,400 | 2,200 | 1,450 |",
-		"throughput":          "| 10 KB × 50, all checks | 2,000 | 4.00 (2.00 to 6.00) |",
-		"disks":               "| 10 KB × 10, 500 writes/s | 400 |",
-		"faults":              "on 2020-01-02 at commit `0123abcd` (format version 7), on 2 Example cores. Up to 2 of",
-		"fault-times":         "writes hang. | 0.20 / 0.30 | 2.00 / 3.00 |",
-		"failover":            "| Paused | 3 | 0.02 / 0.03 | 0.02 / 0.02 | 2.00 / 3.00 |",
-		"one-node":            "server stops. | 2.00 / 3.00 | 0 |",
-		"history":             "200 bytes of history and 50 bytes of search index",
-		"history-bytes":       "250 bytes",
+	for _, c := range []struct{ name, want string }{
+		{"faults", fmt.Sprintf("In %d rounds, none of the %d,000 acknowledged", rounds, rounds)},
+		{"overview", "50 sessions | 2,000 | 500 |\n| With one session | 40 | 10 |"},
+		{"overview", "| within 3.0 s |"},
+		{"throughput-headline", "2 Example cores relay 2,000 messages per second (10 KB each, 50 sessions). That is 4.0 times"},
+		{"chart", "bar [40, 400, 2000, 8000, 40000]\n    line [10, 100, 500, 2000, 10000]"},
+		{"cpu-plain", "0.5 ms"},
+		{"cpu-checked", "1.5 ms"},
+		{"capacity", "| 5 | 4,400 | 2,200 | 1,450 |"},
+		{"throughput", "| 10 KB × 50, all checks | 2,000 | 4.00 (2.00 to 6.00) |"},
+		{"disks", "| 10 KB × 10, 500 writes/s | 400 |"},
+		{"faults", "on 2020-01-02 at commit `0123abcd` (format version 7), on 2 Example cores. Up to 2 of"},
+		{"fault-times", "writes hang. | 0.20 / 0.30 | 2.00 / 3.00 |"},
+		{"failover", "| Paused | 3 | 0.02 / 0.03 | 0.02 / 0.02 | 2.00 / 3.00 |"},
+		{"one-node", "server stops. | 2.00 / 3.00 | 0 |"},
+		{"history", "200 bytes of history and 50 bytes of search index"},
+		{"history-bytes", "250 bytes"},
 	} {
-		if !strings.Contains(texts[name], want) {
-			t.Errorf("%s lacks %q:\n%s", name, want, texts[name])
+		if !strings.Contains(texts[c.name], c.want) {
+			t.Errorf("%s lacks %q:\n%s", c.name, c.want, texts[c.name])
 		}
 	}
 }
@@ -162,6 +164,11 @@ func TestTablesNameExistingFaults(t *testing.T) {
 	for _, label := range slices.Concat(selectedFaults, failoverFaults, oneNodeFaults) {
 		if !slices.Contains(faults.Names(), label.fault) {
 			t.Errorf("there is no fault %q", label.fault)
+		}
+	}
+	for _, name := range eventsWithoutQuorum {
+		if !slices.Contains(availability.Events(), name) {
+			t.Errorf("there is no event %q", name)
 		}
 	}
 }
@@ -177,7 +184,7 @@ func TestViolationIsPublishedAndBlocksRelease(t *testing.T) {
 	} {
 		r := exampleReports(t)
 		violate(&r.faults[1].Results[0])
-		if text := r.faultsHeadline() + r.faultsSection(); !strings.Contains(text, want) || strings.Contains(text, "none of") {
+		if text := r.faultsSection(); !strings.Contains(text, want) || strings.Contains(text, "none of") {
 			t.Errorf("want %q and no claim of success in:\n%s", want, text)
 		}
 		wantError(t, r.CheckRelease(exampleFormat), "failed with seed 2")

@@ -199,7 +199,7 @@ func (r *Reports) cpuPerNode(variant string) string {
 // capacityTable projects the throughput of larger clusters. The rate per node is rounded down to a multiple of ten.
 func (r *Reports) capacityTable() string {
 	t := newTable(0, "Nodes", "Plain relay (messages/s)", "With policy and AUTH", "With all checks")
-	for _, nodes := range []int{3, 5, 9, 15, 30} {
+	for _, nodes := range []int{3, 5, 9, 15} {
 		row := []string{integer(nodes)}
 		for _, variant := range capacityVariants {
 			perNode := int(usableCores * 1000 / r.cpuMillis(variant))
