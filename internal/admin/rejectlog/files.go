@@ -85,6 +85,7 @@ func (f *files) write(lines []byte, last int64) error {
 		}
 		f.writing, list = next, append(list, file{first: first})
 	}
+	//lint:ignore SA1019 S2 is the stored format, which released versions must still read
 	compressed := s2.Encode(nil, lines)
 	block := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, uint32(len(compressed))), crc32.ChecksumIEEE(compressed))
 	n, err := f.writing.Write(append(block, compressed...))
