@@ -2,6 +2,7 @@ package published
 
 import (
 	"fmt"
+	"math"
 
 	"quorumta/bench/internal/availability"
 )
@@ -33,9 +34,11 @@ func (r *Reports) overview() string {
 }
 
 // worstFailover returns the longest time in any failover round until delivery resumed, in seconds.
-func (r *Reports) worstFailover() (worst float64) {
+// The README gives it as an upper bound, so it is rounded up to a tenth.
+func (r *Reports) worstFailover() float64 {
+	var worst float64
 	for _, row := range rowsByFault(r.failover) {
 		worst = max(worst, row.Takeover.Worst)
 	}
-	return worst
+	return math.Ceil(worst*10) / 10
 }

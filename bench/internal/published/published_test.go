@@ -160,6 +160,14 @@ func TestFiguresFollowFromReports(t *testing.T) {
 	}
 }
 
+func TestOverviewRoundsFailoverTimeUp(t *testing.T) {
+	r := exampleReports(t)
+	r.failover[0].Results[0].Takeover = 3.01
+	if text := r.overview(); !strings.Contains(text, "| within 3.1 s |") {
+		t.Errorf("a failover of 3.01 s is not within the stated time:\n%s", text)
+	}
+}
+
 func TestTablesNameExistingFaults(t *testing.T) {
 	for _, label := range slices.Concat(selectedFaults, failoverFaults, oneNodeFaults) {
 		if !slices.Contains(faults.Names(), label.fault) {
