@@ -197,6 +197,7 @@ func TestPagesShowThisNodesSuspensions(t *testing.T) {
 	}, nil)
 	defer v.cache.shutdown()
 	for _, suspendedOn := range []string{"n1", "n2"} {
+		v.cache.running.Wait() // background queries read the option
 		v.o.Sites = func(context.Context, string) map[string]*api.Sites {
 			all := map[string]*api.Sites{"n1": {}, "n2": {}, "n3": nil}
 			all[suspendedOn].Suspensions = []api.SiteSuspension{{Subject: "domain", Name: "away.example", By: "lena", Reason: "they move"}}
