@@ -71,10 +71,28 @@ func (r *round) backlogProblems() (found []api.Alert) {
 			a.Name = "QuorumtaRoutingTrouble"
 			a.Summary = "Mail to " + d.Domain + " is deferred because it cannot be routed"
 			a.Action = api.AdviceFor(d.Error)
+			r.nameFailingRouter(&a)
 		}
 		found = append(found, a)
 	}
 	return found
+}
+
+// nameFailingRouter gives the notice about routing an impact if the relay is at fault, and the router's latest mail
+// is still deferred. A smarthost that does not exist has no site that could fail, and a quiet relay has too little
+// mail for an incident.
+func (r *round) nameFailingRouter(a *api.Alert) {
+	for _, x := range r.flow.Unrepaired(mailflow.Context{Now: r.now, IsQueued: r.mayHaveMailTo}) {
+		isWaiting := func(d api.DomainBacklog) bool {
+			return d.Deferred > 0 && d.Error == "routing" && strings.EqualFold(d.Domain, x.Domain)
+		}
+		if x.Failure.Local && x.Failure.Error == "routing" && slices.ContainsFunc(r.backlog.Domains, isWaiting) {
+			a.Impact = "Mail to " + x.Domain + " is deferred: router " + x.Router + " cannot route it"
+			a.Summary = a.Impact
+			a.Reply = quoteReply(x.Failure.Reply)
+			return
+		}
+	}
 }
 
 // mayHaveMailTo reports whether mail to a domain may still be queued.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/mailflow"
 )
 
 const hopKey = "hop.example:25"
@@ -136,6 +137,52 @@ func TestMailThatCannotBeSignedIsListed(t *testing.T) {
 			c.t.Errorf("problem = %+v", a)
 		}
 	})
+}
+
+// One message is too few for an alert, but mail is not flowing while the relay cannot route it.
+func TestVerdictNamesARouterThatFails(t *testing.T) {
+	const noHost = "451 4.3.5 no host of router smarthost exists; fix its configuration"
+	const deferred = "Mail to else.example is deferred: router smarthost cannot route it"
+	ours := mailflow.Failure{Error: "routing", Reply: noHost, Source: "router smarthost", Queued: true, Local: true}
+	theirs := mailflow.Failure{Error: "routing", Reply: "451 4.4.3 DNS failure for else.example", Queued: true}
+	for _, x := range []struct {
+		name    string
+		failure mailflow.Failure
+		// repair must bring back the usual verdict.
+		repair func(c *testCluster)
+		want   string
+	}{
+		{"other mail passes", ours, func(c *testCluster) { c.routeOne("n3", "other.example", nil) }, deferred},
+		{"the mail leaves the queue", ours, func(c *testCluster) { c.backlog = nil }, deferred},
+		{"the domain is at fault", theirs, func(*testCluster) {}, api.Flowing},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			inCluster(t, "n1 n2 n3", func(c *testCluster) {
+				c.backlog = []api.DomainBacklog{
+					{Domain: "broken.example", Deferred: 9, Error: "routing"},
+					{Domain: "else.example", Deferred: 1, Error: "routing"},
+				}
+				c.routeOne("n2", "else.example", &x.failure)
+				c.restartAll("")
+				c.running["n2"].page = gauge("quorumta_queue_messages", `{state="deferred"}`)
+				c.stays(3*time.Minute, "")
+				if got := c.verdict(); got != x.want {
+					c.t.Errorf("verdict = %q, want %q", got, x.want)
+				}
+				x.repair(c)
+				c.stays(30*time.Second, "")
+				if got := c.verdict(); got != api.Flowing {
+					c.t.Errorf("after the repair, verdict = %q", got)
+				}
+			})
+		})
+	}
+}
+
+// routeOne records on a node the result of one message of the router smarthost. failure is nil for a success.
+func (c *testCluster) routeOne(node, domain string, failure *mailflow.Failure) {
+	m := mailflow.Mail{Router: "smarthost", Domain: domain}
+	c.running[node].o.Flow.Add(mailflow.Result{Mail: m, Message: domain, Failure: failure}, time.Now())
 }
 
 func TestQueueAlertSurvivesAFailover(t *testing.T) {
