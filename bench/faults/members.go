@@ -105,6 +105,8 @@ func (r *round) waitVoter(ctx context.Context, name string) error {
 const (
 	missedSize  = 20_000_000
 	missedCount = 16 // for each shard
+	// missedSender distinguishes these messages from the round's other mail.
+	missedSender = "large@bench.example"
 	// missedTimeout is the timeout for sending these messages.
 	missedTimeout = time.Minute
 	// lagTries is the number of attempts. With slow disks, some of the mail goes to other shards.
@@ -120,8 +122,9 @@ func nodeLags(ctx context.Context, r *round) (err error) {
 	if err := r.injectFault(ctx, func() error { v.Kill(); return nil }, v); err != nil {
 		return err
 	}
-	// Keep the mail queued, because a small state is sent whole.
-	if err := r.setSinkMode(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt}); err != nil {
+	// Keep the large messages queued, because a small state is sent whole. The testbed retries every second, so
+	// deferring the other mail too would add load for as long as the round lasts, and thereby prolong it.
+	if err := r.setSinkMode(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt, Sender: missedSender}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)})) }()
@@ -182,6 +185,7 @@ func (r *round) forceLogCompaction(ctx context.Context) error {
 	}
 	l, err := r.trial.NewLoad(load.Options{
 		Targets: []string{author.SMTP}, Sessions: 4, Count: missedCount * int64(shards), Size: missedSize, Duration: missedTimeout, Record: r.record,
+		From: missedSender,
 	})
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -40,6 +41,8 @@ type Mode struct {
 	Percent int `json:"percent,omitempty"`
 	// Stage is AtRcpt or AtDot, for Defer and Reject; "" means AtDot.
 	Stage string `json:"stage,omitempty"`
+	// Sender, unless empty, limits Defer and Reject to the mail of that address.
+	Sender string `json:"sender,omitempty"`
 	// Count makes Close count the message, like a server whose 250 was lost.
 	Count bool `json:"count,omitempty"`
 	// Deny is the first label of the HELO name of a client for which the sink refuses to relay, or "".
@@ -85,7 +88,10 @@ func (m Mode) triggers(a Action) bool {
 	return m.Action == a && (m.Percent == 0 || rand.IntN(100) < m.Percent)
 }
 
-// appliesAt reports whether Defer and Reject apply at stage.
-func (m Mode) appliesAt(stage string) bool {
+// appliesAt reports whether Defer and Reject apply at stage, to a transaction with the given argument of MAIL.
+func (m Mode) appliesAt(stage string, from []byte) bool {
+	if m.Sender != "" && !bytes.Contains(from, []byte("<"+m.Sender+">")) {
+		return false
+	}
 	return m.Stage == stage || (m.Stage == "" && stage == AtDot)
 }

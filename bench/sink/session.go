@@ -28,6 +28,8 @@ type session struct {
 	// mail is set once MAIL is accepted. to lists the recipients accepted since.
 	mail bool
 	to   []string
+	// from is the argument of MAIL.
+	from []byte
 	// began is when MAIL was accepted.
 	began time.Time
 	// head is the header of the current message, up to about maxHead bytes.
@@ -131,6 +133,7 @@ func (s *session) handleCommand(line []byte) error {
 	case "MAIL":
 		s.reset()
 		s.mail, s.began = true, time.Now()
+		s.from = append(s.from[:0], rest...)
 		s.reply("250 2.1.0 Ok")
 	case "RCPT":
 		s.rcpt(rest)
@@ -205,10 +208,10 @@ func (s *session) rcpt(rest []byte) {
 		s.reply("554 5.7.1 Relay access denied")
 	case len(s.to) >= maxRecipients:
 		s.reply("452 4.5.3 Too many recipients")
-	case m.appliesAt(AtRcpt) && m.triggers(Defer):
+	case m.appliesAt(AtRcpt, s.from) && m.triggers(Defer):
 		s.sink.tally.update(func(t *Stats) { t.Deferred++ })
 		s.reply("451 4.7.1 Deferred as asked")
-	case m.appliesAt(AtRcpt) && m.triggers(Reject):
+	case m.appliesAt(AtRcpt, s.from) && m.triggers(Reject):
 		s.sink.tally.update(func(t *Stats) { t.Rejected++ })
 		s.reply("550 5.1.1 Rejected as asked")
 	default:
@@ -304,10 +307,10 @@ func (s *session) finishMessage() error {
 		s.sink.o.Header(s.head)
 	}
 	switch {
-	case m.appliesAt(AtDot) && m.triggers(Defer):
+	case m.appliesAt(AtDot, s.from) && m.triggers(Defer):
 		tally.update(func(t *Stats) { t.Deferred++ })
 		s.reply("451 4.7.1 Deferred as asked")
-	case m.appliesAt(AtDot) && m.triggers(Reject):
+	case m.appliesAt(AtDot, s.from) && m.triggers(Reject):
 		tally.update(func(t *Stats) { t.Rejected++ })
 		s.reply("554 5.7.1 Rejected as asked")
 	case m.triggers(Close):

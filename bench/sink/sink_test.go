@@ -100,6 +100,17 @@ func TestCopiesAreCounted(t *testing.T) {
 	}
 }
 
+func TestModeAppliesOnlyToItsSender(t *testing.T) {
+	s := start(t, Options{Mode: Mode{Action: Defer, Stage: AtRcpt, Sender: "large@x.example"}})
+	nc, r := dial(t, s)
+	exchange(t, nc, r, "EHLO me\r\n", 2)
+	for sender, want := range map[string]string{"large@x.example": "250 451", "not-large@x.example": "250 250", "": "250 250"} {
+		if got := exchange(t, nc, r, "MAIL FROM:<"+sender+"> SIZE=1\r\nRCPT TO:<a@y.example>\r\n", 2); got != want {
+			t.Errorf("replies for <%s> = %s, want %s", sender, got, want)
+		}
+	}
+}
+
 func TestModesAtRunTime(t *testing.T) {
 	s := start(t, Options{})
 	control := httptest.NewServer(s.Control())
