@@ -136,6 +136,7 @@ func (f *follower) read(ctx context.Context) bool {
 		}
 		id := t.Event().ID
 		if f.lanes[id] == nil {
+			id = mail.MessageID(strings.Clone(string(id))) // a decoded string retains its neighbors
 			f.lanes[id] = &lane{id: id, from: from, number: f.lanesSeen}
 			f.lanesSeen++
 		}
