@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"quorumta/mail"
 	"quorumta/queue"
@@ -134,5 +135,23 @@ func TestHandledEventReleasesItsHistory(t *testing.T) {
 	l.dropHistory()
 	if array[0].History != nil || len(l.events) != 1 || l.events[0].Record != 1 {
 		t.Errorf("the lane has %+v in the array %+v, want only the second event and no history", l.events, array)
+	}
+}
+
+// A decoded message ID is part of a larger string, which a waiting lane must not retain.
+func TestLaneCopiesItsMessageID(t *testing.T) {
+	const decoded = "first, followed by the recipients"
+	var s fakeHistory
+	s.add(decoded[:5])
+	f := &follower{s: &Server{}, at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events}
+	f.read(t.Context())
+	if len(f.lanes) != 1 {
+		t.Fatalf("lanes = %v, want one", f.lanes)
+	}
+	shared := unsafe.StringData(string(s.all[0].ID))
+	for key, l := range f.lanes {
+		if unsafe.StringData(string(key)) == shared || unsafe.StringData(string(l.id)) == shared {
+			t.Error("the lane shares its ID with the decoded record")
+		}
 	}
 }
