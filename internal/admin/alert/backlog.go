@@ -89,7 +89,6 @@ func (r *round) nameFailingRouter(a *api.Alert) {
 		if x.Failure.Local && x.Failure.Error == "routing" && slices.ContainsFunc(r.backlog.Domains, isWaiting) {
 			a.Impact = "Mail to " + x.Domain + " is deferred: router " + x.Router + " cannot route it"
 			a.Summary = a.Impact
-			a.Reply = quoteReply(x.Failure.Reply)
 			return
 		}
 	}

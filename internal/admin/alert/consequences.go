@@ -26,7 +26,8 @@ const (
 func (w *Watcher) recordFailingMail(list []api.Alert, now time.Time) {
 	maps.DeleteFunc(w.failingAt, func(_ string, at time.Time) bool { return now.Sub(at) > failingMemory })
 	for _, a := range list {
-		if a.Impact == "" {
+		neverNotifies := strings.HasPrefix(a.ID, mailBlocked+"/")
+		if a.Impact == "" || neverNotifies {
 			continue
 		}
 		w.failingAt[mailflow.ReplyCodes(a.Reply)] = now

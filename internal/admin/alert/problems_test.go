@@ -179,6 +179,28 @@ func TestVerdictNamesARouterThatFails(t *testing.T) {
 	}
 }
 
+// The notice notifies nobody, so it must not count as the announcement of dead letters. Its reply could quote a message.
+func TestFailingRouterNeitherHidesDeadLettersNorQuotesMail(t *testing.T) {
+	inCluster(t, "n1 n2", func(c *testCluster) {
+		const reply = "451 4.3.5 router smarthost: no such key: confidential"
+		c.running["n2"].page = gauge("quorumta_queue_messages", `{state="deferred"}`)
+		c.backlog = []api.DomainBacklog{{Domain: "else.example", Deferred: 1, Error: "routing"}}
+		c.routeOne("n2", "else.example", &mailflow.Failure{Error: "routing", Reply: reply, Queued: true, Local: true})
+		c.stays(time.Minute, "")
+		if a := c.first(); a.Impact == "" || strings.Contains(a.Summary+a.Reply, "confidential") {
+			c.t.Errorf("problem = %+v, want an impact without the reply's text", a)
+		}
+		for i, cause := range []string{reply, "connection refused"} {
+			c.addDeadLetters(10<<(2*i), "shop", cause)
+			before := c.first().Revision
+			c.addDeadLetters(20<<(2*i), "shop", cause)
+			if a := c.first(); a.Name != deadLetters || a.Revision != before+1 {
+				c.t.Errorf("problem = %+v, want revision %d for %q", a, before+1, cause)
+			}
+		}
+	})
+}
+
 // routeOne records on a node the result of one message of the router smarthost. failure is nil for a success.
 func (c *testCluster) routeOne(node, domain string, failure *mailflow.Failure) {
 	m := mailflow.Mail{Router: "smarthost", Domain: domain}
