@@ -37,11 +37,17 @@ func startEditedWithDeferredMail(t *testing.T, count int, edit func(node string,
 	if _, err := tr.Load(t.Context(), load.Options{Sessions: 10, Count: int64(count)}); err != nil {
 		t.Fatal(err)
 	}
+	awaitDeferredCount(t, tr, count)
+	return tr
+}
+
+// awaitDeferredCount waits until exactly count messages are deferred.
+func awaitDeferredCount(t *testing.T, tr *trial.Trial, count int) {
+	t.Helper()
 	waitFor(t, "every message to have been tried", func(ctx context.Context) bool {
 		var c proc.Count
 		return tr.Cluster.Query(ctx, &c, "queue", "count") == nil && c.Deferred == count
 	})
-	return tr
 }
 
 // restoredCounts is the part of "queue count --json" that concerns restored mail.
@@ -247,7 +253,7 @@ func fileDigests(t *testing.T, dir string) map[string][sha256.Size]byte {
 
 func TestRecoverRebuildsClusterFromOneNode(t *testing.T) {
 	t.Parallel()
-	const count = 100
+	count := 100
 	tr := startWithDeferredMail(t, count)
 	survivor, second := tr.Cluster.Nodes[1], tr.Cluster.Nodes[0]
 	pushWarning(t, survivor.Config)
@@ -262,7 +268,13 @@ func TestRecoverRebuildsClusterFromOneNode(t *testing.T) {
 			return true
 		}
 		restart(t, tr.Cluster.Nodes...)
-		checkReplicasEqual(t, "--config", survivor.Config) // appends an entry to each log
+		// Recovery counts only entries that change the state, and a restart need not append one.
+		count++
+		if err := submit(survivor.SMTP, "a@b.example", "c@sink.example", fmt.Sprintf("X-Bench-ID: %d\r\n\r\nx\r\n", count)); err != nil {
+			t.Fatal(err)
+		}
+		awaitDeferredCount(t, tr, count)
+		checkReplicasEqual(t, "--config", survivor.Config)
 		return false
 	})
 	data := filepath.Join(filepath.Dir(survivor.Config), "data")
