@@ -2,7 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"quorumta/bench/internal/availability"
@@ -13,8 +17,8 @@ import (
 // availabilityCmd implements "bench availability".
 type availabilityCmd struct {
 	Binary     string        `help:"The quorumta binary." required:"" type:"existingfile"`
-	Keepalived string        `help:"Directory with the shipped keepalived files." default:"deploy/keepalived" type:"path"`
-	Event      []string      `help:"Events to run: restart, kill, freeze, disk, first-site, second-site, power, pause. The default is all."`
+	Keepalived string        `help:"Directory with the keepalived files that were shipped with that binary." default:"deploy/keepalived" type:"path"`
+	Event      []string      `help:"Events to run: restart, kill, freeze, disk, first-site, second-site, power, pause, two-paused, all-paused, reboots, partition. The default is all."`
 	Fallback   bool          `help:"Enable the cluster's fallback queue." default:"true" negatable:""`
 	Outage     time.Duration `help:"Time from a failure to its repair." default:"20s"`
 	Settle     time.Duration `help:"Time after the last submission at which missing mail counts as lost." default:"90s"`
@@ -22,10 +26,16 @@ type availabilityCmd struct {
 	Out        string        `help:"Path prefix for the JSON report: NAME.json." placeholder:"NAME" type:"path"`
 }
 
-// Run puts a cluster and a Postfix pair through each event, and prints what became of their mail.
+// Run puts a cluster and a Postfix pair through each event, and prints what became of their mail. If an event cannot
+// be measured, the report still has the others.
 func (c *availabilityCmd) Run(ctx context.Context) error {
 	if c.Outage < time.Second {
 		return fmt.Errorf("--outage is %v, but must be at least 1s", c.Outage)
+	}
+	for _, name := range c.Event {
+		if !slices.Contains(availability.Events(), name) {
+			return fmt.Errorf("unknown event %q; choose from %v", name, availability.Events())
+		}
 	}
 	if err := availability.Available(); err != nil {
 		return err
@@ -47,14 +57,26 @@ func (c *availabilityCmd) Run(ctx context.Context) error {
 		c.Event = availability.Events()
 	}
 	report := published.Availability{Provenance: record, OutageSeconds: c.Outage.Seconds(), NoFallback: !c.Fallback}
+	var failed []string
 	for _, name := range c.Event {
 		r, err := availability.Run(ctx, o, name)
+		if ctx.Err() != nil {
+			return fmt.Errorf("%s: %w", name, errors.Join(err, ctx.Err()))
+		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+			fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
+			failed = append(failed, name)
+			continue
 		}
 		fmt.Printf("%s (load %.1f)\n  quorumta: %v\n  Postfix:  %v\n", r.Description, r.Load, r.Cluster, r.Postfix)
 		report.Results = append(report.Results, r)
 	}
 	report.Provenance.Finish()
-	return writeReport(c.Out, report)
+	if err := writeReport(c.Out, report); err != nil {
+		return err
+	}
+	if len(failed) > 0 {
+		return fmt.Errorf("some events could not be measured; repeat them with --event %s", strings.Join(failed, ","))
+	}
+	return nil
 }

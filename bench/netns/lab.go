@@ -36,6 +36,7 @@ type Host struct {
 
 	namespace string // name of the namespace
 	link      string // the bridge's end of the veth pair
+	bridge    string
 }
 
 // Available returns an error if labs cannot be created on this machine.
@@ -58,8 +59,10 @@ func New(ctx context.Context, names []string) (*Lab, error) {
 		return nil, err
 	}
 	l := &Lab{Network: network, Gateway: network.Addr().Next(), bridge: prefix + strconv.Itoa(os.Getpid())}
-	batch := fmt.Sprintf("link add %[1]s type bridge\naddr add %[2]s/%[3]d dev %[1]s\nlink set %[1]s up\n",
-		l.bridge, l.Gateway, network.Bits())
+	// Without a MAC address of its own, the bridge would change it as hosts come and go.
+	mac := net.HardwareAddr(append([]byte{2, 0}, l.Gateway.AsSlice()...))
+	batch := fmt.Sprintf("link add %[1]s address %[4]s type bridge\naddr add %[2]s/%[3]d dev %[1]s\nlink set %[1]s up\n",
+		l.bridge, l.Gateway, network.Bits(), mac)
 	if err := ip(ctx, batch); err != nil {
 		return nil, errors.Join(fmt.Errorf("create the bridge: %w", err), l.Close())
 	}
@@ -78,7 +81,7 @@ func (l *Lab) Add(ctx context.Context, name string) (*Host, error) {
 	for range n {
 		address = address.Next()
 	}
-	h := &Host{Name: name, Address: address, namespace: l.bridge + "-" + name, link: fmt.Sprintf("%sv%d", l.bridge, n)}
+	h := &Host{Name: name, Address: address, namespace: l.bridge + "-" + name, link: fmt.Sprintf("%sv%d", l.bridge, n), bridge: l.bridge}
 	l.Hosts = append(l.Hosts, h)
 	outside := fmt.Sprintf("netns add %[1]s\nlink add %[2]s type veth peer name eth0 netns %[1]s\nlink set %[2]s master %[3]s up\n",
 		h.namespace, h.link, l.bridge)

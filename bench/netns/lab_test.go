@@ -202,6 +202,22 @@ func TestShapeDropsPackets(t *testing.T) {
 	}
 }
 
+func TestDisconnectedHostDoesNotAnswer(t *testing.T) {
+	l := newLab(t)
+	if err := l.Hosts[1].SetConnected(t.Context(), false); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.dial(t, 300*time.Millisecond); err == nil {
+		t.Fatal("the disconnected host has accepted a connection")
+	}
+	if err := l.Hosts[1].SetConnected(t.Context(), true); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.dial(t, 10*time.Second); err != nil {
+		t.Errorf("dial after reconnecting: %v", err)
+	}
+}
+
 func TestSweepKeepsLiveLabs(t *testing.T) {
 	l := newLab(t)
 	if err := Sweep(); err != nil {

@@ -67,6 +67,14 @@ func (l *Lab) Cut(ctx context.Context, links ...Way) error {
 	return nil
 }
 
+// SetConnected sets whether the bridge forwards the host's frames, including ARP. The host sees no change of its link.
+func (h *Host) SetConnected(ctx context.Context, connected bool) error {
+	if connected {
+		return ip(ctx, "link set "+h.link+" master "+h.bridge+"\n")
+	}
+	return ip(ctx, "link set "+h.link+" nomaster\n")
+}
+
 // FilterOutbound applies an iptables rule, such as "-p tcp --dport 25 -j DROP", to the packets that the host sends.
 func (h *Host) FilterOutbound(ctx context.Context, rule string) error {
 	return h.applyRules(ctx, "filter", "-A OUTPUT "+rule+"\n")

@@ -12,13 +12,24 @@ import (
 
 func TestTally(t *testing.T) {
 	start := time.Now()
-	sent := []submission{{"once", start, nil}, {"twice", start, nil}, {"lost", start, nil}, {"refused", start, io.EOF}, {"reply lost", start, io.EOF}}
+	sent := []submission{
+		{id: "once", started: start},
+		{id: "twice", started: start},
+		{id: "lost", started: start},
+		{id: "refused", started: start, err: io.EOF},
+		{id: "reply lost", started: start, err: io.EOF},
+		{id: "just in time", started: start, duration: 5 * time.Second},
+		{id: "late", started: start, duration: 6 * time.Second},
+		{id: "late and lost", started: start, duration: 6 * time.Second},
+	}
 	got := newTally(sent, map[string]sink.Seen{
-		"once":       {Copies: 1, First: start.Add(7 * time.Second)},
-		"twice":      {Copies: 2, First: start.Add(time.Second)},
-		"reply lost": {Copies: 1, First: start},
-	})
-	if want := (Tally{Sent: 5, Refused: 2, Lost: 1, Duplicated: 1, DelaySeconds: 7}); got != want {
+		"once":         {Copies: 1, First: start.Add(7 * time.Second)},
+		"twice":        {Copies: 2, First: start.Add(time.Second)},
+		"reply lost":   {Copies: 1, First: start},
+		"just in time": {Copies: 1, First: start.Add(5 * time.Second)},
+		"late":         {Copies: 1, First: start.Add(6 * time.Second)},
+	}, 5*time.Second)
+	if want := (Tally{Sent: 8, Refused: 4, RefusedPatient: 2, Lost: 2, Duplicated: 1, DelaySeconds: 7}); got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -14,21 +14,31 @@ import (
 
 const (
 	sendInterval = 200 * time.Millisecond
-	// clientTimeout limits a message, from connecting to the final reply. It is shorter than an outage, which TCP
-	// would otherwise hide by retransmitting.
-	clientTimeout = 10 * time.Second
+	// replyTimeout is how long the patient client waits for the connection, and for each reply.
+	replyTimeout = 60 * time.Second
+	// impatientTimeout is how long the impatient client waits from connecting to the final reply. It is shorter than
+	// an outage, which TCP would otherwise hide by retransmitting.
+	impatientTimeout = 10 * time.Second
 )
 
-// submission is the only attempt to send a message.
+// submission is the patient client's only attempt to send a message. Its duration shows whether the impatient client
+// would have given up. Separate sessions for that client would exceed Postfix's default process limit in a pause.
 type submission struct {
 	id      string
 	started time.Time
+	// duration is the time until the final reply or the error.
+	duration time.Duration
 	// err is nil if the message was acknowledged.
 	err error
 }
 
+// failsWithin reports whether a client with the given timeout for the whole message gets no acknowledgment.
+func (s submission) failsWithin(timeout time.Duration) bool {
+	return s.err != nil || s.duration > timeout
+}
+
 // sendFor sends messages at a fixed rate, each on its own connection, and waits for their results.
-func (r *relay) sendFor(ctx context.Context, duration, timeout time.Duration) []submission {
+func (r *relay) sendFor(ctx context.Context, duration time.Duration) []submission {
 	all := make([]submission, duration/sendInterval)
 	start := time.Now()
 	var clients sync.WaitGroup
@@ -36,30 +46,46 @@ func (r *relay) sendFor(ctx context.Context, duration, timeout time.Duration) []
 		if ctxtime.Wait(ctx, time.Until(start.Add(time.Duration(i)*sendInterval))) != nil {
 			break
 		}
-		all[i] = submission{id: fmt.Sprint("device-", i+1), started: time.Now()}
-		clients.Go(func() { all[i].err = r.send(ctx, all[i].id, timeout) })
+		clients.Go(func() { all[i] = r.submit(ctx, fmt.Sprint("device-", i+1)) })
 	}
 	clients.Wait()
 	return all
 }
 
-// send submits one message to the floating address.
-func (r *relay) send(ctx context.Context, id string, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+// submit sends one message to the floating address.
+func (r *relay) submit(ctx context.Context, id string) submission {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	s := submission{id: id, started: time.Now()}
+	c, err := r.connect(ctx)
+	if err == nil {
+		err = send(c, id)
+	}
+	s.duration = time.Since(s.started)
+	s.err = err
+	if err == nil {
+		_ = c.Quit() // the message has been acknowledged
+	}
+	return s
+}
+
+// connect opens a session, which is closed when ctx ends.
+func (r *relay) connect(ctx context.Context) (*smtp.Client, error) {
+	dialer := net.Dialer{Timeout: replyTimeout, KeepAlive: -1}
 	var conn net.Conn
 	err := r.client.Do(func() (err error) {
-		conn, err = new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(r.holder.floating, 25).String())
+		conn, err = dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(r.holder.floating, 25).String())
 		return err
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
-	c, err := smtp.NewClient(conn, "")
-	if err != nil {
-		return err
-	}
+	return smtp.NewClient(patientConn{conn}, "")
+}
+
+// send runs one mail transaction.
+func send(c *smtp.Client, id string) error {
 	if err := c.Mail("ups@client.example"); err != nil {
 		return err
 	}
@@ -73,9 +99,16 @@ func (r *relay) send(ctx context.Context, id string, timeout time.Duration) erro
 	if _, err := fmt.Fprintf(w, "X-Bench-ID: %s\r\nSubject: On battery\r\n\r\nThe power has failed.\r\n", id); err != nil {
 		return err
 	}
-	if err := w.Close(); err != nil {
-		return err
+	return w.Close()
+}
+
+// patientConn is a connection on which each read may take replyTimeout.
+type patientConn struct{ net.Conn }
+
+// Read implements io.Reader.
+func (c patientConn) Read(p []byte) (int, error) {
+	if err := c.SetReadDeadline(time.Now().Add(replyTimeout)); err != nil {
+		return 0, err
 	}
-	_ = c.Quit() // the message has been acknowledged
-	return nil
+	return c.Conn.Read(p)
 }

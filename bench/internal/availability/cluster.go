@@ -11,7 +11,10 @@ import (
 )
 
 // node is one server of the cluster.
-type node struct{ *proc.Node }
+type node struct {
+	*proc.Node
+	machine *machine
+}
 
 // startCluster configures and starts quorumta on the machines of r, which have the names that init gives to nodes.
 func startCluster(ctx context.Context, r *relay) error {
@@ -40,7 +43,7 @@ func startCluster(ctx context.Context, r *relay) error {
 		return err
 	}
 	for _, n := range cluster.Nodes {
-		machines[n.Name].server = node{n}
+		machines[n.Name].server = node{n, machines[n.Name]}
 	}
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
@@ -69,6 +72,14 @@ func (n node) restart(ctx context.Context) error {
 		return err
 	}
 	return n.Start()
+}
+
+// shutDown follows the order of the shipped systemd unit, which stops before keepalived.
+func (n node) shutDown(ctx context.Context) error {
+	if err := n.Stop(ctx); err != nil {
+		return err
+	}
+	return n.machine.stopKeepalived(ctx)
 }
 
 func (n node) isEmpty(ctx context.Context) bool {

@@ -25,6 +25,8 @@ type server interface {
 	start() error
 	// restart follows the server's procedure for a planned restart.
 	restart(context.Context) error
+	// shutDown stops the server and keepalived in the order that suits the server.
+	shutDown(context.Context) error
 	// isEmpty reports whether the server's queue is known to be empty.
 	isEmpty(context.Context) bool
 }
@@ -101,9 +103,32 @@ func (m *machine) run(ctx context.Context, program string, args ...string) (out 
 	return out, nil
 }
 
-// signalServer sends a signal to all processes of the mail server.
-func (m *machine) signalServer(signal syscall.Signal) {
-	for _, pid := range m.processes.PIDs() {
+// syncDisk writes the machine's cached data to its disk.
+func (m *machine) syncDisk(ctx context.Context) error {
+	_, err := m.run(ctx, "sync", "--file-system", m.disk.Dir)
+	return err
+}
+
+// suspend stops all of the machine's processes. It also disconnects the machine, whose kernel would otherwise keep
+// accepting connections.
+func (m *machine) suspend(ctx context.Context) error {
+	err := m.host.SetConnected(ctx, false)
+	signalGroup(m.vrrp, syscall.SIGSTOP)
+	signalGroup(m.processes, syscall.SIGSTOP)
+	return err
+}
+
+// resume undoes suspend.
+func (m *machine) resume(ctx context.Context) error {
+	err := m.host.SetConnected(ctx, true)
+	signalGroup(m.processes, syscall.SIGCONT)
+	signalGroup(m.vrrp, syscall.SIGCONT)
+	return err
+}
+
+// signalGroup sends a signal to all processes of a group.
+func signalGroup(group *measure.Group, signal syscall.Signal) {
+	for _, pid := range group.PIDs() {
 		_ = syscall.Kill(pid, signal) // it may have exited
 	}
 }

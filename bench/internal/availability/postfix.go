@@ -93,15 +93,20 @@ func (p postfix) start() error {
 	return err
 }
 
-// restart moves the address first, as a careful administrator would.
 func (p postfix) restart(ctx context.Context) error {
-	if err := p.stopKeepalived(ctx); err != nil {
-		return err
-	}
-	if _, err := p.run(ctx, "postfix", "-c", p.etc, "stop"); err != nil {
+	if err := p.shutDown(ctx); err != nil {
 		return err
 	}
 	return errors.Join(p.start(), p.startKeepalived())
+}
+
+// shutDown moves the address first, as a careful administrator would.
+func (p postfix) shutDown(ctx context.Context) error {
+	if err := p.stopKeepalived(ctx); err != nil {
+		return err
+	}
+	_, err := p.run(ctx, "postfix", "-c", p.etc, "stop")
+	return err
 }
 
 func (p postfix) isEmpty(ctx context.Context) bool {

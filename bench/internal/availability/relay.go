@@ -58,7 +58,7 @@ func (r *relay) start(ctx context.Context, e event) error {
 	}
 	return concurrently(r.machines, func(m *machine) error {
 		// A power cut must not undo the installation.
-		if _, err := m.run(ctx, "sync", "--file-system", m.disk.Dir); err != nil || m == r.holder {
+		if err := m.syncDisk(ctx); err != nil || m == r.holder {
 			return err
 		}
 		return m.startKeepalived()
@@ -73,24 +73,24 @@ func (r *relay) measure(ctx context.Context, e event) error {
 	if err := ctxtime.Wait(ctx, time.Until(start)); err != nil {
 		return err
 	}
-	timeout := clientTimeout
-	if e.patientClient {
+	timeout := impatientTimeout
+	if e.longTimeout {
 		timeout += r.o.Outage
 	}
 	var sent []submission
 	var hopErr error
 	var background sync.WaitGroup
-	background.Go(func() { sent = r.sendFor(ctx, 2*margin+r.o.Outage, timeout) })
+	background.Go(func() { sent = r.sendFor(ctx, 2*margin+r.o.Outage+e.overtime) })
 	background.Go(func() { hopErr = r.interruptHop(ctx, eventTime) })
 	err := r.cause(ctx, e, eventTime)
 	background.Wait()
-	if err := errors.Join(err, hopErr, r.logRefusals(sent, eventTime)); err != nil {
+	if err := errors.Join(err, hopErr, r.logRefusals(sent, eventTime, timeout)); err != nil {
 		return err
 	}
 	if sent[0].err != nil {
 		return fmt.Errorf("%s refused mail before the event: %w", r.holder.host.Name, sent[0].err)
 	}
-	return r.settle(ctx, sent)
+	return r.settle(ctx, sent, timeout)
 }
 
 // cause runs the event at the given time.
@@ -121,20 +121,25 @@ func (r *relay) interruptHop(ctx context.Context, around time.Time) error {
 	return r.hop.SetMode(sink.Mode{})
 }
 
-// logRefusals writes the client's errors to refused.log in the holder's directory.
-func (r *relay) logRefusals(sent []submission, eventTime time.Time) error {
+// logRefusals writes the errors, and the replies that came after the timeout, to refused.log in the holder's directory.
+func (r *relay) logRefusals(sent []submission, eventTime time.Time, timeout time.Duration) error {
 	var log []byte
 	for _, s := range sent {
-		if s.err != nil {
-			log = fmt.Appendf(log, "%+.1f s %s: %v\n", s.started.Sub(eventTime).Seconds(), s.id, s.err)
+		if !s.failsWithin(timeout) {
+			continue
 		}
+		outcome := "accepted"
+		if s.err != nil {
+			outcome = s.err.Error()
+		}
+		log = fmt.Appendf(log, "%+.1f s %s: after %.1f s: %s\n", s.started.Sub(eventTime).Seconds(), s.id, s.duration.Seconds(), outcome)
 	}
 	return os.WriteFile(filepath.Join(r.holder.dir, "refused.log"), log, 0o644)
 }
 
 // settle updates r.tally until all mail has arrived and no queue can hold a duplicate, or Options.Settle has passed.
 // It fails rather than count queued mail as lost.
-func (r *relay) settle(ctx context.Context, sent []submission) error {
+func (r *relay) settle(ctx context.Context, sent []submission, timeout time.Duration) error {
 	deadline := time.Now().Add(r.o.Settle)
 	for {
 		expired := time.Now().After(deadline)
@@ -147,7 +152,7 @@ func (r *relay) settle(ctx context.Context, sent []submission) error {
 			arrived[s.ID] = s
 			return nil
 		})
-		r.tally = newTally(sent, arrived)
+		r.tally = newTally(sent, arrived, timeout)
 		if err != nil || (done && (expired || r.tally.Lost == 0)) {
 			return err
 		}

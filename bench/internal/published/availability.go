@@ -32,32 +32,43 @@ func (runs availabilityRuns) bySetting() (off, on availabilityRuns) {
 	return off, on
 }
 
-// check returns an error unless both settings ran equally often and every run has every event, so that no
-// unfavorable result can be left out.
+// check returns an error unless every event ran equally often with each setting, so that no unfavorable result can
+// be left out. The events may be spread over several runs.
 func (runs availabilityRuns) check() error {
 	off, on := runs.bySetting()
-	if len(off) != len(on) {
-		return fmt.Errorf("%d availability runs have the fallback queue and %d do not; measure both settings equally often", len(on), len(off))
-	}
-	for _, run := range runs {
-		for _, name := range availability.Events() {
-			if !slices.ContainsFunc(run.Results, func(r availability.Result) bool { return r.Event == name }) {
-				return fmt.Errorf("the run %q lacks the event %s", run.Provenance.Command, name)
-			}
+	rounds := off.count(availability.Events()[0])
+	for _, name := range availability.Events() {
+		if runs.count(name) == 0 {
+			continue // the reports predate the event
+		}
+		if off.count(name) != rounds || on.count(name) != rounds {
+			return fmt.Errorf("the event %s has %d results with the fallback queue and %d without; measure all events and both settings equally often",
+				name, on.count(name), off.count(name))
 		}
 	}
 	return nil
 }
 
-// total sums the results of the named events.
-func (runs availabilityRuns) total(events ...string) (cluster, pair availability.Tally) {
+// results returns the results of the named events.
+func (runs availabilityRuns) results(events ...string) (results []availability.Result) {
 	for _, run := range runs {
 		for _, r := range run.Results {
 			if slices.Contains(events, r.Event) {
-				cluster.Add(r.Cluster)
-				pair.Add(r.Postfix)
+				results = append(results, r)
 			}
 		}
+	}
+	return results
+}
+
+// count returns how often an event ran.
+func (runs availabilityRuns) count(event string) int { return len(runs.results(event)) }
+
+// total sums the results of the named events.
+func (runs availabilityRuns) total(events ...string) (cluster, pair availability.Tally) {
+	for _, r := range runs.results(events...) {
+		cluster.Add(r.Cluster)
+		pair.Add(r.Postfix)
 	}
 	return cluster, pair
 }

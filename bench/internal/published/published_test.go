@@ -48,7 +48,7 @@ func exampleComparison(cells ...work.Cell) Comparison {
 	return c
 }
 
-// exampleAvailability returns a run in which the cluster refuses more than the pair in the last three events.
+// exampleAvailability returns a run in which the cluster refuses more than the pair from the sixth event on.
 func exampleAvailability() Availability {
 	a := Availability{Provenance: exampleRecord(0), OutageSeconds: 15}
 	for i, name := range availability.Events() {
@@ -63,11 +63,12 @@ func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 	const page = "<!-- measured: availability -->\n<!-- end --><!-- measured: overview --><!-- end -->"
 	text, err := r.Render(page)
 	for _, want := range []string{
-		"| power | **150 / 12** | 0 / 3 | **3 / 0** | 9.0 / 3.0 |\n| pause | **21 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |\n\n| With the fallback queue |",
+		"| power | **150 / 12** | 0 / 3 | **3 / 0** | 9.0 / 3.0 |\n| pause | **21 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |\n",
+		"| partition | **33 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |\n\n| With the fallback queue |",
 		"| power | **18 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |",
-		"3 runs of 100 messages", "0.0 to 7.0",
-		"of 2,400 sent during failures | 0 | 24 |\n| Refused | 216 | 96 |\n| Refused, with the fallback queue | 84 | 96 |",
-		"Of the 216 refusals, 162 occurred", "and 21 while all disks paused",
+		"3 runs of 100 messages", "0.0 to 11.0",
+		"of 3,600 sent during failures | 0 | 36 |\n| Refused | 330 | 144 |\n| Refused, with the fallback queue | 198 | 144 |",
+		"Of the 330 refusals, 162 occurred", "and 21 while all disks paused",
 	} {
 		if err != nil || !strings.Contains(text, want) {
 			t.Errorf("the section lacks %q: %v\n%s", want, err, text)
@@ -75,7 +76,7 @@ func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 	}
 	r.availability[1].Results = r.availability[1].Results[:7]
 	_, err = r.Render(page)
-	wantError(t, err, "lacks the event pause")
+	wantError(t, err, "the event pause has 3 results with the fallback queue and 2 without")
 	r.availability = r.availability[3:]
 	_, err = r.Render(page)
 	wantError(t, err, "both settings equally often")
