@@ -9,8 +9,6 @@ import (
 	"slices"
 	"unicode"
 	"unicode/utf8"
-
-	utf16 "golang.org/x/text/encoding/unicode"
 )
 
 // byteOrderMark is U+FEFF encoded in UTF-8.
@@ -35,11 +33,13 @@ func ReadFS(files fs.FS, name string) ([]byte, error) {
 }
 
 // Decode converts a file's content to UTF-8 and removes byte-order marks. If the only line endings are
-// carriage returns, they become newlines. Bytes that are neither UTF-8 nor UTF-16 are left unchanged.
+// carriage returns, they become newlines. Bytes that are neither UTF-8 nor UTF-16 are left unchanged, and so are lines
+// of UTF-8 that were appended to UTF-16.
 func Decode(raw []byte) []byte {
-	if order, ok := utf16Order(raw); ok {
-		text, err := utf16.UTF16(order, utf16.UseBOM).NewDecoder().Bytes(raw)
-		if err != nil || bytes.ContainsRune(text, utf8.RuneError) || bytes.IndexByte(text, 0) >= 0 { // not UTF-16, whatever it looks like
+	parts := splitEncodings(raw)
+	if order, ok := utf16Order(parts[0].wide); ok {
+		text, ok := decodeParts(parts, order)
+		if !ok { // not UTF-16, whatever it looks like
 			return raw
 		}
 		raw = text
@@ -51,51 +51,6 @@ func Decode(raw []byte) []byte {
 		return raw
 	}
 	return bytes.ReplaceAll(raw, []byte(byteOrderMark), nil)
-}
-
-// utf16Order reports whether raw looks like UTF-16, and its byte order. It checks for a byte-order mark, or
-// for the alternating zero bytes of Latin text.
-func utf16Order(raw []byte) (order utf16.Endianness, ok bool) {
-	switch {
-	case len(raw) < 2 || len(raw)%2 != 0 || endsWithSingleBytes(raw):
-		return order, false
-	case bytes.HasPrefix(raw, []byte{0xff, 0xfe}) || bytes.HasPrefix(raw, []byte{0xfe, 0xff}):
-		return utf16.LittleEndian, true // the decoder takes the actual order from the mark
-	case len(raw) < 4 || bytes.IndexByte(raw, 0) < 0 || startsWithSingleBytes(raw):
-		return order, false
-	}
-	var zeros [2]int
-	for i, b := range raw {
-		if b == 0 {
-			zeros[i%2]++
-		}
-	}
-	if zeros[0] > 0 {
-		return utf16.BigEndian, zeros[1] == 0 && zeros[0] > len(raw)/4
-	}
-	return utf16.LittleEndian, zeros[1] > len(raw)/4
-}
-
-// startsWithSingleBytes reports whether raw starts with UTF-8 text or a whole line before its first zero byte. That happens
-// if UTF-16 is appended to another encoding, and decoding it all would garble the start.
-func startsWithSingleBytes(raw []byte) bool {
-	start, _, _ := bytes.Cut(raw, []byte{0})
-	if len(start) < 2 {
-		return false
-	}
-	start = start[:len(start)&^1] // an odd byte pairs with the zero
-	return bytes.IndexByte(start, '\n') >= 0 || !bytes.ContainsFunc(start, func(r rune) bool { return r == utf8.RuneError || (r < ' ' && r != '\t') })
-}
-
-// endsWithSingleBytes reports whether whole lines of UTF-8 follow the last line of UTF-16. Decoding would garble them.
-func endsWithSingleBytes(raw []byte) bool {
-	zero := bytes.LastIndexByte(raw, 0)
-	end := raw[zero+1:]
-	if zero < 1 || len(end) <= 2 {
-		return false
-	}
-	followsLine := raw[zero-1] == '\n' || end[0] == '\n' // in either byte order
-	return followsLine && end[len(end)-1] == '\n' && utf8.Valid(end)
 }
 
 // spacePrefixes holds the UTF-8 prefixes of the characters that NormalizeSpaces changes.
@@ -169,7 +124,7 @@ func (f EncodingError) String() string { return fmt.Sprintf("%d: %s", f.Line, f.
 // Messages for encoding errors. They never quote the bytes, which may be secret.
 const (
 	notUTF8 = "the line is not valid UTF-8: save the file as UTF-8"
-	zeros   = "the line contains NUL bytes, which suggests UTF-16 without a byte-order mark: save the file as UTF-8"
+	zeros   = "the line contains NUL bytes, which suggests mixed encodings or damaged UTF-16: save the file as UTF-8"
 )
 
 // maxErrors is the maximum number of lines that are reported individually.

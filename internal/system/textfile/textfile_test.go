@@ -119,21 +119,35 @@ func TestAppendedUTF16IsAnError(t *testing.T) {
 	}
 }
 
-func TestUTF8AppendedToUTF16IsAnError(t *testing.T) {
+func TestTextAppendedToUTF16IsRead(t *testing.T) {
+	const lines = "spam.example REJECT\r\njunk.example REJECT\r\n"
 	for _, order := range []unicode.Endianness{unicode.LittleEndian, unicode.BigEndian} {
 		for _, mark := range []unicode.BOMPolicy{unicode.UseBOM, unicode.IgnoreBOM} {
-			encoder := unicode.UTF16(order, mark).NewEncoder()
-			const lines = "spam.example REJECT\r\njunk.example REJECT\r\n"
-			for _, text := range []string{lines, lines + "# 東京支店", lines + "# 東京支店\n", lines + "# 線上\n", lines + "# 東上京支店\n", lines + "# 東京線上"} {
-				if whole, _ := encoder.String(text); string(Decode([]byte(whole))) != text {
-					t.Errorf("Decode() = %q, want %q", Decode([]byte(whole)), text)
+			wide := func(text string) string {
+				raw, _ := unicode.UTF16(order, mark).NewEncoder().String(text)
+				return raw
+			}
+			check := func(raw, want string) {
+				t.Helper()
+				if got := string(Decode([]byte(raw))); got != want {
+					t.Errorf("Decode(%q) = %q, want %q", raw, got, want)
 				}
 			}
-			start, _ := encoder.String(lines)
-			for _, appended := range []string{"a.example OK\n", "ab.example OK\n", "a.example OK\r\n", "a.example OK\nb.example OK\n"} {
-				if text := Decode([]byte(start + appended)); len(EncodingErrors(text, "")) == 0 {
-					t.Errorf("%q after UTF-16 is decoded as %q, without an error", appended, text)
-				}
+			for _, end := range []string{"", "# 東京支店", "# 東京支店\n", "# 線上\n", "# 東上京支店\n", "# 東京線上", "上", "あいうえお", "ਸਰਸਰ REJECT\n", "почта"} {
+				check(wide(lines+end), lines+end)
+			}
+			for _, appended := range []string{"a.example OK\n", "ab.example OK\n", "a.example OK\r\n", "müller: anna\n\nb.example OK\n"} {
+				check(wide(lines)+appended, lines+appended)
+				check(wide(lines)+"\uFEFF"+appended, lines+appended)
+				check(wide(lines+"c OK")+appended, lines+"c OK\n"+appended)
+				check(wide(lines)+appended+wide(lines)+appended, lines+appended+lines+appended)
+				check(wide("")+appended, appended)
+			}
+			for _, appended := range []string{"\n", "\r\n", "root\n", "a.example OK", "ab.example OK", "m\xfcller: ann\r\n", "m\xfcller: anna\r\n"} {
+				check(wide(lines)+appended, lines+appended)
+			}
+			if cut := wide(lines + "c"); len(EncodingErrors(Decode([]byte(cut[:len(cut)-1])), "")) == 0 {
+				t.Error("a file that ends inside a character is decoded without an error")
 			}
 		}
 	}

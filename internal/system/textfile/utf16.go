@@ -1,0 +1,132 @@
+package textfile
+
+import (
+	"bytes"
+	"regexp"
+	"unicode/utf8"
+
+	utf16 "golang.org/x/text/encoding/unicode"
+)
+
+// hasUTF16Mark reports whether raw starts with a byte-order mark of UTF-16.
+func hasUTF16Mark(raw []byte) bool {
+	return bytes.HasPrefix(raw, []byte{0xff, 0xfe}) || bytes.HasPrefix(raw, []byte{0xfe, 0xff})
+}
+
+// utf16Order reports whether raw looks like UTF-16, and its byte order. It checks for a byte-order mark, or
+// for the alternating zero bytes of Latin text.
+func utf16Order(raw []byte) (order utf16.Endianness, ok bool) {
+	switch {
+	case len(raw) < 2 || len(raw)%2 != 0:
+		return order, false
+	case hasUTF16Mark(raw) && raw[0] == 0xfe:
+		return utf16.BigEndian, true
+	case hasUTF16Mark(raw):
+		return utf16.LittleEndian, true
+	case len(raw) < 4 || bytes.IndexByte(raw, 0) < 0 || startsWithSingleBytes(raw):
+		return order, false
+	}
+	var zeros [2]int
+	for i, b := range raw {
+		if b == 0 {
+			zeros[i%2]++
+		}
+	}
+	if zeros[0] > 0 {
+		return utf16.BigEndian, zeros[1] == 0 && zeros[0] > len(raw)/4
+	}
+	return utf16.LittleEndian, zeros[1] > len(raw)/4
+}
+
+// startsWithSingleBytes reports whether raw starts with UTF-8 text or a whole line before its first zero byte. That happens
+// if UTF-16 is appended to another encoding, and decoding it all would garble the start.
+func startsWithSingleBytes(raw []byte) bool {
+	start, _, _ := bytes.Cut(raw, []byte{0})
+	if len(start) < 2 {
+		return false
+	}
+	start = start[:len(start)&^1] // an odd byte pairs with the zero
+	return bytes.IndexByte(start, '\n') >= 0 || !bytes.ContainsFunc(start, func(r rune) bool { return r == utf8.RuneError || (r < ' ' && r != '\t') })
+}
+
+// part is a stretch of UTF-16, and the text in UTF-8 or a code page that was appended to it, as with echo.
+type part struct{ wide, appended []byte }
+
+// decodeParts returns the text of all parts, in which appended text starts on a new line. It reports whether the UTF-16
+// is valid.
+func decodeParts(parts []part, order utf16.Endianness) (text []byte, ok bool) {
+	for _, p := range parts {
+		decoded, err := utf16.UTF16(order, utf16.UseBOM).NewDecoder().Bytes(p.wide)
+		if err != nil || bytes.ContainsRune(decoded, utf8.RuneError) || bytes.IndexByte(decoded, 0) >= 0 {
+			return nil, false
+		}
+		text = append(text, decoded...)
+		inLine := len(text) > 0 && text[len(text)-1] != '\n'
+		if inLine && len(p.appended) > 0 && p.appended[0] != '\r' && p.appended[0] != '\n' {
+			text = append(text, '\n')
+		}
+		text = append(text, p.appended...)
+	}
+	return text, true
+}
+
+// splitEncodings splits raw into at least one part, assuming that it starts with UTF-16. Each ASCII character of UTF-16
+// has a zero byte, so it looks for appended text in the runs that have none.
+func splitEncodings(raw []byte) (parts []part) {
+	next := bytes.IndexByte(raw, 0) + 1
+	if hasUTF16Mark(raw) {
+		next = 2
+	}
+	from := 0 // the start of the current part
+	for next > 0 && next < len(raw) {
+		start := next + (next-from)%2 // the zero byte may be the first half of a character
+		length := bytes.IndexByte(raw[start:], 0)
+		if length < 0 {
+			if isAppendedAtEnd(raw[from:start], raw[start:]) {
+				return append(parts, part{raw[from:start], raw[start:]})
+			}
+			break
+		}
+		next = start + length + 1
+		if isBigEndian := raw[0] == 0xfe || raw[0] == 0; !isBigEndian {
+			length = max(0, length-1) // the next character starts before its zero byte
+		}
+		run := raw[start : start+length]
+		lines := run[:bytes.LastIndexByte(run, '\n')+1]
+		if hasEntry(lines) && utf8.Valid(lines) && !hasControlBytes(lines) {
+			parts = append(parts, part{raw[from:start], lines})
+			from = start + len(lines)
+		}
+	}
+	return append(parts, part{wide: raw[from:]})
+}
+
+// isAppendedAtEnd reports whether end, which follows the last ASCII character of the UTF-16 in before, is in another
+// encoding. No single sign proves that: UTF-16 in Asian scripts can show any of them, and appended text can lack any.
+func isAppendedAtEnd(before, end []byte) bool {
+	isOneCharacter := len(end) <= 2 && len(bytes.Trim(end, "\r\n")) > 0
+	if len(end) == 0 || isOneCharacter || hasControlBytes(end) {
+		return false
+	}
+	isEmptyFile := len(before) == 2 && hasUTF16Mark(before)
+	startsLine := isEmptyFile || bytes.HasSuffix(before, []byte("\n\x00")) || bytes.HasSuffix(before, []byte("\x00\n"))
+	signs := 0
+	for _, present := range []bool{startsLine, end[len(end)-1] == '\n', len(end)%2 != 0, utf8.Valid(end), hasEntry(end)} {
+		if present {
+			signs++
+		}
+	}
+	return signs >= 3
+}
+
+// separatedWords matches two words with the punctuation of a table's entry between them.
+var separatedWords = regexp.MustCompile(`[[:alnum:]][.@: \t]+[[:alnum:]]`)
+
+// hasEntry reports whether text seems to have a domain, an address, or a key with a value. Up to three characters of UTF-16
+// would too often match by chance.
+func hasEntry(text []byte) bool { return len(text) > 6 && separatedWords.Match(text) }
+
+// hasControlBytes reports whether text has ASCII control characters other than tabs and line endings.
+func hasControlBytes(text []byte) bool {
+	return bytes.ContainsFunc(text, func(r rune) bool { return r < ' ' && r != '\t' && r != '\r' && r != '\n' })
+}
