@@ -22,7 +22,7 @@ type target struct {
 }
 
 // parseTarget validates the parts that the requests of all queue commands share. visit reads the kind of mail
-// that the command changes.
+// that the command changes. It is nil if changing too much mail does no harm.
 func (s *Server) parseTarget(ctx context.Context, by string, id mail.MessageID, selection api.Selection, all bool, visit mailVisitor) (t target, err error) {
 	switch {
 	case by == "":
@@ -110,7 +110,11 @@ func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Do
 	if !slices.Contains([]queue.Action{queue.ActionHold, queue.ActionRelease, queue.ActionRetry, queue.ActionRemove, queue.ActionResume}, c.Act) {
 		return nil, invalid("unknown action %q; use hold, release, retry, remove or resume", q.Action)
 	}
-	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All, s.visitQueued)
+	visit := s.visitQueued
+	if c.Act == queue.ActionRetry || c.Act == queue.ActionHold {
+		visit = nil
+	}
+	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All, visit)
 	switch {
 	case err != nil:
 		return nil, err

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ import (
 )
 
 // checkQueryForChange returns an error if the query of q could select more mail than was meant. selected is the parsed
-// form of q.
+// form of q. If visit is nil, the check does not depend on the mail that exists.
 func checkQueryForChange(ctx context.Context, q api.Selection, selected queue.Selection, visit mailVisitor) error {
 	location, err := parseZone(q.Zone)
 	if err != nil {
@@ -27,10 +28,13 @@ func checkQueryForChange(ctx context.Context, q api.Selection, selected queue.Se
 	if err != nil {
 		return invalid("%v", err)
 	}
+	if visit == nil {
+		return nil
+	}
 	for _, t := range query.Terms {
 		excluded := t
 		excluded.Not = false
-		if t.Not && excluded.MayBePartial() && (t.Kind != words.Text || t.Word != "") {
+		if t.Not && !t.Whole && excluded.MayBePartial() && (t.Kind != words.Text || t.Word != "") {
 			if err := checkExclusion(ctx, excluded, selected, visit); err != nil {
 				return err
 			}
@@ -56,7 +60,29 @@ func checkExclusion(ctx context.Context, t words.Term, selected queue.Selection,
 	if name == "" {
 		return err
 	}
-	return invalid("nothing was changed: excluding %q spares no mail, because it is only a part of %q; exclude the whole address or domain, or omit the term", t.Text, name)
+	return invalid("nothing was changed: excluding %q spares no mail, because it is only a part of %q; "+
+		"to spare that mail, exclude its full name; to exclude exactly %[1]q, replace the term with %[3]s", t.Text, name, exactExclusion(t, name))
+}
+
+// exactForms has, for each kind of term, exclusions of the same mail that checkExclusion does not apply to.
+var exactForms = map[words.Kind]string{
+	words.To:      "-to:<NAME>",
+	words.From:    "-from:<NAME>",
+	words.Address: "-to:<NAME> -from:<NAME> -login:NAME -<NAME>",
+	words.Place:   "-to:<NAME> -from:<NAME> -login:NAME -host:NAME -client:NAME",
+	words.Text:    "-to:<NAME> -from:<NAME> -login:NAME -subject:NAME -reply:NAME",
+}
+
+// exactExclusion returns a spelling that excludes the mail that t matches, and is accepted although t is a part of name.
+func exactExclusion(t words.Term, name string) string {
+	domain := strings.ToLower(name[strings.LastIndexByte(name, '@')+1:])
+	switch isDomain := strings.Contains(t.Text, ".") && strings.Contains(domain, t.Text); {
+	case isDomain && t.Kind == words.Place:
+		return "-@" + t.Text
+	case isDomain && (t.Kind == words.To || t.Kind == words.From):
+		return "-" + string(t.Kind) + ":@" + t.Text
+	}
+	return strings.ReplaceAll(exactForms[t.Kind], "NAME", cmp.Or(t.Word, t.Text))
 }
 
 // namesFor returns the names of a message in which a search looks for parts that match a kind of term.

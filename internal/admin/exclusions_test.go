@@ -2,6 +2,7 @@ package admin
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"quorumta/internal/admin/api"
@@ -26,5 +27,41 @@ func TestChangesRefuseAnExclusionOfPartsOfNames(t *testing.T) {
 				t.Errorf("%s %s: %v, want a refusal: %t", command, query, err, refused)
 			}
 		}
+	}
+}
+
+// Retry and hold accept any exact exclusion. The other commands accept the spelling that their error names, which
+// excludes the same mail.
+func TestExactExclusionsWorkWhateverIsQueued(t *testing.T) {
+	h := open(t)
+	h.submit(t, "my-acme.example.org")
+	apply := func(action api.Action, query string) (api.Done, error) {
+		return h.client.ApplyAction(t.Context(), api.ActionRequest{Action: action, Selection: api.Selection{Query: query}, By: "ann", DryRun: true})
+	}
+	exact := map[string]string{}
+	for _, query := range []string{"-to:acme.example", `-to:"acme.example"`, "-acme.example", "-to:acme", "-@acme", "-acme"} {
+		for _, action := range []api.Action{"retry", "hold"} {
+			if _, err := apply(action, query); err != nil {
+				t.Errorf("%s %s: %v", action, query, err)
+			}
+		}
+		_, err := apply("remove", query)
+		if !errors.Is(err, api.ErrInvalidRequest) {
+			t.Fatalf("remove %s: %v, want a refusal", query, err)
+		}
+		_, exact[query], _ = strings.Cut(err.Error(), "replace the term with ")
+		if done, err := apply("remove", exact[query]); err != nil || done.Changed != 1 {
+			t.Errorf("remove %q instead of %s changes %d, %v; want one message", exact[query], query, done.Changed, err)
+		}
+	}
+	h.submit(t, "acme.example")
+	h.submit(t, "acme")
+	for query, spelling := range exact {
+		if done, err := apply("remove", spelling); err != nil || done.Changed != 2 {
+			t.Errorf("remove %q instead of %s changes %d, %v; want two of three messages", spelling, query, done.Changed, err)
+		}
+	}
+	if _, err := apply("hold", "-subject:x*"); !errors.Is(err, api.ErrInvalidRequest) {
+		t.Errorf("hold with a pattern: %v, want a refusal", err)
 	}
 }

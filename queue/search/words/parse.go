@@ -29,6 +29,12 @@ type word struct {
 // isBare reports whether w has neither a key nor quotation marks.
 func (w word) isBare() bool { return w.key == "" && !w.quoted }
 
+// isWholeName reports whether w is a name in angle brackets, or a domain with a dot after an @.
+func (w word) isWholeName() bool {
+	isDomain := strings.HasPrefix(w.text, "@") && strings.Contains(w.text, ".")
+	return isDomain || (strings.HasPrefix(w.text, "<") && strings.HasSuffix(w.text, ">"))
+}
+
 // signedText returns the text of w with its minus sign, which may belong to a time zone such as -03.
 func (w word) signedText() string {
 	if w.not {
@@ -80,6 +86,7 @@ func parse(text string, now time.Time, lenient bool) (Query, error) {
 			return q, syntaxErrorf("cannot search for %q: it contains no name", list[0].text)
 		}
 		t.Not = list[0].not
+		t.Whole = t.Not && list[0].isWholeName()
 		q.Terms = append(q.Terms, t)
 		typed = append(typed, joinWords(list[:used]))
 		list = list[used:]

@@ -44,6 +44,9 @@ type Term struct {
 	// Word is set in a Text term that was typed without quotation marks. It is the word in lowercase, and also
 	// matches a local-part or a login.
 	Word string `json:"word,omitempty"`
+	// Whole is set in an exclusion whose spelling says that the name is complete, as in -to:@shop.example and
+	// -to:<ann>. It does not affect matching.
+	Whole bool `json:"-"`
 	// From and Until bound the acceptance time. A zero time means no bound.
 	From  time.Time `json:"from,omitzero"`
 	Until time.Time `json:"until,omitzero"`
