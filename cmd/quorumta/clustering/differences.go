@@ -17,7 +17,7 @@ func printDifferences(w io.Writer, status *api.Status) {
 		fmt.Fprintf(w, "\n%s MUST BE THE SAME on all nodes: %s\n    set the same value in every node's configuration and restart the nodes that you changed\n", d.Setting, d.Text)
 	}
 	printSource(w, status)
-	printDrift(w, status.Drift)
+	printDrift(w, status)
 	if status.FollowsPush(api.LocalStatus{}) && !status.ManagedByFiles() {
 		return // configWarnings compares each node with the latest pushed configuration
 	}
@@ -58,25 +58,42 @@ func printSource(w io.Writer, status *api.Status) {
 	}
 }
 
-// maxDriftLines limits the files that the status names.
+// maxDriftLines limits the files that the status names with one piece of advice.
 const maxDriftLines = 20
 
-// printDrift names the files that are missing or different on some nodes. d may be nil.
-func printDrift(w io.Writer, d *api.Drift) {
+// printDrift names the files that are missing or different on some nodes. It recommends apply only for those that apply
+// can repair.
+func printDrift(w io.Writer, status *api.Status) {
+	d := status.Drift
 	if d == nil {
 		return
 	}
-	if len(d.Files) > 0 {
-		fmt.Fprintln(w)
-		for _, f := range d.Files[:min(len(d.Files), maxDriftLines)] {
-			fmt.Fprintln(w, "file", console.OneLine(f.Text()))
+	var pushed, deployed []api.FileDrift
+	for _, f := range d.Files {
+		if f.PushRepairs() && !status.ManagedByFiles() {
+			pushed = append(pushed, f)
+		} else {
+			deployed = append(deployed, f)
 		}
-		if len(d.Files) > maxDriftLines {
-			fmt.Fprintf(w, "and %d more files; use --json to list them all\n", len(d.Files)-maxDriftLines)
-		}
-		fmt.Fprintln(w, "    run quorumta apply on the node with the right version, install the same files on all nodes, or list intended differences in cluster.distinct_files")
 	}
+	printFiles(w, pushed, "run quorumta apply on the node with the right version")
+	printFiles(w, deployed, "deploy the same files to all nodes and run quorumta reload on those that you changed")
 	if len(d.Unknown) > 0 {
 		fmt.Fprintf(w, "\nthe files of %s were not compared: no response, or an older version\n", strings.Join(d.Unknown, ", "))
 	}
+}
+
+// printFiles lists files with the advice that applies to all of them. It prints nothing if there are none.
+func printFiles(w io.Writer, files []api.FileDrift, advice string) {
+	if len(files) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	for _, f := range files[:min(len(files), maxDriftLines)] {
+		fmt.Fprintln(w, "file", console.OneLine(f.Text()))
+	}
+	if len(files) > maxDriftLines {
+		fmt.Fprintf(w, "and %d more files; use --json to list them all\n", len(files)-maxDriftLines)
+	}
+	fmt.Fprintf(w, "    %s, or list intended differences in cluster.distinct_files\n", advice)
 }

@@ -58,3 +58,26 @@ func TestStatusMarksTheWrongNode(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusRecommendsApplyOnlyWhereItWorks(t *testing.T) {
+	differing := []string{"n1", "n2"}
+	for _, c := range []struct {
+		mode string
+		file api.FileDrift
+		want string
+	}{
+		{"push", api.FileDrift{File: "aliases", Differing: differing}, "apply"},
+		{"", api.FileDrift{File: "aliases", Missing: []string{"n1"}, Agreeing: []string{"n2"}}, "apply"},
+		{"files", api.FileDrift{File: "aliases", Differing: differing}, "reload"},
+		{"push", api.FileDrift{File: "/etc/aliases", Differing: differing}, "reload"}, // as an older node reports it
+		{"push", api.FileDrift{File: "mx.key", Differing: differing, NotPushed: true}, "reload"},
+		{"push", api.FileDrift{File: "aliases", Missing: differing}, "reload"},
+	} {
+		node := api.Node{Name: "n1", LocalStatus: api.LocalStatus{Configuration: &api.Configuration{ManagedBy: c.mode}}}
+		var out strings.Builder
+		printDifferences(&out, &api.Status{Nodes: []api.Node{node}, Drift: &api.Drift{Files: []api.FileDrift{c.file}}})
+		if strings.Count(out.String(), "quorumta ") != 1 || !strings.Contains(out.String(), "quorumta "+c.want) {
+			t.Errorf("mode %q: the status is %q, want only the advice to %s", c.mode, out.String(), c.want)
+		}
+	}
+}

@@ -142,7 +142,7 @@ var SecondaryRules = []Rule{
 		Name: "QuorumtaFileDrift", NotifyAfter: editTime, For: 5 * time.Minute,
 		When:      Condition{Metric: "quorumta_config_file_drift", Comparison: Above},
 		Summary:   "The file {file} is {problem} on this node",
-		Action:    "Run quorumta cluster status to compare the nodes. Run quorumta apply on the node with the right file or, if its path is absolute, install it on all of them.",
+		Action:    "Run quorumta cluster status to compare the nodes. Run quorumta apply on the node with the right file. With managed_by: files or an absolute path, instead deploy it to all nodes and run quorumta reload.",
 		DocAnchor: "settings-differ-between-nodes",
 	},
 	{

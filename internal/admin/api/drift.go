@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -25,6 +26,13 @@ type FileDrift struct {
 	// content is the most common, Agreeing is empty.
 	Differing []string `json:"differing,omitempty"`
 	Agreeing  []string `json:"agreeing,omitempty"`
+	// NotPushed is set if a push does not distribute the file. Older versions omit it.
+	NotPushed bool `json:"not_pushed,omitempty"`
+}
+
+// PushRepairs reports whether some node has the file, and can distribute it with a push.
+func (d FileDrift) PushRepairs() bool {
+	return !d.NotPushed && filepath.IsLocal(d.File) && len(d.Agreeing)+len(d.Differing) > 0
 }
 
 // Problem describes what is wrong, and where: "is missing on n2, n3".

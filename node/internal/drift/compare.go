@@ -66,6 +66,7 @@ func compareCopies(nodes []string, copies map[string]File) (f Finding, found boo
 	for _, node := range nodes {
 		x := copies[node]
 		f.File, f.Required = cmp.Or(f.File, x.Name), f.Required || x.Required
+		f.NotPushed = f.NotPushed || x.NotPushed
 		switch x.State {
 		case Missing:
 			f.Missing = append(f.Missing, node)

@@ -165,6 +165,22 @@ func TestSettingsExemptionsAndOlderNodes(t *testing.T) {
 	}
 }
 
+func TestComparisonMarksFilesThatAreNotPushed(t *testing.T) {
+	all := newMembers(t)
+	for _, m := range all[:3] {
+		m.write(t, "keys", m.name)
+		m.write(t, "partners", m.name)
+		m.load(t, "", "api: {listen: '127.0.0.1:8443', keys: "+filepath.Join(m.dir, "keys")+"}\n")
+	}
+	notPushed := map[string]bool{}
+	for _, f := range all[0].Compare(t.Context()).Files {
+		notPushed[filepath.Base(f.File)] = f.NotPushed
+	}
+	if partners, found := notPushed["partners"]; !found || partners || !notPushed["keys"] {
+		t.Errorf("not pushed: %v, want keys but not partners", notPushed)
+	}
+}
+
 func TestMetricIsSetOnlyOnTheWrongNode(t *testing.T) {
 	all := newMembers(t)
 	all[1].write(t, "password", "other")

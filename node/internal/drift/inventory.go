@@ -45,6 +45,8 @@ type File struct {
 	Required bool `json:"required,omitempty"`
 	// Local is set if a node-specific key names the file. Its Name may then differ between nodes.
 	Local bool `json:"local,omitempty"`
+	// NotPushed is set if a push does not distribute the file.
+	NotPushed bool `json:"not_pushed,omitempty"`
 	// Sum is the keyed checksum, or "" if the content is not compared.
 	Sum string `json:"sum,omitempty"`
 
@@ -99,6 +101,7 @@ var perNodeSuffixes = []string{".tls.cert", ".tls.key", "token_file", ".sql.dsn"
 // paths in own.
 func filesOf(f *config.File, n config.Need, own []string) (all []File) {
 	x := File{Name: filepath.Join(n.Written, n.Pattern), Required: isRequired(f, n), Local: n.Local, path: n.Path, secret: n.Secret, versioned: n.Pushed}
+	x.NotPushed = !n.Pushable() || !filepath.IsLocal(n.Written)
 	x.perNode = slices.ContainsFunc(perNodeSuffixes, func(s string) bool { return strings.HasSuffix(n.Key, s) })
 	if x.Source = x.Name; n.Local {
 		x.Source = n.Key

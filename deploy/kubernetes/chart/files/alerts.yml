@@ -499,7 +499,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The file {{ $labels.file }} is {{ $labels.problem }} on this node"
-          description: "Run quorumta cluster status to compare the nodes. Run quorumta apply on the node with the right file or, if its path is absolute, install it on all of them."
+          description: "Run quorumta cluster status to compare the nodes. Run quorumta apply on the node with the right file. With managed_by: files or an absolute path, instead deploy it to all nodes and run quorumta reload."
           see: "docs/troubleshooting.md#settings-differ-between-nodes"
       - alert: QuorumtaSettingsDiffer
         expr: max by (job, setting, values) (quorumta_raft_settings_differ) > 0
