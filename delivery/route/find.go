@@ -49,6 +49,9 @@ func (f *HostOptions) ignores(addr netip.Addr) bool {
 	return dns.IsNonHostAddr(addr) || (f.Ignore != nil && slices.ContainsFunc(dns.EffectiveAddrs(addr), f.Ignore))
 }
 
+// excludes reports whether the host's address could be used if it were not matched by Ignore.
+func (f *HostOptions) excludes(h Host) bool { return !dns.IsNonHostAddr(h.Addr) && f.ignores(h.Addr) }
+
 // dropPlaceholders removes addresses that domain owners publish to mean "no host": unroutable addresses and
 // ignored loopback addresses. They must not count as a loop to this relay, which would hide the less preferred
 // hosts.

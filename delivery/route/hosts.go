@@ -138,6 +138,7 @@ func (t *Table) routeByHosts(ctx context.Context, r *router) Decision {
 	if err == nil {
 		err = unknown
 	}
+	excluded := slices.ContainsFunc(hosts, r.Find.excludes)
 	hosts, ignored := r.Find.dropIgnored(hosts)
 	hosts, loop := t.dropOwnListeners(hosts)
 	switch {
@@ -151,6 +152,8 @@ func (t *Table) routeByHosts(ctx context.Context, r *router) Decision {
 		return r.Find.Timeout.override(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the hosts of router "+r.Name))
 	case loop != "":
 		return r.Find.Self.override(deferred(r.Name, "4.4.6", "router "+r.Name+" would send the message back to this relay ("+loop+"); fix its configuration"))
+	case excluded:
+		return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses (ignore_target_hosts); fix its configuration"))
 	case ignored:
 		return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
 	case r.Name == overrideName:

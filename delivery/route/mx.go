@@ -41,6 +41,7 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	target.Demand.Secure = found.origin.Secure || found.implicit
 	hosts, err := t.resolveHosts(ctx, found.groups)
 	known := len(hosts)
+	excluded := slices.ContainsFunc(hosts, f.excludes)
 	hosts, loop := t.preferredOverOwnAddress(f.dropPlaceholders(hosts))
 	hosts, _ = f.dropIgnored(hosts)
 	switch {
@@ -54,6 +55,10 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	case loop != "":
 		back.Reply.Text = "the MX of " + domain + " points back to this relay (" + loop + "), which has no other route for it"
 		return f.Self.override(back)
+	case excluded && found.implicit: // the sender may be a stranger, so these replies name no address
+		return f.NotFound.override(failed(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of "+domain+", which has no MX record"))
+	case excluded:
+		return f.NotFound.override(failed(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of the mail hosts of "+domain))
 	case known > 0:
 		return f.NotFound.override(failed(r.Name, 550, "5.4.4", "the mail hosts of "+domain+" have no address that is reachable from this relay"))
 	case found.implicit:
@@ -161,7 +166,9 @@ func (t *Table) routeByLiteral(r *router, domain string) Decision {
 	if loop != "" {
 		return r.Find.Self.override(failed(r.Name, 554, "5.4.6", "the address literal points back to this relay ("+loop+")"))
 	}
-	hosts, _ = r.Find.dropIgnored(hosts)
+	if r.Find.excludes(Host{Addr: addr}) {
+		return r.Find.NotFound.override(failed(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes the address literal"))
+	}
 	if len(hosts) == 0 {
 		return r.Find.NotFound.override(failed(r.Name, 550, "5.4.4", "the address literal is not reachable from this relay"))
 	}

@@ -73,7 +73,12 @@ func TestUnusableAndOwnAddressesAreSkipped(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := describe(table.Route(t.Context(), Request{Facts: facts(test.rcpt)})); got != test.want {
+		d := table.Route(t.Context(), Request{Facts: facts(test.rcpt)})
+		excluded := test.router.Find.Ignore != nil && test.want == "r fail 550 5.4.4"
+		if strings.Contains(d.Reply.Text, "ignore_target_hosts") != excluded || (excluded && strings.ContainsAny(d.Reply.Text, "0123456789")) {
+			t.Errorf("%s: the reply is %q, want ignore_target_hosts and no address: %t", test.rcpt, d.Reply.Text, excluded)
+		}
+		if got := describe(d); got != test.want {
 			t.Errorf("%s, own %t, careful %t:\n got %s\nwant %s", test.rcpt, test.own, test.router.Find.Ignore != nil, got, strings.TrimSpace(test.want))
 		}
 	}

@@ -206,7 +206,7 @@ func (r *run) resolveHop(ctx context.Context, configured route.ConfiguredHop, m 
 		case d.Reply.Enhanced == statusDNSFailure:
 			return h.failWith(api.StageDNS, d.Reply.Text)
 		default:
-			return h.failWith(api.StageDNS, "the host does not exist, or has only ignored addresses")
+			return h.failWith(api.StageDNS, "the host does not exist, or has only ignored addresses (ignore_target_hosts)")
 		}
 	}
 	h.Hop = cmp.Or(h.Hop, "transport "+h.Transport)
