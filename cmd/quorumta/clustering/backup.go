@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -77,7 +76,7 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 	defer client.Close()
 	warnOfUnencryptedData(ctx, s.Err, client)
 	partial := c.File + ".partial"
-	f, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := os.OpenFile(partial, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%s already exists: another backup is running or was interrupted; if none is running, remove the file and try again", partial)
 	}
@@ -86,10 +85,14 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 	defer func() { _ = os.Remove(partial) }()
 	omitted, err := client.Backup(ctx, f, api.BackupRequest{Rate: int64(rate), Secrets: c.WithSecrets}, progressPrinter(c.unlessQuiet(s.Err)))
-	if err = errors.Join(err, f.Sync()); err != nil {
-		return errors.Join(fmt.Errorf("backup failed: %w", err), f.Close())
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return fmt.Errorf("backup failed: %w", err)
 	}
-	done, err := verifyBackup(io.NewSectionReader(f, 0, math.MaxInt64), c.File)
+	f, err = os.Open(partial) // mounted cloud storage cannot read a file that is open for writing
+	if err != nil {
+		return fmt.Errorf("cannot open the backup to verify it: %w", err)
+	}
+	done, err := verifyBackup(f, c.File)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("backup failed: %w", err)
 	}
@@ -172,10 +175,29 @@ func commitFile(partial, to string) error {
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		err = unix.Renameat2(unix.AT_FDCWD, partial, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE) // some file systems do not support hard links
 	}
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		err = renameIfAbsent(partial, to) // and some of those do not support that flag
+	}
 	if err != nil {
 		return err
 	}
-	return atomicfile.SyncDir(filepath.Dir(to))
+	err = atomicfile.SyncDir(filepath.Dir(to))
+	if errors.Is(err, unix.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return nil // some shares cannot sync a directory
+	}
+	return err
+}
+
+// renameIfAbsent renames partial unless the new name exists. That takes two steps, but no other backup can come between
+// them, because each must first create the same partial file.
+func renameIfAbsent(partial, to string) error {
+	switch _, err := os.Lstat(to); {
+	case err == nil:
+		return fmt.Errorf("%s: %w", to, fs.ErrExist)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	return os.Rename(partial, to)
 }
 
 // byteCounter is a writer that counts and discards its input.
