@@ -1,9 +1,11 @@
 package pressure
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"runtime/debug"
+	"strings"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
@@ -13,7 +15,24 @@ const WorkingSetBytes = 450 << 20
 
 // DefaultLimit returns the Go memory limit for this process, in bytes. It depends on the machine's memory and on
 // the lowest limit of the process's cgroup and its ancestors.
-func DefaultLimit() int64 { return limitFor(memlimit.FromSystem, memlimit.FromCgroup) }
+func DefaultLimit() int64 {
+	return limitFor(memlimit.FromSystem, memlimit.FromCgroup, fromMeminfo("/proc/meminfo"))
+}
+
+// fromMeminfo returns a source that reads MemTotal from the file at path. Only that shows the limit of an LXC
+// container, which is set on a cgroup that the container cannot see.
+func fromMeminfo(path string) memlimit.Provider {
+	return func() (uint64, error) {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return 0, err
+		}
+		_, value, _ := strings.Cut(string(text), "MemTotal:")
+		var kibibytes uint64
+		_, err = fmt.Sscanf(value, "%d kB", &kibibytes)
+		return kibibytes << 10, err
+	}
+}
 
 // Limit returns the value of GOMEMLIMIT in bytes, or DefaultLimit if that variable sets no limit.
 func Limit() int64 {

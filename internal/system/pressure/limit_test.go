@@ -1,6 +1,8 @@
 package pressure
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -22,6 +24,22 @@ func TestLimitFollowsMachineAndCgroup(t *testing.T) {
 	} {
 		if got := limitFor(c.machine, c.cgroup); got != c.want {
 			t.Errorf("%s: limit is %d MiB, want %d MiB", c.name, got>>20, c.want>>20)
+		}
+	}
+}
+
+func TestLimitFollowsMeminfo(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "meminfo")
+	for text, want := range map[string]int64{
+		"MemTotal:        1048576 kB\nMemFree:          524288 kB\n": 512 << 20,
+		"MemFree: 524288 kB\n": 8 << 30,
+		"":                     8 << 30,
+	} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := limitFor(memlimit.Limit(16<<30), fromMeminfo(path)); got != want {
+			t.Errorf("%q: limit is %d MiB, want %d MiB", text, got>>20, want>>20)
 		}
 	}
 }
