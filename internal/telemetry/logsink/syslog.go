@@ -1,10 +1,13 @@
 package logsink
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -15,6 +18,8 @@ const (
 	// between attempts.
 	retryTimeout  = 30 * time.Second
 	retryInterval = 250 * time.Millisecond
+	// settleTime is how long a TCP connection is kept at least, unless the server resets it.
+	settleTime = time.Second
 	// maxLineLength is the line length in bytes that still fits in a datagram.
 	maxLineLength = 60_000
 )
@@ -28,7 +33,10 @@ type syslog struct {
 	conn             net.Conn
 	// stream is true for a Unix stream socket, on which lines need a terminator.
 	stream bool
-	buf    []byte
+	// dialed is when conn was opened. halfClosed is set if the server has closed its side, but goes on reading.
+	dialed     time.Time
+	halfClosed bool
+	buf        []byte
 }
 
 // Reopen implements Sink.
@@ -79,29 +87,74 @@ func (s *syslog) send() error {
 			return err
 		}
 	}
-	b := s.buf
+	var err error
 	switch {
 	case s.network == "tcp":
-		b = append(strconv.AppendInt(nil, int64(len(b)), 10), ' ')
-		b = append(b, s.buf...)
+		err = s.writeTCP(fmt.Appendf(nil, "%d %s", len(s.buf), s.buf))
 	case s.stream:
-		b = append(b, '\n')
+		err = s.write(append(s.buf, '\n'))
+	default:
+		err = s.write(s.buf)
 	}
-	_ = s.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
-	if _, err := s.conn.Write(b); err != nil {
+	if err != nil {
 		_ = s.conn.Close()
 		s.conn = nil
+	}
+	return err
+}
+
+// write writes b to the connection.
+func (s *syslog) write(b []byte) error {
+	_ = s.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
+	_, err := s.conn.Write(b)
+	return err
+}
+
+// errClosed means that a line must be sent again, on a new connection.
+var errClosed = errors.New("the server has closed the connection")
+
+// writeTCP is like write, but fails if the server has closed the connection, where the first write would still succeed.
+func (s *syslog) writeTCP(b []byte) error {
+	if s.halfClosed || !hasEvent(s.conn, unix.POLLRDHUP) {
+		return s.write(b)
+	}
+	if time.Since(s.dialed) > settleTime {
+		return errClosed
+	}
+	// Some servers close their side at once because they have nothing to send. Unlike one that has stopped, they do
+	// not answer a line with a reset.
+	if err := s.write(b); err != nil {
 		return err
 	}
+	time.Sleep(retryInterval)
+	if hasEvent(s.conn, unix.POLLHUP) {
+		return errClosed
+	}
+	s.halfClosed = true
 	return nil
+}
+
+// hasEvent reports, without waiting, whether a TCP connection has the poll(2) event or has failed.
+func hasEvent(conn net.Conn, event int16) bool {
+	raw, err := conn.(*net.TCPConn).SyscallConn()
+	if err != nil {
+		return true
+	}
+	ready := 0
+	err = raw.Control(func(fd uintptr) {
+		ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: event}}, 0) // a signal interrupts it only if there is no event
+	})
+	return err != nil || ready > 0
 }
 
 // dial connects to the syslog server.
 func (s *syslog) dial() error {
 	s.stream = false
+	s.halfClosed = false
 	if s.network != "unix" {
 		conn, err := net.DialTimeout(s.network, s.address, dialTimeout)
 		s.conn = conn
+		s.dialed = time.Now()
 		return err
 	}
 	conn, err := net.DialTimeout("unixgram", s.address, dialTimeout)
