@@ -219,8 +219,9 @@ func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 		peerCert := state.PeerCertificates[0]
 		subject := control.ReadCertificate(peerCert)
 		name = subject.Name
+		starting := !p.roster.isUpdated()
 		if !p.roster.assignOwner(underlying, subject, peerCert) {
-			p.rejectNonMember(ctx, conn, protocol, peerCert, served)
+			p.rejectNonMember(ctx, conn, protocol, peerCert, served, starting)
 			return
 		}
 		p.handshakes.addKnownAddress(raw.RemoteAddr())
@@ -236,8 +237,9 @@ func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 }
 
 // rejectNonMember rejects a peer that has a certificate from the CA but is not a member. Its RPCs are served
-// briefly, so that a removed or replaced node learns of that from the rejection.
-func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol string, peerCert *x509.Certificate, served *connQueue) {
+// briefly, so that a removed or replaced node learns of that from the rejection. starting means that the peer was
+// compared with only the initial members.
+func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol string, peerCert *x509.Certificate, served *connQueue, starting bool) {
 	if protocol == callProtocol && p.o.Refusal != nil {
 		_ = conn.SetDeadline(time.Time{})
 		served.put(conn)
@@ -248,6 +250,8 @@ func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol stri
 	}
 	reason := "no member"
 	switch subject := control.ReadCertificate(peerCert); {
+	case starting:
+		reason = reasonNew
 	case p.roster.leftRecently(subject.Name):
 		reason = reasonLeft
 	case subject.Incarnation != "" && !subject.Person && time.Since(time.Unix(subject.Issued, 0)).Abs() <= churnGrace:
@@ -256,8 +260,8 @@ func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol stri
 	p.reject(conn, reason, fmt.Errorf("the peer's certificate (%q, issued %v) does not belong to a current cluster member", peerCert.Subject, peerCert.NotBefore.UTC()))
 }
 
-// Reasons for rejecting a node that was removed recently, and one whose certificate was issued recently, which
-// may have joined before this node learned of it.
+// Reasons for rejecting a node that was removed recently, and one that may have joined without this node knowing
+// yet: its certificate was issued recently, or this node is starting.
 const (
 	reasonLeft = "left"
 	reasonNew  = "new"

@@ -102,7 +102,8 @@ func TestShutdownCountsNoRejections(t *testing.T) {
 func TestUnknownNodeIsCountedAsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
-		counted := openCounted(t, n, ca.config("b"))
+		b, counted := openPortCounted(t, n, ca.config("b"))
+		b.SetMembers(map[string]string{"a": "a:1", "b": "b:1"})
 		for _, reason := range []string{"tls", "no member"} {
 			if n, ok := counted()[reason]; n != 0 || !ok {
 				t.Errorf("%s: initial count = %d, exported %v, want 0 and true", reason, n, ok)
@@ -188,6 +189,25 @@ func TestRemovedMemberIsCountedAsLeft(t *testing.T) {
 // The same applies to a new node that this one has not learned of yet.
 func TestNewCertificateIsCountedAsNew(t *testing.T) {
 	testNonMemberAfterGrace(t, pkix.Name{CommonName: "z", SerialNumber: "7629f282fb8ade49"}, reasonNew)
+}
+
+// A node that is starting knows only the initial members.
+func TestNonMemberIsCountedAsNewDuringStartup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, ca := sim.NewNetwork(), newAuthority(t)
+		counted := openCounted(t, n, ca.config("b"))
+		raw, err := n.Host("a").Dial(t.Context(), "b:1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := ca.config("z")
+		c.ServerName, c.NextProtos = "b", []string{raftProtocol}
+		_, _ = tls.Client(raw, c).Read(make([]byte, 1)) // wait until it is closed
+		synctest.Wait()
+		if got := counted(); got[reasonNew] != 1 || got["no member"] != 0 {
+			t.Errorf("rejections = %v, want one as new", got)
+		}
+	})
 }
 
 func testNonMemberAfterGrace(t *testing.T, subject pkix.Name, first string) {

@@ -19,6 +19,7 @@ type roster struct {
 	members map[string]string // addresses by name; never modified in place
 	open    map[*memberConn]struct{}
 	left    map[string]time.Time // when former members left
+	updated bool                 // members no longer holds only the initial ones
 
 	admits func(control.Certificate) bool // nil means that a member's name is enough
 }
@@ -97,6 +98,13 @@ func (r *roster) leftRecently(name string) bool {
 	return left && time.Since(at) <= churnGrace
 }
 
+// isUpdated reports whether setMembers has been called. Until then, members that joined later are unknown.
+func (r *roster) isUpdated() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.updated
+}
+
 // address returns a member's address, and whether it is a member.
 func (r *roster) address(name string) (string, bool) {
 	r.mu.Lock()
@@ -120,6 +128,7 @@ func (r *roster) setMembers(members map[string]string, roots *x509.CertPool) []*
 		return back || time.Since(at) > churnGrace
 	})
 	r.members = maps.Clone(members)
+	r.updated = true
 	var toClose []*memberConn
 	for h := range r.open {
 		address, ok := members[h.name]
