@@ -83,6 +83,9 @@ func (s *Server) liveChart(ctx context.Context, q *api.ChartRequest) (*api.Chart
 		return nil, err
 	}
 	out := &api.Chart{StepSeconds: 1, AsOf: api.Time{Time: now}, Points: make([]api.Point, len(seconds))}
+	if since := s.records.Stats.LiveSince(); now.Sub(since) < stats.LiveSpan {
+		out.CountedSince = api.Time{Time: since}
+	}
 	for i, t := range seconds {
 		out.Points[i] = api.Point{
 			At: api.Time{Time: time.Unix(now.Unix()-int64(len(seconds)-1-i), 0)}, NewLeaders: t.NewLeaders,

@@ -25,6 +25,9 @@ type Chart struct {
 	Total Counts `json:"total"`
 	// Partial means that there were too many names to keep them all, so counts may be too low.
 	Partial bool `json:"partial,omitempty"`
+	// CountedSince is set if the node started within the period, so that earlier counts may be too low. Only LastLive
+	// has it.
+	CountedSince Time `json:"counted_since,omitzero"`
 }
 
 // Point holds the counts of the step that starts at At.

@@ -42,6 +42,8 @@ type Collector struct {
 	o     Options
 	store *store
 	live  *live
+	// started is when the counts per second begin, which do not survive a restart.
+	started time.Time
 	// loaded is closed once the files have been loaded.
 	loaded chan struct{}
 
@@ -61,7 +63,7 @@ type Collector struct {
 // New returns a Collector. Its files are not loaded until Run.
 func New(o Options) *Collector {
 	s := newStore(o.Dir)
-	return &Collector{o: o, store: s, live: newLive(), counter: counter{store: s}, loaded: make(chan struct{}), applied: map[uint16][]entry{}, refused: map[int64]*bucket{}}
+	return &Collector{o: o, store: s, live: newLive(), started: o.Now(), counter: counter{store: s}, loaded: make(chan struct{}), applied: map[uint16][]entry{}, refused: map[int64]*bucket{}}
 }
 
 // OnApplied queues the records of an applied log entry for counting. They are read later, and are not modified.

@@ -187,6 +187,10 @@ func (l *live) total(second int64) (sum Tally) {
 	return sum
 }
 
+// LiveSince returns the time from which the result of Live is complete. Earlier counts are known only if another node
+// has kept them.
+func (c *Collector) LiveSince() time.Time { return c.started }
+
 // Live returns the cluster's counts for each second of LiveSpan, oldest first, and the time of the query. The
 // last second is incomplete.
 func (c *Collector) Live(ctx context.Context) ([]Tally, time.Time, error) {

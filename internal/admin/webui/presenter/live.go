@@ -44,8 +44,8 @@ func liveFlowCharts(c Clock, data *api.Chart) []*Chart {
 	whole, zoom := liveFrames(c, data)
 	shown := []series{acceptedSeries, deliveredSeries, deferrals, failures}
 	all := []*Chart{whole.countChart("Recipients", shown...), zoom.countChart("Recipients", shown...)}
-	all[0].Sentence += whole.describeLeaderChanges()
-	all[1].Sentence += zoom.describeLeaderChanges()
+	all[0].Sentence += whole.describeLeaderChanges() + whole.describeStart(data.CountedSince.Time)
+	all[1].Sentence += zoom.describeLeaderChanges() + zoom.describeStart(data.CountedSince.Time)
 	all[1].Title += ", last 2 minutes"
 	return all
 }
@@ -57,7 +57,20 @@ func liveCharts(c Clock, data *api.Chart) []*Chart {
 		return nil
 	}
 	whole, _ := liveFrames(c, data)
-	return append(all, whole.countChart("Deferred and failed recipients", deferrals, failures), whole.countChart("Rejections", rejections))
+	more := []*Chart{whole.countChart("Deferred and failed recipients", deferrals, failures), whole.countChart("Rejections", rejections)}
+	for _, chart := range more {
+		chart.Sentence += whole.describeStart(data.CountedSince.Time)
+	}
+	return append(all, more...)
+}
+
+// describeStart returns a sentence with the time since which the node has been counting, or "" if that precedes the
+// frame.
+func (f *frame) describeStart(since time.Time) string {
+	if !since.After(f.points[0].At.Time) {
+		return ""
+	}
+	return " Counted since this node started at " + f.clock.WithSeconds(since) + "; earlier mail may be missing."
 }
 
 // describeLeaderChanges returns a sentence with the latest times at which shards got new leaders, or "".
