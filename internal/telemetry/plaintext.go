@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -28,7 +29,7 @@ func PlaintextWarnings(getenv func(string) string) []string {
 	if isLocalHost(host) {
 		return nil
 	}
-	// INSECURE overrides the scheme (see applyInsecure), and gRPC uses TLS if it has a certificate.
+	// INSECURE overrides the scheme; see applyInsecure.
 	plaintext, advice := u.Scheme == "http", "use an https:// URL in "+name
 	if flag, value := s.exporterSetting("TRACES", "INSECURE"); value != "" {
 		if plaintext = value == "true"; u.Scheme == "http" {
@@ -37,13 +38,38 @@ func PlaintextWarnings(getenv func(string) string) []string {
 			advice = "unset " + flag
 		}
 	}
-	_, roots := s.exporterSetting("TRACES", "CERTIFICATE")
-	_, own := s.exporterSetting("TRACES", "CLIENT_CERTIFICATE")
-	if !plaintext || protocol == exportGRPC && roots+own != "" {
+	if !plaintext || s.certificateForcesTLS("TRACES", protocol) {
 		return nil
 	}
 	return []string{fmt.Sprintf("traces are sent to %s unencrypted, and spans contain client addresses and SMTP replies; "+
 		"%s, or run a collector on this machine", host, advice)}
+}
+
+// InsecureWarnings returns a warning for each https:// endpoint that an INSECURE variable turns into plaintext. Start
+// logs them, and changes the environment so that there are none afterward.
+func InsecureWarnings(getenv func(string) string) []string {
+	s := envSettings{getenv, func(string) {}}
+	exports := s.readExports()
+	return slices.Compact(slices.Concat(s.insecureWarning("TRACES", exports.traces), s.insecureWarning("METRICS", exports.metrics)))
+}
+
+// insecureWarning implements InsecureWarnings for one signal.
+func (s envSettings) insecureWarning(signal string, p protocol) []string {
+	flag, insecure := s.exporterSetting(signal, "INSECURE")
+	name, endpoint := s.exporterSetting(signal, "ENDPOINT")
+	if p == exportNone || insecure != "true" || !strings.HasPrefix(endpoint, "https://") || s.certificateForcesTLS(signal, p) {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s=true overrides the https:// URL in %s, so telemetry and its headers, such as Authorization, "+
+		"are sent unencrypted; unset %[1]s, or use an http:// URL if that is intended", flag, name)}
+}
+
+// certificateForcesTLS reports whether a signal's exporter uses TLS whatever its endpoint, as gRPC does if it has a
+// certificate.
+func (s envSettings) certificateForcesTLS(signal string, p protocol) bool {
+	_, roots := s.exporterSetting(signal, "CERTIFICATE")
+	_, own := s.exporterSetting(signal, "CLIENT_CERTIFICATE")
+	return p == exportGRPC && roots+own != ""
 }
 
 // isLocalHost reports whether a host, with or without a port, is this machine.

@@ -76,3 +76,23 @@ func TestInsecureVariableOverridesTheScheme(t *testing.T) {
 		})
 	}
 }
+
+func TestOverriddenHTTPSEndpointIsReported(t *testing.T) {
+	for env, want := range map[string]int{
+		"ENDPOINT=https://c":                                          0,
+		"ENDPOINT=https://c INSECURE=false":                           0,
+		"ENDPOINT=http://c INSECURE=true":                             0,
+		"ENDPOINT=https://c:4317 INSECURE=true CERTIFICATE=/ca.pem":   0,
+		"ENDPOINT=https://c:4318 INSECURE=true CERTIFICATE=/ca.pem":   1,
+		"ENDPOINT=https://u:pw@localhost INSECURE=TRUE":               1,
+		"ENDPOINT=https://c METRICS_INSECURE=true":                    1,
+		"METRICS_ENDPOINT=https://c INSECURE=true":                    1,
+		"METRICS_ENDPOINT=https://c TRACES_INSECURE=true":             0,
+		"ENDPOINT=https://c METRICS_ENDPOINT=https://d INSECURE=true": 2,
+	} {
+		list := strings.ReplaceAll(" "+env, " ", " OTEL_EXPORTER_OTLP_")
+		if got := InsecureWarnings(environment(list)); len(got) != want || strings.Contains(strings.Join(got, ""), "pw") {
+			t.Errorf("InsecureWarnings(%s) = %q, want %d without credentials", list, got, want)
+		}
+	}
+}

@@ -99,6 +99,9 @@ func Start(ctx context.Context, o Options) (*Telemetry, error) {
 	environment.unsetInvalidNumbers()
 	environment.addEndpointSchemes()
 	t.exports, t.propagator = environment.readExports(), environment.propagator()
+	for _, warning := range InsecureWarnings(o.Getenv) {
+		log.Warn(warning)
+	}
 	environment.applyInsecure("TRACES", t.exports.traces)
 	environment.applyInsecure("METRICS", t.exports.metrics)
 	res := newResource(ctx, o, log)
