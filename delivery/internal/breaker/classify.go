@@ -185,5 +185,17 @@ func Quote(r mail.Reply) string {
 			return '?'
 		}
 		return c
-	}, line[:min(len(line), maxQuotedBytes)])
+	}, truncateQuote(line))
+}
+
+// truncateQuote limits line to maxQuotedBytes, and omits an annotation that would be cut. It goes by the parentheses,
+// because words of the annotation are masked if they also appear in the subject.
+func truncateQuote(line string) string {
+	if len(line) <= maxQuotedBytes {
+		return line
+	}
+	if start := strings.LastIndex(line, " ("); start >= len(line)-len(annotation) && strings.HasSuffix(line, ")") {
+		line = line[:start]
+	}
+	return line[:min(len(line), maxQuotedBytes)]
 }

@@ -1,6 +1,7 @@
 package breaker
 
 import (
+	"strings"
 	"testing"
 
 	"quorumta/internal/policy/providers"
@@ -41,5 +42,18 @@ func TestQuoteOmitsAddressesAndControlCharacters(t *testing.T) {
 	got := Quote(mail.Reply{Code: 554, Enhanced: "5.7.1", Text: "<ann@b.example>: Relay access\ndenied\x1b"})
 	if want := "554 5.7.1 Relay access denied?"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestQuoteDoesNotEndInsideTheAnnotation(t *testing.T) {
+	for length := 1; length < 2*maxAnnotatedBytes; length++ {
+		r := mail.Reply{Code: 554, Enhanced: "5.7.1", Text: strings.Repeat("x", length)}
+		want := Quote(r)
+		if len(want)+len(annotation) <= maxQuotedBytes {
+			want += annotation
+		}
+		if got := Quote(annotate(r)); got != want {
+			t.Fatalf("got %q, want %q", got, want)
+		}
 	}
 }
