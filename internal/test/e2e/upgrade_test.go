@@ -32,7 +32,8 @@ func upgradeSources() []testenv.Release {
 }
 
 // electionWaitVersion is the format version of a2020328, the first release that holds mail while no shard has a
-// leader. Earlier releases reply 451 at once, so docs/upgrading.md has their leaders spread before each restart.
+// leader. Earlier releases reply 451 at once, so docs/upgrading-older.md has their leaders spread before each
+// restart.
 const electionWaitVersion = 9
 
 // buildRelease builds the binary of a commit.
