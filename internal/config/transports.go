@@ -14,12 +14,12 @@ import (
 // Transport is a delivery method that routers refer to. Exactly one of the kinds is set.
 type Transport struct {
 	Name    string       `yaml:"name" type:"name" required:"true" show:"shown" doc:"Name by which routers refer to this transport. The transport named ~smtp~ is the default for routers that name none"`
-	SMTP    *egress.SMTP `yaml:"smtp" doc:"Delivers to remote servers over SMTP. See [SMTP](delivery.md#smtp)"`
-	LMTP    *LMTP        `yaml:"lmtp" doc:"Delivers to a mailbox server such as Dovecot over LMTP (RFC 2033). See [LMTP](delivery.md#lmtp)"`
-	Maildir *Maildir     `yaml:"maildir" doc:"Delivers to local Maildir mailboxes. See [Maildir](delivery.md#maildir)"`
-	Mbox    *Mbox        `yaml:"mbox" doc:"Delivers to local mbox files. See [mbox](delivery.md#mbox)"`
-	Pipe    *Pipe        `yaml:"pipe" doc:"Delivers by piping the message to a command. See [Pipe](delivery.md#pipe)"`
-	HTTP    *HTTP        `yaml:"http" doc:"Delivers by posting the message to an HTTP server. See [HTTP](delivery.md#http)"`
+	SMTP    *egress.SMTP `yaml:"smtp" doc:"Delivers to remote servers over SMTP. See [SMTP](transports.md#smtp)"`
+	LMTP    *LMTP        `yaml:"lmtp" doc:"Delivers to a mailbox server such as Dovecot over LMTP (RFC 2033). See [LMTP](transports.md#lmtp)"`
+	Maildir *Maildir     `yaml:"maildir" doc:"Delivers to local Maildir mailboxes. See [Maildir](transports.md#maildir)"`
+	Mbox    *Mbox        `yaml:"mbox" doc:"Delivers to local mbox files. See [mbox](transports.md#mbox)"`
+	Pipe    *Pipe        `yaml:"pipe" doc:"Delivers by piping the message to a command. See [Pipe](transports.md#pipe)"`
+	HTTP    *HTTP        `yaml:"http" doc:"Delivers by posting the message to an HTTP server. See [HTTP](transports.md#http)"`
 	Discard *Discard     `yaml:"discard" doc:"Discards the message and records it as delivered. Write ~discard: {}~"`
 }
 

@@ -20,7 +20,7 @@ import (
 
 // SMTP holds the settings of an SMTP transport. Helo, Source and Pool are expressions.
 type SMTP struct {
-	Auth        Logins   `yaml:"auth" type:"list, or a single entry" doc:"Credentials for SMTP AUTH at the next hop. The first entry whose ~if~ matches is used. See [Relay credentials](delivery.md#relay-credentials)"`
+	Auth        Logins   `yaml:"auth" type:"list, or a single entry" doc:"Credentials for SMTP AUTH at the next hop. The first entry whose ~if~ matches is used. See [Relay credentials](transports.md#relay-credentials)"`
 	Helo        string   `yaml:"helo" type:"expression" unset:"~hostname~" show:"result" doc:"Returns the host name to send in EHLO. An empty string selects the pool address's ~helo~ or the default"`
 	Source      string   `yaml:"source" type:"expression" unset:"chosen by the operating system" show:"result" doc:"Returns the source IP address for outbound connections. A node that does not have this address defers the mail"`
 	Pool        string   `yaml:"pool" type:"expression" show:"result" doc:"Returns the name of the source address pool from ~pools~, or an empty string to use no pool"`
@@ -32,8 +32,8 @@ type SMTP struct {
 	Messages    int      `yaml:"connection_max_messages" default:"100" min:"1" zero:"unset" doc:"Maximum number of messages sent over one connection"`
 	Recipients  int      `yaml:"max_rcpt" default:"100" min:"1" subject:"max_rcpt" zero:"unset" doc:"Maximum number of recipients per SMTP transaction. A value above 100 counts as 100"`
 	MultiDomain *bool    `yaml:"multi_domain" default:"true" zero:"unset" doc:"Allows recipients in different domains to share one SMTP transaction"`
-	EightBit    string   `yaml:"eight_bit" choices:"convert try leave refuse" default:"convert" zero:"unset" doc:"How 8-bit content is handled if the server lacks 8BITMIME: convert it or bounce, convert it if possible, send it unchanged, or bounce. See [Conversions](delivery.md#conversions)"`
-	LongLines   string   `yaml:"long_lines" type:"keyword" choices:"leave repair refuse" unset:"~repair~ for unsigned mail from [trusted clients](delivery.md#conversions), otherwise ~leave~" doc:"How lines longer than 998 bytes are handled: ~leave~ sends them unchanged, ~repair~ folds or re-encodes them, and ~refuse~ bounces the message"`
+	EightBit    string   `yaml:"eight_bit" choices:"convert try leave refuse" default:"convert" zero:"unset" doc:"How 8-bit content is handled if the server lacks 8BITMIME: convert it or bounce, convert it if possible, send it unchanged, or bounce. See [Conversions](transports.md#conversions)"`
+	LongLines   string   `yaml:"long_lines" type:"keyword" choices:"leave repair refuse" unset:"~repair~ for unsigned mail from [trusted clients](transports.md#conversions), otherwise ~leave~" doc:"How lines longer than 998 bytes are handled: ~leave~ sends them unchanged, ~repair~ folds or re-encodes them, and ~refuse~ bounces the message"`
 	Keepalive   *bool    `yaml:"keepalive" default:"true" zero:"unset" doc:"Enables TCP keepalive on outbound connections"`
 }
 

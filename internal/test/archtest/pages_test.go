@@ -59,6 +59,9 @@ func newPage(path, text string) page {
 		if title := strings.TrimLeft(line, "#"); title != line && strings.HasPrefix(title, " ") {
 			p.addAnchor(title)
 		}
+		for _, m := range htmlAnchor.FindAllStringSubmatch(line, -1) {
+			p.anchors[m[1]] = true
+		}
 	}
 	return p
 }
@@ -67,6 +70,8 @@ var (
 	// links matches [text](target), and code matches inline code.
 	links = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
 	code  = regexp.MustCompile("`([^`]+)`")
+	// htmlAnchor matches an anchor without a heading.
+	htmlAnchor = regexp.MustCompile(`<a id="([^"]+)">`)
 )
 
 // addAnchor records the anchor that GitHub generates for a heading.
