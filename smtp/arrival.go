@@ -90,10 +90,19 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// hasEightBit reports whether p contains a byte above 127. It tests eight bytes at a time.
+// hasEightBit reports whether p contains a byte above 127. It tests up to 32 bytes at a time.
 func hasEightBit(p []byte) bool {
+	const highBits = 0x8080808080808080
+	order := binary.NativeEndian
+	for len(p) >= 32 {
+		union := order.Uint64(p) | order.Uint64(p[8:]) | order.Uint64(p[16:]) | order.Uint64(p[24:])
+		if union&highBits != 0 {
+			return true
+		}
+		p = p[32:]
+	}
 	for len(p) >= 8 {
-		if binary.NativeEndian.Uint64(p)&0x8080808080808080 != 0 {
+		if order.Uint64(p)&highBits != 0 {
 			return true
 		}
 		p = p[8:]

@@ -33,15 +33,24 @@ func (s *session) markLongLines(t *transaction, content io.Reader) io.Reader {
 // Read implements io.Reader.
 func (m *longLineMarker) Read(p []byte) (int, error) {
 	n, err := m.src.Read(p)
-	for line := range bytes.Lines(p[:n]) {
-		m.column += len(line)
-		if m.column > maxSentLine && !m.found {
-			m.found = true
-			m.t.rules = append(slices.Clip(m.t.rules), event.LongLines)
-		}
-		if line[len(line)-1] == '\n' {
-			m.column = 0
-		}
+	if !m.found && m.findLongLine(p[:n]) {
+		m.found = true
+		m.t.rules = append(slices.Clip(m.t.rules), event.LongLines)
 	}
 	return n, err
+}
+
+// findLongLine advances the column through p, and reports whether a line exceeds maxSentLine. It skips to the last
+// line ending within the limit, so that short lines are not examined one by one.
+func (m *longLineMarker) findLongLine(p []byte) bool {
+	for {
+		allowed := min(len(p), maxSentLine-m.column)
+		end := bytes.LastIndexByte(p[:allowed], '\n')
+		if end < 0 {
+			m.column += len(p)
+			return m.column > maxSentLine
+		}
+		m.column = 0
+		p = p[end+1:]
+	}
 }

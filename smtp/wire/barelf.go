@@ -56,6 +56,14 @@ func (cn *crlfNormalizer) readPending(p []byte) int {
 // appendNormalized appends in to out with its line endings normalized.
 func (cn *crlfNormalizer) appendNormalized(out, in []byte) []byte {
 	for len(in) > 0 {
+		if cn.atLineStart && !cn.bare {
+			// After a line that ended with CRLF, more such lines change neither the content nor the state.
+			if n := crlfLinesLen(in); n > 0 {
+				out = append(out, in[:n]...)
+				in = in[n:]
+				continue
+			}
+		}
 		if cn.atLineStart || cn.dot || in[0] == '\n' {
 			out = cn.appendByte(out, in[0])
 			in = in[1:]
@@ -71,6 +79,18 @@ func (cn *crlfNormalizer) appendNormalized(out, in []byte) []byte {
 		in = in[n:]
 	}
 	return out
+}
+
+// crlfLinesLen returns the length of the lines at the start of p that end with CRLF.
+func crlfLinesLen(p []byte) int {
+	n := 0
+	for {
+		i := bytes.IndexByte(p[n:], '\n')
+		if i < 1 || p[n+i-1] != '\r' {
+			return n
+		}
+		n += i + 1
+	}
 }
 
 // appendByte appends c to out, after the dot or CR that must precede it.

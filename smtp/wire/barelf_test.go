@@ -3,6 +3,7 @@ package wire
 import (
 	"bytes"
 	"io"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -43,7 +44,7 @@ func TestBareLFIsNormalized(t *testing.T) {
 	}
 }
 
-// The normalizer copies the middle of a line at once, in place. That must not differ from taking each byte.
+// The normalizer copies whole lines and the middle of a line at once, in place. That must not differ from taking each byte.
 func TestNormalizerAgreesWithBytewiseNormalization(t *testing.T) {
 	const alphabet = "\r\n.a"
 	const length = 8
@@ -62,6 +63,29 @@ func TestNormalizerAgreesWithBytewiseNormalization(t *testing.T) {
 			if err != nil || !bytes.Equal(got.Bytes(), want) {
 				t.Fatalf("with a buffer of %d bytes, %q became %q, %v; want %q", size, text, got.Bytes(), err, want)
 			}
+		}
+	}
+}
+
+// Longer texts have runs of CRLF lines between the bare LFs and dots, which reads split at any point.
+func TestNormalizerAgreesOnRunsOfLines(t *testing.T) {
+	pieces := []string{"\r\n", "\r\n", "text\r\n", ".\r\n", "..\r\n", "\n", "\r", ".", "a"}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 20_000 {
+		var text, want []byte
+		for range random.IntN(40) {
+			text = append(text, pieces[random.IntN(len(pieces))]...)
+		}
+		var bytewise crlfNormalizer
+		for _, c := range text {
+			want = bytewise.appendByte(want, c)
+		}
+		size := 1 + random.IntN(200)
+		normalizer := &crlfNormalizer{src: bytes.NewReader(text)}
+		var got bytes.Buffer
+		_, err := io.CopyBuffer(struct{ io.Writer }{&got}, normalizer, make([]byte, size))
+		if err != nil || !bytes.Equal(got.Bytes(), want) {
+			t.Fatalf("with a buffer of %d bytes, %q became %q, %v; want %q", size, text, got.Bytes(), err, want)
 		}
 	}
 }
