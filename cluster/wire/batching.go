@@ -1,8 +1,8 @@
 package wire
 
 import (
-	"bufio"
 	"crypto/tls"
+	"io"
 	"net"
 	"sync"
 )
@@ -11,26 +11,94 @@ const (
 	// recordSize is the maximum payload of a TLS record (RFC 8446, section 5.1), and the unit in which TLS
 	// reads and writes.
 	recordSize = 16 << 10
-	// burstSize is the size of one batched read or write. Most entries fit into it.
-	burstSize = 64 << 10
+	// burstSize is the size at which a batch is sent.
+	burstSize = 256 << 10
+	// readBufferSize is the size of a connection's own read buffer. Most entries fit into it.
+	readBufferSize = 64 << 10
 )
+
+// burstBuffer holds a batch, including the record that completes it.
+type burstBuffer [burstSize + 2*recordSize]byte
+
+// burstPool lends buffers to connections for the time of a transfer, so that idle ones hold none. The zero value is
+// ready.
+type burstPool struct{ free sync.Pool }
+
+func (p *burstPool) get() *burstBuffer {
+	if buf, ok := p.free.Get().(*burstBuffer); ok {
+		return buf
+	}
+	return new(burstBuffer)
+}
+
+func (p *burstPool) put(buf *burstBuffer) { p.free.Put(buf) }
+
+// burstReader is a buffered reader that borrows a larger buffer while reads keep filling the one in use.
+type burstReader struct {
+	src      io.Reader
+	pool     *burstPool
+	own      []byte
+	borrowed *burstBuffer
+	unread   []byte
+	filled   bool  // the last read filled its buffer
+	err      error // of the last read; returned after its data
+}
+
+// Read implements io.Reader.
+func (r *burstReader) Read(p []byte) (int, error) {
+	if len(r.unread) == 0 && r.err == nil {
+		buf := r.nextBuffer()
+		n, err := r.src.Read(buf)
+		r.unread = buf[:n]
+		r.filled = n == len(buf)
+		r.err = err
+	}
+	if len(r.unread) == 0 {
+		err := r.err
+		r.err = nil // a timeout is not permanent
+		return 0, err
+	}
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
+	return n, nil
+}
+
+// nextBuffer returns the buffer for the next read. No data may be unread.
+func (r *burstReader) nextBuffer() []byte {
+	if r.filled {
+		if r.borrowed == nil {
+			r.borrowed = r.pool.get()
+		}
+		return r.borrowed[:]
+	}
+	if r.borrowed != nil {
+		r.pool.put(r.borrowed)
+		r.borrowed = nil
+		r.unread = nil // it points into that buffer
+	}
+	return r.own
+}
 
 // batchingConn is a connection below TLS that sends the records of one write together. Sent separately, each
 // would cost a system call and wake the receiver.
 type batchingConn struct {
 	net.Conn
-	in *bufio.Reader // owned by the reader; nil if reads are unbuffered
+	pool *burstPool
+	in   *burstReader // owned by the reader; nil if reads are unbuffered
 
 	// mu guards the rest. It is held during network writes to keep the records in order.
 	mu       sync.Mutex
-	out      []byte
+	out      *burstBuffer // nil outside a batch
+	outLen   int
 	batching bool
 	closing  bool  // the connection is closing, so nothing more is batched
 	err      error // a batch was not sent, which invalidates all later data
 }
 
 // enableReadBuffer buffers all later reads. It must not be called during a read.
-func (b *batchingConn) enableReadBuffer() { b.in = bufio.NewReaderSize(b.Conn, burstSize) }
+func (b *batchingConn) enableReadBuffer() {
+	b.in = &burstReader{src: b.Conn, pool: b.pool, own: make([]byte, readBufferSize)}
+}
 
 // Read implements net.Conn.
 func (b *batchingConn) Read(p []byte) (int, error) {
@@ -51,11 +119,18 @@ func (b *batchingConn) Write(p []byte) (int, error) {
 		return b.Conn.Write(p)
 	}
 	if b.out == nil {
-		b.out = make([]byte, 0, burstSize+2*recordSize)
+		b.out = b.pool.get()
 	}
-	b.out = append(b.out, p...)
-	if len(b.out) >= burstSize {
-		return len(p), b.flushLocked()
+	for rest := p; len(rest) > 0; {
+		n := copy(b.out[b.outLen:], rest)
+		b.outLen += n
+		rest = rest[n:]
+		if b.outLen < burstSize {
+			break
+		}
+		if err := b.flushLocked(); err != nil {
+			return 0, err
+		}
 	}
 	return len(p), nil
 }
@@ -72,15 +147,20 @@ func (b *batchingConn) flush() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.batching = false
-	return b.flushLocked()
+	err := b.flushLocked()
+	if b.out != nil {
+		b.pool.put(b.out)
+		b.out = nil
+	}
+	return err
 }
 
 // flushLocked sends the buffered data. An error is permanent.
 func (b *batchingConn) flushLocked() error {
-	if b.err == nil && len(b.out) > 0 {
-		_, b.err = b.Conn.Write(b.out)
+	if b.err == nil && b.outLen > 0 {
+		_, b.err = b.Conn.Write(b.out[:b.outLen])
 	}
-	b.out = b.out[:0]
+	b.outLen = 0
 	return b.err
 }
 

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"crypto/rand"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 )
@@ -33,7 +35,8 @@ func handshake(t testing.TB, out, in net.Conn) (near batchingTLSConn, far *tls.C
 	ca := newAuthority(t)
 	client, server := ca.config("a"), ca.config("b")
 	client.ServerName = "b"
-	underlying, buffered := &batchingConn{Conn: out}, &batchingConn{Conn: in}
+	pool := new(burstPool)
+	underlying, buffered := &batchingConn{Conn: out, pool: pool}, &batchingConn{Conn: in, pool: pool}
 	near, far = batchingTLSConn{tls.Client(underlying, client), underlying}, tls.Server(buffered, server)
 	done := make(chan error, 1)
 	go func() { done <- far.Handshake() }()
@@ -77,12 +80,60 @@ func TestRecordsOfAWriteGoOutTogether(t *testing.T) {
 			return writes.Load() - before
 		}
 		send(1 << 20) // TLS starts with small records
-		for n, want := range map[int]int64{1: 1, recordSize: 1, recordSize + 1: 1, 50_000: 1, 1 << 20: 16} {
+		for n, want := range map[int]int64{1: 1, recordSize: 1, recordSize + 1: 1, 50_000: 1, 1 << 20: 4} {
 			if got := send(n); got != want {
 				t.Errorf("%d bytes were sent in %d writes, want %d", n, got, want)
 			}
 		}
 	})
+}
+
+// A large transfer takes few reads, and leaves neither end with a borrowed buffer.
+func TestIdleConnectionHoldsNoBurstBuffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		out, in := net.Pipe()
+		var reads, writes atomic.Int64
+		near, far := handshake(t, out, countingConn{in, &reads, &writes})
+		defer near.Close()
+		defer far.Close()
+		go func() { _, _ = io.Copy(io.Discard, far) }()
+		for range 2 { // TLS starts with small records
+			reads.Store(0)
+			if _, err := near.Write(make([]byte, 1<<20)); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+		}
+		if reads.Load() > 8 {
+			t.Errorf("1 MiB took %d reads, want at most 8", reads.Load())
+		}
+		if near.transport.out != nil {
+			t.Error("the idle sender holds a buffer")
+		}
+		if far.NetConn().(*batchingConn).in.borrowed != nil {
+			t.Error("the idle receiver holds a buffer")
+		}
+	})
+}
+
+func TestBurstReaderPassesOnDataAndErrors(t *testing.T) {
+	content := make([]byte, 3*burstSize)
+	_, _ = rand.Read(content)
+	for _, src := range []io.Reader{bytes.NewReader(content), iotest.HalfReader(bytes.NewReader(content)), iotest.DataErrReader(bytes.NewReader(content))} {
+		got, err := io.ReadAll(&burstReader{src: src, pool: new(burstPool), own: make([]byte, 1000)})
+		if err != nil || !bytes.Equal(got, content) {
+			t.Errorf("%T: read %d bytes, %v, want the content", src, len(got), err)
+		}
+	}
+	r := &burstReader{src: iotest.TimeoutReader(bytes.NewReader(content)), pool: new(burstPool), own: make([]byte, 1000)}
+	before, err := io.ReadAll(r)
+	if !errors.Is(err, iotest.ErrTimeout) {
+		t.Fatalf("got %v, want the timeout", err)
+	}
+	after, err := io.ReadAll(r)
+	if err != nil || !bytes.Equal(append(before, after...), content) {
+		t.Errorf("read %d bytes after a timeout, %v, want the rest", len(after), err)
+	}
 }
 
 // Close does not wait for a stuck write.

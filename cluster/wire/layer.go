@@ -113,7 +113,7 @@ func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends 
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
 	peer := string(address)
-	underlying := &batchingConn{}
+	underlying := &batchingConn{pool: &l.port.bursts}
 	var counted *memberConn
 	conn, err := l.port.dial(ctx, nameOf(peer), raftProtocol, func(c net.Conn) net.Conn {
 		underlying.Conn = c

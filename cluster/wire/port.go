@@ -93,6 +93,7 @@ type Port struct {
 	rejectLog  logLimiter
 	traffic    traffic
 	compressor *pack.Compressor
+	bursts     burstPool
 
 	mu     sync.Mutex // guards layers
 	layers map[uint16]*Layer
@@ -188,7 +189,7 @@ func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 	raw := v.conn
 	_ = raw.SetDeadline(time.Now().Add(admitTimeout))
 	underlying := p.roster.track(raw, "", "")
-	buffered := &batchingConn{Conn: underlying}
+	buffered := &batchingConn{Conn: underlying, pool: &p.bursts}
 	var conn net.Conn = buffered
 	protocol := ""
 	name := ""
