@@ -16,6 +16,8 @@ import (
 const (
 	// chunkSize is the size of a BDAT chunk in bytes.
 	chunkSize = 64 << 10
+	// chunkOffset is the space before a chunk for its command, so that both are sent in one write.
+	chunkOffset = len("BDAT 65536\r\n")
 	// maxPipelinedChunks is how many chunks are pipelined before a reply is read, so up to 2 MiB are in flight when
 	// the server rejects one.
 	maxPipelinedChunks = 32
@@ -30,7 +32,7 @@ var errChunkRejected = errors.New("the server rejected a BDAT chunk")
 // chunkWriter sends content with BDAT (RFC 3030) in chunks of chunkSize.
 type chunkWriter struct {
 	c         *Conn
-	buf       []byte // data for the next chunk
+	buf       []byte // chunkOffset bytes, then the data for the next chunk
 	open      int    // chunks awaiting a reply
 	accepted  int    // chunks accepted
 	rejection mail.Reply
@@ -77,7 +79,7 @@ func (c *Conn) resyncBeforeBDAT(m *transport.Message) error {
 // sendBDAT sends the content in chunks. Once all are accepted and the fencing check passes, it sends BDAT 0
 // LAST in place of the final dot.
 func (c *Conn) sendBDAT(m *transport.Message, content io.Reader, res *transport.Result) error {
-	w := chunkWriter{c: c, buf: make([]byte, 0, chunkSize)}
+	w := chunkWriter{c: c, buf: make([]byte, chunkOffset, chunkOffset+chunkSize)}
 	out := lineWriter{w: &w}
 	span := c.startStep("smtp.content")
 	var err error
@@ -108,10 +110,10 @@ func (c *Conn) sendBDAT(m *transport.Message, content io.Reader, res *transport.
 func (w *chunkWriter) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 {
-		k := min(len(p), chunkSize-len(w.buf))
+		k := min(len(p), cap(w.buf)-len(w.buf))
 		w.buf = append(w.buf, p[:k]...)
 		p = p[k:]
-		if len(w.buf) < chunkSize {
+		if len(w.buf) < cap(w.buf) {
 			break
 		}
 		if err := w.sendChunk(); err != nil {
@@ -123,7 +125,7 @@ func (w *chunkWriter) Write(p []byte) (int, error) {
 
 // finish sends the buffered data and waits until all chunks are accepted.
 func (w *chunkWriter) finish() error {
-	if len(w.buf) > 0 {
+	if len(w.buf) > chunkOffset {
 		if err := w.sendChunk(); err != nil {
 			return err
 		}
@@ -139,13 +141,16 @@ func (w *chunkWriter) finish() error {
 // sendChunk sends the buffered chunk, and reads a reply if too many are outstanding.
 func (w *chunkWriter) sendChunk() error {
 	out := w.c.w
-	w.c.writeCommand("BDAT " + strconv.Itoa(len(w.buf)))
+	command := "BDAT " + strconv.Itoa(len(w.buf)-chunkOffset)
+	w.c.transcript.command(command)
 	w.c.transcript.beginConfidential("[content withheld]")
-	_, _ = out.Write(w.buf) // Flush reports any error
+	start := chunkOffset - len(command) - len("\r\n")
+	copy(w.buf[start:], command+"\r\n")
+	_, _ = out.Write(w.buf[start:]) // Flush reports any error
 	if err := out.Flush(); err != nil {
 		return err
 	}
-	w.buf = w.buf[:0]
+	w.buf = w.buf[:chunkOffset]
 	window := 0
 	if w.c.ext.Pipelining {
 		window = maxPipelinedChunks

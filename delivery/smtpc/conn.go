@@ -17,10 +17,6 @@ import (
 	"quorumta/mail"
 )
 
-// blockSize is the size of the write buffer. Content that is still buffered is written together with the final
-// dot.
-const blockSize = 32 << 10
-
 // Extensions holds the capabilities from a server's EHLO reply.
 type Extensions struct {
 	Pipelining bool // RFC 2920
@@ -208,18 +204,6 @@ func (c *Conn) contentBuffer() []byte {
 		c.buf = make([]byte, blockSize)
 	}
 	return c.buf
-}
-
-// timedWriter applies the block timeout to each write.
-type timedWriter struct{ c *Conn }
-
-// Write implements io.Writer. While content is being sent, it fails if the server has replied early.
-func (w timedWriter) Write(p []byte) (int, error) {
-	if w.c.interruptible && w.c.socket.raw != nil && w.c.hasUnread() {
-		return 0, errInterrupted
-	}
-	w.c.setTimeout(w.c.o.Timeouts.Block)
-	return w.c.nc.Write(p)
 }
 
 // read reads one reply within limit and also returns the text of each line.

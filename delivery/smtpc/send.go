@@ -265,8 +265,12 @@ func (c *Conn) sendData(m *transport.Message, content io.Reader, res *transport.
 	out := lineWriter{w: c.w, dots: true}
 	span := c.startStep("smtp.content")
 	c.transcript.beginConfidential("[content withheld]")
+	buf := c.contentBuffer()
+	if m.Size > blockSize && c.canBurst() {
+		buf = make([]byte, min(m.Size, burstSize)) // not kept, because the connection may become idle
+	}
 	c.interruptible = true
-	res.Sent, err = out.copyFrom(content, c.contentBuffer())
+	res.Sent, err = out.copyFrom(content, buf)
 	c.interruptible = false
 	endStep(span, mail.Reply{}, err)
 	switch {
