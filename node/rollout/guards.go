@@ -49,7 +49,8 @@ func (r *Rollout) guard(ctx context.Context, h *history, q *api.PushRequest, sha
 // staleBase returns a reason to refuse a push from a directory that lacks the cluster's latest changes, or nil.
 func (r *Rollout) staleBase(ctx context.Context, h *history, q *api.PushRequest, shared scope.Part) []string {
 	bases := strings.Fields(q.Bases)
-	caughtUp := r.lastApplied().is(h.newest)
+	last := r.lastApplied()
+	caughtUp := last.is(h.newest) && !r.isRestored(h, last)
 	switch {
 	case h.newest.Number == 0, shared.Digest == h.newest.Label, slices.Contains(bases, h.newest.Label):
 		return nil

@@ -101,7 +101,7 @@ func (r *Rollout) skip(x cluster.Item) error {
 	if r.runningDigest() != x.Label {
 		r.o.Log.Info("keeping the configuration file, which takes precedence over the pushed configuration", "number", x.Number)
 	}
-	return r.recordApplied(appliedRecord{x.Number, x.Hash, x.Label})
+	return r.recordApplied(appliedRecord{Number: x.Number, Hash: x.Hash, Digest: x.Label, Skipped: true})
 }
 
 // is reports whether the record is that of x.
@@ -114,6 +114,10 @@ func (a appliedRecord) is(x cluster.Item) bool {
 func (r *Rollout) shouldApply(ctx context.Context, h *history, last appliedRecord, synced bool) (bool, error) {
 	x, runs := h.newest, r.runningDigest()
 	switch {
+	case synced && !h.outdated && r.isRestoredUnedited(h, last):
+		r.o.Log.Warn("the configuration directory was restored from an older copy; switching to the cluster's version. "+
+			"To return all nodes to older settings, run quorumta cluster config rollback", "number", x.Number)
+		return true, nil
 	case last.is(x):
 		return r.mode() == ByPush && synced && !h.outdated && runs != x.Label, nil
 	case h.onTrial(), runs == x.Label:
@@ -186,10 +190,16 @@ func (r *Rollout) serveState(context.Context, struct{}) (stateResponse, error) {
 		s.Switching = !s.Stuck
 	}
 	s.Replaced = new(uint64(0))
-	if last.is(h.newest) && s.Digest != h.newest.Label && (r.mode() != ByPush || h.outdated) {
+	if last.is(h.newest) && s.Digest != h.newest.Label && (h.outdated || r.keepsFile(h, last)) {
 		s.Replaced = &last.Number
 	}
 	return s, nil
+}
+
+// keepsFile reports whether the node goes on running its file in place of the newest configuration, which it has applied.
+func (r *Rollout) keepsFile(h *history, last appliedRecord) bool {
+	mode := r.mode()
+	return mode == ByFiles || (mode == Unchosen && !r.isRestoredUnedited(h, last))
 }
 
 // survey returns the states of the full nodes that respond, and the number of full nodes.

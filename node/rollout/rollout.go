@@ -342,6 +342,10 @@ type appliedRecord struct {
 	Hash   []byte `json:"hash"`
 	// Digest is the file's shared part at that time. A different one now indicates a manual edit.
 	Digest string `json:"digest"`
+	// Skipped is set if the configuration was never installed, because the node's file took precedence.
+	Skipped bool `json:"skipped,omitempty"`
+	// Original is the digest that the node ran before its directory became a working copy, if that is known.
+	Original string `json:"original,omitempty"`
 }
 
 // apply writes and loads the configuration x. overwrite replaces edited settings even if x changes only files.
@@ -356,7 +360,11 @@ func (r *Rollout) apply(ctx context.Context, x cluster.Item, last appliedRecord,
 	keep := !overwrite && shared.Digest != last.Digest && r.canKeepEdits(shared)
 	err = r.installLocked(ctx, workingcopy.Version{Shared: shared, Source: provenance(x), Applied: last.Digest, KeepEdits: keep})
 	if err == nil {
-		err = r.recordApplied(appliedRecord{x.Number, x.Hash, shared.Digest})
+		record := appliedRecord{Number: x.Number, Hash: x.Hash, Digest: shared.Digest, Original: last.Original}
+		if state := r.directory.State(); state != nil {
+			record.Original = cmp.Or(record.Original, state.OriginalDigest)
+		}
+		err = r.recordApplied(record)
 	}
 	if err == nil {
 		r.o.Log.Info("applied the pushed configuration", "number", x.Number, "by", x.By)

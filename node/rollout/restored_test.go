@@ -1,0 +1,99 @@
+package rollout
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"quorumta/internal/admin/api"
+)
+
+// snapshot copies the node's directory. The result stops the node and restores the copy, but keeps the node's data.
+func (n *fakeNode) snapshot() (restore func()) {
+	t := n.c.t
+	dir, saved := filepath.Dir(n.file), t.TempDir()
+	copyTree(t, dir, saved)
+	return func() {
+		n.crash()
+		record := readTree(dir)[appliedFile]
+		if err := os.RemoveAll(dir); err != nil {
+			t.Fatal(err)
+		}
+		copyTree(t, saved, dir)
+		if err := os.WriteFile(filepath.Join(dir, appliedFile), []byte(record), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// Configuration 0 is the original file, and 1 and 2 are pushes.
+func TestRestoredDirectory(t *testing.T) {
+	editTable := func(n *fakeNode) {
+		if err := os.WriteFile(filepath.Join(filepath.Dir(n.file), "aliases"), []byte(filesOf(1)["aliases"]+editMark), 0o600); err != nil {
+			n.c.t.Fatal(err)
+		}
+	}
+	editSettings := func(n *fakeNode) { n.writeFile(n.ownText() + sharedText(3)) }
+	for name, x := range map[string]struct {
+		from, nodes, want int
+		edit              func(*fakeNode)
+		mode              Mode
+	}{
+		"one node":                     {from: 1, nodes: 1, want: 2},
+		"most nodes":                   {from: 1, nodes: 2, want: 2},
+		"before the first push":        {from: 0, nodes: 1, want: 2},
+		"edited table":                 {from: 1, nodes: 1, edit: editTable, want: 1},
+		"edited settings":              {from: 1, nodes: 1, edit: editSettings, want: 3},
+		"edited before the first push": {from: 0, nodes: 1, edit: editSettings, want: 3},
+		"managed by files":             {from: 1, nodes: 1, mode: ByFiles, want: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newFakeCluster(t, 3)
+				restored, other := c.nodes[:x.nodes], c.nodes[2]
+				var restores []func()
+				for version := range 2 {
+					for _, n := range restored {
+						if version == x.from {
+							restores = append(restores, n.snapshot())
+						}
+					}
+					other.mustPush(other.prepare(version+1), 0)
+				}
+				for _, restore := range restores {
+					restore()
+				}
+				for _, n := range restored {
+					if x.edit != nil {
+						x.edit(n)
+					}
+					n.mode.Store(x.mode)
+					n.start()
+				}
+				c.settle()
+				c.settle()
+				expectRuns(t, x.want, restored...)
+				if other.Outdated() {
+					t.Error("the restore made the push outdated")
+				}
+				if x.mode == ByFiles {
+					return
+				}
+				n := restored[0]
+				q := api.PushRequest{Text: n.prepare(4), Own: true, By: "ann"}
+				if state := n.directory.State(); state != nil {
+					q.Bases = state.Digest
+				}
+				done, err := n.Push(t.Context(), q)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if refused := strings.Contains(strings.Join(done.Nodes[0].Output, " "), "out of date"); refused != (x.edit != nil) || refused != (done.Pushed.Number == 0) {
+					t.Errorf("Push() = %+v, want a refusal only after an edit", done)
+				}
+			})
+		})
+	}
+}
