@@ -99,7 +99,7 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 		*count += len(lines)
 	}
 	found := dryRun(f, nil)
-	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, found.refusedHolds, rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.Aliases(f), rules.Included(f), rules.TableWarnings(f), rules.PasswordHashWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
+	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, found.suspicions, found.refusedHolds, rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.Aliases(f), rules.Included(f), rules.TableWarnings(f), rules.PasswordHashWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
 	if !o.NoSecrets {
 		if os.Geteuid() == 0 {
 			found.fatal = append(found.fatal, rules.CheckTransportUsers(f, permissionDeniedText)...)

@@ -40,6 +40,8 @@ type findings struct {
 	openListeners map[string]string
 	// olderOpenings is gate.Findings.OlderOpenings.
 	olderOpenings map[string]map[relaycheck.Version]string
+	// suspicions has warnings about listeners that may be open relays. Unlike openListeners, they block nothing.
+	suspicions []string
 	// refusedHolds has warnings about holds that end in a refusal.
 	refusedHolds []string
 }
@@ -94,13 +96,15 @@ func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
 	}
 }
 
-// checkOpenRelay records the listeners that are open relays under the policy.
+// checkOpenRelay records the listeners that are or may be open relays under the policy.
 func (fd *findings) checkOpenRelay(f *config.File, p *smtp.Policy) {
 	for _, l := range f.Listeners {
 		if warning := relaycheck.Warning(f, p.Clients, &l); warning != "" {
 			fd.openRelay = append(fd.openRelay, warning)
 			fd.openListeners[l.Name] = warning
 			fd.olderOpenings[l.Name] = relaycheck.OlderWarnings(f, p.Clients, &l)
+		} else {
+			fd.suspicions = append(fd.suspicions, relaycheck.Suspicions(f, p.Clients, &l)...)
 		}
 	}
 }

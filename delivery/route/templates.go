@@ -165,7 +165,7 @@ func (he *hostEval) evalGroups(groups [][]string) (all [][]endpoint, err error) 
 	return all, nil
 }
 
-// evalHost evaluates one host entry into endpoints, or sets he.ended.
+// evalHost evaluates one host entry into endpoints, or sets he.decision.
 func (he *hostEval) evalHost(host string) ([]endpoint, error) {
 	template := he.Find.Texts.Hosts[host]
 	if template == nil && he.switched {
@@ -179,6 +179,18 @@ func (he *hostEval) evalHost(host string) ([]endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
+	return he.evalHop(host, text)
+}
+
+// CheckNextHop returns the error that defers the mail if a host template of the router yields text.
+func (r *Router) CheckNextHop(text string) error {
+	he := hostEval{router: &router{Router: *r}}
+	_, err := he.evalHop("", text)
+	return err
+}
+
+// evalHop implements evalHost for the text that the template in host has yielded.
+func (he *hostEval) evalHop(host, text string) ([]endpoint, error) {
 	hop, err := nexthop.Parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("next hop %q: %w", text, err)
@@ -195,6 +207,9 @@ func (he *hostEval) evalHost(host string) ([]endpoint, error) {
 		return nil, nil
 	}
 	carrier, port, err := he.selectTransport(hop.Transport)
+	if hop.URL && carrier.Hosts { // the error omits the text, because a URL may contain a password
+		return nil, fmt.Errorf("the next hop %s://... is a URL; write it as in smtp:[mail.example]:587", hop.Transport)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("next hop %q: %w", text, err)
 	}

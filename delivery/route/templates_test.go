@@ -42,6 +42,7 @@ func routerWithExpressions(t *testing.T, fallback []string, groups ...[]string) 
 		"x@each.example": "smtp:[b.two.example], SMTP:[192.0.2.9]", "x@mixed.example": "smtp:[b.two.example], boxes:[192.0.2.9]",
 		"x@inner.example": "relay:lmtp:[b.two.example]", "x@plain.example": "[b.two.example] smtp:[192.0.2.9]", "x@colons.example": "relay:[b.two.example]:[192.0.2.9]",
 		"x@broken.example": "broken", "x@wrong.example": "[b.two.example", "x@drop.example": "discard:", "x@default.example": ":",
+		"url@two.example": "smtp://b.two.example:26", "box@two.example": "boxes://b.two.example", "socket@two.example": "lmtp:///run/dovecot/lmtp",
 	}})
 	r := Router{Name: "r", Hosts: groups, Find: HostOptions{Fallback: fallback, Texts: HostTemplates{
 		Hosts: map[string]*policy.Template{}, Transports: map[string]TransportInfo{"boxes": {Hosts: true, LMTP: true}, "lmtp": {LMTP: true}},
@@ -81,6 +82,9 @@ func TestHostsFromLookupTables(t *testing.T) {
 		{"x@two.example", alone, "r 0:a.two.example=[2001:db8::1]:25 0:a.two.example=192.0.2.1:25 0:c.two.example=192.0.2.3:25 1:b.two.example=192.0.2.2:25"},
 		{"x@box.example", alone, "r 0:bare.example=192.0.2.4:24"},
 		{"x@socket.example", alone, "r "},
+		{"socket@two.example", alone, "r "},
+		{"url@two.example", alone, "r defer 451 4.3.5"},
+		{"box@two.example", alone, "r defer 451 4.3.5"},
 		{"x@local.example", alone, "r defer 451 4.3.5"},
 		{"x@broken.example", alone, "r defer 451 4.3.5"},
 		{"x@wrong.example", alone, "r defer 451 4.3.5"},

@@ -461,6 +461,13 @@ groups:
           summary: "Listener {{ $labels.listener }} is an open relay"
           description: "Run quorumta check, which names the rule. Restrict that rule to your own clients, and run quorumta apply."
           see: "docs/troubleshooting.md#a-listener-is-an-open-relay"
+      - alert: QuorumtaMistypedNetwork
+        expr: quorumta_smtp_mistyped_network > 0
+        labels: {severity: info}
+        annotations:
+          summary: "Listener {{ $labels.listener }} may be an open relay: public addresses around {{ $labels.network }} can relay"
+          description: "Run quorumta check, which names the rule. Narrow its network to {{ $labels.network }}, and run quorumta apply."
+          see: "docs/troubleshooting.md#a-listener-is-an-open-relay"
       - alert: QuorumtaEditRejected
         expr: quorumta_config_rejected > 0
         for: 600s

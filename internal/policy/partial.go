@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"cel.dev/cel-go/common"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/parser"
@@ -19,6 +20,11 @@ type Partial struct {
 	// Known lists the variables whose values in Facts hold for all of the mail, as in "sender.domain", and whole
 	// groups, as in "client".
 	Known []string
+	// Precise also evaluates macros such as exists, and follows the branches of a condition with "?".
+	Precise bool
+	// Entries, if not nil, lets Text see through a lookup whose key is not known. It returns those of the table's
+	// values that matter to the caller. key is the key's expression.
+	Entries func(table, key string) []string
 }
 
 // configuredNames are the first parts of the names whose values do not depend on the mail.
@@ -64,7 +70,16 @@ func (p Partial) Determines(t *Template) bool {
 
 // parse returns the syntax tree of expr.
 func (p Partial) parse(expr string) (*ast.AST, bool) {
-	parsed, issues := p.Env.conditions.env.Parse(string(textfile.NormalizeUnquotedSpaces([]byte(expr))))
+	expr = string(textfile.NormalizeUnquotedSpaces([]byte(expr)))
+	if p.Precise { // an expanded macro cannot be turned into source text again
+		withoutMacros, err := parser.NewParser(parser.EnableIdentEscapeSyntax(true))
+		if err != nil {
+			return nil, false
+		}
+		tree, issues := withoutMacros.Parse(common.NewTextSource(expr))
+		return tree, len(issues.GetErrors()) == 0
+	}
+	parsed, issues := p.Env.conditions.env.Parse(expr)
 	if issues.Err() != nil {
 		return nil, false
 	}
@@ -84,6 +99,13 @@ func (p Partial) condition(e ast.Expr, info *ast.SourceInfo) (canMatch, canFail 
 			return leftMatch && rightMatch, leftFail || rightFail
 		}
 		return leftMatch || rightMatch, leftFail && rightFail
+	case operators.Conditional:
+		if p.Precise {
+			first, second := p.condition(args[0], info)
+			firstMatch, firstFail := p.condition(args[1], info)
+			secondMatch, secondFail := p.condition(args[2], info)
+			return (first && firstMatch) || (second && secondMatch), (first && firstFail) || (second && secondFail)
+		}
 	}
 	if source, err := parser.Unparse(e, info, parser.EscapeIdentifiers(true)); err == nil && p.isKnown(e) {
 		if c, err := p.Env.Condition(source, partialGroups...); err == nil {
@@ -96,7 +118,7 @@ func (p Partial) condition(e ast.Expr, info *ast.SourceInfo) (canMatch, canFail 
 }
 
 // partialGroups are the groups of variables that can be known.
-var partialGroups = []string{"client", "sender", "rcpt", "message", "from"}
+var partialGroups = []string{"client", "sender", "rcpt", "message", "from", "spf", "asked"}
 
 // text implements Text for a subtree.
 func (p Partial) text(e ast.Expr, info *ast.SourceInfo) (values []string, complete bool) {
@@ -112,14 +134,71 @@ func (p Partial) text(e ast.Expr, info *ast.SourceInfo) (values []string, comple
 		return values, complete
 	}
 	if source, err := parser.Unparse(e, info, parser.EscapeIdentifiers(true)); err == nil && p.isKnown(e) {
-		if t, err := p.Env.Text(source, partialGroups...); err == nil {
-			if value, err := t.Eval(p.Facts); err == nil {
-				return []string{value}, true
-			}
+		if value, ok := p.evalText(source); ok {
+			return []string{value}, true
 		}
+	}
+	if table := lookupTable(e); table != "" && p.Entries != nil {
+		return p.lookupText(table, e.AsCall(), info)
 	}
 	return nil, false
 }
+
+// evalText returns the value of an expression whose variables are known.
+func (p Partial) evalText(source string) (value string, ok bool) {
+	t, err := p.Env.Text(source, partialGroups...)
+	if err == nil {
+		value, err = t.Eval(p.Facts)
+	}
+	return value, err == nil
+}
+
+// lookupText implements Text for a call of find or get whose key or default value is not known.
+func (p Partial) lookupText(table string, call ast.CallExpr, info *ast.SourceInfo) (values []string, complete bool) {
+	args := call.Args()
+	key, err := parser.Unparse(args[0], info, parser.EscapeIdentifiers(true))
+	if err != nil {
+		return nil, false
+	}
+	if p.isKnown(args[0]) {
+		var value string
+		if value, complete = p.evalText("lookups.`" + table + "`." + call.FunctionName() + "(" + key + ")"); value != "" {
+			return []string{value}, true
+		}
+	} else {
+		values = p.Entries(table, key)
+	}
+	if len(args) < 2 {
+		return values, false
+	}
+	defaults, all := p.text(args[1], info)
+	return slices.Concat(values, defaults), complete && all
+}
+
+// lookupTable returns the name of the table if e calls find or get, and otherwise "".
+func lookupTable(e ast.Expr) string {
+	call := e.AsCall()
+	if name := call.FunctionName(); (name != queryFind && name != queryGet) || !call.IsMemberFunction() || len(call.Args()) == 0 {
+		return ""
+	}
+	if target := call.Target().AsSelect(); target.Operand().AsIdent() == "lookups" {
+		return target.FieldName()
+	}
+	return ""
+}
+
+// ResultTables returns the names of the tables whose values a string expression can return unchanged.
+func (e *Env) ResultTables(expr string) (names []string) {
+	p := Partial{Env: e, Facts: &Facts{Fields: Fields{Queries: NewOfflineCache()}}, Entries: func(table, _ string) []string {
+		names = append(names, table)
+		return nil
+	}}
+	p.Text(expr)
+	return names
+}
+
+// loopMacros are the macros whose first argument declares a variable.
+var loopMacros = []string{operators.All, operators.Exists, operators.ExistsOne, operators.Map, operators.Filter}
 
 // isKnown reports whether all variables in e are known.
 func (p Partial) isKnown(e ast.Expr) bool {
@@ -135,6 +214,9 @@ func (p Partial) isKnown(e ast.Expr) bool {
 	case ast.CallKind:
 		if parts = slices.Clone(e.AsCall().Args()); e.AsCall().IsMemberFunction() {
 			parts = append(parts, e.AsCall().Target())
+		}
+		if slices.Contains(loopMacros, e.AsCall().FunctionName()) && len(parts) > 0 {
+			p.Known = append(slices.Clone(p.Known), parts[0].AsIdent()) // the loop variable is known if the list is
 		}
 	case ast.ListKind:
 		parts = e.AsList().Elements()

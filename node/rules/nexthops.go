@@ -5,26 +5,53 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/delivery/route/nexthop"
+	"quorumta/delivery/route"
 	"quorumta/internal/config"
+	"quorumta/internal/policy"
 )
 
-// unusableNextHops returns warnings about table values that routers cannot use as next hops.
+// unusableNextHops returns warnings about the values of tables and of the environment that routers cannot use as next
+// hops.
 func unusableNextHops(f *config.File) (out []string) {
+	constant := policy.Partial{Env: f.Env()}
+	var conditions []string
 	for i := range f.Routers {
 		r := &f.Routers[i]
+		conditions = append(conditions, r.If)
+		check := nextHopChecker(f, r)
 		for _, host := range append(slices.Concat(r.Hosts...), r.Fallback...) {
-			m := valueLookup.FindStringSubmatch(host)
-			if m == nil {
+			if m := valueLookup.FindStringSubmatch(host); m != nil {
+				name := strings.Trim(m[2], "`")
+				isTested := testedValues(name, conditions)
+				out = append(out, invalidValues(f, name, func(text string) error {
+					if isTested(text) {
+						return nil
+					}
+					return check(m[1] + text + m[4])
+				})...)
 				continue
 			}
-			out = append(out, invalidValues(f, strings.Trim(m[2], "`"), func(text string) error {
-				if _, err := nexthop.Parse(m[1] + text + m[4]); err != nil {
-					return fmt.Errorf("router %s cannot use this next hop, and defers the mail: %w", r.Name, err)
-				}
-				return nil
-			})...)
+			t, err := f.Env().Template(host, config.RouterFacts()...)
+			if err != nil || !config.HasExpression(host) || strings.Contains(host, "lookups.") || !constant.Determines(t) {
+				continue
+			}
+			text, _ := t.Eval(&policy.Facts{}) // the check of the next hops reports a failure
+			if err := check(text); err != nil {
+				out = append(out, f.ErrorAt(fmt.Sprintf("routers[%d]", i), err.Error()).Error())
+			}
 		}
 	}
 	return out
+}
+
+// nextHopChecker returns a function that validates the result of an expression in the hosts of r.
+func nextHopChecker(f *config.File, r *config.Router) func(text string) error {
+	c := compiler{env: f.Env()}
+	compiled := route.Router{Transport: r.Transport, Port: DefaultPort(f, r.Transport), Find: route.HostOptions{Texts: c.compileHosts(f, r)}}
+	return func(text string) error {
+		if err := compiled.CheckNextHop(text); err != nil {
+			return fmt.Errorf("router %s cannot use this next hop, and defers the mail: %w", r.Name, err)
+		}
+		return nil
+	}
 }

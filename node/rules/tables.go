@@ -258,6 +258,9 @@ func tableWarnings(f *config.File, all bool) []string {
 	}
 	out = append(out, unusableLimits(f)...)
 	out = append(out, unusableNextHops(f)...)
+	if all {
+		out = append(out, unusableActions(f)...)
+	}
 	return withoutRepeats(out)
 }
 

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -25,7 +26,7 @@ func (r *Rule) evalVerdict(f *policy.Facts, a *ruleResult) error {
 	a.note = x.LogText
 	a.warn = x.Warn
 	if x.Field != "" {
-		if name, _, ok := strings.Cut(x.Field, ":"); !ok || !header.IsName(name) {
+		if !isHeaderField(x.Field) {
 			return fmt.Errorf(`invalid action %q; expected "PREPEND Name: value"`, text)
 		}
 		a.effects.Handling.Add = append(a.effects.Handling.Add, x.Field)
@@ -42,6 +43,23 @@ func (r *Rule) evalVerdict(f *policy.Facts, a *ruleResult) error {
 		return err
 	}
 	return a.addRouting(&x)
+}
+
+// CheckAction returns an error if a rule cannot apply an action that has been parsed.
+func CheckAction(x *policy.Action) error {
+	if x.Field != "" && !isHeaderField(x.Field) {
+		return errors.New(`expected "PREPEND Name: value"`)
+	}
+	if err := new(ruleResult).addRouting(x); err != nil {
+		return err
+	}
+	return checkRestrictions(x.Restrictions)
+}
+
+// isHeaderField reports whether text has the form "Name: value".
+func isHeaderField(text string) bool {
+	name, _, ok := strings.Cut(text, ":")
+	return ok && header.IsName(name)
 }
 
 // setVerdict stores the verdict of an action, as conditional if the action is.

@@ -26,11 +26,13 @@ type Probe struct {
 	// addresses that it tries.
 	IsBalancer func(netip.Addr) bool
 	Forged     []netip.Addr
+	// From, if not empty, replaces the addresses of the unknown clients. Two of them must pass.
+	From []netip.Addr
 }
 
 // TrustsAnyBalancer reports whether unknown clients may state their address, so that Forged matters.
 func (p Probe) TrustsAnyBalancer() bool {
-	return p.IsBalancer != nil && holdsForUnknownClients(p.IsBalancer)
+	return p.IsBalancer != nil && p.holdsForUnknownClients(p.IsBalancer)
 }
 
 // FindOpening reports whether unknown clients can send mail to a domain. They choose their sender, their HELO name and
@@ -43,7 +45,7 @@ func (c *Clients) FindOpening(p Probe) (Opening, bool) {
 	}
 	for _, a := range c.attempts(plain, p) {
 		found := Opening{Claim: a.claim}
-		open := holdsForUnknownClients(func(addr netip.Addr) bool {
+		open := p.holdsForUnknownClients(func(addr netip.Addr) bool {
 			f := a.facts
 			if !f.ClientIP.IsValid() {
 				f.ClientIP = addr
@@ -96,8 +98,12 @@ func (c *Clients) attempts(plain policy.Facts, p Probe) []attempt {
 
 // holdsForUnknownClients reports whether two of the unknown clients of one address family pass a test, and stops at the
 // second. A single one might be in a trusted network by chance.
-func holdsForUnknownClients(test func(netip.Addr) bool) bool {
-	return slices.ContainsFunc(unknownClients, func(family []netip.Addr) bool {
+func (p Probe) holdsForUnknownClients(test func(netip.Addr) bool) bool {
+	families := unknownClients
+	if len(p.From) > 0 {
+		families = [][]netip.Addr{p.From}
+	}
+	return slices.ContainsFunc(families, func(family []netip.Addr) bool {
 		first := slices.IndexFunc(family, test)
 		return first >= 0 && slices.ContainsFunc(family[first+1:], test)
 	})

@@ -79,7 +79,7 @@ func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *r
 		word := strings.ToLower(words[i])
 		argument := ""
 		last := i == len(words)-1
-		if x := restrictions[word]; (strings.Contains(x.If, "%s") || word == "sleep") && !last {
+		if takesArgument(word) && !last {
 			i++
 			argument = words[i]
 		}
@@ -108,7 +108,7 @@ func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *r
 // evalRestriction evaluates one restriction. It returns an action, or ends if the remaining restrictions are
 // to be skipped.
 func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *policy.Facts, a *ruleResult) (x policy.Action, ends bool, err error) {
-	if word == "reject" || word == "defer" || word == "defer_if_permit" || word == "defer_if_reject" {
+	if isAction(word) {
 		x, err = policy.ParseAction(word)
 		return x, false, err
 	}
@@ -126,7 +126,7 @@ func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *pol
 	case strings.HasPrefix(word, "permit") && last:
 		return x, true, nil // mail continues with the next rule whether or not it matches
 	case !ok || rs == nil:
-		return x, false, fmt.Errorf("the restriction %q is not supported in a table; write a policy rule instead", word)
+		return x, false, unsupportedRestriction(word)
 	case r.If == "":
 		return x, false, nil
 	}
@@ -162,4 +162,35 @@ func (rs *Restrictions) evalCondition(expr string, f *policy.Facts) (bool, error
 		rs.mu.Unlock()
 	}
 	return c.Eval(f)
+}
+
+// checkRestrictions returns an error for the first of the words that apply does not support.
+func checkRestrictions(words []string) error {
+	for i := 0; i < len(words); i++ {
+		word := strings.ToLower(words[i])
+		_, known := restrictions[word]
+		switch {
+		case takesArgument(word):
+			i++
+		case known, isAction(word), word == "warn_if_reject", permits[word] != "":
+		case !strings.HasPrefix(word, "permit") || i < len(words)-1:
+			return unsupportedRestriction(word)
+		}
+	}
+	return nil
+}
+
+// takesArgument reports whether the next word belongs to a restriction.
+func takesArgument(word string) bool {
+	return word == "sleep" || strings.Contains(restrictions[word].If, "%s")
+}
+
+// isAction reports whether a restriction is also an action of access tables.
+func isAction(word string) bool {
+	return word == "reject" || word == "defer" || word == "defer_if_permit" || word == "defer_if_reject"
+}
+
+// unsupportedRestriction returns the error for an unknown word.
+func unsupportedRestriction(word string) error {
+	return fmt.Errorf("the restriction %q is not supported in a table; write a policy rule instead", word)
 }

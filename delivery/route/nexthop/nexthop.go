@@ -26,6 +26,8 @@ type Hop struct {
 	Hosts []Host
 	// Reply fails or defers the recipient. It is zero if the mail is delivered.
 	Reply mail.Reply
+	// URL is set for "transport://host". That names no host, so it suits only a transport that needs none.
+	URL bool
 }
 
 // Host is one host of a specification.
@@ -65,6 +67,7 @@ func Parse(text string) (Hop, error) {
 		return h, nil
 	}
 	if path := strings.TrimSpace(rest); strings.HasPrefix(path, "unix:") || strings.HasPrefix(path, "/") {
+		h.URL = strings.HasPrefix(path, "//") && !strings.HasPrefix(path, "///")
 		return h, nil // the socket path is part of the transport's configuration
 	}
 	var err error

@@ -111,6 +111,13 @@ var SecondaryRules = []Rule{
 		DocAnchor: "a-listener-is-an-open-relay",
 	},
 	{
+		Name: "QuorumtaMistypedNetwork", Notice: true, Shared: true,
+		When:      Condition{Metric: "quorumta_smtp_mistyped_network", Comparison: Above},
+		Summary:   "Listener {listener} may be an open relay: public addresses around {network} can relay",
+		Action:    "Run quorumta check, which names the rule. Narrow its network to {network}, and run quorumta apply.",
+		DocAnchor: "a-listener-is-an-open-relay",
+	},
+	{
 		Name: editRejected, NotifyAfter: editTime, For: 30 * time.Second,
 		When:      Condition{Metric: "quorumta_config_rejected", Comparison: Above},
 		Summary:   "The edit of {file} was rejected and is not in effect",

@@ -39,19 +39,26 @@ func Warning(f *config.File, c *rules.Clients, l *config.Listener) string {
 // FindOpening reports whether a listener is an open relay without declaring it. The tables of f must be bound, and c
 // must come from NewClients for f.
 func FindOpening(f *config.File, c *rules.Clients, l *config.Listener) (rules.Opening, bool) {
-	found, open := probeListener(f, c, l)
-	return found, open && !isSideListener(f, c, l)
+	return findOpeningFrom(f, c, l, nil)
+}
+
+// findOpeningFrom is like FindOpening, with a value for rules.Probe.From.
+func findOpeningFrom(f *config.File, c *rules.Clients, l *config.Listener, from []netip.Addr) (rules.Opening, bool) {
+	found, open := probeListener(f, c, l, from)
+	return found, open && !isSideListener(f, l, func(other *config.Listener) bool {
+		_, open := probeListener(f, c, other, from)
+		return open
+	})
 }
 
 // isSideListener reports whether an open listener serves only programs on this host, such as a content filter, while
 // the clients use another one. If all listeners are open and on loopback, something may forward clients to them.
-func isSideListener(f *config.File, c *rules.Clients, l *config.Listener) bool {
+func isSideListener(f *config.File, l *config.Listener, isOpen func(*config.Listener) bool) bool {
 	return isHostOnly(l) && slices.ContainsFunc(f.Listeners, func(other config.Listener) bool {
 		if !isHostOnly(&other) {
 			return !other.Local()
 		}
-		_, open := probeListener(f, c, &other)
-		return !open
+		return !isOpen(&other)
 	})
 }
 
@@ -61,12 +68,12 @@ func isHostOnly(l *config.Listener) bool {
 	return l.Proxy == "" && (host == "localhost" || net.ParseIP(host).IsLoopback())
 }
 
-// probeListener is like FindOpening, but assumes that everyone can reach the listener.
-func probeListener(f *config.File, c *rules.Clients, l *config.Listener) (rules.Opening, bool) {
+// probeListener is like findOpeningFrom, but assumes that everyone can reach the listener.
+func probeListener(f *config.File, c *rules.Clients, l *config.Listener, from []netip.Addr) (rules.Opening, bool) {
 	if l.OpenRelay || l.Local() {
 		return rules.Opening{}, false
 	}
-	p := rules.Probe{Listener: l.Name, Domain: foreignDomain}
+	p := rules.Probe{Listener: l.Name, Domain: foreignDomain, From: from}
 	if l.Proxy != "" {
 		p.IsBalancer = func(addr netip.Addr) bool { return f.Env().In(addr, l.Proxy) }
 		if p.TrustsAnyBalancer() { // reading the files is slow

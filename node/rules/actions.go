@@ -1,0 +1,79 @@
+package rules
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config"
+	"quorumta/internal/policy"
+	decide "quorumta/smtp/rules"
+)
+
+// unusableActions returns warnings about the table values that policy rules take as their verdict, but that are not
+// valid actions.
+func unusableActions(f *config.File) (out []string) {
+	filter := &config.Router{Name: policy.FilterVar}
+	if i := slices.IndexFunc(f.Routers, func(r config.Router) bool { return r.Name == filter.Name }); i >= 0 {
+		filter = &f.Routers[i]
+	}
+	checkFilter := nextHopChecker(f, filter)
+	var conditions []string
+	checked := map[string]bool{}
+	for _, r := range slices.Concat(f.Policy.Connect, f.Policy.RCPT, f.Policy.Content) {
+		conditions = append(conditions, r.If, r.Verdict)
+		for _, name := range f.Env().ResultTables(r.Verdict) {
+			if checked[name] {
+				continue
+			}
+			checked[name] = true
+			isTested := testedValues(name, conditions)
+			out = append(out, invalidValues(f, name, func(text string) error {
+				if isTested(text) {
+					return nil
+				}
+				return checkAction(r.Name, text, checkFilter)
+			})...)
+		}
+	}
+	return out
+}
+
+// checkAction returns an error unless the named rule can act on text. checkFilter validates the next hop of FILTER.
+func checkAction(rule, text string, checkFilter func(string) error) error {
+	if text = strings.TrimSpace(text); text == "" || text[0] == '#' {
+		return errors.New("this entry has no action, so policy rule " + rule + " does nothing with the mail; add one, such as REJECT, or DUNNO for an exception")
+	}
+	action, err := policy.ParseAction(text)
+	if err == nil {
+		err = decide.CheckAction(&action)
+	}
+	if err != nil {
+		return fmt.Errorf("policy rule %s cannot use this entry: %w", rule, err)
+	}
+	return checkFilter(action.Next)
+}
+
+// testedValues returns a function that reports whether one of the expressions that use a table quotes the start of a
+// value. Such a value has a meaning of its own, and probably never becomes an action or a next hop.
+func testedValues(table string, expressions []string) func(value string) bool {
+	var quoted []string
+	for _, expr := range expressions {
+		if !strings.Contains(strings.ReplaceAll(expr, "`", ""), "lookups."+table+".") {
+			continue
+		}
+		for _, literal := range stringLiteral.FindAllString(expr, -1) {
+			if text := literal[1 : len(literal)-1]; text != "" {
+				quoted = append(quoted, text)
+			}
+		}
+	}
+	return func(value string) bool {
+		word, _, _ := strings.Cut(value, " ")
+		transport, _, _ := strings.Cut(word, ":")
+		return slices.ContainsFunc(quoted, func(text string) bool {
+			return strings.EqualFold(text, value) || strings.EqualFold(text, word) || strings.EqualFold(strings.TrimSuffix(text, ":"), transport)
+		})
+	}
+}
