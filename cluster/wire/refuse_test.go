@@ -112,14 +112,7 @@ func TestUnknownNodeIsCountedAsRejected(t *testing.T) {
 		other, member := newAuthority(t).config("a"), ca.config("a")
 		other.RootCAs = member.RootCAs // it trusts the server, but its own certificate is from another CA
 		for reason, c := range map[string]*tls.Config{"tls": other, "no member": ca.config("z")} {
-			raw, err := n.Host("a").Dial(t.Context(), "b:1")
-			if err != nil {
-				t.Fatal(err)
-			}
-			c.ServerName, c.NextProtos = "b", []string{raftProtocol}
-			conn := tls.Client(raw, c)
-			_, _ = conn.Read(make([]byte, 1)) // wait until it is closed
-			synctest.Wait()                   // it may be counted a moment later
+			connectUntilRejected(t, n, c)
 			if n := counted()[reason]; n != 1 {
 				t.Errorf("%s: counted %d times, want 1", reason, n)
 			}
@@ -145,6 +138,18 @@ func TestStalledHandshakeIsCountedAsTimeout(t *testing.T) {
 			t.Errorf("rejections = %v, want one timeout and no tls", got)
 		}
 	})
+}
+
+// connectUntilRejected connects to the port b, and waits until it has closed and counted the connection.
+func connectUntilRejected(t *testing.T, n *sim.Network, c *tls.Config) {
+	t.Helper()
+	raw, err := n.Host("a").Dial(t.Context(), "b:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.ServerName, c.NextProtos = "b", []string{raftProtocol}
+	_, _ = tls.Client(raw, c).Read(make([]byte, 1))
+	synctest.Wait()
 }
 
 // openCounted runs the port b, and returns a function that reads its rejection counts by reason.
@@ -196,14 +201,7 @@ func TestNonMemberIsCountedAsNewDuringStartup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		counted := openCounted(t, n, ca.config("b"))
-		raw, err := n.Host("a").Dial(t.Context(), "b:1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		c := ca.config("z")
-		c.ServerName, c.NextProtos = "b", []string{raftProtocol}
-		_, _ = tls.Client(raw, c).Read(make([]byte, 1)) // wait until it is closed
-		synctest.Wait()
+		connectUntilRejected(t, n, ca.config("z"))
 		if got := counted(); got[reasonNew] != 1 || got["no member"] != 0 {
 			t.Errorf("rejections = %v, want one as new", got)
 		}
@@ -217,13 +215,7 @@ func testNonMemberAfterGrace(t *testing.T, subject pkix.Name, first string) {
 		b.SetMembers(map[string]string{"b": "b:1"})
 		c := ca.issue(subject, subject.CommonName)
 		for _, reason := range []string{first, "no member"} {
-			raw, err := n.Host("a").Dial(t.Context(), "b:1")
-			if err != nil {
-				t.Fatal(err)
-			}
-			c.ServerName, c.NextProtos = "b", []string{raftProtocol}
-			_, _ = tls.Client(raw, c).Read(make([]byte, 1)) // wait until it is closed
-			synctest.Wait()
+			connectUntilRejected(t, n, c)
 			if n := counted()[reason]; n != 1 {
 				t.Errorf("%s: counted %d times, want 1", reason, n)
 			}
