@@ -1,6 +1,7 @@
 package called
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -28,21 +29,15 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 	if err != nil {
 		return &sendmail.Failure{Status: sendmail.Config, Err: err}
 	}
-	r, err := s.Send(ctx, m)
-	if submit.IsInvalidMessage(err) {
-		return &sendmail.Failure{Status: sendmail.Data, Err: err}
-	}
+	r, err := p.submitOrSpool(ctx, *s, m)
 	if err != nil {
-		return &sendmail.Failure{Status: sendmail.IOError, Err: err}
+		return err
 	}
 	if r.Removed == len(m.To) {
 		return sendmail.Fail(sendmail.Data, "no recipients remain, because -t removes the addresses given as arguments")
 	}
 	if len(r.Refused)+r.Removed == len(m.To) {
 		return rejectionError(r.Refused)
-	}
-	if err := p.spoolRemaining(m, r); err != nil {
-		return err
 	}
 	if c.Verbose {
 		fmt.Fprintf(p.out, "%d recipients accepted by a node, %d rejected, %d spooled on this host\n", len(r.Accepted), len(r.Refused), len(r.Remaining))
@@ -56,10 +51,43 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 	if report == nil {
 		return nil
 	}
-	if r, err = s.Send(ctx, report); err != nil {
-		return err
+	_, err = p.submitOrSpool(ctx, *s, report)
+	return err
+}
+
+// greetingLimit is how long a message that can be spooled waits for a greeting. It exceeds the usual greeting delays.
+const greetingLimit = 7 * time.Second
+
+// submitOrSpool submits a message, and spools it for the recipients that remain. If that fails, it waits for the nodes
+// whose greetings were late.
+func (p *program) submitOrSpool(ctx context.Context, s submit.Sender, m *submit.Message) (submit.Result, error) {
+	s.GreetingLimit = greetingLimit
+	r, err := s.Send(ctx, m)
+	if err != nil {
+		return r, submissionFailure(err)
 	}
-	return p.spoolRemaining(report, r)
+	if err := p.spoolRemaining(m, r); err == nil || !r.Late {
+		return r, err
+	}
+	s.GreetingLimit = 0
+	rest := *m
+	rest.To = r.Remaining
+	again, err := s.Send(ctx, &rest)
+	if err != nil {
+		return r, submissionFailure(err)
+	}
+	again.Accepted = append(r.Accepted, again.Accepted...)
+	again.Refused = append(r.Refused, again.Refused...)
+	again.Removed += r.Removed
+	return again, p.spoolRemaining(m, again)
+}
+
+// submissionFailure adds the exit status to an error from Sender.Send.
+func submissionFailure(err error) error {
+	if submit.IsInvalidMessage(err) {
+		return &sendmail.Failure{Status: sendmail.Data, Err: err}
+	}
+	return &sendmail.Failure{Status: sendmail.IOError, Err: err}
 }
 
 // rejectionError returns the error, with its exit status, for a message whose recipients were all rejected.
@@ -137,32 +165,28 @@ func (p *program) verify(ctx context.Context, c *sendmail.Call) error {
 	return nil
 }
 
-// proxySMTP implements -bs: it connects standard input and output to the SMTP service of the first reachable
-// node.
+// proxySMTP implements -bs: it connects standard input and output to the SMTP service of the first node that
+// greets.
 func (p *program) proxySMTP(ctx context.Context) error {
 	s, err := p.conf.newSender()
 	if err != nil {
 		return &sendmail.Failure{Status: sendmail.Config, Err: err}
 	}
-	reason := errors.New("no nodes are configured")
-	for _, n := range s.Nodes {
-		conn, err := n.Dial(ctx)
-		if err != nil {
-			reason = err
-			continue
-		}
-		defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-		go func() {
-			_, _ = io.Copy(conn, p.in) // the node ends the session
-			if half, ok := conn.(interface{ CloseWrite() error }); ok {
-				_ = half.CloseWrite()
-			}
-		}()
-		if _, err = io.Copy(p.out, conn); err != nil && !errors.Is(err, net.ErrClosed) {
-			return &sendmail.Failure{Status: sendmail.IOError, Err: err}
-		}
-		return nil
+	conn, greeting, err := s.Connect(ctx)
+	if err != nil {
+		_, _ = fmt.Fprint(p.out, "421 4.3.2 No node is accepting mail, try again later\r\n")
+		return &sendmail.Failure{Status: sendmail.TempFail, Err: err}
 	}
-	_, _ = fmt.Fprint(p.out, "421 4.3.2 No node is accepting mail, try again later\r\n")
-	return &sendmail.Failure{Status: sendmail.TempFail, Err: reason}
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	go func() {
+		_, _ = io.Copy(conn, p.in) // the node ends the session
+		if half, ok := conn.(interface{ CloseWrite() error }); ok {
+			_ = half.CloseWrite()
+		}
+	}()
+	_, err = io.Copy(p.out, io.MultiReader(bytes.NewReader(greeting), conn))
+	if err != nil && !errors.Is(err, net.ErrClosed) {
+		return &sendmail.Failure{Status: sendmail.IOError, Err: err}
+	}
+	return nil
 }

@@ -53,7 +53,7 @@ func (n *Node) Start(t testing.TB, network, address string) (string, func()) {
 			if err != nil {
 				return
 			}
-			open.Go(func() { n.serve(textproto.NewConn(conn)) })
+			open.Go(func() { n.Serve(conn) })
 		}
 	})
 	end := func() {
@@ -64,8 +64,9 @@ func (n *Node) Start(t testing.TB, network, address string) (string, func()) {
 	return l.Addr().String(), end
 }
 
-// serve runs one SMTP session.
-func (n *Node) serve(c *textproto.Conn) {
+// Serve runs one SMTP session.
+func (n *Node) Serve(conn net.Conn) {
+	c := textproto.NewConn(conn)
 	defer c.Close()
 	var m Mail
 	reply := "220 node.example ESMTP"

@@ -2,7 +2,6 @@ package submit
 
 import (
 	"bufio"
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -60,14 +59,14 @@ func (c deadlineConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// openSession connects to the node and completes the greeting, EHLO and any STARTTLS.
-func (n *Node) openSession(ctx context.Context, host string) (*session, error) {
-	conn, err := n.Dial(ctx)
-	if err != nil {
-		return nil, err
+// openSession completes the greeting, EHLO and any STARTTLS.
+func (g greeted) openSession(host string) (*session, error) {
+	if g.err != nil {
+		return nil, g.err
 	}
-	s := &session{conn: conn, text: textproto.NewConn(deadlineConn{conn}), domain: n.Domain}
-	if err := s.handshake(n, host); err != nil {
+	s := &session{conn: g.conn, text: textproto.NewConn(deadlineConn{g.conn}), domain: g.node.Domain}
+	s.text.R = g.input
+	if err := s.handshake(g.node, host); err != nil {
 		return nil, errors.Join(err, s.text.Close())
 	}
 	return s, nil
@@ -146,7 +145,7 @@ func (s *session) readReply() (mail.Reply, error) {
 	code, text, err := s.text.ReadResponse(0)
 	if err != nil {
 		if errors.Is(err, io.EOF) {
-			err = errors.New("the node closed the connection")
+			err = errClosed
 		}
 		return mail.Reply{}, err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"quorumta/mail"
 	"quorumta/mail/header"
@@ -28,8 +29,10 @@ type Node struct {
 type Sender struct {
 	// Host is the name of this host.
 	Host string
-	// Nodes are tried in order.
+	// Nodes are tried in order, except that a node whose greeting is late loses its turn to the next.
 	Nodes []Node
+	// GreetingLimit, unless it is 0, is how long to wait for greetings in all.
+	GreetingLimit time.Duration
 }
 
 // Result is the outcome of submitting a message.
@@ -44,6 +47,8 @@ type Result struct {
 	Err       error
 	// Unreachable is true if no session could be opened, so that it is pointless to try other messages now.
 	Unreachable bool
+	// Late is true if Sender.GreetingLimit has ended the wait for a node.
+	Late bool
 }
 
 // Refused is a permanently rejected recipient.
@@ -65,7 +70,7 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("invalid sender %s: %w", mail.Printable(m.From), err)
 	}
-	total := Result{Err: errors.New("no nodes are configured"), Unreachable: true}
+	total := Result{Err: errNoNodesLeft, Unreachable: true}
 	t := transfer{m: m, from: from}
 	for _, to := range m.To {
 		a, err := parseAddress(to)
@@ -75,16 +80,8 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 		}
 		t.remaining = append(t.remaining, recipient{to, a})
 	}
-	for _, n := range s.Nodes {
-		if len(t.remaining) == 0 {
-			break
-		}
-		if t.content, err = m.prepareContent(n.Domain, s.Host); err != nil {
-			return total, err
-		}
-		if err := t.submitTo(ctx, &n, s.Host, &total); err != nil {
-			total.Err = fmt.Errorf("%s: %w", n.Name, err)
-		}
+	if err := s.submitToNodes(ctx, &t, &total); err != nil {
+		return total, err
 	}
 	for _, r := range t.remaining {
 		total.Remaining = append(total.Remaining, r.original)
@@ -93,6 +90,34 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 		total.Err = nil
 	}
 	return total, nil
+}
+
+// submitToNodes submits the message to one node after the other until no recipient remains. It returns an error only if
+// the message cannot be prepared.
+func (s *Sender) submitToNodes(ctx context.Context, t *transfer, total *Result) error {
+	nodes := s.newGreetings(ctx)
+	defer nodes.close()
+	for len(t.remaining) > 0 {
+		g, err := nodes.next()
+		if errors.Is(err, errNoNodesLeft) {
+			return nil
+		}
+		if err != nil {
+			total.Late = true
+			total.Err = err
+			_, err = t.m.prepareContent(s.Nodes[0].Domain, s.Host) // an invalid message must not be spooled
+			return err
+		}
+		t.content, err = t.m.prepareContent(g.node.Domain, s.Host)
+		if err != nil {
+			g.close()
+			return err
+		}
+		if err := t.submitTo(ctx, g, s.Host, total); err != nil {
+			total.Err = fmt.Errorf("%s: %w", g.node.Name, err)
+		}
+	}
+	return nil
 }
 
 // invalidAddressReply returns the reply for a malformed recipient, which is rejected without contacting a
@@ -116,8 +141,8 @@ type transfer struct {
 }
 
 // submitTo submits the message to one node. The error explains why some recipients remain.
-func (t *transfer) submitTo(ctx context.Context, n *Node, host string, total *Result) error {
-	s, err := n.openSession(ctx, host)
+func (t *transfer) submitTo(ctx context.Context, g greeted, host string, total *Result) error {
+	s, err := g.openSession(host)
 	if err != nil {
 		return err
 	}
@@ -209,20 +234,25 @@ func (s *Sender) Verify(ctx context.Context, from string, to []string) ([]mail.R
 	if err != nil {
 		return nil, err
 	}
-	cause := errors.New("no nodes are configured")
-	for _, n := range s.Nodes {
-		replies, err := s.verifyAt(ctx, &n, sender, to)
+	nodes := s.newGreetings(ctx)
+	defer nodes.close()
+	cause := errNoNodesLeft
+	for {
+		g, err := nodes.next()
+		if err != nil {
+			return nil, cause
+		}
+		replies, err := s.verifyAt(g, sender, to)
 		if err == nil {
 			return replies, nil
 		}
-		cause = fmt.Errorf("%s: %w", n.Name, err)
+		cause = fmt.Errorf("%s: %w", g.node.Name, err)
 	}
-	return nil, cause
 }
 
 // verifyAt sends MAIL and RCPT commands to one node and returns the RCPT replies.
-func (s *Sender) verifyAt(ctx context.Context, n *Node, from mail.Address, to []string) ([]mail.Reply, error) {
-	c, err := n.openSession(ctx, s.Host)
+func (s *Sender) verifyAt(g greeted, from mail.Address, to []string) ([]mail.Reply, error) {
+	c, err := g.openSession(s.Host)
 	if err != nil {
 		return nil, err
 	}

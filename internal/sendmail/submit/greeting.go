@@ -1,0 +1,156 @@
+package submit
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+)
+
+// headStart is how long a node may take to greet before the next one is tried as well.
+const headStart = 2 * time.Second
+
+// Errors of greetings.next.
+var (
+	errNoNodesLeft  = errors.New("no nodes are configured")
+	errLateGreeting = errors.New("no node has greeted in time")
+)
+
+// errClosed means that a reply is missing because of the end of the connection.
+var errClosed = errors.New("the node closed the connection")
+
+// greeted is the outcome of connecting to a node.
+type greeted struct {
+	node *Node
+	// conn has the start of the greeting in input. Both are nil if err is set.
+	conn  net.Conn
+	input *bufio.Reader
+	err   error
+}
+
+// close closes the connection, if there is one.
+func (g greeted) close() {
+	if g.err == nil {
+		_ = g.conn.Close()
+	}
+}
+
+// greetings yields the nodes in the order in which they greet or fail. A node without a quorum may withhold its greeting,
+// but so does one that is merely slow, so its connection stays open while the next node is tried.
+type greetings struct {
+	ctx     context.Context
+	cancel  context.CancelFunc
+	untried []Node
+	// pending counts the connection attempts that have not been received from results.
+	pending int
+	results chan greeted
+	running sync.WaitGroup
+	// stagger is the time between two attempts, and limit is Sender.GreetingLimit.
+	stagger, limit time.Duration
+	// waited is the time spent in next.
+	waited time.Duration
+}
+
+// newGreetings returns the greetings of all nodes. The caller must call close.
+func (s *Sender) newGreetings(ctx context.Context) *greetings {
+	g := &greetings{untried: s.Nodes, results: make(chan greeted, len(s.Nodes)), stagger: headStart, limit: s.GreetingLimit}
+	g.ctx, g.cancel = context.WithCancel(ctx)
+	if g.limit > 0 && len(s.Nodes) > 0 {
+		g.stagger = min(headStart, g.limit/time.Duration(len(s.Nodes)))
+	}
+	return g
+}
+
+// next returns the next node that greets or fails. The error is errNoNodesLeft or errLateGreeting.
+func (g *greetings) next() (greeted, error) {
+	start := time.Now()
+	defer func() { g.waited += time.Since(start) }()
+	for len(g.untried) > 0 {
+		if len(g.results) == 0 {
+			g.tryNextNode()
+		}
+		if result, ok := g.receive(time.After(g.stagger)); ok {
+			return result, nil
+		}
+	}
+	if g.pending == 0 {
+		return greeted{}, errNoNodesLeft
+	}
+	var timeout <-chan time.Time
+	if g.limit > 0 && len(g.results) == 0 {
+		timeout = time.After(g.limit - g.waited - time.Since(start))
+	}
+	if result, ok := g.receive(timeout); ok {
+		return result, nil
+	}
+	return greeted{}, errLateGreeting
+}
+
+// tryNextNode starts a connection attempt.
+func (g *greetings) tryNextNode() {
+	n := &g.untried[0]
+	g.untried = g.untried[1:]
+	g.pending++
+	g.running.Go(func() { g.results <- n.awaitGreeting(g.ctx) })
+}
+
+// receive waits for the outcome of an attempt until the timeout.
+func (g *greetings) receive(timeout <-chan time.Time) (result greeted, ok bool) {
+	select {
+	case result = <-g.results:
+		g.pending--
+		return result, true
+	case <-timeout:
+		return result, false
+	}
+}
+
+// close ends the attempts that next has not returned.
+func (g *greetings) close() {
+	g.cancel()
+	g.running.Wait()
+	for range g.pending {
+		(<-g.results).close()
+	}
+}
+
+// awaitGreeting connects to the node and waits for the first byte of its greeting.
+func (n *Node) awaitGreeting(ctx context.Context) greeted {
+	conn, err := n.Dial(ctx)
+	if err != nil {
+		return greeted{node: n, err: err}
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	input := bufio.NewReader(deadlineConn{conn})
+	if _, err := input.Peek(1); err != nil {
+		_ = conn.Close()
+		if errors.Is(err, io.EOF) {
+			err = errClosed
+		}
+		return greeted{node: n, err: err}
+	}
+	return greeted{node: n, conn: conn, input: input}
+}
+
+// Connect returns a connection without timeouts to the first node that greets, and the input that has been read from it.
+func (s *Sender) Connect(ctx context.Context) (conn net.Conn, input []byte, err error) {
+	nodes := s.newGreetings(ctx)
+	defer nodes.close()
+	cause := errNoNodesLeft
+	for {
+		g, err := nodes.next()
+		if err != nil {
+			return nil, nil, cause
+		}
+		if g.err == nil {
+			_ = g.conn.SetReadDeadline(time.Time{}) // if this fails, so does the next read
+			input, err = g.input.Peek(g.input.Buffered())
+			return g.conn, input, err
+		}
+		cause = fmt.Errorf("%s: %w", g.node.Name, g.err)
+	}
+}
