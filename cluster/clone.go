@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -13,6 +14,7 @@ import (
 	"quorumta/cluster/identity"
 	"quorumta/cluster/peers"
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/errmark"
 )
 
 // ErrClone is returned by Run or Open when this node duplicates a running member, or a running cluster.
@@ -44,6 +46,9 @@ func (n *Node) ping(ctx context.Context, name string) (peers.Report, error) {
 	r, err := methodPing.Call(ctx, n.Call, name, pingRequest{Boot: n.boot, New: n.isNew(), Address: n.o.Members[n.o.Name]})
 	if errors.Is(err, wire.ErrForeign) {
 		n.pushMap(ctx, name)
+	}
+	if errors.Is(err, syscall.ECONNREFUSED) && n.port.HungUp(name) {
+		err = errmark.With(err, peers.ErrExited)
 	}
 	if err != nil {
 		return r.Report, err

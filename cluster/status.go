@@ -66,6 +66,27 @@ func (n *Node) Reachable() (reachable, members int) {
 	return reachable, members
 }
 
+// OthersLackQuorum reports whether so many members are known to have stopped that no shard can have a quorum without this
+// node. A member that is merely silent may be running behind a partition.
+func (n *Node) OthersLackQuorum() bool {
+	shards := n.Shards()
+	for _, id := range shards {
+		s, _ := n.clusterMap.Current().Shard(id)
+		running := 0
+		for _, replica := range s.Replicas {
+			name := control.NameOf(replica)
+			peer, _ := n.peers.Get(name)
+			if name != n.o.Name && !peer.Report.Draining && !peer.Exited {
+				running++
+			}
+		}
+		if running > len(s.Replicas)/2 {
+			return false
+		}
+	}
+	return len(shards) > 0
+}
+
 // members returns the members in the cluster map, or those in the options if there is no map yet.
 func (n *Node) members() []control.Member {
 	if c := n.clusterMap.Current(); len(c.Members) > 0 {

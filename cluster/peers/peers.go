@@ -21,6 +21,10 @@ const (
 	aliveFor = 2 * time.Second
 )
 
+// ErrExited marks the error of a poll if the member has just closed its connections and its port. A firewall can refuse
+// and reset connections, but does not close them in order.
+var ErrExited = errors.New("the member's process has exited")
+
 // Peers holds the last known status of the other members. It is safe for concurrent use.
 type Peers struct {
 	fetchReport func(ctx context.Context, name string) (Report, error)
@@ -36,6 +40,8 @@ type Peer struct {
 	// Answered is the time of its last response. Since is the start of its current period of uninterrupted
 	// responses.
 	Answered, Since time.Time
+	// Exited is set if its process was seen to exit after that response.
+	Exited bool
 }
 
 type state struct {
@@ -120,6 +126,9 @@ func (p *Peers) recordResult(o *state, r Report, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err != nil {
+		if errors.Is(err, ErrExited) && o.alive() {
+			o.Exited = true
+		}
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			o.Answered = time.Time{} // its process is gone
 		}
@@ -130,6 +139,7 @@ func (p *Peers) recordResult(o *state, r Report, err error) {
 		o.Since = now
 	}
 	o.Answered = now
+	o.Exited = false
 	o.Report = r
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -88,6 +89,7 @@ type rpcEndpoint struct {
 	handlers map[string]Handler
 	clients  map[string]*callClient   // by URL
 	dialed   map[*dialedConn]struct{} // nil once closed
+	hungUp   map[string]bool          // the members that have closed their latest connection
 }
 
 // newRPCEndpoint sets up the RPC server and client of a port.
@@ -99,6 +101,7 @@ func newRPCEndpoint(p *Port) *rpcEndpoint {
 		handlers:   map[string]Handler{},
 		clients:    map[string]*callClient{},
 		dialed:     map[*dialedConn]struct{}{},
+		hungUp:     map[string]bool{},
 	}
 	// HTTP/2 pings detect an unresponsive peer.
 	pings := &http.HTTP2Config{SendPingTimeout: 3 * time.Second, PingTimeout: 2 * time.Second}
@@ -117,7 +120,7 @@ func newRPCEndpoint(p *Port) *rpcEndpoint {
 		if err != nil {
 			return nil, err
 		}
-		return c.port.dial(ctx, name, callProtocol, c.track)
+		return c.port.dial(ctx, name, callProtocol, func(conn net.Conn) net.Conn { return c.track(name, conn) })
 	}
 	c.client = &http.Client{Transport: &http.Transport{
 		DialContext:       dial,
@@ -132,12 +135,13 @@ func newRPCEndpoint(p *Port) *rpcEndpoint {
 // dialedConn is an outgoing RPC connection, tracked so that it can be closed at shutdown.
 type dialedConn struct {
 	net.Conn
-	calls *rpcEndpoint
+	calls  *rpcEndpoint
+	member string
 }
 
 // track registers an outgoing connection so that close can close it.
-func (e *rpcEndpoint) track(conn net.Conn) net.Conn {
-	d := &dialedConn{conn, e}
+func (e *rpcEndpoint) track(member string, conn net.Conn) net.Conn {
+	d := &dialedConn{conn, e, member}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.dialed == nil {
@@ -145,7 +149,27 @@ func (e *rpcEndpoint) track(conn net.Conn) net.Conn {
 		return conn
 	}
 	e.dialed[d] = struct{}{}
+	delete(e.hungUp, member)
 	return d
+}
+
+// Read implements net.Conn.
+func (d *dialedConn) Read(p []byte) (int, error) {
+	n, err := d.Conn.Read(p)
+	if err == io.EOF {
+		d.calls.mu.Lock()
+		d.calls.hungUp[d.member] = true
+		d.calls.mu.Unlock()
+	}
+	return n, err
+}
+
+// HungUp reports whether a member has closed this node's latest RPC connection to it, as opposed to resetting it or
+// falling silent.
+func (p *Port) HungUp(member string) bool {
+	p.calls.mu.Lock()
+	defer p.calls.mu.Unlock()
+	return p.calls.hungUp[member]
 }
 
 // Close implements net.Conn.
