@@ -257,6 +257,7 @@ func (n *node) wireSMTP() error {
 		Pressed:      n.memory.Low,
 		Crowded:      n.files.Overloaded,
 		Unready:      n.rejectsConnections,
+		Outage:       n.readiness.Outage,
 		AwaitPolicy:  n.awaitPolicy,
 		Accepted:     n.sampleAccepted,
 		Refused:      n.recordRejection,

@@ -94,12 +94,29 @@ func (n *node) checkFallbackReady() error {
 	err := n.readiness.Err()
 	problem, unready := errors.AsType[*readiness.Problem](err)
 	switch {
+	case unready && !n.usesFallback():
+		return n.mentionWaiting(problem)
 	case n.draining.Load(), !n.usesFallback(), unready && problem.Reason == readiness.SlowDisk:
 		return err
 	case unready:
 		return cmp.Or(n.withdrawal.Err(), n.fallback.Ready(), n.fallback.CheckStorage())
 	}
 	return n.fallback.CheckStorage() // a node stays ready while the disks of the others stall
+}
+
+// mentionWaiting adds to a problem whether clients can wait for its end. The shipped checks of HAProxy and keepalived
+// look for these words. The floating address stays only if no other node can have a quorum, because such a node would
+// take it and cut off the waiting clients.
+func (n *node) mentionWaiting(p *readiness.Problem) error {
+	_, limit := n.readiness.Outage()
+	isOutage := p.Reason == readiness.NoQuorum || p.Reason == readiness.NoShard || p.Reason == readiness.Starting
+	switch {
+	case limit == 0 || !isOutage:
+		return p
+	case p.Reason == readiness.NoQuorum && n.cluster.OthersLackQuorum():
+		return fmt.Errorf("%w; clients are kept waiting, and no quorum exists elsewhere", p)
+	}
+	return fmt.Errorf("%w; clients are kept waiting", p)
 }
 
 // fallbackProblem returns why a configured fallback queue would not accept mail, or "".

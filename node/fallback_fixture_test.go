@@ -67,6 +67,9 @@ type deviceSim struct {
 	dir     string
 	network *sim.Network
 	nodes   map[string]*deviceProcess
+	// withoutFallback omits the fallback queues, as the README's installation does. settings replaces outage_wait then.
+	withoutFallback bool
+	settings        string
 
 	mu    sync.Mutex // guards all below
 	disks map[string]*sim.Disk
@@ -86,6 +89,11 @@ type deviceSim struct {
 
 // simulateDevices runs a test on a healthy cluster.
 func simulateDevices(t *testing.T, test func(*deviceSim)) {
+	simulateDevicesWith(t, func(*deviceSim) {}, test)
+}
+
+// simulateDevicesWith is simulateDevices with a function that changes the setup.
+func simulateDevicesWith(t *testing.T, change, test func(*deviceSim)) {
 	var stalls sim.Stalls
 	stalls.InSubprocess(t, func() {
 		synctest.Test(t, func(t *testing.T) {
@@ -93,6 +101,7 @@ func simulateDevices(t *testing.T, test func(*deviceSim)) {
 				t: t, dir: t.TempDir(), network: sim.NewNetwork(), sentAt: map[string]time.Time{},
 				nodes: map[string]*deviceProcess{}, disks: map[string]*sim.Disk{}, arrived: map[mailCopy]int{},
 			}
+			change(s)
 			s.network.SetLatency(func(_, _ string) time.Duration { return deviceLatency })
 			s.writeFiles()
 			port, err := s.network.Host("outside").Listen("192.0.2.25:587")
@@ -136,7 +145,7 @@ func (s *deviceSim) await(what string, done func() bool) {
 func (s *deviceSim) writeFiles() {
 	s.must(setup.Write(setup.Plan{
 		Dir: s.dir, Nodes: setup.OnHosts(stageHosts, deviceNodes, 7900), Domain: "corp.example", Now: time.Now(),
-		Smarthost: "192.0.2.25:587", Trust: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, FallbackQueue: true,
+		Smarthost: "192.0.2.25:587", Trust: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, FallbackQueue: !s.withoutFallback,
 	}))
 	files := map[string]string{
 		"empty.zone": "@ 60 SOA ns. root. 1 60 60 60 60\n", "keys": encryption.Generate(), "teams": "team@else.example ann@else.example\n",
@@ -144,6 +153,9 @@ func (s *deviceSim) writeFiles() {
 	for _, name := range deviceNodes {
 		text, err := os.ReadFile(filepath.Join(s.dir, name, "quorumta.yaml"))
 		s.must(err)
+		if s.settings != "" {
+			text = []byte(strings.Replace(string(text), "outage_wait: 45s", s.settings, 1))
+		}
 		files[name+"/quorumta.yaml"] = strings.NewReplacer(deviceEdits...).Replace(string(text))
 	}
 	for name, text := range files {
@@ -182,6 +194,9 @@ func (s *deviceSim) start(name string) {
 	disk := &steppedDisk{sim: s, process: p}
 	s.locked(func() { disk.Disk = s.disks[name] })
 	p.node = &node{file: f, version: "test", machine: machine{network: stageHost{s.network.Host(name), stageHosts[name]}, disk: disk}}
+	if s.withoutFallback {
+		p.machine.network = socketHost{stageHost{s.network.Host(name), stageHosts[name]}}
+	}
 	var running sync.WaitGroup
 	p.stop = func() {
 		cancel()

@@ -326,8 +326,12 @@ func (n *node) beginDrain() {
 func (n *node) observeReadiness() readiness.Observation {
 	o := readiness.Observation{Draining: n.draining.Load(), SlowDisk: !n.cluster.Healthy(), Waiting: n.cluster.Waiting(), Queue: n.queue.Ready(), Keys: n.cluster.MissingKey()}
 	o.Dependency = n.withdrawal.Err()
+	o.MaxWait = time.Duration(n.running.Load().OutageWait)
 	if o.Queue != nil {
 		o.Reachable, o.Members = n.cluster.Reachable()
+		if n.checkResources() != nil {
+			o.MaxWait = 0
+		}
 	}
 	return o
 }

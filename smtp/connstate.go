@@ -2,6 +2,7 @@ package smtp
 
 import (
 	"context"
+	"net"
 	"net/netip"
 
 	"quorumta/internal/policy"
@@ -24,6 +25,10 @@ type connState struct {
 	effects         []rules.EvaluatedEffects
 	vars            mail.Vars
 	connectDecision policy.Decision
+	// transport is the connection below TLS and the PROXY protocol.
+	transport net.Conn
+	// greetingWait is the wait before the greeting until the first transaction's trace has it, or nil.
+	greetingWait *outageWait
 	// port is the client's TCP port.
 	port uint16
 	// server is the local address of the connection.

@@ -138,7 +138,10 @@ func readHead(r io.Reader, buf []byte, h *watch.Header) ([]byte, error) {
 // already been read into buf.
 func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuffer, h *watch.Header) (mail.MessageID, error) {
 	fingerprint := s.fingerprint(t, h.MessageID)
-	upload, err := s.beginUpload(t, head, fingerprint)
+	wait := s.newOutageWait("data")
+	defer wait.addSpan(t.trace.ctx)
+	defer wait.finish()
+	upload, err := s.beginUpload(t, head, fingerprint, wait)
 	if err != nil {
 		return "", err
 	}
@@ -235,10 +238,10 @@ func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *wa
 }
 
 // beginUpload starts the upload of a message and starts the filters whose conditions match.
-func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fingerprint) (*inboundStream, error) {
+func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fingerprint, wait *outageWait) (*inboundStream, error) {
 	at := s.server.o.Now()
 	a := &inboundStream{Begin: func() (Upload, error) {
-		return s.beginStoring(t.trace.ctx, fingerprint, func(id mail.MessageID) []byte {
+		return s.beginStoring(queue.WithOutageWaiter(t.trace.ctx, wait), fingerprint, func(id mail.MessageID) []byte {
 			return s.hideClient(receivedField(s.server.o.Hostname, s.client, &t.envelope, s.cipher, id, at))
 		})
 	}}

@@ -38,3 +38,10 @@ type wrappingSession struct {
 }
 
 func (s wrappingSession) Data(r io.Reader) error { return s.session.Data(s.wrap(r)) }
+
+// Waiting returns the number of clients that wait for the queue.
+func (s *Server) Waiting() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.waiting
+}

@@ -3,6 +3,7 @@ package smtp
 import (
 	"context"
 	"errors"
+	"time"
 
 	"quorumta/mail"
 	"quorumta/queue"
@@ -31,10 +32,18 @@ func (p *port) refusesConnection(v *connState) bool {
 	return !p.mayFallBack(v) || errors.Is(o.Fallback.Ready(), queue.ErrUnavailable)
 }
 
-// awaitStore waits briefly until the client's mail can be accepted, and fails if it cannot.
+// awaitStore waits until the client's mail can be accepted, and fails if it cannot.
 func (s *session) awaitStore(ctx context.Context) error {
 	o := &s.server.o
 	err := o.Store.Await(ctx)
+	if errors.Is(err, queue.ErrUnavailable) {
+		w := s.newOutageWait("mail")
+		for errors.Is(err, queue.ErrUnavailable) && w.Wait(time.Time{}) {
+			err = o.Store.Await(ctx)
+		}
+		w.finish()
+		w.addSpan(ctx)
+	}
 	if err == nil && o.AwaitPolicy != nil && !o.AwaitPolicy() {
 		err = queue.ErrUnavailable
 	}

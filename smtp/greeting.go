@@ -16,9 +16,10 @@ import (
 // mail on the connection.
 //
 // A node that cannot accept mail replies 421 (RFC 5321, section 3.8), so that load balancers and mail servers
-// move on. Local programs and the API have no other node to try, and get the error in reply to MAIL.
+// move on. Our own clients first wait for a brief outage to end. Local programs and the API have no other node to
+// try, and get the error in reply to MAIL.
 func (p *port) chooseGreeting(c *wire.Conn) wire.Greeting {
-	if p.refusesConnection(connStateFrom(c.Context())) {
+	if p.refusesConnection(connStateFrom(c.Context())) && !p.awaitReadiness(c) {
 		p.server.metrics.Refused(c.Context(), "unavailable")
 		return wire.Greeting{Refuse: &gosmtp.SMTPError{
 			Code: 421, EnhancedCode: gosmtp.EnhancedCode{4, 3, 2}, Message: p.server.o.Hostname + " cannot accept mail now, try another server",
@@ -33,6 +34,29 @@ func (p *port) chooseGreeting(c *wire.Conn) wire.Greeting {
 		return wire.Greeting{Refuse: refused.SMTPError}
 	}
 	return wire.Greeting{Silence: silence}
+}
+
+// awaitReadiness lets a new client wait, and reports whether this node can then accept its mail. The client has seen no
+// greeting meanwhile, so a health check fails and a client with a list of servers can move on.
+func (p *port) awaitReadiness(c *wire.Conn) bool {
+	v := connStateFrom(c.Context())
+	w := &outageWait{port: p, conn: c, stage: stageConnect, isOwn: func() bool {
+		return p.expectsLogin(v) || p.isOwnConnection(v, p.verifyCertificate(c.TLS(), v))
+	}}
+	defer w.finish()
+	v.greetingWait = w
+	for w.Wait(time.Time{}) {
+		if !p.refusesConnection(v) {
+			return true
+		}
+	}
+	return false
+}
+
+// expectsLogin reports whether the listener is a submission port for this client, which cannot log in before the greeting.
+func (p *port) expectsLogin(v *connState) bool {
+	const submissionPort = 587 // RFC 6409
+	return len(p.Logins) > 0 && (p.submissionRules(v.addr) != nil || p.TLS == TLSImplicit || v.server.Port() == submissionPort)
 }
 
 // runConnectStage runs the connect stage, stores its effects in the connection state and returns the greeting

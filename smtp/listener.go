@@ -151,8 +151,8 @@ func (p *port) sendConnectionRejection(conn net.Conn, cause error) {
 // openConnection identifies and registers a client. It returns the connection to serve and a cleanup function,
 // or nils if it rejected the client. It is separate from serve so that its stack frame does not last as long
 // as the connection.
-func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
-	conn, err := p.readProxyHeader(conn)
+func (p *port) openConnection(transport net.Conn) (c *wire.Conn, done func()) {
+	conn, err := p.readProxyHeader(transport)
 	if err != nil {
 		if !errors.Is(err, caller.ErrHealthCheck) {
 			p.server.metrics.Connection(p.Name, resultLabel(err))
@@ -167,7 +167,7 @@ func (p *port) openConnection(conn net.Conn) (c *wire.Conn, done func()) {
 	if p.TLS == TLSImplicit {
 		stream = wire.Secure(conn, p.Config)
 	}
-	v := &connState{addr: addr, app: caller.ApplicationOf(conn), account: caller.Account(conn)}
+	v := &connState{addr: addr, app: caller.ApplicationOf(conn), account: caller.Account(conn), transport: transport}
 	if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
 		v.port = uint16(tcp.Port)
 	}

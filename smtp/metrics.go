@@ -23,6 +23,8 @@ type meters struct {
 	feedback    metric.Int64Counter
 	size        metric.Int64Histogram
 	duration    metric.Float64Histogram
+	waiting     metric.Int64UpDownCounter
+	waited      metric.Float64Histogram
 	replies     replyCounts
 	// success and rejection are the attributes of accepted and other transactions.
 	success, rejection []metric.RecordOption
@@ -30,7 +32,7 @@ type meters struct {
 
 // newMeters registers the server's metrics with m.
 func newMeters(m metric.Meter) (*meters, error) {
-	var errs [9]error
+	var errs [11]error
 	x := &meters{
 		replies:   replyCounts{counts: map[replyKey]int64{}},
 		success:   acceptedLabel(true),
@@ -57,6 +59,11 @@ func newMeters(m metric.Meter) (*meters, error) {
 		metric.WithDescription("Messages and recipients that exceeded a rate limit of their login; by rate"))
 	x.feedback, errs[8] = m.Int64Counter("quorumta_smtp_feedback",
 		metric.WithDescription("Bounces and complaints received: recorded, repeated, unmatched, upgrade_unfinished; by kind, result"))
+	x.waiting, errs[9] = m.Int64UpDownCounter("quorumta_smtp_waiting_clients",
+		metric.WithDescription("Clients that are waiting for an outage of the queue to end"))
+	x.waited, errs[10] = m.Float64Histogram("quorumta_smtp_outage_wait_seconds", metric.WithUnit("s"),
+		metric.WithExplicitBucketBoundaries(1, 2, 5, 10, 20, 30, 45, 60),
+		metric.WithDescription("Histogram: time that clients waited for the queue: resumed, expired, disconnected, stopping, connections; by result"))
 	err := errors.Join(errs[:]...)
 	if err == nil {
 		x.initCounters()
@@ -67,6 +74,7 @@ func newMeters(m metric.Meter) (*meters, error) {
 // initCounters exports the counters at zero. An alert on a counter's increase would miss the event that
 // creates it.
 func (m *meters) initCounters() {
+	m.Waiting(0)
 	for _, verb := range []string{"MAIL", "RCPT", "DATA"} {
 		for _, class := range []int{2, 4, 5} {
 			m.replies.add(replyKey{verb, class}, 0)
@@ -85,6 +93,14 @@ func (m *meters) Connection(listener, result string) {
 
 // Connected adds n to the number of open connections.
 func (m *meters) Connected(n int64) { m.open.Add(context.Background(), n) }
+
+// Waiting adds n to the number of clients that wait for the queue.
+func (m *meters) Waiting(n int64) { m.waiting.Add(context.Background(), n) }
+
+// Waited records a client's wait for the queue.
+func (m *meters) Waited(ctx context.Context, elapsed time.Duration, result waitResult) {
+	m.waited.Record(ctx, elapsed.Seconds(), metric.WithAttributes(attribute.String("result", string(result))))
+}
 
 // acceptedLabel returns the "accepted" attribute for transaction metrics.
 func acceptedLabel(yes bool) []metric.RecordOption {

@@ -66,6 +66,10 @@ type Options struct {
 	// Unready, if not nil, reports whether network clients should get 421 4.3.2 instead of a greeting, because
 	// this node cannot accept mail. It is called concurrently.
 	Unready func() bool
+	// Outage, if not nil, returns how long one of our own clients may wait for the queue instead of getting 421 or 451,
+	// or 0 if it may not. changed is closed once the queue is available or the wait must end. It is called concurrently
+	// and must not block.
+	Outage func() (changed <-chan struct{}, limit time.Duration)
 	// AwaitPolicy, if not nil, is called before each transaction once the store is ready, and may wait for a pending
 	// SetPolicy. If it returns false, MAIL fails temporarily. It is called concurrently.
 	AwaitPolicy func() bool

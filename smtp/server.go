@@ -29,6 +29,9 @@ type Server struct {
 	abortCtx context.Context
 	stop     context.CancelFunc
 
+	// stopping is closed when a drain begins. A send on evictions ends the wait of one client for the queue.
+	stopping, evictions chan struct{}
+
 	rejecters rejecters
 	accepting errgroup.Group // one goroutine per socket
 
@@ -38,6 +41,7 @@ type Server struct {
 	conns    map[*wire.Conn]struct{}
 	clients  map[caller.Caller]int // connections per client
 	open     int                   // connections, including those awaiting a PROXY header
+	waiting  int                   // clients that wait for the queue
 	idle     chan struct{}         // closed when the server is draining and open is 0
 }
 
@@ -63,6 +67,8 @@ func New(o Options) (*Server, error) {
 		conns:     map[*wire.Conn]struct{}{},
 		clients:   map[caller.Caller]int{},
 		idle:      make(chan struct{}),
+		stopping:  make(chan struct{}),
+		evictions: make(chan struct{}),
 	}
 	s.abortCtx, s.stop = context.WithCancel(context.Background())
 	s.sockets.Store(&[]*socket{})
@@ -149,6 +155,7 @@ func (s *Server) beginDrain() {
 		return
 	}
 	s.draining = true
+	close(s.stopping)
 	closeSockets(*s.sockets.Load())
 	for c := range s.conns {
 		c.Drain()
@@ -184,6 +191,7 @@ func (s *Server) acquireSlot(conn net.Conn) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.evictWaitingClientLocked()
 	switch {
 	case s.draining:
 		return errDraining

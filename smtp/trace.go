@@ -94,6 +94,8 @@ func (s *session) startTrace(t *transaction, header propagation.TextMapCarrier, 
 		trace.WithTimestamp(t.pending.StartTime()), trace.WithSpanKind(trace.SpanKindServer))
 	t.trace = &transactionSpan{ctx: ctx, span: span}
 	t.pending.Resolve(span)
+	s.state.greetingWait.addSpan(ctx)
+	s.state.greetingWait = nil
 	if !span.IsRecording() {
 		return
 	}

@@ -6,6 +6,7 @@
 package readiness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,11 @@ const (
 	gracePeriod = 5 * time.Second
 	// pollInterval is how often Run checks the node.
 	pollInterval = 200 * time.Millisecond
+	// maxGap is how much of the time between two checks counts as running time. The rest is a pause of the process, as
+	// during a snapshot of its virtual machine.
+	maxGap = 3 * pollInterval
+	// resumeGrace is how long the other members have to respond after such a pause.
+	resumeGrace = 1500 * time.Millisecond
 )
 
 // Reason is the kind of problem that makes a node not ready. It is a metric label and a JSON value.
@@ -67,26 +73,41 @@ type Observation struct {
 	// Reachable counts the members that respond, including this node. It and Members are needed only if Queue
 	// is not nil.
 	Reachable, Members int
+	// MaxWait is how long into an outage our own clients may wait for its end.
+	MaxWait time.Duration
 }
 
 // Monitor tracks a node's readiness. It is safe for concurrent use.
 type Monitor struct {
 	observe func() Observation
-	// unavailable is set while the latest observation found no shard that accepts mail, or there is none yet.
-	unavailable atomic.Bool
 	// running is set during Run. Metrics are exported once more at exit, when the node's stores are closed.
 	running atomic.Bool
 
 	mu sync.Mutex // guards the fields below
+	// checkedAt is the time of the latest observation, and paused the length of all pauses before it. The times below
+	// exclude those pauses.
+	checkedAt time.Time
+	paused    time.Duration
 	// lastAvailable is the latest time at which a shard accepted mail, and lastFast the latest at which the
 	// disk was not slow.
 	lastAvailable, lastFast time.Time
+	// outageStart is when the queue became unavailable, or zero while it is available.
+	outageStart time.Time
+	// resumedAt is when the process last resumed from a pause before which it had a quorum. undecided is set while the
+	// queue is unavailable soon after that, but the outage does not count yet.
+	resumedAt time.Time
+	undecided bool
+	// hadQuorum is set if the latest observation found a quorum, and rejects if it found an outage that counts.
+	hadQuorum, rejects bool
+	// waitLimit is Observation.MaxWait while clients may wait, and otherwise 0.
+	waitLimit time.Duration
+	// changed wakes the waiting clients. It is nil if nothing waits for it.
+	changed chan struct{}
 }
 
 // New returns a Monitor and exports its metric. observe must not block, and is called concurrently.
 func New(observe func() Observation, meter metric.Meter) (*Monitor, error) {
 	m := &Monitor{observe: observe}
-	m.unavailable.Store(true)
 	_, err := meter.Int64ObservableGauge("quorumta_not_ready",
 		metric.WithDescription("1 while the node is not ready for mail: starting, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining, dependency, overloaded; by reason"),
 		metric.WithInt64Callback(m.export))
@@ -133,17 +154,72 @@ func (m *Monitor) Err() error {
 }
 
 // RejectsConnections reports whether SMTP clients should get 421 instead of a greeting, so that they try
-// another node. It costs one atomic load while mail is being accepted.
+// another node. It is cheap while mail is being accepted.
 //
 // A node that is draining or has a slow disk is not ready but still accepts mail, which spares the clients
 // that a load balancer sends before it has noticed. Full disks affect all nodes alike and get the more
 // specific reply 452. A failing dependency defers only the mail that needs it.
+//
+// After a pause of the process, it blocks until the queue is available or its outage counts, at most for gracePeriod.
 func (m *Monitor) RejectsConnections() bool {
-	if !m.unavailable.Load() {
-		return false
+	for !m.isKnownAvailable() {
+		m.record(m.observe())
+		verdict, outage := m.pendingVerdict()
+		if verdict == nil {
+			return outage
+		}
+		select {
+		case <-verdict:
+		case <-time.After(gracePeriod): // Run has ended
+			return true
+		}
 	}
-	outage, _ := m.record(m.observe())
-	return outage != nil
+	return false
+}
+
+// isKnownAvailable reports whether a recent observation found a shard that accepts mail.
+func (m *Monitor) isKnownAvailable() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.outageStart.IsZero() && time.Since(m.checkedAt) <= maxGap
+}
+
+// pendingVerdict returns a channel that is closed when a node that has resumed from a pause knows whether it can accept
+// mail. If the node knows already, it returns nil and whether there is an outage that counts.
+func (m *Monitor) pendingVerdict() (verdict <-chan struct{}, outage bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.undecided {
+		return nil, m.rejects
+	}
+	return m.changedLocked(), false
+}
+
+// Outage returns how long one of our own clients may wait for the queue, or 0 if it may not. changed is closed at the
+// latest when a check finds the queue available, or ends all waiting.
+func (m *Monitor) Outage() (changed <-chan struct{}, limit time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.waitLimit == 0 {
+		return nil, 0
+	}
+	return m.changedLocked(), m.waitLimit
+}
+
+// changedLocked returns the channel that wakeLocked closes.
+func (m *Monitor) changedLocked() <-chan struct{} {
+	if m.changed == nil {
+		m.changed = make(chan struct{})
+	}
+	return m.changed
+}
+
+// wakeLocked makes the waiting clients check again.
+func (m *Monitor) wakeLocked() {
+	if m.changed != nil {
+		close(m.changed)
+		m.changed = nil
+	}
 }
 
 // record updates the grace periods. It returns the outage of the queue, if there is one that counts, and
@@ -151,28 +227,68 @@ func (m *Monitor) RejectsConnections() bool {
 func (m *Monitor) record(o Observation) (outage *Problem, slow bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := time.Now()
+	now := m.advanceLocked()
 	if !o.SlowDisk {
 		m.lastFast = now
 	}
-	unavailable := o.Waiting != nil || o.Keys != nil || o.Queue != nil && !errors.Is(o.Queue, queue.ErrDiskFull)
-	m.unavailable.Store(unavailable)
-	switch {
-	case !unavailable:
+	unavailable := o.Waiting != nil || o.Keys != nil || (o.Queue != nil && !errors.Is(o.Queue, queue.ErrDiskFull))
+	m.hadQuorum = !unavailable || o.Reachable > o.Members/2
+	if unavailable {
+		outage = m.classifyLocked(o, now)
+		m.outageStart = cmp.Or(m.outageStart, now)
+	} else {
 		m.lastAvailable = now
-	case o.Waiting != nil:
-		outage = &Problem{Starting, o.Waiting.Error()}
-	case o.Keys != nil:
-		outage = &Problem{MissingKey, o.Keys.Error()}
-	case o.Reachable <= o.Members/2:
-		// No election can end this, and members count as unreachable only after a timeout of their own.
-		outage = &Problem{NoQuorum, fmt.Sprintf("no quorum: only %d of %d nodes can be reached", o.Reachable, o.Members)}
-	case m.lastAvailable.IsZero():
-		outage = &Problem{Starting, o.Queue.Error()}
-	case now.Sub(m.lastAvailable) >= gracePeriod:
-		outage = &Problem{NoShard, o.Queue.Error()}
+		m.outageStart = time.Time{}
+	}
+	m.rejects = outage != nil
+	wasUndecided := m.undecided
+	m.undecided = unavailable && outage == nil && now.Sub(m.resumedAt) < gracePeriod
+	couldWait := m.waitLimit > 0
+	m.waitLimit = o.MaxWait
+	// A missing key needs an operator.
+	if o.Keys != nil || (unavailable && now.Sub(m.outageStart) >= o.MaxWait) {
+		m.waitLimit = 0
+	}
+	if !unavailable || (wasUndecided && !m.undecided) || (couldWait && m.waitLimit == 0) {
+		m.wakeLocked()
 	}
 	return outage, now.Sub(m.lastFast) >= gracePeriod
+}
+
+// advanceLocked notices whether the process has been paused since the previous observation, and returns the current time
+// without all pauses.
+func (m *Monitor) advanceLocked() time.Time {
+	now := time.Now()
+	gap := now.Sub(m.checkedAt)
+	resumed := m.running.Load() && !m.checkedAt.IsZero() && gap > maxGap
+	m.checkedAt = now
+	if resumed {
+		m.paused += gap - maxGap
+	}
+	now = now.Add(-m.paused)
+	if resumed && m.hadQuorum {
+		m.resumedAt = now
+	}
+	return now
+}
+
+// classifyLocked returns why the queue is unavailable, or nil if that does not count yet.
+func (m *Monitor) classifyLocked(o Observation, now time.Time) *Problem {
+	justResumed := now.Sub(m.resumedAt) < resumeGrace
+	switch {
+	case o.Waiting != nil:
+		return &Problem{Starting, o.Waiting.Error()}
+	case o.Keys != nil:
+		return &Problem{MissingKey, o.Keys.Error()}
+	case o.Reachable <= o.Members/2 && !justResumed:
+		// No election can end this, and members count as unreachable only after a timeout of their own.
+		return &Problem{NoQuorum, fmt.Sprintf("no quorum: only %d of %d nodes can be reached", o.Reachable, o.Members)}
+	case m.lastAvailable.IsZero():
+		return &Problem{Starting, o.Queue.Error()}
+	case now.Sub(m.lastAvailable) >= gracePeriod:
+		return &Problem{NoShard, o.Queue.Error()}
+	}
+	return nil
 }
 
 // export reports one series per reason, so that alerts need not handle absent series.

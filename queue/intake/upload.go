@@ -59,6 +59,9 @@ type Upload struct {
 	fingerprint *Fingerprint
 	// waited is the time spent in nextShard.
 	waited time.Duration
+	// completedAt is when Commit began to look for a shard, or zero. outageWait is how long the client has waited since.
+	completedAt time.Time
+	outageWait  time.Duration
 	// originalID is the original ID if the message is a resubmission.
 	originalID mail.MessageID
 }
@@ -75,6 +78,7 @@ type placement struct {
 	parts     uint32    // how many were proposed
 	touched   time.Time // when a part or Renewed was last proposed
 	discarded bool
+	unplaced  bool // there is no shard, and the content is only spooled
 
 	// These fields track the parts in flight.
 	ctx       context.Context // ends with the placement
@@ -96,7 +100,8 @@ func (in *Intake) Begin(ctx context.Context, prefix func(mail.MessageID) []byte)
 // produces several messages, only one may use the fingerprint.
 func (in *Intake) BeginDeduplicated(ctx context.Context, f *Fingerprint, prefix func(mail.MessageID) []byte) (*Upload, error) {
 	shard, err := in.Ready(ctx)
-	if err != nil {
+	unplaced := waiterFor(ctx, err) != nil
+	if err != nil && !unplaced {
 		return nil, err
 	}
 	if f != nil && in.o.ActiveKey != nil {
@@ -110,6 +115,10 @@ func (in *Intake) BeginDeduplicated(ctx context.Context, f *Fingerprint, prefix 
 	}
 	u := &Upload{intake: in, prefix: prefix, avoid: map[uint16]bool{}, unresponsive: map[uint16]bool{}, startedAt: time.Now(), spool: in.spool.Create(), fingerprint: f}
 	u.ctx, u.cancel = context.WithCancel(ctx)
+	if unplaced {
+		u.unplace()
+		return u, nil
+	}
 	if err := u.startOnShard(shard); err != nil {
 		u.end(err)
 		return nil, err
@@ -140,18 +149,27 @@ func (u *Upload) Write(content []byte) (int, error) {
 	if u.err != nil {
 		return 0, u.err
 	}
-	before := u.written()
-	err := u.feed(content)
-	if errors.Is(err, errTryOtherShard) {
-		u.spoolTail(u.placement.part) // spool this before the content that was not fed
-		u.appendToSpool(bytes.Clone(content[u.written()-before:]))
-		err = u.move(err)
+	if u.placement.unplaced {
+		u.err = u.writeUnplaced(content)
+	} else {
+		u.err = u.writePlaced(content)
 	}
-	if err != nil {
-		u.err = err
-		return 0, err
+	if u.err != nil {
+		return 0, u.err
 	}
 	return len(content), nil
+}
+
+// writePlaced appends content to the placement, and moves the message if its shard rejects a part.
+func (u *Upload) writePlaced(content []byte) error {
+	before := u.written()
+	err := u.feed(content)
+	if !errors.Is(err, errTryOtherShard) {
+		return err
+	}
+	u.spoolTail(u.placement.part) // spool this before the content that was not fed
+	u.appendToSpool(bytes.Clone(content[u.written()-before:]))
+	return u.move(err)
 }
 
 // Shard returns the shard that the message is currently destined for.
@@ -288,7 +306,7 @@ func (u *Upload) commitParts() error {
 }
 
 // move restarts the message on another shard. This is safe because parts alone do not create a message
-// (PROTOCOL 11).
+// (PROTOCOL 11). If no shard is left and the client may wait, an incomplete message continues without one.
 func (u *Upload) move(cause error) error {
 	u.spoolTail(u.placement.part)
 	start := time.Now().Add(-u.waited)
@@ -303,18 +321,37 @@ func (u *Upload) move(cause error) error {
 			u.intake.meters.moved.Add(u.ctx, 1)
 			err = u.replay(shard)
 		}
-		switch {
-		case err == nil:
+		if err == nil {
 			return nil
+		}
+		overdue := time.Since(start)-u.waited > u.moveLimit()
+		var waiter OutageWaiter
+		if overdue || errors.Is(err, ErrUnavailable) {
+			waiter = waiterFor(u.ctx, err)
+		}
+		switch {
 		case u.ctx.Err() != nil:
 			return u.ctx.Err()
-		case time.Since(start)-u.waited > u.moveLimit() || !clock.Pause(u.ctx, wait):
-			if errors.Is(err, errTryOtherShard) {
-				err = fmt.Errorf("%w: %w", ErrUnavailable, err)
+		case waiter != nil && u.completedAt.IsZero():
+			u.discard()
+			u.unplace()
+			return nil
+		case waiter != nil:
+			if !u.awaitShard(waiter) {
+				return asUnavailable(err)
 			}
-			return err
+		case overdue || !clock.Pause(u.ctx, wait):
+			return asUnavailable(err)
 		}
 	}
+}
+
+// asUnavailable turns an errTryOtherShard into ErrUnavailable, and returns other errors unchanged.
+func asUnavailable(err error) error {
+	if errors.Is(err, errTryOtherShard) {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	return err
 }
 
 // replay feeds all that was written to another shard.
@@ -366,6 +403,7 @@ func (u *Upload) commit(s Submission) error {
 		return err
 	}
 	started := time.Now()
+	u.completedAt = started
 	search := shardSearch{startedAt: started, submitWait: u.intake.o.SubmitWait}
 	for attempt := 1; ; attempt++ {
 		startedAt := time.Now()
@@ -378,7 +416,7 @@ func (u *Upload) commit(s Submission) error {
 		}
 		if err == nil {
 			now := time.Now()
-			u.intake.latency.observe(now, now.Sub(started))
+			u.intake.latency.observe(now, now.Sub(started)-u.outageWait)
 		}
 		if !errors.Is(err, errTryOtherShard) {
 			return err
@@ -388,7 +426,9 @@ func (u *Upload) commit(s Submission) error {
 		search.unresponsive += u.waited
 		u.waited = 0
 		if !search.shouldContinue(err, elapsed) {
-			return u.finalError(err)
+			if w := waiterFor(u.ctx, err); w == nil || !u.awaitShard(w) {
+				return u.finalError(err)
+			}
 		}
 		if attempt > fastRetries && !clock.Pause(u.ctx, retryPause) {
 			return u.ctx.Err()

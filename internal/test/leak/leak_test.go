@@ -49,6 +49,7 @@ func TestNothingGrowsWithWork(t *testing.T) {
 	r.findLeaks(phase{name: "admin calls", operations: adminOperations, rounds: 3, minLeakBytes: 1024})
 	r.findLeaks(phase{name: "changes", operations: changeOperations, rounds: 1, minLeakBytes: 8192})
 
+	r.findLeaks(phase{name: "outages", operations: outageOperations, rounds: 1, minLeakBytes: 100 * waitingPerStep})
 	r.requests.requireAtLeast(t, mailRounds)
 	for _, transport := range []string{"maildir", "mbox", "pipe"} {
 		if _, err := os.Stat(r.dir + "/mail/" + transport); err != nil {

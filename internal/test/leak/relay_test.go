@@ -35,6 +35,7 @@ var additions string
 // relay is a cluster of three nodes and the servers around it. All work goes to the embedded node.
 type relay struct {
 	*proc.Node
+	others   []*proc.Node
 	t        *testing.T
 	dir      string
 	requests requestCounts
@@ -78,6 +79,7 @@ func startRelay(t *testing.T) *relay {
 	must(t, err)
 	t.Cleanup(c.Close)
 	r.Node = c.Nodes[0]
+	r.others = c.Nodes[1:]
 	for _, n := range c.Nodes {
 		r.writeTable(n, 0)
 	}

@@ -166,6 +166,34 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 }
 
+// PeerClosed reports whether this end knows that the other has closed or reset the connection, like POLLRDHUP.
+func (c *conn) PeerClosed() bool {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	return c.peerClosedLocked()
+}
+
+// AwaitPeerClose blocks until PeerClosed is true, or fails at the read deadline.
+func (c *conn) AwaitPeerClose() error {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	for !c.peerClosedLocked() {
+		if c.closed {
+			return net.ErrClosed
+		}
+		if c.readBy.passed() {
+			return os.ErrDeadlineExceeded
+		}
+		c.in.changed.Wait()
+	}
+	return nil
+}
+
+func (c *conn) peerClosedLocked() bool {
+	c.in.receiveArrivedLocked()
+	return c.brokenLocked() || (c.in.closed && len(c.in.inTransit) == 0 && !c.net.stoppedLocked(c.in))
+}
+
 // Write implements net.Conn.
 func (c *conn) Write(p []byte) (int, error) {
 	n := c.net

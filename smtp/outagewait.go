@@ -1,0 +1,175 @@
+package smtp
+
+import (
+	"context"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"quorumta/internal/system/tracing"
+	"quorumta/smtp/wire"
+)
+
+// waitResult says how a wait for the queue has ended. It is a metric label.
+type waitResult string
+
+const (
+	waitResumed      waitResult = "resumed"      // the queue is available again
+	waitExpired      waitResult = "expired"      // the time is up, or the node is short of memory or file descriptors
+	waitDisconnected waitResult = "disconnected" // the client has left
+	waitStopping     waitResult = "stopping"     // the node is shutting down
+	waitEvicted      waitResult = "connections"  // its connection was needed
+)
+
+// outageWait lets one of our own clients wait for the queue at one step of its session, since many of them never retry.
+// It implements queue.OutageWaiter. Only the connection's goroutine uses it, and must call finish.
+type outageWait struct {
+	port *port
+	conn *wire.Conn
+	// stage is connect, mail or data.
+	stage string
+	// isOwn reports whether the client is ours. It is called only during an outage.
+	isOwn func() bool
+
+	// started and ended enclose all calls of Wait that blocked. They are zero if there was none.
+	started, ended time.Time
+	result         waitResult
+}
+
+// newOutageWait returns the wait for a step of the session.
+func (s *session) newOutageWait(stage string) *outageWait {
+	return &outageWait{port: s.port, conn: s.conn, stage: stage, isOwn: s.IsOwnClient}
+}
+
+// allowance returns the channel and the limit of Options.Outage, or a limit of 0 if this client does not wait. Other mail
+// servers retry, local programs have a spool, and a listener with a fallback queue names the clients that do neither.
+func (w *outageWait) allowance() (changed <-chan struct{}, limit time.Duration) {
+	outage := w.port.server.o.Outage
+	overNetwork := connStateFrom(w.conn.Context()).server.IsValid()
+	if outage == nil || !overNetwork || w.port.Own.FallbackQueue != "" {
+		return nil, 0
+	}
+	changed, limit = outage()
+	if limit == 0 || !w.isOwn() {
+		return nil, 0
+	}
+	return changed, limit
+}
+
+// MayWait implements queue.OutageWaiter.
+func (w *outageWait) MayWait() bool {
+	_, limit := w.allowance()
+	return limit > 0 && w.port.server.hasRoomToWait()
+}
+
+// Wait implements queue.OutageWaiter. A zero deadline means none.
+func (w *outageWait) Wait(deadline time.Time) bool {
+	server := w.port.server
+	changed, limit := w.allowance()
+	if limit == 0 || !server.beginWait() {
+		return false
+	}
+	defer server.endWait()
+	if w.started.IsZero() {
+		w.started = time.Now()
+	}
+	// An outage that ends only for a moment does not renew the limit.
+	if end := w.started.Add(limit); deadline.IsZero() || end.Before(deadline) {
+		deadline = end
+	}
+	w.result = w.block(changed, deadline)
+	w.ended = time.Now()
+	return w.result == waitResumed
+}
+
+// block waits until changed is closed or the wait must end.
+func (w *outageWait) block(changed <-chan struct{}, deadline time.Time) waitResult {
+	server := w.port.server
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
+	gone, resume := w.conn.Suspend(connStateFrom(w.conn.Context()).transport)
+	result := waitExpired
+	select {
+	case <-changed:
+		if _, limit := server.o.Outage(); limit > 0 {
+			result = waitResumed
+		}
+	case <-timer.C:
+	case <-gone:
+	case <-server.stopping:
+		result = waitStopping
+	case <-server.evictions:
+		result = waitEvicted
+	}
+	if !resume() { // checked last, so that the message of a client that has given up is not queued
+		return waitDisconnected
+	}
+	return result
+}
+
+// finish logs and measures the wait, if there was one.
+func (w *outageWait) finish() {
+	if w.started.IsZero() {
+		return
+	}
+	ctx := context.WithoutCancel(w.conn.Context())
+	server := w.port.server
+	elapsed := w.ended.Sub(w.started)
+	server.metrics.Waited(ctx, elapsed, w.result)
+	server.o.Log.InfoContext(ctx, "waited for the queue", "client", connStateFrom(ctx).addr.String(), "listener", w.port.Name,
+		"stage", w.stage, "duration", elapsed.Round(time.Millisecond).String(), "outcome", string(w.result))
+}
+
+// addSpan records the wait, if there was one, as a step of the transaction whose span is in ctx.
+func (w *outageWait) addSpan(ctx context.Context) {
+	if w == nil || w.started.IsZero() {
+		return
+	}
+	_, span := tracing.StartAt(ctx, "smtp.await_queue", w.started)
+	span.SetAttributes(attribute.String("stage", w.stage), attribute.String("result", string(w.result)))
+	span.End(trace.WithTimestamp(w.ended))
+}
+
+// hasRoomToWait reports whether one more client may wait.
+func (s *Server) hasRoomToWait() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.hasRoomToWaitLocked()
+}
+
+// hasRoomToWaitLocked is hasRoomToWait. Half of the connections are left to the clients that do not wait.
+func (s *Server) hasRoomToWaitLocked() bool {
+	return !s.draining && s.waiting < s.limits.Load().Connections/2
+}
+
+// beginWait counts a waiting client, if there is room for it. If it succeeds, endWait must follow.
+func (s *Server) beginWait() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.hasRoomToWaitLocked() {
+		return false
+	}
+	s.waiting++
+	s.metrics.Waiting(1)
+	return true
+}
+
+// endWait undoes beginWait.
+func (s *Server) endWait() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waiting--
+	s.metrics.Waiting(-1)
+}
+
+// evictWaitingClientLocked ends the wait of one client if nine tenths of the connections are in use.
+func (s *Server) evictWaitingClientLocked() {
+	if 10*s.open < 9*s.limits.Load().Connections {
+		return
+	}
+	select {
+	case s.evictions <- struct{}{}:
+	default: // no client is waiting
+	}
+}
