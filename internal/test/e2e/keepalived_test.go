@@ -170,6 +170,7 @@ func TestKeepalivedPriorities(t *testing.T) {
 		hanging    = "the disk of the fallback queue is not responding"
 		noShard    = "queue unavailable: no shard is accepting mail"
 		noQuorum   = "no quorum: only 1 of 3 nodes can be reached"
+		waiting    = "; clients are kept waiting"
 		overloaded = "refusing all clients for lack of memory; mail is accepted on n2"
 	)
 	for _, c := range []struct {
@@ -179,7 +180,8 @@ func TestKeepalivedPriorities(t *testing.T) {
 		{"", "", 200},
 		{noQuorum, "", 150}, {noShard, "", 150},
 		{slow, slow, 100}, {"", hanging, 100}, {noShard, hanging, 100},
-		{noShard, noShard, 50},
+		{noShard, noShard, 50}, {noShard, noShard + waiting, 50},
+		{noQuorum, noQuorum + waiting + ", and no quorum exists elsewhere", 50}, {noQuorum, noQuorum + waiting, 0},
 		{noQuorum, noQuorum, 0}, {noQuorum, "the disk has no space for the fallback queue", 0},
 		{overloaded, overloaded, 0}, {"draining", "draining", 0},
 	} {
