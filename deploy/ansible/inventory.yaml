@@ -12,7 +12,8 @@ quorumta:
     # Networks that may relay, such as [10.20.0.0/16].
     quorumta_trusted: []
     # The name of a network whose clients can send even without quorum. Such mail depends on
-    # one disk until it is delivered (docs/devices.md).
+    # one disk until it is delivered. A stalled or cut-off node uses that queue even while its
+    # peers have a quorum (docs/devices.md).
     # quorumta_fallback_queue: trusted
     # An unused address in the nodes' subnet, which keepalived keeps on a node that accepts mail,
     # and a number from 1 to 255 that no other VRRP group in that subnet uses.
@@ -22,6 +23,8 @@ quorumta:
     quorumta_next_hop_check: {interval: 15m}
     # Each message gets the whole retry time. In an existing cluster, upgrade all nodes before you add this.
     quorumta_retry_limits: {per_message: true}
+    # How long trusted clients wait for a quorum instead of being refused. The same caution applies.
+    quorumta_outage_wait: 45s
     # How long the failed mail of your own clients can be resent.
     quorumta_keep_failed: 7d
     # Tables, DKIM keys and password files in files/ that the configuration refers to, such as

@@ -46,6 +46,9 @@ cluster:
   tls: {ca: ca.pem, cert: n1.pem, key: n1.key}
 `
 
+// OutageWait is the value of outage_wait. The old programs make their clients wait while they cannot queue mail.
+const OutageWait = "45s"
+
 // Name reserves and returns an identifier, based on wanted, that no other lookup, list or network set uses.
 func (r *Result) Name(preferred string) string {
 	if r.names == nil {

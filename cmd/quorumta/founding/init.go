@@ -38,7 +38,7 @@ type Command struct {
 	DKIM                  []string `help:"Create a DKIM key for this domain, sign its mail, and print the DNS record to publish. Can be repeated." name:"dkim" placeholder:"DOMAIN"`
 	Web                   bool     `help:"Enable the web UI on port 8443. Log in with the link that \"quorumta web\" prints."`
 	Trust                 []string `help:"Allow this network or IP address to relay, and repair its mail, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
-	FallbackQueue         bool     `help:"Accept mail from the --trust networks even without a quorum, for devices that never retry. Such mail depends on one disk until it is delivered or quorum returns."`
+	FallbackQueue         bool     `help:"Accept mail from the --trust networks even without a quorum, for devices that never retry. Such mail depends on one disk until it is delivered or quorum returns. A stalled or cut-off node uses that queue even while its peers have a quorum."`
 	FloatingAddress       string   `help:"Set up keepalived, which keeps this unused IPv4 address of the nodes' subnet on a node that accepts mail. Give the same address on every node." placeholder:"IP"`
 	RouterID              *int     `help:"With --floating-address: VRRP router ID, from 1 to 255. It must be the same on all nodes, and unique in the subnet. Default: derived from the address." name:"router-id" placeholder:"ID"`
 	Domain                string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`

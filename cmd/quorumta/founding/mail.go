@@ -168,6 +168,7 @@ func dkimRecords(p setup.Plan, written bool) (records []string, err error) {
 
 // printNextSteps says what remains to be done for alerts, devices, submission and DKIM. records go to out.
 func (c *Command) printNextSteps(w, out io.Writer, records []string) {
+	const alsoStalled = "a stalled or cut-off node uses that queue even while its peers have a quorum"
 	const addChannel = "add a webhook to alerts.channels (see docs/alerts.md, or init --alert-webhook), then run quorumta apply and quorumta test alert"
 	switch {
 	case c.AlertWebhook != "":
@@ -179,9 +180,9 @@ func (c *Command) printNextSteps(w, out io.Writer, records []string) {
 	}
 	switch {
 	case c.FallbackQueue:
-		fmt.Fprintln(w, "--fallback-queue accepts mail from devices that never retry even without a quorum; such mail depends on one disk until it is delivered or quorum returns")
+		fmt.Fprintln(w, "--fallback-queue accepts mail from devices that never retry even without a quorum; such mail depends on one disk until it is delivered or quorum returns; "+alsoStalled)
 	case len(c.Trust) > 0:
-		fmt.Fprintln(w, "devices that never retry, such as scanners, need --fallback-queue to send while a cluster has no quorum, but such mail then depends on one disk; "+
+		fmt.Fprintln(w, "devices that never retry, such as scanners, need --fallback-queue to send during an outage of more than 45 s, but such mail then depends on one disk; "+alsoStalled+"; "+
 			`to enable it now, add "fallback_queue: trusted" to the listener mx and run quorumta apply`)
 	}
 	if c.Submission {

@@ -12,6 +12,7 @@ hostname: gate.orchard.example
 postmaster: cellar@orchard.example
 next_hop_check: {interval: 15m}
 retry_limits: {per_message: true}   # each message gets the whole retry time
+outage_wait: 45s                    # trusted clients wait out a brief outage
 keep: {failed: 7d}
 tls: {cert: n1/mx.pem, key: n1/mx.key}
 # Mail from devices is repaired. List the servers that forward internet mail in nets.forwarders.

@@ -18,6 +18,7 @@ hostname: "${env.RELAY_NAME}"
 postmaster: "${env.RELAY_ADMIN}"
 next_hop_check: {interval: 15m}
 retry_limits: {per_message: true}   # each message gets the whole retry time
+outage_wait: 45s                    # trusted clients wait out a brief outage
 keep: {failed: 7d}
 nets: {apps: "${env.RELAY_NETS}"}
 lists: {senders: "${env.RELAY_SENDERS}"}

@@ -16,6 +16,7 @@ postmaster: postmaster@corp.example
 next_hop_check: {interval: 15m}
 tls: {cert: connector.pem, key: connector.key}
 retry_limits: {per_message: true}   # each message gets the whole retry time
+outage_wait: 45s                    # trusted clients wait out a brief outage
 keep: {history: 35d, failed: 7d}     # long enough for "quorumta clients" to see monthly jobs
 
 # The bindings of the receive connectors.

@@ -11,6 +11,7 @@ hostname: hub.quay.example
 postmaster: noc@quay.example
 next_hop_check: {interval: 15m}
 retry_limits: {per_message: true}   # each message gets the whole retry time
+outage_wait: 45s                    # trusted clients wait out a brief outage
 keep: {failed: 7d}
 # Mail from nets.devices is repaired. List the networks that "access" lets relay there, except
 # servers that forward internet mail.

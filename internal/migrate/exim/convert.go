@@ -275,7 +275,7 @@ func (c *conversion) convertGeneral() {
 	}
 	r := migrate.Mapping{}.With("hostname", name)
 	c.result.Sections = r
-	r = r.With("postmaster", "postmaster@"+c.convertQualifyDomain(name))
+	r = r.With("postmaster", "postmaster@"+c.convertQualifyDomain(name)).With("outage_wait", migrate.OutageWait)
 	if cert, ok := settings.Get(c.file.Main, "tls_certificate"); ok {
 		tls := migrate.Mapping{}.With("cert", c.staticPath(cert))
 		c.noteConverted(cert, "tls.cert")

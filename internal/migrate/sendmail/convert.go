@@ -190,7 +190,7 @@ func (c *conversion) convertGeneral() {
 		c.host = strings.ToLower(c.expandHost(name))
 		c.note(call, migrate.Converted, "hostname")
 	}
-	r := migrate.Mapping{}.With("hostname", c.host).With("postmaster", "postmaster@"+c.host)
+	r := migrate.Mapping{}.With("hostname", c.host).With("postmaster", "postmaster@"+c.host).With("outage_wait", migrate.OutageWait)
 	if cert, call := c.define("confSERVER_CERT"); strings.HasPrefix(cert, "/") && !strings.Contains(cert, ",") {
 		key, keyCall := c.define("confSERVER_KEY")
 		r = r.With("tls", migrate.Mapping{}.With("cert", cert).With("key", cmp.Or(key, cert)))

@@ -197,9 +197,14 @@ func quickRetry(_ string, config []byte) []byte {
 	return []byte(strings.Replace(string(config), "F 2h 15m", "F 2h 1s", 1))
 }
 
+// withoutOutageWait edits a configuration to be like one that an earlier release has written.
+func withoutOutageWait(_ string, config []byte) []byte {
+	return []byte(strings.Replace(string(config), "outage_wait: 45s", "", 1))
+}
+
 func TestLostQuorumDefersMail(t *testing.T) {
 	t.Parallel()
-	tr := startTrial(t, trial.Options{Nodes: 3})
+	tr := startTrial(t, trial.Options{Nodes: 3, Edit: withoutOutageWait})
 	survivor := tr.Cluster.Nodes[0]
 	c, err := smtp.Dial(survivor.SMTP)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"net/smtp"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 
 	"quorumta/bench/proc"
@@ -27,7 +28,9 @@ func fetchEndpoint(t *testing.T, n *proc.Node, path string) (int, string) {
 
 func TestNodeWithoutQuorumReportsItEverywhere(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: "127.0.0.1:9", Edit: shortDrain})
+	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: "127.0.0.1:9", Edit: func(name string, config []byte) []byte {
+		return shortDrain(name, withoutOutageWait(name, config))
+	}})
 	n := c.Nodes[0]
 	if out := must(t, "cluster", "wait", "--local", "--config", n.Config); out != "n1 is ready and has caught up\n" {
 		t.Errorf("cluster wait --local printed %q, want only n1", out)
@@ -62,6 +65,47 @@ func TestNodeWithoutQuorumReportsItEverywhere(t *testing.T) {
 	}
 	waitFor(t, "mail to be accepted again", func(context.Context) bool {
 		return submit(n.SMTP, "a@client.example", "b@else.example", "\r\nhello\r\n") == nil
+	})
+}
+
+// Peers that are silent may have a quorum behind a partition, but peers that were killed cannot.
+func TestReadinessTellsKilledPeersFromSilentOnes(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: "127.0.0.1:9", Edit: shortDrain})
+	n := c.Nodes[0]
+	signalPeers := func(s syscall.Signal) {
+		for _, peer := range c.Nodes[1:] {
+			if err := peer.Signal(s); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	awaitEnding := func(want string) {
+		waitFor(t, "/readyz?fallback to end with "+want, func(context.Context) bool {
+			_, body := fetchEndpoint(t, n, "/readyz?fallback")
+			return strings.HasSuffix(strings.TrimSpace(body), want)
+		})
+	}
+	signalPeers(syscall.SIGSTOP)
+	awaitEnding("can be reached; clients are kept waiting")
+	signalPeers(syscall.SIGCONT)
+	// A peer that is killed with unread input resets its connection, which is no evidence.
+	waitFor(t, "killed peers to be recognized", func(ctx context.Context) bool {
+		must(t, "cluster", "wait", "--config", n.Config)
+		for _, peer := range c.Nodes[1:] {
+			peer.Kill()
+		}
+		var body string
+		waitFor(t, "the loss of quorum", func(context.Context) bool {
+			_, body = fetchEndpoint(t, n, "/readyz?fallback")
+			return strings.HasPrefix(body, "no quorum")
+		})
+		for _, peer := range c.Nodes[1:] {
+			if err := peer.Start(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return strings.Contains(body, "no quorum exists elsewhere")
 	})
 }
 

@@ -2,6 +2,7 @@
 node: n1
 hostname: border.uni.example
 postmaster: postmaster@uni.example
+outage_wait: 45s
 tls: {cert: /etc/ssl/border.pem, key: /etc/ssl/border.key}
 limits: {message: 30000000}
 retry:
