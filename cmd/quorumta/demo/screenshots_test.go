@@ -9,9 +9,12 @@ import (
 	"image/draw"
 	"image/png"
 	"maps"
+	"math"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,17 +22,24 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"quorumta/cmd/quorumta/demo/scene"
+	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
 )
 
 var updateScreenshots = flag.Bool("screenshots", false, "write the screenshots of the web UI to docs/images")
 
-// screenshotWidth is the width of the browser window in pixels.
-const screenshotWidth = 1200
+const (
+	// screenshotWidth is the width of the browser window in pixels.
+	screenshotWidth = 1200
+	// chartSpan is the time that the overview's first chart covers.
+	chartSpan = 15 * time.Minute
+	// deferredUser begins the addresses that a next hop of startDeferringHop defers.
+	deferredUser = "deferred"
+)
 
 // TestScreenshots captures the pages that the README and the manual show. To update the images:
 //
-//	go test ./cmd/quorumta/demo -run TestScreenshots -screenshots
+//	go test ./cmd/quorumta/demo -run TestScreenshots -screenshots -timeout 30m
 func TestScreenshots(t *testing.T) {
 	dir := t.TempDir()
 	if *updateScreenshots {
@@ -53,23 +63,23 @@ func TestScreenshots(t *testing.T) {
 }
 
 // TestScreenshotsOfTheOverview checks and captures the overview on a normal day, and while a next hop accepts no mail.
+// With -screenshots, it first relays mail for a quarter of an hour.
 func TestScreenshotsOfTheOverview(t *testing.T) {
 	t.Parallel()
 	hop := startNextHop(t)
-	o := operate(t, t.TempDir(), 3, withRouters("", routeTo("customers", hop.address, "")))
+	routers := []string{routeTo("customers", hop.address, "")}
+	if *updateScreenshots {
+		routers = append(routers,
+			routeTo("campus", startDeferringHop(t, "452 4.2.2 Mailbox is full"), ""),
+			routeTo("partner", startDeferringHop(t, "451 4.7.1 Greylisted, try again later"), ""))
+	}
+	o := operate(t, t.TempDir(), 3, withRouters("", routers...))
 	o.do(emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
 		{Name: "prefers-color-scheme", Value: "light"}, {Name: "prefers-reduced-motion", Value: "reduce"},
 	}))
-	messages := 18
-	pause := time.Duration(0)
-	if *updateScreenshots { // enough to fill the chart
-		messages = 140
-		pause = 250 * time.Millisecond
-	}
 	send := func() {
-		for i := range messages {
+		for i := range 18 {
 			o.mail(sender, fmt.Sprint("user", i, "@customers.example"))
-			time.Sleep(time.Duration(1+i%3) * pause)
 		}
 	}
 	capture := func(name string) {
@@ -77,13 +87,20 @@ func TestScreenshotsOfTheOverview(t *testing.T) {
 			o.screenshot("../../../docs/images/" + name)
 		}
 	}
-	send()
+	if *updateScreenshots {
+		o.relayThroughFailover(chartSpan)
+	} else {
+		send()
+	}
 	o.awaitCommand("cluster status", []string{"Mail is flowing."})
 	o.await("the overview", o.text, []string{"Mail is flowing."})
 	capture("web-overview.png")
 
 	hop.setRcptReply("451 4.3.0 Our database is down")
 	send()
+	if *updateScreenshots { // enough to show in the charts
+		o.sendTraffic(time.Minute)
+	}
 	verdict := []string{"Mail is being accepted, but not delivered to " + hop.address}
 	o.awaitCommand("cluster status", verdict, "Mail is flowing")
 	o.await("the overview", o.text, verdict, "Mail is flowing")
@@ -93,6 +110,53 @@ func TestScreenshotsOfTheOverview(t *testing.T) {
 		return bars != ""
 	})
 	capture("web-outage.png")
+}
+
+// startDeferringHop starts a server that gives the reply to some recipients, and returns its address.
+func startDeferringHop(t *testing.T, reply string) string {
+	server := &nexthop.Server{OnRcpt: func(_ nexthop.Message, to string) error {
+		if strings.HasPrefix(to, deferredUser) {
+			return nexthop.Reply(reply)
+		}
+		return nil
+	}}
+	return server.Start(t)
+}
+
+// relayThroughFailover sends mail for the given time. Meanwhile it kills a node and starts it again.
+func (o *operator) relayThroughFailover(duration time.Duration) {
+	o.t.Helper()
+	o.do(chromedp.Navigate("about:blank")) // drawing the live charts would take more CPU time than the mail
+	victim := o.stage.Cluster.Nodes[2]
+	o.sendTraffic(duration * 6 / 10)
+	victim.Kill()
+	o.sendTraffic(duration / 10)
+	o.must(victim.Start())
+	o.sendTraffic(duration * 3 / 10)
+	o.awaitPage("/", []string{"Leader changes", "campus.example", "partner.example"})
+}
+
+// sendTraffic sends a few messages a second, at a rate that rises and falls. It uses all running nodes, so that every
+// shard gets mail. About 4% of the messages have a recipient who is deferred.
+func (o *operator) sendTraffic(duration time.Duration) {
+	o.t.Helper()
+	domains := []string{"customers.example", "customers.example", "campus.example", "partner.example"}
+	for end := time.Now().Add(duration); time.Now().Before(end); {
+		domain := domains[rand.IntN(len(domains))]
+		var to []string
+		for i := range 1 + rand.IntN(3) {
+			to = append(to, fmt.Sprint("user", i, "@", domain))
+		}
+		if domain != domains[0] && rand.IntN(12) == 0 {
+			to = append(to, fmt.Sprint(deferredUser, rand.IntN(10), "@", domain))
+		}
+		testenv.Retry(o.t, browserTimeout, 10*time.Millisecond, func() error {
+			node := o.stage.Cluster.Nodes[rand.IntN(len(o.stage.Cluster.Nodes))]
+			return scene.Send(o.t.Context(), node.SMTP, scene.Letter{From: sender, To: to, Subject: "Test"})
+		})
+		perSecond := 4 + 1.5*math.Sin(float64(time.Now().Unix())/70)
+		time.Sleep(time.Duration(float64(time.Second) / perSecond))
+	}
 }
 
 // reloadUntil loads a page repeatedly until it contains all of the texts.
