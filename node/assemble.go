@@ -94,6 +94,7 @@ func (n *node) wire() error {
 	n.wireExplain()
 	n.wireBounce()
 	n.wireWithdrawal()
+	n.wireFloating()
 	var err error
 	if n.readiness, err = readiness.New(n.observeReadiness, n.telemetry.Meter("node")); err != nil {
 		return err
@@ -104,7 +105,7 @@ func (n *node) wire() error {
 	}
 	n.webUI, err = viewing.New(viewing.Options{
 		File: n.file, Cluster: n.cluster, Admin: n.admin, Shown: n.listenerCerts.Server(n.file.Web.Certificate), Logins: n.logins.Logins,
-		Flow: n.flow, DeadLetters: n.listDeadLetters, OldMail: n.newOldMailScanner(), Shortage: n.shortage,
+		Flow: n.flow, DeadLetters: n.listDeadLetters, OldMail: n.newOldMailScanner(), Shortage: n.shortage, Floating: n.floating,
 		Activity: n.activity, Expected: n.expectedApplications, Meter: n.telemetry.Meter("node"),
 		Ports: n.connectionGuard(), Guesses: &n.lockouts, Bars: func() access.Bars { return n.loginGuard.Load() },
 		Gather: n.telemetry.Gather, Applications: n.applications.About, Unsuppress: applications.Unsuppress(n.queue), Log: n.log,

@@ -32,6 +32,7 @@ import (
 	"quorumta/node/counting"
 	"quorumta/node/internal/domaincheck"
 	"quorumta/node/internal/drift"
+	"quorumta/node/internal/floating"
 	"quorumta/node/internal/hopcheck"
 	"quorumta/node/internal/notify"
 	"quorumta/node/internal/retention"
@@ -62,6 +63,8 @@ type node struct {
 	// readiness decides whether the node should be given new mail.
 	readiness  *readiness.Monitor
 	withdrawal *withdrawal.Monitor
+	// floating observes the floating address.
+	floating *floating.Monitor
 	// listeners holds the current listeners. A reload replaces them and signals listenersChanged.
 	listeners        atomic.Pointer[listenerSet]
 	listenersChanged chan struct{}

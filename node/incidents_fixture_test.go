@@ -59,6 +59,8 @@ type stage struct {
 	edits []string
 	// pause follows the first start of each node.
 	pause time.Duration
+	// equip, if set, completes the machine and the configuration of a node before each start.
+	equip func(name string, m *machine, f *config.File)
 
 	mu sync.Mutex // guards all below
 	// loginReply and rcptReply are the smarthost's replies, or nil if it works.
@@ -81,6 +83,13 @@ func newEmptyStage(t *testing.T) *stage {
 func newStage(t *testing.T, stalls *sim.Stalls, pause time.Duration) *stage {
 	s := newEmptyStage(t)
 	s.pause = pause
+	s.open(stalls)
+	return s
+}
+
+// open configures and starts the nodes and the application.
+func (s *stage) open(stalls *sim.Stalls) {
+	t := s.t
 	s.edits = stageEdits
 	names := slices.Sorted(maps.Keys(stageHosts))
 	s.must(setup.Write(setup.Plan{
@@ -97,7 +106,6 @@ func newStage(t *testing.T, stalls *sim.Stalls, pause time.Duration) *stage {
 			_ = s.submit(names[i%len(names)], "app@corp.example", fmt.Sprintf("user%d@example%d.example", i, i%7)) // the node may be down
 		}
 	})
-	return s
 }
 
 // startAll starts the servers and the named nodes.
@@ -146,6 +154,9 @@ func (s *stage) start(name string) {
 	f.Log.To = filepath.Join(s.dir, name+".log")
 	s.must(os.MkdirAll(f.Data, 0o700))
 	m := machine{network: stageHost{s.network.Host(name), stageHosts[name]}, disk: s.disks[name]}
+	if s.equip != nil {
+		s.equip(name, &m, f)
+	}
 	n := &node{file: f, version: "test", machine: m}
 	s.nodes[name] = n
 	ctx, cancel := context.WithCancel(context.Background())

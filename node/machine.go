@@ -9,6 +9,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/delivery/egress"
+	"quorumta/internal/system/keepalived"
 )
 
 // machine replaces the network and the disk of a node, so that tests can run it in virtual time. The zero value
@@ -18,6 +19,17 @@ type machine struct {
 	network cluster.Network
 	// disk holds the logs and states of the shards.
 	disk vfs.FS
+	// keepalivedFile is the path of keepalived.conf, and addresses lists those of the interfaces.
+	keepalivedFile string
+	addresses      func() ([]keepalived.LocalAddress, error)
+}
+
+// listen opens a TCP port.
+func (m machine) listen(address string) (net.Listener, error) {
+	if m.network == nil {
+		return net.Listen("tcp", address)
+	}
+	return m.network.Listen(address)
 }
 
 // nextHopDialer returns the dialer for outbound mail, or nil for the default.

@@ -165,6 +165,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	adminServer := startServer(ctx, broken, "admin", n.serveAdmin)
 	mailq := startServer(ctx, broken, "mailq", n.serveMailq)
 	sweep := startComponent(ctx, broken, "set aside", n.sweepSetAside)
+	address := startComponent(ctx, broken, "floating address", n.floating.Run)
 	webServer := startServer(ctx, broken, "view", n.webUI.Serve)
 	notifier := startComponent(ctx, broken, "notifications", n.notifier.Run)
 	receive := startComponent(ctx, broken, "smtp", n.runInbound) // after admin and view, so that both are up once SMTP greets
@@ -189,7 +190,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	serve.stop()
 	receive.stop()
 	deliver.stop()
-	for _, c := range []*component{fallback, catchUp, secure, edits, tables, renew, domains, compare, retain, joins, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, mailq, adminServer} {
+	for _, c := range []*component{fallback, catchUp, secure, edits, tables, renew, domains, compare, retain, joins, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, address, mailq, adminServer} {
 		c.stop()
 	}
 	n.resolver.Close()
@@ -366,7 +367,7 @@ func (n *node) listenMetrics() (net.Listener, error) {
 	if n.file.Admin.Metrics == "" {
 		return nil, nil
 	}
-	l, err := net.Listen("tcp", n.file.Admin.Metrics)
+	l, err := n.machine.listen(n.file.Admin.Metrics)
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen for /metrics: %w", err)
 	}

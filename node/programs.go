@@ -63,7 +63,7 @@ func isPrimaryNodeOfHost(f *config.File) bool {
 // the trace exporter, the log file and local mail.
 func hostWarnings(f *config.File) []string {
 	warnings := slices.Concat(privilegeWarnings(f), descriptorLimitWarnings(f, pressure.FileLimit()), listenAddressWarnings(f, net.DefaultResolver.LookupNetIP),
-		telemetry.PlaintextWarnings(os.Getenv), telemetry.InsecureWarnings(os.Getenv))
+		telemetry.PlaintextWarnings(os.Getenv), telemetry.InsecureWarnings(os.Getenv), floatingWarnings(f))
 	if err := logsink.CheckWritable(f.Log.To); err != nil {
 		warnings = append(warnings, err.Error())
 	}

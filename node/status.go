@@ -20,6 +20,7 @@ func (n *node) localStatus() api.LocalStatus {
 	out.Certificates = append(out.Certificates, n.mailCertificates()...)
 	out.FallbackMessages = n.fallback.Len()
 	out.FallbackError = n.fallbackProblem()
+	out.FloatingAddresses = n.floating.Status()
 	if p := n.readiness.Check(); p != nil {
 		out.NotReady = &api.NotReady{Reason: string(p.Reason), Detail: p.Detail}
 		out.FallbackReady = n.usesFallback() && n.checkFallbackReady() == nil

@@ -8,6 +8,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
+	"quorumta/internal/system/keepalived"
 	"quorumta/node/founding/salvage"
 )
 
@@ -124,7 +125,7 @@ func (c *recoverCmd) printRecovered(s streams, f *config.File, r *salvage.Recove
 	if len(r.Absent) > 0 {
 		fmt.Fprintf(w, "MISSING: this node had no replica of shards %v\n", r.Absent)
 	}
-	fmt.Fprintf(w, "next: start the node (systemctl start quorumta, or without the package quorumta serve --config %s), then add each new node with quorumta cluster token and quorumta init --join\n", f.Path())
+	fmt.Fprintf(w, "next: start the node (systemctl start quorumta, or without the package quorumta serve --config %s), then add each new node with quorumta cluster token and quorumta init --join HOST:PORT%s\n", f.Path(), keepalived.InstalledJoinSuffix())
 	_, err := fmt.Fprintf(w, "do not start the old members %v with their old data: that cluster no longer exists\n", r.Lost)
 	return err
 }

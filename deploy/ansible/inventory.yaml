@@ -15,9 +15,10 @@ quorumta:
     # one disk until it is delivered. A stalled or cut-off node uses that queue even while its
     # peers have a quorum (docs/devices.md).
     # quorumta_fallback_queue: trusted
-    # An unused address in the nodes' subnet, which keepalived keeps on a node that accepts mail,
-    # and a number from 1 to 255 that no other VRRP group in that subnet uses.
+    # An unused address in the nodes' subnet, which keepalived keeps on a node that accepts mail.
     # quorumta_floating_address: 10.0.0.10
+    # A number from 1 to 255 that no other VRRP group in that subnet uses. Default: the one that
+    # any host has installed, or else one derived from the address.
     # quorumta_router_id: 25
     # Each node tries the hosts that routers name at this interval, without sending mail.
     quorumta_next_hop_check: {interval: 15m}

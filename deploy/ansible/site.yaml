@@ -81,6 +81,18 @@
       ansible.builtin.include_tasks: tasks/join.yaml
       when: joins
 
+# This precedes the rollout too, because the holder of the address can be spared only if another node can take it.
+- name: Set up the floating address, one node at a time
+  hosts: quorumta
+  gather_facts: false
+  serial: 1
+  any_errors_fatal: true
+  tags: keepalived
+  tasks:
+    - name: Configure keepalived
+      ansible.builtin.include_tasks: tasks/keepalived.yaml
+      when: quorumta_floating_address | default('') != ''
+
 - name: Roll out the configuration, one node at a time
   hosts: quorumta
   gather_facts: false
@@ -118,18 +130,14 @@
 
         - name: Restart the service
           ansible.builtin.systemd: {name: "{{ quorumta_service }}", state: restarted}
+          register: restarted
+
+    # admin.metrics may have changed, and the next node may need this one to take the address.
+    - name: Update keepalived
+      ansible.builtin.include_tasks: tasks/keepalived.yaml
+      when: restarted is defined and restarted is changed and quorumta_floating_address | default('') != ''
+      tags: keepalived
 
     - name: Wait until the node accepts mail and has caught up
       ansible.builtin.command: "{{ quorumta }} cluster wait {{ quorumta_node }} {{ config }}"
       changed_when: false
-
-- name: Set up the floating address, one node at a time
-  hosts: quorumta
-  gather_facts: false
-  serial: 1
-  any_errors_fatal: true
-  tags: keepalived
-  tasks:
-    - name: Configure keepalived
-      ansible.builtin.include_tasks: tasks/keepalived.yaml
-      when: quorumta_floating_address | default('') != ''

@@ -44,6 +44,41 @@ groups:
           summary: "The node is running but cannot accept mail: {{ $labels.reason }}"
           description: "Its clients are told to try another node. Check that it can reach the other nodes on the cluster port; its /readyz gives the details."
           see: "docs/troubleshooting.md#no-quorum"
+      - alert: QuorumtaFloatingAddressUnheld
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaFloatingAddressUnheld", severity="warning"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "No node holds the floating address {{ $labels.subject }}"
+          description: "Its clients cannot connect. Run quorumta cluster status to see the cause on each node, and the command that repairs it."
+          see: "docs/troubleshooting.md#the-floating-address-fails"
+      - alert: QuorumtaFloatingAddressUnheld
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaFloatingAddressUnheld", severity="critical"}) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "No node holds the floating address {{ $labels.subject }}"
+          description: "Its clients cannot connect. Run quorumta cluster status to see the cause on each node, and the command that repairs it."
+          see: "docs/troubleshooting.md#the-floating-address-fails"
+      - alert: QuorumtaFloatingAddressContested
+        expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaFloatingAddressContested", severity!="notice"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Several nodes hold the floating address {{ $labels.subject }}"
+          description: "A firewall probably blocks VRRP. Allow IP protocol 112 to 224.0.0.18 on every node, for example with firewall-cmd --add-protocol=vrrp or nft insert rule inet filter input ip protocol vrrp accept, and make the rule permanent."
+          see: "docs/troubleshooting.md#the-floating-address-fails"
+      - alert: QuorumtaKeepalivedFails
+        expr: quorumta_problem_seconds{alert="QuorumtaKeepalivedFails", severity!="notice"} > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "The node cannot take the floating address {{ $labels.subject }}"
+          description: "Its keepalived is stopped, lacks its interface or checks the wrong port. Run quorumta cluster status to see which, and the command that repairs it."
+          see: "docs/troubleshooting.md#the-floating-address-fails"
+      - alert: QuorumtaFloatingAddressNotSetUp
+        expr: quorumta_problem_seconds{alert="QuorumtaFloatingAddressNotSetUp"} > 0
+        labels: {severity: info}
+        annotations:
+          summary: "The node is not set up for the floating address {{ $labels.subject }} of its subnet"
+          description: "Run quorumta cluster status to see the command that sets it up."
+          see: "docs/troubleshooting.md#the-floating-address-fails"
       - alert: QuorumtaFallbackQueueInUse
         expr: quorumta_queue_fallback_messages > 0
         for: 30s

@@ -49,6 +49,7 @@ func (s *Server) fillLocalStatus(ctx context.Context, status *api.Status) {
 			status.Nodes[i].LocalStatus = own
 		}
 	}
+	status.FillFloatingAddresses()
 	group.Wait()
 }
 

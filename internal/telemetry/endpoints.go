@@ -38,6 +38,9 @@ func (t *Telemetry) Handler(ready func() error) http.Handler {
 		check := ready
 		if t.fallbackReady != nil && r.URL.Query().Has("fallback") {
 			check = t.fallbackReady
+			if t.onFallbackCheck != nil {
+				t.onFallbackCheck(r.URL.Query().Get("fallback"))
+			}
 		}
 		probe(check, "ready")(w, r)
 	})
@@ -53,6 +56,10 @@ func (t *Telemetry) SetCaughtUp(check func() error) { t.caughtUp = check }
 
 // SetFallbackReady sets the condition of /readyz?fallback. It must be called before Handler and Serve.
 func (t *Telemetry) SetFallbackReady(check func() error) { t.fallbackReady = check }
+
+// OnFallbackCheck registers a function that receives the value of the parameter in each request for /readyz?fallback.
+// It must be called before Handler and Serve.
+func (t *Telemetry) OnFallbackCheck(record func(value string)) { t.onFallbackCheck = record }
 
 // probe returns a handler that responds with 200 and success if check returns nil, and otherwise with 503.
 func probe(check func() error, success string) http.HandlerFunc {

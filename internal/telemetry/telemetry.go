@@ -61,6 +61,8 @@ type Telemetry struct {
 	exports       exports
 	caughtUp      func() error // nil if /caughtupz is not served
 	fallbackReady func() error // nil if /readyz ignores the parameter "fallback"
+	// onFallbackCheck is nil unless OnFallbackCheck has been called.
+	onFallbackCheck func(value string)
 	// propagator reads and writes the trace context of API requests and messages.
 	propagator propagation.TextMapPropagator
 }

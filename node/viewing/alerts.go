@@ -29,9 +29,9 @@ func newAlertWatcher(o Options) *alert.Watcher {
 	w := alert.New(alert.Options{
 		Node: c.Name(), Gather: o.Gather, Log: o.Log, File: filepath.Join(o.File.Data, "problems.json"),
 		Activity: o.Activity, Expected: o.Expected, Backlog: o.Admin.Backlog, Flow: o.Flow, DeadLetters: o.DeadLetters, OldMail: o.OldMail,
-		Shortage: o.Shortage,
-		Cluster:  func() alert.Cluster { return observeCluster(c, down) },
-		Sites:    func() []api.Site { return o.Admin.LocalSites("").Sites },
+		Shortage: o.Shortage, Floating: o.Floating,
+		Cluster: func() alert.Cluster { return observeCluster(c, down) },
+		Sites:   func() []api.Site { return o.Admin.LocalSites("").Sites },
 		Fetch: func(ctx context.Context, node string, q alert.Request) (alert.Report, error) {
 			return fetchReport(ctx, c, node, q)
 		},
@@ -56,6 +56,9 @@ func observeCluster(c *cluster.Node, down downSince) alert.Cluster {
 	for _, n := range nodes {
 		if n.Name != c.Name() {
 			view.Peers[n.Name] = n.Alive
+		}
+		if n.Witness {
+			view.Witnesses = append(view.Witnesses, n.Name)
 		}
 	}
 	for _, s := range shards {

@@ -61,6 +61,7 @@ type Options struct {
 	DeadLetters func(context.Context) ([]alert.DeadLetter, error)
 	OldMail     func(context.Context) []alert.OldMail
 	Shortage    func() alert.Shortage
+	Floating    alert.Floating
 	Activity    *alert.Activity
 	Expected    func() map[string]time.Duration
 	Meter       metric.Meter

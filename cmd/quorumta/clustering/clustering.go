@@ -93,6 +93,9 @@ func printStatus(s console.Streams, status *api.Status) error {
 			fmt.Fprintf(w, "\nshard %d STOPPED ON THIS NODE: %s\n", sh.ID, sh.Stopped)
 		}
 	}
+	for _, f := range status.FloatingAddresses {
+		fmt.Fprintf(w, "\nfloating address %s: %s\n", console.OneLine(f.Address), f.Describe())
+	}
 	printReplicaTarget(w, status)
 	printEncryption(w, status.Encryption)
 	printZones(w, status)

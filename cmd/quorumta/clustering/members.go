@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"text/tabwriter"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/duration"
+	"quorumta/internal/system/keepalived"
 )
 
 type tokenCmd struct {
@@ -42,6 +44,7 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 		*api.Token
 		console.Effect
 	}
+	var addresses []api.FloatingAddress
 	generate := func(client *api.Client, ctx context.Context) (created, error) {
 		t, err := client.Token(ctx, lifetime)
 		if err == nil {
@@ -50,15 +53,29 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 			}
 			if status, err := client.Status(ctx); err == nil { // the token is valid regardless
 				warnAboutLoopback(s.Err, status.Nodes)
+				addresses = status.FloatingAddresses
 			}
 		}
 		return created{t, console.EffectIf(true)}, err
 	}
 	return console.Apply(ctx, &c.Target, s, generate, func(t created) error {
-		fmt.Fprintf(s.Err, "this token can be used once, until %s; on the new machine, run quorumta init --join HOST:PORT and enter it\n", t.Expires.Format(time.RFC3339))
+		fmt.Fprintf(s.Err, "this token can be used once, until %s; on the new machine, %s\n", t.Expires.Format(time.RFC3339), joinAdvice(addresses))
 		_, err := fmt.Fprintln(s.Out, t.Token.Token)
 		return err
 	})
+}
+
+// joinAdvice says how to use a join token in a cluster with these floating addresses.
+func joinAdvice(addresses []api.FloatingAddress) string {
+	const command = "quorumta init --join HOST:PORT"
+	if len(addresses) == 0 {
+		return "run " + command + " and enter it"
+	}
+	var commands []string
+	for _, f := range addresses {
+		commands = append(commands, command+keepalived.JoinFlags(f.Address, f.RouterID))
+	}
+	return "run " + strings.Join(commands, " or ") + " and enter it" + keepalived.JoinException
 }
 
 // warnAboutLoopback says what to do if other machines cannot reach a member.

@@ -17,8 +17,11 @@ type waitCmd struct {
 	console.Target
 	Node  string        `arg:"" optional:"" help:"Name of the node. Default: all nodes."`
 	Local bool          `help:"Wait only for the node that the configuration file belongs to."`
-	Spare bool          `help:"Also wait until the node can be stopped without delaying mail, and would start again with its files and keys. For the only node of a cluster, only the latter counts."`
+	Spare bool          `help:"Also wait until the node can be stopped without delaying mail or losing the floating address, and would start again with its files and keys. For the only node of a cluster, only the latter counts."`
 	Wait  time.Duration `help:"Maximum time to wait. Afterward, the command exits with status 75." default:"5m"`
+
+	// waited is the time from the start of the command to its latest status request.
+	waited time.Duration
 }
 
 // waitInterval is the pause between two status requests.
@@ -50,7 +53,9 @@ func (c *waitCmd) Run(ctx context.Context, s console.Streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
 	goal, reason := api.CatchUpGoal{}, "the node did not respond"
+	began := time.Now()
 	for {
+		c.waited = time.Since(began)
 		status, err := client.Status(ctx)
 		switch {
 		case err != nil:
@@ -126,6 +131,10 @@ func (c *waitCmd) obstacle(status *api.Status, goal api.CatchUpGoal) string {
 		}
 		if impact := status.StopImpact(n.Name); c.Spare && impact != "" && len(status.Nodes) > 1 {
 			return n.Name + " cannot be stopped, because " + impact
+		}
+		// Only a check since the start of the command shows that keepalived has not just been stopped.
+		if loss := status.AddressLoss(n.Name, c.waited); c.Spare && loss != "" {
+			return n.Name + " cannot be stopped, because " + console.OneLine(loss) + "; quorumta cluster status shows how to repair that"
 		}
 	}
 	return ""

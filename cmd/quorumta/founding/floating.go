@@ -10,6 +10,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/floating"
+	"quorumta/internal/system/keepalived"
 	"quorumta/node/founding/setup"
 )
 
@@ -81,4 +82,15 @@ func (c *Command) startServices(ctx context.Context, s console.Streams, config s
 		return changed, errors.Join(err, os.WriteFile(failedStartFile, nil, 0o600))
 	}
 	return changed || installed, nil
+}
+
+// joinSuffix returns what other machines must add to their join command for the floating address of this node.
+func (c *Command) joinSuffix() string {
+	switch {
+	case c.keepalived != nil:
+		return c.keepalived.JoinSuffix()
+	case c.Dir != "":
+		return ""
+	}
+	return keepalived.InstalledJoinSuffix()
 }

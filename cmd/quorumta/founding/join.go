@@ -12,6 +12,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/admission"
+	"quorumta/cmd/quorumta/internal/floating"
 	"quorumta/internal/admin/token"
 	"quorumta/node/founding/setup"
 	"quorumta/queue/event"
@@ -59,6 +60,11 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 	a, joined, err := c.joinOnce(bounded, n)
 	if err != nil {
 		return explainJoinError(err)
+	}
+	if c.keepalived != nil {
+		c.keepalived.AdoptRouterID(a.FloatingAddresses)
+	} else {
+		floating.WarnOfOmission(s.Err, a.FloatingAddresses, c.Dir == "")
 	}
 	warnOfGeneratedCertificate(s.Err, a.Config)
 	warnOfMissingKeys(ctx, s.Err, a.Config)

@@ -192,7 +192,7 @@ func (r *restoration) install() (*salvage.Restored, error) {
 	}
 	fmt.Fprintf(r.log, "restored the backup of %s; its %d queued messages wait for quorumta queue release --restored\n", done.Made.Format(time.RFC3339), done.Messages)
 	if r.saved.Members > 1 {
-		fmt.Fprintf(r.log, "the cluster had %d nodes; add the others with quorumta cluster token and quorumta init --join %s\n", r.saved.Members, r.machine.Nodes[0].Address())
+		fmt.Fprintf(r.log, "the cluster had %d nodes; add the others with quorumta cluster token and quorumta init --join %s%s\n", r.saved.Members, r.machine.Nodes[0].Address(), r.joinSuffix())
 	}
 	if f.Cluster.AcrossZones() {
 		fmt.Fprintln(r.log, "cluster.acknowledge is zones, so new mail is deferred until a node in another zone has joined")

@@ -30,7 +30,7 @@ const (
 // reachOf returns the reach of a problem. It uses the ID, which older versions report too.
 func reachOf(a api.Alert) reach {
 	switch {
-	case a.Name == shardWithoutLeader || IsQuorumLoss(a):
+	case a.Name == shardWithoutLeader || a.Name == addressUnheld || IsQuorumLoss(a):
 		return allMail
 	case a.Impact == "":
 		return noMail

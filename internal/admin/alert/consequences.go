@@ -27,7 +27,8 @@ func (w *Watcher) recordFailingMail(list []api.Alert, now time.Time) {
 	maps.DeleteFunc(w.failingAt, func(_ string, at time.Time) bool { return now.Sub(at) > failingMemory })
 	for _, a := range list {
 		neverNotifies := strings.HasPrefix(a.ID, mailBlocked+"/")
-		if a.Impact == "" || neverNotifies {
+		aboutAddress := a.Name == addressUnheld || a.Name == addressContested // no delivery fails
+		if a.Impact == "" || neverNotifies || aboutAddress {
 			continue
 		}
 		w.failingAt[mailflow.ReplyCodes(a.Reply)] = now

@@ -3,8 +3,8 @@
 //
 // Each node evaluates the rules (rules*.go) against its own metrics (metrics.go), and exchanges a Report with the
 // other nodes. From all reports, it derives the problems of next hops (sites.go), of other mail that does not get
-// through (flow.go) and of applications (applications.go). Only dead letters (deadletters.go) and old mail
-// (oldmail.go) need a quorum.
+// through (flow.go), of applications (applications.go) and of the floating address (floating.go). Only dead letters
+// (deadletters.go) and old mail (oldmail.go) need a quorum.
 //
 // An alert ends on evidence, and not because the node that observed it has restarted, is down or has lost a
 // leadership (retain.go).

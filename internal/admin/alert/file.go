@@ -19,9 +19,10 @@ const saveInterval = 15 * time.Second
 
 // saved is the content of Options.File.
 type saved struct {
-	Alerts   []api.Alert       `json:"alerts"`
-	Activity map[string]record `json:"activity"`
-	Flow     []mailflow.Update `json:"flow,omitempty"`
+	Alerts    []api.Alert        `json:"alerts"`
+	Activity  map[string]record  `json:"activity"`
+	Flow      []mailflow.Update  `json:"flow,omitempty"`
+	Addresses installedAddresses `json:"floating_addresses,omitempty"`
 }
 
 // restore loads the file, if there is one.
@@ -43,6 +44,10 @@ func (w *Watcher) restore() {
 	}
 	w.o.Activity.merge(s.Activity)
 	w.o.Flow.Merge(s.Flow)
+	w.installed = s.Addresses
+	if w.o.Floating != nil {
+		w.o.Floating.SetKnown(w.installed.list())
+	}
 	w.list = filter(s.Alerts, w.isOwn)
 	w.report.Observed = w.list
 	w.restored = filter(s.Alerts, func(a api.Alert) bool { return !w.isOwn(a) })
@@ -55,6 +60,7 @@ func (w *Watcher) keepSaved(ctx context.Context) {
 	var open openSince
 	var version cursors
 	var revisions int
+	var addresses installedAddresses
 	var written time.Time
 	for done := w.o.File == ""; !done; {
 		select {
@@ -66,10 +72,13 @@ func (w *Watcher) keepSaved(ctx context.Context) {
 			continue
 		}
 		s := saved{Alerts: w.All()}
+		w.mu.Lock()
+		s.Addresses = w.installed
+		w.mu.Unlock()
 		due := done || time.Since(written) >= saveInterval
 		current := cursors{w.o.Activity.cursor(), w.o.Flow.Cursor()}
 		sameAlerts := maps.EqualFunc(open, startsOf(s.Alerts), time.Time.Equal) && revisions == sumRevisions(s.Alerts)
-		if sameAlerts && (!due || current == version) {
+		if sameAlerts && maps.Equal(addresses, s.Addresses) && (!due || current == version) {
 			continue
 		}
 		s.Activity, _ = w.o.Activity.changes(0)
@@ -80,6 +89,7 @@ func (w *Watcher) keepSaved(ctx context.Context) {
 		}
 		open = startsOf(s.Alerts)
 		revisions = sumRevisions(s.Alerts)
+		addresses = s.Addresses
 		version = current
 		written = time.Now()
 	}
@@ -95,7 +105,7 @@ func sumRevisions(alerts []api.Alert) (total int) {
 
 // write replaces the file, or removes it if there is nothing to save.
 func (s *saved) write(path string) error {
-	if len(s.Alerts)+len(s.Activity)+len(s.Flow) == 0 {
+	if len(s.Alerts)+len(s.Activity)+len(s.Flow)+len(s.Addresses) == 0 {
 		return os.RemoveAll(path)
 	}
 	text, err := json.Marshal(s)

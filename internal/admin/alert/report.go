@@ -36,6 +36,8 @@ type Report struct {
 	// Flow holds the results of mail since the request's FlowCursor.
 	Flow       []mailflow.Update `json:"flow,omitempty"`
 	FlowCursor int64             `json:"flow_cursor,omitempty"`
+	// FloatingAddresses is nil if the node's version does not report them.
+	FloatingAddresses []api.NodeAddress `json:"floating_addresses,omitzero"`
 
 	// older is set if the node's version reports only alerts.
 	older bool
@@ -71,6 +73,9 @@ func (w *Watcher) Report(q Request) Report {
 	if q.FlowCursor != nil {
 		report.Flow, report.FlowCursor = w.o.Flow.Changes(*q.FlowCursor)
 	}
+	if w.o.Floating != nil {
+		report.FloatingAddresses = w.o.Floating.Status()
+	}
 	return report
 }
 
@@ -91,6 +96,11 @@ type evidence struct {
 	// backlog is nil if it is unknown. It is not read again before nextBacklog.
 	backlog     *api.Backlog
 	nextBacklog time.Time
+	// members holds every member's report about the floating addresses, and addresses their summary. probes has an
+	// entry for each address that this node is probing.
+	members   []api.Node
+	addresses []api.FloatingAddress
+	probes    map[string]probe
 }
 
 // fetch collects the reports of the live peers, and updates w.evidence.
@@ -122,6 +132,7 @@ func (w *Watcher) fetch(ctx context.Context) {
 	e.sites = slices.DeleteFunc(api.MergeSites(byNode), func(x api.Site) bool {
 		return len(e.reports) > 0 && !isConfigured(&x) && !slices.Contains(asked, x.Key)
 	})
+	w.fetchAddresses(ctx)
 	w.fetchBacklog(ctx)
 }
 

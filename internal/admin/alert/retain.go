@@ -74,6 +74,8 @@ func (k *retainer) hasEnded(r *round, a api.Alert, current []api.Alert, missing 
 	case a.Name == nodeCannotDeliver && a.Node == k.node && a.Unconfirmed && r.now.Sub(a.Since.Time) < r.uptime:
 		// The previous case has retained it, not a restart. Another node may know of later failures.
 		return r.heldFor("repaired/"+a.ID) >= 2*fetchInterval
+	case a.Name == keepalivedFails && a.Node == k.node:
+		return r.isKeepalivedRepaired(a)
 	case !isShared(a) && a.Node == k.node:
 		return !a.Unconfirmed || r.hasEndedWithRestart(a)
 	case !isShared(a):

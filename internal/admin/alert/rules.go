@@ -26,6 +26,10 @@ const (
 	applicationOverQuota   = "QuorumtaApplicationOverQuota"
 	applicationCannotLogIn = "QuorumtaApplicationCannotLogIn"
 	applicationSilent      = "QuorumtaApplicationSilent"
+	addressUnheld          = "QuorumtaFloatingAddressUnheld"
+	addressContested       = "QuorumtaFloatingAddressContested"
+	addressNotSetUp        = "QuorumtaFloatingAddressNotSetUp"
+	keepalivedFails        = "QuorumtaKeepalivedFails"
 )
 
 // setupTime is how long it may take to install the nodes of a cluster, and editTime to correct a rejected edit.
@@ -51,6 +55,34 @@ var Rules = []Rule{
 		Summary:   "The node is running but cannot accept mail: {reason}",
 		Action:    "Its clients are told to try another node. Check that it can reach the other nodes on the cluster port; its /readyz gives the details.",
 		DocAnchor: "no-quorum",
+	},
+	{
+		Name: addressUnheld, Shared: true, Derived: true, Critical: true,
+		When:      listed(addressUnheld, "subject"),
+		Summary:   "No node holds the floating address {subject}",
+		Action:    "Its clients cannot connect. Run quorumta cluster status to see the cause on each node, and the command that repairs it.",
+		DocAnchor: "the-floating-address-fails",
+	},
+	{
+		Name: addressContested, Shared: true, Derived: true,
+		When:      listed(addressContested, "subject"),
+		Summary:   "Several nodes hold the floating address {subject}",
+		Action:    "A firewall probably blocks VRRP. Allow IP protocol 112 to 224.0.0.18 on every node, for example with firewall-cmd --add-protocol=vrrp or nft insert rule inet filter input ip protocol vrrp accept, and make the rule permanent.",
+		DocAnchor: "the-floating-address-fails",
+	},
+	{
+		Name: keepalivedFails, Derived: true,
+		When:      listed(keepalivedFails, ""),
+		Summary:   "The node cannot take the floating address {subject}",
+		Action:    "Its keepalived is stopped, lacks its interface or checks the wrong port. Run quorumta cluster status to see which, and the command that repairs it.",
+		DocAnchor: "the-floating-address-fails",
+	},
+	{
+		Name: addressNotSetUp, Derived: true, Notice: true,
+		When:      noticed(addressNotSetUp, ""),
+		Summary:   "The node is not set up for the floating address {subject} of its subnet",
+		Action:    "Run quorumta cluster status to see the command that sets it up.",
+		DocAnchor: "the-floating-address-fails",
 	},
 	{
 		Name: "QuorumtaFallbackQueueInUse", SideEffect: true, For: 30 * time.Second,

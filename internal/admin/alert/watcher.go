@@ -40,7 +40,9 @@ type Options struct {
 	OldMail func(ctx context.Context) []OldMail
 	// Shortage returns the resources that this node has exhausted.
 	Shortage func() Shortage
-	// File keeps the alerts, the activity and the flow across restarts.
+	// Floating observes the floating address.
+	Floating Floating
+	// File keeps the alerts, the activity, the flow and the floating addresses across restarts.
 	File string
 	Log  *slog.Logger
 }
@@ -49,6 +51,8 @@ type Options struct {
 type Cluster struct {
 	// Peers maps the other members to whether they are alive.
 	Peers map[string]bool
+	// Witnesses names the members that are witnesses, which may include this node.
+	Witnesses []string
 	// Leaders maps the shards to their live leader, or to "".
 	Leaders map[uint16]string
 	// Down has an alert for each member that is down, or a notice if its absence is planned.
@@ -105,6 +109,8 @@ type Watcher struct {
 	report Report
 	// partial is set if a live peer has not been responding.
 	partial bool
+	// installed is replaced, and never modified.
+	installed installedAddresses
 }
 
 // New returns a Watcher with the alerts that its file holds.
@@ -306,6 +312,7 @@ func (w *Watcher) update(now time.Time) {
 		flow, sites = r.flowProblems(w.o.Node, sites, before)
 		observed = slices.Concat(observed, flow, r.deadLetterProblems(before, w.isReported))
 	}
+	observed = append(observed, r.addressProblems(w.o.Node)...)
 	list := slices.Concat(observed, sites, r.backlogProblems())
 	for _, node := range slices.Sorted(maps.Keys(r.reports)) {
 		list = append(list, filter(r.reports[node].Observed, isAdopted)...)

@@ -22,6 +22,8 @@ type LocalStatus struct {
 	FallbackReady bool `json:"fallback_ready,omitempty"`
 	// FallbackError is why the fallback queue would not accept mail, although a listener sets fallback_queue.
 	FallbackError string `json:"fallback_error,omitempty"`
+	// FloatingAddresses is nil if the member does not report them, and empty if it knows of none.
+	FloatingAddresses []NodeAddress `json:"floating_addresses,omitzero"`
 }
 
 // NotReady describes why a member's /readyz fails.

@@ -34,6 +34,8 @@ type Status struct {
 	Drift *Drift `json:"drift,omitempty"`
 	// Encryption is nil if encryption is off and no node has a key.
 	Encryption *Encryption `json:"encryption,omitempty"`
+	// FloatingAddresses lists the addresses that keepalived keeps on the nodes.
+	FloatingAddresses []FloatingAddress `json:"floating_addresses,omitempty"`
 }
 
 // Difference is a configuration key and the nodes that have each of its values.

@@ -102,12 +102,13 @@ func (w *world) installAmidMistakes() {
 	w.expectRefusal("mx1", readme.create, "add --ensure")
 	w.expectPrinted("mx2", w.joinCommand(readme), "(interface eth0, router ID 21)")
 
+	w.expectPrinted("mx1", readme.token, "--join HOST:PORT --floating-address "+floatingAddress+" and")
 	join := w.joinCommand(readme)
 	w.expectRefusal("mx3", with(join, "10.0.0.2"), "fixed address of node n2")
 	w.expectRefusal("mx3", with(join, "10.0.0.3"), "fixed address of this machine")
 	w.runOn("mx3", "echo 'vrrp_instance web {}' >/etc/keepalived/keepalived.conf")
 	w.expectRefusal("mx3", join, "was not written by quorumta")
-	w.runOn("mx3", strings.Replace(join, "--floating-address "+floatingAddress, "", 1))
+	w.expectPrinted("mx3", strings.Replace(join, "--floating-address "+floatingAddress, "", 1), "joined without --floating-address")
 	w.runOn("mx3", "grep web /etc/keepalived/keepalived.conf; rm /etc/keepalived/keepalived.conf; quorumta cluster wait")
 	_, add, _ := strings.Cut(strings.TrimSpace(codeBlocks(w.t, "high-availability.md", "A floating address")[0]), "\n")
 	w.expectRefusal("mx3", with(add, "10.0.0.1"), "fixed address of node n1")
@@ -127,6 +128,9 @@ func TestFloatingAddress(t *testing.T) {
 	w, _ := newKeepalivedWorld(t)
 	w.installAmidMistakes()
 	holder := w.awaitHolder(`mx\d`)
+	w.awaitOutput("quorumta cluster status", `floating address 10\.0\.0\.10: holder: n\d; could take it: n\d and n\d\n`)
+	w.expectPrinted(holder, "sed s/127.0.0.1:9125/127.0.0.1:9200/ /etc/quorumta/quorumta.yaml >/etc/quorumta/edited.yaml; "+
+		"quorumta check --config /etc/quorumta/edited.yaml || true; rm /etc/quorumta/edited.yaml", "keepalived checks this node at 127.0.0.1:9125")
 	log := "ssh " + holder + " cat /var/log/quorumta/keepalived"
 
 	var client *smtp.Client
@@ -298,6 +302,8 @@ func TestAnsibleSetsUpTheFloatingAddress(t *testing.T) {
 	w.awaitOutput("ip address", `10\.0\.0\.11/`)
 	w.runOn("mx1", play+floatingAddress)
 	w.awaitHolder("mx1")
+	// The file is the one that the command would write, with the router ID that was derived from the first address.
+	w.expectPrinted("mx1", "quorumta cluster floating-address "+floatingAddress, "already set up for 10.0.0.10 (interface eth0, router ID 22)")
 	if out := w.runOn("mx1", play+floatingAddress); !strings.Contains(out, "changed=0") {
 		t.Error("the second run changed something")
 	}

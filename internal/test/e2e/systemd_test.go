@@ -195,6 +195,7 @@ func TestSystemdREADME(t *testing.T) {
 				l.runOn(name, codeBlocks(t, "high-availability.md", "A floating address")[1])
 			}
 			l.sendAsDevice("reboot", lost)
+			l.expectNoAddressAlert()
 		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -47,6 +48,7 @@ type world struct {
 	published map[string]string // TXT records that a command has printed, by name
 	passwords map[string]string // the provider's passwords, by user
 	notifiers []string          // the address of the client of each webhook request
+	announced []webhookAlert    // the alerts in those requests
 	ownMX     string            // the MX host of corp.example
 }
 
@@ -189,12 +191,24 @@ func (w *world) serve(certificate tls.Certificate) {
 // worldWebhook is the URL of the world's webhook.
 const worldWebhook = "http://10.0.0.254:8065/hook"
 
-// serveWebhook records who has sent a notification.
+// webhookAlert is an alert in a notification.
+type webhookAlert struct{ Name, Status, Summary string }
+
+// serveWebhook records a notification, and who has sent it.
 func (w *world) serveWebhook(_ http.ResponseWriter, r *http.Request) {
+	var notification struct {
+		Text   string
+		Alerts []webhookAlert
+	}
+	_ = json.NewDecoder(r.Body).Decode(&notification) // a heartbeat has no body
+	if len(notification.Alerts) == 0 {                // a chat message
+		notification.Alerts = []webhookAlert{{Summary: notification.Text}}
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	host, _, _ := net.SplitHostPort(r.RemoteAddr) // the server has set it
 	w.notifiers = append(w.notifiers, host)
+	w.announced = append(w.announced, notification.Alerts...)
 }
 
 // expectNotifiers checks that the webhook has been called from these addresses.

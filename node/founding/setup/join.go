@@ -105,6 +105,7 @@ func (n Newcomer) Join(ctx context.Context) (*Admission, error) {
 	}
 	return &Admission{
 		Node: resp.Name, Incarnation: a.Member.Incarnation, Cluster: resp.Cluster, Config: path, Members: resp.Members, SingleCopy: resp.SingleCopy,
+		FloatingAddresses: resp.FloatingAddresses,
 	}, nil
 }
 
@@ -118,6 +119,8 @@ type Admission struct {
 	Members map[string]string `json:"members"`
 	// SingleCopy means that even with this node, the cluster stores some mail on only one node.
 	SingleCopy bool `json:"single_copy,omitempty"`
+	// FloatingAddresses maps the cluster's floating addresses to their VRRP router IDs. A witness gets none.
+	FloatingAddresses map[string]int `json:"floating_addresses,omitempty"`
 }
 
 // joined is a node that a running cluster has admitted.

@@ -10,6 +10,7 @@ import (
 	"net"
 
 	"quorumta/cluster/wire"
+	"quorumta/internal/system/keepalived"
 )
 
 // Applicant is the joining node's side of the protocol.
@@ -95,8 +96,8 @@ func (a *Applicant) sendOnce(ctx context.Context, address string, preflight bool
 	if errors.Is(err, wire.ErrCAMismatch) && len(a.Certificate) > 0 {
 		return nil, fmt.Errorf("the CA of %s does not match cluster.tls.ca: check that this address is a member of the node's cluster. "+
 			"If the CA has been rotated, run quorumta cluster token on a member, move this node's configuration directory aside, "+
-			"and run quorumta init --join %s --token TOKEN --name %s. Then restore the node's own settings and SMTP certificate",
-			address, address, a.Member.Name)
+			"and run quorumta init --join %s --token TOKEN --name %s%s. Then restore the node's own settings and SMTP certificate",
+			address, address, a.Member.Name, keepalived.InstalledJoinSuffix())
 	}
 	if err != nil {
 		return nil, err

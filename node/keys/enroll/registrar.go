@@ -59,6 +59,8 @@ type Registrar struct {
 	Prepare func(context.Context) error
 	// SingleCopy, if set, returns Answer.SingleCopy for a node that has been admitted.
 	SingleCopy func(Member) bool
+	// FloatingAddresses, if set, returns Answer.FloatingAddresses.
+	FloatingAddresses func() map[string]int
 	// Joined, if set, is told of each node that is admitted, and of the credential that it has presented.
 	Joined func(m Member, credential string)
 	Log    *slog.Logger
@@ -153,6 +155,9 @@ func (reg *Registrar) processRequest(ctx context.Context, body []byte) (*Answer,
 		reg.Joined(r.Member, credential)
 	}
 	resp.SingleCopy = reg.SingleCopy != nil && reg.SingleCopy(r.Member)
+	if reg.FloatingAddresses != nil && !r.Member.Witness {
+		resp.FloatingAddresses = reg.FloatingAddresses()
+	}
 	resp.Members = maps.Clone(reg.Roster.Members())
 	resp.Members[r.Member.Name] = r.Member.Address
 	reg.Log.Info("a node has joined", "member", r.Member.Name, "incarnation", r.Member.Incarnation, "address", r.Member.Address)

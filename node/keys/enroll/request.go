@@ -69,6 +69,8 @@ type Answer struct {
 	CAKey string `json:"ca_key,omitempty"`
 	// SingleCopy means that even with the new node, the cluster stores some mail on only one node.
 	SingleCopy bool `json:"single_copy,omitempty"`
+	// FloatingAddresses maps the cluster's floating addresses to their VRRP router IDs. A witness gets none.
+	FloatingAddresses map[string]int `json:"floating_addresses,omitempty"`
 	// Members maps all members, including the new one, to their addresses.
 	Members map[string]string `json:"members,omitempty"`
 	// Pattern is the template for the node's configuration.

@@ -1,12 +1,11 @@
 // Package floating sets up keepalived, which keeps a floating address on a node that accepts mail.
 //
-// It fills in the keepalived.conf of the installed package, and starts the service. That file is the only state: the
-// nodes do not know the address. Only Setup.Install changes the machine.
+// It fills in the keepalived.conf of the installed package, and starts the service. That file is the only state, from
+// which the node learns the address. Only Setup.Install changes the machine.
 package floating
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -17,6 +16,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
+	"quorumta/internal/system/keepalived"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/founding/setup"
 )
@@ -34,8 +34,10 @@ type Request struct {
 
 // Setup is a request that this machine can fulfill.
 type Setup struct {
-	settings
+	keepalived.Settings
 	force bool
+	// hasRouterID is set if the router ID was given or installed, and not derived.
+	hasRouterID bool
 	// hasPeers is set if another node may already hold the address.
 	hasPeers bool
 	// shipped is the package's keepalived.conf, and installed the result of an earlier run, or "".
@@ -50,21 +52,22 @@ func Prepare(ctx context.Context, r Request) (*Setup, error) {
 	if err != nil || !address.Is4() || !address.IsGlobalUnicast() {
 		return nil, usageErrorf("%q cannot be the floating address; use an unused IPv4 address without a prefix length, such as 10.0.0.10", r.Address)
 	}
-	if r.RouterID != nil && (*r.RouterID < 1 || *r.RouterID > maxRouterID) {
-		return nil, usageErrorf("--router-id must be between 1 and %d", maxRouterID)
+	if r.RouterID != nil && (*r.RouterID < 1 || *r.RouterID > keepalived.MaxRouterID) {
+		return nil, usageErrorf("--router-id must be between 1 and %d", keepalived.MaxRouterID)
 	}
-	s := &Setup{settings: settings{address: address, routerID: deriveRouterID(address)}, force: r.Force, hasPeers: r.Joining, port: "25"}
+	s := &Setup{Settings: keepalived.Settings{Address: address, RouterID: keepalived.DefaultRouterID(address)}, force: r.Force, hasPeers: r.Joining, port: keepalived.SMTPPort}
 	if err := s.adoptInstalled(ctx); err != nil {
 		return nil, err
 	}
+	s.hasRouterID = r.RouterID != nil || s.installed != ""
 	if r.RouterID != nil {
-		s.routerID = *r.RouterID
+		s.RouterID = *r.RouterID
 	}
-	local, err := localAddresses()
+	local, err := keepalived.LocalAddresses()
 	if err != nil {
 		return nil, err
 	}
-	s.device, err = chooseInterface(local, address, s.installed != "")
+	s.Interface, err = chooseInterface(local, address, s.installed != "")
 	if err != nil {
 		return nil, err
 	}
@@ -79,8 +82,9 @@ func Prepare(ctx context.Context, r Request) (*Setup, error) {
 }
 
 // adoptInstalled takes the router ID from the file of an earlier run. It fails if keepalived has another purpose.
-func (s *Setup) adoptInstalled(ctx context.Context) (err error) {
-	s.installed, err = readInstalled(installedFile)
+func (s *Setup) adoptInstalled(ctx context.Context) error {
+	installed, err := readInstalled(keepalived.InstalledPath)
+	s.installed = installed.Text
 	switch {
 	case err != nil:
 		return err
@@ -89,11 +93,11 @@ func (s *Setup) adoptInstalled(ctx context.Context) (err error) {
 	case s.installed == "":
 		return nil
 	}
-	if earlier := variable(s.installed, "ADDRESS"); earlier != s.address.String() {
-		return fmt.Errorf("this machine is already set up for the floating address %s; to change it, %s", earlier, undoAdvice)
+	if installed.Address != s.Address {
+		return fmt.Errorf("this machine is already set up for the floating address %s; to change it, %s", installed.Address, undoAdvice)
 	}
-	s.routerID, err = strconv.Atoi(variable(s.installed, "ROUTER_ID"))
-	return err
+	s.RouterID = installed.RouterID
+	return nil
 }
 
 // CheckMembers returns an error if the address belongs to one of the nodes, whose host:port is given by name.
@@ -102,11 +106,11 @@ func (s *Setup) CheckMembers(ctx context.Context, members map[string]string) err
 		host, _, _ := net.SplitHostPort(member) // the cluster has validated it
 		addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		if err != nil {
-			return fmt.Errorf("cannot check whether %s is the fixed address of node %s: %w", s.address, name, err)
+			return fmt.Errorf("cannot check whether %s is the fixed address of node %s: %w", s.Address, name, err)
 		}
 		for _, address := range addresses {
-			if address.Unmap() == s.address {
-				return usageErrorf("%s is the fixed address of node %s; choose an unused address as the floating address", s.address, name)
+			if address.Unmap() == s.Address {
+				return usageErrorf("%s is the fixed address of node %s; choose an unused address as the floating address", s.Address, name)
 			}
 		}
 	}
@@ -119,11 +123,21 @@ func (s *Setup) CheckUnused(ctx context.Context) error {
 	if s.force || s.installed != "" {
 		return nil
 	}
-	response := s.probe(ctx)
-	if response == refused || (response == connected && !s.hasPeers) {
-		return usageErrorf("another host already responds at %s; choose an unused address as the floating address, or add --force", s.address)
+	advice := "choose an unused address as the floating address, or add --force"
+	switch s.probe(ctx) {
+	case connected:
+		if s.hasPeers {
+			return nil
+		}
+	case unanswered:
+		if !s.answersARP(ctx) {
+			return ctx.Err()
+		}
+		if s.hasPeers {
+			advice = "if that is a node of this cluster, open its port " + s.port + " to this machine; otherwise " + advice
+		}
 	}
-	return nil
+	return usageErrorf("another host already responds at %s; %s. %s", s.Address, advice, takeoverAdvice)
 }
 
 // LoadNode adapts the setup to the node with the configuration at path, and checks the members that it knows.
@@ -153,7 +167,7 @@ func (s *Setup) useConfig(f *config.File) error {
 		return errors.New("a witness accepts no mail, so it cannot hold the floating address")
 	}
 	host, port, _ := net.SplitHostPort(f.Admin.Metrics) // an empty port is refused below
-	if isWildcard(host) {
+	if keepalived.IsWildcard(host) {
 		host = "127.0.0.1"
 	}
 	// The node's user can edit this value, and root runs keepalived.
@@ -161,23 +175,21 @@ func (s *Setup) useConfig(f *config.File) error {
 	if err != nil || (net.ParseIP(host) == nil && !value.IsHostName(host)) {
 		return fmt.Errorf("keepalived checks the node at admin.metrics, which is %q; set it to an address such as 127.0.0.1:9125, and restart the node", f.Admin.Metrics)
 	}
-	s.metrics = net.JoinHostPort(host, port)
+	s.Metrics = net.JoinHostPort(host, port)
+	var listeners []string
 	for _, l := range f.Listeners {
-		host, port, err := net.SplitHostPort(l.Address)
-		if host == "systemd" { // the package's socket unit has the default port
-			return nil
-		}
-		if err == nil && isWildcard(host) {
-			s.port = port
-			return nil
-		}
+		listeners = append(listeners, l.Address)
 	}
-	return fmt.Errorf(`no listener would accept mail at %s; bind one to all addresses, as in ":25", and run quorumta apply`, s.address)
+	s.port = keepalived.ListenerPort(listeners, s.Address)
+	if s.port == "" {
+		return fmt.Errorf(`no listener would accept mail at %s; bind one to all addresses, as in ":25", and run quorumta apply`, s.Address)
+	}
+	return nil
 }
 
 // Install configures and starts keepalived, and reports whether that has changed anything. It must follow LoadNode.
 func (s *Setup) Install(ctx context.Context, streams console.Streams) (changed bool, err error) {
-	text := s.render(s.shipped)
+	text := s.Render(s.shipped)
 	written := text != s.installed
 	if !written && (!hasSystemd() || (isEnabled(ctx) && isActive(ctx))) {
 		_, err := fmt.Fprintf(streams.Out, "%s keepalived is already set up for %s\n", console.Unchanged, s.describe())
@@ -190,7 +202,7 @@ func (s *Setup) Install(ctx context.Context, streams console.Streams) (changed b
 			return false, err
 		}
 	}
-	done = fmt.Sprintf("%s %s for %s", done, installedFile, s.describe())
+	done = fmt.Sprintf("%s %s for %s", done, keepalived.InstalledPath, s.describe())
 	if !hasSystemd() {
 		_, err := fmt.Fprintf(streams.Out, "%s; start or reload keepalived\n", done)
 		return true, err
@@ -214,18 +226,6 @@ func inspect(path string) (*config.File, error) {
 	}
 	return config.Inspect(text, path, "")
 }
-
-// maxRouterID is the highest virtual router ID (RFC 5798, section 6.1).
-const maxRouterID = 255
-
-// deriveRouterID returns the default router ID, which differs for all hosts of a /24 network. It must never change,
-// because nodes with different IDs would each take the address.
-func deriveRouterID(address netip.Addr) int {
-	return int(binary.BigEndian.Uint32(address.AsSlice())%maxRouterID) + 1
-}
-
-// isWildcard reports whether a socket that is bound to host listens on all addresses.
-func isWildcard(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
 
 // usageErrorf formats an error in the command line.
 func usageErrorf(format string, args ...any) error {

@@ -2,6 +2,7 @@ package floating
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -9,16 +10,18 @@ import (
 	"testing"
 
 	"quorumta/internal/config"
+	"quorumta/internal/system/keepalived"
 )
 
 func TestChooseInterface(t *testing.T) {
-	local := []localAddress{
-		{netip.MustParsePrefix("127.0.0.1/8"), "lo", false},
-		{netip.MustParsePrefix("10.0.5.1/24"), "eth1", true},
-		{netip.MustParsePrefix("10.0.0.1/16"), "eth0", true},
-		{netip.MustParsePrefix("10.0.0.10/32"), "eth0", true},
-		{netip.MustParsePrefix("10.9.0.1/24"), "wg0", false},
-		{netip.MustParsePrefix("fe80::1/64"), "eth0", true},
+	const usable = net.FlagUp | net.FlagMulticast
+	local := []keepalived.LocalAddress{
+		{Prefix: netip.MustParsePrefix("127.0.0.1/8"), Interface: "lo", Flags: net.FlagUp},
+		{Prefix: netip.MustParsePrefix("10.0.5.1/24"), Interface: "eth1", Flags: usable},
+		{Prefix: netip.MustParsePrefix("10.0.0.1/16"), Interface: "eth0", Flags: usable},
+		{Prefix: netip.MustParsePrefix("10.0.0.10/32"), Interface: "eth0", Flags: usable},
+		{Prefix: netip.MustParsePrefix("10.9.0.1/24"), Interface: "wg0", Flags: net.FlagUp},
+		{Prefix: netip.MustParsePrefix("fe80::1/64"), Interface: "eth0", Flags: usable},
 	}
 	for _, c := range []struct {
 		address string
@@ -45,13 +48,13 @@ func TestChooseInterface(t *testing.T) {
 func TestRouterIDsAreValidDistinctAndStable(t *testing.T) {
 	seen := map[int]bool{}
 	for host := range byte(255) {
-		id := deriveRouterID(netip.AddrFrom4([4]byte{192, 168, 7, host}))
+		id := keepalived.DefaultRouterID(netip.AddrFrom4([4]byte{192, 168, 7, host}))
 		if id < 1 || id > 255 || seen[id] {
 			t.Errorf("host %d has the invalid or repeated ID %d", host, id)
 		}
 		seen[id] = true
 	}
-	if id := deriveRouterID(netip.MustParseAddr("10.0.0.10")); id != 21 {
+	if id := keepalived.DefaultRouterID(netip.MustParseAddr("10.0.0.10")); id != 21 {
 		t.Errorf("10.0.0.10 has the ID %d, but installed nodes use 21", id)
 	}
 }
@@ -61,20 +64,16 @@ func TestOnlyAnUneditedFileIsOurs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	written := settings{netip.MustParseAddr("192.0.2.7"), "ens3", 77, "[::1]:9000"}.render(string(shipped))
-	for name, want := range map[string]string{"ADDRESS": "192.0.2.7", "INTERFACE": "ens3", "ROUTER_ID": "77", "METRICS": "[::1]:9000"} {
-		if got := variable(written, name); got != want {
-			t.Errorf("%s is %q, want %q", name, got, want)
-		}
-	}
+	settings := keepalived.Settings{Address: netip.MustParseAddr("192.0.2.7"), Interface: "ens3", RouterID: 77, Metrics: "[::1]:9000"}
+	written := settings.Render(string(shipped))
 	path := filepath.Join(t.TempDir(), "keepalived.conf")
 	for text, want := range map[string]string{
-		written:                                     "<nil>",
-		withChecksum("an older version\n"):          "<nil>",
-		written + "vrrp_instance web {}\n":          "has been edited",
-		"# note\n" + written:                        "has been edited",
-		string(shipped):                             "with --router-id 25",
-		strings.Replace(written, "ens3", "ens4", 1): "has been edited",
+		written: "<nil>",
+		settings.Render("# an older version\n$ADDRESS=\n$ROUTER_ID=\n"): "<nil>",
+		written + "vrrp_instance web {}\n":                              "has been edited",
+		"# note\n" + written:                                            "has been edited",
+		string(shipped):                                                 "with --router-id 25",
+		strings.Replace(written, "ens3", "ens4", 1):                     "has been edited",
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
@@ -99,7 +98,7 @@ func TestSettingsOfTheNode(t *testing.T) {
 		f.Listeners = []config.Listener{{Address: "/run/quorumta/sendmail"}, {Address: c.listener}}
 		s := Setup{port: "25"}
 		err := s.useConfig(&f)
-		if got := fmt.Sprintln(s.metrics, s.port, err); !strings.Contains(got, c.want) {
+		if got := fmt.Sprintln(s.Metrics, s.port, err); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}

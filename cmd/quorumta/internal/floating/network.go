@@ -3,54 +3,25 @@ package floating
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"syscall"
 	"time"
+
+	"quorumta/internal/system/keepalived"
 )
-
-// localAddress is an address of this machine, with the prefix length of its subnet.
-type localAddress struct {
-	netip.Prefix
-	device string
-	// usable is set if the interface is up and can carry VRRP.
-	usable bool
-}
-
-// localAddresses returns the addresses of all interfaces.
-func localAddresses() ([]localAddress, error) {
-	devices, err := net.Interfaces()
-	if err != nil {
-		return nil, fmt.Errorf("cannot list the network interfaces: %w", err)
-	}
-	const required = net.FlagUp | net.FlagMulticast
-	var all []localAddress
-	for _, device := range devices {
-		addresses, err := device.Addrs()
-		if err != nil {
-			return nil, fmt.Errorf("cannot list the addresses of %s: %w", device.Name, err)
-		}
-		for _, address := range addresses {
-			if prefix, err := netip.ParsePrefix(address.String()); err == nil {
-				all = append(all, localAddress{prefix, device.Name, device.Flags&required == required})
-			}
-		}
-	}
-	return all, nil
-}
 
 // chooseInterface returns the interface to the smallest subnet that contains the floating address. mayHold says
 // whether keepalived may have added the address, which it does with the prefix length 32.
-func chooseInterface(local []localAddress, address netip.Addr, mayHold bool) (string, error) {
-	var best localAddress
+func chooseInterface(local []keepalived.LocalAddress, address netip.Addr, mayHold bool) (string, error) {
+	var best keepalived.LocalAddress
 	var subnets []netip.Prefix
 	for _, l := range local {
 		if l.Addr() == address && !(mayHold && l.IsSingleIP()) {
 			return "", usageErrorf("%s is a fixed address of this machine; choose an unused address as the floating address", address)
 		}
-		if !l.usable || !l.Addr().Is4() || l.IsSingleIP() {
+		if !l.CarriesVRRP() {
 			continue
 		}
 		subnets = append(subnets, l.Masked())
@@ -64,13 +35,13 @@ func chooseInterface(local []localAddress, address netip.Addr, mayHold bool) (st
 	case !best.Contains(address.Prev()) || !best.Contains(address.Next()):
 		return "", usageErrorf("%s is the network or broadcast address of %s; choose an unused address as the floating address", address, best.Masked())
 	}
-	return best.device, nil
+	return best.Interface, nil
 }
 
 // isLocal reports whether this machine is known to hold the address.
 func (s *Setup) isLocal() bool {
-	local, _ := localAddresses() // Prepare has reported any lasting error
-	return slices.ContainsFunc(local, func(l localAddress) bool { return l.Addr() == s.address })
+	local, _ := keepalived.LocalAddresses() // Prepare has reported any lasting error
+	return slices.ContainsFunc(local, func(l keepalived.LocalAddress) bool { return l.Addr() == s.Address })
 }
 
 // probeResult is the outcome of a connection attempt.
@@ -88,7 +59,7 @@ const probeTimeout = 1500 * time.Millisecond
 // probe connects to the SMTP port of the floating address.
 func (s *Setup) probe(ctx context.Context) probeResult {
 	dialer := net.Dialer{Timeout: probeTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(s.address.String(), s.port))
+	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(s.Address.String(), s.port))
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return refused

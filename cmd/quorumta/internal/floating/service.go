@@ -77,33 +77,33 @@ func startKeepalived(ctx context.Context, rewritten bool) error {
 // accepted connections at the address beforehand.
 func (s *Setup) reportHolder(ctx context.Context, streams console.Streams, heldElsewhere bool) error {
 	if !await(ctx, startTimeout, s.acceptsMail) {
-		fmt.Fprintf(streams.Err, "warning: this node cannot hold %s until %s succeeds; see quorumta cluster status\n", s.address, s.readinessURL())
+		fmt.Fprintf(streams.Err, "warning: this node cannot hold %s until %s succeeds; see quorumta cluster status\n", s.Address, s.readinessURL())
 		return ctx.Err()
 	}
 	if heldElsewhere && await(ctx, electionTime, func(context.Context) bool { return s.isLocal() }) {
 		fmt.Fprintf(streams.Err, "warning: this node has taken %s from another host. If ip address still shows it there, run systemctl stop keepalived here, "+
-			"and check that all nodes use router ID %d and that no firewall blocks VRRP (IP protocol 112)\n", s.address, s.routerID)
+			"and check that all nodes use router ID %d and that no firewall blocks VRRP (IP protocol 112). %s\n", s.Address, s.RouterID, takeoverAdvice)
 		return nil
 	}
 	if !await(ctx, startTimeout, func(ctx context.Context) bool { return s.isLocal() || s.probe(ctx) == connected }) {
-		return fmt.Errorf("no node accepts connections at %s (port %s); check the firewalls, %s", s.address, s.port, repairAdvice)
+		return fmt.Errorf("no node accepts connections at %s (port %s); check the firewalls, %s", s.Address, s.port, repairAdvice)
 	}
 	if !isActive(ctx) {
 		return fmt.Errorf("keepalived has exited; %s", repairAdvice)
 	}
 	if s.hasPeers && s.installed == "" && s.isLocal() {
-		fmt.Fprintf(streams.Err, "warning: no other node held %s; failover needs the same floating address on every node\n", s.address)
+		fmt.Fprintf(streams.Err, "warning: no other node held %s; failover needs the same floating address on every node\n", s.Address)
 	}
 	holder := "another node"
 	if s.isLocal() {
 		holder = "this node"
 	}
-	_, err := fmt.Fprintf(streams.Out, "%s holds the floating address; clients can send to %s\n", holder, s.address)
+	_, err := fmt.Fprintf(streams.Out, "%s holds the floating address; clients can send to %s\n", holder, s.Address)
 	return err
 }
 
 // readinessURL returns the URL that must succeed for the node to hold the address.
-func (s *Setup) readinessURL() string { return "http://" + s.metrics + "/readyz?fallback" }
+func (s *Setup) readinessURL() string { return "http://" + s.Metrics + "/readyz?fallback" }
 
 // acceptsMail reports whether the node passes keepalived's health check.
 func (s *Setup) acceptsMail(ctx context.Context) bool {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"quorumta/internal/admin/api"
 )
@@ -34,6 +35,7 @@ type Cluster struct {
 	Nodes            []Node
 	Shards           []Shard
 	Zones            []Line // the effect of losing each zone
+	Addresses        []api.FloatingAddress
 	Drift            []Line // the files and settings that differ between nodes
 }
 
@@ -105,7 +107,7 @@ func stopVerdict(s *api.Status, n api.Node) string {
 	if !n.Alive {
 		return "Already down"
 	}
-	if reason := s.StopImpact(n.Name); reason != "" {
+	if reason := cmp.Or(s.StopImpact(n.Name), s.AddressLoss(n.Name, time.Minute)); reason != "" {
 		return "No: " + reason
 	}
 	return "Yes"
@@ -114,7 +116,7 @@ func stopVerdict(s *api.Status, n api.Node) string {
 // ClusterOf builds the cluster page, whose headline says which nodes can be stopped safely. may is whether the
 // user can perform actions.
 func ClusterOf(c Clock, s *api.Status, canOperate bool) Cluster {
-	out := Cluster{Nodes: NodesOf(c, s), Drift: driftOf(s)}
+	out := Cluster{Nodes: NodesOf(c, s), Addresses: s.FloatingAddresses, Drift: driftOf(s)}
 	var yes, no, down []Piece
 	reason := ""
 	for i := range out.Nodes {

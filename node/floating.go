@@ -1,0 +1,69 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"path/filepath"
+
+	"quorumta/internal/config"
+	"quorumta/internal/system/keepalived"
+	"quorumta/node/internal/floating"
+)
+
+// packagedConfig is the configuration file that the commands use by default.
+const packagedConfig = defaultConfigDir + "/quorumta.yaml"
+
+// wireFloating creates the monitor of the floating address.
+func (n *node) wireFloating() {
+	o := floating.Options{
+		Path:        cmp.Or(n.machine.keepalivedFile, keepalived.InstalledPath),
+		Node:        func() floating.Node { return describeForKeepalived(n.file, n.listeners.Load().configured) },
+		AcceptsMail: func() bool { return n.checkFallbackReady() == nil },
+		Stopping:    n.draining.Load,
+		Addresses:   keepalived.LocalAddresses,
+		Dial: func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		},
+	}
+	if n.machine.network != nil {
+		o.Dial = n.machine.network.Dial
+	}
+	if n.machine.addresses != nil {
+		o.Addresses = n.machine.addresses
+	}
+	n.floating = floating.New(o)
+	n.telemetry.OnFallbackCheck(n.floating.RecordCheck)
+}
+
+// describeForKeepalived returns the settings that decide whether a node can hold a floating address.
+func describeForKeepalived(f *config.File, listeners []config.Listener) floating.Node {
+	described := floating.Node{Metrics: f.Admin.Metrics}
+	if path, err := filepath.Abs(f.Path()); err == nil && path != packagedConfig {
+		described.Config = path
+	}
+	if f.Cluster.Witness {
+		return described
+	}
+	for _, l := range listeners {
+		described.Listeners = append(described.Listeners, l.Address)
+	}
+	return described
+}
+
+// floatingWarnings warns if this machine's keepalived could not check a node with the configuration f.
+func floatingWarnings(f *config.File) []string {
+	if text := floating.MetricsWarning(keepalived.InstalledPath, describeForKeepalived(f, f.Listeners)); text != "" {
+		return []string{text}
+	}
+	return nil
+}
+
+// floatingRouterIDs implements enroll.Registrar.FloatingAddresses.
+func (n *node) floatingRouterIDs() map[string]int {
+	ids := map[string]int{}
+	for _, a := range n.floating.Status() {
+		ids[a.Address] = a.RouterID
+	}
+	return ids
+}

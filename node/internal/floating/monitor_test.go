@@ -1,0 +1,76 @@
+package floating
+
+import (
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/system/keepalived"
+)
+
+const (
+	currentTemplate = "../../../deploy/keepalived/keepalived.conf"
+	earlierTemplate = "../../../internal/system/keepalived/testdata/51cc24f3.conf"
+)
+
+// install writes a keepalived.conf for 10.0.0.10, and returns its path.
+func install(t *testing.T, template string) string {
+	t.Helper()
+	text, err := os.ReadFile(template)
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings := keepalived.Settings{Address: netip.MustParseAddr("10.0.0.10"), Interface: "eth0", RouterID: 21, Metrics: "127.0.0.1:9125"}
+	path := filepath.Join(t.TempDir(), "keepalived.conf")
+	if err := os.WriteFile(path, []byte(settings.Render(string(text))), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestStates(t *testing.T) {
+	usual := Node{Metrics: ":9125", Listeners: []string{":25"}}
+	for name, c := range map[string]struct {
+		template, check string
+		node            Node
+		want            api.AddressState
+	}{
+		"checked":                 {currentTemplate, keepalived.CheckMarker, usual, api.AddressReady},
+		"only by a load balancer": {currentTemplate, "", usual, api.AddressFaulty},
+		"earlier file":            {earlierTemplate, "", usual, api.AddressReady},
+		"no listener":             {currentTemplate, "", Node{Metrics: ":9125"}, api.AddressExcluded},
+		"second node":             {currentTemplate, "", Node{Config: "/srv/n4.yaml", Metrics: ":8204", Listeners: []string{":2525"}}, api.AddressExcluded},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := New(Options{
+				Path: install(t, c.template), Node: func() Node { return c.node },
+				AcceptsMail: func() bool { return true }, Stopping: func() bool { return false },
+				Addresses: func() ([]keepalived.LocalAddress, error) {
+					return []keepalived.LocalAddress{{Prefix: netip.MustParsePrefix("10.0.0.1/24"), Interface: "eth0", Flags: net.FlagUp | net.FlagRunning}}, nil
+				},
+			})
+			m.SetKnown([]api.NodeAddress{{Address: "10.0.0.10"}})
+			time.Sleep(time.Minute)
+			m.RecordCheck(c.check)
+			if got := m.Status(); len(got) != 1 || got[0].State != c.want {
+				t.Errorf("%s: got %+v, want %s", name, got, c.want)
+			}
+		})
+	}
+}
+
+func TestMetricsWarning(t *testing.T) {
+	path := install(t, currentTemplate)
+	for metrics, warns := range map[string]bool{":9125": false, "127.0.0.1:9125": false, "10.0.0.1:9125": true, ":9200": true, "": true} {
+		got := MetricsWarning(path, Node{Metrics: metrics, Listeners: []string{":25"}})
+		if strings.Contains(got, `set it to ":9125"`) != warns {
+			t.Errorf("admin.metrics %q: got %q", metrics, got)
+		}
+	}
+}
