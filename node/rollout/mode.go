@@ -114,7 +114,7 @@ func (a appliedRecord) is(x cluster.Item) bool {
 func (r *Rollout) shouldApply(ctx context.Context, h *history, last appliedRecord, synced bool) (bool, error) {
 	x, runs := h.newest, r.runningDigest()
 	switch {
-	case synced && !h.outdated && r.isRestoredUnedited(h, last):
+	case synced && !h.outdated && !r.switching.Load() && r.isRestoredUnedited(h, last):
 		r.o.Log.Warn("the configuration directory was restored from an older copy; switching to the cluster's version. "+
 			"To return all nodes to older settings, run quorumta cluster config rollback", "number", x.Number)
 		return true, nil
