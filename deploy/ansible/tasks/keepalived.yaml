@@ -55,6 +55,7 @@
   changed_when: false
   failed_when: false
   ignore_unreachable: true
+  any_errors_fatal: false # it would end the play despite ignore_unreachable
 
 - name: List the installed router IDs, those for this address first
   vars:
