@@ -155,3 +155,19 @@ func TestClusterPageNamesDrift(t *testing.T) {
 		t.Errorf("Drift = %v, want the file and the node", lines)
 	}
 }
+
+func TestLastHolderOfTheFloatingAddressCannotStop(t *testing.T) {
+	s := cluster("", "")
+	for i := range s.Nodes {
+		s.Nodes[i].FloatingAddresses = []api.NodeAddress{{Address: "10.0.0.10", State: api.AddressNoFile}}
+	}
+	s.Nodes[0].FloatingAddresses[0] = api.NodeAddress{Address: "10.0.0.10", State: api.AddressReady, Holds: true}
+	s.FillFloatingAddresses()
+	page := ClusterOf(noon(), s, true)
+	if got := page.Headline.String(); got != "n2 and n3 can be stopped safely, but n1 cannot" {
+		t.Errorf("the headline is %q", got)
+	}
+	if len(page.Addresses) != 1 || page.Addresses[0].Describe() != "holder: n1; could take it: none" {
+		t.Errorf("the page shows %+v", page.Addresses)
+	}
+}
