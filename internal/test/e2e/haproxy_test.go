@@ -247,3 +247,30 @@ func TestFailoverBehindHAProxy(t *testing.T) {
 		return !slices.ContainsFunc(c.accepted, func(id string) bool { return !delivered[id] })
 	})
 }
+
+// While no node is ready, HAProxy leads a client to one that lets it wait.
+func TestClientWaitsBehindHAProxy(t *testing.T) {
+	t.Parallel()
+	c := startBalancedCluster(t)
+	hosts := c.lab.Hosts
+	if err := c.lab.Cut(t.Context(), slices.Concat(netns.Between(hosts[0], hosts[1], hosts[2]), netns.Between(hosts[1], hosts[2]))...); err != nil {
+		t.Fatal(err)
+	}
+	for i := range c.Cluster.Nodes {
+		c.awaitState(i, "DOWN")
+	}
+	result := make(chan error, 1)
+	go func() { result <- submit(c.address, "a@client.example", "b@sink.example", "\r\nhello\r\n") }()
+	waitFor(t, "the client to wait", func(context.Context) bool {
+		return len(result) > 0 || slices.ContainsFunc(c.Cluster.Nodes, func(n *proc.Node) bool {
+			_, page := fetchEndpoint(t, n, "/metrics")
+			return strings.Contains(page, "quorumta_smtp_waiting_clients 1")
+		})
+	})
+	if err := c.lab.Heal(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-result; err != nil {
+		t.Errorf("the client got %v", err)
+	}
+}
