@@ -66,7 +66,7 @@ func (r *Rollout) staleBase(ctx context.Context, h *history, q *api.PushRequest,
 	}
 	advice := "export the configuration again and repeat your edit"
 	if q.Own {
-		advice = "see why in quorumta cluster status, or run quorumta apply --discard and repeat your edit"
+		advice = "run quorumta apply --discard and repeat your edit; if the node cannot switch, see why in quorumta cluster status"
 	}
 	return []string{fmt.Sprintf("the directory is out of date, and would undo configuration %s; %s", abbreviate(missed), advice)}
 }
