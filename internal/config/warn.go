@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/net/publicsuffix"
 
@@ -43,6 +44,7 @@ func (f *File) Warnings() []string {
 	out = append(out, f.weakTLSWarnings()...)
 	out = append(out, f.plaintextLoginWarnings()...)
 	out = append(out, f.fallbackQueueWarnings()...)
+	out = append(out, f.outageWaitWarnings()...)
 	out = append(out, f.ignoredWarnings()...)
 	out = append(out, f.credentialWarnings()...)
 	out = append(out, f.blindCopyWarnings()...)
@@ -50,6 +52,16 @@ func (f *File) Warnings() []string {
 		out[i] = f.environment.Redact(out[i])
 	}
 	return append(out, f.includeWarnings...)
+}
+
+// outageWaitWarnings warns about an outage_wait whose unit is probably mistyped. Clients wait 5 minutes for a greeting
+// (RFC 5321, section 4.5.3.2.1).
+func (f *File) outageWaitWarnings() []string {
+	wait := time.Duration(f.OutageWait)
+	if wait == 0 || (wait >= time.Second && wait <= 5*time.Minute) {
+		return nil
+	}
+	return []string{f.ErrorAt("outage_wait", "a wait below 1s covers no outage, and clients give up after at most 5m; 45s suits most").Error()}
 }
 
 // ignoredWarnings warns about values of which a part is ignored.

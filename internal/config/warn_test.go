@@ -113,3 +113,11 @@ func TestListenerThatKeepsBlindCopiesIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestUnlikelyOutageWaitIsNamed(t *testing.T) {
+	for wait, warned := range map[string]bool{"0s": false, "45ms": true, "45s": false, "5m": false, "45m": true} {
+		if got := warningsFor(t, "outage_wait: "+wait+"\nrouters: [{name: r, mx: {}}]"); (got != "") != warned {
+			t.Errorf("outage_wait: %s has the warnings %q", wait, got)
+		}
+	}
+}
