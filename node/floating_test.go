@@ -24,7 +24,7 @@ const (
 	setUpCommand   = "quorumta cluster floating-address " + stageAddress
 	unheldAlert    = "QuorumtaFloatingAddressUnheld"
 	standbyAlert   = "QuorumtaKeepalivedFails"
-	lockoutVerdict = "Clients cannot connect"
+	lockoutVerdict = "No node holds the floating address"
 )
 
 var addressFaults = []addressFault{

@@ -184,7 +184,8 @@ func (r *round) unheldProblem(f api.FloatingAddress) (api.Alert, bool) {
 		delay = unansweredDelay
 	}
 	a, due := r.newLasting(addressUnheld, id, f.Address, delay)
-	a.Impact = "Clients cannot connect: no node holds the floating address " + f.Address
+	a.Impact = "No node holds the floating address " + f.Address + ", so clients cannot connect"
+	a.Summary = a.Impact
 	a.Action = r.explainUnheld(f)
 	return a, due
 }
@@ -214,7 +215,11 @@ func (r *round) explainUnheld(f api.FloatingAddress) string {
 	}
 	var text []string
 	for _, cause := range causes {
-		text = append(text, "On "+api.JoinNames(nodesWith[cause])+", "+strings.TrimSpace(cause))
+		nodes := nodesWith[cause]
+		if len(nodes) > 1 {
+			cause = strings.ReplaceAll(cause, "on that node", "on each")
+		}
+		text = append(text, "On "+api.JoinNames(nodes)+", "+strings.TrimSpace(cause))
 	}
 	return cmp.Or(strings.Join(text, " "), ruleNamed(addressUnheld).Action)
 }
