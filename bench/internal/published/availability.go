@@ -38,10 +38,7 @@ func (runs availabilityRuns) check() error {
 	off, on := runs.bySetting()
 	rounds := off.count(availability.Events()[0])
 	for _, name := range availability.Events() {
-		if runs.count(name) == 0 {
-			continue // the reports predate the event
-		}
-		if off.count(name) != rounds || on.count(name) != rounds {
+		if rounds == 0 || off.count(name) != rounds || on.count(name) != rounds {
 			return fmt.Errorf("the event %s has %d results with the fallback queue and %d without; measure all events and both settings equally often",
 				name, on.count(name), off.count(name))
 		}
@@ -77,26 +74,35 @@ func (runs availabilityRuns) total(events ...string) (cluster, pair availability
 func (runs availabilityRuns) section() string {
 	var records []provenance.Record
 	var loads []float64
+	var sent []int
 	for _, run := range runs {
 		records = append(records, run.Provenance)
 		for _, r := range run.Results {
 			loads = append(loads, r.Load)
+			sent = append(sent, r.Cluster.Sent)
 		}
 	}
 	off, on := runs.bySetting()
-	conditions := fmt.Sprintf("Each row sums %d runs of %d messages, in which failures lasted %g seconds. The machine's load average was %.1f to %.1f. "+
-		"Cells show quorumta / Postfix, and counts are bold where quorumta did worse.",
-		len(off), runs[0].Results[0].Cluster.Sent, runs[0].OutageSeconds, slices.Min(loads), slices.Max(loads))
+	conditions := fmt.Sprintf("Each row covers %s of %d to %d messages, in which failures lasted %g seconds. The machine's load average was %.1f to %.1f. "+
+		"Cells show quorumta/Postfix, and counts are bold where quorumta did worse.",
+		describeRounds(off.count(availability.Events()[0])), slices.Min(sent), slices.Max(sent), runs[0].OutageSeconds, slices.Min(loads), slices.Max(loads))
 	return paragraphs(describeRuns(records...), conditions, off.table("Default settings"), on.table("With the fallback queue"))
+}
+
+func describeRounds(n int) string {
+	if n == 1 {
+		return "one run"
+	}
+	return fmt.Sprintf("%d runs", n)
 }
 
 // table lists the totals of each event.
 func (runs availabilityRuns) table(title string) string {
-	t := newTable(1, title, "Refused", "Lost", "Duplicated", "Longest delay (s)")
-	for _, r := range runs[0].Results {
-		c, p := runs.total(r.Event)
-		t.add(r.Description, compareCounts(c.Refused, p.Refused), compareCounts(c.Lost, p.Lost), compareCounts(c.Duplicated, p.Duplicated),
-			fmt.Sprintf("%.1f / %.1f", c.DelaySeconds, p.DelaySeconds))
+	t := newTable(1, title, "Refused", "Refused, impatient", "Lost", "Duplicated", "Longest delay (s)")
+	for _, name := range availability.Events() {
+		c, p := runs.total(name)
+		t.add(runs.results(name)[0].Description, compareCounts(c.RefusedPatient, p.RefusedPatient), compareCounts(c.Refused, p.Refused),
+			compareCounts(c.Lost, p.Lost), compareCounts(c.Duplicated, p.Duplicated), fmt.Sprintf("%.1f/%.1f", c.DelaySeconds, p.DelaySeconds))
 	}
 	return t.String()
 }
@@ -104,7 +110,7 @@ func (runs availabilityRuns) table(title string) string {
 // compareCounts formats two counts of failures.
 func compareCounts(cluster, pair int) string {
 	if cluster > pair {
-		return fmt.Sprintf("**%d / %d**", cluster, pair)
+		return fmt.Sprintf("**%d/%d**", cluster, pair)
 	}
-	return fmt.Sprintf("%d / %d", cluster, pair)
+	return fmt.Sprintf("%d/%d", cluster, pair)
 }

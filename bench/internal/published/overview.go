@@ -7,30 +7,45 @@ import (
 	"quorumta/bench/internal/availability"
 )
 
-// eventsWithoutQuorum names the availability events in which two of the three nodes are down.
-var eventsWithoutQuorum = []string{"first-site", "power"}
+// failureRows assigns each availability event to one row of the README's table.
+var failureRows = []struct {
+	label  string
+	events []string
+}{
+	{"One server fails", []string{"restart", "kill", "freeze", "disk", "second-site"}},
+	{"Two of three are down", []string{"first-site", "power", "reboots"}},
+	{"Pauses and partitions", []string{"pause", "two-paused", "all-paused", "partition"}},
+}
 
-// overview returns the README's comparison with Postfix.
+// overview returns the README's comparison with Postfix. The pair's figures are from the runs without the fallback
+// queue.
 func (r *Reports) overview() string {
 	off, on := r.availability.bySetting()
-	ours, theirs := off.total(availability.Events()...)
-	oursWithFallback, theirsWithFallback := on.total(availability.Events()...)
-	withoutQuorum, _ := off.total(eventsWithoutQuorum...)
-	paused, _ := off.total("pause")
-
-	t := newTable(1, "", "quorumta", "Postfix")
-	addRates := func(label string, sessions int) {
-		w := workload(sessions, plainRelay)
-		t.add(label, integer(r.throughput.medians(w, cluster).RelayRate), integer(r.throughput.medians(w, postfix).RelayRate))
+	t := newTable(1, "Refused/lost (sent)", "As installed", "Fallback queue", "Postfix pair")
+	for _, row := range failureRows {
+		installed, pair := off.total(row.events...)
+		fallback, _ := on.total(row.events...)
+		t.add(fmt.Sprintf("%s (%s)", row.label, integer(installed.Sent)), refusedAndLost(installed), refusedAndLost(fallback), refusedAndLost(pair))
 	}
-	addRates(fmt.Sprintf("10 KB messages per second, %d sessions", referenceSessions), referenceSessions)
-	addRates("With one session", 1)
-	t.add(fmt.Sprintf("Lost, of %s sent during failures", integer(ours.Sent)), integer(ours.Lost), integer(theirs.Lost))
-	t.add("Refused", integer(ours.Refused), integer(theirs.Refused))
-	t.add("Refused, with the fallback queue", integer(oursWithFallback.Refused), integer(theirsWithFallback.Refused))
-	t.add("A dead server's queue moves again", fmt.Sprintf("within %.1f s", r.worstFailover()), "after its repair")
-	return paragraphs(t.String(), fmt.Sprintf("Of the %s refusals, %s occurred while two of the three nodes were down, and %s while all disks paused.",
-		integer(ours.Refused), integer(withoutQuorum.Refused), integer(paused.Refused)))
+	installed, pair := off.total(availability.Events()...)
+	fallback, _ := on.total(availability.Events()...)
+	impatient := fmt.Sprintf("An impatient client's refusals total %s, %s and %s.", integer(installed.Refused), integer(fallback.Refused), integer(pair.Refused))
+	failover := fmt.Sprintf("A dead node's queue moves again within %.1f s, Postfix's after repair.", r.worstFailover())
+	return paragraphs(t.String(), impatient+" "+failover+" "+r.overviewRates())
+}
+
+// refusedAndLost formats the counts of the patient client.
+func refusedAndLost(t availability.Tally) string {
+	return integer(t.RefusedPatient) + "/" + integer(t.Lost)
+}
+
+// overviewRates returns a sentence that compares the throughput with many sessions and with one.
+func (r *Reports) overviewRates() string {
+	rate := func(sessions int, subject string) string {
+		return integer(r.throughput.medians(workload(sessions, plainRelay), subject).RelayRate)
+	}
+	return fmt.Sprintf("The cluster relays %s messages/s (10 KB) over %d sessions and %s over one; one Postfix, %s and %s.",
+		rate(referenceSessions, cluster), referenceSessions, rate(1, cluster), rate(referenceSessions, postfix), rate(1, postfix))
 }
 
 // worstFailover returns the longest time in any failover round until delivery resumed, in seconds.

@@ -53,7 +53,7 @@ func exampleAvailability() Availability {
 	a := Availability{Provenance: exampleRecord(0), OutageSeconds: 15}
 	for i, name := range availability.Events() {
 		a.Results = append(a.Results, availability.Result{Event: name, Description: name, Load: float64(i),
-			Cluster: availability.Tally{Sent: 100, Refused: i, DelaySeconds: 2}, Postfix: availability.Tally{Sent: 100, Refused: 4, Lost: 1, DelaySeconds: 3}})
+			Cluster: availability.Tally{Sent: 100, Refused: i, RefusedPatient: i / 2, DelaySeconds: 2}, Postfix: availability.Tally{Sent: 100, Refused: 4, RefusedPatient: 1, Lost: 1, DelaySeconds: 3}})
 	}
 	return a
 }
@@ -63,12 +63,13 @@ func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 	const page = "<!-- measured: availability -->\n<!-- end --><!-- measured: overview --><!-- end -->"
 	text, err := r.Render(page)
 	for _, want := range []string{
-		"| power | **150 / 12** | 0 / 3 | **3 / 0** | 9.0 / 3.0 |\n| pause | **21 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |\n",
-		"| partition | **33 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |\n\n| With the fallback queue |",
-		"| power | **18 / 12** | 0 / 3 | 0 / 0 | 2.0 / 3.0 |",
-		"3 runs of 100 messages", "0.0 to 11.0",
-		"of 3,600 sent during failures | 0 | 36 |\n| Refused | 330 | 144 |\n| Refused, with the fallback queue | 198 | 144 |",
-		"Of the 330 refusals, 162 occurred", "and 21 while all disks paused",
+		"| power | **120/3** | **150/12** | 0/3 | **3/0** | 9.0/3.0 |\n| pause | **9/3** | **21/12** | 0/3 | 0/0 | 2.0/3.0 |\n",
+		"| partition | **15/3** | **33/12** | 0/3 | 0/0 | 2.0/3.0 |\n\n| With the fallback queue |",
+		"| restart | 0/3 | 0/12 |", "| power | **9/3** | **18/12** | 0/3 | 0/0 | 2.0/3.0 |",
+		"3 runs of 100 to 100 messages", "0.0 to 11.0",
+		"| One server fails (1,500) | 12/0 | 12/0 | 15/15 |\n| Two of three are down (900) | 141/0 | 30/0 | 9/9 |\n" +
+			"| Pauses and partitions (1,200) | 48/0 | 48/0 | 12/12 |",
+		"refusals total 330, 198 and 144.",
 	} {
 		if err != nil || !strings.Contains(text, want) {
 			t.Errorf("the section lacks %q: %v\n%s", want, err, text)
@@ -100,7 +101,7 @@ func exampleFiles(t *testing.T) fstest.MapFS {
 		reports[fmt.Sprintf("availability-fallback-%d.json", seed)] = exampleAvailability()
 		plain := exampleAvailability()
 		plain.NoFallback = true
-		plain.Results[6].Cluster = availability.Tally{Sent: 100, Refused: 50, Duplicated: 1, DelaySeconds: float64(10 - seed)}
+		plain.Results[6].Cluster = availability.Tally{Sent: 100, Refused: 50, RefusedPatient: 40, Duplicated: 1, DelaySeconds: float64(10 - seed)}
 		reports[fmt.Sprintf("availability-default-%d.json", seed)] = plain
 	}
 	files := fstest.MapFS{}
@@ -139,8 +140,8 @@ func TestFiguresFollowFromReports(t *testing.T) {
 	rounds := 3 * len(faults.Names())
 	for _, c := range []struct{ name, want string }{
 		{"faults", fmt.Sprintf("In %d rounds, none of the %d,000 acknowledged", rounds, rounds)},
-		{"overview", "50 sessions | 2,000 | 500 |\n| With one session | 40 | 10 |"},
-		{"overview", "| within 3.0 s |"},
+		{"overview", "2,000 messages/s (10 KB) over 50 sessions and 40 over one; one Postfix, 500 and 10."},
+		{"overview", "within 3.0 s"},
 		{"throughput-headline", "2 Example cores relay 2,000 messages per second (10 KB each, 50 sessions). That is 4.0 times"},
 		{"chart", "bar [40, 400, 2000, 8000, 40000]\n    line [10, 100, 500, 2000, 10000]"},
 		{"cpu-plain", "0.5 ms"},
@@ -164,7 +165,7 @@ func TestFiguresFollowFromReports(t *testing.T) {
 func TestOverviewRoundsFailoverTimeUp(t *testing.T) {
 	r := exampleReports(t)
 	r.failover[0].Results[0].Takeover = 3.01
-	if text := r.overview(); !strings.Contains(text, "| within 3.1 s |") {
+	if text := r.overview(); !strings.Contains(text, "within 3.1 s") {
 		t.Errorf("a failover of 3.01 s is not within the stated time:\n%s", text)
 	}
 }
@@ -175,11 +176,35 @@ func TestTablesNameExistingFaults(t *testing.T) {
 			t.Errorf("there is no fault %q", label.fault)
 		}
 	}
-	for _, name := range eventsWithoutQuorum {
-		if !slices.Contains(availability.Events(), name) {
-			t.Errorf("there is no event %q", name)
-		}
+}
+
+func TestEveryEventIsInOneRowOfTheOverview(t *testing.T) {
+	var got []string
+	for _, row := range failureRows {
+		got = append(got, row.events...)
 	}
+	slices.Sort(got)
+	if want := slices.Sorted(slices.Values(availability.Events())); !slices.Equal(got, want) {
+		t.Errorf("the rows have the events %q, want %q", got, want)
+	}
+}
+
+func TestAvailabilityEventsMayBeSpreadOverRuns(t *testing.T) {
+	r := exampleReports(t)
+	const page = "<!-- measured: availability --><!-- end --><!-- measured: overview --><!-- end -->"
+	_, want, _ := strings.Cut(r.availability.section(), "Each row")
+	first := r.availability[0]
+	r.availability[0].Results = first.Results[5:]
+	first.Results = first.Results[:5]
+	r.availability = append(r.availability, first)
+	if got, err := r.Render(page); err != nil || !strings.Contains(got, want) {
+		t.Errorf("got %v and\n%s\nwant\n%s", err, got, want)
+	}
+	for i := range r.availability {
+		r.availability[i].Results = slices.DeleteFunc(r.availability[i].Results, func(r availability.Result) bool { return r.Event == "reboots" })
+	}
+	_, err := r.Render(page)
+	wantError(t, err, "the event reboots has 0 results")
 }
 
 func TestViolationIsPublishedAndBlocksRelease(t *testing.T) {
