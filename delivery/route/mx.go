@@ -55,7 +55,7 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	case loop != "":
 		back.Reply.Text = "the MX of " + domain + " points back to this relay (" + loop + "), which has no other route for it"
 		return f.Self.override(back)
-	case excluded && found.implicit: // the sender may be a stranger, so these replies name no address
+	case excluded && found.implicit: // the sender may be untrusted, so these replies name no address
 		return f.NotFound.override(failed(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of "+domain+", which has no MX record"))
 	case excluded:
 		return f.NotFound.override(failed(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of the mail hosts of "+domain))

@@ -79,7 +79,7 @@ type holdProbe struct {
 
 // describeRefused describes the mail that is refused although the rule holds it because of key, or returns "".
 func (p holdProbe) describeRefused(key string) string {
-	stranger := strangers[0]
+	stranger := unknownClients[0]
 	foreign := mail.Address{Local: "anybody", Domain: foreignDomain}
 	if network, err := table.ParseNetwork(strings.TrimPrefix(strings.ToLower(key), "ipv6:")); err == nil {
 		if p.isRefused(network.Addr(), foreign) {

@@ -16,8 +16,8 @@ import (
 // value. As in FindOpening, a forged sender does not pass SPF.
 var fixedVariables = []string{"client.ip", "client.name", "client.login", "client.certificate", "client.listener", "rcpt", "message.report", "dns", "spf"}
 
-// strangers are the addresses of unknown clients, which are never contacted. One of them might be trusted by chance.
-var strangers = []netip.Addr{netip.MustParseAddr("28.77.3.77"), netip.MustParseAddr("215.77.3.77")}
+// unknownClients are the addresses of unknown clients, which are never contacted. One of them might be trusted by chance.
+var unknownClients = []netip.Addr{netip.MustParseAddr("28.77.3.77"), netip.MustParseAddr("215.77.3.77")}
 
 // describeWeakRule says which rule may let unknown clients relay because of their own claims or a failed lookup, and
 // what to do. It returns "" if there is none. It judges by the variables that the rules use, and so may overestimate.
@@ -25,7 +25,7 @@ func describeWeakRule(f *config.File, l *config.Listener) (reason string) {
 	if l.OpenRelay || l.Local() {
 		return ""
 	}
-	for _, addr := range strangers {
+	for _, addr := range unknownClients {
 		failing := walkRules(f, l, addr, true)
 		if failing.accepting == "" {
 			return ""
