@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -121,6 +122,26 @@ func assignLeaders(t *testing.T, leaders ...*proc.Node) {
 		waitFor(t, n.Name+" to lead shard "+shard, func(ctx context.Context) bool {
 			_, err := n.Command(ctx, "cluster", "transfer", shard, n.Name)
 			return err == nil
+		})
+	}
+}
+
+// awaitReplication waits until every node has applied all entries that are committed now.
+func awaitReplication(t *testing.T, c *proc.Cluster) {
+	t.Helper()
+	committed := map[int]uint64{}
+	for _, n := range c.Nodes {
+		var s proc.Status
+		waitFor(t, "the status of "+n.Name, func(ctx context.Context) bool { return n.Query(ctx, &s, "cluster", "status") == nil })
+		for _, shard := range s.Shards {
+			committed[shard.ID] = max(committed[shard.ID], shard.Commit)
+		}
+	}
+	behind := func(shard proc.Shard) bool { return shard.Applied < committed[shard.ID] }
+	for _, n := range c.Nodes {
+		waitFor(t, n.Name+" to apply the committed entries", func(ctx context.Context) bool {
+			var s proc.Status
+			return n.Query(ctx, &s, "cluster", "status") == nil && !slices.ContainsFunc(s.Shards, behind)
 		})
 	}
 }

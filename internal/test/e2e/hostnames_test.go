@@ -31,6 +31,7 @@ func TestMailForAnyNodesAccountsIsForwarded(t *testing.T) {
 		waitFor(t, "a message to be accepted", func(context.Context) bool { return submit(n.SMTP, "a@b.example", to, "Subject: x\r\n\r\n") == nil })
 	}
 	send(down, "other@b.example")
+	awaitReplication(t, c) // a follower can learn of the committed name later than its owner
 	down.Kill()
 	send(up, "root@"+host)
 	waitFor(t, "the message to be forwarded", func(context.Context) bool {
