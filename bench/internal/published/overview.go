@@ -29,7 +29,7 @@ func (r *Reports) overview() string {
 	}
 	installed, pair := off.total(availability.Events()...)
 	fallback, _ := on.total(availability.Events()...)
-	impatient := fmt.Sprintf("An impatient client's refusals total %s, %s and %s.", integer(installed.Refused), integer(fallback.Refused), integer(pair.Refused))
+	impatient := fmt.Sprintf("With impatient clients (mostly 10 s), refusals total %s, %s and %s.", integer(installed.Refused), integer(fallback.Refused), integer(pair.Refused))
 	failover := fmt.Sprintf("A dead node's queue moves again within %.1f s, Postfix's after repair.", r.worstFailover())
 	return paragraphs(t.String(), impatient+" "+failover+" "+r.overviewRates())
 }
