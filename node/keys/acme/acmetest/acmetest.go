@@ -96,16 +96,11 @@ func (c *CA) Lead(t *testing.T, name, address string) {
 // loopbackAddress returns 127.0.0.1:port.
 func loopbackAddress(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// freePorts returns count ports that are currently unused.
+// freePorts reserves count ports, which no other test can take before they are bound.
 func freePorts(t *testing.T, count int) (all []int) {
 	t.Helper()
 	for range count {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = l.Close() }()
-		all = append(all, l.Addr().(*net.TCPAddr).Port)
+		all = append(all, testenv.Port(t))
 	}
 	return all
 }
