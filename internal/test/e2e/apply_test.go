@@ -31,6 +31,7 @@ func TestApplyFromAnyNode(t *testing.T) {
 		return append(text, "logins: [{name: users, password: '\"\"'}]\n"...)
 	}}
 	nodes := startCluster(t, o).Nodes
+	assignLeaders(t, nodes...) // each node then delivers the mail that it accepts, by its own files
 	on := func(i int, line string) []string { return append(strings.Fields(line), "--config", nodes[i].Config) }
 	file := func(i int, name string) string { return filepath.Join(filepath.Dir(nodes[i].Config), name) }
 	prints := func(args []string, want string) {
