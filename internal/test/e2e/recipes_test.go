@@ -123,6 +123,9 @@ func (w *world) follow(r *recipe) {
 		if !s.matches(printed) || err != nil && len(s.prints) == 0 {
 			w.t.Fatalf("$ %s\nprints (%v)\n%s\nand the page has\n%s", s.command, err, printed, strings.Join(s.prints, "\n"))
 		}
+		if strings.HasPrefix(s.command, "quorumta site suspend ") {
+			time.Sleep(time.Second) // delivery reads the suspensions at most ten times a second
+		}
 	}
 }
 
