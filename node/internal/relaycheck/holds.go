@@ -79,7 +79,7 @@ type holdProbe struct {
 
 // describeRefused describes the mail that is refused although the rule holds it because of key, or returns "".
 func (p holdProbe) describeRefused(key string) string {
-	stranger := unknownClients[0]
+	untrusted := unknownClients[0]
 	foreign := mail.Address{Local: "anybody", Domain: foreignDomain}
 	if network, err := table.ParseNetwork(strings.TrimPrefix(strings.ToLower(key), "ipv6:")); err == nil {
 		if p.isRefused(network.Addr(), foreign) {
@@ -87,7 +87,7 @@ func (p holdProbe) describeRefused(key string) string {
 		}
 		return ""
 	}
-	if to, hasDomain := matchingAddress(key); hasDomain && hasOwnRouter(p.file, to.Domain) && p.isRefused(stranger, to) && !p.isRefused(stranger, foreign) {
+	if to, hasDomain := matchingAddress(key); hasDomain && hasOwnRouter(p.file, to.Domain) && p.isRefused(untrusted, to) && !p.isRefused(untrusted, foreign) {
 		return "inbound mail for " + key
 	}
 	return ""
