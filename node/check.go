@@ -100,6 +100,7 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 	}
 	found := dryRun(f, nil)
 	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, found.suspicions, found.refusedHolds, rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.Aliases(f), rules.Included(f), rules.TableWarnings(f), rules.PasswordHashWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
+	write(&r.Warnings, adviceWarnings(f)...)
 	if !o.NoSecrets {
 		if os.Geteuid() == 0 {
 			found.fatal = append(found.fatal, rules.CheckTransportUsers(f, permissionDeniedText)...)
