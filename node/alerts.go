@@ -27,7 +27,7 @@ func (n *node) wireNotifier() (err error) {
 		Peers:       n.notifierPeers,
 		Call:        n.cluster.Call,
 		Registry:    n.cluster,
-		File:        filepath.Join(n.file.Data, "notified.json"),
+		File:        filepath.Join(n.file.Data, notify.File),
 		Log:         n.log,
 		Meter:       n.telemetry.Meter("alert"),
 	})

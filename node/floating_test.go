@@ -94,6 +94,33 @@ func (fault addressFault) run(f *floatingStage) {
 	f.await("the end", time.Now(), 90*time.Second, func() bool { return len(f.addressAlerts("resolved")) == len(f.addressAlerts("firing")) })
 }
 
+// Without a quorum no node holds the address, which the alerts about the quorum must say.
+func TestLockoutWithoutQuorumIsNotified(t *testing.T) {
+	for name, heldElsewhere := range map[string]bool{"Unheld": false, "HeldByAnUnreachableNode": true} {
+		t.Run(name, func(t *testing.T) {
+			onFloatingStage(t, func(f *floatingStage) {
+				if heldElsewhere {
+					port, err := f.network.Host("outside").Listen(stageAddress + ":25")
+					f.must(err)
+					t.Cleanup(func() { _ = port.Close() })
+				}
+				f.kill("n1", "n3")
+				time.Sleep(3 * time.Minute)
+				f.locked(func() {
+					if len(f.texts) != 1 {
+						t.Fatalf("got the notifications %q, want one", f.texts)
+					}
+					saysLockout := strings.Contains(f.texts[0], "devices cannot connect to the floating address "+stageAddress)
+					saysDelay := strings.Contains(f.texts[0], "mail is delayed") || strings.Contains(f.texts[0], "4xx")
+					if saysLockout == heldElsewhere || saysDelay != heldElsewhere {
+						t.Errorf("the notification is wrong: %s", f.texts[0])
+					}
+				})
+			})
+		})
+	}
+}
+
 func TestRoutineAddressEventsAreNotNotified(t *testing.T) {
 	for name, event := range map[string]func(*floatingStage){
 		"Reboots": func(f *floatingStage) {

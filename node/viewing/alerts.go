@@ -27,7 +27,7 @@ func newAlertWatcher(o Options) *alert.Watcher {
 	c := o.Cluster
 	down := downSince{}
 	w := alert.New(alert.Options{
-		Node: c.Name(), Gather: o.Gather, Log: o.Log, File: filepath.Join(o.File.Data, "problems.json"),
+		Node: c.Name(), Gather: o.Gather, Log: o.Log, File: filepath.Join(o.File.Data, alert.File),
 		Activity: o.Activity, Expected: o.Expected, Backlog: o.Admin.Backlog, Flow: o.Flow, DeadLetters: o.DeadLetters, OldMail: o.OldMail,
 		Shortage: o.Shortage, Floating: o.Floating,
 		Cluster: func() alert.Cluster { return observeCluster(c, down) },
@@ -102,9 +102,6 @@ func fetchReport(ctx context.Context, c *cluster.Node, node string, q alert.Requ
 // probably restarting or starting.
 const restartGrace = 5 * time.Minute
 
-// startAdvice is the next step for a member that does not respond.
-const startAdvice = "Start the node or, if it is running, check the network and firewall."
-
 // downSince records when each member went down. Only the alert watcher uses it.
 type downSince map[string]time.Time
 
@@ -132,19 +129,19 @@ func (d downSince) alerts(nodes []cluster.NodeStatus, shards []cluster.ShardStat
 		a := api.Alert{Name: "QuorumtaNodeDown", Summary: "Node " + name + " is gone", Subject: name, DocAnchor: "a-node-is-down"}
 		switch spare := len(alive) - need; {
 		case spare < 0 && slices.ContainsFunc(shards, hasLiveLeader):
-			a.Critical, a.Action = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one. "+startAdvice
+			a.Critical, a.Action = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one. "+alert.StartAdvice
 		case spare < 0:
-			a.Critical, a.Action = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx) unless they may use a fallback queue. "+startAdvice
+			a.Critical, a.Action = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx) unless they may use a fallback queue. "+alert.StartAdvice
 		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return !slices.Contains(alive, s.Leader) }):
-			a.Action = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which. " + startAdvice
+			a.Action = "Some shards have no leader, so their mail is not being delivered. Run quorumta cluster status to see which. " + alert.StartAdvice
 		case leaving[name]:
 			a.Action = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", api.JoinNames(alive))
 		case spare == 0:
-			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. %s", api.JoinNames(alive), startAdvice)
+			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. %s", api.JoinNames(alive), alert.StartAdvice)
 		case slices.ContainsFunc(shards, func(s cluster.ShardStatus) bool { return hasNoSpareVoter(s, alive) }):
-			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, some shards may lose quorum and stop delivering their mail. %s", api.JoinNames(alive), startAdvice)
+			a.Action = fmt.Sprintf("Its work has moved to %s. If one more node fails, some shards may lose quorum and stop delivering their mail. %s", api.JoinNames(alive), alert.StartAdvice)
 		default:
-			a.Action = fmt.Sprintf("Its work has moved to %s. %s", api.JoinNames(alive), startAdvice)
+			a.Action = fmt.Sprintf("Its work has moved to %s. %s", api.JoinNames(alive), alert.StartAdvice)
 		}
 		a.Notice = expected[name] && !a.Critical
 		all = append(all, a)

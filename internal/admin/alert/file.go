@@ -14,6 +14,9 @@ import (
 	"quorumta/internal/system/atomicfile"
 )
 
+// File is the name of Options.File in a node's data directory.
+const File = "problems.json"
+
 // saveInterval is how often the file is written if only the activity or the flow has changed.
 const saveInterval = 15 * time.Second
 

@@ -170,13 +170,22 @@ func (r *round) newLasting(name, id, subject string, delay time.Duration) (api.A
 	return newDerived(name, id, subject, "", r.now.Add(-held)), held >= delay || r.open.has(id)
 }
 
+// isUnheld reports whether there is evidence that no node holds an address.
+func (r *round) isUnheld(f api.FloatingAddress) bool {
+	p, probed := r.probes[f.Address]
+	mayBeHeld := f.HolderUnknown && (!probed || p.answered)
+	return len(f.Holders) == 0 && !mayBeHeld
+}
+
+// acceptsMailAt reports whether any node that knows an address accepts mail.
+func (r *round) acceptsMailAt(f api.FloatingAddress) bool {
+	return slices.ContainsFunc(r.members, func(n api.Node) bool { return n.FloatingAddress(f.Address).AcceptsMail })
+}
+
 // unheldProblem returns the alert that no node holds an address. A loss of quorum neither raises nor ends it.
 func (r *round) unheldProblem(f api.FloatingAddress) (api.Alert, bool) {
 	id := api.AddressUnheldID(f.Address)
-	p, probed := r.probes[f.Address]
-	acceptsMail := slices.ContainsFunc(r.members, func(n api.Node) bool { return n.FloatingAddress(f.Address).AcceptsMail })
-	mayBeHeld := f.HolderUnknown && (!probed || p.answered)
-	if len(f.Holders) > 0 || mayBeHeld || (!acceptsMail && !r.open.has(id)) {
+	if !r.isUnheld(f) || (!r.acceptsMailAt(f) && !r.open.has(id)) {
 		return api.Alert{}, false
 	}
 	delay := unheldDelay

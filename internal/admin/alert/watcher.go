@@ -269,6 +269,9 @@ func (r *round) lacksReports() (lacks bool) {
 	return lacks
 }
 
+// StartAdvice is the next step for a member that does not respond.
+const StartAdvice = "Start the node or, if it is running, check the network and firewall."
+
 // memberProblems returns the alerts for the members that are down.
 func (r *round) memberProblems() (found []api.Alert) {
 	for _, a := range r.cluster.Down {
@@ -303,6 +306,7 @@ func (w *Watcher) update(now time.Time) {
 		observed = r.withShortage(observed, w.o.Node, w.o.Shortage())
 	}
 	w.excuseBootstrap(r, observed)
+	r.describeLockout(observed)
 	if old := w.oldMail.Load(); old != nil {
 		observed = append(observed, r.oldMailProblems(*old, before)...)
 	}

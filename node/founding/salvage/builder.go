@@ -14,11 +14,13 @@ import (
 	"quorumta/cluster/control"
 	"quorumta/cluster/identity"
 	"quorumta/cluster/store"
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/config"
 	"quorumta/internal/fallbackqueue"
 	"quorumta/internal/system/atomicfile"
 	"quorumta/node/founding/inherited"
 	"quorumta/node/founding/setup"
+	"quorumta/node/internal/notify"
 	"quorumta/node/keys/keyring"
 	"quorumta/queue/unsettled"
 )
@@ -104,7 +106,8 @@ func (db *dataBuilder) copyUnsettled() error {
 
 // installData moves the old data aside and the new data into place, resuming an interrupted call. The "id"
 // file leaves first and arrives last, so no node can start in between. The node's user owns all new files
-// before any is in place. The fallback queue stays, so that the node hands it to the new cluster.
+// before any is in place. The fallback queue stays, so that the node hands it to the new cluster. So do the
+// open alerts and their notifications, so that each alert is resolved when it ends.
 func installData(f *config.File) error {
 	data, built, old := f.Data, filepath.Join(f.Data, buildDir), filepath.Join(f.Data, oldDataDir)
 	user, err := dataOwner(f)
@@ -115,7 +118,7 @@ func installData(f *config.File) error {
 		return fmt.Errorf("cannot make the node's user the owner of the new data: %w", err)
 	}
 	if _, err := os.Lstat(filepath.Join(built, oldDataMovedFile)); errors.Is(err, fs.ErrNotExist) {
-		names, err := listEntries(data, buildDir, copyDir, oldDataDir, setup.OwnerFile, keyring.File, fallbackqueue.Dir)
+		names, err := listEntries(data, buildDir, copyDir, oldDataDir, setup.OwnerFile, keyring.File, fallbackqueue.Dir, alert.File, notify.File)
 		if err != nil {
 			return err
 		}

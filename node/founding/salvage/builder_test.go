@@ -48,10 +48,11 @@ func readFiles(t *testing.T, dir string) map[string]string {
 func TestInstallResumesAfterInterruption(t *testing.T) {
 	old := []string{"ballast", "log", "map", "spool", "state", "id"}
 	built := []string{"log", "map", "marks", "state", "id"}
+	kept := []string{"ca.sha256", "notified.json", "problems.json"}
 	for step := range len(old) + 1 + len(built) {
 		data := t.TempDir()
 		writeFiles(t, data, "old", old...)
-		writeFiles(t, data, "kept", "ca.sha256")
+		writeFiles(t, data, "kept", kept...)
 		writeFiles(t, filepath.Join(data, buildDir), "new", built...)
 		installPartially(t, data, old, built, step)
 		now := readFiles(t, data)
@@ -74,8 +75,9 @@ func TestInstallResumesAfterInterruption(t *testing.T) {
 				t.Errorf("after %d steps %s = %q, want the new data", step, name, now[name])
 			}
 		}
-		if len(now) != len(built)+1 || now["ca.sha256"] != "kept" || !nothingToInstall(data) {
-			t.Errorf("after %d steps the directory contains %v, want the new data and ca.sha256", step, now)
+		isLost := func(name string) bool { return now[name] != "kept" }
+		if len(now) != len(built)+len(kept) || slices.ContainsFunc(kept, isLost) || !nothingToInstall(data) {
+			t.Errorf("after %d steps the directory contains %v, want the new data and %v", step, now, kept)
 		}
 		if before := readFiles(t, filepath.Join(data, oldDataDir)); len(before) != len(old) {
 			t.Errorf("after %d steps the old data is %v, want all of it kept", step, before)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -235,6 +236,29 @@ func TestRestartsRepeatNothing(t *testing.T) {
 		c.start("n3")
 		c.expect("n2 RESOLVED: disk")
 		c.start("n1")
+		c.expect()
+	})
+}
+
+// After a disaster, the only node that has announced an alert may rejoin with an empty data directory.
+func TestAlertIsResolvedAfterTheDataWasMovedAside(t *testing.T) {
+	inCluster(t, func(c *testCluster) {
+		c.setAlerts(critical("quorum"))
+		c.expect("n1 CRITICAL: quorum")
+		c.stop(testNodes...)
+		if err := os.Rename(c.dir, c.dir+".old-2027-01-01"); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Mkdir(c.dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		c.start(testNodes...)
+		c.expect("n1 RESOLVED: quorum")
+		c.stop(testNodes...)
+		if err := os.Remove(filepath.Join(c.dir, "n1")); err != nil {
+			t.Fatal(err)
+		}
+		c.start(testNodes...)
 		c.expect()
 	})
 }
