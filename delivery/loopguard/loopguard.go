@@ -41,7 +41,7 @@ type Options struct {
 	// Local reports whether the machine accepts connections to an address, even one that is on no interface: a
 	// route can make a whole network local. Nil queries the system.
 	Local func(netip.Addr) bool
-	// Members maps member names to their cluster addresses.
+	// Members maps member names to their cluster addresses. It is called concurrently.
 	Members func() map[string]string
 	// Ask returns the result of LocalAddresses on another member. It is not called concurrently.
 	Ask func(ctx context.Context, member string) ([]netip.AddrPort, error)
@@ -93,10 +93,20 @@ func (g *Guard) lookupOwner(a netip.AddrPort) (member string, ok bool) {
 	}
 	open := g.wildcardPorts[a.Port()]
 	g.mu.Unlock()
+	if ok && !g.isMember(member) { // another mail server may have taken the removed member's place
+		member = ""
+		ok = false
+	}
 	if !ok && open && g.o.Local(a.Addr()) {
 		return g.o.Name, true
 	}
 	return member, ok
+}
+
+// isMember reports whether a node belongs to the cluster now, which the last refresh may not reflect.
+func (g *Guard) isMember(name string) bool {
+	_, listed := g.o.Members()[name]
+	return listed || name == g.o.Name
 }
 
 // anyLoopback returns the address that represents all of 127.0.0.0/8 in listener lists.

@@ -60,6 +60,25 @@ func TestWhoseFindsListenersOfAllMembers(t *testing.T) {
 	}
 }
 
+func TestRemovedMemberIsNoLoopBeforeTheNextRefresh(t *testing.T) {
+	former := netip.MustParseAddrPort("10.0.0.2:25")
+	members := map[string]string{"n1": "10.0.0.1:7900", "n2": "10.0.0.2:7900"}
+	g := New(Options{
+		Name:      "n1",
+		Listeners: func() []net.Addr { return nil },
+		Members:   func() map[string]string { return members },
+		Ask:       func(context.Context, string) ([]netip.AddrPort, error) { return []netip.AddrPort{former}, nil },
+	})
+	g.refresh(t.Context())
+	if member, _ := g.MemberAt(former); member != "n2" {
+		t.Fatalf("MemberAt() = %q, want n2", member)
+	}
+	delete(members, "n2")
+	if member, ok := g.MemberAt(former); ok {
+		t.Errorf("MemberAt() = %q after the removal, want no member", member)
+	}
+}
+
 func TestMembersOnOneMachineShareLoopback(t *testing.T) {
 	p := New(Options{
 		Name:      "n1",
