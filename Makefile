@@ -26,8 +26,9 @@ PGO := cmd/quorumta/release.pgo
 KUBERNETES_BIN ?=
 # A directory with quorumta and quorumta-client, which "make container" uses instead of building them.
 BINARIES ?=
-# The commit whose packages "make systemd" upgrades.
+# The commits whose packages "make systemd" upgrades, and to whose packages it downgrades.
 OLDER := 70ec1b09
+PREVIOUS := ab4cce1a
 
 # scratch creates the temporary directory $dir. Some tests run the binary in it as another user.
 define scratch
@@ -41,6 +42,13 @@ define binary
 $(scratch)
 export QUORUMTA_BIN=$$dir/quorumta
 go build -tags $(TAGS) $(1) -o "$$QUORUMTA_BIN" ./cmd/quorumta
+endef
+
+# released builds the packages of commit $(1) in $dir/$(2).
+define released
+git clone -q --shared --no-checkout . "$$dir/$(2).source"
+git -C "$$dir/$(2).source" checkout -q $(1)
+PGO=off go -C "$$dir/$(2).source" run ./deploy/package --to "$$dir/$(2)"
 endef
 
 build:
@@ -169,15 +177,15 @@ real-mail:
 systemd:
 	$(call binary)
 	PGO=off go run ./deploy/package --to "$$dir/new"
-	git clone -q --shared --no-checkout . "$$dir/source"
-	git -C "$$dir/source" checkout -q $(OLDER)
-	PGO=off go -C "$$dir/source" run ./deploy/package --to "$$dir/old"
-	CI=true $(TEST) -run '^TestSystemd' ./internal/test/e2e -packages "$$dir/new" -older-packages "$$dir/old" $(TESTFLAGS)
+	$(call released,$(OLDER),old)
+	$(call released,$(PREVIOUS),previous)
+	CI=true $(TEST) -run '^TestSystemd' ./internal/test/e2e -packages "$$dir/new" -older-packages "$$dir/old" -previous-packages "$$dir/previous" $(TESTFLAGS)
 
 lab:
 	$(call binary)
 	PGO=off go run ./deploy/package --to "$$dir"
-	$(TEST) -v -timeout 0 -run '^TestSystemdByHand$$' ./internal/test/e2e -packages "$$dir" -by-hand
+	$(call released,$(PREVIOUS),previous)
+	$(TEST) -v -timeout 0 -run '^TestSystemdByHand$$' ./internal/test/e2e -packages "$$dir" -previous-packages "$$dir/previous" -by-hand
 
 package:
 	go run ./deploy/package --to dist

@@ -20,6 +20,7 @@ import (
 var (
 	labPackages = flag.String("packages", "", "run the TestSystemd tests with the Debian packages in this `directory`")
 	labOlder    = flag.String("older-packages", "", "`directory` with the packages from which TestSystemdUpgrade starts")
+	labPrevious = flag.String("previous-packages", "", "`directory` with the packages to which TestSystemdDowngrade returns")
 	labImage    = flag.String("image", "/var/tmp/quorumta-lab-image", "`directory` that caches the Debian installation of the machines")
 	labByHand   = flag.Bool("by-hand", false, "make TestSystemdByHand provide three machines until it is interrupted")
 )
@@ -50,7 +51,7 @@ func newLab(t *testing.T) lab {
 			}
 		}
 	})
-	l := lab{startWorld(t, "testdata/lab", *labImage, *labPackages, *labOlder)}
+	l := lab{startWorld(t, "testdata/lab", *labImage, *labPackages, *labOlder, *labPrevious)}
 	l.timeout = 10 * time.Minute
 	cgroups, err := os.ReadFile(filepath.Join(l.dir, "cgroups"))
 	if err != nil {
@@ -115,9 +116,10 @@ func TestSystemdByHand(t *testing.T) {
   lab() { nsenter -t %d -m -n -p env PATH=%s:"$PATH" "$@"; }
   lab on mx1 bash
   lab machine reboot mx2    # or crash, boot, new
-The packages are in /packages/new, and all machines share /backup. smtp.isp.example:587 accepts relay@corp.example
-with the password sesame, and news@shop.example with open. mail.corp.example and else.example need no login,
-nor does smtp.isp.example:25. %s is a webhook, and apt can install keepalived.
+The packages are in /packages/new, those of the previous release in /packages/previous, and all machines share /backup.
+smtp.isp.example:587 accepts relay@corp.example with the password sesame, and news@shop.example with open.
+mail.corp.example and else.example need no login, nor does smtp.isp.example:25.
+%s is a webhook, and apt can install keepalived.
 `, os.Getpid(), l.pid, scripts, worldWebhook)
 	for ctx.Err() == nil {
 		time.Sleep(time.Second)
