@@ -118,7 +118,7 @@ const placeholderReply = "451 4.7.1 Try again later"
 // Names allocates unique names.
 type Names map[string]int
 
-// New reserves and returns wanted, with a numeric suffix if that name is already taken.
+// New reserves and returns preferred, with a numeric suffix if that name is already taken.
 func (n Names) New(preferred string) string {
 	name := preferred
 	for i := n[preferred] + 1; n[name] > 0; i++ {

@@ -54,7 +54,7 @@ func readBaseline(t testing.TB, list string, offered []string) []string {
 // users.
 var relaxableSuffixes = []string{", required", ", may be absent"}
 
-// compare returns an error message for each item of was that is missing from is or has an incompatible meaning
+// compare returns an error message for each item of old that is missing from current or has an incompatible meaning
 // there.
 func compare(old, current []string) (problems []string) {
 	meanings := map[string]string{}
