@@ -1,11 +1,16 @@
 package availability
 
 import (
+	"errors"
 	"io"
+	"net"
+	"net/netip"
 	"os"
+	"syscall"
 	"testing"
 	"time"
 
+	"quorumta/bench/netns"
 	"quorumta/bench/sink"
 	"quorumta/internal/test/testenv"
 )
@@ -31,6 +36,38 @@ func TestTally(t *testing.T) {
 	}, 5*time.Second)
 	if want := (Tally{Sent: 8, Refused: 4, RefusedPatient: 2, Lost: 2, Duplicated: 1, DelaySeconds: 7}); got != want {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestClientForgetsASilentAddress(t *testing.T) {
+	testenv.SkipIfShort(t, "waits for an ARP entry to expire")
+	if err := netns.Available(); err != nil {
+		testenv.Absent(t, err.Error())
+	}
+	lab, err := netns.New(t.Context(), []string{"client", "server"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lab.Close()
+	client, server := lab.Hosts[0], lab.Hosts[1]
+	if err := expireARPEntries(client); err != nil {
+		t.Fatal(err)
+	}
+	connect := func() error {
+		return client.Do(func() error {
+			// With the default timeouts, the entry would outlast this attempt.
+			_, err := net.DialTimeout("tcp", netip.AddrPortFrom(server.Address, 25).String(), 20*time.Second)
+			return err
+		})
+	}
+	if err := connect(); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Fatalf("connect() = %v, want an answer from the server", err)
+	}
+	if err := server.SetConnected(t.Context(), false); err != nil {
+		t.Fatal(err)
+	}
+	if err := connect(); !errors.Is(err, syscall.EHOSTUNREACH) {
+		t.Errorf("connect() = %v, want no route to the host", err)
 	}
 }
 

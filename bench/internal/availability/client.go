@@ -6,9 +6,11 @@ import (
 	"net"
 	"net/netip"
 	"net/smtp"
+	"os"
 	"sync"
 	"time"
 
+	"quorumta/bench/netns"
 	"quorumta/internal/system/ctxtime"
 )
 
@@ -20,6 +22,21 @@ const (
 	// an outage, which TCP would otherwise hide by retransmitting.
 	impatientTimeout = 10 * time.Second
 )
+
+// expireARPEntries makes a host forget an address within about three seconds of its last answer. A device that seldom
+// sends has no entry at all, so its connections fail at once while no machine has the address. With Linux's defaults,
+// the steady client would instead repeat its SYN until the outage is over.
+func expireARPEntries(h *netns.Host) error {
+	settings := map[string]string{"base_reachable_time_ms": "1000", "delay_first_probe_time": "1", "ucast_solicit": "1"}
+	return h.Do(func() error {
+		for name, value := range settings {
+			if err := os.WriteFile("/proc/sys/net/ipv4/neigh/eth0/"+name, []byte(value), 0o644); err != nil {
+				return fmt.Errorf("shorten the client's ARP timeouts: %w", err)
+			}
+		}
+		return nil
+	})
+}
 
 // submission is the patient client's only attempt to send a message. Its duration shows whether the impatient client
 // would have given up. Separate sessions for that client would exceed Postfix's default process limit in a pause.

@@ -76,6 +76,9 @@ func Run(ctx context.Context, o Options, name string) (_ Result, err error) {
 		cancel()
 		err = errors.Join(err, tb.close())
 	}()
+	if err := expireARPEntries(lab.Hosts[0]); err != nil { // the client of both relays
+		return Result{}, err
+	}
 	cluster, err := tb.addRelay(ctx, startCluster, "n1", "n2", "n3")
 	if err != nil {
 		return Result{}, err
