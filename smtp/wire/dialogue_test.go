@@ -1,11 +1,15 @@
 package wire
 
 import (
+	"context"
+	"crypto/tls"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"quorumta/smtp/wire/parameter"
 )
 
 const (
@@ -86,6 +90,42 @@ func TestExtensions(t *testing.T) {
 		"250-SMTPUTF8\r\n250-CHUNKING\r\n250-DSN\r\n250-ENHANCEDSTATUSCODES\r\n250 LIMITS RCPTMAX=3\r\n"
 	if replies != want {
 		t.Errorf("replies = %q, want %q", replies, want)
+	}
+}
+
+// Monitoring probes look for "250-STARTTLS" and "250-AUTH".
+func TestSTARTTLSAndAUTHAreNeverTheLastExtension(t *testing.T) {
+	for _, withheld := range [][]string{nil, {"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"}} {
+		for _, x := range []struct {
+			startTLS, secure, logins bool
+			want                     []string
+		}{
+			{true, false, false, []string{"STARTTLS"}},
+			{true, false, true, []string{"STARTTLS", "AUTH "}},
+			{false, false, true, []string{"AUTH "}},
+			{true, true, true, []string{"AUTH "}},
+		} {
+			o := testOptions(&recorder{})
+			o.Offers = func(context.Context) parameter.Offers { return parameter.Offers{Withheld: withheld} }
+			if x.startTLS {
+				o.TLS = &tls.Config{}
+			}
+			if x.logins {
+				o.Login = (&authBackend{}).login
+			}
+			conn := &scripted{in: []byte(hello4), step: 100}
+			c := NewConn(t.Context(), conn, o)
+			c.AllowPlaintextAuth()
+			if x.secure {
+				c.AssumeTLS(&tls.ConnectionState{})
+			}
+			c.Serve()
+			for _, keyword := range x.want {
+				if !strings.Contains(conn.out.String(), "\r\n250-"+keyword) {
+					t.Errorf("%+v without %v: no line starts with 250-%s in %q", x, withheld, keyword, conn.out.String())
+				}
+			}
+		}
 	}
 }
 

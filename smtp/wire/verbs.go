@@ -115,7 +115,8 @@ func (c *Conn) startSession(h hello) bool {
 	return true
 }
 
-// extensions returns the extension lines of the EHLO reply.
+// extensions returns the extension lines of the EHLO reply. STARTTLS and AUTH precede lines that are always sent, because
+// common monitoring probes look for "250-STARTTLS" and "250-AUTH", which do not match the last line.
 func (c *Conn) extensions() []string {
 	offers := c.offers()
 	list := []string{
@@ -125,8 +126,6 @@ func (c *Conn) extensions() []string {
 		"SMTPUTF8",
 		"CHUNKING",
 		"DSN",
-		"ENHANCEDSTATUSCODES",
-		fmt.Sprintf("LIMITS RCPTMAX=%d", c.o.MaxRecipients),
 	}
 	if c.o.TLS != nil && c.tls == nil {
 		list = append(list, "STARTTLS")
@@ -137,6 +136,7 @@ func (c *Conn) extensions() []string {
 	if c.authAvailable() && c.login == "" {
 		list = append(list, c.authExtension())
 	}
+	list = append(list, "ENHANCEDSTATUSCODES", fmt.Sprintf("LIMITS RCPTMAX=%d", c.o.MaxRecipients))
 	list = slices.DeleteFunc(list, func(line string) bool {
 		keyword, _, _ := strings.Cut(line, " ")
 		return offers.Withholds(keyword)
