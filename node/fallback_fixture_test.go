@@ -70,6 +70,8 @@ type deviceSim struct {
 	// withoutFallback omits the fallback queues, as the README's installation does. settings replaces outage_wait then.
 	withoutFallback bool
 	settings        string
+	// edits holds pairs of old and new text in the configuration, in addition to deviceEdits.
+	edits []string
 
 	mu    sync.Mutex // guards all below
 	disks map[string]*sim.Disk
@@ -156,7 +158,7 @@ func (s *deviceSim) writeFiles() {
 		if s.settings != "" {
 			text = []byte(strings.Replace(string(text), "outage_wait: 45s", s.settings, 1))
 		}
-		files[name+"/quorumta.yaml"] = strings.NewReplacer(deviceEdits...).Replace(string(text))
+		files[name+"/quorumta.yaml"] = strings.NewReplacer(slices.Concat(deviceEdits, s.edits)...).Replace(string(text))
 	}
 	for name, text := range files {
 		s.must(os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600))

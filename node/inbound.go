@@ -21,7 +21,7 @@ import (
 // listenerOptions returns the per-listener settings of l.
 func listenerOptions(f *config.File, l *config.Listener) smtp.ListenerOptions {
 	return smtp.ListenerOptions{
-		Greeting: l.Greeting(f.Hostname), BareLF: l.BareLF, Once: l.Deduplicate, FallbackQueue: l.FallbackQueue,
+		Greeting: l.Greeting(f.Hostname), BareLF: l.BareLF, Once: l.Deduplicate, FallbackQueue: l.FallbackQueue, NoWait: l.NoWait,
 		Strict: l.Strict, PlaintextLogins: l.PlaintextAuth, NoReverseDNS: l.ReverseDNS != nil && !*l.ReverseDNS,
 		Message: int64(l.Limits.Message), Recipients: l.Limits.Recipients, PerClient: l.Limits.PerClient,
 	}

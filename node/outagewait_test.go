@@ -336,3 +336,27 @@ func TestReadinessSaysWhetherAQuorumCanExistElsewhere(t *testing.T) {
 		expect("; clients are kept waiting")
 	})
 }
+
+func TestClientsInNoWaitAreRefusedPromptly(t *testing.T) {
+	testenv.SkipIfShort(t, "simulates whole nodes")
+	simulateDevicesWith(t, func(s *deviceSim) {
+		s.withoutFallback = true
+		s.edits = []string{"{name: mx,", "{name: mx, no_wait: applications,", "\nnets:", "\nnets:\n  applications: [10.0.9.9]"}
+	}, func(s *deviceSim) {
+		applications := s.sessionsAtEachStep("application")
+		device := s.newSession("10.0.9.8", "device", 1)
+		s.isolate("n1")
+		time.Sleep(6 * time.Second)
+		since := time.Now()
+		var running sync.WaitGroup
+		finishSessions(&running, append(applications, device), time.Minute)
+		time.Sleep(10 * time.Second)
+		s.network.Heal()
+		running.Wait()
+		s.expectRefusals(applications, since, promptly)
+		if device.code != 250 {
+			t.Errorf("a client outside no_wait got %d", device.code)
+		}
+		s.expectQueuedOnce(append(applications, device))
+	})
+}

@@ -221,6 +221,8 @@ type ListenerOptions struct {
 	PlaintextLogins string
 	// FallbackQueue names the network whose clients use Options.Fallback.
 	FallbackQueue string
+	// NoWait names the network whose clients never wait during Options.Outage.
+	NoWait string
 	// NoReverseDNS treats all clients as having no name.
 	NoReverseDNS bool
 	// Once names the network whose resubmitted messages are deduplicated. Mail from authenticated clients is

@@ -44,10 +44,12 @@ func (s *session) newOutageWait(stage string) *outageWait {
 
 // allowance returns the channel and the limit of Options.Outage, or a limit of 0 if this client does not wait. Other mail
 // servers retry, local programs have a spool, and a listener with a fallback queue names the clients that do neither.
+// The clients in NoWait have other nodes to try.
 func (w *outageWait) allowance() (changed <-chan struct{}, limit time.Duration) {
 	outage := w.port.server.o.Outage
-	overNetwork := connStateFrom(w.conn.Context()).server.IsValid()
-	if outage == nil || !overNetwork || w.port.Own.FallbackQueue != "" {
+	v := connStateFrom(w.conn.Context())
+	overNetwork := v.server.IsValid()
+	if outage == nil || !overNetwork || w.port.Own.FallbackQueue != "" || w.port.isInNetwork(v.addr, w.port.Own.NoWait) {
 		return nil, 0
 	}
 	changed, limit = outage()

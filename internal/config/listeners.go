@@ -42,6 +42,9 @@ func (c *checker) checkListener(path string, l *Listener) {
 	}
 	c.checkPlaintextLogins(path+".plaintext_logins", l)
 	c.checkFallbackQueue(path+".fallback_queue", l)
+	if l.NoWait != "" {
+		c.checkNetName(path+".no_wait", l.NoWait, "set no_wait to the name of a network defined under \"nets\"")
+	}
 	if l.Deduplicate != "" && l.Deduplicate != "off" {
 		c.checkNetName(path+".deduplicate", l.Deduplicate, "use \"off\" or the name of a network defined under \"nets\"")
 	}
@@ -64,7 +67,7 @@ func (c *checker) checkUnixListener(path string, l *Listener) {
 	if len(l.Address) > maxSocketPath {
 		c.errorAt(path+".address", fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", l.Address, len(l.Address), maxSocketPath), "use a shorter directory, such as /run/quorumta")
 	}
-	for key, set := range map[string]bool{"tls": l.TLSMode() != "off", "proxy": l.Proxy != "", "logins": len(l.Logins) > 0} {
+	for key, set := range map[string]bool{"tls": l.TLSMode() != "off", "proxy": l.Proxy != "", "logins": len(l.Logins) > 0, "no_wait": l.NoWait != ""} {
 		if set {
 			c.errorAt(path+"."+key, strconv.Quote(key)+" cannot be used on a Unix socket listener", "local clients are identified by their system account, so remove this key")
 		}

@@ -62,6 +62,8 @@ func TestInvalidListenersAreRejected(t *testing.T) {
 		`{name: a, address: /run/x/smtp, mode: rw}`:                                            "three octal digits",
 		`{name: a, address: ":2501", mode: 0600}`:                                              "three octal digits",
 		`{name: a, address: "systemd:"}`:                                                       "the name of the systemd socket is missing",
+		`{name: a, address: ":2501", no_wait: apps}`:                                           "unknown network apps",
+		`{name: a, address: /run/smtp, no_wait: apps}`:                                         "cannot be used on a Unix socket",
 		`{name: a, address: ":2501", bare_lf: old}`:                                            "unknown network old",
 		`{name: a, address: ":2501", banner: "${client.ip}"}`:                                  "the only variable allowed in a banner is ${hostname}",
 		`{name: a, address: ":2501", banner: "Grüße"}`:                                         "a single line of printable ASCII",

@@ -23,6 +23,7 @@ func Ways(l *config.Listener) map[string]string {
 	set("plaintext_logins", l.PlaintextAuth, l.PlaintextAuth != "")
 	set("strict", l.Strict, l.Strict != "")
 	set("fallback_queue", l.FallbackQueue, l.FallbackQueue != "")
+	set("no_wait", l.NoWait, l.NoWait != "")
 	set("reverse_dns", l.ReverseDNS, l.ReverseDNS != nil)
 	set("once", l.Deduplicate, l.Deduplicate != "") // the legacy name of deduplicate: the joining node may run an older version
 	set("mode", l.Mode, l.Mode != "")
