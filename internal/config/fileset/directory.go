@@ -178,6 +178,8 @@ func (d *Directory) addNeed(n config.Need) error {
 	case missing && n.Optional:
 		d.note("%s (%s) is not in the directory, so no node will have it.", name, n.Key)
 		return nil
+	case missing && d.isLoginTable(n):
+		return fmt.Errorf("%s is not in the directory; add it, or %s. For a new login backend, quorumta user add creates the password file", name, localAdvice)
 	case missing:
 		return fmt.Errorf("%s is not in the directory; add it, or %s", name, localAdvice)
 	case err != nil:
@@ -196,6 +198,16 @@ func (d *Directory) addNeed(n config.Need) error {
 		d.note("No file matches %s (%s).", path.Join(name, n.Pattern), n.Key)
 	}
 	return err
+}
+
+// isLoginTable reports whether n is the file of a table from which a login backend reads passwords.
+func (d *Directory) isLoginTable(n config.Need) bool {
+	for i, l := range d.config.Lookups {
+		if n.Key == fmt.Sprintf("lookups[%d].file", i) {
+			return slices.ContainsFunc(d.config.Logins, func(login config.Login) bool { return strings.Contains(login.Password, "lookups."+l.Name+".") })
+		}
+	}
+	return false
 }
 
 // note adds a sentence to Notes.

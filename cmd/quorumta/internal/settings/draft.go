@@ -51,6 +51,8 @@ type draft struct {
 	// client and status are nil unless the draft is applied to a running node.
 	client *api.Client
 	status *api.Status
+	// awaitsApply is set if the draft changes only a file of settings that have not been applied yet.
+	awaitsApply bool
 }
 
 // read returns the configuration without contacting the node. The caller must close it.

@@ -43,14 +43,17 @@ func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
 		}
 		undo = append(undo, restore)
 	}
+	const otherChanges = "the configuration has other changes too, so run quorumta apply"
 	outcome := "push or deploy them to apply the change"
 	switch {
+	case d.awaitsApply:
+		outcome = otherChanges
 	case d.client == nil:
 		if d.file.Cluster.ManagedBy != "files" && config.ReadDirectoryState(d.file.Path()) != nil {
 			outcome = "run quorumta apply"
 		}
 	case d.status.Nodes[0].Configuration.ReloadPending:
-		outcome = "the configuration has other changes too, so run quorumta apply"
+		outcome = otherChanges
 	default:
 		outcome = "the node has reloaded them"
 		if err := d.reloadFiles(ctx, names); errors.Is(err, api.ErrOutcomeUnknown) {

@@ -49,22 +49,30 @@ func (d *draft) passwordTables(backend string) map[string]string {
 	return backends
 }
 
-// load returns the path and the text of the table.
-func (c passwordTable) load(d *draft) (name string, text []byte, err error) {
+// selectFile returns the relative path of the table.
+func (c passwordTable) selectFile(d *draft) (name string, err error) {
 	backends := d.passwordTables(c.Backend)
 	for file := range backends {
 		name = file
 	}
 	switch {
 	case len(backends) == 0 && c.Backend != "":
-		return "", nil, fmt.Errorf("logins has no entry %s that reads its passwords from one file", c.Backend)
+		return "", fmt.Errorf("logins has no entry %s that reads its passwords from one file", c.Backend)
 	case len(backends) == 0:
-		return "", nil, errors.New(`the configuration has no password file; add "lookups: [{name: passwords, file: passwords}]" and ` +
+		return "", errors.New(`the configuration has no password file; add "lookups: [{name: passwords, file: passwords}]" and ` +
 			`"logins: [{name: people, password: lookups.passwords.get(login)}]", as quorumta init --submission does`)
 	case len(backends) > 1:
-		return "", nil, console.UsageError{Text: "there are several password tables; use --backend with one of " + strings.Join(slices.Sorted(maps.Values(backends)), ", ")}
+		return "", console.UsageError{Text: "there are several password tables; use --backend with one of " + strings.Join(slices.Sorted(maps.Values(backends)), ", ")}
 	case !filepath.IsLocal(name):
-		return "", nil, fmt.Errorf("the password table %s is outside the configuration's directory, so it cannot be pushed; move it there and name it by a relative path", name)
+		return "", fmt.Errorf("the password table %s is outside the configuration's directory, so it cannot be pushed; move it there and name it by a relative path", name)
+	}
+	return name, nil
+}
+
+// load returns the path and the text of the table.
+func (c passwordTable) load(d *draft) (name string, text []byte, err error) {
+	if name, err = c.selectFile(d); err != nil {
+		return "", nil, err
 	}
 	text, err = d.readFile(name)
 	return name, text, err
@@ -151,10 +159,26 @@ type userChange struct {
 }
 
 // editUser opens a draft for changing the named user. The caller must close it.
-func (c passwordTable) editUser(ctx context.Context, user string) (u userChange, err error) {
-	if u.draft, err = c.editWith(ctx, replaceEdits); err != nil {
-		return u, err
+func (c passwordTable) editUser(ctx context.Context, user string) (userChange, error) {
+	d, err := c.editWith(ctx, replaceEdits)
+	if err != nil {
+		return userChange{}, err
 	}
+	return c.findUser(d, user)
+}
+
+// editNewUser is like editUser, but also accepts the table of a backend that has not been applied yet. Only an
+// addition may do so, because the revocation of a password must reach the running nodes.
+func (c passwordTable) editNewUser(ctx context.Context, user string) (userChange, error) {
+	if d := c.editNewBackend(ctx); d != nil {
+		return c.findUser(d, user)
+	}
+	return c.editUser(ctx, user)
+}
+
+// findUser reads the entry of the named user. It closes d if that fails.
+func (c passwordTable) findUser(d *draft, user string) (u userChange, err error) {
+	u.draft = d
 	if u.file, u.table, err = c.load(u.draft); err != nil {
 		u.close()
 		return u, err
@@ -199,7 +223,9 @@ type userAddCmd struct {
 }
 
 // Help implements kong.HelpProvider.
-func (*userAddCmd) Help() string { return whereHelp }
+func (*userAddCmd) Help() string {
+	return whereHelp + " For a login backend that you have not applied yet, it only writes the password file; then run quorumta apply."
+}
 
 // Run adds a user to the password table.
 func (c *userAddCmd) Run(ctx context.Context, s console.Streams) error {
@@ -207,7 +233,7 @@ func (c *userAddCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	u, err := c.editUser(ctx, name)
+	u, err := c.editNewUser(ctx, name)
 	if err != nil {
 		return err
 	}
