@@ -25,7 +25,7 @@ import (
 // one, so that the old server's files are converted only once, while that server is still installed.
 type installCmd struct {
 	File      string `arg:"" help:"Converted configuration, with your edits." type:"existingfile"`
-	Config    string `help:"Configuration file to replace. Its node, cluster and admin settings are kept." placeholder:"FILE" default:"/etc/quorumta/quorumta.yaml"`
+	Config    string `help:"Configuration file to replace. Its node, cluster and admin settings are kept, and so are its alert channels, next-hop check and certificate unless the import has its own." placeholder:"FILE" default:"/etc/quorumta/quorumta.yaml"`
 	KeepPaths bool   `help:"Read tables, aliases and keys where they are. By default they are copied to the node's directory, from which all nodes receive them."`
 }
 
@@ -47,6 +47,9 @@ func (c *installCmd) Run(s console.Streams, checker Checker) error {
 	}
 	defer w.undo()
 	m := newMerge(imported, node)
+	if err := m.reconcileKept(); err != nil {
+		return err
+	}
 	if err := m.makeClusterWide(); err != nil {
 		return err
 	}

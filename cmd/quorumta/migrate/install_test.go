@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"maps"
@@ -225,5 +226,76 @@ func TestInstallNamesMissingSocketsAndLocalAccounts(t *testing.T) {
 	out, err := x.run()
 	if err != nil || !strings.Contains(out, "no socket at "+filepath.Dir(x.File)+"/auth") || !strings.Contains(out, accountsAdvice) {
 		t.Errorf("Run() = %v: %s", err, out)
+	}
+}
+
+// The node keeps its alert channels, its next-hop check and its certificates, unless the import has its own.
+func TestInstallKeepsMonitoringAndCertificates(t *testing.T) {
+	const own = `alerts: {channels: [{name: chat, mail: {to: [team@hub.test]}}]}
+next_hop_check: {interval: 15m}
+tls: {cert: node.pem, key: node.key, acme: {http: ":80"}}
+certificates: [{name: extra, cert: extra.pem, key: extra.key}]
+acme: {directory: "https://ca.test/", terms: accepted, certificates: [{name: public, names: [hub.test]}]}
+`
+	nodeFiles := map[string]string{"node.pem": "", "node.key": "", "extra.pem": "", "extra.key": ""}
+	workFiles := map[string]string{"old.pem": "", "old.key": ""}
+	kept := []string{"team@hub.test", "interval: 15m", "node.pem", `http: ":80"`, "extra.pem", "ca.test"}
+	for name, c := range map[string]struct {
+		imported     string
+		want, unwant []string
+	}{
+		"nothing":                 {want: kept},
+		"the trial's certificate": {imported: "tls: {cert: TRIAL/mx.pem, key: TRIAL/mx.key}\n", want: kept},
+		"its own certificate": {
+			imported: "tls: {cert: WORK/old.pem, key: WORK/old.key}\n",
+			want:     []string{"old.pem", "team@hub.test", "interval: 15m"}, unwant: []string{"node.pem"},
+		},
+		"only other settings of these sections": {
+			imported: "tls: {acme: {tls: ':443'}}\nalerts: {name: relay}\n",
+			want:     []string{":443", "node.pem", "node.key", "name: relay", "team@hub.test"},
+		},
+		"its own monitoring": {
+			imported: "alerts: {channels: [{name: ops, mail: {to: [ops@old.test]}}]}\nnext_hop_check: {interval: 1h}\n",
+			want:     []string{"ops@old.test", "interval: 1h", "node.pem"}, unwant: []string{"team@hub.test", "15m"},
+		},
+	} {
+		x := newInstallation(t, newConfig+own, newConfig+c.imported, nodeFiles, workFiles)
+		var first string
+		for range 2 {
+			if out, err := x.run(); err != nil {
+				t.Fatalf("%s: %v: %s", name, err, out)
+			}
+			first = cmp.Or(first, x.nodeFiles()["quorumta.yaml"])
+		}
+		text := x.nodeFiles()["quorumta.yaml"]
+		if text != first {
+			t.Errorf("%s: the second run changed\n%s\nto\n%s", name, first, text)
+		}
+		for _, setting := range slices.Concat(c.want, c.unwant) {
+			if has := strings.Contains(text, setting); has != slices.Contains(c.want, setting) {
+				t.Errorf("%s: %s is present: %v, in\n%s", name, setting, has, text)
+			}
+		}
+	}
+}
+
+// The next-hop check that the node keeps must not name routers that the import has replaced.
+func TestInstallDropsExceptionsForReplacedRouters(t *testing.T) {
+	withRouter := func(name string) string {
+		return strings.Replace(newConfig, "routers:\n", "routers:\n  - {name: "+name+", if: 'rcpt.domain == \"a.test\"', hosts: [a.test]}\n", 1)
+	}
+	for router, want := range map[string][]string{"branch": {"branch"}, "other": {}} {
+		x := newInstallation(t, withRouter("branch")+"next_hop_check: {interval: 15m, except: [branch]}\n", withRouter(router), nil, nil)
+		out, err := x.run()
+		if err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		f, err := config.LoadAny(x.Config, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if check := f.NextHopCheck; check.Interval == 0 || !slices.Equal(check.Except, want) || strings.Contains(out, "except: branch") != (len(want) == 0) {
+			t.Errorf("with the router %s, the check is %+v, and the output %s", router, check, out)
+		}
 	}
 }

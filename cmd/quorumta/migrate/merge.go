@@ -25,7 +25,9 @@ var (
 	// identityKeys lists the top-level keys that always stay as the real node has them.
 	identityKeys = []string{"node", "user", "data", "cluster", "admin", "encryption"}
 	// operatingKeys lists those that stay unless they were edited in the converted configuration.
-	operatingKeys = []string{"web", "api", "keep", "log", "shared"}
+	operatingKeys = []string{"web", "api", "keep", "log", "alerts", "next_hop_check", "shared"}
+	// certificateKeys lists those that stay unless the converted configuration has a certificate of its own.
+	certificateKeys = []string{"tls", "certificates", "acme"}
 )
 
 // configuration is a configuration file, both decoded and as text. It need not be valid.
@@ -68,6 +70,8 @@ type merge struct {
 	// copies lists the files that were copied to the node's directory, and pinned the listeners that only it opens.
 	copies []copied.File
 	pinned []string
+	// droppedExceptions lists the routers that were removed from next_hop_check.except.
+	droppedExceptions []string
 }
 
 // newMerge merges two configurations. The node's certificate and sendmail socket replace those of the trial node.
@@ -93,6 +97,11 @@ func newMerge(imported, node configuration) *merge {
 			m.kept = append(m.kept, key)
 		}
 	}
+	for _, key := range certificateKeys {
+		if len(ours.only(key)) > 0 && m.keepsCertificateSection(key) {
+			m.kept = append(m.kept, key)
+		}
+	}
 	rest := imported.sections.without(m.kept...)
 	if m.trial != "" {
 		socket, drop := defaultSendmailSocket, value.DropDir
@@ -106,8 +115,10 @@ func newMerge(imported, node configuration) *merge {
 		rest.replacePath(filepath.Join(m.trial, "mx.pem"), cmp.Or(node.TLS.Cert, filepath.Join(home, "mx.pem")))
 		rest.replacePath(filepath.Join(m.trial, "mx.key"), cmp.Or(node.TLS.Key, filepath.Join(home, "mx.key")))
 	}
-	m.sections = slices.Concat(rest.only(""), ours.only(identity...), rest.without("").without(operatingKeys...)) // "import compare" reads the first line
-	for _, key := range operatingKeys {                                                                           // in the same place whatever their origin, so that a second run changes nothing
+	// These go in the same place whatever their origin, so that a second run changes nothing.
+	last := slices.Concat(certificateKeys, operatingKeys)
+	m.sections = slices.Concat(rest.only(""), ours.only(identity...), rest.without("").without(last...)) // "import compare" reads the first line
+	for _, key := range last {
 		m.sections = append(m.sections, slices.Concat(ours.only(m.kept...), rest).only(key)...)
 	}
 	return m
@@ -128,7 +139,7 @@ func (m *merge) problems(f *config.File) (lines []string) {
 			lines = append(lines, fmt.Sprintf("%s: %s belongs to the trial node; copy it to %s, and change its path in %s", n.Key, n.Path, filepath.Dir(f.Path()), m.imported.Path()))
 		}
 		origin := m.imported
-		if top, _, _ := strings.Cut(n.Key, "."); slices.Contains(m.kept, top) {
+		if slices.Contains(m.kept, sectionOf(n.Key)) {
 			origin = m.node
 		}
 		for _, before := range origin.Needs() {
@@ -173,6 +184,9 @@ func (m *merge) remarks(f *config.File) (text string) {
 	}
 	if dropped != nil {
 		text = "These sections of the original were removed: " + strings.Join(dropped, ", ") + "\n"
+	}
+	if m.droppedExceptions != nil {
+		text += "These routers no longer exist, and were removed from next_hop_check.except: " + strings.Join(m.droppedExceptions, ", ") + "\n"
 	}
 	if localListener(m.node.File) != nil && localListener(m.imported.File) == nil {
 		text += "The sendmail command will not work until you restore the original's listener for it.\n"
