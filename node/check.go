@@ -42,6 +42,8 @@ type CheckOptions struct {
 	Force bool
 	// NoSecrets is for a machine that is not a node: secrets are not read, and the host is not examined.
 	NoSecrets bool
+	// omitAdvice skips adviceWarnings.
+	omitAdvice bool
 }
 
 // CheckResult counts the lines that CheckWith wrote besides errors.
@@ -100,7 +102,9 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 	}
 	found := dryRun(f, nil)
 	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, found.suspicions, found.refusedHolds, rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.Aliases(f), rules.Included(f), rules.TableWarnings(f), rules.PasswordHashWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
-	write(&r.Warnings, adviceWarnings(f)...)
+	if !o.omitAdvice {
+		write(&r.Warnings, adviceWarnings(f)...)
+	}
 	if !o.NoSecrets {
 		if os.Geteuid() == 0 {
 			found.fatal = append(found.fatal, rules.CheckTransportUsers(f, permissionDeniedText)...)

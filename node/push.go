@@ -49,7 +49,13 @@ func (n *node) wirePushes() (err error) {
 		return err
 	}
 	n.pushes.Rollout, err = rollout.Open(rollout.Options{
-		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.checkPushedFile, Hazards: n.pushes.gate.Hazards, Gate: rolloutGate{n.pushes.gate, n}, Log: n.log,
+		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Hazards: n.pushes.gate.Hazards, Gate: rolloutGate{n.pushes.gate, n}, Log: n.log,
+		Check: func(ctx context.Context, path string) rollout.Findings {
+			return n.checkPushedFile(ctx, CheckOptions{Path: path, omitAdvice: true})
+		},
+		CheckAndAdvise: func(ctx context.Context, path string) rollout.Findings {
+			return n.checkPushedFile(ctx, CheckOptions{Path: path})
+		},
 		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, gate.Pushed, nil) },
 		Now:    n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
 		Blocked: n.countBlocked, Unreachable: n.countUnreachable, Inventory: n.listPushedFiles, Witness: n.file.Cluster.Witness,
@@ -135,9 +141,12 @@ func explainDenied(w io.Writer, path string) {
 
 // checkPushedFile validates a file as the check command does, but tolerates the errors that the node already has. It
 // also reports whether the file would stop all mail.
-func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Findings {
+func (n *node) checkPushedFile(ctx context.Context, o CheckOptions) rollout.Findings {
+	path := o.Path
+	o.Node = n.file.Node
+	o.Force = true
 	var out bytes.Buffer
-	_, err := checkFile(ctx, CheckOptions{Path: path, Node: n.file.Node, Force: true}, &out, n.pushes.gate.LoadRunning)
+	_, err := checkFile(ctx, o, &out, n.pushes.gate.LoadRunning)
 	if err == nil {
 		err = n.checkHost(path)
 	}

@@ -48,7 +48,11 @@ func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 		return out, fmt.Errorf("the node cannot write its configuration file; make the file and its directory writable by the node's user: %w", err)
 	}
 	own := node.Beside(shared)
-	found := r.o.Check(ctx, path)
+	check := r.o.Check
+	if c.Adviser == r.o.Node.Name() && r.o.CheckAndAdvise != nil {
+		check = r.o.CheckAndAdvise
+	}
+	found := check(ctx, path)
 	for line := range strings.Lines(found.Said) {
 		if shared.Files != "" { // name the files as the pushed directory does
 			line = strings.ReplaceAll(line, filepath.Join(config.PushedFilesDir(path), shared.Files)+"/", "")

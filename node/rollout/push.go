@@ -31,6 +31,8 @@ type (
 		Strict bool `json:"strict,omitempty"`
 		// Author names the node from whose directory Text comes, if any. The others leave out their rejected edits.
 		Author string `json:"author,omitempty"`
+		// Adviser names the node that also warns about settings that cannot work as written, if any.
+		Adviser string `json:"adviser,omitempty"`
 	}
 	checkResponse struct {
 		Said  []string `json:"said"`
@@ -114,8 +116,11 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 	}
 	isApply := q.Own && q.Interactive
 	request := checkRequest{Text: shared.Text, Strict: isApply}
-	if q.Own && !q.Partial {
+	if q.Own && (!q.Partial || h.newest.Number == 0) { // a standalone node reloads all its files
 		request.Author = r.o.Node.Name()
+	}
+	if r.wantsAdvice(&q, node, shared) {
+		request.Adviser = r.o.Node.Name()
 	}
 	out := &api.PushAnswer{Nodes: r.checkOnMembers(ctx, request, q.Force)}
 	if out.Notes, err = r.omissions(node, shared, pushKind{reloads: isApply, trial: q.ConfirmSeconds > 0}); err != nil {

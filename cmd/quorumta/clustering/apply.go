@@ -83,7 +83,7 @@ func (c *ApplyCommand) Run(ctx context.Context, s console.Streams) error {
 	}
 	current := hasGate(ctx, client, main)
 	reload := api.ReloadRequest{Force: c.Force && current}
-	q.Partial = current && len(c.Files) > 0 && !standalone
+	q.Partial = current && len(c.Files) > 0
 	if standalone && !c.Check {
 		err = validateAndReload(ctx, client, &settings.ReloadCommand{Target: *t, Force: reload.Force}, s, q, shared)
 	} else if _, err = push(ctx, t, s, q, shared); err == nil && !c.Check && len(c.Files) == 0 {
