@@ -36,13 +36,10 @@ func ReadFS(files fs.FS, name string) ([]byte, error) {
 // carriage returns, they become newlines. Bytes that are neither UTF-8 nor UTF-16 are left unchanged, and so are lines
 // of UTF-8 that were appended to UTF-16.
 func Decode(raw []byte) []byte {
-	parts := splitEncodings(raw)
-	if order, ok := utf16Order(parts[0].wide); ok {
-		text, ok := decodeParts(parts, order)
-		if !ok { // not UTF-16, whatever it looks like
-			return raw
-		}
+	if text, ok := decodeUTF16(raw); ok {
 		raw = text
+	} else if _, isDamaged := utf16Order(raw); isDamaged {
+		return raw
 	}
 	if bytes.IndexByte(raw, '\r') >= 0 && bytes.IndexByte(raw, '\n') < 0 && utf8.Valid(raw) {
 		raw = bytes.ReplaceAll(raw, []byte("\r"), []byte("\n"))

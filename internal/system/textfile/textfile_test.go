@@ -2,9 +2,11 @@ package textfile
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -143,11 +145,45 @@ func TestTextAppendedToUTF16IsRead(t *testing.T) {
 				check(wide(lines)+appended+wide(lines)+appended, lines+appended+lines+appended)
 				check(wide("")+appended, appended)
 			}
+			check(wide(lines)+"root ann\n"+wide(lines)+"root ann\n", lines+"root ann\n"+lines+"root ann\n")
 			for _, appended := range []string{"\n", "\r\n", "root\n", "a.example OK", "ab.example OK", "m\xfcller: ann\r\n", "m\xfcller: anna\r\n"} {
 				check(wide(lines)+appended, lines+appended)
 			}
 			if cut := wide(lines + "c"); len(EncodingErrors(Decode([]byte(cut[:len(cut)-1])), "")) == 0 {
 				t.Error("a file that ends inside a character is decoded without an error")
+			}
+		}
+	}
+}
+
+// The letters of these scripts include the bytes of line endings, tabs and ASCII punctuation.
+func TestUTF16IsReadInAnyLanguage(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for _, sample := range []string{
+		"打印机在上海张三为一《不》尊央服务器…", "東京本社の上にあるプリンター※です三機※★", "ਪੰਜਾਬੀਸਰਦਫ਼ਤਰਊ।", "ગુજરાતીછાપકામ", "कार्यालयऊपरहै।",
+		"മലയാളംഊർജ്ജം", "서울사무실프린터갊", "почтаЊ", "مكتبالطابعة؊", "เครื่องพิมพ์ช", "打印机上😊📠",
+	} {
+		letters := []rune(sample)
+		word := func() string {
+			var b strings.Builder
+			for range 1 + random.IntN(9) {
+				b.WriteRune(letters[random.IntN(len(letters))])
+			}
+			return b.String()
+		}
+		for range 500 {
+			text := "# " + word() + "\r\n" + word() + " REJECT " + word() + "\r\n" + word() + string(letters[0])
+			for _, order := range []unicode.Endianness{unicode.LittleEndian, unicode.BigEndian} {
+				raw, _ := unicode.UTF16(order, unicode.UseBOM).NewEncoder().String(text)
+				if got := string(Decode([]byte(raw))); got != text {
+					t.Fatalf("Decode(%q) = %q, want %q", raw, got, text)
+				}
+				raw, _ = unicode.UTF16(order, unicode.UseBOM).NewEncoder().String(text + "\r\n")
+				for _, line := range []string{"a.example OK\n", "192.0.2.10 OK\n", "root: anna\r\n"} {
+					if got, want := string(Decode([]byte(raw+line))), text+"\r\n"+line; got != want {
+						t.Fatalf("Decode(%q) = %q, want %q", raw+line, got, want)
+					}
+				}
 			}
 		}
 	}

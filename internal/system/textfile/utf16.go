@@ -3,6 +3,7 @@ package textfile
 import (
 	"bytes"
 	"regexp"
+	"unicode"
 	"unicode/utf8"
 
 	utf16 "golang.org/x/text/encoding/unicode"
@@ -52,9 +53,31 @@ func startsWithSingleBytes(raw []byte) bool {
 // part is a stretch of UTF-16, and the text in UTF-8 or a code page that was appended to it, as with echo.
 type part struct{ wide, appended []byte }
 
-// decodeParts returns the text of all parts, in which appended text starts on a new line. It reports whether the UTF-16
-// is valid.
-func decodeParts(parts []part, order utf16.Endianness) (text []byte, ok bool) {
+// decodeUTF16 returns the text of raw if that is UTF-16, to which lines in another encoding may have been appended.
+// The bytes of Asian scripts can resemble such lines, so a stretch that makes sense as UTF-16 is read as appended text
+// only if the file cannot be decoded otherwise.
+func decodeUTF16(raw []byte) (text []byte, ok bool) {
+	if !hasUTF16Mark(raw) && bytes.IndexByte(raw, 0) < 0 {
+		return nil, false
+	}
+	isBigEndian := raw[0] == 0xfe || raw[0] == 0
+	parts := splitEncodings(raw, isBigEndian, func(stretch []byte) bool { return mayBeUTF16(stretch, isBigEndian) })
+	if text, ok = decodeParts(parts); ok {
+		return text, true
+	}
+	if text, ok = decodeParts([]part{{wide: raw}}); ok {
+		return text, true
+	}
+	return decodeParts(splitEncodings(raw, isBigEndian, func([]byte) bool { return false }))
+}
+
+// decodeParts returns the text of all parts, in which appended text starts on a new line. It reports whether they start
+// with UTF-16, and all of that is valid.
+func decodeParts(parts []part) (text []byte, ok bool) {
+	order, ok := utf16Order(parts[0].wide)
+	if !ok {
+		return nil, false
+	}
 	for _, p := range parts {
 		decoded, err := utf16.UTF16(order, utf16.UseBOM).NewDecoder().Bytes(p.wide)
 		if err != nil || bytes.ContainsRune(decoded, utf8.RuneError) || bytes.IndexByte(decoded, 0) >= 0 {
@@ -71,34 +94,54 @@ func decodeParts(parts []part, order utf16.Endianness) (text []byte, ok bool) {
 }
 
 // splitEncodings splits raw into at least one part, assuming that it starts with UTF-16. Each ASCII character of UTF-16
-// has a zero byte, so it looks for appended text in the runs that have none.
-func splitEncodings(raw []byte) (parts []part) {
+// has a zero byte, so it looks for appended text in the runs that have none, except those that isWide selects.
+func splitEncodings(raw []byte, isBigEndian bool, isWide func(stretch []byte) bool) (parts []part) {
 	next := bytes.IndexByte(raw, 0) + 1
 	if hasUTF16Mark(raw) {
 		next = 2
 	}
 	from := 0 // the start of the current part
 	for next > 0 && next < len(raw) {
+		if next+1 < len(raw) && raw[next+1] == 0 { // another ASCII character
+			next += 2
+			continue
+		}
 		start := next + (next-from)%2 // the zero byte may be the first half of a character
 		length := bytes.IndexByte(raw[start:], 0)
 		if length < 0 {
-			if isAppendedAtEnd(raw[from:start], raw[start:]) {
-				return append(parts, part{raw[from:start], raw[start:]})
+			end := raw[start:]
+			if isAppendedAtEnd(raw[from:start], end) && (len(end)%2 != 0 || !isWide(end)) {
+				return append(parts, part{raw[from:start], end})
 			}
 			break
 		}
 		next = start + length + 1
-		if isBigEndian := raw[0] == 0xfe || raw[0] == 0; !isBigEndian {
+		if !isBigEndian {
 			length = max(0, length-1) // the next character starts before its zero byte
 		}
 		run := raw[start : start+length]
 		lines := run[:bytes.LastIndexByte(run, '\n')+1]
-		if hasEntry(lines) && utf8.Valid(lines) && !hasControlBytes(lines) {
+		if !utf8.Valid(lines) || hasControlBytes(lines) || !hasEntry(lines) {
+			continue
+		}
+		shiftsRest := len(lines)%2 != 0 && startsWithUTF16(raw[start+len(lines):], isBigEndian)
+		if shiftsRest || !isWide(lines) {
 			parts = append(parts, part{raw[from:start], lines})
 			from = start + len(lines)
 		}
 	}
 	return append(parts, part{wide: raw[from:]})
+}
+
+// startsWithUTF16 reports whether raw starts with a byte-order mark, or with four Latin characters in UTF-16.
+func startsWithUTF16(raw []byte, isBigEndian bool) bool {
+	if hasUTF16Mark(raw) {
+		return true
+	}
+	if !isBigEndian && len(raw) > 0 {
+		raw = raw[1:]
+	}
+	return len(raw) > 6 && raw[0]|raw[2]|raw[4]|raw[6] == 0
 }
 
 // isAppendedAtEnd reports whether end, which follows the last ASCII character of the UTF-16 in before, is in another
@@ -118,6 +161,37 @@ func isAppendedAtEnd(before, end []byte) bool {
 	}
 	return signs >= 3
 }
+
+// domainEnd matches the end of a domain in a table, which other scripts practically never produce by chance.
+var domainEnd = regexp.MustCompile(`[a-z0-9]\.[a-z]{2,}[\s:]`)
+
+// mayBeUTF16 reports whether a stretch without zero bytes makes sense as UTF-16. ASCII that is read in pairs yields
+// ideographs, mixed with characters that no language uses or, from tabs and line endings, with Indic letters.
+func mayBeUTF16(stretch []byte, isBigEndian bool) bool {
+	if len(bytes.Trim(stretch, "\r\n")) == 0 || domainEnd.Match(stretch) {
+		return false
+	}
+	hasIndic, hasEastAsian := false, false
+	for i := 0; i+1 < len(stretch); i += 2 {
+		r := rune(stretch[i+1])<<8 | rune(stretch[i])
+		if isBigEndian {
+			r = rune(stretch[i])<<8 | rune(stretch[i+1])
+		}
+		if unicode.Is(rareCharacters, r) || !unicode.In(r, unicode.L, unicode.M, unicode.N, unicode.P, unicode.S, unicode.Z, unicode.Cf, unicode.Cs) {
+			return false
+		}
+		hasIndic = hasIndic || (r >= 0x0900 && r <= 0x0dff)
+		hasEastAsian = hasEastAsian || (r >= 0x3000 && r <= 0x9fff)
+	}
+	return !hasIndic || !hasEastAsian
+}
+
+// rareCharacters are those whose first byte is a space, a dot, or one of 4 to M, and that ordinary text lacks.
+var rareCharacters = &unicode.RangeTable{R16: []unicode.Range16{
+	{Lo: 0x2041, Hi: 0x207a, Stride: 1}, // editorial marks and invisible operators
+	{Lo: 0x2e00, Hi: 0x2eff, Stride: 1}, // supplemental punctuation and radicals
+	{Lo: 0x3400, Hi: 0x4dff, Stride: 1}, // historical ideographs
+}}
 
 // separatedWords matches two words with the punctuation of a table's entry between them.
 var separatedWords = regexp.MustCompile(`[[:alnum:]][.@: \t]+[[:alnum:]]`)
