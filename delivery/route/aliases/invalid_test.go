@@ -38,3 +38,21 @@ func TestInvalidLinesAreSkippedUnlessMostAreInvalid(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorsNameCommentsAndSemicolons(t *testing.T) {
+	for list, want := range map[string]string{
+		"ann@x.example # on leave":         "line of its own",
+		"ann #sales; until May":            "line of its own",
+		"ann@x.example#sales":              "line of its own",
+		"ann@x.example # ann's (old":       "line of its own",
+		"ann@x.example;ben@x.example":      "commas, not semicolons",
+		"ann@x.example; ben@x.example # x": "commas, not semicolons",
+		"ann; ben":                         "commas, not semicolons",
+		`"a; #b"@`:                         "not a mail address",
+		":include:list # staff":            "absolute path",
+	} {
+		if _, err := Parse(list); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("Parse(%q) = %v, want an error with %q", list, err, want)
+		}
+	}
+}

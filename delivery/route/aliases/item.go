@@ -3,6 +3,7 @@ package aliases
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -124,7 +125,7 @@ func (p *listParser) parse(list string, line int) error {
 			found, err = parseItem(text)
 		}
 		if err != nil {
-			if m := (&SyntaxError{Line: line, Item: text, Err: err}); p.skip == nil || !p.skip(m) {
+			if m := (&SyntaxError{Line: line, Item: text, Err: explainError(text, err)}); p.skip == nil || !p.skip(m) {
 				return m
 			}
 			found = nil
@@ -147,6 +148,28 @@ func (p *listParser) parse(list string, line int) error {
 	}
 	return nil
 }
+
+// explainError returns the cause of err if the invalid item has a comment or semicolons, and otherwise err.
+func explainError(item string, err error) error {
+	if errors.Is(err, policy.ErrPath) || policy.IsTainted(item) || strings.IndexByte(`|/:`, item[0]) >= 0 {
+		return err
+	}
+	bare := quotedText.ReplaceAllString(item, `""`)
+	switch comment, semicolon := trailingComment.FindStringIndex(bare), strings.IndexByte(bare, ';'); {
+	case comment != nil && (semicolon < 0 || comment[0] < semicolon):
+		return errors.New("a comment cannot follow an address; put it on a line of its own that starts with #")
+	case semicolon >= 0:
+		return errors.New("separate the members with commas, not semicolons")
+	}
+	return err
+}
+
+var (
+	// quotedText matches a quoted string or a comment in parentheses.
+	quotedText = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\([^()]*\)`)
+	// trailingComment matches the start of a comment after white space or a domain. A local-part may contain #.
+	trailingComment = regexp.MustCompile(`[ \t](?:#|//)|@[\w.-]+#`)
+)
 
 // overridesList reports whether the item makes all others in its list irrelevant.
 func (i Item) overridesList() bool { return i.Kind == Fail || i.Kind == Defer || i.Kind == Blackhole }
