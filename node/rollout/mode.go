@@ -115,8 +115,7 @@ func (r *Rollout) shouldApply(ctx context.Context, h *history, last appliedRecor
 	x, runs := h.newest, r.runningDigest()
 	switch {
 	case synced && !h.outdated && !r.switching.Load() && r.isRestoredUnedited(h, last):
-		r.o.Log.Warn("the configuration directory was restored from an older copy; switching to the cluster's version. "+
-			"To return all nodes to older settings, run quorumta cluster config rollback", "number", x.Number)
+		r.logRestored(h)
 		return true, nil
 	case last.is(x):
 		return r.mode() == ByPush && synced && !h.outdated && runs != x.Label, nil

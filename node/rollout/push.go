@@ -75,6 +75,7 @@ func (r *Rollout) Own() *api.Configuration {
 	c := &api.Configuration{Digest: s.Digest, ReloadPending: unread, Error: s.Error, ManagedBy: string(r.configuredMode()), NoPushes: r.restricted()}
 	edits := r.Edits()
 	c.Edits = api.NewEdits(edits.Unapplied(), edits.Saved, edits.Ignored)
+	c.OutOfDate = r.isOutOfDate()
 	for _, x := range r.history().configs {
 		if x.Label == s.Digest {
 			c.Number = x.Number

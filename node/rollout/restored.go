@@ -1,6 +1,10 @@
 package rollout
 
-import "slices"
+import (
+	"slices"
+
+	"quorumta/internal/config/fileset"
+)
 
 // The configuration directory and the data directory each record the version that the node has installed last. If
 // the former's is older, that directory has been restored from a snapshot or a backup. An edit changes neither record.
@@ -19,13 +23,58 @@ func (r *Rollout) isRestored(h *history, last appliedRecord) bool {
 	return state.Digest != last.Digest && !slices.Contains(state.Sources, provenance(h.newest))
 }
 
-// isRestoredUnedited reports whether the directory has been restored, and has no edits that a switch would replace.
+// isRestoredUnedited reports whether the directory has been restored, and is known to have no edits that a switch would
+// replace.
 func (r *Rollout) isRestoredUnedited(h *history, last appliedRecord) bool {
 	if !r.isRestored(h, last) {
 		return false
 	}
-	if r.directory.State() == nil {
-		return r.runningDigest() == last.Original && !r.fileDiffersFromRunning()
+	state := r.directory.State()
+	switch {
+	case state == nil:
+		return r.runningDigest() == last.Original && r.directory.Matches(last.Original, last.originalFiles())
+	case state.Files == "" && last.SettingsOnly: // neither version has files
+		return r.directory.Matches(state.Digest, nil)
+	case state.Files == "":
+		return r.directory.Matches(state.Digest, last.originalFiles())
 	}
-	return len(r.Edits().Unapplied()) == 0
+	m, err := r.files.Manifest(state.Files)
+	return err == nil && r.directory.Matches(state.Digest, m)
+}
+
+// originalFiles returns OriginalFiles. If they are unknown, it returns an empty list, so that any file counts as edited.
+func (a appliedRecord) originalFiles() *fileset.Manifest {
+	if a.OriginalFiles == nil {
+		return &fileset.Manifest{}
+	}
+	return a.OriginalFiles
+}
+
+// addOriginal completes a record with what the directory held before it became a working copy. Restoring a copy from
+// that time also removes the directory's own record of it.
+func (r *Rollout) addOriginal(record *appliedRecord) {
+	state := r.directory.State()
+	if state == nil || state.OriginalDigest == "" {
+		return
+	}
+	if record.Original == "" {
+		record.Original = state.OriginalDigest
+	}
+	if record.OriginalFiles == nil && record.Original == state.OriginalDigest {
+		record.OriginalFiles, _ = r.files.Manifest(state.OriginalFiles) // they stay unknown after an error
+	}
+}
+
+// isOutOfDate reports whether the node keeps a restored directory, from which it would refuse a push.
+func (r *Rollout) isOutOfDate() bool {
+	return r.mode() != ByFiles && !r.switching.Load() && r.isRestored(r.history(), r.lastApplied())
+}
+
+// logRestored says why the node is about to switch to the newest configuration.
+func (r *Rollout) logRestored(h *history) {
+	message := "the configuration directory was restored from an older copy; switching to the cluster's version"
+	if len(h.configs) > 1 {
+		message += ". To return all nodes to older settings, run quorumta cluster config rollback"
+	}
+	r.o.Log.Warn(message, "number", h.newest.Number)
 }

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
 )
 
 // snapshot copies the node's directory. The result stops the node and restores the copy, but keeps the node's data.
@@ -82,6 +84,9 @@ func TestRestoredDirectory(t *testing.T) {
 					return
 				}
 				n := restored[0]
+				if warnings := strings.Join(n.Own().Warnings(), "\n"); strings.Contains(warnings, "out of date") != (x.edit != nil) || strings.Contains(warnings, "apply on") {
+					t.Errorf("the status says %q, want advice to discard the directory only after an edit", warnings)
+				}
 				q := api.PushRequest{Text: n.prepare(4), Own: true, By: "ann"}
 				if state := n.directory.State(); state != nil {
 					q.Bases = state.Digest
@@ -96,4 +101,74 @@ func TestRestoredDirectory(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Configuration 0 uses a table and a directory, which the first push replaces.
+func TestRestoredDirectoryWithEditedFilesIsKept(t *testing.T) {
+	const lookups = "lookups: [{name: t, file: aliases}, {name: d, folder: sites}]\n"
+	write := func(name, text string) func(string) error {
+		return func(dir string) error { return os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600) }
+	}
+	for name, x := range map[string]struct {
+		edit func(dir string) error
+		want int
+	}{
+		"no edit":       {want: 1},
+		"unused file":   {edit: write("notes", "x"), want: 1},
+		"edited table":  {edit: write("aliases", "a b\nc d\n")},
+		"the same size": {edit: write("aliases", "a c\n")},
+		"added file":    {edit: write("sites/b.example", "x")},
+		"removed file":  {edit: func(dir string) error { return os.Remove(filepath.Join(dir, "sites/a.example")) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newFakeCluster(t, 3)
+				n := c.nodes[0]
+				dir := filepath.Dir(n.file)
+				n.crash()
+				n.writeFile(n.ownText() + sharedText(0) + lookups)
+				if err := errors.Join(os.Mkdir(filepath.Join(dir, "sites"), 0o700), write("sites/a.example", "x")(dir), write("aliases", "a b\n")(dir)); err != nil {
+					t.Fatal(err)
+				}
+				n.start()
+				c.settle()
+				restore := n.snapshot()
+				c.nodes[2].mustPush(c.nodes[2].prepare(1), 0)
+				restore()
+				if x.edit != nil {
+					if err := x.edit(dir); err != nil {
+						t.Fatal(err)
+					}
+				}
+				n.start()
+				c.settle()
+				c.settle()
+				expectRuns(t, x.want, n)
+			})
+		})
+	}
+}
+
+func TestRestoredDirectoryWithoutItsStoredFilesIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3)
+		n, other := c.nodes[0], c.nodes[2]
+		other.mustPush(other.prepare(1), 0)
+		restore := n.snapshot()
+		other.mustPush(other.prepare(2), 0)
+		restore()
+		stored, _ := filepath.Glob(filepath.Join(config.PushedFilesDir(n.file), n.directory.State().Files+"*"))
+		for _, path := range stored {
+			if err := os.RemoveAll(path); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := os.WriteFile(filepath.Join(filepath.Dir(n.file), "aliases"), []byte(filesOf(1)["aliases"]+editMark), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		n.start()
+		c.settle()
+		c.settle()
+		expectRuns(t, 1, n)
+	})
 }

@@ -347,8 +347,12 @@ type appliedRecord struct {
 	Digest string `json:"digest"`
 	// Skipped is set if the configuration was never installed, because the node's file took precedence.
 	Skipped bool `json:"skipped,omitempty"`
-	// Original is the digest that the node ran before its directory became a working copy, if that is known.
-	Original string `json:"original,omitempty"`
+	// SettingsOnly is set if the configuration has no files.
+	SettingsOnly bool `json:"settings_only,omitempty"`
+	// Original is the digest that the node ran before its directory became a working copy, and OriginalFiles lists the
+	// files that it had then. Either may be unknown.
+	Original      string            `json:"original,omitempty"`
+	OriginalFiles *fileset.Manifest `json:"original_files,omitempty"`
 }
 
 // apply writes and loads the configuration x. overwrite replaces edited settings even if x changes only files.
@@ -363,10 +367,11 @@ func (r *Rollout) apply(ctx context.Context, x cluster.Item, last appliedRecord,
 	keep := !overwrite && shared.Digest != last.Digest && r.canKeepEdits(shared)
 	err = r.installLocked(ctx, workingcopy.Version{Shared: shared, Source: provenance(x), Applied: last.Digest, KeepEdits: keep})
 	if err == nil {
-		record := appliedRecord{Number: x.Number, Hash: x.Hash, Digest: shared.Digest, Original: last.Original}
-		if state := r.directory.State(); state != nil {
-			record.Original = cmp.Or(record.Original, state.OriginalDigest)
+		record := appliedRecord{
+			Number: x.Number, Hash: x.Hash, Digest: shared.Digest, SettingsOnly: shared.Files == "",
+			Original: last.Original, OriginalFiles: last.OriginalFiles,
 		}
+		r.addOriginal(&record)
 		err = r.recordApplied(record)
 	}
 	if err == nil {

@@ -8,6 +8,8 @@ import (
 type Edits struct {
 	// Unapplied lists the first of the files that were changed, added or removed only on this node.
 	Unapplied []string `json:"unapplied,omitempty"`
+	// OutOfDate means that the directory was restored from an older copy, so that applying it would undo changes.
+	OutOfDate bool `json:"out_of_date,omitempty"`
 	// SavedEdits lists the first of the edited files that a configuration has replaced.
 	SavedEdits []string `json:"saved_edits,omitempty"`
 	// Ignored explains which files have no effect, one sentence each.
@@ -41,8 +43,13 @@ func (e Edits) Warnings() (lines []string) {
 	for _, x := range e.Rejected {
 		lines = append(lines, "an edit was rejected, and the node uses the last accepted version of "+x.File+": "+x.Reason)
 	}
+	advice := "run quorumta apply on this node, or quorumta apply --discard"
+	if e.OutOfDate {
+		advice = "repeat them afterward"
+		lines = append(lines, "its configuration directory was restored from an older copy and is out of date; run quorumta apply --discard on this node")
+	}
 	if len(e.Unapplied) > 0 {
-		lines = append(lines, "edits not applied to the cluster: "+strings.Join(e.Unapplied, ", ")+"; run quorumta apply on this node, or quorumta apply --discard")
+		lines = append(lines, "edits not applied to the cluster: "+strings.Join(e.Unapplied, ", ")+"; "+advice)
 	}
 	if len(e.SavedEdits) > 0 {
 		lines = append(lines, "replaced edits were saved as "+strings.Join(e.SavedEdits, ", ")+"; review and delete them")

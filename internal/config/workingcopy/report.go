@@ -74,6 +74,32 @@ func (c *Copy) differences(t tree, f *config.File, id string) (names []string) {
 	if id == "" || err != nil {
 		return nil // the node reports a missing set when it tries to fetch it
 	}
+	return c.differencesFrom(t, f, m)
+}
+
+// Matches reports whether the directory is known to have the settings with this digest, and no other keys and tables
+// than those of m. A file of m may be missing if the settings do not use it. A nil m stands for any files.
+func (c *Copy) Matches(digest string, m *fileset.Manifest) (matches bool) {
+	text, _ := textfile.Read(c.path)
+	f, _ := config.Inspect(text, c.path, "") // nil if the file is invalid
+	if f == nil || f.Digest() != digest {
+		return false
+	}
+	if m == nil {
+		return true
+	}
+	needs := f.Needs()
+	err := c.withTree(func(t tree) error {
+		matches = !slices.ContainsFunc(c.differencesFrom(t, f, m), func(name string) bool {
+			return t.exists(name) || slices.ContainsFunc(needs, func(n config.Need) bool { return n.Covers(name) })
+		})
+		return nil
+	})
+	return matches && err == nil
+}
+
+// differencesFrom is like differences for the set that m lists.
+func (c *Copy) differencesFrom(t tree, f *config.File, m *fileset.Manifest) (names []string) {
 	names = fileset.Changed(&fileset.Manifest{}, m)
 	if f != nil {
 		names = append(names, fileset.Referenced(f)...)
