@@ -128,11 +128,15 @@ type node struct {
 	// loaded is the most recently applied configuration. The goroutine that wires and reloads owns it.
 	loaded  *config.File
 	reloads reloadMetrics
+	// certificatesMatch says whether listenerCerts has the certificates of loaded. It has the same owner.
+	certificatesMatch bool
 	// lastReload is the result of the last successful reload.
 	lastReload atomic.Pointer[api.Reloaded]
 	// running is the same configuration for other goroutines. drift compares its files with the other nodes'.
 	running atomic.Pointer[config.File]
 	drift   *drift.Monitor
+	// tlsKeys caches the result of neededTLSKeys.
+	tlsKeys atomic.Pointer[tlsKeys]
 	// domains checks the DNS records of our domains.
 	domains *domaincheck.Monitor
 	// pushes handles cluster-wide configuration pushes.

@@ -18,6 +18,7 @@ func (n *node) localStatus() api.LocalStatus {
 	inside := api.Certificate{Name: api.ClusterCertificate, Expires: api.Time{Time: n.clusterCert.Expires()}, Error: n.authority.Failed()}
 	out := api.LocalStatus{Certificates: []api.Certificate{inside}, Tokens: n.tokens.List(), Configuration: n.configurationStatus()}
 	out.Certificates = append(out.Certificates, n.mailCertificates()...)
+	out.Configuration.TLSKeys = n.neededTLSKeys()
 	out.FallbackMessages = n.fallback.Len()
 	out.FallbackError = n.fallbackProblem()
 	out.FloatingAddresses = n.floating.Status()
@@ -26,6 +27,23 @@ func (n *node) localStatus() api.LocalStatus {
 		out.FallbackReady = n.usesFallback() && n.checkFallbackReady() == nil
 	}
 	return out
+}
+
+// tlsKeys is the result of config.File.NeededTLSKeys for one configuration.
+type tlsKeys struct {
+	file *config.File
+	set  map[string]bool
+}
+
+// neededTLSKeys returns api.Configuration.TLSKeys. It is cached, because it takes a pass over all settings.
+func (n *node) neededTLSKeys() map[string]bool {
+	f := n.running.Load()
+	cached := n.tlsKeys.Load()
+	if cached == nil || cached.file != f {
+		cached = &tlsKeys{f, f.NeededTLSKeys()}
+		n.tlsKeys.Store(cached)
+	}
+	return cached.set
 }
 
 // wireACME creates the manager of ACME certificates.

@@ -16,6 +16,9 @@ func printDifferences(w io.Writer, status *api.Status) {
 	for _, d := range status.Differences {
 		fmt.Fprintf(w, "\n%s MUST BE THE SAME on all nodes: %s\n    set the same value in every node's configuration and restart the nodes that you changed\n", d.Setting, d.Text)
 	}
+	if notices := status.LackingKeys(); len(notices) > 0 {
+		fmt.Fprintf(w, "\n%s\n    %s\n", strings.Join(notices, "\n"), api.LackingKeyAdvice)
+	}
 	printSource(w, status)
 	printDrift(w, status)
 	if status.FollowsPush(api.LocalStatus{}) && !status.ManagedByFiles() {

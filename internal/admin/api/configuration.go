@@ -24,6 +24,9 @@ type Configuration struct {
 	ManagedBy string `json:"managed_by,omitempty"`
 	// NoPushes means that the node is a witness that gets no pushes, because encryption is on.
 	NoPushes bool `json:"no_pushes,omitempty"`
+	// TLSKeys lists the keys of the node-specific section tls on which other settings depend, and says whether the node
+	// sets each. Older versions omit it.
+	TLSKeys map[string]bool `json:"tls_keys,omitempty"`
 	// FailingHops holds the error of each next hop whose check fails. CheckingHops means that the check with the
 	// running configuration has not finished.
 	FailingHops  map[string]string `json:"failing_hops,omitempty"`

@@ -57,6 +57,9 @@ func driftOf(s *api.Status) (lines []Line) {
 	if modes := s.MixedModes(); modes != "" {
 		lines = append(lines, Of("cluster.managed_by must be the same on all nodes: ", modes, "."))
 	}
+	for _, notice := range s.LackingKeys() {
+		lines = append(lines, Of(notice, "; ", api.LackingKeyAdvice, "."))
+	}
 	for _, n := range s.Nodes {
 		if c := n.Configuration; c != nil && s.FollowsPush(n.LocalStatus) && c.Digest != s.Configurations[len(s.Configurations)-1].Digest {
 			lines = append(lines, Of(n.Name, " is not running the latest pushed configuration."))

@@ -1,0 +1,44 @@
+package config
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/schema"
+	"quorumta/internal/config/strict"
+	"quorumta/internal/policy"
+)
+
+// NeededTLSKeys returns the keys of the node-specific section tls on which other settings depend, and whether f sets each.
+func (f *File) NeededTLSKeys() map[string]bool {
+	keys := map[string]bool{}
+	if f.Cluster.Witness {
+		return keys
+	}
+	if f.usesClientCertificates() {
+		keys["tls.clients"] = f.TLS.Clients != ""
+		keys["tls.allow_server_auth"] = f.TLS.AllowServerAuth
+	}
+	if f.ACME != nil && f.ACME.DNS == nil && len(f.ACME.Certificates) > 0 {
+		keys["tls.acme.http"] = f.TLS.ACME.HTTP != ""
+		keys["tls.acme.tls"] = f.TLS.ACME.TLS != ""
+	}
+	return keys
+}
+
+// usesClientCertificates reports whether a login backend or an expression reads the certificates of this node's clients.
+func (f *File) usesClientCertificates() (uses bool) {
+	if len(f.Listeners) == 0 && f.API.Listen == "" {
+		return false
+	}
+	if slices.ContainsFunc(f.Logins, func(l Login) bool { return l.Certificate }) {
+		return true
+	}
+	schema.Visit(Schema(), f, func(v schema.Value) {
+		if uses || v.Key.Form == strict.Plain || !strings.Contains(v.Text, "certificate") {
+			return
+		}
+		uses = policy.ReadsClientCertificate(v.Text, v.Key.Form == strict.Template)
+	})
+	return uses
+}

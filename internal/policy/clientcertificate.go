@@ -1,0 +1,29 @@
+package policy
+
+import (
+	"slices"
+
+	"cel.dev/cel-go/common"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/parser"
+
+	"quorumta/internal/system/textfile"
+)
+
+// ReadsClientCertificate reports whether an expression, or one in a template, refers to client.certificate.
+func ReadsClientCertificate(text string, isTemplate bool) (reads bool) {
+	if isTemplate {
+		parts, _ := splitTemplate(text)
+		return slices.ContainsFunc(parts, func(s segment) bool { return s.Expression && ReadsClientCertificate(s.Text, false) })
+	}
+	p, err := parser.NewParser(parser.EnableIdentEscapeSyntax(true), parser.EnableOptionalSyntax(true))
+	if err != nil {
+		panic(err) // the options are constant
+	}
+	tree, errs := p.Parse(common.NewTextSource(string(textfile.NormalizeUnquotedSpaces([]byte(text)))))
+	if len(errs.GetErrors()) > 0 {
+		return false
+	}
+	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(x ast.Expr) { reads = reads || memberOf(x, "client") == "certificate" }))
+	return reads
+}
