@@ -50,6 +50,14 @@ func (n *node) reload(route gate.Route, text []byte) error {
 	reloadable, _ := splitReloadable(changedKeys(previous, f))
 	_, fixed := splitReloadable(changedKeys(n.file, f)) // since the start, not since the last reload
 	fixed = slices.DeleteFunc(fixed, func(key string) bool { return switchesFile(key, n.file, f) })
+	if n.certificatesMatch {
+		fixed = slices.DeleteFunc(fixed, func(key string) bool { return key == "certificates" })
+		if !slices.Equal(previous.Certificates, f.Certificates) {
+			reloadable = append(reloadable, "certificates")
+		}
+	} else if !slices.Contains(fixed, "certificates") { // the node could not return to the files that it started with
+		fixed = append(fixed, "certificates")
+	}
 	if n.listeners.Load().postponed {
 		reloadable, fixed = slices.DeleteFunc(reloadable, func(key string) bool { return key == "listeners" }), append(fixed, "listeners")
 	}
@@ -89,15 +97,27 @@ func (n *node) reloadAndReport(ctx context.Context, q api.ReloadRequest) (*api.R
 	} else if q.Partial {
 		route = gate.Partial
 	}
+	before := n.running.Load().Digest()
 	if err := n.reloadNow(ctx, route, nil); err != nil {
 		return nil, err
 	}
 	result := *n.lastReload.Load()
 	result.Edits = n.pushes.Own().Edits
+	result.AffectsOtherNodes = n.editsAffectOtherNodes(before, result.Unapplied)
 	if q.Partial {
 		result.Rejected = n.configurationStatus().Rejected
 	}
 	return &result, nil
+}
+
+// editsAffectOtherNodes reports whether a reload has left this node delivering other nodes' mail with settings that they
+// do not have. before is the digest of the settings before the reload.
+func (n *node) editsAffectOtherNodes(before string, unapplied []string) bool {
+	f := n.running.Load()
+	if f.Cluster.Witness || f.Cluster.ManagedBy == "files" || len(n.cluster.Map().Members) < 2 {
+		return false
+	}
+	return len(unapplied) > 0 || (!n.pushes.Prescribed() && f.Digest() != before)
 }
 
 // applyConfig applies the reloadable settings of f, or returns an error.
@@ -131,6 +151,7 @@ func (n *node) applyConfig(f *config.File) error {
 	accept.Logins = n.installLoginGuard(accept.Rates)
 	n.filters.Watch(accept.Looks.Filters)
 	n.withdrawal.Reset()
+	n.certificatesMatch = n.listenerCerts.Follow(f.Certificates)
 	sockets.Commit(accept)
 	n.adoptListeners(listeners)
 	n.smtp.SetLimits(smtpLimits(f))

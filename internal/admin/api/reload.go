@@ -11,6 +11,8 @@ type Reloaded struct {
 	Restart []string `json:"restart"`
 	// EncryptionError says why the encryption keys could not be loaded. The node then keeps its previous keys.
 	EncryptionError string `json:"encryption_error,omitempty"`
+	// AffectsOtherNodes means that the node runs edits that the cluster lacks, and uses them for other nodes' mail too.
+	AffectsOtherNodes bool `json:"affects_other_nodes,omitempty"`
 	Edits
 }
 

@@ -15,17 +15,17 @@ import (
 
 // Certificate is a key pair that is reloaded when its files change, so renewal needs no restart.
 type Certificate struct {
-	certFile, keyFile string
-	log               *slog.Logger
+	log *slog.Logger
 	// Instead, if not nil, may substitute another pair for the one in the files.
 	Instead func(*tls.Certificate) *tls.Certificate
 	// issued supplies the pair of a certificate that has no files.
 	issued func() *tls.Certificate
 
-	mu      sync.Mutex // guards all below
-	pair    *tls.Certificate
-	stamp   [2]filestamp.Stamp
-	checked time.Time
+	mu                sync.Mutex // guards all below
+	certFile, keyFile string
+	pair              *tls.Certificate
+	stamp             [2]filestamp.Stamp
+	checked           time.Time
 }
 
 // recheck is the minimum interval between checks of the files.
@@ -58,6 +58,38 @@ func (c *Certificate) Fresh() *tls.Certificate {
 	c.checked = time.Time{}
 	c.mu.Unlock()
 	return c.Get()
+}
+
+// switchFiles makes c follow other files from now on. If they cannot be loaded, nothing changes.
+func (c *Certificate) switchFiles(certFile, keyFile string) error {
+	if c.usesFiles(certFile, keyFile) {
+		return nil
+	}
+	next, err := New(certFile, keyFile, c.log)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !next.pair.Leaf.Equal(c.pair.Leaf) {
+		c.log.Info("certificate reloaded", "file", certFile, "expires", next.pair.Leaf.NotAfter)
+	}
+	c.certFile, c.keyFile = certFile, keyFile
+	c.pair, c.stamp, c.checked = next.pair, next.stamp, next.checked
+	return nil
+}
+
+// files returns the paths of the certificate and its key.
+func (c *Certificate) files() (certFile, keyFile string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.certFile, c.keyFile
+}
+
+// usesFiles reports whether c follows these files.
+func (c *Certificate) usesFiles(certFile, keyFile string) bool {
+	cert, key := c.files()
+	return cert == certFile && key == keyFile
 }
 
 // loadIfChanged returns the pair from the files, or the last good one if reloading fails.

@@ -48,6 +48,29 @@ func ForListeners(f *config.File, issued *acme.Keeper, log *slog.Logger) (c List
 	return c, err
 }
 
+// Follow makes each loaded certificate that list names read the files that list has for it. A push moves these files
+// between the node's directory and the stored versions. Follow reports whether ls now matches list; adding, removing or
+// reordering certificates needs a restart.
+func (ls Listeners) Follow(list []config.Certificate) (matches bool) {
+	var followed []*Certificate
+	if first := ls.named[""]; first != nil {
+		followed = append(followed, first)
+	}
+	matches = true
+	for _, x := range list {
+		loaded := ls.named[x.Name]
+		followed = append(followed, loaded)
+		if !slices.Contains(ls.all, loaded) {
+			continue
+		}
+		if err := loaded.switchFiles(x.Cert, x.Key); err != nil {
+			loaded.log.Error("failed to reload certificate; still using the previous one", "file", x.Cert, "error", err)
+			matches = false
+		}
+	}
+	return matches && slices.Equal(followed, ls.all)
+}
+
 // WithIssued returns a copy of ls that also has the ACME certificates in section, which may be nil.
 func (ls Listeners) WithIssued(section *config.ACME) Listeners {
 	if section == nil || ls.issued == nil {
@@ -133,9 +156,10 @@ func (ls Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tl
 func (ls Listeners) List() (all []api.Certificate) {
 	for _, one := range ls.all {
 		leaf := one.Get().Leaf
-		name := filepath.Base(one.certFile)
+		path, _ := one.files()
+		name := filepath.Base(path)
 		if slices.ContainsFunc(all, func(c api.Certificate) bool { return c.Name == name }) {
-			name = one.certFile // certificates with the same name would share one alert
+			name = path // certificates with the same name would share one alert
 		}
 		all = append(all, api.Certificate{Name: name, Issued: api.Time{Time: leaf.NotBefore}, Expires: api.Time{Time: leaf.NotAfter}})
 	}

@@ -226,3 +226,40 @@ func TestCertificateMatchesClientKeyTypes(t *testing.T) {
 		}
 	}
 }
+
+func TestCertificatesFollowTheirFiles(t *testing.T) {
+	entry := func(name, host string) (x config.Certificate) {
+		x.Name = name
+		x.Cert, x.Key = selfSigned(t, t.TempDir(), name, host)
+		return x
+	}
+	f := &config.File{Certificates: []config.Certificate{entry("mail", "first.example")}}
+	f.TLS.Cert, f.TLS.Key = selfSigned(t, t.TempDir(), "mx", "mx.example")
+	all, err := ForListeners(f, nil, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := all.Server("mail")
+	mismatched := entry("mail", "mismatched.example")
+	mismatched.Key = f.TLS.Key
+	for _, step := range []struct {
+		list    []config.Certificate
+		matches bool
+		want    string
+	}{
+		{f.Certificates, true, "first.example"},
+		{[]config.Certificate{entry("mail", "moved.example")}, true, "moved.example"},
+		{[]config.Certificate{mismatched}, false, "moved.example"},
+		{[]config.Certificate{entry("added", "added.example"), entry("mail", "renewed.example")}, false, "renewed.example"},
+		{nil, false, "renewed.example"},
+	} {
+		matches := all.Follow(step.list)
+		pair, err := server.GetCertificate(&tls.ClientHelloInfo{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := pair.Leaf.DNSNames[0]; matches != step.matches || got != step.want {
+			t.Errorf("Follow(%v) = %v and presents %s, want %v and %s", step.list, matches, got, step.matches, step.want)
+		}
+	}
+}

@@ -42,6 +42,10 @@ func (c *ReloadCommand) Run(ctx context.Context, s console.Streams) error {
 		for _, line := range r.Edits.Warnings() {
 			fmt.Fprintln(s.Err, console.OneLine(line))
 		}
+		if r.AffectsOtherNodes {
+			fmt.Fprintln(s.Err, "edits to routing and delivery also affect other nodes' mail in the shards that this node leads, now or after a failover; "+
+				"to try an edit without affecting mail, use quorumta test address or quorumta apply --since 24h instead of reload")
+		}
 		if r.Changed == 0 && len(r.Unapplied) > 0 {
 			_, err := fmt.Fprintln(s.Out, "this node uses its own version of", console.OneLine(strings.Join(r.Unapplied, ", ")))
 			return err
