@@ -249,7 +249,7 @@ func joinPattern(f, running *config.File, shared []byte) (_ *enroll.Pattern, err
 		mode &= info.Mode().Perm()
 	}
 	_, domain, _ := strings.Cut(f.Hostname, ".")
-	p := &enroll.Pattern{Domain: domain, Shared: string(shared), Mode: uint32(mode), ManagedBy: running.Cluster.ManagedBy}
+	p := &enroll.Pattern{Domain: domain, Shared: string(shared), Mode: uint32(mode), ManagedBy: running.Cluster.ManagedBy, TLS: tlsForJoin(running)}
 	if p.Services, err = joinServices(f.Path(), f.Node); err != nil {
 		return nil, err
 	}

@@ -73,7 +73,7 @@ func (n *node) newRegistrar(c clusterTLS) *enroll.Registrar {
 		},
 		Pattern: n.patternForJoin, Prepare: n.prepareJoin, Log: n.log, Now: n.agreedTime,
 		HasToken: n.hasToken, Files: n.neededFiles, Restrict: n.restrictPattern, Joined: n.auditJoin, SingleCopy: n.keepsSingleCopy,
-		FloatingAddresses: n.floatingRouterIDs,
+		FloatingAddresses: n.floatingRouterIDs, ClientCAs: n.clientCAsForJoin,
 	}
 }
 

@@ -1,9 +1,17 @@
 package node
 
 import (
+	"bytes"
 	"context"
+	"encoding/pem"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
+
+	"quorumta/internal/config"
+	"quorumta/internal/system/textfile"
+	"quorumta/node/keys/enroll"
 )
 
 // preparedTTL is how long the result of a preparation waits for the joining node's next request.
@@ -57,4 +65,46 @@ func (n *node) storeForJoin(ctx context.Context) error {
 	}
 	n.log.Warn("cannot store this node's files for a joining node", "error", err)
 	return nil
+}
+
+// tlsForJoin returns the keys of the section tls of f that a joining node copies.
+func tlsForJoin(f *config.File) enroll.TLS {
+	section := enroll.TLS{Clients: f.TLS.Clients, AllowServerAuth: f.TLS.AllowServerAuth, ACME: f.TLS.ACME}
+	dir, _ := filepath.Abs(filepath.Dir(f.Path())) // the loader has done the same
+	if name, err := filepath.Rel(dir, f.TLS.Clients); err == nil && filepath.IsLocal(name) {
+		section.Clients = name
+	}
+	return section
+}
+
+// clientCAsForJoin implements enroll.Registrar.ClientCAs. It returns nil if there is no usable file.
+func (n *node) clientCAsForJoin() []byte {
+	path := n.running.Load().TLS.Clients
+	if path == "" {
+		return nil
+	}
+	content, err := os.ReadFile(path)
+	if err == nil {
+		_, err = textfile.Roots(path)
+	}
+	if err != nil {
+		n.log.Warn("cannot pass tls.clients on to a joining node", "error", err)
+		return nil
+	}
+	return withoutPrivateKeys(content)
+}
+
+// withoutPrivateKeys returns only the certificates of a PEM file that also has a private key, and any other file
+// unchanged.
+func withoutPrivateKeys(content []byte) (public []byte) {
+	text := textfile.DecodePEM(content)
+	if !bytes.Contains(text, []byte("PRIVATE KEY")) {
+		return content
+	}
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type == "CERTIFICATE" {
+			public = append(public, pem.EncodeToMemory(block)...)
+		}
+	}
+	return public
 }

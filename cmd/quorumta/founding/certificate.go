@@ -3,6 +3,7 @@ package founding
 import (
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"slices"
 
@@ -37,4 +38,30 @@ func (c *Command) selfSignedCertificate() (*setup.MailCertificate, error) {
 		}
 	}
 	return &setup.MailCertificate{Names: c.TLSName}, nil
+}
+
+// coverFloatingAddresses returns a request for a new certificate that also covers --floating-address and the addresses in
+// routerIDs. They are no part of the user's request, so --ensure accepts an existing certificate without them.
+func (c *Command) coverFloatingAddresses(requested *setup.MailCertificate, routerIDs map[string]int) *setup.MailCertificate {
+	var covering setup.MailCertificate
+	if requested != nil {
+		covering = *requested
+	}
+	covering.Names = slices.Concat(covering.Names, slices.Sorted(maps.Keys(routerIDs)))
+	if c.FloatingAddress != "" {
+		covering.Names = append(covering.Names, c.FloatingAddress)
+	}
+	return &covering
+}
+
+// warnOfMissingClientCAs warns if the node with the configuration at path has joined without the tls.clients that it needs.
+func warnOfMissingClientCAs(w io.Writer, path string) {
+	text, _ := textfile.Read(path) // starting the node reports errors
+	f, _ := config.Inspect(text, path, "")
+	if f == nil {
+		return
+	}
+	if isSet, needed := f.NeededTLSKeys()["tls.clients"]; needed && !isSet {
+		fmt.Fprintf(w, "warning: the cluster's settings use client certificates, but the member did not pass on tls.clients; copy the CA file, set the key in %s and restart the node\n", path)
+	}
 }

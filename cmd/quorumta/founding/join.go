@@ -67,6 +67,7 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 		floating.WarnOfOmission(s.Err, a.FloatingAddresses, c.Dir == "")
 	}
 	warnOfGeneratedCertificate(s.Err, a.Config)
+	warnOfMissingClientCAs(s.Err, a.Config)
 	warnOfMissingKeys(ctx, s.Err, a.Config)
 	if joined {
 		c.warnIfRejected(ctx, s.Err, a.Config)
@@ -133,6 +134,7 @@ func (c *Command) joinOnce(ctx context.Context, n setup.Newcomer) (a *setup.Admi
 		a, err = n.Verify(existing)
 		return a, false, err
 	case c.Dir == "":
+		n.Certificate = c.coverFloatingAddresses(n.Certificate, nil)
 		a, err = joinLocalNode(ctx, n)
 	default:
 		a, err = n.Join(ctx)

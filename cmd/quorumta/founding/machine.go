@@ -181,12 +181,26 @@ func joinLocalNode(ctx context.Context, n setup.Newcomer) (*setup.Admission, err
 	var names []string
 	for _, f := range files {
 		names = append(names, f.Name())
-		if err := os.Rename(filepath.Join(written, f.Name()), filepath.Join(settingsDir, f.Name())); err != nil {
+		if err := moveEntry(written, settingsDir, f); err != nil {
 			return nil, fmt.Errorf("%s has joined the cluster, but its files could not be moved from %s to /etc/quorumta: %w", a.Node, written, err)
 		}
 	}
 	a.Config = filepath.Join(settingsDir, "quorumta.yaml")
 	return a, errors.Join(os.RemoveAll(dir), user.Chown(settingsDir), user.ChownEntries(settingsDir, names...))
+}
+
+// moveEntry moves an entry of the directory from to the directory to. A directory is merged with one that exists there.
+func moveEntry(from, to string, entry os.DirEntry) error {
+	from = filepath.Join(from, entry.Name())
+	to = filepath.Join(to, entry.Name())
+	if !entry.IsDir() || setup.Vacant(to) == nil {
+		return os.Rename(from, to)
+	}
+	children, err := os.ReadDir(from)
+	for _, child := range children {
+		err = errors.Join(err, moveEntry(from, to, child))
+	}
+	return err
 }
 
 // chownNodeFiles makes the service account the owner of the node's generated files. The administrator's

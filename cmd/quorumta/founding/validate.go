@@ -71,6 +71,7 @@ func (c *Command) createCluster(ctx context.Context, w io.Writer, p setup.Plan) 
 // createLocalNode is like createCluster for this machine's node. If the node is about to be started, its ports must
 // also be free.
 func (c *Command) createLocalNode(ctx context.Context, w io.Writer, m setup.Machine) error {
+	m.Certificate = c.coverFloatingAddresses(m.Certificate, nil)
 	return createOrUndo(m.Dir, append(nodeFiles(m), "admin"), func() error {
 		path, err := m.Write()
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"quorumta/internal/system/atomicfile"
@@ -40,14 +41,20 @@ func NewMailCertificate(pair tls.Certificate) (*MailCertificate, error) {
 	return c, nil
 }
 
-// write writes mx.pem and mx.key. If c is nil or has no chain, it generates a self-signed certificate.
-func (c *MailCertificate) write(dir, hostname, host string, now time.Time) (err error) {
+// write writes mx.pem and mx.key. If c is nil or has no chain, it generates a self-signed certificate for
+// hosts and Names.
+func (c *MailCertificate) write(dir string, hosts []string, now time.Time) (err error) {
 	var own MailCertificate
 	if c != nil {
 		own = *c
 	}
 	if own.Chain == nil {
-		own.Chain, own.Key, err = authority.NewMailCertificate(append([]string{hostname, host}, own.Names...), now)
+		for _, name := range own.Names {
+			if !slices.Contains(hosts, name) {
+				hosts = append(hosts, name)
+			}
+		}
+		own.Chain, own.Key, err = authority.NewMailCertificate(hosts, now)
 		if err != nil {
 			return err
 		}

@@ -174,7 +174,8 @@ func (j joined) write() (config string, err error) {
 	if domain := j.Answer.Pattern.Domain; domain != "" && !strings.Contains(hostname, ".") {
 		hostname += "." + domain
 	}
-	if err := j.Certificate.write(dir, hostname, n.Host, j.Now); err != nil {
+	floating := slices.Sorted(maps.Keys(j.Answer.FloatingAddresses))
+	if err := j.Certificate.write(dir, append([]string{hostname, n.Host}, floating...), j.Now); err != nil {
 		return "", err
 	}
 	config = filepath.Join(dir, configFile)
@@ -245,7 +246,10 @@ func (j joined) writeConfig(n Node, hostname, path string) error {
 		Name: n.Name, Hostname: hostname, Listen: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Cluster)), Zone: j.Zone, Acknowledge: p.Acknowledge, ManagedBy: p.ManagedBy, Heartbeat: p.Heartbeat, LogKeep: p.LogKeep,
 		Admin: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Admin)), Metrics: n.Metrics, Guest: j.Answer.CAKey == "", Witness: j.Witness,
 	}
-	page.ACME = !j.Witness && !isLoopback(n.Host) && strings.Contains("\n"+p.Shared, "\nacme:")
+	var err error
+	if page.TLS, err = j.copyTLS(n, filepath.Dir(path)); err != nil {
+		return err
+	}
 	j.Home.setPaths(&page)
 	moveDataOutOfEtc(&page, j.Dir)
 	for _, name := range slices.Sorted(maps.Keys(j.Answer.Members)) {

@@ -94,7 +94,7 @@ func (m Machine) Write() (config string, err error) {
 	err = errors.Join(
 		ca.Save(m.Dir),
 		ca.Issue(m.Dir, control.Certificate{Name: n.Name, Incarnation: first.Incarnations[n.Name]}, []string{n.Name, n.Host, m.Hostname}, m.Now),
-		m.Certificate.write(m.Dir, m.Hostname, n.Host, m.Now),
+		m.Certificate.write(m.Dir, []string{m.Hostname, n.Host}, m.Now),
 		first.Write(m.Dir),
 		m.writeSecretFiles(m.Dir),
 		m.writeAdmin(ca),
@@ -111,7 +111,6 @@ func (m Machine) Write() (config string, err error) {
 	page := m.nodeSettings(n)
 	page.Hostname, page.User = m.Hostname, m.User
 	m.setPaths(&page)
-	page.ACME = m.Signed
 	return config, render(config, "machine.yaml.tmpl", map[string]any{
 		"Head": page, "Machine": m, "Open": len(m.Trust) > 0 || !isLoopback(n.Host),
 		"Plan": m.Plan, "Submission": fmt.Sprint(":", submissionPort), "Relaying": []string{"loopback", "trusted"}, "Lookups": m.lookups(true),

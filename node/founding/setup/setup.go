@@ -152,7 +152,7 @@ func (p Plan) writeNode(n Node, ca *authority.Authority, first FirstStart) error
 	if err := ca.Issue(dir, control.Certificate{Name: n.Name, Incarnation: first.Incarnations[n.Name]}, []string{n.Name, n.Host, p.hostname(n)}, p.Now); err != nil {
 		return err
 	}
-	if err := p.Certificate.write(dir, p.hostname(n), n.Host, p.Now); err != nil {
+	if err := p.Certificate.write(dir, []string{p.hostname(n), n.Host}, p.Now); err != nil {
 		return err
 	}
 	if err := errors.Join(first.Write(dir), p.writeSecretFiles(dir)); err != nil {
@@ -238,7 +238,9 @@ func (p Plan) nodeSettings(n Node) nodeSettings {
 	for _, m := range p.Nodes {
 		page.Members = append(page.Members, member{m.Name, m.Address()})
 	}
-	page.ACME = p.Signed
+	if p.Signed {
+		page.TLS = []string{defaultChallenges}
+	}
 	page.SharesSections = n.OwnHost && !isLoopback(n.Host)
 	if p.Web {
 		page.Web = n.webSection()
@@ -282,12 +284,12 @@ type nodeSettings struct {
 	Heartbeat      string // "" for the default
 	LogKeep        string // "" for the default
 	Members        []member
-	Admin          string // host:port
-	Metrics        int    // port on loopback
-	Web            string // the web section, or ""
-	SharesSections bool   // all nodes can listen on the same addresses
-	Replicas       int    // 0 for the default
-	ACME           bool   // the node serves ACME challenges
+	Admin          string   // host:port
+	Metrics        int      // port on loopback
+	Web            string   // the web section, or ""
+	SharesSections bool     // all nodes can listen on the same addresses
+	Replicas       int      // 0 for the default
+	TLS            []string // the entries of the section tls that follow the certificate
 
 	// These fields describe a node's role in the cluster.
 	Guest   bool // the node lacks the CA key

@@ -54,7 +54,10 @@ func (a *Applicant) Apply(ctx context.Context, address string) (*Answer, error) 
 	if err := a.completeAddress(ctx, address); err != nil {
 		return nil, err
 	}
-	resp, err := a.send(ctx, address, a.CheckFiles != nil || a.CheckMembers != nil)
+	if a.CheckFiles == nil && a.CheckMembers == nil {
+		return a.join(ctx, address)
+	}
+	resp, err := a.send(ctx, address, Request{Preflight: true})
 	if err != nil || !resp.Preflight {
 		return resp, err
 	}
@@ -68,22 +71,33 @@ func (a *Applicant) Apply(ctx context.Context, address string) (*Answer, error) 
 			return nil, fmt.Errorf("%w; the token is still valid", err)
 		}
 	}
-	return a.send(ctx, address, false)
+	return a.join(ctx, address)
+}
+
+// join asks for admission. Only a new full node copies the member's settings for clients.
+func (a *Applicant) join(ctx context.Context, address string) (*Answer, error) {
+	if len(a.Certificate) > 0 || a.Member.Witness {
+		return a.send(ctx, address, Request{})
+	}
+	return a.joinWithClientCAs(ctx, address)
 }
 
 // send repeats a request for as long as the answer is pending. The member delays each such answer.
-func (a *Applicant) send(ctx context.Context, address string, preflight bool) (*Answer, error) {
+func (a *Applicant) send(ctx context.Context, address string, request Request) (*Answer, error) {
 	for {
-		resp, err := a.sendOnce(ctx, address, preflight)
+		resp, err := a.sendOnce(ctx, address, request)
 		if err != nil || !resp.Pending {
 			return resp, err
 		}
 	}
 }
 
-// sendOnce sends one request to the member at address.
-func (a *Applicant) sendOnce(ctx context.Context, address string, preflight bool) (*Answer, error) {
-	request := Request{Version: requestVersion, Member: a.Member, Secret: a.Secret, Certificate: a.Certificate, Renew: a.Renew, Preflight: preflight, Polls: true, WantsCAKey: a.WantsCAKey}
+// sendOnce adds the applicant's description and credentials to a request, and sends it to the member at address.
+func (a *Applicant) sendOnce(ctx context.Context, address string, request Request) (*Answer, error) {
+	request = Request{
+		Version: requestVersion, Member: a.Member, Secret: a.Secret, Certificate: a.Certificate, Renew: a.Renew, Polls: true, WantsCAKey: a.WantsCAKey,
+		Preflight: request.Preflight, ClientCAOffset: request.ClientCAOffset,
+	}
 	var err error
 	if request.Proof, err = signProof(a.Key, a.Member.Incarnation); err != nil {
 		return nil, err

@@ -61,6 +61,8 @@ type Registrar struct {
 	SingleCopy func(Member) bool
 	// FloatingAddresses, if set, returns Answer.FloatingAddresses.
 	FloatingAddresses func() map[string]int
+	// ClientCAs, if set, returns Answer.ClientCAs. It requires HasToken.
+	ClientCAs func() []byte
 	// Joined, if set, is told of each node that is admitted, and of the credential that it has presented.
 	Joined func(m Member, credential string)
 	Log    *slog.Logger
@@ -115,6 +117,9 @@ func (reg *Registrar) processRequest(ctx context.Context, body []byte) (*Answer,
 	}
 	if err := reg.validateApplicant(&r, key); err != nil {
 		return nil, err
+	}
+	if reg.asksForClientCAs(ctx, r) {
+		return reg.clientCAPart(*r.ClientCAOffset), nil
 	}
 	if len(r.Certificate) == 0 && reg.Prepare != nil && reg.HasToken(ctx, r.Secret) {
 		waiting, cancel := context.WithTimeout(ctx, prepareWait)
@@ -271,6 +276,9 @@ func (reg *Registrar) signAndAdmit(ctx context.Context, r Request, key crypto.Pu
 		if err := reg.Restrict(resp.Pattern); err != nil {
 			return err
 		}
+	}
+	if reg.ClientCAs != nil && resp.Pattern.TLS.Clients != "" {
+		resp.Pattern.TLS.ClientCASum = checksum(reg.ClientCAs())
 	}
 	resp.Pattern.compress()
 	resp.Certificate, resp.CA = string(cert), string(ca.PEM())

@@ -45,6 +45,9 @@ type Request struct {
 	Renew bool `json:"renew,omitempty"`
 	// Preflight asks only for Answer.Files. A member that cannot provide them admits the node instead.
 	Preflight bool `json:"preflight,omitempty"`
+	// ClientCAOffset makes a preflight request ask for the part of Answer.ClientCAs at that offset instead. Older versions
+	// ignore it.
+	ClientCAOffset *int `json:"client_ca_offset,omitempty"`
 	// Polls means that the node understands Answer.Pending.
 	Polls bool `json:"polls,omitempty"`
 	// WantsCAKey requests Answer.CAKey. Older versions ignore it.
@@ -82,6 +85,9 @@ type Answer struct {
 	Pending bool `json:"pending,omitempty"`
 	// Files names the local files that the member's configuration uses, as that has them.
 	Files []string `json:"files,omitempty"`
+	// ClientCAs is the content of the member's tls.clients. It can exceed the size of an answer, so it travels in parts
+	// before the node is admitted, and Applicant.Apply assembles them.
+	ClientCAs []byte `json:"client_cas,omitempty"`
 }
 
 // Pattern holds the settings that a new node copies from an existing member.
@@ -99,6 +105,8 @@ type Pattern struct {
 	Listeners   []Listener `json:"listeners"`
 	// Services are the member's web UI and HTTP API.
 	Services []Service `json:"services,omitempty"`
+	// TLS is zero if the member runs an older version.
+	TLS TLS `json:"tls,omitzero"`
 	// Encryption is the member's encryption section in JSON, or "". It names the source of the keys, and never
 	// contains one.
 	Encryption string `json:"encryption,omitempty"`
