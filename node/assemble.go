@@ -79,6 +79,7 @@ func (n *node) wire() error {
 	})
 	n.admin = admin.NewServer(n.cluster, n.queue, n.beginDrain)
 	n.archive = archive.New(n.cluster)
+	n.archive.FloatingAddresses = n.floatingRouterIDs
 	n.admin.SetCAAndBackup(n.ca, n.writeBackup)
 	n.admin.SetLogger(n.log)
 	n.admin.SetLocalStatus(n.localStatus)

@@ -25,7 +25,7 @@ var stagedByDefault = []string{
 	"TestOfficeMistakesAreNotNotified/BusySmarthost", "TestOfficeMistakesAreNotNotified/BusyMX",
 	"TestOfficeOutagesAreNotified/BusySmarthost0", "TestOfficeOutagesAreNotified/BusyMX0", "TestMailDeferredForADayIsNotified",
 	"TestDeviceThatKeepsFailingIsNotified", "TestUnspecificDeferralIsNotified/BusyMX",
-	"TestAddressFaultsAreNotified/StoppedEverywhere",
+	"TestAddressFaultsAreNotified/StoppedEverywhere", "TestBackupRecordsTheFloatingAddress",
 }
 
 // incident is a failure that must cause a notification.

@@ -15,6 +15,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/store/backup"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/config/snapshot"
 )
 
 // maxTries is the number of attempts to pin a shard, whose leader may change, or to read the stored items.
@@ -27,6 +28,8 @@ const tryPause = 2 * time.Second
 type Archive struct {
 	// Attachment, if set before the first backup, returns the files of the stored configurations, or nil.
 	Attachment func(context.Context) (backup.Source, error)
+	// FloatingAddresses, if set before the first backup, returns the cluster's floating addresses and their VRRP router IDs.
+	FloatingAddresses func() map[string]int
 
 	node    *cluster.Node
 	exports exports
@@ -78,6 +81,9 @@ func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, progress f
 func (a *Archive) WriteWithSettings(ctx context.Context, w io.Writer, settings []byte, rate int64, progress func(api.Progress)) error {
 	keys := a.node.Map().NeededKeys()
 	items, attachment, err := a.readStored(ctx)
+	if err == nil && a.FloatingAddresses != nil {
+		items, err = snapshot.AddFloatingAddresses(items, a.FloatingAddresses())
+	}
 	if err != nil {
 		return err
 	}

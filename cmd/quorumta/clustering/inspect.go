@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/internal/floating"
+	"quorumta/internal/config/snapshot"
 	"quorumta/node/archive/inspect"
 )
 
@@ -33,13 +35,21 @@ func (c *inspectCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.File, err)
 	}
+	routerIDs, err := snapshot.FloatingAddresses(b.Head.Kept)
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.File, err)
+	}
 	if c.JSON {
-		return console.PrintJSON(s.Out, all)
+		return console.PrintJSON(s.Out, struct {
+			*inspect.Summary
+			FloatingAddresses map[string]int `json:"floating_addresses,omitempty"`
+		}{all, routerIDs})
 	}
 	fmt.Fprintf(s.Out, "backup of cluster %s, created %s, verified\n", all.Cluster, all.Made.Format(time.RFC3339))
 	if b.Head.Keys != "" {
 		fmt.Fprintf(s.Out, "needs the encryption keys %s\n", b.Head.Keys)
 	}
+	floating.PrintRestoreAdvice(s.Out, routerIDs, "")
 	if all.Unencrypted > 0 {
 		fmt.Fprintf(s.Out, "%d messages are unencrypted, because they were accepted before encryption was turned on\n", all.Unencrypted)
 	}

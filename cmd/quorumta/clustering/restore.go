@@ -2,10 +2,15 @@ package clustering
 
 import (
 	"fmt"
+	"io"
+	"os"
 	"time"
 
+	"quorumta/cluster/store/backup"
 	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/internal/floating"
 	"quorumta/internal/config"
+	"quorumta/internal/config/snapshot"
 	"quorumta/node/founding/inherited"
 	"quorumta/node/founding/salvage"
 	"quorumta/node/founding/setup"
@@ -45,6 +50,11 @@ func (c *restoreCmd) Run(s console.Streams) error {
 	if err != nil {
 		return withInputName(err, c.File, path)
 	}
+	if !repeated {
+		if err := c.adviseOnFloatingAddresses(s.Err, path); err != nil {
+			return err
+		}
+	}
 	if c.JSON {
 		return console.PrintJSON(s.Out, struct {
 			*salvage.Restored
@@ -63,6 +73,22 @@ func (c *restoreCmd) Run(s console.Streams) error {
 	fmt.Fprintln(s.Err, next+"; restored mail is not delivered until you run quorumta queue release --restored")
 	fmt.Fprintln(s.Err, "node-specific settings are not restored: review them in", c.Config)
 	return nil
+}
+
+// adviseOnFloatingAddresses names the floating addresses in the backup at path.
+func (c *restoreCmd) adviseOnFloatingAddresses(w io.Writer, path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }()
+	in, err := backup.NewReader(file)
+	if err != nil {
+		return err
+	}
+	routerIDs, err := snapshot.FloatingAddresses(in.Header().Kept)
+	floating.PrintRestoreAdvice(w, routerIDs, c.Config)
+	return err
 }
 
 // installSettings installs the stored configuration among the items of a backup, if the node is to run it.

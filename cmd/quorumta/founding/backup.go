@@ -1,6 +1,7 @@
 package founding
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,34 +15,38 @@ import (
 	"quorumta/internal/system/encryption/keysource"
 )
 
-// readSnapshot verifies the backup of --restore, and returns the node's settings in it, or nil if it has none.
-func (c *Command) readSnapshot(ctx context.Context) (*snapshot.Snapshot, error) {
-	file, err := os.Open(c.Restore)
+// readBackup verifies the backup of --restore, and reads the node's settings and the floating addresses in it.
+func (r *restoration) readBackup(ctx context.Context) error {
+	file, err := os.Open(r.Restore)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { _ = file.Close() }()
 	head, _, err := backup.Verify(file)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	ring, err := c.loadKeys(ctx, head.Keys)
+	if r.routerIDs, err = snapshot.FloatingAddresses(head.Kept); err != nil {
+		return err
+	}
+	ring, err := r.loadKeys(ctx, head.Keys)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return nil, fmt.Errorf("--restore needs a regular file: %w", err)
+		return fmt.Errorf("--restore needs a regular file: %w", err)
 	}
 	in, err := backup.NewReader(file)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	attachment, err := in.DecryptedAttachment(ring)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	s, _, err := snapshot.Read(attachment)
-	return s, err
+	saved, _, err := snapshot.Read(attachment)
+	r.saved = cmp.Or(saved, &snapshot.Snapshot{})
+	return err
 }
 
 // loadKeys returns the keys of --encryption-key-file, which must include the needed ones.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/internal/floating"
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/config"
 	"quorumta/internal/config/fileset"
@@ -49,18 +51,23 @@ type restoration struct {
 	*Command
 	log io.Writer
 	// saved is the node that made the backup. Its Text is "" if the backup lacks its settings.
-	saved   *snapshot.Snapshot
-	machine setup.Machine
-	dir     nodeDirectory
+	saved *snapshot.Snapshot
+	// routerIDs maps the floating addresses in the backup to their VRRP router IDs.
+	routerIDs map[string]int
+	machine   setup.Machine
+	dir       nodeDirectory
 }
 
 // restore sets up one node from a backup and, without --dir, starts the service.
 func (c *Command) restore(ctx context.Context, s console.Streams) error {
-	saved, err := c.readSnapshot(ctx)
+	r := &restoration{Command: c, log: s.Err}
+	err := r.readBackup(ctx)
 	if err != nil {
 		return err
 	}
-	r := &restoration{Command: c, log: s.Err, saved: cmp.Or(saved, &snapshot.Snapshot{})}
+	if c.keepalived != nil {
+		c.keepalived.AdoptRouterID(r.routerIDs)
+	}
 	if err := r.planMachine(); err != nil {
 		return err
 	}
@@ -81,6 +88,11 @@ func (c *Command) restore(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
+	omitted := maps.Clone(r.routerIDs)
+	delete(omitted, c.FloatingAddress)
+	if !repeated {
+		floating.PrintRestoreAdvice(r.log, omitted, r.path(configFile))
+	}
 	changed, err := r.start(ctx, s, !repeated)
 	if err != nil || !c.JSON {
 		return err
@@ -88,7 +100,8 @@ func (c *Command) restore(ctx context.Context, s console.Streams) error {
 	return console.PrintJSON(s.Out, struct {
 		*salvage.Restored
 		result
-	}{done, result{Configs: []string{r.path(configFile)}, Effect: console.EffectIf(changed)}})
+		FloatingAddresses map[string]int `json:"floating_addresses,omitempty"`
+	}{done, result{Configs: []string{r.path(configFile)}, Effect: console.EffectIf(changed)}, r.routerIDs})
 }
 
 // path returns the path of a file in the node's directory.
@@ -237,6 +250,7 @@ func (r *restoration) prepareDirectory() error {
 func (r *restoration) generateNode() (string, error) {
 	m := r.machine
 	m.Dir = r.path(stagingDir)
+	m.Certificate = r.coverFloatingAddresses(m.Certificate, r.routerIDs)
 	if r.Dir != "" {
 		return filepath.Join(stagingDir, m.Nodes[0].Name), setup.Write(m.Plan)
 	}

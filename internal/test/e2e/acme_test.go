@@ -23,12 +23,18 @@ import (
 // fails.
 func presentedCertificate(t *testing.T, address string) *x509.Certificate {
 	t.Helper()
+	return presentedCertificateFor(t, address, "")
+}
+
+// presentedCertificateFor is like presentedCertificate for a client that requests a host name.
+func presentedCertificateFor(t *testing.T, address, name string) *x509.Certificate {
+	t.Helper()
 	c, err := smtp.Dial(address)
 	if err != nil {
 		return &x509.Certificate{}
 	}
 	defer func() { _ = c.Close() }()
-	if err := c.StartTLS(&tls.Config{InsecureSkipVerify: true}); err != nil {
+	if err := c.StartTLS(&tls.Config{InsecureSkipVerify: true, ServerName: name}); err != nil {
 		t.Fatal(err)
 	}
 	state, _ := c.TLSConnectionState()

@@ -69,7 +69,9 @@ func Decode(text string) (items []cluster.Item, contents [][]byte, err error) {
 		return nil, nil, fmt.Errorf("cannot read the previous cluster's configurations and certificates: %w", err)
 	}
 	for _, p := range all {
-		items, contents = append(items, p.Item), append(contents, p.Content)
+		if p.Item.Name != "" { // see snapshot.AddFloatingAddresses
+			items, contents = append(items, p.Item), append(contents, p.Content)
+		}
 	}
 	return items, contents, nil
 }

@@ -1,0 +1,29 @@
+package node
+
+import (
+	"bytes"
+	"maps"
+	"testing"
+	"time"
+
+	"quorumta/cluster/store/backup"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config/snapshot"
+)
+
+// A backup records the floating address, even if the node that makes it has no keepalived.
+func TestBackupRecordsTheFloatingAddress(t *testing.T) {
+	onFloatingStage(t, func(f *floatingStage) {
+		f.undo("n2")
+		time.Sleep(30 * time.Second)
+		var file bytes.Buffer
+		_, err := f.nodes["n2"].writeBackup(f.t.Context(), &file, api.BackupRequest{}, func(api.Progress) {})
+		f.must(err)
+		head, _, err := backup.Verify(&file)
+		f.must(err)
+		got, err := snapshot.FloatingAddresses(head.Kept)
+		if want := map[string]int{stageAddress: 21}; err != nil || !maps.Equal(got, want) {
+			f.t.Errorf("the backup has the floating addresses %v, %v; want %v", got, err, want)
+		}
+	})
+}
