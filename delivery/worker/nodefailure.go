@@ -141,12 +141,12 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 			failed = append(failed, v)
 		} else if a.isFirstDoubt(v) {
 			v.Soon = w.canDelegate(a)
-		} else if v.What == outcome.Delivered && !w.o.Delegation.Causes.Empty() {
-			for _, c := range causesAt(a.site, a.Message.Accepted.Envelope.From, a.Message.Recipients[v.Recipient].Address) {
-				w.causes(c.Key).Worked(c.Domain)
-			}
 		}
 	}
+	if len(failed) == 0 && w.o.Delegation.Causes.Empty() {
+		return nil
+	}
+	worked := w.recordWorked(a, verdicts)
 	if len(failed) == 0 {
 		return nil
 	}
@@ -158,6 +158,9 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 	if ticket == nil {
 		return nil
 	}
+	if !worked[ticket.Cause] {
+		w.causes(ticket.Cause.Key).CountDeferral(ticket.Failure)
+	}
 	ticket.breaker = a.site.Breaker()
 	ticket.refused = map[uint32]mail.Reply{}
 	for _, v := range failed {
@@ -167,6 +170,24 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 		*v = returnedAfter(a.By.Node, v)
 	}
 	return ticket
+}
+
+// recordWorked records one success for each cause that a delivered recipient has got past, and returns those causes.
+func (w *worker) recordWorked(a *Attempt, verdicts []outcome.Verdict) map[delegation.Cause]bool {
+	worked := map[delegation.Cause]bool{}
+	for i := range verdicts {
+		v := &verdicts[i]
+		if v.What != outcome.Delivered {
+			continue
+		}
+		for _, c := range causesAt(a.site, a.Message.Accepted.Envelope.From, a.Message.Recipients[v.Recipient].Address) {
+			if !worked[c] {
+				worked[c] = true
+				w.causes(c.Key).Worked(c.Domain)
+			}
+		}
+	}
+	return worked
 }
 
 // returnedAfter returns the verdict that ends a claim after a failure for which other nodes are asked.
@@ -192,6 +213,7 @@ func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 		Summary: a.quoteReply(v), Variant: sender.String(), Public: hopOf(s) == delegation.Public, Sticky: v.What == outcome.Deferred,
 		Sporadic: a.stage == delegation.Transaction && v.Reply.Transient() && !v.HopRefused,
 	}
+	f.Deferral = f.Sporadic
 	if v.Reply.Code == 0 {
 		f.Stalled = a.stalledAt
 	}

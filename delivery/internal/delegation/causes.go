@@ -33,7 +33,7 @@ type entry struct {
 	// helper is the last node that got further than this one. active is false if all nodes have failed since.
 	helper string
 	active bool
-	// since is when the entry became active, and used when mail last met it.
+	// since is when the entry's first hold began, and used when mail last met it.
 	since, used time.Time
 	// firstSummary is the Summary at that start, so that a fault is one time series.
 	firstSummary string
@@ -42,8 +42,12 @@ type entry struct {
 	holdUntil time.Time
 	// checking is set while its check runs.
 	checking bool
-	// suspected is set once a helper has overcome a sporadic failure. Only the next one makes the entry active.
-	suspected bool
+	// helped is set once a helper has overcome a sporadic failure. Only a further one makes the entry active.
+	helped bool
+	// score weighs deferrals against deliveries (deferrals.go). suspect is set if the entry is not active yet, although
+	// its first hold has begun.
+	score   int
+	suspect bool
 	// repeated is set if this node has failed again after a hold.
 	repeated bool
 	// onlyStalls is set if all failures since it became active were timeouts before the content.
@@ -52,6 +56,20 @@ type entry struct {
 	pause         time.Duration
 	pausedUntil   time.Time
 	pausedVariant string
+}
+
+// beginHold starts the first hold for a failure.
+func (e *entry) beginHold(f Failure, now time.Time) {
+	e.Failure = f
+	e.since = now
+	e.hold = minHold
+	e.holdUntil = now.Add(minHold)
+}
+
+// endPause lets the helpers be asked again.
+func (e *entry) endPause() {
+	e.pause = 0
+	e.pausedUntil = time.Time{}
 }
 
 // extendHold starts a longer hold if the last one has ended.
@@ -122,20 +140,11 @@ func (c *Causes) Helped(f Failure, helper string) (started bool) {
 		return false
 	}
 	e := c.entryLocked(f)
-	started = !e.active && (!f.Sporadic || e.suspected)
-	e.suspected = true
+	started = !e.active && (!f.Sporadic || (e.helped && !c.isChanceLocked(e, f)))
+	e.helped = true
 	e.helper = helper
 	if started {
-		e.Failure = f
-		e.firstSummary = f.Summary
-		e.onlyStalls = !f.Stalled.IsZero()
-		e.active = true
-		c.active++
-		e.since = e.used
-		e.hold = minHold
-		e.holdUntil = e.used.Add(minHold)
-		e.pause = 0
-		e.pausedUntil = time.Time{}
+		c.activateLocked(e, f)
 	}
 	c.mu.Unlock()
 	if started {
@@ -155,7 +164,8 @@ func (c *Causes) FailedEverywhere(f Failure) {
 		c.deleteMatchingLocked(func(other *entry) bool { return other.active && other.Sporadic })
 	}
 	e.repeated = false
-	e.suspected = false
+	e.helped = false
+	e.score = 0
 	e.pausedVariant = f.Variant
 	if !e.used.Before(e.pausedUntil) {
 		e.pause = min(max(2*e.pause, minPause), maxPause)
@@ -192,8 +202,24 @@ func (c *Causes) entryLocked(f Failure) *entry {
 	return e
 }
 
-// deactivateLocked marks an entry as not active.
+// activateLocked starts a delegation for a failure. Deferrals continue the hold that began when they became suspect.
+func (c *Causes) activateLocked(e *entry, f Failure) {
+	if !e.suspect || !f.Deferral {
+		e.beginHold(f, e.used)
+	}
+	e.Failure = f
+	e.firstSummary = f.Summary
+	e.onlyStalls = !f.Stalled.IsZero()
+	e.suspect = false
+	e.active = true
+	c.active++
+	e.endPause()
+	e.extendHold(e.used)
+}
+
+// deactivateLocked marks an entry as neither active nor suspect.
 func (c *Causes) deactivateLocked(e *entry) {
+	e.suspect = false
 	if e.active {
 		e.active = false
 		c.active--
@@ -224,13 +250,18 @@ func (c *Causes) Worked(domain string) {
 	}
 }
 
-// end forgets a cause unless it is in its hold, and returns its entry if it was active. The repair probably covers
-// other domains too, whose mail may never return to show that.
+// end forgets a cause unless it is in its hold or some of its score remains, and returns its entry if it was active. The
+// repair probably covers other domains too, whose mail may never return to show that.
 func (c *Causes) end(domain string) *entry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entries[domain]
 	if e == nil || (e.active && c.table.Now().Before(e.holdUntil)) {
+		return nil
+	}
+	if !e.active && e.score > 1 {
+		e.score--
+		e.endPause()
 		return nil
 	}
 	wasActive := e.active
@@ -322,7 +353,7 @@ func (c *Causes) Poll() (checks []func(context.Context), again time.Duration) {
 	}
 	again = minHold
 	for _, e := range c.entries {
-		if !e.active || e.Check == nil {
+		if (!e.active && !e.suspect) || e.Check == nil {
 			continue
 		}
 		again = checkInterval
@@ -351,11 +382,7 @@ func (c *Causes) startCheckLocked(e *entry) func(context.Context) {
 			e.checking = false
 			c.checking--
 		}()
-		if f.Check(ctx) {
-			c.Worked(f.Cause.Domain)
-		} else {
-			c.Failed(f)
-		}
+		c.recordCheck(e, f, f.Check(ctx))
 	}
 }
 

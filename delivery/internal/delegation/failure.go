@@ -68,6 +68,8 @@ type Failure struct {
 	Public bool
 	// Sporadic is set if the failure also occurs by chance, so that a single one says nothing about this node.
 	Sporadic bool
+	// Deferral is set if a sporadic failure is a 4xx reply. Unlike an attempt in doubt, repeating it costs no duplicate.
+	Deferral bool
 	// Stalled is when the session setup or transaction began, if it has timed out before the content.
 	Stalled time.Time
 	// Sticky is set if new mail should go to the helper without a local attempt for a while.
