@@ -150,7 +150,13 @@ func (l *Leader) readPart(p partRef, valid func([]byte) bool) ([]byte, bool) {
 	if _, open := l.Message(p.ID); !open {
 		return nil, false
 	}
-	l.opt.Log.Error("message content is missing or corrupt on this node; fetching it from another replica", "id", p.ID, "part", p.N, "found", found)
+	b, found, stored := l.readStoredPart(p)
+	if found && valid(b) {
+		return b, true
+	}
+	if stored {
+		l.opt.Log.Error("message content is missing or corrupt on this node; fetching it from another replica", "id", p.ID, "part", p.N, "found", found)
+	}
 	for _, node := range call.Holders(l.opt.Members, l.shard) {
 		if b, err := l.fetchPart(node, p); err == nil && valid(b) {
 			return b, true
@@ -164,6 +170,17 @@ func (l *Leader) readLocalPart(p partRef) ([]byte, bool) {
 	v := l.opt.View(l.shard)
 	defer v.Close()
 	return state.Content(v, p.ID, p.N)
+}
+
+// readStoredPart is like readLocalPart, but also reports whether the same snapshot of the store has the message. The row
+// cache shows a message before the store has committed its entry, so only then does a missing part mean damage.
+func (l *Leader) readStoredPart(p partRef) (b []byte, found, stored bool) {
+	v := l.opt.View(l.shard)
+	defer v.Close()
+	snapshot := struct{ state.Reader }{v} // hides the cache
+	_, stored = state.Load(snapshot, p.ID)
+	b, found = state.Content(snapshot, p.ID, p.N)
+	return b, found, stored
 }
 
 // EncodeContentRequest encodes a request to ServeContent for part n of a message.
