@@ -16,7 +16,7 @@ type health struct {
 	entries map[endpoint]addrHealth
 }
 
-// addrHealth is the state of one endpoint. It can be evicted once both of its times have passed.
+// addrHealth is the state of one endpoint. It can be evicted once all of its times have passed.
 type addrHealth struct {
 	failures int
 	// avoidUntil is the time until which other addresses are preferred.
@@ -24,6 +24,8 @@ type addrHealth struct {
 	// level is the TLS level that the endpoint has needed. It is forgotten at the time fresh.
 	level          failover.Level
 	downgradeUntil time.Time
+	// smallHelloUntil is the time until which it gets the small ClientHello. It stays set until the full one works.
+	smallHelloUntil time.Time
 }
 
 // maxHealthEntries limits the size of the health table.
@@ -112,7 +114,7 @@ func (h *health) update(at endpoint, f func(*addrHealth)) {
 func (h *health) evictLocked() {
 	now := h.o.Now()
 	for a, n := range h.entries {
-		if now.After(n.avoidUntil) && now.After(n.downgradeUntil) {
+		if now.After(n.avoidUntil) && now.After(n.downgradeUntil) && now.After(n.smallHelloUntil) {
 			delete(h.entries, a)
 		}
 	}

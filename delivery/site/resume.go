@@ -38,6 +38,10 @@ func (n *negotiation) clientTLSConfig() *tls.Config {
 	case n.level == failover.Legacy:
 		n.allowLegacyTLS(cfg)
 	}
+	if n.smallHello {
+		cfg.CurvePreferences = classicalCurves()
+		return cfg // a session ticket can be as large as the key share
+	}
 	if own := egressSettings != nil && (egressSettings.TLS.Cert != "" || egressSettings.TLS.Managed != nil || egressSettings.TLS.CA != ""); !own && n.rule.AllowsResumption() {
 		cfg.ClientSessionCache = sessionCache{n.set.sessions, n.key}
 	}

@@ -90,22 +90,28 @@ func (s *session) Leave(ctx context.Context) {
 }
 
 // openSession sets up a session over nc. If TLS fails and failover.Next says so, it reconnects with a lower TLS
-// level.
+// level. It also reconnects if a small ClientHello may help (hello.go).
 func (c *connector) openSession(ctx context.Context, rule *tlspolicy.Rule, h route.Host, nc net.Conn) (*session, *Failure) {
 	t := negotiation{connector: c, rule: rule, host: h}
 	t.recallDowngrade()
-	for again := false; ; again = true {
+	t.recallSmallHello()
+	for again := false; ; {
 		conn, failure := t.greet(ctx, nc)
 		if failure == nil {
 			t.rememberDowngrade(conn)
 			return conn, nil
 		}
-		t.recordFailure(failure, again)
-		step := failover.Next(c.history)
-		if step.Do != failover.LowerTLS || ctx.Err() != nil {
-			return nil, failure
+		if t.helloDropped && !t.smallHello && ctx.Err() == nil {
+			t.smallHello = true
+		} else {
+			t.recordFailure(failure, again)
+			step := failover.Next(c.history)
+			if step.Do != failover.LowerTLS || ctx.Err() != nil {
+				return nil, failure
+			}
+			t.level = step.Level
+			again = true
 		}
-		t.level = step.Level
 		var err error
 		nc, err = c.dial(ctx, h)
 		if err != nil {
@@ -126,6 +132,8 @@ type negotiation struct {
 	// failures so far.
 	known                     failover.Level
 	handshakeFailed, timedOut bool
+	// smallHello omits the post-quantum key share. helloDropped is set if the full ClientHello has just gone unanswered.
+	smallHello, helloDropped bool
 }
 
 // greet reads the greeting, sends EHLO, negotiates TLS and authenticates. No message data is sent before that.
@@ -138,12 +146,13 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 		if err != nil {
 			_ = nc.Close()
 			transcript.FromContext(ctx).Add(transcript.Note, err.Error())
-			n.reportTLSResult(ctx, nil, err)
+			n.recordHandshake(ctx, nil, err)
 			return nil, n.toFailure(&transport.Error{Phase: transport.PhaseTLS, Err: err})
 		}
 		nc = tc
 	}
 	o := n.settings.SMTP
+	o.Timeouts.TLS = n.handshakeTimeout(ctx)
 	if n.isHurried() && (o.Timeouts.Greeting == 0 || o.Timeouts.Greeting > hurriedGreetingTimeout) {
 		o.Timeouts.Greeting = hurriedGreetingTimeout
 	}

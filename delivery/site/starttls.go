@@ -1,13 +1,11 @@
 package site
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"net"
 	"os"
-	"time"
 
 	"go.opentelemetry.io/otel/codes"
 
@@ -42,7 +40,7 @@ func (n *negotiation) usesImplicitTLS() bool {
 func (n *negotiation) startTLS(ctx context.Context, conn *smtpc.Conn) error {
 	switch {
 	case conn.TLS() != nil:
-		n.reportTLSResult(ctx, conn.TLS(), nil)
+		n.recordHandshake(ctx, conn.TLS(), nil)
 		return nil
 	case !n.wantsTLS():
 		return nil
@@ -56,7 +54,7 @@ func (n *negotiation) startTLS(ctx context.Context, conn *smtpc.Conn) error {
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
 	}
-	n.reportTLSResult(ctx, conn.TLS(), err)
+	n.recordHandshake(ctx, conn.TLS(), err)
 	return err
 }
 
@@ -64,8 +62,7 @@ func (n *negotiation) startTLS(ctx context.Context, conn *smtpc.Conn) error {
 func (n *negotiation) handshake(ctx context.Context, nc net.Conn) (net.Conn, error) {
 	ctx, span := tracing.Start(ctx, "tls")
 	defer span.End()
-	limit := cmp.Or(n.settings.SMTP.Timeouts.TLS, time.Minute)
-	tc, err := smtpc.Handshake(ctx, nc, n.clientTLSConfig(), limit)
+	tc, err := smtpc.Handshake(ctx, nc, n.clientTLSConfig(), n.handshakeTimeout(ctx))
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
 		return nil, err

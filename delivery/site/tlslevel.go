@@ -82,7 +82,7 @@ func (n *negotiation) allowLegacyTLS(cfg *tls.Config) {
 	if !n.rule.RequiresTLS() {
 		cfg.MinVersion = cmp.Or(n.baseTLS.MinVersion, tls.VersionTLS10)
 	}
-	cfg.CurvePreferences = []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}
+	cfg.CurvePreferences = classicalCurves()
 	if cfg.CipherSuites != nil {
 		return
 	}

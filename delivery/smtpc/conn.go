@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strconv"
 	"strings"
@@ -112,15 +113,39 @@ func Handshake(ctx context.Context, nc net.Conn, cfg *tls.Config, limit time.Dur
 		return nil, err
 	}
 	s := newSocket(nc)
+	s.received = false
 	tc := tls.Client(s, cfg)
 	if err := tc.HandshakeContext(ctx); err != nil {
 		if s.stalled.Load() {
 			err = errStalled
 		}
+		if !s.received && isBrokenOff(err) {
+			err = unansweredHelloError{err}
+		}
 		return nil, fmt.Errorf("TLS handshake failed: %w", err)
 	}
 	return tc, nil
 }
+
+// isBrokenOff reports whether err is a timeout, or a connection that the other side has reset or closed.
+func isBrokenOff(err error) bool {
+	_, network := errors.AsType[net.Error](err) // includes context.DeadlineExceeded
+	return network || errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe)
+}
+
+// unansweredHelloError is a handshake that was broken off before the server's first byte.
+type unansweredHelloError struct{ error }
+
+// Error implements error. The text is stored with deferrals, and api.AdviceFor recognizes it there.
+func (e unansweredHelloError) Error() string {
+	return "no answer to the ClientHello: " + e.error.Error()
+}
+
+// Unwrap returns the network error.
+func (e unansweredHelloError) Unwrap() error { return e.error }
+
+// HelloUnanswered lets other packages recognize the error.
+func (unansweredHelloError) HelloUnanswered() {}
 
 // Extensions returns the server's capabilities.
 func (c *Conn) Extensions() Extensions { return c.ext }
@@ -253,7 +278,7 @@ func (c *Conn) fail(phase transport.Phase, reply mail.Reply, err error) *transpo
 	case errors.As(err, &source):
 		e.Err = source.err
 		e.Ours = true
-	case err != nil && c.socket.stalled.Load():
+	case err != nil && c.socket.stalled.Load() && !errors.Is(err, errStalled):
 		e.Err = errStalled
 	}
 	c.transcript.failure(e)

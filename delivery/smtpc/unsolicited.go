@@ -21,6 +21,8 @@ type socket struct {
 	raw syscall.RawConn
 	// nonblocking makes Read return immediately if no data is available.
 	nonblocking bool
+	// received is set when a blocking Read returns data.
+	received bool
 	// stalled is set if the connection has been aborted because of a stall.
 	stalled atomic.Bool
 }
@@ -40,10 +42,12 @@ func newSocket(nc net.Conn) *socket {
 
 // Read implements io.Reader.
 func (s *socket) Read(p []byte) (int, error) {
-	if !s.nonblocking {
-		return s.Conn.Read(p)
+	if s.nonblocking {
+		return s.readAvailable(p)
 	}
-	return s.readAvailable(p)
+	n, err := s.Conn.Read(p)
+	s.received = s.received || n > 0
+	return n, err
 }
 
 // readAvailable reads without waiting, and reports a timeout if there is no data.

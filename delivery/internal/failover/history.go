@@ -7,7 +7,8 @@
 // Invariants:
 //
 //   - A message whose final dot may have been accepted is not sent again in the same attempt.
-//   - An attempt ends: it uses each address once, at each TLS level at most once.
+//   - An attempt ends: it uses each address once, at each TLS level at most once. Package site may
+//     repeat a handshake with a smaller ClientHello within one try.
 //   - A rejection is temporary if our own fallback may have provoked it.
 package failover
 

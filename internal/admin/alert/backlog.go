@@ -70,7 +70,7 @@ func (r *round) backlogProblems() (found []api.Alert) {
 		if d.Error == "routing" { // any third party's DNS can cause that
 			a.Name = "QuorumtaRoutingTrouble"
 			a.Summary = "Mail to " + d.Domain + " is deferred because it cannot be routed"
-			a.Action = api.AdviceFor(d.Error)
+			a.Action = api.AdviceFor(d.Error, d.Reply)
 			r.nameFailingRouter(&a)
 		}
 		found = append(found, a)

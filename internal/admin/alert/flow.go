@@ -88,7 +88,7 @@ func flowAlert(in *mailflow.Incident) api.Alert {
 		state = "is being refused"
 		a.Action = "Run quorumta search is:refused to see the attempts. Repair the service or correct the rule that refuses them; the clients must then send again."
 	case in.Failure.Queued:
-		a.Action = cmp.Or(api.AdviceFor(in.Failure.Error), "Fix the cause that the reply names. The mail stays queued; after the repair, quorumta queue retry --all sends it at once.")
+		a.Action = cmp.Or(api.AdviceFor(in.Failure.Error, in.Failure.Reply), "Fix the cause that the reply names. The mail stays queued; after the repair, quorumta queue retry --all sends it at once.")
 	default:
 		a.Action = "This mail bounces. Fix the cause that the reply names, then run quorumta queue resend --failed --app NAME to send it again. " +
 			"Meanwhile, quorumta site suspend --application NAME keeps an application's mail queued."

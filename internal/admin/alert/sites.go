@@ -221,7 +221,7 @@ func (o *outage) alert(name string, queued Queued) api.Alert {
 	if isConfigured(o.site) && o.site.State() == api.SiteFailing {
 		a.Impact = api.NotDeliveredTo + o.displayName()
 	}
-	a.Action = cmp.Or(api.AdviceFor(o.last.Error), a.Action)
+	a.Action = cmp.Or(api.AdviceFor(o.last.Error, o.last.Reply), a.Action)
 	if o.site.State() == api.SiteRejecting {
 		a.Action = "These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it."
 	}

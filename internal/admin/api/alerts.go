@@ -1,5 +1,7 @@
 package api
 
+import "strings"
+
 // Alert is a problem that a node has found. It contains no secret, and neither the subject nor the content of a
 // message.
 type Alert struct {
@@ -45,12 +47,19 @@ func (a Alert) Key() string {
 // SiteProblemID returns the ID of the problem of the destination with the given key.
 func SiteProblemID(key string) string { return "site/" + key }
 
-// AdviceFor returns the next step after a delivery error that a setting can cause, and "" for other kinds.
-func AdviceFor(kind string) string {
+// unansweredHello is part of the stored reply for a TLS handshake in which the host has sent nothing.
+const unansweredHello = "no answer to the ClientHello"
+
+// AdviceFor returns the next step after a delivery error that a setting can cause, and "" for other kinds. reply is the
+// stored reply or error.
+func AdviceFor(kind, reply string) string {
 	switch kind {
 	case "auth_failed":
 		return "Correct the user name and password for this host, in the transport or its password file, and run quorumta apply. If mail keeps waiting, run quorumta queue retry --all."
 	case "tls", "tls_required":
+		if strings.Contains(reply, unansweredHello) {
+			return "The TLS handshake gets no answer. Check the firewalls and the MTU on the path to the host, and that its port expects TLS, then retry the queued mail."
+		}
 		return "Check the host’s STARTTLS support and certificate against the router’s tls setting, then retry the queued mail."
 	case "internal":
 		return "Fix the file or setting that the node’s log names, then retry the queued mail."

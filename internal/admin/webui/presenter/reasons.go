@@ -85,8 +85,8 @@ func isRemoteKind(kind string) bool {
 // advice returns the next step for mail that is deferred with the given error kind and reply.
 func advice(kind, reply string) string {
 	switch {
-	case api.AdviceFor(kind) != "":
-		return api.AdviceFor(kind)
+	case api.AdviceFor(kind, reply) != "":
+		return api.AdviceFor(kind, reply)
 	case isGreylisting("", reply):
 		return "No action is needed. A greylisting server accepts the mail on a later attempt."
 	case FailureReason(kind, reply) == errorReasons["quota"]:
