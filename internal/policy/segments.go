@@ -34,6 +34,17 @@ func splitTemplate(text string) (parts []segment, open int) {
 	return parts, -1
 }
 
+// TemplateExpressions returns the source of each ${expression} in a template.
+func TemplateExpressions(text string) (sources []string) {
+	segments, _ := splitTemplate(text)
+	for _, s := range segments {
+		if s.Expression {
+			sources = append(sources, s.Text)
+		}
+	}
+	return sources
+}
+
 // closingBrace returns the index of the brace that ends an expression, skipping strings and map literals, or
 // -1.
 func closingBrace(s string) int {
