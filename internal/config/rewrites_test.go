@@ -24,7 +24,7 @@ func TestInvalidRewritesAreRejected(t *testing.T) {
 		{"twice", `name: named`, `name: keep`, `the name keep is used more than once`},
 		{"nothing to do", `, stop: true`, ``, `the key "to" is missing; set "to" to an expression`},
 		{"place", `[from, `, `[form, `, `"form" is not a valid value for "in"; did you mean from?`},
-		{"recipient", `address.local == "keep"`, `rcpt.local == "keep"`, `unknown name rcpt.local`},
+		{"recipient", `address.local == "keep"`, `rcpt.local == "keep"`, `rcpt.local is not available here; it is available in policy.rcpt`},
 		{"no bool", `address.local == "keep"`, `address.local`, `a boolean is required`},
 		{"bare text", `'"A <a@b.example>"'`, `b`, `unknown name b; `},
 		{"no text", `'"A <a@b.example>"'`, `message.size`, `a string is required`},

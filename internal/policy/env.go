@@ -54,6 +54,8 @@ type scope struct {
 	// content lists the groups that require the message content. An expression can use them only if it is
 	// compiled with those groups.
 	content []string
+	// elsewhere lists the names of all scopes of the configuration, so that an error can say where one is available.
+	elsewhere []string
 }
 
 // identifier matches a name that can follow "nets.". Expressions put a name with a dash in backticks.
@@ -100,7 +102,7 @@ func New(n Names) (*Env, error) {
 		return nil, err
 	}
 	options := slices.Concat(named, taintflow.Functions(), loginOptions(), tableFunctions(e.lookupType), taint.ReplaceMatches(), []cel.EnvOption{
-		taintflow.Each(foldText, mail.Fold), taintflow.Each(senderKey, orNull),
+		taintflow.Each(foldText, mail.Fold), taintflow.Each(senderKey, orNull), presenceFunction(),
 		ext.Strings(),
 		ext.Network(),
 		cel.Function(operators.In,
@@ -133,6 +135,11 @@ func New(n Names) (*Env, error) {
 		}
 	}
 	e.conditions.content = contentGroups
+	configured := []*scope{&e.conditions, &e.reports, &e.sites, &e.addresses}
+	all := slices.Concat(e.conditions.names, e.reports.names, e.sites.names, e.addresses.names)
+	for _, s := range configured {
+		s.elsewhere = all
+	}
 	return e, nil
 }
 

@@ -41,7 +41,7 @@ func compileErrorsOf(expr string, issues *cel.Issues) CompileErrors {
 // checkNames reports unknown and unavailable names. It runs before the type checker, which would mention only
 // the first component of a dotted name.
 func (s scope) checkNames(parsed *cel.Ast, groups []string) (errs CompileErrors) {
-	names := diagnose.Names{Env: s.env, Known: s.names, Content: s.content, Groups: groups}
+	names := diagnose.Names{Env: s.env, Known: s.names, Content: s.content, Groups: groups, Elsewhere: s.elsewhere, NeedContent: contentGroups}
 	for _, m := range names.Check(parsed) {
 		errs = append(errs, CompileError(m))
 	}

@@ -17,13 +17,14 @@ import (
 const foldText = "@fold"
 
 // normalizer rewrites a checked expression so that ==, != and in treat all spellings of an address or domain
-// as equal, as named lists do. Both operands pass through mail.Fold.
+// as equal, as named lists do. Both operands pass through mail.Fold. It also makes has(x.y) agree with "y" in x.
 type normalizer struct{}
 
 // Optimize implements cel.ASTOptimizer.
 func (normalizer) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
 	ast.PostOrderVisit(a.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if e.Kind() != ast.CallKind {
+			rewritePresenceTest(ctx, e)
 			return
 		}
 		call := e.AsCall()
@@ -119,7 +120,7 @@ func normalizeOperand(ctx *cel.OptimizerContext, e ast.Expr) {
 
 // normalizeComparisons applies normalizer to a checked expression.
 func (s scope) normalizeComparisons(expr string, checked *cel.Ast) (*cel.Ast, error) {
-	if !strings.Contains(expr, "==") && !strings.Contains(expr, "!=") && !strings.Contains(expr, "in") && !strings.Contains(expr, "lookups") {
+	if !slices.ContainsFunc([]string{"==", "!=", "in", "lookups", "has"}, func(word string) bool { return strings.Contains(expr, word) }) {
 		return checked, nil
 	}
 	optimizer, err := cel.NewStaticOptimizer(normalizer{})

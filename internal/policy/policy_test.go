@@ -110,7 +110,7 @@ func TestCompileErrorsHavePositions(t *testing.T) {
 		{`client.pi in nets.trusted`, `1:1: unknown name client.pi; did you mean client.ip?`},
 		{`client.ip in nets.trustet`, `1:14: unknown name nets.trustet; did you mean nets.trusted?`},
 		{"client.tls &&\n  rcpt.dmain in lists.ours", `2:3: unknown name rcpt.dmain; did you mean rcpt.domain?`},
-		{`message.subject == "x"`, `1:1: unknown name message.subject; message has only: size, recipients`},
+		{`message.headline == "x"`, `1:1: unknown name message.headline; message has only: size, recipients`},
 		{`recipient == "x"`, `1:1: unknown name recipient; did you mean rcpt?`},
 		{`a.b && rcpt.x`, "1:1: unknown name a.b; if you meant a string, quote it: \"a.b\"\n" +
 			"1:8: unknown name rcpt.x; rcpt has only: local, domain, address"},
@@ -166,7 +166,7 @@ func TestGroupsRestrictVariables(t *testing.T) {
 		t.Error(err)
 	}
 	_, err := env.Condition(`client.tls && rcpt.local == "x"`, "sender", "rcpt")
-	if want := "1:1: client.tls is not available here; you can use only sender, rcpt, nets and lists"; err == nil || err.Error() != want {
+	if want := "1:1: client.tls is not available here; you can use only sender, rcpt, nets and lists; it is available in policy rules, routers, transports and rewrites"; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }

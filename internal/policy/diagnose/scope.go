@@ -21,6 +21,8 @@ type Names struct {
 	// Groups restricts the expression to these groups, unless it is empty. "asked" allows the queries that are
 	// reserved for policy rules.
 	Groups []string
+	// Elsewhere lists names that other kinds of expression know, and NeedContent is their Content.
+	Elsewhere, NeedContent []string
 }
 
 // Check returns an error for each name that is unknown, unavailable or misused.
@@ -74,7 +76,11 @@ func (w *nameWalk) walk(e ast.Expr, local []string) {
 			w.walk(e.AsSelect().Operand(), local)
 			return
 		}
-		if !slices.Contains(local, path[0]) {
+		switch name := strings.Join(path, "."); {
+		case slices.Contains(local, path[0]):
+		case e.AsSelect().IsTestOnly() && slices.Contains(w.Known, name):
+			w.addDiagnostic(root, presenceHint(name))
+		default:
 			w.checkName(root, path)
 		}
 	}
@@ -173,14 +179,8 @@ func (w *nameWalk) checkName(root ast.Expr, path []string) {
 	switch {
 	case known && (slices.Contains(policyOnlyNames, name) || group == "rates") && w.queriesForbidden():
 		message = name + onlyPolicy
-	case known && group == "from" && w.isUnavailable(name):
-		message = fmt.Sprintf("%s is not available here; it comes from the From header, which only policy.content, dkim and arc rules can read", name)
-	case known && group == "header" && w.isUnavailable(name):
-		message = "header is not available here; only policy.content rules and the conditions of routers, priorities and dsn can use it"
-	case known && w.needsContent(name):
-		message = name + " is not available here; only policy.content rules can use it, after the message content is received"
-	case known && w.isUnavailable(name):
-		message = fmt.Sprintf("%s is not available here; you can use only %s, nets and lists", name, strings.Join(w.variableGroups(), ", "))
+	case known && w.isUnavailable(name), !known && w.isKnownElsewhere(name):
+		message = name + " is not available here; " + w.explainUnavailable(name)
 	case known || w.isTypeName(group):
 		return
 	default:
@@ -191,6 +191,30 @@ func (w *nameWalk) checkName(root ast.Expr, path []string) {
 		return
 	}
 	w.addDiagnostic(root, message)
+}
+
+// isKnownElsewhere reports whether another kind of expression has the variable. A bare word does not count, because
+// it is more likely a string without its quotes.
+func (w *nameWalk) isKnownElsewhere(name string) bool {
+	group, _, qualified := strings.Cut(name, ".")
+	if group == "header" || group == "parts" || group == "fields" {
+		return slices.Contains(w.Elsewhere, group) && !slices.Contains(w.Known, group)
+	}
+	return qualified && slices.Contains(w.Elsewhere, name)
+}
+
+// explainUnavailable says where a variable is available, and what the expression can use instead.
+func (w *nameWalk) explainUnavailable(name string) string {
+	group, _, _ := strings.Cut(name, ".")
+	switch {
+	case group == "from" || group == "header":
+		return availability(name)
+	case slices.Contains(w.NeedContent, group) || slices.Contains(w.NeedContent, name):
+		return "only policy.content rules can use it, after the message content is received"
+	case len(w.Groups) == 0:
+		return availability(name)
+	}
+	return fmt.Sprintf("you can use only %s, nets and lists; %s", strings.Join(w.variableGroups(), ", "), availability(name))
 }
 
 // variableGroups returns Groups without the pseudo-group "asked".
