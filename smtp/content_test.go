@@ -144,6 +144,10 @@ func TestUnreadableContentPassesNoRule(t *testing.T) {
 		c.expectReply("220")
 		c.command("EHLO x", "250")
 		c.sendTo("Subject: x\r\nno field\r\n\r\nx\r\n", want, "b")
+		nested := strings.Repeat("Content-Type: message/rfc822\r\n\r\n", 101) + "x\r\n"
+		if reply := c.sendTo(nested, want, "b"); want != "250" && !strings.Contains(reply, "cannot be parsed: MIME parts are nested more than 100 levels") {
+			t.Errorf("the reply %q does not name the limit", reply)
+		}
 		c.sendTo("Subject: x\r\n\r\nx\r\n", "250", "b")
 	}
 }

@@ -182,7 +182,7 @@ func (s *session) stageFailure(name string, err error) *rejection {
 	case errors.Is(err, fields.ErrTooLong):
 		return &rejection{longHeader.reply(), "content"}
 	case errors.Is(err, parts.ErrMalformed):
-		return &rejection{malformed.reply(), "content"}
+		return &rejection{malformedReply(err), "content"}
 	case s.tx.trace != nil && context.Cause(s.tx.trace.ctx) == wire.ErrGone:
 		return &rejection{policyFailed.reply(), "cut_off"}
 	case errors.Is(err, filter.ErrRefused): // a retry would be just as large
@@ -193,6 +193,16 @@ func (s *session) stageFailure(name string, err error) *rejection {
 	s.server.o.Log.Log(s.conn.Context(), level, "policy failed"+advice, "stage", name, "client", s.client.IP,
 		"from", s.tx.envelope.From.String(), "error", s.redactError(err))
 	return s.deferForError(err)
+}
+
+// malformedReply returns the reply to content that cannot be parsed, with the limit that it exceeds.
+func malformedReply(err error) *gosmtp.SMTPError {
+	reply := *malformed.reply()
+	var cause interface{ Reason() string }
+	if errors.As(err, &cause) {
+		reply.Message += ": " + cause.Reason()
+	}
+	return &reply
 }
 
 // deferForError passes a policy error to Options.PolicyFailed, and returns the temporary rejection for it.

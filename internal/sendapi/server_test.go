@@ -1,12 +1,14 @@
 package sendapi
 
 import (
+	"bufio"
 	"bytes"
 	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/textproto"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -267,5 +269,17 @@ func TestLongerMessagesAfterAReload(t *testing.T) {
 	s.SetMaxMessage(5 << 20)
 	if lastResponse := send(); !strings.Contains(lastResponse, "unknown field") { // the whole request was read
 		t.Errorf("response after the change = %s, want an unknown field error", lastResponse)
+	}
+}
+
+func TestOversizedMessageIsNotBlamedOnTheSender(t *testing.T) {
+	for reply, want := range map[string]string{
+		"552 5.3.4 Message exceeds the size limit": "552 5.3.4 Message exceeds the size limit",
+		"553 5.7.1 Not your address":               "from: 553 5.7.1 Not your address",
+	} {
+		c := smtpClient{&textproto.Conn{Reader: *textproto.NewReader(bufio.NewReader(strings.NewReader(reply + "\r\n")))}}
+		if _, err := c.readReply("from", 2); err == nil || err.Error() != want {
+			t.Errorf("error = %v, want %q", err, want)
+		}
 	}
 }

@@ -16,6 +16,9 @@ import (
 // sessionTimeout limits the internal SMTP session. The relay normally replies long before.
 const sessionTimeout = 10 * time.Minute
 
+// messageTooBig is the enhanced status code for a message that exceeds the size limit (RFC 3463, section 3.4).
+const messageTooBig = "5.3.4"
+
 // submission is a message that is ready to be submitted over SMTP.
 type submission struct {
 	from mail.Address
@@ -86,6 +89,9 @@ func (c smtpClient) readReply(path string, class int) (string, error) {
 	r := mail.Reply{Code: code, Text: text}
 	if m := enhanced.FindStringSubmatch(text); m != nil {
 		r.Enhanced, r.Text = m[1], enhanced.ReplaceAllString(text, "")
+	}
+	if r.Enhanced == messageTooBig { // the size is declared with the sender, who is not at fault
+		path = ""
 	}
 	if code/100 != class {
 		return "", rejection{path, r}

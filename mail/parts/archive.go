@@ -72,7 +72,7 @@ func (a *archive) addFiles(s *Summary) error {
 	if err != nil && !errors.Is(err, zip.ErrInsecurePath) {
 		switch {
 		case errors.Is(err, errDirectoryTooLarge):
-			return malformed("an archive has too many files")
+			return malformed("an archive has too many files: its list exceeds %d bytes, which hold about 10,000", maxDirectory)
 		case a.isZip:
 			return malformed("an archive is damaged")
 		default:

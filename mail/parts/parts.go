@@ -61,8 +61,20 @@ var ErrMalformed = errors.New("the message content cannot be parsed")
 
 // malformed returns an error that wraps ErrMalformed with a formatted reason.
 func malformed(format string, a ...any) error {
-	return fmt.Errorf("%w: "+format, append([]any{ErrMalformed}, a...)...)
+	return malformedError(fmt.Sprintf(format, a...))
 }
+
+// malformedError is ErrMalformed with a reason, which never quotes the message.
+type malformedError string
+
+// Error implements error.
+func (e malformedError) Error() string { return ErrMalformed.Error() + ": " + e.Reason() }
+
+// Unwrap returns ErrMalformed.
+func (malformedError) Unwrap() error { return ErrMalformed }
+
+// Reason returns the defect, or the limit that the message exceeds.
+func (e malformedError) Reason() string { return string(e) }
 
 const (
 	// maxHeader and maxBoundary limit a header and a boundary, in bytes. Conforming boundaries have at most 70
