@@ -82,6 +82,9 @@ func (s *session) addContentVariables(t *transaction, m *Mail) (unread func() er
 		return firstAuthor(h)
 	})
 	f.Content = policy.ContentOf(m.Content)
+	if t.policy.Subjects != nil {
+		f.Content.Subject = t.capturingSubject(f.Content.Subject)
+	}
 	if len(t.completed) > 0 { // completing the header repairs its addresses
 		f.Content.ValidAddresses = func() (bool, error) { return policy.ContentOf(m.unedited().Content).ValidAddresses() }
 	}

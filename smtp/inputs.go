@@ -8,6 +8,7 @@ import (
 
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/filter"
+	"quorumta/internal/system/excerpt"
 	"quorumta/mail"
 	fields "quorumta/mail/header"
 	"quorumta/smtp/watch"
@@ -60,6 +61,8 @@ type recording struct {
 	// subject and head are the subject and the header as they arrived, if Policy.Subjects needs them.
 	subject string
 	head    []byte
+	// readSubject is message.subject, if a rule has read it and it may be private.
+	readSubject *excerpt.Source
 	// scanner scans the header, if Policy.Subjects needs it.
 	scanner *watch.Header
 	// whole is set once all content, of size bytes, has been received.

@@ -57,6 +57,9 @@ func (r *Replayer) replayContent(s *session, out *Replayed) ReplayedRecipient {
 	noAuthor := false
 	m := &Mail{Facts: s.policyVariables(mail.Address{}), Envelope: &t.envelope}
 	r.addContentVariables(m.Facts, &noAuthor)
+	if r.mail.Subject == "" { // it may be private
+		m.Facts.Content.Subject = t.capturingSubject(m.Facts.Content.Subject)
+	}
 	err := s.prioritize(t, m.Facts)
 	if err == nil {
 		err = s.countActualSize(t)
@@ -79,7 +82,9 @@ func (r *Replayer) replayContent(s *session, out *Replayed) ReplayedRecipient {
 	if err == nil {
 		out.markDiscarded(t)
 	}
-	return r.outcome(s, err)
+	outcome := r.outcome(s, err)
+	outcome.Reply.Text = t.recorded.readSubject.Replace(outcome.Reply.Text, subjectPlaceholder)
+	return outcome
 }
 
 // markDiscarded marks the accepted recipients that content rules dropped.
@@ -105,6 +110,7 @@ func (r *Replayed) markDiscarded(t *transaction) {
 // *noAuthor is set if it is unavailable.
 func (r *Replayer) addContentVariables(f *policy.Facts, noAuthor *bool) {
 	f.Content = policy.ContentOf(func() (io.Reader, error) { return r.openContent("the content, which is no longer stored") })
+	f.Content.Subject = r.subject
 	r.addHeaderVariables(f)
 	f.Author = func() mail.Address {
 		if r.mail.author == nil {
@@ -118,6 +124,21 @@ func (r *Replayer) addContentVariables(f *policy.Facts, noAuthor *bool) {
 		}
 		return *r.mail.author
 	}
+}
+
+// subject returns message.subject for mail whose rules did not record it.
+func (r *Replayer) subject() (string, error) {
+	// A recorded subject is cut at 256 bytes, or earlier if its encoded words were very long.
+	const maxCompleteLen = 200
+	recorded := r.mail.Subject
+	field, stored := r.Past.Inputs.Get(inField + "subject")
+	switch {
+	case stored && (hasEightBit([]byte(field)) || !hasEightBit([]byte(recorded))): // the field keeps only UTF-8
+		return policy.DecodeSubject(strings.TrimPrefix(field, ":")), nil
+	case recorded != "" && (len(recorded) <= maxCompleteLen || strings.HasSuffix(recorded, "?=")):
+		return policy.DecodeSubject(recorded), nil
+	}
+	return policy.ContentOf(func() (io.Reader, error) { return r.openContent("message.subject") }).Subject()
 }
 
 // addHeaderVariables makes the recorded header available in f.

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/system/excerpt"
 	"quorumta/mail"
 	"quorumta/mail/encoded"
 	fields "quorumta/mail/header"
@@ -20,11 +21,25 @@ import (
 // This file confines the subjects that Policy.Subjects excludes to the message content.
 
 // subjectInputs are the recorded inputs that contain the subject. Outlook repeats it in Thread-Topic.
-var subjectInputs = []string{inField + "subject", inField + "thread-topic", policy.FieldsInput, policy.AttachedFieldsInput}
+var subjectInputs = []string{inField + "subject", inField + "thread-topic", policy.SubjectInput, policy.FieldsInput, policy.AttachedFieldsInput}
 
 // minRedactedLen is the length of the shortest subject that is removed from other text. A shorter one would
 // match by chance.
 const minRedactedLen = 4
+
+// subjectPlaceholder replaces a private subject in other text.
+const subjectPlaceholder = "[subject]"
+
+// capturingSubject wraps the source of message.subject, so that redactSubject knows what rules may have quoted.
+func (t *transaction) capturingSubject(read func() (string, error)) func() (string, error) {
+	return func() (string, error) {
+		subject, err := read()
+		if len(subject) >= minRedactedLen {
+			t.recorded.readSubject = excerpt.NewSource(subject)
+		}
+		return subject, err
+	}
+}
 
 // captureHeader saves what recordsSubject and redactSubject need from head, the first bytes of the content.
 func (t *transaction) captureHeader(head []byte, h *watch.Header) {
@@ -87,16 +102,17 @@ func (t *transaction) isAutomaticResponse() bool {
 	return t.recorded.scanner != nil && t.recorded.scanner.AutomaticResponse()
 }
 
-// redactSubject removes a subject that must not be recorded from text, such as a reply that quotes it.
+// redactSubject removes a subject that must not be recorded from text, such as a reply that quotes it. If a rule
+// has read message.subject, it removes excerpts too.
 func (s *session) redactSubject(text string) string {
 	t := s.tx
-	if t == nil || len(t.recorded.subject) < minRedactedLen {
+	if t == nil {
 		return text
 	}
-	redacted := text
+	redacted := t.recorded.readSubject.Replace(text, subjectPlaceholder)
 	for _, form := range []string{t.recorded.subject, encoded.Words(t.recorded.subject)} {
 		if len(form) >= minRedactedLen {
-			redacted = strings.ReplaceAll(redacted, form, "[subject]")
+			redacted = strings.ReplaceAll(redacted, form, subjectPlaceholder)
 		}
 	}
 	if redacted == text || s.recordsSubject(t) {
@@ -120,7 +136,7 @@ func (s *session) redactError(err error) error {
 // and policy actions are part of the history. It returns the edits that remain.
 func (t *transaction) embedSubjectChanges(a *inboundStream, edits []mail.HeaderEdit) ([]mail.HeaderEdit, error) {
 	edited := slices.ContainsFunc(edits, func(e mail.HeaderEdit) bool { return hasSubject(e.Put) })
-	if !edited && !slices.ContainsFunc(t.actions.List, addsSubject) {
+	if !edited && !slices.ContainsFunc(t.actions.List, t.addsSubject) {
 		return edits, nil
 	}
 	above, below := t.splitTopEdits(edits)
@@ -156,7 +172,7 @@ func (t *transaction) applySubjectActions(h fields.Header) fields.Header {
 	var added []fields.Field
 	for _, x := range t.actions.List {
 		for _, line := range x.Handling.Add {
-			if f, ok := fields.Parse(line, t.envelope.UTF8); ok && f.Is("Subject") {
+			if f, ok := fields.Parse(line, t.envelope.UTF8); ok && t.repeatsSubject(line) {
 				added = append(added, f)
 			}
 		}
@@ -167,21 +183,28 @@ func (t *transaction) applySubjectActions(h fields.Header) fields.Header {
 		removes := slices.ContainsFunc(x.Handling.Remove, isName)
 		forSome := len(x.Recipients) > 0 && len(x.Recipients) < len(t.envelope.Recipients)
 		byPattern := fields.Select(slices.DeleteFunc(slices.Clone(x.Handling.Remove), isName))
-		if (forSome && (removes || addsSubject(x))) || slices.ContainsFunc(added, byPattern) {
+		if (forSome && (removes || t.addsSubject(x))) || slices.ContainsFunc(added, byPattern) {
 			return h
 		}
 		removed = removed || removes
 	}
 	for i := range t.actions.List {
 		x := &t.actions.List[i].Handling
-		x.Add = slices.DeleteFunc(slices.Clone(x.Add), hasSubject)
+		x.Add = slices.DeleteFunc(slices.Clone(x.Add), t.repeatsSubject)
 		x.Remove = slices.DeleteFunc(slices.Clone(x.Remove), isName)
 	}
 	return append(slices.DeleteFunc(h, func(f fields.Field) bool { return removed && f.Is("Subject") }), added...)
 }
 
-// addsSubject reports whether a policy action adds a Subject field.
-func addsSubject(x event.PolicyAction) bool { return slices.ContainsFunc(x.Handling.Add, hasSubject) }
+// addsSubject reports whether a policy action adds a field that repeats the subject.
+func (t *transaction) addsSubject(x event.PolicyAction) bool {
+	return slices.ContainsFunc(x.Handling.Add, t.repeatsSubject)
+}
+
+// repeatsSubject reports whether a field that a rule adds is a Subject field or quotes message.subject.
+func (t *transaction) repeatsSubject(field string) bool {
+	return hasSubject(field) || t.recorded.readSubject.IsQuotedIn(field)
+}
 
 // hasSubject reports whether text, which consists of header fields, has a Subject field.
 func hasSubject(text string) bool {

@@ -2,6 +2,7 @@ package smtp_test
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
@@ -138,6 +139,106 @@ func TestChangedSubjectStaysInTheContent(t *testing.T) {
 		}
 		if name == "rule" && fmt.Sprint(m.Accepted.Treatments[0].Handling.Remove) != "[X-Kind]" {
 			t.Errorf("the remaining actions are %+v, want only the removal of X-Kind", m.Accepted.Treatments)
+		}
+	}
+}
+
+// encodedCodeMessage has a subject that is longer than what the history and a reply keep of it.
+var encodedCodeMessage = "From: <a@example.net>\r\nSubject: =?iso-8859-1?q?F=FCr_Sie?=" + strings.Repeat("\r\n and so on", 30) +
+	" " + secretCode + strings.Repeat("\r\n and more", 30) + "\r\n\r\nx\r\n"
+
+// ruleReadingSubject returns a content rule that matches encodedCodeMessage.
+func ruleReadingSubject(t *testing.T, env *policy.Env) rules.Rule {
+	c, err := env.Condition(`message.subject.startsWith("Für Sie and")`, policy.ContentFacts()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rules.Rule{Name: "reads", If: c}
+}
+
+func contentTemplate(t *testing.T, env *policy.Env, text string) *policy.Template {
+	template, err := env.Template(text, policy.ContentFacts()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return template
+}
+
+func TestDecodedSubjectIsRecordedOnlyIfAllowed(t *testing.T) {
+	for condition, public := range map[string]bool{"true": true, "false": false} {
+		h := openWithSubjects(t, condition, func(o *smtp.Options) {
+			r := ruleReadingSubject(t, o.Policy.Env)
+			r.Do = policy.Hold
+			r.Effects.Add = []rules.Field{{Written: contentTemplate(t, o.Policy.Env, "X-Original: ${message.subject}")}}
+			o.Policy.Content, o.Policy.Looks.Kept = smtp.ContentRules{r}, nil
+		})
+		id := idOf(t, h.dialAndGreet().sendTo(encodedCodeMessage, "250", "bob"))
+		got := h.recorded(id) + h.log.String()
+		if strings.Contains(got, secretCode) != public || !strings.Contains(got, "Hold:true") {
+			t.Errorf("with %s, the message is recorded as %s", condition, got)
+		}
+		if _, content := h.message(id); !public && !strings.Contains(content, "\r\nX-Original: ") {
+			t.Errorf("the added header is lost:\n%s", content)
+		}
+	}
+}
+
+func TestReplyThatQuotesDecodedSubject(t *testing.T) {
+	for _, quote := range []string{"message.subject", "message.subject.lowerAscii()", "message.subject.substring(300, 330)"} {
+		refusals := make(chan smtp.Refusal, 1)
+		var live smtp.Options
+		h := openWithSubjects(t, "false", func(o *smtp.Options) {
+			r := ruleReadingSubject(t, o.Policy.Env)
+			r.Do, r.Reply = policy.Reject, mail.Reply{Code: 550, Enhanced: "5.7.1"}
+			r.Words = contentTemplate(t, o.Policy.Env, "Unwanted: ${"+quote+"}")
+			o.Policy.Content = smtp.ContentRules{r}
+			o.Refused = func(r smtp.Refusal) { refusals <- r }
+			live = *o
+		})
+		hasCode := func(text string) bool { return strings.Contains(strings.ToUpper(text), secretCode) }
+		if reply := h.dialAndGreet().sendTo(encodedCodeMessage, "550 5.7.1 Unwanted: ", "bob"); !hasCode(reply) {
+			t.Errorf("%s: the client got %q", quote, reply)
+		}
+		r := <-refusals
+		if got := fmt.Sprintf("%+v", r) + h.log.String(); hasCode(got) || !strings.Contains(r.Reply, "Unwanted: [subject]") {
+			t.Errorf("%s: the rejection is recorded and logged as %s", quote, got)
+		}
+		replayer, err := smtp.NewReplayer(live)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := smtp.Recorded{Client: r.Client, Stage: r.Stage, From: r.From, To: r.To, Inputs: r.Inputs}
+		if got := replayer.Replay(t.Context(), &m).Named[0]; got.Unknown != "message.subject" {
+			t.Errorf("%s: the replay without content gives %+v, want an unknown result", quote, got)
+		}
+		m.Content = func(int64) (io.Reader, error) { return strings.NewReader(encodedCodeMessage), nil }
+		if got := replayer.Replay(t.Context(), &m).Named[0]; got.Do != policy.Reject || hasCode(got.Reply.Text) {
+			t.Errorf("%s: the replay with content gives %+v", quote, got)
+		}
+	}
+}
+
+// A new rule about message.subject can be replayed against mail for which no rule read it.
+func TestReplayDecodesRecordedSubject(t *testing.T) {
+	var live smtp.Options
+	h := open(t, func(o *smtp.Options) { live = *o })
+	live.Policy.Content = smtp.ContentRules{ruleReadingSubject(t, live.Policy.Env)}
+	live.Policy.Content.(smtp.ContentRules)[0].Do = policy.Reject
+	replayer, err := smtp.NewReplayer(live)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := h.dialAndGreet()
+	for content, want := range map[string]string{
+		"Subject: =?utf-8?q?F=C3=BCr_Sie?=\r\n\tand me\r\n\r\nx\r\n": "reject",
+		"Subject: F\xfcr Sie and me\r\n\r\nx\r\n":                    "reject",
+		codeMessage:        "accept",
+		encodedCodeMessage: "message.subject",
+	} {
+		a := h.accepted(idOf(t, c.sendTo(content, "250", "b")))
+		m := smtp.Recorded{Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.Inputs(a.Inputs), Subject: a.Subject}
+		if n := replayer.Replay(t.Context(), &m).Named[0]; string(n.Do)+n.Unknown != want {
+			t.Errorf("%.40q: %+v, want %s", content, n, want)
 		}
 	}
 }

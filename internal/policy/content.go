@@ -24,6 +24,8 @@ import (
 // unavailable. Its error becomes the expression's error. If that matches parts.ErrMalformed, the message is
 // rejected permanently.
 type Content struct {
+	// Subject returns the decoded subject, for message.subject.
+	Subject func() (string, error)
 	// Fields returns the unfolded header fields as "Name: value", for the variable fields.
 	Fields func() ([]string, error)
 	// AttachedFields is like Fields for attached messages, for message.attached_fields.
@@ -98,6 +100,10 @@ func ContentOf(open func() (io.Reader, error)) *Content {
 			return s.AttachedFields()
 		},
 		ValidAddresses: func() (bool, error) { return hasValidAddresses(open) },
+		Subject: func() (string, error) {
+			h, err := readHeader(open)
+			return subjectOf(h), err
+		},
 	}
 }
 
@@ -106,6 +112,7 @@ const (
 	queryFields         = "fields"
 	queryAttachedFields = "message.attached_fields"
 	queryParts          = "parts"
+	querySubject        = "message.subject"
 	queryLongestLine    = "message.longest_line"
 	queryValidAddresses = "message.valid_addresses"
 	querySPF            = "spf.result"
@@ -126,7 +133,7 @@ func ContentFacts() []string {
 }
 
 // contentGroups lists the variables and groups that require the message content.
-var contentGroups = []string{"from", "header", queryFields, queryAttachedFields, queryParts, queryLongestLine, queryValidAddresses, "filters", "dkim", "dmarc"}
+var contentGroups = []string{"from", "header", queryFields, queryAttachedFields, queryParts, querySubject, queryLongestLine, queryValidAddresses, "filters", "dkim", "dmarc"}
 
 // partType is the CEL type of a MIME part.
 var partType = cel.ObjectType("parts.Part")
@@ -136,6 +143,7 @@ var lazyVariables = []variable{
 	{queryFields, cel.ListType(cel.StringType)},
 	{queryAttachedFields, cel.ListType(cel.StringType)},
 	{queryParts, cel.ListType(partType)},
+	{querySubject, cel.StringType},
 	{queryLongestLine, cel.IntType},
 	{queryValidAddresses, cel.BoolType},
 	{querySPF, cel.StringType},
@@ -218,6 +226,8 @@ func (r *resolver) resolveFact(ctx context.Context, q query) (ref.Val, error) {
 	case q.kind == queryParts && c.Parts != nil:
 		list, err := c.Parts()
 		return types.NewDynamicList(r.env.conditions.env.CELTypeAdapter(), list), err
+	case q.kind == querySubject && c.Subject != nil:
+		return stringValue(c.Subject())
 	case q.kind == queryLongestLine && c.LongestLine != nil:
 		n, err := c.LongestLine()
 		return types.Int(n), err
@@ -249,20 +259,25 @@ func (r *resolver) resolveFact(ctx context.Context, q query) (ref.Val, error) {
 	return nil, errNoSource
 }
 
-// maxHeaderBytes limits the header that hasValidAddresses reads.
+// maxHeaderBytes limits the header that readHeader reads.
 const maxHeaderBytes = 1 << 20
 
-// hasValidAddresses reports whether every address field of a message is well formed. It reads only the header, so
-// that a damaged attachment does not cause a rejection.
-func hasValidAddresses(open func() (io.Reader, error)) (bool, error) {
+// readHeader reads only the header of a message, so that a damaged attachment does not cause a rejection.
+func readHeader(open func() (io.Reader, error)) (header.Header, error) {
 	content, err := open()
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	h, err := header.Read(bufio.NewReader(content), maxHeaderBytes)
 	if errors.Is(err, header.ErrTooLong) {
 		err = fmt.Errorf("%w: %w", parts.ErrMalformed, err)
 	}
+	return h, err
+}
+
+// hasValidAddresses reports whether every address field of a message is well formed.
+func hasValidAddresses(open func() (io.Reader, error)) (bool, error) {
+	h, err := readHeader(open)
 	return !slices.ContainsFunc(h, func(f header.Field) bool { return header.HasAddresses(f.Name()) && !header.IsAddressList(f.Text()) }), err
 }
 

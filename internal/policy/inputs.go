@@ -41,6 +41,9 @@ const FieldsInput = "?" + queryFields
 // AttachedFieldsInput is the name under which message.attached_fields is recorded.
 const AttachedFieldsInput = "?" + queryAttachedFields
 
+// SubjectInput is the name under which message.subject is recorded.
+const SubjectInput = "?" + querySubject
+
 // PartsInput is the name under which the variable "parts", with the names of attachments, is recorded.
 const PartsInput = "?" + queryParts
 
@@ -154,7 +157,11 @@ func (q query) isExternal() bool {
 
 // readsContent reports whether q is answered by parsing the message content.
 func (q query) readsContent() bool {
-	return q.kind == queryFields || q.kind == queryAttachedFields || q.kind == queryParts || q.kind == queryLongestLine || q.kind == queryValidAddresses
+	switch q.kind {
+	case queryFields, queryAttachedFields, queryParts, querySubject, queryLongestLine, queryValidAddresses:
+		return true
+	}
+	return false
 }
 
 // AddResults returns in plus the results of the transaction's external queries. Router results are included,

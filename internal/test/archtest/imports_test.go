@@ -24,7 +24,7 @@ var allowedImports = map[string][]string{
 	"deploy":                        {},
 	"mail":                          {},
 	"internal/security/mailauth":    {"mail", "mail/header", "internal/dns", "internal/policy", "internal/test/testenv"},
-	"internal/policy":               {"mail", "mail/header", "mail/parts"},
+	"internal/policy":               {"mail", "mail/encoded", "mail/header", "mail/parts"},
 	"internal/policy/rewrite":       {"mail", "mail/header", "internal/policy"},
 	"internal/dns":                  {"mail", "internal/test/testenv"},
 	"internal/security/tlspolicy":   {"mail", "internal/dns"},
