@@ -15,7 +15,7 @@ func TestUnmatchableListEntriesWarn(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Lists = map[string]*lookups.Names{
-		"fine":  {List: []string{"corp.example\u00a0", "@corp.example", "*.Corp.example.", "b\u00fccher.example", "a@corp.example"}},
+		"fine":  {List: []string{"corp.example\u00a0", "@corp.example", "*.Corp.example.", "b\u00fccher.example", "a@corp.example", "<>"}},
 		"wrong": {List: []string{"corp.example, branch.example", "\u201ccorp.example\u201d", "two words"}},
 	}
 	text := f.listWarnings()

@@ -262,7 +262,7 @@ func (f *File) listWarnings() []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {
 		for i, entry := range f.Lists[name].List {
-			if reason := mail.SyntaxProblem(entry); reason != "" {
+			if reason := mail.SyntaxProblem(entry); reason != "" && strings.TrimSpace(entry) != "<>" { // the null sender
 				out = append(out, f.ErrorAt(fmt.Sprintf("lists.%s[%d]", name, i), fmt.Sprintf("lists.%s: %q can never match an address, domain or name: %s", name, entry, reason)).Error())
 			}
 		}
