@@ -20,6 +20,8 @@ import (
 const (
 	// programsSocket is where the sendmail command connects to the node.
 	programsSocket = "/run/quorumta/sendmail"
+	// programsListener is the name of the listener that a node adds at programsSocket.
+	programsListener = "programs"
 	// defaultConfigDir holds the configuration of the host's primary node.
 	defaultConfigDir = "/etc/quorumta"
 	// withoutListener is the warning for a configuration without a listener for local programs.
@@ -33,7 +35,7 @@ func implicitLocalListener(f *config.File) []config.Listener {
 	if f.Cluster.Witness || !isPrimaryNodeOfHost(f) {
 		return nil
 	}
-	l := config.Listener{Name: "programs", Address: programsSocket, Submission: &config.Submission{}}
+	l := config.Listener{Name: programsListener, Address: programsSocket, Submission: &config.Submission{}}
 	for _, other := range f.Listeners {
 		if other.DropDir() == value.DropDir || other.Address == l.Address {
 			return nil

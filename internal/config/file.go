@@ -74,6 +74,8 @@ type File struct {
 	env *policy.Env
 	// setsFreeDisk is false if keep.free_disk has its default.
 	setsFreeDisk bool
+	// listenerNames includes the listeners that only other nodes open.
+	listenerNames []string
 }
 
 // Path returns the path of the main configuration file, which may include others.

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"slices"
 
 	"go.yaml.in/yaml/v3"
 
@@ -86,7 +85,7 @@ func load(text []byte, path string, o Options, validate bool) (*File, error) {
 			c := checker{Decoder: errs, file: f, reported: map[string][]string{}, running: o.Running || f.IsCandidate()}
 			c.checkAll()
 			c.checkSharedSections()
-			f.Listeners = slices.DeleteFunc(f.Listeners, f.skipsListener)
+			f.selectListeners()
 		}
 	}
 	if len(errs.Errors) > 0 {

@@ -24,6 +24,17 @@ func (c *checker) checkSharedSections() {
 	}
 }
 
+// selectListeners removes the listeners that are only for other nodes.
+func (f *File) selectListeners() {
+	for i := range f.Listeners {
+		f.listenerNames = append(f.listenerNames, f.Listeners[i].Name)
+	}
+	f.Listeners = slices.DeleteFunc(f.Listeners, f.skipsListener)
+}
+
+// ListenerNames returns the names of all listeners in the file, including those that only other nodes open.
+func (f *File) ListenerNames() []string { return f.listenerNames }
+
 // skipsListener reports whether a listener is only for other nodes.
 func (f *File) skipsListener(l Listener) bool {
 	return len(l.Nodes) > 0 && !slices.Contains(l.Nodes, f.Node)

@@ -1,0 +1,47 @@
+// Package conditioncheck finds the parts of a valid configuration's expressions that cannot work as written: tests
+// that never match, names that nothing defines, list entries that no test can find, and policy rules that an earlier
+// rule makes unreachable. Each warning gives a spelling that works.
+//
+// It reads no table and evaluates no rule. If an expression could be meant as written, it says nothing.
+package conditioncheck
+
+import (
+	"slices"
+
+	"quorumta/internal/config"
+)
+
+// Options holds what the configuration file does not tell.
+type Options struct {
+	// ImplicitListeners are the values of client.listener that no entry of listeners defines.
+	ImplicitListeners []string
+	// HasPeers is set if other nodes, which may have listeners of their own, use the same rules.
+	HasPeers bool
+}
+
+// finding is a warning about the value at a key path.
+type finding struct{ path, message string }
+
+// Warnings returns the warnings about f. Each starts with a position.
+func Warnings(f *config.File, o Options) (warnings []string) {
+	for _, x := range slices.Compact(findings(f, o)) {
+		warnings = append(warnings, f.ErrorAt(x.path, x.message).Error())
+	}
+	return warnings
+}
+
+// findings implements Warnings.
+func findings(f *config.File, o Options) (all []finding) {
+	defined := newDefinitions(f, o)
+	uses := routerListUses(f)
+	for _, e := range f.Expressions() {
+		s := scan(e.Text)
+		for _, message := range slices.Concat(s.literalProblems(), s.contradictions, defined.problems(e.Path, s)) {
+			all = append(all, finding{e.Path, message})
+		}
+		for _, use := range s.listUses {
+			uses[use.list] = append(uses[use.list], use.operand)
+		}
+	}
+	return slices.Concat(all, listFindings(f, uses), orderFindings(f))
+}

@@ -1,0 +1,319 @@
+package conditioncheck
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/mail"
+)
+
+// problem explains why a test fails.
+type problem struct {
+	reason string
+	// spelling is a test that works.
+	spelling string
+}
+
+// literalChecks each find one kind of mistake in a test that is not a regular expression, or return the zero
+// problem. The first that finds one applies.
+var literalChecks = []func(test) problem{
+	checkExtension, checkFileName, checkIP, checkWildcard, checkAddressPart, checkSyntax, checkCase, checkHeloCase,
+}
+
+// literalProblems returns a warning for each test whose literal does not fit its operand.
+func (s *summary) literalProblems() (messages []string) {
+	for _, pattern := range s.patterns {
+		if hasBackspace(pattern, s.source) {
+			messages = append(messages, `"\b" is a backspace character, not a word boundary, unless the string is raw; write `+
+				patternLiteral(strings.ReplaceAll(pattern, "\b", `\b`)))
+		}
+	}
+	written := map[string]bool{}
+	for _, t := range s.tests {
+		written[t.String()] = true
+	}
+	for _, t := range s.tests {
+		// A test is merely redundant if the expression also has the spelling that works.
+		if p := s.check(t); p.reason != "" && !written[p.spelling] {
+			messages = append(messages, p.reason+"; write "+p.spelling)
+		}
+	}
+	return messages
+}
+
+// check returns the first problem of a test.
+func (s *summary) check(t test) problem {
+	checks := literalChecks
+	if t.function == matches {
+		checks = []func(test) problem{checkPattern}
+	}
+	for _, check := range checks {
+		if p := check(t); p.reason != "" {
+			return p
+		}
+	}
+	return s.checkEncoding(t)
+}
+
+// String returns the test in the syntax of expressions.
+func (t test) String() string {
+	list := strings.TrimSuffix(t.name, "[]")
+	switch {
+	case t.source == "" && t.function == equals:
+		return fmt.Sprintf("%q in %s", t.literal, list)
+	case t.source == "":
+		t.source = "x"
+		return fmt.Sprintf("%s.exists(x, %s)", list, t)
+	case t.function == equals:
+		return fmt.Sprintf("%s == %q", t.operand, t.literal)
+	case t.function == matches:
+		return fmt.Sprintf("%s.matches(%s)", t.operand, patternLiteral(t.literal))
+	}
+	return fmt.Sprintf("%s.%s(%q)", t.operand, t.function, t.literal)
+}
+
+// with returns the same test of another literal.
+func (t test) with(literal string) test { return test{t.operand, t.function, literal} }
+
+// never returns the problem of a test that cannot match.
+func (t test) never(because, spelling string) problem {
+	return problem{fmt.Sprintf("%s never matches, because %s", t, because), spelling}
+}
+
+// variable returns the operand for a variable.
+func variable(name string) operand { return operand{name: name, source: name} }
+
+// checkExtension finds a file extension that is written with a dot or a wildcard.
+func checkExtension(t test) problem {
+	dot := strings.LastIndexByte(t.literal, '.')
+	if t.kind() != kindExtension || dot < 0 || !hasWord(t.literal[dot:]) {
+		return problem{}
+	}
+	return t.never("an extension is what follows the last dot", t.with(strings.ToLower(t.literal[dot+1:])).String())
+}
+
+// checkFileName finds an attachment's name that is compared with a shell pattern.
+func checkFileName(t test) problem {
+	extension, ok := strings.CutPrefix(t.literal, "*.")
+	if t.kind() != kindFileName || !ok || !hasWord(extension) || strings.ContainsAny(extension, ".*") {
+		return problem{}
+	}
+	return t.never("* is not a wildcard here", fmt.Sprintf("%sextension == %q", strings.TrimSuffix(t.source, "name"), strings.ToLower(extension)))
+}
+
+// checkIP finds a network where the text of an IP address is expected.
+func checkIP(t test) problem {
+	if _, err := netip.ParsePrefix(t.literal); t.kind() != kindIP || err != nil {
+		return problem{}
+	}
+	return t.never("it compares text", fmt.Sprintf("cidr(%q).containsIP(client.ip)", t.literal))
+}
+
+// checkWildcard finds a literal that is meant as a pattern.
+func checkWildcard(t test) problem {
+	if t.kind() == kindOther || !hasWord(t.literal) || (t.kind() == kindHelo && t.function != equals) {
+		return problem{}
+	}
+	pattern := t.literal
+	isWild := func(part string) bool { return strings.HasPrefix(part, "*") || strings.HasSuffix(part, "*") }
+	switch {
+	case t.function == equals && strings.HasPrefix(pattern, ".") && (t.isDomainName() || t.kind() == kindHelo):
+		return t.never("a leading dot covers subdomains only in a named list", wildcardSpelling(t.operand, "*"+pattern))
+	case !strings.Contains(pattern, "*"):
+		return problem{}
+	case t.kind() == kindAddress || t.kind() == kindLocal: // an asterisk is valid within a local part
+		local, domain, _ := strings.Cut(pattern, "@")
+		if !isWild(local) && !strings.Contains(domain, "*") {
+			return problem{}
+		}
+	}
+	if t.function == endsWith || t.function == contains {
+		pattern = "*" + strings.TrimPrefix(pattern, "*")
+	}
+	if t.function == startsWith || t.function == contains {
+		pattern = strings.TrimSuffix(pattern, "*") + "*"
+	}
+	return t.never("* is not a wildcard here", wildcardSpelling(t.operand, pattern))
+}
+
+// wildcardSpelling returns a test of o that does what pattern would do if * were a wildcard.
+func wildcardSpelling(o operand, pattern string) string {
+	local, domain, isAddress := strings.Cut(pattern, "@")
+	isPart := o.kind() == kindAddress || o.kind() == kindLocal || o.kind() == kindDomain
+	switch {
+	case isPart && isAddress && (local == "*" || local == ""):
+		o, pattern = variable(o.part("domain")), domain
+	case isPart && isAddress && (domain == "*" || domain == ""):
+		o, pattern = variable(o.part("local")), local
+	case isPart && isAddress:
+		o = variable(o.address())
+	case o.kind() == kindAddress && strings.HasPrefix(pattern, "*."):
+		o = variable(o.part("domain"))
+	}
+	pattern = strings.ToLower(pattern)
+	if !strings.Contains(pattern, "*") {
+		return test{o, equals, pattern}.String()
+	}
+	if o.isDomainName() {
+		pattern = toPunycode(pattern)
+	}
+	if !o.isLowercase() && o.kind() != kindIP {
+		o.conversion = lowerASCII
+	}
+	inner := strings.Trim(pattern, "*")
+	switch {
+	case strings.Contains(inner, "*"):
+		return test{o, matches, "^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, ".*") + "$"}.String()
+	case !strings.HasSuffix(pattern, "*"):
+		return test{o, endsWith, inner}.String()
+	case !strings.HasPrefix(pattern, "*"):
+		return test{o, startsWith, inner}.String()
+	}
+	return test{o, contains, inner}.String()
+}
+
+// checkAddressPart finds an address that is compared with a domain or a local part, or the reverse.
+func checkAddressPart(t test) problem {
+	text := strings.Trim(t.literal, "<> ")
+	local, domain, hasAt := strings.Cut(text, "@")
+	isPartial := !hasAt || local == "" || domain == ""
+	if !hasWord(text) || strings.ContainsAny(text, ",; ") {
+		return problem{}
+	}
+	switch kind := t.kind(); {
+	case kind == kindAddress && t.function == equals && isPartial:
+		if !hasAt && (!strings.Contains(text, ".") || t.address() == "address") { // it may be unqualified
+			return problem{}
+		}
+		if strings.HasPrefix(text, ".") {
+			text = "*" + text
+		} else if !hasAt {
+			text = "@" + text
+		}
+		return t.never(t.source+" is a whole address", wildcardSpelling(t.operand, text))
+	case !hasAt:
+	case kind == kindDomain && local == "" && t.function != equals: // == ignores a leading @
+		return t.never("a domain has no @", domainAfterAt(t, strings.ToLower(domain)).String())
+	case kind == kindDomain && local != "" && t.function == equals:
+		return t.never("a domain has no @", wildcardSpelling(t.operand, text))
+	case kind == kindLocal && local != "" && t.function == equals:
+		return t.never("a local part ends before the @", wildcardSpelling(t.operand, text))
+	}
+	return problem{}
+}
+
+// domainAfterAt returns the test that t means by searching a domain for "@" and text.
+func domainAfterAt(t test, text string) test {
+	if t.function == endsWith {
+		return test{t.operand, equals, text}
+	}
+	return test{t.operand, startsWith, text}
+}
+
+// checkSyntax finds several values in one string, and characters that came with copied text.
+func checkSyntax(t test) problem {
+	isName := t.isDomainName() || t.kind() == kindAddress || t.kind() == kindExtension
+	reason := mail.SyntaxProblem(t.literal)
+	if !isName || t.function != equals || !hasWord(t.literal) || reason == "" || strings.HasPrefix(t.literal, "[") {
+		return problem{}
+	}
+	var values []string
+	for _, value := range valuePattern.FindAllString(t.literal, -1) {
+		if t.kind() != kindAddress || strings.Contains(value, "@") {
+			values = append(values, value)
+		}
+	}
+	switch {
+	case len(values) == 1:
+		return t.never(reason, t.with(values[0]).String())
+	case len(values) == 0 || t.source == "":
+		return t.never(reason, "one plain value in each string")
+	}
+	for i := range values {
+		values[i] = strconv.Quote(values[i])
+	}
+	return t.never(reason, fmt.Sprintf("%s in [%s]", t.operand, strings.Join(values, ", ")))
+}
+
+// valuePattern matches an address, a domain or an extension within other text.
+var valuePattern = regexp.MustCompile(`[\pL\pN][\pL\pM\pN._+=@-]*`)
+
+// checkCase finds a literal with letters in a case that the operand never has.
+func checkCase(t test) problem {
+	// cased is the part of the literal that is compared with lowercase text.
+	cased := t.literal
+	switch at := strings.LastIndexByte(t.literal, '@'); {
+	case t.function == equals && t.isFolded():
+		return problem{}
+	case t.conversion == upperASCII && strings.ContainsFunc(t.literal, isLowerASCII):
+		return t.never(t.operand.String()+" is in uppercase", t.with(strings.ToUpper(t.literal)).String())
+	case t.isLowercase():
+	case t.kind() == kindAddress && t.conversion == "" && (at >= 0 || t.function == endsWith):
+		cased = t.literal[at+1:]
+	default:
+		return problem{}
+	}
+	if !strings.ContainsFunc(cased, isUpperASCII) {
+		return problem{}
+	}
+	subject := t.operand.String()
+	if !t.isLowercase() {
+		subject = "the domain"
+	}
+	return t.never(subject+" is in lowercase", t.with(strings.TrimSuffix(t.literal, cased)+lowerLetters(cased)).String())
+}
+
+// lowerLetters converts the ASCII letters of text to lowercase, as lowerAscii does.
+func lowerLetters(text string) string {
+	return strings.Map(func(r rune) rune {
+		if isUpperASCII(r) {
+			return r - 'A' + 'a'
+		}
+		return r
+	}, text)
+}
+
+// heloCase explains why a test of client.helo must ignore case.
+const heloCase = " is case-sensitive, and clients such as Windows hosts send their name in capitals"
+
+// checkHeloCase finds a string function that depends on the case in which a client sends its name.
+func checkHeloCase(t test) problem {
+	hasLetters := strings.ContainsFunc(lowerLetters(t.literal), isLowerASCII)
+	if t.kind() != kindHelo || t.conversion != "" || t.function == equals || !hasLetters {
+		return problem{}
+	}
+	fixed := t.with(lowerLetters(t.literal))
+	fixed.conversion = lowerASCII
+	return problem{t.String() + heloCase, fixed.String()}
+}
+
+// checkEncoding finds non-ASCII text that is compared with a value which is usually encoded.
+func (s *summary) checkEncoding(t test) problem {
+	isSubject := strings.EqualFold(t.name, "header.subject")
+	text := t.literal
+	if at := strings.LastIndexByte(text, '@'); t.kind() == kindAddress && (at >= 0 || t.function == endsWith) {
+		text = text[at+1:]
+	} else if !t.isDomainName() && !isSubject {
+		return problem{}
+	}
+	switch {
+	case !strings.ContainsFunc(text, isNonASCII), t.function == matches && !needsNonASCII(t.literal):
+	case isSubject && !slices.Contains(s.names, "message.subject") && !strings.Contains(s.source, "=?"):
+		decoded := t
+		decoded.source = "message.subject"
+		return problem{t.String() + " misses encoded subjects, and only a policy.content rule can decode them", decoded.String()}
+	case isSubject, t.function == equals && t.isFolded(), strings.Contains(s.source, "xn--"):
+	case t.function == matches:
+		return problem{t.String() + missesPunycode, `the labels in both forms, or put the domains in a named list, which matches either`}
+	default:
+		return problem{t.String() + missesPunycode, t.String() + " || " + t.with(toPunycode(t.literal)).String()}
+	}
+	return problem{}
+}
+
+// missesPunycode explains why a test for a domain in Unicode is incomplete.
+const missesPunycode = " misses the Punycode form of the domain, which most clients send"
