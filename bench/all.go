@@ -23,6 +23,8 @@ const (
 	olderSubject   = "older"
 	// equalShare is the rate offered in the equal-load cell, as a fraction of Postfix's maximum.
 	equalShare = 0.7
+	// deferredPercent is the share of the mail that the next hop defers in the cell with an imperfect hop.
+	deferredPercent = 2
 )
 
 // fullLoad returns the reference cell (workload), in which a single node is measured too.
@@ -127,6 +129,8 @@ func (c *peersCmd) allPlans(ctx context.Context, installRoot string, site *check
 	rest.Cells = otherCells()
 	equal := c.shortPlan(selectKinds("postfix"), "equal load")
 	equal.Share, equal.Of = equalShare, "postfix"
+	deferring := c.shortPlan(selectKinds("postfix"), "")
+	deferring.Cells[0].DeferredPercent = deferredPercent
 	logins, err := c.loginPlan(ctx, installRoot, site.Site)
 	if err != nil {
 		return nil, err
@@ -138,7 +142,7 @@ func (c *peersCmd) allPlans(ctx context.Context, installRoot string, site *check
 	}
 	postfix, err := peers.InstallChecked(ctx, installRoot, site)
 	allFeatures.Kinds = append(allFeatures.Kinds, postfix)
-	return []work.Plan{full, rest, equal, logins, allFeatures}, err
+	return []work.Plan{full, deferring, rest, equal, logins, allFeatures}, err
 }
 
 // loginPlan returns the plan for the "bench submit" workload.

@@ -77,7 +77,7 @@ func drawLatencies(out string, rs []work.Result) error {
 	counts := map[string]map[float64]int64{}
 	for _, r := range rs {
 		if r.Cell.Size != rs[0].Cell.Size || r.Cell.Sessions != rs[0].Cell.Sessions || r.Cell.PerConnection != rs[0].Cell.PerConnection ||
-			r.Cell.Share != rs[0].Cell.Share || r.Cell.With != rs[0].Cell.With {
+			r.Cell.Share != rs[0].Cell.Share || r.Cell.With != rs[0].Cell.With || r.Cell.DeferredPercent != rs[0].Cell.DeferredPercent {
 			continue
 		}
 		if counts[r.Subject] == nil {

@@ -109,6 +109,18 @@ func TestCommandsOnOneNode(t *testing.T) {
 			t.Errorf("held result = %+v, want accepted mail and no deliveries", r)
 		}
 	})
+	t.Run("deferred", func(t *testing.T) {
+		flags := smallest(out)
+		flags.Deferred = 10
+		p := flags.plan()
+		p.Kinds, p.Cells = one.kinds(), p.Cells[1:]
+		if err := flags.compare(t.Context(), p); err != nil {
+			t.Fatal(err)
+		}
+		if r := readReport(t, out).Results[0]; r.Cell.DeferredPercent != 10 || r.RelayRate <= 0 || r.Copies != 0 {
+			t.Errorf("result with deferrals = %+v, want relayed mail without duplicates", r)
+		}
+	})
 	t.Run("submit", func(t *testing.T) {
 		if err := (&submitCmd{clusterFlags: one, gridFlags: smallest(out), Alone: true}).Run(t.Context()); err != nil {
 			t.Fatal(err)

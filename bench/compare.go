@@ -22,6 +22,7 @@ type gridFlags struct {
 	Sessions []int         `help:"Number of concurrent connections." default:"50"`
 	Carry    []int         `help:"Messages per connection; 1 opens a new connection for each message." default:"100"`
 	Rate     float64       `help:"Messages per second, regardless of the relay's speed; 0 means as fast as possible." default:"0"`
+	Deferred int           `help:"Repeat each workload with a next hop that defers this percentage of the messages at random." default:"0"`
 	For      time.Duration `help:"Duration of the measured load in each workload." default:"10s"`
 	Warm     time.Duration `help:"Duration of the warm-up before each measurement." default:"2s"`
 	Drain    time.Duration `help:"Timeout for delivery after the load ends." default:"30s"`
@@ -31,6 +32,17 @@ type gridFlags struct {
 
 	// record, unless nil, is added to the JSON report.
 	record *provenance.Record
+}
+
+// maxDeferredPercent keeps most of the mail awaited; see work.Cell.
+const maxDeferredPercent = 25
+
+// Validate is called by the flag parser.
+func (f gridFlags) Validate() error {
+	if f.Deferred < 0 || f.Deferred > maxDeferredPercent {
+		return fmt.Errorf("--deferred must be from 0 to %d", maxDeferredPercent)
+	}
+	return nil
 }
 
 // recordProvenance makes the JSON report, if there is one, identify the measured binary.
@@ -52,7 +64,12 @@ func (f gridFlags) plan() work.Plan {
 	for _, size := range f.Sizes {
 		for _, sessions := range f.Sessions {
 			for _, carry := range f.Carry {
-				p.Cells = append(p.Cells, work.Cell{Size: size, Sessions: sessions, PerConnection: carry, Rate: f.Rate})
+				cell := work.Cell{Size: size, Sessions: sessions, PerConnection: carry, Rate: f.Rate}
+				p.Cells = append(p.Cells, cell)
+				if f.Deferred != 0 {
+					cell.DeferredPercent = f.Deferred
+					p.Cells = append(p.Cells, cell)
+				}
 			}
 		}
 	}

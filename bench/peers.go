@@ -43,14 +43,14 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	if c.All && c.Disks {
 		return errors.New("--all and --disks are separate runs; choose one")
 	}
-	if c.Disks && (c.Held || c.Share != 0 || c.Rate != 0) {
-		return errors.New("--disks defines its own workloads and cannot be combined with --held, --share or --rate")
+	if c.Disks && (c.Held || c.Share != 0 || c.Rate != 0 || c.Deferred != 0) {
+		return errors.New("--disks defines its own workloads and cannot be combined with --held, --share, --rate or --deferred")
 	}
 	if !c.All && !c.Disks && (c.Older != "" || c.Kept != "") {
 		return errors.New("--older and --kept require --all or --disks")
 	}
-	if c.All && (c.Held || c.Share != 0 || c.Rate != 0) {
-		return errors.New("--all defines its own workloads and cannot be combined with --held, --share or --rate")
+	if c.All && (c.Held || c.Share != 0 || c.Rate != 0 || c.Deferred != 0) {
+		return errors.New("--all defines its own workloads and cannot be combined with --held, --share, --rate or --deferred")
 	}
 	if os.Geteuid() != 0 {
 		return errors.New("installing the other servers in their sandboxes requires root")

@@ -47,6 +47,10 @@ type Mode struct {
 	Count bool `json:"count,omitempty"`
 	// Deny is the first label of the HELO name of a client for which the sink refuses to relay, or "".
 	Deny string `json:"deny,omitempty"`
+	// ErrorPercent is the share of the final dots that get a temporary system error, at random and whatever the Action.
+	ErrorPercent int `json:"error_percent,omitempty"`
+	// Unknown, unless empty, is a recipient that does not exist.
+	Unknown string `json:"unknown,omitempty"`
 	// Delay precedes the reply to the final dot.
 	Delay Duration `json:"delay,omitempty"`
 	// DropEvery, if not 0, acknowledges every nth message without counting it. This deliberate loss tests the
@@ -77,6 +81,9 @@ func (m Mode) validate() error {
 	if m.Stage != "" && m.Stage != AtRcpt && m.Stage != AtDot {
 		return fmt.Errorf("invalid stage %q: expected rcpt or dot", m.Stage)
 	}
+	if m.ErrorPercent < 0 || m.ErrorPercent > 100 {
+		return fmt.Errorf("error_percent %d: expected 0 to 100", m.ErrorPercent)
+	}
 	if m.Percent < 0 || m.Percent > 100 || m.DropEvery < 0 || m.Delay < 0 {
 		return fmt.Errorf("percent %d, drop_every %d, delay %s: out of range", m.Percent, m.DropEvery, time.Duration(m.Delay))
 	}
@@ -87,6 +94,9 @@ func (m Mode) validate() error {
 func (m Mode) triggers(a Action) bool {
 	return m.Action == a && (m.Percent == 0 || rand.IntN(100) < m.Percent)
 }
+
+// hasError reports whether ErrorPercent selects this message.
+func (m Mode) hasError() bool { return m.ErrorPercent > 0 && rand.IntN(100) < m.ErrorPercent }
 
 // appliesAt reports whether Defer and Reject apply at stage, to a transaction with the given argument of MAIL.
 func (m Mode) appliesAt(stage string, from []byte) bool {

@@ -206,6 +206,9 @@ func (s *session) rcpt(rest []byte) {
 		s.reply("501 5.1.3 Bad address")
 	case m.Deny != "" && strings.HasPrefix(s.helo, m.Deny+"."):
 		s.reply("554 5.7.1 Relay access denied")
+	case string(after[:end]) == m.Unknown:
+		s.sink.tally.update(func(t *Stats) { t.Rejected++ })
+		s.reply("550 5.1.1 User unknown")
 	case len(s.to) >= maxRecipients:
 		s.reply("452 4.5.3 Too many recipients")
 	case m.appliesAt(AtRcpt, s.from) && m.triggers(Defer):
@@ -307,6 +310,9 @@ func (s *session) finishMessage() error {
 		s.sink.o.Header(s.head)
 	}
 	switch {
+	case m.hasError():
+		tally.update(func(t *Stats) { t.Deferred++ })
+		s.reply("451 4.3.0 Internal error")
 	case m.appliesAt(AtDot, s.from) && m.triggers(Defer):
 		tally.update(func(t *Stats) { t.Deferred++ })
 		s.reply("451 4.7.1 Deferred as asked")

@@ -111,6 +111,15 @@ func TestModeAppliesOnlyToItsSender(t *testing.T) {
 	}
 }
 
+func TestErrorsAndUnknownRecipient(t *testing.T) {
+	s := start(t, Options{Mode: Mode{ErrorPercent: 100, Unknown: "gone@x"}})
+	nc, r := dial(t, s)
+	got := exchange(t, nc, r, "HELO c\r\nMAIL FROM:<a@x>\r\nRCPT TO:<gone@x>\r\nRCPT TO:<b@x>\r\nDATA\r\n\r\n.\r\n", 7)
+	if stats := s.Stats(); got != "220 250 250 550 250 354 451" || stats.Rejected != 1 || stats.Deferred != 1 {
+		t.Errorf("the replies are %s, and the counters %+v", got, stats)
+	}
+}
+
 func TestModesAtRunTime(t *testing.T) {
 	s := start(t, Options{})
 	control := httptest.NewServer(s.Control())

@@ -61,7 +61,7 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	if !r.OK() {
-		return errors.New("mail was lost, refused or duplicated, replicas differ, resource usage grew, or disk usage was not as documented")
+		return errors.New("mail was lost, refused or duplicated, a bounce is missing, replicas differ, resource usage grew, or disk usage was not as documented")
 	}
 	return nil
 }
@@ -91,6 +91,7 @@ func (r Report) Print(w io.Writer) error {
 		}
 		fmt.Fprintf(w, "  %s %s %s: %d %s\n", rejection.At.Format(time.TimeOnly), rejection.Target, rejection.Stage, rejection.Code, rejection.Text)
 	}
+	fmt.Fprintf(w, "the next hop deferred %d times and rejected %d times; %d bounces arrived, and %d were due\n", r.Deferred, r.Rejected, r.Bounces, r.BouncesDue)
 	r.Disk.print(w)
 	return r.Verdict.Print(w)
 }

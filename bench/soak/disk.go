@@ -1,6 +1,7 @@
 package soak
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -64,8 +65,9 @@ func (d DiskReport) print(w io.Writer) {
 	}
 }
 
-// editConfig applies LogKeep to a node's configuration.
+// editConfig applies LogKeep to a node's configuration, and makes it retry deferred mail before the run ends.
 func (o Options) editConfig(_ string, config []byte) []byte {
+	config = bytes.Replace(config, []byte("F 2h 15m"), []byte("F 2h 5s"), 1)
 	if o.LogKeep == 0 {
 		return config
 	}

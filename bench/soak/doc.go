@@ -1,3 +1,3 @@
 // Package soak runs a cluster for a long time under a steady mixed load while killing and restarting nodes. It
-// checks for lost or refused mail and for growing resource usage.
+// checks for lost or refused mail, missing bounces and growing resource usage. The next hop defers and rejects some mail.
 package soak

@@ -13,6 +13,7 @@ import (
 
 	"quorumta/bench/load"
 	"quorumta/bench/proc"
+	"quorumta/bench/sink"
 	"quorumta/bench/trial"
 	"quorumta/bench/verdict"
 )
@@ -47,6 +48,14 @@ var mix = []struct {
 	share float64
 }{{2_000, 0.45}, {10_000, 0.40}, {100_000, 0.14}, {1_000_000, 0.01}}
 
+// The next hop is imperfect. It defers some messages at random, and does not know the second recipient that a share of
+// the messages has.
+const (
+	deferredPercent  = 2
+	bouncingShare    = 0.01
+	unknownRecipient = "r1@sink.example"
+)
+
 // compareTime is the timeout for the deep comparison of replicas.
 const compareTime = 10 * time.Minute
 
@@ -67,6 +76,12 @@ type Report struct {
 	// explains.
 	Acknowledged int64          `json:"acknowledged"`
 	Refused      []load.Refusal `json:"refused,omitempty"`
+	// Deferred and Rejected count the next hop's replies. BouncesDue is the number of acknowledged messages with an
+	// unknown recipient, and Bounces that of the DSNs that have arrived.
+	Deferred   int64 `json:"hop_deferred"`
+	Rejected   int64 `json:"hop_rejected"`
+	BouncesDue int64 `json:"bounces_due"`
+	Bounces    int64 `json:"bounces"`
 	// Gap is the longest time without a 250, seconds.
 	Gap         float64         `json:"longest_gap_s"`
 	Verdict     verdict.Verdict `json:"verdict"`
@@ -74,10 +89,10 @@ type Report struct {
 	Disk        DiskReport      `json:"disk"`
 }
 
-// OK reports whether no mail was lost or refused, the replicas are equal, the nodes have not
+// OK reports whether no mail or bounce was lost, no mail was refused, the replicas are equal, the nodes have not
 // grown, and disk usage was as documented.
 func (r Report) OK() bool {
-	return r.Verdict.OK() && len(r.Refused) == 0 && r.Differences == 0 && r.Samples.Level() && r.Disk.OK()
+	return r.Verdict.OK() && r.Bounces >= r.BouncesDue && len(r.Refused) == 0 && r.Differences == 0 && r.Samples.Level() && r.Disk.OK()
 }
 
 // validate rejects options that would leave the clients without a node or a quorum.
@@ -101,7 +116,10 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	}
 	starting, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	t, err := trial.Start(starting, trial.Options{Binary: o.Binary, Dir: o.Dir, Nodes: o.Nodes, Trust: proc.Loopback, Edit: o.editConfig})
+	t, err := trial.Start(starting, trial.Options{
+		Binary: o.Binary, Dir: o.Dir, Nodes: o.Nodes, Trust: proc.Loopback, Edit: o.editConfig,
+		Sink: sink.Mode{ErrorPercent: deferredPercent, Unknown: unknownRecipient},
+	})
 	if err != nil {
 		return r, err
 	}
@@ -137,6 +155,10 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if err := t.WaitEmpty(waiting); err != nil {
 		return r, err
 	}
+	hop := t.Sink.Stats()
+	r.Deferred = hop.Deferred
+	r.Rejected = hop.Rejected
+	r.Bounces = hop.Foreign
 	if err := r.judgeDisk(ctx, o, t); err != nil {
 		return r, err
 	}
@@ -149,17 +171,23 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	return r, err
 }
 
-// loads returns one load for each message size in mix.
+// loads returns one load for each message size in mix, and lastly that with an unknown recipient.
 func (o Options) loads(t *trial.Trial) ([]*load.Load, error) {
 	targets := t.Cluster.SMTP()
 	if o.IdleShard {
 		targets = targets[:len(targets)-1]
 	}
-	var loads []*load.Load
+	var streams []load.Options
 	for _, m := range mix {
+		streams = append(streams, load.Options{Size: m.size, Rate: o.Rate * (1 - bouncingShare) * m.share})
+	}
+	streams = append(streams, load.Options{Size: mix[0].size, Rate: o.Rate * bouncingShare, Recipients: 2})
+	var loads []*load.Load
+	for _, stream := range streams {
+		stream.Targets = targets
 		// Each session sends about once a second, so that it quickly notices when its node is down.
-		rate := o.Rate * m.share
-		l, err := t.NewLoad(load.Options{Targets: targets, Sessions: min(o.Sessions, int(math.Ceil(rate))), Size: m.size, Rate: rate})
+		stream.Sessions = min(o.Sessions, int(math.Ceil(stream.Rate)))
+		l, err := t.NewLoad(stream)
 		if err != nil {
 			return nil, err
 		}
@@ -240,6 +268,7 @@ func (r *Report) addLoadReports(reports []load.Report, nodes []*proc.Node) {
 			}
 		}
 	}
+	r.BouncesDue = reports[len(reports)-1].Acknowledged
 	// The smallest messages are the most frequent, so they measure the gap best.
 	r.Gap = reports[0].LongestGap.Seconds
 }

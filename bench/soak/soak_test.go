@@ -27,6 +27,9 @@ func TestShortSoakLosesNoMail(t *testing.T) {
 	if !r.Verdict.OK() || r.Differences != 0 || len(r.Acts) == 0 || r.Acknowledged < 100 {
 		t.Errorf("report = %+v, want a passing verdict, equal replicas, restarts and at least 100 messages\n%s", r, &text)
 	}
+	if r.BouncesDue == 0 || r.Rejected < r.BouncesDue || r.Bounces < r.BouncesDue {
+		t.Errorf("want a rejection and a bounce for each unknown recipient\n%s", &text)
+	}
 }
 
 // A planned stop explains only 421 replies and broken connections, on that node and at that time.

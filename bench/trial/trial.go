@@ -171,7 +171,11 @@ func (t *Trial) JudgeOf(ctx context.Context, records []load.Record, flags ...str
 		return verdict.Verdict{}, fmt.Errorf("read the events: %w", err)
 	}
 	j := verdict.NewJudge(doubts)
+	unknown := t.Sink.Mode().Unknown
 	for _, r := range records {
+		if slices.Contains(r.To, unknown) { // it must bounce
+			r.Refused = append(slices.Clone(r.Refused), unknown)
+		}
 		j.Record(r)
 	}
 	stats := t.Sink.Stats()

@@ -21,6 +21,8 @@ type Cell struct {
 	Rate float64 `json:"rate,omitempty"`
 	// Share is Rate as a fraction of a reference subject's relay rate, or 0 if it was not derived that way.
 	Share float64 `json:"share,omitempty"`
+	// DeferredPercent is the share of the final dots that the next hop answers with a temporary system error.
+	DeferredPercent int `json:"deferred_percent,omitempty"`
 	// With labels any other difference from the other cells of the run.
 	With string `json:"with,omitempty"`
 }
@@ -34,10 +36,19 @@ func (c Cell) String() string {
 	if c.Rate > 0 {
 		s += fmt.Sprintf(" at %.0f/s", c.Rate)
 	}
+	if c.DeferredPercent > 0 {
+		s += fmt.Sprintf(", %d%% deferred", c.DeferredPercent)
+	}
 	if c.With != "" {
 		s += ", " + c.With
 	}
 	return s
+}
+
+// awaited returns how many of the accepted messages must arrive before the clock stops. A relay may leave deferred mail
+// to a retry schedule that outlasts the run, so twice the deferred share is not awaited.
+func (c Cell) awaited(accepted int64) int64 {
+	return accepted - accepted*int64(2*c.DeferredPercent)/100
 }
 
 // Size formats a byte count in decimal units, such as "10 KB" for 10,000.

@@ -18,7 +18,7 @@ type Result struct {
 	Round   int    `json:"round"`
 	Cell    Cell   `json:"cell"`
 	// Accepted counts acknowledged messages, and Refused all others. AcceptRate is per second of sending.
-	// RelayRate is deliveries per second from the start of the load to the last arrival.
+	// RelayRate is deliveries per second from the start of the load to the last awaited arrival.
 	Accepted   int64   `json:"accepted"`
 	Refused    int64   `json:"refused"`
 	Delivered  int64   `json:"delivered"`
@@ -88,7 +88,7 @@ const (
 // Run measures one cell on a running subject that delivers to h.
 func Run(ctx context.Context, name string, s subject.Subject, h *Hop, c Cell, o Options) (Result, error) {
 	o = o.withDefaults()
-	if err := h.SetMode(sinkMode(o)); err != nil {
+	if err := h.SetMode(sinkMode(c, o)); err != nil {
 		return Result{}, err
 	}
 	if o.Warm > 0 {
@@ -105,7 +105,7 @@ func Run(ctx context.Context, name string, s subject.Subject, h *Hop, c Cell, o 
 		return Result{}, err
 	}
 	own, seen := measure.Self(), h.Stats()
-	report, last, err := send(ctx, s, h, c, o)
+	report, relayRate, err := send(ctx, s, h, c, o)
 	if err != nil {
 		return Result{}, fmt.Errorf("%s: %w", name, err)
 	}
@@ -117,13 +117,10 @@ func Run(ctx context.Context, name string, s subject.Subject, h *Hop, c Cell, o 
 	r := Result{
 		Subject: name, Cell: c, Accepted: report.Acknowledged,
 		Refused:   report.Transient + report.Permanent + report.Unknown + report.Unsent,
-		Delivered: now.Recipients - seen.Recipients, AcceptRate: report.Rate,
+		Delivered: now.Recipients - seen.Recipients, AcceptRate: report.Rate, RelayRate: relayRate,
 		Latency: report.Latency, Histogram: report.Histogram,
 	}
 	r.Copies = now.Copies - seen.Copies - r.Delivered
-	if !o.Held {
-		r.RelayRate = float64(r.Delivered) / last.Sub(report.Started).Seconds()
-	}
 	messages := float64(max(1, r.Accepted))
 	r.ToolCPU = milliseconds(measure.Self()-own) / messages
 	for i, g := range s.Groups() {
@@ -144,39 +141,38 @@ func sentBytes(ctx context.Context, s subject.Subject) (float64, error) {
 	return 0, nil
 }
 
-// sinkMode returns the next hop's mode for o.
-func sinkMode(o Options) sink.Mode {
+// sinkMode returns the next hop's mode for a cell.
+func sinkMode(c Cell, o Options) sink.Mode {
 	if o.Held {
 		return sink.Mode{Action: sink.Refuse}
 	}
-	return sink.Mode{}
+	return sink.Mode{ErrorPercent: c.DeferredPercent}
 }
 
-// send runs the load and waits for the acknowledged mail to arrive. last is the time of the last arrival, or
-// with Held the end of the load.
-func send(ctx context.Context, s subject.Subject, h *Hop, c Cell, o Options) (r load.Report, last time.Time, err error) {
+// send runs the load and waits for the acknowledged mail to arrive. relayRate is as in Result, or 0 with Held.
+func send(ctx context.Context, s subject.Subject, h *Hop, c Cell, o Options) (r load.Report, relayRate float64, err error) {
 	l, err := load.New(load.Options{
 		Targets: s.Addresses(), Sessions: c.Sessions, Rate: c.Rate, Duration: o.For, Count: o.Count, Size: c.Size,
 		PerConnection: c.PerConnection, ConnectTimeout: 30 * time.Second, CommandTimeout: time.Minute,
 		DotTimeout: 2 * time.Minute, Sign: o.Sign, Dial: o.Dial,
 	})
 	if err != nil {
-		return r, last, err
+		return r, 0, err
 	}
 	seen := h.Stats().Recipients
 	r = l.Run(ctx)
 	if r.Acknowledged == 0 {
-		return r, last, fmt.Errorf("nothing was accepted: %v", r.Refusals[:min(1, len(r.Refusals))])
+		return r, 0, fmt.Errorf("nothing was accepted: %v", r.Refusals[:min(1, len(r.Refusals))])
 	}
 	if o.Held {
-		return r, r.Ended, nil
+		return r, 0, nil
 	}
-	last, _ = h.Wait(ctx, seen, r.Acknowledged, Standstill, o.Drain)
+	last, arrived := h.Wait(ctx, seen, c.awaited(r.Acknowledged), Standstill, o.Drain)
 	select {
 	case <-time.After(settleTime):
 	case <-ctx.Done():
 	}
-	return r, last, nil
+	return r, float64(arrived) / last.Sub(r.Started).Seconds(), nil
 }
 
 // usages returns the resource usage of each of the subject's groups.

@@ -44,10 +44,11 @@ func TestMedians(t *testing.T) {
 
 func TestCellString(t *testing.T) {
 	for want, c := range map[string]Cell{
-		"10 KB × 50":           {Size: 10_000, Sessions: 50, PerConnection: 100},
-		"1 MB × 1 new":         {Size: 1_000_000, Sessions: 1, PerConnection: 1},
-		"1 KB × 200 at 70/s":   {Size: 1000, Sessions: 200, PerConnection: 10, Rate: 70},
-		"1234 B × 1 at 1000/s": {Size: 1234, Sessions: 1, PerConnection: 2, Rate: 1000},
+		"10 KB × 50":            {Size: 10_000, Sessions: 50, PerConnection: 100},
+		"1 KB × 5, 2% deferred": {Size: 1000, Sessions: 5, PerConnection: 100, DeferredPercent: 2},
+		"1 MB × 1 new":          {Size: 1_000_000, Sessions: 1, PerConnection: 1},
+		"1 KB × 200 at 70/s":    {Size: 1000, Sessions: 200, PerConnection: 10, Rate: 70},
+		"1234 B × 1 at 1000/s":  {Size: 1234, Sessions: 1, PerConnection: 2, Rate: 1000},
 	} {
 		if c.String() != want {
 			t.Errorf("String() = %q, want %q", c, want)

@@ -129,6 +129,9 @@ func workloadName(cell work.Cell) string {
 	if cell.PerConnection == 1 {
 		name += ", reconnecting"
 	}
+	if cell.DeferredPercent > 0 {
+		name += fmt.Sprintf(", %d%% deferred", cell.DeferredPercent)
+	}
 	if cell.With != "" {
 		name += ", " + cmp.Or(variantNames[cell.With], cell.With)
 	}
