@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"log/slog"
+	"sync"
 
 	"quorumta/internal/config"
 	"quorumta/internal/telemetry"
@@ -65,8 +66,15 @@ func (l *nodeLog) Recorder() func([]state.Record, []mail.MessageID) {
 	return l.mail.Add
 }
 
-// Run writes the mail log, if there is one, until ctx ends.
+// Run writes the mail log, if there is one, and follows the name of a syslog server, until ctx ends.
 func (l *nodeLog) Run(ctx context.Context) error {
+	var following sync.WaitGroup
+	defer following.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if to, ok := l.to.(logsink.Follower); ok {
+		following.Go(func() { to.Follow(ctx) })
+	}
 	if l.mail == nil {
 		<-ctx.Done()
 		return nil
@@ -74,7 +82,7 @@ func (l *nodeLog) Run(ctx context.Context) error {
 	return l.mail.Run(ctx)
 }
 
-// Reopen reopens the log file after rotation.
+// Reopen reopens the log file after rotation, or checks the address of a syslog server.
 func (l *nodeLog) Reopen() {
 	if l.to != nil {
 		l.to.Reopen()

@@ -26,7 +26,7 @@ type Options struct {
 // Sink is a log destination.
 type Sink interface {
 	io.Writer
-	// Reopen makes a file outlet check for rotation before its next write.
+	// Reopen makes a file outlet check for rotation before its next write, and a Follower resolve its name again.
 	Reopen()
 }
 
@@ -68,9 +68,9 @@ func Open(to string, o Options) (Sink, error) {
 	case to == Journal:
 		return &journal{Options: o, socket: journalSocket}, nil
 	case to == Syslog:
-		return &syslog{Options: o, network: "unix", address: "/dev/log"}, nil
+		return newSyslog(o, "unix", "/dev/log"), nil
 	case found:
-		return &syslog{Options: o, network: network, address: address}, nil
+		return newSyslog(o, network, address), nil
 	}
 	return openFile(to), nil
 }

@@ -253,7 +253,8 @@ func TestFailedSyslogWriteCountsBytes(t *testing.T) {
 			_, _ = server.Read(make([]byte, 1024))
 			_ = server.Close()
 		}()
-		s := &syslog{network: "unix", address: filepath.Join(t.TempDir(), "absent"), conn: client}
+		s := newSyslog(Options{}, "unix", filepath.Join(t.TempDir(), "absent"))
+		s.conn = client
 		if n, err := s.Write([]byte("<6>first\n<6>second\n")); n != len("<6>first\n") || err == nil {
 			t.Errorf("Write() = %d, %v; want the length of the first line and an error", n, err)
 		}

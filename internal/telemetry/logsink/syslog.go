@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -37,10 +38,21 @@ type syslog struct {
 	dialed     time.Time
 	halfClosed bool
 	buf        []byte
+
+	lookup  lookupFunc
+	connect func(network, address string, timeout time.Duration) (net.Conn, error)
+	// reopened asks Follow for a lookup, and answer passes its result to the writer.
+	reopened chan struct{}
+	answer   atomic.Pointer[dnsAnswer]
 }
 
-// Reopen implements Sink.
-func (*syslog) Reopen() {}
+// newSyslog returns a sink that connects at its first write.
+func newSyslog(o Options, network, address string) *syslog {
+	return &syslog{
+		Options: o, network: network, address: address,
+		lookup: net.DefaultResolver.LookupNetIP, connect: net.DialTimeout, reopened: make(chan struct{}, 1),
+	}
+}
 
 // Write implements io.Writer.
 func (s *syslog) Write(p []byte) (int, error) {
@@ -82,6 +94,7 @@ func (s *syslog) formatLine(l line, now time.Time) {
 
 // send writes s.buf, connecting first if necessary. After an error the next call reconnects.
 func (s *syslog) send() error {
+	s.reconnectIfMoved()
 	if s.conn == nil {
 		if err := s.dial(); err != nil {
 			return err
@@ -149,19 +162,27 @@ func hasEvent(conn net.Conn, event int16) bool {
 
 // dial connects to the syslog server.
 func (s *syslog) dial() error {
-	s.stream = false
-	s.halfClosed = false
 	if s.network != "unix" {
-		conn, err := net.DialTimeout(s.network, s.address, dialTimeout)
-		s.conn = conn
-		s.dialed = time.Now()
-		return err
+		return s.dialNetwork()
 	}
-	conn, err := net.DialTimeout("unixgram", s.address, dialTimeout)
+	s.stream = false
+	conn, err := s.connect("unixgram", s.address, dialTimeout)
 	if err != nil { // some servers accept only stream sockets
-		conn, err = net.DialTimeout("unix", s.address, dialTimeout)
+		conn, err = s.connect("unix", s.address, dialTimeout)
 		s.stream = err == nil
 	}
 	s.conn = conn
 	return err
+}
+
+// dialNetwork connects over UDP or TCP. If that fails, it leaves s.conn as it is.
+func (s *syslog) dialNetwork() error {
+	conn, err := s.connect(s.network, s.address, dialTimeout)
+	if err != nil {
+		return err
+	}
+	s.conn = conn
+	s.dialed = time.Now()
+	s.halfClosed = false
+	return nil
 }

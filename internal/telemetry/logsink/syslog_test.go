@@ -37,7 +37,7 @@ func TestSyslogLosesNoLineWhenTheServerCloses(t *testing.T) {
 				t.Cleanup(func() { _ = conn.Close() })
 				return conn
 			}
-			s := &syslog{network: "tcp", address: l.Addr().String()}
+			s := newSyslog(Options{}, "tcp", l.Addr().String())
 			if err := s.dial(); err != nil {
 				t.Fatal(err)
 			}
