@@ -29,8 +29,10 @@ type outageWait struct {
 	conn *wire.Conn
 	// stage is connect, mail or data.
 	stage string
-	// isOwn reports whether the client is ours. It is called only during an outage.
+	// isOwn reports whether the client is known to be ours. It is called only during an outage.
 	isOwn func() bool
+	// lookedUp is set once ownByLookup holds the result of isOwnAfterLookups.
+	lookedUp, ownByLookup bool
 
 	// started and ended enclose all calls of Wait that blocked. They are zero if there was none.
 	started, ended time.Time
@@ -53,10 +55,22 @@ func (w *outageWait) allowance() (changed <-chan struct{}, limit time.Duration) 
 		return nil, 0
 	}
 	changed, limit = outage()
-	if limit == 0 || !w.isOwn() {
+	if limit == 0 || !w.isTrusted(v) {
 		return nil, 0
 	}
 	return changed, limit
+}
+
+// isTrusted reports whether the client is ours. If that is not known yet, it waits once for the lookups of the rules.
+func (w *outageWait) isTrusted(v *connState) bool {
+	if w.isOwn() {
+		return true
+	}
+	if !w.lookedUp {
+		w.lookedUp = true
+		w.ownByLookup = w.port.isOwnAfterLookups(w.conn.Context(), v, w.port.verifyCertificate(w.conn.TLS(), v))
+	}
+	return w.ownByLookup
 }
 
 // MayWait implements queue.OutageWaiter.
@@ -87,27 +101,38 @@ func (w *outageWait) Wait(deadline time.Time) bool {
 
 // block waits until changed is closed or the wait must end.
 func (w *outageWait) block(changed <-chan struct{}, deadline time.Time) waitResult {
-	server := w.port.server
 	timer := time.NewTimer(time.Until(deadline))
 	defer timer.Stop()
-	gone, resume := w.conn.Suspend(connStateFrom(w.conn.Context()).transport)
-	result := waitExpired
+	for {
+		gone, resume := w.conn.Suspend(connStateFrom(w.conn.Context()).transport)
+		result := w.awaitEvent(changed, gone, timer.C)
+		if !resume() { // checked last, so that the message of a client that has given up is not queued
+			return waitDisconnected
+		}
+		if result != waitDisconnected { // otherwise a script has only closed its sending side
+			return result
+		}
+	}
+}
+
+// awaitEvent returns the result for the first event that can end the wait.
+func (w *outageWait) awaitEvent(changed, gone <-chan struct{}, expired <-chan time.Time) waitResult {
+	server := w.port.server
 	select {
 	case <-changed:
 		if _, limit := server.o.Outage(); limit > 0 {
-			result = waitResumed
+			return waitResumed
 		}
-	case <-timer.C:
+		return waitExpired
+	case <-expired:
+		return waitExpired
 	case <-gone:
-	case <-server.stopping:
-		result = waitStopping
-	case <-server.evictions:
-		result = waitEvicted
-	}
-	if !resume() { // checked last, so that the message of a client that has given up is not queued
 		return waitDisconnected
+	case <-server.stopping:
+		return waitStopping
+	case <-server.evictions:
+		return waitEvicted
 	}
-	return result
 }
 
 // finish logs and measures the wait, if there was one.

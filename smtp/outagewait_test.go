@@ -1,16 +1,20 @@
 package smtp_test
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"net"
+	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"quorumta/internal/policy"
 	"quorumta/internal/test/testenv"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
@@ -127,6 +131,110 @@ func TestWaitEndsWhenTheClientDisconnects(t *testing.T) {
 		_ = secure.Close()
 		x.awaitResult("disconnected")
 	})
+}
+
+// hostsTable is a database that lists 127.0.0.1.
+type hostsTable struct{}
+
+func (hostsTable) Get(_ context.Context, key string) (string, bool, error) {
+	return "OK", key == "127.0.0.1", nil
+}
+
+func (h hostsTable) Find(ctx context.Context, key string) (string, bool, error) {
+	return h.Get(ctx, key)
+}
+
+func (hostsTable) Waits() bool { return true }
+
+// acceptIf returns a policy with an accepting rule for each condition. The table "hung" never responds.
+func acceptIf(t *testing.T, conditions ...string) smtp.Policy {
+	env, err := policy.New(policy.Names{Lookups: []string{"hosts", "hung"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	env.Bind(nil, nil, map[string]policy.Table{"hosts": hostsTable{}, "hung": blockingTable{queried: make(chan struct{}, 10)}})
+	var accepting smtp.Rules
+	for _, text := range conditions {
+		condition, err := env.Condition(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		accepting = append(accepting, rules.Rule{Name: text, If: condition, Do: policy.Accept})
+	}
+	return smtp.Policy{Env: env, Rcpt: accepting, Clients: &rules.Clients{Rcpt: accepting, Listeners: map[string]bool{"mx": false}}}
+}
+
+func TestClientsThatALookupShowsToBeOursWait(t *testing.T) {
+	const byName, byTable = `client.name.endsWith(".corp.example")`, `lookups.hosts.get(string(client.ip)) != ""`
+	for name, c := range map[string]struct {
+		conditions []string
+		dnsHangs   bool
+	}{
+		"name":                    {conditions: []string{byName}},
+		"database":                {conditions: []string{byTable}},
+		"database after hung DNS": {conditions: []string{byName, byTable}, dnsHangs: true},
+		"name after a hung table": {conditions: []string{`lookups.hung.get(string(client.ip)) != ""`, byName}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var resolved atomic.Bool
+			x := openDuringOutage(t, func(o *smtp.Options) {
+				o.Policy = acceptIf(t, c.conditions...)
+				o.Reverse = func(ctx context.Context, addr netip.Addr) (string, error) {
+					resolved.Store(true)
+					if until, ok := ctx.Deadline(); !ok || time.Until(until) > 2*time.Second {
+						t.Error("the lookup may take more than two seconds")
+					}
+					if c.dnsHangs {
+						<-ctx.Done()
+					}
+					names := map[string]string{"127.0.0.1": "scanner.corp.example", "127.0.0.2": "mail.else.example"}
+					return names[addr.String()], ctx.Err()
+				}
+			})
+			untrusted := x.dialUntrusted()
+			trusted := x.dialWaiting()
+			untrusted.expectReply("421")
+			close(x.ended)
+			trusted.expectReply("220")
+			if name == "database" && resolved.Load() {
+				t.Error("the client's name was looked up although no rule uses it")
+			}
+		})
+	}
+}
+
+func TestListenerWithoutReverseDNSTrustsNoName(t *testing.T) {
+	x := openDuringOutage(t, func(o *smtp.Options) {
+		o.Policy = acceptIf(t, `client.name == "scanner.corp.example"`)
+		o.Listeners[0].Own.NoReverseDNS = true
+		o.Reverse = func(context.Context, netip.Addr) (string, error) { return "scanner.corp.example", nil }
+	})
+	x.dial().expectReply("421")
+}
+
+func TestScriptThatHalfClosesBeforeTheGreetingWaits(t *testing.T) {
+	session := "HELO x\r\nMAIL FROM:<a@example.net>\r\nRCPT TO:<b@example.org>\r\nDATA\r\nSubject: x\r\n\r\n" +
+		strings.Repeat("text\r\n", 3000) + ".\r\nQUIT\r\n"
+	for name, proxy := range map[string]string{"direct": "", "behind a load balancer": "loopback"} {
+		t.Run(name, func(t *testing.T) {
+			x := openDuringOutage(t, func(o *smtp.Options) { o.Listeners[0].Proxy = proxy })
+			c := x.dial()
+			if proxy != "" {
+				c.write("PROXY TCP4 127.0.0.1 127.0.0.1 40000 25\r\n" + session)
+			} else {
+				c.write(session)
+			}
+			if err := c.conn.(*net.TCPConn).CloseWrite(); err != nil {
+				t.Fatal(err)
+			}
+			x.await("a waiting client", func() bool { return x.server.Waiting() == 1 })
+			close(x.ended)
+			for _, reply := range []string{"220", "250", "250", "250", "354", "250 2.0.0 Ok: queued", "221"} {
+				c.expectReply(reply)
+			}
+		})
+	}
 }
 
 func TestWaitEndsWhenTheServerDrains(t *testing.T) {

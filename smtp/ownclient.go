@@ -1,8 +1,18 @@
 package smtp
 
 import (
+	"context"
+	"time"
+
 	"quorumta/internal/policy"
 	"quorumta/smtp/rules"
+)
+
+// The lookups of isOwnAfterLookups delay the refusal of an untrusted client. If one of them hangs, some time remains
+// for the others.
+const (
+	trustLookupTimeout = 1300 * time.Millisecond
+	trustLookupsBudget = 1700 * time.Millisecond
 )
 
 // Clients returns the current Policy.Clients.
@@ -29,6 +39,25 @@ func (p *port) isOwnConnection(v *connState, certificate string) bool {
 		v.class = classification{clients, certificate, clients.IsOwn(f)}
 	}
 	return v.class.own
+}
+
+// isOwnAfterLookups is like isOwnConnection, but looks up the client's name and queries slow tables if the rules need
+// them. It returns false if the lookups that could show that the client is ours do not succeed in time.
+func (p *port) isOwnAfterLookups(ctx context.Context, v *connState, certificate string) bool {
+	clients := p.policy().Clients
+	if clients == nil {
+		return false
+	}
+	name := func(ctx context.Context) (string, error) {
+		if p.Own.NoReverseDNS {
+			return "", nil
+		}
+		return p.server.o.Reverse(ctx, v.addr)
+	}
+	ctx, cancel := context.WithTimeout(ctx, trustLookupsBudget)
+	defer cancel()
+	queries := policy.NewLiveLookupCache(ctx, trustLookupTimeout, name, v.lookups)
+	return clients.IsOwn(&policy.Facts{ClientIP: v.addr, Listener: p.Name, Fields: policy.Fields{Certificate: certificate, Queries: queries}})
 }
 
 // IsOwnClient reports whether the client is ours, as rules.Clients defines it.

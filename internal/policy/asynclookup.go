@@ -119,7 +119,7 @@ func (qc *QueryCache) resolve(q query, a *resolver) {
 		qc.results, qc.timedOut = map[query]queryResult{}, map[query]error{}
 	}
 	if qc.offline != nil {
-		qc.results[q] = qc.offlineResult(q)
+		qc.results[q] = qc.offlineResult(q, a)
 		return
 	}
 	sourceKey := query{kind: q.kind, source: q.source}

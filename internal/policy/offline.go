@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"context"
 
 	"cel.dev/cel-go/common/types"
@@ -8,14 +9,25 @@ import (
 
 // NewOfflineCache returns a QueryCache for evaluating rules on hypothetical mail. It contacts no server and counts
 // nothing. A slow query gets its result from the known caches, which may be nil. Otherwise the key is assumed to be in
-// no table and on no blocklist, and to pass every verification.
+// no table and on no blocklist, and to pass every verification. See NewLiveLookupCache for an exception.
 func NewOfflineCache(known ...*QueryCache) *QueryCache {
-	return &QueryCache{ctx: context.Background(), offline: &offlineSources{known: known}}
+	qc := &QueryCache{ctx: context.Background(), offline: &offlineSources{known: known}}
+	for _, k := range known {
+		if k != nil && k.offline != nil && k.offline.live != nil {
+			qc.offline.live = k.offline.live
+			qc.sources.Name = k.sources.Name
+		}
+	}
+	return qc
 }
 
 // offlineSources answers the queries of an offline cache.
 type offlineSources struct {
 	known []*QueryCache
+	// live is nil unless the cache derives from NewLiveLookupCache.
+	live *liveLookups
+	// clientName is the name from Facts.AssumeClientName.
+	clientName string
 	// unroutable makes recipients fail their verification, and forged keeps the sender from passing SPF.
 	unroutable, forged bool
 	// guessed is set once an assumed answer of the routers could have been all that denies relaying.
@@ -57,9 +69,16 @@ func (qc *QueryCache) knownResult(q query) (queryResult, bool) {
 	return queryResult{}, false
 }
 
-// offlineResult returns the known or assumed result of q.
-func (qc *QueryCache) offlineResult(q query) queryResult {
-	if x, ok := qc.knownResult(q); ok {
+// offlineResult returns the known, looked up or assumed result of q.
+func (qc *QueryCache) offlineResult(q query, r *resolver) queryResult {
+	x, ok := qc.knownResult(q)
+	if !ok {
+		x, ok = qc.offline.live.result(q, r)
+	}
+	if q.kind == queryClientName {
+		return queryResult{text: cmp.Or(x.text, qc.offline.clientName)}
+	}
+	if ok {
 		return x
 	}
 	switch q.kind {
@@ -75,7 +94,7 @@ func (qc *QueryCache) offlineResult(q query) queryResult {
 	case queryPolicyService:
 		qc.offline.unanswered = true
 		return queryResult{value: types.String("DUNNO")}
-	case queryClientName, querySenderKnown, queryDNSBL:
+	case querySenderKnown, queryDNSBL:
 		return queryResult{}
 	case queryAcceptsMail, querySenderVerified:
 		return queryResult{yes: true, value: types.True}

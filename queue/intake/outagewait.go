@@ -10,7 +10,7 @@ import (
 
 // OutageWaiter is a client that prefers a late reply to a refusal while no shard accepts mail.
 type OutageWaiter interface {
-	// MayWait reports whether Wait would wait now. It does not block.
+	// MayWait reports whether Wait would wait now. Its first call may take about two seconds.
 	MayWait() bool
 	// Wait blocks until a shard may accept mail again, and returns true. It returns false if the client must be
 	// refused, at the latest at the deadline.

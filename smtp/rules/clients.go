@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 
@@ -15,8 +14,9 @@ import (
 //   - the policy lets it relay, to any domain or to a recipient that an unknown client cannot reach, or
 //   - a rule gives its application a name that an unknown client would not get for the same mail.
 //
-// The answers come from evaluating the rules on hypothetical mail, without I/O or side effects, so it does not matter
-// how a rule is written or what a network is called. Clients is safe for concurrent use.
+// The answers come from evaluating the rules on hypothetical mail, so it does not matter how a rule is written or what a
+// network is called. That has no side effects, and does no I/O unless the caller passes a policy.NewLiveLookupCache.
+// Clients is safe for concurrent use.
 type Clients struct {
 	Connect, Rcpt, Content []Rule
 	// Listeners maps the name of each network listener to whether it is an open relay on purpose.
@@ -128,7 +128,7 @@ func (c *Clients) isPrivileged(f policy.Facts) bool {
 // fromUnknownClient returns the mail in f as a client at addr would send it, without any credentials.
 func fromUnknownClient(f policy.Facts, addr netip.Addr) policy.Facts {
 	f.ClientIP = addr
-	f.ClientName = ""
+	f.ClientName = unknownHost
 	f.Certificate = ""
 	f.Login = ""
 	f.Logins = nil
@@ -147,7 +147,7 @@ type simulation struct {
 // simulate evaluates the rules offline. Content rules only name the application, and only if f has content.
 func (c *Clients) simulate(f policy.Facts) simulation {
 	f.Queries = policy.NewOfflineCache(f.Queries)
-	f.ClientName = cmp.Or(f.ClientName, unknownHost)
+	f.AssumeClientName(unknownHost)
 	if f.Assigned {
 		f.Assigned = false
 		f.Application = mail.Application{}

@@ -56,6 +56,7 @@ type Conn struct {
 	pending *command // read between BDAT chunks and not yet handled
 	errors  int      // 5xx replies since the last accepted message
 	closing bool
+	peer    peerState
 	current currentCommand
 	wait    readWait
 	gate    drainGate

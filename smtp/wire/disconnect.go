@@ -28,7 +28,7 @@ func (c *Conn) WatchDisconnect(ctx context.Context) (watchCtx context.Context, s
 	done := false
 	until := time.Now().Add(clientTimeout)
 	// A client that has pipelined more input, such as QUIT, may have half-closed and still read our reply.
-	pollSocket := c.in.socket != nil && len(c.in.buffered()) == 0
+	pollSocket := c.in.socket != nil && len(c.in.buffered()) == 0 && c.peer != peerHalfClosed
 	_, secure := c.conn.(*tls.Conn)
 	var timer *time.Timer
 	mu.Lock()

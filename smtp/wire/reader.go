@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 )
 
 const (
@@ -50,6 +51,8 @@ type reader struct {
 	large bool
 	r, w  int   // buf[r:w] is unread
 	total int64 // bytes read so far
+	// readAt is when the latest of them were read.
+	readAt time.Time
 	// clientHello is set if the input began with a TLS handshake record.
 	clientHello bool
 }
@@ -87,6 +90,7 @@ func (r *reader) fill() error {
 		r.w += n
 		r.total += int64(n)
 		if n > 0 {
+			r.readAt = time.Now()
 			return nil
 		}
 		if err != nil {
@@ -130,6 +134,7 @@ func (r *reader) tryRead(fd uintptr) bool {
 	r.socket.fd = noFD
 	switch {
 	case n > 0:
+		r.readAt = time.Now()
 		err = nil // TLS returns the error again on the next read
 	case err == syscall.EAGAIN:
 		r.release()
