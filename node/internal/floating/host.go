@@ -60,10 +60,16 @@ func (h *host) describe(address netip.Addr, routerID int) api.NodeAddress {
 	case h.file.Origin == keepalived.Custom && (a.Holds || h.file.MayServe(address)):
 		a.State = api.AddressCustom
 		a.Obstacle = "it has a keepalived.conf of its own"
+	case h.file.IsStandard():
+		a.State = api.AddressNoFile
+		a.Obstacle = "keepalived is set up for " + h.file.Address.String() + " instead"
+		a.Repair = "All nodes of a subnet need the same address. Move each node that has the unwanted one to the other, as " +
+			`"Change the floating address" in docs/high-availability.md describes.`
 	default:
 		a.State = api.AddressNoFile
 		a.Obstacle = "keepalived is not set up for the address"
-		a.Repair = "Run " + h.node.setupCommand(keepalived.Arguments(a.Address, routerID)) + " on that node."
+		a.Repair = "Run " + h.node.setupCommand(keepalived.Arguments(a.Address, routerID)) + " on that node. " +
+			"If you are giving up this address, finish removing it from the other nodes instead."
 	}
 	return a
 }

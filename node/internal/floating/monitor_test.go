@@ -65,6 +65,25 @@ func TestStates(t *testing.T) {
 	}
 }
 
+// While the address is being changed, a node cannot know which one is new, and must not advise the old one.
+func TestNodeWithAnotherAddressGetsNoSetupCommand(t *testing.T) {
+	m := New(Options{
+		Path: install(t, currentTemplate), Node: func() Node { return Node{Metrics: ":9125", Listeners: []string{":25"}} },
+		AcceptsMail: func() bool { return true }, Stopping: func() bool { return false },
+		Addresses: func() ([]keepalived.LocalAddress, error) {
+			return []keepalived.LocalAddress{{Prefix: netip.MustParsePrefix("10.0.0.1/24"), Interface: "eth0", Flags: net.FlagUp | net.FlagRunning | net.FlagBroadcast | net.FlagMulticast}}, nil
+		},
+	})
+	m.SetKnown([]api.NodeAddress{{Address: "10.0.0.9"}})
+	got := m.Status()
+	if len(got) != 2 || got[1].State != api.AddressNoFile {
+		t.Fatalf("got %+v, want the installed address and one that is not set up", got)
+	}
+	if a := got[1]; !strings.Contains(a.Obstacle, "10.0.0.10") || strings.Contains(a.Repair, "floating-address 10.0.0.9") {
+		t.Errorf("the obstacle is %q, and the advice %q", a.Obstacle, a.Repair)
+	}
+}
+
 func TestMetricsWarning(t *testing.T) {
 	path := install(t, currentTemplate)
 	for metrics, warns := range map[string]bool{":9125": false, "127.0.0.1:9125": false, "10.0.0.1:9125": true, ":9200": true, "": true} {
