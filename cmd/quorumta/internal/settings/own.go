@@ -31,12 +31,13 @@ func AwaitApply(ctx context.Context, client *api.Client, main string) (standalon
 	}
 	for deadline := time.Now().Add(settleTimeout); ; {
 		status, err := client.Status(ctx)
+		late := time.Now().After(deadline)
 		switch {
 		case err != nil:
 			return false, err
-		case status.Control.Leader != "" && len(status.Nodes) > 0:
+		case status.Control.Leader != "" && len(status.Nodes) > 0 && (late || seesFullMajority(status)):
 			return isStandalone(f, status), nil
-		case time.Now().After(deadline):
+		case late:
 			return false, fmt.Errorf("nothing was changed, because %w; quorumta reload changes only this node", api.ErrNoQuorum)
 		}
 		select {

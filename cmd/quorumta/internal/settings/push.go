@@ -47,10 +47,12 @@ func awaitSettled(ctx context.Context, client *api.Client, f *config.File, polic
 		if err := findObstacle(f, status); err != nil {
 			return nil, fmt.Errorf("nothing was changed, because %w", err)
 		}
-		if err = checkSettled(ctx, client, f, status, policy); err == nil {
+		err = checkSettled(ctx, client, f, status, policy)
+		late := time.Now().After(deadline)
+		if err == nil && (late || seesFullMajority(status)) {
 			return status, nil
 		}
-		if time.Now().After(deadline) {
+		if late {
 			return nil, fmt.Errorf("nothing was changed, because %w", err)
 		}
 		select {
@@ -59,6 +61,22 @@ func awaitSettled(ctx context.Context, client *api.Client, f *config.File, polic
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// seesFullMajority reports whether the node has heard from enough full nodes to store the files of a push. One that
+// has just started can know the leader before that.
+func seesFullMajority(status *api.Status) bool {
+	alive, full := 0, 0
+	for _, n := range status.Nodes {
+		if n.Witness {
+			continue
+		}
+		full++
+		if n.Alive {
+			alive++
+		}
+	}
+	return 2*alive > full
 }
 
 // findObstacle returns an error if a push would be refused, or would override a decision of the administrator.
