@@ -75,12 +75,12 @@ func TestProvidersRecipe(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := recipesOf(t, "providers.md")
-	w.follow(recipes(t)[0])
-	w.follow(page[slices.IndexFunc(page, func(r *recipe) bool { return r.title == "OAuth" })])
+	w.follow("mx1", recipes(t)[0])
+	w.follow("mx1", page[slices.IndexFunc(page, func(r *recipe) bool { return r.title == "OAuth" })])
 
 	microsoft.Break(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
 	microsoft.Revoke()
-	w.follow(&recipe{steps: []step{
+	w.follow("mx1", &recipe{steps: []step{
 		{command: "quorumta events | grep -c '\"delivered\".*smtp.office365.com'", prints: []string{"1"}},
 		{command: "systemctl restart quorumta"}, // closes the authenticated connections
 		{command: "echo hello | sendmail ann@else.example"},

@@ -11,10 +11,10 @@ import (
 	"quorumta/internal/config/yamledit"
 )
 
-// configure adds a fragment to the configuration of mx1, as the introduction of docs/recipes.md describes it.
-func (w *world) configure(fragment string) {
+// configure adds a fragment to the configuration of a machine, as the introduction of docs/recipes.md describes it.
+func (w *world) configure(machine, fragment string) {
 	w.t.Helper()
-	path := filepath.Join(w.dir, "mx1/etc/quorumta/quorumta.yaml")
+	path := filepath.Join(w.dir, machine, "etc/quorumta/quorumta.yaml")
 	text, err := os.ReadFile(path)
 	if err != nil {
 		w.t.Fatal(err)

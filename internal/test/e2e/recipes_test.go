@@ -1,7 +1,7 @@
 package e2e
 
 import (
-	"context"
+	"flag"
 	"fmt"
 	"os"
 	"regexp"
@@ -10,22 +10,19 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/bench/netns"
 	"quorumta/bench/proc"
-	"quorumta/internal/policy/filter/filtertest"
-	"quorumta/internal/test/nexthop"
 	"quorumta/internal/test/testenv"
-	"quorumta/smtp/smtptest"
 )
+
+var slowRecipes = flag.Bool("slow-recipes", false, "make TestRecipes also run the recipes that take longest, and all recipes together")
 
 // recipe is a section of docs/recipes.md: its configuration blocks and commands, in page order.
 type recipe struct {
 	title string
 	steps []step
 	lines int
-	// bare recipes start on a machine where init has not run; continues recipes continue on the machines of the
-	// previous recipe.
-	bare, continues bool
+	// bare recipes start on machines where init has not run, and singleNode recipes say that they are not for a cluster.
+	bare, singleNode bool
 }
 
 // step is either a configuration block or a command with its expected output.
@@ -51,15 +48,15 @@ func recipesOf(t *testing.T, name string) (all []*recipe) {
 	}
 	for _, section := range strings.Split(string(page), "\n## ")[1:] {
 		title, text, _ := strings.Cut(section, "\n")
-		r := &recipe{title: title, bare: strings.Contains(text, "<!-- bare -->"), continues: strings.Contains(text, "<!-- goes on -->")}
-		for _, block := range regexp.MustCompile("(?ms)^(?:```(yaml)?\n(.*?)^```|<!-- \\$ (.*?) -->)").FindAllStringSubmatch(text, -1) {
+		r := &recipe{title: title, bare: strings.Contains(text, "<!-- bare -->"), singleNode: strings.Contains(text, "This recipe is for a single node.")}
+		for _, block := range regexp.MustCompile("(?ms)^(?:```(\\w*)\n(.*?)^```|<!-- \\$ (.*?) -->)").FindAllStringSubmatch(text, -1) {
 			r.lines += strings.Count(block[2], "\n")
 			switch {
 			case block[3] != "":
 				r.steps = append(r.steps, step{command: block[3]})
-			case block[1] != "":
+			case block[1] == "yaml":
 				r.steps = append(r.steps, step{config: block[2]})
-			default:
+			case block[1] == "":
 				r.steps = append(r.steps, parseCommands(t, title, block[2])...)
 			}
 		}
@@ -106,141 +103,137 @@ func (s step) matches(printed string) bool {
 // readOnlyCommand matches the commands that can be repeated until they print the expected output.
 var readOnlyCommand = regexp.MustCompile(`^(quorumta (search|queue (list|show|count)|site list|rate list|events|test|cluster status)|openssl s_client)`)
 
-// follow performs a recipe and compares the output with the page.
-func (w *world) follow(r *recipe) {
+// follow performs a recipe on a machine and compares the output with the page.
+func (w *world) follow(machine string, r *recipe) {
 	w.t.Helper()
 	for _, s := range r.steps {
-		if s.config != "" {
-			w.configure(s.config)
-			continue
-		}
-		printed, err := w.run(s.command)
-		for end := time.Now().Add(time.Minute); readOnlyCommand.MatchString(s.command) && (err != nil || !s.matches(printed)) && time.Now().Before(end); {
-			time.Sleep(proc.QueryEvery)
-			printed, err = w.run(s.command)
-		}
-		w.t.Logf("$ %s\n%s", s.command, printed)
-		if !s.matches(printed) || err != nil && len(s.prints) == 0 {
-			w.t.Fatalf("$ %s\nprints (%v)\n%s\nand the page has\n%s", s.command, err, printed, strings.Join(s.prints, "\n"))
-		}
-		if strings.HasPrefix(s.command, "quorumta site suspend ") {
-			time.Sleep(time.Second) // delivery reads the suspensions at most ten times a second
-		}
+		w.perform(machine, s)
 	}
 }
 
-// expectOrdinaryMail checks that the mail of a trusted host, and mail for root, still leave as in the initial setup.
-func (w *world) expectOrdinaryMail(step string) {
+// perform is like follow for one step.
+func (w *world) perform(machine string, s step) {
 	w.t.Helper()
-	const to = "ordinary@else.example"
-	subject := "after " + step
-	w.runOn("mx1", "quorumta cluster wait")
-	w.runOn("mx2", fmt.Sprintf("swaks -S --server 10.0.0.1 --from app@corp.example --to %s --header 'Subject: %s'", to, subject))
-	var m nexthop.Message
-	waitFor(w.t, "the message "+subject, func(context.Context) bool {
-		return slices.ContainsFunc(w.arrived(subject), func(arrived nexthop.Message) bool {
-			m = arrived
-			return strings.Contains(fmt.Sprint(m.To), to)
-		})
-	})
-	if !strings.HasPrefix(m.Local.String(), hostsOutside["smtp.isp.example"]+":") {
-		w.t.Errorf("after %s, ordinary mail went to %s instead of the smarthost", step, m.Local)
+	if s.config != "" {
+		w.configure(machine, s.config)
+		return
 	}
-	w.runOn("mx1", "quorumta test address root@mx1.corp.example | grep ops@corp.example")
+	try := func() error {
+		printed, err := w.execute("on", machine, "bash", "-c", s.command)
+		if !s.matches(printed) || (err != nil && len(s.prints) == 0) {
+			return fmt.Errorf("%s$ %s\nprints (%v)\n%s\nand the page has\n%s", machine, s.command, err, printed, strings.Join(s.prints, "\n"))
+		}
+		w.t.Logf("%s$ %s\n%s", machine, s.command, printed)
+		return nil
+	}
+	if readOnlyCommand.MatchString(s.command) {
+		testenv.Retry(w.t, time.Minute, proc.QueryEvery, try)
+	} else if err := try(); err != nil {
+		w.t.Fatal(err)
+	}
 }
 
-// All recipes that edit the configuration work together, except that Dovecot and the internal server both claim
-// corp.example.
-func TestRecipesAddUp(t *testing.T) {
-	t.Parallel()
-	requireNamespaces(t)
-	testenv.Program(t, "swaks", "swaks")
-	w := newWorld(t)
-	all := recipes(t)
-	w.follow(all[0])
-	var checks recipe
-	for _, r := range all[1:] {
-		applied := slices.IndexFunc(r.steps, func(s step) bool {
-			return s.command == "quorumta apply" || strings.HasPrefix(s.command, "quorumta dkim create")
-		})
-		if applied < 0 || r.continues || r.title == "Deliver to Dovecot" {
-			continue
-		}
-		w.follow(&recipe{steps: r.steps[:applied+1]})
-		w.expectOrdinaryMail(r.title)
-		for _, s := range r.steps[applied+1:] {
-			if strings.Contains(s.command, "quorumta test ") || strings.Contains(s.command, "--auth-user") {
-				checks.steps = append(checks.steps, s)
-			}
-		}
-	}
-	if len(checks.steps) < 5 {
-		t.Errorf("the recipes have only %d commands that check their effect", len(checks.steps))
-	}
-	w.follow(&checks)
-}
-
-// TestRecipes runs docs/recipes.md verbatim on machines with their own names and addresses.
+// TestRecipes runs docs/recipes.md verbatim on machines with their own names and addresses. The recipes for a cluster
+// take turns on the one that the README installs, and each starts from its initial configuration.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
 	requireNamespaces(t)
 	testenv.Program(t, "swaks", "swaks")
 	all := recipes(t)
-	for i := 1; i < len(all); {
-		first := i
-		for i++; i < len(all) && all[i].continues; i++ {
+	var forCluster []*recipe
+	for _, r := range all[1:] {
+		if r.lines > 15 {
+			t.Errorf("%s has %d lines, want at most 15", r.title, r.lines)
 		}
-		chain := all[first:i]
-		t.Run(chain[0].title, func(t *testing.T) {
+		if recipeTests[r.title].slow && !*slowRecipes {
+			t.Logf("%q runs only with -slow-recipes", r.title)
+			continue
+		}
+		if !r.bare && !r.singleNode {
+			forCluster = append(forCluster, r)
+			continue
+		}
+		t.Run(r.title, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t)
-			if !chain[0].bare {
-				w.follow(all[0])
+			s := &recipeSite{world: newWorld(t), nodes: recipeNodes}
+			if r.singleNode {
+				s.nodes = []string{operatorNode}
 			}
-			w.prepare(chain[0].title)
-			for _, r := range chain {
-				w.follow(r)
-				if r.lines > 15 {
-					t.Errorf("%s has %d lines, want at most 15", r.title, r.lines)
-				}
+			if !r.bare {
+				s.follow(operatorNode, all[0])
 			}
-			if !chain[0].bare && chain[0].title != "Import a Postfix configuration" { // these replace the initial setup
-				w.expectOrdinaryMail(chain[0].title)
-			}
+			s.check(r)
 		})
+	}
+	t.Run("cluster", func(t *testing.T) {
+		t.Parallel()
+		s := installREADMECluster(t)
+		for _, r := range forCluster {
+			s.runFromInitialSetup(r.title, func() { s.check(r) })
+		}
+		if *slowRecipes {
+			s.runFromInitialSetup("All recipes add up", func() { s.checkTogether(forCluster) })
+		}
+	})
+}
+
+// check follows a recipe and verifies its effect.
+func (s *recipeSite) check(r *recipe) {
+	s.t.Helper()
+	test := recipeTests[r.title]
+	if test.verify == nil && !r.singleNode {
+		s.t.Fatal("recipeTests does not verify the effect of this recipe on every node")
+	}
+	if test.prepare != nil {
+		test.prepare(s)
+	}
+	machines := []string{operatorNode}
+	if test.onEachNode {
+		machines = s.nodes
+	}
+	interrupted := false
+	for _, machine := range machines {
+		for _, step := range r.steps {
+			s.perform(machine, step)
+			if test.midway != nil && !interrupted && strings.Contains(step.command, test.midwayAfter) {
+				interrupted = true
+				test.midway(s)
+			}
+		}
+	}
+	if test.midway != nil && !interrupted {
+		s.t.Fatalf("the recipe has no command with %q", test.midwayAfter)
+	}
+	if test.verify != nil {
+		test.verify(s)
+	}
+	if !r.bare && !test.replacesSetup {
+		s.expectOrdinaryMail()
 	}
 }
 
-// prepare sets up what a recipe assumes to exist.
-func (w *world) prepare(title string) {
-	w.t.Helper()
-	must := func(command string) {
-		w.t.Helper()
-		if out, err := w.run(command); err != nil {
-			w.t.Fatalf("%s: %v: %s", command, err, out)
-		}
-	}
-	switch title {
-	case "Deliver to Dovecot":
-		d := smtptest.DovecotMailboxes(w.t, "ann@corp.example")
-		d.Start(w.t)
-		must("mkdir /run/dovecot && ln -s " + d.Socket + " /run/dovecot/lmtp")
-	case "Reject spam with rspamd":
-		err := netns.Within(fmt.Sprintf("/proc/%d/root/run/netns/mx1", w.pid), func() error {
-			filtertest.Rspamd(w.t, `worker "normal" { bind_socket = "127.0.0.1:11333"; count = 1; }`, "")
-			return nil
+// checkTogether checks that all recipes that edit the configuration work together, except that Dovecot and the
+// internal server both claim corp.example.
+func (s *recipeSite) checkTogether(all []*recipe) {
+	s.t.Helper()
+	var checks recipe
+	for _, r := range all {
+		applied := slices.IndexFunc(r.steps, func(s step) bool {
+			return s.command == "quorumta apply" || strings.HasPrefix(s.command, "quorumta dkim create")
 		})
-		if err != nil {
-			w.t.Fatal(err)
+		if applied < 0 || r.title == "Deliver to Dovecot" || (r.steps[0].config == "" && r.title != "Sign with DKIM") {
+			continue
 		}
-		must("until curl -s -o /dev/null http://127.0.0.1:11333/ping; do sleep 0.1; done")
-	case "Work around a failing destination", "Stop an account that sends spam", "Back up and restore a single node":
-		w.configure(`routers: [{name: branch, if: rcpt.domain == "slow.example", mx: {}, ignore_target_hosts: [private]}]`)
-		must("quorumta apply && echo hello | sendmail ann@slow.example")
-	case "Use a certificate from certbot":
-		testenv.Program(w.t, "certbot", "certbot")
-		w.startACME()
-	case "Set up three nodes with Let's Encrypt":
-		w.startACME()
+		s.follow(operatorNode, &recipe{steps: r.steps[:applied+1]})
+		s.expectOrdinaryMail()
+		for _, step := range r.steps[applied+1:] {
+			if strings.Contains(step.command, "quorumta test ") || strings.Contains(step.command, "--auth-user") {
+				checks.steps = append(checks.steps, step)
+			}
+		}
 	}
+	if len(checks.steps) < 5 {
+		s.t.Errorf("the recipes have only %d commands that check their effect", len(checks.steps))
+	}
+	s.follow(operatorNode, &checks)
 }
