@@ -101,9 +101,10 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 		*count += len(lines)
 	}
 	found := dryRun(f, nil)
-	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, found.suspicions, found.refusedHolds, rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.Aliases(f), rules.Included(f), rules.TableWarnings(f), rules.PasswordHashWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
+	tableWarnings, tableAdvice := rules.ReviewTables(f, found.opened)
+	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, found.policyWarnings(f), rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), tableWarnings, rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
 	if !o.omitAdvice {
-		write(&r.Warnings, adviceWarnings(f)...)
+		write(&r.Warnings, slices.Concat(adviceWarnings(f), tableAdvice())...)
 	}
 	if !o.NoSecrets {
 		if os.Geteuid() == 0 {

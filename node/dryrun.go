@@ -26,6 +26,7 @@ import (
 	"quorumta/node/keys/authority"
 	"quorumta/node/rules"
 	"quorumta/smtp"
+	decide "quorumta/smtp/rules"
 )
 
 // findings are the results of dryRun.
@@ -40,10 +41,9 @@ type findings struct {
 	openListeners map[string]string
 	// olderOpenings is gate.Findings.OlderOpenings.
 	olderOpenings map[string]map[relaycheck.Version]string
-	// suspicions has warnings about listeners that may be open relays. Unlike openListeners, they block nothing.
-	suspicions []string
-	// refusedHolds has warnings about holds that end in a refusal.
-	refusedHolds []string
+	// opened holds the tables, and clients the compiled policy. Either is nil after a fatal error.
+	opened  *rules.Opened
+	clients *decide.Clients
 }
 
 // dryRun builds from f what a node would build, with the same functions, and discards it. It opens no listener
@@ -82,10 +82,11 @@ func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
 	built, err := m.build(f, env)
 	if err == nil {
 		defer built.discard()
+		fd.opened = built.opened
 		var p smtp.Policy
 		if p, err = compilePolicy(f); err == nil {
 			fd.checkOpenRelay(f, &p)
-			fd.refusedHolds = relaycheck.HoldWarnings(f, p.Clients)
+			fd.clients = p.Clients
 		}
 	}
 	if err != nil {
@@ -96,17 +97,30 @@ func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
 	}
 }
 
-// checkOpenRelay records the listeners that are or may be open relays under the policy.
+// checkOpenRelay records the listeners that are open relays under the policy.
 func (fd *findings) checkOpenRelay(f *config.File, p *smtp.Policy) {
 	for _, l := range f.Listeners {
 		if warning := relaycheck.Warning(f, p.Clients, &l); warning != "" {
 			fd.openRelay = append(fd.openRelay, warning)
 			fd.openListeners[l.Name] = warning
 			fd.olderOpenings[l.Name] = relaycheck.OlderWarnings(f, p.Clients, &l)
-		} else {
-			fd.suspicions = append(fd.suspicions, relaycheck.Suspicions(f, p.Clients, &l)...)
 		}
 	}
+}
+
+// policyWarnings returns warnings about listeners that may be open relays, and about holds that end in a refusal. They
+// block nothing and read the tables again, so a start or reload does without them.
+func (fd *findings) policyWarnings(f *config.File) (warnings []string) {
+	if fd.clients == nil {
+		return nil
+	}
+	analysis := relaycheck.NewAnalysis(f, fd.clients)
+	for _, l := range f.Listeners {
+		if fd.openListeners[l.Name] == "" {
+			warnings = append(warnings, analysis.Suspicions(&l)...)
+		}
+	}
+	return append(warnings, relaycheck.HoldWarnings(f, fd.clients)...)
 }
 
 // locateError converts err to faults with a position in the file. An error without one is located by the

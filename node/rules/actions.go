@@ -13,7 +13,8 @@ import (
 
 // unusableActions returns warnings about the table values that policy rules take as their verdict, but that are not
 // valid actions.
-func unusableActions(f *config.File) (out []string) {
+func (v *tableReview) unusableActions() (out []string) {
+	f := v.file
 	filter := &config.Router{Name: policy.FilterVar}
 	if i := slices.IndexFunc(f.Routers, func(r config.Router) bool { return r.Name == filter.Name }); i >= 0 {
 		filter = &f.Routers[i]
@@ -29,7 +30,7 @@ func unusableActions(f *config.File) (out []string) {
 			}
 			checked[name] = true
 			isTested := testedValues(name, conditions)
-			out = append(out, invalidValues(f, name, func(text string) error {
+			out = append(out, v.invalidValues(name, func(text string) error {
 				if isTested(text) {
 					return nil
 				}

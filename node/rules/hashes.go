@@ -40,22 +40,13 @@ const maxHashWarnings = 20
 
 // PasswordHashWarnings returns warnings about entries in password tables that are not usable hashes. Locked
 // accounts are not reported.
-func PasswordHashWarnings(f *config.File) []string {
-	var out []string
-	for _, row := range f.Logins {
-		name := PasswordTable(row.Password)
-		if name == "" {
-			continue
-		}
-		for i := range f.Lookups {
-			l := &f.Lookups[i]
-			if l.Name != name || l.File == "" {
-				continue
-			}
-			t, err := openLocalTable(l, false)
-			if file, ok := t.(*table.File); ok && err == nil {
-				out = append(out, unusableHashes(file, row)...)
-			}
+func PasswordHashWarnings(f *config.File) []string { return newTableReview(f, nil).hashWarnings() }
+
+// hashWarnings implements PasswordHashWarnings.
+func (v *tableReview) hashWarnings() (out []string) {
+	for _, row := range v.file.Logins {
+		if file, ok := v.Lookup(PasswordTable(row.Password)).(*table.File); ok {
+			out = append(out, unusableHashes(file, row)...)
 		}
 	}
 	return out

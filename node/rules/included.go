@@ -34,6 +34,9 @@ func Included(f *config.File) []string {
 				out = append(out, path+" is empty, so it defines no aliases")
 			}
 			seen[path] = true
+			if !bytes.Contains(text, []byte(":include:")) {
+				continue
+			}
 			table, _ := aliases.ParseTable(string(text))
 			for _, e := range table.All {
 				if strings.Contains(e.Items, ":include:") {

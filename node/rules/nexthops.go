@@ -12,7 +12,8 @@ import (
 
 // unusableNextHops returns warnings about the values of tables and of the environment that routers cannot use as next
 // hops.
-func unusableNextHops(f *config.File) (out []string) {
+func (v *tableReview) unusableNextHops() (out []string) {
+	f := v.file
 	constant := policy.Partial{Env: f.Env()}
 	var conditions []string
 	for i := range f.Routers {
@@ -23,7 +24,7 @@ func unusableNextHops(f *config.File) (out []string) {
 			if m := valueLookup.FindStringSubmatch(host); m != nil {
 				name := strings.Trim(m[2], "`")
 				isTested := testedValues(name, conditions)
-				out = append(out, invalidValues(f, name, func(text string) error {
+				out = append(out, v.invalidValues(name, func(text string) error {
 					if isTested(text) {
 						return nil
 					}

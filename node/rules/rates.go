@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/lookups"
 	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/table"
@@ -74,8 +76,12 @@ var valueLookup = regexp.MustCompile("^([^$]*)\\$\\{\\s*lookups\\.(`[^`]+`|\\w+)
 // maxValueWarnings limits the warnings about the values of one table.
 const maxValueWarnings = 20
 
+// maxCachedValues limits the valid values of one table that are checked only once.
+const maxCachedValues = 1000
+
 // unusableLimits returns warnings about table values that rate limits cannot use.
-func unusableLimits(f *config.File) (out []string) {
+func (v *tableReview) unusableLimits() (out []string) {
+	f := v.file
 	for i := range f.Rates {
 		r := &f.Rates[i]
 		for _, l := range r.Limits() {
@@ -93,29 +99,28 @@ func unusableLimits(f *config.File) (out []string) {
 			if err := check(m[3]); m[3] != "" && err != nil {
 				out = append(out, f.ErrorAt(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error()).Error())
 			}
-			out = append(out, invalidValues(f, strings.Trim(m[2], "`"), check)...)
+			out = append(out, v.invalidValues(strings.Trim(m[2], "`"), check)...)
 		}
 	}
 	return out
 }
 
 // invalidValues returns a warning for each value of the named local table for which check fails.
-func invalidValues(f *config.File, name string, check func(text string) error) (out []string) {
-	for i := range f.Lookups {
-		l := &f.Lookups[i]
-		if l.Name != name || l.File == "" && l.Pairs == nil {
+func (v *tableReview) invalidValues(name string, check func(text string) error) (out []string) {
+	f := v.file
+	path := fmt.Sprintf("lookups[%d]", slices.IndexFunc(f.Lookups, func(l lookups.Lookup) bool { return l.Name == name }))
+	valid := map[string]bool{} // a large table usually has few distinct values
+	for a := range table.Values(v.Lookup(name)) {
+		if valid[a.Text] {
 			continue
 		}
-		t, err := openLocalTable(l, false)
-		if err != nil {
-			continue // reported elsewhere
-		}
-		for a := range table.Values(t) {
-			if err := check(a.Text); err != nil && len(out) == maxValueWarnings {
-				return append(out, cmp.Or(a.File, f.Path())+": further values are invalid too")
-			} else if err != nil {
-				out = append(out, tableWarning(f, fmt.Sprintf("lookups[%d]", i), table.LineError{File: a.File, Line: a.Line, Message: err.Error()}))
-			}
+		switch err := check(a.Text); {
+		case err != nil && len(out) == maxValueWarnings:
+			return append(out, cmp.Or(a.File, f.Path())+": further values are invalid too")
+		case err != nil:
+			out = append(out, tableWarning(f, path, table.LineError{File: a.File, Line: a.Line, Message: err.Error()}))
+		case len(valid) < maxCachedValues:
+			valid[a.Text] = true
 		}
 	}
 	return out

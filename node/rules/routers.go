@@ -169,24 +169,20 @@ func hostOptions(f *config.File, r *config.Router) route.HostOptions {
 
 // Aliases returns warnings about errors in alias files, and about entries that other mail servers interpret
 // differently.
-func Aliases(f *config.File) []string { return aliasWarnings(f, true) }
+func Aliases(f *config.File) []string { return newTableReview(f, nil).aliasWarnings(true) }
 
 // aliasWarnings implements Aliases. The warning about owner aliases is included only if owners is set.
-func aliasWarnings(f *config.File, owners bool) []string {
+func (v *tableReview) aliasWarnings(owners bool) []string {
+	f := v.file
 	var out []string
-	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.LineProblem) {
-		for _, failure := range errs {
-			out = append(out, path+":"+failure.String())
-		}
-	}}
 	for _, r := range f.Routers {
 		if r.Redirect == nil {
 			continue
 		}
 		for _, path := range r.Redirect.Files {
-			table, err := files.Table(path)
-			if err != nil {
-				out = append(out, err.Error())
+			table := v.Aliases(path)
+			out = append(out, v.aliasFiles[path].errors...)
+			if table == nil {
 				continue
 			}
 			for _, warning := range table.Warnings(!owners || r.ErrorsTo != nil) {

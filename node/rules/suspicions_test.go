@@ -1,6 +1,8 @@
 package rules
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -56,12 +58,28 @@ func TestLikelyOpeningsAreSuspected(t *testing.T) {
 		{askRouters + bySender, []string{"name: out,", "name: out, if: rcpt.domain in lists.ours,"}, ""},
 	} {
 		f, rcpt := relayPolicy(t, c.rules, append(c.edits, "routers:", lookups)...)
-		got := strings.Join(relaycheck.Suspicions(f, newClients(f, rcpt), &f.Listeners[0]), "\n")
+		got := strings.Join(relaycheck.NewAnalysis(f, newClients(f, rcpt)).Suspicions(&f.Listeners[0]), "\n")
 		if strings.Contains(got, "may be an open relay") != (c.want != "") || !strings.Contains(got, c.want) || strings.Contains(got, "open_relay") {
 			t.Errorf("%s with %q: Suspicions() = %q, want %q", c.rules, c.edits, got, c.want)
 		}
 		if found := Open(f, rcpt); len(found) > 0 {
 			t.Errorf("%s with %q: Open() = %q, want no finding that blocks a change", c.rules, c.edits, found)
 		}
+	}
+}
+
+func TestSuspicionsReadATableOnce(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "access")
+	if err := os.WriteFile(path, []byte("spam.example REJECT\npartner.example RELAY\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f, rcpt := relayPolicy(t, `{name: x, verdict: lookups.t.find(sender)}`, "routers:", "lookups: [{name: t, file: "+path+"}]\nrouters:")
+	analysis := relaycheck.NewAnalysis(f, newClients(f, rcpt))
+	first := strings.Join(analysis.Suspicions(&f.Listeners[0]), "\n")
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	if second := strings.Join(analysis.Suspicions(&f.Listeners[0]), "\n"); second != first || !strings.Contains(first, "what the client claims") {
+		t.Errorf("Suspicions() = %q, and %q without the file; want the same warning", first, second)
 	}
 }

@@ -201,21 +201,22 @@ var (
 
 // TableWarnings returns warnings about table lines that are invalid, unreachable or partly ignored, and about
 // empty tables.
-func TableWarnings(f *config.File) []string { return tableWarnings(f, true) }
+func TableWarnings(f *config.File) []string { return newTableReview(f, nil).tableWarnings(true) }
 
 // UnusableEntries returns the warnings about entries of tables and alias files that a node cannot apply as they are
 // written. It omits those that no mail server would act on, such as duplicate keys.
 func UnusableEntries(f *config.File) []string {
-	return slices.Concat(tableWarnings(f, false), aliasWarnings(f, false), Included(f), PasswordHashWarnings(f))
+	v := newTableReview(f, nil)
+	return slices.Concat(v.tableWarnings(false), v.aliasWarnings(false), Included(f), v.hashWarnings())
 }
 
 // tableWarnings implements TableWarnings. Unless all is set, it returns only the warnings about invalid lines and
 // values.
-func tableWarnings(f *config.File, all bool) []string {
+func (v *tableReview) tableWarnings(all bool) []string {
+	f := v.file
 	var out []string
-	record := func(l *lookups.Lookup, single bool, path string) {
-		t, err := openLocalTable(l, single)
-		if err != nil || f.HasStandIn(path) {
+	record := func(t table.Table, l *lookups.Lookup, path string) {
+		if t == nil || f.HasStandIn(path) {
 			return // reported elsewhere
 		}
 		if s, ok := t.(lineSkipper); ok {
@@ -243,23 +244,24 @@ func tableWarnings(f *config.File, all bool) []string {
 	}
 	for i := range f.Lookups {
 		if l := &f.Lookups[i]; l.File != "" || l.Pairs != nil {
-			record(l, false, fmt.Sprintf("lookups[%d]", i))
+			record(v.Lookup(l.Name), l, fmt.Sprintf("lookups[%d]", i))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
 		if file := f.Nets[name].File; file != "" {
-			record(&lookups.Lookup{File: file, Form: "nets"}, true, "nets."+name)
+			l := &lookups.Lookup{File: file, Form: "nets"}
+			record(v.open("nets."+name, l, true), l, "nets."+name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {
 		if file := f.Lists[name].File; file != "" {
-			record(&lookups.Lookup{File: file}, true, "lists."+name)
+			record(v.List(name), &lookups.Lookup{File: file}, "lists."+name)
 		}
 	}
-	out = append(out, unusableLimits(f)...)
-	out = append(out, unusableNextHops(f)...)
+	out = append(out, v.unusableLimits()...)
+	out = append(out, v.unusableNextHops()...)
 	if all {
-		out = append(out, unusableActions(f)...)
+		out = append(out, v.unusableActions()...)
 	}
 	return withoutRepeats(out)
 }

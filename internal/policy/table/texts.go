@@ -17,10 +17,56 @@ func (f *File) Texts(visit func(line int, text string) bool) {
 // and each pair counts as a line.
 func Values(t Table) iter.Seq[Result] {
 	return func(yield func(Result) bool) {
+		more := true
+		for path, c := range contents(t) {
+			visitTexts(c, func(line int, text string) bool {
+				more = yield(Result{Text: text, File: path, Line: line})
+				return more
+			})
+			if !more {
+				return
+			}
+		}
+	}
+}
+
+// KeyEntries is like Values, but yields only the valid entries of a key table. Their keys are as written, apart from
+// the table's tag and valid quotes.
+func KeyEntries(t Table) iter.Seq[Result] {
+	return func(yield func(Result) bool) {
+		for path, c := range contents(t) {
+			e, ok := c.(*entries)
+			if !ok {
+				continue
+			}
+			for x := range e.all {
+				if checkSeparator(x.text, x.key, x.value, e.o) != nil || validateKey(x.key, e.o.Form) != nil {
+					continue
+				}
+				if hasPrefixFold(x.key, e.o.Tag) {
+					x.key = x.key[len(e.o.Tag):]
+				}
+				if !yield(Result{Key: string(x.key), Text: string(x.value), File: path, Line: x.line}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// NormalizeKey returns the form in which a key table compares keys.
+func NormalizeKey(key string) string {
+	var buf [256]byte
+	return string(normalizeKey(buf[:0], []byte(key)))
+}
+
+// contents yields the path and the content of each loaded file of a table. The path of pairs is "".
+func contents(t Table) iter.Seq2[string, content] {
+	return func(yield func(string, content) bool) {
 		var files []*File
 		switch t := t.(type) {
 		case constant:
-			visitTexts(t.content, func(line int, text string) bool { return yield(Result{Text: text, Line: line}) })
+			yield("", t.content)
 		case *File:
 			files = append(files, t)
 		case *Lazy:
@@ -28,13 +74,9 @@ func Values(t Table) iter.Seq[Result] {
 		case *Domains:
 			files = t.loadedFiles()
 		}
-		more := true
 		for _, f := range files {
-			if more && f != nil {
-				f.Texts(func(line int, text string) bool {
-					more = yield(Result{Text: text, File: f.path, Line: line})
-					return more
-				})
+			if f != nil && !yield(f.path, f.current.Load().content) {
+				return
 			}
 		}
 	}
@@ -58,6 +100,22 @@ func visitTexts(c content, visit func(line int, text string) bool) {
 
 // visitTexts implements File.Texts for a hash table.
 func (e *entries) visitTexts(visit func(line int, text string) bool) {
+	for x := range e.all {
+		if !visit(x.line, string(x.value)) {
+			return
+		}
+	}
+}
+
+// rawEntry is the text of an entry, its parts and its first line.
+type rawEntry struct {
+	text, key, value []byte
+	line             int
+}
+
+// all yields the entries that apply to the table, in the order of the file.
+func (e *entries) all(yield func(rawEntry) bool) {
+	var buf [256]byte
 	line, counted := 1, 0
 	for at := 0; ; {
 		begin, entry, after, ok := nextEntry(e.text, at, e.o.Single)
@@ -66,11 +124,14 @@ func (e *entries) visitTexts(visit func(line int, text string) bool) {
 		}
 		line += bytes.Count(e.text[counted:begin], []byte("\n"))
 		at, counted = after, begin
-		key, text, err := splitEntry(entry, e.o.Tag)
+		if e.o.Single {
+			entry = bytes.TrimLeft(entry, " \t")
+		}
+		key, value, err := splitEntry(entry, e.o.Tag)
 		if err != nil {
 			continue
 		}
-		if _, applies := e.indexKey(nil, key); applies && !visit(line, string(text)) {
+		if _, applies := e.indexKey(buf[:0], key); applies && !yield(rawEntry{entry, key, value, line}) {
 			return
 		}
 	}

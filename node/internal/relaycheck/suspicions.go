@@ -8,18 +8,32 @@ import (
 	"quorumta/smtp/rules"
 )
 
+// Analysis looks for likely mistakes in the listeners of one configuration. It reads each table at most once.
+type Analysis struct {
+	file    *config.File
+	clients *rules.Clients
+	// acceptingByTable caches the results of acceptingKeys.
+	acceptingByTable map[string]keySamples
+}
+
+// NewAnalysis returns an Analysis. f and c are as for FindOpening.
+func NewAnalysis(f *config.File, c *rules.Clients) *Analysis {
+	return &Analysis{file: f, clients: c, acceptingByTable: map[string]keySamples{}}
+}
+
 // Suspicions returns warnings about the likely mistakes that open a listener which FindOpening considers closed. They
-// may be wrong or intended, so they must never block a change or raise an alert. f and c are as for FindOpening.
-func Suspicions(f *config.File, c *rules.Clients, l *config.Listener) (warnings []string) {
+// may be wrong or intended, so they must never block a change or raise an alert.
+func (a *Analysis) Suspicions(l *config.Listener) (warnings []string) {
+	f := a.file
 	warn := func(reason string) {
 		warnings = append(warnings, fmt.Sprintf("%s: listener %s may be an open relay: %s", f.Path(), l.Name, reason))
 	}
-	for _, n := range MistypedNetworks(f, c, l) {
+	for _, n := range MistypedNetworks(f, a.clients, l) {
 		warn(fmt.Sprintf("policy rule %s admits the public addresses around the private network %s, such as %s; replace %s, or a similar network, with %s",
 			n.rule, n.Private, n.neighbors[1], netip.PrefixFrom(n.Private.Addr(), 8).Masked(), n.Private))
 	}
-	isOpen := func(l *config.Listener) bool { return describeWeakRule(f, l) != "" }
-	if reason := describeWeakRule(f, l); reason != "" && !isSideListener(f, l, isOpen) {
+	isOpen := func(l *config.Listener) bool { return a.describeWeakRule(l) != "" }
+	if reason := a.describeWeakRule(l); reason != "" && !isSideListener(f, l, isOpen) {
 		warn(reason)
 	}
 	return warnings

@@ -21,16 +21,16 @@ var unknownClients = []netip.Addr{netip.MustParseAddr("28.77.3.77"), netip.MustP
 
 // describeWeakRule says which rule may let unknown clients relay because of their own claims or a failed lookup, and
 // what to do. It returns "" if there is none. It judges by the variables that the rules use, and so may overestimate.
-func describeWeakRule(f *config.File, l *config.Listener) (reason string) {
+func (a *Analysis) describeWeakRule(l *config.Listener) (reason string) {
 	if l.OpenRelay || l.Local() {
 		return ""
 	}
 	for _, addr := range unknownClients {
-		failing := walkRules(f, l, addr, true)
+		failing := a.walkRules(l, addr, true)
 		if failing.accepting == "" {
 			return ""
 		}
-		if reason = walkRules(f, l, addr, false).describeClaim(); reason == "" && failing.skipped != "" {
+		if reason = a.walkRules(l, addr, false).describeClaim(); reason == "" && failing.skipped != "" {
 			reason = fmt.Sprintf("policy rule %s denies relaying but has on_error: skip, so while it fails, rule %s accepts mail for any domain; "+
 				"remove on_error, so that clients retry later", failing.skipped, failing.accepting)
 		}
@@ -43,7 +43,7 @@ func describeWeakRule(f *config.File, l *config.Listener) (reason string) {
 
 // ruleWalk follows an unknown client's mail for a foreign domain through the rules.
 type ruleWalk struct {
-	file    *config.File
+	*Analysis
 	partial policy.Partial
 	// skips assumes that the rules with on_error: skip fail.
 	skips bool
@@ -57,7 +57,8 @@ type ruleWalk struct {
 }
 
 // walkRules evaluates the rules for a client at addr until one can accept its mail or must refuse it.
-func walkRules(f *config.File, l *config.Listener, addr netip.Addr, skips bool) *ruleWalk {
+func (a *Analysis) walkRules(l *config.Listener, addr netip.Addr, skips bool) *ruleWalk {
+	f := a.file
 	facts := &policy.Facts{
 		ClientIP: addr, ClientName: "mail." + strangerDomain, Listener: l.Name,
 		Sender: mail.Address{Local: "somebody", Domain: strangerDomain}, Rcpt: mail.Address{Local: "anybody", Domain: foreignDomain},
@@ -67,7 +68,7 @@ func walkRules(f *config.File, l *config.Listener, addr netip.Addr, skips bool) 
 	if !mayRouteForeignDomains(f) {
 		facts.Queries.AssumeUnroutable()
 	}
-	w := &ruleWalk{file: f, skips: skips}
+	w := &ruleWalk{Analysis: a, skips: skips}
 	known := append(slices.Clone(fixedVariables), "vars", "message.application")
 	for _, r := range slices.Concat(f.Policy.Connect, f.Policy.RCPT) {
 		for _, name := range r.Names() {
@@ -152,18 +153,48 @@ func (w *ruleWalk) forget(names ...string) {
 // acceptingEntries implements policy.Partial.Entries. It returns a value of a local table that accepts the mail, if a
 // client can claim its key. No sender matches an IP address.
 func (w *ruleWalk) acceptingEntries(table, keyExpr string) (values []string) {
-	tries := maxSamples
-	visitEntries(w.file, "lookups", table, func(key, value string) {
-		if len(values) > 0 || tries == 0 || !accepts(value) || (isNumeric(key) && !strings.Contains(keyExpr, "helo")) {
-			return
-		}
-		tries--
+	keys := w.acceptingKeys(table)
+	claimable := keys.names
+	if strings.Contains(keyExpr, "helo") {
+		claimable = slices.Concat(keys.names, keys.numeric)
+	}
+	for _, key := range claimable {
 		found, _ := w.partial.Text("lookups.`" + table + "`.find(" + strconv.Quote(key) + ")") // a table may change the value
 		if slices.ContainsFunc(found, accepts) {
-			values = found
+			return found
+		}
+	}
+	return nil
+}
+
+// keySamples holds the first keys of a table that are IP addresses or networks, and the first others.
+type keySamples struct{ numeric, names []string }
+
+// acceptingKeys returns keys of a local table whose values permit relaying.
+func (a *Analysis) acceptingKeys(table string) keySamples {
+	keys, known := a.acceptingByTable[table]
+	if known {
+		return keys
+	}
+	previous, isAccepting := "", false // most lines of a large table repeat the value
+	visitEntries(a.file, "lookups", table, func(key, value string) {
+		list := &keys.names
+		if isNumeric(key) {
+			list = &keys.numeric
+		}
+		if len(*list) == maxSamples {
+			return
+		}
+		if value != previous {
+			previous = value
+			isAccepting = accepts(value)
+		}
+		if isAccepting {
+			*list = append(*list, key)
 		}
 	})
-	return values
+	a.acceptingByTable[table] = keys
+	return keys
 }
 
 // describeClaim says why a client's claims may get its mail accepted, or returns "".

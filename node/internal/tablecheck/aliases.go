@@ -1,0 +1,173 @@
+package tablecheck
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/delivery/route/aliases"
+	"quorumta/internal/system/textfile"
+)
+
+// checkRedirect checks the alias files of the router with this index, and whose mail it takes. Its lookup tables must
+// have been checked.
+func (c *checker) checkRedirect(index int) {
+	redirect := c.file.Routers[index].Redirect
+	sources := slices.Clone(redirect.Files)
+	for _, path := range redirect.Files {
+		if _, isChecked := c.firstBareKey[path]; !isChecked {
+			c.firstBareKey[path] = c.checkAliasFile(path)
+		}
+	}
+	for _, name := range redirect.Lookups {
+		sources = append(sources, "lookups."+name)
+	}
+	for _, source := range sources {
+		if first := c.firstBareKey[source]; first.line != 0 {
+			c.checkCapture(index, first)
+		}
+	}
+}
+
+// checkAliasFile checks the entries of an alias file, and returns the first whose key has no domain.
+func (c *checker) checkAliasFile(path string) (first bareKey) {
+	t := c.files.Aliases(path)
+	if t == nil {
+		return first
+	}
+	isAlias := func(key string) bool {
+		_, found := t.Find(aliases.Fold(key))
+		return found
+	}
+	u := c.usage[path]
+	for key, e := range t.All {
+		at := position{source: path, line: e.Line}
+		problem := cmp.Or(keyProblem(key, aliases.Fold, u), aliasKeyProblem(key, u))
+		if problem == "" && (first.line == 0 || e.Line < first.line) && isBareKey(key, e.Items) {
+			first = bareKey{at, key}
+		}
+		c.warn(at, cmp.Or(problem, c.listProblem(e.Items, isAlias)))
+	}
+	return first
+}
+
+// aliasKeyProblem explains why no recipient has the key of an alias file, or returns "".
+func aliasKeyProblem(key string, u *usage) string {
+	switch {
+	case u.isOpaque:
+		return ""
+	case key == "*" || strings.HasPrefix(key, "*@"):
+		return "this entry never matches, because * is not a wildcard in an alias file; write @example.com for all addresses of a domain"
+	case strings.Contains(key, "*"):
+		return "this entry never matches, because * is not a wildcard in an alias file; list each address, or use a lookup with form: patterns"
+	case strings.HasPrefix(key, "<") && strings.HasSuffix(key, ">"):
+		return "this entry never matches, because the angle brackets count as part of its key; remove them"
+	case shapeOf(key) == localAt && !u.isReachable(key):
+		return "this entry never matches; write a full address, or the local part without @"
+	}
+	return lookupKeyProblem(key, u)
+}
+
+// listProblem is like itemsProblem, and also checks the files that the list includes.
+func (c *checker) listProblem(list string, isAlias func(string) bool) string {
+	if isPlainList(list) {
+		return ""
+	}
+	items, _ := aliases.Parse(list) // the alias file reports an invalid list
+	for _, item := range items {
+		if item.Kind != aliases.Include || c.included[item.Text] {
+			continue
+		}
+		c.included[item.Text] = true
+		text, _ := readIncluded(item.Text) // other checks report the error
+		number := 0
+		for line := range strings.Lines(text) {
+			number++
+			c.warn(position{source: item.Text, line: number}, c.listProblem(strings.TrimSpace(line), isAlias))
+		}
+	}
+	return itemsProblem(list, items, isAlias)
+}
+
+// maxIncludedBytes is the size above which package aliases rejects an included file.
+const maxIncludedBytes = 64 << 20
+
+// readIncluded returns the text of an included file, or "" if a router would not read it.
+func readIncluded(path string) (string, error) {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Size() > maxIncludedBytes {
+		return "", err
+	}
+	text, err := textfile.Read(path)
+	return string(textfile.NormalizeSpaces(text)), err
+}
+
+// isPlainList reports whether a list has only simple words with commas between them, which need no closer look.
+func isPlainList(list string) bool {
+	for item := range strings.SplitSeq(list, ",") {
+		item = strings.TrimSpace(item)
+		for i := range len(item) {
+			c := item[i]
+			isAlphanumeric := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
+			if !isAlphanumeric && (i == 0 || i == len(item)-1 || strings.IndexByte("@.-_+", c) < 0) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// tableAliasProblem is like itemsProblem for the value of a lookup table, whose syntax nothing else checks.
+func tableAliasProblem(value string, isAlias func(string) bool) string {
+	if isPlainList(value) || strings.HasPrefix(value, "%1@") || strings.HasPrefix(strings.ToLower(value), "error:") {
+		return ""
+	}
+	items, err := aliases.Parse(value)
+	if syntax, ok := errors.AsType[*aliases.SyntaxError](err); ok {
+		return "mail for this alias is deferred: " + syntax.Err.Error()
+	}
+	return itemsProblem(value, items, isAlias)
+}
+
+var (
+	// lastNameFirst matches a display name with an unquoted comma, and captures the word before that.
+	lastNameFirst = regexp.MustCompile(`(?:^|[\s,])(\p{Lu}[\p{L}'-]*\p{Ll}),\s*\p{Lu}[^,<@"]*<`)
+	// unbracketedName matches a personal name before an address that lacks angle brackets, and captures its last word.
+	unbracketedName = regexp.MustCompile(`(?:^|,)\s*\p{Lu}[\p{L}'-]*\p{Ll},?[ \t]+(\p{Lu}[\p{L}'-]*\p{Ll})[ \t]+[^\s,<"]+@`)
+)
+
+// itemsProblem explains why a list, which has been parsed into items, has a recipient that nobody intended. It returns
+// "" if there is none. isAlias reports whether the same table defines a name.
+func itemsProblem(list string, items []aliases.Item, isAlias func(string) bool) string {
+	isStray := func(word string) bool {
+		return !isAlias(word) && slices.ContainsFunc(items, func(i aliases.Item) bool { return i.Address.Local == word && i.Address.Domain == "" })
+	}
+	hasBareWord := false
+	for _, item := range items {
+		a := item.Address
+		if item.Kind != aliases.Address {
+			continue
+		}
+		if problem := pastedProblem(strings.TrimSuffix(a.Local+"@"+a.Domain, "@"), aliases.Fold); problem != "" {
+			return "mail goes to a different address than it seems, because a recipient " + problem
+		}
+		if a.Domain == "" && strings.Trim(a.Local, "=-–—→&+|~") == "" {
+			return fmt.Sprintf("%q becomes a recipient too; write the entry as name: first@example.com, second@example.com", a.Local)
+		}
+		hasBareWord = hasBareWord || a.Domain == ""
+	}
+	if !hasBareWord {
+		return ""
+	}
+	if m := lastNameFirst.FindStringSubmatch(list); m != nil && isStray(m[1]) {
+		return fmt.Sprintf(`%q becomes a recipient too, because a comma ends an item; quote the name, as in "Doe, Jane" <jane@example.com>`, m[1])
+	}
+	if m := unbracketedName.FindStringSubmatch(list); m != nil && isStray(m[1]) {
+		return fmt.Sprintf(`%q becomes a recipient too; put the address after a name in angle brackets, as in "Jane Doe" <jane@example.com>`, m[1])
+	}
+	return ""
+}

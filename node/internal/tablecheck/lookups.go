@@ -1,0 +1,181 @@
+package tablecheck
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/lookups"
+	"quorumta/internal/policy/table"
+	"quorumta/internal/security/login"
+	"quorumta/internal/system/textfile"
+)
+
+// checkList checks the entries of a list file.
+func (c *checker) checkList(list string) {
+	u := c.usage[c.file.Lists[list].File]
+	for e := range table.KeyEntries(c.files.List(list)) {
+		problem := keyProblem(e.Key, table.NormalizeKey, u)
+		if problem == "" && e.Key[0] != '!' { // an exclusion is an invalid line
+			problem = listEntryProblem(list, table.NormalizeKey(e.Key), u)
+		}
+		c.warn(position{source: e.File, line: e.Line}, problem)
+	}
+}
+
+// checkLookup checks the keys and values of the lookup with this index.
+func (c *checker) checkLookup(index int) {
+	f := c.file
+	l := &f.Lookups[index]
+	if f.HasStandIn(fmt.Sprintf("lookups[%d]", index)) {
+		return
+	}
+	t, u := c.files.Lookup(l.Name), c.usage[sourceOf(l)]
+	holdsAliases := slices.ContainsFunc(f.Routers, func(r config.Router) bool {
+		return r.Redirect != nil && slices.Contains(r.Redirect.Lookups, l.Name)
+	})
+	checkNextHop := nextHopChecker(f, l.Name)
+	entries := table.KeyEntries(t)
+	if l.Form != "" {
+		entries = table.Values(t)
+	}
+	var first bareKey
+	for e := range entries {
+		problem := ""
+		if l.Form == "" {
+			key := table.NormalizeKey(e.Key)
+			problem = c.lookupEntryProblem(l, e, key, u)
+			if holdsAliases && first.line == 0 && !l.PerDomain() && isBareKey(key, e.Text) {
+				first = bareKey{lookupPosition(index, e), key}
+			}
+		}
+		if problem == "" && holdsAliases {
+			problem = tableAliasProblem(e.Text, func(key string) bool {
+				_, found, _ := t.Lookup(table.Query{Key: key})
+				return found
+			})
+		}
+		if problem = cmp.Or(problem, checkNextHop(e.Text), valueProblem(e.Text)); problem != "" {
+			c.warn(lookupPosition(index, e), problem)
+		}
+	}
+	c.firstBareKey["lookups."+l.Name] = first
+}
+
+// lookupEntryProblem explains why an entry of a key table never matches, or returns "". key is its normalized key.
+func (c *checker) lookupEntryProblem(l *lookups.Lookup, e table.Result, key string, u *usage) string {
+	if problem := keyProblem(e.Key, table.NormalizeKey, u); problem != "" || u == nil || u.isOpaque {
+		return problem
+	}
+	if l.Tag != "" { // an untagged key may be meant for another tag
+		return wildcardProblem(key, false)
+	}
+	if problem := lookupKeyProblem(key, u); problem != "" {
+		return problem
+	}
+	if u.rewrites && !u.triesLocalPart && !u.triesDomain && !l.Subdomains && c.isUserName(key, e.Text) {
+		return "this entry does not apply to the user of that name, because find takes a key without @ for a domain; " +
+			`write the full address, or set find: [address, plain, local, "@domain"] on the lookup and limit the rewrite to your domains with "if"`
+	}
+	return ""
+}
+
+// isUserName reports whether a normalized key that rewrites addresses to value is a local part, and not the short name
+// of a host. A key with a dot could be either.
+func (c *checker) isUserName(key, value string) bool {
+	if shapeOf(key) != name || strings.ContainsAny(key, ".<[") || strings.HasPrefix(value, "@") {
+		return false
+	}
+	host, _, _ := strings.Cut(c.file.Hostname, ".")
+	return key != "localhost" && !strings.EqualFold(key, host)
+}
+
+// valueProblem reports an invisible character in a value that is one word of ASCII otherwise, such as a host, an
+// address or a password. It returns "" for other values.
+func valueProblem(value string) string {
+	if isPlain(value) || firstInvisible(value) == 0 {
+		return ""
+	}
+	if strings.ContainsFunc(value, func(r rune) bool { return r == ' ' || (r >= utf8.RuneSelf && !isInvisible(r)) }) {
+		return ""
+	}
+	return "the value contains an invisible character, which counts as part of it; type it again instead of pasting it"
+}
+
+// actionSpellings maps the actions of access(5), and the transports that lack their colon, to next hops.
+var actionSpellings = map[string]string{
+	"dunno": "a single colon, which leaves the mail to the next router", "ok": "a single colon, which leaves the mail to the next router",
+	"reject": "error:5.7.1 followed by a text", "error": "error:5.1.2 followed by a text",
+	"defer": "retry:4.3.0 followed by a text", "hold": "retry:4.3.0 followed by a text", "retry": "retry:4.3.0 followed by a text",
+	"discard": "discard:",
+}
+
+// nextHopChecker returns a function that explains why a value of the named table is not the next hop that it seems to
+// be. That returns "" for other values, and if no router takes its hosts from the table unchanged.
+func nextHopChecker(f *config.File, lookup string) func(value string) string {
+	reference := "lookups\\.`?" + regexp.QuoteMeta(lookup) + "`?\\."
+	mention := regexp.MustCompile(reference)
+	unchanged := regexp.MustCompile(`^\$\{\s*` + reference + `(?:get|find)\((?:[^()]|\([^()]*\))*\)\s*\}$`)
+	conditions := ""
+	for _, r := range f.Routers {
+		if mention.MatchString(r.If) {
+			conditions += strings.ToLower(r.If)
+		}
+		if !slices.ContainsFunc(append(slices.Concat(r.Hosts...), r.Fallback...), unchanged.MatchString) {
+			continue
+		}
+		return func(value string) string {
+			word, spelling := mistakenHost(value)
+			if spelling == "" || strings.Contains(conditions, strings.ToLower(word)) { // a condition may give it a meaning
+				return ""
+			}
+			return fmt.Sprintf("router %s takes %s for the name of a host; write %s", r.Name, word, spelling)
+		}
+	}
+	return func(string) string { return "" }
+}
+
+// mistakenHost returns the first word of a next hop and a working spelling, if that word is not meant as a host.
+func mistakenHost(value string) (word, spelling string) {
+	word, rest := value, ""
+	if end := strings.IndexAny(value, " \t"); end >= 0 {
+		word = value[:end]
+		rest = strings.TrimSpace(value[end:])
+	}
+	if strings.ContainsAny(word, ".:[") {
+		return word, ""
+	}
+	switch lower := strings.ToLower(word); {
+	case slices.Contains([]string{"smtp", "relay", "lmtp"}, lower) && rest != "" && !strings.HasPrefix(rest, ","):
+		return word, "a colon instead of the space, as in " + lower + ":[mail.example]"
+	case word == "RELAY":
+		return word, "the host that receives the mail, as in [mail.example]"
+	default:
+		return word, actionSpellings[lower]
+	}
+}
+
+// checkWebPasswords checks the names and hashes in the password file of the web UI.
+func (c *checker) checkWebPasswords() {
+	path := c.file.Web.Passwords
+	if path == "" {
+		return
+	}
+	text, _ := textfile.Read(path) // other checks report the error
+	number := 0
+	for line := range strings.Lines(string(text)) {
+		number++
+		if line = strings.TrimSpace(line); strings.HasPrefix(line, "#") {
+			continue
+		}
+		user, hash, found := strings.Cut(line, ":")
+		if !found {
+			user, hash, _ = strings.Cut(line, " ")
+		}
+		c.warn(position{source: path, line: number}, cmp.Or(keyProblem(user, login.Fold, nil), valueProblem(strings.TrimSpace(hash))))
+	}
+}
