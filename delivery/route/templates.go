@@ -189,9 +189,18 @@ func (r *Router) CheckNextHop(text string) error {
 	return err
 }
 
+// errUnknownTransport means that a next hop starts with a name and a colon, and no transport has that name.
+var errUnknownTransport = errors.New("unknown transport")
+
+// hostListAdvice corrects a list of hosts in Exim's syntax.
+const hostListAdvice = "separate hosts with commas instead of colons, as in [a.example], [b.example]"
+
 // evalHop implements evalHost for the text that the template in host has yielded.
 func (he *hostEval) evalHop(host, text string) ([]endpoint, error) {
 	hop, err := nexthop.Parse(text)
+	if err != nil && strings.Contains(text, " : ") {
+		return nil, fmt.Errorf("next hop %q: %w; %s", text, err, hostListAdvice)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("next hop %q: %w", text, err)
 	}
@@ -209,6 +218,12 @@ func (he *hostEval) evalHop(host, text string) ([]endpoint, error) {
 	carrier, port, err := he.selectTransport(hop.Transport)
 	if hop.URL && carrier.Hosts { // the error omits the text, because a URL may contain a password
 		return nil, fmt.Errorf("the next hop %s://... is a URL; write it as in smtp:[mail.example]:587", hop.Transport)
+	}
+	if errors.Is(err, errUnknownTransport) && len(hop.Hosts) > 0 && !strings.Contains(text, "[") {
+		if strings.Contains(hop.Transport, ".") {
+			return nil, fmt.Errorf("next hop %q: %q before the colon is read as a transport; %s", text, hop.Transport, hostListAdvice)
+		}
+		return nil, fmt.Errorf("next hop %q: %w; if it is a host, %s", text, err, hostListAdvice)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("next hop %q: %w", text, err)
@@ -266,7 +281,7 @@ func (he *hostEval) selectTransport(name string) (TransportInfo, uint16, error) 
 	} else {
 		// Postfix's master.cf has services such as smtp-amavis that differ only in their settings.
 		if name != "esmtp" && name != "relay" && (!strings.HasPrefix(name, "smtp") || name == "smtps") {
-			return own, 0, fmt.Errorf(`unknown transport %q; add it to the "transports" section or correct the table`, name)
+			return own, 0, fmt.Errorf(`%w %q; add it to the "transports" section or correct the table`, errUnknownTransport, name)
 		}
 		name = he.Transport
 		if own.LMTP {

@@ -143,3 +143,15 @@ func TestKeyFollowsHostsAndTransportFromTable(t *testing.T) {
 		}
 	}
 }
+
+func TestEximHostListGetsAdvice(t *testing.T) {
+	for text, want := range map[string]bool{
+		"a.example:b.example": true, "192.0.2.1:192.0.2.2": true, "host1:host2": true, "a.example : b.example": true,
+		"smpt:[192.0.2.1]": false, "local:": false,
+	} {
+		err := (&Router{Transport: "smtp"}).CheckNextHop(text)
+		if err == nil || strings.Contains(err.Error(), "separate hosts with commas") != want {
+			t.Errorf("CheckNextHop(%q) = %v, want advice about commas: %v", text, err, want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"os"
 	"strconv"
 	"strings"
@@ -111,7 +112,7 @@ func (c *checker) checkRouterHosts(path string, r *Router) {
 			if strings.ContainsAny(h, "“”„‘’") {
 				c.errorAt(at, strconv.Quote(h)+" is not a valid host", `replace the typographic quotes with plain ones (")`)
 			} else if err := value.CheckHost(name); err != nil {
-				c.errorAt(at, strconv.Quote(h)+" is not a valid host", err.Error())
+				c.errorAt(at, strconv.Quote(h)+" is not a valid host", cmp.Or(hostListHint(h), err.Error()))
 			}
 		}
 	}
@@ -129,6 +130,22 @@ func (c *checker) checkRouterHosts(path string, r *Router) {
 	if s := r.MX.CheckSRV; s != "" && !value.IsHostName(s) {
 		c.errorAt(path+".mx.check_srv", strconv.Quote(s)+" is not a valid SRV service name", "for example: check_srv: smtp")
 	}
+}
+
+// hostListHint returns advice if text is a list of hosts in Exim's syntax, and otherwise "".
+func hostListHint(text string) string {
+	var hosts []string
+	for item := range strings.SplitSeq(strings.ReplaceAll(text, "::", "\x00"), ":") { // Exim doubles the colon before a port
+		host := strings.ReplaceAll(strings.TrimSpace(item), "\x00", ":")
+		if !strings.Contains(host, ".") || value.CheckHost(host) != nil {
+			return ""
+		}
+		hosts = append(hosts, strconv.Quote(host))
+	}
+	if len(hosts) < 2 {
+		return ""
+	}
+	return "separate hosts with commas instead of colons, as in [" + strings.Join(hosts, ", ") + "]"
 }
 
 // checkReferences records an error for each name of a net, list or lookup that is not defined.

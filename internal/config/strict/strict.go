@@ -63,6 +63,8 @@ type Decoder struct {
 	Files map[*yaml.Node]string
 	// broken holds the paths of the values that failed to decode, and of their ancestors.
 	broken map[string]bool
+	// pasted holds the hints for the keys and values that start with typographic punctuation.
+	pasted map[Position]string
 	// defaults caches the results of defaultsOf.
 	defaults map[reflect.Type][]fieldDefault
 	// Environment expands ${env.NAME}. If it is nil, nothing is expanded.
@@ -105,6 +107,9 @@ func (d *Decoder) addError(p Position, message, hint string, environment bool) {
 	if m := shellVariable.FindStringSubmatch(message); m != nil {
 		hint = "environment variables are written as ${env." + m[1] + "}"
 	}
+	if !strings.Contains(message, "quotes") { // the errors of expressions include their advice
+		hint = cmp.Or(d.pasted[p], hint)
+	}
 	f := diagnostic.Fault{File: p.File, Line: p.Line, Column: p.Column, Message: message, Hint: hint, Environment: environment || d.Environment.substitutedAt(p)}
 	if f.File == "" {
 		f.File = d.File
@@ -146,6 +151,7 @@ func (d *Decoder) AddErrorAt(path, message, hint string) {
 // Decode decodes n into v, which must be addressable. path is the key path of n.
 func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 	d.Positions[path] = d.At(n)
+	d.notePasted(n)
 	n = d.expandToCollection(n, v, path)
 	if groups, ok := v.Addr().Interface().(Grouped); ok {
 		groups.SetGroups(d.decodeGroups(n, path))

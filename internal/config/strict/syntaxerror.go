@@ -35,6 +35,15 @@ func FindSyntaxError(text []byte, err error) SyntaxError {
 	}
 	s.at = s.firstBadLine(err)
 	s.from = min(s.from, s.at)
+	found := s.diagnose(message)
+	if pasted, ok := s.findPastedCharacter(found.Line - 1); ok {
+		return pasted
+	}
+	return found
+}
+
+// diagnose returns the most likely cause of the library's error message.
+func (s *source) diagnose(message string) SyntaxError {
 	for _, find := range []func(string) (SyntaxError, bool){s.findTabIndent, s.findBracketedHost, s.findReservedCharacter, s.findBadEscape, s.findBracketError, s.findQuoteError, s.findColonError, s.findIndentError} {
 		if m, ok := find(message); ok {
 			return m

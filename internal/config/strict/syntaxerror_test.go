@@ -37,6 +37,12 @@ func TestFindMistakeLocatesSyntaxErrors(t *testing.T) {
 		"a star":                 {"  - name: out\n    hosts: [*.example.com]\n", "8:13: a value that starts with * must be quoted"},
 		"an at":                  {"  - name: out\n    if: @x\n", "8:9: a value that starts with @ must be quoted"},
 		"a backslash":            {"  - name: out\n    if: \"a\\d\"\n", `8:11: \d is not a valid escape sequence in double quotes`},
+		"an en dash":             {"  – name: out\n    hosts: [a]\n", "7:3: the line starts with –; replace the typographic dash with a hyphen"},
+		"an em dash":             {"  - {name: a}\n  — name: out\n", "8:3: the line starts with —"},
+		"typographic quotes":     {"  - name: out\n    if: “a: b”\n", "8:9: “ is not a quotation mark in YAML; replace the typographic quotes"},
+		"typographic in {}":      {"  - {name: out, if: ‘x in [a]’}\n", "7:21: ‘ is not a quotation mark in YAML"},
+		"a typographic end":      {"  - name: \"out”\n    hosts: [a]\n", "7:15: ” is not a quotation mark in YAML"},
+		"typographic in a text":  {"  - {name: 'a, “b”' hosts: [a]} # “c”\n", "7:25: unexpected text after a closing quote"},
 		"a reference":            {"  - name: out\n    if: *x\n", "8:9: *x is read as a reference to an undefined YAML anchor"},
 	} {
 		t.Run(name, func(t *testing.T) {
