@@ -1,0 +1,180 @@
+package settingcheck
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/lookups"
+	"quorumta/internal/config/schema"
+	"quorumta/internal/config/value"
+)
+
+// checkInbound checks the settings that decide how mail is accepted.
+func (c *checker) checkInbound() {
+	for i := range c.Listeners {
+		c.checkListener(entryPath("listeners", i), &c.Listeners[i])
+	}
+	if len(c.Listeners) > 0 && len(c.Cluster.Members) <= 1 && !c.Shares("listeners") {
+		c.checkAgainstListeners()
+	}
+	if c.TLS.Clients == "" {
+		c.warnIgnored("tls", "without tls.clients; set that to the CA certificates that sign your clients' certificates",
+			key{"allow_server_auth", c.TLS.AllowServerAuth})
+	}
+	c.checkRules("policy.connect", c.Policy.Connect)
+	c.checkRules("policy.rcpt", c.Policy.RCPT)
+	c.checkRules("policy.content", c.Policy.Content)
+	for i := range c.Filters {
+		c.checkScanner(entryPath("filters", i), &c.Filters[i])
+	}
+	for i := range c.Lookups {
+		c.checkLookup(entryPath("lookups", i), &c.Lookups[i])
+	}
+	for i, l := range c.Logins {
+		if d := l.LDAP; d != nil {
+			c.checkDirectoryTLS(entryPath("logins", i)+".ldap", d.Servers, d.StartTLS, d.CA)
+			c.warnIgnored(entryPath("logins", i)+".ldap", `with "dn", which needs no search; remove it, or replace "dn" with "base" and "filter"`,
+				key{"bind_dn", d.DN != "" && d.BindDN != ""})
+		}
+	}
+}
+
+// checkListener checks the settings of one listener against each other.
+func (c *checker) checkListener(path string, l *config.Listener) {
+	if l.TLSMode() == "off" && !l.Local() {
+		t := config.ListenerTLSMinimum(l)
+		c.warnIgnored(path, "while listener "+l.Name+` has the TLS mode "off", which is the default; set the mode to "offer" or "require"`,
+			key{"certificate", l.Certificate != ""}, key{"tls.min", t.Min != ""}, key{"tls.ciphers", len(t.Ciphers) > 0})
+	}
+	if l.Strict != "" {
+		c.warnIgnored(path, `because "strict" names the same net and takes precedence; name only the exceptions in "strict"`,
+			key{"bare_lf", l.BareLF == l.Strict}, key{"submission.from", l.Submission != nil && l.Submission.From == l.Strict})
+	}
+	if l.Limits.PerClient > c.Limits.Connections {
+		c.warn(path+".limits.per_client", "a client cannot open more than the %d connections of limits.connections; raise that too", c.Limits.Connections)
+	}
+	if k := slices.IndexFunc(c.Priorities, func(p value.Priority) bool { return c.parse(p.If).isAlwaysTrue() }); k >= 0 {
+		c.warnIgnored(path, "because priority rule "+c.Priorities[k].Name+` overrides the request of every client; give that rule an "if"`,
+			key{"priority", l.Priority != ""})
+	}
+	s := l.Submission
+	if s == nil {
+		return
+	}
+	path += ".submission"
+	if s.From == "" || s.HeadersFrom == "" || s.From == s.HeadersFrom {
+		c.warnIgnored(path, `unless "headers_from" names clients that "from" does not; set both, or remove it`, key{"unqualified_for", len(s.UnqualifiedFor) > 0})
+	}
+	if !l.Local() && !strings.HasPrefix(l.Address, config.BySystemd) && s.Drop == "" {
+		c.warnIgnored(path, "on a TCP listener, whose clients have no local account; move it to the listener on a Unix socket", key{"sendmail", s.Sendmail != nil})
+	}
+}
+
+// checkAgainstListeners warns about cluster-wide settings that need something of a listener. It must not be called if
+// other nodes may have listeners that this one lacks.
+func (c *checker) checkAgainstListeners() {
+	for i, backend := range c.Logins {
+		isOffered := slices.ContainsFunc(c.Listeners, func(l config.Listener) bool { return slices.Contains(l.Logins, backend.Name) })
+		if !isOffered && !slices.Contains(c.Web.Logins, backend.Name) {
+			c.warn(entryPath("logins", i), `nobody can log in to this node with backend %s, because no listener names it; add "logins: [%[1]s]" to a listener with TLS`, backend.Name)
+		}
+	}
+	remote := slices.DeleteFunc(slices.Clone(c.Listeners), func(l config.Listener) bool { return l.Local() })
+	if len(remote) == 0 {
+		return
+	}
+	if path := c.findUse("client.name"); path != "" && every(remote, func(l config.Listener) bool { return l.ReverseDNS != nil && !*l.ReverseDNS }) {
+		c.warn(path, `client.name is always empty on this node, because every listener has "reverse_dns: false"; remove that key, or test client.ip`)
+	}
+	if path := c.findUse("client.certificate"); path != "" && c.TLS.Clients == "" {
+		c.warn(path, "client.certificate is always empty on this node, because tls.clients is not set; set it to the CA certificates that sign your clients' certificates")
+	}
+	if every(remote, func(l config.Listener) bool { return l.TLSMode() == "off" }) && c.API.Listen == "" {
+		c.warnIgnored("tls", `because no listener offers TLS; add "tls: offer" to one`, key{"clients", c.TLS.Clients != ""})
+	}
+}
+
+// findUse returns the key path of the first condition that reads a variable, or "".
+func (c *checker) findUse(variable string) string {
+	for _, v := range c.texts {
+		if strings.HasSuffix(v.Path, ".if") && strings.Contains(v.Text, variable) && c.parse(v.Text).uses(variable) {
+			return v.Path
+		}
+	}
+	return ""
+}
+
+// checkRules warns about keys of policy rules that the rule's verdict makes ineffective.
+func (c *checker) checkRules(stage string, rules []config.Rule) {
+	for i, r := range rules {
+		path := entryPath(stage, i)
+		refuses := r.Do == "reject" || r.Do == "defer"
+		isProvisional := r.Final != nil && !*r.Final
+		if refuses || r.Do == "discard" {
+			c.warnIgnored(path, `with "do: `+r.Do+`", which always ends the stage; put the exceptions in a rule above it`, key{"final", isProvisional})
+		}
+		if refuses && stage == "policy.content" {
+			c.warnIgnored(path, `with "do: `+r.Do+`", because the message is not accepted; use "do: hold" to keep the message, or remove "do"`,
+				key{"redirect", r.Redirect != ""}, key{"copy", r.Copy != ""}, key{"journal", r.Journal != ""})
+		}
+		if isProvisional && !r.DryRun && (r.Do == "accept" || r.Do == "hold") && stage == "policy.rcpt" && i == len(rules)-1 {
+			c.warn(path+".final", `rule %s is the last one, so no later rule accepts its mail, and the mail is rejected; `+
+				"move it above the rules that accept this mail", r.Name)
+		}
+	}
+}
+
+// findMembers returns the names that follow "GROUP.NAME." in expressions and templates, and "" for each other mention
+// of the group that may refer to the entry.
+func (c *checker) findMembers(group, name string) (members []string) {
+	mention := regexp.MustCompile(`\b` + group + `\s*(?:\[|\.\s*` + "`?" + regexp.QuoteMeta(name) + `\b` + "`?" + `(?:\s*\.\s*(\w+))?)`)
+	for _, v := range c.texts {
+		for _, m := range mention.FindAllStringSubmatch(v.Text, -1) {
+			members = append(members, m[1])
+		}
+	}
+	return members
+}
+
+// checkScanner warns about a content scanner on whose result no rule acts.
+func (c *checker) checkScanner(path string, f *config.Filter) {
+	if f.Milter != nil {
+		return
+	}
+	test := "filters." + f.Name + ".score >= 10.0"
+	if f.Clamd != nil {
+		test = "filters." + f.Name + `.found != ""`
+	}
+	switch members := c.findMembers("filters", f.Name); {
+	case len(members) == 0:
+		c.warn(path, "filter %s stops no mail, because a scanner only reports results and no rule reads them; "+
+			"add a rule to policy.content, such as {name: %[1]s, if: '%s', do: hold}", f.Name, test)
+	case f.Clamd != nil && isSubset(members, []string{"score"}):
+		c.warn(path, "filter %s stops no mail, because the score of clamd is always 0; test %s", f.Name, test)
+	}
+}
+
+// checkLookup checks the settings of a lookup table against its uses.
+func (c *checker) checkLookup(path string, l *lookups.Lookup) {
+	if l.LDAP != nil {
+		c.checkDirectoryTLS(path+".ldap", l.LDAP.Servers, l.LDAP.StartTLS, l.LDAP.CA)
+	}
+	if !l.Subdomains && len(l.Find) == 0 {
+		return
+	}
+	members := c.findMembers("lookups", l.Name)
+	holdsAliases := slices.ContainsFunc(c.texts, func(v schema.Value) bool { return v.Text == l.Name && strings.Contains(v.Path, ".redirect.lookups") })
+	if len(members) > 0 && isSubset(members, []string{"get"}) && !holdsAliases {
+		c.warnIgnored(path, "because get() looks up only the exact key; write lookups."+l.Name+".find(…)",
+			key{"subdomains", l.Subdomains}, key{"find", len(l.Find) > 0})
+	}
+}
+
+// checkDirectoryTLS warns about CA certificates for LDAP servers that are reached without TLS.
+func (c *checker) checkDirectoryTLS(path string, servers []string, startTLS bool, ca string) {
+	if !startTLS && every(servers, func(url string) bool { return strings.HasPrefix(url, "ldap://") }) {
+		c.warnIgnored(path, `because ldap:// connects without TLS; add "starttls: true", or write ldaps://`, key{"ca", ca != ""})
+	}
+}

@@ -1,0 +1,173 @@
+package settingcheck
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/egress"
+	"quorumta/internal/config/value"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/system/hostpattern"
+)
+
+// firstMatch describes a list in which the first matching entry applies.
+type firstMatch[T any] struct {
+	path, noun string
+	entries    []T
+	// describe returns the name and the condition of an entry.
+	describe func(i int, entry *T) (name, condition string)
+	// hides reports whether entry i ends the search for all mail that matches its condition and could reach entry j.
+	// Nil means that it always does.
+	hides func(i, j int) bool
+}
+
+// check warns about the entries that an earlier one hides.
+func (l firstMatch[T]) check(c *checker) {
+	for j := range l.entries {
+		name, condition := l.describe(j, &l.entries[j])
+		for i := range j {
+			earlier, wide := l.describe(i, &l.entries[i])
+			if !c.implies(c.parse(condition), c.parse(wide)) || (l.hides != nil && !l.hides(i, j)) {
+				continue
+			}
+			remedy := "move it above " + earlier
+			if c.parse(condition).text == c.parse(wide).text {
+				remedy = `give the two different conditions with "if" and put the narrower one first, or remove one`
+			}
+			c.warn(entryPath(l.path, j), "%s %s is never used, because %s above it takes all of its mail; %s", l.noun, name, earlier, remedy)
+			break
+		}
+	}
+}
+
+// checkOrder checks all lists in which the first matching entry applies, except the policy rules.
+func (c *checker) checkOrder() {
+	firstMatch[config.Router]{"routers", "router", c.Routers,
+		func(_ int, r *config.Router) (string, string) { return r.Name, r.If }, c.routerHides,
+	}.check(c)
+	firstMatch[value.Retry]{"retry", "retry rule", c.Retry,
+		func(_ int, r *value.Retry) (string, string) { return r.Name, r.If },
+		func(i, j int) bool { return coversErrors(c.Retry[i].Errors, c.Retry[j].Errors) },
+	}.check(c)
+	firstMatch[config.Site]{"sites", "site rule", c.Sites,
+		func(_ int, s *config.Site) (string, string) { return s.Name, s.If },
+		func(i, j int) bool { return cmp.Or(c.Sites[i].Per, "site") == cmp.Or(c.Sites[j].Per, "site") },
+	}.check(c)
+	firstMatch[value.Priority]{"priorities", "priority rule", c.Priorities,
+		func(_ int, p *value.Priority) (string, string) { return p.Name, p.If }, nil,
+	}.check(c)
+	firstMatch[value.Language]{"dsn.language", "language rule", c.DSN.Language,
+		func(_ int, l *value.Language) (string, string) { return l.Name, l.If }, nil,
+	}.check(c)
+	firstMatch[value.ARC]{"arc", "sealing rule", c.ARC,
+		func(_ int, a *value.ARC) (string, string) { return a.Name, a.If },
+		func(i, _ int) bool { return !c.ARC[i].Optional },
+	}.check(c)
+	firstMatch[config.Rewrite]{"rewrites", "rewrite rule", c.Rewrites,
+		func(_ int, r *config.Rewrite) (string, string) { return r.Name, r.If }, c.rewriteHides,
+	}.check(c)
+	firstMatch[config.HeaderEdit]{"header_edits", "header edit", c.HeaderEdits,
+		func(_ int, e *config.HeaderEdit) (string, string) { return e.Name, e.If }, c.headerEditHides,
+	}.check(c)
+	for n, t := range c.Transports {
+		if t.SMTP == nil {
+			continue
+		}
+		logins := t.SMTP.Auth
+		firstMatch[egress.Login]{entryPath("transports", n) + ".smtp.auth", "the entry", logins,
+			func(i int, l *egress.Login) (string, string) { return entryPath("auth", i), l.If },
+			func(i, j int) bool { return coversHosts(logins[i].Hosts, logins[j].Hosts) },
+		}.check(c)
+	}
+}
+
+// routerHides implements firstMatch.hides for routers.
+func (c *checker) routerHides(i, j int) bool {
+	earlier := &c.Routers[i]
+	if !c.endsRouting(earlier) {
+		return false
+	}
+	hasAffixes := len(slices.Concat(earlier.Prefix, earlier.Suffix, c.Routers[j].Prefix, c.Routers[j].Suffix)) > 0
+	readsLocalPart := slices.ContainsFunc(c.parse(earlier.If).variables, func(name string) bool {
+		return strings.HasPrefix(name, "rcpt") && name != "rcpt.domain"
+	})
+	if hasAffixes && readsLocalPart {
+		return false // the routers see different addresses
+	}
+	return !slices.ContainsFunc(c.Routers[i+1:j+1], func(r config.Router) bool { return c.isJumpTarget(r.Name) })
+}
+
+// finalAlias matches a constant alias that names no further recipient.
+var finalAlias = regexp.MustCompile(`^":(fail|defer|blackhole):[^"]*"$`)
+
+// endsRouting reports whether no later router sees a recipient that matches the condition of r.
+func (c *checker) endsRouting(r *config.Router) bool {
+	switch {
+	case (len(r.Prefix) > 0 && !r.PrefixOptional) || (len(r.Suffix) > 0 && !r.SuffixOptional):
+		return false
+	case r.Redirect != nil: // an alias that includes itself skips the router
+		return finalAlias.MatchString(c.parse(r.Redirect.Data).text)
+	case !delivers(r) || r.Unseen || mayPass(r):
+		return false
+	}
+	return !mayDecline(r) || (r.More != nil && !*r.More)
+}
+
+// isJumpTarget reports whether routing can start or continue at the named router.
+func (c *checker) isJumpTarget(name string) bool {
+	return slices.ContainsFunc(c.Routers, func(r config.Router) bool { return r.PassRouter == name || r.RedirectRouter == name })
+}
+
+// replyCodeError matches the name of a retry error that consists of a command and a reply code.
+var replyCodeError = regexp.MustCompile(`^(mail|rcpt|data)_4[0-9x]{2}$`)
+
+// coversErrors reports whether a retry rule with the errors wide applies to all of the errors narrow.
+func coversErrors(wide, narrow []string) bool {
+	if len(wide) == 0 || slices.Contains(wide, "*") {
+		return true
+	}
+	return len(narrow) > 0 && every(narrow, func(name string) bool {
+		return slices.ContainsFunc(wide, func(other string) bool {
+			return other == name || (replyCodeError.MatchString(other) && strings.HasPrefix(name, strings.TrimRight(other, "x")))
+		})
+	})
+}
+
+// coversHosts reports whether credentials for the hosts wide apply to all of the hosts narrow.
+func coversHosts(wide, narrow []string) bool {
+	if len(wide) == 0 {
+		return true
+	}
+	return len(narrow) > 0 && every(narrow, func(entry string) bool {
+		h := hostpattern.Parse(entry)
+		h.Port = cmp.Or(h.Port, 1) // a pattern with a port does not cover one without
+		return hostpattern.Match(wide, h)
+	})
+}
+
+// rewriteHides implements firstMatch.hides for rewrite rules.
+func (c *checker) rewriteHides(i, j int) bool {
+	earlier, later := &c.Rewrites[i], &c.Rewrites[j]
+	if !earlier.Stop || len(earlier.Transports)+len(later.Transports) > 0 {
+		return false
+	}
+	if c.parse(earlier.If).uses("address") && j > i+1 {
+		return false // the rules between them can change the address
+	}
+	return rewrite.ParsePlaces(later.In)&^rewrite.ParsePlaces(earlier.In) == 0
+}
+
+// headerEditHides implements firstMatch.hides for header edits.
+func (c *checker) headerEditHides(i, j int) bool {
+	earlier, later := &c.HeaderEdits[i], &c.HeaderEdits[j]
+	samePass := (len(earlier.Transports) == 0) == (len(later.Transports) == 0)
+	return samePass && isSubset(later.Transports, earlier.Transports) && isSubset(earlier.Match, later.Match)
+}
+
+// isSubset reports whether whole contains every item of part.
+func isSubset(part, whole []string) bool {
+	return every(part, func(item string) bool { return slices.Contains(whole, item) })
+}
