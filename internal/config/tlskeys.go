@@ -2,10 +2,7 @@ package config
 
 import (
 	"slices"
-	"strings"
 
-	"quorumta/internal/config/schema"
-	"quorumta/internal/config/strict"
 	"quorumta/internal/policy"
 )
 
@@ -27,18 +24,12 @@ func (f *File) NeededTLSKeys() map[string]bool {
 }
 
 // usesClientCertificates reports whether a login backend or an expression reads the certificates of this node's clients.
-func (f *File) usesClientCertificates() (uses bool) {
+func (f *File) usesClientCertificates() bool {
 	if len(f.Listeners) == 0 && f.API.Listen == "" {
 		return false
 	}
 	if slices.ContainsFunc(f.Logins, func(l Login) bool { return l.Certificate }) {
 		return true
 	}
-	schema.Visit(Schema(), f, func(v schema.Value) {
-		if uses || v.Key.Form == strict.Plain || !strings.Contains(v.Text, "certificate") {
-			return
-		}
-		uses = policy.ReadsClientCertificate(v.Text, v.Key.Form == strict.Template)
-	})
-	return uses
+	return slices.ContainsFunc(f.Expressions(), func(x Expression) bool { return policy.ReadsClientCertificate(x.Text) })
 }

@@ -1,7 +1,7 @@
 package policy
 
 import (
-	"slices"
+	"strings"
 
 	"cel.dev/cel-go/common"
 	"cel.dev/cel-go/common/ast"
@@ -10,11 +10,10 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// ReadsClientCertificate reports whether an expression, or one in a template, refers to client.certificate.
-func ReadsClientCertificate(text string, isTemplate bool) (reads bool) {
-	if isTemplate {
-		parts, _ := splitTemplate(text)
-		return slices.ContainsFunc(parts, func(s segment) bool { return s.Expression && ReadsClientCertificate(s.Text, false) })
+// ReadsClientCertificate reports whether an expression refers to client.certificate.
+func ReadsClientCertificate(text string) (reads bool) {
+	if !strings.Contains(text, "certificate") {
+		return false
 	}
 	p, err := parser.NewParser(parser.EnableIdentEscapeSyntax(true), parser.EnableOptionalSyntax(true))
 	if err != nil {
