@@ -60,7 +60,7 @@ func TestSystemdDowngrade(t *testing.T) {
 		l.runOn(name, prepare+steps[0])
 	}
 	for _, name := range labMachines {
-		l.runOn(name, steps[1]+"cmp /usr/bin/quorumta older/files/usr/bin/quorumta")
+		l.runOn(name, steps[1]+"cmp /usr/bin/quorumta /opt/quorumta-older/usr/bin/quorumta")
 		l.sendAsDevice("downgrade of "+name, labMachines)
 	}
 	l.runOn("mx1", "quorumta site resume held.example")
@@ -76,7 +76,7 @@ func TestSystemdBackToPostfix(t *testing.T) {
 		l.runOn(labMachines[i%len(labMachines)], "swaks -S --server "+floatingAddress+" --from scanner@corp.example --to bob@else.example --header 'Subject: "+subject+"'")
 		subjects = append(subjects, subject)
 	}
-	l.awaitOutput("quorumta queue count", "deferred 9")
+	l.awaitOutput("quorumta queue count", `(?s)total 9\n.*deferred [1-9]`)
 	l.runOn("mx1", "quorumta queue hold --search 'subject:\"deferred 0\"'")
 
 	// A removal that would strand mail warns.
