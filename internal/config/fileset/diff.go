@@ -70,6 +70,10 @@ func (s *Store) diffFile(out *strings.Builder, before, after location) error {
 		return err
 	}
 	defer func() { _ = fresh.Close() }()
+	if isBinary(old) || isBinary(fresh) {
+		out.WriteString("(binary content is not shown)\n")
+		return nil
+	}
 	if max(before.file.Size, after.file.Size) > maxUnifiedBytes {
 		return errors.Join(listExtraLines(out, "-", "removed", old, fresh), listExtraLines(out, "+", "added", fresh, old))
 	}
@@ -77,6 +81,15 @@ func (s *Store) diffFile(out *strings.Builder, before, after location) error {
 	freshText, also := io.ReadAll(fresh)
 	out.WriteString(printable(udiff.Unified("a/"+before.file.Path, "b/"+after.file.Path, string(oldText), string(freshText))))
 	return errors.Join(err, also)
+}
+
+// isBinary reports whether a file has a NUL byte near its start, as databases do. Text in UTF-16 has them too, but
+// starts with a byte-order mark.
+func isBinary(file io.ReaderAt) bool {
+	start := make([]byte, 8<<10)
+	n, _ := file.ReadAt(start, 0) // a short file gives an error; reading the content reports any other
+	isUTF16 := bytes.HasPrefix(start, []byte("\xff\xfe")) || bytes.HasPrefix(start, []byte("\xfe\xff"))
+	return !isUTF16 && bytes.IndexByte(start[:n], 0) >= 0
 }
 
 // listExtraLines writes the first lines of file that other lacks, and counts the rest. Unlike a unified diff,

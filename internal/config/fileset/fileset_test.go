@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -168,5 +169,25 @@ func TestDiffOfLargeTable(t *testing.T) {
 	diff, err := s.Diff(upload(t, s, largeTable("old: a\n")).ID(), upload(t, s, largeTable("new: \x1b\n")).ID())
 	if want := "file aliases: changed\n-old: a\n+new: \ufffd\n"; err != nil || diff != want {
 		t.Errorf("Diff() = %q, %v; want %q", diff, err, want)
+	}
+}
+
+func TestDiffOmitsBinaryContent(t *testing.T) {
+	s := NewStore(t.TempDir())
+	key := s.Key("")
+	add := func(content string) string {
+		id, err := s.Add(&Manifest{Key: key, Files: []File{{Path: "aliases.db"}}}, func(string) (io.ReadCloser, error) {
+			return io.NopCloser(strings.NewReader(content)), nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	for _, before := range []string{"", "SQLite format 3\x00old", strings.Repeat("\x00", 2*maxUnifiedBytes)} {
+		diff, err := s.Diff(add(before), add("SQLite format 3\x00new"))
+		if want := "file aliases.db: changed\n(binary content is not shown)\n"; err != nil || diff != want {
+			t.Errorf("Diff() = %.100q, %v; want %q", diff, err, want)
+		}
 	}
 }
