@@ -76,6 +76,8 @@ type Tracer struct {
 	// Limits and Known supply the limits for a destination that is not in use yet.
 	Limits limit.Rules
 	Known  *providers.Table
+	// Caveat, if not nil, returns why a rule from Limits may not apply at a destination with configured hosts, or "".
+	Caveat func(rule string, dest limit.Destination) string
 	// Site returns the destination with the given key, or nil. Order describes its suspension.
 	Site  func(key string) *site.Site
 	Order func(s *site.Site) string
@@ -203,10 +205,10 @@ func (t *Tracer) addLimits(out *Trace, target route.Target, domain string) {
 			one = site.ProviderRule(t.Known.ProviderOf(dest.Hosts...), target, 1)
 		}
 		if one != nil {
-			out.Limits = append(out.Limits, describeRule(one))
+			out.Limits = append(out.Limits, describeRule(one)+t.describeCaveat(one, &target, dest))
 		}
 		if address != nil && dest.Address != "" {
-			out.Limits = append(out.Limits, describeRule(address)+", for all mail from "+dest.Address)
+			out.Limits = append(out.Limits, describeRule(address)+", for all mail from "+dest.Address+t.describeCaveat(address, &target, dest))
 		}
 		return
 	}
@@ -230,6 +232,17 @@ func (t *Tracer) addLimits(out *Trace, target route.Target, domain string) {
 		}
 		out.Limits = append(out.Limits, text)
 	}
+}
+
+// describeCaveat returns the caveat about r in parentheses, or "".
+func (t *Tracer) describeCaveat(r *limit.Rule, target *route.Target, dest limit.Destination) string {
+	if t.Caveat == nil || !target.Named {
+		return ""
+	}
+	if text := t.Caveat(r.Name, dest); text != "" {
+		return " (" + text + ")"
+	}
+	return ""
 }
 
 // describeRule returns the name and limits of r as one line of text.

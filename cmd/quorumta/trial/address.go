@@ -85,6 +85,10 @@ type addressCmd struct {
 // routeResult is the routing result for one address. It is also the JSON output.
 type routeResult struct {
 	Address string `json:"address"`
+	// Rewrites lists the changes to the envelope before routing. Rewritten is the recipient that was routed in the
+	// place of Address, if they differ. Only the top-level result has these fields.
+	Rewrites  []envelopeRewrite `json:"rewrites,omitempty"`
+	Rewritten string            `json:"rewritten,omitempty"`
 	// Item is "|command" or "/file" if the alias target is a pipe or a file.
 	Item string `json:"item,omitempty"`
 	// Trace holds the routers' decisions and the settings of the destination. Its Result is "duplicate" for an
@@ -101,8 +105,8 @@ type routeResult struct {
 	Into []*routeResult `json:"into,omitempty"`
 }
 
-// Run routes the address and prints the result. Its exit status shows whether the mail would be delivered,
-// deferred or bounced.
+// Run rewrites and routes the address, and prints the result. Its exit status shows whether the mail would be
+// delivered, deferred or bounced.
 func (c *addressCmd) Run(ctx context.Context, s console.Streams) error {
 	to, err := mail.ParseAddress(c.Address)
 	if err != nil || to.IsNull() {
@@ -112,6 +116,7 @@ func (c *addressCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
+	postmaster := isPostmaster(f, to)
 	if to == (mail.Address{Local: "postmaster"}) {
 		to = mail.Address(f.Postmaster) // RFC 5321, section 4.5.1
 	}
@@ -124,7 +129,10 @@ func (c *addressCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer t.resolver.Close()
-	a := t.route(ctx, route.Request{Facts: facts, Explain: true}, mail.Handling{})
+	a, err := t.routeEnvelope(ctx, f, facts, postmaster)
+	if err != nil {
+		return err
+	}
 	if c.JSON {
 		if err := console.PrintJSON(s.Out, a); err != nil {
 			return err
@@ -172,6 +180,9 @@ type simulator struct {
 	outgoingErr error
 	// noSecrets is set if the user may not read the node's secrets, so that outgoingErr says nothing about the node.
 	noSecrets bool
+	// author is the sender before any rewriting, and utf8 is set if the envelope needs SMTPUTF8.
+	author mail.Address
+	utf8   bool
 	// seen holds the addresses that receive the mail or are still to be routed. shown counts the addresses
 	// produced by alias expansion.
 	seen  map[string]bool
@@ -276,6 +287,9 @@ func printTree(w io.Writer, a *routeResult, indent string) error {
 		name += " = " + a.Item
 	}
 	fmt.Fprintf(&b, "%s%s\n", indent, name)
+	for _, r := range a.Rewrites {
+		fmt.Fprintf(&b, "%s  %s\n", indent, console.OneLine(r.String()))
+	}
 	for _, line := range a.Lines() {
 		fmt.Fprintf(&b, "%s  %s\n", indent, console.OneLine(line))
 	}

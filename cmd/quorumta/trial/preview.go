@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"quorumta/delivery/explain"
+	"quorumta/delivery/limit"
 	"quorumta/delivery/outgoing"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
@@ -33,6 +34,8 @@ type deliveryPreview struct {
 	ReturnPath string   `json:"return_path"`
 	Signatures []string `json:"signatures,omitempty"`
 	Unprepared string   `json:"unprepared,omitempty"`
+	// Recipient is the address in the RCPT command, if a rewrite rule of the transport changes it.
+	Recipient string `json:"recipient,omitempty"`
 	// Retry lists the retry rules by type of error. The error "*" stands for every error that no other rule
 	// covers.
 	Retry []retrySummary `json:"retry"`
@@ -60,6 +63,7 @@ func (s *simulator) setUpTracer(f *config.File, log *slog.Logger) error {
 	s.tracer = explain.Tracer{
 		Router: s.table, Known: f.ProviderProfiles(), TLS: &tlspolicy.Checker{Resolver: s.resolver, STS: policies}, Now: time.Now,
 		Leaving: func(x route.Target, f *policy.Facts) (route.Target, error) { return sites.WithEgress(x, f, "") },
+		Caveat:  func(rule string, dest limit.Destination) string { return limitCaveat(f, rule, dest) },
 	}
 	if s.tracer.Limits, err = rules.Sites(f, log); err != nil {
 		return err
@@ -91,15 +95,25 @@ func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handli
 		}
 		return p
 	}
+	to := []mail.Recipient{{Address: q.Facts.Rcpt}}
+	if err := s.outgoing.RewriteRecipients(transport, to, func(int) *policy.Facts { return q.Facts }, s.utf8); err != nil {
+		p.Unprepared = err.Error()
+		p.failure = err
+		return p
+	}
+	if to[0].Address != q.Facts.Rcpt {
+		p.Recipient = to[0].Address.String()
+	}
 	given, _ := q.Facts.Header() // parsed from the flags, which cannot fail
-	text := []byte("From: " + cmp.Or(given["from"], "<"+q.Facts.Sender.String()+">") + "\r\n\r\n")
+	text := []byte("From: " + cmp.Or(given["from"], "<"+s.author.String()+">") + "\r\n\r\n")
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(text)), nil }
 	forwarded := len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != q.Facts.Rcpt
 	form, err := s.outgoing.Prepare(ctx, outgoing.Input{
 		Content: bytes.NewReader(text), Open: open, Size: int64(len(text)), Facts: q.Facts, From: from, Forwarded: forwarded, Delivers: local, Now: time.Now(), Transport: transport,
+		UTF8: s.utf8,
 	})
 	if err != nil {
-		if p.Unprepared = err.Error(); given["from"] != "" || !q.Facts.Sender.IsNull() { // real mail has an author
+		if p.Unprepared = err.Error(); given["from"] != "" || !s.author.IsNull() { // real mail has an author
 			p.failure = err
 		}
 		return p
@@ -163,6 +177,9 @@ func (s *simulator) summarizeRetryRules(f *policy.Facts) []retrySummary {
 // lines formats the preview as lines of text.
 func (p *deliveryPreview) lines() []string {
 	lines := []string{"return path <" + p.ReturnPath + ">"}
+	if p.Recipient != "" {
+		lines = append(lines, "the transport rewrites the recipient to <"+p.Recipient+">")
+	}
 	for _, s := range p.Signatures {
 		lines = append(lines, "signed: "+s)
 	}

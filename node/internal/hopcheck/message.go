@@ -114,22 +114,14 @@ func (s *Settings) compose(from, to mail.Address) *message {
 // rewriteEnvelope applies the rewrite rules as an SMTP session does, and in the same order.
 func (m *message) rewriteEnvelope(rules rewrite.Rules) error {
 	e := &m.Accepted.Envelope
-	to := &e.Recipients[0].Address
-	for _, x := range []struct {
-		address *mail.Address
-		in      rewrite.Place
-	}{{&e.From, rewrite.SMTP}, {to, rewrite.SMTP}, {to, rewrite.EnvelopeTo}, {&e.From, rewrite.EnvelopeFrom}} {
-		facts := recipient.PolicyVariables(m.Message, 0)
-		facts.Rcpt = mail.Address{}
-		steps, err := rules.Rewrite(facts, *x.address, x.in, e.UTF8)
-		if failed, ok := errors.AsType[*rewrite.Error](err); ok { // its cause may quote a table
-			return fmt.Errorf("rewrite rule %s has failed; run quorumta test rewrite on this node for the reason", failed.Rule)
-		}
-		if len(steps) > 0 {
-			*x.address = steps[len(steps)-1].Address
-		}
+	facts := recipient.PolicyVariables(m.Message, 0)
+	_, err := rules.RewriteEnvelope(facts, false, e.UTF8)
+	if failed, ok := errors.AsType[*rewrite.Error](err); ok { // its cause may quote a table
+		return fmt.Errorf("rewrite rule %s has failed; run quorumta test rewrite on this node for the reason", failed.Rule)
 	}
-	m.Recipients[0].Address = *to
+	e.From = facts.Sender
+	e.Recipients[0].Address = facts.Rcpt
+	m.Recipients[0].Address = facts.Rcpt
 	return nil
 }
 
