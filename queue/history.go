@@ -42,6 +42,11 @@ func (q *Queue) Histories(ctx context.Context, s Span, f func(*History) error) (
 	})
 }
 
+// NewestIDs returns the IDs of the last count messages before a time, in ascending order.
+func (q *Queue) NewestIDs(ctx context.Context, before time.Time, count int) ([]mail.MessageID, error) {
+	return q.queries.NewestIDs(ctx, before, count)
+}
+
 // ListAt returns the selected messages that were queued at a past time, in ID order, starting after the
 // cursor.
 func (q *Queue) ListAt(ctx context.Context, at time.Time, s Selection, cursor string, limit int) ([]PastState, Page, error) {

@@ -69,6 +69,12 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 			}
 			return nil
 		})
+		for _, name := range w.running() {
+			newest, err := w.nodes[name].queue.NewestIDs(t.Context(), time.Now(), 100)
+			if want := listed[max(0, len(listed)-100):]; err != nil || !slices.Equal(newest, want) {
+				t.Errorf("NewestIDs() on %s = %v, %v; want %v", name, newest, err, want)
+			}
+		}
 		slices.Sort(ids)
 		missing := slices.DeleteFunc(ids, func(id mail.MessageID) bool { _, present := slices.BinarySearch(listed, id); return present })
 		if err != nil || len(stale)+len(missing) > 0 || !slices.IsSorted(listed) || records != len(got) || records < len(listed)+6 {

@@ -75,6 +75,7 @@ const anyReplica = ".any"
 func (qc *Client) Handlers() map[string]call.Handler {
 	handlers := rpc.Handlers{}
 	callHistories.Handle(handlers, qc.serveHistories)
+	callNewest.Handle(handlers, qc.serveNewest)
 	callSinceCursor.Handle(handlers, qc.serveSinceCursor)
 	callRead.Handle(handlers, qc.serveRead)
 	callNext.Handle(handlers, qc.serveNext)
