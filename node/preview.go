@@ -16,6 +16,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/lookup"
 	"quorumta/mail"
 	"quorumta/node/applications"
 	"quorumta/node/counting"
@@ -72,7 +73,7 @@ func (n *node) runPreview(ctx context.Context, text []byte, o forecast.Options) 
 	}
 	defer o.Today.Close()
 	defer o.Tomorrow.Close()
-	o.Queue, o.Refusals, o.Earlier = n.queue, n.records.Rejections, n.earlierConfigs()
+	o.Queue, o.Refusals, o.Earlier = n.queue, n.records.Rejections, n.earlierConfigs(n.pushes.Own().Digest, nil)
 	f, err := forecast.Replay(ctx, o)
 	if err != nil {
 		return nil, err
@@ -116,10 +117,9 @@ func (n *node) newAttribution(lastGood []byte) (rollout.Attribution, error) {
 	return a, nil
 }
 
-// earlierConfigs returns the retained configurations that differ from the running one, with the periods in which
-// they were in effect.
-func (n *node) earlierConfigs() (all []forecast.Earlier) {
-	running := n.pushes.Own().Digest
+// earlierConfigs returns the retained configurations that differ from the one with the digest running, with the
+// periods in which they were in effect. They share the budget, which may be nil.
+func (n *node) earlierConfigs(running string, budget *lookup.Budget) (all []forecast.Earlier) {
 	var previous api.Pushed // the zero value stands for the file that the first push replaced
 	for _, next := range append(n.pushes.List(), api.Pushed{At: api.Time{Time: n.queue.Time()}}) {
 		if number := previous.Number; previous.Digest != running && number+next.Number > 0 {
@@ -129,7 +129,7 @@ func (n *node) earlierConfigs() (all []forecast.Earlier) {
 				if err != nil {
 					return nil, err
 				}
-				return n.newPreviewConfig(f)
+				return n.newLimitedPreviewConfig(f, budget)
 			}})
 		}
 		previous = next
@@ -159,8 +159,18 @@ func (n *node) previewCaveats(current *config.File, changes forecast.Changes, si
 
 // newPreviewConfig compiles f for a replay, with its own lookup tables. The caller must close the result.
 func (n *node) newPreviewConfig(f *config.File) (*forecast.Configuration, error) {
+	return n.newLimitedPreviewConfig(f, nil)
+}
+
+// newLimitedPreviewConfig is like newPreviewConfig, with a budget for SQL and LDAP queries, which may be nil.
+func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*forecast.Configuration, error) {
 	f.Env().BindHostnames(hostnames.New(n.queue))
-	m := &ruleBuilder{}
+	directories, err := rules.NewDirectories(noop.Meter{})
+	if err != nil {
+		return nil, err
+	}
+	directories.Budget = budget
+	m := &ruleBuilder{directories: directories}
 	env := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
 	built, err := m.build(f, env)
 	if m.resolver != nil {
@@ -185,6 +195,7 @@ func (n *node) newPreviewConfig(f *config.File) (*forecast.Configuration, error)
 		o.Listeners = append(o.Listeners, toSMTPListener(f, &l))
 	}
 	c := &forecast.Configuration{File: f, SMTP: o, Tables: built.opened.Tables, Logins: m.logins.Logins, Outgoing: built.Outgoing, Close: built.discard}
+	c.Budget = budget
 	c.Sources = func(routers *route.Table) policy.Sources {
 		return newPolicySources(m.resolver, p.Rewrites, func() *route.Table { return routers }, &callouts{}, env.log)
 	}

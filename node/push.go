@@ -35,7 +35,9 @@ type pushes struct {
 	reloadRequests chan reloadRequest
 	// previewing is held during an operator's impact preview.
 	previewing sync.Mutex
-	joins      joinPreparation
+	// summarizing is held during the brief preview of an apply.
+	summarizing sync.Mutex
+	joins       joinPreparation
 	// gate validates every change. selection is its choice at the start, or nil if the node was given a loaded file.
 	gate      *gate.Gate
 	selection *gate.Selection
@@ -67,7 +69,7 @@ func (n *node) wirePushes() (err error) {
 	n.admin.SetLocalNode(admin.LocalNode{Reload: n.reloadAndReport, SyncMap: n.pushes.SyncMap})
 	n.admin.SetConfigurations(admin.Configurations{
 		Outdated: n.pushes.Outdated, Push: n.pushes.Push, Show: n.pushes.Show, Diff: n.pushes.Diff, List: n.pushes.List, Preview: n.previewImpact, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
-		Stage: n.pushes.Stage, Upload: n.pushes.Upload,
+		Stage: n.pushes.Stage, Upload: n.pushes.Upload, Impact: n.summarizeImpact,
 	})
 	n.archive.Attachment = n.pushes.BackUpFiles
 	_, err = n.telemetry.Meter("config").Int64ObservableGauge("quorumta_config_differs",

@@ -16,6 +16,8 @@ type Configurations struct {
 	Show func(ctx context.Context, number uint64) (*api.ShownConfiguration, error)
 	Diff func(context.Context, api.DiffRequest) (*api.ConfigurationDiff, error)
 	List func() []api.Pushed
+	// Impact is a brief Preview of the latest mail.
+	Impact func(context.Context, api.ImpactRequest) (*api.ImpactAnswer, error)
 	// Preview replays past mail through a configuration and reports its progress to the callback.
 	Preview     func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
 	Confirm     func(context.Context, api.ConfirmRequest) (*api.Unconfirmed, error)
@@ -68,6 +70,15 @@ func (s *Server) diffConfiguration(ctx context.Context, q *api.DiffRequest) (*ap
 	}
 	diff, err := s.configurations.Diff(ctx, *q)
 	return diff, asPreconditionError(err)
+}
+
+// summarizeImpact previews a configuration that is about to be applied. The push that follows is audited.
+func (s *Server) summarizeImpact(ctx context.Context, q *api.ImpactRequest) (*api.ImpactAnswer, error) {
+	if s.configurations.Impact == nil {
+		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
+	}
+	answer, err := s.configurations.Impact(ctx, *q)
+	return answer, asPreconditionError(err)
 }
 
 // stageFiles begins an upload of files. Like uploadFile it is not audited, because the files have no effect until

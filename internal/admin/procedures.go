@@ -31,6 +31,7 @@ var procedures = []*procedure{
 	unary(api.ProcAccessList, status(cluster.RoleAdmin), (*Server).accessList, nil),
 
 	unary(api.ProcConfigurationDiff, preparation("cluster config diff"), (*Server).diffConfiguration, nil),
+	unary(api.ProcConfigurationImpact, preparation("apply"), (*Server).summarizeImpact, nil),
 	unary(api.ProcConfigurationStage, preparation("cluster config push"), (*Server).stageFiles, nil),
 	unary(api.ProcConfigurationUpload, preparation("cluster config push"), (*Server).uploadFile, nil),
 	unary(api.ProcQueueImportPart, preparation("queue import"), (*Server).importPart, nil),

@@ -32,11 +32,27 @@ func isRejected(f *api.RecipientOutcome) bool { return f.Action == "reject" || f
 func compareOutcomes(before, after *recipientOutcome) (list []change, unknownReason string) {
 	if unknownReason = cmp.Or(after.unknown, before.unknown); unknownReason == "" {
 		list, unknownReason = compare(&before.RecipientOutcome, &after.RecipientOutcome), cmp.Or(after.uncertain, before.uncertain)
+		nameExpandingRouters(list, before, after)
 		if unknownReason == "" || slices.ContainsFunc(list, func(c change) bool { return c.kind != "signature" }) {
 			return list, ""
 		}
 	}
 	return []change{{kind: unknown, description: unknownReason}}, unknownReason
+}
+
+// causeInValues is the cause of a change of recipients if the same rules and routers are involved.
+const causeInValues = "changes to aliases, tables or rule values"
+
+// nameExpandingRouters attributes a change of recipients that no rule explains to the routers that expand the
+// address on only one side.
+func nameExpandingRouters(list []change, before, after *recipientOutcome) {
+	removed, added := namesOnlyIn("router", before.expandedBy, after.expandedBy), namesOnlyIn("router", after.expandedBy, before.expandedBy)
+	for i := range list {
+		if list[i].after == causeInValues && removed != added {
+			list[i].before = removed
+			list[i].after = added
+		}
+	}
 }
 
 // compare returns the differences between two outcomes. Different rule names, router names or reply texts do
@@ -55,7 +71,7 @@ func compare(before, after *api.RecipientOutcome) (list []change) {
 	if !slices.EqualFunc(before.To, after.To, func(b, a api.RecipientRoute) bool { return b.Address == a.Address }) {
 		c := changeByRules("recipients", "would be delivered to different addresses", before, after)
 		if c.before == c.after {
-			c.before, c.after = "", "changes to aliases, tables or rule values"
+			c.before, c.after = "", causeInValues
 		}
 		list = append(list, c)
 	}
@@ -180,16 +196,18 @@ func describeRule(f *api.RecipientOutcome) string {
 
 // changeByRules returns a change attributed to the rules that matched on only one side.
 func changeByRules(kind, desc string, before, after *api.RecipientOutcome) change {
-	only := func(list, not []string) string {
-		var names []string
-		for _, name := range list {
-			if !slices.Contains(not, name) {
-				names = append(names, "rule "+name)
-			}
+	return change{kind, desc, namesOnlyIn("rule", before.Rules, after.Rules), namesOnlyIn("rule", after.Rules, before.Rules)}
+}
+
+// namesOnlyIn joins the names in list that other lacks, each preceded by the noun.
+func namesOnlyIn(noun string, list, other []string) string {
+	var names []string
+	for _, name := range list {
+		if !slices.Contains(other, name) {
+			names = append(names, noun+" "+name)
 		}
-		return strings.Join(names, " and ")
 	}
-	return change{kind, desc, only(before.Rules, after.Rules), only(after.Rules, before.Rules)}
+	return strings.Join(names, " and ")
 }
 
 // differingHeaders returns the names of the headers whose changes differ, joined by commas.

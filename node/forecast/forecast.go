@@ -7,6 +7,7 @@ package forecast
 
 import (
 	"context"
+	"errors"
 	"io"
 	"reflect"
 	"slices"
@@ -29,7 +30,7 @@ type History interface {
 	Strain() time.Duration
 }
 
-// Options configures Replay. All fields except Earlier, Details and Most are required.
+// Options configures Replay. The fields after Tell, and Earlier, are optional.
 type Options struct {
 	Queue    History
 	Refusals *rejectlog.Log
@@ -44,6 +45,10 @@ type Options struct {
 	Details bool
 	// Most limits the duration of the replay; 0 means no limit.
 	Most time.Duration
+	// Deadline, unless it is zero, ends the replay. Unlike Most, it abandons the mail that has already been read.
+	Deadline time.Time
+	// MaxRejections, unless it is 0, restricts the rejections to this many of the newest.
+	MaxRejections int
 }
 
 // Result is the outcome of Replay.
@@ -51,6 +56,10 @@ type Result struct {
 	*api.Forecast
 	// NewlyRejected is the share of the accepted recipients that the proposed configuration would reject.
 	NewlyRejected float64
+	// TimedOut is set if Options.Deadline has ended the replay.
+	TimedOut bool
+	// Gaps describes what the replay has left out, in one clause each.
+	Gaps []string
 }
 
 // recorded is a message or rejection passing through both replays.
@@ -98,6 +107,11 @@ func Replay(ctx context.Context, o Options) (*Result, error) {
 		return nil, err
 	}
 	r.sides[1].assumesNewPasswords = true
+	if !o.Deadline.IsZero() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, o.Deadline, errDeadline)
+		defer cancel()
+	}
 	var missing []string
 	read, replayed := make(chan []*recorded, batchBuffer), make(chan []*recorded, batchBuffer)
 	err = runConcurrently(ctx,
@@ -112,13 +126,26 @@ func Replay(ctx context.Context, o Options) (*Result, error) {
 		},
 		func(ctx context.Context) error { return r.playProposed(ctx, replayed) },
 	)
-	if err != nil {
+	timedOut := errors.Is(err, errDeadline)
+	if err != nil && !timedOut {
 		return nil, err
 	}
 	f := r.tally.result()
 	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, slices.Concat(f.Notes, missing, computedHostsCaveats(o.Today.File))
-	return &Result{f, share(r.tally.newlyRejected, r.tally.accepted)}, nil
+	result := &Result{Forecast: f, NewlyRejected: share(r.tally.newlyRejected, r.tally.accepted), TimedOut: timedOut}
+	if timedOut {
+		result.Gaps = append(result.Gaps, "time ran out, so the effect on the most recent mail is unknown")
+	} else if len(missing) > 0 {
+		result.Gaps = append(result.Gaps, "some mail may be missing, because a node did not respond")
+	}
+	if len(r.tally.outboundErrs) > 0 {
+		result.Gaps = append(result.Gaps, "some mail could not be prepared for delivery: "+r.tally.outboundErrs[0])
+	}
+	return result, nil
 }
+
+// errDeadline is the cause with which Options.Deadline ends a replay.
+var errDeadline = errors.New("the replay has reached its deadline")
 
 // runConcurrently runs the steps concurrently. The first failure or panic cancels the others.
 func runConcurrently(ctx context.Context, steps ...func(context.Context) error) error {

@@ -54,6 +54,9 @@ func (s *side) prepareOutbound(ctx context.Context, p *smtp.Replayed, q *route.R
 	}
 }
 
+// rcptCommand starts the entry of api.RecipientRoute.Header that stands for a rewritten recipient.
+const rcptCommand = "RCPT TO:"
+
 // planHeader adds the rewritten fields and the signatures of l to apiRoute.
 func (s *side) planHeader(ctx context.Context, l outgoing.Input, apiRoute *api.RecipientRoute, f *recipientOutcome) error {
 	l.Content = &lazyReader{open: func() (io.Reader, error) {
@@ -71,7 +74,7 @@ func (s *side) planHeader(ctx context.Context, l outgoing.Input, apiRoute *api.R
 	to := []mail.Recipient{{Address: l.Facts.Rcpt}}
 	err = s.config.Outgoing.RewriteRecipients(l.Transport, to, func(int) *policy.Facts { return l.Facts }, l.UTF8)
 	if to[0].Address != l.Facts.Rcpt {
-		apiRoute.Header = append(apiRoute.Header, "RCPT TO:<"+to[0].Address.String()+">")
+		apiRoute.Header = append(apiRoute.Header, rcptCommand+"<"+to[0].Address.String()+">")
 	}
 	return err
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +11,6 @@ import (
 	"quorumta/internal/policy"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/search/words"
 	"quorumta/smtp"
 )
 
@@ -42,7 +39,7 @@ type reader struct {
 // read sends all mail to r.out. It returns a note for each part of the history that was unavailable.
 func (r *reader) read(ctx context.Context) (missing []string, err error) {
 	r.startedAt, r.resumedAt = time.Now(), time.Now()
-	refused := r.Refusals.Read(words.Query{Terms: []words.Term{{Kind: words.Accepted, From: r.Since, Until: r.Until}}})
+	refused := r.openRejections(ctx)
 	onRejection := func(one *rejectlog.Refusal) error { return r.addRejection(ctx, one) }
 	stale, err := r.Queue.Histories(ctx, queue.Span{From: queue.FirstID(r.Since), Before: queue.FirstID(r.Until)}, func(h *queue.History) error {
 		if err := refused.Until(ctx, h.Records[0].At.Add(time.Millisecond), onRejection); err != nil {
@@ -59,8 +56,8 @@ func (r *reader) read(ctx context.Context) (missing []string, err error) {
 	if len(stale) > 0 {
 		missing = append(missing, "The most recent mail may be missing: cannot reach a leader for shards "+strings.Trim(fmt.Sprint(stale), "[]")+".")
 	}
-	for _, node := range slices.Sorted(maps.Keys(refused.Missing)) {
-		missing = append(missing, "Some rejections are missing: "+refused.Missing[node].Error()+".")
+	for _, reason := range refused.failures() {
+		missing = append(missing, "Some rejections are missing: "+reason+".")
 	}
 	return missing, sendBatch(ctx, r.out, r.batch)
 }

@@ -13,6 +13,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/lookup"
 	"quorumta/internal/security/login"
 	"quorumta/mail"
 	"quorumta/node/rules"
@@ -29,6 +30,8 @@ type Configuration struct {
 	SMTP smtp.Options
 	// Tables holds its lookups.
 	Tables map[string]*rules.Table
+	// Budget is the limit on the SQL and LDAP queries of Tables, or nil.
+	Budget *lookup.Budget
 	// Sources returns the rule sources for the given routers.
 	Sources func(*route.Table) policy.Sources
 	// Bound adds rate limits to a policy, with private counters that follow now.
@@ -206,6 +209,10 @@ type recipientOutcome struct {
 	outboundErr string
 	// hops lists the hosts that routers name for the recipient.
 	hops []nextHop
+	// deliveries and discards count the routes in To that deliver the mail and that drop it.
+	deliveries, discards int
+	// expandedBy lists the routers that have replaced the recipient with other addresses.
+	expandedBy []string
 }
 
 // nextHop is a host that a router names, in lowercase.
@@ -222,6 +229,7 @@ func (s *side) play(ctx context.Context, m *recorded) (outcomes []recipientOutco
 	}
 	s.mail = m
 	clear(s.routed)
+	withheld := s.config.Budget.Withheld()
 	var p *smtp.Replayed
 	if m.report != nil {
 		p = s.Report(&m.Recorded, m.report)
@@ -257,6 +265,12 @@ func (s *side) play(ctx context.Context, m *recorded) (outcomes []recipientOutco
 	}
 	if first >= 0 {
 		outcomes[first].Journal = appendArchives(outcomes[first].Journal, p.Archives)
+	}
+	if s.config.Budget.Withheld() > withheld {
+		for i := range outcomes {
+			outcomes[i].unknown = notQueried
+		}
+		return outcomes, false, ctx.Err()
 	}
 	return outcomes, s.handled && s.contradicts(m, p, outcomes), ctx.Err()
 }
@@ -295,6 +309,14 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *recipie
 		if d.Kind == route.Deliver {
 			s.prepareOutbound(ctx, p, &q, &d, &apiRoute, f)
 		}
+		for _, a := range q.Ancestors {
+			f.expandedBy = appendName(f.expandedBy, a.Router)
+		}
+		if d.Kind == route.Expand || (d.Kind == route.Deliver && s.discards(d.Target.Transport)) {
+			f.discards++
+		} else if apiRoute.Reply == "" {
+			f.deliveries++
+		}
 		if s.handled {
 			key := routed{q.Facts.Rcpt, d.Router}
 			s.routed[key] = append(s.routed[key], possibleHosts(&d.Target)...)
@@ -310,6 +332,11 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *recipie
 	}
 	slices.SortStableFunc(f.To, func(a, b api.RecipientRoute) int { return strings.Compare(a.Address, b.Address) })
 	return err
+}
+
+// discards reports whether the named transport drops its mail.
+func (s *side) discards(transport string) bool {
+	return slices.ContainsFunc(s.config.File.Transports, func(t config.Transport) bool { return t.Name == transport && t.Discard != nil })
 }
 
 // appendArchives adds journal archives to a sorted list, without duplicates.

@@ -148,7 +148,8 @@ func (t *tally) countDifferences(m *recorded, before, after []recipientOutcome) 
 			t.netUndelivered += countUndeliverable(d.After) - countUndeliverable(d.Before)
 		}
 		for _, c := range changes {
-			t.addToEffect(c, m, &d, 1)
+			e := t.addToEffect(c, m, &d, 1)
+			e.Severity = max(e.Severity, severityOf(c, b, a, m.history != nil))
 		}
 		if t.keepsDetails {
 			t.details = append(t.details, d)
@@ -158,6 +159,9 @@ func (t *tally) countDifferences(m *recorded, before, after []recipientOutcome) 
 
 // notReproduced takes the place of the missing information if the replay contradicts the record.
 const notReproduced = "the replay cannot reproduce the recorded result, because tables, rate limit counters or a node's own configuration have changed"
+
+// notQueried takes the place of the missing information if Configuration.Budget is spent.
+const notQueried = "this preview sends only a few queries to databases and directories"
 
 // share returns part/all, limited to the range from 0 to 1.
 func share(part, all int) float64 { return min(max(float64(part)/float64(max(all, 1)), 0), 1) }
@@ -178,8 +182,8 @@ func countUndeliverable(f *api.RecipientOutcome) (n int) {
 	return n
 }
 
-// addToEffect adds n decisions to the effect of change c.
-func (t *tally) addToEffect(c change, m *recorded, d *api.Decision, n int) {
+// addToEffect adds n decisions to the effect of change c, and returns that effect.
+func (t *tally) addToEffect(c change, m *recorded, d *api.Decision, n int) *effect {
 	if t.effects == nil {
 		t.effects = map[change]*effect{}
 	}
@@ -202,6 +206,7 @@ func (t *tally) addToEffect(c change, m *recorded, d *api.Decision, n int) {
 	}
 	e.domains = appendName(e.domains, strings.ToLower(d.Recipient[strings.LastIndexByte(d.Recipient, '@')+1:]))
 	e.senders = appendName(e.senders, cmp.Or(d.From, d.Client))
+	return e
 }
 
 // appendName adds name to list unless it is present or the list already exceeds maxNames.
@@ -272,7 +277,7 @@ func (e *effect) describe(c change) string {
 	if e.Messages != e.Decisions && c.kind != unknown {
 		count += " (" + pluralize(e.Messages, "message") + ")"
 	}
-	if c.description == notReproduced {
+	if c.description == notReproduced || c.description == notQueried {
 		return count + ": " + c.description + "."
 	}
 	if c.kind == unknown {

@@ -58,7 +58,10 @@ func (r *Rollout) omissions(node, shared scope.Part, kind pushKind) (caveats []s
 		return append(caveats, "Some changes may need a restart; see quorumta cluster status."), nil
 	}
 	changed, _, err := rules.Changes(running, shared.Text)
-	if changed = slices.DeleteFunc(changed, func(s rules.Setting) bool { return r.o.Reloadable(s.Key) }); len(changed) > 0 {
+	needsNoRestart := func(s rules.Setting) bool {
+		return r.o.Reloadable(s.Key) || config.Schema().Find(s.Key) == nil // validation reports an unknown key
+	}
+	if changed = slices.DeleteFunc(changed, needsNoRestart); len(changed) > 0 {
 		note := "Changes to these settings take effect only when each node is restarted"
 		if kind.trial {
 			note += ", and not while the push is unconfirmed"
@@ -147,7 +150,12 @@ func (r *Rollout) Compare(text []byte) (*Comparison, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Comparison{}
+	return r.compare(running, text)
+}
+
+// compare implements Compare. running is the shared part of the configuration in effect.
+func (r *Rollout) compare(running, text []byte) (c *Comparison, err error) {
+	c = &Comparison{}
 	var before, after []byte
 	if c.Running, before, err = r.load(running); err != nil {
 		return nil, fmt.Errorf("cannot load this node's current configuration: %w", err)

@@ -30,6 +30,9 @@ import (
 // Directories holds the open lookup tables and file-based sets. Unchanged ones survive a reload with their
 // connections and caches. Watch, Changing and Probe may run concurrently with the one goroutine that opens tables.
 type Directories struct {
+	// Budget, if set before Open, limits the SQL and LDAP queries.
+	Budget *lookup.Budget
+
 	queries metric.Int64Counter
 	// stale and opens are per-table gauges of a rejected file and of skipped reject entries.
 	stale, opens metric.Int64Gauge
@@ -268,11 +271,11 @@ func (d *Directories) openTable(key string, l lookups.Lookup, single bool) (dire
 		Name: l.Name, Source: source, Timeout: time.Duration(l.Timeout),
 		CacheTTL: time.Duration(l.CacheTTL), NegativeTTL: time.Duration(l.NegativeTTL), Queries: d.queries,
 	}
-	t := lookup.New(o)
+	t := lookup.New(d.Budget.Restrict(o))
 	x.table, x.closer = &Table{Table: remoteTable{t, l.Find}, Items: t}, t
 	if s, ok := source.(*ldapdir.Source); ok && slices.ContainsFunc(l.LDAP.Attributes, ldapdir.HasTypedAddresses) {
 		o.Source = s.ForDelivery() // expressions see the values as they are stored
-		x.table.Items = lookup.New(o)
+		x.table.Items = lookup.New(d.Budget.Restrict(o))
 	}
 	return x, nil
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/settings"
@@ -30,6 +31,8 @@ type ApplyCommand struct {
 	KeepUsers bool     `help:"Keep the cluster's current password files and API keys."`
 	Force     bool     `help:"Proceed even if a safety check objects, for example because the change undoes a newer one, restores a removed user or removes a signing key."`
 	JSON      bool     `help:"Print the output as JSON." name:"json"`
+
+	PreviewTime time.Duration `hidden:"" default:"2s" help:"Time limit for the preview of the latest mail."`
 }
 
 // Help implements kong.HelpProvider.
@@ -74,23 +77,31 @@ func (c *ApplyCommand) Run(ctx context.Context, s console.Streams) error {
 	if c.Since != "" {
 		return (&diffCmd{Target: *t, Since: c.Since}).previewImpact(ctx, s, q.Text, shared)
 	}
+	state := config.ReadDirectoryState(main)
+	sameSettings := state != nil && state.Settings == shared.Settings
 	if !c.JSON {
 		d, err := client.DiffConfiguration(ctx, api.DiffRequest{Text: q.Text, Name: main})
 		if err != nil {
 			return err
 		}
 		fmt.Fprint(s.Out, d.Diff)
+		sameSettings = sameSettings || (standalone && d.Diff == "")
 	}
 	current := hasGate(ctx, client, main)
 	reload := api.ReloadRequest{Force: c.Force && current}
 	q.Partial = current && len(c.Files) > 0
+	preview := &briefPreview{client: client, main: main, timeLeft: c.PreviewTime}
+	preview.run(ctx, q, sameSettings)
 	if standalone && !c.Check {
-		err = validateAndReload(ctx, client, &settings.ReloadCommand{Target: *t, Force: reload.Force}, s, q, shared)
-	} else if _, err = push(ctx, t, s, q, shared); err == nil && !c.Check && len(c.Files) == 0 {
+		err = validateAndReload(ctx, client, &settings.ReloadCommand{Target: *t, Force: reload.Force}, s, q, shared, preview)
+	} else if _, err = pushPreviewed(ctx, t, s, q, shared, preview); err == nil && !c.Check && len(c.Files) == 0 {
 		err = reloadOwn(ctx, client, s, reload)
 	}
 	if err == nil && !c.Check && !c.JSON && len(c.Files) == 0 && hasQueuedMail(ctx, client) {
 		fmt.Fprintln(s.Out, "deferred mail keeps its retry schedule; if this change repairs its route, see quorumta queue retry")
+	}
+	if !c.JSON {
+		preview.print(s)
 	}
 	return err
 }
@@ -105,28 +116,46 @@ func reloadOwn(ctx context.Context, client *api.Client, s console.Streams, q api
 		return fmt.Errorf("the cluster-wide settings were applied, but not those of this node: %w", err)
 	}
 	if len(reloaded.Restart) > 0 {
-		fmt.Fprintln(s.Err, restartAdvice(ctx, client, reloaded.Restart))
+		status, _ := client.Status(ctx) // the advice allows for a failure
+		fmt.Fprintln(s.Err, restartAdvice(status, reloaded.Restart))
 	}
 	return nil
 }
 
-// restartAdvice says which nodes to restart, given the changed keys for which this node needs a restart.
-func restartAdvice(ctx context.Context, client *api.Client, keys []string) string {
-	purpose := " to apply changes to " + strings.Join(keys, " ")
-	status, err := client.Status(ctx)
-	if err != nil {
-		return "restart the nodes that quorumta cluster status names" + purpose
+// restartAdvice says which nodes to restart, given the changed keys for which this node needs a restart. status is nil
+// if it is unknown.
+func restartAdvice(status *api.Status, keys []string) string {
+	purpose := func(keys []string) string { return " to apply changes to " + strings.Join(keys, " ") }
+	if status == nil {
+		return "restart the nodes that quorumta cluster status names" + purpose(keys)
 	}
-	var names []string
+	var names, purposes []string
+	namesByPurpose := map[string][]string{}
 	for _, n := range status.Nodes {
-		if c := n.Configuration; c != nil && slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(c.Restart, key) }) {
-			names = append(names, n.Name)
+		if n.Configuration == nil {
+			continue
 		}
+		pending := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !slices.Contains(n.Configuration.Restart, key) })
+		if len(pending) == 0 {
+			continue
+		}
+		text := purpose(pending)
+		if namesByPurpose[text] == nil {
+			purposes = append(purposes, text)
+		}
+		namesByPurpose[text] = append(namesByPurpose[text], n.Name)
+		names = append(names, n.Name)
 	}
-	if len(names) < 2 {
-		return "restart the node" + purpose
+	switch {
+	case len(names) < 2:
+		return "restart the node" + purpose(keys)
+	case len(purposes) == 1:
+		return "restart " + strings.Join(names, ", ") + " one at a time" + purposes[0]
 	}
-	return "restart " + strings.Join(names, ", ") + " one at a time" + purpose
+	for i, text := range purposes {
+		purposes[i] = strings.Join(namesByPurpose[text], ", ") + text
+	}
+	return "restart " + strings.Join(names, ", ") + " one at a time: " + strings.Join(purposes, "; ")
 }
 
 // upload sends the files of the directory around main to the node, and completes q.
@@ -212,7 +241,7 @@ func (c *ApplyCommand) readStandalone(main string, q *api.PushRequest) (shared s
 }
 
 // validateAndReload applies the files of a node that keeps no versions, after the checks of the push q.
-func validateAndReload(ctx context.Context, client *api.Client, reload *settings.ReloadCommand, s console.Streams, q api.PushRequest, shared scope.Part) error {
+func validateAndReload(ctx context.Context, client *api.Client, reload *settings.ReloadCommand, s console.Streams, q api.PushRequest, shared scope.Part, preview *briefPreview) error {
 	var verdict bytes.Buffer
 	q.Check = true
 	done, err := push(ctx, &reload.Target, console.Streams{Out: &verdict, Err: s.Err}, q, shared)
@@ -224,7 +253,7 @@ func validateAndReload(ctx context.Context, client *api.Client, reload *settings
 		return errors.New(stopsMailText)
 	}
 	before, _ := client.Status(ctx) // without it, every failure counts as new
-	if err := reload.Run(ctx, s); err != nil {
+	if err := reload.RunWithPreview(ctx, s, preview.afterReload); err != nil {
 		return err
 	}
 	for _, note := range hopNotes(ctx, client, before, false) {

@@ -180,6 +180,11 @@ func mapPositions(line string, shared scope.Part) string {
 // It returns console.ErrSaid if the push was rejected or rolled back, or if a reachable node has not applied
 // it. The response is nil if there was none.
 func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushRequest, shared scope.Part) (*api.PushAnswer, error) {
+	return pushPreviewed(ctx, t, s, q, shared, &briefPreview{})
+}
+
+// pushPreviewed is like push, and adds the preview to the JSON output.
+func pushPreviewed(ctx context.Context, t *console.Target, s console.Streams, q api.PushRequest, shared scope.Part, preview *briefPreview) (*api.PushAnswer, error) {
 	var response *api.PushAnswer
 	whole := true
 	request := func(client *api.Client, ctx context.Context) (*pushResult, error) {
@@ -200,7 +205,7 @@ func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushR
 			whole = whole && !n.Invalid && (n.Active || n.Down || q.Check) && !(q.Interactive && n.Error != "")
 		}
 		whole = whole && (done.Unconfirmed == nil || done.Unconfirmed.RollbackReason == "")
-		return &pushResult{done, pushEffect(before, done, q)}, nil
+		return &pushResult{done, pushEffect(before, done, q), preview.afterPush(ctx, done)}, nil
 	}
 	err := console.Apply(ctx, t, s, request, func(done *pushResult) error { return printPushResult(s, done.PushAnswer, q) })
 	if err == nil && !whole {
@@ -235,6 +240,8 @@ const stopsMailText = "nothing was changed because this configuration would stop
 type pushResult struct {
 	*api.PushAnswer
 	console.Effect
+	// Preview is set only by "apply".
+	Preview *api.Impact `json:"preview,omitempty"`
 }
 
 // pushEffect returns the counts for the response to q. before is as in pushChanged.

@@ -58,7 +58,7 @@ func (c *ApplyCommand) discardOffline(main string, s console.Streams) error {
 	case err != nil:
 		return err
 	case c.JSON:
-		return console.PrintJSON(s.Out, pushResult{&api.PushAnswer{Unchanged: !changed, Nodes: []api.PushedNode{}}, console.EffectIf(changed)})
+		return console.PrintJSON(s.Out, pushResult{PushAnswer: &api.PushAnswer{Unchanged: !changed, Nodes: []api.PushedNode{}}, Effect: console.EffectIf(changed)})
 	case changed:
 		_, err = fmt.Fprintln(s.Out, "the node is not running; its edits were moved to", filepath.Join(filepath.Dir(main), fileset.SavedEditsDir))
 	default:

@@ -81,6 +81,8 @@ type Effect struct {
 	After  string `json:"after,omitempty"`
 	// Examples holds the first few decisions.
 	Examples []Decision `json:"examples"`
+	// Severity is that of the worst decision. It does not leave the node.
+	Severity Severity `json:"-"`
 }
 
 // Decision is the outcome for one recipient under both configurations.

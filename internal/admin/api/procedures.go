@@ -28,6 +28,7 @@ const (
 	ProcAccessList           Procedure[struct{}, AccessList]                         = "AccessList"
 
 	ProcConfigurationDiff   Procedure[DiffRequest, ConfigurationDiff] = "ConfigurationDiff"
+	ProcConfigurationImpact Procedure[ImpactRequest, ImpactAnswer]    = "ConfigurationImpact"
 	ProcConfigurationStage  Procedure[StageRequest, Staged]           = "ConfigurationStage"
 	ProcConfigurationUpload Procedure[UploadRequest, struct{}]        = "ConfigurationUpload"
 	ProcQueueImportPart     Procedure[ImportRequest, Done]            = "QueueImportPart"

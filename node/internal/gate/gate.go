@@ -164,6 +164,17 @@ func (g *Gate) settingsFor(route Route, text []byte) (settings, error) {
 // Substitute returns the settings that the node has loaded in place of its file, or nil.
 func (g *Gate) Substitute() []byte { return *g.substitute.Load() }
 
+// AcceptedSettings returns the text of the running settings, with the includes expanded, or nil if the gate has
+// accepted nothing.
+func (g *Gate) AcceptedSettings() []byte {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.current == nil {
+		return nil
+	}
+	return g.current.settings.complete
+}
+
 // RejectsTable reports whether an edit of the named table is not in effect.
 func (g *Gate) RejectsTable(name string) bool {
 	return slices.ContainsFunc(*g.rejected.Load(), func(x Rejection) bool { return slices.Contains(x.Tables, name) })

@@ -17,9 +17,15 @@ type ReloadCommand struct {
 
 // Run makes one node reload its configuration, and prints the keys that have changed.
 func (c *ReloadCommand) Run(ctx context.Context, s console.Streams) error {
+	return c.RunWithPreview(ctx, s, func(context.Context) *api.Impact { return nil })
+}
+
+// RunWithPreview is like Run. After a successful reload, it calls preview and adds the result to the JSON output.
+func (c *ReloadCommand) RunWithPreview(ctx context.Context, s console.Streams, preview func(context.Context) *api.Impact) error {
 	type result struct {
 		*api.Reloaded
 		console.Effect
+		Preview *api.Impact `json:"preview,omitempty"`
 	}
 	reload := func(client *api.Client, ctx context.Context) (result, error) {
 		r, err := client.ReloadWith(ctx, api.ReloadRequest{Force: c.Force})
@@ -33,7 +39,7 @@ func (c *ReloadCommand) Run(ctx context.Context, s console.Streams) error {
 		for _, key := range r.Restart {
 			effect.Add(*api.Unchanged(key + " needs a restart"))
 		}
-		return result{r, effect}, nil
+		return result{r, effect, preview(ctx)}, nil
 	}
 	return console.Apply(ctx, &c.Target, s, reload, func(r result) error {
 		if len(r.Restart) > 0 {

@@ -1,0 +1,139 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/policy/lookup"
+	"quorumta/internal/system/atomicfile"
+	"quorumta/mail"
+	"quorumta/node/forecast"
+	"quorumta/node/internal/impact"
+	"quorumta/node/rollout"
+	"quorumta/node/rules"
+	"quorumta/queue"
+)
+
+const (
+	// impactMessages is how many messages, and how many rejections, "quorumta apply" replays.
+	impactMessages = 1000
+	// impactQueries limits the SQL and LDAP queries of each configuration in that replay.
+	impactQueries = 20
+	// undoSuffix turns the name of the configuration file into that of the copy that undoes a harmful change.
+	undoSuffix = ".undo"
+)
+
+// summarizeImpact replays the latest mail through a configuration that is about to be applied.
+func (n *node) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.ImpactAnswer, error) {
+	deadline := time.Now().Add(time.Duration(q.Milliseconds) * time.Millisecond)
+	p, err := n.pushes.Propose(ctx, []byte(q.Text))
+	if err != nil {
+		return nil, err
+	}
+	var gaps []string
+	if differing := n.pushes.DifferingNodes(ctx, p, time.Until(deadline)/8); len(differing) > 0 {
+		gaps = []string{"other settings are in effect on " + strings.Join(differing, ", ") + ", so the effect there is unknown"}
+		if p.SameSettings && p.Version == 0 {
+			return nil, errors.New("this node has already loaded these settings, and the previous ones are not stored")
+		}
+	}
+	if p.SameSettings && len(p.Local) == 0 {
+		return &api.ImpactAnswer{}, nil
+	}
+	if !n.pushes.summarizing.TryLock() {
+		return nil, errors.New("the node is still previewing another change")
+	}
+	defer n.pushes.summarizing.Unlock()
+	summary, err := n.replayLatest(ctx, p, deadline, gaps)
+	if err != nil {
+		return nil, err
+	}
+	answer := &api.ImpactAnswer{Impact: summary, Version: p.Version}
+	if q.SaveUndo && summary.Harmful && p.Version == 0 {
+		if answer.UndoFile, err = n.saveUndoFile(); err != nil {
+			answer.UndoError = err.Error()
+		}
+	}
+	return answer, nil
+}
+
+// replayLatest returns the effects of p on as much of the latest mail as it can replay before the deadline. gaps
+// is as for impact.Summarize.
+func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline time.Time, gaps []string) (*api.Impact, error) {
+	o := forecast.Options{
+		Queue: n.queue, Refusals: n.records.Rejections, Since: n.queue.HistoryBegins(), Until: n.queue.Time(),
+		Tell: func(*api.ForecastPart) error { return nil }, Deadline: deadline, MaxRejections: impactMessages,
+	}
+	ids, err := n.queue.NewestIDs(ctx, o.Until, impactMessages)
+	if err != nil {
+		return nil, fmt.Errorf("cannot find the latest messages: %w", err)
+	}
+	if len(ids) > 0 && (len(ids) == impactMessages || ids[0].Time().Before(o.Since)) {
+		o.Since = ids[0].Time()
+		o.Queue = historyFrom{n.queue, ids[0]}
+	}
+	c, err := n.pushes.CompareProposal(p)
+	if err != nil {
+		return nil, err
+	}
+	o.Changes = slices.Concat(c.Changes, p.Local)
+	if o.Today, err = n.newLimitedPreviewConfig(c.Running, lookup.NewBudget(impactQueries)); err != nil {
+		return nil, fmt.Errorf("cannot load the current configuration: %w", err)
+	}
+	defer o.Today.Close()
+	if time.Now().After(deadline) {
+		return nil, api.ErrImpactTimeout
+	}
+	if o.Tomorrow, err = n.newLimitedPreviewConfig(c.Other, lookup.NewBudget(impactQueries)); err != nil {
+		return nil, err
+	}
+	defer o.Tomorrow.Close()
+	o.Earlier = n.earlierConfigs(p.Current.Digest, lookup.NewBudget(impactQueries))
+	result, err := forecast.Replay(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	if result.TimedOut && result.Decisions == 0 {
+		return nil, api.ErrImpactTimeout
+	}
+	gaps = append(gaps, result.Gaps...)
+	changesVerdicts := func(s rules.Setting) bool { return s.Section() == "policy" || s.Section() == "rates" }
+	if rules.Discards(c.Running) && slices.ContainsFunc(o.Changes, changesVerdicts) {
+		gaps = append(gaps, "mail that the current rules discard is not recorded, so the effect on it is unknown")
+	}
+	return impact.Summarize(result.Forecast, gaps), nil
+}
+
+// historyFrom is the history from one message onward.
+type historyFrom struct {
+	forecast.History
+	first mail.MessageID
+}
+
+// Histories implements forecast.History.
+func (h historyFrom) Histories(ctx context.Context, s queue.Span, f func(*queue.History) error) ([]uint16, error) {
+	s.From = max(s.From, h.first)
+	return h.History.Histories(ctx, s, f)
+}
+
+// saveUndoFile writes the settings that the node runs next to its configuration file, and returns the copy's path.
+func (n *node) saveUndoFile() (string, error) {
+	main, err := filepath.Abs(n.file.Path())
+	if err != nil {
+		return "", err
+	}
+	text := n.pushes.gate.AcceptedSettings()
+	if text == nil {
+		return "", errors.New("the node has no copy of its current settings")
+	}
+	if err := atomicfile.Replace(main+undoSuffix, text); err != nil {
+		return "", err
+	}
+	return main + undoSuffix, nil
+}

@@ -1,0 +1,111 @@
+package node
+
+import (
+	"database/sql"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/internal/policy/lookup"
+	"quorumta/node/forecast"
+	"quorumta/node/internal/impact"
+)
+
+// The summary starts with the worst effect, however rare, and calls only the loss or redirection of mail harmful.
+func TestImpactSummary(t *testing.T) {
+	t.Parallel()
+	f := newPreviewFixture(t)
+	f.history.hasContent = true
+	f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "")
+	for i := range 5 {
+		f.history.add(t, "ann@corp.example", []string{fmt.Sprint("u", i, "@many.example")}, "")
+	}
+	const (
+		bob   = `name: x, if: 'rcpt.local == "bob"', `
+		moved = `{name: moved, if: 'rcpt.local != "bob"', hosts: [other.example]}`
+		edit  = `header_edits: [{name: strip, do: remove, match: ["/^X-Secret:/"]}]`
+	)
+	for _, test := range []struct {
+		settings, first string
+		harmful         bool
+	}{
+		{`rcpt: [{` + bob + `do: discard}]`, "would be discarded instead of accepted: rule x", true},
+		{`content: [{name: x, do: discard}]`, "6 recipients at dest.example, many.example from ann@corp.example would be discarded instead of accepted: rule x", true},
+		{`rcpt: [{` + bob + `do: reject}], routers: [` + moved + `]`, "would be rejected", true},
+		{`rcpt: [{` + bob + `do: defer}, {name: y, if: 'rcpt.local == "u1"', do: discard}]`, "rule y", true},
+		{`routers: [{` + bob + `accept: drop}, ` + moved + `]`, "router x, instead of router smarthost. This discards the mail.", true},
+		{`routers: [{` + bob + `redirect: {data: '":blackhole:"'}}, ` + moved + `]`, "This discards the mail.", true},
+		{`routers: [{` + bob + `redirect: {data: '":fail: gone"'}}, ` + moved + `]`, "would bounce", true},
+		{`routers: [{name: x, redirect: {files: [aliases]}}]`, "different addresses: router x.", true},
+		{`rewrites: [{name: all, to: '"one@corp.example"'}]`, "different addresses: rule all", true},
+		{`rewrites: [{name: all, to: '"one@corp.example"', in: [envelope_to], transports: [smtp]}]`, "RCPT TO", true},
+		{`rewrites: [{name: all, to: '"one@corp.example"', in: [envelope_from]}]`, "different sender", false},
+		{`routers: [` + moved + `]`, "would go to other.example", false},
+		{`routers: [` + moved + `], ` + edit, "would go to other.example", false},
+		{`rcpt: [{name: x, if: 'rcpt.local == "nobody"', do: discard}]`, "none of the last 6 messages would", false},
+		{edit, "is unknown, because these settings are not evaluated: header_edits[strip]", false},
+	} {
+		result := f.preview(t, "", test.settings, nil)
+		got := impact.Summarize(result.Forecast, result.Gaps)
+		text := strings.Join(got.Lines, "\n")
+		if first := got.Lines[min(1, len(got.Lines)-1)]; got.Harmful != test.harmful || !strings.Contains(first, test.first) {
+			t.Errorf("%s: harmful = %v, want %v and first %q:\n%s", test.settings, got.Harmful, test.harmful, test.first, text)
+		}
+		if evaluated := !strings.Contains(test.settings, edit); got.Complete != evaluated || strings.Contains(text, "header_edits") == evaluated {
+			t.Errorf("%s: complete = %v, want %v:\n%s", test.settings, got.Complete, evaluated, text)
+		}
+	}
+}
+
+// The mail for which the budget has no queries is unknown, and is neither unchanged nor deferred.
+func TestImpactLimitsDatabaseQueries(t *testing.T) {
+	t.Parallel()
+	f := newPreviewFixture(t)
+	path := filepath.Join(f.dir, "blocked.db")
+	db, err := sql.Open("sqlite", path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	if _, err := db.Exec("create table blocked(address)"); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 100 {
+		f.history.add(t, "ann@corp.example", []string{fmt.Sprint("u", i%50, "@many.example")}, "")
+	}
+	table := fmt.Sprintf(`lookups: [{name: hashes, file: hashes}, {name: db, sql: {driver: sqlite, dsn: %q, query: "select address from blocked where address = ?"}}], `, path)
+	for _, use := range []string{
+		`rcpt: [{name: x, if: 'lookups.db.get(rcpt.address) != ""', do: reject}]`,
+		`routers: [{name: x, if: 'lookups.db.get(rcpt.address) != ""', accept: drop}]`,
+	} {
+		result := f.preview(t, table, table+use, func(o *forecast.Options) {
+			n := new(node)
+			n.listeners.Store(listenersOf(o.Tomorrow.File))
+			if o.Tomorrow, err = n.newLimitedPreviewConfig(o.Tomorrow.File, lookup.NewBudget(10)); err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(o.Tomorrow.Close)
+		})
+		got := impact.Summarize(result.Forecast, result.Gaps)
+		if got.Changed != 0 || got.Unknown != 80 || got.Complete || !strings.Contains(got.Lines[0], "partly unknown") {
+			t.Errorf("%s: summary = %+v, want 80 unknown decisions and no change", use, got)
+		}
+	}
+}
+
+// A replay that reaches its deadline reports on the mail that it has covered, and says that the rest is unknown.
+func TestImpactStopsAtDeadline(t *testing.T) {
+	t.Parallel()
+	f := newPreviewFixture(t)
+	f.previewMail(t)
+	result := f.preview(t, "", "", func(o *forecast.Options) {
+		o.Deadline = time.Now()
+		o.MaxRejections = impactMessages
+	})
+	got := impact.Summarize(result.Forecast, result.Gaps)
+	if !result.TimedOut || got.Complete || !strings.Contains(strings.Join(got.Lines, "\n"), "time ran out") {
+		t.Errorf("timed out = %v, summary = %+v; want an incomplete result", result.TimedOut, got)
+	}
+}

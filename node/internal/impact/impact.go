@@ -1,0 +1,108 @@
+// Package impact condenses an impact preview into the few lines that "quorumta apply" prints. It reports that no mail
+// would change only for the mail and the settings that the preview has evaluated.
+package impact
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"quorumta/internal/admin/api"
+)
+
+// maxEffects and maxSettings limit the effects and the unevaluated settings that a summary names.
+const (
+	maxEffects  = 3
+	maxSettings = 4
+)
+
+// Summarize returns the summary of f. gaps describes, in one clause each, the mail that f does not cover.
+func Summarize(f *api.Forecast, gaps []string) *api.Impact {
+	s := &api.Impact{Messages: f.Messages, Changed: f.Changed, Unknown: f.Unknown, Unevaluated: f.Unevaluated}
+	s.Complete = f.Decisions > 0 && f.Unknown == 0 && len(f.Unevaluated) == 0 && len(gaps) == 0
+	effects := slices.Clone(f.Changes)
+	slices.SortStableFunc(effects, func(a, b api.Effect) int { return cmp.Compare(b.Severity, a.Severity) })
+	s.Harmful = len(effects) > 0 && effects[0].Severity.Harmful()
+	s.Lines = []string{headline(f, len(gaps) > 0)}
+	for _, e := range effects[:min(len(effects), maxEffects)] {
+		if e.Severity == api.SeverityDiscarded && e.Kind != "verdict" { // the text names only a route
+			e.Text += " This discards the mail."
+		}
+		s.Lines = append(s.Lines, e.Text)
+	}
+	if len(f.Unknowns) > 0 {
+		s.Lines = append(s.Lines, describeUnknown(f))
+	}
+	if f.Changed > 0 && len(f.Unevaluated) > 0 {
+		gaps = append([]string{"the effect of " + listSettings(f.Unevaluated) + " is unknown (not evaluated)"}, gaps...)
+	}
+	if len(gaps) > 0 {
+		s.Lines = append(s.Lines, strings.Join(gaps, "; "))
+	}
+	return s
+}
+
+// headline states the overall result. partial means that some mail was left out.
+func headline(f *api.Forecast, partial bool) string {
+	mail := describeMail(f, partial)
+	switch {
+	case f.Decisions == 0:
+		return "the effect on mail is unknown, because there is no recent mail to replay"
+	case len(f.Changes) > maxEffects:
+		return fmt.Sprintf("in %s, %s would be handled differently, in %d ways; the worst are:", mail, count(f.Changed, "recipient"), len(f.Changes))
+	case f.Changed > 0:
+		return fmt.Sprintf("in %s, %s would be handled differently:", mail, count(f.Changed, "recipient"))
+	case len(f.Unevaluated) > 0:
+		return fmt.Sprintf("the effect on %s is unknown, because these settings are not evaluated: %s", mail, listSettings(f.Unevaluated))
+	case f.Unknown == f.Decisions:
+		return "the effect on " + mail + " is unknown"
+	case f.Unknown > 0:
+		return fmt.Sprintf("the effect on %s is partly unknown; %s would be handled as before", mail, count(f.Decisions-f.Unknown, "recipient"))
+	case f.Messages+f.Refusals == 1:
+		return mail + " would be handled as before"
+	}
+	return "none of " + mail + " would be handled differently"
+}
+
+// describeMail names the mail that was replayed.
+func describeMail(f *api.Forecast, partial bool) string {
+	var kinds []string
+	if f.Messages > 0 {
+		kinds = append(kinds, count(f.Messages, "message"))
+	}
+	if f.Refusals > 0 {
+		kinds = append(kinds, count(f.Refusals, "rejection"))
+	}
+	if partial {
+		return "the " + strings.Join(kinds, " and ") + " replayed"
+	}
+	return "the last " + strings.Join(kinds, " and ")
+}
+
+// describeUnknown gives the most frequent reason why decisions cannot be predicted, and counts the others.
+func describeUnknown(f *api.Forecast) string {
+	text := "unknown for " + f.Unknowns[0].Text
+	if others := f.Unknown - f.Unknowns[0].Decisions; others > 0 {
+		text += " Also unknown for " + count(others, "other recipient") + "."
+	}
+	return text
+}
+
+// listSettings joins the first settings, and counts the rest.
+func listSettings(places []string) string {
+	if len(places) > maxSettings {
+		return fmt.Sprintf("%s and %d more", strings.Join(places[:maxSettings], ", "), len(places)-maxSettings)
+	}
+	return strings.Join(places, ", ")
+}
+
+// count formats a number with its noun.
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return humanize.Comma(int64(n)) + " " + noun
+}

@@ -1,0 +1,72 @@
+package rollout
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"quorumta/internal/config/scope"
+	"quorumta/node/rules"
+)
+
+// Proposal is a configuration that is about to be applied, with the one that it replaces.
+type Proposal struct {
+	// Current is the cluster's current version, because a reload may already have activated the proposal on this node.
+	// Without such a version, it is what this node runs.
+	Current scope.Part
+	// Version is the number of the configuration to which a rollback would return, or 0 if there is none.
+	Version uint64
+	// SameSettings means that the cluster-wide parts differ at most in their files.
+	SameSettings bool
+	// Local lists the node-specific settings that have been edited since this node's last reload.
+	Local []rules.Setting
+
+	text []byte
+}
+
+// Propose compares the text of this node's configuration with the current one, without loading either.
+func (r *Rollout) Propose(ctx context.Context, text []byte) (*Proposal, error) {
+	node, shared, err := splitPushed(text)
+	if err != nil {
+		return nil, err
+	}
+	h := r.history()
+	p := &Proposal{Version: r.current(h).Number, text: text}
+	if p.Current, err = r.currentVersion(ctx, h); err != nil {
+		return nil, err
+	}
+	if h.onTrial() {
+		p.Version = 0
+		if n := len(h.configs); n > 1 {
+			p.Version = h.configs[n-2].Number
+		}
+	}
+	p.SameSettings = p.Current.Settings == shared.Settings
+	loaded, _ := r.loadedParts()
+	if p.Local, _, err = rules.Changes(loaded.Text, node.Text); err != nil {
+		return nil, err
+	}
+	return p, r.fetchFiles(ctx, p.Current.Files)
+}
+
+// DifferingNodes returns the other full nodes that report within the timeout that they do not run p.Current.
+func (r *Rollout) DifferingNodes(ctx context.Context, p *Proposal, timeout time.Duration) (names []string) {
+	var others []string
+	for _, n := range r.recipients() {
+		if n.Alive && n.Name != r.o.Node.Name() && r.isFullNode(n.Name) {
+			others = append(others, n.Name)
+		}
+	}
+	for _, result := range methodState.CallAll(ctx, r.o.Node.Call, others, timeout, struct{}{}) {
+		if result.Err == nil && result.Response.Digest != p.Current.Digest {
+			names = append(names, result.Node)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// CompareProposal is like Compare, with p.Current in the place of the running configuration.
+func (r *Rollout) CompareProposal(p *Proposal) (*Comparison, error) {
+	return r.compare(p.Current.Text, p.text)
+}
