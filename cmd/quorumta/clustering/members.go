@@ -44,7 +44,7 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 		*api.Token
 		console.Effect
 	}
-	var addresses []api.FloatingAddress
+	advice := joinAdvice(&api.Status{})
 	generate := func(client *api.Client, ctx context.Context) (created, error) {
 		t, err := client.Token(ctx, lifetime)
 		if err == nil {
@@ -53,21 +53,32 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 			}
 			if status, err := client.Status(ctx); err == nil { // the token is valid regardless
 				warnAboutLoopback(s.Err, status.Nodes)
-				addresses = status.FloatingAddresses
+				advice = joinAdvice(status)
 			}
 		}
 		return created{t, console.EffectIf(true)}, err
 	}
 	return console.Apply(ctx, &c.Target, s, generate, func(t created) error {
-		fmt.Fprintf(s.Err, "this token can be used once, until %s; on the new machine, %s\n", t.Expires.Format(time.RFC3339), joinAdvice(addresses))
+		fmt.Fprintf(s.Err, "this token can be used once, until %s; on the new machine, %s\n", t.Expires.Format(time.RFC3339), advice)
 		_, err := fmt.Fprintln(s.Out, t.Token.Token)
 		return err
 	})
 }
 
-// joinAdvice says how to use a join token in a cluster with these floating addresses.
-func joinAdvice(addresses []api.FloatingAddress) string {
-	const command = "quorumta init --join HOST:PORT"
+// joinAddress returns the cluster address of a running full member, or a placeholder if none is known.
+func joinAddress(status *api.Status) string {
+	for _, n := range status.Nodes {
+		if n.Alive && !n.Witness && !n.Leaving && n.Address != "" {
+			return quoteWord(n.Address)
+		}
+	}
+	return "HOST:PORT"
+}
+
+// joinAdvice says how to use a join token in a cluster with this status.
+func joinAdvice(status *api.Status) string {
+	command := "quorumta init --join " + joinAddress(status)
+	addresses := status.FloatingAddresses
 	if len(addresses) == 0 {
 		return "run " + command + " and enter it"
 	}

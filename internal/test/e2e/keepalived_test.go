@@ -102,7 +102,7 @@ func (w *world) installAmidMistakes() {
 	w.expectRefusal("mx1", readme.create, "add --ensure")
 	w.expectPrinted("mx2", w.joinCommand(readme), "(interface eth0, router ID 21)")
 
-	w.expectPrinted("mx1", readme.token, "--join HOST:PORT --floating-address "+floatingAddress+" and")
+	w.expectPrinted("mx1", readme.token, "--join 10.0.0.1:7900 --floating-address "+floatingAddress+" and")
 	join := w.joinCommand(readme)
 	w.expectRefusal("mx3", with(join, "10.0.0.2"), "fixed address of node n2")
 	w.expectRefusal("mx3", with(join, "10.0.0.3"), "fixed address of this machine")
