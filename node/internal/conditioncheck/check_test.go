@@ -280,6 +280,7 @@ func TestRuleOrder(t *testing.T) {
 		rules(trusted, `if: 'sender == "a@spam.example"', do: reject`):                    "never applies to clients that may send mail",
 		rules(users, `if: '!(sender.domain in lists.ours)', do: reject`):                  "move it above rule users",
 
+		rules(`{name: rest, do: defer}`, `do: reject`):                                                                      "",
 		rules(trusted, `do: reject`):                                                                                        "",
 		rules(trusted, `if: client.ip in nets.partners, do: reject`):                                                        "",
 		rules(trusted, `if: client.ip in nets.printers || client.tls, do: reject`):                                          "",

@@ -36,7 +36,7 @@ func (s stage) findShadow(f *config.File, conditions []*formula, i int) string {
 	r := &s.rules[i]
 	for j := range s.rules[:i] {
 		earlier := &s.rules[j]
-		if !endsStage(earlier) || (r.Do == earlier.Do && !hasEffects(r)) || !conditions[i].implies(f, conditions[j]) {
+		if !endsStage(earlier) || isRedundant(r, earlier) || !conditions[i].implies(f, conditions[j]) {
 			continue
 		}
 		advice := "move it above rule " + earlier.Name
@@ -86,6 +86,13 @@ func endsStage(r *config.Rule) bool {
 	isProvisional := r.Do == "accept" && r.Final != nil && !*r.Final
 	maySkip := r.OnError == "skip" && r.If != ""
 	return r.Do != "" && r.Do != "hold" && r.Greylist == 0 && !r.DryRun && !isProvisional && !maySkip
+}
+
+// isRedundant reports whether r has nothing to add to the decision of an earlier rule: it has the same verdict, or
+// both refuse the mail.
+func isRedundant(r, earlier *config.Rule) bool {
+	refuses := func(r *config.Rule) bool { return r.Do == "reject" || r.Do == "defer" }
+	return (r.Do == earlier.Do && !hasEffects(r)) || (refuses(r) && refuses(earlier))
 }
 
 // mayAccept reports whether r can let mail in.
