@@ -1,6 +1,6 @@
-// Package conditioncheck finds the parts of a valid configuration's expressions that cannot work as written: tests
-// that never match, names that nothing defines, list entries that no test can find, and policy rules that an earlier
-// rule makes unreachable. Each warning gives a spelling that works.
+// Package conditioncheck finds the parts of a valid configuration's expressions that cannot work as written.
+// These are tests that never match, names that nothing defines, list entries that no test can find, and policy rules
+// that an earlier rule makes unreachable. Each warning gives a spelling that works.
 //
 // It reads no table and evaluates no rule. If an expression could be meant as written, it says nothing.
 package conditioncheck

@@ -211,6 +211,7 @@ func TestAllSectionsAreChecked(t *testing.T) {
 		`keep: {subjects: 'sender.domain != "a.example" || sender.domain != "b.example"'}`:                                 `write !(sender.domain in ["a.example", "b.example"])`,
 		`policy: {rcpt: [{name: r, headers_add: ["X-Team: ${vars.team}"]}]}`:                                               "add a policy rule with set: {team: VALUE}",
 		`policy: {connect: [{name: r, if: 'client.helo == "x"', do: reject}]}`:                                             "move the rule to policy.rcpt",
+		`policy: {connect: [{name: r, if: 'client.login == ""', do: reject}]}`:                                             `client.login is always ""`,
 		`policy: {rcpt: [{name: r, if: 'rcpt.suffix == "+x"', do: hold}]}`:                                                 "only a router removes it",
 		`policy: {rcpt: [{name: r, if: 'has(vars.a)', do: hold}, {name: s, set: {a: b}}]}`:                                 "rule s in policy.rcpt sets it later",
 		`policy: {connect: [{name: s, set: {a: b}}], rcpt: [{name: r, if: 'has(vars.a)', do: hold}]}`:                      "",

@@ -192,8 +192,8 @@ func checkHeaderName(path, name string) string {
 // checkAvailability returns a warning if a variable is accepted in the expression at path, but has no value there.
 func checkAvailability(path, name string) string {
 	switch {
-	case name == "client.helo" && strings.HasPrefix(path, "policy.connect["):
-		return `client.helo is always "" in policy.connect, which runs before the client sends HELO; move the rule to policy.rcpt`
+	case (name == "client.helo" || name == "client.login") && strings.HasPrefix(path, "policy.connect["):
+		return name + ` is always "" in policy.connect, which runs before the client's first command; move the rule to policy.rcpt`
 	case (name == "rcpt.prefix" || name == "rcpt.suffix") && rulePath.MatchString(path):
 		return name + ` is always "" in policy rules, because only a router removes it; test rcpt.local, as in rcpt.local.endsWith("+tag")`
 	}
