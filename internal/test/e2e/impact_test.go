@@ -121,9 +121,12 @@ func TestApplyOnStandaloneNodeShowsImpactAndUndo(t *testing.T) {
 	}
 	l.undo(l.apply(effect), "cp ")
 
-	l.addRule(discardRule)
-	replaceIn(t, l.nodes[0].Config, "{name: mx,", "{name: mx, proxy: loopback,") // removing it needs force
-	l.undo(l.apply(effect), "quorumta apply --force")
+	const openRule = "    - {name: anybody, do: accept}\n"
+	l.addRule(openRule)
+	l.apply("", "--force")
+	replaceIn(t, l.nodes[0].Config, openRule, discardRule)
+	l.undo(l.apply(effect), "quorumta apply --force") // it opens the relay again
+	replaceIn(t, l.nodes[0].Config, openRule, "")
 
 	l.addRule(discardRule)
 	var result struct {
