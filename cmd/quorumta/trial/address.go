@@ -180,7 +180,7 @@ type simulator struct {
 	outgoingErr error
 	// noSecrets is set if the user may not read the node's secrets, so that outgoingErr says nothing about the node.
 	noSecrets bool
-	// author is the sender before any rewriting, and utf8 is set if the envelope needs SMTPUTF8.
+	// author is the sender before routeEnvelope has rewritten it, and utf8 is set if the envelope needs SMTPUTF8.
 	author mail.Address
 	utf8   bool
 	// seen holds the addresses that receive the mail or are still to be routed. shown counts the addresses

@@ -105,7 +105,8 @@ func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handli
 		p.Recipient = to[0].Address.String()
 	}
 	given, _ := q.Facts.Header() // parsed from the flags, which cannot fail
-	text := []byte("From: " + cmp.Or(given["from"], "<"+s.author.String()+">") + "\r\n\r\n")
+	author := cmp.Or(s.author, q.Facts.Sender)
+	text := []byte("From: " + cmp.Or(given["from"], "<"+author.String()+">") + "\r\n\r\n")
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(text)), nil }
 	forwarded := len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != q.Facts.Rcpt
 	form, err := s.outgoing.Prepare(ctx, outgoing.Input{
@@ -113,7 +114,7 @@ func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handli
 		UTF8: s.utf8,
 	})
 	if err != nil {
-		if p.Unprepared = err.Error(); given["from"] != "" || !s.author.IsNull() { // real mail has an author
+		if p.Unprepared = err.Error(); given["from"] != "" || !author.IsNull() { // real mail has an author
 			p.failure = err
 		}
 		return p
