@@ -54,7 +54,8 @@ func (r *Rollout) fetchFiles(ctx context.Context, id string) error {
 	}
 	peers := fileset.Peers{Call: r.o.Node.Call}
 	for _, n := range r.fullNodes() {
-		if n.Alive && n.Name != r.o.Node.Name() {
+		responds := n.Alive || n.Name == rpc.Caller(ctx) // a caller that has just started may not have reported yet
+		if responds && n.Name != r.o.Node.Name() {
 			peers.Names = append(peers.Names, n.Name)
 		}
 	}

@@ -139,6 +139,17 @@ func TestFilesNeedAMajorityOfFullNodes(t *testing.T) {
 	})
 }
 
+// A node can push just after its start, when the others still take it for down.
+func TestFilesAreFetchedFromARestartedNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3)
+		n := c.nodes[0]
+		n.unannounced.Store(true)
+		n.mustPush(n.prepare(1), 0)
+		expectRuns(t, 1, c.nodes...)
+	})
+}
+
 func TestUnchangedFilesAreNotSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3)

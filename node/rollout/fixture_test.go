@@ -59,6 +59,8 @@ type fakeNode struct {
 	// witness is set before the node starts. atStep, if set, is called between the steps of a switch.
 	witness bool
 	atStep  atomic.Pointer[func()]
+	// unannounced makes the other nodes take this one for down, as just after its start.
+	unannounced atomic.Bool
 	// log receives the node's errors.
 	log bytes.Buffer
 	// mode holds the node's Mode, or nothing.
@@ -321,7 +323,7 @@ func (n *fakeNode) Content(_ context.Context, x cluster.Item) ([]byte, error) {
 
 func (n *fakeNode) Nodes() (all []cluster.NodeStatus) {
 	for _, other := range n.c.nodes {
-		all = append(all, cluster.NodeStatus{Name: other.name, Alive: other.isUp(), Witness: other.witness})
+		all = append(all, cluster.NodeStatus{Name: other.name, Alive: other.isUp() && (other == n || !other.unannounced.Load()), Witness: other.witness})
 	}
 	return all
 }
