@@ -45,8 +45,8 @@ func (e Edits) Warnings() (lines []string) {
 	}
 	advice := "run quorumta apply on this node, or quorumta apply --discard"
 	if e.OutOfDate {
-		advice = "repeat them afterward"
-		lines = append(lines, "its configuration directory was restored from an older copy and is out of date; run quorumta apply --discard on this node")
+		advice = "apply --discard saves them, so that you can repeat them"
+		lines = append(lines, "its configuration directory was restored from an older copy and is out of date; to return to the cluster's version, run quorumta apply --discard on this node")
 	}
 	if len(e.Unapplied) > 0 {
 		lines = append(lines, "edits not applied to the cluster: "+strings.Join(e.Unapplied, ", ")+"; "+advice)
