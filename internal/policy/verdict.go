@@ -1,6 +1,8 @@
 package policy
 
 import (
+	"strings"
+
 	"quorumta/internal/policy/access"
 	"quorumta/internal/policy/taint"
 	"quorumta/mail"
@@ -56,6 +58,19 @@ func ParseAction(text string) (Action, error) {
 		a.Reply.Text = own.Text
 	}
 	return a, err
+}
+
+// IsPlainRefusal reports whether text starts like most entries of a block list, which makes it a valid action that
+// accepts no mail. It is much faster than ParseAction, but misses other spellings.
+func IsPlainRefusal(text string) bool {
+	word, rest, _ := strings.Cut(text, " ")
+	switch word {
+	case "REJECT", "DEFER", "DISCARD", "HOLD", "reject", "defer", "discard", "hold":
+		return true
+	case "421", "450", "451", "521", "550", "551", "553", "554":
+		return rest != ""
+	}
+	return false
 }
 
 // IsHold reports whether the value of a table's entry is the action HOLD.

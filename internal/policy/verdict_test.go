@@ -76,3 +76,21 @@ func TestParseAccessActions(t *testing.T) {
 		}
 	}
 }
+
+func TestPlainRefusalsAreValidActions(t *testing.T) {
+	found := 0
+	for _, word := range []string{"REJECT", "defer", "DISCARD", "HOLD", "421", "450", "550", "554", "250", "OK", "RELAY", "REJECTED", "reject_x"} {
+		for _, rest := range []string{"", " ", " go away", " 5.7.1 no", " 4.", ", permit", " \x00"} {
+			if !IsPlainRefusal(word + rest) {
+				continue
+			}
+			found++
+			if verdict, _, err := ParseVerdict(word + rest); err != nil || verdict == Accept {
+				t.Errorf("ParseVerdict(%q) = %q, %v; want a refusal", word+rest, verdict, err)
+			}
+		}
+	}
+	if found == 0 {
+		t.Error("IsPlainRefusal() recognizes nothing")
+	}
+}

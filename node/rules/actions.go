@@ -31,7 +31,7 @@ func (v *tableReview) unusableActions() (out []string) {
 			checked[name] = true
 			isTested := testedValues(name, conditions)
 			out = append(out, v.invalidValues(name, func(text string) error {
-				if isTested(text) {
+				if policy.IsPlainRefusal(text) || isTested(text) {
 					return nil
 				}
 				return checkAction(r.Name, text, checkFilter)

@@ -115,6 +115,8 @@ func TestAdviceNamesLinesThatCannotWork(t *testing.T) {
 		{aliasFile, "info: \"Meier, Anna\" <a@x.example>, root, Ben Ott <b@x.example>, o'brien\nann: \\ann ben, \"|run a = b\"", ""},
 		{aliasFile, "info: Sales, Anna <a@x.example>\nsales: ben\n@corp.example :fail: Sorry, Not <here>", ""},
 		{aliasTable, "info@corp.example Meier, Anna <a@x.example>", `"Meier" becomes a recipient`},
+		{aliasTable, "info@corp.example a@x.example <b@x.example>", "display name"},
+		{aliasTable, "info@corp.example a@x.example b@x.example, Ann Ott <c@x.example>", ""},
 		{aliasTable, "info@corp.example a@x.example; b@x.example", "not semicolons"},
 		{aliasTable, "corp.example virtual domain\n@corp.example %1@x.example\nold@corp.example error:5.1.1:550 Gone; sorry", ""},
 

@@ -57,7 +57,10 @@ func KeyEntries(t Table) iter.Seq[Result] {
 // NormalizeKey returns the form in which a key table compares keys.
 func NormalizeKey(key string) string {
 	var buf [256]byte
-	return string(normalizeKey(buf[:0], []byte(key)))
+	if normalized := normalizeKey(buf[:0], []byte(key)); string(normalized) != key {
+		return string(normalized)
+	}
+	return key
 }
 
 // contents yields the path and the content of each loaded file of a table. The path of pairs is "".
@@ -131,7 +134,11 @@ func (e *entries) all(yield func(rawEntry) bool) {
 		if err != nil {
 			continue
 		}
-		if _, applies := e.indexKey(buf[:0], key); applies && !yield(rawEntry{entry, key, value, line}) {
+		applies := e.o.Tag == "" && e.o.Form != Nets
+		if !applies {
+			_, applies = e.indexKey(buf[:0], key)
+		}
+		if applies && !yield(rawEntry{entry, key, value, line}) {
 			return
 		}
 	}

@@ -178,6 +178,9 @@ func (a *Analysis) acceptingKeys(table string) keySamples {
 	}
 	previous, isAccepting := "", false // most lines of a large table repeat the value
 	visitEntries(a.file, "lookups", table, func(key, value string) {
+		if policy.IsPlainRefusal(value) {
+			return
+		}
 		list := &keys.names
 		if isNumeric(key) {
 			list = &keys.numeric

@@ -106,19 +106,40 @@ func readIncluded(path string) (string, error) {
 	return string(textfile.NormalizeSpaces(text)), err
 }
 
-// isPlainList reports whether a list has only simple words with commas between them, which need no closer look.
+// isPlainList reports whether a list is valid and has no stray word, if that is evident without parsing it. Large
+// tables consist of such lists.
 func isPlainList(list string) bool {
+	hasBareWord, hasName := false, false
 	for item := range strings.SplitSeq(list, ",") {
 		item = strings.TrimSpace(item)
-		for i := range len(item) {
-			c := item[i]
-			isAlphanumeric := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
-			if !isAlphanumeric && (i == 0 || i == len(item)-1 || strings.IndexByte("@.-_+", c) < 0) {
+		if name, bracketed, found := strings.Cut(item, "<"); found {
+			if strings.ContainsAny(name, `@"()[|/:\#>`) || !strings.HasSuffix(bracketed, ">") || !isPlainWord(bracketed[:len(bracketed)-1]) {
 				return false
 			}
+			hasName = true
+			continue
+		}
+		for word := range strings.FieldsSeq(item) {
+			isBare := !strings.Contains(word, "@")
+			if !isPlainWord(word) || (isBare && word != item) {
+				return false
+			}
+			hasBareWord = hasBareWord || isBare
 		}
 	}
-	return true
+	return !hasBareWord || !hasName
+}
+
+// isPlainWord reports whether word is a simple name or address in ASCII.
+func isPlainWord(word string) bool {
+	for i := range len(word) {
+		c := word[i]
+		isAlphanumeric := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
+		if !isAlphanumeric && (i == 0 || i == len(word)-1 || strings.IndexByte("@.-_+", c) < 0) {
+			return false
+		}
+	}
+	return word != "" && strings.Count(word, "@") <= 1
 }
 
 // tableAliasProblem is like itemsProblem for the value of a lookup table, whose syntax nothing else checks.
