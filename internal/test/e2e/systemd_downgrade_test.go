@@ -87,7 +87,7 @@ func TestSystemdBackToPostfix(t *testing.T) {
 	l.runOn("mx3", steps[0]+"postconf 'relayhost = [smtp.isp.example]'; systemctl restart postfix")
 	l.runOn("mx1", steps[1])
 	l.awaitOutput("quorumta queue count", "total 1\n")
-	l.runOn("mx1", "quorumta queue release --all")
+	l.runOn("mx1", "quorumta queue release --all; "+steps[1])
 	l.awaitOutput(steps[2], "total 0\n")
 	for _, name := range []string{"mx1", "mx2"} {
 		l.runOn(name, codeBlocks(t, "high-availability.md", "A floating address")[1]+"apt-get -qq purge quorumta quorumta-client")
