@@ -155,7 +155,9 @@ func explainError(item string, err error) error {
 		return err
 	}
 	bare := quotedText.ReplaceAllString(item, `""`)
-	switch comment, semicolon := trailingComment.FindStringIndex(bare), strings.IndexByte(bare, ';'); {
+	comment := trailingComment.FindStringIndex(bare)
+	semicolon := strings.IndexByte(bare, ';')
+	switch {
 	case comment != nil && (semicolon < 0 || comment[0] < semicolon):
 		return errors.New("a comment cannot follow an address; put it on a line of its own that starts with #")
 	case semicolon >= 0:

@@ -177,7 +177,7 @@ func mayBeUTF16(stretch []byte, isBigEndian bool) bool {
 		if isBigEndian {
 			r = rune(stretch[i])<<8 | rune(stretch[i+1])
 		}
-		if unicode.Is(rareCharacters, r) || !unicode.In(r, unicode.L, unicode.M, unicode.N, unicode.P, unicode.S, unicode.Z, unicode.Cf, unicode.Cs) {
+		if isRare(r) || !unicode.In(r, unicode.L, unicode.M, unicode.N, unicode.P, unicode.S, unicode.Z, unicode.Cf, unicode.Cs) {
 			return false
 		}
 		hasIndic = hasIndic || (r >= 0x0900 && r <= 0x0dff)
@@ -186,12 +186,12 @@ func mayBeUTF16(stretch []byte, isBigEndian bool) bool {
 	return !hasIndic || !hasEastAsian
 }
 
-// rareCharacters are those whose first byte is a space, a dot, or one of 4 to M, and that ordinary text lacks.
-var rareCharacters = &unicode.RangeTable{R16: []unicode.Range16{
-	{Lo: 0x2041, Hi: 0x207a, Stride: 1}, // editorial marks and invisible operators
-	{Lo: 0x2e00, Hi: 0x2eff, Stride: 1}, // supplemental punctuation and radicals
-	{Lo: 0x3400, Hi: 0x4dff, Stride: 1}, // historical ideographs
-}}
+// isRare reports whether r is a character that ordinary text lacks, but that pairs of ASCII bytes often yield.
+func isRare(r rune) bool {
+	return (r >= 0x2041 && r <= 0x207a) || // editorial marks and invisible operators
+		(r >= 0x2e00 && r <= 0x2eff) || // supplemental punctuation and radicals
+		(r >= 0x3400 && r <= 0x4dff) // historical ideographs
+}
 
 // separatedWords matches two words with the punctuation of a table's entry between them.
 var separatedWords = regexp.MustCompile(`[[:alnum:]][.@: \t]+[[:alnum:]]`)
