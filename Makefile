@@ -5,7 +5,7 @@ SHELL := bash
 .ONESHELL:
 .SILENT:
 .NOTPARALLEL:
-.PHONY: build check test test-short lint race race-build race-node mutations models complexity upgrades soak incidents ansible active-directory real-mail systemd lab kubernetes fuzz long package smoke reproducible fips container cross fault-results release-check
+.PHONY: build check test test-short lint race race-build race-node mutations models complexity upgrades soak incidents recipes ansible active-directory real-mail systemd lab kubernetes fuzz long package smoke reproducible fips container cross fault-results release-check
 
 # The tag drops Pebble's C zstd library, which no store uses and which is slow to compile.
 # Release builds set it too.
@@ -129,6 +129,10 @@ active-directory:
 	$(call binary)
 	CI=true $(TEST) -run '^TestExchangeExample$$' ./internal/test/e2e -samba $(TESTFLAGS)
 
+recipes:
+	$(call binary)
+	CI=true $(TEST) -run '^TestRecipes$$' ./internal/test/e2e -slow-recipes $(TESTFLAGS)
+
 incidents:
 	$(TEST) -run 'Notified$$|^TestAlertOutlives' ./node -incidents $(TESTFLAGS)
 
@@ -227,7 +231,7 @@ release-check:
 	$(scratch)
 	status=0
 	nice -n 19 make --keep-going reproducible cross >"$$dir/builds" 2>&1 &
-	make --keep-going fault-results incidents real-mail systemd ansible active-directory kubernetes || status=1
+	make --keep-going fault-results incidents recipes real-mail systemd ansible active-directory kubernetes || status=1
 	wait $$! || status=1
 	cat "$$dir/builds"
 	make --keep-going upgrades soak race race-node mutations models complexity smoke fips container || status=1
