@@ -48,7 +48,7 @@ func TestImpactSummary(t *testing.T) {
 		{edit, "is unknown, because these settings are not evaluated: header_edits[strip]", false},
 	} {
 		result := f.preview(t, "", test.settings, nil)
-		got := impact.Summarize(result.Forecast, result.Gaps)
+		got := impact.Summarize(result.Forecast, result.Gaps())
 		text := strings.Join(got.Lines, "\n")
 		if first := got.Lines[min(1, len(got.Lines)-1)]; got.Harmful != test.harmful || !strings.Contains(first, test.first) {
 			t.Errorf("%s: harmful = %v, want %v and first %q:\n%s", test.settings, got.Harmful, test.harmful, test.first, text)
@@ -88,7 +88,7 @@ func TestImpactLimitsDatabaseQueries(t *testing.T) {
 			}
 			t.Cleanup(o.Tomorrow.Close)
 		})
-		got := impact.Summarize(result.Forecast, result.Gaps)
+		got := impact.Summarize(result.Forecast, result.Gaps())
 		if got.Changed != 0 || got.Unknown != 80 || got.Complete || !strings.Contains(got.Lines[0], "partly unknown") {
 			t.Errorf("%s: summary = %+v, want 80 unknown decisions and no change", use, got)
 		}
@@ -104,7 +104,7 @@ func TestImpactStopsAtDeadline(t *testing.T) {
 		o.Deadline = time.Now()
 		o.MaxRejections = impactMessages
 	})
-	got := impact.Summarize(result.Forecast, result.Gaps)
+	got := impact.Summarize(result.Forecast, result.Gaps())
 	if !result.TimedOut || got.Complete || !strings.Contains(strings.Join(got.Lines, "\n"), "time ran out") {
 		t.Errorf("timed out = %v, summary = %+v; want an incomplete result", result.TimedOut, got)
 	}

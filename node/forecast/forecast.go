@@ -58,8 +58,23 @@ type Result struct {
 	NewlyRejected float64
 	// TimedOut is set if Options.Deadline has ended the replay.
 	TimedOut bool
-	// Gaps describes what the replay has left out, in one clause each.
-	Gaps []string
+
+	// lacksNodes is set if a node did not respond, and outboundErr is the first error in preparing a delivery.
+	lacksNodes  bool
+	outboundErr string
+}
+
+// Gaps describes what the replay has left out, in one clause each.
+func (r *Result) Gaps() (gaps []string) {
+	if r.TimedOut {
+		gaps = append(gaps, "time ran out, so the effect on the most recent mail is unknown")
+	} else if r.lacksNodes {
+		gaps = append(gaps, "some mail may be missing, because a node did not respond")
+	}
+	if r.outboundErr != "" {
+		gaps = append(gaps, "some mail could not be prepared for delivery: "+r.outboundErr)
+	}
+	return gaps
 }
 
 // recorded is a message or rejection passing through both replays.
@@ -133,13 +148,9 @@ func Replay(ctx context.Context, o Options) (*Result, error) {
 	f := r.tally.result()
 	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, slices.Concat(f.Notes, missing, computedHostsCaveats(o.Today.File))
 	result := &Result{Forecast: f, NewlyRejected: share(r.tally.newlyRejected, r.tally.accepted), TimedOut: timedOut}
-	if timedOut {
-		result.Gaps = append(result.Gaps, "time ran out, so the effect on the most recent mail is unknown")
-	} else if len(missing) > 0 {
-		result.Gaps = append(result.Gaps, "some mail may be missing, because a node did not respond")
-	}
+	result.lacksNodes = len(missing) > 0
 	if len(r.tally.outboundErrs) > 0 {
-		result.Gaps = append(result.Gaps, "some mail could not be prepared for delivery: "+r.tally.outboundErrs[0])
+		result.outboundErr = r.tally.outboundErrs[0]
 	}
 	return result, nil
 }

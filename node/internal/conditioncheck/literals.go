@@ -67,7 +67,7 @@ func (t test) String() string {
 		return fmt.Sprintf("%q in %s", t.literal, list)
 	case t.source == "":
 		t.source = "x"
-		return fmt.Sprintf("%s.exists(x, %s)", list, t)
+		return fmt.Sprintf("%s.exists(x, %s)", list, t.String())
 	case t.function == equals:
 		return fmt.Sprintf("%s == %q", t.operand, t.literal)
 	case t.function == matches:
