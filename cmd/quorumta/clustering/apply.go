@@ -256,7 +256,7 @@ func validateAndReload(ctx context.Context, client *api.Client, reload *settings
 	if err := reload.RunWithPreview(ctx, s, preview.afterReload); err != nil {
 		return err
 	}
-	for _, note := range hopNotes(ctx, client, before, false) {
+	for _, note := range hopNotes(ctx, client, before, api.PushRequest{}) {
 		fmt.Fprintln(s.Err, console.OneLine(note))
 	}
 	return nil

@@ -195,7 +195,7 @@ func pushPreviewed(ctx context.Context, t *console.Target, s console.Streams, q 
 		}
 		response = done
 		if done.Pushed.Number != 0 && !done.Unchanged && !q.Discard {
-			done.Notes = append(done.Notes, hopNotes(ctx, client, before, q.Partial)...)
+			done.Notes = append(done.Notes, hopNotes(ctx, client, before, q)...)
 		}
 		addEdits(ctx, client, done)
 		for i, n := range done.Nodes {

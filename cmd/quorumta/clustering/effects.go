@@ -19,12 +19,18 @@ import (
 const hopCheckWait = 8 * time.Second
 
 // hopNotes waits for the nodes to check their next hops after a change, and describes the failures. before is the
-// status before the change, or nil. quiet omits the hops that were failing already.
-func hopNotes(ctx context.Context, client *api.Client, before *api.Status, quiet bool) (notes []string) {
+// status before the change, or nil. A partial change omits the hops that were failing already.
+func hopNotes(ctx context.Context, client *api.Client, before *api.Status, q api.PushRequest) []string {
 	after, err := awaitHopChecks(ctx, client)
 	if err != nil {
 		return []string{"It is unknown whether the next hops accept this configuration: " + err.Error()}
 	}
+	return describeFailingHops(before, after, q)
+}
+
+// describeFailingHops implements hopNotes, given the status after the change.
+func describeFailingHops(before, after *api.Status, q api.PushRequest) (notes []string) {
+	quiet := q.Partial
 	nodes := map[string][]string{}
 	worse := false
 	for _, n := range after.Nodes {
@@ -48,7 +54,10 @@ func hopNotes(ctx context.Context, client *api.Client, before *api.Status, quiet
 	for _, line := range slices.Sorted(maps.Keys(nodes)) {
 		notes = append(notes, line+" ("+strings.Join(nodes[line], ", ")+")")
 	}
-	if worse {
+	switch {
+	case worse && q.Number != 0: // the version that a rollback has replaced may be harmful
+		notes = append(notes, "Mail may be waiting. If this rollback is the cause, correct the settings for that host and run quorumta apply")
+	case worse:
 		notes = append(notes, "Mail may be waiting. If this change is the cause, "+undoAdvice(after))
 	}
 	return notes
