@@ -12,6 +12,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/aymanbagabas/go-udiff"
+
+	"quorumta/internal/system/textfile"
 )
 
 const (
@@ -74,22 +76,46 @@ func (s *Store) diffFile(out *strings.Builder, before, after location) error {
 		out.WriteString("(binary content is not shown)\n")
 		return nil
 	}
-	if max(before.file.Size, after.file.Size) > maxUnifiedBytes {
-		return errors.Join(listExtraLines(out, "-", "removed", old, fresh), listExtraLines(out, "+", "added", fresh, old))
+	oldText, err := decodeText(old, before.file.Size)
+	if err != nil {
+		return err
 	}
-	oldText, err := io.ReadAll(old)
-	freshText, also := io.ReadAll(fresh)
-	out.WriteString(printable(udiff.Unified("a/"+before.file.Path, "b/"+after.file.Path, string(oldText), string(freshText))))
+	freshText, err := decodeText(fresh, after.file.Size)
+	if err != nil {
+		return err
+	}
+	if max(before.file.Size, after.file.Size) > maxUnifiedBytes {
+		return errors.Join(listExtraLines(out, "-", "removed", oldText, freshText), listExtraLines(out, "+", "added", freshText, oldText))
+	}
+	oldBytes, err := io.ReadAll(oldText)
+	freshBytes, also := io.ReadAll(freshText)
+	out.WriteString(printable(udiff.Unified("a/"+before.file.Path, "b/"+after.file.Path, string(oldBytes), string(freshBytes))))
 	return errors.Join(err, also)
 }
 
-// isBinary reports whether a file has a NUL byte near its start, as databases do. Text in UTF-16 has them too, but
-// starts with a byte-order mark.
+// decodeText returns a file as UTF-8 if it is in UTF-16, and otherwise as it is.
+func decodeText(file io.ReaderAt, size int64) (*io.SectionReader, error) {
+	whole := io.NewSectionReader(file, 0, size)
+	if !isUTF16(file) {
+		return whole, nil
+	}
+	raw, err := io.ReadAll(whole)
+	text := textfile.Decode(raw)
+	return io.NewSectionReader(bytes.NewReader(text), 0, int64(len(text))), err
+}
+
+// isUTF16 reports whether a file starts with a byte-order mark of UTF-16.
+func isUTF16(file io.ReaderAt) bool {
+	var mark [2]byte
+	_, _ = file.ReadAt(mark[:], 0) // reading the content reports an error
+	return mark == [2]byte{0xff, 0xfe} || mark == [2]byte{0xfe, 0xff}
+}
+
+// isBinary reports whether a file that is not in UTF-16 has a NUL byte near its start, as databases do.
 func isBinary(file io.ReaderAt) bool {
 	start := make([]byte, 8<<10)
 	n, _ := file.ReadAt(start, 0) // a short file gives an error; reading the content reports any other
-	isUTF16 := bytes.HasPrefix(start, []byte("\xff\xfe")) || bytes.HasPrefix(start, []byte("\xfe\xff"))
-	return !isUTF16 && bytes.IndexByte(start[:n], 0) >= 0
+	return !isUTF16(file) && bytes.IndexByte(start[:n], 0) >= 0
 }
 
 // listExtraLines writes the first lines of file that other lacks, and counts the rest. Unlike a unified diff,

@@ -191,3 +191,29 @@ func TestDiffOmitsBinaryContent(t *testing.T) {
 		}
 	}
 }
+
+func TestDiffDecodesUTF16(t *testing.T) {
+	s := NewStore(t.TempDir())
+	key := s.Key("")
+	add := func(text string) string {
+		content := []byte{0xff, 0xfe}
+		for _, r := range text {
+			content = append(content, byte(r), byte(r>>8))
+		}
+		id, err := s.Add(&Manifest{Key: key, Files: []File{{Path: "aliases"}}}, func(string) (io.ReadCloser, error) {
+			return io.NopCloser(strings.NewReader(string(content))), nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	const line = "ann: ann@corp.example\r\n"
+	for _, lines := range []int{1, maxUnifiedBytes / len(line)} {
+		before := strings.Repeat(line, lines)
+		diff, err := s.Diff(add(before), add(before+"上海: wang@corp.example\r\n"))
+		if err != nil || !strings.Contains(diff, "\n+上海: wang@corp.example") {
+			t.Errorf("with %d lines, Diff() = %.300q, %v; want the added line as text", lines, diff, err)
+		}
+	}
+}
