@@ -42,6 +42,9 @@ func (c *connector) dial(ctx context.Context, h route.Host) (net.Conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("connect to %s %w", addr, errTimedOut))
 	defer cancel()
 	nc, err := egressSettings.Dial(ctx, addr, c.set.o.Dial)
+	if deadline, _ := ctx.Deadline(); err != nil && !time.Now().Before(deadline) {
+		<-ctx.Done() // the socket's deadline can expire just before the context's
+	}
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
