@@ -18,6 +18,7 @@ const maxBatches = 8
 
 // bounded lists the owners of memory that grows for longer than the test runs, up to a limit or an expiry.
 var bounded = []string{
+	"cluster/wire.(*Port).dial",              // idle Raft connections, whose pools take about 15 elections to fill
 	"internal/admin/api.codec.Marshal",       // pooled buffers, which the test's own profiles enlarge
 	"queue/content.(*Digests).cacheChecksum", // a cache of recent content
 	"queue/event",                            // the feed's recent events
