@@ -3,6 +3,7 @@ package published
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"quorumta/bench/internal/availability"
 )
@@ -12,40 +13,47 @@ var failureRows = []struct {
 	label  string
 	events []string
 }{
-	{"One server fails", []string{"restart", "kill", "freeze", "disk", "second-site"}},
-	{"Two of three are down", []string{"first-site", "power", "reboots"}},
-	{"Pauses and partitions", []string{"pause", "two-paused", "all-paused", "partition"}},
+	{"one server fails", []string{"restart", "kill", "freeze", "disk", "second-site"}},
+	{"two of three machines are down or cut off", []string{"first-site", "power", "reboots", "two-paused", "partition"}},
+	{"all machines or disks pause", []string{"pause", "all-paused"}},
 }
 
-// overview returns the README's comparison with Postfix. The pair's figures are from the runs without the fallback
-// queue.
+// overview returns the README's comparison with Postfix.
 func (r *Reports) overview() string {
-	off, on := r.availability.bySetting()
-	t := newTable(1, "Refused/lost (sent)", "As installed", "Fallback queue", "Postfix pair")
+	failover := fmt.Sprintf("When a node dies, its queue moves again within %.1f s. The queue of a dead Postfix server waits for its repair.", r.worstFailover())
+	sum := sumRounds(r.faults)
+	injected := fmt.Sprintf("We also inject power cuts, hung disks, partitions and other faults. In %s rounds, %s.", integer(sum.Rounds), describeLoss(sum))
+	return paragraphs(r.availability.overviewTable(), failover, r.overviewRates(), injected)
+}
+
+// overviewTable returns a table with one value per cell. It counts the refusals of the patient client, and has the
+// pair's figures from the runs without the fallback queue.
+func (runs availabilityRuns) overviewTable() string {
+	off, on := runs.bySetting()
+	t := newTable(1, "Messages", "quorumta", "With the fallback queue", "Two Postfix servers")
+	add := func(label string, value func(availability.Tally) int, events ...string) {
+		installed, pair := off.total(events...)
+		fallback, _ := on.total(events...)
+		t.add(label, integer(value(installed)), integer(value(fallback)), integer(value(pair)))
+	}
+	lost := func(t availability.Tally) int { return t.Lost }
+	add("Accepted, then lost with a destroyed disk", lost, "disk")
+	add("Accepted, then lost in any other failure", lost, slices.DeleteFunc(availability.Events(), func(name string) bool { return name == "disk" })...)
 	for _, row := range failureRows {
-		installed, pair := off.total(row.events...)
-		fallback, _ := on.total(row.events...)
-		t.add(fmt.Sprintf("%s (%s)", row.label, integer(installed.Sent)), refusedAndLost(installed), refusedAndLost(fallback), refusedAndLost(pair))
+		installed, _ := off.total(row.events...)
+		label := fmt.Sprintf("Refused when %s, of %s sent", row.label, integer(installed.Sent))
+		add(label, func(t availability.Tally) int { return t.RefusedPatient }, row.events...)
 	}
-	installed, pair := off.total(availability.Events()...)
-	fallback, _ := on.total(availability.Events()...)
-	impatient := fmt.Sprintf("With impatient clients (mostly 10 s), refusals total %s, %s and %s.", integer(installed.Refused), integer(fallback.Refused), integer(pair.Refused))
-	failover := fmt.Sprintf("A dead node's queue moves again within %.1f s, Postfix's after repair.", r.worstFailover())
-	return paragraphs(t.String(), impatient+" "+failover+" "+r.overviewRates())
+	return t.String()
 }
 
-// refusedAndLost formats the counts of the patient client.
-func refusedAndLost(t availability.Tally) string {
-	return integer(t.RefusedPatient) + "/" + integer(t.Lost)
-}
-
-// overviewRates returns a sentence that compares the throughput with many sessions and with one.
+// overviewRates compares the throughput with many sessions and with one.
 func (r *Reports) overviewRates() string {
-	rate := func(sessions int, subject string) string {
-		return integer(r.throughput.medians(workload(sessions, plainRelay), subject).RelayRate)
-	}
-	return fmt.Sprintf("The cluster relays %s messages/s (10 KB) over %d sessions and %s over one; one Postfix, %s and %s.",
-		rate(referenceSessions, cluster), referenceSessions, rate(1, cluster), rate(referenceSessions, postfix), rate(1, postfix))
+	many := workload(referenceSessions, plainRelay)
+	return fmt.Sprintf("With %d SMTP sessions, the cluster relays %s messages of 10 KB per second, which is %.1f times as many as one Postfix. "+
+		"With a single session it relays %.1f times as many as Postfix, because each message waits for a second disk.",
+		referenceSessions, integer(r.throughput.medians(many, cluster).RelayRate),
+		median(r.throughput.ratios(many, postfix)), median(r.throughput.ratios(workload(1, plainRelay), postfix)))
 }
 
 // worstFailover returns the longest time in any failover round until delivery resumed, in seconds.

@@ -67,9 +67,8 @@ func TestAvailabilityShowsUnfavorableRows(t *testing.T) {
 		"| partition | **15/3** | **33/12** | 0/3 | 0/0 | 2.0/3.0 |\n\n| With the fallback queue |",
 		"| restart | 0/3 | 0/12 |", "| power | **9/3** | **18/12** | 0/3 | 0/0 | 2.0/3.0 |",
 		"3 runs of 100 to 100 messages", "0.0 to 11.0",
-		"| One server fails (1,500) | 12/0 | 12/0 | 15/15 |\n| Two of three are down (900) | 141/0 | 30/0 | 9/9 |\n" +
-			"| Pauses and partitions (1,200) | 48/0 | 48/0 | 12/12 |",
-		"refusals total 330, 198 and 144.",
+		"destroyed disk | 0 | 0 | 3 |", "any other failure | 0 | 0 | 33 |", "one server fails, of 1,500 sent | 12 | 12 | 15 |",
+		"down or cut off, of 1,500 sent | 168 | 57 | 15 |", "disks pause, of 600 sent | 21 | 21 | 6 |",
 	} {
 		if err != nil || !strings.Contains(text, want) {
 			t.Errorf("the section lacks %q: %v\n%s", want, err, text)
@@ -140,7 +139,8 @@ func TestFiguresFollowFromReports(t *testing.T) {
 	rounds := 3 * len(faults.Names())
 	for _, c := range []struct{ name, want string }{
 		{"faults", fmt.Sprintf("In %d rounds, none of the %d,000 acknowledged", rounds, rounds)},
-		{"overview", "2,000 messages/s (10 KB) over 50 sessions and 40 over one; one Postfix, 500 and 10."},
+		{"overview", "2,000 messages of 10 KB per second, which is 4.0 times as many"},
+		{"overview", fmt.Sprintf("In %d rounds, none of the %d,000 acknowledged", rounds, rounds)},
 		{"overview", "within 3.0 s"},
 		{"throughput-headline", "2 Example cores relay 2,000 messages per second (10 KB each, 50 sessions). That is 4.0 times"},
 		{"chart", "bar [40, 400, 2000, 8000, 40000]\n    line [10, 100, 500, 2000, 10000]"},
@@ -220,6 +220,9 @@ func TestViolationIsPublishedAndBlocksRelease(t *testing.T) {
 		violate(&r.faults[1].Results[0])
 		if text := r.faultsSection(); !strings.Contains(text, want) || strings.Contains(text, "none of") {
 			t.Errorf("want %q and no claim of success in:\n%s", want, text)
+		}
+		if text := r.overview(); strings.Contains(text, "none of") {
+			t.Errorf("the overview claims success:\n%s", text)
 		}
 		wantError(t, r.CheckRelease(exampleFormat), "failed with seed 2")
 	}

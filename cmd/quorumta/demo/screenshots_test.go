@@ -95,6 +95,9 @@ func TestScreenshotsOfTheOverview(t *testing.T) {
 	o.awaitCommand("cluster status", []string{"Mail is flowing."})
 	o.await("the overview", o.text, []string{"Mail is flowing."})
 	capture("web-overview.png")
+	if *updateScreenshots {
+		cropImage(t, "../../../docs/images/web-overview.png", "../../../docs/images/web-overview-top.png", overviewTopPixels)
+	}
 
 	hop.setRcptReply("451 4.3.0 Our database is down")
 	send()
@@ -110,6 +113,25 @@ func TestScreenshotsOfTheOverview(t *testing.T) {
 		return bars != ""
 	})
 	capture("web-outage.png")
+}
+
+// overviewTopPixels is the height of the overview down to the end of its notices, which the README shows.
+const overviewTopPixels = 740
+
+// cropImage writes the top of a screenshot to another file.
+func cropImage(t *testing.T, from, to string, heightPixels int) {
+	t.Helper()
+	file, err := os.ReadFile(from)
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, err := png.Decode(bytes.NewReader(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	top := image.NewRGBA(image.Rect(0, 0, page.Bounds().Dx(), heightPixels))
+	draw.Draw(top, top.Bounds(), page, image.Point{}, draw.Src)
+	writeImage(t, to, top)
 }
 
 // startDeferringHop starts a server that gives the reply to some recipients, and returns its address.
@@ -182,12 +204,18 @@ func (b *browser) screenshot(path string) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
+	writeImage(b.t, path, page)
+}
+
+// writeImage writes a small PNG file.
+func writeImage(t testing.TB, path string, page image.Image) {
+	t.Helper()
 	var out bytes.Buffer
 	if err := (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&out, reduceColors(page)); err != nil {
-		b.t.Fatal(err)
+		t.Fatal(err)
 	}
 	if err := os.WriteFile(path, out.Bytes(), 0o644); err != nil {
-		b.t.Fatal(err)
+		t.Fatal(err)
 	}
 }
 
