@@ -18,7 +18,6 @@ const maxBatches = 8
 
 // bounded lists the owners of memory that grows for longer than the test runs, up to a limit or an expiry.
 var bounded = []string{
-	"cluster/wire.(*Port).dial",              // idle Raft connections, whose pools take about 15 elections to fill
 	"internal/admin/api.codec.Marshal",       // pooled buffers, which the test's own profiles enlarge
 	"queue/content.(*Digests).cacheChecksum", // a cache of recent content
 	"queue/event",                            // the feed's recent events
@@ -38,6 +37,8 @@ type phase struct {
 	rounds     int
 	// minLeakBytes is the smallest leak per round that the phase looks for.
 	minLeakBytes int
+	// bounded is like the variable of that name, for this phase only.
+	bounded []string
 }
 
 func TestNothingGrowsWithWork(t *testing.T) {
@@ -50,7 +51,9 @@ func TestNothingGrowsWithWork(t *testing.T) {
 	r.findLeaks(phase{name: "admin calls", operations: adminOperations, rounds: 3, minLeakBytes: 1024})
 	r.findLeaks(phase{name: "changes", operations: changeOperations, rounds: 1, minLeakBytes: 8192})
 
-	r.findLeaks(phase{name: "outages", operations: outageOperations, rounds: 1, minLeakBytes: 100 * waitingPerStep})
+	// The TLS state and the buffers of idle Raft connections, whose pools take about 15 outages to fill.
+	raftPools := []string{"cluster/wire.(*Port).dial", "cluster/transport.(*Transport).newLink"}
+	r.findLeaks(phase{name: "outages", operations: outageOperations, rounds: 1, minLeakBytes: 100 * waitingPerStep, bounded: raftPools})
 	r.requests.requireAtLeast(t, mailRounds)
 	for _, transport := range []string{"maildir", "mbox", "pipe"} {
 		if _, err := os.Stat(r.dir + "/mail/" + transport); err != nil {
@@ -98,7 +101,7 @@ func (p phase) isSuspect(a account, growth int64) bool {
 	if a.resource != liveBytes {
 		return growth >= int64(p.rounds+1)/2
 	}
-	for _, prefix := range bounded {
+	for _, prefix := range slices.Concat(bounded, p.bounded) {
 		if strings.HasPrefix(a.owner, prefix) {
 			return false
 		}
