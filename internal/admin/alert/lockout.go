@@ -48,7 +48,7 @@ func (r *round) lockoutEffect() string {
 	return ""
 }
 
-// isHeldOnlyForWaiting reports whether the holders of an address will release it when their clients may no longer wait.
+// isHeldOnlyForWaiting reports whether the holders of an address will release it once outage_wait has passed.
 // It requires that none of them accepts mail. While only disks are stalled, no member is down and the address stays.
 func (r *round) isHeldOnlyForWaiting(f api.FloatingAddress) bool {
 	mayKeep := func(node string) bool { return r.addressAt(node, f.Address).State != api.AddressNotReady }

@@ -61,7 +61,7 @@ const (
 	SeverityDiscarded
 )
 
-// Harmful reports whether deliverable mail would no longer reach exactly its recipients.
+// Harmful reports whether deliverable mail would miss a recipient or reach another one.
 func (s Severity) Harmful() bool { return s >= SeverityDeferred }
 
 // ErrImpactTimeout means that no mail could be replayed within the time limit.

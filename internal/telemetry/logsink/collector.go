@@ -55,7 +55,7 @@ func isNoAddress(err error) bool {
 	return errors.As(err, &otherFamily) || (errors.As(err, &dns) && dns.IsNotFound)
 }
 
-// replaces reports whether the name has other addresses, and certainly no longer has the given one.
+// replaces reports whether the name resolves to other addresses, and is known not to resolve to the given one.
 func (a *dnsAnswer) replaces(address netip.Addr) bool {
 	address = address.Unmap().WithZone("")
 	network := "ip6"

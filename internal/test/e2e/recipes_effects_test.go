@@ -25,7 +25,7 @@ type recipeTest struct {
 	midwayAfter string
 	// verify checks the recipe's effect on every node.
 	verify func(*recipeSite)
-	// onEachNode is set if the page says to repeat the commands, and replacesSetup if the smarthost is no longer used.
+	// onEachNode is set if the page says to repeat the commands, and replacesSetup if the recipe bypasses the smarthost.
 	onEachNode, replacesSetup bool
 	// slow recipes are left to the release check.
 	slow bool

@@ -22,10 +22,10 @@ func TestClientCAsOfAnySizeReachTheNewNode(t *testing.T) {
 		_, _ = rand.Read(content)
 		c := newFakeCluster(t)
 		c.offerClientCAs(func() []byte { return content })
-		stranger := c.applicant("n3")
-		stranger.Secret[0]++
+		untrusted := c.applicant("n3")
+		untrusted.Secret[0]++
 		if size == 700 { // a rejection takes a second
-			if resp, err := stranger.send(t.Context(), c.address, Request{Preflight: true, ClientCAOffset: new(0)}); err == nil {
+			if resp, err := untrusted.send(t.Context(), c.address, Request{Preflight: true, ClientCAOffset: new(0)}); err == nil {
 				t.Errorf("a request with a wrong token got %+v", resp)
 			}
 		}
