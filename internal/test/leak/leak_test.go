@@ -16,6 +16,13 @@ import (
 // connections and work in progress make it grow only during some.
 const maxBatches = 8
 
+// maxPoolBatches replaces maxBatches for the memory of raftPools.
+const maxPoolBatches = 3 * maxBatches
+
+// raftPools lists the owners of the TLS state and the buffers of idle Raft connections. Each election can fill
+// another pool, so this memory levels off only after about 15 outages.
+var raftPools = []string{"cluster/wire.(*Port).dial", "cluster/transport.(*Transport).newLink"}
+
 // bounded lists the owners of memory that grows for longer than the test runs, up to a limit or an expiry.
 var bounded = []string{
 	"internal/admin/api.codec.Marshal",       // pooled buffers, which the test's own profiles enlarge
@@ -37,8 +44,6 @@ type phase struct {
 	rounds     int
 	// minLeakBytes is the smallest leak per round that the phase looks for.
 	minLeakBytes int
-	// bounded is like the variable of that name, for this phase only.
-	bounded []string
 }
 
 func TestNothingGrowsWithWork(t *testing.T) {
@@ -51,9 +56,7 @@ func TestNothingGrowsWithWork(t *testing.T) {
 	r.findLeaks(phase{name: "admin calls", operations: adminOperations, rounds: 3, minLeakBytes: 1024})
 	r.findLeaks(phase{name: "changes", operations: changeOperations, rounds: 1, minLeakBytes: 8192})
 
-	// The TLS state and the buffers of idle Raft connections, whose pools take about 15 outages to fill.
-	raftPools := []string{"cluster/wire.(*Port).dial", "cluster/transport.(*Transport).newLink"}
-	r.findLeaks(phase{name: "outages", operations: outageOperations, rounds: 1, minLeakBytes: 100 * waitingPerStep, bounded: raftPools})
+	r.findLeaks(phase{name: "outages", operations: outageOperations, rounds: 1, minLeakBytes: 100 * waitingPerStep})
 	r.requests.requireAtLeast(t, mailRounds)
 	for _, transport := range []string{"maildir", "mbox", "pipe"} {
 		if _, err := os.Stat(r.dir + "/mail/" + transport); err != nil {
@@ -66,14 +69,19 @@ func TestNothingGrowsWithWork(t *testing.T) {
 func (r *relay) findLeaks(p phase) {
 	before := r.runBatch(p, 0)
 	suspects := map[account][]int64{}
-	for batch := 1; batch <= maxBatches; batch++ {
+	for batch := 1; ; batch++ {
 		after := r.runBatch(p, batch)
 		growing := map[account][]int64{}
 		for a, amount := range after {
 			growth := append(suspects[a], amount-before[a])
-			if len(growth) == batch && p.isSuspect(a, latestGrowth(growth)) {
-				growing[a] = growth
+			if len(growth) < batch || !p.isSuspect(a, latestGrowth(growth)) {
+				continue
 			}
+			if batch == batchLimit(a) {
+				r.t.Errorf("%s: the %s of %s keep growing, by %v", p.name, a.resource, a.owner, growth)
+				continue
+			}
+			growing[a] = growth
 		}
 		r.t.Logf("%s, batch %d: %d of %d accounts keep growing", p.name, batch, len(growing), len(after))
 		if len(growing) == 0 {
@@ -81,9 +89,19 @@ func (r *relay) findLeaks(p phase) {
 		}
 		before, suspects = after, growing
 	}
-	for a, growth := range suspects {
-		r.t.Errorf("%s: the %s of %s keep growing, by %v", p.name, a.resource, a.owner, growth)
+}
+
+// batchLimit returns the number of batches in a row during which an account must grow to count as a leak.
+func batchLimit(a account) int {
+	if a.resource == liveBytes && a.isOwnedBy(raftPools) {
+		return maxPoolBatches
 	}
+	return maxBatches
+}
+
+// isOwnedBy reports whether the account's owner starts with one of the prefixes.
+func (a account) isOwnedBy(prefixes []string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(a.owner, prefix) })
 }
 
 // latestGrowth returns an account's growth during the last batch. Once it has grown for a while, the batch before
@@ -101,10 +119,8 @@ func (p phase) isSuspect(a account, growth int64) bool {
 	if a.resource != liveBytes {
 		return growth >= int64(p.rounds+1)/2
 	}
-	for _, prefix := range slices.Concat(bounded, p.bounded) {
-		if strings.HasPrefix(a.owner, prefix) {
-			return false
-		}
+	if a.isOwnedBy(bounded) {
+		return false
 	}
 	return growth >= int64(p.rounds*p.minLeakBytes)
 }
