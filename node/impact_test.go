@@ -59,6 +59,38 @@ func TestImpactSummary(t *testing.T) {
 	}
 }
 
+// A content rule that is newer than the mail does not hide a verdict that precedes the content.
+func TestImpactWithUnrecordedContent(t *testing.T) {
+	t.Parallel()
+	f := newPreviewFixture(t)
+	f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "")
+	f.history.add(t, "ann@corp.example", []string{"eve@dest.example"}, "")
+	const (
+		content = `content: [{name: macros, if: 'parts.exists(p, p.extension == "docm")', do: reject}]`
+		bob     = `rcpt: [{name: x, if: 'rcpt.local == "bob"', do: `
+	)
+	for _, test := range []struct {
+		before, after, want string
+		changed, unknown    int
+	}{
+		{content, bob + `discard}], ` + content, "would be discarded instead of accepted: rule x", 1, 1},
+		{content, bob + `reject}], ` + content, "would be rejected instead of accepted: rule x", 1, 1},
+		{content, bob + `defer}], ` + content, "would be deferred instead of accepted: rule x", 1, 1},
+		{content, bob + `hold}], ` + content, "is unknown", 0, 2},
+		{content, "", "is unknown", 0, 2},
+	} {
+		result := f.preview(t, test.before, test.after, nil)
+		got := impact.Summarize(result.Forecast, result.Gaps())
+		text := strings.Join(got.Lines, "\n")
+		if got.Changed != test.changed || got.Unknown != test.unknown || got.Harmful != (test.changed > 0) || !strings.Contains(text, test.want) {
+			t.Errorf("%s: summary = %+v, want %d changed, %d unknown and %q", test.after, got, test.changed, test.unknown, test.want)
+		}
+		if result.NewlyRejected != 0 || result.After != result.Before {
+			t.Errorf("%s: predicted rates = %v and %+v, want no change, since the current rules may reject the mail too", test.after, result.NewlyRejected, result.After)
+		}
+	}
+}
+
 // The mail for which the budget has no queries is unknown, and is neither unchanged nor deferred.
 func TestImpactLimitsDatabaseQueries(t *testing.T) {
 	t.Parallel()

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/policy"
 	"quorumta/mail"
 )
 
@@ -38,6 +39,16 @@ func compareOutcomes(before, after *recipientOutcome) (list []change, unknownRea
 		}
 	}
 	return []change{{kind: unknown, description: unknownReason}}, unknownReason
+}
+
+// isNewlyBlocked reports whether the proposed configuration certainly blocks a recipient that was accepted, and for
+// which the current one lacks recorded inputs. Otherwise one rule that is newer than the mail would hide this.
+func (m *recorded) isNewlyBlocked(before, after *recipientOutcome) bool {
+	if m.history == nil || before.Action != "" || before.unknown == notQueried || after.unknown != "" {
+		return false
+	}
+	isQueued := len(m.outcomes[0]) == 1 || slices.Contains(m.To, before.address)
+	return isQueued && (isRejected(&after.RecipientOutcome) || after.Action == string(policy.Discard))
 }
 
 // causeInValues is the cause of a change of recipients if the same rules and routers are involved.

@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/policy"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -118,6 +119,10 @@ func (t *tally) countDifferences(m *recorded, before, after []recipientOutcome) 
 	t.assumedLogins += boolToInt(m.login.assumed && !m.unreproduced)
 	for i := range before {
 		b, a := &before[i], &after[i]
+		usesRecord := m.isNewlyBlocked(b, a)
+		if usesRecord {
+			b = &recipientOutcome{RecipientOutcome: api.RecipientOutcome{Action: string(policy.Accept)}, address: b.address, deliveries: 1}
+		}
 		changes, unknownReason := compareOutcomes(b, a)
 		if m.login.assumed && len(changes) == 0 { // the login itself may fail
 			a.unknown = unknownPassword
@@ -139,9 +144,13 @@ func (t *tally) countDifferences(m *recorded, before, after []recipientOutcome) 
 		if a.unknown == "" && !m.unreproduced {
 			d.After = &a.RecipientOutcome
 		}
-		if d.Unknown = unknownReason; unknownReason != "" {
+		d.Unknown = unknownReason
+		switch {
+		case unknownReason != "":
 			t.Unknown++
-		} else {
+		case usesRecord: // the current configuration may block it too, so the predicted rates stay
+			t.Changed++
+		default:
 			t.Changed++
 			t.netRejected += boolToInt(isRejected(d.After)) - boolToInt(isRejected(d.Before))
 			t.newlyRejected += boolToInt(m.history != nil && isRejected(d.After) && !isRejected(d.Before))
