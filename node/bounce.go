@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"quorumta/delivery"
+	"quorumta/internal/system/ctxtime"
 	"quorumta/internal/system/rpc"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -14,6 +16,13 @@ import (
 // callBounce is the RPC that makes a shard's leader bounce a message.
 const callBounce rpc.Method[bounceRequest, bounceResponse] = "delivery.bounce"
 
+const (
+	// bounceLeaderWait is how long a bounce waits for an active leader, like the other queue commands.
+	bounceLeaderWait = 5 * time.Second
+	// bounceLeaderPoll is the interval between its attempts.
+	bounceLeaderPoll = 50 * time.Millisecond
+)
+
 // bounceRequest and bounceResponse are the messages of callBounce. Refused is the reason for a refusal, and
 // NotFound means that the message is not queued.
 type (
@@ -21,10 +30,14 @@ type (
 		ID  mail.MessageID
 		By  string
 		Why string
+		// AcceptsNotLeader permits NotLeader, which an older version would take for a success.
+		AcceptsNotLeader bool
 	}
 	bounceResponse struct {
 		Refused  string
 		NotFound bool
+		// NotLeader means that the node is not the active leader, and has changed nothing.
+		NotLeader bool
 	}
 )
 
@@ -33,6 +46,8 @@ func (n *node) wireBounce() {
 	callBounce.Handle(n.cluster, func(ctx context.Context, b bounceRequest) (bounceResponse, error) {
 		err := n.delivery.Bounce(ctx, b.ID, b.By, b.Why)
 		switch {
+		case errors.Is(err, delivery.ErrNotLeader) && b.AcceptsNotLeader:
+			return bounceResponse{NotLeader: true}, nil
 		case errors.Is(err, queue.ErrNotFound):
 			return bounceResponse{NotFound: true}, nil
 		case errors.Is(err, queue.ErrRefused):
@@ -43,20 +58,37 @@ func (n *node) wireBounce() {
 	n.admin.Bounce(n.bounce)
 }
 
-// bounce returns a message to its sender, forwarding the request to the shard's leader if necessary.
+// bounce returns a message to its sender. It waits for an election or a leadership transfer to finish.
 func (n *node) bounce(ctx context.Context, id mail.MessageID, by, reason string) error {
+	deadline := time.Now().Add(bounceLeaderWait)
+	for {
+		err := n.bounceOnLeader(ctx, id, by, reason)
+		if !errors.Is(err, delivery.ErrNotLeader) {
+			return err
+		}
+		if time.Now().After(deadline) || !ctxtime.Sleep(ctx, bounceLeaderPoll) {
+			return fmt.Errorf("%w: shard %d currently has no leader that can deliver", queue.ErrUnavailable, id.Shard())
+		}
+	}
+}
+
+// bounceOnLeader bounces a message here or on the shard's leader. It returns delivery.ErrNotLeader if neither is the
+// active leader.
+func (n *node) bounceOnLeader(ctx context.Context, id mail.MessageID, by, reason string) error {
 	err := n.delivery.Bounce(ctx, id, by, reason)
 	if !errors.Is(err, delivery.ErrNotLeader) {
 		return err
 	}
 	leader := n.cluster.Leader(id.Shard())
 	if leader == "" || leader == n.file.Node {
-		return fmt.Errorf("%w: shard %d currently has no leader that can deliver", queue.ErrUnavailable, id.Shard())
+		return err
 	}
-	a, err := callBounce.Call(ctx, n.cluster.Call, leader, bounceRequest{id, by, reason})
+	a, err := callBounce.Call(ctx, n.cluster.Call, leader, bounceRequest{ID: id, By: by, Why: reason, AcceptsNotLeader: true})
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: cannot forward the request to %s: %w", queue.ErrUnavailable, leader, err)
+	case a.NotLeader:
+		return delivery.ErrNotLeader
 	case a.NotFound:
 		return fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 	case a.Refused != "":
