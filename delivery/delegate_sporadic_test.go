@@ -89,7 +89,8 @@ func TestOccasionalDeferralsBlameNoNode(t *testing.T) {
 	}
 }
 
-// The alert is raised by the first failure that comes a minute after the second one.
+// The alert is raised by the first failure that comes a minute after the second one. A helper's result can be 20 ms
+// late, so no failure may fall exactly on one of the time limits.
 func TestNodeThatMostlyFailsIsReportedAfterAMinute(t *testing.T) {
 	testenv.SkipIfShort(t, "runs several clusters")
 	for name, x := range map[string]struct {
@@ -100,7 +101,7 @@ func TestNodeThatMostlyFailsIsReportedAfterAMinute(t *testing.T) {
 		last      string
 	}{
 		"at a high rate":   {".", "--------", 50 * time.Millisecond, time.Minute, true, "-"},
-		"at one a second":  {".", "----", time.Second, 59 * time.Second, true, "-"},
+		"at one a second":  {".", "----", 1050 * time.Millisecond, 59 * time.Second, true, "-"},
 		"two out of three": {".", "--+--+--", time.Second, 55 * time.Second, true, "-"},
 		"for one domain":   {".", "-oooo-oooo-oooo-", 500 * time.Millisecond, 55 * time.Second, true, "-"},
 		"at a low rate":    {".", "--", 31 * time.Second, 30 * time.Second, false, "-"},
