@@ -32,6 +32,9 @@ logins: [{name: users, password: lookups.users.get(login), plain: true}]
 `...)
 	}})
 	awaitNewestFormat(t, c)
+	if nodes > 1 { // a new cluster would move its shards to these leaders later, and a preview is incomplete meanwhile
+		assignLeaders(t, c.Nodes...)
+	}
 	l.nodes = c.Nodes
 	l.expectDelivery()
 	return l
