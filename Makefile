@@ -28,7 +28,7 @@ KUBERNETES_BIN ?=
 BINARIES ?=
 # The commits whose packages "make systemd" upgrades, and to whose packages it downgrades.
 OLDER := 70ec1b09
-PREVIOUS := ab4cce1a
+PREVIOUS := 721ca739
 
 # scratch creates the temporary directory $dir. Some tests run the binary in it as another user.
 define scratch

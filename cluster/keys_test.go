@@ -18,9 +18,9 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/cluster/controller"
-	"quorumta/cluster/jsoncall"
 	"quorumta/cluster/wire"
 	"quorumta/internal/system/encryption"
+	"quorumta/internal/system/rpc"
 	"quorumta/internal/test/testenv"
 )
 
@@ -262,16 +262,16 @@ func TestRestrictedWitnessIsRefused(t *testing.T) {
 		ctx, cancel := context.WithCancel(w.t.Context())
 		defer cancel()
 		running.Go(func() { _ = port.Run(ctx) })
-		call, leader := jsoncall.Call(port.Call), w.leader(0)
+		call, leader := rpc.Untyped(port.Call), w.leader(0)
 		for _, method := range []string{"cluster.content", "cluster.stored_content", "cluster.transfer", "cluster.digest_verdict"} {
-			if err := call.Do(ctx, leader, method, x.Number, new(any)); !errors.Is(err, cluster.ErrRestricted) {
+			if err := call(ctx, leader, method, x.Number, new(any)); !errors.Is(err, cluster.ErrRestricted) {
 				w.t.Errorf("%s = %v, want ErrRestricted", method, err)
 			}
 		}
 		self, _ := w.node("n1").Map().Member("w")
 		other, _ := w.node("n1").Map().Member("n1")
 		for _, o := range []controller.Command{{Act: controller.Token}, {Act: controller.Remove, Name: "n1"}, {Act: controller.Announce, Member: other}, {Act: controller.Announce, Member: self}} {
-			err := call.Do(ctx, leader, "cluster.order", o, &struct{}{})
+			err := call(ctx, leader, "cluster.order", o, &struct{}{})
 			if own := o.Member == self; own && err != nil || !own && !errors.Is(err, cluster.ErrRestricted) {
 				w.t.Errorf("the command %s for %q = %v, want success only for the witness's own entry", o.Act, o.Member.Name, err)
 			}

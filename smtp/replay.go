@@ -92,8 +92,8 @@ type Replayed struct {
 	// Named lists the recipients as the client gave them. It has one entry without an address if the
 	// transaction ended before RCPT.
 	Named []ReplayedRecipient
-	// Letter holds the final recipients and their policy actions. Origin maps them to Named.
-	rules.Letter
+	// Message holds the final recipients and their policy actions. Origin maps them to Named.
+	rules.Message
 	Sender   mail.Address
 	Priority mail.Priority
 	// Application is the name that a rule assigned, or "".
@@ -230,7 +230,7 @@ func (r *Replayer) Replay(ctx context.Context, m *Recorded) *Replayed {
 		s.correctCountedSize(t)
 		out.Rules = t.rules
 		if end.Do == policy.Accept {
-			out.Letter = rules.Message{Recipients: t.envelope.Recipients, Treatments: t.actions.List}
+			out.Message = rules.Message{Recipients: t.envelope.Recipients, Treatments: t.actions.List}
 			out.Archives = t.archives
 			out.Application = t.application
 			out.Sender = t.envelope.From

@@ -53,8 +53,8 @@ type eventRef struct {
 // ApplicationEvent is an event of a message submitted by an application.
 type ApplicationEvent struct {
 	Shard uint16
-	// Place is the position of the event, a state.ApplicationCursor.
-	state.Place
+	// ApplicationCursor is the position of the event.
+	state.ApplicationCursor
 	// History is the message's history, and Record is the index of the event in it.
 	History []state.Record
 	Record  int
@@ -173,8 +173,8 @@ func (qc *Client) ApplicationEvents(ctx context.Context, application string, aft
 		}
 	}
 	for _, t := range page {
-		if after[t.Shard].Before(t.Place) {
-			after[t.Shard] = t.Place
+		if after[t.Shard].Before(t.ApplicationCursor) {
+			after[t.Shard] = t.ApplicationCursor
 		}
 	}
 	return page, nil
@@ -207,7 +207,7 @@ func (r *appEventsResponse) events(shard uint16, application string) ([]Applicat
 	var list []ApplicationEvent
 	for _, e := range r.Events {
 		if h := histories[e.ID]; int(e.Record) < len(h) && submittedBy(h, application) { // otherwise expired, or another application's
-			list = append(list, ApplicationEvent{Shard: shard, Place: e.ApplicationCursor, History: h, Record: int(e.Record)})
+			list = append(list, ApplicationEvent{Shard: shard, ApplicationCursor: e.ApplicationCursor, History: h, Record: int(e.Record)})
 		}
 	}
 	return list, nil

@@ -2,7 +2,7 @@
 //
 // The baseline for commands, configuration keys, admin API routes and keys, JSON objects, metrics, and names in
 // traces and logs is the newest of testenv.Releases, which offers everything that its predecessors did. Stored data
-// goes back to the oldest. Additions are checked only for the Go API, against testdata/goapi-additions.txt.
+// goes back to the oldest.
 //
 // Each baseline is a file in testdata with one "name: meaning" item per line. The tests that compare against
 // these files can also generate them from the code that they are compiled with:

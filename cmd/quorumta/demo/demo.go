@@ -30,10 +30,6 @@ type Options struct {
 	// Rate is in messages per second, and Sessions is the number of concurrent SMTP connections.
 	Rate     float64
 	Sessions int
-	// Live has no effect.
-	//
-	// Deprecated: The demo prints the same timeline to terminals and files.
-	Live bool
 }
 
 // drainTimeout is how long the queue may take to empty at the end.

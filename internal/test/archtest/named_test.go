@@ -241,7 +241,7 @@ func TestDocsShortNamesFinds(t *testing.T) {
 		"Package `smtp`, package `maildrop` and package `outlet`":             1,
 		"`Accepted.Header` `queue.Upload` `metric.Meter` `localTransport`":    0,
 		"`Accepted.Commit` `queue.Stage` `kindsOfTransports`":                 3,
-		"`Message.CheckFence` replaces the deprecated `Message.Look`":         1,
+		"`Message.CheckFence` exists, but `Message.Look` does not":            1,
 		"`keep.content` `GOMEMLIMIT` `Retry-After` `README.md`":               0,
 	} {
 		findings := deadShortNames(newPage("docs/page.md", text), tr.names(), known)

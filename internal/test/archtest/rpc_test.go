@@ -14,7 +14,7 @@ import (
 var rpcAdapters = []string{
 	"internal/system/rpc/handler.go", "cluster/node.go",
 	// These serve released signatures.
-	"cluster/jsoncall/jsoncall.go", "queue/call/call.go", "cluster/digest.go", "cluster/leadership.go",
+	"queue/call/call.go", "cluster/digest.go", "cluster/leadership.go",
 }
 
 func TestPeerCallsAreTyped(t *testing.T) {
@@ -38,7 +38,7 @@ func TestPeerCallsAreTyped(t *testing.T) {
 func isUntypedRPC(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.SelectorExpr:
-		return slices.Contains([]string{"jsoncall.Call", "jsoncall.Handler", "call.Do", "call.HandlerOf", "rpc.NewHandler", "rpc.Untyped"}, types.ExprString(n))
+		return slices.Contains([]string{"call.Do", "call.HandlerOf", "rpc.NewHandler", "rpc.Untyped"}, types.ExprString(n))
 	case *ast.CallExpr:
 		method, ok := n.Fun.(*ast.SelectorExpr)
 		if !ok {

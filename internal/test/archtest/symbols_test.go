@@ -2,22 +2,18 @@ package archtest
 
 import (
 	"go/ast"
-	"path"
 )
 
 // symbols holds the Go names that a page may use without naming their file: identifiers, package.Name and
 // Type.Member.
 type symbols map[string]bool
 
-// collectSymbols returns the names that the module declares or uses. It omits deprecated forwarders, so that
-// pages use the current names.
+// collectSymbols returns the names that the module declares or uses.
 func collectSymbols(tr tree) symbols {
 	s := symbols{}
 	for _, files := range tr.packages {
 		for _, f := range files {
-			if path.Base(f.path) != "deprecated.go" {
-				s.addFile(f.ast)
-			}
+			s.addFile(f.ast)
 		}
 	}
 	return s

@@ -15,6 +15,7 @@ type Release struct {
 
 // Releases lists all releases, newest first.
 var Releases = []Release{
+	{"721ca739", 13},
 	{"ab4cce1a", 13},
 	{"51cc24f3", 13},
 	{"2c37cf28", 13},

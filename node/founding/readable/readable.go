@@ -28,14 +28,6 @@ import (
 // checkTimeout limits the validation. Tables can be large.
 const checkTimeout = 5 * time.Minute
 
-// Closed returns messages about files that the node's user cannot read, with the commands that fix them. fatal
-// means that the node would not start.
-//
-// Deprecated: Use [Unusable], which also checks sockets, programs and the systemd unit.
-func Closed(ctx context.Context, f *config.File) (closed []string, fatal bool) {
-	return closedToUser(ctx, f, f.IndirectNeeds())
-}
-
 // Unusable returns messages about the paths that the node cannot use, with their remedies. needs is the result of
 // rules.Needs. fatal means that the node would not start, or could not reach a service.
 func Unusable(ctx context.Context, f *config.File, needs []config.Need) (closed []string, fatal bool) {

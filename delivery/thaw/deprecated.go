@@ -1,6 +1,0 @@
-package thaw
-
-// Office is the former name of Leader.
-//
-// Deprecated: Use [Leader].
-type Office = Leader

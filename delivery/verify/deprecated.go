@@ -1,6 +1,0 @@
-package verify
-
-// Memory is the former name of SharedCache.
-//
-// Deprecated: Use [SharedCache].
-type Memory = SharedCache

@@ -1,6 +1,0 @@
-package setup
-
-// Bears is the former name of ToleratedFailures.
-//
-// Deprecated: Use [Plan.ToleratedFailures].
-func (p Plan) Bears() int { return p.ToleratedFailures() }

@@ -1,6 +1,0 @@
-package viewing
-
-// Rooms is the former name of Services.
-//
-// Deprecated: Use [Services].
-type Rooms = Services

@@ -1,6 +1,0 @@
-package parameter
-
-// Wishes is the former name of ExtraMailOptions.
-//
-// Deprecated: Use [ExtraMailOptions].
-type Wishes = ExtraMailOptions
