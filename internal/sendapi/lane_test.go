@@ -36,7 +36,7 @@ func (s *fakeHistory) events(_ context.Context, _ string, after map[uint16]queue
 	for len(events) < limit && int(after[1].Index) < len(s.all) {
 		record := s.all[after[1].Index]
 		after[1] = queue.ApplicationCursor{Index: after[1].Index + 1}
-		events = append(events, queue.ApplicationEvent{Shard: 1, Place: after[1], History: []state.Record{record}})
+		events = append(events, queue.ApplicationEvent{Shard: 1, ApplicationCursor: after[1], History: []state.Record{record}})
 	}
 	return events, nil
 }
