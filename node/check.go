@@ -101,10 +101,11 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 		*count += len(lines)
 	}
 	found := dryRun(f, nil)
-	tableWarnings, tableAdvice := rules.ReviewTables(f, found.opened)
-	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, found.policyWarnings(f), rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), tableWarnings, rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
+	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, found.policyWarnings(f), rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
 	if !o.omitAdvice {
-		write(&r.Warnings, slices.Concat(adviceWarnings(f), tableAdvice())...)
+		for _, x := range slices.Concat(settingFindings(f), tableFindings(f, found.opened)) {
+			write(&r.Warnings, x.String())
+		}
 	}
 	if !o.NoSecrets {
 		if os.Geteuid() == 0 {

@@ -181,18 +181,6 @@ func (c *checker) checkListeners() {
 	}
 }
 
-// ErrorAt returns an error that points to the value at a key path in the loaded file. Components use it for
-// problems that only they can detect.
-func (f *File) ErrorAt(path, message string) error {
-	_, d, err := parse(Schema(), f.path)
-	if err != nil {
-		return errors.New(path + ": " + f.sources.environment.Redact(message))
-	}
-	d.Errors = nil
-	d.AddErrorAt(path, message, "")
-	return d.Errors
-}
-
 // checkUniqueName verifies that the name of a list entry is not in seen, and adds it. Names identify
 // entries in events and traces.
 func (c *checker) checkUniqueName(path, name string, seen map[string]bool) {

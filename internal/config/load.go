@@ -121,7 +121,7 @@ func decode(keys *schema.Schema, tree *source.Tree, d *strict.Decoder) *File {
 		return nil
 	}
 	f := Defaults()
-	f.sources = sources{files: tree.Files, includeWarnings: tree.Warnings, ignored: d.Ignored, environment: d.Environment}
+	f.sources = sources{files: tree.Files, includeWarnings: tree.Warnings, ignored: d.Ignored, environment: d.Environment, positions: &positionIndex{}}
 	if tree.Root != nil {
 		f.digest = portable.Digest(keys, tree.Root)
 		d.Decode(effectiveKeys(keys, tree.Root), reflect.ValueOf(f).Elem(), "")

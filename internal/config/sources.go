@@ -27,6 +27,7 @@ type sources struct {
 	setsPerClient bool
 	// certificateErrors is the result of CertificateErrors.
 	certificateErrors Faults
+	positions         *positionIndex
 }
 
 // PerOwnClient returns the number of connections that one of our own clients may open.

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 )
 
 // Options holds what the configuration file does not tell.
@@ -22,15 +23,15 @@ type Options struct {
 // finding is a warning about the value at a key path.
 type finding struct{ path, message string }
 
-// Warnings returns the warnings about f. Each starts with a position.
-func Warnings(f *config.File, o Options) (warnings []string) {
-	for _, x := range slices.Compact(findings(f, o)) {
-		warnings = append(warnings, f.ErrorAt(x.path, x.message).Error())
+// Find returns the findings about the expressions of f.
+func Find(f *config.File, o Options) (all []diagnostic.Finding) {
+	for _, x := range findings(f, o) {
+		all = append(all, f.DefectAt(x.path, x.message, x.message))
 	}
-	return warnings
+	return all
 }
 
-// findings implements Warnings.
+// findings implements Find.
 func findings(f *config.File, o Options) (all []finding) {
 	defined := newDefinitions(f, o)
 	uses := routerListUses(f)

@@ -297,10 +297,3 @@ func TestRuleOrder(t *testing.T) {
 		rules(`{name: a, if: has(vars.x), set: {x: y}, do: accept}, {name: b, set: {x: y}}`, `if: has(vars.x), do: reject`): "",
 	})
 }
-
-func TestWarningsHavePositions(t *testing.T) {
-	got := Warnings(load(t, `lists: {x: ["*@a.example", "*@b.example", "*@c.example", "*@d.example", "*@e.example", "*@f.example"]}`), Options{})
-	if len(got) != maxEntryWarnings || !strings.Contains(got[0], "quorumta.yaml:9:14: lists.x: ") || !strings.Contains(got[4], "1 more") {
-		t.Errorf("Warnings() = %q", got)
-	}
-}

@@ -47,7 +47,7 @@ func expectNoAdvice(t *testing.T, name, path string) {
 		t.Errorf("%s: %v", name, err)
 		return
 	}
-	for _, warning := range adviceWarnings(f) {
+	for _, warning := range settingFindings(f) {
 		t.Errorf("%s: %s", name, warning)
 	}
 }
