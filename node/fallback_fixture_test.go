@@ -67,7 +67,7 @@ type deviceSim struct {
 	dir     string
 	network *sim.Network
 	nodes   map[string]*deviceProcess
-	// withoutFallback omits the fallback queues, as the README's installation does. settings replaces outage_wait then.
+	// withoutFallback omits the fallback queues, as the README's installation does. settings is added to the configuration.
 	withoutFallback bool
 	settings        string
 	// edits holds pairs of old and new text in the configuration, in addition to deviceEdits.
@@ -156,7 +156,7 @@ func (s *deviceSim) writeFiles() {
 		text, err := os.ReadFile(filepath.Join(s.dir, name, "quorumta.yaml"))
 		s.must(err)
 		if s.settings != "" {
-			text = []byte(strings.Replace(string(text), "outage_wait: 45s", s.settings, 1))
+			text = append(text, s.settings+"\n"...)
 		}
 		files[name+"/quorumta.yaml"] = strings.NewReplacer(slices.Concat(deviceEdits, s.edits)...).Replace(string(text))
 	}

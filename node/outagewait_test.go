@@ -104,7 +104,7 @@ func (x *steppedSession) step(name string, timeout time.Duration) {
 	}
 }
 
-// simulateWaiting runs a test on the README's cluster. settings, unless it is "", replaces outage_wait.
+// simulateWaiting runs a test on the README's cluster. settings is added to its configuration.
 func simulateWaiting(t *testing.T, settings string, test func(*deviceSim)) {
 	testenv.SkipIfShort(t, "simulates whole nodes")
 	simulateDevicesWith(t, func(s *deviceSim) {
@@ -271,7 +271,7 @@ func TestWaitingEndsAtItsLimits(t *testing.T) {
 
 // A slow client's message is spooled while there is no shard, so its time limit begins only with the final dot.
 func TestSlowContentOutlastsAnOutage(t *testing.T) {
-	simulateWaiting(t, "outage_wait: 45s\nsubmit_wait: 10s", func(s *deviceSim) {
+	simulateWaiting(t, "submit_wait: 10s", func(s *deviceSim) {
 		sessions := s.sessionsAtEachStep("slow")[2*slices.Index(sessionSteps, "RCPT"):]
 		s.loseQuorum()
 		var running sync.WaitGroup
@@ -293,7 +293,7 @@ func TestSlowContentOutlastsAnOutage(t *testing.T) {
 }
 
 func TestNobodyWaitsWithoutTheKey(t *testing.T) {
-	simulateWaiting(t, "# no waiting", func(s *deviceSim) {
+	simulateWaiting(t, "outage_wait: 0s", func(s *deviceSim) {
 		sessions := s.sessionsAtEachStep("prompt")
 		s.isolate("n1")
 		time.Sleep(6 * time.Second)

@@ -38,7 +38,7 @@ type Options struct {
 	Launch func(node string, cmd *exec.Cmd) error
 	// Smarthost receives all mail, as host:port; "" means MX lookups.
 	Smarthost string
-	// CheckNextHops keeps the periodic checks that init configures. Their sessions would disturb counts at a next hop.
+	// CheckNextHops keeps the periodic checks of next hops. Their sessions would disturb counts at a next hop.
 	CheckNextHops bool
 	// Edit, if not nil, changes a node's generated configuration before its first start.
 	Edit func(node string, config []byte) []byte
@@ -54,9 +54,6 @@ type Cluster struct {
 	ports   *portRange // nil unless the nodes use loopback
 	created int        // nodes created so far, so that ports are never reused
 }
-
-// nextHopCheck matches the line with which init enables the checks of next hops.
-var nextHopCheck = regexp.MustCompile(`(?m)^next_hop_check: \{interval: 15m\}.*\n`)
 
 // hostPort is the cluster port of nodes that have their own host.
 const hostPort = 7900
@@ -396,11 +393,11 @@ func (n *Node) editConfig(o Options) error {
 	if o.Smarthost == "" { // the test's mail hosts have private addresses
 		text = bytes.Replace(text, []byte(", ignore_target_hosts: [private]"), nil, 1)
 	}
-	if !o.CheckNextHops {
-		text = nextHopCheck.ReplaceAll(text, nil)
-	}
 	if o.Edit != nil {
 		text = o.Edit(n.Name, text)
+	}
+	if !o.CheckNextHops && !bytes.Contains(text, []byte("\nnext_hop_check:")) {
+		text = append([]byte("next_hop_check: {interval: 0s}\n"), text...)
 	}
 	return os.WriteFile(n.Config, text, 0o644)
 }

@@ -58,6 +58,8 @@ type Input struct {
 	Now  time.Time
 	// Transport names the transport, since rules can be restricted to some.
 	Transport string
+	// Untrusted, unless nil, reports whether the message comes neither from one of our clients nor from the relay.
+	Untrusted func() bool
 
 	stored storedMessage
 }

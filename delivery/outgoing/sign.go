@@ -31,6 +31,8 @@ type Signer struct {
 	Name string
 	// If, unless nil, is the condition for signing.
 	If *policy.Condition
+	// OwnAuthorsOnly withholds a signature of the author's domain from untrusted mail, whose From header may be forged.
+	OwnAuthorsOnly bool
 	// A nil Domain means the author's domain, and a nil Identity omits the i= tag. Key yields the key file's
 	// path, relative to Folder.
 	Domain, Selector, Identity, Key *policy.Text
@@ -103,6 +105,9 @@ func (s *Signer) planSignature(d *draft) (plannedSignature, bool, error) {
 	if err == nil && matches && d.loadHeader() == nil {
 		if d.header.Get("From") == "" {
 			return c, false, nil // From is required for signing (RFC 6376, section 5.4)
+		}
+		if s.wouldVouchForStranger(d, facts) {
+			return c, false, nil
 		}
 		c, matches, err = s.evaluate(facts)
 	}

@@ -32,6 +32,7 @@ func (t *Table) addFallbackHosts(ctx context.Context, r *router, d Decision) Dec
 	more, _ := t.resolveHosts(ctx, groups)
 	more, _ = r.Find.dropIgnored(more)
 	more, _ = t.dropOwnListeners(more)
+	r.markVerified(more)
 	last := d.Target.Hosts[len(d.Target.Hosts)-1].Group
 	hosts := append([]Host(nil), d.Target.Hosts...)
 	for _, h := range more {
@@ -40,5 +41,8 @@ func (t *Table) addFallbackHosts(ctx context.Context, r *router, d Decision) Dec
 	}
 	d.Target.Hosts = hosts
 	d.Target.Key += " or " + strings.Join(r.Find.Fallback, ",")
+	if r.verifiesNamed && r.MX {
+		d.Target.Key += verifiesNamedKey
+	}
 	return d
 }

@@ -146,6 +146,7 @@ func (t *Table) routeByHosts(ctx context.Context, r *router) Decision {
 		if slices.ContainsFunc(hosts, func(h Host) bool { return h.File }) {
 			target.Key += " by /etc/hosts" // the same name in an MX record resolves differently
 		}
+		r.markVerified(hosts)
 		target.Hosts = hosts
 		return Decision{Kind: Deliver, Router: r.Name, Target: target}
 	case errors.Is(err, dns.ErrTemporary):

@@ -20,6 +20,9 @@ type Redirect struct {
 	Files []string
 	// Lookups are queried in order with the same keys.
 	Lookups []Lookup
+	// TakesBareKeys is called if an entry without a domain has matched, and reports whether it applies to the
+	// recipient. An error defers the mail. If it is nil, such entries apply to every domain.
+	TakesBareKeys func(context.Context, *policy.Facts) (bool, error)
 	// Key, if set, is the only key that is looked up.
 	Key *policy.Text
 	// Data is a literal list of items, used instead of Files and Lookups.
@@ -48,7 +51,8 @@ type Lookup struct {
 
 // redirect looks up the recipient's alias entry and turns it into a decision.
 func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decision {
-	list, source, ok, err := w.findAliasEntry(ctx, r, f)
+	entry, err := w.findAliasEntry(ctx, r.Redirect, f)
+	source := entry.source
 	if err != nil {
 		enhanced := "4.3.5"
 		if strings.HasPrefix(source, atLookup) {
@@ -56,10 +60,13 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decisio
 		}
 		return deferred(r.Name, enhanced, "router "+r.Name+": "+err.Error())
 	}
-	if !ok {
+	if entry.foreign {
+		return declined(r.Name, "no entry for this address; an entry without a domain applies only to our own domains")
+	}
+	if !entry.found {
 		return declined(r.Name, "no entry for this address")
 	}
-	items, err := aliases.Parse(list)
+	items, err := aliases.Parse(entry.list)
 	if err == nil {
 		items, err = w.files.Include(items)
 	}
@@ -85,34 +92,60 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decisio
 // atLookup is the prefix of a source description for lookups. Files are described by their path.
 const atLookup = "lookup "
 
-// findAliasEntry returns the recipient's unparsed item list and a description of its source.
-func (w *walk) findAliasEntry(ctx context.Context, r *router, f *policy.Facts) (list, source string, ok bool, err error) {
-	if r.Redirect.Data != nil {
-		list, err = r.Redirect.Data.Marked(f)
-		return list, "data", strings.TrimSpace(list) != "", err
+// aliasEntry is an unparsed item list, with a description of its source and the key that has found it.
+type aliasEntry struct {
+	list, source, key string
+	found             bool
+	// foreign is set if only an entry without a domain has matched, and does not apply to the recipient.
+	foreign bool
+}
+
+// findAliasEntry returns the recipient's entry. After an error, only its source is valid.
+func (w *walk) findAliasEntry(ctx context.Context, r *Redirect, f *policy.Facts) (aliasEntry, error) {
+	if r.Data != nil {
+		list, err := r.Data.Marked(f)
+		return aliasEntry{list: list, source: "data", found: strings.TrimSpace(list) != ""}, err
+	}
+	if r.Key != nil {
+		key, err := r.Key.Eval(f)
+		if err != nil || key == "" {
+			return aliasEntry{}, err
+		}
+		return w.searchTables(ctx, r, []string{aliases.Fold(key)})
 	}
 	keys := lookupKeys(w.Facts.Rcpt, f.Rcpt)
-	if r.Redirect.Key != nil {
-		key, err := r.Redirect.Key.Eval(f)
-		if err != nil || key == "" {
-			return "", "", false, err
-		}
-		keys = []string{aliases.Fold(key)}
+	e, err := w.searchTables(ctx, r, keys)
+	if err != nil || !e.found || !isBareKey(e.key) || r.TakesBareKeys == nil {
+		return e, err
 	}
-	for _, path := range r.Redirect.Files {
-		_, e, ok, err := w.files.Lookup(path, keys...)
+	applies, err := r.TakesBareKeys(ctx, f)
+	if err != nil || applies {
+		return e, err
+	}
+	e, err = w.searchTables(ctx, r, slices.DeleteFunc(keys, isBareKey))
+	e.foreign = !e.found
+	return e, err
+}
+
+// searchTables returns the entry of the first table that has one of the keys.
+func (w *walk) searchTables(ctx context.Context, r *Redirect, keys []string) (aliasEntry, error) {
+	for _, path := range r.Files {
+		key, e, ok, err := w.files.Lookup(path, keys...)
 		if err != nil || ok {
-			return e.Items, path + ":" + strconv.Itoa(e.Line), ok, err
+			return aliasEntry{list: e.Items, source: path + ":" + strconv.Itoa(e.Line), key: key, found: ok}, err
 		}
 	}
-	for _, l := range r.Redirect.Lookups {
+	for _, l := range r.Lookups {
 		values, key, err := l.Table.Find(ctx, keys...)
 		if err != nil || len(values) > 0 {
-			return strings.Join(values, ", "), atLookup + l.Name + ", " + key, err == nil, err
+			return aliasEntry{list: strings.Join(values, ", "), source: atLookup + l.Name + ", " + key, key: key, found: true}, err
 		}
 	}
-	return "", "", false, nil
+	return aliasEntry{}, nil
 }
+
+// isBareKey reports whether an alias key has no domain.
+func isBareKey(key string) bool { return !strings.Contains(key, "@") }
 
 // lookupKeys returns the alias keys for an address with and without its affixes, in lookup order.
 func lookupKeys(whole, stripped mail.Address) []string {

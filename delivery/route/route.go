@@ -149,10 +149,15 @@ type Host struct {
 	// a short name that the resolver completed. Template is the router's entry that yielded the host, if that
 	// contains expressions. Credentials can name their hosts by either.
 	Alias, Template string
+	// Verify raises the TLS mode to TLSVerify, for a named host in a target that also has MX hosts.
+	Verify bool
 }
 
 // Policy adapts a target's TLS policy to this host. An address from /etc/hosts counts as unsigned.
 func (h Host) Policy(of *tlspolicy.Policy) *tlspolicy.Policy {
+	if h.Verify {
+		of = of.WithVerification()
+	}
 	if h.File {
 		return of.WithUnsignedAddress()
 	}

@@ -126,6 +126,9 @@ type router struct {
 	upstreams        []router
 	// key is the destination key of the configured hosts.
 	key string
+	// tlsUnset is set if TLS follows from the transport and the hosts. verifiesNamed is set if it is TLSTry only for
+	// the sake of MX hosts.
+	tlsUnset, verifiesNamed bool
 	// nextHops is the result of describeNextHops.
 	nextHops string
 	// next is the index of the router to run after a pass, and first the index at which the results of an
@@ -218,7 +221,8 @@ func newRouter(r Router) (router, error) {
 	if r.Port == 0 {
 		r.Port = 25
 	}
-	if r.TLS == "" {
+	tlsUnset := r.TLS == ""
+	if tlsUnset {
 		r.TLS = TLSTry
 	}
 	if r.Transport == "" {
@@ -241,7 +245,7 @@ func newRouter(r Router) (router, error) {
 	if err := errors.Join(r.Find.validate(), r.Affix.validate()); err != nil {
 		return router{}, err
 	}
-	checked := router{Router: r}
+	checked := router{Router: r, tlsUnset: tlsUnset}
 	for _, group := range r.Hosts {
 		if r.Find.Texts.hasTemplates(r.Hosts...) {
 			break // evalHostTemplates resolves them per recipient
@@ -261,7 +265,7 @@ func newRouter(r Router) (router, error) {
 	if err != nil {
 		return router{}, err
 	}
-	checked.key = siteKey(&r, checked.groups)
+	checked.setTLSAndKey()
 	checked.nextHops = checked.describeNextHops()
 	return checked, nil
 }

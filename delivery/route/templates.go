@@ -26,6 +26,8 @@ type TransportInfo struct {
 	Hosts, LMTP bool
 	// ImplicitTLS is set if it starts TLS before the greeting on every port.
 	ImplicitTLS bool
+	// HasCA is set if it has its own CA certificates to verify servers with.
+	HasCA bool
 }
 
 // defaultPort returns 24 for LMTP and 25 for SMTP.
@@ -85,6 +87,7 @@ func (w *walk) evalHostTemplates(ctx context.Context, r *router, f *policy.Facts
 	case s.decision != nil:
 		return nil, *s.decision
 	}
+	resolved.setTLSAndKey()
 	resolved.nextHops = resolved.describeNextHops()
 	return &resolved, Decision{}
 }
@@ -119,7 +122,6 @@ func (he *hostEval) evalPrimary() error {
 		he.decision = &d
 	}
 	he.groups = groups
-	he.key = siteKey(&he.Router, groups)
 	return nil
 }
 

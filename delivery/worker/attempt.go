@@ -166,6 +166,7 @@ func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer tr
 		ID: accepted.ID, Content: content, Open: a.Content, Size: accepted.Size,
 		Facts: a.Facts(0), From: a.Envelope().From, Forwarded: sorting.Forwarded(a.Message, a.recipients[0]), Delivers: a.Delivers, Top: a.traceFields(),
 		Add: a.Handling.Add, Remove: a.Handling.Remove, UTF8: accepted.Envelope.UTF8, Now: a.pool.o.Queue.Time(), Transport: a.Transport,
+		Untrusted: func() bool { return a.pool.o.Queue.IsKnownUntrusted(accepted) },
 	}
 	l.SetDoubleBounce(accepted.IsDoubleBounce())
 	l.SetLongLines(slices.Contains(accepted.Rules, event.LongLines))

@@ -20,14 +20,11 @@ quorumta:
     # A number from 1 to 255 that no other VRRP group in that subnet uses. Default: the one that
     # any host has installed, or else one derived from the address.
     # quorumta_router_id: 25
-    # Each node tries the hosts that routers name at this interval, without sending mail.
-    quorumta_next_hop_check: {interval: 15m}
-    # Each message gets the whole retry time. In an existing cluster, upgrade all nodes before you add this.
-    quorumta_retry_limits: {per_message: true}
-    # How long trusted clients wait for a quorum instead of being refused. The same caution applies.
-    quorumta_outage_wait: 45s
-    # How long the failed mail of your own clients can be resent.
-    quorumta_keep_failed: 7d
+    # Values for next_hop_check, retry_limits, outage_wait and keep.failed, if the defaults do not suit.
+    # quorumta_next_hop_check: {interval: 1h}
+    # quorumta_retry_limits: {interval: 12h}
+    # quorumta_outage_wait: 20s
+    # quorumta_keep_failed: 3d
     # Tables, DKIM keys and password files in files/ that the configuration refers to, such as
     # [aliases, dkim/corp.example.key]. They may be encrypted with ansible-vault.
     quorumta_files: []

@@ -23,6 +23,4 @@ policy: {rcpt: [{name: trusted, if: client.ip in nets.trusted, do: accept}]}
 routers:
   - {name: smarthost, if: env.MAIL_SMARTHOST != "", hosts: ["${env.MAIL_SMARTHOST:-localhost}"]}
   - {name: internet, mx: {}, ignore_target_hosts: [private]}
-next_hop_check: {interval: 15m}
-retry_limits: {per_message: true}   # each message gets the whole retry time
-keep: {failed: 7d, free_disk: 500MB}
+keep: {free_disk: 500MB}

@@ -26,6 +26,5 @@ routers:
   - {name: authenticated, if: env.MAIL_SMARTHOST_USER != "", hosts: ["${env.MAIL_SMARTHOST:-localhost}"], transport: authenticated, tls: verify}
   - {name: smarthost, if: env.MAIL_SMARTHOST != "", hosts: ["${env.MAIL_SMARTHOST:-localhost}"]}
   - {name: internet, mx: {}, ignore_target_hosts: [private]}
-next_hop_check: {interval: "${env.MAIL_CHECK:-0s}"}
-retry_limits: {per_message: true}   # each message gets the whole retry time
-keep: {failed: 7d, free_disk: 500MB}
+next_hop_check: {interval: "${env.MAIL_CHECK:-15m}"}
+keep: {free_disk: 500MB}

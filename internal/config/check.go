@@ -80,6 +80,7 @@ func (c *checker) checkAll() {
 	c.checkHeaderEdits()
 	c.checkOutbound()
 	c.checkRetention()
+	c.applyDependentDefaults()
 	c.checkAlerts()
 	if problem := logsink.Check(f.Log.To); problem != "" {
 		c.errorAt("log.to", "invalid log destination "+strconv.Quote(f.Log.To), problem)

@@ -163,7 +163,7 @@ func TestInvalidValuesAreReported(t *testing.T) {
 		{"MTA-STS without TLS", "mx: {}", "mx: {}, tls: off, mta_sts: on", `"mta_sts: on" cannot be combined with "tls: off"`},
 		{"MTA-STS of hosts", "tls: verify", "tls: verify, mta_sts: on", `"mta_sts: on" applies only to routers with "mx"`},
 		{"hasty next hop check", "log:", "next_hop_check: {interval: 5s}\nlog:", `at least 1m`},
-		{"next hop check without an interval", "log:", "next_hop_check: {recipients: [a@b.example]}\nlog:", `no effect`},
+		{"next hop check without an interval", "log:", "next_hop_check: {interval: 0s, recipients: [a@b.example]}\nlog:", `no effect`},
 		{"next hop check except a typo", "log:", "next_hop_check: {interval: 1h, except: [typo]}\nlog:", `unknown router "typo"`},
 		{"reports from nobody", "log:", "tls_reports: {contact: me}\nlog:", `tls_reports.from is missing`},
 		{"unquoted IPv6", `"[::1]:26"`, `::1:26:`, `invalid YAML`},

@@ -64,7 +64,7 @@ type File struct {
 	Log            Log                       `yaml:"log"`
 	Alerts         Alerts                    `yaml:"alerts" apply:"reload"`
 	SubmitWait     Duration                  `yaml:"submit_wait" default:"30s" doc:"How long a node waits for the cluster to commit a message before it replies 451 to the client"`
-	OutageWait     Duration                  `yaml:"outage_wait" apply:"reload" unset:"no waiting; ~init~ writes ~45s~" preview:"irrelevant" doc:"How long into an outage of the queue trusted and authenticated SMTP clients wait for its end, instead of getting 421 or 451. See [Brief outages](high-availability.md#brief-outages)"`
+	OutageWait     Duration                  `yaml:"outage_wait" apply:"reload" default:"45s" preview:"irrelevant" doc:"How long into an outage of the queue trusted and authenticated SMTP clients wait for its end, instead of getting 421 or 451. ~0s~ turns the wait off. See [Brief outages](high-availability.md#brief-outages)"`
 	DrainGrace     Duration                  `yaml:"drain_grace" apply:"reload" default:"10s" preview:"irrelevant" doc:"During a graceful shutdown, how long ~/readyz~ reports \"not ready\" before the listeners close, so that load balancers can react"`
 	InDoubt        string                    `yaml:"in_doubt" choices:"retry hold" default:"retry" doc:"Action if it is unknown whether a delivery succeeded, as when the connection drops after the final dot: ~retry~ risks a duplicate, and ~hold~ waits for an operator"`
 	PushedFiles    string                    `yaml:"pushed_files" type:"ID" apply:"reload" show:"shown" preview:"irrelevant" doc:"Set by [~quorumta apply~](configuration.md#changing-the-configuration) to identify the keys and tables of this version. Do not edit it"`
@@ -74,6 +74,8 @@ type File struct {
 	env *policy.Env
 	// setsFreeDisk is false if keep.free_disk has its default.
 	setsFreeDisk bool
+	// defaulted is the result of Defaulted.
+	defaulted []string
 	// listenerNames includes the listeners that only other nodes open.
 	listenerNames []string
 }

@@ -46,9 +46,6 @@ cluster:
   tls: {ca: ca.pem, cert: n1.pem, key: n1.key}
 `
 
-// OutageWait is the value of outage_wait. The old programs make their clients wait while they cannot queue mail.
-const OutageWait = "45s"
-
 // Name reserves and returns an identifier, based on wanted, that no other lookup, list or network set uses.
 func (r *Result) Name(preferred string) string {
 	if r.names == nil {
@@ -179,5 +176,5 @@ func (r *Result) tree() Mapping {
 	return slices.Clone(r.Sections).With("nets", r.Nets).With("lists", r.Lists).With("lookups", r.Lookups).With("logins", r.Logins).
 		With("listeners", r.Listeners).With("rates", r.Rates).With("filters", r.Filters).
 		With("policy", Mapping(nil).With("connect", r.Connect).With("rcpt", r.Rcpt).With("content", r.Content)).
-		With("header_edits", r.Edits).With("rewrites", r.Rewrites).With("transports", r.transportsWithBoundCredentials()).With("routers", r.Routers)
+		With("header_edits", r.Edits).With("rewrites", r.Rewrites).With("transports", r.transportsWithBoundCredentials()).With("routers", r.routersWithExplicitTLS())
 }

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/operators"
@@ -102,7 +103,7 @@ func New(n Names) (*Env, error) {
 		return nil, err
 	}
 	options := slices.Concat(named, taintflow.Functions(), loginOptions(), tableFunctions(e.lookupType), taint.ReplaceMatches(), []cel.EnvOption{
-		taintflow.Each(foldText, mail.Fold), taintflow.Each(senderKey, orNull), presenceFunction(),
+		taintflow.Each(foldText, mail.Fold), taintflow.Each(lowerText, strings.ToLower), taintflow.Each(senderKey, orNull), presenceFunction(),
 		ext.Strings(),
 		ext.Network(),
 		cel.Function(operators.In,

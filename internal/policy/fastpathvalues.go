@@ -104,11 +104,9 @@ func (e *Env) quickNumber(x ast.Expr) func(*Facts) (n int64, ok bool) {
 // quickCall compiles a call that returns a string, or returns nil if it is not supported.
 func (e *Env) quickCall(call ast.CallExpr) quickText {
 	switch name := call.FunctionName(); name {
-	case foldText, senderKey:
-		inner, change := e.quickText(call.Args()[0]), mail.Fold
-		if name == senderKey {
-			change = orNull
-		}
+	case foldText, senderKey, lowerText:
+		inner := e.quickText(call.Args()[0])
+		change := map[string]func(string) string{foldText: mail.Fold, senderKey: orNull, lowerText: strings.ToLower}[name]
 		if inner != nil {
 			return func(f *Facts) (string, bool) {
 				text, ok := inner(f)

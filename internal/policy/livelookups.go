@@ -46,6 +46,11 @@ func (l *liveLookups) result(q query, r *resolver) (queryResult, bool) {
 	return x, true
 }
 
+// LookupFailed reports whether a cache from NewLiveLookupCache has had to assume the result of a query to a table.
+func (qc *QueryCache) LookupFailed() bool {
+	return len(qc.offline.live.failed) > 0 || qc.offline.live.ctx.Err() != nil
+}
+
 // AssumeClientName sets the name that a client has if no other is known or can be looked up. f.Queries must be an
 // offline cache.
 func (f *Facts) AssumeClientName(name string) {

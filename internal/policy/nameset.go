@@ -6,6 +6,9 @@ import (
 	"quorumta/mail"
 )
 
+// IsHostname reports whether name is in the list hostnames.
+func (e *Env) IsHostname(name string) bool { return (*e.hostnames.to.Load()).Contains(name) }
+
 // staticNameSet is a fixed set of strings and domain subtrees.
 type staticNameSet struct {
 	exact map[string]struct{}

@@ -22,6 +22,7 @@ type normalizer struct{}
 
 // Optimize implements cel.ASTOptimizer.
 func (normalizer) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
+	ignoreHeloCase(ctx, a.Expr())
 	ast.PostOrderVisit(a.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if e.Kind() != ast.CallKind {
 			rewritePresenceTest(ctx, e)
@@ -120,7 +121,7 @@ func normalizeOperand(ctx *cel.OptimizerContext, e ast.Expr) {
 
 // normalizeComparisons applies normalizer to a checked expression.
 func (s scope) normalizeComparisons(expr string, checked *cel.Ast) (*cel.Ast, error) {
-	if !slices.ContainsFunc([]string{"==", "!=", "in", "lookups", "has"}, func(word string) bool { return strings.Contains(expr, word) }) {
+	if !slices.ContainsFunc([]string{"==", "!=", "in", "lookups", "has", "helo"}, func(word string) bool { return strings.Contains(expr, word) }) {
 		return checked, nil
 	}
 	optimizer, err := cel.NewStaticOptimizer(normalizer{})

@@ -15,6 +15,7 @@ import (
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/rewrite"
 	"quorumta/mail"
+	"quorumta/node/rules"
 	"quorumta/smtp"
 )
 
@@ -31,6 +32,7 @@ func (s *side) prepareOutbound(ctx context.Context, p *smtp.Replayed, q *route.R
 			return t.Name == d.Target.Transport && t.SMTP == nil
 		}),
 	}
+	l.Untrusted = func() bool { return rules.IsUntrusted(s.config.SMTP.Policy.Clients, &facts) }
 	if s.mail.history != nil {
 		l.ID = s.mail.history.Records[0].ID
 	}

@@ -47,7 +47,7 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup arc.Lookup) (*outgoing
 		d := &f.DKIM[i]
 		s := outgoing.Signer{
 			Name: d.Name, Optional: d.Optional, Sign: d.Headers, Oversign: d.Oversign, Expire: time.Duration(d.Expire),
-			Canon: canon.Pair{Header: canon.Relaxed, Body: canon.Relaxed},
+			Canon: canon.Pair{Header: canon.Relaxed, Body: canon.Relaxed}, OwnAuthorsOnly: !TestsClient(f, d.If),
 		}
 		if d.Staged {
 			s.Staged = &outgoing.Publications{Lookup: publicLookup(f)}

@@ -37,6 +37,10 @@ func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slo
 		return nil, err
 	}
 	o.Rewrite = recipientRewriter(rewrites)
+	own, err := newOwnDomains(f)
+	if err != nil {
+		return nil, err
+	}
 	for i := range f.Routers {
 		r, err := compileRouter(f, &f.Routers[i], tables)
 		if x := f.Routers[i].Redirect; err == nil && r.Redirect != nil && (x == nil || x.Rewrite == nil || *x.Rewrite) {
@@ -44,6 +48,9 @@ func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slo
 		}
 		if err != nil {
 			return nil, &route.RouterError{Router: f.Routers[i].Name, Err: err}
+		}
+		if r.Redirect != nil && r.Redirect.Data == nil {
+			r.Redirect.TakesBareKeys = own.forRouter(f, &f.Routers[i], r.If)
 		}
 		o.Routers = append(o.Routers, r)
 	}
@@ -91,7 +98,9 @@ func (c *compiler) compileHosts(f *config.File, r *config.Router) route.HostTemp
 	}
 	for i := range f.Transports {
 		t := &f.Transports[i]
-		texts.Transports[t.Name] = route.TransportInfo{Hosts: t.NeedsHosts(), LMTP: t.LMTP != nil, ImplicitTLS: t.SMTP != nil && t.SMTP.TLS.Implicit}
+		texts.Transports[t.Name] = route.TransportInfo{
+			Hosts: t.NeedsHosts(), LMTP: t.LMTP != nil, ImplicitTLS: t.SMTP != nil && t.SMTP.TLS.Implicit, HasCA: t.SMTP != nil && t.SMTP.TLS.CA != "",
+		}
 	}
 	return texts
 }

@@ -178,6 +178,8 @@ type simulator struct {
 	// If the rules for outbound mail cannot be loaded, outgoing is nil and outgoingErr holds the reason.
 	outgoing    *outgoing.Rules
 	outgoingErr error
+	// isUntrusted reports whether the simulated client is not one of ours.
+	isUntrusted func(*policy.Facts) bool
 	// noSecrets is set if the user may not read the node's secrets, so that outgoingErr says nothing about the node.
 	noSecrets bool
 	// author is the sender before routeEnvelope has rewritten it, and utf8 is set if the envelope needs SMTPUTF8.

@@ -74,6 +74,7 @@ func (s *simulator) setUpTracer(f *config.File, log *slog.Logger) error {
 	// Signing keys and secrets may be readable only by the relay's user. Routes can be shown without them, so
 	// an error here is not fatal.
 	s.outgoing, s.outgoingErr = rules.Outgoing(f, rules.Keys(log), rules.Lookup(s.resolver))
+	s.isUntrusted = func(facts *policy.Facts) bool { return rules.IsUntrusted(rules.Clients(f), facts) }
 	s.noSecrets = s.outgoingErr != nil && lacksPermission(f)
 	return nil
 }
@@ -111,7 +112,7 @@ func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handli
 	forwarded := len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != q.Facts.Rcpt
 	form, err := s.outgoing.Prepare(ctx, outgoing.Input{
 		Content: bytes.NewReader(text), Open: open, Size: int64(len(text)), Facts: q.Facts, From: from, Forwarded: forwarded, Delivers: local, Now: time.Now(), Transport: transport,
-		UTF8: s.utf8,
+		UTF8: s.utf8, Untrusted: func() bool { return s.isUntrusted(q.Facts) },
 	})
 	if err != nil {
 		if p.Unprepared = err.Error(); given["from"] != "" || !author.IsNull() { // real mail has an author

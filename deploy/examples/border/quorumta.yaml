@@ -10,10 +10,6 @@ user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}
 hostname: gate.orchard.example
 postmaster: cellar@orchard.example
-next_hop_check: {interval: 15m}
-retry_limits: {per_message: true}   # each message gets the whole retry time
-outage_wait: 45s                    # trusted clients wait out a brief outage
-keep: {failed: 7d}
 tls: {cert: n1/mx.pem, key: n1/mx.key}
 # Mail from devices is repaired. List the servers that forward internet mail in nets.forwarders.
 listeners: [{name: mx, address: ":25", tls: offer, bare_lf: inside, submission: {from: inside}, strict: forwarders}]

@@ -16,10 +16,6 @@ tls: {cert: mx.pem, key: mx.key}
 admin: {metrics: "127.0.0.1:9125"}   # for the health check of the image
 hostname: "${env.RELAY_NAME}"
 postmaster: "${env.RELAY_ADMIN}"
-next_hop_check: {interval: 15m}
-retry_limits: {per_message: true}   # each message gets the whole retry time
-outage_wait: 45s                    # trusted clients wait out a brief outage
-keep: {failed: 7d}
 nets: {apps: "${env.RELAY_NETS}"}
 lists: {senders: "${env.RELAY_SENDERS}"}
 lookups: [{name: apps, pairs: "${env.RELAY_LOGINS:-}"}]

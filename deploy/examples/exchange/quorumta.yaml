@@ -13,11 +13,8 @@ user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}
 hostname: relay.corp.example
 postmaster: postmaster@corp.example
-next_hop_check: {interval: 15m}
 tls: {cert: connector.pem, key: connector.key}
-retry_limits: {per_message: true}   # each message gets the whole retry time
-outage_wait: 45s                    # trusted clients wait out a brief outage
-keep: {history: 35d, failed: 7d}     # long enough for "quorumta clients" to see monthly jobs
+keep: {history: 35d}     # long enough for "quorumta clients" to see monthly jobs
 
 # The bindings of the receive connectors.
 listeners:

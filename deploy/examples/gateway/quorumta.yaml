@@ -10,10 +10,6 @@ user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}
 hostname: lock.canal.example
 postmaster: harbour@canal.example
-next_hop_check: {interval: 15m}
-retry_limits: {per_message: true}   # each message gets the whole retry time
-outage_wait: 45s                    # trusted clients wait out a brief outage
-keep: {failed: 7d}
 nets: {servers: {file: servers}, forwarders: [10.8.0.25]}
 lists: {ours: {file: ours}}
 lookups:

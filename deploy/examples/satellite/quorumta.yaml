@@ -10,10 +10,6 @@ user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}
 hostname: loom4.mill.example
 postmaster: admins@mill.example
-next_hop_check: {interval: 15m}
-retry_limits: {per_message: true}   # each message gets the whole retry time
-outage_wait: 45s                    # trusted clients wait out a brief outage
-keep: {failed: 7d}
 nets: {host: [127.0.0.0/8, "::1"]}
 listeners: [{name: host, address: "127.0.0.1:25", bare_lf: host, submission: {from: host, headers_remove: [Bcc, Resent-Bcc, X-PHP-*]}}]
 limits: {message: 20MB}                 # the smarthosts' size limit

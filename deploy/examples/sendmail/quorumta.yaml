@@ -9,10 +9,6 @@ user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}
 hostname: hub.quay.example
 postmaster: noc@quay.example
-next_hop_check: {interval: 15m}
-retry_limits: {per_message: true}   # each message gets the whole retry time
-outage_wait: 45s                    # trusted clients wait out a brief outage
-keep: {failed: 7d}
 # Mail from nets.devices is repaired. List the networks that "access" lets relay there, except
 # servers that forward internet mail.
 listeners: [{name: mx, address: ":25", bare_lf: devices, submission: {from: devices}}]

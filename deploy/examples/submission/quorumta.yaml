@@ -10,10 +10,6 @@ user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}
 hostname: send.mill.example
 postmaster: admins@mill.example
-next_hop_check: {interval: 15m}
-retry_limits: {per_message: true}   # each message gets the whole retry time
-outage_wait: 45s                    # trusted clients wait out a brief outage
-keep: {failed: 7d}
 tls: {cert: n1/mx.pem, key: n1/mx.key, clients: machines.pem}
 nets: {private: [0.0.0.0/8, 10.0.0.0/8, 127.0.0.0/8, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16, "::1", "fc00::/7", "fe80::/10"]}
 lookups:

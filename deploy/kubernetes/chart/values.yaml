@@ -51,9 +51,6 @@ config:
       - {name: trusted, if: client.ip in nets.trusted, do: accept}
   routers:
     - {name: internet, mx: {}, ignore_target_hosts: [private]}
-  # The defaults for a new release. One that an older chart installed has neither unless you set it.
-  # next_hop_check: {interval: 15m}
-  # keep: {failed: 7d}
 # More configuration, as the text of a quorumta.yaml. It overrides config, and Helm does not parse it, so
 # values such as no and 0660 need no quotes.
 configText: ""

@@ -64,7 +64,7 @@ type TLS struct {
 	Cert        string   `yaml:"cert" path:"file" doc:"Client certificate presented to servers that request one"`
 	Key         string   `yaml:"key" unset:"required with ~cert~" path:"file secret" doc:"Private key for the client certificate. The file must have mode 0600"`
 	Certificate string   `yaml:"certificate" type:"name" show:"shown" doc:"Name of an [ACME certificate](security.md#acme-certificates) to present instead of ~cert~. Mail is deferred until it has been issued"`
-	CA          string   `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify remote SMTP servers"`
+	CA          string   `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify remote SMTP servers. The hosts that a router names must then pass verification, unless it sets ~tls~"`
 	Min         string   `yaml:"min" type:"~1.2~, ~1.3~" default:"1.2" zero:"unset" show:"shown" doc:"Minimum TLS version for outbound connections. See [Legacy servers](security.md#legacy-servers)"`
 	Ciphers     []string `yaml:"ciphers" type:"list of names" unset:"all supported suites" show:"shown" doc:"TLS 1.2 cipher suites to offer, by IANA name"`
 	Implicit    bool     `yaml:"implicit" doc:"Uses TLS from the first byte instead of STARTTLS on every port, not only on port 465"`

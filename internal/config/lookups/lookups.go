@@ -48,7 +48,7 @@ type SQL struct {
 // LDAP configures a lookup that runs an LDAP search.
 type LDAP struct {
 	Servers         []string `yaml:"servers" type:"list of URLs" required:"true" show:"url" doc:"LDAP servers (~ldap://~, ~ldaps://~ or ~ldapi://~), tried in order" hint:"for example: servers: [ldaps://ldap.corp.example]"`
-	StartTLS        bool     `yaml:"starttls" doc:"Uses STARTTLS on ~ldap://~ connections"`
+	StartTLS        bool     `yaml:"starttls" unset:"~true~ if ~ca~ is set, otherwise ~false~" doc:"Uses STARTTLS on ~ldap://~ connections"`
 	CA              string   `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify the LDAP servers"`
 	BindDN          string   `yaml:"bind_dn" unset:"anonymous bind" doc:"DN to bind as for searches"`
 	PasswordFile    string   `yaml:"password_file" unset:"required with ~bind_dn~" path:"file secret" doc:"File that contains the password for ~bind_dn~. It must have mode 0600"`

@@ -26,7 +26,7 @@ func (*Login) IsPath(key, value string) bool { return key != "dovecot" || string
 // LoginLDAP configures authentication by binding to an LDAP directory as the user.
 type LoginLDAP struct {
 	Servers      []string `yaml:"servers" type:"list of URLs" required:"true" show:"url" doc:"LDAP servers (~ldap://~, ~ldaps://~ or ~ldapi://~), tried in order" hint:"for example: servers: [ldaps://ldap.corp.example]"`
-	StartTLS     bool     `yaml:"starttls" doc:"Uses STARTTLS on ~ldap://~ connections"`
+	StartTLS     bool     `yaml:"starttls" unset:"~true~ if ~ca~ is set, otherwise ~false~" doc:"Uses STARTTLS on ~ldap://~ connections"`
 	CA           string   `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify the LDAP servers"`
 	DN           string   `yaml:"dn" show:"shown" doc:"Template for the user's DN: ~%s~ is the user name, ~%u~ its local part and ~%d~ its domain. Active Directory also accepts ~%u@corp.example~ or ~%s~. If unset, the DN is found with ~base~ and ~filter~"`
 	BindDN       string   `yaml:"bind_dn" unset:"anonymous bind" doc:"DN to bind as when searching for the user's entry"`

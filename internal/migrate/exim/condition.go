@@ -118,7 +118,11 @@ func (s scope) compileMatch(c *expansion.Condition) (e migrate.Expression, group
 	if pattern, err = goPattern(pattern); err != nil {
 		return subject, nil, err
 	}
-	return subject.Call("matches", migrate.Text(pattern)), func(n int) migrate.Expression {
+	test := pattern
+	if strings.Contains(subject.Text, "client.helo") && !strings.HasPrefix(pattern, "(?i)") {
+		test = "(?-i)" + pattern // unlike in Exim, a test of the HELO name ignores case by default
+	}
+	return subject.Call("matches", migrate.Text(test)), func(n int) migrate.Expression {
 		return subject.Call("replaceMatches", migrate.Text("(?s)^.*?(?:"+pattern+").*$"), migrate.Text(fmt.Sprintf("$%d", n)))
 	}, nil
 }

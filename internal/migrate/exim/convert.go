@@ -275,7 +275,7 @@ func (c *conversion) convertGeneral() {
 	}
 	r := migrate.Mapping{}.With("hostname", name)
 	c.result.Sections = r
-	r = r.With("postmaster", "postmaster@"+c.convertQualifyDomain(name)).With("outage_wait", migrate.OutageWait)
+	r = r.With("postmaster", "postmaster@"+c.convertQualifyDomain(name))
 	if cert, ok := settings.Get(c.file.Main, "tls_certificate"); ok {
 		tls := migrate.Mapping{}.With("cert", c.staticPath(cert))
 		c.noteConverted(cert, "tls.cert")
@@ -304,6 +304,7 @@ func (c *conversion) convertGeneral() {
 		r = r.With("tls", migrate.Mapping{}.With("cert", c.Certificate).With("key", c.Key))
 		c.note(settings.Option{Name: "tls_certificate"}, migrate.Converted, "the node's certificate replaces the one that Exim generates")
 	}
+	r = r.With("retry_limits", migrate.Mapping{}.With("per_message", "false")) // Exim counts from a host's first failure
 	if freeze := c.freezeSettings(); len(freeze) > 0 {
 		r = r.With("freeze", freeze)
 	}

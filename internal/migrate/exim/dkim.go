@@ -39,8 +39,9 @@ func (c *conversion) convertDKIM(d settings.Driver) {
 		c.note(key, migrate.Changed, err.Error()+"; mail is sent unsigned until you configure the dkim section")
 		return
 	}
-	signs := migrate.Always() // Exim does not sign if one of these is empty
-	for _, e := range []migrate.Expression{of, s.names["dkim_selector"], path} {
+	// Exim signs for every client, which a rule does only if it tests the client.
+	signs := migrate.Member("client.listener").Call("matches", migrate.Text(".*"))
+	for _, e := range []migrate.Expression{of, s.names["dkim_selector"], path} { // Exim does not sign if one is empty
 		if _, known := e.Constant(); !known && !optional || e.Text == of.Text && !known {
 			signs = migrate.And(signs, migrate.Relation(e, "!=", migrate.Text("")))
 		}

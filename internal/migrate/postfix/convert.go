@@ -148,7 +148,7 @@ func (c *conversion) convertGeneral() {
 		}
 		origin = m.value("myhostname")
 	}
-	r := migrate.Mapping{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+origin).With("outage_wait", migrate.OutageWait)
+	r := migrate.Mapping{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+origin)
 	c.noteConverted("myhostname", "hostname")
 	c.noteConverted("mydomain", "its value is substituted wherever other parameters refer to it")
 	c.noteConverted("myorigin", "appended to addresses that have no domain")

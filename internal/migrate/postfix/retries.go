@@ -31,7 +31,6 @@ func (c *conversion) convertRetries() {
 	}
 	rows = append(rows, migrate.Mapping{}.With("name", "default").With("steps", retrySteps(first, longest, lifetime)))
 	c.result.Sections = c.result.Sections.With("retry", rows)
-	c.result.Sections = c.result.Sections.With("retry_limits", migrate.Mapping{}.With("per_message", true))
 }
 
 // convertBounces converts the settings for bounces, delay warnings and notices to the postmaster.

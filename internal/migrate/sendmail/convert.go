@@ -190,7 +190,7 @@ func (c *conversion) convertGeneral() {
 		c.host = strings.ToLower(c.expandHost(name))
 		c.note(call, migrate.Converted, "hostname")
 	}
-	r := migrate.Mapping{}.With("hostname", c.host).With("postmaster", "postmaster@"+c.host).With("outage_wait", migrate.OutageWait)
+	r := migrate.Mapping{}.With("hostname", c.host).With("postmaster", "postmaster@"+c.host)
 	if cert, call := c.define("confSERVER_CERT"); strings.HasPrefix(cert, "/") && !strings.Contains(cert, ",") {
 		key, keyCall := c.define("confSERVER_KEY")
 		r = r.With("tls", migrate.Mapping{}.With("cert", cert).With("key", cmp.Or(key, cert)))
@@ -218,7 +218,6 @@ func (c *conversion) convertGeneral() {
 	r = r.With("limits", limits)
 	lifetime := c.timeout("confTO_QUEUERETURN", "5d", "retry")
 	r = r.With("retry", []migrate.Mapping{migrate.Mapping{}.With("name", "default").With("steps", []string{"F " + lifetime + " 30m"})})
-	r = r.With("retry_limits", migrate.Mapping{}.With("per_message", true))
 	c.result.Sections = r.With("dsn", c.convertBounces())
 }
 

@@ -88,6 +88,13 @@ func (p *Policy) WithUnsignedAddress() *Policy {
 	return &other
 }
 
+// WithVerification returns a copy of p for a host that must present a valid certificate.
+func (p *Policy) WithVerification() *Policy {
+	other := *p
+	other.Mode = Verify
+	return &other
+}
+
 // enforced reports whether the domain has an MTA-STS policy in enforce mode.
 func (p *Policy) enforced() bool { return p.sts != nil && p.sts.Mode == mtasts.Enforce }
 

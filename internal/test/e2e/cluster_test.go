@@ -218,9 +218,9 @@ func quickRetry(_ string, config []byte) []byte {
 	return []byte(strings.Replace(string(config), "F 2h 15m", "F 2h 1s", 1))
 }
 
-// withoutOutageWait edits a configuration to be like one that an earlier release has written.
+// withoutOutageWait edits a configuration so that clients are refused at once during an outage.
 func withoutOutageWait(_ string, config []byte) []byte {
-	return []byte(strings.Replace(string(config), "outage_wait: 45s", "", 1))
+	return append(config, "outage_wait: 0s\n"...)
 }
 
 func TestLostQuorumDefersMail(t *testing.T) {

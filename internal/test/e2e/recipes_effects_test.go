@@ -285,7 +285,7 @@ func (s *recipeSite) verifyImport() {
 	s.runOn(operatorNode, "quorumta test alert --all-nodes")
 	s.expectNotifiers("10.0.0.1", "10.0.0.2", "10.0.0.3")
 	for _, node := range s.nodes {
-		s.runOn(node, "grep ^next_hop_check: /etc/quorumta/quorumta.yaml; grep ^tls: /etc/quorumta/quorumta.yaml")
+		s.runOn(node, "grep ^keep: /etc/quorumta/quorumta.yaml; grep ^tls: /etc/quorumta/quorumta.yaml")
 	}
 }
 

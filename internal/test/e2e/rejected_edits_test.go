@@ -193,7 +193,6 @@ func TestTableJobChangesNothingElse(t *testing.T) {
 	must(t, job.args("cluster config confirm")...)
 
 	replaceIn(t, job.Config, "{name: out,", "{name: out, tls: verify,")
-	replaceIn(t, job.Config, "drain_grace:", "next_hop_check: {interval: 15m}\ndrain_grace:")
 	job.prints("apply", "FAILS", "quorumta cluster config rollback")
 }
 

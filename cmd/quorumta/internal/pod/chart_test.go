@@ -32,7 +32,6 @@ func TestChartRendersValidConfigurations(t *testing.T) {
 		"config: {known_sites: {circuit_breaker: off}}":                  `circuit_breaker: "off"`,
 		"config: {lists: {'no': ['no', '0660']}}":                        `- "0660"`,
 		"nodes: 5": "replicas: 5",
-		"config: {retry_limits: {delay_after_cutoff: false}}":                                         "per_message: true",
 		"config: {retry_limits: {per_message: false}}":                                                "per_message: false",
 		"config: {nets: {trusted: [192.0.2.0/24]}}":                                                   "- 192.0.2.0/24",
 		"config: {hostname: relay.corp.example, cluster: {zone: fra, listen: ':7901'}}":               "mail-1.mail-nodes.default.svc:7901",

@@ -208,10 +208,6 @@ func (r *release) createMissing(ctx context.Context, in installation, f *config.
 			return err
 		}
 	}
-	if in.state == nil && in.oldFirst == "" && state[keyBootstrap] == bootstrapAllowed {
-		state[keyNextHopCheck] = nextHopCheckInterval
-		state[keyKeepFailed] = keepFailedPeriod
-	}
 	if in.oldFirst != "" {
 		trusts, err := r.keepOldConfig(ctx)
 		if err != nil {

@@ -48,12 +48,6 @@ const (
 	keyMembers = "members"
 	// keyTrusted is oldTrust if version 1 of the chart created the cluster with that default.
 	keyTrusted = "trusted"
-	// keyNextHopCheck is the default of next_hop_check.interval. Only new releases get it.
-	keyNextHopCheck      = "next-hop-check"
-	nextHopCheckInterval = "15m"
-	// keyKeepFailed is the default of keep.failed. Only new releases get it.
-	keyKeepFailed    = "keep-failed"
-	keepFailedPeriod = "7d"
 	// keyMaintenance is "true" while no node may run.
 	keyMaintenance = "maintenance"
 	// keyRecoveries holds a pair OLD=NEW of cluster IDs for each recovery, separated by spaces.

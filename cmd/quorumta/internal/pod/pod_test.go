@@ -72,25 +72,6 @@ func TestHookRefusesUnsafeUpgrades(t *testing.T) {
 	}
 }
 
-func TestOnlyNewReleasesCheckNextHops(t *testing.T) {
-	for name, install := range map[string]func(*fixture){
-		"new":       func(*fixture) {},
-		"old chart": func(f *fixture) { f.putOldRelease("yes", "192.0.2.0/24") },
-		"existing":  func(f *fixture) { f.put("configmaps/mail-state", object{"data": object{keyBootstrap: bootstrapUsed}}) },
-	} {
-		f := newFixture(t)
-		install(f)
-		f.must(f.check())
-		f.must(f.check()) // an upgrade
-		if got := f.state()[keyNextHopCheck]; (got != "") != (name == "new") {
-			t.Errorf("%s release: the interval is %q", name, got)
-		}
-		if got := f.state()[keyKeepFailed]; (got != "") != (name == "new") {
-			t.Errorf("%s release: keep.failed is %q", name, got)
-		}
-	}
-}
-
 func TestHookAdoptsOldReleases(t *testing.T) {
 	for _, c := range []struct{ name, first, trusted, pods, wantBootstrap, wantTrusted string }{
 		{"running", "yes", "10.0.0.0/8, 127.0.0.0/8", "RRR", bootstrapUsed, oldTrust},

@@ -30,12 +30,6 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- $base := dict "node" $node "hostname" (print $node "." .Values.domain) "postmaster" .Values.postmaster "data" "/var/lib/quorumta/data" "cluster" $cluster }}
 {{- $_ := set $base "admin" (dict "socket" "/run/quorumta/admin.sock" "queue" "/run/quorumta/queue" "listen" ":7980" "metrics" ":9125") }}
 {{- $_ = set $base "tls" (empty .Values.tlsSecret | ternary (dict "cert" "mx.pem" "key" "mx.key") (dict "cert" "/tls/tls.crt" "key" "/tls/tls.key")) }}
-{{- $_ = set $base "next_hop_check" (dict "interval" "${env.QUORUMTA_NEXT_HOP_CHECK:-0s}") }}
-{{- $_ = set $base "retry_limits" (dict "per_message" true) }}
-{{- /* Settings that ask for a shorter retention turn the default off. */}}
-{{- if not (regexMatch `history: *["']?([0-6]d|[0-9.]+[hms])|(content|undelivered): *["']?0` (print (toYaml $own.keep) .Values.configText)) }}
-  {{- $_ = set $base "keep" (dict "failed" "${env.QUORUMTA_KEEP_FAILED:-0s}") }}
-{{- end }}
 {{- if .Values.encryptionSecret }}
   {{- $_ = set $base "encryption" (dict "key_file" "/encryption/encryption.keys") }}
 {{- end }}
@@ -121,6 +115,7 @@ env:
   {{- if ($values.zones).enabled }}
   - {name: QUORUMTA_ZONE_LABEL, value: {{ include "quorumta.zoneLabel" .root | quote }}}
   {{- end }}
+  {{- /* A stored configuration from an older chart may refer to these two. */}}
   - {name: QUORUMTA_NEXT_HOP_CHECK, valueFrom: {configMapKeyRef: {name: {{ .root.Release.Name }}-state, key: next-hop-check, optional: true}}}
   - {name: QUORUMTA_KEEP_FAILED, valueFrom: {configMapKeyRef: {name: {{ .root.Release.Name }}-state, key: keep-failed, optional: true}}}
   - {name: QUORUMTA_OLD_TRUST, valueFrom: {configMapKeyRef: {name: {{ .root.Release.Name }}-state, key: trusted, optional: true}}}

@@ -2,7 +2,6 @@
 node: n1
 hostname: mx.hoster.example
 postmaster: postmaster@mx.hoster.example
-outage_wait: 45s
 tls: {cert: /etc/exim4/exim.pem, key: /etc/exim4/exim.pem}
 limits: {message: 25MB}
 retry:

@@ -80,7 +80,8 @@ func (s *Source) dial(ctx context.Context, server, name string) (*conn, error) {
 		_ = raw.Close()
 		return nil, err
 	}
-	if config.RootCAs == nil && (scheme == "ldaps" || s.o.StartTLS) {
+	startTLS := s.o.StartTLS && scheme == "ldap"
+	if config.RootCAs == nil && (scheme == "ldaps" || startTLS) {
 		config.RootCAs = s.roots.system.Pool()
 	}
 	c := &conn{raw: raw}
@@ -95,7 +96,7 @@ func (s *Source) dial(ctx context.Context, server, name string) (*conn, error) {
 		c.Conn = ldap.NewConn(raw, false)
 	}
 	c.Start()
-	if err := s.startSession(ctx, c, config, name); err != nil {
+	if err := s.startSession(ctx, c, config, startTLS, name); err != nil {
 		c.close()
 		return nil, explainTimeout(ctx, err)
 	}
@@ -119,10 +120,10 @@ func (s *Source) tlsConfig(at string) (*tls.Config, error) {
 	return config, err
 }
 
-// startSession runs STARTTLS if it is configured, and binds as name unless that is "".
-func (s *Source) startSession(ctx context.Context, c *conn, config *tls.Config, name string) error {
+// startSession runs STARTTLS if startTLS is set, and binds as name unless that is "".
+func (s *Source) startSession(ctx context.Context, c *conn, config *tls.Config, startTLS bool, name string) error {
 	c.SetTimeout(timeLeft(ctx))
-	if s.o.StartTLS {
+	if startTLS {
 		if err := c.StartTLS(config); err != nil {
 			return fmt.Errorf("STARTTLS failed: %w", err)
 		}

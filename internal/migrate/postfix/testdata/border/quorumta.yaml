@@ -2,13 +2,11 @@
 node: n1
 hostname: border.uni.example
 postmaster: postmaster@uni.example
-outage_wait: 45s
 tls: {cert: /etc/ssl/border.pem, key: /etc/ssl/border.key}
 limits: {message: 30000000}
 retry:
   - {name: reports, if: 'sender.address == ""', steps: [F 4000s 300s, F 5d 4000s]}
   - {name: default, steps: [F 4000s 300s, F 3d 4000s]}
-retry_limits: {per_message: true}
 dsn: {warn_after: [6h], return: full, warn_if: true, double_bounce: discard, return_edited: true}
 nets:
   mynetworks: [192.0.2.0/24, "2001:db8:7::/48"]

@@ -2,11 +2,9 @@
 node: n1
 hostname: mail.office.example
 postmaster: postmaster@mail.office.example
-outage_wait: 45s
 limits: {message: 10240000}
 retry:
   - {name: default, steps: [F 4000s 300s, F 5d 4000s]}
-retry_limits: {per_message: true}
 dsn: {warn_after: [], return: full, double_bounce: discard, return_edited: true}
 nets:
   nobody: []

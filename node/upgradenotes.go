@@ -1,0 +1,26 @@
+package node
+
+import (
+	"quorumta/cluster/control"
+	"quorumta/cluster/identity"
+	"quorumta/internal/config"
+	"quorumta/node/rules"
+)
+
+// safeDefaultsVersion is the first format version that only releases with the present defaults support.
+const safeDefaultsVersion = 14
+
+// UpgradeNotes names the entries of a configuration whose behavior changes with the upgrade that the node's cluster has
+// yet to finish. A cluster that has started with the present defaults, or has finished that upgrade, has no notes.
+func UpgradeNotes(path, name string) []string {
+	f, err := config.Load(path, name)
+	if err != nil || f.Cluster.Witness {
+		return nil
+	}
+	text, _ := identity.ReadMap(f.Data) // a new node has none, and other users cannot read it
+	m, err := control.DecodeMap(text)
+	if err != nil || len(m.Members) == 0 || m.Level >= safeDefaultsVersion {
+		return nil
+	}
+	return rules.UpgradeNotes(f)
+}
