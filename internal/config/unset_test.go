@@ -3,13 +3,14 @@ package config
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
 
 func loadMinimal(t *testing.T, more string) *File {
 	t.Helper()
-	f, err := Load(writeConfig(t, minimal+"routers: [{name: r, mx: {}}]\n"+more+"\n"), "")
+	f, err := Load(writeConfig(t, strings.Replace(minimal, `lookups: [{name: t, pairs: "a=b"}]`, "", 1)+"routers: [{name: r, mx: {}}]\n"+more+"\n"), "")
 	if err != nil {
 		t.Fatalf("%s: %v", more, err)
 	}

@@ -16,7 +16,7 @@ func TestLikelyOpeningsAreSuspected(t *testing.T) {
 			"{name: clients, pairs: 'scanner.example=RELAY'}, {name: mixed, pairs: '10.0.0.5=RELAY spam.example=REJECT'}]\nrouters:"
 		claim     = "rule x can accept mail for any domain only because of what the client claims"
 		denyByDB  = `{name: deny, if: '!(rcpt.domain in lookups.db)', do: reject`
-		setByHelo = `{name: a, if: 'client.helo.startsWith("NPI")', set: {printer: "yes"}}, {name: b, if: client.ip in nets.trusted, set: {own: "yes"}},`
+		setByHelo = `{name: a, if: 'client.helo.startsWith("[10.")', set: {printer: "yes"}}, {name: b, if: client.ip in nets.trusted, set: {own: "yes"}},`
 	)
 	bySender := acceptIf("sender in lookups.db")
 	for _, c := range []struct {
@@ -37,7 +37,7 @@ func TestLikelyOpeningsAreSuspected(t *testing.T) {
 		{acceptIf(`sender == "a@corp.example" && client.helo == "b.corp.example"`), nil, claim},
 		{acceptIf(`client.ip in nets.trusted && sender in lookups.db || rcpt in lookups.db`), nil, ""},
 		{acceptIf(`["a.example", "b.example"].exists(d, rcpt.domain.endsWith(d))`), nil, ""},
-		{acceptIf(`["NPI", "BRN"].exists(p, client.helo.startsWith(p))`), nil, claim},
+		{acceptIf(`["[10.", "[192."].exists(p, client.helo.startsWith(p))`), nil, claim},
 		{acceptIf(`client.login != "" ? sender in lookups.db : rcpt.domain in lists.ours`), nil, ""},
 		{acceptIf(`client.login == "" ? sender in lookups.db : true`), nil, claim},
 		{acceptIf(`client.login != "" && sender in lookups.db`), nil, ""},

@@ -3,6 +3,8 @@ package rules
 import (
 	"strings"
 	"testing"
+
+	"quorumta/node/internal/relaycheck"
 )
 
 func TestUpgradeNotesNameOnlyWhatChanges(t *testing.T) {
@@ -32,6 +34,17 @@ func TestUpgradeNotesNameOnlyWhatChanges(t *testing.T) {
 		got := strings.Join(UpgradeNotes(loadWithTables(t, text+"\n")), "\n")
 		if !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%s\ngot %q, want %q", text, got, want)
+		}
+	}
+}
+
+// An upgrade must not mistake such an opening for a new one, which would keep the node from starting.
+func TestOpeningByCapitalizedHeloIsUnknownToOlderChecks(t *testing.T) {
+	for name, wasOpen := range map[string]bool{"NPI": false, "npi": true} {
+		f, rcpt := relayPolicy(t, acceptIf(`client.helo.startsWith("`+name+`")`))
+		older := relaycheck.OlderWarnings(f, newClients(f, rcpt), &f.Listeners[0])[relaycheck.Patterns]
+		if len(Open(f, rcpt)) != 1 || (older != "") != wasOpen {
+			t.Errorf("%s: Open() = %q, and the older check finds %q", name, Open(f, rcpt), older)
 		}
 	}
 }

@@ -21,7 +21,9 @@ const (
 	FirstEntries Version = iota + 1
 	// WholeTables samples each action throughout a table, and also tries local parts and short host names.
 	WholeTables
-	// Current tries both, texts that match the regular expressions in the rules, and each rule's local parts in its domains.
+	// Patterns tries both, texts that match the regular expressions in the rules, and each rule's local parts in its domains.
+	Patterns
+	// Current also finds the HELO names that a rule spells with capitals.
 	Current
 )
 
@@ -47,10 +49,25 @@ func OlderWarnings(f *config.File, c *rules.Clients, l *config.Listener) map[Ver
 	warnings := map[Version]string{}
 	for v := FirstEntries; v < Current; v++ {
 		older := *c
-		older.Samples = v.samples(f)
+		older.Samples = withoutCapitalizedHelos(f, v.samples(f))
 		warnings[v] = Warning(f, &older, l)
 	}
 	return warnings
+}
+
+// withoutCapitalizedHelos removes the samples that match a rule only because tests of the HELO name ignore case.
+func withoutCapitalizedHelos(f *config.File, samples []mail.Address) []mail.Address {
+	for _, expr := range expressions(f) {
+		if !f.Env().MindsHeloCase(expr) {
+			continue
+		}
+		for _, text := range slices.Concat(f.Env().References(expr).Literals, patternTexts(expr)) {
+			if lower := strings.ToLower(text); lower != text {
+				samples = slices.DeleteFunc(samples, func(a mail.Address) bool { return strings.Contains(a.Domain, lower) })
+			}
+		}
+	}
+	return samples
 }
 
 // sampleFirstEntries returns the samples of FirstEntries.
