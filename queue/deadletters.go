@@ -29,6 +29,12 @@ const (
 	DeadLetterRecipients = query.DeadLetterRecipients
 )
 
+// UnreportedRecipients returns the failed recipients of a message in a replica whose bounces have failed, and those whose
+// bounces are still queued.
+func UnreportedRecipients(r state.Reader, id mail.MessageID) (dead, waiting []uint32) {
+	return deadletter.Unreported(r, id)
+}
+
 // deadLetterRetention returns how long a dead letter is retained. Unlike contentRetention, it does not depend on
 // free disk space.
 func (q *Queue) deadLetterRetention() time.Duration { return q.retention().Undelivered }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -310,27 +311,61 @@ func (l *evictionLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
+// The limits apply only to the mail of untrusted clients.
 func TestFloodOfFailuresIsEvictedAndReported(t *testing.T) {
-	testenv.SkipIfShort(t, "fails 10,000 messages")
+	testenv.SkipIfShort(t, "fails 20,000 messages")
 	evictions := new(evictionLog)
-	withFailures(t, Options{KeepUndelivered: time.Hour, Log: slog.New(slog.NewTextHandler(evictions, nil))}, func(t *testing.T, h failingQueue) {
-		other := h.accept(10, "a@b.example")
-		h.reject(h.bounce(other, 0), 0)
+	o := Options{KeepUndelivered: time.Hour, TrustedClient: func(string) bool { return false }, Log: slog.New(slog.NewTextHandler(evictions, nil))}
+	withFailures(t, o, func(t *testing.T, h failingQueue) {
 		var flood []event.Group
-		for range 10_002 {
+		for n := range 2 * 10_002 {
 			a := &event.Accepted{ID: h.newMessageID(1), Envelope: submission("a@b.example").Envelope, Assigned: mail.NamedApplication("flood")}
+			a.Client.IP = "192.0.2.1"
+			a.OwnClient = n%2 == 0
 			bounce := h.completeDSN(Outcome{ID: a.ID, Report: newBounce()})
 			flood = append(flood, h.linkReports(event.Group{ID: a.ID, Events: []event.Event{a, &event.Failed{Recipients: []uint32{0}}, bounce}}))
 		}
 		for groups := range slices.Chunk(flood, 500) {
 			h.leader.Propose(t.Context(), groups)
 		}
-		time.Sleep(10 * time.Second)
-		h.expect(other, "content true, dead [0], bounces failed")
+		time.Sleep(time.Minute)
 		h.must(h.View(1, func(r state.Reader) {
-			if left := state.CountUndelivered(r).Messages; left != 10_000 || evictions.Load() != 3 {
-				t.Errorf("%d messages are left and %d evictions were logged, want 10000 and 3", left, evictions.Load())
+			if left := state.CountUndelivered(r).Messages; left != 20_002 || evictions.Load() != 2 {
+				t.Errorf("%d messages are left and %d evictions were logged, want 20002 and 2", left, evictions.Load())
 			}
 		}))
 	})
+}
+
+// The log does not call a message gone while another setting retains it.
+func TestExpiredDeadLetterThatIsStillRetainedIsReportedAsSuch(t *testing.T) {
+	var log lockedBuffer
+	o := Options{KeepUndelivered: time.Minute, KeepContent: time.Hour, Log: slog.New(slog.NewTextHandler(&log, nil))}
+	withFailures(t, o, func(t *testing.T, h failingQueue) {
+		id := h.accept(10, "a@b.example")
+		h.reject(h.bounce(id, 0), 0)
+		time.Sleep(2 * time.Minute)
+		h.expect(id, "content true, dead [], bounces failed")
+		if text := log.String(); !strings.Contains(text, "queue resend --failed") || strings.Contains(text, "no longer retained") {
+			t.Errorf("the log does not say how to resend the message:\n%s", text)
+		}
+	})
+}
+
+// lockedBuffer is a log that a test can read.
+type lockedBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *lockedBuffer) Write(line []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(line)
+}
+
+func (b *lockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
 }

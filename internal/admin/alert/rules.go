@@ -180,7 +180,7 @@ var Rules = []Rule{
 		Name: "QuorumtaDeadLettersEvicted", Critical: true,
 		When:      Condition{Metric: "quorumta_queue_own_undelivered_evicted_total", Comparison: Increased},
 		Summary:   "The store of dead letters is full, and failed mail was evicted before its sender was told",
-		Action:    "The log names each evicted message and its application. Stop the source of the failing mail, and run quorumta queue dead-letters to review the rest.",
+		Action:    "Only a node with an older version evicts your own mail, so upgrade it. Its log names each message; quorumta queue resend --failed finds those that keep.failed still retains.",
 		DocAnchor: "there-are-dead-letters",
 	},
 	{

@@ -59,6 +59,34 @@ func Follow(id mail.MessageID, history func(mail.MessageID) []state.Record) Boun
 	return Bounce{ID: id, State: Unknown}
 }
 
+// resultOf is Follow for a bounce in a replica. It reads no history while the bounce is queued for its addressee.
+func resultOf(r state.Reader, id mail.MessageID) Bounce {
+	if phase, queued := state.PhaseOf(r, id, 0); queued && phase.IsQueued() {
+		return Bounce{ID: id, State: Queued}
+	}
+	return Follow(id, func(id mail.MessageID) []state.Record {
+		records, _ := state.History(r, id)
+		return records
+	})
+}
+
+// Unreported returns the failed recipients of a message about whom its sender has not been told: those whose bounces
+// have failed, even if no sweep has recorded that yet, and those whose bounces are still queued.
+func Unreported(r state.Reader, id mail.MessageID) (dead, waiting []uint32) {
+	for _, owed := range state.OwedBounces(r, id) {
+		result := Failed
+		if !owed.Failed {
+			result = resultOf(r, owed.ID).State
+		}
+		if result == Queued {
+			waiting = append(waiting, owed.Recipients...)
+		} else if result != Delivered {
+			dead = append(dead, owed.Recipients...)
+		}
+	}
+	return dead, waiting
+}
+
 // summarize returns the best result among a bounce's addressee and the recipients that replaced it. The copy
 // that a postmaster may get does not count.
 func summarize(history []state.Record) Bounce {

@@ -30,22 +30,18 @@ func backscatter(n int, size int64) []state.Undelivered {
 	return list
 }
 
-func trustNobody(string) bool { return false }
-
-func TestEvictionSparesOtherApplications(t *testing.T) {
+func TestEvictionTakesFromTheLargestClient(t *testing.T) {
 	for name, c := range map[string]struct {
 		others []state.Undelivered
 		want   map[string]int
 	}{
-		"exactly full":      {deadLetters("flood", 7000, 1), nil},
-		"many messages":     {deadLetters("flood", 7500, 1), map[string]int{"flood": 500}},
-		"large messages":    {deadLetters("flood", 30, 10_000_000), map[string]int{"flood": 5}},
-		"many clients":      {backscatter(7500, 1), map[string]int{"client": 500}},
-		"large backscatter": {backscatter(300, 1_000_000), map[string]int{"client": 47}},
-		"both":              {slices.Concat(backscatter(1500, 1), deadLetters("flood", 7000, 1)), map[string]int{"client": 500, "flood": 1000}},
+		"exactly full":   {deadLetters("flood", 7000, 1), nil},
+		"many messages":  {deadLetters("flood", 7500, 1), map[string]int{"flood": 500}},
+		"large messages": {deadLetters("flood", 30, 10_000_000), map[string]int{"flood": 5}},
+		"many clients":   {backscatter(7500, 1), map[string]int{"billing": 500}},
 	} {
 		got := map[string]int{}
-		for _, u := range chooseEvictions(slices.Concat(deadLetters("billing", 3000, 1000), c.others), trustNobody) {
+		for _, u := range chooseEvictions(slices.Concat(deadLetters("billing", 3000, 1000), c.others)) {
 			kind, _, _ := strings.Cut(u.Owner, ":")
 			got[kind]++
 		}
@@ -59,7 +55,7 @@ func TestMailWhoseBounceMayArriveIsEvictedFirst(t *testing.T) {
 	all := deadLetters("app", maxMessages+2, 1)
 	all[500].Failed = 0
 	all[500].Waiting = 1
-	if got, want := chooseEvictions(all, trustNobody), []state.Undelivered{all[500], all[0]}; !slices.Equal(got, want) {
+	if got, want := chooseEvictions(all), []state.Undelivered{all[500], all[0]}; !slices.Equal(got, want) {
 		t.Errorf("evicted %v, want %v", got, want)
 	}
 }

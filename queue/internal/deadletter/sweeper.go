@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// A sweep reads every undelivered message, so the pause after it grows with their number.
+	// A sweep reads every undelivered message, so the pause after it grows with their number. That bounds its share of the
+	// CPU time, however many there are.
 	minPause        = time.Second
 	pausePerMessage = time.Millisecond
 	// maxProposed is the number of events that a sweep commits at a time, so that mail can flow in between.
@@ -54,7 +55,6 @@ type Sweeper struct {
 	o           Options
 	deadLetters metric.Int64UpDownCounter
 	deleted     metric.Int64Counter
-	ownEvicted  metric.Int64Counter
 }
 
 // NewSweeper returns a Sweeper and registers its metrics.
@@ -62,16 +62,16 @@ func NewSweeper(o Options) *Sweeper {
 	deadLetters, err1 := o.Meter.Int64UpDownCounter("quorumta_queue_dead_letters",
 		metric.WithDescription("Failed messages that are retained because their bounces failed too"))
 	deleted, err2 := o.Meter.Int64Counter("quorumta_queue_undelivered_deleted",
-		metric.WithDescription("Failed messages that were deleted although their senders had not been told; by reason (expired or evicted)"))
+		metric.WithDescription("Failed messages that left the store of dead letters although their senders had not been told; by reason (expired or evicted)"))
 	ownEvicted, err3 := o.Meter.Int64Counter("quorumta_queue_own_undelivered_evicted",
-		metric.WithDescription("Failed messages of the relay's own clients that were evicted from the store of dead letters"))
+		metric.WithDescription("Failed messages of the relay's own clients that were evicted from the store of dead letters; 0 unless the node runs an older version"))
 	if err := errors.Join(err1, err2, err3); err != nil {
 		o.Log.Warn("failed to register the metrics of dead letters", "error", err)
 	}
-	s := &Sweeper{o: o, deadLetters: deadLetters, deleted: deleted, ownEvicted: ownEvicted}
+	s := &Sweeper{o: o, deadLetters: deadLetters, deleted: deleted}
 	// Export 0, so that the first event shows as an increase.
 	s.deadLetters.Add(context.Background(), 0)
-	s.ownEvicted.Add(context.Background(), 0)
+	ownEvicted.Add(context.Background(), 0) // nothing increases it, but existing alert rules name it
 	s.countDeleted(reasonExpired, 0)
 	s.countDeleted(reasonEvicted, 0)
 	return s
@@ -97,16 +97,28 @@ func (s *Sweeper) Run(ctx context.Context, l Leader) {
 		reported = n
 	}
 	defer report(0)
+	var sweptAt time.Time
+	var swept uint64
 	for {
-		// Without the results of the bounces, mail would be evicted to make space for mail that can go.
-		if s.count(l).Messages > 0 && s.commit(ctx, l, s.findEndedBounces(l)) {
-			s.commit(ctx, l, s.findExcess(l))
+		// Mail that has arrived since the last sweep must not postpone the next.
+		waiting := s.count(l).Messages
+		if waiting > 0 && time.Since(sweptAt) >= time.Duration(min(swept, waiting))*pausePerMessage {
+			s.sweep(ctx, l)
+			sweptAt = time.Now()
+			swept = waiting
 		}
-		left := s.count(l)
-		report(int64(left.DeadLetters))
-		if !clock.Pause(ctx, max(minPause, time.Duration(min(left.Messages, maxMessages))*pausePerMessage)) {
+		report(int64(s.count(l).DeadLetters))
+		if !clock.Pause(ctx, minPause) {
 			return
 		}
+	}
+}
+
+// sweep records the results of bounces, and then dismisses the messages that have expired or must be evicted.
+func (s *Sweeper) sweep(ctx context.Context, l Leader) {
+	// Without the results of the bounces, mail would be evicted to make space for mail that can go.
+	if s.commit(ctx, l, s.findEndedBounces(l)) {
+		s.commit(ctx, l, s.findExcess(l))
 	}
 }
 
@@ -148,19 +160,15 @@ func (s *Sweeper) commit(ctx context.Context, l Leader, all []decision) bool {
 // findEndedBounces returns a BounceEnded for each bounce whose result is known but not recorded.
 func (s *Sweeper) findEndedBounces(l Leader) (decisions []decision) {
 	_ = s.o.Replicas.View(l.Shard(), func(r state.Reader) {
-		history := func(id mail.MessageID) []state.Record {
-			records, _ := state.History(r, id)
-			return records
-		}
 		state.EachUndelivered(r, "", func(u state.Undelivered) bool {
 			if u.Waiting == 0 {
 				return true
 			}
 			for _, owed := range state.OwedBounces(r, u.ID) {
-				if phase, queued := state.PhaseOf(r, owed.ID, 0); owed.Failed || (queued && phase.IsQueued()) {
+				if owed.Failed {
 					continue
 				}
-				if bounce := Follow(owed.ID, history); bounce.State != Queued {
+				if bounce := resultOf(r, owed.ID); bounce.State != Queued {
 					decisions = append(decisions, s.endBounce(u, owed.ID, bounce))
 				}
 			}
@@ -188,33 +196,33 @@ func (s *Sweeper) findExcess(l Leader) (decisions []decision) {
 	now := l.Now()
 	trustedClock := s.o.Clock.Trusted()
 	retention := s.o.Retention()
-	var current []state.Undelivered
 	_ = s.o.Replicas.View(l.Shard(), func(r state.Reader) {
 		_, restored := state.Suspended(r) // the operator has not yet reviewed the backup's mail
+		var untrusted []state.Undelivered
 		state.EachUndelivered(r, "", func(u state.Undelivered) bool {
 			expired := retention == 0 || (u.Waiting == 0 && now.Sub(u.Since) >= retention)
 			if expired && trustedClock && !restored {
-				decisions = append(decisions, s.dismiss(u, reasonExpired))
-			} else {
-				current = append(current, u)
+				decisions = append(decisions, s.dismiss(r, u, reasonExpired))
+			} else if u.Client != "" && !s.o.Trusted(u.Client) {
+				untrusted = append(untrusted, u)
 			}
 			return true
 		})
+		for _, u := range chooseEvictions(untrusted) {
+			decisions = append(decisions, s.dismiss(r, u, reasonEvicted))
+		}
 	})
-	for _, u := range chooseEvictions(current, s.o.Trusted) {
-		decisions = append(decisions, s.dismiss(u, reasonEvicted))
-	}
 	return decisions
 }
 
 // dismiss returns the decision that ends the retention of a message whose sender has not been told.
-func (s *Sweeper) dismiss(u state.Undelivered, reason string) decision {
+func (s *Sweeper) dismiss(r state.Reader, u state.Undelivered, reason string) decision {
+	text := "a failed message is no longer retained, although its sender has not been told"
+	if u.IsListedAsRetained(r) {
+		text = "the sender of a failed message has not been told; it is not listed as a dead letter, but quorumta queue resend --failed still finds it"
+	}
 	return decision{id: u.ID, event: &event.Dismissed{}, report: func() {
 		s.countDeleted(reason, 1)
-		if reason == reasonEvicted && !isUntrusted(&u, s.o.Trusted) {
-			s.ownEvicted.Add(context.Background(), 1)
-		}
-		s.o.Log.Warn("a failed message is no longer retained, although its sender has not been told",
-			"id", u.ID, "reason", reason, "application", u.Owner, "size", u.Size, "dead_letter", u.IsDeadLetter())
+		s.o.Log.Warn(text, "id", u.ID, "reason", reason, "application", u.Owner, "size", u.Size, "dead_letter", u.IsDeadLetter())
 	}}
 }
