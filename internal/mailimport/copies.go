@@ -19,13 +19,15 @@ const maxRenameRounds = 8
 type messageCopy struct {
 	source  *importer
 	replica *replica
-	// length is that of its history, and outcomes is the result of outcomes.Of.
-	length   int
-	outcomes []event.Event
+	history []state.Record
+	// dead and waiting are the results of unreported, and outcomes is that of outcomes.Of.
+	dead, waiting []uint32
+	outcomes      []event.Event
 }
 
 // copies returns the copies of a message in all directories, the one with the longest history first.
 func (b *importRun) copies(id mail.MessageID) (all []messageCopy) {
+	isDeadLetter := false
 	for _, im := range b.importers {
 		for _, r := range im.replicas {
 			for _, alias := range r.idsOf(id) {
@@ -34,12 +36,23 @@ func (b *importRun) copies(id mail.MessageID) (all []messageCopy) {
 					r.shard.Report(fmt.Errorf("message %s: %w", alias, err))
 				}
 				if history = append(history, r.orphans[alias]...); len(history) > 0 {
-					all = append(all, messageCopy{source: im, replica: r, length: len(history), outcomes: outcomes.Of(history)})
+					c := messageCopy{source: im, replica: r, history: history}
+					c.dead, c.waiting = r.unreported(alias)
+					isDeadLetter = isDeadLetter || len(c.dead) > 0
+					all = append(all, c)
 				}
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b messageCopy) int { return cmp.Compare(b.length, a.length) })
+	for i := range all {
+		c := &all[i]
+		unreported := c.dead
+		if isDeadLetter { // an older copy may not know that the bounce has failed
+			unreported = slices.Concat(c.dead, c.waiting)
+		}
+		c.outcomes = outcomes.Of(c.history, unreported)
+	}
+	slices.SortStableFunc(all, func(a, b messageCopy) int { return cmp.Compare(len(b.history), len(a.history)) })
 	return all
 }
 

@@ -1,4 +1,4 @@
-// Package mailimport adds the queued mail in data directories to a running cluster.
+// Package mailimport adds the queued mail and the dead letters in data directories to a running cluster.
 //
 // A directory may be damaged, diverged or obsolete, and may belong to a witness or to another cluster. It is
 // only read. A message is added, in the state "restored", if the cluster has not committed its acceptance and
@@ -20,7 +20,6 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mailimport/datadir"
-	"quorumta/internal/mailimport/outcomes"
 	"quorumta/internal/system/encryption"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
@@ -74,6 +73,8 @@ type Imported struct {
 	Original mail.MessageID `json:"original,omitempty"`
 	// AllRecipients is set if it has all recipients of its envelope again, including completed ones.
 	AllRecipients bool `json:"all_recipients,omitempty"`
+	// DeadLetter is set if it has recipients again whose failure its sender was never told about.
+	DeadLetter bool `json:"dead_letter,omitempty"`
 }
 
 // Incomplete is a message that cannot be added.
@@ -267,7 +268,9 @@ func (im *importer) importOne(ctx context.Context, r *replica, id, as mail.Messa
 	m, err := r.readMessage(id)
 	if m != nil {
 		m.merge(im.copies(id))
-		if !outcomes.Queued(m.status) {
+		queued, dead := m.countQueued()
+		done.DeadLetter = dead > 0
+		if queued == 0 {
 			im.mu.Lock()
 			defer im.mu.Unlock()
 			im.settled[id] = true

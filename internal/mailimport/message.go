@@ -16,7 +16,7 @@ import (
 // errUnfinished means that a message has parts but no envelope. Unless data is damaged, no client got 250 for it.
 var errUnfinished = errors.New("its envelope is missing; the client may not have finished sending it")
 
-// message is a queued message whose content matches its digest.
+// message is a queued message or dead letter whose content matches its digest.
 type message struct {
 	// accepted includes the content, unless that is in parts.
 	accepted event.Accepted
@@ -26,16 +26,37 @@ type message struct {
 	hold []event.Event
 	// status has the recipients that result from changes.
 	status *state.Message
+	// dead lists the recipients for which it is a dead letter.
+	dead []uint32
 }
 
-// merge drops the recipients that have completed in other copies of the message.
+// merge drops the recipients that have completed in other copies of the message, and holds it if it is then only a
+// dead letter.
 func (m *message) merge(copies []messageCopy) {
 	for _, c := range copies {
 		m.changes = append(m.changes, outcomes.Merge(m.status, c.outcomes)...)
 	}
+	if queued, dead := m.countQueued(); dead == queued && len(m.hold) == 0 {
+		m.hold = []event.Event{&event.Held{By: outcomes.Actor, Why: deadLetterReason}}
+	}
 }
 
-// readMessage reads and verifies a queued message. The error says why it is incomplete. If only its content is
+// countQueued returns the number of recipients that are left, and for how many of them the message is a dead letter.
+func (m *message) countQueued() (all, dead int) {
+	for i := range m.status.Recipients {
+		if m.status.Recipients[i].Phase.IsQueued() {
+			all++
+		}
+	}
+	for _, n := range m.dead {
+		if m.status.Recipients[n].Phase.IsQueued() {
+			dead++
+		}
+	}
+	return all, dead
+}
+
+// readMessage reads and verifies a message. The error says why it is incomplete. If only its content is
 // unreadable, the message is returned too.
 func (r *replica) readMessage(id mail.MessageID) (*message, error) {
 	history, err := r.history(id)
@@ -51,7 +72,8 @@ func (r *replica) readMessage(id mail.MessageID) (*message, error) {
 	}
 	m := &message{accepted: *history[0].Event.(*event.Accepted)}
 	contentErr := r.verifyContent(&m.accepted)
-	status, err := r.status(id)
+	dead, _ := r.unreported(id)
+	status, err := r.status(id, history, dead)
 	if err != nil { // start from the original recipients
 		r.shard.Report(fmt.Errorf("message %s: %w", id, err))
 		m.status = &state.Message{Accepted: m.accepted}
@@ -61,6 +83,7 @@ func (r *replica) readMessage(id mail.MessageID) (*message, error) {
 		return m, contentErr
 	}
 	m.status = status
+	m.dead = dead
 	m.changes = recipientChanges(history, status)
 	if len(status.Hosts) > 0 {
 		m.changes = append(m.changes, &event.Rerouted{By: outcomes.Actor, Hosts: status.Hosts})
@@ -122,7 +145,7 @@ func recipientChanges(history []state.Record, m *state.Message) (changes []event
 	}
 	completed := &event.Edited{By: outcomes.Actor, Why: "delivered or failed before the import", Count: uint32(len(m.Recipients))}
 	for n := range m.Recipients {
-		if phase := m.Recipients[n].Phase; phase == state.Delivered || phase == state.Failed || phase == state.Expired {
+		if phase := m.Recipients[n].Phase; phase == state.Delivered || phase == state.Failed || phase == state.Expired || phase == state.Bounced {
 			completed.Drop = append(completed.Drop, uint32(n))
 		}
 	}

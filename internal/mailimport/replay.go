@@ -170,12 +170,17 @@ func (r *replica) DeleteRange(lo, hi []byte) {
 	r.hiddenRanges = append(r.hiddenRanges, [2]string{string(lo), string(hi)})
 }
 
-// messageIDs returns the queued messages, including those of which only a part is left, in ascending order.
+// messageIDs returns the dead letters and the queued messages, including those of which only a part is left, in ascending order.
 func (r *replica) messageIDs() []mail.MessageID {
 	found := maps.Clone(r.partial)
 	for _, kind := range []byte{keys.Message, keys.Status, keys.Upload} {
 		for _, key := range r.keys([]byte{kind}, []byte{kind + 1}) {
 			found[mail.MessageID(key[1:])] = true
+		}
+	}
+	for _, key := range r.keys([]byte{keys.Undelivered}, []byte{keys.Undelivered + 1}) {
+		if id := mail.MessageID(key[1:]); r.isDeadLetter(id) {
+			found[id] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(found))
@@ -188,11 +193,11 @@ func (r *replica) isUnfinished(id mail.MessageID) bool {
 	return uploading && !queued && !r.partial[id]
 }
 
-// hasCompleted reports whether the replica shows that a message has left the queue.
+// hasCompleted reports whether the replica shows that a message has left the queue, and is no dead letter.
 func (r *replica) hasCompleted(id mail.MessageID) bool {
 	history, err := r.history(id)
 	_, queued := r.Get(keys.IDKey(keys.Message, id))
-	return err == nil && len(history) > 0 && !queued
+	return err == nil && len(history) > 0 && !queued && !r.isDeadLetter(id)
 }
 
 // history returns a message's history, or nil if it has none.
@@ -202,12 +207,17 @@ func (r *replica) history(id mail.MessageID) (history []state.Record, err error)
 	return history, nil
 }
 
-// status returns a queued message with its delivery status.
-func (r *replica) status(id mail.MessageID) (m *state.Message, err error) {
+// status returns a queued message or a dead letter with its delivery status. The recipients in dead are queued again.
+func (r *replica) status(id mail.MessageID, history []state.Record, dead []uint32) (m *state.Message, err error) {
 	defer catch(&err)
 	m, ok := state.Load(r, id)
-	if !ok {
+	if _, queued := r.Get(keys.IDKey(keys.Message, id)); !queued && len(dead) > 0 {
+		m = completedStatus(history)
+	} else if !ok {
 		return nil, errors.New("its delivery status is missing")
+	}
+	for _, n := range dead {
+		m.Recipients[n].Phase = state.Pending
 	}
 	return m, nil
 }

@@ -92,7 +92,7 @@ func (s *source) accept(size int, treatments []event.PolicyAction, names ...stri
 	}
 	a := &event.Accepted{
 		ID: id, Size: int64(size), Digest: event.Digest{Sum: sha256.Sum256(text), By: event.SHA256},
-		Envelope: mail.Envelope{Recipients: recipients(names...)}, Treatments: treatments, Content: text,
+		Envelope: mail.Envelope{From: mail.Address{Local: "from", Domain: "a.example"}, Recipients: recipients(names...)}, Treatments: treatments, Content: text,
 	}
 	if size > event.MaxPart {
 		for part := range slices.Chunk(text, event.MaxPart) {

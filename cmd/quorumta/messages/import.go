@@ -21,6 +21,7 @@ type importCmd struct {
 // Help implements kong.HelpProvider.
 func (c *importCmd) Help() string {
 	return "Messages that the cluster has not accepted are added in the state restored, and the others are skipped. " +
+		"Dead letters are added for their failed recipients, and put on hold. " +
 		"Recipients that any of the directories shows as delivered, failed or removed are dropped, also from mail that is already in that state. " +
 		"The directories are only read, and the command can be repeated. It exits with status 1 if a message is incomplete or some data is unreadable."
 }
@@ -134,6 +135,9 @@ func (c *importCmd) printResult(s console.Streams, r *mailimport.Result) {
 	for _, m := range r.Imported {
 		if m.Original != "" {
 			fmt.Fprintf(s.Out, "  %s has the new ID %s\n", m.Original, m.ID)
+		}
+		if m.DeadLetter {
+			fmt.Fprintf(s.Out, "  %s is a dead letter, and has its failed recipients again; if it has no others, it is also on hold\n", m.ID)
 		}
 		if m.AllRecipients {
 			fmt.Fprintf(s.Out, "  %s has all of its original recipients, including any that had received it\n", m.ID)

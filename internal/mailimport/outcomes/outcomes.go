@@ -16,20 +16,32 @@ import (
 // Actor is recorded on the events that an import adds to a message.
 const Actor = "queue import"
 
-// Of returns the events of a history that complete or change recipients, without their details.
-func Of(history []state.Record) (events []event.Event) {
+// Of returns the events of a history that complete or change recipients, without their details. The failures of the
+// unreported recipients are left out.
+func Of(history []state.Record, unreported []uint32) (events []event.Event) {
+	isUnreported := map[uint32]bool{}
+	for _, n := range unreported {
+		isUnreported[n] = true
+	}
+	dropFailed := func(recipients []uint32) {
+		if drop := slices.DeleteFunc(slices.Clone(recipients), func(n uint32) bool { return isUnreported[n] }); len(drop) > 0 {
+			events = append(events, &event.Edited{Drop: drop})
+		}
+	}
 	for _, record := range history {
 		switch e := record.Event.(type) {
 		case *event.Delivered:
 			events = append(events, &event.Edited{Drop: e.Recipients})
 		case *event.Failed:
-			events = append(events, &event.Edited{Drop: e.Recipients})
+			dropFailed(e.Recipients)
 		case *event.Expired:
-			events = append(events, &event.Edited{Drop: e.Recipients})
+			dropFailed(e.Recipients)
 		case *event.Expanded, *event.Edited:
 			events = append(events, e)
 		case *event.Bounced:
-			events = append(events, &event.Removed{})
+			if len(unreported) == 0 {
+				events = append(events, &event.Removed{})
+			}
 		case *event.Removed:
 			// If a withdrawal was never committed, another leader may have acknowledged the message.
 			if !e.Recalled {
@@ -72,11 +84,6 @@ func Merge(m *state.Message, events []event.Event) []event.Event {
 		})
 	}
 	return x.changes
-}
-
-// Queued reports whether m has a recipient that has not completed.
-func Queued(m *state.Message) bool {
-	return slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase.IsQueued() })
 }
 
 // merger holds the state of Merge.

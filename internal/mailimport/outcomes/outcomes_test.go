@@ -99,17 +99,18 @@ func TestMergeLeavesWhatEveryCopyOwes(t *testing.T) {
 		}
 		history, _ := state.History(theirs, id)
 		if m, ok := state.Load(ours, id); ok {
-			if changes := Merge(m, Of(history)); changes != nil {
+			if changes := Merge(m, Of(history, nil)); changes != nil {
 				apply(t, ours, changes...)
 			}
-			if Queued(m) != (len(want) > 0) {
-				t.Fatalf("seed %d: Queued() = %t, but %v are owed the message", seed, Queued(m), want)
+			queued := slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase.IsQueued() })
+			if queued != (len(want) > 0) {
+				t.Fatalf("seed %d: queued = %t, but %v are owed the message", seed, queued, want)
 			}
 		}
 		if got := owed(ours); !slices.Equal(got, want) {
 			t.Fatalf("seed %d: the message is owed to %v, want %v", seed, got, want)
 		}
-		if m, ok := state.Load(ours, id); ok && Merge(m, Of(history)) != nil {
+		if m, ok := state.Load(ours, id); ok && Merge(m, Of(history, nil)) != nil {
 			t.Fatalf("seed %d: a second merge changes the message", seed)
 		}
 	}
