@@ -264,6 +264,7 @@ func (n *node) wireSMTP() error {
 		Accepted:     n.sampleAccepted,
 		Refused:      n.recordRejection,
 		Failed:       n.recordFailedSession,
+		Discarded:    n.recordDiscard,
 		Transcripts:  n.admin.Transcripts(),
 		PolicyFailed: n.withdrawal.Report,
 		Activity:     activityRecorder{n},

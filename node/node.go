@@ -143,6 +143,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	probes := startComponent(ctx, broken, "dependencies", n.withdrawal.Run)
 	stats := startComponent(ctx, broken, "stats", n.records.Stats.Run)
 	rejectLog := startComponent(ctx, broken, "refusals", n.records.Rejections.Run)
+	discardLog := startComponent(ctx, broken, "discards", n.records.Discards.Run)
 	auditLog := startComponent(ctx, broken, "audit", n.runAudit)
 	count := startComponent(ctx, broken, "counters", n.counters.Run)
 	catchUp := startComponent(ctx, broken, "catch-up", n.watchCatchUp)
@@ -190,7 +191,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	serve.stop()
 	receive.stop()
 	deliver.stop()
-	for _, c := range []*component{fallback, catchUp, secure, edits, tables, renew, domains, compare, retain, joins, push, issue, tokens, take, sweep, auditLog, rejectLog, stats, probes, ready, queue, count, cluster, keys, webServer, address, mailq, adminServer} {
+	for _, c := range []*component{fallback, catchUp, secure, edits, tables, renew, domains, compare, retain, joins, push, issue, tokens, take, sweep, auditLog, rejectLog, discardLog, stats, probes, ready, queue, count, cluster, keys, webServer, address, mailq, adminServer} {
 		c.stop()
 	}
 	n.resolver.Close()

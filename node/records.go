@@ -19,7 +19,7 @@ import (
 	"quorumta/smtp"
 )
 
-// wireRecords creates the statistics, the rejection log and the audit log.
+// wireRecords creates the statistics, the logs of rejections and discards, and the audit log.
 func (n *node) wireRecords() {
 	f := n.file
 	n.records = admin.Records{
@@ -31,12 +31,16 @@ func (n *node) wireRecords() {
 			Dir: filepath.Join(f.Data, "refused"), Node: f.Node, Retention: n.rejectionRetention,
 			Written: func() { n.records.Stats.SaveRefused() }, Peers: n.peerLiveness, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
 		}),
+		Discards: rejectlog.New(rejectlog.Options{
+			Dir: filepath.Join(f.Data, "discarded"), Node: f.Node, Discards: true, Retention: n.rejectionRetention,
+			Written: func() {}, Peers: n.peerLiveness, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
+		}),
 		Audit: audit.New(audit.Options{
 			Node: f.Node, Queue: n.queue, File: filepath.Join(f.Data, audit.File), Retention: n.auditRetention,
 			Witnesses: n.liveWitnesses, Call: n.cluster.Call, Log: n.log,
 		}),
 	}
-	rpc.Register(n.cluster, n.records.Stats.Handlers(), n.records.Rejections.Handlers(), n.records.Audit.Handlers())
+	rpc.Register(n.cluster, n.records.Stats.Handlers(), n.records.Rejections.Handlers(), n.records.Discards.Handlers(), n.records.Audit.Handlers())
 	n.admin.SetRecords(n.records)
 	n.activity = alert.NewActivity()
 	n.flow = mailflow.NewRecord()
@@ -84,6 +88,15 @@ func (n *node) recordFailedSession(r smtp.Refusal) {
 	n.records.Rejections.AddFailure(rejectlog.Refusal{
 		Stage: r.Stage, From: r.From, To: r.To, Reply: r.Reply,
 		Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Assigned: r.Assigned, Listener: c.Listener,
+	})
+}
+
+// recordDiscard adds discarded recipients to the log of discards.
+func (n *node) recordDiscard(d smtp.Discard) {
+	c := &d.Client
+	n.records.Discards.Add(rejectlog.Refusal{
+		Stage: d.Stage, From: d.From, To: d.To, Rewritten: d.Rewritten, Rule: d.Rule, HeaderID: d.HeaderID, QueueID: string(d.ID),
+		Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: d.App, Assigned: d.Assigned, Listener: c.Listener,
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +15,8 @@ import (
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/intake"
+	"quorumta/queue/search"
+	"quorumta/queue/search/words"
 	"quorumta/queue/state"
 )
 
@@ -32,6 +35,11 @@ type Fingerprint = intake.Fingerprint
 // The caller writes the message content to it. It returns nil if there is no Message-ID.
 func NewFingerprint(submitter string, e *mail.Envelope, messageID string) *Fingerprint {
 	return intake.NewFingerprint(submitter, e, messageID)
+}
+
+// RetryFingerprint returns the fingerprint of a message whose client marks its attempts with a secret token.
+func RetryFingerprint(token string, recipients []mail.Address) *Fingerprint {
+	return intake.RetryFingerprint(token, recipients)
 }
 
 // NamedFingerprint returns the fingerprint of a message whose client supplied an idempotency key.
@@ -103,6 +111,19 @@ func (own *ownerShards) Earlier(ctx context.Context, f *Fingerprint, owner uint1
 		}
 	}
 	return "", nil
+}
+
+// MayHaveFailed implements intake.OwnerShards.
+func (own *ownerShards) MayHaveFailed(ctx context.Context, id mail.MessageID) (bool, error) {
+	history, err := own.q.committedHistory(ctx, id)
+	if err != nil {
+		return false, err
+	}
+	recipients := search.Recipients(history, nil, time.Time{})
+	hasFailed := func(r search.Recipient) bool {
+		return r.State == words.Removed || words.MatchesState(r.State, words.Failed)
+	}
+	return len(recipients) == 0 || slices.ContainsFunc(recipients, hasFailed), nil
 }
 
 // clearOutage records that the shard is available again.

@@ -47,8 +47,8 @@ func (w *world) spread() {
 	}
 }
 
-// A resubmitted message, small or large, gets its original ID on every node, even after a failover or after it
-// has completed.
+// A resubmitted message, small or large, gets its original ID on every node, even after a failover. After
+// its removal it is a new message, whose own resubmissions are deduplicated.
 func TestResubmissionGetsOriginalID(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.spread()
@@ -78,8 +78,15 @@ func TestResubmissionGetsOriginalID(t *testing.T) {
 			t.Errorf("Count() = %+v, %v, want one message per distinct content", n, err)
 		}
 		_, leader := w.awaitLeader(first["a"].Shard())
-		if err := leader.queue.Operate(t.Context(), queue.ActionRemove, first["b"], "op", "test"); err != nil {
-			t.Fatal(err)
+		for _, content := range []string{"b", strings.Repeat("c", 600<<10)} {
+			if err := leader.queue.Operate(t.Context(), queue.ActionRemove, first[content], "op", "test"); err != nil {
+				t.Fatal(err)
+			}
+			id, err := w.submitOnce(w.nodes["n2"], content)
+			if err != nil || id == first[content] {
+				t.Fatalf("after the removal of %s, submitOnce = %s, %v, want a new ID", first[content], id, err)
+			}
+			first[content] = id
 		}
 		w.kill(leader.name)
 		again("after the death of its leader")

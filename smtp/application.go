@@ -91,6 +91,7 @@ func (s *session) dropSuppressed(t *transaction) error {
 	}
 	for _, to := range suppressed {
 		s.logDiscardedRecipient(to, suppressionRule)
+		t.discards.drop(to, suppressionRule)
 	}
 	m := rules.Message{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRecipientChanges(suppressed, nil)
 	t.envelope.Recipients = m.Recipients

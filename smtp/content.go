@@ -145,6 +145,9 @@ func (s *session) applyContentDecision(t *transaction, d *Decision) error {
 		for _, rule := range result.By {
 			t.addRule(rule)
 		}
+		for _, removed := range result.Gone {
+			t.discards.drop(removed.Rcpt, removed.Rule)
+		}
 		if d.Do != policy.Discard { // otherwise one log line lists them all
 			for _, removed := range result.Gone {
 				s.logDiscardedRecipient(removed.Rcpt, removed.Rule)
@@ -156,6 +159,7 @@ func (s *session) applyContentDecision(t *transaction, d *Decision) error {
 	}
 	switch d.Do {
 	case policy.Discard:
+		t.discards.rule = d.Rule
 		return errDiscarded
 	case policy.Hold:
 		t.actions.List = append(t.actions.List, event.PolicyAction{Rule: d.Rule, Hold: true})

@@ -93,11 +93,12 @@ func (s *session) Data(r io.Reader) error {
 	id, err := s.store(t, head, r, &buf, &h)
 	switch {
 	case err == errDiscarded:
-		return s.acknowledgeDiscarded(t)
+		return s.acknowledgeDiscarded(t, &h)
 	case err != nil:
 		return s.rejectMessage(t, err)
 	}
 	s.recordAccepted(t, id)
+	s.reportDiscards(t, h.MessageID, id)
 	return queuedReply(id)
 }
 

@@ -13,15 +13,15 @@ const deduplicateOff = "off"
 // are keyed by login, since they may reconnect from another address.
 func (s *session) fingerprint(t *transaction, id string) *queue.Fingerprint {
 	once := s.port.Own.Once
-	switch {
+	switch token := s.conn.ExtraMailOptions().RetryToken; {
 	case s.state.app != nil:
 		return s.state.app.Fingerprint
-	case once == deduplicateOff:
+	case token != "":
+		return queue.RetryFingerprint(token, t.recorded.givenRecipients)
+	case once == deduplicateOff || !s.port.isInNetwork(s.state.addr, once):
 		return nil
 	case s.client.Login != "":
 		return queue.NewFingerprint("login "+s.client.Login, &t.envelope, id)
-	case once != "" && t.policy.Env.In(s.state.addr, once):
-		return queue.NewFingerprint("client "+caller.Net(s.state.addr).String(), &t.envelope, id)
 	}
-	return nil
+	return queue.NewFingerprint("client "+caller.Net(s.state.addr).String(), &t.envelope, id)
 }

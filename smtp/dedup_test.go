@@ -11,10 +11,12 @@ import (
 
 	"quorumta/internal/policy/filter"
 	"quorumta/mail"
+	"quorumta/queue"
+	"quorumta/queue/event"
 	"quorumta/smtp"
 )
 
-// Authenticated and configured clients get the first ID again for a resubmitted message. For other clients it
+// Configured clients get the first ID again for a resubmitted message. For other clients, even authenticated ones, it
 // is a new message.
 func TestResubmissionIsDeduplicated(t *testing.T) {
 	dir := t.TempDir()
@@ -52,9 +54,9 @@ func TestResubmissionIsDeduplicated(t *testing.T) {
 	}{
 		{"a stranger's", 0, "Message-ID: <1@a>\r\n\r\nhello\r\n", false},
 		{"a named client's", 1, "Message-ID: <1@a>\r\n\r\nhello\r\n", true},
-		{"one of a login", 2, "Message-ID: <1@a>\r\n\r\nhello\r\n", true},
-		{"a long one", 2, "Message-ID: <1@a>\r\n\r\n" + strings.Repeat("hello\r\n", 20_000), true},
-		{"one without an id", 2, "Subject: x\r\n\r\nhello\r\n", false},
+		{"one of a login", 2, "Message-ID: <1@a>\r\n\r\nhello\r\n", false},
+		{"a long one", 1, "Message-ID: <1@a>\r\n\r\n" + strings.Repeat("hello\r\n", 20_000), true},
+		{"one without an id", 1, "Subject: x\r\n\r\nhello\r\n", false},
 		{"one where it is off", 3, "Message-ID: <1@a>\r\n\r\nhello\r\n", false},
 	} {
 		first, second := send(x.listener, x.content), send(x.listener, x.content)
@@ -103,5 +105,62 @@ func TestResubmissionThroughMilterIsDeduplicated(t *testing.T) {
 	}
 	if n := checks.Load(); n != 6 {
 		t.Errorf("the milter saw %d messages, want 6", n)
+	}
+}
+
+// A message is not deduplicated against one that has failed for any recipient, however often that happens.
+func TestMessageIsAcceptedAgainAfterAFailure(t *testing.T) {
+	h := open(t, func(o *smtp.Options) { o.Listeners[0].Own.Once = "loopback" })
+	c := h.dial()
+	c.expectReply("220")
+	c.command("EHLO x", "250")
+	send := func() mail.MessageID {
+		t.Helper()
+		return queueIDOf(c.sendTo("Message-ID: <1@a>\r\n\r\nhello\r\n", "250", "ann", "bob"))
+	}
+	seen := map[mail.MessageID]bool{}
+	for round := range 20 {
+		id := send()
+		if seen[id] {
+			t.Fatalf("round %d: got the ID %s of a message that has failed", round, id)
+		}
+		seen[id] = true
+		if round < 3 && send() != id {
+			t.Errorf("round %d: the resubmission of a queued message is a new one", round)
+		}
+		if err := h.queue.Resolve(t.Context(), queue.Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: []uint32{1}}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// queueIDOf returns the queue ID at the end of a reply.
+func queueIDOf(reply string) mail.MessageID {
+	words := strings.Fields(reply)
+	return mail.MessageID(words[len(words)-1])
+}
+
+// The token and the recipients alone identify a retry of the sendmail command, even for a client in "deduplicate".
+func TestRetryTokenIdentifiesASubmission(t *testing.T) {
+	for _, once := range []string{"", "loopback"} {
+		h := open(t, func(o *smtp.Options) { o.Listeners[0].Own.Once = once })
+		c := h.dial()
+		c.expectReply("220")
+		c.command("EHLO x", "250")
+		send := func(token, to, body string) mail.MessageID {
+			t.Helper()
+			c.command("MAIL FROM:<a@example.net> XRETRYTOKEN="+strings.Repeat(token, 32), "250")
+			c.command("RCPT TO:<"+to+"@example.org>", "250")
+			c.command("DATA", "354")
+			return queueIDOf(c.command("Message-ID: <1@a>\r\n\r\n"+body+"\r\n.", "250"))
+		}
+		first := send("1", "ann", "hello")
+		if send("1", "ann", "completed differently") != first {
+			t.Errorf("deduplicate %q: a retry is a new message", once)
+		}
+		if send("2", "ann", "hello") == first || send("1", "bob", "hello") == first {
+			t.Errorf("deduplicate %q: another invocation or recipient counts as a retry", once)
+		}
+		c.command("MAIL FROM:<a@example.net> XRETRYTOKEN=1", "555")
 	}
 }

@@ -77,12 +77,13 @@ func (s *session) discardContent(t *transaction, r io.Reader, head, buf []byte, 
 	if err := s.recordFeedback(t, h, func() (io.Reader, error) { return &first, nil }); err != nil {
 		return s.rejectMessage(t, err)
 	}
-	return s.acknowledgeDiscarded(t)
+	return s.acknowledgeDiscarded(t, h)
 }
 
-// acknowledgeDiscarded logs a discarded message and returns a 250 reply without a queue ID.
-func (s *session) acknowledgeDiscarded(t *transaction) error {
+// acknowledgeDiscarded logs and reports a discarded message, and returns a 250 reply without a queue ID.
+func (s *session) acknowledgeDiscarded(t *transaction, h *watch.Header) error {
 	t.accepted = true
+	s.reportDiscards(t, h.MessageID, "")
 	s.server.o.Log.InfoContext(t.trace.ctx, "discarded", "client", s.client.IP, "helo", s.client.Helo,
 		"from", t.envelope.From.String(), "to", formatRecipients(t.envelope.Recipients), "size", t.size,
 		"rule", strings.Join(event.RuleNames(t.rules), ","))

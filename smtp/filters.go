@@ -118,6 +118,7 @@ func (s *session) finishFilters(t *transaction, a *inboundStream, m *Mail) error
 	if err := s.applyFilterChanges(t, a, m, &found.All); err != nil {
 		return s.stageFailure(stageFilters, err)
 	}
+	t.discards.dropFiltered(found)
 	if len(t.envelope.Recipients) == 0 {
 		return errDiscarded
 	}
@@ -138,8 +139,7 @@ func (s *session) applyFilterVerdict(t *transaction, m *Mail, d *policy.Decision
 	case policy.Reject, policy.Defer:
 		return s.rejectByRule(stageFilters, d, formatRecipients(t.envelope.Recipients))
 	case policy.Discard:
-		t.addRule(d.Rule)
-		return errDiscarded
+		return t.discardMessage(d.Rule)
 	case policy.Hold:
 		t.addRule(d.Rule)
 		t.actions.List = append(t.actions.List, event.PolicyAction{Rule: d.Rule, Hold: true})

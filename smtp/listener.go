@@ -254,7 +254,7 @@ func ClientOf(ctx context.Context) netip.Addr { return connStateFrom(ctx).addr }
 func (p *port) offers(ctx context.Context) parameter.Offers {
 	addr := connStateFrom(ctx).addr
 	env := p.policy().Env
-	o := parameter.Offers{Private: p.commandSettings(connStateFrom(ctx)).Extension()}
+	o := parameter.Offers{Private: p.commandSettings(connStateFrom(ctx)).Extension(), RetryToken: p.Own.Once != deduplicateOff}
 	for keyword, net := range p.Extensions {
 		if !env.In(addr, net) {
 			o.Withheld = append(o.Withheld, keyword)

@@ -81,6 +81,8 @@ type Options struct {
 	// Failed is like Refused for a session that ended without its message, although no rejection explains that. The
 	// stage is tls or session, and Reply holds the cause.
 	Failed func(Refusal)
+	// Discarded is like Refused for recipients that are dropped although the client gets 250 for their message.
+	Discarded func(Discard)
 	// Transcripts, if not nil, receives the dialogues that operators capture.
 	Transcripts *transcript.Recorder
 	// PolicyFailed, if not nil, receives the error of each rule or filter that defers a client. It is called
@@ -225,8 +227,8 @@ type ListenerOptions struct {
 	NoWait string
 	// NoReverseDNS treats all clients as having no name.
 	NoReverseDNS bool
-	// Once names the network whose resubmitted messages are deduplicated. Mail from authenticated clients is
-	// deduplicated too, unless Once is "off".
+	// Once names the network whose resubmitted messages are deduplicated. The retries of the sendmail command
+	// are recognized from any client, unless Once is "off".
 	Once string
 	// Message, Recipients and PerClient are as in Limits; PerClient counts connections to
 	// this listener.

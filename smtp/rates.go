@@ -34,8 +34,7 @@ func (s *session) countActualSize(t *transaction) error {
 	t.counted = size
 	err = s.applyRateDecision(ctx, d, notes, err)
 	if err == nil && d.Do == policy.Discard {
-		t.addRule(d.Rule)
-		return errDiscarded
+		return t.discardMessage(d.Rule)
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -96,6 +97,7 @@ type transaction struct {
 	// returnPathID is the message ID encoded in a recipient that is one of our signed return paths.
 	returnPathID mail.MessageID
 	recorded     recording
+	discards     discardList
 
 	trace    *transactionSpan // nil until the header has been read
 	accepted bool
@@ -257,8 +259,10 @@ func (s *session) admitRecipient(address mail.Address, opts *gosmtp.RcptOptions)
 	recorded.discarded = d.Do == policy.Discard
 	if d.Do == policy.Discard {
 		s.logDiscardedRecipient(recipient.Address, d.Rule)
+		s.tx.discards.recipients = append(s.tx.discards.recipients, discardedRecipient{address, recipient.Address, discardCause{stageRcpt, d.Rule}})
 		return nil
 	}
+	s.tx.discards.noteReplacements(address, recipient.Address, slices.Concat(s.state.effects, d.Said))
 	if !s.tx.isDuplicateRecipient(&recipient, address) {
 		s.tx.addRecipient(recipient, s.state, &d)
 	}

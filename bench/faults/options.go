@@ -40,7 +40,7 @@ type Options struct {
 	Plain bool
 	// Leads, if positive, is how many shards a failing leader is made to lead beforehand.
 	Leads int
-	// Login makes the clients authenticate over TLS, which also deduplicates their messages.
+	// Login makes the clients authenticate over TLS, and turns on the deduplication of their messages.
 	Login bool
 
 	// deduplicate enables deduplication of resubmitted messages.

@@ -192,7 +192,7 @@ func (tb *testbed) configure(node string, config []byte) []byte {
 		config = regexp.MustCompile(`\nrouters:.*\n`).ReplaceAllLiteral(config, router)
 	}
 	config = tb.routeToHop(node, config)
-	if tb.o.deduplicate {
+	if tb.o.deduplicate || tb.o.Login {
 		config = enableDeduplication(config)
 	}
 	if m.disk != nil {

@@ -16,6 +16,7 @@ import (
 type Records struct {
 	Stats      *stats.Collector
 	Rejections *rejectlog.Log
+	Discards   *rejectlog.Log
 	Audit      *audit.Trail
 }
 

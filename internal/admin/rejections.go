@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"quorumta/internal/admin/api"
@@ -15,7 +16,7 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// searchRejections returns one page of the rejections that match a search query, from all nodes, newest first.
+// searchRejections returns one page of the rejections and discards that match a search query, from all nodes, newest first.
 func (s *Server) searchRejections(ctx context.Context, q *api.SearchRequest) (*api.Rejections, error) {
 	query, err := parseSearch(q)
 	if err != nil {
@@ -34,12 +35,29 @@ func (s *Server) searchRejections(ctx context.Context, q *api.SearchRequest) (*a
 		return out, nil
 	}
 	query.Scope = s.scope(ctx)
-	found := s.records.Rejections.Find(ctx, query, before, cmp.Or(q.Limit, 100))
-	for i := range found.Rejections {
-		out.Rejections = append(out.Rejections, toAPIRejection(&found.Rejections[i]))
+	limit := cmp.Or(q.Limit, 100)
+	// Each kind has its own limit, so that many rejections cannot hide a discard.
+	var discards rejectlog.Found
+	var searching sync.WaitGroup
+	if s.records.Discards != nil && (before.IsZero() || query.OnlyDiscarded()) {
+		searching.Go(func() { discards = s.records.Discards.Find(ctx, query, before, limit) })
 	}
-	if out.Missing, out.Since = found.Missing, optionalTime(found.Since); found.More {
-		out.Cursor = strconv.FormatInt(found.Rejections[len(found.Rejections)-1].At.UnixMicro(), 10)
+	paged := s.records.Rejections.Find(ctx, query, before, limit)
+	searching.Wait()
+	for i := range paged.Rejections {
+		out.Rejections = append(out.Rejections, toAPIRejection(&paged.Rejections[i]))
+	}
+	for i := range discards.Rejections {
+		out.Discards = append(out.Discards, toAPIRejection(&discards.Rejections[i]))
+	}
+	out.MoreDiscards = discards.More
+	out.Missing = slices.Concat(paged.Missing, discards.Missing)
+	if query.OnlyDiscarded() {
+		paged = discards
+	}
+	out.Since = optionalTime(paged.Since)
+	if paged.More {
+		out.Cursor = strconv.FormatInt(paged.Rejections[len(paged.Rejections)-1].At.UnixMicro(), 10)
 	}
 	return out, nil
 }
@@ -48,6 +66,7 @@ func (s *Server) searchRejections(ctx context.Context, q *api.SearchRequest) (*a
 func toAPIRejection(r *rejectlog.Refusal) api.Rejection {
 	return api.Rejection{
 		At: api.Time{Time: r.At}, Node: r.Node, Count: r.Count, Since: optionalTime(r.Since), Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply,
+		Discarded: r.Discarded, Rewritten: r.Rewritten, MessageID: r.HeaderID, QueueID: r.QueueID,
 		RefusedClient: api.RefusedClient{Client: r.Client, ClientName: r.Name, Helo: r.Helo, Login: r.Login, Application: r.App, Owner: r.Owner().String(), Listener: r.Listener},
 	}
 }

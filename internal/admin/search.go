@@ -47,7 +47,7 @@ func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api
 		return nil, err
 	}
 	if query.OnlyRefused() {
-		return &api.Search{Messages: []api.Found{}, Interpretation: query.Describe(), OnlyRefused: true}, nil
+		return &api.Search{Messages: []api.Found{}, Interpretation: query.Describe(), OnlyRefused: true, OnlyDiscarded: query.OnlyDiscarded()}, nil
 	}
 	if q.Partial && !query.Partial {
 		return &api.Search{Messages: []api.Found{}}, nil

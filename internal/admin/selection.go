@@ -85,7 +85,7 @@ func ParseSelection(q api.Selection, now time.Time) (queue.Selection, error) {
 			return s, err
 		}
 		if query.OnlyRefused() {
-			return s, errors.New("rejected mail is not in the queue; use quorumta search to find it")
+			return s, errors.New("discarded or rejected mail is not in the queue; use quorumta search to find it")
 		}
 		s.Query = &query
 	}

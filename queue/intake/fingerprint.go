@@ -7,7 +7,6 @@ import (
 	"hash"
 	"slices"
 	"strconv"
-	"strings"
 
 	"quorumta/internal/system/encryption"
 	"quorumta/mail"
@@ -27,6 +26,8 @@ type Fingerprint struct {
 	// idempotencyKey marks an idempotency key. Only the owner shard may accept such a message, because the client
 	// relies on deduplication.
 	idempotencyKey bool
+	// inferred is set if equal content is the only sign of a retry. The client may then mean to send the message again.
+	inferred bool
 	// duplicate is set if the message turned out to be a resubmission.
 	duplicate bool
 }
@@ -42,12 +43,24 @@ func NewFingerprint(submitter string, e *mail.Envelope, id string) *Fingerprint 
 	for i, r := range e.Recipients {
 		names[i] = r.Address.String()
 	}
-	slices.SortFunc(names, strings.Compare)
-	f := &Fingerprint{sum: sha256.New()}
-	names = slices.Compact(names)
-	f.add("message", submitter, e.From.String(), id, strconv.Itoa(len(names)))
-	f.add(names...)
+	f := &Fingerprint{sum: sha256.New(), inferred: true}
+	f.add("message", submitter, e.From.String(), id)
+	f.addRecipients(names)
 	f.ownerHash = hashPrefix(f.sum)
+	return f
+}
+
+// RetryFingerprint returns the fingerprint of a message whose client marks its attempts with a secret token. It ignores
+// the client and the content, which depend on whether an attempt uses a local socket, the network or a drop directory.
+func RetryFingerprint(token string, recipients []mail.Address) *Fingerprint {
+	names := make([]string, len(recipients))
+	for i, a := range recipients {
+		names[i] = a.String()
+	}
+	f := &Fingerprint{sum: sha256.New()}
+	f.add("retry", token)
+	f.addRecipients(names)
+	f.finish()
 	return f
 }
 
@@ -55,10 +68,34 @@ func NewFingerprint(submitter string, e *mail.Envelope, id string) *Fingerprint 
 func NamedFingerprint(submitter, key string) *Fingerprint {
 	f := &Fingerprint{sum: sha256.New(), idempotencyKey: true}
 	f.add("key", submitter, key)
-	f.ownerHash = hashPrefix(f.sum)
-	f.key = event.Key(f.sum.Sum(nil))
-	f.sum = nil
+	f.finish()
 	return f
+}
+
+// finish completes a fingerprint that does not depend on the content.
+func (f *Fingerprint) finish() {
+	f.ownerHash = hashPrefix(f.sum)
+	f.setKey(event.Key(f.sum.Sum(nil)))
+}
+
+// setKey makes key the result of Key.
+func (f *Fingerprint) setKey(key event.Key) {
+	f.key = key
+	f.sum = nil
+}
+
+// addRecipients hashes a set of addresses. It modifies names.
+func (f *Fingerprint) addRecipients(names []string) {
+	slices.Sort(names)
+	names = slices.Compact(names)
+	f.add(strconv.Itoa(len(names)))
+	f.add(names...)
+}
+
+// successorKey returns the key of the message that is sent again after the one with the given key and ID has failed.
+func successorKey(key event.Key, failed mail.MessageID) event.Key {
+	sum := sha256.Sum256(append(key[:], failed...))
+	return event.Key(sum[:])
 }
 
 // add hashes the strings, each prefixed with its length.

@@ -15,6 +15,9 @@ import (
 // ownerTimeout replaces moveTimeout for a message that only its owner shard may accept.
 const ownerTimeout = 10 * time.Second
 
+// maxSuccessors limits the lookups for a message that keeps failing and being sent again. Further copies get no key.
+const maxSuccessors = 16
+
 // OwnerShards locates the owner shards that deduplicate resubmitted messages. It is safe for concurrent use.
 type OwnerShards interface {
 	// Home returns the fingerprint's owner shard, or 0 if there is none. ready is false while that shard
@@ -24,6 +27,9 @@ type OwnerShards interface {
 	First(ctx context.Context, shard uint16, key event.Key) (mail.MessageID, error)
 	// Earlier looks for the message in the fingerprint's former owner shards, and returns "" if none has it.
 	Earlier(ctx context.Context, f *Fingerprint, owner uint16) (mail.MessageID, error)
+	// MayHaveFailed asks the shard's leader whether a recipient of the message has failed or was removed. It also
+	// returns true if the message has no history.
+	MayHaveFailed(ctx context.Context, id mail.MessageID) (bool, error)
 }
 
 // errDuplicate means that the shard has an earlier submission of the message.
@@ -106,13 +112,18 @@ func (u *Upload) findInFormerOwners(retention time.Duration) (bool, error) {
 	return true, nil
 }
 
-// resolveDuplicate looks up the original ID of a resubmitted message and discards the upload.
+// resolveDuplicate looks up the original ID of a resubmitted message and discards the upload. If the original has
+// failed, it changes the key and returns errTryOtherShard instead.
 func (u *Upload) resolveDuplicate(key event.Key) error {
 	ctx, cancel := context.WithTimeout(u.ctx, u.intake.o.SubmitWait)
 	defer cancel()
 	for start := time.Now(); ; {
-		first, err := u.intake.o.Homes.First(ctx, u.placement.shard, key)
+		current, first, err := u.findOriginal(ctx, key)
 		switch {
+		case err == nil && current != key:
+			// Even if a message has this key, only a proposal marks that one as acknowledged.
+			u.fingerprint.setKey(current)
+			return fmt.Errorf("%w: it repeats a message that has failed or was removed", errTryOtherShard)
 		case err == nil && first == "":
 			return fmt.Errorf("%w: the message is a duplicate, but the record of the original expired during the check", errTryOtherShard)
 		case err == nil:
@@ -126,4 +137,21 @@ func (u *Upload) resolveDuplicate(key event.Key) error {
 			return fmt.Errorf("%w: cannot look up the ID of the original message: %w", ErrUnavailable, err)
 		}
 	}
+}
+
+// findOriginal returns the key under which the upload is deduplicated, and the message that has this key, or "". It
+// passes over messages that have failed, because a client that repeats one of them expects a new attempt.
+func (u *Upload) findOriginal(ctx context.Context, key event.Key) (event.Key, mail.MessageID, error) {
+	for range maxSuccessors {
+		first, err := u.intake.o.Homes.First(ctx, u.placement.shard, key)
+		if err != nil || first == "" || !u.fingerprint.inferred {
+			return key, first, err
+		}
+		failed, err := u.intake.o.Homes.MayHaveFailed(ctx, first)
+		if err != nil || !failed {
+			return key, first, err
+		}
+		key = successorKey(key, first)
+	}
+	return event.Key{}, "", nil
 }

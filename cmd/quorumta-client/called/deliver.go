@@ -70,9 +70,7 @@ func (p *program) submitOrSpool(ctx context.Context, s submit.Sender, m *submit.
 		return r, err
 	}
 	s.GreetingLimit = 0
-	rest := *m
-	rest.To = r.Remaining
-	again, err := s.Send(ctx, &rest)
+	again, err := s.Send(ctx, m.Rest(r))
 	if err != nil {
 		return r, submissionFailure(err)
 	}
@@ -113,9 +111,7 @@ func (p *program) spoolRemaining(m *submit.Message, r submit.Result) error {
 	if len(r.Remaining) == 0 {
 		return nil
 	}
-	rest := *m
-	rest.To = r.Remaining
-	if err := maildrop.Dir(p.conf.Drop).Put(&rest); err != nil {
+	if err := maildrop.Dir(p.conf.Drop).Put(m.Rest(r)); err != nil {
 		return &sendmail.Failure{Status: sendmail.TempFail, Err: fmt.Errorf("no node accepted the message: %w; spooling it on this host also failed: %w", r.Err, err)}
 	}
 	if log, err := syslog.New(syslog.LOG_MAIL|syslog.LOG_WARNING, "quorumta-client"); err == nil {

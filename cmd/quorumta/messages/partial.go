@@ -20,7 +20,7 @@ import (
 func (c *Search) showPartial(ctx context.Context, client *api.Client, s console.Streams, exact *api.Search, refused *api.Rejections) error {
 	refused = cmp.Or(refused, &api.Rejections{})
 	onTerminal := s.Binary == nil
-	if !onTerminal && (c.Cursor != "" || len(exact.Messages)+len(refused.Rejections) > 0) {
+	if !onTerminal && (c.Cursor != "" || len(exact.Messages)+len(refused.All()) > 0) {
 		return nil
 	}
 	if err := printPartial(s.Err, c.findPartial(ctx, client, exact), time.Now()); err != nil {
@@ -31,13 +31,17 @@ func (c *Search) showPartial(ctx context.Context, client *api.Client, s console.
 		limit = min(limit, maxExtraRejections)
 	}
 	found := c.findPartialRejections(ctx, client, refused, limit)
-	if len(found.Rejections) == 0 {
+	if len(found.All()) == 0 {
 		return nil
 	}
-	fmt.Fprintln(s.Err, "these rejections match part of a name:")
-	err := printRejections(s, &api.Rejections{Rejections: found.Rejections}, false, time.Now())
-	if found.Cursor != "" {
-		fmt.Fprintln(s.Err, "more rejections may match; search for the whole address or domain")
+	kind := "rejections"
+	if len(found.Discards) > 0 {
+		kind = "records"
+	}
+	fmt.Fprintf(s.Err, "these %s match part of a name:\n", kind)
+	err := printRejections(s, &api.Rejections{Rejections: found.Rejections, Discards: found.Discards}, new(api.Search), time.Now())
+	if found.Cursor != "" || found.MoreDiscards {
+		fmt.Fprintln(s.Err, "more", kind, "may match; search for the whole address or domain")
 	}
 	return err
 }
@@ -69,18 +73,21 @@ func (c *Search) findPartial(ctx context.Context, client *api.Client, exact *api
 // findPartialRejections returns about limit further rejections that match parts of names. It returns none if the exact
 // matches fill several pages, or if the request fails, as it does on an older node.
 func (c *Search) findPartialRejections(ctx context.Context, client *api.Client, exact *api.Rejections, limit int) api.Rejections {
-	if c.Cursor != "" || exact.Cursor != "" || !c.mayBePartial() {
+	if c.Cursor != "" || exact.Cursor != "" || exact.MoreDiscards || !c.mayBePartial() {
 		return api.Rejections{}
 	}
-	found, err := client.Rejections(ctx, api.SearchRequest{Query: c.queryText(), Zone: console.Zone(), Limit: min(1000, limit+len(exact.Rejections)), Partial: true})
+	found, err := client.Rejections(ctx, api.SearchRequest{Query: c.queryText(), Zone: console.Zone(), Limit: min(1000, limit+len(exact.All())), Partial: true})
 	if err != nil {
 		return api.Rejections{}
 	}
-	found.Rejections = slices.DeleteFunc(found.Rejections, func(r api.Rejection) bool {
-		return slices.ContainsFunc(exact.Rejections, func(x api.Rejection) bool {
+	listed := exact.All()
+	isListed := func(r api.Rejection) bool {
+		return slices.ContainsFunc(listed, func(x api.Rejection) bool {
 			return x.RefusedClient == r.RefusedClient && x.From == r.From && slices.Equal(x.To, r.To) && x.Reply == r.Reply
 		})
-	})
+	}
+	found.Rejections = slices.DeleteFunc(found.Rejections, isListed)
+	found.Discards = slices.DeleteFunc(found.Discards, isListed)
 	return *found
 }
 

@@ -3,7 +3,9 @@ package messages
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -15,7 +17,7 @@ import (
 // maxExtraRejections is the maximum number of rejections listed alongside messages.
 const maxExtraRejections = 10
 
-// findRejections returns the rejections that match the search. If onlyRejections is set, it returns up to --limit of
+// findRejections returns the rejections and discards that match the search. If onlyRejections is set, it returns up to --limit of
 // them. Otherwise it returns a few to accompany the first page of messages, or nil if there are none or the
 // request fails, as it does on an older node.
 func (c *Search) findRejections(ctx context.Context, client *api.Client, onlyRejections bool) (*api.Rejections, error) {
@@ -25,58 +27,82 @@ func (c *Search) findRejections(ctx context.Context, client *api.Client, onlyRej
 			return nil, nil
 		}
 		found, err := client.Rejections(ctx, q)
-		if err != nil || len(found.Rejections)+len(found.Missing) == 0 {
+		if err != nil || len(found.All())+len(found.Missing) == 0 {
 			return nil, nil
 		}
 		return found, nil
 	}
-	for all := []api.Rejection{}; ; {
-		q.Limit = min(1000, c.Limit-len(all))
+	for all := (&api.Rejections{Rejections: []api.Rejection{}}); ; {
+		q.Limit = min(1000, c.Limit-len(all.All()))
 		page, err := client.Rejections(ctx, q)
 		if err != nil {
 			return nil, err
 		}
-		all, q.Cursor = append(all, page.Rejections...), page.Cursor
-		if page.Rejections = all; page.Cursor == "" || len(all) >= c.Limit {
-			return page, nil
+		page.Rejections = append(all.Rejections, page.Rejections...)
+		page.Discards = append(all.Discards, page.Discards...)
+		all = page
+		q.Cursor = page.Cursor
+		if page.Cursor == "" || len(all.All()) >= c.Limit {
+			return all, nil
 		}
 	}
 }
 
-// printRejections prints a table of rejections and notes if it is incomplete. Unless onlyRejections is set, the table
-// goes to standard error, because scripts parse the message table on standard output.
-func printRejections(s console.Streams, found *api.Rejections, onlyRejections bool, now time.Time) error {
+// printRejections prints tables of discards and rejections, and notes if they are incomplete. Unless the search asks only
+// for these, they go to standard error, because scripts parse the message table on standard output.
+func printRejections(s console.Streams, found *api.Rejections, search *api.Search, now time.Time) error {
 	out := s.Err
-	if onlyRejections {
+	if search.OnlyRefused {
 		out = s.Out
 	}
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	if len(found.Rejections) > 0 {
-		fmt.Fprintln(w, "REJECTED\tCOUNT\tCLIENT\tFROM\tTO\tRULE\tREPLY")
-	}
-	for i := range found.Rejections {
-		r := &found.Rejections[i]
-		fmt.Fprintf(w, "%s\t%d", formatShortTime(r.At.Local(), now), r.Count)
-		for _, text := range []string{strings.TrimSpace(r.Client + " " + cmp.Or(r.Login, r.ClientName, r.Helo)), r.From, strings.Join(r.To, ", "), r.Rule, r.Reply} {
-			fmt.Fprint(w, "\t", console.OneLine(cmp.Or(text, "-")))
-		}
-		fmt.Fprintln(w)
-	}
-	if err := w.Flush(); err != nil {
+	err := errors.Join(
+		printRejectionTable(out, "DISCARDED\tCOUNT\tCLIENT\tFROM\tTO\tRULE\tQUEUED FOR OTHERS AS", found.Discards, now),
+		printRejectionTable(out, "REJECTED\tCOUNT\tCLIENT\tFROM\tTO\tRULE\tREPLY", found.Rejections, now))
+	if err != nil {
 		return err
 	}
 	for _, reason := range found.Missing {
 		fmt.Fprintln(s.Err, "results may be incomplete:", reason)
 	}
+	if found.MoreDiscards && !search.OnlyRefused {
+		fmt.Fprintln(s.Err, "more discarded mail matches; add is:discarded to list it")
+	}
+	kind := "rejections"
+	if search.OnlyDiscarded {
+		kind = "discarded mail"
+	}
+	isEmpty := search.OnlyRefused && len(found.All()) == 0
 	switch {
-	case found.Cursor != "" && onlyRejections:
+	case found.Cursor != "" && search.OnlyRefused:
 		fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", found.Cursor)
 	case found.Cursor != "":
 		fmt.Fprintln(s.Err, "more rejections match; add is:refused to list them")
-	case onlyRejections && len(found.Rejections) == 0 && found.Since != nil:
-		fmt.Fprintf(s.Err, "no matching rejections found; records go back to %s\n", formatShortTime(found.Since.Local(), now))
-	case onlyRejections && len(found.Rejections) == 0:
-		fmt.Fprintln(s.Err, "no matching rejections found")
+	case isEmpty && found.Since != nil:
+		fmt.Fprintf(s.Err, "no matching %s found; records go back to %s\n", kind, formatShortTime(found.Since.Local(), now))
+	case isEmpty:
+		fmt.Fprintf(s.Err, "no matching %s found\n", kind)
 	}
 	return nil
+}
+
+// printRejectionTable prints rejections or discards under a heading, or nothing if there are none.
+func printRejectionTable(out io.Writer, heading string, list []api.Rejection, now time.Time) error {
+	if len(list) == 0 {
+		return nil
+	}
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(w, heading)
+	for i := range list {
+		r := &list[i]
+		to := strings.Join(r.To, ", ")
+		if len(r.Rewritten) > 0 {
+			to += " (changed to " + strings.Join(r.Rewritten, ", ") + ")"
+		}
+		fmt.Fprintf(w, "%s\t%d", formatShortTime(r.At.Local(), now), r.Count)
+		for _, text := range []string{strings.TrimSpace(r.Client + " " + cmp.Or(r.Login, r.ClientName, r.Helo)), r.From, to, r.Rule, cmp.Or(r.Reply, r.QueueID)} {
+			fmt.Fprint(w, "\t", console.OneLine(cmp.Or(text, "-")))
+		}
+		fmt.Fprintln(w)
+	}
+	return w.Flush()
 }

@@ -45,7 +45,7 @@ is:STATE finds a message if one of its recipients is in that state. is:failed an
 
 Mail that matches only part of a name, such as harbour in harbour-foods.example, is listed on standard error if the output is a terminal or nothing else matches. Display names, message bodies and attachments are not searched.
 
-The most recent matching rejections are listed too. Use is:refused to list only rejections.`
+The most recent matching rejections are listed too, and so is mail that a rule or filter has discarded. Use is:refused or is:discarded to list only these.`
 }
 
 // Typed returns args with the leading hyphen of negated search terms, such as "-is:delivered", replaced so
@@ -124,11 +124,13 @@ func (c *Search) Run(ctx context.Context, s console.Streams) error {
 			Refused *api.Rejections `json:"refused,omitempty"`
 			Partial *api.Search     `json:"partial,omitempty"`
 		}{all, refused, c.findPartial(ctx, client, all)})
+	case refused != nil && len(refused.Discards) > 0 && !all.OnlyRefused && len(all.Messages)+len(all.Missing) == 0 && all.Cursor == "":
+		fmt.Fprintln(s.Err, "the matching mail was acknowledged and then discarded:")
 	case !all.OnlyRefused:
 		err = printSearchResult(s, all, time.Now())
 	}
 	if err == nil && refused != nil {
-		err = printRejections(s, refused, all.OnlyRefused, time.Now())
+		err = printRejections(s, refused, all, time.Now())
 	}
 	if err != nil {
 		return err

@@ -1,11 +1,18 @@
 package api
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // Rejections is a page of rejections from all nodes, newest first.
 type Rejections struct {
 	Rejections []Rejection `json:"refusals"`
-	// Cursor continues with older rejections. It is "" if there are no more.
+	// Discards lists the matching mail that rules have dropped after a 250. Only the first page has any, unless the
+	// query has "is:discarded". MoreDiscards means that there are older ones.
+	Discards     []Rejection `json:"discards,omitempty"`
+	MoreDiscards bool        `json:"more_discards,omitempty"`
+	// Cursor continues with older rejections or, for "is:discarded", discards. It is "" if there are no more.
 	Cursor string `json:"cursor,omitempty"`
 	// Missing lists the nodes that did not respond. Each node stores only its own rejections.
 	Missing []string `json:"missing,omitempty"`
@@ -13,7 +20,10 @@ type Rejections struct {
 	Since *Time `json:"since,omitempty"`
 }
 
-// Rejection is a 4xx or 5xx reply to a client, or a summary of many that differ only in their recipients.
+// All returns the discards and then the rejections.
+func (r *Rejections) All() []Rejection { return slices.Concat(r.Discards, r.Rejections) }
+
+// Rejection is a 4xx or 5xx reply to a client, a summary of many that differ only in their recipients, or a discard.
 type Rejection struct {
 	At   Time   `json:"at"`
 	Node string `json:"node"`
@@ -30,6 +40,13 @@ type Rejection struct {
 	To    []string `json:"to,omitempty"`
 	Rule  string   `json:"rule,omitempty"`
 	Reply string   `json:"reply"`
+	// Discarded means that the client got 250, and that Rule has dropped the recipients. There is no Reply then.
+	Discarded bool `json:"discarded,omitempty"`
+	// Rewritten lists the addresses that rules had put in place of discarded recipients.
+	Rewritten []string `json:"rewritten,omitempty"`
+	// MessageID is the header of discarded mail. QueueID is set if it was queued for other recipients.
+	MessageID string `json:"message_id,omitempty"`
+	QueueID   string `json:"queue_id,omitempty"`
 }
 
 // RefusedClient identifies a rejected client, as far as it was known. ClientName is set only if a rule looked

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	callFind rpc.Method[request, response] = "refusals.find"
+	callFind         rpc.Method[request, response] = "refusals.find"
+	callFindDiscards rpc.Method[request, response] = "discards.find"
 	// findTimeout limits the search on one node, and page is how many rejections a Reader fetches at a time.
 	findTimeout = 5 * time.Second
 	page        = 1000
@@ -25,8 +26,24 @@ const (
 // Handlers returns the RPC handlers, by method name, that serve searches from other nodes.
 func (l *Log) Handlers() map[string]call.Handler {
 	handlers := rpc.Handlers{}
-	callFind.Handle(handlers, l.searchLocal)
+	l.method().Handle(handlers, l.searchLocal)
 	return handlers
+}
+
+// method returns the RPC that searches the same log on another node.
+func (l *Log) method() rpc.Method[request, response] {
+	if l.o.Discards {
+		return callFindDiscards
+	}
+	return callFind
+}
+
+// contents names the log's records in messages.
+func (l *Log) contents() string {
+	if l.o.Discards {
+		return "discards"
+	}
+	return "rejections"
 }
 
 // searchNode runs a search on one node, locally or by RPC. An older version without the RPC counts as keeping
@@ -38,15 +55,15 @@ func (l *Log) searchNode(ctx context.Context, node string, alive bool, q request
 	case node == l.o.Node:
 		a, err = l.searchLocal(ctx, q)
 	case !alive:
-		return a, fmt.Errorf("cannot list the rejections recorded by %s: the node is down", node)
+		return a, fmt.Errorf("cannot list the %s recorded by %s: the node is down", l.contents(), node)
 	default:
-		a, err = callFind.Call(ctx, l.o.Call, node, q)
+		a, err = l.method().Call(ctx, l.o.Call, node, q)
 	}
 	switch {
 	case errors.Is(err, rpc.ErrNoMethod):
 		return response{Off: true}, nil
 	case err != nil:
-		return a, fmt.Errorf("cannot list the rejections recorded by %s: %w", node, err)
+		return a, fmt.Errorf("cannot list the %s recorded by %s: %w", l.contents(), node, err)
 	}
 	return a, nil
 }
@@ -72,7 +89,7 @@ type Found struct {
 // Find searches all nodes for the newest rejections that match q and, unless before is zero, are older than
 // before.
 func (l *Log) Find(ctx context.Context, q words.Query, before time.Time, limit int) (found Found) {
-	if !canMatch(q) {
+	if !l.canMatch(q) {
 		return found
 	}
 	req := request{Query: q, Limit: limit + 1}

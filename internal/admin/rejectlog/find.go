@@ -37,8 +37,9 @@ type response struct {
 // scanner is the state of a search through one node's log lines.
 type scanner struct {
 	request
-	needle []byte
-	found  []Refusal
+	discards bool
+	needle   []byte
+	found    []Refusal
 	// lines and lower are reusable buffers.
 	lines, lower []byte
 }
@@ -54,12 +55,12 @@ func (l *Log) searchLocal(ctx context.Context, q request) (response, error) {
 	if total := sizeOf(list); total > l.files.maxSize-2*fileBytes && list[0].first > a.Since.UnixMicro() {
 		a.Since = time.UnixMicro(list[0].first) // older files were deleted to save space
 	}
-	f := scanner{request: q, needle: []byte(longestLiteral(q.Query))}
+	f := scanner{request: q, discards: l.o.Discards, needle: []byte(longestLiteral(q.Query))}
 	f.narrowBounds(a.Since)
 	if newest > 0 { // leave newer rejections to the next search
 		f.Before = min(f.Before, newest+1)
 	}
-	if a.Off || !canMatch(q.Query) || newest > 0 && newest <= f.After {
+	if a.Off || !l.canMatch(q.Query) || newest > 0 && newest <= f.After {
 		return a, nil
 	}
 	if !q.Oldest {
@@ -143,6 +144,7 @@ func (s *scanner) searchLines(lines []byte) {
 			continue
 		}
 		r := parseLine(line)
+		r.Discarded = s.discards
 		if !r.matches(s.Query) {
 			continue
 		}

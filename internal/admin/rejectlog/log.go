@@ -15,6 +15,9 @@ import (
 type Options struct {
 	// Dir is a directory for the Log's exclusive use, and Node the name of this node.
 	Dir, Node string
+	// Discards makes it a log of discarded mail. The clients believe that mail to be sent, so no record is summarized
+	// or waits for the next periodic write.
+	Discards bool
 	// Retention returns the retention period; 0 disables the log. Nothing expires until the period is known.
 	Retention func() (period time.Duration, known bool)
 	// Peers returns the other members and whether each is alive. Call sends an RPC to one.
@@ -40,10 +43,12 @@ const (
 	maxSimilarFailures = 3
 )
 
-// Log is one node's log of rejections. Its methods are safe for concurrent use.
+// Log is one node's log of rejections or discards. Its methods are safe for concurrent use.
 type Log struct {
 	o     Options
 	files files
+	// urgent makes Run write without delay.
+	urgent chan struct{}
 
 	mu sync.Mutex // guards the fields below; not held during file I/O
 	// waiting holds the lines that have not been written yet. newest is the time of the latest line in Unix
@@ -72,11 +77,15 @@ type flood struct {
 
 // New returns a Log. Its files are not loaded until Run.
 func New(o Options) *Log {
-	return &Log{o: o, files: files{dir: o.Dir, maxSize: maxBytes}, floods: map[groupKey]*flood{}}
+	return &Log{o: o, files: files{dir: o.Dir, maxSize: maxBytes}, floods: map[groupKey]*flood{}, urgent: make(chan struct{}, 1)}
 }
 
-// Add records a rejection, filling in its time and count. It never waits for the disk.
+// Add records a rejection or discard, filling in its time and count. It never waits for the disk.
 func (l *Log) Add(r Refusal) {
+	if l.o.Discards {
+		l.addDiscard(r)
+		return
+	}
 	if r.Stage == "connect" && r.Rule == "" && strings.HasPrefix(r.Reply, "421 4.3.2") { // every health check of an unready node
 		l.AddFailure(r)
 		return
@@ -94,6 +103,21 @@ func (l *Log) Add(r Refusal) {
 func (l *Log) AddFailure(r Refusal) {
 	cause, _, _ := strings.Cut(r.Reply, " (")
 	l.add(r, groupKey{client: r.Client, login: r.Login, assigned: cmp.Or(r.Assigned, r.App), stage: r.Stage, cause: cause}, maxSimilarFailures)
+}
+
+// addDiscard stores r, and has it written at once.
+func (l *Log) addDiscard(r Refusal) {
+	if period, _ := l.o.Retention(); period <= 0 {
+		return
+	}
+	r.Count = 1
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.appendLocked(&r)
+	select {
+	case l.urgent <- struct{}{}:
+	default:
+	}
 }
 
 // add stores r, or only counts it if its group has used up its allowance for the current minute.
@@ -165,10 +189,11 @@ func (l *Log) Run(ctx context.Context) error {
 	for round := 1; ctx.Err() == nil; round++ {
 		if err != nil && time.Since(warned) > time.Hour {
 			warned = time.Now()
-			l.o.Log.Warn("failed to store rejected mail records; they will be missing from searches", "error", err)
+			l.o.Log.Warn("failed to store rejected mail records; they will be missing from searches", "records", l.contents(), "error", err)
 		}
 		select {
 		case <-tick.C:
+		case <-l.urgent:
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil || round%int(countEvery/writeEvery) == 0 {
@@ -187,7 +212,7 @@ func (l *Log) flush() (err error) {
 	l.lost = 0
 	l.mu.Unlock()
 	if dropped > 0 {
-		l.o.Log.Warn("dropped rejected mail records because the disk could not keep up; they will be missing from searches", "count", dropped)
+		l.o.Log.Warn("dropped rejected mail records because the disk could not keep up; they will be missing from searches", "records", l.contents(), "count", dropped)
 	}
 	if len(lines) > 0 {
 		err = l.files.write(lines, last)

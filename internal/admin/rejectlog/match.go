@@ -8,13 +8,23 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// canMatch reports whether any rejection could match q. Rejections have no ID, subject, next hop or tags.
-func canMatch(q words.Query) bool {
+// stateName returns the value of "is:" that selects discards or rejections.
+func stateName(discarded bool) string {
+	if discarded {
+		return words.Discarded
+	}
+	return words.Refused
+}
+
+// canMatch reports whether any record could match q. Records have no subject, next hop or tags, and rejections no IDs.
+func (l *Log) canMatch(q words.Query) bool {
 	return !slices.ContainsFunc(q.Terms, func(t words.Term) bool {
 		switch t.Kind {
 		case words.Is:
-			return (t.Text == words.Refused) == t.Not
-		case words.ID, words.HeaderID, words.Subject, words.Host, words.Tag:
+			return (t.Text == stateName(l.o.Discards)) == t.Not
+		case words.ID, words.HeaderID:
+			return !t.Not && !l.o.Discards
+		case words.Subject, words.Host, words.Tag:
 			return !t.Not
 		}
 		return false
@@ -55,12 +65,15 @@ func (r *Refusal) matches(q words.Query) bool {
 func (r *Refusal) names(kind words.Kind) []string {
 	switch kind {
 	case words.To:
-		return r.To
+		return r.recipients()
 	case words.From:
 		return []string{r.From}
 	}
-	return append([]string{r.From, r.Login, r.App, r.Name, r.Helo}, r.To...)
+	return append([]string{r.From, r.Login, r.App, r.Name, r.Helo}, r.recipients()...)
 }
+
+// recipients returns the recipients, both as the client gave them and as rewritten.
+func (r *Refusal) recipients() []string { return append(slices.Clip(r.To), r.Rewritten...) }
 
 // matchesTerm reports whether r matches t, ignoring t.Not.
 func (r *Refusal) matchesTerm(t *words.Term) bool {
@@ -79,13 +92,17 @@ func (r *Refusal) matchesTerm(t *words.Term) bool {
 	case words.Accepted:
 		return !r.At.Before(t.From) && (t.Until.IsZero() || r.At.Before(t.Until))
 	case words.Address:
-		return names(r.From) || slices.ContainsFunc(r.To, names) || words.MatchesLogin(r.Login, t.Text)
+		return names(r.From) || slices.ContainsFunc(r.recipients(), names) || words.MatchesLogin(r.Login, t.Text) || words.PlainID(r.HeaderID) == t.Text
+	case words.HeaderID:
+		return words.PlainID(r.HeaderID) == t.Text
+	case words.ID:
+		return r.QueueID == t.Text
 	case words.Place:
-		return names(r.From) || slices.ContainsFunc(r.To, names) || called() || words.MatchesLogin(r.Login, t.Text)
+		return names(r.From) || slices.ContainsFunc(r.recipients(), names) || called() || words.MatchesLogin(r.Login, t.Text)
 	case words.From:
 		return names(r.From)
 	case words.To:
-		return slices.ContainsFunc(r.To, names)
+		return slices.ContainsFunc(r.recipients(), names)
 	case words.Client:
 		return called()
 	case words.Login:
@@ -100,7 +117,7 @@ func (r *Refusal) matchesTerm(t *words.Term) bool {
 		return words.ContainsWords(words.Plain(r.Reply), t.Text) || words.ContainsWords(words.Plain(r.Rule), t.Text) ||
 			t.Word != "" && r.matchesTerm(&words.Term{Kind: words.Address, Text: t.Word})
 	case words.Is:
-		return t.Text == words.Refused
+		return t.Text == stateName(r.Discarded)
 	}
 	return false
 }

@@ -1,7 +1,8 @@
-// Package rejectlog keeps a searchable log of the mail and clients that a node has rejected.
+// Package rejectlog keeps a searchable log of the mail and clients that a node has rejected, and one of the mail that
+// it has discarded.
 //
-// Each node has its own log, in files of bounded total size. Untrusted clients control the volume, so the log
-// is not replicated; a search queries all nodes. A Log is safe for concurrent use.
+// Each node has its own logs, each in files of bounded total size. Untrusted clients control the volume, so they
+// are not replicated; a search queries all nodes. A Log is safe for concurrent use.
 package rejectlog
 
 import (
@@ -17,7 +18,7 @@ import (
 	"quorumta/queue/search/words"
 )
 
-// Refusal is a 4xx or 5xx reply to a client, or a summary of many similar ones.
+// Refusal is a 4xx or 5xx reply to a client, a summary of many similar ones, or a discard.
 type Refusal struct {
 	// At is when the record was logged. It is unique within a node.
 	At   time.Time `json:"at"`
@@ -49,6 +50,14 @@ type Refusal struct {
 	// Inputs holds the inputs of the policy rules in the encoding of policy.Inputs, which has no control
 	// characters.
 	Inputs string `json:"inputs,omitempty"`
+
+	// Discarded is set in the results of a log of discards. Only they have the remaining fields, and they have no Reply.
+	Discarded bool `json:"discarded,omitempty"`
+	// Rewritten lists the addresses that rules had put in place of recipients.
+	Rewritten []string `json:"rewritten,omitempty"`
+	// HeaderID is the Message-ID. QueueID is set if the message was queued for other recipients.
+	HeaderID string `json:"header_id,omitempty"`
+	QueueID  string `json:"queue_id,omitempty"`
 }
 
 // Owner returns the application that the rejected mail would have belonged to, as far as that was known. The
@@ -80,7 +89,8 @@ func (r *Refusal) stringFields() []*string {
 }
 
 // appendLine appends r to b as a line of tab-separated fields: time, count, first time, recipients, folded
-// spellings, the string fields, the inputs and the assigned application. Times are in Unix microseconds. The
+// spellings, the string fields, the inputs, the assigned application, the Message-ID, the queue ID and the rewritten
+// recipients. Empty fields after the string fields are omitted from the end. Times are in Unix microseconds. The
 // spellings are present only in non-ASCII lines, so that a search can find its lowercase needle there too.
 func (r *Refusal) appendLine(b []byte) []byte {
 	begin := len(b)
@@ -92,35 +102,53 @@ func (r *Refusal) appendLine(b []byte) []byte {
 	}
 	b = append(b, '\t')
 	to := r.To[:min(len(r.To), maxRecipients)]
-	for i, a := range to {
+	b = append(appendList(b, to), '\t')
+	spellings := len(b)
+	for _, text := range r.stringFields() {
+		b = appendText(append(b, '\t'), *text)
+	}
+	b = r.appendOptionalFields(b)
+	if slices.ContainsFunc(b[begin:], func(c byte) bool { return c >= utf8.RuneSelf }) {
+		others := appendText(nil, words.Plain(r.Rule+" "+r.Reply))
+		for _, text := range slices.Concat(to, r.Rewritten, []string{r.From, r.Login, r.App, r.Name, r.Helo, r.HeaderID}) {
+			others = appendText(append(others, ' '), mail.Fold(text))
+		}
+		b = slices.Insert(b, spellings, others...)
+	}
+	return append(b, '\n')
+}
+
+// appendOptionalFields appends the fields that follow the string fields.
+func (r *Refusal) appendOptionalFields(b []byte) []byte {
+	begin := len(b)
+	b = append(b, '\t')
+	if len(r.Inputs) <= maxInputsBytes {
+		b = append(b, r.Inputs...)
+	}
+	for _, text := range []string{r.Assigned, r.HeaderID, r.QueueID} {
+		b = appendText(append(b, '\t'), text)
+	}
+	b = appendList(append(b, '\t'), r.Rewritten)
+	return b[:begin+len(bytes.TrimRight(b[begin:], "\t"))]
+}
+
+// appendList appends addresses to b as one field.
+func appendList(b []byte, addresses []string) []byte {
+	for i, a := range addresses {
 		if i > 0 {
 			b = append(b, listSeparator)
 		}
 		b = appendText(b, a)
 	}
-	b = append(b, '\t')
-	spellings := len(b)
-	for _, text := range r.stringFields() {
-		b = appendText(append(b, '\t'), *text)
+	return b
+}
+
+// parseList parses a field written by appendList.
+func parseList(field string) []string {
+	if field == "" {
+		return nil
 	}
-	if slices.ContainsFunc(b[begin:], func(c byte) bool { return c >= utf8.RuneSelf }) {
-		others := appendText(nil, words.Plain(r.Rule+" "+r.Reply))
-		for _, text := range slices.Concat(to, []string{r.From, r.Login, r.App, r.Name, r.Helo}) {
-			others = appendText(append(others, ' '), mail.Fold(text))
-		}
-		b = slices.Insert(b, spellings, others...)
-	}
-	inputs := r.Inputs
-	if len(inputs) > maxInputsBytes {
-		inputs = ""
-	}
-	if inputs != "" || r.Assigned != "" {
-		b = append(append(b, '\t'), inputs...)
-	}
-	if r.Assigned != "" {
-		b = appendText(append(b, '\t'), r.Assigned)
-	}
-	return append(b, '\n')
+	return strings.Split(field, string(rune(listSeparator)))
 }
 
 // listSeparator separates the recipients in a line.
@@ -160,14 +188,15 @@ func parseLine(line []byte) (r Refusal) {
 	if since := number(); since > 0 {
 		r.Since = time.UnixMicro(since).UTC()
 	}
-	if to := next(); to != "" {
-		r.To = strings.Split(to, string(rune(listSeparator)))
-	}
+	r.To = parseList(next())
 	next()
 	for _, text := range r.stringFields() {
 		*text = next()
 	}
 	r.Inputs = next()
 	r.Assigned = next()
+	r.HeaderID = next()
+	r.QueueID = next()
+	r.Rewritten = parseList(next())
 	return r
 }

@@ -41,7 +41,7 @@ func (s *Server) exportCSV(v *visit) {
 	out := csv.NewWriter(v.w)
 	defer out.Flush()
 	if found.OnlyRefused {
-		exportRejections(v, out, req)
+		exportRejections(v, out, req, found.OnlyDiscarded)
 		return
 	}
 	_ = out.Write([]string{"id", "accepted", "state", "from", "to", "recipients", "subject", "host", "reply", "next"})
@@ -67,24 +67,29 @@ func (s *Server) exportCSV(v *visit) {
 	}
 }
 
-// exportRejections writes the rejections that match a search as CSV rows.
-func exportRejections(v *visit, out *csv.Writer, req api.SearchRequest) {
-	_ = out.Write([]string{"refused", "times", "node", "stage", "client", "client_name", "helo", "login", "from", "to", "rule", "reply"})
+// exportRejections writes the rejections or discards that match a search as CSV rows.
+func exportRejections(v *visit, out *csv.Writer, req api.SearchRequest, discards bool) {
+	when := "refused"
+	if discards {
+		when = "discarded"
+	}
+	_ = out.Write([]string{when, "times", "node", "stage", "client", "client_name", "helo", "login", "from", "to", "rule", "reply"})
 	for rows := 0; rows < maxExportRows; {
 		found, err := v.api.Rejections(v.Context(), req)
 		if err != nil {
 			_ = out.Write([]string{"incomplete", cell(err.Error())})
 			return
 		}
-		for i := range found.Rejections {
-			r := &found.Rejections[i]
+		records := found.All()
+		for i := range records {
+			r := &records[i]
 			row := []string{r.At.In(v.clock.Zone).Format(time.RFC3339), fmt.Sprint(r.Count)}
 			for _, text := range []string{r.Node, r.Stage, r.Client, r.ClientName, r.Helo, r.Login, r.From, strings.Join(r.To, " "), r.Rule, r.Reply} {
 				row = append(row, cell(text))
 			}
 			_ = out.Write(row)
 		}
-		if rows, req.Cursor = rows+len(found.Rejections), found.Cursor; req.Cursor == "" {
+		if rows, req.Cursor = rows+len(records), found.Cursor; req.Cursor == "" {
 			for _, missing := range found.Missing {
 				_ = out.Write([]string{"incomplete", cell(missing)})
 			}

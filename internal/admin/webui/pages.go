@@ -51,6 +51,9 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 			return p, err
 		}
 		main = presenter.RejectionsOf(v.clock, query, found.Interpretation, refused)
+		if found.OnlyDiscarded {
+			main = presenter.DiscardsOf(v.clock, query, found.Interpretation, refused)
+		}
 	case len(found.Messages) == 1 && found.Cursor == "" && isIDQuery(query, found.Messages[0].ID):
 		return page{to: presenter.MessageURL(string(found.Messages[0].ID))}, nil
 	default:
@@ -80,7 +83,7 @@ func (s *Server) searchResults(v *visit, req api.SearchRequest, found *api.Searc
 		}
 		main.AddRejections(v.clock, req.Query, refused)
 	}
-	if len(found.Messages)+len(main.Partial.Rows)+len(main.Refused.Rows) == 0 && found.Cursor == "" {
+	if len(found.Messages)+len(main.Partial.Rows)+len(main.Refused.Rows)+len(main.Discarded.Rows) == 0 && found.Cursor == "" {
 		main.AddSuggestions(s.suggestQueries(v, req.Query, found.Interpretation))
 	}
 	return main

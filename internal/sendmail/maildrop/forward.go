@@ -252,6 +252,7 @@ func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bo
 	}
 	defer w.Close()
 	all := len(w.To)
+	unconfirmed := len(w.Unconfirmed)
 	if w.To = f.pendingRecipients(name, w.To); len(w.To) > 0 {
 		r, err := f.Sender(w.Owner).Send(ctx, &w.Message)
 		log := f.Log.With("file", name, "account", w.Owner, "from", w.From)
@@ -264,6 +265,7 @@ func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bo
 			return true, r.Err
 		}
 		f.markDone(name, r.Accepted)
+		w.Unconfirmed = r.Unconfirmed
 		if err != nil || len(r.Refused) > 0 && w.From == "" && len(r.Remaining) == 0 {
 			log.Warn("a message from the drop directory was rejected and cannot be bounced; setting its file aside", "refused", fmt.Sprint(r.Refused), "error", err)
 			return false, f.Dir.setAside(name)
@@ -273,7 +275,7 @@ func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bo
 		}
 	}
 	left := f.pendingRecipients(name, w.To)
-	if len(left) > 0 && len(left) == all {
+	if len(left) > 0 && len(left) == all && len(w.Unconfirmed) == unconfirmed {
 		return true, nil
 	}
 	return len(left) > 0, f.removeSubmitted(name, w, left)

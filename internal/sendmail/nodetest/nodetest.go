@@ -18,6 +18,8 @@ type Node struct {
 	// MaxRecipients is the recipient limit per transaction. Reply, if set, replaces the 250 reply to the content.
 	MaxRecipients int
 	Reply         string
+	// LostReplies is the number of messages after which it closes the connection instead of replying.
+	LostReplies int
 	// Extension is an additional line of the EHLO reply, or "".
 	Extension string
 
@@ -131,5 +133,8 @@ func (n *Node) receiveData(c *textproto.Conn, m *Mail) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mails = append(n.mails, *m)
+	if len(n.mails) <= n.LostReplies {
+		return ""
+	}
 	return "250 2.0.0 Ok: queued as x1"
 }

@@ -3,6 +3,8 @@ package submit
 import (
 	"bufio"
 	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"io"
 	"strings"
@@ -34,10 +36,28 @@ type Message struct {
 	EnvelopeID string `json:"envid,omitempty"`
 	// Queued asks the node to delay delivery, if it offers FUTURERELEASE.
 	Queued bool `json:"queued,omitempty"`
+	// Unconfirmed lists sets of recipients whose transaction ended without a reply. Each set is retried in a
+	// transaction of its own, because a node recognizes a retry only if it has the same recipients.
+	Unconfirmed [][]string `json:"unconfirmed,omitempty"`
 	// Invocation is nil for bounces and for messages from a drop directory.
 	Invocation *Invocation `json:"-"`
 	// Content is the header and the body, with CR LF at the end of each line.
 	Content *io.SectionReader `json:"-"`
+}
+
+// retryToken returns the secret by which nodes recognize the attempts to submit m. Recipients may learn the ID from the
+// header, but not the fraction of the second.
+func (m *Message) retryToken() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", m.ID, m.At.UnixNano()))
+	return hex.EncodeToString(sum[:16])
+}
+
+// Rest returns the message that remains to be sent after an attempt with the given result.
+func (m *Message) Rest(r Result) *Message {
+	rest := *m
+	rest.To = r.Remaining
+	rest.Unconfirmed = r.Unconfirmed
+	return &rest
 }
 
 // content is a message's header and body, ready to send.

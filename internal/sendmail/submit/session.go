@@ -215,6 +215,7 @@ func (s *session) mailCommand(m *Message, from mail.Address, c *content) string 
 			add("XQUEUEONLY", "XQUEUEONLY", true) // so that "sendmail -q" can deliver it earlier
 		}
 	}
+	add("XRETRYTOKEN", "XRETRYTOKEN="+m.retryToken(), m.ID != "")
 	add("DSN", "RET="+m.Return, keywordList.MatchString(m.Return))
 	add("DSN", "ENVID="+mail.XText(m.EnvelopeID), m.EnvelopeID != "")
 	return line

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
 	"quorumta/mail"
@@ -45,6 +46,8 @@ type Result struct {
 	// Remaining lists the recipients that no node has accepted yet, and Err is the last error.
 	Remaining []string
 	Err       error
+	// Unconfirmed replaces Message.Unconfirmed in the next attempt.
+	Unconfirmed [][]string
 	// Unreachable is true if no session could be opened, so that it is pointless to try other messages now.
 	Unreachable bool
 	// Late is true if Sender.GreetingLimit has ended the wait for a node.
@@ -70,7 +73,7 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("invalid sender %s: %w", mail.Printable(m.From), err)
 	}
-	total := Result{Err: errNoNodesLeft, Unreachable: true}
+	total := Result{Err: errNoNodesLeft, Unreachable: true, Unconfirmed: slices.Clip(m.Unconfirmed)}
 	t := transfer{m: m, from: from}
 	for _, to := range m.To {
 		a, err := parseAddress(to)
@@ -154,14 +157,43 @@ func (t *transfer) submitTo(ctx context.Context, g greeted, host string, total *
 	}
 	// Recipients beyond the node's limit are sent in further transactions.
 	var cause error
-	for todo := t.remaining; len(todo) > 0; {
-		var deferred []recipient
-		if deferred, err = t.runTransaction(s, todo, total); err != nil {
-			cause = err
+	for _, todo := range groupRecipients(t.remaining, total.Unconfirmed) {
+		for len(todo) > 0 {
+			if todo, err = t.runTransaction(s, todo, total); err != nil {
+				cause = err
+			}
 		}
-		todo = deferred
 	}
 	return cause
+}
+
+// groupRecipients returns the recipients that are in none of the sets, and then those of each set. A recipient in
+// several sets belongs to the first.
+func groupRecipients(all []recipient, sets [][]string) [][]recipient {
+	place := map[string]int{}
+	for i, set := range slices.Backward(sets) {
+		for _, to := range set {
+			place[to] = i + 1
+		}
+	}
+	groups := make([][]recipient, len(sets)+1)
+	for _, r := range all {
+		i := place[r.original]
+		groups[i] = append(groups[i], r)
+	}
+	return groups
+}
+
+// addUnconfirmed records that a node may have accepted the message for the recipients, unless that is known.
+func (r *Result) addUnconfirmed(recipients []recipient) {
+	if slices.ContainsFunc(r.Unconfirmed, func(set []string) bool { return slices.Contains(set, recipients[0].original) }) {
+		return
+	}
+	set := make([]string, len(recipients))
+	for i, to := range recipients {
+		set[i] = to.original
+	}
+	r.Unconfirmed = append(r.Unconfirmed, set)
 }
 
 // runTransaction runs one SMTP transaction and returns the recipients that exceeded the node's limit. The
@@ -197,6 +229,7 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 	}
 	reply, err := s.sendData(t.content)
 	if err != nil {
+		total.addUnconfirmed(accepted)
 		return nil, err
 	}
 	return deferred, errors.Join(cause, t.recordReply(accepted, reply, total))

@@ -2,6 +2,7 @@ package submit_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -152,5 +153,38 @@ func TestListenerSettingsApply(t *testing.T) {
 		if got := fmt.Sprint(len(n.Mails()[0].To), " ", strings.Split(n.Mails()[0].Text, "\n")[1]); got != want {
 			t.Errorf("%q: the node received %q, want %q", extension, got, want)
 		}
+	}
+}
+
+// A node recognizes a retry by its token and recipients, so both survive a lost reply and the drop directory.
+func TestRetryRepeatsTheTokenAndTheRecipients(t *testing.T) {
+	first := &nodetest.Node{MaxRecipients: 1, Extension: "XRETRYTOKEN", LostReplies: 1}
+	second := &nodetest.Node{MaxRecipients: 9, Extension: "XRETRYTOKEN"}
+	send := func(n *nodetest.Node, m *submit.Message) submit.Result {
+		t.Helper()
+		s := submit.Sender{Host: "web1.corp.example", Nodes: []submit.Node{startNode(t, n)}}
+		r, err := s.Send(t.Context(), m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r
+	}
+	m := newMessage(short, "bob", "carol")
+	m.At = time.Now()
+	saved, err := json.Marshal(m.Rest(send(first, m)))
+	retry := &submit.Message{Content: m.Content}
+	if err := errors.Join(err, json.Unmarshal(saved, retry)); err != nil {
+		t.Fatal(err)
+	}
+	send(second, retry)
+	m.ID = "x2"
+	send(second, m)
+	token := func(m nodetest.Mail) string {
+		_, value, _ := strings.Cut(m.From, "XRETRYTOKEN=")
+		return value
+	}
+	lost, mails := first.Mails()[0], second.Mails()
+	if len(mails) != 3 || token(lost) == "" || token(mails[1]) != token(lost) || !slices.Equal(mails[1].To, lost.To) || token(mails[2]) == token(lost) {
+		t.Errorf("after %+v, the second node received %+v; want the same token and recipients again, and a new token for another message", lost, mails)
 	}
 }

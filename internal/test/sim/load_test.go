@@ -229,7 +229,7 @@ func submit(q *queue.Queue, l *testMessage) (mail.MessageID, error) {
 	}
 	var fingerprint *queue.Fingerprint
 	if l.again {
-		fingerprint = queue.NewFingerprint("sim", &e, l.id)
+		fingerprint = queue.RetryFingerprint(l.id, nil) // unlike equal content, a token also identifies a message that has failed
 	}
 	u, err := q.BeginDeduplicated(context.Background(), fingerprint, func(id mail.MessageID) []byte {
 		return []byte("Received: with SIM id " + string(id) + "\r\n")

@@ -304,8 +304,8 @@ func stateTerm(text string) (Term, error) {
 	if name == "rejected" {
 		name = Refused
 	}
-	if !slices.Contains(append(States(), Open, Ended, Refused), name) {
-		return Term{}, syntaxErrorf("unknown state %q. The states are %s. You can also use open (still queued), ended (completed) or refused (not accepted)", text, strings.Join(States(), ", "))
+	if !slices.Contains(append(States(), Open, Ended, Refused, Discarded), name) {
+		return Term{}, syntaxErrorf("unknown state %q. The states are %s. You can also use open (still queued), ended (completed), refused (not accepted) or discarded (dropped by a rule)", text, strings.Join(States(), ", "))
 	}
 	return Term{Kind: Is, Text: name}, nil
 }

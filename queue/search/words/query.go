@@ -131,12 +131,20 @@ const (
 	Ended = "ended"
 )
 
-// Refused selects mail that was rejected during the SMTP session. No stored message has this state.
-const Refused = "refused"
+// Refused and Discarded select mail that was rejected or dropped during the SMTP session. No stored message has these states.
+const (
+	Refused   = "refused"
+	Discarded = "discarded"
+)
 
-// OnlyRefused reports whether the query asks for rejected mail, so that no stored message can match.
+// OnlyRefused reports whether the query asks for rejected or discarded mail, so that no stored message can match.
 func (q Query) OnlyRefused() bool {
-	return slices.Contains(q.Terms, Term{Kind: Is, Text: Refused})
+	return slices.Contains(q.Terms, Term{Kind: Is, Text: Refused}) || q.OnlyDiscarded()
+}
+
+// OnlyDiscarded reports whether the query asks for discarded mail.
+func (q Query) OnlyDiscarded() bool {
+	return slices.Contains(q.Terms, Term{Kind: Is, Text: Discarded})
 }
 
 // MatchesState reports whether state matches text, which is a state, Open or Ended. Failed and Bounced each match all

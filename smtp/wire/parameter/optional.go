@@ -14,6 +14,9 @@ import (
 // maxHold is the longest interval that nine digits of seconds can express (RFC 4865, section 4).
 const maxHold = 999_999_999 * time.Second
 
+// minRetryToken is the least length of a retry token. All clients share one name space, so a short token could collide.
+const minRetryToken = 32
+
 // Offers describes the extensions that depend on the client. The zero value adds and withholds none.
 type Offers struct {
 	// Withheld lists the uppercase EHLO keywords not offered to this client. Their parameters are treated as
@@ -30,6 +33,8 @@ type Offers struct {
 	Least     time.Duration
 	// Private is the EHLO line of a private extension that has no commands or parameters, or "".
 	Private string
+	// RetryToken allows the private parameter XRETRYTOKEN.
+	RetryToken bool
 }
 
 // ExtraMailOptions holds the MAIL parameters that go-smtp's MailOptions lacks.
@@ -39,6 +44,9 @@ type ExtraMailOptions struct {
 	// QueueOnly is the private parameter XQUEUEONLY, which "sendmail -odq" sends: a queue run
 	// may deliver the message before Release.
 	QueueOnly bool
+	// RetryToken is the private parameter XRETRYTOKEN: a secret that the sendmail command sends with every attempt
+	// to submit one message.
+	RetryToken string
 	// Priority is MT-PRIORITY. RFC 6710 puts it on MAIL, but go-smtp on RCPT.
 	Priority mail.Priority
 	// DeliverBy is the BY deadline. RFC 2852 puts it on MAIL, but go-smtp on RCPT.
@@ -69,6 +77,9 @@ func (o Offers) Extensions(now time.Time) []string {
 	}
 	if o.Private != "" {
 		list = append(list, o.Private)
+	}
+	if o.RetryToken {
+		list = append(list, "XRETRYTOKEN")
 	}
 	if o.Priority {
 		list = append(list, "MT-PRIORITY")
@@ -110,6 +121,9 @@ func (o Offers) parseOptional(extra *ExtraMailOptions, p parameter, now time.Tim
 		return o.setRelease(extra, until.UTC(), now)
 	case p.keyword == "XQUEUEONLY" && o.Hold > 0 && p.value == "":
 		extra.QueueOnly = true
+		return nil
+	case p.keyword == "XRETRYTOKEN" && o.RetryToken && len(p.value) >= minRetryToken:
+		extra.RetryToken = p.value
 		return nil
 	case p.keyword == "MT-PRIORITY" && o.Priority:
 		n, err := strconv.Atoi(p.value)

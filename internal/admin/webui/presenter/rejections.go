@@ -48,7 +48,7 @@ func RejectionsOf(c Clock, query string, interpretation []string, r *api.Rejecti
 	return out
 }
 
-// AddRejections adds the newest matching rejections to the results of a message search.
+// AddRejections adds the newest matching rejections and discards to the results of a message search.
 func (f *SearchPage) AddRejections(c Clock, query string, r *api.Rejections) {
 	if f.Refused = rejectionList(c, r); r.Cursor != "" {
 		f.Refused.PageLinks = []Button{{Name: "View all rejections", To: SearchURL(query + " is:refused")}}
@@ -56,7 +56,15 @@ func (f *SearchPage) AddRejections(c Clock, query string, r *api.Rejections) {
 	if len(r.Rejections) > 0 && r.Rejections[0].Client != "" && strings.Contains(query, r.Rejections[0].Client) {
 		f.Refused.PageLinks = append(f.Refused.PageLinks, Button{Name: "Capture a transcript…", To: captureFormURL("client", r.Rejections[0].Client)})
 	}
-	if len(f.Rows)+len(f.Partial.Rows) == 0 && len(r.Rejections) > 0 {
+	f.Discarded = discardList(c, r)
+	if r.MoreDiscards {
+		f.Discarded.PageLinks = []Button{{Name: "View all discarded mail", To: SearchURL(query + " is:discarded")}}
+	}
+	switch {
+	case len(f.Rows)+len(f.Partial.Rows) > 0:
+	case len(r.Discards) > 0:
+		f.Headline = Of("Mail matching ", Untrusted(query), " was discarded")
+	case len(r.Rejections) > 0:
 		f.Headline = Of(f.Headline, ", but some mail was rejected")
 	}
 }
@@ -86,6 +94,10 @@ func rejectionRow(c Clock, r *api.Rejection) SearchRow {
 		row.State = aborted
 		verb = " failed"
 	}
+	if r.Discarded {
+		row.State = discarded
+		verb = " was discarded"
+	}
 	var to []Piece
 	for _, a := range r.To {
 		to = append(to, Untrusted(a))
@@ -103,6 +115,9 @@ func rejectionRow(c Clock, r *api.Rejection) SearchRow {
 	}
 	row.Addresses = Of("From ", describeClient(&api.Acceptance{Client: cmp.Or(r.Client, "this machine"), Helo: cmp.Or(r.ClientName, r.Helo), Login: r.Login}), " on node ", r.Node)
 	row.Last = Of(Quoted(r.Reply))
+	if r.Discarded {
+		row.Last = discardNote(r)
+	}
 	if row.Reason = Of(cmp.Or(stages[r.Stage], "The command"), verb); r.Rule != "" {
 		row.Reason = Of(row.Reason, " by the rule “", Untrusted(r.Rule), "”")
 	}

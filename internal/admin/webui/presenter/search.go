@@ -24,6 +24,7 @@ type SearchPage struct {
 	Completeness Line
 	Help         []Hint
 	Refused      ResultList
+	Discarded    ResultList
 	// Partial holds the messages that match only parts of names.
 	Partial ResultList
 }
@@ -189,7 +190,7 @@ func LatestMailPage(c Clock, s *api.Search) SearchPage {
 	}
 	out.Actions = append([]Button{
 		{Name: "In the queue", To: SearchURL("is:open")}, {Name: "Failed in the last 24 hours", To: SearchURL("is:failed since:1d")},
-		{Name: "Rejected mail", To: SearchURL("is:refused")},
+		{Name: "Rejected mail", To: SearchURL("is:refused")}, {Name: "Discarded mail", To: SearchURL("is:discarded")},
 	}, out.Actions...)
 	return out
 }

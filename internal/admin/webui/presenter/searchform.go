@@ -38,7 +38,7 @@ func searchFields(applications []string) []SearchField {
 	}
 	return []SearchField{
 		{Key: "from", Label: "Sender", Hint: "Address or part of it"}, {Key: "to", Label: "Recipient", Hint: "Address or part of it"}, app,
-		{Key: "is", Label: "State", Choices: append(states, Choice{"refused", "Rejected"})},
+		{Key: "is", Label: "State", Choices: append(states, Choice{"refused", "Rejected"}, Choice{"discarded", "Discarded"})},
 		{Key: "since", Label: "Time", Choices: []Choice{{"", "Any time"}, {"15m", "Last 15 minutes"}, {"1h", "Last hour"}, {"1d", "Last 24 hours"}, {"7d", "Last 7 days"}}},
 	}
 }
