@@ -172,8 +172,8 @@ func TestOlderVersionsFindFewerOpenings(t *testing.T) {
 		{bySender, "a.example OK, b.example OK, c.example RELAY", relaycheck.FirstEntries},
 		{bySender, "a.example OK, b.example OK, c.example OK, d.example RELAY", relaycheck.WholeTables},
 		{acceptIf(`sender.local == "scanner"`), "", relaycheck.WholeTables},
-		{acceptIf(`sender.local.matches("^scanner[0-9]+$")`), "", relaycheck.Current},
-		{acceptIf(`sender.local == "scanner" && sender.domain in lists.ours`), "", relaycheck.Current},
+		{acceptIf(`sender.local.matches("^scanner[0-9]+$")`), "", relaycheck.Patterns},
+		{acceptIf(`sender.local == "scanner" && sender.domain in lists.ours`), "", relaycheck.Patterns},
 	} {
 		f, rcpt := accessPolicy(t, c.rules, "", c.entries)
 		warnings := relaycheck.OlderWarnings(f, newClients(f, rcpt), &f.Listeners[0])

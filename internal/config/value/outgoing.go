@@ -3,7 +3,7 @@ package value
 // DKIM configures a signature for outbound messages. Domain, Selector, Identity and Key are expressions.
 type DKIM struct {
 	Name     string   `yaml:"name" type:"name" required:"true" show:"shown" preview:"irrelevant" doc:"Unique name of the signing rule"`
-	If       string   `yaml:"if" type:"condition" unset:"always" preview:"evaluated" doc:"Selects the messages to sign. Variables: ~client~, ~sender~, ~message~, ~from~; the rule's other expressions have the same variables"`
+	If       string   `yaml:"if" type:"condition" unset:"always" preview:"evaluated" doc:"Selects the messages to sign. Unless it tests ~client~, only your own mail is signed for its author's domain. Variables: ~client~, ~sender~, ~message~, ~from~; the rule's other expressions have the same variables"`
 	Domain   string   `yaml:"domain" type:"expression" default:"from.domain" zero:"unset" show:"result" preview:"evaluated" doc:"Returns the signing domain (the ~d=~ tag)"`
 	Selector string   `yaml:"selector" type:"expression" required:"true" show:"result" preview:"evaluated" doc:"Returns the selector (the ~s=~ tag) under which the public key is published in DNS"`
 	Identity string   `yaml:"identity" type:"expression" show:"result" preview:"evaluated" doc:"Returns the signing identity (the ~i=~ tag): ~@domain~, or an address in the signing domain or one of its subdomains"`
