@@ -61,7 +61,8 @@ func TestWhichHopsAreChecked(t *testing.T) {
 		settings         string
 		sessions, logins int
 	}{
-		"not configured": {oneHost + loggingIn, 0, 0},
+		"not configured": {oneHost + loggingIn, 1, 1},
+		"turned off":     {"next_hop_check: {interval: 0s}\n" + oneHost + loggingIn, 0, 0},
 		"MX":             {checking + "routers: [{name: out, mx: {}}]", 0, 0},
 		"MX fallback":    {checking + "routers: [{name: out, mx: {}, fallback: [a.example]}]", 1, 0},
 		"upstreams":      {checking + loggingIn + "routers: [{name: out, upstreams: [{hosts: [a.example]}, {hosts: [b.example]}]}]", 2, 2},

@@ -3,6 +3,7 @@ node: n1
 hostname: mx.hoster.example
 postmaster: postmaster@mx.hoster.example
 tls: {cert: /etc/exim4/exim.pem, key: /etc/exim4/exim.pem}
+retry_limits: {per_message: false}
 limits: {message: 25MB}
 retry:
   - {name: retry 98, if: 'rcpt.domain == "hoster.example"', steps: [F 1h 5m]}
