@@ -29,13 +29,13 @@ func AwaitApply(ctx context.Context, client *api.Client, main string) (standalon
 	if f.Cluster.ManagedBy == "files" {
 		return false, errors.New("this node is managed by its files (cluster.managed_by: files); deploy them to every node and run quorumta reload there")
 	}
-	for deadline := time.Now().Add(settleTimeout); ; {
+	for start := time.Now(); ; {
 		status, err := client.Status(ctx)
-		late := time.Now().After(deadline)
+		late := time.Since(start) > settleTimeout
 		switch {
 		case err != nil:
 			return false, err
-		case status.Control.Leader != "" && len(status.Nodes) > 0 && (late || seesFullMajority(status)):
+		case status.Control.Leader != "" && len(status.Nodes) > 0 && !awaitsPeers(status, start):
 			return isStandalone(f, status), nil
 		case late:
 			return false, fmt.Errorf("nothing was changed, because %w; quorumta reload changes only this node", api.ErrNoQuorum)

@@ -34,7 +34,8 @@ routers: [{name: all, hosts: [relay.test]}]
 	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var status api.Status
 		status.Control.Leader = "n2"
-		status.Nodes = []api.Node{{Name: "n1", Alive: true}, {Name: "n2", Alive: requests.Add(1) > 1}, {Name: "n3"}}
+		status.Starting = requests.Load() < 2
+		status.Nodes = []api.Node{{Name: "n1", Alive: true}, {Name: "n2", Alive: requests.Add(1) == 2}, {Name: "n3"}}
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 		_ = json.NewEncoder(w).Encode(status) // the client reports a failure
 	})}}
@@ -44,5 +45,8 @@ routers: [{name: all, hosts: [relay.test]}]
 	defer client.Close()
 	if _, err := AwaitApply(t.Context(), client, main); err != nil || requests.Load() != 2 {
 		t.Errorf("AwaitApply() = %v after %d requests, want success after 2", err, requests.Load())
+	}
+	if _, err := AwaitApply(t.Context(), client, main); err != nil || requests.Load() != 3 {
+		t.Errorf("long after the start, AwaitApply() = %v after %d requests in total, want success after 3", err, requests.Load())
 	}
 }

@@ -21,6 +21,8 @@ const (
 	// settleTimeout is how long a command waits for a cluster that is starting or applying a push.
 	settleTimeout = 15 * time.Second
 	settlePause   = 200 * time.Millisecond
+	// peerTimeout is how long it waits for a node that has just started to hear from the others.
+	peerTimeout = 4 * time.Second
 	// filesLevel is the first format version with pushed files.
 	filesLevel = 11
 )
@@ -36,7 +38,7 @@ const (
 
 // awaitSettled returns the cluster's status once the configuration of the local node f is a safe basis for a change.
 func awaitSettled(ctx context.Context, client *api.Client, f *config.File, policy editPolicy) (*api.Status, error) {
-	for deadline := time.Now().Add(settleTimeout); ; {
+	for start := time.Now(); ; {
 		status, err := client.Status(ctx)
 		if err != nil && f.PushedFiles == "" {
 			err = fmt.Errorf("%w; to change only the files, use --dir %s", err, filepath.Dir(f.Path()))
@@ -48,11 +50,10 @@ func awaitSettled(ctx context.Context, client *api.Client, f *config.File, polic
 			return nil, fmt.Errorf("nothing was changed, because %w", err)
 		}
 		err = checkSettled(ctx, client, f, status, policy)
-		late := time.Now().After(deadline)
-		if err == nil && (late || seesFullMajority(status)) {
+		if err == nil && !awaitsPeers(status, start) {
 			return status, nil
 		}
-		if late {
+		if time.Since(start) > settleTimeout {
 			return nil, fmt.Errorf("nothing was changed, because %w", err)
 		}
 		select {
@@ -63,9 +64,12 @@ func awaitSettled(ctx context.Context, client *api.Client, f *config.File, polic
 	}
 }
 
-// seesFullMajority reports whether the node has heard from enough full nodes to store the files of a push. One that
-// has just started can know the leader before that.
-func seesFullMajority(status *api.Status) bool {
+// awaitsPeers reports whether a command that has been waiting since start should give the node more time to hear from
+// enough full nodes to store the files of a push. A node that has just started can know the leader before that.
+func awaitsPeers(status *api.Status, start time.Time) bool {
+	if !status.Starting || time.Since(start) > peerTimeout {
+		return false
+	}
 	alive, full := 0, 0
 	for _, n := range status.Nodes {
 		if n.Witness {
@@ -76,7 +80,7 @@ func seesFullMajority(status *api.Status) bool {
 			alive++
 		}
 	}
-	return 2*alive > full
+	return 2*alive <= full
 }
 
 // findObstacle returns an error if a push would be refused, or would override a decision of the administrator.
