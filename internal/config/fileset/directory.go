@@ -118,6 +118,11 @@ func (d *Directory) ReadFile(name string) (content []byte, ok bool, err error) {
 	return content, true, errors.Join(err, in.Close())
 }
 
+// Secrets returns the sorted paths of the files with keys, passwords or other secrets.
+func (d *Directory) Secrets() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(d.files)), func(name string) bool { return !d.files[name].Secret })
+}
+
 // CopyTo writes the files to the directory dir, for their owner only.
 func (d *Directory) CopyTo(dir string) error {
 	root, err := os.OpenRoot(dir)

@@ -81,10 +81,7 @@ func (b Base) Record(digest string) error {
 	return os.WriteFile(b.file(), []byte(strings.Join(all, "\n")+"\n"), 0o600)
 }
 
-// writeBase records the base of a new export. A pipeline replaces the whole configuration, so Git ignores the record.
+// writeBase records the base of a new export.
 func writeBase(dir, digest string) error {
-	return errors.Join(
-		os.WriteFile(filepath.Join(dir, fileset.BaseFile), []byte(digest+"\n"), 0o600),
-		os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("/"+fileset.BaseFile+"\n"), 0o600),
-	)
+	return os.WriteFile(filepath.Join(dir, fileset.BaseFile), []byte(digest+"\n"), 0o600)
 }

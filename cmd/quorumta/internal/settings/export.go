@@ -17,7 +17,7 @@ import (
 
 // ExportCommand is the command line of "quorumta cluster config export".
 type ExportCommand struct {
-	Directory string `arg:"" help:"Directory to create. It receives secrets, so only its owner can read it." type:"path"`
+	Directory string `arg:"" help:"Directory to create. It receives secrets, so only its owner can read it, and its .gitignore lists them." type:"path"`
 	Config    string `help:"Configuration file of a local node. Default: /etc/quorumta/quorumta.yaml." type:"existingfile"`
 }
 
@@ -53,8 +53,13 @@ func (c *ExportCommand) Run(s console.Streams) error {
 	if edited := workingcopy.Open(d.file.Path(), store).Report().Edited; len(edited) > 0 {
 		fmt.Fprintln(s.Err, "the export leaves out the unapplied edits of", console.OneLine(strings.Join(edited, ", ")))
 	}
-	if err := errors.Join(dir.CopyTo(c.Directory), writeBase(c.Directory, base), os.WriteFile(filepath.Join(c.Directory, fileset.MainFile), text, 0o600)); err != nil {
+	secrets := dir.Secrets()
+	err = errors.Join(dir.CopyTo(c.Directory), writeBase(c.Directory, base), os.WriteFile(filepath.Join(c.Directory, fileset.MainFile), text, 0o600))
+	if err := errors.Join(err, ignoreSecrets(c.Directory, dir.Config(), secrets)); err != nil {
 		return errors.Join(fmt.Errorf("cannot export the node's configuration: %w", err), os.RemoveAll(c.Directory))
+	}
+	if len(secrets) > 0 {
+		fmt.Fprintln(s.Out, "Git ignores these secrets, so add them to a checkout before you push it:", console.OneLine(strings.Join(secrets, ", ")))
 	}
 	_, err = fmt.Fprintf(s.Out, "exported the configuration; edit it, then run quorumta cluster config push %s\n", c.Directory)
 	return err

@@ -26,6 +26,13 @@ func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
 	}
 	main, files := filepath.Base(d.file.Path()), maps.Clone(d.secrets)
 	names := slices.Sorted(maps.Keys(files))
+	if isExport(d.root) {
+		for _, name := range names {
+			if err := ignoreInGit(d.root, name, ""); err != nil {
+				return fmt.Errorf("nothing was changed, because %s cannot be added to %s: %w", name, gitignore, err)
+			}
+		}
+	}
 	if old, _ := textfile.Read(d.file.Path()); !bytes.Equal(old, d.text) {
 		files[main], names = d.text, append(names, main) // last, because it refers to the others
 	}
