@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/policy/lookup"
-	"quorumta/internal/system/atomicfile"
 	"quorumta/mail"
 	"quorumta/node/forecast"
 	"quorumta/node/internal/impact"
@@ -25,8 +23,6 @@ const (
 	impactMessages = 1000
 	// impactQueries limits the SQL and LDAP queries of each configuration in that replay.
 	impactQueries = 20
-	// undoSuffix turns the name of the configuration file into that of the copy that undoes a harmful change.
-	undoSuffix = ".undo"
 )
 
 // summarizeImpact replays the latest mail through a configuration that is about to be applied.
@@ -40,7 +36,7 @@ func (n *node) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.I
 	if differing := n.pushes.DifferingNodes(ctx, p, time.Until(deadline)/8); len(differing) > 0 {
 		gaps = []string{"other settings are in effect on " + strings.Join(differing, ", ") + ", so the effect there is unknown"}
 		if p.SameSettings && p.Version == 0 {
-			return nil, errors.New("this node has already loaded these settings, and the previous ones are not stored")
+			return nil, errors.New("these settings have already been loaded, and the previous ones are not stored")
 		}
 	}
 	if p.SameSettings && len(p.Local) == 0 {
@@ -54,13 +50,10 @@ func (n *node) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.I
 	if err != nil {
 		return nil, err
 	}
-	answer := &api.ImpactAnswer{Impact: summary, Version: p.Version}
-	if q.SaveUndo && summary.Harmful && p.Version == 0 {
-		if answer.UndoFile, err = n.saveUndoFile(); err != nil {
-			answer.UndoError = err.Error()
-		}
+	if p.SameSettings { // a change of tables alone needs no consent
+		summary.Losses = nil
 	}
-	return answer, nil
+	return &api.ImpactAnswer{Impact: summary, Version: p.Version}, nil
 }
 
 // replayLatest returns the effects of p on as much of the latest mail as it can replay before the deadline. gaps
@@ -120,20 +113,4 @@ type historyFrom struct {
 func (h historyFrom) Histories(ctx context.Context, s queue.Span, f func(*queue.History) error) ([]uint16, error) {
 	s.From = max(s.From, h.first)
 	return h.History.Histories(ctx, s, f)
-}
-
-// saveUndoFile writes the settings that the node runs next to its configuration file, and returns the copy's path.
-func (n *node) saveUndoFile() (string, error) {
-	main, err := filepath.Abs(n.file.Path())
-	if err != nil {
-		return "", err
-	}
-	text := n.pushes.gate.AcceptedSettings()
-	if text == nil {
-		return "", errors.New("the node has no copy of its current settings")
-	}
-	if err := atomicfile.Replace(main+undoSuffix, text); err != nil {
-		return "", err
-	}
-	return main + undoSuffix, nil
 }

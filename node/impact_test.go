@@ -11,6 +11,7 @@ import (
 	"quorumta/internal/policy/lookup"
 	"quorumta/node/forecast"
 	"quorumta/node/internal/impact"
+	"quorumta/queue/event"
 )
 
 // The summary starts with the worst effect, however rare, and calls only the loss or redirection of mail harmful.
@@ -55,6 +56,58 @@ func TestImpactSummary(t *testing.T) {
 		}
 		if evaluated := !strings.Contains(test.settings, edit); got.Complete != evaluated || strings.Contains(text, "header_edits") == evaluated {
 			t.Errorf("%s: complete = %v, want %v:\n%s", test.settings, got.Complete, evaluated, text)
+		}
+	}
+}
+
+// Only what happens to delivered mail after a 250 counts as a loss.
+func TestImpactLosses(t *testing.T) {
+	t.Parallel()
+	f := newPreviewFixture(t)
+	f.history.hasContent = true
+	attempt := event.Attempt{Router: "r", TLS: "TLS 1.3 TLS_AES_128_GCM_SHA256 dane"}
+	f.history.add(t, "ann@corp.example", []string{"bob@dest.example", "eve@dest.example"}, "", &event.Delivered{Recipients: []uint32{0}, Attempt: attempt})
+	const (
+		bob  = `name: x, if: 'rcpt.local == "bob"', `
+		eve  = `name: x, if: 'rcpt.local == "eve"', `
+		host = `hosts: [a.example]`
+	)
+	routers := func(first, settings string) string { return `routers: [` + first + `{name: r, ` + settings + `}]` }
+	plain := routers("", host)
+	verified := routers("", host+`, tls: verify`)
+	for _, test := range []struct{ before, after, loss string }{
+		{plain, `rcpt: [{` + bob + `do: discard}], ` + plain, "would be discarded"},
+		{plain, `content: [{name: x, do: discard}], ` + plain, "would be discarded"},
+		{plain, routers(`{`+bob+`accept: drop}, `, host), "This discards the mail."},
+		{plain, routers(`{`+bob+`redirect: {data: '":blackhole:"'}}, `, host), "This discards the mail."},
+		{plain, routers(`{`+bob+`redirect: {data: '":fail: gone"'}}, `, host), "would bounce"},
+		{plain, routers(`{name: x, redirect: {files: [aliases]}}, `, host), "different addresses"},
+		{plain, routers(`{`+bob+`copy: '"spy@else.example"'}, `, host), "different addresses"},
+		{plain, `rewrites: [{name: all, to: '"one@corp.example"', in: [envelope_to], transports: [smtp]}], ` + plain, "RCPT TO"},
+		{plain, routers("", host+`, tls: "off"`), "off instead of try"},
+		{plain, routers("", host+`, dane: "off"`), "without DANE"},
+		{verified, routers("", `hosts: [b.example], tls: require`), "require instead of verify"},
+		{verified, routers("", `upstreams: [{`+host+`, tls: verify}, {hosts: [b.example]}]`), "try instead of verify"},
+		{routers("", host+`, dane: require`), plain, "try instead of verify"},
+		{routers("", `hosts: ["a.example:465"]`), plain, "try instead of require"},
+
+		{plain, `rcpt: [{` + bob + `do: reject}], ` + plain, ""},
+		{plain, `rcpt: [{` + bob + `do: defer}], ` + plain, ""},
+		{plain, `rcpt: [{` + bob + `do: hold}], ` + plain, ""},
+		{plain, routers(`{`+bob+`redirect: {data: '":defer: later"'}}, `, host), ""},
+		{plain, `rcpt: [{` + eve + `do: discard}], ` + plain, ""},
+		{plain, routers(`{`+eve+`redirect: {data: '"other@dest.example"'}}, `, host), ""},
+		{verified, routers(`{`+eve+host+`}, `, host+`, tls: verify`), ""},
+		{plain, `rewrites: [{name: all, to: '"one@corp.example"', in: [envelope_from]}], ` + plain, ""},
+		{plain, routers("", `hosts: [b.example]`), ""},
+		{plain, verified, ""},
+		{routers("", host+`, tls: require`), routers("", `hosts: ["a.example:465"]`), ""},
+		{routers("", `mx: {}`), plain, ""},
+	} {
+		result := f.preview(t, test.before, test.after, nil)
+		got := impact.Summarize(result.Forecast, result.Gaps())
+		if losses := strings.Join(got.Losses, "\n"); got.Changed == 0 || (losses == "") != (test.loss == "") || !strings.Contains(losses, test.loss) {
+			t.Errorf("from %s to %s: losses = %q, want %q in a change:\n%s", test.before, test.after, losses, test.loss, strings.Join(got.Lines, "\n"))
 		}
 	}
 }

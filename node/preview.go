@@ -122,6 +122,10 @@ func (n *node) newAttribution(lastGood []byte) (rollout.Attribution, error) {
 func (n *node) earlierConfigs(running string, budget *lookup.Budget) (all []forecast.Earlier) {
 	var previous api.Pushed // the zero value stands for the file that the first push replaced
 	for _, next := range append(n.pushes.List(), api.Pushed{At: api.Time{Time: n.queue.Time()}}) {
+		if previous.Number == 0 && next.By == api.BaselineAuthor { // it was in effect before it was stored
+			previous = api.Pushed{Number: next.Number, Digest: next.Digest}
+			continue
+		}
 		if number := previous.Number; previous.Digest != running && number+next.Number > 0 {
 			rolledBack := strings.HasSuffix(next.By, api.RollbackAuthor("", number))
 			all = append(all, forecast.Earlier{From: previous.At.Time, Until: next.At.Time, RolledBack: rolledBack, Open: func(ctx context.Context) (*forecast.Configuration, error) {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,6 +62,7 @@ func (n *node) wirePushes() (err error) {
 		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, gate.Pushed, nil) },
 		Now:    n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
 		Blocked: n.countBlocked, Unreachable: n.countUnreachable, Inventory: n.listPushedFiles, Witness: n.file.Cluster.Witness,
+		Loaded: func() *config.File { return cmp.Or(n.running.Load(), n.file) }, AcceptedCopy: n.pushes.gate.AcceptedCopy,
 		Mode: func() rollout.Mode { return rollout.Mode(n.running.Load().Cluster.ManagedBy) },
 	}, n.file.Digest())
 	if err != nil {

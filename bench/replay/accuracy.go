@@ -142,7 +142,7 @@ func (tb *testbed) tryChange(ctx context.Context, changed rules, before outcomes
 			predicted[token] = one
 		}
 	}
-	if _, err := node.Command(ctx, "cluster", "config", "push", path); err != nil {
+	if _, err := node.Command(ctx, "cluster", "config", "push", "--force", path); err != nil {
 		return s, err
 	}
 	after, err := tb.send(ctx)
@@ -150,7 +150,7 @@ func (tb *testbed) tryChange(ctx context.Context, changed rules, before outcomes
 		path, err = tb.writeConfig(tb.base)
 	}
 	if err == nil {
-		_, err = node.Command(ctx, "cluster", "config", "push", path)
+		_, err = node.Command(ctx, "cluster", "config", "push", "--force", path)
 	}
 	return score(before, after, predicted, out), err
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
 )
 
@@ -20,7 +21,8 @@ type Assumption struct {
 }
 
 // assumeHosts returns a router's decision without looking up its hosts. The target is Named, its Key is a
-// description for humans, and its Hosts have no addresses.
+// description for humans, and its Hosts have no addresses. Its TLS is the mode that the router enforces. The targets of
+// upstreams have only their TLS and Demand.
 func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
 	if err := w.assume(Assumption{r.Name, rcpt, r.MX, r.Find.mayPass()}); err != nil {
 		return deferred(r.Name, "4.3.5", err.Error())
@@ -29,7 +31,27 @@ func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
 	if via == "" { // the router was built by evalHostTemplates
 		via = r.describe()
 	}
-	return Decision{Kind: Deliver, Router: r.Name, Target: Target{Key: via, Hosts: r.unresolvedHosts(), UnresolvedMX: r.usesMX(), Transport: r.Transport, Named: true}}
+	d := Decision{Kind: Deliver, Router: r.Name, Target: Target{
+		Key: via, Hosts: r.unresolvedHosts(), UnresolvedMX: r.usesMX(), Transport: r.Transport, Named: true, TLS: r.enforcedTLS(), Demand: r.Demand,
+	}}
+	if len(r.upstreams) > 0 {
+		d.WaysOut = &Upstreams{}
+	}
+	for i := range r.upstreams {
+		d.WaysOut.Targets = append(d.WaysOut.Targets, Target{TLS: r.upstreams[i].enforcedTLS(), Demand: r.upstreams[i].Demand})
+	}
+	return d
+}
+
+// enforcedTLS returns the mode that comes closest to what the router requires of every host.
+func (r *router) enforcedTLS() TLSMode {
+	switch {
+	case r.Demand.DANE == tlspolicy.DANERequire:
+		return TLSVerify
+	case TLSRequire.exceeds(r.TLS) && r.usesImplicitTLS():
+		return TLSRequire
+	}
+	return r.TLS
 }
 
 // unresolvedHosts returns the names and ports of the router's hosts, including those of its upstreams.

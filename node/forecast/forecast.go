@@ -91,7 +91,9 @@ type recorded struct {
 	// routes and deliveries are the results of recordedRoutes.
 	routes     []attempted
 	deliveries []routed
-	login      recordedLogin
+	// deliveredTo indexes the addresses in deliveries, once that is needed.
+	deliveredTo map[string]bool
+	login       recordedLogin
 	// diverged means that the current configuration contradicts the record, and unreproduced that those in effect
 	// at the time do too.
 	diverged, unreproduced bool

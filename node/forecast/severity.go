@@ -18,6 +18,8 @@ func severityOf(c change, before, after *recipientOutcome, queued bool) api.Seve
 		return api.SeverityAccepted
 	case c.kind == "verdict" && before.Action == string(policy.Hold):
 		return api.SeverityHeld
+	case c.kind == weakerTLS && deliverable:
+		return api.SeverityWeakerTLS
 	case c.kind == "sender":
 		return api.SeveritySender
 	case c.kind == "header" && deliverable && !slices.Equal(outboundRecipients(before), outboundRecipients(after)):

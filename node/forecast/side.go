@@ -211,6 +211,9 @@ type recipientOutcome struct {
 	hops []nextHop
 	// deliveries and discards count the routes in To that deliver the mail and that drop it.
 	deliveries, discards int
+	// reached lists the addresses of the routes that deliver, and security the TLS policies of those that use hosts.
+	reached  []string
+	security []hopSecurity
 	// expandedBy lists the routers that have replaced the recipient with other addresses.
 	expandedBy []string
 }
@@ -316,6 +319,10 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *recipie
 			f.discards++
 		} else if apiRoute.Reply == "" {
 			f.deliveries++
+			f.reached = append(f.reached, apiRoute.Address)
+			if d.Target.TLS != "" {
+				f.security = append(f.security, securityOf(&d, &apiRoute))
+			}
 		}
 		if s.handled {
 			key := routed{q.Facts.Rcpt, d.Router}
@@ -329,6 +336,8 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *recipie
 	}
 	if err != nil && ctx.Err() == nil { // the expansion is too large, as it would be in real delivery
 		f.To, err = []api.RecipientRoute{{Address: facts.Rcpt.String(), Reply: "451 " + err.Error()}}, nil
+		f.reached = nil
+		f.security = nil
 	}
 	slices.SortStableFunc(f.To, func(a, b api.RecipientRoute) int { return strings.Compare(a.Address, b.Address) })
 	return err

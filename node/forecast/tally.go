@@ -124,6 +124,9 @@ func (t *tally) countDifferences(m *recorded, before, after []recipientOutcome) 
 			b = &recipientOutcome{RecipientOutcome: api.RecipientOutcome{Action: string(policy.Accept)}, address: b.address, deliveries: 1}
 		}
 		changes, unknownReason := compareOutcomes(b, a)
+		if unknownReason == "" {
+			changes = append(changes, m.tlsChanges(b, a)...)
+		}
 		if m.login.assumed && len(changes) == 0 { // the login itself may fail
 			a.unknown = unknownPassword
 			changes, unknownReason = compareOutcomes(b, a)
@@ -159,6 +162,7 @@ func (t *tally) countDifferences(m *recorded, before, after []recipientOutcome) 
 		for _, c := range changes {
 			e := t.addToEffect(c, m, &d, 1)
 			e.Severity = max(e.Severity, severityOf(c, b, a, m.history != nil))
+			e.LosesMail = e.LosesMail || m.losesMail(c, b, a)
 		}
 		if t.keepsDetails {
 			t.details = append(t.details, d)

@@ -40,14 +40,15 @@ type (
 	}
 )
 
-// RPC methods. Their names and JSON must stay compatible with older versions, which lack the last two.
+// RPC methods. Their names and JSON must stay compatible with older versions, which may lack the last three.
 const (
-	methodCheck   rpc.Method[checkRequest, checkResponse] = "configuration.check"
-	methodState   rpc.Method[struct{}, stateResponse]     = "configuration.state"
-	methodCounts  rpc.Method[uint64, outcomes]            = "configuration.counts"
-	methodMap     rpc.Method[struct{}, mapVersion]        = "cluster.map" // served by package cluster
-	methodVersion rpc.Method[struct{}, mapVersion]        = "configuration.version"
-	methodReapply rpc.Method[struct{}, struct{}]          = "configuration.reapply"
+	methodCheck    rpc.Method[checkRequest, checkResponse]       = "configuration.check"
+	methodState    rpc.Method[struct{}, stateResponse]           = "configuration.state"
+	methodCounts   rpc.Method[uint64, outcomes]                  = "configuration.counts"
+	methodMap      rpc.Method[struct{}, mapVersion]              = "cluster.map" // served by package cluster
+	methodVersion  rpc.Method[struct{}, mapVersion]              = "configuration.version"
+	methodReapply  rpc.Method[struct{}, struct{}]                = "configuration.reapply"
+	methodSnapshot rpc.Method[snapshotRequest, snapshotResponse] = "configuration.snapshot"
 )
 
 const (

@@ -56,7 +56,7 @@ func (r *Rollout) StoreForJoin(ctx context.Context) error {
 	if len(fileset.Referenced(dir.Config())) == 0 && !r.Prescribed() {
 		return nil
 	}
-	id, err := r.files.AddDirectory(dir)
+	id, err := r.files.AddDirectory(dir, r.files.Key(dir.Config().PushedFiles))
 	if err != nil {
 		return err
 	}

@@ -74,6 +74,8 @@ type history struct {
 	// configs holds the retained configurations, oldest first. newest is the last of them, or has number 0.
 	configs []cluster.Item
 	newest  cluster.Item
+	// last is the item that the next one must follow: newest, or a baseline whose push has not been stored.
+	last cluster.Item
 	// trial is the latest trial, or the zero value.
 	trial trial
 	// outdated is set if the nodes' files have replaced newest. See outdatedItem.
@@ -87,9 +89,17 @@ func (r *Rollout) history() *history { return historyOf(r.o.Node.Map()) }
 func historyOf(m control.Map) *history {
 	h := &history{}
 	for _, x := range m.Items {
-		if x.Name == configItem {
-			h.configs, h.newest = append(h.configs, x), x
+		if x.Name != configItem {
+			continue
 		}
+		if x.By != api.BaselineAuthor {
+			if h.last.By == api.BaselineAuthor {
+				h.configs = append(h.configs, h.last)
+			}
+			h.configs = append(h.configs, x)
+			h.newest = x
+		}
+		h.last = x
 	}
 	mark := m.Newest(outdatedItem)
 	h.outdated = mark.Number > h.newest.Number && mark.Label == h.newest.Label

@@ -184,7 +184,7 @@ func TestRollbackOfTrialNamesTheUser(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.c.settle()
-		if h := n.history(); api.RolledBackBy(h.newest.By) != "ann via n1" || !n.failedEarlierTrial(h, h.configs[0]) {
+		if h := n.history(); api.RolledBackBy(h.newest.By) != "ann via n1" || !n.failedEarlierTrial(h, h.configs[1]) {
 			t.Errorf("configuration %d was rolled back by %q, want the user and the node", bad, h.newest.By)
 		}
 	})

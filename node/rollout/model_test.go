@@ -40,9 +40,10 @@ func (m *model) current() int {
 }
 
 // accept makes c the last confirmed configuration.
-func (m *model) accept(c int, first bool) {
-	if m.previous, m.good, m.trial = m.good, c, none; first {
-		m.previous = none // the nodes' own files are not in the history
+func (m *model) accept(c int) {
+	m.previous, m.good, m.trial = m.good, c, none
+	if m.stored == 1 { // the push has changed nothing
+		m.previous = none
 	}
 }
 
@@ -57,10 +58,13 @@ func (m *model) push(c int, confirm bool) bool {
 	if m.endTrial(); c == m.good && m.stored > 0 {
 		return true
 	}
+	if m.stored == 0 && c != m.good {
+		m.stored++ // the baseline
+	}
 	if m.stored++; confirm {
 		m.trial = c
 	} else {
-		m.accept(c, m.stored == 1)
+		m.accept(c)
 	}
 	return true
 }
@@ -70,7 +74,7 @@ func (m *model) confirm() bool {
 	if m.trial == none {
 		return false
 	}
-	m.accept(m.trial, m.stored == 1)
+	m.accept(m.trial)
 	return true
 }
 
@@ -320,6 +324,11 @@ func (s *scenario) manageByFiles(n *fakeNode) {
 	s.settle()
 	expectRuns(s.t, local, s.nodes...)
 	s.setMode(s.mode)
+	s.model.good = local
+	s.confirmed[local] = true
+	if s.model.stored > 0 {
+		s.model.stored++ // the baseline
+	}
 	s.pushNew(n, false)
 }
 

@@ -12,7 +12,7 @@ import (
 // Proposal is a configuration that is about to be applied, with the one that it replaces.
 type Proposal struct {
 	// Current is the cluster's current version, because a reload may already have activated the proposal on this node.
-	// Without such a version, it is what this node runs.
+	// Without such a version, it is the baseline.
 	Current scope.Part
 	// Version is the number of the configuration to which a rollback would return, or 0 if there is none.
 	Version uint64
@@ -22,6 +22,8 @@ type Proposal struct {
 	Local []rules.Setting
 
 	text []byte
+	// runs is the digest that the nodes with Current report.
+	runs string
 }
 
 // Propose compares the text of this node's configuration with the current one, without loading either.
@@ -35,6 +37,15 @@ func (r *Rollout) Propose(ctx context.Context, text []byte) (*Proposal, error) {
 	if p.Current, err = r.currentVersion(ctx, h); err != nil {
 		return nil, err
 	}
+	p.runs = p.Current.Digest
+	if p.Version == 0 && shared.Files != "" {
+		b, err := r.findBaseline(ctx, shared)
+		if err != nil {
+			return nil, err
+		}
+		p.Current = b.Part
+		p.runs = b.runs
+	}
 	if h.onTrial() {
 		p.Version = 0
 		if n := len(h.configs); n > 1 {
@@ -42,23 +53,28 @@ func (r *Rollout) Propose(ctx context.Context, text []byte) (*Proposal, error) {
 		}
 	}
 	p.SameSettings = p.Current.Settings == shared.Settings
-	loaded, _ := r.loadedParts()
-	if p.Local, _, err = rules.Changes(loaded.Text, node.Text); err != nil {
-		return nil, err
+	if loaded, _ := r.loadedParts(); len(node.Text) > 0 {
+		if p.Local, _, err = rules.Changes(loaded.Text, node.Text); err != nil {
+			return nil, err
+		}
 	}
 	return p, r.fetchFiles(ctx, p.Current.Files)
 }
 
-// DifferingNodes returns the other full nodes that report within the timeout that they do not run p.Current.
-func (r *Rollout) DifferingNodes(ctx context.Context, p *Proposal, timeout time.Duration) (names []string) {
-	var others []string
+// otherFullNodes returns the names of the other full nodes that are alive and receive pushes.
+func (r *Rollout) otherFullNodes() (names []string) {
 	for _, n := range r.recipients() {
 		if n.Alive && n.Name != r.o.Node.Name() && r.isFullNode(n.Name) {
-			others = append(others, n.Name)
+			names = append(names, n.Name)
 		}
 	}
-	for _, result := range methodState.CallAll(ctx, r.o.Node.Call, others, timeout, struct{}{}) {
-		if result.Err == nil && result.Response.Digest != p.Current.Digest {
+	return names
+}
+
+// DifferingNodes returns the other full nodes that report within the timeout that they do not run p.Current.
+func (r *Rollout) DifferingNodes(ctx context.Context, p *Proposal, timeout time.Duration) (names []string) {
+	for _, result := range methodState.CallAll(ctx, r.o.Node.Call, r.otherFullNodes(), timeout, struct{}{}) {
+		if result.Err == nil && result.Response.Digest != p.runs {
 			names = append(names, result.Node)
 		}
 	}

@@ -128,13 +128,18 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 		return nil, err
 	}
 	r.guard(ctx, h, &q, shared, out)
+	var edited edits
+	if isApply && (!q.Partial || h.newest.Number == 0) {
+		edited = r.findEdits()
+		out.Edited = edited.names()
+	}
 	if slices.ContainsFunc(out.Nodes, func(n api.PushedNode) bool { return n.Invalid || q.Check || n.StopsMail != "" && !q.Force }) {
 		return out, nil
 	}
 	if err := r.requireStored(shared, out.Nodes); err != nil && q.Number == 0 { // a majority already has an earlier version
 		return nil, err
 	}
-	if err := r.commit(ctx, h.newest.Number, &q, shared, out); errors.Is(err, cluster.ErrVersionConflict) {
+	if err := r.commit(ctx, h.newest.Number, &q, shared, edited, out); errors.Is(err, cluster.ErrVersionConflict) {
 		return nil, errConcurrentPush
 	} else if err != nil {
 		return nil, err
@@ -170,8 +175,8 @@ func (r *Rollout) failedEarlierTrial(h *history, x cluster.Item) bool {
 }
 
 // commit makes shared the newest configuration, and describes it in out. before is the number of the newest one
-// when the push began.
-func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest, shared scope.Part, out *api.PushAnswer) (err error) {
+// when the push began, and edited holds the local edits that it applies.
+func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest, shared scope.Part, edited edits, out *api.PushAnswer) (err error) {
 	if err := r.syncMap(ctx); err != nil { // validation can take minutes
 		return err
 	}
@@ -194,6 +199,12 @@ func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest,
 		out.Pushed, out.Unchanged = toAPIPushed(h.newest), h.newest.Number == before
 		return nil
 	}
+	var b baseline
+	if q.Number == 0 {
+		if h, b, err = r.storeBaseline(ctx, h, shared); err != nil {
+			return fmt.Errorf("nothing was changed, because the current configuration cannot be stored for a rollback: %w", err)
+		}
+	}
 	if q.Interactive && !r.o.Witness {
 		if err := r.recordRevocations(ctx, h, q.By, shared); err != nil && !q.Force {
 			return fmt.Errorf("nothing was changed, because the revoked credentials cannot be recorded: %w", err)
@@ -210,7 +221,9 @@ func (r *Rollout) commit(ctx context.Context, before uint64, q *api.PushRequest,
 	if err := r.syncMap(ctx); err != nil {
 		return fmt.Errorf("the configuration was stored, but this node cannot tell whether the members have applied it: %w", err)
 	}
-	out.Pushed = toAPIPushed(r.history().successor(h.newest.Number))
+	out.Pushed = toAPIPushed(r.history().successor(h.last.Number))
+	out.Previous = r.current(h).Number
+	out.Irreversible = r.irreversible(ctx, edited, r.current(h), b, shared)
 	return nil
 }
 
@@ -222,7 +235,7 @@ func (r *Rollout) pushAsGood(ctx context.Context, h *history, x cluster.Item, sh
 			return err
 		}
 	}
-	return r.storeConfig(ctx, x, shared.Text, h.newest.Number)
+	return r.storeConfig(ctx, x, shared.Text, h.last.Number)
 }
 
 // reapplyOnMembers asks the responsive members to apply the newest configuration again, which has this digest.

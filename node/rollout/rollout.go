@@ -51,7 +51,7 @@ const (
 	startupPeriod = 30 * time.Second
 )
 
-// Options configures a Rollout. All fields are required, except CheckAndAdvise, Gate, Inventory, Hazards, Mode, Blocked, Unreachable and the last two.
+// Options configures a Rollout. All fields are required, except CheckAndAdvise, Loaded, AcceptedCopy, Gate, Inventory, Hazards, Mode, Blocked, Unreachable and the last two.
 type Options struct {
 	Node Cluster
 	// File is the configuration file, and Data the data directory.
@@ -70,6 +70,10 @@ type Options struct {
 	Reload func(ctx context.Context) error
 	// Gate is the node's validation of its own files.
 	Gate Gate
+	// Loaded returns the configuration that the node has loaded last. AcceptedCopy, which it requires, returns the last
+	// accepted content of the file at an absolute path.
+	Loaded       func() *config.File
+	AcceptedCopy func(path string) ([]byte, error)
 	// Mode returns the mode in the configuration that the node has loaded last.
 	Mode func() Mode
 	// Reloadable reports whether a reload applies a change to a key.
@@ -132,14 +136,15 @@ type Rollout struct {
 	trialNumber    uint64
 	trialConfirmed []byte
 
-	mu        sync.Mutex // guards the rest
-	running   scope.Part // has only a digest if the file changed while it was loaded
-	started   scope.Part // the node-specific part, as of the last load that left none of it for a restart
-	loadedOwn scope.Part // the node-specific part, as of the last load
-	loadedAt  time.Time  // the time of the last load, by the clock that stamps files
-	restart   []string   // changed keys that need a restart
-	failed    error      // why the newest push could not be applied
-	file      fileStamp
+	mu          sync.Mutex // guards the rest
+	running     scope.Part // has only a digest if the file changed while it was loaded
+	started     scope.Part // the node-specific part, as of the last load that left none of it for a restart
+	loadedOwn   scope.Part // the node-specific part, as of the last load
+	loadedAt    time.Time  // the time of the last load, by the clock that stamps files
+	restart     []string   // changed keys that need a restart
+	failed      error      // why the newest push could not be applied
+	file        fileStamp
+	loadedFiles loadedFiles
 }
 
 // Open returns a Rollout and registers its RPCs. digest identifies the loaded configuration.
@@ -148,6 +153,7 @@ func Open(o Options, digest string) (*Rollout, error) {
 	if err := r.readStarted(digest); err != nil {
 		return nil, err
 	}
+	r.recordFiles()
 	r.register()
 	return r, nil
 }
@@ -177,11 +183,13 @@ func (r *Rollout) register() {
 	methodCounts.Handle(rpc.On(r.o.Node), r.counts.recent)
 	methodVersion.Handle(rpc.On(r.o.Node), r.serveVersion)
 	methodReapply.Handle(rpc.On(r.o.Node), r.serveReapply)
+	methodSnapshot.Handle(rpc.On(r.o.Node), r.serveSnapshot)
 }
 
 // Runs records the digest of the configuration that has just been loaded from the file, and the changed keys
 // that need a restart.
 func (r *Rollout) Runs(digest string, restart []string) {
+	r.recordFiles()
 	node, shared, err := r.readLoaded()
 	if err != nil || shared.Digest != digest {
 		shared = scope.Part{Digest: digest}

@@ -36,7 +36,7 @@ func (r *Rollout) storeTrial(ctx context.Context, l trialLabel, by string, conte
 
 // pushOnTrial stores a trial, and then the configuration x that it describes. No other trial may be running.
 func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushRequest, x cluster.Item, shared scope.Part) error {
-	if t := &h.trial; t.After == h.newest.Number && t.State == stateOpen && t.Digest != x.Label && r.o.Now().Unix() < t.Since+maxTrialSetup {
+	if t := &h.trial; t.After == h.last.Number && t.State == stateOpen && t.Digest != x.Label && r.o.Now().Unix() < t.Since+maxTrialSetup {
 		// Replacing that trial would leave its configuration without a rollback.
 		return fmt.Errorf("another push with --confirm is in progress or has just failed; try again in %d seconds", maxTrialSetup)
 	}
@@ -55,7 +55,7 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 	defer cancel()
 	now := r.o.Now().Unix()
 	l := trialLabel{
-		Digest: x.Label, After: h.newest.Number, Since: now, Until: now + q.ConfirmSeconds, MostCaused: maxFailureRate(0, newlyRejected),
+		Digest: x.Label, After: h.last.Number, Since: now, Until: now + q.ConfirmSeconds, MostCaused: maxFailureRate(0, newlyRejected),
 		Most: api.Shares{
 			Refused:     maxFailureRate(predicted.Before.Refused, predicted.After.Refused),
 			Undelivered: maxFailureRate(predicted.Before.Undelivered, predicted.After.Undelivered),
@@ -70,7 +70,7 @@ func (r *Rollout) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 	if r.history().trial.trialLabel != l { // Keep takes a concurrent trial by the same author for a retry
 		return cluster.ErrVersionConflict
 	}
-	return r.storeConfig(ctx, x, shared.Text, h.newest.Number)
+	return r.storeConfig(ctx, x, shared.Text, h.last.Number)
 }
 
 // Confirm confirms the configuration on trial, or rolls it back if q.Back is set.

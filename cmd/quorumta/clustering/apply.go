@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/internal/settings"
@@ -29,10 +28,9 @@ type ApplyCommand struct {
 	Confirm   string   `help:"Roll back automatically if mail starts to fail, or unless you run \"cluster config confirm\" within this time, such as 10m." placeholder:"DURATION" xor:"action"`
 	Discard   bool     `help:"Move this node's edits to the directory saved-edits, and return to the cluster's configuration. This also works while the node is down." xor:"action"`
 	KeepUsers bool     `help:"Keep the cluster's current password files and API keys."`
-	Force     bool     `help:"Proceed even if a safety check objects, for example because the change undoes a newer one, restores a removed user or removes a signing key."`
+	Force     bool     `help:"Proceed even if a safety check objects, for example because the change would lose mail, undoes a newer one, restores a removed user or removes a signing key."`
 	JSON      bool     `help:"Print the output as JSON." name:"json"`
-
-	PreviewTime time.Duration `hidden:"" default:"2s" help:"Time limit for the preview of the latest mail."`
+	previewTime
 }
 
 // Help implements kong.HelpProvider.
@@ -90,8 +88,16 @@ func (c *ApplyCommand) Run(ctx context.Context, s console.Streams) error {
 	current := hasGate(ctx, client, main)
 	reload := api.ReloadRequest{Force: c.Force && current}
 	q.Partial = current && len(c.Files) > 0
-	preview := &briefPreview{client: client, main: main, timeLeft: c.PreviewTime}
+	preview := &briefPreview{client: client, flags: configFlag(main), timeLeft: c.PreviewTime}
 	preview.run(ctx, q, sameSettings)
+	if err := preview.requireConsent(ctx, t, s, &q, shared); err != nil {
+		return err
+	}
+	if standalone && q.After != nil { // the node reads its files again, and the user may have taken long to answer
+		if text, _, err := readConfig(main); err != nil || text != q.Text {
+			return errors.Join(errors.New("nothing was changed, because the configuration was edited after its preview; run quorumta apply again"), err)
+		}
+	}
 	if standalone && !c.Check {
 		err = validateAndReload(ctx, client, &settings.ReloadCommand{Target: *t, Force: reload.Force}, s, q, shared, preview)
 	} else if _, err = pushPreviewed(ctx, t, s, q, shared, preview); err == nil && !c.Check && len(c.Files) == 0 {
@@ -253,7 +259,7 @@ func validateAndReload(ctx context.Context, client *api.Client, reload *settings
 		return errors.New(stopsMailText)
 	}
 	before, _ := client.Status(ctx) // without it, every failure counts as new
-	if err := reload.RunWithPreview(ctx, s, preview.afterReload); err != nil {
+	if err := reload.RunWithPreview(ctx, s, func(context.Context) *api.Impact { return preview.afterReload(done.Edited) }); err != nil {
 		return err
 	}
 	for _, note := range hopNotes(ctx, client, before, api.PushRequest{}) {

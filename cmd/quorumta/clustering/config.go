@@ -38,9 +38,10 @@ type pushCmd struct {
 	console.Target
 	File      string `arg:"" help:"Configuration file to push, or a directory with quorumta.yaml and the keys and tables that it refers to by relative paths (at most 200 MB in 5,000 files). Node-specific settings are ignored." type:"path"`
 	Check     bool   `help:"Validate the configuration on all nodes without applying it."`
-	Force     bool   `help:"Proceed even if a safety check objects, for example because the configuration rejects all mail, undoes a newer one, restores a removed user or lacks a signing key."`
+	Force     bool   `help:"Proceed even if a safety check objects, for example because the configuration would lose mail, rejects all mail, undoes a newer one, restores a removed user or lacks a signing key."`
 	KeepUsers bool   `help:"Keep the cluster's current password files and API keys."`
 	Confirm   string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The rollback happens sooner if the cluster rejects or defers much more mail than the last hour's traffic predicts." placeholder:"DURATION"`
+	previewTime
 }
 
 // Run pushes the cluster-wide part of a configuration file to all nodes.
@@ -63,13 +64,34 @@ func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
 	q := api.PushRequest{
 		Text: text, Check: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: console.Whoami(), ConfirmSeconds: seconds, Bases: base.Digests, Own: base.Own,
 	}
-	done, err := push(ctx, &c.Target, s, q, shared)
+	done, err := c.previewAndPush(ctx, s, q, shared)
 	if done != nil && done.Pushed.Number != 0 && !c.KeepUsers { // otherwise the directory lacks the kept users
 		if err := base.Record(done.Pushed.Digest); err != nil {
 			fmt.Fprintln(s.Err, "the next push of this directory will need --force:", err)
 		}
 	}
 	return err
+}
+
+// previewAndPush is like push, but stops if the preview shows a loss of mail. It prints the preview of a harmful change.
+func (c *pushCmd) previewAndPush(ctx context.Context, s console.Streams, q api.PushRequest, shared scope.Part) (*api.PushAnswer, error) {
+	client, err := c.Dial()
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	preview := &briefPreview{client: client, flags: configFlag(c.Config), timeLeft: c.PreviewTime}
+	if pushed, err := scope.Parse([]byte(q.Text)); err == nil { // the node reports the error
+		preview.run(ctx, api.PushRequest{Text: string(pushed.Text)}, false) // a push ignores node-specific settings
+	}
+	if err := preview.requireConsent(ctx, &c.Target, s, &q, shared); err != nil {
+		return nil, err
+	}
+	done, err := pushPreviewed(ctx, &c.Target, s, q, shared, preview)
+	if !c.JSON && preview.isHarmful() {
+		preview.print(s)
+	}
+	return done, err
 }
 
 // readBase returns the base of the pushed directory. A single file has one only if it is a directory's main file.
@@ -176,6 +198,15 @@ func mapPositions(line string, shared scope.Part) string {
 	})
 }
 
+// mapOutput applies mapPositions to the output of all nodes.
+func mapOutput(done *api.PushAnswer, shared scope.Part) {
+	for _, n := range done.Nodes {
+		for i, line := range n.Output {
+			n.Output[i] = mapPositions(line, shared)
+		}
+	}
+}
+
 // push sends q and prints the nodes' responses. shared is the source of q.Text, used to map error positions.
 // It returns console.ErrSaid if the push was rejected or rolled back, or if a reachable node has not applied
 // it. The response is nil if there was none.
@@ -198,10 +229,8 @@ func pushPreviewed(ctx context.Context, t *console.Target, s console.Streams, q 
 			done.Notes = append(done.Notes, hopNotes(ctx, client, before, q)...)
 		}
 		addEdits(ctx, client, done)
-		for i, n := range done.Nodes {
-			for j, line := range n.Output {
-				done.Nodes[i].Output[j] = mapPositions(line, shared)
-			}
+		mapOutput(done, shared)
+		for _, n := range done.Nodes {
 			whole = whole && !n.Invalid && (n.Active || n.Down || q.Check) && !(q.Interactive && n.Error != "")
 		}
 		whole = whole && (done.Unconfirmed == nil || done.Unconfirmed.RollbackReason == "")
@@ -240,14 +269,14 @@ const stopsMailText = "nothing was changed because this configuration would stop
 type pushResult struct {
 	*api.PushAnswer
 	console.Effect
-	// Preview is set only by "apply".
+	// Preview is not set by a rollback.
 	Preview *api.Impact `json:"preview,omitempty"`
 }
 
 // pushEffect returns the counts for the response to q. before is as in pushChanged.
 func pushEffect(before *api.Status, done *api.PushAnswer, q api.PushRequest) console.Effect {
 	switch {
-	case slices.ContainsFunc(done.Nodes, func(n api.PushedNode) bool { return n.Invalid }):
+	case !isValid(done):
 		return console.Skipped("the configuration is invalid")
 	case q.Check:
 		return console.Skipped("the configuration was only validated")
@@ -271,17 +300,15 @@ func pushChanged(before *api.Status, done *api.PushAnswer) bool {
 	})
 }
 
-// printPushResult prints each distinct diagnostic from the nodes once, followed by the outcome of the push.
-func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest) error {
+// printDiagnostics prints each distinct diagnostic from the nodes once, followed by the notes.
+func printDiagnostics(s console.Streams, done *api.PushAnswer) {
 	var lines []string
-	by, invalid, stopsMail := map[string][]string{}, false, false
+	by := map[string][]string{}
 	for _, n := range done.Nodes {
-		invalid = invalid || n.Invalid
 		output := n.Output
 		if n.Error != "" {
 			output = append(output, n.Error)
 		}
-		stopsMail = stopsMail || n.StopsMail != "" // the diagnostics already give the reason
 		for _, line := range output {
 			if by[line] == nil {
 				lines = append(lines, line)
@@ -295,6 +322,13 @@ func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest)
 	for _, note := range done.Notes {
 		fmt.Fprintln(s.Err, console.OneLine(note))
 	}
+}
+
+// printPushResult prints the diagnostics and the outcome of a push.
+func printPushResult(s console.Streams, done *api.PushAnswer, q api.PushRequest) error {
+	printDiagnostics(s, done)
+	invalid := !isValid(done)
+	stopsMail := slices.ContainsFunc(done.Nodes, func(n api.PushedNode) bool { return n.StopsMail != "" }) // the diagnostics give the reason
 	switch {
 	case invalid && q.Interactive:
 		fmt.Fprintln(s.Err, "nothing was applied because of the errors above; correct them or run quorumta apply --discard")

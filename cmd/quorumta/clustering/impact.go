@@ -1,6 +1,7 @@
 package clustering
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -12,19 +13,34 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// briefPreview reports what an apply does to the latest mail. Its failures never stop the apply, and its requests
-// share one time limit.
+// previewTime holds the flag of the commands that preview a change.
+type previewTime struct {
+	PreviewTime time.Duration `hidden:"" default:"2s" help:"Time limit for the preview of the latest mail."`
+}
+
+// briefPreview reports what an apply or push does to the latest mail. Its failures never stop the change, and its
+// requests share one time limit.
 type briefPreview struct {
 	client *api.Client
-	// main is the absolute path of the configuration file.
-	main     string
+	// flags selects the node in a printed command. It is "", or starts with a space.
+	flags    string
 	timeLeft time.Duration
 	// answer.Impact is nil if there is nothing to report.
 	answer api.ImpactAnswer
-	// valid is set once the nodes have validated the change.
-	valid bool
-	// undoAdvice is set once a harmful change has been applied.
-	undoAdvice string
+	// valid is set once the nodes have validated the change, and printed once its effects have been printed.
+	valid, printed bool
+	// Once the change has been applied, irreversible names the edited files that no rollback restores, and undo is the
+	// advice that names the command for the rest of a harmful change.
+	irreversible []string
+	undo         string
+}
+
+// configFlag returns the flag that selects the configuration file at path, as for briefPreview.flags.
+func configFlag(path string) string {
+	if path == "" || path == console.DefaultConfig {
+		return ""
+	}
+	return " --config " + quoteWord(path)
 }
 
 // run previews the push q. sameSettings means that the cluster-wide settings are known to be unchanged.
@@ -36,9 +52,7 @@ func (p *briefPreview) run(ctx context.Context, q api.PushRequest, sameSettings 
 	ctx, cancel := context.WithTimeout(ctx, p.timeLeft)
 	defer cancel()
 	replayTime := p.timeLeft * 3 / 4 // the rest is for the response and for checking the undo
-	answer, err := p.client.Impact(ctx, api.ImpactRequest{
-		Text: q.Text, Milliseconds: replayTime.Milliseconds(), SaveUndo: !q.Check && q.ConfirmSeconds == 0,
-	})
+	answer, err := p.client.Impact(ctx, api.ImpactRequest{Text: q.Text, Milliseconds: replayTime.Milliseconds()})
 	p.timeLeft -= time.Since(start)
 	switch {
 	case err == nil:
@@ -53,46 +67,41 @@ func (p *briefPreview) run(ctx context.Context, q api.PushRequest, sameSettings 
 
 // afterPush returns the report on a push, given its response, or nil if there is none.
 func (p *briefPreview) afterPush(ctx context.Context, done *api.PushAnswer) *api.Impact {
-	p.valid = !slices.ContainsFunc(done.Nodes, func(n api.PushedNode) bool { return n.Invalid })
+	p.valid = isValid(done)
+	p.irreversible = done.Irreversible
+	previous := cmp.Or(done.Previous, p.answer.Version) // older nodes omit the first
 	switch {
 	case !p.valid:
 		return nil
 	case !p.isHarmful() || done.Pushed.Number == 0 || done.ReplacedBy != nil:
-	case done.Unconfirmed == nil && p.answer.Version != 0:
-		p.adviseUndo(ctx, fmt.Sprint("quorumta cluster config rollback ", p.answer.Version), api.PushRequest{Number: p.answer.Version})
+	case done.Unconfirmed == nil && previous != 0:
+		p.adviseUndo(ctx, fmt.Sprint("quorumta cluster config rollback ", previous), api.PushRequest{Number: previous})
 	case done.Unconfirmed == nil:
-		p.adviseUndoFile(ctx, "quorumta cluster config push "+quoteWord(p.answer.UndoFile))
+		p.undo = "to undo this change, reverse your edits and apply them; no earlier version is stored"
 	case done.Unconfirmed.RollbackReason == "":
 		p.setUndo("quorumta cluster config rollback", "")
 	}
 	return p.answer.Impact
 }
 
-// afterReload returns the report on a change that a standalone node has loaded, or nil if there is none.
-func (p *briefPreview) afterReload(ctx context.Context) *api.Impact {
+// isValid reports whether no node has found an error.
+func isValid(done *api.PushAnswer) bool {
+	return !slices.ContainsFunc(done.Nodes, func(n api.PushedNode) bool { return n.Invalid })
+}
+
+// afterReload returns the report on a change that a standalone node has loaded, or nil if there is none. edited lists
+// the files that make up the change.
+func (p *briefPreview) afterReload(edited []string) *api.Impact {
 	p.valid = true
+	p.irreversible = edited
 	if p.isHarmful() {
-		p.adviseUndoFile(ctx, fmt.Sprintf("cp %s %s && quorumta apply", quoteWord(p.answer.UndoFile), quoteWord(p.main)))
+		p.undo = "to undo this change, reverse your edits to " + cmp.Or(strings.Join(edited, ", "), "the files") + ", and run quorumta apply" + p.flags
 	}
 	return p.answer.Impact
 }
 
 // isHarmful reports whether the change needs an undo.
 func (p *briefPreview) isHarmful() bool { return p.answer.Impact != nil && p.answer.Impact.Harmful }
-
-// adviseUndoFile is like adviseUndo, for a command that applies the settings that the node has saved.
-func (p *briefPreview) adviseUndoFile(ctx context.Context, command string) {
-	if p.answer.UndoFile == "" {
-		p.undoAdvice = "to undo this change, reverse your edit and run quorumta apply; the previous settings could not be saved: " + p.answer.UndoError
-		return
-	}
-	text, _, err := readConfig(p.answer.UndoFile)
-	if err != nil { // this user may not read the node's files
-		p.setUndo(command, "")
-		return
-	}
-	p.adviseUndo(ctx, command, api.PushRequest{Text: text})
-}
 
 // adviseUndo records the command that undoes the change by pushing q, with the flag that the safety checks require.
 // If time runs out, the command itself will name that flag.
@@ -111,7 +120,7 @@ func (p *briefPreview) adviseUndo(ctx context.Context, command string, q api.Pus
 	switch {
 	case passes(q):
 		p.setUndo(command, "")
-	case q.Number != 0 && passes(keepingUsers):
+	case passes(keepingUsers):
 		p.setUndo(command+" --keep-users", ", except for its changes to users")
 	case passes(forced):
 		p.setUndo(command+" --force", " despite a safety check, which states its objection if you omit --force")
@@ -122,23 +131,35 @@ func (p *briefPreview) adviseUndo(ctx context.Context, command string, q api.Pus
 
 // setUndo records the command that undoes the change. caveat follows "to undo this change".
 func (p *briefPreview) setUndo(command, caveat string) {
-	if p.main != console.DefaultConfig {
-		command += " --config " + quoteWord(p.main)
+	if len(p.irreversible) > 0 {
+		caveat += ", except for the edits to " + strings.Join(p.irreversible, ", ")
 	}
-	p.answer.Impact.Undo = command
-	p.undoAdvice = "to undo this change" + caveat + ", run: " + command
+	p.answer.Impact.Undo = command + p.flags
+	p.undo = "to undo this change" + caveat + ", run: " + p.answer.Impact.Undo
 }
 
 // print prints the report, if there is one, and ends with the undo.
 func (p *briefPreview) print(s console.Streams) {
-	if !p.valid || p.answer.Impact == nil {
+	if !p.valid {
 		return
 	}
+	p.printLines(s)
+	if len(p.irreversible) > 0 {
+		fmt.Fprintln(s.Out, "no rollback can restore the previous content of", console.OneLine(strings.Join(p.irreversible, ", ")))
+	}
+	if p.undo != "" {
+		fmt.Fprintln(s.Err, console.OneLine(p.undo))
+	}
+}
+
+// printLines prints the effects on mail, unless that has been done.
+func (p *briefPreview) printLines(s console.Streams) {
+	if p.answer.Impact == nil || p.printed {
+		return
+	}
+	p.printed = true
 	for _, line := range p.answer.Impact.Lines {
 		fmt.Fprintln(s.Out, "preview:", console.OneLine(line))
-	}
-	if p.undoAdvice != "" {
-		fmt.Fprintln(s.Err, console.OneLine(p.undoAdvice))
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// maxSecretBytes limits the line that ReadSecret reads.
+// maxSecretBytes limits the line that is read from standard input.
 const maxSecretBytes = 4096
 
 // StdinIsTerminal reports whether standard input is a terminal.
@@ -37,6 +37,19 @@ func ReadSecret(ctx context.Context, w io.Writer, prompt string) (string, error)
 		}()
 		fmt.Fprint(w, prompt+": ")
 	}
+	return readLine(ctx)
+}
+
+// Ask writes a question to w, and reports whether the next line of standard input answers it with yes.
+func Ask(ctx context.Context, w io.Writer, question string) (bool, error) {
+	fmt.Fprint(w, question+" [y/N] ")
+	answer, err := readLine(ctx)
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	return answer == "y" || answer == "yes", err
+}
+
+// readLine returns the next line of standard input, or "" at its end.
+func readLine(ctx context.Context) (string, error) {
 	var line []byte
 	for next := make([]byte, 1); ctx.Err() == nil; { // one byte at a time, to leave the following lines unread
 		if ready, err := unix.Poll([]unix.PollFd{{Fd: int32(unix.Stdin), Events: unix.POLLIN}}, 100); ready == 0 || errors.Is(err, unix.EINTR) {

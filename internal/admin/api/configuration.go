@@ -130,6 +130,12 @@ type PushAnswer struct {
 	ReplacedBy *Pushed `json:"replaced_by,omitempty"`
 	// Notes name the changes that the push leaves out or that need a restart, one sentence each.
 	Notes []string `json:"notes,omitempty"`
+	// Previous is the number of the configuration to which a rollback of this push returns, or 0 if there is none.
+	Previous uint64 `json:"previous,omitempty"`
+	// Edited lists the files that have changed on the receiving node since its last apply or reload, and Irreversible
+	// those of them that a rollback of this push cannot restore. Only "quorumta apply" gets them.
+	Edited       []string `json:"edited,omitempty"`
+	Irreversible []string `json:"irreversible,omitempty"`
 }
 
 // PushedNode is the result of a push on one member.

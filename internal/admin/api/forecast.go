@@ -70,7 +70,7 @@ type Shares struct {
 
 // Effect is a group of decisions that change in the same way, or are unpredictable, for the same reason.
 type Effect struct {
-	// Kind is verdict, recipients, route, sender, priority, header, signature, journal or unknown.
+	// Kind is verdict, recipients, route, tls, sender, priority, header, signature, journal or unknown.
 	Kind string `json:"kind"`
 	// Text describes the effect in a sentence.
 	Text      string `json:"text"`
@@ -83,6 +83,9 @@ type Effect struct {
 	Examples []Decision `json:"examples"`
 	// Severity is that of the worst decision. It does not leave the node.
 	Severity Severity `json:"-"`
+	// LosesMail means that mail which was delivered would be accepted, and then be discarded, bounced, sent to other
+	// recipients or sent with weaker TLS.
+	LosesMail bool `json:"loses_mail,omitempty"`
 }
 
 // Decision is the outcome for one recipient under both configurations.

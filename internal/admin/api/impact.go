@@ -12,8 +12,6 @@ type ImpactRequest struct {
 	Text string `json:"text"`
 	// Milliseconds limits the replay, which then reports on the mail that it has covered.
 	Milliseconds int64 `json:"milliseconds"`
-	// SaveUndo asks the node to save its settings if the change is harmful and no stored version has them.
-	SaveUndo bool `json:"save_undo,omitempty"`
 }
 
 // ImpactAnswer is the response to an ImpactRequest.
@@ -22,9 +20,6 @@ type ImpactAnswer struct {
 	Impact *Impact `json:"impact,omitempty"`
 	// Version is the number of the last confirmed configuration, or 0 if the cluster has none to roll back to.
 	Version uint64 `json:"version,omitempty"`
-	// UndoFile is the configuration file that was saved, and UndoError the reason if that has failed.
-	UndoFile  string `json:"undo_file,omitempty"`
-	UndoError string `json:"undo_error,omitempty"`
 }
 
 // Impact summarizes what a change would have done to the latest mail.
@@ -35,8 +30,11 @@ type Impact struct {
 	Unknown  int `json:"unknown"`
 	// Complete means that there was mail to replay, and that nothing is unknown or was left out.
 	Complete bool `json:"complete"`
-	// Harmful means that mail that was deliverable would be discarded, refused or sent to other recipients.
+	// Harmful means that mail that was deliverable would be discarded, refused, sent to other recipients or sent with
+	// weaker TLS.
 	Harmful bool `json:"harmful"`
+	// Losses describes the effects with LosesMail, for which a change needs consent or force.
+	Losses []string `json:"losses,omitempty"`
 	// Unevaluated is as in Forecast.
 	Unevaluated []string `json:"unevaluated,omitempty"`
 	// Lines is the summary as text, with the worst effects first.
@@ -56,12 +54,13 @@ const (
 	SeverityAccepted
 	SeverityHeld
 	SeverityDeferred
+	SeverityWeakerTLS
 	SeverityRedirected
 	SeverityRejected
 	SeverityDiscarded
 )
 
-// Harmful reports whether deliverable mail would miss a recipient or reach another one.
+// Harmful reports whether deliverable mail would miss a recipient, reach another one or be exposed.
 func (s Severity) Harmful() bool { return s >= SeverityDeferred }
 
 // ErrImpactTimeout means that no mail could be replayed within the time limit.

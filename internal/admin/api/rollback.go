@@ -7,6 +7,10 @@ import (
 	"strconv"
 )
 
+// BaselineAuthor is the author of a configuration that the cluster has taken from its nodes' files, in order to be able
+// to roll back the push that follows it.
+const BaselineAuthor = "(local files)"
+
 // RollbackAuthor returns the author under which a rollback of the numbered configuration is stored. This is
 // what distinguishes a rollback from a push.
 func RollbackAuthor(by string, number uint64) string {
@@ -35,10 +39,18 @@ func PlanRollback(all []Pushed, u *Unconfirmed) (number uint64, reject bool, err
 	case u != nil:
 		return 0, false, fmt.Errorf("configuration %d has already been rolled back (%s), %s", u.Number, u.RollbackReason, advice)
 	case len(all) < 2:
-		return 0, false, errors.New("there is no earlier pushed configuration to roll back to; to undo the first push, push the copy that an unedited node saved next to its configuration file FILE: quorumta cluster config push FILE.before")
+		return 0, false, errors.New("there is no earlier configuration to roll back to; edit the files and run quorumta apply")
 	}
 	if m := rollbackSuffix.FindStringSubmatch(all[len(all)-1].By); m != nil {
 		return 0, false, fmt.Errorf("configuration %s has already been rolled back, %s", m[1], advice)
 	}
 	return all[len(all)-2].Number, false, nil
+}
+
+// NewestConfiguration returns the number of the latest stored configuration, or 0 if there is none.
+func (s *Status) NewestConfiguration() uint64 {
+	if n := len(s.Configurations); n > 0 {
+		return s.Configurations[n-1].Number
+	}
+	return 0
 }

@@ -5,9 +5,12 @@ import (
 	"testing"
 )
 
-// The advice for undoing the first push does not assume where the configuration file is.
+// The first push is rolled back to the baseline, if there is one.
 func TestRollbackOfFirstPush(t *testing.T) {
-	if _, _, err := PlanRollback([]Pushed{{Number: 1}}, nil); err == nil || !strings.HasSuffix(err.Error(), "push FILE.before") {
-		t.Errorf("PlanRollback() = %v, want advice to push FILE.before", err)
+	if number, _, err := PlanRollback([]Pushed{{Number: 1, By: BaselineAuthor}, {Number: 2}}, nil); number != 1 || err != nil {
+		t.Errorf("PlanRollback() = %d, %v; want 1", number, err)
+	}
+	if _, _, err := PlanRollback([]Pushed{{Number: 1}}, nil); err == nil || !strings.Contains(err.Error(), "no earlier configuration") {
+		t.Errorf("PlanRollback() = %v, want no earlier configuration", err)
 	}
 }

@@ -47,9 +47,9 @@ func (s *Store) Add(m *Manifest, open func(name string) (io.ReadCloser, error)) 
 	return id, s.finish(id)
 }
 
-// AddDirectory stores the files of d as a set, and returns its ID.
-func (s *Store) AddDirectory(d *Directory) (id string, err error) {
-	m, err := d.Manifest(s.Key(d.config.PushedFiles))
+// AddDirectory stores the files of d as a set with this checksum key, and returns its ID.
+func (s *Store) AddDirectory(d *Directory, key []byte) (id string, err error) {
+	m, err := d.Manifest(key)
 	if err != nil {
 		return "", err
 	}

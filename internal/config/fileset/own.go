@@ -49,21 +49,81 @@ func Referenced(f *config.File) []string {
 	return slices.Sorted(maps.Keys(d.files))
 }
 
-// AddIncludes adds the included files that have no node-specific settings, so that every node gets the same layout.
-func (d *Directory) AddIncludes() error {
-	own, _, err := scope.Read(d.config.Path())
-	if err != nil {
-		return err
-	}
-	for _, file := range d.config.Files()[1:] {
-		name, inside := strings.CutPrefix(file, d.path+"/")
-		_, size, err := d.head(name)
-		if inside && err == nil && !own.ComesFrom(file) {
-			d.files[name] = File{Path: name, Size: size, Included: true}
+// Includes holds the included files that have no node-specific settings.
+type Includes struct {
+	// files holds their content by relative path, and layout is the result of scope.Layout.
+	files  map[string][]byte
+	layout string
+}
+
+// ReadIncludes reads the files that f includes from its own directory.
+func ReadIncludes(f *config.File) (in Includes, err error) {
+	if len(f.Files()) > 1 {
+		if in.files, err = readIncluded(f); err != nil {
+			return in, err
 		}
 	}
-	d.layout, err = scope.Layout(d.config.Path())
+	in.layout, err = scope.Layout(f.Path()) // a pattern may match no file
+	return in, err
+}
+
+// readIncluded returns the value of Includes.files.
+func readIncluded(f *config.File) (map[string][]byte, error) {
+	own, _, err := scope.Read(f.Path())
+	if err != nil {
+		return nil, err
+	}
+	root, err := os.OpenRoot(filepath.Dir(f.Path()))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = root.Close() }()
+	files := map[string][]byte{}
+	for _, file := range f.Files()[1:] {
+		name, inside := strings.CutPrefix(file, root.Name()+"/")
+		if info, err := root.Stat(name); !inside || err != nil || !info.Mode().IsRegular() || own.ComesFrom(file) {
+			continue
+		}
+		if content, err := root.ReadFile(name); err == nil {
+			files[name] = content
+		}
+	}
+	return files, nil
+}
+
+// AddIncludes adds the included files that have no node-specific settings, so that every node gets the same layout.
+func (d *Directory) AddIncludes() error {
+	in, err := ReadIncludes(d.config)
+	d.include(in)
 	return err
+}
+
+// include adds included files with their layout.
+func (d *Directory) include(in Includes) {
+	if d.edited == nil {
+		d.edited = map[string][]byte{}
+	}
+	for name, content := range in.files {
+		d.files[name] = File{Path: name, Size: int64(len(content)), Included: true}
+		d.edited[name] = content
+	}
+	d.layout = in.layout
+}
+
+// OpenLoaded is like OpenAround for a configuration that a node has loaded before its directory was edited. text
+// replaces the file main, and earlier holds the former content of other files, by their relative paths. overrides
+// adds the files that node-specific settings name.
+func OpenLoaded(main string, text []byte, in Includes, earlier map[string][]byte, overrides bool) (*Directory, error) {
+	f, err := config.Inspect(text, main, "")
+	if err != nil {
+		return nil, err
+	}
+	d := &Directory{path: filepath.Dir(f.Path()), config: f, files: map[string]File{}, edited: earlier}
+	if err := d.collect(func(n config.Need) bool { return overrides || !n.Local }); err != nil {
+		return nil, err
+	}
+	d.include(in)
+	return d, nil
 }
 
 // Restrict takes all files except the named ones from the node's stored set with the manifest base. A name may be
@@ -88,6 +148,7 @@ func (d *Directory) Restrict(base *Manifest, names []string) error {
 		if !selected[f.Path] {
 			d.files[f.Path] = f
 			d.pushed[f.Path] = filepath.Join(stored, f.Path)
+			delete(d.edited, f.Path)
 		}
 	}
 	return nil

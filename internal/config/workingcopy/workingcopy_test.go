@@ -193,7 +193,7 @@ func TestIncludedFilesReachOtherNodes(t *testing.T) {
 	dir, err := fileset.OpenDirectory(author.dir)
 	n.must(err)
 	n.must(dir.AddIncludes())
-	id, err := n.store.AddDirectory(dir)
+	id, err := n.store.AddDirectory(dir, n.store.Key(""))
 	n.must(errors.Join(err, dir.Close()))
 	v, err := author.Current()
 	n.must(err)

@@ -144,6 +144,6 @@ func TestPushedDirectoryReachesEveryNode(t *testing.T) {
 	waitFor(t, "the restored configuration", func(context.Context) bool { return nodesOnLatestConfig(status(t, restored.Config)) == "n1 " })
 	must(t, "queue", "release", "--restored", "--config", restored.Config)
 	one.expect(t, out, "restored", restored.SMTP)
-	must(t, "cluster", "config", "rollback", fmt.Sprint(status(t, restored.Config).Configurations[1].Number), "--config", restored.Config)
+	must(t, "cluster", "config", "rollback", fmt.Sprint(status(t, restored.Config).Configurations[2].Number), "--config", restored.Config)
 	two.expect(t, out, "restored history", restored.SMTP)
 }

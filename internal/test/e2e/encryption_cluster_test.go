@@ -216,7 +216,7 @@ func TestRestoreChecksEncryptionKeys(t *testing.T) {
 		t.Error("the backup contains a password, a private key or a configuration")
 	}
 
-	if strings.Contains(fileText(t, backup), status(t, first.Config).Configurations[0].Digest) {
+	if strings.Contains(fileText(t, backup), status(t, first.Config).Configurations[1].Digest) {
 		t.Error("the backup contains the configuration's digest")
 	}
 

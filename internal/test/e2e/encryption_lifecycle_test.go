@@ -16,7 +16,7 @@ import (
 // configuration, and that both can still compare the nodes with it.
 func checkDigestIsPrivate(t *testing.T, full, witness *proc.Node) {
 	t.Helper()
-	digest := status(t, full.Config).Configurations[0].Digest
+	digest := status(t, full.Config).Configurations[1].Digest
 	waitFor(t, "the witness to lose the digest", func(context.Context) bool {
 		return !strings.Contains(must(t, "cluster", "status", "--json", "--config", witness.Config), digest)
 	})
@@ -29,7 +29,7 @@ func checkDigestIsPrivate(t *testing.T, full, witness *proc.Node) {
 	}
 	var s api.Status
 	decode(t, text, &s)
-	if keyed := s.Configurations[0].Digest; keyed == "" || s.Nodes[0].Configuration.Digest != keyed {
+	if keyed := s.Configurations[1].Digest; keyed == "" || s.Nodes[0].Configuration.Digest != keyed {
 		t.Errorf("a viewer cannot tell that n1 runs the pushed configuration:\n%s", text)
 	}
 }

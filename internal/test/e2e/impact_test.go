@@ -2,12 +2,16 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"quorumta/bench/proc"
 	"quorumta/internal/admin/api"
@@ -49,7 +53,11 @@ func (l *impactLab) expectDelivery() {
 			l.Fatal(err)
 		}
 	}
-	waitFor(l.T, "the mail to be delivered", func(context.Context) bool { return len(l.hop.Messages()) >= l.sent })
+	waitFor(l.T, "the mail to be delivered", func(ctx context.Context) bool {
+		var s api.Status
+		return len(l.hop.Messages()) >= l.sent && l.nodes[0].Query(ctx, &s, "cluster", "status") == nil &&
+			!slices.ContainsFunc(s.Shards, func(shard api.Shard) bool { return shard.Queued > 0 })
+	})
 }
 
 func (l *impactLab) addRule(rule string) {
@@ -67,10 +75,59 @@ func (l *impactLab) apply(want string, flags ...string) string {
 	return stdout + stderr
 }
 
+// answer runs a command with ample time for its preview, and returns its output. Unless typed is "", its standard input
+// is a terminal on which that has been typed.
+func (l *impactLab) answer(typed string, args ...string) (string, error) {
+	l.Helper()
+	ctx, cancel := context.WithTimeout(l.Context(), waitTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, binary, append(args, "--config", l.nodes[0].Config, "--preview-time", "1m")...)
+	if typed != "" {
+		cmd.Stdin = terminalWithInput(l.T, typed)
+	}
+	output, err := cmd.CombinedOutput()
+	return string(output), err
+}
+
+// terminalWithInput returns a pseudoterminal from which the text can be read.
+func terminalWithInput(t *testing.T, text string) *os.File {
+	t.Helper()
+	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = keyboard.Close() })
+	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
+	if err := errors.Join(err, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0)); err != nil {
+		t.Fatal(err)
+	}
+	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = terminal.Close() })
+	if _, err := keyboard.WriteString(text); err != nil {
+		t.Fatal(err)
+	}
+	return terminal
+}
+
+// expectRefusal is like answer, and checks that the command fails with the wanted output and changes nothing.
+func (l *impactLab) expectRefusal(typed, want string, args ...string) {
+	l.Helper()
+	before := status(l.T, l.nodes[0].Config)
+	output, err := l.answer(typed, args...)
+	after := status(l.T, l.nodes[0].Config)
+	if err == nil || !strings.Contains(output, want) || len(after.Configurations) != len(before.Configurations) ||
+		after.Nodes[0].Configuration.Digest != before.Nodes[0].Configuration.Digest {
+		l.Fatalf("%v returns %v, want a refusal with %q that changes nothing:\n%s", args, err, want, output)
+	}
+}
+
 // undo runs the command on the last line of output in a shell, and checks that mail flows again.
 func (l *impactLab) undo(output, want string) {
 	l.Helper()
-	_, line, found := strings.Cut(output, "\nto undo this change")
+	_, line, found := strings.Cut(output, "to undo this change")
 	_, line, _ = strings.Cut(line, ", run: ")
 	if !found || strings.Count(line, "\n") != 1 || !strings.Contains(line, want) {
 		l.Fatalf("the output does not end with an undo that contains %q:\n%s", want, output)
@@ -119,26 +176,38 @@ func TestApplyOnStandaloneNodeShowsImpactAndUndo(t *testing.T) {
 	l.addRule(discardRule)
 	const effect = "would be discarded instead of accepted: rule staging"
 	output := l.apply(effect, "--check")
-	if _, err := os.Stat(l.nodes[0].Config + ".undo"); err == nil || strings.Contains(output, "to undo") {
-		t.Errorf("--check prepares an undo:\n%s", output)
+	if !strings.Contains(output, "needs your confirmation") || strings.Contains(output, "to undo") {
+		t.Errorf("--check does not announce the question, or prints an undo:\n%s", output)
 	}
-	l.undo(l.apply(effect), "cp ")
+	l.expectRefusal("", "use --force", "apply")
+	l.expectRefusal("n\n", "Apply it anyway?", "apply")
 
+	const bobRule = "    - {name: bob, if: rcpt.local == \"bob\", do: discard}\n"
 	const openRule = "    - {name: anybody, do: accept}\n"
-	l.addRule(openRule)
-	l.apply("", "--force")
-	replaceIn(t, l.nodes[0].Config, openRule, discardRule)
-	l.undo(l.apply(effect), "quorumta apply --force") // it opens the relay again
-	replaceIn(t, l.nodes[0].Config, openRule, "")
+	replaceIn(t, l.nodes[0].Config, discardRule, bobRule+openRule)
+	l.expectRefusal("y\n", "objections above", "apply")
+
+	replaceIn(t, l.nodes[0].Config, bobRule+openRule, "    - include: rule-*.yaml\n")
+	l.apply("no rollback can restore the previous content of quorumta.yaml\n")
+	included := filepath.Join(filepath.Dir(l.nodes[0].Config), "rule-20.yaml")
+	writeSecret(t, included, strings.TrimSpace(discardRule))
+	if output, err := l.answer("y\n", "apply"); err != nil || !strings.Contains(output, "reverse your edits to rule-20.yaml, and") {
+		t.Errorf("after a yes, apply returns %v, want success and the edited file:\n%s", err, output)
+	}
+	if err := os.Remove(included); err != nil {
+		t.Fatal(err)
+	}
+	l.apply("rule-20.yaml")
+	l.expectDelivery()
 
 	l.addRule(discardRule)
 	var result struct {
 		Changed int         `json:"changed"`
 		Preview *api.Impact `json:"preview"`
 	}
-	decode(t, must(t, "apply", "--json", "--preview-time", "1m", "--config", l.nodes[0].Config), &result)
-	if p := result.Preview; result.Changed != 1 || p == nil || p.Messages != 3 || p.Changed != 3 || !p.Harmful || p.Undo == "" {
-		t.Errorf("apply --json = %+v with the preview %+v, want 3 harmed messages and an undo", result, p)
+	decode(t, must(t, "apply", "--json", "--force", "--preview-time", "1m", "--config", l.nodes[0].Config), &result)
+	if p := result.Preview; result.Changed != 1 || p == nil || p.Messages != l.sent || p.Changed != l.sent || !p.Harmful || len(p.Losses) != 1 {
+		t.Errorf("apply --json = %+v with the preview %+v, want the loss of all messages", result, p)
 	}
 }
 
@@ -146,10 +215,13 @@ func TestApplyInClusterShowsImpactAndUndo(t *testing.T) {
 	t.Parallel()
 	l := startImpactLab(t, 3)
 	l.addRule(discardRule)
-	l.undo(l.apply("in the last 3 messages, 3 recipients would be handled differently"), "cluster config push")
+	l.expectRefusal("", "use --force", "apply", "--confirm", "10m")
+	l.expectRefusal("", `"losses"`, "cluster", "config", "push", "--json", l.nodes[0].Config)
+	l.expectRefusal("", "rule staging", "cluster", "config", "push", filepath.Dir(l.nodes[0].Config))
+	l.undo(l.apply("in the last 3 messages, 3 recipients would be handled differently", "--force"), "cluster config rollback ")
 
 	l.addRule("    - {name: typo, if: 'rcpt.domain == \"custmer.example\"', do: reject}\n")
-	if output := l.apply("none of the last 6 messages"); strings.Contains(output, "to undo") {
+	if output := l.apply(fmt.Sprint("none of the last ", l.sent, " messages")); strings.Contains(output, "to undo") {
 		t.Errorf("a harmless change has an undo:\n%s", output)
 	}
 	l.expectSilence()
@@ -157,7 +229,10 @@ func TestApplyInClusterShowsImpactAndUndo(t *testing.T) {
 	// Neither an earlier reload nor a later table hides the change.
 	l.addRule(discardRule)
 	must(t, "reload", "--config", l.nodes[0].Config)
-	output := l.apply("rule staging")
+	output, err := l.answer("yes\n", "apply")
+	if err != nil {
+		t.Fatalf("after a yes, apply returns %v:\n%s", err, output)
+	}
 	l.expectSilence()
 	l.undo(output, "cluster config rollback ")
 
@@ -166,13 +241,48 @@ func TestApplyInClusterShowsImpactAndUndo(t *testing.T) {
 	l.apply("")
 	writeSecret(t, users, "ann first\n")
 	l.addRule(discardRule)
-	l.undo(l.apply("rule staging"), "--keep-users")
+	l.undo(l.apply("rule staging", "--force"), "--keep-users")
 
 	l.addRule(discardRule)
-	l.undo(l.apply("rule staging", "--confirm", "10m"), "cluster config rollback --config")
+	l.undo(l.apply("rule staging", "--force", "--confirm", "10m"), "cluster config rollback --config")
 
 	l.addRule(discardRule)
 	if output := l.apply("the effect on recent mail is unknown", "--preview-time", "1ns"); !strings.Contains(output, "n3 runs configuration") {
 		t.Errorf("the change was not applied without its preview:\n%s", output)
 	}
+}
+
+// The rollback of a cluster's first change restores included files and tables, even if the edited node has already
+// loaded them. What it cannot restore is named.
+func TestFirstChangeIsRolledBack(t *testing.T) {
+	t.Parallel()
+	l := startImpactLab(t, 3)
+	file := func(n *proc.Node, name string) string { return filepath.Join(filepath.Dir(n.Config), name) }
+	outside := filepath.Join(t.TempDir(), "outside")
+	writeSecret(t, outside, "spam.example\n")
+	for _, n := range l.nodes {
+		writeSecret(t, file(n, "blocked"), "spam.example\n")
+		writeSecret(t, file(n, "rule-10.yaml"), "- {name: blocked, if: sender.domain in lists.blocked || sender.domain in lists.outside, do: discard}\n")
+		replaceIn(t, n.Config, "    - {name: loopback", "    - include: rule-*.yaml\n    - {name: loopback")
+		replaceIn(t, n.Config, "\nlookups:", "\nlists: {blocked: {file: blocked}, outside: {file: "+outside+"}}\nlookups:")
+		must(t, "reload", "--config", n.Config)
+	}
+	first := l.nodes[0]
+	writeSecret(t, file(first, "blocked"), "spam.example\ncorp.example\n")
+	must(t, "reload", "--config", first.Config)
+	writeSecret(t, outside, "spam.example\nevil.example\n")
+	writeSecret(t, file(first, "rule-20.yaml"), `- {name: staging, if: sender.domain == "two.example", do: reject}`)
+	l.expectRefusal("", "would be discarded instead of accepted: rule blocked", "apply")
+	output := l.apply("", "--force")
+	if !strings.Contains(output, "to undo this change, except for the edits to "+outside+", run: ") {
+		t.Errorf("the undo does not name exactly the file outside the directory:\n%s", output)
+	}
+	must(t, "cluster", "config", "rollback", "--config", l.nodes[1].Config)
+	for _, n := range l.nodes {
+		_, err := os.Stat(file(n, "rule-20.yaml"))
+		if text := fileText(t, n.Config); err == nil || !strings.Contains(text, "include: rule-*.yaml") || fileText(t, file(n, "blocked")) != "spam.example\n" {
+			t.Errorf("%s does not have its earlier files:\n%s", n.Name, text)
+		}
+	}
+	l.expectDelivery()
 }

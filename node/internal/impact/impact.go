@@ -13,8 +13,9 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// maxEffects and maxSettings limit the effects and the unevaluated settings that a summary names.
+// These limit the effects, the losses of mail and the unevaluated settings that a summary names.
 const (
+	maxLosses   = 10
 	maxEffects  = 3
 	maxSettings = 4
 )
@@ -28,10 +29,13 @@ func Summarize(f *api.Forecast, gaps []string) *api.Impact {
 	s.Harmful = len(effects) > 0 && effects[0].Severity.Harmful()
 	s.Lines = []string{headline(f, len(gaps) > 0)}
 	for _, e := range effects[:min(len(effects), maxEffects)] {
-		if e.Severity == api.SeverityDiscarded && e.Kind != "verdict" { // the text names only a route
-			e.Text += " This discards the mail."
+		s.Lines = append(s.Lines, describeEffect(&e))
+	}
+	for _, e := range effects {
+		if e.LosesMail && len(s.Losses) < maxLosses {
+			s.Losses = append(s.Losses, describeEffect(&e))
+			s.Harmful = true
 		}
-		s.Lines = append(s.Lines, e.Text)
 	}
 	if len(f.Unknowns) > 0 {
 		s.Lines = append(s.Lines, describeUnknown(f))
@@ -43,6 +47,14 @@ func Summarize(f *api.Forecast, gaps []string) *api.Impact {
 		s.Lines = append(s.Lines, strings.Join(gaps, "; "))
 	}
 	return s
+}
+
+// describeEffect returns the text of an effect.
+func describeEffect(e *api.Effect) string {
+	if e.Severity == api.SeverityDiscarded && e.Kind != "verdict" { // the text names only a route
+		return e.Text + " This discards the mail."
+	}
+	return e.Text
 }
 
 // headline states the overall result. partial means that some mail was left out.

@@ -1,0 +1,118 @@
+package rollout
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/fileset"
+	"quorumta/internal/config/schema"
+	"quorumta/internal/system/filestamp"
+	"quorumta/internal/system/textfile"
+)
+
+// loadedFiles describes a node's files as of its last start, reload or push. The edits of tables and keys that the node
+// loads by itself do not change it.
+type loadedFiles struct {
+	// stamps is keyed by the name of the file, which is relative if a version can contain it.
+	stamps   map[string]loadedFile
+	includes fileset.Includes
+}
+
+// loadedFile is the state of one file. settings is set if it is the configuration file or an included one.
+type loadedFile struct {
+	stamp    filestamp.Stamp
+	settings bool
+}
+
+// recordFiles remembers the state of the files of the configuration that has just been loaded.
+func (r *Rollout) recordFiles() {
+	if r.o.Loaded == nil || r.o.Witness {
+		return
+	}
+	f := r.o.Loaded()
+	files := loadedFiles{stamps: stampFiles(f)}
+	if f.PushedFiles == "" || len(f.Files()) > 1 {
+		files.includes, _ = fileset.ReadIncludes(f) // without them, a baseline has their settings in the main file
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.loadedFiles = files
+}
+
+// stampFiles returns the value of loadedFiles.stamps for f. It omits databases, and the node's own keys and data.
+func stampFiles(f *config.File) map[string]loadedFile {
+	dir := filepath.Dir(f.Path())
+	all := map[string]loadedFile{}
+	add := func(path, name string, settings bool) {
+		if stamp, err := filestamp.Stat(path); err == nil {
+			all[name] = loadedFile{stamp, settings}
+		}
+	}
+	for _, path := range f.Files() {
+		add(path, strings.TrimPrefix(path, dir+"/"), true)
+	}
+	for _, n := range f.Needs() {
+		isLive := strings.HasSuffix(n.Key, ".dsn") || strings.HasSuffix(n.Key, "].folder")
+		if n.Key == "include" || isLive || (n.Local && !n.Pushable()) || (n.Kind == schema.Directory && (n.Written == "." || !n.Pushable())) {
+			continue
+		}
+		if !filepath.IsAbs(n.Written) {
+			n.Path = filepath.Join(dir, n.Written) // the node may read a copy
+		}
+		paths, _ := n.Files() // validation reports the error
+		for _, path := range paths {
+			name := path
+			if n.Pushable() {
+				name = strings.TrimPrefix(path, dir+"/")
+			}
+			add(path, name, false)
+		}
+	}
+	return all
+}
+
+// edits holds the files that were changed, added or removed since they were loaded. The values are as in loadedFile.
+type edits map[string]loadedFile
+
+// names returns the sorted names of the files.
+func (e edits) names() []string { return slices.Sorted(maps.Keys(e)) }
+
+// findEdits compares the node's directory with r.loadedFiles.
+func (r *Rollout) findEdits() edits {
+	r.mu.Lock()
+	loaded := r.loadedFiles.stamps
+	r.mu.Unlock()
+	if loaded == nil {
+		return nil
+	}
+	found := edits{}
+	for name, file := range loaded {
+		if stamp, _ := filestamp.Stat(r.locate(name)); stamp != file.stamp {
+			found[name] = file
+		}
+	}
+	text, _ := textfile.Read(r.o.File)
+	f, err := config.Inspect(text, r.o.File, r.o.Node.Name())
+	if err != nil {
+		return found // the main file or an included one is among them
+	}
+	read := r.o.Loaded().Needs()
+	for name, file := range stampFiles(f) {
+		_, known := loaded[name]
+		if !known && (file.settings || slices.ContainsFunc(read, func(n config.Need) bool { return n.Covers(name) })) {
+			found[name] = file
+		}
+	}
+	return found
+}
+
+// locate returns the absolute path of a file that loadedFiles names.
+func (r *Rollout) locate(name string) string {
+	if filepath.IsAbs(name) {
+		return name
+	}
+	return filepath.Join(filepath.Dir(r.o.Loaded().Path()), name)
+}
