@@ -10,6 +10,7 @@ import (
 
 	"quorumta/internal/sendmail/submit"
 	"quorumta/mail/header"
+	"quorumta/mail/repair"
 )
 
 // input reads a message from a local program, which may use any line endings and may omit the header.
@@ -17,7 +18,8 @@ type input struct {
 	r *bufio.Reader
 	// ignoreDots is true if a line with a single dot is ordinary text.
 	ignoreDots bool
-	done       bool
+	// done is set once such a line has ended the message, and midLine inside a line of the body.
+	done, midLine bool
 	// from is the sender named in a leading mbox or UUCP "From " line.
 	from string
 }
@@ -91,49 +93,42 @@ func fromLineSender(sender, host string) string {
 	return sender + "@" + host
 }
 
-// copyBody copies the body to w with CRLF line endings and without NUL bytes. A bare carriage return, as in
-// progress output, ends a line.
-func (in *input) copyBody(w *bufio.Writer) error {
-	begins := true
-	for !in.done {
+// copyMessage writes the header h and the body to w, repaired. A bare carriage return, as in progress output, ends a line.
+func (in *input) copyMessage(w io.Writer, h header.Header) error {
+	content := new(repair.Pool).NewReader(io.MultiReader(bytes.NewReader(h.Bytes()), in), repair.Options{CREndsLine: true})
+	_, err := io.Copy(w, content)
+	switch {
+	case errors.Is(err, repair.ErrBinary):
+		return &Failure{Data, err}
+	case err == nil && in.done && content.EndedInData():
+		return Fail(Data, "a line with a single dot ends the message inside a binary part; use -i, or encode the part as base64")
+	}
+	return err
+}
+
+// Read implements io.Reader for the body, which ends at a line with a single dot unless ignoreDots is set.
+func (in *input) Read(p []byte) (int, error) {
+	if in.ignoreDots {
+		return in.r.Read(p)
+	}
+	for n := range p {
+		if in.done {
+			return n, io.EOF
+		}
 		c, err := in.r.ReadByte()
-		if errors.Is(err, io.EOF) {
-			break
+		if err == nil && !in.midLine && c == '.' {
+			in.done, err = in.atLineEnd()
 		}
 		if err != nil {
-			return err
+			return n, err
 		}
-		if begins && c == '.' && !in.ignoreDots {
-			in.done, err = in.atLineEnd()
-			if in.done || err != nil {
-				return err
-			}
+		if in.done {
+			return n, io.EOF
 		}
-		switch {
-		case c == '\r' || c == '\n':
-			for c == '\r' {
-				if c, err = in.r.ReadByte(); err == nil && c != '\r' && c != '\n' {
-					err = in.r.UnreadByte()
-				}
-				if err != nil && !errors.Is(err, io.EOF) {
-					return err
-				}
-			}
-			begins = true
-			_, err = w.WriteString("\r\n")
-		case c != 0:
-			begins = false
-			err = w.WriteByte(c)
-		}
-		if err != nil && !errors.Is(err, io.EOF) {
-			return err
-		}
+		p[n] = c
+		in.midLine = c != '\r' && c != '\n'
 	}
-	if !begins {
-		_, err := w.WriteString("\r\n")
-		return err
-	}
-	return nil
+	return len(p), nil
 }
 
 // atLineEnd reports whether the next input is a line ending or the end of input. It does not read beyond the line

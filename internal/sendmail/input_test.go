@@ -51,3 +51,14 @@ func TestNothingIsReadAfterFinalDot(t *testing.T) {
 		}
 	}
 }
+
+func TestBinaryInputIsEncodedOrRefused(t *testing.T) {
+	const head = "MIME-Version: 1.0\nContent-Type: image/png\n"
+	want := strings.ReplaceAll(head+"Content-Transfer-Encoding: base64\n\nYQANYgo=\n", "\n", "\r\n")
+	if got, err := readContent(t, strings.NewReader(head+"\na\x00\rb\n")); got != want || err != nil {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+	if got, err := readContent(t, strings.NewReader(head+"\na\x00\n.\nb")); err == nil || !strings.Contains(err.Error(), "use -i") {
+		t.Errorf("a lone dot in the data gave %q, %v; want the advice to use -i", got, err)
+	}
+}

@@ -1,13 +1,16 @@
 package wire
 
 import (
-	"bytes"
-	"io"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+)
+
+// image is the header of a binary message, and encoded what its encoding adds.
+const (
+	image   = "MIME-Version: 1.0\r\nContent-Type: image/png\r\n"
+	encoded = "Content-Transfer-Encoding: base64\r\n\r\n"
 )
 
 func TestBareLFIsNormalized(t *testing.T) {
@@ -19,7 +22,9 @@ func TestBareLFIsNormalized(t *testing.T) {
 		{"LF . LF from others", begin4 + "DATA\r\na\n.\nMAIL FROM:<evil@x>\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{"a\r\n.\r\nMAIL FROM:<evil@x>\r\n"}},
 		{"LF . CR LF from others", begin4 + "DATA\r\na\n.\r\nMAIL FROM:<evil@x>\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{"a\r\n.\r\nMAIL FROM:<evil@x>\r\n"}},
 		{"CR LF . LF from others", begin4 + "DATA\r\na\r\n.\nMAIL FROM:<evil@x>\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{"a\r\n.\r\nMAIL FROM:<evil@x>\r\n"}},
-		{"CR alone", begin4 + "DATA\r\na\rb\n\r\n.\r\nQUIT\r\n", opened + "354 550/5.5.2 221/2.0.0", nil},
+		{"CR alone", begin4 + "DATA\r\na\rb\n\r\n.\r\nQUIT\r\n", opened + "354 250/2.0.0 221/2.0.0", []string{"a b\r\n\r\n"}},
+		{"binary", begin4 + "DATA\r\n" + image + "\r\na\n.b\n.\n\x00\r\n.\r\n", opened + "354 250/2.0.0", []string{image + encoded + "YQouYgouCgANCg==\r\n"}},
+		{"binary with an ambiguous dot", begin4 + "DATA\r\n" + image + "\r\na\n..b\r\n.\r\n" + another, opened + "354 550/5.6.0" + second, []string{"second\r\n"}},
 		{"BDAT", begin4 + "BDAT 5 LAST\r\nabc\r\nQUIT\r\n", opened + "501/5.5.4", nil},
 	} {
 		t.Run(d.name, func(t *testing.T) {
@@ -44,75 +49,25 @@ func TestBareLFIsNormalized(t *testing.T) {
 	}
 }
 
-// The normalizer copies whole lines and the middle of a line at once, in place. That must not differ from taking each byte.
-func TestNormalizerAgreesWithBytewiseNormalization(t *testing.T) {
-	const alphabet = "\r\n.a"
-	const length = 8
-	for number := range 1 << (2 * length) {
-		var text, want []byte
-		var bytewise crlfNormalizer
-		for i := range length {
-			c := alphabet[number>>(2*i)&3]
-			text = append(text, c)
-			want = bytewise.appendByte(want, c)
-		}
-		for _, size := range []int{7, 2*length + 1} {
-			normalizer := &crlfNormalizer{src: bytes.NewReader(text)}
-			var got bytes.Buffer
-			_, err := io.CopyBuffer(struct{ io.Writer }{&got}, normalizer, make([]byte, size))
-			if err != nil || !bytes.Equal(got.Bytes(), want) {
-				t.Fatalf("with a buffer of %d bytes, %q became %q, %v; want %q", size, text, got.Bytes(), err, want)
-			}
+// If a client's commands end with CRLF, no sequence of line endings and dots but CRLF "." CRLF ends its content.
+func TestBareLFNeverMovesTheEndOfContent(t *testing.T) {
+	texts := []string{""}
+	for i := 0; len(texts[i]) < 6; i++ {
+		for _, c := range "\r\n.a" {
+			texts = append(texts, texts[i]+string(c))
 		}
 	}
-}
-
-// Longer texts have runs of CRLF lines between the bare LFs and dots, which reads split at any point.
-func TestNormalizerAgreesOnRunsOfLines(t *testing.T) {
-	pieces := []string{"\r\n", "\r\n", "text\r\n", ".\r\n", "..\r\n", "\n", "\r", ".", "a"}
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 20_000 {
-		var text, want []byte
-		for range random.IntN(40) {
-			text = append(text, pieces[random.IntN(len(pieces))]...)
+	for i, text := range texts {
+		if strings.Contains("\r\n"+text+"\r\n", "\r\n.\r\n") {
+			continue
 		}
-		var bytewise crlfNormalizer
-		for _, c := range text {
-			want = bytewise.appendByte(want, c)
-		}
-		size := 1 + random.IntN(200)
-		normalizer := &crlfNormalizer{src: bytes.NewReader(text)}
-		var got bytes.Buffer
-		_, err := io.CopyBuffer(struct{ io.Writer }{&got}, normalizer, make([]byte, size))
-		if err != nil || !bytes.Equal(got.Bytes(), want) {
-			t.Fatalf("with a buffer of %d bytes, %q became %q, %v; want %q", size, text, got.Bytes(), err, want)
+		b := &recorder{}
+		conn := &scripted{in: []byte(begin4 + "DATA\r\n" + text + "\r\nend\r\n.\r\n"), step: []int{1, 1 << 20}[i%2]}
+		c := NewConn(t.Context(), conn, testOptions(b))
+		c.AllowBareLF()
+		c.Serve()
+		if all := b.all(); len(all) != 1 || !strings.HasSuffix(all[0].content, "\r\nend\r\n") {
+			t.Fatalf("%q is stored as %+v, want one message up to its end", text, all)
 		}
 	}
-}
-
-// FuzzMender checks that the output has no bare LF and does not depend on the read size.
-func FuzzMender(f *testing.F) {
-	f.Add("a\r\nb\n.\n.\r\n..\n", 3)
-	f.Add("a\nb\n.\r\n", 1)
-	f.Fuzz(func(t *testing.T, text string, bufSize int) {
-		read := func(bufSize int) string {
-			var b strings.Builder
-			m := &crlfNormalizer{src: strings.NewReader(text)}
-			p := make([]byte, bufSize)
-			for {
-				n, err := m.Read(p)
-				b.Write(p[:n])
-				if err != nil && n == 0 {
-					return b.String()
-				}
-			}
-		}
-		all := read(4096)
-		if strings.Count(all, "\n") != strings.Count(all, "\r\n") {
-			t.Errorf("%q became %q, want no bare LF", text, all)
-		}
-		if got := read(1 + bufSize&15); got != all {
-			t.Errorf("the output is %q, but with reads of %d bytes it is %q", all, 1+bufSize&15, got)
-		}
-	})
 }

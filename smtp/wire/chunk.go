@@ -25,7 +25,7 @@ type chunkReader struct {
 // bdat handles a BDAT command and the following ones up to LAST.
 func (c *Conn) bdat(arg string) {
 	size, last, ok := parseChunk(arg)
-	if !ok || c.allowBareLF { // normalizing line endings invalidates the byte count
+	if !ok || c.allowsBareLF() { // CHUNKING has not been offered
 		c.rejectInvalidChunk()
 		return
 	}
@@ -115,7 +115,7 @@ func (r *chunkReader) readEnd(p []byte) (int, error) {
 		return 0, r.validator.violation.reply()
 	}
 	rest := "\r\n"[r.appended:]
-	if r.validator.col == 0 || rest == "" {
+	if r.validator.col == 0 || rest == "" || r.validator.repaired { // a repair adds it only to text
 		return 0, io.EOF
 	}
 	n := copy(p, rest)

@@ -43,14 +43,13 @@ type Conn struct {
 	tls   *tls.ConnectionState // nil without TLS
 	login string
 	// mechanism is the SASL mechanism used (RFC 4422).
-	mechanism   string
-	claimed     string    // the user name given to the current AUTH command
-	since       time.Time // time of a password login, or zero
-	failures    int       // failed logins
-	clearAuth   bool      // AUTH does not require TLS
-	allowBareLF bool      // lines may end with a bare LF
-	tolerant    bool      // malformed commands are repaired
-	repairs     bool      // bare CR and NUL in content are repaired
+	mechanism string
+	claimed   string    // the user name given to the current AUTH command
+	since     time.Time // time of a password login, or zero
+	failures  int       // failed logins
+	clearAuth bool      // AUTH does not require TLS
+	tolerant  bool      // malformed commands are repaired
+	repairs   bool      // bare CR and NUL in content are repaired
 
 	tx      transaction
 	pending *command // read between BDAT chunks and not yet handled

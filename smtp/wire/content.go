@@ -46,7 +46,7 @@ type contentValidator struct {
 	cr        bool // the previous byte was CR
 	at        lineStart
 	violation protocolError
-	// repaired is set if a contentRepairer follows, so that bare CR and NUL are not faults.
+	// repaired is set if a repair follows, so that bare CR and NUL are not faults.
 	repaired bool
 }
 
@@ -291,17 +291,19 @@ func (d *dotReader) handleDot() bool {
 	b = d.in.buffered()
 	strict := end > 1 && b[end] == '\n'
 	switch {
-	case strict && at == afterCRLF:
+	case strict && at == afterCRLF, d.in.endings == mostlyLF && b[end] == '\n':
 		d.in.advance(end + 1)
 		d.in.releaseLargeBuffer() // the session now waits for its commit
 		d.done = true
 		d.validator.checkEnd()
 		return true
+	case d.in.endings == mostlyCRLF && (at == afterLF || b[1] == '\n'):
+		// The repair removes a stuffed dot after a bare LF, because that is a line ending only in text.
 	case strict || b[1] == '\n':
 		d.validator.fail(smuggled)
 		d.err = smuggled.reply()
 		return true
-	case at == afterCRLF:
+	case at == afterCRLF, d.in.endings == mostlyLF:
 		d.in.advance(1)
 	}
 	return false
@@ -312,7 +314,12 @@ func (d *dotReader) handleDot() bool {
 func (d *dotReader) copyLines(p []byte) int {
 	b := d.in.buffered()
 	b = b[:min(len(b), len(p))]
-	n := d.validator.scanValidLines(b, true)
+	var n int
+	if d.in.endings == onlyCRLF {
+		n = d.validator.scanValidLines(b, true)
+	} else {
+		n = d.validator.scanToDot(b)
+	}
 	if n == 0 {
 		n = d.validator.scanLine(b)
 	}

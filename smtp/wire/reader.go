@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"quorumta/mail/repair"
 )
 
 const (
@@ -32,6 +34,7 @@ var (
 // buffers holds the pools that readers share.
 type buffers struct {
 	small, large sync.Pool // of *[]byte
+	repairs      repair.Pool
 }
 
 // reader buffers a client's input. Before each read that may block it calls before, which flushes replies and
@@ -41,8 +44,9 @@ type reader struct {
 	socket    *socket // underlies src if it supports waiting without a buffer
 	before    func() error
 	pools     *buffers
-	smallSize int                   // size of the small buffer; holds a command line
-	logins    bool                  // AUTH lines may be maxAuthLine long
+	smallSize int  // size of the small buffer; holds a command line
+	logins    bool // AUTH lines may be maxAuthLine long
+	endings   lineEndings
 	ready     func(fd uintptr) bool // tryRead
 	failed    error                 // result of tryRead
 
@@ -209,7 +213,7 @@ func (r *reader) readLine(limit int) ([]byte, error) {
 			if end > r.lineLimit(b, limit) {
 				return nil, errTooLong
 			}
-			return checkLine(b[:end])
+			return r.checkLine(b[:end])
 		}
 		if len(b) >= r.lineLimit(b, limit) {
 			return nil, r.skipLine(limit)
@@ -265,13 +269,13 @@ func (r *reader) skipLine(limit int) error {
 	return errEndless
 }
 
-// checkLine strips the final CRLF from b, and rejects bare LF, bare CR and NUL. With errBareCR and errNUL it also
+// checkLine strips the line ending from b, and rejects bare LF, bare CR and NUL. With errBareCR and errNUL it also
 // returns the line.
-func checkLine(b []byte) ([]byte, error) {
-	if len(b) < 2 || b[len(b)-2] != '\r' {
-		return nil, errBareLF
+func (r *reader) checkLine(b []byte) ([]byte, error) {
+	b, err := r.cutLineEnding(b)
+	if err != nil {
+		return nil, err
 	}
-	b = b[:len(b)-2]
 	if bytes.IndexByte(b, '\r') >= 0 {
 		return b, errBareCR
 	}

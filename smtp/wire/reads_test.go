@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -16,28 +15,6 @@ var readerWrappers = map[string]func(io.Reader) io.Reader{
 	"data with EOF": iotest.DataErrReader,
 	"one byte":      iotest.OneByteReader,
 	"half":          iotest.HalfReader,
-}
-
-func TestRepairingReadersAreIndependentOfReads(t *testing.T) {
-	for _, x := range []struct {
-		in, want string
-		open     func(io.Reader) io.Reader
-	}{
-		{"a\r\nb\n.\n", "a\r\nb\r\n..\r\n", func(r io.Reader) io.Reader { return &crlfNormalizer{src: r} }},
-		{"a\rb\x00\r\r\nc\r\n", "a b\r\nc\r\n", func(r io.Reader) io.Reader { return &contentRepairer{src: r} }},
-	} {
-		for source, wrapSource := range readerWrappers {
-			for _, consumer := range []string{"one byte", "half"} { // DataErrReader drops data that it gets with an error
-				got, err := io.ReadAll(readerWrappers[consumer](x.open(wrapSource(strings.NewReader(x.in)))))
-				if string(got) != x.want || err != nil {
-					t.Errorf("source %s, consumer %s: got %q, %v; want %q", source, consumer, got, err, x.want)
-				}
-			}
-		}
-		if _, err := io.ReadAll(x.open(iotest.TimeoutReader(strings.NewReader(x.in)))); !errors.Is(err, iotest.ErrTimeout) {
-			t.Errorf("%q: error = %v, want the timeout", x.in, err)
-		}
-	}
 }
 
 // wrappedConn is a scripted connection whose input is read from r.

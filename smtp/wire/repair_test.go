@@ -36,6 +36,7 @@ func TestStrayCRAndNULAreRepaired(t *testing.T) {
 		{"CR NUL LF . CR LF", data + "a\r\x00\n.\r\n" + evil + ".\r\n", opened + "354 521/5.5.2", nil},
 		{"LF . CR CR LF", begin4 + "DATA\r\r\na\n.\r\r\n" + evil + ".\r\n", opened + "354 521/5.5.2", nil},
 		{"BDAT", begin4 + "BDAT 3\r\na\x00\rBDAT 4 LAST\r\n\r\nb\r", opened + "250/2.0.0 250/2.0.0", []string{"a\r\nb\r\n"}},
+		{"binary BDAT", begin4 + "BDAT 48 LAST\r\n" + image + "\r\na\x00", opened + "250/2.0.0", []string{image + encoded + "YQA=\r\n"}},
 		{"CR between commands", begin4 + "RCPT TO:<c@example.org>\rDATA\r\n", opened + "555/5.5.4", nil},
 		{"parameters", begin4 + "RCPT TO:<c@example.org\r> NOTIFY=FAILURE,failure, ORCPT=rfc822;a=b@example.org\r\n", opened + "250/2.1.5", nil},
 	} {

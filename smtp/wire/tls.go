@@ -44,7 +44,7 @@ func (c *Conn) startTLS(cmd command) {
 	c.conn = conn
 	c.out.conn = conn
 	c.in.src = conn
-	if c.allowBareLF {
+	if c.allowsBareLF() {
 		c.AllowBareLF()
 	}
 	c.gate.set(true, conn)

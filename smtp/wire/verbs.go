@@ -148,8 +148,8 @@ func (c *Conn) extensions() []string {
 func (c *Conn) offers() parameter.Offers {
 	offers := c.o.offers(c.ctx)
 	offers.Auth = c.authAvailable() || c.tolerant
-	if c.allowBareLF {
-		offers.Withheld = append(offers.Withheld, "CHUNKING") // normalization would break its byte counts
+	if c.allowsBareLF() {
+		offers.Withheld = append(offers.Withheld, "CHUNKING") // such clients cannot be relied on to count bytes
 	}
 	return offers
 }

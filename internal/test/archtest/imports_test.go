@@ -63,9 +63,9 @@ var allowedImports = map[string][]string{
 	"internal/test/outage":          {},
 	"internal/test/archtest":        {},
 
-	"internal/policy/submission":    {"mail", "mail/header"},
+	"internal/policy/submission":    {"mail", "mail/encoded", "mail/header"},
 	"internal/policy/policyservice": {"mail", "internal/policy", "internal/test/testenv"},
-	"internal/sendmail":             {"mail", "mail/header", "internal/policy/submission", "internal/test/testenv"},
+	"internal/sendmail":             {"mail", "mail/header", "mail/repair", "internal/policy/submission", "internal/test/testenv"},
 }
 
 // importRow returns the row of allowedImports for a package: its own or that of its nearest ancestor.
