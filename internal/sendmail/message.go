@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/policy/submission"
 	"quorumta/internal/sendmail/submit"
 	"quorumta/internal/system/tempfile"
 	"quorumta/mail"
@@ -54,9 +55,7 @@ func (c *Call) ReadMessage(r io.Reader, caller Account, now time.Time) (*submit.
 	}
 	var s spillBuffer
 	defer s.discard()
-	w := bufio.NewWriterSize(&s, 32<<10)
-	_, _ = w.Write(h.Bytes()) // any error is reported by Flush
-	if err := errors.Join(in.copyBody(w), w.Flush()); err != nil {
+	if err := in.copyMessage(&s, h); err != nil {
 		return nil, wrapReadError(err)
 	}
 	m.Content = s.content()
@@ -132,7 +131,7 @@ func headerRecipients(h header.Header) []string {
 		var all []string
 		for _, f := range h {
 			if f.Is(prefix+"To") || f.Is(prefix+"Cc") || f.Is(prefix+"Bcc") {
-				all = append(all, parseAddressList(f.Value())...)
+				all = append(all, submission.HeaderRecipients(f.Value())...)
 			}
 		}
 		if len(all) > 0 {

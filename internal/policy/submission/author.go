@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorumta/mail"
+	"quorumta/mail/encoded"
 	"quorumta/mail/header"
 )
 
@@ -41,6 +42,10 @@ func (r *Rules) repairAuthor(f header.Field, o Origin) header.Field {
 		return f
 	}
 	name, author := r.cutAuthor(spacedAtSign.ReplaceAllString(value, "@"))
+	if author.IsNull() && strings.Contains(value, "=?") { // the address may be encoded together with the name
+		decoded := encoded.Words(value)
+		name, author = cutAddress(decoded, decoded, func(text string, _ int) string { return text })
+	}
 	if author.IsNull() {
 		name, author = value, r.defaultAuthor(o)
 	}
@@ -65,16 +70,29 @@ func hasValidAuthors(value string) bool {
 		return false // "Miller, Ann" is a name, not two local users
 	}
 	return validAuthors.MatchString(masked) &&
+		!slices.ContainsFunc(bareItems(value), func(item bareItem) bool { return item.likelihood != isAccount }) &&
 		!slices.ContainsFunc(header.Mailboxes(value), func(m header.Mailbox) bool { return !isValidAddress(m.Address(value)) })
 }
 
-// cutAuthor returns the last valid address in value, preferably one in angle brackets, and the text around it.
-// The address is null if there is none.
+// cutAuthor is like cutAddress, but ignores encoded words, and qualifies an account outside quotes and comments.
 func (r *Rules) cutAuthor(value string) (rest string, author mail.Address) {
+	masked := maskEncodedWords(value)
+	names := quotedOrComment.FindAllStringIndex(masked, -1)
+	return cutAddress(value, masked, func(text string, offset int) string {
+		if slices.ContainsFunc(names, func(name []int) bool { return name[0] < offset && offset < name[1] }) {
+			return text
+		}
+		return r.Sender(text)
+	})
+}
+
+// cutAddress returns the last valid address in value, preferably one in angle brackets, and the text around it. The
+// address is null if there is none. It searches masked, which has the same offsets, and passes each candidate to qualify.
+func cutAddress(value, masked string, qualify func(text string, offset int) string) (rest string, author mail.Address) {
 	for _, pattern := range []*regexp.Regexp{bracketedAddress, bareAddress} {
-		for _, at := range slices.Backward(pattern.FindAllStringSubmatchIndex(value, -1)) {
-			text := r.Sender(strings.TrimSuffix(value[at[2]:at[3]], "."))
-			if a, err := mail.ParseAddress(text); err == nil && a.Domain != "" {
+		for _, at := range slices.Backward(pattern.FindAllStringSubmatchIndex(masked, -1)) {
+			text := qualify(strings.TrimSuffix(value[at[2]:at[3]], "."), at[2])
+			if a, err := mail.ParseAddress(text); err == nil && a.Domain != "" && !strings.Contains(text, "=?") {
 				return value[:at[0]] + " " + value[at[1]:], a
 			}
 		}

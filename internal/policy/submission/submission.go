@@ -35,6 +35,8 @@ type Origin struct {
 	// From is the envelope sender, and Name the display name or "".
 	From mail.Address
 	Name string
+	// Recipients are the envelope recipients as the client gave them, with their domains.
+	Recipients []mail.Address
 	// ID is unique to the message.
 	ID string
 	At time.Time
@@ -65,12 +67,15 @@ func isValidAddress(address string) bool {
 }
 
 // Header returns a copy of h with fields removed, From repaired, addresses qualified and missing fields added.
+// Fields that a DKIM signature covers are not repaired, since that would break it.
 func (r *Rules) Header(h header.Header, o Origin) header.Header {
 	if r.EnvelopeOnly {
 		return slices.DeleteFunc(slices.Clone(h), func(f header.Field) bool { return f.HasAnyName(r.Remove) })
 	}
 	var out header.Header
 	prefix := ""
+	signed := signedNames(h)
+	isRecipient := r.localRecipients(o)
 	for _, f := range h {
 		if f.HasAnyName(r.Remove) {
 			continue
@@ -78,12 +83,46 @@ func (r *Rules) Header(h header.Header, o Origin) header.Header {
 		if strings.HasPrefix(strings.ToLower(f.Name()), "resent-") {
 			prefix = "Resent-"
 		}
-		if f.Is("From") && !r.Bare {
-			f = r.repairAuthor(f, o)
+		if !r.Bare && header.HasAddresses(f.Name()) && !signed[strings.ToLower(f.Name())] {
+			if f.Is("From") {
+				f = r.repairAuthor(f, o)
+			}
+			f = r.qualifyField(f, isRecipient, o.UTF8)
 		}
-		out = append(out, r.qualifyField(f, o.UTF8))
+		out = append(out, f)
 	}
 	return insertFields(out, prefix, r.missingFields(out, prefix, o))
+}
+
+// signedNames returns the lowercase names of the fields that the DKIM signatures in h cover (RFC 6376, section 3.5).
+func signedNames(h header.Header) map[string]bool {
+	names := map[string]bool{}
+	for _, f := range h.All("DKIM-Signature") {
+		for tag := range strings.SplitSeq(strings.Join(strings.Fields(f.Value()), ""), ";") {
+			if list, ok := strings.CutPrefix(tag, "h="); ok {
+				for name := range strings.SplitSeq(strings.ToLower(list), ":") {
+					names[name] = true
+				}
+			}
+		}
+	}
+	return names
+}
+
+// localRecipients returns a function that reports whether the envelope has a recipient with a given local part in r.Domain.
+func (r *Rules) localRecipients(o Origin) func(local string) bool {
+	var locals map[string]bool // few messages need it
+	return func(local string) bool {
+		if locals == nil {
+			locals = map[string]bool{}
+			for _, a := range o.Recipients {
+				if strings.EqualFold(a.Domain, r.Domain) {
+					locals[strings.ToLower(a.Local)] = true
+				}
+			}
+		}
+		return locals[strings.ToLower(local)]
+	}
 }
 
 // missingFields returns the From, Date and Message-ID fields that h lacks (RFC 5322, section 3.6). A resent
@@ -134,17 +173,15 @@ func insertFields(h header.Header, prefix string, add []header.Field) header.Hea
 	return append(append(out, add...), h[at:]...)
 }
 
-// qualifyField appends the domain to the unqualified addresses in f. It returns f unchanged if the result
-// would be too long or would need UTF-8 that is not allowed.
-func (r *Rules) qualifyField(f header.Field, allowUTF8 bool) header.Field {
-	if r.Bare || !header.HasAddresses(f.Name()) {
-		return f
-	}
+// qualifyField appends the domain to the local accounts in f, but not to display names. It returns f unchanged if the
+// result would be too long or would need UTF-8 that is not allowed.
+func (r *Rules) qualifyField(f header.Field, isRecipient func(local string) bool, allowUTF8 bool) header.Field {
 	value := f.Value()
 	var b strings.Builder
 	done := 0
-	for _, m := range header.UnqualifiedMailboxes(value) {
-		if isValidAddress(value[m.AddrStart:m.AddrEnd] + "@" + r.Domain) {
+	for _, m := range bareItems(value) {
+		local := value[m.AddrStart:m.AddrEnd]
+		if (m.likelihood == isAccount || isRecipient(strings.Trim(local, `"`))) && isValidAddress(local+"@"+r.Domain) {
 			b.WriteString(value[done:m.AddrEnd] + "@" + r.Domain)
 			done = m.AddrEnd
 		}

@@ -42,7 +42,7 @@ func TestHeaderIsCompleted(t *testing.T) {
 		"no field":      {"Subject: x\r\nhello\r\n", "Subject: x\r\nFrom: root@web1.corp.example\r\n" + added + "hello\r\n", root, false},
 		"bare names": {
 			whole + "Sender: (x) root\r\nReply-To: <ops>,\r\n b@c.example, \"night shift\"\r\nTo: Ops: ann, bob (Bob);, undisclosed:;\r\ncc: <>\r\nBCC:\r\nSubject: root\r\n",
-			whole + "Sender: (x) root@web1.corp.example\r\nReply-To: <ops@web1.corp.example>,\r\n b@c.example, \"night shift\"@web1.corp.example\r\nTo: Ops: ann@web1.corp.example, bob@web1.corp.example (Bob);, undisclosed:;\r\ncc: <>\r\nBCC:\r\nSubject: root\r\n", root, false},
+			whole + "Sender: (x) root@web1.corp.example\r\nReply-To: <ops@web1.corp.example>,\r\n b@c.example, \"night shift\"\r\nTo: Ops: ann@web1.corp.example, bob@web1.corp.example (Bob);, undisclosed:;\r\ncc: <>\r\nBCC:\r\nSubject: root\r\n", root, false},
 		"cron's":       {added + "From: root (Cron Daemon)\r\n", added + "From: root@web1.corp.example (Cron Daemon)\r\n", root, false},
 		"no address":   {whole + "To: Only A Name\r\n", whole + "To: Only A Name\r\n", root, false},
 		"8 bits":       {added + "From: Günther Öl <root>\r\n", added + "From: =?utf-8?q?G=C3=BCnther_=C3=96l?= <root@web1.corp.example>\r\n", root, false},
