@@ -13,7 +13,11 @@ func submissionSettings(f *config.File, s *config.Submission) *smtp.Submission {
 	if s == nil {
 		return nil
 	}
-	remove := config.WithDefaults(*s).HeadersRemove // an empty list removes nothing
+	keepsAll := s.HeadersRemove != nil && len(s.HeadersRemove) == 0
+	var remove []string
+	if !keepsAll {
+		remove = append(submission.BlindCopyFields(), s.HeadersRemove...)
+	}
 	var command submission.Command
 	if c := s.Sendmail; c != nil {
 		command = submission.Command{
@@ -21,7 +25,7 @@ func submissionSettings(f *config.File, s *config.Submission) *smtp.Submission {
 			RemoveSender: c.SenderHeader == "remove", AddSender: c.SenderHeader == "replace",
 		}
 	}
-	return &smtp.Submission{From: s.From, HeadersFrom: s.HeadersFrom, UnqualifiedFor: s.UnqualifiedFor, Command: command, Rules: submission.Rules{
+	return &smtp.Submission{From: s.From, HeadersFrom: s.HeadersFrom, UnqualifiedFor: s.UnqualifiedFor, KeepBlindCopies: keepsAll, Command: command, Rules: submission.Rules{
 		Domain: cmp.Or(s.Domain, f.Hostname), HideClient: s.HideClient, Remove: remove,
 	}}
 }

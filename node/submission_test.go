@@ -9,10 +9,10 @@ import (
 
 func TestSubmissionRemovesBlindCopiesByDefault(t *testing.T) {
 	for _, c := range []struct{ set, want []string }{
-		{nil, []string{"Bcc", "Resent-Bcc"}}, {[]string{}, nil}, {[]string{"X-*"}, []string{"X-*"}},
+		{nil, []string{"Bcc", "Resent-Bcc"}}, {[]string{}, nil}, {[]string{"X-*"}, []string{"Bcc", "Resent-Bcc", "X-*"}},
 	} {
-		if got := submissionSettings(&config.File{}, &config.Submission{HeadersRemove: c.set}).Rules.Remove; !slices.Equal(got, c.want) {
-			t.Errorf("headers_remove %#v removes %v, want %v", c.set, got, c.want)
+		if got := submissionSettings(&config.File{}, &config.Submission{HeadersRemove: c.set}); !slices.Equal(got.Remove, c.want) || got.KeepBlindCopies != (c.want == nil) {
+			t.Errorf("headers_remove %#v gives %+v, want %v", c.set, got, c.want)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 // inspectContent runs header completion, filters and content rules, in that order, on a fully received
 // message. It returns the header edits.
 func (s *session) inspectContent(t *transaction, a *inboundStream) ([]mail.HeaderEdit, error) {
-	if t.policy.Content == nil && a.Filters == nil && t.senderAuth == nil && s.submission == nil && s.client.Login == "" && len(t.policy.Looks.Kept) == 0 {
+	if t.policy.Content == nil && a.Filters == nil && t.senderAuth == nil && !s.mayEditHeader() && s.client.Login == "" && len(t.policy.Looks.Kept) == 0 {
 		return nil, nil // nothing inspects the content
 	}
 	defer s.cancelOnDisconnect(t)()

@@ -3,6 +3,7 @@ package smtp
 import (
 	"bytes"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -22,6 +23,8 @@ type Submission struct {
 	// UnqualifiedFor lists the recipient domains for which header addresses are left unchanged, if the client is
 	// only in HeadersFrom.
 	UnqualifiedFor []string
+	// KeepBlindCopies keeps Bcc in the mail of our own clients, whether or not they are in From.
+	KeepBlindCopies bool
 	// Command applies to local accounts.
 	Command submission.Command
 	submission.Rules
@@ -48,6 +51,39 @@ func (p *port) submissionRules(client netip.Addr) *submission.Rules {
 	rules.EnvelopeOnly = envelope
 	rules.HeaderOnly = header
 	return &rules
+}
+
+// headerRules returns the rules for the header of the client's messages, or nil if it is left as it is.
+func (s *session) headerRules() *submission.Rules {
+	p := s.port
+	switch {
+	case s.submission != nil:
+		return s.submission
+	case p.Submission != nil && p.Submission.KeepBlindCopies, !s.IsOwnClient(), p.isInNetwork(s.state.addr, p.Own.Strict):
+		return nil
+	}
+	return &submission.Rules{EnvelopeOnly: true, Remove: submission.BlindCopyFields()}
+}
+
+// mayEditHeader reports whether completeHeader has anything to do for the current message.
+func (s *session) mayEditHeader() bool {
+	return s.submission != nil || len(s.tx.completed) > 0 || (s.tx.completed == nil && s.headerRules() != nil)
+}
+
+// mentionsBlindCopies reports whether the header at the start of head may have a Bcc or Resent-Bcc field. It spares
+// other messages the parsing.
+func mentionsBlindCopies(head []byte) bool {
+	for line := range bytes.Lines(head) {
+		if len(line) <= len("\r\n") && line[0] == '\r' {
+			break
+		}
+		for _, name := range submission.BlindCopyFields() {
+			if len(line) > len(name) && strings.EqualFold(string(line[:len(name)]), name) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // commandSettings returns the settings for a client's local account, or the zero value if it has none.
@@ -93,11 +129,14 @@ func (s *session) hideClient(received []byte) []byte {
 
 // completeHeader applies the submission edits to m before filters and rules read its header.
 func (s *session) completeHeader(m *Mail) error {
-	if s.submission == nil {
+	if !s.mayEditHeader() {
 		return nil
 	}
 	if s.tx.completed == nil { // the header did not fit in the first chunk
 		h, err := m.Header()
+		if s.submission == nil && errors.Is(err, fields.ErrTooLong) {
+			return nil // a script has sent text without a header
+		}
 		if err == nil {
 			err = s.computeSubmissionEdits(h)
 		}
@@ -111,9 +150,12 @@ func (s *session) completeHeader(m *Mail) error {
 
 // computeSubmissionEdits stores in the transaction the edits that complete the header h.
 func (s *session) computeSubmissionEdits(h fields.Header) error {
-	rules := *s.submission
+	rules := *s.headerRules()
 	rules.Bare = rules.Bare || (rules.HeaderOnly && h.Get("From") != "" && s.tx.hasOnlyRecipientsIn(s.port.Submission.UnqualifiedFor))
-	completed := s.port.commandSettings(s.state).Header(rules.Header(h, s.submissionOrigin()), s.accountAddress())
+	completed := rules.Header(h, s.submissionOrigin())
+	if s.submission != nil {
+		completed = s.port.commandSettings(s.state).Header(completed, s.accountAddress())
+	}
 	edits, err := s.diffHeader(h, completed)
 	s.tx.completed = append([]mail.HeaderEdit{}, edits...)
 	return err
@@ -133,7 +175,11 @@ func (t *transaction) hasOnlyRecipientsIn(domains []string) bool {
 // completeHeaderEarly computes the submission edits if head contains the whole header. Priority rules and
 // streaming filters need them while the content is still arriving.
 func (s *session) completeHeaderEarly(t *transaction, head []byte, headerComplete bool) error {
-	if s.submission == nil || !headerComplete {
+	if !headerComplete {
+		return nil
+	}
+	if s.submission == nil && (!mentionsBlindCopies(head) || s.headerRules() == nil) {
+		t.completed = []mail.HeaderEdit{}
 		return nil
 	}
 	h, err := readHeader(bytes.NewReader(head))
@@ -156,9 +202,12 @@ func (t *transaction) withCompletedHeader(head []byte) []byte {
 	return b.Bytes()
 }
 
-// submissionOrigin returns the sender, time and a random ID with which missing headers are filled in.
+// submissionOrigin returns the envelope, time and a random ID with which the header is completed.
 func (s *session) submissionOrigin() submission.Origin {
-	return submission.Origin{From: s.tx.originalSender, ID: strings.ToLower(rand.Text()), At: s.server.o.Now(), UTF8: s.tx.envelope.UTF8}
+	return submission.Origin{
+		From: s.tx.originalSender, Recipients: s.tx.recorded.givenRecipients,
+		ID: strings.ToLower(rand.Text()), At: s.server.o.Now(), UTF8: s.tx.envelope.UTF8,
+	}
 }
 
 // unedited returns a copy of m with the header as the client sent it.

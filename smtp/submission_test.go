@@ -12,6 +12,7 @@ import (
 	"quorumta/mail"
 	"quorumta/mail/header"
 	"quorumta/smtp"
+	"quorumta/smtp/rules"
 	"quorumta/smtp/smtptest"
 )
 
@@ -187,5 +188,39 @@ func TestRulesSeeTheNumberOfRcptCommands(t *testing.T) {
 	c.command("MAIL FROM:<a@example.org>", "250")
 	for _, want := range []string{"550", "550", "250", "550"} {
 		c.command("RCPT TO:<b@example.org>", want)
+	}
+}
+
+func TestBlindCopiesOfOwnClientsAreRemoved(t *testing.T) {
+	const fields = "bcc: a@example.org,\r\n b@example.org\r\nResent-Bcc: c@example.org\r\nTo: root\r\n\r\nBcc: text\r\n"
+	for name, c := range map[string]struct {
+		own     bool
+		setUp   func(*smtp.Listener)
+		removed bool
+	}{
+		"own":         {true, func(*smtp.Listener) {}, true},
+		"not in from": {true, func(l *smtp.Listener) { l.Submission = &smtp.Submission{From: "nobody"} }, true},
+		"kept":        {true, func(l *smtp.Listener) { l.Submission = &smtp.Submission{From: "nobody", KeepBlindCopies: true} }, false},
+		"strict":      {true, func(l *smtp.Listener) { l.Own.Strict = "loopback" }, false},
+		"untrusted":   {false, func(*smtp.Listener) {}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := open(t, func(o *smtp.Options) {
+				c.setUp(&o.Listeners[0])
+				if c.own {
+					o.Policy = testPolicy(t, "client.ip in nets.loopback")
+				}
+				o.Policy.Clients = &rules.Clients{Rcpt: o.Policy.Rcpt.(smtp.Rules)}
+			})
+			client := h.dial()
+			client.expectReply("220")
+			client.command("EHLO x", "250")
+			for _, before := range []string{"", strings.Repeat("X-Padding: "+strings.Repeat("x", 900)+"\r\n", 50)} {
+				out := h.outgoingHeader(client.send(before + fields))
+				if (out.Get("Bcc") == "") != c.removed || (out.Get("Resent-Bcc") == "") != c.removed || out.Get("To") != "To: root\r\n" || out.Get("Date") != "" {
+					t.Errorf("after %d bytes, the header ends with %q; want Bcc removed = %v, and no other change", len(before), out[len(out)-1], c.removed)
+				}
+			}
+		})
 	}
 }

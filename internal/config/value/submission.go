@@ -6,7 +6,7 @@ type Submission struct {
 	HeadersFrom   string   `yaml:"headers_from" type:"network name" unset:"same as ~from~" show:"shown" doc:"Clients whose headers are completed, if they differ from those whose envelope addresses are. For other clients, no header is added and no address in a header is changed"`
 	Domain        string   `yaml:"domain" type:"name" unset:"~hostname~" show:"shown" doc:"Domain appended to addresses that have none"`
 	HideClient    bool     `yaml:"hide_client" doc:"Omits the client's name and IP address from the ~Received~ header that this node adds"`
-	HeadersRemove []string `yaml:"headers_remove" type:"list of names" default:"[Bcc, Resent-Bcc]" zero:"unset" show:"shown" doc:"Headers to remove from submitted messages. A list replaces the default. ~Name-*~ matches every header with that prefix"`
+	HeadersRemove []string `yaml:"headers_remove" type:"list of names" default:"[Bcc, Resent-Bcc]" zero:"unset" show:"shown" doc:"Headers to remove from submitted messages, in addition to ~Bcc~ and ~Resent-Bcc~. An empty list keeps even those, for all clients of the listener. ~Name-*~ matches every header with that prefix"`
 	Drop          string   `yaml:"drop" unset:"~/var/spool/quorumta~ for a Unix socket, otherwise none" path:"output" doc:"Drop directory in which the [sendmail command](sendmail.md) leaves mail while no node is available. The listener picks up mail from there"`
 
 	UnqualifiedFor []string         `yaml:"unqualified_for" type:"list of names" show:"shown" doc:"If a client is in ~headers_from~ but not in ~from~, and all its recipients are in these domains, the addresses in its headers are left as they are"`

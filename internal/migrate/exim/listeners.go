@@ -105,14 +105,17 @@ func (c *conversion) convertListeners() {
 		if domain := c.submissionDomain(); domain != c.result.Sections.Get("hostname") {
 			c.submission = c.submission.With("domain", domain)
 		}
-		removed := []string{} // Exim keeps Bcc in mail that arrives by SMTP
 		if c.removesSender {
-			removed = append(removed, "Sender")
+			c.addSenderRemoval()
 		}
-		c.submission = append(c.submission, migrate.Key{Name: "headers_remove", Value: removed})
 		c.result.NoteGeneral(c.Path, "submissions (default)", "if listeners[].submission applies to the client, envelope addresses without a domain get @"+c.submissionDomain()+
 			"; Exim rejects those, except from sender_unqualified_hosts and recipient_unqualified_hosts. Header addresses are qualified too, and a malformed From is repaired unless a rule rejects it")
 	}
+	submission := c.submission
+	if submission == nil {
+		submission = c.result.NoSubmissions()
+	}
+	submission = submission.KeepingBlindCopies() // Exim keeps Bcc in mail that arrives by SMTP
 	implicit := c.optionItems("tls_on_connect_ports", "")
 	offered, set := settings.Get(c.file.Main, "tls_advertise_hosts")
 	hasCertificate, wanted := c.result.Sections.Get("tls") != nil, !set || offered.Value != ""
@@ -134,8 +137,21 @@ func (c *conversion) convertListeners() {
 			c.noteConverted(o, "listeners[].extensions")
 		}
 		row = c.result.WithBareLF(row, "Exim", c.Path)
-		c.result.Listeners = append(c.result.Listeners, c.withLogins(row).With("submission", c.submission))
+		c.result.Listeners = append(c.result.Listeners, c.withLogins(row).With("submission", submission))
 	}
+}
+
+// addSenderRemoval adds a content rule that removes the Sender header from submissions. The listener cannot do that
+// without removing Bcc too.
+func (c *conversion) addSenderRemoval() {
+	submitted := migrate.Always()
+	if net, ok := c.submission.Get("from").(string); ok {
+		submitted = migrate.Relation(migrate.Member("client.ip"), "in", migrate.Member("nets."+net))
+	} else if c.Programs != "" {
+		submitted = migrate.Not(migrate.FromPrograms())
+	}
+	rule := migrate.Mapping{}.With("name", "sender of submissions").Condition(submitted).With("headers_remove", []string{"Sender"})
+	c.result.Content = slices.Insert(c.result.Content, 0, rule)
 }
 
 // submissionDomain returns the converted qualify_domain, which is the domain of the postmaster address.

@@ -49,10 +49,10 @@ func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.
 		}
 		c.note(p, rewriteClients, migrate.Stricter, command+" and other addresses without a domain are rejected (501) even from mynetworks, although Postfix qualifies them, and missing headers are not added; "+
 			"listeners[].submission would do both, but is omitted because it also qualifies the addresses that "+restriction+" rejects")
-		return row
+		return c.withoutSubmission(row)
 	case senders && recipients && !all && !hide:
 		c.note(p, rewriteClients, migrate.Changed, "a listener whose restrictions reject unqualified addresses from all clients has no submission setting, so it qualifies no address and adds no missing headers")
-		return row
+		return c.withoutSubmission(row)
 	case senders || recipients:
 		c.note(p, rewriteClients, migrate.MorePermissive, "listeners[].submission qualifies addresses that have no domain before reject_non_fqdn_sender and reject_non_fqdn_recipient see them")
 	}
@@ -67,10 +67,23 @@ func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.
 	if origin := p.value("myorigin"); origin != p.value("myhostname") {
 		s = s.With("domain", origin)
 	}
-	if !slices.Contains(words(strings.ToLower(c.main.value("message_drop_headers"))), "bcc") {
-		s = append(s, migrate.Key{Name: "headers_remove", Value: []string{}})
+	if c.keepsBlindCopies() {
+		s = s.KeepingBlindCopies()
 	}
 	return append(row, migrate.Key{Name: "submission", Value: s.With("hide_client", hide)})
+}
+
+// withoutSubmission returns the row of a listener that completes no client's mail.
+func (c *conversion) withoutSubmission(row migrate.Mapping) migrate.Mapping {
+	if c.keepsBlindCopies() {
+		return row.With("submission", c.result.NoSubmissions().KeepingBlindCopies())
+	}
+	return row
+}
+
+// keepsBlindCopies reports whether Postfix leaves the Bcc header in messages.
+func (c *conversion) keepsBlindCopies() bool {
+	return !slices.Contains(words(strings.ToLower(c.main.value("message_drop_headers"))), "bcc")
 }
 
 // completedClients returns the value of submission.headers_from. all is set if submission.from is not.

@@ -31,15 +31,15 @@ listeners:
     bare_lf: everyone
     logins: [staff]
     plaintext_logins: everyone
-    submission: {from: relay_from, headers_remove: [Sender]}
-  - {name: port465, address: ":465", tls: implicit, bare_lf: everyone, logins: [staff], submission: {from: relay_from, headers_remove: [Sender]}}
+    submission: {from: relay_from, headers_remove: []}
+  - {name: port465, address: ":465", tls: implicit, bare_lf: everyone, logins: [staff], submission: {from: relay_from, headers_remove: []}}
   - name: port587
     address: ":587"
     tls: offer
     bare_lf: everyone
     logins: [staff]
     plaintext_logins: everyone
-    submission: {from: relay_from, headers_remove: [Sender]}
+    submission: {from: relay_from, headers_remove: []}
 policy:
   connect:
     - {name: drop 28, if: client.ip in nets.hosts, do: reject, reply: 550 5.7.1 Too many of you}
@@ -68,6 +68,7 @@ policy:
     - {name: accept 59, do: accept}
   content:
     - {name: dropped headers, headers_remove: [Return-Path, Envelope-To, Delivery-Date]}
+    - {name: sender of submissions, if: client.ip in nets.relay_from, headers_remove: [Sender]}
 rewrites:
   - {name: rewrite 103, if: 'address.domain == "old.example"', to: 'address.local + "@hoster.example"', in: [envelope, headers]}
 transports:
