@@ -122,10 +122,11 @@ func New(o Options) (*Services, error) {
 	return r, err
 }
 
-// RPCs for a node's web UI URL, session keys, destinations, operation progress and applications.
+// RPCs for a node's web UI URL, session keys, failed logins, destinations, operation progress and applications.
 const (
 	callURL      rpc.Method[struct{}, string]            = "view.where"
 	callKeys     rpc.Method[[]access.Key, []access.Key]  = "view.keys"
+	callFailure  rpc.Method[string, struct{}]            = "view.failure"
 	callSites    rpc.Method[string, *api.Sites]          = "view.sites"
 	callProgress rpc.Method[string, *webui.BulkProgress] = "view.work"
 	callApps     rpc.Method[struct{}, []api.Application] = "view.applications"
@@ -134,7 +135,9 @@ const (
 // newWebServer creates the web UI server and registers the RPCs that only it needs.
 func newWebServer(o Options, passwords *access.File) (*webui.Server, error) {
 	f := &o.File.Web
+	urls := &peerURLs{cluster: o.Cluster}
 	keys := access.NewKeys(func(ctx context.Context, local []access.Key) []access.Key {
+		urls.current() // even the first page must know where it can fail over to
 		local = withOwner(local, o.Cluster.Name())
 		responses := callOthers(ctx, o.Cluster, callKeys, local)
 		return mergeSessionKeys(local, responses, sessionSigners(o.Cluster.Nodes(), o.Cluster.Map()))
@@ -152,7 +155,10 @@ func newWebServer(o Options, passwords *access.File) (*webui.Server, error) {
 		return nil, err
 	}
 	o.Admin.SetLinkMaker(func(name, role string) string { return URL(o.File) + authenticator.LoginLink(name, role) })
-	urls := &peerURLs{cluster: o.Cluster}
+	callFailure.Handle(o.Cluster, func(_ context.Context, client string) (struct{}, error) {
+		authenticator.CountFailure(client)
+		return struct{}{}, nil
+	})
 	server, err := webui.New(webui.Options{
 		Node: o.File.Node, Listen: f.Listen, TLS: tlsConfig, Auth: authenticator, Keys: keys, Guard: o.Ports, Log: o.Log, PeerURLs: urls.current, Preview: o.Admin.PreviewConfiguration,
 		Sites: siteCollector(o), Records: o.Admin,
@@ -268,6 +274,9 @@ func sessionOptions(o Options, keys *access.Keys, passwords *access.File) access
 func newAuthenticator(o Options, keys *access.Keys, passwords *access.File) (*access.Authenticator, error) {
 	f := &o.File.Web
 	authenticator := sessionOptions(o, keys, passwords)
+	authenticator.ShareFailure = func(ctx context.Context, client string) {
+		callFailure.CallAll(ctx, o.Cluster.Call, o.Cluster.LivePeers(), time.Second, client)
+	}
 	var err error
 	if len(f.Logins) > 0 {
 		authenticator.Check = func(ctx context.Context, client netip.Addr, name, password string) (string, error) {
@@ -324,12 +333,13 @@ type peerURLs struct {
 	fetchedAt time.Time
 }
 
-// current returns the cached URLs. It refreshes them in the background at most every 30 s, so pages never
-// wait.
+// current returns the cached URLs. It refreshes them in the background, so pages never wait: at most every
+// 30 s, or every second while some are missing.
 func (p *peerURLs) current() map[string]string {
+	peers := len(p.cluster.LivePeers())
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if time.Since(p.fetchedAt) > 30*time.Second {
+	if age := time.Since(p.fetchedAt); age > 30*time.Second || (age > time.Second && len(p.known) < peers) {
 		p.fetchedAt = time.Now()
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)

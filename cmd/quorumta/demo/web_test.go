@@ -79,11 +79,11 @@ type browser struct {
 	complaints []string
 }
 
-func browse(t *testing.T) *browser {
+func browse(t *testing.T, more ...chromedp.ExecAllocatorOption) *browser {
 	t.Helper()
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.Program(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.WSURLReadTimeout(browserTimeout),
 		chromedp.DisableGPU, chromedp.Flag("disable-lcd-text", true), chromedp.Flag("disable-features", disabledFeatures))
-	allocated, cancel := chromedp.NewExecAllocator(t.Context(), options...)
+	allocated, cancel := chromedp.NewExecAllocator(t.Context(), append(options, more...)...)
 	t.Cleanup(cancel)
 	ctx, end := chromedp.NewContext(allocated)
 	t.Cleanup(end)
@@ -241,6 +241,7 @@ func TestPagesRenderAndAreAccessible(t *testing.T) {
 				t.Errorf("%s at %d pixels: %s", page.at, size[0], v)
 			}
 		}
+		b.checkPhoneLayout(page.at)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -462,15 +463,7 @@ func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 	b.logIn(s)
 	victim := s.firstRunningNode()
 	b.awaitText(sceneVerdict)
-	// The node learns the other nodes' web addresses only after serving its first page.
-	b.do(chromedp.ActionFunc(func(ctx context.Context) error {
-		for links := 0; links < 2; {
-			if err := chromedp.Run(ctx, chromedp.Reload(), chromedp.Evaluate(`document.querySelectorAll("#gone a").length`, &links)); err != nil {
-				return err
-			}
-		}
-		return nil
-	}))
+	b.awaitOtherNodes()
 	victim.Kill()
 	t.Cleanup(func() {
 		if err := victim.Start(); err != nil {

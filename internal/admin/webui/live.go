@@ -7,7 +7,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
+
+	"quorumta/internal/admin/webui/templates"
+	"quorumta/internal/system/panics"
 )
 
 const (
@@ -15,10 +20,12 @@ const (
 	// the browser reconnects.
 	liveInterval = 2 * time.Second
 	maxStreamAge = time.Hour
+	// nodeInterval is how often a page receives a new nodeEvent, whose token expires after a few minutes.
+	nodeInterval = 20 * time.Second
 )
 
-// streamUpdates keeps an open page current with server-sent events: its main content whenever that changes,
-// and the time of each update.
+// streamUpdates keeps an open page current with server-sent events: "main" with its content whenever that
+// changes, "asof" with the time of each update, "wait" while there is none, and "node" with a nodeEvent.
 func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
 	at, err := url.Parse(localPath(r.FormValue("page")))
 	user := s.o.Auth.Authenticate(r)
@@ -53,8 +60,13 @@ func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
 	tick := time.NewTicker(liveInterval)
 	defer tick.Stop()
 	expired := time.After(maxStreamAge)
+	var described time.Time
 	for last := []byte(nil); ; {
-		now, known := s.renderMain(r, at)
+		if time.Since(described) > nodeInterval {
+			described = time.Now()
+			sendEvent("node", s.describeNode(r, at)) // a failure also ends the next event
+		}
+		now, known := s.awaitMain(r, at, func() { sendEvent("wait", "") })
 		if !known {
 			sendEvent("over", "")
 			return
@@ -82,6 +94,60 @@ func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
 			return
 		case <-r.Context().Done():
 			return
+		}
+	}
+}
+
+// nodeEvent tells a page which node updates it, since a floating address can move, and how to fail over.
+type nodeEvent struct {
+	Name   string           `json:"name"`
+	Others []templates.Page `json:"others"`
+	// Token continues the session on one of the others. It is "" for a user with a certificate.
+	Token string `json:"token"`
+}
+
+// describeNode returns the nodeEvent for the page at the given URL, as JSON.
+func (s *Server) describeNode(r *http.Request, at *url.URL) string {
+	text, _ := json.Marshal(nodeEvent{Name: s.o.Node, Others: s.otherNodes(at.RequestURI()), Token: s.o.Auth.HandoverToken(r)}) // strings always encode
+	return string(text)
+}
+
+// otherNodes returns links to the given path on the other nodes.
+func (s *Server) otherNodes(path string) []templates.Page {
+	links := []templates.Page{}
+	for name, at := range s.o.PeerURLs() {
+		links = append(links, templates.Page{Name: name, To: strings.TrimSuffix(at, "/") + path})
+	}
+	slices.SortFunc(links, func(a, b templates.Page) int { return strings.Compare(a.Name, b.Name) })
+	return links
+}
+
+// policyWith returns the Content-Security-Policy of a page that may probe other nodes and fail over to them.
+func policyWith(nodes []templates.Page) string {
+	sources := "'self'"
+	for _, node := range nodes {
+		if u, err := url.Parse(node.To); err == nil && !strings.ContainsAny(u.Host, ";,'[") {
+			sources += " " + u.Scheme + "://" + u.Host
+		}
+	}
+	return strings.NewReplacer("connect-src 'self'", "connect-src "+sources, "form-action 'self'", "form-action "+sources).Replace(policy)
+}
+
+// awaitMain is like renderMain, but calls waiting every liveInterval until it returns. A page can thus tell a slow
+// cluster from a dead node.
+func (s *Server) awaitMain(r *http.Request, at *url.URL, waiting func()) (part []byte, known bool) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		known = true
+		_ = panics.Try(s.o.Log, at.Path, func() { part, known = s.renderMain(r, at) }) // the page is not updated
+	}()
+	for {
+		select {
+		case <-done:
+			return part, known
+		case <-time.After(liveInterval):
+			waiting()
 		}
 	}
 }

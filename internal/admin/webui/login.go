@@ -32,15 +32,17 @@ func (s *Server) serveUnauthenticated(w http.ResponseWriter, r *http.Request, us
 		s.render(w, audience{}, "login", http.StatusOK, templates.Frame{Title: "Redirecting…", Refresh: templates.Refresh{To: r.URL.RequestURI()}, Main: loginForm{Headline: "Redirecting…"}})
 		return
 	}
-	errorText := ""
+	form := loginForm{Back: r.URL.RequestURI()}
+	if r.Method != http.MethodGet {
+		form = loginForm{Back: "/", Error: "Your session has ended, so the action was not carried out. Log in and submit it again."}
+		if from, err := url.Parse(r.Referer()); err == nil && from.Host == r.Host {
+			form.Back = localPath(from.RequestURI())
+		}
+	}
 	if user.Name != "" {
-		errorText = user.Name + " no longer has access to the web UI."
+		form.Error = user.Name + " no longer has access to the web UI."
 	}
-	back := "/"
-	if r.Method == http.MethodGet {
-		back = r.URL.RequestURI()
-	}
-	s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: back, Error: errorText})
+	s.renderLogin(w, http.StatusUnauthorized, form)
 }
 
 // renderLogin writes the login page with the configured login methods.
@@ -129,11 +131,26 @@ func (s *Server) redirectByPage(w http.ResponseWriter, to string) {
 // loginByLink starts a session from a link printed by "quorumta web".
 func (s *Server) loginByLink(w http.ResponseWriter, r *http.Request) {
 	if !s.o.Auth.LoginWithLink(w, r) {
-		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: "/", Error: "This login link is invalid or has expired. Run “quorumta web” to get a new one."})
+		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: "/", Error: "This login link is invalid, has expired or has already been used. Run “quorumta web” to get a new one."})
 		return
 	}
 	s.prefetchOverview(r)
 	s.redirectByPage(w, localPath(r.FormValue("to")))
+}
+
+// resumeSession continues the session of a page that has moved here from another node. With "check", it only reports
+// whether it would, so that the page can stay where it is otherwise.
+func (s *Server) resumeSession(w http.ResponseWriter, r *http.Request) {
+	to := localPath(r.PostFormValue("to"))
+	switch check := r.PostFormValue("check") != ""; {
+	case check && s.o.Auth.AcceptsHandover(r):
+		w.Header().Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
+		w.WriteHeader(http.StatusNoContent)
+	case !check && s.o.Auth.ResumeSession(w, r):
+		s.redirectByPage(w, to)
+	default:
+		s.renderLogin(w, http.StatusUnauthorized, loginForm{Back: to, Error: "Your session could not be continued on this node."})
+	}
 }
 
 // logout ends the session and shows the login page.

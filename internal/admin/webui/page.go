@@ -6,8 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"slices"
-	"strings"
 	"time"
 
 	"quorumta/internal/admin/api"
@@ -186,15 +184,8 @@ func (s *Server) writePage(v *visit, p page) {
 	if p.live {
 		f.Live = "/live?page=" + url.QueryEscape(current)
 	}
-	connects := "connect-src 'self'"
-	for name, at := range s.o.PeerURLs() {
-		if u, err := url.Parse(at); err == nil && !strings.ContainsAny(u.Host, ";,'[") {
-			connects += " " + u.Scheme + "://" + u.Host // the script probes which nodes respond
-		}
-		f.OtherNodes = append(f.OtherNodes, templates.Page{Name: name, To: strings.TrimSuffix(at, "/") + current})
-	}
-	slices.SortFunc(f.OtherNodes, func(a, b templates.Page) int { return strings.Compare(a.Name, b.Name) })
-	v.w.Header().Set("Content-Security-Policy", strings.Replace(policy, "connect-src 'self'", connects, 1))
+	f.OtherNodes = s.otherNodes(current)
+	v.w.Header().Set("Content-Security-Policy", policyWith(f.OtherNodes))
 	s.render(v.w, audienceOf(v.user.Permissions), p.name, p.status, f)
 }
 

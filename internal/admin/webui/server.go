@@ -200,9 +200,11 @@ func (s *Server) Handler() http.Handler {
 	mux.HandleFunc("GET /login/openid", s.startOpenID)
 	mux.HandleFunc("GET /login/openid/back", s.finishOpenID)
 	mux.HandleFunc("GET /enter", s.loginByLink)
+	mux.Handle("POST /resume", limitBody(maxLoginBytes, http.HandlerFunc(s.resumeSession)))
 	mux.HandleFunc("GET /leave", s.logout)
 	mux.Handle("/", limitBody(maxFormBytes, s.pages))
 	own := http.NewCrossOriginProtection()
+	own.AddInsecureBypassPattern("POST /resume") // its token names the only origin that may post it
 	guarded := panics.Handler(func() *slog.Logger { return s.o.Log }, own.Handler(mux))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()

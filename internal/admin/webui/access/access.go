@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/x509"
@@ -139,6 +140,8 @@ type Options struct {
 	// cluster-wide lockouts.
 	FailedLogins *lockout.Table
 	Lockouts     func() Bars
+	// ShareFailure passes a failed login to CountFailure on the other nodes. It may be nil.
+	ShareFailure func(ctx context.Context, client string)
 	// Secure is true if browsers connect over TLS.
 	Secure bool
 	Log    *slog.Logger
@@ -188,12 +191,14 @@ type ticket struct {
 	// FileFingerprint is the fingerprint of the password file entry used to log in. Role is set for login links.
 	FileFingerprint string `json:"m,omitempty"`
 	Role            string `json:"r,omitempty"`
+	// Root refers to the cookie with which a session began, if it has been handed over to another host.
+	Root reference `json:"t,omitzero"`
 }
 
 const (
 	cookie = "quorumta"
 	// Signing purposes.
-	forSession, forLink = "session", "link"
+	forSession, forLink, forHandover = "session", "link", "handover"
 	// linkLifetime is how long a login link is valid.
 	linkLifetime = 5 * time.Minute
 )
@@ -207,18 +212,32 @@ func (a *Authenticator) Authenticate(r *http.Request) User {
 			return User{Name: cert.Subject.CommonName, Permissions: p}
 		}
 	}
-	c, err := r.Cookie(cookie)
-	if err != nil {
+	t, ok := a.sessionOf(r)
+	if !ok {
 		return User{}
 	}
-	var t ticket
-	if a.o.Keys.open(r.Context(), forSession, c.Value, &t) != nil || time.Now().After(t.Until) || a.isRevoked(t) {
+	return a.userOf(r.Context(), t)
+}
+
+// sessionOf returns the content of the session cookie of r, always with a Root, and whether its signature is valid.
+func (a *Authenticator) sessionOf(r *http.Request) (t ticket, ok bool) {
+	c, err := r.Cookie(cookie)
+	if err != nil || a.o.Keys.open(r.Context(), forSession, c.Value, &t) != nil {
+		return t, false
+	}
+	t.Root = cmp.Or(t.Root, referenceTo(c.Value))
+	return t, true
+}
+
+// userOf returns the user of a session, or the zero User if it has ended.
+func (a *Authenticator) userOf(ctx context.Context, t ticket) User {
+	if time.Now().After(t.Until) || !a.o.Keys.isValid(t.Root) || a.isRevoked(t) {
 		return User{}
 	}
 	if t.FileFingerprint != "" && (a.o.Passwords == nil || a.o.Passwords.fingerprint(t.Name) != t.FileFingerprint) {
 		return User{} // the password was changed or the user was removed
 	}
-	if t.Proof != "" && !a.credentialsValid(r.Context(), t) {
+	if t.Proof != "" && !a.credentialsValid(ctx, t) {
 		return User{}
 	}
 	if t.Role != "" && a.o.Entitled != nil && !a.o.Entitled(t.Name, t.Until.Add(-sessionLifetime)) {
@@ -305,7 +324,7 @@ func (a *Authenticator) credentialsValid(ctx context.Context, t ticket) bool {
 	return valid
 }
 
-// LoginLink returns a path that logs a user in with the given role. It is valid for linkLifetime.
+// LoginLink returns a path that logs a user in with the given role. It works once, within linkLifetime.
 func (a *Authenticator) LoginLink(name, role string) string {
 	return "/enter?key=" + a.o.Keys.seal(forLink, ticket{Name: name, Role: role, Since: time.Now(), Until: time.Now().Add(linkLifetime)})
 }
@@ -320,29 +339,36 @@ func (a *Authenticator) LoginWithLink(w http.ResponseWriter, r *http.Request) bo
 		a.record(r, api.WebLogin{User: t.Name, Method: "link"}, ErrRevoked)
 		return false
 	}
+	if !a.o.Keys.revoke(context.WithoutCancel(r.Context()), referenceTo(r.FormValue("key")), t.Until) {
+		return false
+	}
 	a.startSession(w, r, t, "link")
 	return true
 }
 
-// startSession logs and records the login, and sets a signed session cookie.
+// startSession starts a session for the user of t.
 func (a *Authenticator) startSession(w http.ResponseWriter, r *http.Request, t ticket, method string) {
 	if t.Since.IsZero() {
 		t.Since = time.Now()
 	}
-	a.record(r, api.WebLogin{User: t.Name, Method: method}, nil)
 	t.ID, t.Until = rand.Text(), time.Now().Add(sessionLifetime).Truncate(time.Second)
 	if t.Unproven {
 		t.Until = time.Now().Add(unprovenLifetime).Truncate(time.Second)
 	}
+	a.setSessionCookie(w, r, t, method)
+}
+
+// setSessionCookie logs and records the login, and sets a signed session cookie.
+func (a *Authenticator) setSessionCookie(w http.ResponseWriter, r *http.Request, t ticket, method string) {
+	a.record(r, api.WebLogin{User: t.Name, Method: method}, nil)
 	a.o.Log.InfoContext(r.Context(), "web UI login succeeded", "by", t.Name, "peer", r.RemoteAddr)
 	http.SetCookie(w, a.cookie(cookie, a.o.Keys.seal(forSession, t), sessionLifetime, http.SameSiteStrictMode))
 }
 
 // Logout ends the session in the browser and revokes it on all nodes.
 func (a *Authenticator) Logout(w http.ResponseWriter, r *http.Request) {
-	var t ticket
-	if c, err := r.Cookie(cookie); err == nil && a.o.Keys.open(r.Context(), forSession, c.Value, &t) == nil {
-		a.o.Keys.revoke(context.WithoutCancel(r.Context()), c.Value, t.Until)
+	if t, ok := a.sessionOf(r); ok {
+		a.o.Keys.revoke(context.WithoutCancel(r.Context()), t.Root, t.Until)
 		a.record(r, api.WebLogin{User: t.Name, Logout: true}, nil)
 	}
 	http.SetCookie(w, a.cookie(cookie, "", -1, http.SameSiteStrictMode))

@@ -22,7 +22,7 @@ type Key struct {
 	Node   string    `json:"node,omitempty"`
 	Public []byte    `json:"public"`
 	Until  time.Time `json:"until"`
-	// Revoked maps the revoked sessions signed with this key to their expiry times. The map is replaced, never
+	// Revoked maps the revoked sessions and used tokens signed with this key to their expiry times. The map is replaced, never
 	// modified.
 	Revoked map[string]time.Time `json:"ended,omitempty"`
 
@@ -203,16 +203,37 @@ func fingerprint(body string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
-// revoke invalidates a token on all nodes. Nodes that do not respond now learn of it in a later exchange.
-func (k *Keys) revoke(ctx context.Context, sealed string, until time.Time) {
+// reference identifies a token without being usable as one.
+type reference struct {
+	Key         string `json:"k"`
+	Fingerprint string `json:"f"`
+}
+
+// referenceTo returns the reference to a sealed token.
+func referenceTo(sealed string) reference {
 	id, _, _ := strings.Cut(sealed, ".")
-	body := sealed[:max(0, strings.LastIndexByte(sealed, '.'))]
+	return reference{Key: id, Fingerprint: fingerprint(sealed[:max(0, strings.LastIndexByte(sealed, '.'))])}
+}
+
+// isValid reports whether the key of a token is known, and the token has not been revoked.
+func (k *Keys) isValid(token reference) bool {
+	key, known := k.find(token.Key)
+	_, ended := key.Revoked[token.Fingerprint]
+	return known && !ended
+}
+
+// revoke invalidates a token on all nodes, and reports whether it was still valid here. Nodes that do not respond now
+// learn of it in a later exchange.
+func (k *Keys) revoke(ctx context.Context, token reference, until time.Time) bool {
 	k.mu.Lock()
-	if key, known := k.known[id]; known {
-		k.revokeLocked(key, map[string]time.Time{fingerprint(body): until}, time.Now())
+	key, known := k.known[token.Key]
+	_, ended := key.Revoked[token.Fingerprint]
+	if known {
+		k.revokeLocked(key, map[string]time.Time{token.Fingerprint: until}, time.Now())
 	}
 	k.mu.Unlock()
 	k.exchange(ctx)
+	return known && !ended
 }
 
 // find returns the key with the given ID, and whether it is known and unexpired.

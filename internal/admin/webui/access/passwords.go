@@ -166,6 +166,9 @@ func (a *Authenticator) Login(w http.ResponseWriter, r *http.Request, name, pass
 		return ErrBackendUnavailable
 	case t.Name == "":
 		a.o.Log.WarnContext(r.Context(), "web UI login refused", "by", a.RecordedName(name), "peer", r.RemoteAddr)
+		if a.o.ShareFailure != nil {
+			a.o.ShareFailure(context.WithoutCancel(r.Context()), key)
+		}
 		err = ErrBadCredentials
 	case a.isBlocked(t.Name) || a.isBlocked(name):
 		err = ErrRevoked
@@ -178,6 +181,11 @@ func (a *Authenticator) Login(w http.ResponseWriter, r *http.Request, name, pass
 	}
 	a.record(r, api.WebLogin{User: cmp.Or(t.Name, a.RecordedName(name)), Method: "password"}, err)
 	return err
+}
+
+// CountFailure counts a login that has failed on another node toward the lockout of its client.
+func (a *Authenticator) CountFailure(client string) {
+	a.o.FailedLogins.BeginAttempt(client, time.Now())
 }
 
 // unknownUser is recorded in place of a name that is not known to exist.

@@ -1,5 +1,5 @@
-// The pages are complete without this. It adds: the reader's time zone, keys, copying, and
-// changes as they happen, which never move what is being read, pointed at or typed in.
+// The pages work without this script. It adds the user's time zone, keyboard shortcuts, copying,
+// live updates and failover.
 "use strict";
 (() => {
   const body = document.body, main = document.getElementById("main");
@@ -50,77 +50,164 @@
 
   if (!body.dataset.live) return;
 
-  // busy: somebody reads closely, points at something that can be clicked, or types.
-  let over = null, waiting = null, asof = null;
-  // A pointer that rests where it clicked on the previous page does not count, so it must have moved.
-  main.addEventListener("pointermove", (e) => { over = e.target.closest("a, button, summary, input, textarea, select"); });
-  main.addEventListener("pointerleave", () => { over = null; show(); });
-  main.addEventListener("pointerout", () => { over = null; });
-  const busy = () => {
-    const at = document.activeElement;
-    const chosen = getSelection();
-    return over || (at && at !== body && main.contains(at)) || main.querySelector("details[open]") ||
-      (chosen && !chosen.isCollapsed && main.contains(chosen.anchorNode));
-  };
+  // Times in milliseconds. A node sends an event every two seconds.
+  const maxHold = 3000, reconnectAfter = 5000, silentAfter = 6000, staleAfter = 9000, moveAfter = 3000;
 
-  // Only what differs is exchanged, so that the rest keeps its place.
-  const renew = (old, now) => {
+  // An update keeps every element that the new content also has, and with it the focus, typed text and open
+  // details. A link or form is only kept if it still leads to the same place.
+  const keyOf = (node) => node.nodeType !== Node.ELEMENT_NODE ? node.nodeName :
+    [node.nodeName, ...["id", "name", "href", "action"].map((name) => node.getAttribute(name)),
+      ...[...node.querySelectorAll(":scope > input[type=hidden]")].map((input) => input.value)].join("\n");
+  const update = (old, now) => {
     if (old.isEqualNode(now)) return;
-    const a = [...old.children], b = [...now.children];
-    const alike = old.tagName === now.tagName && a.length === b.length && a.length > 0 &&
-      a.every((x, i) => x.tagName === b[i].tagName) && ![...old.childNodes, ...now.childNodes].some((n) => n.nodeType === 3 && n.data.trim());
-    if (alike) {
-      for (const { name, value } of now.attributes) old.setAttribute(name, value);
-      a.forEach((x, i) => renew(x, b[i]));
+    if (old.nodeType !== Node.ELEMENT_NODE) {
+      old.data = now.data;
+      old.parentElement.classList.add("fresh");
       return;
     }
-    if (old === main) { main.replaceChildren(...now.childNodes); return; }
-    now.classList.add("fresh");
-    old.replaceWith(now);
+    for (const { name } of [...old.attributes]) if (name !== "open" && !now.hasAttribute(name)) old.removeAttribute(name);
+    for (const { name, value } of now.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+    const unused = new Map();
+    for (const child of [...old.childNodes].reverse()) {
+      const key = keyOf(child);
+      if (!unused.has(key)) unused.set(key, []);
+      unused.get(key).push(child);
+    }
+    const pairs = [...now.childNodes].map((child) => [unused.get(keyOf(child))?.pop(), child]);
+    for (const children of unused.values()) children.forEach((child) => child.remove());
+    let next = old.firstChild;
+    for (const [kept, child] of pairs) {
+      if (kept === next) next = next.nextSibling;
+      else old.insertBefore(kept ?? child, next);
+      if (kept) update(kept, child);
+    }
   };
+
+  // An update waits briefly while the user points at a control or selects text. A pointer that rests where it
+  // clicked on the previous page does not count, so it must have moved.
+  let pointing = false;
+  main.addEventListener("pointermove", (e) => { pointing = !!e.target.closest("a, button, summary, input, textarea, select"); });
+  main.addEventListener("pointerout", () => { pointing = false; });
+  const isBusy = () => pointing || (!getSelection().isCollapsed && main.contains(getSelection().anchorNode));
+
+  // pending is content that has not been shown since pendingSince, and asof the time of the latest update.
+  let pending = null, pendingSince = 0, asof = null;
   const show = () => {
-    if (waiting && !busy()) exchange();
-    if (!waiting && asof) $("asof").textContent = $("last").textContent = asof; // the time of what is shown
+    if (pending !== null && (!isBusy() || Date.now() - pendingSince >= maxHold)) {
+      const page = new DOMParser().parseFromString('<main id="main">' + pending + "</main>", "text/html").querySelector("main");
+      const headline = main.querySelector("h1").textContent, focused = document.activeElement;
+      pending = null;
+      update(main, page);
+      if (focused !== document.activeElement) focused.focus({ preventScroll: true }); // it has been moved
+      if (main.querySelector("h1").textContent !== headline) say(main.querySelector("h1").textContent);
+    }
+    if (pending === null && asof) $("asof").textContent = $("last").textContent = asof;
   };
-  const exchange = () => {
-    const page = new DOMParser().parseFromString("<main>" + waiting + "</main>", "text/html").querySelector("main");
-    waiting = null;
-    const before = main.querySelector("h1").textContent;
-    page.id = "main";
-    renew(main, page);
-    const after = main.querySelector("h1").textContent;
-    if (after !== before) say(after);
-  };
-  setInterval(show, 500);
 
-  // When the node stays away, the page goes on at another one that answers: not while somebody reads closely.
-  let away = 0;
-  setInterval(async () => {
-    away = $("gone").hidden || document.hidden ? 0 : away + 1;
-    if (away < 3 || busy()) return;
-    const answers = async (a) => {
-      await fetch(new URL("/look/icon.svg", a.href), { mode: "no-cors", cache: "no-store", signal: AbortSignal.timeout(1500) });
-      return a.href;
+  // The browser sends the session cookie only to this host. A node with another name needs the token, which is
+  // posted so that it appears in no URL. reach resolves to a function that opens the page there, and fails if the
+  // node does not respond, its certificate is not trusted, or the user would have to log in again.
+  let token = "";
+  const reach = async (link) => {
+    const to = new URL(link.href), options = { cache: "no-store", signal: AbortSignal.timeout(3000) };
+    if (to.origin === location.origin) throw new Error("the nodes share one address");
+    if (to.hostname === location.hostname || !("session" in body.dataset)) {
+      await fetch(new URL("/look/icon.svg", to), { ...options, mode: "no-cors" });
+      return () => location.replace(to);
+    }
+    if (to.protocol !== location.protocol) throw new Error("the token would be sent without TLS");
+    const action = new URL("/resume", to), fields = { token, to: to.pathname + to.search };
+    const response = await fetch(action, { ...options, method: "POST", body: new URLSearchParams({ ...fields, check: "1" }) });
+    if (response.status !== 204) throw new Error("the token was refused");
+    return () => {
+      const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
+      const form = create("form", { method: "post", action, hidden: true });
+      form.append(...Object.entries(fields).map(([name, value]) => create("input", { type: "hidden", name, value })));
+      document.head.append(create("meta", { name: "referrer", content: "strict-origin" })); // or Origin would be null
+      body.append(form);
+      form.submit();
     };
-    await Promise.any([...$("gone").querySelectorAll("a")].map(answers)).then((to) => location.replace(to), () => {});
-  }, 2000);
-
-  // Nobody looks at a page that is hidden: it costs the node nothing.
-  let events = null;
-  const close = () => { if (events) events.close(); events = null; };
-  const open = () => {
-    close();
-    events = new EventSource(body.dataset.live);
-    events.addEventListener("main", (e) => { waiting = JSON.parse(e.data); show(); });
-    events.addEventListener("asof", (e) => {
-      asof = e.data;
-      show();
-      $("gone").hidden = true;
-    });
-    events.addEventListener("over", () => location.reload()); // the session has ended
-    events.onerror = () => { $("gone").hidden = false; };
   };
-  document.addEventListener("visibilitychange", () => (document.hidden ? close() : open()));
-  addEventListener("pagehide", close);
-  open();
+  $("links").addEventListener("click", (e) => {
+    const link = e.target.closest("a");
+    if (!link || e.ctrlKey || e.metaKey || e.shiftKey) return;
+    e.preventDefault();
+    moveAt = Infinity;
+    reach(link).then((open) => open(), () => location.assign(link.href));
+  });
+
+  // heardAt is when the node last sent anything, and currentAt when it last confirmed the content. moveAt is the
+  // time of the next attempt to fail over, or 0 while the node responds.
+  let events = null, retryAt = 0, heardAt = Date.now(), currentAt = Date.now(), moveAt = 0;
+  const disconnect = () => {
+    events?.close();
+    events = null;
+  };
+  const connect = () => {
+    disconnect();
+    retryAt = Date.now() + reconnectAfter;
+    events = new EventSource(body.dataset.live);
+    const on = (name, handle) => events.addEventListener(name, (e) => {
+      heardAt = Date.now();
+      retryAt = heardAt + reconnectAfter;
+      handle(e.data);
+    });
+    on("wait", () => {});
+    on("over", () => location.reload()); // the session has ended
+    on("main", (data) => {
+      if (pending === null) pendingSince = Date.now();
+      pending = JSON.parse(data);
+    });
+    on("asof", (data) => {
+      asof = data;
+      currentAt = Date.now();
+      show();
+    });
+    on("node", (data) => {
+      const node = JSON.parse(data);
+      token = node.token;
+      for (const name of document.querySelectorAll("[data-node]")) name.textContent = node.name;
+      const links = node.others.map(({ Name, To }) => Object.assign(document.createElement("a"), { href: To, textContent: Name }));
+      $("links").replaceChildren(...links.flatMap((link) => [", ", link]).slice(1));
+      $("others").hidden = links.length === 0;
+    });
+    events.onerror = async () => {
+      const refused = events.readyState === EventSource.CLOSED;
+      disconnect();
+      retryAt = Date.now() + (refused ? reconnectAfter : 1000);
+      if (!refused) return;
+      const response = await fetch(body.dataset.live).catch(() => null); // EventSource hides the status
+      response?.body?.cancel();
+      if (response?.status === 401) location.reload();
+    };
+  };
+
+  // A node that hangs or loses power closes no connection, so only the time since its last event reveals it.
+  const hasTyped = () => [...document.querySelectorAll("input, textarea")].some((field) => field.value !== field.defaultValue && !/checkbox|radio/.test(field.type));
+  const watch = () => {
+    if (document.hidden) return;
+    const now = Date.now(), silent = now - heardAt > silentAfter;
+    if (now >= retryAt) connect();
+    show();
+    const cause = silent ? "is not responding" : "cannot get current data";
+    if ($("cause").textContent !== cause) $("cause").textContent = cause;
+    $("gone").hidden = !silent && now - currentAt <= staleAfter;
+    moveAt = silent ? moveAt || now + moveAfter : 0;
+    if (!silent || now < moveAt || hasTyped()) return; // moving would lose the text
+    moveAt = Infinity;
+    Promise.any([...$("links").querySelectorAll("a")].map(reach)).then((open) => {
+      if (moveAt && !hasTyped()) open();
+      moveAt &&= Date.now() + 10 * moveAfter; // in case that page does not load
+    }, () => { moveAt &&= Date.now() + moveAfter; });
+  };
+
+  // A hidden page has no stream, so it costs the node nothing.
+  document.addEventListener("visibilitychange", () => {
+    if (document.hidden) return disconnect();
+    if ($("gone").hidden) heardAt = currentAt = Date.now();
+    connect();
+  });
+  addEventListener("pagehide", disconnect);
+  setInterval(watch, 500);
+  connect();
 })();

@@ -1,0 +1,239 @@
+package demo
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"quorumta/bench/proc"
+	"quorumta/bench/trial"
+	"quorumta/cmd/quorumta/demo/scene"
+	"quorumta/internal/test/certs"
+	"quorumta/internal/test/testenv"
+)
+
+// floatingName is the host name of the floating address, which the certificates of all nodes cover.
+const floatingName = "relay.test"
+
+// namedNodes is a cluster of three nodes with their own host names and certificates, and a browser that trusts those
+// of n1 and n2.
+type namedNodes struct {
+	*operator
+	n1, n2, n3 *proc.Node
+}
+
+// originOf returns the base URL of a node of namedNodes.
+func originOf(name, smtp string) string {
+	_, port, _ := net.SplitHostPort(webAddress(smtp))
+	return "https://" + name + ".test:" + port
+}
+
+func startNamedNodes(t *testing.T) *namedNodes {
+	testenv.SkipIfShort(t, "starts nodes")
+	dir := t.TempDir()
+	own := map[string]*certs.Cert{}
+	var trusted []string
+	for _, name := range []string{"n1", "n2", "n3"} {
+		own[name] = certs.SelfSigned(t, name+".test", floatingName)
+		key := sha256.Sum256(own[name].Leaf.RawSubjectPublicKeyInfo)
+		trusted = append(trusted, base64.StdEncoding.EncodeToString(key[:]))
+	}
+	o := &operator{browser: browse(t, chromedp.Flag("host-resolver-rules", "MAP *.test 127.0.0.1"), chromedp.Flag("no-proxy-server", true),
+		chromedp.Flag("ignore-certificate-errors-spki-list", strings.Join(trusted[:2], ",")))}
+	binary, err := testenv.Relay(t.TempDir())
+	o.must(err)
+	signer := filepath.Join(dir, "dkim.key")
+	o.must(os.WriteFile(signer, certs.New(t, certs.Spec{Key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))}).KeyPEM, 0o600))
+	ctx, cancel := context.WithTimeout(t.Context(), 2*browserTimeout)
+	defer cancel()
+	cluster, err := trial.Start(ctx, trial.Options{
+		Binary: binary, Dir: filepath.Join(dir, "nodes"), Nodes: 3, SinkTLS: certs.SelfSigned(t, "hop.test").Config(),
+		Edit: func(name string, config []byte) []byte {
+			own[name].Write(t, filepath.Join(dir, "nodes", name, "mx.pem"), filepath.Join(dir, "nodes", name, "mx.key"))
+			smtp := smtpAddress(config)
+			return fmt.Appendf(config, "web: {listen: %q, url: %q}\ndkim: [{name: ours, selector: '\"s1\"', key: '%q'}]\n", webAddress(smtp), originOf(name, smtp), signer)
+		},
+	})
+	o.must(err)
+	t.Cleanup(cluster.Close)
+	nodes := cluster.Cluster.Nodes
+	o.stage = &Stage{Trial: cluster}
+	o.node = nodes[0]
+	return &namedNodes{o, nodes[0], nodes[1], nodes[2]}
+}
+
+// enter logs in at the given origin with a link of n1, and opens a page.
+func (c *namedNodes) enter(origin, path string) {
+	c.t.Helper()
+	link, err := c.stage.Link(c.t.Context())
+	c.must(err)
+	_, key, _ := strings.Cut(link, "/enter")
+	c.do(chromedp.Navigate(origin+"/enter"+key), chromedp.WaitVisible("dl.figures", chromedp.ByQuery), chromedp.Navigate(origin+path))
+}
+
+// awaitOtherNodes reloads the page until it links to two other nodes, which a node learns shortly after its start.
+func (b *browser) awaitOtherNodes() {
+	b.t.Helper()
+	b.do(chromedp.ActionFunc(func(ctx context.Context) error {
+		for links := 0; links < 2; {
+			if err := chromedp.Run(ctx, chromedp.Reload(), chromedp.Evaluate(`document.querySelectorAll("#gone a").length`, &links)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+}
+
+// awaitScript waits until an expression is true in the page.
+func (b *browser) awaitScript(condition string) {
+	b.t.Helper()
+	testenv.Retry(b.t, browserTimeout, 50*time.Millisecond, func() error {
+		var met bool
+		if err := b.try(chromedp.Evaluate(condition, &met)); err != nil || met {
+			return err
+		}
+		return fmt.Errorf("%s is false", condition)
+	})
+}
+
+// awaitUpdate waits until the page has received an update from its node.
+func (b *browser) awaitUpdate() {
+	b.t.Helper()
+	b.do(chromedp.Evaluate(`document.getElementById("asof").textContent = ""`, nil))
+	b.awaitScript(`document.getElementById("asof").textContent !== ""`)
+}
+
+// checkPhoneLayout checks the height of the header on a phone, and that the page fits even if its text is enlarged.
+func (b *browser) checkPhoneLayout(page string) {
+	b.t.Helper()
+	var header, width float64
+	b.do(chromedp.EmulateViewport(380, 800), chromedp.Evaluate(`document.querySelector("header").offsetHeight`, &header),
+		chromedp.EmulateViewport(250, 530), chromedp.Evaluate("document.documentElement.scrollWidth", &width))
+	if header > 160 || width > 250 {
+		b.t.Errorf("%s: the header is %g of 800 pixels high, and with enlarged text the page is %g of 250 pixels wide", page, header, width)
+	}
+}
+
+// floatingAddress forwards connections to the web UI of the node that holds it.
+type floatingAddress struct {
+	mu     sync.Mutex // guards the fields below
+	holder *proc.Node
+	open   []net.Conn
+}
+
+// moveTo gives the address to a node, which resets the connections to the previous one.
+func (f *floatingAddress) moveTo(n *proc.Node) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range f.open {
+		_ = c.Close()
+	}
+	f.holder = n
+	f.open = nil
+}
+
+// serve forwards the connections of l until it is closed.
+func (f *floatingAddress) serve(l net.Listener) {
+	var copies sync.WaitGroup
+	defer copies.Wait()
+	defer f.moveTo(nil)
+	for {
+		client, err := l.Accept()
+		if err != nil {
+			return
+		}
+		f.mu.Lock()
+		f.open = append(f.open, client)
+		if node, err := net.Dial("tcp", webAddress(f.holder.SMTP)); err == nil {
+			f.open = append(f.open, node)
+			copies.Go(func() { _, _ = io.Copy(node, client) })
+			copies.Go(func() { _, _ = io.Copy(client, node) })
+		}
+		f.mu.Unlock()
+	}
+}
+
+func TestLivePagesOnNodesWithTheirOwnNames(t *testing.T) {
+	t.Parallel()
+	c := startNamedNodes(t)
+	c.checkUpdatesAfterClicks()
+	c.checkFloatingAddress()
+	c.checkFailover()
+}
+
+// checkUpdatesAfterClicks follows a delivery on a page whose controls have been used.
+func (c *namedNodes) checkUpdatesAfterClicks() {
+	origin := originOf("n1", c.n1.SMTP)
+	c.run("site suspend --reason test --domain " + scene.Well)
+	c.enter(origin, "/")
+	var page string
+	testenv.Retry(c.t, browserTimeout, 100*time.Millisecond, func() error { // delivery learns of a suspension with a delay
+		c.mail("shop@"+scene.Well, "lena@"+scene.Well)
+		c.do(chromedp.Navigate(origin+"/messages?q=is:open"), chromedp.Evaluate(`document.querySelector(".mail a")?.href ?? ""`, &page))
+		if page != "" {
+			c.do(chromedp.Navigate(page))
+		}
+		if !c.hasText("delivery is suspended") {
+			return fmt.Errorf("no message is suspended:\n%s", c.text())
+		}
+		return nil
+	})
+	c.do(chromedp.Click("[data-copy]", chromedp.ByQuery), chromedp.Evaluate(`document.querySelector("details").open = true;
+		document.querySelector("[data-copy]").focus(); getSelection().selectAllChildren(document.querySelector("h2"))`, nil))
+	c.run("site resume --domain " + scene.Well)
+	c.await("the message", c.text, []string{"Delivered to lena@", "TLS", "certificate not verified", "DKIM signature of " + scene.Well + ", selector s1"})
+	c.awaitScript(`document.querySelector("details").open && document.activeElement.matches("[data-copy]") && !document.getElementById("answer").value.includes("suspended")`)
+}
+
+// checkFloatingAddress moves the address of an open page to another node.
+func (c *namedNodes) checkFloatingAddress() {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	c.must(err)
+	address := &floatingAddress{holder: c.n1}
+	var serving sync.WaitGroup
+	serving.Go(func() { address.serve(l) })
+	defer serving.Wait()
+	defer l.Close()
+	c.enter(fmt.Sprintf("https://%s:%d", floatingName, l.Addr().(*net.TCPAddr).Port), "/cluster")
+	c.awaitUpdate()
+	address.moveTo(c.n2)
+	c.awaitText("by node n2")
+	c.awaitUpdate()
+	c.awaitScript(fmt.Sprintf(`location.hostname === %q && document.getElementById("gone").hidden`, floatingName))
+}
+
+// checkFailover makes first one node and then another hang without closing its connections.
+func (c *namedNodes) checkFailover() {
+	c.enter(originOf("n1", c.n1.SMTP), "/cluster?kept=1")
+	c.awaitOtherNodes()
+	c.awaitUpdate()
+	c.must(c.n1.Signal(syscall.SIGSTOP))
+	c.awaitText("This page is not current. n1 is not responding")
+	c.awaitText("by node n2")
+	c.awaitScript(fmt.Sprintf(`location.href === %q`, originOf("n2", c.n2.SMTP)+"/cluster?kept=1"))
+	c.awaitText("root (admin)")
+
+	// Only n3 responds, and the browser does not trust its certificate.
+	c.awaitUpdate()
+	c.do(chromedp.Evaluate(`{ const original = fetch; window.failed = 0; window.fetch = (...a) => original(...a).catch((e) => { failed++; throw e; }) }`, nil))
+	c.must(c.n2.Signal(syscall.SIGSTOP))
+	c.awaitText("n2 is not responding")
+	c.awaitScript(`window.failed >= 2 && location.hostname === "n2.test"`)
+	c.awaitText("Open it on another node: n1, n3.")
+	c.must(c.n1.Signal(syscall.SIGCONT))
+	c.must(c.n2.Signal(syscall.SIGCONT))
+	c.awaitScript(`document.getElementById("gone").hidden`)
+}
