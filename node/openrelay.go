@@ -3,12 +3,72 @@ package node
 import (
 	"context"
 	"errors"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"quorumta/internal/config"
 	"quorumta/node/internal/relaycheck"
+	"quorumta/node/rules"
+	decide "quorumta/smtp/rules"
 )
+
+// exposure says which untrusted clients can relay through a listener.
+type exposure struct {
+	listener string
+	open     bool
+	// mistyped lists the private networks whose public neighbors can.
+	mistyped []netip.Prefix
+}
+
+// findExposures evaluates the rules for each listener of f.
+func findExposures(f *config.File, clients *decide.Clients) (all []exposure) {
+	for _, l := range f.Listeners {
+		x := exposure{listener: l.Name}
+		// During a reload, the rules and the file are replaced one after the other.
+		if intended, known := clients.Listeners[l.Name]; known && !intended {
+			_, x.open = relaycheck.FindOpening(f, clients, &l)
+			if !x.open {
+				for _, network := range relaycheck.MistypedNetworks(f, clients, &l) {
+					x.mistyped = append(x.mistyped, network.Private)
+				}
+			}
+		}
+		all = append(all, x)
+	}
+	return all
+}
+
+// exposureLifetime limits the age of a cached result, because tables that are directories have no version.
+const exposureLifetime = 5 * time.Minute
+
+// exposureCache holds the result of findExposures, which takes long for many rules. It is safe for concurrent use.
+type exposureCache struct {
+	mu      sync.Mutex // guards the rest
+	file    *config.File
+	clients *decide.Clients
+	tables  []rules.TableVersion
+	expires time.Time
+	found   []exposure
+}
+
+// get returns the result of findExposures, and computes it only if the rules or the tables have changed.
+func (c *exposureCache) get(f *config.File, clients *decide.Clients, tables []rules.TableVersion, now time.Time) []exposure {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if f != c.file || clients != c.clients || !slices.Equal(tables, c.tables) || now.After(c.expires) {
+		c.found = findExposures(f, clients)
+		c.file = f
+		c.clients = clients
+		c.tables = tables
+		c.expires = now.Add(exposureLifetime)
+	}
+	return c.found
+}
 
 // registerOpenRelayMetric reports the listeners that are open relays, or trust a mistyped network. It evaluates the
 // running rules and tables, so it does not matter how they were loaded.
@@ -18,24 +78,18 @@ func (n *node) registerOpenRelayMetric() error {
 		metric.WithDescription("1 if any client can relay through a listener that does not set open_relay; by listener"))
 	mistyped, err2 := meter.Int64ObservableGauge("quorumta_smtp_mistyped_network",
 		metric.WithDescription("1 if the public addresses on both sides of a private network can relay, as with 172.0.0.0/8; by listener, network"))
+	var cache exposureCache
 	_, err3 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		f := n.running.Load()
-		clients := n.smtp.Clients()
-		for _, l := range f.Listeners {
-			// During a reload, the rules and the file are replaced one after the other.
-			intended, known := clients.Listeners[l.Name]
-			listener := attribute.String("listener", l.Name)
+		for _, x := range cache.get(n.running.Load(), n.smtp.Clients(), n.directories.Versions(), time.Now()) {
+			listener := attribute.String("listener", x.listener)
 			var value int64
-			switch _, open := relaycheck.FindOpening(f, clients, &l); {
-			case !known || intended:
-			case open:
+			if x.open {
 				value = 1
-			default:
-				for _, network := range relaycheck.MistypedNetworks(f, clients, &l) {
-					o.ObserveInt64(mistyped, 1, metric.WithAttributes(listener, attribute.Stringer("network", network.Private)))
-				}
 			}
 			o.ObserveInt64(openRelay, value, metric.WithAttributes(listener))
+			for _, network := range x.mistyped {
+				o.ObserveInt64(mistyped, 1, metric.WithAttributes(listener, attribute.Stringer("network", network)))
+			}
 		}
 		return nil
 	}, openRelay, mistyped)
