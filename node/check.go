@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/system/textfile"
 	"quorumta/node/founding/readable"
 	"quorumta/node/founding/setup"
 	"quorumta/node/internal/gate"
+	"quorumta/node/internal/relaycheck"
 	"quorumta/node/internal/standin"
 	"quorumta/node/rules"
 )
@@ -42,8 +44,10 @@ type CheckOptions struct {
 	Force bool
 	// NoSecrets is for a machine that is not a node: secrets are not read, and the host is not examined.
 	NoSecrets bool
-	// omitAdvice skips adviceWarnings.
-	omitAdvice bool
+	// AllowDefects reports new defects without failing.
+	AllowDefects bool
+	// Baseline, if set, is a configuration file whose defects are not new. The default is what the node has accepted.
+	Baseline string
 }
 
 // CheckResult counts the lines that CheckWith wrote besides errors.
@@ -51,12 +55,16 @@ type CheckResult struct {
 	Warnings, Unchecked int
 	// FailingTokens counts the OAuth tokens that the running node cannot obtain or renew.
 	FailingTokens int
+	// NewDefects counts the defects that the node, or the baseline, lacks.
+	NewDefects int
+	// OpenAtFirstStart is set if the node would refuse its first start as an open relay.
+	OpenAtFirstStart bool
 }
 
 // Check validates a configuration and writes its warnings and errors to w, one per line. It fails if there are
-// errors. An even number of members is an error unless force is set.
+// errors. New defects and an even number of members are errors unless force is set.
 func Check(ctx context.Context, path, name string, force bool, w io.Writer) error {
-	_, err := CheckWith(ctx, CheckOptions{Path: path, Node: name, Force: force}, w)
+	_, err := CheckWith(ctx, CheckOptions{Path: path, Node: name, Force: force, AllowDefects: force}, w)
 	return err
 }
 
@@ -64,11 +72,31 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 // with this file, it fails for the edits that a start would reject, and says what the node would run instead.
 func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error) {
 	var printed strings.Builder
-	r, err := checkFile(ctx, o, io.MultiWriter(w, &printed), func() *config.File { return nil })
+	g := newGate(o.Path, o.Node, func(f *config.File) gate.Findings { return examineOnHost(f, nil) })
+	var added []diagnostic.Finding
+	open := false
+	out := io.MultiWriter(w, &printed)
+	r, err := checkFile(ctx, o, out, func() *config.File { return nil }, func(f *config.File, defects []diagnostic.Finding) []diagnostic.Finding {
+		added = newDefects(g, o, f, defects)
+		open = slices.ContainsFunc(defects, relaycheck.IsOpenRelay) && setup.WillCreateCluster(f)
+		return added
+	})
+	r.NewDefects = len(added)
+	r.OpenAtFirstStart = open
+	for _, line := range gate.Describe(added, "") {
+		fmt.Fprintln(out, line)
+		r.Warnings++
+	}
+	if len(added) > 0 && !o.AllowDefects {
+		err = cmp.Or(err, ErrPrinted)
+	}
+	if open && o.AllowDefects {
+		fmt.Fprintln(w, o.Path+": the node will not start until the relay is closed or declared")
+	}
 	if o.NoSecrets {
 		return r, err
 	}
-	p := newGate(o.Path, o.Node, func(f *config.File) gate.Findings { return examineOnHost(f, nil) }).Predict()
+	p := g.Predict()
 	for _, reason := range p.Errors {
 		for line := range strings.SplitSeq(reason.Error(), "\n") {
 			if !strings.Contains(printed.String(), line) {
@@ -86,9 +114,45 @@ func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, e
 	return r, err
 }
 
+// newDefects returns those defects of f that o.Baseline, or else the node's accepted configuration, lacks.
+func newDefects(g *gate.Gate, o CheckOptions, f *config.File, defects []diagnostic.Finding) []diagnostic.Finding {
+	switch {
+	case o.Baseline == "" && !o.NoSecrets:
+		return g.JudgeFile(f, defects)
+	case o.Baseline == "" || len(defects) == 0:
+		return defects
+	}
+	o.Path = o.Baseline
+	baseline, cleanup, err := loadForCheck(o)
+	defer cleanup()
+	if err != nil { // a secret may have been removed together with the settings that need it
+		o.NoSecrets = true
+		baseline, cleanup, err = loadForCheck(o)
+		defer cleanup()
+	}
+	if err != nil {
+		return defects
+	}
+	found := dryRun(baseline, nil)
+	old, _ := found.lint(baseline)
+	return withoutFindings(defects, old)
+}
+
+// withoutFindings returns the findings whose keys are not among those of others.
+func withoutFindings(findings, others []diagnostic.Finding) []diagnostic.Finding {
+	keys := map[string]bool{}
+	for _, x := range others {
+		keys[x.Key] = true
+	}
+	return slices.DeleteFunc(slices.Clone(findings), func(x diagnostic.Finding) bool { return keys[x.Key] })
+}
+
+// defectJudge returns those defects of f that its caller will report. The others are old.
+type defectJudge func(f *config.File, defects []diagnostic.Finding) []diagnostic.Finding
+
 // checkFile validates a configuration by itself. Errors are only warnings if the result of running, which may be nil,
-// has them too.
-func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() *config.File) (r CheckResult, err error) {
+// has them too. It leaves the defects that judge returns to the caller.
+func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() *config.File, judge defectJudge) (r CheckResult, err error) {
 	f, cleanup, err := loadForCheck(o)
 	defer cleanup()
 	if err != nil {
@@ -101,12 +165,10 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 		*count += len(lines)
 	}
 	found := dryRun(f, nil)
-	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.openRelay, found.policyWarnings(f), rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
-	if !o.omitAdvice {
-		for _, x := range slices.Concat(settingFindings(f), tableFindings(f, found.opened)) {
-			write(&r.Warnings, x.String())
-		}
-	}
+	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.holdWarnings(f), rules.EncodingWarnings(f), passwordWarnings(f), rules.SecurityWarnings(f), rules.CredentialFileWarnings(f), rules.Imported(f), rules.FIPSWarnings(f))...)
+	defects, warnings := found.lint(f)
+	write(&r.Warnings, gate.Describe(warnings, "")...)
+	write(&r.Warnings, gate.Describe(withoutFindings(defects, judge(f, defects)), " (this defect is not new)")...)
 	if !o.NoSecrets {
 		if os.Geteuid() == 0 {
 			found.fatal = append(found.fatal, rules.CheckTransportUsers(f, permissionDeniedText)...)
@@ -217,7 +279,7 @@ func printErrors(w io.Writer, err error) error {
 // willBootstrap reports whether the node would bootstrap a cluster from cluster.members. A node that is
 // joining or has already started uses that list only to find the others.
 func willBootstrap(f *config.File) bool {
-	if _, err := os.Stat(filepath.Join(f.Data, setup.FirstStartFile)); err == nil {
+	if _, err := os.Stat(filepath.Join(f.Data, setup.FirstStartFile)); err == nil || setup.HasData(f) {
 		return false
 	}
 	first, err := setup.ReadFirstStart(filepath.Dir(f.Path()), f.Node)

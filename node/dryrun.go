@@ -35,9 +35,9 @@ type findings struct {
 	fatal config.Faults
 	// deferred errors let the node start but make mail fail.
 	deferred config.Faults
-	// emptyFiles has warnings about empty files, and openRelay about an open relay.
-	emptyFiles, openRelay []string
-	// openListeners has the latter by the name of the listener.
+	// emptyFiles has warnings about empty files.
+	emptyFiles []string
+	// openListeners describes the open relays, by the name of the listener.
 	openListeners map[string]string
 	// olderOpenings is gate.Findings.OlderOpenings.
 	olderOpenings map[string]map[relaycheck.Version]string
@@ -101,26 +101,18 @@ func (fd *findings) checkRules(f *config.File, tables *rules.Directories) {
 func (fd *findings) checkOpenRelay(f *config.File, p *smtp.Policy) {
 	for _, l := range f.Listeners {
 		if warning := relaycheck.Warning(f, p.Clients, &l); warning != "" {
-			fd.openRelay = append(fd.openRelay, warning)
 			fd.openListeners[l.Name] = warning
 			fd.olderOpenings[l.Name] = relaycheck.OlderWarnings(f, p.Clients, &l)
 		}
 	}
 }
 
-// policyWarnings returns warnings about listeners that may be open relays, and about holds that end in a refusal. They
-// block nothing and read the tables again, so a start or reload does without them.
-func (fd *findings) policyWarnings(f *config.File) (warnings []string) {
+// holdWarnings returns warnings about holds that end in a refusal.
+func (fd *findings) holdWarnings(f *config.File) []string {
 	if fd.clients == nil {
 		return nil
 	}
-	analysis := relaycheck.NewAnalysis(f, fd.clients)
-	for _, l := range f.Listeners {
-		if fd.openListeners[l.Name] == "" {
-			warnings = append(warnings, analysis.Suspicions(&l)...)
-		}
-	}
-	return append(warnings, relaycheck.HoldWarnings(f, fd.clients)...)
+	return relaycheck.HoldWarnings(f, fd.clients)
 }
 
 // locateError converts err to faults with a position in the file. An error without one is located by the

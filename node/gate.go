@@ -14,6 +14,7 @@ import (
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/node/founding/setup"
 	"quorumta/node/internal/gate"
 	"quorumta/node/rollout"
@@ -91,6 +92,10 @@ func examineOnHost(f *config.File, tables *rules.Directories) gate.Findings {
 	x := dryRun(f, tables)
 	x.checkHostFiles(f)
 	found := gate.Findings{Fatal: append(x.fatal, emptyCertificates(f)...), Deferred: x.deferred, Open: x.openListeners, OlderOpenings: x.olderOpenings, NoMail: rules.NoMailReason(f)}
+	found.Defects = func() []diagnostic.Finding {
+		defects, _ := x.lint(f)
+		return defects
+	}
 	if err := checkUserExists(f); err != nil {
 		found.Fatal = append(found.Fatal, locateError(f, err)...)
 	}
@@ -107,6 +112,14 @@ func (n *node) examine(f *config.File) gate.Findings {
 	found := examineOnHost(f, nil)
 	if checkUserExists(f) == nil {
 		found.Fatal = slices.Concat(found.Fatal, checkUserPermitted(f), rules.CheckTransportUsers(f, permissionDeniedText))
+	}
+	if len(found.Open) > 0 && setup.WillCreateCluster(f) {
+		for i, l := range f.Listeners {
+			if warning := found.Open[l.Name]; warning != "" {
+				text := strings.TrimPrefix(warning, f.Path()+": ")
+				found.Fatal = append(found.Fatal, locateError(f, f.ErrorAt(fmt.Sprintf("listeners[%d]", i), text))...)
+			}
+		}
 	}
 	return found
 }
@@ -209,6 +222,7 @@ func (n *node) configurationStatus() *api.Configuration {
 	if s.StartError != nil {
 		c.StartError = firstError(s.StartError.Error())
 	}
+	listDefects(c, g)
 	c.StartUnchecked = s.Unchecked && n.pushes.selection != nil
 	c.FailingHops, c.CheckingHops = n.hopCheck.Results()
 	return c

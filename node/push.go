@@ -53,12 +53,7 @@ func (n *node) wirePushes() (err error) {
 	}
 	n.pushes.Rollout, err = rollout.Open(rollout.Options{
 		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Hazards: n.pushes.gate.Hazards, Gate: rolloutGate{n.pushes.gate, n}, Log: n.log,
-		Check: func(ctx context.Context, path string) rollout.Findings {
-			return n.checkPushedFile(ctx, CheckOptions{Path: path, omitAdvice: true})
-		},
-		CheckAndAdvise: func(ctx context.Context, path string) rollout.Findings {
-			return n.checkPushedFile(ctx, CheckOptions{Path: path})
-		},
+		Check:  n.checkPushedFile,
 		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, gate.Pushed, nil) },
 		Now:    n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
 		Blocked: n.countBlocked, Unreachable: n.countUnreachable, Inventory: n.listPushedFiles, Witness: n.file.Cluster.Witness,
@@ -145,12 +140,11 @@ func explainDenied(w io.Writer, path string) {
 
 // checkPushedFile validates a file as the check command does, but tolerates the errors that the node already has. It
 // also reports whether the file would stop all mail.
-func (n *node) checkPushedFile(ctx context.Context, o CheckOptions) rollout.Findings {
-	path := o.Path
-	o.Node = n.file.Node
-	o.Force = true
+func (n *node) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout.Findings {
+	path := q.Path
 	var out bytes.Buffer
-	_, err := checkFile(ctx, o, &out, n.pushes.gate.LoadRunning)
+	var defects rollout.Defects
+	_, err := checkFile(ctx, CheckOptions{Path: path, Node: n.file.Node, Force: true}, &out, n.pushes.gate.LoadRunning, n.judgeVersion(q, &defects))
 	if err == nil {
 		err = n.checkHost(path)
 	}
@@ -160,7 +154,7 @@ func (n *node) checkPushedFile(ctx context.Context, o CheckOptions) rollout.Find
 	if err != nil {
 		explainDenied(&out, path)
 	}
-	found := rollout.Findings{Said: out.String(), Wrong: err != nil}
+	found := rollout.Findings{Said: out.String(), Wrong: err != nil, Defects: defects}
 	if err == nil && rules.NoMailReason(n.running.Load()) == "" { // the file may already have the change
 		found.Stops = noMailReason(path, n.file.Node)
 	}

@@ -71,6 +71,10 @@ func (n *node) reload(route gate.Route, text []byte) error {
 		n.log.Warn("some configuration changes require a restart", "keys", strings.Join(fixed, " "))
 	}
 	result := &api.Reloaded{Changed: len(reloadable), Keys: append([]string{}, reloadable...), Restart: append([]string{}, fixed...)}
+	result.UselessLines = gate.Describe(n.pushes.gate.UselessLines(), "")
+	for _, line := range result.UselessLines {
+		n.log.Warn("a table was loaded with a new line that has no effect", "error", line)
+	}
 	n.reloadKeys(f, result)
 	n.log.Info("configuration reloaded", "changed", strings.Join(result.Keys, " "))
 	n.lastReload.Store(result)

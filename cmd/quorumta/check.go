@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"quorumta/cmd/quorumta/internal/pod"
 	"quorumta/node"
 )
 
@@ -13,14 +14,22 @@ import (
 type checkCmd struct {
 	Config    string `help:"Configuration file to validate." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
 	Node      string `help:"Node to use if the configuration file defines several nodes. Default: the value of the file's \"node\" setting."`
-	Force     bool   `help:"Allow an even number of cluster members, and edits that need \"reload --force\" unless they would keep the node from starting."`
+	Force     bool   `help:"Allow an even number of cluster members, and defects and edits that need \"reload --force\" unless they would keep the node from starting."`
 	NoSecrets bool   `help:"Check on a machine that is not a node, such as in CI. Secrets are not read, and files outside the configuration's directory may be missing. Lists everything that was not checked."`
 }
 
 // Run validates the configuration and prints one line for each error.
 func (c *checkCmd) Run(ctx context.Context, s streams) error {
-	result, err := node.CheckWith(ctx, node.CheckOptions{Path: c.Config, Node: c.Node, Force: c.Force, NoSecrets: c.NoSecrets}, s.Err)
-	if errors.Is(err, node.ErrPrinted) {
+	result, err := node.CheckWith(ctx, node.CheckOptions{Path: c.Config, Node: c.Node, Force: c.Force, AllowDefects: c.Force, NoSecrets: c.NoSecrets}, s.Err)
+	if !c.NoSecrets {
+		for _, note := range node.UpgradeNotes(c.Config, c.Node) {
+			fmt.Fprintln(s.Err, note)
+		}
+	}
+	if result.NewDefects > 0 && !c.Force {
+		fmt.Fprintf(s.Err, "%s has %s that the node has not accepted; correct the entries above, or use --force\n", c.Config, countOf(result.NewDefects, "defect"))
+	}
+	if errors.Is(err, node.ErrPrinted) || (err == nil && result.OpenAtFirstStart) {
 		return errReported
 	}
 	if err != nil {
@@ -32,37 +41,53 @@ func (c *checkCmd) Run(ctx context.Context, s streams) error {
 
 // checkSummary returns the verdict on a configuration that has no errors.
 func checkSummary(r node.CheckResult) string {
-	count := func(n int, noun string) string {
-		if n != 1 {
-			noun += "s"
-		}
-		return fmt.Sprint(n, " ", noun)
-	}
 	text := "is fine"
 	switch {
 	case r.FailingTokens > 0:
-		text = "has no errors, but the node is failing to get " + count(r.FailingTokens, "OAuth token")
+		text = "has no errors, but the node is failing to get " + countOf(r.FailingTokens, "OAuth token")
 	case r.Unchecked > 0:
-		text = "has no errors, but " + count(r.Unchecked, "item") + " could not be checked"
+		text = "has no errors, but " + countOf(r.Unchecked, "item") + " could not be checked"
 	case r.Warnings > 0:
-		return text + " except for " + count(r.Warnings, "warning")
+		return text + " except for " + countOf(r.Warnings, "warning")
 	}
 	if r.Warnings > 0 {
-		text += "; see also " + count(r.Warnings, "warning")
+		text += "; see also " + countOf(r.Warnings, "warning")
 	}
 	return text
 }
 
-// passesCheck implements migrate.Checker.
-func passesCheck(path string, w io.Writer) bool {
-	return passesCheckWith(context.Background(), path, false, w)
+// countOf returns a number with a regular noun.
+func countOf(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
 }
 
-// passesCheckWith implements pod.Checker.
-func passesCheckWith(ctx context.Context, path string, noSecrets bool, w io.Writer) bool {
-	_, err := node.CheckWith(ctx, node.CheckOptions{Path: path, Force: true, NoSecrets: noSecrets}, w)
+// checkImported implements migrate.Checker.
+func checkImported(path string, w io.Writer) (valid bool, defects int) {
+	result, valid := runCheck(context.Background(), node.CheckOptions{Path: path, AllowDefects: true}, w)
+	return valid, result.NewDefects
+}
+
+// checkGenerated implements founding.Command.Check.
+func checkGenerated(ctx context.Context, path string, noSecrets, allowDefects bool, w io.Writer) bool {
+	_, ok := runCheck(ctx, node.CheckOptions{Path: path, NoSecrets: noSecrets, AllowDefects: allowDefects}, w)
+	return ok
+}
+
+// checkRelease implements pod.Checker.
+func checkRelease(ctx context.Context, q pod.CheckRequest, w io.Writer) bool {
+	_, ok := runCheck(ctx, node.CheckOptions{Path: q.Path, Baseline: q.Baseline, NoSecrets: q.NoSecrets, AllowDefects: q.AllowDefects}, w)
+	return ok
+}
+
+// runCheck validates a file for another command, which has its own rules for the number of members.
+func runCheck(ctx context.Context, o node.CheckOptions, w io.Writer) (result node.CheckResult, ok bool) {
+	o.Force = true
+	result, err := node.CheckWith(ctx, o, w)
 	if err != nil && !errors.Is(err, node.ErrPrinted) {
 		fmt.Fprintln(w, err)
 	}
-	return err == nil
+	return result, err == nil
 }

@@ -103,7 +103,7 @@ func main() {
 // run runs one command line and returns its exit status.
 func run(ctx context.Context, args []string, s streams) int {
 	var c cli
-	c.Setup.Init.Check = passesCheckWith
+	c.Setup.Init.Check = checkGenerated
 	s = s.ToTerminal()
 	parser, err := kong.New(&c,
 		kong.Name("quorumta"),
@@ -113,7 +113,7 @@ func run(ctx context.Context, args []string, s streams) int {
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(decodeDuration)),
 		kong.Writers(s.Out, s.Err),
 		kong.BindTo(ctx, (*context.Context)(nil)),
-		kong.Bind(s, migrate.Checker(passesCheck), pod.Checker(passesCheckWith)),
+		kong.Bind(s, migrate.Checker(checkImported), pod.Checker(checkRelease)),
 		kong.IgnoreFields(unusedCommandPatterns(args)...),
 	)
 	if err != nil {

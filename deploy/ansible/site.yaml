@@ -55,10 +55,12 @@
         mode: "0600"
       diff: false # it may contain passwords
 
-    # A host that has yet to join has no keys. A cluster that grows may have an even number of nodes.
+    # This fails for a defect that the node has not accepted. A host that has yet to join has no keys, and
+    # takes the cluster as it is, with its defects and an even number of nodes.
     - name: Validate the staged files
       ansible.builtin.command: >-
-        {{ quorumta_binary | quote }} check --force --config {{ quorumta_dir | quote }}/staged/quorumta.yaml
+        {{ quorumta_binary | quote }} check --config {{ quorumta_dir | quote }}/staged/quorumta.yaml
+        {{ '--force' if quorumta_force | default(false) | bool or not (has_data or new_cluster) else '' }}
         {{ '--no-secrets' if joins else '' }}
       changed_when: false
 
@@ -109,9 +111,11 @@
 
         # Not a handler, so that the next run completes an interrupted one.
         - name: Reload the node
-          ansible.builtin.command: "{{ quorumta }} reload --json {{ config }}"
+          ansible.builtin.command: "{{ quorumta }} reload --json {{ config }} {{ '--force' if quorumta_force | default(false) | bool else '' }}"
           register: reload
-          changed_when: reload.rc == 0 and (reload.stdout | from_json).changed > 0
+          # Useless lines do not stop a reload. Those in the staged files have been judged above.
+          failed_when: reload.rc != 0 and '"useless_lines"' not in reload.stdout
+          changed_when: (reload.rc == 0 or '"useless_lines"' in reload.stdout) and (reload.stdout | from_json).changed > 0
       rescue:
         - name: Put the previous files back
           ansible.builtin.copy: {src: "{{ item.backup_file }}", dest: "{{ item.dest }}", remote_src: true, owner: "{{ quorumta_user }}", mode: "0600"}

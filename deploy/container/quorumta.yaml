@@ -12,7 +12,7 @@ nets:
   # MX records that point to these private addresses are ignored.
   private: [0.0.0.0/8, 10.0.0.0/8, 100.64.0.0/10, 127.0.0.0/8, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16, "::1/128", "fc00::/7", "fe80::/10"]
 # Mail from trusted devices is repaired. Exempt servers that forward internet mail with "strict" (docs/devices.md).
-listeners: [{name: mx, address: ":2525", tls: offer, bare_lf: trusted, submission: {from: trusted}}]
+listeners: [{name: mx, address: ":2525", tls: offer, bare_lf: trusted, submission: {from: trusted}, open_relay: "${env.MAIL_OPEN_RELAY:-false}"}]
 limits: {message: "${env.MAIL_SIZE:-50MB}"}
 policy: {rcpt: [{name: trusted, if: client.ip in nets.trusted, do: accept}]}
 transports:

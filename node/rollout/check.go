@@ -48,17 +48,17 @@ func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 		return out, fmt.Errorf("the node cannot write its configuration file; make the file and its directory writable by the node's user: %w", err)
 	}
 	own := node.Beside(shared)
-	check := r.o.Check
-	if c.Adviser == r.o.Node.Name() && r.o.CheckAndAdvise != nil {
-		check = r.o.CheckAndAdvise
-	}
-	found := check(ctx, path)
-	for line := range strings.Lines(found.Said) {
+	found := r.o.Check(ctx, Candidate{Path: path, Authored: c.Author == r.o.Node.Name(), Stored: !c.Proposed})
+	relocate := func(line string) string {
 		if shared.Files != "" { // name the files as the pushed directory does
 			line = strings.ReplaceAll(line, filepath.Join(config.PushedFilesDir(path), shared.Files)+"/", "")
 		}
-		out.Said = append(out.Said, remapPositions(strings.TrimSpace(line), path, r.o.File, first, own))
+		return remapPositions(strings.TrimSpace(line), path, r.o.File, first, own)
 	}
+	for line := range strings.Lines(found.Said) {
+		out.Said = append(out.Said, relocate(line))
+	}
+	out.Defects = found.Defects.limited(relocate)
 	out.Wrong, out.Stops = found.Wrong, found.Stops
 	if found.Wrong {
 		return out, nil

@@ -206,7 +206,7 @@ func (n *fakeNode) start() {
 			Gate: g, Node: n, Witness: n.witness, File: n.file, Data: filepath.Dir(n.file), Reload: n.reload, Now: n.c.now,
 			Log:        slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{Level: slog.LevelError})),
 			Mode:       func() Mode { m, _ := n.mode.Load().(Mode); return m },
-			Check:      func(context.Context, string) Findings { n.step(); return Findings{} },
+			Check:      func(context.Context, Candidate) Findings { n.step(); return Findings{} },
 			Reloadable: func(key string) bool { return key == "limits.received" },
 			Preview: func(context.Context, []byte) (*api.Forecast, float64, error) {
 				return &api.Forecast{}, 0, nil

@@ -34,9 +34,6 @@ func (r *Rollout) guard(ctx context.Context, h *history, q *api.PushRequest, sha
 		out.Notes = append(out.Notes, notes...)
 		reasons = append(reasons, more...)
 	}
-	if q.Own && q.ConfirmSeconds > 0 && r.runningFiles() == "" {
-		out.Notes = append(out.Notes, "No earlier version of the files is stored, so a rollback cannot undo the edits of keys and tables on "+r.o.Node.Name()+".")
-	}
 	if q.Own && !q.Partial && q.ConfirmSeconds == 0 && h.onTrial() && shared.Digest != h.newest.Label {
 		out.Notes = append(out.Notes, fmt.Sprintf("This change ends the trial of configuration %d. The settings of that trial that are still in the files become permanent.", h.newest.Number))
 	}

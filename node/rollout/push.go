@@ -31,8 +31,8 @@ type (
 		Strict bool `json:"strict,omitempty"`
 		// Author names the node from whose directory Text comes, if any. The others leave out their rejected edits.
 		Author string `json:"author,omitempty"`
-		// Adviser names the node that also warns about settings that cannot work as written, if any.
-		Adviser string `json:"adviser,omitempty"`
+		// Proposed is set unless Text is a stored version, whose defects are not judged again. Older versions omit it.
+		Proposed bool `json:"proposed,omitempty"`
 	}
 	checkResponse struct {
 		Said  []string `json:"said"`
@@ -42,6 +42,8 @@ type (
 		Files drift.Inventory `json:"files,omitempty"`
 		// Hazards lists the reasons why the configuration needs force.
 		Hazards []string `json:"hazards,omitempty"`
+		// Defects is omitted by older versions.
+		Defects Defects `json:"defects,omitzero"`
 	}
 	stateResponse struct {
 		Digest string `json:"digest"`
@@ -116,14 +118,13 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 		return nil, err
 	}
 	isApply := q.Own && q.Interactive
-	request := checkRequest{Text: shared.Text, Strict: isApply}
+	request := checkRequest{Text: shared.Text, Strict: isApply, Proposed: q.Number == 0}
 	if q.Own && (!q.Partial || h.newest.Number == 0) { // a standalone node reloads all its files
 		request.Author = r.o.Node.Name()
 	}
-	if r.wantsAdvice(&q, node, shared) {
-		request.Adviser = r.o.Node.Name()
-	}
-	out := &api.PushAnswer{Nodes: r.checkOnMembers(ctx, request, q.Force)}
+	nodes, defects := r.checkOnMembers(ctx, request, q.Force)
+	out := &api.PushAnswer{Nodes: nodes}
+	judgeDefects(&q, defects, out)
 	if out.Notes, err = r.omissions(node, shared, pushKind{reloads: isApply, trial: q.ConfirmSeconds > 0}); err != nil {
 		return nil, err
 	}
@@ -259,7 +260,8 @@ func (r *Rollout) reapplyOnMembers(ctx context.Context, digest string, nodes []a
 }
 
 // checkOnMembers validates a configuration on all live members concurrently. force accepts missing files and hazards.
-func (r *Rollout) checkOnMembers(ctx context.Context, q checkRequest, force bool) []api.PushedNode {
+// The results have the same indexes.
+func (r *Rollout) checkOnMembers(ctx context.Context, q checkRequest, force bool) ([]api.PushedNode, []Defects) {
 	var live []string
 	nodes := []api.PushedNode{}
 	members := r.recipients()
@@ -270,6 +272,7 @@ func (r *Rollout) checkOnMembers(ctx context.Context, q checkRequest, force bool
 		}
 	}
 	inventories := make([]drift.Inventory, len(nodes))
+	defects := make([]Defects, len(nodes))
 	for _, result := range methodCheck.CallAll(ctx, r.o.Node.Call, live, checkTimeout, q) {
 		i := slices.IndexFunc(nodes, func(n api.PushedNode) bool { return n.Name == result.Node })
 		n := &nodes[i]
@@ -284,10 +287,11 @@ func (r *Rollout) checkOnMembers(ctx context.Context, q checkRequest, force bool
 		default:
 			n.Output, n.Invalid, n.StopsMail, inventories[i] = c.Said, c.Wrong, c.Stops, c.Files
 			refuse(n, c.Hazards, force)
+			defects[i] = c.Defects
 		}
 	}
 	reportMissingFiles(nodes, members, inventories, force)
-	return nodes
+	return nodes, defects
 }
 
 // awaitApplied waits until the responsive members run the configuration out.Pushed. A later push or

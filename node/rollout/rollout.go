@@ -51,16 +51,15 @@ const (
 	startupPeriod = 30 * time.Second
 )
 
-// Options configures a Rollout. All fields are required, except CheckAndAdvise, Loaded, AcceptedCopy, Gate, Inventory, Hazards, Mode, Blocked, Unreachable and the last two.
+// Options configures a Rollout. All fields are required, except Loaded, AcceptedCopy, Gate, Inventory, Hazards, Mode, Blocked, Unreachable and the last two.
 type Options struct {
 	Node Cluster
 	// File is the configuration file, and Data the data directory.
 	File, Data string
 	// Witness is set if the node must not store pushed files.
 	Witness bool
-	// Check validates a file as the check command does, but omits the advice about settings that cannot work as
-	// written. CheckAndAdvise includes it.
-	Check, CheckAndAdvise func(ctx context.Context, path string) Findings
+	// Check validates a file as the check command does.
+	Check func(ctx context.Context, q Candidate) Findings
 	// Inventory lists the local files of the valid configuration at path.
 	Inventory func(path string) drift.Inventory
 	// Hazards returns the reasons why switching to the valid configuration at path needs force. previous is the
@@ -106,6 +105,8 @@ type Findings struct {
 	Wrong bool
 	// Stops explains why the file would stop all mail that currently flows, or is "".
 	Stops string
+	// Defects holds the harmful findings that Said omits because they are new.
+	Defects Defects
 }
 
 // Rollout is one node's part in configuration pushes. It is safe for concurrent use.
@@ -140,7 +141,6 @@ type Rollout struct {
 	running     scope.Part // has only a digest if the file changed while it was loaded
 	started     scope.Part // the node-specific part, as of the last load that left none of it for a restart
 	loadedOwn   scope.Part // the node-specific part, as of the last load
-	loadedAt    time.Time  // the time of the last load, by the clock that stamps files
 	restart     []string   // changed keys that need a restart
 	failed      error      // why the newest push could not be applied
 	file        fileStamp
@@ -149,7 +149,7 @@ type Rollout struct {
 
 // Open returns a Rollout and registers its RPCs. digest identifies the loaded configuration.
 func Open(o Options, digest string) (*Rollout, error) {
-	r := &Rollout{o: o, loadedAt: time.Now(), reapply: make(chan struct{}, 1), reloaded: make(chan struct{}, 1)}
+	r := &Rollout{o: o, reapply: make(chan struct{}, 1), reloaded: make(chan struct{}, 1)}
 	if err := r.readStarted(digest); err != nil {
 		return nil, err
 	}
@@ -197,7 +197,6 @@ func (r *Rollout) Runs(digest string, restart []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.running, r.restart = shared, restart
-	r.loadedAt = time.Now()
 	if err == nil {
 		if r.loadedOwn = node; !slices.ContainsFunc(restart, isNodeSpecific) {
 			r.started = node

@@ -6,10 +6,21 @@ import (
 	"strings"
 	"testing"
 
+	"quorumta/internal/config/diagnostic"
 	"quorumta/node/internal/relaycheck"
 )
 
-// The probe finds none of these openings, so they get a warning but do not block a change.
+// describeDefects returns the messages of the harmful findings.
+func describeDefects(findings []diagnostic.Finding) (text string) {
+	for _, x := range findings {
+		if x.Harmful {
+			text += x.Message + "\n"
+		}
+	}
+	return text
+}
+
+// The probe finds none of these openings, but they are defects too.
 func TestLikelyOpeningsAreSuspected(t *testing.T) {
 	const (
 		lookups = "lookups: [{name: db, sql: {driver: postgres, dsn: 'host=127.0.0.1', query: 'select $1'}}, " +
@@ -30,6 +41,9 @@ func TestLikelyOpeningsAreSuspected(t *testing.T) {
 		{acceptIf("client.ip in nets.trusted && rcpt.domain in lists.ours"), []string{"10.0.0.0/8", "192.0.0.0/8"}, ""},
 		{acceptTrusted, []string{"10.0.0.0/8", "172.0.0.0/8", `":25"`, `":25", open_relay: true`}, ""},
 		{bySender, nil, claim},
+		{bySender, []string{"connect: []", "content: [{name: c, if: '!(client.ip in nets.trusted)', do: reject}], connect: []"}, ""},
+		{bySender, []string{"connect: []", "content: [{name: c, if: 'message.size > 1000', do: reject}], connect: []"}, claim},
+		{`{name: ask, verdict: 'policy_service("127.0.0.1:9")'},` + acceptRest, nil, ""},
 		{bySender, []string{`":25"`, `"127.0.0.1:25"`}, claim},
 		{bySender, []string{`":25"`, `":25", open_relay: true`}, ""},
 		{bySender, []string{"connect: []", "connect: [{name: others, if: '!(client.ip in nets.trusted)', do: reject}]"}, ""},
@@ -58,12 +72,12 @@ func TestLikelyOpeningsAreSuspected(t *testing.T) {
 		{askRouters + bySender, []string{"name: out,", "name: out, if: rcpt.domain in lists.ours,"}, ""},
 	} {
 		f, rcpt := relayPolicy(t, c.rules, append(c.edits, "routers:", lookups)...)
-		got := strings.Join(relaycheck.NewAnalysis(f, newClients(f, rcpt)).Suspicions(&f.Listeners[0]), "\n")
+		got := describeDefects(relaycheck.NewAnalysis(f, newClients(f, rcpt)).Suspicions(&f.Listeners[0]))
 		if strings.Contains(got, "may be an open relay") != (c.want != "") || !strings.Contains(got, c.want) || strings.Contains(got, "open_relay") {
 			t.Errorf("%s with %q: Suspicions() = %q, want %q", c.rules, c.edits, got, c.want)
 		}
 		if found := Open(f, rcpt); len(found) > 0 {
-			t.Errorf("%s with %q: Open() = %q, want no finding that blocks a change", c.rules, c.edits, found)
+			t.Errorf("%s with %q: Open() = %q, want no open relay", c.rules, c.edits, found)
 		}
 	}
 }
@@ -75,11 +89,11 @@ func TestSuspicionsReadATableOnce(t *testing.T) {
 	}
 	f, rcpt := relayPolicy(t, `{name: x, verdict: lookups.t.find(sender)}`, "routers:", "lookups: [{name: t, file: "+path+"}]\nrouters:")
 	analysis := relaycheck.NewAnalysis(f, newClients(f, rcpt))
-	first := strings.Join(analysis.Suspicions(&f.Listeners[0]), "\n")
+	first := describeDefects(analysis.Suspicions(&f.Listeners[0]))
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	if second := strings.Join(analysis.Suspicions(&f.Listeners[0]), "\n"); second != first || !strings.Contains(first, "what the client claims") {
+	if second := describeDefects(analysis.Suspicions(&f.Listeners[0])); second != first || !strings.Contains(first, "what the client claims") {
 		t.Errorf("Suspicions() = %q, and %q without the file; want the same warning", first, second)
 	}
 }

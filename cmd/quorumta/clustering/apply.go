@@ -28,7 +28,7 @@ type ApplyCommand struct {
 	Confirm   string   `help:"Roll back automatically if mail starts to fail, or unless you run \"cluster config confirm\" within this time, such as 10m." placeholder:"DURATION" xor:"action"`
 	Discard   bool     `help:"Move this node's edits to the directory saved-edits, and return to the cluster's configuration. This also works while the node is down." xor:"action"`
 	KeepUsers bool     `help:"Keep the cluster's current password files and API keys."`
-	Force     bool     `help:"Proceed even if a safety check objects, for example because the change would lose mail, undoes a newer one, restores a removed user or removes a signing key."`
+	Force     bool     `help:"Proceed even if a safety check objects, for example because the change adds a defect, would lose mail, undoes a newer one, restores a removed user or removes a signing key."`
 	JSON      bool     `help:"Print the output as JSON." name:"json"`
 	previewTime
 }
@@ -98,9 +98,10 @@ func (c *ApplyCommand) Run(ctx context.Context, s console.Streams) error {
 			return errors.Join(errors.New("nothing was changed, because the configuration was edited after its preview; run quorumta apply again"), err)
 		}
 	}
+	var done *api.PushAnswer
 	if standalone && !c.Check {
 		err = validateAndReload(ctx, client, &settings.ReloadCommand{Target: *t, Force: reload.Force}, s, q, shared, preview)
-	} else if _, err = pushPreviewed(ctx, t, s, q, shared, preview); err == nil && !c.Check && len(c.Files) == 0 {
+	} else if done, err = pushPreviewed(ctx, t, s, q, shared, preview); err == nil && !c.Check && len(c.Files) == 0 {
 		err = reloadOwn(ctx, client, s, reload)
 	}
 	if err == nil && !c.Check && !c.JSON && len(c.Files) == 0 && hasQueuedMail(ctx, client) {
@@ -108,6 +109,9 @@ func (c *ApplyCommand) Run(ctx context.Context, s console.Streams) error {
 	}
 	if !c.JSON {
 		preview.print(s)
+	}
+	if done != nil {
+		err = cmp.Or(err, settings.ReportUselessLines(s.Err, done.UselessLines))
 	}
 	return err
 }
@@ -125,7 +129,7 @@ func reloadOwn(ctx context.Context, client *api.Client, s console.Streams, q api
 		status, _ := client.Status(ctx) // the advice allows for a failure
 		fmt.Fprintln(s.Err, restartAdvice(status, reloaded.Restart))
 	}
-	return nil
+	return settings.ReportUselessLines(s.Err, reloaded.UselessLines)
 }
 
 // restartAdvice says which nodes to restart, given the changed keys for which this node needs a restart. status is nil

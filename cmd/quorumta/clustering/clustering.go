@@ -201,6 +201,9 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 			all = append(all, n.Name+": "+warning)
 		}
 	}
+	for _, line := range status.DescribeDefects() {
+		all = append(all, console.OneLine(line))
+	}
 	if status.Unconfirmed != nil {
 		all = append(all, describeUnconfirmed(status.Unconfirmed))
 	}

@@ -38,6 +38,7 @@ type Command struct {
 	DKIM                  []string `help:"Create a DKIM key for this domain, sign its mail, and print the DNS record to publish. Can be repeated." name:"dkim" placeholder:"DOMAIN"`
 	Web                   bool     `help:"Enable the web UI on port 8443. Log in with the link that \"quorumta web\" prints."`
 	Trust                 []string `help:"Allow this network or IP address to relay, and repair its mail, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
+	OpenRelay             bool     `help:"Declare that any client that can reach the SMTP port may relay, as with --trust 0.0.0.0/0. Use it only if a firewall keeps all others out."`
 	FallbackQueue         bool     `help:"Accept mail from the --trust networks even without a quorum, for devices that never retry. Such mail depends on one disk until it is delivered or quorum returns. A stalled or cut-off node uses that queue even while its peers have a quorum."`
 	FloatingAddress       string   `help:"Set up keepalived, which keeps this unused IPv4 address of the nodes' subnet on a node that accepts mail. Give the same address on every node." placeholder:"IP"`
 	RouterID              *int     `help:"With --floating-address: VRRP router ID, from 1 to 255. It must be the same on all nodes, and unique in the subnet. Default: that of the cluster, or one derived from the address." name:"router-id" placeholder:"ID"`
@@ -49,7 +50,7 @@ type Command struct {
 	TLSCert               string   `help:"Copy this certificate chain to mx.pem, for the SMTP server. To renew it, replace the copy. Default: a self-signed certificate." name:"tls-cert" placeholder:"FILE"`
 	TLSKey                string   `help:"With --tls-cert: private key of the certificate. It is copied to mx.key." name:"tls-key" placeholder:"FILE"`
 	TLSName               []string `help:"Add this host name or IP address, such as that of a load balancer, to the self-signed certificate. Can be repeated." name:"tls-name" placeholder:"NAME"`
-	Force                 bool     `help:"Allow a --host or port that this machine cannot listen on yet, a --floating-address at which another host responds, and an even number of nodes. An odd number is recommended: a cluster of four nodes survives only one node failure, the same as a cluster of three."`
+	Force                 bool     `help:"Allow a defect such as a mistyped --trust network, a --host or port that this machine cannot listen on yet, a --floating-address at which another host responds, and an even number of nodes. An odd number is recommended: a cluster of four nodes survives only one node failure, the same as a cluster of three."`
 	Joining
 	Restoring
 	console.Repeatable
@@ -57,7 +58,7 @@ type Command struct {
 
 	// Check reports whether "quorumta check" accepts a file, and writes its findings to w. If it is nil, only the flags
 	// are validated.
-	Check func(ctx context.Context, path string, noSecrets bool, w io.Writer) bool `kong:"-"`
+	Check func(ctx context.Context, path string, noSecrets, allowDefects bool, w io.Writer) bool `kong:"-"`
 
 	keepalived *floating.Setup // nil without --floating-address
 }
@@ -132,6 +133,8 @@ func (c *Command) checkCombinations() error {
 		text = "--restore sets up one node with the settings in the backup, so it cannot be combined with --join, --node or flags that configure mail"
 	case c.FallbackQueue && (len(c.Trust) == 0 || c.Join != ""):
 		text = "--fallback-queue requires --trust, and cannot be combined with --join, because a joining node copies the cluster's listeners"
+	case c.OpenRelay && (len(c.Trust) == 0 || c.Join != ""):
+		text = "--open-relay requires --trust, such as --trust 0.0.0.0/0, and cannot be combined with --join, because a joining node copies the cluster's listeners"
 	case c.AlertWebhook+c.AlertWebhookFile != "" && !slices.Contains([]string{"slack", "teams", "json"}, c.AlertWebhook):
 		text = "use --alert-webhook slack, teams or json; the URL is a secret, so enter it at the prompt or use --alert-webhook-file"
 	case c.AlertWebhook != "" && c.Join != "":

@@ -23,7 +23,7 @@ import (
 
 // plan returns the settings that a new cluster has wherever its files are written. It may prompt for secrets.
 func (c *Command) plan(ctx context.Context, s console.Streams) (p setup.Plan, err error) {
-	p = setup.Plan{Dir: c.Dir, Domain: c.Domain, Postmaster: c.Postmaster, Signed: c.Signed, Submission: c.Submission, Web: c.Web, FallbackQueue: c.FallbackQueue, Now: time.Now()}
+	p = setup.Plan{Dir: c.Dir, Domain: c.Domain, Postmaster: c.Postmaster, Signed: c.Signed, Submission: c.Submission, Web: c.Web, FallbackQueue: c.FallbackQueue, OpenRelay: c.OpenRelay, Now: time.Now()}
 	if p.Trust, err = c.parseTrustedNetworks(); err != nil {
 		return p, err
 	}

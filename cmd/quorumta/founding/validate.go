@@ -92,18 +92,21 @@ func (c *Command) createLocalNode(ctx context.Context, w io.Writer, m setup.Mach
 
 // checkConfig runs the validation of "quorumta check", and writes its findings to w.
 func (c *Command) checkConfig(ctx context.Context, w io.Writer, path string, forOtherHost bool) error {
-	if c.Check != nil && !c.Check(ctx, path, forOtherHost, w) {
-		return errors.New("quorumta check rejects the generated configuration")
+	if c.Check == nil || c.Check(ctx, path, forOtherHost, c.Force, w) {
+		return nil
 	}
-	return nil
+	if len(c.Trust) > 0 && !c.OpenRelay {
+		return errors.New("quorumta check rejects the generated configuration (if everybody may relay because a firewall keeps others out, add --open-relay)")
+	}
+	return errors.New("quorumta check rejects the generated configuration")
 }
 
 // warnIfRejected prints the findings of "quorumta check" if it fails. It is for a node whose files must be kept,
-// because it has joined a cluster or holds mail.
+// because it has joined a cluster or holds mail. The defects of that cluster are no failure.
 func (c *Command) warnIfRejected(ctx context.Context, w io.Writer, path string) {
 	var findings strings.Builder
-	if err := c.checkConfig(ctx, &findings, path, false); err != nil {
-		fmt.Fprintf(w, "%swarning: %v\n", &findings, err)
+	if c.Check != nil && !c.Check(ctx, path, false, true, &findings) {
+		fmt.Fprintf(w, "%swarning: quorumta check rejects the generated configuration\n", &findings)
 	}
 }
 

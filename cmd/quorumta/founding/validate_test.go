@@ -40,8 +40,8 @@ func workDir(t *testing.T) string {
 }
 
 // passesCheck implements Command.Check.
-func passesCheck(ctx context.Context, path string, noSecrets bool, w io.Writer) bool {
-	_, err := node.CheckWith(ctx, node.CheckOptions{Path: path, Force: true, NoSecrets: noSecrets}, w)
+func passesCheck(ctx context.Context, path string, noSecrets, allowDefects bool, w io.Writer) bool {
+	_, err := node.CheckWith(ctx, node.CheckOptions{Path: path, Force: true, NoSecrets: noSecrets, AllowDefects: allowDefects}, w)
 	return err == nil
 }
 
@@ -161,12 +161,29 @@ func TestInitSaysWhatIsMissing(t *testing.T) {
 		{"--nodes=1 --trust=10.0.0.0/24", "need --fallback-queue", "open relay"},
 		{"--nodes=1 --trust=10.0.0.0/24 --fallback-queue", "depends on one disk", "to enable it"},
 		{"--submission", "is not limited", "open relay"},
-		{"--host=10.0.0.1 --trust=0.0.0.0/0", "is an open relay", "not checked"},
-		{"--node=a=10.0.0.1 --trust=0.0.0.0/1,128.0.0.0/1", "is an open relay", "not checked"},
+		{"--host=10.0.0.1 --trust=0.0.0.0/0 --force", "will not start", "not checked"},
+		{"--host=10.0.0.1 --trust=172.0.0.0/8 --force", "with 172.16.0.0/12", "will not start"},
+		{"--nodes=1 --trust=0.0.0.0/0 --open-relay --submission", "1 node", "an open relay"},
 	} {
 		out, err := runInit(t, workDir(t), c.flags)
 		if err != nil || strings.Count(out, c.once) != 1 || strings.Contains(out, c.never) {
 			t.Errorf("init %s: %v; want %q once and no %q in:\n%s", c.flags, err, c.once, c.never, out)
+		}
+	}
+}
+
+func TestInitRefusesDefects(t *testing.T) {
+	for flags, want := range map[string]string{
+		"--host=10.0.0.1 --trust=0.0.0.0/0":               "is an open relay",
+		"--node=a=10.0.0.1 --trust=0.0.0.0/1,128.0.0.0/1": "is an open relay",
+		"--trust=172.0.0.0/8":                             "with 172.16.0.0/12",
+		"--trust=192.0.0.0/8 --submission":                "with 192.168.0.0/16",
+	} {
+		dir := workDir(t)
+		out, err := runInit(t, dir, flags)
+		left, _ := filepath.Glob(dir + "/*/" + configFile) // the pattern is valid
+		if err == nil || strings.Count(out, want) != 1 || len(left) > 0 {
+			t.Errorf("init %s: %v, and it left %q; want an error, and %q once in:\n%s", flags, err, left, want, out)
 		}
 	}
 }

@@ -18,8 +18,9 @@ import (
 )
 
 // passesCheck implements Checker.
-func passesCheck(path string, w io.Writer) bool {
-	return node.Check(context.Background(), path, "", true, w) == nil
+func passesCheck(path string, w io.Writer) (valid bool, defects int) {
+	r, err := node.CheckWith(context.Background(), node.CheckOptions{Path: path, Force: true, AllowDefects: true}, w)
+	return err == nil, r.NewDefects
 }
 
 // An existing file is overwritten only with --force, and the report goes to the requested place.

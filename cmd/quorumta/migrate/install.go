@@ -56,7 +56,8 @@ func (c *installCmd) Run(s console.Streams, checker Checker) error {
 	if err := m.copyFiles(w, c.KeepPaths); err != nil {
 		return err
 	}
-	if err := c.check(m, w, checker, s.Err); err != nil {
+	defects, err := c.check(m, w, checker, s.Err)
+	if err != nil {
 		return err
 	}
 	old, err := os.ReadFile(c.Config)
@@ -87,13 +88,16 @@ func (c *installCmd) Run(s console.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(s.Out, "%s.\n%s%s\n", done, m.remarks(installed), nextStep(node.File))
+	_, err = fmt.Fprintf(s.Out, "%s.\n%s%s\n", done, m.remarks(installed), nextStep(node.File, defects))
 	return err
 }
 
 // nextStep says how to bring an installed configuration into use. The restart loads the host name, the certificate
 // and any new groups of the node's user.
-func nextStep(node *config.File) string {
+func nextStep(node *config.File, defects int) string {
+	if defects > 0 && node.Cluster.ManagedBy != "files" { // a restart would keep the accepted settings
+		return "It has the defects listed above. Correct them, or accept them with --force, and run: quorumta apply && systemctl restart quorumta"
+	}
 	switch node.Cluster.ManagedBy {
 	case "files":
 		return "To use it, deploy these files to every node, and run on each: systemctl restart quorumta"
@@ -103,13 +107,13 @@ func nextStep(node *config.File) string {
 	return "To use it on all nodes, run: systemctl restart quorumta && quorumta apply"
 }
 
-// check tests a temporary copy of the merged configuration, and writes its errors and warnings to out.
-func (c *installCmd) check(m *merge, w *nodeWriter, checker Checker, out io.Writer) error {
+// check tests a temporary copy of the merged configuration, writes its errors and warnings to out, and counts its new defects.
+func (c *installCmd) check(m *merge, w *nodeWriter, checker Checker, out io.Writer) (defects int, err error) {
 	text := []byte(m.String())
 	candidate, err := w.stage(m.node.Path(), text)
 	defer candidate.Discard()
 	if err != nil {
-		return err
+		return 0, err
 	}
 	var findings strings.Builder
 	var problems []string
@@ -119,7 +123,10 @@ func (c *installCmd) check(m *merge, w *nodeWriter, checker Checker, out io.Writ
 	} else {
 		problems = m.problems(f)
 	}
-	passed := problems == nil && checker(candidate.Name(), &findings)
+	passed := false
+	if problems == nil {
+		passed, defects = checker(candidate.Name(), &findings)
+	}
 	if passed { // check only warns about files without which the node still starts
 		needs := slices.DeleteFunc(append(rules.Needs(f), f.IndirectNeeds()...), func(n config.Need) bool { return n.Kind == schema.Program })
 		passed = readable.Denied(f, needs) == nil
@@ -129,9 +136,9 @@ func (c *installCmd) check(m *merge, w *nodeWriter, checker Checker, out io.Writ
 	}
 	fmt.Fprint(out, strings.ReplaceAll(m.relocate(readable.Retarget(findings.String(), candidate.Name(), m.imported.Path()), candidate.Name()), candidate.Name(), c.Config))
 	if !passed {
-		return fmt.Errorf("%s is unchanged, because the node cannot run with %s; correct the errors above and run this command again", c.Config, c.File)
+		return 0, fmt.Errorf("%s is unchanged, because the node cannot run with %s; correct the errors above and run this command again", c.Config, c.File)
 	}
-	return nil
+	return defects, nil
 }
 
 // nodeWriter writes files that only a node and root can read.

@@ -21,9 +21,9 @@ import (
 	"quorumta/node/rules"
 )
 
-// Checker runs "quorumta check" on the file at path, writes its messages to w, and reports whether it passes.
-// The main package supplies it.
-type Checker func(path string, w io.Writer) bool
+// Checker runs "quorumta check" on the file at path, writes its messages to w, and reports whether it has no
+// errors, and how many new defects. The main package supplies it.
+type Checker func(path string, w io.Writer) (valid bool, defects int)
 
 // scratch is a temporary copy of a generated configuration, on which the importer checks its own output.
 type scratch struct {
@@ -61,7 +61,7 @@ func (o *output) validate(r *migrate.Result, checker Checker, nodeSection string
 	if !leaveOut {
 		r.DropPlaceholders(nodeSection, s.mayBeOpenRelay)
 	}
-	check := s.check(checker, r.Print("", nodeSection), name)
+	check, valid := s.check(checker, r.Print("", nodeSection), name)
 	var unusable []string
 	if f, err := config.Load(s.path, ""); err == nil { // the check has reported any error
 		o.noteSandbox(r, f, name)
@@ -73,7 +73,7 @@ func (o *output) validate(r *migrate.Result, checker Checker, nodeSection string
 		}
 	}
 	r.NoteTableWarnings(check, unusable, name)
-	if check.Passed && s.mayBeOpenRelay(r.Print("", nodeSection)) {
+	if valid && s.mayBeOpenRelay(r.Print("", nodeSection)) {
 		r.Note(migrate.Line{File: name, Line: 1, Option: "policy.rcpt", Outcome: migrate.MorePermissive, Reason: "the rules let any client send to any recipient; unless a firewall keeps untrusted clients out, restrict them to trusted networks or authenticated users"})
 	}
 	return check, s.err
@@ -146,11 +146,12 @@ func (s *scratch) mayBeOpenRelay(text string) bool {
 	return err != nil || len(rules.Open(f, stage)) > 0
 }
 
-// check runs "quorumta check" on text. Its messages call the file name.
-func (s *scratch) check(checker Checker, text, name string) migrate.Check {
+// check runs "quorumta check" on text. Its messages call the file name. valid ignores defects.
+func (s *scratch) check(checker Checker, text, name string) (check migrate.Check, valid bool) {
 	s.write(text)
 	var out strings.Builder
-	check := migrate.Check{Passed: checker(s.path, &out)}
+	valid, defects := checker(s.path, &out)
+	check.Passed = valid && defects == 0
 	for line := range strings.Lines(strings.ReplaceAll(out.String(), s.path, name)) {
 		if placeholder, ok := strings.CutPrefix(line, s.dir+"/"); ok {
 			file, _, _ := strings.Cut(placeholder, " ")
@@ -158,5 +159,5 @@ func (s *scratch) check(checker Checker, text, name string) migrate.Check {
 		}
 		check.Output = append(check.Output, strings.TrimSpace(line))
 	}
-	return check
+	return check, valid
 }

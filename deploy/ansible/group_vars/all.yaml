@@ -19,6 +19,10 @@ quorumta_listen: "{{ ':' ~ quorumta_cluster_port if quorumta_address == inventor
 quorumta_smtp: ":25"
 quorumta_metrics: 127.0.0.1:9125
 
+# Whether to roll out a change that adds a defect, or to which another safety check objects. Set it for
+# one run: -e quorumta_force=true
+quorumta_force: false
+
 # The files that the playbook copies from files/ to every node.
 quorumta_copied_files: "{{ quorumta_files + ([quorumta_encryption_keys] if quorumta_encryption_keys is defined else []) }}"
 

@@ -62,7 +62,8 @@ env: []
 secrets: []
 configMaps: []
 
-# Checks that an upgrade omits: "config" (quorumta check) and "health" (all pods are ready).
+# Checks that an upgrade omits: "config" (quorumta check), "defects" (the configuration adds no defect)
+# and "health" (all pods are ready).
 skipChecks: []
 # Seconds that an upgrade waits for a degraded cluster to recover before it fails.
 checkWait: 30

@@ -31,6 +31,9 @@ type Configuration struct {
 	// running configuration has not finished.
 	FailingHops  map[string]string `json:"failing_hops,omitempty"`
 	CheckingHops bool              `json:"checking_hops,omitempty"`
+	// Defects lists the first of the running configuration's defects, and DefectCount counts them all.
+	Defects     []Defect `json:"defects,omitempty"`
+	DefectCount int      `json:"defect_count,omitempty"`
 	Edits
 }
 
@@ -136,6 +139,8 @@ type PushAnswer struct {
 	// those of them that a rollback of this push cannot restore. Only "quorumta apply" gets them.
 	Edited       []string `json:"edited,omitempty"`
 	Irreversible []string `json:"irreversible,omitempty"`
+	// UselessLines describes the new lines of tables that have no effect. They do not keep a partial push from being applied.
+	UselessLines []string `json:"useless_lines,omitempty"`
 }
 
 // PushedNode is the result of a push on one member.

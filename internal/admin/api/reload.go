@@ -13,6 +13,8 @@ type Reloaded struct {
 	EncryptionError string `json:"encryption_error,omitempty"`
 	// AffectsOtherNodes means that the node runs edits that the cluster lacks, and uses them for other nodes' mail too.
 	AffectsOtherNodes bool `json:"affects_other_nodes,omitempty"`
+	// UselessLines describes the new lines of tables that have no effect. The tables were loaded nevertheless.
+	UselessLines []string `json:"useless_lines,omitempty"`
 	Edits
 }
 

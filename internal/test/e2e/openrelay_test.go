@@ -11,13 +11,13 @@ import (
 	"quorumta/bench/proc"
 )
 
-// A node that starts as an open relay raises an alert until the listener declares it. A search explains why a load
+// A node that was forced to be an open relay raises an alert until the listener declares it. A search explains why a load
 // balancer that is not listed gets no session.
 func TestRelayMistakesAreReported(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, proc.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
-		return []byte(replaceOnce(t, string(config), "loopback: [", "loopback: [0.0.0.0/0, "))
-	}}).Nodes[0]
+	n := startCluster(t, proc.Options{Nodes: 1}).Nodes[0]
+	replaceIn(t, n.Config, "loopback: [", "loopback: [0.0.0.0/0, ")
+	eventually(t, n, "apply", "--force")
 	awaitOutput := func(text string, want bool, args ...string) {
 		t.Helper()
 		waitFor(t, "a change of "+text, func(context.Context) bool {

@@ -120,6 +120,9 @@ func (p Plan) compareFeatures(d *differences, f *config.File) {
 	if p.FallbackQueue && !slices.ContainsFunc(f.Listeners, func(l config.Listener) bool { return l.FallbackQueue != "" }) {
 		*d = append(*d, errors.New("  no listener sets fallback_queue, but the fallback queue was requested"))
 	}
+	if p.OpenRelay && !slices.ContainsFunc(f.Listeners, func(l config.Listener) bool { return l.OpenRelay }) {
+		*d = append(*d, errors.New("  no listener sets open_relay, but an open relay was requested"))
+	}
 	if p.Web && f.Web.Listen == "" {
 		*d = append(*d, errors.New("  web.listen is not set, but the web UI was requested"))
 	}

@@ -85,6 +85,16 @@ func FirstStartDir(f *config.File) string {
 	return dir
 }
 
+// HasData reports whether a node has run in the data directory of f, or a backup has been restored to it.
+func HasData(f *config.File) bool { return existingData(f) != "" }
+
+// WillCreateCluster reports whether the node is an initial member that has never started. A node that joins, rejoins or
+// has been restored is not.
+func WillCreateCluster(f *config.File) bool {
+	first, err := ReadFirstStart(FirstStartDir(f), f.Node)
+	return err == nil && first.Cluster != "" && !first.Joining && !HasData(f)
+}
+
 // LoadFirstStart returns the file in dir, or else the copy in the data directory,
 // which a node needs if it is restarted before it has become a member. The copy's cluster ID is
 // omitted: the data directory has its own, which differs after a restore.

@@ -47,6 +47,8 @@ type Plan struct {
 	Aliases string
 	// Trust lists the networks that may relay. Loopback is added if the nodes run on loopback.
 	Trust []netip.Prefix
+	// OpenRelay declares that these networks may be the whole internet.
+	OpenRelay bool
 	// FallbackQueue lets these networks use the fallback queue.
 	FallbackQueue bool
 	// Signed obtains the SMTP certificate from Let's Encrypt.

@@ -5,6 +5,9 @@
 // is built, and what it would do is compared with what the accepted one does. Only changes are judged, so a
 // configuration that has been accepted or forced is never rejected for the same reason later.
 //
+// A change must not add a defect. The exception is a useless line of a table, which is loaded with the rest of the table
+// and reported. A start prefers the last accepted settings to edited ones with a new defect, but never fails because of one.
+//
 // The gate copies everything that it accepts to a lastgood.Store, and makes the node read the copy of whatever it
 // rejects. A copy that cannot be updated is deleted, because an outdated one could restore revoked access. Without a
 // copy, the node keeps the accepted version only in memory, and the gate reports that it would not start.
@@ -19,6 +22,7 @@ import (
 	"sync/atomic"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/lastgood"
 	"quorumta/node/internal/relaycheck"
 )
@@ -46,6 +50,8 @@ type Findings struct {
 	NoMail string
 	// Revoked names the users whose revoked credentials would work.
 	Revoked []string
+	// Defects returns the harmful findings, or is nil if there are none. It is slow, and is called at most once.
+	Defects func() []diagnostic.Finding
 }
 
 // Route is the way in which a configuration reaches a node.
@@ -92,6 +98,8 @@ type Gate struct {
 	check    atomic.Pointer[startCheck]
 	// substitute holds the loaded settings if they are not those of the file.
 	substitute atomic.Pointer[[]byte]
+	// defects holds those of the running configuration.
+	defects atomic.Pointer[[]diagnostic.Finding]
 
 	mu  sync.Mutex // held during a validation, and guards the rest
 	log *slog.Logger
@@ -102,6 +110,8 @@ type Gate struct {
 	accepted record
 	// installed lists the paths that the running configuration reads from their copies.
 	installed []string
+	// uselessLines is the result of UselessLines.
+	uselessLines []diagnostic.Finding
 	// seen holds the stamps of the files at the previous poll, by path.
 	seen map[string]string
 	// saveError is the latest error in storing the accepted configuration, or "".
@@ -117,6 +127,7 @@ func New(o Options) *Gate {
 	g := &Gate{o: o, path: path, store: lastgood.Open(path, o.Node), wake: make(chan struct{}, 1), log: slog.New(slog.DiscardHandler)}
 	g.rejected.Store(new([]Rejection))
 	g.substitute.Store(new([]byte))
+	g.defects.Store(new([]diagnostic.Finding))
 	return g
 }
 
@@ -143,6 +154,7 @@ func (g *Gate) Reload(route Route, text []byte, install func(*config.File) error
 	}
 	g.running = f
 	g.installed = r.replaced
+	g.uselessLines = r.uselessLines
 	if route != Polled {
 		g.substitute.Store(&text)
 	}
@@ -161,19 +173,15 @@ func (g *Gate) settingsFor(route Route, text []byte) (settings, error) {
 	return readSettings(g.o.Path)
 }
 
-// Substitute returns the settings that the node has loaded in place of its file, or nil.
-func (g *Gate) Substitute() []byte { return *g.substitute.Load() }
-
-// AcceptedSettings returns the text of the running settings, with the includes expanded, or nil if the gate has
-// accepted nothing.
-func (g *Gate) AcceptedSettings() []byte {
+// UselessLines returns the new defects in the tables that the latest Reload has loaded nevertheless.
+func (g *Gate) UselessLines() []diagnostic.Finding {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.current == nil {
-		return nil
-	}
-	return g.current.settings.complete
+	return g.uselessLines
 }
+
+// Substitute returns the settings that the node has loaded in place of its file, or nil.
+func (g *Gate) Substitute() []byte { return *g.substitute.Load() }
 
 // RejectsTable reports whether an edit of the named table is not in effect.
 func (g *Gate) RejectsTable(name string) bool {
@@ -218,6 +226,9 @@ func (g *Gate) Discard(restore func(path string, content []byte) (bool, error)) 
 	}
 	return changed, nil
 }
+
+// Path returns the absolute path of the configuration file.
+func (g *Gate) Path() string { return g.path }
 
 // Name returns path relative to the configuration's directory if it is below that, and otherwise unchanged.
 func (g *Gate) Name(path string) string { return strings.TrimPrefix(path, filepath.Dir(g.path)+"/") }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/node/internal/hazard"
 	"quorumta/node/internal/relaycheck"
 )
@@ -39,6 +40,8 @@ type outcome struct {
 	err  error
 	Findings
 	keys *hazard.SigningKeys
+	// harmful caches the result of Defects.
+	harmful []diagnostic.Finding
 }
 
 // startError returns the error that would keep a node from starting, or nil.
@@ -47,6 +50,15 @@ func (o *outcome) startError() error {
 		return o.Fatal.Sorted()
 	}
 	return o.err
+}
+
+// defects returns the harmful findings of a configuration that has been loaded, and otherwise nil.
+func (o *outcome) defects() []diagnostic.Finding {
+	if o.Defects != nil {
+		o.harmful = o.Defects()
+		o.Defects = nil
+	}
+	return o.harmful
 }
 
 // profile returns the profile of a configuration that has been loaded.

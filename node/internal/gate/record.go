@@ -25,6 +25,8 @@ type record struct {
 	// Settings is the digest of the settings.
 	Settings string   `json:"settings"`
 	Profile  *profile `json:"profile,omitempty"`
+	// Defects is an object even if there are none.
+	Defects knownDefects `json:"defects,omitzero"`
 	// Files and Rejected are keyed by absolute path.
 	Files    map[string]version         `json:"files,omitempty"`
 	Rejected map[string]rejectedVersion `json:"rejected,omitempty"`
@@ -84,10 +86,12 @@ func (g *Gate) adoptRecord() bool {
 
 // acceptLocked makes the result of a review the accepted configuration.
 func (g *Gate) acceptLocked(r *review) {
-	next := record{Path: g.path, Node: g.o.Node, Settings: r.settings.digest, Profile: r.previous.Profile, Files: r.files, Rejected: map[string]rejectedVersion{}}
+	next := record{Path: g.path, Node: g.o.Node, Settings: r.settings.digest, Profile: r.previous.Profile, Defects: r.previous.Defects, Files: r.files, Rejected: map[string]rejectedVersion{}}
 	if r.outcome.file != nil && len(r.unreplaced()) == 0 && !r.incomplete { // otherwise the node runs something else
 		next.Profile = r.outcome.profile()
 		next.Profile.Addresses = append(next.Profile.Addresses, without(g.openAddresses(), next.Profile.Addresses)...)
+		next.Defects = r.recordDefects()
+		g.defects.Store(new(r.outcome.defects()))
 	}
 	for _, x := range r.rejected {
 		if !x.broken && !x.unfinished { // a start judges those by itself

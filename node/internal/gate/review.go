@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/schema"
 	"quorumta/node/internal/hazard"
 )
@@ -24,6 +25,8 @@ type review struct {
 	previousText []byte
 	// unsettled, if set, recognizes the files that are still being written. They are left to a later review.
 	unsettled func(path, stamp string) bool
+	// tolerant lets a start accept settings with a new defect.
+	tolerant bool
 
 	// The other fields are results.
 	inputs []*input
@@ -38,6 +41,10 @@ type review struct {
 	// incomplete is set if any file was unsettled.
 	incomplete bool
 	outcome    *outcome
+	// uselessLines holds the new defects in tables that do not keep the settings from being loaded.
+	uselessLines []diagnostic.Finding
+	// defective is set if the settings are refused for a new defect.
+	defective bool
 }
 
 // newReview returns a review against the configuration that the node runs.
@@ -66,7 +73,7 @@ func (r *review) run() error {
 		r.compareFiles(in)
 	}
 	r.outcome = r.build(r.settings.text, r.postponed)
-	if r.route != Forced && len(r.problems(r.outcome)) > 0 {
+	if r.route != Forced && len(r.fileProblems(r.outcome)) > 0 {
 		r.blameFiles()
 		r.blameUncopiedTables()
 	}
@@ -223,6 +230,15 @@ func (r *review) problems(o *outcome) []string {
 	return all
 }
 
+// fileProblems is like problems, and adds the defects that a changed file may have caused.
+func (r *review) fileProblems(o *outcome) []string {
+	all := r.problems(o)
+	for _, x := range r.defectsInSettings(o) {
+		all = append(all, config.WithOriginalPaths(x.Message, r.g.path))
+	}
+	return all
+}
+
 // pairedKey matches the end of the keys of a certificate and its private key, which are valid only together.
 var pairedKey = regexp.MustCompile(`\.(cert|key)(_file)?$`)
 
@@ -241,9 +257,9 @@ func (r *review) blameFiles() {
 	if len(groups) == 0 {
 		return
 	}
-	all := r.problems(r.outcome)
+	all := r.fileProblems(r.outcome)
 	base := r.build(r.settings.text, slices.Concat(withheld, r.postponed))
-	if len(without(all, r.problems(base))) == 0 || (base.err != nil && r.outcome.err == nil) {
+	if len(without(all, r.fileProblems(base))) == 0 || (base.err != nil && r.outcome.err == nil) {
 		return
 	}
 	r.outcome = base
@@ -252,7 +268,7 @@ func (r *review) blameFiles() {
 			withheld = without(withheld, []string{in.home})
 		}
 		next := r.build(r.settings.text, slices.Concat(withheld, r.postponed))
-		caused := without(r.problems(next), r.problems(r.outcome))
+		caused := without(r.fileProblems(next), r.fileProblems(r.outcome))
 		if len(caused) == 0 {
 			r.outcome = next
 			continue
@@ -266,7 +282,7 @@ func (r *review) blameFiles() {
 // blameUncopiedTables rejects the changed tables that have no copy, if the same settings now open the relay. If one of
 // them has been rejected before, the others are not blamed.
 func (r *review) blameUncopiedTables() {
-	opened := r.outcome.openedRelays(r.previous.Profile, false)
+	opened := append(r.outcome.openedRelays(r.previous.Profile, false), r.exposures()...)
 	if len(opened) == 0 {
 		return
 	}
@@ -336,6 +352,9 @@ func (r *review) verdict() error {
 		reasons = append(reasons, x.Reason)
 	}
 	reasons = append(reasons, caused...)
+	refused := r.judgeDefects(edited)
+	r.defective = len(refused) > 0
+	reasons = append(reasons, Describe(refused, "")...)
 	if edited && r.route != started {
 		reasons = append(reasons, r.unusableSocket(r.outcome.file)...)
 	}

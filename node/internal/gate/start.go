@@ -54,13 +54,22 @@ func (g *Gate) Started(s *Selection, log *slog.Logger) {
 }
 
 // selectLocked implements Select or, unless starting is set, predicts it. It returns a Selection even with an error.
-func (g *Gate) selectLocked(starting bool) (s *Selection, err error) {
+func (g *Gate) selectLocked(starting bool) (*Selection, error) {
+	s, err := g.trySources(starting, false)
+	if err != nil && s.review != nil && s.review.defective { // the last accepted settings are unusable
+		return g.trySources(starting, true)
+	}
+	return s, err
+}
+
+// trySources makes one attempt of selectLocked. tolerant is as in review.
+func (g *Gate) trySources(starting, tolerant bool) (s *Selection, err error) {
 	s = &Selection{}
 	s.choice, err = g.choose(func(source Source, candidate settings) error {
 		if source == LastConfirmed {
 			return g.selectConfirmed(s, candidate.text)
 		}
-		r, err := g.reviewStart(candidate, starting)
+		r, err := g.reviewStart(candidate, starting, tolerant)
 		if err == nil || source == File {
 			s.review = r
 		}
@@ -88,11 +97,12 @@ func (g *Gate) selectConfirmed(s *Selection, text []byte) error {
 }
 
 // reviewStart reviews settings against the record in their data directory.
-func (g *Gate) reviewStart(s settings, starting bool) (*review, error) {
+func (g *Gate) reviewStart(s settings, starting, tolerant bool) (*review, error) {
 	accepted, _ := g.lastAccepted()
 	r := g.newReview(started, s)
 	r.previous = readRecord(s.data)
 	r.previousText = accepted.text
+	r.tolerant = tolerant
 	if err := r.run(); err != nil || r.previous.Profile == nil {
 		return r, err
 	}

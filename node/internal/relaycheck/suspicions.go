@@ -3,8 +3,11 @@ package relaycheck
 import (
 	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/smtp/rules"
 )
 
@@ -21,22 +24,49 @@ func NewAnalysis(f *config.File, c *rules.Clients) *Analysis {
 	return &Analysis{file: f, clients: c, acceptingByTable: map[string]keySamples{}}
 }
 
-// Suspicions returns warnings about the likely mistakes that open a listener which FindOpening considers closed. They
-// may be wrong or intended, so they must never block a change or raise an alert.
-func (a *Analysis) Suspicions(l *config.Listener) (warnings []string) {
+// The keys of this package's findings start with exposureKey. They name no listener, so renaming one adds no defect.
+const (
+	exposureKey  = "relay/"
+	openRelayKey = exposureKey + "open"
+)
+
+// IsExposure reports whether a finding says that untrusted clients can relay.
+func IsExposure(x diagnostic.Finding) bool { return strings.HasPrefix(x.Key, exposureKey) }
+
+// IsOpenRelay reports whether a finding comes from OpenRelay.
+func IsOpenRelay(x diagnostic.Finding) bool { return x.Key == openRelayKey }
+
+// OpenRelay converts a result of Warning to a defect.
+func OpenRelay(f *config.File, warning string) diagnostic.Finding {
+	fault := diagnostic.Fault{File: f.Path(), Message: strings.TrimPrefix(warning, f.Path()+": ")}
+	return diagnostic.Finding{Fault: fault, Harmful: true, Key: openRelayKey}
+}
+
+// Suspicions returns the mistakes that open a listener which FindOpening considers closed. They are harmful, unless a
+// test that cannot be evaluated here may keep the clients out.
+func (a *Analysis) Suspicions(l *config.Listener) (found []diagnostic.Finding) {
 	f := a.file
-	warn := func(reason string) {
-		warnings = append(warnings, fmt.Sprintf("%s: listener %s may be an open relay: %s", f.Path(), l.Name, reason))
+	add := func(w weakness, identity string) {
+		index := slices.IndexFunc(f.Policy.RCPT, func(r config.Rule) bool { return r.Name == w.rule })
+		path := "policy"
+		if index >= 0 {
+			path = fmt.Sprintf("policy.rcpt[%d]", index)
+		}
+		x := f.FindingAt(path, fmt.Sprintf("listener %s may be an open relay: %s", l.Name, w.reason))
+		x.Harmful = w.proven
+		x.Key = exposureKey + identity
+		found = append(found, x)
 	}
 	for _, n := range MistypedNetworks(f, a.clients, l) {
-		warn(fmt.Sprintf("policy rule %s admits the public addresses around the private network %s, such as %s; replace %s, or a similar network, with %s",
-			n.rule, n.Private, n.neighbors[1], netip.PrefixFrom(n.Private.Addr(), 8).Masked(), n.Private))
+		reason := fmt.Sprintf("policy rule %s admits the public addresses around the private network %s, such as %s; replace %s, or a similar network, with %s",
+			n.rule, n.Private, n.neighbors[1], netip.PrefixFrom(n.Private.Addr(), 8).Masked(), n.Private)
+		add(weakness{rule: n.rule, reason: reason, proven: true}, "network/"+n.Private.String())
 	}
-	isOpen := func(l *config.Listener) bool { return a.describeWeakRule(l) != "" }
-	if reason := a.describeWeakRule(l); reason != "" && !isSideListener(f, l, isOpen) {
-		warn(reason)
+	isOpen := func(l *config.Listener) bool { return a.findWeakRule(l).reason != "" }
+	if w := a.findWeakRule(l); w.reason != "" && !isSideListener(f, l, isOpen) {
+		add(w, "rule/"+w.rule)
 	}
-	return warnings
+	return found
 }
 
 // MistypedNetwork is a private network for which a configuration has a prefix that is too short.

@@ -3,6 +3,7 @@ package relaycheck
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,26 +20,56 @@ var fixedVariables = []string{"client.ip", "client.name", "client.login", "clien
 // unknownClients are the addresses of unknown clients, which are never contacted. One of them might be trusted by chance.
 var unknownClients = []netip.Addr{netip.MustParseAddr("28.77.3.77"), netip.MustParseAddr("215.77.3.77")}
 
-// describeWeakRule says which rule may let unknown clients relay because of their own claims or a failed lookup, and
-// what to do. It returns "" if there is none. It judges by the variables that the rules use, and so may overestimate.
-func (a *Analysis) describeWeakRule(l *config.Listener) (reason string) {
+// weakness is a rule that lets unknown clients relay.
+type weakness struct {
+	// rule names it, and reason says what is wrong and what to do.
+	rule, reason string
+	// proven is set if nothing else can refuse the mail.
+	proven bool
+}
+
+// findWeakRule returns the rule that may let unknown clients relay because of their own claims or a failed lookup, or
+// the zero value. It judges by the variables that the rules use.
+func (a *Analysis) findWeakRule(l *config.Listener) (found weakness) {
 	if l.OpenRelay || l.Local() {
-		return ""
+		return weakness{}
 	}
 	for _, addr := range unknownClients {
 		failing := a.walkRules(l, addr, true)
 		if failing.accepting == "" {
-			return ""
+			return weakness{}
 		}
-		if reason = a.walkRules(l, addr, false).describeClaim(); reason == "" && failing.skipped != "" {
+		working := a.walkRules(l, addr, false)
+		switch reason := working.describeClaim(); {
+		case reason != "":
+			found = weakness{working.accepting, reason, working.isProven()}
+		case failing.skipped != "":
 			reason = fmt.Sprintf("policy rule %s denies relaying but has on_error: skip, so while it fails, rule %s accepts mail for any domain; "+
 				"remove on_error, so that clients retry later", failing.skipped, failing.accepting)
-		}
-		if reason == "" {
-			return ""
+			found = weakness{failing.skipped, reason, failing.isProven()}
+		default:
+			return weakness{}
 		}
 	}
-	return reason
+	return found
+}
+
+// contentAuthentication matches the variables with which a content rule can verify a sender.
+var contentAuthentication = regexp.MustCompile(`\b(dkim|dmarc|arc)\b`)
+
+// isProven reports whether the mail that the walk has found to be accepted is also delivered. Another server may
+// refuse it, and so may a content rule that tests the client or verifies the sender.
+func (w *ruleWalk) isProven() bool {
+	if w.delegated {
+		return false
+	}
+	return !slices.ContainsFunc(w.file.Policy.Content, func(r config.Rule) bool {
+		if r.DryRun || (r.Verdict == "" && r.Do != "hold" && !refuses(r.Do)) {
+			return false
+		}
+		canMatch, canFail := w.partial.Condition(r.If)
+		return canMatch && ((!canFail && r.Verdict == "") || contentAuthentication.MatchString(r.If+" "+r.Verdict))
+	})
 }
 
 // ruleWalk follows an unknown client's mail for a foreign domain through the rules.
@@ -54,6 +85,8 @@ type ruleWalk struct {
 	// avoidable names the earlier rules that refuse only some of the mail, and skipped the first that would refuse all.
 	avoidable []string
 	skipped   string
+	// delegated is set if an earlier rule leaves its verdict to a policy service.
+	delegated bool
 }
 
 // walkRules evaluates the rules for a client at addr until one can accept its mail or must refuse it.
@@ -110,6 +143,7 @@ func (w *ruleWalk) walkStage(stage []config.Rule) (accepting string, refused boo
 			}
 		case !complete || slices.ContainsFunc(actions, refuses):
 			w.avoidable = append(w.avoidable, r.Name)
+			w.delegated = w.delegated || strings.Contains(r.Verdict, "policy_service")
 		}
 	}
 	return "", false

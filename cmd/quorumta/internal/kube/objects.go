@@ -61,7 +61,11 @@ type StatefulSet struct {
 	Meta `json:"metadata"`
 	Spec struct {
 		Template struct {
-			Spec struct{ Containers []Container }
+			Meta `json:"metadata"`
+			Spec struct {
+				Containers []Container
+				Volumes    []Volume
+			}
 		}
 	}
 	Status struct{ UpdateRevision string }
@@ -86,6 +90,17 @@ func (s StatefulSet) Env(name string) string {
 // Container is a container in a pod template.
 type Container struct {
 	Env []struct{ Name, Value string }
+}
+
+// Volume is a volume in a pod template.
+type Volume struct {
+	Name        string
+	DownwardAPI struct {
+		Items []struct {
+			Path     string
+			FieldRef struct{ FieldPath string }
+		}
+	}
 }
 
 // Pod is a group of containers.

@@ -55,7 +55,7 @@ func TestChartRendersValidConfigurations(t *testing.T) {
 		f.write(f.release.Source, child(child(child(child(child(&set, "spec"), "template"), "metadata"), "annotations"), "quorumta/config").Value)
 		file, err := f.release.inspect(f.release.etc())
 		f.must(err)
-		if err := f.release.validateConfig(t.Context(), passesCheck, file, true); err != nil {
+		if err := f.release.validateConfig(t.Context(), passesCheck, file, CheckRequest{}); err != nil {
 			t.Fatalf("%s: %v", values, err)
 		}
 		if text := f.read(f.etc(configFile)); !strings.Contains(text, want) || hasOldTrust(text) {

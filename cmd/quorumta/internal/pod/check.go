@@ -20,11 +20,23 @@ import (
 )
 
 // Checker validates a configuration as "quorumta check" does, and writes its warnings and errors to w.
-type Checker func(ctx context.Context, path string, noSecrets bool, w io.Writer) (ok bool)
+type Checker func(ctx context.Context, q CheckRequest, w io.Writer) (ok bool)
+
+// CheckRequest selects what a Checker validates.
+type CheckRequest struct {
+	// Path is the configuration file. Baseline is one whose defects are not new, or "".
+	Path, Baseline string
+	// NoSecrets lets the mounted Secrets be missing, as they are during an installation that also creates them.
+	NoSecrets bool
+	// AllowDefects reports new defects without failing.
+	AllowDefects bool
+}
 
 type checkCmd struct {
 	Release     release       `embed:""`
 	SkipConfig  bool          `help:"Do not validate the configuration."`
+	SkipDefects bool          `help:"Accept a configuration that adds a defect."`
+	Revision    int           `env:"QUORUMTA_REVISION" help:"Helm revision that is being installed. A rollback may bring defects back."`
 	SkipHealth  bool          `help:"Accept a cluster in which some pods are not ready."`
 	Maintenance bool          `help:"Stop all nodes, and hold their pods in the init container."`
 	Wait        time.Duration `default:"30s" help:"Maximum time to wait for all pods to be ready."`
@@ -35,7 +47,9 @@ type checkCmd struct {
 type installation struct {
 	// state is nil before the first run of the hook.
 	state *kube.ConfigMap
-	pods  []kube.Pod
+	// set is nil before the first installation.
+	set  *kube.StatefulSet
+	pods []kube.Pod
 	// oldFirst is the value of QUORUMTA_FIRST if the StatefulSet is from version 1 of the chart, and otherwise "".
 	oldFirst string
 }
@@ -60,7 +74,7 @@ func (c *checkCmd) Run(ctx context.Context, s console.Streams, check Checker) er
 	}
 	f, err := r.inspect(r.etc())
 	if err == nil && !c.SkipConfig {
-		err = r.validateConfig(ctx, check, f, in.isServing())
+		err = c.validate(ctx, check, f, in)
 		if in.isServing() {
 			err = errors.Join(checkMounts(c.Mounts), err, checkFiles(f))
 		}
@@ -82,7 +96,7 @@ func (c *checkCmd) Run(ctx context.Context, s console.Streams, check Checker) er
 	if err != nil {
 		return fmt.Errorf("no pod was changed, because %w", err)
 	}
-	return r.createMissing(ctx, in, f, c.Maintenance)
+	return c.createMissing(ctx, in, f)
 }
 
 // observe reads the installation.
@@ -90,20 +104,32 @@ func (r *release) observe(ctx context.Context) (in installation, err error) {
 	if in.state, err = kube.Find[kube.ConfigMap](ctx, r.api, r.stateName()); err != nil {
 		return in, err
 	}
-	set, err := kube.Find[kube.StatefulSet](ctx, r.api, r.Name)
-	if err != nil {
+	if in.set, err = kube.Find[kube.StatefulSet](ctx, r.api, r.Name); err != nil {
 		return in, err
 	}
-	if set != nil {
-		in.oldFirst = set.Env("QUORUMTA_FIRST")
+	if in.set != nil {
+		in.oldFirst = in.set.Env("QUORUMTA_FIRST")
 	}
 	in.pods, err = r.pods(ctx)
 	return in, err
 }
 
-// validateConfig runs "quorumta check" with temporary keys. Unless withSecrets is set, the mounted Secrets may be
-// missing, as they are during an installation that also creates them.
-func (r *release) validateConfig(ctx context.Context, check Checker, f *config.File, withSecrets bool) error {
+// validate runs "quorumta check", which fails for the defects that the installed configuration lacks. A cluster that
+// is reinstalled on its volumes has no such configuration, and keeps its defects.
+func (c *checkCmd) validate(ctx context.Context, check Checker, f *config.File, in installation) (err error) {
+	r := &c.Release
+	reinstalled := in.set == nil && (in.isBootstrapped() || r.Founded)
+	q := CheckRequest{NoSecrets: !in.isServing(), AllowDefects: c.SkipDefects || reinstalled || c.isRollback(in)}
+	if in.set != nil {
+		if q.Baseline, err = r.writeBaseline(ctx, in, filepath.Join(r.Volume, "installed")); err != nil {
+			return err
+		}
+	}
+	return r.validateConfig(ctx, check, f, q)
+}
+
+// writeTemporaryNode writes the configuration f to the volume, with keys that serve only for validation.
+func (r *release) writeTemporaryNode(f *config.File) error {
 	ca, err := authority.New(time.Now())
 	if err != nil {
 		return err
@@ -116,17 +142,23 @@ func (r *release) validateConfig(ctx context.Context, check Checker, f *config.F
 	if r.ZoneLabel != "" {
 		zone = "unknown"
 	}
-	if err := errors.Join(os.MkdirAll(r.etc(), 0o700), k.write(r.etc(), nodeFiles(r.Node)...), r.writeConfig(r.etc(), zone)); err != nil {
+	return errors.Join(os.MkdirAll(r.etc(), 0o700), k.write(r.etc(), nodeFiles(r.Node)...), r.writeConfig(r.etc(), zone))
+}
+
+// validateConfig runs "quorumta check" with temporary keys. It sets q.Path.
+func (r *release) validateConfig(ctx context.Context, check Checker, f *config.File, q CheckRequest) error {
+	if err := r.writeTemporaryNode(f); err != nil {
 		return err
 	}
+	q.Path = filepath.Join(r.etc(), configFile)
 	var report strings.Builder
-	if !check(ctx, filepath.Join(r.etc(), configFile), !withSecrets, &report) {
+	if !check(ctx, q, &report) {
 		if err := r.textErrors(); err != nil {
 			return fmt.Errorf("\n%w", err)
 		}
 		return errors.New("\n" + strings.TrimSpace(report.String()))
 	}
-	_, err = io.WriteString(r.log, report.String())
+	_, err := io.WriteString(r.log, report.String())
 	return err
 }
 
@@ -200,8 +232,12 @@ func (r *release) checkHealth(in installation) error {
 }
 
 // createMissing creates the Secrets and the state, and starts or ends maintenance.
-func (r *release) createMissing(ctx context.Context, in installation, f *config.File, maintenance bool) error {
-	state := map[string]string{keyBootstrap: bootstrapUsed, keyMaintenance: strconv.FormatBool(maintenance)}
+func (c *checkCmd) createMissing(ctx context.Context, in installation, f *config.File) error {
+	r := &c.Release
+	state := map[string]string{keyBootstrap: bootstrapUsed, keyMaintenance: strconv.FormatBool(c.Maintenance)}
+	if c.Revision > 0 {
+		state[keyRevision] = strconv.Itoa(c.Revision)
+	}
 	if !in.isBootstrapped() && !r.Founded {
 		state[keyBootstrap] = bootstrapAllowed
 		if err := r.createNodeSecrets(ctx, f); err != nil {

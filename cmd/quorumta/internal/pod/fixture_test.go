@@ -145,8 +145,8 @@ func (f *fixture) check() error {
 }
 
 // passesCheck implements Checker.
-func passesCheck(ctx context.Context, path string, noSecrets bool, w io.Writer) bool {
-	_, err := node.CheckWith(ctx, node.CheckOptions{Path: path, NoSecrets: noSecrets}, w)
+func passesCheck(ctx context.Context, q CheckRequest, w io.Writer) bool {
+	_, err := node.CheckWith(ctx, node.CheckOptions{Path: q.Path, Baseline: q.Baseline, NoSecrets: q.NoSecrets, AllowDefects: q.AllowDefects}, w)
 	return err == nil
 }
 

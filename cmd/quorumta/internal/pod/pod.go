@@ -48,6 +48,8 @@ const (
 	keyMembers = "members"
 	// keyTrusted is oldTrust if version 1 of the chart created the cluster with that default.
 	keyTrusted = "trusted"
+	// keyRevision is the Helm revision whose hook has passed last.
+	keyRevision = "revision"
 	// keyMaintenance is "true" while no node may run.
 	keyMaintenance = "maintenance"
 	// keyRecoveries holds a pair OLD=NEW of cluster IDs for each recovery, separated by spaces.

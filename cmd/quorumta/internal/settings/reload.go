@@ -3,6 +3,7 @@ package settings
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 
 	"quorumta/cmd/quorumta/console"
@@ -12,7 +13,7 @@ import (
 // ReloadCommand implements "quorumta reload", which unlike SIGHUP reports the result.
 type ReloadCommand struct {
 	console.Target
-	Force bool `help:"Proceed even if a safety check objects, for example because a table is empty or the change opens the relay."`
+	Force bool `help:"Proceed even if a safety check objects, for example because a table is empty, or the change opens the relay or adds another defect."`
 }
 
 // Run makes one node reload its configuration, and prints the keys that have changed.
@@ -27,6 +28,7 @@ func (c *ReloadCommand) RunWithPreview(ctx context.Context, s console.Streams, p
 		console.Effect
 		Preview *api.Impact `json:"preview,omitempty"`
 	}
+	var useless []string
 	reload := func(client *api.Client, ctx context.Context) (result, error) {
 		r, err := client.ReloadWith(ctx, api.ReloadRequest{Force: c.Force})
 		if err != nil {
@@ -35,13 +37,14 @@ func (c *ReloadCommand) RunWithPreview(ctx context.Context, s console.Streams, p
 		if r.EncryptionError != "" {
 			return result{}, fmt.Errorf("the configuration was reloaded, but the node keeps its previous encryption keys: %s", r.EncryptionError)
 		}
+		useless = r.UselessLines
 		effect := console.EffectOn(r.Changed)
 		for _, key := range r.Restart {
 			effect.Add(*api.Unchanged(key + " needs a restart"))
 		}
 		return result{r, effect, preview(ctx)}, nil
 	}
-	return console.Apply(ctx, &c.Target, s, reload, func(r result) error {
+	err := console.Apply(ctx, &c.Target, s, reload, func(r result) error {
 		if len(r.Restart) > 0 {
 			defer fmt.Fprintln(s.Err, "restart the node to apply changes to", strings.Join(r.Restart, " "))
 		}
@@ -63,4 +66,20 @@ func (c *ReloadCommand) RunWithPreview(ctx context.Context, s console.Streams, p
 		_, err := fmt.Fprintln(s.Out, "applied changes to", strings.Join(r.Keys, " "))
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	return ReportUselessLines(s.Err, useless)
+}
+
+// ReportUselessLines prints the new lines of tables that have no effect, and returns console.ErrSaid if there are any.
+func ReportUselessLines(w io.Writer, lines []string) error {
+	if len(lines) == 0 {
+		return nil
+	}
+	for _, line := range lines {
+		fmt.Fprintln(w, console.OneLine(line))
+	}
+	fmt.Fprintln(w, "these new lines do not work as they are written, but do not hold back the rest of their tables; correct or remove them")
+	return console.ErrSaid
 }

@@ -104,6 +104,7 @@ securityContext:
 env:
   {{- if .node }}
   - {name: QUORUMTA_NODE, value: {{ .node | quote }}}
+  - {name: QUORUMTA_REVISION, value: {{ .root.Release.Revision | quote }}}
   {{- else }}
   - {name: QUORUMTA_NODE, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
   {{- end }}

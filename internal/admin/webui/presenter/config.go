@@ -70,6 +70,9 @@ func driftOf(s *api.Status) (lines []Line) {
 			}
 		}
 	}
+	for _, text := range s.DescribeDefects() {
+		lines = append(lines, Of(Reported(text), "."))
+	}
 	if s.Drift == nil {
 		return lines
 	}
