@@ -27,6 +27,8 @@ type model struct {
 	previous int
 	// stored counts the entries of the history.
 	stored int
+	// withFiles lists the baselines that were stored with a set of files, which no later push reproduces.
+	withFiles []int
 }
 
 const none = -1
@@ -47,6 +49,14 @@ func (m *model) accept(c int) {
 	}
 }
 
+// storeBaseline adds the good configuration to the history, before a push of c.
+func (m *model) storeBaseline(c int) {
+	m.stored++
+	if filesOf(c) != nil {
+		m.withFiles = append(m.withFiles, m.good)
+	}
+}
+
 // push reports whether a push succeeds.
 func (m *model) push(c int, confirm bool) bool {
 	switch {
@@ -59,7 +69,7 @@ func (m *model) push(c int, confirm bool) bool {
 		return true
 	}
 	if m.stored == 0 && c != m.good {
-		m.stored++ // the baseline
+		m.storeBaseline(c)
 	}
 	if m.stored++; confirm {
 		m.trial = c
@@ -221,6 +231,10 @@ func (s *scenario) push(n *fakeNode) {
 		s.pushes++
 		c = s.pushes
 	}
+	if slices.Contains(s.model.withFiles, c) {
+		s.pushes++
+		c = s.pushes
+	}
 	q := api.PushRequest{Text: n.prepare(c), By: "ann"}
 	if confirm {
 		q.ConfirmSeconds = trialSeconds
@@ -309,7 +323,7 @@ func (s *scenario) manageByFiles(n *fakeNode) {
 		return
 	}
 	s.steps = append(s.steps, "files mode")
-	const local = 9999 // has no pushed files
+	local := 9999 + 3*s.pushes // is new, and has no pushed files
 	s.setMode(ByFiles)
 	for _, x := range s.nodes {
 		x.writeFile(x.ownText() + sharedText(local))
@@ -327,7 +341,7 @@ func (s *scenario) manageByFiles(n *fakeNode) {
 	s.model.good = local
 	s.confirmed[local] = true
 	if s.model.stored > 0 {
-		s.model.stored++ // the baseline
+		s.model.storeBaseline(s.pushes + 1)
 	}
 	s.pushNew(n, false)
 }

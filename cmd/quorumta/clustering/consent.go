@@ -59,7 +59,7 @@ func (p *briefPreview) requireConsent(ctx context.Context, t *console.Target, s 
 	case !asks:
 		return errLosesMail
 	}
-	if agreed, err := console.Ask(ctx, s.Err, "With this change, "+lossText+". Apply it anyway?"); err != nil {
+	if agreed, err := console.Confirm(ctx, s.Err, "With this change, "+lossText+". Apply it anyway?"); err != nil {
 		return err
 	} else if !agreed {
 		return errors.New("nothing was changed")

@@ -40,8 +40,8 @@ func ReadSecret(ctx context.Context, w io.Writer, prompt string) (string, error)
 	return readLine(ctx)
 }
 
-// Ask writes a question to w, and reports whether the next line of standard input answers it with yes.
-func Ask(ctx context.Context, w io.Writer, question string) (bool, error) {
+// Confirm writes a question to w, and reports whether the next line of standard input answers it with yes.
+func Confirm(ctx context.Context, w io.Writer, question string) (bool, error) {
 	fmt.Fprint(w, question+" [y/N] ")
 	answer, err := readLine(ctx)
 	answer = strings.ToLower(strings.TrimSpace(answer))

@@ -75,9 +75,9 @@ func (l *impactLab) apply(want string, flags ...string) string {
 	return stdout + stderr
 }
 
-// answer runs a command with ample time for its preview, and returns its output. Unless typed is "", its standard input
+// runWithInput runs a command with ample time for its preview, and returns its output. Unless typed is "", its standard input
 // is a terminal on which that has been typed.
-func (l *impactLab) answer(typed string, args ...string) (string, error) {
+func (l *impactLab) runWithInput(typed string, args ...string) (string, error) {
 	l.Helper()
 	ctx, cancel := context.WithTimeout(l.Context(), waitTimeout)
 	defer cancel()
@@ -112,11 +112,11 @@ func terminalWithInput(t *testing.T, text string) *os.File {
 	return terminal
 }
 
-// expectRefusal is like answer, and checks that the command fails with the wanted output and changes nothing.
+// expectRefusal is like runWithInput, and checks that the command fails with the wanted output and changes nothing.
 func (l *impactLab) expectRefusal(typed, want string, args ...string) {
 	l.Helper()
 	before := status(l.T, l.nodes[0].Config)
-	output, err := l.answer(typed, args...)
+	output, err := l.runWithInput(typed, args...)
 	after := status(l.T, l.nodes[0].Config)
 	if err == nil || !strings.Contains(output, want) || len(after.Configurations) != len(before.Configurations) ||
 		after.Nodes[0].Configuration.Digest != before.Nodes[0].Configuration.Digest {
@@ -191,7 +191,7 @@ func TestApplyOnStandaloneNodeShowsImpactAndUndo(t *testing.T) {
 	l.apply("no rollback can restore the previous content of quorumta.yaml\n")
 	included := filepath.Join(filepath.Dir(l.nodes[0].Config), "rule-20.yaml")
 	writeSecret(t, included, strings.TrimSpace(discardRule))
-	if output, err := l.answer("y\n", "apply"); err != nil || !strings.Contains(output, "reverse your edits to rule-20.yaml, and") {
+	if output, err := l.runWithInput("y\n", "apply"); err != nil || !strings.Contains(output, "reverse your edits to rule-20.yaml, and") {
 		t.Errorf("after a yes, apply returns %v, want success and the edited file:\n%s", err, output)
 	}
 	if err := os.Remove(included); err != nil {
@@ -229,7 +229,7 @@ func TestApplyInClusterShowsImpactAndUndo(t *testing.T) {
 	// Neither an earlier reload nor a later table hides the change.
 	l.addRule(discardRule)
 	must(t, "reload", "--config", l.nodes[0].Config)
-	output, err := l.answer("yes\n", "apply")
+	output, err := l.runWithInput("yes\n", "apply")
 	if err != nil {
 		t.Fatalf("after a yes, apply returns %v:\n%s", err, output)
 	}

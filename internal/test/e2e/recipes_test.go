@@ -219,7 +219,7 @@ func (s *recipeSite) checkTogether(all []*recipe) {
 	var checks recipe
 	for _, r := range all {
 		applied := slices.IndexFunc(r.steps, func(s step) bool {
-			return s.command == "quorumta apply" || strings.HasPrefix(s.command, "quorumta dkim create")
+			return strings.HasPrefix(s.command, "quorumta apply") || strings.HasPrefix(s.command, "quorumta dkim create")
 		})
 		if applied < 0 || r.title == "Deliver to Dovecot" || (r.steps[0].config == "" && r.title != "Sign with DKIM") {
 			continue

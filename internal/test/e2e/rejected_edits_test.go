@@ -193,7 +193,7 @@ func TestTableJobChangesNothingElse(t *testing.T) {
 	must(t, job.args("cluster config confirm")...)
 
 	replaceIn(t, job.Config, "{name: out,", "{name: out, tls: verify,")
-	job.prints("apply", "FAILS", "quorumta cluster config rollback")
+	job.prints("apply --force", "FAILS", "quorumta cluster config rollback")
 }
 
 // A node that would not start again says so, and refuses a planned stop.

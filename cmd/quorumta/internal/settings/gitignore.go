@@ -16,8 +16,8 @@ import (
 
 const gitignore = ".gitignore"
 
-// escapeGlob makes Git take a file name literally.
-var escapeGlob = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", `\ `).Replace
+// globEscaper makes Git take a file name literally.
+var globEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", `\ `)
 
 // ignoreInGit makes Git ignore the files that match glob in the directory with the relative path name, or that
 // file itself if glob is "". It appends to the nearest .gitignore, which takes precedence over all others.
@@ -35,7 +35,7 @@ func ignoreInGit(root *os.Root, name, glob string) error {
 	if err != nil {
 		return err
 	}
-	entry := path.Join("/", escapeGlob(relative))
+	entry := path.Join("/", globEscaper.Replace(relative))
 	if glob != "" {
 		entry = strings.TrimSuffix(entry, "/") + "/" + glob
 	}
