@@ -20,8 +20,7 @@ func TestDeliveryTestAgainstPostfix(t *testing.T) {
 	hop := smtptest.Postfix(t, "", "mynetworks = 127.0.9.1, 127.0.9.2", "smtpd_tls_security_level = encrypt",
 		"smtpd_tls_cert_file = "+cert, "smtpd_tls_key_file = "+key)
 	c := startCluster(t, proc.Options{Nodes: 3, Smarthost: hop.Address, CheckNextHops: true, Edit: func(node string, config []byte) []byte {
-		text := replaceOnce(t, string(config), "{interval: 15m}", "{interval: 15m, recipients: [bob@them.example]}")
-		text = hosts.ReplaceAllString(text, "$0, tls: verify")
+		text := string(config) + "next_hop_check: {recipients: [bob@them.example]}\n"
 		return fmt.Appendf([]byte(text), "transports: [{name: smtp, smtp: {source: '\"127.0.9.%s\"', tls: {ca: %q}}}]\n", node[1:], cert)
 	}})
 	args := []string{"test", "delivery", "bob@them.example", "--config", c.Nodes[0].Config}

@@ -1,0 +1,35 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"quorumta/cluster/control"
+)
+
+func TestUpgradeNotesEndWithTheUpgrade(t *testing.T) {
+	const settings = `node: n1
+hostname: mx1.corp.example
+postmaster: ops@corp.example
+data: .
+cluster: {members: {n1: "127.0.0.1:7900"}, tls: {ca: x, cert: x, key: x}}
+routers: [{name: out, mx: {}}]
+`
+	// Version 0 stands for a node that has never run.
+	for version, want := range map[int]bool{0: false, safeDefaultsVersion - 1: true, safeDefaultsVersion: false} {
+		dir := t.TempDir()
+		files := map[string][]byte{"quorumta.yaml": []byte(settings), "x": nil}
+		if version > 0 {
+			files["map"] = control.Map{Level: version, Members: []control.Member{{Name: "n1"}}}.Encode()
+		}
+		for name, content := range files {
+			if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if notes := UpgradeNotes(filepath.Join(dir, "quorumta.yaml"), ""); (len(notes) > 0) != want {
+			t.Errorf("format version %d: got %q", version, notes)
+		}
+	}
+}
