@@ -187,6 +187,7 @@ func (r *run) prepare(ctx context.Context, h *hop, peer transport.Peer) (outgoin
 		ID: a.ID, Content: strings.NewReader(h.m.content), Open: func() (io.ReadCloser, error) { return h.m.Open(a) }, Size: a.Size,
 		Facts: facts, From: h.handling.ReturnPath(a.Envelope.From), Forwarded: sorting.Forwarded(h.m.Message, h.n), Delivers: peer.Delivers,
 		Add: h.handling.Add, Remove: h.handling.Remove, UTF8: a.Envelope.UTF8, Now: h.m.At, Transport: h.Transport,
+		Untrusted: func() bool { return a.Client.IP != "" && r.o.Queue.IsKnownUntrusted(a) },
 	})
 	if err != nil {
 		return form, mail.Address{}, err
