@@ -14,19 +14,24 @@ func settingFindings(f *config.File) []diagnostic.Finding {
 	if f.Cluster.Witness { // it handles no mail
 		return nil
 	}
-	found := conditioncheck.Find(f, conditioncheck.Options{ImplicitListeners: []string{f.API.Listener().Name, programsListener}, HasPeers: hasPeers(f)})
-	for _, x := range settingcheck.Find(f) {
-		found = append(found, f.DefectAt(x.Path, x.Message, x.Message))
-	}
-	return diagnostic.Distinct(found)
+	z := f.Env().NewAnalyzer()
+	o := conditioncheck.Options{ImplicitListeners: []string{f.API.Listener().Name, programsListener}, HasPeers: hasPeers(f)}
+	return diagnostic.Distinct(append(conditioncheck.Find(f, z, o), settingcheck.Find(f, z)...))
 }
 
 // tableFindings is like settingFindings for the entries of tables, lists, networks and alias files. opened, which may be
 // nil, supplies the tables that are already loaded.
-func tableFindings(f *config.File, opened *rules.Opened) (found []diagnostic.Finding) {
-	warnings, advice := rules.ReviewTables(f, opened)
-	for _, text := range append(warnings, advice()...) {
-		found = append(found, diagnostic.Finding{Fault: diagnostic.Fault{Message: text}, InTable: true, Key: diagnostic.NewKey(text)})
+func tableFindings(f *config.File, opened *rules.Opened) []diagnostic.Finding {
+	if f.Cluster.Witness {
+		return nil
 	}
-	return diagnostic.Distinct(found)
+	return rules.ReviewTables(f, opened)
+}
+
+// changeFindings returns the defects of a change that neither configuration has by itself.
+func changeFindings(previous, next *config.File) []diagnostic.Finding {
+	if next.Cluster.Witness {
+		return nil
+	}
+	return settingcheck.FindMovedCredentials(previous, next)
 }

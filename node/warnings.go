@@ -72,12 +72,13 @@ func nodeDependentRouters(f *config.File) (warnings []string) {
 	if !hasPeers(f) {
 		return nil
 	}
+	z := f.Env().NewAnalyzer()
 	for i := range f.Routers {
 		r := &f.Routers[i]
 		warn := func(key, problem string) {
 			warnings = append(warnings, f.ErrorAt(fmt.Sprintf("routers[%d].%s", i, key), "router "+r.Name+" "+problem).Error())
 		}
-		if f.Env().UsesHostname(r.If) {
+		if z.Analyze(r.If).Uses("hostname") {
 			warn("if", `tests hostname, the name of whichever node delivers the message, so it misses mail for the other nodes; `+
 				`use "rcpt.domain in hostnames", which covers every node and localhost`)
 		}

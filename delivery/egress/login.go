@@ -16,6 +16,8 @@ import (
 type Login struct {
 	// Hosts, unless empty, lists the only hosts that receive the credentials, as patterns of package hostpattern.
 	Hosts []string
+	// ByHost is set if the expressions select the credentials by next hop, and Fixed if the secret is the same for all mail.
+	ByHost, Fixed bool
 	// If, unless nil, is the condition under which the login is used for a recipient.
 	If   *policy.Condition
 	User string

@@ -62,6 +62,8 @@ type Choice struct {
 	Hosts []hostpattern.Host
 	// Unlisted is set if the configuration does not route mail to the hosts. Only logins that name them apply.
 	Unlisted bool
+	// MX is set if the hosts come from the DNS records of the recipient's domain.
+	MX bool
 }
 
 // pick is like choose, but skips addresses that are in c.Avoid or have used up their warm-up quota. If none

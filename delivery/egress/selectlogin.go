@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"quorumta/internal/policy"
 	"quorumta/internal/system/hostpattern"
@@ -22,10 +23,12 @@ var errMixedTokens = errors.New("the hosts of one router cannot use OAuth togeth
 
 // selectLogins sets the logins of cfg for the hosts and extends cfg.Key. If all hosts use the same login, the key
 // omits the host names, so that the destination stays the same when its hosts change.
-func (s *Settings) selectLogins(cfg *Config, f *policy.Facts, hosts []hostpattern.Host, unlisted bool) error {
+func (s *Settings) selectLogins(cfg *Config, f *policy.Facts, c *Choice) error {
+	hosts := c.Hosts
+	cfg.withholdsLogin = slices.ContainsFunc(s.Logins, c.withholds)
 	perHost := slices.ContainsFunc(s.Logins, func(l Login) bool { return l.PerHost })
 	if !slices.ContainsFunc(s.Logins, func(l Login) bool { return len(l.Hosts) > 0 }) && (!perHost || len(f.Hosts) < 2) {
-		login, key, err := s.matchLogin(f, hostpattern.Host{}, unlisted)
+		login, key, err := s.matchLogin(f, hostpattern.Host{}, c)
 		cfg.Login = login
 		cfg.Key += key
 		return err
@@ -46,7 +49,7 @@ func (s *Settings) selectLogins(cfg *Config, f *policy.Facts, hosts []hostpatter
 		if perHost {
 			facts.Hosts = []string{h.Name}
 		}
-		l, key, err := s.matchLogin(&facts, h, unlisted)
+		l, key, err := s.matchLogin(&facts, h, c)
 		if err != nil {
 			return err
 		}
@@ -79,10 +82,10 @@ func joinLoginKeys(keys map[hostPort]string) (joined string) {
 }
 
 // matchLogin returns the first login that applies to f at host h, and its contribution to Config.Key. The login is
-// nil if no authentication applies. unlisted is Choice.Unlisted.
-func (s *Settings) matchLogin(f *policy.Facts, h hostpattern.Host, unlisted bool) (*Login, string, error) {
+// nil if no authentication applies.
+func (s *Settings) matchLogin(f *policy.Facts, h hostpattern.Host, c *Choice) (*Login, string, error) {
 	for i := range s.Logins {
-		if own := s.Logins[i].Hosts; (len(own) > 0 || unlisted) && !hostpattern.Match(own, h) {
+		if own := s.Logins[i].Hosts; ((len(own) > 0 || c.Unlisted) && !hostpattern.Match(own, h)) || c.withholds(s.Logins[i]) {
 			continue
 		}
 		takes, err := s.Logins[i].If.Eval(f)
@@ -100,6 +103,17 @@ func (s *Settings) matchLogin(f *policy.Facts, h hostpattern.Host, unlisted bool
 	}
 	return nil, "", nil
 }
+
+// withholds reports whether a login that names no hosts must not be sent, because whoever publishes MX records has chosen
+// the hosts. A smarthost that a router names as "domain/mx" is the operator's choice.
+func (c *Choice) withholds(l Login) bool {
+	isComputedMX := func(h hostpattern.Host) bool { return h.Template != "" && strings.HasSuffix(h.Alias, "/mx") }
+	return len(l.Hosts) == 0 && !l.ByHost && (c.MX || (l.Fixed && slices.ContainsFunc(c.Hosts, isComputedMX)))
+}
+
+// WithholdsLogin reports whether the transport has credentials that these hosts would get if they were listed. cfg may be
+// nil.
+func (cfg *Config) WithholdsLogin() bool { return cfg != nil && cfg.withholdsLogin }
 
 // LoginFor returns the login to use at a port of host, or nil. cfg may be nil.
 func (cfg *Config) LoginFor(host string, port uint16) *Login {

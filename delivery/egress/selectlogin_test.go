@@ -69,3 +69,32 @@ func TestUnlistedHostGetsOnlyCredentialsThatNameIt(t *testing.T) {
 		}
 	}
 }
+
+func TestMXHostGetsOnlyCredentialsThatAreTiedToIt(t *testing.T) {
+	mx := Choice{MX: true, Hosts: []hostpattern.Host{{Name: "mx.partner.example"}}}
+	smarthost := Choice{Hosts: []hostpattern.Host{{Name: "mx.partner.example", Alias: "partner.example/mx"}}}
+	computed := Choice{Hosts: []hostpattern.Host{{Name: "mx.partner.example", Alias: "partner.example/mx", Template: "${rcpt.domain}/mx"}}}
+	for _, c := range []struct {
+		login  Login
+		choice Choice
+		want   bool
+	}{
+		{Login{Fixed: true}, mx, false},
+		{Login{}, mx, false},
+		{Login{Fixed: true}, computed, false},
+		{Login{Fixed: true}, smarthost, true},
+		{Login{}, computed, true},
+		{Login{ByHost: true}, mx, true},
+		{Login{Fixed: true, Hosts: []string{"*.partner.example"}}, mx, true},
+	} {
+		c.login.User = "relay"
+		s := Settings{Logins: []Login{c.login}}
+		cfg, err := s.Evaluate(from("corp.example"), "m1", c.choice)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := cfg.LoginFor("mx.partner.example", 25) != nil; got != c.want || cfg.WithholdsLogin() == c.want {
+			t.Errorf("%+v is sent to %+v: %t, and withheld: %t; want it sent: %t", c.login, c.choice, got, cfg.WithholdsLogin(), c.want)
+		}
+	}
+}

@@ -68,6 +68,8 @@ type Config struct {
 	HasFallback bool
 	// Login is the login for the first host that has one, or nil.
 	Login *Login
+	// withholdsLogin is set if a login is not used because the hosts were found through MX records.
+	withholdsLogin bool
 	// byHost holds the login for each host, if logins are selected per host. Port 0 stands for any port.
 	byHost map[hostPort]*Login
 }
@@ -119,7 +121,7 @@ func (s *Settings) Evaluate(f *policy.Facts, id mail.MessageID, c Choice) (*Conf
 		cfg.Name = helo
 		cfg.Key += " helo=" + helo
 	}
-	if err := s.selectLogins(cfg, f, c.Hosts, c.Unlisted); err != nil {
+	if err := s.selectLogins(cfg, f, &c); err != nil {
 		return nil, fmt.Errorf("cannot select the relay credentials: %w", err)
 	}
 	return cfg, nil

@@ -46,7 +46,7 @@ func (s *Set) chooseEgress(t route.Target, f *policy.Facts, id mail.MessageID, h
 	}
 	r := s.rules.Load()
 	throttle := r.throttleRule(t.Key)
-	choice := egress.Choice{Pool: throttle.Pool, Avoid: throttle.Avoid, Unlisted: t.Unlisted}
+	choice := egress.Choice{Pool: throttle.Pool, Avoid: throttle.Avoid, Unlisted: t.Unlisted, MX: !t.Named}
 	for _, h := range t.Hosts {
 		choice.Hosts = append(choice.Hosts, hostpattern.Host{Name: h.Name, Port: h.Port, Alias: h.Alias, Template: h.Template})
 	}

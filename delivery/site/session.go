@@ -32,8 +32,9 @@ type session struct {
 	// retired is set if the session must not be reused. A hop that has refused content may go on doing so in that
 	// session after a repair, and the deliveries of other sessions would then put the blame on the mail.
 	retired bool
-	// hasToken is set if the session authenticated with a token from Tokens.
-	hasToken bool
+	// mayLackLogin is set if the session authenticated with a token from Tokens, which can expire, or if credentials were
+	// withheld from the host.
+	mayLackLogin bool
 	// level is the session's TLS level. onDelivery, unless nil, is called when it has delivered a message.
 	level      failover.Level
 	onDelivery func()
@@ -177,7 +178,8 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 			return nil, failure
 		}
 	}
-	return &session{Conn: conn, site: n.Site, host: n.host, peer: n.peer(conn), hasToken: n.token != "", level: n.level}, nil
+	mayLackLogin := n.token != "" || egressSettings.WithholdsLogin()
+	return &session{Conn: conn, site: n.Site, host: n.host, peer: n.peer(conn), mayLackLogin: mayLackLogin, level: n.level}, nil
 }
 
 // peer returns the identity, capabilities and limits of the remote host.

@@ -74,7 +74,7 @@ func (c *connector) sessionWithToken(ctx context.Context, rule *tlspolicy.Rule, 
 // wantsLogin reports whether a reply demands authentication (RFC 4954, section 6).
 func wantsLogin(r mail.Reply) bool { return r.Code == 530 || r.Code == 534 || r.Code == 535 }
 
-// transact sends a message. An OAuth token that expires or is revoked during the session must not fail mail
+// transact sends a message. An OAuth token that expires during the session, or withheld credentials, must not fail mail
 // permanently: an authentication error at MAIL closes the session so that a new one is used, and a later one
 // defers the message.
 func (s *session) transact(ctx context.Context, m *transport.Message) (transport.Result, error) {
@@ -83,7 +83,7 @@ func (s *session) transact(ctx context.Context, m *transport.Message) (transport
 		s.onDelivery()
 		s.onDelivery = nil
 	}
-	if !s.hasToken {
+	if !s.mayLackLogin {
 		return res, err
 	}
 	if wantsLogin(res.Mail) {

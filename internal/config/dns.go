@@ -41,9 +41,6 @@ func (c *checker) checkDNS() {
 	}
 }
 
-// dnsWarnings returns warnings about malformed names in lists and about unused resolvers.
-func (f *File) dnsWarnings() []string { return append(f.listWarnings(), f.resolverWarnings()...) }
-
 // resolverWarnings warns about configured DNS servers that will never be queried.
 func (f *File) resolverWarnings() []string {
 	var loopback, remote []string

@@ -1,13 +1,11 @@
 package config
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/config/value"
-	"quorumta/mail/header"
 )
 
 // Submission configures how a listener completes submitted messages.
@@ -31,22 +29,6 @@ func (c *checker) checkSubmission(path string, s *Submission) {
 	if s.Sendmail != nil && !slices.Contains([]string{"", "keep", "remove", "replace"}, s.Sendmail.SenderHeader) {
 		c.errorAt(path+".sendmail.sender_header", strconv.Quote(s.Sendmail.SenderHeader)+" is not a valid value", "use keep, remove or replace")
 	}
-}
-
-// blindCopyWarnings warns about listeners whose headers_remove list leaves blind recipients in the header. An
-// empty list is taken as a deliberate choice.
-func (f *File) blindCopyWarnings() (out []string) {
-	for i, l := range f.Listeners {
-		if l.Submission == nil || len(l.Submission.HeadersRemove) == 0 {
-			continue
-		}
-		kept := slices.DeleteFunc([]string{"Bcc", "Resent-Bcc"}, func(name string) bool { return header.Make(name, "x").HasAnyName(l.Submission.HeadersRemove) })
-		if names := strings.Join(kept, " and "); names != "" {
-			message := fmt.Sprintf("listener %s does not remove %s, so recipients can see who received a blind copy; add %s to headers_remove", l.Name, names, names)
-			out = append(out, f.ErrorAt(fmt.Sprintf("listeners[%d].submission.headers_remove", i), message).Error())
-		}
-	}
-	return out
 }
 
 // checkRemovedHeaders validates the names in a headers_remove list.

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -59,59 +58,6 @@ func warningsFor(t *testing.T, more string) string {
 		t.Fatalf("%s: %v", more, err)
 	}
 	return strings.Join(f.Warnings(), "\n")
-}
-
-func TestRoutersThatWouldLeakCredentialsAreNamed(t *testing.T) {
-	const (
-		plain, isp = `user: u, password: hush`, `{name: isp, hosts: ["smtp.isp.example:587"]}`
-		partner    = `{name: partner, if: rcpt.domain == "p.example", hosts: [mx.p.example]}, `
-		byHost     = `user: u, password: "${lookups.t.get(site.hosts)}"`
-		bySender   = `user: u, password: "${lookups.t.get(sender)}"`
-		table      = `{name: table, hosts: ["${lookups.t.get(sender)}"]}`
-	)
-	for _, c := range []struct{ auth, routers, want string }{
-		{plain, isp, ""},
-		{plain, `{name: isp, hosts: [a.isp.example], fallback: [b.isp.example]}`, ""},
-		{plain, `{name: isp, hosts: [192.0.2.1, 192.0.2.2]}`, ""},
-		{plain, partner + isp, "partner isp"},
-		{plain, `{name: a, if: rcpt.local == "a", hosts: [192.0.2.1]}, {name: b, hosts: [192.0.2.2]}`, "a b"},
-		{plain, `{name: isp, hosts: [a.co.uk, b.co.uk]}`, "isp"},
-		{plain, `{name: isp, hosts: [smtp.isp.example], fallback: [smtp.other.example]}`, "isp"},
-		{plain, `{name: isp, upstreams: [{hosts: [smtp.isp.example]}, {hosts: [smtp.other.example]}]}`, "isp"},
-		{plain, `{name: isp, upstreams: [{hosts: [smtp.isp.example]}, {hosts: [smtp.other.example], transport: open}]}`, ""},
-		{plain, isp + `, {name: internet, mx: {}}`, "internet"},
-		{plain, isp + `, {name: internet, mx: {}, transport: open}`, ""},
-		{plain, table, "table"},
-		{plain + `, if: rcpt.domain == "p.example"`, partner + isp, ""},
-		{plain + `, hosts: [smtp.isp.example]`, partner + isp + `, {name: internet, mx: {}}`, ""},
-		{plain + `, hosts: [smtp.old.example]`, isp, "never"},
-		{bySender, table, ""},
-		{bySender, table + `, {name: internet, mx: {}}`, "internet"},
-		{byHost + `, per_host: true`, partner + isp + `, {name: internet, mx: {}}`, ""},
-		{byHost, partner + `{name: isp, hosts: [smtp.isp.example], fallback: [smtp.other.example]}`, "isp"},
-		{`user: u, password: '${lookups.t.get(site.hosts + ["[smtp.isp.example]:587"])}', per_host: true`, partner + isp, "partner isp"},
-	} {
-		all := warningsFor(t, "transports: [{name: open, smtp: {}}, {name: smtp, smtp: {auth: {"+c.auth+"}}}]\nrouters: ["+c.routers+"]")
-		var got []string
-		for _, m := range regexp.MustCompile(`router (\w+) can send|are (never) sent`).FindAllStringSubmatch(all, -1) {
-			got = append(got, m[1]+m[2])
-		}
-		if strings.Join(got, " ") != c.want || strings.Contains(all, "hush") {
-			t.Errorf("auth {%s} with routers %s: warnings %q, want them to name %q", c.auth, c.routers, all, c.want)
-		}
-	}
-}
-
-func TestListenerThatKeepsBlindCopiesIsNamed(t *testing.T) {
-	for submission, want := range map[string]string{
-		"": "", "headers_remove: []": "", "headers_remove: [bcc, Resent-*]": "",
-		"headers_remove: [Bcc]": "does not remove Resent-Bcc,", "headers_remove: [X-*]": "does not remove Bcc and Resent-Bcc,",
-	} {
-		got := warningsFor(t, "routers: [{name: r, mx: {}}]\nlisteners: [{name: l, address: '127.0.0.1:25', submission: {"+submission+"}}]")
-		if !strings.Contains(got, want) || (got == "") != (want == "") {
-			t.Errorf("submission {%s}: warnings %q, want %q", submission, got, want)
-		}
-	}
 }
 
 func TestUnlikelyOutageWaitIsNamed(t *testing.T) {

@@ -1,9 +1,5 @@
 package policy
 
-import (
-	"cel.dev/cel-go/common/ast"
-)
-
 // hostnameSet is the list hostnames: "localhost", this node's name and those of the other nodes.
 type hostnameSet struct {
 	own     staticNameSet
@@ -19,12 +15,4 @@ func (s hostnameSet) Contains(name string) bool {
 func (e *Env) BindHostnames(cluster NameSet) {
 	var set NameSet = hostnameSet{own: newStaticNameSet([]string{e.hostname, "localhost"}), cluster: cluster}
 	e.hostnames.to.Store(&set)
-}
-
-// UsesHostname reports whether an expression refers to the constant hostname, which differs between nodes.
-func (e *Env) UsesHostname(expr string) (uses bool) {
-	if tree, ok := (Partial{Env: e}).parse(expr); ok {
-		ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(x ast.Expr) { uses = uses || x.AsIdent() == "hostname" }))
-	}
-	return uses
 }

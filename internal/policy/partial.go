@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"cel.dev/cel-go/common"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/parser"
@@ -70,16 +69,10 @@ func (p Partial) Determines(t *Template) bool {
 
 // parse returns the syntax tree of expr.
 func (p Partial) parse(expr string) (*ast.AST, bool) {
-	expr = string(textfile.NormalizeUnquotedSpaces([]byte(expr)))
-	if p.Precise { // an expanded macro cannot be turned into source text again
-		withoutMacros, err := parser.NewParser(parser.EnableIdentEscapeSyntax(true))
-		if err != nil {
-			return nil, false
-		}
-		tree, issues := withoutMacros.Parse(common.NewTextSource(expr))
-		return tree, len(issues.GetErrors()) == 0
+	if p.Precise {
+		return parseWithoutMacros(expr)
 	}
-	parsed, issues := p.Env.conditions.env.Parse(expr)
+	parsed, issues := p.Env.conditions.env.Parse(string(textfile.NormalizeUnquotedSpaces([]byte(expr))))
 	if issues.Err() != nil {
 		return nil, false
 	}

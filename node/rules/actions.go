@@ -7,13 +7,14 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/policy"
 	decide "quorumta/smtp/rules"
 )
 
-// unusableActions returns warnings about the table values that policy rules take as their verdict, but that are not
+// unusableActions returns defects for the table values that policy rules take as their verdict, but that are not
 // valid actions.
-func (v *tableReview) unusableActions() (out []string) {
+func (v *tableReview) unusableActions() (out []diagnostic.Finding) {
 	f := v.file
 	filter := &config.Router{Name: policy.FilterVar}
 	if i := slices.IndexFunc(f.Routers, func(r config.Router) bool { return r.Name == filter.Name }); i >= 0 {
@@ -29,7 +30,7 @@ func (v *tableReview) unusableActions() (out []string) {
 				continue
 			}
 			checked[name] = true
-			isTested := testedValues(name, conditions)
+			isTested := v.testedValues(name, conditions)
 			out = append(out, v.invalidValues(name, func(text string) error {
 				if policy.IsPlainRefusal(text) || isTested(text) {
 					return nil
@@ -58,18 +59,14 @@ func checkAction(rule, text string, checkFilter func(string) error) error {
 
 // testedValues returns a function that reports whether one of the expressions that use a table quotes the start of a
 // value. Such a value has a meaning of its own, and probably never becomes an action or a next hop.
-func testedValues(table string, expressions []string) func(value string) bool {
+func (v *tableReview) testedValues(table string, expressions []string) func(value string) bool {
 	var quoted []string
 	for _, expr := range expressions {
-		if !strings.Contains(strings.ReplaceAll(expr, "`", ""), "lookups."+table+".") {
-			continue
-		}
-		for _, literal := range stringLiteral.FindAllString(expr, -1) {
-			if text := literal[1 : len(literal)-1]; text != "" {
-				quoted = append(quoted, text)
-			}
+		if a := v.analyzer.Analyze(expr); a.Uses("lookups." + table) {
+			quoted = append(quoted, a.Literals...)
 		}
 	}
+	quoted = slices.DeleteFunc(quoted, func(text string) bool { return text == "" })
 	return func(value string) bool {
 		word, _, _ := strings.Cut(value, " ")
 		transport, _, _ := strings.Cut(word, ":")

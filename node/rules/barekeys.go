@@ -45,15 +45,16 @@ func newOwnDomains(f *config.File) (*ownDomains, error) {
 // namedListeners returns "" and the strings with which the rules may compare client.listener.
 func namedListeners(f *config.File) []string {
 	names := []string{""}
+	z := f.Env().NewAnalyzer()
 	for _, r := range slices.Concat(f.Policy.Connect, f.Policy.RCPT) {
 		for _, expr := range ruleExpressions(&r) {
-			used := f.Env().References(expr)
-			if !used.Names["client.listener"] {
+			used := z.Analyze(expr)
+			if !used.Uses("client.listener") {
 				continue
 			}
 			names = append(names, used.Literals...)
 			for name, list := range f.Lists {
-				if used.Names["lists."+name] {
+				if used.Uses("lists." + name) {
 					names = append(names, list.List[:min(len(list.List), maxListedListeners)]...)
 				}
 			}

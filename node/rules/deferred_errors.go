@@ -91,7 +91,7 @@ func checkRemoteLookup(l *lookups.Lookup) error {
 	return sqldb.CheckDSN(l.SQL.Driver, dsn)
 }
 
-// EncodingWarnings returns warnings about lines that are not UTF-8 in DSN templates and password files. Aliases
+// EncodingWarnings returns warnings about lines that are not UTF-8 in DSN templates and password files. ReviewTables
 // covers alias files.
 func EncodingWarnings(f *config.File) []string {
 	var files []string

@@ -46,6 +46,7 @@ func compileEgressExpressions(f *config.File, s *keys.SMTP, out *egress.Settings
 		}
 		l := egress.Login{
 			Hosts: x.Hosts, If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, Over: egress.Trust(x.MinSecurity), Optional: x.Optional, PerHost: x.PerHost,
+			ByHost: f.SelectsByHost(&x), Fixed: !config.HasExpression(x.Password),
 		}
 		if l.Texts, err = loginTemplates(f, &x); err != nil {
 			return err

@@ -80,7 +80,7 @@ func CheckFIPS(f *config.File) error {
 	return all
 }
 
-// unapprovedSettings lists the settings of f that need unapproved algorithms. PasswordHashWarnings covers password
+// unapprovedSettings lists the settings of f that need unapproved algorithms. hashFindings covers password
 // hashes, and other checks report unreadable files.
 func unapprovedSettings(f *config.File) (all []unapproved) {
 	add := func(path, algorithm, advice string) {

@@ -3,13 +3,13 @@ package rules
 import (
 	"crypto/fips140"
 	"errors"
-	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/lookups"
 	"quorumta/internal/policy/table"
 	"quorumta/internal/security/login/hash"
@@ -35,47 +35,32 @@ func awaitsUsers(f *config.File, l *lookups.Lookup) bool {
 	return l.Name != "" && err == nil && info.Size() > 0 && slices.ContainsFunc(f.Logins, func(row config.Login) bool { return PasswordTable(row.Password) == l.Name })
 }
 
-// maxHashWarnings limits the individual warnings per table.
-const maxHashWarnings = 20
-
-// PasswordHashWarnings returns warnings about entries in password tables that are not usable hashes. Locked
-// accounts are not reported.
-func PasswordHashWarnings(f *config.File) []string { return newTableReview(f, nil).hashWarnings() }
-
-// hashWarnings implements PasswordHashWarnings.
-func (v *tableReview) hashWarnings() (out []string) {
+// hashFindings returns warnings about entries in password tables that are not usable hashes. Locked accounts are not
+// reported.
+func (v *tableReview) hashFindings() (found []diagnostic.Finding) {
 	for _, row := range v.file.Logins {
-		if file, ok := v.Lookup(PasswordTable(row.Password)).(*table.File); ok {
-			out = append(out, unusableHashes(file, row)...)
+		file, ok := v.Lookup(PasswordTable(row.Password)).(*table.File)
+		if !ok {
+			continue
+		}
+		for e := range table.Values(file) {
+			if problem := hashProblem(e.Text, row); problem != "" {
+				found = append(found, lineFinding(e.File, e.Line, e.Key, problem, false))
+			}
 		}
 	}
-	return out
+	return found
 }
 
-// unusableHashes returns the warnings of PasswordHashWarnings for one table.
-func unusableHashes(file *table.File, row config.Login) (out []string) {
-	more := 0
-	file.Texts(func(line int, text string) bool {
-		desc := ""
-		switch stored, err := hash.Parse(text, row.Plain); {
-		case errors.Is(err, hash.ErrPlain):
-			desc = "the password is in plaintext; replace it with a hash (openssl passwd -6), or set plain: true on authentication backend " + row.Name
-		case errors.Is(err, hash.ErrUnknown), errors.Is(err, hash.ErrCostly), errors.As(err, new(*fips.Error)):
-			desc = err.Error() + "; this user cannot log in through authentication backend " + row.Name
-		case err == nil && fips140.Enabled() && stored.Unapproved() != "":
-			desc = "the hash needs " + stored.Unapproved() + ", which FIPS 140-3 mode does not approve; replace it with a SHA-2 hash (openssl passwd -6)"
-		default:
-			return true
-		}
-		if len(out) == maxHashWarnings {
-			more++
-			return true
-		}
-		out = append(out, fmt.Sprintf("%s:%d: %s", file.Path(), line, desc))
-		return true
-	})
-	if more > 0 {
-		out = append(out, fmt.Sprintf("%s: %d more lines have errors", file.Path(), more))
+// hashProblem explains why a backend cannot use a stored password, or returns "".
+func hashProblem(text string, row config.Login) string {
+	switch stored, err := hash.Parse(text, row.Plain); {
+	case errors.Is(err, hash.ErrPlain):
+		return "the password is in plaintext; replace it with a hash (openssl passwd -6), or set plain: true on authentication backend " + row.Name
+	case errors.Is(err, hash.ErrUnknown), errors.Is(err, hash.ErrCostly), errors.As(err, new(*fips.Error)):
+		return err.Error() + "; this user cannot log in through authentication backend " + row.Name
+	case err == nil && fips140.Enabled() && stored.Unapproved() != "":
+		return "the hash needs " + stored.Unapproved() + ", which FIPS 140-3 mode does not approve; replace it with a SHA-2 hash (openssl passwd -6)"
 	}
-	return out
+	return ""
 }

@@ -2,23 +2,19 @@ package rules
 
 import (
 	"bytes"
-	"fmt"
 	"strings"
 	"time"
 
 	"quorumta/delivery/route/aliases"
-	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/system/textfile"
 )
 
-// Included returns warnings about the :include: files of aliases, and about empty alias files, which a failed
-// export leaves. Aliases checks the alias files themselves.
-func Included(f *config.File) []string {
-	var out []string
+// includedFindings returns the findings about empty alias files, and about the files that aliases include.
+func (v *tableReview) includedFindings() (out []diagnostic.Finding) {
+	f := v.file
 	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.LineProblem) {
-		for _, failure := range errs {
-			out = append(out, path+":"+failure.String())
-		}
+		out = append(out, aliasLineFindings(path, errs)...)
 	}}
 	seen := map[string]bool{}
 	for _, r := range f.Routers {
@@ -31,7 +27,7 @@ func Included(f *config.File) []string {
 			case err != nil || seen[path]:
 				continue
 			case len(bytes.TrimSpace(text)) == 0:
-				out = append(out, path+" is empty, so it defines no aliases")
+				out = append(out, lineFinding(path, 0, "empty", "the file is empty, so it defines no aliases", false))
 			}
 			seen[path] = true
 			if !bytes.Contains(text, []byte(":include:")) {
@@ -40,7 +36,8 @@ func Included(f *config.File) []string {
 			table, _ := aliases.ParseTable(string(text))
 			for _, e := range table.All {
 				if strings.Contains(e.Items, ":include:") {
-					out = append(out, checkIncludes(&files, path, e, seen)...)
+					unreadable := checkIncludes(&files, path, e, seen) // it also appends to out
+					out = append(out, unreadable...)
 				}
 			}
 		}
@@ -49,19 +46,19 @@ func Included(f *config.File) []string {
 }
 
 // checkIncludes returns a warning for each unreadable file that e includes and that is not in seen.
-func checkIncludes(files *aliases.Files, path string, e aliases.Entry, seen map[string]bool) []string {
+func checkIncludes(files *aliases.Files, path string, e aliases.Entry, seen map[string]bool) []diagnostic.Finding {
 	items, err := aliases.Parse(e.Items)
 	if err != nil {
-		return nil // Aliases reports it
+		return nil // aliasFindings reports it
 	}
-	var out []string
+	var out []diagnostic.Finding
 	for _, item := range items {
 		if item.Kind != aliases.Include || seen[item.Text] {
 			continue
 		}
 		seen[item.Text] = true
 		if _, err := files.Include([]aliases.Item{item}); err != nil {
-			out = append(out, fmt.Sprintf("%s:%d: %v", path, e.Line, err))
+			out = append(out, lineFinding(path, e.Line, item.Text, err.Error(), false))
 		}
 	}
 	return out

@@ -22,10 +22,10 @@ func TestIncludedFilesAreValidated(t *testing.T) {
 	}
 	f := load(t, dir, "")
 	f.Routers[0].Redirect = &config.Redirect{Files: []string{dir + "/aliases", dir + "/empty"}}
-	warnings := strings.Join(Included(f), "\n")
-	for _, want := range []string{dir + "/staff:2: the line is not valid UTF-8", dir + "/aliases:3: ", "/gone", dir + "/empty is empty"} {
+	warnings := strings.Join(linesOf(newTableReview(f, nil).includedFindings()), "\n")
+	for _, want := range []string{dir + "/staff:2: the line is not valid UTF-8", dir + "/aliases:3: ", "/gone", dir + "/empty: the file is empty"} {
 		if !strings.Contains(warnings, want) {
-			t.Errorf("Included() lacks %s:\n%s", want, warnings)
+			t.Errorf("includedFindings() lacks %s:\n%s", want, warnings)
 		}
 	}
 }

@@ -7,12 +7,13 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/policy"
 )
 
 // unusableNextHops returns warnings about the values of tables and of the environment that routers cannot use as next
 // hops.
-func (v *tableReview) unusableNextHops() (out []string) {
+func (v *tableReview) unusableNextHops() (out []diagnostic.Finding) {
 	f := v.file
 	constant := policy.Partial{Env: f.Env()}
 	var conditions []string
@@ -23,7 +24,7 @@ func (v *tableReview) unusableNextHops() (out []string) {
 		for _, host := range append(slices.Concat(r.Hosts...), r.Fallback...) {
 			if m := valueLookup.FindStringSubmatch(host); m != nil {
 				name := strings.Trim(m[2], "`")
-				isTested := testedValues(name, conditions)
+				isTested := v.testedValues(name, conditions)
 				out = append(out, v.invalidValues(name, func(text string) error {
 					if isTested(text) {
 						return nil
@@ -38,7 +39,7 @@ func (v *tableReview) unusableNextHops() (out []string) {
 			}
 			text, _ := t.Eval(&policy.Facts{}) // the check of the next hops reports a failure
 			if err := check(text); err != nil {
-				out = append(out, f.ErrorAt(fmt.Sprintf("routers[%d]", i), err.Error()).Error())
+				out = append(out, f.FindingAt(fmt.Sprintf("routers[%d]", i), err.Error(), host))
 			}
 		}
 	}

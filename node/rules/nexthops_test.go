@@ -13,8 +13,8 @@ func TestImpossibleNextHopIsReported(t *testing.T) {
 		"nets":          "192.0.2.0/24\n", "list": "a.example\n", "shapes": "/a/ b\n", "x": "",
 		"virtual": "a.example [192.0.2.1]:2525\nb.example [192.0.2.1] 2525\nc.example error:5.1.1 Closed in 2020\n",
 	})
-	if got := TableWarnings(f); len(got) != 1 || !strings.Contains(got[0], "virtual:2") || !strings.Contains(got[0], "a number is not a host") {
-		t.Errorf("TableWarnings() = %q, want one warning about the number on line 2", got)
+	if got := linesOf(newTableReview(f, nil).tableFindings(true)); len(got) != 1 || !strings.Contains(got[0], "virtual:2") || !strings.Contains(got[0], "a number is not a host") {
+		t.Errorf("tableFindings() = %q, want one warning about the number on line 2", got)
 	}
 }
 
@@ -57,16 +57,16 @@ func TestUnusableTableLinesAreNamed(t *testing.T) {
 			edits = append(edits, "name: out, hosts: [out.example]", c.router+`, hosts: ["${lookups.t.find(rcpt)}"]`)
 		}
 		f, _ := relayPolicy(t, c.rules, edits...)
-		got := strings.Join(TableWarnings(f), "\n")
+		got := strings.Join(linesOf(newTableReview(f, nil).tableFindings(true)), "\n")
 		if strings.HasPrefix(got, path+":2") != (c.want != "") || !strings.Contains(got, c.want) || strings.Contains(got, "secret") {
-			t.Errorf("%s%s with %q: TableWarnings() = %q, want %q", c.rules, c.router, c.value, got, c.want)
+			t.Errorf("%s%s with %q: tableFindings() = %q, want %q", c.rules, c.router, c.value, got, c.want)
 		}
 	}
 }
 
 func TestURLFromAnExpressionIsReported(t *testing.T) {
 	f, _ := relayPolicy(t, acceptTrusted, "[out.example]", `['${"smtp://" + hostname}']`)
-	if got := TableWarnings(f); len(got) != 1 || !strings.Contains(got[0], "is a URL") {
-		t.Errorf("TableWarnings() = %q, want one warning about the URL", got)
+	if got := linesOf(newTableReview(f, nil).tableFindings(true)); len(got) != 1 || !strings.Contains(got[0], "is a URL") {
+		t.Errorf("tableFindings() = %q, want one warning about the URL", got)
 	}
 }

@@ -8,11 +8,13 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/lookups"
 	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/table"
 	"quorumta/mail"
+	"quorumta/node/internal/tablecheck"
 	"quorumta/smtp/rates"
 )
 
@@ -73,14 +75,11 @@ func compileRate(env *policy.Env, r *value.Rate) (x rates.Rate, err error) {
 // the table's name, the default value and the text after the expression.
 var valueLookup = regexp.MustCompile("^([^$]*)\\$\\{\\s*lookups\\.(`[^`]+`|\\w+)\\.(?:get|find)\\((?:[^()]|\\([^()]*\\))*?(?:,\\s*['\"]([^'\"]+)['\"])?\\s*\\)\\s*\\}([^$]*)$")
 
-// maxValueWarnings limits the warnings about the values of one table.
-const maxValueWarnings = 20
-
 // maxCachedValues limits the valid values of one table that are checked only once.
 const maxCachedValues = 1000
 
-// unusableLimits returns warnings about table values that rate limits cannot use.
-func (v *tableReview) unusableLimits() (out []string) {
+// unusableLimits returns defects for table values that rate limits cannot use.
+func (v *tableReview) unusableLimits() (out []diagnostic.Finding) {
 	f := v.file
 	for i := range f.Rates {
 		r := &f.Rates[i]
@@ -97,7 +96,7 @@ func (v *tableReview) unusableLimits() (out []string) {
 				return nil
 			}
 			if err := check(m[3]); m[3] != "" && err != nil {
-				out = append(out, f.ErrorAt(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error()).Error())
+				out = append(out, f.DefectAt(fmt.Sprintf("rates[%d].%s", i, l.Key), err.Error(), m[3]))
 			}
 			out = append(out, v.invalidValues(strings.Trim(m[2], "`"), check)...)
 		}
@@ -105,21 +104,18 @@ func (v *tableReview) unusableLimits() (out []string) {
 	return out
 }
 
-// invalidValues returns a warning for each value of the named local table for which check fails.
-func (v *tableReview) invalidValues(name string, check func(text string) error) (out []string) {
-	f := v.file
-	path := fmt.Sprintf("lookups[%d]", slices.IndexFunc(f.Lookups, func(l lookups.Lookup) bool { return l.Name == name }))
+// invalidValues returns a defect for each value of the named local table for which check fails.
+func (v *tableReview) invalidValues(name string, check func(text string) error) (out []diagnostic.Finding) {
+	index := slices.IndexFunc(v.file.Lookups, func(l lookups.Lookup) bool { return l.Name == name })
 	valid := map[string]bool{} // a large table usually has few distinct values
 	for a := range table.Values(v.Lookup(name)) {
 		if valid[a.Text] {
 			continue
 		}
-		switch err := check(a.Text); {
-		case err != nil && len(out) == maxValueWarnings:
-			return append(out, cmp.Or(a.File, f.Path())+": further values are invalid too")
-		case err != nil:
-			out = append(out, tableWarning(f, path, table.LineError{File: a.File, Line: a.Line, Message: err.Error()}))
-		case len(valid) < maxCachedValues:
+		if err := check(a.Text); err != nil {
+			at := tablecheck.LookupPosition(index, a.File, a.Line)
+			out = append(out, v.locate(tablecheck.Problem{Position: at, Message: err.Error(), Entry: a.Key + " " + a.Text, Harmful: true}))
+		} else if len(valid) < maxCachedValues {
 			valid[a.Text] = true
 		}
 	}

@@ -1,28 +1,82 @@
 package rules
 
 import (
+	"cmp"
+	"fmt"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"time"
 
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/lookups"
+	"quorumta/internal/policy"
 	"quorumta/internal/policy/table"
 	"quorumta/node/internal/tablecheck"
 )
 
-// ReviewTables returns the results of Aliases, Included, TableWarnings and PasswordHashWarnings, and a function that
-// returns advice on the remaining lines that cannot work as they are written. It parses each file once. opened, which
-// may be nil or discarded, supplies the tables of f that are already loaded.
-func ReviewTables(f *config.File, opened *Opened) (warnings []string, advice func() []string) {
+// ReviewTables returns the findings about the entries of tables, lists, networks and alias files, ordered by position.
+// It parses each file once. opened, which may be nil or discarded, supplies the tables of f that are already loaded.
+func ReviewTables(f *config.File, opened *Opened) []diagnostic.Finding {
 	v := newTableReview(f, opened)
-	warnings = slices.Concat(v.aliasWarnings(true), Included(f), v.tableWarnings(true), v.hashWarnings())
-	return warnings, func() []string { return tablecheck.Advice(f, v, warnings) }
+	found := slices.Concat(v.aliasFindings(true), v.includedFindings(), v.tableFindings(true), v.hashFindings())
+	for _, p := range tablecheck.Find(f, v.analyzer, v) {
+		found = append(found, v.locate(p))
+	}
+	return onePerLine(found)
+}
+
+// UnusableEntries returns the findings about entries of tables and alias files that a node cannot apply as they are
+// written. It omits those that no mail server would act on, such as duplicate keys.
+func UnusableEntries(f *config.File) (lines []string) {
+	v := newTableReview(f, nil)
+	for _, x := range onePerLine(slices.Concat(v.tableFindings(false), v.aliasFindings(false), v.includedFindings(), v.hashFindings())) {
+		lines = append(lines, x.String())
+	}
+	return lines
+}
+
+// onePerLine sorts findings by position, and keeps only the first defect about each line of a file, or else the first
+// warning. Several lookups or routers may read the same file.
+func onePerLine(found []diagnostic.Finding) []diagnostic.Finding {
+	rank := map[bool]int{true: 0, false: 1}
+	slices.SortStableFunc(found, func(a, b diagnostic.Finding) int {
+		if order := cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line); order != 0 {
+			return order
+		}
+		return rank[a.Harmful] - rank[b.Harmful]
+	})
+	found = slices.CompactFunc(found, func(a, b diagnostic.Finding) bool {
+		return a.InTable && a.Line > 0 && a.Line == b.Line && a.File == b.File
+	})
+	return diagnostic.Distinct(found)
+}
+
+// locate converts a problem to a finding.
+func (v *tableReview) locate(p tablecheck.Problem) diagnostic.Finding {
+	if !p.Inline {
+		return lineFinding(p.Source, p.Line, p.Entry, p.Message, p.Harmful)
+	}
+	x := v.file.FindingAt(p.Source, fmt.Sprintf("pair %d: %s", p.Line, p.Message), p.Entry)
+	x.Harmful = p.Harmful
+	return x
+}
+
+// lineFinding returns a finding about a line of a table file, or about the whole file if line is 0. entry identifies the
+// line. The key omits the directory, because a node reads the same file from several copies.
+func lineFinding(path string, line int, entry, message string, harmful bool) diagnostic.Finding {
+	return diagnostic.Finding{
+		Fault:   diagnostic.Fault{File: path, Line: line, Message: message},
+		Harmful: harmful, InTable: true, Key: diagnostic.NewKey(filepath.Base(path), entry, strconv.FormatBool(harmful)),
+	}
 }
 
 // tableReview loads the tables and alias files of a configuration on first use. It implements tablecheck.Files.
 type tableReview struct {
-	file *config.File
+	file     *config.File
+	analyzer *policy.Analyzer
 	// tables is indexed like Directories.open, and aliasFiles by path.
 	tables     map[string]table.Table
 	aliasFiles map[string]aliasFile
@@ -31,12 +85,12 @@ type tableReview struct {
 // aliasFile is an alias file and its errors. table is nil if the file is unusable.
 type aliasFile struct {
 	table  *aliases.Table
-	errors []string
+	errors []diagnostic.Finding
 }
 
 // newTableReview returns a tableReview that reuses the table files in opened, which may be nil.
 func newTableReview(f *config.File, opened *Opened) *tableReview {
-	v := &tableReview{file: f, tables: map[string]table.Table{}, aliasFiles: map[string]aliasFile{}}
+	v := &tableReview{file: f, analyzer: f.Env().NewAnalyzer(), tables: map[string]table.Table{}, aliasFiles: map[string]aliasFile{}}
 	if opened == nil {
 		return v
 	}
@@ -81,13 +135,11 @@ func (v *tableReview) Aliases(path string) *aliases.Table {
 		return x.table
 	}
 	files := aliases.Files{Now: time.Now, Told: func(path string, errs []aliases.LineProblem) {
-		for _, failure := range errs {
-			x.errors = append(x.errors, path+":"+failure.String())
-		}
+		x.errors = append(x.errors, aliasLineFindings(path, errs)...)
 	}}
 	t, err := files.Table(path)
 	if err != nil {
-		x.errors = append(x.errors, err.Error())
+		x.errors = append(x.errors, unreadableAliases(path, err))
 	}
 	x.table = t
 	v.aliasFiles[path] = x

@@ -2,12 +2,15 @@ package rules
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
+	"quorumta/node/internal/tablecheck"
 )
 
 const reviewBase = `node: n1
@@ -25,12 +28,29 @@ func reviewed(t *testing.T, settings, lines string) *config.File {
 	return loaded(t, t.TempDir(), map[string]string{"x": "x", "t": "# comment\n" + lines + "\n", "quorumta.yaml": reviewBase + settings + "\n"})
 }
 
+// linesOf formats findings.
+func linesOf(found []diagnostic.Finding) (lines []string) {
+	for _, x := range found {
+		lines = append(lines, x.String())
+	}
+	return lines
+}
+
 // adviceFor returns the advice on a configuration as for reviewed, with paths relative to its directory.
 func adviceFor(t *testing.T, settings, lines string) []string {
 	t.Helper()
 	f := reviewed(t, settings, lines)
-	_, advise := ReviewTables(f, opened(t, f))
-	advice := advise()
+	v := newTableReview(f, opened(t, f))
+	reported := map[int]bool{}
+	for _, x := range v.tableFindings(true) {
+		reported[x.Line] = true
+	}
+	var advice []string
+	for _, p := range tablecheck.Find(f, v.analyzer, v) {
+		if !reported[p.Line] {
+			advice = append(advice, v.locate(p).String())
+		}
+	}
 	for i := range advice {
 		advice[i] = strings.TrimPrefix(advice[i], filepath.Dir(f.Path())+"/")
 	}
@@ -136,36 +156,6 @@ func TestAdviceNamesLinesThatCannotWork(t *testing.T) {
 	}
 }
 
-func TestAdviceOnAliasesThatTakeForeignMail(t *testing.T) {
-	const (
-		aliases = "{name: a, redirect: {files: [t]}}"
-		out     = "{name: out, mx: {}}"
-		ours    = `rcpt.domain in ["corp.example"]`
-	)
-	for _, c := range []struct {
-		routers, line string
-		warns         bool
-	}{
-		{routers: aliases + "," + out, warns: true},
-		{routers: "{name: a, redirect: {lookups: [t]}}," + out, warns: true},
-		{routers: "{name: a, if: '!sender.domain.endsWith(\"x\")', redirect: {files: [t]}}," + out, warns: true},
-		{routers: "{name: in, if: '" + ours + "', hosts: [in.example]}," + aliases + "," + out, warns: true},
-		{routers: `{name: routes, hosts: ["${lookups.p.find(rcpt)}"]},` + aliases + "," + out, warns: true},
-		{routers: aliases + "," + out, line: "corp.example anything\neve@corp.example eve@x.example\n@corp.example desk"},
-		{routers: "{name: a, if: '" + ours + "', redirect: {files: [t]}}," + out},
-		{routers: "{name: a, if: rcpt.domain in hostnames, redirect: {files: [t]}}," + out},
-		{routers: "{name: a, redirect: {files: [t], key: rcpt.local}}," + out},
-		{routers: "{name: first, if: '!(" + ours + ")', mx: {}}," + aliases + "," + out},
-		{routers: aliases + ",{name: in, if: '" + ours + "', hosts: [in.example]}"},
-	} {
-		settings := "lookups: [{name: t, file: t}, {name: p, pairs: a.example=b.example}]\nrouters: [" + c.routers + "]"
-		got := adviceFor(t, settings, cmp.Or(c.line, "info ann@x.example\nsales ben@x.example"))
-		if warns := len(got) == 1 && strings.HasPrefix(got[0], "t:2: ") && strings.Contains(got[0], "info@customer.example"); warns != c.warns || (!warns && len(got) > 0) {
-			t.Errorf("routers %s: got %q, want a warning: %t", c.routers, got, c.warns)
-		}
-	}
-}
-
 func TestAdviceCoversIncludedFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "staff")
 	if err := os.WriteFile(path, []byte("# Ott, Ben <b@x.example>\nMeier, Anna <a@x.example>\n:include:"+path+"\n"), 0o600); err != nil {
@@ -177,17 +167,6 @@ func TestAdviceCoversIncludedFiles(t *testing.T) {
 	}
 }
 
-func TestAdviceIsLimitedToTheFirstLines(t *testing.T) {
-	var lines strings.Builder
-	for i := range 500 {
-		lines.WriteString("\u200e" + strings.Repeat("a", i+1) + ": ann\n")
-	}
-	got := adviceFor(t, "routers: [{name: a, redirect: {files: [t]}}]", lines.String())
-	if len(got) != 10 || !strings.HasPrefix(got[9], "t:11: ") || !strings.Contains(got[9], "later entries") {
-		t.Errorf("got %q, want warnings about lines 2 to 11, and a note about the rest", got)
-	}
-}
-
 func TestReviewReadsNoLoadedTableAgain(t *testing.T) {
 	f := reviewed(t, "lookups: [{name: t, file: t}]\npolicy: {rcpt: [{name: r, verdict: lookups.t.find(sender)}]}", "\u200ea.example REJCT\n\u200eb.example REJECT")
 	o := opened(t, f)
@@ -195,8 +174,73 @@ func TestReviewReadsNoLoadedTableAgain(t *testing.T) {
 	if err := os.Remove(f.Lookups[0].File); err != nil {
 		t.Fatal(err)
 	}
-	warnings, advise := ReviewTables(f, o)
-	if advice := advise(); len(warnings) != 1 || len(advice) != 1 || !strings.Contains(advice[0], "t:3: ") {
-		t.Errorf("got %q and %q, want one warning for each line", warnings, advice)
+	if got := linesOf(ReviewTables(f, o)); len(got) != 2 || !strings.Contains(got[1], "t:3: ") {
+		t.Errorf("got %q, want one finding for each line", got)
+	}
+}
+
+// Settings that use the file t.
+const (
+	usesList    = "lists: {t: {file: t}}\npolicy: {rcpt: [{name: r, if: sender in lists.t, do: reject}]}"
+	usesNets    = "nets: {t: {file: t}}\npolicy: {rcpt: [{name: r, if: client.ip in nets.t, do: accept}]}"
+	usesAccess  = "lookups: [{name: t, file: t}]\npolicy: {rcpt: [{name: r, verdict: lookups.t.find(sender)}]}"
+	usesCIDR    = "lookups: [{name: t, file: t, form: nets}]\npolicy: {rcpt: [{name: r, verdict: lookups.t.find(client.ip)}]}"
+	usesAliases = "routers: [{name: a, redirect: {files: [t]}}]"
+)
+
+func TestOnlyUselessLinesAreDefects(t *testing.T) {
+	for _, c := range []struct {
+		settings, lines string
+		harmful         bool
+	}{
+		{usesList, "*@spam.example", true},
+		{usesList, "@spam.example", true},
+		{usesList, "spam.example", true},
+		{usesList, "a@b.example\n!c@b.example", true},
+		{usesList, "a@b.example c@b.example", true},
+		{usesList, "a@b.example since last May", false},
+		{usesList, "", false},
+		{usesNets, "10.0.0.0/8\n!10.1.2.3", true},
+		{usesNets, "10.0.0.0/8\n10.1.2.3/8", true},
+		{usesNets, "10.0.0.1 10.0.0.2", true},
+		{usesNets, "10.0.0.1 printer.corp.example", false},
+		{usesAccess, "a.example OK\na.example REJECT", true},
+		{usesAccess, "a.example OK\na.example OK", false},
+		{usesAccess, "a.example REJCT", true},
+		{usesCIDR, "10.0.0.0/8 OK\n10.1.2.3 REJECT", true},
+		{usesCIDR, "10.0.0.0/8 OK\n10.1.2.3 OK", false},
+		{usesAliases, "info: ann\ninfo: ben", true},
+		{usesAliases, "info: ann\ninfo:  ann", false},
+	} {
+		got := ReviewTables(reviewed(t, c.settings, c.lines), nil)
+		if len(got) != 1 || got[0].Harmful != c.harmful || !got[0].InTable {
+			t.Errorf("%s\nwith %q: got %q, want one finding that is a defect: %t", c.settings, c.lines, got, c.harmful)
+		}
+	}
+}
+
+// However many defects a table has, and wherever they move, exactly the added line is new.
+func TestOnlyAnAddedLineHasANewKey(t *testing.T) {
+	for settings, format := range map[string]string{
+		usesList: "@spam%d.example\n", usesNets: "10.0.%d.1/8\n", usesAccess: "a%d.example REJCT\n", usesCIDR: "10.0.%d.0/24 REJECT\n", usesAliases: "a%d: b@x.example; c@x.example\n",
+	} {
+		lines := map[string]string{usesNets: "10.0.0.0/8\n", usesCIDR: "10.0.0.0/8 OK\n"}[settings]
+		old := ""
+		for i := range 50 {
+			old += fmt.Sprintf(format, i)
+		}
+		known := map[string]bool{}
+		for _, x := range ReviewTables(reviewed(t, settings, lines+old), nil) {
+			known[x.Key] = true
+		}
+		var added []diagnostic.Finding
+		for _, x := range ReviewTables(reviewed(t, settings, lines+fmt.Sprintf(format, 99)+old), nil) {
+			if !known[x.Key] {
+				added = append(added, x)
+			}
+		}
+		if len(known) != 50 || len(added) != 1 || added[0].Line != 2+strings.Count(lines, "\n") {
+			t.Errorf("%s\nhas %d findings and then the new ones %q, want 50 and the added line", settings, len(known), added)
+		}
 	}
 }

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -174,49 +173,4 @@ func hostOptions(f *config.File, r *config.Router) route.HostOptions {
 	out.MXDomains, out.MXFail, out.FailDefer = domains(r.MX.MXDomains), domains(r.MX.MXFailDomains), domains(r.MX.FailDeferDomains)
 	out.SRV, out.Secondary = r.MX.CheckSRV, r.MX.CheckSecondaryMX
 	return out
-}
-
-// Aliases returns warnings about errors in alias files, and about entries that other mail servers interpret
-// differently.
-func Aliases(f *config.File) []string { return newTableReview(f, nil).aliasWarnings(true) }
-
-// aliasWarnings implements Aliases. The warning about owner aliases is included only if owners is set.
-func (v *tableReview) aliasWarnings(owners bool) []string {
-	f := v.file
-	var out []string
-	for _, r := range f.Routers {
-		if r.Redirect == nil {
-			continue
-		}
-		for _, path := range r.Redirect.Files {
-			table := v.Aliases(path)
-			out = append(out, v.aliasFiles[path].errors...)
-			if table == nil {
-				continue
-			}
-			for _, warning := range table.Warnings(!owners || r.ErrorsTo != nil) {
-				out = append(out, path+":"+warning.String())
-			}
-			if key, line := firstForeignAlias(f, &r, table); owners && key != "" {
-				out = append(out, fmt.Sprintf("%s:%d: router %s uses %s only if its domain is the host name of a node; other domains need their own redirect router", path, line, r.Name, key))
-			}
-		}
-	}
-	return withoutRepeats(out)
-}
-
-// firstForeignAlias returns the first entry for another domain than this node's host name, if r handles only the
-// nodes' host names. Otherwise key is "".
-func firstForeignAlias(f *config.File, r *config.Router, table *aliases.Table) (key string, line int) {
-	if strings.TrimSpace(r.If) != "rcpt.domain in hostnames" || r.Redirect.Key != "" {
-		return "", 0
-	}
-	for name, e := range table.All {
-		_, domain, qualified := strings.Cut(name, "@")
-		if qualified && domain != "localhost" && !strings.EqualFold(domain, f.Hostname) && (key == "" || e.Line < line) {
-			key = name
-			line = e.Line
-		}
-	}
-	return key, line
 }

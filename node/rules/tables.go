@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -187,102 +186,11 @@ func tableErrors(f *config.File, path string, err error) error {
 // lineSkipper is a table that skips invalid lines.
 type lineSkipper interface{ Skipped() table.LineErrors }
 
-// lineWarner is a table that reports valid lines which probably do not work as intended.
-type lineWarner interface{ Warnings() table.LineErrors }
-
 var (
 	_ lineSkipper = (*table.File)(nil)
 	_ lineSkipper = (*table.Lazy)(nil)
 	_ lineSkipper = (*table.Domains)(nil)
-	_ lineWarner  = (*table.File)(nil)
-	_ lineWarner  = (*table.Lazy)(nil)
-	_ lineWarner  = (*table.Domains)(nil)
 )
-
-// TableWarnings returns warnings about table lines that are invalid, unreachable or partly ignored, and about
-// empty tables.
-func TableWarnings(f *config.File) []string { return newTableReview(f, nil).tableWarnings(true) }
-
-// UnusableEntries returns the warnings about entries of tables and alias files that a node cannot apply as they are
-// written. It omits those that no mail server would act on, such as duplicate keys.
-func UnusableEntries(f *config.File) []string {
-	v := newTableReview(f, nil)
-	return slices.Concat(v.tableWarnings(false), v.aliasWarnings(false), Included(f), v.hashWarnings())
-}
-
-// tableWarnings implements TableWarnings. Unless all is set, it returns only the warnings about invalid lines and
-// values.
-func (v *tableReview) tableWarnings(all bool) []string {
-	f := v.file
-	var out []string
-	record := func(t table.Table, l *lookups.Lookup, path string) {
-		if t == nil || f.HasStandIn(path) {
-			return // reported elsewhere
-		}
-		if s, ok := t.(lineSkipper); ok {
-			for _, x := range s.Skipped() {
-				out = append(out, x.Error()+"; the line is skipped")
-			}
-		}
-		if !all {
-			return
-		}
-		if d, ok := t.(lineWarner); ok {
-			for _, x := range d.Warnings() {
-				out = append(out, tableWarning(f, path, x))
-			}
-		}
-		file, ok := t.(*table.File)
-		if !ok {
-			return
-		}
-		if file.Size() == 0 && l.Tag != "" {
-			out = append(out, file.Path()+": the table has no entries for the tag "+l.Tag)
-		} else if file.Size() == 0 && !awaitsUsers(f, l) {
-			out = append(out, file.Path()+": the table has no entries")
-		}
-	}
-	for i := range f.Lookups {
-		if l := &f.Lookups[i]; l.File != "" || l.Pairs != nil {
-			record(v.Lookup(l.Name), l, fmt.Sprintf("lookups[%d]", i))
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
-		if file := f.Nets[name].File; file != "" {
-			l := &lookups.Lookup{File: file, Form: "nets"}
-			record(v.open("nets."+name, l, true), l, "nets."+name)
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {
-		if file := f.Lists[name].File; file != "" {
-			record(v.List(name), &lookups.Lookup{File: file}, "lists."+name)
-		}
-	}
-	out = append(out, v.unusableLimits()...)
-	out = append(out, v.unusableNextHops()...)
-	if all {
-		out = append(out, v.unusableActions()...)
-	}
-	return withoutRepeats(out)
-}
-
-// withoutRepeats removes repeated warnings, which occur if several lookups or routers read the same file.
-func withoutRepeats(warnings []string) []string {
-	seen := map[string]bool{}
-	return slices.DeleteFunc(warnings, func(warning string) bool {
-		repeated := seen[warning]
-		seen[warning] = true
-		return repeated
-	})
-}
-
-// tableWarning formats a fault in the table that the configuration defines at path.
-func tableWarning(f *config.File, path string, x table.LineError) string {
-	if x.File != "" {
-		return x.Error()
-	}
-	return f.ErrorAt(path+".pairs", fmt.Sprintf("pair %d: %s", x.Line, x.Message)).Error()
-}
 
 // pollInterval is how often Watch checks the table files.
 const pollInterval = 500 * time.Millisecond

@@ -219,10 +219,10 @@ rates:
   - {name: t, per: sender, messages: "${sender.local}/1h"}
 `,
 	})
-	got := TableWarnings(f)
+	got := linesOf(newTableReview(f, nil).tableFindings(true))
 	want := []string{"pair 2: duplicate key", "later:2: duplicate key", `"1.000"`, "virtual:2: ", "virtual:3: ", "shapes:1: ", "pair 3: "}
 	if !slices.EqualFunc(got, want, strings.Contains) {
-		t.Errorf("TableWarnings() = %q, want %q", got, want)
+		t.Errorf("tableFindings() = %q, want %q", got, want)
 	}
 	limits, err := Rates(f, nil, nil)
 	if err != nil {

@@ -71,8 +71,8 @@ func (u *upgradeReview) reviewAliases(path string, r *config.Router) {
 	}
 	unknown := &policy.Facts{Rcpt: unknownRecipient(), Fields: policy.Fields{Queries: policy.NewOfflineCache()}}
 	canMatch, _ := policy.Partial{Env: u.Env(), Facts: unknown, Known: []string{"rcpt"}}.Condition(r.If)
-	used := u.Env().References(r.If).Names
-	if !canMatch || (used["rcpt"] && (used["lists"] || used["lookups"]) && !used["client"] && !used["sender"]) {
+	used := u.Env().NewAnalyzer().Analyze(r.If)
+	if !canMatch || (used.Uses("rcpt") && used.Uses("lists", "lookups") && !used.Uses("client", "sender")) {
 		return // tables are not loaded here, and one that is searched for the recipient selects it
 	}
 	keys, complete := u.bareKeys(r.Redirect)

@@ -163,8 +163,8 @@ routers: [{name: internet, mx: {}}]
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := rules.TableWarnings(f); len(got) != 1 {
-		t.Errorf("TableWarnings() = %q, want one warning", got)
+	if got := rules.ReviewTables(f, nil); len(got) != 1 {
+		t.Errorf("ReviewTables() = %q, want one warning", got)
 	}
 }
 

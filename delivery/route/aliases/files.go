@@ -325,7 +325,7 @@ func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
 func encodingErrors(text []byte) []LineProblem {
 	var errs []LineProblem
 	for _, f := range textfile.EncodingErrors(text, "#") {
-		errs = append(errs, LineProblem{f.Line, f.Message})
+		errs = append(errs, LineProblem{Line: f.Line, What: f.Message, Harmless: true})
 	}
 	return errs
 }

@@ -20,7 +20,7 @@ func ParseFile(list string) ([]Item, []LineProblem, error) {
 			first = m
 		}
 		if reportInvalid <= maxErrors {
-			errs = append(errs, LineProblem{m.Line, m.Error() + "; this entry is skipped, and the other list members still receive mail"})
+			errs = append(errs, LineProblem{Line: m.Line, What: m.Error() + "; this entry is skipped, and the other list members still receive mail"})
 		}
 		return !strings.HasPrefix(strings.TrimLeft(m.Item, `"`), ":")
 	}}

@@ -41,6 +41,8 @@ type indexEntry struct {
 type LineProblem struct {
 	Line int
 	What string
+	// Harmless is set if the entry may work as it is meant anyway.
+	Harmless bool
 }
 
 // String formats the fault as "line: what".
@@ -50,7 +52,7 @@ func (f LineProblem) String() string { return fmt.Sprintf("%d: %s", f.Line, f.Wh
 func ParseTable(text string) (*Table, []LineProblem) {
 	t := &Table{text: text, seed: maphash.MakeSeed(), unparsable: map[string]int{}}
 	var errs []LineProblem
-	report := func(line int, msg string) { errs = append(errs, LineProblem{line, msg}) }
+	report := func(line int, msg string) { errs = append(errs, LineProblem{Line: line, What: msg}) }
 	reportInvalid := func(line int, msg string) {
 		t.invalidLines++
 		report(line, msg)
@@ -81,9 +83,10 @@ func ParseTable(text string) (*Table, []LineProblem) {
 		if t.index[i].hash != t.index[i-1].hash {
 			continue
 		}
-		key, _ := t.entryAt(t.index[i])
+		key, repeated := t.entryAt(t.index[i])
 		if first, ok := t.Find(key); ok && first.Line != int(t.index[i].line) {
-			report(int(t.index[i].line), fmt.Sprintf("duplicate entry for %s; the one on line %d is used", key, first.Line))
+			what := fmt.Sprintf("duplicate entry for %s; the one on line %d is used", key, first.Line)
+			errs = append(errs, LineProblem{Line: repeated.Line, What: what, Harmless: strings.TrimSpace(repeated.Items) == strings.TrimSpace(first.Items)})
 		}
 	}
 	sortByLine(errs)

@@ -15,11 +15,11 @@ func (t *Table) Warnings(owned bool) []LineProblem {
 	for key, e := range t.All {
 		if list, ok := strings.CutPrefix(key, "owner-"); ok && !owned {
 			if _, ok := t.Find(list); ok {
-				owners = append(owners, LineProblem{e.Line, list})
+				owners = append(owners, LineProblem{Line: e.Line, What: list})
 			}
 		}
 		if items, err := Parse(e.Items); err == nil && len(items) == 1 && (items[0].Kind == Fail || items[0].Kind == Defer) && !strings.HasPrefix(strings.TrimLeft(e.Items, ` "`), ":") {
-			warnings = append(warnings, LineProblem{e.Line, fmt.Sprintf("%s: this alias contains :fail: or :defer:, so its other addresses receive no mail; Exim would deliver to those listed before the directive", key)})
+			warnings = append(warnings, LineProblem{Line: e.Line, What: fmt.Sprintf("%s: this alias contains :fail: or :defer:, so its other addresses receive no mail; Exim would deliver to those listed before the directive", key)})
 		}
 	}
 	sortByLine(owners)
@@ -28,7 +28,7 @@ func (t *Table) Warnings(owned bool) []LineProblem {
 		if n := len(owners) - 1; n > 0 {
 			msg += fmt.Sprintf(" (likewise for %d more)", n)
 		}
-		warnings = append(warnings, LineProblem{owners[0].Line, msg + `. To do the same, add a separate router for lists with errors_to: '"owner-" + rcpt.local + "@" + rcpt.domain'`})
+		warnings = append(warnings, LineProblem{Line: owners[0].Line, What: msg + `. To do the same, add a separate router for lists with errors_to: '"owner-" + rcpt.local + "@" + rcpt.domain'`})
 	}
 	sortByLine(warnings)
 	return warnings

@@ -38,17 +38,17 @@ func NewKey(identity ...string) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// Distinct removes the findings that repeat an earlier one at the same position, and numbers the others that share a
+// Distinct removes the findings that repeat an earlier one, and numbers the others that share a
 // key, so that one more of them counts as new. It reuses the storage of findings.
 func Distinct(findings []Finding) []Finding {
-	seen := map[Fault]bool{}
+	seen := map[Finding]bool{}
 	counts := map[string]int{}
 	distinct := findings[:0]
 	for _, f := range findings {
-		if seen[f.Fault] {
+		if seen[f] {
 			continue
 		}
-		seen[f.Fault] = true
+		seen[f] = true
 		key := f.Key
 		if n := counts[key]; n > 0 {
 			f.Key += "-" + strconv.Itoa(n)

@@ -46,7 +46,7 @@ func (Logins) AllowSingleEntry() {}
 
 // Login holds the credentials for SMTP AUTH at a next hop. User and Password are templates.
 type Login struct {
-	Hosts        []string `yaml:"hosts" type:"list of hosts" unset:"every host" show:"shown" doc:"The only hosts that receive these credentials, written as in a router's ~hosts~ or as ~*.DOMAIN~. Without a port, any port matches. A template matches the hosts that a router obtains from the same template"`
+	Hosts        []string `yaml:"hosts" type:"list of hosts" unset:"every host that a router names, but no MX host" show:"shown" doc:"The only hosts that receive these credentials, written as in a router's ~hosts~ or as ~*.DOMAIN~. Without a port, any port matches. A template matches the hosts that a router obtains from the same template"`
 	If           string   `yaml:"if" type:"condition" unset:"always" doc:"Selects the mail that uses these credentials. Variables: ~client~, ~sender~, ~rcpt~, ~message~"`
 	User         string   `yaml:"user" type:"template" unset:"required, except for ~EXTERNAL~" doc:"User name for SMTP AUTH. If it evaluates to an empty string, mail is sent without authentication"`
 	Password     string   `yaml:"password" type:"template" secret:"password" doc:"Password for SMTP AUTH. Set only one of ~password~, ~password_file~, ~token_file~ and ~oauth~"`

@@ -91,25 +91,21 @@ func (d *Domains) open(path string) (*File, error) {
 
 // Skipped returns the errors of unloadable files and of invalid lines.
 func (d *Domains) Skipped() (all LineErrors) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, path := range slices.Sorted(maps.Keys(d.broken)) {
-		all = append(all, d.broken[path].errs...)
-	}
-	for _, path := range slices.Sorted(maps.Keys(d.files)) {
+	all = d.brokenFiles()
+	for _, f := range d.loadedFiles() {
 		if len(all) < maxBrokenFiles {
-			all = append(all, d.files[path].Skipped()...)
+			all = append(all, f.Skipped()...)
 		}
 	}
 	return all
 }
 
-// Warnings is like File.Warnings for the files that are loaded.
-func (d *Domains) Warnings() (all LineErrors) {
-	for _, f := range d.loadedFiles() {
-		if len(all) < maxBrokenFiles {
-			all = append(all, f.Warnings()...)
-		}
+// brokenFiles returns the errors of the files that cannot be loaded.
+func (d *Domains) brokenFiles() (all LineErrors) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, path := range slices.Sorted(maps.Keys(d.broken)) {
+		all = append(all, d.broken[path].errs...)
 	}
 	return all
 }

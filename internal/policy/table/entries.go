@@ -4,41 +4,49 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"hash/maphash"
 	"math/bits"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
-// kinds is the set of key types in a table. Lookups skip fallback keys of absent types.
-type kinds uint8
+// Shapes is a set of the forms that a normalized key can have. Lookups skip fallback keys of shapes that a table lacks.
+type Shapes uint8
 
+// The shapes of keys.
 const (
-	address kinds = 1 << iota
-	atDomain
-	domains
-	below // .example.com
-	localAt
-	star
+	AddressShape    Shapes = 1 << iota // ann@corp.example
+	AtDomainShape                      // @corp.example
+	NameShape                          // corp.example, ann or 192.0.2
+	SubdomainsShape                    // .corp.example
+	LocalAtShape                       // ann@
+	StarShape                          // *
+
+	AnyShape = StarShape<<1 - 1
 )
 
-// kindOf classifies a normalized key.
-func kindOf(key []byte) kinds {
-	at := bytes.LastIndexByte(key, '@')
+// ShapeOf classifies a normalized key that is not empty.
+func ShapeOf[Key string | []byte](key Key) Shapes {
+	at := len(key) - 1
+	for at >= 0 && key[at] != '@' {
+		at--
+	}
 	switch {
 	case len(key) == 1 && key[0] == '*':
-		return star
+		return StarShape
 	case at == 0:
-		return atDomain
+		return AtDomainShape
 	case at > 0 && at == len(key)-1:
-		return localAt
+		return LocalAtShape
 	case at > 0:
-		return address
+		return AddressShape
 	case key[0] == '.':
-		return below
+		return SubdomainsShape
 	}
-	return domains
+	return NameShape
 }
 
 // entries is a hash table of keys. It stores only the file's text and offsets into it, because files may have
@@ -48,9 +56,9 @@ type entries struct {
 	text []byte
 	seed maphash.Seed
 	// slots is indexed by the key's hash, with linear probing.
-	slots []slot
-	count int
-	kinds kinds
+	slots  []slot
+	count  int
+	shapes Shapes
 	// untagged reports that there are keys without a tag, which also apply to the table's tag.
 	untagged bool
 }
@@ -65,12 +73,7 @@ const untaggedPrefix = 0
 func parseEntries(text []byte, o Options, errs, warnings *errorCollector) content {
 	lines := bytes.Count(text, []byte("\n")) + 1
 	e := &entries{o: o, text: text, seed: maphash.MakeSeed(), slots: make([]slot, 1<<bits.Len(uint(lines+lines/2)))}
-	number, counted := 1, 0 // the line number at offset counted
-	lineOf := func(at int) int {
-		number += bytes.Count(text[counted:at], []byte("\n"))
-		counted = at
-		return number
-	}
+	lineOf := lineFinder(text)
 	var buf, other [256]byte
 	for at := 0; ; {
 		begin, entry, after, ok := nextEntry(text, at, o.Single)
@@ -99,19 +102,20 @@ func parseEntries(text []byte, o Options, errs, warnings *errorCollector) conten
 			continue
 		}
 		if reason := wrongFormHint(raw); reason != "" && o.Form == Keys {
-			warnings.add(lineOf(begin), "%s", reason)
-		} else if reason := ignoredPart(raw, value, o); reason != "" {
-			warnings.add(lineOf(begin), "%s", reason)
+			warnings.addIneffective(lineOf(begin), raw, ineffective{reason, true})
+		} else if part := ignoredPart(raw, value, o); part.reason != "" {
+			warnings.addIneffective(lineOf(begin), entry, part)
 		}
 		if !o.Single && isQuotedCell(entry, value) {
-			warnings.add(lineOf(begin), "the quotes are part of the value; remove them if a spreadsheet added them")
+			warnings.addIneffective(lineOf(begin), raw, ineffective{reason: "the quotes are part of the value; remove them if a spreadsheet added them"})
 		}
 		key, ok := e.indexKey(buf[:0], raw)
 		if !ok {
 			continue
 		}
 		if first, duplicate := e.insert(key, begin, other[:0]); duplicate && !o.Single {
-			warnings.add(lineOf(begin), "duplicate key %s is ignored: the entry on line %d takes precedence", abbreviateKey(raw), lineAt(text, first))
+			reason := fmt.Sprintf("duplicate key %s is ignored: the entry on line %d takes precedence; keep only one", abbreviateKey(raw), lineOf(first))
+			warnings.addIneffective(lineOf(begin), entry, ineffective{reason, e.differsFrom(first, string(value))})
 		}
 	}
 }
@@ -198,7 +202,7 @@ func (e *entries) insert(key []byte, at int, buf []byte) (first int, duplicate b
 		e.untagged = true
 		key = key[1:]
 	}
-	e.kinds |= kindOf(key)
+	e.shapes |= ShapeOf(key)
 	return 0, false
 }
 
@@ -232,8 +236,8 @@ func (e *entries) valueAt(at int) string {
 	return string(text)
 }
 
-// hasKind reports whether the table has a key of type k.
-func (e *entries) hasKind(k kinds) bool { return e.kinds&k != 0 }
+// hasShape reports whether the table has a key of this shape.
+func (e *entries) hasShape(s Shapes) bool { return e.shapes&s != 0 }
 
 func (e *entries) size() int { return e.count }
 
@@ -306,7 +310,7 @@ func (e *entries) contains(text string) bool {
 	s := search{table: e}
 	key := normalizeKey(buf[:0], []byte(text))
 	at := bytes.LastIndexByte(key, '@')
-	if s.try(key) || at < 0 && e.hasKind(atDomain) && s.try(append([]byte{'@'}, key...)) || at == 0 && s.try(key[1:]) {
+	if s.try(key) || at < 0 && e.hasShape(AtDomainShape) && s.try(append([]byte{'@'}, key...)) || at == 0 && s.try(key[1:]) {
 		return true
 	}
 	return e.tryParentDomains(key[at+1:], &s)
@@ -314,6 +318,30 @@ func (e *entries) contains(text string) bool {
 
 // lineAt returns the line number of an offset, counting from 1.
 func lineAt(text []byte, at int) int { return bytes.Count(text[:at], []byte("\n")) + 1 }
+
+// lineFinder returns a function like lineAt for many offsets. It indexes the lines when it is first called.
+func lineFinder(text []byte) func(at int) int {
+	var ends []uint32
+	return func(at int) int {
+		if ends == nil {
+			end := 0
+			for line := range bytes.Lines(text) {
+				end += len(line)
+				ends = append(ends, uint32(end))
+			}
+		}
+		before, _ := slices.BinarySearch(ends, uint32(at)+1)
+		return before + 1
+	}
+}
+
+// differsFrom reports whether the entry at an offset has another value than the given one.
+func (e *entries) differsFrom(at int, value string) bool {
+	if e.o.Form == Nets {
+		return stripComment(e.valueAt(at)) != stripComment(value)
+	}
+	return e.valueAt(at) != value
+}
 
 // abbreviateKey shortens a key for an error message.
 func abbreviateKey(key []byte) string {

@@ -27,7 +27,7 @@ func (e *entries) tryFallbacks(key []byte, s *search) bool {
 	case e.tryAddressFallbacks(key, at, s):
 		return true
 	}
-	return e.hasKind(star) && s.try([]byte("*"))
+	return e.hasShape(StarShape) && s.try([]byte("*"))
 }
 
 // tryAddressFallbacks tries the fallback keys of a mail address. at is the index of its @.
@@ -39,16 +39,16 @@ func (e *entries) tryAddressFallbacks(key []byte, at int, s *search) bool {
 	}
 	var buf [128]byte
 	detailed := len(plain) < len(local)
-	if detailed && e.hasKind(address) && s.try(append(append(buf[:0], plain...), key[at:]...)) {
+	if detailed && e.hasShape(AddressShape) && s.try(append(append(buf[:0], plain...), key[at:]...)) {
 		return true
 	}
 	if e.o.Locals && (s.try(local) || detailed && s.try(plain)) {
 		return true
 	}
-	if e.hasKind(atDomain) && s.try(key[at:]) || e.hasKind(domains) && s.try(domain) || e.tryParentDomains(domain, s) {
+	if e.hasShape(AtDomainShape) && s.try(key[at:]) || e.hasShape(NameShape) && s.try(domain) || e.tryParentDomains(domain, s) {
 		return true
 	}
-	if !e.hasKind(localAt) {
+	if !e.hasShape(LocalAtShape) {
 		return false
 	}
 	return s.try(key[:at+1]) || detailed && s.try(append(append(buf[:0], plain...), '@'))
@@ -56,7 +56,7 @@ func (e *entries) tryAddressFallbacks(key []byte, at int, s *search) bool {
 
 // tryParentDomains tries the parents of a domain, nearest first.
 func (e *entries) tryParentDomains(domain []byte, s *search) bool {
-	if !e.hasKind(below) && !e.o.Subdomains || len(domain) > 0 && domain[0] == '[' {
+	if !e.hasShape(SubdomainsShape) && !e.o.Subdomains || len(domain) > 0 && domain[0] == '[' {
 		return false
 	}
 	for {
@@ -64,7 +64,7 @@ func (e *entries) tryParentDomains(domain []byte, s *search) bool {
 		if dot < 0 {
 			return false
 		}
-		if e.hasKind(below) && s.try(domain[dot:]) || e.o.Subdomains && s.try(domain[dot+1:]) {
+		if e.hasShape(SubdomainsShape) && s.try(domain[dot:]) || e.o.Subdomains && s.try(domain[dot+1:]) {
 			return true
 		}
 		domain = domain[dot+1:]

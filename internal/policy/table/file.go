@@ -37,6 +37,8 @@ type version struct {
 	summary Summary
 	// skipped lists the invalid lines.
 	skipped, ineffective LineErrors
+	// text is retained only if one of those lists has been truncated.
+	text []byte
 }
 
 // Open loads a table from a file. Errors in the file are a LineError or LineErrors.
@@ -164,19 +166,28 @@ func (f *File) read() (*version, error) {
 		return nil, (&errorCollector{list: no}).forFile(f.path)
 	}
 	text = textfile.NormalizeSpaces(text)
-	c, errs, warnings := parse(text, f.o)
+	c, errs, warnings := parse(text, f.o, false)
 	if errs.count() > 0 && c.size() == 0 {
 		return nil, errs.forFile(f.path)
 	}
-	for _, x := range textfile.EncodingErrors(text, "#") { // a legacy encoding, possibly in text that is never used
+	warnAboutEncoding(text, &errs, &warnings)
+	v := &version{
+		content: c, stamp: s, summary: Summarize(text, c.size(), errs.count()),
+		skipped: errs.forFile(f.path), ineffective: warnings.forFile(f.path),
+	}
+	if errs.more+warnings.more > 0 {
+		v.text = text
+	}
+	return v, nil
+}
+
+// warnAboutEncoding adds a warning for the valid lines in a legacy encoding, which may be in text that is never used.
+func warnAboutEncoding(text []byte, errs, warnings *errorCollector) {
+	for _, x := range textfile.EncodingErrors(text, "#") {
 		if !slices.ContainsFunc(errs.list, func(w LineError) bool { return w.Line == x.Line }) {
 			warnings.add(x.Line, "%s", x.Message)
 		}
 	}
-	return &version{
-		content: c, stamp: s, summary: Summarize(text, c.size(), errs.count()),
-		skipped: errs.forFile(f.path), ineffective: warnings.forFile(f.path),
-	}, nil
 }
 
 // checkIsText returns errors if the file as a whole is not a table, but a web page or binary data.

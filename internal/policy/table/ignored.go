@@ -19,31 +19,54 @@ var (
 	restOfNetwork = regexp.MustCompile(`(?i)^(((net)?mask\s+|/\s*)?255\.\d+\.\d+\.\d+|/\s*\d{1,3}|(-|–|to\s)\s*[0-9a-f]+[.:][0-9a-f.:]+)(\s|$)`)
 )
 
+// ineffective explains why a valid entry, or a part of it, has no effect.
+type ineffective struct {
+	reason string
+	// harmful is set unless the table probably gives the results that its author expects anyway.
+	harmful bool
+}
+
 // ignoredPart explains which part of a valid entry does not have the effect that its author probably expects.
-// It returns "" if there is none. key and value are the results of splitEntry.
-func ignoredPart(key, value []byte, o Options) string {
+// It returns the zero value if there is none. key and value are the results of splitEntry.
+func ignoredPart(key, value []byte, o Options) ineffective {
+	explain := func(harmful bool, format string) ineffective {
+		return ineffective{fmt.Sprintf(format, abbreviateKey(key)), harmful}
+	}
 	if o.Form == Nets && bytes.IndexByte(key, '%') >= 0 {
-		return fmt.Sprintf("the zone in %s is ignored, so the entry matches on every interface", abbreviateKey(key))
+		return explain(false, "the zone in %s is ignored, so the entry matches on every interface")
 	}
 	if first, columns, ok := bytes.Cut(key, []byte(",")); ok && o.Form == Nets {
-		return ignoredColumn(string(first), string(columns)+" "+string(value))
+		return ineffective{ignoredColumn(string(first), string(columns)+" "+string(value)), true}
 	}
 	switch {
 	case o.Single && o.Form == Keys && attachedComment.Match(key):
-		return fmt.Sprintf("the # is part of the entry %s: put a space before a comment", abbreviateKey(key))
+		return explain(true, "the # is part of the entry %s: put a space before a comment")
 	case o.Single && urlScheme.Match(key) && bytes.HasPrefix(value, []byte("//")):
-		return fmt.Sprintf("only %s is listed: write the host name instead of a URL", abbreviateKey(key))
+		return explain(true, "only %s is listed: write the host name instead of a URL")
 	case len(value) == 0, !o.Single && o.Form != Nets && !isIPAddress(key):
-		return ""
 	case (o.Form == Nets || isIPAddress(key)) && restOfNetwork.Match(value):
-		return fmt.Sprintf("only %s is the key, and the netmask or range after it does not apply: write a network as one word, such as 192.0.2.0/24", abbreviateKey(key))
+		return explain(true, "only %s is the key, and the netmask or range after it does not apply: write a network as one word, such as 192.0.2.0/24")
 	case o.Single && !isComment(value) && !placeholder.Match(value):
-		return fmt.Sprintf("only %s is listed, and the rest of the line is ignored: write one entry per line, quote an entry that contains spaces or colons, and start a comment with #", abbreviateKey(key))
+		return explain(hasSecondEntry(value, o.Form),
+			"only %s is listed, and the rest of the line is ignored: write one entry per line, quote an entry that contains spaces or colons, and start a comment with #")
 	}
-	return ""
+	return ineffective{}
 }
 
-// ignoredColumn is like ignoredPart for a line of a provider's feed (RFC 8805), whose columns after the network
+// domainOrAddress matches text that starts with a domain or a mail address, possibly in angle brackets after a name.
+var domainOrAddress = regexp.MustCompile(`^(\S+\.\pL{2,}(\s|$)|[^#]*<\S+@\S+>)`)
+
+// hasSecondEntry reports whether the text after the first word of a line looks like an entry, rather than a remark.
+func hasSecondEntry(rest []byte, form Form) bool {
+	if form != Nets {
+		return domainOrAddress.Match(rest)
+	}
+	word, _, _ := strings.Cut(strings.ReplaceAll(string(rest), "\t", " "), " ")
+	_, err := ParseNetwork(strings.TrimPrefix(word, "!"))
+	return err == nil && (strings.Count(word, ".") == 3 || strings.Contains(word, ":"))
+}
+
+// ignoredColumn is like the reason from ignoredPart for a line of a provider's feed (RFC 8805), whose columns after the network
 // normally describe a location.
 func ignoredColumn(network, columns string) string {
 	columns, _, _ = strings.Cut(columns, "#")

@@ -59,14 +59,6 @@ func (l *Lazy) Skipped() LineErrors {
 	return nil
 }
 
-// Warnings is like File.Warnings.
-func (l *Lazy) Warnings() LineErrors {
-	if f := l.file.Load(); f != nil {
-		return f.Warnings()
-	}
-	return nil
-}
-
 // Fresh implements Table.
 func (l *Lazy) Fresh() bool {
 	if f := l.file.Load(); f != nil {

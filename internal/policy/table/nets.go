@@ -27,8 +27,8 @@ func parseNets(text []byte, o Options, errs, warnings *errorCollector) content {
 			return networkMatcher{p}, err
 		})
 		for _, r := range rs {
-			if reason := ignoredPart([]byte(r.source), []byte(r.literal), o); reason != "" {
-				warnings.add(r.line, "%s", reason)
+			if part := ignoredPart([]byte(r.source), []byte(r.literal), o); part.reason != "" {
+				warnings.addIneffective(r.line, []byte(r.source+" "+r.literal), part)
 			}
 		}
 		rs.reportShadowed(o.Single, warnings)
@@ -59,7 +59,7 @@ func parseNets(text []byte, o Options, errs, warnings *errorCollector) content {
 	return n
 }
 
-// maxShadowCheck is the largest table that is checked for shadowed networks.
+// maxShadowCheck is the largest table without conditions or exclusions that is checked for shadowed networks.
 const maxShadowCheck = 100_000
 
 // shadowedFormat is the warning about a network, given the earlier one that contains it and its line.
@@ -70,7 +70,7 @@ const shadowedFormat = "%s never matches because it is contained in %s on line %
 func (rs rules) reportShadowed(isSet bool, warnings *errorCollector) {
 	earlier := map[netip.Prefix]*rule{}
 	blockEnd := 0
-	for i := range rs[:min(len(rs), maxShadowCheck)] {
+	for i := range rs {
 		r := &rs[i]
 		blockEnd = max(blockEnd, r.end)
 		m, ok := r.matcher.(networkMatcher)
@@ -84,7 +84,8 @@ func (rs rules) reportShadowed(isSet bool, warnings *errorCollector) {
 			}
 		}
 		if first != r && (!isSet || first.not != r.not) {
-			warnings.add(r.line, shadowedFormat, r.source, first.source, first.line)
+			differs := isSet || stripComment(first.literal) != stripComment(r.literal)
+			warnings.addIneffective(r.line, []byte(r.source+" "+r.literal), ineffective{fmt.Sprintf(shadowedFormat, r.source, first.source, first.line), differs})
 		}
 		if first == r && i >= blockEnd {
 			earlier[m.net] = r
@@ -115,9 +116,11 @@ func (n *nets) reportShadowed(warnings *errorCollector) {
 	if n.o.Single {
 		return // order does not matter in a set
 	}
+	lineOf := lineFinder(n.text)
 	n.forEachNetwork(func(at int, p netip.Prefix) {
 		if first, ok := n.find(p.Addr(), p.Bits(), nil); ok && first < at {
-			warnings.add(lineAt(n.text, at), shadowedFormat, n.keyAt(at), n.keyAt(first), lineAt(n.text, first))
+			reason := fmt.Sprintf(shadowedFormat, n.keyAt(at), n.keyAt(first), lineOf(first))
+			warnings.addIneffective(lineOf(at), []byte(n.keyAt(at)+" "+n.valueAt(at)), ineffective{reason, n.differsFrom(first, n.valueAt(at))})
 		}
 	})
 }

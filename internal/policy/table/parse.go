@@ -43,9 +43,11 @@ type content interface {
 	size() int
 }
 
-// parse parses the text of a file. errs lists invalid lines and dead lists ineffective ones. The table works
-// without both.
-func parse(text []byte, o Options) (c content, errs, warnings errorCollector) {
+// parse parses the text of a file. errs lists invalid lines and warnings lists ineffective ones, all of them if unlimited
+// is set. The table works without both.
+func parse(text []byte, o Options, unlimited bool) (c content, errs, warnings errorCollector) {
+	errs.unlimited = unlimited
+	warnings.unlimited = unlimited
 	switch o.Form {
 	case Nets:
 		c = parseNets(text, o, &errs, &warnings)
@@ -75,7 +77,7 @@ func Pairs(text string, o Options) (Table, error) {
 	if len(errs.list) > 0 {
 		return nil, errs.forFile("pairs")
 	}
-	c, errs, warnings := parse([]byte(b.String()), o)
+	c, errs, warnings := parse([]byte(b.String()), o, true)
 	if len(errs.list) > 0 {
 		return nil, errs.forFile("pairs")
 	}
@@ -92,9 +94,6 @@ type constant struct {
 	content
 	dead LineErrors
 }
-
-// Warnings is like File.Warnings. The faults name no file, and count each pair as a line.
-func (c constant) Warnings() LineErrors { return c.dead }
 
 // Lookup implements Table.
 func (c constant) Lookup(q Query) (Result, bool, error) {

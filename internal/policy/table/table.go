@@ -59,6 +59,10 @@ type LineError struct {
 	// Rejects reports that the invalid line appears to reject or exclude mail, which may be accepted without
 	// it.
 	Rejects bool
+	// Harmful reports that the table lacks an entry that the line was meant to make.
+	Harmful bool
+	// Entry is the text that identifies the line wherever it moves. It may be secret.
+	Entry string
 }
 
 // Error formats the fault as "file:line: message".
@@ -91,11 +95,31 @@ type errorCollector struct {
 	more int
 	// rejects reports that one of the omitted lines appears to reject mail.
 	rejects bool
+	// unlimited lifts the limit of maxErrors.
+	unlimited bool
+}
+
+// isFull reports whether further errors are only counted.
+func (f *errorCollector) isFull() bool { return len(f.list) == maxErrors && !f.unlimited }
+
+// addIneffective records a valid line that has no effect, or only counts it if the list is full.
+func (f *errorCollector) addIneffective(line int, entry []byte, x ineffective) {
+	if f.isFull() {
+		f.more++
+		return
+	}
+	f.list = append(f.list, LineError{Line: line, Message: x.reason, Harmful: x.harmful, Entry: identify(entry)})
+}
+
+// identify returns the LineError.Entry for the text of a line. Its spacing and a comment at its end do not count.
+func identify(text []byte) string {
+	entry, _, _ := strings.Cut(strings.Join(strings.Fields(string(text)), " "), " #")
+	return entry
 }
 
 // add records an error on a line, or only counts it if the list is full.
 func (f *errorCollector) add(line int, format string, args ...any) {
-	if len(f.list) == maxErrors {
+	if f.isFull() {
 		f.more++
 		return
 	}
@@ -108,12 +132,12 @@ var rejectPattern = regexp.MustCompile(`(?i)^\s*(?:!|if\s)|[\s:,;"](?:error:|(?:
 // addSkipped records an invalid line, and whether it appears to reject mail.
 func (f *errorCollector) addSkipped(line int, text []byte, err error) {
 	rejects := rejectPattern.Match(text[:min(len(text), 1000)])
-	if len(f.list) == maxErrors {
+	if f.isFull() {
 		f.more++
 		f.rejects = f.rejects || rejects
 		return
 	}
-	f.list = append(f.list, LineError{Line: line, Message: err.Error(), Rejects: rejects})
+	f.list = append(f.list, LineError{Line: line, Message: err.Error(), Rejects: rejects, Harmful: true, Entry: identify(text)})
 }
 
 // count returns the number of errors, including omitted ones.

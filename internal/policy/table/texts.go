@@ -10,17 +10,18 @@ import (
 // Texts calls visit with the line number and the value of each entry that a lookup can return unchanged, until
 // visit returns false.
 func (f *File) Texts(visit func(line int, text string) bool) {
-	visitTexts(f.current.Load().content, visit)
+	visitTexts(f.current.Load().content, func(r Result) bool { return visit(r.Line, r.Text) })
 }
 
-// Values yields the values that File.Texts visits, for any table that is held in memory. For pairs, File is ""
+// Values yields the values that File.Texts visits, with their keys, for any table that is held in memory. For pairs, File is ""
 // and each pair counts as a line.
 func Values(t Table) iter.Seq[Result] {
 	return func(yield func(Result) bool) {
 		more := true
 		for path, c := range contents(t) {
-			visitTexts(c, func(line int, text string) bool {
-				more = yield(Result{Text: text, File: path, Line: line})
+			visitTexts(c, func(r Result) bool {
+				r.File = path
+				more = yield(r)
 				return more
 			})
 			if !more {
@@ -66,35 +67,69 @@ func NormalizeKey(key string) string {
 // contents yields the path and the content of each loaded file of a table. The path of pairs is "".
 func contents(t Table) iter.Seq2[string, content] {
 	return func(yield func(string, content) bool) {
-		var files []*File
-		switch t := t.(type) {
-		case constant:
-			yield("", t.content)
-		case *File:
-			files = append(files, t)
-		case *Lazy:
-			files = append(files, t.file.Load())
-		case *Domains:
-			files = t.loadedFiles()
+		if c, ok := t.(constant); ok {
+			yield("", c.content)
 		}
-		for _, f := range files {
-			if f != nil && !yield(f.path, f.current.Load().content) {
+		for _, f := range filesOf(t) {
+			if !yield(f.path, f.current.Load().content) {
 				return
 			}
 		}
 	}
 }
 
+// filesOf returns the loaded files of a table.
+func filesOf(t Table) []*File {
+	switch t := t.(type) {
+	case *File:
+		return []*File{t}
+	case *Lazy:
+		if f := t.file.Load(); f != nil {
+			return []*File{f}
+		}
+	case *Domains:
+		return t.loadedFiles()
+	}
+	return nil
+}
+
+// Problems returns all invalid lines of a table that is held in memory, and all valid lines that have no effect or only
+// a part of it. For pairs, File is "" and each pair counts as a line.
+func Problems(t Table) (skipped, ineffective LineErrors) {
+	switch t := t.(type) {
+	case constant:
+		return nil, t.dead
+	case *Domains:
+		skipped = t.brokenFiles()
+	}
+	for _, f := range filesOf(t) {
+		v := f.current.Load()
+		if v.text == nil {
+			skipped = append(skipped, v.skipped...)
+			ineffective = append(ineffective, v.ineffective...)
+			continue
+		}
+		_, errs, warnings := parse(v.text, f.o, true)
+		warnAboutEncoding(v.text, &errs, &warnings)
+		skipped = append(skipped, errs.forFile(f.path)...)
+		ineffective = append(ineffective, warnings.forFile(f.path)...)
+	}
+	return skipped, ineffective
+}
+
 // visitTexts implements File.Texts.
-func visitTexts(c content, visit func(line int, text string) bool) {
+func visitTexts(c content, visit func(Result) bool) {
 	switch c := c.(type) {
 	case *entries:
 		c.visitTexts(visit)
 	case *nets:
-		c.visitTexts(func(line int, text string) bool { return visit(line, stripComment(text)) })
+		c.visitTexts(func(r Result) bool {
+			r.Text = stripComment(r.Text)
+			return visit(r)
+		})
 	case rules:
 		for _, r := range c {
-			if r.end == 0 && r.text == nil && !visit(r.line, r.literal) {
+			if r.end == 0 && r.text == nil && !visit(Result{Key: r.source, Text: r.literal, Line: r.line}) {
 				return
 			}
 		}
@@ -102,9 +137,9 @@ func visitTexts(c content, visit func(line int, text string) bool) {
 }
 
 // visitTexts implements File.Texts for a hash table.
-func (e *entries) visitTexts(visit func(line int, text string) bool) {
+func (e *entries) visitTexts(visit func(Result) bool) {
 	for x := range e.all {
-		if !visit(x.line, string(x.value)) {
+		if !visit(Result{Key: string(x.key), Text: string(x.value), Line: x.line}) {
 			return
 		}
 	}

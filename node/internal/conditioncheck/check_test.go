@@ -48,8 +48,8 @@ retry: [{name: default, steps: [F 4d 1h]}]
 // messages returns the findings about f, one per line.
 func messages(f *config.File, o Options) string {
 	var lines []string
-	for _, x := range findings(f, o) {
-		lines = append(lines, x.path+": "+x.message)
+	for _, x := range findings(f, f.Env().NewAnalyzer(), o) {
+		lines = append(lines, map[bool]string{true: "defect ", false: "warning "}[x.harmful]+x.path+": "+x.message)
 	}
 	return strings.Join(lines, "\n")
 }
@@ -75,7 +75,7 @@ func matchesSample(t *testing.T, f *config.File, condition string) bool {
 		t.Fatalf("%s: %v", condition, err)
 	}
 	matched, err := c.Eval(&policy.Facts{
-		ClientIP: netip.MustParseAddr("10.1.2.3"), Helo: "PC1.CORP.EXAMPLE", Listener: "mx", Login: "svc-erp",
+		ClientIP: netip.MustParseAddr("10.1.2.3"), Helo: "pc1.corp.example", Listener: "mx", Login: "svc-erp",
 		Sender: mail.Address{Local: "noreply", Domain: "spam.example"}, Rcpt: mail.Address{Local: "ann", Domain: "fx.xn--mller-kva.example"},
 		Fields: policy.Fields{
 			Content: content, Vars: mail.Vars{}.With("team", "sales"),
@@ -121,11 +121,8 @@ func TestSuggestedSpellingWorks(t *testing.T) {
 		{condition: `sender.matches("/^noreply@/i")`},
 		{condition: `client.login in ["svc-*"]`},
 		{condition: `client.login.startsWith("SVC-")`},
-		{condition: `client.helo.endsWith(".corp.example")`},
-		{condition: `client.helo.matches("^[a-z]+[0-9]")`},
 		{condition: `client.helo == "*.corp.example"`},
-		{condition: `client.helo.lowerAscii().startsWith("PC")`},
-		{condition: `client.helo.upperAscii() == "pc1.corp.example"`},
+		{condition: `sender.local.upperAscii() == "noreply"`},
 		{condition: `client.listener == "MX"`},
 		{condition: `string(client.ip) == "10.0.0.0/8"`},
 		{condition: `string(client.ip) in ["10.1.*"]`},
@@ -169,6 +166,7 @@ func TestWorkingConditionsGetNoWarning(t *testing.T) {
 		`sender.startsWith("SRS0=") || sender.contains("jürgen") || sender.endsWith("Ann@corp.example")`,
 		`client.helo == "PC1.corp.example" || client.helo.contains(".") || client.helo.startsWith("[")`,
 		`client.helo.matches("(?i)^pc") || client.helo.matches(r"^[0-9.]+$") || client.helo.matches("[^A-Za-z0-9.-]")`,
+		`client.helo.endsWith(".Corp.example") || client.helo.matches("^[a-z]+[0-9]") || client.helo.lowerAscii().startsWith("PC")`,
 		`client.certificate == "*.corp.example"`,
 		`client.login == "bob" && client.login == "bob@corp.example"`,
 		`client.listener in ["mx", "submission", "api", ""]`,
@@ -237,25 +235,28 @@ func TestListEntries(t *testing.T) {
 	}
 	const address, domain, both = "sender in lists.x", "sender.domain in lists.x", "sender in lists.x || sender.domain in lists.x"
 	checkWarnings(t, Options{}, map[string]string{
-		list("*@spam.example", address):                              `also test sender.domain == "spam.example"`,
-		list("*@spam.example", domain):                               `write "spam.example"`,
-		list("*@spam.example", both):                                 "the only wildcard",
-		list("@spam.example", address):                               `also test sender.domain == "spam.example"`,
-		list("spam.example", address):                                "test the list against sender.domain too",
-		list("noreply@*", address):                                   `also test sender.local == "noreply"`,
-		list("noreply@", address):                                    `also test sender.local == "noreply"`,
-		list("mail*.spam.example", domain):                           `also test sender.domain.matches(r"^mail.*\.spam\.example$")`,
-		list("a@spam.example", domain):                               "test it against sender too",
-		list(".exe", "parts.exists(p, p.extension in lists.x)"):      `write "exe"`,
-		list("@spam.example", domain):                                "",
-		list("@spam.example", both):                                  "",
-		list("a@spam.example", both):                                 "",
-		list("*.spam.example", address):                              "",
-		list(".spam.example", address):                               "",
-		list("<>", address):                                          "",
-		list("postmaster", address):                                  "",
-		list("*SPAM*", `header["Subject"] in lists.x`):               "",
-		list("spam.example", address+` || sender.trim() in lists.x`): "",
+		list("*@spam.example", address):                                                 `also test sender.domain == "spam.example"`,
+		list("*@spam.example", domain):                                                  `write "spam.example"`,
+		list("*@spam.example", both):                                                    "the only wildcard",
+		list("@spam.example", address):                                                  `also test sender.domain == "spam.example"`,
+		list("spam.example", address):                                                   "test the list against sender.domain too",
+		list("noreply@*", address):                                                      `also test sender.local == "noreply"`,
+		list("noreply@", address):                                                       `also test sender.local == "noreply"`,
+		list("mail*.spam.example", domain):                                              `also test sender.domain.matches(r"^mail.*\.spam\.example$")`,
+		list("a@spam.example", domain):                                                  "test it against sender too",
+		list(".exe", "parts.exists(p, p.extension in lists.x)"):                         `write "exe"`,
+		list("a.example, b.example", domain):                                            `defect lists.x[0]: lists.x: "a.example, b.example" can never match`,
+		list("two words", `header["Subject"] in lists.x`):                               "warning lists.x[0]",
+		list("bücher.example\u00a0", domain):                                            "",
+		list("@spam.example", domain):                                                   "",
+		list("@spam.example", both):                                                     "",
+		list("a@spam.example", both):                                                    "",
+		list("*.spam.example", address):                                                 "",
+		list(".spam.example", address):                                                  "",
+		list("<>", address):                                                             "",
+		list("postmaster", address):                                                     "",
+		list("*SPAM*", `header["Subject"] in lists.x`):                                  "",
+		list("spam.example", address+` || sender.trim() in lists.x`):                    "",
 		list("spam.example", address) + "\nrouters: [{name: r, mx: {mx_domains: [x]}}]": "",
 	})
 }
@@ -295,5 +296,37 @@ func TestRuleOrder(t *testing.T) {
 		rules(`{name: a, if: client.tls, do: hold}`, `if: client.tls, do: accept`):                                          "",
 		rules(`{name: a, if: rcpt.verified, do: accept, on_error: skip}`, `if: rcpt.verified, do: hold`):                    "",
 		rules(`{name: a, if: has(vars.x), set: {x: y}, do: accept}, {name: b, set: {x: y}}`, `if: has(vars.x), do: reject`): "",
+	})
+}
+
+func TestOnlyHarmfulFindingsAreDefects(t *testing.T) {
+	const (
+		wild    = `if: 'sender.domain == "*.example"'`
+		trusted = `{name: trusted, if: client.ip in nets.trusted, do: accept}`
+		inbound = `{name: in, if: 'rcpt.domain == "corp.example"', do: accept}`
+		spammer = `{name: late, if: 'sender == "a@spam.example"', do: reject}`
+	)
+	rules := func(list string) string { return "policy: {rcpt: [" + list + "]}" }
+	checkWarnings(t, Options{}, map[string]string{
+		rules(`{name: r, do: reject, ` + wild + `}`):                                                                                              "defect",
+		rules(`{name: r, do: reject, dry_run: true, ` + wild + `}`):                                                                               "warning",
+		rules(`{name: r, do: reject, if: 'false && sender == "*@a.example"'}`):                                                                    "warning",
+		rules(`{name: r, do: accept, ` + wild + `}`):                                                                                              "warning",
+		rules(`{name: r, do: accept, ` + wild + `}, {name: rest, do: discard}`):                                                                   "defect",
+		rules(`{name: r, do: accept, if: 'sender.domain != "*.example"'}`):                                                                        "defect",
+		rules(`{name: r, do: reject, if: 'client.listener == "dmz"'}`):                                                                            "warning",
+		rules(`{name: r, do: reject, if: 'client.listener == "submision"'}`):                                                                      "defect",
+		rules(`{name: r, do: reject, headers_add: ["X-Why: ${vars.reason}"]}`):                                                                    "warning",
+		`routers: [{name: r, mx: {}, tls: require, ` + wild + `}]`:                                                                                "defect",
+		`priorities: [{name: p, ` + wild + `}]`:                                                                                                   "warning",
+		rules(trusted + `, ` + spammer):                                                                                                           "defect",
+		rules(trusted + `, ` + inbound + `, ` + spammer):                                                                                          "defect",
+		rules(inbound + `, {name: late, if: '!(sender.domain == "a.example")', do: defer}`):                                                       "",
+		rules(trusted + `, {name: late, if: 'false && sender == "a@b.example"', do: reject}`):                                                     "",
+		rules(`{name: all, do: accept}, {name: rest, do: reject}`):                                                                                "warning",
+		rules(`{name: all, do: reject}, {name: late, if: client.tls, do: hold}`):                                                                  "warning",
+		rules(`{name: all, do: discard}, {name: late, if: client.tls, do: accept}`):                                                               "defect",
+		rules(`{name: a, if: 'sender.domain == "bolivars.example"', do: accept}, {name: b, if: 'sender.domain == "bolivars.example"', do: hold}`): "defect",
+		rules(`{name: a, if: 'rcpt.domain.endsWith(".example")', do: accept}, {name: b, if: 'rcpt.domain == "a.example"', do: hold}`):             "defect",
 	})
 }

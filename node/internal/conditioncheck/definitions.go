@@ -22,6 +22,8 @@ type definitions struct {
 	values map[string][]string
 	// firstSet holds, for each name in vars, the position of the first rule that sets it.
 	firstSet map[string]position
+	// lastDiscard holds the index of the last rule that discards mail, by the path of its stage.
+	lastDiscard map[string]int
 	// foreignListeners is set if other nodes may have listeners that the file does not show.
 	foreignListeners bool
 }
@@ -47,6 +49,7 @@ var rulePath = regexp.MustCompile(`^(policy\.\w+)\[(\d+)\]`)
 func newDefinitions(f *config.File, o Options) *definitions {
 	d := &definitions{
 		file:             f,
+		lastDiscard:      map[string]int{},
 		firstSet:         map[string]position{policy.FilterVar: {}},
 		foreignListeners: o.HasPeers && !slices.Contains(f.SharedSections, "listeners"),
 		values: map[string][]string{
@@ -65,6 +68,9 @@ func newDefinitions(f *config.File, o Options) *definitions {
 	computed := []string{"vars." + policy.FilterVar}
 	for i, s := range stagesOf(f) {
 		for j := range s.rules {
+			if s.rules[j].Do == "discard" {
+				d.lastDiscard[s.path] = j
+			}
 			for name, text := range s.rules[j].Set {
 				if _, ok := d.firstSet[name]; !ok {
 					d.firstSet[name] = position{i, j}
@@ -82,20 +88,25 @@ func newDefinitions(f *config.File, o Options) *definitions {
 	return d
 }
 
-// problems returns warnings about the names and values that the expression at path expects in vain.
-func (d *definitions) problems(path string, s *summary) (messages []string) {
-	for _, name := range s.names {
-		messages = append(messages, d.checkVariable(path, name), checkHeaderName(path, name), checkAvailability(path, name))
+// problems returns the names and values that the expression at path expects in vain.
+func (d *definitions) problems(path string, s summary) (found []mistake) {
+	for _, name := range s.Variables {
+		for _, message := range []string{d.checkVariable(path, name), checkHeaderName(path, name), checkAvailability(path, name)} {
+			found = append(found, mistake{message: message, subject: name, negated: s.HasNegation()})
+		}
 	}
-	for _, t := range s.tests {
-		messages = append(messages, d.checkValue(t))
+	for _, c := range s.Comparisons {
+		m := d.checkValue(newTest(c))
+		m.negated = c.Negated
+		found = append(found, m)
 	}
 	subjects := strings.TrimSpace(d.file.Keep.Subjects)
-	if subjects != "" && subjects != "true" && strings.Contains(path, "].set.") && slices.Contains(s.returned, "message.subject") {
-		messages = append(messages, "variables are stored in the history, so this one records subjects that keep.subjects keeps private; "+
-			`test message.subject in the rule's "if", and set a constant`)
+	if subjects != "" && subjects != "true" && strings.Contains(path, "].set.") && slices.Contains(s.Results, "message.subject") {
+		found = append(found, mistake{subject: "keep.subjects", mayBeIntended: true,
+			message: "variables are stored in the history, so this one records subjects that keep.subjects keeps private; " +
+				`test message.subject in the rule's "if", and set a constant`})
 	}
-	return slices.DeleteFunc(messages, func(message string) bool { return message == "" })
+	return slices.DeleteFunc(found, func(m mistake) bool { return m.message == "" })
 }
 
 // checkVariable returns a warning if name is in vars and no rule has set it when the expression at path runs.
@@ -125,19 +136,21 @@ func (d *definitions) checkVariable(path, name string) string {
 	return fmt.Sprintf(`%s is always "" here, because rule %s in %s sets it later; move this rule below that one`, name, setter.rules[first[1]].Name, setter.path)
 }
 
-// checkValue returns a warning if t compares a variable with a value that it never has.
-func (d *definitions) checkValue(t test) string {
+// checkValue returns a mistake if t compares a variable with a value that it never has, and otherwise the zero value.
+func (d *definitions) checkValue(t test) mistake {
 	values, isClosed := d.values[t.name]
-	if !isClosed || t.function != equals || t.conversion != "" || t.literal == "" || slices.Contains(values, t.literal) {
-		return ""
+	if !isClosed || t.function != policy.Equals || t.conversion != "" || t.literal == "" || slices.Contains(values, t.literal) {
+		return mistake{}
 	}
 	values = slices.Compact(slices.Sorted(slices.Values(values)))
 	near := nearest(t.literal, values)
+	m := mistake{subject: t.String()}
 	because := "it is not a possible value"
 	switch {
 	case t.name == "client.listener":
-		if d.foreignListeners && !isMisspelling(t.literal, near) {
-			return ""
+		m.mayBeIntended = !isMisspelling(t.literal, near) // the listener may have been removed, or be on another node
+		if d.foreignListeners && m.mayBeIntended {
+			return mistake{}
 		}
 		because = "no listener has that name"
 	case strings.HasSuffix(t.name, "router"):
@@ -145,11 +158,14 @@ func (d *definitions) checkValue(t test) string {
 	case strings.HasPrefix(t.name, "vars."):
 		because = "no rule sets that value"
 	}
+	m.message = t.never(because, "").reason
 	if near != "" {
-		return t.never(because, "").reason + "; write " + t.with(near).String()
+		m.message += "; write " + t.with(near).String()
+		return m
 	}
 	values = slices.DeleteFunc(values, func(value string) bool { return value == policy.FilterVar })
-	return fmt.Sprintf("%s; use one of %q", t.never(because, "").reason, values)
+	m.message += fmt.Sprintf("; use one of %q", values)
+	return m
 }
 
 // nearest returns the candidate that name most likely misspells, or "".

@@ -10,43 +10,60 @@ import (
 	"quorumta/mail"
 )
 
-// maxEntryWarnings limits the entries of one list that get a warning of their own.
-const maxEntryWarnings = 5
+// listUse is a test of an operand against a named list.
+type listUse struct {
+	operand
+	stakes stakes
+}
 
-// routerListUses returns the operands that settings other than expressions test against each named list.
-func routerListUses(f *config.File) map[string][]operand {
-	uses := map[string][]operand{}
+// routerListUses returns the tests that settings other than expressions make against each named list.
+func routerListUses(f *config.File) map[string][]listUse {
+	uses := map[string][]listUse{}
 	for i := range f.Routers {
 		if mx := f.Routers[i].MX; mx != nil {
 			for _, name := range slices.Concat(mx.MXDomains, mx.MXFailDomains, mx.FailDeferDomains) {
-				uses[name] = append(uses[name], variable("rcpt.domain"))
+				uses[name] = append(uses[name], listUse{variable("rcpt.domain"), tunes})
 			}
 		}
 	}
 	return uses
 }
 
-// listFindings returns the entries of inline lists that none of the operands in uses can match.
-func listFindings(f *config.File, uses map[string][]operand) (all []finding) {
+// listFindings returns the entries of inline lists that none of the tests in uses can match.
+func listFindings(f *config.File, uses map[string][]listUse) (all []finding) {
 	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {
-		var found []finding
-		for i, entry := range f.Lists[name].List {
-			if message := entryProblem(strings.TrimSpace(entry), uses[name]); message != "" {
-				found = append(found, finding{fmt.Sprintf("lists.%s[%d]", name, i), fmt.Sprintf("lists.%s: %q %s", name, entry, message)})
+		var operands []operand
+		for _, use := range uses[name] {
+			if !slices.Contains(operands, use.operand) {
+				operands = append(operands, use.operand)
 			}
 		}
-		if more := len(found) - maxEntryWarnings; more > 0 {
-			found = found[:maxEntryWarnings]
-			found[maxEntryWarnings-1].message += fmt.Sprintf(" (the list has %d more such entries)", more)
+		matters := slices.ContainsFunc(uses[name], func(use listUse) bool { return use.stakes != tunes })
+		holdsNames := every(operands, func(o operand) bool {
+			return o.kind() != kindOther && o.kind() != kindFileName && o.kind() != kindLogin
+		})
+		for i, entry := range f.Lists[name].List {
+			x := finding{path: fmt.Sprintf("lists.%s[%d]", name, i), subject: entry, harmful: matters}
+			problem := entryProblem(strings.TrimSpace(entry), operands)
+			if reason := mail.SyntaxProblem(entry); reason != "" && strings.TrimSpace(entry) != "<>" { // the null sender
+				problem = "can never match an address, domain or name: " + reason
+				x.harmful = matters && holdsNames && hasWord(entry) && !strings.HasPrefix(entry, "[") && !isFoldedAway(entry)
+			}
+			if problem != "" {
+				x.message = fmt.Sprintf("lists.%s: %q %s", name, entry, problem)
+				all = append(all, x)
+			}
 		}
-		all = append(all, found...)
 	}
 	return all
 }
 
+// isFoldedAway reports whether the comparison ignores what makes an entry malformed, such as a soft hyphen in a domain.
+func isFoldedAway(entry string) bool { return mail.SyntaxProblem(mail.Fold(entry)) == "" }
+
 // entryProblem explains why an entry matches none of the operands that are tested against its list, or returns "".
 func entryProblem(entry string, operands []operand) string {
-	if !hasWord(entry) || mail.SyntaxProblem(entry) != "" { // config.File.Warnings reports the latter
+	if !hasWord(entry) || mail.SyntaxProblem(entry) != "" { // listFindings reports the latter
 		return ""
 	}
 	only := func(is func(operand) bool) bool {

@@ -8,8 +8,24 @@ import (
 	"strconv"
 	"strings"
 
+	"quorumta/internal/policy"
 	"quorumta/mail"
 )
+
+// summary is the analysis of an expression, and its source.
+type summary struct {
+	*policy.Analysis
+	source string
+}
+
+// test compares an operand with a string literal.
+type test struct {
+	operand
+	function, literal string
+}
+
+// newTest converts the result of an analysis.
+func newTest(c policy.Comparison) test { return test{newOperand(c.Operand), c.Function, c.Literal} }
 
 // problem explains why a test fails.
 type problem struct {
@@ -21,34 +37,55 @@ type problem struct {
 // literalChecks each find one kind of mistake in a test that is not a regular expression, or return the zero
 // problem. The first that finds one applies.
 var literalChecks = []func(test) problem{
-	checkExtension, checkFileName, checkIP, checkWildcard, checkAddressPart, checkSyntax, checkCase, checkHeloCase,
+	checkExtension, checkFileName, checkIP, checkWildcard, checkAddressPart, checkSyntax, checkCase,
 }
 
-// literalProblems returns a warning for each test whose literal does not fit its operand.
-func (s *summary) literalProblems() (messages []string) {
-	for _, pattern := range s.patterns {
+// literalProblems returns the tests whose literal does not fit their operand.
+func (s summary) literalProblems() (found []mistake) {
+	for _, pattern := range s.Patterns {
 		if hasBackspace(pattern, s.source) {
-			messages = append(messages, `"\b" is a backspace character, not a word boundary, unless the string is raw; write `+
-				patternLiteral(strings.ReplaceAll(pattern, "\b", `\b`)))
+			message := `"\b" is a backspace character, not a word boundary, unless the string is raw; write ` +
+				patternLiteral(strings.ReplaceAll(pattern, "\b", `\b`))
+			found = append(found, mistake{message: message, subject: pattern, negated: s.HasNegation()})
 		}
 	}
 	written := map[string]bool{}
-	for _, t := range s.tests {
-		written[t.String()] = true
+	for _, c := range s.Comparisons {
+		written[newTest(c).String()] = true
 	}
-	for _, t := range s.tests {
+	for _, c := range s.Comparisons {
+		t := newTest(c)
 		// A test is merely redundant if the expression also has the spelling that works.
 		if p := s.check(t); p.reason != "" && !written[p.spelling] {
-			messages = append(messages, p.reason+"; write "+p.spelling)
+			matchesUnencoded := strings.HasSuffix(p.reason, missesEncoded)
+			found = append(found, mistake{p.reason + "; write " + p.spelling, t.String(), c.Negated, matchesUnencoded})
 		}
 	}
-	return messages
+	return found
+}
+
+// conflicts returns the comparisons that exclude each other.
+func (s summary) conflicts() (found []mistake) {
+	for _, c := range s.Conflicts {
+		format := "%s is never both %q and %q; write %[1]s in [%[2]q, %[3]q]"
+		if c.IsAlwaysTrue {
+			format = "%s always differs from either %q or %q; write !(%[1]s in [%[2]q, %[3]q])"
+		}
+		message := fmt.Sprintf(format, newOperand(c.Operand), c.First, c.Second)
+		found = append(found, mistake{message: message, subject: message, negated: s.HasNegation()})
+	}
+	return found
+}
+
+// hasLiteralWith reports whether one of the expression's strings contains text.
+func (s summary) hasLiteralWith(text string) bool {
+	return slices.ContainsFunc(s.Literals, func(literal string) bool { return strings.Contains(literal, text) })
 }
 
 // check returns the first problem of a test.
-func (s *summary) check(t test) problem {
+func (s summary) check(t test) problem {
 	checks := literalChecks
-	if t.function == matches {
+	if t.function == policy.Matches {
 		checks = []func(test) problem{checkPattern}
 	}
 	for _, check := range checks {
@@ -63,14 +100,14 @@ func (s *summary) check(t test) problem {
 func (t test) String() string {
 	list := strings.TrimSuffix(t.name, "[]")
 	switch {
-	case t.source == "" && t.function == equals:
+	case t.source == "" && t.function == policy.Equals:
 		return fmt.Sprintf("%q in %s", t.literal, list)
 	case t.source == "":
 		t.source = "x"
 		return fmt.Sprintf("%s.exists(x, %s)", list, t.String())
-	case t.function == equals:
+	case t.function == policy.Equals:
 		return fmt.Sprintf("%s == %q", t.operand, t.literal)
-	case t.function == matches:
+	case t.function == policy.Matches:
 		return fmt.Sprintf("%s.matches(%s)", t.operand, patternLiteral(t.literal))
 	}
 	return fmt.Sprintf("%s.%s(%q)", t.operand, t.function, t.literal)
@@ -115,13 +152,13 @@ func checkIP(t test) problem {
 
 // checkWildcard finds a literal that is meant as a pattern.
 func checkWildcard(t test) problem {
-	if t.kind() == kindOther || !hasWord(t.literal) || (t.kind() == kindHelo && t.function != equals) {
+	if t.kind() == kindOther || !hasWord(t.literal) || (t.kind() == kindHelo && t.function != policy.Equals) {
 		return problem{}
 	}
 	pattern := t.literal
 	isWild := func(part string) bool { return strings.HasPrefix(part, "*") || strings.HasSuffix(part, "*") }
 	switch {
-	case t.function == equals && strings.HasPrefix(pattern, ".") && (t.isDomainName() || t.kind() == kindHelo):
+	case t.function == policy.Equals && strings.HasPrefix(pattern, ".") && (t.isDomainName() || t.kind() == kindHelo):
 		return t.never("a leading dot covers subdomains only in a named list", wildcardSpelling(t.operand, "*"+pattern))
 	case !strings.Contains(pattern, "*"):
 		return problem{}
@@ -131,10 +168,10 @@ func checkWildcard(t test) problem {
 			return problem{}
 		}
 	}
-	if t.function == endsWith || t.function == contains {
+	if t.function == policy.EndsWith || t.function == policy.Contains {
 		pattern = "*" + strings.TrimPrefix(pattern, "*")
 	}
-	if t.function == startsWith || t.function == contains {
+	if t.function == policy.StartsWith || t.function == policy.Contains {
 		pattern = strings.TrimSuffix(pattern, "*") + "*"
 	}
 	return t.never("* is not a wildcard here", wildcardSpelling(t.operand, pattern))
@@ -156,24 +193,24 @@ func wildcardSpelling(o operand, pattern string) string {
 	}
 	pattern = strings.ToLower(pattern)
 	if !strings.Contains(pattern, "*") {
-		return test{o, equals, pattern}.String()
+		return test{o, policy.Equals, pattern}.String()
 	}
 	if o.isDomainName() {
 		pattern = toPunycode(pattern)
 	}
-	if !o.isLowercase() && o.kind() != kindIP {
-		o.conversion = lowerASCII
+	if !o.isLowercase() && o.kind() != kindIP && o.kind() != kindHelo {
+		o.conversion = policy.LowerASCII
 	}
 	inner := strings.Trim(pattern, "*")
 	switch {
 	case strings.Contains(inner, "*"):
-		return test{o, matches, "^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, ".*") + "$"}.String()
+		return test{o, policy.Matches, "^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, ".*") + "$"}.String()
 	case !strings.HasSuffix(pattern, "*"):
-		return test{o, endsWith, inner}.String()
+		return test{o, policy.EndsWith, inner}.String()
 	case !strings.HasPrefix(pattern, "*"):
-		return test{o, startsWith, inner}.String()
+		return test{o, policy.StartsWith, inner}.String()
 	}
-	return test{o, contains, inner}.String()
+	return test{o, policy.Contains, inner}.String()
 }
 
 // checkAddressPart finds an address that is compared with a domain or a local part, or the reverse.
@@ -185,7 +222,7 @@ func checkAddressPart(t test) problem {
 		return problem{}
 	}
 	switch kind := t.kind(); {
-	case kind == kindAddress && t.function == equals && isPartial:
+	case kind == kindAddress && t.function == policy.Equals && isPartial:
 		if !hasAt && (!strings.Contains(text, ".") || t.address() == "address") { // it may be unqualified
 			return problem{}
 		}
@@ -196,11 +233,11 @@ func checkAddressPart(t test) problem {
 		}
 		return t.never(t.source+" is a whole address", wildcardSpelling(t.operand, text))
 	case !hasAt:
-	case kind == kindDomain && local == "" && t.function != equals: // == ignores a leading @
+	case kind == kindDomain && local == "" && t.function != policy.Equals: // == ignores a leading @
 		return t.never("a domain has no @", domainAfterAt(t, strings.ToLower(domain)).String())
-	case kind == kindDomain && local != "" && t.function == equals:
+	case kind == kindDomain && local != "" && t.function == policy.Equals:
 		return t.never("a domain has no @", wildcardSpelling(t.operand, text))
-	case kind == kindLocal && local != "" && t.function == equals:
+	case kind == kindLocal && local != "" && t.function == policy.Equals:
 		return t.never("a local part ends before the @", wildcardSpelling(t.operand, text))
 	}
 	return problem{}
@@ -208,17 +245,17 @@ func checkAddressPart(t test) problem {
 
 // domainAfterAt returns the test that t means by searching a domain for "@" and text.
 func domainAfterAt(t test, text string) test {
-	if t.function == endsWith {
-		return test{t.operand, equals, text}
+	if t.function == policy.EndsWith {
+		return test{t.operand, policy.Equals, text}
 	}
-	return test{t.operand, startsWith, text}
+	return test{t.operand, policy.StartsWith, text}
 }
 
 // checkSyntax finds several values in one string, and characters that came with copied text.
 func checkSyntax(t test) problem {
 	isName := t.isDomainName() || t.kind() == kindAddress || t.kind() == kindExtension
 	reason := mail.SyntaxProblem(t.literal)
-	if !isName || t.function != equals || !hasWord(t.literal) || reason == "" || strings.HasPrefix(t.literal, "[") {
+	if !isName || t.function != policy.Equals || !hasWord(t.literal) || reason == "" || strings.HasPrefix(t.literal, "[") {
 		return problem{}
 	}
 	var values []string
@@ -247,12 +284,12 @@ func checkCase(t test) problem {
 	// cased is the part of the literal that is compared with lowercase text.
 	cased := t.literal
 	switch at := strings.LastIndexByte(t.literal, '@'); {
-	case t.function == equals && t.isFolded():
+	case t.function == policy.Equals && t.isFolded(), t.kind() == kindHelo:
 		return problem{}
-	case t.conversion == upperASCII && strings.ContainsFunc(t.literal, isLowerASCII):
+	case t.conversion == policy.UpperASCII && strings.ContainsFunc(t.literal, isLowerASCII):
 		return t.never(t.operand.String()+" is in uppercase", t.with(strings.ToUpper(t.literal)).String())
 	case t.isLowercase():
-	case t.kind() == kindAddress && t.conversion == "" && (at >= 0 || t.function == endsWith):
+	case t.kind() == kindAddress && t.conversion == "" && (at >= 0 || t.function == policy.EndsWith):
 		cased = t.literal[at+1:]
 	default:
 		return problem{}
@@ -277,43 +314,32 @@ func lowerLetters(text string) string {
 	}, text)
 }
 
-// heloCase explains why a test of client.helo must ignore case.
-const heloCase = " is case-sensitive, and clients such as Windows hosts send their name in capitals"
-
-// checkHeloCase finds a string function that depends on the case in which a client sends its name.
-func checkHeloCase(t test) problem {
-	hasLetters := strings.ContainsFunc(lowerLetters(t.literal), isLowerASCII)
-	if t.kind() != kindHelo || t.conversion != "" || t.function == equals || !hasLetters {
-		return problem{}
-	}
-	fixed := t.with(lowerLetters(t.literal))
-	fixed.conversion = lowerASCII
-	return problem{t.String() + heloCase, fixed.String()}
-}
-
 // checkEncoding finds non-ASCII text that is compared with a value which is usually encoded.
-func (s *summary) checkEncoding(t test) problem {
+func (s summary) checkEncoding(t test) problem {
 	isSubject := strings.EqualFold(t.name, "header.subject")
 	text := t.literal
-	if at := strings.LastIndexByte(text, '@'); t.kind() == kindAddress && (at >= 0 || t.function == endsWith) {
+	if at := strings.LastIndexByte(text, '@'); t.kind() == kindAddress && (at >= 0 || t.function == policy.EndsWith) {
 		text = text[at+1:]
 	} else if !t.isDomainName() && !isSubject {
 		return problem{}
 	}
 	switch {
-	case !strings.ContainsFunc(text, isNonASCII), t.function == matches && !needsNonASCII(t.literal):
-	case isSubject && !slices.Contains(s.names, "message.subject") && !strings.Contains(s.source, "=?"):
+	case !strings.ContainsFunc(text, isNonASCII), t.function == policy.Matches && !needsNonASCII(t.literal):
+	case isSubject && !s.Uses("message.subject") && !s.hasLiteralWith("=?"):
 		decoded := t
 		decoded.source = "message.subject"
-		return problem{t.String() + " misses encoded subjects, and only a policy.content rule can decode them", decoded.String()}
-	case isSubject, t.function == equals && t.isFolded(), strings.Contains(s.source, "xn--"):
-	case t.function == matches:
+		return problem{t.String() + missesEncoded, decoded.String()}
+	case isSubject, t.function == policy.Equals && t.isFolded(), s.hasLiteralWith("xn--"):
+	case t.function == policy.Matches:
 		return problem{t.String() + missesPunycode, `the labels in both forms, or put the domains in a named list, which matches either`}
 	default:
 		return problem{t.String() + missesPunycode, t.String() + " || " + t.with(toPunycode(t.literal)).String()}
 	}
 	return problem{}
 }
+
+// missesEncoded explains why a test of the Subject header for non-ASCII text is incomplete.
+const missesEncoded = " misses encoded subjects, and only a policy.content rule can decode them"
 
 // missesPunycode explains why a test for a domain in Unicode is incomplete.
 const missesPunycode = " misses the Punycode form of the domain, which most clients send"

@@ -5,6 +5,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"quorumta/internal/policy"
 	"quorumta/mail"
 )
 
@@ -35,25 +36,17 @@ var kinds = map[string]kind{
 	"sender.local": kindLocal, "rcpt.local": kindLocal, "from.local": kindLocal, "address.local": kindLocal,
 	"sender.domain": kindDomain, "rcpt.domain": kindDomain, "from.domain": kindDomain, "address.domain": kindDomain,
 	"client.name": kindDNSName, "dkim.domains[]": kindDNSName, "site.hosts[]": kindHost,
-	"client.helo": kindHelo, "client.login": kindLogin, "string(client.ip)": kindIP,
+	"client.helo": kindHelo, "client.login": kindLogin, "client.ip": kindIP,
 	"parts[].extension": kindExtension, "parts[].type": kindMediaType, "parts[].name": kindFileName,
 }
 
-// The functions that change the case of an operand.
-const (
-	lowerASCII = "lowerAscii"
-	upperASCII = "upperAscii"
-)
-
-// operand is the side of a test that depends on the mail.
+// operand is a policy.Operand with what the checks know about its variable.
 type operand struct {
-	// name is the variable, or "" if the operand is computed. A header is "header." and its name as written.
-	name string
-	// source is how the expression refers to the variable. It is "" for an element of a list that "in" searches.
-	source string
-	// conversion is lowerASCII, upperASCII or "".
-	conversion string
+	name, source, conversion string
 }
+
+// newOperand converts the result of an analysis.
+func newOperand(o policy.Operand) operand { return operand{o.Name, o.Source, o.Conversion} }
 
 func (o operand) kind() kind { return kinds[o.name] }
 
@@ -93,9 +86,9 @@ func (o operand) isFolded() bool {
 func (o operand) isLowercase() bool {
 	switch o.kind() {
 	case kindDomain, kindDNSName, kindLogin, kindExtension, kindMediaType:
-		return o.conversion != upperASCII
+		return o.conversion != policy.UpperASCII
 	}
-	return o.conversion == lowerASCII
+	return o.conversion == policy.LowerASCII
 }
 
 // isDomainName reports whether the operand is a domain or a host name.

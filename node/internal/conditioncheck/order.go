@@ -6,78 +6,134 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/policy"
 )
 
+// orderCheck holds what is known about the rules of a stage above the one that is being checked.
+type orderCheck struct {
+	stage
+	z *policy.Analyzer
+	// deciding holds the conditions of the rules that end the stage.
+	deciding policy.FirstMatch
+	// lastSetter is the index of the last rule that can change a variable or the application.
+	lastSetter int
+	// accepting holds the rules that can let mail in, and lastAccepting the index of the stage's last one, or -1.
+	accepting     []*config.Rule
+	lastAccepting int
+	// acceptsBy holds the groups of variables that those rules test. It has "" unless each of them ends the stage.
+	acceptsBy map[string]bool
+}
+
 // orderFindings returns the policy rules that come too late for the mail that they describe.
-func orderFindings(f *config.File) (all []finding) {
+func orderFindings(f *config.File, z *policy.Analyzer) (all []finding) {
 	for _, s := range stagesOf(f) {
-		conditions := make([]*formula, len(s.rules))
+		c := orderCheck{stage: s, z: z, lastAccepting: -1, acceptsBy: map[string]bool{}}
 		for i := range s.rules {
-			conditions[i] = newFormula(f, s.rules[i].If)
+			if c.mayAccept(&s.rules[i]) {
+				c.lastAccepting = i
+			}
 		}
 		for i := range s.rules {
-			if conditions[i].text == "false" { // the rule is turned off
-				continue
+			x := c.findShadow(i)
+			if x.message == "" && s.path == "policy.rcpt" {
+				x = c.findLateRejection(i)
 			}
-			message := s.findShadow(f, conditions, i)
-			if message == "" && s.path == "policy.rcpt" {
-				message = s.findLateRejection(i)
+			if x.message != "" {
+				x.path = fmt.Sprintf("%s[%d]", s.path, i)
+				x.subject = "order " + z.Analyze(s.rules[i].If).Text
+				x.harmful = x.harmful && !s.rules[i].DryRun
+				all = append(all, x)
 			}
-			if message != "" {
-				all = append(all, finding{fmt.Sprintf("%s[%d]", s.path, i), message})
-			}
+			c.add(i)
 		}
 	}
 	return all
 }
 
-// findShadow returns a warning if an earlier rule decides differently about all mail that rule i matches.
-func (s stage) findShadow(f *config.File, conditions []*formula, i int) string {
-	r := &s.rules[i]
-	for j := range s.rules[:i] {
-		earlier := &s.rules[j]
-		if !endsStage(earlier) || isRedundant(r, earlier) || !conditions[i].implies(f, conditions[j]) {
-			continue
-		}
-		advice := "move it above rule " + earlier.Name
-		if r.Do != earlier.Do && endsStage(r) && conditions[j].implies(f, conditions[i]) { // moving it would disable the other
-			advice = `give one of them a narrower "if", and put that one first`
-		}
-		return fmt.Sprintf("rule %s never applies, because rule %s already %ss all mail that it matches; %s", r.Name, earlier.Name, earlier.Do, advice)
+// add makes rule i one of the earlier rules.
+func (c *orderCheck) add(i int) {
+	r := &c.rules[i]
+	condition := c.z.Analyze(r.If)
+	if len(r.Set) > 0 || r.Verdict+r.Application != "" {
+		c.lastSetter = i
 	}
-	return ""
+	if c.mayAccept(r) {
+		c.accepting = append(c.accepting, r)
+		groups := testedGroups(condition)
+		if !endsStage(r) || len(groups) == 0 {
+			groups = []string{""}
+		}
+		for _, group := range groups {
+			c.acceptsBy[group] = true
+		}
+	}
+	if !endsStage(r) {
+		condition = nil
+	}
+	c.deciding.Add(condition)
 }
 
-// findLateRejection returns a warning if recipient rule i is meant to stop certain mail, but is reached only by
-// clients that may not send any. A rule that tests the client, or excludes recipients, may only be there to choose
-// the reply for them.
-func (s stage) findLateRejection(i int) string {
-	r := &s.rules[i]
-	if (r.Do != "reject" && r.Do != "defer" && r.Do != "discard") || slices.ContainsFunc(s.rules[i+1:], mayAccept) {
-		return ""
+// findShadow returns a finding if an earlier rule decides differently about all mail that rule i matches.
+func (c *orderCheck) findShadow(i int) finding {
+	r := &c.rules[i]
+	condition := c.z.Analyze(r.If)
+	j := c.deciding.Find(condition, func(j int) bool {
+		mayHaveChanged := c.lastSetter > j && c.z.Analyze(c.rules[j].If).Uses("vars", "message.application")
+		return !mayHaveChanged && !isRedundant(r, &c.rules[j])
+	})
+	if j < 0 {
+		return finding{}
 	}
-	if !testsOnly(r.If, "sender", "rcpt", "message") || (strings.Contains(r.If, "!") && !testsOnly(r.If, "sender", "message")) {
-		return ""
+	earlier := &c.rules[j]
+	advice := "move it above rule " + earlier.Name
+	if r.Do != earlier.Do && endsStage(r) && c.z.Analyze(earlier.If).Implies(condition) { // moving it would disable the other
+		advice = `give one of them a narrower "if", and put that one first`
 	}
-	accepting := slices.DeleteFunc(slices.Clone(s.rules[:i]), func(earlier config.Rule) bool { return !mayAccept(earlier) })
-	byClient := func(earlier config.Rule) bool { return endsStage(&earlier) && testsOnly(earlier.If, "client") }
-	if len(accepting) == 0 || !every(accepting, byClient) {
-		return ""
+	// A closing rejection states the default. Below a refusal, nothing is lost or let through.
+	isDefault := condition.IsTrue() && r.Do == "reject" && i == len(c.rules)-1
+	letsThrough := earlier.Do == "accept" && (isProtective(r) || len(r.Set) > 0) && !isDefault
+	loses := earlier.Do == "discard" && (r.Do == "accept" || r.Do == "hold" || r.Redirect+r.Copy+r.Journal != "") && !condition.IsTrue()
+	return finding{
+		message: fmt.Sprintf("rule %s never applies, because rule %s already %ss all mail that it matches; %s", r.Name, earlier.Name, earlier.Do, advice),
+		harmful: letsThrough || loses,
 	}
-	return fmt.Sprintf("rule %s never applies to clients that may send mail, because rule %s accepts their mail first; move it above rule %[2]s", r.Name, accepting[0].Name)
 }
 
-// testsOnly reports whether a condition depends on the mail, and only through the given groups of variables.
-func testsOnly(condition string, groups ...string) (found bool) {
-	for _, name := range scan(condition).names {
-		switch group, _, _ := strings.Cut(name, "."); {
-		case slices.Contains(groups, group):
-			found = true
-		case group != "nets" && group != "lists" && group != "lookups":
-			return false
+// findLateRejection returns a finding if recipient rule i is meant to stop certain mail, but is reached only by mail
+// that is refused anyway. A rule that tests the client, excludes recipients, or tests what the accepting rules do, may
+// only be there to choose the reply.
+func (c *orderCheck) findLateRejection(i int) finding {
+	r := &c.rules[i]
+	if (r.Do != "reject" && r.Do != "defer" && r.Do != "discard") || i < c.lastAccepting || len(c.accepting) == 0 {
+		return finding{}
+	}
+	condition := c.z.Analyze(r.If)
+	groups := testedGroups(condition)
+	isAboutMail := func(group string) bool {
+		return group == "sender" || group == "message" || (group == "rcpt" && !condition.HasNegation())
+	}
+	if len(groups) == 0 || !every(groups, isAboutMail) || condition.IsFalse() {
+		return finding{}
+	}
+	for group := range c.acceptsBy {
+		isUnrelated := group == "client" || (group == "rcpt" && !slices.Contains(groups, group) && !condition.HasNegation())
+		if !isUnrelated {
+			return finding{}
 		}
 	}
-	return found
+	return finding{harmful: true, message: fmt.Sprintf(
+		"rule %s never applies to clients that may send mail, because rule %s accepts their mail first; move it above rule %[2]s", r.Name, c.accepting[0].Name)}
+}
+
+// testedGroups returns the groups of the variables through which a condition depends on the mail.
+func testedGroups(condition *policy.Analysis) (groups []string) {
+	for _, name := range condition.Variables {
+		group, _, _ := strings.Cut(name, ".")
+		if !slices.Contains([]string{"nets", "lists", "lookups", "hostnames"}, group) {
+			groups = append(groups, group)
+		}
+	}
+	return groups
 }
 
 // endsStage reports whether no later rule runs for mail that r matches. After a hold, later rules decide whether
@@ -96,7 +152,9 @@ func isRedundant(r, earlier *config.Rule) bool {
 }
 
 // mayAccept reports whether r can let mail in.
-func mayAccept(r config.Rule) bool { return r.Do == "accept" || r.Do == "hold" || r.Verdict != "" }
+func (c *orderCheck) mayAccept(r *config.Rule) bool {
+	return (r.Do == "accept" || r.Do == "hold" || r.Verdict != "") && !c.z.Analyze(r.If).IsFalse()
+}
 
 // hasEffects reports whether r does more than decide.
 func hasEffects(r *config.Rule) bool {

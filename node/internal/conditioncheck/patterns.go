@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"quorumta/internal/policy"
 )
 
 var (
@@ -44,13 +46,11 @@ func checkPattern(t test) problem {
 	case isName && strings.Contains(t.literal, `\\.`) && needs('\\'):
 		return t.never("two backslashes in a raw string match a backslash", t.with(strings.ReplaceAll(t.literal, `\\`, `\`)).String())
 	case t.kind() == kindDomain && needs('@'):
-		return t.never("a domain has no @", test{variable(t.address()), matches, t.literal}.String())
+		return t.never("a domain has no @", test{variable(t.address()), policy.Matches, t.literal}.String())
 	case t.kind() == kindExtension && needs('.'):
 		return t.never("an extension has no dot", strings.TrimSuffix(t.source, "extension")+"name.matches("+patternLiteral("(?i)"+t.literal)+")")
-	case t.isLowercase() && !canMatchWithout(re, isUpperASCII):
+	case t.isLowercase() && t.kind() != kindHelo && !canMatchWithout(re, isUpperASCII):
 		return t.never(t.operand.String()+" is in lowercase", ignoringCase)
-	case t.kind() == kindHelo && t.conversion == "" && dependsOnCase(re):
-		return problem{t.String() + heloCase, ignoringCase}
 	}
 	return problem{}
 }
@@ -81,30 +81,4 @@ func canMatchWithout(re *syntax.Regexp, excluded func(rune) bool) bool {
 		return re.Min == 0 || can(re.Sub[0])
 	}
 	return every(re.Sub, can)
-}
-
-// dependsOnCase reports whether re has a lowercase ASCII letter without its capital, or the reverse in a literal.
-// A class of only capitals, such as [A-Z], tests the case on purpose.
-func dependsOnCase(re *syntax.Regexp) bool {
-	switch re.Op {
-	case syntax.OpLiteral:
-		return re.Flags&syntax.FoldCase == 0 && strings.ContainsFunc(lowerLetters(string(re.Rune)), isLowerASCII)
-	case syntax.OpCharClass:
-		for r := 'a'; r <= 'z'; r++ {
-			if inClass(re, r) && !inClass(re, unicode.ToUpper(r)) {
-				return true
-			}
-		}
-	}
-	return slices.ContainsFunc(re.Sub, dependsOnCase)
-}
-
-// inClass reports whether a character class contains r.
-func inClass(class *syntax.Regexp, r rune) bool {
-	for bounds := range slices.Chunk(class.Rune, 2) {
-		if r >= bounds[0] && r <= bounds[1] {
-			return true
-		}
-	}
-	return false
 }

@@ -61,7 +61,7 @@ func withoutCapitalizedHelos(f *config.File, samples []mail.Address) []mail.Addr
 		if !f.Env().MindsHeloCase(expr) {
 			continue
 		}
-		for _, text := range slices.Concat(f.Env().References(expr).Literals, patternTexts(expr)) {
+		for _, text := range slices.Concat(f.Env().NewAnalyzer().Analyze(expr).Literals, patternTexts(expr)) {
 			if lower := strings.ToLower(text); lower != text {
 				samples = slices.DeleteFunc(samples, func(a mail.Address) bool { return strings.Contains(a.Domain, lower) })
 			}

@@ -29,21 +29,24 @@ func (c *checker) checkHeaderEdits() {
 		named = append(named, e.Transports...)
 	}
 	for i, e := range c.HeaderEdits {
+		if c.analyze(e.If).IsFalse() {
+			continue
+		}
 		path := entryPath("header_edits", i)
 		c.checkPatterns(path+".match", e.Name, e.Match)
 		c.checkTransportList(path, "header edit "+e.Name, e.Transports, named)
 		text := strings.ReplaceAll(e.Text, "$$", " ")
 		switch m := foreignGroup.FindStringSubmatch(text); {
 		case m != nil:
-			c.warn(path+".text", "header edit %s inserts %s literally; write $%s for the group", e.Name, m[0], m[1]+m[2]+m[3])
+			c.refuse(path+".text", "header edit %s inserts %s literally; write $%s for the group", e.Name, m[0], m[1]+m[2]+m[3])
 		case strings.Contains(text, "${"):
-			c.warn(path+".text", `header edit %s inserts ${…} literally, because "text" expands only $1 to $9; `+
+			c.refuse(path+".text", `header edit %s inserts ${…} literally, because "text" expands only $1 to $9; `+
 				`compute headers with headers_add in a policy rule, or write $$ for a dollar sign`, e.Name)
 		}
 	}
 }
 
-// checkPatterns warns if no header can match all patterns of an edit.
+// checkPatterns adds a defect if no header can match all patterns of an edit.
 func (c *checker) checkPatterns(path, edit string, patterns []string) {
 	positive := slices.DeleteFunc(slices.Clone(patterns), func(p string) bool { return strings.HasPrefix(p, "!") })
 	allNameHeaders := every(positive, headerNamePattern.MatchString)
@@ -59,12 +62,12 @@ func (c *checker) checkPatterns(path, edit string, patterns []string) {
 		}
 		starts[i], _ = literalPrefixes(tree)
 		if every(starts[i], isOnlyHeaderName) {
-			c.warn(path, `header edit %s matches no header, because %s is compared with "Name: value"; write a colon in place of $`, edit, p)
+			c.refuse(path, `header edit %s matches no header, because %s is compared with "Name: value"; write a colon in place of $`, edit, p)
 			return
 		}
 		for k, other := range positive[:i] {
 			if areExclusive(starts[k], starts[i]) {
-				c.warn(path, "header edit %s does nothing, because one header must match all patterns, and none starts with both %s and %s; "+
+				c.refuse(path, "header edit %s does nothing, because one header must match all patterns, and none starts with both %s and %s; "+
 					"write one pattern, as in /%s|%s/", edit, other, p, other[1:len(other)-1], p[1:len(p)-1])
 				return
 			}

@@ -1,14 +1,13 @@
 package settingcheck
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/lookups"
-	"quorumta/internal/config/schema"
 	"quorumta/internal/config/value"
+	"quorumta/internal/policy"
 )
 
 // checkInbound checks the settings that decide how mail is accepted.
@@ -45,7 +44,7 @@ func (c *checker) checkInbound() {
 func (c *checker) checkListener(path string, l *config.Listener) {
 	if l.TLSMode() == "off" && !l.Local() {
 		t := config.ListenerTLSMinimum(l)
-		c.warnIgnored(path, "while listener "+l.Name+` has the TLS mode "off", which is the default; set the mode to "offer" or "require"`,
+		c.reportIgnored(l.TLS == nil || l.TLS.Mode == "", path, "while listener "+l.Name+` has the TLS mode "off", which is the default; set the mode to "offer" or "require"`,
 			key{"certificate", l.Certificate != ""}, key{"tls.min", t.Min != ""}, key{"tls.ciphers", len(t.Ciphers) > 0})
 	}
 	if l.Strict != "" {
@@ -55,7 +54,7 @@ func (c *checker) checkListener(path string, l *config.Listener) {
 	if l.Limits.PerClient > c.Limits.Connections {
 		c.warn(path+".limits.per_client", "a client cannot open more than the %d connections of limits.connections; raise that too", c.Limits.Connections)
 	}
-	if k := slices.IndexFunc(c.Priorities, func(p value.Priority) bool { return c.parse(p.If).isAlwaysTrue() }); k >= 0 {
+	if k := slices.IndexFunc(c.Priorities, func(p value.Priority) bool { return c.analyze(p.If).IsTrue() }); k >= 0 {
 		c.warnIgnored(path, "because priority rule "+c.Priorities[k].Name+` overrides the request of every client; give that rule an "if"`,
 			key{"priority", l.Priority != ""})
 	}
@@ -86,7 +85,7 @@ func (c *checker) checkAgainstListeners() {
 		return
 	}
 	if path := c.findUse("client.name"); path != "" && every(remote, func(l config.Listener) bool { return l.ReverseDNS != nil && !*l.ReverseDNS }) {
-		c.warn(path, `client.name is always empty on this node, because every listener has "reverse_dns: false"; remove that key, or test client.ip`)
+		c.report(c.stopsMail(path), path, "", `client.name is always empty on this node, because every listener has "reverse_dns: false"; remove that key, or test client.ip`)
 	}
 	if path := c.findUse("client.certificate"); path != "" && c.TLS.Clients == "" {
 		c.warn(path, "client.certificate is always empty on this node, because tls.clients is not set; set it to the CA certificates that sign your clients' certificates")
@@ -98,12 +97,24 @@ func (c *checker) checkAgainstListeners() {
 
 // findUse returns the key path of the first condition that reads a variable, or "".
 func (c *checker) findUse(variable string) string {
-	for _, v := range c.texts {
-		if strings.HasSuffix(v.Path, ".if") && strings.Contains(v.Text, variable) && c.parse(v.Text).uses(variable) {
-			return v.Path
+	for _, e := range c.expressions {
+		if strings.HasSuffix(e.Path, ".if") && c.analyze(e.Text).Uses(variable) && !c.analyze(e.Text).IsFalse() {
+			return e.Path
 		}
 	}
 	return ""
+}
+
+// stopsMail reports whether the condition at a key path belongs to a policy rule that stops mail.
+func (c *checker) stopsMail(path string) bool {
+	for stage, rules := range map[string][]config.Rule{"policy.connect": c.Policy.Connect, "policy.rcpt": c.Policy.RCPT, "policy.content": c.Policy.Content} {
+		for i, r := range rules {
+			if entryPath(stage, i)+".if" == path {
+				return r.Do != "" && r.Do != "accept" && !r.DryRun
+			}
+		}
+	}
+	return false
 }
 
 // checkRules warns about keys of policy rules that the rule's verdict makes ineffective.
@@ -116,7 +127,7 @@ func (c *checker) checkRules(stage string, rules []config.Rule) {
 			c.warnIgnored(path, `with "do: `+r.Do+`", which always ends the stage; put the exceptions in a rule above it`, key{"final", isProvisional})
 		}
 		if refuses && stage == "policy.content" {
-			c.warnIgnored(path, `with "do: `+r.Do+`", because the message is not accepted; use "do: hold" to keep the message, or remove "do"`,
+			c.reportIgnored(!r.DryRun && !c.analyze(r.If).IsFalse(), path, `with "do: `+r.Do+`", because the message is not accepted; use "do: hold" to keep the message, or remove "do"`,
 				key{"redirect", r.Redirect != ""}, key{"copy", r.Copy != ""}, key{"journal", r.Journal != ""})
 		}
 		if isProvisional && !r.DryRun && (r.Do == "accept" || r.Do == "hold") && stage == "policy.rcpt" && i == len(rules)-1 {
@@ -126,19 +137,19 @@ func (c *checker) checkRules(stage string, rules []config.Rule) {
 	}
 }
 
-// findMembers returns the names that follow "GROUP.NAME." in expressions and templates, and "" for each other mention
-// of the group that may refer to the entry.
-func (c *checker) findMembers(group, name string) (members []string) {
-	mention := regexp.MustCompile(`\b` + group + `\s*(?:\[|\.\s*` + "`?" + regexp.QuoteMeta(name) + `\b` + "`?" + `(?:\s*\.\s*(\w+))?)`)
-	for _, v := range c.texts {
-		for _, m := range mention.FindAllStringSubmatch(v.Text, -1) {
-			members = append(members, m[1])
+// findResults returns the names of a filter's results that expressions read.
+func (c *checker) findResults(filter string) (results []string) {
+	for _, e := range c.expressions {
+		for _, name := range c.analyze(e.Text).Variables {
+			if result, ok := strings.CutPrefix(name, "filters."+filter+"."); ok {
+				results = append(results, result)
+			}
 		}
 	}
-	return members
+	return results
 }
 
-// checkScanner warns about a content scanner on whose result no rule acts.
+// checkScanner reports a content scanner on whose result no rule acts.
 func (c *checker) checkScanner(path string, f *config.Filter) {
 	if f.Milter != nil {
 		return
@@ -147,12 +158,12 @@ func (c *checker) checkScanner(path string, f *config.Filter) {
 	if f.Clamd != nil {
 		test = "filters." + f.Name + `.found != ""`
 	}
-	switch members := c.findMembers("filters", f.Name); {
+	switch members := c.findResults(f.Name); {
 	case len(members) == 0:
-		c.warn(path, "filter %s stops no mail, because a scanner only reports results and no rule reads them; "+
+		c.refuse(path, "filter %s stops no mail, because a scanner only reports results and no rule reads them; "+
 			"add a rule to policy.content, such as {name: %[1]s, if: '%s', do: hold}", f.Name, test)
 	case f.Clamd != nil && isSubset(members, []string{"score"}):
-		c.warn(path, "filter %s stops no mail, because the score of clamd is always 0; test %s", f.Name, test)
+		c.refuse(path, "filter %s stops no mail, because the score of clamd is always 0; test %s", f.Name, test)
 	}
 }
 
@@ -164,17 +175,27 @@ func (c *checker) checkLookup(path string, l *lookups.Lookup) {
 	if !l.Subdomains && len(l.Find) == 0 {
 		return
 	}
-	members := c.findMembers("lookups", l.Name)
-	holdsAliases := slices.ContainsFunc(c.texts, func(v schema.Value) bool { return v.Text == l.Name && strings.Contains(v.Path, ".redirect.lookups") })
-	if len(members) > 0 && isSubset(members, []string{"get"}) && !holdsAliases {
-		c.warnIgnored(path, "because get() looks up only the exact key; write lookups."+l.Name+".find(…)",
-			key{"subdomains", l.Subdomains}, key{"find", len(l.Find) > 0})
+	var uses []policy.TableUse
+	inPolicy := false
+	for _, e := range c.expressions {
+		for _, use := range c.analyze(e.Text).TableUses {
+			if use.Table == "lookups."+l.Name {
+				uses = append(uses, use)
+				inPolicy = inPolicy || strings.HasPrefix(e.Path, "policy.") || strings.HasPrefix(e.Path, "routers[")
+			}
+		}
+	}
+	holdsAliases := slices.ContainsFunc(c.Routers, func(r config.Router) bool { return r.Redirect != nil && slices.Contains(r.Redirect.Lookups, l.Name) })
+	if len(uses) > 0 && every(uses, func(use policy.TableUse) bool { return use.Exact }) && !holdsAliases {
+		reason := "because get() looks up only the exact key; write lookups." + l.Name + ".find(…)"
+		c.reportIgnored(inPolicy, path, reason, key{"subdomains", l.Subdomains})
+		c.warnIgnored(path, reason, key{"find", len(l.Find) > 0})
 	}
 }
 
 // checkDirectoryTLS warns about CA certificates for LDAP servers that are reached without TLS.
 func (c *checker) checkDirectoryTLS(path string, servers []string, startTLS bool, ca string) {
 	if !startTLS && every(servers, func(url string) bool { return strings.HasPrefix(url, "ldap://") }) {
-		c.warnIgnored(path, `because ldap:// connects without TLS; add "starttls: true", or write ldaps://`, key{"ca", ca != ""})
+		c.warnIgnored(path, `with "starttls: false", because ldap:// then connects without TLS; remove that key, or write ldaps://`, key{"ca", ca != ""})
 	}
 }

@@ -2,6 +2,7 @@ package settingcheck
 
 import (
 	"cmp"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/egress"
 	"quorumta/internal/config/value"
+	"quorumta/internal/policy"
 	"quorumta/internal/policy/rewrite"
 	"quorumta/internal/system/hostpattern"
 )
@@ -22,55 +24,61 @@ type firstMatch[T any] struct {
 	// hides reports whether entry i ends the search for all mail that matches its condition and could reach entry j.
 	// Nil means that it always does.
 	hides func(i, j int) bool
+	// harms reports whether it is a defect that entry i hides entry j. Nil means that it never is.
+	harms func(i, j int) bool
 }
 
-// check warns about the entries that an earlier one hides.
+// check reports the entries that an earlier one hides.
 func (l firstMatch[T]) check(c *checker) {
+	var above policy.FirstMatch
 	for j := range l.entries {
-		name, condition := l.describe(j, &l.entries[j])
-		for i := range j {
-			earlier, wide := l.describe(i, &l.entries[i])
-			if !c.implies(c.parse(condition), c.parse(wide)) || (l.hides != nil && !l.hides(i, j)) {
-				continue
-			}
-			remedy := "move it above " + earlier
-			if c.parse(condition).text == c.parse(wide).text {
-				remedy = `give the two different conditions with "if" and put the narrower one first, or remove one`
-			}
-			c.warn(entryPath(l.path, j), "%s %s is never used, because %s above it takes all of its mail; %s", l.noun, name, earlier, remedy)
-			break
+		name, source := l.describe(j, &l.entries[j])
+		condition := c.analyze(source)
+		i := above.Find(condition, func(i int) bool { return l.hides == nil || l.hides(i, j) })
+		above.Add(condition)
+		if i < 0 {
+			continue
 		}
+		earlier, wide := l.describe(i, &l.entries[i])
+		remedy := "move it above " + earlier
+		if c.analyze(wide).Implies(condition) {
+			remedy = `give the two different conditions with "if" and put the narrower one first, or remove one`
+		}
+		c.report(l.harms != nil && l.harms(i, j), entryPath(l.path, j), condition.Text,
+			"%s %s is never used, because %s above it takes all of its mail; %s", l.noun, name, earlier, remedy)
 	}
 }
 
 // checkOrder checks all lists in which the first matching entry applies, except the policy rules.
 func (c *checker) checkOrder() {
 	firstMatch[config.Router]{"routers", "router", c.Routers,
-		func(_ int, r *config.Router) (string, string) { return r.Name, r.If }, c.routerHides,
+		func(_ int, r *config.Router) (string, string) { return r.Name, r.If }, c.routerHides, c.isRouterMissed,
 	}.check(c)
 	firstMatch[value.Retry]{"retry", "retry rule", c.Retry,
 		func(_ int, r *value.Retry) (string, string) { return r.Name, r.If },
-		func(i, j int) bool { return coversErrors(c.Retry[i].Errors, c.Retry[j].Errors) },
+		func(i, j int) bool { return coversErrors(c.Retry[i].Errors, c.Retry[j].Errors) }, nil,
 	}.check(c)
 	firstMatch[config.Site]{"sites", "site rule", c.Sites,
 		func(_ int, s *config.Site) (string, string) { return s.Name, s.If },
-		func(i, j int) bool { return cmp.Or(c.Sites[i].Per, "site") == cmp.Or(c.Sites[j].Per, "site") },
+		func(i, j int) bool { return cmp.Or(c.Sites[i].Per, "site") == cmp.Or(c.Sites[j].Per, "site") }, nil,
 	}.check(c)
 	firstMatch[value.Priority]{"priorities", "priority rule", c.Priorities,
-		func(_ int, p *value.Priority) (string, string) { return p.Name, p.If }, nil,
+		func(_ int, p *value.Priority) (string, string) { return p.Name, p.If }, nil, nil,
 	}.check(c)
 	firstMatch[value.Language]{"dsn.language", "language rule", c.DSN.Language,
-		func(_ int, l *value.Language) (string, string) { return l.Name, l.If }, nil,
+		func(_ int, l *value.Language) (string, string) { return l.Name, l.If }, nil, nil,
 	}.check(c)
 	firstMatch[value.ARC]{"arc", "sealing rule", c.ARC,
 		func(_ int, a *value.ARC) (string, string) { return a.Name, a.If },
-		func(i, _ int) bool { return !c.ARC[i].Optional },
+		func(i, _ int) bool { return !c.ARC[i].Optional }, nil,
 	}.check(c)
 	firstMatch[config.Rewrite]{"rewrites", "rewrite rule", c.Rewrites,
 		func(_ int, r *config.Rewrite) (string, string) { return r.Name, r.If }, c.rewriteHides,
+		func(i, j int) bool { return c.Rewrites[j].To != c.Rewrites[i].To },
 	}.check(c)
 	firstMatch[config.HeaderEdit]{"header_edits", "header edit", c.HeaderEdits,
 		func(_ int, e *config.HeaderEdit) (string, string) { return e.Name, e.If }, c.headerEditHides,
+		func(i, j int) bool { return actionOf(&c.HeaderEdits[i]) != actionOf(&c.HeaderEdits[j]) },
 	}.check(c)
 	for n, t := range c.Transports {
 		if t.SMTP == nil {
@@ -80,6 +88,7 @@ func (c *checker) checkOrder() {
 		firstMatch[egress.Login]{entryPath("transports", n) + ".smtp.auth", "the entry", logins,
 			func(i int, l *egress.Login) (string, string) { return entryPath("auth", i), l.If },
 			func(i, j int) bool { return coversHosts(logins[i].Hosts, logins[j].Hosts) },
+			func(i, j int) bool { return logins[i].User != logins[j].User },
 		}.check(c)
 	}
 }
@@ -87,18 +96,49 @@ func (c *checker) checkOrder() {
 // routerHides implements firstMatch.hides for routers.
 func (c *checker) routerHides(i, j int) bool {
 	earlier := &c.Routers[i]
-	if !c.endsRouting(earlier) {
+	if !c.endsRouting(earlier) || c.analyze(earlier.If).Uses("rcpt.data") {
 		return false
 	}
 	hasAffixes := len(slices.Concat(earlier.Prefix, earlier.Suffix, c.Routers[j].Prefix, c.Routers[j].Suffix)) > 0
-	readsLocalPart := slices.ContainsFunc(c.parse(earlier.If).variables, func(name string) bool {
+	readsLocalPart := slices.ContainsFunc(c.analyze(earlier.If).Variables, func(name string) bool {
 		return strings.HasPrefix(name, "rcpt") && name != "rcpt.domain"
 	})
 	if hasAffixes && readsLocalPart {
 		return false // the routers see different addresses
 	}
-	return !slices.ContainsFunc(c.Routers[i+1:j+1], func(r config.Router) bool { return c.isJumpTarget(r.Name) })
+	return !slices.ContainsFunc(c.Routers[i+1:j+1], func(r config.Router) bool { return c.jumpTargets[r.Name] })
 }
+
+// isRouterMissed implements firstMatch.harms for routers. A router that is hidden by a copy of itself changes nothing.
+// One that lets no mail leave is put first on purpose, and so is one that replaces the route for all remaining mail.
+func (c *checker) isRouterMissed(i, j int) bool {
+	earlier, later := c.Routers[i], c.Routers[j]
+	if connects(&earlier) && tlsStrength(&later) > tlsStrength(&earlier) {
+		return true
+	}
+	isLeftOver := c.analyze(later.If).IsTrue() && c.endsRouting(&later)
+	isStopgap := earlier.Redirect != nil && c.analyze(earlier.If).IsTrue()
+	later.Name = earlier.Name
+	later.If = earlier.If
+	return !isLeftOver && !isStopgap && !reflect.DeepEqual(earlier, later)
+}
+
+// demandsTLS reports whether r forbids plaintext.
+func demandsTLS(r *config.Router) bool { return tlsStrength(r) > 0 }
+
+// tlsStrength is 2 if r requires a verified certificate, 1 if it requires any TLS, and otherwise 0.
+func tlsStrength(r *config.Router) int {
+	switch {
+	case r.TLS == "verify" || r.DANE == "require":
+		return 2
+	case r.TLS == "require":
+		return 1
+	}
+	return 0
+}
+
+// actionOf returns what a header edit does.
+func actionOf(e *config.HeaderEdit) string { return cmp.Or(e.Do, "remove") + " " + e.Text }
 
 // finalAlias matches a constant alias that names no further recipient.
 var finalAlias = regexp.MustCompile(`^":(fail|defer|blackhole):[^"]*"$`)
@@ -109,16 +149,11 @@ func (c *checker) endsRouting(r *config.Router) bool {
 	case (len(r.Prefix) > 0 && !r.PrefixOptional) || (len(r.Suffix) > 0 && !r.SuffixOptional):
 		return false
 	case r.Redirect != nil: // an alias that includes itself skips the router
-		return finalAlias.MatchString(c.parse(r.Redirect.Data).text)
+		return finalAlias.MatchString(c.analyze(r.Redirect.Data).Text)
 	case !delivers(r) || r.Unseen || mayPass(r):
 		return false
 	}
 	return !mayDecline(r) || (r.More != nil && !*r.More)
-}
-
-// isJumpTarget reports whether routing can start or continue at the named router.
-func (c *checker) isJumpTarget(name string) bool {
-	return slices.ContainsFunc(c.Routers, func(r config.Router) bool { return r.PassRouter == name || r.RedirectRouter == name })
 }
 
 // replyCodeError matches the name of a retry error that consists of a command and a reply code.
@@ -154,7 +189,7 @@ func (c *checker) rewriteHides(i, j int) bool {
 	if !earlier.Stop || len(earlier.Transports)+len(later.Transports) > 0 {
 		return false
 	}
-	if c.parse(earlier.If).uses("address") && j > i+1 {
+	if c.analyze(earlier.If).Uses("address") && j > i+1 {
 		return false // the rules between them can change the address
 	}
 	return rewrite.ParsePlaces(later.In)&^rewrite.ParsePlaces(earlier.In) == 0

@@ -20,9 +20,12 @@ func (c *checker) checkRewrites() {
 	selectsAddresses := false // an earlier rule with "stop" can act as the condition of later ones
 	for i := range c.Rewrites {
 		r, path := &c.Rewrites[i], entryPath("rewrites", i)
-		readsAddress := c.parse(r.If).uses("address")
-		if r.To != "" && len(r.In) == 0 && !readsAddress && !selectsAddresses && !c.parse(r.To).uses("address") {
-			c.warnReplacedRecipients(path, r)
+		if c.analyze(r.If).IsFalse() {
+			continue
+		}
+		readsAddress := c.analyze(r.If).Uses("address")
+		if r.To != "" && len(r.In) == 0 && !readsAddress && !selectsAddresses && !c.analyze(r.To).Uses("address") {
+			c.refuseReplacedRecipients(path, r)
 		}
 		selectsAddresses = selectsAddresses || (r.Stop && readsAddress)
 		c.checkConstantResult(path, r)
@@ -30,16 +33,16 @@ func (c *checker) checkRewrites() {
 	}
 }
 
-// warnReplacedRecipients adds the finding that a rule treats recipients like senders, because it has no "in".
-func (c *checker) warnReplacedRecipients(path string, r *config.Rewrite) {
+// refuseReplacedRecipients adds the finding that a rule treats recipients like senders, because it has no "in".
+func (c *checker) refuseReplacedRecipients(path string, r *config.Rewrite) {
 	text, isConstant := c.constant(r.To)
 	switch {
 	case isConstant && strings.TrimSpace(text) == "": // it changes nothing
 	case len(r.Transports) > 0:
-		c.warn(path, `rewrite rule %s also replaces every address in the To and Cc headers, because it has no "in" and ignores the old address; `+
+		c.refuse(path, `rewrite rule %s also replaces every address in the To and Cc headers, because it has no "in" and ignores the old address; `+
 			`to change only the sender, add "in: [envelope_from, from]"`, r.Name)
 	default:
-		c.warn(path, `rewrite rule %s also replaces every recipient, so the mail does not reach them, because it has no "in" and ignores the old address; `+
+		c.refuse(path, `rewrite rule %s also replaces every recipient, so the mail does not reach them, because it has no "in" and ignores the old address; `+
 			`to change only the sender, add "in: [envelope_from, from]", or name envelope_to there if you mean to redirect the mail`, r.Name)
 	}
 }
@@ -69,7 +72,7 @@ func (c *checker) checkConstantResult(path string, r *config.Rewrite) {
 		case !r.Whole && strings.Contains(text, "<"):
 			remedy = `a display name needs "whole: true"`
 		}
-		c.warn(path+".to", "rewrite rule %s defers the mail that it matches: %v; %s", r.Name, failure.Err, remedy)
+		c.refuse(path+".to", "rewrite rule %s defers the mail that it matches: %v; %s", r.Name, failure.Err, remedy)
 		return
 	}
 }

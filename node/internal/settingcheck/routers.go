@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
@@ -22,9 +23,18 @@ type hop struct {
 
 // listHops returns the hops of all routers, in order.
 func listHops(f *config.File) (hops []hop) {
+	hasCA := map[string]bool{}
+	for _, t := range f.Transports {
+		hasCA[t.Name] = t.SMTP != nil && t.SMTP.TLS.CA != ""
+	}
 	add := func(r *config.Router, path string, settings *config.Router) {
 		hosts := append(slices.Concat(settings.Hosts...), settings.Fallback...)
-		hops = append(hops, hop{r, path, cmp.Or(settings.Transport, "smtp"), cmp.Or(settings.TLS, "try"), hosts})
+		transport, unsetTLS := cmp.Or(settings.Transport, "smtp"), "try"
+		isNamed := func(host string) bool { return !strings.HasSuffix(strings.ToLower(host), "/mx") }
+		if hasCA[transport] && slices.ContainsFunc(hosts, isNamed) {
+			unsetTLS = "verify"
+		}
+		hops = append(hops, hop{r, path, transport, cmp.Or(settings.TLS, unsetTLS), hosts})
 	}
 	for i := range f.Routers {
 		r := &f.Routers[i]
@@ -62,14 +72,18 @@ func mayDecline(r *config.Router) bool {
 func (c *checker) checkRouters() {
 	for i := range c.Routers {
 		r, path := &c.Routers[i], entryPath("routers", i)
+		if c.analyze(r.If).IsFalse() {
+			continue
+		}
 		if !connects(r) {
-			c.warnIgnored(path, "in router "+r.Name+", which connects to no host; set it on the router that delivers this mail",
-				key{"transport", r.Transport != ""}, key{"tls", r.TLS != ""}, key{"dane", r.DANE != ""}, key{"trace", r.Trace})
+			reason := "in router " + r.Name + ", which connects to no host; set it on the router that delivers this mail"
+			c.warnIgnored(path, reason, key{"transport", r.Transport != ""}, key{"trace", r.Trace})
+			c.reportIgnored(demandsTLS(r), path, reason, key{"tls", r.TLS != ""}, key{"dane", r.DANE != ""})
 		}
 		if !delivers(r) && r.Redirect == nil && r.Copy == "" {
-			c.warnIgnored(path, "in router "+r.Name+", which only journals; set it on the router that delivers this mail",
-				key{"errors_to", r.ErrorsTo != nil}, key{"headers_add", len(r.HeadersAdd) > 0},
-				key{"headers_remove", len(r.HeadersRemove) > 0}, key{"address_data", r.AddressData != ""})
+			reason := "in router " + r.Name + ", which only journals; set it on the router that delivers this mail"
+			c.warnIgnored(path, reason, key{"errors_to", r.ErrorsTo != nil}, key{"headers_add", len(r.HeadersAdd) > 0}, key{"address_data", r.AddressData != ""})
+			c.reportIgnored(true, path, reason, key{"headers_remove", len(r.HeadersRemove) > 0})
 		}
 		if !mayPass(r) {
 			c.warnIgnored(path, "in router "+r.Name+`, which never passes; add "host_find_failed: pass" or "pass_on_timeout: true", `+
@@ -84,8 +98,10 @@ func (c *checker) checkRouters() {
 		}
 	}
 	for _, h := range c.hops {
-		c.checkIgnoredHosts(h)
-		c.checkDANE(h)
+		if !c.analyze(h.router.If).IsFalse() {
+			c.checkIgnoredHosts(h)
+			c.checkDANE(h)
+		}
 	}
 }
 
@@ -93,12 +109,12 @@ func (c *checker) checkRouters() {
 func (c *checker) checkLastRouter(path string, r *config.Router) {
 	for _, k := range []key{{"unseen", r.Unseen}, {"copy", r.Copy != ""}} {
 		if k.isSet && r.RedirectRouter == "" {
-			c.warn(path+"."+k.name, "router %s is the last one, so after the copy no router delivers the original, and it bounces; "+
+			c.refuse(path+"."+k.name, "router %s is the last one, so after the copy no router delivers the original, and it bounces; "+
 				"add a router below it that delivers this mail", r.Name)
 		}
 	}
 	if r.PassOnTimeout {
-		c.warn(path+".pass_on_timeout", `router %s is the last one, so "pass_on_timeout" bounces mail whenever DNS times out; `+
+		c.refuse(path+".pass_on_timeout", `router %s is the last one, so "pass_on_timeout" bounces mail whenever DNS times out; `+
 			"remove it to defer such mail, or add a router below it", r.Name)
 	}
 }
@@ -113,7 +129,7 @@ func (c *checker) checkIgnoredHosts(h hop) {
 		contains := func(p value.Prefix) bool { return netip.Prefix(p).Contains(addr) }
 		for _, net := range h.router.IgnoreTargetHosts {
 			if slices.ContainsFunc(c.Nets[net].List, contains) {
-				c.warn(h.path, "router %s never connects to %s, because its ignore_target_hosts includes nets.%s; "+
+				c.report(true, h.path, host, "router %s never connects to %s, because its ignore_target_hosts includes nets.%s; "+
 					"name a net there that leaves out this address", h.router.Name, host, net)
 				break
 			}
@@ -132,10 +148,10 @@ func (c *checker) checkDANE(h hop) {
 	}
 	switch {
 	case h.router.MX == nil && every(h.hosts, isAddress):
-		c.warn(h.path, `"dane: %s" %s in router %s, because an IP address has no TLSA records; name the host, or use "tls: verify" instead`,
+		c.report(h.router.DANE == "require", h.path, h.router.DANE, `"dane: %s" %s in router %s, because an IP address has no TLSA records; name the host, or use "tls: verify" instead`,
 			h.router.DANE, effect, h.router.Name)
 	case !c.mayTrustDNSSEC():
-		c.warn(h.path, `"dane: %s" %s in router %s, because no resolver is trusted for DNSSEC; put a validating resolver on a loopback address `+
+		c.report(h.router.DANE == "require", h.path, h.router.DANE, `"dane: %s" %s in router %s, because no resolver is trusted for DNSSEC; put a validating resolver on a loopback address `+
 			`in dns.servers, or set "dns.trust_ad: true" if the path to yours is secure`, h.router.DANE, effect, h.router.Name)
 	}
 }

@@ -60,7 +60,7 @@ func (c *checker) expiresBefore(age config.Duration) bool {
 		if len(r.WarnAfter) > 0 || lastCutoff(r) >= time.Duration(age) {
 			return false
 		}
-		if c.parse(r.If).isAlwaysTrue() && coversErrors(r.Errors, nil) {
+		if c.analyze(r.If).IsTrue() && coversErrors(r.Errors, nil) {
 			return true
 		}
 	}

@@ -15,7 +15,7 @@ func (c *checker) checkServices() {
 			key{"certificate", c.API.Certificate != ""}, key{"tls.min", t.Min != ""}, key{"tls.ciphers", len(t.Ciphers) > 0})
 	}
 	if c.NextHopCheck.Interval == 0 {
-		c.warnIgnored("next_hop_check", `without "interval", which enables the checks; add "interval: 15m"`, key{"except", len(c.NextHopCheck.Except) > 0})
+		c.warnIgnored("next_hop_check", `with "interval: 0s", which turns the checks off; remove one of them`, key{"except", len(c.NextHopCheck.Except) > 0})
 	}
 	if len(c.DomainCheck.Domains) == 0 {
 		c.warnIgnored("domain_check", `without "domains"; list the domains to check`, key{"interval", c.DomainCheck.Interval != 0})

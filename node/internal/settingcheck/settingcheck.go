@@ -2,7 +2,9 @@
 // earlier entry hides, and settings that another setting, or a missing one, makes ineffective.
 //
 // It reads no file and queries no table. If the result depends on a table or on another node's own settings, it reports
-// nothing, because a false warning teaches administrators to ignore the true ones.
+// nothing, because a false warning teaches administrators to ignore the true ones. A finding is a defect if mail is lost,
+// misrouted or exposed, or a protection cannot work. It is only a warning if mail merely waits, if a limit or schedule
+// differs, or if the setting may be intended.
 package settingcheck
 
 import (
@@ -11,42 +13,74 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/schema"
+	"quorumta/internal/policy"
 )
 
-// Finding describes one setting that cannot work.
-type Finding struct {
-	// Path is the key path, such as "routers[2].tls".
-	Path string
-	// Message says what happens instead, and how to correct it.
-	Message string
+// finding describes one setting that cannot work.
+type finding struct {
+	// path is the key path, such as "routers[2].tls".
+	path string
+	// message says what happens instead, and how to correct it.
+	message string
+	// identity tells it from other findings at the same path.
+	identity string
+	harmful  bool
 }
 
 // checker collects the findings of one configuration.
 type checker struct {
 	*config.File
-	found []Finding
-	// parsed caches the results of parse by source text.
-	parsed map[string]*expression
+	analyzer *policy.Analyzer
+	found    []finding
 	// hops lists the next hops of all routers, and texts all string values of the configuration.
 	hops  []hop
 	texts []schema.Value
+	// expressions lists all expressions, also those in templates.
+	expressions []config.Expression
+	// jumpTargets holds the names of the routers at which routing can start or continue.
+	jumpTargets map[string]bool
 }
 
-// Find returns the findings for a configuration that has passed validation.
-func Find(f *config.File) []Finding {
-	if f.Cluster.Witness {
-		return nil // it handles no mail
-	}
-	c := &checker{File: f, parsed: map[string]*expression{}, hops: listHops(f)}
+// newChecker returns a checker without findings.
+func newChecker(f *config.File, z *policy.Analyzer) *checker {
+	c := &checker{File: f, analyzer: z, hops: listHops(f), expressions: f.Expressions(), jumpTargets: map[string]bool{}}
 	schema.Visit(config.Schema(), f, func(v schema.Value) {
 		if v.Text != "" {
 			c.texts = append(c.texts, v)
 		}
 	})
+	for i := range f.Routers {
+		c.jumpTargets[f.Routers[i].PassRouter] = true
+		c.jumpTargets[f.Routers[i].RedirectRouter] = true
+	}
+	return c
+}
+
+// Find returns the findings for a configuration that has passed validation. z analyzes its expressions.
+func Find(f *config.File, z *policy.Analyzer) []diagnostic.Finding {
+	c := newChecker(f, z)
+	c.checkAll()
+	return c.locate()
+}
+
+// locate returns the findings with their positions.
+func (c *checker) locate() (all []diagnostic.Finding) {
+	for _, x := range c.found {
+		located := c.FindingAt(x.path, x.message, x.identity)
+		located.Harmful = x.harmful
+		all = append(all, located)
+	}
+	return all
+}
+
+// checkAll runs every check.
+func (c *checker) checkAll() {
 	c.checkOrder()
 	c.checkRouters()
 	c.checkTransports()
+	c.checkCredentials()
 	c.checkSites()
 	c.checkRewrites()
 	c.checkHeaderEdits()
@@ -54,7 +88,6 @@ func Find(f *config.File) []Finding {
 	c.checkSchedules()
 	c.checkServices()
 	c.checkQuotes()
-	return c.found
 }
 
 // typographicQuotes matches a value in quotation marks that YAML does not remove.
@@ -69,9 +102,15 @@ func (c *checker) checkQuotes() {
 	}
 }
 
-// warn adds a finding.
-func (c *checker) warn(path, format string, args ...any) {
-	c.found = append(c.found, Finding{path, fmt.Sprintf(format, args...)})
+// warn adds a warning.
+func (c *checker) warn(path, format string, args ...any) { c.report(false, path, "", format, args...) }
+
+// refuse adds a defect.
+func (c *checker) refuse(path, format string, args ...any) { c.report(true, path, "", format, args...) }
+
+// report adds a finding. Its identity consists of format and subject, but not of args, which may name other entries.
+func (c *checker) report(harmful bool, path, subject, format string, args ...any) {
+	c.found = append(c.found, finding{path, fmt.Sprintf(format, args...), format + subject, harmful})
 }
 
 // key is the name of a setting, and whether the configuration sets it.
@@ -80,11 +119,16 @@ type key struct {
 	isSet bool
 }
 
-// warnIgnored adds a finding for each of the keys below path that is set. reason completes "KEY has no effect".
+// warnIgnored adds a warning for each of the keys below path that is set. reason completes "KEY has no effect".
 func (c *checker) warnIgnored(path, reason string, keys ...key) {
+	c.reportIgnored(false, path, reason, keys...)
+}
+
+// reportIgnored is like warnIgnored, but the findings are defects if harmful is set.
+func (c *checker) reportIgnored(harmful bool, path, reason string, keys ...key) {
 	for _, k := range keys {
 		if k.isSet {
-			c.warn(path+"."+k.name, "%q has no effect %s", k.name, reason)
+			c.report(harmful, path+"."+k.name, "", "%q has no effect %s", k.name, reason)
 		}
 	}
 }

@@ -35,7 +35,16 @@ type mistake struct {
 }
 
 // find returns the findings for sections that are added to base. They get a smarthost if they have no routers.
-func find(t *testing.T, dir, sections string) []Finding {
+func find(t *testing.T, dir, sections string) []finding {
+	t.Helper()
+	f := load(t, dir, sections)
+	c := newChecker(f, f.Env().NewAnalyzer())
+	c.checkAll()
+	return c.found
+}
+
+// load implements find.
+func load(t *testing.T, dir, sections string) *config.File {
 	t.Helper()
 	if !strings.Contains(sections, "routers:") {
 		sections += "\nrouters: [SMARTHOST]"
@@ -44,7 +53,7 @@ func find(t *testing.T, dir, sections string) []Finding {
 	if err != nil {
 		t.Fatalf("%s\n%v", sections, err)
 	}
-	return Find(f)
+	return f
 }
 
 // newDirectory returns a directory with the files that the cases name.
@@ -63,12 +72,12 @@ func checkMistakes(t *testing.T, mistakes []mistake) {
 	dir := newDirectory(t)
 	for _, m := range mistakes {
 		path, message, _ := strings.Cut(m.want, " ")
-		if got := find(t, dir, m.text); len(got) != 1 || got[0].Path != path || !strings.Contains(got[0].Message, message) || strings.Contains(got[0].Message, "%!") {
-			t.Errorf("%s\nFind() = %q, want %q", m.text, got, m.want)
+		if got := find(t, dir, m.text); len(got) != 1 || got[0].path != path || !strings.Contains(got[0].message, message) || strings.Contains(got[0].message, "%!") {
+			t.Errorf("%s\nFind() = %v, want %q", m.text, got, m.want)
 		}
 		corrected := strings.Replace(m.text, m.wrong, m.right, 1)
 		if got := find(t, dir, corrected); len(got) > 0 {
-			t.Errorf("%s\nFind() = %q, want nothing", corrected, got)
+			t.Errorf("%s\nFind() = %v, want nothing", corrected, got)
 		}
 	}
 }
@@ -87,6 +96,9 @@ func TestHiddenEntries(t *testing.T) {
 		{`routers: [{name: a, mx: {}, if: 'rcpt.domain.endsWith(".example")'}, BANK]`, `".example"`, `".org"`, hidden},
 		{`routers: [{name: a, mx: {}, if: '!(rcpt.domain in lists.ours)'}, BANK]`, "ours", "slow", hidden},
 		{`routers: [{name: a, mx: {}, if: 'client.tls || rcpt.domain=="bank.example"'}, BANK]`, "||", "&&", hidden},
+		{`routers: [{name: a, mx: {}, if: sender.domain == "a.example"}, {name: b, if: sender == "x@a.example", hosts: [b.example]}]`, "x@a", "x@b", "routers[1] never used"},
+		{`routers: [{name: a, mx: {}, if: client.ip in nets.private}, {name: b, if: client.ip in nets.devices, hosts: [b.example]}]`, "in nets.devices", "in nets.devices || client.tls", "routers[1] never used"},
+		{`routers: [SMARTHOST, {name: b, if: client.tls, mx: {}}]`, "client.tls", `"false"`, "routers[1] never used"},
 		{`routers: [{name: c, copy: '"a@corp.example"'}, SMARTHOST, BANK]`, "name: c", "name: c, redirect_router: bank", "routers[2] never used"},
 		{`routers: [SMARTHOST, {name: j, journal: a@corp.example}]`, "SMARTHOST, {name: j, journal: a@corp.example}", "{name: j, journal: a@corp.example}, SMARTHOST", "routers[1] different conditions"},
 		{`retry: [{name: default, steps: [F 4d 1h]}, {name: otp, if: 'sender == "otp@corp.example"', steps: []}]`, "default,", "default, errors: [quota],", "retry[1] move it above default"},
@@ -123,6 +135,8 @@ func TestIneffectiveTransportSettings(t *testing.T) {
 	checkMistakes(t, []mistake{
 		{with("ISP, tls: require", "tls: {ca: ca.pem}"), "require", "verify", "transports[0].smtp.tls.ca accepts any certificate"},
 		{with("name: a, mx: {}, transport: isp, tls: require", "tls: {ca: ca.pem}"), "require", "try", "transports[0].smtp.tls.ca accepts any"},
+		{with("ISP, tls: try", "tls: {ca: ca.pem}"), ", tls: try", "", "transports[0].smtp.tls.ca accepts any certificate"},
+		{with("ISP, tls: verify", "auth: {user: a, password: b, hosts: [old.example]}"), "old", "smtp.isp", "transports[0].smtp.auth[0].hosts never sent"},
 		{with("ISP, tls: off", "tls: {cert: ca.pem, key: secret}"), "off", "try", `transports[0].smtp.tls.cert "tls: off"`},
 		{with("ISP", `tls: {min: "1.3"}`), "ISP", "ISP, tls: require", "transports[0].smtp.tls.min plaintext"},
 		{with("ISP, tls: require", "auth: {LOGIN}"), "require", "verify", "routers[0] its mail waits"},
@@ -228,8 +242,8 @@ func TestIneffectiveInboundSettings(t *testing.T) {
 		{clamd, clamd, clamd + rule, "filters[0] no rule reads"},
 		{clamd + "\npolicy: {content: [{name: r, if: filters.av.score > 0.0, do: reject}]}", "score > 0.0", `found != ""`, "filters[0] always 0"},
 		{"lookups: [{name: t, file: table, subdomains: true}]\npolicy: {rcpt: [{name: r, verdict: lookups.t.get(sender.domain)}]}", "get", "find", "lookups[0].subdomains exact key"},
-		{"lookups: [{name: t, ldap: {LDAP, attributes: [mail]}}]", "LDAP", "LDAP, starttls: true", "lookups[0].ldap.ca without TLS"},
-		{"logins: [{name: l, ldap: {LDAP}}]", "LDAP", "LDAP, starttls: true", "logins[0].ldap.ca without TLS"},
+		{"lookups: [{name: t, ldap: {LDAP, starttls: false, attributes: [mail]}}]", ", starttls: false", ", starttls: true", "lookups[0].ldap.ca without TLS"},
+		{"logins: [{name: l, ldap: {LDAP, starttls: false}}]", "starttls: false", "starttls: true", "logins[0].ldap.ca without TLS"},
 	})
 }
 
@@ -244,9 +258,34 @@ func TestIneffectiveSchedulesAndServices(t *testing.T) {
 		{"freeze: {auto_thaw: 9d, timeout_frozen_after: 7d}", "9d", "1d", "freeze.auto_thaw expires first"},
 		{"web: {passwords: secret}", "{", `{listen: "127.0.0.1:8443", tls: off, roles: {admin: [ann]}, `, "web.passwords web.listen"},
 		{`api: {listen: ":8080", keys: secret, tls: {mode: off, min: "1.3"}}`, `, min: "1.3"`, "", `api.tls.min "off"`},
-		{"next_hop_check: {except: [out]}", "{", "{interval: 15m, ", "next_hop_check.except interval"},
+		{"next_hop_check: {interval: 0s, except: [out]}", "0s", "15m", "next_hop_check.except interval"},
 		{"domain_check: {interval: 2h}", "{", "{domains: [corp.example], ", "domain_check.interval domains"},
 		{`alerts: {heartbeat: {url: "http://a.example", ca: ca.pem}}`, "http:", "https:", "alerts.heartbeat.ca no TLS"},
 		{"alerts: {name: “relay”}", "“relay”", `"relay"`, "alerts.name typographic quotes"},
 	})
+}
+
+func TestOnlyHarmfulFindingsAreDefects(t *testing.T) {
+	dir := newDirectory(t)
+	for text, want := range map[string]bool{
+		`routers: [SMARTHOST, BANK]`:                                                        true,
+		`routers: [SMARTHOST, {name: b, hosts: [b.example], tls: require}]`:                 true,
+		`routers: [SMARTHOST, {name: j, journal: a@corp.example}]`:                          true,
+		`routers: [SMARTHOST, {name: internet, mx: {}}]`:                                    false,
+		`routers: [{name: a, mx: {}}, {name: b, if: client.tls, mx: {}}]`:                   false,
+		`routers: [{name: pause, redirect: {data: '":defer: later"'}}, BANK]`:               false,
+		`routers: [{name: c, copy: '"a@corp.example"', tls: verify}, SMARTHOST]`:            true,
+		`routers: [{name: a, mx: {}, unseen: true}]`:                                        true,
+		`retry: [{name: a, steps: [F 4d 1h]}, {name: b, if: rcpt.local == "a", steps: []}]`: false,
+		`rewrites: [{name: one, to: '"relay@corp.example"'}]`:                               true,
+		`header_edits: [{name: e, match: ['/^X-Mailer$/']}]`:                                true,
+		`filters: [{name: av, clamd: /run/clamd}]`:                                          true,
+		`transports: [{name: smtp, smtp: {max_rcpt: 500}}]`:                                 false,
+		`transports: [{name: spare, smtp: {ip: '4'}}]`:                                      false,
+		"routers: [{ISP, tls: try}]\ntransports: [{name: isp, smtp: {tls: {ca: ca.pem}}}]":  false,
+	} {
+		if got := find(t, dir, text); len(got) != 1 || got[0].harmful != want {
+			t.Errorf("%s\nFind() = %v, want one finding that is a defect: %t", text, got, want)
+		}
+	}
 }

@@ -42,7 +42,7 @@ func (c *checker) checkSites() {
 			c.warn(path+".messages_per_connection", `a connection still ends after at most %d messages; also raise the transport's "connection_max_messages"`, mostMessages)
 		}
 		hasLimits := func(p providers.Provider) bool { return p.Connections+p.MessagesPerMinute+p.MessagesPerConnection > 0 }
-		if k := slices.IndexFunc(c.KnownSites.Providers, hasLimits); k >= 0 && s.Per != "address" && c.parse(s.If).isAlwaysTrue() {
+		if k := slices.IndexFunc(c.KnownSites.Providers, hasLimits); k >= 0 && s.Per != "address" && c.analyze(s.If).IsTrue() {
 			c.warn(entryPath("known_sites.providers", k), `the limits of provider %s have no effect, because site rule %s replaces them for every destination; `+
 				`give that rule an "if" that leaves out the provider's hosts`, c.KnownSites.Providers[k].Name, s.Name)
 		}
@@ -54,14 +54,14 @@ func (c *checker) checkSites() {
 type sample struct {
 	domain string
 	// member, if not nil, is a test that cannot be evaluated, and is true for this mail.
-	member *expression
+	member *policy.Analysis
 }
 
 // checkSharedDestination warns if a site rule selects only part of the mail of a destination. Its condition is
 // evaluated for the first message, and the result holds for all.
 func (c *checker) checkSharedDestination(path string, s *config.Site) {
-	condition := c.parse(s.If)
-	if !condition.uses("router") && !condition.uses("rcpt") {
+	condition := c.analyze(s.If)
+	if !condition.Uses("router") && !condition.Uses("rcpt") {
 		return
 	}
 	selected, others := map[string]hop{}, map[string]hop{}
@@ -71,10 +71,10 @@ func (c *checker) checkSharedDestination(path string, s *config.Site) {
 			if destination == "" {
 				continue
 			}
-			switch condition.eval(func(e *expression) truth { return c.evalSiteTest(e, mail, h) }) {
-			case always:
+			switch condition.Eval(func(e *policy.Analysis) policy.Truth { return c.evalSiteTest(e, mail, h) }) {
+			case policy.Always:
 				selected[destination] = h
-			case never:
+			case policy.Never:
 				others[destination] = h
 			}
 			inside, isSelected := selected[destination]
@@ -100,22 +100,22 @@ func (c *checker) warnSharedDestination(path string, s *config.Site, inside, out
 }
 
 // listSamples returns classes of mail for which a site rule's condition may differ.
-func (c *checker) listSamples(condition *expression) []sample {
+func (c *checker) listSamples(condition *policy.Analysis) []sample {
 	samples := []sample{{domain: otherDomain}}
-	tests := condition.tests()
+	tests := condition.Tests()
 	for _, r := range c.Routers {
-		tests = append(tests, c.parse(r.If).tests()...)
+		tests = append(tests, c.analyze(r.If).Tests()...)
 	}
 	for _, e := range tests {
-		if !e.uses("rcpt") {
+		if !e.Uses("rcpt") {
 			continue
 		}
 		if c.isOpaque(e) {
 			samples = append(samples, sample{otherDomain, e})
 			continue
 		}
-		names := e.literals
-		for _, name := range e.variables {
+		names := e.Literals
+		for _, name := range e.Variables {
 			if list, ok := strings.CutPrefix(name, "lists."); ok {
 				entries := c.Lists[list].List
 				names = slices.Concat(names, entries[:min(len(entries), maxSamples/10)])
@@ -135,65 +135,65 @@ func (c *checker) listSamples(condition *expression) []sample {
 }
 
 // isOpaque reports whether the domains for which a test of the recipient is true cannot be read from the configuration.
-func (c *checker) isOpaque(e *expression) bool {
-	return e.isPattern() || c.evalTest(e, &policy.SiteFacts{Domain: otherDomain}, "rcpt.domain") == unknown
+func (c *checker) isOpaque(e *policy.Analysis) bool {
+	return len(e.Patterns) > 0 || e.EvalSite(&policy.SiteFacts{Domain: otherDomain}, "rcpt.domain") == policy.Unknown
 }
 
 // evalRecipientTest returns the result of a test of the recipient for a sample.
-func (c *checker) evalRecipientTest(e *expression, mail sample) truth {
-	if mail.member != nil && mail.member.text == e.text {
-		return always
+func (c *checker) evalRecipientTest(e *policy.Analysis, mail sample) policy.Truth {
+	if mail.member != nil && mail.member.Text == e.Text {
+		return policy.Always
 	}
-	result := c.evalTest(e, &policy.SiteFacts{Domain: mail.domain}, "rcpt.domain")
-	if result == unknown && mail == (sample{domain: otherDomain}) && !strings.Contains(e.text, "!=") {
-		return never // some domain is in no table
+	result := e.EvalSite(&policy.SiteFacts{Domain: mail.domain}, "rcpt.domain")
+	if result == policy.Unknown && mail == (sample{domain: otherDomain}) {
+		return policy.Never // some domain is in no table
 	}
 	return result
 }
 
 // evalSiteTest returns the result of a test in a site rule for a sample that is routed to h.
-func (c *checker) evalSiteTest(e *expression, mail sample, h hop) truth {
-	if e.uses("rcpt") {
+func (c *checker) evalSiteTest(e *policy.Analysis, mail sample, h hop) policy.Truth {
+	if e.Uses("rcpt") {
 		return c.evalRecipientTest(e, mail)
 	}
 	facts := &policy.SiteFacts{Router: h.router.Name}
 	if h.router.MX != nil || !every(h.hosts, isKnownHost) {
-		return c.evalTest(e, facts, "router")
+		return e.EvalSite(facts, "router")
 	}
 	for _, host := range h.hosts {
 		facts.Hosts = append(facts.Hosts, hostpattern.Parse(host).Name)
 	}
-	return c.evalTest(e, facts, "router", "site.hosts")
+	return e.EvalSite(facts, "router", "site.hosts")
 }
 
 // routeSample returns the hops that are known to get some of the mail of a sample. condition is that of a site rule.
-func (c *checker) routeSample(mail sample, condition *expression) (hops []hop) {
+func (c *checker) routeSample(mail sample, condition *policy.Analysis) (hops []hop) {
 	// A table may send the mail elsewhere. That matters only if the site rule selects it by its domain.
-	mayBeListed := mail != sample{domain: otherDomain} && condition.uses("rcpt")
+	mayBeListed := mail != sample{domain: otherDomain} && condition.Uses("rcpt")
 	for i := range c.Routers {
 		r := &c.Routers[i]
 		if !delivers(r) {
 			continue
 		}
-		result := c.parse(r.If).eval(func(e *expression) truth {
-			if !e.uses("rcpt") {
-				return sometimes
+		result := c.analyze(r.If).Eval(func(e *policy.Analysis) policy.Truth {
+			if !e.Uses("rcpt") {
+				return policy.Sometimes
 			}
 			return c.evalRecipientTest(e, mail)
 		})
 		own := slices.DeleteFunc(slices.Clone(c.hops), func(h hop) bool { return h.router != r })
 		// The router may be meant for this mail, and describe it in another way.
-		mayOverlap := mail.member != nil && c.parse(r.If).uses("rcpt") && (r.Transport != "" || mail.member.isPattern())
-		if result == never && mayOverlap {
-			result = unknown
+		mayOverlap := mail.member != nil && c.analyze(r.If).Uses("rcpt") && (r.Transport != "" || len(mail.member.Patterns) > 0)
+		if result == policy.Never && mayOverlap {
+			result = policy.Unknown
 		}
 		switch {
-		case result == never:
-		case result == unknown || slices.ContainsFunc(own, hop.isComputed):
+		case result == policy.Never:
+		case result == policy.Unknown || slices.ContainsFunc(own, hop.isComputed):
 			if mayBeListed {
 				return hops
 			}
-		case result == always && c.endsRouting(r):
+		case result == policy.Always && c.endsRouting(r):
 			return append(hops, own...)
 		default:
 			hops = append(hops, own...)
@@ -207,8 +207,7 @@ func (c *checker) destinationKey(h hop, mail sample) string {
 	s := cmp.Or(c.findSMTP(h.transport), &egress.SMTP{})
 	dependsOnMail := slices.ContainsFunc(s.Auth, func(l egress.Login) bool { return l.If != "" || config.HasExpression(l.User+l.Password) })
 	for _, source := range []string{s.Helo, s.Source, s.Pool} {
-		e := c.parse(source)
-		dependsOnMail = dependsOnMail || slices.ContainsFunc([]string{"client", "sender", "rcpt", "message", "vars"}, e.uses)
+		dependsOnMail = dependsOnMail || c.analyze(source).Uses("client", "sender", "rcpt", "message", "vars")
 	}
 	if dependsOnMail || (h.router.MX != nil && mail.member != nil) {
 		return ""

@@ -20,7 +20,7 @@ func (c *checker) checkTransports() {
 	for i, t := range c.Transports {
 		path := entryPath("transports", i)
 		if t.HTTP != nil && strings.HasPrefix(t.HTTP.URL, "http://") {
-			c.warnIgnored(path+".http", "with an http:// URL, which uses no TLS; write https://", key{"ca", t.HTTP.CA != ""})
+			c.reportIgnored(true, path+".http", "with an http:// URL, which uses no TLS; write https://", key{"ca", t.HTTP.CA != ""})
 		}
 		if t.SMTP == nil {
 			continue
@@ -67,8 +67,8 @@ func (c *checker) tablesMaySelect(transport string) bool {
 		return true
 	}
 	return slices.ContainsFunc(slices.Concat(c.Policy.Connect, c.Policy.RCPT, c.Policy.Content), func(r config.Rule) bool {
-		verdict := c.parse(r.Verdict)
-		return verdict.uses("lookups") || len(verdict.literals) > 0 || r.Set[policy.FilterVar] != ""
+		verdict := c.analyze(r.Verdict)
+		return verdict.Uses("lookups") || len(verdict.Literals) > 0 || r.Set[policy.FilterVar] != ""
 	})
 }
 
@@ -140,10 +140,11 @@ func (c *checker) checkLogin(path string, s *egress.SMTP, j int, hops []hop) {
 	l := &s.Auth[j]
 	c.checkMechanisms(path, l)
 	reached := slices.DeleteFunc(slices.Clone(hops), func(h hop) bool {
-		return h.router.MX == nil && !slices.ContainsFunc(h.hosts, func(host string) bool { return mayReceive(l, host) })
+		isOpen := h.router.MX != nil && (len(l.Hosts) > 0 || c.SelectsByHost(l))
+		return !isOpen && !slices.ContainsFunc(h.hosts, func(host string) bool { return mayReceive(l, host) })
 	})
 	if len(reached) == 0 {
-		c.checkLoginPorts(path, l, hops)
+		c.checkUnsentLogin(path, l, hops)
 	}
 	isSecure := func(h hop) bool { return maySendLogin(s, l, h) }
 	isSelective := j > 0 || l.If != "" || config.HasExpression(l.User)
@@ -188,8 +189,11 @@ func maySendLogin(s *egress.SMTP, l *egress.Login, h hop) bool {
 	return asksForDANE || h.router.UsesMTASTS()
 }
 
-// checkLoginPorts warns about credentials that reach no host because a router leaves out the port.
-func (c *checker) checkLoginPorts(path string, l *egress.Login, hops []hop) {
+// checkUnsentLogin warns about credentials that list hosts, but reach none.
+func (c *checker) checkUnsentLogin(path string, l *egress.Login, hops []hop) {
+	if len(l.Hosts) == 0 {
+		return
+	}
 	for _, h := range hops {
 		for _, host := range h.hosts {
 			if hostpattern.Match(l.Hosts, hostpattern.Parse(host)) {
@@ -199,6 +203,7 @@ func (c *checker) checkLoginPorts(path string, l *egress.Login, hops []hop) {
 			}
 		}
 	}
+	c.warn(path+".hosts", "these credentials are never sent, because none of their hosts is a host of a router that uses transport %s", hops[0].transport)
 }
 
 // checkMechanisms warns if none of the SASL mechanisms of l can send its kind of secret.
@@ -220,7 +225,7 @@ func (c *checker) checkHostsWithoutLogin(s *egress.SMTP, hops []hop) {
 	}
 	for _, h := range hops {
 		siblings := h.hosts
-		if h.transport != "smtp" { // the default transport is also meant for hosts without a login
+		if h.transport != "smtp" && len(h.router.Upstreams) > 0 { // the default transport is also meant for hosts without a login
 			for _, other := range hops {
 				if other.router == h.router {
 					siblings = slices.Concat(siblings, other.hosts)
@@ -244,8 +249,8 @@ func (c *checker) checkPools() {
 	isComputed := false
 	for _, t := range c.Transports {
 		if t.SMTP != nil && t.SMTP.Pool != "" {
-			selected = append(selected, c.parse(t.SMTP.Pool).literals...)
-			isComputed = isComputed || len(c.parse(t.SMTP.Pool).variables) > 0
+			selected = append(selected, c.analyze(t.SMTP.Pool).Literals...)
+			isComputed = isComputed || len(c.analyze(t.SMTP.Pool).Variables) > 0
 		}
 	}
 	for _, s := range c.Sites {
@@ -259,7 +264,7 @@ func (c *checker) checkPools() {
 		}
 		hasNames := slices.ContainsFunc(p.Addresses, func(a egress.Address) bool { return a.Helo != "" })
 		for k, t := range c.Transports {
-			if t.SMTP == nil || !hasNames || c.parse(t.SMTP.Pool).text != `"`+p.Name+`"` {
+			if t.SMTP == nil || !hasNames || c.analyze(t.SMTP.Pool).Text != `"`+p.Name+`"` {
 				continue
 			}
 			if helo, _ := c.constant(t.SMTP.Helo); helo != "" {
@@ -271,7 +276,7 @@ func (c *checker) checkPools() {
 
 // constant returns the value of a string expression that reads no variable.
 func (c *checker) constant(source string) (value string, ok bool) {
-	if source == "" || len(c.parse(source).variables) > 0 {
+	if source == "" || len(c.analyze(source).Variables) > 0 {
 		return "", false
 	}
 	text, err := c.Env().AddressText(source)

@@ -10,49 +10,31 @@ import (
 	"strings"
 
 	"quorumta/delivery/route/aliases"
+	"quorumta/internal/policy/table"
 	"quorumta/internal/system/textfile"
 )
 
-// checkRedirect checks the alias files of the router with this index, and whose mail it takes. Its lookup tables must
-// have been checked.
-func (c *checker) checkRedirect(index int) {
-	redirect := c.file.Routers[index].Redirect
-	sources := slices.Clone(redirect.Files)
-	for _, path := range redirect.Files {
-		if _, isChecked := c.firstBareKey[path]; !isChecked {
-			c.firstBareKey[path] = c.checkAliasFile(path)
-		}
-	}
-	for _, name := range redirect.Lookups {
-		sources = append(sources, "lookups."+name)
-	}
-	for _, source := range sources {
-		if first := c.firstBareKey[source]; first.line != 0 {
-			c.checkCapture(index, first)
-		}
-	}
-}
-
-// checkAliasFile checks the entries of an alias file, and returns the first whose key has no domain.
-func (c *checker) checkAliasFile(path string) (first bareKey) {
+// checkAliasFile checks the entries of an alias file once.
+func (c *checker) checkAliasFile(path string) {
 	t := c.files.Aliases(path)
-	if t == nil {
-		return first
+	if t == nil || c.checked[path] {
+		return
 	}
+	c.checked[path] = true
 	isAlias := func(key string) bool {
 		_, found := t.Find(aliases.Fold(key))
 		return found
 	}
 	u := c.usage[path]
 	for key, e := range t.All {
-		at := position{source: path, line: e.Line}
-		problem := cmp.Or(keyProblem(key, aliases.Fold, u), aliasKeyProblem(key, u))
-		if problem == "" && (first.line == 0 || e.Line < first.line) && isBareKey(key, e.Items) {
-			first = bareKey{at, key}
+		at := Position{Source: path, Line: e.Line}
+		inItems := c.listProblem(e.Items, isAlias)
+		if problem := cmp.Or(keyProblem(key, aliases.Fold, u), aliasKeyProblem(key, u)); problem != "" {
+			c.report(at, key, problem, true)
+		} else {
+			c.report(at, key+" "+inItems, inItems, true)
 		}
-		c.warn(at, cmp.Or(problem, c.listProblem(e.Items, isAlias)))
 	}
-	return first
 }
 
 // aliasKeyProblem explains why no recipient has the key of an alias file, or returns "".
@@ -66,7 +48,7 @@ func aliasKeyProblem(key string, u *usage) string {
 		return "this entry never matches, because * is not a wildcard in an alias file; list each address, or use a lookup with form: patterns"
 	case strings.HasPrefix(key, "<") && strings.HasSuffix(key, ">"):
 		return "this entry never matches, because the angle brackets count as part of its key; remove them"
-	case shapeOf(key) == localAt && !u.isReachable(key):
+	case table.ShapeOf(key) == table.LocalAtShape && !u.isReachable(key):
 		return "this entry never matches; write a full address, or the local part without @"
 	}
 	return lookupKeyProblem(key, u)
@@ -79,15 +61,16 @@ func (c *checker) listProblem(list string, isAlias func(string) bool) string {
 	}
 	items, _ := aliases.Parse(list) // the alias file reports an invalid list
 	for _, item := range items {
-		if item.Kind != aliases.Include || c.included[item.Text] {
+		if item.Kind != aliases.Include || c.checked[item.Text] {
 			continue
 		}
-		c.included[item.Text] = true
+		c.checked[item.Text] = true
 		text, _ := readIncluded(item.Text) // other checks report the error
 		number := 0
 		for line := range strings.Lines(text) {
 			number++
-			c.warn(position{source: item.Text, line: number}, c.listProblem(strings.TrimSpace(line), isAlias))
+			line = strings.TrimSpace(line)
+			c.report(Position{Source: item.Text, Line: number}, line, c.listProblem(line, isAlias), true)
 		}
 	}
 	return itemsProblem(list, items, isAlias)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"quorumta/internal/policy/table"
 )
 
 // isPlain reports whether text has only printable ASCII characters other than quotation marks.
@@ -97,13 +99,14 @@ func wildcardProblem(key string, isList bool) string {
 }
 
 // shapeNames describes the shapes in warnings.
-var shapeNames = map[shapes]string{
-	address: "a full address", name: "a bare domain or name", atDomain: "@domain", subdomains: ".domain", localAt: "local@", star: "*",
+var shapeNames = map[table.Shapes]string{
+	table.AddressShape: "a full address", table.NameShape: "a bare domain or name", table.AtDomainShape: "@domain",
+	table.SubdomainsShape: ".domain", table.LocalAtShape: "local@", table.StarShape: "*",
 }
 
 // isReachable reports whether a query may try a normalized key. The null sender is left out.
 func (u *usage) isReachable(key string) bool {
-	return u.tried&shapeOf(key) != 0 || key == "<>"
+	return u.tried&table.ShapeOf(key) != 0 || key == "<>"
 }
 
 // listEntryProblem explains why no test of a list matches a normalized key, or returns "".
@@ -114,12 +117,12 @@ func listEntryProblem(list, key string, u *usage) string {
 	if problem := wildcardProblem(key, true); problem != "" || u.isReachable(key) {
 		return problem
 	}
-	switch shapeOf(key) {
-	case star:
+	switch table.ShapeOf(key) {
+	case table.StarShape:
 		return "this entry never matches, because * is not a wildcard in a list; to match everything, remove the condition"
-	case localAt:
+	case table.LocalAtShape:
 		return "this entry never matches; list the local part without @, and test sender.local or rcpt.local"
-	case address:
+	case table.AddressShape:
 		return "this entry never matches, because the list is never tested against a whole address; list only the domain, or also test sender or rcpt in lists." + list
 	}
 	return "this entry never matches, because the list is tested only against whole addresses; write the full address, or for a domain also test sender.domain or rcpt.domain in lists." + list
@@ -133,14 +136,14 @@ func lookupKeyProblem(key string, u *usage) string {
 	if problem := wildcardProblem(key, false); problem != "" || u.isReachable(key) {
 		return problem
 	}
-	shape := shapeOf(key)
+	shape := table.ShapeOf(key)
 	problem := "this entry never matches, because no query of the table tries " + shapeNames[shape] + " as a key; "
 	switch {
 	case u.broader&shape != 0:
 		return problem + "query it with find instead of get"
 	case u.hasFindList:
 		return problem + "add that form to the lookup's find setting, or query the table with a whole address"
-	case u.tried&address == 0 && shape != subdomains && shape != star:
+	case u.tried&table.AddressShape == 0 && shape != table.SubdomainsShape && shape != table.StarShape:
 		return problem + "write only the domain or name, or query the table with a whole address, as in find(rcpt)"
 	}
 	return problem + "write a full address, or @domain for all addresses of one domain"

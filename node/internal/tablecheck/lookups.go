@@ -3,13 +3,13 @@ package tablecheck
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/lookups"
+	"quorumta/internal/policy"
 	"quorumta/internal/policy/table"
 	"quorumta/internal/security/login"
 	"quorumta/internal/system/textfile"
@@ -23,7 +23,7 @@ func (c *checker) checkList(list string) {
 		if problem == "" && e.Key[0] != '!' { // an exclusion is an invalid line
 			problem = listEntryProblem(list, table.NormalizeKey(e.Key), u)
 		}
-		c.warn(position{source: e.File, line: e.Line}, problem)
+		c.report(Position{Source: e.File, Line: e.Line}, e.Key, problem, u != nil)
 	}
 }
 
@@ -38,32 +38,31 @@ func (c *checker) checkLookup(index int) {
 	holdsAliases := slices.ContainsFunc(f.Routers, func(r config.Router) bool {
 		return r.Redirect != nil && slices.Contains(r.Redirect.Lookups, l.Name)
 	})
-	checkNextHop := nextHopChecker(f, l.Name)
+	checkNextHop := c.nextHopChecker(l.Name)
 	entries := table.KeyEntries(t)
 	if l.Form != "" {
 		entries = table.Values(t)
 	}
-	var first bareKey
 	for e := range entries {
+		at := LookupPosition(index, e.File, e.Line)
 		problem := ""
 		if l.Form == "" {
-			key := table.NormalizeKey(e.Key)
-			problem = c.lookupEntryProblem(l, e, key, u)
-			if holdsAliases && first.line == 0 && !l.PerDomain() && isBareKey(key, e.Text) {
-				first = bareKey{lookupPosition(index, e), key}
-			}
+			problem = c.lookupEntryProblem(l, e, table.NormalizeKey(e.Key), u)
 		}
-		if problem == "" && holdsAliases {
+		if problem != "" {
+			c.report(at, e.Key, problem, u != nil)
+			continue
+		}
+		if holdsAliases {
 			problem = tableAliasProblem(e.Text, func(key string) bool {
 				_, found, _ := t.Lookup(table.Query{Key: key})
 				return found
 			})
 		}
 		if problem = cmp.Or(problem, checkNextHop(e.Text), valueProblem(e.Text)); problem != "" {
-			c.warn(lookupPosition(index, e), problem)
+			c.report(at, e.Key+" "+e.Text, problem, u != nil)
 		}
 	}
-	c.firstBareKey["lookups."+l.Name] = first
 }
 
 // lookupEntryProblem explains why an entry of a key table never matches, or returns "". key is its normalized key.
@@ -87,7 +86,7 @@ func (c *checker) lookupEntryProblem(l *lookups.Lookup, e table.Result, key stri
 // isUserName reports whether a normalized key that rewrites addresses to value is a local part, and not the short name
 // of a host. A key with a dot could be either.
 func (c *checker) isUserName(key, value string) bool {
-	if shapeOf(key) != name || strings.ContainsAny(key, ".<[") || strings.HasPrefix(value, "@") {
+	if table.ShapeOf(key) != table.NameShape || strings.ContainsAny(key, ".<[") || strings.HasPrefix(value, "@") {
 		return false
 	}
 	host, _, _ := strings.Cut(c.file.Hostname, ".")
@@ -116,21 +115,23 @@ var actionSpellings = map[string]string{
 
 // nextHopChecker returns a function that explains why a value of the named table is not the next hop that it seems to
 // be. That returns "" for other values, and if no router takes its hosts from the table unchanged.
-func nextHopChecker(f *config.File, lookup string) func(value string) string {
-	reference := "lookups\\.`?" + regexp.QuoteMeta(lookup) + "`?\\."
-	mention := regexp.MustCompile(reference)
-	unchanged := regexp.MustCompile(`^\$\{\s*` + reference + `(?:get|find)\((?:[^()]|\([^()]*\))*\)\s*\}$`)
-	conditions := ""
-	for _, r := range f.Routers {
-		if mention.MatchString(r.If) {
-			conditions += strings.ToLower(r.If)
+func (c *checker) nextHopChecker(lookup string) func(value string) string {
+	isUnchanged := func(host string) bool {
+		expressions := policy.TemplateExpressions(host)
+		isWhole := len(expressions) == 1 && strings.HasPrefix(host, "${") && strings.HasSuffix(host, "}")
+		return isWhole && c.analyzer.Analyze(expressions[0]).ResultTable == "lookups."+lookup
+	}
+	tested := ""
+	for _, r := range c.file.Routers {
+		if condition := c.analyzer.Analyze(r.If); condition.Uses("lookups." + lookup) {
+			tested += strings.ToLower(strings.Join(condition.Literals, " ")) + " "
 		}
-		if !slices.ContainsFunc(append(slices.Concat(r.Hosts...), r.Fallback...), unchanged.MatchString) {
+		if !slices.ContainsFunc(append(slices.Concat(r.Hosts...), r.Fallback...), isUnchanged) {
 			continue
 		}
 		return func(value string) string {
 			word, spelling := mistakenHost(value)
-			if spelling == "" || strings.Contains(conditions, strings.ToLower(word)) { // a condition may give it a meaning
+			if spelling == "" || strings.Contains(tested, strings.ToLower(word)) { // a condition may give it a meaning
 				return ""
 			}
 			return fmt.Sprintf("router %s takes %s for the name of a host; write %s", r.Name, word, spelling)
@@ -176,6 +177,6 @@ func (c *checker) checkWebPasswords() {
 		if !found {
 			user, hash, _ = strings.Cut(line, " ")
 		}
-		c.warn(position{source: path, line: number}, cmp.Or(keyProblem(user, login.Fold, nil), valueProblem(strings.TrimSpace(hash))))
+		c.report(Position{Source: path, Line: number}, user, cmp.Or(keyProblem(user, login.Fold, nil), valueProblem(strings.TrimSpace(hash))), false)
 	}
 }

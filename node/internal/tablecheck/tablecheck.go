@@ -1,19 +1,18 @@
 // Package tablecheck finds the lines of tables, list files, alias files and password files that are valid, but cannot
 // work as they are written.
 //
-// It warns only where the configuration proves the mistake, or no other intention is plausible. Any table may hold
-// passwords, so a warning quotes nothing from a line except an alias's recipient or a well-known keyword.
+// It reports a line only where the configuration proves the mistake, or no other intention is plausible. Any table may hold
+// passwords, so a message quotes nothing from a line except an alias's recipient or a well-known keyword.
 package tablecheck
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/config"
+	"quorumta/internal/policy"
 	"quorumta/internal/policy/table"
 )
 
@@ -27,16 +26,19 @@ type Files interface {
 	Aliases(path string) *aliases.Table
 }
 
-// Advice returns the warnings for f, whose tables should be bound. It leaves out the lines that reported already names.
-func Advice(f *config.File, files Files, reported []string) []string {
-	c := &checker{
-		file: f, files: files, usage: findUsage(f),
-		found: map[string]*fileWarnings{}, reported: map[string]bool{}, firstBareKey: map[string]bareKey{}, included: map[string]bool{},
-	}
-	for _, warning := range reported {
-		position, _, _ := strings.Cut(warning, ": ")
-		c.reported[position] = true
-	}
+// Problem is a mistake in a line of a file, or in one of the pairs at a key path of the configuration.
+type Problem struct {
+	Position
+	Message string
+	// Entry identifies the line wherever it moves. It may be secret.
+	Entry string
+	// Harmful is set for a defect.
+	Harmful bool
+}
+
+// Find returns the problems in the tables of f, with at most one for each line and use of a file. z analyzes its expressions.
+func Find(f *config.File, z *policy.Analyzer, files Files) []Problem {
+	c := &checker{file: f, files: files, analyzer: z, usage: findUsage(f, z), checked: map[string]bool{}}
 	for i := range f.Lookups {
 		c.checkLookup(i)
 	}
@@ -45,102 +47,47 @@ func Advice(f *config.File, files Files, reported []string) []string {
 			c.checkList(name)
 		}
 	}
-	for i, r := range f.Routers {
+	for _, r := range f.Routers {
 		if r.Redirect != nil {
-			c.checkRedirect(i)
+			for _, path := range r.Redirect.Files {
+				c.checkAliasFile(path)
+			}
 		}
 	}
 	c.checkWebPasswords()
-	return c.result()
+	return c.found
 }
 
-// checker collects the warnings for one configuration.
+// checker collects the problems of one configuration.
 type checker struct {
-	file  *config.File
-	files Files
+	file     *config.File
+	files    Files
+	analyzer *policy.Analyzer
 	// usage is indexed by the result of sourceOf.
 	usage map[string]*usage
-	// found is indexed by position.source, and reported by "file:line".
-	found    map[string]*fileWarnings
-	reported map[string]bool
-	// captures holds the warnings about routers that take mail for other people's domains.
-	captures []string
-	// firstBareKey holds the first entry without a domain of each alias file, by its path, and of each lookup table, by
-	// its qualified name. It lacks the files that have not been checked, and line is 0 if there is no such entry.
-	firstBareKey map[string]bareKey
-	// included holds the paths of the included files that have been checked.
-	included map[string]bool
+	found []Problem
+	// checked holds the paths of the alias files and included files that have been checked.
+	checked map[string]bool
 }
 
-// position is a line of a file, or one of the pairs at a key path of the configuration.
-type position struct {
-	source string
-	inline bool
-	line   int
+// Position is a line of a file, or one of the pairs at a key path of the configuration.
+type Position struct {
+	Source string
+	Inline bool
+	Line   int
 }
 
-// lookupPosition returns the position of an entry in the lookup with this index.
-func lookupPosition(index int, e table.Result) position {
-	if e.File == "" {
-		return position{source: fmt.Sprintf("lookups[%d].pairs", index), inline: true, line: e.Line}
+// LookupPosition returns the position of a line in the lookup with this index. file is "" for pairs.
+func LookupPosition(index int, file string, line int) Position {
+	if file == "" {
+		return Position{Source: fmt.Sprintf("lookups[%d].pairs", index), Inline: true, Line: line}
 	}
-	return position{source: e.File, line: e.Line}
+	return Position{Source: file, Line: line}
 }
 
-// maxWarnings limits the lines of one file that are reported individually.
-const maxWarnings = 10
-
-// fileWarnings holds the warnings about the first lines of a file, sorted by line.
-type fileWarnings struct {
-	first   []lineWarning
-	hasMore bool
-}
-
-// lineWarning is a warning about one line.
-type lineWarning struct {
-	position
-	text string
-}
-
-// warn records the first warning for a line, unless text is "".
-func (c *checker) warn(at position, text string) {
-	if text == "" {
-		return
+// report records a problem, unless message is "".
+func (c *checker) report(at Position, entry, message string, harmful bool) {
+	if message != "" {
+		c.found = append(c.found, Problem{at, message, entry, harmful})
 	}
-	w := c.found[at.source]
-	if w == nil {
-		w = &fileWarnings{}
-		c.found[at.source] = w
-	}
-	i, repeated := slices.BinarySearchFunc(w.first, at.line, func(x lineWarning, line int) int { return cmp.Compare(x.line, line) })
-	if repeated || (i == maxWarnings && w.hasMore) || c.reported[fmt.Sprintf("%s:%d", at.source, at.line)] {
-		return
-	}
-	w.first = slices.Insert(w.first, i, lineWarning{at, text})
-	if len(w.first) > maxWarnings {
-		w.first = w.first[:maxWarnings]
-		w.hasMore = true
-	}
-}
-
-// result formats the recorded warnings.
-func (c *checker) result() (lines []string) {
-	for _, source := range slices.Sorted(maps.Keys(c.found)) {
-		w := c.found[source]
-		for i, x := range w.first {
-			if w.hasMore && i == maxWarnings-1 {
-				x.text += " (later entries have problems too)"
-			}
-			lines = append(lines, c.format(x.position, x.text))
-		}
-	}
-	return append(lines, c.captures...)
-}
-
-// format puts a position before a warning.
-func (c *checker) format(at position, text string) string {
-	if at.inline {
-		return c.file.ErrorAt(at.source, fmt.Sprintf("pair %d: %s", at.line, text)).Error()
-	}
-	return fmt.Sprintf("%s:%d: %s", at.source, at.line, text)
 }

@@ -1,50 +1,20 @@
 package tablecheck
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/lookups"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/table"
 )
-
-// shapes is a set of the forms that a normalized key can have.
-type shapes uint8
-
-const (
-	address    shapes = 1 << iota // ann@corp.example
-	name                          // corp.example, ann or 192.0.2
-	atDomain                      // @corp.example
-	subdomains                    // .corp.example
-	localAt                       // ann@
-	star                          // *
-
-	anyShape = star<<1 - 1
-)
-
-// shapeOf returns the shape of a normalized key that is not empty.
-func shapeOf(key string) shapes {
-	switch at := strings.LastIndexByte(key, '@'); {
-	case key == "*":
-		return star
-	case at == 0:
-		return atDomain
-	case at > 0 && at == len(key)-1:
-		return localAt
-	case at > 0:
-		return address
-	case key[0] == '.':
-		return subdomains
-	}
-	return name
-}
 
 // formShapes maps the keywords of a lookup's find setting to the keys that they try.
-var formShapes = map[string]shapes{
-	"address": address, "plain": address, "local": name, "@domain": atDomain, "domain": name, ".domain": subdomains,
-	".parents": subdomains, "parents": name, "local@": localAt, "*": star,
+var formShapes = map[string]table.Shapes{
+	"address": table.AddressShape, "plain": table.AddressShape, "local": table.NameShape, "@domain": table.AtDomainShape,
+	"domain": table.NameShape, ".domain": table.SubdomainsShape, ".parents": table.SubdomainsShape, "parents": table.NameShape,
+	"local@": table.LocalAtShape, "*": table.StarShape,
 }
 
 // keyKind says what the key of a query holds.
@@ -59,35 +29,30 @@ const (
 	loginKey
 )
 
-var (
-	// addressVariable matches a variable that holds an address, and captures the selected field.
-	addressVariable = regexp.MustCompile(`^(?:sender|rcpt|from|address)(\.address|\.domain|\.local)?$`)
-	// messageText matches an expression that reads free text, in which any character may be intended.
-	messageText = regexp.MustCompile(`\b(?:header|fields|subject|parts|name|certificate)\b`)
-)
+// freeText lists the variables in which any character may be intended.
+var freeText = []string{"header", "fields", "parts", "message.subject", "client.name", "client.certificate"}
 
-// kindOf classifies the source of a key.
-func kindOf(key string) keyKind {
-	key = strings.TrimSuffix(key, ".lowerAscii()")
-	switch key {
+// kindOf classifies a key.
+func kindOf(key policy.Operand) keyKind {
+	switch key.Name {
 	case "client.name", "client.helo":
 		return domainKey
-	case "client.ip", "string(client.ip)":
+	case "client.ip":
 		return ipKey
 	case "login", "client.login":
 		return loginKey
 	}
-	m := addressVariable.FindStringSubmatch(key)
-	if m == nil {
+	group, part, _ := strings.Cut(key.Name, ".")
+	if !slices.Contains([]string{"sender", "rcpt", "from", "address"}, group) {
 		return unknownKey
 	}
-	return map[string]keyKind{"": addressKey, ".address": addressKey, ".domain": domainKey, ".local": localKey}[m[1]]
+	return map[string]keyKind{"": addressKey, "address": addressKey, "domain": domainKey, "local": localKey}[part]
 }
 
 // usage describes all queries of one file, or of one table of pairs. Several lists, lookups and routers may share a file.
 type usage struct {
 	// tried holds the shapes that some query can match, and broader those that it would match with find instead of get.
-	tried, broader shapes
+	tried, broader table.Shapes
 	// isOpaque is set if the key of a query is computed, and so may be any text.
 	isOpaque bool
 	// hasFreeText is set if a key is a header or similar text.
@@ -113,24 +78,22 @@ func sourceOf(l *lookups.Lookup) string {
 // usageFinder collects the usage of each source.
 type usageFinder struct {
 	file     *config.File
+	analyzer *policy.Analyzer
 	bySource map[string]*usage
 }
 
 // findUsage returns how f queries its tables, by their source.
-func findUsage(f *config.File) map[string]*usage {
-	uf := usageFinder{file: f, bySource: map[string]*usage{}}
+func findUsage(f *config.File, z *policy.Analyzer) map[string]*usage {
+	uf := usageFinder{file: f, analyzer: z, bySource: map[string]*usage{}}
 	for _, x := range f.Expressions() {
-		if !strings.Contains(x.Text, "lookups") && !strings.Contains(x.Text, "lists") {
-			continue
-		}
-		for _, use := range f.Env().TableUses(x.Text) {
+		for _, use := range z.Analyze(x.Text).TableUses {
 			uf.addQuery(use, strings.HasPrefix(x.Path, "rewrites[") && strings.HasSuffix(x.Path, ".to"))
 		}
 	}
 	for _, r := range f.Routers {
 		if r.MX != nil {
 			for _, list := range slices.Concat(r.MX.MXDomains, r.MX.MXFailDomains, r.MX.FailDeferDomains) {
-				uf.addQuery(policy.TableUse{Table: "lists." + list, Key: "rcpt.domain"}, false)
+				uf.addQuery(policy.TableUse{Table: "lists." + list, Key: policy.Operand{Name: "rcpt.domain"}}, false)
 			}
 		}
 		if r.Redirect == nil {
@@ -155,13 +118,13 @@ func lookupIndex(f *config.File, name string) int {
 }
 
 // add returns the usage of a source, after recording the kind of a key.
-func (uf usageFinder) add(source, key string) (*usage, keyKind) {
+func (uf usageFinder) add(source string, use policy.TableUse) (*usage, keyKind) {
 	if uf.bySource[source] == nil {
 		uf.bySource[source] = &usage{}
 	}
-	u, kind := uf.bySource[source], kindOf(key)
+	u, kind := uf.bySource[source], kindOf(use.Key)
 	u.isOpaque = u.isOpaque || kind == unknownKey
-	u.hasFreeText = u.hasFreeText || (kind == unknownKey && messageText.MatchString(key))
+	u.hasFreeText = u.hasFreeText || (kind == unknownKey && use.KeyUses(freeText...))
 	u.triesLocalPart = u.triesLocalPart || kind == localKey || kind == loginKey
 	u.triesDomain = u.triesDomain || kind == domainKey
 	return u, kind
@@ -170,38 +133,38 @@ func (uf usageFinder) add(source, key string) (*usage, keyKind) {
 // addRedirect records that a router looks up its recipients in a source. key is the router's setting of that name.
 func (uf usageFinder) addRedirect(source, key string) {
 	if key != "" {
-		u, kind := uf.add(source, strings.TrimSpace(key))
+		u, kind := uf.add(source, uf.analyzer.Analyze(key).AsKey())
 		u.tried |= exactShapes(kind)
 		return
 	}
-	u, _ := uf.add(source, "rcpt.local")
-	u.tried |= address | name | atDomain
+	u, _ := uf.add(source, policy.TableUse{Key: policy.Operand{Name: "rcpt.local"}})
+	u.tried |= table.AddressShape | table.NameShape | table.AtDomainShape
 }
 
 // addQuery records a query in an expression.
 func (uf usageFinder) addQuery(use policy.TableUse, rewrites bool) {
-	section, table, _ := strings.Cut(use.Table, ".")
-	if list := uf.file.Lists[table]; section == "lists" && list != nil {
-		u, kind := uf.add(list.File, use.Key)
-		u.tried |= exactShapes(kind) | subdomains
+	section, name, _ := strings.Cut(use.Table, ".")
+	if list := uf.file.Lists[name]; section == "lists" && list != nil {
+		u, kind := uf.add(list.File, use)
+		u.tried |= exactShapes(kind) | table.SubdomainsShape
 		if kind != addressKey {
-			u.tried |= atDomain
+			u.tried |= table.AtDomainShape
 		}
 		return
 	}
-	i := lookupIndex(uf.file, table)
+	i := lookupIndex(uf.file, name)
 	if section != "lookups" || i < 0 {
 		return
 	}
 	l := &uf.file.Lookups[i]
-	u, kind := uf.add(sourceOf(l), use.Key)
+	u, kind := uf.add(sourceOf(l), use)
 	u.rewrites = u.rewrites || rewrites
 	u.hasFindList = u.hasFindList || l.Find != nil
 	if l.PerDomain() || slices.Contains(l.Find, "local") {
 		u.triesLocalPart = true
 	}
 	if l.PerDomain() {
-		u.tried |= name
+		u.tried |= table.NameShape
 	}
 	if use.Exact {
 		u.tried |= exactShapes(kind)
@@ -212,35 +175,35 @@ func (uf usageFinder) addQuery(use policy.TableUse, rewrites bool) {
 }
 
 // exactShapes returns the shapes that a key of this kind can have itself.
-func exactShapes(kind keyKind) shapes {
+func exactShapes(kind keyKind) table.Shapes {
 	switch kind {
 	case unknownKey:
-		return anyShape
+		return table.AnyShape
 	case addressKey:
-		return address
+		return table.AddressShape
 	case loginKey:
-		return address | name
+		return table.AddressShape | table.NameShape
 	}
-	return name
+	return table.NameShape
 }
 
 // findShapes returns the shapes that find tries for a key of this kind. forms is the lookup's find setting.
-func findShapes(kind keyKind, forms []string) (tried shapes) {
+func findShapes(kind keyKind, forms []string) (tried table.Shapes) {
 	for _, form := range forms {
 		tried |= formShapes[form]
 	}
 	if forms == nil {
-		tried = anyShape
+		tried = table.AnyShape
 	}
 	switch {
 	case kind == unknownKey:
-		return anyShape
+		return table.AnyShape
 	case kind == ipKey:
-		return name | (tried & star)
+		return table.NameShape | (tried & table.StarShape)
 	case kind == addressKey || kind == loginKey:
 		return tried
 	case forms == nil:
-		return name | subdomains | star
+		return table.NameShape | table.SubdomainsShape | table.StarShape
 	}
-	return tried &^ (address | localAt)
+	return tried &^ (table.AddressShape | table.LocalAtShape)
 }
