@@ -65,7 +65,8 @@ func (s *Server) searchRejections(ctx context.Context, q *api.SearchRequest) (*a
 // toAPIRejection converts a rejection record to its API form.
 func toAPIRejection(r *rejectlog.Refusal) api.Rejection {
 	return api.Rejection{
-		At: api.Time{Time: r.At}, Node: r.Node, Count: r.Count, Since: optionalTime(r.Since), Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply,
+		Cursor: strconv.FormatInt(r.At.UnixMicro()+1, 10),
+		At:     api.Time{Time: r.At}, Node: r.Node, Count: r.Count, Since: optionalTime(r.Since), Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply,
 		Discarded: r.Discarded, Rewritten: r.Rewritten, MessageID: r.HeaderID, QueueID: r.QueueID,
 		RefusedClient: api.RefusedClient{Client: r.Client, ClientName: r.Name, Helo: r.Helo, Login: r.Login, Application: r.App, Owner: r.Owner().String(), Listener: r.Listener},
 	}

@@ -25,8 +25,10 @@ func (r *Rejections) All() []Rejection { return slices.Concat(r.Discards, r.Reje
 
 // Rejection is a 4xx or 5xx reply to a client, a summary of many that differ only in their recipients, or a discard.
 type Rejection struct {
-	At   Time   `json:"at"`
-	Node string `json:"node"`
+	// Cursor makes a search continue with this record, which identifies it together with Node.
+	Cursor string `json:"cursor,omitempty"`
+	At     Time   `json:"at"`
+	Node   string `json:"node"`
 	// Count is the number of rejections represented. If it is above one, they occurred between Since and At,
 	// and To is from the last.
 	Count int   `json:"count"`

@@ -70,11 +70,18 @@ func selectionProblem(v *visit, err error) (page, error) {
 // deadLettersPage lists the dead letters that match a query.
 func (s *Server) deadLettersPage(v *visit) (page, error) {
 	sel := querySelection(v)
+	sel.Query = presenter.PastedQuery(sel.Query)
 	found, err := v.api.DeadLetters(v.Context(), api.DeadLetterRequest{Selection: sel, Limit: maxShownDeadLetters})
 	if err != nil {
 		return selectionProblem(v, err)
 	}
-	return page{name: "deadletters", title: "Dead letters", navEntry: "Messages", main: presenter.DeadLettersOf(v.clock, sel.Query, found)}, nil
+	main := presenter.DeadLettersOf(v.clock, sel.Query, found)
+	if found.Total == 0 && sel.Query != "" {
+		if all, err := v.api.DeadLetters(api.WithoutAudit(v.Context()), api.DeadLetterRequest{Limit: suggestMessages}); err == nil {
+			main.SuggestAddresses(all)
+		}
+	}
+	return page{name: "deadletters", title: "Dead letters", navEntry: "Messages", main: main}, nil
 }
 
 // previewRetainedAction serves the confirmation page of an action on retained mail, with the result of a dry run.

@@ -17,7 +17,7 @@ var limitedRoutes = map[string]func(*url.URL) bool{
 	"GET /messages": nil, "GET /messages.csv": nil, "GET /message/{id}": nil, "GET /audit": nil, "GET /clients": nil, "/": nil,
 	"GET /message/{id}/resend": nil, "POST /message/{id}/resend": nil, "GET /act": nil, "GET /done/{node}/{id}": nil,
 	"GET /dead-letters": nil, "GET /retained/{action}": nil, "POST /retained/{action}": nil,
-	"GET /report": nil, "GET /report.csv": nil,
+	"GET /record/{kind}/{node}/{cursor}": nil, "GET /report": nil, "GET /report.csv": nil,
 	"GET /act/{act}": isNotReroute, "POST /act/{act}": isNotReroute,
 	"GET /charts":  func(u *url.URL) bool { return isByApplication(u, "of") && u.Query().Get("last") != api.LastLive },
 	"GET /senders": func(u *url.URL) bool { return isByApplication(u, "by") },

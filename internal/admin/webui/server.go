@@ -233,6 +233,7 @@ func (s *Server) authenticatedRoutes() *http.ServeMux {
 	add("GET /message/{id}", access.Viewer, s.messagePage)
 	add("GET /message/{id}/resend", access.Operator, s.previewResend)
 	add("POST /message/{id}/resend", access.Operator, s.submitResend)
+	add("GET /record/{kind}/{node}/{cursor}", access.Viewer, s.rejectionPage)
 	add("GET /dead-letters", access.Viewer, s.deadLettersPage)
 	add("GET /retained/{action}", access.Operator, s.previewRetainedAction)
 	add("POST /retained/{action}", access.Operator, s.submitRetainedAction)

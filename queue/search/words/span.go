@@ -81,8 +81,20 @@ func parseTimeTerm(list []word, now time.Time) (t Term, used int, err error) {
 
 // parseRange reads as many words as fit into a range, and returns their number.
 func parseRange(list []word, now time.Time) (r timeRange, used int) {
-	for used < len(list) && (used == 0 || !list[used].not) && list[used].isBare() && r.add(list[used].text, now) {
-		used++
+	var bare []string
+	for i, w := range list {
+		if !w.isBare() || (i > 0 && w.not) {
+			break
+		}
+		bare = append(bare, w.text)
+	}
+	for len(bare) > 0 {
+		next := replaceMonthName(bare)
+		if !r.add(next[0], now) {
+			break
+		}
+		used += len(bare) - len(next) + 1
+		bare = next[1:]
 	}
 	return r, used
 }

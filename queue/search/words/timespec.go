@@ -113,7 +113,7 @@ func parseMoment(s string, now time.Time) (timeSpec, bool) {
 // replaceMonthName rewrites a leading date as mailq and the web UI print it, such as "Sat Jan 2" or "2 January 2027",
 // into the form of parseDay.
 func replaceMonthName(parts []string) []string {
-	for _, layout := range []string{"2 Jan 2006", "2 January 2006", "Mon Jan 2", "Jan 2", "2 Jan", "2 January"} {
+	for _, layout := range []string{"2 Jan 2006", "2 January 2006", "Mon Jan 2", "Mon 2 Jan", "Jan 2", "2 Jan", "2 January"} {
 		n := min(len(strings.Fields(layout)), len(parts))
 		if t, err := time.Parse(layout, strings.Join(parts[:n], " ")); err == nil {
 			return slices.Concat([]string{strings.TrimPrefix(t.Format(time.DateOnly), "0000-")}, parts[n:])

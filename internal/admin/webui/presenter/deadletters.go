@@ -1,6 +1,11 @@
 package presenter
 
-import "quorumta/internal/admin/api"
+import (
+	"slices"
+	"strings"
+
+	"quorumta/internal/admin/api"
+)
 
 // DeadLetters is the page that lists dead letters.
 type DeadLetters struct {
@@ -27,6 +32,10 @@ func ResendFailedButton(query string) Button {
 func DeadLettersOf(c Clock, query string, found *api.DeadLetters) DeadLetters {
 	out := DeadLetters{Headline: Of("No dead letters"), Query: query}
 	if found.Total == 0 {
+		if query != "" {
+			out.Headline = Of("No dead letters match ", Untrusted(query))
+			out.Note = Of("The filter needs a whole address, local part or domain. ", TextLink(DeadLettersURL(""), "Show all dead letters"), ".")
+		}
 		return out
 	}
 	out.Headline = Of(Plural(uint64(found.Total), "dead letter", "dead letters"))
@@ -50,4 +59,26 @@ func DeadLettersOf(c Clock, query string, found *api.DeadLetters) DeadLetters {
 		out.Note = Of("Only the newest ", Count(uint64(len(found.Messages))), " are listed. The actions apply to all of them.")
 	}
 	return out
+}
+
+// SuggestAddresses adds links to the addresses in all that contain the filter's text.
+func (d *DeadLetters) SuggestAddresses(all *api.DeadLetters) {
+	part := strings.ToLower(d.Query[len(keyedTerm.FindString(d.Query)):])
+	var matches []string
+	for i := range all.Messages {
+		m := &all.Messages[i]
+		matches = append(matches, m.From)
+		for n := range m.Recipients {
+			matches = append(matches, m.Recipients[n].Address)
+		}
+	}
+	matches = slices.DeleteFunc(matches, func(a string) bool { return !strings.Contains(strings.ToLower(a), part) })
+	slices.Sort(matches)
+	var links []Piece
+	for _, a := range slices.Compact(matches) {
+		links = append(links, NameLink(DeadLettersURL(a), a))
+	}
+	if len(links) > 0 {
+		d.Note = Of(d.Note, " Addresses that contain your text: ", joinList(maxShownNames, links), ".")
+	}
 }

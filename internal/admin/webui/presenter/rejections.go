@@ -102,18 +102,18 @@ func rejectionRow(c Clock, r *api.Rejection) SearchRow {
 	for _, a := range r.To {
 		to = append(to, Untrusted(a))
 	}
-	switch {
-	case r.From == "":
-		row.Subject = Of(cmp.Or(stages[r.Stage], "A command"))
-	case r.From == "<>":
-		row.Subject = Of("Null sender")
+	switch r.From {
+	case "":
+		row.Subject = Of(TextLink(rejectionURL(r), cmp.Or(stages[r.Stage], "A command")))
+	case "<>":
+		row.Subject = Of(TextLink(rejectionURL(r), "Null sender"))
 	default:
-		row.Subject = Of(Untrusted(r.From))
+		row.Subject = Of(NameLink(rejectionURL(r), r.From))
 	}
 	if len(to) > 0 {
 		row.Subject = Of(row.Subject, " to ", joinList(maxShownNames, to))
 	}
-	row.Addresses = Of("From ", describeClient(&api.Acceptance{Client: cmp.Or(r.Client, "this machine"), Helo: cmp.Or(r.ClientName, r.Helo), Login: r.Login}), " on node ", r.Node)
+	row.Addresses = Of("From ", describeRejectedClient(r), " on node ", r.Node)
 	row.Last = Of(Quoted(r.Reply))
 	if r.Discarded {
 		row.Last = discardNote(r)

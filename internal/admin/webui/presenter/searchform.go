@@ -99,12 +99,15 @@ func SearchFormOf(query string, interpretation, applications []string) SearchFor
 // FormQuery returns the query that a submitted form stands for, or false if the parameters have none of its
 // fields.
 func FormQuery(parameters url.Values) (query string, submitted bool) {
-	terms := []string{parameters.Get("q")}
+	terms := []string{PastedQuery(strings.TrimSpace(parameters.Get("q")))}
 	for _, f := range searchFields(nil) {
 		submitted = submitted || parameters.Has(f.Key)
 		value := strings.TrimSpace(parameters.Get(f.Key))
-		if (f.Key == "from" || f.Key == "to") && nameWords.MatchString(value) {
-			value = strings.Join(strings.Fields(value), "-") // a partial match ignores punctuation
+		if f.Key == "from" || f.Key == "to" {
+			value = pastedAddress(value)
+			if nameWords.MatchString(value) {
+				value = strings.Join(strings.Fields(value), "-") // a partial match ignores punctuation
+			}
 		}
 		if period, ok := strings.CutPrefix(value, verbatim); ok && f.Key == "since" {
 			terms = append(terms, period)
