@@ -10,6 +10,7 @@ import (
 
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
@@ -38,12 +39,12 @@ func (e *bounceError) Error() string {
 func (e *bounceError) Unwrap() error { return queue.ErrRefused }
 
 // Bounce returns a message to its sender at an operator's request. It holds the message so that no new attempt
-// starts, then completes it and queues the required DSNs.
+// starts, then completes it and queues the required DSNs. If only is not empty, all this applies to those recipients.
 //
 // It returns ErrNotLeader, queue.ErrNotFound if the message is not queued, or an error of queue.Bounce. It
 // returns queue.ErrRefused if an encryption key is missing, or the message has no sender, needs too many DSNs or
 // stays in flight for too long; in the last two cases the message remains held.
-func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, cause string) error {
+func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, only []uint32, by, cause string) error {
 	q, m := d.findMessage(id)
 	switch {
 	case q == nil:
@@ -58,22 +59,26 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, cause str
 	if err := q.CheckActiveKey(); err != nil {
 		return &bounceError{id, "the DSN cannot be encrypted: " + err.Error()}
 	}
-	if err := d.o.Queue.Operate(ctx, queue.ActionHold, id, by, "about to be bounced"); err != nil {
+	if err := d.o.Queue.Hold(ctx, id, only, by, "about to be bounced"); err != nil {
 		return err
 	}
-	m, err := d.awaitNoneInFlight(ctx, q, id)
+	m, err := d.awaitNoneInFlight(ctx, q, id, only)
 	if err != nil {
 		return err
 	}
+	recipients := m.QueuedAmong(only)
+	if len(only) > 0 {
+		only = recipients
+	}
 	a := d.workers.NewAttempt(q, m, nil)
-	reports, err := d.rules.Load().outcomes().Bounce(&a.Attempt, cause, d.o.Limits.Recipients, q.Now())
+	reports, err := d.rules.Load().outcomes().Bounce(&a.Attempt, recipients, cause, d.o.Limits.Recipients, q.Now())
 	switch {
 	case err != nil:
 		return err
 	case len(reports) > maxBounces:
 		return &bounceError{id, "it has too many recipients; use quorumta queue remove and notify the sender yourself"}
 	}
-	if err := d.o.Queue.Bounce(ctx, id, reports, by, cause); err != nil {
+	if err := d.o.Queue.Bounce(ctx, id, &event.Bounced{By: by, Why: cause, Recipients: only}, reports); err != nil {
 		return err
 	}
 	d.o.Log.InfoContext(ctx, "returned", slog.String("id", string(id)), slog.String("from", m.Accepted.Envelope.From.String()),
@@ -81,18 +86,23 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, cause str
 	return nil
 }
 
-// awaitNoneInFlight waits up to bounceWait until the message is held and has no recipient in flight.
-func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *queue.Leader, id mail.MessageID) (*state.Message, error) {
+// awaitNoneInFlight waits up to bounceWait until the given recipients, or all if there are none, are held and not in
+// flight.
+func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *queue.Leader, id mail.MessageID, only []uint32) (*state.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, bounceWait)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		m, ok := q.Message(id)
-		if !ok {
+		if !ok || len(m.QueuedAmong(only)) == 0 {
 			return nil, fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 		}
-		if m.Held && !slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase == state.InFlight }) {
+		maySend := func(n uint32) bool {
+			phase := m.Recipients[n].Phase
+			return phase == state.InFlight || (phase == state.Pending && !m.Held)
+		}
+		if !slices.ContainsFunc(m.QueuedAmong(only), maySend) {
 			return m, nil
 		}
 		select {

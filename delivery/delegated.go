@@ -72,7 +72,7 @@ func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
 			continue
 		}
 		m, ok := d.workers.Read(replica, task.ID, task.Recipients)
-		if ok && slices.Equal(m.Hosts, task.Hosts) {
+		if ok && slices.Equal(m.Hosts, task.Hosts) && m.Reroutes >= task.Reroutes {
 			s.Replica = replica
 			s.Message = m
 			return !s.Replica.LacksKey(&m.Accepted)

@@ -103,7 +103,9 @@ func (p *preparation) explainHold(w *waitreason.Wait, n uint32, after time.Time)
 		released := false
 		switch e := record.Event.(type) {
 		case *event.Held:
-			detail = "held: " + e.Why
+			if len(e.Recipients) == 0 || slices.Contains(e.Recipients, n) {
+				detail = "held: " + e.Why
+			}
 		case *event.Doubted:
 			detail = "held: the delivery is in doubt"
 		case *event.Released:

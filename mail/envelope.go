@@ -68,6 +68,8 @@ type Recipient struct {
 	// Original is ORCPT of RFC 3461, section 4.2, "type;address" with the
 	// address decoded from xtext; "" if absent.
 	Original string
+	// Copy marks a recipient that the relay has added as a blind copy. The sender must not learn of it.
+	Copy bool `json:",omitzero"`
 }
 
 // WithAddress returns r with its address replaced by a. ORCPT preserves the address that the client gave, so that

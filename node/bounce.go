@@ -30,6 +30,8 @@ type (
 		ID  mail.MessageID
 		By  string
 		Why string
+		// Recipients restricts the bounce. It needs a format version that older nodes lack.
+		Recipients []uint32 `json:"recipients,omitempty"`
 		// AcceptsNotLeader permits NotLeader, which an older version would take for a success.
 		AcceptsNotLeader bool
 	}
@@ -44,7 +46,7 @@ type (
 // wireBounce registers the bounce RPC and admin action, so that any node can serve the command.
 func (n *node) wireBounce() {
 	callBounce.Handle(n.cluster, func(ctx context.Context, b bounceRequest) (bounceResponse, error) {
-		err := n.delivery.Bounce(ctx, b.ID, b.By, b.Why)
+		err := n.delivery.Bounce(ctx, b.ID, b.Recipients, b.By, b.Why)
 		switch {
 		case errors.Is(err, delivery.ErrNotLeader) && b.AcceptsNotLeader:
 			return bounceResponse{NotLeader: true}, nil
@@ -58,11 +60,11 @@ func (n *node) wireBounce() {
 	n.admin.Bounce(n.bounce)
 }
 
-// bounce returns a message to its sender. It waits for an election or a leadership transfer to finish.
-func (n *node) bounce(ctx context.Context, id mail.MessageID, by, reason string) error {
+// bounce returns a message, or only some of its recipients, to its sender. It waits for an election or a leadership transfer to finish.
+func (n *node) bounce(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error {
 	deadline := time.Now().Add(bounceLeaderWait)
 	for {
-		err := n.bounceOnLeader(ctx, id, by, reason)
+		err := n.bounceOnLeader(ctx, id, only, by, reason)
 		if !errors.Is(err, delivery.ErrNotLeader) {
 			return err
 		}
@@ -74,8 +76,8 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, by, reason string)
 
 // bounceOnLeader bounces a message here or on the shard's leader. It returns delivery.ErrNotLeader if neither is the
 // active leader.
-func (n *node) bounceOnLeader(ctx context.Context, id mail.MessageID, by, reason string) error {
-	err := n.delivery.Bounce(ctx, id, by, reason)
+func (n *node) bounceOnLeader(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error {
+	err := n.delivery.Bounce(ctx, id, only, by, reason)
 	if !errors.Is(err, delivery.ErrNotLeader) {
 		return err
 	}
@@ -83,7 +85,7 @@ func (n *node) bounceOnLeader(ctx context.Context, id mail.MessageID, by, reason
 	if leader == "" || leader == n.file.Node {
 		return err
 	}
-	a, err := callBounce.Call(ctx, n.cluster.Call, leader, bounceRequest{ID: id, By: by, Why: reason, AcceptsNotLeader: true})
+	a, err := callBounce.Call(ctx, n.cluster.Call, leader, bounceRequest{ID: id, By: by, Why: reason, Recipients: only, AcceptsNotLeader: true})
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: cannot forward the request to %s: %w", queue.ErrUnavailable, leader, err)

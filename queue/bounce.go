@@ -10,14 +10,14 @@ import (
 	"quorumta/queue/state"
 )
 
-// Bounce fails a message at an operator's request and queues the DSNs for its sender, atomically. The queue
+// Bounce fails a message, or the recipients that e names, at an operator's request and queues the DSNs for its sender, atomically. The queue
 // completes the DSNs as it does Outcome.Report. The message should be held and have no attempt in progress;
 // otherwise a recipient whom a DSN reports as failed may still receive it. The errors are those of Operate.
-func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, reports []*event.Accepted, by, reason string) error {
+func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, e *event.Bounced, reports []*event.Accepted) error {
 	if err := q.checkShardExists(id); err != nil {
 		return err
 	}
-	g := event.Group{ID: id, Events: []event.Event{&event.Bounced{By: by, Why: reason}}}
+	g := event.Group{ID: id, Events: []event.Event{e}}
 	for _, r := range reports {
 		g.Events = append(g.Events, q.completeDSN(Outcome{ID: id, Report: r}))
 	}
@@ -32,7 +32,7 @@ func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, reports []*event.
 		return markUnknown(err, unknown)
 	case result.OK():
 		return nil
-	case result == state.Unknown && unknown:
+	case (result == state.Unknown || result == state.Stale) && unknown:
 		return q.confirmFromHistory(ctx, id, g.Events[0], start)
 	case result == state.Unknown, result == state.Stale:
 		return fmt.Errorf("%w in the queue: %s", ErrNotFound, id)

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"quorumta/cluster"
 	"quorumta/internal/system/panics"
@@ -28,6 +27,8 @@ type Change struct {
 	DryRun bool
 	// KeepQuarantine, if set, selects the messages in which ActionRelease leaves the holds of policy rules in place.
 	KeepQuarantine func(*state.Message) bool
+	// Retry makes the recipients due that ChangeOne has rerouted.
+	Retry bool
 }
 
 // Effect is what a Change did to one message. The message was changed unless Skipped or Unknown is set.
@@ -35,6 +36,8 @@ type Effect struct {
 	ID mail.MessageID
 	// Message is the message before the change. It is nil if it was named by ID and did not have to be read.
 	Message *state.Message
+	// Recipients lists the changed recipients if the selection has left out others, and is otherwise nil.
+	Recipients []uint32
 	// Skipped is why the message was left as it was.
 	Skipped string
 	// Unknown is set if the change may have been applied, or may still be.
@@ -50,82 +53,12 @@ const (
 // SkippedQuarantined is the reason for skipping a message that has only the holds that Change.KeepQuarantine keeps.
 const SkippedQuarantined = "held by a policy rule, which you may not override"
 
-// keepsQuarantine reports whether c releases m without the recipients that policy rules hold.
-func (c Change) keepsQuarantine(m *state.Message) bool {
-	return c.Act == ActionRelease && c.KeepQuarantine != nil && c.KeepQuarantine(m)
-}
+// SkippedUntilUpgrade is the reason for skipping a message if the format version cannot restrict the change to some
+// of its recipients.
+const SkippedUntilUpgrade = "has other recipients, which can be left unchanged only after quorumta cluster upgrade finish"
 
-// eventsFor adapts the result of events to one message.
-func (c Change) eventsFor(m *state.Message, events []event.Event) []event.Event {
-	if c.keepsQuarantine(m) {
-		return []event.Event{&event.Released{By: c.By, Own: true}}
-	}
-	return events
-}
-
-// events returns the events that record the change.
-func (c Change) events() ([]event.Event, error) {
-	switch c.Act {
-	case ActionHold:
-		return []event.Event{&event.Held{By: c.By, Why: c.Reason}}, nil
-	case ActionRelease:
-		return []event.Event{&event.Released{By: c.By}}, nil
-	case ActionRetry:
-		return []event.Event{&event.Retried{By: c.By}}, nil
-	case ActionRemove:
-		return []event.Event{&event.Removed{By: c.By, Why: c.Reason}}, nil
-	case ActionResume:
-		return []event.Event{&event.Resumed{By: c.By}}, nil
-	case ActionReroute:
-		return []event.Event{&event.Rerouted{By: c.By, Hosts: c.Hosts, Why: c.Reason}}, nil
-	}
-	return nil, fmt.Errorf("unknown queue operation %q", c.Act)
-}
-
-// noEffect gives the usual reason why an operation leaves a message as it is.
-var noEffect = map[Action]string{
-	ActionHold: "already held", ActionRelease: "not held", ActionRetry: "a delivery is in progress", ActionRemove: SkippedGone,
-	ActionResume: "not restored from a backup", ActionReroute: "already routed this way",
-}
-
-// skipReason returns why the change would leave m as it is, or "" if it would change m.
-func (c Change) skipReason(m *state.Message, now time.Time) string {
-	has := func(phase state.Phase) bool {
-		return slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase == phase })
-	}
-	changes := true
-	switch c.Act {
-	case ActionHold: // an operator's hold adds to the holds of policy rules, which have no holder
-		changes = !m.Held || (m.HeldBy == "" && !has(state.Pending) && !has(state.InFlight))
-	case ActionRelease:
-		if m.HeldBy == "" && has(state.Held) && c.keepsQuarantine(m) {
-			return SkippedQuarantined
-		}
-		changes = m.Held || has(state.Held)
-		if !changes && m.Suspended {
-			return "restored from a backup; use quorumta queue release --restored"
-		}
-	case ActionResume:
-		changes = m.Suspended
-	case ActionReroute:
-		changes = !slices.Equal(m.Hosts, c.Hosts)
-		if !changes && len(c.Hosts) == 0 {
-			return "not rerouted"
-		}
-	case ActionRetry:
-		changes = has(state.Pending)
-		switch {
-		case m.Held || m.Suspended:
-			return "held; release it first"
-		case m.Accepted.NotBefore().After(now):
-			return "scheduled for later by its sender"
-		}
-	}
-	if changes {
-		return ""
-	}
-	return noEffect[c.Act]
-}
+// SkippedUnmatched is the reason for skipping a message in which no queued recipient passes all filters.
+const SkippedUnmatched = "no queued recipient matches the selection"
 
 // effectOf returns the effect on a message, given the results of commitChange.
 func (c Change) effectOf(e Effect, changed bool, err error) Effect {
@@ -142,30 +75,86 @@ func (c Change) effectOf(e Effect, changed bool, err error) Effect {
 	return e
 }
 
-// ChangeOne applies a change to one message. It returns the same errors as Operate. The effect is valid even
-// with an error.
-func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID) (Effect, error) {
+// ChangeOne applies a change to the recipients of one message that pass the filters and the scope of s. It returns the
+// same errors as Operate. The effect is valid even with an error.
+func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID, s Selection) (Effect, error) {
 	e := Effect{ID: id}
 	events, err := c.events()
 	if err == nil {
 		err = errors.Join(q.checkShardExists(id), q.checkFormatVersion(event.Group{ID: id, Events: events}))
 	}
-	// The state machine ignores a hold, removal or resumption that changes nothing, but records every other
-	// action. For those actions and for dry runs, check here whether to skip the message.
-	if err == nil && (c.DryRun || (c.Act != ActionHold && c.Act != ActionRemove && c.Act != ActionResume)) {
-		e.Message, err = q.Queued(ctx, id)
-		if err == nil {
-			e.Skipped = c.skipReason(e.Message, q.clock.Now())
-			if e.Skipped != "" || c.DryRun {
-				return e, nil
-			}
+	if err != nil {
+		return c.effectOf(e, false, err), err
+	}
+	// The state machine ignores a hold or removal of a whole message that changes nothing.
+	if s == (Selection{}) && !c.DryRun && (c.Act == ActionHold || c.Act == ActionRemove) {
+		changed, err := q.commitChange(ctx, event.Group{ID: id, Events: events}, false)
+		return c.effectOf(e, changed, err), err
+	}
+	t, err := q.TargetOf(ctx, id, s)
+	if err != nil {
+		return c.effectOf(e, false, err), err
+	}
+	e, g := q.plan(c, t)
+	if e.Skipped != "" || c.DryRun {
+		return e, nil
+	}
+	changed, err := q.commitChange(ctx, g, false)
+	if err == nil && !changed {
+		changed, err = q.repeatRemoval(ctx, c, t)
+	}
+	if changed && c.Retry {
+		if _, retry := q.plan(Change{Act: ActionRetry, By: c.By}, t); len(retry.Events) > 0 {
+			_ = q.commitOperation(ctx, retry) // otherwise the next scheduled attempt uses the new route
 		}
 	}
-	changed := false
-	if err == nil {
-		changed, err = q.commitChange(ctx, event.Group{ID: id, Events: c.eventsFor(e.Message, events)}, false)
-	}
 	return c.effectOf(e, changed, err), err
+}
+
+// maxRemovalTries limits how often a removal of single recipients is planned again.
+const maxRemovalTries = 10
+
+// repeatRemoval plans a removal again after it has had no effect. That of single recipients is rejected if one of them
+// has completed, or an alias was expanded, since the message was read. It does nothing for other changes.
+func (q *Queue) repeatRemoval(ctx context.Context, c Change, t Target) (changed bool, err error) {
+	if c.Act != ActionRemove {
+		return false, nil
+	}
+	for range maxRemovalTries {
+		t.Message, err = q.Queued(ctx, t.Message.Accepted.ID)
+		if err != nil {
+			return false, err
+		}
+		t.Recipients = queuedSuccessors(t.Message, t.Recipients)
+		e, g := q.plan(c, t)
+		if e.Skipped != "" {
+			return false, nil
+		}
+		changed, err = q.commitChange(ctx, g, false)
+		if changed || err != nil {
+			return changed, err
+		}
+	}
+	return false, fmt.Errorf("%w: the recipients of %s keep changing; try again", ErrRefused, t.Message.Accepted.ID)
+}
+
+// queuedSuccessors returns the queued recipients among the given ones and those that have replaced them, except for
+// the blind copies that a router has added.
+func queuedSuccessors(m *state.Message, recipients []uint32) (queued []uint32) {
+	selected := make([]bool, len(m.Recipients))
+	for _, n := range recipients {
+		selected[n] = true
+	}
+	for n := range m.Recipients {
+		r := &m.Recipients[n]
+		if r.Parent > 0 && selected[r.Parent-1] && r.Copy == m.Recipients[r.Parent-1].Copy {
+			selected[n] = true
+		}
+		if selected[n] && r.Phase.IsQueued() {
+			queued = append(queued, uint32(n))
+		}
+	}
+	return queued
 }
 
 // Queued returns a queued message as its shard's leader has it. It returns ErrNotFound if the message is not
@@ -251,7 +240,7 @@ func (q *Queue) EachSelected(ctx context.Context, s Selection, f func(shard uint
 	}
 }
 
-// ChangeAll applies a change to all selected messages, and calls report for each, one call at a time. If a shard
+// ChangeAll applies a change to all selected recipients, and calls report for each message, one call at a time. If a shard
 // fails, ChangeAll continues with the others and returns the error, which is one of Operate's.
 func (q *Queue) ChangeAll(ctx context.Context, c Change, s Selection, report func(Effect)) error {
 	events, err := c.events()
@@ -262,8 +251,8 @@ func (q *Queue) ChangeAll(ctx context.Context, c Change, s Selection, report fun
 		return err
 	}
 	var reporting sync.Mutex
-	return q.EachSelected(ctx, s, func(shard uint16, page []*state.Message) error {
-		effects, err := q.changePage(ctx, c, events, shard, page)
+	return q.EachTarget(ctx, s, func(shard uint16, page []Target) error {
+		effects, err := q.changePage(ctx, c, shard, page)
 		reporting.Lock()
 		defer reporting.Unlock()
 		for _, e := range effects {
@@ -275,16 +264,18 @@ func (q *Queue) ChangeAll(ctx context.Context, c Change, s Selection, report fun
 
 // changePage applies a change to several messages of one shard. Those with an unknown outcome are retried one by
 // one.
-func (q *Queue) changePage(ctx context.Context, c Change, events []event.Event, shard uint16, page []*state.Message) (effects []Effect, failed error) {
+func (q *Queue) changePage(ctx context.Context, c Change, shard uint16, page []Target) (effects []Effect, failed error) {
 	var groups []event.Group
 	var proposed []Effect
-	for _, m := range page {
-		e := Effect{ID: m.Accepted.ID, Message: m, Skipped: c.skipReason(m, q.clock.Now())}
+	var targets []Target
+	for _, t := range page {
+		e, g := q.plan(c, t)
 		if e.Skipped != "" || c.DryRun {
 			effects = append(effects, e)
 			continue
 		}
-		groups = append(groups, event.Group{ID: e.ID, Events: c.eventsFor(m, events)})
+		groups = append(groups, g)
+		targets = append(targets, t)
 		proposed = append(proposed, e)
 	}
 	if len(groups) == 0 {
@@ -306,6 +297,12 @@ func (q *Queue) changePage(ctx context.Context, c Change, events []event.Event, 
 			changed, err = q.commitChange(ctx, groups[i], !v.Definite() && !v.NotProposed())
 			if !errors.Is(err, ErrNotFound) {
 				failed = err
+			}
+		}
+		if err == nil && !changed {
+			changed, err = q.repeatRemoval(ctx, c, targets[i])
+			if !errors.Is(err, ErrNotFound) {
+				failed = cmp.Or(failed, err)
 			}
 		}
 		effects = append(effects, c.effectOf(proposed[i], changed, err))

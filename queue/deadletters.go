@@ -135,10 +135,10 @@ func (q *Queue) eachRetainedIn(ctx context.Context, shard uint16, s RetainedQuer
 	return nil
 }
 
-// Dismiss ends the retention of a dead letter at an operator's request. It returns ErrNotFound if the message is
-// not retained as one; the other errors are those of Operate.
-func (q *Queue) Dismiss(ctx context.Context, id mail.MessageID, by string) error {
-	g := event.Group{ID: id, Events: []event.Event{&event.Dismissed{By: by}}}
+// Dismiss ends the retention of a dead letter at an operator's request, for all recipients if only is empty. It
+// returns ErrNotFound if the message is not retained as one; the other errors are those of Operate.
+func (q *Queue) Dismiss(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error {
+	g := event.Group{ID: id, Events: []event.Event{&event.Dismissed{By: by, Recorded: true, Why: reason, Recipients: only}}}
 	if err := errors.Join(q.checkShardExists(id), q.checkFormatVersion(g)); err != nil {
 		return err
 	}

@@ -158,7 +158,7 @@ func TestFailedMailIsRetainedUntilItsSenderIsTold(t *testing.T) {
 
 		dismissed := h.accept(10, "a@b.example")
 		h.reject(h.bounce(dismissed, 0), 0)
-		h.must(h.Dismiss(t.Context(), dismissed, "op"))
+		h.must(h.Dismiss(t.Context(), dismissed, nil, "op", ""))
 		h.expect(dismissed, "content false, dead [], bounces failed")
 
 		removed := h.accept(10, "a@b.example", "b@b.example")
@@ -189,7 +189,7 @@ func TestNoDeadLettersWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
 			id := h.accept(10, "a@b.example")
 			report := newBounce()
 			report.Envelope.Recipients[0].Address = submission("a@b.example").Envelope.From
-			h.must(h.Bounce(t.Context(), id, []*event.Accepted{report}, "op", ""))
+			h.must(h.Bounce(t.Context(), id, &event.Bounced{By: "op"}, []*event.Accepted{report}))
 			bounces, complete := h.Bounces(t.Context(), h.LocalHistory(id))
 			if h.hasContent(id) || !complete || len(bounces) != 1 || bounces[0].State != "queued" {
 				t.Errorf("content %t, Bounces() = %v, %t; want no content and one queued bounce", h.hasContent(id), bounces, complete)
@@ -263,7 +263,7 @@ func TestConcurrentBulkResendsSendNothingTwice(t *testing.T) {
 func TestBulkResendDoesNotResendItsCopies(t *testing.T) {
 	withFailures(t, Options{KeepContent: time.Hour}, func(t *testing.T, h failingQueue) {
 		h.succeed(h.accept(10, "a@b.example"), 0)
-		h.must(h.Bounce(t.Context(), h.accept(10, "stopped@b.example"), nil, "op", ""))
+		h.must(h.Bounce(t.Context(), h.accept(10, "stopped@b.example"), &event.Bounced{By: "op"}, nil))
 		copies := h.resendAll(AllRecipients)
 		if got := h.pending(copies); got != "[a]" {
 			t.Fatalf("the copies go to %s, want [a]", got)

@@ -84,7 +84,7 @@ func TestEncryptedContent(t *testing.T) {
 		edited := h.submitAndBounce(s)
 		resent, err := h.Resend(t.Context(), edited, nil, "op", "")
 		if err == nil {
-			err = h.Bounce(t.Context(), large, []*event.Accepted{{Envelope: s.Envelope, Content: smallSecret}}, "op", "")
+			err = h.Bounce(t.Context(), large, &event.Bounced{By: "op"}, []*event.Accepted{{Envelope: s.Envelope, Content: smallSecret}})
 		}
 		if err != nil {
 			t.Fatal(err)

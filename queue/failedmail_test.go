@@ -40,7 +40,7 @@ func TestAllFailedMailOfOwnClientsIsRetained(t *testing.T) {
 		dismissed := h.acceptOwn("dismissed@b.example")
 		h.reject(h.bounce(dismissed, 0), 0, 1)
 		h.expect(dismissed, "content true, dead [0], bounces failed")
-		h.must(h.Dismiss(t.Context(), dismissed, "op"))
+		h.must(h.Dismiss(t.Context(), dismissed, nil, "op", ""))
 		h.expect(dismissed, "content false, dead [], bounces failed")
 		h.expect(told, "content true, dead [], bounces delivered")
 		h.expect(stranger, "content false, dead [], bounces")

@@ -104,7 +104,7 @@ func (q *Queue) ImportPart(ctx context.Context, id mail.MessageID, part *event.B
 // errors are those of Operate.
 func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.Event, hold event.Held) error {
 	for _, e := range changes {
-		if !slices.Contains([]event.Kind{event.KindReleased, event.KindExpanded, event.KindEdited, event.KindRerouted}, e.Kind()) {
+		if !slices.Contains([]event.Kind{event.KindHeld, event.KindReleased, event.KindExpanded, event.KindEdited, event.KindRerouted}, e.Kind()) {
 			return fmt.Errorf("%w: an imported message cannot have the event %q", ErrRefused, e.Kind())
 		}
 	}

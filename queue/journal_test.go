@@ -115,7 +115,7 @@ func TestAJournalReportIsWithdrawnWithItsMessage(t *testing.T) {
 		w.net.Resume(others[1])
 		successor, m := w.awaitLeader(1, leader.name)
 		w.within(time.Minute, "both are withdrawn", func() bool {
-			if r, open := successor.Message(report); open && successor.IsDeliverable(r) {
+			if r, open := successor.Message(report); open && successor.IsDeliverable(r, nil) {
 				t.Fatal("the journal report is deliverable before its message is confirmed")
 			}
 			n, err := m.queue.Count(t.Context())

@@ -99,8 +99,10 @@ func historyRecord(g event.Group, term uint64, ev event.Event) (state.Record, bo
 		}
 	case *event.BodyPart, *event.Renewed, *event.Swept, *event.Pruned, *event.Discarded, *event.Abandoned, *event.Suspended, *event.Audited:
 		return r, false
-	case *event.BounceEnded, *event.Dismissed, *event.TotalsCopied, *event.TotalsArchived:
+	case *event.BounceEnded, *event.TotalsCopied, *event.TotalsArchived:
 		return r, false
+	case *event.Dismissed:
+		return r, ev.Recorded
 	case *event.Requeued:
 		r.ID = ev.Of
 	case *event.Noted:

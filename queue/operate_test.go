@@ -47,7 +47,9 @@ func TestOperatorActionsAreRecorded(t *testing.T) {
 // If a message is delivered while an operation's outcome is unknown, the operation must not report success.
 func TestOperationOnDeliveredMessageFails(t *testing.T) {
 	actions := map[string]func(h *testQueue, id mail.MessageID) error{
-		"bounce": func(h *testQueue, id mail.MessageID) error { return h.Bounce(t.Context(), id, nil, "op", "") },
+		"bounce": func(h *testQueue, id mail.MessageID) error {
+			return h.Bounce(t.Context(), id, &event.Bounced{By: "op"}, nil)
+		},
 		"reroute": func(h *testQueue, id mail.MessageID) error {
 			return h.Reroute(t.Context(), id, []string{"a.example"}, "op", "")
 		},

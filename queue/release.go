@@ -15,7 +15,12 @@ func (q *Queue) Thaw(ctx context.Context, id mail.MessageID, by string) error {
 	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, Own: true}}})
 }
 
-// ReleaseRecipients releases recipients that a policy rule holds and returns their number. It returns
+// Hold holds a message or, if there are any, only the given recipients. The errors are those of Operate.
+func (q *Queue) Hold(ctx context.Context, id mail.MessageID, recipients []uint32, by, reason string) error {
+	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Held{By: by, Why: reason, Recipients: recipients}}})
+}
+
+// ReleaseRecipients releases recipients that are held individually and returns their number. It returns
 // ErrRefused if an address matches no held recipient; the other errors are those of Operate.
 func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []mail.Address, by string) (int, error) {
 	if err := q.checkShardExists(id); err != nil {
@@ -28,20 +33,20 @@ func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []m
 	case m == nil:
 		return 0, fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
 	}
-	held, err := HeldRecipients(m, to)
+	held, err := HeldRecipients(m, to, false)
 	if err != nil {
 		return 0, err
 	}
 	return len(held), q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, Recipients: held}}})
 }
 
-// HeldRecipients returns the indexes of the recipients that have the addresses and that a policy rule holds. It
+// HeldRecipients returns the indexes of the recipients that have the addresses and are held individually. It
 // returns ErrRefused if an address matches none.
-func HeldRecipients(m *state.Message, to []mail.Address) (held []uint32, err error) {
+func HeldRecipients(m *state.Message, to []mail.Address, withoutCopies bool) (held []uint32, err error) {
 	for _, a := range to {
 		before := len(held)
 		for i := range m.Recipients {
-			if r := &m.Recipients[i]; r.Phase == state.Held && r.Address.Key() == a.Key() {
+			if r := &m.Recipients[i]; r.Phase == state.Held && (!r.Copy || !withoutCopies) && r.Address.Key() == a.Key() {
 				held = append(held, uint32(i))
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"quorumta/queue/event"
 	"quorumta/queue/internal/resend"
 	"quorumta/queue/query"
+	"quorumta/queue/search"
 	"quorumta/queue/state"
 )
 
@@ -86,7 +87,7 @@ func (q *Queue) loadResendable(ctx context.Context, id mail.MessageID) (*resend.
 	if err != nil {
 		return nil, err
 	}
-	if open != nil {
+	if search.NewView(nil, open, true).Message != nil { // blind copies that are still queued do not count
 		return nil, fmt.Errorf("%w: %s is still in the queue; retry it, edit its recipients, or resend only the failed ones", ErrNotResent, id)
 	}
 	if q.RetainedUntil(history).IsZero() {

@@ -30,7 +30,7 @@ func (h *testQueue) submitAndBounce(s Submission) mail.MessageID {
 		h.t.Fatal(err)
 	}
 	id, err := u.Commit(s)
-	if err := errors.Join(err, h.Bounce(h.t.Context(), id, nil, "op", "")); err != nil {
+	if err := errors.Join(err, h.Bounce(h.t.Context(), id, &event.Bounced{By: "op"}, nil)); err != nil {
 		h.t.Fatal(err)
 	}
 	return id

@@ -78,6 +78,9 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 			return fmt.Errorf("cannot record the delivery outcome of %s: it is inconsistent with the message's state in the queue", g.ID)
 		case v.Definite():
 			q.endAttempts(g)
+			if v.Result == state.Unknown || v.Result == state.Stale {
+				q.recordInterruption(ctx, g)
+			}
 			return nil
 		case v.NotProposed() && q.checkShardExists(g.ID) != nil:
 			// A shard is removed only when it is empty, so the message has completed.
@@ -88,6 +91,22 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 			q.markAttemptsLost(g)
 			return fmt.Errorf("cannot record the delivery outcome of %s: %w (last error: %v)", g.ID, ctx.Err(), v.Error())
 		}
+	}
+}
+
+// recordInterruption adds to the history that an attempt has ended without a delivery, after its outcome was rejected.
+// If an operator has removed its recipients meanwhile, they otherwise count as possibly delivered. That is also the
+// result if the proposal fails, so it is not repeated.
+func (q *Queue) recordInterruption(ctx context.Context, g event.Group) {
+	late := &event.Returned{Why: "the attempt ended without a delivery", Late: true}
+	for _, ev := range g.Events {
+		if number, recipients := attemptOfEvent(ev); number > 0 && ev.Kind() != event.KindDelivered && ev.Kind() != event.KindDoubted {
+			late.Number = number
+			late.Recipients = append(late.Recipients, recipients...)
+		}
+	}
+	if late.Number > 0 && q.o.Level() >= event.RecipientsVersion {
+		q.shards.Propose(ctx, g.ID.Shard(), event.Group{ID: g.ID, Events: []event.Event{late}})
 	}
 }
 
@@ -102,6 +121,11 @@ func (q *Queue) outcomeGroup(outcome Outcome) (event.Group, error) {
 			held := *d
 			held.Hold = true
 			ev = &held
+		}
+		if d, ok := ev.(*event.Delivered); ok && q.o.Level() >= event.RecipientsVersion {
+			prevailing := *d
+			prevailing.Prevails = true
+			ev = &prevailing
 		}
 		g.Events = append(g.Events, ev)
 	}

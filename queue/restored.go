@@ -66,7 +66,8 @@ func (q *Queue) Resume(ctx context.Context, by string) error {
 	for range shards {
 		err = errors.Join(err, <-failed)
 	}
-	if totals, unread := q.Count(ctx); unread == nil && totals.Restored == 0 && len(totals.Stale) == 0 {
+	// A message of which some recipients have been resumed counts only as held.
+	if totals, unread := q.Count(ctx); unread == nil && totals.Held == 0 && len(totals.Stale) == 0 {
 		return err
 	}
 	_, imported := q.OperateAll(ctx, ActionResume, Selection{Restored: true}, by, "")

@@ -8,6 +8,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/event"
 )
 
 // An operation that was proposed as the quorum was lost may still take effect, unlike a later one.
@@ -22,7 +23,7 @@ func TestOperationWithUnknownOutcomeSaysSo(t *testing.T) {
 			return err
 		},
 		"bounce": func(t *testing.T, q *queue.Queue, id mail.MessageID) error {
-			return q.Bounce(t.Context(), id, nil, "op", "")
+			return q.Bounce(t.Context(), id, &event.Bounced{By: "op"}, nil)
 		},
 		"edit": func(t *testing.T, q *queue.Queue, id mail.MessageID) error {
 			return q.Edit(t.Context(), id, added, "op", "")

@@ -142,6 +142,9 @@ func (s *session) applyContentDecision(t *transaction, d *Decision) error {
 	}
 	if result := d.Judged; result != nil {
 		t.archives = append(t.archives, result.Archives...)
+		for _, rule := range result.CopyRules {
+			t.addCopyRule(rule)
+		}
 		for _, rule := range result.By {
 			t.addRule(rule)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -223,7 +224,7 @@ func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *wa
 		HeaderID: headerID,
 		Subject:  subject,
 		Trace:    t.trace.eventTrace(),
-		Rules:    t.rules,
+		Rules:    append(slices.Clip(t.rules), t.copyRules...),
 		Release:  t.release,
 		Header:   below,
 		Above:    above,

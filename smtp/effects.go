@@ -38,8 +38,18 @@ func (t *transaction) addRecipient(to mail.Recipient, v *connState, d *Decision)
 	t.effects = append(t.effects, effects)
 	for i := range effects {
 		t.archives = append(t.archives, effects[i].Archives...)
+		if len(effects[i].Archives)+len(effects[i].Copies) > 0 {
+			t.addCopyRule(effects[i].Rule)
+		}
 	}
 	t.redirected = t.redirected || slices.ContainsFunc(effects, func(x rules.EvaluatedEffects) bool { return len(x.To)+len(x.Copies) > 0 })
+}
+
+// addCopyRule notes that a rule has added a blind copy or a journal report, so that its name is hidden like them.
+func (t *transaction) addCopyRule(name string) {
+	if marker := event.CopyRule(name); !slices.Contains(t.copyRules, marker) {
+		t.copyRules = append(t.copyRules, marker)
+	}
 }
 
 // applyRedirects applies the redirects and copies that rules requested to the envelope.

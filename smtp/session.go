@@ -56,6 +56,7 @@ type transaction struct {
 	release      time.Time // HOLDFOR or HOLDUNTIL; zero means immediately
 	policy       *Policy
 	rules        []string
+	copyRules    []string // markers of event.CopyRule
 	// originalSender is the sender as the client gave it. named records whether each recipient was rewritten, to detect
 	// duplicates.
 	originalSender mail.Address

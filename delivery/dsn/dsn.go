@@ -242,9 +242,11 @@ func (r *report) compose() (*event.Accepted, error) {
 
 // recipients returns the envelope recipients of the DSN: the addressee and, for a bounce, the Copy address.
 func (r *report) recipients() []mail.Recipient {
-	list := []mail.Recipient{{Address: r.to, Notify: mail.NotifyNever}}
+	// A report on nothing but blind copies would reveal them, and is hidden like them.
+	aboutCopies := !slices.ContainsFunc(r.rcpts, func(s Status) bool { return !r.m.Recipients[s.N].Copy })
+	list := []mail.Recipient{{Address: r.to, Notify: mail.NotifyNever, Copy: aboutCopies}}
 	if r.kind == Failure && !r.isDoubleBounce() && !r.Copy.IsNull() && r.Copy != r.to {
-		list = append(list, mail.Recipient{Address: r.Copy, Notify: mail.NotifyNever})
+		list = append(list, mail.Recipient{Address: r.Copy, Notify: mail.NotifyNever, Copy: true})
 	}
 	return list
 }

@@ -101,6 +101,7 @@ func (e *expansion) children() []event.Child {
 		targets[key] = true
 		child := event.Child{Item: c.Item, Apart: c.Self}
 		child.Recipient = e.childRecipient(c)
+		child.Copy = e.m.Recipients[e.n].Copy || (e.copied && !c.Self)
 		list = append(list, child)
 	}
 	return list

@@ -6,21 +6,18 @@ import (
 	"quorumta/delivery/dsn"
 	"quorumta/mail"
 	"quorumta/queue/event"
-	"quorumta/queue/state"
 )
 
-// Bounce builds the DSNs for an operator's bounce of all queued recipients of a message. There is one DSN per
+// Bounce builds the DSNs for an operator's bounce of some recipients of a message. There is one DSN per
 // addressee and per batch of at most maxRecipients recipients.
-func (r Rules) Bounce(a *Attempt, reason string, maxRecipients int, now time.Time) ([]*event.Accepted, error) {
+func (r Rules) Bounce(a *Attempt, recipients []uint32, reason string, maxRecipients int, now time.Time) ([]*event.Accepted, error) {
 	text := "the postmaster returned the message"
 	if reason != "" {
 		text += ": " + reason
 	}
 	s := settlement{Rules: r, a: a, now: now}
-	for i := range a.Message.Recipients {
-		if phase := a.Message.Recipients[i].Phase; phase.IsQueued() && phase != state.Expanded {
-			s.verdicts = append(s.verdicts, Verdict{Recipient: uint32(i), What: Failed, Kind: event.ErrorInternal, Reply: mail.Reply{Text: text}})
-		}
+	for _, n := range recipients {
+		s.verdicts = append(s.verdicts, Verdict{Recipient: n, What: Failed, Kind: event.ErrorInternal, Reply: mail.Reply{Text: text}})
 	}
 	var reports []*event.Accepted
 	for _, verdicts := range s.groupByAddressee(dsn.Failure, func(*Verdict) bool { return true }) {

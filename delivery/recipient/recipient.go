@@ -13,7 +13,7 @@ import (
 // Request returns the routing request for recipient n of m. fields is the result of Header.
 func Request(m *state.Message, n uint32, fields func() (map[string]string, error)) route.Request {
 	r := &m.Recipients[n]
-	q := route.Request{Facts: PolicyVariables(m, n), Hosts: m.Hosts, Item: r.Item}
+	q := route.Request{Facts: PolicyVariables(m, n), Hosts: m.HostsOf(n), Item: r.Item}
 	q.Facts.Header = fields
 	for _, a := range q.Facts.Ancestors {
 		q.Ancestors = append(q.Ancestors, route.Ancestor(a))

@@ -171,13 +171,14 @@ func (w *Watcher) Unsuspended(m *state.Message, recipients []uint32) []uint32 {
 	})
 }
 
-// Hosts returns the routing override for recipient n: that of the message, or else that of the recipient's
+// Hosts returns the routing override for recipient n: its own or that of the message, or else that of its
 // domain, or nil. Domain overrides do not apply to the commands and files of an alias.
 func (w *Watcher) Hosts(m *state.Message, n uint32) []string {
-	if r := &m.Recipients[n]; len(m.Hosts) == 0 && r.Item == "" && !w.known.IsEmpty() {
+	hosts := m.HostsOf(n)
+	if r := &m.Recipients[n]; len(hosts) == 0 && r.Item == "" && !w.known.IsEmpty() {
 		return w.known.Hosts(r.Address.Domain, w.o.Now())
 	}
-	return m.Hosts
+	return hosts
 }
 
 // IsSuspended reports whether the destination is suspended.

@@ -247,7 +247,7 @@ func (a *Attempt) fencingCheck() error {
 	if !a.pool.o.Dispatcher.MayDeliver(a.leader) {
 		return unhealthyStoreError{}
 	}
-	if !a.leader.IsDeliverable(a.Message) {
+	if !a.leader.IsDeliverable(a.Message, a.recipients) {
 		return queue.ErrStale
 	}
 	return a.leader.MaySend(a.claim)

@@ -115,7 +115,7 @@ func (p *Pool) runDelegated(j *window.Job) {
 	}
 	d := delegatedJob{
 		Pool: p, job: j, ticket: j.Ticket.(*Ticket), leader: a.leader, m: a.Message, open: a.recipients, failures: map[uint32][]nodeFailure{},
-		task: delegation.Task{ID: j.ID, Term: j.Office.Term, Hosts: a.Message.Hosts},
+		task: delegation.Task{ID: j.ID, Term: j.Office.Term, Hosts: a.Message.Hosts, Reroutes: a.Message.Reroutes},
 	}
 	d.task.Refused = d.ticket.refused
 	nodeRefused := p.causes(d.ticket.Cause.Key).DeliveredLately()
@@ -222,7 +222,7 @@ func (d *delegatedJob) results(n uint32) (results []nodeResult) {
 
 // isWanted reports whether the open recipients should still be delivered now, under this leadership.
 func (d *delegatedJob) isWanted() bool {
-	if d.o.Dispatcher.Office(d.job.Office) == nil || !d.leader.IsDeliverable(d.m) || d.NewAttempt(d.leader, d.m, nil).overdue() {
+	if d.o.Dispatcher.Office(d.job.Office) == nil || !d.leader.IsDeliverable(d.m, d.open) || d.NewAttempt(d.leader, d.m, nil).overdue() {
 		return false
 	}
 	return len(d.o.Suspensions.Unsuspended(d.m, d.open)) == len(d.open)

@@ -191,7 +191,7 @@ func (p *Pool) prefetchClaims(x *prefetchQueue, j *window.Job) {
 func (w *worker) stillDeliverable(t task) bool {
 	a := t.attempt
 	s := w.destQueue.Site
-	if w.isSuspended(a) || (a.proposed && !a.leader.IsDeliverable(a.Message)) { // unclaimed recipients are checked when they are claimed
+	if w.isSuspended(a) || (a.proposed && !a.leader.IsDeliverable(a.Message, a.recipients)) { // unclaimed recipients are checked when they are claimed
 		return false
 	}
 	return w.o.Now().Sub(a.startedAt) <= freshFor || w.reroute(trace.ContextWithSpan(w.workCtx, t.span), a, s)

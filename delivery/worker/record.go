@@ -90,24 +90,26 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	return again
 }
 
-// returnIfInconclusive turns deferrals and failures into Returned verdicts if an operator has rerouted the message
-// during the attempt, or if this node has lost its encryption key. The old route must neither bounce the message nor
+// returnIfInconclusive turns deferrals and failures into Returned verdicts if an operator has rerouted their recipients
+// during the attempt, or if this node has lost the encryption key. The old route must neither bounce the message nor
 // override the operator's retry, and a missing key must not expire it.
 func (a *Attempt) returnIfInconclusive(verdicts []outcome.Verdict) {
-	negative := func(v outcome.Verdict) bool { return v.What == outcome.Deferred || v.What == outcome.Failed }
-	var change string
-	switch {
-	case !slices.ContainsFunc(verdicts, negative):
-		return
-	case a.leader.LacksKey(&a.Message.Accepted):
-		change = "the message's encryption key was removed"
-	case a.leader.Rerouted(a.Message):
-		change = "the message was rerouted"
-	default:
+	var inconclusive []uint32
+	for _, v := range verdicts {
+		if v.What == outcome.Deferred || v.What == outcome.Failed {
+			inconclusive = append(inconclusive, v.Recipient)
+		}
+	}
+	if len(inconclusive) == 0 {
 		return
 	}
+	change := "the message's encryption key was removed"
+	if !a.leader.LacksKey(&a.Message.Accepted) {
+		change = "the message was rerouted"
+		inconclusive = a.leader.Rerouted(a.Message, inconclusive)
+	}
 	for i, v := range verdicts {
-		if negative(v) {
+		if slices.Contains(inconclusive, v.Recipient) {
 			cause := mail.Reply{Text: change + " during the attempt, which ended with: " + v.Reply.String()}
 			verdicts[i] = outcome.Verdict{Recipient: v.Recipient, What: outcome.Returned, Reply: cause}
 		}

@@ -12,10 +12,12 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/mail"
 	"quorumta/queue"
+	"quorumta/queue/search"
 	"quorumta/queue/state"
 )
 
-// target holds the messages that a queue command is about: one message or, if id is "", a selection.
+// target holds the mail that a queue command is about: the recipients that selection matches, in one message or, if id
+// is "", in all.
 type target struct {
 	id        mail.MessageID
 	selection queue.Selection
@@ -44,6 +46,17 @@ func (s *Server) parseTarget(ctx context.Context, by string, id mail.MessageID, 
 	return t, nil
 }
 
+// restrict limits a target to the caller's scope and, if it is one message, to the recipients that m is about.
+func (s *Server) restrict(ctx context.Context, t target, m api.Matching) (_ target, err error) {
+	switch {
+	case t.id != "":
+		t.selection, err = s.selection(ctx, api.Selection{Query: m.MatchingQuery})
+	case m.MatchingQuery != "":
+		err = invalid("\"matching\" requires a message ID; use \"query\" to select messages")
+	}
+	return t, err
+}
+
 // A dry run lists up to maxPreviewed messages, and stops listing after maxPreviewedRecipients.
 const maxPreviewed, maxPreviewedRecipients = 100, 10_000
 
@@ -51,9 +64,14 @@ const maxPreviewed, maxPreviewedRecipients = 100, 10_000
 type tally struct {
 	*api.Done
 	recipients int
+	// hideCopies is set if the caller cannot see blind copies.
+	hideCopies bool
 }
 
-func newTally(dryRun bool) *tally { return &tally{Done: &api.Done{DryRun: dryRun}} }
+// newTally returns an empty tally for the caller.
+func (s *Server) newTally(ctx context.Context, dryRun bool) *tally {
+	return &tally{Done: &api.Done{DryRun: dryRun}, hideCopies: s.scope(ctx) != nil}
+}
 
 // add counts the effect on one message.
 func (t *tally) add(e queue.Effect) {
@@ -62,12 +80,37 @@ func (t *tally) add(e queue.Effect) {
 		t.AddUnknown(1)
 	case e.Skipped != "":
 		t.AddSkipped(e.Skipped, e.ID)
+		if e.Skipped == queue.SkippedUntilUpgrade {
+			t.Add(api.Done{NeedUpgrade: []mail.MessageID{e.ID}})
+		}
 	default:
 		t.AddChanged(1)
+		if len(e.Recipients) > 0 {
+			var addresses []string
+			for _, n := range e.Recipients {
+				addresses = append(addresses, e.Message.Recipients[n].Address.String())
+			}
+			t.AddPartial(e.ID, addresses)
+		}
 		if t.DryRun && len(t.Messages) < maxPreviewed && t.recipients < maxPreviewedRecipients {
-			t.Messages, t.recipients = append(t.Messages, toAPIMessage(e.Message, time.Now())), t.recipients+len(e.Message.Recipients)
+			t.preview(e)
 		}
 	}
+}
+
+// preview lists a message in a dry run, with only the recipients that would change if there are others.
+func (t *tally) preview(e queue.Effect) {
+	view := search.NewView(nil, e.Message, t.hideCopies)
+	if view.Message == nil {
+		return
+	}
+	m := presentMessage(&view, e.Message, time.Now())
+	m.Recipients = slices.DeleteFunc(m.Recipients, func(r api.Recipient) bool {
+		_, changed := slices.BinarySearch(e.Recipients, r.Index)
+		return len(e.Recipients) > 0 && !changed
+	})
+	t.Messages = append(t.Messages, m)
+	t.recipients += len(m.Recipients)
 }
 
 // explained returns the result of t, with the wait reasons of the messages that a dry run lists.
@@ -84,7 +127,7 @@ func (s *Server) explained(ctx context.Context, t *tally) *api.Done {
 // change applies a change to the target.
 func (s *Server) change(ctx context.Context, c queue.Change, to target) (*api.Done, error) {
 	c.KeepQuarantine = func(m *state.Message) bool { return s.requirePrivilege(ctx, api.ReleaseQuarantine, &m.Accepted) != nil }
-	t := newTally(c.DryRun)
+	t := s.newTally(ctx, c.DryRun)
 	count := func(e queue.Effect) {
 		t.add(e)
 		warnOfKeptQuarantine(t.Done, c, e)
@@ -93,7 +136,7 @@ func (s *Server) change(ctx context.Context, c queue.Change, to target) (*api.Do
 		err := s.queue.ChangeAll(ctx, c, to.selection, count)
 		return partialResult(s.explained(ctx, t), err)
 	}
-	e, err := s.queue.ChangeOne(ctx, c, to.id)
+	e, err := s.queue.ChangeOne(ctx, c, to.id, to.selection)
 	if err != nil {
 		return nil, err
 	}
@@ -115,6 +158,9 @@ func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Do
 		visit = nil
 	}
 	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All, visit)
+	if err == nil {
+		to, err = s.restrict(ctx, to, q.Matching)
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -134,8 +180,14 @@ func (s *Server) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*a
 	if err := s.checkHosts(q.Hosts); err != nil {
 		return nil, err
 	}
-	c := queue.Change{Act: queue.ActionReroute, Hosts: q.Hosts, By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
+	c := queue.Change{Act: queue.ActionReroute, Hosts: q.Hosts, By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
+	if q.Retry && q.ID == "" {
+		return nil, invalid("\"retry\" requires a message ID")
+	}
 	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All, s.visitQueued)
+	if err == nil {
+		to, err = s.restrict(ctx, to, q.Matching)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -164,25 +216,28 @@ func (s *Server) resumeRestored(ctx context.Context, q *api.ResumeRequest) (*api
 	return done, nil
 }
 
-// bounceMessages returns one message, or the selected messages, to their senders.
+// bounceMessages returns one message, or the selected recipients, to their senders.
 func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api.Done, error) {
 	by := actorName(ctx, q.By)
 	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All, s.visitQueued)
+	if err == nil {
+		to, err = s.restrict(ctx, to, q.Matching)
+	}
 	switch {
 	case err != nil:
 		return nil, err
 	case s.bounce == nil:
 		return nil, invalid("this node does not deliver mail; send the request to another node")
-	case to.id != "" && !q.DryRun:
-		return changedOne(s.bounce(ctx, to.id, by, q.Reason))
+	case to.id != "" && to.selection == (queue.Selection{}) && !q.DryRun:
+		return changedOne(s.bounce(ctx, to.id, nil, by, q.Reason))
 	}
 	var mu sync.Mutex // guards t
-	t := newTally(q.DryRun)
-	bouncePage := func(_ uint16, page []*state.Message) (failed error) {
-		for _, m := range page {
-			e, refusal := queue.Effect{ID: m.Accepted.ID, Skipped: queue.SkippedFailed}, ""
+	t := s.newTally(ctx, q.DryRun)
+	bouncePage := func(_ uint16, page []queue.Target) (failed error) {
+		for _, target := range page {
+			e, refusal := queue.Effect{ID: target.Message.Accepted.ID, Skipped: queue.SkippedFailed}, ""
 			if failed == nil {
-				e, refusal, failed = s.bounceSelected(ctx, m, by, q)
+				e, refusal, failed = s.bounceSelected(ctx, target, by, q)
 			}
 			mu.Lock()
 			if t.add(e); refusal != "" {
@@ -193,28 +248,47 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 		return failed
 	}
 	if to.id == "" {
-		err := s.queue.EachSelected(ctx, to.selection, bouncePage)
+		err := s.queue.EachTarget(ctx, to.selection, bouncePage)
 		return s.explained(ctx, t), err
 	}
-	m, err := s.queue.Queued(ctx, to.id)
+	target, err := s.queue.TargetOf(ctx, to.id, to.selection)
 	if err != nil {
 		return nil, err
 	}
-	err = bouncePage(to.id.Shard(), []*state.Message{m})
+	if q.MatchingQuery == "" && !q.DryRun {
+		return changedOne(s.bounce(ctx, to.id, restriction(target), by, q.Reason))
+	}
+	err = bouncePage(to.id.Shard(), []queue.Target{target})
 	return s.explained(ctx, t), err
+}
+
+// restriction returns the recipients of a target, or nil if it has all that are queued.
+func restriction(t queue.Target) []uint32 {
+	if t.IsWhole() {
+		return nil
+	}
+	return t.Recipients
 }
 
 // bounceSelected bounces one of several messages. refusal is set if the queue refuses this message, and err if it
 // is pointless to go on with its shard.
-func (s *Server) bounceSelected(ctx context.Context, m *state.Message, by string, q *api.BounceRequest) (e queue.Effect, refusal string, err error) {
-	e = queue.Effect{ID: m.Accepted.ID, Message: m}
-	if m.Accepted.Envelope.From.IsNull() {
+func (s *Server) bounceSelected(ctx context.Context, t queue.Target, by string, q *api.BounceRequest) (e queue.Effect, refusal string, err error) {
+	e = queue.Effect{ID: t.Message.Accepted.ID, Message: t.Message}
+	if t.Partial {
+		e.Recipients = t.Recipients
+	}
+	switch {
+	case len(t.Recipients) == 0:
+		e.Skipped = queue.SkippedUnmatched
+	case t.Message.Accepted.Envelope.From.IsNull():
 		e.Skipped = "no sender to bounce to; use quorumta queue remove instead"
+	case !t.IsWhole() && !s.queue.AllowsRecipientActions():
+		e.Skipped = queue.SkippedUntilUpgrade
 	}
 	if e.Skipped != "" || q.DryRun {
 		return e, "", nil
 	}
-	switch err = s.bounce(ctx, e.ID, by, q.Reason); {
+	switch err = s.bounce(ctx, e.ID, restriction(t), by, q.Reason); {
 	case err == nil:
 		return e, "", nil
 	case errors.Is(err, queue.ErrRefused):

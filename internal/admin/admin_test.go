@@ -98,7 +98,7 @@ func openNode(t *testing.T, withRecords bool) *testNode {
 	h.queue = queue.New(node, queue.Options{Log: log, History: time.Hour, IndexDir: t.TempDir(), KeepContent: keepContent, KeepUndelivered: time.Hour, Folded: folded})
 	s := NewServer(node, h.queue, func() { h.drained <- struct{}{} })
 	h.server = s
-	s.Bounce(func(_ context.Context, id mail.MessageID, _, _ string) error { return h.bounce(id) })
+	s.Bounce(func(_ context.Context, id mail.MessageID, _ []uint32, _, _ string) error { return h.bounce(id) })
 	ctx, cancel := context.WithCancel(context.Background())
 	if withRecords {
 		h.startRecords(ctx, t, log)

@@ -10,6 +10,7 @@ import (
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/clients"
 	"quorumta/queue"
+	"quorumta/queue/event"
 )
 
 const (
@@ -83,7 +84,9 @@ func (s *Server) tallyHistory(ctx context.Context, span queue.Span, selected *cl
 				at.UTC().Format(time.RFC3339)+"; select a listener, a network or a shorter period")
 			return queue.ErrStopScan
 		}
-		tally.Add(a, at)
+		if visible := s.view(ctx, h.Records[:1], nil).History; len(visible) > 0 {
+			tally.Add(visible[0].Event.(*event.Accepted), at)
+		}
 		return nil
 	})
 	if len(stale) > 0 {

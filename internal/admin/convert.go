@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"time"
@@ -38,6 +39,10 @@ func toAPIMessage(m *state.Message, now time.Time) api.Message {
 			Address: r.Address.String(), State: enumName(phases, r.Phase), Due: optionalTime(r.Due),
 			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: formatReply(r.Reply), InDoubtAttempts: r.Doubts,
 			FirstFailed: optionalTime(r.FirstFailed), LastFailed: optionalTime(r.LastFailed), Warned: r.Warned,
+			ReroutedTo: m.HostsOf(uint32(i)),
+		}
+		if r.Hold != nil {
+			one.HeldBy, one.HeldReason = cmp.Or(r.Hold.By, "quorumta"), r.Hold.Why
 		}
 		for _, t := range m.PolicyActions(uint32(i)) {
 			one.PolicyActions = append(one.PolicyActions, toAPIPolicyAction(&m.Accepted, t))
@@ -107,6 +112,9 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 		return perRecipient(base, e.Recipients, to)
 	case *event.Edited:
 		base.By, base.Reason = e.By, e.Why
+		if e.Removal {
+			base.Event = event.KindRemoved.String()
+		}
 		return editEvents(base, e, to)
 	case *event.BounceReceived:
 		base.Recipient = recipientAddress(to, e.Recipient)
@@ -117,7 +125,10 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 			return perRecipient(base, e.Recipients, to)
 		}
 	default:
-		return []api.Event{operatorEvent(base, r.Event, to)}
+		base = operatorEvent(base, r.Event, to)
+		if recipients := event.ActionRecipients(r.Event); len(recipients) > 0 {
+			return perRecipient(base, recipients, to)
+		}
 	}
 	return []api.Event{base}
 }
@@ -140,6 +151,8 @@ func operatorEvent(base api.Event, e event.Event, to []string) api.Event {
 	case *event.Removed:
 		base.By, base.Reason = e.By, e.Why
 	case *event.Bounced:
+		base.By, base.Reason = e.By, e.Why
+	case *event.Dismissed:
 		base.By, base.Reason = e.By, e.Why
 	case *event.Requeued:
 		base.By, base.Reason, base.ResentAs = e.By, e.Why, e.As

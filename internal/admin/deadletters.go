@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"quorumta/internal/admin/api"
@@ -43,10 +44,22 @@ func toAPIRetained(m *queue.Retained, limit int) api.Message {
 // addRetained counts a retained message that is changed, and lists it in a dry run.
 func (t *tally) addRetained(m *queue.Retained) {
 	t.AddChanged(1)
+	if m.Partial {
+		t.AddPartial(m.History.Records[0].ID, selectedAddresses(m))
+	}
 	if t.DryRun && len(t.Messages) < maxPreviewed && t.recipients < maxPreviewedRecipients {
 		t.Messages = append(t.Messages, toAPIRetained(m, maxPreviewedRecipients))
 		t.recipients += len(m.Recipients)
 	}
+}
+
+// selectedAddresses returns the addresses of the selected recipients of a retained message.
+func selectedAddresses(m *queue.Retained) (addresses []string) {
+	to := historyRecipients(m.History.Records)
+	for _, n := range m.Recipients {
+		addresses = append(addresses, recipientAddress(to, n))
+	}
+	return addresses
 }
 
 // retainedQuery returns the query for some recipients of the target's retained messages.
@@ -98,20 +111,35 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 	if err != nil {
 		return nil, err
 	}
-	t := newTally(q.DryRun)
+	t := s.newTally(ctx, q.DryRun)
+	// The retention for other recipients, or for bounces that are still queued, does not end.
+	isPartial := func(m queue.Retained) bool { return to.id == "" && (m.Partial || m.Undelivered.Waiting > 0) }
+	var mu sync.Mutex // guards t while changeEach runs
+	dismiss := func(m queue.Retained) error {
+		if !isPartial(m) {
+			return s.queue.Dismiss(ctx, m.Undelivered.ID, nil, by, q.Reason)
+		}
+		err := s.queue.Dismiss(ctx, m.Undelivered.ID, m.Recipients, by, q.Reason)
+		if err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			t.AddPartial(m.Undelivered.ID, selectedAddresses(&m))
+		}
+		return err
+	}
 	err = s.queue.EachRetained(ctx, query, func(page []queue.Retained) error {
-		var ids []mail.MessageID
+		var dismissed []queue.Retained
 		for _, m := range page {
-			switch id := m.Undelivered.ID; {
-			case to.id == "" && (m.Partial || m.Undelivered.Waiting > 0):
-				t.AddSkipped("also retained for other recipients; dismiss it by its ID", id)
+			switch {
+			case isPartial(m) && !s.queue.AllowsRecipientActions():
+				t.add(queue.Effect{ID: m.Undelivered.ID, Skipped: queue.SkippedUntilUpgrade})
 			case q.DryRun:
 				t.addRetained(&m)
 			default:
-				ids = append(ids, id)
+				dismissed = append(dismissed, m)
 			}
 		}
-		return changeEach(t.Done, ids, func(id mail.MessageID) error { return s.queue.Dismiss(ctx, id, by) })
+		return changeEach(t.Done, dismissed, dismiss)
 	})
 	if err == nil && to.id != "" && t.Matched == 0 {
 		return nil, fmt.Errorf("%w among the dead letters: %s", queue.ErrNotFound, to.id)
@@ -132,7 +160,7 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.D
 	if err != nil {
 		return nil, err
 	}
-	t := newTally(q.DryRun)
+	t := s.newTally(ctx, q.DryRun)
 	var optedOut optOutList
 	err = s.queue.ResendAllExcept(ctx, r, optOuts, func(e queue.ResendEffect) {
 		optedOut.add(e.OptedOut...)
@@ -157,7 +185,7 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.D
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(history, func(r state.Record) bool { return r.Event.Kind() == event.KindRequeued }) {
+	if !slices.ContainsFunc(s.view(ctx, history, nil).History, func(r state.Record) bool { return r.Event.Kind() == event.KindRequeued }) {
 		return nil, fmt.Errorf("%w: %s has no such recipient, or its content was not retained", queue.ErrNotResent, to.id)
 	}
 	t.AddSkipped("already resent, and nothing else is retained", to.id)

@@ -62,15 +62,16 @@ func TestSelectionOfDeadLetters(t *testing.T) {
 	}
 
 	one := api.Selection{App: "shop", Domain: "one.example"}
-	if done, err := h.client.Dismiss(t.Context(), api.DismissRequest{Selection: one, By: "ann"}); err != nil || done.Matched != 1 || done.Changed != 0 {
-		t.Errorf("Dismiss() of one of two recipients = %+v, %v, want it skipped", done, err)
+	other := api.Selection{App: "billing", Domain: "one.example"}
+	if done, err := h.client.Dismiss(t.Context(), api.DismissRequest{Selection: other, By: "ann"}); err != nil || done.Changed != 1 || done.PartialCount != 1 {
+		t.Errorf("Dismiss() of one of two recipients = %+v, %v, want only that one dismissed", done, err)
 	}
 	for _, want := range []int{1, 0} {
 		if done, err := h.client.ResendAll(t.Context(), api.ResendAllRequest{Selection: one, Only: api.OnlyFailed, By: "ann"}); err != nil || done.Changed != want {
 			t.Errorf("ResendAll() = %+v, %v, want %d changed", done, err, want)
 		}
 	}
-	expect(api.Selection{}, "billing 2;shop 1;")
+	expect(api.Selection{}, "billing 1;shop 1;")
 	for _, q := range []api.ResendAllRequest{{}, {All: true, Only: "some"}, {Selection: api.Selection{State: "held"}}} {
 		q.By = "ann"
 		if _, err := h.client.ResendAll(t.Context(), q); err == nil {

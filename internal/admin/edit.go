@@ -25,6 +25,7 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.D
 	if err != nil {
 		return nil, err
 	}
+	w.WithoutCopies = s.scope(ctx) != nil
 	if err := s.checkNewRecipients(ctx, id, w); err != nil {
 		return nil, err
 	}
@@ -35,7 +36,7 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.D
 	if err != nil {
 		return nil, err
 	}
-	t := newTally(true)
+	t := s.newTally(ctx, true)
 	t.add(queue.Effect{ID: id, Message: m})
 	return s.explained(ctx, t), nil
 }

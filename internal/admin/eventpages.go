@@ -83,7 +83,7 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 			c.CompleteFrom = max(c.CompleteFrom, queryTime.Add(-assumedLag).UnixMilli())
 		}
 		if len(page.List) > 0 || !time.Now().Before(deadline) {
-			return &api.EventPage{Events: numberedEvents(ctx, page.List), Cursor: c.String(), More: page.More, Missing: page.Silent}, nil
+			return &api.EventPage{Events: s.numberedEvents(ctx, page.List), Cursor: c.String(), More: page.More, Missing: page.Silent}, nil
 		}
 		if page.More && q.Until == nil {
 			continue
@@ -97,12 +97,17 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 }
 
 // numberedEvents converts new records to API events, each with a unique number.
-func numberedEvents(ctx context.Context, list []queue.HistoryUpdate) []api.Numbered {
+func (s *Server) numberedEvents(ctx context.Context, list []queue.HistoryUpdate) []api.Numbered {
 	events := []api.Numbered{}
 	for _, n := range list {
-		records := n.History.Records
+		view := s.view(ctx, n.History.Records, nil)
+		records := view.History
 		to := historyRecipients(records)
-		for i := n.First; i < n.End; i++ {
+		for stored := n.First; stored < n.End; stored++ {
+			i, visible := view.RecordIndex(stored)
+			if !visible {
+				continue
+			}
 			for j, e := range visibleEvents(ctx, records[i], to) {
 				events = append(events, api.Numbered{Number: fmt.Sprintf("%s.%d.%d", records[0].ID, i, j), Event: e})
 			}

@@ -55,7 +55,7 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 	}
 	c := &eventStream{
 		server: s, request: req, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, started: time.Now(),
-		recipients: recipientCache{queue: s.queue, entries: map[mail.MessageID][]string{}},
+		recipients: recipientCache{server: s},
 	}
 	if c.refused = s.newRejectionEvents(ctx, req, send); req.Refused {
 		return c.refused.streamRejections(ctx, req.Follow)
@@ -89,7 +89,7 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 			return nil
 		}
 		for _, r := range records {
-			if (id != "" && r.ID != id) || r.At.Before(c.caughtUp) && c.sent[recordKey(r)] {
+			if id != "" && r.ID != id {
 				continue
 			}
 			if err := c.sendRecord(ctx, r); err != nil {
@@ -143,6 +143,7 @@ func (s *eventStream) sendHistory(ctx context.Context, id mail.MessageID) error 
 // record carries its recipients: the recipient cache is smaller than a large backlog and would have to fetch
 // each message again.
 func (s *eventStream) push(ctx context.Context, history []state.Record) {
+	history = s.server.view(ctx, history, nil).History
 	if len(history) == 0 || s.request.Sender != "" && !s.matchesSender(ctx, history[0]) {
 		return
 	}
@@ -231,12 +232,17 @@ func recordKey(r state.Record) string {
 	return fmt.Sprint(r.ID, r.At.UnixMilli(), r.Event.Kind(), r.Event)
 }
 
-// sendRecord sends the events of a new record if its message matches the sender filter.
+// sendRecord sends the events of a new record if its message matches the sender filter, unless they have
+// been sent with the history.
 func (s *eventStream) sendRecord(ctx context.Context, r state.Record) error {
 	if s.request.Sender != "" && !s.matchesSender(ctx, r) {
 		return nil
 	}
-	return s.sendEvents(ctx, r, s.recipients.lookup(ctx, r))
+	visible, err := s.recipients.lookup(ctx, r)
+	if visible == nil || (r.At.Before(s.caughtUp) && s.sent[recordKey(visible.Record)]) {
+		return err
+	}
+	return s.sendEvents(ctx, visible.Record, visible.to)
 }
 
 // sendEvents sends the events of r that match the recipient filter. to lists the recipients of the message.

@@ -131,6 +131,9 @@ func (s *Server) visitQueued(ctx context.Context, selected queue.Selection, f fu
 	return s.queue.EachSelected(ctx, selected, func(_ uint16, page []*state.Message) error {
 		for _, m := range page {
 			var recipients []string
+			if m = s.view(ctx, nil, m).Message; m == nil {
+				continue
+			}
 			for i := range m.Recipients {
 				recipients = append(recipients, m.Recipients[i].Address.String())
 			}
@@ -150,7 +153,7 @@ func (s *Server) retainedVisitor(only queue.RecipientFilter) mailVisitor {
 		return s.queue.EachRetained(ctx, query, func(page []queue.Retained) error {
 			for _, m := range page {
 				var recipients []string
-				for _, r := range RecipientStates(m.History.Records, nil, time.Time{}) {
+				for _, r := range RecipientStates(s.view(ctx, m.History.Records, nil).History, nil, time.Time{}) {
 					recipients = append(recipients, r.Address)
 				}
 				f(m.History.Accepted(), recipients)

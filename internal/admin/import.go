@@ -83,7 +83,7 @@ func (s *Server) importMessage(ctx context.Context, q *api.ImportRequest) (*api.
 	}
 	a.ID = id
 	var hold event.Held
-	if held, ok := events[len(events)-1].(*event.Held); ok {
+	if held, ok := events[len(events)-1].(*event.Held); ok && len(held.Recipients) == 0 {
 		hold, events = *held, events[:len(events)-1]
 	}
 	err = s.queue.Import(ctx, a, events[1:], hold)

@@ -38,11 +38,11 @@ func (s *Server) owns(ctx context.Context, id mail.MessageID) (bool, error) {
 	case err != nil:
 		return false, err
 	case m != nil:
-		return s.scope(ctx).Has(m.Accepted.Owner().String()), nil
+		return s.scope(ctx).Has(m.Accepted.Owner().String()) && !m.Accepted.IsOnlyCopies(), nil
 	}
 	for _, r := range records {
 		if a, ok := r.Event.(*event.Accepted); ok && a.ID == id {
-			return s.scope(ctx).Has(a.Owner().String()), nil
+			return s.scope(ctx).Has(a.Owner().String()) && !a.IsOnlyCopies(), nil
 		}
 	}
 	return false, nil
@@ -133,10 +133,13 @@ func (s *Server) showOwn(ctx context.Context, q *api.ShowRequest) (*api.Show, er
 // ownWaits lists the kinds of wait reasons whose text is about the waiting message alone.
 var ownWaits = []string{"release", "time", "date", "sweep", "connection"}
 
-// hideSharedReasons removes the text of the other wait reasons, which can quote a reply to another message.
+// hideSharedReasons removes the text of the other wait reasons, which can quote a reply to another message, and that
+// of a hold by a rule whose name the caller cannot see.
 func hideSharedReasons(m *api.Message) {
+	isSecretHold := func(a api.PolicyAction) bool { return a.Hold && a.Rule == "" }
 	for i := range m.Recipients {
-		if w := m.Recipients[i].WaitReason; w != nil && !slices.Contains(ownWaits, w.For) {
+		r := &m.Recipients[i]
+		if w := r.WaitReason; w != nil && (!slices.Contains(ownWaits, w.For) || slices.ContainsFunc(r.PolicyActions, isSecretHold)) {
 			w.Reason = ""
 		}
 	}
@@ -156,6 +159,9 @@ func (s *Server) auditOwn(ctx context.Context, q *api.AuditRequest) (*api.Audit,
 		}
 		for _, name := range a.Affected {
 			if own, err := owners.owns(ctx, mail.MessageID(name)); !own {
+				return false, err
+			}
+			if secret, err := s.mentionsCopy(ctx, mail.MessageID(name), a.Arguments); secret || err != nil {
 				return false, err
 			}
 		}

@@ -93,7 +93,7 @@ func (s *Server) eventPageOwn(ctx context.Context, q *api.EventPageRequest) (pag
 				page.Events = append(page.Events, all[i])
 			}
 		}
-		skipping := len(all) > 0 && page.More && time.Since(start) < maxSkipping
+		skipping := page.More && page.Cursor != q.Cursor && time.Since(start) < maxSkipping
 		if len(page.Events)+len(page.Missing) > 0 || !skipping && !time.Now().Before(deadline) {
 			page.Cursor = s.cursors.seal(page.Cursor)
 			return page, nil

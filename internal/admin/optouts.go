@@ -90,6 +90,7 @@ func (s *Server) splitOptOuts(ctx context.Context, id mail.MessageID, to []mail.
 	if err != nil {
 		return nil, skipped, err
 	}
+	history = s.view(ctx, history, nil).History
 	if len(history) == 0 || history[0].Event.Kind() != event.KindAccepted {
 		return nil, skipped, fmt.Errorf("%w: %s", queue.ErrNotFound, id)
 	}

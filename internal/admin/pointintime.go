@@ -48,7 +48,8 @@ func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.List, err
 	}
 	out := &api.List{Messages: []api.Message{}, Cursor: page.Cursor, Stale: page.Stale}
 	for _, previous := range list {
-		out.Messages = append(out.Messages, messageAt(previous, at))
+		view := s.view(ctx, previous.Records, previous.Message)
+		out.Messages = append(out.Messages, messageAt(queue.PastState{Message: view.Message, Records: view.History}, at))
 	}
 	return out, nil
 }
@@ -65,9 +66,11 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 		return nil, refused("message %s did not exist at that time; it was accepted at %s", id, records[0].At.Format(time.RFC3339))
 	}
 	out := &api.Show{History: []api.Event{}}
-	m, open := state.MessageAt(records, at)
+	m, _ := state.MessageAt(records, at)
+	view := s.view(ctx, records, m)
+	records, m = view.History, view.Message
 	out.Recipients = RecipientStates(slices.DeleteFunc(slices.Clone(records), func(r state.Record) bool { return r.At.After(at) }), m, at)
-	if open {
+	if m != nil {
 		out.Message = new(messageAt(queue.PastState{Message: m, Records: records}, at))
 	}
 	to := historyRecipients(records)

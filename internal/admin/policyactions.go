@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"quorumta/internal/admin/api"
@@ -44,7 +45,7 @@ func toAPIPolicyActions(a *event.Accepted, to []string) []api.PolicyAction {
 	return all
 }
 
-// releaseRecipients releases individual recipients that a policy rule has put on hold.
+// releaseRecipients releases individual recipients that are on hold.
 func (s *Server) releaseRecipients(ctx context.Context, c queue.Change, id mail.MessageID, to []string) (*api.Done, error) {
 	if c.Act != queue.ActionRelease {
 		return nil, invalid("recipients can be specified only for the action \"release\", not for %q", c.Act)
@@ -57,18 +58,19 @@ func (s *Server) releaseRecipients(ctx context.Context, c queue.Change, id mail.
 		}
 		list = append(list, a)
 	}
-	if !c.DryRun {
-		_, err := s.queue.ReleaseRecipients(ctx, id, list, c.By)
-		return changedOne(err)
-	}
 	m, err := s.queue.Queued(ctx, id)
-	if err == nil {
-		_, err = queue.HeldRecipients(m, list)
+	if err != nil {
+		return nil, err
+	}
+	held, err := queue.HeldRecipients(m, list, s.scope(ctx) != nil)
+	if err == nil && !c.DryRun {
+		_, err = s.queue.ReleaseRecipients(ctx, id, list, c.By)
 	}
 	if err != nil {
 		return nil, err
 	}
-	t := newTally(true)
-	t.add(queue.Effect{ID: id, Message: m})
+	slices.Sort(held)
+	t := s.newTally(ctx, c.DryRun)
+	t.add(queue.Effect{ID: id, Message: m, Recipients: held})
 	return s.explained(ctx, t), nil
 }

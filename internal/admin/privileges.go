@@ -67,22 +67,22 @@ func (s *Server) loadDestinations(ctx context.Context, typed mail.MessageID) (*d
 	if err != nil && !errors.Is(err, queue.ErrNotFound) { // nothing has been attempted, so the outcome is not unknown
 		return nil, connect.NewError(connect.CodeUnavailable, errors.New(err.Error()))
 	}
-	m := destinationsOf(history)
+	m := destinationsOf(s.view(ctx, history, nil).History)
 	if m.accepted == nil {
 		return nil, fmt.Errorf("%s: %w", id, queue.ErrNotFound)
 	}
 	return m, nil
 }
 
-// applyOwnAction is applyAction for a limited caller. Only policy rules hold single recipients. A release of whole
-// messages is restricted by change.
+// applyOwnAction is applyAction for a limited caller. It checks the release of named recipients; any other release is
+// restricted by change.
 func (s *Server) applyOwnAction(ctx context.Context, q *api.ActionRequest) (*api.Done, error) {
 	if q.Action == api.ActionRelease && q.ID != "" && len(q.Recipients) > 0 {
 		m, err := s.loadDestinations(ctx, q.ID)
 		if err != nil {
 			return nil, err
 		}
-		if err := s.requirePrivilege(ctx, api.ReleaseQuarantine, m.accepted); err != nil {
+		if err := s.requirePrivilege(ctx, api.ReleaseQuarantine, m.accepted); err != nil && m.quarantined {
 			return nil, err
 		}
 	}
@@ -95,7 +95,7 @@ func warnOfKeptQuarantine(done *api.Done, c queue.Change, e queue.Effect) {
 	if c.Act != queue.ActionRelease || e.Skipped != "" || slices.Contains(done.Warnings, warning) {
 		return
 	}
-	isHeld := func(r state.Recipient) bool { return r.Phase == state.Held }
+	isHeld := func(r state.Recipient) bool { return r.IsQuarantined() && !r.Copy }
 	if slices.ContainsFunc(e.Message.Recipients, isHeld) && c.KeepQuarantine(e.Message) {
 		done.Warn(warning)
 	}

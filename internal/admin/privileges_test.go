@@ -134,7 +134,7 @@ func TestBulkResendKeepsQuarantine(t *testing.T) {
 	h := openWithRecords(t)
 	handler := h.server.authorize(h.server.Handler(), nil)
 	for name, complete := range map[string]func(mail.MessageID) error{
-		"bounced": func(id mail.MessageID) error { return h.queue.Bounce(t.Context(), id, nil, "ann", "") },
+		"bounced": func(id mail.MessageID) error { return h.queue.Bounce(t.Context(), id, &event.Bounced{By: "ann"}, nil) },
 		"dropped": func(id mail.MessageID) error {
 			return errOf(h.client.Edit(t.Context(), api.EditRequest{ID: id, Drop: []string{"b@x.example"}, By: "ann"}))
 		},

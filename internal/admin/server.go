@@ -45,7 +45,7 @@ type Server struct {
 	// explain may be nil.
 	explain Explainer
 	// bounce returns a message to its sender.
-	bounce  func(ctx context.Context, id mail.MessageID, by, reason string) error
+	bounce  Bouncer
 	sites   Sites
 	rates   Rates
 	domains Domains
@@ -97,11 +97,12 @@ type Explanation struct {
 // Explain sets the function that explains why recipients are waiting. Call it before Serve.
 func (s *Server) Explain(by Explainer) { s.explain = by }
 
-// Bounce sets the function that returns a message to its sender. f may fail like queue.Operate, or with
-// queue.ErrRefused. Call Bounce before Serve.
-func (s *Server) Bounce(f func(ctx context.Context, id mail.MessageID, by, reason string) error) {
-	s.bounce = f
-}
+// Bouncer returns a message to its sender: for all queued recipients if only is empty. It may fail like queue.Operate,
+// or with queue.ErrRefused.
+type Bouncer func(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error
+
+// Bounce sets the function that returns a message to its sender. Call it before Serve.
+func (s *Server) Bounce(f Bouncer) { s.bounce = f }
 
 // withCode wraps err with the matching Connect code, unless it already has one. The code of a failed RPC to
 // another node does not count, because the client would see only that RPC's error.
@@ -258,7 +259,9 @@ func (s *Server) listMessages(ctx context.Context, q *api.ListRequest) (*api.Lis
 	now := time.Now()
 	out := &api.List{Messages: []api.Message{}, Cursor: page.Cursor, Stale: page.Stale}
 	for _, m := range page.Messages {
-		out.Messages = append(out.Messages, toAPIMessage(m, now))
+		if view := s.view(ctx, nil, m); view.Message != nil {
+			out.Messages = append(out.Messages, presentMessage(&view, m, now))
+		}
 	}
 	if q.WaitReasons {
 		s.fillWaitReasons(ctx, out.Messages[:min(len(out.Messages), maxExplained)])
@@ -279,17 +282,12 @@ func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show
 	if q.At != nil {
 		return s.showAt(ctx, id, records, q.At.Time)
 	}
-	out := &api.Show{History: []api.Event{}, Recipients: RecipientStates(records, m, time.Now())}
-	if m != nil {
-		open := toAPIMessage(m, time.Now())
-		if s.explain != nil {
-			for n, x := range s.explain(ctx, id, q.Routes) {
-				if int(n) < len(open.Recipients) {
-					open.Recipients[n].WaitReason, open.Recipients[n].Route = x.WaitReason, x.Route
-				}
-			}
-		}
-		out.Message = &open
+	view := s.view(ctx, records, m)
+	records = view.History
+	out := &api.Show{History: []api.Event{}, Recipients: RecipientStates(records, view.Message, time.Now())}
+	if view.Message != nil {
+		out.Message = new(presentMessage(&view, m, time.Now()))
+		s.explainRecipients(ctx, out.Message, q.Routes)
 	} else {
 		out.RetainedUntil = optionalTime(s.queue.RetainedUntil(records))
 	}
@@ -341,10 +339,14 @@ func (s *Server) sendEvents(ctx context.Context, q *api.EventsRequest, send func
 	if q.Refused || q.Since != nil || q.Until != nil || q.Recipient != "" || q.Sender != "" {
 		return s.streamChronologically(ctx, id, q, send)
 	}
-	cache := recipientCache{queue: s.queue, entries: map[mail.MessageID][]string{}}
+	cache := recipientCache{server: s}
 	var broken error
 	err := s.queue.Events(ctx, id, q.Follow, func(r state.Record) bool {
-		for _, e := range visibleEvents(ctx, r, cache.lookup(ctx, r)) {
+		var visible *visibleRecord
+		if visible, broken = cache.lookup(ctx, r); visible == nil {
+			return broken == nil
+		}
+		for _, e := range visibleEvents(ctx, visible.Record, visible.to) {
 			if broken = send(&e); broken != nil {
 				return false
 			}
@@ -358,31 +360,4 @@ func (s *Server) sendEvents(ctx context.Context, q *api.EventsRequest, send func
 		return withCode(err)
 	}
 	return nil
-}
-
-// recipientCache caches the recipients of the messages in a stream, because events refer to recipients only by
-// index.
-type recipientCache struct {
-	queue   *queue.Queue
-	entries map[mail.MessageID][]string
-}
-
-// maxCachedMessages is the size at which a stream's recipient or sender cache is cleared.
-const maxCachedMessages = 10_000
-
-// lookup returns the recipients of r's message. It reads the history on a cache miss, or if r changes the
-// recipients.
-func (c *recipientCache) lookup(ctx context.Context, r state.Record) []string {
-	if to, ok := c.entries[r.ID]; ok && r.Event.Kind() != event.KindExpanded && r.Event.Kind() != event.KindEdited {
-		return to
-	}
-	if len(c.entries) >= maxCachedMessages {
-		clear(c.entries)
-	}
-	if e, ok := r.Event.(*event.Accepted); ok && e.ID == r.ID {
-		c.entries[r.ID] = envelopeRecipients(e.Envelope)
-	} else if _, records, err := c.queue.Show(ctx, r.ID); err == nil {
-		c.entries[r.ID] = historyRecipients(records)
-	}
-	return c.entries[r.ID]
 }

@@ -16,22 +16,27 @@ const (
 
 // fillWaitReasons sets the reason why each recipient of the messages is waiting, where it is known.
 func (s *Server) fillWaitReasons(ctx context.Context, messages []api.Message) {
-	if s.explain == nil {
-		return
-	}
 	slots := make(chan struct{}, explainConcurrency)
 	var wg panics.Group
 	for i := range messages {
-		m := &messages[i]
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			for n, x := range s.explain(ctx, m.ID, false) {
-				if int(n) < len(m.Recipients) {
-					m.Recipients[n].WaitReason = x.WaitReason
-				}
-			}
+			s.explainRecipients(ctx, &messages[i], false)
 		})
 	}
 	wg.Wait()
+}
+
+// explainRecipients sets the wait reason of each recipient of m and, if routes is set, its route.
+func (s *Server) explainRecipients(ctx context.Context, m *api.Message, routes bool) {
+	if s.explain == nil {
+		return
+	}
+	explanations := s.explain(ctx, m.ID, routes)
+	for i := range m.Recipients {
+		r := &m.Recipients[i]
+		r.WaitReason = explanations[r.Index].WaitReason
+		r.Route = explanations[r.Index].Route
+	}
 }

@@ -88,20 +88,41 @@ func (r *replica) readMessage(id mail.MessageID) (*message, error) {
 	if len(status.Hosts) > 0 {
 		m.changes = append(m.changes, &event.Rerouted{By: outcomes.Actor, Hosts: status.Hosts})
 	}
+	m.changes = append(m.changes, recipientOverrides(status)...)
 	// A policy hold that an added recipient inherited cannot be recreated for that recipient alone.
 	added := status.Recipients[len(m.accepted.Envelope.Recipients):]
-	if status.Held && !allHeldByRules(status) || slices.ContainsFunc(added, isHeld) {
+	if status.IsHeldAsWhole() || slices.ContainsFunc(added, isHeld) {
 		m.hold = []event.Event{&event.Held{By: cmp.Or(status.HeldBy, outcomes.Actor), Why: status.HeldWhy}}
 	}
 	return m, contentErr
 }
 
 // isHeld reports whether a policy rule holds the recipient.
-func isHeld(r state.Recipient) bool { return r.Phase == state.Held }
+func isHeld(r state.Recipient) bool { return r.IsQuarantined() }
 
-// allHeldByRules reports whether policy rules hold all queued recipients.
-func allHeldByRules(m *state.Message) bool {
-	return !slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool { return r.Phase.IsQueued() && !isHeld(r) })
+// recipientOverrides returns the events that repeat an operator's holds and reroutes of single recipients.
+func recipientOverrides(m *state.Message) (changes []event.Event) {
+	holds := map[state.Hold]*event.Held{}
+	reroutes := map[string]*event.Rerouted{}
+	for _, n := range m.QueuedAmong(nil) {
+		r := &m.Recipients[n]
+		if r.Hold != nil {
+			if holds[*r.Hold] == nil {
+				holds[*r.Hold] = &event.Held{By: r.Hold.By, Why: r.Hold.Why}
+				changes = append(changes, holds[*r.Hold])
+			}
+			holds[*r.Hold].Recipients = append(holds[*r.Hold].Recipients, n)
+		}
+		if r.Reroute != nil {
+			key := fmt.Sprint(r.Reroute.Hosts)
+			if reroutes[key] == nil {
+				reroutes[key] = &event.Rerouted{By: outcomes.Actor, Hosts: r.Reroute.Hosts}
+				changes = append(changes, reroutes[key])
+			}
+			reroutes[key].Recipients = append(reroutes[key].Recipients, n)
+		}
+	}
+	return changes
 }
 
 // verifyContent checks a message's content against its size and digest. It sets a.Content if there are no parts.

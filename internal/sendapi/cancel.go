@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"quorumta/queue"
+	"quorumta/queue/search/words"
 )
 
 // cancel handles MessageCancel: it removes a queued message. It is idempotent.
@@ -18,7 +19,9 @@ func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
 		return nil, err
 	}
 	if response.Message.State != "ended" {
-		err = s.o.Queue.Operate(ctx, queue.ActionRemove, response.Message.ID, "application "+callerOf(ctx).application, "cancelled")
+		removal := queue.Change{Act: queue.ActionRemove, By: "application " + callerOf(ctx).application, Reason: "cancelled"}
+		own := queue.Selection{Scope: &words.Scope{Apps: []string{response.Message.Owner}}} // which spares blind copies
+		_, err = s.o.Queue.ChangeOne(ctx, removal, response.Message.ID, own)
 		if err != nil && !errors.Is(err, queue.ErrNotFound) {
 			return nil, err
 		}

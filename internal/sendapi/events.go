@@ -16,6 +16,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/search"
 	"quorumta/queue/state"
 )
 
@@ -94,8 +95,12 @@ func (s *Server) events(ctx context.Context, q *Follow) (*Events, error) {
 		if !callerOf(ctx).keyValid() {
 			return nil, unknownKey()
 		}
-		if len(appEvents) > 0 || !time.Now().Before(until) || !s.waitToPoll(ctx) {
-			return &Events{Events: toEventList(appEvents), Cursor: at.String()}, nil
+		events := toEventList(appEvents)
+		if len(events) == 0 && len(appEvents) > 0 { // they were all about blind copies
+			continue
+		}
+		if len(events) > 0 || !time.Now().Before(until) || !s.waitToPoll(ctx) {
+			return &Events{Events: events, Cursor: at.String()}, nil
 		}
 	}
 }
@@ -119,8 +124,21 @@ func toEventList(appEvents []queue.ApplicationEvent) []Event {
 
 // toEvents converts a history record to API events, one for each recipient that it concerns.
 func toEvents(t *queue.ApplicationEvent) []Event {
+	visible, ok := withoutCopies(t)
+	if !ok {
+		return nil
+	}
 	id := fmt.Sprintf("%d.%d.%d.%d", t.Shard, t.Day, t.Index, t.N)
-	return recordEvents(id, t.Event(), t.History, admin.Recipients(t.History))
+	return recordEvents(id, visible.Event(), visible.History, admin.Recipients(visible.History))
+}
+
+// withoutCopies returns an event as its application sees it, or false if it concerns only blind copies.
+func withoutCopies(t *queue.ApplicationEvent) (visible queue.ApplicationEvent, ok bool) {
+	view := search.NewView(t.History, nil, true)
+	visible = *t
+	visible.History = view.History
+	visible.Record, ok = view.RecordIndex(t.Record)
+	return visible, ok
 }
 
 // recordEvents returns the API events for the record r. id is the base of their event IDs, or "" if the
@@ -153,6 +171,8 @@ func (s *Server) show(ctx context.Context, q *Show) (*Shown, error) {
 	if err != nil {
 		return nil, err
 	}
+	view := search.NewView(history, open, true)
+	open, history = view.Message, view.History
 	if len(history) == 0 || !sentBy(history, callerOf(ctx).application) {
 		return nil, fmt.Errorf("%w: %s", queue.ErrNotFound, id)
 	}

@@ -109,9 +109,13 @@ func (w *webhookSender) postRecord(ctx context.Context, t *queue.ApplicationEven
 	return response, nil
 }
 
-// isRepeatedDeferral reports whether t is a deferral whose k-th recipient got the same reply in its previous
+// isRepeatedDeferral reports whether an event is a deferral whose k-th recipient got the same reply in its previous
 // deferral.
-func isRepeatedDeferral(t *queue.ApplicationEvent, k int) bool {
+func isRepeatedDeferral(stored *queue.ApplicationEvent, k int) bool {
+	if stored.Event().Event.Kind() != event.KindDeferred {
+		return false
+	}
+	t, _ := withoutCopies(stored) // it has a k-th recipient, so it is visible
 	now, ok := t.Event().Event.(*event.Deferred)
 	if !ok || k >= len(now.Recipients) {
 		return false

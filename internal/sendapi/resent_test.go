@@ -25,11 +25,11 @@ func TestApplicationFollowsItsResentMail(t *testing.T) {
 		Application: event.Application{Name: "shop", Tags: mail.Vars{{Name: "order", Text: "77"}}},
 		Assigned:    mail.NamedApplication("billing"), OwnClient: true, Trace: event.Trace{TraceID: [16]byte{1}},
 	})
-	if err := errors.Join(err, q.Bounce(t.Context(), original, nil, "op", "")); err != nil {
+	if err := errors.Join(err, q.Bounce(t.Context(), original, &event.Bounced{By: "op"}, nil)); err != nil {
 		t.Fatal(err)
 	}
 	resent, err := q.Resend(t.Context(), original, nil, "op", "")
-	if err := errors.Join(err, q.Bounce(t.Context(), resent, nil, "op", "")); err != nil {
+	if err := errors.Join(err, q.Bounce(t.Context(), resent, &event.Bounced{By: "op"}, nil)); err != nil {
 		t.Fatal(err)
 	}
 	history := q.LocalHistory(resent)

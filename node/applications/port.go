@@ -207,6 +207,7 @@ func (p *Port) scopedSearch() func(context.Context, string, adminapi.SearchReque
 	client := p.o.Admin.ClientFor("applications", cluster.RoleViewer)
 	return func(ctx context.Context, application string, q adminapi.SearchRequest) (*adminapi.Search, error) {
 		q.Query = "app:" + application + " " + q.Query
+		q.WithoutCopies = true
 		found, err := client.Search(adminapi.WithoutAudit(ctx), q) // applications poll for their own mail
 		if err != nil && !errors.Is(err, adminapi.ErrNoQuorum) {
 			err = sendapi.Invalid(err)

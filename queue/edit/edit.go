@@ -27,6 +27,8 @@ type Request struct {
 	Add []mail.Address
 	// Replace lists recipients whose mail goes to another address.
 	Replace []Replacement
+	// WithoutCopies treats blind copies as if they were not recipients.
+	WithoutCopies bool
 }
 
 // Replacement is an address in the place of another.
@@ -52,9 +54,12 @@ func Plan(m *state.Message, req *Request, since int) (*event.Edited, error) {
 		edited: event.Edited{Count: uint32(len(m.Recipients))},
 	}
 	for i := range m.Recipients {
-		if r := &m.Recipients[i]; r.Phase.IsQueued() && r.Item == "" {
+		if r := &m.Recipients[i]; r.Phase.IsQueued() && r.Item == "" && (!r.Copy || !req.WithoutCopies) {
 			p.queued[r.Address.Key()] = append(p.queued[r.Address.Key()], uint32(i))
 		}
+	}
+	if len(p.queued) == 0 && req.WithoutCopies && since == 0 {
+		return nil, fmt.Errorf("%w: the message has no queued recipient", ErrRefused)
 	}
 	for _, a := range req.Drop {
 		if err := p.drop(a); err != nil {

@@ -80,9 +80,12 @@ const QueueOnly = "(queue only)"
 // octets. They are repaired on delivery unless the transport specifies otherwise.
 const LongLines = "(long lines)"
 
-// RuleNames returns the names of the policy rules in rules, without the markers QueueOnly and LongLines.
+// RuleNames returns the names of the policy rules in rules, without QueueOnly, LongLines and the markers of
+// CopyRule.
 func RuleNames(rules []string) []string {
-	isMarker := func(name string) bool { return name == QueueOnly || name == LongLines }
+	isMarker := func(name string) bool {
+		return name == QueueOnly || name == LongLines || strings.HasPrefix(name, copyRulePrefix)
+	}
 	if !slices.ContainsFunc(rules, isMarker) {
 		return rules
 	}

@@ -35,6 +35,10 @@ func (k ErrorKind) legacyKind() ErrorKind {
 // while older members remain. It removes newer fields, taint markers and error kinds. It does not modify the
 // events of g.
 func Downgrade(level int, g Group) Group {
+	if level >= RecipientsVersion {
+		return g
+	}
+	g = withoutRecipientsFields(g)
 	if level >= failedMailVersion {
 		return g
 	}

@@ -187,11 +187,13 @@ func TestVersion12FieldsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := full(k)
+		withoutRestriction(e)
+		before := Encode(e)
 		old := Encode(Entry{Term: e.Term, Groups: []Group{Downgrade(DeadLettersVersion-1, e.Groups[0])}})
 		if got, want := hex.EncodeToString(old), strings.TrimSpace(string(text)); got != want {
 			t.Errorf("%s at format version 11:\n got %s\nwant %s", k, got, want)
 		}
-		if !reflect.DeepEqual(e, full(k)) {
+		if !reflect.DeepEqual(Encode(e), before) {
 			t.Errorf("Downgrade() modified %s", k)
 		}
 	}
@@ -205,15 +207,58 @@ func TestVersion13FieldsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := full(k)
+		if !reflect.DeepEqual(Downgrade(Newest, e.Groups[0]), full(k).Groups[0]) {
+			t.Errorf("Downgrade() removed a field of %s at the newest format version", k)
+		}
+		withoutRestriction(e)
+		before := Encode(e)
 		old := Encode(Entry{Term: e.Term, Groups: []Group{Downgrade(12, e.Groups[0])}})
 		if got, want := hex.EncodeToString(old), strings.TrimSpace(string(text)); got != want {
 			t.Errorf("%s at format version 12:\n got %s\nwant %s", k, got, want)
 		}
-		if !reflect.DeepEqual(Downgrade(13, e.Groups[0]), full(k).Groups[0]) {
-			t.Errorf("Downgrade() modified %s, or removed a field at format version 13", k)
+		if !reflect.DeepEqual(Encode(e), before) {
+			t.Errorf("Downgrade() modified %s", k)
 		}
 	}
 	if got := RequiredVersion(&Discarded{Failed: true}); got != 13 {
 		t.Errorf("RequiredVersion() of discarding failed mail = %d, want 13", got)
+	}
+}
+
+// withoutRestriction makes a bounce apply to the whole message. One for single recipients is refused, not downgraded.
+func withoutRestriction(e Entry) {
+	if b, ok := e.Groups[0].Events[0].(*Bounced); ok {
+		b.Recipients = nil
+	}
+}
+
+// An older member stops at any field of version 14, so each is either removed or refused.
+func TestVersion14FieldsAreRemovedOrRefused(t *testing.T) {
+	for _, k := range []Kind{KindAccepted, KindDelivered, KindEdited, KindExpanded} {
+		g := full(k).Groups[0]
+		text, err := os.ReadFile("testdata/older/" + k.String() + "_13.hex")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := hex.EncodeToString(Encode(Entry{Term: 300, Groups: []Group{Downgrade(13, g)}}))
+		if got != strings.TrimSpace(string(text)) {
+			t.Errorf("Downgrade(13, %v) differs from the encoding of version 13", k)
+		}
+		if !reflect.DeepEqual(g, full(k).Groups[0]) {
+			t.Errorf("Downgrade(13, %v) has modified its argument", k)
+		}
+	}
+	one := []uint32{0}
+	for _, e := range []Event{
+		&Held{Recipients: one}, &Retried{Recipients: one}, &Rerouted{Recipients: one}, &Bounced{Recipients: one},
+		&Dismissed{Recipients: one}, &Released{Recipients: one, Exempt: true}, &Returned{Late: true},
+	} {
+		if level := RequiredVersion(e); level != RecipientsVersion {
+			t.Errorf("RequiredVersion(%+v) = %d, want %d", e, level, RecipientsVersion)
+		}
+	}
+	dismissal := Group{Events: []Event{&Dismissed{By: "ann", Recorded: true, Why: "spam"}}}
+	if got := Downgrade(13, dismissal).Events[0]; !reflect.DeepEqual(got, &Dismissed{By: "ann"}) {
+		t.Errorf("Downgrade(13) = %+v, want a dismissal without its record", got)
 	}
 }

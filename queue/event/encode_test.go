@@ -48,7 +48,7 @@ func fill(v reflect.Value, n *uint64) {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			// Counting these would change the values in older golden files.
-			if name := v.Type().Field(i).Name; name == "Budgeted" || name == "Named" {
+			if name := v.Type().Field(i).Name; name == "Budgeted" || name == "Named" || name == "Copy" {
 				v.Field(i).SetBool(true)
 				continue
 			}
@@ -166,9 +166,11 @@ func TestOlderEncodings(t *testing.T) {
 			limit = 11
 		} else if strings.HasSuffix(file, "_12.hex") {
 			limit = 12
+		} else if strings.HasSuffix(file, "_13.hex") {
+			limit = 13
 		}
-		if limit == 10 && !reflect.DeepEqual(Downgrade(limit, e.Groups[0]), e.Groups[0]) {
-			t.Errorf("%s: Downgrade(10) changes an entry of that version", file)
+		if (limit == 10 || limit == 13) && !reflect.DeepEqual(Downgrade(limit, e.Groups[0]), e.Groups[0]) {
+			t.Errorf("%s: Downgrade(%d) changes an entry of that version", file, limit)
 		}
 		if level := RequiredVersion(e.Groups[0].Events[0]); level > limit {
 			t.Errorf("%s: RequiredVersion() = %d, want at most %d", file, level, limit)

@@ -183,7 +183,14 @@ type Accepted struct {
 	// OwnClient is set if the client has logged in, the policy lets it relay, or a rule names its application by
 	// more than a sender address. A resent message inherits it. (Level 13.)
 	OwnClient bool `json:",omitzero"`
+	// Omitted lists up to 50 recipients that the client named, but that were rejected or discarded. MoreOmitted counts
+	// the others. (Level 14.)
+	Omitted     []Omitted `json:",omitzero"`
+	MoreOmitted uint32    `json:",omitzero"`
 }
+
+// Omitted is a recipient that the client named, but that is not in the envelope. Reply is "" if it was discarded.
+type Omitted struct{ Address, Rule, Reply string }
 
 // Resent records the original of a resent message, the operator and the reason.
 type Resent struct {
@@ -255,6 +262,9 @@ type Returned struct {
 	Recipients []uint32
 	Due        time.Time
 	Why        string
+	// Late only records in the history that the attempt has not reached recipients that an operator removed during
+	// it. (Level 14.)
+	Late bool `json:",omitzero"`
 }
 
 // Doubted ends an attempt whose outcome cannot be determined: the final dot may have been sent. The recipients
@@ -320,6 +330,9 @@ type Delivered struct {
 	// DKIM lists the signatures that this relay added, as "SELECTOR._domainkey.DOMAIN" separated by spaces, or is
 	// Unsigned. It is "" if the format version could not record them.
 	DKIM string
+	// Prevails also completes as delivered the recipients that an operator has removed or bounced since their claim,
+	// even if the message has left the queue. (Level 14.)
+	Prevails bool `json:",omitzero"`
 }
 
 // Unsigned is the value of Delivered.DKIM for a message that got no signature.
@@ -390,21 +403,28 @@ type Child struct {
 type Held struct {
 	By  string
 	Why string
+	// Recipients, if set, holds only these. One that is in flight is held when its attempt ends. (Level 14.)
+	Recipients []uint32 `json:",omitzero"`
 }
 
-// Released ends a hold and releases the recipients that policy rules hold.
+// Released ends a hold and releases the recipients that are held individually.
 type Released struct {
 	By string
 	// Recipients, if set, releases only these; a hold on the whole message remains. (Level 7.)
 	Recipients []uint32
-	// Own leaves the recipients held that policy rules hold. (Level 7.)
+	// Own leaves the recipients held that are held individually. (Level 7.)
 	Own bool
+	// Exempt also frees Recipients from a hold on the whole message, which passes to the other queued recipients.
+	// (Level 14.)
+	Exempt bool `json:",omitzero"`
 }
 
 // Retried makes the pending recipients due. A held message stays held.
 type Retried struct {
 	By  string
 	Due time.Time
+	// Recipients, if set, retries only these. (Level 14.)
+	Recipients []uint32 `json:",omitzero"`
 }
 
 // Removed deletes a message from the queue without a DSN.
@@ -424,6 +444,8 @@ type Bounced struct {
 	Why string
 	// Notice names the bounces. (Level 12.)
 	Notice Notice
+	// Recipients, if set, bounces only these. (Level 14.)
+	Recipients []uint32 `json:",omitzero"`
 }
 
 // Rerouted overrides the routers with a list of hosts; an empty list ends the override. Why requires level 3.
@@ -431,6 +453,8 @@ type Rerouted struct {
 	By    string
 	Hosts []string
 	Why   string
+	// Recipients, if set, reroutes only these. (Level 14.)
+	Recipients []uint32 `json:",omitzero"`
 }
 
 // Edited changes a message's recipients at an operator's request. (Level 3.)
@@ -444,6 +468,8 @@ type Edited struct {
 	// Count is the expected number of recipients. A mismatch means a concurrent change, and the event is
 	// rejected.
 	Count uint32
+	// Removal marks the drops of "queue remove", which the history shows as removals. (Level 14.)
+	Removal bool `json:",omitzero"`
 }
 
 // Addition is a recipient that an operator adds.

@@ -47,6 +47,15 @@ func (e *Accepted) fields(f *codec.Fields) {
 	codec.Message(f, 25, &e.Assigned, describeOwner)
 	codec.Message(f, 26, &e.Encryption, describeEncryption)
 	f.Bool(27, &e.OwnClient)
+	codec.List(f, 28, &e.Omitted, describeOmitted)
+	f.Uint32(29, &e.MoreOmitted)
+}
+
+// describeOmitted encodes or decodes an Omitted.
+func describeOmitted(f *codec.Fields, o *Omitted) {
+	codec.String(f, 1, &o.Address)
+	codec.String(f, 2, &o.Rule)
+	codec.String(f, 3, &o.Reply)
 }
 
 // describeOwner encodes or decodes the identity of an application.
@@ -83,6 +92,7 @@ func (e *Returned) fields(f *codec.Fields) {
 	f.Uint32s(2, &e.Recipients)
 	f.Time(3, &e.Due)
 	codec.String(f, 4, &e.Why)
+	f.Bool(5, &e.Late)
 }
 
 // fields encodes or decodes the event.
@@ -101,6 +111,7 @@ func (e *Delivered) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.String(f, 3, &e.DKIM)
+	f.Bool(4, &e.Prevails)
 }
 
 // fields encodes or decodes the event.
@@ -148,6 +159,7 @@ func (e *Expanded) fields(f *codec.Fields) {
 func (e *Held) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.String(f, 2, &e.Why)
+	f.Uint32s(3, &e.Recipients)
 }
 
 // fields encodes or decodes the event.
@@ -155,12 +167,14 @@ func (e *Released) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	f.Uint32s(2, &e.Recipients)
 	f.Bool(3, &e.Own)
+	f.Bool(4, &e.Exempt)
 }
 
 // fields encodes or decodes the event.
 func (e *Retried) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	f.Time(2, &e.Due)
+	f.Uint32s(3, &e.Recipients)
 }
 
 // fields encodes or decodes the event.
@@ -176,6 +190,7 @@ func (e *Bounced) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.String(f, 2, &e.Why)
 	codec.Message(f, 3, &e.Notice, describeNotice)
+	f.Uint32s(4, &e.Recipients)
 }
 
 // fields encodes or decodes the event.
@@ -183,6 +198,7 @@ func (e *Rerouted) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.Strings(f, 2, &e.Hosts)
 	codec.String(f, 3, &e.Why)
+	f.Uint32s(4, &e.Recipients)
 }
 
 // fields encodes or decodes the event.
@@ -238,6 +254,7 @@ func (e *Edited) fields(f *codec.Fields) {
 	f.Uint32s(3, &e.Drop)
 	codec.List(f, 4, &e.Add, describeAddition)
 	f.Uint32(5, &e.Count)
+	f.Bool(6, &e.Removal)
 }
 
 // fields encodes or decodes the event.
@@ -366,6 +383,12 @@ func describePriority(f *codec.Fields, n codec.Number, p *mail.Priority) {
 
 // DescribeRecipient encodes or decodes a recipient.
 func DescribeRecipient(f *codec.Fields, r *mail.Recipient) {
+	describeForwardPath(f, r)
+	f.Bool(6, &r.Copy)
+}
+
+// describeForwardPath encodes or decodes the fields 1 to 3 of a recipient: its address and DSN parameters.
+func describeForwardPath(f *codec.Fields, r *mail.Recipient) {
 	codec.Message(f, 1, &r.Address, describeAddress)
 	codec.Enum(f, 2, &r.Notify, mail.NotifyNever|mail.NotifySuccess|mail.NotifyFailure|mail.NotifyDelay)
 	codec.String(f, 3, &r.Original)
@@ -373,15 +396,17 @@ func DescribeRecipient(f *codec.Fields, r *mail.Recipient) {
 
 // describeChild encodes or decodes a Child.
 func describeChild(f *codec.Fields, c *Child) {
-	DescribeRecipient(f, &c.Recipient)
+	describeForwardPath(f, &c.Recipient)
 	codec.String(f, 4, &c.Item)
 	f.Bool(5, &c.Apart)
+	f.Bool(6, &c.Copy)
 }
 
 // describeAddition encodes or decodes an Addition.
 func describeAddition(f *codec.Fields, a *Addition) {
-	DescribeRecipient(f, &a.Recipient)
+	describeForwardPath(f, &a.Recipient)
 	f.Uint32(4, &a.Instead)
+	f.Bool(6, &a.Copy)
 }
 
 // DescribeHandling encodes or decodes the delivery settings from rules and routers.

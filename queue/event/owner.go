@@ -22,9 +22,9 @@ func (a *Accepted) Owner() mail.Application {
 }
 
 // Originator returns the application under which statistics count the message. A DSN belongs to the application that
-// it informs, but it is the relay that sends it.
+// it informs, but it is the relay that sends it, like a message that only blind copies receive.
 func (a *Accepted) Originator() mail.Application {
-	if a.Cause != "" {
+	if a.Cause != "" || a.IsOnlyCopies() {
 		return mail.RelayApplication()
 	}
 	return a.Owner()

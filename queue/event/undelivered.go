@@ -61,6 +61,11 @@ type BounceEnded struct {
 type Dismissed struct {
 	// By is the operator, or "" if the message has expired or is evicted.
 	By string
+	// Recorded adds the event, with Why, to the message's history. (Level 14.)
+	Recorded bool   `json:",omitzero"`
+	Why      string `json:",omitzero"`
+	// Recipients, if set, ends the retention only for these. (Level 14.)
+	Recipients []uint32 `json:",omitzero"`
 }
 
 // NoticeOf returns the Notice of a Failed, Expired or Bounced event. It returns false for other events.
@@ -168,4 +173,9 @@ func (e *BounceEnded) fields(f *codec.Fields) {
 func (*Dismissed) Kind() Kind { return KindDismissed }
 
 // fields encodes or decodes the event.
-func (e *Dismissed) fields(f *codec.Fields) { codec.String(f, 1, &e.By) }
+func (e *Dismissed) fields(f *codec.Fields) {
+	codec.String(f, 1, &e.By)
+	f.Bool(2, &e.Recorded)
+	codec.String(f, 3, &e.Why)
+	f.Uint32s(4, &e.Recipients)
+}

@@ -97,7 +97,7 @@ func (l *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdic
 // still valid would not see it (PROTOCOL 25).
 func stopsDelivery(ev event.Event) bool {
 	switch ev.Kind() {
-	case event.KindHeld, event.KindRemoved, event.KindBounced, event.KindSuspended:
+	case event.KindHeld, event.KindRemoved, event.KindBounced, event.KindEdited, event.KindSuspended:
 		return true
 	}
 	return false
@@ -249,6 +249,8 @@ func (l *Leader) logApplied(g event.Group, r state.Result) {
 			}
 		case *event.Retried:
 			log().Info("retried", "by", ev.By)
+			l.retried.add(g.ID)
+		case *event.Rerouted: // its recipients may be waiting for the old next hop
 			l.retried.add(g.ID)
 		case *event.Removed:
 			log().Info("removed", "by", ev.By, "why", ev.Why)

@@ -214,22 +214,22 @@ func (l *Leader) IsUnchanged(m *state.Message, recipients []uint32) bool {
 	return state.IsUnchanged(v, m, recipients)
 }
 
-// IsDeliverable reports whether a message that was loaded earlier is still deliverable: it has not been completed, held
-// or rerouted, and is not waiting for its cause.
-func (l *Leader) IsDeliverable(m *state.Message) bool {
+// IsDeliverable reports whether a message that was loaded earlier is still deliverable to the recipients: it has not
+// been completed or held, they have not been rerouted, and it is not waiting for its cause.
+func (l *Leader) IsDeliverable(m *state.Message, recipients []uint32) bool {
 	if l.WaitsForCause(m) {
 		return false
 	}
 	v := l.opt.View(l.shard)
 	defer v.Close()
-	return state.IsDeliverable(v, m)
+	return state.IsDeliverable(v, m, recipients)
 }
 
-// Rerouted reports whether an operator has rerouted a message since it was loaded.
-func (l *Leader) Rerouted(m *state.Message) bool {
+// Rerouted returns those of the recipients that an operator has rerouted since the message was loaded.
+func (l *Leader) Rerouted(m *state.Message, recipients []uint32) []uint32 {
 	v := l.opt.View(l.shard)
 	defer v.Close()
-	return state.Rerouted(v, m)
+	return state.Rerouted(v, m, recipients)
 }
 
 // Phase returns the delivery status of recipient n of a queued message.

@@ -110,6 +110,7 @@ func (qc *Client) serveAges(ctx context.Context, req agesRequest) (agesResponse,
 			var take bool
 			take, err = matches(m, historyIn(r, id))
 			if take {
+				m = req.Selection.view(nil, m).Message
 				c.Totals.count(m, req.Selection.State, now)
 				c.group(m, req, now)
 			}

@@ -176,7 +176,9 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 	found := Retained{History: History{records, open}, Held: open && (queued.Held || queued.Suspended)}
 	searched := func(uint32) bool { return true }
 	if q := s.query.Selection.Query; q != nil {
-		searched = search.MatchRecipients(*q, records, queued, s.now)
+		scoped := *q
+		scoped.Scope = s.query.Selection.Scope
+		searched = search.MatchRecipients(scoped, records, queued, s.now)
 	}
 	original := ParseOriginal(records)
 	domain := mail.Fold(s.query.Selection.Domain)
@@ -184,6 +186,9 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 	requeued := state.Message{Accepted: *original.Accepted, At: records[0].At}
 	for _, n := range s.candidates(r, original) {
 		to := &original.Recipients[n]
+		if to.Copy && s.query.Selection.Scope != nil {
+			continue
+		}
 		if searched(n) && (domain == "" || mail.Fold(to.Address.Domain) == domain) {
 			found.Recipients = append(found.Recipients, n)
 			requeued.Recipients = append(requeued.Recipients, state.Recipient{Recipient: to.Recipient, Tries: uint32(to.Outcome.Tries)})
@@ -196,9 +201,23 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 		s.err = err
 		return
 	}
+	if s.query.Selection.If != "" {
+		s.narrowByCondition(&found, &requeued)
+	}
 	found.Undelivered = state.LoadUndelivered(r, id)
 	s.page.Messages = append(s.page.Messages, found)
 	s.recipients += len(original.Recipients)
+}
+
+// narrowByCondition keeps the recipients of found that the selection's expression is about. requeued has the same
+// recipients.
+func (s *retainedScan) narrowByCondition(found *Retained, requeued *state.Message) {
+	kept := narrow(requeued, requeued.QueuedAmong(nil), func(m *state.Message) (bool, error) { return s.matches(m, nil) })
+	for i, index := range kept {
+		kept[i] = found.Recipients[index]
+	}
+	found.Partial = found.Partial || len(kept) < len(found.Recipients)
+	found.Recipients = kept
 }
 
 // candidates returns the recipients that pass the query's filter, in ascending order.

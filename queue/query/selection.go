@@ -129,30 +129,44 @@ func (qc *Client) compile(s Selection, now time.Time) (predicate, error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
-	condition := func(*state.Message) (bool, error) { return true, nil }
-	var pending bool
-	s.If, pending = cutPending(s.If)
-	if s.If != "" {
-		if qc.o.Filter == nil {
-			return nil, errors.New("this queue listing does not support filter expressions; select messages by other criteria, such as state")
-		}
-		var err error
-		condition, err = qc.o.Filter(s.If)
-		if err != nil {
-			return nil, fmt.Errorf("invalid filter expression %q: %w", s.If, err)
-		}
+	condition, pending, err := qc.compileCondition(s.If)
+	if err != nil {
+		return nil, err
 	}
 	key, _ := s.keyID() // validated above
 	return func(m *state.Message, history func() []state.Record) (bool, error) {
-		if s.EncryptionKey != "" && m.Accepted.Encryption.Key != key {
+		if (s.EncryptionKey != "" && m.Accepted.Encryption.Key != key) || !search.InScope(s.Scope, &m.Accepted) {
 			return false, nil
 		}
-		if !search.InScope(s.Scope, &m.Accepted) || (s.Restored && !m.Suspended) || max(now.Sub(m.At), 0) < s.OlderThan ||
-			!s.matchesAuthor(m) || !s.matchesRecipient(m, pending, now) || (s.Query != nil && !search.MatchesQueued(*s.Query, m, history, now)) {
+		m = s.view(nil, m).Message
+		visibleHistory := func() []state.Record { return s.view(history(), nil).History }
+		if m == nil || max(now.Sub(m.At), 0) < s.OlderThan || !s.matchesAuthor(m) || !s.matchesAnyRecipient(m, pending, now) ||
+			(s.Query != nil && !search.MatchesQueued(*s.Query, m, visibleHistory, now)) {
 			return false, nil
 		}
 		return condition(m)
 	}, nil
+}
+
+// compileCondition compiles the value of Selection.If. pending is set if it is a result of PendingIf.
+func (qc *Client) compileCondition(text string) (condition func(*state.Message) (bool, error), pending bool, err error) {
+	text, pending = cutPending(text)
+	switch {
+	case text == "":
+		return func(*state.Message) (bool, error) { return true, nil }, pending, nil
+	case qc.o.Filter == nil:
+		return nil, false, errors.New("this queue listing does not support filter expressions; select messages by other criteria, such as state")
+	}
+	condition, err = qc.o.Filter(text)
+	if err != nil {
+		return nil, false, fmt.Errorf("invalid filter expression %q: %w", text, err)
+	}
+	return condition, pending, nil
+}
+
+// view returns a message as the selection sees it. With a scope, it has no blind copies.
+func (s Selection) view(history []state.Record, m *state.Message) search.View {
+	return search.NewView(history, m, s.Scope != nil)
 }
 
 // matchesAuthor reports whether m has the selection's sender and login, ignoring case.
@@ -169,19 +183,24 @@ func (s Selection) matchesAuthor(m *state.Message) bool {
 	return slices.Contains([]string{mail.Fold(from.String()), mail.Fold(from.Domain)}, mail.Fold(s.Sender))
 }
 
-// matchesRecipient reports whether a queued recipient of m has the selection's state and domain. If pending is set,
-// it must also be due or deferred.
-func (s Selection) matchesRecipient(m *state.Message, pending bool, now time.Time) bool {
-	domain := mail.Fold(s.Domain)
+// matchesAnyRecipient reports whether matchesRecipient is true for a recipient of m.
+func (s Selection) matchesAnyRecipient(m *state.Message, pending bool, now time.Time) bool {
 	for n := range m.Recipients {
-		r := &m.Recipients[n]
-		if !r.Phase.IsQueued() || (domain != "" && mail.Fold(r.Address.Domain) != domain) {
-			continue
-		}
-		is := search.StateOf(m, n, now)
-		if (s.State == "" || is == recipientStates[s.State]) && (!pending || is == words.Due || is == words.Deferred) {
+		if s.matchesRecipient(m, n, pending, now) {
 			return true
 		}
 	}
 	return false
+}
+
+// matchesRecipient reports whether recipient n of m is queued, and has the selection's state and domain. If pending is
+// set, it must also be due or deferred.
+func (s Selection) matchesRecipient(m *state.Message, n int, pending bool, now time.Time) bool {
+	r := &m.Recipients[n]
+	if !r.Phase.IsQueued() || (s.Domain != "" && mail.Fold(r.Address.Domain) != mail.Fold(s.Domain)) ||
+		(s.Restored && !m.Suspended && !state.IsPaused(r)) {
+		return false
+	}
+	is := search.StateOf(m, n, now)
+	return (s.State == "" || is == recipientStates[s.State]) && (!pending || is == words.Due || is == words.Deferred)
 }

@@ -21,7 +21,7 @@ func MatchesQueued(q words.Query, queued *state.Message, history func() []state.
 	if !InScope(q.Scope, m.accepted) || m.fails(q, dependsOnAcceptance, nil) {
 		return false
 	}
-	if !slices.ContainsFunc(q.Terms, func(t words.Term) bool { return !dependsOnAcceptance(t.Kind) }) {
+	if !SelectsRecipients(q) {
 		return true
 	}
 	m, ok := summarize(history())
@@ -120,10 +120,14 @@ func (m *message) matchesTerm(t *words.Term, selected selection) bool {
 	case words.Reply:
 		return m.hasReply(t.Text, selected)
 	case words.Text:
-		return words.ContainsWords(words.Plain(m.subject()), t.Text) || m.hasReply(t.Text, selected) ||
-			(t.Word != "" && (m.matchesAuthor(t.Word) || m.matchesRecipient(t.Word)))
+		return m.matchesTextOutsideReplies(t) || m.hasReply(t.Text, selected)
 	}
 	return false
+}
+
+// matchesTextOutsideReplies reports whether a Text term matches the subject, the author or a recipient.
+func (m *message) matchesTextOutsideReplies(t *words.Term) bool {
+	return words.ContainsWords(words.Plain(m.subject()), t.Text) || (t.Word != "" && (m.matchesAuthor(t.Word) || m.matchesRecipient(t.Word)))
 }
 
 // matchesSender reports whether text names the envelope sender.
@@ -160,8 +164,13 @@ func matchesClient(c *event.Client, text string) bool {
 // hasReply reports whether any reply for the selected recipients contains the words in text.
 func (m *message) hasReply(text string, selected selection) bool {
 	return slices.ContainsFunc(m.attempts, func(a attempt) bool {
-		return selected.hasAny(a.recipients) && words.ContainsWords(words.Plain(a.Reply.String()), text)
+		return selected.hasAny(a.recipients) && a.hasReply(text)
 	})
+}
+
+// hasReply reports whether the attempt's reply contains the words in text.
+func (a *attempt) hasReply(text string) bool {
+	return words.ContainsWords(words.Plain(a.Reply.String()), text)
 }
 
 // lastAttempt returns the latest attempt for the selected recipients, or nil. Attempts at a host that q names

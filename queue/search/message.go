@@ -31,6 +31,11 @@ type Found struct {
 	Owner string `json:"owner,omitempty"`
 	// Queued is set if a recipient that the query names is still queued, even if State describes another one.
 	Queued bool `json:"queued,omitempty"`
+	// MayBeDelivered is set if State is removed or bounced, but the outcome of an attempt is unknown.
+	MayBeDelivered bool `json:"may_be_delivered,omitempty"`
+	// Resent is set if an operator has resent the message, and Dismissed if one has dismissed it as a dead letter.
+	Resent    bool `json:"resent,omitempty"`
+	Dismissed bool `json:"dismissed,omitempty"`
 	// Tags are the tags set by the submitting application.
 	Tags map[string]string `json:"tags,omitempty"`
 }
@@ -53,6 +58,8 @@ type message struct {
 	attempts   []attempt
 	// last is the time of the newest record.
 	last time.Time
+	// resent and dismissed are set if the history has such a record.
+	resent, dismissed bool
 	// queued is the queued message, or nil once it has completed.
 	queued *state.Message
 }
@@ -150,6 +157,9 @@ func (m *message) result(q words.Query, selected selection, now time.Time) Found
 	f.State = s.name
 	f.Next = s.next
 	f.Queued = m.isQueuedFor(q)
+	_, f.MayBeDelivered = m.filter(s.cause, func(n int) bool { return m.recipients[n].mayBeDelivered() })
+	f.Resent = m.resent
+	f.Dismissed = m.dismissed
 	if tags := m.accepted.Application.Tags; len(tags) > 0 {
 		f.Tags = make(map[string]string, len(tags))
 		for _, tag := range tags {
@@ -173,7 +183,9 @@ func (m *message) result(q words.Query, selected selection, now time.Time) Found
 				return f
 			}
 			p := &m.recipients[i]
-			if first := p.namedBy(q) || (p.original && selected != nil && selected[i]); first == wanted && (p.original || wanted) {
+			named := p.namedBy(q)
+			first := (named && (p.replaced || selected.has(uint32(i)))) || (p.original && selected != nil && selected[i])
+			if first == wanted && (p.original || named) {
 				f.To = append(f.To, p.address.String())
 			}
 		}

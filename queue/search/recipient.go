@@ -51,6 +51,12 @@ type Recipient struct {
 	Error event.ErrorKind
 	// AfterDelivery is set if the state is words.Bounced because a DSN arrived.
 	AfterDelivery bool
+	// MayBeDelivered is set if an operator has removed or bounced it, but the outcome of an attempt is unknown.
+	MayBeDelivered bool
+	// Edited is set if an operator has added it, possibly in the place of its parent.
+	Edited bool
+	// Resent is set if an operator has resent the message to it.
+	Resent bool
 }
 
 // Recipients returns the recipients of a message at now, by index. queued is nil if the message has completed.
@@ -63,7 +69,8 @@ func Recipients(history []state.Record, queued *state.Message, now time.Time) []
 	list := make([]Recipient, len(m.recipients))
 	for n := range list {
 		p := &m.recipients[n]
-		list[n] = Recipient{State: m.stateOf(n, now), Parent: p.parent, Tries: p.tries, Error: p.lastError}
+		list[n] = Recipient{State: m.stateOf(n, now), Parent: p.parent, Tries: p.tries, Error: p.lastError, Edited: p.edited, Resent: p.resent}
+		list[n].MayBeDelivered = p.mayBeDelivered()
 		list[n].AfterDelivery = p.reported && list[n].State == words.Bounced
 		if p.last > 0 {
 			list[n].Last = m.attempts[p.last-1].Attempt
@@ -78,6 +85,10 @@ type recipient struct {
 	phase   state.Phase
 	// inDoubt is set if the last attempt may have delivered the message, and reported if a DSN has arrived.
 	inDoubt, reported bool
+	// claimed is set while an attempt has no outcome, and doubted once one has ended in doubt.
+	claimed, doubted bool
+	// edited is set if an operator has added it, and resent if one has resent the message to it.
+	edited, resent bool
 	// original is set for recipients of the original envelope, and replaced for those that are a parent.
 	original, replaced bool
 	// parent is 1 plus the index of the recipient that this one replaced, or 0 for none.
@@ -87,12 +98,18 @@ type recipient struct {
 	lastError   event.ErrorKind
 }
 
+// mayBeDelivered reports whether an operator has stopped the recipient although an attempt may have reached it.
+func (r *recipient) mayBeDelivered() bool { return r.isStopped() && (r.claimed || r.doubted) }
+
+// isStopped reports whether an operator has removed or bounced the recipient.
+func (r *recipient) isStopped() bool { return r.phase == state.Removed || r.phase == state.Bounced }
+
 // stateOf returns the state of recipient n at now. While the message is queued, the replicated state takes
 // precedence over the history, except for what only the history records.
 func (m *message) stateOf(n int, now time.Time) string {
 	p := &m.recipients[n]
 	name := finalStates[m.recipients[n].phase]
-	if m.queued != nil && n < len(m.queued.Recipients) {
+	if m.queued != nil && n < len(m.queued.Recipients) && p.phase != state.Delivered {
 		name = StateOf(m.queued, n, now)
 	}
 	switch {
@@ -120,11 +137,22 @@ func (m *message) isIn(n int, text string, now time.Time) bool {
 // apply updates the recipients and attempts from one record.
 func (m *message) apply(r state.Record) {
 	switch e := r.Event.(type) {
+	case *event.Claimed:
+		m.update(e.Recipients, func(p *recipient) { p.claimed = true })
+	case *event.Returned:
+		m.update(e.Recipients, func(p *recipient) { p.claimed = false })
+	case *event.Dismissed:
+		m.dismissed = true
+	case *event.Requeued:
+		m.resent = true
+		m.update(e.Recipients, func(p *recipient) { p.resent = true })
 	case *event.Doubted:
+		m.update(e.Recipients, func(p *recipient) { p.doubted = true })
 		m.updateQueued(e.Recipients, func(p *recipient) { p.inDoubt = true })
 	case *event.Delivered:
 		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, state.Delivered, event.ErrorNone)
 	case *event.Deferred:
+		m.update(e.Recipients, func(p *recipient) { p.claimed = false })
 		if e.Error != event.ErrorNone {
 			m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, state.Pending, e.Error)
 		}
@@ -135,7 +163,10 @@ func (m *message) apply(r state.Record) {
 	case *event.Removed:
 		m.finishAll(state.Removed)
 	case *event.Bounced:
-		m.finishAll(state.Bounced)
+		if len(e.Recipients) == 0 {
+			m.finishAll(state.Bounced)
+		}
+		m.updateQueued(e.Recipients, func(p *recipient) { p.phase = state.Bounced })
 	case *event.BounceReceived:
 		m.attempts = append(m.attempts, attempt{event.Attempt{Host: e.Source.Reporter, Reply: e.Reply}, []uint32{e.Recipient}, r.At})
 		if int(e.Recipient) < len(m.recipients) {
@@ -156,6 +187,7 @@ func (m *message) apply(r state.Record) {
 				m.updateQueued([]uint32{e.Add[i].Instead - 1}, func(p *recipient) { p.phase = state.Expanded })
 			}
 			m.addRecipient(e.Add[i].Address, e.Add[i].Instead)
+			m.recipients[len(m.recipients)-1].edited = true
 		}
 	}
 }
@@ -168,10 +200,15 @@ func (m *message) addRecipient(a mail.Address, parent uint32) {
 	m.recipients = append(m.recipients, recipient{address: a, parent: parent})
 }
 
-// addAttempt records an attempt and moves its queued recipients to phase.
+// addAttempt records an attempt and moves its queued recipients to phase. A delivery also counts for those that
+// an operator has stopped during the attempt.
 func (m *message) addAttempt(a attempt, phase state.Phase, kind event.ErrorKind) {
 	m.attempts = append(m.attempts, a)
-	m.updateQueued(a.recipients, func(p *recipient) {
+	m.update(a.recipients, func(p *recipient) {
+		p.claimed = false
+		if !p.phase.IsQueued() && (phase != state.Delivered || !p.isStopped()) {
+			return
+		}
 		p.phase = phase
 		p.inDoubt = false
 		p.tries++
@@ -182,13 +219,22 @@ func (m *message) addAttempt(a attempt, phase state.Phase, kind event.ErrorKind)
 	})
 }
 
-// updateQueued calls change for each of the given recipients that is still queued.
-func (m *message) updateQueued(numbers []uint32, change func(*recipient)) {
+// update calls change for each of the given recipients.
+func (m *message) update(numbers []uint32, change func(*recipient)) {
 	for _, n := range numbers {
-		if int(n) < len(m.recipients) && m.recipients[n].phase.IsQueued() {
+		if int(n) < len(m.recipients) {
 			change(&m.recipients[n])
 		}
 	}
+}
+
+// updateQueued calls change for each of the given recipients that is still queued.
+func (m *message) updateQueued(numbers []uint32, change func(*recipient)) {
+	m.update(numbers, func(p *recipient) {
+		if p.phase.IsQueued() {
+			change(p)
+		}
+	})
 }
 
 // finishAll moves all queued recipients to phase.

@@ -1,20 +1,58 @@
 package search
 
 import (
+	"slices"
 	"time"
 
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
 )
 
+// SelectsRecipients reports whether q can be about only some recipients of a message, and so needs its history.
+func SelectsRecipients(q words.Query) bool {
+	return slices.ContainsFunc(q.Terms, func(t words.Term) bool { return !dependsOnAcceptance(t.Kind) })
+}
+
 // MatchRecipients returns a function that reports whether a search for q finds a message at now, and is about its
 // recipient n. queued is nil if the message has completed.
 func MatchRecipients(q words.Query, history []state.Record, queued *state.Message, now time.Time) func(n uint32) bool {
-	if m, ok := summarize(history); ok {
-		m.queued = queued
-		if selected, ok := m.match(q, now); ok {
-			return selected.has
+	view := NewView(history, queued, q.HidesCopies())
+	m, ok := summarize(view.History)
+	var selected selection
+	if ok {
+		m.queued = view.Message
+		selected, ok = m.match(q, now)
+	}
+	if ok {
+		selected, ok = m.selectByReply(q, selected)
+	}
+	return func(n uint32) bool {
+		index, visible := view.Index(n)
+		return ok && visible && selected.has(index)
+	}
+}
+
+// selectByReply returns those of the given recipients that have got the replies that q asks for.
+func (m *message) selectByReply(q words.Query, among selection) (selected selection, ok bool) {
+	for _, t := range q.Terms {
+		if t.Not || (t.Kind != words.Reply && t.Kind != words.Text) || (t.Kind == words.Text && m.matchesTextOutsideReplies(&t)) {
+			continue
+		}
+		replied := make(selection, len(m.recipients))
+		for _, a := range m.attempts {
+			if !a.hasReply(t.Text) {
+				continue
+			}
+			for _, n := range a.recipients {
+				if int(n) < len(replied) {
+					replied[n] = true
+				}
+			}
+		}
+		among, ok = m.filter(among, func(n int) bool { return replied[n] })
+		if !ok {
+			return nil, false
 		}
 	}
-	return func(uint32) bool { return false }
+	return among, true
 }

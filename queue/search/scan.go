@@ -360,11 +360,12 @@ func (s *scan) checkID(id mail.MessageID) {
 // checkHistory collects a message if it matches the query. open is nil for a completed message.
 func (s *scan) checkHistory(history []state.Record, open *state.Message) {
 	s.step()
-	m, ok := summarize(history)
+	view := NewView(history, open, s.req.Query.HidesCopies())
+	m, ok := summarize(view.History)
 	if !ok {
 		return
 	}
-	m.queued = open
+	m.queued = view.Message
 	selected, ok := m.match(s.req.Query, s.now)
 	if s.req.Query.Partial {
 		if ok {

@@ -26,3 +26,14 @@ func (m *Message) Handling(n uint32) mail.Handling {
 	}
 	return h
 }
+
+// QueuedAmong returns those of the given recipients that are still queued or, if the list is empty, all that are.
+func (m *Message) QueuedAmong(recipients []uint32) (queued []uint32) {
+	listed := indexSet(recipients)
+	for n := range uint32(len(m.Recipients)) {
+		if m.Recipients[n].Phase.IsQueued() && (len(listed) == 0 || listed[n]) {
+			queued = append(queued, n)
+		}
+	}
+	return queued
+}

@@ -204,6 +204,13 @@ func (ap *applier) dispatch(g event.Group, at time.Time) Result {
 		}
 	case *event.BounceReceived, *event.ComplaintReceived:
 		return ap.applyFeedback(g, at)
+	case *event.Returned:
+		if single && e.Late {
+			return ap.applyLateReturn(g.ID, e, at)
+		}
+		if g.ID != "" {
+			return ap.applyMessageGroup(g, at)
+		}
 	case *event.Doubted:
 		if single && e.Recalled {
 			return ap.applyRecalledDoubt(g.ID, e, at)
@@ -229,6 +236,9 @@ func (ap *applier) applyMessageGroup(g event.Group, at time.Time) Result {
 	var reports []*event.Accepted
 	var effects groupEffects
 	d, events, result := ap.draftForGroup(g, at)
+	if result == Unknown && slices.ContainsFunc(g.Events, prevails) {
+		return ap.applyLateDeliveries(g, at)
+	}
 	if result != Applied {
 		return result
 	}

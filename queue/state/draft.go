@@ -38,8 +38,8 @@ type draft struct {
 	failed []uint32
 	// removed is set if the group removes the message, whose content is then never retained.
 	removed bool
-	// totals is the change to the daily totals.
-	totals totals.Counts
+	// totals is the change to the daily totals. copyTotals is that of the blind copies, which count as the relay's mail.
+	totals, copyTotals totals.Counts
 }
 
 // loadDraft returns a draft of a queued message, or false if the message is not queued.
@@ -112,8 +112,8 @@ func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 		d.st.exemptEra = ap.shard.era
 	}
 	d.st.roster.Reserve(len(a.Envelope.Recipients))
-	for range a.Envelope.Recipients {
-		d.addRecipient(Recipient{Due: timeOrDefault(a.Due, at)})
+	for i := range a.Envelope.Recipients {
+		d.addRecipient(Recipient{Recipient: mail.Recipient{Copy: a.Envelope.Recipients[i].Copy}, Due: timeOrDefault(a.Due, at)})
 	}
 	d.applyPolicyHolds(a.Treatments)
 	ap.bare = *a

@@ -121,6 +121,12 @@ func dumpRecipient(b *bytes.Buffer, i int, r *Recipient) {
 	if r.Warned > 0 {
 		fmt.Fprintf(b, ", warned %d", r.Warned)
 	}
+	if r.Hold != nil {
+		fmt.Fprintf(b, ", held by %q: %q", r.Hold.By, r.Hold.Why)
+	}
+	if r.Reroute != nil {
+		fmt.Fprintf(b, ", to %s", strings.Join(r.Reroute.Hosts, " "))
+	}
 	b.WriteByte('\n')
 }
 

@@ -1,15 +1,17 @@
 package state
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	"quorumta/queue/event"
 	"quorumta/queue/state/roster"
 )
 
-// An operator or the relay holds a whole message, which its status row records. Policy rules hold individual
-// recipients, which are in the phase Held. If all remaining recipients are held, the message also counts as
-// held.
+// An operator or the relay holds a whole message, which its status row records. Policy rules and operators also
+// hold individual recipients, which are in the phase Held. If all remaining recipients are held, the message also
+// counts as held.
 
 // validPolicyActions reports whether every policy action's recipient indexes are sorted and in range.
 func validPolicyActions(a *event.Accepted) bool {
@@ -39,29 +41,96 @@ func (d *draft) applyPolicyHolds(list []event.PolicyAction) {
 	}
 }
 
+// hold applies a Held event to the message or some of its recipients.
+func (d *draft) hold(e *event.Held) Result {
+	if len(e.Recipients) > 0 {
+		hold := &Hold{By: e.By, Why: e.Why}
+		return d.updateRecipients(e.Recipients, canBeHeld, func(r *Recipient) { d.holdRecipient(r, hold) })
+	}
+	if d.st.held || d.st.roster.Summarize().Open == 0 {
+		return Stale
+	}
+	d.st.held = true
+	d.st.heldBy = e.By
+	d.st.heldReason = e.Why
+	return Applied
+}
+
+// canBeHeld reports whether a recipient is queued and has no hold of its own.
+func canBeHeld(r *Recipient) bool { return r.Phase.IsQueued() && !hasOwnHold(r) }
+
+// hasOwnHold reports whether a policy rule or an operator holds the recipient itself.
+func hasOwnHold(r *Recipient) bool { return r.Phase == Held || r.Hold != nil }
+
+// holdRecipient gives a recipient an operator's hold.
+func (d *draft) holdRecipient(r *Recipient, hold *Hold) {
+	d.st.heldSingly = true
+	r.Hold = hold
+	if r.Phase == Pending {
+		r.Phase = Held
+	}
+}
+
+// releaseRecipient ends the recipient's own hold.
+func releaseRecipient(r *Recipient) {
+	r.Hold = nil
+	if r.Phase == Held {
+		r.Phase = Pending
+	}
+}
+
 // release applies a Released event to the message or its held recipients.
 func (d *draft) release(e *event.Released) Result {
-	held := func(r *Recipient) bool { return r.Phase == Held }
-	free := func(r *Recipient) { r.Phase = Pending }
-	if len(e.Recipients) > 0 {
-		return d.updateRecipients(e.Recipients, held, free)
+	if e.Exempt {
+		d.distributeHold()
+	}
+	if len(e.Recipients) > 0 || e.Exempt {
+		return d.updateRecipients(e.Recipients, hasOwnHold, releaseRecipient)
 	}
 	result := Stale
 	if d.st.held {
-		d.st.held = false
-		d.st.heldBy = ""
-		d.st.heldReason = ""
+		d.st.clearHold()
 		result = Applied
 	}
-	if e.Own || d.st.roster.Summarize().Held == 0 {
+	if e.Own || (d.st.roster.Summarize().Held == 0 && !d.st.heldSingly) {
 		return result
 	}
 	d.st.roster.All(func(_ uint32, r *Recipient) {
-		if held(r) {
-			free(r)
+		if hasOwnHold(r) {
+			releaseRecipient(r)
+			result = Applied
 		}
 	})
-	return Applied
+	return result
+}
+
+// clearHold ends the hold of the whole message.
+func (s *status) clearHold() {
+	s.held = false
+	s.heldBy = ""
+	s.heldReason = ""
+}
+
+// distributeHold replaces a hold of the whole message with one for each queued recipient. An imported message stays
+// suspended.
+func (d *draft) distributeHold() {
+	hold := &Hold{By: d.st.heldBy, Why: d.st.heldReason}
+	by, imported := parseImportHolder(hold.By)
+	switch {
+	case !d.st.held, imported && by == "":
+		return
+	case imported:
+		hold.By = by
+		d.st.heldBy = importHolder
+		d.st.heldReason = importReason
+	default:
+		d.st.clearHold()
+	}
+	d.st.roster.All(func(_ uint32, r *Recipient) {
+		if canBeHeld(r) {
+			d.holdRecipient(r, hold)
+		}
+	})
 }
 
 // matchesHeld reports whether the status still agrees with an earlier value of Message.Held.
@@ -75,14 +144,33 @@ func (s *status) matchesHeld(held bool) bool {
 // allHeld reports whether there are queued recipients and all of them are held.
 func allHeld(sum roster.Summary) bool { return sum.Held > 0 && sum.Held == sum.Open }
 
-// markHeldIfAllHeld marks the message as held if policy rules hold all of its queued recipients.
-func (m *Message) markHeldIfAllHeld(sum roster.Summary) {
-	if m.Held || !allHeld(sum) {
+// MarkHeldIfAllHeld marks the message as held if all of its queued recipients are.
+func (m *Message) MarkHeldIfAllHeld() {
+	if m.Held || m.hasUnheldRecipient() {
 		return
 	}
 	first := slices.IndexFunc(m.Recipients, func(r Recipient) bool { return r.Phase == Held })
-	m.HeldWhy = m.HoldReason(uint32(first))
+	if first < 0 {
+		return
+	}
 	m.Held = true
+	m.HeldSingly = true
+	m.HeldWhy = m.HoldReason(uint32(first))
+	if hold := m.Recipients[first].Hold; hold != nil {
+		m.HeldBy = hold.By
+		m.HeldWhy = hold.Why
+	}
+}
+
+// hasUnheldRecipient reports whether a recipient is pending or in flight.
+func (m *Message) hasUnheldRecipient() bool {
+	return slices.ContainsFunc(m.Recipients, func(r Recipient) bool { return r.Phase == Pending || r.Phase == InFlight })
+}
+
+// IsHeldAsWhole reports whether the message itself has a hold, apart from those of its recipients.
+func (m *Message) IsHeldAsWhole() bool {
+	// Older versions do not send HeldSingly. There, only policy rules hold recipients, and they have no holder.
+	return m.Held && !m.HeldSingly && (m.HeldBy != "" || m.hasUnheldRecipient())
 }
 
 // PolicyActions returns the policy actions for recipient n, or for the envelope recipient that it was expanded
@@ -104,6 +192,9 @@ func (m *Message) PolicyActions(n uint32) (all []*event.PolicyAction) {
 
 // HoldReason returns the reason why recipient n is in the phase Held.
 func (m *Message) HoldReason(n uint32) string {
+	if hold := m.Recipients[n].Hold; hold != nil {
+		return strings.TrimSuffix("held by "+cmp.Or(hold.By, "the relay")+": "+hold.Why, ": ")
+	}
 	rule := ""
 	for _, t := range m.PolicyActions(n) {
 		if t.Hold {

@@ -36,6 +36,9 @@ func IsImportHold(e event.Event) bool {
 	return ok
 }
 
+// IsPaused reports whether ImportHold holds this recipient alone, because only others have been resumed.
+func IsPaused(r *Recipient) bool { return r.Hold != nil && r.Hold.By == importHolder }
+
 // parseImportHolder reports whether a stored holder suspends an imported message, and returns who has also put
 // the message on hold, or "".
 func parseImportHolder(holder string) (by string, imported bool) {
@@ -75,7 +78,7 @@ func ForImported(r Reader, id mail.MessageID, e event.Event) []event.Event {
 	}
 	switch e := e.(type) {
 	case *event.Held:
-		if by == "" {
+		if by == "" && len(e.Recipients) == 0 {
 			return []event.Event{&event.Released{By: e.By, Own: true}, ImportHold(e.By, e.Why)}
 		}
 	case *event.Released:

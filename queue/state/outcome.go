@@ -40,14 +40,13 @@ func (d *draft) apply(e event.Event) Result {
 		}
 		return d.closeAll(Removed)
 	case *event.Bounced:
-		return d.closeAll(Bounced)
+		return d.bounce(e)
 	case *event.Resumed:
 		return d.resume()
 	case *event.Edited:
 		return d.edit(e)
 	case *event.Rerouted:
-		d.st.hosts = e.Hosts
-		return Applied
+		return d.reroute(e)
 	}
 	return Malformed
 }
@@ -110,13 +109,10 @@ func (d *draft) claim(e *event.Claimed) Result {
 
 // returnToPending applies a Returned event: the attempt's recipients become pending again.
 func (d *draft) returnToPending(e *event.Returned) Result {
-	if e.Number == 0 {
+	if e.Number == 0 || e.Late {
 		return Malformed
 	}
-	return d.updateRecipients(e.Recipients, inAttempt(e.Number), func(r *Recipient) {
-		r.Phase = Pending
-		r.Due = timeOrDefault(e.Due, d.at)
-	})
+	return d.updateRecipients(e.Recipients, inAttempt(e.Number), func(r *Recipient) { r.Requeue(timeOrDefault(e.Due, d.at)) })
 }
 
 // markInDoubt applies a Doubted event: the attempt's recipients become pending again, and the message is held
@@ -126,8 +122,7 @@ func (d *draft) markInDoubt(e *event.Doubted) Result {
 		return Malformed
 	}
 	result := d.updateRecipients(e.Recipients, inAttempt(e.Number), func(r *Recipient) {
-		r.Phase = Pending
-		r.Due = timeOrDefault(e.Due, d.at)
+		r.Requeue(timeOrDefault(e.Due, d.at))
 		r.Doubts++
 	})
 	if result == Applied && e.Hold && !d.st.held {
@@ -145,8 +140,12 @@ func (d *draft) deliver(e *event.Delivered) Result {
 	if number == 0 || number > d.st.attempts {
 		return Malformed
 	}
-	claimed := func(r *Recipient) bool { return r.Phase.IsQueued() && number <= r.Attempt }
+	claimed := func(r *Recipient) bool {
+		stopped := r.Phase == Removed || r.Phase == Bounced
+		return number <= r.Attempt && (r.Phase.IsQueued() || (stopped && e.Prevails))
+	}
 	return d.updateRecipients(e.Recipients, claimed, func(r *Recipient) {
+		d.uncount(r.Phase, r.Copy)
 		d.complete(r, Delivered)
 		r.RecordAttempt(e.Attempt, event.ErrorNone)
 	})
@@ -155,8 +154,7 @@ func (d *draft) deliver(e *event.Delivered) Result {
 // postpone applies a Deferred event. If it has no error, the retry schedule does not advance.
 func (d *draft) postpone(e *event.Deferred) Result {
 	return d.updateRecipients(e.Recipients, inAttempt(e.Attempt.Number), func(r *Recipient) {
-		r.Phase = Pending
-		r.Due = timeOrDefault(e.Due, d.at)
+		r.Requeue(timeOrDefault(e.Due, d.at))
 		if e.Error == event.ErrorNone {
 			return
 		}
@@ -195,12 +193,13 @@ func (d *draft) expand(e *event.Expanded) Result {
 		d.complete(r, Expanded)
 	}
 	if e.Nobody { // nothing replaces the recipient, so it counts as removed
-		d.totals.Accepted++
-		d.totals.Removed++
+		d.totalsFor(r.Copy).Accepted++
+		d.totalsFor(r.Copy).Removed++
 	}
+	reroute := r.Reroute // adding recipients invalidates r
 	for _, into := range e.Into {
 		d.addRecipient(Recipient{
-			Recipient: into.Recipient, Due: d.at,
+			Recipient: into.Recipient, Due: d.at, Reroute: reroute,
 			Origin: roster.Origin{Parent: e.Recipient + 1, Item: into.Item, Apart: into.Apart},
 		})
 	}
@@ -225,11 +224,11 @@ func (d *draft) edit(e *event.Edited) Result {
 		}
 		d.complete(r, Removed)
 	}
-	phase := Pending // replacements inherit Held from the recipient that they replace
+	var added Recipient // replacements inherit the hold and the route of the recipient that they replace
 	for i := range e.Add {
 		a := &e.Add[i]
 		if a.Instead == 0 {
-			phase = Pending
+			added = Recipient{}
 		}
 		if again := i > 0 && e.Add[i-1].Instead == a.Instead; a.Instead > 0 && !again {
 			r, ok := d.st.roster.At(a.Instead - 1)
@@ -239,22 +238,14 @@ func (d *draft) edit(e *event.Edited) Result {
 			case r.Phase != Pending && r.Phase != Held:
 				return Stale
 			}
-			phase = r.Phase
+			added = Recipient{Phase: r.Phase, Hold: r.Hold, Reroute: r.Reroute}
 			d.complete(r, Expanded)
 		}
-		d.addRecipient(Recipient{Recipient: a.Recipient, Phase: phase, Due: d.at, Origin: roster.Origin{Parent: a.Instead}})
+		added.Recipient = a.Recipient
+		added.Due = d.at
+		added.Parent = a.Instead
+		d.addRecipient(added)
 	}
-	return Applied
-}
-
-// hold puts the whole message on hold.
-func (d *draft) hold(e *event.Held) Result {
-	if d.st.held || d.st.roster.Summarize().Open == 0 {
-		return Stale
-	}
-	d.st.held = true
-	d.st.heldBy = e.By
-	d.st.heldReason = e.Why
 	return Applied
 }
 
@@ -269,6 +260,9 @@ func (d *draft) resume() Result {
 
 // retry makes the pending recipients due. A held message stays held.
 func (d *draft) retry(e *event.Retried) Result {
+	if len(e.Recipients) > 0 {
+		return d.updateRecipients(e.Recipients, inAttempt(0), func(r *Recipient) { r.Due = timeOrDefault(e.Due, d.at) })
+	}
 	result := Stale
 	d.st.roster.All(func(_ uint32, r *Recipient) {
 		if r.Phase == Pending {
@@ -277,6 +271,17 @@ func (d *draft) retry(e *event.Retried) Result {
 		}
 	})
 	return result
+}
+
+// isQueued reports whether a recipient has not completed.
+func isQueued(r *Recipient) bool { return r.Phase.IsQueued() }
+
+// bounce applies a Bounced event to the message or some of its recipients.
+func (d *draft) bounce(e *event.Bounced) Result {
+	if len(e.Recipients) == 0 {
+		return d.closeAll(Bounced)
+	}
+	return d.updateRecipients(e.Recipients, isQueued, func(r *Recipient) { d.complete(r, Bounced) })
 }
 
 // closeAll completes all queued recipients as Removed or Bounced.

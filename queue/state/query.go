@@ -97,7 +97,7 @@ func assemble(r Reader, id mail.MessageID, st *status, record []byte) *loaded {
 	accepted := decodeRow(keys.IDKey(keys.Message, id), record, describeRecord)
 	l := &loaded{exemptEra: st.exemptEra, Message: Message{
 		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: make([]Recipient, st.roster.Count()),
-		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HeldWhy: st.heldReason, Hosts: st.hosts,
+		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HeldWhy: st.heldReason, Hosts: st.hosts, Reroutes: st.reroutes,
 	}}
 	st.roster.Bind(id, roster.Source{Rows: r, In: new(codec.Fields)})
 	st.roster.All(func(n uint32, p *Recipient) { l.Recipients[n] = *p })
@@ -105,7 +105,7 @@ func assemble(r Reader, id mail.MessageID, st *status, record []byte) *loaded {
 		l.Recipients[i].Recipient = enveloped
 	}
 	l.splitImportHold()
-	l.markHeldIfAllHeld(st.roster.Summarize())
+	l.MarkHeldIfAllHeld()
 	return l
 }
 
@@ -140,7 +140,7 @@ func IsCurrentAttempt(r Reader, id mail.MessageID, number uint32, recipients []u
 		return false
 	}
 	for _, n := range recipients {
-		if p, ok := st.roster.At(n); !ok || number == 0 || p.InFlightIn() != number {
+		if p, ok := st.roster.At(n); !ok || number == 0 || p.InFlightIn() != number || p.Hold != nil {
 			return false
 		}
 	}

@@ -97,6 +97,10 @@ type status struct {
 	totals  totalsLink
 	// keepFailed is set while the message is in the index of failed mail.
 	keepFailed bool
+	// reroutes counts the Rerouted events since the first one for single recipients.
+	reroutes uint32
+	// heldSingly is set once a recipient has had a Hold. It spares other messages the search for one.
+	heldSingly bool
 }
 
 // describeStatus encodes or decodes a status row. Field 11 must not be reused, because old states contain it.
@@ -119,6 +123,8 @@ func describeStatus(f *codec.Fields, s *status) {
 	f.Bool(18, &s.bounced) // format version 12
 	codec.Message(f, 19, &s.totals, describeTotalsLink)
 	f.Bool(20, &s.keepFailed) // format version 13
+	f.Uint32(21, &s.reroutes) // format version 14
+	f.Bool(22, &s.heldSingly)
 }
 
 // describeRecord encodes or decodes a history record, without its ID.

@@ -41,11 +41,14 @@ const (
 	Held      = roster.Held
 )
 
-// Recipient is a recipient with its delivery status. Origin and Expansion describe alias expansion.
+// Recipient is a recipient with its delivery status. Origin and Expansion describe alias expansion, and Hold and
+// Reroute an operator's actions on it.
 type (
 	Recipient = roster.Recipient
 	Origin    = roster.Origin
 	Expansion = roster.Expansion
+	Hold      = roster.Hold
+	Reroute   = roster.Reroute
 )
 
 // Message is a queued message: its Accepted event, without content, and its delivery status.
@@ -56,13 +59,17 @@ type Message struct {
 	Recipients []Recipient
 	// Attempts is the number of claims so far. The next one has Number Attempts+1.
 	Attempts uint32
-	// Held is true if no recipient is tried until the message is released. It is false if policy rules hold
-	// only some of the queued recipients.
+	// Held is true if no recipient is tried until the message is released. It is false if only some of the
+	// queued recipients are held.
 	Held    bool
 	HeldBy  string
 	HeldWhy string
-	// Hosts is the routing override from the last Rerouted, if any.
+	// HeldSingly is set if Held results only from the holds of its recipients.
+	HeldSingly bool `json:",omitzero"`
+	// Hosts is the routing override of the whole message, if any. See HostsOf.
 	Hosts []string
+	// Reroutes counts the reroutes since the first one of single recipients.
+	Reroutes uint32 `json:",omitzero"`
 	// Suspended is true if the message was restored from a backup, or imported, and has not been resumed.
 	Suspended bool
 }

@@ -1,8 +1,6 @@
 package state
 
 import (
-	"slices"
-
 	"quorumta/mail"
 	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
@@ -37,7 +35,7 @@ func LoadClaimable(r Reader, id mail.MessageID, recipients []uint32) (Claimable,
 // recipients. It reads only their rows.
 func IsUnchanged(r Reader, m *Message, recipients []uint32) bool {
 	st, s, ok := loadStatus(r, m.Accepted.ID)
-	if !ok || !st.matchesHeld(m.Held) || !slices.Equal(st.hosts, m.Hosts) || s.suspends(st.exemptEra) != m.Suspended {
+	if !ok || !st.matchesHeld(m.Held) || !st.hasRoutesOf(m, recipients) || s.suspends(st.exemptEra) != m.Suspended {
 		return false
 	}
 	timeline := TimelineOf(r)
@@ -55,17 +53,22 @@ func IsUnchanged(r Reader, m *Message, recipients []uint32) bool {
 	return true
 }
 
-// IsDeliverable reports whether a message that was loaded earlier is still deliverable: it is queued, not held or
-// suspended, and has not been rerouted since.
-func IsDeliverable(r Reader, m *Message) bool {
+// IsDeliverable reports whether a message that was loaded earlier is still deliverable to the recipients: it is
+// queued, not held or suspended, and they have not been rerouted since.
+func IsDeliverable(r Reader, m *Message, recipients []uint32) bool {
 	st, s, ok := loadStatus(r, m.Accepted.ID)
-	return ok && !st.held && !s.suspends(st.exemptEra) && slices.Equal(st.hosts, m.Hosts)
+	return ok && !st.held && !s.suspends(st.exemptEra) && st.hasRoutesOf(m, recipients)
 }
 
-// Rerouted reports whether a message that was loaded earlier is still queued and has been rerouted since.
-func Rerouted(r Reader, m *Message) bool {
+// Rerouted returns those of the recipients that have been rerouted since the message was loaded, if it is still queued.
+func Rerouted(r Reader, m *Message, recipients []uint32) (rerouted []uint32) {
 	st, _, ok := loadStatus(r, m.Accepted.ID)
-	return ok && !slices.Equal(st.hosts, m.Hosts)
+	for i, n := range recipients {
+		if ok && !st.hasRoutesOf(m, recipients[i:i+1]) {
+			rerouted = append(rerouted, n)
+		}
+	}
+	return rerouted
 }
 
 // PhaseOf returns the phase of recipient n of a queued message.

@@ -74,24 +74,43 @@ type openTotals struct {
 	row totalsRow
 }
 
+// totalsFor returns the change to the totals that counts a blind copy, or any other recipient.
+func (d *draft) totalsFor(isCopy bool) *totals.Counts {
+	if isCopy {
+		return &d.copyTotals
+	}
+	return &d.totals
+}
+
 // addRecipient adds a recipient to the message and counts it.
 func (d *draft) addRecipient(r Recipient) {
 	d.st.roster.Add(r)
-	d.totals.Accepted++
+	d.totalsFor(r.Copy).Accepted++
 }
 
 // complete gives a queued recipient its final phase and counts it.
 func (d *draft) complete(r *Recipient, phase Phase) {
 	r.Close(phase)
+	counts := d.totalsFor(r.Copy)
 	switch phase {
 	case Delivered:
-		d.totals.Delivered++
+		counts.Delivered++
 	case Removed:
-		d.totals.Removed++
+		counts.Removed++
 	case Expanded: // its replacements are counted instead
-		d.totals.Accepted--
+		counts.Accepted--
 	default:
-		d.totals.Failed++
+		counts.Failed++
+	}
+}
+
+// uncount takes back the removal or the bounce of a recipient. It ignores other phases.
+func (d *draft) uncount(phase Phase, isCopy bool) {
+	switch phase {
+	case Removed:
+		d.totalsFor(isCopy).Removed--
+	case Bounced:
+		d.totalsFor(isCopy).Failed--
 	}
 }
 
@@ -104,11 +123,13 @@ func (d *draft) uncountWithdrawn() {
 			recipients++
 		}
 	})
-	if d.totals.Removed == recipients {
+	if d.totals.Removed+d.copyTotals.Removed == recipients {
 		d.totals.Messages--
 	}
-	d.totals.Accepted -= d.totals.Removed
-	d.totals.Removed = 0
+	for _, counts := range []*totals.Counts{&d.totals, &d.copyTotals} {
+		counts.Accepted -= counts.Removed
+		counts.Removed = 0
+	}
 }
 
 // updateTotals adds a draft's changes to the daily totals. It must be called before the status is written.
@@ -124,13 +145,37 @@ func (ap *applier) updateTotals(d *draft) {
 			link.released = notBefore
 		}
 	}
-	if link.application == 0 || d.totals == (totals.Counts{}) || !ap.loadTotals(link.totalsID) {
+	if link.application == 0 || (d.totals == totals.Counts{} && d.copyTotals == totals.Counts{}) || !ap.loadTotals(link.totalsID) {
 		return
 	}
 	row := &ap.totals.row
 	row.Counts = row.Plus(d.totals.WithLatency(now.Sub(link.released)))
+	if d.copyTotals != (totals.Counts{}) {
+		ap.assignTotals(link.day, mail.RelayApplication()) // row is now the relay's
+		row.Counts = row.Plus(d.copyTotals.WithLatency(now.Sub(link.released)))
+	}
 	header.First = timeOrDefault(header.First, now)
 	header.Version++
+}
+
+// recoverTotalsLink returns the link that a completed message had, or the zero value if it was not counted.
+func (ap *applier) recoverTotalsLink(a *event.Accepted, at time.Time) totalsLink {
+	first := ap.shard.totals.First
+	if first.IsZero() || at.Before(first.Truncate(time.Second)) {
+		return totalsLink{}
+	}
+	link := totalsLink{released: at}
+	if a.NotBefore().After(at) {
+		link.released = a.NotBefore()
+	}
+	name := a.Originator().String()
+	for _, name := range []string{name, totals.OverflowName(name)} {
+		link.totalsID = totalsID{keys.DayOf(at), applicationNumber(name)}
+		if ap.loadTotals(link.totalsID) {
+			return link
+		}
+	}
+	return totalsLink{}
 }
 
 // assignTotals returns the row that counts an application's mail of a day, and creates it if necessary.

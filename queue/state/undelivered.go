@@ -153,8 +153,9 @@ func (d *draft) noteFailure(e event.Event) {
 	case *event.Expired:
 		add(e.Recipients, e.Attempt.Number)
 	case *event.Bounced:
+		selected := indexSet(e.Recipients)
 		d.st.roster.All(func(n uint32, r *Recipient) {
-			if r.Phase.IsQueued() {
+			if r.Phase.IsQueued() && (len(selected) == 0 || selected[n]) {
 				d.failed = append(d.failed, n)
 			}
 		})
@@ -264,10 +265,32 @@ func (ap *applier) endBounce(id mail.MessageID, e *event.BounceEnded, at time.Ti
 
 // applyDismissed applies a Dismissed event.
 func (ap *applier) applyDismissed(id mail.MessageID, e *event.Dismissed, at time.Time) Result {
-	if e.By != "" {
-		ap.releaseFailed(id, at)
+	var result Result
+	if len(e.Recipients) > 0 {
+		selected := indexSet(e.Recipients)
+		result = ap.releaseRecipients(id, func(n uint32) bool { return selected[n] })
+	} else {
+		if e.By != "" {
+			ap.releaseFailed(id, at)
+		}
+		result = ap.dismiss(id)
 	}
-	return ap.dismiss(id)
+	if result != Applied || !e.Recorded {
+		return result
+	}
+	if h, ok := ap.loadHistory(id, at); ok {
+		ap.appendHistory(h, []event.Event{e})
+	}
+	return Applied
+}
+
+// indexSet returns a list of recipients as a set.
+func indexSet(list []uint32) map[uint32]bool {
+	set := make(map[uint32]bool, len(list))
+	for _, n := range list {
+		set[n] = true
+	}
+	return set
 }
 
 // dismiss ends the retention of an undelivered message.

@@ -31,6 +31,8 @@ type ContentResult struct {
 	Gone []DiscardedRecipient
 	// Archives receive a journal report. There may be duplicates.
 	Archives []mail.Address
+	// CopyRules names the rules that have added a copy or an archive.
+	CopyRules []string
 	// Application is the first application name that a rule assigned, or "".
 	Application string
 	// Delay and Notes are as in Outcome.
@@ -117,6 +119,9 @@ func (result *ContentResult) applyOutcomes(m Message, outcomes []Outcome) {
 			if len(effects.To)+len(effects.Copies)+len(effects.Archives) > 0 {
 				result.addRule(effects.Rule)
 			}
+			if len(effects.Copies)+len(effects.Archives) > 0 && !slices.Contains(result.CopyRules, effects.Rule) {
+				result.CopyRules = append(result.CopyRules, effects.Rule)
+			}
 		}
 		result.addRule(o.Rule)
 		if o.Do == policy.Discard {
@@ -137,7 +142,7 @@ func (result *ContentResult) applyOutcomes(m Message, outcomes []Outcome) {
 	result.Letter.Treatments = actions.List
 	for _, a := range copies {
 		// The sender must not get DSNs about copies.
-		result.Letter.addRecipient(mail.Recipient{Address: a, Notify: mail.NotifyNever})
+		result.Letter.addRecipient(mail.Recipient{Address: a, Notify: mail.NotifyNever, Copy: true})
 	}
 	if len(result.Letter.Recipients) == 0 && len(result.Gone) > 0 {
 		result.Decision = policy.Decision{Do: policy.Discard, Rule: result.Gone[0].Rule}

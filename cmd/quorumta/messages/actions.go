@@ -18,7 +18,7 @@ import (
 type actionArgs struct {
 	console.Target
 	selection
-	IDs    []string `arg:"" optional:"" name:"id" help:"Message IDs. You can instead select messages with --search, or with flags such as --sender or --domain."`
+	IDs    []string `arg:"" optional:"" name:"id" help:"Message IDs. You can instead select messages with --search, or with flags such as --sender or --domain. A filter on recipients, such as --domain or --state, changes only the recipients that match it."`
 	All    bool     `help:"Apply to every message in the queue. Required unless you select messages by ID or with flags such as --sender."`
 	DryRun bool     `help:"Show which messages would change and which would be skipped, without changing anything. In JSON output, \"changed\" then counts the messages that would change."`
 	Why    string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
@@ -111,7 +111,7 @@ func withID(id mail.MessageID, err error) error {
 // formatResult returns the text output of a queue command. A dry run starts with the messages that would change.
 func formatResult(name string, done *api.Done) string {
 	if !done.DryRun {
-		return fmt.Sprintf("%s: %d messages", name, done.Changed)
+		return fmt.Sprintf("%s: %d messages", name, done.Changed) + formatPartial(done)
 	}
 	var text strings.Builder
 	if len(done.Messages) > 0 {
@@ -124,7 +124,22 @@ func formatResult(name string, done *api.Done) string {
 		}
 		fmt.Fprintf(&text, "and %d more%s\n", more, hint)
 	}
+	if done.PartialCount > 0 {
+		fmt.Fprintf(&text, "%d messages have other recipients, which are not listed and would not change\n", done.PartialCount)
+	}
 	fmt.Fprintf(&text, "%s would change %d messages of %d that match (dry run)", name, done.Changed, done.Matched)
+	return text.String()
+}
+
+// formatPartial returns a line for each message of which a command has changed only some recipients.
+func formatPartial(done *api.Done) string {
+	var text strings.Builder
+	for _, change := range done.Partial {
+		text.WriteString("\n" + console.OneLine(change.String()))
+	}
+	if more := done.PartialCount - len(done.Partial); more > 0 {
+		fmt.Fprintf(&text, "\nand only the selected recipients of %d more messages", more)
+	}
 	return text.String()
 }
 
@@ -138,7 +153,7 @@ func (c *holdCmd) Run(ctx context.Context, s console.Streams) error {
 type releaseCmd struct {
 	actionArgs
 	Restored  bool     `help:"Resume delivery of the mail that \"cluster restore\", \"recover\" or \"queue import\" paused: all of it, or only the messages that you select. Messages that are on hold stay on hold."`
-	Recipient []string `help:"Release only this recipient, which a policy rule has put on hold. Requires exactly one message ID. Can be repeated." placeholder:"ADDRESS"`
+	Recipient []string `help:"Release only this recipient, which a policy rule or an operator has put on hold by itself. Requires exactly one message ID. Can be repeated." placeholder:"ADDRESS"`
 }
 
 // Run releases held messages or recipients. With --restored, it resumes delivery of restored mail instead.

@@ -278,6 +278,8 @@ func formatEventDetails(e api.Event) string {
 	}
 	add("delegated to ", e.Helper)
 	add("as ", string(e.ResentAs))
+	add("into ", strings.Join(e.Into, ", "))
+	add("to ", strings.Join(e.Hosts, ", "))
 	add("by ", e.By)
 	add("because ", e.Reason)
 	return strings.Join(parts, "; ")

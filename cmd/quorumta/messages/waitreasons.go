@@ -116,6 +116,8 @@ func waitReason(m *api.Message, r *api.Recipient, now time.Time) string {
 	state := recipientState(m, r, now)
 	var reason string
 	switch {
+	case state == "held" && r.HeldBy != "":
+		reason = strings.TrimSuffix("put on hold by "+r.HeldBy+": "+r.HeldReason, ": ")
 	case state == "held" && r.State == "held":
 		reason = "held by a policy rule until released"
 	case state == "held" && m.HeldBy == "":

@@ -48,6 +48,8 @@ type Task struct {
 	Recipients []uint32       `json:"recipients"`
 	// Hosts is the message's routing override, which the helper's replica must have applied.
 	Hosts []string `json:"hosts,omitempty"`
+	// Reroutes is state.Message.Reroutes, which stands for the overrides of single recipients.
+	Reroutes uint32 `json:"reroutes,omitempty"`
 	// Router, NextHops and TLS describe the leader's route. The helper must use the same router and next hops, and
 	// require at least the same of each host. Older leaders omit NextHops.
 	Router   string          `json:"router,omitempty"`

@@ -22,6 +22,12 @@ type Done struct {
 	Matched int    `json:"matched"`
 	Changed int    `json:"changed"`
 	Skipped []Skip `json:"skipped,omitempty"`
+	// Partial names the changed recipients of the first messages whose other recipients were left as they were.
+	// PartialCount is the number of such messages.
+	Partial      []PartialChange `json:"partial,omitempty"`
+	PartialCount int             `json:"partial_count,omitempty"`
+	// NeedUpgrade lists the first skipped messages that can be changed once the cluster's upgrade is finished.
+	NeedUpgrade []mail.MessageID `json:"need_upgrade,omitempty"`
 	// Unknown is set if the command may have changed more than Changed says, or still may.
 	Unknown      bool `json:"unknown,omitempty"`
 	UnknownCount int  `json:"unknown_count,omitempty"`
@@ -50,8 +56,35 @@ type Skip struct {
 	IDs []mail.MessageID `json:"ids,omitempty"`
 }
 
-// maxSkippedIDs limits Skip.IDs.
-const maxSkippedIDs = 10
+// PartialChange is a message of which a command has changed only some recipients.
+type PartialChange struct {
+	ID mail.MessageID `json:"id"`
+	// Recipients lists the first of them, and Count is their number.
+	Recipients []string `json:"recipients"`
+	Count      int      `json:"count"`
+}
+
+// String returns the message ID and the recipients.
+func (p PartialChange) String() string {
+	text := string(p.ID) + ": only " + strings.Join(p.Recipients, ", ")
+	if more := p.Count - len(p.Recipients); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// Limits on Skip.IDs, Done.Partial, PartialChange.Recipients and Done.NeedUpgrade.
+const maxSkippedIDs, maxPartial, maxPartialRecipients, maxNeedUpgrade = 10, 1000, 20, 10_000
+
+// ErrNeedsUpgrade means that a command has skipped the messages in Done.NeedUpgrade.
+var ErrNeedsUpgrade = errors.New("a message that also has other recipients was skipped, because that needs format version 14; " +
+	"upgrade every node, run quorumta cluster upgrade finish, and repeat the command")
+
+// AddPartial notes the changed recipients of a message that also has others.
+func (d *Done) AddPartial(id mail.MessageID, recipients []string) {
+	first := slices.Clone(recipients[:min(len(recipients), maxPartialRecipients)])
+	d.Add(Done{Partial: []PartialChange{{id, first, len(recipients)}}, PartialCount: 1})
+}
 
 // Changed returns the result of a command that changed n items.
 func Changed(n int) *Done { return &Done{Matched: n, Changed: n, Count: n} }
@@ -80,6 +113,9 @@ func (d *Done) Add(o Done) {
 	d.Matched, d.Changed, d.Count, d.UnknownCount = d.Matched+o.Matched, d.Changed+o.Changed, d.Count+o.Count, d.UnknownCount+o.UnknownCount
 	d.Unknown, d.DryRun = d.Unknown || o.Unknown, d.DryRun || o.DryRun
 	d.Warnings, d.Messages, d.Left = append(d.Warnings, o.Warnings...), append(d.Messages, o.Messages...), append(d.Left, o.Left...)
+	d.Partial = append(d.Partial, o.Partial[:min(len(o.Partial), maxPartial-len(d.Partial))]...)
+	d.PartialCount += o.PartialCount
+	d.NeedUpgrade = append(d.NeedUpgrade, o.NeedUpgrade[:min(len(o.NeedUpgrade), maxNeedUpgrade-len(d.NeedUpgrade))]...)
 	if d.Error == "" {
 		d.Error = o.Error
 	}
@@ -102,6 +138,9 @@ func (d *Done) Notes() (lines []string) {
 		}
 		lines = append(lines, line)
 	}
+	if len(d.NeedUpgrade) > maxSkippedIDs {
+		lines = append(lines, "skipped until the upgrade is finished: "+strings.Trim(fmt.Sprint(d.NeedUpgrade), "[]"))
+	}
 	if d.UnknownCount > 0 {
 		lines = append(lines, fmt.Sprintf("%d with an unknown outcome", d.UnknownCount))
 	}
@@ -115,13 +154,15 @@ func (d *Done) Notes() (lines []string) {
 }
 
 // Err returns nil if the command finished, and otherwise an error that wraps ErrNoQuorum and, if the outcome is
-// unknown, ErrOutcomeUnknown.
+// unknown, ErrOutcomeUnknown. It returns ErrNeedsUpgrade if the command finished, but had to skip messages for that reason.
 func (d *Done) Err() error {
 	switch {
 	case d.Unknown:
 		return errmark.With(fmt.Errorf("for the rest, %w (%s)", ErrOutcomeUnknown, d.Error), ErrNoQuorum)
 	case d.Error != "":
 		return fmt.Errorf("%w (%s)", ErrNoQuorum, d.Error)
+	case len(d.NeedUpgrade) > 0:
+		return ErrNeedsUpgrade
 	}
 	return nil
 }

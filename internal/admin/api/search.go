@@ -20,6 +20,8 @@ type SearchRequest struct {
 	// Partial asks for the further messages that match if terms are taken as parts of names. The response has no
 	// Interpretation if no term can be one. A search of rejections returns both kinds of matches.
 	Partial bool `json:"partial,omitempty"`
+	// WithoutCopies hides the blind copies that the relay has added, as for a user who is limited to applications.
+	WithoutCopies bool `json:"without_copies,omitempty"`
 }
 
 // Search is a page of search results, newest first.
@@ -62,6 +64,11 @@ type Found struct {
 	Next *Time `json:"next,omitempty"`
 	// Queued is set if a recipient that the query names is still queued, even if State describes another one.
 	Queued bool `json:"queued,omitempty"`
+	// MayBeDelivered is set if State is removed or bounced, but the outcome of a delivery attempt is unknown.
+	MayBeDelivered bool `json:"may_be_delivered,omitempty"`
+	// Resent is set if an operator has resent the message, and Dismissed if one has dismissed it as a dead letter.
+	Resent    bool `json:"resent,omitempty"`
+	Dismissed bool `json:"dismissed,omitempty"`
 	// Owner is the application that the message belongs to.
 	Owner string `json:"owner,omitempty"`
 	// Tags are those that the sending application attached.

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Selection selects queued messages. A message must satisfy all fields that are present. A node rejects a field
-// that is present but empty, and one that it does not know.
+// Selection selects queued messages. A message must satisfy all fields that are present, and an action changes
+// only the recipients that do. A node rejects a field that is present but empty, and one that it does not know.
 type Selection struct {
 	// Query is a search query, and Zone the time zone of its times; see SearchRequest.
 	Query string `json:"query,omitempty"`
@@ -29,6 +29,12 @@ type Selection struct {
 	EncryptionKey string `json:"encryption_key,omitempty"`
 	// If is a CEL expression.
 	If string `json:"if,omitempty"`
+}
+
+// Matching restricts an action on one message to the recipients that a search query is about. Periods in the query are
+// ignored.
+type Matching struct {
+	MatchingQuery string `json:"matching,omitempty"`
 }
 
 // Empty reports whether the selection has no filter.

@@ -160,8 +160,8 @@ type Message struct {
 // Recipient is a recipient and its delivery state.
 type Recipient struct {
 	Address string `json:"address"`
-	// State is pending, in_flight, delivered, failed, expired, removed, bounced, expanded, or held (by a rule,
-	// until an operator releases it).
+	// State is pending, in_flight, delivered, failed, expired, removed, bounced, expanded, or held (by a rule or
+	// by HeldBy, until an operator releases it).
 	State string `json:"state"`
 	Due   *Time  `json:"due,omitempty"`
 	Tries uint32 `json:"tries,omitempty"`
@@ -182,6 +182,13 @@ type Recipient struct {
 	InDoubtAttempts uint32 `json:"doubts,omitempty"`
 	// PolicyActions are the policy actions that apply to it.
 	PolicyActions []PolicyAction `json:"treatments,omitempty"`
+	// HeldBy and HeldReason are set if an operator holds this recipient alone.
+	HeldBy     string `json:"held_by,omitempty"`
+	HeldReason string `json:"held_why,omitempty"`
+	// ReroutedTo lists the next hops to which an operator has rerouted it.
+	ReroutedTo []string `json:"rerouted_to,omitempty"`
+	// Index is its index in the queue, which only the node knows.
+	Index uint32 `json:"-"`
 }
 
 // WaitReason is why a recipient has not been delivered, and what comes next.
@@ -242,10 +249,11 @@ type RecipientState struct {
 type ActionRequest struct {
 	Action Action         `json:"act"`
 	ID     mail.MessageID `json:"id,omitempty"`
-	// Recipients restricts a release to these recipients, which a rule has held. Other actions do not accept
+	// Recipients restricts a release to these recipients, which are held individually. Other actions do not accept
 	// it.
 	Recipients []string `json:"recipients,omitempty"`
 	Selection
+	Matching
 	// All must be set if there is neither an ID nor a selection.
 	All    bool   `json:"all,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
@@ -257,6 +265,7 @@ type ActionRequest struct {
 type BounceRequest struct {
 	ID mail.MessageID `json:"id,omitempty"`
 	Selection
+	Matching
 	All    bool   `json:"all,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
 	By     string `json:"by"`
@@ -268,6 +277,9 @@ type BounceRequest struct {
 type RerouteRequest struct {
 	ID mail.MessageID `json:"id,omitempty"`
 	Selection
+	Matching
+	// Retry also makes the rerouted recipients due. It requires ID.
+	Retry  bool     `json:"retry,omitempty"`
 	All    bool     `json:"all,omitempty"`
 	DryRun bool     `json:"dry_run,omitempty"`
 	Hosts  []string `json:"hosts,omitempty"`

@@ -25,6 +25,8 @@ type message struct {
 	// domains holds the recipients' domains by index. open approximates the number of unfinished recipients.
 	domains []string
 	open    int
+	// copies holds the indexes of its blind copies, which count as the relay's mail.
+	copies map[uint32]bool
 }
 
 // Limits on the counter's caches. Messages that are not cached are read from the shard's state.
@@ -170,9 +172,10 @@ func (c *counter) countRecord(s *bucket, r *state.Record, m *message) {
 	case *event.Accepted:
 		m.eachOriginRow(s, func(row *Row) {
 			row[Messages]++
-			row[Recipients] += uint64(len(m.domains))
+			row[Recipients] += uint64(len(m.domains) - len(m.copies))
 			row[Bytes] += uint64(e.Size)
 		})
+		c.addCopies(s, len(m.copies), Recipients)
 		m.eachDomain(func(domain string, recipients int) {
 			row := s.row(Name{Domain, domain})
 			row[Messages]++
@@ -205,7 +208,16 @@ func (c *counter) countOutcome(s *bucket, m *message, recipients []uint32, host 
 			row[i] += uint64(n)
 		}
 	}
-	m.eachOriginRow(s, func(row *Row) { add(row, len(recipients)) })
+	copies := 0
+	for _, n := range recipients {
+		if m.copies[n] {
+			copies++
+		}
+	}
+	if copies < len(recipients) {
+		m.eachOriginRow(s, func(row *Row) { add(row, len(recipients)-copies) })
+	}
+	c.addCopies(s, copies, numbers...)
 	if host != "" {
 		add(s.row(c.internName(Host, host)), len(recipients))
 	}
@@ -214,6 +226,29 @@ func (c *counter) countOutcome(s *bucket, m *message, recipients []uint32, host 
 			add(s.row(Name{Domain, m.domains[n]}), 1)
 		}
 	}
+}
+
+// addCopies adds blind copies to the given columns of the rows for all mail and for the relay's own.
+func (c *counter) addCopies(s *bucket, copies int, numbers ...int) {
+	if copies == 0 {
+		return
+	}
+	for _, name := range []Name{{}, c.internOwner(mail.RelayApplication())} {
+		for _, i := range numbers {
+			s.row(name)[i] += uint64(copies)
+		}
+	}
+}
+
+// markCopy notes whether the recipient with an index is a blind copy.
+func (m *message) markCopy(index int, isCopy bool) {
+	if !isCopy {
+		return
+	}
+	if m.copies == nil {
+		m.copies = map[uint32]bool{}
+	}
+	m.copies[uint32(index)] = true
 }
 
 // eachOriginRow calls f with the row for all mail and the rows for the message's client, login, sender and
@@ -277,6 +312,7 @@ func (c *counter) cacheMessage(r *state.Record) {
 	}
 	for i := range a.Envelope.Recipients {
 		m.domains = append(m.domains, c.internName(Domain, a.Envelope.Recipients[i].Address.Domain).Text)
+		m.markCopy(i, a.Envelope.Recipients[i].Copy)
 	}
 	c.messages[mail.MessageID(strings.Clone(string(r.ID)))] = m
 }
@@ -289,23 +325,26 @@ func (c *counter) addRecipients(r *state.Record) {
 		return
 	}
 	var before uint32
-	var more []string
+	var more []mail.Recipient
 	switch e := r.Event.(type) {
 	case *event.Expanded:
 		before = e.Count
 		for i := range e.Into {
-			more = append(more, c.internName(Domain, e.Into[i].Address.Domain).Text)
+			more = append(more, e.Into[i].Recipient)
 		}
 	case *event.Edited:
 		before = e.Count
 		for i := range e.Add {
-			more = append(more, c.internName(Domain, e.Add[i].Address.Domain).Text)
+			more = append(more, e.Add[i].Recipient)
 		}
 	}
 	if before > 0 && int(before) < len(m.domains) {
 		m.domains = m.domains[:before]
 	}
-	m.domains = append(m.domains, more...)
+	for _, r := range more {
+		m.markCopy(len(m.domains), r.Copy)
+		m.domains = append(m.domains, c.internName(Domain, r.Address.Domain).Text)
+	}
 	m.open += len(more)
 	c.recipients += len(more)
 }

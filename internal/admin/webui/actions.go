@@ -49,13 +49,10 @@ var messageActions = map[string]messageAction{
 		},
 	},
 	"reroute": {
-		verb: "Reroute", done: "Rerouted", effect: "All remaining recipients are delivered through the hosts that you enter, regardless of the configured routers." + rerouteTLSNote, needsReason: true, hint: "Other operators can read this later.",
+		verb: "Reroute", done: "Rerouted", effect: "The mail is delivered through the hosts that you enter, regardless of the configured routers." + rerouteTLSNote, needsReason: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
-			done, err := c.Reroute(ctx, api.RerouteRequest{ID: id, Hosts: strings.Fields(strings.ReplaceAll(f.Get("hosts"), ",", " ")), Reason: f.Get("why")})
-			if err == nil && len(done.Skipped) == 0 {
-				_, _ = operate(ctx, c, api.ActionRetry, id, f) // otherwise the next scheduled attempt uses the new route
-			}
-			return done, err
+			hosts := strings.Fields(strings.ReplaceAll(f.Get("hosts"), ",", " "))
+			return c.Reroute(ctx, api.RerouteRequest{ID: id, Matching: matching(f), Hosts: hosts, Retry: true, Reason: f.Get("why")})
 		},
 	},
 	"edit": {
@@ -71,7 +68,7 @@ var messageActions = map[string]messageAction{
 	"bounce": {
 		verb: "Bounce", done: "Bounced", effect: "The mail is returned to its sender with a bounce message. This cannot be undone.", destructive: true, needsReason: true, hint: "Senders see this text in the bounce message.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
-			return c.Bounce(ctx, api.BounceRequest{ID: id, Reason: f.Get("why")})
+			return c.Bounce(ctx, api.BounceRequest{ID: id, Matching: matching(f), Reason: f.Get("why")})
 		},
 	},
 	"remove": {
@@ -87,8 +84,11 @@ var actionOrder = []string{"retry", "hold", "release", "reroute", "edit", "bounc
 
 // operate applies a queue action to one message, with the reason from the form.
 func operate(ctx context.Context, c *api.Client, action api.Action, id mail.MessageID, f url.Values) (api.Done, error) {
-	return c.ApplyAction(ctx, api.ActionRequest{Action: action, ID: id, Reason: f.Get("why")})
+	return c.ApplyAction(ctx, api.ActionRequest{Action: action, ID: id, Matching: matching(f), Reason: f.Get("why")})
 }
+
+// matching returns the search that selected the messages of a form, which also restricts their recipients.
+func matching(f url.Values) api.Matching { return api.Matching{MatchingQuery: f.Get("matching")} }
 
 // parseRecipientEdit builds an edit request by comparing the form's original and edited recipient lists. It
 // pairs removed and added addresses as replacements.
@@ -122,7 +122,7 @@ func uniqueLines(text string) (all []string) {
 func actionButtons(m presenter.Message) (buttons []presenter.Button) {
 	for _, name := range actionOrder {
 		d := messageActions[name]
-		if m.Held && (name == "hold" || name == "retry") || !m.Held && name == "release" {
+		if m.Held && (name == "hold" || name == "retry") || !m.Held && !m.PartlyHeld && name == "release" {
 			continue
 		}
 		text := d.verb + "…"
@@ -160,6 +160,8 @@ type selection struct {
 	// completed counts matches that have left the queue. more is set if the selection was cut off at maxSelected.
 	completed int
 	more      bool
+	// several counts the selected messages that have more than one recipient.
+	several int
 	// missing lists the shards that did not respond, and why.
 	missing []string
 	senders map[string]int
@@ -208,6 +210,9 @@ func selectMessages(v *visit) (m selection, err error) {
 			}
 			m.ids = append(m.ids, string(f.ID))
 			m.senders[f.From]++
+			if f.Recipients > 1 {
+				m.several++
+			}
 			if m.last.IsZero() {
 				m.last = f.At.Time
 			}
@@ -287,6 +292,9 @@ func (s *Server) actionForm(v *visit, errorText string) (page, error) {
 		}
 		return page{name: "act", title: d.verb, navEntry: "Messages", main: f}, nil
 	}
+	if m.one == nil {
+		f.Hidden = append(f.Hidden, field{Name: "matching", Value: v.FormValue("q")})
+	}
 	f.Fields = actionFields(v, name, d, pendingRecipients(m.one))
 	if name == "edit" {
 		f.Hidden = append(f.Hidden, field{Name: "before", Value: pendingRecipients(m.one)})
@@ -346,6 +354,9 @@ func selectionFacts(v *visit, d messageAction, m *selection) (all []presenter.Fa
 			text = presenter.Of(text, "; most are from ", presenter.Untrusted(busiest), " (", presenter.Count(uint64(highest)), ")")
 		}
 		all = append(all, presenter.Fact{Label: "Selected", Text: presenter.Of(text, ". ", presenter.TextLink(presenter.SearchURL(v.FormValue("q")), "View messages"))})
+		if m.several > 0 {
+			all = append(all, presenter.Fact{Label: "Recipients", Text: presenter.Of("If the search names recipients, hosts, replies or states, only the matching recipients of each message are affected")})
+		}
 		period := "between " + v.clock.At(m.first) + " and " + v.clock.At(m.last)
 		if v.clock.At(m.first) == v.clock.At(m.last) {
 			period = v.clock.In(m.last)

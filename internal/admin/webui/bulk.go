@@ -31,6 +31,11 @@ type BulkProgress struct {
 	Left map[string]int
 	// Unknown counts those among them on which it may have taken effect anyway.
 	Unknown int
+	// Partial names the first messages of which it has changed only some recipients, and PartialCount counts them all.
+	Partial      []api.PartialChange `json:"partial,omitempty"`
+	PartialCount int                 `json:"partial_count,omitempty"`
+	// NeedUpgrade names the first messages that it has skipped because the cluster's upgrade is not finished.
+	NeedUpgrade []mail.MessageID `json:"need_upgrade,omitempty"`
 	// One is the message ID if only one message is selected.
 	One  string
 	Over bool
@@ -47,6 +52,8 @@ const (
 	bulkConcurrency = 16
 	// maxReasons limits the distinct failure reasons that are kept.
 	maxReasons = 20
+	// maxNamed limits the messages that a result names.
+	maxNamed = 50
 	// bulkWait is how long a request waits for its action before it redirects to a progress page.
 	bulkWait = 3 * time.Second
 )
@@ -101,6 +108,7 @@ func (w *bulkJobs) recordResult(work *BulkProgress, done api.Done, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	work.Tried++
+	work.addDetails(done)
 	var reason string
 	switch {
 	case err != nil:
@@ -117,6 +125,30 @@ func (w *bulkJobs) recordResult(work *BulkProgress, done api.Done, err error) {
 		reason = "other errors; see the node’s log"
 	}
 	work.Left[reason]++
+}
+
+// addDetails notes the messages that a request has changed in part, or could not change yet.
+func (p *BulkProgress) addDetails(done api.Done) {
+	p.Partial = append(p.Partial, done.Partial[:min(len(done.Partial), maxNamed-len(p.Partial))]...)
+	p.PartialCount += done.PartialCount
+	p.NeedUpgrade = append(p.NeedUpgrade, done.NeedUpgrade[:min(len(done.NeedUpgrade), maxNamed-len(p.NeedUpgrade))]...)
+}
+
+// describeDetails returns a line for each message that addDetails has noted.
+func (p *BulkProgress) describeDetails() (lines []presenter.Line) {
+	link := func(id mail.MessageID) presenter.Piece {
+		return presenter.TextLink(presenter.MessageURL(string(id)), string(id))
+	}
+	for _, change := range p.Partial {
+		lines = append(lines, presenter.Of(link(change.ID), presenter.Untrusted(strings.TrimPrefix(change.String(), string(change.ID)))))
+	}
+	if more := p.PartialCount - len(p.Partial); more > 0 {
+		lines = append(lines, presenter.Of("Only the matching recipients were changed in another ", presenter.Messages(uint64(more)), "."))
+	}
+	for _, id := range p.NeedUpgrade {
+		lines = append(lines, presenter.Of(link(id), " was skipped until the upgrade is finished."))
+	}
+	return lines
 }
 
 // finish marks work as complete.
@@ -136,6 +168,7 @@ func (w *bulkJobs) finishWith(work *BulkProgress, done api.Done) {
 	work.Tried = done.Matched - done.UnknownCount
 	work.Unknown = done.UnknownCount
 	work.Error = done.Error
+	work.addDetails(done)
 	work.Over = true
 }
 
@@ -262,6 +295,7 @@ func (s *Server) progressPage(v *visit) (page, error) {
 	if work.Error != "" {
 		main.Notes = []presenter.Line{presenter.Of("The action did not finish, and can be repeated: ", presenter.Reported(work.Error))}
 	}
+	main.Notes = append(main.Notes, work.describeDetails()...)
 	if !work.Over {
 		main.Headline = presenter.Of(d.done, " so far: ", presenter.Count(uint64(done)), " of ", presenter.Messages(uint64(work.All)))
 		main.Notes = []presenter.Line{presenter.Of("The action continues if you leave this page.")}

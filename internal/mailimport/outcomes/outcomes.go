@@ -39,7 +39,8 @@ func Of(history []state.Record, unreported []uint32) (events []event.Event) {
 		case *event.Expanded, *event.Edited:
 			events = append(events, e)
 		case *event.Bounced:
-			if len(unreported) == 0 {
+			dropFailed(e.Recipients)
+			if len(unreported)+len(e.Recipients) == 0 {
 				events = append(events, &event.Removed{})
 			}
 		case *event.Removed:

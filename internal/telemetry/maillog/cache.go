@@ -42,8 +42,11 @@ func (m *messageState) recipientAt(n uint32) (address, original string) {
 	return r.address, original
 }
 
-// pendingRecipients returns the indexes of the recipients that have no final outcome.
-func (m *messageState) pendingRecipients() []uint32 {
+// bouncedRecipients returns the recipients that e names, or else those that have no final outcome.
+func (m *messageState) bouncedRecipients(e *event.Bounced) []uint32 {
+	if len(e.Recipients) > 0 {
+		return e.Recipients
+	}
 	var list []uint32
 	for n := range m.to {
 		if m.to[n].open {
@@ -85,6 +88,8 @@ func (m *messageState) apply(r state.Record) {
 	case *event.Delivered:
 		m.markDone(e.Recipients)
 	case *event.Failed:
+		m.markDone(e.Recipients)
+	case *event.Bounced:
 		m.markDone(e.Recipients)
 	case *event.Expired:
 		m.markDone(e.Recipients)

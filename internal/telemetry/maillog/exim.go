@@ -68,13 +68,18 @@ func (ef eximFormat) eventLines(m *messageState, r state.Record) []logLine {
 			emit("=> :blackhole: <%s> R=%s", eximRecipient(m, e.Recipient), escapeWord(e.Router))
 		}
 	case *event.Bounced:
-		for _, n := range m.pendingRecipients() {
+		for _, n := range m.bouncedRecipients(e) {
 			emit("** %s: delivery cancelled by administrator", eximRecipient(m, n))
 		}
 	case *event.Removed:
 		emit("removed by %s", escapeWord(e.By))
 	case *event.Held:
-		emit("frozen by %s", escapeWord(cmp.Or(e.By, ownProgram)))
+		if len(e.Recipients) == 0 {
+			emit("frozen by %s", escapeWord(cmp.Or(e.By, ownProgram)))
+		}
+		for _, n := range e.Recipients {
+			emit("address <%s> held by %s", eximRecipient(m, n), escapeWord(cmp.Or(e.By, ownProgram)))
+		}
 	case *event.Released:
 		emit("unfrozen by %s", escapeWord(cmp.Or(e.By, ownProgram)))
 	case *event.Edited:

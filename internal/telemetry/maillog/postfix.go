@@ -77,9 +77,14 @@ func (p postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
 			outcomes([]uint32{e.Recipient}, &event.Attempt{Reply: mail.Reply{Text: "discarded"}}, "sent")
 		}
 	case *event.Bounced:
-		outcomes(m.pendingRecipients(), &event.Attempt{Reply: mail.Reply{Enhanced: "5.0.0", Text: "returned by " + e.By + ": " + e.Why}}, "bounced")
+		outcomes(m.bouncedRecipients(e), &event.Attempt{Reply: mail.Reply{Enhanced: "5.0.0", Text: "returned by " + e.By + ": " + e.Why}}, "bounced")
 	case *event.Held:
-		emit("postsuper", "placed on hold")
+		if len(e.Recipients) == 0 {
+			emit("postsuper", "placed on hold")
+		}
+		for _, n := range e.Recipients {
+			emit("postsuper", "to=<%s>, placed on hold", postfixRecipient(m, n))
+		}
 	case *event.Released:
 		emit("postsuper", "released from hold")
 	case *event.Doubted:

@@ -63,7 +63,13 @@ type Query struct {
 	// Partial asks for the messages that match only if terms are taken as parts of names; see Term.IsPartOf. It
 	// has no search syntax, so no command can select mail with it.
 	Partial bool `json:"partial,omitempty"`
+	// WithoutCopies hides blind copies even without a Scope.
+	WithoutCopies bool `json:"without_copies,omitempty"`
 }
+
+// HidesCopies reports whether the query is that of a team or an application, which cannot see the blind copies that
+// the relay adds to its mail.
+func (q Query) HidesCopies() bool { return q.Scope != nil || q.WithoutCopies }
 
 // Scope is a set of applications. A nil Scope has all of them, and one without Apps has none.
 type Scope struct {

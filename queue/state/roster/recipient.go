@@ -21,7 +21,7 @@ const (
 	Removed   Phase = 5
 	Bounced   Phase = 6
 	Expanded  Phase = 7
-	Held      Phase = 8 // held by a policy rule until released; format version 7
+	Held      Phase = 8 // held until released, by a policy rule unless it has a Hold; format version 7
 )
 
 // IsQueued reports whether the recipient is still queued: pending, in flight or held.
@@ -52,7 +52,29 @@ type Recipient struct {
 	Origin
 	// Expansion is set once this recipient has been expanded, fully or in part.
 	Expansion *Expansion
+	// Hold is set while an operator holds this recipient alone. It is then Held, or still InFlight.
+	Hold *Hold `json:",omitzero"`
+	// Reroute is set if an operator has rerouted this recipient alone.
+	Reroute *Reroute `json:",omitzero"`
 }
+
+// Hold is an operator's hold of one recipient. It is immutable.
+type Hold struct{ By, Why string }
+
+// Reroute is an operator's routing override for one recipient. It is immutable.
+type Reroute struct{ Hosts []string }
+
+// Requeue ends the recipient's attempt, if it has one, and sets the time of the next.
+func (r *Recipient) Requeue(due time.Time) {
+	r.Phase = Pending
+	if r.Hold != nil {
+		r.Phase = Held
+	}
+	r.Due = due
+}
+
+// IsQuarantined reports whether a policy rule holds the recipient.
+func (r *Recipient) IsQuarantined() bool { return r.Phase == Held && r.Hold == nil }
 
 // Origin describes a recipient that was not in the original envelope.
 type Origin struct {
@@ -74,6 +96,7 @@ type Expansion struct {
 func (r *Recipient) Close(phase Phase) {
 	r.Phase = phase
 	r.Due = time.Time{}
+	r.Hold = nil
 }
 
 // MaxReplyText is how many bytes of a reply's text the status stores. The history has the full text.

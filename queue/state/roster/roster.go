@@ -138,6 +138,27 @@ func describeProgress(f *codec.Fields, r *Recipient) {
 	codec.String(f, 14, &r.Item)
 	describeExpansion(f, r)
 	f.Bool(16, &r.Apart)
+	describeOverrides(f, r)
+}
+
+// describeOverrides encodes or decodes a recipient's Hold and Reroute, of format version 14. It allocates only those
+// that are present.
+func describeOverrides(f *codec.Fields, r *Recipient) {
+	held := r.Hold != nil
+	f.Bool(17, &held)
+	if held && f.Reading() {
+		r.Hold = new(Hold)
+	}
+	if held {
+		codec.String(f, 18, &r.Hold.By)
+		codec.String(f, 19, &r.Hold.Why)
+	}
+	if f.Reading() && f.Next() == 20 {
+		r.Reroute = new(Reroute)
+	}
+	if r.Reroute != nil {
+		codec.Strings(f, 20, &r.Reroute.Hosts)
+	}
 }
 
 // describeExpansion encodes or decodes a recipient's Expansion. It allocates only if there is one, which is

@@ -8,29 +8,35 @@ import (
 
 // addActionRow adds the timeline row for an acceptance, alias expansion or operator action.
 func (t *timelineBuilder) addActionRow(e *api.Event, subject Line) {
+	actor := describeActor(e)
+	if e.Recipient != "" {
+		actor = Of("For ", subject, ", ", lowerFirst(actor))
+	}
 	switch e.Event {
 	case "accepted":
 		t.addAccepted(e)
 	case "expanded":
 		t.appendRow(e, expanded, Of(subject, " is an alias for ", newRecipients(e)))
 	case "held":
-		t.appendRow(e, held, describeActor(e))
+		t.appendRow(e, held, actor)
 	case "released", "resumed":
-		t.appendRow(e, released, describeActor(e))
+		t.appendRow(e, released, actor)
 	case "removed":
-		t.appendRow(e, removed, Of(describeActor(e), ". The sender was not notified"))
+		t.appendRow(e, removed, Of(actor, ". The sender was not notified"))
 	case "bounced":
-		t.appendRow(e, bounced, describeActor(e))
+		t.appendRow(e, bounced, actor)
+	case "dismissed":
+		t.appendRow(e, dismissed, Of(actor, ". The dead letter was deleted"))
 	case "resent":
 		t.appendRow(e, resent, Of("As ", TextLink(MessageURL(string(e.ResentAs)), "a new message"), ", ", lowerFirst(describeActor(e))))
 	case "retried":
-		t.appendRow(e, retried, Of("Requested ", lowerFirst(describeActor(e))))
+		t.appendRow(e, retried, Of("Requested ", lowerFirst(actor)))
 	case "rerouted":
 		if len(e.Hosts) == 0 {
-			t.appendRow(e, rerouted, Of("Normal routing restored ", lowerFirst(describeActor(e))))
+			t.appendRow(e, rerouted, Of("Normal routing restored ", lowerFirst(actor)))
 			return
 		}
-		t.appendRow(e, rerouted, Of("To ", Untrusted(strings.Join(e.Hosts, ", ")), ", ", lowerFirst(describeActor(e))))
+		t.appendRow(e, rerouted, Of("To ", Untrusted(strings.Join(e.Hosts, ", ")), ", ", lowerFirst(actor)))
 	case "edited":
 		t.addEdited(e, subject)
 	}

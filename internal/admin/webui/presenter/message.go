@@ -25,6 +25,8 @@ type Message struct {
 	RouteOf string
 	// Open means that the message is still queued, and Held that it must be released first.
 	Open, Held bool
+	// PartlyHeld means that a recipient is held.
+	PartlyHeld bool
 	// StatusSummary is a summary that can be sent to a customer.
 	StatusSummary string
 	Failure       FailureDetails
@@ -61,6 +63,7 @@ func MessageOf(c Clock, id mail.MessageID, show *api.Show, expandRepeats bool) M
 	m := Message{ID: id, Open: show.Message != nil, Held: show.Message != nil && (show.Message.Held || show.Message.Restored)}
 	m.Rows = Timeline(c, id, show.History, expandRepeats)
 	if show.Message != nil {
+		m.PartlyHeld = len(f.inState("held")) > 0
 		m.Next = upcomingRows(c, show.Message)
 		m.Headline, m.Detail = queuedHeadline(c, show.Message, f)
 		m.Detail = Of(recentRetryNote(c, show.History), m.Detail)
@@ -298,7 +301,7 @@ func waitHeadline(c Clock, r *api.Recipient, recipients Line) Line {
 	}
 	switch {
 	case r.State == "held":
-		return Of("Held by a rule for ", recipients)
+		return Of("Held by ", Untrusted(cmp.Or(r.HeldBy, "a rule")), " for ", recipients)
 	case r.State == "in_flight":
 		return Of("Being sent to ", recipients)
 	case description == "key":

@@ -1,0 +1,35 @@
+package event
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/mail"
+)
+
+// copyRulePrefix starts the markers that CopyRule returns.
+const copyRulePrefix = "(copies) "
+
+// CopyRule returns the marker in Accepted.Rules for a policy rule that has added a blind copy or a journal report.
+func CopyRule(name string) string { return copyRulePrefix + name }
+
+// CopyRules returns the names of the rules that have added a blind copy or a journal report.
+func (a *Accepted) CopyRules() (names []string) {
+	for _, marker := range a.Rules {
+		if name, ok := strings.CutPrefix(marker, copyRulePrefix); ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// HasCopies reports whether the envelope has a blind copy.
+func (a *Accepted) HasCopies() bool {
+	return slices.ContainsFunc(a.Envelope.Recipients, func(r mail.Recipient) bool { return r.Copy })
+}
+
+// IsOnlyCopies reports whether all recipients of the envelope are blind copies, as when one has been resent.
+func (a *Accepted) IsOnlyCopies() bool {
+	to := a.Envelope.Recipients
+	return len(to) > 0 && !slices.ContainsFunc(to, func(r mail.Recipient) bool { return !r.Copy })
+}

@@ -1,0 +1,92 @@
+package event
+
+import "slices"
+
+// RecipientsVersion is the first format version that allows actions on single recipients and Returned.Late. Before
+// it, Downgrade removes mail.Recipient.Copy, Accepted.Omitted, Delivered.Prevails, Edited.Removal and the record of a
+// dismissal.
+const RecipientsVersion = 14
+
+// ActionRecipients returns the recipients to which an operator's action is restricted. It returns nil for an action
+// on the whole message, and for other events.
+func ActionRecipients(ev Event) []uint32 {
+	switch e := ev.(type) {
+	case *Held:
+		return e.Recipients
+	case *Released:
+		return e.Recipients
+	case *Retried:
+		return e.Recipients
+	case *Rerouted:
+		return e.Recipients
+	case *Bounced:
+		return e.Recipients
+	case *Dismissed:
+		return e.Recipients
+	}
+	return nil
+}
+
+// needsRecipientsVersion reports whether an event uses a field of RecipientsVersion that cannot be omitted.
+func needsRecipientsVersion(ev Event) bool {
+	switch e := ev.(type) {
+	case *Released:
+		return e.Exempt
+	case *Returned:
+		return e.Late
+	}
+	return len(ActionRecipients(ev)) > 0
+}
+
+// withoutRecipientsFields returns g without the optional fields of RecipientsVersion. It does not modify the events
+// of g.
+func withoutRecipientsFields(g Group) Group {
+	for i, ev := range g.Events {
+		if plain := withoutRecipientsMarks(ev); plain != ev {
+			g.Events = slices.Clone(g.Events)
+			g.Events[i] = plain
+		}
+	}
+	return g
+}
+
+// withoutRecipientsMarks returns a copy of ev without the optional fields of RecipientsVersion, or ev if it uses none.
+func withoutRecipientsMarks(ev Event) Event {
+	switch e := ev.(type) {
+	case *Accepted:
+		if e.HasCopies() || len(e.Omitted) > 0 || e.MoreOmitted > 0 {
+			plain := *e
+			plain.Omitted = nil
+			plain.MoreOmitted = 0
+			plain.Envelope.Recipients = slices.Clone(e.Envelope.Recipients)
+			for i := range plain.Envelope.Recipients {
+				plain.Envelope.Recipients[i].Copy = false
+			}
+			return &plain
+		}
+	case *Expanded:
+		plain := *e
+		plain.Into = slices.Clone(e.Into)
+		for i := range plain.Into {
+			plain.Into[i].Copy = false
+		}
+		return &plain
+	case *Edited:
+		plain := *e
+		plain.Removal = false
+		plain.Add = slices.Clone(e.Add)
+		for i := range plain.Add {
+			plain.Add[i].Copy = false
+		}
+		return &plain
+	case *Delivered:
+		if e.Prevails {
+			plain := *e
+			plain.Prevails = false
+			return &plain
+		}
+	case *Dismissed:
+		return &Dismissed{By: e.By, Recipients: e.Recipients}
+	}
+	return ev
+}

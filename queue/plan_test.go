@@ -1,0 +1,152 @@
+package queue
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/search/words"
+	"quorumta/queue/state"
+)
+
+// must fails the test if err is not nil.
+func (h *testQueue) must(err error) {
+	h.t.Helper()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// deferTwo queues a message for a@gone.example and b@stay.example, which different hosts have deferred for an hour.
+func (h *testQueue) deferTwo() mail.MessageID {
+	h.t.Helper()
+	id := h.submit([]byte("x\r\n"), "a@gone.example", "b@stay.example")
+	for n, name := range []string{"gone", "stay"} {
+		attempt := event.Attempt{Host: "mx." + name + ".example", Reply: mail.Reply{Code: 450, Text: name + " busy"}}
+		deferred := &event.Deferred{Recipients: []uint32{uint32(n)}, Attempt: attempt, Error: event.ErrorRecipient, Due: h.clock.Now().Add(time.Hour)}
+		h.must(h.Resolve(h.t.Context(), Outcome{ID: id, Events: []event.Event{deferred}}))
+	}
+	return id
+}
+
+// describeRecipients returns the state and the routing override of each recipient of a queued message.
+func (h *testQueue) describeRecipients(id mail.MessageID) string {
+	h.t.Helper()
+	m, err := h.Queued(h.t.Context(), id)
+	h.must(err)
+	var list []string
+	for n := range m.Recipients {
+		r := &m.Recipients[n]
+		name := r.Phase.String()
+		switch {
+		case r.Phase.IsQueued() && (m.Suspended || state.IsPaused(r)):
+			name = "restored"
+		case r.Phase.IsQueued() && m.Held:
+			name = "held"
+		case r.Phase == state.Pending && r.Due.After(h.clock.Now().Add(time.Minute)):
+			name = "deferred"
+		}
+		list = append(list, name+strings.Join(append([]string{""}, m.HostsOf(uint32(n))...), ">"))
+	}
+	return strings.Join(list, " ")
+}
+
+// changeAll applies a change, and returns its effects.
+func (h *testQueue) changeAll(c Change, s Selection) (effects []Effect) {
+	h.t.Helper()
+	c.By = "op"
+	h.must(h.ChangeAll(h.t.Context(), c, s, func(e Effect) { effects = append(effects, e) }))
+	return effects
+}
+
+func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
+	reroute := Change{Act: ActionReroute, Hosts: []string{"new"}}
+	for _, level := range []int{13, event.Newest} {
+		h := open(t, 1, Options{Level: func() int { return level }})
+		h.awaitLeader()
+		for _, c := range []struct {
+			whole, change Change // whole is applied to the whole message first
+			before, after string
+		}{
+			{Change{}, Change{Act: ActionRemove}, "", "removed deferred"},
+			{Change{}, Change{Act: ActionHold}, "deferred deferred", "held deferred"},
+			{Change{}, Change{Act: ActionRetry}, "deferred deferred", "pending deferred"},
+			{Change{}, reroute, "deferred deferred", "deferred>new deferred"},
+			{reroute, Change{Act: ActionReroute}, "deferred>new deferred>new", "deferred deferred>new"},
+			{Change{Act: ActionHold}, Change{Act: ActionRelease}, "held held", "deferred held"},
+		} {
+			for _, query := range []string{"", "to:a@gone.example", "host:mx.gone.example", `reply:"gone busy"`, "gone.example"} {
+				s := Selection{Domain: "gone.example"}
+				if query != "" {
+					q, err := words.Parse(query, time.Now())
+					h.must(err)
+					s = Selection{Query: &q}
+				}
+				id := h.deferTwo()
+				if c.whole.Act != "" {
+					h.changeAll(c.whole, Selection{})
+				}
+				want, skipped := c.after, ""
+				if level < event.RecipientsVersion && c.before != "" {
+					want, skipped = c.before, SkippedUntilUpgrade
+				}
+				effects := h.changeAll(c.change, s)
+				if got := h.describeRecipients(id); got != want || len(effects) != 1 || effects[0].Skipped != skipped || fmt.Sprint(effects[0].Recipients) != "[0]" {
+					t.Errorf("version %d, %+v for %q: recipients are %q with %+v, want %q", level, c.change, query, got, effects, want)
+				}
+				h.changeAll(Change{Act: ActionRemove}, Selection{Sender: effects[0].Message.Accepted.Envelope.From.String()})
+				if _, err := h.Queued(t.Context(), id); err == nil {
+					t.Fatal("a removal by sender has left a recipient")
+				}
+			}
+		}
+	}
+}
+
+func TestExpressionSelectsRecipients(t *testing.T) {
+	filter := func(text string) (func(*state.Message) (bool, error), error) {
+		return func(m *state.Message) (bool, error) {
+			if text == "several" {
+				return len(m.Recipients) > 1, nil
+			}
+			return m.Recipients[0].Address.Domain == text, nil
+		}, nil
+	}
+	h := open(t, 1, Options{Filter: filter})
+	h.awaitLeader()
+	id := h.deferTwo()
+	for _, step := range [][2]string{{"gone.example", "held deferred"}, {"several", "held held"}} {
+		h.changeAll(Change{Act: ActionHold}, Selection{If: step[0]})
+		if got := h.describeRecipients(id); got != step[1] {
+			t.Errorf("after a hold for %q, recipients are %q, want %q", step[0], got, step[1])
+		}
+	}
+}
+
+func TestRestoredMailIsResumedForSelectedRecipients(t *testing.T) {
+	for name, pause := range map[string]func(mail.MessageID) event.Group{
+		"restored": func(mail.MessageID) event.Group {
+			return event.Group{Events: []event.Event{&event.Suspended{By: "restore"}}}
+		},
+		"imported": func(id mail.MessageID) event.Group {
+			return event.Group{ID: id, Events: []event.Event{state.ImportHold("", "")}}
+		},
+	} {
+		h := open(t, 1, Options{})
+		leader := h.awaitLeader()
+		id := h.deferTwo()
+		h.must(leader.ProposeOne(t.Context(), pause(id)).Err)
+		h.changeAll(Change{Act: ActionResume}, Selection{Restored: true, Domain: "gone.example"})
+		h.changeAll(Change{Act: ActionRelease}, Selection{})
+		if got := h.describeRecipients(id); got != "deferred restored" {
+			t.Errorf("%s: recipients are %q, want only the first resumed", name, got)
+		}
+		h.must(h.Resume(t.Context(), "op"))
+		if got := h.describeRecipients(id); got != "deferred deferred" {
+			t.Errorf("%s: recipients are %q, want both resumed", name, got)
+		}
+	}
+}

@@ -1,0 +1,218 @@
+package search
+
+import (
+	"slices"
+
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// View is a message as a caller sees it. A team or an application sees its mail as if the relay had added no blind
+// copies and no journal report: recipients and attempts are renumbered, and the message has completed once only copies
+// are queued.
+type View struct {
+	// History is empty, and Message nil, if the message has only blind copies.
+	History []state.Record
+	// Message is nil if no visible recipient is queued.
+	Message *state.Message
+
+	// recipients and records map the stored indexes to the visible ones. They are nil if nothing is hidden.
+	recipients numbering
+	records    []int
+}
+
+// hidden is the visible index of a recipient or record that the view omits.
+const hidden = -1
+
+// NewView returns the view of a message's history and queued state, either of which may be nil. It modifies neither.
+func NewView(history []state.Record, queued *state.Message, hideCopies bool) View {
+	v := View{History: history, Message: queued}
+	if !hideCopies {
+		return v
+	}
+	if queued != nil && revealsCopies(&queued.Accepted, queued.Recipients) {
+		v.recipients = numberRecipients(queued.Recipients)
+		v.Message = messageWithoutCopies(queued, v.recipients)
+	}
+	if len(history) == 0 {
+		return v
+	}
+	if a, ok := history[0].Event.(*event.Accepted); ok {
+		if recipients := listRecipients(history); revealsCopies(a, recipients) {
+			v.recipients = numberRecipients(recipients)
+			v.hideInHistory(a)
+		}
+	}
+	return v
+}
+
+// Index returns the visible index of stored recipient n, or false if it is hidden.
+func (v *View) Index(n uint32) (uint32, bool) {
+	if v.recipients == nil {
+		return n, true
+	}
+	return v.recipients.of(n)
+}
+
+// RecordIndex returns the index in History of stored record i, or false if it is hidden.
+func (v *View) RecordIndex(i int) (int, bool) {
+	if v.records == nil {
+		return i, true
+	}
+	return v.records[i], v.records[i] != hidden
+}
+
+// HidesHistory reports whether History differs from the stored history.
+func (v *View) HidesHistory() bool { return v.records != nil }
+
+// revealsCopies reports whether a message has anything that a view must hide.
+func revealsCopies(a *event.Accepted, recipients []state.Recipient) bool {
+	return a.JournalReport != "" || len(a.CopyRules()) > 0 ||
+		slices.ContainsFunc(recipients, func(r state.Recipient) bool { return r.Copy || r.Apart })
+}
+
+// listRecipients returns the addresses and origins of all recipients in a history.
+func listRecipients(history []state.Record) (list []state.Recipient) {
+	for _, record := range history {
+		switch e := record.Event.(type) {
+		case *event.Accepted:
+			list = append(list, envelopeOf(e)...)
+		case *event.Expanded:
+			for _, c := range e.Into {
+				list = append(list, state.Recipient{Recipient: c.Recipient, Origin: state.Origin{Parent: e.Recipient + 1, Apart: c.Apart}})
+			}
+		case *event.Edited:
+			for _, added := range e.Add {
+				list = append(list, state.Recipient{Recipient: added.Recipient, Origin: state.Origin{Parent: added.Instead}})
+			}
+		}
+	}
+	return list
+}
+
+// envelopeOf returns the recipients with which a message was accepted.
+func envelopeOf(a *event.Accepted) []state.Recipient {
+	list := make([]state.Recipient, len(a.Envelope.Recipients))
+	for i := range list {
+		list[i].Recipient = a.Envelope.Recipients[i]
+	}
+	return list
+}
+
+// numbering holds the visible index of each stored recipient.
+type numbering []int
+
+// numberRecipients numbers the recipients that are not blind copies. A router adds copies by expanding a recipient
+// into them and itself; the two then share an index.
+func numberRecipients(recipients []state.Recipient) numbering {
+	isAlias := map[uint32]bool{}
+	for i := range recipients {
+		if r := &recipients[i]; r.Parent > 0 && !r.Copy && !r.Apart {
+			isAlias[r.Parent] = true
+		}
+	}
+	numbers := make(numbering, len(recipients))
+	next := 0
+	for n := range recipients {
+		switch r := &recipients[n]; {
+		case r.Copy, r.Parent > 0 && numbers[r.Parent-1] == hidden:
+			numbers[n] = hidden
+		case r.Apart && !isAlias[r.Parent]:
+			numbers[n] = numbers[r.Parent-1]
+		default:
+			numbers[n] = next
+			next++
+		}
+	}
+	return numbers
+}
+
+// of returns the visible index of recipient n, or false if it has none.
+func (numbers numbering) of(n uint32) (uint32, bool) {
+	if int(n) >= len(numbers) || numbers[n] == hidden {
+		return 0, false
+	}
+	return uint32(numbers[n]), true
+}
+
+// all returns the visible indexes of those recipients that have one.
+func (numbers numbering) all(recipients []uint32) (visible []uint32) {
+	for _, n := range recipients {
+		if index, ok := numbers.of(n); ok {
+			visible = append(visible, index)
+		}
+	}
+	return visible
+}
+
+// parent renumbers a reference that is 1 plus the index of a visible recipient, or 0 for none.
+func (numbers numbering) parent(reference uint32) uint32 {
+	if reference == 0 {
+		return 0
+	}
+	return uint32(numbers[reference-1] + 1)
+}
+
+// acceptedWithoutCopies returns a without its blind copies, its journal report, and the names of the rules that added them.
+func acceptedWithoutCopies(a *event.Accepted) *event.Accepted {
+	numbers := numberRecipients(envelopeOf(a))
+	secret := a.CopyRules()
+	visible := *a
+	visible.JournalReport = ""
+	visible.Envelope.Recipients = nil
+	for _, r := range a.Envelope.Recipients {
+		if !r.Copy {
+			visible.Envelope.Recipients = append(visible.Envelope.Recipients, r)
+		}
+	}
+	visible.Rules = slices.DeleteFunc(slices.Clone(a.Rules), func(name string) bool { return slices.Contains(secret, name) })
+	visible.Treatments = nil
+	for _, t := range a.Treatments {
+		if slices.Contains(secret, t.Rule) {
+			t.Rule = ""
+		}
+		forAll := len(t.Recipients) == 0
+		t.Recipients = numbers.all(t.Recipients)
+		if len(t.Recipients) == 0 && !forAll {
+			continue
+		}
+		if len(t.Recipients) == len(visible.Envelope.Recipients) {
+			t.Recipients = nil
+		}
+		visible.Treatments = append(visible.Treatments, t)
+	}
+	return &visible
+}
+
+// messageWithoutCopies returns m with only its visible recipients, or nil if none of them is queued.
+func messageWithoutCopies(m *state.Message, numbers numbering) *state.Message {
+	visible := *m
+	visible.Accepted = *acceptedWithoutCopies(&m.Accepted)
+	visible.Recipients = nil
+	var attempts uint32
+	for n, r := range m.Recipients {
+		switch index := numbers[n]; {
+		case index == hidden:
+			continue
+		case index < len(visible.Recipients):
+			r.Origin = visible.Recipients[index].Origin
+			visible.Recipients[index] = r
+		default:
+			r.Parent = numbers.parent(r.Parent)
+			visible.Recipients = append(visible.Recipients, r)
+		}
+		attempts = max(attempts, r.Tries+r.Doubts, min(r.Attempt, 1))
+	}
+	if len(visible.QueuedAmong(nil)) == 0 || m.Accepted.IsOnlyCopies() {
+		return nil
+	}
+	visible.Attempts = min(attempts, m.Attempts) // the total would count those of the copies
+	if !m.IsHeldAsWhole() {
+		visible.Held = false
+		visible.HeldSingly = false
+		visible.HeldBy = ""
+		visible.HeldWhy = ""
+		visible.MarkHeldIfAllHeld()
+	}
+	return &visible
+}

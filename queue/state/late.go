@@ -1,0 +1,161 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+// An operator can remove a recipient whose final dot has already been sent. The outcome of that attempt arrives after
+// the recipient has completed, and possibly the whole message, and is still added to the history (PROTOCOL 16).
+
+// prevails reports whether e is a delivery that counts despite a removal.
+func prevails(e event.Event) bool {
+	delivered, ok := e.(*event.Delivered)
+	return ok && delivered.Prevails
+}
+
+// interrupted returns the recipients that an operator has removed or bounced although the given attempt has claimed
+// them, and has no conclusive outcome for them. The values are their phases.
+func interrupted(history []Record, number uint32) map[uint32]Phase {
+	phases := map[uint32]Phase{}
+	forget := func(list []uint32, applies bool) {
+		for _, n := range list {
+			if applies {
+				delete(phases, n)
+			}
+		}
+	}
+	stop := func(list []uint32, phase Phase) {
+		selected := indexSet(list)
+		for n := range phases {
+			if phases[n] == InFlight && (len(list) == 0 || selected[n]) {
+				phases[n] = phase
+			}
+		}
+	}
+	for _, r := range history {
+		switch e := r.Event.(type) {
+		case *event.Claimed:
+			if e.Number == number {
+				for _, n := range e.Recipients {
+					phases[n] = InFlight
+				}
+			}
+		case *event.Delivered:
+			forget(e.Recipients, true)
+		case *event.Failed:
+			forget(e.Recipients, true)
+		case *event.Expired:
+			forget(e.Recipients, true)
+		case *event.Expanded:
+			delete(phases, e.Recipient)
+		case *event.Deferred:
+			forget(e.Recipients, e.Attempt.Number == number)
+		case *event.Returned:
+			forget(e.Recipients, e.Number == number)
+		case *event.Removed:
+			if !e.Recalled { // a withdrawn message is not counted, and gets a Doubted of its own
+				stop(nil, Removed)
+			}
+		case *event.Bounced:
+			stop(e.Recipients, Bounced)
+		case *event.Edited:
+			if len(e.Drop) > 0 {
+				stop(e.Drop, Removed)
+			}
+			for i := range e.Add {
+				forget([]uint32{e.Add[i].Instead - 1}, e.Add[i].Instead > 0)
+			}
+		}
+	}
+	maps.DeleteFunc(phases, func(_ uint32, phase Phase) bool { return phase == InFlight })
+	return phases
+}
+
+// applyLateReturn records that an attempt has not reached the recipients that were removed during it.
+func (ap *applier) applyLateReturn(id mail.MessageID, e *event.Returned, at time.Time) Result {
+	h, ok := ap.loadHistory(id, at)
+	if !ok {
+		return Unknown
+	}
+	stopped := interrupted(h.records, e.Number)
+	e.Recipients = slices.DeleteFunc(slices.Clone(e.Recipients), func(n uint32) bool { return stopped[n] == Pending })
+	if len(e.Recipients) == 0 {
+		return Stale
+	}
+	ap.appendHistory(h, []event.Event{e})
+	return Applied
+}
+
+// applyLateDeliveries adds the deliveries in a group to the history of a message that an operator has removed or
+// bounced. It returns Unknown if there are none.
+func (ap *applier) applyLateDeliveries(g event.Group, at time.Time) Result {
+	h, ok := ap.loadHistory(g.ID, at)
+	if !ok {
+		return Unknown
+	}
+	d := h.draft
+	copies := copyMarks(h.records)
+	var late []event.Event
+	var reports []*event.Accepted
+	var effects groupEffects
+	for _, ev := range g.Events {
+		if report, ok := ev.(*event.Accepted); ok {
+			reports = append(reports, report)
+		}
+		effects.add(ev, false)
+		if !prevails(ev) {
+			continue
+		}
+		e := ev.(*event.Delivered)
+		stopped := interrupted(h.records, e.Attempt.Number)
+		for _, n := range e.Recipients {
+			if phase, ok := stopped[n]; ok && int(n) < len(copies) {
+				delete(stopped, n)
+				d.uncount(phase, copies[n])
+				d.totalsFor(copies[n]).Delivered++
+				late = append(late, e)
+			}
+		}
+		h.records = append(h.records, Record{Event: e})
+	}
+	if len(late) == 0 {
+		return Unknown
+	}
+	drafts, result := ap.acceptReports(g.ID, reports, effects, at)
+	if result != Applied {
+		return result
+	}
+	for _, report := range drafts {
+		ap.commit(report)
+	}
+	d.st.totals = ap.recoverTotalsLink(h.records[0].Event.(*event.Accepted), h.records[0].At)
+	ap.updateTotals(d)
+	ap.appendHistory(h, slices.Compact(late))
+	return Applied
+}
+
+// copyMarks returns, for each recipient of a message, whether it is a blind copy.
+func copyMarks(history []Record) (marks []bool) {
+	for _, r := range history {
+		switch e := r.Event.(type) {
+		case *event.Accepted:
+			for i := range e.Envelope.Recipients {
+				marks = append(marks, e.Envelope.Recipients[i].Copy)
+			}
+		case *event.Expanded:
+			for i := range e.Into {
+				marks = append(marks, e.Into[i].Copy)
+			}
+		case *event.Edited:
+			for i := range e.Add {
+				marks = append(marks, e.Add[i].Copy)
+			}
+		}
+	}
+	return marks
+}

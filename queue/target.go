@@ -1,0 +1,79 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/query"
+	"quorumta/queue/state"
+)
+
+// Target is a queued message, and the recipients that an action is about.
+type Target = query.Target
+
+// AllowsRecipientActions reports whether the format version can restrict any action to some recipients of a message.
+func (q *Queue) AllowsRecipientActions() bool { return q.o.Level() >= event.RecipientsVersion }
+
+// TargetOf returns the recipients of a message that pass the filters and the scope of s. Its errors are those of
+// Queued.
+func (q *Queue) TargetOf(ctx context.Context, id mail.MessageID, s Selection) (Target, error) {
+	selector, err := q.queries.NewRecipientSelector(s)
+	if err != nil {
+		return Target{}, err
+	}
+	m, err := q.Queued(ctx, id)
+	if err != nil {
+		return Target{}, err
+	}
+	var history []state.Record
+	if selector.NeedsHistory() {
+		history, err = q.currentHistory(ctx, id)
+		if err != nil {
+			return Target{}, err
+		}
+	}
+	t := selector.Select(m, history, q.clock.Now())
+	if t.Message == nil {
+		return t, fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
+	}
+	return t, nil
+}
+
+// EachTarget is like EachSelected, but also passes the selected recipients of each message.
+func (q *Queue) EachTarget(ctx context.Context, s Selection, f func(shard uint16, page []Target) error) error {
+	selector, err := q.queries.NewRecipientSelector(s)
+	if err != nil {
+		return err
+	}
+	return q.EachSelected(ctx, s, func(shard uint16, page []*state.Message) (err error) {
+		var targets []Target
+		for _, m := range page {
+			var history []state.Record
+			if len(m.Recipients) > 1 && selector.NeedsHistory() {
+				history, err = q.currentHistory(ctx, m.Accepted.ID)
+				if err != nil {
+					return err
+				}
+			}
+			if t := selector.Select(m, history, q.clock.Now()); t.Message != nil {
+				targets = append(targets, t)
+			}
+		}
+		return f(shard, targets)
+	})
+}
+
+// currentHistory returns a message's history, which is never nil, as its shard's leader has it.
+func (q *Queue) currentHistory(ctx context.Context, id mail.MessageID) (history []state.Record, err error) {
+	err = q.untilCurrent(ctx, func() (stale []uint16, err error) {
+		var old bool
+		history, old, err = q.queries.History(ctx, id)
+		if old {
+			stale = []uint16{id.Shard()}
+		}
+		return stale, err
+	})
+	return append([]state.Record{}, history...), err
+}
