@@ -116,10 +116,13 @@ func CheckWith(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, e
 
 // newDefects returns those defects of f that o.Baseline, or else the node's accepted configuration, lacks.
 func newDefects(g *gate.Gate, o CheckOptions, f *config.File, defects []diagnostic.Finding) []diagnostic.Finding {
+	logsIn := slices.ContainsFunc(f.Transports, func(t config.Transport) bool { return t.SMTP != nil && len(t.SMTP.Auth) > 0 })
 	switch {
+	case len(defects) == 0 && !logsIn: // changeFindings would find nothing, so the other configuration need not be parsed
+		return nil
 	case o.Baseline == "" && !o.NoSecrets:
 		return g.JudgeFile(f, defects)
-	case o.Baseline == "" || len(defects) == 0:
+	case o.Baseline == "":
 		return defects
 	}
 	o.Path = o.Baseline
@@ -133,9 +136,12 @@ func newDefects(g *gate.Gate, o CheckOptions, f *config.File, defects []diagnost
 	if err != nil {
 		return defects
 	}
-	found := dryRun(baseline, nil)
-	old, _ := found.lint(baseline)
-	return withoutFindings(defects, old)
+	if len(defects) > 0 {
+		found := dryRun(baseline, nil)
+		old, _ := found.lint(baseline)
+		defects = withoutFindings(defects, old)
+	}
+	return append(defects, changeFindings(baseline, f)...)
 }
 
 // withoutFindings returns the findings whose keys are not among those of others.

@@ -45,7 +45,8 @@ func (g *Gate) JudgeVersion(f *config.File, defects []diagnostic.Finding, author
 		return nil, nil
 	}
 	defects = withoutOpenRelays(defects)
-	added = g.newReview(Reloaded, settings{}).withoutOld(defects)
+	r := g.newReview(Reloaded, settings{})
+	added = append(r.withoutOld(defects), r.compareSettings(f)...)
 	editsOnlyTables := authored && f.Digest() == g.running.Digest()
 	for _, x := range g.accepted.Defects.unreported(defects) {
 		if editsOnlyTables || strings.HasPrefix(x.File, config.PushedFilesDir(f.Path())+"/") {
@@ -64,7 +65,7 @@ func (g *Gate) JudgeVersion(f *config.File, defects []diagnostic.Finding, author
 // such as the check command. f may be a staged copy of that node's file. Without such a node, all defects are new.
 func (g *Gate) JudgeFile(f *config.File, defects []diagnostic.Finding) []diagnostic.Finding {
 	accepted := readRecord(f.Data)
-	if len(defects) == 0 || accepted.Settings == "" {
+	if accepted.Settings == "" {
 		return defects
 	}
 	o := g.o
@@ -82,9 +83,26 @@ func (g *Gate) JudgeFile(f *config.File, defects []diagnostic.Finding) []diagnos
 	}
 	added := r.withoutOld(defects)
 	if unedited && owner.path == g.path {
-		added = append(added, accepted.Defects.unreported(defects)...)
+		return append(added, accepted.Defects.unreported(defects)...)
 	}
-	return added
+	return append(added, r.compareSettings(f)...)
+}
+
+// compareSettings returns the result of Options.Compare for the accepted settings and next, or nil if the former are unknown.
+func (r *review) compareSettings(next *config.File) []diagnostic.Finding {
+	if r.g.o.Compare == nil || r.previousText == nil {
+		return nil
+	}
+	previous := r.g.running
+	if previous == nil {
+		replaced, _ := r.acceptedCopies()
+		var err error
+		previous, err = config.LoadWith(r.previousText, r.path, config.Options{Node: r.node, Running: true, Copies: r.g.store.Root(), Replaced: replaced})
+		if err != nil {
+			return nil
+		}
+	}
+	return r.g.o.Compare(previous, next)
 }
 
 // withoutOld returns the defects that the accepted configuration lacks. The record is not the last word, because the
@@ -159,10 +177,13 @@ func (r *review) judgeDefects(edited bool) (refused []diagnostic.Finding) {
 		if !edited || r.tolerant || r.previousText == nil || r.settings.deployed {
 			return nil
 		}
-		return r.withoutOld(filter(withoutOpenRelays(r.outcome.defects()), isInSettings))
+		refused = r.withoutOld(filter(withoutOpenRelays(r.outcome.defects()), isInSettings))
+		return append(refused, r.compareSettings(r.outcome.file)...)
 	}
 	defects := withoutOpenRelays(r.outcome.defects())
-	if !edited {
+	if edited {
+		refused = r.compareSettings(r.outcome.file)
+	} else {
 		defects = filter(defects, func(x diagnostic.Finding) bool { return x.InTable })
 		r.uselessLines = r.previous.Defects.unreported(defects)
 	}

@@ -146,6 +146,32 @@ func TestDefectsStopNoStart(t *testing.T) {
 	}
 }
 
+func TestChangeCanBeADefectByItself(t *testing.T) {
+	n := newTestNode(t, standalone)
+	compare := func(previous, next *config.File) []diagnostic.Finding {
+		if previous.Hostname == next.Hostname {
+			return nil
+		}
+		return []diagnostic.Finding{{Fault: diagnostic.Fault{Message: "moved"}, Harmful: true, Key: "moved"}}
+	}
+	g, _ := n.start("here")
+	g.o.Compare = compare
+	f, _ := n.load("quorumta.yaml", "there")
+	added, _ := g.JudgeVersion(f, nil, true)
+	n.expectKeys("push", added, "moved")
+	n.expectKeys("check", New(g.o).JudgeFile(f, nil), "moved")
+	if s, err := New(g.o).Select(); err != nil || s.File.Hostname != "here" {
+		t.Errorf("Select() = %+v, %v; want the accepted settings", s, err)
+	}
+	if err := g.Reload(Reloaded, nil, installNothing); !NeedsForce(err) {
+		t.Errorf("Reload() = %v, want it to need force", err)
+	}
+	if err := g.Reload(Forced, nil, installNothing); err != nil {
+		t.Fatal(err)
+	}
+	n.expectKeys("check after force", New(g.o).JudgeFile(f, nil), "")
+}
+
 func TestDefectsFromBeforeAnUpgradeAreOld(t *testing.T) {
 	for _, cluster := range []string{clustered, deployed} {
 		n := newTestNode(t, cluster)
