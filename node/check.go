@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -120,8 +121,10 @@ func newDefects(g *gate.Gate, o CheckOptions, f *config.File, defects []diagnost
 	switch {
 	case len(defects) == 0 && !logsIn: // changeFindings would find nothing, so the other configuration need not be parsed
 		return nil
-	case o.Baseline == "" && !o.NoSecrets:
+	case o.Baseline == "" && !o.NoSecrets && gate.HasAccepted(f):
 		return g.JudgeFile(f, defects)
+	case o.Baseline == "" && isImported(f): // the old server has run with the same tables
+		return slices.DeleteFunc(slices.Clone(defects), func(x diagnostic.Finding) bool { return x.InTable })
 	case o.Baseline == "":
 		return defects
 	}
@@ -142,6 +145,15 @@ func newDefects(g *gate.Gate, o CheckOptions, f *config.File, defects []diagnost
 		defects = withoutFindings(defects, old)
 	}
 	return append(defects, changeFindings(baseline, f)...)
+}
+
+// importHeader matches the comment with which the import starts a configuration.
+var importHeader = regexp.MustCompile(`^# Generated from .* by quorumta import\.`)
+
+// isImported reports whether the import has written the file of f.
+func isImported(f *config.File) bool {
+	text, _ := textfile.Read(f.Path()) // it has just been loaded
+	return importHeader.Match(text)
 }
 
 // withoutFindings returns the findings whose keys are not among those of others.

@@ -111,6 +111,20 @@ func TestImportKeepsSendmailListener(t *testing.T) {
 	}
 }
 
+// The import writes a defect of the old configuration, and reports it.
+func TestImportReportsDefects(t *testing.T) {
+	dir := writeGenerated(t, generated{files: map[string]string{
+		"main.cf": "compatibility_level = 3.6\nmyhostname = hub.test\nmydestination =\nmynetworks = 172.0.0.0/8\n",
+	}})
+	var out, report strings.Builder
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf")}).Run(console.Streams{Out: &out, Err: &report}, passesCheck); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(out.String(), "172.0.0.0/8") || !strings.Contains(report.String(), "\nCheck: failed\n") || !strings.Contains(report.String(), "with 172.16.0.0/12") {
+		t.Errorf("want the network in the configuration, and its correction in the report:\n%s\n%s", &out, &report)
+	}
+}
+
 // A table line that a node would skip is a decision in the report, with its file and line.
 func TestImportReportsSkippedTableLines(t *testing.T) {
 	dir := writeGenerated(t, generated{files: map[string]string{

@@ -61,6 +61,9 @@ func (g *Gate) JudgeVersion(f *config.File, defects []diagnostic.Finding, author
 	return added, known
 }
 
+// HasAccepted reports whether the node with the data directory of f has accepted any configuration.
+func HasAccepted(f *config.File) bool { return readRecord(f.Data).Settings != "" }
+
 // JudgeFile returns those defects of f that the node with the same data directory has not accepted, for another process
 // such as the check command. f may be a staged copy of that node's file. Without such a node, all defects are new.
 func (g *Gate) JudgeFile(f *config.File, defects []diagnostic.Finding) []diagnostic.Finding {
