@@ -26,6 +26,9 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 		return page{to: presenter.SearchURL(query)}, nil
 	}
 	query := strings.TrimSpace(v.FormValue("q"))
+	if meant := presenter.PastedQuery(query); meant != query {
+		return page{to: presenter.SearchURL(meant)}, nil
+	}
 	p := page{name: "messages", title: cmp.Or(presenter.Visible(query), "Messages"), navEntry: "Messages", query: query, focusSearch: query == ""}
 	req := api.SearchRequest{Query: query, Cursor: v.FormValue("cursor"), Limit: latestMessages, Zone: v.clock.Zone.String()}
 	if query != "" {
@@ -40,9 +43,12 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 	case err != nil:
 		found = new(api.Search)
 		p.status, main = http.StatusBadRequest, presenter.InvalidSearchPage(sentence(err.Error()))
-		main.AddSuggestions(presenter.SuggestCorrected(query))
+		main.AddSuggestions(append(presenter.SuggestCorrected(query), presenter.SuggestSubject(query)...))
 	case query == "":
 		main = presenter.LatestMailPage(v.clock, found)
+		if req.Cursor != "" {
+			main.Headline = presenter.Of("Older mail")
+		}
 		main.Actions = append(main.Actions, presenter.Button{Name: "Dead letters", To: presenter.DeadLettersURL("")})
 	case found.OnlyRefused:
 		req.Partial = true
@@ -54,7 +60,10 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 		if found.OnlyDiscarded {
 			main = presenter.DiscardsOf(v.clock, query, found.Interpretation, refused)
 		}
-	case len(found.Messages) == 1 && found.Cursor == "" && isIDQuery(query, found.Messages[0].ID):
+		if req.Cursor != "" {
+			main.Headline = presenter.OlderRecordsHeadline(refused, found.OnlyDiscarded)
+		}
+	case len(found.Messages) == 1 && found.Cursor+req.Cursor == "" && isIDQuery(query, found.Messages[0].ID):
 		return page{to: presenter.MessageURL(string(found.Messages[0].ID))}, nil
 	default:
 		main = s.searchResults(v, req, found)
@@ -68,6 +77,9 @@ func (s *Server) messagesPage(v *visit) (page, error) {
 func (s *Server) searchResults(v *visit, req api.SearchRequest, found *api.Search) presenter.SearchPage {
 	operable := slices.ContainsFunc(found.Messages, func(m api.Found) bool { return v.canOperateOn(m.Owner) })
 	main := presenter.SearchPageOf(v.clock, req.Query, found, operable)
+	if req.Cursor != "" || found.Cursor != "" {
+		main.SetPosition(req.Query, found, searchPosition(v, req, found))
+	}
 	req.Partial = true
 	next := req
 	next.Cursor = v.FormValue("partial")
@@ -83,7 +95,7 @@ func (s *Server) searchResults(v *visit, req api.SearchRequest, found *api.Searc
 		}
 		main.AddRejections(v.clock, req.Query, refused)
 	}
-	if len(found.Messages)+len(main.Partial.Rows)+len(main.Refused.Rows)+len(main.Discarded.Rows) == 0 && found.Cursor == "" {
+	if len(found.Messages)+len(main.Partial.Rows)+len(main.Refused.Rows)+len(main.Discarded.Rows) == 0 && found.Cursor+req.Cursor == "" {
 		main.AddSuggestions(s.suggestQueries(v, req.Query, found.Interpretation))
 	}
 	return main
