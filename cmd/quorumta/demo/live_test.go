@@ -169,13 +169,13 @@ func (f *floatingAddress) serve(l net.Listener) {
 func TestLivePagesOnNodesWithTheirOwnNames(t *testing.T) {
 	t.Parallel()
 	c := startNamedNodes(t)
-	c.checkUpdatesAfterClicks()
+	message := c.checkUpdatesAfterClicks()
 	c.checkFloatingAddress()
-	c.checkFailover()
+	c.checkFailover(message)
 }
 
-// checkUpdatesAfterClicks follows a delivery on a page whose controls have been used.
-func (c *namedNodes) checkUpdatesAfterClicks() {
+// checkUpdatesAfterClicks follows a delivery on a page whose controls have been used, and returns its path.
+func (c *namedNodes) checkUpdatesAfterClicks() string {
 	origin := originOf("n1", c.n1.SMTP)
 	c.run("site suspend --reason test --domain " + scene.Well)
 	c.enter(origin, "/")
@@ -196,6 +196,7 @@ func (c *namedNodes) checkUpdatesAfterClicks() {
 	c.run("site resume --domain " + scene.Well)
 	c.await("the message", c.text, []string{"Delivered to lena@", "TLS", "certificate not verified", "DKIM signature of " + scene.Well + ", selector s1"})
 	c.awaitScript(`document.querySelector("details").open && document.activeElement.matches("[data-copy]") && !document.getElementById("answer").value.includes("suspended")`)
+	return strings.TrimPrefix(page, origin)
 }
 
 // checkFloatingAddress moves the address of an open page to another node.
@@ -216,14 +217,15 @@ func (c *namedNodes) checkFloatingAddress() {
 }
 
 // checkFailover makes first one node and then another hang without closing its connections.
-func (c *namedNodes) checkFailover() {
-	c.enter(originOf("n1", c.n1.SMTP), "/cluster?kept=1")
+func (c *namedNodes) checkFailover(path string) {
+	c.enter(originOf("n1", c.n1.SMTP), path)
 	c.awaitOtherNodes()
+	c.do(chromedp.Click("[data-copy]", chromedp.ByQuery))
 	c.awaitUpdate()
 	c.must(c.n1.Signal(syscall.SIGSTOP))
 	c.awaitText("This page is not current. n1 is not responding")
 	c.awaitText("by node n2")
-	c.awaitScript(fmt.Sprintf(`location.href === %q`, originOf("n2", c.n2.SMTP)+"/cluster?kept=1"))
+	c.awaitScript(fmt.Sprintf(`location.href === %q`, originOf("n2", c.n2.SMTP)+path))
 	c.awaitText("root (admin)")
 
 	// Only n3 responds, and the browser does not trust its certificate.
