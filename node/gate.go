@@ -30,7 +30,7 @@ func newGate(path, name string, examine func(*config.File) gate.Findings) *gate.
 		}
 		return f, examine(f), nil
 	}
-	return gate.New(gate.Options{Path: path, Node: name, Build: build, Compare: changeFindings, BeforeTrial: func(text []byte) ([]byte, error) {
+	return gate.New(gate.Options{Path: path, Node: name, Build: build, Compare: changeFindings, Load: config.LoadWith, BeforeTrial: func(text []byte) ([]byte, error) {
 		return rollout.BeforeTrial(path, text)
 	}})
 }

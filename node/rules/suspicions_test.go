@@ -43,7 +43,7 @@ func TestLikelyOpeningsAreSuspected(t *testing.T) {
 		{bySender, nil, claim},
 		{bySender, []string{"connect: []", "content: [{name: c, if: '!(client.ip in nets.trusted)', do: reject}], connect: []"}, ""},
 		{bySender, []string{"connect: []", "content: [{name: c, if: 'message.size > 1000', do: reject}], connect: []"}, claim},
-		{`{name: ask, verdict: 'policy_service("127.0.0.1:9")'},` + acceptRest, nil, ""},
+		{`{name: ask, verdict: 'policy_service("127.0.0.1:9")'},` + bySender, nil, ""},
 		{bySender, []string{`":25"`, `"127.0.0.1:25"`}, claim},
 		{bySender, []string{`":25"`, `":25", open_relay: true`}, ""},
 		{bySender, []string{"connect: []", "connect: [{name: others, if: '!(client.ip in nets.trusted)', do: reject}]"}, ""},

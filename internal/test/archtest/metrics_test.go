@@ -20,6 +20,13 @@ func TestDocsNameMetrics(t *testing.T) {
 	if len(known) < 90 {
 		t.Fatalf("the reference lists %d metrics, want at least 90", len(known))
 	}
+	variables, err := os.ReadFile("../../../deploy/ansible/group_vars/all.yaml") // they have the same prefix
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range regexp.MustCompile(`(?m)^(quorumta_\w+):`).FindAllStringSubmatch(string(variables), -1) {
+		known[m[1]] = true
+	}
 	count := regexp.MustCompile(`_(count|bucket|sum)$`)
 	for _, p := range pages(t) {
 		for _, lines := range [][]string{p.lines, p.blocks} {

@@ -121,12 +121,16 @@ var inListeners = []configError{
 // harmless lists mistakes that leave the relay working, so check only warns about them.
 var harmless = []configError{
 	{"", `name: x, do: reject, reply: 550 5.7.1 $client_ip is listed`, "write expressions in the form ${client.ip}"},
+	{"file: people}", "file: plain}", "plain:1: the password is in plaintext"},
+	{"file: people}", "file: plain}", "plain:2: the password is in plaintext"},
+}
+
+// uselessLines lists tables that can be loaded, but have a defect.
+var uselessLines = []configError{
 	{"file: access}", "file: ahead.regexp}", "ahead.regexp:1: the key looks like a regular expression, which works only in a table with form: patterns"},
 	{"file: access}", "file: ahead.regexp, form: patterns}", "ahead.regexp:2: invalid regular expression"},
 	{"file: access}", "file: clients.cidr, form: nets}", "clients.cidr:2: 192.0.2.1/24 has host bits set: use 192.0.2.0/24"},
 	{"office: [10.20.0.0/16]", "office: {file: partners.nets}", `partners.nets:2: "10.20.0.300" is not a valid network`},
-	{"file: people}", "file: plain}", "plain:1: the password is in plaintext"},
-	{"file: people}", "file: plain}", "plain:2: the password is in plaintext"},
 }
 
 // applyTo returns the configuration with the mistake, and the number of the changed line.
@@ -198,6 +202,9 @@ func TestConfigurationMistakesAreExplained(t *testing.T) {
 				t.Errorf("reload accepted %s, want the previous configuration kept: %s", m.text, output)
 			}
 		}
+	}
+	for _, m := range uselessLines {
+		check(m, 1)
 	}
 	for _, m := range harmless {
 		check(m, 0)

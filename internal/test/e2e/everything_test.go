@@ -43,5 +43,5 @@ func TestOfferedWords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	must(t, "check", "--config", filepath.Join(dir, "quorumta.yaml"))
+	must(t, "check", "--force", "--config", filepath.Join(dir, "quorumta.yaml")) // some entries exist only to show a key
 }

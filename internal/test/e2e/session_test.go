@@ -59,7 +59,7 @@ func TestSessionShowsRules(t *testing.T) {
 }
 
 // check reports an open relay and names the rule that causes it.
-func TestCheckWarnsAboutOpenRelay(t *testing.T) {
+func TestCheckFailsForAnOpenRelay(t *testing.T) {
 	t.Parallel()
 	_, file, text := initSingleNode(t)
 	if _, errs, status := command(t, "check", "--config", file); status != 0 || strings.Contains(errs, "open relay") {
@@ -69,8 +69,8 @@ func TestCheckWarnsAboutOpenRelay(t *testing.T) {
 	if err := os.WriteFile(file, []byte(changed), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, errs, status := command(t, "check", "--config", file); status != 0 || !strings.Contains(errs, "is an open relay: policy rule all lets") {
-		t.Errorf("check exited with %d: %s; want 0 and an open relay warning", status, errs)
+	if _, errs, status := command(t, "check", "--config", file); status != 1 || !strings.Contains(errs, "is an open relay: policy rule all lets") {
+		t.Errorf("check exited with %d: %s; want 1 and the open relay", status, errs)
 	}
 }
 

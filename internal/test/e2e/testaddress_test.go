@@ -135,7 +135,7 @@ func TestAddressCommandAgreesWithNode(t *testing.T) {
 		g := routingGenerator{rand.New(rand.NewPCG(seed, 0)), hops}
 		settings := g.settings()
 		writeSecret(t, n.Config, base+settings)
-		must(t, "reload", "--config", n.Config)
+		must(t, "reload", "--force", "--config", n.Config) // a random router may hide another
 		for range 4 {
 			from, to := g.address(), g.address()
 			var a addressResult

@@ -100,7 +100,7 @@ func (r *review) compareSettings(next *config.File) []diagnostic.Finding {
 	if previous == nil {
 		replaced, _ := r.acceptedCopies()
 		var err error
-		previous, err = config.LoadWith(r.previousText, r.path, config.Options{Node: r.node, Running: true, Copies: r.g.store.Root(), Replaced: replaced})
+		previous, err = r.g.o.Load(r.previousText, r.path, config.Options{Node: r.node, Running: true, Copies: r.g.store.Root(), Replaced: replaced})
 		if err != nil {
 			return nil
 		}

@@ -156,6 +156,7 @@ func TestChangeCanBeADefectByItself(t *testing.T) {
 	}
 	g, _ := n.start("here")
 	g.o.Compare = compare
+	g.o.Load = config.Decode
 	f, _ := n.load("quorumta.yaml", "there")
 	added, _ := g.JudgeVersion(f, nil, true)
 	n.expectKeys("push", added, "moved")

@@ -34,8 +34,10 @@ type Options struct {
 	// Build loads a configuration and builds from it what a node would, without running it. Calls do not overlap with
 	// each other or with the function passed to Reload.
 	Build func(text []byte, path string, o config.Options) (*config.File, Findings, error)
-	// Compare returns the defects of a change that neither configuration has by itself. It may be nil.
+	// Compare returns the defects of a change that neither configuration has by itself. It may be nil. Load, which it
+	// requires, is like Build but reads no tables.
 	Compare func(previous, next *config.File) []diagnostic.Finding
+	Load    func(text []byte, path string, o config.Options) (*config.File, error)
 	// BeforeTrial returns the text with which a node must start instead of an unconfirmed one, and otherwise nil.
 	BeforeTrial func(text []byte) ([]byte, error)
 }

@@ -68,9 +68,12 @@ func (r *release) writeBaseline(ctx context.Context, in installation, dir string
 		}
 	}
 	f, err := installed.inspect(installed.etc())
+	if err == nil {
+		err = installed.writeTemporaryNode(f)
+	}
 	if err != nil {
 		r.logf("warning: the installed configuration cannot be loaded, so every defect counts as new: %v", err)
 		return "", nil
 	}
-	return filepath.Join(installed.etc(), configFile), installed.writeTemporaryNode(f)
+	return filepath.Join(installed.etc(), configFile), nil
 }
