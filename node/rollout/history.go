@@ -173,8 +173,12 @@ func (r *Rollout) Unconfirmed() *api.Unconfirmed {
 // List returns the configurations stored in the cluster, oldest first.
 func (r *Rollout) List() []api.Pushed {
 	all := []api.Pushed{}
-	for _, x := range r.history().configs {
+	h := r.history()
+	for _, x := range h.configs {
 		p := toAPIPushed(x)
+		if x.Number == h.trial.pushed.Number && h.trial.State == stateConfirmed {
+			p.ConfirmedBy = h.trial.item.By
+		}
 		if text, ok := r.summaries.Load(x.Number); ok {
 			p.Changes = text.(string)
 		}

@@ -106,6 +106,9 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 	if errors.Is(err, cluster.ErrVersionConflict) {
 		return nil, errors.New("another operation has just confirmed or rolled back the configuration; run quorumta cluster config list to see the outcome")
 	}
+	if err == nil {
+		_ = r.syncMap(ctx) // the decision stands, even if this node's status does not show it yet
+	}
 	return t.toAPI(), err
 }
 

@@ -31,6 +31,7 @@ import (
 	"quorumta/internal/admin/webui"
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/config"
+	"quorumta/internal/config/scope"
 	"quorumta/internal/mailflow"
 	"quorumta/internal/security/clientlimit"
 	"quorumta/internal/security/login"
@@ -161,7 +162,7 @@ func newWebServer(o Options, passwords *access.File) (*webui.Server, error) {
 	})
 	server, err := webui.New(webui.Options{
 		Node: o.File.Node, Listen: f.Listen, TLS: tlsConfig, Auth: authenticator, Keys: keys, Guard: o.Ports, Log: o.Log, PeerURLs: urls.current, Preview: o.Admin.PreviewConfiguration,
-		Sites: siteCollector(o), Records: o.Admin,
+		Sites: siteCollector(o), SourcePositions: scope.SourcePositions, Records: o.Admin,
 		Apps: func(ctx context.Context) []api.Application { return clusterApplications(ctx, o) },
 		Unsuppress: func(ctx context.Context, application, address, by string) error {
 			err := o.Unsuppress(ctx, application, address, by)

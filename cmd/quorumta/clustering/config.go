@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -181,28 +180,11 @@ func (c *rollbackCmd) printUndone(ctx context.Context, client *api.Client, w io.
 	}
 }
 
-// pushedPosition matches a line and column in the pushed text, as nodes report them in errors.
-var pushedPosition = regexp.MustCompile(`\bpushed:(\d+):(\d+)`)
-
-// mapPositions replaces each "pushed:LINE:COLUMN" in line with the corresponding position in the source files
-// of shared.
-func mapPositions(line string, shared scope.Part) string {
-	return pushedPosition.ReplaceAllStringFunc(line, func(found string) string {
-		m := pushedPosition.FindStringSubmatch(found)
-		at, _ := strconv.Atoi(m[1])
-		column, _ := strconv.Atoi(m[2])
-		if location, ok := shared.Origin(at, column); ok {
-			return location
-		}
-		return found
-	})
-}
-
-// mapOutput applies mapPositions to the output of all nodes.
+// mapOutput applies shared.MapPositions to the output of all nodes.
 func mapOutput(done *api.PushAnswer, shared scope.Part) {
 	for _, n := range done.Nodes {
 		for i, line := range n.Output {
-			n.Output[i] = mapPositions(line, shared)
+			n.Output[i] = shared.MapPositions(line)
 		}
 	}
 }

@@ -125,8 +125,8 @@ func (c *diffCmd) previewImpact(ctx context.Context, s console.Streams, text str
 		return nil
 	})
 	switch {
-	case err != nil && pushedPosition.MatchString(err.Error()):
-		err = errors.New(mapPositions(err.Error(), shared))
+	case err != nil && shared.MapPositions(err.Error()) != err.Error():
+		err = errors.New(shared.MapPositions(err.Error()))
 	case err == nil && result == nil:
 		err = errors.New("the node stopped before the replay finished; run the command again")
 	case err != nil: // returned below, after the output is flushed

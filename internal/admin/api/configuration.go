@@ -45,6 +45,8 @@ type Pushed struct {
 	At     Time   `json:"at"`
 	// Changes names the settings and files that differ from the previous configuration, if that is known.
 	Changes string `json:"changes,omitempty"`
+	// ConfirmedBy names who confirmed it, if it is the subject of the latest trial.
+	ConfirmedBy string `json:"confirmed_by,omitempty"`
 }
 
 // DiffName returns the label of p in a diff. The zero value stands for the configuration that a node runs.

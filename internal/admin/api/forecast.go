@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 )
 
@@ -59,6 +60,11 @@ type Forecast struct {
 	After  Shares `json:"after"`
 	// Diff is the difference between the configurations, without secrets.
 	Diff string `json:"diff"`
+}
+
+// LosesMail reports whether any of the changes does.
+func (f *Forecast) LosesMail() bool {
+	return slices.ContainsFunc(f.Changes, func(e Effect) bool { return e.LosesMail })
 }
 
 // Shares holds two fractions: of recipients that are rejected, and of first attempts that are deferred or

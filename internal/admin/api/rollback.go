@@ -54,3 +54,13 @@ func (s *Status) NewestConfiguration() uint64 {
 	}
 	return 0
 }
+
+// Configuration returns the stored configuration with this number.
+func (s *Status) Configuration(number uint64) (p Pushed, ok bool) {
+	for _, p := range s.Configurations {
+		if p.Number == number {
+			return p, true
+		}
+	}
+	return Pushed{}, false
+}

@@ -89,7 +89,8 @@ func (s *Server) requireRole(next handler) http.Handler {
 var routeCommands = map[string]string{
 	"POST /message/{id}/resend": "queue resend", "POST /site/{name}/reroute": "site reroute", "POST /node/{name}/stop": "cluster drain",
 	"POST /app/{name}/lift": "lift", "POST /config/try": "cluster config preview", "POST /config/try/{id}": "cluster config push",
-	"POST /config/confirm": "cluster config confirm", "POST /transcripts": "transcript", "POST /transcript/{id}/stop": "transcript --stop",
+	"POST /config/version/{number}": "cluster config back",
+	"POST /config/confirm":          "cluster config confirm", "POST /transcripts": "transcript", "POST /transcript/{id}/stop": "transcript --stop",
 }
 
 // commandName returns the name under which the action that r requests appears in the audit log.

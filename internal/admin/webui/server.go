@@ -42,6 +42,8 @@ type Options struct {
 	BulkProgress func(ctx context.Context, node, id string) (*BulkProgress, error)
 	// Preview replays recorded mail through a configuration and reports its progress to the callback.
 	Preview func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
+	// SourcePositions returns a function that makes the positions in a node's message refer to the text of a configuration.
+	SourcePositions func(text string) func(message string) string
 	// Records receives denied actions, failed logins and reads from the cache. It may be nil.
 	Records Recorder
 	// Guard holds the limits shared with the node's other listeners. The zero value shares none.
@@ -77,6 +79,8 @@ type Server struct {
 	cache    queryCache
 	bulkJobs bulkJobs
 	previews previewStore
+	// configTurn is a semaphore for changes of the configuration.
+	configTurn chan struct{}
 	// resending is held while a message is being resent.
 	resending sync.Mutex
 	// lifetime is canceled when Serve returns, which stops background work.
@@ -97,7 +101,7 @@ const (
 func New(o Options) (*Server, error) {
 	s := &Server{
 		o: o, routeRoles: map[string]string{}, templates: map[audience]*templates.Set{},
-		streams: make(chan struct{}, maxStreams), perUser: clientlimit.NewLimit(maxStreamsPerUser),
+		streams: make(chan struct{}, maxStreams), perUser: clientlimit.NewLimit(maxStreamsPerUser), configTurn: make(chan struct{}, 1),
 	}
 	var err error
 	if s.assets, err = s.openTemplates(audience{}); err != nil {
@@ -251,6 +255,8 @@ func (s *Server) authenticatedRoutes() *http.ServeMux {
 	add("GET /config/try/{id}", access.Admin, s.previewPage)
 	add("POST /config/try/{id}", access.Admin, s.pushConfig)
 	add("POST /config/confirm", access.Admin, s.confirmConfig)
+	add("GET /config/version/{number}", access.Admin, s.versionPage)
+	add("POST /config/version/{number}", access.Admin, s.rollBackConfig)
 	add("GET /apps", access.Viewer, s.appsPage)
 	add("GET /app/{name}", access.Viewer, s.appPage)
 	add("POST /app/{name}/lift", access.Operator, s.liftSuppression)

@@ -95,8 +95,8 @@ func TestImpactPreviewInCommandAndWebUI(t *testing.T) {
 	if s := status(t, n.Config); s.Unconfirmed != nil || nodesOnLatestConfig(s) != "n1 " || submit(n.SMTP, "erp@corp.example", "a@b.example", "Subject: Invoice\r\n\r\n") == nil {
 		t.Errorf("status after the push = %+v, want the new configuration confirmed and in effect", s)
 	}
-	if page, _ = v.post(at, nil); !strings.Contains(page, "The configuration has changed") {
-		t.Errorf("pushing an outdated preview showed %s, want a notice that the configuration has changed", page)
+	if page, _ = v.post(at, nil); !strings.Contains(page, "is confirmed") {
+		t.Errorf("repeating the push showed %s, want the confirmed configuration", page)
 	}
 }
 

@@ -14,17 +14,24 @@ type Configurations struct {
 	// Unconfirmed is the number of the configuration that awaits confirmation, or 0.
 	Unconfirmed uint64
 	Rows        []PushedRow
+	// Notice reports on the user's last request, or is "".
+	Notice string
+	Draft  Draft
 }
+
+// Draft is the content of the form for a new configuration. Since is the period to replay, as a duration.
+type Draft struct{ Text, Since string }
 
 // PushedRow is one pushed configuration.
 type PushedRow struct {
-	Number        uint64
-	At, By, Nodes string
+	Number                 Line
+	At, By, Nodes, Changes string
 }
 
 // ConfigurationsOf builds the list of pushed configurations, newest first.
 func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 	out := Configurations{Headline: Of("Configuration")}
+	newest, _ := status.Configuration(status.NewestConfiguration())
 	switch u := status.Unconfirmed; {
 	case status.ManagedByFiles():
 		out.Detail = Of("This cluster is managed by its files (cluster.managed_by). You can preview a configuration, but not push it.")
@@ -36,6 +43,11 @@ func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 		out.Headline, out.Unconfirmed = Of("Configuration ", u.Number, " is awaiting confirmation"), u.Number
 		out.Detail = Of(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients and logins are rejected or more than %.0f%% of first delivery attempts fail.",
 			c.In(u.Until.Time), 100*u.Limits.Refused, 100*u.Limits.Undelivered))
+	case newest.ConfirmedBy != "":
+		out.Headline = Of("Configuration ", newest.Number, " is confirmed")
+		out.Detail = Of(Untrusted(newest.ConfirmedBy), " confirmed it, so it stays in effect.")
+	case newest.Number != 0:
+		out.Headline = Of("Configuration ", newest.Number, " is the current one")
 	}
 	for _, p := range slices.Backward(status.Configurations) {
 		var nodes []string
@@ -44,7 +56,7 @@ func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 				nodes = append(nodes, n.Name)
 			}
 		}
-		out.Rows = append(out.Rows, PushedRow{p.Number, c.At(p.At.Time), Visible(p.By), strings.Join(nodes, ", ")})
+		out.Rows = append(out.Rows, PushedRow{Of(VersionLink(p.Number)), c.At(p.At.Time), Visible(p.By), strings.Join(nodes, ", "), Visible(p.Changes)})
 	}
 	return out
 }
@@ -96,8 +108,15 @@ type Preview struct {
 	Sections []Effects
 	Notes    []string
 	Diff     []DiffLine
-	// Push is the URL that pushes the configuration, or "" if it cannot be pushed yet.
-	Push string
+	Refusal  Refusal
+	// Push is the URL that pushes the configuration, or "" if it cannot be pushed. Cancel leads back to its form.
+	Push, Cancel string
+	// LosesMail makes the push ask for consent.
+	LosesMail bool
+	// Editable adds the form, with Draft in it.
+	Editable bool
+	Draft    Draft
+	Actions  []Button
 }
 
 // Effects is a titled list of effects.
@@ -134,10 +153,13 @@ func PreviewOf(c Clock, f *api.Forecast) Preview {
 	default:
 		out.Headline = Of("Nothing would change for this mail")
 	}
+	out.LosesMail = f.LosesMail()
+	losses := slices.DeleteFunc(slices.Clone(f.Changes), func(e api.Effect) bool { return !e.LosesMail })
+	others := slices.DeleteFunc(slices.Clone(f.Changes), func(e api.Effect) bool { return e.LosesMail })
 	for _, section := range []struct {
 		title, class string
 		list         []api.Effect
-	}{{"What would change", "deferred", f.Changes}, {"What cannot be predicted", "doubt", f.Unknowns}} {
+	}{{"Mail that would be lost, misdirected or exposed", "failed", losses}, {"What would change", "deferred", others}, {"What cannot be predicted", "doubt", f.Unknowns}} {
 		effects := Effects{Title: section.title}
 		for i := range section.list {
 			effects.List = append(effects.List, effectOf(c, &section.list[i], section.class))
@@ -146,12 +168,18 @@ func PreviewOf(c Clock, f *api.Forecast) Preview {
 			out.Sections = append(out.Sections, effects)
 		}
 	}
-	for i, line := range slices.Collect(strings.Lines(f.Diff)) {
+	out.Diff = diffLines(f.Diff)
+	return out
+}
+
+// diffLines formats a unified diff.
+func diffLines(diff string) (lines []DiffLine) {
+	for i, line := range slices.Collect(strings.Lines(diff)) {
 		if i >= 2 { // skip the two header lines of the diff
-			out.Diff = append(out.Diff, DiffLine{map[byte]string{'+': "in", '-': "out"}[line[0]], Visible(strings.TrimSuffix(line, "\n"))})
+			lines = append(lines, DiffLine{map[byte]string{'+': "in", '-': "out"}[line[0]], Visible(strings.TrimSuffix(line, "\n"))})
 		}
 	}
-	return out
+	return lines
 }
 
 // effectOf formats one effect, with links to its examples.
