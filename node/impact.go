@@ -98,7 +98,7 @@ func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline t
 	gaps = append(gaps, result.Gaps()...)
 	changesVerdicts := func(s rules.Setting) bool { return s.Section() == "policy" || s.Section() == "rates" }
 	if rules.Discards(c.Running) && slices.ContainsFunc(o.Changes, changesVerdicts) {
-		gaps = append(gaps, "mail that the current rules discard is not recorded, so the effect on it is unknown")
+		gaps = append(gaps, "mail that the current rules discard cannot be replayed, so the effect on it is unknown")
 	}
 	return impact.Summarize(result.Forecast, gaps), nil
 }

@@ -147,7 +147,7 @@ func (n *node) previewCaveats(current *config.File, changes forecast.Changes, si
 		caveats = append(caveats, "Rate limit counters start at zero in the preview.")
 	}
 	if rules.Discards(current) {
-		caveats = append(caveats, "Messages that policy rules discarded for all recipients were not recorded and are not included.")
+		caveats = append(caveats, "Messages that policy rules discarded for all recipients cannot be replayed and are not included.")
 	}
 	if begins := n.queue.HistoryBegins(); since.Before(begins) {
 		caveats = append(caveats, "The message history is complete only from "+begins.UTC().Format(time.RFC3339)+" onward.")

@@ -79,6 +79,7 @@ func TestConfigurationPage(t *testing.T) {
 
 	o.awaitPage("/config", []string{"Preview a new configuration"})
 	o.preview(withRule("{name: typo, do: take}"), []string{"Cannot preview", line, "name: typo"}, "Push to all nodes")
+	o.preview(withRule("{name: @typo}"), []string{"Cannot preview", strings.TrimSuffix(line, ":"), "name: @typo"}, "Push to all nodes")
 	o.preview(withRule("{name: anybody, do: accept}"), []string{"cannot be pushed", "open relay", "(n1, n2, n3)"}, "Push to all nodes")
 
 	discards := withRule(`{name: staging, if: 'rcpt.domain == "customer.example"', do: discard}`)

@@ -184,7 +184,7 @@
 
   // A node that hangs or loses power closes no connection, so only the time since its last event reveals it.
   const hasTyped = () => [...document.querySelectorAll("input, textarea")].some((field) =>
-    field.type === "textarea" ? field.value !== "" : field.value !== field.defaultValue && !/checkbox|radio/.test(field.type));
+    field.type === "textarea" ? !field.readOnly && field.value !== "" : field.value !== field.defaultValue && !/checkbox|radio/.test(field.type));
   const watch = () => {
     if (document.hidden) return;
     const now = Date.now(), silent = now - heardAt > silentAfter;
