@@ -131,6 +131,9 @@ func (s *Server) change(ctx context.Context, c queue.Change, to target) (*api.Do
 	count := func(e queue.Effect) {
 		t.add(e)
 		warnOfKeptQuarantine(t.Done, c, e)
+		if c.Act == queue.ActionRemove && e.Skipped == "" && s.wasInFlight(ctx, e) {
+			t.InFlight++
+		}
 	}
 	if to.id == "" {
 		err := s.queue.ChangeAll(ctx, c, to.selection, count)
@@ -145,6 +148,18 @@ func (s *Server) change(ctx context.Context, c queue.Change, to target) (*api.Do
 	}
 	count(e)
 	return s.explained(ctx, t), nil
+}
+
+// wasInFlight reports whether a removal has found a delivery in progress for a recipient that it removed.
+func (s *Server) wasInFlight(ctx context.Context, e queue.Effect) bool {
+	if e.Message == nil {
+		_, history, _ := s.queue.Show(ctx, e.ID) // the removal has succeeded in any case
+		return slices.ContainsFunc(search.Recipients(history, nil, time.Time{}), func(r search.Recipient) bool { return r.MayBeDelivered })
+	}
+	return slices.ContainsFunc(e.Message.QueuedAmong(e.Recipients), func(n uint32) bool {
+		r := &e.Message.Recipients[n]
+		return r.Phase == state.InFlight && (!r.Copy || s.scope(ctx) == nil)
+	})
 }
 
 // applyAction holds, releases, retries, removes or resumes one message or the selected messages.

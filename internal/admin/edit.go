@@ -124,7 +124,11 @@ func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.Resent,
 	if len(to) == 0 {
 		return nil, fmt.Errorf("%w to %s", queue.ErrNotResent, skipped.describe())
 	}
-	out := &api.Resent{Done: *api.Changed(1)}
+	_, history, err := s.queue.Show(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.Resent{Done: *api.Changed(1), Earlier: s.resendsOf(ctx, s.view(ctx, history, nil).History)}
 	out.DryRun = q.DryRun
 	skipped.report(&out.Done)
 	if q.DryRun {

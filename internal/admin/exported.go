@@ -19,9 +19,13 @@ func RecipientStates(history []state.Record, queued *state.Message, now time.Tim
 		one := api.RecipientState{
 			Address: recipientAddress(to, uint32(n)), State: r.State, AfterDelivery: r.AfterDelivery,
 			Tries: r.Tries, Host: r.Last.Host, Reply: formatReply(r.Last.Reply), Error: r.Error.String(),
+			MayBeDelivered: r.MayBeDelivered, Copy: r.Copy,
 		}
 		if r.Parent > 0 {
 			one.Replaces = recipientAddress(to, r.Parent-1)
+		}
+		if r.Parent > 0 && r.Edited {
+			list[r.Parent-1].ReplacedBy = one.Address
 		}
 		list = append(list, one)
 	}

@@ -295,6 +295,7 @@ func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show
 	for _, r := range records {
 		out.History = append(out.History, visibleEvents(ctx, r, to)...)
 	}
+	s.addResends(ctx, out, records)
 	return out, s.addNotification(ctx, out, records)
 }
 

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"slices"
 	"time"
 
 	"quorumta/mail"
@@ -33,6 +34,8 @@ type Found struct {
 	Queued bool `json:"queued,omitempty"`
 	// MayBeDelivered is set if State is removed or bounced, but the outcome of an attempt is unknown.
 	MayBeDelivered bool `json:"may_be_delivered,omitempty"`
+	// Edited is set if an operator has added or replaced a recipient. To then has the new address instead of the old.
+	Edited bool `json:"edited,omitempty"`
 	// Resent is set if an operator has resent the message, and Dismissed if one has dismissed it as a dead letter.
 	Resent    bool `json:"resent,omitempty"`
 	Dismissed bool `json:"dismissed,omitempty"`
@@ -78,7 +81,8 @@ func summarize(history []state.Record) (*message, bool) {
 	}
 	m := &message{accepted: accepted, at: history[0].At, last: history[len(history)-1].At, recipients: make([]recipient, 0, len(accepted.Envelope.Recipients))}
 	for i := range accepted.Envelope.Recipients {
-		m.recipients = append(m.recipients, recipient{address: accepted.Envelope.Recipients[i].Address, original: true})
+		r := &accepted.Envelope.Recipients[i]
+		m.recipients = append(m.recipients, recipient{address: r.Address, isCopy: r.Copy, original: true})
 	}
 	for _, r := range history[1:] {
 		m.apply(r)
@@ -158,6 +162,7 @@ func (m *message) result(q words.Query, selected selection, now time.Time) Found
 	f.Next = s.next
 	f.Queued = m.isQueuedFor(q)
 	_, f.MayBeDelivered = m.filter(s.cause, func(n int) bool { return m.recipients[n].mayBeDelivered() })
+	f.Edited = slices.ContainsFunc(m.recipients, func(p recipient) bool { return p.edited })
 	f.Resent = m.resent
 	f.Dismissed = m.dismissed
 	if tags := m.accepted.Application.Tags; len(tags) > 0 {
@@ -184,8 +189,9 @@ func (m *message) result(q words.Query, selected selection, now time.Time) Found
 			}
 			p := &m.recipients[i]
 			named := p.namedBy(q)
-			first := (named && (p.replaced || selected.has(uint32(i)))) || (p.original && selected != nil && selected[i])
-			if first == wanted && (p.original || named) {
+			given := p.original || p.edited
+			first := (named && (p.replaced || selected.has(uint32(i)))) || (given && selected != nil && selected[i])
+			if first == wanted && (given || named) && !p.redirected {
 				f.To = append(f.To, p.address.String())
 			}
 		}

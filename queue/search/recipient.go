@@ -55,8 +55,8 @@ type Recipient struct {
 	MayBeDelivered bool
 	// Edited is set if an operator has added it, possibly in the place of its parent.
 	Edited bool
-	// Resent is set if an operator has resent the message to it.
-	Resent bool
+	// Copy is set for a blind copy that the relay has added.
+	Copy bool
 }
 
 // Recipients returns the recipients of a message at now, by index. queued is nil if the message has completed.
@@ -69,7 +69,7 @@ func Recipients(history []state.Record, queued *state.Message, now time.Time) []
 	list := make([]Recipient, len(m.recipients))
 	for n := range list {
 		p := &m.recipients[n]
-		list[n] = Recipient{State: m.stateOf(n, now), Parent: p.parent, Tries: p.tries, Error: p.lastError, Edited: p.edited, Resent: p.resent}
+		list[n] = Recipient{State: m.stateOf(n, now), Parent: p.parent, Tries: p.tries, Error: p.lastError, Edited: p.edited, Copy: p.isCopy}
 		list[n].MayBeDelivered = p.mayBeDelivered()
 		list[n].AfterDelivery = p.reported && list[n].State == words.Bounced
 		if p.last > 0 {
@@ -87,8 +87,9 @@ type recipient struct {
 	inDoubt, reported bool
 	// claimed is set while an attempt has no outcome, and doubted once one has ended in doubt.
 	claimed, doubted bool
-	// edited is set if an operator has added it, and resent if one has resent the message to it.
-	edited, resent bool
+	// edited is set if an operator has added it, and redirected if one has replaced it.
+	edited, redirected bool
+	isCopy             bool
 	// original is set for recipients of the original envelope, and replaced for those that are a parent.
 	original, replaced bool
 	// parent is 1 plus the index of the recipient that this one replaced, or 0 for none.
@@ -145,7 +146,6 @@ func (m *message) apply(r state.Record) {
 		m.dismissed = true
 	case *event.Requeued:
 		m.resent = true
-		m.update(e.Recipients, func(p *recipient) { p.resent = true })
 	case *event.Doubted:
 		m.update(e.Recipients, func(p *recipient) { p.doubted = true })
 		m.updateQueued(e.Recipients, func(p *recipient) { p.inDoubt = true })
@@ -178,26 +178,29 @@ func (m *message) apply(r state.Record) {
 			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.phase = state.Expanded })
 		}
 		for i := range e.Into {
-			m.addRecipient(e.Into[i].Address, e.Recipient+1)
+			m.addRecipient(e.Into[i].Recipient, e.Recipient+1)
 		}
 	case *event.Edited:
 		m.updateQueued(e.Drop, func(p *recipient) { p.phase = state.Removed })
 		for i := range e.Add {
 			if e.Add[i].Instead > 0 {
-				m.updateQueued([]uint32{e.Add[i].Instead - 1}, func(p *recipient) { p.phase = state.Expanded })
+				m.updateQueued([]uint32{e.Add[i].Instead - 1}, func(p *recipient) {
+					p.phase = state.Expanded
+					p.redirected = true
+				})
 			}
-			m.addRecipient(e.Add[i].Address, e.Add[i].Instead)
+			m.addRecipient(e.Add[i].Recipient, e.Add[i].Instead)
 			m.recipients[len(m.recipients)-1].edited = true
 		}
 	}
 }
 
 // addRecipient appends a recipient that results from an alias or an edit.
-func (m *message) addRecipient(a mail.Address, parent uint32) {
+func (m *message) addRecipient(r mail.Recipient, parent uint32) {
 	if parent > 0 && int(parent) <= len(m.recipients) {
 		m.recipients[parent-1].replaced = true
 	}
-	m.recipients = append(m.recipients, recipient{address: a, parent: parent})
+	m.recipients = append(m.recipients, recipient{address: r.Address, isCopy: r.Copy, parent: parent})
 }
 
 // addAttempt records an attempt and moves its queued recipients to phase. A delivery also counts for those that

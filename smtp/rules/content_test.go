@@ -100,7 +100,7 @@ func TestContentRulesRedirectAndCopy(t *testing.T) {
 	j, err := EvaluateContent(t.Context(), rules, &policy.Facts{}, l, nil)
 	want := []mail.Recipient{
 		{Address: mail.Address{Local: "new", Domain: "example.org"}, Notify: mail.NotifySuccess, Original: `rfc822;"a@b,c"@example.org`},
-		{Address: mail.Address{Local: "a@b,c", Domain: "archive.example"}, Notify: mail.NotifyNever},
+		{Address: mail.Address{Local: "a@b,c", Domain: "archive.example"}, Notify: mail.NotifyNever, Copy: true},
 	}
 	if err != nil || !reflect.DeepEqual(j.Letter.Recipients, want) {
 		t.Errorf("recipients = %+v, %v; want %+v", j.Letter.Recipients, err, want)

@@ -19,9 +19,31 @@ func printOutcomes(out io.Writer, recipients []api.RecipientState) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "STATE\tTRIES\tTO\tLAST REPLY")
 	for _, r := range recipients {
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", r.State, r.Tries, console.OneLine(r.Address), console.OneLine(r.Reply))
+		state := r.State
+		if r.ReplacedBy != "" {
+			state = "replaced"
+		}
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", state, r.Tries, console.OneLine(r.Address), console.OneLine(r.Reply))
 	}
 	return w.Flush()
+}
+
+// printOperatorNotes prints what the states of a message's recipients leave out, and its resends.
+func printOperatorNotes(out io.Writer, show *api.Show) {
+	for i := range show.Recipients {
+		if r := &show.Recipients[i]; r.Note() != "" {
+			fmt.Fprintln(out, console.OneLine("<"+r.Address+"> "+r.Note()))
+		}
+	}
+	printResends(out, "resent", show.Resends)
+}
+
+// printResends prints a line that starts with label for each resend.
+func printResends(out io.Writer, label string, resends []api.Resend) {
+	for i := range resends {
+		r := &resends[i]
+		fmt.Fprintln(out, console.OneLine(fmt.Sprintf("%s by %s at %s as %s: %s", label, r.By, formatTime(&r.At), r.ID, r.Describe())))
+	}
 }
 
 // printNotification prints the state of a message's bounces, and whether the message is a dead letter.

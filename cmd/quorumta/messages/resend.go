@@ -31,7 +31,7 @@ type resendCmd struct {
 func (c *resendCmd) Help() string {
 	return "The selection flags select retained messages instead of queued ones. --domain and --search also restrict the recipients. " +
 		"Recipients that have been resent before are skipped, so it is safe to repeat the command. " +
-		"The exception is a single message ID without --failed or --dead-letters, which is sent again. " +
+		"The exception is a single message ID without --failed or --dead-letters, which is sent again; the command names earlier resends, and asks first on a terminal. " +
 		"Recipients that have unsubscribed or complained are always skipped."
 }
 
@@ -87,9 +87,18 @@ func (c *resendCmd) resendOne(ctx context.Context, s console.Streams, args *acti
 	}
 	q := api.ResendRequest{ID: ids[0], To: c.To, DryRun: c.DryRun, By: console.Whoami(), Reason: c.Why}
 	resend := func(client *api.Client, ctx context.Context) (*api.Resent, error) {
+		interactive := !c.DryRun && !c.JSON && console.StdinIsTerminal()
+		if interactive {
+			if err := confirmRepetition(ctx, s, client, q); err != nil {
+				return nil, err
+			}
+		}
 		resent, err := client.Resend(ctx, q)
 		if err != nil {
 			return nil, err
+		}
+		if !interactive {
+			printResends(s.Err, "warning: it was already resent", resent.Earlier)
 		}
 		for _, line := range resent.Notes() {
 			fmt.Fprintln(s.Err, console.OneLine(line))
@@ -104,4 +113,19 @@ func (c *resendCmd) resendOne(ctx context.Context, s console.Streams, args *acti
 		_, err := fmt.Fprintf(s.Out, "resend: %s was queued again as %s\n", q.ID, resent.ID)
 		return err
 	})
+}
+
+// confirmRepetition returns an error if the message has been resent before, and the user does not want to repeat that.
+func confirmRepetition(ctx context.Context, s console.Streams, client *api.Client, q api.ResendRequest) error {
+	q.DryRun = true
+	preview, err := client.Resend(ctx, q)
+	if err != nil || len(preview.Earlier) == 0 {
+		return err
+	}
+	printResends(s.Err, "it was already resent", preview.Earlier)
+	yes, err := console.Confirm(ctx, s.Err, "Resend it again?")
+	if err == nil && !yes {
+		return errors.New("the message was not resent")
+	}
+	return err
 }

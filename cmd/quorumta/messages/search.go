@@ -189,7 +189,7 @@ func printFound(out io.Writer, messages []api.Found, now time.Time) error {
 		if m.Recipients > 1 && len(m.To) > 0 {
 			to = fmt.Sprintf("%s and %d more", m.To[0], m.Recipients-1)
 		}
-		state := m.State
+		state := strings.TrimSuffix(m.State+", "+m.Note(), ", ")
 		if m.Next != nil && m.Next.After(now) {
 			state += ", next at " + formatShortTime(m.Next.Local(), now)
 		}

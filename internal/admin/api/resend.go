@@ -22,6 +22,8 @@ type Resent struct {
 	ID mail.MessageID `json:"id"`
 	// To replaces ID after a dry run, and lists the recipients that the copy would have.
 	To []string `json:"to,omitempty"`
+	// Earlier lists the previous resends of the same message.
+	Earlier []Resend `json:"earlier,omitempty"`
 }
 
 // Resend queues a completed message again as a new message.

@@ -26,6 +26,8 @@ type Done struct {
 	// PartialCount is the number of such messages.
 	Partial      []PartialChange `json:"partial,omitempty"`
 	PartialCount int             `json:"partial_count,omitempty"`
+	// InFlight counts the removed messages that were being sent, and may still arrive.
+	InFlight int `json:"in_flight,omitempty"`
 	// NeedUpgrade lists the first skipped messages that can be changed once the cluster's upgrade is finished.
 	NeedUpgrade []mail.MessageID `json:"need_upgrade,omitempty"`
 	// Unknown is set if the command may have changed more than Changed says, or still may.
@@ -115,6 +117,7 @@ func (d *Done) Add(o Done) {
 	d.Warnings, d.Messages, d.Left = append(d.Warnings, o.Warnings...), append(d.Messages, o.Messages...), append(d.Left, o.Left...)
 	d.Partial = append(d.Partial, o.Partial[:min(len(o.Partial), maxPartial-len(d.Partial))]...)
 	d.PartialCount += o.PartialCount
+	d.InFlight += o.InFlight
 	d.NeedUpgrade = append(d.NeedUpgrade, o.NeedUpgrade[:min(len(o.NeedUpgrade), maxNeedUpgrade-len(d.NeedUpgrade))]...)
 	if d.Error == "" {
 		d.Error = o.Error
@@ -137,6 +140,9 @@ func (d *Done) Notes() (lines []string) {
 			line += " (" + strings.Trim(fmt.Sprint(s.IDs), "[]") + ")"
 		}
 		lines = append(lines, line)
+	}
+	if d.InFlight > 0 {
+		lines = append(lines, fmt.Sprintf("warning: %d with a delivery in progress, which may still succeed; search and queue show report the outcome", d.InFlight))
 	}
 	if len(d.NeedUpgrade) > maxSkippedIDs {
 		lines = append(lines, "skipped until the upgrade is finished: "+strings.Trim(fmt.Sprint(d.NeedUpgrade), "[]"))

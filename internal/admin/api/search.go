@@ -66,6 +66,8 @@ type Found struct {
 	Queued bool `json:"queued,omitempty"`
 	// MayBeDelivered is set if State is removed or bounced, but the outcome of a delivery attempt is unknown.
 	MayBeDelivered bool `json:"may_be_delivered,omitempty"`
+	// Edited is set if an operator has added or replaced a recipient. To then has the new address instead of the old.
+	Edited bool `json:"edited,omitempty"`
 	// Resent is set if an operator has resent the message, and Dismissed if one has dismissed it as a dead letter.
 	Resent    bool `json:"resent,omitempty"`
 	Dismissed bool `json:"dismissed,omitempty"`

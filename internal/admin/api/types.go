@@ -227,6 +227,8 @@ type Show struct {
 	Bounces []mail.MessageID `json:"bounces,omitempty"`
 	// RetainedUntil is the time until which a completed message can be resent.
 	RetainedUntil *Time `json:"kept_until,omitempty"`
+	// Resends lists the messages that resulted from resending it, and from resending those, oldest first.
+	Resends []Resend `json:"resends,omitempty"`
 }
 
 // RecipientState is the state of a recipient, as a search tests it.
@@ -238,6 +240,14 @@ type RecipientState struct {
 	AfterDelivery bool `json:"after_delivery,omitempty"`
 	// Replaces is the alias or edited recipient that it results from.
 	Replaces string `json:"replaces,omitempty"`
+	// ReplacedBy is the address that an operator has put in its place. State is then expanded.
+	ReplacedBy string `json:"replaced_by,omitempty"`
+	// MayBeDelivered is set if an operator has removed or bounced it, but the outcome of an attempt is unknown.
+	MayBeDelivered bool `json:"may_be_delivered,omitempty"`
+	// Copy is set for a blind copy that the relay has added.
+	Copy bool `json:"copy,omitempty"`
+	// Resent is the best outcome of the resends to its address, if there are any.
+	Resent ResentOutcome `json:"resent,omitempty"`
 	// Tries counts the attempts that have a result. Host, Reply and Error describe the last one.
 	Tries int    `json:"tries"`
 	Host  string `json:"host,omitempty"`

@@ -66,13 +66,13 @@ var messageActions = map[string]messageAction{
 		},
 	},
 	"bounce": {
-		verb: "Bounce", done: "Bounced", effect: "The mail is returned to its sender with a bounce message. This cannot be undone.", destructive: true, needsReason: true, hint: "Senders see this text in the bounce message.",
+		verb: "Bounce", done: "Bounced", effect: "The mail is returned to its sender with a bounce message, unless a delivery in progress succeeds. This cannot be undone.", destructive: true, needsReason: true, hint: "Senders see this text in the bounce message.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
 			return c.Bounce(ctx, api.BounceRequest{ID: id, Matching: matching(f), Reason: f.Get("why")})
 		},
 	},
 	"remove": {
-		verb: "Remove", done: "Removed", effect: "The mail is deleted from the queue without notifying its sender. This cannot be undone.", destructive: true, needsReason: true, hint: "Other operators can read this later.",
+		verb: "Remove", done: "Removed", effect: "The mail is deleted from the queue without notifying its sender. A delivery that is already in progress may still complete. This cannot be undone.", destructive: true, needsReason: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
 			return operate(ctx, c, api.ActionRemove, id, f)
 		},
@@ -160,6 +160,8 @@ type selection struct {
 	// completed counts matches that have left the queue. more is set if the selection was cut off at maxSelected.
 	completed int
 	more      bool
+	// sending counts the selected messages that have a delivery in progress.
+	sending int
 	// several counts the selected messages that have more than one recipient.
 	several int
 	// missing lists the shards that did not respond, and why.
@@ -185,6 +187,9 @@ func selectMessages(v *visit) (m selection, err error) {
 		}
 		m.ids, m.first, m.last = []string{string(show.Message.ID)}, show.Message.At.Time, show.Message.At.Time
 		m.senders[show.Message.From]++
+		if slices.ContainsFunc(show.Message.Recipients, func(r api.Recipient) bool { return r.State == "in_flight" }) {
+			m.sending = 1
+		}
 		return m, nil
 	}
 	query := v.FormValue("q")
@@ -210,6 +215,9 @@ func selectMessages(v *visit) (m selection, err error) {
 			}
 			m.ids = append(m.ids, string(f.ID))
 			m.senders[f.From]++
+			if f.State == "sending" {
+				m.sending++
+			}
 			if f.Recipients > 1 {
 				m.several++
 			}
@@ -292,6 +300,9 @@ func (s *Server) actionForm(v *visit, errorText string) (page, error) {
 		}
 		return page{name: "act", title: d.verb, navEntry: "Messages", main: f}, nil
 	}
+	if m.sending > 0 && (d.destructive || name == "hold") {
+		f.Facts = append(f.Facts, presenter.Fact{Label: "Being sent", Text: presenter.Of(presenter.Messages(uint64(m.sending)), ", which may still arrive")})
+	}
 	if m.one == nil {
 		f.Hidden = append(f.Hidden, field{Name: "matching", Value: v.FormValue("q")})
 	}
@@ -351,7 +362,7 @@ func selectionFacts(v *visit, d messageAction, m *selection) (all []presenter.Fa
 		}
 		text := presenter.Of(presenter.Messages(uint64(len(m.ids))), " from ", presenter.Plural(uint64(len(m.senders)), "sender", "senders"))
 		if len(m.senders) > 1 {
-			text = presenter.Of(text, "; most are from ", presenter.Untrusted(busiest), " (", presenter.Count(uint64(highest)), ")")
+			text = presenter.Of(text, "; the largest share is from ", presenter.Untrusted(busiest), " (", presenter.Count(uint64(highest)), ")")
 		}
 		all = append(all, presenter.Fact{Label: "Selected", Text: presenter.Of(text, ". ", presenter.TextLink(presenter.SearchURL(v.FormValue("q")), "View messages"))})
 		if m.several > 0 {

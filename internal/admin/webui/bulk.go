@@ -34,6 +34,8 @@ type BulkProgress struct {
 	// Partial names the first messages of which it has changed only some recipients, and PartialCount counts them all.
 	Partial      []api.PartialChange `json:"partial,omitempty"`
 	PartialCount int                 `json:"partial_count,omitempty"`
+	// InFlight counts the removed messages that were being sent.
+	InFlight int `json:"in_flight,omitempty"`
 	// NeedUpgrade names the first messages that it has skipped because the cluster's upgrade is not finished.
 	NeedUpgrade []mail.MessageID `json:"need_upgrade,omitempty"`
 	// One is the message ID if only one message is selected.
@@ -127,10 +129,11 @@ func (w *bulkJobs) recordResult(work *BulkProgress, done api.Done, err error) {
 	work.Left[reason]++
 }
 
-// addDetails notes the messages that a request has changed in part, or could not change yet.
+// addDetails notes the messages that a request has changed in part, too late, or not yet.
 func (p *BulkProgress) addDetails(done api.Done) {
 	p.Partial = append(p.Partial, done.Partial[:min(len(done.Partial), maxNamed-len(p.Partial))]...)
 	p.PartialCount += done.PartialCount
+	p.InFlight += done.InFlight
 	p.NeedUpgrade = append(p.NeedUpgrade, done.NeedUpgrade[:min(len(done.NeedUpgrade), maxNamed-len(p.NeedUpgrade))]...)
 }
 
@@ -138,6 +141,9 @@ func (p *BulkProgress) addDetails(done api.Done) {
 func (p *BulkProgress) describeDetails() (lines []presenter.Line) {
 	link := func(id mail.MessageID) presenter.Piece {
 		return presenter.TextLink(presenter.MessageURL(string(id)), string(id))
+	}
+	if p.InFlight > 0 {
+		lines = append(lines, presenter.Of("A delivery was in progress for ", presenter.Messages(uint64(p.InFlight)), ", and may still succeed. The history shows the outcome."))
 	}
 	for _, change := range p.Partial {
 		lines = append(lines, presenter.Of(link(change.ID), presenter.Untrusted(strings.TrimPrefix(change.String(), string(change.ID)))))

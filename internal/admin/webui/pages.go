@@ -141,9 +141,6 @@ func (s *Server) messagePage(v *visit) (page, error) {
 	if show.CanResend() && v.canOperateOn(m.Owner) {
 		main.Actions = []presenter.Button{{Name: "Resend…", To: presenter.MessageURL(string(id)) + "/resend"}}
 	}
-	if !m.Open {
-		main.Facts = append(main.Facts, resendFacts(v)...)
-	}
 	if n := show.Notification; m.Open && n != nil && n.Retained && v.canOperateOn(m.Owner) {
 		main.Actions = append(main.Actions, presenter.ResendFailedButton(string(id)))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"strings"
+	"time"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/webui/presenter"
@@ -21,10 +22,7 @@ func (s *Server) previewResend(v *visit) (page, error) {
 		return problem(http.StatusConflict, "This message cannot be resent", "It is still in the queue, or its content was not retained."), nil
 	}
 	acceptance := show.History[0].Acceptance // present whenever the content is retained
-	to, hint := presenter.MessageOf(v.clock, id, show, false).Failure.Addresses, "The recipients for which delivery failed, one per line."
-	if len(to) == 0 {
-		to, hint = acceptance.To, "The original recipients, one per line. Recipients that already received the message get a duplicate."
-	}
+	to, hint := presenter.SuggestResend(show)
 	f := form{
 		Question: presenter.Of("Resend this message?"), Effect: "A new message is queued with the same content and sender. This cannot be undone.",
 		To: v.URL.EscapedPath(), Back: presenter.MessageURL(string(id)), CancelLabel: "Cancel", Button: "Resend", Hidden: []field{seen},
@@ -35,31 +33,14 @@ func (s *Server) previewResend(v *visit) (page, error) {
 		},
 		AuditNote: auditNotice(v),
 	}
-	f.Facts = append(f.Facts, resendFacts(v)...)
+	for i := range show.Resends {
+		f.Facts = append(f.Facts, presenter.Fact{Label: "Already resent", Text: presenter.DescribeResend(v.clock, &show.Resends[i])})
+	}
+	if len(show.Resends) > 0 {
+		f.Question = presenter.Of("This message has already been resent. Resend it again?")
+		f.Button = "Resend again"
+	}
 	return page{name: "act", title: "Resend", navEntry: "Messages", main: f}, nil
-}
-
-// resendFacts describes the latest resend of the requested message, if any.
-func resendFacts(v *visit) []presenter.Fact {
-	last := lastResend(v, nil)
-	if last == nil {
-		return nil
-	}
-	resent := presenter.MessageURL(last.Affected[len(last.Affected)-1])
-	return []presenter.Fact{{Label: "Resent", Text: presenter.Of("by ", presenter.Untrusted(last.By), " ", v.clock.In(last.At.Time), ": ", presenter.TextLink(resent, "view the new message"))}}
-}
-
-// lastResend returns the audit record of the latest successful resend of the requested message, or nil. since
-// optionally limits the search.
-func lastResend(v *visit, since *api.Time) *api.AuditRecord {
-	id := v.PathValue("id")
-	all, err := v.api.Audit(v.Context(), api.AuditRequest{Since: since, Query: "resend " + id, Classes: []string{"mail"}})
-	for i := 0; err == nil && i < len(all.Records); i++ {
-		if a := &all.Records[i]; a.Error == "" && len(a.Affected) > 1 && a.Affected[0] == id {
-			return a
-		}
-	}
-	return nil
 }
 
 // submitResend resends a message and redirects to the new one. Submitting the same form twice resends it only
@@ -72,7 +53,12 @@ func (s *Server) submitResend(v *visit) (page, error) {
 	s.resending.Lock()
 	defer s.resending.Unlock()
 	if seen, ok := formOpenedAt(v); ok {
-		if other := lastResend(v, &api.Time{Time: seen}); other != nil {
+		show, err := v.api.Show(v.Context(), api.ShowRequest{ID: q.ID})
+		if err != nil {
+			return page{}, err
+		}
+		if n := len(show.Resends); n > 0 && !show.Resends[n-1].At.Before(seen.Truncate(time.Millisecond)) {
+			other := &show.Resends[n-1]
 			return problem(http.StatusConflict, "This message has already been resent", other.By+" resent it after you opened the form. Reason: "+other.Reason, "Your request was not applied. Review the change, then try again if necessary."), nil
 		}
 	}

@@ -2,6 +2,7 @@ package webui
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,6 +56,11 @@ func (s *Server) suggestRecipients(v *visit, m *presenter.Message) {
 	found := cached(s, v, "like "+m.Failure.Unknown, slowQuery, func(ctx context.Context) (*[]string, error) {
 		_, domain, _ := strings.Cut(m.Failure.Unknown, "@")
 		all := presenter.Suggest(m.Failure.Unknown, s.recentAddresses(ctx, v, domain, " is:delivered"))
+		// Those messages may have been delivered only to their other recipients.
+		all = slices.DeleteFunc(all, func(address string) bool {
+			found, err := v.api.Search(ctx, api.SearchRequest{Query: presenter.Term("to", address) + " is:delivered", Limit: 1})
+			return err != nil || len(found.Messages) == 0
+		})
 		return &all, nil
 	})
 	if found != nil {

@@ -48,7 +48,7 @@ var allowedImports = map[string][]string{
 	"internal/admin/alert":          {"internal/admin/api", "internal/mailflow"},
 	"internal/mailflow":             {"mail", "mail/encoded", "internal/policy/providers"},
 	"internal/admin/webui":          {"internal/admin/api", "internal/security/clientlimit", "internal/security/login", "internal/security/login/lockout", "mail", "internal/test/testenv"},
-	"internal/sendapi":              {"internal/policy/providers", "queue", "queue/event", "queue/state", "queue/spool", "internal/security/clientlimit", "mail", "mail/header", "internal/admin", "internal/admin/api", "internal/security/login/lockout", "internal/test/testenv"},
+	"internal/sendapi":              {"internal/policy/providers", "queue", "queue/event", "queue/search", "queue/search/words", "queue/state", "queue/spool", "internal/security/clientlimit", "mail", "mail/header", "internal/admin", "internal/admin/api", "internal/security/login/lockout", "internal/test/testenv"},
 	"internal/fallbackqueue":        {"mail", "queue", "queue/clock", "queue/content", "queue/event", "queue/spool", "queue/state", "queue/state/"},
 	"internal/mailimport":           {"internal/fallbackqueue", "cluster/store", "cluster/store/", "internal/admin/api", "mail", "queue", "queue/content", "queue/event", "queue/state", "queue/state/"},
 	"internal/test/certs":           {},

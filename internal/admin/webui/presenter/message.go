@@ -36,14 +36,14 @@ type Message struct {
 type FailureDetails struct {
 	// Unknown is a recipient that was rejected because its mailbox does not exist.
 	Unknown string
-	// Addresses lists all failed recipients.
-	Addresses []string
 }
 
 // Recipient is one recipient and its state.
 type Recipient struct {
 	Address, For string
 	State        State
+	// Note says what operators have done to it.
+	Note string
 	// Security describes the TLS and the DKIM signatures of its delivery.
 	Security []Line
 }
@@ -69,24 +69,18 @@ func MessageOf(c Clock, id mail.MessageID, show *api.Show, expandRepeats bool) M
 		m.Detail = Of(recentRetryNote(c, show.History), m.Detail)
 	} else {
 		m.Headline, m.Detail = completedHeadline(c, f, show.History)
-		m.fillLost(f, acceptedEvent(id, show))
+		m.findUnknownRecipient(f, acceptedEvent(id, show))
 	}
+	m.addResends(c, show, f)
 	if show.Notification != nil {
 		m.Detail = Of(endSentence(m.Detail), describeNotification(show.Notification))
 	}
-	switch {
-	case show.RetainedUntil != nil:
-		m.Detail = Of(endSentence(m.Detail), "It can be resent until ", c.At(show.RetainedUntil.Time), ".")
-	case show.CanResend():
-		m.Detail = Of(endSentence(m.Detail), "It can be resent until the sender has been notified.")
-	case slices.ContainsFunc(show.History, func(e api.Event) bool { return e.Event == "resent" }):
-		m.Detail = Of(endSentence(m.Detail), "It has been resent.")
-	case len(m.Failure.Addresses) > 0:
-		m.Detail = Of(endSentence(m.Detail), "Only the sender, ", Untrusted(acceptedEvent(id, show).From), ", can resend it, because its content was not retained.")
+	if retention := describeRetention(c, id, show, f); retention != nil {
+		m.Detail = Of(endSentence(m.Detail), retention)
 	}
 	security := securityByRecipient(show.History)
 	for _, one := range f.worstFirst() {
-		m.Recipients = append(m.Recipients, Recipient{Address: one.address, For: one.replaces, State: StateOf(one.state), Security: security[one.address]})
+		m.Recipients = append(m.Recipients, Recipient{Address: one.address, For: one.replaces, State: one.display(), Note: one.details.Note(), Security: security[one.address]})
 	}
 	if b := acceptedEvent(id, show); b != nil {
 		m.Subject, m.Owner, m.Facts = b.Subject, b.Owner, messageFacts(id, b)
@@ -127,17 +121,14 @@ func (m *Message) ListFrom(first int) {
 	}
 }
 
-// fillLost sets m.Lost from the failed recipients, unless the message has a null sender.
-func (m *Message) fillLost(f *recipientStates, b *api.Event) {
+// findUnknownRecipient sets m.Failure from the failed recipients, unless the message has a null sender.
+func (m *Message) findUnknownRecipient(f *recipientStates, b *api.Event) {
 	failed := f.inState("failed", "expired")
 	if len(failed) == 0 || b == nil || b.From == "" || b.From == "<>" {
 		return
 	}
 	if i := slices.IndexFunc(failed, func(one *recipientState) bool { return one.failureReason() == statusReasons["1.1"] }); i >= 0 {
 		m.Failure.Unknown = failed[i].address
-	}
-	for _, one := range failed {
-		m.Failure.Addresses = append(m.Failure.Addresses, one.address)
 	}
 }
 
@@ -243,7 +234,7 @@ func earlier(a, b *api.Time) *api.Time {
 // queuedHeadline returns the headline and details for a message that is still queued.
 func queuedHeadline(c Clock, m *api.Message, f *recipientStates) (head, more Line) {
 	if m.Held {
-		return Of("Held by ", Untrusted(cmp.Or(m.HeldBy, "a rule"))), reasonSentence(m.HeldReason)
+		return Of("Held by ", Untrusted(cmp.Or(m.HeldBy, "a rule"))), Of(otherOutcomes(f), reasonSentence(m.HeldReason))
 	}
 	if m.Restored {
 		return Of("Held because it was restored from a backup"), Of("It may already have been delivered after the backup was taken. Release it to send it.")
@@ -335,12 +326,13 @@ func backoffReason(reason string) string {
 	return "the server " + describeFailure("", reply)
 }
 
-// otherOutcomes says how many other recipients were delivered or failed.
+// otherOutcomes says how many other recipients were delivered, have failed, or were stopped by an operator.
 func otherOutcomes(f *recipientStates) Line {
-	if failed := len(f.inState("failed", "expired")); failed > 0 {
-		return Of(deliveredNote(len(f.inState("delivered"))), "Delivery failed for ", Plural(uint64(failed), "other recipient", "other recipients"), ". ")
+	text := deliveredNote(len(f.inState("delivered")))
+	if failed := len(f.inState("failed", "expired", "bounce_received")); failed > 0 {
+		text = Of(text, "Delivery failed for ", Plural(uint64(failed), "other recipient", "other recipients"), ". ")
 	}
-	return deliveredNote(len(f.inState("delivered")))
+	return Of(text, stoppedNote(f))
 }
 
 // deliveredNote says how many other recipients were delivered, or returns nil if none were.
@@ -381,7 +373,7 @@ func completedHeadline(c Clock, f *recipientStates, history []api.Event) (head, 
 	all := f.finalCount()
 	var end time.Time
 	for i := range history {
-		if history[i].Event != "complaint_received" {
+		if history[i].Event == "delivered" {
 			end = history[i].At.Time
 		}
 	}
@@ -393,29 +385,17 @@ func completedHeadline(c Clock, f *recipientStates, history []api.Event) (head, 
 		if len(failed) == 1 {
 			head = Of("Failed for ", Untrusted(failed[0].address), ": ", failed[0].failureReason())
 		}
-		return head, Of(deliveredNote(len(have)))
+		return head, Of(deliveredNote(len(have)), stoppedNote(f))
 	case len(f.inState("bounce_received")) > 0:
-		return bouncedHeadline(f.inState("bounce_received"), len(have))
+		head, more = bouncedHeadline(f.inState("bounce_received"), len(have))
+		return head, Of(stoppedNote(f), more)
 	case len(actions) > 0:
-		return operatorHeadline(history)
+		return operatorHeadline(f, history)
 	case len(have) == 1 && all == 1:
 		return Of("Delivered to ", Untrusted(have[0].address), " ", c.In(have[0].last.At.Time)),
-			Of(Untrusted(cmp.Or(attemptHost(have[0].last), "The local mailbox")), " accepted it: ", replyText("", have[0].last.Reply))
+			Of(deliveryHistoryNote(f, history), Untrusted(cmp.Or(attemptHost(have[0].last), "The local mailbox")), " accepted it: ", replyText("", have[0].last.Reply))
 	case len(have) == all && all > 0:
-		return Of("Delivered to all ", Count(uint64(all)), " recipients"), Of("The last delivery was ", c.In(end), ".")
-	}
-	return Of("No longer in the queue"), nil
-}
-
-// operatorHeadline returns the headline and details for a message that an operator removed or bounced.
-func operatorHeadline(history []api.Event) (head, more Line) {
-	for i := len(history) - 1; i >= 0; i-- {
-		switch e := &history[i]; e.Event {
-		case "removed":
-			return Of("Removed by ", Untrusted(e.By)), Of(reasonSentence(e.Reason), " The sender was not notified.")
-		case "bounced":
-			return Of("Bounced by ", Untrusted(e.By)), Of(reasonSentence(e.Reason))
-		}
+		return Of("Delivered to all ", Count(uint64(all)), " recipients"), Of(deliveryHistoryNote(f, history), "The last delivery was ", c.In(end), ".")
 	}
 	return Of("No longer in the queue"), nil
 }

@@ -135,8 +135,8 @@ func TestBackoffReason(t *testing.T) {
 func TestCompletedMessageHeadlines(t *testing.T) {
 	acceptance := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Acceptance: &api.Acceptance{From: "tom@shop.example", To: []string{"a@x.example"}, Subject: "Photos"}}
 	for want, history := range map[string][]api.Event{
-		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 Ok":                                                                      {acceptance, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1")},
-		"Failed for a@x.example: the message is too big | Only the sender, tom@shop.example, can resend it, because its content was not retained.": {acceptance, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1")},
+		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 Ok":                                                                     {acceptance, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1")},
+		"Failed for a@x.example: the message is too big | Only the sender, tom@shop.example, can resend it, because its content is not retained.": {acceptance, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1")},
 		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 2.0.0 Ok": {
 			acceptance, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 2.0.0 Ok", "n1"), {Event: "in_doubt", At: at("09:40:00"), ID: id, Recipient: "a@x.example"},
 		},

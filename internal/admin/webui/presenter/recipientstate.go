@@ -15,6 +15,21 @@ type recipientState struct {
 	replaces string
 	// last is the latest event with the details of an attempt.
 	last *api.Event
+	// details has what operators have done to it.
+	details *api.RecipientState
+}
+
+// isLost reports whether the recipient has completed without getting the message.
+func (f *recipientState) isLost() bool {
+	return !f.open() && f.state != "delivered" && f.state != "expanded"
+}
+
+// display returns the state to show for the recipient.
+func (f *recipientState) display() State {
+	if f.details.ReplacedBy != "" {
+		return replaced
+	}
+	return StateOf(f.state)
 }
 
 // open reports whether the recipient is still queued.
@@ -48,8 +63,8 @@ func recipientStatesOf(show *api.Show) *recipientStates {
 		}
 	}
 	f := &recipientStates{byAddress: map[string]*recipientState{}}
-	for _, r := range show.Recipients {
-		one := &recipientState{address: r.Address, state: cmp.Or(stateNames[r.State], r.State), replaces: r.Replaces, last: last[r.Address]}
+	for i, r := range show.Recipients {
+		one := &recipientState{address: r.Address, state: cmp.Or(stateNames[r.State], r.State), replaces: r.Replaces, last: last[r.Address], details: &show.Recipients[i]}
 		if r.AfterDelivery {
 			one.state = "bounce_received"
 		}

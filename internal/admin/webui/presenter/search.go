@@ -271,6 +271,9 @@ func foundRow(c Clock, m *api.Found) SearchRow {
 			r.Last = Of(Untrusted(m.Host), ": ", r.Last)
 		}
 	}
+	if note := m.Note(); note != "" {
+		r.Reason = Of(strings.ToUpper(note[:1]), note[1:])
+	}
 	if isGreylisting(m.Host, m.Reply) && m.Next != nil {
 		r.Reason = Of("Greylisted: the server asks new senders to try again later")
 	}

@@ -37,6 +37,7 @@ const (
 	edited       State = "Edited/plain"
 	retried      State = "Retried/plain"
 	resent       State = "Resent/plain"
+	replaced     State = "Replaced/plain"
 	dismissed    State = "Dismissed/plain"
 	warned       State = "Warned/plain"
 	next         State = "Attempt/next"

@@ -10,10 +10,10 @@ import (
 )
 
 // maxSummarized is the maximum number of recipients in a customer summary.
-const maxSummarized = 5
+const maxSummarized = 1000
 
 // customerSummary returns a plain-text account of a message's delivery that can be sent to a customer. It
-// names only addresses that the sender used, and no nodes or operators.
+// names only addresses that the sender used or an operator has corrected, and no blind copies, nodes or operators.
 func customerSummary(c Clock, id mail.MessageID, show *api.Show, f *recipientStates) string {
 	var b strings.Builder
 	if e := acceptedEvent(id, show); e != nil {
@@ -26,30 +26,53 @@ func customerSummary(c Clock, id mail.MessageID, show *api.Show, f *recipientSta
 		}
 		fmt.Fprintf(&b, "%s.\n\n", c.fullDate(e.At))
 	}
-	open, held := map[string]*api.Recipient{}, false
-	if m := show.Message; m != nil {
-		held = m.Held || m.Restored
-		for i := range m.Recipients {
-			open[m.Recipients[i].Address] = &m.Recipients[i]
-		}
+	s := newSummary(c, show, f)
+	for _, written := range s.addresses[:min(len(s.addresses), maxSummarized)] {
+		fmt.Fprintf(&b, "%s: %s\n", Visible(written), s.describeAddress(written))
 	}
-	named, others := map[string]bool{}, 0
-	for _, one := range f.worstFirst() {
-		written := f.originalAddress(one)
-		if one.state == "expanded" || named[written] {
-			continue
-		}
-		if named[written] = true; len(named) > maxSummarized {
-			others++
-			continue
-		}
-		fmt.Fprintf(&b, "%s: %s\n", Visible(written), c.describeRecipientState(one, open[one.address], held, f.partlyDelivered(one, written)))
-	}
-	if others > 0 {
+	if others := len(s.addresses) - maxSummarized; others > 0 {
 		fmt.Fprintf(&b, "Not listed: %s.\n", Plural(uint64(others), "more recipient", "more recipients"))
+	}
+	for _, to := range f.newAddresses(show.Resends) {
+		fmt.Fprintf(&b, "We have also sent the message to %s: %s.\n", Visible(to.Address), resentTexts[to.Outcome])
 	}
 	fmt.Fprintf(&b, "\n%s Our reference is %s.\n", c.ZoneNote(), id)
 	return b.String()
+}
+
+// summary holds the recipients of a customer summary.
+type summary struct {
+	Clock
+	*recipientStates
+	// addresses lists the addresses that the sender or an operator gave, those with problems first. behind has their
+	// final recipients, in the same order.
+	addresses []string
+	behind    map[string][]*recipientState
+	// queued has the recipients of a queued message, by address. held is set if the whole message is held.
+	queued map[string]*api.Recipient
+	held   bool
+}
+
+// newSummary groups the recipients of a message, except for blind copies, by the addresses that led to them.
+func newSummary(c Clock, show *api.Show, f *recipientStates) *summary {
+	s := &summary{Clock: c, recipientStates: f, behind: map[string][]*recipientState{}, queued: map[string]*api.Recipient{}}
+	if m := show.Message; m != nil {
+		s.held = m.Held || m.Restored
+		for i := range m.Recipients {
+			s.queued[m.Recipients[i].Address] = &m.Recipients[i]
+		}
+	}
+	for _, one := range f.worstFirst() {
+		if one.state == "expanded" || one.details.Copy {
+			continue
+		}
+		written := f.originalAddress(one)
+		if s.behind[written] == nil {
+			s.addresses = append(s.addresses, written)
+		}
+		s.behind[written] = append(s.behind[written], one)
+	}
+	return s
 }
 
 // originalAddress returns the envelope recipient from which a recipient was derived.
@@ -63,12 +86,14 @@ func (f *recipientStates) originalAddress(one *recipientState) string {
 	return one.address
 }
 
-// partlyDelivered reports whether one is undelivered while another recipient derived from the same original
-// address was delivered.
-func (f *recipientStates) partlyDelivered(one *recipientState, written string) bool {
-	return one.state != "delivered" && slices.ContainsFunc(f.all, func(other *recipientState) bool {
-		return other.state == "delivered" && f.originalAddress(other) == written
-	})
+// replacementOf returns the address to which operators have redirected another, or that address itself.
+func (f *recipientStates) replacementOf(address string) string {
+	for _, one := range f.all { // a replacement follows the recipient that it replaces
+		if one.address == address && one.details.ReplacedBy != "" {
+			address = one.details.ReplacedBy
+		}
+	}
+	return address
 }
 
 // fullDate formats t as "on 2 Jan 2006 at 9:31".
@@ -76,33 +101,76 @@ func (c Clock) fullDate(t api.Time) string {
 	return "on " + t.In(c.Zone).Format("2 Jan 2006") + " at " + c.timeOfDay(t.Time)
 }
 
-// describeRecipientState describes one recipient's delivery status for the customer summary.
-func (c Clock) describeRecipientState(f *recipientState, open *api.Recipient, held, partial bool) string {
-	text := "not delivered yet, delivery is in progress"
-	switch {
-	case f.state == "delivered":
-		text = "delivered"
-	case f.state == "failed", f.state == "expired", f.state == "bounce_received":
-		text = "not delivered, " + f.failureReason()
-	case !f.open():
-		text = "not delivered, we canceled the delivery"
-	case held, f.state == "held":
-		text = "not delivered yet, we are holding it for review"
-	case f.state == "deferred":
-		text = "not delivered yet, " + f.failureReason()
-	case f.state == "in_doubt":
-		text = "it may have been delivered, and we are sending it again to be sure"
+// resentTexts describes the outcomes of a resend to a customer.
+var resentTexts = map[api.ResentOutcome]string{
+	api.ResentDelivered: "delivered", api.ResentQueued: "not delivered yet", api.ResentUnknown: "it may have been delivered", api.ResentFailed: "not delivered",
+}
+
+// describeAddress describes the delivery status of an address that the sender used.
+func (s *summary) describeAddress(written string) string {
+	all := s.behind[written]
+	one := all[0] // the worst
+	if i := slices.IndexFunc(all, func(other *recipientState) bool { return other.isLost() && !other.details.Resent.MayArrive() }); i >= 0 {
+		one = all[i]
 	}
-	if partial {
-		text = "delivered to some of the recipients behind this address; for the others: " + text
+	text := s.describeState(one)
+	current := written
+	if s.byAddress[written].details.ReplacedBy != "" {
+		current = s.replacementOf(written)
 	}
 	// Quote only real SMTP replies: other text is an error from our network. A reply about an alias could
 	// reveal its members.
-	if f.last != nil && f.last.AttemptDetails != nil && code.MatchString(f.last.Reply) && f.replaces == "" {
-		text += fmt.Sprintf(". The receiving server replied %s: “%s”", c.fullDate(f.last.At), Visible(f.last.Reply))
+	switch {
+	case one.last == nil || one.last.AttemptDetails == nil: // it has not been tried
+	case code.MatchString(one.last.Reply) && one.address == current:
+		text += fmt.Sprintf(". The receiving server replied %s: “%s”", s.fullDate(one.last.At), Visible(one.last.Reply))
+	case one.state == "delivered":
+		text += " " + s.fullDate(one.last.At)
 	}
-	if open != nil && open.Due != nil && open.Due.After(c.Now) && f.state == "deferred" && !held {
-		text += ". We will try again " + c.fullDate(*open.Due)
+	if one.details.Resent.MayArrive() && one.isLost() {
+		text = resentTexts[one.details.Resent] + " after we sent it again. The first time: " + text
+	} else if one.details.Resent != "" {
+		text += ". We have sent it again: " + resentTexts[one.details.Resent]
+	}
+	if one.state != "delivered" && slices.ContainsFunc(all, func(other *recipientState) bool { return other.state == "delivered" }) {
+		text = "delivered to some of the recipients behind this address; for the others: " + text
+	}
+	if open := s.queued[one.address]; open != nil && open.Due != nil && open.Due.After(s.Now) && one.state == "deferred" && !s.held && !waitsFor(open, "order", "date") {
+		text += ". We will try again " + s.fullDate(*open.Due)
+	}
+	if current != written {
+		text = "not sent to this address. We redirected it to another address, " + Visible(current) + ": " + text
 	}
 	return text + "."
+}
+
+// waitsFor reports whether a queued recipient, which may be nil, has one of the given kinds of wait reasons.
+func waitsFor(r *api.Recipient, kinds ...string) bool {
+	return r != nil && r.WaitReason != nil && slices.Contains(kinds, r.WaitReason.For)
+}
+
+// describeState describes one recipient's state to a customer.
+func (s *summary) describeState(f *recipientState) string {
+	open := s.queued[f.address]
+	switch {
+	case f.state == "delivered":
+		return "delivered"
+	case f.state == "failed", f.state == "expired", f.state == "bounce_received":
+		return "not delivered, " + f.failureReason()
+	case f.details.MayBeDelivered:
+		return "it may have been delivered, because the delivery had already started when we canceled it"
+	case !f.open():
+		return "not delivered, we canceled the delivery"
+	case f.state == "in_doubt":
+		return "it may have been delivered, and we are sending it again to be sure"
+	case s.held, f.state == "held":
+		return "not delivered yet, we are holding it for review"
+	case waitsFor(open, "order"):
+		return "not delivered yet, we have suspended the delivery"
+	case waitsFor(open, "date") && open.Due != nil:
+		return "not delivered yet, the sender has scheduled it for delivery " + s.fullDate(*open.Due)
+	case f.state == "deferred":
+		return "not delivered yet, " + f.failureReason()
+	}
+	return "not delivered yet, delivery is in progress"
 }
