@@ -116,6 +116,9 @@ func TestContentRulesSeeEarlierVariables(t *testing.T) {
 	if want := "till rfc822;sale@example.org sales, other  others, archive "; strings.Join(got, ", ") != want {
 		t.Errorf("it goes to %q, want %q", strings.Join(got, ", "), want)
 	}
+	if to := a.Envelope.Recipients; to[0].Copy || !to[2].Copy || strings.Join(a.CopyRules(), " ") != "sales" {
+		t.Errorf("recipients = %+v with the rules %q, want the copy and its rule marked", to, a.Rules)
+	}
 }
 
 // An unparsable header is rejected permanently, even if a rule needs only From.
