@@ -79,6 +79,22 @@ func TestRejectedTokenDoesNotBounceMail(t *testing.T) {
 	}
 }
 
+// An MX host does not get credentials that list no hosts. If it demands a login, the mail waits.
+func TestCredentialsAreWithheldFromMXHosts(t *testing.T) {
+	for command, want := range map[string]string{"AUTH": "accepted claimed[0] delivered[0]", "MAIL": "accepted claimed[0] deferred[0] 530"} {
+		synctest.Test(t, func(t *testing.T) {
+			h, hop, _ := withTokens(t)
+			h.rules(func(r *Rules) { r.Router = table(t, h.testNet, internet()) })
+			hop.reply = always(command, "530 5.7.0 Authentication required")
+			id := h.submit(nil, "1@hop.example")
+			time.Sleep(time.Second)
+			if story := h.history(id); story != want {
+				t.Errorf("with a refusal of %s, the history is %q, want %q", command, story, want)
+			}
+		})
+	}
+}
+
 // Without a token, no connection is made. Mail is delivered within seconds once a token is available.
 func TestMailWaitsForAToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -30,6 +30,7 @@ func siteWithEgress(t *testing.T, set *Set, s egress.Settings, x route.Target) *
 	t.Helper()
 	set.SetTransports(map[string]Transport{"out": {SMTP: set.o.SMTP, Egress: &s}})
 	x.Transport = "out"
+	x.Named = x.Named || len(s.Logins) > 0 // MX hosts would not get them
 	x, err := set.WithEgress(x, &policy.Facts{}, "m1")
 	if err != nil {
 		t.Fatal(err)
