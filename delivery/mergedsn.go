@@ -47,9 +47,9 @@ func (d *Deliverer) gatherDSNs(ctx context.Context, key window.Key, q *queue.Lea
 }
 
 // isMergeableDSN reports whether m is a DSN that may wait for others: it has not been tried and is not itself
-// the result of a merge.
+// the result of a merge. One about blind copies stays apart, because it is hidden like them.
 func isMergeableDSN(m *state.Message) bool {
-	return m.Accepted.Cause != "" && !m.Accepted.Due.IsZero() && m.Attempts == 0 && m.Recipients[0].Tries == 0
+	return m.Accepted.Cause != "" && !m.Accepted.Due.IsZero() && m.Attempts == 0 && m.Recipients[0].Tries == 0 && !m.Recipients[0].Copy
 }
 
 // isBeingTried reports whether the message has a recipient that is in flight or due.

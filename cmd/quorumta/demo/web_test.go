@@ -328,7 +328,9 @@ func (b *browser) checkMessageActions(s *Stage) {
 	b.awaitText("Retried")
 	action := func(name, reason string, more ...chromedp.Action) {
 		b.t.Helper()
-		b.do(chromedp.Navigate(page), follow(`a[href^="/act/`+name+`"]`), chromedp.WaitVisible("form.panel", chromedp.ByQuery))
+		var form string // a live update can replace the link between a query and a click
+		b.do(chromedp.Navigate(page), chromedp.Evaluate(`document.querySelector('a[href^="/act/`+name+`"]').href`, &form))
+		b.do(chromedp.Navigate(form), chromedp.WaitVisible("form.panel", chromedp.ByQuery))
 		b.do(more...)
 		if reason != "" {
 			b.do(chromedp.SendKeys("#why", reason, chromedp.ByQuery))

@@ -47,7 +47,11 @@ func Follow(id mail.MessageID, history func(mail.MessageID) []state.Record) Boun
 		if len(records) == 0 || records[0].Event.Kind() != event.KindAccepted {
 			break
 		}
-		removed, ok := records[len(records)-1].Event.(*event.Removed)
+		last := len(records) - 1
+		for last > 0 && records[last].Event.Kind() == event.KindReturned { // an attempt that the removal has stopped
+			last--
+		}
+		removed, ok := records[last].Event.(*event.Removed)
 		if ok && removed.MergedInto == "" && strings.HasPrefix(removed.Why, mergeReason) {
 			break
 		}

@@ -44,7 +44,7 @@ func operatorHeadline(f *recipientStates, history []api.Event) (head, more Line)
 		head, more = Of("Bounced by ", Untrusted(e.By)), reasonSentence(e.Reason)
 	}
 	if reached := f.inState("delivered"); len(reached) > 0 {
-		head = Of("Delivered to ", nameAll(reached), "; ", lowerFirst(head), " for ", nameAll(f.inState("removed", "bounced")))
+		head = Of(head, " for ", nameAll(f.inState("removed", "bounced")), "; delivered to ", nameAll(reached))
 	}
 	return head, Of(uncertaintyNote(f), more)
 }

@@ -47,7 +47,7 @@ func TestOperatorActionsAreInTheStory(t *testing.T) {
 	}{
 		{story(list{{Address: a, State: "delivered"}}, byLena("removed")), "Delivered to " + a, "lena tried to stop it", a + ": delivered.", a},
 		{story(list{{Address: a, State: "removed", MayBeDelivered: true}}, byLena("removed")), "Removed by lena", a + " may have received it", a + ": it may have been delivered", a},
-		{story(list{{Address: a, State: "delivered"}, {Address: b, State: "bounced"}}, byLena("bounced")), "Delivered to " + a + "; bounced by lena for " + b, "", b + ": not delivered", b},
+		{story(list{{Address: a, State: "delivered"}, {Address: b, State: "bounced"}}, byLena("bounced")), "Bounced by lena for " + b + "; delivered to " + a, "", b + ": not delivered", b},
 		{resentTo(failed(), a, api.ResentDelivered), "Resent: delivered to " + a, "Resent by lena", a + ": delivered after we sent it again", ""},
 		{resentTo(failed(), a, api.ResentFailed), "Failed for " + a, "not delivered to " + a, "We have sent it again: not delivered", a},
 		{resentTo(failed(), b, api.ResentQueued), "Resent: still queued for " + b, "The original: failed for " + a, "also sent the message to " + b, ""},
