@@ -49,3 +49,16 @@ func TestBounceIsRefusedDuringDelivery(t *testing.T) {
 		}
 	})
 }
+
+func TestBounceDoesNotQuoteAHostThatSaidNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := open(t, nil)
+		h.remote("small.example").ehlo = []string{"SIZE 10"}
+		back := h.remote("sender.example")
+		h.submit(nil, "1@small.example")
+		h.waitEmpty()
+		if got := back.got(); len(got) != 1 || !strings.Contains(got[0].content, "552 5.3.4") || strings.Contains(got[0].content, "said:") {
+			t.Errorf("the sender got %v, want a bounce that does not attribute the reply to the host", got)
+		}
+	})
+}

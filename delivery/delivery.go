@@ -221,6 +221,9 @@ type Deliverer struct {
 	tracedWaits waitreason.Pending
 	// refilling is set while a refill is running.
 	refilling atomic.Bool
+	// These caches serve the status and the metrics.
+	mxHops         mxHopCache
+	forgottenCache forgottenSuspensions
 
 	// workers runs delivery attempts. recorders runs the tasks that route messages and record outcomes.
 	workers   *worker.Pool
@@ -285,8 +288,9 @@ func New(o Options) (*Deliverer, error) {
 		Now: o.Now, Log: o.Log, Tracer: o.Tracer, Propagator: o.Propagator, Delegation: delegating,
 	})
 	d.SetRules(o.Rules)
+	o.Queue.SetDispatcher(d)
 	d.o.Rules = Rules{} // do not keep the initial rules alive after a reload; they may be large
-	return d, nil
+	return d, meters.ObserveForgotten(o.Meter, d.forgotten)
 }
 
 // routingLimits limits how many messages are routed at once: in total, per domain, and for all domains whose
@@ -318,6 +322,7 @@ func (d *Deliverer) SetRules(r Rules) {
 	}
 	if old := d.rules.Swap(&r); old != nil && !r.Router.SameNextHops(old.Router) {
 		d.sites.Supersede()
+		d.mxHops.reset()
 	}
 	for _, c := range d.causes.All() {
 		c.Resume()

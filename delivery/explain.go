@@ -12,7 +12,6 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/verify"
-	"quorumta/delivery/window"
 	"quorumta/internal/policy"
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/mail"
@@ -27,9 +26,9 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 	if m == nil {
 		return nil, false
 	}
-	key := window.Key{Office: window.Leadership{Shard: q.Shard(), Term: q.Term()}, ID: id}
+	key := windowKey(q, id)
 	c := explain.Case{
-		Message: m, Now: q.Now(), Parked: d.window.Parked(key), Suspensions: d.suspensions, Failures: d.failures.Table,
+		Message: m, Now: q.Now(), Parked: d.window.Parked(key).Site, Suspensions: d.suspensions, Failures: d.failures.Table,
 		Plan: func(n uint32) retry.Plan { return d.retryPlan(q, m, n) }, Warnings: d.rules.Load().Warnings,
 		Order: d.lookupSuspension, LacksKey: q.LacksKey(&m.Accepted),
 	}

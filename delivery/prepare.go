@@ -15,6 +15,7 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/window"
+	"quorumta/internal/system/hopname"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -97,7 +98,7 @@ func (p *preparation) run(ctx context.Context) (again bool) {
 	}
 	p.traceSuspension(allDue)
 	if p.suspended == len(allDue) {
-		p.window.Park(p.key, p.by, p.deadline)
+		p.window.Park(p.key, p.parking(allDue[0]), p.deadline)
 	}
 	return again
 }
@@ -245,7 +246,11 @@ func (p *preparation) newJob() window.Job {
 // been waiting.
 func (d *Deliverer) siteOf(g sorting.Group, m *state.Message) *site.Site {
 	first := &m.Recipients[g.Recipients[0]]
-	s := d.sites.SiteFrom(g.Target, site.Origin{Router: g.Router, Domain: first.Address.Domain})
+	origin := site.Origin{Router: g.Router, Domain: first.Address.Domain}
+	s := d.sites.SiteFrom(g.Target, origin)
+	if !g.Target.Named {
+		d.mxHops.set(origin, hopname.Of(g.Target.Key), d.o.Now())
+	}
 	if first.Tries == 0 {
 		s.ExpireOutage(func() bool { return !d.isRetryScheduled(g.Target) && d.Stale(s) })
 	}

@@ -9,13 +9,14 @@ import (
 
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
-	"quorumta/mail"
+	"quorumta/internal/system/hopname"
 	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/state"
 )
 
 // handleOperatorRetries clears, on all nodes, the backoff of the hosts that operator-retried messages are
-// waiting for. It runs until ctx is canceled.
+// waiting for, and moves their jobs out of the queues of next hops that they have left. It runs until ctx is canceled.
 func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Leader) {
 	for {
 		select {
@@ -24,23 +25,48 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Leader) 
 		case <-q.Retrying():
 		}
 		hosts := map[string]bool{}
+		misplaced := map[*window.Job]bool{}
+		l := d.newLocator()
 		for _, id := range q.Retried() {
-			d.collectHosts(hosts, q, id)
+			if m, ok := q.Message(id); ok {
+				jobs, _ := d.window.Locate(windowKey(q, id))
+				sites := d.window.SitesOf(jobs)
+				collectHosts(hosts, m, sites)
+				l.collectMisplaced(ctx, misplaced, m, jobs, sites)
+			}
 		}
+		d.window.Withdraw(misplaced)
 		d.Retry(hosts)
 		d.window.Unpark()
 	}
 }
 
-// collectHosts adds the names of the hosts that a message is waiting for to hosts.
-func (d *Deliverer) collectHosts(hosts map[string]bool, q *queue.Leader, id mail.MessageID) {
-	jobs, _ := d.window.Locate(window.Key{Office: window.Leadership{Shard: q.Shard(), Term: q.Term()}, ID: id})
-	for _, j := range jobs {
-		addHostNames(hosts, j.Lane.Site)
-	}
-	m, ok := q.Message(id)
-	if !ok {
+// collectMisplaced adds the jobs of m to misplaced whose recipients no longer go to the job's destination in sites.
+func (l *locator) collectMisplaced(ctx context.Context, misplaced map[*window.Job]bool, m *state.Message, jobs []*window.Job, sites []*site.Site) {
+	if len(jobs) == 0 {
 		return
+	}
+	hops := map[uint32][]string{}
+	for _, w := range l.locate(ctx, m) {
+		hops[w.Recipient] = w.Hops
+	}
+	for i, j := range jobs {
+		hasLeft := func(n uint32) bool {
+			if j.Ticket != nil { // the job is in the queue of a cause, not of a destination
+				return len(l.suspensions.Hosts(m, n)) > 0
+			}
+			return len(hops[n]) > 0 && !slices.Contains(hops[n], hopname.Of(sites[i].Key()))
+		}
+		if j.Session == nil && slices.ContainsFunc(j.Recipients, hasLeft) {
+			misplaced[j] = true
+		}
+	}
+}
+
+// collectHosts adds the names of the hosts that m is waiting for to hosts. sites holds the destinations of its jobs.
+func collectHosts(hosts map[string]bool, m *state.Message, sites []*site.Site) {
+	for _, s := range sites {
+		addHostNames(hosts, s)
 	}
 	for i := range m.Recipients {
 		if r := &m.Recipients[i]; r.Phase.IsQueued() && r.Host != "" {

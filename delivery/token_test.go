@@ -31,8 +31,8 @@ func (s *numberedTokens) Token(context.Context, string) (string, error) {
 	return fmt.Sprint("token", s.n.Load()), nil
 }
 
-func (s *numberedTokens) Replace(context.Context, string, string) (string, bool) {
-	return fmt.Sprint("token", s.n.Add(1)), true
+func (s *numberedTokens) Replace(context.Context, string, string) (string, error) {
+	return fmt.Sprint("token", s.n.Add(1)), nil
 }
 
 // withTokens starts a test node that authenticates to its smarthost with XOAUTH2.

@@ -3,6 +3,7 @@ package node
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"quorumta/delivery/explain"
 	"quorumta/delivery/route"
@@ -10,6 +11,8 @@ import (
 	"quorumta/delivery/suspension"
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
+	"quorumta/internal/system/hopname"
 )
 
 // wireSites registers the admin API handlers for destinations.
@@ -32,8 +35,32 @@ func (n *node) wireSites() {
 		},
 		SuspensionPrefix: suspension.Suspensions, ThrottlePrefix: suspension.ThrottlePrefix,
 		ReroutePrefix: suspension.Reroutes, CheckHost: route.CheckHost,
+		SuspendedHops: n.delivery.SuspendedHops, Lookup: n.lookupSiteName,
 		All: n.listSites, WarmUps: n.listWarmUps, Retry: n.delivery.Retry, RetryPastCutoff: n.delivery.RetryPastCutoff,
 	})
+}
+
+// lookupSiteName implements admin.Sites.Lookup.
+func (n *node) lookupSiteName(name string) (isHop bool, setting string, hosts []string) {
+	for router, keys := range n.delivery.Routes() {
+		for _, key := range keys {
+			isHop = isHop || hopname.HasHost(key, name) || strings.EqualFold(key, name)
+			if strings.EqualFold(router, name) || strings.EqualFold(hopname.Transport(key), name) {
+				hosts = append(hosts, hopname.Label(key))
+			}
+		}
+	}
+	slices.Sort(hosts)
+	f := n.running.Load()
+	switch {
+	case slices.ContainsFunc(f.Routers, func(r config.Router) bool { return strings.EqualFold(r.Name, name) }):
+		setting = "router"
+	case slices.ContainsFunc(f.Transports, func(t config.Transport) bool { return strings.EqualFold(t.Name, name) }):
+		setting = "transport"
+	case slices.ContainsFunc(f.Sites, func(s config.Site) bool { return strings.EqualFold(s.Name, name) }):
+		setting = "site rule"
+	}
+	return isHop, setting, slices.Compact(hosts)
 }
 
 // listSites returns the status of this node's destinations in API form, sorted by key.
@@ -61,7 +88,7 @@ func (n *node) listSites() []api.Site {
 		if !s.Suspended.IsZero() || !s.Since.IsZero() {
 			x.Failing, x.Reason = &api.Time{Time: s.Since}, explain.Failure(s.Why.Host, s.Why.Reply)
 		}
-		x.Recent = apiOutcomes(&s)
+		x.Recent, x.Hang = apiOutcomes(&s), apiHang(s.Hangs)
 		x.Recent.Stale, x.Recent.Configured = n.delivery.Stale(one), one.HasConfiguredHosts()
 		_, x.Recent.Refusing = one.Refusal()
 		list = append(list, x)
@@ -70,10 +97,19 @@ func (n *node) listSites() []api.Site {
 	return list
 }
 
+// apiHang summarizes a destination's hanging sessions, or returns nil if it has none.
+func apiHang(all []site.Hang) *api.SiteHang {
+	if len(all) == 0 {
+		return nil
+	}
+	first, last := all[0], all[len(all)-1]
+	return &api.SiteHang{Host: last.Why.Host, Error: last.Why.Kind.String(), Sessions: len(all), Since: api.Time{Time: first.Since}, Noticed: api.Time{Time: last.Noticed}}
+}
+
 // apiOutcomes converts a destination's recent outcomes to their API form.
 func apiOutcomes(s *site.Status) *api.SiteOutcomes {
 	o := &s.Outcomes
-	out := &api.SiteOutcomes{Undelivered: o.Undelivered, Domains: o.Domains, Error: s.Why.Kind.String()}
+	out := &api.SiteOutcomes{Undelivered: o.Undelivered, Domains: o.Domains, Error: s.Why.Kind.String(), Limited: s.Limited, At: api.Time{Time: time.Now()}}
 	if !o.Delivered.IsZero() {
 		out.Delivered = &api.Time{Time: o.Delivered}
 	}
@@ -87,6 +123,7 @@ func apiOutcomes(s *site.Status) *api.SiteOutcomes {
 		r := api.SiteReply{Host: u.Why.Host, Reply: u.Why.Reply.Text, Error: u.Why.Kind.String(), Permanent: u.Permanent, At: api.Time{Time: u.At}, Count: u.Count}
 		r.Summary = u.Summary
 		r.Ordinary = u.Ordinary
+		r.Limit = u.Limit
 		if u.Why.Reply.Code != 0 {
 			r.Reply = u.Why.Reply.String()
 		}

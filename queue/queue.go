@@ -140,6 +140,7 @@ type Queue struct {
 	leaderOptions *office.Options // shared by all active leaders on this node
 	intake        *intake.Intake
 	queries       *query.Client
+	dispatcher    atomic.Pointer[Dispatcher]
 
 	// These fields hold the cluster-wide services: the key-value store, the shared limits and deduplication.
 	notes   *notes.Store
@@ -228,6 +229,7 @@ func (q *Queue) newQueries() *query.Client {
 		Spawn:    q.shards.spawnContext,
 		Now:      q.clock.Now,
 		Filter:   q.o.Filter,
+		Locator:  q.newLocator,
 		Imported: q.shards.countImported,
 		Index:    q.shards.index,
 	})

@@ -69,7 +69,7 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 	content, err2 := m.Int64ObservableGauge("quorumta_queue_content", metric.WithUnit("By"),
 		metric.WithDescription("Total size of queued messages"))
 	oldest, err3 := m.Float64ObservableGauge("quorumta_queue_oldest_due_age", metric.WithUnit("s"),
-		metric.WithDescription("How long the most overdue message has been waiting for a delivery attempt"))
+		metric.WithDescription("How long the most overdue message has been waiting for a delivery attempt, unless it is suspended or is leaving under a rate limit"))
 	open, err4 := m.Float64ObservableGauge("quorumta_queue_oldest_message_age", metric.WithUnit("s"),
 		metric.WithDescription("Age of the oldest queued message in any state"))
 	corrected, err5 := m.Float64ObservableGauge("quorumta_queue_clock_correction", metric.WithUnit("s"),
@@ -98,9 +98,7 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 				n.InFlight += c.InFlight
 				n.Content += c.Content
 				due += q.queries.Due(o.Shard(), r, now)
-				if rows := state.Due(r, state.DueRow{}, now, 1); len(rows) > 0 {
-					waited = max(waited, now.Sub(rows[0].Due))
-				}
+				waited = max(waited, q.longestOverdue(o, r, now))
 				state.EachQueued(r, "", func(id mail.MessageID) bool { // IDs sort by time
 					if m, ok := state.Load(r, id); ok {
 						age = max(age, now.Sub(m.At))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"quorumta/delivery/transport"
 	"quorumta/mail/encoded"
 )
 
@@ -69,7 +70,7 @@ func (r *report) templateData(d detail) *templateData {
 func (r *report) recipientData(s Status, d detail) templateRecipient {
 	w := templateRecipient{
 		Address: sanitize(r.m.Recipients[s.N].Address.String(), false, 400),
-		Host:    sanitize(s.Host, false, 255), Replied: s.Reply.Code != 0, Expired: s.Expired, Overdue: s.Overdue,
+		Host:    sanitize(s.Host, false, 255), Replied: s.Reply.Code != 0 && !transport.IsUnsent(s.Reply), Expired: s.Expired, Overdue: s.Overdue,
 	}
 	if d.diagnostic > 0 {
 		w.Text = sanitize(s.diagnostic(), false, d.diagnostic)

@@ -38,6 +38,8 @@ type record struct {
 	// ended with a timeout or a lost connection.
 	reached, broken bool
 	history         history
+	// hangs lists the sessions that are hanging, in the order in which that was noticed.
+	hangs []*Hang
 
 	// breaker compares the replies in transactions, and is set when a router names the hosts. causes compares this
 	// node with the others. Both have their own locks, because they scan many entries.
@@ -144,7 +146,7 @@ type outage struct {
 // currentOutage returns the record's verdict. Refused transactions take precedence over failed sessions.
 func (s *Site) currentOutage() outage {
 	if r, open := s.Breaker().Refusal(); open {
-		return outage{Refusal: r, ongoing: true, refused: true}
+		return outage{Refusal: r, ongoing: true, refused: !s.Classify(r.Kind, r.Reply).Limit()}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -26,6 +26,10 @@ type Status struct {
 	// Since is when the destination started failing, or zero. Why is the last failure.
 	Since time.Time
 	Why   Failure
+	// Limited is set if Why only reports a limit on our rate or connections.
+	Limited bool
+	// Hangs lists the sessions that are hanging, in the order in which that was noticed.
+	Hangs []Hang
 	Used  []Usage
 	// Outcomes is what it has recently done with recipients.
 	Outcomes Outcomes
@@ -90,6 +94,10 @@ func (s *Site) Status() Status {
 	} else if r, open := s.Breaker().Refusal(); open {
 		x.Why = Failure{Kind: r.Kind, Host: r.Host, Reply: r.Reply}
 		x.Since = r.Since
+	}
+	x.Limited = x.Why.Reply.Code != 0 && s.Classify(x.Why.Kind, x.Why.Reply).Limit()
+	for _, h := range s.hangs {
+		x.Hangs = append(x.Hangs, *h)
 	}
 	if l := s.limiters.Load(); l != nil {
 		for _, a := range *l {

@@ -37,6 +37,8 @@ type Undelivered struct {
 	Mailbox bool
 	// Greylisted is set for greylisting, and First for the recipient's first attempt on any node.
 	Greylisted, First bool
+	// Limit is set by RecordFailure if the reply reports a limit on our rate or connections.
+	Limit bool
 	// Ordinary is set by RecordFailure if working destinations cause such failures too.
 	Ordinary bool
 	// Summary is the reply in a form that alerts may quote.
@@ -51,6 +53,10 @@ const (
 	maxWaiters = 32
 	// failureTTL is how long a failure that left no mail waiting is still reported.
 	failureTTL = time.Hour
+	// Stale reads a message to confirm that mail waits for an MX host. It trusts the result for confirmationSpacing
+	// times the number of destinations above fewSites, which limits these reads however many destinations fail.
+	confirmationSpacing = 50 * time.Millisecond
+	fewSites            = 100
 )
 
 // history holds the counters behind a destination's Outcomes. The Site's mutex guards it.
@@ -63,6 +69,8 @@ type history struct {
 	superseded bool
 	// waiters is a sample of the recipients that are waiting for the destination.
 	waiters []waiter
+	// confirmedUntil is the time until which one of them is assumed to be still waiting.
+	confirmedUntil time.Time
 }
 
 // waiter identifies a queued recipient and the failure that it was last known to have.
@@ -100,6 +108,7 @@ func (s *Site) RecordDelivery() {
 // and count of u.
 func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 	_, open := s.Breaker().Refusal()
+	u.Limit = u.Why.Reply.Transient() && s.Classify(u.Why.Kind, u.Why.Reply).Limit()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := &s.history
@@ -158,11 +167,19 @@ func (h *history) addWaiter(m *state.Message, n uint32, reply mail.Reply) {
 	h.waiters[i] = waiter{mail.MessageID(strings.Clone(string(m.Accepted.ID))), n, m.Recipients[n].LastFailed, reply}
 }
 
+// count returns the number of destinations.
+func (s *Set) count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.sites)
+}
+
 // Supersede marks the failures of all destinations as predating the current routers.
 func (s *Set) Supersede() {
 	for _, one := range s.All() {
 		one.mu.Lock()
 		one.history.superseded = true
+		one.history.confirmedUntil = time.Time{}
 		one.mu.Unlock()
 		one.Breaker().RetryAll()
 	}
@@ -188,17 +205,23 @@ func (s *Site) Stale(find func(mail.MessageID) *state.Message) bool {
 		last := &h.Replies[0]
 		significant = (last.Permanent || last.PassedOn) && s.set.o.Now().Sub(last.At) < failureTTL
 	}
-	waiters := slices.Clone(h.waiters)
-	s.mu.Unlock()
-	if significant {
+	now := s.set.o.Now()
+	if significant || now.Before(h.confirmedUntil) {
+		s.mu.Unlock()
 		return false
 	}
+	waiters := slices.Clone(h.waiters)
+	s.mu.Unlock()
 	first := slices.IndexFunc(waiters, func(w waiter) bool { return w.isWaiting(find(w.id)) })
 	if first >= 0 {
 		waiters = waiters[:first]
 	}
+	trust := time.Duration(s.set.count()-fewSites) * confirmationSpacing
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if first >= 0 && !s.target.Named {
+		h.confirmedUntil = now.Add(trust)
+	}
 	h.waiters = slices.DeleteFunc(h.waiters, func(w waiter) bool { return slices.Contains(waiters, w) })
 	return len(h.waiters) == 0
 }

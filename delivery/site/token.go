@@ -19,8 +19,8 @@ import (
 type Tokens interface {
 	// Token returns an unexpired token. Its error never contains a secret.
 	Token(ctx context.Context, name string) (string, error)
-	// Replace reports that a host rejected a token and returns a new one, or false if none is worth trying.
-	Replace(ctx context.Context, name, rejected string) (string, bool)
+	// Replace reports that a host rejected a token and returns a new one, or why none is worth trying.
+	Replace(ctx context.Context, name, rejected string) (string, error)
 }
 
 // tokenName returns the name of the OAuth token to authenticate with, or "" if none is needed from Tokens.
@@ -59,16 +59,21 @@ func (c *connector) sessionWithToken(ctx context.Context, rule *tlspolicy.Rule, 
 	if failure == nil || c.token == "" || failure.Kind != event.ErrorAuth || !failure.Reply.Permanent() {
 		return conn, failure
 	}
-	fresh, ok := c.set.o.Tokens.Replace(ctx, c.tokenName(), c.token)
-	if !ok {
+	fresh, err := c.set.o.Tokens.Replace(ctx, c.tokenName(), c.token)
+	if err != nil {
+		failure.Reply.Text += " (no new OAuth token: " + err.Error() + ")"
 		return nil, failure
 	}
 	c.token = fresh
-	nc, err := c.dial(ctx, h)
+	nc, err = c.dial(ctx, h)
 	if err != nil {
 		return nil, c.noSession(connectFailure(h, err), h)
 	}
-	return c.openSession(ctx, rule, h, nc)
+	conn, failure = c.openSession(ctx, rule, h, nc)
+	if failure != nil && failure.Kind == event.ErrorAuth {
+		failure.Reply.Text += " (with a new OAuth token)"
+	}
+	return conn, failure
 }
 
 // wantsLogin reports whether a reply demands authentication (RFC 4954, section 6).

@@ -117,13 +117,13 @@ var errReset = fmt.Errorf("%w: it rejected RSET", transport.ErrProtocol)
 func (c *Conn) checkServerSupport(m *transport.Message, content *io.Reader) (mail.Reply, bool) {
 	if c.ext.Size > 0 && m.Size > c.ext.Size {
 		text := fmt.Sprintf("message size of %d bytes exceeds the server's limit of %d", m.Size, c.ext.Size)
-		return mail.Reply{Code: 552, Enhanced: "5.3.4", Text: text}, true
+		return transport.Unsent(552, "5.3.4", text), true
 	}
 	if m.RequireTLS && !m.From.IsNull() && !c.requireTLS(m) {
-		return mail.Reply{Code: 550, Enhanced: "5.7.30", Text: "message needs REQUIRETLS, which the server does not offer"}, true
+		return transport.Unsent(550, "5.7.30", "message needs REQUIRETLS, which the server does not offer"), true
 	}
 	if text := c.deliverByProblem(m); text != "" {
-		return mail.Reply{Code: 550, Enhanced: "5.4.7", Text: text}, true
+		return transport.Unsent(550, "5.4.7", text), true
 	}
 	if !m.UTF8 || c.ext.UTF8 {
 		return mail.Reply{}, false
@@ -131,7 +131,7 @@ func (c *Conn) checkServerSupport(m *transport.Message, content *io.Reader) (mai
 	head := bufio.NewReaderSize(m.Content, 64<<10)
 	*content = head
 	if hasNonASCIIHeader(head) || !m.From.InASCII().ASCII() {
-		return mail.Reply{Code: 553, Enhanced: "5.6.7", Text: "message needs SMTPUTF8, which the server does not offer"}, true
+		return transport.Unsent(553, "5.6.7", "message needs SMTPUTF8, which the server does not offer"), true
 	}
 	return mail.Reply{}, false
 }
@@ -142,7 +142,7 @@ func (c *Conn) rejectUTF8Recipients(m *transport.Message, res *transport.Result)
 	left := len(m.Recipients)
 	for i := range m.Recipients {
 		if !c.ext.UTF8 && !m.Recipients[i].Address.InASCII().ASCII() {
-			res.Rcpts[i] = mail.Reply{Code: 553, Enhanced: "5.6.7", Text: "the address needs SMTPUTF8, which the server does not offer"}
+			res.Rcpts[i] = transport.Unsent(553, "5.6.7", "the address needs SMTPUTF8, which the server does not offer")
 			left--
 		}
 	}

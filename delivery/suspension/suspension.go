@@ -313,12 +313,20 @@ func (ls *List) Site(key string, hosts []string, now time.Time) (by string) {
 			return l.Key()
 		}
 	}
+	return o.siteSuspension(key, hosts, now)
+}
+
+// siteSuspension returns the key of an operator's suspension of a destination, or "". t may be nil.
+func (t *table) siteSuspension(key string, hosts []string, now time.Time) string {
+	if t == nil {
+		return ""
+	}
 	for _, h := range hosts {
-		if o.suspends(OfSite, h, now) {
+		if t.suspends(OfSite, h, now) {
 			return Key(OfSite, h)
 		}
 	}
-	if o.suspends(OfSite, key, now) {
+	if t.suspends(OfSite, key, now) {
 		return Key(OfSite, key)
 	}
 	return ""

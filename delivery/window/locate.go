@@ -1,5 +1,7 @@
 package window
 
+import "quorumta/delivery/site"
+
 // Locate returns a message's jobs and reports whether it is being routed. Callers may read only the jobs'
 // Recipients, Lane, WaysOut, Ticket and Session.
 func (w *Window) Locate(k Key) (jobs []*Job, routing bool) {
@@ -10,4 +12,15 @@ func (w *Window) Locate(k Key) (jobs []*Job, routing bool) {
 		return nil, false
 	}
 	return append(jobs, e.jobs...), e.routing
+}
+
+// SitesOf returns the current destination of each job.
+func (w *Window) SitesOf(jobs []*Job) []*site.Site {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	sites := make([]*site.Site, len(jobs))
+	for i, j := range jobs {
+		sites[i] = j.Lane.Site
+	}
+	return sites
 }

@@ -16,16 +16,25 @@ const (
 	maxParked = 200_000
 )
 
-// parking records until when a message is parked and, if that is the reason, the suspended destination.
-type parking struct {
-	until time.Time
-	site  *site.Site
+// Parking says why a message is parked.
+type Parking struct {
+	// Site is the suspended destination, or nil if the reason concerns the message.
+	Site *site.Site
+	// Suspension is the key of an operator's suspension, if that is the reason. Forgotten is when it will have delayed
+	// the message for too long, or zero if it ends in time.
+	Suspension string
+	Forgotten  time.Time
 }
 
-// Park blocks admission of a due message until Unpark is called or parkTime has passed. s is the suspended
-// destination, or nil if the reason concerns the message. A nonzero deadline ends the parking earlier and
-// routes the message again.
-func (w *Window) Park(k Key, s *site.Site, deadline time.Time) {
+// parking records until when a message is parked, and why.
+type parking struct {
+	until time.Time
+	why   Parking
+}
+
+// Park blocks admission of a due message until Unpark is called or parkTime has passed. A nonzero deadline ends the
+// parking earlier and routes the message again. why may be nil.
+func (w *Window) Park(k Key, why *Parking, deadline time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.parked) >= maxParked {
@@ -36,7 +45,11 @@ func (w *Window) Park(k Key, s *site.Site, deadline time.Time) {
 		until = deadline
 		w.timers = append(w.timers, reminder{deadline, k})
 	}
-	w.parked[k] = parking{until, s}
+	p := parking{until: until}
+	if why != nil {
+		p.why = *why
+	}
+	w.parked[k] = p
 }
 
 // Unpark releases all parked messages and requests a sweep. It is called when suspensions change.
@@ -70,11 +83,11 @@ func (w *Window) pruneParkedLocked(now time.Time) {
 	maps.DeleteFunc(w.parked, func(_ Key, p parking) bool { return now.Sub(p.until) > parkRetention })
 }
 
-// Parked returns the destination that a parked message is waiting for, or nil.
-func (w *Window) Parked(k Key) *site.Site {
+// Parked returns why a message is parked, or the zero Parking.
+func (w *Window) Parked(k Key) Parking {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.parked[k].site
+	return w.parked[k].why
 }
 
 // requestSweepLocked asks the scanners of all shards to sweep the index.

@@ -22,6 +22,10 @@ const (
 	slowBytesPerSecond = 20_000
 )
 
+// maxSetupTime is how long opening a session may take before the destination's status shows a hang. It exceeds the
+// delays with which hosts detect early talkers.
+const maxSetupTime = 10 * time.Second
+
 // RecordWaiting reports recipients to the alerts as deferred, although they have no verdict yet.
 func (a *Attempt) RecordWaiting(s *site.Site, recipients []uint32, cause site.Failure) {
 	a.site = s
@@ -30,17 +34,32 @@ func (a *Attempt) RecordWaiting(s *site.Site, recipients []uint32, cause site.Fa
 }
 
 // watchSilence reports the recipients as deferred if done is not called in time. SMTP timeouts take up to ten minutes,
-// which is too late for an alert. The attempt continues, and its result replaces that report.
+// which is too late for an alert. The attempt continues, and its result replaces that report. Meanwhile the
+// destination's status shows a hang.
 func (a *Attempt) watchSilence(kind event.ErrorKind) (done func() bool) {
 	if a.session != nil || len(a.hosts) == 0 {
 		return func() bool { return false }
 	}
 	silent := &Attempt{Attempt: a.Attempt, pool: a.pool, site: a.site, hosts: a.hosts, recipients: slices.Clone(a.recipients)}
 	limit := maxSilence + time.Duration(a.Message.Accepted.Size/slowBytesPerSecond)*time.Second
-	return time.AfterFunc(limit, func() {
-		cause := site.Failure{Kind: kind, Host: silent.hosts[0].Name, Reply: mail.Reply{Text: "the host is not responding"}}
-		silent.RecordWaiting(silent.site, silent.recipients, cause)
-	}).Stop
+	hang := &site.Hang{Since: a.pool.o.Now(), Why: site.Failure{Kind: kind, Host: a.hosts[0].Name, Reply: mail.Reply{Text: "the host is not responding"}}}
+	var early *time.Timer
+	if kind == event.ErrorConnectTimeout {
+		early = time.AfterFunc(maxSetupTime, func() { silent.site.BeginHang(hang) })
+	}
+	late := time.AfterFunc(limit, func() {
+		if early == nil {
+			silent.site.BeginHang(hang)
+		}
+		silent.RecordWaiting(silent.site, silent.recipients, hang.Why)
+	})
+	return func() bool {
+		inTime := late.Stop()
+		if !inTime || (early != nil && !early.Stop()) {
+			silent.site.EndHang(hang)
+		}
+		return inTime
+	}
 }
 
 // recordFlow adds verdicts to the totals from which alerts are derived. It leaves out everyday failures, an MX host's

@@ -287,8 +287,14 @@ func localCause(err error) outcome.Cause {
 // destination only refused an additional connection, and otherwise its recipients are deferred or failed.
 func (w *worker) connect(ctx context.Context, a *Attempt, j *window.Job) bool {
 	done := a.watchSilence(event.ErrorConnectTimeout)
-	failure := w.openSession(ctx, a, failover.Step{})
+	sessionCtx, stop := w.untilRerouted(ctx, a)
+	failure := w.openSession(sessionCtx, a, failover.Step{})
 	done()
+	if stop() {
+		w.disconnect()
+		w.giveUpRerouted(a, j)
+		return false
+	}
 	if failure == nil {
 		peer := w.conn.Peer()
 		hostKeys := failures.Hosts(a.hosts)

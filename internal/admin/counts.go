@@ -88,6 +88,9 @@ func (s *Server) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backl
 			Host: b.Host, Reply: b.Reply, Replied: optionalTime(b.Replied), Error: b.Error.String(), Deferred: b.Deferred,
 		})
 	}
+	if q.NextHops {
+		s.addNextHops(ctx, out)
+	}
 	return out, nil
 }
 

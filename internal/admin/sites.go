@@ -4,16 +4,17 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"net"
 	"slices"
 	"strings"
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/hopname"
 	"quorumta/queue"
 )
 
-// Sites gives the server access to the delivery state of destinations. All fields except WarmUps are required.
+// Sites gives the server access to the delivery state of destinations. All fields except WarmUps, SuspendedHops and Lookup
+// are required.
 type Sites struct {
 	// Key returns the key of the shared entry for a suspension, or false if the subject is unknown. Parse is
 	// its inverse.
@@ -27,6 +28,11 @@ type Sites struct {
 	CheckHost     func(host string) error
 	// All lists this node's destinations.
 	All func() []api.Site
+	// SuspendedHops returns the keys of the suspended next hops, and those for which a router has no other upstream.
+	SuspendedHops func() (all, blocking []string)
+	// Lookup reports whether a router lists name as a next hop. If name is instead that of a router, transport or site
+	// rule, it returns that kind of setting, and the hosts that belong to it.
+	Lookup func(name string) (isHop bool, setting string, hosts []string)
 	// WarmUps lists the progress of the IP addresses that are being warmed up. It may be nil.
 	WarmUps func() []api.WarmUp
 	// Retry makes all nodes retry hosts immediately. The keys are lowercase host names or destination keys.
@@ -41,16 +47,30 @@ func (s *Server) SetSites(sites Sites) { s.sites = sites }
 // peerSitesTimeout is how long a list of destinations waits for the other nodes.
 const peerSitesTimeout = time.Second
 
-// siteList returns this node's state for the destinations that match the requested name, and their combined
-// state on all nodes.
+// siteList returns the destinations that match the requested name, and the mail that waits for them.
 func (s *Server) siteList(ctx context.Context, q *api.SitesRequest) (*api.Sites, error) {
-	out := s.LocalSites(q.Name)
+	out := s.clusterSites(ctx, q.Name)
+	if s.sites.All == nil {
+		return out, nil
+	}
+	out.Waiting = s.waitingNow(ctx)
+	if q.Name != "" {
+		out.Waiting.Hops = slices.DeleteFunc(out.Waiting.Hops, func(h api.HopBacklog) bool {
+			return !hopname.Matches(h.Key, q.Name) && !slices.ContainsFunc(out.Cluster, func(x api.Site) bool { return hopname.Of(x.Key) == h.Key })
+		})
+	}
+	return out, nil
+}
+
+// clusterSites returns this node's state for the destinations that match name, and their combined state on all nodes.
+func (s *Server) clusterSites(ctx context.Context, name string) *api.Sites {
+	out := s.LocalSites(name)
 	if s.ui.sites != nil {
 		ctx, cancel := context.WithTimeout(ctx, peerSitesTimeout)
 		defer cancel()
-		out.Cluster = api.MergeSites(s.ui.sites(ctx, q.Name))
+		out.Cluster = api.MergeSites(s.ui.sites(ctx, name))
 	}
-	return out, nil
+	return out
 }
 
 // LocalSites returns this node's destinations, and the suspensions, throttling entries, warm-ups and routing
@@ -71,16 +91,11 @@ func (s *Server) LocalSites(name string) *api.Sites {
 			keys = append(keys, x.Key, cmp.Or(x.BaseKey, x.Key))
 		}
 	}
-	for _, n := range s.queue.Notes(s.sites.SuspensionPrefix) {
-		subject, about, ok := s.sites.Parse(n.Key)
-		if ok && (name == "" || strings.EqualFold(about, name)) {
-			out.Suspensions = append(out.Suspensions, api.SiteSuspension{
-				Subject: subject, Name: about, By: n.By, Reason: n.Why, At: api.Time{Time: n.At}, Until: optionalTime(n.Until),
-			})
-		}
-	}
+	out.Suspensions = append(out.Suspensions, s.suspensions(func(subject, about string) bool {
+		return name == "" || strings.EqualFold(about, name) || (subject == "site" && isAffected(name, out.Sites, about))
+	})...)
 	for _, n := range s.queue.Notes(s.sites.ThrottlePrefix) {
-		if name == "" || slices.Contains(keys, throttleSite(n)) || hasHost(throttleSite(n), name) {
+		if name == "" || slices.Contains(keys, throttleSite(n)) || hopname.HasHost(throttleSite(n), name) {
 			out.Throttles = append(out.Throttles, api.Throttle{Details: json.RawMessage(n.Value), At: api.Time{Time: n.At}, Until: optionalTime(n.Until)})
 		}
 	}
@@ -88,11 +103,27 @@ func (s *Server) LocalSites(name string) *api.Sites {
 	return out
 }
 
-// isCalled reports whether name is a destination's key, its provider, or one of its hosts with or without the
-// port.
+// suspensions returns the operators' suspensions that match.
+func (s *Server) suspensions(match func(subject, name string) bool) (list []api.SiteSuspension) {
+	for _, n := range s.queue.Notes(s.sites.SuspensionPrefix) {
+		if subject, name, ok := s.sites.Parse(n.Key); ok && match(subject, name) {
+			list = append(list, api.SiteSuspension{Subject: subject, Name: name, By: n.By, Reason: n.Why, At: api.Time{Time: n.At}, Until: optionalTime(n.Until)})
+		}
+	}
+	return list
+}
+
+// isAffected reports whether the suspension of the site suspended applies to name, or to one of its known destinations.
+func isAffected(name string, known []api.Site, suspended string) bool {
+	return hopname.HasHost(name, suspended) || hopname.HasHost(suspended, name) ||
+		slices.ContainsFunc(known, func(x api.Site) bool { return x.MailSuspended && isCalled(&x, suspended) })
+}
+
+// isCalled reports whether name is a destination's key or that of its next hop, its provider, or one of its hosts
+// with or without the port.
 func isCalled(x *api.Site, name string) bool {
-	names := append([]string{x.Key, x.BaseKey, x.Provider}, x.Hosts...)
-	return hasHost(x.Key, name) || slices.ContainsFunc(names, func(one string) bool { return strings.EqualFold(one, name) })
+	names := append([]string{x.Key, x.BaseKey, hopname.Of(x.Key), x.Provider}, x.Hosts...)
+	return hopname.HasHost(x.Key, name) || slices.ContainsFunc(names, func(one string) bool { return strings.EqualFold(one, name) })
 }
 
 // isRerouted reports whether all domains that a destination has been rejecting were rerouted after its last
@@ -115,16 +146,6 @@ func (s *Server) warmUps(name string, sites []api.Site) []api.WarmUp {
 	return slices.DeleteFunc(s.sites.WarmUps(), func(w api.WarmUp) bool {
 		exists := slices.ContainsFunc(sites, func(x api.Site) bool { return x.Provider == w.Provider })
 		return name != "" && !exists && !strings.EqualFold(w.Address, name) && !strings.EqualFold(w.Provider, name)
-	})
-}
-
-// hasHost reports whether a destination key contains host, which may have a port. This lets a node find
-// throttling entries for destinations that it has not contacted itself.
-func hasHost(key, host string) bool {
-	hosts, _, _ := strings.Cut(key, " ")
-	return slices.ContainsFunc(strings.FieldsFunc(hosts, func(r rune) bool { return r == ',' || r == '|' }), func(h string) bool {
-		name, _, err := net.SplitHostPort(h)
-		return err == nil && (strings.EqualFold(name, host) || strings.EqualFold(h, host))
 	})
 }
 

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -47,10 +48,12 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 		s.ui.alerts(out)
 	}
 	s.fillLocalStatus(ctx, out)
+	s.addInterventions(ctx, out)
 	out.Encryption = s.encryptionStatus()
 	if s.configurations.List != nil {
 		out.Configurations, out.Unconfirmed, out.Outdated = s.configurations.List(), s.configurations.Unconfirmed(), s.configurations.Outdated()
 	}
+	explainRollbacks(out)
 	var remote []int // indexes of shards without a local replica
 	for i, sh := range out.Shards {
 		if sh.Stopped != "" { // its state may lack mail that its log holds, and a query may fall back to it
@@ -84,6 +87,19 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 		out.Differences = append(out.Differences, api.Difference{Setting: d.Setting, Nodes: nodes, Text: d.String()})
 	}
 	return out, nil
+}
+
+// explainRollbacks corrects the advice for a node that began to fail under a configuration that has been rolled back.
+// Nodes apply a change one after another, so one may have delivered in place of another.
+func explainRollbacks(status *api.Status) {
+	for _, list := range [][]api.Alert{status.Alerts, status.Problems} {
+		for i := range list {
+			a := &list[i]
+			if number := status.RolledBackAt(a.Since.Time); number != 0 && a.Name == "QuorumtaNodeCannotDeliver" {
+				a.Action = fmt.Sprintf("This failure dates from configuration %d, which has been rolled back. No action is needed unless it persists.", number)
+			}
+		}
+	}
 }
 
 // queuedPerShard queries the cluster for the number of queued messages in each shard. Shards that do not

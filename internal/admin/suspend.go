@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/hopname"
 	"quorumta/internal/system/literal"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -38,6 +39,9 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.SuspendRequest) (*a
 	}
 	if problem := unmatchable(q.Subject, q.Name); problem != "" {
 		return nil, invalid("a suspension of the %s %q could match no mail: %s", q.Subject, q.Name, problem)
+	}
+	if err := s.checkSiteName(ctx, q.Subject, name); err != nil {
+		return nil, err
 	}
 	done, err := s.setEntry(ctx, queue.Note{Key: key, By: by, Why: q.Reason, Until: timeOrZero(q.Until)})
 	if err != nil {
@@ -97,13 +101,39 @@ func unmatchable(subject, name string) string {
 	return ""
 }
 
+// isKnownSite reports whether a suspension of the site name matches a configured next hop, or a destination in use.
+func (s *Server) isKnownSite(ctx context.Context, name string) bool {
+	if s.sites.Lookup != nil {
+		if isHop, _, _ := s.sites.Lookup(name); isHop {
+			return true
+		}
+	}
+	// Provider names select destinations in a list, but not in a suspension.
+	all := s.clusterSites(ctx, name)
+	return slices.ContainsFunc(slices.Concat(all.Sites, all.Cluster), func(x api.Site) bool { return !strings.EqualFold(x.Provider, name) })
+}
+
+// checkSiteName returns an error if the site to suspend is the name of a setting, and not of a destination.
+func (s *Server) checkSiteName(ctx context.Context, subject, name string) error {
+	if subject != "site" || s.sites.Lookup == nil {
+		return nil
+	}
+	_, setting, hosts := s.sites.Lookup(name)
+	if setting == "" || s.isKnownSite(ctx, name) {
+		return nil
+	}
+	advice := "give a name from quorumta site list"
+	if len(hosts) > 0 {
+		advice = "give its next hop instead: " + strings.Join(hosts, ", ")
+	}
+	return invalid("%s is a %s, not a destination, so nothing was suspended; %s", name, setting, advice)
+}
+
 // checkSuspension returns a warning unless a suspension is known to match a destination, or mail in the queue or
 // the history. name is in canonical form.
 func (s *Server) checkSuspension(ctx context.Context, subject, name string) string {
 	if subject == "site" {
-		// Provider names select destinations in a list, but not in a suspension.
-		all, _ := s.siteList(ctx, &api.SitesRequest{Name: name})
-		if slices.ContainsFunc(slices.Concat(all.Sites, all.Cluster), func(x api.Site) bool { return !strings.EqualFold(x.Provider, name) }) {
+		if s.isKnownSite(ctx, name) {
 			return ""
 		}
 		return name + " matches no destination that this node is using, so the suspension may have no effect; " +
@@ -140,7 +170,7 @@ func (s *Server) resume(ctx context.Context, key, subject, name, by, reason stri
 	}
 	for _, n := range s.queue.Notes(s.sites.SuspensionPrefix) {
 		otherSubject, other, ok := s.sites.Parse(n.Key)
-		related := other == name || hasHost(other, name) || hasHost(name, other) || strings.HasSuffix(name, "@"+other)
+		related := other == name || hopname.HasHost(other, name) || hopname.HasHost(name, other) || strings.HasSuffix(name, "@"+other)
 		if ok && related && n.Key != key {
 			done.Warn(fmt.Sprintf("the %s %s is still suspended; to end that, run quorumta site resume %s%q", otherSubject, other, subjectFlag(otherSubject), other))
 		}
@@ -165,7 +195,7 @@ func (s *Server) resetDestination(ctx context.Context, name, by, reason string, 
 	}
 	for _, n := range s.queue.Notes(s.sites.ThrottlePrefix) {
 		site := throttleSite(n)
-		if strings.EqualFold(site, name) || hasHost(site, name) || slices.ContainsFunc(list.Sites, func(x api.Site) bool { return x.Key == site || x.BaseKey == site }) {
+		if strings.EqualFold(site, name) || hopname.HasHost(site, name) || slices.ContainsFunc(list.Sites, func(x api.Site) bool { return x.Key == site || x.BaseKey == site }) {
 			if err := s.queue.Unnote(ctx, n.Key, by, reason); err != nil {
 				return err
 			}

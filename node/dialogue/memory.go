@@ -94,14 +94,17 @@ func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
 	}
 	for _, e := range s.Header {
 		if e.Was != "" {
-			printf("header removed: %s", e.Was)
+			printf("header removed: %s", unfold(e.Was))
 		}
 		if e.Put != "" {
-			printf("header added: %s", strings.TrimRight(e.Put, "\r\n"))
+			printf("header added: %s", unfold(e.Put))
 		}
 	}
 	return trialID, nil
 }
+
+// unfold returns a header on one line.
+func unfold(header string) string { return strings.Join(strings.Fields(header), " ") }
 
 // appliesTo reports whether a treatment's recipient list includes n. An empty list means all.
 func appliesTo(recipients []uint32, n uint32) bool {

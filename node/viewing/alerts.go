@@ -32,6 +32,10 @@ func newAlertWatcher(o Options) *alert.Watcher {
 		Shortage: o.Shortage, Floating: o.Floating,
 		Cluster: func() alert.Cluster { return observeCluster(c, down) },
 		Sites:   func() []api.Site { return o.Admin.LocalSites("").Sites },
+		SuspendedHops: func() []string {
+			all, _ := o.Admin.SuspendedHops()
+			return all
+		},
 		Fetch: func(ctx context.Context, node string, q alert.Request) (alert.Report, error) {
 			return fetchReport(ctx, c, node, q)
 		},

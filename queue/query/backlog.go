@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"quorumta/internal/system/rpc"
@@ -13,13 +12,7 @@ import (
 	"quorumta/queue/state"
 )
 
-const (
-	callBacklog rpc.Method[countRequest, backlogResponse] = "queue.backlog"
-	// A slow scan's result is cached for backlogTTL, or for backlogTTLFactor times the duration of the scan if
-	// that is longer, so that a large queue is not scanned continuously.
-	backlogTTL       = 2 * time.Second
-	backlogTTLFactor = 30
-)
+const callBacklog rpc.Method[countRequest, backlogResponse] = "queue.backlog"
 
 // Backlog summarizes the mail queued for one recipient domain.
 type Backlog struct {
@@ -63,67 +56,15 @@ func (b *Backlog) add(o *Backlog) {
 type backlogResponse struct {
 	Domains []Backlog `json:"domains"`
 	AsOf    time.Time `json:"as_of"`
-	until   time.Time // cache expiry
 }
 
-// backlogs caches the latest scan of each shard.
-type backlogs struct {
-	mu     sync.Mutex
-	shards map[uint16]*backlogScan
-}
-
-// backlogScan is a running or finished scan of a shard.
-type backlogScan struct {
-	done     chan struct{} // closed when the scan has finished
-	response backlogResponse
-	err      error
-}
-
-// fresh reports whether the scan is still running or its result has not expired.
-func (s *backlogScan) fresh() bool {
-	select {
-	case <-s.done:
-		return time.Now().Before(s.response.until)
-	default:
-		return true
-	}
-}
-
-// serveBacklog returns the backlog of this node's replica. If the caller gives up, the scan continues so that
-// the next caller can use its result.
+// serveBacklog returns the backlog of this node's replica.
 func (qc *Client) serveBacklog(ctx context.Context, req countRequest) (backlogResponse, error) {
-	if err := ctx.Err(); err != nil { // otherwise every replica would repeat the slow scan of a leader
-		return backlogResponse{}, err
-	}
-	b := &qc.backlogs
-	b.mu.Lock()
-	g := b.shards[req.Shard]
-	if g == nil || !g.fresh() {
-		g = &backlogScan{done: make(chan struct{})}
-		if !qc.o.Spawn(func(ctx context.Context) {
-			defer close(g.done)
-			g.response, g.err = qc.scanBacklog(ctx, req.Shard)
-		}) {
-			b.mu.Unlock()
-			return backlogResponse{}, context.Canceled // the node is shutting down
-		}
-		if b.shards == nil {
-			b.shards = map[uint16]*backlogScan{}
-		}
-		b.shards[req.Shard] = g
-	}
-	b.mu.Unlock()
-	select {
-	case <-g.done:
-		return g.response, g.err
-	case <-ctx.Done():
-		return backlogResponse{}, ctx.Err()
-	}
+	return qc.backlogs.get(ctx, qc, req.Shard, qc.scanBacklog)
 }
 
 // scanBacklog scans a shard's queued messages and sums them by recipient domain.
 func (qc *Client) scanBacklog(ctx context.Context, shard uint16) (backlogResponse, error) {
-	start := time.Now()
 	domains := map[string]*Backlog{}
 	err := qc.o.Replicas.View(shard, func(r state.Reader) {
 		state.EachQueued(r, "", func(id mail.MessageID) bool {
@@ -139,9 +80,6 @@ func (qc *Client) scanBacklog(ctx context.Context, shard uint16) (backlogRespons
 	now := backlogResponse{Domains: make([]Backlog, 0, len(domains)), AsOf: qc.o.Now()}
 	for _, b := range domains {
 		now.Domains = append(now.Domains, *b)
-	}
-	if elapsed := time.Since(start); elapsed > 20*time.Millisecond {
-		now.until = time.Now().Add(max(backlogTTL, backlogTTLFactor*elapsed))
 	}
 	return now, nil
 }

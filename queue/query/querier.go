@@ -22,7 +22,7 @@ const queryTimeout = 5 * time.Second
 // busy leader returns a shorter page instead of appearing unreachable.
 const maxScanTime = time.Second
 
-// Options holds the dependencies of a Client. All fields except Filter, Imported and Index are required. The functions
+// Options holds the dependencies of a Client. All fields except Filter, Locator, Imported and Index are required. The functions
 // are called concurrently.
 type Options struct {
 	// Node is this node's name.
@@ -36,6 +36,8 @@ type Options struct {
 	Now   func() time.Time
 	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
 	Filter func(expr string) (func(*state.Message) (bool, error), error)
+	// Locator returns a Locator for one scan, or nil if this node cannot route mail.
+	Locator func() Locator
 	// Imported returns the number of a shard's imported messages that state.CountHeld does not count as
 	// suspended. If it is nil, every count scans the shard.
 	Imported func(shard uint16, r state.Reader) uint64
@@ -59,7 +61,8 @@ type Client struct {
 	o             Options
 	readers       readerTable
 	dueCache      dueCache
-	backlogs      backlogs
+	backlogs      scanCache[backlogResponse]
+	waiting       scanCache[*Waiting]
 	recentChanges recentChanges
 	// searches is a semaphore that limits concurrent searches on this node.
 	searches chan struct{}
@@ -81,6 +84,9 @@ func (qc *Client) Handlers() map[string]call.Handler {
 	callNext.Handle(handlers, qc.serveNext)
 	addLeaderQuery(handlers, callList, leaderOnly(qc, qc.serveList), qc.serveList)
 	addLeaderQuery(handlers, callList+withTerms, leaderOnly(qc, qc.serveList), qc.serveList)
+	addLeaderQuery(handlers, callList+withHop, leaderOnly(qc, qc.serveList), qc.serveList)
+	addLeaderQuery(handlers, callAges+withHop, leaderOnly(qc, qc.serveAges), qc.serveAges)
+	addLeaderQuery(handlers, callSearch+withHop, qc.serveSearch, qc.serveSearch)
 	addLeaderQuery(handlers, callAges, leaderOnly(qc, qc.serveAges), qc.serveAges)
 	addLeaderQuery(handlers, callAges+withTerms, leaderOnly(qc, qc.serveAges), qc.serveAges)
 	addLeaderQuery(handlers, callSearch, qc.serveSearch, qc.serveSearch)
@@ -92,6 +98,7 @@ func (qc *Client) Handlers() map[string]call.Handler {
 	addLeaderQuery(handlers, callRetained, leaderOnly(qc, qc.serveRetained), qc.serveRetained)
 	addLeaderQuery(handlers, callTotals, leaderOnly(qc, qc.serveTotals), qc.serveTotals)
 	addLeaderQuery(handlers, callBacklog, qc.serveBacklog, qc.serveBacklog)
+	addLeaderQuery(handlers, callWaiting, qc.serveWaiting, qc.serveWaiting)
 	addLeaderQuery(handlers, callOutcomes, qc.serveOutcomes, qc.serveOutcomes)
 	return handlers
 }

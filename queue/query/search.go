@@ -56,6 +56,11 @@ func (qc *Client) serveSearch(ctx context.Context, req searchRequest) (search.Pa
 	case <-ctx.Done():
 		return search.Page{}, errors.New("too many searches are running; try again later")
 	}
+	bound, err := qc.withHops(ctx, &req.Query)
+	if err != nil {
+		return search.Page{}, err
+	}
+	req.Query = *bound
 	local := search.Shard{
 		Timeline: qc.timeline(req.Shard),
 		View:     func(f func(state.Reader)) error { return qc.o.Replicas.View(req.Shard, f) },
@@ -97,6 +102,9 @@ func (qc *Client) Search(ctx context.Context, q words.Query, cursor string, limi
 // searchMethod returns the RPC method for q. An older version ignores a scope, and finds fewer messages for some
 // terms, and therefore more for their negation.
 func searchMethod(q words.Query) rpc.Method[searchRequest, search.Page] {
+	if q.HasNextHop() {
+		return callSearch + withHop
+	}
 	if q.Partial {
 		return callSearchPartial
 	}

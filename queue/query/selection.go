@@ -1,6 +1,7 @@
 package query
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -73,6 +74,9 @@ const withKey = ".key" + withTerms
 
 // selectionMethod returns the variant of an RPC method that only nodes serve that know all filters of s.
 func selectionMethod[Q, R any](s Selection, base rpc.Method[Q, R]) rpc.Method[Q, R] {
+	if s.Query.HasNextHop() {
+		return base + withHop
+	}
 	if s.EncryptionKey != "" {
 		return base + withKey
 	}
@@ -133,6 +137,11 @@ func (qc *Client) compile(s Selection, now time.Time) (predicate, error) {
 	if err != nil {
 		return nil, err
 	}
+	bound, err := qc.withHops(context.Background(), s.Query)
+	if err != nil {
+		return nil, err
+	}
+	s.Query = bound
 	key, _ := s.keyID() // validated above
 	return func(m *state.Message, history func() []state.Record) (bool, error) {
 		if (s.EncryptionKey != "" && m.Accepted.Encryption.Key != key) || !search.InScope(s.Scope, &m.Accepted) {

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -40,7 +41,11 @@ func (qc *Client) NewRecipientSelector(s Selection) (*RecipientSelector, error) 
 		q.Scope = s.Scope
 		// The message was in the period when it was selected, and a relative one has moved since.
 		q.Terms = slices.DeleteFunc(slices.Clone(q.Terms), func(t words.Term) bool { return t.Kind == words.Accepted })
-		s.Query = &q
+		bound, err := qc.withHops(context.Background(), &q)
+		if err != nil {
+			return nil, err
+		}
+		s.Query = bound
 	}
 	condition, pending, err := qc.compileCondition(s.If)
 	return &RecipientSelector{selection: s, condition: condition, pending: pending}, err

@@ -71,7 +71,7 @@ func (m *message) fails(q words.Query, tested func(words.Kind) bool, selected se
 
 // isAboutAttempts reports whether terms of a kind test the attempts for the selected recipients.
 func isAboutAttempts(k words.Kind) bool {
-	return k == words.Host || k == words.Reply || k == words.Text
+	return k == words.Host || k == words.NextHop || k == words.Reply || k == words.Text
 }
 
 // isAboutMessage reports whether terms of a kind are tested on the whole message.
@@ -102,6 +102,8 @@ func (m *message) matchesTerm(t *words.Term, selected selection) bool {
 		return m.matchesSender(t.Text)
 	case words.Host:
 		return m.matchesHost(t.Text, selected)
+	case words.NextHop: // selectRecipients has applied it
+		return true
 	case words.Client:
 		return matchesClient(client, t.Text)
 	case words.Login:

@@ -18,8 +18,8 @@ func (s selection) hasAny(recipients []uint32) bool {
 	return s == nil || slices.ContainsFunc(recipients, s.has)
 }
 
-// selectRecipients returns the recipients that q is about: those that it names and that were tried at a host
-// that it names. A word that also matches the sender, login, client or subject is about the whole message.
+// selectRecipients returns the recipients that q is about: those that it names, and that were tried at a host
+// or wait for a next hop that it names. A word that also matches the sender, login, client or subject is about the whole message.
 func (m *message) selectRecipients(q words.Query) selection {
 	var names, hosts []string
 	byState := false
@@ -55,7 +55,26 @@ func (m *message) selectRecipients(q words.Query) selection {
 	if len(hosts) > 0 {
 		selected = m.selectTriedAt(hosts, selected, byState)
 	}
+	for i := range q.Terms {
+		if t := &q.Terms[i]; t.Kind == words.NextHop {
+			selected = m.selectWaitingFor(q.Hops, t.Text, selected)
+		}
+	}
 	return selected
+}
+
+// selectWaitingFor returns those of the given recipients that wait for a next hop. There are none if filter is nil.
+func (m *message) selectWaitingFor(filter words.HopFilter, hop string, among selection) selection {
+	waiting := make(selection, len(m.recipients))
+	if m.queued == nil || filter == nil {
+		return waiting
+	}
+	for _, n := range filter(m.queued, hop) {
+		if int(n) < len(waiting) {
+			waiting[n] = among.has(n)
+		}
+	}
+	return waiting
 }
 
 // selectByState tests the "is:" terms of q on the given recipients. It returns the recipients that are in all of

@@ -3,6 +3,7 @@ package clustering
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,6 +35,9 @@ func printVerdict(w io.Writer, status *api.Status) {
 	fmt.Fprintf(w, "%s.", console.OneLine(status.Verdict()))
 	if len(status.Alerts) > 0 {
 		fmt.Fprint(w, " See the alerts below.")
+	}
+	for _, line := range slices.Concat(interventions(status), waitingLines(status)) {
+		fmt.Fprint(w, "\n", line)
 	}
 	if status.Restored > 0 {
 		fmt.Fprintf(w, "\nMessages that wait after a restore, recovery or import: %d. Review them, then run quorumta queue release --restored.", status.Restored)

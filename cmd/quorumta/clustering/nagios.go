@@ -54,7 +54,7 @@ func printUnknown(w io.Writer, reason string) error {
 }
 
 // printCheck prints a line with the state, the worst problem and performance data, and then all alerts. It returns the
-// exit status.
+// exit status, which suspensions, routing overrides and trials do not affect although it lists them.
 func printCheck(w io.Writer, status *api.Status) (exit error) {
 	alerts := slices.DeleteFunc(problemsOf(status), func(a api.Alert) bool { return a.Notice })
 	count := map[string]int{}
@@ -77,6 +77,19 @@ func printCheck(w io.Writer, status *api.Status) (exit error) {
 		return printUnknown(w, "this node lacks the problems of other nodes; it has just started, cannot query them, or is a restricted witness")
 	}
 	var details strings.Builder
+	if verdict := status.Verdict(); exit == nil && verdict != api.Flowing {
+		line += "; " + console.OneLine(verdict)
+	}
+	if all := interventions(status); len(all) > 0 {
+		line += "; " + all[0]
+		if len(all) > 1 {
+			line += fmt.Sprintf("; and %d more", len(all)-1)
+			fmt.Fprintln(&details, strings.Join(all, "\n"))
+		}
+	}
+	for _, waiting := range waitingLines(status) {
+		fmt.Fprintln(&details, waiting)
+	}
 	printProblems(&details, alerts)
 	fmt.Fprintf(w, "QUORUMTA %s | critical=%d warnings=%d nodes_up=%d;;;0;%d queued=%s\n%s", escapePipes(line),
 		count[alert.Critical], count[alert.Warning], up, len(status.Nodes), queuedValue(status.Shards), escapePipes(details.String()))

@@ -199,7 +199,7 @@ func TestOverviewReportsReplies(t *testing.T) {
 		repair: func() { big.setRcptReply(""); o.mail(sender, "user@big.example") },
 	}, trouble{
 		name: "host defers everything", cause: func() { big.setRcptReply(busy); three(sender) },
-		overview: []string{"is deferring mail", "Mail for 3 recipients is queued", busy, "contact the host’s administrator"},
+		overview: []string{"is deferring mail", "3 messages wait", busy, "contact the host’s administrator"},
 		command:  "site list", want: "deferring mail: 127.0.0.1: " + busy,
 		repair: func() { big.setRcptReply(""); o.run("queue retry --all") },
 	}, trouble{

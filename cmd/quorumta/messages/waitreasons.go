@@ -110,6 +110,16 @@ func formatLastFailure(r api.Recipient) string {
 	return strings.TrimSuffix(description+": "+r.Reply, ": ")
 }
 
+// holdingRule names the rule that has held a recipient. Its record does not say which kind of rule it is.
+func holdingRule(r *api.Recipient) string {
+	for _, action := range r.PolicyActions {
+		if action.Hold && action.Rule != "" {
+			return "the policy rule or rate limit " + action.Rule
+		}
+	}
+	return "a policy rule or rate limit"
+}
+
 // waitReason returns a short explanation of why a recipient is still queued, or "" if it has completed. If the
 // node gave no reason, it is derived from the recipient's state.
 func waitReason(m *api.Message, r *api.Recipient, now time.Time) string {
@@ -119,7 +129,7 @@ func waitReason(m *api.Message, r *api.Recipient, now time.Time) string {
 	case state == "held" && r.HeldBy != "":
 		reason = strings.TrimSuffix("put on hold by "+r.HeldBy+": "+r.HeldReason, ": ")
 	case state == "held" && r.State == "held":
-		reason = "held by a policy rule until released"
+		reason = "held by " + holdingRule(r) + " until released"
 	case state == "held" && m.HeldBy == "":
 		reason = strings.TrimSuffix("put on hold: "+m.HeldReason, ": ")
 	case state == "held":

@@ -49,11 +49,12 @@ func TestListShowsWaitReason(t *testing.T) {
 		m api.Message
 		r api.Recipient
 	}{
-		"put on hold: in doubt":                              {m: api.Message{Held: true, HeldReason: "in doubt"}, r: api.Recipient{State: "pending"}},
-		"put on hold by lena: looks odd":                     {m: api.Message{Held: true, HeldBy: "lena", HeldReason: "looks odd"}, r: api.Recipient{State: "pending"}},
-		"held by a policy rule until released":               {r: api.Recipient{State: "held"}},
-		"waits for its next attempt at ":                     {r: api.Recipient{State: "pending", Due: later}},
-		"waits for a suspension to end (moving house) until": {r: api.Recipient{State: "pending", WaitReason: &api.WaitReason{For: "order", Reason: "moving house", Until: later}}},
+		"put on hold: in doubt":                                       {m: api.Message{Held: true, HeldReason: "in doubt"}, r: api.Recipient{State: "pending"}},
+		"put on hold by lena: looks odd":                              {m: api.Message{Held: true, HeldBy: "lena", HeldReason: "looks odd"}, r: api.Recipient{State: "pending"}},
+		"held by a policy rule or rate limit until released":          {r: api.Recipient{State: "held"}},
+		"held by the policy rule or rate limit hourly until released": {r: api.Recipient{State: "held", PolicyActions: []api.PolicyAction{{Rule: "hourly", Hold: true}}}},
+		"waits for its next attempt at ":                              {r: api.Recipient{State: "pending", Due: later}},
+		"waits for a suspension to end (moving house) until":          {r: api.Recipient{State: "pending", WaitReason: &api.WaitReason{For: "order", Reason: "moving house", Until: later}}},
 		"is due":             {r: api.Recipient{State: "pending"}},
 		"is being delivered": {r: api.Recipient{State: "in_flight"}},
 	} {

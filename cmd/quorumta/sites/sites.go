@@ -58,6 +58,10 @@ func printSites(ctx context.Context, s console.Streams, t console.Target, name s
 	if err != nil {
 		return err
 	}
+	if len(all.Cluster) == 0 { // the node runs an older version, or knows no destination
+		all.Cluster = all.Sites
+	}
+	all.Cluster = api.WithWaitingHops(all.Cluster, all.Waiting)
 	if name != "" && len(all.Suspensions)+len(all.Reroutes)+len(all.Throttles)+len(all.Sites)+len(all.Cluster)+len(all.WarmUps) == 0 {
 		err = fmt.Errorf("this node has no deliveries, suspensions or throttling for %s; run quorumta site list to see the known destinations", console.OneLine(name))
 	}
@@ -69,7 +73,8 @@ func printSites(ctx context.Context, s console.Streams, t console.Target, name s
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	for _, o := range all.Suspensions {
-		fmt.Fprintf(w, "%s %s\tsuspended by %s%s\t%s\n", o.Subject, console.OneLine(o.Name), console.OneLine(o.By), formatUntil(o.Until), console.OneLine(o.Reason))
+		fmt.Fprintf(w, "%s %s\tsuspended by %s%s\t%s%s\n", o.Subject, console.OneLine(o.Name), console.OneLine(o.By), formatUntil(o.Until),
+			console.OneLine(o.Reason), formatAmount(all, all.Waiting.ForSuspension(o)))
 	}
 	for _, r := range all.Reroutes {
 		fmt.Fprintf(w, "domain %s\trerouted to %s by %s%s\t%s\n", console.OneLine(r.Domain), console.OneLine(strings.Join(r.Hosts, ", ")), console.OneLine(r.By), formatUntil(r.Until), console.OneLine(r.Reason))
@@ -81,31 +86,53 @@ func printSites(ctx context.Context, s console.Streams, t console.Target, name s
 		fmt.Fprintf(w, "warm-up %s at %s\t%s\t\n", x.Address, x.Provider, formatWarmUp(x))
 	}
 	printDestinations(w, all, name != "")
+	if all.Waiting != nil && len(all.Waiting.Missing) > 0 {
+		fmt.Fprintln(s.Err, "warning: more mail may be waiting:", console.OneLine(strings.Join(all.Waiting.Missing, "; ")))
+	}
 	return w.Flush()
 }
 
 // printDestinations prints a line for each destination that any node knows. The connections and limits are
-// those of this node, and the state is that of the cluster. Idle destinations are printed only with idle.
+// those of this node, and the state and the waiting mail are those of the cluster. Idle destinations without mail are
+// printed only with idle.
 func printDestinations(w io.Writer, all *api.Sites, idle bool) {
 	list := all.Cluster
-	if len(list) == 0 { // the node runs an older version
-		list = all.Sites
-	}
 	local := map[string]api.Site{}
 	for _, x := range all.Sites {
 		local[x.Key] = x
 	}
 	for i := range list {
 		x := &list[i]
-		if x.State() == api.SiteIdle && !idle {
+		if x.State() == api.SiteIdle && !idle && all.Waiting.ForHop(x.Key).Messages == 0 {
 			continue
 		}
-		usage := "used by other nodes"
+		usage := "not used by this node, " + formatWaiting(all, x)
 		if localSite, ok := local[x.Key]; ok {
-			usage = fmt.Sprintf("%d of %d connections, %d waiting%s", localSite.Connections, localSite.Limit, localSite.Waiting, formatRestrictions(localSite))
+			usage = fmt.Sprintf("%d of %d connections, %s%s", localSite.Connections, localSite.Limit, formatWaiting(all, x), formatRestrictions(localSite))
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\n", console.OneLine(x.Key), usage, console.OneLine(formatState(x)))
 	}
+}
+
+// formatWaiting returns the number of messages that wait for a destination's next hop.
+func formatWaiting(all *api.Sites, x *api.Site) string {
+	a := all.Waiting.ForHop(x.Key)
+	if all.Waiting == nil { // an older version counts only the active queues
+		a.Messages = uint64(x.Waiting)
+	}
+	if a.AtLeast {
+		return fmt.Sprintf("at least %d waiting", a.Messages)
+	}
+	return fmt.Sprintf("%d waiting", a.Messages)
+}
+
+// formatAmount returns an amount of waiting mail in parentheses. It returns "" if there is none, or the node runs an
+// older version.
+func formatAmount(all *api.Sites, a api.Amount) string {
+	if all.Waiting == nil || !a.MayHaveMail() {
+		return ""
+	}
+	return " (" + a.String() + ")"
 }
 
 // formatState returns a destination's state, followed by the failure that explains it.

@@ -25,12 +25,13 @@ type testCluster struct {
 	dir   string
 	names []string
 
-	mu          sync.Mutex // guards all below; the test holds it except while it waits
-	running     map[string]*testNode
-	crashed     map[string]bool
-	backlog     []api.DomainBacklog
-	deadLetters []DeadLetter
-	expected    map[string]time.Duration
+	mu            sync.Mutex // guards all below; the test holds it except while it waits
+	running       map[string]*testNode
+	crashed       map[string]bool
+	backlog       []api.DomainBacklog
+	deadLetters   []DeadLetter
+	expected      map[string]time.Duration
+	suspendedHops []string
 }
 
 // testNode is one process of a node.
@@ -85,8 +86,9 @@ func (c *testCluster) start(name string) {
 		DeadLetters: func(context.Context) ([]DeadLetter, error) {
 			return locked(c, func() []DeadLetter { return c.deadLetters }), nil
 		},
-		OldMail:  func(context.Context) []OldMail { return locked(c, func() []OldMail { return n.oldMail }) },
-		Shortage: func() Shortage { return locked(c, func() Shortage { return n.shortage }) },
+		SuspendedHops: func() []string { return locked(c, func() []string { return c.suspendedHops }) },
+		OldMail:       func(context.Context) []OldMail { return locked(c, func() []OldMail { return n.oldMail }) },
+		Shortage:      func() Shortage { return locked(c, func() Shortage { return n.shortage }) },
 		Fetch: func(ctx context.Context, node string, q Request) (Report, error) {
 			return rpc.Method[Request, Report]("report").Call(ctx, c.send, node, q)
 		},

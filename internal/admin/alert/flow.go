@@ -31,10 +31,13 @@ func (r *round) flowProblems(node string, sites, before []api.Alert) (found, rem
 	// replaced records whether the flow describes the problem of a next hop better, by its ID.
 	replaced := map[string]bool{}
 	for _, in := range r.flow.Incidents(c) {
+		if !c.IsOpen(in.Scope) && r.isPlanned(&in) {
+			continue
+		}
 		i := slices.IndexFunc(sites, func(a api.Alert) bool { return slices.Contains(failingSiteNames(a), in.Failure.Site) })
 		if i >= 0 && !in.Last.Before(sites[i].Since.Add(-outageDelay)) { // an earlier incident says nothing about this one
 			hop := sites[i]
-			mayBeNarrower := in.Isolated || (in.Undecided && !isSessionError(in.Failure.Error))
+			mayBeNarrower := in.Isolated || (in.Undecided && !isSessionError(in.Failure.Error) && hop.Reply != api.NotResponding)
 			if !c.IsOpen(in.Scope) && !mayBeNarrower {
 				replaced[hop.ID] = false
 				continue
@@ -53,7 +56,7 @@ func (r *round) flowProblems(node string, sites, before []api.Alert) (found, rem
 
 // failingSiteNames returns the values of mailflow.Failure.Site that a problem covers, if it is that of a failing next hop.
 func failingSiteNames(a api.Alert) []string {
-	if a.Impact == "" || a.ID != api.SiteProblemID(a.Subject) {
+	if a.Impact == "" || !a.IsAboutSite() {
 		return nil
 	}
 	hosts, _, _ := strings.Cut(a.Subject, " ")

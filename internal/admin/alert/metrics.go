@@ -95,6 +95,10 @@ func (e *evaluator) describe(r *Rule, s series, since, now time.Time) api.Alert 
 	if strings.Contains(r.Summary, "{reason}") {
 		a.Reply = cmp.Or(a.Reply, s.label("reason"))
 	}
+	if r.Name == nodeNotReady { // its reason is an identifier, such as no_quorum
+		a.Summary = strings.ReplaceAll(a.Summary, "_", " ")
+		a.Reply = strings.ReplaceAll(a.Reply, "_", " ")
+	}
 	if r.Counts {
 		a.Revision = int(s.value)
 	}

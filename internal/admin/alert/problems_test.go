@@ -122,8 +122,11 @@ func TestNextHopAlertCountsQueuedMessages(t *testing.T) {
 			n.page = gauge("quorumta_queue_messages", `{state="due"}`) + "quorumta_queue_messages{state=\"deferred\"} 20\nquorumta_queue_messages{state=\"held\"} 7\n"
 		}
 		c.becomes(70*time.Second, nextHostAway)
-		if a := c.first(); !strings.HasPrefix(a.Action, "42 messages are waiting") {
-			c.t.Errorf("problem = %+v", a)
+		if a := c.running["n1"].All()[0]; !strings.HasPrefix(a.Action, "42 messages are waiting") {
+			c.t.Errorf("notified alert = %+v", a)
+		}
+		if a := c.first(); strings.Contains(a.Action, "42") {
+			c.t.Errorf("the status has the size of the whole queue beside the exact amount: %+v", a)
 		}
 	})
 }

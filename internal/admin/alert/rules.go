@@ -149,6 +149,13 @@ var Rules = []Rule{
 		DocAnchor: "the-queue-is-growing",
 	},
 	{
+		Name: "QuorumtaSuspensionForgotten", Shared: true, Critical: true,
+		When:      Condition{Metric: "quorumta_delivery_suspension_overdue_seconds", Comparison: Above, MaxBy: "suspension"},
+		Summary:   "The suspension of {suspension} has been delaying mail for too long",
+		Action:    "Run quorumta site list to see who suspended the mail and why. End the suspension with quorumta site resume, or repeat it with --for and an end before the mail expires.",
+		DocAnchor: "a-suspension-has-been-forgotten",
+	},
+	{
 		Name: mailIsOld, Shared: true, Derived: true,
 		When:      listed(mailIsOld, "subject"),
 		Summary:   "Mail of application {subject} has been deferred for more than a day",

@@ -9,6 +9,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mailflow"
+	"quorumta/internal/system/hopname"
 )
 
 const (
@@ -35,7 +36,7 @@ func isConfigured(x *api.Site) bool {
 
 // isTroubled reports whether a node's last attempt at x has failed, and that still matters.
 func isTroubled(x *api.Site) bool {
-	return (x.Failing != nil || x.LastFailure() != nil) && (x.Recent == nil || !x.Recent.Stale)
+	return x.Hang != nil || ((x.Failing != nil || x.LastFailure() != nil) && (x.Recent == nil || !x.Recent.Stale))
 }
 
 // isTransactionError reports whether errors of a kind are a reply to a sender, recipient or message.
@@ -96,7 +97,10 @@ func (r *round) siteProblems() (found []api.Alert) {
 	for _, x := range r.sites {
 		suspended := x.MailSuspended
 		x.MailSuspended = false // a suspension repairs nothing
-		if !x.IsProblem() {
+		if x.State() == api.SiteLimiting && isConfigured(&x) && !suspended {
+			found = append(found, r.newOutage(&x).limitNotice())
+		}
+		if !x.IsProblem() || (r.isSuspended(x.Key) && !r.open.has(api.SiteProblemID(x.Key))) {
 			continue
 		}
 		o := r.newOutage(&x)
@@ -136,7 +140,11 @@ func (r *round) newOutage(x *api.Site) *outage {
 		o.since = start.Time
 	}
 	o.since = r.open.start(o.id, o.since)
-	if x.State() != api.SiteFailing {
+	if x.Hang != nil {
+		o.last = api.SiteReply{Error: x.Hang.Error, Reply: api.NotResponding}
+		return o
+	}
+	if state := x.State(); state != api.SiteFailing && state != api.SiteLimiting {
 		o.last = *x.LastFailure()
 		return o
 	}
@@ -164,10 +172,14 @@ func (r *round) alertNames(o *outage) (names []string) {
 	if x.State() != api.SiteFailing {
 		return nil
 	}
+	if x.Hang != nil && !isOutage(x) && !r.open.has(o.id) {
+		return nil
+	}
 	age := r.now.Sub(o.since)
 	doubtful := o.isContradicted() && !r.open.has(o.id) && r.heldFor(o.id) < outageDelay
 	if isConfigured(x) && !doubtful {
-		defers := isTransactionError(o.last.Error) && strings.HasPrefix(o.last.Reply, "4")
+		limited := x.Recent != nil && x.Recent.Limited
+		defers := (limited || isTransactionError(o.last.Error)) && strings.HasPrefix(o.last.Reply, "4")
 		if defers && age >= outageDelay {
 			names = append(names, nextHopDefers)
 		}
@@ -184,6 +196,9 @@ func (r *round) alertNames(o *outage) (names []string) {
 	return names
 }
 
+// isOutage reports whether the hanging sessions of x cannot be blamed on a few messages.
+func isOutage(x *api.Site) bool { return x.Hang.Sessions+x.Waiting >= api.ProblemRun }
+
 // isContradicted reports whether some node has delivered to the destination since another one began to fail.
 // That node may not have tried again since the repair.
 func (o *outage) isContradicted() bool {
@@ -193,11 +208,7 @@ func (o *outage) isContradicted() bool {
 
 // displayName returns the destination's hosts, without the settings that complete its key.
 func (o *outage) displayName() string {
-	hosts, _, _ := strings.Cut(o.site.Key, " ")
-	if hosts == "accept" { // a transport without hosts
-		return o.site.Key
-	}
-	return hosts
+	return hopname.Label(o.site.Key)
 }
 
 // reply returns as much of the last reply as cannot quote a message.
@@ -229,9 +240,26 @@ func (o *outage) alert(name string, queued Queued) api.Alert {
 		a.Count = queued.Due + queued.Deferred
 	}
 	if a.Count > 1 {
-		a.Action = fmt.Sprintf("%d messages are waiting, for this host or others. %s", a.Count, a.Action)
+		a.Action = describeQueueSize(a.Count) + a.Action
 	}
 	return a
+}
+
+// describeQueueSize returns the sentence with which a notification gives an upper bound for the waiting mail.
+func describeQueueSize(messages uint64) string {
+	return fmt.Sprintf("%d messages are waiting, for this host or others. ", messages)
+}
+
+// withoutQueueSize returns a copy of a list without those upper bounds, because a status has the exact amounts.
+func withoutQueueSize(list []api.Alert) []api.Alert {
+	list = slices.Clone(list)
+	for i := range list {
+		if a := &list[i]; a.IsAboutSite() {
+			a.Action = strings.TrimPrefix(a.Action, describeQueueSize(a.Count))
+			a.Count = 0
+		}
+	}
+	return list
 }
 
 // notice returns the entry for an outage that raises no alert.
@@ -239,5 +267,8 @@ func (o *outage) notice() api.Alert {
 	a := o.alert(siteFails, Queued{})
 	a.Name = "QuorumtaSiteTrouble"
 	a.Summary = "Destination " + o.displayName() + " is " + string(o.site.State())
+	if o.site.Hang != nil {
+		a.Summary = "Destination " + o.displayName() + " is not responding"
+	}
 	return a
 }

@@ -27,6 +27,8 @@ type Options struct {
 	Fetch func(ctx context.Context, node string, q Request) (Report, error)
 	// Sites returns this node's destinations. It is called concurrently.
 	Sites func() []api.Site
+	// SuspendedHops returns the keys of the configured next hops that operators have suspended.
+	SuspendedHops func() []string
 	// Backlog returns the cluster's queued mail. It must return when ctx is done.
 	Backlog func(ctx context.Context) (*api.Backlog, error)
 	// Activity is what applications have done, and Expected maps some of them to their longest normal silence.
@@ -66,6 +68,8 @@ const (
 	evalInterval  = 15 * time.Second
 	fetchInterval = 5 * time.Second
 	fetchTimeout  = 3 * time.Second
+	// For recoveryTime after all shards have a leader again, the metrics are read every second if they still show its lack.
+	recoveryTime = 10 * time.Second
 	// downDelay is how long a member must be down before it is reported.
 	downDelay = 3 * time.Second
 )
@@ -121,6 +125,9 @@ func New(o Options) *Watcher {
 	if o.Sites == nil {
 		o.Sites = func() []api.Site { return nil }
 	}
+	if o.SuspendedHops == nil {
+		o.SuspendedHops = func() []string { return nil }
+	}
 	if o.Expected == nil {
 		o.Expected = func() map[string]time.Duration { return nil }
 	}
@@ -151,7 +158,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	background.Go(func() { w.keepSaved(ctx) }) // a hung disk must not stop the alerts
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	var fetched, evaluated time.Time
+	var fetched, evaluated, leaderlessAt time.Time
 	for {
 		now := time.Now().Round(time.Second)
 		if w.watched.Swap(false) || !w.Ready() || now.Sub(fetched).Abs() >= fetchInterval {
@@ -160,6 +167,11 @@ func (w *Watcher) Run(ctx context.Context) error {
 		}
 		if ctx.Err() != nil {
 			return nil
+		}
+		if slices.Contains(slices.Collect(maps.Values(w.o.Cluster().Leaders)), "") {
+			leaderlessAt = now
+		} else if now.Sub(leaderlessAt) <= recoveryTime && slices.ContainsFunc(w.measured, isAboutQuorum) {
+			evaluated = time.Time{}
 		}
 		if now.Sub(evaluated).Abs() >= evalInterval {
 			evaluated = now
@@ -174,6 +186,9 @@ func (w *Watcher) Run(ctx context.Context) error {
 		}
 	}
 }
+
+// isAboutQuorum reports whether the lack of a quorum can have caused a.
+func isAboutQuorum(a api.Alert) bool { return a.Name == shardWithoutLeader || a.Name == nodeNotReady }
 
 // Ready reports whether the watcher knows the alerts that were open before it started.
 func (w *Watcher) Ready() bool {
@@ -203,8 +218,9 @@ func (w *Watcher) FillStatus(s *api.Status) {
 	w.watched.Store(true)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s.Alerts = append(s.Alerts, filter(w.list, isAlert)...)
-	s.Problems = Merge(w.list)
+	list := withoutQueueSize(w.list)
+	s.Alerts = append(s.Alerts, filter(list, isAlert)...)
+	s.Problems = Merge(list)
 	for i, a := range s.Problems {
 		s.Problems[i].Severity = Severity(a)
 	}
@@ -244,6 +260,8 @@ type round struct {
 	uptime  time.Duration
 	cluster Cluster
 	flow    *mailflow.Record
+	// suspendedHops is the result of Options.SuspendedHops.
+	suspendedHops []string
 	// settled means that the leaders have had time to report their queues.
 	settled     bool
 	deadLetters *deadLetterScan
@@ -293,7 +311,7 @@ func (w *Watcher) update(now time.Time) {
 	r := &round{
 		evidence: &w.evidence, now: now, uptime: now.Sub(w.started), cluster: w.o.Cluster(), flow: w.o.Flow,
 		settled: now.Sub(w.started) >= settleTime && w.retainer.isSettled(now), deadLetters: w.deadLetters.Load(),
-		wasPending: w.pending, pending: map[string]time.Time{},
+		suspendedHops: w.o.SuspendedHops(), wasPending: w.pending, pending: map[string]time.Time{},
 	}
 	inherited, ready := w.inherit(r)
 	before := slices.Concat(w.list, inherited)

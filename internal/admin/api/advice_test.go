@@ -16,3 +16,15 @@ func TestAdviceBlamesNoCertificateForAnUnansweredHello(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceBlamesThePasswordOnlyIfItWasSent(t *testing.T) {
+	for reply, want := range map[string]string{
+		"535 5.7.8 Wrong password": "password",
+		"535 5.7.3 Authentication unsuccessful (no new OAuth token: invalid_client)":  "OAuth client’s secret",
+		"credentials were not sent because the server's certificate was not verified": "tls: verify",
+	} {
+		if got := AdviceFor("auth_failed", reply); !strings.Contains(got, want) || (want != "password" && strings.Contains(got, "password")) {
+			t.Errorf("AdviceFor(%q) = %q, want advice about %s", reply, got, want)
+		}
+	}
+}

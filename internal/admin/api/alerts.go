@@ -24,7 +24,8 @@ type Alert struct {
 	Subject string `json:"subject,omitempty"`
 	// Reply is the last reply or error, if there is one. It is untrusted text.
 	Reply string `json:"reply,omitempty"`
-	// Count is the number of queued or failed messages that Summary or Action mentions, if any.
+	// Count is the number of queued or failed messages that Summary or Action mentions, if any. In a status, it is
+	// the number that wait for a destination.
 	Count uint64 `json:"count,omitempty"`
 	// Impact, unless empty, is a sentence that says which mail the problem stops.
 	Impact string `json:"impact,omitempty"`
@@ -47,14 +48,32 @@ func (a Alert) Key() string {
 // SiteProblemID returns the ID of the problem of the destination with the given key.
 func SiteProblemID(key string) string { return "site/" + key }
 
+// IsAboutSite reports whether a is the problem of the destination in a.Subject.
+func (a Alert) IsAboutSite() bool { return a.ID == SiteProblemID(a.Subject) }
+
+// RateLimitAdvice is the next step for a destination that limits our rate.
+const RateLimitAdvice = "No action is needed. To avoid the refusals, set messages_per_minute in a rule under sites."
+
 // unansweredHello is part of the stored reply for a TLS handshake in which the host has sent nothing.
 const unansweredHello = "no answer to the ClientHello"
+
+// AreCredentialsWithheld reports whether a stored authentication error says that this relay did not send its
+// credentials, for lack of verified TLS.
+func AreCredentialsWithheld(reply string) bool {
+	return strings.Contains(reply, "credentials were not sent")
+}
 
 // AdviceFor returns the next step after a delivery error that a setting can cause, and "" for other kinds. reply is the
 // stored reply or error.
 func AdviceFor(kind, reply string) string {
 	switch kind {
 	case "auth_failed":
+		if AreCredentialsWithheld(reply) {
+			return "The credentials were not sent, because the connection is not verified. Change the setting that the error names, such as tls: verify on the router, and run quorumta apply."
+		}
+		if strings.Contains(reply, "OAuth token") {
+			return "Correct the OAuth client’s secret or permissions, as the error says, and run quorumta apply. quorumta cluster status shows the state of the token."
+		}
 		return "Correct the user name and password for this host, in the transport or its password file, and run quorumta apply. If mail keeps waiting, run quorumta queue retry --all."
 	case "tls", "tls_required":
 		if strings.Contains(reply, unansweredHello) {

@@ -6,6 +6,8 @@ import "context"
 type BacklogRequest struct {
 	// Limit is the number of domains returned, largest first; 0 means 100.
 	Limit int `json:"limit,omitempty"`
+	// NextHops also requests Backlog.Waiting and DomainBacklog.NextHops.
+	NextHops bool `json:"next_hops,omitempty"`
 }
 
 // Backlog is the queued mail by recipient domain.
@@ -17,6 +19,8 @@ type Backlog struct {
 	AsOf *Time `json:"as_of,omitempty"`
 	// Missing lists the shards that did not respond, and why.
 	Missing []string `json:"missing,omitempty"`
+	// Waiting is the same mail by next hop.
+	Waiting *Waiting `json:"waiting,omitempty"`
 }
 
 // DomainBacklog is the backlog of one recipient domain.
@@ -36,6 +40,8 @@ type DomainBacklog struct {
 	// retried.
 	Error    string `json:"error,omitempty"`
 	Deferred int    `json:"deferred,omitempty"`
+	// NextHops holds the keys of the next hops that its mail waits for.
+	NextHops []string `json:"next_hops,omitempty"`
 }
 
 // OutcomesRequest requests counts of delivery outcomes.

@@ -18,6 +18,8 @@ type Sites struct {
 	Reroutes []Reroute `json:"reroutes,omitempty"`
 	// WarmUps is the cluster-wide progress of IP addresses being warmed up.
 	WarmUps []WarmUp `json:"warm_ups,omitempty"`
+	// Waiting is the cluster's waiting mail. Older versions omit it.
+	Waiting *Waiting `json:"waiting,omitempty"`
 }
 
 // WarmUp describes the latest day on which an IP address being warmed up had mail for a provider. It counts
@@ -79,7 +81,7 @@ type Site struct {
 	// Connections counts those that are open or opening, and Limit is the current maximum.
 	Connections int `json:"connections"`
 	Limit       int `json:"limit"`
-	// Waiting counts this node's jobs that are waiting for a connection.
+	// Waiting counts this node's jobs that are waiting for a connection. Sites.Waiting has all waiting mail.
 	Waiting int `json:"waiting"`
 	// Rules names the rules that apply. Share is this node's fraction of their rate limits, absent if none is
 	// shared.
@@ -90,6 +92,9 @@ type Site struct {
 	Reason    string `json:"why,omitempty"`
 	// Failing is when the failures began. It remains set after the backoff until a connection succeeds.
 	Failing *Time `json:"failing,omitempty"`
+	// Hang describes the sessions that hang. In a combination of several nodes, it is set only if that is why the
+	// destination is failing.
+	Hang *SiteHang `json:"hang,omitempty"`
 	// MailSuspended means that its mail is suspended by an operator or by adaptive throttling.
 	MailSuspended bool `json:"ordered,omitempty"`
 	// Recent is what it has recently done with recipients. Older versions omit it.

@@ -11,6 +11,8 @@ import (
 
 // SiteOutcomes is what a destination has recently done with its recipients.
 type SiteOutcomes struct {
+	// At is the time of this report. Older versions omit it.
+	At Time `json:"at,omitzero"`
 	// Delivered is the time of the last delivery.
 	Delivered *Time `json:"delivered,omitempty"`
 	// Undelivered counts the recipients that were deferred or rejected after that, the first of them at Since.
@@ -31,6 +33,8 @@ type SiteOutcomes struct {
 	Configured bool `json:"configured,omitempty"`
 	// Refusing means that a configured host refuses the node's address, account or certificate.
 	Refusing bool `json:"refusing,omitempty"`
+	// Limited means that Site.Reason only reports a limit on our rate or connections.
+	Limited bool `json:"limited,omitempty"`
 }
 
 // SiteReply is the last of Count similar failures at a destination.
@@ -46,6 +50,8 @@ type SiteReply struct {
 	// cause such failures too. Older versions omit both.
 	Summary  string `json:"summary,omitempty"`
 	Ordinary bool   `json:"ordinary,omitempty"`
+	// Limit means that it reports a limit on our rate or connections.
+	Limit bool `json:"limit,omitempty"`
 }
 
 // SiteState summarizes a destination. The command line and the web UI both show it.
@@ -53,13 +59,14 @@ type SiteState string
 
 // The states of a destination.
 const (
-	SiteSuspended SiteState = "suspended"      // by an operator or by adaptive throttling
-	SiteFailing   SiteState = "failing"        // no session could be opened, or it is throttling us
-	SiteRejecting SiteState = "rejecting mail" // its last recipients were rejected
-	SiteDeferring SiteState = "deferring mail" // its last recipients were deferred
-	SiteHealthy   SiteState = "works"          // its last recipients were delivered
-	SiteUntried   SiteState = "no result yet"  // no attempt has finished
-	SiteIdle      SiteState = "idle"           // its last failure is stale
+	SiteSuspended SiteState = "suspended"         // by an operator or by adaptive throttling
+	SiteFailing   SiteState = "failing"           // no session can be opened, its sessions hang, or it refuses us
+	SiteLimiting  SiteState = "limiting our rate" // it accepts mail, but more slowly than we offer it
+	SiteRejecting SiteState = "rejecting mail"    // its last recipients were rejected
+	SiteDeferring SiteState = "deferring mail"    // its last recipients were deferred
+	SiteHealthy   SiteState = "works"             // its last recipients were delivered
+	SiteUntried   SiteState = "no result yet"     // no attempt has finished
+	SiteIdle      SiteState = "idle"              // its last failure is stale
 )
 
 const (
@@ -77,6 +84,8 @@ func (x *Site) State() SiteState {
 		return SiteSuspended
 	case r != nil && r.Stale:
 		return SiteIdle
+	case x.isOnlyLimited():
+		return SiteLimiting
 	case x.Suspended != nil || x.Failing != nil:
 		return SiteFailing
 	case r == nil || r.Delivered == nil && x.LastFailure() == nil:
@@ -145,13 +154,16 @@ func mergeSite(views []Site) Site {
 		if x.Recent != nil {
 			all.Recent.Error = cmp.Or(all.Recent.Error, x.Recent.Error)
 			all.Recent.Refusing = all.Recent.Refusing || x.Recent.Refusing
+			all.Recent.Limited = all.Recent.Limited || x.Recent.Limited
 		}
 		if at := x.reasonTime(); at.After(reasonAt) { // an idle node does not notice that the reply has changed
 			reasonAt = at
 			all.Reason = x.Reason
 			all.Recent.Error = x.Recent.Error
+			all.Recent.Limited = x.Recent.Limited
 		}
 	}
+	all.addHangs(views)
 	return all
 }
 
@@ -193,6 +205,9 @@ func mergeOutcomes(views []Site) *SiteOutcomes {
 			continue
 		}
 		all.Configured = all.Configured || x.Recent.Configured
+		if x.Recent.At.After(all.At.Time) {
+			all.At = x.Recent.At
+		}
 		all.addReplies(x.Recent.Replies)
 		switch {
 		case x.Recent.Stale:

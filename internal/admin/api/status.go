@@ -24,6 +24,13 @@ type Status struct {
 	Configurations []Pushed `json:"configurations,omitempty"`
 	// Unconfirmed is the push that awaits confirmation, or the last push if it was rolled back.
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
+	// Suspensions and Reroutes list those of operators. SuspendedHops holds the keys of the suspended next hops for
+	// which a router has no other upstream.
+	Suspensions   []SiteSuspension `json:"suspensions,omitempty"`
+	Reroutes      []Reroute        `json:"reroutes,omitempty"`
+	SuspendedHops []string         `json:"suspended_next_hops,omitempty"`
+	// Waiting is present while mail is suspended or a destination has a problem.
+	Waiting *Waiting `json:"waiting,omitempty"`
 	// Zones lists the zones that members report.
 	Zones []Zone `json:"zones,omitempty"`
 	// Differences lists the settings that must be the same on all members but are not.

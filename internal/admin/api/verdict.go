@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"quorumta/internal/system/hopname"
 )
 
 // Flowing is the verdict on a cluster whose mail gets through.
@@ -30,16 +32,34 @@ func (s *Status) Verdict() string {
 	switch {
 	case critical:
 		return impact
+	case len(s.SuspendedHops) > 0:
+		return s.suspensionVerdict()
 	case slices.ContainsFunc(s.Alerts, func(a Alert) bool { return a.Name == "QuorumtaMailDoesNotMove" }):
 		return "Mail is being accepted, but delivery is stalled"
 	case impact != "":
 		return impact
-	case slices.ContainsFunc(s.Alerts, func(a Alert) bool { return a.Critical && a.ID == SiteProblemID(a.Subject) }):
+	case slices.ContainsFunc(s.Alerts, func(a Alert) bool { return a.Critical && a.IsAboutSite() }):
 		return "Mail is being accepted, but a next hop is failing" // an older version gives no impact
 	case s.ProblemsUnknown:
 		return "Mail status is unknown: this node lacks the reports of other nodes"
 	}
 	return Flowing
+}
+
+// IsSuspended reports whether the verdict is about a suspension.
+func (s *Status) IsSuspended() bool {
+	return s != nil && len(s.SuspendedHops) > 0 && s.Verdict() == s.suspensionVerdict()
+}
+
+// suspensionVerdict returns the verdict that names the suspended next hops.
+func (s *Status) suspensionVerdict() string {
+	var names []string
+	for _, key := range s.SuspendedHops {
+		if name := hopname.Label(key); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return "Mail is being accepted, but delivery to " + JoinNames(names) + " is suspended"
 }
 
 // widestImpact returns the first impact among the problems, which are sorted, and whether it is critical. If that is a

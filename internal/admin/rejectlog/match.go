@@ -24,7 +24,7 @@ func (l *Log) canMatch(q words.Query) bool {
 			return (t.Text == stateName(l.o.Discards)) == t.Not
 		case words.ID, words.HeaderID:
 			return !t.Not && !l.o.Discards
-		case words.Subject, words.Host, words.Tag:
+		case words.Subject, words.Host, words.NextHop, words.Tag:
 			return !t.Not
 		}
 		return false

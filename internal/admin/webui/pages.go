@@ -170,14 +170,14 @@ func (s *Server) sitePage(v *visit) (page, error) {
 		k.Term = presenter.Term("to", k.Name)
 		k.Open, k.Latest, k.Outcomes = s.search(v, k.Term+" is:open"), s.search(v, k.Term+" since:1d"), s.outcomes(v, k.Name)
 	}
-	if k.Term == "" || k.Nodes.HasMatch() && !hasMessages(k.Open) && !hasMessages(k.Latest) {
+	if k.Term == "" || k.IsNextHop() && !hasMessages(k.Open) && !hasMessages(k.Latest) {
 		k.UseHost(s.allSites(v))
-		k.Open = s.search(v, k.Term+" is:open")
+		k.Open = s.search(v, k.OpenQuery())
 	} else if hasMessages(k.Open) {
 		s.resolveDomainSite(v, &k)
 	}
 	k.Day = s.chart(v, k.ChartRequest(), slowQuery)
-	return page{name: "site", title: presenter.Visible(k.Name), navEntry: "Destinations", main: presenter.SiteOf(v.clock, &k, v.canOperate()), live: true}, nil
+	return page{name: "site", title: presenter.Visible(presenter.SiteName(k.Name)), navEntry: "Destinations", main: presenter.SiteOf(v.clock, &k, v.canOperate()), live: true}, nil
 }
 
 // hasMessages reports whether a search is available and has found anything.

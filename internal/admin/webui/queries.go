@@ -66,10 +66,10 @@ func (s *Server) recordRead(v *visit, command, query string) {
 	}
 }
 
-// backlog returns the cached backlog by domain, or nil if it is not available.
+// backlog returns the cached backlog by domain and next hop, or nil if it is not available.
 func (s *Server) backlog(v *visit) *api.Backlog {
 	return cached(s, v, "backlog", slowQuery, func(ctx context.Context) (*api.Backlog, error) {
-		return v.api.Backlog(ctx, api.BacklogRequest{})
+		return v.api.Backlog(ctx, api.BacklogRequest{NextHops: true})
 	})
 }
 
@@ -123,13 +123,17 @@ func firstRoute(show *api.Show, matches func(address string) bool) (address stri
 
 // resolveDomainSite finds the destination that a domain's mail is routed to, and puts its state into k.Nodes.
 func (s *Server) resolveDomainSite(v *visit, k *presenter.SiteInput) {
-	show := s.showWithRoutes(v, api.ShowRequest{ID: k.Open.Messages[0].ID})
-	_, r := firstRoute(show, func(a string) bool { return strings.HasSuffix(strings.ToLower(a), "@"+strings.ToLower(k.Name)) })
-	if r == nil || r.Site == "" {
-		return
+	hops := k.NextHops()
+	if len(hops) == 0 { // its mail is held, or it is not among the largest domains
+		show := s.showWithRoutes(v, api.ShowRequest{ID: k.Open.Messages[0].ID})
+		_, r := firstRoute(show, func(a string) bool { return strings.HasSuffix(strings.ToLower(a), "@"+strings.ToLower(k.Name)) })
+		if r == nil || r.Site == "" {
+			return
+		}
+		hops = []string{r.Site}
 	}
 	suspensions := k.Nodes
-	k.Nodes = s.sitesByNode(v, r.Site)
+	k.Nodes = s.sitesByNode(v, hops[0])
 	k.Nodes.MergeOverrides(suspensions)
 }
 

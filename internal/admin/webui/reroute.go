@@ -2,6 +2,7 @@ package webui
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,7 +22,7 @@ func currentReroute(v *visit) (*api.Reroute, error) {
 	return &sites.Reroutes[0], nil
 }
 
-// previewReroute serves the form for a domain's routing override.
+// previewReroute serves the form that sets or removes a domain's routing override.
 func (s *Server) previewReroute(v *visit) (page, error) {
 	name, seen := v.PathValue("name"), openedAtField()
 	before, err := currentReroute(v)
@@ -37,6 +38,11 @@ func (s *Server) previewReroute(v *visit) (page, error) {
 		Effect: "All mail for this domain is sent through the hosts that you enter, regardless of routers and aliases. This applies to new mail, and to queued mail from its next attempt." + rerouteTLSNote,
 		Fields: []field{hosts, {Name: "for", Label: "Duration", Choices: durationChoices}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Required: true}},
 		Hidden: []field{seen}, AuditNote: auditNotice(v),
+	}
+	if before != nil && v.FormValue("undo") != "" {
+		f.Question, f.Button = presenter.Of("Restore normal routing for ", presenter.Untrusted(name), "?"), "Restore normal routing"
+		f.Effect = "The routers decide again where this domain’s mail goes. This applies to new mail, and to queued mail from its next attempt."
+		f.Fields = slices.DeleteFunc(f.Fields, func(x field) bool { return x.Name != "why" })
 	}
 	return page{name: "act", title: f.Question.String(), navEntry: "Destinations", main: f}, nil
 }

@@ -54,6 +54,9 @@ func (s *Server) scopeChoices(v *visit, name string) []field {
 
 // describe returns a phrase such as "mail from user NAME".
 func (o suspensionTarget) describe() presenter.Line {
+	if o.subject == "site" {
+		o.name = presenter.SiteName(o.name)
+	}
 	return presenter.Of("mail ", cmp.Or(subjects[o.subject], "to "), presenter.Untrusted(o.name))
 }
 

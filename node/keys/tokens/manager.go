@@ -129,11 +129,14 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 }
 
+// errRemoved means that a token is requested by mail that was routed before a reload.
+var errRemoved = errors.New("the OAuth credentials have been removed from the configuration")
+
 // Token implements site.Tokens. It returns the named access token, waiting briefly if a renewal is pending.
 func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
 	c := k.currentClients()[name]
 	if c == nil {
-		return "", errors.New("the OAuth credentials have been removed from the configuration")
+		return "", errRemoved
 	}
 	if c.needsOwnToken() {
 		return c.ownToken(ctx)
@@ -153,10 +156,10 @@ func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
 }
 
 // Replace implements site.Tokens. It reports a rejected token and waits briefly for a different one.
-func (k *Keeper) Replace(ctx context.Context, name, rejected string) (string, bool) {
+func (k *Keeper) Replace(ctx context.Context, name, rejected string) (string, error) {
 	c := k.currentClients()[name]
 	if c == nil {
-		return "", false
+		return "", errRemoved
 	}
 	var old status
 	c.updateStatus(func(s *status) {
@@ -167,7 +170,13 @@ func (k *Keeper) Replace(ctx context.Context, name, rejected string) (string, bo
 	})
 	signal(c.wake)
 	s := c.awaitStatus(ctx, func(s *status) bool { return s.Serial != old.Serial || s.rejected != s.Serial || s.Error != "" })
-	return s.Access, s.Access != "" && s.Access != rejected
+	switch {
+	case s.Access != "" && s.Access != rejected:
+		return s.Access, nil
+	case s.problem() != "":
+		return "", errors.New(s.problem())
+	}
+	return "", errors.New("the token server has not issued a different one")
 }
 
 // List returns the expiry time and any renewal error of each token.

@@ -207,13 +207,13 @@ func TestRejectedTokenIsRenewedOnce(t *testing.T) {
 		var connections sync.WaitGroup
 		for i := range 20 {
 			connections.Go(func() {
-				if fresh, ok := []*Keeper{one, two}[i%2].Replace(t.Context(), "out", revoked); !ok || !b.server.Valid(fresh) {
+				if fresh, err := []*Keeper{one, two}[i%2].Replace(t.Context(), "out", revoked); err != nil || !b.server.Valid(fresh) {
 					t.Error("Replace() returned no valid token")
 				}
 			})
 		}
 		connections.Wait()
-		if _, ok := one.Replace(t.Context(), "out", b.requireValidToken(two, one)); ok {
+		if _, err := one.Replace(t.Context(), "out", b.requireValidToken(two, one)); err == nil {
 			t.Error("Replace() renewed the new token again")
 		}
 		time.Sleep(time.Minute)

@@ -9,7 +9,7 @@ import (
 var meanings = map[Kind]string{
 	Address: "sender or recipient ", Place: "domain, host or client ", HeaderID: "Message-ID ", ID: "id ", Text: "subject or reply with ",
 	To: "recipient ", From: "sender ", Subject: "subject with ", Host: "host ", Reply: "reply with ", Client: "client ", Login: "login ", App: "app ", Tag: "tag ", Is: "",
-	Application: "application ",
+	Application: "application ", NextHop: "waiting for next hop ",
 }
 
 // String describes how the term was interpreted. Times are shown in their own location.

@@ -176,7 +176,7 @@ func cutKey(s string) (key, text string) {
 const apiKey = "api-key"
 
 // keys lists the valid search keys, in the order shown in errors.
-var keys = []string{"to", "from", "subject", "host", "reply", "client", "login", apiKey, "app", "application", "tag", "is", "since", "until"}
+var keys = []string{"to", "from", "subject", "host", "hop", "reply", "client", "login", apiKey, "app", "application", "tag", "is", "since", "until"}
 
 // keySynonyms maps other programs' search keys to ours, for hints.
 var keySynonyms = map[string]string{
@@ -203,6 +203,8 @@ func parseKeyed(w word, now time.Time) (Term, error) {
 	switch kind {
 	case To, From, Host, Client:
 		return addressTerm(kind, w.text)
+	case NextHop:
+		return nextHopTerm(w)
 	case Subject, Reply:
 		return textTerm(kind, w.text)
 	case Login, App, Application:
@@ -243,7 +245,7 @@ func hintOrPeriod(hint string) string {
 var examples = map[string]string{
 	"to": "to:maria@campus.example", "from": "from:shop.example", "subject": `subject:"Invoice 2217"`, "host": "host:mx1.campus.example",
 	"reply": `reply:"mailbox is full"`, "client": "client:192.0.2.14", "login": "login:lena", "app": "app:shop", "tag": "tag:order=77", "is": "is:deferred",
-	apiKey: "api-key:shop", "application": "application:login:lena", "since": "since:2d", "until": "until:12-16",
+	apiKey: "api-key:shop", "application": "application:login:lena", "since": "since:2d", "until": "until:12-16", "hop": "hop:smtp.provider.example:587",
 }
 
 // nearestKey returns the valid key that typed is probably a synonym or misspelling of, or "".

@@ -65,6 +65,8 @@ type Query struct {
 	Partial bool `json:"partial,omitempty"`
 	// WithoutCopies hides blind copies even without a Scope.
 	WithoutCopies bool `json:"without_copies,omitempty"`
+	// Hops evaluates the NextHop terms. The node that tests messages sets it.
+	Hops HopFilter `json:"-"`
 }
 
 // HidesCopies reports whether the query is that of a team or an application, which cannot see the blind copies that
@@ -107,7 +109,7 @@ func (q Query) ByID() mail.MessageID {
 
 // OnlyQueued reports whether only queued messages can match.
 func (q Query) OnlyQueued() bool {
-	return slices.ContainsFunc(q.Terms, func(t Term) bool {
+	return q.HasNextHop() || slices.ContainsFunc(q.Terms, func(t Term) bool {
 		return t.Kind == Is && !slices.ContainsFunc(States(), func(name string) bool { return !MatchesState(name, Open) && MatchesState(name, t.Text) != t.Not })
 	})
 }

@@ -31,6 +31,7 @@ type Shard struct {
 // Cluster is the data of the cluster page.
 type Cluster struct {
 	Headline, Detail Line
+	Stop             Line // which nodes can be stopped safely
 	Alerts           []Issue
 	Nodes            []Node
 	Shards           []Shard
@@ -113,8 +114,8 @@ func stopVerdict(s *api.Status, n api.Node) string {
 	return "Yes"
 }
 
-// ClusterOf builds the cluster page, whose headline says which nodes can be stopped safely. may is whether the
-// user can perform actions.
+// ClusterOf builds the cluster page, whose headline says which nodes can be stopped safely, unless a shard has no
+// leader.
 func ClusterOf(c Clock, s *api.Status, canOperate bool) Cluster {
 	out := Cluster{Nodes: NodesOf(c, s), Addresses: s.FloatingAddresses, Drift: driftOf(s)}
 	var yes, no, down []Piece
@@ -149,6 +150,11 @@ func ClusterOf(c Clock, s *api.Status, canOperate bool) Cluster {
 	default:
 		out.Headline = Of("No node is responding")
 	}
+	out.Stop = out.Headline
+	if slices.ContainsFunc(s.Shards, func(sh api.Shard) bool { return sh.Leader == "" }) {
+		out.Headline, out.Detail = Of(Visible(s.Verdict())), Of(out.Stop, ". ", out.Detail)
+	}
+	out.Alerts = trialIssues(c, s)
 	for _, a := range mergeNodeNotices(s.Problems) {
 		if !a.Notice || a.Node != "" { // the overview has the notices about mail
 			out.Alerts = append(out.Alerts, alertTodo(c, s, &a))

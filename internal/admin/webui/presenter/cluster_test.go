@@ -140,10 +140,10 @@ func TestDestinationsAreMergedAcrossNodes(t *testing.T) {
 			t.Errorf("link for a viewer = %s, want a message search", to)
 		}
 	}
-	for _, x := range SitesOf(noon(), all, nil, true).Issues {
+	for _, x := range SitesOf(noon(), all, waitingFor("mx.x.example:25 smtp try", 60), true).Issues {
 		todo = append(todo, x.Title.String()+x.Text.String())
 	}
-	want := "mx.x.example is refusing connections. At least 7 messages are queued. Next attempt at 12:06. Last error: connection refused|Mail to destination mx.x.example has been suspended by tom since 9:00: they move"
+	want := "mx.x.example is refusing connections. 60 messages wait. Next attempt at 12:06. Last error: connection refused|Mail to destination mx.x.example has been suspended by tom since 9:00: they move"
 	if got := strings.Join(todo, "|"); got != want {
 		t.Errorf("SitesOf().Todo = %q, want %q", got, want)
 	}

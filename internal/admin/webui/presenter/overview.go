@@ -83,21 +83,37 @@ func OverviewOf(c Clock, k *OverviewInput) Overview {
 		if k.Status != nil && slices.ContainsFunc(k.Status.Problems, func(a api.Alert) bool { return a.Impact == verdict && !a.Critical }) {
 			o.Class = "deferred"
 		}
+		if k.Status.IsSuspended() {
+			o.Class = "deferred"
+		}
 	}
 	if k.Status != nil {
 		o.Nodes = NodesOf(c, k.Status)
-		o.Stop = Of(ClusterOf(c, k.Status, false).Headline, ". ", TextLink("/cluster", "View cluster"))
+		o.Stop = Of(ClusterOf(c, k.Status, false).Stop, ". ", TextLink("/cluster", "View cluster"))
 	}
-	if t := k.Totals; t != nil {
-		o.Figures = []Figure{
-			{"Messages in the queue", Count(t.Total), "", SearchURL("is:open")}, {"Deferred", Count(t.Deferred), "", SearchURL("is:deferred")},
-			{"Being sent", Count(t.InFlight), "", SearchURL("is:sending")}, {"Due now", Count(t.Due), "", SearchURL("is:due")}, {"Held", Count(t.Held), "", SearchURL("is:held")},
-		}
+	if k.Totals != nil {
+		o.Figures = queueFigures(k.Totals, waitingOf(k.Backlog))
 	}
 	o.Notes = missingDataNotes(k)
 	o.Waiting, o.BacklogNote = backlogRows(c, k.Backlog)
 	o.Day, o.Outcomes = dayChart(c, "", k.Day), dayOutcomes(k.Day)
 	return o
+}
+
+// queueFigures returns the number of queued messages in each state. w may be nil.
+func queueFigures(t *api.Totals, w *api.Waiting) []Figure {
+	var suspended uint64
+	if w != nil {
+		suspended = min(w.SuspendedDue, t.Due)
+	}
+	all := []Figure{
+		{"Messages in the queue", Count(t.Total), "", SearchURL("is:open")}, {"Deferred", Count(t.Deferred), "", SearchURL("is:deferred")},
+		{"Being sent", Count(t.InFlight), "", SearchURL("is:sending")}, {"Due now", Count(t.Due - suspended), "", SearchURL("is:due")}, {"Held", Count(t.Held), "", SearchURL("is:held")},
+	}
+	if suspended > 0 {
+		all = append(all, Figure{"Suspended", Count(suspended), "", "/sites"})
+	}
+	return all
 }
 
 // backlogRows returns the rows of the backlog table and a note about it.
@@ -183,9 +199,9 @@ func needAttention(n int) string {
 }
 
 // issues lists what needs attention: the cluster's problems, the given issues of the backlog,
-// suspensions, and in-doubt or held messages.
+// suspensions, a configuration on trial, and in-doubt or held messages.
 func issues(c Clock, k *OverviewInput, sites *api.Sites, backlog []Issue) (all []Issue) {
-	all = slices.Concat(problemIssues(c, k, sites.Sites), backlog, suspensionIssues(c, sites, k.CanOperate))
+	all = slices.Concat(problemIssues(c, k, sites.Sites), backlog, suspensionIssues(c, sites, waitingOf(k.Backlog), k.CanOperate), trialIssues(c, k.Status))
 	if d := k.InDoubt; d != nil && len(d.Messages) > 0 {
 		all = append(all, Issue{
 			Class: "doubt", Title: Of(resultCount(d), " in doubt"), Text: Of(": a node stopped during delivery, so the outcome is unknown. Another attempt may create duplicates."),

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/hopname"
 )
 
 // noticeClass is the Class of an entry that needs no attention.
@@ -22,13 +23,15 @@ func problemIssues(c Clock, k *OverviewInput, known []api.Site) (all []Issue) {
 		t := alertTodo(c, k.Status, &a)
 		t.Link = Of(problemLink(&a))
 		switch {
-		case a.ID == api.SiteProblemID(a.Subject):
+		case a.IsAboutSite():
 			sites++
 			if sites > maxShownSites && !a.Critical {
 				continue
 			}
 			if i := slices.IndexFunc(known, func(x api.Site) bool { return x.Key == a.Subject && x.IsProblem() }); i >= 0 {
 				t = listedSiteIssue(c, &a, &known[i], known, k)
+			} else if amount := waitingOf(k.Backlog).ForHop(a.Subject); amount.Messages > 0 {
+				t.Text = Of(t.Text, " ", describeAmount(amount), ".")
 			}
 		case strings.HasPrefix(a.ID, "QuorumtaMailBlocked/") && k.Backlog != nil: // backlogIssues has the details
 			continue
@@ -65,7 +68,7 @@ func mergeNodeNotices(problems []api.Alert) (merged []api.Alert) {
 // problemLink returns a link to the page that shows more about a problem.
 func problemLink(a *api.Alert) Piece {
 	switch {
-	case a.ID == api.SiteProblemID(a.Subject):
+	case a.IsAboutSite(), a.Name == "QuorumtaSuspensionForgotten":
 		return TextLink("/sites", "View destinations")
 	case a.Name == "QuorumtaDeadLetters", a.Name == "QuorumtaDeadLettersEvicted":
 		return TextLink(DeadLettersURL(""), "View dead letters")
@@ -103,7 +106,7 @@ func problemSites(all []api.Site) []api.Site {
 func siteIssue(c Clock, x *api.Site, since time.Time, known []api.Site, b *api.Backlog) Issue {
 	index := indexSites(known)
 	name, page := Of(Untrusted(index.name(x))), index.page(x)
-	if domain := soleDomain(x, known, b); domain != "" && x.Recent != nil && x.Recent.Configured {
+	if domain := soleDomain(x, waitingOf(b)); domain != "" && x.Recent != nil && x.Recent.Configured {
 		name = Of(name, " (next hop for ", Untrusted(domain), ")")
 	} else if domain != "" { // users know the domain better than its MX hosts
 		name, page = Of(Untrusted(domain)), SiteURL(domain)
@@ -115,13 +118,8 @@ func siteIssue(c Clock, x *api.Site, since time.Time, known []api.Site, b *api.B
 	if x.State() == api.SiteRejecting {
 		t.Class, t.Text = "failed", Of(t.Text, "It has accepted none of its last ", Count(uint64(x.Recent.Undelivered)), " recipients. ")
 	}
-	switch n := queuedRecipients(x, known, b); {
-	case n > 0:
-		t.Text = Of(t.Text, "Mail for ", Plural(n, "recipient", "recipients"), " is queued. ")
-	case x.Waiting == 1:
-		t.Text = Of(t.Text, "1 message is queued. ")
-	case x.Waiting > 1:
-		t.Text = Of(t.Text, "At least ", Messages(uint64(x.Waiting)), " are queued. ") // a node counts only its active queue
+	if amount := waitingOf(b).ForHop(x.Key); amount.MayHaveMail() {
+		t.Text = Of(t.Text, describeAmount(amount), ". ")
 	}
 	if x.Suspended != nil {
 		t.Text = Of(t.Text, "Next attempt ", c.In(x.Suspended.Time), ". ")
@@ -136,17 +134,16 @@ func siteIssue(c Clock, x *api.Site, since time.Time, known []api.Site, b *api.B
 
 // soleDomain returns the recipient domain that a destination's problem affects, or "" unless there is exactly
 // one.
-func soleDomain(x *api.Site, known []api.Site, b *api.Backlog) string {
+func soleDomain(x *api.Site, w *api.Waiting) string {
 	var domains []string
 	if x.Recent != nil {
 		domains = slices.Clone(x.Recent.Domains)
 	}
-	for _, w := range waitingAt(x, known, b) {
-		if hasFailedWith(x, w.Reply) && !slices.Contains(domains, w.Domain) {
-			domains = append(domains, w.Domain)
-		}
+	if w.ForHop(x.Key).MayHaveMail() {
+		domains = append(domains, w.Hop(x.Key).Domain) // "" if there are several, or they are unknown
 	}
-	if len(domains) != 1 {
+	slices.Sort(domains)
+	if domains = slices.Compact(domains); len(domains) != 1 {
 		return ""
 	}
 	return domains[0]
@@ -191,6 +188,8 @@ func describeProblem(x *api.Site) string {
 // describeFailure returns a phrase such as "is not responding" for a failure to open a session. kind may be "".
 func describeFailure(kind, reply string) string {
 	switch {
+	case kind == "auth_failed" && api.AreCredentialsWithheld(reply):
+		return "is not sent the relay credentials, because the connection is not verified"
 	case kind == "auth_failed":
 		return "does not accept the relay credentials"
 	case kind == "tls" || kind == "tls_required":
@@ -199,7 +198,7 @@ func describeFailure(kind, reply string) string {
 		return "is not accepting mail: " + FailureReason("", reply)
 	case strings.Contains(reply, "refused"):
 		return "is refusing connections"
-	case strings.Contains(reply, "timeout"), strings.Contains(reply, "timed out"):
+	case reply == api.NotResponding, strings.Contains(reply, "timeout"), strings.Contains(reply, "timed out"):
 		return "is not responding"
 	case kind == "lost":
 		return "is closing connections"
@@ -222,16 +221,17 @@ func backlogIssues(c Clock, sites []api.Site, k *OverviewInput) (blocked, retrie
 	if b == nil {
 		return nil, nil
 	}
-	explained := map[string]bool{}
-	for _, x := range problemSites(sites) {
-		for _, w := range waitingAt(&x, sites, b) {
-			explained[w.Domain] = true
+	troubled := map[string]bool{}
+	for i := range sites {
+		if x := &sites[i]; x.IsProblem() || x.MailSuspended || x.State() == api.SiteLimiting {
+			troubled[hopname.Of(x.Key)] = true
 		}
 	}
 	var reasons []backlogReason
 	groups := map[backlogReason][]api.DomainBacklog{}
 	for _, w := range b.Domains {
-		if w.Deferred == 0 || explained[w.Domain] {
+		explained := w.Host != "" && slices.ContainsFunc(w.NextHops, func(hop string) bool { return troubled[hop] })
+		if w.Deferred == 0 || explained {
 			continue
 		}
 		reason := backlogReason{failureReasonAt(w.Host, w.Error, w.Reply), rolledBackConfig(k.Status, w.Error, w.Replied)}

@@ -1,14 +1,10 @@
 package presenter
 
 import (
-	"slices"
 	"time"
 
 	"quorumta/internal/admin/api"
 )
-
-// applyDelay is how long after a rollback attempts may still end under the configuration that it replaced.
-const applyDelay = 10 * time.Second
 
 // rolledBackConfig returns the number of the configuration under which a failure occurred, if a setting can cause
 // that kind of failure and no node runs that configuration since its rollback. Otherwise it returns 0. s and
@@ -17,18 +13,38 @@ func rolledBackConfig(s *api.Status, kind string, failed *api.Time) uint64 {
 	if s == nil || failed == nil || !isLocalKind(kind) && kind != "auth_failed" && kind != "tls" && kind != "tls_required" {
 		return 0
 	}
-	all := s.Configurations
-	for i := len(all) - 1; i > 0; i-- {
-		bad, next := &all[i-1], &all[i]
-		if api.RolledBackBy(next.By) == "" || failed.Before(bad.At.Time) || failed.After(next.At.Add(applyDelay)) {
-			continue
-		}
-		runsBad := func(n api.Node) bool { return n.Configuration != nil && n.Configuration.Digest == bad.Digest }
-		if !slices.ContainsFunc(s.Nodes, runsBad) {
-			return bad.Number
-		}
+	return s.RolledBackAt(failed.Time)
+}
+
+// rollbackShown is how long the overview and the cluster page mention that a configuration on trial was rolled back.
+const rollbackShown = 24 * time.Hour
+
+// trialIssues describes the configuration on trial, or its recent rollback. s may be nil.
+func trialIssues(c Clock, s *api.Status) []Issue {
+	if s == nil || s.Unconfirmed == nil {
+		return nil
 	}
-	return 0
+	u := s.Unconfirmed
+	trial, pending := s.Trial()
+	if !pending {
+		if c.Now.Sub(u.Until.Time) > rollbackShown {
+			return nil
+		}
+		return []Issue{{
+			Class: "deferred", Title: Of("Configuration ", Count(u.Number), " was rolled back"), Text: Of(": ", Reported(u.RollbackReason), "."),
+			Advice: Of("The nodes run the previous configuration. Correct the change before you push it again."), Link: Of(TextLink("/cluster", "View cluster")),
+		}}
+	}
+	t := Issue{Class: "held", Title: Of("Configuration ", Count(u.Number), " is on trial"), Text: Of(" until ", c.At(u.Until.Time)), Link: Of(TextLink("/cluster", "View cluster"))}
+	t.Advice = Of("Unless an administrator confirms it, on the configuration page or with quorumta cluster config confirm, it is then rolled back.")
+	if trial.By != "" {
+		t.Text = Of(t.Text, ", pushed by ", Untrusted(trial.By))
+	}
+	if trial.Changes != "" {
+		t.Text = Of(t.Text, ". Changes: ", Reported(trial.Changes))
+	}
+	t.Text = Of(t.Text, ".")
+	return []Issue{t}
 }
 
 // retryAdvice returns the next step for mail that last failed under a configuration that has been rolled back.

@@ -46,3 +46,19 @@ func TestOverviewAfterRollback(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesMentionATrialAndItsRollback(t *testing.T) {
+	s := cluster("", "")
+	s.Configurations = []api.Pushed{{Number: 2, By: "ann", Changes: "routers"}}
+	for reason, want := range map[string]string{
+		"":                  "Configuration 2 is on trial until 12:10, pushed by ann. Changes: routers.",
+		"deliveries failed": "Configuration 2 was rolled back: deliveries failed.",
+	} {
+		s.Unconfirmed = &api.Unconfirmed{Number: 2, Until: at("12:10:00"), RollbackReason: reason}
+		for _, issues := range [][]Issue{OverviewOf(noon(), &OverviewInput{Status: s}).Issues, ClusterOf(noon(), s, true).Alerts} {
+			if len(issues) != 1 || Of(issues[0].Title, issues[0].Text).String() != want {
+				t.Errorf("issues = %v, want %q", issues, want)
+			}
+		}
+	}
+}

@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/hopname"
 )
 
 // Site is the data of one destination's page.
@@ -52,14 +53,18 @@ type Limit struct {
 // SiteInput is the input of a destination's page.
 type SiteInput struct {
 	Name string
-	// Term is the search term for its mail, by recipient domain or by next hop.
+	// Term is the search term for all its mail, by recipient domain or by the host that was tried.
 	Term string
 	// Nodes is each node's state for it, and Open the search result for its queued mail.
 	Nodes SitesByNode
 	Open  *api.Search
-	// host is the host in Term, if it has one. only is set if other destinations use that host too.
-	host string
-	only *api.Site
+	// host is the host in Term, if it has one. shared is set if other destinations use that host too.
+	host   string
+	shared bool
+	// hops holds the keys of the next hops that the page describes. hopName selects their waiting mail, and is "" if no
+	// name selects all of them.
+	hops    []string
+	hopName string
 	// Latest and Outcomes are set if the name is a domain. Latest is the search result for its mail of the last
 	// day. Backlog covers all domains.
 	Latest   *api.Search
@@ -81,12 +86,48 @@ func (k *SiteInput) UseHost(all SitesByNode) {
 				k.host = cmp.Or(last.Host, k.host)
 			}
 		}
-		if len(sites) == 1 && indexSites(all.merged().Sites).sharesHost(x) {
-			k.only = x
+		k.shared = len(sites) == 1 && indexSites(all.merged().Sites).sharesHost(x)
+	} else if hosts := hopname.Hosts(k.Name); len(hosts) > 0 {
+		if name, _, err := net.SplitHostPort(hosts[0]); err == nil {
+			k.host = name
 		}
 	}
 	k.Term = Term("host", k.host)
+	k.findHops(all)
 }
+
+// findHops sets k.hops and k.hopName. all holds every destination.
+func (k *SiteInput) findHops(all SitesByNode) {
+	for _, x := range k.Nodes.merged().Sites {
+		k.hops = append(k.hops, hopname.Of(x.Key))
+	}
+	known := api.WithWaitingHops(all.merged().Sites, waitingOf(k.Backlog))
+	for i := range known {
+		if hopname.Matches(known[i].Key, k.Name) {
+			k.hops = append(k.hops, hopname.Of(known[i].Key))
+		}
+	}
+	slices.Sort(k.hops)
+	k.hops = slices.Compact(k.hops)
+	k.hopName = k.Name
+	if len(k.hops) == 1 {
+		k.hopName = hopname.Label(k.hops[0])
+		if slices.ContainsFunc(known, func(x api.Site) bool { return hopname.Matches(x.Key, k.hopName) && hopname.Of(x.Key) != k.hops[0] }) {
+			k.hopName = k.hops[0]
+		}
+	} else if slices.ContainsFunc(k.hops, func(hop string) bool { return !hopname.Matches(hop, k.Name) }) {
+		k.hopName = ""
+	}
+}
+
+// IsNextHop reports whether the name is that of a destination, or of a next hop for which mail waits.
+func (k *SiteInput) IsNextHop() bool {
+	w := waitingOf(k.Backlog)
+	return k.Nodes.HasMatch() || w != nil && slices.ContainsFunc(w.Hops, func(h api.HopBacklog) bool { return hopname.Matches(h.Key, k.Name) })
+}
+
+// NextHops returns the keys of the next hops that the domain's mail waits for, as far as they are known.
+func (k *SiteInput) NextHops() []string { return k.domainBacklog().NextHops }
 
 // ChartRequest returns the request for the page's chart.
 func (k *SiteInput) ChartRequest() api.ChartRequest {
@@ -101,45 +142,22 @@ func (k *SiteInput) NameKind() string {
 	return "domain"
 }
 
-// ownMail returns a copy of k without the queued mail of other destinations on the same host. The history
-// records hosts without ports, so that mail is recognized by its replies.
-func (k *SiteInput) ownMail() *SiteInput {
-	if k.only == nil || k.Open == nil {
-		return k
+// OpenQuery returns the search query for the queued mail on the page.
+func (k *SiteInput) OpenQuery() string {
+	if k.hopName != "" {
+		return Term("hop", k.hopName)
 	}
-	own, open := *k, *k.Open
-	open.Messages = slices.DeleteFunc(slices.Clone(open.Messages), func(m api.Found) bool { return !hasFailedWith(k.only, m.Reply) })
-	if len(open.Messages) == 0 {
-		open.Cursor = ""
-	}
-	own.Open, own.Backlog, own.Day = &open, nil, nil
-	return &own
+	return k.Term + " is:open"
 }
 
-// openQuery returns the search query for the queued mail on the page.
-func (k *SiteInput) openQuery() string {
-	query := k.Term + " is:open"
-	if k.only != nil && k.Open != nil && len(k.Open.Messages) > 0 {
-		query += replyTerms(address.ReplaceAllString(k.Open.Messages[0].Reply, "…@…"))
-	}
-	return query
-}
-
-// backlogTotal sums the backlog of the domain, or of the domains that were last attempted at the host.
-func (k *SiteInput) backlogTotal() (sum api.DomainBacklog) {
-	if k.Backlog == nil {
-		return sum
-	}
-	host := k.NameKind() == "host"
-	for _, w := range k.Backlog.Domains {
-		if host && strings.EqualFold(w.Host, k.host) || !host && strings.EqualFold(w.Domain, k.Name) {
-			if sum.Recipients == 0 || w.Oldest.Before(sum.Oldest.Time) {
-				sum.Oldest = w.Oldest
-			}
-			sum.Recipients += w.Recipients
+// domainBacklog returns the backlog of the domain, which is zero if it is not known.
+func (k *SiteInput) domainBacklog() api.DomainBacklog {
+	if k.Backlog != nil {
+		if i := slices.IndexFunc(k.Backlog.Domains, func(w api.DomainBacklog) bool { return strings.EqualFold(w.Domain, k.Name) }); i >= 0 {
+			return k.Backlog.Domains[i]
 		}
 	}
-	return sum
+	return api.DomainBacklog{}
 }
 
 // idleHeadline returns the headline for a page without queued mail or a failing destination. It says that mail
@@ -193,26 +211,18 @@ func pageProblem(k *SiteInput, sites []api.Site) *api.Site {
 
 // SiteOf builds a destination's page. may is whether the user can perform actions.
 func SiteOf(c Clock, k *SiteInput, canOperate bool) Site {
-	k = k.ownMail()
 	all := k.Nodes.merged()
 	all.Suspensions = slices.DeleteFunc(slices.Clone(all.Suspensions), func(o api.SiteSuspension) bool { return o.Subject != "site" && o.Subject != "domain" })
-	name, problem := Untrusted(k.Name), pageProblem(k, all.Sites)
-	if len(all.Sites) == 1 && all.Sites[0].Key == k.Name {
-		name = Untrusted(hostList(&all.Sites[0]))
-	}
+	name, problem := Untrusted(SiteName(k.Name)), pageProblem(k, all.Sites)
 	out := Site{Headline: idleHeadline(k, name, all.Sites), Limits: limitRows(k.Nodes, all.Sites), Overrides: describeOverrides(c, all)}
 	out.Hosts, out.Rules = hostRows(c, all.Sites)
-	n := uint64(0)
-	var oldest time.Time
-	if k.Open != nil && len(k.Open.Messages) > 0 {
-		n = uint64(len(k.Open.Messages))
-		oldest = k.Open.Messages[n-1].At.Time
-	}
-	deferrals := groupReplies(c, k.Open, k.Term+" is:open", deferred, func(*api.Found) bool { return true })
+	hasMail := k.Open != nil && len(k.Open.Messages) > 0
+	deferrals := groupReplies(c, k.Open, k.OpenQuery(), deferred, func(*api.Found) bool { return true })
 	out.Replies, out.NoReplies = append(deferrals, rejectionRows(c, k, all.Sites)...), Of("No mail has recently been deferred or rejected here.")
 	if k.Open != nil && k.Open.Cursor != "" || k.Latest != nil && k.Latest.Cursor != "" {
 		out.Sample = "Based on the latest 100 messages."
 	}
+	limiting := slices.ContainsFunc(all.Sites, func(x api.Site) bool { return x.State() == api.SiteLimiting })
 	switch {
 	case len(all.Suspensions) > 0:
 		out.Headline = Of("Mail to ", name, " is suspended")
@@ -223,9 +233,11 @@ func SiteOf(c Clock, k *SiteInput, canOperate bool) Site {
 			name = Untrusted(indexSites(all.Sites).name(problem))
 		}
 		out.Headline = Of(name, " ", describeProblem(problem), " (", c.Since(problemStart(problem)), ")")
-	case n > 0 && len(deferrals) == 0:
+	case limiting:
+		out.Headline = Of(name, " is limiting our rate")
+	case hasMail && len(deferrals) == 0 && isDelivering(all.Sites):
 		out.Headline = Of("Mail is being delivered to ", name)
-	case n > 0:
+	case hasMail:
 		out.Headline = Of("Mail waits for ", name)
 	}
 	var failing *api.Site
@@ -233,11 +245,22 @@ func SiteOf(c Clock, k *SiteInput, canOperate bool) Site {
 		host, reply, _ := strings.Cut(problem.Reason, ": ")
 		failing, out.NoReplies = problem, Of("No host is available. The last attempt, at ", Untrusted(host), ", failed: ", replyText("", reply), ".")
 	}
-	if out.Detail = siteDetails(c, k, n, oldest, failing); problem != nil {
+	out.Detail = siteDetails(c, k, failing)
+	if problem != nil {
 		out.Detail = Of(out.Detail, " ", siteAdvice(problem))
+	} else if limiting {
+		out.Detail = Of(out.Detail, " ", api.RateLimitAdvice)
 	}
-	out.Actions, out.Day = siteButtons(k, len(all.Suspensions) > 0, n, canOperate), dayChart(c, k.NameKind(), k.Day)
+	out.Actions = siteButtons(k, all, canOperate)
+	if !k.shared { // the statistics have hosts without ports
+		out.Day = dayChart(c, k.NameKind(), k.Day)
+	}
 	return out
+}
+
+// isDelivering reports whether the last result at one of the destinations was a delivery.
+func isDelivering(sites []api.Site) bool {
+	return slices.ContainsFunc(sites, func(x api.Site) bool { return x.State() == api.SiteHealthy })
 }
 
 // hostRows returns the hosts of a single destination, or a link to each of several, and a sentence about the
@@ -282,27 +305,10 @@ func limitRows(nodes SitesByNode, all []api.Site) (rows []Limit) {
 }
 
 // siteDetails says how much mail is queued for a destination and when it is tried next.
-func siteDetails(c Clock, k *SiteInput, n uint64, oldest time.Time, failing *api.Site) Line {
-	l := Of("No messages are queued for this destination.")
-	if n > 0 {
-		waits := " waits"
-		if n > 1 {
-			waits = " wait"
-		}
-		l = Of(Messages(n), waits, ", the oldest for ", c.Ago(oldest), ".")
-		switch w := k.backlogTotal(); {
-		case k.Open.Cursor != "" && w.Recipients > 0:
-			l = Of("Mail for ", Plural(uint64(w.Recipients), "recipient", "recipients"), " is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", backlogAgeNote(c, k.Backlog))
-		case k.Open.Cursor != "":
-			l = Of("More than ", Messages(n), " are queued.")
-		}
-	} else if k.Open == nil || len(k.Open.Missing) > 0 {
-		l = Of("The amount of queued mail is currently unknown.")
-	} else if failing != nil && failing.Waiting > 0 {
-		l = Of("Mail is queued but has not been attempted yet.")
-	}
-	if k.Open != nil && len(k.Open.Missing) > 0 {
-		l = Of(l, " Results may be incomplete: ", Untrusted(strings.Join(k.Open.Missing, "; ")), ".")
+func siteDetails(c Clock, k *SiteInput, failing *api.Site) Line {
+	l := domainDetails(c, k)
+	if k.NameKind() == "host" {
+		l = hopDetails(c, k)
 	}
 	if failing != nil && failing.Suspended != nil {
 		l = Of(l, " One message will be tried ", c.In(failing.Suspended.Time), "; if it succeeds, the rest follow.")
@@ -310,46 +316,146 @@ func siteDetails(c Clock, k *SiteInput, n uint64, oldest time.Time, failing *api
 	return l
 }
 
-// siteButtons returns the actions and links of a destination's page.
-func siteButtons(k *SiteInput, suspended bool, n uint64, canOperate bool) (actions []Button) {
-	name := k.Name
-	query := escape(k.openQuery())
-	if canOperate {
-		if n > 0 {
-			actions = append(actions, Button{Name: "Retry now…", To: "/act/retry?q=" + query})
+// noQueuedMail and unknownQueuedMail describe a destination without a count.
+const noQueuedMail, unknownQueuedMail = "No messages are queued for this destination.", "The amount of queued mail is currently unknown."
+
+// hopDetails says how much mail waits for each of the page's next hops.
+func hopDetails(c Clock, k *SiteInput) (l Line) {
+	w := waitingOf(k.Backlog)
+	hops := k.hops
+	if len(hops) == 0 {
+		hops = []string{k.Name}
+	}
+	unknown := false
+	for _, hop := range hops {
+		amount := w.ForHop(hop)
+		if amount.Messages == 0 {
+			unknown = unknown || amount.AtLeast
+			continue
 		}
-		if suspended {
-			actions = append(actions, Button{Name: "Resume…", To: SiteURL(name) + "/resume"})
-		} else {
-			actions = append(actions, Button{Name: "Suspend…", To: SiteURL(name) + "/suspend"})
+		if len(l) > 0 {
+			l = Of(l, " ")
 		}
-		if k.NameKind() == "domain" && !strings.ContainsAny(name, " :") {
-			actions = append(actions, Button{Name: "Reroute…", To: SiteURL(name) + "/reroute"})
-		} else if n > 0 {
-			actions = append(actions, Button{Name: "Reroute…", To: "/act/reroute?q=" + query})
+		l = Of(l, describeAmount(amount))
+		if len(hops) > 1 {
+			l = Of(l, " for ", NameLink(SiteURL(hop), SiteName(hop)))
 		}
-		actions = append(actions, Button{Name: "Transcript…", To: captureFormURL("next-hop", k.host)})
+		l = Of(l, ", the oldest for ", c.Ago(w.Hop(hop).Oldest.Time), ".")
 	}
 	switch {
-	case n > 0 && k.Open.Cursor != "":
+	case len(l) == 0 && unknown:
+		l = Of(unknownQueuedMail)
+	case len(l) == 0:
+		l = Of(noQueuedMail)
+	}
+	if w != nil {
+		l = Of(l, incompleteNote(w.Missing))
+	}
+	return Of(l, backlogAgeNote(c, k.Backlog))
+}
+
+// domainDetails says how much mail is queued for a domain.
+func domainDetails(c Clock, k *SiteInput) Line {
+	if k.Open == nil {
+		return Of(unknownQueuedMail)
+	}
+	n := uint64(len(k.Open.Messages))
+	var l Line
+	switch w := k.domainBacklog(); {
+	case n == 0 && len(k.Open.Missing) > 0:
+		l = Of(unknownQueuedMail)
+	case n == 0:
+		l = Of(noQueuedMail)
+	case k.Open.Cursor == "":
+		l = Of(describeAmount(api.Amount{Messages: n, AtLeast: len(k.Open.Missing) > 0}), ", the oldest for ", c.Ago(k.Open.Messages[n-1].At.Time), ".")
+	case w.Recipients > 0:
+		l = Of("Mail for ", Plural(uint64(w.Recipients), "recipient", "recipients"), " is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", backlogAgeNote(c, k.Backlog))
+	default:
+		l = Of("More than ", Messages(n), " are queued.")
+	}
+	return Of(l, incompleteNote(k.Open.Missing))
+}
+
+// incompleteNote names the shards that are missing from a result, or returns nil if none is.
+func incompleteNote(missing []string) Line {
+	if len(missing) == 0 {
+		return nil
+	}
+	return Of(" Results may be incomplete: ", Untrusted(strings.Join(missing, "; ")), ".")
+}
+
+// siteButtons returns the actions and links of a destination's page.
+func siteButtons(k *SiteInput, all *api.Sites, canOperate bool) (actions []Button) {
+	isDomain := k.NameKind() == "domain"
+	hasMail := k.Open != nil && len(k.Open.Messages) > 0 && (isDomain || k.hopName != "")
+	query := escape(k.OpenQuery())
+	if canOperate {
+		if hasMail {
+			actions = append(actions, Button{Name: "Retry now…", To: "/act/retry?q=" + query})
+		}
+		actions = append(actions, suspensionButtons(k.Name, all.Suspensions)...)
+		if isDomain && !strings.ContainsAny(k.Name, " :") {
+			actions = append(actions, Button{Name: "Reroute…", To: SiteURL(k.Name) + "/reroute"})
+		} else if hasMail {
+			actions = append(actions, Button{Name: "Reroute…", To: "/act/reroute?q=" + query})
+		}
+		if len(all.Reroutes) > 0 {
+			actions = append(actions, Button{Name: "Undo reroute…", To: SiteURL(all.Reroutes[0].Domain) + "/reroute?undo=1"})
+		}
+		if host := capturedHost(k, all.Sites); host != "" {
+			actions = append(actions, Button{Name: "Transcript…", To: captureFormURL("next-hop", host)})
+		}
+	}
+	switch {
+	case hasMail && (k.Open.Cursor != "" || len(k.Open.Missing) > 0):
 		actions = append(actions, Button{Name: "View messages", To: "/messages?q=" + query})
-	case n > 0:
-		actions = append(actions, Button{Name: "View " + Messages(n), To: "/messages?q=" + query})
+	case hasMail:
+		actions = append(actions, Button{Name: "View " + Messages(uint64(len(k.Open.Messages))), To: "/messages?q=" + query})
 	}
 	return append(actions, Button{Name: "Charts", To: ChartsURL(k.NameKind(), k.ChartRequest().Name, "day")})
+}
+
+// suspensionButtons returns a button that ends each of the suspensions on the page of name and, unless one of them
+// is for that name or the page's next hop, a button that starts one.
+func suspensionButtons(name string, all []api.SiteSuspension) (buttons []Button) {
+	suspended := false
+	for _, o := range all {
+		b := Button{Name: "Resume…", To: resumeURL(o)}
+		isOwn := strings.EqualFold(o.Name, name) || (o.Subject == "site" && (hopname.Matches(name, o.Name) || hopname.Matches(o.Name, name)))
+		if !isOwn || len(all) > 1 {
+			b.Name = "Resume " + Visible(SiteName(o.Name)) + "…"
+		}
+		suspended = suspended || isOwn
+		if !slices.Contains(buttons, b) {
+			buttons = append(buttons, b)
+		}
+	}
+	if !suspended {
+		buttons = append(buttons, Button{Name: "Suspend…", To: SiteURL(name) + "/suspend"})
+	}
+	return buttons
+}
+
+// capturedHost returns the host whose sessions carry the page's mail, or "" if none is known.
+func capturedHost(k *SiteInput, sites []api.Site) string {
+	if k.host != "" {
+		return k.host
+	}
+	if len(sites) > 0 && len(sites[0].Hosts) > 0 {
+		return sites[0].Hosts[0]
+	}
+	if k.Latest != nil {
+		if i := slices.IndexFunc(k.Latest.Messages, func(m api.Found) bool { return m.Host != "" }); i >= 0 {
+			return k.Latest.Messages[i].Host
+		}
+	}
+	return ""
 }
 
 // describeOverrides describes a destination's suspensions, routing overrides and adaptive throttling.
 func describeOverrides(c Clock, s *api.Sites) (all []Line) {
 	for _, o := range s.Suspensions {
-		l := Of("Suspended by ", Untrusted(o.By), " ", c.Since(o.At.Time))
-		if o.Until != nil {
-			l = Of(l, ", until ", c.At(o.Until.Time))
-		}
-		if o.Reason != "" {
-			l = Of(l, ": ", Quoted(o.Reason))
-		}
-		all = append(all, l)
+		all = append(all, Of(describeSuspended(o), " has been suspended ", describeSuspension(c, o)))
 	}
 	for i := range s.Reroutes {
 		all = append(all, Of("Rerouted ", describeReroute(c, &s.Reroutes[i])))

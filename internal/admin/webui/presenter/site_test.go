@@ -34,10 +34,12 @@ func TestFailingDestinationIsNotShownAsAccepting(t *testing.T) {
 		}
 	}
 	counted := at("11:59:00")
-	all := SitesOf(noon(), nodes, &api.Backlog{AsOf: &counted, Domains: []api.DomainBacklog{{Domain: "x.example", Host: "mx.x.example", Recipients: 30234}}}, true)
+	backlog := waitingFor(site.Key, 30234)
+	backlog.Waiting.AsOf = &counted
+	all := SitesOf(noon(), nodes, backlog, true)
 	row := all.Rows[0]
-	if row.State.Label() != "Failing" || row.Name[0].To != "/site/mx.x.example" || row.Waiting != "30,234 recipients" || !strings.Contains(all.Note.String(), "counted at 11:59:00") {
-		t.Errorf("SitesOf() = %+v, want a failing destination with 30,234 recipients and the time of the count", all)
+	if row.State.Label() != "Failing" || row.Name[0].To != "/site/mx.x.example" || row.Waiting != "30,234 messages" || !strings.Contains(all.Note.String(), "counted at 11:59:00") {
+		t.Errorf("SitesOf() = %+v, want a failing destination with 30,234 messages and the time of the count", all)
 	}
 }
 
@@ -102,31 +104,47 @@ func TestCustomerSummaryHidesInternalDetails(t *testing.T) {
 	}
 }
 
-// Two destinations may share a host on different ports.
-func TestBacklogIsAttributedToOneDestination(t *testing.T) {
-	all := []api.Site{
-		{Key: "mx:25", Hosts: []string{"mx"}, Failing: &api.Time{}, Reason: "mx: connection refused"}, {Key: "mx:26", Hosts: []string{"mx"}},
-	}
-	b := &api.Backlog{Domains: []api.DomainBacklog{{Host: "mx", Reply: "connection refused", Recipients: 900}, {Host: "mx", Reply: "452 full", Recipients: 7}}}
-	if failing, working, singleReplica := queuedRecipients(&all[0], all, b), queuedRecipients(&all[1], all, b), queuedRecipients(&all[0], all[:1], b); failing != 900 || working != 7 || singleReplica != 907 {
-		t.Errorf("queuedRecipients() = %d (failing), %d (working), %d (alone), want 900, 7 and 907", failing, working, singleReplica)
+// waitingFor returns a backlog with mail for one next hop.
+func waitingFor(key string, messages uint64) *api.Backlog {
+	return &api.Backlog{Waiting: &api.Waiting{Hops: []api.HopBacklog{{Key: key, Messages: messages, Oldest: at("11:00:00")}}}}
+}
+
+// A page counts and acts on the mail of its own next hop, even if another one has the same host.
+func TestPageSelectsTheMailOfItsNextHop(t *testing.T) {
+	site := func(key string) api.Site { return api.Site{Key: key, Hosts: []string{"mx"}} }
+	own := site("mx:25 isp verify auth=0:relay")
+	for other, query := range map[string]string{"mx:26 smtp try": "hop:mx:25", "mx:25 smtp try": `hop:"mx:25 isp verify"`} {
+		k := &SiteInput{Name: own.Key, Nodes: SitesByNode{"n1": {Sites: []api.Site{own}}}, Backlog: waitingFor(other, 7)}
+		k.Backlog.Waiting.Hops = append(k.Backlog.Waiting.Hops, waitingFor("mx:25 isp verify", 1200).Waiting.Hops...)
+		k.Backlog.Waiting.Missing = []string{"shard 2 is not responding"}
+		k.UseHost(SitesByNode{"n1": {Sites: []api.Site{own, site(other)}}})
+		k.Open = &api.Search{Messages: make([]api.Found, 100), Cursor: "more"}
+		page := SiteOf(noon(), k, true)
+		if got := page.Detail.String(); !strings.HasPrefix(got, "At least 1,200 messages wait") || !strings.Contains(got, "shard 2") || page.Headline.String() != "Mail waits for mx" {
+			t.Errorf("the page says %q and %q", page.Headline, got)
+		}
+		if got := page.Actions[0].To; got != "/act/retry?q="+escape(query) {
+			t.Errorf("the retry leads to %s, want the query %s", got, query)
+		}
 	}
 }
 
-// A destination with a problem is not credited with mail that another port of its host has deferred, even if no
-// node knows that port.
-func TestBacklogOfAnotherPortIsNotAttributed(t *testing.T) {
-	all := []api.Site{{
-		Key: "mx:25 smtp try", Hosts: []string{"mx"}, Failing: &api.Time{}, Reason: "mx: dial tcp 192.0.2.1:25: connection refused",
-		Recent: &api.SiteOutcomes{Error: "refused"},
-	}}
-	b := &api.Backlog{Domains: []api.DomainBacklog{
-		{Host: "mx", Error: "refused", Reply: "dial tcp 192.0.2.1:25: connection refused", Recipients: 1},
-		{Host: "mx", Error: "refused", Reply: "dial tcp 192.0.2.2:25: connection refused", Recipients: 2},
-		{Host: "mx", Error: "refused", Reply: "dial tcp 192.0.2.1:26: connection refused", Recipients: 10},
-		{Host: "mx", Error: "recipient", Reply: "450 4.7.1 greylisted", Recipients: 100},
-	}}
-	if got := queuedRecipients(&all[0], all, b); got != 3 {
-		t.Errorf("queuedRecipients() = %d, want 3", got)
+func TestDomainPageOffersActionsThatWork(t *testing.T) {
+	k := &SiteInput{Name: "a.example", Open: &api.Search{}, Nodes: SitesByNode{"n1": {
+		Sites:       []api.Site{{Key: "hop:25 smtp try", Hosts: []string{"hop"}, MailSuspended: true}},
+		Suspensions: []api.SiteSuspension{{Subject: "site", Name: "hop:25 smtp try"}},
+		Reroutes:    []api.Reroute{{Domain: "a.example", Hosts: []string{"hop"}}},
+	}}}
+	links := map[string]string{}
+	for _, b := range SiteOf(noon(), k, true).Actions {
+		links[b.Name] = b.To
+	}
+	for name, want := range map[string]string{
+		"Resume hop…": SiteURL("hop:25 smtp try") + "/resume", "Suspend…": "/site/a.example/suspend",
+		"Undo reroute…": "/site/a.example/reroute?undo=1", "Transcript…": captureFormURL("next-hop", "hop"),
+	} {
+		if links[name] != want {
+			t.Errorf("%s leads to %q, want %q", name, links[name], want)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/hopname"
 )
 
 // maxSiteRows limits the list of destinations, which an open page renders again every few seconds.
@@ -30,12 +31,21 @@ type SiteRow struct {
 // can perform actions.
 func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 	s := all.merged()
-	out := Sites{Issues: slices.Concat(siteIssues(c, s.Sites, b), suspensionIssues(c, s, canOperate))}
+	out := Sites{Issues: slices.Concat(siteIssues(c, s.Sites, b), suspensionIssues(c, s, waitingOf(b), canOperate))}
 	out.Headline = Of("No destination needs attention")
 	if len(out.Issues) > 0 {
 		out.Headline = Of(needAttention(len(out.Issues)))
 	}
-	sites := slices.DeleteFunc(slices.Clone(s.Sites), func(x api.Site) bool { return x.State() == api.SiteIdle })
+	waiting := waitingOf(b)
+	queued := map[string]uint64{}
+	if waiting != nil {
+		for _, h := range waiting.Hops {
+			queued[h.Key] = h.Messages
+		}
+	}
+	sites := slices.DeleteFunc(slices.Clone(api.WithWaitingHops(s.Sites, waiting)), func(x api.Site) bool {
+		return x.State() == api.SiteIdle && queued[hopname.Of(x.Key)] == 0
+	})
 	slices.SortStableFunc(sites, func(a, b api.Site) int {
 		if a.IsProblem() != b.IsProblem() {
 			if a.IsProblem() {
@@ -43,7 +53,7 @@ func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 			}
 			return 1
 		}
-		return cmp.Compare(b.Waiting, a.Waiting)
+		return cmp.Compare(queued[hopname.Of(b.Key)], queued[hopname.Of(a.Key)])
 	})
 	index := indexSites(sites)
 	if len(sites) > maxSiteRows {
@@ -53,13 +63,7 @@ func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 	for i := range sites {
 		x := &sites[i]
 		state, reason := siteState(c, x)
-		waits := Messages(uint64(x.Waiting))
-		if n := queuedRecipients(x, s.Sites, b); n > 0 {
-			waits = Plural(n, "recipient", "recipients")
-		} else if x.Waiting > 1 { // a node counts only its active queue
-			waits = "at least " + waits
-		}
-		row := SiteRow{Name: Of(index.link(x)), State: state, Reason: reason, Waiting: waits, Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", ")}
+		row := SiteRow{Name: Of(index.link(x)), State: state, Reason: reason, Waiting: formatAmount(waiting.ForHop(x.Key)), Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", ")}
 		if kind, reply := lastFailure(x); reply != "" && x.State() != api.SiteHealthy {
 			row.Reply = Of(replyText(kind, reply))
 		}
@@ -67,6 +71,17 @@ func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 	}
 	out.Note = Of(out.Note, all.unresponsiveNote(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Its state shows what happened to its latest recipients.", backlogAgeNote(c, b))
 	return out
+}
+
+// formatAmount formats an amount of waiting mail for a table.
+func formatAmount(a api.Amount) string {
+	switch {
+	case !a.AtLeast:
+		return Messages(a.Messages)
+	case a.Messages == 0:
+		return "unknown"
+	}
+	return "at least " + Messages(a.Messages)
 }
 
 // siteIssues describes the destinations that have a problem, largest backlog first. b may be nil.
@@ -85,13 +100,15 @@ func siteIssues(c Clock, known []api.Site, b *api.Backlog) (all []Issue) {
 // siteStates maps the states of a destination to their labels.
 var siteStates = map[api.SiteState]State{
 	api.SiteSuspended: "Suspended/held", api.SiteFailing: "Failing/failed", api.SiteRejecting: "Rejecting mail/failed", api.SiteDeferring: "Deferring mail/deferred",
-	api.SiteHealthy: "Works/delivered", api.SiteUntried: "No result yet/plain", api.SiteIdle: "Idle/plain",
+	api.SiteLimiting: "Limiting our rate/deferred", api.SiteHealthy: "Works/delivered", api.SiteUntried: "No result yet/plain", api.SiteIdle: "Idle/plain",
 }
 
 // siteState returns a destination's state and, if it is not working, a phrase with the relevant time.
 func siteState(c Clock, x *api.Site) (State, Line) {
 	switch state := x.State(); {
-	case state == api.SiteFailing && x.Suspended != nil:
+	case state == api.SiteFailing && x.Hang != nil:
+		return "Not responding/failed", Of(" ", c.Since(problemStart(x)))
+	case (state == api.SiteFailing || state == api.SiteLimiting) && x.Suspended != nil:
 		return siteStates[state], Of(", next attempt ", c.In(x.Suspended.Time))
 	case state == api.SiteFailing || state == api.SiteRejecting || state == api.SiteDeferring:
 		return siteStates[state], Of(" ", c.Since(problemStart(x)))

@@ -3,12 +3,13 @@ package presenter
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/hopname"
 )
 
 // SitesByNode maps node names to their destination state. The value is nil for a node that did not respond.
@@ -35,9 +36,11 @@ func (e SitesByNode) merged() *api.Sites {
 	return out
 }
 
-// isFailing reports whether no session can be opened with a destination for which mail is waiting.
+// isFailing reports whether a destination for which mail is waiting cannot be used, whether or not it is suspended.
 func isFailing(x *api.Site) bool {
-	return (x.Suspended != nil || x.Failing != nil) && (x.Recent == nil || !x.Recent.Stale)
+	unsuspended := *x
+	unsuspended.MailSuspended = false
+	return unsuspended.State() == api.SiteFailing
 }
 
 // siteIndex names destinations so that they can be told apart. The zero value knows no destination.
@@ -65,14 +68,27 @@ func hasOtherKey(keys []string, x *api.Site) bool {
 	return slices.ContainsFunc(keys, func(key string) bool { return key != x.Key })
 }
 
-// name returns a display name for a destination: its first two hosts, with their ports unless those are
-// 25. If another destination has the same name, it returns the whole key.
+// name returns a display name for a destination: its first two hosts, with their ports unless those are 25. If
+// another destination has the same hosts, it adds the transport or, if that is the same too, all settings.
 func (index siteIndex) name(x *api.Site) string {
 	name := hostList(x)
-	if hasOtherKey(index.byName[name], x) {
-		return x.Key
+	if !hasOtherKey(index.byName[name], x) {
+		return name
 	}
-	return name
+	transport := hopname.Transport(x.Key)
+	if slices.ContainsFunc(index.byName[name], func(key string) bool { return key != x.Key && hopname.Transport(key) == transport }) {
+		_, settings, _ := strings.Cut(x.Key, " ")
+		return name + " (" + settings + ")"
+	}
+	return name + " (transport " + transport + ")"
+}
+
+// SiteName returns the display name for a name that may be the key of a destination.
+func SiteName(name string) string {
+	if !strings.Contains(name, " ") {
+		return name
+	}
+	return hostList(&api.Site{Key: name})
 }
 
 // hostList formats the first two hosts of a destination.
@@ -111,91 +127,34 @@ func (index siteIndex) link(x *api.Site) Piece { return NameLink(index.page(x), 
 // SiteLink returns a link to a destination's page. others lists the destinations to distinguish it from.
 func SiteLink(x *api.Site, others []api.Site) Piece { return indexSites(others).link(x) }
 
-// queuedRecipients returns the number of queued recipients whose domain was last attempted at x. It returns 0
-// if that is unknown or less than x's active queue.
-func queuedRecipients(x *api.Site, all []api.Site, b *api.Backlog) (recipients uint64) {
-	for _, w := range waitingAt(x, all, b) {
-		recipients += uint64(w.Recipients)
-	}
-	if recipients < uint64(x.Waiting) {
-		return 0
-	}
-	return recipients
-}
-
-// waitingAt returns the domains of a backlog, which may be nil, that were last attempted at x. If several
-// destinations share a host, a domain belongs to the one that has given its reply, or else to the one that is
-// not failing.
-func waitingAt(x *api.Site, all []api.Site, b *api.Backlog) (domains []api.DomainBacklog) {
+// waitingOf returns the waiting mail of a backlog, or nil. b may be nil.
+func waitingOf(b *api.Backlog) *api.Waiting {
 	if b == nil {
 		return nil
 	}
-	for _, w := range b.Domains {
-		if !mayHaveDeferred(x, &w) {
-			continue
-		}
-		var matching []api.Site
-		for i := range all {
-			if mayHaveDeferred(&all[i], &w) {
-				matching = append(matching, all[i])
-			}
-		}
-		if len(matching) > 1 {
-			hasReply := slices.ContainsFunc(matching, func(s api.Site) bool { return hasFailedWith(&s, w.Reply) })
-			matching = slices.DeleteFunc(matching, func(s api.Site) bool { return hasReply && !hasFailedWith(&s, w.Reply) || !hasReply && isFailing(&s) })
-		}
-		if len(matching) > 1 { // several have given the same reply
-			matching = slices.DeleteFunc(matching, func(s api.Site) bool { return s.Recent == nil || !slices.Contains(s.Recent.Domains, w.Domain) })
-		}
-		if len(matching) == 1 && matching[0].Key == x.Key {
-			domains = append(domains, w)
-		}
-	}
-	return domains
+	return b.Waiting
 }
 
-// remotePort matches the remote address in the text of a network error, and captures its port.
-var remotePort = regexp.MustCompile(`\btcp \S+:(\d+):`)
-
-// mayHaveDeferred reports whether a domain's last attempt may have been at x. The host alone does not show that:
-// the backlog has no ports, and after a restart no node may know the destination that was tried.
-func mayHaveDeferred(x *api.Site, w *api.DomainBacklog) bool {
-	if !slices.Contains(x.Hosts, w.Host) {
-		return false
-	}
-	replied := code.MatchString(w.Reply)
-	switch port := remotePort.FindStringSubmatch(w.Reply); {
-	case hasFailedWith(x, w.Reply):
-		return true
-	case !replied && port != nil && !usesPort(x, port[1]):
-		return false
-	case x.Recent == nil || !x.IsProblem():
-		return true
-	}
-	return slices.Contains(x.Recent.Domains, w.Domain) || !replied && isFailing(x) && x.Recent.Error == w.Error
-}
-
-// usesPort reports whether one of a destination's hosts has the port.
-func usesPort(x *api.Site, port string) bool {
-	hosts, _, _ := strings.Cut(x.Key, " ")
-	return slices.ContainsFunc(strings.FieldsFunc(hosts, func(r rune) bool { return r == ',' || r == '|' }), func(host string) bool {
-		return strings.HasSuffix(strings.TrimSuffix(host, "/mx"), ":"+port)
-	})
-}
-
-// hasFailedWith reports whether a destination has recently failed with this reply or a similar one.
-func hasFailedWith(x *api.Site, reply string) bool {
-	return reply != "" && isFailing(x) && strings.HasSuffix(x.Reason, reply) ||
-		x.Recent != nil && slices.ContainsFunc(x.Recent.Replies, func(r api.SiteReply) bool { return api.SimilarReplies(r.Reply, reply) })
+// describeAmount returns a sentence such as "At least 1,200 messages wait", without a final period.
+func describeAmount(a api.Amount) string {
+	text := strings.Replace(a.String(), strconv.FormatUint(a.Messages, 10), Count(a.Messages), 1)
+	return strings.ToUpper(text[:1]) + text[1:]
 }
 
 // backlogAgeNote says when a backlog was counted, or returns nil if that was less than five seconds ago.
 func backlogAgeNote(c Clock, b *api.Backlog) Line {
 	const fresh = 5 * time.Second
-	if b == nil || b.AsOf == nil || c.Now.Sub(b.AsOf.Time) < fresh {
+	if b == nil {
 		return nil
 	}
-	return Of(" Recipients were counted at ", c.WithSeconds(b.AsOf.Time), ".")
+	asOf := b.AsOf
+	if b.Waiting != nil {
+		asOf = earlier(asOf, b.Waiting.AsOf)
+	}
+	if asOf == nil || c.Now.Sub(asOf.Time) < fresh {
+		return nil
+	}
+	return Of(" Queued mail was counted at ", c.WithSeconds(asOf.Time), ".")
 }
 
 // unresponsiveNote names the nodes that did not respond, or returns nil if all did.
@@ -224,7 +183,7 @@ func (e SitesByNode) MergeOverrides(others SitesByNode) {
 	more := others.merged()
 	for _, s := range e {
 		if s != nil {
-			s.Suspensions, s.Reroutes = append(s.Suspensions, more.Suspensions...), more.Reroutes
+			s.Suspensions, s.Reroutes = append(slices.Clip(s.Suspensions), more.Suspensions...), more.Reroutes
 		}
 	}
 }

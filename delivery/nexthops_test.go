@@ -1,0 +1,227 @@
+package delivery
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+
+	"quorumta/delivery/limit"
+	"quorumta/delivery/route"
+	"quorumta/delivery/suspension"
+	"quorumta/queue"
+	"quorumta/queue/search/words"
+)
+
+// hopKey is the key of the next hop that routeAllToHop configures.
+const hopKey = "hop.example:25 smtp try"
+
+// routeAllToHop routes all mail to hop.example, and returns that server.
+func (h *testNode) routeAllToHop() *remote {
+	h.rules(func(r *Rules) {
+		r.Router = table(h.t, h.testNet, route.Router{Name: "smarthost", Hosts: [][]string{{"hop.example"}}})
+	})
+	return h.remote("hop.example")
+}
+
+// expectWaiting checks the number of messages for each next hop, and that a search and a selection find as many.
+func (h *testNode) expectWaiting(want map[string]int) {
+	h.t.Helper()
+	w, err := h.Waiting(h.t.Context())
+	got := map[string]int{}
+	for key, hop := range w.Hops {
+		got[key] = hop.Messages
+	}
+	if err != nil || len(w.Missing) > 0 || !maps.Equal(got, want) {
+		h.t.Fatalf("Waiting() = %v without %v, %v; want %v", got, w.Missing, err, want)
+	}
+	for key, count := range want {
+		s := h.waitingFor(key)
+		found, searchErr := h.Search(h.t.Context(), *s.Query, "", 1000)
+		page, listErr := h.List(h.t.Context(), s, "", 1000)
+		if len(found.Messages) != count || len(page.Messages) != count {
+			h.t.Fatalf("%s: a search finds %d (%v) and a list %d (%v), want %d", key, len(found.Messages), searchErr, len(page.Messages), listErr, count)
+		}
+	}
+}
+
+// waitingFor returns the selection of the mail that waits for a next hop.
+func (h *testNode) waitingFor(hop string) queue.Selection {
+	q, err := words.Parse(fmt.Sprintf("hop:%q", hop), time.Now())
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return queue.Selection{Query: &q}
+}
+
+func TestWaitingMailIsCountedAndReroutedWhetherTriedOrNot(t *testing.T) {
+	for name, fault := range map[string]func(*testNode, *remote){
+		"down":      func(_ *testNode, r *remote) { r.refuse = true },
+		"hanging":   func(_ *testNode, r *remote) { r.reply = func(string) string { return "wait" } },
+		"deferring": func(_ *testNode, r *remote) { r.reply = always("RCPT", "450 4.2.0 later") },
+		"suspended": func(h *testNode, _ *remote) { h.suspend(suspension.OfSite, "hop.example") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := open(t, nil)
+				fault(h, h.routeAllToHop())
+				backup := h.remote("backup.example")
+				for i := range 30 {
+					h.submit(nil, fmt.Sprint(i, "@alpha.example"), fmt.Sprint(i, "@beta.example"))
+				}
+				held := h.submit(nil, "held@alpha.example")
+				if err := h.Operate(t.Context(), queue.ActionHold, held, "op", ""); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(3 * time.Second)
+				h.expectWaiting(map[string]int{hopKey: 30})
+
+				if n, err := h.RerouteAll(t.Context(), h.waitingFor("hop.example:26"), []string{"backup.example"}, "op", ""); n != 0 || err != nil {
+					t.Fatalf("RerouteAll(another port) = %d, %v, want 0", n, err)
+				}
+				if n, err := h.RerouteAll(t.Context(), h.waitingFor("HOP.example"), []string{"backup.example"}, "op", ""); n != 30 || err != nil {
+					t.Fatalf("RerouteAll() = %d, %v, want 30", n, err)
+				}
+				if _, err := h.OperateAll(t.Context(), queue.ActionRetry, queue.Selection{}, "op", ""); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(3 * time.Second)
+				if got := len(backup.got()); got != 30 {
+					t.Errorf("the new next hop has received %d messages, want 30", got)
+				}
+				h.expectWaiting(nil)
+			})
+		})
+	}
+}
+
+func TestWaitingMailForMXHostsIsCountedAfterARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := open(t, nil)
+		h.remote("a.example").reply = always("RCPT", "450 4.2.0 later")
+		h.remote("b.example").refuse = true
+		h.submit(nil, "1@a.example", "1@b.example")
+		h.submit(nil, "2@a.example")
+		time.Sleep(time.Second)
+		want := map[string]int{"a.example:25 smtp try": 2, "b.example:25 smtp try": 1}
+		h.expectWaiting(want)
+		h.restart()
+		h.expectWaiting(want)
+		h.routeAllToHop().refuse = true
+		h.expectWaiting(map[string]int{hopKey: 2})
+	})
+}
+
+// openWithDueAge starts a test node, and returns a function that reads the metric behind QuorumtaMailDoesNotMove.
+func openWithDueAge(t *testing.T) (*testNode, func() time.Duration) {
+	reader := sdkmetric.NewManualReader()
+	h := openQueue(t, queue.Options{Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("queue")}, nil)
+	return h, func() time.Duration {
+		var all metricdata.ResourceMetrics
+		if err := reader.Collect(t.Context(), &all); err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range all.ScopeMetrics[0].Metrics {
+			if m.Name == "quorumta_queue_oldest_due_age" {
+				return time.Duration(m.Data.(metricdata.Gauge[float64]).DataPoints[0].Value * float64(time.Second))
+			}
+		}
+		t.Fatal("the metric is missing")
+		return 0
+	}
+}
+
+func TestOnlyAForgottenSuspensionIsReported(t *testing.T) {
+	const lifetime = 10 * time.Minute
+	for lasts, forgotten := range map[time.Duration]bool{0: true, 9 * time.Minute: false, time.Hour: true} {
+		for subject, name := range map[suspension.Subject]string{suspension.OfSite: "hop.example:25", suspension.OfDomain: "alpha.example"} {
+			synctest.Test(t, func(t *testing.T) {
+				h, dueAge := openWithDueAge(t)
+				h.routeAllToHop()
+				h.rules(func(r *Rules) { r.Retry = every(t, time.Minute, lifetime) })
+				note := queue.Note{Key: suspension.Key(subject, name), By: "op"}
+				if lasts > 0 {
+					note.Until = time.Now().Add(lasts)
+				}
+				if err := h.NoteBy(t.Context(), note); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Second)
+				if _, blocking := h.delivery.SuspendedHops(); (len(blocking) == 1) != (subject == suspension.OfSite) {
+					t.Errorf("%s: SuspendedHops() = %v", subject, blocking)
+				}
+				h.submit(nil, "1@alpha.example")
+				time.Sleep(lifetime/2 - 30*time.Second)
+				if got := h.delivery.forgotten(); len(got) > 0 || dueAge() > 0 {
+					t.Errorf("%s for %v: forgotten() = %v and the due age is %v, want neither yet", subject, lasts, got, dueAge())
+				}
+				time.Sleep(time.Minute)
+				if _, got := h.delivery.forgotten()[string(subject)+" "+name]; got != forgotten {
+					t.Errorf("%s for %v: forgotten = %v, want %v", subject, lasts, got, forgotten)
+				}
+				h.resume(subject, name)
+				h.waitEmpty()
+				if got := h.delivery.forgotten(); len(got) > 0 {
+					t.Errorf("forgotten() = %v after the suspension has ended", got)
+				}
+			})
+		}
+	}
+}
+
+func TestMailIsOverdueUnlessItLeavesUnderARateLimit(t *testing.T) {
+	for name, x := range map[string]struct {
+		setUp func(*testNode, *remote)
+		// deferred is set if the mail is not due between its attempts.
+		deferred, overdue bool
+	}{
+		"the hop's limit": {setUp: func(_ *testNode, hop *remote) { hop.reply = acceptEvery(20 * time.Second) }, deferred: true},
+		"a rule's limit": {setUp: func(h *testNode, _ *remote) {
+			h.rules(func(r *Rules) {
+				r.Sites = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{MessagesPerMinute: 2}, nil }
+			})
+		}},
+		"a hang": {setUp: func(_ *testNode, hop *remote) { hop.reply = func(string) string { return "wait" } }, overdue: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h, dueAge := openWithDueAge(t)
+			hop := h.routeAllToHop()
+			x.setUp(h, hop)
+			for i := range 100 {
+				h.submit(nil, fmt.Sprint(i, "@alpha.example"))
+			}
+			time.Sleep(3 * time.Minute)
+			totals, err := h.Count(t.Context())
+			if age := dueAge(); err != nil || (totals.Due == 0 && !x.deferred) || (age > time.Minute) != x.overdue {
+				t.Errorf("%s: the due age is %v with %d messages due (%v) and %d delivered", name, age, totals.Due, err, len(hop.got()))
+			}
+			if list := h.delivery.refusingSites(); len(list) > 0 {
+				t.Errorf("%s: refusingSites() = %v, want none", name, list)
+			}
+		})
+	}
+}
+
+// acceptEvery returns the replies of a server that accepts one message in each interval.
+func acceptEvery(interval time.Duration) func(string) string {
+	var mu sync.Mutex
+	var next time.Time
+	return func(line string) string {
+		mu.Lock()
+		defer mu.Unlock()
+		if !strings.HasPrefix(line, "MAIL") {
+			return ""
+		}
+		if time.Now().Before(next) {
+			return "421 4.4.2 Message submission rate for this client has exceeded the configured limit"
+		}
+		next = time.Now().Add(interval)
+		return ""
+	}
+}

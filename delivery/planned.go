@@ -1,0 +1,115 @@
+package delivery
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"quorumta/delivery/site"
+	"quorumta/delivery/suspension"
+	"quorumta/delivery/window"
+	"quorumta/mail"
+	"quorumta/queue"
+	"quorumta/queue/state"
+)
+
+const (
+	// maxPlannedWait is how long a rate limit, or a suspension without an end, may delay mail without an alert.
+	maxPlannedWait = 4 * time.Hour
+	// maxCheckedRows limits the due messages of a shard, oldest first, that are checked for a forgotten suspension.
+	maxCheckedRows = 20_000
+	// forgottenGrace bridges the time in which parked messages are routed again.
+	forgottenGrace = 45 * time.Second
+)
+
+// windowKey returns the key of a message in the active queue.
+func windowKey(q *queue.Leader, id mail.MessageID) window.Key {
+	return window.Key{Office: window.Leadership{Shard: q.Shard(), Term: q.Term()}, ID: id}
+}
+
+// IsPlanned implements queue.Dispatcher.
+func (d *Deliverer) IsPlanned(q *queue.Leader, id mail.MessageID, overdue time.Duration) bool {
+	key := windowKey(q, id)
+	if d.window.Parked(key).Suspension != "" {
+		return true
+	}
+	jobs, routing := d.window.Locate(key)
+	if len(jobs) == 0 {
+		return routing && d.suspensions.HasSuspensions() // parked messages are routed again every minute
+	}
+	return !slices.ContainsFunc(d.window.SitesOf(jobs), func(s *site.Site) bool {
+		paced := overdue < maxPlannedWait && s.IsPaced()
+		return !paced && d.suspensions.OfSite(s) == ""
+	})
+}
+
+// parking describes why recipient n and all other due recipients are suspended.
+func (p *preparation) parking(n uint32) *window.Parking {
+	x := &window.Parking{Site: p.by, Suspension: p.suspensions.SuspendedBy(p.m, n, nil)}
+	if x.Suspension == "" && p.by != nil {
+		x.Suspension = p.suspensions.OfSite(p.by)
+	}
+	if x.Suspension == "" || p.leader == nil {
+		return x
+	}
+	entry, _ := p.o.Queue.LookupNote(x.Suspension)
+	start := p.m.At
+	if entry.At.After(start) {
+		start = entry.At
+	}
+	lifetime := 2 * maxPlannedWait
+	if steps := p.retryPlan(p.leader, p.m, n).Steps; len(steps) > 0 {
+		lifetime = steps[len(steps)-1].Cutoff
+	}
+	switch {
+	case entry.Until.IsZero():
+		x.Forgotten = start.Add(min(lifetime/2, maxPlannedWait))
+	case entry.Until.Sub(start) > lifetime:
+		x.Forgotten = start.Add(lifetime / 2)
+	}
+	return x
+}
+
+// forgottenSuspensions remembers the suspensions that have delayed mail for too long. It is safe for concurrent use.
+type forgottenSuspensions struct {
+	mu    sync.Mutex
+	byKey map[string]forgottenSuspension
+}
+
+// forgottenSuspension records since when a suspension has been too long, and when that was last observed.
+type forgottenSuspension struct{ since, observed time.Time }
+
+// forgotten returns for how long each suspension has been delaying mail too long, by its subject and name. It reads only
+// the due index.
+func (d *Deliverer) forgotten() map[string]time.Duration {
+	found := map[string]forgottenSuspension{}
+	now := d.o.Queue.Time()
+	for _, q := range d.leaders.all() {
+		if !d.suspensions.HasSuspensions() {
+			break
+		}
+		for _, row := range q.Due(state.DueRow{}, q.Now(), maxCheckedRows) {
+			x := d.window.Parked(windowKey(q, row.ID))
+			if _, known := found[x.Suspension]; !known && !x.Forgotten.IsZero() && now.After(x.Forgotten) {
+				found[x.Suspension] = forgottenSuspension{since: x.Forgotten, observed: now}
+			}
+		}
+	}
+	f := &d.forgottenCache
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	maps.DeleteFunc(f.byKey, func(key string, old forgottenSuspension) bool {
+		_, current := found[key]
+		_, exists := d.o.Queue.LookupNote(key)
+		return current || !exists || now.Sub(old.observed) > forgottenGrace
+	})
+	maps.Copy(found, f.byKey)
+	f.byKey = found
+	ages := map[string]time.Duration{}
+	for key, x := range found {
+		ages[strings.Replace(strings.TrimPrefix(key, suspension.Suspensions), "/", " ", 1)] = now.Sub(x.since)
+	}
+	return ages
+}

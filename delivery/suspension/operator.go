@@ -1,0 +1,50 @@
+package suspension
+
+import (
+	"net"
+	"strings"
+
+	"quorumta/delivery/site"
+	"quorumta/internal/system/hopname"
+)
+
+// HasSuspensions reports whether an operator has suspended any mail.
+func (w *Watcher) HasSuspensions() bool {
+	t := w.known.current.Load()
+	return t != nil && len(t.expiries) > 0
+}
+
+// OfSite returns the key of an operator's suspension of a destination, or "" if there is none.
+func (w *Watcher) OfSite(s Site) string {
+	if !w.HasSuspensions() {
+		return ""
+	}
+	key, hosts := s.Names()
+	return w.known.current.Load().siteSuspension(key, hosts, w.o.Now())
+}
+
+// OfHop returns the key of an operator's suspension that stops all mail to a next hop, or "" if there is none. sites
+// holds the hop's destinations that this node knows.
+func (w *Watcher) OfHop(hop string, sites []*site.Site) (key string) {
+	for _, s := range sites {
+		key = w.OfSite(s)
+		if key == "" {
+			return ""
+		}
+	}
+	t := w.known.current.Load()
+	if key != "" || t == nil {
+		return key
+	}
+	names := hopname.Hosts(hop)
+	for _, host := range hopname.Hosts(hop) {
+		name, _, _ := net.SplitHostPort(host)
+		names = append(names, name)
+	}
+	for name := range t.expiries[OfSite] {
+		if strings.EqualFold(hopname.Of(name), hop) && site.AddressKey(name) == "" { // a pool has further addresses
+			names = append(names, name)
+		}
+	}
+	return t.siteSuspension(hop, names, w.o.Now())
+}

@@ -1,0 +1,59 @@
+package queue
+
+import (
+	"context"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/query"
+	"quorumta/queue/state"
+)
+
+// Wait says what a queued recipient waits for, a Locator finds that out, and Waiting is the sum over the queue.
+type (
+	Wait    = query.Wait
+	Locator = query.Locator
+	Waiting = query.Waiting
+)
+
+// Dispatcher is the component that delivers the queue's mail. Its methods are called concurrently.
+type Dispatcher interface {
+	// Locator returns a Locator for one scan.
+	Locator() Locator
+	// IsPlanned reports whether a message that has been due for some time waits only for an operator's suspension,
+	// or for its turn under a rate limit. It does not read the message.
+	IsPlanned(l *Leader, id mail.MessageID, overdue time.Duration) bool
+}
+
+// SetDispatcher registers the component that delivers the mail.
+func (q *Queue) SetDispatcher(d Dispatcher) { q.dispatcher.Store(&d) }
+
+// newLocator implements query.Options.Locator.
+func (q *Queue) newLocator() Locator {
+	d := q.dispatcher.Load()
+	if d == nil {
+		return nil
+	}
+	return (*d).Locator()
+}
+
+// Waiting returns the mail that waits for each next hop and each suspension.
+func (q *Queue) Waiting(ctx context.Context) (Waiting, error) { return q.queries.Waiting(ctx) }
+
+// overduePageRows is the number of rows of the due index that longestOverdue reads at once, after the first.
+const overduePageRows = 1000
+
+// longestOverdue returns how long the most overdue message of a shard has been due, apart from planned waits.
+func (q *Queue) longestOverdue(l *Leader, r state.Reader, now time.Time) time.Duration {
+	d := q.dispatcher.Load()
+	rows := state.Due(r, state.DueRow{}, now, 1)
+	for len(rows) > 0 {
+		for _, row := range rows {
+			if overdue := now.Sub(row.Due); d == nil || !(*d).IsPlanned(l, row.ID, overdue) {
+				return overdue
+			}
+		}
+		rows = state.Due(r, rows[len(rows)-1], now, overduePageRows)
+	}
+	return 0
+}

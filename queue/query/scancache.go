@@ -1,0 +1,77 @@
+package query
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// The result of a scan that takes longer than slowScan is cached for scanTTL, or for scanTTLFactor times the duration
+// of the scan if that is longer, so that a large queue is not scanned continuously.
+const (
+	slowScan      = 20 * time.Millisecond
+	scanTTL       = 2 * time.Second
+	scanTTLFactor = 30
+)
+
+// scanCache holds the latest scan of each shard. It is safe for concurrent use.
+type scanCache[R any] struct {
+	mu     sync.Mutex
+	shards map[uint16]*shardScan[R]
+}
+
+// shardScan is a running or finished scan of a shard.
+type shardScan[R any] struct {
+	done     chan struct{} // closed when the scan has finished
+	response R
+	err      error
+	expires  time.Time
+}
+
+// fresh reports whether the scan is still running or its result has not expired.
+func (s *shardScan[R]) fresh() bool {
+	select {
+	case <-s.done:
+		return time.Now().Before(s.expires)
+	default:
+		return true
+	}
+}
+
+// get returns the result of a scan of this node's replica. If the caller gives up, the scan continues so that the next
+// caller can use its result.
+func (c *scanCache[R]) get(ctx context.Context, qc *Client, shard uint16, scan func(context.Context, uint16) (R, error)) (none R, err error) {
+	if err := ctx.Err(); err != nil { // otherwise every replica would repeat the slow scan of a leader
+		return none, err
+	}
+	c.mu.Lock()
+	s := c.shards[shard]
+	if s == nil || !s.fresh() {
+		s = &shardScan[R]{done: make(chan struct{})}
+		if !qc.o.Spawn(func(ctx context.Context) { s.run(ctx, shard, scan) }) {
+			c.mu.Unlock()
+			return none, context.Canceled // the node is shutting down
+		}
+		if c.shards == nil {
+			c.shards = map[uint16]*shardScan[R]{}
+		}
+		c.shards[shard] = s
+	}
+	c.mu.Unlock()
+	select {
+	case <-s.done:
+		return s.response, s.err
+	case <-ctx.Done():
+		return none, ctx.Err()
+	}
+}
+
+// run performs the scan.
+func (s *shardScan[R]) run(ctx context.Context, shard uint16, scan func(context.Context, uint16) (R, error)) {
+	defer close(s.done)
+	start := time.Now()
+	s.response, s.err = scan(ctx, shard)
+	if elapsed := time.Since(start); s.err == nil && elapsed > slowScan {
+		s.expires = time.Now().Add(max(scanTTL, scanTTLFactor*elapsed))
+	}
+}

@@ -1,0 +1,226 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"quorumta/internal/system/hopname"
+	"quorumta/internal/system/rpc"
+	"quorumta/mail"
+	"quorumta/queue/search/words"
+	"quorumta/queue/state"
+)
+
+// callWaiting has the suffix with which this node's replica answers in place of a leader that lacks the method.
+const callWaiting rpc.Method[countRequest, *Waiting] = "queue.waiting" + withTerms
+
+// Wait says what a queued recipient waits for.
+type Wait struct {
+	Recipient uint32
+	// Hops holds the keys of the next hops of which any one may take the recipient. It is empty if routing fails, or
+	// if Unknown is set because its DNS records could not be looked up in time.
+	Hops    []string
+	Unknown bool
+	// Configured is set if a router or an operator has named the hosts.
+	Configured bool
+	// HopSuspension is the key of a suspension that stops the next hops, and MailSuspension that of one for the
+	// application, sender, login or domain.
+	HopSuspension, MailSuspension string
+}
+
+// Locator returns an entry for each recipient of a message that is pending or being sent. It returns none for a
+// message that is held, or scheduled for later. It is not safe for concurrent use.
+type Locator func(context.Context, *state.Message) []Wait
+
+// errNoLocator means that the node is starting.
+var errNoLocator = errors.New("this node cannot route mail yet")
+
+// newLocator returns a Locator for one scan.
+func (qc *Client) newLocator() (Locator, error) {
+	if qc.o.Locator != nil {
+		if locate := qc.o.Locator(); locate != nil {
+			return locate, nil
+		}
+	}
+	return nil, errNoLocator
+}
+
+// withHops returns a copy of q, which may be nil, that can evaluate its terms about next hops.
+func (qc *Client) withHops(ctx context.Context, q *words.Query) (*words.Query, error) {
+	if !q.HasNextHop() {
+		return q, nil
+	}
+	locate, err := qc.newLocator()
+	if err != nil {
+		return nil, err
+	}
+	var mu sync.Mutex // guards locate
+	bound := *q
+	bound.Hops = func(message any, name string) (recipients []uint32) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, w := range locate(ctx, message.(*state.Message)) {
+			if slices.ContainsFunc(w.Hops, func(hop string) bool { return hopname.Matches(hop, name) }) {
+				recipients = append(recipients, w.Recipient)
+			}
+		}
+		return recipients
+	}
+	return &bound, nil
+}
+
+// withHop is the suffix of the RPC methods whose requests may also have a term about a next hop.
+const withHop = ".hop" + withKey
+
+// Waiting is the mail that waits for delivery, whether it has been tried or not.
+type Waiting struct {
+	// Hops holds the mail for each next hop, by its key.
+	Hops map[string]*HopBacklog `json:"hops"`
+	// Suspensions counts the messages that each suspension stops, by its key. SuspendedDue counts the due messages
+	// whose due recipients are all suspended.
+	Suspensions  map[string]int `json:"suspensions"`
+	SuspendedDue int            `json:"suspended_due"`
+	// Unlocated counts the recipients whose MX hosts are unknown.
+	Unlocated int `json:"unlocated"`
+	// AsOf is the time of the oldest scan used. Missing describes the shards that failed or had no leader.
+	AsOf    time.Time `json:"as_of"`
+	Missing []string  `json:"-"`
+}
+
+// HopBacklog is the mail that waits for one next hop.
+type HopBacklog struct {
+	Messages   int       `json:"messages"`
+	Recipients int       `json:"recipients"`
+	Oldest     time.Time `json:"oldest"`
+	// Domains counts the recipients by domain.
+	Domains    map[string]int `json:"domains"`
+	Configured bool           `json:"configured,omitempty"`
+	// Blocked is set if the next hop is suspended, and some of its mail has no other one.
+	Blocked bool `json:"blocked,omitempty"`
+
+	// last is the message that was counted last.
+	last mail.MessageID
+}
+
+func newWaiting() *Waiting {
+	return &Waiting{Hops: map[string]*HopBacklog{}, Suspensions: map[string]int{}}
+}
+
+// hop returns the entry of a next hop, which has mail that was accepted at the given time.
+func (w *Waiting) hop(key string, accepted time.Time) *HopBacklog {
+	h := w.Hops[key]
+	if h == nil {
+		h = &HopBacklog{Oldest: accepted, Domains: map[string]int{}}
+		w.Hops[key] = h
+	}
+	if accepted.Before(h.Oldest) {
+		h.Oldest = accepted
+	}
+	return h
+}
+
+// addMessage counts a message.
+func (w *Waiting) addMessage(m *state.Message, waits []Wait, now time.Time) {
+	suspensions := map[string]bool{}
+	deliverable := false
+	for _, x := range waits {
+		r := &m.Recipients[x.Recipient]
+		for _, key := range x.Hops {
+			h := w.hop(key, m.At)
+			if h.last != m.Accepted.ID {
+				h.last = m.Accepted.ID
+				h.Messages++
+			}
+			h.Recipients++
+			h.Domains[mail.Fold(r.Address.Domain)]++
+			h.Configured = h.Configured || x.Configured
+			h.Blocked = h.Blocked || x.HopSuspension != ""
+		}
+		if x.Unknown {
+			w.Unlocated++
+		}
+		suspensions[x.HopSuspension] = true
+		suspensions[x.MailSuspension] = true
+		deliverable = deliverable || (x.HopSuspension+x.MailSuspension == "" && !r.Due.After(now))
+	}
+	delete(suspensions, "")
+	for key := range suspensions {
+		w.Suspensions[key]++
+	}
+	if len(suspensions) > 0 && !deliverable && State(m, now) == words.Due {
+		w.SuspendedDue++
+	}
+}
+
+// addShard adds the result of a shard, which it does not modify.
+func (w *Waiting) addShard(shard *Waiting) {
+	for key, x := range shard.Hops {
+		h := w.hop(key, x.Oldest)
+		h.Messages += x.Messages
+		h.Recipients += x.Recipients
+		h.Configured = h.Configured || x.Configured
+		h.Blocked = h.Blocked || x.Blocked
+		for domain, n := range x.Domains {
+			h.Domains[domain] += n
+		}
+	}
+	for key, n := range shard.Suspensions {
+		w.Suspensions[key] += n
+	}
+	w.SuspendedDue += shard.SuspendedDue
+	w.Unlocated += shard.Unlocated
+	if w.AsOf.IsZero() || shard.AsOf.Before(w.AsOf) {
+		w.AsOf = shard.AsOf
+	}
+}
+
+// serveWaiting counts the waiting mail in this node's replica.
+func (qc *Client) serveWaiting(ctx context.Context, req countRequest) (*Waiting, error) {
+	return qc.waiting.get(ctx, qc, req.Shard, qc.scanWaiting)
+}
+
+// scanWaiting routes a shard's queued messages, and sums them by next hop and by suspension.
+func (qc *Client) scanWaiting(ctx context.Context, shard uint16) (w *Waiting, err error) {
+	defer func() {
+		if panicked := recover(); panicked != nil { // one message must not crash the node
+			err = fmt.Errorf("routing has failed: %v", panicked)
+		}
+	}()
+	locate, err := qc.newLocator()
+	if err != nil {
+		return nil, err
+	}
+	w = newWaiting()
+	w.AsOf = qc.o.Now()
+	err = qc.o.Replicas.View(shard, func(r state.Reader) {
+		state.EachQueued(r, "", func(id mail.MessageID) bool {
+			if m, ok := state.Load(r, id); ok {
+				w.addMessage(m, locate(ctx, m), w.AsOf)
+			}
+			return ctx.Err() == nil
+		})
+	})
+	return w, cmp.Or(err, ctx.Err())
+}
+
+// Waiting returns the mail of all shards that waits for each next hop and each suspension.
+func (qc *Client) Waiting(ctx context.Context) (Waiting, error) {
+	all := newWaiting()
+	shards, err := qc.shards()
+	if err != nil {
+		return *all, err
+	}
+	responses, missing := queryBestEffort(ctx, qc, shards, callWaiting, qc.serveWaiting, func(shard uint16) countRequest { return countRequest{shard} })
+	all.Missing = missing
+	for _, shard := range responses {
+		if shard != nil {
+			all.addShard(shard)
+		}
+	}
+	return *all, nil
+}
