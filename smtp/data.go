@@ -232,6 +232,9 @@ func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *wa
 		Treatments: t.actions.List, Application: s.state.app.Event(), Assigned: t.assigned(), Inputs: string(s.acceptedInputs(t, withSubject)),
 		OwnClient: s.IsOwnClient(),
 	}
+	omitted := t.omittedRecipients()
+	submission.Omitted = omitted.listed
+	submission.MoreOmitted = omitted.more
 	submission.Journal, err = s.buildJournalReport(t, &submission, upload, edits)
 	if err != nil {
 		return queue.Submission{}, s.stageFailure(stageJournal, err)

@@ -10,6 +10,7 @@ import (
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/filter"
 	"quorumta/mail"
+	"quorumta/queue/event"
 	"quorumta/smtp"
 )
 
@@ -73,5 +74,28 @@ func TestDiscardsAreReportedOnceAcknowledged(t *testing.T) {
 		}
 		got = nil
 		mu.Unlock()
+	}
+}
+
+func TestMessageRecordsItsRejectedAndDiscardedRecipients(t *testing.T) {
+	h := open(t, func(o *smtp.Options) {
+		o.Policy.Content = smtp.ContentRules{{Name: "junk", If: contentCondition(t, o.Policy.Env, `rcpt.local == "late"`), Own: true, Do: policy.Discard}}
+	})
+	c := h.dial()
+	c.expectReply("220")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<anna@old.example>", "550")
+	c.command("RCPT TO:<anna@old.example>", "550")
+	c.command("RCPT TO:<bob@example.org>", "250")
+	c.command("RCPT TO:<late@example.org>", "250")
+	c.command("DATA", "354")
+	m, _ := h.message(queueIDOf(c.command("x\r\n.", "250")))
+	got := m.Accepted.Omitted
+	if len(got) != 2 || got[0].Address != "anna@old.example" || !strings.HasPrefix(got[0].Reply, "550") || got[1] != (event.Omitted{Address: "late@example.org", Rule: "junk"}) {
+		t.Errorf("Omitted = %+v, want one rejection and one discard", got)
+	}
+	if m, _ := h.message(c.send("x\r\n")); m.Accepted.Omitted != nil {
+		t.Errorf("the next message has Omitted = %+v", m.Accepted.Omitted)
 	}
 }

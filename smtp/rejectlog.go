@@ -45,6 +45,9 @@ func (p *port) reportRejection(c *wire.Conn, rejected wire.Refusal) {
 	s := p.sessionOf(c)
 	r := p.describeRejection(c, rejected)
 	r.Service = s.failedService(&r)
+	if s.tx != nil {
+		s.tx.noteRejection(&r)
+	}
 	s.recordRefusal(&r)
 	s.state.rejectedByLimit = false
 	p.server.o.Refused(r)

@@ -99,6 +99,7 @@ type transaction struct {
 	returnPathID mail.MessageID
 	recorded     recording
 	discards     discardList
+	rejected     omittedList
 
 	trace    *transactionSpan // nil until the header has been read
 	accepted bool

@@ -228,6 +228,7 @@ func acceptanceDetails(e *event.Accepted) *api.Acceptance {
 		Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login,
 		Rules: event.RuleNames(e.Rules), ResentOf: e.Resent.Of, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
 		DeliverBy: optionalTime(e.Envelope.DeliverBy.At), Return: e.Envelope.DeliverBy.Return,
+		Omitted: toAPIOmitted(e.Omitted), MoreOmitted: int(e.MoreOmitted),
 	}
 	for _, edit := range e.Header {
 		b.Header = append(b.Header, edit.Lines()...)

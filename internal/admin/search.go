@@ -75,6 +75,7 @@ func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api
 		out.Messages = append(out.Messages, api.Found{
 			ID: m.ID, At: api.Time{Time: m.At}, State: m.State, From: m.From, Subject: m.Subject, To: m.To, Recipients: m.Recipients,
 			Host: m.Host, Reply: m.Reply, Replied: optionalTime(m.Replied), Next: optionalTime(m.Next), Tags: m.Tags, Queued: m.Queued, Owner: m.Owner,
+			Omitted: toAPIOmitted(m.Omitted), MoreOmitted: m.MoreOmitted,
 			MayBeDelivered: m.MayBeDelivered, Edited: m.Edited, Resent: m.Resent, Dismissed: m.Dismissed,
 		})
 	}

@@ -49,6 +49,9 @@ type Submission struct {
 	Assigned mail.Application
 	// OwnClient is event.Accepted.OwnClient, recorded if the format version allows it.
 	OwnClient bool
+	// Omitted and MoreOmitted are as in event.Accepted, and recorded if the format version allows it.
+	Omitted     []event.Omitted
+	MoreOmitted uint32
 }
 
 // buildAccepted returns the Accepted event for the upload. Without a release time, the message is due at the
@@ -75,6 +78,8 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 	a.Resent = s.Resent
 	a.Assigned = s.Assigned
 	a.OwnClient = s.OwnClient
+	a.Omitted = s.Omitted
+	a.MoreOmitted = s.MoreOmitted
 	if u.intake.o.Level() >= event.RetainedContentVersion {
 		a.Keep = u.intake.o.KeepContent
 		a.Inputs = s.Inputs

@@ -39,6 +39,9 @@ type Found struct {
 	// Resent is set if an operator has resent the message, and Dismissed if one has dismissed it as a dead letter.
 	Resent    bool `json:"resent,omitempty"`
 	Dismissed bool `json:"dismissed,omitempty"`
+	// Omitted lists a few recipients that were rejected or discarded, and MoreOmitted counts the others.
+	Omitted     []event.Omitted `json:"omitted,omitempty"`
+	MoreOmitted int             `json:"more_omitted,omitempty"`
 	// Tags are the tags set by the submitting application.
 	Tags map[string]string `json:"tags,omitempty"`
 }
@@ -160,6 +163,9 @@ func (m *message) result(q words.Query, selected selection, now time.Time) Found
 	s := m.status(selected, now)
 	f.State = s.name
 	f.Next = s.next
+	omitted := m.accepted.Omitted
+	f.Omitted = omitted[:min(len(omitted), maxTo)]
+	f.MoreOmitted = len(omitted) - len(f.Omitted) + int(m.accepted.MoreOmitted)
 	f.Queued = m.isQueuedFor(q)
 	_, f.MayBeDelivered = m.filter(s.cause, func(n int) bool { return m.recipients[n].mayBeDelivered() })
 	f.Edited = slices.ContainsFunc(m.recipients, func(p recipient) bool { return p.edited })
@@ -182,6 +188,7 @@ func (m *message) result(q words.Query, selected selection, now time.Time) Found
 			f.Reply = last.Reply.String()
 		}
 	}
+	f.Reply = m.explainDiscard(f.Reply, q, s)
 	for _, wanted := range []bool{true, false} {
 		for i := range m.recipients {
 			if len(f.To) == maxTo {

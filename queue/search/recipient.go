@@ -94,6 +94,8 @@ type recipient struct {
 	original, replaced bool
 	// parent is 1 plus the index of the recipient that this one replaced, or 0 for none.
 	parent uint32
+	// droppedBy is the router that has put no other recipient in its place, if any.
+	droppedBy string
 	// tries counts its attempts, and last is 1 plus the index of the latest one in message.attempts.
 	tries, last int
 	lastError   event.ErrorKind
@@ -174,6 +176,9 @@ func (m *message) apply(r state.Record) {
 			m.recipients[e.Recipient].last = len(m.attempts)
 		}
 	case *event.Expanded:
+		if e.Nobody {
+			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.droppedBy = e.Router })
+		}
 		if !e.More {
 			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.phase = state.Expanded })
 		}

@@ -223,6 +223,9 @@ func printMessageHistory(s console.Streams, id mail.MessageID, show *api.Show, n
 	if len(show.History) > 0 && show.History[0].Acceptance != nil && show.History[0].Subject != "" {
 		fmt.Fprintln(s.Out, "subject:", console.OneLine(show.History[0].Subject))
 	}
+	if len(show.History) > 0 && show.History[0].Acceptance != nil {
+		printOmitted(s.Out, show.History[0].Acceptance)
+	}
 	printOperatorNotes(s.Out, show)
 	printNotification(s, show)
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)

@@ -73,6 +73,9 @@ type Found struct {
 	Dismissed bool `json:"dismissed,omitempty"`
 	// Owner is the application that the message belongs to.
 	Owner string `json:"owner,omitempty"`
+	// Omitted lists up to three recipients that were rejected or discarded, and MoreOmitted counts the others.
+	Omitted     []OmittedRecipient `json:"omitted,omitempty"`
+	MoreOmitted int                `json:"more_omitted,omitempty"`
 	// Tags are those that the sending application attached.
 	Tags map[string]string `json:"tags,omitempty"`
 }

@@ -397,6 +397,10 @@ type Acceptance struct {
 	HeaderID string   `json:"header_id,omitempty"`
 	Subject  string   `json:"subject,omitempty"`
 
+	// Omitted lists the first recipients that were rejected or discarded, and MoreOmitted counts the others.
+	Omitted     []OmittedRecipient `json:"omitted,omitempty"`
+	MoreOmitted int                `json:"more_omitted,omitempty"`
+
 	// Client, Helo, Protocol and Login identify the submitting client.
 	Client   string `json:"client,omitempty"`
 	Helo     string `json:"helo,omitempty"`

@@ -44,7 +44,7 @@ type Recipient struct {
 	State        State
 	// Note says what operators have done to it.
 	Note string
-	// Security describes the TLS and the DKIM signatures of its delivery.
+	// Security describes the TLS and the DKIM signatures of its delivery, or why it was not queued.
 	Security []Line
 }
 
@@ -84,6 +84,7 @@ func MessageOf(c Clock, id mail.MessageID, show *api.Show, expandRepeats bool) M
 	}
 	if b := acceptedEvent(id, show); b != nil {
 		m.Subject, m.Owner, m.Facts = b.Subject, b.Owner, messageFacts(id, b)
+		m.addOmitted(b.Acceptance)
 	}
 	m.StatusSummary = customerSummary(c, id, show, f)
 	return m

@@ -265,6 +265,9 @@ func foundRow(c Clock, m *api.Found) SearchRow {
 	if r.Addresses = Of(from, " to ", recipients); m.Owner != "" {
 		r.Addresses = Of(r.Addresses, " · ", Untrusted(m.Owner))
 	}
+	if note := omittedNote(m.Omitted, m.MoreOmitted); note != nil {
+		r.Addresses = Of(r.Addresses, " · ", note)
+	}
 	if m.Reply != "" {
 		r.Last = Of(replyText("", m.Reply))
 		if m.Host != "" {

@@ -25,6 +25,7 @@ func customerSummary(c Clock, id mail.MessageID, show *api.Show, f *recipientSta
 			fmt.Fprintf(&b, "from %s ", Visible(e.From))
 		}
 		fmt.Fprintf(&b, "%s.\n\n", c.fullDate(e.At))
+		writeOmitted(&b, e.Acceptance)
 	}
 	s := newSummary(c, show, f)
 	for _, written := range s.addresses[:min(len(s.addresses), maxSummarized)] {

@@ -1,0 +1,28 @@
+package search
+
+import (
+	"testing"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/search/words"
+	"quorumta/queue/state"
+)
+
+func TestResultNamesTheRouterThatDiscardedTheMail(t *testing.T) {
+	accepted := &event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: "ann", Domain: "b.example"}}}}}
+	delivered := func(text string) event.Event {
+		return &event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Router: "staging", Reply: mail.Reply{Code: 250, Enhanced: "2.0.0", Text: text}}}
+	}
+	for want, outcome := range map[string]event.Event{
+		"discarded by the router aliases":      &event.Expanded{Router: "aliases", Nobody: true},
+		"250 2.0.0 discarded (router staging)": delivered("discarded"),
+		"250 2.0.0 Ok":                         delivered("Ok"),
+	} {
+		m, _ := summarize([]state.Record{{Event: accepted}, {Event: outcome}})
+		if got := m.result(words.Query{}, nil, time.Time{}).Reply; got != want {
+			t.Errorf("Reply = %q, want %q", got, want)
+		}
+	}
+}
