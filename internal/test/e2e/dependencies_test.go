@@ -197,7 +197,7 @@ func TestNodeWithFailingServicesIsNotReady(t *testing.T) {
 	var nodes []*nodeServices
 	for _, n := range c.Nodes {
 		nodes = append(nodes, startServices(t, n))
-		must(t, "check", "--config", n.Config)
+		must(t, "check", "--force", "--config", n.Config) // no rule needs the results of the filters
 	}
 	if err := c.Start(t.Context()); err != nil {
 		t.Fatal(err)
