@@ -69,8 +69,8 @@ func (n *node) wire() error {
 		Level:         n.formatVersion,
 		Keys:          n.cluster.Keys(),
 		Tell:          n.logOutput.Recorder(),
-		Folded: func(shard uint16, index uint64, records []state.Record) {
-			n.records.Stats.OnApplied(shard, index, records)
+		Folded: func(shard uint16, index uint64, records []state.Record, changes []state.Change) {
+			n.records.Stats.OnApplied(shard, index, records, changes)
 			n.pushes.Folded(records)
 		},
 		Log:    n.log,

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"quorumta/cluster"
@@ -42,12 +43,17 @@ func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) [
 	results := s.applier.Apply(rows, rows, e.Index, e.Term, entry)
 	rows.End()
 	records := s.publish(e.Term, entry.Groups, results)
-	records = s.loadTimeline(view).Records(records)
+	timeline := s.loadTimeline(view)
+	records = timeline.Records(records)
 	if s.q.o.Tell != nil && len(records) > 0 {
 		s.notify(e.Term, records)
 	}
 	if s.q.o.Folded != nil && len(records) > 0 {
-		s.q.o.Folded(s.id, e.Index, records)
+		changes := slices.Clone(s.applier.Changes())
+		for i := range changes {
+			changes[i].At = timeline.Wall(changes[i].At)
+		}
+		s.q.o.Folded(s.id, e.Index, records, changes)
 	}
 	return clusterResults(results)
 }

@@ -111,9 +111,9 @@ type Options struct {
 	// they completed. After a leader crashes, its successor reports the last entries, possibly a second time.
 	// Tell must not block. It may retain the records, which are shared and read-only.
 	Tell func(records []state.Record, ended []mail.MessageID)
-	// Folded, if set, receives the records of every entry that is applied to a local replica. Entries may be
-	// repeated after a restart. The rules for Tell apply.
-	Folded func(shard uint16, index uint64, records []state.Record)
+	// Folded, if set, receives the records of every entry that is applied to a local replica, and its changes to the
+	// counts of mail. Entries may be repeated after a restart. The rules for Tell apply.
+	Folded func(shard uint16, index uint64, records []state.Record, changes []state.Change)
 	// A nil Log means slog.Default. A nil Tracer or Meter records nothing.
 	Log    *slog.Logger
 	Tracer trace.Tracer

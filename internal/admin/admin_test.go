@@ -88,11 +88,11 @@ func openNode(t *testing.T, withRecords bool) *testNode {
 	}
 	h := &testNode{node: node, drained: make(chan struct{}, 1), socket: filepath.Join(t.TempDir(), "admin.sock")}
 	var keepContent time.Duration
-	var folded func(uint16, uint64, []state.Record)
+	var folded func(uint16, uint64, []state.Record, []state.Change)
 	if withRecords {
 		keepContent = time.Hour
-		folded = func(shard uint16, index uint64, records []state.Record) {
-			h.server.records.Stats.OnApplied(shard, index, records)
+		folded = func(shard uint16, index uint64, records []state.Record, changes []state.Change) {
+			h.server.records.Stats.OnApplied(shard, index, records, changes)
 		}
 	}
 	h.queue = queue.New(node, queue.Options{Log: log, History: time.Hour, IndexDir: t.TempDir(), KeepContent: keepContent, KeepUndelivered: time.Hour, Folded: folded})

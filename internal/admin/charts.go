@@ -65,7 +65,7 @@ func toAPIChart(series stats.Series, span stats.Span) *api.Chart {
 		r := &series.Rows[i]
 		p := api.Point{At: api.Time{Time: series.Since.Add(time.Duration(i) * span.Step)}, Counts: countsOf(r)}
 		if r[stats.Sampled] > 0 {
-			p.Queue = &r[stats.Queue]
+			p.Queue = new(uint64(r[stats.Queue]))
 		}
 		out.Points = append(out.Points, p)
 		total.Add(r)
@@ -103,8 +103,9 @@ func countsOf(r *stats.Row) api.Counts {
 		return api.Counts{}
 	}
 	return api.Counts{
-		Messages: r[stats.Messages], Recipients: r[stats.Recipients], Bytes: r[stats.Bytes], Delivered: r[stats.Delivered], Deferred: r[stats.Deferred],
-		Failed: r[stats.Failed], Refused: r[stats.Refused], Bounces: r[stats.Bounces], Complaints: r[stats.Complaints],
+		Messages: uint64(r[stats.Messages]), Recipients: uint64(r[stats.Recipients]), Bytes: uint64(r[stats.Bytes]),
+		Delivered: uint64(r[stats.Delivered]), Deferred: uint64(r[stats.Deferred]), Failed: uint64(r[stats.Failed]),
+		Refused: uint64(r[stats.Refused]), Bounces: uint64(r[stats.Bounces]), Complaints: uint64(r[stats.Complaints]),
 		MedianMS: r.Percentile(0.5).Milliseconds(), P95MS: r.Percentile(0.95).Milliseconds(),
 	}
 }
@@ -115,6 +116,7 @@ var sortKeys = map[string]func(*api.Counts) uint64{
 	"recipients": func(c *api.Counts) uint64 { return cmp.Or(c.Recipients, c.Delivered+c.Failed) },
 	"messages":   func(c *api.Counts) uint64 { return c.Messages },
 	"bytes":      func(c *api.Counts) uint64 { return c.Bytes },
+	"delivered":  func(c *api.Counts) uint64 { return c.Delivered },
 	"refused":    func(c *api.Counts) uint64 { return c.Refused },
 	"deferred":   func(c *api.Counts) uint64 { return c.Deferred },
 	"failed":     func(c *api.Counts) uint64 { return c.Failed },
@@ -139,7 +141,7 @@ func (s *Server) rank(ctx context.Context, q *api.TopRequest, visible func(name 
 	case !ok || kind == stats.All:
 		return nil, invalid("cannot group by %q; use application, login, client, sender, app, domain or host", q.By)
 	case order == nil:
-		return nil, invalid("cannot sort by %q; use recipients, messages, bytes, refused, deferred, failed, bounces, complaints or time", q.Order)
+		return nil, invalid("cannot sort by %q; use recipients, messages, bytes, delivered, refused, deferred, failed, bounces, complaints or time", q.Order)
 	case q.Limit < 0 || q.Limit > maxLimit:
 		return nil, invalid("the limit must be between 1 and %d", maxLimit)
 	}

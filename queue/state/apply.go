@@ -41,6 +41,9 @@ type Applier struct{ f applier }
 // Completed returns the messages that the last entry completed. The slice is valid until the next Apply.
 func (a *Applier) Completed() []mail.MessageID { return a.f.completed }
 
+// Changes returns the last entry's changes to the counts of mail. The slice is valid until the next Apply.
+func (a *Applier) Changes() []Change { return a.f.changes }
+
 // Apply applies an entry like the function Apply, except that the Writer must not retain keys or values.
 func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
 	f := &a.f
@@ -51,6 +54,8 @@ func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) [
 	f.shard = shard{}
 	f.appEventPosition = appEventPosition{index: index}
 	f.completed = f.completed[:0]
+	clear(f.changes)
+	f.changes = f.changes[:0]
 	if row, ok := r.Get(f.key.Shard()); ok {
 		mustRead(f.key.Shard(), codec.Get(&f.in, row, &f.shard, describeShard))
 	}
@@ -100,8 +105,9 @@ type applier struct {
 
 	// These fields hold reusable lists.
 	inFlight []uint32
-	// completed lists the messages that the entry has completed.
+	// completed lists the messages that the entry has completed, and changes its changes to the counts of mail.
 	completed []mail.MessageID
+	changes   []Change
 }
 
 // applyGroup checks a group's term and timestamp, applies it, and returns the result.

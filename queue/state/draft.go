@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/system/totals"
 	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/event/codec"
@@ -38,8 +37,8 @@ type draft struct {
 	failed []uint32
 	// removed is set if the group removes the message, whose content is then never retained.
 	removed bool
-	// totals is the change to the daily totals. copyTotals is that of the blind copies, which count as the relay's mail.
-	totals, copyTotals totals.Counts
+	// changes lists the group's changes to the counts of mail.
+	changes []Change
 }
 
 // loadDraft returns a draft of a queued message, or false if the message is not queued.
@@ -75,7 +74,8 @@ func (ap *applier) newDraft(id mail.MessageID, at time.Time) *draft {
 func (d *draft) reset() {
 	clear(d.claims)
 	clear(d.records)
-	*d = draft{claims: d.claims[:0], records: d.records[:0]}
+	clear(d.changes)
+	*d = draft{claims: d.claims[:0], records: d.records[:0], changes: d.changes[:0]}
 }
 
 // accept validates an Accepted event and returns the draft of the new message.
@@ -111,6 +111,7 @@ func (ap *applier) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 	if ap.shard.suspends(0) {
 		d.st.exemptEra = ap.shard.era
 	}
+	d.count(Change{Messages: 1})
 	d.st.roster.Reserve(len(a.Envelope.Recipients))
 	for i := range a.Envelope.Recipients {
 		d.addRecipient(Recipient{Recipient: mail.Recipient{Copy: a.Envelope.Recipients[i].Copy}, Due: timeOrDefault(a.Due, at)})

@@ -45,7 +45,7 @@ func (d *draft) applyPolicyHolds(list []event.PolicyAction) {
 func (d *draft) hold(e *event.Held) Result {
 	if len(e.Recipients) > 0 {
 		hold := &Hold{By: e.By, Why: e.Why}
-		return d.updateRecipients(e.Recipients, canBeHeld, func(r *Recipient) { d.holdRecipient(r, hold) })
+		return d.updateRecipients(e.Recipients, canBeHeld, func(_ uint32, r *Recipient) { d.holdRecipient(r, hold) })
 	}
 	if d.st.held || d.st.roster.Summarize().Open == 0 {
 		return Stale
@@ -85,7 +85,7 @@ func (d *draft) release(e *event.Released) Result {
 		d.distributeHold()
 	}
 	if len(e.Recipients) > 0 || e.Exempt {
-		return d.updateRecipients(e.Recipients, hasOwnHold, releaseRecipient)
+		return d.updateRecipients(e.Recipients, hasOwnHold, func(_ uint32, r *Recipient) { releaseRecipient(r) })
 	}
 	result := Stale
 	if d.st.held {

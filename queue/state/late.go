@@ -100,6 +100,7 @@ func (ap *applier) applyLateDeliveries(g event.Group, at time.Time) Result {
 	}
 	d := h.draft
 	copies := copyMarks(h.records)
+	hosts := lastHosts(h.records)
 	var late []event.Event
 	var reports []*event.Accepted
 	var effects groupEffects
@@ -116,8 +117,8 @@ func (ap *applier) applyLateDeliveries(g event.Group, at time.Time) Result {
 		for _, n := range e.Recipients {
 			if phase, ok := stopped[n]; ok && int(n) < len(copies) {
 				delete(stopped, n)
-				d.uncount(phase, copies[n])
-				d.totalsFor(copies[n]).Delivered++
+				d.uncount(n, &Recipient{Recipient: mail.Recipient{Copy: copies[n]}, Phase: phase, Host: hosts[n]})
+				d.count(Change{Recipient: n, Copy: copies[n], Host: e.Attempt.Host, Delivered: 1})
 				late = append(late, e)
 			}
 		}

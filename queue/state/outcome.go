@@ -53,7 +53,7 @@ func (d *draft) apply(e event.Event) Result {
 
 // updateRecipients calls change for each listed recipient that satisfies applies. It returns Stale if none
 // does.
-func (d *draft) updateRecipients(list []uint32, applies func(*Recipient) bool, change func(*Recipient)) Result {
+func (d *draft) updateRecipients(list []uint32, applies func(*Recipient) bool, change func(n uint32, r *Recipient)) Result {
 	if len(list) == 0 {
 		return Malformed
 	}
@@ -64,7 +64,7 @@ func (d *draft) updateRecipients(list []uint32, applies func(*Recipient) bool, c
 			return Malformed
 		}
 		if applies(r) {
-			change(r)
+			change(n, r)
 			result = Applied
 		}
 	}
@@ -112,7 +112,7 @@ func (d *draft) returnToPending(e *event.Returned) Result {
 	if e.Number == 0 || e.Late {
 		return Malformed
 	}
-	return d.updateRecipients(e.Recipients, inAttempt(e.Number), func(r *Recipient) { r.Requeue(timeOrDefault(e.Due, d.at)) })
+	return d.updateRecipients(e.Recipients, inAttempt(e.Number), func(_ uint32, r *Recipient) { r.Requeue(timeOrDefault(e.Due, d.at)) })
 }
 
 // markInDoubt applies a Doubted event: the attempt's recipients become pending again, and the message is held
@@ -121,7 +121,7 @@ func (d *draft) markInDoubt(e *event.Doubted) Result {
 	if e.Number == 0 {
 		return Malformed
 	}
-	result := d.updateRecipients(e.Recipients, inAttempt(e.Number), func(r *Recipient) {
+	result := d.updateRecipients(e.Recipients, inAttempt(e.Number), func(_ uint32, r *Recipient) {
 		r.Requeue(timeOrDefault(e.Due, d.at))
 		r.Doubts++
 	})
@@ -144,16 +144,16 @@ func (d *draft) deliver(e *event.Delivered) Result {
 		stopped := r.Phase == Removed || r.Phase == Bounced
 		return number <= r.Attempt && (r.Phase.IsQueued() || (stopped && e.Prevails))
 	}
-	return d.updateRecipients(e.Recipients, claimed, func(r *Recipient) {
-		d.uncount(r.Phase, r.Copy)
-		d.complete(r, Delivered)
+	return d.updateRecipients(e.Recipients, claimed, func(n uint32, r *Recipient) {
+		d.uncount(n, r)
 		r.RecordAttempt(e.Attempt, event.ErrorNone)
+		d.complete(n, r, Delivered)
 	})
 }
 
 // postpone applies a Deferred event. If it has no error, the retry schedule does not advance.
 func (d *draft) postpone(e *event.Deferred) Result {
-	return d.updateRecipients(e.Recipients, inAttempt(e.Attempt.Number), func(r *Recipient) {
+	return d.updateRecipients(e.Recipients, inAttempt(e.Attempt.Number), func(_ uint32, r *Recipient) {
 		r.Requeue(timeOrDefault(e.Due, d.at))
 		if e.Error == event.ErrorNone {
 			return
@@ -167,16 +167,16 @@ func (d *draft) postpone(e *event.Deferred) Result {
 
 // failRecipients completes an attempt's recipients as Failed or Expired.
 func (d *draft) failRecipients(list []uint32, phase Phase, a event.Attempt, kind event.ErrorKind) Result {
-	return d.updateRecipients(list, inAttempt(a.Number), func(r *Recipient) {
-		d.complete(r, phase)
+	return d.updateRecipients(list, inAttempt(a.Number), func(n uint32, r *Recipient) {
 		r.RecordAttempt(a, kind)
+		d.complete(n, r, phase)
 	})
 }
 
 // warn records a delay warning for the queued recipients that have had the previous one.
 func (d *draft) warn(e *event.Warned) Result {
 	next := func(r *Recipient) bool { return r.Phase.IsQueued() && r.Warned+1 == e.Step }
-	return d.updateRecipients(e.Recipients, next, func(r *Recipient) { r.Warned = e.Step })
+	return d.updateRecipients(e.Recipients, next, func(_ uint32, r *Recipient) { r.Warned = e.Step })
 }
 
 // expand adds the recipients that a pending recipient expands to, and completes it unless more follow.
@@ -190,11 +190,10 @@ func (d *draft) expand(e *event.Expanded) Result {
 	}
 	r.Expansion = &roster.Expansion{Router: e.Router, Handling: e.Handling}
 	if !e.More {
-		d.complete(r, Expanded)
+		d.complete(e.Recipient, r, Expanded)
 	}
 	if e.Nobody { // nothing replaces the recipient, so it counts as removed
-		d.totalsFor(r.Copy).Accepted++
-		d.totalsFor(r.Copy).Removed++
+		d.count(Change{Recipient: e.Recipient, Copy: r.Copy, Accepted: 1, Removed: 1})
 	}
 	reroute := r.Reroute // adding recipients invalidates r
 	for _, into := range e.Into {
@@ -222,7 +221,7 @@ func (d *draft) edit(e *event.Edited) Result {
 		case !r.Phase.IsQueued():
 			return Stale
 		}
-		d.complete(r, Removed)
+		d.complete(n, r, Removed)
 	}
 	var added Recipient // replacements inherit the hold and the route of the recipient that they replace
 	for i := range e.Add {
@@ -239,7 +238,7 @@ func (d *draft) edit(e *event.Edited) Result {
 				return Stale
 			}
 			added = Recipient{Phase: r.Phase, Hold: r.Hold, Reroute: r.Reroute}
-			d.complete(r, Expanded)
+			d.complete(a.Instead-1, r, Expanded)
 		}
 		added.Recipient = a.Recipient
 		added.Due = d.at
@@ -261,7 +260,7 @@ func (d *draft) resume() Result {
 // retry makes the pending recipients due. A held message stays held.
 func (d *draft) retry(e *event.Retried) Result {
 	if len(e.Recipients) > 0 {
-		return d.updateRecipients(e.Recipients, inAttempt(0), func(r *Recipient) { r.Due = timeOrDefault(e.Due, d.at) })
+		return d.updateRecipients(e.Recipients, inAttempt(0), func(_ uint32, r *Recipient) { r.Due = timeOrDefault(e.Due, d.at) })
 	}
 	result := Stale
 	d.st.roster.All(func(_ uint32, r *Recipient) {
@@ -281,7 +280,7 @@ func (d *draft) bounce(e *event.Bounced) Result {
 	if len(e.Recipients) == 0 {
 		return d.closeAll(Bounced)
 	}
-	return d.updateRecipients(e.Recipients, isQueued, func(r *Recipient) { d.complete(r, Bounced) })
+	return d.updateRecipients(e.Recipients, isQueued, func(n uint32, r *Recipient) { d.complete(n, r, Bounced) })
 }
 
 // closeAll completes all queued recipients as Removed or Bounced.
@@ -289,9 +288,9 @@ func (d *draft) closeAll(phase Phase) Result {
 	d.st.keep = d.st.keep && phase != Removed
 	d.removed = phase == Removed
 	result := Stale
-	d.st.roster.All(func(_ uint32, r *Recipient) {
+	d.st.roster.All(func(n uint32, r *Recipient) {
 		if r.Phase.IsQueued() {
-			d.complete(r, phase)
+			d.complete(n, r, phase)
 			result = Applied
 		}
 	})

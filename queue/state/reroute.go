@@ -24,7 +24,7 @@ func (d *draft) reroute(e *event.Rerouted) Result {
 	}
 	d.st.reroutes++
 	route := newReroute(e.Hosts)
-	return d.updateRecipients(e.Recipients, isQueued, func(r *Recipient) { r.Reroute = route })
+	return d.updateRecipients(e.Recipients, isQueued, func(_ uint32, r *Recipient) { r.Reroute = route })
 }
 
 // newReroute returns the override for a list of hosts, or nil if it is empty.

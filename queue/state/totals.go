@@ -10,8 +10,7 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// A shard keeps daily totals from the first entry that has Entry.Wall. They count the changes of a recipient's phase
-// rather than events, so a repeated or late outcome counts once.
+// A shard keeps daily totals from the first entry that has Entry.Wall. They are sums of Changes.
 
 // totalsHeader is the part of the shard's row that describes its daily totals.
 type totalsHeader struct {
@@ -74,85 +73,29 @@ type openTotals struct {
 	row totalsRow
 }
 
-// totalsFor returns the change to the totals that counts a blind copy, or any other recipient.
-func (d *draft) totalsFor(isCopy bool) *totals.Counts {
-	if isCopy {
-		return &d.copyTotals
-	}
-	return &d.totals
-}
-
-// addRecipient adds a recipient to the message and counts it.
-func (d *draft) addRecipient(r Recipient) {
-	d.st.roster.Add(r)
-	d.totalsFor(r.Copy).Accepted++
-}
-
-// complete gives a queued recipient its final phase and counts it.
-func (d *draft) complete(r *Recipient, phase Phase) {
-	r.Close(phase)
-	counts := d.totalsFor(r.Copy)
-	switch phase {
-	case Delivered:
-		counts.Delivered++
-	case Removed:
-		counts.Removed++
-	case Expanded: // its replacements are counted instead
-		counts.Accepted--
-	default:
-		counts.Failed++
-	}
-}
-
-// uncount takes back the removal or the bounce of a recipient. It ignores other phases.
-func (d *draft) uncount(phase Phase, isCopy bool) {
-	switch phase {
-	case Removed:
-		d.totalsFor(isCopy).Removed--
-	case Bounced:
-		d.totalsFor(isCopy).Failed--
-	}
-}
-
-// uncountWithdrawn takes the removed recipients of a withdrawn message out of the totals, because its client got a
-// temporary failure. The message itself still counts if any recipient had completed before.
-func (d *draft) uncountWithdrawn() {
-	var recipients int64
-	d.st.roster.All(func(_ uint32, r *Recipient) {
-		if r.Phase != Expanded {
-			recipients++
-		}
-	})
-	if d.totals.Removed+d.copyTotals.Removed == recipients {
-		d.totals.Messages--
-	}
-	for _, counts := range []*totals.Counts{&d.totals, &d.copyTotals} {
-		counts.Accepted -= counts.Removed
-		counts.Removed = 0
-	}
-}
-
-// updateTotals adds a draft's changes to the daily totals. It must be called before the status is written.
+// updateTotals adds a draft's changes to those of the entry and to the daily totals. It must be called before the
+// status is written.
 func (ap *applier) updateTotals(d *draft) {
+	ap.changes = append(ap.changes, d.changes...)
+	own, copies := sumChanges(d.changes)
 	now := timeOrDefault(ap.wall, d.at)
 	header := &ap.shard.totals
 	link := &d.st.totals
 	if d.isNew() && (header.started || !ap.wall.IsZero()) {
-		d.totals.Messages++
 		link.totalsID = ap.assignTotals(keys.DayOf(now), d.accepted.Originator())
 		link.released = now
 		if notBefore := d.accepted.NotBefore(); notBefore.After(now) {
 			link.released = notBefore
 		}
 	}
-	if link.application == 0 || (d.totals == totals.Counts{} && d.copyTotals == totals.Counts{}) || !ap.loadTotals(link.totalsID) {
+	if link.application == 0 || (own == totals.Counts{} && copies == totals.Counts{}) || !ap.loadTotals(link.totalsID) {
 		return
 	}
 	row := &ap.totals.row
-	row.Counts = row.Plus(d.totals.WithLatency(now.Sub(link.released)))
-	if d.copyTotals != (totals.Counts{}) {
+	row.Counts = row.Plus(own.WithLatency(now.Sub(link.released)))
+	if copies != (totals.Counts{}) {
 		ap.assignTotals(link.day, mail.RelayApplication()) // row is now the relay's
-		row.Counts = row.Plus(d.copyTotals.WithLatency(now.Sub(link.released)))
+		row.Counts = row.Plus(copies.WithLatency(now.Sub(link.released)))
 	}
 	header.First = timeOrDefault(header.First, now)
 	header.Version++

@@ -16,7 +16,7 @@ type Top struct {
 	console.Target
 	By    string `help:"Group by sender (envelope address), application (the name from a rule or API key, or else the login or client), login (authenticated user), client (IP address), api-key (also app; only mail from the HTTP API), domain (of the recipient) or host (next hop)." enum:"sender,application,login,client,api-key,app,domain,host" default:"sender"`
 	Last  string `help:"Period to report on: the last hour, day or week." enum:"hour,day,week" default:"hour"`
-	Order string `help:"Rank the rows by this column: recipients, messages, bytes, refused, deferred, failed, bounces, complaints or time (delivery time)." enum:"recipients,messages,bytes,refused,deferred,failed,bounces,complaints,time" default:"recipients"`
+	Order string `help:"Rank the rows by this column: recipients, messages, bytes, delivered, refused, deferred, failed, bounces, complaints or time (delivery time)." enum:"recipients,messages,bytes,delivered,refused,deferred,failed,bounces,complaints,time" default:"recipients"`
 	Limit int    `help:"Maximum number of rows." default:"20"`
 }
 

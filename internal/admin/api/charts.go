@@ -43,12 +43,12 @@ type Point struct {
 
 // Counts holds the mail statistics of one period.
 type Counts struct {
-	// Messages, Recipients and Bytes count accepted mail.
+	// Messages, Recipients and Bytes count accepted mail. An alias counts as its members.
 	Messages   uint64 `json:"messages"`
 	Recipients uint64 `json:"recipients"`
 	Bytes      uint64 `json:"bytes"`
 	// Delivered, Deferred and Failed count recipients. Deferred counts every deferral, and Failed includes
-	// expiry.
+	// expiry and an operator's bounce.
 	Delivered uint64 `json:"delivered"`
 	Deferred  uint64 `json:"deferred"`
 	Failed    uint64 `json:"failed"`
@@ -78,8 +78,8 @@ type TopRequest struct {
 	By string `json:"by"`
 	// Last is hour, day or week; "" means day.
 	Last string `json:"last,omitempty"`
-	// Order is recipients, messages, bytes, refused, deferred, failed, bounces, complaints or time; "" means
-	// recipients.
+	// Order is recipients, messages, bytes, delivered, refused, deferred, failed, bounces, complaints or time; ""
+	// means recipients.
 	Order string `json:"order,omitempty"`
 	// Limit is at most 1,000; 0 means 20.
 	Limit int `json:"limit,omitempty"`

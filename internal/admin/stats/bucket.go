@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"math"
 	"math/bits"
 	"slices"
 	"time"
@@ -44,11 +45,11 @@ type Name struct {
 // The columns of a Row. Their indexes are stored on disk.
 const (
 	Messages   = iota // accepted messages
-	Recipients        // accepted recipients
+	Recipients        // accepted recipients; an alias counts as its members
 	Bytes             // accepted bytes
 	Delivered         // recipients
 	Deferred          // recipients, once per deferral
-	Failed            // recipients that were rejected permanently or expired
+	Failed            // recipients that were rejected permanently, expired or were bounced by an operator
 	Refused           // 4xx and 5xx replies to clients
 	Bounces           // bounces received after delivery
 	Complaints
@@ -62,7 +63,14 @@ const (
 const minLatency = 10 * time.Millisecond
 
 // Row holds the counts of one name.
-type Row [numColumns]uint64
+type Row [numColumns]int64
+
+// dropRetractions resets negative counts, which retract mail that was counted before the row's period.
+func (r *Row) dropRetractions() {
+	for i, n := range r {
+		r[i] = max(n, 0)
+	}
+}
 
 // Add adds the counts of other to r. For the queue length it keeps the maximum.
 func (r *Row) Add(other *Row) {
@@ -81,7 +89,7 @@ func latencyColumn(elapsed time.Duration) int {
 // Percentile returns the latency within which the given fraction of deliveries completed, rounded up to its
 // histogram class. It returns 0 if there were no deliveries.
 func (r *Row) Percentile(share float64) time.Duration {
-	var all, seen uint64
+	var all, seen int64
 	for _, n := range r[latencyStart:] {
 		all += n
 	}
@@ -94,7 +102,7 @@ func (r *Row) Percentile(share float64) time.Duration {
 }
 
 // activity returns the total by which names are ranked when there are too many to keep.
-func (r *Row) activity() uint64 {
+func (r *Row) activity() int64 {
 	return r[Recipients] + r[Delivered] + r[Deferred] + r[Failed] + r[Refused] + r[Bounces] + r[Complaints] + r[Queue]
 }
 
@@ -141,7 +149,7 @@ func (bk *bucket) row(n Name) *Row {
 func (bk *bucket) rankedNames(k Kind) []string {
 	type sized struct {
 		text string
-		size uint64
+		size int64
 	}
 	all := make([]sized, 0, len(bk.rows[k]))
 	for text, r := range bk.rows[k] {
@@ -157,7 +165,8 @@ func (bk *bucket) rankedNames(k Kind) []string {
 
 // format is the first byte of a stored bucket. It is followed by weight, index and partial. Each row then has
 // its kind, the length of its name, the name, a bitmap of its nonzero columns, and their values. All these
-// numbers are varints. A CRC-32 of everything before it ends the bucket.
+// numbers are varints. A CRC-32 of everything before it ends the bucket. A negative count is stored as the magnitude
+// in column numColumns+i, which older versions ignore. Only the columns up to Failed can be negative.
 //
 // Older versions reject unknown kinds, so a row of kind Owner is stored as kind All with a name. They copy and
 // sum such rows, and never show them.
@@ -181,20 +190,33 @@ func (bk *bucket) encode(limit int) []byte {
 		}
 		for _, text := range names[:min(len(names), limit)] {
 			b = append(binary.AppendUvarint(append(b, byte(stored)), uint64(len(text))), text...)
-			var present uint64
-			r := bk.rows[k][text]
-			for i, n := range r {
-				present |= min(n, 1) << i
-			}
-			b = binary.AppendUvarint(b, present)
-			for _, n := range r {
-				if n > 0 {
-					b = binary.AppendUvarint(b, n)
-				}
-			}
+			b = bk.rows[k][text].appendTo(b)
 		}
 	}
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
+}
+
+// appendTo appends the bitmap of the row's nonzero columns, and their values.
+func (r *Row) appendTo(b []byte) []byte {
+	var stored [numColumns + Failed + 1]uint64
+	for i, n := range r {
+		if n < 0 {
+			stored[numColumns+i] = uint64(-n)
+		} else {
+			stored[i] = uint64(n)
+		}
+	}
+	var present uint64
+	for i, n := range stored {
+		present |= min(n, 1) << i
+	}
+	b = binary.AppendUvarint(b, present)
+	for _, n := range stored {
+		if n > 0 {
+			b = binary.AppendUvarint(b, n)
+		}
+	}
+	return b
 }
 
 // decode parses a stored bucket, keeping only the rows for which wanted returns true.
@@ -223,8 +245,11 @@ func decode(b []byte, wanted func(k Kind, text []byte) bool) (*bucket, error) {
 		b = b[length:]
 		var r Row
 		for present := next(); present != 0; present &= present - 1 {
-			if i, n := bits.TrailingZeros64(present), next(); i < numColumns {
+			switch i, n := bits.TrailingZeros64(present), int64(next()&math.MaxInt64); {
+			case i < numColumns:
 				r[i] = n
+			case i <= numColumns+Failed:
+				r[i-numColumns] = -n
 			}
 		}
 		if wanted(Kind(k), text) {

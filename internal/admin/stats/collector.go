@@ -66,13 +66,14 @@ func New(o Options) *Collector {
 	return &Collector{o: o, store: s, live: newLive(), started: o.Now(), counter: counter{store: s}, loaded: make(chan struct{}), applied: map[uint16][]entry{}, refused: map[int64]*bucket{}}
 }
 
-// OnApplied queues the records of an applied log entry for counting. They are read later, and are not modified.
-func (c *Collector) OnApplied(shard uint16, index uint64, records []state.Record) {
+// OnApplied queues the records and changes of an applied log entry for counting. They are read later, and are not
+// modified.
+func (c *Collector) OnApplied(shard uint16, index uint64, records []state.Record, changes []state.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.waiting < maxWaiting {
 		c.waiting += len(records)
-		c.applied[shard] = append(c.applied[shard], entry{index, records})
+		c.applied[shard] = append(c.applied[shard], entry{index, records, changes})
 	}
 }
 

@@ -1,6 +1,8 @@
 package stats
 
 import (
+	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -10,10 +12,11 @@ import (
 	"quorumta/queue/state"
 )
 
-// entry holds the records that one entry of a shard's log produced.
+// entry holds the records and changes that one entry of a shard's log produced.
 type entry struct {
 	index   uint64
 	records []state.Record
+	changes []state.Change
 }
 
 // message holds the attributes under which a message's outcomes are counted.
@@ -27,6 +30,9 @@ type message struct {
 	open    int
 	// copies holds the indexes of its blind copies, which count as the relay's mail.
 	copies map[uint32]bool
+	// size is its size in bytes, and envelope the number of recipients with which it was accepted.
+	size     int64
+	envelope int
 }
 
 // Limits on the counter's caches. Messages that are not cached are read from the shard's state.
@@ -60,6 +66,20 @@ type openBucket struct {
 	bucket
 	id      bucketID
 	counted uint64
+	// rival is a copy from another node that has a greater weight, but may only be further along in the log. It is
+	// compared again when this bucket has reached the same entry.
+	rival *bucket
+}
+
+// adoptRival replaces the bucket with its rival if that is more complete, before the entry index is counted.
+func (s *openBucket) adoptRival(index uint64) {
+	if s.rival == nil || index <= s.rival.index {
+		return
+	}
+	if s.rival.weight > s.weight {
+		s.bucket = *s.rival
+	}
+	s.rival = nil
 }
 
 // count counts a shard's entries, ignoring records before minute from. It calls view to read the shard's state
@@ -76,60 +96,90 @@ func (c *counter) count(shard uint16, entries []entry, from int64, view func(fun
 // stops at the first entry about an uncached message and returns the remaining entries.
 func (c *counter) countEntries(shard uint16, entries []entry, from int64, r state.Reader, stop bool) []entry {
 	for i, e := range entries {
-		if stop && !c.allCached(e.records) {
+		if len(c.messages) >= maxMessages || c.recipients > maxRecipients { // never within an entry, which needs them
+			c.messages = nil
+			c.recipients = 0
+		}
+		for j := range e.records {
+			c.cacheMessage(&e.records[j])
+		}
+		if stop && !c.allCached(e) {
 			return entries[i:]
 		}
 		for j := range e.records {
-			record := &e.records[j]
-			if !isCounted(record.Event) || minuteOf(record.At) < from {
-				c.cacheMessage(record)
-				continue
-			}
-			m := c.lookupMessage(record, r)
-			s := c.bucketFor(openKey{shard, minuteOf(record.At)})
-			if s.index < e.index {
-				s.counted, s.index = s.index, e.index
-			}
-			if e.index > s.counted && e.index == s.index {
-				s.weight++
-				c.countRecord(&s.bucket, record, m)
-			}
-			if m.open -= completedRecipients(record.Event); m.open <= 0 {
-				delete(c.messages, record.ID)
+			if record := &e.records[j]; isCounted(record.Event) {
+				if s := c.bucketToUpdate(shard, e.index, record.At, from); s != nil {
+					c.countRecord(s, record, c.lookupMessage(record.ID, r))
+				}
 			}
 		}
+		for j := range e.changes {
+			change := &e.changes[j]
+			if s := c.bucketToUpdate(shard, e.index, change.At, from); s != nil {
+				c.countChange(s, change, c.lookupMessage(change.ID, r))
+			}
+		}
+		c.evictCompleted(e.changes)
 	}
 	return nil
 }
 
-// isCounted reports whether an event contributes to the statistics.
+// bucketToUpdate returns the bucket for a record or change of the entry index, and increases its weight. It returns nil
+// if the bucket already includes that entry, or is before minute from.
+func (c *counter) bucketToUpdate(shard uint16, index uint64, at time.Time, from int64) *bucket {
+	if minuteOf(at) < from {
+		return nil
+	}
+	s := c.bucketFor(openKey{shard, minuteOf(at)})
+	s.adoptRival(index)
+	if s.index < index {
+		s.counted = s.index
+		s.index = index
+	}
+	if index <= s.counted || index != s.index {
+		return nil
+	}
+	s.weight++
+	return &s.bucket
+}
+
+// evictCompleted drops the messages from the cache whose last recipients the changes complete.
+func (c *counter) evictCompleted(changes []state.Change) {
+	for i := range changes {
+		change := &changes[i]
+		if m := c.messages[change.ID]; m != nil {
+			m.open += int(min(change.Accepted, 0) - change.Delivered - change.Failed - change.Removed)
+			if m.open <= 0 {
+				c.recipients -= len(m.domains)
+				delete(c.messages, change.ID)
+			}
+		}
+	}
+}
+
+// isCounted reports whether an event contributes to the statistics although it changes no recipient's outcome.
 func isCounted(e event.Event) bool {
-	switch e := e.(type) {
-	case *event.Accepted, *event.Delivered, *event.Failed, *event.Expired, *event.BounceReceived, *event.ComplaintReceived:
-		return true
-	case *event.Deferred:
-		return e.Error != event.ErrorNone // without an error, the recipient is merely waiting
-	}
-	return false
+	kind := e.Kind()
+	return kind == event.KindBounceReceived || kind == event.KindComplaintReceived || len(deferredRecipients(e)) > 0
 }
 
-// completedRecipients returns the number of recipients that e delivers, fails or expires.
-func completedRecipients(e event.Event) int {
-	switch e := e.(type) {
-	case *event.Delivered:
-		return len(e.Recipients)
-	case *event.Failed:
-		return len(e.Recipients)
-	case *event.Expired:
-		return len(e.Recipients)
+// deferredRecipients returns the recipients that e defers because of an error. Without one, they are merely waiting.
+func deferredRecipients(e event.Event) []uint32 {
+	if deferred, ok := e.(*event.Deferred); ok && deferred.Error != event.ErrorNone {
+		return deferred.Recipients
 	}
-	return 0
+	return nil
 }
 
-// allCached reports whether the records can be counted without reading the shard's state.
-func (c *counter) allCached(records []state.Record) bool {
-	for i := range records {
-		if e := records[i].Event; isCounted(e) && e.Kind() != event.KindAccepted && c.messages[records[i].ID] == nil {
+// allCached reports whether an entry can be counted without reading the shard's state.
+func (c *counter) allCached(e entry) bool {
+	for i := range e.records {
+		if isCounted(e.records[i].Event) && c.messages[e.records[i].ID] == nil {
+			return false
+		}
+	}
+	for i := range e.changes {
+		if c.messages[e.changes[i].ID] == nil {
 			return false
 		}
 	}
@@ -153,90 +203,80 @@ func (c *counter) bucketFor(k openKey) *openBucket {
 	return s
 }
 
-// flush saves the open buckets to the store, and closes those that are old or have been superseded.
+// flush saves the open buckets to the store, and closes those that are old.
 func (c *counter) flush(now int64) {
 	for k, s := range c.open {
 		weight, _ := c.store.weight(s.id)
 		if s.weight > weight {
 			c.store.put(s.id, stored{s.weight, s.encode(maxNamesPerMinute)})
 		}
-		if s.weight < weight || k.minute < now-1 {
+		if s.weight < weight {
+			s.rival = c.store.read(s.id, allRows)
+		}
+		if k.minute < now-1 {
 			delete(c.open, k)
 		}
 	}
 }
 
-// countRecord adds one record of message m to the bucket s.
+// countRecord adds a deferral, bounce or complaint of message m to the bucket s.
 func (c *counter) countRecord(s *bucket, r *state.Record, m *message) {
+	count := func(recipients []uint32, host string, column int) {
+		for _, n := range recipients {
+			c.eachRecipientRow(s, m, n, host, func(row *Row) { row[column]++ })
+		}
+	}
 	switch e := r.Event.(type) {
-	case *event.Accepted:
-		m.eachOriginRow(s, func(row *Row) {
-			row[Messages]++
-			row[Recipients] += uint64(len(m.domains) - len(m.copies))
-			row[Bytes] += uint64(e.Size)
-		})
-		c.addCopies(s, len(m.copies), Recipients)
-		m.eachDomain(func(domain string, recipients int) {
-			row := s.row(Name{Domain, domain})
-			row[Messages]++
-			row[Recipients] += uint64(recipients)
-			row[Bytes] += uint64(e.Size)
-		})
-	case *event.Delivered:
-		c.countOutcome(s, m, e.Recipients, e.Attempt.Host, Delivered, latencyColumn(r.At.Sub(m.released)))
 	case *event.Deferred:
-		c.countOutcome(s, m, e.Recipients, e.Attempt.Host, Deferred)
-	case *event.Failed:
-		c.countOutcome(s, m, e.Recipients, e.Attempt.Host, Failed)
-	case *event.Expired:
-		c.countOutcome(s, m, e.Recipients, e.Attempt.Host, Failed)
+		count(e.Recipients, e.Attempt.Host, Deferred)
 	case *event.BounceReceived:
-		c.countOutcome(s, m, []uint32{e.Recipient}, "", Bounces)
+		count([]uint32{e.Recipient}, "", Bounces)
 	case *event.ComplaintReceived:
 		if len(e.Recipients) == 0 { // the complaint names no recipient
 			m.eachOriginRow(s, func(row *Row) { row[Complaints]++ })
 		}
-		c.countOutcome(s, m, e.Recipients, "", Complaints)
+		count(e.Recipients, "", Complaints)
 	}
 }
 
-// countOutcome adds the recipients to the given columns of the rows for all mail, the message's origin, the
-// host and each recipient's domain.
-func (c *counter) countOutcome(s *bucket, m *message, recipients []uint32, host string, numbers ...int) {
-	add := func(row *Row, n int) {
-		for _, i := range numbers {
-			row[i] += uint64(n)
+// countChange adds a change of message m to the bucket s.
+func (c *counter) countChange(s *bucket, change *state.Change, m *message) {
+	if n := int64(change.Messages); n != 0 {
+		add := func(row *Row) {
+			row[Messages] += n
+			row[Bytes] += n * m.size
 		}
-	}
-	copies := 0
-	for _, n := range recipients {
-		if m.copies[n] {
-			copies++
-		}
-	}
-	if copies < len(recipients) {
-		m.eachOriginRow(s, func(row *Row) { add(row, len(recipients)-copies) })
-	}
-	c.addCopies(s, copies, numbers...)
-	if host != "" {
-		add(s.row(c.internName(Host, host)), len(recipients))
-	}
-	for _, n := range recipients {
-		if int(n) < len(m.domains) && m.domains[n] != "" {
-			add(s.row(Name{Domain, m.domains[n]}), 1)
-		}
-	}
-}
-
-// addCopies adds blind copies to the given columns of the rows for all mail and for the relay's own.
-func (c *counter) addCopies(s *bucket, copies int, numbers ...int) {
-	if copies == 0 {
+		m.eachOriginRow(s, add)
+		m.eachDomain(func(domain string) { add(s.row(Name{Domain, domain})) })
 		return
 	}
-	for _, name := range []Name{{}, c.internOwner(mail.RelayApplication())} {
-		for _, i := range numbers {
-			s.row(name)[i] += uint64(copies)
-		}
+	host := change.Host
+	if change.Delivered == 0 && change.Failed == 0 {
+		host = ""
+	}
+	latency := latencyColumn(change.At.Sub(m.released))
+	c.eachRecipientRow(s, m, change.Recipient, host, func(row *Row) {
+		row[Recipients] += int64(change.Accepted)
+		row[Delivered] += int64(change.Delivered)
+		row[latency] += int64(change.Delivered)
+		row[Failed] += int64(change.Failed)
+	})
+}
+
+// eachRecipientRow calls f with the rows that count recipient n: those for all mail, the message's origin or, for a
+// blind copy, the relay, the recipient's domain, and the host unless it is "".
+func (c *counter) eachRecipientRow(s *bucket, m *message, n uint32, host string, f func(*Row)) {
+	if m.copies[n] {
+		f(s.row(Name{}))
+		f(s.row(c.internOwner(mail.RelayApplication())))
+	} else {
+		m.eachOriginRow(s, f)
+	}
+	if host != "" {
+		f(s.row(c.internName(Host, host)))
+	}
+	if int(n) < len(m.domains) && m.domains[n] != "" {
+		f(s.row(Name{Domain, m.domains[n]}))
 	}
 }
 
@@ -262,36 +302,32 @@ func (m *message) eachOriginRow(s *bucket, f func(*Row)) {
 	}
 }
 
-// eachDomain calls f once for each recipient domain of the message, with its number of recipients.
-func (m *message) eachDomain(f func(domain string, recipients int)) {
-	if len(m.domains) == 1 && m.domains[0] != "" {
-		f(m.domains[0], 1)
-		return
+// eachDomain calls f once for each recipient domain of the message's envelope.
+func (m *message) eachDomain(f func(domain string)) {
+	domains := m.domains[:m.envelope]
+	if len(domains) > 1 {
+		domains = slices.Compact(slices.Sorted(slices.Values(domains)))
 	}
-	perName := map[string]int{}
-	for _, domain := range m.domains {
-		perName[domain]++
-	}
-	delete(perName, "")
-	for domain, n := range perName {
-		f(domain, n)
+	for _, domain := range domains {
+		if domain != "" {
+			f(domain)
+		}
 	}
 }
 
-// lookupMessage returns the attributes of a record's message. On a cache miss it reads the history from r,
-// which may be nil. An unknown message has no names.
-func (c *counter) lookupMessage(record *state.Record, r state.Reader) *message {
-	c.cacheMessage(record)
-	if c.messages[record.ID] == nil && r != nil {
-		history, _ := state.History(r, record.ID)
+// lookupMessage returns the attributes of a message. On a cache miss it reads the history from r, which may be nil.
+// An unknown message has no names.
+func (c *counter) lookupMessage(id mail.MessageID, r state.Reader) *message {
+	if c.messages[id] == nil && r != nil {
+		history, _ := state.History(r, id)
 		for i := range history {
 			c.cacheMessage(&history[i])
 		}
 	}
-	if m := c.messages[record.ID]; m != nil {
+	if m := c.messages[id]; m != nil {
 		return m
 	}
-	return &message{released: record.ID.Time()}
+	return &message{released: id.Time()}
 }
 
 // cacheMessage updates the message cache from an Accepted, Expanded or Edited record.
@@ -303,10 +339,12 @@ func (c *counter) cacheMessage(r *state.Record) {
 		}
 		return
 	}
-	if c.recipients += len(a.Envelope.Recipients); c.messages == nil || len(c.messages) >= maxMessages || c.recipients > maxRecipients {
-		c.messages, c.recipients = map[mail.MessageID]*message{}, len(a.Envelope.Recipients)
+	if c.messages == nil {
+		c.messages = map[mail.MessageID]*message{}
 	}
-	m := &message{released: r.At, from: c.originNames(a), open: len(a.Envelope.Recipients)}
+	count := len(a.Envelope.Recipients)
+	c.recipients += count
+	m := &message{released: r.At, from: c.originNames(a), open: count, size: a.Size, envelope: count}
 	if a.Due.After(r.At) {
 		m.released = a.Due
 	}
@@ -351,8 +389,9 @@ func (c *counter) addRecipients(r *state.Record) {
 
 // originNames returns the client, login, sender, API key and owner of an accepted message.
 func (c *counter) originNames(a *event.Accepted) [5]Name {
+	sender := cmp.Or(a.Envelope.From.String(), nullSender)
 	return [5]Name{
-		c.internName(Client, a.Client.IP), c.internName(Login, a.Client.Login), c.internName(Sender, a.Envelope.From.String()),
+		c.internName(Client, a.Client.IP), c.internName(Login, a.Client.Login), c.internName(Sender, sender),
 		c.internName(App, a.Application.Name), c.internOwner(a.Originator()),
 	}
 }
@@ -388,10 +427,16 @@ func (c *counter) internName(k Kind, text string) Name {
 	return Name{k, known}
 }
 
+// nullSender is the name of the empty envelope sender.
+const nullSender = "<>"
+
 // NameOf returns the Name under which text is counted: case-folded and truncated to maxNameBytes.
 func NameOf(k Kind, text string) Name {
 	if k == All {
 		return Name{}
+	}
+	if k == Sender && text == nullSender {
+		return Name{k, text}
 	}
 	if k != Owner {
 		text = mail.Fold(text)

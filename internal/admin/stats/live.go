@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"quorumta/internal/system/rpc"
-	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
 
@@ -34,6 +33,9 @@ type Tally struct {
 	Refused   uint64 `json:"r,omitempty"`
 	// NewLeaders counts the shards that recorded their first event under a new leader.
 	NewLeaders uint64 `json:"l,omitempty"`
+	// RetractedAccepted and RetractedFailed count the retractions of earlier counts. Live subtracts them.
+	RetractedAccepted uint64 `json:"ra,omitempty"`
+	RetractedFailed   uint64 `json:"rf,omitempty"`
 }
 
 // combine returns the result of applying f to each pair of counts.
@@ -41,6 +43,7 @@ func (t Tally) combine(o Tally, f func(a, b uint64) uint64) Tally {
 	return Tally{
 		f(t.Accepted, o.Accepted), f(t.Delivered, o.Delivered), f(t.Deferred, o.Deferred),
 		f(t.Failed, o.Failed), f(t.Refused, o.Refused), f(t.NewLeaders, o.NewLeaders),
+		f(t.RetractedAccepted, o.RetractedAccepted), f(t.RetractedFailed, o.RetractedFailed),
 	}
 }
 
@@ -85,6 +88,11 @@ func (l *live) count(shard uint16, entries []entry, now int64) {
 	source := sourceMail + strconv.Itoa(int(shard))
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	add := func(at time.Time, t Tally) {
+		if t != (Tally{}) && isLive(at.Unix(), now) {
+			l.own.update(at.Unix(), source, t, plus)
+		}
+	}
 	last := l.last[shard]
 	for _, e := range entries {
 		if len(e.records) == 0 || e.index <= last.index && !e.records[0].At.After(last.at) {
@@ -92,32 +100,43 @@ func (l *live) count(shard uint16, entries []entry, now int64) {
 		}
 		for i := range e.records {
 			r := &e.records[i]
-			t := tallyOf(r)
+			t := Tally{Deferred: uint64(len(deferredRecipients(r.Event)))}
 			if last.term != 0 && r.Term > last.term {
 				t.NewLeaders = 1
 			}
 			last = position{e.index, r.Term, r.At}
-			if t != (Tally{}) && isLive(r.At.Unix(), now) {
-				l.own.update(r.At.Unix(), source, t, plus)
-			}
+			add(r.At, t)
+		}
+		for i := range e.changes {
+			add(e.changes[i].At, tallyOf(&e.changes[i]))
 		}
 	}
 	l.last[shard] = last
 }
 
-// tallyOf returns the counts of one record.
-func tallyOf(r *state.Record) Tally {
-	switch e := r.Event.(type) {
-	case *event.Accepted:
-		return Tally{Accepted: uint64(len(e.Envelope.Recipients))}
-	case *event.Delivered:
-		return Tally{Delivered: uint64(len(e.Recipients))}
-	case *event.Deferred:
-		if isCounted(e) {
-			return Tally{Deferred: uint64(len(e.Recipients))}
-		}
+// tallyOf returns the counts of one change.
+func tallyOf(c *state.Change) Tally {
+	return Tally{
+		Accepted: uint64(max(c.Accepted, 0)), Delivered: uint64(c.Delivered), Failed: uint64(max(c.Failed, 0)),
+		RetractedAccepted: uint64(max(-c.Accepted, 0)), RetractedFailed: uint64(max(-c.Failed, 0)),
 	}
-	return Tally{Failed: uint64(completedRecipients(r.Event))}
+}
+
+// subtractRetractions subtracts each retraction from the latest second, up to its own, that has such a count.
+func subtractRetractions(seconds []Tally) {
+	var accepted, failed uint64
+	subtract := func(count, retracted, pending *uint64) {
+		*pending += *retracted
+		*retracted = 0
+		n := min(*count, *pending)
+		*count -= n
+		*pending -= n
+	}
+	for i := len(seconds) - 1; i >= 0; i-- {
+		t := &seconds[i]
+		subtract(&t.Accepted, &t.RetractedAccepted, &accepted)
+		subtract(&t.Failed, &t.RetractedFailed, &failed)
+	}
 }
 
 // isLive reports whether a second is worth keeping at now. Another node's clock may be slightly ahead.
@@ -210,5 +229,6 @@ func (c *Collector) Live(ctx context.Context) ([]Tally, time.Time, error) {
 	for i := range seconds {
 		seconds[i] = c.live.total(now.Unix() - liveSeconds + 1 + int64(i))
 	}
+	subtractRetractions(seconds)
 	return seconds, now, nil
 }

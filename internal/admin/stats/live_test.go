@@ -14,7 +14,7 @@ func TestLiveCountsEachRecordOnce(t *testing.T) {
 			for i := range e.records {
 				e.records[i].Term = term
 			}
-			w.keepers[node].OnApplied(1, e.index, e.records)
+			w.keepers[node].OnApplied(1, e.index, e.records, e.changes)
 		}
 	}
 	last := func(node string, ago int) Tally {

@@ -112,9 +112,10 @@ func (s *sampler) countQueued(to *bucket, m *state.Message) {
 // replica that is furthest along in the log.
 func (s *sampler) recordLength(k *Collector, shard uint16) {
 	var one bucket
-	var total uint64
+	var total int64
 	if k.o.View(shard, func(r state.Reader) {
-		total, one.weight = state.Count(r).Messages, uint64(max(state.LastTime(r).UnixMilli(), 1))
+		total = int64(state.Count(r).Messages)
+		one.weight = uint64(max(state.LastTime(r).UnixMilli(), 1))
 	}) != nil {
 		return
 	}

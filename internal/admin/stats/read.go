@@ -65,7 +65,20 @@ func (c *Collector) Sum(ctx context.Context, names []Name, span Span) (Series, e
 		}
 		sum[Sampled] = s.row(Name{})[Sampled]
 	})
+	settleRetractions(out.Rows)
 	return out, nil
+}
+
+// settleRetractions subtracts each negative count from the steps before it, in which the retracted mail was counted.
+func settleRetractions(steps []Row) {
+	for i := len(steps) - 1; i >= 0; i-- {
+		for column, n := range steps[i] {
+			if n < 0 && i > 0 {
+				steps[i-1][column] += n
+			}
+		}
+		steps[i].dropRetractions()
+	}
 }
 
 // Totals holds the sums over a span for each name of one kind.
@@ -82,8 +95,12 @@ func (c *Collector) Totals(ctx context.Context, kind Kind, span Span) (Totals, e
 	if err := c.refresh(ctx); err != nil {
 		return Totals{}, err
 	}
+	addStep := func(sum, step *Row) { // the result equals the sum of a Series
+		sum.Add(step)
+		sum.dropRetractions()
+	}
 	sum := func(first int64) (all bucket) {
-		c.eachStep(first, span, func(other Kind, _ []byte) bool { return other == kind }, func(_ int, s *bucket) { all.add(s, (*Row).Add) })
+		c.eachStep(first, span, func(other Kind, _ []byte) bool { return other == kind }, func(_ int, s *bucket) { all.add(s, addStep) })
 		return all
 	}
 	first := span.firstMinute(now)

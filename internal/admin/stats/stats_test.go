@@ -74,13 +74,16 @@ func (w *world) sent(n int, from string, elapsed time.Duration) []entry {
 	a := &event.Accepted{ID: id, Size: 100, Client: event.Client{IP: "192.0.2.1", Login: "Lena"}, Envelope: mail.Envelope{From: sender, Recipients: []mail.Recipient{
 		{Address: mail.Address{Local: "a", Domain: "One.example"}}, {Address: mail.Address{Local: "b", Domain: "two.example"}},
 	}}}
+	accepted := w.now.Add(-elapsed)
 	return []entry{
-		{uint64(2 * n), []state.Record{{ID: id, At: w.now.Add(-elapsed), Event: a}}},
+		{uint64(2 * n), []state.Record{{ID: id, At: accepted, Event: a}}, []state.Change{
+			{ID: id, At: accepted, Messages: 1}, {ID: id, At: accepted, Accepted: 1}, {ID: id, At: accepted, Recipient: 1, Accepted: 1},
+		}},
 		{uint64(2*n + 1), []state.Record{
 			{ID: id, At: w.now, Event: &event.Deferred{Recipients: []uint32{1}}}, // no error, so it is not counted
 			{ID: id, At: w.now, Event: &event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Host: "mx.one.example"}}},
 			{ID: id, At: w.now, Event: &event.Failed{Recipients: []uint32{1}}},
-		}},
+		}, []state.Change{{ID: id, At: w.now, Host: "mx.one.example", Delivered: 1}, {ID: id, At: w.now, Recipient: 1, Failed: 1}}},
 	}
 }
 
@@ -88,7 +91,7 @@ func (w *world) sent(n int, from string, elapsed time.Duration) []entry {
 func (w *world) apply(name string, first, last int) {
 	for n := first; n <= last; n++ {
 		for _, e := range w.sent(n, "shop@us.example", 300*time.Millisecond) {
-			w.keepers[name].OnApplied(1, e.index, e.records)
+			w.keepers[name].OnApplied(1, e.index, e.records, e.changes)
 		}
 	}
 	w.keepers[name].countPending(false)
@@ -110,13 +113,13 @@ func TestMailIsCountedUnderItsNames(t *testing.T) {
 	w := newWorld(t, "n1")
 	w.apply("n1", 1, 3)
 	w.keepers["n1"].Refused(NameOf(Client, "192.0.2.1"), NameOf(Login, ""))
-	for name, want := range map[Name][5]uint64{
+	for name, want := range map[Name][5]int64{
 		{}: {3, 6, 3, 3, 1}, NameOf(Client, "192.0.2.1"): {3, 6, 3, 3, 1}, NameOf(Login, "LENA"): {3, 6, 3, 3, 0}, NameOf(Sender, "Shop@us.example"): {3, 6, 3, 3, 0},
 		NameOf(Domain, "one.example."): {3, 3, 3, 0, 0}, NameOf(Domain, "two.example"): {3, 3, 0, 3, 0}, NameOf(Host, "mx.one.example"): {0, 0, 3, 0, 0}, NameOf(App, "shop"): {},
 	} {
 		for _, last := range []string{"hour", "day", "week"} {
 			r := w.total("n1", name, last)
-			if got := [5]uint64{r[Messages], r[Recipients], r[Delivered], r[Failed], r[Refused]}; got != want || r[Deferred] != 0 {
+			if got := [5]int64{r[Messages], r[Recipients], r[Delivered], r[Failed], r[Refused]}; got != want || r[Deferred] != 0 {
 				t.Errorf("%v in the last %s: %v, want %v; %d deferred", name, last, got, want, r[Deferred])
 			}
 			if r[Delivered] > 0 && r.Percentile(0.5) != 320*time.Millisecond {
@@ -200,7 +203,7 @@ func TestNamesAreBounded(t *testing.T) {
 			from = "late@us.example"
 		}
 		for _, e := range w.sent(n, from, 0) {
-			k.OnApplied(1, e.index, e.records)
+			k.OnApplied(1, e.index, e.records, e.changes)
 		}
 	}
 	span, _ := SpanOf("hour")
@@ -215,7 +218,7 @@ func TestNamesAreBounded(t *testing.T) {
 
 func TestQueuesOfShardsAreAdded(t *testing.T) {
 	w := newWorld(t, "n1")
-	record := func(shard, ago int, length uint64) {
+	record := func(shard, ago int, length int64) {
 		s := bucket{weight: 1}
 		*s.row(Name{}) = Row{Queue: length, Sampled: 1}
 		w.keepers["n1"].store.put(makeID(fmt.Sprint(sourceQueue, shard), minuteOf(w.now)-int64(ago)), stored{1, s.encode(maxNamesPerMinute)})

@@ -83,7 +83,7 @@ func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 		rows = append(rows, fmt.Sprint(r.Name, " ", r.Messages, r.Recipients, r.Delivered, r.Failed, r.Refused))
 	}
 	if want := []string{
-		"me@us.example 4 5 4 1 0", "shop@us.example 3 3 0 0 0", "junk@other.example 1 1 0 0 0", "ann@partner.example 0 0 0 0 2", "big@big.example 0 0 0 0 1",
+		"me@us.example 4 5 4 1 0", "shop@us.example 3 3 0 0 0", "<> 1 1 1 0 0", "junk@other.example 1 1 0 0 0", "ann@partner.example 0 0 0 0 2", "big@big.example 0 0 0 0 1",
 	}; !slices.Equal(rows, want) {
 		t.Errorf("top senders = %q, want %q", rows, want)
 	}

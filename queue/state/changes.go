@@ -1,0 +1,115 @@
+package state
+
+import (
+	"time"
+
+	"quorumta/internal/system/totals"
+	"quorumta/mail"
+	"quorumta/queue/event"
+)
+
+// Change is a change to the counts of mail. The daily totals and the statistics are both sums of Changes, so they
+// agree on what is accepted, delivered or failed. A Change follows a recipient's phase rather than an event, so an
+// outcome that is repeated or has no effect counts once.
+type Change struct {
+	ID mail.MessageID
+	At time.Time
+	// Host is the last host that was tried for a delivered or failed recipient, if any.
+	Host string
+	// Recipient is the index of the recipient, unless Messages is set. Copy marks a blind copy, which counts as the
+	// relay's mail.
+	Recipient uint32
+	Copy      bool
+	// Each is -1, 0 or 1. A negative value retracts an earlier Change, as when an alias is replaced by its members.
+	Messages, Accepted, Delivered, Failed, Removed int8
+}
+
+// sumChanges returns the sums of a message's own changes, and of those of its blind copies.
+func sumChanges(changes []Change) (own, copies totals.Counts) {
+	for i := range changes {
+		c := &changes[i]
+		sum := &own
+		if c.Copy {
+			sum = &copies
+		}
+		sum.Messages += int64(c.Messages)
+		sum.Accepted += int64(c.Accepted)
+		sum.Delivered += int64(c.Delivered)
+		sum.Failed += int64(c.Failed)
+		sum.Removed += int64(c.Removed)
+	}
+	return own, copies
+}
+
+// count adds a change to the draft.
+func (d *draft) count(c Change) {
+	c.ID = d.id
+	c.At = d.at
+	d.changes = append(d.changes, c)
+}
+
+// addRecipient adds a recipient to the message and counts it.
+func (d *draft) addRecipient(r Recipient) {
+	d.count(Change{Recipient: d.st.roster.Count(), Copy: r.Copy, Accepted: 1})
+	d.st.roster.Add(r)
+}
+
+// complete gives the queued recipient n its final phase and counts it.
+func (d *draft) complete(n uint32, r *Recipient, phase Phase) {
+	c := Change{Recipient: n, Copy: r.Copy, Host: r.Host}
+	switch phase {
+	case Delivered:
+		c.Delivered = 1
+	case Removed:
+		c.Removed = 1
+	case Expanded: // its replacements are counted instead
+		c.Accepted = -1
+	default:
+		c.Failed = 1
+	}
+	d.count(c)
+	r.Close(phase)
+}
+
+// uncount retracts the removal or the bounce of recipient n. It ignores other phases.
+func (d *draft) uncount(n uint32, r *Recipient) {
+	switch r.Phase {
+	case Removed:
+		d.count(Change{Recipient: n, Copy: r.Copy, Removed: -1})
+	case Bounced:
+		d.count(Change{Recipient: n, Copy: r.Copy, Host: r.Host, Failed: -1})
+	}
+}
+
+// uncountWithdrawn retracts the acceptance of the removed recipients of a withdrawn message, because its client got a
+// temporary failure. The message itself still counts if any recipient had completed before.
+func (d *draft) uncountWithdrawn() {
+	others := 0
+	d.st.roster.All(func(_ uint32, r *Recipient) {
+		if r.Phase != Expanded {
+			others++
+		}
+	})
+	for i := range d.changes {
+		c := &d.changes[i]
+		others -= int(c.Removed)
+		c.Accepted -= c.Removed
+		c.Removed = 0
+	}
+	if others == 0 {
+		d.count(Change{Messages: -1})
+	}
+}
+
+// lastHosts returns the host of the last deferral of each recipient that has had one.
+func lastHosts(history []Record) map[uint32]string {
+	hosts := map[uint32]string{}
+	for _, r := range history {
+		if e, ok := r.Event.(*event.Deferred); ok && e.Error != event.ErrorNone {
+			for _, n := range e.Recipients {
+				hosts[n] = e.Attempt.Host
+			}
+		}
+	}
+	return hosts
+}
