@@ -32,6 +32,8 @@ type lane struct {
 	number  uint64
 	next    time.Time
 	backoff time.Duration
+	// failure is the response to the last failed attempt.
+	failure string
 }
 
 // processDue handles the lanes that are due, several at a time: first those without a failure, and then
@@ -65,6 +67,23 @@ func (f *follower) processDue(ctx context.Context) {
 		f.processLanes(ctx, batch, refused >= maxRefused)
 	}
 	maps.DeleteFunc(f.lanes, func(_ mail.MessageID, l *lane) bool { return len(l.events) == 0 })
+	f.backlog = backlogOf(f.lanes)
+}
+
+// backlogOf describes the lanes that await a retry.
+func backlogOf(lanes map[mail.MessageID]*lane) (b backlog) {
+	var oldest *lane
+	for _, l := range lanes {
+		if l.backoff == 0 {
+			continue
+		}
+		b.Waiting++
+		if oldest == nil || l.number < oldest.number {
+			oldest = l
+			b.Failure = l.failure
+		}
+	}
+	return b
 }
 
 // processLanes handles lanes concurrently and records the latest response.
@@ -118,6 +137,7 @@ func (f *follower) processLane(ctx context.Context, l *lane, full bool) (respons
 			l.removeFirst()
 			continue
 		}
+		l.failure = cmp.Or(lastResponse, l.failure)
 		l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
 		l.next = time.Now().Add(l.backoff)
 		if l.refused = l.refused || refused; l.refused {

@@ -94,10 +94,13 @@ func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
 		if low := f.resumePosition(); low[1].Index != 0 {
 			t.Errorf("resumePosition() = %v, want the start, so that rejected events are not lost", low)
 		}
+		if want := (backlog{Waiting: many, Failure: "404"}); f.backlog != want {
+			t.Errorf("the backlog is %+v, want %+v", f.backlog, want)
+		}
 		rejecting = false
 		until(10*time.Minute, "those that were refused", func() bool { return len(accepted) == many+2 })
-		if len(f.lanes) != 0 {
-			t.Errorf("%d lanes are left, want 0", len(f.lanes))
+		if len(f.lanes) != 0 || f.backlog != (backlog{}) {
+			t.Errorf("%d lanes and the backlog %+v are left, want none", len(f.lanes), f.backlog)
 		}
 	})
 }

@@ -55,6 +55,14 @@ type checkpoint struct {
 	// LastResponse is the endpoint's most recent response, and At is its time.
 	LastResponse string    `json:"answered,omitempty"`
 	At           time.Time `json:"at,omitzero"`
+	backlog
+}
+
+// backlog describes the events that await a retry, which later successes must not hide.
+type backlog struct {
+	// Waiting is the number of messages that have such an event, and Failure the response to the oldest.
+	Waiting int    `json:"waiting,omitempty"`
+	Failure string `json:"failure,omitempty"`
 }
 
 var (

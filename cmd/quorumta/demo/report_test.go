@@ -66,12 +66,17 @@ func startTeamNode(t *testing.T) string {
 	return "http://" + at
 }
 
-// download returns the status and body of the URL that a JavaScript expression yields.
+// download returns the status, Content-Disposition and body of the URL that a JavaScript expression yields.
 func (b *browser) download(expression string) (text string) {
 	b.t.Helper()
-	b.do(chromedp.Evaluate(`fetch(`+expression+`).then(async r => r.status + " " + await r.text())`, &text,
+	b.do(chromedp.Evaluate(`fetch(`+expression+`).then(async r => r.status + " " + r.headers.get("Content-Disposition") + " " + await r.text())`, &text,
 		func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
 	return text
+}
+
+// submittedBy returns a JavaScript expression for the URL to which a button submits its form.
+func submittedBy(label string) string {
+	return fmt.Sprintf(`(b => b.formAction + "?" + new URLSearchParams(new FormData(b.form, b)))([...document.querySelectorAll("button")].find(b => b.textContent === %q))`, label)
 }
 
 func TestReportPage(t *testing.T) {
@@ -97,7 +102,7 @@ func TestReportPage(t *testing.T) {
 		if found := b.violations(axe); len(found) > 0 || sideways {
 			t.Errorf("%s: the page has the violations %q, and scrolls sideways: %t", user.name, found, sideways)
 		}
-		csv := b.download(`document.querySelector('a[href^="/report.csv?month"]').href`)
+		csv := b.download(submittedBy("Download CSV"))
 		if !strings.Contains(csv, ",shop,2,4,4,0,0,0,") || strings.Contains(csv, "billing") != user.unlimited || b.hasText("billing") != user.unlimited {
 			t.Errorf("%s: the page or its CSV has the wrong applications: %s", user.name, csv)
 		}
@@ -111,10 +116,15 @@ func TestReportPage(t *testing.T) {
 		}
 		b.click(`td a[href*="application=shop"]`)
 		b.awaitText("All applications")
-		if got := b.download(`document.querySelector('a[href*="by=day"]').href`); !strings.Contains(got, "-01,shop,") {
+		if got := b.download(submittedBy("CSV by day")); !strings.Contains(got, "-01,shop,") {
 			t.Errorf("%s: the daily CSV lacks the first day: %s", user.name, got)
 		}
-		b.do(chromedp.Evaluate(`document.querySelector("select").selectedIndex = 13`, nil), follow(`form[action="/report"] button`))
+		var month string
+		b.do(chromedp.Evaluate(`{ const list = document.querySelector("select"); list.selectedIndex = 13; list.value }`, &month))
+		if got := b.download(submittedBy("Download CSV")); !strings.Contains(got, `filename="report-`+month+`-shop.csv"`) {
+			t.Errorf("%s: the download is not that of shop for %s: %s", user.name, month, got)
+		}
+		b.click(`form[action="/report"] button`)
 		b.awaitText("No mail was counted in this month.")
 		b.awaitText("Mail from shop")
 		b.click(`a[href="/leave"]`)

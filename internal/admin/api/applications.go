@@ -21,6 +21,9 @@ type ApplicationWebhook struct {
 	LastResponse string `json:"answered,omitempty"`
 	At           *Time  `json:"at,omitempty"`
 	Accepted     bool   `json:"taken,omitempty"`
+	// Waiting is the number of messages whose events await a retry, and Failure the response to the oldest.
+	Waiting int    `json:"waiting,omitempty"`
+	Failure string `json:"failure,omitempty"`
 }
 
 // Suppression is a recipient to which an application's mail is not sent.

@@ -10,15 +10,9 @@ import (
 	"quorumta/internal/admin/webui/presenter"
 )
 
-// maxCountedApps is how many applications get mail counts on the list page.
-const maxCountedApps = 20
-
 // appsPage lists the applications that send mail over HTTP.
 func (s *Server) appsPage(v *visit) (page, error) {
 	known, responded := s.listApps(v)
-	for i := range known[:min(len(known), maxCountedApps)] {
-		known[i].Mail = s.appMail(v, known[i].Name)
-	}
 	return page{name: "apps", title: "Applications", navEntry: "Apps", main: presenter.AppsOf(v.clock, known, responded), live: true}, nil
 }
 
@@ -28,7 +22,6 @@ func (s *Server) appPage(v *visit) (page, error) {
 	known, _ := s.listApps(v)
 	for i := range known {
 		if one := &known[i]; one.Name == name {
-			one.Mail = s.appMail(v, name)
 			main := struct {
 				presenter.App
 				// UnsuppressURL is the URL for removing suppressions, or "" if the user lacks permission.
@@ -52,22 +45,17 @@ func (s *Server) liftSuppression(v *visit) (page, error) {
 	return page{to: presenter.AppURL(name)}, nil
 }
 
-// listApps returns the applications, and whether any node serves the HTTP API.
+// listApps returns the applications with their mail counts, and whether any node serves the HTTP API.
 func (s *Server) listApps(v *visit) (all []presenter.AppInput, responded bool) {
 	ctx, cancel := context.WithTimeout(v.Context(), nodesTimeout)
 	defer cancel()
 	found := s.o.Apps(ctx)
-	for _, a := range found {
-		all = append(all, presenter.AppInput{Application: a})
+	if len(found) == 0 {
+		return nil, found != nil
 	}
-	return all, found != nil
-}
-
-// appMail returns the cached search for an application's mail of the last day, or nil if it is not available.
-func (s *Server) appMail(v *visit, name string) *api.Search {
-	query := "app:" + name + " since:1d"
-	s.recordRead(v, "search", query)
-	return cached(s, v, "sent "+name, slowQuery, func(ctx context.Context) (*api.Search, error) {
-		return v.api.Search(ctx, api.SearchRequest{Query: query, Limit: 1000})
-	})
+	sent := s.top(v, api.TopRequest{By: "app", Last: "day", Limit: maxRanked})
+	for _, a := range found {
+		all = append(all, presenter.AppInput{Application: a, Mail: sent})
+	}
+	return all, true
 }

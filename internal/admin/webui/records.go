@@ -11,6 +11,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/webui/presenter"
+	"quorumta/mail"
 )
 
 // noSuchPage returns the 404 page.
@@ -20,12 +21,32 @@ func noSuchPage() page { return problem(http.StatusNotFound, "Page not found") }
 var (
 	countedBy   = []string{"sender", "application", "login", "client", "app", "domain", "host"}
 	countedLast = []string{"hour", "day", "week"}
-	countedIn   = []string{"", "recipients", "messages", "refused", "deferred", "failed", "bounces", "complaints", "time"}
+	countedIn   = []string{"", "recipients", "messages", "delivered", "refused", "deferred", "failed", "bounces", "complaints", "time"}
 )
 
 // chart returns cached counts over time, or nil if they are not available.
 func (s *Server) chart(v *visit, q api.ChartRequest, p queryClass) *api.Chart {
 	return cached(s, v, fmt.Sprintf("chart %q %d", q, p), p, func(ctx context.Context) (*api.Chart, error) { return v.api.Chart(ctx, q) })
+}
+
+// maxRanked is the number of names that a page requests of a ranking.
+const maxRanked = 1000
+
+// top returns a cached ranking, or nil if it is not available.
+func (s *Server) top(v *visit, q api.TopRequest) *api.Top {
+	s.recordRead(v, "top", "")
+	return cached(s, v, fmt.Sprint("top ", q), statsQuery, func(ctx context.Context) (*api.Top, error) { return v.api.Top(ctx, q) })
+}
+
+// maySeeFigures reports whether the user may see the charts and reports of the named application.
+func (v *visit) maySeeFigures(name string) bool {
+	application, err := mail.ParseApplication(name)
+	return v.limit() == nil || (err == nil && slices.Contains(v.limit(), application.String()))
+}
+
+// otherTeamsFigures returns the error page for when maySeeFigures is false.
+func otherTeamsFigures() page {
+	return problem(http.StatusForbidden, "Permission denied", "You can see only the charts and reports of your own applications.")
 }
 
 // statsUnavailable returns the error page for when statistics cannot be read.
@@ -39,6 +60,9 @@ func (s *Server) chartsPage(v *visit) (page, error) {
 	live := q == api.ChartRequest{Last: api.LastLive}
 	if !live && !slices.Contains(countedLast, q.Last) || (q.Of == "") != (q.Name == "") || q.Of != "" && !slices.Contains(countedBy, q.Of) {
 		return noSuchPage(), nil
+	}
+	if q.Of != "" && !v.maySeeFigures(q.Name) {
+		return otherTeamsFigures(), nil
 	}
 	class := statsQuery
 	if live {
@@ -61,12 +85,11 @@ func (s *Server) sendersPage(v *visit) (page, error) {
 	if v.limit() != nil {
 		by = "application"
 	}
-	q := api.TopRequest{By: cmp.Or(v.FormValue("by"), by), Last: cmp.Or(v.FormValue("last"), "day"), Order: v.FormValue("order"), Limit: 1000}
+	q := api.TopRequest{By: cmp.Or(v.FormValue("by"), by), Last: cmp.Or(v.FormValue("last"), "day"), Order: v.FormValue("order"), Limit: maxRanked}
 	if !slices.Contains(countedBy, q.By) || !slices.Contains(countedLast, q.Last) || !slices.Contains(countedIn, q.Order) {
 		return noSuchPage(), nil
 	}
-	s.recordRead(v, "top", "")
-	top := cached(s, v, fmt.Sprint("top ", q), statsQuery, func(ctx context.Context) (*api.Top, error) { return v.api.Top(ctx, q) })
+	top := s.top(v, q)
 	if top == nil {
 		return statsUnavailable(), nil
 	}

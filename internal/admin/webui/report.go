@@ -3,7 +3,8 @@ package webui
 import (
 	"io"
 	"net/http"
-	"slices"
+	"regexp"
+	"strings"
 	"time"
 
 	"quorumta/internal/admin/api"
@@ -20,12 +21,11 @@ func loadReport(v *visit) (*api.MonthlyReport, time.Time, page) {
 	}
 	q := api.ReportRequest{Month: month.Format(api.MonthLayout)}
 	if name := v.FormValue("application"); name != "" {
-		application, err := mail.ParseApplication(name)
-		if err != nil {
+		if _, err := mail.ParseApplication(name); err != nil {
 			return nil, month, problem(http.StatusNotFound, "No such report", sentence(err.Error()))
 		}
-		if own := v.limit(); own != nil && !slices.Contains(own, application.String()) {
-			return nil, month, problem(http.StatusForbidden, "Permission denied", "You can see only the reports of your own applications.")
+		if !v.maySeeFigures(name) {
+			return nil, month, otherTeamsFigures()
 		}
 		q.Applications = []string{name}
 	}
@@ -46,6 +46,12 @@ func (s *Server) reportPage(v *visit) (page, error) {
 	return page{name: "report", title: main.Headline.String(), navEntry: "Report", main: main}, nil
 }
 
+// unsafeInFileName matches the characters that are replaced in the name of a download.
+var unsafeInFileName = regexp.MustCompile(`[^A-Za-z0-9@.+-]`)
+
+// maxSelectedInFileName limits the bytes that applications take up in the name of a download.
+const maxSelectedInFileName = 100
+
 // exportReport writes a monthly report as a CSV download.
 func (s *Server) exportReport(v *visit) {
 	report, month, failure := loadReport(v)
@@ -55,6 +61,9 @@ func (s *Server) exportReport(v *visit) {
 	}
 	daily := v.FormValue("by") == "day"
 	name := "report-" + month.Format(api.MonthLayout)
+	if selected := unsafeInFileName.ReplaceAllString(strings.Join(report.Selected, "+"), "_"); selected != "" {
+		name += "-" + selected[:min(len(selected), maxSelectedInFileName)]
+	}
 	if daily {
 		name += "-daily"
 	}

@@ -1,15 +1,16 @@
 package presenter
 
 import (
+	"slices"
 	"strings"
 
 	"quorumta/internal/admin/api"
 )
 
-// AppInput is an application with its mail of the last day. Mail is nil if that is not available yet.
+// AppInput is an application with the last day's ranking of API keys. Mail is nil if that is not available.
 type AppInput struct {
 	api.Application
-	Mail *api.Search
+	Mail *api.Top
 }
 
 // Apps is the data of the applications page.
@@ -66,7 +67,7 @@ func AppsOf(c Clock, all []AppInput, responded bool) Apps {
 			if w := &a.Webhooks[j]; webhookFailing(w) {
 				out.Issues = append(out.Issues, Issue{
 					Class: "failed", Title: Of("Webhook ", Untrusted(w.Name), " of ", Untrusted(a.Name), " is failing"),
-					Text: Of(": ", lastResponse(w), ". Events are retried, and none are skipped."), Link: Of(TextLink(AppURL(a.Name), "View application")),
+					Text: Of(": ", webhookFailure(w)), Link: Of(TextLink(AppURL(a.Name), "View application")),
 				})
 			}
 		}
@@ -98,14 +99,14 @@ func AppOf(c Clock, a *AppInput) App {
 	}
 	for i := range a.Webhooks {
 		w := &a.Webhooks[i]
-		row := WebhookRow{Name: w.Name, Host: w.Host, Events: strings.Join(w.Events, ", "), Response: lastResponse(w), State: State("OK/delivered")}
+		row := WebhookRow{Name: w.Name, Host: w.Host, Events: strings.Join(w.Events, ", "), Response: decisiveResponse(w), State: State("OK/delivered")}
 		switch {
-		case w.At == nil:
+		case w.At == nil && w.Waiting == 0:
 			row.State, row.At = State("No events yet/next"), "–"
 		case webhookFailing(w):
 			row.State = State("Failing/failed")
 			out.Headline = Of("Webhook ", Untrusted(w.Name), " of ", Untrusted(a.Name), " is failing")
-			out.Detail = Of(Untrusted(w.Host), ": ", lastResponse(w), ". Events are retried, and none are skipped.")
+			out.Detail = Of(Untrusted(w.Host), ": ", webhookFailure(w))
 		}
 		if w.At != nil {
 			row.At = c.At(w.At.Time)
@@ -113,7 +114,7 @@ func AppOf(c Clock, a *AppInput) App {
 		out.Webhooks = append(out.Webhooks, row)
 	}
 	sent, failed := a.mailCounts()
-	out.Facts = []Fact{{"Sent in the last 24 hours", sent}, {"Failed", failed}, {"API keys", Of(a.Keys)}}
+	out.Facts = []Fact{{"Sent in the last 24 hours", Of(sent, " (recipients)")}, {"Failed", failed}, {"API keys", Of(a.Keys)}}
 	out.Actions = []Button{{Name: "View messages", To: SearchURL("app:" + a.Name)}, {Name: "View failed messages", To: SearchURL("app:" + a.Name + " is:failed")}, {Name: "Charts", To: ChartsURL("app", a.Name, "day")}}
 	for i := range a.Suppressions {
 		x := &a.Suppressions[i]
@@ -129,28 +130,28 @@ func AppOf(c Clock, a *AppInput) App {
 	return out
 }
 
-// mailCounts returns the numbers of sent and failed messages of the last day, prefixed with "more than" if the
-// search was incomplete.
+// mailCounts returns the numbers of accepted and failed recipients of the last day, prefixed with "at least" if the
+// ranking may lack some.
 func (a *AppInput) mailCounts() (sent, failed Line) {
 	if a.Mail == nil {
-		return Of("…"), Of("…")
+		return Of("unknown"), Of("unknown")
 	}
-	failedCount := 0
-	for i := range a.Mail.Messages {
-		switch a.Mail.Messages[i].State {
-		case "failed", "expired", "bounced":
-			failedCount++
+	var counts api.Counts
+	i := slices.IndexFunc(a.Mail.Rows, func(r api.TopRow) bool { return strings.EqualFold(r.Name, a.Name) })
+	if i >= 0 {
+		counts = a.Mail.Rows[i].Counts
+	}
+	link := func(n uint64, query string) Line {
+		text := Count(n)
+		if a.Mail.Partial || (i < 0 && a.Mail.Names > len(a.Mail.Rows)) {
+			text = "at least " + text
 		}
+		if text == "0" {
+			return Of(text)
+		}
+		return Of(TextLink(SearchURL("app:"+a.Name+query), text))
 	}
-	query, more := "app:"+a.Name+" since:1d", ""
-	if a.Mail.Cursor != "" || len(a.Mail.Missing) > 0 {
-		more = "more than "
-	}
-	sent, failed = Of(TextLink(SearchURL(query), more+Count(uint64(len(a.Mail.Messages))))), Of(more, "0")
-	if failedCount > 0 {
-		failed = Of(TextLink(SearchURL(query+" is:failed"), more+Count(uint64(failedCount))))
-	}
-	return sent, failed
+	return link(counts.Recipients, " since:1d"), link(counts.Failed, " since:1d is:failed")
 }
 
 // webhookStatus summarizes an application's webhooks, naming the first that is failing.
@@ -160,22 +161,42 @@ func (a *AppInput) webhookStatus() Line {
 	}
 	for i := range a.Webhooks {
 		if w := &a.Webhooks[i]; webhookFailing(w) {
-			return Of(Untrusted(w.Name), ": ", lastResponse(w))
+			return Of(Untrusted(w.Name), ": ", decisiveResponse(w))
 		}
 	}
 	return Of(Plural(uint64(len(a.Webhooks)), "webhook, OK", "webhooks, OK"))
 }
 
-// webhookFailing reports whether the latest delivery to a webhook failed.
-func webhookFailing(w *api.ApplicationWebhook) bool { return w.At != nil && !w.Accepted }
+// webhookFailing reports whether events await a retry, or the latest delivery to a webhook has failed.
+func webhookFailing(w *api.ApplicationWebhook) bool {
+	return w.Waiting > 0 || (w.At != nil && !w.Accepted)
+}
 
-// lastResponse returns a webhook's latest response, or the error that occurred instead.
-func lastResponse(w *api.ApplicationWebhook) Line {
-	if _, detail, found := strings.Cut(w.LastResponse, ": "); found && !code.MatchString(w.LastResponse) { // no HTTP status
+// webhookFailure says how a webhook fails, and how much is waiting.
+func webhookFailure(w *api.ApplicationWebhook) Line {
+	events := "Events"
+	if w.Waiting > 0 {
+		events = "The events of " + Plural(uint64(w.Waiting), "message", "messages") + " are waiting. They"
+	}
+	response := decisiveResponse(w)
+	if response == nil {
+		response = Of("the events cannot be posted")
+	}
+	return Of(response, ". ", events, " are retried until their history expires.")
+}
+
+// decisiveResponse returns the response to a webhook's oldest waiting event or, if there is none, its latest. It may be
+// an error that occurred instead.
+func decisiveResponse(w *api.ApplicationWebhook) Line {
+	response := w.Failure
+	if w.Waiting == 0 {
+		response = w.LastResponse
+	}
+	if _, detail, found := strings.Cut(response, ": "); found && !code.MatchString(response) { // no HTTP status
 		return Of(replyText("", detail))
 	}
-	if w.LastResponse == "" {
+	if response == "" {
 		return nil
 	}
-	return Of(Quoted(w.LastResponse))
+	return Of(Quoted(response))
 }

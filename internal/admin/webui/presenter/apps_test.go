@@ -15,12 +15,16 @@ func TestApplications(t *testing.T) {
 	noResponse := api.ApplicationWebhook{Name: "orders", Host: "shop.example", LastResponse: "no answer: dial tcp 192.0.2.1:443: connect: connection refused", At: &then}
 	refuses := api.ApplicationWebhook{Name: "orders", Host: "shop.example", LastResponse: "500 <b>no</b>", At: &then}
 	takes := api.ApplicationWebhook{Name: "orders", Host: "shop.example", LastResponse: "200 OK", At: &then, Accepted: true}
+	stuck := takes
+	stuck.Waiting = 5
+	stuck.Failure = "422 Unprocessable"
 	for _, x := range []struct {
 		app        AppInput
 		list, page string
 	}{
-		{app(noResponse), "1 webhook is failing", "Webhook orders of shop is failing | shop.example: connection refused. Events are retried, and none are skipped."},
-		{app(takes, refuses), "1 webhook is failing", "Webhook orders of shop is failing | shop.example: 500 <b>no</b>. Events are retried, and none are skipped."},
+		{app(noResponse), "1 webhook is failing", "Webhook orders of shop is failing | shop.example: connection refused. Events are retried until their history expires."},
+		{app(takes, refuses), "1 webhook is failing", "Webhook orders of shop is failing | shop.example: 500 <b>no</b>. Events are retried until their history expires."},
+		{app(stuck), "1 webhook is failing", "Webhook orders of shop is failing | shop.example: 422 Unprocessable. The events of 5 messages are waiting. They are retried until their history expires."},
 		{app(takes), "Applications that use the HTTP API", "shop receives delivery events by webhook | "},
 		{app(api.ApplicationWebhook{Name: "new"}), "Applications that use the HTTP API", "shop receives delivery events by webhook | "},
 		{app(), "Applications that use the HTTP API", "shop has no webhook | The application can poll the API for delivery events instead."},
@@ -35,9 +39,15 @@ func TestApplications(t *testing.T) {
 			t.Errorf("AppsOf(no applications).Headline = %q, want %q", got, want)
 		}
 	}
-	busy := app()
-	busy.Mail = &api.Search{Messages: []api.Found{{State: "failed"}, {State: "delivered"}}, Cursor: "x"}
-	if sent, failed := busy.mailCounts(); sent.String() != "more than 2" || failed.String() != "more than 1" {
-		t.Errorf("mailCounts() = %q, %q, want more than 2 and more than 1", sent, failed)
+	rows := []api.TopRow{{Name: "news"}, {Name: "shop", Counts: api.Counts{Recipients: 1105, Failed: 5}}}
+	for want, top := range map[string]*api.Top{
+		"1,105 | 5": {Rows: rows, Names: 3}, "at least 1,105 | at least 5": {Rows: rows, Partial: true},
+		"0 | 0": {Rows: rows[:1], Names: 1}, "at least 0 | at least 0": {Rows: rows[:1], Names: 2}, "unknown | unknown": nil,
+	} {
+		busy := app()
+		busy.Mail = top
+		if sent, failed := busy.mailCounts(); sent.String()+" | "+failed.String() != want {
+			t.Errorf("mailCounts() = %q, %q, want %s", sent, failed, want)
+		}
 	}
 }

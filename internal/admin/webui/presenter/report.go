@@ -40,10 +40,8 @@ const monthName = "January 2006"
 
 // ReportOf builds the report page. It lists the days of one application or, if that is "", all applications.
 func ReportOf(c Clock, month time.Time, application string, report *api.MonthlyReport) MonthlyReport {
-	query := reportQuery(month, application)
 	out := MonthlyReport{
 		Headline: Of("Report for ", month.Format(monthName)), Detail: reportDetail(report), Application: application, Kind: "Application",
-		Actions: []Button{{Name: "Download CSV", To: "/report.csv?" + query}, {Name: "CSV by day", To: "/report.csv?by=day&" + query}},
 	}
 	rows := report.Applications[:min(len(report.Applications), maxReportRows)]
 	if application != "" {

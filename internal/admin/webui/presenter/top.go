@@ -61,7 +61,7 @@ type column struct {
 var columns = []column{
 	{"Recipients", "recipients", func(c *api.Counts) uint64 { return c.Recipients }, true},
 	{"Messages", "messages", func(c *api.Counts) uint64 { return c.Messages }, false},
-	{"Delivered", "", func(c *api.Counts) uint64 { return c.Delivered }, false},
+	{"Delivered", "delivered", func(c *api.Counts) uint64 { return c.Delivered }, false},
 	{"Median latency", "time", func(c *api.Counts) uint64 { return uint64(c.MedianMS) }, true},
 	{"Rejected", "refused", func(c *api.Counts) uint64 { return c.Refused }, true},
 	{"Deferred", "deferred", func(c *api.Counts) uint64 { return c.Deferred }, false},
@@ -72,10 +72,10 @@ var columns = []column{
 
 // columnsOf returns the columns that are meaningful for a grouping.
 func columnsOf(by string) []column {
-	left := []string{"Delivered", "Median latency"}
+	left := []string{"Median latency"}
 	switch by {
 	case "domain":
-		left = []string{"Messages", "Delivered"}
+		left = []string{"Messages"}
 	case "host":
 		left = []string{"Recipients", "Messages", "Rejected", "Bounced later", "Complaints"}
 	}
@@ -122,7 +122,7 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 	}
 	list := columnsOf(q.By)
 	for i, col := range list {
-		current := cmp.Or(col.order, "recipients") == cmp.Or(q.Order, "recipients")
+		current := col.order == cmp.Or(q.Order, list[0].order)
 		out.Columns = append(out.Columns, Column{Name: col.name, To: TopURL(api.TopRequest{By: q.By, Last: q.Last, Order: col.order}), Current: current, Wide: i > 0 && !current && !col.compared || i > 1 && !current && q.Order != ""})
 	}
 	// If the previous period is empty, the cluster may not have existed then, so do not compare.
@@ -178,8 +178,12 @@ func anomalies(q api.TopRequest, top *api.Top) (all []Issue) {
 	return all
 }
 
-// displayName converts a Punycode domain in name to Unicode. Statistics store domains in their ASCII form.
+// displayName converts a Punycode domain in name to Unicode. Statistics store domains in their ASCII form. It also
+// explains the null sender.
 func displayName(name string) string {
+	if name == "<>" {
+		return "<> (null sender)"
+	}
 	at := strings.LastIndexByte(name, '@') + 1
 	if domain, err := idna.Display.ToUnicode(name[at:]); err == nil && strings.Contains(name[at:], "xn--") {
 		return name[:at] + domain

@@ -1,0 +1,59 @@
+package demo
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"quorumta/cmd/quorumta/demo/scene"
+	"quorumta/internal/test/testenv"
+)
+
+// awaitRow opens a page until its table has a row with the given name whose columns have the wanted values.
+func (b *browser) awaitRow(page, name string, want map[string]string) {
+	b.t.Helper()
+	script := fmt.Sprintf(`(() => {
+		const rows = [...document.querySelectorAll("table tr")], row = rows.find(r => r.cells[0].textContent.trim() === %q);
+		return Object.fromEntries([...row?.cells ?? []].map((c, i) => [rows[0].cells[i].textContent.trim(), c.firstChild.textContent.trim()]));
+	})()`, name)
+	testenv.Retry(b.t, browserTimeout, 200*time.Millisecond, func() error {
+		var got map[string]string
+		b.do(chromedp.Navigate(page), chromedp.Evaluate(script, &got))
+		for column, value := range want {
+			if got[column] != value {
+				return fmt.Errorf("%s has %v for %s, want %v", page, got, name, want)
+			}
+		}
+		if len(got) == 0 {
+			return fmt.Errorf("%s has no row for %s", page, name)
+		}
+		return nil
+	})
+}
+
+// Mail that an operator bounces counts as failed on the senders page and in the charts, and its bounces have a row.
+func TestFiguresCountAnOperatorsBounces(t *testing.T) {
+	b, s := browse(t), stage(t)
+	b.logIn(s)
+	base := s.URL(s.firstRunningNode())
+	sender := strings.ToLower(rand.Text()[:8]) + "@" + scene.Well
+	for range 3 {
+		b.deliver(s, scene.Letter{From: sender, To: []string{"maria@" + scene.Full}, Subject: "Figures"})
+	}
+	b.do(chromedp.Navigate(base + "/act/bounce?q=from:" + sender))
+	b.awaitText("Bounce 3 messages?")
+	b.do(chromedp.SendKeys("#why", "the mailbox is closed", chromedp.ByQuery), follow("form.panel button"))
+	b.awaitText("Bounced: 3 messages")
+
+	b.awaitRow(base+"/senders?last=hour&order=failed", sender, map[string]string{"Recipients": "3", "Delivered": "0", "Failed": "3"})
+	b.awaitRow(base+"/senders?last=hour", "<> (null sender)", nil)
+	b.do(chromedp.Navigate(base + "/charts?of=sender&last=hour&name=" + sender))
+	b.awaitText("3 accepted, 0 delivered")
+	b.awaitText("3 failed")
+	b.do(chromedp.Navigate(base + "/app/shop"))
+	b.awaitText("are waiting. They are retried")
+}
