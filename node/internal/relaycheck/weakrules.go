@@ -124,6 +124,7 @@ func (w *ruleWalk) walkStage(stage []config.Rule) (accepting string, refused boo
 			continue
 		}
 		w.applyEffects(r, !canFail)
+		w.delegated = w.delegated || strings.Contains(r.Verdict, "policy_service")
 		actions, complete := []string{r.Do}, true
 		if r.Verdict != "" {
 			actions, complete = w.partial.Text(r.Verdict)
@@ -143,7 +144,6 @@ func (w *ruleWalk) walkStage(stage []config.Rule) (accepting string, refused boo
 			}
 		case !complete || slices.ContainsFunc(actions, refuses):
 			w.avoidable = append(w.avoidable, r.Name)
-			w.delegated = w.delegated || strings.Contains(r.Verdict, "policy_service")
 		}
 	}
 	return "", false
