@@ -124,7 +124,7 @@ func WithWaitingHops(sites []Site, w *Waiting) []Site {
 	sites = slices.Clip(sites)
 	for _, h := range w.Hops {
 		if !known[h.Key] {
-			sites = append(sites, Site{Key: h.Key, MailSuspended: h.Blocked, Recent: &SiteOutcomes{Configured: h.Configured}})
+			sites = append(sites, Site{Key: h.Key, Hosts: []string{}, MailSuspended: h.Blocked, Recent: &SiteOutcomes{Configured: h.Configured}})
 		}
 	}
 	return sites
