@@ -220,7 +220,7 @@ func (c *namedNodes) checkFloatingAddress() {
 func (c *namedNodes) checkFailover(path string) {
 	c.enter(originOf("n1", c.n1.SMTP), path)
 	c.awaitOtherNodes()
-	c.do(chromedp.Click("[data-copy]", chromedp.ByQuery))
+	c.do(chromedp.Evaluate(`{ const copy = document.querySelector("[data-copy]"); copy.focus(); copy.click() }`, nil)) // node IDs may be stale after a reload
 	c.awaitUpdate()
 	c.must(c.n1.Signal(syscall.SIGSTOP))
 	c.awaitText("This page is not current. n1 is not responding")
