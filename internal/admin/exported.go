@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"slices"
 	"time"
 
 	"quorumta/internal/admin/api"
@@ -15,11 +16,15 @@ func Recipients(history []state.Record) []string { return historyRecipients(hist
 // RecipientStates returns the state of each recipient of a message at now. queued is nil if it has completed.
 func RecipientStates(history []state.Record, queued *state.Message, now time.Time) (list []api.RecipientState) {
 	to := historyRecipients(history)
+	merged := slices.ContainsFunc(history, func(r state.Record) bool {
+		removed, ok := r.Event.(*event.Removed)
+		return ok && removed.MergedInto != ""
+	})
 	for n, r := range search.Recipients(history, queued, now) {
 		one := api.RecipientState{
 			Address: recipientAddress(to, uint32(n)), State: r.State, AfterDelivery: r.AfterDelivery,
 			Tries: r.Tries, Host: r.Last.Host, Reply: formatReply(r.Last.Reply), Error: r.Error.String(),
-			MayBeDelivered: r.MayBeDelivered, Copy: r.Copy,
+			MayBeDelivered: r.MayBeDelivered, Merged: merged, Copy: r.Copy,
 		}
 		if r.Parent > 0 {
 			one.Replaces = recipientAddress(to, r.Parent-1)

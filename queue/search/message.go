@@ -32,7 +32,7 @@ type Found struct {
 	Owner string `json:"owner,omitempty"`
 	// Queued is set if a recipient that the query names is still queued, even if State describes another one.
 	Queued bool `json:"queued,omitempty"`
-	// MayBeDelivered is set if State is removed or bounced, but the outcome of an attempt is unknown.
+	// MayBeDelivered is set if the outcome of an attempt is unknown, although State is neither delivered nor in doubt.
 	MayBeDelivered bool `json:"may_be_delivered,omitempty"`
 	// Edited is set if an operator has added or replaced a recipient. To then has the new address instead of the old.
 	Edited bool `json:"edited,omitempty"`
@@ -167,7 +167,7 @@ func (m *message) result(q words.Query, selected selection, now time.Time) Found
 	f.Omitted = omitted[:min(len(omitted), maxTo)]
 	f.MoreOmitted = len(omitted) - len(f.Omitted) + int(m.accepted.MoreOmitted)
 	f.Queued = m.isQueuedFor(q)
-	_, f.MayBeDelivered = m.filter(s.cause, func(n int) bool { return m.recipients[n].mayBeDelivered() })
+	_, f.MayBeDelivered = m.filter(s.cause, func(n int) bool { return m.mayBeDelivered(n, now) })
 	f.Edited = slices.ContainsFunc(m.recipients, func(p recipient) bool { return p.edited })
 	f.Resent = m.resent
 	f.Dismissed = m.dismissed

@@ -51,7 +51,7 @@ type Recipient struct {
 	Error event.ErrorKind
 	// AfterDelivery is set if the state is words.Bounced because a DSN arrived.
 	AfterDelivery bool
-	// MayBeDelivered is set if an operator has removed or bounced it, but the outcome of an attempt is unknown.
+	// MayBeDelivered is set if the outcome of an attempt is unknown, although State is neither delivered nor in doubt.
 	MayBeDelivered bool
 	// Edited is set if an operator has added it, possibly in the place of its parent.
 	Edited bool
@@ -70,7 +70,7 @@ func Recipients(history []state.Record, queued *state.Message, now time.Time) []
 	for n := range list {
 		p := &m.recipients[n]
 		list[n] = Recipient{State: m.stateOf(n, now), Parent: p.parent, Tries: p.tries, Error: p.lastError, Edited: p.edited, Copy: p.isCopy}
-		list[n].MayBeDelivered = p.mayBeDelivered()
+		list[n].MayBeDelivered = m.mayBeDelivered(n, now)
 		list[n].AfterDelivery = p.reported && list[n].State == words.Bounced
 		if p.last > 0 {
 			list[n].Last = m.attempts[p.last-1].Attempt
@@ -101,8 +101,12 @@ type recipient struct {
 	lastError   event.ErrorKind
 }
 
-// mayBeDelivered reports whether an operator has stopped the recipient although an attempt may have reached it.
-func (r *recipient) mayBeDelivered() bool { return r.isStopped() && (r.claimed || r.doubted) }
+// mayBeDelivered reports whether an attempt may have reached recipient n, although its state at now does not say so.
+func (m *message) mayBeDelivered(n int, now time.Time) bool {
+	r := &m.recipients[n]
+	unknown := r.doubted || (r.claimed && r.isStopped())
+	return unknown && r.phase != state.Delivered && m.stateOf(n, now) != words.InDoubt
+}
 
 // isStopped reports whether an operator has removed or bounced the recipient.
 func (r *recipient) isStopped() bool { return r.phase == state.Removed || r.phase == state.Bounced }

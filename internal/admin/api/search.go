@@ -64,7 +64,7 @@ type Found struct {
 	Next *Time `json:"next,omitempty"`
 	// Queued is set if a recipient that the query names is still queued, even if State describes another one.
 	Queued bool `json:"queued,omitempty"`
-	// MayBeDelivered is set if State is removed or bounced, but the outcome of a delivery attempt is unknown.
+	// MayBeDelivered is set if the outcome of an attempt is unknown, although State is neither delivered nor in doubt.
 	MayBeDelivered bool `json:"may_be_delivered,omitempty"`
 	// Edited is set if an operator has added or replaced a recipient. To then has the new address instead of the old.
 	Edited bool `json:"edited,omitempty"`

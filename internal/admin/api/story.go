@@ -87,7 +87,7 @@ func (r *Resend) Describe() string {
 	return strings.Join(parts, "; ")
 }
 
-// mayBeDeliveredNote describes a removed recipient whose attempt has no known outcome.
+// mayBeDeliveredNote describes a recipient whose attempt has no known outcome.
 const mayBeDeliveredNote = "may have been delivered"
 
 // Note returns what State leaves out about the recipient, or "".

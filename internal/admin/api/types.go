@@ -242,8 +242,10 @@ type RecipientState struct {
 	Replaces string `json:"replaces,omitempty"`
 	// ReplacedBy is the address that an operator has put in its place. State is then expanded.
 	ReplacedBy string `json:"replaced_by,omitempty"`
-	// MayBeDelivered is set if an operator has removed or bounced it, but the outcome of an attempt is unknown.
+	// MayBeDelivered is set if the outcome of an attempt is unknown, although State is neither delivered nor in doubt.
 	MayBeDelivered bool `json:"may_be_delivered,omitempty"`
+	// Merged is set if the message is a bounce that was removed because it has been merged with others.
+	Merged bool `json:"merged,omitempty"`
 	// Copy is set for a blind copy that the relay has added.
 	Copy bool `json:"copy,omitempty"`
 	// Resent is the best outcome of the resends to its address, if there are any.

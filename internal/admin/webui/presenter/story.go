@@ -60,7 +60,7 @@ func stoppedNote(f *recipientStates) (text Line) {
 	return Of(text, uncertaintyNote(f))
 }
 
-// uncertaintyNote names the stopped recipients that may have the message, or returns nil if there are none.
+// uncertaintyNote names the recipients that may have the message although their state says otherwise, or returns nil if there are none.
 func uncertaintyNote(f *recipientStates) Line {
 	uncertain := slices.DeleteFunc(slices.Clone(f.all), func(one *recipientState) bool { return !one.details.MayBeDelivered })
 	if len(uncertain) == 0 {

@@ -86,6 +86,26 @@ func TestSummaryNamesAllRecipientsButNoCopy(t *testing.T) {
 	}
 }
 
+func TestSummaryClaimsOnlyWhatIsKnown(t *testing.T) {
+	const a, b = "a@x.example", "b@x.example"
+	type list = []api.RecipientState
+	for want, recipients := range map[string]list{
+		"interrupted. Apart from that: not delivered yet, we are holding it": {{Address: a, State: "held", MayBeDelivered: true}},
+		"interrupted. Apart from that: not delivered, no such mailbox":       {{Address: a, State: "failed", MayBeDelivered: true}},
+		"interrupted. Apart from that: not sent to this address": {
+			{Address: a, State: "expanded", ReplacedBy: b, MayBeDelivered: true}, {Address: b, State: "delivered", Replaces: a},
+		},
+		a + ": not sent to this address": { // a router has expanded it to itself and a blind copy
+			{Address: a, State: "expanded"}, {Address: a, State: "expanded", Replaces: a, ReplacedBy: b}, {Address: b, State: "delivered", Replaces: a},
+		},
+		a + ": we combined it": {{Address: a, State: "removed", Merged: true}},
+	} {
+		if summary := MessageOf(noon(), id, story(recipients), false).StatusSummary; !strings.Contains(summary, want) {
+			t.Errorf("summary = %q, want %q", summary, want)
+		}
+	}
+}
+
 func TestSummaryOfSuspendedMail(t *testing.T) {
 	show := story([]api.RecipientState{{Address: "a@x.example", State: "due"}})
 	show.Message = &api.Message{Recipients: []api.Recipient{{Address: "a@x.example", State: "pending", WaitReason: &api.WaitReason{For: "order"}}}}

@@ -52,11 +52,24 @@ type summary struct {
 	// queued has the recipients of a queued message, by address. held is set if the whole message is held.
 	queued map[string]*api.Recipient
 	held   bool
+	// uncertain has the addresses behind which an attempt has an unknown outcome.
+	uncertain map[string]bool
+	// redirected lists the recipients that an operator has replaced.
+	redirected []*recipientState
 }
 
 // newSummary groups the recipients of a message, except for blind copies, by the addresses that led to them.
 func newSummary(c Clock, show *api.Show, f *recipientStates) *summary {
 	s := &summary{Clock: c, recipientStates: f, behind: map[string][]*recipientState{}, queued: map[string]*api.Recipient{}}
+	s.uncertain = map[string]bool{}
+	for _, one := range f.all {
+		if (one.details.MayBeDelivered || one.state == "in_doubt") && !one.details.Copy {
+			s.uncertain[f.originalAddress(one)] = true
+		}
+		if one.details.ReplacedBy != "" {
+			s.redirected = append(s.redirected, one)
+		}
+	}
 	if m := show.Message; m != nil {
 		s.held = m.Held || m.Restored
 		for i := range m.Recipients {
@@ -88,9 +101,9 @@ func (f *recipientStates) originalAddress(one *recipientState) string {
 }
 
 // replacementOf returns the address to which operators have redirected another, or that address itself.
-func (f *recipientStates) replacementOf(address string) string {
-	for _, one := range f.all { // a replacement follows the recipient that it replaces
-		if one.address == address && one.details.ReplacedBy != "" {
+func (s *summary) replacementOf(address string) string {
+	for _, one := range s.redirected { // a replacement follows the recipient that it replaces
+		if one.address == address {
 			address = one.details.ReplacedBy
 		}
 	}
@@ -115,10 +128,7 @@ func (s *summary) describeAddress(written string) string {
 		one = all[i]
 	}
 	text := s.describeState(one)
-	current := written
-	if s.byAddress[written].details.ReplacedBy != "" {
-		current = s.replacementOf(written)
-	}
+	current := s.replacementOf(written)
 	// Quote only real SMTP replies: other text is an error from our network. A reply about an alias could
 	// reveal its members.
 	switch {
@@ -142,7 +152,16 @@ func (s *summary) describeAddress(written string) string {
 	if current != written {
 		text = "not sent to this address. We redirected it to another address, " + Visible(current) + ": " + text
 	}
+	if s.uncertain[written] && one.state != "in_doubt" && !one.wasStoppedInFlight() {
+		text = "it may have been delivered by an attempt that was interrupted. Apart from that: " + text
+	}
 	return text + "."
+}
+
+// wasStoppedInFlight reports whether an operator has removed or bounced the recipient after an attempt that may have
+// succeeded.
+func (f *recipientState) wasStoppedInFlight() bool {
+	return f.details.MayBeDelivered && (f.state == "removed" || f.state == "bounced")
 }
 
 // waitsFor reports whether a queued recipient, which may be nil, has one of the given kinds of wait reasons.
@@ -158,7 +177,9 @@ func (s *summary) describeState(f *recipientState) string {
 		return "delivered"
 	case f.state == "failed", f.state == "expired", f.state == "bounce_received":
 		return "not delivered, " + f.failureReason()
-	case f.details.MayBeDelivered:
+	case f.details.Merged:
+		return "we combined it with other notifications about the same message"
+	case f.wasStoppedInFlight():
 		return "it may have been delivered, because the delivery had already started when we canceled it"
 	case !f.open():
 		return "not delivered, we canceled the delivery"
