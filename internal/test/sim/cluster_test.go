@@ -24,6 +24,8 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/smtpc"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/stats"
 	"quorumta/internal/dns"
 	"quorumta/internal/policy"
 	"quorumta/internal/test/sim"
@@ -44,6 +46,7 @@ type Cluster struct {
 	operator *operator
 	graph    *mailGraph
 	keys     *keyAdmin
+	figures  *figures
 	lineage  lineage
 
 	invariants invariants
@@ -88,6 +91,8 @@ type process struct {
 	queue      *queue.Queue
 	delivery   *delivery.Deliverer
 	smtp       *smtp.Server
+	stats      *stats.Collector // nil without figures, like admin
+	admin      *api.Client
 	components []*component // in shutdown order
 	gate       callGate
 	dead       atomic.Bool
@@ -134,6 +139,7 @@ func NewCluster(t *testing.T, l layout, random *rand.Rand, log *runLog) *Cluster
 	c := &Cluster{t: t, random: random, clocks: l.clocks, net: sim.NewNetwork(), log: log, machines: map[string]*machine{}}
 	c.operator = &operator{cluster: c, random: rand.New(rand.NewPCG(random.Uint64(), 0)), named: l.nodes}
 	c.graph = l.graph
+	c.figures = l.figures
 	c.smarthost = l.smarthost
 	c.invariants.probes = map[cluster.ShardID]probe{}
 	seeds := map[string]string{}
@@ -224,10 +230,15 @@ func (c *Cluster) Start(name string) {
 
 // start runs the components, innermost first.
 func (p *process) start() {
-	for _, r := range []struct {
+	type runner struct {
 		name string
 		run  func(context.Context) error
-	}{{"cluster", p.node.Run}, {"queue", p.queue.Run}, {"delivery", p.delivery.Run}, {"smtp", p.smtp.Run}} {
+	}
+	runners := []runner{{"cluster", p.node.Run}, {"queue", p.queue.Run}}
+	if p.stats != nil {
+		runners = append(runners, runner{"statistics", p.stats.Run})
+	}
+	for _, r := range append(runners, runner{"delivery", p.delivery.Run}, runner{"smtp", p.smtp.Run}) {
 		ctx, cancel := context.WithCancel(context.Background())
 		x := &component{name: r.name, stop: cancel, ended: make(chan struct{})}
 		p.components = append([]*component{x}, p.components...)
@@ -457,10 +468,17 @@ func (c *Cluster) open(m *machine) (*process, error) {
 	if c.smarthost {
 		keepUndelivered = 24 * time.Hour
 	}
-	p.queue = queue.New(p.node, queue.Options{
+	queueOptions := queue.Options{
 		History: 24 * time.Hour, UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log, Now: c.clocks.forNode(m.name),
 		Level: func() int { return max(1, p.node.Map().Level) }, Keys: p.node.Keys(), KeepUndelivered: keepUndelivered,
-	})
+	}
+	if c.figures != nil {
+		c.figures.configure(p, &queueOptions)
+	}
+	p.queue = queue.New(p.node, queueOptions)
+	if c.figures != nil {
+		c.figures.wire(c, p, log)
+	}
 	if p.delivery, err = newDelivery(p, nodeView{cluster: c, name: m.name, host: host}, log, c.graph); err != nil {
 		return nil, err
 	}

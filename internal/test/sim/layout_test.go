@@ -31,6 +31,8 @@ type layout struct {
 	smarthost bool
 	// incident follows the random faults.
 	incident incident
+	// figures adds statistics and the admin API; it may be nil.
+	figures *figures
 }
 
 // layoutOf returns the layout for a seed. The periods are coprime, so every combination eventually occurs.

@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 // interleaving, because Raft's timers are random. Each seed runs in its own process, which frees the memory of
 // the killed nodes.
 func TestSchedules(t *testing.T) {
-	for _, seed := range selectedSeeds() {
+	for _, seed := range selectedSeeds(fixedSeeds) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			t.Parallel()
 			stalls.InSubprocess(t, func() { playInVirtualTime(t, seed) })
@@ -51,12 +51,12 @@ func TestSchedules(t *testing.T) {
 // fixedSeeds run by default. TestFixedSeedsCoverEveryLayout checks the choice.
 var fixedSeeds = []uint64{1, 2, 3, 4, 6, 7, 9, 12, 17, 22, 27, 32, 37}
 
-// selectedSeeds returns the range that -seed and -seeds specify, or else fixedSeeds.
-func selectedSeeds() (list []uint64) {
+// selectedSeeds returns the range that -seed and -seeds specify, or else the fixed seeds.
+func selectedSeeds(fixed []uint64) (list []uint64) {
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "seed" || f.Name == "seeds" })
 	if !given {
-		return fixedSeeds
+		return fixed
 	}
 	for i := range *seeds {
 		list = append(list, *first+uint64(i))
