@@ -257,14 +257,13 @@ func TestLockDownFromHistory(t *testing.T) {
 		}
 	}
 
-	// A client has really sent as *@corp.example, which the check takes for a wildcard.
-	must(t, "cluster", "config", "push", trial, "--force", "--config", config)
+	must(t, "cluster", "config", "push", trial, "--config", config)
 	expect("dry run", 0, slices.Concat(mix[:10], all)...)
 	waitFor(t, "the dry run to log exactly the new traffic", func(context.Context) bool {
 		log, _ := os.ReadFile(filepath.Join(filepath.Dir(config), "log.txt"))
 		return strings.Count(string(log), "trial rule matched") == len(all)
 	})
-	must(t, "cluster", "config", "push", enforced, "--force", "--config", config)
+	must(t, "cluster", "config", "push", enforced, "--config", config)
 	expect("enforced", 550, all...)
 	expect("enforced", 0, append(mix, clientMail{address: "127.1.0.5", from: "bounce-99@news.example", to: to})...)
 	inbound := mix[slices.IndexFunc(mix, func(m clientMail) bool { return m.address == "127.3.0.1" })]

@@ -165,7 +165,16 @@ func (g *grant) conditions() (all []string) {
 			all, values = append(all, client+" && "+variable+" in "+listLiteral(values[:n])), values[n:]
 		}
 	}
-	add("sender", g.addresses)
+	// In a literal list, the check of the configuration would take an asterisk for a mistaken wildcard.
+	listed := map[string]bool{}
+	for _, address := range slices.Sorted(maps.Keys(g.addresses)) {
+		if strings.Contains(address, "*") {
+			all = append(all, client+" && sender.matches("+literal("(?i)^"+regexp.QuoteMeta(address)+"$")+")")
+		} else {
+			listed[address] = true
+		}
+	}
+	add("sender", listed)
 	add("sender.domain", g.domains)
 	for _, pattern := range g.patterns {
 		all = append(all, client+" && "+pattern)
