@@ -148,6 +148,13 @@ groups:
           summary: "Mail has been due for delivery for more than 35 minutes"
           description: "Run quorumta site list to find the backlog. If no destination is failing, mail is arriving faster than it can be delivered: check the delivery limits and the load."
           see: "docs/troubleshooting.md#the-queue-is-growing"
+      - alert: QuorumtaSuspensionForgotten
+        expr: max by (job, suspension) (quorumta_delivery_suspension_overdue_seconds) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "The suspension of {{ $labels.suspension }} has been delaying mail for too long"
+          description: "Run quorumta site list to see who suspended the mail and why. End the suspension with quorumta site resume, or repeat it with --for and an end before the mail expires."
+          see: "docs/troubleshooting.md#a-suspension-has-been-forgotten"
       - alert: QuorumtaMailIsOld
         expr: max by (job, subject) (quorumta_problem_seconds{alert="QuorumtaMailIsOld", severity!="notice"}) > 0
         labels: {severity: ticket}
@@ -181,7 +188,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The store of dead letters is full, and failed mail was evicted before its sender was told"
-          description: "The log names each evicted message and its application. Stop the source of the failing mail, and run quorumta queue dead-letters to review the rest."
+          description: "Only a node with an older version evicts your own mail, so upgrade it. Its log names each message; quorumta queue resend --failed finds those that keep.failed still retains."
           see: "docs/troubleshooting.md#there-are-dead-letters"
       - alert: QuorumtaDiskFull
         expr: (increase(quorumta_raft_disk_full_total[10m]) > 0 or (quorumta_raft_disk_full_total > 0 unless quorumta_raft_disk_full_total offset 10m)) unless on (job, instance) (quorumta_problem_seconds{alert="QuorumtaDiskFull"} unless on (job, instance) quorumta_problem_seconds{alert="QuorumtaDiskFull", severity!="notice"} > 0)
