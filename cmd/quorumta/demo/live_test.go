@@ -81,7 +81,9 @@ func (c *namedNodes) enter(origin, path string) {
 	link, err := c.stage.Link(c.t.Context())
 	c.must(err)
 	_, key, _ := strings.Cut(link, "/enter")
-	c.do(chromedp.Navigate(origin+"/enter"+key), chromedp.WaitVisible("dl.figures", chromedp.ByQuery), chromedp.Navigate(origin+path))
+	c.do(chromedp.Navigate(origin + "/enter" + key))
+	c.awaitScript(`document.querySelector("dl.figures") !== null && document.readyState === "complete"`)
+	c.do(chromedp.Navigate(origin + path))
 }
 
 // awaitOtherNodes reloads the page until it links to two other nodes, which a node learns shortly after its start.
@@ -191,7 +193,7 @@ func (c *namedNodes) checkUpdatesAfterClicks() string {
 		}
 		return nil
 	})
-	c.do(chromedp.Click("[data-copy]", chromedp.ByQuery), chromedp.Evaluate(`document.querySelector("details").open = true;
+	c.do(chromedp.Evaluate(`document.querySelector("[data-copy]").click(); document.querySelector("details").open = true;
 		document.querySelector("[data-copy]").focus(); getSelection().selectAllChildren(document.querySelector("h2"))`, nil))
 	c.run("site resume --domain " + scene.Well)
 	c.await("the message", c.text, []string{"Delivered to lena@", "TLS", "certificate not verified", "DKIM signature of " + scene.Well + ", selector s1"})
