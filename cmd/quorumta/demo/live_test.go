@@ -193,7 +193,7 @@ func (c *namedNodes) checkUpdatesAfterClicks() string {
 		}
 		return nil
 	})
-	c.do(chromedp.Evaluate(`document.querySelector("[data-copy]").click(); document.querySelector("details").open = true;
+	c.do(chromedp.Evaluate(`document.querySelector("details").open = true;
 		document.querySelector("[data-copy]").focus(); getSelection().selectAllChildren(document.querySelector("h2"))`, nil))
 	c.run("site resume --domain " + scene.Well)
 	c.await("the message", c.text, []string{"Delivered to lena@", "TLS", "certificate not verified", "DKIM signature of " + scene.Well + ", selector s1"})
