@@ -49,7 +49,7 @@ func TestSchedules(t *testing.T) {
 }
 
 // fixedSeeds run by default. TestFixedSeedsCoverEveryLayout checks the choice.
-var fixedSeeds = []uint64{1, 2, 3, 4, 6, 7, 9, 12, 17, 22, 27, 32, 37}
+var fixedSeeds = []uint64{1, 2, 3, 4, 6, 7, 9, 12, 17, 22, 27, 32, 37, 42}
 
 // selectedSeeds returns the range that -seed and -seeds specify, or else the fixed seeds.
 func selectedSeeds(fixed []uint64) (list []uint64) {
