@@ -109,7 +109,7 @@ func (n *node) wire() error {
 		Flow: n.flow, DeadLetters: n.listDeadLetters, OldMail: n.newOldMailScanner(), Shortage: n.shortage, Floating: n.floating,
 		Activity: n.activity, Expected: n.expectedApplications, Meter: n.telemetry.Meter("node"),
 		Ports: n.connectionGuard(), Guesses: &n.lockouts, Bars: func() access.Bars { return n.loginGuard.Load() },
-		Gather: n.telemetry.Gather, Applications: n.applications.About, Unsuppress: applications.Unsuppress(n.queue), Log: n.log,
+		Gather: n.telemetry.Gather, Applications: n.applications.About, Log: n.log,
 	})
 	return err
 }

@@ -27,7 +27,7 @@ type Change struct {
 	DryRun bool
 	// KeepQuarantine, if set, selects the messages in which ActionRelease leaves the holds of policy rules in place.
 	KeepQuarantine func(*state.Message) bool
-	// Retry makes the recipients due that ChangeOne has rerouted.
+	// Retry makes the recipients due that ChangeOne has rerouted or released.
 	Retry bool
 }
 
@@ -104,11 +104,28 @@ func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID, s Se
 		changed, err = q.repeatRemoval(ctx, c, t)
 	}
 	if changed && c.Retry {
-		if _, retry := q.plan(Change{Act: ActionRetry, By: c.By}, t); len(retry.Events) > 0 {
-			_ = q.commitOperation(ctx, retry) // otherwise the next scheduled attempt uses the new route
-		}
+		q.retryChanged(ctx, c, t)
 	}
 	return c.effectOf(e, changed, err), err
+}
+
+// retryChanged makes the recipients of a target due after c has changed them. If that fails, they wait for their next
+// scheduled attempt.
+func (q *Queue) retryChanged(ctx context.Context, c Change, t Target) {
+	if c.Act == ActionRelease {
+		released, err := q.Queued(ctx, t.Message.Accepted.ID)
+		if err != nil {
+			return
+		}
+		t.Message = released
+		t.Recipients = released.QueuedAmong(t.Recipients)
+		if !slices.ContainsFunc(t.Recipients, func(n uint32) bool { return released.Recipients[n].Tries > 0 }) {
+			return // they are due already
+		}
+	}
+	if _, retry := q.plan(Change{Act: ActionRetry, By: c.By}, t); len(retry.Events) > 0 {
+		_ = q.commitOperation(ctx, retry)
+	}
 }
 
 // maxRemovalTries limits how often a removal of single recipients is planned again.

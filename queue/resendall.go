@@ -29,6 +29,8 @@ type BulkResend struct {
 	Query      RetainedQuery
 	By, Reason string
 	DryRun     bool
+	// Excludes, if set, leaves out messages that the query selects.
+	Excludes func(mail.MessageID) bool
 }
 
 // OptOuts returns a test for the recipients that must not get a copy of the message with the given history. It is
@@ -65,6 +67,9 @@ func (q *Queue) ResendAllExcept(ctx context.Context, r BulkResend, optOuts OptOu
 	err := q.EachRetained(ctx, r.Query, func(page []Retained) error {
 		page = slices.DeleteFunc(page, func(m Retained) bool {
 			a := m.History.Accepted()
+			if r.Excludes != nil && r.Excludes(a.ID) {
+				return true
+			}
 			// A copy that fails at once must not be copied again by the same command.
 			return r.Query.ID == "" && (a.Cause != "" || (a.Resent.Of != "" && a.ID >= start))
 		})

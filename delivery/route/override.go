@@ -2,7 +2,12 @@ package route
 
 import (
 	"context"
+	"fmt"
+	"net"
+	"net/netip"
 	"slices"
+	"strings"
+	"unicode"
 
 	"quorumta/internal/security/tlspolicy"
 	"quorumta/internal/system/reroute"
@@ -29,7 +34,30 @@ func CheckHost(host string) error {
 	if _, _, err := parseOverride([]string{host}); err != nil {
 		return &RouterError{overrideName, err}
 	}
+	hosts, _, _ := reroute.CutTLS([]string{host}) // one entry cannot differ from another
+	name := strings.TrimSuffix(strings.ToLower(hosts[0]), "/mx")
+	if withoutPort, _, err := net.SplitHostPort(name); err == nil {
+		name = withoutPort
+	}
+	if _, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil {
+		return nil
+	}
+	labels := strings.Split(strings.TrimSuffix(name, "."), ".")
+	switch {
+	case slices.ContainsFunc(labels, isInvalidLabel):
+		return fmt.Errorf("%q is not a valid host; use name, name:port, [address]:port or name/mx", host)
+	case strings.Trim(labels[len(labels)-1], "0123456789") == "":
+		return fmt.Errorf("%q is neither a host name nor an IP address; write a port after a colon, as in 192.0.2.1:2525", host)
+	}
 	return nil
+}
+
+// isInvalidLabel reports whether text cannot be a label of a host name, which may be internationalized.
+func isInvalidLabel(text string) bool {
+	isInvalid := func(r rune) bool {
+		return r != '-' && r != '_' && !unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark)
+	}
+	return text == "" || strings.Trim(text, "-") != text || strings.ContainsFunc(text, isInvalid)
 }
 
 // parseOverride returns a router for the hosts of a routing override, and whether they specify its TLS mode.

@@ -66,6 +66,8 @@ type tally struct {
 	recipients int
 	// hideCopies is set if the caller cannot see blind copies.
 	hideCopies bool
+	// listIDs is set if the caller wants Done.IDs.
+	listIDs bool
 }
 
 // newTally returns an empty tally for the caller.
@@ -115,6 +117,9 @@ func (t *tally) preview(e queue.Effect) {
 
 // explained returns the result of t, with the wait reasons of the messages that a dry run lists.
 func (s *Server) explained(ctx context.Context, t *tally) *api.Done {
+	if api.IsUnaudited(ctx) { // nobody sees the messages
+		return t.Done
+	}
 	s.fillWaitReasons(ctx, t.Messages)
 	if s.scope(ctx) != nil {
 		for i := range t.Messages {
@@ -164,7 +169,10 @@ func (s *Server) wasInFlight(ctx context.Context, e queue.Effect) bool {
 
 // applyAction holds, releases, retries, removes or resumes one message or the selected messages.
 func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Done, error) {
-	c := queue.Change{Act: queue.Action(q.Action), By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
+	c := queue.Change{Act: queue.Action(q.Action), By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
+	if q.Retry && (c.Act != queue.ActionRelease || q.ID == "" || len(q.Recipients) > 0) {
+		return nil, invalid("\"retry\" requires the release of a message by its ID, without recipients")
+	}
 	if !slices.Contains([]queue.Action{queue.ActionHold, queue.ActionRelease, queue.ActionRetry, queue.ActionRemove, queue.ActionResume}, c.Act) {
 		return nil, invalid("unknown action %q; use hold, release, retry, remove or resume", q.Action)
 	}

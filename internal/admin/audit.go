@@ -32,7 +32,7 @@ const (
 
 // auditRequest logs a request and its outcome and adds it to the audit log, as far as its procedure requires.
 func (s *Server) auditRequest(ctx context.Context, p *procedure, request, response any, err error) {
-	if !p.logged && p.class == "" || s.log == nil || p.class == audit.Read && api.IsUnaudited(ctx) {
+	if !p.logged && p.class == "" || s.log == nil || (p.class == audit.Read || isDryRun(request)) && api.IsUnaudited(ctx) {
 		return
 	}
 	changes := p.changesState(request)
@@ -172,6 +172,15 @@ func (s *Server) Audit(ctx context.Context, a audit.Record) {
 	}
 }
 
+// BatchRecords returns a context in which in-process requests that differ only in their message share an audit
+// record. The caller must call end after the last one.
+func (s *Server) BatchRecords(ctx context.Context) (batch context.Context, end func()) {
+	if s.records.Audit == nil {
+		return ctx, func() {}
+	}
+	return s.records.Audit.Batch(ctx)
+}
+
 // pagingKeys are the keys of a read that do not change what it is about. Without them, all pages of a result and
 // every refresh form one group in the audit log.
 var pagingKeys = []string{"cursor", "limit", "zone", "wait_seconds", "waits", "routes"}
@@ -200,6 +209,9 @@ func describeRequest(p *procedure, request []byte) audit.Record {
 			a.Action = "site resume"
 		}
 		delete(fields, "end")
+	case string(api.ProcQueueResendAll), string(api.ProcDeadLetterDismiss): // the result names the messages
+		delete(fields, "among")
+		delete(fields, "list_ids")
 	case string(api.ProcQueueImport):
 		delete(fields, "original") // or the messages of one import could not share a record
 	case string(api.ProcSiteReroute):
@@ -313,6 +325,11 @@ func addResult(a *audit.Record, response any) {
 func addCounts(a *audit.Record, done *api.Done) {
 	if len(a.Affected) == 0 || done.Changed == 0 {
 		a.Count = done.Changed
+	}
+	if len(a.Affected) == 0 {
+		for _, id := range done.IDs {
+			a.Affected = append(a.Affected, string(id))
+		}
 	}
 	a.Matched, a.UnknownCount, a.Warnings = done.Matched, done.UnknownCount, done.Warnings
 	a.Error, a.Unknown = cmp.Or(a.Error, strings.Join(done.Left, "; ")), a.Unknown || done.Unknown

@@ -81,13 +81,13 @@ func toAPIRecord(a *audit.Record) api.AuditRecord {
 }
 
 // containsWords reports whether a record has all the words, which are in plain form. A command is found under its
-// stored and its documented name, and a rollback also by the wording of the web UI and the status.
+// stored and its documented name, and by its wording in the web UI.
 func containsWords(a *api.AuditRecord, wanted []string) bool {
 	command := strings.Replace(a.Command(), "rollback", "rollback roll rolled back", 1)
 	if a.Unknown {
 		command += " outcome unknown"
 	}
-	text := words.Plain(strings.Join(append([]string{a.By, a.Action, command, a.Arguments, a.Reason, a.Error}, a.Affected...), " "))
+	text := words.Plain(strings.Join(append([]string{a.By, a.Action, command, a.Wording(), strings.Join(a.Notes(), " "), a.Arguments, a.Reason, a.Error}, a.Affected...), " "))
 	return !slices.ContainsFunc(wanted, func(w string) bool { return !words.ContainsWords(text, w) })
 }
 

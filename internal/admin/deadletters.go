@@ -44,12 +44,20 @@ func toAPIRetained(m *queue.Retained, limit int) api.Message {
 // addRetained counts a retained message that is changed, and lists it in a dry run.
 func (t *tally) addRetained(m *queue.Retained) {
 	t.AddChanged(1)
+	t.listID(m)
 	if m.Partial {
 		t.AddPartial(m.History.Records[0].ID, selectedAddresses(m))
 	}
 	if t.DryRun && len(t.Messages) < maxPreviewed && t.recipients < maxPreviewedRecipients {
 		t.Messages = append(t.Messages, toAPIRetained(m, maxPreviewedRecipients))
 		t.recipients += len(m.Recipients)
+	}
+}
+
+// listID adds a changed message to Done.IDs, if the caller wants them.
+func (t *tally) listID(m *queue.Retained) {
+	if t.listIDs {
+		t.Add(api.Done{IDs: []mail.MessageID{m.History.Records[0].ID}})
 	}
 }
 
@@ -112,25 +120,32 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 		return nil, err
 	}
 	t := s.newTally(ctx, q.DryRun)
+	t.listIDs = q.ListIDs
+	excludes := q.Exclusion()
 	// The retention for other recipients, or for bounces that are still queued, does not end.
 	isPartial := func(m queue.Retained) bool { return to.id == "" && (m.Partial || m.Undelivered.Waiting > 0) }
 	var mu sync.Mutex // guards t while changeEach runs
 	dismiss := func(m queue.Retained) error {
-		if !isPartial(m) {
-			return s.queue.Dismiss(ctx, m.Undelivered.ID, nil, by, q.Reason)
+		var only []uint32
+		if isPartial(m) {
+			only = m.Recipients
 		}
-		err := s.queue.Dismiss(ctx, m.Undelivered.ID, m.Recipients, by, q.Reason)
-		if err == nil {
-			mu.Lock()
-			defer mu.Unlock()
+		if err := s.queue.Dismiss(ctx, m.Undelivered.ID, only, by, q.Reason); err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		t.listID(&m)
+		if isPartial(m) {
 			t.AddPartial(m.Undelivered.ID, selectedAddresses(&m))
 		}
-		return err
+		return nil
 	}
 	err = s.queue.EachRetained(ctx, query, func(page []queue.Retained) error {
 		var dismissed []queue.Retained
 		for _, m := range page {
 			switch {
+			case excludes(m.Undelivered.ID):
 			case isPartial(m) && !s.queue.AllowsRecipientActions():
 				t.add(queue.Effect{ID: m.Undelivered.ID, Skipped: queue.SkippedUntilUpgrade})
 			case q.DryRun:
@@ -150,7 +165,7 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 // resendAll resends one retained message or the selected ones. A limited caller needs no privilege for it, because
 // it sends only to recipients that have already had a delivery attempt.
 func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.Done, error) {
-	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun}
+	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Excludes: q.Exclusion()}
 	optOuts := func(history []state.Record) (func(mail.Recipient) bool, error) { return s.optOuts(ctx, history) }
 	to, err := s.parseTarget(ctx, r.By, q.ID, q.Selection, q.All, s.retainedVisitor(queue.RecipientFilter(q.Only)))
 	if err != nil {
@@ -161,6 +176,7 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.D
 		return nil, err
 	}
 	t := s.newTally(ctx, q.DryRun)
+	t.listIDs = q.ListIDs
 	var optedOut optOutList
 	err = s.queue.ResendAllExcept(ctx, r, optOuts, func(e queue.ResendEffect) {
 		optedOut.add(e.OptedOut...)

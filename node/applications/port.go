@@ -177,14 +177,6 @@ func (p *Port) About() []adminapi.Application {
 	return all
 }
 
-// Unsuppress returns the function with which operators lift a suppression. It works on nodes without an API
-// port.
-func Unsuppress(q *queue.Queue) func(ctx context.Context, application, address, by string) error {
-	return func(ctx context.Context, application, address, by string) error {
-		return sendapi.EndSuppression(ctx, q, application, address, by)
-	}
-}
-
 // Suppressed returns a function that reports whether an application has suppressed an address. It works on
 // nodes without the API port.
 func Suppressed(q *queue.Queue) func(application string, a mail.Address) bool {

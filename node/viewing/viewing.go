@@ -27,7 +27,6 @@ import (
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/admin/audit"
 	"quorumta/internal/admin/webui"
 	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/config"
@@ -68,9 +67,7 @@ type Options struct {
 	Meter       metric.Meter
 	// Applications returns the API applications, or nil if the node has no API port.
 	Applications func() []api.Application
-	// Unsuppress removes an address from an application's suppression list.
-	Unsuppress func(ctx context.Context, application, address, by string) error
-	Log        *slog.Logger
+	Log          *slog.Logger
 }
 
 // Services holds the alert watcher and, if configured, the web UI server.
@@ -123,14 +120,15 @@ func New(o Options) (*Services, error) {
 	return r, err
 }
 
-// RPCs for a node's web UI URL, session keys, failed logins, destinations, operation progress and applications.
+// RPCs for a node's web UI URL, session keys, failed logins, destinations, operation progress, forms and applications.
 const (
-	callURL      rpc.Method[struct{}, string]            = "view.where"
-	callKeys     rpc.Method[[]access.Key, []access.Key]  = "view.keys"
-	callFailure  rpc.Method[string, struct{}]            = "view.failure"
-	callSites    rpc.Method[string, *api.Sites]          = "view.sites"
-	callProgress rpc.Method[string, *webui.BulkProgress] = "view.work"
-	callApps     rpc.Method[struct{}, []api.Application] = "view.applications"
+	callURL      rpc.Method[struct{}, string]                  = "view.where"
+	callKeys     rpc.Method[[]access.Key, []access.Key]        = "view.keys"
+	callFailure  rpc.Method[string, struct{}]                  = "view.failure"
+	callSites    rpc.Method[string, *api.Sites]                = "view.sites"
+	callProgress rpc.Method[string, *webui.BulkProgress]       = "view.work"
+	callForm     rpc.Method[webui.FormUpdate, webui.FormState] = "view.form"
+	callApps     rpc.Method[struct{}, []api.Application]       = "view.applications"
 )
 
 // newWebServer creates the web UI server and registers the RPCs that only it needs.
@@ -164,12 +162,8 @@ func newWebServer(o Options, passwords *access.File) (*webui.Server, error) {
 		Node: o.File.Node, Listen: f.Listen, TLS: tlsConfig, Auth: authenticator, Keys: keys, Guard: o.Ports, Log: o.Log, PeerURLs: urls.current, Preview: o.Admin.PreviewConfiguration,
 		Sites: siteCollector(o), SourcePositions: scope.SourcePositions, Records: o.Admin,
 		Apps: func(ctx context.Context) []api.Application { return clusterApplications(ctx, o) },
-		Unsuppress: func(ctx context.Context, application, address, by string) error {
-			err := o.Unsuppress(ctx, application, address, by)
-			if err == nil {
-				o.Admin.Audit(ctx, audit.Record{By: by, Action: "lift", Arguments: "application " + application, Affected: []string{address}, Count: 1})
-			}
-			return err
+		UpdateForm: func(ctx context.Context, node string, u webui.FormUpdate) (webui.FormState, error) {
+			return callForm.Call(ctx, o.Cluster.Call, node, u)
 		},
 		BulkProgress: func(ctx context.Context, node, id string) (*webui.BulkProgress, error) {
 			return callProgress.Call(ctx, o.Cluster.Call, node, id)
@@ -178,6 +172,7 @@ func newWebServer(o Options, passwords *access.File) (*webui.Server, error) {
 	})
 	if err == nil {
 		callProgress.Handle(o.Cluster, func(_ context.Context, id string) (*webui.BulkProgress, error) { return server.BulkProgress(id), nil })
+		callForm.Handle(o.Cluster, func(_ context.Context, u webui.FormUpdate) (webui.FormState, error) { return server.UpdateForm(u), nil })
 	}
 	return server, err
 }

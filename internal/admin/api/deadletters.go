@@ -42,10 +42,31 @@ func (c *Client) DeadLetters(ctx context.Context, q DeadLetterRequest) (*DeadLet
 	return call(ctx, c, ProcDeadLetterList, &q)
 }
 
+// MaxListedIDs limits Done.IDs.
+const MaxListedIDs = 5000
+
+// Confirmation ties an action on retained mail to the messages that its dry run has found.
+type Confirmation struct {
+	// ListIDs requests Done.IDs.
+	ListIDs bool `json:"list_ids,omitempty"`
+	// Among, if set, leaves out all other messages.
+	Among []mail.MessageID `json:"among,omitempty"`
+}
+
+// Exclusion returns a function that reports whether c leaves out a message.
+func (c Confirmation) Exclusion() func(mail.MessageID) bool {
+	confirmed := map[mail.MessageID]bool{}
+	for _, id := range c.Among {
+		confirmed[id] = true
+	}
+	return func(id mail.MessageID) bool { return len(confirmed) > 0 && !confirmed[id] }
+}
+
 // DismissRequest deletes one dead letter or, without ID, the selected ones.
 type DismissRequest struct {
 	ID mail.MessageID `json:"id,omitempty"`
 	Selection
+	Confirmation
 	All    bool   `json:"all,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
 	By     string `json:"by"`
@@ -68,6 +89,7 @@ const (
 type ResendAllRequest struct {
 	ID mail.MessageID `json:"id,omitempty"`
 	Selection
+	Confirmation
 	All bool `json:"all,omitempty"`
 	// Only restricts the recipients. If it is empty, they include those that were delivered.
 	Only   string `json:"only,omitempty"`

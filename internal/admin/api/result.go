@@ -22,6 +22,8 @@ type Done struct {
 	Matched int    `json:"matched"`
 	Changed int    `json:"changed"`
 	Skipped []Skip `json:"skipped,omitempty"`
+	// IDs lists the first changed messages, if the request has asked for them.
+	IDs []mail.MessageID `json:"ids,omitempty"`
 	// Partial names the changed recipients of the first messages whose other recipients were left as they were.
 	// PartialCount is the number of such messages.
 	Partial      []PartialChange `json:"partial,omitempty"`
@@ -117,6 +119,7 @@ func (d *Done) Add(o Done) {
 	d.Warnings, d.Messages, d.Left = append(d.Warnings, o.Warnings...), append(d.Messages, o.Messages...), append(d.Left, o.Left...)
 	d.Partial = append(d.Partial, o.Partial[:min(len(o.Partial), maxPartial-len(d.Partial))]...)
 	d.PartialCount += o.PartialCount
+	d.IDs = append(d.IDs, o.IDs[:min(len(o.IDs), MaxListedIDs-len(d.IDs))]...)
 	d.InFlight += o.InFlight
 	d.NeedUpgrade = append(d.NeedUpgrade, o.NeedUpgrade[:min(len(o.NeedUpgrade), maxNeedUpgrade-len(d.NeedUpgrade))]...)
 	if d.Error == "" {

@@ -266,6 +266,8 @@ type ActionRequest struct {
 	Recipients []string `json:"recipients,omitempty"`
 	Selection
 	Matching
+	// Retry also makes the released recipients due. It applies to the release of a message by its ID.
+	Retry bool `json:"retry,omitempty"`
 	// All must be set if there is neither an ID nor a selection.
 	All    bool   `json:"all,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`

@@ -29,6 +29,7 @@ type groupKey struct {
 	class                                                    Class
 	by, action, arguments, reason, failure, skipped, subject string
 	unknown                                                  bool
+	batch                                                    string
 }
 
 // group is a period in which similar requests share a record.
@@ -42,7 +43,7 @@ type group struct {
 
 // keyOf returns the key of the requests that differ from r only in the items that they name.
 func keyOf(r *Record) groupKey {
-	k := groupKey{class: r.Class, by: r.By, action: r.Action, arguments: r.Arguments, reason: r.Reason, failure: r.Error, skipped: fmt.Sprint(r.Skipped), unknown: r.Unknown}
+	k := groupKey{class: r.Class, by: r.By, action: r.Action, arguments: r.Arguments, reason: r.Reason, failure: r.Error, skipped: fmt.Sprint(r.Skipped), unknown: r.Unknown, batch: r.batch}
 	if len(r.Affected) == 1 {
 		k.failure = strings.ReplaceAll(r.Error, r.Affected[0], "")
 	}
@@ -120,6 +121,11 @@ func (o *outbox) add(r Record) *entry {
 			return nil
 		}
 	}
+	if r.batch != "" && r.Class == Mail {
+		g, _ := o.joinLocked(keyOf(&r), longestWindow)
+		o.shareLocked(g, r)
+		return nil
+	}
 	if (r.Class == Mail || r.Class == Read) && len(r.Affected) == 1 && len(r.Affected[0]) <= maxItemBytes {
 		g, started := o.joinLocked(keyOf(&r), burstWindow)
 		if started {
@@ -132,6 +138,21 @@ func (o *outbox) add(r Record) *entry {
 		}
 	}
 	return o.appendLocked(r, time.Time{})
+}
+
+// endBatch makes the records of a batch ready for replication.
+func (o *outbox) endBatch(batch string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for k, g := range o.groups {
+		if k.batch != batch {
+			continue
+		}
+		if g.shared != nil {
+			g.shared.growsUntil = time.Time{}
+		}
+		delete(o.groups, k)
+	}
 }
 
 // addOnce adds a request unless the same one was added less than longestWindow ago, and reports whether it did.

@@ -73,6 +73,9 @@ type Record struct {
 	Repeats int `json:"repeats,omitempty"`
 	// Until is the time of the last request in a group.
 	Until time.Time `json:"until,omitzero"`
+
+	// batch identifies the Trail.Batch that the request belongs to, or is "".
+	batch string
 }
 
 // Denial returns a as the record of an action that the user by attempted without the required role.
@@ -115,7 +118,12 @@ func (r *Record) complete(node string, now time.Time) {
 		*text = truncate(*text, maxTextBytes)
 	}
 	r.Arguments = truncate(r.Arguments, maxArgumentBytes)
-	r.Affected, r.Warnings = truncateList(r.Affected, maxAffected), truncateList(r.Warnings, 1)
+	limit := maxAffected
+	if r.Class == Mail && !slices.ContainsFunc(r.Affected, func(item string) bool { return len(item) > maxItemBytes }) {
+		limit = maxBurst
+	}
+	r.Affected = truncateList(r.Affected, limit)
+	r.Warnings = truncateList(r.Warnings, 1)
 }
 
 // truncate shortens a text to about limit bytes.

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"context"
+	"crypto/rand"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -111,6 +112,7 @@ func (t *Trail) SubmitOnce(r Record) {
 // Add is like Submit, but waits briefly until the record has been replicated, so that it survives the loss of this
 // node.
 func (t *Trail) Add(ctx context.Context, r Record) {
+	r.batch, _ = ctx.Value(batchKey{}).(string)
 	e := t.submit(r)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitWait)
 	defer cancel()
@@ -118,6 +120,21 @@ func (t *Trail) Add(ctx context.Context, r Record) {
 		if t.replicate(ctx); t.outbox.isReplicated(e) || !clock.Pause(ctx, retryPause) {
 			return
 		}
+	}
+}
+
+// batchKey is the context key of a batch's ID.
+type batchKey struct{}
+
+// Batch returns a context in which Add puts actions that differ only in their message into one record, up to
+// maxBurst of them. The record is saved as it grows, and end replicates it.
+func (t *Trail) Batch(ctx context.Context) (batch context.Context, end func()) {
+	id := rand.Text()
+	return context.WithValue(ctx, batchKey{}, id), func() {
+		t.outbox.endBatch(id)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitWait)
+		defer cancel()
+		t.replicate(ctx)
 	}
 }
 

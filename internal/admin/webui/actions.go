@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/webui/presenter"
@@ -22,69 +21,91 @@ type messageAction struct {
 	// effect explains what the action does and whether it can be undone.
 	effect      string
 	destructive bool
-	// needsReason makes a reason mandatory, and hint says who will read it.
+	// needsReason makes the reason mandatory. hint, if set, says who else will read it.
 	needsReason bool
 	hint        string
-	do          func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error)
+	// needsInput is set if the effect depends on what the user enters, so that the preview cannot predict it.
+	needsInput bool
+	// command names the action in the audit log.
+	command string
+	do      actionFunc
+}
+
+// actionFunc applies an action to one message with the input of a form, or predicts its result.
+type actionFunc func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values, dryRun bool) (api.Done, error)
+
+// predict returns the result of a dry run, which is not audited.
+func (d messageAction) predict(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
+	return d.do(api.WithoutAudit(ctx), c, id, f, true)
 }
 
 // messageActions maps the names used in URLs to actions.
 var messageActions = map[string]messageAction{
 	"retry": {
-		verb: "Retry", done: "Retried", effect: "Delivery is attempted now. Delay warning and expiry times do not change. Mail for an unreachable server is sent once the server is back, and held mail stays on hold.",
-		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
-			return operate(ctx, c, api.ActionRetry, id, f)
-		},
+		verb: "Retry", done: "Retried", command: "queue retry", do: operate(api.ActionRetry),
+		effect: "Delivery is attempted now. Delay warning and expiry times do not change. Mail for an unreachable server is sent once the server is back, and held mail stays on hold.",
 	},
 	"hold": {
-		verb: "Hold", done: "Held", effect: "Held mail stays in the queue until it is released. A delivery that is already in progress may still complete.", needsReason: true, hint: "Other operators can read this later.",
-		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
-			return operate(ctx, c, api.ActionHold, id, f)
-		},
+		verb: "Hold", done: "Held", command: "queue hold", do: operate(api.ActionHold), needsReason: true,
+		effect: "Held mail stays in the queue until it is released. A delivery that is already in progress may still complete.",
 	},
 	"release": {
-		verb: "Release", done: "Released", effect: "Delivery resumes. A message that was in doubt may be delivered twice.",
-		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
-			return operate(ctx, c, api.ActionRelease, id, f)
-		},
+		verb: "Release", done: "Released", command: "queue release", do: operate(api.ActionRelease),
+		effect: "Delivery is attempted now, unless the mail is suspended or its server is unreachable. A message that was in doubt may be delivered twice.",
 	},
 	"reroute": {
-		verb: "Reroute", done: "Rerouted", effect: "The mail is delivered through the hosts that you enter, regardless of the configured routers." + rerouteTLSNote, needsReason: true, hint: "Other operators can read this later.",
-		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
-			hosts := strings.Fields(strings.ReplaceAll(f.Get("hosts"), ",", " "))
-			return c.Reroute(ctx, api.RerouteRequest{ID: id, Matching: matching(f), Hosts: hosts, Retry: true, Reason: f.Get("why")})
-		},
+		verb: "Reroute", done: "Rerouted", command: "queue reroute", do: rerouteMessage, needsReason: true, needsInput: true,
+		effect: "The mail is delivered through the hosts that you enter, regardless of the configured routers." + rerouteTLSNote,
+	},
+	"undo-reroute": {
+		verb: "Undo the reroute of", done: "Restored normal routing", command: "queue reroute", do: rerouteMessage, needsReason: true,
+		effect: "The mail is routed normally again, and attempted now. A reroute of its domain still applies.",
 	},
 	"edit": {
-		verb: "Edit recipients of", done: "Edited", effect: "A replacement recipient is attempted immediately. Either all changes are applied or none is.", needsReason: true, hint: "Other operators can read this later.",
-		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
-			q, err := parseRecipientEdit(id, f)
-			if err != nil {
-				return api.Done{}, err
-			}
-			return c.Edit(ctx, q)
-		},
+		verb: "Edit recipients of", done: "Edited", command: "queue edit", do: editMessage, needsReason: true, needsInput: true,
+		effect: "A replacement recipient is attempted immediately. Either all changes are applied or none is.",
 	},
 	"bounce": {
-		verb: "Bounce", done: "Bounced", effect: "The mail is returned to its sender with a bounce message, unless a delivery in progress succeeds. This cannot be undone.", destructive: true, needsReason: true, hint: "Senders see this text in the bounce message.",
-		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
-			return c.Bounce(ctx, api.BounceRequest{ID: id, Matching: matching(f), Reason: f.Get("why")})
-		},
+		verb: "Bounce", done: "Bounced", command: "queue bounce", do: bounceMessage, destructive: true, needsReason: true, hint: "Senders see this text in the bounce message.",
+		effect: "The mail is returned to its sender with a bounce message, unless a delivery in progress succeeds. This cannot be undone.",
 	},
 	"remove": {
-		verb: "Remove", done: "Removed", effect: "The mail is deleted from the queue without notifying its sender. A delivery that is already in progress may still complete. This cannot be undone.", destructive: true, needsReason: true, hint: "Other operators can read this later.",
-		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Done, error) {
-			return operate(ctx, c, api.ActionRemove, id, f)
-		},
+		verb: "Remove", done: "Removed", command: "queue remove", do: operate(api.ActionRemove), destructive: true, needsReason: true,
+		effect: "The mail is deleted from the queue without notifying its sender. A delivery that is already in progress may still complete. This cannot be undone.",
 	},
 }
 
 // actionOrder is the order in which actions are offered.
-var actionOrder = []string{"retry", "hold", "release", "reroute", "edit", "bounce", "remove"}
+var actionOrder = []string{"retry", "hold", "release", "reroute", "undo-reroute", "edit", "bounce", "remove"}
 
-// operate applies a queue action to one message, with the reason from the form.
-func operate(ctx context.Context, c *api.Client, action api.Action, id mail.MessageID, f url.Values) (api.Done, error) {
-	return c.ApplyAction(ctx, api.ActionRequest{Action: action, ID: id, Matching: matching(f), Reason: f.Get("why")})
+// label returns the text of the button that leads to the action's form.
+func (d messageAction) label() string { return strings.TrimSuffix(d.verb, " of") + "…" }
+
+// operate returns the actionFunc of a queue action.
+func operate(action api.Action) actionFunc {
+	return func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values, dryRun bool) (api.Done, error) {
+		return c.ApplyAction(ctx, api.ActionRequest{Action: action, ID: id, Matching: matching(f), Retry: action == api.ActionRelease, DryRun: dryRun, Reason: f.Get("why")})
+	}
+}
+
+// rerouteMessage is the actionFunc of a reroute. Without hosts, it restores normal routing.
+func rerouteMessage(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values, dryRun bool) (api.Done, error) {
+	return c.Reroute(ctx, api.RerouteRequest{ID: id, Matching: matching(f), Hosts: hostsOf(f), Retry: true, DryRun: dryRun, Reason: f.Get("why")})
+}
+
+// editMessage is the actionFunc that edits recipients.
+func editMessage(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values, dryRun bool) (api.Done, error) {
+	q, err := parseRecipientEdit(id, f)
+	if err != nil {
+		return api.Done{}, err
+	}
+	q.DryRun = dryRun
+	return c.Edit(ctx, q)
+}
+
+// bounceMessage is the actionFunc of a bounce.
+func bounceMessage(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values, dryRun bool) (api.Done, error) {
+	return c.Bounce(ctx, api.BounceRequest{ID: id, Matching: matching(f), DryRun: dryRun, Reason: f.Get("why")})
 }
 
 // matching returns the search that selected the messages of a form, which also restricts their recipients.
@@ -119,23 +140,40 @@ func uniqueLines(text string) (all []string) {
 }
 
 // actionButtons returns the buttons for the actions that apply to a queued message.
-func actionButtons(m presenter.Message) (buttons []presenter.Button) {
+func actionButtons(m presenter.Message, show *api.Show) (buttons []presenter.Button) {
+	omitted := map[string]bool{
+		"hold": m.Held, "retry": m.Held, "release": !m.Held && !m.PartlyHeld, "undo-reroute": !isRerouted(show.History),
+		"bounce": show.Message != nil && (show.Message.From == "" || show.Message.From == "<>"),
+	}
 	for _, name := range actionOrder {
 		d := messageActions[name]
-		if m.Held && (name == "hold" || name == "retry") || !m.Held && !m.PartlyHeld && name == "release" {
+		if omitted[name] {
 			continue
-		}
-		text := d.verb + "…"
-		if name == "edit" {
-			text = "Edit recipients…"
 		}
 		if name == "retry" { // harmless, so it needs no confirmation
 			buttons = append(buttons, presenter.Button{Name: "Retry now", To: "/act/retry", ID: string(m.ID)})
 			continue
 		}
-		buttons = append(buttons, presenter.Button{Name: text, Destructive: d.destructive, To: "/act/" + name + "?id=" + url.QueryEscape(string(m.ID))})
+		buttons = append(buttons, presenter.Button{Name: d.label(), Destructive: d.destructive, To: "/act/" + name + "?id=" + url.QueryEscape(string(m.ID))})
 	}
 	return buttons
+}
+
+// isRerouted reports whether a history has a reroute that has not been undone.
+func isRerouted(history []api.Event) bool {
+	rerouted := map[string]bool{} // by recipient, or "" for the whole message
+	for i := range history {
+		switch e := &history[i]; {
+		case e.Event != "rerouted":
+		case len(e.Hosts) > 0:
+			rerouted[e.Recipient] = true
+		case e.Recipient == "":
+			clear(rerouted)
+		default:
+			delete(rerouted, e.Recipient)
+		}
+	}
+	return len(rerouted) > 0
 }
 
 // chooseAction serves the page that offers bulk actions for the results of a search.
@@ -144,173 +182,55 @@ func (s *Server) chooseAction(v *visit) (page, error) {
 	main := notice{Headline: presenter.Of("Choose an action for ", presenter.DescribeQuery(query)), Notes: []presenter.Line{presenter.Of("The next page shows how many messages are affected and which are skipped. Nothing changes until you confirm there.")}}
 	for _, name := range actionOrder {
 		if name != "edit" {
-			main.Actions = append(main.Actions, presenter.Button{Name: messageActions[name].verb + "…", Destructive: messageActions[name].destructive, To: "/act/" + name + "?q=" + url.QueryEscape(query)})
+			main.Actions = append(main.Actions, presenter.Button{Name: messageActions[name].label(), Destructive: messageActions[name].destructive, To: "/act/" + name + "?q=" + url.QueryEscape(query)})
 		}
 	}
 	main.Actions = append(main.Actions, presenter.Button{Name: "Back", To: presenter.SearchURL(query)})
 	return page{name: "done", title: "Choose an action", navEntry: "Messages", query: query, main: main}, nil
 }
 
-// maxSelected is the maximum number of messages in one action. Their IDs are carried in the form.
-const maxSelected = 5000
-
-// selection is the set of messages that an action will apply to, as shown in its preview.
-type selection struct {
-	ids []string
-	// completed counts matches that have left the queue. more is set if the selection was cut off at maxSelected.
-	completed int
-	more      bool
-	// sending counts the selected messages that have a delivery in progress.
-	sending int
-	// several counts the selected messages that have more than one recipient.
-	several int
-	// missing lists the shards that did not respond, and why.
-	missing []string
-	senders map[string]int
-	first   time.Time
-	last    time.Time
-	one     *api.Show
-}
-
-// selectMessages finds the queued messages named by the request's ID or search query.
-func selectMessages(v *visit) (m selection, err error) {
-	m.senders = map[string]int{}
-	if id := v.FormValue("id"); id != "" {
-		show, err := v.api.Show(v.Context(), api.ShowRequest{ID: mail.MessageID(id)})
-		if err != nil {
-			return m, err
-		}
-		m.one = show
-		if show.Message == nil {
-			m.completed = 1
-			return m, nil
-		}
-		m.ids, m.first, m.last = []string{string(show.Message.ID)}, show.Message.At.Time, show.Message.At.Time
-		m.senders[show.Message.From]++
-		if slices.ContainsFunc(show.Message.Recipients, func(r api.Recipient) bool { return r.State == "in_flight" }) {
-			m.sending = 1
-		}
-		return m, nil
-	}
-	query := v.FormValue("q")
-	if strings.TrimSpace(query) == "" {
-		return m, errors.New("no messages are selected; search for the messages first")
-	}
-	for cursor := ""; ; {
-		found, err := v.api.Search(v.Context(), api.SearchRequest{Query: query, Cursor: cursor, Limit: 1000, Zone: v.clock.Zone.String()})
-		if err != nil {
-			return m, err
-		}
-		for i := range found.Messages {
-			f := &found.Messages[i]
-			switch {
-			case !v.canOperateOn(f.Owner):
-				continue
-			case !f.Queued && slices.Contains([]string{"delivered", "failed", "expired", "bounced", "removed"}, f.State):
-				m.completed++
-				continue
-			case len(m.ids) == maxSelected:
-				m.more = true
-				return m, nil
-			}
-			m.ids = append(m.ids, string(f.ID))
-			m.senders[f.From]++
-			if f.State == "sending" {
-				m.sending++
-			}
-			if f.Recipients > 1 {
-				m.several++
-			}
-			if m.last.IsZero() {
-				m.last = f.At.Time
-			}
-			m.first = f.At.Time
-		}
-		for _, one := range found.Missing {
-			if !slices.Contains(m.missing, one) {
-				m.missing = append(m.missing, one)
-			}
-		}
-		if cursor = found.Cursor; cursor == "" {
-			return m, nil
-		}
-	}
-}
-
-// form is the template data of a confirmation page.
-type form struct {
-	Question              presenter.Line
-	Effect, Error         string
-	To, Back, CancelLabel string
-	Facts                 []presenter.Fact
-	Hidden                []field
-	Fields                []field
-	Button                string
-	Destructive           bool
-	AuditNote             presenter.Line
-}
-
-// auditNotice returns the sentence below a form that says whom the action is attributed to.
-func auditNotice(v *visit) presenter.Line {
-	return presenter.Of("This action is recorded in the audit log under the name ", v.user.Name, ".")
-}
-
-// field is a visible or hidden form field.
-type field struct {
-	Name, Value, Label, Hint string
-	Required, Multiline      bool
-	Choices                  []field
-}
-
 // previewAction serves the confirmation page of a message action.
-func (s *Server) previewAction(v *visit) (page, error) { return s.actionForm(v, "") }
-
-// actionForm builds the confirmation page of a message action, with an optional error message.
-func (s *Server) actionForm(v *visit, errorText string) (page, error) {
+func (s *Server) previewAction(v *visit) (page, error) {
 	name := v.PathValue("act")
 	d, ok := messageActions[name]
 	if !ok {
 		return problem(http.StatusNotFound, "Unknown action"), nil
 	}
-	seen := openedAtField()
-	m, err := selectMessages(v)
-	switch {
-	case isUnavailable(v, err):
-		return page{}, err
-	case err != nil:
-		return problem(http.StatusBadRequest, "Cannot select these messages", sentence(err.Error())), nil
+	m, err := selectMessages(v, d)
+	if err != nil {
+		return selectionProblem(v, err)
 	}
-	n := uint64(len(m.ids))
-	back := localPath(cmp.Or(v.FormValue("back"), presenter.SearchURL(v.FormValue("q"))))
+	query := v.FormValue("q")
+	back := localPath(cmp.Or(v.FormValue("back"), presenter.SearchURL(query)))
+	source := []field{{Name: "q", Value: query}, {Name: "matching", Value: query}}
 	if m.one != nil {
 		back = presenter.MessageURL(v.FormValue("id"))
+		source = []field{{Name: "id", Value: v.FormValue("id")}}
 	}
-	subject := presenter.Messages(n)
+	subject := presenter.Messages(uint64(len(m.ids)))
 	f := form{
-		Question: presenter.Of(d.verb, " ", subject, "?"), Effect: d.effect, Error: errorText, To: "/act/" + name, Back: back, CancelLabel: "Cancel", Destructive: d.destructive,
-		Button: d.verb + " " + subject, Facts: selectionFacts(v, d, &m),
-		Hidden:    []field{{Name: "ids", Value: strings.Join(m.ids, " ")}, {Name: "back", Value: back}, seen},
-		AuditNote: auditNotice(v),
+		Question: presenter.Of(d.verb, " ", subject, "?"), Effect: d.effect, To: "/act/" + name, Back: back, Destructive: d.destructive,
+		Button: d.verb + " " + subject, Facts: append(selectionFacts(v, &m), m.skippedFacts()...), AuditNote: auditNotice(v),
+		Hidden: append(source, field{Name: "ids", Value: strings.Join(m.ids, " ")}, field{Name: "back", Value: back}),
 	}
-	if n == 0 {
+	if len(m.ids) == 0 {
 		f.Question, f.Button = presenter.Of("There is nothing to ", strings.ToLower(d.verb)), ""
-		f.Effect = "No matching message is still in the queue."
+		f.Effect = "The action would change no matching message."
 		if len(m.missing) > 0 {
 			f.Question, f.Effect = presenter.Of("No messages found to ", strings.ToLower(d.verb), ", but the search is incomplete"), "Some shards did not respond. Try again in a moment."
 		}
-		return page{name: "act", title: d.verb, navEntry: "Messages", main: f}, nil
+		return s.formPage(v, f, d.verb, "Messages"), nil
 	}
 	if m.sending > 0 && (d.destructive || name == "hold") {
 		f.Facts = append(f.Facts, presenter.Fact{Label: "Being sent", Text: presenter.Of(presenter.Messages(uint64(m.sending)), ", which may still arrive")})
 	}
-	if m.one == nil {
-		f.Hidden = append(f.Hidden, field{Name: "matching", Value: v.FormValue("q")})
+	f.Fields = actionFields(name, d, pendingRecipients(m.one))
+	if name == "edit" { // a returned form keeps the list that its text was edited from
+		f.Hidden = append(f.Hidden, field{Name: "before", Value: cmp.Or(v.PostForm.Get("before"), pendingRecipients(m.one))})
 	}
-	f.Fields = actionFields(v, name, d, pendingRecipients(m.one))
-	if name == "edit" {
-		f.Hidden = append(f.Hidden, field{Name: "before", Value: pendingRecipients(m.one)})
-	}
-	return page{name: "act", title: d.verb + " " + subject, navEntry: "Messages", query: v.FormValue("q"), main: f}, nil
+	p := s.formPage(v, f, f.Button, "Messages")
+	p.query = query
+	return p, nil
 }
 
 // pendingRecipients returns a message's pending and held recipients, one per line.
@@ -327,21 +247,20 @@ func pendingRecipients(show *api.Show) string {
 }
 
 // actionFields returns the input fields of an action's form. open lists the recipients that can be edited.
-func actionFields(v *visit, name string, d messageAction, open string) (all []field) {
+func actionFields(name string, d messageAction, open string) (all []field) {
 	switch name {
 	case "reroute":
-		all = append(all, field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Leave this empty to restore normal routing.", Value: v.FormValue("hosts")})
+		all = append(all, field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Add :PORT if the port is not 25."})
 	case "edit":
 		all = append(all, field{Name: "recipients", Label: "Recipients", Hint: "The recipients that are still queued, one per line. You can change, add or remove addresses.", Multiline: true, Required: true, Value: open})
 	}
-	if d.needsReason {
-		all = append(all, field{Name: "why", Label: "Reason", Hint: d.hint, Required: true, Value: v.FormValue("why")})
-	}
-	return all
+	reason := reasonField(d.needsReason)
+	reason.Hint = cmp.Or(d.hint, reason.Hint)
+	return append(all, reason)
 }
 
-// selectionFacts describes the selected messages, and those that were skipped or not searched.
-func selectionFacts(v *visit, d messageAction, m *selection) (all []presenter.Fact) {
+// selectionFacts describes the selected messages.
+func selectionFacts(v *visit, m *selection) (all []presenter.Fact) {
 	if m.one != nil && m.one.Message != nil && len(m.one.Message.Recipients) > 0 {
 		to := m.one.Message.Recipients
 		recipient := presenter.Of(presenter.Untrusted(to[0].Address))
@@ -373,15 +292,6 @@ func selectionFacts(v *visit, d messageAction, m *selection) (all []presenter.Fa
 			period = v.clock.In(m.last)
 		}
 		all = append(all, presenter.Fact{Label: "Accepted", Text: presenter.Of(period, ". Mail accepted later is not affected")})
-	}
-	if len(m.missing) > 0 {
-		all = append(all, presenter.Fact{Label: "Not searched", Text: presenter.Of(presenter.Untrusted(strings.Join(m.missing, "; ")))})
-	}
-	switch {
-	case m.more:
-		all = append(all, presenter.Fact{Label: "Skipped", Text: presenter.Of("older messages, because one action is limited to 5,000. Repeat the action for the rest")})
-	case m.completed > 0:
-		all = append(all, presenter.Fact{Label: "Skipped", Text: presenter.Of(presenter.Messages(uint64(m.completed)), " no longer in the queue")})
 	}
 	return all
 }

@@ -3,10 +3,8 @@ package webui
 import (
 	"context"
 	"net/http"
-	"strings"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/admin/webui/presenter"
 )
 
@@ -22,27 +20,15 @@ func (s *Server) appPage(v *visit) (page, error) {
 	known, _ := s.listApps(v)
 	for i := range known {
 		if one := &known[i]; one.Name == name {
+			app := presenter.AppOf(v.clock, one)
 			main := struct {
 				presenter.App
-				// UnsuppressURL is the URL for removing suppressions, or "" if the user lacks permission.
-				UnsuppressURL string
-			}{App: presenter.AppOf(v.clock, one)}
-			if v.user.HasRole(access.Operator) {
-				main.UnsuppressURL = presenter.AppURL(name) + "/lift"
-			}
+				List suppressionList
+			}{app, newSuppressionList(name, app.Suppressions)}
 			return page{name: "app", title: name, navEntry: "Apps", main: main, live: true}, nil
 		}
 	}
 	return problem(http.StatusNotFound, "Application not found", "No API key exists for an application named "+name+"."), nil
-}
-
-// liftSuppression removes an address from an application's suppression list.
-func (s *Server) liftSuppression(v *visit) (page, error) {
-	name := v.PathValue("name")
-	if err := s.o.Unsuppress(v.Context(), name, strings.TrimSpace(v.PostFormValue("address")), v.user.Name); err != nil {
-		return page{}, err
-	}
-	return page{to: presenter.AppURL(name)}, nil
 }
 
 // listApps returns the applications with their mail counts, and whether any node serves the HTTP API.

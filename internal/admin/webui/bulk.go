@@ -38,6 +38,8 @@ type BulkProgress struct {
 	InFlight int `json:"in_flight,omitempty"`
 	// NeedUpgrade names the first messages that it has skipped because the cluster's upgrade is not finished.
 	NeedUpgrade []mail.MessageID `json:"need_upgrade,omitempty"`
+	// Warnings lists the distinct warnings of the requests.
+	Warnings []string `json:"warnings,omitempty"`
 	// One is the message ID if only one message is selected.
 	One  string
 	Over bool
@@ -106,18 +108,13 @@ func (w *bulkJobs) start(work *BulkProgress, f func()) (id string) {
 }
 
 // recordResult counts one processed message and, unless it was changed, the reason.
-func (w *bulkJobs) recordResult(work *BulkProgress, done api.Done, err error) {
+func (w *bulkJobs) recordResult(work *BulkProgress, id mail.MessageID, done api.Done, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	work.Tried++
 	work.addDetails(done)
-	var reason string
-	switch {
-	case err != nil:
-		reason = err.Error()
-	case len(done.Skipped) > 0:
-		reason = done.Skipped[0].Reason
-	default:
+	reason := skipReason(id, done, err)
+	if reason == "" {
 		return
 	}
 	if done.Unknown {
@@ -134,6 +131,11 @@ func (p *BulkProgress) addDetails(done api.Done) {
 	p.Partial = append(p.Partial, done.Partial[:min(len(done.Partial), maxNamed-len(p.Partial))]...)
 	p.PartialCount += done.PartialCount
 	p.InFlight += done.InFlight
+	for _, text := range done.Warnings {
+		if len(p.Warnings) < maxReasons && !slices.Contains(p.Warnings, text) {
+			p.Warnings = append(p.Warnings, text)
+		}
+	}
 	p.NeedUpgrade = append(p.NeedUpgrade, done.NeedUpgrade[:min(len(done.NeedUpgrade), maxNamed-len(p.NeedUpgrade))]...)
 }
 
@@ -144,6 +146,9 @@ func (p *BulkProgress) describeDetails() (lines []presenter.Line) {
 	}
 	if p.InFlight > 0 {
 		lines = append(lines, presenter.Of("A delivery was in progress for ", presenter.Messages(uint64(p.InFlight)), ", and may still succeed. The history shows the outcome."))
+	}
+	for _, text := range p.Warnings {
+		lines = append(lines, presenter.Of(presenter.Reported(sentence(text))))
 	}
 	for _, change := range p.Partial {
 		lines = append(lines, presenter.Of(link(change.ID), presenter.Untrusted(strings.TrimPrefix(change.String(), string(change.ID)))))
@@ -172,6 +177,10 @@ func (w *bulkJobs) finishWith(work *BulkProgress, done api.Done) {
 		work.Left[skip.Reason] = skip.Count
 	}
 	work.Tried = done.Matched - done.UnknownCount
+	if gone := work.All - done.Matched; gone > 0 && done.Error == "" {
+		work.Left["resent, dismissed or expired after you opened the form"] = gone
+		work.Tried += gone
+	}
 	work.Unknown = done.UnknownCount
 	work.Error = done.Error
 	work.addDetails(done)
@@ -199,16 +208,21 @@ func (s *Server) submitAction(v *visit) (page, error) {
 	if !ok {
 		return problem(http.StatusNotFound, "Unknown action"), nil
 	}
-	ids := strings.Fields(v.PostFormValue("ids"))
-	if len(ids) == 0 || len(ids) > maxSelected {
-		return problem(http.StatusBadRequest, "Invalid message selection", "Go back and select between 1 and 5,000 messages."), nil
+	ids, err := confirmedIDs(v)
+	if err != nil {
+		return page{}, err
 	}
-	if d.needsReason && strings.TrimSpace(v.PostFormValue("why")) == "" {
-		return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
+	if d.needsReason && reasonOf(v) == "" {
+		return page{}, errNoReason
+	}
+	if d.needsInput {
+		if _, err := d.predict(v.Context(), v.api, ids[0], v.PostForm); err != nil && !errors.Is(err, api.ErrNotFound) {
+			return page{}, err
+		}
 	}
 	work := &BulkProgress{Act: name, Back: localPath(v.PostFormValue("back")), All: len(ids), Left: map[string]int{}}
 	if len(ids) == 1 {
-		work.One = ids[0]
+		work.One = string(ids[0])
 	}
 	return s.startBulkJob(work, func() { s.runAction(v, d, work, ids) }), nil
 }
@@ -227,7 +241,7 @@ func (s *Server) startBulkJob(work *BulkProgress, run func()) page {
 	defer timer.Stop()
 	select {
 	case <-done:
-		if work.One != "" && len(s.BulkProgress(id).Left) == 0 {
+		if work.One != "" && len(work.Left)+len(work.Warnings) == 0 {
 			return page{to: presenter.MessageURL(work.One)}
 		}
 	case <-timer.C:
@@ -237,11 +251,16 @@ func (s *Server) startBulkJob(work *BulkProgress, run func()) page {
 
 // runAction applies an action to the messages concurrently, skipping those that have changed since the form
 // was opened.
-func (s *Server) runAction(v *visit, d messageAction, work *BulkProgress, ids []string) {
+func (s *Server) runAction(v *visit, d messageAction, work *BulkProgress, ids []mail.MessageID) {
 	ctx, cancel := s.backgroundContext(v, bulkTimeout)
 	defer cancel()
 	defer s.bulkJobs.finish(work)
 	defer s.cache.invalidate()
+	if s.o.Records != nil && len(ids) > 1 {
+		var endBatch func()
+		ctx, endBatch = s.o.Records.BatchRecords(ctx)
+		defer endBatch()
+	}
 	var all sync.WaitGroup
 	defer all.Wait()
 	slots := make(chan struct{}, bulkConcurrency)
@@ -252,14 +271,14 @@ func (s *Server) runAction(v *visit, d messageAction, work *BulkProgress, ids []
 			attemptCtx, cancel := context.WithTimeout(ctx, messageTimeout)
 			defer cancel()
 			done, err := api.Done{}, errInternal
-			_ = panics.Try(s.o.Log, "action "+work.Act+" on "+id, func() {
-				if changed := checkUnchanged(attemptCtx, v, mail.MessageID(id)); changed != nil {
+			_ = panics.Try(s.o.Log, "action "+work.Act+" on "+string(id), func() {
+				if changed := checkUnchanged(attemptCtx, v, id); changed != nil {
 					err = changed
 					return
 				}
-				done, err = d.do(attemptCtx, v.api, mail.MessageID(id), v.PostForm)
+				done, err = d.do(attemptCtx, v.api, id, v.PostForm, false)
 			})
-			s.bulkJobs.recordResult(work, done, err)
+			s.bulkJobs.recordResult(work, id, done, err)
 		})
 	}
 }
@@ -286,14 +305,11 @@ func (s *Server) progressPage(v *visit) (page, error) {
 	if work.One != "" {
 		main.Actions[0] = presenter.Button{Name: "View message", To: presenter.MessageURL(work.One), Main: work.Over}
 	}
-	reasons := slices.SortedFunc(maps.Keys(work.Left), func(a, b string) int {
-		return cmp.Or(cmp.Compare(work.Left[b], work.Left[a]), strings.Compare(a, b))
-	})
 	done := work.Tried
-	for _, reason := range reasons {
-		done -= work.Left[reason]
-		main.Left = append(main.Left, presenter.Of(presenter.Messages(uint64(work.Left[reason])), ": ", presenter.Reported(reason)))
+	for _, n := range work.Left {
+		done -= n
 	}
+	main.Left = describeReasons(work.Left)
 	main.Headline = presenter.Of(d.done, ": ", presenter.Messages(uint64(done)))
 	if work.Unknown > 0 {
 		main.Headline = presenter.Of(main.Headline, "; outcome unknown for ", presenter.Messages(uint64(work.Unknown)))
@@ -307,4 +323,15 @@ func (s *Server) progressPage(v *visit) (page, error) {
 		main.Notes = []presenter.Line{presenter.Of("The action continues if you leave this page.")}
 	}
 	return page{name: "done", title: fmt.Sprint(d.done, " ", done), navEntry: "Messages", main: main, live: true, reload: !work.Over}, nil
+}
+
+// describeReasons returns a line for each reason and its number of messages, the most frequent first.
+func describeReasons(counts map[string]int) (lines []presenter.Line) {
+	reasons := slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), strings.Compare(a, b))
+	})
+	for _, reason := range reasons {
+		lines = append(lines, presenter.Of(presenter.Messages(uint64(counts[reason])), ": ", presenter.Reported(reason)))
+	}
+	return lines
 }

@@ -16,6 +16,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/webui/access"
+	"quorumta/mail"
 )
 
 // visitor is a logged-in user of a web UI whose admin API is a test handler.
@@ -96,10 +97,8 @@ func TestStoppingNodeInvalidatesCache(t *testing.T) {
 	}, nil)
 	defer v.cache.shutdown()
 	v.open("/")
-	r := httptest.NewRequest(http.MethodPost, "/node/n1/stop", nil)
-	r.SetPathValue("name", "n1")
-	if _, err := v.stopNode(&visit{Request: r, api: v.o.ClientFor("lena", api.Permissions{Role: access.Operator})}); err != nil {
-		t.Fatal(err)
+	if w := v.submit(t.Context(), "/node/n1/stop", nil); w.Code != http.StatusSeeOther {
+		t.Fatalf("got %d %s", w.Code, w.Body)
 	}
 	v.cache.mu.Lock()
 	defer v.cache.mu.Unlock()
@@ -153,7 +152,7 @@ func TestPanicsAreContained(t *testing.T) {
 	work, done := &BulkProgress{Act: "retry", Left: map[string]int{}}, make(chan struct{})
 	v.bulkJobs.start(work, func() {
 		defer close(done)
-		v.runAction(&visit{Request: httptest.NewRequest(http.MethodPost, "/", nil)}, messageActions["retry"], work, []string{"06h9agcppr01frnsjry9"})
+		v.runAction(&visit{Request: httptest.NewRequest(http.MethodPost, "/", nil)}, messageActions["retry"], work, []mail.MessageID{"06h9agcppr01frnsjry9"})
 	})
 	<-done
 	if work.Left[errInternal.Error()] != 1 || !work.Over {

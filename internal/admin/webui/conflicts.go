@@ -14,11 +14,6 @@ import (
 // Two operators may act at the same time. Each form therefore records when it was opened, and anything that
 // has changed since then is reported instead of overwritten.
 
-// openedAtField returns a hidden field that records the current time.
-func openedAtField() field {
-	return field{Name: "seen", Value: time.Now().UTC().Format(time.RFC3339Nano)}
-}
-
 // formOpenedAt returns when the submitted form was opened, or false if it does not say.
 func formOpenedAt(v *visit) (time.Time, bool) {
 	seen, err := time.Parse(time.RFC3339Nano, v.PostForm.Get("seen"))
@@ -35,7 +30,7 @@ func checkUnchanged(ctx context.Context, v *visit, id mail.MessageID) error {
 	if !ok {
 		return nil
 	}
-	show, err := v.api.Show(ctx, api.ShowRequest{ID: id})
+	show, err := v.api.Show(api.WithoutAudit(ctx), api.ShowRequest{ID: id})
 	if err != nil {
 		return err
 	}

@@ -3,13 +3,14 @@ package webui
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/webui/presenter"
 	"quorumta/internal/system/panics"
+	"quorumta/mail"
 )
 
 // maxShownDeadLetters is the length of the list of dead letters, and maxExamples that on a confirmation page.
@@ -38,12 +39,14 @@ var retainedActions = map[string]retainedAction{
 	},
 }
 
-// send performs the action, or predicts its result.
-func (a retainedAction) send(ctx context.Context, c *api.Client, sel api.Selection, reason string, dryRun bool) (api.Done, error) {
+// send performs the action on the confirmed messages. Without any, it predicts the result for the whole selection.
+func (a retainedAction) send(ctx context.Context, c *api.Client, sel api.Selection, confirmed []mail.MessageID, reason string) (api.Done, error) {
+	among := api.Confirmation{ListIDs: true, Among: confirmed}
+	dryRun := len(confirmed) == 0
 	if a.only == "" {
-		return c.Dismiss(ctx, api.DismissRequest{Selection: sel, All: sel.Empty(), DryRun: dryRun, Reason: reason})
+		return c.Dismiss(ctx, api.DismissRequest{Selection: sel, Confirmation: among, All: sel.Empty(), DryRun: dryRun, Reason: reason})
 	}
-	return c.ResendAll(ctx, api.ResendAllRequest{Selection: sel, All: sel.Empty(), Only: a.only, DryRun: dryRun, Reason: reason})
+	return c.ResendAll(ctx, api.ResendAllRequest{Selection: sel, Confirmation: among, All: sel.Empty(), Only: a.only, DryRun: dryRun, Reason: reason})
 }
 
 // backURL returns the page that lists the action's messages.
@@ -63,6 +66,9 @@ func querySelection(v *visit) api.Selection {
 func selectionProblem(v *visit, err error) (page, error) {
 	if isUnavailable(v, err) {
 		return page{}, err
+	}
+	if errors.Is(err, errNotOperator) {
+		return problem(http.StatusForbidden, "Permission denied", sentence(err.Error())), nil
 	}
 	return problem(http.StatusBadRequest, "Cannot select these messages", sentence(err.Error())), nil
 }
@@ -91,20 +97,27 @@ func (s *Server) previewRetainedAction(v *visit) (page, error) {
 		return problem(http.StatusNotFound, "Unknown action"), nil
 	}
 	sel := querySelection(v)
-	done, err := a.send(v.Context(), v.api, sel, "", true)
+	done, err := a.send(v.Context(), v.api, sel, nil, "")
 	if err != nil && done.Changed == 0 {
 		return selectionProblem(v, err)
 	}
+	var ids []string
+	for _, id := range done.IDs {
+		ids = append(ids, string(id))
+	}
 	f := form{
 		Question: presenter.Of("Nothing to ", strings.ToLower(a.verb)), Effect: a.effect, Error: done.Error, Destructive: a.only == "",
-		To: v.URL.EscapedPath(), Back: a.backURL(sel.Query), CancelLabel: "Cancel", AuditNote: auditNotice(v),
+		To: v.URL.EscapedPath(), Back: a.backURL(sel.Query), AuditNote: auditNotice(v),
 		Facts:  []presenter.Fact{{Label: "Selection", Text: presenter.Of(presenter.Untrusted(cmp.Or(sel.Query, "all")))}},
-		Hidden: []field{{Name: "q", Value: sel.Query}, {Name: "count", Value: strconv.Itoa(done.Changed)}},
+		Hidden: []field{{Name: "q", Value: sel.Query}, {Name: "ids", Value: strings.Join(ids, " ")}},
 	}
-	if done.Changed > 0 {
-		f.Question = presenter.Of(a.verb, " ", presenter.Messages(uint64(done.Changed)), "?")
+	if len(ids) > 0 {
+		f.Question = presenter.Of(a.verb, " ", presenter.Messages(uint64(len(ids))), "?")
 		f.Button = a.verb
-		f.Fields = []field{{Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Required: true}}
+		f.Fields = []field{reasonField(true)}
+	}
+	if rest := done.Changed - len(ids); rest > 0 {
+		f.Facts = append(f.Facts, limitFact(presenter.Messages(uint64(rest))))
 	}
 	for _, m := range done.Messages[:min(len(done.Messages), maxExamples)] {
 		link := presenter.NameLink(presenter.MessageURL(string(m.ID)), cmp.Or(m.Subject, string(m.ID)))
@@ -113,38 +126,32 @@ func (s *Server) previewRetainedAction(v *visit) (page, error) {
 	for _, note := range done.Notes() {
 		f.Facts = append(f.Facts, presenter.Fact{Label: "Note", Text: presenter.Of(presenter.Reported(note))})
 	}
-	return page{name: "act", title: a.verb, navEntry: "Messages", main: f}, nil
+	return s.formPage(v, f, a.verb, "Messages"), nil
 }
 
-// submitRetainedAction starts an action on retained mail in the background, and redirects to its result.
+// submitRetainedAction starts an action on the confirmed messages in the background, and redirects to its result.
 func (s *Server) submitRetainedAction(v *visit) (page, error) {
 	name := v.PathValue("action")
 	a, ok := retainedActions[name]
 	if !ok {
 		return problem(http.StatusNotFound, "Unknown action"), nil
 	}
-	reason := v.PostFormValue("why")
-	if strings.TrimSpace(reason) == "" {
-		return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
+	confirmed, err := confirmedIDs(v)
+	if err != nil {
+		return page{}, err
+	}
+	reason := reasonOf(v)
+	if reason == "" {
+		return page{}, errNoReason
 	}
 	sel := querySelection(v)
-	confirmed, _ := strconv.Atoi(v.PostFormValue("count")) // an invalid number confirms nothing
-	if a.only == "" {
-		now, err := a.send(v.Context(), v.api, sel, "", true)
-		if err != nil {
-			return selectionProblem(v, err)
-		}
-		if now.Changed != confirmed {
-			return problem(http.StatusConflict, "The dead letters have changed", "Nothing was deleted. Review the list, then try again."), nil
-		}
-	}
-	work := &BulkProgress{Act: name, Back: a.backURL(sel.Query), All: max(confirmed, 0), Left: map[string]int{}}
+	work := &BulkProgress{Act: name, Back: a.backURL(sel.Query), All: len(confirmed), Left: map[string]int{}}
 	return s.startBulkJob(work, func() {
 		ctx, cancel := s.backgroundContext(v, bulkTimeout)
 		defer cancel()
 		defer s.cache.invalidate()
 		done := api.Done{Error: errInternal.Error()}
-		_ = panics.Try(s.o.Log, "action "+name, func() { done, _ = a.send(ctx, v.api, sel, reason, false) }) // done has the error
+		_ = panics.Try(s.o.Log, "action "+name, func() { done, _ = a.send(ctx, v.api, sel, confirmed, reason) }) // done has the error
 		s.bulkJobs.finishWith(work, done)
 	}), nil
 }

@@ -2,6 +2,7 @@ package webui
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"path"
@@ -23,10 +24,10 @@ func TestDeadLetterActions(t *testing.T) {
 			var q api.ResendAllRequest
 			_ = json.NewDecoder(r.Body).Decode(&q)
 			if q.Reason != "" && !q.DryRun {
-				changes = append(changes, path.Base(r.URL.Path)+" "+q.Only+" "+q.Query)
+				changes = append(changes, path.Base(r.URL.Path)+" "+q.Only+" "+q.Query+fmt.Sprint(q.Among))
 			}
 			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(map[string]any{"total": 2, "matched": 2, "changed": 2, "messages": []api.Message{message}})
+			_ = json.NewEncoder(w).Encode(map[string]any{"total": 2, "matched": 2, "changed": 2, "ids": []string{"a", "b"}, "messages": []api.Message{message}})
 		})
 		s, in := server(t, nil), httptest.NewRecorder()
 		s.o.ClientFor = func(string, api.Permissions) *api.Client { return api.NewInProcessClient(node) }
@@ -44,10 +45,10 @@ func TestDeadLetterActions(t *testing.T) {
 			{http.MethodGet, "/dead-letters?q=x", "", "&lt;Invoice&gt;"},
 			{http.MethodGet, "/dead-letters?q=x", "", `href="/retained/resend-dead-letters?q=x"`},
 			{http.MethodGet, "/retained/resend-dead-letters?q=x", "", "Resend 2 messages?"},
-			{http.MethodPost, "/retained/resend-failed", "q=x&count=2", "A reason is required"},
-			{http.MethodPost, "/retained/resend-failed", "q=x&count=2&why=fixed", "Resent: 2 messages"},
-			{http.MethodPost, "/retained/dismiss", "q=y&count=1&why=junk", "Nothing was deleted"},
-			{http.MethodPost, "/retained/dismiss", "q=z&count=2&why=junk", "Dismissed: 2 messages"},
+			{http.MethodPost, "/retained/resend-failed", "q=x&ids=a+b", "A reason is required"},
+			{http.MethodPost, "/retained/resend-failed", "q=x&ids=a+b&why=fixed", "Resent: 2 messages"},
+			{http.MethodPost, "/retained/dismiss", "q=y&why=junk", "Select between 1 and"},
+			{http.MethodPost, "/retained/dismiss", "q=z&ids=a+b+c&why=junk", "1 message: <bdi>resent, dismissed or expired"},
 		} {
 			w := send(c.method, c.url, c.form)
 			if to := w.Header().Get("Location"); to != "" {
@@ -57,7 +58,7 @@ func TestDeadLetterActions(t *testing.T) {
 				t.Errorf("%+v: got %d %s", c, w.Code, w.Body)
 			}
 		}
-		if want := []string{"QueueResendAll failed x", "DeadLetterDismiss  z"}; !slices.Equal(changes, want) {
+		if want := []string{"QueueResendAll failed x[a b]", "DeadLetterDismiss  z[a b c]"}; !slices.Equal(changes, want) {
 			t.Errorf("changes = %q, want %q", changes, want)
 		}
 	})

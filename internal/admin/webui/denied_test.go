@@ -24,6 +24,8 @@ func (r *recorded) RecordRead(_ context.Context, user, command, query string) {
 
 func (r *recorded) RecordFailedLogin(client, name, _ string) { *r = append(*r, client+"|"+name) }
 
+func (*recorded) BatchRecords(ctx context.Context) (context.Context, func()) { return ctx, func() {} }
+
 func TestDeniedActionsAndFailedLoginsAreRecorded(t *testing.T) {
 	v, got := visiting(t, access.Viewer, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
 	defer v.cache.shutdown()

@@ -24,6 +24,8 @@ type visit struct {
 	w     http.ResponseWriter
 	// prefetch marks an internal request that warms the cache for the next page.
 	prefetch bool
+	// refusal is why the submitted form is shown again, or "".
+	refusal string
 }
 
 // isLiveUpdate reports whether the request renders an update for a page that is already open.
@@ -88,20 +90,18 @@ func (s *Server) requireRole(next handler) http.Handler {
 // routeCommands maps the routes of actions to the command names that appear in the audit log.
 var routeCommands = map[string]string{
 	"POST /message/{id}/resend": "queue resend", "POST /site/{name}/reroute": "site reroute", "POST /node/{name}/stop": "cluster drain",
-	"POST /app/{name}/lift": "lift", "POST /config/try": "cluster config preview", "POST /config/try/{id}": "cluster config push",
+	"POST /app/{name}/lift": "suppression remove",
+	"POST /config/try":      "cluster config preview", "POST /config/try/{id}": "cluster config push",
 	"POST /config/version/{number}": "cluster config back",
 	"POST /config/confirm":          "cluster config confirm", "POST /transcripts": "transcript", "POST /transcript/{id}/stop": "transcript --stop",
 }
 
 // commandName returns the name under which the action that r requests appears in the audit log.
 func commandName(r *http.Request) string {
-	if _, known := messageActions[r.PathValue("act")]; known {
-		return "queue " + r.PathValue("act")
-	}
 	if operation := r.PathValue("order"); operation == "suspend" || operation == "resume" {
 		return "site " + operation
 	}
-	return cmp.Or(routeCommands[r.Pattern], retainedActions[r.PathValue("action")].command, r.Pattern)
+	return cmp.Or(routeCommands[r.Pattern], messageActions[r.PathValue("act")].command, retainedActions[r.PathValue("action")].command, r.Pattern)
 }
 
 // partKey is the context key of the buffer that receives a page's main content during a live update.
@@ -109,7 +109,7 @@ type partKey struct{}
 
 // pageHandler adapts f to a handler that turns errors and panics into error pages, and renders the whole page or
 // only its main content.
-func (s *Server) pageHandler(f func(*visit) (page, error)) handler {
+func (s *Server) pageHandler(f pageFunc) handler {
 	return func(v *visit) {
 		var p page
 		if panics.Try(s.o.Log, v.URL.Path, func() {

@@ -136,7 +136,7 @@ func (s *Server) messagePage(v *visit) (page, error) {
 		s.addRouteFacts(v, &main.Message)
 	}
 	if m.Open && v.canOperateOn(m.Owner) {
-		main.Actions = actionButtons(m)
+		main.Actions = actionButtons(m, show)
 	}
 	if show.CanResend() && v.canOperateOn(m.Owner) {
 		main.Actions = []presenter.Button{{Name: "Resend…", To: presenter.MessageURL(string(id)) + "/resend"}}

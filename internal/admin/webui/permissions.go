@@ -23,8 +23,8 @@ var limitedRoutes = map[string]func(*url.URL) bool{
 	"GET /senders": func(u *url.URL) bool { return isByApplication(u, "by") },
 }
 
-// isNotReroute reports whether an action's URL names an action other than reroute.
-func isNotReroute(u *url.URL) bool { return u.Path != "/act/reroute" }
+// isNotReroute reports whether an action's URL names an action that leaves routing as it is.
+func isNotReroute(u *url.URL) bool { return !strings.HasSuffix(u.Path, "reroute") }
 
 // isByApplication reports whether a parameter of a statistics page is absent or selects applications.
 func isByApplication(u *url.URL, parameter string) bool {

@@ -1,10 +1,8 @@
 package webui
 
 import (
-	"net/http"
-	"slices"
+	"net/url"
 	"strings"
-	"time"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/webui/presenter"
@@ -22,53 +20,60 @@ func currentReroute(v *visit) (*api.Reroute, error) {
 	return &sites.Reroutes[0], nil
 }
 
+// hostsOf returns the next hops in a form.
+func hostsOf(f url.Values) []string {
+	return strings.Fields(strings.ReplaceAll(f.Get("hosts"), ",", " "))
+}
+
 // previewReroute serves the form that sets or removes a domain's routing override.
 func (s *Server) previewReroute(v *visit) (page, error) {
-	name, seen := v.PathValue("name"), openedAtField()
+	name := v.PathValue("name")
 	before, err := currentReroute(v)
 	if err != nil {
 		return page{}, err
 	}
-	hosts := field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Add a port if it is not 25.", Required: before == nil}
+	hosts := field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Add :PORT if the port is not 25.", Required: before == nil}
 	if before != nil {
-		hosts.Value, hosts.Hint = strings.Join(before.Hosts, " "), hosts.Hint+" Leave this empty to restore normal routing."
+		hosts.Value = strings.Join(before.Hosts, " ")
 	}
 	f := form{
-		Question: presenter.Of("Reroute mail to ", presenter.Untrusted(name), "?"), To: v.URL.EscapedPath(), Back: presenter.SiteURL(name), CancelLabel: "Cancel", Button: "Reroute mail",
+		Question: presenter.Of("Reroute mail to ", presenter.Untrusted(name), "?"), To: v.URL.EscapedPath(), Back: presenter.SiteURL(name), Button: "Reroute mail",
 		Effect: "All mail for this domain is sent through the hosts that you enter, regardless of routers and aliases. This applies to new mail, and to queued mail from its next attempt." + rerouteTLSNote,
-		Fields: []field{hosts, {Name: "for", Label: "Duration", Choices: durationChoices}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Required: true}},
-		Hidden: []field{seen}, AuditNote: auditNotice(v),
+		Fields: []field{hosts, durationField(), reasonField(true)}, AuditNote: auditNotice(v),
 	}
-	if before != nil && v.FormValue("undo") != "" {
+	if v.FormValue("undo") != "" {
 		f.Question, f.Button = presenter.Of("Restore normal routing for ", presenter.Untrusted(name), "?"), "Restore normal routing"
 		f.Effect = "The routers decide again where this domain’s mail goes. This applies to new mail, and to queued mail from its next attempt."
-		f.Fields = slices.DeleteFunc(f.Fields, func(x field) bool { return x.Name != "why" })
+		f.Fields = []field{reasonField(true)}
+		f.Hidden = []field{{Name: "undo", Value: "1"}}
+		if before == nil {
+			f = form{Question: presenter.Of("Mail to ", presenter.Untrusted(name), " is not rerouted"), To: f.To, Back: f.Back}
+		}
 	}
-	return page{name: "act", title: f.Question.String(), navEntry: "Destinations", main: f}, nil
+	return s.formPage(v, f, f.Question.String(), "Destinations"), nil
 }
 
 // submitReroute sets or removes a domain's routing override, unless another operator has set one since the
 // form was opened.
 func (s *Server) submitReroute(v *visit) (page, error) {
-	q := api.Reroute{Domain: v.PathValue("name"), Hosts: strings.Fields(strings.ReplaceAll(v.PostFormValue("hosts"), ",", " ")), Reason: v.PostFormValue("why")}
-	if strings.TrimSpace(q.Reason) == "" {
-		return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
+	until, err := endOf(v)
+	if err != nil {
+		return page{}, err
+	}
+	q := api.Reroute{Domain: v.PathValue("name"), Hosts: hostsOf(v.PostForm), Reason: reasonOf(v), Until: until}
+	if q.Reason == "" {
+		return page{}, errNoReason
 	}
 	other, err := currentReroute(v)
 	if err != nil {
 		return page{}, err
 	}
 	if seen, ok := formOpenedAt(v); ok && other != nil && other.At != nil && other.At.After(seen) {
-		return problem(http.StatusConflict, "Another operator made a change first",
-			other.By+" rerouted this domain after you opened the form. Reason: "+other.Reason, "Your request was not applied. Review the change, then try again if necessary."), nil
-	}
-	if d, err := time.ParseDuration(v.PostFormValue("for")); err == nil && d > 0 {
-		q.Until = &api.Time{Time: v.clock.Now.Add(d)}
+		return page{}, conflictError(other.By + " rerouted this domain after you opened the form (" + other.Reason + ")")
 	}
 	done, err := v.api.RerouteDomain(v.Context(), q)
 	if err != nil {
 		return page{}, err
 	}
-	s.cache.invalidate()
 	return resultPage(&done, presenter.SiteURL(q.Domain)), nil
 }

@@ -2,6 +2,7 @@ package webui
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"strings"
 	"time"
@@ -13,10 +14,13 @@ import (
 
 // previewResend serves the form for resending a completed message.
 func (s *Server) previewResend(v *visit) (page, error) {
-	id, seen := mail.MessageID(v.PathValue("id")), openedAtField()
+	id := mail.MessageID(v.PathValue("id"))
 	show, err := v.api.Show(v.Context(), api.ShowRequest{ID: id})
 	if err != nil {
 		return page{}, err
+	}
+	if !v.canOperateOn(ownerOf(show)) {
+		return selectionProblem(v, errNotOperator)
 	}
 	if !show.CanResend() {
 		return problem(http.StatusConflict, "This message cannot be resent", "It is still in the queue, or its content was not retained."), nil
@@ -25,11 +29,11 @@ func (s *Server) previewResend(v *visit) (page, error) {
 	to, hint := presenter.SuggestResend(show)
 	f := form{
 		Question: presenter.Of("Resend this message?"), Effect: "A new message is queued with the same content and sender. This cannot be undone.",
-		To: v.URL.EscapedPath(), Back: presenter.MessageURL(string(id)), CancelLabel: "Cancel", Button: "Resend", Hidden: []field{seen},
+		To: v.URL.EscapedPath(), Back: presenter.MessageURL(string(id)), Button: "Resend",
 		Facts: []presenter.Fact{{Label: "Subject", Text: presenter.Of(presenter.Untrusted(cmp.Or(acceptance.Subject, "none")))}, {Label: "From", Text: presenter.Of(presenter.Untrusted(acceptance.From))}},
 		Fields: []field{
 			{Name: "recipients", Label: "Recipients", Hint: hint + " You can change, add or remove addresses.", Multiline: true, Required: true, Value: strings.Join(to, "\n")},
-			{Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Required: true},
+			reasonField(true),
 		},
 		AuditNote: auditNotice(v),
 	}
@@ -40,26 +44,28 @@ func (s *Server) previewResend(v *visit) (page, error) {
 		f.Question = presenter.Of("This message has already been resent. Resend it again?")
 		f.Button = "Resend again"
 	}
-	return page{name: "act", title: "Resend", navEntry: "Messages", main: f}, nil
+	return s.formPage(v, f, "Resend", "Messages"), nil
 }
 
-// submitResend resends a message and redirects to the new one. Submitting the same form twice resends it only
-// once.
+// submitResend resends a message and redirects to the new one, unless it has been resent since the form was opened.
 func (s *Server) submitResend(v *visit) (page, error) {
-	q := api.ResendRequest{ID: mail.MessageID(v.PathValue("id")), To: uniqueLines(v.PostFormValue("recipients")), Reason: v.PostFormValue("why")}
-	if len(q.To) == 0 || strings.TrimSpace(q.Reason) == "" {
-		return problem(http.StatusBadRequest, "Recipients and a reason are required", "Go back and fill in both fields."), nil
+	q := api.ResendRequest{ID: mail.MessageID(v.PathValue("id")), To: uniqueLines(v.PostFormValue("recipients")), Reason: reasonOf(v)}
+	switch {
+	case len(q.To) == 0:
+		return page{}, errors.New("at least one recipient is required")
+	case q.Reason == "":
+		return page{}, errNoReason
 	}
 	s.resending.Lock()
 	defer s.resending.Unlock()
 	if seen, ok := formOpenedAt(v); ok {
-		show, err := v.api.Show(v.Context(), api.ShowRequest{ID: q.ID})
+		show, err := v.api.Show(api.WithoutAudit(v.Context()), api.ShowRequest{ID: q.ID})
 		if err != nil {
 			return page{}, err
 		}
 		if n := len(show.Resends); n > 0 && !show.Resends[n-1].At.Before(seen.Truncate(time.Millisecond)) {
 			other := &show.Resends[n-1]
-			return problem(http.StatusConflict, "This message has already been resent", other.By+" resent it after you opened the form. Reason: "+other.Reason, "Your request was not applied. Review the change, then try again if necessary."), nil
+			return page{}, conflictError(other.By + " resent the message after you opened the form (" + other.Reason + ")")
 		}
 	}
 	resent, err := v.api.Resend(v.Context(), q)

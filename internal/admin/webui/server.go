@@ -35,8 +35,8 @@ type Options struct {
 	Sites func(ctx context.Context, name string) map[string]*api.Sites
 	// Apps returns the applications that send mail over HTTP, or nil if no node serves that API.
 	Apps func(ctx context.Context) []api.Application
-	// Unsuppress removes an address from an application's suppression list, and records who did so.
-	Unsuppress func(ctx context.Context, application, address, by string) error
+	// UpdateForm calls Server.UpdateForm on another node.
+	UpdateForm func(ctx context.Context, node string, u FormUpdate) (FormState, error)
 	// BulkProgress fetches the progress of an action from the node that runs it. It returns nil if that node no longer
 	// has it.
 	BulkProgress func(ctx context.Context, node, id string) (*BulkProgress, error)
@@ -59,6 +59,8 @@ type Recorder interface {
 	RecordRead(ctx context.Context, user, command, query string)
 	// RecordFailedLogin adds a failed login to the rejection log.
 	RecordFailedLogin(client, name, reason string)
+	// BatchRecords returns a context whose requests share an audit record, and a function to call after the last one.
+	BatchRecords(ctx context.Context) (batch context.Context, end func())
 }
 
 // Server serves the web UI.
@@ -78,6 +80,7 @@ type Server struct {
 	perUser  *clientlimit.Limit
 	cache    queryCache
 	bulkJobs bulkJobs
+	ledger   ledger
 	previews previewStore
 	// configTurn is a semaphore for changes of the configuration.
 	configTurn chan struct{}
@@ -102,6 +105,7 @@ func New(o Options) (*Server, error) {
 	s := &Server{
 		o: o, routeRoles: map[string]string{}, templates: map[audience]*templates.Set{},
 		streams: make(chan struct{}, maxStreams), perUser: clientlimit.NewLimit(maxStreamsPerUser), configTurn: make(chan struct{}, 1),
+		ledger: ledger{byKey: map[string]*ledgerEntry{}, completeSince: time.Now()},
 	}
 	var err error
 	if s.assets, err = s.openTemplates(audience{}); err != nil {
@@ -230,17 +234,19 @@ func (s *Server) authenticatedRoutes() *http.ServeMux {
 		s.routeRoles[pattern] = role
 		mux.Handle(pattern, s.requireRole(h))
 	}
-	add := func(pattern, role string, f func(*visit) (page, error)) { handle(pattern, role, s.pageHandler(f)) }
+	add := func(pattern, role string, f pageFunc) { handle(pattern, role, s.pageHandler(f)) }
+	action := func(path string, show, submit pageFunc) {
+		add("GET "+path, access.Operator, show)
+		add("POST "+path, access.Operator, s.once(show, submit))
+	}
 	add("GET /{$}", access.Viewer, s.overviewPage)
 	add("GET /messages", access.Viewer, s.messagesPage)
 	handle("GET /messages.csv", access.Viewer, s.exportCSV)
 	add("GET /message/{id}", access.Viewer, s.messagePage)
-	add("GET /message/{id}/resend", access.Operator, s.previewResend)
-	add("POST /message/{id}/resend", access.Operator, s.submitResend)
+	action("/message/{id}/resend", s.previewResend, s.submitResend)
 	add("GET /record/{kind}/{node}/{cursor}", access.Viewer, s.rejectionPage)
 	add("GET /dead-letters", access.Viewer, s.deadLettersPage)
-	add("GET /retained/{action}", access.Operator, s.previewRetainedAction)
-	add("POST /retained/{action}", access.Operator, s.submitRetainedAction)
+	action("/retained/{action}", s.previewRetainedAction, s.submitRetainedAction)
 	add("GET /charts", access.Viewer, s.chartsPage)
 	add("GET /report", access.Viewer, s.reportPage)
 	handle("GET /report.csv", access.Viewer, s.exportReport)
@@ -259,23 +265,18 @@ func (s *Server) authenticatedRoutes() *http.ServeMux {
 	add("POST /config/version/{number}", access.Admin, s.rollBackConfig)
 	add("GET /apps", access.Viewer, s.appsPage)
 	add("GET /app/{name}", access.Viewer, s.appPage)
-	add("POST /app/{name}/lift", access.Operator, s.liftSuppression)
+	add("GET /app/{name}/suppressions", access.Viewer, s.suppressionsPage)
+	action("/app/{name}/lift", s.previewUnsuppress, s.submitUnsuppress)
 	add("GET /act", access.Operator, s.chooseAction)
-	add("GET /act/{act}", access.Operator, s.previewAction)
-	add("POST /act/{act}", access.Operator, s.submitAction)
+	action("/act/{act}", s.previewAction, s.submitAction)
 	add("GET /done/{node}/{id}", access.Operator, s.progressPage)
-	add("GET /site/{name}/reroute", access.Operator, s.previewReroute)
-	add("POST /site/{name}/reroute", access.Operator, s.submitReroute)
-	add("GET /site/{name}/{order}", access.Operator, s.previewSuspension)
-	add("POST /site/{name}/{order}", access.Operator, s.submitSuspension)
-	add("GET /of/{subject}/{name}/{order}", access.Operator, s.previewSuspension)
-	add("POST /of/{subject}/{name}/{order}", access.Operator, s.submitSuspension)
-	add("GET /transcripts", access.Operator, s.capturesPage)
-	add("POST /transcripts", access.Operator, s.startCapture)
+	action("/site/{name}/reroute", s.previewReroute, s.submitReroute)
+	action("/site/{name}/{order}", s.previewSuspension, s.submitSuspension)
+	action("/of/{subject}/{name}/{order}", s.previewSuspension, s.submitSuspension)
+	action("/transcripts", s.capturesPage, s.startCapture)
 	add("GET /transcript/{id}", access.Operator, s.transcriptPage)
-	add("POST /transcript/{id}/stop", access.Operator, s.stopCapture)
-	add("GET /node/{name}/stop", access.Operator, s.previewStop)
-	add("POST /node/{name}/stop", access.Operator, s.stopNode)
+	add("POST /transcript/{id}/stop", access.Operator, s.once(s.transcriptPage, s.stopCapture))
+	action("/node/{name}/stop", s.previewStop, s.stopNode)
 	add("/", access.Viewer, func(*visit) (page, error) { return noSuchPage(), nil })
 	return mux
 }

@@ -2,6 +2,7 @@ package webui
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -11,8 +12,23 @@ import (
 	"quorumta/internal/admin/webui/presenter"
 )
 
-// durationChoices are the durations offered for a suspension or routing override.
-var durationChoices = []field{{Name: "Until canceled", Value: "0"}, {Name: "1 hour", Value: "1h"}, {Name: "4 hours", Value: "4h"}, {Name: "1 day", Value: "24h"}}
+// durationField returns the field for the duration of a suspension or routing override.
+func durationField() field {
+	choices := []field{{Name: "Until canceled", Value: "0"}, {Name: "1 hour", Value: "1h"}, {Name: "4 hours", Value: "4h"}, {Name: "1 day", Value: "24h"}}
+	return field{Name: "for", Label: "Duration", Choices: choices}
+}
+
+// endOf returns the end of the duration in the submitted form, or nil if it has none.
+func endOf(v *visit) (until *api.Time, err error) {
+	d, err := time.ParseDuration(cmp.Or(v.PostFormValue("for"), "0"))
+	if err != nil || d < 0 {
+		return nil, errors.New("the duration is invalid; choose one from the list")
+	}
+	if d > 0 {
+		until = &api.Time{Time: v.clock.Now.Add(d)}
+	}
+	return until, nil
+}
 
 // suspensionTarget identifies the mail that a suspension applies to.
 type suspensionTarget struct{ subject, name string }
@@ -77,8 +93,8 @@ func (s *Server) previewSuspension(v *visit) (page, error) {
 	}
 	f := form{
 		Question: presenter.Of("Suspend ", o.describe(), "?"), Effect: "On all nodes, matching mail is still accepted but stays in the queue. This includes mail that arrives later. No delivery attempts are made.",
-		Hidden: []field{openedAtField()}, To: v.URL.EscapedPath(), Back: o.pageURL(), CancelLabel: "Cancel", Button: "Suspend " + o.describe().String(),
-		Fields:    []field{{Name: "for", Label: "Duration", Choices: durationChoices}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Required: true}},
+		To: v.URL.EscapedPath(), Back: o.pageURL(), Button: "Suspend " + o.describe().String(),
+		Fields:    []field{durationField(), reasonField(true)},
 		AuditNote: auditNotice(v),
 	}
 	if choices := []field(nil); o.subject == "site" && !resume {
@@ -88,22 +104,25 @@ func (s *Server) previewSuspension(v *visit) (page, error) {
 	}
 	if resume {
 		f.Question, f.Effect, f.Button = presenter.Of("Resume ", o.describe(), "?"), "Delivery of the queued mail starts immediately.", "Resume "+o.describe().String()
-		f.Fields, f.AuditNote = nil, auditNotice(v)
+		f.Fields = []field{reasonField(false)}
 	}
-	return page{name: "act", title: f.Question.String(), navEntry: "Destinations", main: f}, nil
+	return s.formPage(v, f, f.Question.String(), "Destinations"), nil
 }
 
 // submitSuspension suspends or resumes mail, unless another operator has suspended it since the form was opened.
 func (s *Server) submitSuspension(v *visit) (page, error) {
 	o, ok := parseSuspensionTarget(v)
-	q := api.SuspendRequest{Subject: o.subject, Name: o.name, Reason: v.PostFormValue("why")}
+	q := api.SuspendRequest{Subject: o.subject, Name: o.name, Reason: reasonOf(v)}
+	until, err := endOf(v)
+	if err != nil {
+		return page{}, err
+	}
 	resumed := 0
 	switch newer := s.conflictingSuspension(v, o); {
 	case !ok:
 		return noSuchPage(), nil
 	case newer != nil:
-		return problem(http.StatusConflict, "Another operator made a change first",
-			newer.By+" suspended "+o.describe().String()+" after you opened the form. Reason: "+newer.Reason, "Your request was not applied. Review the change, then try again if necessary."), nil
+		return page{}, conflictError(newer.By + " suspended " + o.describe().String() + " after you opened the form (" + newer.Reason + ")")
 	case v.PathValue("order") == "resume":
 		q.Resume = true
 		if v.PathValue("subject") == "" { // the destination page shows both site and domain suspensions, so end both
@@ -115,12 +134,10 @@ func (s *Server) submitSuspension(v *visit) (page, error) {
 			q.Subject, resumed = "site", done.Changed
 		}
 	case v.PathValue("order") == "suspend":
-		if strings.TrimSpace(q.Reason) == "" {
-			return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
+		if q.Reason == "" {
+			return page{}, errNoReason
 		}
-		if d, err := time.ParseDuration(v.PostFormValue("for")); err == nil && d > 0 {
-			q.Until = &api.Time{Time: v.clock.Now.Add(d)}
-		}
+		q.Until = until
 	default:
 		return noSuchPage(), nil
 	}
@@ -131,7 +148,6 @@ func (s *Server) submitSuspension(v *visit) (page, error) {
 	if resumed > 0 { // the warning is about the other of the two suspensions
 		done.Warnings = nil
 	}
-	s.cache.invalidate()
 	return resultPage(&done, o.pageURL()), nil
 }
 
@@ -147,7 +163,7 @@ func resultPage(done *api.Done, next string) page {
 	for _, text := range done.Warnings {
 		main.Notes = append(main.Notes, presenter.Of(presenter.Reported(text)))
 	}
-	return page{name: "done", title: main.Headline.String(), navEntry: "Destinations", main: main}
+	return page{main: main}
 }
 
 // previewStop serves the confirmation page for stopping a node.
@@ -158,7 +174,7 @@ func (s *Server) previewStop(v *visit) (page, error) {
 		return page{}, err
 	}
 	f := form{
-		Question: presenter.Of("Stop ", presenter.Untrusted(name), "?"), To: "/node/" + name + "/stop", Back: "/cluster", CancelLabel: "Cancel",
+		Question: presenter.Of("Stop ", presenter.Untrusted(name), "?"), To: "/node/" + name + "/stop", Back: "/cluster",
 		Effect:    "The node transfers its shard leadership to other nodes, finishes the work in progress and exits. You cannot start it again from the web UI.",
 		AuditNote: auditNotice(v),
 	}
@@ -174,7 +190,7 @@ func (s *Server) previewStop(v *visit) (page, error) {
 	} else if f.Button == "" {
 		return problem(http.StatusNotFound, "Node not found", "The cluster has no node named "+name+". The Cluster page lists all nodes."), nil
 	}
-	return page{name: "act", title: "Stop " + name, navEntry: "Cluster", main: f}, nil
+	return s.formPage(v, f, "Stop "+name, "Cluster"), nil
 }
 
 // stopNode tells a node to drain and exit.
@@ -182,6 +198,5 @@ func (s *Server) stopNode(v *visit) (page, error) {
 	if err := v.api.Drain(v.Context(), v.PathValue("name"), false); err != nil {
 		return page{}, err
 	}
-	s.cache.invalidate()
 	return page{to: "/cluster"}, nil
 }

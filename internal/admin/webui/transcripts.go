@@ -10,18 +10,19 @@ import (
 )
 
 // capturesPage offers to start a capture, and lists the existing ones.
-func (s *Server) capturesPage(v *visit) (page, error) { return s.captureForm(v, "") }
-
-// captureForm builds the page of capturesPage, with an optional error message.
-func (s *Server) captureForm(v *visit, errorText string) (page, error) {
+func (s *Server) capturesPage(v *visit) (page, error) {
 	list, err := v.api.Captures(v.Context())
 	if err != nil {
 		return page{}, err
 	}
-	main := presenter.CapturesOf(v.clock, list)
+	main := struct {
+		presenter.Captures
+		Seconds string
+		Hidden  []field
+	}{presenter.CapturesOf(v.clock, list), v.FormValue("seconds"), s.formToken(v)}
 	main.Kind = v.FormValue("kind")
 	main.Name = v.FormValue("name")
-	main.Error = errorText
+	main.Error = v.refusal
 	main.AuditNote = auditNotice(v)
 	return page{name: "captures", title: "SMTP transcripts", navEntry: "Senders", main: main}, nil
 }
@@ -40,9 +41,7 @@ func (s *Server) startCapture(v *visit) (page, error) {
 	}
 	t, err := v.api.StartCapture(v.Context(), q)
 	if err != nil {
-		p, err := s.captureForm(v, sentence(err.Error()))
-		p.status = http.StatusBadRequest
-		return p, err
+		return page{}, err
 	}
 	return page{to: presenter.TranscriptURL(t.ID)}, nil
 }

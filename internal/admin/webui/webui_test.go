@@ -282,31 +282,6 @@ func TestServeReturnsListenerError(t *testing.T) {
 	}
 }
 
-func TestOperatorsLiftSuppressions(t *testing.T) {
-	for role, want := range map[string]string{access.Viewer: "", access.Operator: "shop max@y.example lena"} {
-		s, in, lifted := server(t, []*api.Search{{}}), httptest.NewRecorder(), ""
-		s.o.Apps = func(context.Context) []api.Application {
-			return []api.Application{{Name: "shop", Suppressed: 1, Suppressions: []api.Suppression{{Address: "max@y.example"}}}}
-		}
-		s.o.Unsuppress = func(_ context.Context, application, address, by string) error {
-			lifted = application + " " + address + " " + by
-			return nil
-		}
-		s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", role), nil))
-		page := httptest.NewRecorder()
-		for _, r := range []*http.Request{
-			httptest.NewRequest(http.MethodGet, "/app/shop", nil), httptest.NewRequest(http.MethodPost, "/app/shop/lift", strings.NewReader("address=max@y.example")),
-		} {
-			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-			r.AddCookie(in.Result().Cookies()[0])
-			s.Handler().ServeHTTP(page, r)
-		}
-		if offered := strings.Contains(page.Body.String(), `value="max@y.example">Remove`); lifted != want || offered != (want != "") {
-			t.Errorf("role %s: button offered %v, removed %q, want %q", role, offered, lifted, want)
-		}
-	}
-}
-
 func TestADomainWithoutMailHasAPage(t *testing.T) {
 	if to := opened(t, "/sites?name=+@Campus.example.").Header().Get("Location"); to != "/site/campus.example" {
 		t.Errorf("Location = %q, want /site/campus.example", to)

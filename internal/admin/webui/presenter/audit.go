@@ -73,32 +73,11 @@ func AuditOf(c Clock, day, class, description string, all *api.Audit) Audit {
 // TimeInURL is the layout of times in URLs.
 const TimeInURL = "2006-01-02T15:04:05.000Z07:00"
 
-// pastTense maps audited commands to their wording in the audit log.
-var pastTense = map[string]string{
-	"queue hold": "Held", "queue release": "Released", "queue retry": "Retried", "queue remove": "Removed", "queue resume": "Released from restore hold",
-	"queue bounce": "Bounced", "queue reroute": "Rerouted", "queue edit": "Edited the recipients of", "queue resend": "Resent",
-	"queue dismiss": "Dismissed", "queue dead-letters": "Listed dead letters", "suppression list": "Listed suppressions", "suppression remove": "Removed suppressions",
-	"queue import": "Imported", "site suspend": "Suspended", "site resume": "Resumed", "site reroute": "Rerouted the domain", "read content": "Read the content of",
-	"cluster drain": "Stopped", "cluster remove": "Removed node", "cluster transfer": "Transferred shard leadership to", "cluster backup": "Started a backup",
-	"cluster config push": "Pushed", "cluster config confirm": "Confirmed", "cluster config back": "Rolled back", "cluster token": "Created a token", "cluster certificate issue": "Issued a certificate for",
-	"cluster access revoke": "Revoked access for", "view": "Created a web UI login link", "lift": "Removed the suppression of",
-	"cluster access allow": "Allowed web UI logins for", "cluster join": "Admitted node", "recover": "Recovered the cluster from", "cluster restore": "Restored a backup on",
-	"transcript": "Started the SMTP capture", "transcript --stop": "Stopped the SMTP capture", "transcript --show": "Read the SMTP capture", "transcript --list": "Listed SMTP captures",
-	"login": "Logged in", "logout": "Logged out", "connect": "Connected", "audit records lost": "Lost audit records",
-	"search": "Searched messages", "search rejections": "Searched rejections", "queue list": "Listed the queue", "queue show": "Read the history of",
-	"events": "Read events", "export events": "Exported events", "export CSV": "Exported a search",
-}
-
 // auditRow formats one audit record.
 func auditRow(c Clock, a *api.AuditRecord) AuditRow {
 	row := AuditRow{Time: c.WithSeconds(a.At.Time), Node: a.Node, User: Of(Untrusted(a.By)), Action: Of(Quoted(a.Command()))}
-	switch verb := pastTense[a.Action]; {
-	case a.Action == "site reroute" && a.Arguments == "" && a.Error == "":
-		row.Action = Of("Restored normal routing for")
-	case a.Action == "cluster config push" && a.Command() != a.Action && a.Error == "":
-		row.Action = Of("Rolled back to an earlier configuration, now stored as")
-	case verb != "" && (a.Error == "" && (len(a.Notes()) == 0 || a.Repeats > 0) || a.Count > 0):
-		row.Action = Of(verb)
+	if wording := a.Wording(); wording != "" {
+		row.Action = Of(wording)
 	}
 	var touched []Piece
 	for _, name := range a.Affected {
@@ -109,7 +88,7 @@ func auditRow(c Clock, a *api.AuditRecord) AuditRow {
 		touched = append(touched, piece)
 	}
 	switch {
-	case a.Action == "queue resend" && len(touched) == 2:
+	case a.Action == "queue resend" && len(touched) == 2 && a.Count < 2:
 		row.Action = Of(row.Action, " ", touched[0], " as ", touched[1])
 	case a.Class == "loss" && a.Count > 0:
 		row.Action = Of("Lost ", strconv.Itoa(a.Count), " audit records")

@@ -29,6 +29,11 @@
     }
   });
 
+  // The second click of a double click may land on the next page, and confirm what the user has not seen.
+  document.addEventListener("click", (e) => {
+    if (e.detail > 1 && e.target.closest("form[method=post] button")) e.preventDefault();
+  });
+
   const say = (text) => { $("news").textContent = text; };
 
   document.addEventListener("click", async (e) => {
