@@ -37,11 +37,12 @@ func (fd *findings) relayFindings(f *config.File) (found []diagnostic.Finding) {
 	}
 	analysis := relaycheck.NewAnalysis(f, fd.clients)
 	for _, l := range f.Listeners {
+		mistakes := analysis.Suspicions
 		if warning := fd.openListeners[l.Name]; warning != "" {
 			found = append(found, relaycheck.OpenRelay(f, warning))
-			continue
+			mistakes = analysis.MistakesBehindOpening
 		}
-		for _, x := range analysis.Suspicions(&l) {
+		for _, x := range mistakes(&l) {
 			if !slices.ContainsFunc(found, func(other diagnostic.Finding) bool { return other.Key == x.Key && other.Harmful == x.Harmful }) {
 				found = append(found, x)
 			}

@@ -97,3 +97,22 @@ func TestSuspicionsReadATableOnce(t *testing.T) {
 		t.Errorf("Suspicions() = %q, and %q without the file; want the same warning", first, second)
 	}
 }
+
+// An open relay admits the neighbors of every network, which proves a mistyped one only if another rule admits them.
+func TestMistypedNetworkBehindAnOpening(t *testing.T) {
+	bySender := acceptIf("sender.domain in lists.ours")
+	for _, c := range []struct {
+		rules, trusted string
+		want           int
+	}{
+		{acceptTrusted + bySender, "172.0.0.0/8", 1},
+		{acceptTrusted + bySender, "172.16.0.0/12", 0},
+		{acceptTrusted, "0.0.0.0/0", 0},
+	} {
+		f, rcpt := relayPolicy(t, c.rules, "10.0.0.0/8", c.trusted)
+		got := relaycheck.NewAnalysis(f, newClients(f, rcpt)).MistakesBehindOpening(&f.Listeners[0])
+		if len(got) != c.want {
+			t.Errorf("%s with %s: MistakesBehindOpening() = %q, want %d defects", c.rules, c.trusted, describeDefects(got), c.want)
+		}
+	}
+}

@@ -45,28 +45,46 @@ func OpenRelay(f *config.File, warning string) diagnostic.Finding {
 // Suspicions returns the mistakes that open a listener which FindOpening considers closed. They are harmful, unless a
 // test that cannot be evaluated here may keep the clients out.
 func (a *Analysis) Suspicions(l *config.Listener) (found []diagnostic.Finding) {
-	f := a.file
-	add := func(w weakness, identity string) {
-		index := slices.IndexFunc(f.Policy.RCPT, func(r config.Rule) bool { return r.Name == w.rule })
-		path := "policy"
-		if index >= 0 {
-			path = fmt.Sprintf("policy.rcpt[%d]", index)
-		}
-		x := f.FindingAt(path, fmt.Sprintf("listener %s may be an open relay: %s", l.Name, w.reason))
-		x.Harmful = w.proven
-		x.Key = exposureKey + identity
-		found = append(found, x)
-	}
-	for _, n := range MistypedNetworks(f, a.clients, l) {
-		reason := fmt.Sprintf("policy rule %s admits the public addresses around the private network %s, such as %s; replace %s, or a similar network, with %s",
-			n.rule, n.Private, n.neighbors[1], netip.PrefixFrom(n.Private.Addr(), 8).Masked(), n.Private)
-		add(weakness{rule: n.rule, reason: reason, proven: true}, "network/"+n.Private.String())
+	for _, n := range MistypedNetworks(a.file, a.clients, l) {
+		found = append(found, a.describeNetwork(l, n))
 	}
 	isOpen := func(l *config.Listener) bool { return a.findWeakRule(l).reason != "" }
-	if w := a.findWeakRule(l); w.reason != "" && !isSideListener(f, l, isOpen) {
-		add(w, "rule/"+w.rule)
+	if w := a.findWeakRule(l); w.reason != "" && !isSideListener(a.file, l, isOpen) {
+		found = append(found, a.describe(l, w, "rule/"+w.rule))
 	}
 	return found
+}
+
+// MistakesBehindOpening returns the mistyped networks of an open relay that other rules than the open one admit.
+// They outlast the correction of that rule, which must not seem to add them.
+func (a *Analysis) MistakesBehindOpening(l *config.Listener) (found []diagnostic.Finding) {
+	opening, _ := FindOpening(a.file, a.clients, l)
+	for _, n := range MistypedNetworks(a.file, a.clients, l) {
+		if n.rule != opening.Rule {
+			found = append(found, a.describeNetwork(l, n))
+		}
+	}
+	return found
+}
+
+// describeNetwork returns the finding for a mistyped network.
+func (a *Analysis) describeNetwork(l *config.Listener, n MistypedNetwork) diagnostic.Finding {
+	reason := fmt.Sprintf("policy rule %s admits the public addresses around the private network %s, such as %s; replace %s, or a similar network, with %s",
+		n.rule, n.Private, n.neighbors[1], netip.PrefixFrom(n.Private.Addr(), 8).Masked(), n.Private)
+	return a.describe(l, weakness{rule: n.rule, reason: reason, proven: true}, "network/"+n.Private.String())
+}
+
+// describe returns the finding for a weakness. identity distinguishes it from other exposures.
+func (a *Analysis) describe(l *config.Listener, w weakness, identity string) diagnostic.Finding {
+	index := slices.IndexFunc(a.file.Policy.RCPT, func(r config.Rule) bool { return r.Name == w.rule })
+	path := "policy"
+	if index >= 0 {
+		path = fmt.Sprintf("policy.rcpt[%d]", index)
+	}
+	x := a.file.FindingAt(path, fmt.Sprintf("listener %s may be an open relay: %s", l.Name, w.reason))
+	x.Harmful = w.proven
+	x.Key = exposureKey + identity
+	return x
 }
 
 // MistypedNetwork is a private network for which a configuration has a prefix that is too short.
@@ -84,8 +102,8 @@ var mistypedNetworks = []MistypedNetwork{
 	{Private: netip.MustParsePrefix("192.168.0.0/16"), neighbors: []netip.Addr{netip.MustParseAddr("192.167.3.77"), netip.MustParseAddr("192.169.3.77")}},
 }
 
-// MistypedNetworks returns the private networks whose public neighbors can relay through a listener which FindOpening
-// considers closed. f and c are as for FindOpening.
+// MistypedNetworks returns the private networks whose public neighbors can relay through a listener.
+// f and c are as for FindOpening.
 func MistypedNetworks(f *config.File, c *rules.Clients, l *config.Listener) (found []MistypedNetwork) {
 	for _, n := range mistypedNetworks {
 		if opening, open := findOpeningFrom(f, c, l, n.neighbors); open {
