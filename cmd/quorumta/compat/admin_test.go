@@ -25,7 +25,12 @@ func TestOfferedAdmin(t *testing.T) {
 			return true
 		})
 	}
-	Check(t, "testdata/admin.txt", a.items)
+	// No node writes quorumta.yaml.undo. The release's commands treat the absent keys as a file that was not saved.
+	Check(t, "testdata/admin.txt", a.items,
+		Change{Old: "/v1/ConfigurationImpact takes .save_undo: bool, may be absent"},
+		Change{Old: "/v1/ConfigurationImpact answers .undo_file: string, may be absent"},
+		Change{Old: "/v1/ConfigurationImpact answers .undo_error: string, may be absent"},
+	)
 }
 
 // api collects the admin API's definitions from the source.

@@ -14,28 +14,33 @@
 //
 // Then copy the testdata files back. The baselines for metrics and stored data are written by the released
 // binary; see internal/test/e2e/stored_test.go. Only everything.yaml, a configuration that sets every key, is
-// edited by hand.
+// edited by hand. An intended difference from the release is a Change in the test that compares the baseline.
 package compat
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 )
 
+// Change is an intended difference from a baseline. Old is a line of the baseline, or "" for an addition that must
+// be checked too. New is the line that replaces it, or "" if the item has been withdrawn.
+type Change struct{ Old, New string }
+
 // Check compares offered with the baseline file named list, and fails the test for each item that is missing
 // or has changed its meaning. An item is either "name: meaning" or just a name.
-func Check(t testing.TB, list string, offered []string) {
+func Check(t testing.TB, list string, offered []string, changes ...Change) {
 	t.Helper()
-	for _, problem := range compare(readBaseline(t, list, offered), offered) {
+	for _, problem := range compare(readBaseline(t, list, offered, changes...), offered) {
 		t.Error(problem)
 	}
 }
 
-// readBaseline returns the lines of the baseline file. If COMPAT_WRITE is set, it first overwrites the file
-// with offered.
-func readBaseline(t testing.TB, list string, offered []string) []string {
+// readBaseline returns the lines of the baseline file, with the changes applied. If COMPAT_WRITE is set, it first
+// overwrites the file with offered.
+func readBaseline(t testing.TB, list string, offered []string, changes ...Change) []string {
 	t.Helper()
 	if os.Getenv("COMPAT_WRITE") != "" {
 		lines := slices.Compact(slices.Sorted(slices.Values(offered)))
@@ -47,7 +52,30 @@ func readBaseline(t testing.TB, list string, offered []string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Split(strings.TrimSpace(string(text)), "\n")
+	lines, err := applyChanges(strings.Split(strings.TrimSpace(string(text)), "\n"), offered, changes)
+	if err != nil {
+		t.Fatalf("%s: %v", list, err)
+	}
+	return lines
+}
+
+// applyChanges returns the baseline with the changes applied. It fails for a change that does not describe a
+// difference between the baseline and offered, so that none outlives its reason.
+func applyChanges(baseline, offered []string, changes []Change) ([]string, error) {
+	lines := slices.Clone(baseline)
+	for _, c := range changes {
+		if (c.Old != "" && !slices.Contains(baseline, c.Old)) || slices.Contains(baseline, c.New) {
+			return nil, fmt.Errorf("the change %q does not apply to the baseline: delete it", c)
+		}
+		if slices.Contains(offered, c.Old) {
+			return nil, fmt.Errorf("%q is still offered: delete its change", c.Old)
+		}
+		lines = slices.DeleteFunc(lines, func(line string) bool { return line == c.Old })
+		if c.New != "" {
+			lines = append(lines, c.New)
+		}
+	}
+	return lines, nil
 }
 
 // relaxableSuffixes are qualifiers at the end of a meaning that can be dropped without breaking existing

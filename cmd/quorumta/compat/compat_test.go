@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -16,6 +17,20 @@ func TestCompare(t *testing.T) {
 	} {
 		if got := strings.Join(compare([]string{item}, current), "\n"); !strings.HasPrefix(got, want) || (want == "") != (got == "") {
 			t.Errorf("compare(%s) = %q, want %q", item, got, want)
+		}
+	}
+}
+
+func TestApplyChanges(t *testing.T) {
+	baseline := []string{"gone", "kept", "size: 1"}
+	offered := []string{"added: 3", "kept", "size: 2"}
+	got, err := applyChanges(baseline, offered, []Change{{Old: "gone"}, {Old: "size: 1", New: "size: 2"}, {New: "added: 3"}})
+	if want := []string{"kept", "size: 2", "added: 3"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("applyChanges() = %q, %v; want %q", got, err, want)
+	}
+	for _, stale := range []Change{{Old: "unknown"}, {Old: "kept"}, {New: "kept"}} {
+		if _, err := applyChanges(baseline, offered, []Change{stale}); err == nil {
+			t.Errorf("applyChanges accepted %q", stale)
 		}
 	}
 }

@@ -9,6 +9,15 @@ import (
 	"testing"
 )
 
+// withdrawnKeys lists the optional keys that nodes ignore in requests and omit from responses.
+var withdrawnKeys = []Change{
+	// Every node judges a pushed version, so none is chosen to give advice.
+	{Old: "adviser string, author string, strict bool, text base64", New: "author string, strict bool, text base64"},
+	// No node writes quorumta.yaml.undo.
+	{Old: "milliseconds int, save_undo bool, text string", New: "milliseconds int, text string"},
+	{Old: "impact …, undo_error string, undo_file string, version int", New: "impact …, version int"},
+}
+
 // Every JSON object that the program reads or writes still has its keys: command output, messages between
 // nodes and stored data. Objects are identified by their keys, so their Go types may be renamed.
 func TestOfferedJSON(t *testing.T) {
@@ -39,7 +48,7 @@ func TestOfferedJSON(t *testing.T) {
 			return true
 		})
 	}
-	for _, old := range readBaseline(t, "testdata/json.txt", objects) {
+	for _, old := range readBaseline(t, "testdata/json.txt", objects, withdrawnKeys...) {
 		if missing := leastMissing(strings.Split(old, ", "), objects); len(missing) > 0 {
 			t.Errorf("no object has all keys of {%s}; the closest one lacks %s", old, strings.Join(missing, ", "))
 		}

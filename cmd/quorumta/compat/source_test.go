@@ -157,7 +157,8 @@ func TestOfferedNames(t *testing.T) {
 			return true
 		})
 	}
-	Check(t, "testdata/names.txt", names)
+	// This was never logged: the imports wrote the configuration key with a method that is also called With.
+	Check(t, "testdata/names.txt", names, Change{Old: "log key outage_wait"})
 }
 
 // printedKeys returns the JSON keys of a map literal, or of a literal of an anonymous struct.
