@@ -33,7 +33,10 @@ func startTrial(t *testing.T, o trial.Options) *trial.Trial {
 func startTrialWith(t *testing.T, program string, o trial.Options) *trial.Trial {
 	t.Helper()
 	testenv.SkipIfShort(t, "starts nodes")
-	o.Binary, o.Dir = program, filepath.Join(t.TempDir(), "cluster")
+	o.Binary = program
+	if o.Dir == "" {
+		o.Dir = filepath.Join(t.TempDir(), "cluster")
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	tr, err := trial.Start(ctx, o)

@@ -13,6 +13,9 @@ import (
 // binary is the path of the quorumta binary, built once for all tests in this package.
 var binary string
 
+// sharedDir holds the programs that several tests use.
+var sharedDir string
+
 // waitTimeout limits waits for something that must happen eventually. It allows for a heavily loaded machine.
 const waitTimeout = 3 * time.Minute
 
@@ -24,6 +27,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
+	sharedDir = dir
 	if binary, err = testenv.Relay(dir); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"quorumta/bench/load"
 	"quorumta/bench/proc"
@@ -36,11 +35,15 @@ func upgradeSources() []testenv.Release {
 // restart.
 const electionWaitVersion = 9
 
-// buildRelease builds the binary of a commit.
+// buildRelease returns the binary of a commit, which it builds once for all tests. Call it before t.Parallel, so that
+// the calls do not overlap and the compiler does not starve other tests.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
+	old := filepath.Join(sharedDir, "quorumta-"+commit)
+	if _, err := os.Stat(old); err == nil {
+		return old
+	}
 	dir := testenv.Checkout(t, commit)
-	old := filepath.Join(dir, "quorumta")
 	build := exec.CommandContext(t.Context(), "go", "build", testenv.TagsFlag(), "-buildvcs=false", "-pgo=off", "-o", old, "./cmd/quorumta")
 	build.Dir = dir
 	if out, err := build.CombinedOutput(); err != nil {
@@ -94,7 +97,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 		programs["COMPAT_PROGRAM"] = path
 	} else {
 		for _, r := range upgradeSources() {
-			programs[r.Commit] = buildRelease(t, r.Commit) // before t.Parallel, so that the compiler does not starve other tests
+			programs[r.Commit] = buildRelease(t, r.Commit)
 		}
 	}
 	t.Parallel()
@@ -124,18 +127,7 @@ func upgradeUnderLoad(t *testing.T, old string) {
 		return level > 0 && u.Ready == level && u.Level == level
 	})
 	version := strings.TrimSpace(strings.TrimPrefix(must(t, "version"), "quorumta"))
-	l, err := tr.NewLoad(load.Options{Sessions: 10, Duration: 5 * time.Minute, Rate: 80})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	loaded := make(chan load.Report, 1)
-	go func() { loaded <- l.Run(ctx) }()
-	awaitMail := func() {
-		before := l.Report().Acknowledged
-		waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > before+50 })
-	}
+	traffic := startSteadyLoad(t, tr, load.Options{Sessions: 10, Rate: 80})
 	spreadLeaders := level < electionWaitVersion
 	// switchTo restarts a node with another binary, and lets it store mail with that binary.
 	switchTo := func(n *proc.Node, program, version string, level int) {
@@ -144,9 +136,9 @@ func upgradeUnderLoad(t *testing.T, old string) {
 		}
 		restartWith(t, n, program)
 		waitFor(t, n.Name+" to report version "+version, func(context.Context) bool { return state().reports(n.Name, version, level) })
-		awaitMail()
+		traffic.awaitMail(t)
 	}
-	awaitMail()
+	traffic.awaitMail(t)
 	for _, n := range tr.Cluster.Nodes {
 		switchTo(n, binary, version, event.Newest)
 	}
@@ -173,15 +165,48 @@ func upgradeUnderLoad(t *testing.T, old string) {
 		counted, missing := reportedTotals(t, first)
 		return len(counted) > 0 && strings.Contains(missing, "is not counted") == (level < event.TotalsVersion)
 	})
-	stop()
-	report := <-loaded
 	if before.Level > level {
 		t.Errorf("status before finishing = %+v, want the old format version", before)
 	}
+	traffic.verify(t)
+}
+
+// steadyLoad sends mail to all nodes of a trial until it is verified.
+type steadyLoad struct {
+	trial  *trial.Trial
+	load   *load.Load
+	stop   context.CancelFunc
+	report chan load.Report // receives the result of load.Run
+}
+
+func startSteadyLoad(t *testing.T, tr *trial.Trial, o load.Options) *steadyLoad {
+	t.Helper()
+	l, err := tr.NewLoad(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	s := &steadyLoad{trial: tr, load: l, stop: stop, report: make(chan load.Report, 1)}
+	go func() { s.report <- l.Run(ctx) }()
+	return s
+}
+
+// awaitMail waits until the cluster has accepted some more mail.
+func (s *steadyLoad) awaitMail(t *testing.T) {
+	t.Helper()
+	before := s.load.Report().Acknowledged
+	waitFor(t, "load to flow", func(context.Context) bool { return s.load.Report().Acknowledged > before+50 })
+}
+
+// verify stops the load, and requires that every message was accepted and delivered once.
+func (s *steadyLoad) verify(t *testing.T) {
+	t.Helper()
+	s.stop()
+	report := <-s.report
 	if report.Transient+report.Permanent+report.Unknown > 0 {
 		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
 	}
-	if v := awaitVerdict(t, tr); !v.OK() || v.SecondCopies > 0 {
+	if v := awaitVerdict(t, s.trial); !v.OK() || v.SecondCopies > 0 {
 		t.Errorf("verdict after the upgrade = %+v, want no loss or duplicates", v)
 	}
 }
