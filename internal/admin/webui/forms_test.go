@@ -2,12 +2,14 @@ package webui
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"html"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -209,5 +211,29 @@ func TestOnlyOperatorsAreOfferedToRemoveSuppressions(t *testing.T) {
 			t.Errorf("role %s: want a button: %t\n%s", role, want, page)
 		}
 		v.cache.shutdown()
+	}
+}
+
+func TestResumeEndsOnlyExistingSuspensions(t *testing.T) {
+	for _, subjects := range [][]string{{"domain"}, {"site"}, {"domain", "site"}} {
+		var ended []string
+		v := answering(t, func(request string) any {
+			var q api.SuspendRequest
+			if body, ok := strings.CutPrefix(request, string(api.ProcSiteOrder)); ok && json.Unmarshal([]byte(body), &q) == nil {
+				ended = append(ended, q.Subject)
+			}
+			return api.Changed(1)
+		})
+		v.cache.shutdown()
+		sites := &api.Sites{}
+		for _, subject := range subjects {
+			sites.Suspensions = append(sites.Suspensions, api.SiteSuspension{Subject: subject, Name: "y.example"})
+		}
+		v.o.Sites = func(context.Context, string) map[string]*api.Sites {
+			return map[string]*api.Sites{"n1": sites, "n2": nil}
+		}
+		if v.submit(t.Context(), "/site/y.example/resume", nil); !slices.Equal(ended, subjects) {
+			t.Errorf("Resume ended %q, want %q", ended, subjects)
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -117,7 +118,7 @@ func (s *Server) submitSuspension(v *visit) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	resumed := 0
+	targets := []string{o.subject}
 	switch newer := s.conflictingSuspension(v, o); {
 	case !ok:
 		return noSuchPage(), nil
@@ -125,13 +126,8 @@ func (s *Server) submitSuspension(v *visit) (page, error) {
 		return page{}, conflictError(newer.By + " suspended " + o.describe().String() + " after you opened the form (" + newer.Reason + ")")
 	case v.PathValue("order") == "resume":
 		q.Resume = true
-		if v.PathValue("subject") == "" { // the destination page shows both site and domain suspensions, so end both
-			q.Subject = "domain"
-			done, err := v.api.Suspend(v.Context(), q)
-			if err != nil {
-				return page{}, err
-			}
-			q.Subject, resumed = "site", done.Changed
+		if v.PathValue("subject") == "" {
+			targets = s.suspendedSubjects(v, o.name)
 		}
 	case v.PathValue("order") == "suspend":
 		if q.Reason == "" {
@@ -141,14 +137,37 @@ func (s *Server) submitSuspension(v *visit) (page, error) {
 	default:
 		return noSuchPage(), nil
 	}
-	done, err := v.api.Suspend(v.Context(), q)
-	if err != nil {
-		return page{}, err
+	var total api.Done
+	for _, q.Subject = range targets {
+		done, err := v.api.Suspend(v.Context(), q)
+		if err != nil {
+			return page{}, err
+		}
+		total.Add(done)
 	}
-	if resumed > 0 { // the warning is about the other of the two suspensions
-		done.Warnings = nil
+	if total.Changed > 0 && len(targets) > 1 { // a warning is about the other of the two suspensions
+		total.Warnings = nil
 	}
-	return resultPage(&done, o.pageURL()), nil
+	return resultPage(&total, o.pageURL()), nil
+}
+
+// suspendedSubjects returns the kinds of suspension that Resume on a destination's page ends: that of the domain, that
+// of the site, or both. It returns only those that exist, if any does, so that the audit log has no record without effect.
+func (s *Server) suspendedSubjects(v *visit, name string) []string {
+	found := map[string]bool{}
+	for _, sites := range s.querySites(v, name) {
+		if sites == nil {
+			continue
+		}
+		for _, one := range sites.Suspensions {
+			found[one.Subject] = found[one.Subject] || strings.EqualFold(one.Name, name)
+		}
+	}
+	both := []string{"domain", "site"}
+	if !found["domain"] && !found["site"] {
+		return both
+	}
+	return slices.DeleteFunc(both, func(subject string) bool { return !found[subject] })
 }
 
 // resultPage redirects to the page next, unless the result has warnings to show first.
