@@ -61,7 +61,7 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decisio
 		return deferred(r.Name, enhanced, "router "+r.Name+": "+err.Error())
 	}
 	if entry.foreign {
-		return declined(r.Name, "no entry for this address; an entry without a domain applies only to our own domains")
+		return declined(r.Name, "no entry for this address; an entry without a domain applies only to our own domains, or to those that the router's if selects")
 	}
 	if !entry.found {
 		return declined(r.Name, "no entry for this address")

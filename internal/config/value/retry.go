@@ -35,6 +35,6 @@ type RetryLimits struct {
 	Interval         Duration `yaml:"interval" default:"24h" min:"1m" max:"24h" doc:"Maximum interval between two delivery attempts, regardless of the retry schedule" hint:"this value is the upper limit for the intervals of all retry steps"`
 	Retention        Duration `yaml:"remember" default:"7d" min:"1h" doc:"How long the failure history of a host or recipient is retained after its last update" hint:"choose a value that is longer than the longest retry interval"`
 	PerSender        bool     `yaml:"per_sender" default:"true" doc:"Tracks a recipient's temporary failures separately for each sender"`
-	PerMessage       bool     `yaml:"per_message" default:"true" doc:"Gives each message the whole retry time, counted from its own first failure. Otherwise that time counts from the first failure of its host or address, for any message. If ~true~, ~delay_after_cutoff~ has no effect, so setting that key changes the default to ~false~"`
+	PerMessage       bool     `yaml:"per_message" default:"true" doc:"Counts the retry time from each message's own first failure instead of that of its host or address. It overrides ~delay_after_cutoff~, so setting that key changes the default to ~false~"`
 	DelayAfterCutoff bool     `yaml:"delay_after_cutoff" default:"true" doc:"After a host has been failing for its whole retry schedule, tries only one message per retry interval and bounces other new mail at once. If ~false~, every message is tried once"`
 }
