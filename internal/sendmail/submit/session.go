@@ -32,6 +32,8 @@ type session struct {
 	extensions map[string]string
 	// domain qualifies bare envelope addresses. If it is "", the node does so.
 	domain string
+	// broken is set once an exchange has failed. A later reply could then belong to an earlier command.
+	broken bool
 }
 
 // formatPath returns an address in angle brackets, qualified with the session's domain if it has none.

@@ -158,7 +158,7 @@ func (t *transfer) submitTo(ctx context.Context, g greeted, host string, total *
 	// Recipients beyond the node's limit are sent in further transactions.
 	var cause error
 	for _, todo := range groupRecipients(t.remaining, total.Unconfirmed) {
-		for len(todo) > 0 {
+		for len(todo) > 0 && !s.broken {
 			if todo, err = t.runTransaction(s, todo, total); err != nil {
 				cause = err
 			}
@@ -205,6 +205,7 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 	}
 	replies, err := s.runCommands(commands...)
 	if err != nil {
+		s.broken = true
 		return nil, err
 	}
 	if first := replies[0]; !first.Positive() {
@@ -225,10 +226,12 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 	}
 	if len(accepted) == 0 {
 		_, err := s.runCommands("RSET")
+		s.broken = err != nil
 		return nil, errors.Join(cause, err)
 	}
 	reply, err := s.sendData(t.content)
 	if err != nil {
+		s.broken = true
 		total.addUnconfirmed(accepted)
 		return nil, err
 	}

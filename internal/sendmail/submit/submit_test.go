@@ -188,3 +188,15 @@ func TestRetryRepeatsTheTokenAndTheRecipients(t *testing.T) {
 		t.Errorf("after %+v, the second node received %+v; want the same token and recipients again, and a new token for another message", lost, mails)
 	}
 }
+
+// After a reply that cannot be read, later ones may belong to other commands.
+func TestSessionEndsAfterAnUnreadableReply(t *testing.T) {
+	n := &nodetest.Node{MaxRecipients: 9, Reply: "garbled\r\n250 2.0.0 late"}
+	s := submit.Sender{Host: "web1.corp.example", Nodes: []submit.Node{startNode(t, n)}}
+	m := newMessage(short, "bob", "carol")
+	m.Unconfirmed = [][]string{{"carol"}}
+	r, err := s.Send(t.Context(), m)
+	if err != nil || !slices.Equal(r.Remaining, m.To) {
+		t.Errorf("Send() = %+v, %v; want both recipients to remain", r, err)
+	}
+}
