@@ -33,6 +33,7 @@ func (n *node) wireFallback() (err error) {
 		MinFreeBytes: n.minFreeDiskBytes(),
 		Cluster:      n.queue,
 		Keys:         n.cluster.Keys(),
+		Level:        n.formatVersion,
 		Enabled:      n.usesFallback,
 		Eligible:     n.checkFallbackEligible,
 		InContact:    n.reachesQuorum,

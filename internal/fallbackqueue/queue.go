@@ -49,6 +49,8 @@ type Options struct {
 	MinFreeBytes uint64
 	Cluster      *queue.Queue
 	Keys         encryption.Keys
+	// Level returns the cluster's format version.
+	Level func() int
 	// Enabled reports whether any listener uses the fallback queue. If not, its mail is only handed over.
 	Enabled func() bool
 	// Eligible returns an error if the node must not handle mail on its own.

@@ -165,8 +165,10 @@ func (u *Upload) writeFile(f *File, s queue.Submission) error {
 	return f.rename(localSuffix)
 }
 
-// newRecord returns the record for a group, whose content is encrypted unless key is nil.
+// newRecord returns the record for a group, whose content is encrypted unless key is nil. Until an upgrade is finished,
+// the node may return to an older binary, which cannot read a file that has newer fields.
 func (q *Queue) newRecord(key *encryption.Key, g event.Group) record {
+	g = event.Downgrade(max(q.o.Level(), FormatVersion), g)
 	g.At = q.o.Cluster.Time().UTC().Truncate(time.Millisecond)
 	if key != nil {
 		g = q.crypter.Encrypt(key, g, false)
