@@ -299,6 +299,37 @@ func TestRuleOrder(t *testing.T) {
 	})
 }
 
+func TestProtectionBelowInboundRule(t *testing.T) {
+	const (
+		trusted = `{name: trusted, if: client.ip in nets.trusted, do: accept}`
+		inbound = `{name: in, if: 'rcpt.domain == "corp.example"', do: accept}`
+		block   = `{name: late, if: client.ip in nets.partners, do: reject}`
+		grey    = `{name: late, if: 'client.login == ""', greylist: 5m}`
+		hold    = `{name: late, if: 'sender.domain == "spam.example"', do: hold}`
+		late    = "policy.rcpt[2]: rule late never applies to clients that may send mail, because rule "
+	)
+	rules := func(list ...string) string { return "policy: {rcpt: [" + strings.Join(list, ", ") + "]}" }
+	rejecting := func(condition string) string {
+		return rules(trusted, inbound, `{name: late, if: '`+condition+`', do: reject, reply: "550 5.7.1 No"}`)
+	}
+	checkWarnings(t, Options{}, map[string]string{
+		rules(trusted, inbound, block):             "defect " + late + "in ",
+		rules(trusted, inbound, grey):              "defect " + late + "in ",
+		rules(trusted, inbound, hold):              "defect " + late + "trusted ",
+		rejecting(`client.helo == "spam.example"`): "defect " + late + "in ",
+		rejecting(`client.ip in nets.partners`):    "warning " + late + "in ",
+
+		rules(trusted, block, inbound):            "",
+		rules(trusted, grey, inbound):             "",
+		rules(hold, trusted, inbound):             "",
+		rules(trusted, hold, inbound):             "",
+		rejecting(`!(client.ip in nets.trusted)`): "",
+		rejecting(`client.login == ""`):           "",
+		rejecting(`client.name == ""`):            "",
+		rules(`{name: in, if: 'client.ip in nets.partners && rcpt.domain == "corp.example"', do: accept}`, block): "",
+	})
+}
+
 func TestOnlyHarmfulFindingsAreDefects(t *testing.T) {
 	const (
 		wild    = `if: 'sender.domain == "*.example"'`

@@ -100,19 +100,27 @@ func (c *orderCheck) findShadow(i int) finding {
 }
 
 // findLateRejection returns a finding if recipient rule i is meant to stop certain mail, but is reached only by mail
-// that is refused anyway. A rule that tests the client, excludes recipients, or tests what the accepting rules do, may
-// only be there to choose the reply.
+// that is refused anyway. A rule that excludes clients or recipients, or tests what the accepting rules do, may only be
+// there to choose the reply.
 func (c *orderCheck) findLateRejection(i int) finding {
 	r := &c.rules[i]
-	if (r.Do != "reject" && r.Do != "defer" && r.Do != "discard") || i < c.lastAccepting || len(c.accepting) == 0 {
+	condition := c.z.Analyze(r.If)
+	if i <= c.lastAccepting || len(c.accepting) == 0 || c.acceptsBy[""] || condition.IsFalse() {
 		return finding{}
 	}
-	condition := c.z.Analyze(r.If)
 	groups := testedGroups(condition)
+	switch {
+	case r.Greylist > 0:
+		return lateFinding(r, c.accepting[len(c.accepting)-1])
+	case r.Do == "" || r.Do == "accept":
+		return finding{}
+	case len(groups) > 0 && condition.UsesOnly("client.ip", "client.helo", "nets", "lists") && !condition.HasNegation():
+		return c.findLateBlockList(r)
+	}
 	isAboutMail := func(group string) bool {
 		return group == "sender" || group == "message" || (group == "rcpt" && !condition.HasNegation())
 	}
-	if len(groups) == 0 || !every(groups, isAboutMail) || condition.IsFalse() {
+	if len(groups) == 0 || !every(groups, isAboutMail) {
 		return finding{}
 	}
 	for group := range c.acceptsBy {
@@ -121,8 +129,28 @@ func (c *orderCheck) findLateRejection(i int) finding {
 			return finding{}
 		}
 	}
+	return lateFinding(r, c.accepting[0])
+}
+
+// findLateBlockList returns a finding if r, which stops certain clients, follows a rule that accepts mail from any client.
+// It is only a warning if r may be there to tell a network that it cannot relay.
+func (c *orderCheck) findLateBlockList(r *config.Rule) finding {
+	k := slices.IndexFunc(c.accepting, func(earlier *config.Rule) bool {
+		return c.z.Analyze(earlier.If).UsesOnly("rcpt", "lists", "lookups", "hostnames")
+	})
+	if k < 0 {
+		return finding{}
+	}
+	x := lateFinding(r, c.accepting[k])
+	choosesReply := r.Do == "defer" || r.Reply.Code != 0
+	x.harmful = !choosesReply || c.z.Analyze(r.If).Uses("client.helo")
+	return x
+}
+
+// lateFinding returns the defect that r misses the mail which an earlier rule accepts.
+func lateFinding(r, accepting *config.Rule) finding {
 	return finding{harmful: true, message: fmt.Sprintf(
-		"rule %s never applies to clients that may send mail, because rule %s accepts their mail first; move it above rule %[2]s", r.Name, c.accepting[0].Name)}
+		"rule %s never applies to clients that may send mail, because rule %s accepts their mail first; move it above rule %[2]s", r.Name, accepting.Name)}
 }
 
 // testedGroups returns the groups of the variables through which a condition depends on the mail.
@@ -151,9 +179,9 @@ func isRedundant(r, earlier *config.Rule) bool {
 	return (r.Do == earlier.Do && !hasEffects(r)) || (refuses(r) && refuses(earlier))
 }
 
-// mayAccept reports whether r can let mail in.
+// mayAccept reports whether r can let mail in. A hold permits nothing by itself.
 func (c *orderCheck) mayAccept(r *config.Rule) bool {
-	return (r.Do == "accept" || r.Do == "hold" || r.Verdict != "") && !c.z.Analyze(r.If).IsFalse()
+	return (r.Do == "accept" || r.Verdict != "") && !c.z.Analyze(r.If).IsFalse()
 }
 
 // hasEffects reports whether r does more than decide.
