@@ -24,13 +24,23 @@ func (c *checker) checkRewrites() {
 			continue
 		}
 		readsAddress := c.analyze(r.If).Uses("address")
-		if r.To != "" && len(r.In) == 0 && !readsAddress && !selectsAddresses && !c.analyze(r.To).Uses("address") {
+		takesAll := !readsAddress || c.sparesOnlySingleAddresses(r.If)
+		if r.To != "" && len(r.In) == 0 && takesAll && !selectsAddresses && !c.analyze(r.To).Uses("address") {
 			c.refuseReplacedRecipients(path, r)
 		}
 		selectsAddresses = selectsAddresses || (r.Stop && readsAddress)
 		c.checkConstantResult(path, r)
 		c.checkTransportList(path, "rewrite rule "+r.Name, r.Transports, named)
 	}
+}
+
+// sparesOnlySingleAddresses reports whether a condition holds for every address except some that it spells out.
+func (c *checker) sparesOnlySingleAddresses(source string) bool {
+	condition := c.analyze(source)
+	isException := func(x policy.Comparison) bool {
+		return x.Negated && x.Function == policy.Equals && (x.Operand.Name == "address" || x.Operand.Name == "address.address")
+	}
+	return !condition.Uses("lists") && every(condition.Comparisons, isException) && c.analyze(`address == "user@`+otherDomain+`"`).Implies(condition)
 }
 
 // refuseReplacedRecipients adds the finding that a rule treats recipients like senders, because it has no "in".

@@ -197,6 +197,8 @@ func TestRewritesAndHeaderEdits(t *testing.T) {
 		{constant, "one", "one, in: [envelope_from, from]", "rewrites[0] every recipient"},
 		{constant, "one", "one, in: [envelope_to]", "rewrites[0] every recipient"},
 		{constant, "one", `one, if: address.domain == "app.internal"`, "rewrites[0] every recipient"},
+		{strings.Replace(constant, "one", `one, if: address != "relay@corp.example"`, 1), "!=", "==", "rewrites[0] every recipient"},
+		{strings.Replace(constant, "one", `one, if: address != "relay@corp.example"`, 1), `address != "relay@`, `address.domain != "`, "rewrites[0] every recipient"},
 		{constant, "[", "[{name: keep, if: address.domain in lists.ours, stop: true}, ", "rewrites[0] every recipient"},
 		{`rewrites: [{name: one, if: client.tls, to: 'client.login + "@corp.example"'}]`, "client.login", "address.local", "rewrites[0] every recipient"},
 		{`rewrites: [{name: one, to: '"a@corp.example"', transports: [smtp]}]`, "one", "one, in: [from]", "rewrites[0] To and Cc"},
