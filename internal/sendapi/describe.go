@@ -16,9 +16,8 @@ func (s *Server) DescribeApplication(application string) admin.Application {
 	out := admin.Application{Name: application, Webhooks: []admin.ApplicationWebhook{}, Suppressions: []admin.Suppression{}}
 	for _, w := range s.webhooksOf(application) {
 		one := admin.ApplicationWebhook{Name: w.Name, Events: w.Events, LastResponse: w.Answered, At: w.At, Accepted: strings.HasPrefix(w.Answered, "2")}
-		waiting := s.loadProgress(application, w.Name).backlog
-		one.Waiting = waiting.Waiting
-		one.Failure = waiting.Failure
+		one.Waiting = w.Waiting
+		one.Failure = w.Failure
 		if u, err := url.Parse(w.URL); err == nil {
 			one.Host = u.Host
 		}

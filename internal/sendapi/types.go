@@ -263,6 +263,10 @@ type Webhook struct {
 	// Answered is the endpoint's most recent response, and At is its time.
 	Answered string      `json:"answered,omitempty"`
 	At       *admin.Time `json:"at,omitempty"`
+	// Waiting is the number of messages whose events await a retry, even if later events have been accepted.
+	Waiting int `json:"waiting,omitempty"`
+	// Failure is the response to the oldest event that awaits a retry.
+	Failure string `json:"failure,omitempty"`
 }
 
 // WebhookList is a request for the application's webhooks.

@@ -205,8 +205,9 @@ func (s *Server) webhooksOf(application string) []Webhook {
 		if !ok {
 			continue
 		}
-		one := Webhook{Name: name, URL: h.URL, Events: h.Events}
-		if p := s.loadProgress(application, name); !p.At.IsZero() {
+		p := s.loadProgress(application, name)
+		one := Webhook{Name: name, URL: h.URL, Events: h.Events, Waiting: p.Waiting, Failure: p.Failure}
+		if !p.At.IsZero() {
 			one.Answered, one.At = p.LastResponse, &api.Time{Time: p.At}
 		}
 		all = append(all, one)
