@@ -24,7 +24,7 @@ func TestOnlyConfirmedDeadLettersChange(t *testing.T) {
 	} {
 		expect := func(c api.Confirmation, dryRun bool, want mail.MessageID) {
 			t.Helper()
-			c.ListIDs = true
+			c.ListIDs = dryRun // the commands never set it
 			if done, err := act(c, dryRun); err != nil || done.Changed != 1 || !slices.Equal(done.IDs, []mail.MessageID{want}) {
 				t.Errorf("%s with %+v: got %+v, %v, want only %s", wording, c, done, err, want)
 			}

@@ -120,7 +120,7 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 		return nil, err
 	}
 	t := s.newTally(ctx, q.DryRun)
-	t.listIDs = q.ListIDs
+	t.listIDs = q.ListIDs || !q.DryRun // for the audit record
 	excludes := q.Exclusion()
 	// The retention for other recipients, or for bounces that are still queued, does not end.
 	isPartial := func(m queue.Retained) bool { return to.id == "" && (m.Partial || m.Undelivered.Waiting > 0) }
@@ -176,7 +176,7 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.D
 		return nil, err
 	}
 	t := s.newTally(ctx, q.DryRun)
-	t.listIDs = q.ListIDs
+	t.listIDs = q.ListIDs || !q.DryRun // for the audit record
 	var optedOut optOutList
 	err = s.queue.ResendAllExcept(ctx, r, optOuts, func(e queue.ResendEffect) {
 		optedOut.add(e.OptedOut...)

@@ -47,7 +47,7 @@ const MaxListedIDs = 5000
 
 // Confirmation ties an action on retained mail to the messages that its dry run has found.
 type Confirmation struct {
-	// ListIDs requests Done.IDs.
+	// ListIDs requests Done.IDs in a dry run.
 	ListIDs bool `json:"list_ids,omitempty"`
 	// Among, if set, leaves out all other messages.
 	Among []mail.MessageID `json:"among,omitempty"`

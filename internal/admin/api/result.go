@@ -22,7 +22,7 @@ type Done struct {
 	Matched int    `json:"matched"`
 	Changed int    `json:"changed"`
 	Skipped []Skip `json:"skipped,omitempty"`
-	// IDs lists the first changed messages, if the request has asked for them.
+	// IDs lists the first messages that an action on retained mail has changed. A dry run lists them on request.
 	IDs []mail.MessageID `json:"ids,omitempty"`
 	// Partial names the changed recipients of the first messages whose other recipients were left as they were.
 	// PartialCount is the number of such messages.
