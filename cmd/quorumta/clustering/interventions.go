@@ -29,7 +29,8 @@ func interventions(status *api.Status) (lines []string) {
 	return lines
 }
 
-// waitingLines says how much mail waits for each configured next hop that has a problem.
+// waitingLines says how much mail waits for each configured next hop that has a problem, and when an old count
+// was taken.
 func waitingLines(status *api.Status) (lines []string) {
 	for _, a := range status.Problems {
 		if !a.IsAboutSite() || status.Waiting == nil || (a.Impact == "" && !status.Waiting.Hop(a.Subject).Configured) {
@@ -39,6 +40,9 @@ func waitingLines(status *api.Status) (lines []string) {
 		if !slices.Contains(lines, line) {
 			lines = append(lines, line)
 		}
+	}
+	if note := status.Waiting.AgeNote(time.Now()); note != "" {
+		lines = append(lines, note)
 	}
 	return lines
 }

@@ -37,3 +37,19 @@ func TestStatusListsInterventions(t *testing.T) {
 		}
 	}
 }
+
+// The count of a large queue is cached, so it may be older than a suspension.
+func TestStatusDoesNotPresentAnOldCountAsCurrent(t *testing.T) {
+	suspended := time.Now().Add(-time.Minute)
+	for counted, isOld := range map[time.Time]bool{suspended.Add(-time.Minute): true, suspended.Add(time.Hour): false} {
+		status := &api.Status{
+			Suspensions: []api.SiteSuspension{{Subject: "site", Name: "hop.example", At: api.Time{Time: suspended}}},
+			Waiting:     &api.Waiting{AsOf: &api.Time{Time: counted}},
+		}
+		var text strings.Builder
+		printVerdict(&text, status)
+		if strings.Contains(text.String(), "no messages wait") == isOld || strings.Contains(text.String(), "counted at "+counted.UTC().Format(time.RFC3339)) != isOld {
+			t.Errorf("with a count from %v after the suspension, the status is:\n%s", counted.Sub(suspended), &text)
+		}
+	}
+}

@@ -89,6 +89,9 @@ func printSites(ctx context.Context, s console.Streams, t console.Target, name s
 	if all.Waiting != nil && len(all.Waiting.Missing) > 0 {
 		fmt.Fprintln(s.Err, "warning: more mail may be waiting:", console.OneLine(strings.Join(all.Waiting.Missing, "; ")))
 	}
+	if note := all.Waiting.AgeNote(time.Now()); note != "" {
+		fmt.Fprintln(s.Err, "note:", note)
+	}
 	return w.Flush()
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"quorumta/internal/system/hopname"
 )
@@ -102,13 +103,25 @@ func (w *Waiting) ForSuspension(o SiteSuspension) Amount {
 	if w == nil {
 		return Amount{AtLeast: true}
 	}
-	a := Amount{AtLeast: len(w.Missing) > 0}
+	countedBefore := w.AsOf != nil && w.AsOf.Before(o.At.Time)
+	a := Amount{AtLeast: len(w.Missing) > 0 || countedBefore}
 	for _, s := range w.Suspensions {
 		if s.Subject == o.Subject && strings.EqualFold(s.Name, o.Name) {
 			a.Messages += s.Messages
 		}
 	}
 	return a
+}
+
+// maxCountAge is the age from which the commands say when the waiting mail was counted.
+const maxCountAge = 15 * time.Second
+
+// AgeNote says when the mail was counted, or returns "" if that was shortly before now. w may be nil.
+func (w *Waiting) AgeNote(now time.Time) string {
+	if w == nil || w.AsOf == nil || now.Sub(w.AsOf.Time) < maxCountAge {
+		return ""
+	}
+	return "the waiting mail was counted at " + w.AsOf.UTC().Format(time.RFC3339)
 }
 
 // WithWaitingHops returns the destinations, followed by one for each next hop in w that has mail, but that no node has
