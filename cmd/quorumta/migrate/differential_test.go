@@ -35,6 +35,8 @@ type generated struct {
 	prepare func(t *testing.T, dir string)
 	// excuses lists the differences that the constructs in the configuration may cause.
 	excuses []excuse
+	// defect is the text with which check reports a defect that the old configuration may have, or "".
+	defect string
 }
 
 // excuse permits the differences that covers selects, if a report entry that is not "taken" matches the
@@ -54,7 +56,7 @@ func runDifferential(t *testing.T, program, main string, generate func(*rand.Ran
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			g := generate(rand.New(rand.NewPCG(seed, 0)))
 			dir := writeGenerated(t, g)
-			m := importGenerated(t, program, filepath.Join(dir, main), "")
+			m := importGenerated(t, program, filepath.Join(dir, main), "", g.defect)
 			all := m.compare(t, m.old.Subjects().Probes())
 			total, same = total+len(all), same+len(g.agreeing(t, m, all))
 		})
@@ -116,8 +118,9 @@ type migration struct {
 	report                migrate.Report
 }
 
-// importGenerated imports the file at path, and requires the result to pass the check. node is the value of --node.
-func importGenerated(t *testing.T, program, path, node string) migration {
+// importGenerated imports the file at path, and requires the result to pass the check, unless that finds no error and
+// reports defect. node is the value of --node.
+func importGenerated(t *testing.T, program, path, node, defect string) migration {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range []string{"ca.pem", "n1.pem", "n1.key"} {
@@ -128,20 +131,27 @@ func importGenerated(t *testing.T, program, path, node string) migration {
 	o := output{Out: filepath.Join(dir, "new.yaml"), JSON: true, Node: node}
 	var report migrate.Report
 	var text strings.Builder
+	valid := false
+	checker := func(path string, w io.Writer) (bool, int) {
+		var defects int
+		valid, defects = passesCheck(path, w)
+		return valid, defects
+	}
 	err := map[string]interface {
 		Run(console.Streams, Checker) error
 	}{
 		"postfix":  &postfixCmd{Main: path, Master: filepath.Join(filepath.Dir(path), "master.cf"), output: o},
 		"exim":     &eximCmd{Config: path, output: o},
 		"sendmail": &sendmailCmd{Config: path, output: o},
-	}[program].Run(console.Streams{Out: io.Discard, Err: &text}, passesCheck)
+	}[program].Run(console.Streams{Out: io.Discard, Err: &text}, checker)
 	if err != nil {
 		t.Fatalf("import failed: %v", err)
 	}
 	if err := json.Unmarshal([]byte(text.String()), &report); err != nil {
 		t.Fatal(err)
 	}
-	if reports(report, "^Check: failed") {
+	hasKnownDefect := defect != "" && reports(report, "(?s)^Check: failed.*"+regexp.QuoteMeta(defect))
+	if reports(report, "^Check: failed") && !(hasKnownDefect && valid) {
 		t.Fatalf("the result fails the check: %s", report[2].Reason)
 	}
 	old, err := openServer(program, path)

@@ -51,7 +51,8 @@ begin retry
 	looped := excuse{"^alias loops", func(p probeResult) bool {
 		return loops && strings.HasSuffix(p.Recipient, "@shop.example") && strings.HasPrefix(p.before.Reply, "5") && p.after.String() == "accepted (bounced)"
 	}}
-	return generated{excuses: []excuse{rewritten, looped}, files: map[string]string{
+	// A list that ends with a negated item matches everything else.
+	return generated{excuses: []excuse{rewritten, looped}, defect: openRelayText, files: map[string]string{
 		"exim.conf":   text,
 		"domains":     c.lines(2, "shop.example", "*.shop.example", "# none"),
 		"hosts":       c.lines(2, "192.168.7.1/24", "!192.168.7.255", "172.16.0.9 # printer"),

@@ -150,6 +150,7 @@ func TestNextHopSecurityAsInExim(t *testing.T) {
 		"verify":  "hosts_try_auth = *\nhosts_require_tls = *\ntls_verify_hosts = *",
 		"pattern": "hosts_try_auth = *.hop.example\nhosts_require_tls = *.hop.example",
 	}
+	const leak = "can send the credentials" // as hosts_try_auth = * does
 	policies := slices.Sorted(maps.Keys(options))
 	routers := "table:\ndriver = manualroute\nroute_data = ${lookup{$domain}lsearch{@/routes}}\ntransport = try\n"
 	transports := "" // Exim would reuse a connection that it has verified under another name
@@ -157,7 +158,7 @@ func TestNextHopSecurityAsInExim(t *testing.T) {
 		routers += fmt.Sprintf("%s:\ndriver = manualroute\ntransport = %[1]s\nroute_list = %sunused.example 10.0.0.1\n", name, perHost("", "ID."+name+`.example HOST ; \`))
 		transports += name + ":\ndriver = smtp\nconnection_max_messages = 1\ntls_verify_certificates = " + hopCA + "\n" + options[name] + "\n"
 	}
-	compareNextHops(t, runningExim, hopScenario{policies: append(policies, "table"), generated: generated{files: map[string]string{
+	compareNextHops(t, runningExim, hopScenario{policies: append(policies, "table"), generated: generated{defect: leak, files: map[string]string{
 		"exim.conf": "acl_smtp_rcpt = rcpt\nbegin acl\nrcpt:\naccept hosts = 127.0.0.1\nbegin routers\n" + routers + "rest:\ndriver = redirect\ndata = :blackhole:\n" +
 			"begin transports\n" + transports + "begin retry\n* * F,4d,1h\nbegin authenticators\nplain:\ndriver = plaintext\npublic_name = PLAIN\n" +
 			"client_send = ^${lookup{$host}nwildlsearch{@/users}}^sesame\n",
@@ -205,7 +206,7 @@ func compareNextHops(t *testing.T, old oldProgram, s hopScenario) {
 		dir := writeGenerated(t, s.generated)
 		t.Chdir(dir)
 		runScript(t, `"$QUORUMTA_BIN" init --dir trial --nodes 1`)
-		m := importGenerated(t, old.name, filepath.Join(dir, old.main), filepath.Join(dir, "trial/n1/quorumta.yaml"))
+		m := importGenerated(t, old.name, filepath.Join(dir, old.main), filepath.Join(dir, "trial/n1/quorumta.yaml"), s.defect)
 		var probes []probe.Probe
 		for _, policy := range s.policies {
 			for _, to := range strings.Fields(perHost("", "ann@ID."+policy+".example")) {

@@ -34,7 +34,7 @@ func TestCommandsGetMailAsFromPostfix(t *testing.T) {
 		}})
 		t.Chdir(dir)
 		runScript(t, `"$QUORUMTA_BIN" init --dir trial --nodes 1; chmod 755 record`)
-		m := importGenerated(t, "postfix", filepath.Join(dir, "main.cf"), filepath.Join(dir, "trial/n1/quorumta.yaml"))
+		m := importGenerated(t, "postfix", filepath.Join(dir, "main.cf"), filepath.Join(dir, "trial/n1/quorumta.yaml"), "")
 		before := deliverToCommands(t, runningPostfix.serve, func() { runScript(t, runningPostfix.drain) })
 		after := deliverToCommands(t, `exec "$QUORUMTA_BIN" serve --config `+m.config, func() { awaitIdleNode(t, m.config) })
 		if before != after || !strings.Contains(before, "X-Original-To: info@shop.example") {

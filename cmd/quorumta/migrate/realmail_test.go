@@ -114,8 +114,11 @@ func compareOneConfiguration(t *testing.T, old oldProgram, in *internet, r *rand
 	dir := writeGenerated(t, g)
 	t.Chdir(dir)
 	runScript(t, `"$QUORUMTA_BIN" init --dir trial --nodes 1; cp trial/n1/mx.pem trial/n1/mx.key .`)
-	m := importGenerated(t, old.name, filepath.Join(dir, old.main), filepath.Join(dir, "trial/n1/quorumta.yaml"))
+	m := importGenerated(t, old.name, filepath.Join(dir, old.main), filepath.Join(dir, "trial/n1/quorumta.yaml"), g.defect)
 	agreeing := g.agreeing(t, m, m.compare(t, sampleProbes(m.old, r)))
+	if reports(m.report, openRelayText) {
+		declareOpenRelay(t, m.config)
+	}
 	if reports(m.report, "never change the null sender") { // Postfix then bounces its own bounces, without end
 		agreeing = slices.DeleteFunc(agreeing, func(p probeResult) bool {
 			return p.Sender == "" || strings.Contains(p.before.String(), probe.Bounced) || strings.HasPrefix(p.Recipient, unknownUser)
@@ -148,6 +151,22 @@ func compareOneConfiguration(t *testing.T, old oldProgram, in *internet, r *rand
 		t.Log(g.files[old.main])
 	}
 	return len(probes), arrived
+}
+
+// openRelayText is how check reports an open relay.
+const openRelayText = "is an open relay"
+
+// declareOpenRelay sets open_relay on the TCP listeners of an imported configuration, so that a new node starts with it.
+func declareOpenRelay(t *testing.T, path string) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	address := regexp.MustCompile(`(, |\n +)address: ":`)
+	if err := os.WriteFile(path, address.ReplaceAll(text, []byte("${1}open_relay: true${0}")), 0o600); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // mailExcuse permits the differences between two lists of arrivals that covers selects, if a report entry that is not
