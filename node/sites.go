@@ -67,6 +67,12 @@ func (n *node) lookupSiteName(name string) (isHop bool, setting string, hosts []
 func (n *node) listSites() []api.Site {
 	list := []api.Site{}
 	all, waiting, suspensions := n.delivery.Sites()
+	listed := map[string]bool{}
+	for _, keys := range n.delivery.Routes() {
+		for _, key := range keys {
+			listed[hopname.Of(key)] = true
+		}
+	}
 	for _, one := range all {
 		s := one.Status()
 		x := api.Site{
@@ -90,6 +96,7 @@ func (n *node) listSites() []api.Site {
 		}
 		x.Recent, x.Hang = apiOutcomes(&s), apiHang(s.Hangs)
 		x.Recent.Stale, x.Recent.Configured = n.delivery.Stale(one), one.HasConfiguredHosts()
+		x.Recent.Listed = listed[hopname.Of(s.Key)]
 		_, x.Recent.Refusing = one.Refusal()
 		list = append(list, x)
 	}

@@ -144,6 +144,9 @@ func formatState(x *api.Site) string {
 	if last := x.LastFailure(); reason == "" && last != nil && state != api.SiteHealthy {
 		reason = strings.TrimPrefix(last.Host+": "+last.Reply, ": ")
 	}
+	if state == api.SiteUnknown {
+		reason = "its last attempt failed: " + strings.TrimPrefix(x.LastReason(), ": ")
+	}
 	if x.Recent == nil {
 		return reason
 	}

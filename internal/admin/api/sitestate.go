@@ -31,6 +31,8 @@ type SiteOutcomes struct {
 	Stale bool `json:"stale,omitempty"`
 	// Configured means that a router names the hosts, as opposed to an MX record.
 	Configured bool `json:"configured,omitempty"`
+	// Listed means that a current router lists the hosts as they are, without a table or a routing override.
+	Listed bool `json:"listed,omitempty"`
 	// Refusing means that a configured host refuses the node's address, account or certificate.
 	Refusing bool `json:"refusing,omitempty"`
 	// Limited means that Site.Reason only reports a limit on our rate or connections.
@@ -66,7 +68,8 @@ const (
 	SiteDeferring SiteState = "deferring mail"    // its last recipients were deferred
 	SiteHealthy   SiteState = "works"             // its last recipients were delivered
 	SiteUntried   SiteState = "no result yet"     // no attempt has finished
-	SiteIdle      SiteState = "idle"              // its last failure is stale
+	SiteUnknown   SiteState = "unknown"           // a configured next hop has failed, and no mail is left to try it with
+	SiteIdle      SiteState = "idle"              // any other stale failure
 )
 
 const (
@@ -74,6 +77,8 @@ const (
 	ProblemRun = 3
 	// deliveryGrace is how long after a delivery a shorter run does not change a destination's state.
 	deliveryGrace = time.Minute
+	// unlistedTTL is how long a stale failure matters at a next hop that may never be used again.
+	unlistedTTL = time.Hour
 )
 
 // State returns the destination's state.
@@ -82,6 +87,8 @@ func (x *Site) State() SiteState {
 	switch {
 	case x.MailSuspended:
 		return SiteSuspended
+	case r != nil && r.Stale && r.Configured && x.hasUnresolvedFailure():
+		return SiteUnknown
 	case r != nil && r.Stale:
 		return SiteIdle
 	case x.isOnlyLimited():
@@ -98,6 +105,28 @@ func (x *Site) State() SiteState {
 		return SiteRejecting
 	}
 	return SiteDeferring
+}
+
+// hasUnresolvedFailure reports whether the destination has delivered nothing since a failure that working hosts do
+// not cause, and may be needed again. x.Recent must be set.
+func (x *Site) hasUnresolvedFailure() bool {
+	r := x.Recent
+	matters := func(at Time) bool { return r.Listed || r.At.Sub(at.Time) < unlistedTTL }
+	if x.Failing != nil && matters(*x.Failing) {
+		return true
+	}
+	return slices.ContainsFunc(r.Replies, func(s SiteReply) bool {
+		return !s.Ordinary && matters(s.At) && (r.Delivered == nil || s.At.After(r.Delivered.Time))
+	})
+}
+
+// LastReason returns the host and reply of the last failure that is known, even if it is stale, or "".
+func (x *Site) LastReason() string {
+	if x.Reason != "" || x.Recent == nil || len(x.Recent.Replies) == 0 {
+		return x.Reason
+	}
+	last := &x.Recent.Replies[0]
+	return last.Host + ": " + last.Reply
 }
 
 // IsProblem reports whether the destination needs attention: it is failing, or has not accepted any of its
@@ -205,6 +234,7 @@ func mergeOutcomes(views []Site) *SiteOutcomes {
 			continue
 		}
 		all.Configured = all.Configured || x.Recent.Configured
+		all.Listed = all.Listed || x.Recent.Listed
 		if x.Recent.At.After(all.At.Time) {
 			all.At = x.Recent.At
 		}

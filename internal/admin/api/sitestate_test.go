@@ -22,6 +22,15 @@ func TestStateOfMergedDestination(t *testing.T) {
 	down := func(stale bool) Site {
 		return Site{Failing: at(1), Suspended: at(9), Reason: "mx: connection refused", Recent: &SiteOutcomes{Stale: stale}}
 	}
+	left := func(ordinary bool) Site {
+		return Site{Recent: &SiteOutcomes{Stale: true, Configured: true, Undelivered: 1, Replies: []SiteReply{{At: *at(5), Ordinary: ordinary}}}}
+	}
+	hoursLater := func(listed bool) Site {
+		x := left(false)
+		x.Recent.At = *at(200)
+		x.Recent.Listed = listed
+		return x
+	}
 	for name, x := range map[string]struct {
 		nodes   []Site
 		state   SiteState
@@ -37,6 +46,11 @@ func TestStateOfMergedDestination(t *testing.T) {
 		"mail waits on one node":          {[]Site{down(true), down(false), delivered(6)}, SiteFailing, true},
 		"no mail waits":                   {[]Site{down(true), down(true)}, SiteIdle, false},
 		"a node has not tried it since":   {[]Site{down(true), delivered(6)}, SiteHealthy, false},
+		"mail has left a failed next hop": {[]Site{left(false), delivered(4)}, SiteUnknown, false},
+		"that next hop has recovered":     {[]Site{left(false), delivered(6)}, SiteHealthy, false},
+		"it has only refused a mailbox":   {[]Site{left(true)}, SiteIdle, false},
+		"a router still lists it":         {[]Site{hoursLater(true)}, SiteUnknown, false},
+		"no router lists it":              {[]Site{hoursLater(false)}, SiteIdle, false},
 		"an older version":                {[]Site{{Failing: at(1)}, down(true)}, SiteFailing, true},
 		"an older version is out of date": {[]Site{{Failing: at(1)}, {Connections: 1}}, SiteUntried, false},
 	} {

@@ -156,6 +156,8 @@ func lastFailure(x *api.Site) (kind, reply string) {
 			kind = x.Recent.Error
 		}
 		_, reply, _ = strings.Cut(x.Reason, ": ")
+	} else if x.State() == api.SiteUnknown {
+		_, reply, _ = strings.Cut(x.LastReason(), ": ")
 	} else if last := x.LastFailure(); last != nil {
 		kind, reply = last.Error, last.Reply
 	}

@@ -33,6 +33,28 @@ func rejectionRows(c Clock, k *SiteInput, sites []api.Site) (rows []Replies) {
 	return rows
 }
 
+// pastDeferralRows returns the deferrals that the destinations remember, whose mail may have left the queue or gone
+// elsewhere.
+func pastDeferralRows(c Clock, sites []api.Site) (rows []Replies) {
+	index := indexSites(sites)
+	for i := range sites {
+		x := &sites[i]
+		if x.Recent == nil {
+			continue
+		}
+		host := Of(Untrusted(index.name(x)))
+		if _, reply := lastFailure(x); reply != "" && len(x.Recent.Replies) == 0 { // no recipient was tried
+			rows = append(rows, Replies{State: deferred, Text: Of(replyText("", reply)), Hosts: host})
+		}
+		for _, r := range x.Recent.Replies {
+			if !r.Permanent {
+				rows = append(rows, Replies{State: deferred, Text: Of(replyText(r.Error, r.Reply)), Hosts: host, Times: Of(Count(uint64(r.Count))), Last: c.At(r.At.Time)})
+			}
+		}
+	}
+	return rows
+}
+
 // groupReplies groups the wanted messages of a search result by their last reply, ignoring addresses in it,
 // largest group first. found may be nil. query is the search that produced it.
 func groupReplies(c Clock, found *api.Search, query string, state State, wanted func(*api.Found) bool) (rows []Replies) {

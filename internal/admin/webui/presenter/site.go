@@ -178,6 +178,8 @@ func idleHeadline(k *SiteInput, name Piece, sites []api.Site) Line {
 	switch run := failedRun(k.Latest); {
 	case hostIs(api.SiteRejecting), run >= api.ProblemRun, last.Delivered == 0 && last.Failed+last.Expired+uint64(run) > 0:
 		return Of("Recent mail to ", name, " failed")
+	case hostIs(api.SiteUnknown):
+		return unknownHeadline(Of(name))
 	case hostIs(api.SiteHealthy), last.Delivered > 0:
 		return Of(name, " is accepting mail")
 	}
@@ -219,6 +221,9 @@ func SiteOf(c Clock, k *SiteInput, canOperate bool) Site {
 	hasMail := k.Open != nil && len(k.Open.Messages) > 0
 	deferrals := groupReplies(c, k.Open, k.OpenQuery(), deferred, func(*api.Found) bool { return true })
 	out.Replies, out.NoReplies = append(deferrals, rejectionRows(c, k, all.Sites)...), Of("No mail has recently been deferred or rejected here.")
+	if k.NameKind() == "host" && problem == nil && len(deferrals) == 0 {
+		out.Replies = append(pastDeferralRows(c, all.Sites), out.Replies...)
+	}
 	if k.Open != nil && k.Open.Cursor != "" || k.Latest != nil && k.Latest.Cursor != "" {
 		out.Sample = "Based on the latest 100 messages."
 	}

@@ -35,6 +35,8 @@ func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 	out.Headline = Of("No destination needs attention")
 	if len(out.Issues) > 0 {
 		out.Headline = Of(needAttention(len(out.Issues)))
+	} else if unknown := unknownSites(s.Sites); len(unknown) > 0 {
+		out.Headline = unknownHeadline(joinList(maxShownNames, unknown))
 	}
 	waiting := waitingOf(b)
 	queued := map[string]uint64{}
@@ -73,6 +75,22 @@ func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 	return out
 }
 
+// unknownSites returns the names of the next hops that have failed and have not been seen to recover.
+func unknownSites(all []api.Site) (names []Piece) {
+	index := indexSites(all)
+	for i := range all {
+		if all[i].State() == api.SiteUnknown {
+			names = append(names, Untrusted(index.name(&all[i])))
+		}
+	}
+	return names
+}
+
+// unknownHeadline returns the headline for the named next hops, which are in the state api.SiteUnknown.
+func unknownHeadline(names Line) Line {
+	return Of("The last attempt at ", names, " failed; the current state is unknown")
+}
+
 // formatAmount formats an amount of waiting mail for a table.
 func formatAmount(a api.Amount) string {
 	switch {
@@ -101,6 +119,7 @@ func siteIssues(c Clock, known []api.Site, b *api.Backlog) (all []Issue) {
 var siteStates = map[api.SiteState]State{
 	api.SiteSuspended: "Suspended/held", api.SiteFailing: "Failing/failed", api.SiteRejecting: "Rejecting mail/failed", api.SiteDeferring: "Deferring mail/deferred",
 	api.SiteLimiting: "Limiting our rate/deferred", api.SiteHealthy: "Works/delivered", api.SiteUntried: "No result yet/plain", api.SiteIdle: "Idle/plain",
+	api.SiteUnknown: "Unknown/deferred",
 }
 
 // siteState returns a destination's state and, if it is not working, a phrase with the relevant time.
@@ -112,6 +131,8 @@ func siteState(c Clock, x *api.Site) (State, Line) {
 		return siteStates[state], Of(", next attempt ", c.In(x.Suspended.Time))
 	case state == api.SiteFailing || state == api.SiteRejecting || state == api.SiteDeferring:
 		return siteStates[state], Of(" ", c.Since(problemStart(x)))
+	case state == api.SiteUnknown:
+		return siteStates[state], Of(", the last attempt failed")
 	default:
 		return siteStates[state], nil
 	}

@@ -38,3 +38,27 @@ func TestLongDestinationListKeepsProblems(t *testing.T) {
 		t.Errorf("the note lacks the total: %s", note)
 	}
 }
+
+func TestFailedNextHopWithoutMailIsUnknown(t *testing.T) {
+	const reply = "421 4.3.2 Not available"
+	failed := at("11:58:00")
+	for _, x := range []api.Site{
+		{Recent: &api.SiteOutcomes{Undelivered: 12, Replies: []api.SiteReply{{Host: "hop.example", Reply: reply, At: failed, Count: 12}}}},
+		{Recent: &api.SiteOutcomes{}, Failing: &failed, Reason: "hop.example: " + reply},
+	} {
+		x.Key, x.Hosts = "hop.example:25 smtp try", []string{"hop.example"}
+		x.Recent.Stale, x.Recent.Configured = true, true
+		nodes := SitesByNode{"n1": {Sites: []api.Site{x}}}
+		const headline = "The last attempt at hop.example failed; the current state is unknown"
+		list := SitesOf(noon(), nodes, nil, true)
+		if list.Headline.String() != headline || len(list.Rows) != 1 || !strings.Contains(list.Rows[0].Reply.String(), reply) {
+			t.Errorf("SitesOf() = %+v, want the next hop with its last reply", list)
+		}
+		k := &SiteInput{Name: "hop.example", Nodes: nodes, Open: &api.Search{}}
+		k.UseHost(nodes)
+		page := SiteOf(noon(), k, true)
+		if page.Headline.String() != headline || page.Hosts[0].State.Label() != "Unknown" || len(page.Replies) != 1 || !strings.Contains(page.Replies[0].Text.String(), reply) {
+			t.Errorf("SiteOf() = %+v, want an unknown state and the last reply", page)
+		}
+	}
+}
