@@ -3,12 +3,14 @@ package queue
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"quorumta/cluster"
 	"quorumta/internal/system/panics"
 	"quorumta/mail"
 	"quorumta/queue/event"
+	"quorumta/queue/internal/resend"
 	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
@@ -18,10 +20,11 @@ const maxConcurrentResends = 16
 
 // Reasons for which ResendAll skips a message.
 const (
-	skippedResent   = "already resent"
-	skippedOptedOut = "the recipient has unsubscribed or complained"
-	skippedHeld     = "on hold"
-	skippedReturned = "bounced by an operator; resend it on its own, by its ID and without --failed or --dead-letters"
+	skippedResent     = "already resent"
+	skippedRedirected = "already resent to another address; to send it again, resend it on its own, by its ID and without --failed or --dead-letters"
+	skippedOptedOut   = "the recipient has unsubscribed or complained"
+	skippedHeld       = "on hold"
+	skippedReturned   = "bounced by an operator; resend it on its own, by its ID and without --failed or --dead-letters"
 )
 
 // BulkResend is an operator's request to resend the selected recipients of retained messages.
@@ -54,8 +57,8 @@ type ResendEffect struct {
 }
 
 // ResendAll resends the selected messages, and calls report for each, one call at a time. It skips recipients that
-// have been resent before, so it can be repeated, even concurrently. A message or shard that fails does not stop
-// the others; the error is one of Resend's.
+// have been resent before, so it can be repeated, even concurrently, and messages that have been resent to another
+// address. A message or shard that fails does not stop the others; the error is one of Resend's.
 func (q *Queue) ResendAll(ctx context.Context, r BulkResend, report func(ResendEffect)) error {
 	return q.ResendAllExcept(ctx, r, noOptOuts, report)
 }
@@ -133,6 +136,14 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOut
 		e.Skipped = reason
 		return e, nil
 	}
+	switch redirected, err := q.wasRedirected(ctx, original, m.History.Records); {
+	case err != nil:
+		e.Skipped = SkippedFailed
+		return e, err
+	case redirected:
+		e.Skipped = skippedRedirected
+		return e, nil
+	}
 	if r.DryRun {
 		err = q.checkContent(ctx, original.Accepted)
 	} else {
@@ -149,4 +160,26 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOut
 		e.Skipped = SkippedFailed
 	}
 	return e, err
+}
+
+// wasRedirected reports whether a message has been resent to an address that is not among its recipients. The history
+// does not say which recipient that address replaces, so it may be any of them.
+func (q *Queue) wasRedirected(ctx context.Context, original *resend.Original, history []state.Record) (bool, error) {
+	for _, record := range history {
+		e, ok := record.Event.(*event.Requeued)
+		if !ok || e.Once { // a bulk resend adds no address
+			continue
+		}
+		if len(e.Recipients) == 0 {
+			return true, nil
+		}
+		_, records, err := q.Show(ctx, e.As)
+		if err != nil || len(records) == 0 {
+			return false, fmt.Errorf("%w: %s was already resent as %s, whose recipients cannot be read; resend it on its own, by its ID", ErrNotResent, e.Of, e.As)
+		}
+		if !original.HasAll(query.ParseOriginal(records).Accepted.Envelope.Recipients) {
+			return true, nil
+		}
+	}
+	return false, nil
 }

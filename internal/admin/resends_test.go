@@ -109,3 +109,21 @@ func TestRemovalWarnsAndRecordsALateDelivery(t *testing.T) {
 		t.Errorf("monthlyReport() = %+v, %v, want 2 delivered and 2 removed", report, err)
 	}
 }
+
+func TestBulkResendSkipsMailResentToAnotherAddress(t *testing.T) {
+	for to, want := range map[string]int{"fixed@one.example": 0, "r@one.example fixed@two.example": 0, "r@one.example": 1} {
+		h := openWithRecords(t)
+		id := h.addDeadLetter(t, "shop")
+		if _, err := h.client.Resend(t.Context(), api.ResendRequest{ID: id, To: strings.Fields(to), By: "lena"}); err != nil {
+			t.Fatal(err)
+		}
+		for _, q := range []api.ResendAllRequest{{ID: id, DryRun: true}, {All: true, DryRun: true}, {All: true}} {
+			q.Only, q.By = api.OnlyFailed, "ann"
+			done, err := h.client.ResendAll(t.Context(), q)
+			explained := strings.Contains(strings.Join(done.Notes(), " "), "already resent to another address")
+			if err != nil || done.Changed != want || explained != (want == 0) {
+				t.Errorf("after a resend to %s, ResendAll(%+v) = %+v, %v, want %d changed", to, q, done, err, want)
+			}
+		}
+	}
+}

@@ -27,7 +27,7 @@ type retainedAction struct {
 var retainedActions = map[string]retainedAction{
 	"resend-failed": {
 		command: "queue resend", verb: "Resend", done: "Resent", only: api.OnlyFailed,
-		effect: "Mail whose content is retained is queued again for its failed recipients, except those that have been resent before.",
+		effect: "Mail whose content is retained is queued again for its failed recipients, except those that have been resent before. A message that has been resent to another address is skipped.",
 	},
 	"resend-dead-letters": {
 		command: "queue resend", verb: "Resend", done: "Resent", only: api.OnlyDeadLetters,

@@ -89,6 +89,15 @@ func Parse(history []state.Record, outcomes []Outcome) *Original {
 	return o
 }
 
+// HasAll reports whether every address in list is that of a recipient.
+func (o *Original) HasAll(list []mail.Recipient) bool {
+	known := map[mail.Address]bool{}
+	for n := range o.Recipients {
+		known[o.Recipients[n].Address] = true
+	}
+	return !slices.ContainsFunc(list, func(r mail.Recipient) bool { return !known[r.Address] })
+}
+
 // WithAliases returns recipient n, followed by the aliases that led to it.
 func (o *Original) WithAliases(n uint32) []mail.Recipient {
 	r := &o.Recipients[n]
