@@ -16,8 +16,8 @@ func NewInProcessClient(h http.Handler) *Client {
 // unauditedKey is the context key that WithoutAudit sets.
 type unauditedKey struct{}
 
-// WithoutAudit returns a context whose reads through an in-process client are not audited. It is for reads whose
-// result no administrator sees, and has no effect on a remote node.
+// WithoutAudit returns a context whose reads through an in-process client are not audited. It is for reads that
+// no administrator has asked for or that are recorded otherwise, and has no effect on a remote node.
 func WithoutAudit(ctx context.Context) context.Context {
 	return context.WithValue(ctx, unauditedKey{}, true)
 }

@@ -2,12 +2,15 @@ package webui
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
+	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/webui/access"
 )
 
@@ -71,5 +74,33 @@ func TestExportsAndCachedReadsAreRecorded(t *testing.T) {
 	}
 	if want := (recorded{"lena|export CSV|ann", "lena|top|"}); !slices.Equal(got, want) {
 		t.Errorf("records = %q, want %q", got, want)
+	}
+}
+
+// The audit log has the searches of the user, and not those with which a page is built.
+func TestOnlyTheUsersSearchesAreAudited(t *testing.T) {
+	var mu sync.Mutex // guards audited
+	var audited []string
+	node := func(w http.ResponseWriter, r *http.Request) {
+		var q api.SearchRequest
+		if json.NewDecoder(r.Body).Decode(&q) == nil && q.Query != "" && !api.IsUnaudited(r.Context()) {
+			mu.Lock()
+			defer mu.Unlock()
+			audited = append(audited, q.Query)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write([]byte(`{}`))
+	}
+	v, got := visiting(t, access.Operator, node, nil), recorded{}
+	v.o.Records = &got
+	for _, path := range []string{"/", "/site/x.example", "/site/x.example/suspend", "/messages?q=to:ann@x.example"} {
+		v.open(path)
+	}
+	v.cache.shutdown()
+	if want := (recorded{"lena|view destination|x.example"}); !slices.Equal(got, want) {
+		t.Errorf("records = %q, want %q", got, want)
+	}
+	if want := []string{"to:ann@x.example"}; !slices.Equal(slices.Compact(audited), want) {
+		t.Errorf("audited searches = %q, want %q", audited, want)
 	}
 }

@@ -165,6 +165,7 @@ func (s *Server) sitesPage(v *visit) (page, error) {
 // sitePage shows the state of one destination or recipient domain.
 func (s *Server) sitePage(v *visit) (page, error) {
 	k := presenter.SiteInput{Name: v.PathValue("name")}
+	s.recordRead(v, "view destination", k.Name) // its replies may quote addresses
 	k.Nodes, k.Backlog = s.sitesByNode(v, k.Name), s.backlog(v)
 	if _, err := netip.ParseAddr(k.Name); err != nil && !strings.ContainsAny(k.Name, " :") { // it may be a domain
 		k.Term = presenter.Term("to", k.Name)

@@ -51,11 +51,11 @@ func (s *Server) allSites(v *visit) presenter.SitesByNode {
 	return *all
 }
 
-// search returns the cached first 100 results of a query, or nil if they are not available.
+// search returns the cached first 100 results of a query, or nil if they are not available. The user has not asked
+// for the query, so it is not audited. A page that shows more than counts and times from it must call recordRead.
 func (s *Server) search(v *visit, query string) *api.Search {
-	s.recordRead(v, "search", query)
 	return cached(s, v, "search "+query, slowQuery, func(ctx context.Context) (*api.Search, error) {
-		return v.api.Search(ctx, api.SearchRequest{Query: query, Limit: 100})
+		return v.api.Search(api.WithoutAudit(ctx), api.SearchRequest{Query: query, Limit: 100})
 	})
 }
 
@@ -96,11 +96,11 @@ type routeTrace struct {
 }
 
 // showWithRoutes returns a message with its recipients' routes from the cache, or nil. Routing may query the
-// DNS.
+// DNS. The read is not audited, because the page that needs it is.
 func (s *Server) showWithRoutes(v *visit, q api.ShowRequest) *api.Show {
 	return cached(s, v, "routes "+string(q.ID), slowQuery, func(ctx context.Context) (*api.Show, error) {
 		q.Routes = true
-		return v.api.Show(ctx, q)
+		return v.api.Show(api.WithoutAudit(ctx), q)
 	})
 }
 

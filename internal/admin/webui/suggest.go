@@ -58,7 +58,7 @@ func (s *Server) suggestRecipients(v *visit, m *presenter.Message) {
 		all := presenter.Suggest(m.Failure.Unknown, s.recentAddresses(ctx, v, domain, " is:delivered"))
 		// Those messages may have been delivered only to their other recipients.
 		all = slices.DeleteFunc(all, func(address string) bool {
-			found, err := v.api.Search(ctx, api.SearchRequest{Query: presenter.Term("to", address) + " is:delivered", Limit: 1})
+			found, err := v.api.Search(api.WithoutAudit(ctx), api.SearchRequest{Query: presenter.Term("to", address) + " is:delivered", Limit: 1})
 			return err != nil || len(found.Messages) == 0
 		})
 		return &all, nil
@@ -71,7 +71,7 @@ func (s *Server) suggestRecipients(v *visit, m *presenter.Message) {
 // recentAddresses returns the recipient addresses at a domain in the newest messages. more is appended to the
 // search query.
 func (s *Server) recentAddresses(ctx context.Context, v *visit, domain, more string) (all []string) {
-	found, err := v.api.Search(ctx, api.SearchRequest{Query: presenter.Term("to", domain) + more, Limit: suggestMessages})
+	found, err := v.api.Search(api.WithoutAudit(ctx), api.SearchRequest{Query: presenter.Term("to", domain) + more, Limit: suggestMessages})
 	if err != nil {
 		return nil
 	}
