@@ -93,6 +93,7 @@ func (s *Server) addInterventions(ctx context.Context, status *api.Status) {
 			status.SuspendedHops = append(status.SuspendedHops, h.Key)
 		}
 	}
+	s.dropRecovered(ctx, status, w)
 	for _, list := range [][]api.Alert{status.Alerts, status.Problems} {
 		for i := range list {
 			if list[i].IsAboutSite() {
@@ -103,6 +104,38 @@ func (s *Server) addInterventions(ctx context.Context, status *api.Status) {
 	w.LeftOut = max(0, len(w.Hops)-maxStatusHops)
 	w.Hops = w.Hops[:len(w.Hops)-w.LeftOut]
 	status.Waiting = w
+}
+
+// dropRecovered removes the problems of the next hops that have accepted all of their mail. The alert watcher keeps
+// those for a few more seconds, because it does not know whether another node still has mail to try.
+func (s *Server) dropRecovered(ctx context.Context, status *api.Status, w *api.Waiting) {
+	var sites []api.Site
+	recovered := map[string]bool{}
+	for _, a := range status.Problems {
+		if !a.IsAboutSite() || a.Impact == "" || w.ForHop(a.Subject).MayHaveMail() {
+			continue
+		}
+		if sites == nil {
+			sites = s.clusterSites(ctx, "").Cluster
+		}
+		recovered[a.ID] = slices.ContainsFunc(sites, func(x api.Site) bool { return x.Key == a.Subject && hasRecovered(&x, a) })
+	}
+	isRecovered := func(a api.Alert) bool { return recovered[a.ID] }
+	status.Alerts = slices.DeleteFunc(status.Alerts, isRecovered)
+	status.Problems = slices.DeleteFunc(status.Problems, isRecovered)
+}
+
+// hasRecovered reports whether a delivery has ended the problem a of a destination for which no mail waits.
+func hasRecovered(x *api.Site, a api.Alert) bool {
+	r := x.Recent
+	if r == nil || r.Delivered == nil || !r.Delivered.After(a.Since.Time) || x.Hang != nil {
+		return false
+	}
+	return !slices.ContainsFunc(r.Replies, func(reply api.SiteReply) bool {
+		// A host that rejects mail leaves none waiting, and may accept its own domains meanwhile.
+		mayPersist := reply.Permanent && reply.At.After(a.Since.Time) && x.IsProblem()
+		return !reply.Ordinary && (mayPersist || reply.At.After(r.Delivered.Time))
+	})
 }
 
 // SuspendedHops returns the result of Sites.SuspendedHops, or nothing if this node does not deliver mail.
