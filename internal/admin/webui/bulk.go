@@ -31,6 +31,8 @@ type BulkProgress struct {
 	Left map[string]int
 	// Unknown counts those among them on which it may have taken effect anyway.
 	Unknown int
+	// Changed names the first messages that it has changed.
+	Changed []mail.MessageID `json:"changed,omitempty"`
 	// Partial names the first messages of which it has changed only some recipients, and PartialCount counts them all.
 	Partial      []api.PartialChange `json:"partial,omitempty"`
 	PartialCount int                 `json:"partial_count,omitempty"`
@@ -115,6 +117,9 @@ func (w *bulkJobs) recordResult(work *BulkProgress, id mail.MessageID, done api.
 	work.addDetails(done)
 	reason := skipReason(id, done, err)
 	if reason == "" {
+		if len(work.Changed) < maxNamed {
+			work.Changed = append(work.Changed, id)
+		}
 		return
 	}
 	if done.Unknown {
@@ -141,9 +146,6 @@ func (p *BulkProgress) addDetails(done api.Done) {
 
 // describeDetails returns a line for each message that addDetails has noted.
 func (p *BulkProgress) describeDetails() (lines []presenter.Line) {
-	link := func(id mail.MessageID) presenter.Piece {
-		return presenter.TextLink(presenter.MessageURL(string(id)), string(id))
-	}
 	if p.InFlight > 0 {
 		lines = append(lines, presenter.Of("A delivery was in progress for ", presenter.Messages(uint64(p.InFlight)), ", and may still succeed. The history shows the outcome."))
 	}
@@ -151,15 +153,36 @@ func (p *BulkProgress) describeDetails() (lines []presenter.Line) {
 		lines = append(lines, presenter.Of(presenter.Reported(sentence(text))))
 	}
 	for _, change := range p.Partial {
-		lines = append(lines, presenter.Of(link(change.ID), presenter.Untrusted(strings.TrimPrefix(change.String(), string(change.ID)))))
+		lines = append(lines, presenter.Of(messageLink(change.ID), presenter.Untrusted(strings.TrimPrefix(change.String(), string(change.ID)))))
 	}
 	if more := p.PartialCount - len(p.Partial); more > 0 {
 		lines = append(lines, presenter.Of("Only the matching recipients were changed in another ", presenter.Messages(uint64(more)), "."))
 	}
 	for _, id := range p.NeedUpgrade {
-		lines = append(lines, presenter.Of(link(id), " was skipped until the upgrade is finished."))
+		lines = append(lines, presenter.Of(messageLink(id), " was skipped until the upgrade is finished."))
 	}
 	return lines
+}
+
+// describeChanged returns links to the changed messages, of which there are total. The search that selected them may
+// not find them again.
+func (p *BulkProgress) describeChanged(total int) presenter.Line {
+	line := presenter.Of("Messages: ")
+	for i, id := range slices.Sorted(slices.Values(p.Changed)) {
+		if i > 0 {
+			line = presenter.Of(line, ", ")
+		}
+		line = presenter.Of(line, messageLink(id))
+	}
+	if more := total - len(p.Changed); more > 0 {
+		line = presenter.Of(line, " and ", presenter.Count(uint64(more)), " more")
+	}
+	return presenter.Of(line, ".")
+}
+
+// messageLink returns a link to a message's page.
+func messageLink(id mail.MessageID) presenter.Piece {
+	return presenter.TextLink(presenter.MessageURL(string(id)), string(id))
 }
 
 // finish marks work as complete.
@@ -300,7 +323,7 @@ func (s *Server) progressPage(v *visit) (page, error) {
 	d.done = cmp.Or(d.done, retainedActions[work.Act].done)
 	main := notice{Actions: []presenter.Button{{Name: "Back", To: cmp.Or(work.Back, "/"), Main: work.Over}, {Name: "Overview", To: "/"}}}
 	if strings.HasPrefix(work.Back, "/messages") {
-		main.Actions[0].Name = "View messages"
+		main.Actions[0].Name = "Back to the search"
 	}
 	if work.One != "" {
 		main.Actions[0] = presenter.Button{Name: "View message", To: presenter.MessageURL(work.One), Main: work.Over}
@@ -318,6 +341,9 @@ func (s *Server) progressPage(v *visit) (page, error) {
 		main.Notes = []presenter.Line{presenter.Of("The action did not finish, and can be repeated: ", presenter.Reported(work.Error))}
 	}
 	main.Notes = append(main.Notes, work.describeDetails()...)
+	if work.One == "" && len(work.Changed) > 0 {
+		main.Notes = append(main.Notes, work.describeChanged(done))
+	}
 	if !work.Over {
 		main.Headline = presenter.Of(d.done, " so far: ", presenter.Count(uint64(done)), " of ", presenter.Messages(uint64(work.All)))
 		main.Notes = []presenter.Line{presenter.Of("The action continues if you leave this page.")}

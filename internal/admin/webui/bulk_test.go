@@ -75,6 +75,10 @@ func TestLongActionProgressIsVisibleOnAnyNode(t *testing.T) {
 			if w := query(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried: 2 messages") || strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
 				t.Errorf("result page on %s = %d %s, want 2 done and no refresh", s.o.Node, w.Code, w.Body)
 			}
+			body := query(s, http.MethodGet, at, nil).Body.String()
+			if strings.Count(body, "/06h9agcppr01frnsjry") != 2 || strings.Contains(body, "View messages") {
+				t.Errorf("result page on %s = %s, want links to both messages, which the search may not find again", s.o.Node, body)
+			}
 		}
 		for path, status := range map[string]int{"/done/n1/x": http.StatusNotFound, "/done/n3/x": http.StatusServiceUnavailable} {
 			if w := query(current, http.MethodGet, path, nil); w.Code != status || strings.Contains(w.Body.String(), "<h1>n3") {
