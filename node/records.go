@@ -25,7 +25,7 @@ func (n *node) wireRecords() {
 	n.records = admin.Records{
 		Stats: stats.New(stats.Options{
 			Dir: filepath.Join(f.Data, "stats"), Process: n.cluster.Boot(), Shards: n.queue.Hosted, View: n.queue.View,
-			Peers: n.livePeers, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
+			Leaders: n.shardLeaders, Peers: n.livePeers, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
 		}),
 		Rejections: rejectlog.New(rejectlog.Options{
 			Dir: filepath.Join(f.Data, "refused"), Node: f.Node, Retention: n.rejectionRetention,
@@ -127,4 +127,13 @@ func (n *node) recordRejection(r smtp.Refusal) {
 		}
 	}
 	n.records.Stats.Refused(names...)
+}
+
+// shardLeaders implements stats.Options.Leaders.
+func (n *node) shardLeaders() map[uint16]stats.Leader {
+	leaders := map[uint16]stats.Leader{}
+	for _, s := range n.cluster.Status() {
+		leaders[s.ID] = stats.Leader{Node: s.Leader, Term: s.Term}
+	}
+	return leaders
 }

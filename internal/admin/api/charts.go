@@ -37,7 +37,7 @@ type Point struct {
 	// Queue is the number of queued messages; for an hour, the maximum of its minutes. It is nil if there was
 	// no sample.
 	Queue *uint64 `json:"queue,omitempty"`
-	// NewLeaders counts the shards that handled their first mail under a new leader. Only LastLive has it.
+	// NewLeaders counts the shards that got a new leader. Only LastLive has it.
 	NewLeaders uint64 `json:"new_leaders,omitempty"`
 }
 

@@ -13,7 +13,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Options configures a Collector. All fields are required, and the functions must be safe for concurrent use.
+// Options configures a Collector. All fields but Leaders are required, and the functions must be safe for concurrent use.
 type Options struct {
 	// Dir is a directory for the Collector's exclusive use. Process uniquely identifies this run of the node.
 	Dir     string
@@ -21,6 +21,8 @@ type Options struct {
 	// Shards lists the shards with a local replica. View calls f with the state of one of them.
 	Shards func() []uint16
 	View   func(shard uint16, f func(state.Reader)) error
+	// Leaders returns the leader of each shard, as far as this node knows it.
+	Leaders func() map[uint16]Leader
 	// Peers lists the other live members, and Call sends an RPC to one.
 	Peers func() []string
 	Call  call.Func
@@ -120,10 +122,13 @@ func (c *Collector) Run(ctx context.Context) error {
 	return nil
 }
 
-// countLoop counts the queued records every countEvery until ctx is done.
+// countLoop counts the queued records and the changes of leader every countEvery until ctx is done.
 func (c *Collector) countLoop(ctx context.Context) {
 	for ctxtime.Sleep(ctx, ctxtime.UntilTick(countEvery)) {
 		c.countPending(false)
+		if c.o.Leaders != nil {
+			c.live.observeLeaders(c.o.Leaders(), c.o.Now().Unix())
+		}
 	}
 }
 

@@ -31,7 +31,7 @@ type Tally struct {
 	Deferred  uint64 `json:"w,omitempty"`
 	Failed    uint64 `json:"f,omitempty"`
 	Refused   uint64 `json:"r,omitempty"`
-	// NewLeaders counts the shards that recorded their first event under a new leader.
+	// NewLeaders counts the shards that got a new leader. Only Live sets it; the counts of older versions are ignored.
 	NewLeaders uint64 `json:"l,omitempty"`
 	// RetractedAccepted and RetractedFailed count the retractions of earlier counts. Live subtracts them.
 	RetractedAccepted uint64 `json:"ra,omitempty"`
@@ -41,9 +41,9 @@ type Tally struct {
 // combine returns the result of applying f to each pair of counts.
 func (t Tally) combine(o Tally, f func(a, b uint64) uint64) Tally {
 	return Tally{
-		f(t.Accepted, o.Accepted), f(t.Delivered, o.Delivered), f(t.Deferred, o.Deferred),
-		f(t.Failed, o.Failed), f(t.Refused, o.Refused), f(t.NewLeaders, o.NewLeaders),
-		f(t.RetractedAccepted, o.RetractedAccepted), f(t.RetractedFailed, o.RetractedFailed),
+		Accepted: f(t.Accepted, o.Accepted), Delivered: f(t.Delivered, o.Delivered), Deferred: f(t.Deferred, o.Deferred),
+		Failed: f(t.Failed, o.Failed), Refused: f(t.Refused, o.Refused),
+		RetractedAccepted: f(t.RetractedAccepted, o.RetractedAccepted), RetractedFailed: f(t.RetractedFailed, o.RetractedFailed),
 	}
 }
 
@@ -69,18 +69,20 @@ type live struct {
 	own, copied tallies
 	// last holds the position of the last record counted in each shard.
 	last map[uint16]position
+	// leaders holds the last known leader of each shard.
+	leaders map[uint16]Leader
 	// copiedAt holds the second of the last successful copy from each node.
 	copiedAt map[string]int64
 }
 
 // position identifies a record's place in a shard's log.
 type position struct {
-	index, term uint64
-	at          time.Time
+	index uint64
+	at    time.Time
 }
 
 func newLive() *live {
-	return &live{own: tallies{}, copied: tallies{}, last: map[uint16]position{}, copiedAt: map[string]int64{}}
+	return &live{own: tallies{}, copied: tallies{}, last: map[uint16]position{}, leaders: map[uint16]Leader{}, copiedAt: map[string]int64{}}
 }
 
 // count adds the records of a shard's entries, except for entries that are being applied a second time.
@@ -100,12 +102,8 @@ func (l *live) count(shard uint16, entries []entry, now int64) {
 		}
 		for i := range e.records {
 			r := &e.records[i]
-			t := Tally{Deferred: uint64(len(deferredRecipients(r.Event)))}
-			if last.term != 0 && r.Term > last.term {
-				t.NewLeaders = 1
-			}
-			last = position{e.index, r.Term, r.At}
-			add(r.At, t)
+			last = position{e.index, r.At}
+			add(r.At, Tally{Deferred: uint64(len(deferredRecipients(r.Event)))})
 		}
 		for i := range e.changes {
 			add(e.changes[i].At, tallyOf(&e.changes[i]))
@@ -226,8 +224,11 @@ func (c *Collector) Live(ctx context.Context) ([]Tally, time.Time, error) {
 	c.countPending(false)
 	all.Wait()
 	seconds := make([]Tally, liveSeconds)
+	changes := c.live.leaderChanges()
 	for i := range seconds {
-		seconds[i] = c.live.total(now.Unix() - liveSeconds + 1 + int64(i))
+		second := now.Unix() - liveSeconds + 1 + int64(i)
+		seconds[i] = c.live.total(second)
+		seconds[i].NewLeaders = changes[second]
 	}
 	subtractRetractions(seconds)
 	return seconds, now, nil

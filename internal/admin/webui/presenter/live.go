@@ -64,13 +64,13 @@ func liveCharts(c Clock, data *api.Chart) []*Chart {
 	return append(all, more...)
 }
 
-// describeStart returns a sentence with the time since which the node has been counting, or "" if that precedes the
-// frame.
+// describeStart returns a sentence with the start of the node, or "" if that precedes the frame. Earlier counts come
+// from other nodes and from the log.
 func (f *frame) describeStart(since time.Time) string {
 	if !since.After(f.points[0].At.Time) {
 		return ""
 	}
-	return " Counted since this node started at " + f.clock.WithSeconds(since) + "; earlier mail may be missing."
+	return " This node started at " + f.clock.WithSeconds(since) + ", so the counts before that time may be too low."
 }
 
 // describeLeaderChanges returns a sentence with the latest times at which shards got new leaders, or "".

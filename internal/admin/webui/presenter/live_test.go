@@ -18,7 +18,7 @@ func TestLiveChartsSaySinceWhenTheyCount(t *testing.T) {
 		data.CountedSince = api.Time{Time: since}
 		got := 0
 		for _, chart := range liveCharts(Clock{Now: start.Add(15 * time.Minute), Zone: time.UTC}, data) {
-			got += strings.Count(chart.Sentence, "started at "+since.Format(time.TimeOnly))
+			got += strings.Count(chart.Sentence, "This node started at "+since.Format(time.TimeOnly)+", so the counts before that time may be too low")
 		}
 		if got != want {
 			t.Errorf("%d charts name the start at %v, want %d", got, since, want)
