@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/delivery/route"
 	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/policy"
 	"quorumta/internal/security/login"
@@ -74,7 +75,7 @@ func TestPreviewChecksHosts(t *testing.T) {
 		{"another host", "[new.example]", []event.Event{delivered("old.example")}, 1},
 		{"deferred by another host", "[new.example]", []event.Event{deferred}, 1},
 		{"delivered after the edit", "[new.example]", []event.Event{deferred, delivered("new.example")}, 0},
-		{"rerouted", "[new.example]", []event.Event{&event.Rerouted{Hosts: []string{"old.example"}}, delivered("old.example")}, 0},
+		{"rerouted", "[new.example]", []event.Event{&event.Rerouted{Hosts: []string{"old.example"}}, deliveredBy(route.OverrideName)}, 0},
 		{"completed by the search list", "[new]", []event.Event{delivered("new.corp.example")}, 0},
 		{"an MX host", "new.example", []event.Event{delivered("mx.else.example")}, 0},
 	} {
@@ -326,6 +327,31 @@ func TestLoginAndDeliveryFailuresAreAttributed(t *testing.T) {
 	} {
 		if got := f.attribution(t, "", x.trial).CausedDeliveryFailure(t.Context(), id, x.router, "smtp"); got != x.caused {
 			t.Errorf("%s: CausedDeliveryFailure() = %v, want %v", x.trial, got, x.caused)
+		}
+	}
+}
+
+// What an operator has done to a message does not hide the effect of a change.
+func TestPreviewOfReroutedAndEditedMail(t *testing.T) {
+	t.Parallel()
+	first := []uint32{0}
+	standby := event.Attempt{Router: route.OverrideName, Host: "standby.example"}
+	deferred := &event.Deferred{Recipients: first, Attempt: event.Attempt{Router: "smarthost", Host: "smart.example"}}
+	edit := &event.Edited{Drop: first}
+	edit.Add = slices.Grow(edit.Add, 1)[:1]
+	edit.Add[0].Address = mail.Address{Local: "carol", Domain: "else.example"}
+	for name, events := range map[string][]event.Event{
+		"rerouted":           {deferred, &event.Rerouted{Hosts: []string{standby.Host}}, &event.Delivered{Recipients: first, Attempt: standby}},
+		"rerouted by domain": {&event.Delivered{Recipients: first, Attempt: standby}},
+		"edited":             {deferred, edit, &event.Delivered{Recipients: []uint32{1}, Attempt: event.Attempt{Router: "other"}}},
+	} {
+		f := newPreviewFixture(t)
+		f.history.add(t, "ann@corp.example", []string{"bob@dest.example"}, "", events...)
+		for change, want := range map[string]int{largerLimit: 0, rejectBob: 1, `content: [{name: r, do: discard}]`: 1} {
+			got := f.preview(t, "dns: {}", change, nil)
+			if got.Unknown != 0 || got.Changed != want {
+				t.Errorf("%s, %s: %s Want %d changed and none unknown", name, change, got.Summary, want)
+			}
 		}
 	}
 }

@@ -157,7 +157,7 @@ func (t *Table) routeByHosts(ctx context.Context, r *router) Decision {
 		return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses (ignore_target_hosts); fix its configuration"))
 	case ignored:
 		return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
-	case r.Name == overrideName:
+	case r.Name == OverrideName:
 		return deferred(r.Name, "4.3.5", "the host to which this mail was rerouted does not exist; reroute it again, or undo the reroute with --clear")
 	}
 	return r.Find.NotFound.override(deferred(r.Name, "4.3.5", "no host of router "+r.Name+" exists; fix its configuration"))

@@ -29,7 +29,7 @@ func (t *Table) Locate(ctx context.Context, q Request) Location {
 			r.TLS = normal.tls
 		}
 		r.Transport, _ = t.chooseTransport(normal.router, slices.Concat(r.groups...))
-		return Location{Router: overrideName, Hops: []string{siteKey(&r.Router, r.groups)}}
+		return Location{Router: OverrideName, Hops: []string{siteKey(&r.Router, r.groups)}}
 	}
 	d := w.route(ctx)
 	r := w.preview.decider

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// overrideName takes the place of a router's name for rerouted mail.
-	overrideName = "rerouted"
+	// OverrideName takes the place of a router's name for rerouted mail.
+	OverrideName = "rerouted"
 	// implicitTLSPort is the port on which TLS starts before the greeting (RFC 8314).
 	implicitTLSPort = 465
 )
@@ -32,7 +32,7 @@ func (m TLSMode) exceeds(other TLSMode) bool {
 // CheckHost validates the syntax of a host given by an operator, which may end in "/tls=MODE".
 func CheckHost(host string) error {
 	if _, _, err := parseOverride([]string{host}); err != nil {
-		return &RouterError{overrideName, err}
+		return &RouterError{OverrideName, err}
 	}
 	hosts, _, _ := reroute.CutTLS([]string{host}) // one entry cannot differ from another
 	name := strings.TrimSuffix(strings.ToLower(hosts[0]), "/mx")
@@ -66,7 +66,7 @@ func parseOverride(entries []string) (r router, hasTLS bool, err error) {
 	if err != nil {
 		return router{}, false, err
 	}
-	r, err = newRouter(Router{Name: overrideName, Hosts: slices.Collect(slices.Chunk(hosts, 1)), TLS: TLSMode(mode)})
+	r, err = newRouter(Router{Name: OverrideName, Hosts: slices.Collect(slices.Chunk(hosts, 1)), TLS: TLSMode(mode)})
 	return r, mode != "", err
 }
 
@@ -75,7 +75,7 @@ func parseOverride(entries []string) (r router, hasTLS bool, err error) {
 func (w *walk) routeOverride(ctx context.Context) Decision {
 	r, hasTLS, err := parseOverride(w.Hosts)
 	if err != nil {
-		return deferred(overrideName, "4.3.5", "the hosts given to reroute are invalid; reroute the message again")
+		return deferred(OverrideName, "4.3.5", "the hosts given to reroute are invalid; reroute the message again")
 	}
 	normal := w.findNormalRoute(ctx)
 	var replaced []Target

@@ -25,31 +25,26 @@ type routed struct {
 	router string
 }
 
-// attempted is a recorded routing decision and the host that was tried, in lowercase, or "" if it is not to be
-// compared.
+// attempted is a recorded routing decision and the host that was tried, in lowercase, or "" if there was none.
 type attempted struct {
 	routed
 	host string
 }
 
 // recordedRoutes returns the last routing decision that the history shows for each recipient, and those that led
-// to a delivery. It omits recipients that an operator added.
+// to a delivery. The former omit what an operator has decided, by an edit or a routing override.
 func (rec *recorded) recordedRoutes() (all []attempted, delivered []routed) {
 	if rec.history == nil {
 		return nil, nil
 	}
 	recipients := slices.Clip(rec.history.Accepted().Envelope.Recipients)
-	edited, rerouted := false, false
+	edited := false
 	last := map[uint32]attempted{}
 	add := func(numbers []uint32, a *event.Attempt, decided bool) {
 		for _, n := range numbers {
 			delete(last, n)
-			if decided && !edited && int(n) < len(recipients) {
-				x := attempted{routed: routed{recipients[n].Address, a.Router}}
-				if !rerouted {
-					x.host = strings.ToLower(a.Host)
-				}
-				last[n] = x
+			if decided && !edited && a.Router != route.OverrideName && int(n) < len(recipients) {
+				last[n] = attempted{routed{recipients[n].Address, a.Router}, strings.ToLower(a.Host)}
 			}
 		}
 	}
@@ -64,8 +59,6 @@ func (rec *recorded) recordedRoutes() (all []attempted, delivered []routed) {
 			for i := range e.Add {
 				recipients = append(recipients, e.Add[i].Recipient)
 			}
-		case *event.Rerouted:
-			rerouted = true
 		case *event.Deferred:
 			if e.Attempt.Router != "" && e.Attempt.Host != "" {
 				add(e.Recipients, &e.Attempt, true)
