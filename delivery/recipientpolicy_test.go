@@ -54,7 +54,7 @@ func TestPerRecipientPolicyActions(t *testing.T) {
 				if !held() || len(a.got()) != len(test.want)-1 {
 					t.Errorf("the recipient held by a rule was released; received %v", a.got())
 				}
-				if n, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{address("4@a.example")}, "me"); err != nil || n != 1 {
+				if n, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{address("4@a.example")}, "me", ""); err != nil || n != 1 {
 					t.Fatalf("ReleaseRecipients() = %d, %v; want 1, nil", n, err)
 				}
 				h.waitEmpty()

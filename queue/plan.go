@@ -15,13 +15,13 @@ func (c Change) events() ([]event.Event, error) {
 	case ActionHold:
 		return []event.Event{&event.Held{By: c.By, Why: c.Reason}}, nil
 	case ActionRelease:
-		return []event.Event{&event.Released{By: c.By}}, nil
+		return []event.Event{&event.Released{By: c.By, Why: c.Reason}}, nil
 	case ActionRetry:
 		return []event.Event{&event.Retried{By: c.By}}, nil
 	case ActionRemove:
 		return []event.Event{&event.Removed{By: c.By, Why: c.Reason}}, nil
 	case ActionResume:
-		return []event.Event{&event.Resumed{By: c.By}}, nil
+		return []event.Event{&event.Resumed{By: c.By, Why: c.Reason}}, nil
 	case ActionReroute:
 		return []event.Event{&event.Rerouted{By: c.By, Hosts: c.Hosts, Why: c.Reason}}, nil
 	}
@@ -146,9 +146,9 @@ func (p *planner) release() step {
 	list := p.selected(func(r *state.Recipient) bool { return !stays(r) && (heldAsWhole || !isFree(r)) })
 	switch {
 	case p.whole && heldAsWhole && len(staying) > 0 && len(list) == len(p.selected(isFree)):
-		return step{events: []event.Event{&event.Released{By: p.By, Own: true}}, changed: list}
+		return step{events: []event.Event{&event.Released{By: p.By, Why: p.Reason, Own: true}}, changed: list}
 	case len(list) > 0:
-		return p.changing(list, p.whole && len(staying) == 0, &event.Released{By: p.By, Recipients: list, Exempt: heldAsWhole})
+		return p.changing(list, p.whole && len(staying) == 0, &event.Released{By: p.By, Why: p.Reason, Recipients: list, Exempt: heldAsWhole})
 	case len(p.selected((*state.Recipient).IsQuarantined)) > 0:
 		return step{skipped: SkippedQuarantined}
 	case p.Message.Suspended || len(staying) > 0:
@@ -186,7 +186,7 @@ func (p *planner) remove() step {
 func (p *planner) resume() step {
 	if !p.Message.Suspended {
 		list := p.selected(state.IsPaused)
-		return p.changing(list, false, &event.Released{By: p.By, Recipients: list})
+		return p.changing(list, false, &event.Released{By: p.By, Why: p.Reason, Recipients: list})
 	}
 	s := p.changing(p.Recipients, true, nil)
 	pause := state.ImportHold("", "")

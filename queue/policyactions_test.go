@@ -83,10 +83,10 @@ func TestReleasingOneRecipient(t *testing.T) {
 	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, ErrStale) {
 		t.Errorf("Claim() of a held recipient = %v, want ErrStale", err)
 	}
-	if _, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{recipient("a")}, "op"); !errors.Is(err, ErrRefused) {
+	if _, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{recipient("a")}, "op", ""); !errors.Is(err, ErrRefused) {
 		t.Errorf("ReleaseRecipients() of a recipient that is not held = %v, want ErrRefused", err)
 	}
-	if n, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{recipient("b")}, "op"); err != nil || n != 1 {
+	if n, err := h.ReleaseRecipients(t.Context(), id, []mail.Address{recipient("b")}, "op", ""); err != nil || n != 1 {
 		t.Errorf("ReleaseRecipients() = %d, %v, want 1", n, err)
 	}
 	if _, err := o.Claim(t.Context(), id, []uint32{0, 1}); err != nil {

@@ -22,7 +22,7 @@ func (q *Queue) Hold(ctx context.Context, id mail.MessageID, recipients []uint32
 
 // ReleaseRecipients releases recipients that are held individually and returns their number. It returns
 // ErrRefused if an address matches no held recipient; the other errors are those of Operate.
-func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []mail.Address, by string) (int, error) {
+func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []mail.Address, by, reason string) (int, error) {
 	if err := q.checkShardExists(id); err != nil {
 		return 0, err
 	}
@@ -37,7 +37,7 @@ func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []m
 	if err != nil {
 		return 0, err
 	}
-	return len(held), q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, Recipients: held}}})
+	return len(held), q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, Why: reason, Recipients: held}}})
 }
 
 // HeldRecipients returns the indexes of the recipients that have the addresses and are held individually. It

@@ -165,3 +165,26 @@ func TestSelectionsRefusePatternsAndLists(t *testing.T) {
 		}
 	}
 }
+
+func TestHistoryHasTheReasonForARelease(t *testing.T) {
+	h := open(t)
+	for _, byID := range []bool{true, false} {
+		id := h.submitToTwo(t, "shop", false)
+		for _, q := range []api.ActionRequest{{Action: api.ActionHold}, {Action: api.ActionRelease, Reason: "checked"}} {
+			q.By, q.All = "ann", !byID
+			if byID {
+				q.ID = id
+			}
+			if _, err := h.client.ApplyAction(t.Context(), q); err != nil {
+				t.Fatal(err)
+			}
+		}
+		show, err := h.client.Show(t.Context(), api.ShowRequest{ID: id})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if last := show.History[len(show.History)-1]; last.Event != "released" || last.Reason != "checked" {
+			t.Errorf("the last event is %+v, want the release with its reason", last)
+		}
+	}
+}

@@ -139,9 +139,9 @@ func operatorEvent(base api.Event, e event.Event, to []string) api.Event {
 	case *event.Held:
 		base.By, base.Reason = e.By, e.Why
 	case *event.Released:
-		base.By = e.By
+		base.By, base.Reason = e.By, e.Why
 	case *event.Resumed:
-		base.By = e.By
+		base.By, base.Reason = e.By, e.Why
 	case *event.Noted:
 		base.By, base.Reason, base.Entry = e.By, e.Why, &api.SharedEntry{Key: e.Key, Value: e.Value, Until: optionalTime(e.Until)}
 	case *event.Unnoted:

@@ -64,7 +64,7 @@ func (s *Server) releaseRecipients(ctx context.Context, c queue.Change, id mail.
 	}
 	held, err := queue.HeldRecipients(m, list, s.scope(ctx) != nil)
 	if err == nil && !c.DryRun {
-		_, err = s.queue.ReleaseRecipients(ctx, id, list, c.By)
+		_, err = s.queue.ReleaseRecipients(ctx, id, list, c.By, c.Reason)
 	}
 	if err != nil {
 		return nil, err

@@ -234,7 +234,7 @@ func withoutRestriction(e Entry) {
 
 // An older member stops at any field of version 14, so each is either removed or refused.
 func TestVersion14FieldsAreRemovedOrRefused(t *testing.T) {
-	for _, k := range []Kind{KindAccepted, KindDelivered, KindEdited, KindExpanded} {
+	for _, k := range []Kind{KindAccepted, KindDelivered, KindEdited, KindExpanded, KindResumed} {
 		g := full(k).Groups[0]
 		text, err := os.ReadFile("testdata/older/" + k.String() + "_13.hex")
 		if err != nil {
@@ -256,6 +256,10 @@ func TestVersion14FieldsAreRemovedOrRefused(t *testing.T) {
 		if level := RequiredVersion(e); level != RecipientsVersion {
 			t.Errorf("RequiredVersion(%+v) = %d, want %d", e, level, RecipientsVersion)
 		}
+	}
+	release := Group{Events: []Event{&Released{By: "ann", Own: true, Why: "checked"}}}
+	if got := Downgrade(13, release).Events[0]; !reflect.DeepEqual(got, &Released{By: "ann", Own: true}) {
+		t.Errorf("Downgrade(13) = %+v, want a release without its reason", got)
 	}
 	dismissal := Group{Events: []Event{&Dismissed{By: "ann", Recorded: true, Why: "spam"}}}
 	if got := Downgrade(13, dismissal).Events[0]; !reflect.DeepEqual(got, &Dismissed{By: "ann"}) {

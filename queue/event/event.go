@@ -417,6 +417,8 @@ type Released struct {
 	// Exempt also frees Recipients from a hold on the whole message, which passes to the other queued recipients.
 	// (Level 14.)
 	Exempt bool `json:",omitzero"`
+	// Why is the operator's reason. (Level 14.)
+	Why string `json:",omitzero"`
 }
 
 // Retried makes the pending recipients due. A held message stays held.
@@ -519,6 +521,8 @@ type Suspended struct {
 // messages stay held. (Level 2.)
 type Resumed struct {
 	By string
+	// Why is the operator's reason. (Level 14.)
+	Why string `json:",omitzero"`
 }
 
 // MaxPart is the maximum size of the Content of a BodyPart or an Accepted, before any encryption.

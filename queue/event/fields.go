@@ -168,6 +168,7 @@ func (e *Released) fields(f *codec.Fields) {
 	f.Uint32s(2, &e.Recipients)
 	f.Bool(3, &e.Own)
 	f.Bool(4, &e.Exempt)
+	codec.String(f, 5, &e.Why)
 }
 
 // fields encodes or decodes the event.
@@ -225,7 +226,10 @@ func (e *Suspended) fields(f *codec.Fields) {
 }
 
 // fields encodes or decodes the event.
-func (e *Resumed) fields(f *codec.Fields) { codec.String(f, 1, &e.By) }
+func (e *Resumed) fields(f *codec.Fields) {
+	codec.String(f, 1, &e.By)
+	codec.String(f, 2, &e.Why)
+}
 
 // fields encodes or decodes the event.
 func (e *Noted) fields(f *codec.Fields) {

@@ -67,8 +67,8 @@ func (k Kind) String() string {
 //     delivery, encrypted content, and the numbered audit log.
 //   - 12 adds dead letters and daily totals, and records bounces and resends in the history of the original message.
 //   - 13 adds the retention of all failed mail of our own clients, and shows resent mail to its application.
-//   - 14 adds operator actions on single recipients of a message, marks blind copies, and records dismissals and
-//     the outcome of an attempt whose recipients were removed.
+//   - 14 adds operator actions on single recipients of a message, marks blind copies, and records dismissals,
+//     the reason for a release and the outcome of an attempt whose recipients were removed.
 const Newest = 14
 
 // ApplicationsVersion is the first format version that stores Accepted.Assigned, Application.Budgeted,

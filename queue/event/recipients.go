@@ -3,8 +3,8 @@ package event
 import "slices"
 
 // RecipientsVersion is the first format version that allows actions on single recipients and Returned.Late. Before
-// it, Downgrade removes mail.Recipient.Copy, Accepted.Omitted, Delivered.Prevails, Edited.Removal and the record of a
-// dismissal.
+// it, Downgrade removes mail.Recipient.Copy, Accepted.Omitted, Delivered.Prevails, Edited.Removal, the reason for a release
+// and the record of a dismissal.
 const RecipientsVersion = 14
 
 // ActionRecipients returns the recipients to which an operator's action is restricted. It returns nil for an action
@@ -84,6 +84,16 @@ func withoutRecipientsMarks(ev Event) Event {
 			plain := *e
 			plain.Prevails = false
 			return &plain
+		}
+	case *Released:
+		if e.Why != "" {
+			plain := *e
+			plain.Why = ""
+			return &plain
+		}
+	case *Resumed:
+		if e.Why != "" {
+			return &Resumed{By: e.By}
 		}
 	case *Dismissed:
 		return &Dismissed{By: e.By, Recipients: e.Recipients}

@@ -86,7 +86,7 @@ func ForImported(r Reader, id mail.MessageID, e event.Event) []event.Event {
 			return []event.Event{e, ImportHold("", "")}
 		}
 	case *event.Resumed:
-		events := []event.Event{&event.Released{By: e.By, Own: true}}
+		events := []event.Event{&event.Released{By: e.By, Why: e.Why, Own: true}}
 		if by != "" {
 			events = append(events, &event.Held{By: by, Why: st.heldReason})
 		}
