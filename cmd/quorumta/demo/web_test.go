@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
@@ -163,7 +165,21 @@ func (b *browser) click(selector string) {
 // a stale node ID.
 func follow(selector string) chromedp.ActionFunc {
 	return func(ctx context.Context) error {
-		_, err := chromedp.RunResponse(ctx, chromedp.Click(selector, chromedp.ByQuery))
+		_, err := chromedp.RunResponse(ctx, clickLive(selector))
+		return err
+	}
+}
+
+// clickLive clicks an element. It looks for it again if a live update has replaced it before the click.
+func clickLive(selector string) chromedp.ActionFunc {
+	const maxTries = 10
+	return func(ctx context.Context) (err error) {
+		for range maxTries {
+			err = chromedp.Click(selector, chromedp.ByQuery).Do(ctx)
+			if _, isStale := errors.AsType[*cdproto.Error](err); !isStale {
+				break
+			}
+		}
 		return err
 	}
 }
