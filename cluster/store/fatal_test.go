@@ -92,3 +92,20 @@ func TestFailureAtTheEndOfABlobFileDoesNotPanic(t *testing.T) {
 		t.Errorf("GetLog() after a restart = %d bytes, %v; want the entry", len(got.Data), err)
 	}
 }
+
+// Pebble reports a flush that an excise has canceled as a background error, and then repeats it.
+func TestCanceledFlushIsNotFatal(t *testing.T) {
+	o := options(t, vfs.NewMem())
+	o.Fatal = func(error) {}
+	s := openWith(t, o)
+	defer s.Close()
+	report := s.commonOptions("state", new(blobRewrites)).EventListener.BackgroundError
+	report(pebble.ErrCancelledCompaction)
+	if err := s.Err(); err != nil {
+		t.Fatalf("after a canceled flush, Err() = %v, want nil", err)
+	}
+	report(syscall.EIO)
+	if err := s.Err(); !errors.Is(err, syscall.EIO) {
+		t.Errorf("after a failed flush, Err() = %v, want EIO", err)
+	}
+}

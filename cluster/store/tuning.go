@@ -87,6 +87,10 @@ func (s *Store) commonOptions(name string, blobs *blobRewrites) *pebble.Options 
 					s.o.Log.Debug("not enough disk space to write a table; retrying", "store", name, "err", err)
 					return
 				}
+				if errors.Is(err, pebble.ErrCancelledCompaction) { // dropping a shard cancels a flush of its rows
+					s.o.Log.Debug("a flush was canceled; retrying", "store", name, "err", err)
+					return
+				}
 				failed(err)
 			},
 			BlobFileRewriteEnd: blobs.count,
