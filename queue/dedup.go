@@ -119,6 +119,9 @@ func (own *ownerShards) MayHaveFailed(ctx context.Context, id mail.MessageID) (b
 	if err != nil {
 		return false, err
 	}
+	if own := search.NewView(history, nil, true).History; len(own) > 0 {
+		history = own // the client cannot know what became of a blind copy
+	}
 	recipients := search.Recipients(history, nil, time.Time{})
 	hasFailed := func(r search.Recipient) bool {
 		return r.State == words.Removed || words.MatchesState(r.State, words.Failed)
