@@ -56,6 +56,7 @@ func (l *locator) locate(ctx context.Context, m *state.Message) (waits []queue.W
 		q.Hosts = l.suspensions.Hosts(m, w.Recipient)
 		at := l.router.Locate(ctx, q)
 		w.Hops = at.Hops
+		w.Unrouted = at.Unresolved
 		w.Configured = len(at.Hops) > 0
 		if at.MX {
 			w.Hops, w.Unknown = l.locateByMX(ctx, at.Router, q)
@@ -82,23 +83,30 @@ func (o replicaOpener) Open(a *event.Accepted) (io.ReadCloser, error) {
 }
 
 // locateByMX returns the next hop of a recipient that a router sends to its domain's MX hosts. It returns none if the
-// domain has no usable hosts, and sets unknown if there was no time to find out.
+// domain has no usable hosts, and sets unknown if the lookup has failed or there was no time for it.
 func (l *locator) locateByMX(ctx context.Context, router string, q route.Request) (hops []string, unknown bool) {
 	origin := site.Origin{Router: router, Domain: q.Facts.Rcpt.Domain}
 	start := l.o.Now()
-	hop, known := l.mxHops.get(origin, start)
-	if !known {
+	hop, cached := l.mxHops.get(origin, start)
+	if !cached {
 		if l.lookupTime >= maxLookupTime {
 			return nil, true
 		}
-		ctx, cancel := context.WithTimeout(ctx, maxLookupTime)
+		lookupCtx, cancel := context.WithTimeout(ctx, maxLookupTime)
 		defer cancel()
-		hop = hopname.Of(l.router.Route(ctx, q).Target.Key)
+		d := l.router.Route(lookupCtx, q)
 		l.lookupTime += l.o.Now().Sub(start)
 		if ctx.Err() != nil {
 			return nil, true
 		}
+		hop = hopname.Of(d.Target.Key)
+		if d.IsUnresolved() || lookupCtx.Err() != nil {
+			hop = unknownHop // cached, so that a slow domain does not use up the time of every scan
+		}
 		l.mxHops.set(origin, hop, start)
+	}
+	if hop == unknownHop {
+		return nil, true
 	}
 	if hop == "" {
 		return nil, false
@@ -159,9 +167,11 @@ func (d *Deliverer) SuspendedHops() (all, blocking []string) {
 }
 
 const (
-	// mxHopTTL is how long a domain's next hop is remembered, and noMXHopTTL how long the lack of one is.
+	// mxHopTTL is how long a domain's next hop is remembered, and noMXHopTTL how long the lack of one, or a failure, is.
 	mxHopTTL   = time.Hour
 	noMXHopTTL = time.Minute
+	// unknownHop stands for the next hop of a domain whose lookup has failed. It is not a valid key.
+	unknownHop = "?"
 	// maxMXHops limits the cache, which is cleared when it is full.
 	maxMXHops = 100_000
 )
@@ -179,7 +189,7 @@ type mxHop struct {
 	expires time.Time
 }
 
-// get returns a domain's next hop, which is "" if it has none.
+// get returns a domain's next hop, which is "" if it has none, or unknownHop.
 func (c *mxHopCache) get(o site.Origin, now time.Time) (hop string, known bool) {
 	o.Domain = mail.Fold(o.Domain)
 	c.mu.Lock()
@@ -192,7 +202,7 @@ func (c *mxHopCache) get(o site.Origin, now time.Time) (hop string, known bool) 
 func (c *mxHopCache) set(o site.Origin, hop string, now time.Time) {
 	o.Domain = strings.Clone(mail.Fold(o.Domain))
 	entry := mxHop{hop, now.Add(mxHopTTL)}
-	if hop == "" {
+	if hop == "" || hop == unknownHop {
 		entry.expires = now.Add(noMXHopTTL)
 	}
 	c.mu.Lock()

@@ -1,6 +1,8 @@
 package delivery
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"strings"
@@ -15,6 +17,7 @@ import (
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
+	"quorumta/internal/dns"
 	"quorumta/queue"
 	"quorumta/queue/search/words"
 )
@@ -116,6 +119,51 @@ func TestWaitingMailForMXHostsIsCountedAfterARestart(t *testing.T) {
 		h.routeAllToHop().refuse = true
 		h.expectWaiting(map[string]int{hopKey: 2})
 	})
+}
+
+// brokenNames is a resolver whose MX lookups fail for broken.example, and hang for slow.example.
+type brokenNames struct{ *testNet }
+
+// LookupMX implements route.Resolver.
+func (n brokenNames) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Origin, error) {
+	switch domain {
+	case "slow.example":
+		<-ctx.Done()
+		return nil, dns.Origin{}, ctx.Err()
+	case "broken.example":
+		return nil, dns.Origin{}, errors.New("server failure")
+	}
+	return n.testNet.LookupMX(ctx, domain)
+}
+
+func TestUnknownNextHopIsNeverOmittedSilently(t *testing.T) {
+	for domain, want := range map[string][2]int{"a.example": {0, 0}, "broken.example": {1, 0}, "slow.example": {1, 0}, "trap.example": {0, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			h := open(t, nil)
+			h.remote("a.example").refuse = true
+			failing := condition(t, `rcpt.domain == "trap.example" && int(rcpt.local) > 0`)
+			routers := []route.Router{{Name: "trap", If: failing, Hosts: [][]string{{"hop.example"}}}, {Name: "internet", MX: true}}
+			table, err := route.New(route.Options{Hostname: "us.example", Resolver: brokenNames{h.testNet}, Routers: routers})
+			if err != nil {
+				t.Fatal(err)
+			}
+			h.rules(func(r *Rules) { r.Router = table })
+			h.submit(nil, "x@a.example")
+			h.submit(nil, "x@"+domain)
+			time.Sleep(time.Second)
+			if w, err := h.Waiting(t.Context()); err != nil || [2]int{w.Unlocated, w.Unrouted} != want {
+				t.Errorf("%s: Waiting() = %+v, %v, want %v unlocated and unrouted", domain, w, err, want)
+			}
+			unknown := want != [2]int{}
+			s := h.waitingFor("a.example")
+			if found, err := h.Search(t.Context(), *s.Query, "", 10); err != nil || (len(found.Missing) > 0) != unknown {
+				t.Errorf("%s: a search lacks %q, %v", domain, found.Missing, err)
+			}
+			if n, err := h.OperateAll(t.Context(), queue.ActionHold, s, "op", ""); n == 0 || errors.Is(err, queue.ErrUnlocated) != unknown {
+				t.Errorf("%s: OperateAll() = %d, %v", domain, n, err)
+			}
+		})
+	}
 }
 
 // openWithDueAge starts a test node, and returns a function that reads the metric behind QuorumtaMailDoesNotMove.

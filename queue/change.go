@@ -51,7 +51,7 @@ const (
 )
 
 // SkippedQuarantined is the reason for skipping a message that has only the holds that Change.KeepQuarantine keeps.
-const SkippedQuarantined = "held by a policy rule, which you may not override"
+const SkippedQuarantined = "held by a policy rule or rate limit, which you may not override"
 
 // SkippedUntilUpgrade is the reason for skipping a message if the format version cannot restrict the change to some
 // of its recipients.
@@ -59,6 +59,9 @@ const SkippedUntilUpgrade = "has other recipients, which can be left unchanged o
 
 // SkippedUnmatched is the reason for skipping a message in which no queued recipient passes all filters.
 const SkippedUnmatched = "no queued recipient matches the selection"
+
+// SkippedInseparable is the reason for skipping a message if the expression does not say which recipients it is about.
+const SkippedInseparable = "the expression matches the recipients only together, and none by itself"
 
 // effectOf returns the effect on a message, given the results of commitChange.
 func (c Change) effectOf(e Effect, changed bool, err error) Effect {
@@ -219,6 +222,12 @@ func noLeader(shard uint16) error {
 // are concurrent, so that their timeouts do not add up. A shard is abandoned if f fails or the shard has no
 // leader, since another replica may be out of date; the other shards continue.
 func (q *Queue) EachSelected(ctx context.Context, s Selection, f func(shard uint16, page []*state.Message) error) error {
+	_, err := q.eachSelected(ctx, s, f)
+	return err
+}
+
+// eachSelected is EachSelected, and also reports whether a page had Page.Unlocated set.
+func (q *Queue) eachSelected(ctx context.Context, s Selection, f func(shard uint16, page []*state.Message) error) (unlocated bool, err error) {
 	var mu sync.Mutex // guards failed
 	failed := map[uint16]error{}
 	for cursor := ""; ; {
@@ -229,8 +238,9 @@ func (q *Queue) EachSelected(ctx context.Context, s Selection, f func(shard uint
 			return slices.DeleteFunc(slices.Clone(page.Stale), func(shard uint16) bool { return failed[shard] != nil }), listErr
 		})
 		if listErr != nil {
-			return errors.Join(listErr, errors.Join(slices.Collect(maps.Values(failed))...))
+			return unlocated, errors.Join(listErr, errors.Join(slices.Collect(maps.Values(failed))...))
 		}
+		unlocated = unlocated || page.Unlocated
 		byShard := map[uint16][]*state.Message{}
 		for _, m := range page.Messages {
 			byShard[m.Accepted.ID.Shard()] = append(byShard[m.Accepted.ID.Shard()], m)
@@ -252,13 +262,13 @@ func (q *Queue) EachSelected(ctx context.Context, s Selection, f func(shard uint
 		shards.Wait()
 		cursor = page.Cursor
 		if cursor == "" {
-			return errors.Join(slices.Collect(maps.Values(failed))...)
+			return unlocated, errors.Join(slices.Collect(maps.Values(failed))...)
 		}
 	}
 }
 
 // ChangeAll applies a change to all selected recipients, and calls report for each message, one call at a time. If a shard
-// fails, ChangeAll continues with the others and returns the error, which is one of Operate's.
+// fails, ChangeAll continues with the others and returns the error, which is one of Operate's or EachTarget's.
 func (q *Queue) ChangeAll(ctx context.Context, c Change, s Selection, report func(Effect)) error {
 	events, err := c.events()
 	if err == nil {

@@ -124,11 +124,11 @@ func TestOperationWithUnknownOutcomeIsRetried(t *testing.T) {
 }
 
 func TestListsArePagedInOrderOverAllShards(t *testing.T) {
-	h := open(t, 3, Options{Filter: func(expr string) (func(*state.Message) (bool, error), error) {
+	h := open(t, 3, Options{Filter: func(expr string) (Condition, error) {
 		if expr != "big" {
 			return nil, fmt.Errorf("unknown name %q", expr)
 		}
-		return func(m *state.Message) (bool, error) { return m.Accepted.Size > 60, nil }, nil
+		return func(m *state.Message, _ RecipientCounts) (bool, error) { return m.Accepted.Size > 60, nil }, nil
 	}})
 	for range 3 {
 		h.awaitLeader()

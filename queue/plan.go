@@ -39,6 +39,10 @@ var noEffect = map[Action]string{
 func (q *Queue) plan(c Change, t Target) (Effect, event.Group) {
 	e := Effect{ID: t.Message.Accepted.ID, Message: t.Message}
 	g := event.Group{ID: e.ID}
+	if t.Inseparable {
+		e.Skipped = SkippedInseparable
+		return e, g
+	}
 	if len(t.Recipients) == 0 {
 		e.Skipped = SkippedUnmatched
 		return e, g

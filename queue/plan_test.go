@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -106,22 +107,55 @@ func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 	}
 }
 
-func TestExpressionSelectsRecipients(t *testing.T) {
-	filter := func(text string) (func(*state.Message) (bool, error), error) {
-		return func(m *state.Message) (bool, error) {
-			if text == "several" {
-				return len(m.Recipients) > 1, nil
+// openWithExpressions opens a queue whose filter knows a few expressions about the recipients of deferTwo.
+func openWithExpressions(t *testing.T) *testQueue {
+	filter := func(text string) (Condition, error) {
+		return func(m *state.Message, whole RecipientCounts) (bool, error) {
+			several := max(len(m.Recipients), whole.Addresses) > 1
+			gone := m.Recipients[0].Address.Domain == "gone.example"
+			if text == "fails for one" && !gone {
+				return false, errors.New("index out of range")
 			}
-			return m.Recipients[0].Address.Domain == text, nil
+			return map[string]bool{
+				"gone": gone, "several": several, "several and gone": several && gone, "both": len(m.Recipients) > 1, "fails for one": true,
+			}[text], nil
 		}, nil
 	}
-	h := open(t, 1, Options{Filter: filter})
+	h := open(t, 1, Options{Filter: filter, KeepFailed: time.Hour})
 	h.awaitLeader()
+	return h
+}
+
+func TestExpressionSelectsRecipients(t *testing.T) {
+	h := openWithExpressions(t)
 	id := h.deferTwo()
-	for _, step := range [][2]string{{"gone.example", "held deferred"}, {"several", "held held"}} {
-		h.changeAll(Change{Act: ActionHold}, Selection{If: step[0]})
-		if got := h.describeRecipients(id); got != step[1] {
-			t.Errorf("after a hold for %q, recipients are %q, want %q", step[0], got, step[1])
+	const unchanged = "deferred deferred"
+	for expr, want := range map[string]string{
+		"gone": "held deferred", "several": "held held", "several and gone": "held deferred", "both": unchanged, "fails for one": unchanged,
+	} {
+		effects := h.changeAll(Change{Act: ActionHold}, Selection{If: expr})
+		if got := h.describeRecipients(id); got != want || len(effects) != 1 || (effects[0].Skipped == SkippedInseparable) != (want == unchanged) {
+			t.Errorf("after a hold for %q, recipients are %q with the effects %+v, want %q", expr, got, effects, want)
+		}
+		h.must(h.Operate(t.Context(), ActionRemove, id, "op", ""))
+		id = h.deferTwo()
+	}
+}
+
+func TestExpressionSelectsRecipientsToResend(t *testing.T) {
+	h := openWithExpressions(t)
+	s := submission("a@gone.example", "b@stay.example")
+	s.OwnClient = true
+	id, err := h.commit(s)
+	h.must(err)
+	failed := &event.Failed{Recipients: []uint32{0, 1}, Error: event.ErrorRecipient}
+	h.must(h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{failed}}))
+	for expr, want := range map[string]int{"several": 2, "several and gone": 1, "both": 0} {
+		var effects []ResendEffect
+		resend := BulkResend{Query: RetainedQuery{ID: id, Selection: Selection{If: expr}}, By: "op", DryRun: true}
+		h.must(h.ResendAll(t.Context(), resend, func(e ResendEffect) { effects = append(effects, e) }))
+		if len(effects) != 1 || len(effects[0].Original.Recipients) != want || (effects[0].Skipped == SkippedInseparable) != (want == 0) {
+			t.Errorf("a resend for %q has the effects %+v, want %d recipients", expr, effects, want)
 		}
 	}
 }

@@ -97,7 +97,7 @@ type Options struct {
 	// IndexDir holds this node's search index. If it is "", searches scan the history.
 	IndexDir string
 	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
-	Filter func(expr string) (func(*state.Message) (bool, error), error)
+	Filter func(expr string) (Condition, error)
 	// Level returns the event format version that the cluster may use. It rises only when every member
 	// supports it and the upgrade is finished. nil means event.Newest.
 	Level func() int

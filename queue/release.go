@@ -9,8 +9,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// Thaw releases a hold that the relay placed itself. Recipients held by a policy rule stay held until an
-// operator releases them. The errors are those of Operate.
+// Thaw releases a hold that the relay placed itself. Recipients held by a policy rule or rate limit stay held
+// until an operator releases them. The errors are those of Operate.
 func (q *Queue) Thaw(ctx context.Context, id mail.MessageID, by string) error {
 	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, Own: true}}})
 }
@@ -51,7 +51,7 @@ func HeldRecipients(m *state.Message, to []mail.Address, withoutCopies bool) (he
 			}
 		}
 		if len(held) == before {
-			return nil, fmt.Errorf("%w: <%s> is not held by a policy rule", ErrRefused, a)
+			return nil, fmt.Errorf("%w: <%s> is not held by a policy rule or rate limit", ErrRefused, a)
 		}
 	}
 	return held, nil

@@ -109,6 +109,10 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOut
 	original := query.ParseOriginal(m.History.Records)
 	e := ResendEffect{Effect: Effect{ID: original.Accepted.ID}, Original: m}
 	e.Original.Recipients = nil
+	if m.Inseparable {
+		e.Skipped = SkippedInseparable
+		return e, nil
+	}
 	optedOut, err := optOuts(m.History.Records)
 	if err != nil {
 		e.Skipped = SkippedFailed

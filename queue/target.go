@@ -2,6 +2,7 @@ package queue
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"quorumta/mail"
@@ -12,6 +13,16 @@ import (
 
 // Target is a queued message, and the recipients that an action is about.
 type Target = query.Target
+
+// Condition is a compiled filter expression, and RecipientCounts its view of the whole message.
+type (
+	Condition       = query.Condition
+	RecipientCounts = query.RecipientCounts
+)
+
+// ErrUnlocated means that an action on the mail for a next hop has finished, but could not test all recipients.
+var ErrUnlocated = errors.New("the command may have missed mail, because routing or DNS lookups have failed or taken too long " +
+	"for some recipients; repeat it later, or select the mail by domain")
 
 // AllowsRecipientActions reports whether the format version can restrict any action to some recipients of a message.
 func (q *Queue) AllowsRecipientActions() bool { return q.o.Level() >= event.RecipientsVersion }
@@ -41,13 +52,14 @@ func (q *Queue) TargetOf(ctx context.Context, id mail.MessageID, s Selection) (T
 	return t, nil
 }
 
-// EachTarget is like EachSelected, but also passes the selected recipients of each message.
+// EachTarget is like EachSelected, but also passes the selected recipients of each message. If nothing else has
+// failed, it returns ErrUnlocated if the selection may have missed mail.
 func (q *Queue) EachTarget(ctx context.Context, s Selection, f func(shard uint16, page []Target) error) error {
 	selector, err := q.queries.NewRecipientSelector(s)
 	if err != nil {
 		return err
 	}
-	return q.EachSelected(ctx, s, func(shard uint16, page []*state.Message) (err error) {
+	unlocated, err := q.eachSelected(ctx, s, func(shard uint16, page []*state.Message) (err error) {
 		var targets []Target
 		for _, m := range page {
 			var history []state.Record
@@ -63,6 +75,10 @@ func (q *Queue) EachTarget(ctx context.Context, s Selection, f func(shard uint16
 		}
 		return f(shard, targets)
 	})
+	if err == nil && (unlocated || selector.Unlocated()) {
+		return ErrUnlocated
+	}
+	return err
 }
 
 // currentHistory returns a message's history, which is never nil, as its shard's leader has it.

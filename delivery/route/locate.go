@@ -14,6 +14,8 @@ type Location struct {
 	Hops []string
 	// MX is set instead if the DNS records of the recipient's domain name the hosts.
 	MX bool
+	// Unresolved is set instead if a condition or a lookup has failed, so that any next hop may get the recipient.
+	Unresolved bool
 }
 
 // Locate runs the routers for a recipient. It queries the DNS only if the result can select another router.
@@ -35,7 +37,7 @@ func (t *Table) Locate(ctx context.Context, q Request) Location {
 	r := w.preview.decider
 	switch {
 	case d.Kind != Deliver:
-		return Location{}
+		return Location{Unresolved: d.IsUnresolved()}
 	case r == nil || r.Name != d.Router: // a command or a file
 		return Location{Router: d.Router, Hops: []string{hopname.Of(d.Target.Key)}}
 	case r.MX:

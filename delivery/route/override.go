@@ -118,7 +118,7 @@ func (w *walk) findNormalRoute(ctx context.Context) *normalRoute {
 		r := p.decider
 		p.decider = nil
 		if r == nil || r.Name != d.Router || r.Redirect != nil {
-			unknown = unknown || (d.Kind == Defer && !d.explicit)
+			unknown = unknown || d.IsUnresolved()
 			return
 		}
 		n.require(r)

@@ -62,6 +62,9 @@ func (d *Decision) DependsOnNode() bool {
 	return (d.Kind == Fail || d.Kind == Defer) && !d.explicit && d.Bogus == ""
 }
 
+// IsUnresolved reports whether the recipient is deferred because a condition or a lookup has failed.
+func (d *Decision) IsUnresolved() bool { return d.Kind == Defer && !d.explicit }
+
 // Child is a recipient that results from an expansion.
 type Child struct {
 	Address mail.Address

@@ -100,6 +100,15 @@ func (t *tally) add(e queue.Effect) {
 	}
 }
 
+// warnIfUnlocated turns queue.ErrUnlocated into a warning, and returns any other error.
+func (t *tally) warnIfUnlocated(err error) error {
+	if errors.Is(err, queue.ErrUnlocated) {
+		t.Warn(err.Error())
+		return nil
+	}
+	return err
+}
+
 // preview lists a message in a dry run, with only the recipients that would change if there are others.
 func (t *tally) preview(e queue.Effect) {
 	view := search.NewView(nil, e.Message, t.hideCopies)
@@ -142,6 +151,7 @@ func (s *Server) change(ctx context.Context, c queue.Change, to target) (*api.Do
 	}
 	if to.id == "" {
 		err := s.queue.ChangeAll(ctx, c, to.selection, count)
+		err = t.warnIfUnlocated(err)
 		return partialResult(s.explained(ctx, t), err)
 	}
 	e, err := s.queue.ChangeOne(ctx, c, to.id, to.selection)
@@ -272,6 +282,7 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 	}
 	if to.id == "" {
 		err := s.queue.EachTarget(ctx, to.selection, bouncePage)
+		err = t.warnIfUnlocated(err)
 		return s.explained(ctx, t), err
 	}
 	target, err := s.queue.TargetOf(ctx, to.id, to.selection)
@@ -301,6 +312,8 @@ func (s *Server) bounceSelected(ctx context.Context, t queue.Target, by string, 
 		e.Recipients = t.Recipients
 	}
 	switch {
+	case t.Inseparable:
+		e.Skipped = queue.SkippedInseparable
 	case len(t.Recipients) == 0:
 		e.Skipped = queue.SkippedUnmatched
 	case t.Message.Accepted.Envelope.From.IsNull():

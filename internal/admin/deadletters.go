@@ -146,6 +146,8 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 		for _, m := range page {
 			switch {
 			case excludes(m.Undelivered.ID):
+			case m.Inseparable:
+				t.add(queue.Effect{ID: m.Undelivered.ID, Skipped: queue.SkippedInseparable})
 			case isPartial(m) && !s.queue.AllowsRecipientActions():
 				t.add(queue.Effect{ID: m.Undelivered.ID, Skipped: queue.SkippedUntilUpgrade})
 			case q.DryRun:

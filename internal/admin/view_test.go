@@ -136,3 +136,35 @@ func TestSkippedUntilUpgradeIsAnError(t *testing.T) {
 		}
 	}
 }
+
+func TestInseparableRecipientsAreAnError(t *testing.T) {
+	result := tally{Done: &api.Done{}}
+	for i := range 12 {
+		id := mail.NewMessageID(time.Now(), 1, [5]byte{byte(i)})
+		result.add(queue.Effect{ID: id, Skipped: queue.SkippedInseparable})
+		if notes := strings.Join(result.Notes(), "\n"); result.Err() != api.ErrInseparable || !strings.Contains(notes, string(id)) {
+			t.Fatalf("Err() = %v with the notes %q, want ErrInseparable and every ID", result.Err(), notes)
+		}
+	}
+}
+
+func TestUnknownNextHopsAreReported(t *testing.T) {
+	result := tally{Done: &api.Done{}}
+	if err := result.warnIfUnlocated(queue.ErrUnlocated); err != nil || !strings.Contains(strings.Join(result.Notes(), ""), "may have missed mail") {
+		t.Errorf("warnIfUnlocated() = %v with the notes %q, want only a warning", err, result.Notes())
+	}
+	if err := result.warnIfUnlocated(queue.ErrUnavailable); err != queue.ErrUnavailable {
+		t.Errorf("warnIfUnlocated(ErrUnavailable) = %v", err)
+	}
+	const relay, mx = "relay.example:25 smtp try", "mx.example:25 smtp try"
+	hops := []api.HopBacklog{{Key: relay, Configured: true}, {Key: mx}}
+	for _, w := range []api.Waiting{{Hops: hops}, {Hops: hops, Unlocated: 1}, {Hops: hops, Unrouted: 1}} {
+		for key, want := range map[string]bool{relay: w.Unrouted > 0, mx: w.Unrouted+w.Unlocated > 0} {
+			hop := w.ForHop(key)
+			suspension := w.ForSuspension(api.SiteSuspension{Subject: "site", Name: key})
+			if hop.AtLeast != want || suspension.AtLeast != want {
+				t.Errorf("%s in %+v: the counts are %+v and %+v, want AtLeast = %v", key, w, hop, suspension, want)
+			}
+		}
+	}
+}

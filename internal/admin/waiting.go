@@ -39,6 +39,7 @@ func (s *Server) waitingNow(ctx context.Context) *api.Waiting {
 // toAPIWaiting converts a count of waiting mail to its API form.
 func (s *Server) toAPIWaiting(w *queue.Waiting) *api.Waiting {
 	out := &api.Waiting{Hops: []api.HopBacklog{}, SuspendedDue: uint64(w.SuspendedDue), AsOf: optionalTime(w.AsOf), Missing: w.Missing, Unlocated: uint64(w.Unlocated)}
+	out.Unrouted = uint64(w.Unrouted)
 	for key, h := range w.Hops {
 		hop := api.HopBacklog{
 			Key: key, Messages: uint64(h.Messages), Recipients: uint64(h.Recipients), Oldest: api.Time{Time: h.Oldest}, Configured: h.Configured, Blocked: h.Blocked,

@@ -5,6 +5,8 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/common/types/traits"
 	"cel.dev/cel-go/interpreter"
 
 	"quorumta/mail"
@@ -17,6 +19,9 @@ type MessageFacts struct {
 	Sender mail.Address
 	// Recipients lists the recipients that are still queued.
 	Recipients []mail.Address
+	// AllRecipients and AllDomains, unless they are 0, are what size() returns for the two lists. They are set if
+	// Recipients has only some of the queued recipients.
+	AllRecipients, AllDomains int
 	// Size is the content size in bytes.
 	Size int64
 	// Age is the time since acceptance, as in age > duration("4h").
@@ -70,9 +75,9 @@ func (f *messageActivation) ResolveName(name string) (any, bool) {
 	case "sender", "sender.local", "sender.domain", "sender.address":
 		return addressPart(f.Sender, name), true
 	case "recipients":
-		return f.distinctList(mail.Address.String), true
+		return f.distinctList(f.AllRecipients, mail.Address.String), true
 	case "domains":
-		return f.distinctList(func(a mail.Address) string { return a.Domain }), true
+		return f.distinctList(f.AllDomains, func(a mail.Address) string { return a.Domain }), true
 	case "size":
 		return types.Int(f.Size), true
 	case "age":
@@ -90,8 +95,9 @@ func (f *messageActivation) ResolveName(name string) (any, bool) {
 // Parent implements interpreter.Activation.
 func (f *messageActivation) Parent() interpreter.Activation { return nil }
 
-// distinctList applies text to each recipient and returns the distinct results as a CEL list.
-func (f *messageActivation) distinctList(text func(mail.Address) string) any {
+// distinctList applies text to each recipient and returns the distinct results as a CEL list. Unless size
+// is 0, the list reports that size.
+func (f *messageActivation) distinctList(size int, text func(mail.Address) string) any {
 	seen := make(map[string]bool, len(f.Recipients))
 	var out []string
 	for _, a := range f.Recipients {
@@ -100,5 +106,21 @@ func (f *messageActivation) distinctList(text func(mail.Address) string) any {
 			out = append(out, s)
 		}
 	}
-	return types.NewStringList(types.DefaultTypeAdapter, out)
+	list := types.NewStringList(types.DefaultTypeAdapter, out)
+	if size == 0 {
+		return list
+	}
+	return partialList{list, size}
 }
+
+// partialList holds some elements of a list, and has the size of the whole list.
+type partialList struct {
+	traits.Lister
+	size int
+}
+
+// Size implements traits.Sizer.
+func (l partialList) Size() ref.Val { return types.Int(l.size) }
+
+// Fold implements traits.Foldable, so that a macro visits only the elements that are present.
+func (l partialList) Fold(f traits.Folder) { types.ToFoldableList(l.Lister).Fold(f) }

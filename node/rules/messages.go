@@ -10,13 +10,18 @@ import (
 )
 
 // Filter returns a compiler for conditions on queued messages, such as those of "queue list --if".
-func Filter(env func() *policy.Env, now func() time.Time) func(expr string) (func(*state.Message) (bool, error), error) {
-	return func(expr string) (func(*state.Message) (bool, error), error) {
+func Filter(env func() *policy.Env, now func() time.Time) func(expr string) (queue.Condition, error) {
+	return func(expr string) (queue.Condition, error) {
 		c, err := env().MessageCondition(expr)
 		if err != nil {
 			return nil, err
 		}
-		return func(m *state.Message) (bool, error) { return c.Eval(messageVariables(m, now())) }, nil
+		return func(m *state.Message, whole queue.RecipientCounts) (bool, error) {
+			f := messageVariables(m, now())
+			f.AllRecipients = whole.Addresses
+			f.AllDomains = whole.Domains
+			return c.Eval(f)
+		}, nil
 	}
 }
 

@@ -70,8 +70,8 @@ func TestBusyLeaderIsNotReportedStale(t *testing.T) {
 		for k := range messages {
 			n.accept(k)
 		}
-		slow := func(string) (func(*state.Message) (bool, error), error) {
-			return func(*state.Message) (bool, error) {
+		slow := func(string) (Condition, error) {
+			return func(*state.Message, RecipientCounts) (bool, error) {
 				time.Sleep(queryTimeout / 10) // virtual time
 				return true, nil
 			}, nil

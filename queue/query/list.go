@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"quorumta/internal/system/rpc"
@@ -30,6 +31,8 @@ type Page struct {
 	Cursor string
 	// Stale lists the shards for which a replica other than the leader responded.
 	Stale []uint16
+	// Unlocated is set if the selection names a next hop, and that of some recipient is unknown.
+	Unlocated bool
 }
 
 // Totals are the counts over all shards.
@@ -86,12 +89,20 @@ type listResponse struct {
 	Messages []*state.Message `json:"messages"`
 	Until    mail.MessageID   `json:"until"`
 	More     bool             `json:"more"`
+	// Unlocated is as in Page.
+	Unlocated bool `json:"unlocated,omitempty"`
 }
 
 // serveList returns one page of selected messages from this node's replica.
 func (qc *Client) serveList(ctx context.Context, req listRequest) (listResponse, error) {
 	var l listResponse
 	now := qc.o.Now()
+	var unlocated atomic.Bool
+	bound, err := qc.withHops(ctx, req.Selection.Query, &unlocated)
+	if err != nil {
+		return l, err
+	}
+	req.Selection.Query = bound
 	chosen, err := qc.compile(req.Selection, now)
 	if err != nil {
 		return l, err
@@ -121,6 +132,7 @@ func (qc *Client) serveList(ctx context.Context, req listRequest) (listResponse,
 			return err == nil
 		})
 	})
+	l.Unlocated = unlocated.Load()
 	return l, errors.Join(viewed, err, ctx.Err())
 }
 
@@ -166,6 +178,7 @@ func (qc *Client) listRound(ctx context.Context, s Selection, after mail.Message
 	}
 	var horizon mail.MessageID
 	for _, l := range responses {
+		page.Unlocated = page.Unlocated || l.Unlocated
 		if l.More && (horizon == "" || l.Until < horizon) {
 			horizon = l.Until
 		}

@@ -35,7 +35,7 @@ type Options struct {
 	Spawn func(f func(context.Context)) bool
 	Now   func() time.Time
 	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
-	Filter func(expr string) (func(*state.Message) (bool, error), error)
+	Filter func(expr string) (Condition, error)
 	// Locator returns a Locator for one scan, or nil if this node cannot route mail.
 	Locator func() Locator
 	// Imported returns the number of a shard's imported messages that state.CountHeld does not count as

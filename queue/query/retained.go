@@ -61,6 +61,9 @@ type Retained struct {
 	Recipients []uint32 `json:"recipients"`
 	// Partial is set if the selection has left out a recipient that passes the filter.
 	Partial bool `json:"partial,omitempty"`
+	// Inseparable is set if the selection's expression does not say which of Recipients it is about. No action may
+	// change them.
+	Inseparable bool `json:"inseparable,omitempty"`
 	// Held is set if the message is still queued, and is held or suspended.
 	Held bool `json:"held,omitempty"`
 	// Undelivered is nil unless the sender has yet to be told about a failure.
@@ -101,6 +104,7 @@ type retainedScan struct {
 	query RetainedQuery
 	// matches tests the selection, except for its search query.
 	matches       predicate
+	condition     Condition
 	now, deadline time.Time
 	page          RetainedPage
 	recipients    int
@@ -117,6 +121,10 @@ func (qc *Client) serveRetained(_ context.Context, req retainedRequest) (Retaine
 	flags.Query = nil
 	var err error
 	s.matches, err = qc.compile(flags, s.now)
+	if err != nil {
+		return RetainedPage{}, err
+	}
+	s.condition, _, err = qc.compileCondition(flags.If)
 	if err != nil {
 		return RetainedPage{}, err
 	}
@@ -212,9 +220,16 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 // narrowByCondition keeps the recipients of found that the selection's expression is about. requeued has the same
 // recipients.
 func (s *retainedScan) narrowByCondition(found *Retained, requeued *state.Message) {
-	kept := narrow(requeued, requeued.QueuedAmong(nil), func(m *state.Message) (bool, error) { return s.matches(m, nil) })
-	for i, index := range kept {
-		kept[i] = found.Recipients[index]
+	satisfying := satisfyingAlone(requeued, s.condition)
+	if len(satisfying) == 0 {
+		found.Inseparable = true
+		return
+	}
+	var kept []uint32
+	for i, n := range found.Recipients {
+		if satisfying[uint32(i)] {
+			kept = append(kept, n)
+		}
 	}
 	found.Partial = found.Partial || len(kept) < len(found.Recipients)
 	found.Recipients = kept

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"quorumta/internal/system/rpc"
@@ -34,10 +35,14 @@ type Search struct {
 	Messages []search.Found
 	// Cursor requests older results. It is empty if there are none.
 	Cursor string
-	// Missing describes the shards that failed or may lack the newest messages.
+	// Missing describes the shards that failed or may lack the newest messages, and other reasons why matches may be
+	// missing.
 	Missing []string
 	// Since is the start of the retained history, or zero if there is none yet.
 	Since time.Time
+
+	// unlocated is set if a page had search.Page.Unlocated set.
+	unlocated bool
 }
 
 // searchRequest is a search of one shard.
@@ -56,7 +61,8 @@ func (qc *Client) serveSearch(ctx context.Context, req searchRequest) (search.Pa
 	case <-ctx.Done():
 		return search.Page{}, errors.New("too many searches are running; try again later")
 	}
-	bound, err := qc.withHops(ctx, &req.Query)
+	var unlocated atomic.Bool
+	bound, err := qc.withHops(ctx, &req.Query, &unlocated)
 	if err != nil {
 		return search.Page{}, err
 	}
@@ -74,7 +80,9 @@ func (qc *Client) serveSearch(ctx context.Context, req searchRequest) (search.Pa
 			return x.Find(req.Shard, index.Clauses(q), open, from, before)
 		}
 	}
-	return local.Find(ctx, req.Request, qc.o.Now())
+	page, err := local.Find(ctx, req.Request, qc.o.Now())
+	page.Unlocated = unlocated.Load()
+	return page, err
 }
 
 // Search returns the queued and completed messages that match q and are older than the cursor. After a few
@@ -94,6 +102,9 @@ func (qc *Client) Search(ctx context.Context, q words.Query, cursor string, limi
 		req := search.Request{Query: q, Before: mail.MessageID(found.Cursor), Limit: limit - len(found.Messages)}
 		qc.searchRound(ctx, shards, req, &found)
 		if found.Cursor == "" || len(found.Messages) >= limit || len(found.Missing) > 0 || time.Now().After(lastRound) {
+			if found.unlocated {
+				found.Missing = append(found.Missing, "the next hop of some recipients is unknown, because routing or DNS lookups have failed or taken too long")
+			}
 			return found, nil
 		}
 	}
@@ -124,6 +135,7 @@ func (qc *Client) searchRound(ctx context.Context, shards []uint16, req search.R
 	to.Missing = append(to.Missing, missing...)
 	var horizon mail.MessageID
 	for _, p := range pages {
+		to.unlocated = to.unlocated || p.Unlocated
 		if p.More {
 			horizon = max(horizon, p.Until)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"quorumta/internal/system/encryption"
@@ -137,7 +138,7 @@ func (qc *Client) compile(s Selection, now time.Time) (predicate, error) {
 	if err != nil {
 		return nil, err
 	}
-	bound, err := qc.withHops(context.Background(), s.Query)
+	bound, err := qc.withHops(context.Background(), s.Query, new(atomic.Bool))
 	if err != nil {
 		return nil, err
 	}
@@ -153,16 +154,16 @@ func (qc *Client) compile(s Selection, now time.Time) (predicate, error) {
 			(s.Query != nil && !search.MatchesQueued(*s.Query, m, visibleHistory, now)) {
 			return false, nil
 		}
-		return condition(m)
+		return condition(m, RecipientCounts{})
 	}, nil
 }
 
 // compileCondition compiles the value of Selection.If. pending is set if it is a result of PendingIf.
-func (qc *Client) compileCondition(text string) (condition func(*state.Message) (bool, error), pending bool, err error) {
+func (qc *Client) compileCondition(text string) (condition Condition, pending bool, err error) {
 	text, pending = cutPending(text)
 	switch {
 	case text == "":
-		return func(*state.Message) (bool, error) { return true, nil }, pending, nil
+		return func(*state.Message, RecipientCounts) (bool, error) { return true, nil }, pending, nil
 	case qc.o.Filter == nil:
 		return nil, false, errors.New("this queue listing does not support filter expressions; select messages by other criteria, such as state")
 	}

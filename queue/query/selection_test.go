@@ -53,8 +53,8 @@ func TestPendingMatchesPerRecipient(t *testing.T) {
 	busy.Address, busy.Phase = mail.Address{Local: "a", Domain: "busy.example"}, state.InFlight
 	later.Address, later.Due, later.Tries = mail.Address{Local: "b", Domain: "later.example"}, now.Add(time.Hour), 1
 	a := new(Client)
-	a.o.Filter = func(text string) (func(*state.Message) (bool, error), error) {
-		return func(*state.Message) (bool, error) { return text == "(yes)", nil }, nil
+	a.o.Filter = func(text string) (Condition, error) {
+		return func(*state.Message, RecipientCounts) (bool, error) { return text == "(yes)", nil }, nil
 	}
 	for s, want := range map[Selection]bool{
 		{If: PendingIf("")}: true, {If: PendingIf("yes")}: true, {If: PendingIf("no")}: false, {If: pendingFilter}: false,

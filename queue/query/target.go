@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"quorumta/queue/search"
@@ -18,6 +19,9 @@ type Target struct {
 	// Filtered is set if the selection has a filter on recipients, and Partial if that leaves out a queued recipient
 	// that the caller can see.
 	Filtered, Partial bool
+	// Inseparable is set if the selection's expression does not say which recipients it is about. Recipients is
+	// then empty.
+	Inseparable bool
 }
 
 // IsWhole reports whether the target has all queued recipients of its message, including blind copies.
@@ -27,8 +31,9 @@ func (t Target) IsWhole() bool { return len(t.Recipients) == len(t.Message.Queue
 // node that performs an action, because a shard's leader may run a version that selects only whole messages.
 type RecipientSelector struct {
 	selection Selection
-	condition func(*state.Message) (bool, error)
+	condition Condition
 	pending   bool
+	unlocated *atomic.Bool
 }
 
 // NewRecipientSelector validates s and returns its RecipientSelector.
@@ -36,20 +41,24 @@ func (qc *Client) NewRecipientSelector(s Selection) (*RecipientSelector, error) 
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
+	unlocated := new(atomic.Bool)
 	if s.Query != nil {
 		q := *s.Query
 		q.Scope = s.Scope
 		// The message was in the period when it was selected, and a relative one has moved since.
 		q.Terms = slices.DeleteFunc(slices.Clone(q.Terms), func(t words.Term) bool { return t.Kind == words.Accepted })
-		bound, err := qc.withHops(context.Background(), &q)
+		bound, err := qc.withHops(context.Background(), &q, unlocated)
 		if err != nil {
 			return nil, err
 		}
 		s.Query = bound
 	}
 	condition, pending, err := qc.compileCondition(s.If)
-	return &RecipientSelector{selection: s, condition: condition, pending: pending}, err
+	return &RecipientSelector{selection: s, condition: condition, pending: pending, unlocated: unlocated}, err
 }
+
+// Unlocated reports whether Select has left out a recipient because its next hop is unknown.
+func (r *RecipientSelector) Unlocated() bool { return r.unlocated.Load() }
 
 // NeedsHistory reports whether the selection's query can be about only some recipients.
 func (r *RecipientSelector) NeedsHistory() bool {
@@ -75,22 +84,54 @@ func (r *RecipientSelector) Select(m *state.Message, history []state.Record, now
 		}
 	}
 	if s.If != "" {
-		t.Recipients = narrow(m, t.Recipients, r.condition)
+		satisfying := satisfyingAlone(view.Message, r.condition)
+		t.Inseparable = len(satisfying) == 0
+		t.Recipients = slices.DeleteFunc(t.Recipients, func(n uint32) bool {
+			index, _ := view.Index(n)
+			return !satisfying[index]
+		})
 	}
 	t.Partial = len(t.Recipients) < len(view.Message.QueuedAmong(nil))
 	return t
 }
 
-// narrow applies a condition that m satisfies to the given recipients. It returns those that satisfy it as the only
-// recipient of m. If no queued recipient does, the condition is about all of them together, as their number is.
-func narrow(m *state.Message, recipients []uint32, condition func(*state.Message) (bool, error)) []uint32 {
+// Condition is a compiled filter expression. If m has been reduced to one recipient, whole describes the original
+// message; otherwise it is zero.
+type Condition func(m *state.Message, whole RecipientCounts) (bool, error)
+
+// RecipientCounts holds the numbers of distinct addresses and domains among a message's queued recipients.
+type RecipientCounts struct{ Addresses, Domains int }
+
+// countRecipients counts the given recipients of m.
+func countRecipients(m *state.Message, recipients []uint32) RecipientCounts {
+	addresses := map[string]bool{}
+	domains := map[string]bool{}
+	for _, n := range recipients {
+		addresses[m.Recipients[n].Address.String()] = true
+		domains[m.Recipients[n].Address.Domain] = true
+	}
+	return RecipientCounts{Addresses: len(addresses), Domains: len(domains)}
+}
+
+// satisfyingAlone applies a condition that m satisfies to each queued recipient, with the counts of the whole message.
+// It returns those that satisfy it, or none if it cannot be evaluated for one of them.
+func satisfyingAlone(m *state.Message, condition Condition) map[uint32]bool {
+	queued := m.QueuedAmong(nil)
+	if len(queued) == 1 {
+		return map[uint32]bool{queued[0]: true}
+	}
+	whole := countRecipients(m, queued)
 	satisfying := map[uint32]bool{}
 	single := *m
-	for _, n := range m.QueuedAmong(nil) {
+	for _, n := range queued {
 		single.Recipients = m.Recipients[n : n+1]
-		if ok, err := condition(&single); ok && err == nil {
+		ok, err := condition(&single, whole)
+		if err != nil {
+			return nil
+		}
+		if ok {
 			satisfying[n] = true
 		}
 	}
-	return slices.DeleteFunc(recipients, func(n uint32) bool { return len(satisfying) > 0 && !satisfying[n] })
+	return satisfying
 }

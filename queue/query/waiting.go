@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"quorumta/internal/system/hopname"
@@ -22,10 +23,11 @@ const callWaiting rpc.Method[countRequest, *Waiting] = "queue.waiting" + withTer
 // Wait says what a queued recipient waits for.
 type Wait struct {
 	Recipient uint32
-	// Hops holds the keys of the next hops of which any one may take the recipient. It is empty if routing fails, or
-	// if Unknown is set because its DNS records could not be looked up in time.
-	Hops    []string
-	Unknown bool
+	// Hops holds the keys of the next hops of which any one may take the recipient. It is empty if there is none,
+	// if Unknown is set because its MX hosts could not be looked up in time, or if Unrouted is set because a router's
+	// condition or lookup has failed.
+	Hops              []string
+	Unknown, Unrouted bool
 	// Configured is set if a router or an operator has named the hosts.
 	Configured bool
 	// HopSuspension is the key of a suspension that stops the next hops, and MailSuspension that of one for the
@@ -50,9 +52,10 @@ func (qc *Client) newLocator() (Locator, error) {
 	return nil, errNoLocator
 }
 
-// withHops returns a copy of q, which may be nil, that can evaluate its terms about next hops.
-func (qc *Client) withHops(ctx context.Context, q *words.Query) (*words.Query, error) {
-	if !q.HasNextHop() {
+// withHops returns a copy of q, which may be nil, that can evaluate its terms about next hops. They set unlocated
+// if they meet a recipient whose next hop is unknown. A query that can already evaluate them is returned as it is.
+func (qc *Client) withHops(ctx context.Context, q *words.Query, unlocated *atomic.Bool) (*words.Query, error) {
+	if !q.HasNextHop() || q.Hops != nil {
 		return q, nil
 	}
 	locate, err := qc.newLocator()
@@ -65,6 +68,9 @@ func (qc *Client) withHops(ctx context.Context, q *words.Query) (*words.Query, e
 		mu.Lock()
 		defer mu.Unlock()
 		for _, w := range locate(ctx, message.(*state.Message)) {
+			if w.Unknown || w.Unrouted {
+				unlocated.Store(true)
+			}
 			if slices.ContainsFunc(w.Hops, func(hop string) bool { return hopname.Matches(hop, name) }) {
 				recipients = append(recipients, w.Recipient)
 			}
@@ -85,8 +91,9 @@ type Waiting struct {
 	// whose due recipients are all suspended.
 	Suspensions  map[string]int `json:"suspensions"`
 	SuspendedDue int            `json:"suspended_due"`
-	// Unlocated counts the recipients whose MX hosts are unknown.
+	// Unlocated counts the recipients whose MX hosts are unknown, and Unrouted those whose routing has failed.
 	Unlocated int `json:"unlocated"`
+	Unrouted  int `json:"unrouted,omitempty"`
 	// AsOf is the time of the oldest scan used. Missing describes the shards that failed or had no leader.
 	AsOf    time.Time `json:"as_of"`
 	Missing []string  `json:"-"`
@@ -144,6 +151,9 @@ func (w *Waiting) addMessage(m *state.Message, waits []Wait, now time.Time) {
 		if x.Unknown {
 			w.Unlocated++
 		}
+		if x.Unrouted {
+			w.Unrouted++
+		}
 		suspensions[x.HopSuspension] = true
 		suspensions[x.MailSuspension] = true
 		deliverable = deliverable || (x.HopSuspension+x.MailSuspension == "" && !r.Due.After(now))
@@ -174,6 +184,7 @@ func (w *Waiting) addShard(shard *Waiting) {
 	}
 	w.SuspendedDue += shard.SuspendedDue
 	w.Unlocated += shard.Unlocated
+	w.Unrouted += shard.Unrouted
 	if w.AsOf.IsZero() || shard.AsOf.Before(w.AsOf) {
 		w.AsOf = shard.AsOf
 	}

@@ -28,6 +28,8 @@ type Page struct {
 	More  bool           `json:"more,omitempty"`
 	// Since is the start of the retained history, or zero if there is none.
 	Since time.Time `json:"since,omitzero"`
+	// Unlocated is set if the query names a next hop, and that of some recipient is unknown.
+	Unlocated bool `json:"unlocated,omitempty"`
 }
 
 const (

@@ -84,6 +84,13 @@ const maxSkippedIDs, maxPartial, maxPartialRecipients, maxNeedUpgrade = 10, 1000
 var ErrNeedsUpgrade = errors.New("a message that also has other recipients was skipped, because that needs format version 14; " +
 	"upgrade every node, run quorumta cluster upgrade finish, and repeat the command")
 
+// skippedInseparable is the Skip.Reason of the messages that cause ErrInseparable. Up to maxPartial of them are named.
+const skippedInseparable = "the expression matches the recipients only together, and none by itself"
+
+// ErrInseparable means that a command has skipped messages because it cannot tell which recipients are meant.
+var ErrInseparable = errors.New("a message was skipped, because the expression does not say which of its recipients to change; " +
+	"use an expression that is true for each of them, or give the message ID to change all")
+
 // AddPartial notes the changed recipients of a message that also has others.
 func (d *Done) AddPartial(id mail.MessageID, recipients []string) {
 	first := slices.Clone(recipients[:min(len(recipients), maxPartialRecipients)])
@@ -131,7 +138,12 @@ func (d *Done) Add(o Done) {
 			i, d.Skipped = len(d.Skipped), append(d.Skipped, Skip{Reason: more.Reason})
 		}
 		s := &d.Skipped[i]
-		s.Count, s.IDs = s.Count+more.Count, append(s.IDs, more.IDs[:min(len(more.IDs), maxSkippedIDs-len(s.IDs))]...)
+		limit := maxSkippedIDs
+		if s.Reason == skippedInseparable {
+			limit = maxPartial
+		}
+		s.Count += more.Count
+		s.IDs = append(s.IDs, more.IDs[:min(len(more.IDs), limit-len(s.IDs))]...)
 	}
 }
 
@@ -141,6 +153,8 @@ func (d *Done) Notes() (lines []string) {
 		line := fmt.Sprintf("%d skipped: %s", s.Count, s.Reason)
 		if len(s.IDs) == s.Count {
 			line += " (" + strings.Trim(fmt.Sprint(s.IDs), "[]") + ")"
+		} else if s.Reason == skippedInseparable {
+			line += " (" + strings.Trim(fmt.Sprint(s.IDs), "[]") + " and others)"
 		}
 		lines = append(lines, line)
 	}
@@ -163,7 +177,8 @@ func (d *Done) Notes() (lines []string) {
 }
 
 // Err returns nil if the command finished, and otherwise an error that wraps ErrNoQuorum and, if the outcome is
-// unknown, ErrOutcomeUnknown. It returns ErrNeedsUpgrade if the command finished, but had to skip messages for that reason.
+// unknown, ErrOutcomeUnknown. It returns ErrNeedsUpgrade or ErrInseparable if the command finished, but had to skip
+// messages for that reason.
 func (d *Done) Err() error {
 	switch {
 	case d.Unknown:
@@ -172,6 +187,8 @@ func (d *Done) Err() error {
 		return fmt.Errorf("%w (%s)", ErrNoQuorum, d.Error)
 	case len(d.NeedUpgrade) > 0:
 		return ErrNeedsUpgrade
+	case slices.ContainsFunc(d.Skipped, func(s Skip) bool { return s.Reason == skippedInseparable }):
+		return ErrInseparable
 	}
 	return nil
 }

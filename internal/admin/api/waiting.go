@@ -25,6 +25,8 @@ type Waiting struct {
 	Missing []string `json:"missing,omitempty"`
 	// Unlocated counts the recipients whose MX hosts are not known yet. The counts of MX hosts are then lower bounds.
 	Unlocated uint64 `json:"unlocated,omitempty"`
+	// Unrouted counts the recipients whose routing has failed. The counts of all next hops are then lower bounds.
+	Unrouted uint64 `json:"unrouted,omitempty"`
 }
 
 // HopBacklog is the mail that waits for one next hop. Mail that any of several upstreams may take counts for each.
@@ -95,7 +97,7 @@ func (w *Waiting) ForHop(key string) Amount {
 	}
 	h := w.Hop(key)
 	omitted := h.Key == "" && w.LeftOut > 0
-	return Amount{Messages: h.Messages, AtLeast: len(w.Missing) > 0 || omitted || (w.Unlocated > 0 && !h.Configured)}
+	return Amount{Messages: h.Messages, AtLeast: len(w.Missing) > 0 || omitted || w.Unrouted > 0 || (w.Unlocated > 0 && !h.Configured)}
 }
 
 // ForSuspension returns how much mail a suspension stops. w may be nil.
@@ -105,6 +107,10 @@ func (w *Waiting) ForSuspension(o SiteSuspension) Amount {
 	}
 	countedBefore := w.AsOf != nil && w.AsOf.Before(o.At.Time)
 	a := Amount{AtLeast: len(w.Missing) > 0 || countedBefore}
+	if o.Subject == "site" {
+		configured := slices.ContainsFunc(w.Hops, func(h HopBacklog) bool { return h.Configured && hopname.Matches(h.Key, o.Name) })
+		a.AtLeast = a.AtLeast || w.Unrouted > 0 || (w.Unlocated > 0 && !configured)
+	}
 	for _, s := range w.Suspensions {
 		if s.Subject == o.Subject && strings.EqualFold(s.Name, o.Name) {
 			a.Messages += s.Messages
