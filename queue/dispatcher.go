@@ -40,20 +40,15 @@ func (q *Queue) newLocator() Locator {
 // Waiting returns the mail that waits for each next hop and each suspension.
 func (q *Queue) Waiting(ctx context.Context) (Waiting, error) { return q.queries.Waiting(ctx) }
 
-// overduePageRows is the number of rows of the due index that longestOverdue reads at once, after the first.
-const overduePageRows = 1000
-
 // longestOverdue returns how long the most overdue message of a shard has been due, apart from planned waits.
 func (q *Queue) longestOverdue(l *Leader, r state.Reader, now time.Time) time.Duration {
 	d := q.dispatcher.Load()
-	rows := state.Due(r, state.DueRow{}, now, 1)
-	for len(rows) > 0 {
-		for _, row := range rows {
-			if overdue := now.Sub(row.Due); d == nil || !(*d).IsPlanned(l, row.ID, overdue) {
-				return overdue
-			}
-		}
-		rows = state.Due(r, rows[len(rows)-1], now, overduePageRows)
+	row, found := q.overdue.find(l.Shard(), dueIndex{
+		read:      func(after state.DueRow, limit int) []state.DueRow { return state.Due(r, after, now, limit) },
+		isPlanned: func(row state.DueRow) bool { return d != nil && (*d).IsPlanned(l, row.ID, now.Sub(row.Due)) },
+	})
+	if !found {
+		return 0
 	}
-	return 0
+	return now.Sub(row.Due)
 }

@@ -141,6 +141,7 @@ type Queue struct {
 	intake        *intake.Intake
 	queries       *query.Client
 	dispatcher    atomic.Pointer[Dispatcher]
+	overdue       overdueFinder
 
 	// These fields hold the cluster-wide services: the key-value store, the shared limits and deduplication.
 	notes   *notes.Store
