@@ -151,6 +151,20 @@ func TestInvalidConfigIsReported(t *testing.T) {
 	}
 }
 
+func TestCAImpliesVerification(t *testing.T) {
+	h := newHost(t)
+	for text, want := range map[string]string{"ca: x\n": "verify", "ca: x\ntls: try\n": "try", "drop: x\n": ""} {
+		h.configure(text)
+		c, err := readConfig()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.TLS != want {
+			t.Errorf("configuration %q: the TLS level is %q, want %q", text, c.TLS, want)
+		}
+	}
+}
+
 // Anyone who can change the configuration could make the caller write mail to any directory.
 func TestConfigWritableByOthersIsRejected(t *testing.T) {
 	testenv.Root(t, "gives files to another account")

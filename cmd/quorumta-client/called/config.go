@@ -84,6 +84,9 @@ func readConfig() (*config, error) {
 	if len(c.Nodes) == 0 {
 		c.Nodes = []string{submitSocket}
 	}
+	if c.TLS == "" && c.CA != "" {
+		c.TLS = "verify"
+	}
 	c.Drop = cmp.Or(c.Drop, value.DropDir)
 	c.Queue, c.Admin = cmp.Or(c.Queue, queueSocket), cmp.Or(c.Admin, adminSocket)
 	c.Domain = cmp.Or(c.Domain, mailHostname())
