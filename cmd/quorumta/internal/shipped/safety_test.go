@@ -12,16 +12,16 @@ func (c configuration) checkSafety(t *testing.T, r *relay) {
 	untrusted := client{source: untrustedAddress, server: r.device.server, domain: "else.example", tls: c.login}
 	r.checkClosed(t, untrusted, cmp.Or(c.inbound, hostname))
 	if c.strict {
-		r.checkStrict(t, r.device)
+		r.checkStrict(t, r.device, blindCopy.text)
 	} else {
 		r.checkSmuggling(t, r.device)
 	}
 	if c.forwarder != "" {
-		r.checkStrict(t, client{source: c.forwarder, server: r.device.server, domain: "else.example"})
+		r.checkStrict(t, client{source: c.forwarder, server: r.device.server, domain: "else.example"}, "")
 	}
 	if c.inbound != "" {
 		untrusted.domain = c.inbound
-		r.checkStrict(t, untrusted)
+		r.checkStrict(t, untrusted, "")
 	}
 	// Everyone may write to the postmaster, so untrusted clients can send content to every listener.
 	toPostmaster := quirk{recipients, "RCPT TO:<postmaster>"}
@@ -55,11 +55,14 @@ func (r *relay) checkClosed(t *testing.T, untrusted client, ownDomain string) {
 	}
 }
 
-// checkStrict checks that a client's valid mail is relayed unchanged, and its malformed mail is rejected.
-func (r *relay) checkStrict(t *testing.T, c client) {
+// checkStrict checks that a client's valid mail is relayed unchanged, except for the removed header, and that its
+// malformed mail is rejected.
+func (r *relay) checkStrict(t *testing.T, c client, removed string) {
 	s := r.newSession(blindCopy, quirk{identity, ""})
 	got := playAll(t, c, r.hop, []session{s})[0]
-	if _, content := s.script(c.domain); !strings.HasSuffix(strings.Join(got.mail, "\r\n"), content) {
+	_, content := s.script(c.domain)
+	want := strings.Replace(content, removed, "", 1)
+	if !strings.HasSuffix(strings.Join(got.mail, "\r\n"), want) {
 		t.Errorf("the mail of %s was not relayed unchanged: %q", c.source, got)
 	}
 	for _, q := range malformed {
