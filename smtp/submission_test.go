@@ -87,7 +87,7 @@ var written = []string{
 	"To: b@example.org\r\n",
 	"From: root (Cron Daemon)\r\nTo: root\r\n",
 	"From: Cron Daemon <root>\r\nTo: ann, \"Bob B.\" <bob>, c@example.org\r\nCc: team: dan, eve@example.org;\r\nReply-To: <ops>\r\nSender: www-data\r\n",
-	"From: \"night shift\"\r\nTo: undisclosed-recipients:;\r\n",
+	"From: <\"night shift\">\r\nTo: undisclosed-recipients:;\r\n",
 	"Date: Mon, 02 Mar 2026 08:00:00 +0100\r\nMessage-ID: <order-17@shop.example>\r\nFrom: Shop <shop@corp.example>\r\nTo: b@example.org\r\n",
 	"From: a@example.net\r\nTo: b@example.org\r\nDate: Mon, 02 Mar 2026 08:00:00 +0100\r\nMessage-ID: <1@example.net>\r\nResent-From: ann\r\nResent-To: bob\r\n",
 }

@@ -240,7 +240,7 @@ dkim: [{name: news, if: sender.local == "news", selector: '"s1"', key: '"%s/" + 
 	}, trouble{
 		name: "wrong smarthost address", cause: func() { o.mail(sender, "bob@typo.example") },
 		overview: []string{invalid + " (next hop for typo.example) is refusing connections", "Check that the host is running"},
-		command:  "site list", want: invalid,
+		command:  "site list", want: "failing: 127.0.0.1: dial tcp " + invalid,
 		repair: func() { o.reconfigure(invalid, plain.address); o.run("queue retry --all") },
 	}, trouble{
 		name: "host without TLS", cause: func() { o.mail(sender, "bob@secure.example") },
