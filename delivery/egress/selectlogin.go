@@ -104,7 +104,7 @@ func (s *Settings) matchLogin(f *policy.Facts, h hostpattern.Host, c *Choice) (*
 	return nil, "", nil
 }
 
-// withholds reports whether a login that names no hosts must not be sent, because whoever publishes MX records has chosen
+// withholds reports whether a login that names no hosts must not be sent, because the publisher of MX records has chosen
 // the hosts. A smarthost that a router names as "domain/mx" is the operator's choice.
 func (c *Choice) withholds(l Login) bool {
 	isComputedMX := func(h hostpattern.Host) bool { return h.Template != "" && strings.HasSuffix(h.Alias, "/mx") }
