@@ -66,6 +66,7 @@ type cli struct {
 	Submit  submitCmd  `cmd:"" help:"Compare with Postfix, with TLS and authentication for every session, and 200 rules with ten tables for every recipient."`
 
 	Checked checkedCmd `cmd:"" help:"Run the submit workload with SPF, DKIM, DMARC, a milter, signing and outbound TLS, compared with Postfix and its filters."`
+	Habits  habitsCmd  `cmd:"" help:"Compare with a default and a tuned Postfix for next hops that scan slowly, limit connections or messages, or greylist."`
 
 	// These commands measure the response time of queries and generate the data for them.
 	History historyCmd `cmd:"" help:"Generate the backup of a cluster that has relayed millions of messages."`

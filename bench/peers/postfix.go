@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
 
@@ -17,6 +18,30 @@ func newPostfix(r *sandbox, p subject.Place) (subject.Subject, error) {
 		return nil, err
 	}
 	return r.daemon("postfix", p.Dir, address, "postfix", "-c", filepath.Join(p.Dir, "etc"), "start-fg"), nil
+}
+
+// restoreDefaults is a script that removes the throughput tuning from the instance in $1, and applies the settings in
+// the other arguments.
+const restoreDefaults = `etc=$1/etc
+shift
+postconf -c "$etc" -X default_destination_concurrency_limit smtp_destination_concurrency_limit initial_destination_concurrency \
+	minimal_backoff_time maximal_backoff_time queue_run_delay in_flow_delay max_use default_process_limit
+for setting; do postconf -c "$etc" -e "$setting"; done`
+
+// InstallDefaultPostfix installs Postfix with its default concurrency and retry times, except for the given settings,
+// each NAME=VALUE.
+func InstallDefaultPostfix(ctx context.Context, dir string, settings ...string) (subject.Kind, error) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return subject.Kind{}, err
+	}
+	return installDebian(ctx, dir, "postfix", func(r *sandbox, p subject.Place) (subject.Subject, error) {
+		s, err := newPostfix(r, p)
+		if err != nil {
+			return nil, err
+		}
+		return s, r.runScript(restoreDefaults, append([]string{p.Dir}, settings...)...)
+	})
 }
 
 // preparePostfix writes the Postfix configuration and creates its directories.

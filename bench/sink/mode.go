@@ -2,6 +2,7 @@ package sink
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -53,6 +54,14 @@ type Mode struct {
 	Unknown string `json:"unknown,omitempty"`
 	// Delay precedes the reply to the final dot.
 	Delay Duration `json:"delay,omitempty"`
+	// RoundTrip precedes each group of replies, like the latency of a network.
+	RoundTrip Duration `json:"round_trip,omitempty"`
+	// MaxConnections, if not 0, is the number of open connections beyond which the greeting is 421.
+	MaxConnections int `json:"max_connections,omitempty"`
+	// Rate limits the messages. The final dot of any other gets 454.
+	Rate Rate `json:"rate,omitzero"`
+	// Greylist is how long each new pair of sender and recipient gets 450.
+	Greylist Duration `json:"greylist,omitempty"`
 	// DropEvery, if not 0, acknowledges every nth message without counting it. This deliberate loss tests the
 	// verdict.
 	DropEvery int64 `json:"drop_every,omitempty"`
@@ -87,7 +96,10 @@ func (m Mode) validate() error {
 	if m.Percent < 0 || m.Percent > 100 || m.DropEvery < 0 || m.Delay < 0 {
 		return fmt.Errorf("percent %d, drop_every %d, delay %s: out of range", m.Percent, m.DropEvery, time.Duration(m.Delay))
 	}
-	return nil
+	if m.RoundTrip < 0 || m.MaxConnections < 0 || m.Greylist < 0 {
+		return errors.New("round_trip, max_connections and greylist must not be negative")
+	}
+	return m.Rate.validate()
 }
 
 // triggers reports whether m's action is a and the random sample selects this message.

@@ -69,6 +69,9 @@ func (s *session) markClosed() {
 // serve runs the session until it ends.
 func (s *session) serve() {
 	defer s.markClosed()
+	if s.refuseExcessConnection() {
+		return
+	}
 	s.reply("220 sink.bench.example ESMTP")
 	for {
 		line, err := s.readLine()
@@ -96,8 +99,12 @@ func (s *session) reply(text string) {
 
 // flush sends the buffered replies, or returns errStalled in Silent mode.
 func (s *session) flush() error {
-	if s.sink.Mode().Action == Silent {
+	m := s.sink.Mode()
+	if m.Action == Silent {
 		return errStalled
+	}
+	if m.RoundTrip > 0 && s.w.Buffered() > 0 && !s.pause(time.Duration(m.RoundTrip)) {
+		return errQuit
 	}
 	return s.w.Flush()
 }
@@ -211,6 +218,9 @@ func (s *session) rcpt(rest []byte) {
 		s.reply("550 5.1.1 User unknown")
 	case len(s.to) >= maxRecipients:
 		s.reply("452 4.5.3 Too many recipients")
+	case s.isGreylisted(m, after[:end]):
+		s.sink.tally.update(func(t *Stats) { t.Deferred++ })
+		s.reply("450 4.2.0 Greylisted, try again later")
 	case m.appliesAt(AtRcpt, s.from) && m.triggers(Defer):
 		s.sink.tally.update(func(t *Stats) { t.Deferred++ })
 		s.reply("451 4.7.1 Deferred as asked")
@@ -313,6 +323,9 @@ func (s *session) finishMessage() error {
 	case m.hasError():
 		tally.update(func(t *Stats) { t.Deferred++ })
 		s.reply("451 4.3.0 Internal error")
+	case !s.sink.admission.allowMessage(m.Rate, time.Now()):
+		tally.update(func(t *Stats) { t.Deferred++ })
+		s.reply("454 4.7.0 Throttling failure: Maximum sending rate exceeded")
 	case m.appliesAt(AtDot, s.from) && m.triggers(Defer):
 		tally.update(func(t *Stats) { t.Deferred++ })
 		s.reply("451 4.7.1 Deferred as asked")

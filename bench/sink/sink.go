@@ -36,6 +36,8 @@ type Sink struct {
 	tally   *tally
 	drops   atomic.Int64 // messages, for Mode.DropEvery
 
+	admission admission
+
 	mu       sync.Mutex // guards all below
 	mode     Mode
 	listener net.Listener // nil while refusing
