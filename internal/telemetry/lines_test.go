@@ -114,14 +114,15 @@ func TestStalledDestinationDoesNotBlockLogging(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		log.Warn("the first line")
+		time.Sleep(lineDelay + stallTimeout)
 		start := time.Now()
 		const n = 30
 		for range n {
 			log.Warn(strings.Repeat("x", maxBufferedBytes/10))
-			synctest.Wait() // make the writer stall on the first line, not on a full buffer
 		}
 		lines.mu.Lock()
-		size := cap(lines.waiting) + cap(lines.spare)
+		size := cap(lines.waiting) + cap(lines.spare) + len(lines.full)*maxBufferedBytes
 		lines.mu.Unlock()
 		if elapsed := time.Since(start); elapsed != 0 || size > 3*maxBufferedBytes {
 			t.Errorf("logging took %v and %d bytes, want no time and a limited buffer", elapsed, size)
@@ -144,6 +145,37 @@ func TestStalledDestinationDoesNotBlockLogging(t *testing.T) {
 			t.Errorf("Dropped() = %d after recovery, want it unchanged", lines.Dropped())
 		}
 	})
+}
+
+// A burst that is many times the size of a buffer arrives complete and in order, although the writer falls behind. Even
+// before a stall is detected, memory is limited.
+func TestBurstIsNotDroppedWhileDestinationKeepsUp(t *testing.T) {
+	const lineBytes, perBuffer = 1024, maxBufferedBytes / 1024
+	for buffers, complete := range map[int]bool{10: true, 2 * maxFullBuffers: false} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &stalledWriter{let: make(chan struct{})}
+			lines := newLineWriter(s)
+			var want strings.Builder
+			start := time.Now()
+			for i := range buffers * perBuffer {
+				line := fmt.Sprintf("%*d\n", lineBytes-1, i)
+				want.WriteString(line)
+				lines.Put(slog.LevelInfo, []byte(line))
+			}
+			if elapsed := time.Since(start); elapsed != 0 {
+				t.Errorf("logging waited for %v", elapsed)
+			}
+			close(s.let)
+			lines.Flush()
+			got, lost := s.String(), int(lines.Dropped())
+			if complete && (got != want.String() || lost != 0) {
+				t.Errorf("%d of %d bytes were written and %d lines dropped, want all lines in order", len(got), want.Len(), lost)
+			}
+			if len(got) > (maxFullBuffers+2)*maxBufferedBytes || len(got)+lost*lineBytes != want.Len() {
+				t.Errorf("%d of %d bytes were written and %d lines dropped, want a limited backlog and the rest counted", len(got), want.Len(), lost)
+			}
+		})
+	}
 }
 
 // brokenPipe is a destination whose reader has exited.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"io"
 	"log/slog"
+	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,8 +17,12 @@ const (
 	// triggers a write at once. A busy node logs several lines per message.
 	lineDelay  = 10 * time.Millisecond
 	batchBytes = 32 << 10
-	// maxBufferedBytes limits the buffer for a slow or stalled destination. Further lines are dropped.
+	// maxBufferedBytes is the size of a buffer. If a destination takes longer than stallTimeout to accept that much, it is
+	// slow or stalled, and lines that do not fit are dropped. Otherwise the writer has merely been waiting for the CPU, as
+	// during a large mailing, and up to maxFullBuffers more can wait.
 	maxBufferedBytes = 1 << 20
+	stallTimeout     = 2 * time.Second
+	maxFullBuffers   = 32
 	// flushTimeout is how long Flush waits for a stalled destination.
 	flushTimeout = time.Second
 )
@@ -36,7 +42,12 @@ type lineWriter struct {
 	failing bool
 	escaped bytes.Buffer
 
-	mu      sync.Mutex
+	mu sync.Mutex
+	// full holds the buffers that precede waiting, oldest first.
+	full [][]byte
+	// writingSince is when the current write to the destination began, or zero.
+	writingSince time.Time
+
 	waiting []byte
 	spare   []byte // the previous buffer, kept for reuse
 	timer   *time.Timer
@@ -68,20 +79,34 @@ func (l *lineWriter) Put(level slog.Level, p []byte) {
 	l.enqueue(rank, p)
 }
 
-// enqueue buffers a line with its priority prefix, or drops it if the buffer is full.
+// enqueue buffers a line with its priority prefix, or drops it if the buffers are full.
 func (l *lineWriter) enqueue(rank string, p []byte) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.enqueueLocked(rank, p)
+	behind := len(l.full) > 0 && l.writingSince.IsZero()
+	l.mu.Unlock()
+	if behind {
+		runtime.Gosched() // the writer competes for the CPU with hundreds of callers
+	}
+}
+
+// enqueueLocked is enqueue for callers that hold l.mu.
+func (l *lineWriter) enqueueLocked(rank string, p []byte) {
 	if len(l.waiting)+len(p) > maxBufferedBytes {
-		l.dropped++
-		l.unreported++
-		return
+		stalled := !l.writingSince.IsZero() && time.Since(l.writingSince) >= stallTimeout
+		if stalled || len(l.full) >= maxFullBuffers || len(p) > maxBufferedBytes {
+			l.dropped++
+			l.unreported++
+			return
+		}
+		l.full = append(l.full, l.waiting)
+		l.waiting = make([]byte, 0, maxBufferedBytes)
 	}
 	if len(l.waiting) == 0 {
 		l.scheduleWriteLocked()
 	}
 	l.waiting = append(append(l.waiting, rank...), p...)
-	if len(l.waiting) >= batchBytes {
+	if len(l.waiting) >= batchBytes || len(l.full) > 0 {
 		l.startWriteLocked()
 	}
 }
@@ -115,18 +140,20 @@ func (l *lineWriter) writeLoop() {
 	escaped := &l.escaped
 	for {
 		l.mu.Lock()
-		text := l.waiting
+		text := l.takeLocked()
 		if len(text) == 0 {
 			close(l.idle)
 			l.idle = nil
 			l.mu.Unlock()
 			return
 		}
-		l.waiting, l.spare = l.spare[:0], nil
 		l.mu.Unlock()
 
 		escaped.Reset()
 		_, _ = mail.Terminal(escaped).Write(text) // lines may contain untrusted input
+		l.mu.Lock()
+		l.writingSince = time.Now()
+		l.mu.Unlock()
 		written, err := l.to.Write(escaped.Bytes())
 		if err != nil && l.onError != nil && !l.failing {
 			l.onError(err)
@@ -134,6 +161,7 @@ func (l *lineWriter) writeLoop() {
 		l.failing = err != nil
 
 		l.mu.Lock()
+		l.writingSince = time.Time{}
 		l.spare = text[:0]
 		lost := l.unreported
 		if err != nil { // the destination is gone or unavailable
@@ -151,6 +179,18 @@ func (l *lineWriter) writeLoop() {
 			l.onDropped(lost)
 		}
 	}
+}
+
+// takeLocked removes and returns the oldest buffer, which is empty if no line is waiting.
+func (l *lineWriter) takeLocked() []byte {
+	text := l.waiting
+	if len(l.full) > 0 {
+		text = l.full[0]
+		l.full = slices.Delete(l.full, 0, 1)
+	} else if len(text) > 0 {
+		l.waiting, l.spare = l.spare[:0], nil
+	}
+	return text
 }
 
 // Flush writes the buffered lines and waits up to flushTimeout for that to finish.

@@ -12,6 +12,9 @@ import (
 // history.
 const maxCached = 100_000
 
+// maxWeight is the most that one message counts toward maxCached. Otherwise each DSN of a large mailing would evict it.
+const maxWeight = maxCached / 10
+
 // messageState holds the details of a message that later log lines repeat.
 type messageState struct {
 	from mail.Address
@@ -28,6 +31,9 @@ type recipient struct {
 	replaces int
 	open     bool
 }
+
+// weight returns how much the message counts toward maxCached.
+func (m *messageState) weight() int { return min(len(m.to), maxWeight) }
 
 // recipientAt returns the address of recipient n and, if it results from an alias, the original address. An
 // invalid index yields "unknown".
@@ -119,16 +125,16 @@ type messageCache struct {
 	history func(mail.MessageID) []state.Record
 	all     map[mail.MessageID]*messageState
 	order   []mail.MessageID // in insertion order, including completed messages
-	size    int              // total number of recipients
+	size    int              // total weight
 }
 
 // stateAfter applies r to its message's state and returns that state, loading it from the history if
 // necessary.
 func (c *messageCache) stateAfter(r state.Record) *messageState {
 	if m := c.all[r.ID]; m != nil && m.term == r.Term {
-		before := len(m.to)
+		before := m.weight()
 		m.apply(r)
-		c.size += len(m.to) - before
+		c.size += m.weight() - before
 		return m
 	}
 	c.evict(r.ID)
@@ -159,7 +165,7 @@ func (c *messageCache) insert(id mail.MessageID, m *messageState) {
 	}
 	c.all[id] = m
 	c.order = append(c.order, id)
-	c.size += len(m.to)
+	c.size += m.weight()
 	for c.size > maxCached && len(c.order) > 1 {
 		c.evict(c.order[0])
 		c.order = c.order[1:]
@@ -178,7 +184,7 @@ func (c *messageCache) insert(id mail.MessageID, m *messageState) {
 // evict removes a message from the cache.
 func (c *messageCache) evict(id mail.MessageID) {
 	if m := c.all[id]; m != nil {
-		c.size -= len(m.to)
+		c.size -= m.weight()
 		delete(c.all, id)
 	}
 }
