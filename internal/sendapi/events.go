@@ -116,29 +116,14 @@ func (s *Server) waitToPoll(ctx context.Context) bool {
 // toEventList converts history records to API events.
 func toEventList(appEvents []queue.ApplicationEvent) []Event {
 	out := []Event{}
+	histories := map[mail.MessageID]*visibleHistory{}
 	for i := range appEvents {
-		out = append(out, toEvents(&appEvents[i])...)
+		id := appEvents[i].Event().ID
+		t := newAppEvent(&appEvents[i], histories[id])
+		histories[id] = t.visible
+		out = append(out, t.apiEvents()...)
 	}
 	return out
-}
-
-// toEvents converts a history record to API events, one for each recipient that it concerns.
-func toEvents(t *queue.ApplicationEvent) []Event {
-	visible, ok := withoutCopies(t)
-	if !ok {
-		return nil
-	}
-	id := fmt.Sprintf("%d.%d.%d.%d", t.Shard, t.Day, t.Index, t.N)
-	return recordEvents(id, visible.Event(), visible.History, admin.Recipients(visible.History))
-}
-
-// withoutCopies returns an event as its application sees it, or false if it concerns only blind copies.
-func withoutCopies(t *queue.ApplicationEvent) (visible queue.ApplicationEvent, ok bool) {
-	view := search.NewView(t.History, nil, true)
-	visible = *t
-	visible.History = view.History
-	visible.Record, ok = view.RecordIndex(t.Record)
-	return visible, ok
 }
 
 // recordEvents returns the API events for the record r. id is the base of their event IDs, or "" if the

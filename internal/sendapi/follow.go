@@ -21,6 +21,12 @@ const (
 	maxParallelLanes = 8
 	// maxPending is the number of unhandled events, excluding rejected ones, at which reading pauses.
 	maxPending = 1000
+	// pageSize is the number of events that a follower reads at once. Each read includes the whole histories of their
+	// messages. After one with more than pageSize records, it therefore reads maxPending events and, unless more are
+	// waiting, first pauses for readPauseFactor times the duration of the last read, up to maxReadPause.
+	pageSize        = 100
+	readPauseFactor = 19
+	maxReadPause    = 10 * time.Second
 	// A failed event is retried with exponential backoff from minBackoff to maxBackoff.
 	minBackoff = time.Second
 	maxBackoff = 5 * time.Minute
@@ -42,13 +48,17 @@ type follower struct {
 	application, name string
 	since             time.Time
 	// handle processes an event and returns the endpoint's response, if any.
-	handle func(context.Context, *queue.ApplicationEvent) (response string, err error)
+	handle func(context.Context, appEvent) (response string, err error)
 	// readEvents is Queue.ApplicationEvents.
 	readEvents func(ctx context.Context, application string, after map[uint16]queue.ApplicationCursor, since time.Time, limit int) ([]queue.ApplicationEvent, error)
 	// show is Queue.Show.
 	show func(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error)
 	// readErr is the error of the last read, or nil.
 	readErr error
+	// longHistory is set if the last events that were read include one of a long history. readPause is the pause that
+	// the last read calls for.
+	longHistory bool
+	readPause   time.Duration
 
 	at positions
 	// lanes holds the pending events by message. lanesSeen counts all lanes ever created.
@@ -90,6 +100,8 @@ func (f *follower) run(ctx context.Context) {
 		}
 		if !hasEvents {
 			ctxtime.Sleep(ctx, idle)
+		} else if f.readPause > 0 {
+			ctxtime.Sleep(ctx, f.readPause)
 		}
 	}
 }
@@ -122,7 +134,7 @@ func (f *follower) read(ctx context.Context) bool {
 	if since.After(f.s.now().Add(time.Minute)) { // set by a clock that was ahead; the cursor marks the start
 		since = time.Time{}
 	}
-	events, err := f.readEvents(ctx, f.application, f.at, since, 100)
+	events, err := f.readPage(ctx, since)
 	if errors.Is(err, queue.ErrCursorExpired) {
 		f.s.o.Log.WarnContext(ctx, "skipping webhook events: they expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
 		return true
@@ -143,6 +155,24 @@ func (f *follower) read(ctx context.Context) bool {
 		f.lanes[id].events = append(f.lanes[id].events, t)
 	}
 	return len(events) > 0
+}
+
+// readPage returns the next events, and adapts the following read to the length of their histories.
+func (f *follower) readPage(ctx context.Context, since time.Time) ([]queue.ApplicationEvent, error) {
+	limit := pageSize
+	if f.longHistory {
+		limit = maxPending
+	}
+	start := time.Now()
+	events, err := f.readEvents(ctx, f.application, f.at, since, limit)
+	f.readPause = 0
+	if len(events) > 0 {
+		f.longHistory = slices.ContainsFunc(events, func(t queue.ApplicationEvent) bool { return len(t.History) > pageSize })
+	}
+	if f.longHistory && len(events) < limit {
+		f.readPause = min(readPauseFactor*time.Since(start), maxReadPause)
+	}
+	return events, err
 }
 
 // logReadState logs when reading events starts to fail, and when it recovers.
@@ -224,7 +254,7 @@ func (s *Server) followers() map[string]*followerSpec {
 	}
 	if s.o.Suppress > 0 {
 		for _, application := range applications {
-			handle := func(ctx context.Context, t *queue.ApplicationEvent) (string, error) {
+			handle := func(ctx context.Context, t appEvent) (string, error) {
 				return s.autoSuppress(ctx, application, t)
 			}
 			all[application] = &followerSpec{&follower{s: s, application: application, handle: handle, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ""}
@@ -247,11 +277,11 @@ func activeWebhooks(applications []string, hooks []queue.Note) (active []queue.N
 
 // autoSuppress adds the recipients of an event that shows an unknown mailbox or a complaint to the
 // application's suppressions. Its results are those of follower.handle.
-func (s *Server) autoSuppress(ctx context.Context, application string, t *queue.ApplicationEvent) (string, error) {
+func (s *Server) autoSuppress(ctx context.Context, application string, t appEvent) (string, error) {
 	if !suppresses(s.o.ProviderProfiles(), t.Event().Event) {
 		return "", nil
 	}
-	for _, e := range toEvents(t) {
+	for _, e := range t.apiEvents() {
 		a, err := mail.ParseAddress(e.Recipient)
 		if err != nil || a.IsNull() || isAboutSender(t.History[0].Event, t.Event().Event, a) {
 			continue

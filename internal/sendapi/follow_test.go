@@ -138,7 +138,7 @@ func TestShortLivedFollowersDoNotRepeatEvents(t *testing.T) {
 		for range turns {
 			send(t, q, "shop")
 			f := &follower{s: s, application: "shop", name: "orders", readEvents: q.ApplicationEvents, show: q.Show}
-			f.handle = func(context.Context, *queue.ApplicationEvent) (string, error) {
+			f.handle = func(context.Context, appEvent) (string, error) {
 				posted++
 				return "200 OK", nil
 			}

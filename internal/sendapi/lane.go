@@ -27,6 +27,8 @@ type lane struct {
 	// events carry their History until the first of them is rejected.
 	events  []queue.ApplicationEvent
 	refused bool
+	// visible belongs to the History of the event that was handled last, or is nil.
+	visible *visibleHistory
 	// from is the position to resume from if the lane is lost. number is its sequence number.
 	from    positions
 	number  uint64
@@ -114,7 +116,9 @@ func (f *follower) processLane(ctx context.Context, l *lane, full bool) (respons
 			return response
 		}
 		if err == nil {
-			lastResponse, err = f.handle(ctx, t)
+			e := newAppEvent(t, l.visible)
+			l.visible = e.visible
+			lastResponse, err = f.handle(ctx, e)
 		}
 		response = cmp.Or(lastResponse, response)
 		if err == nil {
@@ -157,6 +161,7 @@ func (l *lane) removeFirst() {
 
 // dropHistory frees the histories of the lane's events. reloadHistory restores them.
 func (l *lane) dropHistory() {
+	l.visible = nil
 	for i := range l.events {
 		l.events[i].History = nil
 	}

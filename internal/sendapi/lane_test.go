@@ -62,7 +62,7 @@ func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
 		f := &follower{
 			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: func() time.Duration { return 24 * time.Hour }}}, application: "shop", name: "orders",
 			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,
-			handle: func(_ context.Context, e *queue.ApplicationEvent) (string, error) {
+			handle: func(_ context.Context, e appEvent) (string, error) {
 				time.Sleep(10 * time.Millisecond)
 				mu.Lock()
 				defer mu.Unlock()
@@ -112,7 +112,7 @@ func TestReadingPausesWhileEndpointIsDown(t *testing.T) {
 		f := &follower{
 			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: func() time.Duration { return 24 * time.Hour }}}, application: "shop",
 			at: positions{}, lanes: map[mail.MessageID]*lane{}, readEvents: s.events, show: s.show,
-			handle: func(context.Context, *queue.ApplicationEvent) (string, error) {
+			handle: func(context.Context, appEvent) (string, error) {
 				return "", errors.New("connection refused")
 			},
 		}

@@ -27,8 +27,6 @@ import (
 
 	"quorumta/internal/system/httproots"
 	"quorumta/mail"
-	"quorumta/queue"
-	"quorumta/queue/event"
 )
 
 // WebhookOptions configures which endpoints webhooks may reach.
@@ -97,9 +95,9 @@ type webhookSender struct {
 
 // postRecord posts the events of a record that the webhook subscribes to, skipping repeated deferrals. It
 // implements follower.handle.
-func (w *webhookSender) postRecord(ctx context.Context, t *queue.ApplicationEvent) (response string, err error) {
-	for k, e := range toEvents(t) {
-		if !slices.Contains(w.Events, e.Event.Event) || isRepeatedDeferral(t, k) {
+func (w *webhookSender) postRecord(ctx context.Context, t appEvent) (response string, err error) {
+	for k, e := range t.apiEvents() {
+		if !slices.Contains(w.Events, e.Event.Event) || t.isRepeatedDeferral(k) {
 			continue
 		}
 		if response, err = w.send(ctx, &e); err != nil {
@@ -107,25 +105,6 @@ func (w *webhookSender) postRecord(ctx context.Context, t *queue.ApplicationEven
 		}
 	}
 	return response, nil
-}
-
-// isRepeatedDeferral reports whether an event is a deferral whose k-th recipient got the same reply in its previous
-// deferral.
-func isRepeatedDeferral(stored *queue.ApplicationEvent, k int) bool {
-	if stored.Event().Event.Kind() != event.KindDeferred {
-		return false
-	}
-	t, _ := withoutCopies(stored) // it has a k-th recipient, so it is visible
-	now, ok := t.Event().Event.(*event.Deferred)
-	if !ok || k >= len(now.Recipients) {
-		return false
-	}
-	for _, r := range slices.Backward(t.History[:t.Record]) {
-		if d, ok := r.Event.(*event.Deferred); ok && slices.Contains(d.Recipients, now.Recipients[k]) {
-			return d.Attempt.Reply == now.Attempt.Reply && d.Error == now.Error
-		}
-	}
-	return false
 }
 
 // send posts one signed event and returns the response status. Any 2xx status is success.

@@ -75,7 +75,7 @@ func TestRepeatedDeferralIsPostedOnce(t *testing.T) {
 		record, k int
 		before    bool
 	}{{0, 0, false}, {0, 1, false}, {1, 0, true}, {2, 0, false}, {3, 0, false}, {3, 1, true}} {
-		if got := isRepeatedDeferral(&queue.ApplicationEvent{History: h, Record: x.record}, x.k); got != x.before {
+		if got := newAppEvent(&queue.ApplicationEvent{History: h, Record: x.record}, nil).isRepeatedDeferral(x.k); got != x.before {
 			t.Errorf("isRepeatedDeferral(record %d, recipient %d) = %t, want %t", x.record, x.k, got, x.before)
 		}
 	}

@@ -78,7 +78,9 @@ func (qc *Client) serveAppEvents(ctx context.Context, req appEventsRequest) (app
 		return t, err
 	}
 	limit := min(max(req.Limit, 1), maxListed)
+	// The longest history does not count toward the size: a page for each event of a mailing would repeat its history.
 	size := 0
+	longest := 0
 	err := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
 		t.Since = state.FirstApplicationEventDay(r)
 		t.Forgotten = state.IsCursorExpired(r, req.After)
@@ -86,10 +88,13 @@ func (qc *Client) serveAppEvents(ctx context.Context, req appEventsRequest) (app
 			if _, known := t.Histories[id]; !known {
 				records, _ := state.History(r, id)
 				rows := make([][]byte, len(records))
+				length := 0
 				for i, rec := range records {
 					rows[i] = encodeRecord(rec)
-					size += len(rows[i])
+					length += len(rows[i])
 				}
+				size += min(length, longest)
+				longest = max(length, longest)
 				t.Histories[id] = rows
 			}
 			t.Events = append(t.Events, eventRef{at, id, n})

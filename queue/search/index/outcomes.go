@@ -125,6 +125,7 @@ func (l *ledger) internDomain(domain string) string {
 // recipients are not cached.
 func (l *ledger) cacheDomains(r *state.Record) bool {
 	domains, known := l.domains[toPlainID(r.ID)]
+	before := len(domains)
 	switch e := r.Event.(type) {
 	case *event.Accepted:
 		if known {
@@ -147,7 +148,7 @@ func (l *ledger) cacheDomains(r *state.Record) bool {
 	if known { // the earlier recipients are missing
 		return false
 	}
-	l.known += len(domains)
+	l.known += len(domains) - before
 	if l.domains == nil || len(l.domains) >= maxCachedMessages || l.known > maxCachedRecipients {
 		l.domains = map[plainID][]string{}
 		l.known = len(domains)
