@@ -13,7 +13,9 @@ import (
 // Command implements "bench large".
 type Command struct {
 	Binary   string        `help:"The quorumta binary (build it with go build -o quorumta ./cmd/quorumta)." required:"" type:"existingfile"`
-	Lists    []int         `help:"Sizes of the mailing lists; one message is sent to each list." default:"30000,100000"`
+	Lists    []int         `help:"Sizes of the mailing lists; each gets one message, and another with 10% deferred and 10% rejected." default:"30000,100000"`
+	Postfix  int           `help:"Number of recipients of a message with such failures whose CPU time is compared with that of Postfix, which requires root; 0 skips this case."`
+	Rooms    string        `help:"Directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
 	Messages int           `help:"Number of large messages sent concurrently; 0 skips this case." default:"20"`
 	Size     int           `help:"Size of each large message in bytes." default:"49000000"`
 	Domains  int           `help:"Number of domains that recover from an outage, with one message each; 0 skips this case." default:"10000"`
@@ -37,6 +39,13 @@ func (c *Command) Run(ctx context.Context) error {
 	}
 	if err := r.Print(os.Stdout); err != nil {
 		return err
+	}
+	if c.Postfix > 0 {
+		comparison, err := c.compareWithPostfix(ctx)
+		if err != nil {
+			return err
+		}
+		fmt.Println(comparison)
 	}
 	if !r.OK() {
 		return errors.New("a case exceeded its time or memory limit, or delayed other mail")
@@ -65,7 +74,7 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 func (c *Command) scenarios() []scenario {
 	var all []scenario
 	for _, members := range c.Lists {
-		all = append(all, listScenario(members))
+		all = append(all, listScenario(members, false), listScenario(members, true))
 	}
 	if c.Messages > 0 {
 		all = append(all, largeMessagesScenario(c.Messages, c.Size))

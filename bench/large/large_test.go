@@ -21,8 +21,8 @@ func TestSmallScenariosComplete(t *testing.T) {
 	if err := r.Print(&text); err != nil {
 		t.Fatal(err)
 	}
-	if len(r) != 4 || strings.Count(text.String(), "\n") != 7 {
-		t.Errorf("got %d rows, want 4 rows printed as 7 lines", len(r))
+	if len(r) != 5 || strings.Count(text.String(), "\n") != 8 {
+		t.Errorf("got %d rows, want 5 rows printed as 8 lines", len(r))
 	}
 	for _, row := range r {
 		// Check completion only, since timing is unreliable on a busy machine.

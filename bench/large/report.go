@@ -15,6 +15,8 @@ type Row struct {
 	// Took is the scenario's duration, and May its limit, or 0 for none.
 	Took time.Duration `json:"took_ns"`
 	May  time.Duration `json:"may_take_ns,omitempty"`
+	// CPU is the node's CPU time, including that for the background messages.
+	CPU time.Duration `json:"cpu_ns"`
 	// Memory is the node's peak memory, in bytes.
 	Memory int64 `json:"memory"`
 	// Beside summarizes the background messages.
@@ -61,14 +63,14 @@ func (r Report) OK() bool {
 // Print writes a table, followed by the errors.
 func (r Report) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "CASE\tSIZE\tTIME\tTIME LIMIT\tMEMORY\tBACKGROUND MESSAGES\tREFUSED\tSLOWEST\tGOOD")
+	fmt.Fprintln(t, "CASE\tSIZE\tTIME\tTIME LIMIT\tCPU\tMEMORY\tBACKGROUND MESSAGES\tREFUSED\tSLOWEST\tGOOD")
 	for _, row := range r {
 		limit := "-"
 		if row.May > 0 {
 			limit = fmt.Sprintf("%.1f s", row.May.Seconds())
 		}
-		fmt.Fprintf(t, "%s\t%d\t%.1f s\t%s\t%d MB\t%d\t%d\t%.2f s\t%v\n", row.Name, row.Size, row.Took.Seconds(), limit,
-			row.Memory/megabyte, row.Beside.Sent, row.Beside.Refused, row.Beside.Slowest.Seconds(), row.OK())
+		fmt.Fprintf(t, "%s\t%d\t%.1f s\t%s\t%.2f s\t%d MB\t%d\t%d\t%.2f s\t%v\n", row.Name, row.Size, row.Took.Seconds(), limit,
+			row.CPU.Seconds(), row.Memory/megabyte, row.Beside.Sent, row.Beside.Refused, row.Beside.Slowest.Seconds(), row.OK())
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -80,4 +82,16 @@ func (r Report) Print(w io.Writer) error {
 	}
 	_, err := fmt.Fprintf(w, "\ngood: within the time limit, at most %d MB, and no background message refused or delayed by more than %v\n", maxMemory/megabyte, maxDelay)
 	return err
+}
+
+// Comparison is the CPU time of three nodes and of Postfix for one message with failures.
+type Comparison struct {
+	Recipients       int
+	Cluster, Postfix time.Duration
+}
+
+// String returns both times and their ratio.
+func (c *Comparison) String() string {
+	return fmt.Sprintf("CPU time for %d recipients, 10%% deferred and 10%% rejected: three nodes %.2f s, Postfix %.2f s, ratio %.2f",
+		c.Recipients, c.Cluster.Seconds(), c.Postfix.Seconds(), c.Cluster.Seconds()/c.Postfix.Seconds())
 }

@@ -99,11 +99,15 @@ func (tb *testbed) measure(ctx context.Context, w scenario, wait time.Duration, 
 	if err != nil {
 		return err
 	}
+	node := tb.Cluster.Nodes[0]
+	before, beforeErr := node.CPU()
 	row.Took, err = w.run(working, tb)
+	after, afterErr := node.CPU()
+	row.CPU = after - before
 	var late, memErr error
 	row.Beside, late = background.finish(ctx)
-	_, row.Memory, memErr = tb.Cluster.Nodes[0].Memory()
-	return errors.Join(err, late, memErr)
+	_, row.Memory, memErr = node.Memory()
+	return errors.Join(err, late, memErr, beforeErr, afterErr)
 }
 
 // waitDelivered waits until the next hops have seen the given number of recipients, and fails on duplicates.
@@ -134,31 +138,6 @@ func (tb *testbed) send(ctx context.Context, o load.Options) error {
 		err = fmt.Errorf("%d of %d messages were acknowledged: %v", r.Acknowledged, o.Count, r.Refusals[:min(3, len(r.Refusals))])
 	}
 	return err
-}
-
-// listScenario sends one message to a mailing list. Its time limit is one minute per 100,000 members, and at
-// least a second.
-func listScenario(members int) scenario {
-	return scenario{
-		name: "members of a list", size: members, timeLimit: max(time.Second, time.Duration(members)*time.Minute/100_000),
-		prepare: func(b *testbed, config []byte) ([]byte, error) {
-			file := filepath.Join(b.dir, "members")
-			var text []byte
-			for i := range members {
-				text = fmt.Appendf(text, "m%d@members.example\n", i)
-			}
-			router := fmt.Sprintf(`{name: list, if: rcpt.domain == "list.example", redirect: {data: '":include:%s"'}}`, file)
-			return subject.FirstRouter(config, router), os.WriteFile(file, text, 0o644)
-		},
-		run: func(ctx context.Context, b *testbed) (time.Duration, error) {
-			start := time.Now()
-			if err := b.send(ctx, load.Options{Sessions: 1, Count: 1, Size: 5000, Domains: []string{"list.example"}}); err != nil {
-				return 0, err
-			}
-			err := b.waitDelivered(ctx, members, b.Sink)
-			return time.Since(start), err
-		},
-	}
 }
 
 // largeMessagesScenario sends count messages of the given size concurrently.

@@ -52,6 +52,9 @@ type Mode struct {
 	ErrorPercent int `json:"error_percent,omitempty"`
 	// Unknown, unless empty, is a recipient that does not exist.
 	Unknown string `json:"unknown,omitempty"`
+	// UnknownSuffix and BusySuffix, unless empty, end the local parts of recipients that are rejected and deferred.
+	UnknownSuffix string `json:"unknown_suffix,omitempty"`
+	BusySuffix    string `json:"busy_suffix,omitempty"`
 	// Delay precedes the reply to the final dot.
 	Delay Duration `json:"delay,omitempty"`
 	// RoundTrip precedes each group of replies, like the latency of a network.
@@ -105,6 +108,11 @@ func (m Mode) validate() error {
 // triggers reports whether m's action is a and the random sample selects this message.
 func (m Mode) triggers(a Action) bool {
 	return m.Action == a && (m.Percent == 0 || rand.IntN(100) < m.Percent)
+}
+
+// hasLocalSuffix reports whether the local part of an address ends with a suffix that is not empty.
+func hasLocalSuffix(address []byte, suffix string) bool {
+	return suffix != "" && bytes.Contains(address, []byte(suffix+"@"))
 }
 
 // hasError reports whether ErrorPercent selects this message.

@@ -213,7 +213,10 @@ func (s *session) rcpt(rest []byte) {
 		s.reply("501 5.1.3 Bad address")
 	case m.Deny != "" && strings.HasPrefix(s.helo, m.Deny+"."):
 		s.reply("554 5.7.1 Relay access denied")
-	case string(after[:end]) == m.Unknown:
+	case hasLocalSuffix(after[:end], m.BusySuffix):
+		s.sink.tally.update(func(t *Stats) { t.Deferred++ })
+		s.reply("450 4.2.1 Mailbox busy")
+	case string(after[:end]) == m.Unknown, hasLocalSuffix(after[:end], m.UnknownSuffix):
 		s.sink.tally.update(func(t *Stats) { t.Rejected++ })
 		s.reply("550 5.1.1 User unknown")
 	case len(s.to) >= maxRecipients:

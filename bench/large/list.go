@@ -1,0 +1,84 @@
+package large
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"quorumta/bench/load"
+	"quorumta/bench/proc"
+	"quorumta/bench/sink"
+	"quorumta/bench/subject"
+	"quorumta/bench/trial"
+)
+
+// withFailures makes a next hop defer 10% and reject 10% of consecutively numbered recipients.
+var withFailures = sink.Mode{BusySuffix: "3", UnknownSuffix: "7"}
+
+// listScenario sends one message to a mailing list, whose next hop may fail some members. Its time limit is one minute per
+// 100,000 members, and at least a second.
+func listScenario(members int, failures bool) scenario {
+	name := "members of a list"
+	if failures {
+		name = "members, 10% deferred and 10% rejected"
+	}
+	return scenario{
+		name: name, size: members, timeLimit: max(time.Second, time.Duration(members)*time.Minute/100_000),
+		prepare: func(b *testbed, config []byte) ([]byte, error) {
+			file := filepath.Join(b.dir, "members")
+			var text []byte
+			for i := range members {
+				text = fmt.Appendf(text, "m%d@members.example\n", i)
+			}
+			router := fmt.Sprintf(`{name: list, if: rcpt.domain == "list.example", redirect: {data: '":include:%s"'}}`, file)
+			return subject.FirstRouter(config, router), os.WriteFile(file, text, 0o644)
+		},
+		run: func(ctx context.Context, b *testbed) (time.Duration, error) {
+			if failures {
+				if err := b.Sink.SetMode(withFailures); err != nil {
+					return 0, err
+				}
+			}
+			start := time.Now()
+			if err := b.send(ctx, load.Options{Sessions: 1, Count: 1, Size: 5000, Domains: []string{"list.example"}}); err != nil {
+				return 0, err
+			}
+			if !failures {
+				err := b.waitDelivered(ctx, members, b.Sink)
+				return time.Since(start), err
+			}
+			if err := waitTried(ctx, b.Sink, members); err != nil {
+				return time.Since(start), err
+			}
+			took := time.Since(start)
+			return took, waitReported(ctx, b.Cluster)
+		},
+	}
+}
+
+// waitTried waits until a hop with failures has replied for all recipients and has received a DSN. It fails on duplicates.
+func waitTried(ctx context.Context, hop *sink.Sink, recipients int) error {
+	var s sink.Stats
+	err := trial.Wait(ctx, "the mailing and a DSN", 20*time.Millisecond, func() (bool, error) {
+		s = hop.Stats()
+		return s.Recipients+s.Deferred+s.Rejected >= int64(recipients) && s.Foreign > 0, nil
+	})
+	if err != nil {
+		return fmt.Errorf("%d delivered, %d deferred and %d rejected of %d recipients: %w", s.Recipients, s.Deferred, s.Rejected, recipients, err)
+	}
+	if s.Copies > s.Recipients {
+		return fmt.Errorf("%d recipients received duplicates", s.Copies-s.Recipients)
+	}
+	return nil
+}
+
+// waitReported waits until all DSNs have been sent, which leaves only the mailing in the queue.
+func waitReported(ctx context.Context, c *proc.Cluster) error {
+	return trial.Wait(ctx, "the remaining DSNs", proc.QueryEvery, func() (bool, error) {
+		var count proc.Count
+		err := c.Query(ctx, &count, "queue", "count")
+		return err == nil && count.Total <= 1 && len(count.Stale) == 0, nil
+	})
+}
