@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -49,19 +50,16 @@ func (d *Deliverer) logBreaker(s *site.Site) {
 
 // pollBreaker does the work that a destination's breaker asks for.
 func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
-	var q *queue.Leader
-	var m *state.Message
 	work := s.Breaker().Poll(func(k breaker.Key) (breaker.State, mail.Reply) {
-		if m == nil || m.Accepted.ID != k.ID {
-			q, m = d.findMessage(k.ID)
-			if q == nil {
-				m = d.findDelegated(k.ID)
-			}
-		}
-		if m == nil || m.Held || int(k.N) >= len(m.Recipients) || !m.Recipients[k.N].Phase.IsQueued() || !s.UsesBreaker() {
+		q := d.leaderOf(k.ID)
+		replica := cmp.Or(q, d.helpedReplica(k.ID))
+		if replica == nil || !s.UsesBreaker() {
 			return breaker.Gone, mail.Reply{}
 		}
-		r := &m.Recipients[k.N]
+		r, ok := replica.Progress(k.ID, k.N)
+		if !ok || r.MessageHeld || !r.Phase.IsQueued() {
+			return breaker.Gone, mail.Reply{}
+		}
 		if q != nil && r.Tries > 1 && q.Now().Sub(r.LastFailed).Abs() < 2*breakerPollInterval {
 			return breaker.Busy, r.Reply // the record of another upstream may have just retried it
 		}
@@ -115,7 +113,11 @@ func (d *Deliverer) retryNow(ctx context.Context, byMessage map[mail.MessageID][
 	var group errgroup.Group
 	group.SetLimit(flushConcurrency)
 	for id, recipients := range byMessage {
-		if q, m := d.findMessage(id); m != nil && ctx.Err() == nil {
+		q := d.leaderOf(id)
+		if q == nil || ctx.Err() != nil {
+			continue
+		}
+		if _, queued := q.Phase(id, 0); queued {
 			slices.Sort(recipients)
 			group.Go(func() error { return d.makeDue(ctx, q, id, slices.Compact(recipients)) })
 		}
@@ -135,7 +137,7 @@ func (d *Deliverer) adoptRefused(ctx context.Context, q *queue.Leader) {
 // adoptDelegated schedules adoptMessage for a message that a helper has deferred.
 func (d *Deliverer) adoptDelegated(deferred *state.Message) {
 	id := deferred.Accepted.ID
-	d.Schedule("adoption of "+string(id), 0, func(ctx context.Context) time.Duration {
+	d.Schedule("adoption of "+string(id), loadingPause(deferred), func(ctx context.Context) time.Duration {
 		if q, m := d.findMessage(id); m != nil {
 			d.adoptMessage(ctx, q, m, map[string]bool{}, true)
 		}

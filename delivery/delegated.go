@@ -158,14 +158,19 @@ func (p *preparation) reportExpansions(list []sorting.RoutedRecipient) {
 
 // findDelegated returns a queued message of a shard whose leader this node has recently helped, or nil.
 func (d *Deliverer) findDelegated(id mail.MessageID) *state.Message {
-	at, helped := d.helpedShards.Load(id.Shard())
-	if !helped || d.o.Now().Sub(at.(time.Time)) > helpedTTL {
-		return nil
-	}
-	replica := d.o.Queue.Follower(id.Shard(), 0)
+	replica := d.helpedReplica(id)
 	if replica == nil {
 		return nil
 	}
 	m, _ := replica.Message(id)
 	return m
+}
+
+// helpedReplica returns this node's replica of the message's shard if it has recently helped the leader, or else nil.
+func (d *Deliverer) helpedReplica(id mail.MessageID) *queue.Leader {
+	at, helped := d.helpedShards.Load(id.Shard())
+	if !helped || d.o.Now().Sub(at.(time.Time)) > helpedTTL {
+		return nil
+	}
+	return d.o.Queue.Follower(id.Shard(), 0)
 }

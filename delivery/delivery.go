@@ -219,6 +219,8 @@ type Deliverer struct {
 	fallbackRuns *semaphore.Weighted
 	// tracedWaits holds the suspensions and missing keys that traced messages are waiting for.
 	tracedWaits waitreason.Pending
+	// merging holds the mergeKey of each merge of DSNs that is in progress.
+	merging sync.Map
 	// refilling is set while a refill is running.
 	refilling atomic.Bool
 	// These caches serve the status and the metrics.

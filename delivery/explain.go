@@ -100,13 +100,22 @@ func (d *Deliverer) Hops() verify.HopsOptions {
 // findMessage returns the active leader of the message's shard and the queued message. Both are nil if this
 // node does not deliver for the shard, and the message is nil if it is not queued.
 func (d *Deliverer) findMessage(id mail.MessageID) (*queue.Leader, *state.Message) {
+	q := d.leaderOf(id)
+	if q == nil {
+		return nil, nil
+	}
+	m, _ := q.Message(id)
+	return q, m
+}
+
+// leaderOf returns the active leader of the message's shard, or nil if this node does not deliver for the shard.
+func (d *Deliverer) leaderOf(id mail.MessageID) *queue.Leader {
 	for _, q := range d.leaders.all() {
 		if q.Shard() == id.Shard() {
-			m, _ := q.Message(id)
-			return q, m
+			return q
 		}
 	}
-	return nil, nil
+	return nil
 }
 
 // lookupSuspension returns the suspension or routing override stored under key.

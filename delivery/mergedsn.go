@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"iter"
 	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"quorumta/delivery/thaw"
 	"quorumta/delivery/window"
@@ -22,11 +25,27 @@ import (
 // state needed for this is in the queue, whichever node committed it: DSNs of the same period share a due
 // time, which is derived from the acceptance time of the original message.
 const (
-	// mergeDelay is the interval between checks for recipients that are still being tried.
-	mergeDelay = 250 * time.Millisecond
-	// maxMergedDSNs is the maximum number of other DSNs merged into one.
-	maxMergedDSNs = 250
+	// A waiting DSN is checked again after 1/mergeBackoff of its age, but at least after mergeDelay and at most after
+	// worker.ReportWait. A mailing has thousands.
+	mergeDelay   = 250 * time.Millisecond
+	mergeBackoff = 4
+	// maxMergedDSNs is the maximum number of other DSNs merged into one, and maxSiblingRows that of the rows that are
+	// searched for them in each period, siblingPage at a time.
+	maxMergedDSNs  = 250
+	maxSiblingRows = 4 * maxMergedDSNs
+	siblingPage    = 16
 )
+
+// mergeKey identifies the DSNs that can be merged.
+type mergeKey struct {
+	cause mail.MessageID
+	to    mail.Address
+}
+
+// mergeKeyOf returns the key of a DSN.
+func mergeKeyOf(m *state.Message) mergeKey {
+	return mergeKey{m.Accepted.Cause, m.Accepted.Envelope.Recipients[0].Address}
+}
 
 // gatherDSNs parks a mergeable DSN until its siblings are ready, or merges them. It reports whether m should
 // be sent now, unchanged.
@@ -34,16 +53,40 @@ func (d *Deliverer) gatherDSNs(ctx context.Context, key window.Key, q *queue.Lea
 	if !isMergeableDSN(m) {
 		return true
 	}
-	first, others := d.siblingDSNs(q, key, m)
-	busy := q.Now().Sub(m.At) < worker.ReportWait && isBeingTried(q, m.Accepted.Cause)
-	switch {
-	case !first || busy:
+	age := q.Now().Sub(m.At)
+	delay := min(max(mergeDelay, age/mergeBackoff), worker.ReportWait)
+	if age < worker.ReportWait && q.IsBeingTried(m.Accepted.Cause) {
+		d.window.Park(key, nil, d.o.Now().Add(min(delay, worker.ReportWait-age)))
+		return false
+	}
+	others, first := d.youngerSiblings(q, key, m)
+	if !first {
+		d.window.Park(key, nil, d.o.Now().Add(delay))
+		return false
+	}
+	// Until a merge has removed all of its DSNs, the oldest remaining one would merge them again.
+	if _, busy := d.merging.LoadOrStore(mergeKeyOf(m), true); busy {
 		d.window.Park(key, nil, d.o.Now().Add(mergeDelay))
 		return false
-	case len(others) == 0:
+	}
+	defer d.merging.Delete(mergeKeyOf(m))
+	isGone := func(r *state.Message) bool {
+		_, queued := q.Phase(r.Accepted.ID, 0)
+		return !queued
+	}
+	if isGone(m) { // a merge has ended since the DSNs were read
+		return false
+	}
+	others = slices.DeleteFunc(others, isGone)
+	if len(others) == 0 {
 		return true
 	}
-	return !d.mergeDSNs(ctx, q, append([]*state.Message{m}, others...))
+	merged := d.mergeDSNs(ctx, q, append([]*state.Message{m}, others...))
+	for next := range d.siblingDSNs(q, key, m) { // the oldest one that is left has its turn
+		d.window.Park(windowKey(q, next.Accepted.ID), nil, d.o.Now())
+		break
+	}
+	return !merged
 }
 
 // isMergeableDSN reports whether m is a DSN that may wait for others: it has not been tried and is not itself
@@ -52,41 +95,58 @@ func isMergeableDSN(m *state.Message) bool {
 	return m.Accepted.Cause != "" && !m.Accepted.Due.IsZero() && m.Attempts == 0 && m.Recipients[0].Tries == 0 && !m.Recipients[0].Copy
 }
 
-// isBeingTried reports whether the message has a recipient that is in flight or due.
-func isBeingTried(q *queue.Leader, id mail.MessageID) bool {
-	m, ok := q.Message(id)
-	return ok && !m.Held && slices.ContainsFunc(m.Recipients, func(r state.Recipient) bool {
-		return r.Phase == state.InFlight || (r.Phase == state.Pending && !r.Due.After(q.Now()))
-	})
+// youngerSiblings returns the DSNs to merge into m. first is false if an older one exists, which performs the merge.
+func (d *Deliverer) youngerSiblings(q *queue.Leader, key window.Key, m *state.Message) (others []*state.Message, first bool) {
+	for other := range d.siblingDSNs(q, key, m) {
+		if other.Accepted.ID < key.ID {
+			return nil, false
+		}
+		others = append(others, other)
+		if len(others) == maxMergedDSNs {
+			break
+		}
+	}
+	return others, true
 }
 
-// siblingDSNs returns the other waiting DSNs about the same message and to the same address. first reports
-// whether m is the oldest, which is the one that performs the merge.
-func (d *Deliverer) siblingDSNs(q *queue.Leader, key window.Key, m *state.Message) (first bool, others []*state.Message) {
-	now := q.Now()
-	for due := m.Accepted.Due.Add(-worker.ReportWait); !due.After(now) && len(others) < maxMergedDSNs; due = due.Add(worker.ReportWait) {
-		// Read the rows that are due in exactly this millisecond.
-		for _, row := range q.Due(state.DueRow{Due: due, ID: "0"}, due, 4*maxMergedDSNs) {
-			if row.ID == key.ID || !row.Due.Equal(due) {
-				continue
-			}
-			other, ok := q.Message(row.ID)
-			if !ok || other.Held || !isMergeableDSN(other) || other.Accepted.Cause != m.Accepted.Cause ||
-				other.Accepted.Envelope.Recipients[0].Address != m.Accepted.Envelope.Recipients[0].Address {
-				continue
-			}
-			if jobs, _ := d.window.Locate(window.Key{Office: key.Office, ID: row.ID}); len(jobs) > 0 {
-				continue // already being delivered
-			}
-			if row.ID < key.ID {
-				return false, nil
-			}
-			if len(others) < maxMergedDSNs {
-				others = append(others, other)
+// siblingDSNs yields the other waiting DSNs about the same message and to the same address, by period and ID.
+func (d *Deliverer) siblingDSNs(q *queue.Leader, key window.Key, m *state.Message) iter.Seq[*state.Message] {
+	return func(yield func(*state.Message) bool) {
+		now := q.Now()
+		for due := m.Accepted.Due.Add(-worker.ReportWait); !due.After(now); due = due.Add(worker.ReportWait) {
+			for id := range dueExactlyAt(q, due) {
+				if id == key.ID {
+					continue
+				}
+				if jobs, _ := d.window.Locate(windowKey(q, id)); len(jobs) > 0 {
+					continue // already being delivered
+				}
+				other, ok := q.Message(id)
+				if ok && !other.Held && isMergeableDSN(other) && mergeKeyOf(other) == mergeKeyOf(m) && !yield(other) {
+					return
+				}
 			}
 		}
 	}
-	return true, others
+}
+
+// dueExactlyAt yields up to maxSiblingRows messages that are due in the given millisecond.
+func dueExactlyAt(q *queue.Leader, due time.Time) iter.Seq[mail.MessageID] {
+	return func(yield func(mail.MessageID) bool) {
+		after := state.DueRow{Due: due, ID: "0"}
+		for range maxSiblingRows / siblingPage {
+			rows := q.Due(after, due, siblingPage)
+			for _, row := range rows {
+				if row.Due.Equal(due) && !yield(row.ID) {
+					return
+				}
+			}
+			if len(rows) < siblingPage {
+				return
+			}
+			after = rows[len(rows)-1]
+		}
+	}
 }
 
 // mergeDSNs replaces the DSNs with a single merged one. It returns false if they cannot be merged and must be
@@ -94,20 +154,9 @@ func (d *Deliverer) siblingDSNs(q *queue.Leader, key window.Key, m *state.Messag
 func (d *Deliverer) mergeDSNs(ctx context.Context, q *queue.Leader, reports []*state.Message) bool {
 	first := &reports[0].Accepted
 	slices.SortFunc(reports[1:], func(a, b *state.Message) int { return cmp.Compare(a.Accepted.ID, b.Accepted.ID) })
-	original, history, err := d.o.Queue.Show(ctx, first.Cause)
-	if err != nil || (original == nil && len(history) == 0) {
-		d.o.Log.DebugContext(ctx, "DSNs were not merged", "id", first.ID, "error", err)
-		return false
-	}
-	accepted := (*event.Accepted)(nil)
-	at := time.Time{}
-	if original != nil {
-		accepted = &original.Accepted
-		at = original.At
-	} else if acceptance, ok := history[0].Event.(*event.Accepted); ok {
-		accepted = acceptance
-		at = history[0].At
-	} else {
+	accepted, at, ok := q.Acceptance(first.Cause)
+	if !ok {
+		d.o.Log.DebugContext(ctx, "DSNs were not merged, because the history of their message has expired", "id", first.ID)
 		return false
 	}
 	texts := make([][]byte, 0, len(reports))
@@ -138,11 +187,12 @@ func (d *Deliverer) mergeDSNs(ctx context.Context, q *queue.Leader, reports []*s
 		d.o.Log.DebugContext(ctx, "DSNs were not merged", "id", first.ID, "error", err)
 		return true
 	}
+	var removals errgroup.Group // concurrent events share a log entry
 	for _, r := range reports[1:n] {
-		if err := d.o.Queue.Resolve(d.records, end(r, nil)); err != nil {
-			d.o.Log.WarnContext(ctx, "failed to remove a DSN after merging it; the sender may receive it twice", "id", r.Accepted.ID, "error", err)
-			return true
-		}
+		removals.Go(func() error { return d.o.Queue.Resolve(d.records, end(r, nil)) })
+	}
+	if err := removals.Wait(); err != nil {
+		d.o.Log.WarnContext(ctx, "failed to remove a DSN after merging it; the sender may receive it twice", "id", first.Cause, "error", err)
 	}
 	return true
 }

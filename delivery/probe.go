@@ -149,7 +149,11 @@ func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 // probe checks whether a cause has cleared by routing its example recipient again and, where appropriate,
 // connecting. The recipient may now route to a different host or address.
 func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
-	q, m := d.findMessage(due.ID)
+	q := d.leaderOf(due.ID)
+	var m *state.Message
+	if q != nil {
+		m, _ = d.workers.Read(q, due.ID, []uint32{due.Recipient})
+	}
 	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != state.Pending {
 		d.failures.waiting.Remove(due)
 		return

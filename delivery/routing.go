@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"time"
 
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/window"
@@ -29,6 +30,7 @@ func (d *Deliverer) routeAsync(ctx context.Context, key window.Key, busy []uint3
 	read := d.o.Now()
 	m, due := d.readDue(key, busy)
 	if len(due) == 0 {
+		d.pace(key, m)
 		d.window.Routed(key)
 		return
 	}
@@ -51,11 +53,37 @@ func (d *Deliverer) routeAsync(ctx context.Context, key window.Key, busy []uint3
 		expanded := d.prepare(ctx, key, m, due, read)
 		leave()
 		d.routing.Release(weight)
+		if !expanded {
+			d.pace(key, m)
+		}
 		d.window.Routed(key)
 		if expanded {
 			d.routeAgain(ctx, key) // route the new recipients immediately
 		}
 	})
+}
+
+// Routing loads all recipients of a message, however few are due, and the retries of a mailing fall due a few at a time.
+// A message with more than maxUnpaced recipients therefore rests for pausePerRecipient times their number, which is about
+// 50 times as long as it takes to load.
+const (
+	maxUnpaced        = 1000
+	pausePerRecipient = 50 * time.Microsecond
+)
+
+// loadingPause returns the minimum time between two tasks that load all recipients of m.
+func loadingPause(m *state.Message) time.Duration {
+	if m == nil || len(m.Recipients) <= maxUnpaced {
+		return 0
+	}
+	return time.Duration(len(m.Recipients)) * pausePerRecipient
+}
+
+// pace delays the next routing of a large message. m may be nil.
+func (d *Deliverer) pace(key window.Key, m *state.Message) {
+	if pause := loadingPause(m); pause > 0 {
+		d.window.Pace(key, pause)
+	}
 }
 
 // routingWeight returns how many of the Limits.Routing slots a message occupies.

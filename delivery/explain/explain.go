@@ -91,21 +91,28 @@ type Suspension struct {
 
 // Waiting returns an explanation for each recipient that is still queued.
 func (c *Case) Waiting() (all []Waiting) {
+	jobs := slices.Repeat([]int{-1}, len(c.Message.Recipients))
+	for i, j := range slices.Backward(c.Jobs) {
+		for _, n := range j.Recipients {
+			if int(n) < len(jobs) { // the message may have been expanded since it was read
+				jobs[n] = i
+			}
+		}
+	}
 	for i := range c.Message.Recipients {
 		if c.Message.Recipients[i].Phase.IsQueued() {
-			all = append(all, c.explainRecipient(uint32(i)))
+			all = append(all, c.explainRecipient(uint32(i), jobs[i]))
 		}
 	}
 	return all
 }
 
-// explainRecipient determines why recipient n is waiting.
-func (c *Case) explainRecipient(n uint32) Waiting {
+// explainRecipient determines why recipient n is waiting. job is its index in c.Jobs, or -1.
+func (c *Case) explainRecipient(n uint32, job int) Waiting {
 	w := Waiting{Recipient: n}
 	r := &c.Message.Recipients[n]
 	c.addRetryPlan(&w, r)
 	c.addDeliverBy(&w)
-	job := slices.IndexFunc(c.Jobs, func(j Job) bool { return slices.Contains(j.Recipients, n) })
 	switch now := c.Now; {
 	case c.LacksKey:
 		w.For = ForKey

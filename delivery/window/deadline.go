@@ -32,21 +32,14 @@ func (w *Window) takeOverdueLocked(now time.Time) []Key {
 // withdrawLocked removes the waiting jobs of the given messages. It visits each queue only once, because all
 // messages of a mailing reach their deadline together.
 func (w *Window) withdrawLocked(late map[Key]bool) {
-	waiting := map[*Job]bool{}
 	for _, dq := range w.destQueues {
 		dq.queue.filter(func(j *Job) bool {
 			if late[j.Key] {
-				waiting[j] = true
+				w.waiting--
+				w.doneLocked(j)
 			}
 			return !late[j.Key]
 		})
-	}
-	w.waiting -= len(waiting)
-	for k := range late {
-		if e := w.entries[k]; e != nil {
-			e.jobs = slices.DeleteFunc(e.jobs, func(j *Job) bool { return waiting[j] })
-			w.removeIfIdleLocked(k, e)
-		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package window
 
 import (
+	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -114,6 +115,41 @@ type entry struct {
 	// routing is set while its recipients are being routed.
 	routing bool
 	jobs    []*Job
+	// positions holds the index of each job in jobs, or is nil if there have been only a few.
+	positions map[*Job]int
+}
+
+// maxUnindexed is the number of jobs above which an entry indexes them. A mailing may have a job for each recipient.
+const maxUnindexed = 64
+
+// add adds a job to the entry.
+func (e *entry) add(j *Job) {
+	e.jobs = append(e.jobs, j)
+	if e.positions != nil {
+		e.positions[j] = len(e.jobs) - 1
+	} else if len(e.jobs) > maxUnindexed {
+		e.positions = map[*Job]int{}
+		for i, j := range e.jobs {
+			e.positions[j] = i
+		}
+	}
+}
+
+// remove removes a job, if the entry has it.
+func (e *entry) remove(j *Job) {
+	if e.positions == nil {
+		e.jobs = slices.DeleteFunc(e.jobs, func(x *Job) bool { return x == j })
+		return
+	}
+	i, ok := e.positions[j]
+	if !ok {
+		return
+	}
+	last := len(e.jobs) - 1
+	e.jobs[i] = e.jobs[last]
+	e.positions[e.jobs[i]] = i
+	e.jobs = slices.Delete(e.jobs, last, last+1)
+	delete(e.positions, j)
 }
 
 // reminder schedules a message for routing when some recipients become due while others are still in the window.

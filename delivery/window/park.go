@@ -52,10 +52,13 @@ func (w *Window) Park(k Key, why *Parking, deadline time.Time) {
 	w.parked[k] = p
 }
 
-// Unpark releases all parked messages and requests a sweep. It is called when suspensions change.
+// Unpark releases all parked and paced messages and requests a sweep. It is called when suspensions change.
 func (w *Window) Unpark() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	for _, p := range w.paced {
+		p.until = time.Time{}
+	}
 	if len(w.parked) == 0 {
 		return
 	}

@@ -1,7 +1,6 @@
 package window
 
 import (
-	"slices"
 	"time"
 
 	"quorumta/delivery/site"
@@ -40,7 +39,7 @@ func (w *Window) FailOver(old *Job, recipients []uint32, upstreams *Upstreams, t
 	j := *old
 	j.Recipients = recipients
 	j.WaysOut = upstreams
-	e.jobs = append(e.jobs, &j)
+	e.add(&j)
 	w.trackDeadlineLocked(&j)
 	if !w.moveLocked(&j, to) {
 		return nil
@@ -64,7 +63,8 @@ func (w *Window) Divert(suspended func(*site.Site) bool) (starts []*DestinationQ
 		// Copy the job, because its Lane is read without the lock.
 		j := *m.job
 		if e := w.entries[j.Key]; e != nil {
-			e.jobs = append(slices.DeleteFunc(e.jobs, func(x *Job) bool { return x == m.job }), &j)
+			e.remove(m.job)
+			e.add(&j)
 		}
 		if w.moveLocked(&j, m.to) {
 			starts = append(starts, j.Lane)

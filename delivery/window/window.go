@@ -41,6 +41,7 @@ type Window struct {
 	held       map[Leadership]bool
 	entries    map[Key]*entry
 	destQueues map[string]*DestinationQueue
+	paced      map[Key]*pause
 	parked     map[Key]parking
 	prunedAt   time.Time // when parked was last pruned
 	// longest is the queue with the most jobs, as of the last job added or the last call of AcquireWorkers. It may be nil.
@@ -72,6 +73,7 @@ func New(l Limits, now func() time.Time) *Window {
 		held:       map[Leadership]bool{},
 		entries:    map[Key]*entry{},
 		destQueues: map[string]*DestinationQueue{},
+		paced:      map[Key]*pause{},
 		parked:     map[Key]parking{},
 
 		deadlines:    map[Key]time.Time{},
@@ -87,12 +89,12 @@ func (w *Window) AddLeadership(leadership Leadership) {
 	w.held[leadership] = true
 }
 
-// Admit marks a message as being routed. It returns false if the message is already tracked or parked, its
+// Admit marks a message as being routed. It returns false if the message is already tracked, parked or paced, its
 // leadership has ended, or the window is closed.
 func (w *Window) Admit(k Key) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed || !w.held[k.Office] || w.entries[k] != nil || (len(w.parked) > 0 && w.parkedLocked(k)) {
+	if w.closed || !w.held[k.Office] || w.entries[k] != nil || (len(w.parked) > 0 && w.parkedLocked(k)) || w.postponeLocked(k) {
 		return false
 	}
 	w.entries[k] = &entry{routing: true}
@@ -105,7 +107,7 @@ func (w *Window) Readmit(k Key) (busy []uint32, ok bool) {
 	defer w.mu.Unlock()
 	e := w.entries[k]
 	switch {
-	case w.closed || !w.held[k.Office] || (e != nil && e.routing):
+	case w.closed || !w.held[k.Office] || (e != nil && e.routing) || w.postponeLocked(k):
 		return nil, false
 	case e == nil:
 		e = &entry{}
@@ -154,7 +156,7 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 	j.since = j.arrived
 	w.trackDeadlineLocked(j)
 	if dq.handToIdle(j) {
-		e.jobs = append(e.jobs, j)
+		e.add(j)
 		return false
 	}
 	start = w.acquireWorkerLocked(dq)
@@ -168,7 +170,7 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 		j.Plan = nil
 	}
 	w.entries[j.Key] = e // making space may have dropped its last job
-	e.jobs = append(e.jobs, j)
+	e.add(j)
 	dq.queue.push(j)
 	w.waiting++
 	w.trackLongestLocked(dq)
@@ -344,12 +346,12 @@ func (w *Window) doneLocked(j *Job) {
 	if e == nil {
 		return
 	}
-	e.jobs = slices.DeleteFunc(e.jobs, func(x *Job) bool { return x == j })
+	e.remove(j)
 	w.removeIfIdleLocked(j.Key, e)
 }
 
-// TakeDueForRouting returns the messages that must be routed again: those whose alarm or deadline has expired, and those
-// that were waiting for a paused source address.
+// TakeDueForRouting returns the messages that must be routed again, each once: those whose alarm, pause or deadline has
+// expired, and those that were waiting for a paused source address.
 func (w *Window) TakeDueForRouting() []Key {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -363,7 +365,13 @@ func (w *Window) TakeDueForRouting() []Key {
 		keys = append(keys, a.key)
 		return true
 	})
-	return slices.Concat(keys, w.takeOverdueLocked(now), w.takeYieldingLocked())
+	keys = slices.Concat(keys, w.takePostponedLocked(now), w.takeOverdueLocked(now), w.takeYieldingLocked())
+	seen := map[Key]bool{}
+	return slices.DeleteFunc(keys, func(k Key) bool {
+		repeated := seen[k]
+		seen[k] = true
+		return repeated
+	})
 }
 
 // TakeStuck removes and returns up to n jobs that have waited for longer than timeout, during which their

@@ -30,7 +30,7 @@ func (p *Pool) countDoubts(m *state.Message, n uint32) (counts map[string]int, l
 		return nil, ""
 	}
 	counts = map[string]int{}
-	for _, record := range p.o.Queue.LocalHistory(m.Accepted.ID) {
+	for _, record := range p.retryRecords(m) {
 		switch e := record.Event.(type) {
 		case *event.Doubted:
 			if slices.Contains(e.Recipients, n) {
@@ -44,6 +44,16 @@ func (p *Pool) countDoubts(m *state.Message, n uint32) (counts map[string]int, l
 		}
 	}
 	return counts, last
+}
+
+// retryRecords returns the Doubted and Deferred records of a message, at least up to the time at which m was read.
+func (p *Pool) retryRecords(m *state.Message) []state.Record {
+	id := m.Accepted.ID
+	return p.mailings.retries(m, func() []state.Record {
+		return slices.DeleteFunc(p.o.Queue.LocalHistory(id), func(r state.Record) bool {
+			return r.Event.Kind() != event.KindDoubted && r.Event.Kind() != event.KindDeferred
+		})
+	})
 }
 
 // TicketAfterDoubt returns a ticket if the last attempt for recipient n was broken off after the final dot, and it is a

@@ -8,6 +8,9 @@ func (l *Leader) retriesScheduled(g event.Group) bool {
 	if len(g.Events) != 1 || g.Events[0].Kind() != event.KindRetried {
 		return false
 	}
-	m, ok := l.Message(g.ID)
-	return ok && m.Accepted.NotBefore().After(l.Now())
+	if _, queued := l.Phase(g.ID, 0); !queued {
+		return false
+	}
+	a, _, ok := l.Acceptance(g.ID)
+	return ok && a.NotBefore().After(l.Now())
 }

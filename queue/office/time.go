@@ -81,8 +81,8 @@ func (l *Leader) releaseTime(g event.Group, now time.Time, timeline state.Timeli
 	if !now.Before(timeline.End()) || !slices.ContainsFunc(g.Events, defers) {
 		return time.Time{}
 	}
-	if m, ok := l.Message(g.ID); ok && m.Accepted.Cause == "" {
-		return m.Accepted.Due
+	if a, _, ok := l.Acceptance(g.ID); ok && a.Cause == "" {
+		return a.Due
 	}
 	return time.Time{}
 }

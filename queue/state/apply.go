@@ -102,6 +102,8 @@ type applier struct {
 	closed  records
 	// firstDraft is the current group's first draft. Most groups need no other.
 	firstDraft draft
+	// lastAccepted caches a result of acceptedOf.
+	lastAccepted acceptedMemo
 
 	// These fields hold reusable lists.
 	inFlight []uint32

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"time"
 
 	"quorumta/mail"
@@ -37,12 +38,32 @@ func OldestFailed(r Reader) (ended time.Time) {
 	return ended
 }
 
-// acceptedOf returns the Accepted event of a draft's message.
+// A record of more than minMemoized bytes has so many recipients that it must not be decoded for each of their failures.
+const minMemoized = 4 << 10
+
+// acceptedMemo is a large Accepted record, and its event without the recipients.
+type acceptedMemo struct {
+	row   []byte
+	event *event.Accepted
+}
+
+// acceptedOf returns the Accepted event of a draft's message. It may lack the recipients.
 func (ap *applier) acceptedOf(d *draft) *event.Accepted {
 	if d.isNew() {
 		return d.accepted
 	}
-	return decodeRow([]byte(d.id), ap.recordRow(d.id, 0), describeRecord).Event.(*event.Accepted)
+	row := ap.recordRow(d.id, 0)
+	if bytes.Equal(row, ap.lastAccepted.row) {
+		return ap.lastAccepted.event
+	}
+	if len(row) <= minMemoized {
+		return decodeRow([]byte(d.id), row, describeRecord).Event.(*event.Accepted)
+	}
+	row = bytes.Clone(row)
+	a := decodeRow([]byte(d.id), row, describeRecord).Event.(*event.Accepted)
+	a.Envelope.Recipients = nil
+	ap.lastAccepted = acceptedMemo{row, a}
+	return a
 }
 
 // indexFailure adds a queued message to the index of failed mail, if one of our own clients sent it.

@@ -61,7 +61,7 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 	memory, cached := r.(RowCache)
 	if cached {
 		if known, ok := memory.Noted(key, rows[0]).(*loaded); ok {
-			return known.message(s), true
+			return known.clone().message(s), true
 		}
 	}
 	st := decodeRow(key, rows[0], describeStatus)
@@ -69,10 +69,11 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 		return load(struct{ Reader }{r}, id)
 	}
 	l := assemble(r, id, &st, rows[1])
-	if cached {
-		memory.Note(key, rows[0], l)
+	if !cached {
+		return l.message(s), true
 	}
-	return l.message(s), true
+	memory.Note(key, rows[0], l)
+	return l.clone().message(s), true
 }
 
 // loaded is a decoded message and the era in which it is free.
@@ -81,12 +82,17 @@ type loaded struct {
 	exemptEra uint32
 }
 
-// message returns a copy of the message, with Suspended set from the shard's current state.
+// clone returns a copy of l with its own recipients.
+func (l *loaded) clone() *loaded {
+	c := *l
+	c.Recipients = slices.Clone(c.Recipients)
+	return &c
+}
+
+// message returns the message, with Suspended set from the shard's current state. It modifies l.
 func (l *loaded) message(s *shard) *Message {
-	m := l.Message
-	m.Recipients = slices.Clone(m.Recipients)
-	m.Suspended = m.Suspended || s.suspends(l.exemptEra)
-	return &m
+	l.Suspended = l.Suspended || s.suspends(l.exemptEra)
+	return &l.Message
 }
 
 // assemble builds a message from its status and its encoded Accepted record.
@@ -242,20 +248,14 @@ func History(r Reader, id mail.MessageID) ([]Record, bool) {
 		r.Scan(keys.NumberedKey(keys.History, id, 0), keys.After(keys.NumberedKey(keys.History, id, 1<<32-1)), add)
 		return history, true
 	}
-	days := Days(r)
-	if first := slices.Index(days, keys.DayOf(id.Time())); first > 0 { // most messages complete on the day they arrive
-		days = append(slices.Clone(days[first:]), days[:first]...)
+	closed, ok := closedHistory(r, id)
+	if !ok {
+		return nil, false
 	}
-	for _, day := range days {
-		key := keys.ClosedKey(day, id)
-		if closed, ok := readRow(r, key, describeRecords); ok {
-			for _, row := range closed.rows {
-				add(key, row)
-			}
-			return history, true
-		}
+	for _, row := range closed.rows {
+		add(accepted, row)
 	}
-	return nil, false
+	return history, true
 }
 
 // EachQueued calls f for each queued message with an ID greater than above, in ascending order.

@@ -189,11 +189,15 @@ func (t Timeline) convertMessage(m *Message) {
 	}
 	m.At = t.Wall(m.At)
 	for i := range m.Recipients {
-		r := &m.Recipients[i]
-		r.Due = t.recipientDue(r.Due, &m.Accepted)
-		r.FirstFailed = t.Wall(r.FirstFailed)
-		r.LastFailed = t.Wall(r.LastFailed)
+		t.convertRecipient(&m.Recipients[i], &m.Accepted)
 	}
+}
+
+// convertRecipient converts the times of a recipient of message a in place.
+func (t Timeline) convertRecipient(r *Recipient, a *event.Accepted) {
+	r.Due = t.recipientDue(r.Due, a)
+	r.FirstFailed = t.Wall(r.FirstFailed)
+	r.LastFailed = t.Wall(r.LastFailed)
 }
 
 // Group returns the group as it goes into the log: with the timestamp, and with due times converted
