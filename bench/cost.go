@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"quorumta/bench/cost"
 	"quorumta/bench/measure"
+	"quorumta/bench/peers"
 	"quorumta/bench/work"
 )
 
@@ -20,6 +22,13 @@ type costCmd struct {
 	gridFlags
 	Idle    time.Duration `help:"How long to measure each cluster while idle; 0 skips this." default:"3s"`
 	NoSyncs bool          `help:"Skip the second run under strace that counts syncs."`
+
+	Features bool           `help:"Instead, measure the CPU time of each feature through each interface, at a usual size and at ten times that size. quorumta-client is taken from the directory of the binary."`
+	Rows     *regexp.Regexp `help:"With --features: measure only the rows whose \"INTERFACE: FEATURE\" matches this regular expression." placeholder:"REGEXP"`
+	Scale    float64        `help:"With --features: factor for all sizes." default:"1"`
+	Seed     uint64         `help:"With --features: seed of the generated inputs." default:"1"`
+	Alone    bool           `help:"With --features: measure only quorumta. The comparison with Postfix requires root."`
+	Rooms    string         `help:"With --features: directory in which Postfix is installed and kept; must not be under /usr, /etc, /var or /run." type:"path"`
 }
 
 // costReport is the JSON output of "bench cost" and "bench scale".
@@ -32,11 +41,45 @@ type costReport struct {
 
 // Run measures each cluster with each cell.
 func (c *costCmd) Run(ctx context.Context) error {
+	if c.Features {
+		return c.measureFeatures(ctx)
+	}
 	report, err := c.measure(ctx)
 	if len(report.Reports) == 0 {
 		return err
 	}
 	return errors.Join(err, printCosts(report.Reports), writeReport(c.Out, report), c.drawCosts(report.Reports))
+}
+
+// measureFeatures prints the table of features for each cluster size.
+func (c *costCmd) measureFeatures(ctx context.Context) error {
+	dir, remove, err := makeWorkDir(c.Dir)
+	if err != nil {
+		return err
+	}
+	defer remove()
+	o := cost.FeatureOptions{Dir: dir, Rows: c.Rows, Scale: c.Scale, Seed: c.Seed, Idle: c.Idle, Say: c.plan().Say}
+	if !c.Alone {
+		installRoot, err := peers.InstallDir(c.Rooms)
+		if err != nil {
+			return err
+		}
+		postfix, err := peers.Install(ctx, installRoot, "postfix")
+		if err != nil {
+			return err
+		}
+		o.Postfix = &postfix
+	}
+	var tables []cost.FeatureTable
+	for _, nodes := range c.Nodes {
+		o.Cluster = c.options(nodes)
+		table, err := cost.MeasureFeatures(ctx, o)
+		tables = append(tables, table)
+		if err = errors.Join(err, table.Print(os.Stdout), writeReport(c.Out, tables)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // measure runs every combination of round, cell and cluster size and collects the costs.

@@ -58,7 +58,7 @@ type cli struct {
 	Memory  memoryCmd  `cmd:"" help:"Measure the memory used by a large message and by idle connections."`
 	Backlog backlogCmd `cmd:"" help:"Queue mail for hosts that refuse connections or do not respond, then drain the queue."`
 	Relay   relayCmd   `cmd:"" help:"Measure end-to-end relay throughput."`
-	Cost    costCmd    `cmd:"" help:"Measure the cost of a message on each node: CPU time, writes, syncs, network traffic and allocations."`
+	Cost    costCmd    `cmd:"" help:"Measure the cost of a message on each node (CPU time, writes, syncs, network traffic and allocations), or that of every feature."`
 	Scale   scaleCmd   `cmd:"" help:"Measure the cost of a message in clusters of 3 to 15 nodes."`
 	Depth   depthCmd   `cmd:"" help:"Measure the throughput of new mail with 1,000 to 10 million queued messages."`
 	Peers   peersCmd   `cmd:"" help:"Run the same workloads alternately on quorumta clusters and on other mail servers."`

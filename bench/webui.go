@@ -2,17 +2,9 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
-	"net/http/cookiejar"
-	"net/url"
 	"os"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"text/tabwriter"
@@ -35,9 +27,6 @@ type webUICmd struct {
 	Dir      string        `help:"Directory for data." type:"path"`
 }
 
-// webPortOffset is added to a node's SMTP port to get its web UI port.
-const webPortOffset = 500
-
 // Run measures web UI response times under load.
 func (c *webUICmd) Run(ctx context.Context) error {
 	dir, remove, err := makeWorkDir(c.Dir)
@@ -45,15 +34,8 @@ func (c *webUICmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	named := regexp.MustCompile(`name: mx, address: "([^"]+)"`)
 	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Trust: proc.Loopback, Edit: func(_ string, config []byte) []byte {
-		found := named.FindSubmatch(config)
-		if found == nil {
-			return config // "quorumta view" will fail later
-		}
-		host, port, _ := net.SplitHostPort(string(found[1]))
-		n, _ := strconv.Atoi(port)
-		return fmt.Appendf(config, "view: {listen: %q, tls: off}\n", net.JoinHostPort(host, strconv.Itoa(n+webPortOffset)))
+		return proc.EnableWebUI(config)
 	}})
 	if err != nil {
 		return err
@@ -89,26 +71,13 @@ func (c *webUICmd) Run(ctx context.Context) error {
 // measurePages logs in at each node, requests each page repeatedly from the nodes in turn, and prints the
 // response times.
 func (c *webUICmd) measurePages(ctx context.Context, nodes []*proc.Node) error {
-	var browsers []*http.Client
-	var at []string
+	var browsers []*proc.Browser
 	for _, n := range nodes {
-		link, err := n.Command(ctx, "view")
+		b, err := n.LogIn(ctx)
 		if err != nil {
 			return err
 		}
-		u, err := url.Parse(strings.TrimSpace(string(link)))
-		if err != nil {
-			return err
-		}
-		jar, err := cookiejar.New(nil)
-		if err != nil {
-			return err
-		}
-		b := &http.Client{Jar: jar, Timeout: time.Minute}
-		if _, err := get(ctx, b, u.String()); err != nil {
-			return err
-		}
-		browsers, at = append(browsers, b), append(at, "http://"+u.Host)
+		browsers = append(browsers, b)
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "page\tbytes\tincomplete\tmedian ms\tp95 ms\tworst ms\t")
@@ -117,7 +86,7 @@ func (c *webUICmd) measurePages(ctx context.Context, nodes []*proc.Node) error {
 		size, missing := 0, 0
 		for n := range c.Rounds {
 			start := time.Now()
-			text, err := get(ctx, browsers[n%len(nodes)], at[n%len(nodes)]+page)
+			text, err := browsers[n%len(nodes)].Get(ctx, page)
 			if err != nil {
 				return err
 			}
@@ -132,21 +101,4 @@ func (c *webUICmd) measurePages(ctx context.Context, nodes []*proc.Node) error {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%.0f\t%.0f\t%.0f\t\n", page, size, missing, ms(latencies[len(latencies)/2]), ms(latencies[len(latencies)*95/100]), ms(latencies[len(latencies)-1]))
 	}
 	return w.Flush()
-}
-
-// get fetches a page and returns its body. Any status but 200 is an error.
-func get(ctx context.Context, b *http.Client, at string) (string, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
-	if err != nil {
-		return "", err
-	}
-	a, err := b.Do(r)
-	if err != nil {
-		return "", err
-	}
-	text, err := io.ReadAll(a.Body)
-	if err = errors.Join(err, a.Body.Close()); err == nil && a.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", at, a.Status)
-	}
-	return string(text), err
 }
