@@ -16,7 +16,8 @@ import (
 )
 
 // handleOperatorRetries clears, on all nodes, the backoff of the hosts that operator-retried messages are
-// waiting for, and moves their jobs out of the queues of next hops that they have left. It runs until ctx is canceled.
+// waiting for, and moves their jobs out of the queues of next hops that they have left. Parked messages are
+// routed again. It runs until ctx is canceled.
 func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Leader) {
 	for {
 		select {
@@ -27,7 +28,8 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Leader) 
 		hosts := map[string]bool{}
 		misplaced := map[*window.Job]bool{}
 		l := d.newLocator()
-		for _, id := range q.Retried() {
+		retried, complete := q.Retried()
+		for _, id := range retried {
 			if m, ok := q.Message(id); ok {
 				jobs, _ := d.window.Locate(windowKey(q, id))
 				sites := d.window.SitesOf(jobs)
@@ -37,7 +39,16 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *queue.Leader) 
 		}
 		d.window.Withdraw(misplaced)
 		d.Retry(hosts)
-		d.window.Unpark()
+		if !complete {
+			d.window.Unpark()
+			continue
+		}
+		// A bulk retry arrives in many batches, so each must leave the other parked messages alone.
+		for _, id := range retried {
+			if key := windowKey(q, id); d.window.UnparkOne(key) {
+				d.routeNew(ctx, key)
+			}
+		}
 	}
 }
 

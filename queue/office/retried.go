@@ -64,13 +64,14 @@ func (r *retried) add(id mail.MessageID) {
 // reader.
 func (l *Leader) Retrying() <-chan struct{} { return l.retried.signal }
 
-// Retried returns the messages that an operator has retried since the last call. They are already due.
-func (l *Leader) Retried() []mail.MessageID {
+// Retried returns the messages that an operator has retried since the last call. They are already due. complete is
+// false if there may have been more than it can track.
+func (l *Leader) Retried() (ids []mail.MessageID, complete bool) {
 	l.retried.mu.Lock()
 	defer l.retried.mu.Unlock()
-	ids := l.retried.ids
+	ids = l.retried.ids
 	l.retried.ids = nil
-	return ids
+	return ids, len(ids) < maxRetried
 }
 
 // WasRetried reports whether an operator has just retried the message, in which case it must be tried
