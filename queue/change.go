@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 
@@ -14,6 +13,7 @@ import (
 	"quorumta/mail"
 	"quorumta/queue/clock"
 	"quorumta/queue/event"
+	"quorumta/queue/query"
 	"quorumta/queue/state"
 )
 
@@ -226,45 +226,50 @@ func (q *Queue) EachSelected(ctx context.Context, s Selection, f func(shard uint
 	return err
 }
 
-// eachSelected is EachSelected, and also reports whether a page had Page.Unlocated set.
-func (q *Queue) eachSelected(ctx context.Context, s Selection, f func(shard uint16, page []*state.Message) error) (unlocated bool, err error) {
-	var mu sync.Mutex // guards failed
-	failed := map[uint16]error{}
-	for cursor := ""; ; {
-		var page Page
-		var listErr error
-		_ = q.untilCurrent(ctx, func() ([]uint16, error) { // the page names the shards that remain stale
-			page, listErr = q.List(ctx, s, cursor, operationPageSize)
-			return slices.DeleteFunc(slices.Clone(page.Stale), func(shard uint16) bool { return failed[shard] != nil }), listErr
-		})
-		if listErr != nil {
-			return unlocated, errors.Join(listErr, errors.Join(slices.Collect(maps.Values(failed))...))
+// eachSelected is EachSelected, and also reports whether a page had ShardPage.Unlocated set.
+func (q *Queue) eachSelected(ctx context.Context, s Selection, f func(shard uint16, page []*state.Message) error) (unlocated bool, failed error) {
+	var after map[uint16]mail.MessageID // nil at first, for all shards
+	for after == nil || len(after) > 0 {
+		pages, err := q.currentPages(ctx, s, after)
+		if err != nil {
+			return unlocated, errors.Join(err, failed)
 		}
-		unlocated = unlocated || page.Unlocated
-		byShard := map[uint16][]*state.Message{}
-		for _, m := range page.Messages {
-			byShard[m.Accepted.ID.Shard()] = append(byShard[m.Accepted.ID.Shard()], m)
-		}
-		for _, shard := range page.Stale {
-			failed[shard] = cmp.Or(failed[shard], noLeader(shard))
-		}
-		maps.DeleteFunc(byShard, func(shard uint16, _ []*state.Message) bool { return failed[shard] != nil })
+		errs := make([]error, len(pages))
 		var shards panics.Group
-		for shard, messages := range byShard {
-			shards.Go(func() {
-				if err := f(shard, messages); err != nil {
-					mu.Lock()
-					defer mu.Unlock()
-					failed[shard] = err
-				}
-			})
+		for i, p := range pages {
+			unlocated = unlocated || p.Unlocated
+			switch {
+			case p.Stale:
+				errs[i] = noLeader(p.Shard)
+			case len(p.Messages) > 0:
+				shards.Go(func() { errs[i] = f(p.Shard, p.Messages) })
+			}
 		}
 		shards.Wait()
-		cursor = page.Cursor
-		if cursor == "" {
-			return unlocated, errors.Join(slices.Collect(maps.Values(failed))...)
+		after = map[uint16]mail.MessageID{}
+		for i, p := range pages {
+			if errs[i] != nil {
+				failed = errors.Join(failed, errs[i])
+			} else if p.More {
+				after[p.Shard] = p.Until
+			}
 		}
 	}
+	return unlocated, failed
+}
+
+// currentPages is query.Client.ListShards, repeated for as long as an election may take if a page is stale.
+func (q *Queue) currentPages(ctx context.Context, s Selection, after map[uint16]mail.MessageID) (pages []query.ShardPage, err error) {
+	_ = q.untilCurrent(ctx, func() (stale []uint16, _ error) { // the pages say which shards remain stale
+		pages, err = q.queries.ListShards(ctx, s, after, operationPageSize)
+		for _, p := range pages {
+			if p.Stale {
+				stale = append(stale, p.Shard)
+			}
+		}
+		return stale, err
+	})
+	return pages, err
 }
 
 // ChangeAll applies a change to all selected recipients, and calls report for each message, one call at a time. If a shard

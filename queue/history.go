@@ -11,6 +11,7 @@ import (
 	"quorumta/mail"
 	"quorumta/mail/header"
 	"quorumta/queue/query"
+	"quorumta/queue/state"
 )
 
 // Types for bulk reads of the history; see package query.
@@ -40,6 +41,24 @@ func (q *Queue) Histories(ctx context.Context, s Span, f func(*History) error) (
 		q.reveal(nil, h.Records)
 		return f(h)
 	})
+}
+
+// AvailableHistories is like Histories, but continues without a shard that does not respond. missing describes the
+// shards that failed or may lack the newest records.
+func (q *Queue) AvailableHistories(ctx context.Context, s Span, f func(*History) error) (missing []string, err error) {
+	return q.queries.AvailableHistories(ctx, s, func(h *History) error {
+		q.reveal(nil, h.Records)
+		return f(h)
+	})
+}
+
+// HistoriesOf returns the records of each message, or none if its ID is unknown.
+func (q *Queue) HistoriesOf(ctx context.Context, ids []mail.MessageID) ([][]state.Record, error) {
+	histories, err := q.queries.HistoriesOf(ctx, ids)
+	for _, records := range histories {
+		q.reveal(nil, records)
+	}
+	return histories, err
 }
 
 // NewestIDs returns the IDs of the last count messages before a time, in ascending order.

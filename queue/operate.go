@@ -139,7 +139,7 @@ const (
 	// leaderTimeout is how long an operation waits for an election before it concludes that the shard has no
 	// quorum.
 	leaderTimeout = 5 * time.Second
-	// operationPageSize is how many messages ChangeAll handles at a time.
+	// operationPageSize is how many messages of a shard ChangeAll handles at a time.
 	operationPageSize = batch.MaxGroups
 )
 

@@ -96,19 +96,15 @@ func (qc *Client) serveAges(ctx context.Context, req agesRequest) (agesResponse,
 	}
 	scanned := 0
 	viewed := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
-		state.EachQueued(r, req.After, func(id mail.MessageID) bool {
+		state.EachMessage(r, req.After, func(m *state.Message) bool {
 			if scanned == maxCounted || qc.overdue(now, scanned) || ctx.Err() != nil {
 				c.More = true
 				return false
 			}
 			scanned++
-			c.Until = id
-			m, ok := state.Load(r, id)
-			if !ok {
-				return true
-			}
+			c.Until = m.Accepted.ID
 			var take bool
-			take, err = matches(m, historyIn(r, id))
+			take, err = matches(m, historyIn(r, m.Accepted.ID))
 			if take {
 				m = req.Selection.view(nil, m).Message
 				c.Totals.count(m, req.Selection.State, now)

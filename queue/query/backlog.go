@@ -67,10 +67,8 @@ func (qc *Client) serveBacklog(ctx context.Context, req countRequest) (backlogRe
 func (qc *Client) scanBacklog(ctx context.Context, shard uint16) (backlogResponse, error) {
 	domains := map[string]*Backlog{}
 	err := qc.o.Replicas.View(shard, func(r state.Reader) {
-		state.EachQueued(r, "", func(id mail.MessageID) bool {
-			if m, ok := state.Load(r, id); ok {
-				addToBacklog(m, domains)
-			}
+		state.EachMessage(r, "", func(m *state.Message) bool {
+			addToBacklog(m, domains)
 			return ctx.Err() == nil
 		})
 	})

@@ -98,14 +98,17 @@ func scan(r state.Reader, s Span) (found []History, next mail.MessageID) {
 		})
 	}
 	seen = 0
+	var queued []mail.MessageID
 	state.EachQueuedFrom(r, s.From, end, func(id mail.MessageID) bool {
 		more := hasSpace(id)
 		if more {
-			records, _ := state.History(r, id)
-			entries = append(entries, entry{id, History{records, true}})
+			queued = append(queued, id)
 		}
 		return more
 	})
+	for i, records := range state.QueuedHistories(r, queued) {
+		entries = append(entries, entry{queued[i], History{records, true}})
+	}
 	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(string(a.id), string(b.id)) })
 	for _, e := range entries {
 		if e.id < end && isMessage(e.Records) {
@@ -193,22 +196,54 @@ func (qc *Client) Histories(ctx context.Context, s Span, f func(*History) error)
 	if err != nil {
 		return nil, err
 	}
+	for _, shard := range shards {
+		if qc.hasReplica(shard) && !qc.catchUp(ctx, shard) {
+			stale = append(stale, shard)
+		}
+	}
+	return stale, mergeHistories(ctx, shards, s, f, func(req historiesRequest) (historiesResponse, error) {
+		return queryReplica(ctx, qc, req.Shard, callHistories, qc.serveHistories, req)
+	})
+}
+
+// AvailableHistories is like Histories, but reads from the leaders and continues without a shard that does not
+// respond. missing describes each shard that failed or responded without a leader.
+func (qc *Client) AvailableHistories(ctx context.Context, s Span, f func(*History) error) (missing []string, err error) {
+	shards, err := qc.shards()
+	if err != nil {
+		return nil, err
+	}
+	err = mergeHistories(ctx, shards, s, f, func(req historiesRequest) (historiesResponse, error) {
+		if req.Before != "" { // IDs that were generated before a clock correction are ahead of the time
+			req.Before = max(req.Before, FirstID(qc.timeline(req.Shard).Stamp(req.Before.Time())))
+		}
+		page, stale, err := queryLeader(ctx, qc, req.Shard, callHistories, qc.serveHistories, req)
+		if gap := describeGap(req.Shard, stale, err); gap != "" && !slices.Contains(missing, gap) {
+			missing = append(missing, gap)
+		}
+		if err != nil {
+			return historiesResponse{}, nil
+		}
+		return page, nil
+	})
+	return missing, err
+}
+
+// mergeHistories calls f for each message in s, in ID order. fetch returns a page of one shard.
+func mergeHistories(ctx context.Context, shards []uint16, s Span, f func(*History) error, fetch func(historiesRequest) (historiesResponse, error)) (err error) {
 	pages := make([]historiesResponse, len(shards))
 	fill := func(i int, from mail.MessageID) (err error) {
 		for req := (historiesRequest{shards[i], Span{from, s.Before, s.Since}}); ; req.From = pages[i].Next {
-			pages[i], err = queryReplica(ctx, qc, req.Shard, callHistories, qc.serveHistories, req)
+			pages[i], err = fetch(req)
 			err = errors.Join(err, ctx.Err())
 			if err != nil || len(pages[i].Histories) > 0 || pages[i].Next == "" {
 				return err
 			}
 		}
 	}
-	for i, shard := range shards {
-		if qc.hasReplica(shard) && !qc.catchUp(ctx, shard) {
-			stale = append(stale, shard)
-		}
+	for i := range shards {
 		if err := fill(i, s.From); err != nil {
-			return stale, err
+			return err
 		}
 	}
 	for err == nil {
@@ -229,9 +264,9 @@ func (qc *Client) Histories(ctx context.Context, s Span, f func(*History) error)
 		}
 	}
 	if err == ErrStopScan {
-		err = nil
+		return nil
 	}
-	return stale, err
+	return err
 }
 
 // PastState is the state of a message at a past time, along with its complete history.

@@ -1,10 +1,13 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
-	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +25,9 @@ const (
 	maxListed     = 1000
 	maxRecipients = 20000
 	maxScanned    = 5000
+	// minRequested is the fewest messages that a shard is asked for, unless the page needs fewer. It lets a short page
+	// complete in one round.
+	minRequested = 100
 )
 
 // Page is one page of a list.
@@ -31,6 +37,17 @@ type Page struct {
 	Cursor string
 	// Stale lists the shards for which a replica other than the leader responded.
 	Stale []uint16
+}
+
+// ShardPage is one page of a list of a single shard.
+type ShardPage struct {
+	Shard    uint16
+	Messages []*state.Message
+	// Until is the last ID that the page covers. More is set if there are queued messages after it.
+	Until mail.MessageID
+	More  bool
+	// Stale is set if a replica other than the leader responded.
+	Stale bool
 	// Unlocated is set if the selection names a next hop, and that of some recipient is unknown.
 	Unlocated bool
 }
@@ -79,6 +96,8 @@ type listRequest struct {
 	Selection Selection      `json:"selection"`
 	After     mail.MessageID `json:"after"`
 	Limit     int            `json:"limit"`
+	// Binary asks for listResponse.Encoded. Older versions ignore it.
+	Binary bool `json:"binary,omitempty"`
 }
 
 func (l listRequest) shardID() uint16 { return l.Shard }
@@ -89,8 +108,10 @@ type listResponse struct {
 	Messages []*state.Message `json:"messages"`
 	Until    mail.MessageID   `json:"until"`
 	More     bool             `json:"more"`
-	// Unlocated is as in Page.
+	// Unlocated is as in ShardPage.
 	Unlocated bool `json:"unlocated,omitempty"`
+	// Encoded replaces Messages on the wire, where JSON would cost more than reading them. See state.EncodeMessages.
+	Encoded []byte `json:"encoded,omitempty"`
 }
 
 // serveList returns one page of selected messages from this node's replica.
@@ -111,20 +132,16 @@ func (qc *Client) serveList(ctx context.Context, req listRequest) (listResponse,
 	scanned := 0
 	recipients := 0
 	viewed := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
-		state.EachQueued(r, req.After, func(id mail.MessageID) bool {
+		state.EachMessage(r, req.After, func(m *state.Message) bool {
 			full := scanned == maxScanned || len(l.Messages) == limit || recipients > maxRecipients
 			if full || qc.overdue(now, scanned) || ctx.Err() != nil {
 				l.More = true
 				return false
 			}
 			scanned++
-			l.Until = id
-			m, ok := state.Load(r, id)
-			if !ok {
-				return true
-			}
+			l.Until = m.Accepted.ID
 			var take bool
-			take, err = chosen(m, historyIn(r, id))
+			take, err = chosen(m, historyIn(r, m.Accepted.ID))
 			if take {
 				l.Messages = append(l.Messages, m)
 				recipients += len(m.Recipients)
@@ -136,71 +153,135 @@ func (qc *Client) serveList(ctx context.Context, req listRequest) (listResponse,
 	return l, errors.Join(viewed, err, ctx.Err())
 }
 
+// serveRemoteList is serveList for another node.
+func (qc *Client) serveRemoteList(ctx context.Context, req listRequest) (listResponse, error) {
+	l, err := qc.serveList(ctx, req)
+	if req.Binary {
+		l.Encoded = state.EncodeMessages(l.Messages)
+		l.Messages = nil
+	}
+	return l, err
+}
+
 // overdue reports whether a scan has exceeded maxScanTime. A scan always covers at least one message, so that
 // paging makes progress.
 func (qc *Client) overdue(start time.Time, scanned int) bool {
 	return scanned > 0 && qc.o.Now().Sub(start) >= maxScanTime
 }
 
-// List returns up to limit selected messages after the cursor, in ID order.
+// ListShards returns the next page of each shard in after, which holds the last ID that has been covered, or "" for the
+// first page. A nil map stands for the first page of all shards. The pages are in shard order.
+func (qc *Client) ListShards(ctx context.Context, s Selection, after map[uint16]mail.MessageID, limit int) ([]ShardPage, error) {
+	shards := slices.Collect(maps.Keys(after))
+	if after == nil {
+		var err error
+		shards, err = qc.shardsToList(s)
+		if err != nil {
+			return nil, err
+		}
+	}
+	pages := make([]ShardPage, len(shards))
+	errs := make([]error, len(shards))
+	var wg sync.WaitGroup
+	for i, shard := range slices.Sorted(slices.Values(shards)) {
+		req := listRequest{Shard: shard, Selection: s, After: after[shard], Limit: limit, Binary: true}
+		wg.Go(func() { pages[i], errs[i] = qc.listShard(ctx, req) })
+	}
+	wg.Wait()
+	return pages, errors.Join(errs...)
+}
+
+// shardsToList returns all shards, or an error if s is invalid.
+func (qc *Client) shardsToList(s Selection) ([]uint16, error) {
+	if _, err := qc.compile(s, qc.o.Now()); err != nil {
+		return nil, err
+	}
+	return qc.shards()
+}
+
+// listShard fetches one page from a shard's leader.
+func (qc *Client) listShard(ctx context.Context, req listRequest) (ShardPage, error) {
+	l, stale, err := queryLeader(ctx, qc, req.Shard, selectionMethod(req.Selection, callList), qc.serveList, req)
+	if err == nil && len(l.Encoded) > 0 {
+		l.Messages, err = state.DecodeMessages(l.Encoded)
+		if err != nil {
+			err = fmt.Errorf("cannot decode the messages of shard %d: %w", req.Shard, err)
+		}
+	}
+	return ShardPage{Shard: req.Shard, Messages: l.Messages, Until: l.Until, More: l.More, Stale: stale, Unlocated: l.Unlocated}, err
+}
+
+// List returns up to limit selected messages after the cursor, in ID order. Each shard is asked for its share of the
+// page, and asked again when that has been used.
 func (qc *Client) List(ctx context.Context, s Selection, cursor string, limit int) (Page, error) {
 	limit = min(max(limit, 1), maxListed)
 	var page Page
-	if _, err := qc.compile(s, qc.o.Now()); err != nil {
+	shards, err := qc.shardsToList(s)
+	if err != nil {
 		return page, err
 	}
-	for len(page.Messages) < limit {
-		horizon, err := qc.listRound(ctx, s, mail.MessageID(cursor), limit, &page)
-		if err != nil {
+	unread := map[uint16]*ShardPage{}
+	for _, shard := range shards {
+		unread[shard] = &ShardPage{Shard: shard, Until: mail.MessageID(cursor), More: true}
+	}
+	for {
+		if err := qc.refill(ctx, s, unread, limit-len(page.Messages), &page); err != nil {
 			return page, err
 		}
-		cursor = string(horizon)
-		if cursor == "" {
-			break
+		covered, horizon := takeCovered(unread)
+		page.Messages = append(page.Messages, covered...)
+		page.Cursor = string(horizon)
+		if len(page.Messages) > limit {
+			page.Messages = page.Messages[:limit]
+			page.Cursor = string(page.Messages[limit-1].Accepted.ID)
+		}
+		if len(page.Messages) == limit || horizon == "" {
+			return page, nil
 		}
 	}
-	if len(page.Messages) > limit {
-		page.Messages = page.Messages[:limit]
-		cursor = string(page.Messages[limit-1].Accepted.ID)
-	}
-	page.Cursor = cursor
-	return page, nil
 }
 
-// listRound queries all shards once and appends their messages to page, up to the highest ID that all shards
-// have covered. It returns that ID, or "" if nothing is left.
-func (qc *Client) listRound(ctx context.Context, s Selection, after mail.MessageID, limit int, page *Page) (mail.MessageID, error) {
-	responses, stale, err := queryAllShards(ctx, qc, selectionMethod(s, callList), qc.serveList, func(shard uint16) listRequest {
-		return listRequest{Shard: shard, Selection: s, After: after, Limit: limit}
-	})
+// refill replaces the exhausted pages in unread, of which there must be one, with their successors. Together these
+// hold about the needed number of messages. It adds the shards that responded without a leader to page.Stale.
+func (qc *Client) refill(ctx context.Context, s Selection, unread map[uint16]*ShardPage, needed int, page *Page) error {
+	after := map[uint16]mail.MessageID{}
+	for shard, p := range unread {
+		if p.More && len(p.Messages) == 0 {
+			after[shard] = p.Until
+		}
+	}
+	share := (needed + len(after) - 1) / len(after)
+	pages, err := qc.ListShards(ctx, s, after, max(share, min(needed, minRequested)))
 	if err != nil {
-		return "", err
+		return err
 	}
-	var horizon mail.MessageID
-	for _, l := range responses {
-		page.Unlocated = page.Unlocated || l.Unlocated
-		if l.More && (horizon == "" || l.Until < horizon) {
-			horizon = l.Until
+	for _, p := range pages {
+		unread[p.Shard] = &p
+		if p.Stale && !slices.Contains(page.Stale, p.Shard) {
+			page.Stale = append(page.Stale, p.Shard)
 		}
 	}
-	var found []*state.Message
-	for _, l := range responses {
-		for _, m := range l.Messages {
-			if horizon == "" || m.Accepted.ID <= horizon {
-				found = append(found, m)
-			}
+	return nil
+}
+
+// takeCovered removes and returns the messages up to the highest ID that all shards have covered, in ID order. horizon
+// is that ID, or "" if nothing is left.
+func takeCovered(unread map[uint16]*ShardPage) (covered []*state.Message, horizon mail.MessageID) {
+	for _, p := range unread {
+		if p.More && (horizon == "" || p.Until < horizon) {
+			horizon = p.Until
 		}
 	}
-	slices.SortFunc(found, func(a, b *state.Message) int {
-		return strings.Compare(string(a.Accepted.ID), string(b.Accepted.ID))
-	})
-	page.Messages = append(page.Messages, found...)
-	for _, id := range stale {
-		if !slices.Contains(page.Stale, id) {
-			page.Stale = append(page.Stale, id)
+	for _, p := range unread {
+		n := 0
+		for n < len(p.Messages) && (horizon == "" || p.Messages[n].Accepted.ID <= horizon) {
+			n++
 		}
+		covered = append(covered, p.Messages[:n]...)
+		p.Messages = p.Messages[n:]
 	}
-	return horizon, nil
+	slices.SortFunc(covered, func(a, b *state.Message) int { return cmp.Compare(a.Accepted.ID, b.Accepted.ID) })
+	return covered, horizon
 }
 
 // countRequest asks a shard for its counts.

@@ -77,18 +77,16 @@ const anyReplica = ".any"
 // Handlers returns the RPC handlers that other nodes call, by method name.
 func (qc *Client) Handlers() map[string]call.Handler {
 	handlers := rpc.Handlers{}
-	callHistories.Handle(handlers, qc.serveHistories)
 	callNewest.Handle(handlers, qc.serveNewest)
 	callSinceCursor.Handle(handlers, qc.serveSinceCursor)
 	callRead.Handle(handlers, qc.serveRead)
 	callNext.Handle(handlers, qc.serveNext)
-	addLeaderQuery(handlers, callList, leaderOnly(qc, qc.serveList), qc.serveList)
-	addLeaderQuery(handlers, callList+withTerms, leaderOnly(qc, qc.serveList), qc.serveList)
-	addLeaderQuery(handlers, callList+withHop, leaderOnly(qc, qc.serveList), qc.serveList)
-	addLeaderQuery(handlers, callAges+withHop, leaderOnly(qc, qc.serveAges), qc.serveAges)
+	for _, suffix := range []string{"", withTerms, withKey, withHop} {
+		addLeaderQuery(handlers, callList+rpc.Method[listRequest, listResponse](suffix), leaderOnly(qc, qc.serveRemoteList), qc.serveRemoteList)
+		addLeaderQuery(handlers, callAges+rpc.Method[agesRequest, agesResponse](suffix), leaderOnly(qc, qc.serveAges), qc.serveAges)
+	}
+	addLeaderQuery(handlers, callHistories, qc.serveHistories, qc.serveHistories)
 	addLeaderQuery(handlers, callSearch+withHop, qc.serveSearch, qc.serveSearch)
-	addLeaderQuery(handlers, callAges, leaderOnly(qc, qc.serveAges), qc.serveAges)
-	addLeaderQuery(handlers, callAges+withTerms, leaderOnly(qc, qc.serveAges), qc.serveAges)
 	addLeaderQuery(handlers, callSearch, qc.serveSearch, qc.serveSearch)
 	addLeaderQuery(handlers, callSearch+withTerms, qc.serveSearch, qc.serveSearch)
 	addLeaderQuery(handlers, callSearchPartial, qc.serveSearch, qc.serveSearch)

@@ -170,14 +170,20 @@ func queryBestEffort[Q, R any](ctx context.Context, qc *Client, shards []uint16,
 		wg.Go(func() {
 			r, stale, err := queryLeader(ctx, qc, id, method, local, req(id))
 			responses[i] = r
-			switch {
-			case err != nil:
-				warnings[i] = fmt.Sprintf("shard %d is not responding: %v", id, err)
-			case stale:
-				warnings[i] = fmt.Sprintf("shard %d has no reachable leader, so its newest messages may be missing", id)
-			}
+			warnings[i] = describeGap(id, stale, err)
 		})
 	}
 	wg.Wait()
 	return responses, slices.DeleteFunc(warnings, func(warning string) bool { return warning == "" })
+}
+
+// describeGap returns the warning about a shard for the results of queryLeader, or "" if its leader has responded.
+func describeGap(shard uint16, stale bool, err error) string {
+	switch {
+	case err != nil:
+		return fmt.Sprintf("shard %d is not responding: %v", shard, err)
+	case stale:
+		return fmt.Sprintf("shard %d has no reachable leader, so its newest messages may be missing", shard)
+	}
+	return ""
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 
 	"quorumta/internal/system/rpc"
 	"quorumta/mail"
@@ -18,6 +20,8 @@ type showRequest struct {
 	ID mail.MessageID `json:"id"`
 	// HistoryOnly omits the queued message.
 	HistoryOnly bool `json:"history_only,omitempty"`
+	// Others asks for the histories of further messages of the shard. Older versions ignore it.
+	Others []mail.MessageID `json:"others,omitempty"`
 }
 
 func (s showRequest) shardID() uint16 { return s.ID.Shard() }
@@ -26,18 +30,30 @@ func (s showRequest) shardID() uint16 { return s.ID.Shard() }
 type showResponse struct {
 	Message *state.Message `json:"message"`
 	History [][]byte       `json:"history"`
+	// Others holds the histories of as many of showRequest.Others as fit, from the first on.
+	Others [][][]byte `json:"others,omitempty"`
 }
 
 // serveShow reads a message and its history from this node's replica.
 func (qc *Client) serveShow(_ context.Context, req showRequest) (showResponse, error) {
 	var s showResponse
+	size := 0
+	read := func(r state.Reader, id mail.MessageID) (rows [][]byte) {
+		records, _ := state.History(r, id)
+		for _, rec := range records {
+			row := encodeRecord(rec)
+			rows = append(rows, row)
+			size += len(row)
+		}
+		return rows
+	}
 	err := qc.o.Replicas.View(req.ID.Shard(), func(r state.Reader) {
 		if !req.HistoryOnly {
 			s.Message, _ = state.Load(r, req.ID)
 		}
-		records, _ := state.History(r, req.ID)
-		for _, rec := range records {
-			s.History = append(s.History, encodeRecord(rec))
+		s.History = read(r, req.ID)
+		for i := 0; i < len(req.Others) && size < maxChunkBytes; i++ {
+			s.Others = append(s.Others, read(r, req.Others[i]))
 		}
 	})
 	return s, err
@@ -69,14 +85,73 @@ func (qc *Client) show(ctx context.Context, req showRequest) (*state.Message, []
 	if err != nil {
 		return nil, nil, stale, fmt.Errorf("cannot show %s: %w", req.ID, err)
 	}
-	records := make([]state.Record, len(s.History))
-	for i, b := range s.History {
-		records[i], err = decodeRecord(b)
-		if err != nil {
-			return nil, nil, stale, fmt.Errorf("cannot show %s: %w", req.ID, err)
-		}
+	records, err := decodeRecords(s.History)
+	if err != nil {
+		return nil, nil, stale, fmt.Errorf("cannot show %s: %w", req.ID, err)
 	}
 	return s.Message, records, stale, nil
+}
+
+// HistoriesOf returns the records of each message, or none if its ID is unknown. The messages of a shard share
+// requests.
+func (qc *Client) HistoriesOf(ctx context.Context, ids []mail.MessageID) ([][]state.Record, error) {
+	byShard := map[uint16][]mail.MessageID{}
+	for _, id := range ids {
+		byShard[id.Shard()] = append(byShard[id.Shard()], id)
+	}
+	var mu sync.Mutex // guards found and failed
+	found := map[mail.MessageID][]state.Record{}
+	var failed error
+	var wg sync.WaitGroup
+	for _, own := range byShard {
+		wg.Go(func() {
+			histories, err := qc.shardHistories(ctx, own)
+			mu.Lock()
+			defer mu.Unlock()
+			failed = errors.Join(failed, err)
+			for i, records := range histories {
+				found[own[i]] = records
+			}
+		})
+	}
+	wg.Wait()
+	histories := make([][]state.Record, len(ids))
+	for i, id := range ids {
+		histories[i] = found[id]
+	}
+	return histories, failed
+}
+
+// shardHistories is HistoriesOf for the messages of one shard.
+func (qc *Client) shardHistories(ctx context.Context, ids []mail.MessageID) (histories [][]state.Record, err error) {
+	for len(histories) < len(ids) {
+		left := ids[len(histories):]
+		req := showRequest{ID: left[0], HistoryOnly: true, Others: left[1:]}
+		s, _, err := queryLeader(ctx, qc, req.shardID(), callShow, qc.serveShow, req)
+		if err != nil {
+			return nil, fmt.Errorf("cannot show %s: %w", req.ID, err)
+		}
+		for _, rows := range slices.Insert(s.Others, 0, s.History) {
+			records, err := decodeRecords(rows)
+			if err != nil {
+				return nil, fmt.Errorf("cannot show %s: %w", ids[len(histories)], err)
+			}
+			histories = append(histories, records)
+		}
+	}
+	return histories, nil
+}
+
+// decodeRecords applies decodeRecord to each row.
+func decodeRecords(rows [][]byte) (records []state.Record, err error) {
+	records = make([]state.Record, len(rows))
+	for i, row := range rows {
+		records[i], err = decodeRecord(row)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return records, nil
 }
 
 // encodeRecord encodes r as a log entry with a single event.

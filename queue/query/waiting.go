@@ -209,10 +209,8 @@ func (qc *Client) scanWaiting(ctx context.Context, shard uint16) (w *Waiting, er
 	w = newWaiting()
 	w.AsOf = qc.o.Now()
 	err = qc.o.Replicas.View(shard, func(r state.Reader) {
-		state.EachQueued(r, "", func(id mail.MessageID) bool {
-			if m, ok := state.Load(r, id); ok {
-				w.addMessage(m, locate(ctx, m), w.AsOf)
-			}
+		state.EachMessage(r, "", func(m *state.Message) bool {
+			w.addMessage(m, locate(ctx, m), w.AsOf)
 			return ctx.Err() == nil
 		})
 	})

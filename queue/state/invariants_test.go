@@ -19,6 +19,7 @@ type failer interface {
 // checkInvariants compares every index and counter with the rows that it describes.
 func checkInvariants(t failer, s mapStore) {
 	t.Helper()
+	checkScans(t, s)
 	var c Counts
 	owners := map[mail.MessageID]uint32{} // parts of content
 	due := map[DueRow]bool{}

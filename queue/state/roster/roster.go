@@ -113,14 +113,14 @@ func describeChunk(f *codec.Fields, list *[]slot) { codec.List(f, 1, list, descr
 // describeSlot encodes or decodes a recipient. When decoding, it also notes the attempt that the recipient is
 // in.
 func describeSlot(f *codec.Fields, s *slot) {
-	describeProgress(f, &s.Recipient)
+	DescribeRecipient(f, &s.Recipient)
 	if f.Reading() {
 		s.flight = s.InFlightIn()
 	}
 }
 
-// describeProgress encodes or decodes a recipient's delivery status.
-func describeProgress(f *codec.Fields, r *Recipient) {
+// DescribeRecipient encodes or decodes a recipient and its delivery status.
+func DescribeRecipient(f *codec.Fields, r *Recipient) {
 	codec.Enum(f, 1, &r.Phase, Held)
 	f.Uint32(2, &r.Attempt)
 	f.Uint32(3, &r.Tries)

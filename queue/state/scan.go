@@ -1,0 +1,93 @@
+package state
+
+import (
+	"bytes"
+
+	"quorumta/mail"
+	"quorumta/queue/state/keys"
+)
+
+// This file reads many queued messages. A range scan costs far less per row than a lookup.
+
+// scanBatch is the number of messages whose rows EachMessage reads together.
+const scanBatch = 128
+
+// messageRows holds the encoded status and Accepted record of a queued message.
+type messageRows struct {
+	id               mail.MessageID
+	status, accepted []byte
+}
+
+// EachMessage calls f for each queued message with an ID greater than above, in ascending order, until it returns
+// false. The messages are those that Load returns.
+func EachMessage(r Reader, above mail.MessageID, f func(*Message) bool) {
+	s := readShard(r)
+	timeline := TimelineOf(r)
+	batch := make([]messageRows, 0, scanBatch)
+	for {
+		batch = readBatch(r, above, batch[:0])
+		for _, rows := range batch {
+			st := decodeRow([]byte(rows.id), rows.status, describeStatus)
+			l := assemble(r, rows.id, &st, rows.accepted)
+			l.Suspended = l.Suspended || s.suspends(l.exemptEra)
+			timeline.convertMessage(&l.Message)
+			if !f(&l.Message) {
+				return
+			}
+		}
+		if len(batch) < scanBatch {
+			return
+		}
+		above = batch[scanBatch-1].id
+	}
+}
+
+// readBatch fills the empty batch with the rows of up to scanBatch messages that follow above.
+func readBatch(r Reader, above mail.MessageID, batch []messageRows) []messageRows {
+	lo := []byte{keys.Status}
+	if above != "" {
+		lo = keys.After(keys.IDKey(keys.Status, above))
+	}
+	r.Scan(lo, []byte{keys.Status + 1}, func(k, row []byte) bool {
+		batch = append(batch, messageRows{id: mail.MessageID(k[1:]), status: bytes.Clone(row)})
+		return len(batch) < scanBatch
+	})
+	id := func(i int) mail.MessageID { return batch[i].id }
+	joinRows(r, keys.Message, len(batch), id, func(i int, _, row []byte) { batch[i].accepted = bytes.Clone(row) })
+	return batch
+}
+
+// QueuedHistories returns the result of History for each of ids, which must be consecutive queued messages in
+// ascending order.
+func QueuedHistories(r Reader, ids []mail.MessageID) [][]Record {
+	histories := make([][]Record, len(ids))
+	timeline := TimelineOf(r)
+	id := func(i int) mail.MessageID { return ids[i] }
+	add := func(i int, k, row []byte) {
+		record := timeline.Record(decodeRow(k, bytes.Clone(row), describeRecord))
+		record.ID = ids[i]
+		histories[i] = append(histories[i], record)
+	}
+	joinRows(r, keys.Message, len(ids), id, add)
+	joinRows(r, keys.History, len(ids), id, add)
+	return histories
+}
+
+// joinRows calls f for each row of a table that belongs to one of count messages, whose IDs ascend with i.
+func joinRows(r Reader, table byte, count int, id func(i int) mail.MessageID, f func(i int, key, row []byte)) {
+	if count == 0 {
+		return
+	}
+	i := 0
+	end := keys.After(keys.NumberedKey(table, id(count-1), 1<<32-1))
+	r.Scan(keys.IDKey(table, id(0)), end, func(k, row []byte) bool {
+		owner := k[1 : 1+keys.IDLength]
+		for string(id(i)) < string(owner) {
+			i++
+		}
+		if string(id(i)) == string(owner) {
+			f(i, k, row)
+		}
+		return true
+	})
+}
