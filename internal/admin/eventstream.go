@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"container/heap"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,9 +11,10 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/system/literal"
-	"quorumta/internal/system/panics"
 	"quorumta/mail"
+	"quorumta/queue"
 	"quorumta/queue/event"
+	"quorumta/queue/search"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
 )
@@ -22,8 +22,12 @@ import (
 const (
 	// skew is the largest clock difference between nodes for which events are still sent in order.
 	skew = 2 * time.Second
-	// readAhead is the number of message histories that are read concurrently.
+	// readAhead is the number of message histories that are sorted together, whatever the times in their IDs.
 	readAhead = 32
+	// fetchSize is the number of histories that are fetched together by ID.
+	fetchSize = 256
+	// maxIDLead is how far the time in an ID may be ahead of the message's acceptance.
+	maxIDLead = time.Hour
 )
 
 // eventStream is the state of one event stream in chronological order.
@@ -102,30 +106,20 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 // sendHistory sends the matching events that are already recorded. If some shards did not respond, it sends
 // what it has and returns an error.
 func (s *eventStream) sendHistory(ctx context.Context, id mail.MessageID) error {
-	ids, missing := []mail.MessageID{id}, []string(nil)
-	if id == "" {
-		var err error
-		if ids, missing, err = s.findMessages(ctx); err != nil {
-			return err
+	read := 0
+	missing, err := s.eachHistory(ctx, id, func(history []state.Record) error {
+		if read%readAhead == 0 {
+			// IDs are in order of time, so no event still to be read is older than this one.
+			if err := s.sendBefore(ctx, history[0].ID.Time().Add(-skew)); err != nil {
+				return err
+			}
 		}
-	}
-	for batch := range slices.Chunk(ids, readAhead) {
-		histories, errs := make([][]state.Record, len(batch)), make([]error, len(batch))
-		var wg panics.Group
-		for i, id := range batch {
-			wg.Go(func() { _, histories[i], errs[i] = s.server.queue.Show(ctx, id) })
-		}
-		wg.Wait()
-		if err := errors.Join(errs...); err != nil {
-			return err
-		}
-		// IDs are in order of time, so no event still to be read is older than the first ID of this batch.
-		if err := s.sendBefore(ctx, batch[0].Time().Add(-skew)); err != nil {
-			return err
-		}
-		for _, history := range histories {
-			s.push(ctx, history)
-		}
+		read++
+		s.push(ctx, history)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if err := s.sendBefore(ctx, time.Time{}); err != nil {
 		return err
@@ -137,6 +131,58 @@ func (s *eventStream) sendHistory(ctx context.Context, id mail.MessageID) error 
 		return fmt.Errorf("the event list is incomplete: %s", strings.Join(missing, "; "))
 	}
 	return nil
+}
+
+// eachHistory calls f with the history of the message id or, if that is "", of each message that may have matching
+// events, in ID order. It returns the reasons why any may be missing.
+func (s *eventStream) eachHistory(ctx context.Context, id mail.MessageID, f func([]state.Record) error) (missing []string, err error) {
+	switch {
+	case id != "":
+		_, history, err := s.server.queue.Show(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		return nil, f(history)
+	case s.request.Sender == "" && s.request.Recipient == "":
+		return s.scanHistories(ctx, f)
+	}
+	ids, missing, err := s.findMessages(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for batch := range slices.Chunk(ids, fetchSize) {
+		histories, err := s.server.queue.HistoriesOf(ctx, batch)
+		if err != nil {
+			return nil, err
+		}
+		for _, history := range histories {
+			if len(history) == 0 { // it has expired since the search
+				continue
+			}
+			if err := f(history); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return missing, nil
+}
+
+// scanHistories is eachHistory for a request that names no message and no address, for which a search would save
+// nothing.
+func (s *eventStream) scanHistories(ctx context.Context, f func([]state.Record) error) (missing []string, err error) {
+	span := queue.Span{Since: timeOrZero(s.request.Since)}
+	until := s.request.Until
+	if until != nil {
+		span.Before = queue.FirstID(until.Add(maxIDLead))
+	}
+	scope := s.server.scope(ctx)
+	return s.server.queue.AvailableHistories(ctx, span, func(h *queue.History) error {
+		accepted, last := h.Records[0].At, h.Records[len(h.Records)-1].At
+		if last.Before(span.Since) || (until != nil && !accepted.Before(until.Time)) || !search.InScope(scope, h.Accepted()) {
+			return nil
+		}
+		return f(h.Records)
+	})
 }
 
 // push adds the records of one message's history to the pending heap, unless the sender does not match. Each

@@ -24,6 +24,8 @@ import (
 type Client struct {
 	http *http.Client
 	base string
+	// local is set if responses do not cross a network, so that compressing them would only cost time.
+	local bool
 }
 
 // ErrNoQuorum is wrapped by errors that occur because the cluster cannot currently reach a decision. The
@@ -42,7 +44,8 @@ const (
 // DialSocket returns a client for the admin socket at path. It connects on first use.
 func DialSocket(path string) *Client {
 	var d net.Dialer
-	return &Client{base: "http://node", http: &http.Client{Transport: &http.Transport{
+	return &Client{base: "http://node", local: true, http: &http.Client{Transport: &http.Transport{
+		DisableCompression: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return d.DialContext(ctx, "unix", path)
 		},
@@ -196,7 +199,11 @@ func (r *rawResponse) ReadJSON(text []byte) { *r = bytes.Clone(text) }
 
 // procedureClient returns a Connect client for the named procedure.
 func procedureClient(c *Client, name string) *connect.Client[any, rawResponse] {
-	return connect.NewClient[any, rawResponse](c.http, c.base+"/v1/"+name, clientOptions()...)
+	options := clientOptions()
+	if c.local {
+		options = append(options, connect.WithAcceptCompression("gzip", nil, nil))
+	}
+	return connect.NewClient[any, rawResponse](c.http, c.base+"/v1/"+name, options...)
 }
 
 // stream calls a streaming procedure and passes each decoded response to f.
