@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -56,7 +55,7 @@ func printRates(ctx context.Context, s console.Streams, t console.Target, q api.
 	if t.JSON {
 		return console.PrintJSON(s.Out, all)
 	}
-	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(s.Out, 0)
 	for _, x := range all.Counts {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", console.OneLine(x.Rate), console.OneLine(x.Key), describeRate(x))
 	}

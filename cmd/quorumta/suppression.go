@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -64,7 +63,7 @@ func (c *suppressionListCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 	}
 	return console.Query(ctx, &c.Target, s, list, func(all *api.Suppressions) error {
-		w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
+		w := console.NewTable(s.Out, 0)
 		fmt.Fprintln(w, "APPLICATION\tADDRESS\tSINCE\tEXPIRES\tREASON")
 		for _, x := range all.Suppressions {
 			expires := "never"

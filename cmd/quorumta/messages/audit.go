@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -73,7 +72,7 @@ func (c *Audit) Run(ctx context.Context, s console.Streams) error {
 // printAuditLog prints audit log entries as a table, and notes on standard error if the list is empty or
 // incomplete.
 func printAuditLog(s console.Streams, all *api.Audit, now time.Time) error {
-	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(s.Out, 0)
 	if len(all.Records) > 0 {
 		fmt.Fprintln(w, "TIME\tUSER\tACTION\tTARGET\tREASON")
 	}

@@ -66,7 +66,7 @@ func printTotals(s console.Streams, t *api.Totals) error {
 
 // printAges prints recipient counts by message age, like Postfix's qshape.
 func printAges(s console.Streams, a *api.Ages) error {
-	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', tabwriter.AlignRight)
+	w := console.NewTable(s.Out, tabwriter.AlignRight)
 	fmt.Fprint(w, strings.ToUpper(a.By), "\tALL\t")
 	for _, minutes := range a.Minutes {
 		fmt.Fprintf(w, "%dm\t", minutes)

@@ -3,7 +3,6 @@ package messages
 import (
 	"context"
 	"fmt"
-	"text/tabwriter"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
@@ -31,7 +30,7 @@ func (c *deadLettersCmd) Run(ctx context.Context, s console.Streams) error {
 
 // printDeadLetters prints a table with one row for each listed recipient of each dead letter.
 func printDeadLetters(s console.Streams, found *api.DeadLetters) error {
-	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(s.Out, 0)
 	fmt.Fprintln(w, "ID\tRETAINED UNTIL\tAPPLICATION\tFROM\tTO\tLAST REPLY")
 	for _, m := range found.Messages {
 		until := "-"

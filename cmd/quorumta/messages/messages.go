@@ -9,7 +9,6 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
@@ -128,7 +127,7 @@ func retryWhileStale[A any](ctx context.Context, query func() (A, error), stale 
 
 // printMessages prints a table with one row for each recipient of each message.
 func printMessages(out io.Writer, messages []api.Message, now time.Time) error {
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(out, 0)
 	fmt.Fprintln(w, "ID\tAGE\tSIZE\tSTATE\tTRIES\tFROM\tTO\tLAST REPLY\tWAIT REASON")
 	for _, m := range messages {
 		age := now.Sub(m.At.Time).Round(time.Second)
@@ -228,7 +227,7 @@ func printMessageHistory(s console.Streams, id mail.MessageID, show *api.Show, n
 	}
 	printOperatorNotes(s.Out, show)
 	printNotification(s, show)
-	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(s.Out, 0)
 	for _, e := range show.History {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.At.Format(time.RFC3339), e.Event, e.Recipient, e.Node, console.OneLine(formatEventDetails(e)))
 	}

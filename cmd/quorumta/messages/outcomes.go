@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
@@ -16,7 +15,7 @@ func printOutcomes(out io.Writer, recipients []api.RecipientState) error {
 	if len(recipients) == 0 {
 		return nil
 	}
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(out, 0)
 	fmt.Fprintln(w, "STATE\tTRIES\tTO\tLAST REPLY")
 	for _, r := range recipients {
 		state := r.State

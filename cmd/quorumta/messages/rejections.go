@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
@@ -90,7 +89,7 @@ func printRejectionTable(out io.Writer, heading string, list []api.Rejection, no
 	if len(list) == 0 {
 		return nil
 	}
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(out, 0)
 	fmt.Fprintln(w, heading)
 	for i := range list {
 		r := &list[i]

@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
@@ -181,7 +180,7 @@ func printSearchResult(s console.Streams, found *api.Search, now time.Time) erro
 
 // printFound prints a table with one row for each message that the search found.
 func printFound(out io.Writer, messages []api.Found, now time.Time) error {
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(out, 0)
 	fmt.Fprintln(w, "ID\tACCEPTED\tSTATE\tFROM\tTO\tSUBJECT\tLAST REPLY")
 	for i := range messages {
 		m := &messages[i]

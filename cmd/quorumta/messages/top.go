@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"quorumta/cmd/quorumta/console"
@@ -45,7 +44,7 @@ func (c *Top) Run(ctx context.Context, s console.Streams) error {
 		fmt.Fprintf(s.Err, "no mail was recorded for any %s since %s\n", c.By, formatShortTime(top.Since.Local(), time.Now()))
 		return nil
 	}
-	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(s.Out, 0)
 	fmt.Fprintln(w, strings.ToUpper(c.By)+"\tMESSAGES\tRECIPIENTS\tBYTES\tREFUSED\tDELIVERED\tDEFERRED\tFAILED\tBOUNCES\tCOMPLAINTS\tMEDIAN TIME")
 	for _, r := range top.Rows {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n",

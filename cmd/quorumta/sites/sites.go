@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -71,7 +70,7 @@ func printSites(ctx context.Context, s console.Streams, t console.Target, name s
 	if err != nil {
 		return err
 	}
-	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(s.Out, 0)
 	for _, o := range all.Suspensions {
 		fmt.Fprintf(w, "%s %s\tsuspended by %s%s\t%s%s\n", o.Subject, console.OneLine(o.Name), console.OneLine(o.By), formatUntil(o.Until),
 			console.OneLine(o.Reason), formatAmount(all, all.Waiting.ForSuspension(o)))

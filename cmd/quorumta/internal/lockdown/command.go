@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -79,7 +78,7 @@ func printTable(out io.Writer, list []api.MailClient) error {
 	if len(list) == 0 {
 		return nil
 	}
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(out, 0)
 	fmt.Fprintln(w, "CLIENT\tNAME\tLOGIN\tTLS\tMESSAGES\tRECIPIENTS\tLAST USE\tAPPLICATION\tSENDERS")
 	for i := range list {
 		c := &list[i]

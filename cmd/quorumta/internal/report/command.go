@@ -9,7 +9,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -56,7 +55,7 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 
 // printTable prints a title, the caveats, a row for each application or day, and the total.
 func printTable(out io.Writer, report *api.MonthlyReport, daily bool) error {
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	w := console.NewTable(out, 0)
 	title := "Mail accepted in " + report.Month + " (UTC)"
 	if len(report.Selected) > 0 {
 		title += " from " + strings.Join(report.Selected, ", ")
