@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"quorumta/internal/config/strict"
 	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/telemetry/logsink"
 )
 
@@ -27,7 +27,7 @@ type checker struct {
 	running bool
 }
 
-var nodeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
+var nodeName = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 
 // errorAt records an error at a key path, unless the value there already failed to decode.
 func (c *checker) errorAt(path, message, hint string) {

@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // LastGoodDir, next to a node's configuration file, holds a copy of its last accepted configuration. Package lastgood
@@ -22,7 +24,7 @@ func LastGoodPaths(path, node string) (settings, copies string) {
 }
 
 // copyPrefix matches the directory of copies at the start of a path.
-var copyPrefix = regexp.MustCompile(`^.*/` + regexp.QuoteMeta(LastGoodDir) + `/[^/]+/files/`)
+var copyPrefix = lazyregexp.New(`^.*/` + regexp.QuoteMeta(LastGoodDir) + `/[^/]+/files/`)
 
 // OriginalPath returns the path of the file of which path is the last accepted copy, or else path.
 func OriginalPath(path string) string { return copyPrefix.ReplaceAllLiteralString(path, "/") }

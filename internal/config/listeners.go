@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/config/egress"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -16,7 +16,7 @@ import (
 const BySystemd = "systemd:"
 
 // socketMode matches the octal permission bits of a Unix socket.
-var socketMode = regexp.MustCompile(`^0?[0-7]{3}$`)
+var socketMode = lazyregexp.New(`^0?[0-7]{3}$`)
 
 // checkListener validates a listener's address, TLS, authentication, banner and limits.
 func (c *checker) checkListener(path string, l *Listener) {

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"quorumta/internal/config/source"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -77,9 +77,9 @@ func namesDefaultSocket(text []byte, path string) bool {
 
 var (
 	// locatingSection matches a top-level section that Locate needs, with its indented lines.
-	locatingSection = regexp.MustCompile(`(?m)^["']?(node|admin|include)["']? *:.*(\n([ \t\r#}-].*)?$)*`)
+	locatingSection = lazyregexp.New(`(?m)^["']?(node|admin|include)["']? *:.*(\n([ \t\r#}-].*)?$)*`)
 	// socketEntry captures the value of socket in an admin section.
-	socketEntry = regexp.MustCompile(`(?m)^[^#\n]*?\bsocket: +("[^"\n]*"|'[^'\n]*'|(?:\$\{[^}\n]*\}|[^\s,}])+)`)
+	socketEntry = lazyregexp.New(`(?m)^[^#\n]*?\bsocket: +("[^"\n]*"|'[^'\n]*'|(?:\$\{[^}\n]*\}|[^\s,}])+)`)
 )
 
 // salvageLocation returns those of the sections that Locate needs which can be parsed on their own, from a file that

@@ -6,13 +6,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/config/schema"
 	"quorumta/internal/config/strict"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Need is a file, directory, socket or program that a configuration refers to.
@@ -199,12 +199,12 @@ func newNeed(v schema.Value, shape policy.Shape) Need {
 
 // embeddedPaths lists the patterns that capture a path inside a longer value.
 var embeddedPaths = []struct {
-	pattern *regexp.Regexp
+	pattern *lazyregexp.Regexp
 	kind    schema.PathKind
 }{
-	{regexp.MustCompile(`policy_service\(\s*["'](?:unix:)?(/[^"']+)`), schema.Socket},
-	{regexp.MustCompile(`@unix\((/[^)]+)\)`), schema.Socket},
-	{regexp.MustCompile(`":include:(/[^",\s]+)"`), schema.File},
+	{lazyregexp.New(`policy_service\(\s*["'](?:unix:)?(/[^"']+)`), schema.Socket},
+	{lazyregexp.New(`@unix\((/[^)]+)\)`), schema.Socket},
+	{lazyregexp.New(`":include:(/[^",\s]+)"`), schema.File},
 }
 
 // IndirectNeeds returns what Needs omits because no key is declared as its path: the sockets and files that

@@ -1,13 +1,13 @@
 package config
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 	"quorumta/mail/header"
 )
@@ -92,7 +92,7 @@ func (c *checker) checkRuleVerdict(path string, r *Rule) {
 }
 
 // varName matches the names that may follow "vars.".
-var varName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
+var varName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 
 // checkRuleEffects validates a rule's set, headers_add, headers_remove and delay keys.
 func (c *checker) checkRuleEffects(path string, r *Rule, groups ...string) {
@@ -186,10 +186,10 @@ func (c *checker) checkAddressList(path, text string) {
 }
 
 // literalHeader matches the start of a header that is written literally, as opposed to an expression.
-var literalHeader = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]*:`)
+var literalHeader = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]*:`)
 
 // headerWithoutColon matches a header whose colon is missing. Two bare words are never a valid expression.
-var headerWithoutColon = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9-]* +[A-Za-z0-9]+$`)
+var headerWithoutColon = lazyregexp.New(`^[A-Za-z][A-Za-z0-9-]* +[A-Za-z0-9]+$`)
 
 // IsField reports whether a headers_add entry is a literal header, such as "X-Spam: yes", and not an
 // expression that yields one.

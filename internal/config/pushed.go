@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -14,6 +13,7 @@ import (
 	"quorumta/internal/config/schema"
 	"quorumta/internal/config/source"
 	"quorumta/internal/config/yamledit"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // A configuration that was pushed as a directory names its files by one ID, in the key PushedFilesKey. Replacing
@@ -27,7 +27,7 @@ const PushedFilesKey = "pushed_files"
 func PushedFilesDir(path string) string { return filepath.Join(filepath.Dir(path), "pushed-files") }
 
 // pushedFilesID matches a valid File.PushedFiles.
-var pushedFilesID = regexp.MustCompile(`^[0-9a-f]{32}$`)
+var pushedFilesID = lazyregexp.New(`^[0-9a-f]{32}$`)
 
 // overridableKeys are the node-specific keys whose files a push can replace.
 var overridableKeys = []string{"api.keys", "web.passwords"}

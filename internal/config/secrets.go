@@ -1,12 +1,12 @@
 package config
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/config/schema"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // InlineSecret is a secret that is written in the configuration itself.
@@ -22,15 +22,15 @@ type InlineSecret struct {
 var (
 	// withPassword matches a password in a DSN or URL: scheme://user:password@host, user:password@tcp(host),
 	// password=… or ?token=….
-	withPassword = regexp.MustCompile(`^([a-z][a-z0-9+.-]*://)?[^/@:\s]*:[^/@\s]+@|(?i)\b(password|passwd|pwd|token|api_?key|secret)=[^\s&]`)
+	withPassword = lazyregexp.New(`^([a-z][a-z0-9+.-]*://)?[^/@:\s]*:[^/@\s]+@|(?i)\b(password|passwd|pwd|token|api_?key|secret)=[^\s&]`)
 	// secretName matches names of headers and variables that carry a secret.
-	secretName = regexp.MustCompile(`(?i)authorization|cookie|password|passwd|secret|token|api[-_]?key`)
+	secretName = lazyregexp.New(`(?i)authorization|cookie|password|passwd|secret|token|api[-_]?key`)
 	// variableReference matches ${env.NAME}, with the quotes that a connection string may put around it.
-	variableReference = regexp.MustCompile(`'?\$\{env\.[^}]*\}'?`)
+	variableReference = lazyregexp.New(`'?\$\{env\.[^}]*\}'?`)
 	// variableDefault matches ${env.NAME:-default}, whose default is literal text.
-	variableDefault = regexp.MustCompile(`\$\{env\.\w+:-[^}]`)
+	variableDefault = lazyregexp.New(`\$\{env\.\w+:-[^}]`)
 	// tableReference matches a lookup table in an expression, and captures its name.
-	tableReference = regexp.MustCompile("\\blookups\\.(`[^`]*`|\\w+)")
+	tableReference = lazyregexp.New("\\blookups\\.(`[^`]*`|\\w+)")
 )
 
 // HasPassword reports whether a DSN or URL contains a literal password.

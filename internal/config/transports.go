@@ -2,13 +2,13 @@ package config
 
 import (
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/config/egress"
 	"quorumta/internal/config/value"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Transport is a delivery method that routers refer to. Exactly one of the kinds is set.
@@ -123,10 +123,10 @@ func (c *checker) checkTransportSettings(path string, t *Transport) {
 }
 
 // reservedHTTPHeaders matches the headers that the HTTP transport sets itself.
-var reservedHTTPHeaders = regexp.MustCompile(`(?i)^(content-|transfer-encoding$|host$|connection$|idempotency-key$|quorumta-)`)
+var reservedHTTPHeaders = lazyregexp.New(`(?i)^(content-|transfer-encoding$|host$|connection$|idempotency-key$|quorumta-)`)
 
 // httpHeaderName matches a valid HTTP field name (RFC 9110, section 5.6.2).
-var httpHeaderName = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
+var httpHeaderName = lazyregexp.New("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
 
 // checkHTTPTransport validates the URL and headers of an HTTP transport.
 func (c *checker) checkHTTPTransport(path string, h *HTTP) {
@@ -166,7 +166,7 @@ func (c *checker) checkPipeTransport(path string, p *Pipe) {
 }
 
 // envVariableName matches a valid environment variable name.
-var envVariableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+var envVariableName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 // checkRouterExpression compiles a mandatory string expression of a router or transport and records any
 // errors.

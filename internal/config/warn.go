@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Warnings returns messages about settings that are valid but probably unintended. Each starts with a file
@@ -123,7 +123,7 @@ func prefixesOverlap(a, b []Prefix) bool {
 
 // otherMTAVariable matches variables in the syntax of other MTAs: $client_address, $sender_host_address,
 // $&{client_addr}.
-var otherMTAVariable = regexp.MustCompile(`\$(?:[a-z]+_[a-z_]+|&\{?[a-z_]+\}?)`)
+var otherMTAVariable = lazyregexp.New(`\$(?:[a-z]+_[a-z_]+|&\{?[a-z_]+\}?)`)
 
 // replyWarnings warns about other MTAs' variables in the replies and added headers of policy rules, where they
 // would appear unexpanded.

@@ -1,9 +1,9 @@
 package migrate
 
 import (
-	"regexp"
 	"strings"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -44,7 +44,7 @@ func LocalPartIn(names []string) Expression {
 
 // filterOrCommand matches a .forward file that is an Exim or Sieve filter, or that delivers to a command or a
 // file.
-var filterOrCommand = regexp.MustCompile(`(?im)\A\s*#\s*(exim|sieve)\s+filter|^(?:[^#\n]*[,\s])?"?[|/]`)
+var filterOrCommand = lazyregexp.New(`(?im)\A\s*#\s*(exim|sieve)\s+filter|^(?:[^#\n]*[,\s])?"?[|/]`)
 
 // Forwards returns routers for the .forward files that exist at import time, along with the outcome and
 // explanation for the report. Mail for an account is deferred if its file is unreadable or contains anything

@@ -4,13 +4,14 @@ import (
 	"context"
 	"maps"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // CanonicalNames maps the names of next hops to the ends of their CNAME chains, by which Exim and Sendmail select
@@ -60,7 +61,7 @@ func followAliases(ctx context.Context, name string) (string, error) {
 }
 
 // dottedName matches a host name with at least two labels.
-var dottedName = regexp.MustCompile(`(?:[\w-]+\.)+[a-z][\w-]*`)
+var dottedName = lazyregexp.New(`(?:[\w-]+\.)+[a-z][\w-]*`)
 
 // HostNamesIn returns the host names in the text of a route.
 func HostNamesIn(route string) []string { return dottedName.FindAllString(strings.ToLower(route), -1) }

@@ -2,16 +2,17 @@ package migrate
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 var (
 	// keyPath matches an explanation that consists only of a key of the generated configuration.
-	keyPath = regexp.MustCompile(`^[a-z]+(\[\])?(\.[a-z_0-9]+(\[\])?)*$`)
+	keyPath = lazyregexp.New(`^[a-z]+(\[\])?(\.[a-z_0-9]+(\[\])?)*$`)
 	// namedRow matches an explanation that only names a rule, router, listener or transport.
-	namedRow = regexp.MustCompile(`^the (rule|router|listener|transport) ([\w .-]+)$`)
+	namedRow = lazyregexp.New(`^the (rule|router|listener|transport) ([\w .-]+)$`)
 )
 
 // maxListed limits the rows or values that one report line lists.
@@ -82,7 +83,7 @@ func (r *Result) Explain() {
 }
 
 // uniqueSuffix matches the suffix that distinguishes the names of rows generated from the same source line.
-var uniqueSuffix = regexp.MustCompile(`_?\d*( \(.*\))?$`)
+var uniqueSuffix = lazyregexp.New(`_?\d*( \(.*\))?$`)
 
 // describeSetting returns a sentence stating that the key at path has the given values, or keeps its default.
 func describeSetting(path string, values []string) string {

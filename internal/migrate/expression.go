@@ -1,9 +1,10 @@
 package migrate
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Expression is the source text of an expression in the policy language. It tracks the precedence of its
@@ -84,7 +85,7 @@ func (e Expression) IsNever() bool { return e.Text == never }
 
 var (
 	// comparison matches an expression whose outermost operator is certain to be a comparison.
-	comparison = regexp.MustCompile(`^([\w.]+|lookups\.[^=!<>]*)( == | != | > | <= | < | >= )("[^"]*"|[\w.]+)$`)
+	comparison = lazyregexp.New(`^([\w.]+|lookups\.[^=!<>]*)( == | != | > | <= | < | >= )("[^"]*"|[\w.]+)$`)
 	// opposite maps each comparison operator to its negation.
 	opposite = map[string]string{" == ": " != ", " != ": " == ", " > ": " <= ", " <= ": " > ", " < ": " >= ", " >= ": " < "}
 )

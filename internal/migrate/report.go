@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -62,7 +62,7 @@ const NotNeeded = "not needed: "
 const hidden = "(hidden)"
 
 // secret matches settings that contain passwords. Its groups capture the text before the secret.
-var secret = regexp.MustCompile(`^((?:hide )?(?:client_send|client_secret|server_secret|\w+sql_servers)\s*=\s*).*|(_password_maps = .*?\b(?:static|inline):).*|(\bpass=)(?:"[^"]*"|\S+)`)
+var secret = lazyregexp.New(`^((?:hide )?(?:client_send|client_secret|server_secret|\w+sql_servers)\s*=\s*).*|(_password_maps = .*?\b(?:static|inline):).*|(\bpass=)(?:"[^"]*"|\S+)`)
 
 // Note adds l to the report with its passwords masked, unless the report already has that line.
 func (r *Result) Note(l Line) {
@@ -160,7 +160,7 @@ func (l Line) rank() int {
 }
 
 // cipherSetting matches settings for TLS protocol versions, cipher suites and curves.
-var cipherSetting = regexp.MustCompile(`(?i)^(\w*(cipher|tls\w*_protocols|_eecdh|_dh\w*(file|param)|dhparam|tls_ssl_options|openssl_options|gnutls_|tls_dh_|tls_eccurve)\w*|tls_\w*cipherlist)\b`)
+var cipherSetting = lazyregexp.New(`(?i)^(\w*(cipher|tls\w*_protocols|_eecdh|_dh\w*(file|param)|dhparam|tls_ssl_options|openssl_options|gnutls_|tls_dh_|tls_eccurve)\w*|tls_\w*cipherlist)\b`)
 
 // mergeCipherLines replaces the lines about unconverted cipher settings with a single line that lists them.
 func mergeCipherLines(list Report) Report {
@@ -187,7 +187,7 @@ func mergeCipherLines(list Report) Report {
 }
 
 // selectsPeers matches the cipher settings that decide with which peers TLS is possible.
-var selectsPeers = regexp.MustCompile(`(?i)protocols|ciphers|(high|medium|low)_cipherlist|openssl_options`)
+var selectsPeers = lazyregexp.New(`(?i)protocols|ciphers|(high|medium|low)_cipherlist|openssl_options`)
 
 // Count returns the number of lines with outcome f.
 func (r Report) Count(f Outcome) int {

@@ -2,8 +2,9 @@ package migrate
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Step is one restriction of another MTA: an action for mail that matches a condition.
@@ -75,7 +76,7 @@ func Rules(steps []Step, scopeCond Expression, last bool) []Mapping {
 }
 
 // okVerdict matches a verdict of OK or PERMIT.
-var okVerdict = regexp.MustCompile(`(?i)^(ok|permit)\b`)
+var okVerdict = lazyregexp.New(`(?i)^(ok|permit)\b`)
 
 // verdictIsOK returns a condition that verdict is OK. A computed verdict that involves neither a lookup nor a
 // policy service is never considered OK.

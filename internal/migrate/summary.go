@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -85,7 +85,7 @@ func (r *Result) PrintReport(w io.Writer, check Check) error {
 }
 
 // tableWarning matches a message of check about a line of a file, and captures the file, line and message.
-var tableWarning = regexp.MustCompile(`^([^:]+):(\d+)(?::\d+)?: (.*)$`)
+var tableWarning = lazyregexp.New(`^([^:]+):(\d+)(?::\d+)?: (.*)$`)
 
 // NoteTableWarnings adds the warnings of check about table entries to the report. Those in unusable are decisions.
 // name is what the warnings call the configuration itself.

@@ -1,9 +1,10 @@
 package migrate
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Deferred starts the part of an explanation that says that a placeholder rule defers mail.
@@ -82,8 +83,8 @@ type position struct {
 
 var (
 	// sectionStart matches the first line of a top-level section, and stageStart that of a policy stage.
-	sectionStart = regexp.MustCompile(`^(\w+):`)
-	stageStart   = regexp.MustCompile(`^  (\w+):$`)
+	sectionStart = lazyregexp.New(`^(\w+):`)
+	stageStart   = lazyregexp.New(`^  (\w+):$`)
 )
 
 // locateRow returns the section and row that contain the given line of the generated file.

@@ -2,8 +2,9 @@ package migrate
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Mapping is an ordered YAML mapping. Values are strings, numbers, booleans, string lists, rows and row lists.
@@ -128,9 +129,9 @@ func formatFlow(value any) string {
 
 var (
 	// plainScalar matches strings whose characters need no quoting in either YAML style.
-	plainScalar = regexp.MustCompile(`^[\w./$(+][^\x00-\x1f\x7f,\[\]{}"'#]*$`)
+	plainScalar = lazyregexp.New(`^[\w./$(+][^\x00-\x1f\x7f,\[\]{}"'#]*$`)
 	// plainKey matches keys that need no quoting.
-	plainKey = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
+	plainKey = lazyregexp.New(`^[A-Za-z_][\w.-]*$`)
 )
 
 // formatKey returns name as a YAML key, quoted if necessary.

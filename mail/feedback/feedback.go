@@ -9,12 +9,12 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/emersion/go-message"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -55,8 +55,8 @@ type Recipient struct {
 
 // digest matches a local-part that looks like a hash in hexadecimal or base64, and mask one that is blanked out.
 var (
-	digest = regexp.MustCompile(`^[0-9A-Za-z+/_-]{16,}=*$`)
-	mask   = regexp.MustCompile(`(?i)xxx|\*|\.\.\.|###|hidden|removed|undisclosed|anonymi[sz]ed`)
+	digest = lazyregexp.New(`^[0-9A-Za-z+/_-]{16,}=*$`)
+	mask   = lazyregexp.New(`(?i)xxx|\*|\.\.\.|###|hidden|removed|undisclosed|anonymi[sz]ed`)
 )
 
 // MayBeRedacted reports whether the address looks like a provider's substitute for the real one (RFC 6590,
@@ -147,7 +147,7 @@ func (p *parts) collect(e *message.Entity, depth int) {
 }
 
 // firstField matches the start of a header quoted in a bounce.
-var firstField = regexp.MustCompile(`(?im)^(?:Received|Return-Path|DKIM-Signature):`)
+var firstField = lazyregexp.New(`(?im)^(?:Received|Return-Path|DKIM-Signature):`)
 
 // returnedHeader returns the header of the message that the report is about. It omits the body, which may
 // quote other messages.
@@ -165,7 +165,7 @@ func (p *parts) returnedHeader() string {
 }
 
 // idClause matches the id clause of a Received field with an ID in our format (RFC 5321, section 4.4).
-var idClause = regexp.MustCompile(`\sid\s+([0-9a-z]{20})(?:[\s;]|$)`)
+var idClause = lazyregexp.New(`\sid\s+([0-9a-z]{20})(?:[\s;]|$)`)
 
 // queueIDs returns up to maxIDs distinct queue IDs from the Received fields of a header.
 func queueIDs(header string) (list []mail.MessageID) {

@@ -1,11 +1,11 @@
 package feedback
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/emersion/go-message"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -14,18 +14,18 @@ const maxParagraph = 1000
 
 var (
 	// daemon matches the From field of a bounce.
-	daemon = regexp.MustCompile(`(?i)mailer-daemon|postmaster|mail delivery (?:sub)?system`)
+	daemon = lazyregexp.New(`(?i)mailer-daemon|postmaster|mail delivery (?:sub)?system`)
 	// failed matches the subject or text of a bounce. delayedSubject and delayedText match those of a delay
 	// warning.
-	failed         = regexp.MustCompile(`(?i)fail(?:ed|ure)|undeliver|returned mail|(?:not|n't) (?:be )?delivered|able to deliver|error`)
-	delayedSubject = regexp.MustCompile(`(?i)^\W*(?:warning|delayed|delivery (?:delayed|status notification\W+delay))`)
-	delayedText    = regexp.MustCompile(`(?i)not\s+yet\s+been\s+delivered|(?:is|been)\s+delayed|will\s+(?:be\s+retried|retry|keep\s+trying)|warning\s+(?:message\s+)?only|only\s+a\s+warning`)
+	failed         = lazyregexp.New(`(?i)fail(?:ed|ure)|undeliver|returned mail|(?:not|n't) (?:be )?delivered|able to deliver|error`)
+	delayedSubject = lazyregexp.New(`(?i)^\W*(?:warning|delayed|delivery (?:delayed|status notification\W+delay))`)
+	delayedText    = lazyregexp.New(`(?i)not\s+yet\s+been\s+delivered|(?:is|been)\s+delayed|will\s+(?:be\s+retried|retry|keep\s+trying)|warning\s+(?:message\s+)?only|only\s+a\s+warning`)
 	// returnedMessage matches the line where a bounce's own text ends.
-	returnedMessage = regexp.MustCompile(`(?im)^(?:(?:Received|Return-Path|DKIM-Signature|From|To|Subject|Message-ID):|.{0,40}(?:copy of (?:the|your) (?:original )?message|original message))`)
+	returnedMessage = lazyregexp.New(`(?im)^(?:(?:Received|Return-Path|DKIM-Signature|From|To|Subject|Message-ID):|.{0,40}(?:copy of (?:the|your) (?:original )?message|original message))`)
 	// named matches a line that starts the paragraph about an address.
-	named = regexp.MustCompile(`(?i)(?:^\s*|\b(?:mail|message) to )<?([^\s<>:;,()"@]+@[^\s<>:;,()"@]*[^\s<>:;,()"@.])>?[:.]?`)
+	named = lazyregexp.New(`(?i)(?:^\s*|\b(?:mail|message) to )<?([^\s<>:;,()"@]+@[^\s<>:;,()"@]*[^\s<>:;,()"@.])>?[:.]?`)
 	// generated matches Exim's reference to the original recipient.
-	generated = regexp.MustCompile(`generated from ([^\s()]+)\)`)
+	generated = lazyregexp.New(`generated from ([^\s()]+)\)`)
 )
 
 // parsePlainBounce parses a bounce without a machine-readable part, as written by qmail, OpenSMTPD, dma and

@@ -3,10 +3,10 @@ package feedback
 import (
 	"cmp"
 	"iter"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -96,10 +96,10 @@ func stripType(value string) string {
 var (
 	// replyCode matches the start of a quoted reply. enhancedCode matches a status code (RFC 3463) that is not
 	// part of an IP address.
-	replyCode    = regexp.MustCompile(`(?:^|[:(]\s*|(?:<<<|said|replied|responded|error) )([45][0-9][0-9])[ -]+(?:#?[45]\.[0-9]{1,3}\.[0-9]{1,3}\s+)?`)
-	enhancedCode = regexp.MustCompile(`(?:^|[\s(#-])([45]\.[0-9]{1,3}\.[0-9]{1,3})(?:$|[\s):,;])`)
+	replyCode    = lazyregexp.New(`(?:^|[:(]\s*|(?:<<<|said|replied|responded|error) )([45][0-9][0-9])[ -]+(?:#?[45]\.[0-9]{1,3}\.[0-9]{1,3}\s+)?`)
+	enhancedCode = lazyregexp.New(`(?:^|[\s(#-])([45]\.[0-9]{1,3}\.[0-9]{1,3})(?:$|[\s):,;])`)
 	// noMailbox matches the ways in which servers without status codes express 5.1.1.
-	noMailbox = regexp.MustCompile(`(?i)user unknown|unknown user|no such (?:user|mailbox|recipient)|no mailbox here|unrouteable address|(?:mailbox|user|account) (?:does not|doesn't) exist`)
+	noMailbox = lazyregexp.New(`(?i)user unknown|unknown user|no such (?:user|mailbox|recipient)|no mailbox here|unrouteable address|(?:mailbox|user|account) (?:does not|doesn't) exist`)
 )
 
 // parseReply extracts an SMTP reply from a failure reason and an optional Status field. If the reason quotes a

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Setting identifies a setting of a configuration.
@@ -177,7 +177,7 @@ func Changes(before, after []byte) (changed, affected []Setting, err error) {
 }
 
 // tablePlace matches a place within a network, list or lookup table, and captures its section and name.
-var tablePlace = regexp.MustCompile(`^(nets|lists|lookups)[.\[]([^.\]]+)`)
+var tablePlace = lazyregexp.New(`^(nets|lists|lookups)[.\[]([^.\]]+)`)
 
 // refersTo reports whether the value may refer to the named network, list or lookup table.
 func (v *settingValue) refersTo(section, name string) bool {
@@ -230,7 +230,7 @@ func Diff(beforeName, afterName string, before, after []byte) (string, error) {
 }
 
 // patternCall matches the text before the argument of a function that takes a pattern.
-var patternCall = regexp.MustCompile(`\.(matches|startsWith|endsWith|contains)\(\s*[rR]?$`)
+var patternCall = lazyregexp.New(`\.(matches|startsWith|endsWith|contains)\(\s*[rR]?$`)
 
 // displayChangedExpression returns the expression x for a diff, in the display mode mode. previous is its old version, or nil.
 func displayChangedExpression(mode schema.Display, x, previous *settingValue) string {
@@ -247,7 +247,7 @@ func displayChangedExpression(mode schema.Display, x, previous *settingValue) st
 
 // placeholder matches what Conceal and Diff put in the place of a value or a part of it. Prose such as "the
 // sender (hidden) is unknown" does not match.
-var placeholder = regexp.MustCompile(`(^|["'/?]|:-|^\S+ )\(hidden(, changed)?\)($|["'@?}])`)
+var placeholder = lazyregexp.New(`(^|["'/?]|:-|^\S+ )\(hidden(, changed)?\)($|["'@?}])`)
 
 // Redacted returns the places of the values that contain a placeholder from Conceal or Diff.
 func Redacted(text []byte) ([]string, error) {

@@ -3,11 +3,11 @@ package rules
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/config"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // internalRanges are the kinds of address that no internet mail host has. A recipient's DNS records must not
@@ -27,13 +27,13 @@ var internalRanges = []struct {
 }
 
 // domainCondition matches a condition that selects specific recipient domains, whose hosts the operator knows.
-var domainCondition = regexp.MustCompile(`\brcpt\.domain\s*(==|in\b)`)
+var domainCondition = lazyregexp.New(`\brcpt\.domain\s*(==|in\b)`)
 
 var (
 	// tableLookup matches a table lookup in a host template. Its result is trusted.
-	tableLookup = regexp.MustCompile("lookups\\.(`[^`]*`|\\w+)\\.(find|get)\\([^()]*\\)")
+	tableLookup = lazyregexp.New("lookups\\.(`[^`]*`|\\w+)\\.(find|get)\\([^()]*\\)")
 	// untrustedInput matches variables that come from the message or its client.
-	untrustedInput = regexp.MustCompile(`\b(rcpt|sender|from|header|client\.name|client\.helo)\b`)
+	untrustedInput = lazyregexp.New(`\b(rcpt|sender|from|header|client\.name|client\.helo)\b`)
 )
 
 // hasUntrustedHosts reports whether outsiders can choose a router's hosts, through MX records or variables in

@@ -2,18 +2,18 @@ package rules
 
 import (
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // headerReference matches a header name in an expression, and authorReference a use of "from".
 var (
-	fieldNamed      = regexp.MustCompile("\\bheader\\s*(?:\\[\\s*[\"']([^\"']+)[\"']\\s*\\]|\\.`?([\\w-]+))|[\"']([^\"']+)[\"']\\s+in\\s+header\\b")
-	authorReference = regexp.MustCompile(`\bfrom\b`)
+	fieldNamed      = lazyregexp.New("\\bheader\\s*(?:\\[\\s*[\"']([^\"']+)[\"']\\s*\\]|\\.`?([\\w-]+))|[\"']([^\"']+)[\"']\\s+in\\s+header\\b")
+	authorReference = lazyregexp.New(`\bfrom\b`)
 )
 
 // ReferencedHeaders returns the header fields that content rules, priorities and routers read. They are stored with

@@ -3,14 +3,14 @@ package rules
 import (
 	"fmt"
 	"os"
-	"regexp"
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/copied"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // placeholderRouter matches what the importer writes for a router that it cannot convert.
-var placeholderRouter = regexp.MustCompile(`:defer: 451 4\.3\.5 .* (has not been migrated|is not taken over|are there) yet`)
+var placeholderRouter = lazyregexp.New(`:defer: 451 4\.3\.5 .* (has not been migrated|is not taken over|are there) yet`)
 
 // Imported returns warnings about unfinished parts of an imported configuration: placeholder rules and
 // routers, missing tables, and copied tables whose sources have changed.

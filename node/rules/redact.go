@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -13,6 +12,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/config/scope"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // redactedText replaces a concealed value.
@@ -129,21 +129,21 @@ const operand = `([\w\s."+]|\([^()]*\))*`
 
 var (
 	// envVariable matches an environment variable reference with its optional default.
-	envVariable = regexp.MustCompile(`\$\{env\.([A-Za-z0-9_]+)(:-[^}]*)?\}`)
+	envVariable = lazyregexp.New(`\$\{env\.([A-Za-z0-9_]+)(:-[^}]*)?\}`)
 	// urlParts matches a URL and captures its scheme, credentials, host and port, path and remainder.
-	urlParts = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+.-]*://)([^/?#]*@)?([^/?#@]*)([^?#]*)(.*)$`)
+	urlParts = lazyregexp.New(`^([A-Za-z][A-Za-z0-9+.-]*://)([^/?#]*@)?([^/?#@]*)([^?#]*)(.*)$`)
 	// stringLiteral matches a string in an expression.
-	stringLiteral = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)
+	stringLiteral = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)
 	// resultStart and resultEnd match the text around a literal in a result: the whole expression or a branch of a
 	// conditional, which may be a concatenation or a list.
-	resultStart = regexp.MustCompile(`(^|[?:])\s*(\[(\s*""\s*,)*|` + operand + `\+)?\s*$`)
-	resultEnd   = regexp.MustCompile(`^\s*((,\s*""\s*)*\]|\+` + operand + `)?\s*($|:|\)\s*($|:))`)
+	resultStart = lazyregexp.New(`(^|[?:])\s*(\[(\s*""\s*,)*|` + operand + `\+)?\s*$`)
+	resultEnd   = lazyregexp.New(`^\s*((,\s*""\s*)*\]|\+` + operand + `)?\s*($|:|\)\s*($|:))`)
 	// plainWords matches words and paths, plainName an address or domain, plainReply an SMTP reply, and
 	// plainNumber a number.
-	plainWords  = regexp.MustCompile(`^[\pL ./_@*:,;<>-]*$`)
-	plainName   = regexp.MustCompile(`^[a-z0-9._*@+-]+\.[a-z]{2,}\.?$`)
-	plainReply  = regexp.MustCompile(`^[245]\d\d `)
-	plainNumber = regexp.MustCompile(`^\d{1,5}[smhdwkKMG]?B?$`)
+	plainWords  = lazyregexp.New(`^[\pL ./_@*:,;<>-]*$`)
+	plainName   = lazyregexp.New(`^[a-z0-9._*@+-]+\.[a-z]{2,}\.?$`)
+	plainReply  = lazyregexp.New(`^[245]\d\d `)
+	plainNumber = lazyregexp.New(`^\d{1,5}[smhdwkKMG]?B?$`)
 )
 
 // displayValue returns value with the parts hidden that the display mode how does not allow. Whatever it

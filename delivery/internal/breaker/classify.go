@@ -1,11 +1,11 @@
 package breaker
 
 import (
-	"regexp"
 	"strings"
 
 	"quorumta/internal/mailflow"
 	"quorumta/internal/policy/providers"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 	"quorumta/queue/event"
 )
@@ -29,22 +29,22 @@ const (
 
 var (
 	// aboutClient matches refusals of the client that the reply rules treat as general policy.
-	aboutClient = regexp.MustCompile(`(?i)^... .\.7\.(57|64) |(client|tls|peer) certificate|certificate (is |has )?(required|expired|not trusted)` +
+	aboutClient = lazyregexp.New(`(?i)^... .\.7\.(57|64) |(client|tls|peer) certificate|certificate (is |has )?(required|expired|not trusted)` +
 		`|\b(ip|ip address|client|your (host|server))\b.{0,50}\bnot (\w+ ){0,2}(allowed|authori[sz]ed|permitted|(allow|white).?list)` +
 		`|(unauthori[sz]ed|untrusted) (ip|client)\b|(client host|helo command) rejected|not authori[sz]ed to relay` +
 		`|(smtp|sending|relay) account (\w+ ){0,2}(suspended|disabled|locked|blocked)|sending (is )?(paused|suspended|disabled) for this account`)
 	// aboutContent matches the verdicts of content filters and sender authentication, and requirements of the
 	// message that the hop cannot meet.
-	aboutContent = regexp.MustCompile(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)` +
+	aboutContent = lazyregexp.New(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)` +
 		`|\b(spam|virus|malware|infected|phishing|content|attachments?|headers?|urls?|size|spf|dkim|dmarc)\b`)
 	// aboutForm and aboutPayload match those of them that are not meant for all mail of an account, as "spam" can be.
-	aboutForm    = regexp.MustCompile(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)| size\b`)
-	aboutPayload = regexp.MustCompile(`(?i)[ (](virus|malware|infected|content|attachments?)\b`)
-	namesAccount = regexp.MustCompile(`(?i)\baccount\b`)
+	aboutForm    = lazyregexp.New(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)| size\b`)
+	aboutPayload = lazyregexp.New(`(?i)[ (](virus|malware|infected|content|attachments?)\b`)
+	namesAccount = lazyregexp.New(`(?i)\baccount\b`)
 	// namesClient matches a reply that mentions the connecting host.
-	namesClient = regexp.MustCompile(`(?i)\b(ip|client|host)\b`)
+	namesClient = lazyregexp.New(`(?i)\b(ip|client|host)\b`)
 	// secondHand matches a reply in which the hop quotes the recipient's own server.
-	secondHand = regexp.MustCompile(`(?i)(undeliverable|unverified) address| said: `)
+	secondHand = lazyregexp.New(`(?i)(undeliverable|unverified) address| said: `)
 )
 
 // Classify returns the category of a configured hop's reply r, which caused an error of the given kind and has the
@@ -171,7 +171,7 @@ func inTransaction(kind event.ErrorKind) bool {
 const maxQuotedBytes = 200
 
 // maskedLogin matches what remains of a login name that is an address.
-var maskedLogin = regexp.MustCompile(`login as @:? `)
+var maskedLogin = lazyregexp.New(`login as @:? `)
 
 // Quote formats a reply for a metric label: on one line, in printable ASCII and without mail addresses.
 func Quote(r mail.Reply) string {

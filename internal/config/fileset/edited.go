@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // SourceDir returns the directory that has the files of the version f, without local edits.
@@ -99,4 +99,4 @@ func WithID(text, id string) string {
 func HasID(text []byte) bool { return idLine.Match(text) }
 
 // idLine matches the line that names the pushed files.
-var idLine = regexp.MustCompile(`(?m)^["']?` + config.PushedFilesKey + `["']?:.*$`)
+var idLine = lazyregexp.New(`(?m)^["']?` + config.PushedFilesKey + `["']?:.*$`)

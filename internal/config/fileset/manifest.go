@@ -16,10 +16,11 @@ import (
 	"io"
 	"io/fs"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 const (
@@ -59,7 +60,7 @@ type File struct {
 	Included bool `json:"included,omitempty"`
 }
 
-var validID = regexp.MustCompile(`^[0-9a-f]{32}$`)
+var validID = lazyregexp.New(`^[0-9a-f]{32}$`)
 
 // Parse decodes and validates a manifest.
 func Parse(text []byte) (*Manifest, error) {

@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/system/encryption/keysource"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // RejectInlineSecrets returns an error if the configuration itself contains secrets. Unlike its files, its text is
@@ -112,7 +112,7 @@ func secrecyOf(f *config.File) (tables secrecy) {
 }
 
 // passwordHash matches the start of a hash in the formats of crypt(3) and Dovecot.
-var passwordHash = regexp.MustCompile(`\$(2[aby]|[156y]|apr1|argon2\w*)\$|\{[A-Z0-9-]*(CRYPT|SHA|PLAIN|MD5|ARGON)[A-Z0-9-]*\}`)
+var passwordHash = lazyregexp.New(`\$(2[aby]|[156y]|apr1|argon2\w*)\$|\{[A-Z0-9-]*(CRYPT|SHA|PLAIN|MD5|ARGON)[A-Z0-9-]*\}`)
 
 // covers reports whether a file that n refers to, with this name and beginning, is secret.
 func (s secrecy) covers(n config.Need, name string, text []byte) bool {

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"hash"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"quorumta/internal/config/schema"
 	"quorumta/internal/config/source"
 	"quorumta/internal/config/strict"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Nodes exchange the shared configuration with legacy key names, because a member that has
@@ -28,7 +28,7 @@ import (
 // this version uses it to restore those names in files and in output.
 const renamedComment = "# Written with their legacy names, for older versions: "
 
-var renamedLine = regexp.MustCompile(`(?m)^` + renamedComment + `(.*)$`)
+var renamedLine = lazyregexp.New(`(?m)^` + renamedComment + `(.*)$`)
 
 // MergeCommentPrefix starts the comment that separates the two parts in a merged file.
 const MergeCommentPrefix = "# From here on "

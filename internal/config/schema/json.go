@@ -3,11 +3,11 @@ package schema
 import (
 	"encoding/json"
 	"reflect"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/config/strict"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // jsonSchema is a JSON Schema (draft 7, which editors support best).
@@ -51,7 +51,7 @@ func (s *Schema) JSON(title string) ([]byte, error) {
 	return json.MarshalIndent(root, "", "  ")
 }
 
-var link = regexp.MustCompile(`\[([^\]]+)\]\([^)]*\)`)
+var link = lazyregexp.New(`\[([^\]]+)\]\([^)]*\)`)
 
 // Summary returns the key's description, type and default as one paragraph, with links reduced to their text.
 func (k *Key) Summary() string {

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/config/strict"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Schema holds the keys that a struct type declares.
@@ -43,7 +43,7 @@ func appendDocumented(all []*Key, section *Key) []*Key {
 }
 
 // listIndex matches a list marker in a key path.
-var listIndex = regexp.MustCompile(`\[\d*\]`)
+var listIndex = lazyregexp.New(`\[\d*\]`)
 
 // Find returns the key at a path in standard names, such as "routers[2].hosts" or "nets.trusted", or nil. List
 // markers are optional.

@@ -2,16 +2,17 @@ package scope
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // pastedName is the file name under which SourcePositions parses a text.
 const pastedName = "the shared configuration"
 
 // pastedPosition matches a position in such a text.
-var pastedPosition = regexp.MustCompile(pastedName + `:(\d+)(?::(\d+))?`)
+var pastedPosition = lazyregexp.New(pastedName + `:(\d+)(?::(\d+))?`)
 
 // SourcePositions returns a function that rewrites the positions in the messages about a push of text to lines of that
 // text, and quotes the first such line in each message.

@@ -1,12 +1,13 @@
 package scope
 
 import (
-	"regexp"
 	"strconv"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // pushedPosition matches a line and column in a pushed part, as nodes report them in errors.
-var pushedPosition = regexp.MustCompile(`\bpushed:(\d+):(\d+)`)
+var pushedPosition = lazyregexp.New(`\bpushed:(\d+):(\d+)`)
 
 // MapPositions replaces each "pushed:LINE:COLUMN" in a message with the corresponding position in the source files of p.
 func (p Part) MapPositions(message string) string {

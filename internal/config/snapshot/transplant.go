@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"quorumta/internal/config/portable"
 	"quorumta/internal/config/yamledit"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // machineKeys are the keys that tie a configuration to its machine and cluster.
@@ -19,7 +19,7 @@ var machineKeys = []string{
 }
 
 // bindingKey matches the other keys whose values are local addresses.
-var bindingKey = regexp.MustCompile(`^(listeners\[\d+\]\.address|(web|api)\.listen|admin\.metrics|tls\.acme\.\w+)$`)
+var bindingKey = lazyregexp.New(`^(listeners\[\d+\]\.address|(web|api)\.listen|admin\.metrics|tls\.acme\.\w+)$`)
 
 // Machine is the new home of a node.
 type Machine struct {

@@ -3,7 +3,6 @@ package strict
 import (
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Form specifies how a string value is interpreted.
@@ -63,11 +64,11 @@ type substitution struct {
 
 var (
 	// reference matches ${env.NAME} with an optional shell-style default for an unset or empty variable.
-	reference = regexp.MustCompile(`\$\{env\.([A-Za-z_][A-Za-z0-9_]*)(:-([^}]*))?\}`)
+	reference = lazyregexp.New(`\$\{env\.([A-Za-z_][A-Za-z0-9_]*)(:-([^}]*))?\}`)
 	// variable matches env.NAME in an expression.
-	variable = regexp.MustCompile(`\benv\.([A-Za-z_][A-Za-z0-9_]*)`)
+	variable = lazyregexp.New(`\benv\.([A-Za-z_][A-Za-z0-9_]*)`)
 	// shellVariable matches $NAME and ${NAME}, a common mistake.
-	shellVariable = regexp.MustCompile(`\$\{?([A-Z_][A-Z0-9_]*)\b`)
+	shellVariable = lazyregexp.New(`\$\{?([A-Z_][A-Z0-9_]*)\b`)
 )
 
 // expandedTag marks nodes whose text came from variables, so that it is not expanded again.

@@ -1,10 +1,11 @@
 package strict
 
 import (
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Word processors and web pages replace quotes and hyphens with characters that mean nothing to YAML.
@@ -15,13 +16,13 @@ const (
 
 var (
 	// dashMarker matches a typographic dash in the place of a list entry's hyphen.
-	dashMarker = regexp.MustCompile(`^\s*(?:- +)*([‐‑‒–—−])\s`)
+	dashMarker = lazyregexp.New(`^\s*(?:- +)*([‐‑‒–—−])\s`)
 	// openingQuote matches a typographic quote at the start of a key or value.
-	openingQuote = regexp.MustCompile(`(?:^\s*|[:\-,]\s+|[\[{,]\s*)([“”„‘’‚«»])`)
+	openingQuote = lazyregexp.New(`(?:^\s*|[:\-,]\s+|[\[{,]\s*)([“”„‘’‚«»])`)
 	// closingQuote matches a typographic quote that ends a value which starts with a plain one.
-	closingQuote = regexp.MustCompile(`(?:"[^"]*([“”])|'[^']*([‘’]))\s*(?:[,\]}]|$)`)
+	closingQuote = lazyregexp.New(`(?:"[^"]*([“”])|'[^']*([‘’]))\s*(?:[,\]}]|$)`)
 	// literalText matches quoted strings and comments, in which any character is allowed.
-	literalText = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|(?:^|\s)#.*`)
+	literalText = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'[^']*'|(?:^|\s)#.*`)
 )
 
 // findPastedCharacter detects typographic punctuation near the error, which another diagnosis has blamed on a
@@ -37,7 +38,7 @@ func (s *source) findPastedCharacter(blamed int) (SyntaxError, bool) {
 	}
 	for _, n := range []int{blamed, s.at} {
 		line := literalText.ReplaceAllStringFunc(s.lines[n], func(text string) string { return strings.Repeat("x", len(text)) })
-		for _, pattern := range []*regexp.Regexp{openingQuote, closingQuote} {
+		for _, pattern := range []*lazyregexp.Regexp{openingQuote, closingQuote} {
 			if m := pattern.FindStringSubmatchIndex(line); m != nil {
 				start, end := max(m[2], m[len(m)-2]), max(m[3], m[len(m)-1])
 				return syntaxErrorAt(n, start, line[start:end]+" is not a quotation mark in YAML", quotesHint)

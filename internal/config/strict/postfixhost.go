@@ -1,16 +1,17 @@
 package strict
 
 import (
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Postfix writes a next hop as [host]:port, which YAML reads as a list followed by a colon.
 
 // bracketedHost matches an unquoted [host]:port.
-var bracketedHost = regexp.MustCompile(`(?:^|[\s,\[])(\[([\w.:-]+)\]:(\w+))`)
+var bracketedHost = lazyregexp.New(`(?:^|[\s,\[])(\[([\w.:-]+)\]:(\w+))`)
 
 // explainBracketedHost returns the message and the hint for an unquoted [host]:port.
 func explainBracketedHost(host, port string) (message, hint string) {

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"sort"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // SyntaxError is a YAML syntax error with its position and a hint.
@@ -57,8 +58,8 @@ const quoteHint = `quote any value that contains ": " or starts with one of * & 
 
 // Patterns for the library's errors: those with a line number, and those about an unknown anchor.
 var (
-	yamlLine   = regexp.MustCompile(`^yaml: line (\d+): `)
-	yamlAnchor = regexp.MustCompile(`^yaml: unknown anchor '(.*)' referenced`)
+	yamlLine   = lazyregexp.New(`^yaml: line (\d+): `)
+	yamlAnchor = lazyregexp.New(`^yaml: unknown anchor '(.*)' referenced`)
 )
 
 // source is a text with a YAML syntax error. at is the first line that triggers the error, and from is the
@@ -94,7 +95,7 @@ func (s *source) findTabIndent(string) (SyntaxError, bool) {
 }
 
 // reservedStart matches an unquoted value that starts with a character reserved by YAML.
-var reservedStart = regexp.MustCompile("(?:^\\s*|[:\\-,\\[{]\\s+|[\\[{,])([@`%*&])")
+var reservedStart = lazyregexp.New("(?:^\\s*|[:\\-,\\[{]\\s+|[\\[{,])([@`%*&])")
 
 // findReservedCharacter detects an unquoted value that starts with a character reserved by YAML.
 func (s *source) findReservedCharacter(message string) (SyntaxError, bool) {
@@ -150,7 +151,7 @@ func (s *source) findQuoteError(string) (SyntaxError, bool) {
 }
 
 // quoted matches the start of a line whose value is quoted.
-var quoted = regexp.MustCompile(`^\s*(?:- +)*(?:[\w.-]+: +)?["']`)
+var quoted = lazyregexp.New(`^\s*(?:- +)*(?:[\w.-]+: +)?["']`)
 
 // findClosingQuote returns the position of the quote that closes the one at index open of line n. The line is
 // -1 if there is none.
@@ -170,7 +171,7 @@ func (s *source) findClosingQuote(n, open int) (line, index int) {
 }
 
 // keyValueLine matches a line with a key and captures its value.
-var keyValueLine = regexp.MustCompile(`^(\s*(?:- +)*)([^\s"'#\[{][^"'#\[{]*?):(?:\s+(.*))?$`)
+var keyValueLine = lazyregexp.New(`^(\s*(?:- +)*)([^\s"'#\[{][^"'#\[{]*?):(?:\s+(.*))?$`)
 
 // findColonError detects a missing or malformed colon after a key, an over-indented key, or ": " in an
 // unquoted value.

@@ -4,9 +4,10 @@ import (
 	"net"
 	"net/url"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // ACME configures the listener certificates that are obtained from an ACME CA (RFC 8555).
@@ -64,7 +65,7 @@ func (a *ACME) Files() map[string]*string {
 }
 
 // qualifiedHostName matches a lowercase, fully qualified host name.
-var qualifiedHostName = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+var qualifiedHostName = lazyregexp.New(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // Check validates the acme section and calls addError for each error.
 func (a *ACME) Check(addError func(key, message, hint string)) {
@@ -89,7 +90,7 @@ func (a *ACME) Check(addError func(key, message, hint string)) {
 }
 
 // recordName matches the name of a DNS record.
-var recordName = regexp.MustCompile(`^([\w-]{1,63}\.)+[\w-]{1,63}\.?$`)
+var recordName = lazyregexp.New(`^([\w-]{1,63}\.)+[\w-]{1,63}\.?$`)
 
 // check validates the acme.dns section.
 func (d *ACMEDNS) check(addError func(key, message, hint string)) {

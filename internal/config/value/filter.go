@@ -2,11 +2,11 @@ package value
 
 import (
 	"net"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/config/schema"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Filter configures an external content filter. Exactly one of Rspamd, Spamd, Clamd and Milter is set.
@@ -55,7 +55,7 @@ func (f *Filter) Servers() Sockets {
 }
 
 // rspamdURL matches an HTTP or HTTPS URL without a path.
-var rspamdURL = regexp.MustCompile(`^https?://[^/?#@]+/?$`)
+var rspamdURL = lazyregexp.New(`^https?://[^/?#@]+/?$`)
 
 // Validate returns the first error in the filter's kind, addresses or timeout as a key suffix, message and hint.
 // The message is "" if there is none. The caller must check for an empty socket list.

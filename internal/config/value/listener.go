@@ -2,11 +2,11 @@ package value
 
 import (
 	"io/fs"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/config/strict"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Listener configures an SMTP listener.
@@ -77,7 +77,7 @@ func (l *Listener) SocketMode() fs.FileMode {
 }
 
 // hostName matches a name that contains a dot.
-var hostName = regexp.MustCompile(`^[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+$`)
+var hostName = lazyregexp.New(`^[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+$`)
 
 // Greeting returns the text of the 220 greeting, or "" for the default. It ensures that the text starts with a
 // host name (RFC 5321, section 4.2) and contains ESMTP, without which some clients do not send EHLO.

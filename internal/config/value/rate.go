@@ -3,11 +3,11 @@ package value
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -31,7 +31,7 @@ func (r *Reply) Parse(s string) error {
 }
 
 // statusCode matches an enhanced status code (RFC 3463, section 2).
-var statusCode = regexp.MustCompile(`^\d\.\d+\.\d+$`)
+var statusCode = lazyregexp.New(`^\d\.\d+\.\d+$`)
 
 // CheckWhole returns an error if part of the parsed reply is ignored.
 func (r *Reply) CheckWhole(string) error {

@@ -1,12 +1,13 @@
 package value
 
 import (
-	"regexp"
 	"strconv"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // zone matches a zone name. Names are short because they appear in every line of output about a node.
-var zone = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,31}$`)
+var zone = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,31}$`)
 
 // ZoneForm is the hint that describes valid zone names.
 const ZoneForm = "use up to 32 letters, digits, - and _, as in fra or dc-2"

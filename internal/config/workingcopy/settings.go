@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 	"quorumta/internal/config/fileset"
 	"quorumta/internal/config/scope"
 	"quorumta/internal/system/atomicfile"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -98,7 +98,7 @@ func (in *installation) saveSettings() (saved string, err error) {
 }
 
 // comment matches a comment in YAML.
-var comment = regexp.MustCompile(`(?m)(?:^|[ \t])#.*$`)
+var comment = lazyregexp.New(`(?m)(?:^|[ \t])#.*$`)
 
 // dropsComments reports whether the new file lacks a comment that was added to the shared part on this node.
 func (in *installation) dropsComments() bool {

@@ -2,13 +2,13 @@ package exim
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // stages lists the options that name ACLs, in evaluation order, with the policy stage that each converts to.
@@ -333,9 +333,9 @@ func (b *stepBuilder) setVariable(name string, o settings.Option) error {
 
 var (
 	// startsWithCode matches a message that starts with a reply code.
-	startsWithCode = regexp.MustCompile(`^[45]\d\d[ -]`)
+	startsWithCode = lazyregexp.New(`^[45]\d\d[ -]`)
 	// branchWithCode matches a conditional expression in which a branch starts with a reply code.
-	branchWithCode = regexp.MustCompile(`[:?] "[45]\d\d `)
+	branchWithCode = lazyregexp.New(`[:?] "[45]\d\d `)
 )
 
 // applyModifier converts o if it is an ACL modifier, and reports whether it was one.
@@ -394,9 +394,9 @@ func (b *stepBuilder) applyModifier(o settings.Option) (bool, error) {
 
 var (
 	// headerPosition matches the position prefix of add_header, such as :at_start:.
-	headerPosition = regexp.MustCompile(`^:\w+:\s*`)
+	headerPosition = lazyregexp.New(`^:\w+:\s*`)
 	// fieldName matches the start of a header field: a name and a colon, or a template expression.
-	fieldName = regexp.MustCompile(`^([!-9;-~]+:|\$\{)`)
+	fieldName = lazyregexp.New(`^([!-9;-~]+:|\$\{)`)
 )
 
 // appendEffect appends texts to a list-valued key of the rule, such as headers_add.

@@ -1,15 +1,15 @@
 package exim
 
 import (
-	"regexp"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // warningTimes matches a value of delay_warning whose times both programs write in the same way.
-var warningTimes = regexp.MustCompile(`^(\s*[1-9]\d*[mhd]\s*(:|$))*$`)
+var warningTimes = lazyregexp.New(`^(\s*[1-9]\d*[mhd]\s*(:|$))*$`)
 
 // convertBounces converts the settings for bounces and delay warnings. As in Exim, an undeliverable bounce is
 // frozen.

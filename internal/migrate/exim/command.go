@@ -1,12 +1,12 @@
 package exim
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // commandKey is the section that holds the settings for the sendmail command.
@@ -36,7 +36,7 @@ func (c *conversion) commandSettings() migrate.Mapping {
 }
 
 // accountName matches the name of an account, as opposed to a user ID or an expansion.
-var accountName = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
+var accountName = lazyregexp.New(`^[A-Za-z_][\w.-]*$`)
 
 // trustedUsers returns the accounts that Exim trusts: root, its own, and those in trusted_users.
 func (c *conversion) trustedUsers() []string {

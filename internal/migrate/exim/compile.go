@@ -9,6 +9,7 @@ import (
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/expansion"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // scope defines the variables that are available to an Exim string expansion.
@@ -45,7 +46,7 @@ func (s scope) compile(t expansion.Text) (migrate.Expression, error) {
 }
 
 // captureCall matches the replaceMatches call that extracts a capture group.
-var captureCall = regexp.MustCompile(`^(.*\.replaceMatches\(.*, )"([^"\\]*\$\d[^"\\]*)"\)$`)
+var captureCall = lazyregexp.New(`^(.*\.replaceMatches\(.*, )"([^"\\]*\$\d[^"\\]*)"\)$`)
 
 // mergeCaptures merges adjacent captures of the same match, and any literal between them, into one
 // replaceMatches call.
@@ -277,7 +278,7 @@ func (s scope) branchScopes(c *expansion.Condition, groups func(int) migrate.Exp
 }
 
 // lookupGet matches an expression that starts with an exact-key lookup.
-var lookupGet = regexp.MustCompile(`^lookups\.\w+\.get\(`)
+var lookupGet = lazyregexp.New(`^lookups\.\w+\.get\(`)
 
 // simplifyChoice returns "c ? then : otherwise", written as a lookup with a default value if c only tests that
 // the lookup then has a result.

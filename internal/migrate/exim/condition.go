@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/expansion"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // falseValues lists the strings that Exim treats as false.
@@ -268,7 +268,7 @@ func toNumber(e migrate.Expression) migrate.Expression {
 }
 
 // arithmetic matches the operators and decimal numbers that ${eval:…} and expressions have in common.
-var arithmetic = regexp.MustCompile(`^([\s+*/%()-]|\b(0|[1-9]\d*)\b)*$`)
+var arithmetic = lazyregexp.New(`^([\s+*/%()-]|\b(0|[1-9]\d*)\b)*$`)
 
 // compileArithmetic converts the argument of ${eval:…}.
 func (s scope) compileArithmetic(t expansion.Text) (migrate.Expression, error) {

@@ -1,11 +1,11 @@
 package exim
 
 import (
-	"regexp"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // applyControl converts the control modifier.
@@ -67,7 +67,7 @@ func (b *stepBuilder) applySubmission(o settings.Option) {
 }
 
 // inNet matches a condition that the client is in a network set.
-var inNet = regexp.MustCompile(`^client\.ip in nets\.(\w+)$`)
+var inNet = lazyregexp.New(`^client\.ip in nets\.(\w+)$`)
 
 // netMatching returns the name of a network set that holds exactly the clients that meet the condition, or "".
 func (c *conversion) netMatching(condition migrate.Expression) string {

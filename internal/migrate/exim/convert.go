@@ -8,6 +8,7 @@ import (
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Source specifies the input of a conversion.
@@ -338,7 +339,7 @@ func isStatic(e migrate.Expression) bool {
 }
 
 // limitValue matches a positive number with an optional size suffix, or an environment variable.
-var limitValue = regexp.MustCompile(`^([1-9]\d*[KkMmGg]?|\$\{env\.\w+\}\w*)$`)
+var limitValue = lazyregexp.New(`^([1-9]\d*[KkMmGg]?|\$\{env\.\w+\}\w*)$`)
 
 // convertLimits returns the limits section, or nil if no limit is set.
 func (c *conversion) convertLimits() (limits migrate.Mapping) {
@@ -387,7 +388,7 @@ func (c *conversion) staticPath(o settings.Option) string {
 }
 
 // bracedPath matches a literal absolute path in braces.
-var bracedPath = regexp.MustCompile(`\{\s*(/[^{}$\s]+)\s*\}`)
+var bracedPath = lazyregexp.New(`\{\s*(/[^{}$\s]+)\s*\}`)
 
 // freezeSettings converts the timeouts for frozen messages.
 func (c *conversion) freezeSettings() migrate.Mapping {

@@ -5,29 +5,29 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/expansion"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 var (
 	// queryPrefix matches the start of a list item that is a database query.
-	queryPrefix = regexp.MustCompile(`^(mysql|pgsql|sqlite|ldapm?)\s*;\s*`)
+	queryPrefix = lazyregexp.New(`^(mysql|pgsql|sqlite|ldapm?)\s*;\s*`)
 	// selectColumns captures the column list of a SELECT statement.
-	selectColumns = regexp.MustCompile(`(?is)^\s*select\s+(.*?)(\sfrom\s|$)`)
+	selectColumns = lazyregexp.New(`(?is)^\s*select\s+(.*?)(\sfrom\s|$)`)
 	// innermost matches a parenthesized or quoted part of a query, in which commas do not separate columns.
-	innermost = regexp.MustCompile(`\([^()]*\)|'[^']*'`)
+	innermost = lazyregexp.New(`\([^()]*\)|'[^']*'`)
 	// server matches host/database/user/password, with an optional socket path in parentheses after the host.
-	server = regexp.MustCompile(`^([^/(]*)(?:\(([^)]*)\))?/([^/]*)/([^/]*)/(.*)$`)
+	server = lazyregexp.New(`^([^/(]*)(?:\(([^)]*)\))?/([^/]*)/([^/]*)/(.*)$`)
 	// ldapQuery matches optional settings followed by an LDAP URL with host, base, attributes, scope and
 	// filter.
-	ldapQuery = regexp.MustCompile(`(?s)^(.*?)(ldap[si]?)://([^/]*)/([^?]*)\?([^?]*)\?([^?]*)\?(.*)$`)
+	ldapQuery = lazyregexp.New(`(?s)^(.*?)(ldap[si]?)://([^/]*)/([^?]*)\?([^?]*)\?([^?]*)\?(.*)$`)
 	// ldapSetting matches a name=value setting before the URL.
-	ldapSetting = regexp.MustCompile(`(\w+)=(?:"([^"]*)"|(\S*))`)
+	ldapSetting = lazyregexp.New(`(\w+)=(?:"([^"]*)"|(\S*))`)
 )
 
 // isQuery reports whether the lookup type how takes a query instead of a key and a file.

@@ -10,11 +10,12 @@ import (
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/expansion"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/services"
 )
 
 // withOwnPort matches an item of local_interfaces that includes a port: 192.0.2.1.587 or [192.0.2.1]:587.
-var withOwnPort = regexp.MustCompile(`^(?:(\d+(?:\.\d+){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)\.|\[(.*)\]:)(\d+)$`)
+var withOwnPort = lazyregexp.New(`^(?:(\d+(?:\.\d+){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)\.|\[(.*)\]:)(\d+)$`)
 
 // endpoint is the name and address of a listener.
 type endpoint struct{ name, host, port string }

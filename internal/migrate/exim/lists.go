@@ -11,6 +11,7 @@ import (
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/expansion"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // listType is the type of the items in an Exim list.
@@ -195,7 +196,7 @@ func (s scope) matchItems(of listType, subject migrate.Expression, list []expans
 }
 
 // needsName matches the items of a host list that are compared with the client's host name.
-var needsName = regexp.MustCompile(`^(\*.|\^|(partial\S*|lsearch\S*|n?wildlsearch|dbm|cdb)\s*;)`)
+var needsName = lazyregexp.New(`^(\*.|\^|(partial\S*|lsearch\S*|n?wildlsearch|dbm|cdb)\s*;)`)
 
 // staticItem returns the text of a list item that can be stored in lists or nets: a plain literal, or a
 // template that depends only on environment variables.
@@ -226,11 +227,11 @@ func (s scope) staticItem(of listType, m expansion.Text, separator byte, named b
 
 var (
 	// envVariable matches an expression that is a single environment variable.
-	envVariable = regexp.MustCompile(`^env\.\w+$`)
+	envVariable = lazyregexp.New(`^env\.\w+$`)
 	// envReference matches a reference to an environment variable in a template.
-	envReference = regexp.MustCompile(`\$\{env\.\w+\}`)
+	envReference = lazyregexp.New(`\$\{env\.\w+\}`)
 	// oneAddress matches an address without wildcards.
-	oneAddress = regexp.MustCompile(`^[^*@+^][^*@]*@[^*@]+$`)
+	oneAddress = lazyregexp.New(`^[^*@+^][^*@]*@[^*@]+$`)
 )
 
 // isNet reports whether text is an IP address or a CIDR prefix.

@@ -2,13 +2,13 @@ package exim
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/expansion"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // convertAuthenticators converts the server side of the authenticators to backends in logins.
@@ -57,8 +57,8 @@ func (c *conversion) convertAuthenticators() {
 
 // requiresTLS matches an expansion that tests whether the client uses TLS, and otherVariable any other variable.
 var (
-	requiresTLS   = regexp.MustCompile(`(\$\{?|def:)tls_(in_)?cipher`)
-	otherVariable = regexp.MustCompile(`\$\w|def:|lookup`)
+	requiresTLS   = lazyregexp.New(`(\$\{?|def:)tls_(in_)?cipher`)
+	otherVariable = lazyregexp.New(`\$\w|def:|lookup`)
 )
 
 // reportAdvertising reports a server authenticator that the listeners offer to other clients than Exim does.
@@ -153,7 +153,7 @@ func (c *conversion) addLoginBackend(row migrate.Mapping, name string) {
 }
 
 // saslauthd matches a server_condition that only queries saslauthd.
-var saslauthd = regexp.MustCompile(`^\$\{if\s+saslauthd\s*\{(\s*\{[^{}]*\}){2,4}\s*\}\s*(\{(1|yes|true)\}\s*(\{(0|no|false)?\})?)?\s*\}$`)
+var saslauthd = lazyregexp.New(`^\$\{if\s+saslauthd\s*\{(\s*\{[^{}]*\}){2,4}\s*\}\s*(\{(1|yes|true)\}\s*(\{(0|no|false)?\})?)?\s*\}$`)
 
 // convertServerCondition converts a server_condition to the settings and name of an authentication backend, or
 // returns nil. user and password name the Exim variables that hold the credentials.

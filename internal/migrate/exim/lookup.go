@@ -3,15 +3,15 @@ package exim
 import (
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/expansion"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // fileLookupType matches the single-key lookup types that can be converted.
-var fileLookupType = regexp.MustCompile(`^((partial[0-2]?-)?(lsearch|dbm|dbmnz|cdb)(\*@?)?|n?wildlsearch|iplsearch)$`)
+var fileLookupType = lazyregexp.New(`^((partial[0-2]?-)?(lsearch|dbm|dbmnz|cdb)(\*@?)?|n?wildlsearch|iplsearch)$`)
 
 // addFileLookup adds a lookup for the file at path with the Exim lookup type how. method is "get" for exact
 // keys, or "find" if partial keys are tried too.
@@ -198,10 +198,10 @@ func (s scope) recognizeMXCheck(t expansion.Text) (migrate.Expression, bool) {
 
 var (
 	// dnsQuery matches the part of a dnsdb query before the domain name.
-	dnsQuery = regexp.MustCompile(`^(?:\w+,\s*)*(?:mxh?|a|aaaa|a\+)=$`)
+	dnsQuery = lazyregexp.New(`^(?:\w+,\s*)*(?:mxh?|a|aaaa|a\+)=$`)
 	// lineBegins and lineEnds match the text around the key in a pattern that finds the key's line in a file.
-	lineBegins = regexp.MustCompile(`^\(\?[im]*m[im]*\)\^([\w.-]*:?)(?:\\Q)?$`)
-	lineEnds   = regexp.MustCompile(`^(?:\\E)?\\s[+*](?:\(\\S\.\*\)\$?|(\S*))$`)
+	lineBegins = lazyregexp.New(`^\(\?[im]*m[im]*\)\^([\w.-]*:?)(?:\\Q)?$`)
+	lineEnds   = lazyregexp.New(`^(?:\\E)?\\s[+*](?:\(\\S\.\*\)\$?|(\S*))$`)
 )
 
 // recognizeFileMatch recognizes a match against ${readfile…} that finds the line for a key, an idiom for keys

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/expansion"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // parseClientSend returns the user name and password in client_send: "^user^password" for PLAIN, or ": user :
@@ -226,7 +226,7 @@ func (c *conversion) restrictUser(user migrate.Expression, condition string) (mi
 }
 
 // testsEnvironment matches a condition that is always true, or true if an environment variable is set.
-var testsEnvironment = regexp.MustCompile(`^(true|env\.\w+ != "")$`)
+var testsEnvironment = lazyregexp.New(`^(true|env\.\w+ != "")$`)
 
 // allHostsInList returns a condition that every next hop is in the host list value, so that the password is
 // sent to no other host.

@@ -2,12 +2,12 @@ package exim
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/services"
 )
 
@@ -43,9 +43,9 @@ func (c *conversion) withTransportPort(row migrate.Mapping, transport string) mi
 
 var (
 	// digits matches a port number.
-	digits = regexp.MustCompile(`^\d+$`)
+	digits = lazyregexp.New(`^\d+$`)
 	// hostWithPort matches a host followed by a port.
-	hostWithPort = regexp.MustCompile(`^(\[.*\]|[^:\[]*):\d+$`)
+	hostWithPort = lazyregexp.New(`^(\[.*\]|[^:\[]*):\d+$`)
 )
 
 // withPort returns a copy of hosts with port added to each host that has none.

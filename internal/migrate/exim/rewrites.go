@@ -10,6 +10,7 @@ import (
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/expansion"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // rewriteFlags maps the flags of rewrite rules to values of rewrites[].in.
@@ -19,7 +20,7 @@ var rewriteFlags = []struct{ flags, in string }{
 }
 
 // rewriteRule matches a rewrite rule: pattern, replacement and optional flags.
-var rewriteRule = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|\S+)\s+("(?:[^"\\]|\\.)*"|\S+)(?:\s+([EFThfsrtcbSwqR\s]+))?$`)
+var rewriteRule = lazyregexp.New(`^("(?:[^"\\]|\\.)*"|\S+)\s+("(?:[^"\\]|\\.)*"|\S+)(?:\s+([EFThfsrtcbSwqR\s]+))?$`)
 
 // convertRewrites converts the rewrite section.
 func (c *conversion) convertRewrites() {
@@ -113,7 +114,7 @@ func (s *scope) compileRewritePattern(pattern migrate.Expression) (migrate.Expre
 }
 
 // retryRule matches a retry rule: pattern, error and schedule. It accepts the error names that both programs have.
-var retryRule = regexp.MustCompile(`^(\S+)\s+(\*|(?:mail|rcpt|data)_4[\dx]{2}|lost_connection|refused|timeout(?:_connect)?|lookup|auth_failed|tls_required|quota)\s+([FGH].*)$`)
+var retryRule = lazyregexp.New(`^(\S+)\s+(\*|(?:mail|rcpt|data)_4[\dx]{2}|lost_connection|refused|timeout(?:_connect)?|lookup|auth_failed|tls_required|quota)\s+([FGH].*)$`)
 
 // convertRetries converts the retry section, whose schedules need only a change of punctuation.
 func (c *conversion) convertRetries() {

@@ -10,6 +10,7 @@ import (
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/expansion"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // affixOptions lists the router options that convert directly, with "local_part_" removed from their names.
@@ -378,7 +379,7 @@ func (c *conversion) convertManualRoute(d settings.Driver, base migrate.Mapping,
 }
 
 // plainRoute matches the values in a table of routes that convertHostExpression supports.
-var plainRoute = regexp.MustCompile(`^"?[\w.-]+(::\d+)?(:[\w.-]+(::\d+)?)*"?(\s+(byname|bydns|no_randomize))*$`)
+var plainRoute = lazyregexp.New(`^"?[\w.-]+(::\d+)?(:[\w.-]+(::\d+)?)*"?(\s+(byname|bydns|no_randomize))*$`)
 
 // convertRoute converts a host list that is followed by options to items of routers[].hosts.
 func (c *conversion) convertRoute(text string) ([]string, error) {
@@ -429,7 +430,7 @@ func convertHostExpression(e migrate.Expression) migrate.Expression {
 }
 
 // byMX matches the /MX suffix of a name that is resolved through MX records.
-var byMX = regexp.MustCompile(`(?i)/mx(:\d+)?$`)
+var byMX = lazyregexp.New(`(?i)/mx(:\d+)?$`)
 
 // convertHostList converts an Exim host list, in which ports follow a double colon, to items of
 // routers[].hosts.

@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/settings"
 	"quorumta/internal/migrate/probe"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/services"
 	"quorumta/internal/system/textfile"
 )
@@ -60,12 +60,12 @@ func Open(path string) (*Server, error) {
 
 var (
 	// absolutePath matches a file name, and secretLine a line whose files may hold credentials.
-	absolutePath = regexp.MustCompile(`/[\w./-]+`)
-	secretLine   = regexp.MustCompile(`(?i)passw|secret|private|tls_|dkim_|client_|server_|_servers|auth`)
+	absolutePath = lazyregexp.New(`/[\w./-]+`)
+	secretLine   = lazyregexp.New(`(?i)passw|secret|private|tls_|dkim_|client_|server_|_servers|auth`)
 	// variable matches a variable in an expansion.
-	variable = regexp.MustCompile(`\$\w+`)
+	variable = lazyregexp.New(`\$\w+`)
 	// localPartList matches an option that lists local parts.
-	localPartList = regexp.MustCompile(`(?:local_parts|localpartlist \w+)\s*=(.*)`)
+	localPartList = lazyregexp.New(`(?:local_parts|localpartlist \w+)\s*=(.*)`)
 )
 
 // Subjects implements probe.Server.
@@ -186,7 +186,7 @@ func (r *run) writeConfig(ctx context.Context, dir string) error {
 }
 
 // dnsOption matches the names of the options that only a dnslookup router has.
-var dnsOption = regexp.MustCompile(`^(mx_\w+|srv_\w+|check_(srv|secondary_mx)|\w+_domains|qualify_single|search_parents|rewrite_headers|ipv4_\w+)$`)
+var dnsOption = lazyregexp.New(`^(mx_\w+|srv_\w+|check_(srv|secondary_mx)|\w+_domains|qualify_single|search_parents|rewrite_headers|ipv4_\w+)$`)
 
 // withoutMXLookups returns replacement lines that make each plain dnslookup router treat all domains as existing.
 // The new configuration is evaluated in the same way, because the domains of most probes are made up.
@@ -228,7 +228,7 @@ func clientArguments(p probe.Probe) []string {
 }
 
 // replyLine matches the last line of an SMTP reply.
-var replyLine = regexp.MustCompile(`(?m)^[245]\d\d [^\r\n]*`)
+var replyLine = lazyregexp.New(`(?m)^[245]\d\d [^\r\n]*`)
 
 // deferralReason returns the logged reason for a temporary reply to a recipient in parentheses, or "" if there is
 // none or the reply includes it.
@@ -270,17 +270,17 @@ func (r *run) simulate(ctx context.Context, probes []probe.Probe, indexes []int,
 
 var (
 	// usesSender and usesClient match settings whose effect depends on the sender or on the client.
-	usesSender = regexp.MustCompile(`^senders\b|\$\{?(sender_address|return_path)`)
-	usesClient = regexp.MustCompile(`\$\{?(sender_host|authenticated_|interface_|received_)|def:`)
+	usesSender = lazyregexp.New(`^senders\b|\$\{?(sender_address|return_path)`)
+	usesClient = lazyregexp.New(`\$\{?(sender_host|authenticated_|interface_|received_)|def:`)
 	// returnPath and headerChange match the transport options whose effects no test mode shows.
-	headerChange = regexp.MustCompile(`^headers_(rewrite|remove)\s*=`)
-	returnPath   = regexp.MustCompile(`^return_path\s*=`)
+	headerChange = lazyregexp.New(`^headers_(rewrite|remove)\s*=`)
+	returnPath   = lazyregexp.New(`^return_path\s*=`)
 	// rewriteResult matches a place and its address in the output of -brw, unless that has a display name.
-	rewriteResult = regexp.MustCompile(`(?m)^ *([\w-]+): <?([^\s<>]*)>?$`)
+	rewriteResult = lazyregexp.New(`(?m)^ *([\w-]+): <?([^\s<>]*)>?$`)
 )
 
 // anyOption reports whether the text of an option in the given section matches pattern.
-func (s *Server) anyOption(section string, pattern *regexp.Regexp) bool {
+func (s *Server) anyOption(section string, pattern *lazyregexp.Regexp) bool {
 	return slices.ContainsFunc(s.c.file.Drivers[section], func(d settings.Driver) bool {
 		return slices.ContainsFunc(d.Options, func(o settings.Option) bool { return pattern.MatchString(o.Text) })
 	})
@@ -350,9 +350,9 @@ func (s *Server) Unobserved() []string {
 
 // Lines in the output of -bt.
 var (
-	finalLine  = regexp.MustCompile(`^(\S+) (is undeliverable|cannot be resolved at this time)|^mail to \S+ is (discarded)|^\S+ -> \S`)
-	routerLine = regexp.MustCompile(`^  router = ([^\s,]+), transport = (\S+)`)
-	hostLine   = regexp.MustCompile(`^  host (\S+) +(?:\[.*?\])? *(MX=\d+)? *(?:port=(\d+))?`)
+	finalLine  = lazyregexp.New(`^(\S+) (is undeliverable|cannot be resolved at this time)|^mail to \S+ is (discarded)|^\S+ -> \S`)
+	routerLine = lazyregexp.New(`^  router = ([^\s,]+), transport = (\S+)`)
+	hostLine   = lazyregexp.New(`^  host (\S+) +(?:\[.*?\])? *(MX=\d+)? *(?:port=(\d+))?`)
 )
 
 // parseRoutes returns the routes in the output of -bt.

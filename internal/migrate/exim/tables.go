@@ -3,10 +3,10 @@ package exim
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -17,7 +17,7 @@ type entry struct {
 }
 
 // entryLine matches the key and value of an entry in a lookup file.
-var entryLine = regexp.MustCompile(`^("[^"]*"|[^\s:#][^\s:]*)\s*:?\s*(.*?)\s*$`)
+var entryLine = lazyregexp.New(`^("[^"]*"|[^\s:#][^\s:]*)\s*:?\s*(.*?)\s*$`)
 
 // readEntries returns the entries of a lookup file, or an error if it is a binary database. A missing file has
 // none; Result.Lookup reports it.
@@ -44,9 +44,9 @@ func (c *conversion) noteEntry(path string, e entry, outcome migrate.Outcome, re
 
 var (
 	// wildcardKey matches the keys that a lookup treats like wildlsearch does.
-	wildcardKey = regexp.MustCompile(`^(\*|(\*[.@])?\w[\w.@+=-]*)$`)
+	wildcardKey = lazyregexp.New(`^(\*|(\*[.@])?\w[\w.@+=-]*)$`)
 	// partialKey matches the keys that a lookup treats like a partial match of at least two labels does.
-	partialKey = regexp.MustCompile(`^([^.*].*|\*|\*\..+\..+)$`)
+	partialKey = lazyregexp.New(`^([^.*].*|\*|\*\..+\..+)$`)
 )
 
 // checkKeys reports the keys in a file that match differently than with the Exim lookup type how.
@@ -88,15 +88,15 @@ func (c *conversion) checkValues(expansion string, unsupported func(value string
 
 // plainItems matches, for each list type, the lines of a list file that nets, lists and lookups treat as Exim
 // does.
-var plainItems = map[listType]*regexp.Regexp{
-	domains:    regexp.MustCompile(`^(\*\.)?\w[\w.-]*$`),
-	localParts: regexp.MustCompile(`^\w[\w.+=-]*$`),
-	addresses:  regexp.MustCompile(`^((\*|\w[\w.+=-]*)@|\*\.)?\w[\w.-]*$`),
-	hosts:      regexp.MustCompile(`^(\d+(\.\d+){3}|[0-9a-fA-F]*:[0-9a-fA-F:]+)(/\d+)?$`),
+var plainItems = map[listType]*lazyregexp.Regexp{
+	domains:    lazyregexp.New(`^(\*\.)?\w[\w.-]*$`),
+	localParts: lazyregexp.New(`^\w[\w.+=-]*$`),
+	addresses:  lazyregexp.New(`^((\*|\w[\w.+=-]*)@|\*\.)?\w[\w.-]*$`),
+	hosts:      lazyregexp.New(`^(\d+(\.\d+){3}|[0-9a-fA-F]*:[0-9a-fA-F:]+)(/\d+)?$`),
 }
 
 // comment matches a comment in a list file.
-var comment = regexp.MustCompile(`(^|\s)#.*`)
+var comment = lazyregexp.New(`(^|\s)#.*`)
 
 // readListFile returns the items of a list file, and whether all of them are plain.
 func readListFile(of listType, path string) (items []string, plain bool) {

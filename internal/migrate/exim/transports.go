@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // convertTransports converts the transports.
@@ -63,7 +63,7 @@ func (c *conversion) hasTransport(name string) bool {
 }
 
 // commandWord matches one word of a command, quoted or not. Exim splits a command before it expands the words.
-var commandWord = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|\S+`)
+var commandWord = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'[^']*'|\S+`)
 
 // convertPipe adds the settings of a pipe transport to row, or returns nil if it cannot be converted. Without
 // a command, the transport runs those that aliases specify.

@@ -2,24 +2,24 @@ package exim
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/exim/settings"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // optionKind describes the options that have one outcome. pattern matches "name" or "name=value".
 type optionKind struct {
-	pattern *regexp.Regexp
+	pattern *lazyregexp.Regexp
 	outcome migrate.Outcome
 	reason  string
 }
 
 // kind returns an optionKind for the alternatives in pattern.
 func kind(pattern string, outcome migrate.Outcome, reason string) optionKind {
-	return optionKind{regexp.MustCompile("^(" + pattern + ")(=|$)"), outcome, reason}
+	return optionKind{lazyregexp.New("^(" + pattern + ")(=|$)"), outcome, reason}
 }
 
 // Explanations for options that no converter has claimed.

@@ -1,27 +1,28 @@
 package logs
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 var (
 	// eximTime matches the timestamp that starts a line of Exim's main log, and most lines that it sends to
 	// syslog.
-	eximTime = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?(?: [+-]\d{4})?(?: \[\d+\])? `)
+	eximTime = lazyregexp.New(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?(?: [+-]\d{4})?(?: \[\d+\])? `)
 	// eximMessage matches a line about a message, and captures its ID, the event flag and the rest.
-	eximMessage = regexp.MustCompile(`^([0-9A-Za-z]{6}-[0-9A-Za-z]{6,11}-[0-9A-Za-z]{2,4}) (<=|=>|->|>>|\*\*|==|Completed)\s*(.*)$`)
+	eximMessage = lazyregexp.New(`^([0-9A-Za-z]{6}-[0-9A-Za-z]{6,11}-[0-9A-Za-z]{2,4}) (<=|=>|->|>>|\*\*|==|Completed)\s*(.*)$`)
 	// eximHost matches H=name (helo) [ip]:port.
-	eximHost = regexp.MustCompile(`\bH=(?:([\w.-]+) )?(?:\((\S*)\) )?\[([^\]]*)\](?::(\d+))?`)
+	eximHost = lazyregexp.New(`\bH=(?:([\w.-]+) )?(?:\((\S*)\) )?\[([^\]]*)\](?::(\d+))?`)
 	// eximRejection matches the rejection of a recipient, a sender, a HELO name or a connection.
-	eximRejection = regexp.MustCompile(`(?:F=<([^>]*)> )?(temporarily )?rejected (RCPT|MAIL|EHLO or HELO|connection in "connect" ACL):?(?: <([^>]*)>| [^ :]+)?:? ?(.*)$`)
+	eximRejection = lazyregexp.New(`(?:F=<([^>]*)> )?(temporarily )?rejected (RCPT|MAIL|EHLO or HELO|connection in "connect" ACL):?(?: <([^>]*)>| [^ :]+)?:? ?(.*)$`)
 	// eximLogin matches A=authenticator:name.
-	eximLogin = regexp.MustCompile(`\bA=[\w-]+:(\S+)`)
+	eximLogin = lazyregexp.New(`\bA=[\w-]+:(\S+)`)
 	// eximSize matches S=bytes.
-	eximSize = regexp.MustCompile(` S=(\d+)`)
+	eximSize = lazyregexp.New(` S=(\d+)`)
 	// eximTo matches a recipient, followed by its parent and original addresses.
-	eximTo = regexp.MustCompile(`^(\S+)(?: \(([^)]*)\))?(?: <([^>]*)>)?`)
+	eximTo = lazyregexp.New(`^(\S+)(?: \(([^)]*)\))?(?: <([^>]*)>)?`)
 )
 
 // parseEximClient extracts the client details from an Exim log line.

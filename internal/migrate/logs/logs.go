@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Recipient is the logged outcome for one recipient.
@@ -132,9 +133,9 @@ func (r *reader) readFile(path string) error {
 var (
 	// syslogLine matches a traditional syslog line with any date format, and captures the program and the
 	// message.
-	syslogLine = regexp.MustCompile(`^(?:\S+ +){1,6}?([\w.@-]+(?:/[\w.-]+)*)\[\d+\]: (.*)$`)
+	syslogLine = lazyregexp.New(`^(?:\S+ +){1,6}?([\w.@-]+(?:/[\w.-]+)*)\[\d+\]: (.*)$`)
 	// rfc5424Line matches a syslog line in RFC 5424 format.
-	rfc5424Line = regexp.MustCompile(`^<\d+>1 \S+ \S+ (\S+) \S+ \S+ (?:-|\[.*?\]) (.*)$`)
+	rfc5424Line = lazyregexp.New(`^<\d+>1 \S+ \S+ (\S+) \S+ \S+ (?:-|\[.*?\]) (.*)$`)
 )
 
 // parseLine detects the format of a log line and processes it.

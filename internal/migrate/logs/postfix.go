@@ -2,22 +2,23 @@ package logs
 
 import (
 	"net/netip"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 var (
 	// queueIDLine matches a line that starts with a queue ID.
-	queueIDLine = regexp.MustCompile(`^([0-9A-Za-z]{6,}): (.*)$`)
+	queueIDLine = lazyregexp.New(`^([0-9A-Za-z]{6,}): (.*)$`)
 	// postfixClient matches client=name[address].
-	postfixClient = regexp.MustCompile(`client=([^\[,]*)\[([^\]]*)\]`)
+	postfixClient = lazyregexp.New(`client=([^\[,]*)\[([^\]]*)\]`)
 	// postfixRejection matches a rejection, and captures the SMTP command, the client and the reply.
-	postfixRejection = regexp.MustCompile(`^[0-9A-Za-z]+: (?:milter-)?reject: (CONNECT|HELO|EHLO|MAIL|RCPT) from ([^\[]*)\[([^\]]*)\][^ ]* (\d\d\d .*)$`)
+	postfixRejection = lazyregexp.New(`^[0-9A-Za-z]+: (?:milter-)?reject: (CONNECT|HELO|EHLO|MAIL|RCPT) from ([^\[]*)\[([^\]]*)\][^ ]* (\d\d\d .*)$`)
 	// postfixRelay matches the name, address and port of a next hop.
-	postfixRelay = regexp.MustCompile(`^([^\[]*)\[(.*)\](?::(\d+))?$`)
+	postfixRelay = lazyregexp.New(`^([^\[]*)\[(.*)\](?::(\d+))?$`)
 	// field matches name=<value> or name=value.
-	field = regexp.MustCompile(`(?:^|[ ,])(\w+)=(?:<([^>]*)>|([^ ,]*))`)
+	field = lazyregexp.New(`(?:^|[ ,])(\w+)=(?:<([^>]*)>|([^ ,]*))`)
 )
 
 // parseFields returns the name=value fields of text. The first occurrence of a name wins.

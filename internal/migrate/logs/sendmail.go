@@ -2,18 +2,19 @@ package logs
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 var (
 	// sendmailRejection matches a rejection by one of the check_* rule sets.
-	sendmailRejection = regexp.MustCompile(`^ruleset=check_(rcpt|mail|relay), arg1=<?([^>,]*)>?,(?: arg2=[^,]*,)? relay=(.*), reject=(\d\d\d .*)$`)
+	sendmailRejection = lazyregexp.New(`^ruleset=check_(rcpt|mail|relay), arg1=<?([^>,]*)>?,(?: arg2=[^,]*,)? relay=(.*), reject=(\d\d\d .*)$`)
 	// sendmailRelay matches relay=name [ip].
-	sendmailRelay = regexp.MustCompile(`relay=([^ ,\[]*) ?(?:\[([^\]]*)\])?`)
+	sendmailRelay = lazyregexp.New(`relay=([^ ,\[]*) ?(?:\[([^\]]*)\])?`)
 	// sendmailTo matches a comma-separated list of recipients.
-	sendmailTo = regexp.MustCompile(`^to=(.*?), (?:ctladdr|delay)=`)
+	sendmailTo = lazyregexp.New(`^to=(.*?), (?:ctladdr|delay)=`)
 )
 
 // parseSendmail processes one Sendmail log line.

@@ -2,11 +2,11 @@ package postfix
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // maxTableNesting limits how deeply table results can name classes that use tables, which may form a cycle.
@@ -173,7 +173,7 @@ func isNativeVerdict(text string) bool {
 }
 
 // replyCode matches a negative SMTP reply code.
-var replyCode = regexp.MustCompile(`^[45]\d\d$`)
+var replyCode = lazyregexp.New(`^[45]\d\d$`)
 
 // actions lists the access(5) actions that a verdict supports.
 var actions = []string{

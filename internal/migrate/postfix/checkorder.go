@@ -1,11 +1,11 @@
 package postfix
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // generatedHeaders lists the headers that a submission gets if it lacks them.
@@ -66,7 +66,7 @@ func (h headerCheck) dependsOnCompletion(users []string, origin string) bool {
 }
 
 // addressHeader matches the start of the headers whose addresses are rewritten.
-var addressHeader = regexp.MustCompile(`(?i)^((resent-)?(from|sender|reply-to|to|b?cc)|(errors|disposition-notification|return-receipt|mail-followup|apparently)-to|return-path)\s*:`)
+var addressHeader = lazyregexp.New(`(?i)^((resent-)?(from|sender|reply-to|to|b?cc)|(errors|disposition-notification|return-receipt|mail-followup|apparently)-to|return-path)\s*:`)
 
 // reportRewrittenPrepends reports the entries of smtp_header_checks that add a header which Postfix exempts from
 // smtp_generic_maps.
@@ -79,7 +79,7 @@ func (c *conversion) reportRewrittenPrepends(rows []headerCheck) {
 }
 
 // unsignedHeader matches the start of the names of headers that DKIM signers usually omit.
-var unsignedHeader = regexp.MustCompile(`^(received|x-|user-agent|authentication-results)`)
+var unsignedHeader = lazyregexp.New(`^(received|x-|user-agent|authentication-results)`)
 
 // milterHeaders lists the starts of the names of headers that common milters add.
 var milterHeaders = []string{"authentication-results:", "x-spam", "x-virus-", "x-rspamd-"}

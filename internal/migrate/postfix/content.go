@@ -1,11 +1,11 @@
 package postfix
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // cleanupParameters returns the parameters of the cleanup service that processes a listener's mail.
@@ -191,7 +191,7 @@ func (c *conversion) overriddenByRedirect() string {
 }
 
 // enhancedCode matches a text that starts with a negative enhanced status code.
-var enhancedCode = regexp.MustCompile(`^[45]\.\d+\.\d+(\s|$)`)
+var enhancedCode = lazyregexp.New(`^[45]\.\d+\.\d+(\s|$)`)
 
 // rejectionReply returns the reply for the text of a REJECT action, whose status code can make it temporary.
 func rejectionReply(text string) string {

@@ -1,15 +1,15 @@
 package postfix
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // aliasRouter matches the names of the routers for local aliases and .forward files.
-var aliasRouter = regexp.MustCompile(`^(nested_)?(aliases_?\d*|forward)$`)
+var aliasRouter = lazyregexp.New(`^(nested_)?(aliases_?\d*|forward)$`)
 
 // firstAlias returns the address that local(8) was given, before it expanded aliases and .forward files.
 func firstAlias(routers []migrate.Mapping) migrate.Expression {

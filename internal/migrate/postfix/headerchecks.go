@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // headerCheck is one entry of a header_checks table.
@@ -21,7 +22,7 @@ type headerCheck struct {
 }
 
 // leadingName matches a pattern that starts with part of a header name, and captures that part.
-var leadingName = regexp.MustCompile(`^(?:\(\?i\))?\^(?:\\s\*)?\(?([\w-]+:?)(?:[^?*{]|$)`)
+var leadingName = lazyregexp.New(`^(?:\(\?i\))?\^(?:\\s\*)?\(?([\w-]+:?)(?:[^?*{]|$)`)
 
 // nameMatchedBy returns the value of headerCheck.header for a pattern.
 func nameMatchedBy(p pattern) string {
@@ -207,7 +208,7 @@ func (h headerCheck) editPatterns() (list []string) {
 }
 
 // headerStart matches the start of a text that is a header, or that may become one.
-var headerStart = regexp.MustCompile(`^([!-9;-~]+[ \t]*:|[^:]*\$\d)`)
+var headerStart = lazyregexp.New(`^([!-9;-~]+[ \t]*:|[^:]*\$\d)`)
 
 // editText returns the value of header_edits[].text for the entry, and false if Postfix ignores the entry.
 func (h headerCheck) editText() (text string, valid bool) {

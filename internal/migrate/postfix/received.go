@@ -1,13 +1,14 @@
 package postfix
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // postfixClause matches the parts of a pattern that only the Received header of Postfix can satisfy.
-var postfixClause = regexp.MustCompile(`(?i)postfix|authenticated.{1,4}sender|from.{1,4}userid|using.{1,4}TLS`)
+var postfixClause = lazyregexp.New(`(?i)postfix|authenticated.{1,4}sender|from.{1,4}userid|using.{1,4}TLS`)
 
 // expectsPostfixHeader reports whether an entry treats the Received header that Postfix adds differently from the
 // one that a node adds.

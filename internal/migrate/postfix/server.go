@@ -6,13 +6,13 @@ import (
 	"maps"
 	"net/netip"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/postfix/instance"
 	"quorumta/internal/migrate/probe"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -77,10 +77,10 @@ func (s *server) Query(ctx context.Context, probes []probe.Probe) ([]probe.Answe
 }
 
 // tableFile matches a reference to a list file or a text table, and captures the path.
-var tableFile = regexp.MustCompile(`(?:^|[\s,{!]|(?:hash|btree|lmdb|cdb|dbm|cidr|regexp|pcre):)(/[^\s,{}]+)`)
+var tableFile = lazyregexp.New(`(?:^|[\s,{!]|(?:hash|btree|lmdb|cdb|dbm|cidr|regexp|pcre):)(/[^\s,{}]+)`)
 
 // tableParameter matches the names of parameters whose tables decide which mail is accepted and where it goes.
-var tableParameter = regexp.MustCompile(`(_restrictions|_domains|_maps|^mynetworks|^mydestination)$`)
+var tableParameter = lazyregexp.New(`(_restrictions|_domains|_maps|^mynetworks|^mydestination)$`)
 
 // Subjects implements probe.Server.
 func (s *server) Subjects() probe.Subjects {

@@ -5,18 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // drivers maps Postfix SQL table types to lookup drivers.
 var drivers = map[string]string{"mysql": "mysql", "pgsql": "postgres", "sqlite": "sqlite"}
 
 // unsupportedPlaceholder matches query placeholders that lookups do not support, such as %1.
-var unsupportedPlaceholder = regexp.MustCompile(`%[^sud]`)
+var unsupportedPlaceholder = lazyregexp.New(`%[^sud]`)
 
 // databaseTable converts the SQL or LDAP table whose configuration file is at path.
 func (c *conversion) databaseTable(kind, path string) (table, error) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -294,7 +295,7 @@ type pattern struct {
 }
 
 // patternResult matches what follows a pattern: its flags and the result.
-var patternResult = regexp.MustCompile(`^([a-zA-Z]*)\s+(.*)$`)
+var patternResult = lazyregexp.New(`^([a-zA-Z]*)\s+(.*)$`)
 
 // splitPattern splits a line of the form [!]/pattern/flags result, which may have another delimiter. It leaves the
 // pattern and its flags as they are.
@@ -339,7 +340,7 @@ func parsePattern(kind, line string) (pattern, error) {
 }
 
 // extendedSyntax matches what the x flag of PCRE ignores, or else captures an escape or a character class.
-var extendedSyntax = regexp.MustCompile(`(\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*\])|\s+|#.*`)
+var extendedSyntax = lazyregexp.New(`(\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*\])|\s+|#.*`)
 
 // patternLines returns the entries of a regexp or pcre table, which is a file or is inline at the given line.
 func (c *conversion) patternLines(name string, line int) (rows []logicalLine) {
@@ -354,7 +355,7 @@ func (c *conversion) patternLines(name string, line int) (rows []logicalLine) {
 }
 
 // groupReference matches $1, ${1} and $(1) in the result of an entry.
-var groupReference = regexp.MustCompile(`\$(\d)|\$\{(\d)\}|\$\((\d)\)`)
+var groupReference = lazyregexp.New(`\$(\d)|\$\{(\d)\}|\$\((\d)\)`)
 
 // inlinePatternTable converts the entries of an inline regexp or pcre table.
 func inlinePatternTable(kind string, list []string) (table, error) {

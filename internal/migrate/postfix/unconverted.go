@@ -7,39 +7,40 @@ import (
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 )
 
 var (
 	// restrictingParameter matches the names of parameters that block mail.
-	restrictingParameter = regexp.MustCompile(`^(smtpd_(proxy_filter|tls_req_ccert|sasl_exceptions_networks|etrn_restrictions)|\w+_checks|postscreen_\w+_enable|authorized_submit_users|local_login_sender_maps|smtp_tls_per_site)$`)
+	restrictingParameter = lazyregexp.New(`^(smtpd_(proxy_filter|tls_req_ccert|sasl_exceptions_networks|etrn_restrictions)|\w+_checks|postscreen_\w+_enable|authorized_submit_users|local_login_sender_maps|smtp_tls_per_site)$`)
 	// routingParameter matches the names of parameters that affect routing.
-	routingParameter = regexp.MustCompile(`^(\w*(transport|command|canonical|alias|generic|bcc|relayhost)_maps|\w+_transport|always_bcc|relayhost|content_filter|smtp_fallback_relay|fallback_relay|defer_transports|forward_path|luser_relay|smtp_tcp_port|myorigin|masquerade_domains)$`)
+	routingParameter = lazyregexp.New(`^(\w*(transport|command|canonical|alias|generic|bcc|relayhost)_maps|\w+_transport|always_bcc|relayhost|content_filter|smtp_fallback_relay|fallback_relay|defer_transports|forward_path|luser_relay|smtp_tcp_port|myorigin|masquerade_domains)$`)
 	// operationalParameter matches the names of parameters that only tune speed, resources, logging or reply texts.
-	operationalParameter = regexp.MustCompile(`_(timeout|concurrency_\w+|(destination|transport)_(rate_delay|recipient_limit)|destination_concurrency|process_limit|error_limit|time_limit|connection_count_limit|sleep_time|cache\w*|ttl|loglevel|` +
+	operationalParameter = lazyregexp.New(`_(timeout|concurrency_\w+|(destination|transport)_(rate_delay|recipient_limit)|destination_concurrency|process_limit|error_limit|time_limit|connection_count_limit|sleep_time|cache\w*|ttl|loglevel|` +
 		`reject_footer|junk_command_limit|delivery_lock|service_name|directories|greet_(wait|banner)|dh\w+_param_file|eecdh_\w+|fingerprint_digest|mail_macros|(connect|helo|rcpt|data)_macros)$|` +
 		`^(debug|syslog|maillog|qmgr|hash_queue|multi_instance|trigger|ipc|tls_random|address_verify_(map|\w+_time|poll)|smtp_connection_reuse|default_database_type|mail_name|mail_version|` +
 		`enable_long_queue_ids|in_flow_delay|max_(idle|use)|queue_minfree|anvil_status_update_time|(import|export)_environment|show_user_unknown_table_name|smtp_address_preference|error_notice_recipient|tls_preempt_cipherlist|authorized_(flush|mailq)_users)`)
 	// postfixParameter matches names that Postfix may define, for use without postconf.
-	postfixParameter = regexp.MustCompile(`^(smtpd?|lmtp|local|virtual|relay|default|postscreen|milter|mail|mailbox|message|sender|recipient|address|tls|proxy|fallback|masquerade|alias|bounce|unknown)_|_(maps|checks|limit)$`)
+	postfixParameter = lazyregexp.New(`^(smtpd?|lmtp|local|virtual|relay|default|postscreen|milter|mail|mailbox|message|sender|recipient|address|tls|proxy|fallback|masquerade|alias|bounce|unknown)_|_(maps|checks|limit)$`)
 )
 
 // counterparts lists the keys that can replace parameters that are not converted. The first match applies.
 var counterparts = []struct {
-	name *regexp.Regexp
+	name *lazyregexp.Regexp
 	key  string
 }{
-	{regexp.MustCompile(`_(destination|transport)_(concurrency|rate|recipient)_|^initial_destination_concurrency$|^smtp_connection_(cache|reuse)`), "sites"},
-	{regexp.MustCompile(`^smtp_\w+_timeout$`), "transports[].smtp.timeouts"},
-	{regexp.MustCompile(`^smtp_sasl_mechanism_filter$`), "transports[].smtp.auth[].mechanisms"},
-	{regexp.MustCompile(`^smtp_(address_preference|bind_address6)$`), "transports[].smtp.ip and transports[].smtp.source"},
-	{regexp.MustCompile(`^tls_server_sni_maps$|^smtpd_tls_\w*(cert|key|chain)_files?$`), "certificates"},
-	{regexp.MustCompile(`^(message_size_limit|smtpd_recipient_limit|smtpd_client_connection_count_limit)$`), "listeners[].limits"},
-	{regexp.MustCompile(`_rate_limit$|^anvil_rate_time_unit$`), "rates"},
-	{regexp.MustCompile(`^default_process_limit$`), "limits.connections"},
-	{regexp.MustCompile(`^bounce_|_notice_recipient$`), "dsn"},
-	{regexp.MustCompile(`_checks$|^smtpd_proxy_filter$`), "policy.content and filters"},
-	{regexp.MustCompile(`^relay_clientcerts$|^smtpd_tls_req_ccert$`), "tls.clients and client.certificate"},
-	{regexp.MustCompile(`^defer_transports$`), "quorumta site suspend"},
+	{lazyregexp.New(`_(destination|transport)_(concurrency|rate|recipient)_|^initial_destination_concurrency$|^smtp_connection_(cache|reuse)`), "sites"},
+	{lazyregexp.New(`^smtp_\w+_timeout$`), "transports[].smtp.timeouts"},
+	{lazyregexp.New(`^smtp_sasl_mechanism_filter$`), "transports[].smtp.auth[].mechanisms"},
+	{lazyregexp.New(`^smtp_(address_preference|bind_address6)$`), "transports[].smtp.ip and transports[].smtp.source"},
+	{lazyregexp.New(`^tls_server_sni_maps$|^smtpd_tls_\w*(cert|key|chain)_files?$`), "certificates"},
+	{lazyregexp.New(`^(message_size_limit|smtpd_recipient_limit|smtpd_client_connection_count_limit)$`), "listeners[].limits"},
+	{lazyregexp.New(`_rate_limit$|^anvil_rate_time_unit$`), "rates"},
+	{lazyregexp.New(`^default_process_limit$`), "limits.connections"},
+	{lazyregexp.New(`^bounce_|_notice_recipient$`), "dsn"},
+	{lazyregexp.New(`_checks$|^smtpd_proxy_filter$`), "policy.content and filters"},
+	{lazyregexp.New(`^relay_clientcerts$|^smtpd_tls_req_ccert$`), "tls.clients and client.certificate"},
+	{lazyregexp.New(`^defer_transports$`), "quorumta site suspend"},
 	{routingParameter, "routers"},
 }
 
@@ -84,7 +85,7 @@ func (c *conversion) reportUnconverted() {
 }
 
 // deliveryFlags matches the argument that makes smtp(8) or lmtp(8) add headers.
-var deliveryFlags = regexp.MustCompile(`^flags=.*[DOR]`)
+var deliveryFlags = lazyregexp.New(`^flags=.*[DOR]`)
 
 // daemons lists the programs of Postfix whose work a node does itself.
 var daemons = []string{
@@ -167,7 +168,7 @@ func (p *parameters) isCustom(name string) bool {
 }
 
 // reference matches a reference to another parameter, such as $name or ${name}.
-var reference = regexp.MustCompile(`\$[{(]?(\w+)`)
+var reference = lazyregexp.New(`\$[{(]?(\w+)`)
 
 // referencedParameters returns the names of the parameters that other parameters refer to.
 func (c *conversion) referencedParameters() map[string]bool {

@@ -1,38 +1,38 @@
 package postfix
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // features lists the parameters that take effect only through a feature, with a test for its use.
 var features = []struct {
-	parameters *regexp.Regexp
+	parameters *lazyregexp.Regexp
 	isUsed     func(*conversion) bool
 	// unused completes the sentence that explains why such a parameter is not needed.
 	unused string
 }{
-	{regexp.MustCompile(`^postscreen_`), func(c *conversion) bool {
+	{lazyregexp.New(`^postscreen_`), func(c *conversion) bool {
 		return c.anyService(func(p *parameters) bool { return p.value("#screen") != "" })
 	}, "no listener uses postscreen"},
-	{regexp.MustCompile(`^milter_`), func(c *conversion) bool { return len(c.result.Filters) > 0 }, "no milter is used"},
-	{regexp.MustCompile(`^smtpd_(sasl_|sender_login_maps$)`), func(c *conversion) bool { return c.anyEnabled("smtpd_sasl_auth_enable") }, "no listener offers SMTP AUTH"},
-	{regexp.MustCompile(`^smtpd_sasl_local_domain$`), func(c *conversion) bool {
+	{lazyregexp.New(`^milter_`), func(c *conversion) bool { return len(c.result.Filters) > 0 }, "no milter is used"},
+	{lazyregexp.New(`^smtpd_(sasl_|sender_login_maps$)`), func(c *conversion) bool { return c.anyEnabled("smtpd_sasl_auth_enable") }, "no listener offers SMTP AUTH"},
+	{lazyregexp.New(`^smtpd_sasl_local_domain$`), func(c *conversion) bool {
 		return c.anyService(func(p *parameters) bool {
 			return isEnabled(p, "smtpd_sasl_auth_enable") && p.value("smtpd_sasl_type") != "dovecot"
 		})
 	}, "only Cyrus SASL uses it"},
-	{regexp.MustCompile(`^smtp_(sasl_|sender_dependent_authentication$)`), func(c *conversion) bool { return c.anyEnabled("smtp_sasl_auth_enable") }, "smtp_sasl_auth_enable is off"},
-	{regexp.MustCompile(`^smtpd_tls_(CA(file|path)|ccert_verifydepth)$`), func(c *conversion) bool {
+	{lazyregexp.New(`^smtp_(sasl_|sender_dependent_authentication$)`), func(c *conversion) bool { return c.anyEnabled("smtp_sasl_auth_enable") }, "smtp_sasl_auth_enable is off"},
+	{lazyregexp.New(`^smtpd_tls_(CA(file|path)|ccert_verifydepth)$`), func(c *conversion) bool {
 		return c.anyEnabled("smtpd_tls_ask_ccert") || c.anyEnabled("smtpd_tls_req_ccert")
 	}, "client certificates are not requested"},
-	{regexp.MustCompile(`^smtp_tls_(CA(file|path)|scert_verifydepth)$`), func(c *conversion) bool { return c.anyService(verifiesServers) }, "no TLS level verifies servers with it"},
-	{regexp.MustCompile(`^virtual_(mailbox_(base|limit)|[ug]id_maps|minimum_uid)$`), func(c *conversion) bool { return c.deliversVirtual }, "no mail is delivered by virtual(8)"},
-	{regexp.MustCompile(`^(home_mailbox|mail_spool_directory|mailbox_(command|size_limit))$`), func(c *conversion) bool { return c.hasTransport("accounts") }, "no mail is delivered to local mailboxes"},
-	{regexp.MustCompile(`^(bounce|delay)_notice_recipient$`), func(c *conversion) bool {
+	{lazyregexp.New(`^smtp_tls_(CA(file|path)|scert_verifydepth)$`), func(c *conversion) bool { return c.anyService(verifiesServers) }, "no TLS level verifies servers with it"},
+	{lazyregexp.New(`^virtual_(mailbox_(base|limit)|[ug]id_maps|minimum_uid)$`), func(c *conversion) bool { return c.deliversVirtual }, "no mail is delivered by virtual(8)"},
+	{lazyregexp.New(`^(home_mailbox|mail_spool_directory|mailbox_(command|size_limit))$`), func(c *conversion) bool { return c.hasTransport("accounts") }, "no mail is delivered to local mailboxes"},
+	{lazyregexp.New(`^(bounce|delay)_notice_recipient$`), func(c *conversion) bool {
 		return slices.ContainsFunc(words(strings.ToLower(c.main.value("notify_classes"))), func(class string) bool { return class == "bounce" || class == "delay" })
 	}, "notify_classes does not request these notices"},
 }
@@ -85,11 +85,11 @@ func (c *conversion) noteHarmless(p *parameters, name string) bool {
 }
 
 var (
-	protocolParameter  = regexp.MustCompile(`^(smtpd?|lmtp|tlsproxy)_tls_(mandatory_)?protocols$`)
-	gradeParameter     = regexp.MustCompile(`^(smtpd?|lmtp|tlsproxy)_tls_(mandatory_)?ciphers$`)
-	exclusionParameter = regexp.MustCompile(`^(smtpd?|lmtp|tlsproxy)_tls_(mandatory_)?exclude_ciphers$`)
+	protocolParameter  = lazyregexp.New(`^(smtpd?|lmtp|tlsproxy)_tls_(mandatory_)?protocols$`)
+	gradeParameter     = lazyregexp.New(`^(smtpd?|lmtp|tlsproxy)_tls_(mandatory_)?ciphers$`)
+	exclusionParameter = lazyregexp.New(`^(smtpd?|lmtp|tlsproxy)_tls_(mandatory_)?exclude_ciphers$`)
 	// weakCipher matches the OpenSSL names of ciphers that a node does not use by default.
-	weakCipher = regexp.MustCompile(`(?i)NULL|EXP|DES|RC[24]|MD5|PSK|SRP|SEED|IDEA|CAMELLIA|DSS|KRB5|^(LOW|ADH|AECDH|aECDH)$`)
+	weakCipher = lazyregexp.New(`(?i)NULL|EXP|DES|RC[24]|MD5|PSK|SRP|SEED|IDEA|CAMELLIA|DSS|KRB5|^(LOW|ADH|AECDH|aECDH)$`)
 )
 
 // allowsTLS12 reports whether a list of protocols, such as "!SSLv2, !SSLv3" or ">=TLSv1.2", includes TLS 1.2.

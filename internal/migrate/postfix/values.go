@@ -1,11 +1,11 @@
 package postfix
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // keywords lists the values of the parameters that hold one keyword. Postfix ignores their case.
@@ -38,14 +38,14 @@ var addressPlaces = []string{"envelope_sender", "envelope_recipient", "header_se
 
 var (
 	// booleanParameter matches the names of the parameters that the importer reads as yes or no.
-	booleanParameter = regexp.MustCompile(`_(enable|use_tls|enforce_tls|wrappermode|auth_only|ccert|required|reject_unlisted_\w+|sender_dependent_authentication|before_recipient_restrictions|delay_reject)$|^(append_(at|dot)_\w+|allow_(untrusted_routing|percent_hack)|swap_bangpath|always_add_missing_headers|soft_bounce|disable_dns_lookups)$`)
+	booleanParameter = lazyregexp.New(`_(enable|use_tls|enforce_tls|wrappermode|auth_only|ccert|required|reject_unlisted_\w+|sender_dependent_authentication|before_recipient_restrictions|delay_reject)$|^(append_(at|dot)_\w+|allow_(untrusted_routing|percent_hack)|swap_bangpath|always_add_missing_headers|soft_bounce|disable_dns_lookups)$`)
 	// numericParameter matches the names of the parameters that it reads as numbers, and timeParameter as
 	// durations.
-	numericParameter = regexp.MustCompile(`_(reject_code|size_limit|recipient_limit|count_limit|rate_limit|dnsbl_threshold)$|^hopcount_limit$`)
-	timeParameter    = regexp.MustCompile(`_(backoff_time|queue_lifetime|warning_time)$`)
-	hostName         = regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`)
-	number           = regexp.MustCompile(`^-?\d+$`)
-	duration         = regexp.MustCompile(`^\d+[smhdw]?$`)
+	numericParameter = lazyregexp.New(`_(reject_code|size_limit|recipient_limit|count_limit|rate_limit|dnsbl_threshold)$|^hopcount_limit$`)
+	timeParameter    = lazyregexp.New(`_(backoff_time|queue_lifetime|warning_time)$`)
+	hostName         = lazyregexp.New(`^[\w-]+(\.[\w-]+)*$`)
+	number           = lazyregexp.New(`^-?\d+$`)
+	duration         = lazyregexp.New(`^\d+[smhdw]?$`)
 )
 
 // ignoresCase reports whether the value of a parameter means the same in any case.

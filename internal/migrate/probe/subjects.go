@@ -3,9 +3,10 @@ package probe
 import (
 	"cmp"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Subjects holds the names and addresses in a configuration, from which probes are derived.
@@ -24,12 +25,12 @@ type Subjects struct {
 
 var (
 	// token matches text that may be an address, a domain or a network.
-	token = regexp.MustCompile(`[\w.+@/:-]+`)
+	token = lazyregexp.New(`[\w.+@/:-]+`)
 	// domainName matches a domain with at least two labels, and localPart a plain local part.
-	domainName = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)+[a-z][a-z0-9-]*[a-z]$`)
-	localPart  = regexp.MustCompile(`^\w[\w+-]*(\.[\w+-]+)*$`)
+	domainName = lazyregexp.New(`^([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)+[a-z][a-z0-9-]*[a-z]$`)
+	localPart  = lazyregexp.New(`^\w[\w+-]*(\.[\w+-]+)*$`)
 	// partialIPv4 matches the first two or three octets of an IPv4 address, as used in access tables.
-	partialIPv4 = regexp.MustCompile(`^\d{2,3}(\.\d{1,3}){1,2}$`)
+	partialIPv4 = lazyregexp.New(`^\d{2,3}(\.\d{1,3}){1,2}$`)
 )
 
 // Scan adds every address, domain and network in the text of a configuration or table. It needs no knowledge

@@ -1,11 +1,11 @@
 package sendmail
 
 import (
-	"regexp"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/sendmail/mc"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // class is a Sendmail class: a set of words, given inline or in files.
@@ -17,7 +17,7 @@ type class struct {
 
 // classWord matches the members of a class that lists and lookups treat as Sendmail does: names and complete or
 // partial IPv4 addresses.
-var classWord = regexp.MustCompile(`^\w([\w.-]*\w)?$`)
+var classWord = lazyregexp.New(`^\w([\w.-]*\w)?$`)
 
 // class reads the class that the named macro and its _FILE variant add to, starting with words.
 func (c *conversion) class(macro, name string, words ...string) class {
@@ -40,7 +40,7 @@ func (c *conversion) class(macro, name string, words ...string) class {
 }
 
 // classFile matches the specification of a class file that has one word per line.
-var classFile = regexp.MustCompile(`^(?:-o\s*)?(/\S+)(?:\s+%(?:s|\[\^\\?#\]))?$`)
+var classFile = lazyregexp.New(`^(?:-o\s*)?(/\S+)(?:\s+%(?:s|\[\^\\?#\]))?$`)
 
 // addClassFile adds the file in spec to a class, and reports its unsupported lines. call may be nil.
 func (c *conversion) addClassFile(set *class, call *mc.Call, spec string) {

@@ -2,13 +2,13 @@ package sendmail
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/sendmail/mc"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Source specifies the input of a conversion.
@@ -179,9 +179,9 @@ func (c *conversion) expandHost(text string) string {
 
 var (
 	// hostName matches a host name or an IPv4 address.
-	hostName = regexp.MustCompile(`^\w([\w.-]*\w)?$`)
+	hostName = lazyregexp.New(`^\w([\w.-]*\w)?$`)
 	// duration matches the durations that both programs write in the same way.
-	duration = regexp.MustCompile(`^[1-9]\d*[mhd]$`)
+	duration = lazyregexp.New(`^[1-9]\d*[mhd]$`)
 )
 
 // convertGeneral converts the node-wide settings: host name, TLS, limits, retries and delay warnings.

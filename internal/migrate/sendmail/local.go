@@ -2,15 +2,15 @@ package sendmail
 
 import (
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // commandOrFile matches the value of an alias that delivers to a command or to a file.
-var commandOrFile = regexp.MustCompile(`(^|[\s,])"?[|/]`)
+var commandOrFile = lazyregexp.New(`(^|[\s,])"?[|/]`)
 
 // convertAliases adds the routers for the alias files. qualify is the domain for bare user names.
 func (c *conversion) convertAliases(local migrate.Expression, qualify string) {

@@ -2,12 +2,12 @@ package sendmail
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -213,15 +213,15 @@ func (c *conversion) checkRecipient(untrusted migrate.Expression) {
 
 var (
 	// accessKey matches the keys that lookups treat as Sendmail does, and captures the tag.
-	accessKey = regexp.MustCompile(`(?i)^(?:(Connect|From|To|Spam):)?(?:[\w.@+=-]+|IPv6:(?:::1|[0-9a-f]+(?::[0-9a-f]+){7}))$`)
+	accessKey = lazyregexp.New(`(?i)^(?:(Connect|From|To|Spam):)?(?:[\w.@+=-]+|IPv6:(?:::1|[0-9a-f]+(?::[0-9a-f]+){7}))$`)
 	// accessValue matches the values that a verdict treats as Sendmail does.
-	accessValue = regexp.MustCompile(`(?i)^(OK|RELAY|DISCARD|REJECT|(ERROR:\s*(\d\.\d+\.\d+:)?\s*)?"?[45]\d\d .*)$`)
+	accessValue = lazyregexp.New(`(?i)^(OK|RELAY|DISCARD|REJECT|(ERROR:\s*(\d\.\d+\.\d+:)?\s*)?"?[45]\d\d .*)$`)
 	// quotedReply matches a reply in double quotes.
-	quotedReply = regexp.MustCompile(`^"[45]`)
+	quotedReply = lazyregexp.New(`^"[45]`)
 	// tlsKey matches the keys that set the TLS policy of outbound mail.
-	tlsKey = regexp.MustCompile(`(?i)^(TLS_(Srv|Rcpt)|Try_TLS):`)
+	tlsKey = lazyregexp.New(`(?i)^(TLS_(Srv|Rcpt)|Try_TLS):`)
 	// throttleKey matches the keys for greet_pause, ratecontrol and conncontrol, which are reported themselves.
-	throttleKey = regexp.MustCompile(`(?i)^(GreetPause|ClientRate|ClientConn):`)
+	throttleKey = lazyregexp.New(`(?i)^(GreetPause|ClientRate|ClientConn):`)
 )
 
 // checkAccessEntries reports the entries of the access database that the rules do not apply as Sendmail does.

@@ -1,16 +1,16 @@
 package sendmail
 
 import (
-	"regexp"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 )
 
 var (
 	// genericsKey and genericsValue match the entries of the genericstable that are converted.
-	genericsKey   = regexp.MustCompile(`^([\w.=-]+(@[\w.-]+)?|@[\w.-]+)$`)
-	genericsValue = regexp.MustCompile(`^([\w.+=-]+|%1)@[\w.-]+$`)
+	genericsKey   = lazyregexp.New(`^([\w.=-]+(@[\w.-]+)?|@[\w.-]+)$`)
+	genericsValue = lazyregexp.New(`^([\w.+=-]+|%1)@[\w.-]+$`)
 )
 
 // convertRewrites converts the genericstable and masquerading to rewrites.

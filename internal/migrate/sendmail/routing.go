@@ -8,6 +8,7 @@ import (
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/sendmail/mc"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // addRouter appends a router, unless it never applies.
@@ -29,11 +30,11 @@ func withDetail(keys migrate.Mapping) migrate.Mapping {
 
 var (
 	// virtualKey and virtualValue match the entries of the virtusertable that are converted.
-	virtualKey   = regexp.MustCompile(`^([\w.=-]+(\+[\w.=-]+)?)?@[\w.-]+$`)
-	virtualValue = regexp.MustCompile(`^([\w.+=-]+(@[\w.-]+)?|%1@[\w.-]+|(?i:error):.*)$`)
+	virtualKey   = lazyregexp.New(`^([\w.=-]+(\+[\w.=-]+)?)?@[\w.-]+$`)
+	virtualValue = lazyregexp.New(`^([\w.+=-]+(@[\w.-]+)?|%1@[\w.-]+|(?i:error):.*)$`)
 	// mailerKey and mailerValue match the entries of the mailertable that are converted.
-	mailerKey   = regexp.MustCompile(`^[\w.-]+$`)
-	mailerValue = regexp.MustCompile(`^((e?smtp|relay):(\[[\w.-]+\]|[\w.-]+)|error:.+)$`)
+	mailerKey   = lazyregexp.New(`^[\w.-]+$`)
+	mailerValue = lazyregexp.New(`^((e?smtp|relay):(\[[\w.-]+\]|[\w.-]+)|error:.+)$`)
 )
 
 // convertRouting generates the routers in the order of Sendmail's rule set 0, and the final policy rules.
@@ -112,9 +113,9 @@ func (c *conversion) rejectErrorSenders(name string, t table, cond migrate.Expre
 
 var (
 	// nextHop matches the value of SMART_HOST or MAIL_HUB, and captures the mailer and the hosts.
-	nextHop = regexp.MustCompile(`^(?:(e?smtp|smtp8|relay):\s*)?((?:\[[\w.-]+\]|\w[\w-]*\.[\w.-]+|[\w-]+$)(?::(?:\[[\w.-]+\]|\w[\w-]*\.[\w.-]+))*)$`)
+	nextHop = lazyregexp.New(`^(?:(e?smtp|smtp8|relay):\s*)?((?:\[[\w.-]+\]|\w[\w-]*\.[\w.-]+|[\w-]+$)(?::(?:\[[\w.-]+\]|\w[\w-]*\.[\w.-]+))*)$`)
 	// mailerArguments matches the arguments of an SMTP mailer, and captures the port.
-	mailerArguments = regexp.MustCompile(`^(?:TCP|IPC) \$h(?: (\d+))?$`)
+	mailerArguments = lazyregexp.New(`^(?:TCP|IPC) \$h(?: (\d+))?$`)
 )
 
 // convertHosts returns the keys of the named router for the next hop that call defines. If that cannot be
@@ -163,7 +164,7 @@ func (c *conversion) reportMailerPorts(mailertable []entry) {
 }
 
 // authInfoValue matches credentials whose fields are all converted or have no effect on PLAIN and LOGIN.
-var authInfoValue = regexp.MustCompile(`^("[UIPM]:[^"]*"\s*)+$`)
+var authInfoValue = lazyregexp.New(`^("[UIPM]:[^"]*"\s*)+$`)
 
 // convertSMTPTransport adds the transport smtp, if it has credentials, a client certificate or its own HELO name.
 func (c *conversion) convertSMTPTransport() {
@@ -194,7 +195,7 @@ func (c *conversion) convertAuthInfo() migrate.Mapping {
 	if len(entries) == 0 && (t.path == c.access.path || t.path == "" || migrate.FileMayExist(t.path)) {
 		return nil
 	}
-	c.checkEntries(entries, regexp.MustCompile(`^\w+:([\w.-]*[A-Za-z])?$`), authInfoValue, migrate.Stricter)
+	c.checkEntries(entries, lazyregexp.New(`^\w+:([\w.-]*[A-Za-z])?$`), authInfoValue, migrate.Stricter)
 	logins := c.result.Lookup("authinfo", migrate.Mapping{}.With("file", t.path).With("tag", "AuthInfo:").With("find", order))
 	host := c.resolveNextHops(t.path, entries).NextHopKeys()
 	auth := authEntry(logins.Call("find", host))

@@ -10,12 +10,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/probe"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -84,7 +84,7 @@ func (s *Server) Subjects() probe.Subjects {
 }
 
 // bareKey matches a table line whose key is a user name.
-var bareKey = regexp.MustCompile(`^([\w+-]+)(:\s|\s+\S)`)
+var bareKey = lazyregexp.New(`^([\w+-]+)(:\s|\s+\S)`)
 
 // probeRules is appended to sendmail.cf, because test mode cannot pass the two arguments of check_relay. ProbeSender
 // parses the sender as the MAIL command does.
@@ -190,18 +190,18 @@ func uncompressed(a netip.Addr) string {
 
 var (
 	// configurationError matches an error in sendmail.cf, and tryResult the last line of the output of /try.
-	configurationError = regexp.MustCompile(`sendmail\.cf: line \d+: [^W\n].*`)
-	tryResult          = regexp.MustCompile(`(?m)^(?:> )*Rcode = \d+(?:, addr = )?(.*)$`)
+	configurationError = lazyregexp.New(`sendmail\.cf: line \d+: [^W\n].*`)
+	tryResult          = lazyregexp.New(`(?m)^(?:> )*Rcode = \d+(?:, addr = )?(.*)$`)
 	// checkResult matches the result of a check rule set that rejects, discards or quarantines.
-	checkResult = regexp.MustCompile(`(?m)^(?:ProbeSender|ProbeRelay|check_mail|check_rcpt) +returns: \$# (error|discard)(?: \$@ (.*?))? \$: (.*)$`)
+	checkResult = lazyregexp.New(`(?m)^(?:ProbeSender|ProbeRelay|check_mail|check_rcpt) +returns: \$# (error|discard)(?: \$@ (.*?))? \$: (.*)$`)
 	// failure matches the messages with which Sendmail reports that a lookup failed.
-	failure = regexp.MustCompile(`(?m)^.*(Name server timeout|unsafe map file|missing map file|Permission denied|Transient parse error|Temporary system failure).*$`)
+	failure = lazyregexp.New(`(?m)^.*(Name server timeout|unsafe map file|missing map file|Permission denied|Transient parse error|Temporary system failure).*$`)
 	// replyCode matches the start of an error text that has its own reply code.
-	replyCode = regexp.MustCompile(`^[45]\d\d\b`)
+	replyCode = lazyregexp.New(`^[45]\d\d\b`)
 	// parseResult matches the result of /parse for a recipient that has a host.
-	parseResult = regexp.MustCompile(`(?m)^mailer ([^,]+), host (.*?), user (.*)$`)
+	parseResult = lazyregexp.New(`(?m)^mailer ([^,]+), host (.*?), user (.*)$`)
 	// verifyResult matches a line of sendmail -bv.
-	verifyResult = regexp.MustCompile(`(?m)^(.*?)\.\.\. (?:deliverable: mailer ([^,]+)(?:, host (.*?))?, user (.*)|(.*))$`)
+	verifyResult = lazyregexp.New(`(?m)^(.*?)\.\.\. (?:deliverable: mailer ([^,]+)(?:, host (.*?))?, user (.*)|(.*))$`)
 )
 
 // parseChecks returns the answer in the test mode output for one probe. decided is false if the recipient

@@ -2,19 +2,19 @@ package sendmail
 
 import (
 	"path/filepath"
-	"regexp"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/sendmail/mc"
+	"quorumta/internal/system/lazyregexp"
 )
 
 var (
 	// ownDaemon matches the host and port arguments of FEATURE(`msp') that name this machine's daemon.
-	ownDaemon = regexp.MustCompile(`(?i)^\[?(localhost|127\.0\.0\.1|IPv6:(::1|0:0:0:0:0:0:0:1))?\]? (25|smtp|msa)?$`)
+	ownDaemon = lazyregexp.New(`(?i)^\[?(localhost|127\.0\.0\.1|IPv6:(::1|0:0:0:0:0:0:0:1))?\]? (25|smtp|msa)?$`)
 	// submissionSetting matches the calls with which the submission program changes addresses or next hops.
-	submissionSetting = regexp.MustCompile(`^(MASQUERADE_AS |FEATURE (genericstable|domaintable|mailertable|virtusertable|nullclient)$|define (SMART_HOST|MAIL_HUB|MASQUERADE_NAME)$)`)
+	submissionSetting = lazyregexp.New(`^(MASQUERADE_AS |FEATURE (genericstable|domaintable|mailertable|virtusertable|nullclient)$|define (SMART_HOST|MAIL_HUB|MASQUERADE_NAME)$)`)
 	// daemonHost matches the line of submit.cf that names the daemon, and captures its host.
-	daemonHost = regexp.MustCompile(`(?m)^D\{MTAHost\}(\S*)`)
+	daemonHost = lazyregexp.New(`(?m)^D\{MTAHost\}(\S*)`)
 )
 
 // reportSubmissionProgram reports the settings with which the sendmail command changes mail or bypasses this

@@ -3,11 +3,11 @@ package sendmail
 import (
 	"cmp"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -24,7 +24,7 @@ type entry struct {
 }
 
 // mapSpecification matches a map of a file-based type, without flags that change its keys or values.
-var mapSpecification = regexp.MustCompile(`^(?:hash|btree|dbm|cdb)(?:\s+(?:-o|-T<TMPF>))*\s+(/\S+)$`)
+var mapSpecification = lazyregexp.New(`^(?:hash|btree|dbm|cdb)(?:\s+(?:-o|-T<TMPF>))*\s+(/\S+)$`)
 
 // openTable reads the table of a feature. name is its default file name, and outcome the consequence of not
 // converting it.
@@ -92,7 +92,7 @@ func (c *conversion) noteEntry(e entry, outcome migrate.Outcome, reason string) 
 }
 
 // checkEntries reports the entries whose key or value does not match the patterns.
-func (c *conversion) checkEntries(entries []entry, key, value *regexp.Regexp, outcome migrate.Outcome) {
+func (c *conversion) checkEntries(entries []entry, key, value *lazyregexp.Regexp, outcome migrate.Outcome) {
 	for _, e := range entries {
 		switch {
 		case !key.MatchString(e.key):

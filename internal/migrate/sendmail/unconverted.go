@@ -3,25 +3,25 @@ package sendmail
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
 	"quorumta/internal/migrate/sendmail/mc"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // settingKind describes the calls that have one outcome. pattern matches the variable of a define call,
 // "FEATURE name", "MAILER name" or the name of another macro.
 type settingKind struct {
-	pattern *regexp.Regexp
+	pattern *lazyregexp.Regexp
 	outcome migrate.Outcome
 	reason  string
 }
 
 // kind returns a settingKind for the alternatives in pattern.
 func kind(pattern string, outcome migrate.Outcome, reason string) settingKind {
-	return settingKind{regexp.MustCompile("^(" + pattern + ")$"), outcome, reason}
+	return settingKind{lazyregexp.New("^(" + pattern + ")$"), outcome, reason}
 }
 
 // unclaimedKinds classifies the calls that no converter has claimed. The first match applies.
@@ -62,10 +62,10 @@ var clientChecks = map[string]string{
 }
 
 // isOff matches a Boolean value that is false.
-var isOff = regexp.MustCompile(`(?i)^(f|false|n|no)$`)
+var isOff = lazyregexp.New(`(?i)^(f|false|n|no)$`)
 
 // harmlessValue matches the variables, with their values, that ask for what quorumta does anyway.
-var harmlessValue = regexp.MustCompile(`^conf(?i:ME_TOO=([ty].*)?|(TRY_NULL_MX_LIST|MATCH_GECOS|USE_ERRORS_TO|SOFT_BOUNCE|SEVEN_BIT_INPUT)=[fn].*|NO_RCPT_ACTION=none|DELIVERY_MODE=[bi].*|` +
+var harmlessValue = lazyregexp.New(`^conf(?i:ME_TOO=([ty].*)?|(TRY_NULL_MX_LIST|MATCH_GECOS|USE_ERRORS_TO|SOFT_BOUNCE|SEVEN_BIT_INPUT)=[fn].*|NO_RCPT_ACTION=none|DELIVERY_MODE=[bi].*|` +
 	`DOUBLE_BOUNCE_ADDRESS=postmaster|MAX_(RCPTS_PER_MESSAGE|HEADERS_LENGTH)=0)$|^confTLS_SRV_OPTIONS=V$`)
 
 // unknownEffect is the explanation for a setting that is not recognized.
@@ -75,7 +75,7 @@ const unknownEffect = "not converted; check whether it affects which mail is acc
 const mayChangeMail = "not converted, so the headers or encryption of some mail may differ"
 
 // sendmailVariable matches the names of the m4 variables that Sendmail's macros may read.
-var sendmailVariable = regexp.MustCompile(`^(conf\w+|_\w+_|\w+_(MAILER_\w+|RELAY|MAP|MAP_OPT|TO)|SMART_HOST|MAIL_HUB|LDAP\w+)$`)
+var sendmailVariable = lazyregexp.New(`^(conf\w+|_\w+_|\w+_(MAILER_\w+|RELAY|MAP|MAP_OPT|TO)|SMART_HOST|MAIL_HUB|LDAP\w+)$`)
 
 // reportUnconverted adds a report line for each call that has none yet.
 func (c *conversion) reportUnconverted() {
@@ -165,7 +165,7 @@ func (c *conversion) canBeMX() bool {
 }
 
 // cipherLine matches the options that select ciphers and protocol versions.
-var cipherLine = regexp.MustCompile(`^O (CipherList|\w+SSLOptions)\b`)
+var cipherLine = lazyregexp.New(`^O (CipherList|\w+SSLOptions)\b`)
 
 // filtersLocalMail reports whether a call selects a delivery agent that does more than append to /var/mail.
 func filtersLocalMail(call *mc.Call) bool {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -162,13 +163,13 @@ func (t *Table) meaningOfCode(stage Stage, r mail.Reply) Meaning {
 
 var (
 	// contradictsMissingMailbox is notMailbox in compiled form.
-	contradictsMissingMailbox = regexp.MustCompile("(?i)" + notMailbox)
+	contradictsMissingMailbox = lazyregexp.New("(?i)" + notMailbox)
 	// namesSender matches a reply that explicitly attributes a limit to the envelope. Rspamd names the limit.
-	namesSender = regexp.MustCompile(`(?i)sender address|\b(this|per|each|envelope)[ -]sender|from address|ratelimit "(from|sender|to|rcpt|bounce)`)
+	namesSender = lazyregexp.New(`(?i)sender address|\b(this|per|each|envelope)[ -]sender|from address|ratelimit "(from|sender|to|rcpt|bounce)`)
 	// namesUser matches a reply that attributes a limit to a mail address.
-	namesUser = regexp.MustCompile(`(?i)\b(user|sender) <?@`)
+	namesUser = lazyregexp.New(`(?i)\b(user|sender) <?@`)
 	// bareRate matches a reply that reports a rate limit without any hint of whose it is.
-	bareRate = regexp.MustCompile(`(?i)^4\d\d (4\.\d+\.\d+ )?(error: )?rate.?limit(ed| exceeded| reached| hit)?\W*((please )?(try|retry)( again)? later\W*)?$`)
+	bareRate = lazyregexp.New(`(?i)^4\d\d (4\.\d+\.\d+ )?(error: )?rate.?limit(ed| exceeded| reached| hit)?\W*((please )?(try|retry)( again)? later\W*)?$`)
 )
 
 // attributeLimit decides whose limit a reply reports if the wording leaves that open. A host counts the mail of

@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -90,7 +91,7 @@ func (b *builder) checkName(path, name string, seen map[string]bool) {
 }
 
 // providerName matches names that are safe in shared key-value keys and metric labels.
-var providerName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,39}$`)
+var providerName = lazyregexp.New(`^[a-z0-9][a-z0-9-]{0,39}$`)
 
 // Others is the name for all hosts that belong to no provider.
 const Others = "others"

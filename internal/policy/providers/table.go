@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -88,15 +89,15 @@ func (p *Provider) ownsHost(host string) bool {
 
 // Replies echo addresses, which untrusted clients choose, so words in them must not match a rule.
 var (
-	quotedAddress = regexp.MustCompile(`"(?:[^"\\]|\\.)*"@`)
-	plainAddress  = regexp.MustCompile(`[^\s<>()@:;,]*@[^\s<>():;,]+`)
+	quotedAddress = lazyregexp.New(`"(?:[^"\\]|\\.)*"@`)
+	plainAddress  = lazyregexp.New(`[^\s<>()@:;,]*@[^\s<>():;,]+`)
 )
 
 // maxLineBytes is how much of a reply is matched.
 const maxLineBytes = 1000
 
 // codes matches the reply code and the optional enhanced code.
-var codes = regexp.MustCompile(`^([2-5]\d\d)(?:[ -]+|$)(?:([245]\.\d{1,3}\.\d{1,3})(?: |$))?`)
+var codes = lazyregexp.New(`^([2-5]\d\d)(?:[ -]+|$)(?:([245]\.\d{1,3}\.\d{1,3})(?: |$))?`)
 
 // ParseReply parses a reply as logs and DSNs show it. It returns false if line does not start with a code.
 func ParseReply(line string) (mail.Reply, bool) {

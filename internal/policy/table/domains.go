@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"quorumta/internal/system/filestamp"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Domain is the placeholder in a file path for the domain of the key.
@@ -54,7 +55,7 @@ type brokenFile struct {
 }
 
 // domainName matches the domains that may be substituted into a path.
-var domainName = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_.-]{0,251}[a-z0-9_])?$`)
+var domainName = lazyregexp.New(`^[a-z0-9_]([a-z0-9_.-]{0,251}[a-z0-9_])?$`)
 
 // OpenDomains opens a table whose path contains Domain, and loads the existing files. An invalid file affects
 // only its own domain. The error is a LineErrors.

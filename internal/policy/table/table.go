@@ -2,9 +2,10 @@ package table
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Query is a table query.
@@ -127,7 +128,7 @@ func (f *errorCollector) add(line int, format string, args ...any) {
 }
 
 // rejectPattern matches lines that appear to reject or exclude mail, even if they are invalid.
-var rejectPattern = regexp.MustCompile(`(?i)^\s*(?:!|if\s)|[\s:,;"](?:error:|(?:reject|defer\w*|discard|hold|[45]\d\d)(?:[\s,;"]|$))`)
+var rejectPattern = lazyregexp.New(`(?i)^\s*(?:!|if\s)|[\s:,;"](?:error:|(?:reject|defer\w*|discard|hold|[45]\d\d)(?:[\s,;"]|$))`)
 
 // addSkipped records an invalid line, and whether it appears to reject mail.
 func (f *errorCollector) addSkipped(line int, text []byte, err error) {

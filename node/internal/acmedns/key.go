@@ -4,13 +4,13 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/miekg/dns"
 
 	"quorumta/internal/system/fips"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -22,14 +22,14 @@ var algorithms = []string{dns.HmacSHA1, dns.HmacSHA224, dns.HmacSHA256, dns.Hmac
 
 var (
 	// oneLineKey matches "[ALGORITHM:]NAME:SECRET", the argument of nsupdate -y.
-	oneLineKey = regexp.MustCompile(`^(?:([\w.-]+):)?([\w.-]+):([\w+/=]+)$`)
+	oneLineKey = lazyregexp.New(`^(?:([\w.-]+):)?([\w.-]+):([\w+/=]+)$`)
 	// stringOrComment matches a comment in the configuration of BIND or Knot. It also matches and captures a quoted
 	// string or an unquoted value, since a secret may contain slashes.
-	stringOrComment = regexp.MustCompile(`("[^"]*"|'[^'\n]*'|\bsecret:?[ \t]+[\w+/=]+|[\w+=][\w+/=:]*)|(?:#|//).*|(?s:/\*.*?\*/)`)
+	stringOrComment = lazyregexp.New(`("[^"]*"|'[^'\n]*'|\bsecret:?[ \t]+[\w+/=]+|[\w+=][\w+/=:]*)|(?:#|//).*|(?s:/\*.*?\*/)`)
 	// These match the settings of a key in the configuration of BIND or Knot.
-	keyName      = regexp.MustCompile(`\bkey\s+"?([\w.-]+)"?\s*\{|\bid:\s*"?([\w.-]+)`)
-	keyAlgorithm = regexp.MustCompile(`(?:^|[\s{;])algorithm:?\s+"?([\w.-]+)`)
-	keySecret    = regexp.MustCompile(`(?m)(?:^|[\s{;])secret:?\s+(?:"([^"]*)"|'([^']*)'|([^;}\n]+(?:\n[\w+/= \t\r]*$)*))`)
+	keyName      = lazyregexp.New(`\bkey\s+"?([\w.-]+)"?\s*\{|\bid:\s*"?([\w.-]+)`)
+	keyAlgorithm = lazyregexp.New(`(?:^|[\s{;])algorithm:?\s+"?([\w.-]+)`)
+	keySecret    = lazyregexp.New(`(?m)(?:^|[\s{;])secret:?\s+(?:"([^"]*)"|'([^']*)'|([^;}\n]+(?:\n[\w+/= \t\r]*$)*))`)
 )
 
 // ReadKey reads a key as written by BIND's tsig-keygen or Knot's keymgr -t, or in the syntax of nsupdate -y.

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/spelling"
 	"quorumta/mail/header"
 )
@@ -43,7 +43,7 @@ func stagesOf(f *config.File) []stage {
 type position [2]int
 
 // rulePath matches the key paths within a policy rule.
-var rulePath = regexp.MustCompile(`^(policy\.\w+)\[(\d+)\]`)
+var rulePath = lazyregexp.New(`^(policy\.\w+)\[(\d+)\]`)
 
 // newDefinitions collects the definitions in f.
 func newDefinitions(f *config.File, o Options) *definitions {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -277,7 +278,7 @@ func checkSyntax(t test) problem {
 }
 
 // valuePattern matches an address, a domain or an extension within other text.
-var valuePattern = regexp.MustCompile(`[\pL\pN][\pL\pM\pN._+=@-]*`)
+var valuePattern = lazyregexp.New(`[\pL\pN][\pL\pM\pN._+=@-]*`)
 
 // checkCase finds a literal with letters in a case that the operand never has.
 func checkCase(t test) problem {

@@ -1,7 +1,6 @@
 package conditioncheck
 
 import (
-	"regexp"
 	"regexp/syntax"
 	"slices"
 	"strconv"
@@ -9,13 +8,14 @@ import (
 	"unicode"
 
 	"quorumta/internal/policy"
+	"quorumta/internal/system/lazyregexp"
 )
 
 var (
 	// numericBackspace matches the escapes with which a backspace is written on purpose.
-	numericBackspace = regexp.MustCompile(`\\(x08|010|u0008)`)
+	numericBackspace = lazyregexp.New(`\\(x08|010|u0008)`)
 	// delimited matches a pattern in the syntax of Postfix tables and Perl.
-	delimited = regexp.MustCompile(`^/(.+)/(i?)$`)
+	delimited = lazyregexp.New(`^/(.+)/(i?)$`)
 )
 
 // hasBackspace reports whether a pattern in the expression source has a backspace that was meant as \b.

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -18,6 +17,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/policy/table"
 	"quorumta/internal/sendapi/keys"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -70,7 +70,7 @@ func Read(f *config.File) (Files, error) {
 }
 
 // tableReference matches the use of a lookup table in an expression.
-var tableReference = regexp.MustCompile("lookups\\s*\\.\\s*(?:`([^`]+)`|(\\w+))")
+var tableReference = lazyregexp.New("lookups\\s*\\.\\s*(?:`([^`]+)`|(\\w+))")
 
 // realmOf returns the realm of the credentials that n names, or "" if it names none.
 func realmOf(f *config.File, n config.Need) string {

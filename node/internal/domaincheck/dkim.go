@@ -3,13 +3,13 @@ package domaincheck
 import (
 	"context"
 	"maps"
-	"regexp"
 	"slices"
 
 	"quorumta/delivery/outgoing"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/dns"
 	"quorumta/internal/security/mailauth/dkim"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // publishedKey is a key's record and the name at which it must be published.
@@ -94,7 +94,7 @@ func unpublishedKey(name string, wrong []dns.Record, ours dns.Record) finding {
 }
 
 // keyTag matches a tag that marks a DKIM key record, valid or not (RFC 6376, section 3.6.1).
-var keyTag = regexp.MustCompile(`(?i)^[\s"]*(v\s*=\s*DKIM|[hkpst]\s*=)`)
+var keyTag = lazyregexp.New(`(?i)^[\s"]*(v\s*=\s*DKIM|[hkpst]\s*=)`)
 
 // keyRecords returns those of the records that are meant as DKIM keys.
 func keyRecords(records []dns.Record) []dns.Record {

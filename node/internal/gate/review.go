@@ -3,13 +3,13 @@ package gate
 import (
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/schema"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/node/internal/hazard"
 )
 
@@ -240,7 +240,7 @@ func (r *review) fileProblems(o *outcome) []string {
 }
 
 // pairedKey matches the end of the keys of a certificate and its private key, which are valid only together.
-var pairedKey = regexp.MustCompile(`\.(cert|key)(_file)?$`)
+var pairedKey = lazyregexp.New(`\.(cert|key)(_file)?$`)
 
 // blameFiles rejects the changed files that cause problems. It starts from their accepted versions, and adds the
 // changes one at a time.

@@ -2,14 +2,15 @@ package notify
 
 import (
 	"context"
-	"regexp"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // mailAddress matches an address in a reply, which must not become part of a label.
-var mailAddress = regexp.MustCompile(`[^\s<>]+@[^\s<>]+`)
+var mailAddress = lazyregexp.New(`[^\s<>]+@[^\s<>]+`)
 
 // registerMetrics creates the instruments.
 func (n *Notifier) registerMetrics() (err error) {

@@ -3,13 +3,13 @@ package relaycheck
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/mail"
 )
 
@@ -55,7 +55,7 @@ func (a *Analysis) findWeakRule(l *config.Listener) (found weakness) {
 }
 
 // contentAuthentication matches the variables with which a content rule can verify a sender.
-var contentAuthentication = regexp.MustCompile(`\b(dkim|dmarc|arc)\b`)
+var contentAuthentication = lazyregexp.New(`\b(dkim|dmarc|arc)\b`)
 
 // isProven reports whether the mail that the walk has found to be accepted is also delivered. Another server may
 // refuse it, and so may a content rule that tests the client or verifies the sender.

@@ -1,10 +1,11 @@
 package settingcheck
 
 import (
-	"regexp"
 	"regexp/syntax"
 	"slices"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // The anchors of a pattern appear in its prefixes as characters that no header name contains.
@@ -17,9 +18,9 @@ const (
 
 var (
 	// foreignGroup matches references to groups in the syntax of other programs, and captures the number.
-	foreignGroup = regexp.MustCompile(`\$\{([1-9])\}|\$\(([1-9])\)|\\([1-9])`)
+	foreignGroup = lazyregexp.New(`\$\{([1-9])\}|\$\(([1-9])\)|\\([1-9])`)
 	// headerNamePattern matches a pattern that has no anchor, but starts with a header's name.
-	headerNamePattern = regexp.MustCompile(`^/([A-Z][\w-]*:|X-)`)
+	headerNamePattern = lazyregexp.New(`^/([A-Z][\w-]*:|X-)`)
 )
 
 // checkHeaderEdits checks the entries of "header_edits".

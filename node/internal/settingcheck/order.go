@@ -3,7 +3,6 @@ package settingcheck
 import (
 	"cmp"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"quorumta/internal/policy"
 	"quorumta/internal/policy/rewrite"
 	"quorumta/internal/system/hostpattern"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // firstMatch describes a list in which the first matching entry applies.
@@ -141,7 +141,7 @@ func tlsStrength(r *config.Router) int {
 func actionOf(e *config.HeaderEdit) string { return cmp.Or(e.Do, "remove") + " " + e.Text }
 
 // finalAlias matches a constant alias that names no further recipient.
-var finalAlias = regexp.MustCompile(`^":(fail|defer|blackhole):[^"]*"$`)
+var finalAlias = lazyregexp.New(`^":(fail|defer|blackhole):[^"]*"$`)
 
 // endsRouting reports whether no later router sees a recipient that matches the condition of r.
 func (c *checker) endsRouting(r *config.Router) bool {
@@ -157,7 +157,7 @@ func (c *checker) endsRouting(r *config.Router) bool {
 }
 
 // replyCodeError matches the name of a retry error that consists of a command and a reply code.
-var replyCodeError = regexp.MustCompile(`^(mail|rcpt|data)_4[0-9x]{2}$`)
+var replyCodeError = lazyregexp.New(`^(mail|rcpt|data)_4[0-9x]{2}$`)
 
 // coversErrors reports whether a retry rule with the errors wide applies to all of the errors narrow.
 func coversErrors(wide, narrow []string) bool {

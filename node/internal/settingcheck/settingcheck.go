@@ -9,13 +9,13 @@ package settingcheck
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/config/schema"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // finding describes one setting that cannot work.
@@ -91,7 +91,7 @@ func (c *checker) checkAll() {
 }
 
 // typographicQuotes matches a value in quotation marks that YAML does not remove.
-var typographicQuotes = regexp.MustCompile(`(?s)^[“„‘‚].*[”“’‘]$`)
+var typographicQuotes = lazyregexp.New(`(?s)^[“„‘‚].*[”“’‘]$`)
 
 // checkQuotes warns about values that include their quotation marks. It does not repeat them, since they may be secret.
 func (c *checker) checkQuotes() {

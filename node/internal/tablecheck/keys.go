@@ -2,12 +2,12 @@ package tablecheck
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"quorumta/internal/policy/table"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // isPlain reports whether text has only printable ASCII characters other than quotation marks.
@@ -46,7 +46,7 @@ func firstInvisible(text string) rune {
 
 // strayQuotes matches text that is enclosed in ASCII quotation marks, or has one in its domain or at only one end. A
 // local part may contain apostrophes, or be a quoted string.
-var strayQuotes = regexp.MustCompile("^['`].*['`]$|@[^@]*['\"`][^@]*$|^[^\"]*\"$|^['`][^@]*\\.[^@]*$")
+var strayQuotes = lazyregexp.New("^['`].*['`]$|@[^@]*['\"`][^@]*$|^[^\"]*\"$|^['`][^@]*\\.[^@]*$")
 
 // pastedProblem describes what makes a key or an address differ from the one that it seems to be, or returns "". fold
 // is the normalization with which it is compared.
@@ -76,7 +76,7 @@ func keyProblem(key string, fold func(string) string, u *usage) string {
 }
 
 // numericWildcard matches an IPv4 network that is written with wildcards.
-var numericWildcard = regexp.MustCompile(`^\d+(\.\d+)*(\.\*)+$`)
+var numericWildcard = lazyregexp.New(`^\d+(\.\d+)*(\.\*)+$`)
 
 // wildcardProblem explains why a normalized key with a wildcard never matches, or returns "".
 func wildcardProblem(key string, isList bool) string {

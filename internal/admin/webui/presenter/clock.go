@@ -2,10 +2,11 @@ package presenter
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Clock formats times relative to Now, in the user's time zone.
@@ -18,7 +19,7 @@ type Clock struct {
 func (c Clock) At(t time.Time) string { return c.dayPrefix(t) + c.timeOfDay(t) }
 
 // timestamp matches a time in the text of an alert, note or audit record, with the word before it.
-var timestamp = regexp.MustCompile(`(\S+) (\d{4}-\d\d-\d\d[T ][\d:.]+(?:Z|[+-]\d\d:\d\d| UTC))`)
+var timestamp = lazyregexp.New(`(\S+) (\d{4}-\d\d-\d\d[T ][\d:.]+(?:Z|[+-]\d\d:\d\d| UTC))`)
 
 // Localize replaces the timestamps in a node's text with the form of At. It leaves the values of flags alone.
 func (c Clock) Localize(text string) string {

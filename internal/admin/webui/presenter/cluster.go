@@ -3,12 +3,12 @@ package presenter
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Node is one row of the node table.
@@ -216,4 +216,4 @@ func shardRow(s *api.Status, sh *api.Shard) Shard {
 }
 
 // siteKey matches the transport and TLS policy after the port in a destination key.
-var siteKey = regexp.MustCompile(`(:\d+) \S+ (?:off|try|require|verify)(?: dane)?\b`)
+var siteKey = lazyregexp.New(`(:\d+) \S+ (?:off|try|require|verify)(?: dane)?\b`)

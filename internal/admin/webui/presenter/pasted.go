@@ -1,16 +1,17 @@
 package presenter
 
 import (
-	"regexp"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 var (
 	// namedAddress matches an address after a display name, as mail programs copy it. A name with a colon or a minus
 	// sign at the start of a word is a part of a query.
-	namedAddress = regexp.MustCompile(`^(?:[^<>:\s-][^<>:\s]*\s*)+<([^<>\s]+@[^<>\s]+)>[,;]?$`)
+	namedAddress = lazyregexp.New(`^(?:[^<>:\s-][^<>:\s]*\s*)+<([^<>\s]+@[^<>\s]+)>[,;]?$`)
 	// replyPrefixes matches the start of the subject of a reply or a forwarded message.
-	replyPrefixes = regexp.MustCompile(`(?i)^(?:(?:re|fwd?|aw|wg|sv|vs|tr|rv|antw) ?: *)+`)
+	replyPrefixes = lazyregexp.New(`(?i)^(?:(?:re|fwd?|aw|wg|sv|vs|tr|rv|antw) ?: *)+`)
 )
 
 // pastedAddress returns the address in text if it has a display name, and otherwise text.

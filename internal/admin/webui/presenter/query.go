@@ -2,11 +2,12 @@ package presenter
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // kind holds the words around "messages" that describe a state, as in "3 failed messages" or "3 messages in
@@ -24,7 +25,7 @@ var kinds = map[string]kind{
 // the page.
 var prepositions = map[string]string{"to": " to ", "from": " from ", "login": " from user ", "api-key": " from API key ", "app": " from application ", "since": "", "until": ""}
 
-var clock = regexp.MustCompile(`^\d{1,2}:\d\d$`)
+var clock = lazyregexp.New(`^\d{1,2}:\d\d$`)
 
 // describeSearch returns the headline wording of a query: the kind of messages and a phrase for the other
 // terms. Terms that it cannot word are quoted as typed.
@@ -73,7 +74,7 @@ func countPhrase(n uint64, query string) Line {
 }
 
 // interpretedTime matches a time in the interpretation of a query. The end of a range omits the date of its start.
-var interpretedTime = regexp.MustCompile(`(\d{4}-\d\d-\d\d )?(\d\d:\d\d)`)
+var interpretedTime = lazyregexp.New(`(\d{4}-\d\d-\d\d )?(\d\d:\d\d)`)
 
 // searchedFor says how a query was interpreted, including partial matches, with its times in the form of Clock.At.
 func searchedFor(c Clock, interpretation []string) Line {
@@ -108,7 +109,7 @@ func searchedFor(c Clock, interpretation []string) Line {
 }
 
 // periodTerm matches the interpretation of a term that gives a time.
-var periodTerm = regexp.MustCompile(`^(not )?(accepted )?(since|before|on|from) \d{4}-`)
+var periodTerm = lazyregexp.New(`^(not )?(accepted )?(since|before|on|from) \d{4}-`)
 
 // findPeriod returns the range of typed words from the first time to the last, which is empty if there is none. It
 // relies on every other term being one word.

@@ -1,10 +1,10 @@
 package presenter
 
 import (
-	"regexp"
 	"strings"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // statusReasons maps the subject and detail of an enhanced status code (RFC 3463) to a reason. It follows a
@@ -27,16 +27,16 @@ var errorReasons = map[string]string{
 	"auth_failed": "the server rejected the relay credentials", "internal": "internal error", "quota": "the mailbox is full",
 }
 
-var enhanced = regexp.MustCompile(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
+var enhanced = lazyregexp.New(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
 
 // sendingLimit matches a reply that uses the status code for congestion to report a quota, as Gmail does.
-var sendingLimit = regexp.MustCompile(`(?i)\b(daily|hourly|sending|relay)\b.*\b(limit|quota)`)
+var sendingLimit = lazyregexp.New(`(?i)\b(daily|hourly|sending|relay)\b.*\b(limit|quota)`)
 
 // FailureReason returns a short reason for a failure, given the API's error kind and the server's reply.
 func FailureReason(kind, reply string) string { return failureReasonAt("", kind, reply) }
 
 // greylisting matches a host name, a space and a reply that means greylisting. Mimecast does not use the word.
-var greylisting = regexp.MustCompile(`(?i)^\S* 4\d\d.*gr[ae]y-?\s?list|^\S*\.mimecast\.\S+ 451 .*internal resources? temporarily unavailable`)
+var greylisting = lazyregexp.New(`(?i)^\S* 4\d\d.*gr[ae]y-?\s?list|^\S*\.mimecast\.\S+ 451 .*internal resources? temporarily unavailable`)
 
 // isGreylisting reports whether a reply from a host means greylisting. The host may be "".
 func isGreylisting(host, reply string) bool {
@@ -97,7 +97,7 @@ func advice(kind, reply string) string {
 	return "Check that the host is running and reachable, or reroute its mail. Delivery resumes automatically."
 }
 
-var code = regexp.MustCompile(`^[2-5]\d\d\b`)
+var code = lazyregexp.New(`^[2-5]\d\d\b`)
 
 // networkErrors maps the suffixes of network errors to their descriptions.
 var networkErrors = map[string]string{

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
-	"regexp"
 	"strings"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // rejectionURL returns the URL of the page of a rejection or discard.
@@ -77,7 +77,7 @@ func rejectionSummary(c Clock, r *api.Rejection, state State) string {
 }
 
 // internalNote matches the name of a failed service, which a node appends to the reply in its record.
-var internalNote = regexp.MustCompile(` \([^()]* failed\)$`)
+var internalNote = lazyregexp.New(` \([^()]* failed\)$`)
 
 // describeOmission tells a customer why a recipient was not queued, given our reply, which is "" for a discard.
 func describeOmission(reply string) string {

@@ -2,13 +2,13 @@ package presenter
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/system/lazyregexp"
 )
 
 // rejectionRows returns the recent rejections of a domain's recipients, or those by a host's destinations.
@@ -109,7 +109,7 @@ func groupReplies(c Clock, found *api.Search, query string, state State, wanted 
 }
 
 // address matches email addresses in a reply.
-var address = regexp.MustCompile(`[^\s<>@"'(\[:;,]+@[^\s<>@"')\]:;,]+`)
+var address = lazyregexp.New(`[^\s<>@"'(\[:;,]+@[^\s<>@"')\]:;,]+`)
 
 // replyTerms returns search terms that find a reply again: the first words before and after its first masked
 // address.

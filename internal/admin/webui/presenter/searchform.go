@@ -2,9 +2,10 @@ package presenter
 
 import (
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // SearchForm shows a query as fields.
@@ -44,12 +45,12 @@ func searchFields(applications []string) []SearchField {
 }
 
 // queryTerm matches one term of a query, including the spaces within quotation marks.
-var queryTerm = regexp.MustCompile(`(?:["“„«][^"“”»]*["“”»]|\S)+`)
+var queryTerm = lazyregexp.New(`(?:["“„«][^"“”»]*["“”»]|\S)+`)
 
 // keyedTerm matches a term that has a key, and nameWords a name without a domain, such as "harbour foods".
 var (
-	keyedTerm = regexp.MustCompile(`^-?[a-z-]+:`)
-	nameWords = regexp.MustCompile(`^[\pL\d'-]{2,}( +[\pL\d'-]+)+$`)
+	keyedTerm = lazyregexp.New(`^-?[a-z-]+:`)
+	nameWords = lazyregexp.New(`^[\pL\d'-]{2,}( +[\pL\d'-]+)+$`)
 )
 
 // verbatim starts a value of the Time field that holds whole terms, rather than the value of "since:".

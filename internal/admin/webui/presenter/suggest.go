@@ -2,12 +2,12 @@ package presenter
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/spelling"
 )
 
@@ -50,7 +50,7 @@ func Suggest(typed string, names []string) []string {
 
 // spokenTimes translates the ways in which callers give a time, in order.
 var spokenTimes = []struct {
-	phrase *regexp.Regexp
+	phrase *lazyregexp.Regexp
 	terms  string
 }{
 	{phrase(`(?:at |around |about )*(?:noon|lunch ?time|lunch)`), "11:00..14:00"},
@@ -72,10 +72,10 @@ var spokenTimes = []struct {
 }
 
 // twelveHourClock matches a time such as "3pm" or "3:30 PM".
-var twelveHourClock = regexp.MustCompile(`(?i) \d\d?(?::\d\d)? ?[ap]m `)
+var twelveHourClock = lazyregexp.New(`(?i) \d\d?(?::\d\d)? ?[ap]m `)
 
 // phrase compiles a pattern that matches whole words of a query with a space at each end.
-func phrase(pattern string) *regexp.Regexp { return regexp.MustCompile(`(?i) (?:` + pattern + `) `) }
+func phrase(pattern string) *lazyregexp.Regexp { return lazyregexp.New(`(?i) (?:` + pattern + `) `) }
 
 // SuggestTimes returns query with phrases such as "this morning" or "around 3pm" in the search syntax, or nil if it
 // has none. The syntax itself reads them as words of a subject.
@@ -99,7 +99,7 @@ func SuggestTimes(query string) []string {
 }
 
 // searchable matches a word that means something in a query: text, the null sender or the dots of a range.
-var searchable = regexp.MustCompile(`[\pL\pN]|<>|^\.\.$`)
+var searchable = lazyregexp.New(`[\pL\pN]|<>|^\.\.$`)
 
 // SuggestCorrected returns an invalid query with its times translated and without words such as "&", or nil if it has
 // neither.

@@ -3,10 +3,10 @@ package settings
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -29,9 +29,9 @@ var sections = []string{"main", "acl", "router", "transport", "retry", "rewrite"
 
 var (
 	// answerLine matches name='value'.
-	answerLine = regexp.MustCompile(`(?m)^\s*(\w+)=(?:'([^'\n]*)'|"([^"\n]*)"|(\S*))`)
+	answerLine = lazyregexp.New(`(?m)^\s*(\w+)=(?:'([^'\n]*)'|"([^"\n]*)"|(\S*))`)
 	// partName matches the names of the files in conf.d that are read.
-	partName = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
+	partName = lazyregexp.New(`^[A-Za-z0-9_-]+$`)
 )
 
 // readDebian reads the files from which update-exim4.conf builds the configuration, if path is the answers

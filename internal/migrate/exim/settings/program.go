@@ -8,11 +8,12 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // listTimeout limits a run of exim -bP.
@@ -80,7 +81,7 @@ func createLogDirectory(program, dir string, quiet []string) error {
 }
 
 // configurationError matches Exim's description of an error in its configuration.
-var configurationError = regexp.MustCompile(`Exim configuration error(.*\n.*)`)
+var configurationError = lazyregexp.New(`Exim configuration error(.*\n.*)`)
 
 // list runs exim -bP what on a configuration that consists of lines, and returns the non-empty output lines.
 func list(program, dir string, lines []string, kind string) (listing []string, err error) {

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -175,20 +175,20 @@ func joinContinuation(lines []string, at int) (text string, end int) {
 
 var (
 	// definition matches NAME = text, or NAME == text for a redefinition.
-	definition = regexp.MustCompile(`^([A-Z_][A-Za-z0-9_]*)\s*(==?)\s*(.*)$`)
+	definition = lazyregexp.New(`^([A-Z_][A-Za-z0-9_]*)\s*(==?)\s*(.*)$`)
 	// directive matches a conditional or include directive.
-	directive = regexp.MustCompile(`^\.(ifdef|ifndef|elifdef|elifndef|else|endif|include|include_if_exists)\b\s*(.*)$`)
+	directive = lazyregexp.New(`^\.(ifdef|ifndef|elifdef|elifndef|else|endif|include|include_if_exists)\b\s*(.*)$`)
 	// builtIn matches the macros that advertise Exim's build features. Without Exim, the parser assumes a GnuTLS
 	// build with all features.
-	builtIn = regexp.MustCompile(`\b_(HAVE|OPT|DRIVER)_`)
+	builtIn = lazyregexp.New(`\b_(HAVE|OPT|DRIVER)_`)
 	// header matches the line that names a driver or an ACL.
-	header = regexp.MustCompile(`^([\w.-]+)\s*:$`)
+	header = lazyregexp.New(`^([\w.-]+)\s*:$`)
 	// verb matches the verb that starts an ACL statement.
-	verb = regexp.MustCompile(`^(accept|defer|deny|discard|drop|require|warn)\b\s*`)
+	verb = lazyregexp.New(`^(accept|defer|deny|discard|drop|require|warn)\b\s*`)
 	// setting matches name = value, optionally negated.
-	setting = regexp.MustCompile(`^(!?)\s*((?:set\s+)?[\w$]+)\s*=\s*(.*)$`)
+	setting = lazyregexp.New(`^(!?)\s*((?:set\s+)?[\w$]+)\s*=\s*(.*)$`)
 	// namedList matches the definition of a named list.
-	namedList = regexp.MustCompile(`^(domainlist|hostlist|addresslist|localpartlist)(?:_cache)?\s+(\w+)\s*=\s*(.*)$`)
+	namedList = lazyregexp.New(`^(domainlist|hostlist|addresslist|localpartlist)(?:_cache)?\s+(\w+)\s*=\s*(.*)$`)
 )
 
 // parseLine processes one logical line: a directive, a macro definition or any other line.

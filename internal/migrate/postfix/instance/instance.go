@@ -12,11 +12,12 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // Config describes the configuration to run.
@@ -120,11 +121,11 @@ const accounts = "probe-accounts"
 
 var (
 	// policyService matches a restriction that asks a policy service or another mail server.
-	policyService = regexp.MustCompile(`(?i)check_policy_service[\s,]+(\{[^}]*\}|[^\s,]+)|reject_unverified_(sender|recipient)\b`)
+	policyService = lazyregexp.New(`(?i)check_policy_service[\s,]+(\{[^}]*\}|[^\s,]+)|reject_unverified_(sender|recipient)\b`)
 	// configDirectory matches a reference to config_directory, and unwanted a setting that would point the
 	// instance at the real configuration or slow it down.
-	configDirectory = regexp.MustCompile(`\$(config_directory\b|\{config_directory\}|\(config_directory\))`)
-	unwanted        = regexp.MustCompile(`(?m)^(config_directory|[\w-]+_rate_delay)\s*=.*$`)
+	configDirectory = lazyregexp.New(`\$(config_directory\b|\{config_directory\}|\(config_directory\))`)
+	unwanted        = lazyregexp.New(`(?m)^(config_directory|[\w-]+_rate_delay)\s*=.*$`)
 )
 
 // rewriteClients is the parameter that selects the clients whose headers are rewritten.

@@ -5,8 +5,9 @@ import (
 	"errors"
 	"net"
 	"os"
-	"regexp"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // mailLog receives an instance's log in place of postlogd(8). One goroutine owns the lines.
@@ -22,7 +23,7 @@ type mailLog struct {
 }
 
 // sessionFailure matches a fatal error after which master(8) leaves clients waiting instead of disconnecting them.
-var sessionFailure = regexp.MustCompile(`/(smtpd|cleanup|trivial-rewrite|proxymap)\[\d+\]: fatal: `)
+var sessionFailure = lazyregexp.New(`/(smtpd|cleanup|trivial-rewrite|proxymap)\[\d+\]: fatal: `)
 
 // snapshotRequest is the datagram that asks for the lines. It is not empty, because an empty write fails
 // instead of waiting when the socket is busy.

@@ -9,13 +9,13 @@ import (
 	"net/netip"
 	"net/textproto"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"quorumta/internal/migrate/probe"
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/services"
 )
 
@@ -67,7 +67,7 @@ func queryRoutes(ctx context.Context, c Config, probes []probe.Probe) ([]probe.A
 }
 
 // ownFailure matches a reply that shows that Postfix could not evaluate its configuration.
-var ownFailure = regexp.MustCompile(`^451 4\.3\.[05] .*(Server configuration|Temporary lookup failure|queue file write error)`)
+var ownFailure = lazyregexp.New(`^451 4\.3\.[05] .*(Server configuration|Temporary lookup failure|queue file write error)`)
 
 // offer runs an SMTP session for a probe, whose body is its number. It returns the rejection, or else the queue ID.
 func (in *instance) offer(ctx context.Context, p probe.Probe, number int) (a probe.Answer, id string, err error) {
@@ -137,9 +137,9 @@ type message struct {
 
 var (
 	// senderRecord matches the queue manager's record of a message.
-	senderRecord = regexp.MustCompile(`/qmgr\[\d+\]: (\w+): from=<(.*)>, size=`)
+	senderRecord = lazyregexp.New(`/qmgr\[\d+\]: (\w+): from=<(.*)>, size=`)
 	// deliveryRecord captures the syslog name, the queue ID, the recipient, the status and its reason.
-	deliveryRecord = regexp.MustCompile(`(\S+)/\w+\[\d+\]: (\w+): to=<([^>]*)>,.* status=(\w+) \((.*)\)`)
+	deliveryRecord = lazyregexp.New(`(\S+)/\w+\[\d+\]: (\w+): to=<([^>]*)>,.* status=(\w+) \((.*)\)`)
 )
 
 // parseLog returns the logged messages by queue ID.

@@ -1,8 +1,9 @@
 package mc
 
 import (
-	"regexp"
 	"strings"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // classes maps the classes of sendmail.cf to the macros that add to them. The macro that reads a file has the
@@ -24,10 +25,10 @@ var definitions = map[string]string{
 var tables = map[string]string{"access": "access_db", "mailertable": "mailertable", "virtuser": "virtusertable", "generics": "genericstable", "authinfo": "authinfo"}
 
 var (
-	classLine      = regexp.MustCompile(`^([CF])(?:\{(\w+)\}|(\w))\s*(.*)$`)
-	definitionLine = regexp.MustCompile(`^(?:(D\w)|(O [\w.]+)\s*=)\s*(.*)$`)
-	tableLine      = regexp.MustCompile(`^K(\w+)\s+(.*)$`)
-	filterLine     = regexp.MustCompile(`^X([\w.-]+),\s*(.*)$`)
+	classLine      = lazyregexp.New(`^([CF])(?:\{(\w+)\}|(\w))\s*(.*)$`)
+	definitionLine = lazyregexp.New(`^(?:(D\w)|(O [\w.]+)\s*=)\s*(.*)$`)
+	tableLine      = lazyregexp.New(`^K(\w+)\s+(.*)$`)
+	filterLine     = lazyregexp.New(`^X([\w.-]+),\s*(.*)$`)
 )
 
 // parseLine returns the call that is equivalent to a line in sendmail.cf syntax. In a .mc file, only classes and

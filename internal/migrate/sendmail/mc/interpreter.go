@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -196,9 +196,9 @@ func (p *interpreter) arguments() (args []string) {
 
 var (
 	// builtIn matches the m4 macros that are recognized only with arguments.
-	builtIn = regexp.MustCompile(`^(ifdef|ifelse|defn|divert|pushdef|popdef|changequote|changecom|eval|e?syscmd|undivert)$`)
+	builtIn = lazyregexp.New(`^(ifdef|ifelse|defn|divert|pushdef|popdef|changequote|changecom|eval|e?syscmd|undivert)$`)
 	// parameter matches a reference to an argument in a definition.
-	parameter = regexp.MustCompile(`\$\d`)
+	parameter = lazyregexp.New(`\$\d`)
 )
 
 // call processes the word name, which starts at the given location. It returns the word unless it is a macro.

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"quorumta/internal/system/lazyregexp"
 )
 
 // m4Timeout limits a run of m4, which loops forever on a recursive definition.
@@ -22,13 +24,13 @@ var macroDirectories = []string{"/usr/share/sendmail/cf", "/usr/share/sendmail-c
 
 var (
 	// includesMacros matches the call that loads Sendmail's macros.
-	includesMacros = regexp.MustCompile(`include\([^)]*cf\.m4`)
+	includesMacros = lazyregexp.New(`include\([^)]*cf\.m4`)
 	// traceRecord matches a record of m4's trace, up to its arguments.
-	traceRecord = regexp.MustCompile(`^(.*?):(\d+): -\d+- (\w+)`)
+	traceRecord = lazyregexp.New(`^(.*?):(\d+): -\d+- (\w+)`)
 	// syncLine matches the line with which m4 -s gives the origin of the following output.
-	syncLine = regexp.MustCompile(`^#line (\d+)(?: "(.*)")?$`)
+	syncLine = lazyregexp.New(`^#line (\d+)(?: "(.*)")?$`)
 	// publicMacro matches the names of the macros that a .mc file can call with arguments.
-	publicMacro = regexp.MustCompile(`^([A-Z][A-Z0-9_]+|define|undefine|include|sinclude)$`)
+	publicMacro = lazyregexp.New(`^([A-Z][A-Z0-9_]+|define|undefine|include|sinclude)$`)
 )
 
 // runM4 expands the .mc file at path, whose content is text, and returns the calls that m4 made. The file cannot

@@ -4,9 +4,9 @@
 package mc
 
 import (
-	"regexp"
 	"strings"
 
+	"quorumta/internal/system/lazyregexp"
 	"quorumta/internal/system/textfile"
 )
 
@@ -80,7 +80,7 @@ func newCall(name string, args []string, file string, line int) Call {
 }
 
 // sectionMacro matches the macros without arguments that introduce lines in sendmail.cf syntax.
-var sectionMacro = regexp.MustCompile(`^(MAILER_DEFINITIONS|LOCAL_(CONFIG|NET_CONFIG|RULESETS|RULE_\d|UUCP|DNSBL|(SRV|CLT)_FEATURES|TRY_TLS|TLS_(RCPT|CLIENT|SERVER)))$`)
+var sectionMacro = lazyregexp.New(`^(MAILER_DEFINITIONS|LOCAL_(CONFIG|NET_CONFIG|RULESETS|RULE_\d|UUCP|DNSBL|(SRV|CLT)_FEATURES|TRY_TLS|TLS_(RCPT|CLIENT|SERVER)))$`)
 
 // IsSection reports whether the named macro only introduces lines in sendmail.cf syntax.
 func IsSection(name string) bool { return sectionMacro.MatchString(name) }
