@@ -19,8 +19,10 @@ import (
 )
 
 const (
-	// pageSize is the number of entries per page (RFC 2696). Active Directory allows 1,000 and OpenLDAP 500.
-	pageSize = 500
+	// maxPageSize is the number of entries per page (RFC 2696) that is tried first. Active Directory allows 1,000.
+	maxPageSize = 500
+	// unpaged is the page size of a search without the paging control.
+	unpaged = 0
 	// maxValues limits the size of a result.
 	maxValues = 100_000
 )
@@ -30,6 +32,8 @@ const (
 type conn struct {
 	*ldap.Conn
 	raw net.Conn
+	// pageSize is the page size of the last successful search.
+	pageSize uint32
 }
 
 func (c *conn) close() {
@@ -84,7 +88,7 @@ func (s *Source) dial(ctx context.Context, server, name string) (*conn, error) {
 	if config.RootCAs == nil && (scheme == "ldaps" || startTLS) {
 		config.RootCAs = s.roots.system.Pool()
 	}
-	c := &conn{raw: raw}
+	c := &conn{raw: raw, pageSize: maxPageSize}
 	if scheme == "ldaps" {
 		secure := tls.Client(raw, config)
 		if err := secure.HandshakeContext(ctx); err != nil {
@@ -202,16 +206,55 @@ func classifyError(ctx context.Context, err error) error {
 	return lookup.Refused(err)
 }
 
-// searchEntries returns all entries that match filter, fetching them page by page.
+// searchEntries returns all entries that match filter. If the server refuses the page size, as OpenLDAP does instead
+// of reducing it, the search is repeated without paging, and if that result is truncated, with smaller pages.
 func (c *conn) searchEntries(ctx context.Context, o *Options, filter string) ([]*ldap.Entry, error) {
-	page := ldap.NewControlPaging(pageSize)
+	if c.pageSize != unpaged {
+		entries, err := c.searchPages(ctx, o, filter, c.pageSize)
+		if !mayRefusePaging(err) {
+			return entries, err
+		}
+	}
+	entries, unpagedErr := c.searchPages(ctx, o, filter, unpaged)
+	if unpagedErr == nil {
+		c.pageSize = unpaged
+	}
+	if !ldap.IsErrorAnyOf(unpagedErr, ldap.LDAPResultSizeLimitExceeded, ldap.LDAPResultAdminLimitExceeded) {
+		return entries, unpagedErr
+	}
+	for size := uint32(maxPageSize); size > 0; size /= 2 {
+		entries, err := c.searchPages(ctx, o, filter, size)
+		if err == nil {
+			c.pageSize = size
+		}
+		if !mayRefusePaging(err) {
+			return entries, err
+		}
+	}
+	return nil, unpagedErr
+}
+
+// mayRefusePaging reports whether err has a result code with which servers reject the paging control or its size.
+func mayRefusePaging(err error) bool {
+	return ldap.IsErrorAnyOf(err, ldap.LDAPResultAdminLimitExceeded, ldap.LDAPResultUnavailableCriticalExtension,
+		ldap.LDAPResultUnwillingToPerform, ldap.LDAPResultInsufficientAccessRights, ldap.LDAPResultProtocolError)
+}
+
+// searchPages returns all entries that match filter, fetching size entries at a time. It never returns a partial
+// result.
+func (c *conn) searchPages(ctx context.Context, o *Options, filter string, size uint32) ([]*ldap.Entry, error) {
+	page := ldap.NewControlPaging(size)
+	var controls []ldap.Control
+	if size != unpaged {
+		controls = append(controls, page)
+	}
 	var all []*ldap.Entry
 	referral := ""
 	for {
 		timeout := timeLeft(ctx)
 		c.SetTimeout(timeout)
 		found, err := c.Search(ldap.NewSearchRequest(
-			o.Base, scopes[o.Scope], ldap.NeverDerefAliases, 0, int(timeout/time.Second)+1, false, filter, o.Attributes, []ldap.Control{page},
+			o.Base, scopes[o.Scope], ldap.NeverDerefAliases, 0, int(timeout/time.Second)+1, false, filter, o.Attributes, controls,
 		))
 		if err != nil {
 			return nil, err
@@ -221,13 +264,16 @@ func (c *conn) searchEntries(ctx context.Context, o *Options, filter string) ([]
 		}
 		referral = cmp.Or(referral, firstUserReferral(found.Referrals))
 		next, ok := ldap.FindControl(found.Controls, ldap.ControlTypePaging).(*ldap.ControlPaging)
-		if !ok || len(next.Cookie) == 0 {
-			if len(all) == 0 && referral != "" && o.FailOnReferral {
-				return nil, lookup.Refused(fmt.Errorf("no entry found, but the server refers part of the search to %s; set ignore_referrals, or query a server that holds the whole tree, such as Active Directory's global catalog on port 3268", referral))
-			}
+		switch {
+		case ok && len(next.Cookie) > 0 && size == unpaged:
+			return nil, errors.New("the LDAP server returned only one page of a search without paging")
+		case ok && len(next.Cookie) > 0:
+			page.SetCookie(next.Cookie)
+		case len(all) == 0 && referral != "" && o.FailOnReferral:
+			return nil, lookup.Refused(fmt.Errorf("no entry found, but the server refers part of the search to %s; set ignore_referrals, or query a server that holds the whole tree, such as Active Directory's global catalog on port 3268", referral))
+		default:
 			return all, nil
 		}
-		page.SetCookie(next.Cookie)
 	}
 }
 

@@ -169,16 +169,22 @@ func TestLargeResultsArePaged(t *testing.T) {
 		}
 	}
 	o := d.options()
-	for _, dn := range []string{admin, "cn=m0000," + suffix} {
-		o.BindDN = dn
-		got, err := lookUp(t, source(t, o), "all@corp.example")
-		if err != nil || len(got) != many || !slices.Contains(got, "m1202@home.example") {
-			t.Errorf("Lookup() as %s = %d values, %v; want %d", dn, len(got), err, many)
+	// The directory's configuration gives these users different limits. The first three may read all entries.
+	for user, complete := range map[string]bool{"m0000": true, "m0002": true, "m0003": true, "m0001": false, "m0004": false, "m0005": false} {
+		o.BindDN = "cn=" + user + "," + suffix
+		s := source(t, o)
+		for range 2 { // the connection remembers its page size
+			if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
+				t.Errorf("Lookup() of one entry as %s = %q, %v; want 2 values", user, got, err)
+			}
+			got, err := lookUp(t, s, "all@corp.example")
+			if complete && (err != nil || len(got) != many || !slices.Contains(got, "m1202@home.example")) {
+				t.Errorf("Lookup() as %s = %d values, %v; want %d", user, len(got), err, many)
+			}
+			if !complete && (err == nil || len(got) > 0 || !strings.Contains(err.Error(), "size.prtotal")) {
+				t.Errorf("Lookup() as %s = %d values, %v; want an error about the size limit", user, len(got), err)
+			}
 		}
-	}
-	o.BindDN = "cn=m0001," + suffix // limited to 500 entries in total
-	if got, err := lookUp(t, source(t, o), "all@corp.example"); err == nil || len(got) > 0 || !strings.Contains(err.Error(), "size.prtotal") {
-		t.Errorf("Lookup() = %d values, %v; want an error about the size limit", len(got), err)
 	}
 }
 

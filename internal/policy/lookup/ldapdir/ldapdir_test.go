@@ -56,6 +56,10 @@ suffix %[2]q
 rootdn %[3]q
 rootpw sesame
 limits dn.exact="cn=m0000,%[2]s" size.prtotal=unlimited
+limits dn.exact="cn=m0002,%[2]s" size.pr=100 size.prtotal=unlimited
+limits dn.exact="cn=m0003,%[2]s" size=unlimited size.prtotal=disabled
+limits dn.exact="cn=m0004,%[2]s" size.pr=100
+limits dn.exact="cn=m0005,%[2]s" size.prtotal=disabled
 directory %[1]s/data
 `, d.dir, suffix, admin)
 	if err := os.WriteFile(filepath.Join(d.dir, "slapd.conf"), []byte(config), 0o600); err != nil {
