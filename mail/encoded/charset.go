@@ -1,7 +1,9 @@
 package encoded
 
 import (
+	"cmp"
 	"encoding/base64"
+	"regexp"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -10,26 +12,56 @@ import (
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/ianaindex"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/unicode/utf32"
 )
 
 // Text converts text from charset to UTF-8, replacing invalid bytes with "?". Text in an unknown charset is
 // not converted, since most charsets extend ASCII.
 func Text(charset, text string) string {
-	charset, _, _ = strings.Cut(strings.ToLower(strings.TrimSpace(charset)), "*") // a language may follow
-	switch {
-	case charset == "utf-7" || charset == "unicode-1-1-utf-7":
-		text = fromUTF7(text)
-	case strings.HasPrefix(charset, "utf-16") || strings.HasPrefix(charset, "utf-32"):
-		// Mail clients disagree about the byte order.
-		text = strings.ReplaceAll(text, "\x00", "")
-	default:
-		if set := lookupCharset(charset); set != nil {
-			if plain, err := set.NewDecoder().String(text); err == nil {
-				text = plain
-			}
+	charset = normalizeLabel(charset)
+	if charset == "utf-7" || charset == "unicode-1-1-utf-7" {
+		return strings.ToValidUTF8(fromUTF7(text), "?")
+	}
+	if (charset == "utf-16" || charset == "utf-32") && isLatinWithoutMark(text) {
+		return Narrow(charset, text) // senders disagree about the default byte order
+	}
+	if set := lookupCharset(charset); set != nil {
+		if plain, err := set.NewDecoder().String(text); err == nil {
+			text = plain
 		}
 	}
+	if isWide(charset) { // each of several encoded words can start with a byte-order mark
+		text = strings.ReplaceAll(text, "\uFEFF", "")
+	}
 	return strings.ToValidUTF8(text, "?")
+}
+
+// Narrow is like Text, but reads UTF-16 and UTF-32 by deleting their NUL bytes. This yields the ASCII characters that
+// a mail client may display, whichever byte order it assumes.
+func Narrow(charset, text string) string {
+	if !isWide(normalizeLabel(charset)) {
+		return Text(charset, text)
+	}
+	return strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", ""), "?")
+}
+
+// normalizeLabel returns the name of a charset in lowercase, without the language that may follow it (RFC 2231,
+// section 5).
+func normalizeLabel(charset string) string {
+	charset, _, _ = strings.Cut(strings.ToLower(strings.TrimSpace(charset)), "*")
+	return charset
+}
+
+// isWide reports whether a normalized label names UTF-16 or UTF-32.
+func isWide(charset string) bool {
+	return strings.HasPrefix(charset, "utf-16") || strings.HasPrefix(charset, "utf-32")
+}
+
+// isLatinWithoutMark reports whether at least half of the bytes of text are NUL, and it has no byte-order mark.
+func isLatinWithoutMark(text string) bool {
+	start := strings.TrimPrefix(text, "\x00\x00")
+	return 2*strings.Count(text, "\x00") >= len(text) && !strings.HasPrefix(start, "\xfe\xff") && !strings.HasPrefix(start, "\xff\xfe")
 }
 
 // Unlabelled converts text without a declared charset to UTF-8. Like most mail clients, it treats invalid
@@ -50,9 +82,40 @@ func Unlabelled(text string) string {
 	return b.String()
 }
 
-// lookupCharset returns the named encoding, or nil. It includes some that browsers refuse but mail clients
-// support.
+// wideCharsets holds the encodings that the indexes lack, or whose byte-order mark they ignore.
+var wideCharsets = map[string]encoding.Encoding{
+	"utf-16":   unicode.UTF16(unicode.BigEndian, unicode.UseBOM), // RFC 2781, section 4.3
+	"utf-16be": unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
+	"utf-16le": unicode.UTF16(unicode.LittleEndian, unicode.UseBOM),
+	"utf-32":   utf32.UTF32(utf32.BigEndian, utf32.UseBOM),
+	"utf-32be": utf32.UTF32(utf32.BigEndian, utf32.UseBOM),
+	"utf-32le": utf32.UTF32(utf32.LittleEndian, utf32.UseBOM),
+}
+
+// codePageLabel matches the usual spellings of a Windows code page, and captures its number.
+var codePageLabel = regexp.MustCompile(`^(?:x-)?(?:cp|ms|windows)[-_]?(\d+)$`)
+
+// codePageNames holds the code pages that the indexes do not list as windows-NUMBER.
+var codePageNames = map[string]string{"932": "windows-31j", "950": "big5", "65001": "utf-8"}
+
+// lookupCharset returns the encoding with a normalized label, or nil. It accepts other spellings of the labels in
+// the indexes, such as cp932 and euc_kr.
 func lookupCharset(charset string) encoding.Encoding {
+	if set := wideCharsets[charset]; set != nil {
+		return set
+	}
+	if set := lookupLabel(charset); set != nil {
+		return set
+	}
+	if m := codePageLabel.FindStringSubmatch(charset); m != nil {
+		return lookupLabel(cmp.Or(codePageNames[m[1]], "windows-"+m[1]))
+	}
+	return lookupLabel(strings.ReplaceAll(charset, "_", "-"))
+}
+
+// lookupLabel returns the encoding that the WHATWG or IANA index has for a label, or nil. The latter includes some
+// that browsers refuse but mail clients support.
+func lookupLabel(charset string) encoding.Encoding {
 	if set, err := htmlindex.Get(charset); err == nil && set != encoding.Replacement {
 		return set
 	}

@@ -10,19 +10,21 @@ const maxCharsetLen = 75
 
 // Words decodes all encoded words in text, wherever they appear. It accepts characters split across words, and
 // base64 without padding.
-func Words(text string) string { return decodeWords(text, false) }
+func Words(text string) string { return decodeWords(text, run{}) }
 
-// Joined is like Words, but concatenates the base64 of adjacent words before decoding it. Mail clients differ
+// NarrowWords is like Words, but converts charsets as Narrow does.
+func NarrowWords(text string) string { return decodeWords(text, run{narrow: true}) }
+
+// Joined is like NarrowWords, but concatenates the base64 of adjacent words before decoding it. Mail clients differ
 // on this point.
-func Joined(text string) string { return decodeWords(text, true) }
+func Joined(text string) string { return decodeWords(text, run{narrow: true, join: true}) }
 
-// decodeWords decodes the RFC 2047 encoded words in text, as Joined does if join is set, and otherwise as Words.
-func decodeWords(text string, join bool) string {
+// decodeWords decodes the RFC 2047 encoded words in text, with the options of the empty run r.
+func decodeWords(text string, r run) string {
 	if !strings.Contains(text, "=?") {
 		return text
 	}
 	var b strings.Builder
-	r := run{join: join}
 	for {
 		start := strings.Index(text, "=?")
 		if start < 0 {
@@ -75,10 +77,13 @@ func cutWord(s string) (w word, rest string, ok bool) {
 
 // run accumulates adjacent encoded words with the same charset, whose bytes are converted together.
 type run struct {
-	open, join bool
-	charset    string
-	octets     []byte
-	base64     []byte // not yet decoded
+	// join and narrow select the behavior of Joined and NarrowWords.
+	join, narrow bool
+
+	open    bool
+	charset string
+	octets  []byte
+	base64  []byte // not yet decoded
 }
 
 // add appends w to the run, first flushing the run to b if the charset changes.
@@ -109,7 +114,11 @@ func (r *run) flush(b *strings.Builder) {
 		return
 	}
 	r.decode()
-	b.WriteString(Text(r.charset, string(r.octets)))
+	if r.narrow {
+		b.WriteString(Narrow(r.charset, string(r.octets)))
+	} else {
+		b.WriteString(Text(r.charset, string(r.octets)))
+	}
 	r.open, r.octets = false, r.octets[:0]
 }
 

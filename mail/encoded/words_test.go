@@ -40,3 +40,28 @@ func TestPercent(t *testing.T) {
 		}
 	}
 }
+
+func TestCharsetLabels(t *testing.T) {
+	for text, want := range map[string]string{
+		"=?cp932?B?kL+LgY+R?=":                    "請求書",
+		"=?x-windows-949?B?w7uxuLyt?=":            "청구서",
+		"=?euc_kr?B?w7uxuLyt?=":                   "청구서",
+		"=?CP950?Q?=A4=A4?=":                      "中",
+		"=?cp874?Q?=A1?=":                         "ก",
+		"=?cp850?Q?=81?=":                         "ü",
+		"=?UTF-16BE?B?istsQmb4?=":                 "請求書",
+		"=?utf-16?B?istsQmb4?=":                   "請求書",
+		"=?utf-16le?Q?=00N?=":                     "一",
+		"=?utf-16?Q?=FF=FEf=00=FC=00r=00?=":       "für",
+		"=?utf-16?Q?=FE=FF=00f=00=FC=00r?=":       "für",
+		"=?utf-16?B?//5hAA==?= =?utf-16?B?//78AA": "aü",
+		"=?utf-16?Q?a=00b=00?=":                   "ab",
+		"=?utf-16?Q?=00a=00b?=":                   "ab",
+		"=?utf-32?Q?=FF=FE=00=00=FC=00=00=00?=":   "ü",
+		"=?utf-32be?Q?=00=00=00=FC?=":             "ü",
+	} {
+		if got := Words(text); got != want {
+			t.Errorf("Words(%s) = %q, want %q", text, got, want)
+		}
+	}
+}

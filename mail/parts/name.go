@@ -32,7 +32,7 @@ func fileNames(h header.Header) []string {
 // encoded words before parsing parameters, and others afterward.
 func namesInField(split header.Split, value string, parameters ...string) []string {
 	var names []string
-	for _, text := range slices.Compact([]string{value, encoded.Words(value)}) {
+	for _, text := range slices.Compact([]string{value, encoded.Words(value), encoded.NarrowWords(value)}) {
 		_, list := split.Parameters(strings.TrimSpace(text))
 		for _, parameter := range parameters {
 			for _, r := range header.ParameterReadings(list, parameter) {
@@ -46,9 +46,10 @@ func namesInField(split header.Split, value string, parameters ...string) []stri
 // decodeName returns the possible UTF-8 forms of a file name. Encoded words and stray percent escapes are invalid
 // here but common, and some mail clients decode them.
 func decodeName(r header.Reading) []string {
-	text := encoded.Text(r.Charset, r.Text)
-	names := []string{encoded.Words(text)}
-	for _, other := range []string{encoded.Joined(text), encoded.Percent(names[0])} {
+	names := []string{encoded.Words(encoded.Text(r.Charset, r.Text))}
+	narrow := encoded.Narrow(r.Charset, r.Text)
+	plain := encoded.NarrowWords(narrow)
+	for _, other := range []string{plain, encoded.Joined(narrow), encoded.Percent(plain)} {
 		if other != names[0] {
 			names = append(names, strings.ToValidUTF8(other, "?"))
 		}
