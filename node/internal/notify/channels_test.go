@@ -105,6 +105,19 @@ func TestLargeNotificationsFitTheirChannels(t *testing.T) {
 	}
 }
 
+func TestSlackSectionsShareTheTotalSize(t *testing.T) {
+	long := change{alert: api.Alert{Summary: strings.Repeat("&", 5000), Action: strings.Repeat("x", 5000)}}
+	short := change{alert: api.Alert{Summary: "short", Action: "wait"}}
+	m := newNotification(origin{}, append(slices.Repeat([]change{long}, maxChatAlerts-1), short), maxChatAlerts, time.Now())
+	all := ""
+	for _, block := range newSlackMessage(m).Blocks {
+		all += block.Text.Text
+	}
+	if len(all) > maxSlackTotalBytes || len(all) < maxSlackTotalBytes-100 || !strings.Contains(all, "Next step: wait") || !strings.Contains(all, "current state.") {
+		t.Errorf("want almost %d bytes with the short sections intact, got %d: %s", maxSlackTotalBytes, len(all), all)
+	}
+}
+
 func TestWebhookErrorsOmitTheURL(t *testing.T) {
 	server, ca := newHTTPSServer(t, func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.RawQuery {

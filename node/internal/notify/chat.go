@@ -1,12 +1,18 @@
 package notify
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 const (
 	// maxChatAlerts keeps a message below the 28 KB that Teams accepts.
 	maxChatAlerts = 8
 	// maxSlackBytes is the limit for the text of a section.
 	maxSlackBytes = 3000
+	// maxSlackTotalBytes limits the text of all sections. Slack is reported to reject blocks of about 13,000
+	// characters in total.
+	maxSlackTotalBytes = 10_000
 )
 
 // slackEscaper escapes the characters with which Slack marks mentions and links.
@@ -35,11 +41,27 @@ type slackText struct {
 // newSlackMessage returns m with one section of plain text for each alert.
 func newSlackMessage(m *notification) slackMessage {
 	message := slackMessage{Text: slackEscaper.Replace(m.Title)}
+	var texts []string
 	for _, lines := range m.paragraphs(maxChatAlerts) {
-		text := truncate(slackEscaper.Replace(strings.Join(lines, "\n")), maxSlackBytes)
-		message.Blocks = append(message.Blocks, slackBlock{Type: "section", Text: slackText{Type: "plain_text", Text: text}})
+		texts = append(texts, slackEscaper.Replace(strings.Join(lines, "\n")))
+	}
+	limit := slackSectionLimit(texts)
+	for _, text := range texts {
+		message.Blocks = append(message.Blocks, slackBlock{Type: "section", Text: slackText{Type: "plain_text", Text: truncate(text, limit)}})
 	}
 	return message
+}
+
+// slackSectionLimit returns the length to which the longest texts must be cut, so that all fit in one message.
+func slackSectionLimit(texts []string) int {
+	left := maxSlackTotalBytes
+	for i, text := range slices.SortedFunc(slices.Values(texts), func(a, b string) int { return len(a) - len(b) }) {
+		if share := left / (len(texts) - i); len(text) > share {
+			return min(share, maxSlackBytes)
+		}
+		left -= len(text)
+	}
+	return maxSlackBytes
 }
 
 // teamsMessage is the body for a Teams workflow, with one Adaptive Card.
