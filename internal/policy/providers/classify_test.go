@@ -53,6 +53,11 @@ func TestScopes(t *testing.T) {
 		{data, ScopeAccount, Slow, `550 5.4.5 Daily user sending quota exceeded.
 			550 5.7.1 Daily SMTP relay limit exceeded for customer.
 			554 5.2.0 STOREDRV.Submission.Exception:SubmissionQuotaExceededException; the sender's submission quota was exceeded
+			550 5.2.251 Sender throttled due to continuous mailbox full errors.
+			550 5.2.252 Sender throttled due to continuous send as denied errors.
+			550 5.2.253 Sender throttled due to continuous invalid license errors.
+			550 5.2.254 Sender throttled due to continuous too many recipients errors.
+			550 5.2.255 Sender throttled due to continuous invalid recipients errors.
 			454 Throttling failure: Daily message quota exceeded.
 			554 5.7.0 The limit on the number of outgoing messages was exceeded
 			554 5.7.1 Data command rejected: only 25 messages per day

@@ -201,10 +201,10 @@ replies:
     unless: '\bsender[ :]|\bip\b'
     means: mailbox_busy
   - name: quota-code
-    match: 'storedrv\.submission.*(quota|throttle)|\b(mi:s(tc|fq)|rp:[qt]rc)\b'
+    match: 'storedrv\.submission.*(quota|throttle)|\b5\.2\.25[1-5] .*throttled|\b(mi:s(tc|fq)|rp:[qt]rc)\b'
     means: quota
     temporary: true
-    note: Microsoft 365 or NetEase reports that our account has used up a quota.
+    note: Microsoft 365 or NetEase reports that our account has used up a quota or is throttled.
   - {name: login-rate, match: 'sasl login name rejected.*(%excess%|too fast)', means: too_fast, temporary: true}
   - name: relay-rate
     match: '^4.. 4\.2\.1 .*((%sendingAllowance%)|(sending|submission|relay) rate|sending too (fast|quick))'
