@@ -2,8 +2,10 @@ package authority
 
 import (
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/x509"
 	"fmt"
+	"slices"
 	"time"
 
 	"quorumta/cluster/control"
@@ -39,6 +41,37 @@ func NewMailCertificate(hosts []string, now time.Time) (cert, key []byte, err er
 	der, err := x509.CreateCertificate(rand.Reader, t, t, &private.PublicKey, private)
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot create the certificate of %s: %w", hosts[0], err)
+	}
+	key, err = KeyPEM(private)
+	return encodePEM("CERTIFICATE", der), key, err
+}
+
+// IsGenerated reports whether cert has the subject of a certificate that a node has generated.
+func IsGenerated(cert *x509.Certificate) bool {
+	return slices.Equal(cert.Subject.Organization, control.Certificate{}.Subject().Organization)
+}
+
+// NewRSAMailCertificate returns a self-signed certificate with the names and validity of model, and its new RSA key,
+// in PEM.
+func NewRSAMailCertificate(model *x509.Certificate) (cert, key []byte, err error) {
+	private, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		return nil, nil, fmt.Errorf("cannot generate an RSA key: %w", err)
+	}
+	t := &x509.Certificate{
+		SerialNumber:          randomSerial(),
+		Subject:               model.Subject,
+		DNSNames:              model.DNSNames,
+		IPAddresses:           model.IPAddresses,
+		NotBefore:             model.NotBefore,
+		NotAfter:              model.NotAfter,
+		BasicConstraintsValid: true,
+		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
+	t.Subject.SerialNumber = t.SerialNumber.Text(16) // a client may trust both certificates
+	der, err := x509.CreateCertificate(rand.Reader, t, t, &private.PublicKey, private)
+	if err != nil {
+		return nil, nil, fmt.Errorf("cannot create an RSA certificate: %w", err)
 	}
 	key, err = KeyPEM(private)
 	return encodePEM("CERTIFICATE", der), key, err

@@ -23,11 +23,14 @@ type Listeners struct {
 	named map[string]*Certificate
 	// clients holds the CAs for client certificates. If it is nil, none are requested.
 	clients *clientCAs
+	// rsa backs up the certificate in the tls section.
+	rsa *rsaFallback
 }
 
 // ForListeners loads the listener certificates of f. issued supplies the ACME certificates and may be nil.
 func ForListeners(f *config.File, issued *acme.Keeper, log *slog.Logger) (c Listeners, err error) {
 	c.named = map[string]*Certificate{}
+	c.rsa = &rsaFallback{dir: f.Data, log: log}
 	list := f.Certificates
 	if f.TLS.Cert != "" {
 		list = append([]config.Certificate{{Cert: f.TLS.Cert, Key: f.TLS.Key}}, list...)
@@ -149,7 +152,16 @@ func (ls Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tl
 			}
 		}
 	}
-	return append(candidates, own)[0]
+	if len(candidates) > 0 {
+		return candidates[0]
+	}
+	// A check of DNS records has no connection. No DANE or MTA-STS policy is expected to cover the last resort.
+	if first := ls.named[""]; first != nil && hello.Conn != nil {
+		if pair := ls.rsa.get(first.Get().Leaf); usable(pair) {
+			return pair
+		}
+	}
+	return own
 }
 
 // List returns the expiry time of each certificate, by file or configured name.
