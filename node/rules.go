@@ -248,7 +248,7 @@ func compilePolicy(f *config.File) (smtp.Policy, error) {
 // empty, otherwise "loopback" on the same condition, otherwise "".
 func trustedNetwork(f *config.File) string {
 	for _, name := range []string{"trusted", "loopback"} {
-		if n := f.Nets[name]; n != nil && (len(n.List) > 0 || n.File != "") {
+		if n := f.Nets[name]; n != nil && (len(n.List)+len(n.Include) > 0 || n.File != "") {
 			return name
 		}
 	}

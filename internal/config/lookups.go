@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 
 	"quorumta/internal/config/lookups"
 	"quorumta/internal/policy"
@@ -28,12 +29,15 @@ func (f *File) hasLookup(name string) bool {
 // tables are bound later, by the code that loads them.
 func (c *checker) buildPolicyEnv() {
 	names := policy.Names{
-		Nets: map[string][]netip.Prefix{}, Lists: map[string][]string{},
+		Nets: map[string][]netip.Prefix{}, Lists: map[string][]string{}, Includes: map[string][]string{},
 		Hostname: c.file.Hostname, Zone: c.file.Cluster.Zone, Environment: c.Environment.Referenced(), // only the variables that the file uses
 	}
 	for name, n := range c.file.Nets {
-		if !c.checkSet("nets."+name, name, n.File, n.List != nil) {
+		if !c.checkSet("nets."+name, name, n.File, n.List != nil || n.Include != nil) {
 			continue
+		}
+		if n.Include != nil {
+			names.Includes[name] = c.checkIncludedNets("nets."+name+".include", n)
 		}
 		var known []netip.Prefix
 		if n.File == "" {
@@ -82,4 +86,23 @@ func (c *checker) checkSet(path, name, file string, listed bool) bool {
 	}
 	lookups.CheckSet(sectionChecker{c, path}, file, listed)
 	return true
+}
+
+// checkIncludedNets validates the include key of n, and returns its valid items.
+func (c *checker) checkIncludedNets(path string, n *lookups.Nets) (valid []string) {
+	if n.File != "" {
+		c.errorAt(path, "a network cannot have both include and file", "define another network for the file, and include that")
+	}
+	for _, item := range n.Include {
+		name := strings.TrimPrefix(item, "!")
+		switch other := c.file.Nets[name]; {
+		case other == nil:
+			c.errorAt(path, "unknown network "+name, `list names that are defined under "nets"`)
+		case other.Include != nil:
+			c.errorAt(path, "the network "+name+" has an include of its own", "list its parts instead")
+		default:
+			valid = append(valid, item)
+		}
+	}
+	return valid
 }

@@ -157,6 +157,9 @@ func (e *Env) declareNames(n Names, netType, listType *cel.Type) (options []cel.
 		names = append(names, "nets."+name)
 		options = append(options, cel.Constant("nets."+name, netType, &netValue{opaque{name, netType}, e.nets[name]}))
 	}
+	for name, items := range n.Includes {
+		bindAll(e.nets, map[string]NetSet{name: e.combineNets(items)})
+	}
 	for _, name := range slices.Sorted(maps.Keys(n.Lists)) {
 		errs = append(errs, CheckName(name))
 		e.lists[name] = new(binding[NameSet])

@@ -12,6 +12,8 @@ type Names struct {
 	// Nets and Lists are keyed by name. A nil value is bound later by Bind.
 	Nets  map[string][]netip.Prefix
 	Lists map[string][]string
+	// Includes holds the entries of Nets that combine others, with the names of those. "!" marks an exception.
+	Includes map[string][]string
 	// Lookups lists the names of tables, all of which are bound later.
 	Lookups []string
 	// Filters and Rates list the valid names for filters.NAME and rates.NAME.

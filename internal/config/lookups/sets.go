@@ -11,10 +11,11 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Nets is a named set of networks, given as a list or in a file.
+// Nets is a named set of networks, given as a list, in a file, or by other sets.
 type Nets struct {
-	List []value.Prefix
-	File string `yaml:"file" path:"file table" preview:"evaluated" doc:"Reads the networks from a file instead of an inline list, one per line. See [Tables](tables.md)"`
+	List    []value.Prefix
+	File    string   `yaml:"file" path:"file table" preview:"evaluated" doc:"Reads the networks from a file instead of an inline list, one per line. See [Tables](tables.md)"`
+	Include []string `yaml:"include" preview:"evaluated" doc:"Combines other entries of nets instead of listing networks. The first one that contains an address decides, and excludes it if its name is preceded by an exclamation mark"`
 }
 
 // Shorthand returns the list field, which package strict fills if the YAML has a list instead of a mapping.
