@@ -24,6 +24,7 @@ type Result struct {
 	Rewrites   []Mapping
 	Transports []Mapping
 	Routers    []Mapping
+	Sites      []Mapping
 	Report     Report
 	// Parser says what read the old configuration, such as "postconf 3.7.11". Empty means BuiltInParser.
 	Parser string
@@ -176,5 +177,6 @@ func (r *Result) tree() Mapping {
 	return slices.Clone(r.Sections).With("nets", r.Nets).With("lists", r.Lists).With("lookups", r.Lookups).With("logins", r.Logins).
 		With("listeners", r.Listeners).With("rates", r.Rates).With("filters", r.Filters).
 		With("policy", Mapping(nil).With("connect", r.Connect).With("rcpt", r.Rcpt).With("content", r.Content)).
-		With("header_edits", r.Edits).With("rewrites", r.Rewrites).With("transports", r.transportsWithBoundCredentials()).With("routers", r.routersWithExplicitTLS())
+		With("header_edits", r.Edits).With("rewrites", r.Rewrites).With("transports", r.transportsWithBoundCredentials()).With("routers", r.routersWithExplicitTLS()).
+		With("sites", r.Sites)
 }

@@ -38,6 +38,8 @@ type conversion struct {
 	tableLines map[string][]logicalLine
 	// relayGuarded caches the result of preventsRelaying for each service.
 	relayGuarded map[*parameters]bool
+	// routersOf lists the names of the routers for each SMTP transport of Postfix.
+	routersOf map[string][]string
 	// rewritesRecipients is set once a rewrite applies to the envelope recipients of inbound mail.
 	rewritesRecipients bool
 	// aliasRouters is the number of routers for local aliases and .forward files.
@@ -56,7 +58,7 @@ func newConversion(s Source) (*conversion, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &conversion{Source: s, main: main, services: services, result: &migrate.Result{Parser: parser}, reported: map[setting]bool{}, relayGuarded: map[*parameters]bool{}}, nil
+	return &conversion{Source: s, main: main, services: services, result: &migrate.Result{Parser: parser}, reported: map[setting]bool{}, relayGuarded: map[*parameters]bool{}, routersOf: map[string][]string{}}, nil
 }
 
 // Convert reads a Postfix configuration and returns the equivalent configuration with its import report.
@@ -78,6 +80,7 @@ func Convert(s Source) (*migrate.Result, error) {
 	c.result.AcceptPrograms(c.contentFilterSteps(c.serviceParameters("pickup"))...)
 	c.convertRewrites()
 	c.convertRouting()
+	c.convertTransportLimits()
 	c.addDeliveryHeaders()
 	c.convertRetries()
 	c.convertBounces()

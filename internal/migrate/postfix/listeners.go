@@ -230,12 +230,17 @@ func (c *conversion) withClientSettings(row migrate.Mapping, p *parameters) migr
 	}
 	c.note(p, "smtpd_peername_lookup", migrate.Converted, "listeners[].reverse_dns")
 	const forbid = "smtpd_forbid_bare_newline"
-	if _, set := p.find(forbid + "_exclusions"); set && p.value(forbid+"_exclusions") != p.value("mynetworks") {
+	_, hasExclusions := p.find(forbid + "_exclusions")
+	hasExclusions = hasExclusions && p.value(forbid+"_exclusions") != p.value("mynetworks")
+	if hasExclusions && p.value(forbid) != "reject" {
 		c.note(p, forbid+"_exclusions", migrate.Stricter, "listeners[].bare_lf allows bare line feeds from the clients in mynetworks instead")
 	}
 	c.note(p, forbid+"_exclusions", migrate.Converted, "listeners[].bare_lf")
 	if c.note(p, forbid, migrate.Converted, "listeners[].bare_lf"); p.value(forbid) != "reject" {
 		c.result.NoteGeneral(c.Main, forbid, "a bare LF is accepted only from clients in mynetworks; to accept it from others, change listeners[].bare_lf")
+	}
+	if hasExclusions && p.value(forbid) == "reject" {
+		return row.With("bare_lf", c.combineClients(p, forbid+"_exclusions", "bare_lf"))
 	}
 	return row.With("bare_lf", c.trustedNetName(p))
 }

@@ -1,7 +1,6 @@
 package postfix
 
 import (
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -100,72 +99,14 @@ func (c *conversion) inMyNetworks(p *parameters) migrate.Expression {
 	if len(all) == 0 {
 		c.note(p, "mynetworks", migrate.Converted, "the list is empty, so no client may relay based on its IP address")
 	}
-	is := firstMatch(all, c.clientInList)
+	is := firstMatch(all, func(l list) migrate.Expression { return c.clientInList(l, "mynetworks", "mynetworks") })
 	c.note(p, "mynetworks", migrate.Converted, "a client is trusted if "+is.Text)
-	return is
-}
-
-// clientInList returns a condition that the client's IP address or host name is in l.
-func (c *conversion) clientInList(l list) migrate.Expression {
-	ip := migrate.Member("client.ip")
-	is := migrate.Never()
-	nets, names := []string{}, []string{}
-	for _, text := range l.texts {
-		switch net, err := netip.ParsePrefix(withPrefixLength(text)); {
-		case isNetwork(text) && (err != nil || net != net.Masked()):
-			c.result.Note(migrate.Line{File: c.Main, Line: c.main.set["mynetworks"].line, Option: "mynetworks: " + text, Outcome: migrate.Stricter, Reason: "this is not a valid network, so it is omitted"})
-		case isNetwork(text):
-			nets = append(nets, text)
-		case text == "localhost":
-			nets = append(nets, "127.0.0.0/8", "::1")
-		case c.parentDomainForm("mynetworks") != "parents":
-			names = append(names, text)
-		case !strings.HasPrefix(text, "."): // in this mode a name with a leading dot matches nothing
-			names = append(names, text, "*."+text)
-		}
-	}
-	if c.gainsIPv6() && slices.ContainsFunc(nets, func(text string) bool {
-		net, err := netip.ParsePrefix(withPrefixLength(text))
-		return err == nil && net.Contains(netip.AddrFrom4([4]byte{127, 0, 0, 1}))
-	}) {
-		nets = append(nets, "::1") // a client that connects to localhost tries this address first
-	}
-	if len(nets) > 0 {
-		seen := migrate.Names{}
-		nets = slices.DeleteFunc(nets, func(text string) bool { return seen.New(text) != text })
-		is = migrate.Relation(ip, "in", c.result.Net("mynetworks", nets))
-	}
-	for _, file := range l.files {
-		is = migrate.Or(is, migrate.Relation(ip, "in", c.result.Net("mynetworks", migrate.Mapping{}.With("file", file))))
-	}
-	for _, spec := range l.tables {
-		if t, err := c.convertTable(spec); err == nil {
-			is = migrate.Or(is, migrate.Relation(t(c.accessKey("client.ip"), emptyString()), "!=", emptyString()))
-		}
-	}
-	if len(names) > 0 {
-		is = migrate.Or(is, migrate.Relation(migrate.Member("client.name"), "in", c.result.List("mynetworks_names", names)))
-	}
 	return is
 }
 
 // netName adds a network set, or reuses an identical one, and returns its name.
 func (c *conversion) netName(preferred string, nets ...string) string {
 	return strings.TrimPrefix(c.result.Net(preferred, append([]string{}, nets...)).Text, "nets.")
-}
-
-// trustedNetName returns the name of one network set for mynetworks, for listener settings that accept no
-// condition. If mynetworks needs several sets, it returns the first that is not an exception.
-func (c *conversion) trustedNetName(p *parameters) string {
-	all, _ := c.parseLists(p.value("mynetworks")) // inMyNetworks reports the error
-	for _, l := range slices.DeleteFunc(all, func(l list) bool { return l.not }) {
-		for part := range strings.FieldsSeq(c.clientInList(l).Text) {
-			if name, ok := strings.CutPrefix(part, "nets."); ok {
-				return name
-			}
-		}
-	}
-	return c.netName("machine", "127.0.0.0/8", "::1")
 }
 
 // domainInParameter returns a condition that the domain subject is listed in the named parameter.

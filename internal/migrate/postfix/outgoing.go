@@ -56,21 +56,20 @@ func (c *conversion) serviceParameters(transport string) *parameters {
 // different TLS mode that smtp_tls_policy_maps can select.
 func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settings migrate.Mapping, transport string, hop migrate.Expression) {
 	row := c.withTransportSettings(settings, transport, hop)
-	const maps = "smtp_tls_policy_maps"
 	p := c.serviceParameters(transport)
-	if settings.Get("mx") != nil && securityLevel(p) == "secure" {
-		c.note(p, "smtp_tls_security_level", migrate.Changed, byMXName)
+	hosts, _ := settings.Get("hosts").([]string)
+	fallback, _ := settings.Get("fallback").([]string)
+	if settings.Get("mx") != nil || slices.ContainsFunc(slices.Concat(hosts, fallback), isFoundByMX) {
+		c.reportSecureLevel(p)
 	}
-	if value := p.value(maps); value != "" {
+	c.reportPoliciesOfFallbacks(p, fallback)
+	if value := p.value(tlsPolicyMaps); value != "" {
 		t, err := c.convertTables(value)
 		if err != nil {
-			c.note(p, maps, migrate.MorePermissive, err.Error()+"; only smtp_tls_security_level applies")
+			c.note(p, tlsPolicyMaps, migrate.MorePermissive, err.Error()+"; only smtp_tls_security_level applies")
 		} else {
 			result := t(key{whole: hop, text: hop, forms: []string{"domain", ".parents"}}, emptyString())
 			for _, level := range c.policyLevels(value) {
-				if settings.Get("mx") != nil && level == "secure" {
-					c.note(p, maps, migrate.Changed, byMXName)
-				}
 				if sameRouterSettings(level, securityLevel(p)) {
 					continue
 				}
@@ -78,13 +77,20 @@ func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settin
 					return e.Call("matches", migrate.Text("(?i)^"+level+`(\s|$)`))
 				})
 				if !is.IsNever() {
-					c.addRouter(name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(cond, is), withSecurityLevel(row, level))
+					c.addTransportRouter(transport, name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(cond, is), withSecurityLevel(row, level))
 				}
 			}
-			c.note(p, maps, migrate.Converted, "routers[].tls")
+			c.note(p, tlsPolicyMaps, migrate.Converted, "routers[].tls")
 		}
 	}
+	c.addTransportRouter(transport, name, cond, row)
+}
+
+// addTransportRouter is like addRouter, and records that the router stands for an SMTP transport.
+func (c *conversion) addTransportRouter(transport, name string, cond migrate.Expression, row migrate.Mapping) {
 	c.addRouter(name, cond, row)
+	unique := c.result.Routers[len(c.result.Routers)-1].Get("name").(string)
+	c.routersOf[transport] = append(c.routersOf[transport], unique)
 }
 
 // sameRouterSettings reports whether two security levels become the same settings of a router.
@@ -92,16 +98,17 @@ func sameRouterSettings(a, b string) bool {
 	return tlsModes[a] == tlsModes[b] && (a == "dane-only") == (b == "dane-only")
 }
 
-// servicesWithOwnTLS returns the names of the SMTP clients in master.cf whose security level or policy tables differ
-// from those of the service smtp.
-func (c *conversion) servicesWithOwnTLS() (names []string) {
-	const maps = "smtp_tls_policy_maps"
-	standard := c.serviceParameters("smtp")
+// needsOwnRouters reports whether the security level, policy tables or limits of an SMTP transport differ from those of
+// the transport smtp.
+func (c *conversion) needsOwnRouters(transport string) bool {
+	own, standard := c.serviceParameters(transport), c.serviceParameters("smtp")
+	return securityLevel(own) != securityLevel(standard) || own.value(tlsPolicyMaps) != standard.value(tlsPolicyMaps) || c.limitsOf(transport) != c.limitsOf("smtp")
+}
+
+// servicesWithOwnRouters returns the names of the SMTP clients in master.cf that need their own routers.
+func (c *conversion) servicesWithOwnRouters() (names []string) {
 	for _, s := range c.services {
-		if s.kind != "unix" || s.text != "smtp" {
-			continue
-		}
-		if securityLevel(s.options) != securityLevel(standard) || s.options.value(maps) != standard.value(maps) {
+		if s.kind == "unix" && s.text == "smtp" && c.needsOwnRouters(s.name) {
 			names = append(names, s.name)
 		}
 	}
@@ -113,33 +120,6 @@ func (c *conversion) servicesWithOwnTLS() (names []string) {
 func nextHop(result migrate.Expression) migrate.Expression {
 	written := result.Call("replaceMatches", migrate.Text("^[^:]*:"), emptyString())
 	return migrate.Choice(migrate.Relation(written, "==", emptyString()), migrate.Member("rcpt.domain"), written)
-}
-
-// byMXName explains how the level secure differs for mail that is routed by MX records.
-const byMXName = "the level secure becomes verify: the certificate must be valid for the MX host, not for the recipient's domain"
-
-// policyLevels returns the distinct TLS security levels that appear in the tables listed in value.
-func (c *conversion) policyLevels(value string) (list []string) {
-	for _, spec := range words(value) {
-		texts := c.allResults(spec)
-		if len(texts) == 0 { // a database can return any level
-			texts = []string{"none", "may", "encrypt", "dane-only", "verify", "secure"}
-		}
-		for _, text := range texts {
-			level, attributes := splitEntry(strings.ToLower(text))
-			if line := c.resultLine("smtp_tls_policy_maps", spec, text); tlsModes[level] == "" {
-				line.Outcome, line.Reason = migrate.MorePermissive, "this is not a TLS security level; smtp_tls_security_level applies instead"
-				c.result.Note(line)
-			} else if attributes != "" || level == "fingerprint" {
-				line.Outcome, line.Reason = migrate.Changed, "only the level is converted; certificates are verified by name, and attributes such as match are ignored"
-				c.result.Note(line)
-			}
-			if tlsModes[level] != "" && !slices.Contains(list, level) {
-				list = append(list, level)
-			}
-		}
-	}
-	return list
 }
 
 // withSecurityLevel returns a copy of a router with the TLS settings of a Postfix security level.
@@ -163,11 +143,16 @@ func withSecurityLevel(row migrate.Mapping, level string) migrate.Mapping {
 // commands depend on the next hop, it stores hop, in Postfix syntax, as address_data.
 func (c *conversion) withTransportSettings(r migrate.Mapping, transport string, hop migrate.Expression) migrate.Mapping {
 	p := c.serviceParameters(transport)
-	if builtIn[transport] == "" {
+	shared := builtIn[transport] != ""
+	if transport == "relay" && c.limitsOf(transport) != c.limitsOf("smtp") { // limits apply to all mail of a transport for a host
+		shared = false
+		c.addSMTPTransport(transport, p)
+	}
+	if !shared {
 		r = r.With("transport", transport)
 	}
 	level := securityLevel(p)
-	if builtIn[transport] != "" && isEnabled(p, "smtp_tls_wrappermode") != isEnabled(c.serviceParameters("smtp"), "smtp_tls_wrappermode") {
+	if shared && isEnabled(p, "smtp_tls_wrappermode") != isEnabled(c.serviceParameters("smtp"), "smtp_tls_wrappermode") {
 		c.note(p, "smtp_tls_wrappermode", migrate.Changed, "the service "+transport+" shares the transport smtp, whose tls.implicit setting applies instead; port 465 always uses implicit TLS")
 	}
 	if tls := tlsModes[level]; tls != "try" {
@@ -213,9 +198,9 @@ func (c *conversion) convertHosts(hops []string) []string {
 	return hosts
 }
 
-// addTableRouters adds a router whose next hop is the table result to. Each SMTP transport with its own
-// TLS settings gets its own router.
-func (c *conversion) addTableRouters(name, parameter string, cond, to migrate.Expression) {
+// addTableRouters adds a router whose next hop is the table result to. transport applies unless the result names
+// another. Each SMTP transport with its own TLS settings or limits gets its own router.
+func (c *conversion) addTableRouters(name, parameter, transport string, cond, to migrate.Expression) {
 	if parameter != "transport_maps" && slices.ContainsFunc(words(c.main.value(parameter)), func(spec string) bool { return slices.Contains(c.allResults(spec), "DUNNO") }) {
 		to = to.Call("replaceMatches", migrate.Text("^DUNNO$"), emptyString())
 	}
@@ -229,14 +214,17 @@ func (c *conversion) addTableRouters(name, parameter string, cond, to migrate.Ex
 		}
 		hop = nextHop(to)
 	}
-	for _, service := range c.servicesWithOwnTLS() {
-		if !c.parameterUsesTransport(c.main, parameter, service) {
+	for _, service := range c.servicesWithOwnRouters() {
+		mayBeNamed := strings.HasSuffix(parameter, "transport_maps") && c.usesDatabase(parameter)
+		if !mayBeNamed && !c.parameterUsesTransport(c.main, parameter, service) {
 			continue
 		}
+		c.reportSecureLevelInTables(parameter, service)
 		by := migrate.And(cond, to.Call("startsWith", migrate.Text(service+":")))
 		c.addSMTPRouters(name+"_"+service, by, migrate.Mapping{}.With("hosts", []string{to.Template()}), service, hop)
 	}
-	c.addSMTPRouters(name, cond, migrate.Mapping{}.With("hosts", []string{to.Template()}), "smtp", hop)
+	c.reportSecureLevelInTables(parameter, transport)
+	c.addSMTPRouters(name, cond, migrate.Mapping{}.With("hosts", []string{to.Template()}), transport, hop)
 }
 
 // convertHost converts a Postfix next hop to the syntax of routers[].hosts. A name without brackets is
@@ -269,14 +257,15 @@ func (c *conversion) addOutboundRouters() {
 		return cmp.Or(builtIn[transport], transport) + ":" + next
 	}
 	inner, outer := resolveHop("relay_transport"), resolveHop("default_transport")
-	if is := c.domainInParameter(m, "relay_domains", "rcpt.domain"); !is.IsNever() && (inner != outer || m.value("sender_dependent_default_transport_maps") != "") {
+	differs := inner != outer || (m.value("relay_transport") != m.value("default_transport") && c.needsOwnRouters("relay"))
+	if is := c.domainInParameter(m, "relay_domains", "rcpt.domain"); !is.IsNever() && (differs || m.value("sender_dependent_default_transport_maps") != "") {
 		c.addRoutersForTransport("relay", "relay_transport", is)
 	}
 	c.noteConverted("relay_transport", migrate.NotNeeded+"mail for relay_domains is routed like all other mail")
 	if to, ok := c.routingLookup("sender_dependent_default_transport_maps", c.addressKey("sender")); ok {
 		c.scanTransportTables("sender_dependent_default_transport_maps")
 		to = c.withDefaultNextHop("sender_dependent_default_transport_maps", to)
-		c.addTableRouters("by_sender", "sender_dependent_default_transport_maps", migrate.Always(), to)
+		c.addTableRouters("by_sender", "sender_dependent_default_transport_maps", "smtp", migrate.Always(), to)
 	}
 	c.addRoutersForTransport("", "default_transport", migrate.Always())
 }
@@ -321,7 +310,7 @@ func (c *conversion) addRoutersForTransport(prefix, name string, cond migrate.Ex
 	}
 	c.noteConverted(name, "mail is sent through the transport "+transport)
 	if to, ok := c.routingLookup("sender_dependent_relayhost_maps", c.addressKey("sender")); ok {
-		c.addTableRouters(transportName("by_sender"), "sender_dependent_relayhost_maps", cond, to)
+		c.addTableRouters(transportName("by_sender"), "sender_dependent_relayhost_maps", transport, cond, to)
 	}
 	var fallback []string
 	for _, hop := range words(m.value("smtp_fallback_relay")) {
@@ -330,6 +319,7 @@ func (c *conversion) addRoutersForTransport(prefix, name string, cond migrate.Ex
 	c.noteConverted("smtp_fallback_relay", "routers[].fallback")
 	if hops := words(m.value("relayhost")); len(hops) > 0 {
 		c.noteConverted("relayhost", "the router relayhost")
+		c.reportPoliciesOfFallbacks(c.serviceParameters(transport), c.convertHosts(hops[1:]))
 		c.addSMTPRouters(transportName("relayhost"), cond, migrate.Mapping{}.With("hosts", c.convertHosts(hops)).With("fallback", fallback), transport, migrate.Text(hops[0]))
 		return
 	}
@@ -501,10 +491,12 @@ func (c *conversion) addFilterRouters() {
 	}
 	to := migrate.Member("vars." + name)
 	hosts := []string{to.Template()}
-	for _, service := range c.servicesWithOwnTLS() {
+	for _, service := range c.servicesWithOwnRouters() {
 		if c.usesTransport(service) {
+			c.reportSecureLevelOfFilters(service)
 			c.addSMTPRouters(name+"_"+service, to.Call("startsWith", migrate.Text(service+":")), migrate.Mapping{}.With("hosts", hosts), service, nextHop(to))
 		}
 	}
+	c.reportSecureLevelOfFilters("smtp")
 	c.addSMTPRouters(name, isFound(to), migrate.Mapping{}.With("hosts", hosts), "smtp", nextHop(to))
 }

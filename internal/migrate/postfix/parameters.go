@@ -326,6 +326,8 @@ type service struct {
 	words []string
 	// chroot is set if the service resolves paths below queue_directory.
 	chroot bool
+	// processes is the process limit in master.cf, or 0 if the service has none of its own.
+	processes int
 }
 
 // readMaster parses master.cf.
@@ -340,7 +342,8 @@ func readMaster(path string, main *parameters) ([]service, error) {
 		if len(fields) < 8 {
 			return nil, fmt.Errorf("%s:%d: a service definition needs at least 8 fields, found %d", path, l.line, len(fields))
 		}
-		s := service{setting{fields[0], fields[7], path, l.line}, fields[1], &parameters{set: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}, fields[8:], fields[4] == "y" || fields[4] == "-" && main.value("compatibility_level") == "0"}
+		s := service{setting{fields[0], fields[7], path, l.line}, fields[1], &parameters{set: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}, fields[8:], fields[4] == "y" || fields[4] == "-" && main.value("compatibility_level") == "0", 0}
+		s.processes, _ = strconv.Atoi(fields[6]) // "-" selects default_process_limit
 		for i := 8; i < len(fields); i++ {
 			option, ok := strings.CutPrefix(fields[i], "-o")
 			if ok && option == "" && i+1 < len(fields) {
@@ -362,7 +365,7 @@ func defaultServices(main *parameters, path string) []service {
 	options := func() *parameters {
 		return &parameters{set: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}
 	}
-	return []service{{setting{"smtp", "smtpd", path, 1}, "inet", options(), nil, false}, {setting{"pickup", "pickup", path, 1}, "unix", options(), nil, false}}
+	return []service{{setting{"smtp", "smtpd", path, 1}, "inet", options(), nil, false, 0}, {setting{"pickup", "pickup", path, 1}, "unix", options(), nil, false, 0}}
 }
 
 // resolvePath returns path, joined to dir if it is relative.

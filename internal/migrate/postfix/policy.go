@@ -1,7 +1,6 @@
 package postfix
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -349,30 +348,4 @@ func (c *conversion) inAnyTable(value, variable string) (migrate.Expression, err
 		is = migrate.Or(is, isFound(t(c.addressKey(variable), emptyString())))
 	}
 	return is, nil
-}
-
-// convertRateLimits converts the anvil(8) rate limits, which apply to clients outside mynetworks.
-func (c *conversion) convertRateLimits() {
-	const exceptions = "smtpd_client_event_limit_exceptions"
-	row, period := migrate.Mapping{}, c.main.value("anvil_rate_time_unit")
-	if number.MatchString(period) {
-		period += "s"
-	}
-	period = cmp.Or(map[string]string{"60s": "1m"}[period], period)
-	c.noteConverted("anvil_rate_time_unit", "used as the period of the limits in rates")
-	for _, r := range [][2]string{{"smtpd_client_message_rate_limit", "messages"}, {"smtpd_client_recipient_rate_limit", "recipients"}, {"smtpd_client_connection_rate_limit", "connections"}} {
-		if s, set := c.main.find(r[0]); set && c.main.value(r[0]) != "0" {
-			row = row.With(r[1], c.main.value(r[0])+"/"+period)
-			c.noteConverted(r[0], "rates")
-			row = row.From(migrate.Line{File: s.file, Line: s.line, Option: s.name + " = " + s.text})
-		}
-	}
-	if len(row) == 0 {
-		return
-	}
-	if s, set := c.main.find(exceptions); set && s.text != "$mynetworks" {
-		c.note(c.main, exceptions, migrate.Stricter, "the rate limits apply to all clients except those in mynetworks")
-	}
-	c.noteConverted(exceptions, "rates[].if")
-	c.result.Rates = append(c.result.Rates, append(migrate.Mapping{}.With("name", "clients").Condition(migrate.Not(c.inMyNetworks(c.main))).With("per", "string(client.ip)"), row...))
 }

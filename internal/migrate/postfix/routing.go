@@ -28,7 +28,7 @@ func (c *conversion) convertRouting() {
 	c.addUnknownUserRouter("virtual alias", c.inAddressClass(m, "virtual_alias_domains", "rcpt.domain"))
 	if to, ok := c.routingLookup("transport_maps", c.transportKey()); ok {
 		c.scanTransportTables("transport_maps")
-		c.addTableRouters("transport", "transport_maps", migrate.Not(migrate.Or(c.tableSelects("local"), c.tableSelects("virtual"))), to)
+		c.addTableRouters("transport", "transport_maps", "smtp", migrate.Not(migrate.Or(c.tableSelects("local"), c.tableSelects("virtual"))), to)
 	}
 	local := len(c.result.Routers)
 	c.addLocalRouters()
@@ -291,7 +291,9 @@ func (c *conversion) routeToTransport(router, name string, cond migrate.Expressi
 			settings = settings.With("address_data", migrate.Text(nextHop).Text)
 		}
 	case kind == "smtp" && nextHop != "":
-		settings = c.withTransportSettings(migrate.Mapping{}.With("hosts", c.convertHosts(words(nextHop))), transport, migrate.Text(nextHop))
+		c.addSMTPRouters(router, cond, migrate.Mapping{}.With("hosts", c.convertHosts(words(nextHop))), transport, migrate.Text(nextHop))
+		c.noteConverted(name, "the router "+router)
+		return true
 	case kind == "discard":
 		c.addTransport(migrate.Mapping{}.With("name", "nowhere").With("discard", migrate.Mapping{}))
 		settings = settings.With("accept", "nowhere")

@@ -96,11 +96,24 @@ func relayingNets(f *config.File) (names []string) {
 	}
 	tested, _ := clientTests(f)
 	for _, name := range []string{"mynetworks", "relay_from_hosts", "machine"} {
-		if slices.Contains(tested, name) {
-			names = append(names, name)
+		if !slices.Contains(tested, name) {
+			continue
 		}
+		if isPartOf(f, name, allMyNetworks) {
+			name = allMyNetworks
+		}
+		names = append(names, name)
 	}
 	return names
+}
+
+// allMyNetworks is the network in which an import combines the lists, tables and exceptions of Postfix's mynetworks.
+const allMyNetworks = "all_mynetworks"
+
+// isPartOf reports whether the network whole includes or excludes the network part.
+func isPartOf(f *config.File, part, whole string) bool {
+	n := f.Nets[whole]
+	return n != nil && (slices.Contains(n.Include, part) || slices.Contains(n.Include, "!"+part))
 }
 
 // clientTest matches a use of the client's address or name, and captures the network that it is tested against.
@@ -122,7 +135,10 @@ func clientTests(f *config.File) (nets []string, others bool) {
 // unsignedWarning returns a line about the new rule if clients that it does not cover may be able to relay.
 func unsignedWarning(f *config.File, rule string) string {
 	covered, signed := relayingNets(f), "bounces and authenticated mail"
-	if nets, others := clientTests(f); !others && !slices.ContainsFunc(nets, func(name string) bool { return !slices.Contains(covered, name) }) {
+	isLeftOut := func(name string) bool {
+		return !slices.ContainsFunc(covered, func(whole string) bool { return whole == name || isPartOf(f, name, whole) })
+	}
+	if nets, others := clientTests(f); !others && !slices.ContainsFunc(nets, isLeftOut) {
 		return ""
 	}
 	if covered != nil {

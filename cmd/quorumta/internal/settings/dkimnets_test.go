@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/lookups"
 )
 
 func TestNewKeyCoversRelayingClientsOrWarns(t *testing.T) {
@@ -23,5 +24,13 @@ func TestNewKeyCoversRelayingClientsOrWarns(t *testing.T) {
 		if nets, warning := strings.Join(relayingNets(&f), " "), unsignedWarning(&f, "new"); nets != c.nets || (warning != "") != c.warns {
 			t.Errorf("%s: networks %q and warning %q; want %q and %t", c.condition, nets, warning, c.nets, c.warns)
 		}
+	}
+}
+
+func TestNewKeyCoversAllPartsOfMyNetworks(t *testing.T) {
+	f := config.File{Nets: map[string]*lookups.Nets{"all_mynetworks": {Include: []string{"!mynetworks", "mynetworks2"}}}}
+	f.Policy.RCPT = []config.Rule{{If: "!(client.ip in nets.mynetworks) && client.ip in nets.mynetworks2", Do: "accept"}}
+	if nets, warning := strings.Join(relayingNets(&f), " "), unsignedWarning(&f, "new"); nets != "all_mynetworks" || warning != "" {
+		t.Errorf("networks %q and warning %q; want all_mynetworks and no warning", nets, warning)
 	}
 }
