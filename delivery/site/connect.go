@@ -91,6 +91,7 @@ func (s *Site) Continue(ctx context.Context, policy *tlspolicy.Policy, h *failov
 
 // markUnreachable records that no host was reached, unless another connection is open.
 func (s *Site) markUnreachable() {
+	s.path.Refund()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == 0 {

@@ -123,8 +123,11 @@ func (l *limiter) owesTurn(s *Site, now time.Time) bool {
 }
 
 // MustYield reports whether a connection should be closed before its next message, because it is the turn of
-// another node or destination.
+// another node or destination, or because the path is overloaded.
 func (s *Site) MustYield() bool {
+	if s.hasExcessConnection() {
+		return true
+	}
 	l := s.limiters.Load()
 	if l == nil {
 		return false

@@ -142,6 +142,7 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 	n.ends = tlspolicy.Endpoints{Local: ipString(nc.LocalAddr()), Remote: n.host.Addr.String()}
 	ctx = transcript.NewContext(ctx, n.openTranscript(n.host))
 	n.set.trial.recordConnection(n.host, n.ends.Local)
+	nc = smtpc.OnPath(nc, n.path)
 	if n.usesImplicitTLS() {
 		tc, err := n.handshake(ctx, nc)
 		if err != nil {

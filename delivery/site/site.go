@@ -13,6 +13,7 @@ import (
 	"quorumta/delivery/egress"
 	"quorumta/delivery/internal/breaker"
 	"quorumta/delivery/internal/delegation"
+	"quorumta/delivery/internal/uplink"
 	"quorumta/delivery/route"
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
@@ -119,6 +120,7 @@ type Failure struct {
 type Set struct {
 	o      Options
 	health *health
+	link   uplink.Link
 	// sessions is the TLS session cache for all destinations.
 	sessions tls.ClientSessionCache
 	// systemRoots is shared with the sets of trials.
@@ -212,7 +214,7 @@ func (s *Set) findLocked(key string) *Site {
 	s.evictLocked(key)
 	found := s.sites[key]
 	if found == nil {
-		found = &Site{set: s, key: key, limit: s.o.Initial}
+		found = &Site{set: s, key: key, limit: s.o.Initial, path: s.link.NewPath()}
 		found.recoveredAt = s.startedAt
 		found.causes = s.delegations.NewCauses(found.requestPoll)
 		s.sites[key] = found
@@ -237,6 +239,9 @@ func (s *Set) All() []*Site {
 type Site struct {
 	set *Set
 	key string
+	// path and scaling tell whether another connection would raise throughput. They have their own locks.
+	path    *uplink.Path
+	scaling scaling
 
 	// routed is set once mail has been routed here. Until then only the record is in use. Set.mu guards it.
 	routed bool
@@ -426,7 +431,7 @@ func (s *Site) RecordConnectionFailure(f Failure) (suspended bool) {
 	s.last = f
 	// When a firewall starts to drop packets, the open connections hang until their SMTP timeouts.
 	silenced := f.Kind == event.ErrorConnectTimeout && now.Sub(s.history.Delivered) >= s.set.o.ConnectTimeout/2
-	if s.open > 0 && !silenced {
+	if s.open > 0 && (!silenced || s.path.IsCongested()) {
 		s.reduceLimitLocked(s.open + 1)
 		return false
 	}

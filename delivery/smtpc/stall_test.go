@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorumta/delivery/internal/uplink"
 	"quorumta/internal/test/testenv"
 )
 
@@ -30,8 +31,8 @@ func watchedPair(t *testing.T) (client, server *socket) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = accepted.Close() })
-	client = newSocket(dialed)
-	client.watchStalls(time.Second)
+	client = wrapSocket(dialed)
+	client.watch(new(uplink.Link).NewPath(), time.Second)
 	return client, newSocket(accepted)
 }
 

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"quorumta/delivery/internal/uplink"
 	"quorumta/delivery/transport"
 	"quorumta/mail"
 )
@@ -25,6 +26,8 @@ type socket struct {
 	received bool
 	// stalled is set if the connection has been aborted because of a stall.
 	stalled atomic.Bool
+	// flow is set for a TCP connection.
+	flow *uplink.Flow
 }
 
 // newSocket wraps nc, unless it is already a socket.
@@ -32,11 +35,17 @@ func newSocket(nc net.Conn) *socket {
 	if s, ok := nc.(*socket); ok {
 		return s
 	}
+	s := wrapSocket(nc)
+	s.watch(new(uplink.Link).NewPath(), stallTimeout)
+	return s
+}
+
+// wrapSocket returns a socket that is not watched yet.
+func wrapSocket(nc net.Conn) *socket {
 	s := &socket{Conn: nc}
 	if system, ok := nc.(syscall.Conn); ok {
 		s.raw, _ = system.SyscallConn() // without it, polling uses a short deadline
 	}
-	s.watchStalls(stallTimeout)
 	return s
 }
 

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"quorumta/delivery/internal/breaker"
@@ -47,18 +48,52 @@ func (a *Attempt) watchSilence(kind event.ErrorKind) (done func() bool) {
 	if kind == event.ErrorConnectTimeout {
 		early = time.AfterFunc(maxSetupTime, func() { silent.site.BeginHang(hang) })
 	}
-	late := time.AfterFunc(limit, func() {
+	stopLate := afterUncongested(a.site, limit, func() {
 		if early == nil {
 			silent.site.BeginHang(hang)
 		}
 		silent.RecordWaiting(silent.site, silent.recipients, hang.Why)
 	})
 	return func() bool {
-		inTime := late.Stop()
+		inTime := stopLate()
 		if !inTime || (early != nil && !early.Stop()) {
 			silent.site.EndHang(hang)
 		}
 		return inTime
+	}
+}
+
+// afterUncongested is like time.AfterFunc, but postpones f for as long as transfers to s are slowed by a full path.
+// stop reports whether it has prevented the call.
+func afterUncongested(s *site.Site, wait time.Duration, f func()) (stop func() bool) {
+	var (
+		mu    sync.Mutex
+		timer *time.Timer
+		ended bool
+	)
+	mu.Lock()
+	defer mu.Unlock()
+	timer = time.AfterFunc(wait, func() {
+		congested := s.IsCongested()
+		mu.Lock()
+		due := !ended && !congested
+		if due {
+			ended = true
+		} else if !ended {
+			timer.Reset(maxSilence)
+		}
+		mu.Unlock()
+		if due {
+			f()
+		}
+	})
+	return func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		timer.Stop()
+		prevented := !ended
+		ended = true
+		return prevented
 	}
 }
 

@@ -36,7 +36,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	began := w.o.Now()
 	done := s.WatchTransaction()
 	x.result, x.err = w.send(ctx, a)
-	done()
+	done(x.result.AnyDelivered())
 	w.recordProgress(a, &x, began)
 	if x.err != nil {
 		x.failure = site.SessionFailure(w.conn.Peer(), x.err)

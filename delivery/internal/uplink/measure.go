@@ -1,0 +1,62 @@
+package uplink
+
+// decay is the weight that sums keep from one sample to the next, so that they cover about ten samples.
+const decay = 0.9
+
+// These are the shares of lost segments that mark a bottleneck, and one at which connections time out repeatedly. A
+// lower loss may be random, and then more connections do raise throughput.
+const (
+	queuedLoss   = 0.05
+	starvingLoss = 0.12
+)
+
+// loss counts recent segments.
+type loss struct{ sent, lost float64 }
+
+func (l *loss) add(change loss) {
+	l.sent += change.sent
+	l.lost += change.lost
+}
+
+// age reduces the weight of the segments counted so far.
+func (l *loss) age() {
+	l.sent *= decay
+	l.lost *= decay
+}
+
+// exceeds reports whether at least the given share of segments was lost, and more than a single one.
+func (l *loss) exceeds(share float64) bool { return l.lost > 1 && l.lost >= share*l.sent }
+
+// load is a number of congested connections. Those that are starving are also counted as queued.
+type load struct{ queued, starving float64 }
+
+func (l *load) add(other load) {
+	l.queued += other.queued
+	l.starving += other.starving
+}
+
+// follow moves the average l toward the current load.
+func (l *load) follow(current load) {
+	l.queued = smooth(l.queued, current.queued)
+	l.starving = smooth(l.starving, current.starving)
+}
+
+// smooth returns the next value of a moving average that rises faster than it falls, since connections pause between
+// messages.
+func smooth(average, current float64) float64 {
+	if current > average {
+		return average + (current-average)/2
+	}
+	return average + (current-average)/5
+}
+
+// reaches reports whether either number has reached that of limit.
+func (l *load) reaches(limit load) bool {
+	return l.queued >= limit.queued || l.starving >= limit.starving
+}
+
+// shed removes one connection from the average, so that not all of them are closed before the next sample.
+func (l *load) shed() {
+	l.queued = max(0, l.queued-1)
+	l.starving = max(0, l.starving-1)
+}
