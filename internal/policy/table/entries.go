@@ -69,8 +69,9 @@ type slot struct{ hash, at uint32 }
 // untaggedPrefix is prepended to keys without a tag, so that tagged keys take precedence.
 const untaggedPrefix = 0
 
-// parseEntries indexes a file of keys. It records invalid lines in wrong and ineffective ones in dead.
-func parseEntries(text []byte, o Options, errs, warnings *errorCollector) content {
+// parseEntries indexes a file of keys. It records invalid lines in errs and ineffective ones in warnings. indexed, unless
+// it is nil, receives the normalized key and the offset of each entry that takes effect.
+func parseEntries(text []byte, o Options, errs, warnings *errorCollector, indexed func(key []byte, at int)) *entries {
 	lines := bytes.Count(text, []byte("\n")) + 1
 	e := &entries{o: o, text: text, seed: maphash.MakeSeed(), slots: make([]slot, 1<<bits.Len(uint(lines+lines/2)))}
 	lineOf := lineFinder(text)
@@ -113,7 +114,11 @@ func parseEntries(text []byte, o Options, errs, warnings *errorCollector) conten
 		if !ok {
 			continue
 		}
-		if first, duplicate := e.insert(key, begin, other[:0]); duplicate && !o.Single {
+		first, duplicate := e.insert(key, begin, other[:0])
+		if !duplicate && indexed != nil {
+			indexed(key, begin)
+		}
+		if duplicate && !o.Single {
 			reason := fmt.Sprintf("duplicate key %s is ignored: the entry on line %d takes precedence; keep only one", abbreviateKey(raw), lineOf(first))
 			warnings.addIneffective(lineOf(begin), entry, ineffective{reason, e.differsFrom(first, string(value))})
 		}

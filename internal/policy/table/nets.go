@@ -34,17 +34,19 @@ func parseNets(text []byte, o Options, errs, warnings *errorCollector) content {
 		rs.reportShadowed(o.Single, warnings)
 		return rs
 	}
-	n := &nets{}
-	e := parseEntries(text, o, errs, warnings).(*entries)
-	n.entries = *e
 	var seen4, seen6 [129]bool
-	n.forEachNetwork(func(at int, p netip.Prefix) {
+	var first []networkEntry
+	n := &nets{entries: *parseEntries(text, o, errs, warnings, func(key []byte, at int) {
+		p := networkOfKey(key)
 		if p.Addr().Is4() {
 			seen4[p.Bits()] = true
 		} else {
 			seen6[p.Bits()] = true
 		}
-	})
+		if len(first) < maxShadowCheck && !o.Single { // order does not matter in a set
+			first = append(first, networkEntry{p, at})
+		}
+	})}
 	for bits := range 129 {
 		if seen4[bits] {
 			n.lengths4 = append(n.lengths4, uint8(bits))
@@ -54,7 +56,7 @@ func parseNets(text []byte, o Options, errs, warnings *errorCollector) content {
 		}
 	}
 	if n.count <= maxShadowCheck {
-		n.reportShadowed(warnings)
+		n.reportShadowed(first, warnings)
 	}
 	return n
 }
@@ -93,15 +95,10 @@ func (rs rules) reportShadowed(isSet bool, warnings *errorCollector) {
 	}
 }
 
-// forEachNetwork calls f with the offset and the network of each entry, in no particular order.
-func (n *nets) forEachNetwork(f func(at int, p netip.Prefix)) {
-	for _, s := range n.slots {
-		if s.at != 0 {
-			if p, err := ParseNetwork(n.keyAt(int(s.at) - 1)); err == nil {
-				f(int(s.at)-1, p)
-			}
-		}
-	}
+// networkEntry is the network of an entry, and the entry's offset.
+type networkEntry struct {
+	network netip.Prefix
+	at      int
 }
 
 // keyAt returns the key, as written, of the entry at the given offset.
@@ -111,18 +108,16 @@ func (n *nets) keyAt(at int) string {
 	return string(raw)
 }
 
-// reportShadowed adds a warning for each network that is contained in an earlier entry.
-func (n *nets) reportShadowed(warnings *errorCollector) {
-	if n.o.Single {
-		return // order does not matter in a set
-	}
+// reportShadowed adds a warning for each of the networks that is contained in an earlier entry.
+func (n *nets) reportShadowed(networks []networkEntry, warnings *errorCollector) {
 	lineOf := lineFinder(n.text)
-	n.forEachNetwork(func(at int, p netip.Prefix) {
-		if first, ok := n.find(p.Addr(), p.Bits(), nil); ok && first < at {
+	for _, x := range networks {
+		at := x.at
+		if first, ok := n.find(x.network.Addr(), x.network.Bits()-1, nil); ok && first < at {
 			reason := fmt.Sprintf(shadowedFormat, n.keyAt(at), n.keyAt(first), lineOf(first))
 			warnings.addIneffective(lineOf(at), []byte(n.keyAt(at)+" "+n.valueAt(at)), ineffective{reason, n.differsFrom(first, n.valueAt(at))})
 		}
-	})
+	}
 }
 
 // find returns the offset of the first entry that contains a and has a prefix length of at most limit. skip is
@@ -186,13 +181,24 @@ func appendNetworkKey(to []byte, p netip.Prefix) []byte {
 	return append(append(to, b[:]...), uint8(p.Bits()), uint8(p.Addr().BitLen()))
 }
 
+// networkOfKey is the inverse of appendNetworkKey.
+func networkOfKey(key []byte) netip.Prefix {
+	a := netip.AddrFrom16([16]byte(key))
+	if key[17] == 32 {
+		a = a.Unmap()
+	}
+	return netip.PrefixFrom(a, int(key[16]))
+}
+
 // ParseNetwork parses 192.0.2.0/24, 192.0.2.0/255.255.255.0, a single address, or 192.0.2 or 192.0.2.* for
 // 192.0.2.0/24. It ignores further fields after a comma, as in providers' feeds (RFC 8805).
 func ParseNetwork(text string) (netip.Prefix, error) {
-	bare, _, _ := strings.Cut(strings.NewReplacer("[", "", "]", "").Replace(text), ",")
-	if a, err := netip.ParseAddr(bare); err == nil {
-		a = a.Unmap().WithZone("")
-		return netip.PrefixFrom(a, a.BitLen()), nil
+	bare, _, _ := strings.Cut(strings.ReplaceAll(strings.ReplaceAll(text, "[", ""), "]", ""), ",")
+	if !strings.Contains(bare, "/") || strings.Contains(bare, "%") { // a failed attempt is slow
+		if a, err := netip.ParseAddr(bare); err == nil {
+			a = a.Unmap().WithZone("")
+			return netip.PrefixFrom(a, a.BitLen()), nil
+		}
 	}
 	if p, err := netip.ParsePrefix(bare); err == nil {
 		if p.Addr().Is4In6() && p.Bits() >= 96 {

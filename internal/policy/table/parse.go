@@ -54,7 +54,7 @@ func parse(text []byte, o Options, unlimited bool) (c content, errs, warnings er
 	case Patterns:
 		c = parsePatterns(text, &errs)
 	default:
-		c = parseEntries(text, o, &errs, &warnings)
+		c = parseEntries(text, o, &errs, &warnings, nil)
 	}
 	return c, errs, warnings
 }
